@@ -9,7 +9,7 @@
 //	  reader.nextView      reader.go       waits for data of the current chunk
 //	    Level.findOrFetch  level.go        looks for the chunk:
 //	      in memory        memorytier.go   pins it
-//	      only zeros       digestcache.go  needs no data
+//	      only zeros       digests.go      needs no data
 //	      on disk          resident.go     opens its file, or shares a copy in memory (diskcopies.go)
 //	      elsewhere        fetchbatch.go   joins a running fetch, or starts one
 //
@@ -63,6 +63,6 @@
 //
 //	Store.namesMu, Level.mu, Store.mu, fetchBatch.mu, bufferPool.mu, memoryTier.policyMu, shard.mu, entry.mu
 //
-// No other lock is taken under these: reservations.mu, digestCache.mu, diskHealth.mu,
+// No other lock is taken under these: reservations.mu, observedDigests.mu, manifestCache.mu, diskHealth.mu,
 // diskChanges.mu, uploadWriter.mu, reader.mu.
 package cachestore

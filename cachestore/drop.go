@@ -14,7 +14,8 @@ func (s *Store) Drop(key chunk.Key) {
 	s.dropping[key]++
 	s.aliases.current.Remove(key)
 	s.forEachLevel(func(l *Level) { l.dropFetches(key) })
-	s.digests.removeObject(key)
+	s.manifests.removeObject(key)
+	s.observed.removeObject(key)
 	s.namesMu.Unlock()
 	for _, k := range s.memory.chunksOf(key) {
 		s.memory.remove(k)

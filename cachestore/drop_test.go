@@ -79,7 +79,7 @@ func TestDroppedChunksStayDropped(t *testing.T) {
 				s.popularity.recordRead(s.memory.seed, chunkID{"p:test", 0})
 			}
 		}},
-		"zeros from disk": {operation: "lookup", data: zeros, during: read, before: func(s *Store, _ *Level) { s.digests.removeObject("p:test") }},
+		"zeros from disk": {operation: "lookup", data: zeros, during: read, before: func(s *Store, _ *Level) { s.observed.removeObject("p:test") }},
 		"renamed": {operation: "rename", changes: true, data: old, before: func(*Store, *Level) {}, during: func(_ *testing.T, s *Store, _ *Level) {
 			s.Rename("p:test", chunk.Object{Key: "p:renamed", Size: 64 * kib})
 		}},

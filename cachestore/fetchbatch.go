@@ -100,7 +100,8 @@ type fetchResult struct {
 func (b *fetchBatch) fetchChunk(in *sourceReader, f *chunkFetch, last bool) (fetchResult, error) {
 	s := b.level.store
 	// The manifest is not loaded yet if the reader found the preceding chunks on disk.
-	if err := s.loadManifest(b.ctx, b.object, f.id.index); err != nil {
+	var err error
+	if f.manifest, err = s.loadManifest(b.ctx, b.object, f.id.index); err != nil {
 		return fetchResult{}, err
 	}
 	switch err := in.readChunk(f, f.addReceived); {
@@ -118,7 +119,7 @@ func (b *fetchBatch) fetchChunk(in *sourceReader, f *chunkFetch, last bool) (fet
 	}
 	d := in.digest.sum(f.entry.data())
 	//mutate:true TestEndOfCorruptChunkIsNeverSent
-	if s.isExpectedDigest(f.id, d, in.claimedDigest) {
+	if s.isExpectedDigest(f, d, in.claimedDigest) {
 		return fetchResult{digest: d}, nil
 	}
 	b.reportWrongDigest(f, in)
@@ -209,7 +210,7 @@ func (b *fetchBatch) refetchChunk(f *chunkFetch, claimed chunk.Digest, badNodes 
 			return fetchResult{}, err
 		}
 		d := in.digest.sum(fresh.data())
-		if s.isExpectedDigest(f.id, d, cmp.Or(in.claimedDigest, claimed)) {
+		if s.isExpectedDigest(f, d, cmp.Or(in.claimedDigest, claimed)) {
 			start, end := diffSpan(wrong.data()[:received], fresh.data()[:received])
 			return fetchResult{digest: d, diffStart: start, diffEnd: end}, nil
 		}
@@ -279,7 +280,7 @@ func (b *fetchBatch) finish(f *chunkFetch, res fetchResult) {
 	b.mu.Unlock()
 	zero := res.digest == chunk.Digest{}
 	if keep {
-		s.digests.observe(id, res.digest, s.geometry.ChunkCount(b.object.Size))
+		s.observed.add(id, res.digest, s.geometry.ChunkCount(b.object.Size))
 	}
 	dirty := false // from now on a reader may make the entry dirty, too
 	s.memory.updateEntry(e, func() { e.id, e.digest, dirty = id, res.digest, e.dirty })

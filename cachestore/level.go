@@ -142,7 +142,7 @@ func (l *Level) findOrFetch(ctx context.Context, o chunk.Object, index, maxChunk
 		}
 		if !manifestLoaded {
 			manifestLoaded = true
-			if err := l.store.loadManifest(ctx, o, index); err != nil {
+			if _, err := l.store.loadManifest(ctx, o, index); err != nil {
 				return foundChunk{}, nil, err
 			}
 			continue // the manifest may mark the chunk as zeros

@@ -29,7 +29,8 @@ func (s *Store) renameObject(from chunk.Key, o chunk.Object, alias bool) {
 	}
 	s.aliases.current.Remove(to)
 	s.forEachLevel(func(l *Level) { l.renameFetches(from, to) })
-	s.digests.renameObject(from, to)
+	s.manifests.removeObject(from)
+	s.observed.renameObject(from, to)
 	for _, k := range s.memory.chunksOf(from) {
 		s.memory.renameChunk(k, chunkID{to, k.index}, o)
 	}
@@ -122,7 +123,7 @@ func (s *Store) Digests(key chunk.Key, count int) iter.Seq2[int, chunk.Segment] 
 	key = s.currentID(chunk.Object{Key: key}, 0).key
 	return func(yield func(int, chunk.Segment) bool) {
 		for seg := 0; seg*chunk.SegmentChunks < count; seg++ {
-			digests := s.digests.knownDigests(segmentID{key, seg}, count)
+			digests := s.knownDigests(segmentID{key, seg}, count)
 			s.addDiskDigests(key, seg, digests)
 			if !yield(seg, digests) {
 				return

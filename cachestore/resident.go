@@ -29,7 +29,7 @@ func (s *Store) IsResident(o chunk.Object, index int) bool {
 
 // isResidentLocked is IsResident for callers that hold namesMu.
 func (s *Store) isResidentLocked(id chunkID) bool {
-	if s.memory.contains(id) || s.digests.isZero(id) {
+	if s.memory.contains(id) || s.isZero(id) {
 		return true
 	}
 	if s.disk == nil {
@@ -56,7 +56,7 @@ func (s *Store) findResident(ctx context.Context, o chunk.Object, index int) (fo
 	if e := s.memory.pin(id); e != nil {
 		return foundChunk{entry: e}, true, nil
 	}
-	if s.digests.isZero(id) {
+	if s.isZero(id) {
 		return foundChunk{zero: true}, true, nil
 	}
 	if s.disk == nil {
@@ -100,7 +100,7 @@ func (s *Store) openFromDisk(ctx context.Context, o chunk.Object, id chunkID, ke
 		defer s.namesMu.RUnlock()
 		//mutate:true TestDroppedChunksStayDropped/zeros_from_disk
 		if s.stillOnDisk(id, key, chunk.Digest{}) {
-			s.digests.observe(id, chunk.Digest{}, s.geometry.ChunkCount(o.Size))
+			s.observed.add(id, chunk.Digest{}, s.geometry.ChunkCount(o.Size))
 		}
 		return foundChunk{zero: true}, true
 	}
@@ -148,7 +148,7 @@ func (s *Store) matchesExpected(o chunk.Object, id chunkID, c diskChunk) bool {
 	if int64(c.Len()) != s.geometry.ChunkLen(id.index, o.Size) {
 		return false
 	}
-	want, known := s.digests.lookup(id)
+	want, known := s.knownDigest(id)
 	return !known || !c.Digest().IsKnown() || c.Digest() == want
 }
 

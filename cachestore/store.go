@@ -33,7 +33,8 @@ type Store struct {
 	pool        *bufferPool
 	memory      *memoryTier
 	disk        *writeBackQueue // nil: no disk tier
-	digests     *digestCache
+	manifests   *manifestCache
+	observed    *observedDigests
 	popularity  *popularity
 	diskCopies  diskCopies
 	lent        lentPages
@@ -92,7 +93,7 @@ func newStore(c Config, tier diskTier) (*Store, error) {
 	s := &Store{
 		geometry: c.Geometry, verifyOnce: c.VerifyOnce, readAhead: c.ReadAhead, fetchStreams: c.FetchStreams,
 		onFetched: c.OnFetched, onWrongChunk: c.OnWrongChunk, fetchContext: c.FetchContext, log: c.Log, logLimit: rate.NewLimiter(1, 20),
-		arena: arena, digests: newDigestCache(c.Manifests), popularity: new(popularity), stats: new(counters),
+		arena: arena, manifests: newManifestCache(c.Manifests), observed: newObservedDigests(), popularity: new(popularity), stats: new(counters),
 		diskCopies: diskCopies{running: map[chunkID]chan struct{}{}}, aliases: newAliases(), dropping: map[chunk.Key]int{}, drained: make(chan struct{}),
 	}
 	smallShare := max(evict.DefaultSmallShare, min(NewChunkShare, minNewChunks/float64(len(buffers))))
@@ -167,6 +168,7 @@ func (s *Store) Close(ctx context.Context) error {
 	s.cancel(errClosed)
 	s.pool.close()
 	s.wg.Wait()
+	defer s.manifests.segments.Close()
 	var errs []error
 	if s.disk != nil {
 		errs = append(errs, s.disk.close(ctx))
@@ -236,8 +238,12 @@ func (s *Store) discardEntry(e *entry) {
 // isExpectedDigest compares the digest of a fetched chunk with the known one: from the
 // manifest, or else from an earlier fetch. Without either, it compares with the digest
 // that the source claims, if any.
-func (s *Store) isExpectedDigest(id chunkID, d, claimed chunk.Digest) bool {
-	if want, known := s.digests.lookup(s.currentID(chunk.Object{Key: id.key}, id.index)); known {
+func (s *Store) isExpectedDigest(f *chunkFetch, d, claimed chunk.Digest) bool {
+	//mutate:false TestChunksAreVerifiedIfManifestsAreNotCached
+	if want, known := digestIn(f.manifest, f.id); known {
+		return d == want
+	}
+	if want, known := s.knownDigest(s.currentID(chunk.Object{Key: f.id.key}, f.id.index)); known {
 		return d == want
 	}
 	return claimed == chunk.Digest{} || d == claimed
@@ -247,7 +253,7 @@ func (s *Store) isExpectedDigest(id chunkID, d, claimed chunk.Digest) bool {
 // returned another digest. Any of the copies may be the wrong one.
 func (s *Store) removeDisputed(id chunkID) {
 	id = s.currentID(chunk.Object{Key: id.key}, id.index)
-	s.digests.forget(id)
+	s.observed.forget(id)
 	s.memory.remove(id)
 	if s.disk != nil {
 		s.disk.tier.RemoveCorrupt(id.key, id.index)

@@ -129,7 +129,7 @@ func (r *reader) nextData() (view, []byte, error) {
 // digest returns the digest with which another node verifies the current chunk, or the zero digest
 // if it is not known yet. After a restart, only the copy of the chunk has it.
 func (r *reader) digest(v view) chunk.Digest {
-	d, known := r.store.digests.lookup(r.store.currentID(r.object, r.current.index))
+	d, known := r.store.knownDigest(r.store.currentID(r.object, r.current.index))
 	switch {
 	case known:
 		return d

@@ -105,7 +105,7 @@ func (w *uploadWriter) Publish(o chunk.Object) {
 	var zeroChunks []int
 	for i, d := range w.digests {
 		if i < count {
-			s.digests.observe(chunkID{o.Key, i}, d, count)
+			s.observed.add(chunkID{o.Key, i}, d, count)
 		}
 		if d == (chunk.Digest{}) {
 			zeroChunks = append(zeroChunks, i)

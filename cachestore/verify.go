@@ -38,7 +38,7 @@ func (s *Store) VerifyCopies(ctx context.Context, o chunk.Object, index int) (re
 // matchesKnownDigest compares the digest of a cached copy with the known digest of the
 // chunk, or else with the digest that was stored with the copy.
 func (s *Store) matchesKnownDigest(id chunkID, d, stored chunk.Digest) bool {
-	if want, known := s.digests.lookup(id); known {
+	if want, known := s.knownDigest(id); known {
 		return d == want
 	}
 	return !stored.IsKnown() || d == stored
