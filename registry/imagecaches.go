@@ -26,14 +26,30 @@ type CacheQueue interface {
 // MaxCachedImages limits the length of lists of cached and queued images.
 const MaxCachedImages = 10000
 
+// CachedObject describes the part of an object that a node has. Nodes send it to each other as JSON.
+type CachedObject struct {
+	Key      string    `json:"key"`
+	Images   []string  `json:"images"`  // ids of the images for which the node has cached it
+	Size     int64     `json:"size"`    // of the whole object, in bytes
+	Extents  []byte    `json:"extents"` // bitmap of the extents that are complete on this node, lowest bit first
+	Count    int       `json:"count"`   // number of extents of the whole object
+	Hits     int64     `json:"hits"`    // reads by clients of this node
+	LastRead time.Time `json:"last_read"`
+	CachedAt time.Time `json:"cached_at"`
+}
+
 // CachingNode is a node whose cache carries out removals.
 type CachingNode struct {
 	ID  string
-	API string // address of its Image API, host:port
+	API string // address of its Image API, host:port; "" while it has no saved list
 	// Removals is the number of the last removal that the node has carried out.
 	Removals int64
-	// TTL is the time for which the report is valid. 0: the node stops.
+	// TTL is the time for which the report is still valid. 0: the node stops.
 	TTL time.Duration
+
+	// Only CachingNodes sets these fields.
+	Name         string // for operators
+	AnswersCalls bool   // the node is part of a cluster, and tells the other nodes what it has cached
 }
 
 // CachedImage is an image with all data in the caches of the live nodes.
@@ -53,8 +69,8 @@ type CacheRemovals struct {
 	All    bool  // remove all images
 	Images []string
 	Keys   []string // cache keys of the content of these images
-	// Pins changes when images are pinned or unpinned.
-	Pins int64
+	// Reports changes when all nodes should report now: the pinned images have changed, or somebody needs the lists.
+	Reports int64
 }
 
 // MaxPinnedImages limits the work of the nodes, which look for the data of each pinned image.
@@ -71,10 +87,24 @@ type PinnedImages interface {
 	PinnedImages(ctx context.Context) ([]string, error)
 }
 
+// CacheLists are the lists of cached objects for readers that can't call the nodes.
+type CacheLists interface {
+	// CachingNodes returns the live nodes. requested is true until the time of RequestCacheLists has passed.
+	CachingNodes(ctx context.Context) (nodes []CachingNode, requested bool, err error)
+	// RequestCacheLists makes all nodes report now. With keep > 0, it requests their lists for this time.
+	RequestCacheLists(ctx context.Context, keep time.Duration) error
+	// SaveCacheList replaces objects in the list of a node, and removes those without images. After an error, a part of the
+	// changes may be saved.
+	SaveCacheList(ctx context.Context, node string, changed []CachedObject) error
+	// LoadCacheList returns the objects of a node with these keys or images, or all of them if names is empty.
+	LoadCacheList(ctx context.Context, node string, names []string) ([]CachedObject, error)
+}
+
 // ImageCaches coordinates the caches of all nodes. Each node reads the removals that any node has
 // requested. A node that was away carries them out later.
 type ImageCaches interface {
 	CacheQueue
+	CacheLists
 	PinnedImages
 	// ContentKeys returns the cache keys of the content of images.
 	ContentKeys(ctx context.Context, imageIDs ...string) ([]string, error)
@@ -88,7 +118,7 @@ type ImageCaches interface {
 	RemoveCachedImages(ctx context.Context, imageIDs ...string) error
 	// CacheRemovals returns the removals after a number.
 	CacheRemovals(ctx context.Context, after int64) (CacheRemovals, error)
-	// StartCaching returns the last removal that a node has carried out.
+	// StartCaching removes the saved list of a node, and returns the last removal that the node has carried out.
 	StartCaching(ctx context.Context, node string) (removals int64, err error)
 	// ReportCachingNode stores which removals a node has carried out.
 	ReportCachingNode(ctx context.Context, n CachingNode) error

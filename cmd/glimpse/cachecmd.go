@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/node"
-	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore"
@@ -36,7 +35,7 @@ func (c cacheList) Run(ctx context.Context, out io.Writer) error {
 	if found, err := c.withUpstreamNode(ctx, func(n *node.OpsClient) error { return listUpstreamCache(ctx, out, n) }); found || err != nil {
 		return err
 	}
-	return c.withDB(ctx, func(db *sqlstore.DB) error {
+	return c.withCaches(ctx, func(db *sqlstore.DB, caches node.AllCaches) error {
 		queued, err := db.QueuedImages(ctx)
 		if err != nil {
 			return err
@@ -45,14 +44,9 @@ func (c cacheList) Run(ctx context.Context, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		var cached []registry.CachedImage
-		missing := c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) (err error) {
-			cached, err = n.AllCachedImages(ctx)
+		cached, err := caches.List(ctx)
+		if err != nil {
 			return err
-		})
-		notListed := "not cached"
-		if missing != nil {
-			notListed = "unknown"
 		}
 		pinned, err := db.PinnedImages(ctx)
 		if err != nil {
@@ -83,34 +77,40 @@ func (c cacheList) Run(ctx context.Context, out io.Writer) error {
 		}
 		for _, id := range pinned {
 			if !listed[id] {
-				add(id, notListed)
+				add(id, "not cached")
 			}
 		}
 		t.Render()
-		if missing != nil {
-			return fmt.Errorf("the list lacks the images in the caches: %w", missing)
-		}
 		return nil
 	})
+}
+
+// withCaches is like withDB for commands that read the caches of all nodes.
+func (f configFlags) withCaches(ctx context.Context, fn func(*sqlstore.DB, node.AllCaches) error) error {
+	c, err := f.load()
+	if err != nil {
+		return err
+	}
+	return f.withDB(ctx, func(db *sqlstore.DB) error { return fn(db, node.AllCaches{Config: c, DB: db}) })
 }
 
 // withUpstreamNode calls fn if the node is in front of another Image service. Then only the running node knows its cache.
 func (f opsFlags) withUpstreamNode(ctx context.Context, fn func(*node.OpsClient) error) (found bool, err error) {
 	c, err := f.load()
-	if err != nil || c.Registry.Upstream == "" && c.File != "" {
+	certain := c.Registry.Upstream != "" || f.At != ""
+	if err != nil || !certain && c.File != "" {
 		return false, err
 	}
-	n, err := f.newClient()
-	if err == nil {
-		defer n.Close()
-	}
-	if err == nil && c.Registry.Upstream == "" { // the node may have been started with --upstream
-		_, err = n.CachedImages(ctx)
-	}
-	switch {
-	case err == nil:
-		return true, fn(n)
-	case c.Registry.Upstream == "":
+	err = f.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+		if !certain { // the node may have been started with --upstream
+			if _, err := n.CachedImages(ctx); err != nil {
+				return err
+			}
+		}
+		certain = true
+		return fn(n)
+	})
+	if !certain {
 		return false, nil
 	}
 	return true, err
@@ -278,18 +278,15 @@ func (c cacheRemove) Run(ctx context.Context, out io.Writer) error {
 	})
 }
 
-type cachePrune struct{ opsFlags }
+type cachePrune struct{ configFlags }
 
 func (c cachePrune) Run(ctx context.Context, out io.Writer) error {
-	// Without a database, an error says what to do.
-	return c.withDB(ctx, func(*sqlstore.DB) error {
-		return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
-			p, err := n.PruneCachedImages(ctx)
-			if err == nil {
-				_, err = fmt.Fprintf(out, "removed the data of %d deleted images, %s\n", p.Count, humanize.IBytes(uint64(p.Bytes)))
-			}
-			return err
-		})
+	return c.withCaches(ctx, func(_ *sqlstore.DB, caches node.AllCaches) error {
+		p, err := caches.Prune(ctx)
+		if err == nil {
+			_, err = fmt.Fprintf(out, "removed the data of %d deleted images, %s\n", p.Count, humanize.IBytes(uint64(p.Bytes)))
+		}
+		return err
 	})
 }
 

@@ -39,14 +39,11 @@ func TestCacheListNamesQueuedImagesAndZones(t *testing.T) {
 	must(t, db.PinImage(t.Context(), idle))
 	_, err = db.UnqueueImages(t.Context(), idle)
 	must(t, err)
-	code, out, errs := runCommand("cache", "list", "--set", "registry.url="+url, "--set", "listen.ops=127.0.0.1:1")
-	for _, want := range []string{"debian", "queued for east, west", "queued for any zone, west", "ubuntu", "queued, pinned", "arch", "unknown, pinned"} {
-		if !strings.Contains(out, want) {
-			t.Errorf("%q is missing: %s", want, out)
+	code, out, errs := runCommand("cache", "list", "--set", "registry.url="+url, "--set", "data_dir="+t.TempDir(), "--set", "listen.ops=127.0.0.1:1")
+	for _, want := range []string{"debian", "queued for east, west", "queued for any zone, west", "ubuntu", "queued, pinned", "arch", "not cached, pinned"} {
+		if code != 0 || !strings.Contains(out, want) {
+			t.Errorf("%q is missing: %d %s%s", want, code, out, errs)
 		}
-	}
-	if code == 0 || !strings.Contains(errs, "the list lacks the images in the caches: no node answers at listen.ops") {
-		t.Errorf("%d %s", code, errs)
 	}
 }
 
@@ -56,7 +53,7 @@ func TestCommandsReadCachesWithClientCertificate(t *testing.T) {
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	must(t, err)
 	n := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.WriteString(w, map[string]string{"/cache/unused": "2", "/cache/images": `[{"id":"x"}]`}[r.URL.Path])
+		_, _ = io.WriteString(w, map[string]string{"/cache/images": `[{"id":"x"}]`}[r.URL.Path])
 	}))
 	n.TLS = &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAnyClientCert}
 	n.StartTLS()
@@ -66,15 +63,10 @@ func TestCommandsReadCachesWithClientCertificate(t *testing.T) {
 	sets := []string{"--set", "data_dir=" + t.TempDir(), "--set", "listen.ops=" + n.Listener.Addr().String(), "--set", "listen.ops_tls.cert=" + cert, "--set", "listen.ops_tls.key=" + key, "--set", "listen.ops_tls.client_ca=" + cert}
 	files := []string{"--cacert", cert, "--client-cert", cert, "--client-key", key}
 
-	check := append([]string{"db", "check", "--set", "registry.url=" + url}, sets...)
-	if _, out, errs := runCommand(check...); !strings.Contains(out, "caches skipped: this node requires a client certificate") {
-		t.Error(out, errs)
-	}
-	if code, out, errs := runCommand(append(check, files...)...); code != 1 || !strings.Contains(out, "cached data of 2 deleted images") {
-		t.Error(code, out, errs)
-	}
-	if code, out, errs := runCommand(append([]string{"cache", "remove", "--all", "--set", "registry.url=" + url}, sets...)...); code != 0 {
-		t.Error("a command for the database needs the certificate:", out, errs)
+	for _, command := range []string{"db check", "cache list", "cache prune", "cache remove --all"} {
+		if code, out, errs := runCommand(slices.Concat(strings.Fields(command), []string{"--set", "registry.url=" + url}, sets)...); code != 0 {
+			t.Error(command, "needs the certificate, although it has the database:", out, errs)
+		}
 	}
 	list := slices.Concat([]string{"cache", "list", "--set", "registry.url=http://127.0.0.1:1"}, sets, files)
 	if code, out, errs := runCommand(list...); code != 0 || !strings.Contains(out, "x") {

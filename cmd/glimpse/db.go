@@ -183,7 +183,7 @@ func (f configFlags) load() (config.Config, error) {
 }
 
 type dbCheck struct {
-	opsFlags
+	configFlags
 	DeleteUnused bool `help:"Delete objects that no image uses, if this cluster has certainly written them."`
 }
 
@@ -192,19 +192,11 @@ const maxProblems = 100
 
 // Run prints the problems. It returns an error if there are any.
 func (c dbCheck) Run(ctx context.Context, out io.Writer) error {
-	at, atErr := c.newClient() // before withStores, because the user of the node may not read the key of the client
-	countUnusedCached := func(ctx context.Context, age time.Duration) (int, error) {
-		if atErr != nil {
-			return 0, atErr
-		}
-		defer at.Close()
-		return at.CountUnusedCached(ctx, age)
-	}
 	return c.withStores(ctx, func(ctx context.Context, w *node.StoreAdmin) error {
 		t := newTable(out, "problem", "where", "image", "action")
 		type kind struct{ what, where, action string }
 		similar, total := map[kind]int{}, 0
-		result, err := w.CheckConsistency(ctx, c.DeleteUnused, countUnusedCached, func(p consistency.Problem) {
+		result, err := w.CheckConsistency(ctx, c.DeleteUnused, func(p consistency.Problem) {
 			k := kind{p.What, p.Where, p.Action}
 			similar[k]++
 			total++
@@ -225,9 +217,6 @@ func (c dbCheck) Run(ctx context.Context, out io.Writer) error {
 			fmt.Fprintf(out, ", %d locations skipped because this node can't list their store", result.Skipped)
 		}
 		fmt.Fprintln(out)
-		if result.CachesErr != nil {
-			fmt.Fprintln(out, "caches skipped:", result.CachesErr)
-		}
 		if total > 0 {
 			err = errors.Join(fmt.Errorf("the database disagrees with the stores or the caches: %s", pluralize(total, "problem")), err)
 		}

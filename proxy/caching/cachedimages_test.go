@@ -331,13 +331,13 @@ func TestAnswersOfOtherVersionsAreIgnored(t *testing.T) {
 	n1, cache := c.add("1")
 	id := c.newImage()
 	cache.objects[chunk.Object{Key: "k", Size: 5, Ref: id + "/1"}] = []int{0}
-	for b, earlier := range map[string]bool{
-		`{"version": "0.2.0", "cache": {}}`: true, `[]`: false,
-		`{"objects": [{"key": "k", "count": -1}]}`: false, `{"objects": [{"key": "k", "count": 9, "extents": "/w=="}]}`: false, `{"objects": [], "more": true}`: false,
+	for _, b := range []string{
+		`{"version": "0.2.0", "cache": {}}`, `[]`, `{"objects": [], "more": true}`,
+		`{"objects": [{"key": "k", "count": -1}]}`, `{"objects": [{"key": "k", "count": 9, "extents": "/w=="}]}`,
 	} {
 		c.nodes["2"] = func(context.Context, []byte) ([]byte, error) { return []byte(b), nil }
-		if list, found, err := n1.findCached(t.Context(), ""); err != nil || len(list) != 1 || found != earlier {
-			t.Errorf("%s: %+v, %v, %v", b, list, found, err)
+		if list, err := n1.CachedImages(t.Context(), ""); err != nil || len(list) != 1 {
+			t.Errorf("%s: %+v, %v", b, list, err)
 		}
 	}
 }

@@ -2,7 +2,8 @@
 // nodes. It has four tasks:
 //
 //   - It tells other nodes which objects this node has cached. The node that answers a request
-//     asks all others, and combines their answers into a list of cached images.
+//     asks all others, and combines their answers into a list of cached images. Only for readers
+//     that can't call all nodes, the lists also go through the registry; see savedlists.go.
 //   - It removes images from the cache of this node when the API has requested it.
 //   - It reads queued images through the cache, so that the owners of their extents get them.
 //   - It makes the cache retain the extents of pinned images that this node owns.
@@ -14,8 +15,7 @@
 //     in the meantime.
 //
 //   - An image stays in the queue until its data is in the list of cached images, or until
-//     several attempts have failed. Nodes of 6a90564 don't list their data, so the end of the
-//     read is enough while one of them runs.
+//     several attempts have failed.
 //
 //   - The numbers of reads and the times of the last reads survive an outage of the database and a
 //     restart. A crash of the node loses at most the last minute.

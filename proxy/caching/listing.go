@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/registry"
 	"glimpse/registry/pause"
 
 	"github.com/go-json-experiment/json"
@@ -30,23 +31,11 @@ type question struct {
 
 // answer is a page of the cached objects of a node, in the order of their keys.
 type answer struct {
-	Node     string         `json:"node"`     // its name
-	API      string         `json:"api"`      // address of its Image API, host:port
-	Removals int64          `json:"removals"` // number of the last removal that it has carried out
-	Objects  []cachedObject `json:"objects"`
-	More     bool           `json:"more"`
-}
-
-// cachedObject describes the part of an object that a node has.
-type cachedObject struct {
-	Key      string    `json:"key"`
-	Images   []string  `json:"images"`  // ids of the images for which the node has cached it
-	Size     int64     `json:"size"`    // of the whole object, in bytes
-	Extents  []byte    `json:"extents"` // bitmap of the extents that are complete on this node, lowest bit first
-	Count    int       `json:"count"`   // number of extents of the whole object
-	Hits     int64     `json:"hits"`    // reads by clients of this node
-	LastRead time.Time `json:"last_read"`
-	CachedAt time.Time `json:"cached_at"`
+	Node     string                  `json:"node"`     // its name
+	API      string                  `json:"api"`      // address of its Image API, host:port
+	Removals int64                   `json:"removals"` // number of the last removal that it has carried out
+	Objects  []registry.CachedObject `json:"objects"`
+	More     bool                    `json:"more"`
 }
 
 // Answer answers the question of another node.
@@ -71,8 +60,8 @@ func (s *Service) answer(ctx context.Context, q question, most int) (a answer, e
 
 // listObjects describes the objects of which this node has at least one complete extent. most limits their
 // encoded size in bytes.
-func (s *Service) listObjects(ctx context.Context, q question, most int) (list []cachedObject, more bool, err error) {
-	list = []cachedObject{}
+func (s *Service) listObjects(ctx context.Context, q question, most int) (list []registry.CachedObject, more bool, err error) {
+	list = []registry.CachedObject{}
 	found := map[string][]chunk.Object{} // images can share their data
 	for _, o := range s.objects() {
 		if key := string(o.Key); o.ImageID() != "" && key > q.After && (len(q.Names) == 0 || slices.Contains(q.Names, o.ImageID()) || slices.Contains(q.Names, key)) {
@@ -96,10 +85,10 @@ func (s *Service) listObjects(ctx context.Context, q question, most int) (list [
 		}
 		var images []string
 		for _, o := range found[key] {
-			if !slices.Contains(images, o.ImageID()) {
-				images = append(images, o.ImageID())
-			}
+			images = append(images, o.ImageID())
 		}
+		slices.Sort(images)
+		images = slices.Compact(images)
 		size := maxObject + len(key) + 40*len(images) + len(extents)*4/3
 		switch {
 		case size > most && len(list) > 0:
@@ -109,7 +98,7 @@ func (s *Service) listObjects(ctx context.Context, q question, most int) (list [
 		}
 		most -= size
 		r := s.counterOf(o)
-		list = append(list, cachedObject{
+		list = append(list, registry.CachedObject{
 			Key: key, Images: images, Size: o.Size, Extents: extents, Count: count,
 			Hits: r.hits.Load(), LastRead: time.UnixMicro(r.last.Load()), CachedAt: r.cachedAt,
 		})

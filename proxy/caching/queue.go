@@ -164,9 +164,15 @@ func (s *Service) forgetQueued(gone []chunk.Object) {
 // neither in the queue nor in the cache for a moment. An image that doesn't fit in the caches
 // is never listed, so the wait is limited.
 func (s *Service) waitUntilListed(ctx context.Context, j registry.Job) error {
+	strangers, _, err := s.findStrangers(ctx)
+	if len(strangers) > 0 { // their saved lists are up to half a minute old
+		err = s.cfg.Registry.RequestCacheLists(ctx, 0)
+	}
+	if err != nil {
+		return err
+	}
 	for end := time.Now().Add(listingRounds * s.cfg.Interval); time.Now().Before(end); {
-		all, earlier, err := s.findCached(ctx, j.ImageID)
-		if err != nil || len(all) > 0 || earlier {
+		if all, err := s.CachedImages(ctx, j.ImageID); err != nil || len(all) > 0 {
 			return err
 		}
 		if err := s.renewLease(ctx, j); err != nil {

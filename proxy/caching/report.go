@@ -23,16 +23,17 @@ const (
 
 // reports contains what this node has told the registry.
 type reports struct {
-	removals, pins int64 // registry.CacheRemovals.Last and Pins
-	last           time.Time
-	lastPurge      time.Time
+	removals, requests int64                            // registry.CacheRemovals.Last and Reports
+	saved              map[string]registry.CachedObject // its list in the registry, by key
+	last               time.Time
+	lastPurge          time.Time
 }
 
 // report carries out removals, and tells the registry which ones.
 func (s *Service) report(ctx context.Context) (registry.Report, error) {
 	r, err := s.applyRemovals(ctx)
 	requested := periodic.IsRequested(ctx)
-	if err != nil || !requested && r.Last == s.reports.removals && r.Pins == s.reports.pins && time.Since(s.reports.last) < reportInterval {
+	if err != nil || !requested && r.Last == s.reports.removals && r.Reports == s.reports.requests && time.Since(s.reports.last) < reportInterval {
 		return registry.Report{}, err
 	}
 	s.pinsDue.Store(true)
@@ -42,10 +43,10 @@ func (s *Service) report(ctx context.Context) (registry.Report, error) {
 	}
 	s.forgetReads(objects)
 	done := registry.Report{Seen: len(objects)}
-	if err := s.cfg.Registry.ReportCachingNode(ctx, s.node(reportTTL)); err != nil {
+	if err := s.sendReport(ctx, objects); err != nil {
 		return done, err
 	}
-	s.reports.removals, s.reports.pins, s.reports.last = r.Last, r.Pins, time.Now()
+	s.reports.removals, s.reports.requests, s.reports.last = r.Last, r.Reports, time.Now()
 	if requested || time.Since(s.reports.lastPurge) > purgeInterval {
 		s.reports.lastPurge = time.Now()
 		if done.Done, err = s.purge(ctx, objects); err == nil && requested {
@@ -55,8 +56,26 @@ func (s *Service) report(ctx context.Context) (registry.Report, error) {
 	return done, err
 }
 
+// sendReport keeps the list of this node in the registry only while somebody needs it there.
+func (s *Service) sendReport(ctx context.Context, objects []registry.CachedObject) error {
+	strangers, requested, err := s.findStrangers(ctx)
+	if err != nil {
+		return err
+	}
+	n := s.node(reportTTL)
+	if len(strangers) > 0 || requested {
+		n.API = s.cfg.API()
+	} else {
+		objects = nil
+	}
+	if err := s.saveList(ctx, objects); err != nil {
+		return err
+	}
+	return s.cfg.Registry.ReportCachingNode(ctx, n)
+}
+
 // purge removes the data of deleted images from the cache of this node.
-func (s *Service) purge(ctx context.Context, objects []cachedObject) (removed int, err error) {
+func (s *Service) purge(ctx context.Context, objects []registry.CachedObject) (removed int, err error) {
 	refs := map[string][]string{}
 	for _, o := range objects {
 		refs[o.Key] = o.Images

@@ -62,6 +62,7 @@ const (
 
 // Service is the part of the cache API that works in the background of each node.
 type Service struct {
+	Caches
 	cfg      Config
 	removals atomic.Int64 // number of the last removal that this node has carried out
 	reads    sync.Map     // chunk.Key to *readCounter, for the objects that report has found in the cache
@@ -84,7 +85,9 @@ type Service struct {
 func New(c Config) *Service {
 	c.Interval = cmp.Or(c.Interval, defaultInterval)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	s := &Service{cfg: c, queued: map[string]chunk.Object{}, recent: map[string]time.Time{}, reports: reports{lastPurge: time.Now()}}
+	s := &Service{cfg: c, queued: map[string]chunk.Object{}, recent: map[string]time.Time{}}
+	s.Caches = Caches{c.Registry, s.askAll}
+	s.reports = reports{saved: map[string]registry.CachedObject{}, lastPurge: time.Now()}
 	s.pinsDue.Store(true)
 	s.copies.Store(&[]PinnedCopy{})
 	return s
@@ -141,5 +144,5 @@ func (s *Service) close(ctx context.Context) {
 }
 
 func (s *Service) node(ttl time.Duration) registry.CachingNode {
-	return registry.CachingNode{ID: s.cfg.NodeID, API: s.cfg.API(), Removals: s.removals.Load(), TTL: ttl}
+	return registry.CachingNode{ID: s.cfg.NodeID, Removals: s.removals.Load(), TTL: ttl}
 }

@@ -57,9 +57,9 @@ func (s *Service) counterOf(o chunk.Object) *readCounter {
 }
 
 // forgetReads removes the counters of objects that are no longer cached.
-func (s *Service) forgetReads(cached []cachedObject) {
+func (s *Service) forgetReads(cached []registry.CachedObject) {
 	s.reads.Range(func(key, _ any) bool {
-		if _, ok := slices.BinarySearchFunc(cached, string(key.(chunk.Key)), func(o cachedObject, key string) int { return strings.Compare(o.Key, key) }); !ok {
+		if _, ok := slices.BinarySearchFunc(cached, string(key.(chunk.Key)), func(o registry.CachedObject, key string) int { return strings.Compare(o.Key, key) }); !ok {
 			s.reads.Delete(key)
 		}
 		return true

@@ -60,8 +60,6 @@ type Checker struct {
 type Result struct {
 	Locations int // that were checked
 	Skipped   int // locations in stores that this node can't check
-	// CachesErr says why it is not known which deleted images have cached data.
-	CachesErr error
 }
 
 // Run does one check. An error says that a part of it was not possible.
@@ -349,11 +347,11 @@ func (r *run) checkLeftovers(ctx context.Context) error {
 	for _, t := range tables {
 		r.report(Problem{fmt.Sprintf("rows of %d deleted images, locations or uploads", t.Count), t.Table, "", "glimpse service run purger"})
 	}
-	var n int
-	if n, r.result.CachesErr = r.CountUnusedCached(ctx, settled); n > 0 {
+	n, cerr := r.CountUnusedCached(ctx, settled)
+	if n > 0 {
 		r.report(Problem{fmt.Sprintf("cached data of %d deleted images", n), "cache", "", "glimpse cache prune"})
 	}
-	return err
+	return errors.Join(err, cerr)
 }
 
 // locationSet is a set of location ids. Ids are nearly consecutive, so each needs little more than a bit.

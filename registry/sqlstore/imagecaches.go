@@ -30,8 +30,8 @@ func (db *DB) RemoveCachedImages(ctx context.Context, imageIDs ...string) error 
 	})
 }
 
-// announcePins changes the number that all nodes read. Nodes of 6a90564 then also report their caches.
-func (w *writer) announcePins() {
+// requestReports changes the number that all nodes read.
+func (w *writer) requestReports() {
 	w.exec("UPDATE glimpse_cache_counters SET value = value + 1 WHERE name = 'reports'")
 }
 
@@ -43,7 +43,7 @@ func (db *DB) CacheRemovals(ctx context.Context, after int64) (registry.CacheRem
 }
 
 func (db *DB) cacheRemovals(ctx context.Context, after int64) (r registry.CacheRemovals, err error) {
-	err = db.pool.QueryRowContext(ctx, "SELECT a.value, b.value FROM glimpse_cache_counters a, glimpse_cache_counters b WHERE a.name = 'removals' AND b.name = 'reports'").Scan(&r.Last, &r.Pins)
+	err = db.pool.QueryRowContext(ctx, "SELECT a.value, b.value FROM glimpse_cache_counters a, glimpse_cache_counters b WHERE a.name = 'removals' AND b.name = 'reports'").Scan(&r.Last, &r.Reports)
 	if err != nil || r.Last == after {
 		return r, err
 	}
@@ -86,10 +86,11 @@ func (db *DB) contentKeys(ctx context.Context, imageIDs []string) ([]string, err
 	return queryStrings(ctx, db.pool, "SELECT DISTINCT c.content_key FROM glimpse_content c JOIN image_locations l ON l.id = c.location_id WHERE l.image_id"+inList(imageIDs), appendStrings(nil, imageIDs)...)
 }
 
-// StartCaching also removes the objects that a node of 6a90564 has reported under the same id.
+// StartCaching removes the saved list of a node.
 func (db *DB) StartCaching(ctx context.Context, node string) (removals int64, err error) {
 	err = db.write(ctx, "start caching", func(w *writer) error {
 		w.exec("DELETE FROM glimpse_cached_objects WHERE node = ?", node)
+		w.exec("UPDATE glimpse_caching_nodes SET api = '' WHERE node = ?", node)
 		w.exec(db.dialect.insertIgnore()+" glimpse_caching_nodes (node, api, removals, expires) VALUES (?, '', 0, "+db.dialect.currentTime()+")", node)
 		removals = w.value("SELECT removals FROM glimpse_caching_nodes WHERE node = ?", node).int()
 		return nil

@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 // testImageCaches needs a registry without other caches, because one removal affects all.
 func testImageCaches(t *testing.T, r registry.Registry) {
 	t.Run("removals", func(t *testing.T) { testCacheRemoval(t, r) })
+	t.Run("lists", func(t *testing.T) { testCacheLists(t, r) })
 	t.Run("queue", func(t *testing.T) { testCacheQueue(t, r) })
 	t.Run("queue after a removal", func(t *testing.T) { testCacheQueueAfterRemoval(t, r) })
 	t.Run("queue of zones", func(t *testing.T) { testCacheQueueOfZones(t, r) })
@@ -56,6 +58,46 @@ func testCacheRemoval(t *testing.T, r registry.Registry) {
 	}
 	if n, err := r.StartCaching(t.Context(), "n1"); err != nil || n != next.Last {
 		t.Errorf("after a restart, the last removal is %d, want %d: %v", n, next.Last, err)
+	}
+}
+
+func testCacheLists(t *testing.T, r registry.Registry) {
+	at := time.UnixMicro(1700000000123456)
+	shared := registry.CachedObject{Key: "k", Images: []string{"one", "two"}, Size: 5, Extents: []byte{0xff, 0, 0x80}, Count: 24, Hits: 3, LastRead: at.Add(time.Hour), CachedAt: at}
+	empty := registry.CachedObject{Key: "l", Images: []string{"three"}, Extents: []byte{}, LastRead: at, CachedAt: at}
+	check := func(names []string, want ...registry.CachedObject) {
+		t.Helper()
+		if got, err := r.LoadCacheList(t.Context(), "lister", names); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%q: %+v, %v; want %+v", names, got, err, want)
+		}
+	}
+	must(t, r.SaveCacheList(t.Context(), "another node", []registry.CachedObject{shared}))
+	must(t, r.SaveCacheList(t.Context(), "lister", []registry.CachedObject{empty, shared}))
+	check(nil, shared, empty)
+	check([]string{"k"}, shared)
+	check([]string{"three"}, empty)
+	shared.Images = []string{"two"}
+	must(t, r.SaveCacheList(t.Context(), "lister", []registry.CachedObject{{Key: "l"}, shared}))
+	check(nil, shared)
+
+	reportNode(t, r, "lister", 7, time.Hour)
+	defer reportNode(t, r, "lister", 7, 0)
+	find := func() (registry.CachingNode, bool) {
+		nodes, requested, err := r.CachingNodes(t.Context())
+		must(t, err)
+		return nodes[slices.IndexFunc(nodes, func(n registry.CachingNode) bool { return n.ID == "lister" })], requested
+	}
+	for _, keep := range []time.Duration{0, time.Hour} {
+		must(t, r.RequestCacheLists(t.Context(), keep))
+		if n, requested := find(); requested != (keep > 0) || n.Name != "lister:9292" || n.Removals != 7 || n.AnswersCalls || n.TTL <= 0 || n.TTL > time.Hour {
+			t.Errorf("after a request for %v: %+v, %v", keep, n, requested)
+		}
+	}
+	_, err := r.StartCaching(t.Context(), "lister")
+	must(t, err)
+	check(nil)
+	if n, _ := find(); n.API != "" {
+		t.Errorf("a restarted node seems to have a list: %+v", n)
 	}
 }
 
@@ -173,7 +215,7 @@ func testPinnedImages(t *testing.T, r registry.Registry) {
 	if ids, err := r.QueuedImages(t.Context()); err != nil || !slices.Equal(ids, []string{m.ID, other.ID}) {
 		t.Errorf("queued: %v %v", ids, err)
 	}
-	if after, err := r.CacheRemovals(t.Context(), before.Last); err != nil || after.Pins == before.Pins {
+	if after, err := r.CacheRemovals(t.Context(), before.Last); err != nil || after.Reports == before.Reports {
 		t.Errorf("the nodes don't notice the pins: %+v %v", after, err)
 	}
 	for _, want := range []bool{true, false} {

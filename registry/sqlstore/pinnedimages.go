@@ -25,7 +25,7 @@ func (db *DB) PinImage(ctx context.Context, imageID string) error {
 		}
 		w.exec(db.dialect.insertIgnore()+" glimpse_pinned_images (image_id, added) VALUES (?, "+db.dialect.currentTime()+")", imageID)
 		w.addCacheJobs(imageID, pinDelay, "")
-		w.announcePins()
+		w.requestReports()
 		return nil
 	})
 }
@@ -34,7 +34,7 @@ func (db *DB) PinImage(ctx context.Context, imageID string) error {
 func (db *DB) UnpinImage(ctx context.Context, imageID string) (found bool, err error) {
 	err = db.write(ctx, "unpin image", func(w *writer) error {
 		if found = w.exec("DELETE FROM glimpse_pinned_images WHERE image_id = ?", imageID) > 0; found {
-			w.announcePins()
+			w.requestReports()
 		}
 		return nil
 	})

@@ -142,7 +142,7 @@ func (c *OpsClient) call(ctx context.Context, method, path string, body, into an
 		return err
 	}
 	if resp.StatusCode == http.StatusNotFound && !strings.HasPrefix(path, "/cluster") {
-		return errors.New("the version of the node does not support this command")
+		return errors.New("the version or the kind of the node does not support this command")
 	}
 	if resp.StatusCode == http.StatusNotFound {
 		return errors.New("the node is not part of a cluster: cluster.label is not set in its configuration")

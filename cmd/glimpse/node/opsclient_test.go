@@ -26,7 +26,8 @@ func TestCacheListOfLargeClusterIsComplete(t *testing.T) {
 	n, err := NewOpsClient(c, OpsCredentials{})
 	must(t, err)
 	defer n.Close()
-	if got, err := n.AllCachedImages(t.Context()); err != nil || len(got) != len(all) {
+	var got []registry.CachedImage
+	if err := n.call(t.Context(), http.MethodGet, allCachesPath, nil, &got); err != nil || len(got) != len(all) {
 		t.Errorf("%d images in %d bytes, %v", len(got), len(b), err)
 	}
 }

@@ -106,10 +106,10 @@ func CleanUploads(ctx context.Context, c config.Config) error {
 }
 
 // CheckConsistency compares the database with the stores and the caches; see package consistency.
-func (a *StoreAdmin) CheckConsistency(ctx context.Context, deleteUnused bool, countUnusedCached func(context.Context, time.Duration) (int, error), found func(consistency.Problem)) (consistency.Result, error) {
+func (a *StoreAdmin) CheckConsistency(ctx context.Context, deleteUnused bool, found func(consistency.Problem)) (consistency.Result, error) {
 	c := consistency.Checker{
 		Registry: a.DB, Stores: a.Stores(), NodeID: a.Origin.Reach().Node, IsElsewhere: a.Origin.IsOnOtherNode, DeleteUnused: deleteUnused, Found: found,
-		CountUnusedCached: countUnusedCached,
+		CountUnusedCached: AllCaches{a.node.config, a.DB}.countUnused,
 	}
 	return c.Run(ctx)
 }

@@ -54,11 +54,20 @@ func TestCacheAPIAppliesToAllNodes(t *testing.T) {
 
 	run("queue", id)
 	waitUntil(t, "a cached image", func() bool { return isListed(n2, id) })
-	if list := run("list"); !strings.Contains(list, id) || !strings.Contains(list, "cached") || !strings.Contains(list, "n1") || !strings.Contains(list, "n2") {
-		t.Error(list)
-	}
-	if out := run("prune"); out != "removed the data of 0 deleted images, 0 B\n" {
-		t.Error(out)
+	db := database(t, dsn)
+	for i, machine := range [][]string{n1.Args(), {"--set", "registry.url=" + dsn, "--set", "data_dir=" + t.TempDir(), "--set", "listen.ops=127.0.0.1:1"}} {
+		list := testenv.Run(t, nil, testenv.Binary(t), append([]string{"cache", "list"}, machine...)...)
+		if !strings.Contains(list, id) || !strings.Contains(list, "cached") || !strings.Contains(list, "n1") || !strings.Contains(list, "n2") {
+			t.Error(list)
+		}
+		if out := testenv.Run(t, nil, testenv.Binary(t), append([]string{"cache", "prune"}, machine...)...); out != "removed the data of 0 deleted images, 0 B\n" {
+			t.Error(out)
+		}
+		var rows int
+		must(t, db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM glimpse_cached_objects").Scan(&rows))
+		if rows != 2*i {
+			t.Errorf("%d cached objects in the database after the commands of %d machines without a node", rows, i)
+		}
 	}
 	run("pin", id)
 	if list := run("list"); !strings.Contains(list, "pinned") {

@@ -96,6 +96,9 @@ func (r *upgrade) roll() {
 		if n != r.nodes[2] {
 			r.checkMixedCluster()
 		}
+		if n == r.nodes[0] {
+			r.checkCacheLists()
+		}
 	}
 	for _, n := range r.nodes {
 		r.checkLogs()
@@ -204,6 +207,24 @@ func (r *upgrade) checkMixedCluster() {
 		}
 	}
 	t.Logf("%s: all that holds was looked at in %v", r.mix(), time.Since(begun).Round(time.Millisecond))
+}
+
+// checkCacheLists caches an image in a zone with both versions. Each version lists the parts of the other one.
+func (r *upgrade) checkCacheLists() {
+	t := r.t
+	t.Helper()
+	r.images++
+	w := createWebImage(t, r.nodes[0], r.web, 24<<20+r.images)
+	must(t, w.fetch(r.nodes[0]))
+	for _, n := range r.nodes[:2] {
+		waitUntil(t, "the "+r.version(n)+" node lists the parts of both versions", func() bool {
+			for _, other := range r.nodes[:2] {
+				testenv.Run(t, nil, other.Binary(), append([]string{"service", "run", "cache-reports"}, other.Args()...)...)
+			}
+			_, text := on(t, n.API).text("GET", "/v2/cache/nodes/"+w.id, "")
+			return strings.Contains(text, r.nodes[0].API) && strings.Contains(text, r.nodes[1].API)
+		})
+	}
 }
 
 // checkSingleRead makes all nodes read a new image. The store sends it once.

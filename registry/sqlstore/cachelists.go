@@ -1,0 +1,93 @@
+package sqlstore
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"glimpse/registry"
+)
+
+// listBatch is the number of cached objects in a transaction.
+const listBatch = 100
+
+// CachingNodes recognizes the nodes that answer calls by two rows: only nodes of a cluster send heartbeats, and nodes of
+// 6a90564 don't join glimpse_members.
+func (db *DB) CachingNodes(ctx context.Context) (nodes []registry.CachingNode, requested bool, err error) {
+	defer db.observe("caching nodes")()
+	now := db.dialect.currentTime()
+	nodes, err = queryRows(ctx, db.pool, func(c []cell) (registry.CachingNode, error) {
+		return registry.CachingNode{
+			ID: c[0].String, API: c[1].String, Removals: c[2].int(), TTL: time.Duration(c[3].int()) * time.Microsecond,
+			Name: cmp.Or(c[4].String, c[1].String), AnswersCalls: c[5].bool(),
+		}, nil
+	}, "SELECT n.node, n.api, n.removals, n.expires - ("+now+"), m.name, m.id IS NOT NULL AND n.node IN (SELECT node FROM glimpse_members WHERE since > 0)"+
+		" FROM glimpse_caching_nodes n LEFT JOIN glimpse_nodes m ON m.id = n.node WHERE n.expires > "+now)
+	if err == nil {
+		err = db.pool.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM glimpse_cache_counters WHERE name = 'lists until' AND value > "+now+")").Scan(&requested)
+	}
+	return nodes, requested, db.wrap(ctx, "caching nodes", err)
+}
+
+// RequestCacheLists makes all nodes save their lists now.
+func (db *DB) RequestCacheLists(ctx context.Context, keep time.Duration) error {
+	return db.write(ctx, "request cache lists", func(w *writer) error {
+		w.requestReports()
+		if keep > 0 {
+			w.exec("REPLACE INTO glimpse_cache_counters (name, value) VALUES ('lists until', "+db.dialect.currentTime()+" + ?)", keep.Microseconds())
+		}
+		return nil
+	})
+}
+
+// SaveCacheList writes a row for each image of an object, as nodes of 6a90564 do.
+func (db *DB) SaveCacheList(ctx context.Context, node string, changed []registry.CachedObject) error {
+	for batch := range slices.Chunk(changed, listBatch) {
+		var keys []string
+		var rows []any
+		for _, o := range batch {
+			keys = append(keys, o.Key)
+			for _, id := range o.Images {
+				rows = append(rows, o.Key, node, id, o.Size, append([]byte{}, o.Extents...), o.Count, o.Hits, o.LastRead.UnixMicro(), o.CachedAt.UnixMicro())
+			}
+		}
+		err := db.write(ctx, "save cache list", func(w *writer) error {
+			w.exec("DELETE FROM glimpse_cached_objects WHERE node = ? AND object_key"+inList(keys), appendStrings([]any{node}, keys)...)
+			for values := range slices.Chunk(rows, 9*listBatch) {
+				row := "(" + placeholders(9) + ")"
+				w.exec("INSERT INTO glimpse_cached_objects (object_key, node, image_id, size, extents, extent_count, hits, last_read, cached_at) VALUES "+
+					row+strings.Repeat(", "+row, len(values)/9-1), values...)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// LoadCacheList returns the objects that a node has saved.
+func (db *DB) LoadCacheList(ctx context.Context, node string, names []string) (list []registry.CachedObject, err error) {
+	defer db.observe("load cache list")()
+	where, args := "node = ?", []any{node}
+	if len(names) > 0 {
+		where, args = where+" AND (object_key"+inList(names)+" OR image_id"+inList(names)+")", appendStrings(appendStrings(args, names), names)
+	}
+	for c, err := range readRows(ctx, db.pool, "SELECT object_key, image_id, size, extents, extent_count, hits, last_read, cached_at FROM glimpse_cached_objects WHERE "+where+" ORDER BY object_key, image_id", args...) {
+		if err != nil {
+			return nil, db.wrap(ctx, "load cache list", err)
+		}
+		if len(list) == 0 || list[len(list)-1].Key != c[0].String {
+			list = append(list, registry.CachedObject{
+				Key: c[0].String, Size: c[2].int(), Extents: []byte(c[3].String), Count: int(c[4].int()), Hits: c[5].int(),
+				LastRead: time.UnixMicro(c[6].int()), CachedAt: time.UnixMicro(c[7].int()),
+			})
+		}
+		o := &list[len(list)-1]
+		o.Images = append(o.Images, c[1].String)
+	}
+	return list, nil
+}
