@@ -2,11 +2,12 @@
 //
 // newRouter (routes.go) maps each route to a handler. Before the handler runs, authenticate identifies the caller (package
 // identity). The handler loads the image's record, checks the permission (package policy), and calls the registry for metadata
-// or package operations for image data.
+// or package operations for image data. It returns errors of image.Errorf, and errors.go maps their kinds to statuses. A limit
+// that ends by itself has the kind Unavailable: 503 with Retry-After, and a warning in the log.
 //
 // Where to begin reading:
 //   - downloads: downloadImage. A range request passes from there to operations.Data.Open and the cache.
-//     cluster/routing.Router then selects the node that has the data.
+//     cluster/routing.Router then selects the node that has the data. One glimpse pull sends several range requests in parallel.
 //   - downloads in front of another Image service: downloadFromUpstream.
 //   - uploads: uploadImage. checkUpload refuses invalid uploads before the client sends the body.
 //   - image import: importImage. Package importing does the work in a task.

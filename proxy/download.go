@@ -122,6 +122,9 @@ func (r *request) hasHeader(name string) bool { return r.http.Request.Header.Pee
 
 // streamRange opens the range in the cache and makes it the response body. fasthttp sends
 // the body after the handler has returned, so the body has a context of its own.
+//
+// Files and raw disks pass through here, also in front of a Glance. The blocks for hypervisors (getBlocks) and forwarded
+// requests don't.
 func (r *request) streamRange(m image.Image, d content, part byteRange) error {
 	ctx, cancel := context.WithCancel(r.traceCtx)
 	b, err := d.Open(ctx, part.off, part.n)

@@ -112,6 +112,21 @@ func (f *File) Open(ctx context.Context, _ string, common CommonConfig) (backend
 	return file.Open(ctx, c)
 }
 
+// Check returns nil: a store opens even if its folders are unusable, and waits for them.
+func (f *File) Check(CommonConfig) error { return nil }
+
+// CheckFolders returns an error if this process can't use the folders now.
+func (f *File) CheckFolders(readOnly bool) error {
+	var errs []error
+	for _, p := range f.Paths {
+		errs = append(errs, file.CheckFolderAccess(p.Path, !readOnly))
+	}
+	return errors.Join(errs...)
+}
+
+// IsNodeLocal reports whether each node has its own folders.
+func (f *File) IsNodeLocal() bool { return !f.Shared }
+
 // Properties returns the same properties as Glance for a file store.
 func (f *File) Properties() map[string]any {
 	p := map[string]any{"chunk_size": 65536, "thin_provisioning": f.ThinProvisioning}

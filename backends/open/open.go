@@ -4,7 +4,6 @@ package open
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -13,7 +12,6 @@ import (
 	"time"
 
 	"glimpse/backends"
-	"glimpse/backends/file"
 	"glimpse/registry/settings"
 )
 
@@ -63,9 +61,13 @@ func (c CommonConfig) roundPartSize(size Size, least int64) int64 {
 	return n
 }
 
-// Driver contains the keys that only one type of store has.
+// Driver contains the keys that only one type of store has. Some drivers need further methods:
+//
+//	IsNodeLocal() bool          if each node has its own data, as in a local folder
+//	Check(CommonConfig) error   if Open writes something or contacts a server: serve --check calls it instead of Open
+//	Owns, Metadata              for stores of Glance; see these methods of Config
 type Driver interface {
-	// Resolve returns an error if the configuration is invalid. The paths of files are already absolute.
+	// Resolve returns an error if the configuration is invalid. Paths with the tag is:"file" or is:"data" are already resolved.
 	Resolve(d Dirs) error
 	// Open opens the store.
 	Open(ctx context.Context, id string, c CommonConfig) (backends.Store, error)
@@ -126,8 +128,8 @@ func UserSchemes(kind string) []string { return storeTypes[kind].userSchemes }
 
 // IsNodeLocal reports whether only this node can read the images of the store.
 func (c Config) IsNodeLocal() bool {
-	f, ok := c.Driver.(*File)
-	return ok && !f.Shared
+	d, ok := c.Driver.(interface{ IsNodeLocal() bool })
+	return ok && d.IsNodeLocal()
 }
 
 // Decode decodes the configuration of a store. The error lists all invalid keys.
@@ -202,16 +204,4 @@ func Check(ctx context.Context, id string, c Config) (partSize int64, err error)
 		return 0, fmt.Errorf("stores.%s: %w", id, err)
 	}
 	return s.Caps().PartSize, s.Close()
-}
-
-// Check returns nil: a store opens even if its folders are unusable, and waits for them.
-func (f *File) Check(CommonConfig) error { return nil }
-
-// CheckFolders returns an error if this process can't use the folders now.
-func (f *File) CheckFolders(readOnly bool) error {
-	var errs []error
-	for _, p := range f.Paths {
-		errs = append(errs, file.CheckFolderAccess(p.Path, !readOnly))
-	}
-	return errors.Join(errs...)
 }

@@ -127,7 +127,7 @@ func broken(p pkg) (found []string) {
 	path := strings.TrimPrefix(p.ImportPath, module)
 	rules, known := rule(path)
 	if !known {
-		found = append(found, path+" has no entry in the table allowed")
+		found = append(found, path+" has no entry in the table allowed in cmd/archtest/arch_test.go")
 	}
 	if p.Doc == "" {
 		found = append(found, path+" has no package comment")
@@ -137,7 +137,7 @@ func broken(p pkg) (found []string) {
 		switch {
 		case slices.Contains(everywhere, own):
 		case isOwn && !slices.ContainsFunc(rules, func(r string) bool { return matches(r, own) }):
-			found = append(found, path+" imports "+own+", which its entry in the table allowed lacks")
+			found = append(found, path+" may not import "+own+". If it should, add the import to the table allowed in cmd/archtest/arch_test.go")
 		case !isOwn && strings.Contains(strings.Split(imp, "/")[0], ".") && slices.Contains(standard, path):
 			found = append(found, path+" imports "+imp+", but may import only the standard library")
 		case imp == "github.com/valyala/fasthttp" && path != "proxy" && !strings.HasPrefix(path, "cmd/"):

@@ -74,7 +74,7 @@ func TestDocumentationHasAllStoreTypes(t *testing.T) {
 	}
 	for _, kind := range open.Types() {
 		if !slices.ContainsFunc(storeExamples, func(s storeExample) bool { return s.kind == kind }) {
-			t.Errorf("the store type %s has no example: add it to storeExamples in this file, and run go test ./cmd/glimpse/config -update", kind)
+			t.Errorf("the store type %s has no example: add it to storeExamples in cmd/glimpse/config/docs_test.go, and run go test ./cmd/glimpse/config -update", kind)
 		}
 		if !strings.Contains(string(page), "\n| `"+kind+"` | ") {
 			t.Errorf("the first table of docs/stores.md lacks the store type %s", kind)

@@ -139,6 +139,9 @@ func (c *Config) validateStores(bad func(key, format string, args ...any)) (errs
 			continue
 		}
 		readOnly[id] = s.ReadOnly || s.Type == "http"
+		if s.IsNodeLocal() && c.Node.Role == "client" {
+			bad("stores."+id, "other nodes can't read a private folder of a client node; set shared: true if all nodes mount this folder")
+		}
 	}
 	_, known := c.Stores[c.DefaultStore]
 	switch {
@@ -180,11 +183,6 @@ func (c *Config) validateCluster(bad func(key, format string, args ...any)) {
 	}
 	if !IsLoopback(c.Listen.Gossip) && c.Cluster.KeyringFile == "" {
 		bad("listen.gossip", "an address other than loopback requires cluster.keyring_file")
-	}
-	for id, keys := range c.Stores {
-		if keys["type"] == "file" && fmt.Sprint(keys["shared"]) != "true" && c.Node.Role == "client" {
-			bad("stores."+id, "other nodes can't read a private folder of a client node; set shared: true if all nodes mount this folder")
-		}
 	}
 	if _, ok := sqlstore.SQLitePath(c.Registry.URL.Reveal()); ok && c.Registry.Upstream == "" {
 		bad("registry.url", "a cluster requires MySQL or MariaDB; SQLite works only for a single node")

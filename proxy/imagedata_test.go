@@ -263,19 +263,6 @@ func (n *node) sendRaw(text string) (net.Conn, *bufio.Reader) {
 	return c, bufio.NewReader(c)
 }
 
-// beginDownload returns a download that does not end before the test reads its body, if the image has 16 MiB.
-func (n *node) beginDownload(token, id string, headers ...string) *http.Response {
-	n.t.Helper()
-	c, r := n.sendRaw("")
-	must(n.t, c.(*net.TCPConn).SetReadBuffer(64<<10)) // otherwise the kernel may buffer the whole image
-	_, err := io.WriteString(c, formatRequest("GET", "/v2/images/"+id+"/file", token, headers...))
-	must(n.t, err)
-	resp, err := http.ReadResponse(r, nil)
-	must(n.t, err)
-	n.t.Cleanup(func() { resp.Body.Close() })
-	return resp
-}
-
 func readResponse(t *testing.T, r *bufio.Reader) response {
 	t.Helper()
 	resp, err := http.ReadResponse(r, nil)
