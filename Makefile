@@ -130,7 +130,7 @@ fmt: go ## format all Go files
 
 lint: go ## golangci-lint with the linters of .golangci.yml
 	@$(TOOLS) golangci-lint run ./...
-	@[ -z "$(CEPH_TAGS)" ] || CGO_ENABLED=1 $(TOOLS) golangci-lint run --build-tags "$(CEPH_TAGS)" ./backends/rbd ./backends/open
+	@[ -z "$(CEPH_TAGS)" ] || CGO_ENABLED=1 "$$($(TOOLS) -n golangci-lint)" run --build-tags "$(CEPH_TAGS)" ./backends/rbd ./backends/open
 
 clean: ## remove what was built
 	@rm -rf bin
