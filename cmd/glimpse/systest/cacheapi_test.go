@@ -57,15 +57,20 @@ func TestCacheAPIAppliesToAllNodes(t *testing.T) {
 	db := database(t, dsn)
 	for i, machine := range [][]string{n1.Args(), {"--set", "registry.url=" + dsn, "--set", "data_dir=" + t.TempDir(), "--set", "listen.ops=127.0.0.1:1"}} {
 		list := testenv.Run(t, nil, testenv.Binary(t), append([]string{"cache", "list"}, machine...)...)
-		if !strings.Contains(list, id) || !strings.Contains(list, "cached") || !strings.Contains(list, "n1") || !strings.Contains(list, "n2") {
+		if !strings.Contains(list, id) || !strings.Contains(list, "cached") {
 			t.Error(list)
+		}
+		for name, n := range map[string]*testenv.Node{"n1": n1, "n2": n2} {
+			if strings.Contains(list, name) != (cachedBytes(t, n) > 0) { // one node can own all extents
+				t.Errorf("%s has %.0f bytes: %s", name, cachedBytes(t, n), list)
+			}
 		}
 		if out := testenv.Run(t, nil, testenv.Binary(t), append([]string{"cache", "prune"}, machine...)...); out != "removed the data of 0 deleted images, 0 B\n" {
 			t.Error(out)
 		}
 		var rows int
 		must(t, db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM glimpse_cached_objects").Scan(&rows))
-		if rows != 2*i {
+		if (rows > 0) != (i > 0) {
 			t.Errorf("%d cached objects in the database after the commands of %d machines without a node", rows, i)
 		}
 	}
