@@ -62,7 +62,7 @@ type Caps struct {
 	UnknownSize bool  // Create accepts the size -1
 	Validators  bool  // Stat returns a validator, and Open checks it
 	NoReplace   bool  // Commit never replaces an existing object
-	Pending     bool  // Pending lists unfinished uploads. Without it, nothing removes what a crash leaves in the store
+	Pending     bool  // Pending lists unfinished uploads. Without it, the data of uploads stays in the store after a crash
 	InUse       bool  // Delete can return ErrInUse, and the store is an InUseChecker
 	PartSize    int64 // size of the first part of a PartWriter; 0: Create returns no PartWriter
 }

@@ -49,7 +49,7 @@ type CachingNode struct {
 
 	// Only CachingNodes sets these fields.
 	Name         string // for operators
-	AnswersCalls bool   // the node is part of a cluster, and tells the other nodes what it has cached
+	AnswersCalls bool   // the node is part of a cluster, and lists its cached objects for the other nodes
 }
 
 // CachedImage is an image with all data in the caches of the live nodes.

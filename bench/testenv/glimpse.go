@@ -9,8 +9,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-
-	"glimpse/bench/testenv/overlay"
 )
 
 // Binary returns the path of the glimpse binary.
@@ -34,25 +32,6 @@ func buildNode(env string, args ...string) (string, error) {
 		return "", fmt.Errorf("go build: %w: %s", err, out)
 	}
 	return bin, nil
-}
-
-// BuildChanged builds a binary from changed source files, for example to simulate another
-// version.
-func BuildChanged(changes ...overlay.Change) (string, error) {
-	mod, err := exec.Command("go", "env", "GOMOD").Output()
-	if err != nil {
-		return "", fmt.Errorf("go env: %w", err)
-	}
-	dir, err := os.MkdirTemp("", "glimpse-changed-")
-	if err != nil {
-		return "", err
-	}
-	defer os.RemoveAll(dir)
-	file, err := overlay.Write(dir, filepath.Dir(strings.TrimSpace(string(mod))), changes...)
-	if err != nil {
-		return "", err
-	}
-	return buildNode("CGO_ENABLED=0", "-overlay="+file)
 }
 
 // Node is a Glimpse node with its own data folder.

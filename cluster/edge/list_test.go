@@ -91,9 +91,12 @@ func TestInvalidListsAreRejected(t *testing.T) {
 	if _, err := decodeList([]byte("[1")); !errors.Is(err, errInvalidList) {
 		t.Error(err)
 	}
-	// A node with an unknown state of a later version owns nothing.
-	b, _ := json.Marshal(with(func(e *listedNode) { e.State = 77 }))
-	if list, err := decodeList(b); err != nil || list.Edge[1].State != placement.Draining {
-		t.Errorf("%v %+v", err, list.Edge[1])
+}
+
+// Unknown fields are ignored, and a node with an unknown state owns nothing.
+func TestListOfLaterVersionIsDecoded(t *testing.T) {
+	list, err := decodeList([]byte(`{"later": 1, "edge": [{"id": "e", "state": 77, "later": [true]}]}`))
+	if err != nil || len(list.Edge) != 1 || list.Edge[0].ID != "e" || list.Edge[0].State != placement.Draining {
+		t.Errorf("%+v, %v", list, err)
 	}
 }

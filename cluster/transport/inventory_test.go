@@ -95,6 +95,24 @@ func TestInventoryIsTransferred(t *testing.T) {
 	}
 }
 
+func TestFieldsOfLaterVersionAreIgnored(t *testing.T) {
+	const object = `{"later": {"": 1}, "key": "cTox", "size": 5}`
+	want := chunk.Object{Key: "q:1", Size: 5}
+	if o, err := transport.DecodeObject([]byte(object)); err != nil || o != want {
+		t.Errorf("object: %+v, %v", o, err)
+	}
+	if m, err := transport.DecodeMessage([]byte(`{"later": [""], "object": ` + object + `}`)); err != nil || m.Object != want {
+		t.Errorf("message: %+v, %v", m, err)
+	}
+	page := `{"later": true, "holdings": [{"later": 1, "runs": [[0, 1]], "object": ` + object + `}]}`
+	if p, err := transport.DecodePage([]byte(page), newInventoryRequest()); err != nil || len(p.Objects) != 1 || p.Objects[0].Object != want {
+		t.Errorf("page: %+v, %v", p, err)
+	}
+	if s, err := transport.DecodeTransferStats([]byte(`{"later": 1, "Bytes": 5}`)); err != nil || s.Bytes != 5 {
+		t.Errorf("statistics: %+v, %v", s, err)
+	}
+}
+
 func TestReportAnswersQuestion(t *testing.T) {
 	report := func(_ context.Context, question []byte) ([]byte, error) {
 		return append([]byte("about "), question...), nil

@@ -15,8 +15,7 @@ import (
 var allowed = map[string][]string{
 	"cmd/...":                  {"..."},
 	"bench":                    {"bench/testenv", "bench/sim", "cachestore/blake3", "cmd/glimpse/client/..."},
-	"bench/testenv":            {"bench/testenv/overlay"},
-	"bench/testenv/overlay":    {},
+	"bench/testenv":            {},
 	"bench/testenv/browser":    {"bench/testenv"},
 	"bench/sim":                {"cachestore", "cachestore/evict"},
 	"proxy":                    {"proxy/upstream", "proxy/notifications", "proxy/importing", "proxy/operations", "proxy/quota", "proxy/origin", "proxy/identity", "proxy/policy", "proxy/metadefs", "proxy/imageschema", "proxy/view", "proxy/jsonpatch", "proxy/rawdisk", "registry", "registry/image", "cachestore/chunk"},

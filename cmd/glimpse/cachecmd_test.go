@@ -18,7 +18,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// Without a running node, the list has only what is in the database.
+// Without a running node, the list has only the queued and the pinned images.
 func TestCacheListNamesQueuedImagesAndZones(t *testing.T) {
 	url := "sqlite:" + filepath.Join(sqltest.MemoryDir(t), "registry.db")
 	must(t, sqltest.CreateDatabase(strings.TrimPrefix(url, "sqlite:")))

@@ -16,6 +16,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -33,8 +34,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"glimpse/bench/testenv/overlay"
 )
 
 func main() {
@@ -106,6 +105,17 @@ func run(ctx context.Context, out io.Writer, patterns []string, within time.Dura
 	return nil
 }
 
+// writeOverlay returns a file in dir for the option -overlay of go build. The build then uses text instead of the source file.
+func writeOverlay(dir, file, text string) (string, error) {
+	source, err := filepath.Abs(file)
+	if err != nil {
+		return "", err
+	}
+	changed, overlay := filepath.Join(dir, "changed.go"), filepath.Join(dir, "overlay.json")
+	b, err := json.Marshal(map[string]any{"Replace": map[string]string{source: changed}})
+	return overlay, errors.Join(err, os.WriteFile(changed, []byte(text), 0o600), os.WriteFile(overlay, b, 0o600))
+}
+
 // run runs the test with the changed code. It returns an error unless the test fails.
 func (m mutation) run(ctx context.Context, dir string) error {
 	src, err := os.ReadFile(m.file)
@@ -113,7 +123,7 @@ func (m mutation) run(ctx context.Context, dir string) error {
 		return err
 	}
 	changed := string(src[:m.start]) + m.newText + string(src[m.end:])
-	file, err := overlay.WriteFiles(dir, ".", map[string]string{m.file: changed})
+	file, err := writeOverlay(dir, m.file, changed)
 	if err != nil {
 		return err
 	}

@@ -341,3 +341,16 @@ func TestAnswersOfOtherVersionsAreIgnored(t *testing.T) {
 		}
 	}
 }
+
+func TestListOfLaterVersionIsRead(t *testing.T) {
+	c := newTestCluster(t)
+	n1, _ := c.add("1")
+	id := c.newImage()
+	c.nodes["2"] = func(ctx context.Context, _ []byte) ([]byte, error) {
+		_, err := n1.Answer(ctx, []byte(`{"later": 1}`))
+		return fmt.Appendf(nil, `{"later": 1, "objects": [{"later": 1, "key": "k", "images": [%q], "count": 1, "extents": "AQ=="}]}`, id), err
+	}
+	if ids := cachedIDs(t, n1); !slices.Equal(ids, []string{id}) {
+		t.Errorf("cached: %v", ids)
+	}
+}

@@ -91,7 +91,7 @@ func TestCommandWithoutNodeGetsCurrentList(t *testing.T) {
 	})
 }
 
-// lostAnswers is a database that saves lists, but whose answers don't arrive.
+// lostAnswers is a database that saves lists, and then returns an error.
 type lostAnswers struct{ Registry }
 
 func (r lostAnswers) SaveCacheList(ctx context.Context, node string, changed []registry.CachedObject) error {

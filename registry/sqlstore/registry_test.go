@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,15 +35,31 @@ func TestConformance(t *testing.T) {
 			})
 		})
 	}
-	// Nothing depends on how URLs are stored. Every write ends the endless lease of a cached record.
+	// Nothing depends on how URLs are stored, or on what a later version has added to the schema. Every write ends the endless lease of a cached record.
 	t.Run("encrypted and cached", func(t *testing.T) {
 		testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
 			db := openSyncedDB(t, Config{URL: engines["sqlite"](t), UploadLease: lease, EventTargets: eventTargets, EncryptionKey: key})
+			addLaterSchema(t, db)
 			records := registry.NewRecordCache(db, registry.RecordCacheConfig{MaxStaleness: time.Hour, OutageGrace: time.Hour})
 			t.Cleanup(records.Close)
 			return cachedRegistry{records.WithInvalidation(db), records}
 		})
 	})
+}
+
+// addLaterSchema does what a later version may do: it adds a migration, a table, and a column to each table of Glimpse.
+func addLaterSchema(t *testing.T, db *DB) {
+	t.Helper()
+	tables, err := db.listTables(t.Context(), db.pool)
+	must(t, err)
+	steps := []string{"CREATE TABLE glimpse_later (id int PRIMARY KEY)", "INSERT INTO " + versionTable + " (version_id, is_applied) VALUES (10000, 1)"}
+	for _, table := range tables {
+		if strings.HasPrefix(table, tablePrefix) {
+			steps = append(steps, "ALTER TABLE "+table+" ADD COLUMN later int")
+		}
+	}
+	must(t, runStatements(t.Context(), db.pool, steps))
+	must(t, db.Sync(t.Context()))
 }
 
 // cachedRegistry reads records through a RecordCache.

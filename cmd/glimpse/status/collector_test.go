@@ -127,6 +127,12 @@ func TestEncodedReportFitsIntoAnswer(t *testing.T) {
 	}
 }
 
+func TestReportOfLaterVersionIsDecoded(t *testing.T) {
+	if r, err := Decode([]byte(`{"later": [1], "version": "9.0"}`)); err != nil || r.Version != "9.0" {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
+
 func TestFetchErrorIsNoAnswer(t *testing.T) {
 	c := newTestCollector(func(context.Context, string) (NodeReport, error) { return NodeReport{}, errors.New("refused") }, "b")
 	defer c.Close()

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -18,22 +18,17 @@ import (
 )
 
 // A cluster is upgraded node by node while clients use it, and returned: from the latest release to
-// this version, and from this version to a possible next one. No request fails. With every
-// combination of versions, the store is read once, writes are visible on all nodes
-// immediately, and no node reports invalid messages. The same is true with an edge zone.
+// this version. No request fails. With every combination of versions, the store is read once, writes are
+// visible on all nodes immediately, and no node reports invalid messages. The same is true with an edge zone.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	t.Run("from the latest release", func(t *testing.T) {
 		t.Parallel()
-		newUpgrade(t, testenv.BuildRelease(t, latestRelease).Binary, testenv.Binary(t), false).roll()
-	})
-	t.Run("to the next version", func(t *testing.T) {
-		t.Parallel()
-		newUpgrade(t, testenv.Binary(t), buildNextVersion(t), true).roll()
+		newUpgrade(t).roll()
 	})
 	t.Run("an edge zone", func(t *testing.T) {
 		t.Parallel()
-		r := newUpgrade(t, testenv.Binary(t), buildNextVersion(t), true)
+		r := newUpgrade(t)
 		r.start(r.old, "node.zone=a")
 		r.start(r.new, "node.zone=a")
 		r.start(r.new, "node.zone=b", "cluster.edge=true", "cluster.join=[]")
@@ -43,33 +38,25 @@ func TestRollingUpgrade(t *testing.T) {
 	})
 }
 
-func buildNextVersion(t *testing.T) string {
-	t.Helper()
-	bin, err := nextVersion()
-	must(t, err)
-	return bin
-}
-
 // upgrade is a cluster of three nodes in two zones.
 type upgrade struct {
 	*scalingCluster
 	old, new string // programs of both versions
-	next     bool   // new is the version of buildNextVersion
 	newer    map[*testenv.Node]bool
 	mark     map[*testenv.Node]int // position of the last start in the log of each node
 	web      *testenv.Web
 
-	images  int     // number of images on the web server
-	moved   float64 // bytes that other nodes have sent to starting nodes
-	strange bool    // the older version has seen an unknown state
+	images int     // number of images on the web server
+	moved  float64 // bytes that other nodes have sent to starting nodes
 }
 
-func newUpgrade(t *testing.T, older, newer string, next bool) *upgrade {
+func newUpgrade(t *testing.T) *upgrade {
 	t.Helper()
+	older, newer := testenv.BuildRelease(t, latestRelease).Binary, testenv.Binary(t)
 	s := &scalingCluster{t: t, dsn: testenv.MariaDB(t), images: t.TempDir()}
 	smallExtents(t, older, s.dsn)
 	return &upgrade{
-		scalingCluster: s, old: older, new: newer, next: next, web: testenv.Nginx(t, ""),
+		scalingCluster: s, old: older, new: newer, web: testenv.Nginx(t, ""),
 		newer: map[*testenv.Node]bool{}, mark: map[*testenv.Node]int{},
 	}
 }
@@ -111,8 +98,8 @@ func (r *upgrade) roll() {
 		t.Error("no client sent a request: the test proves nothing")
 	}
 	r.checkLogs()
-	if r.moved == 0 || r.next && !r.strange {
-		t.Errorf("%.0f bytes were handed over, and that a state was seen as draining which only the newer version knows is %v: the test proves nothing", r.moved, r.strange)
+	if r.moved == 0 {
+		t.Error("no data was handed over: the test proves nothing")
 	}
 }
 
@@ -128,13 +115,8 @@ func (r *upgrade) replaceNode(n *testenv.Node, bin string) {
 	must(t, w.fetch(rest[0])) // the node takes over its part of this image when it returns
 	n.SetBinary(bin)
 	r.mark[n], r.newer[n] = len(n.Log()), bin == r.new
-	by := rest[len(rest)-1]
-	states := r.watch(by)
 	n.Start()
 	waitUntilReady(t, r.nodes...)
-	seen := states()
-	t.Logf("started as %s; one that is %s saw it %v", r.version(n), r.version(by), slices.Sorted(maps.Keys(seen)))
-	r.strange = r.strange || r.newer[n] && !r.newer[by] && seen["draining"]
 	r.moved += readMetric(t, n, in)
 }
 
@@ -151,38 +133,6 @@ func (r *upgrade) mix() (s string) {
 		s += r.version(n)[:1]
 	}
 	return s
-}
-
-// watch records the states of a node that another node sees, until end is called.
-func (r *upgrade) watch(by *testenv.Node) (end func() map[string]bool) {
-	known, states := map[string]bool{}, map[string]bool{}
-	for _, n := range readClusterView(r.t, by).Nodes {
-		known[n.ID] = true
-	}
-	done, ended := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(ended)
-		for {
-			select {
-			case <-done:
-				return
-			case <-time.After(20 * time.Millisecond):
-			}
-			var s clusterView
-			if _, b, err := request("GET", "http://"+by.Ops+"/cluster", nil); err == nil && json.Unmarshal(b, &s) == nil {
-				for _, n := range s.Nodes {
-					if !known[n.ID] {
-						states[n.State] = true
-					}
-				}
-			}
-		}
-	}()
-	return func() map[string]bool {
-		close(done)
-		<-ended
-		return states
-	}
 }
 
 // checkMixedCluster runs all checks with the current versions.
@@ -202,27 +152,25 @@ func (r *upgrade) checkMixedCluster() {
 		if strings.Count(out, "ready") != len(r.nodes) || strings.Contains(out, "?") {
 			t.Errorf("%s: cluster status of node %d:\n%s", r.mix(), i+1, out)
 		}
-		if r.next && r.newer[n] && !strings.Contains(n.Log()[r.mark[n]:], "unknown=true") {
-			t.Error("no request was unknown to the other version: the test proves nothing")
-		}
 	}
 	t.Logf("%s: all that holds was looked at in %v", r.mix(), time.Since(begun).Round(time.Millisecond))
 }
 
-// checkCacheLists caches an image in a zone with both versions. Each version lists the parts of the other one.
+// checkCacheLists uploads images to a node of each version, until the other version lists one in the cache of that node. Other
+// uploads can evict an image.
 func (r *upgrade) checkCacheLists() {
 	t := r.t
 	t.Helper()
-	r.images++
-	w := createWebImage(t, r.nodes[0], r.web, 24<<20+r.images)
-	must(t, w.fetch(r.nodes[0]))
-	for _, n := range r.nodes[:2] {
-		waitUntil(t, "the "+r.version(n)+" node lists the parts of both versions", func() bool {
-			for _, other := range r.nodes[:2] {
-				testenv.Run(t, nil, other.Binary(), append([]string{"service", "run", "cache-reports"}, other.Args()...)...)
-			}
-			_, text := on(t, n.API).text("GET", "/v2/cache/nodes/"+w.id, "")
-			return strings.Contains(text, r.nodes[0].API) && strings.Contains(text, r.nodes[1].API)
+	file := filepath.Join(t.TempDir(), "image")
+	for i, n := range r.nodes[:2] {
+		other := r.nodes[1-i]
+		waitUntil(t, "the "+r.version(other)+" node lists the cache of the "+r.version(n)+" one", func() bool {
+			random(t, file, 1<<20)
+			id := on(t, n.API).create("listed", "raw")
+			on(t, n.API).upload(id, file)
+			testenv.Run(t, nil, n.Binary(), append([]string{"service", "run", "cache-reports"}, n.Args()...)...)
+			_, text := on(t, other.API).text("GET", "/v2/cache/nodes/"+id, "")
+			return strings.Contains(text, n.API)
 		})
 	}
 }
