@@ -29,7 +29,6 @@ func (s *Store) renameObject(from chunk.Key, o chunk.Object, alias bool) {
 	}
 	s.aliases.current.Remove(to)
 	s.forEachLevel(func(l *Level) { l.renameFetches(from, to) })
-	s.manifests.removeObject(from)
 	s.observed.renameObject(from, to)
 	for _, k := range s.memory.chunksOf(from) {
 		s.memory.renameChunk(k, chunkID{to, k.index}, o)
