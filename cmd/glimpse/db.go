@@ -217,6 +217,11 @@ func (c dbCheck) Run(ctx context.Context, out io.Writer) error {
 			fmt.Fprintf(out, ", %d locations skipped because this node can't list their store", result.Skipped)
 		}
 		fmt.Fprintln(out)
+		// This is no problem if other nodes have the stores.
+		missing, merr := w.MissingStores(ctx)
+		if err = errors.Join(err, merr); len(missing) > 0 {
+			fmt.Fprintln(out, "images use stores that are missing in this configuration:", printable(strings.Join(missing, ", ")))
+		}
 		if total > 0 {
 			err = errors.Join(fmt.Errorf("the database disagrees with the stores or the caches: %s", pluralize(total, "problem")), err)
 		}

@@ -5,6 +5,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"glimpse/registry/image"
+	"glimpse/registry/sqlstore"
+	"glimpse/registry/sqlstore/sqltest"
+
+	"github.com/google/uuid"
 )
 
 func TestCommandsWithoutDatabaseCreateNoFile(t *testing.T) {
@@ -32,5 +38,20 @@ func TestCommandsNeedRecordsOfImages(t *testing.T) {
 		if code == 0 || !strings.Contains(errs, "use the commands of that service") {
 			t.Errorf("%s: exit code %d, %s", line, code, errs)
 		}
+	}
+}
+
+func TestCheckNamesMissingStores(t *testing.T) {
+	file := filepath.Join(sqltest.MemoryDir(t), "registry.db")
+	must(t, sqltest.CreateDatabase(file))
+	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: "sqlite:" + file})
+	must(t, err)
+	defer db.Close()
+	at := image.Location{URL: "file:///archive/x", Metadata: map[string]string{"store": "archive"}}
+	_, err = db.Create(t.Context(), image.Image{ID: uuid.NewString(), Status: image.Active, Visibility: image.Private, Locations: []image.Location{at}})
+	must(t, err)
+	code, out, errs := runCommand("db", "check", "--set", "registry.url=sqlite:"+file, "--set", "data_dir="+t.TempDir())
+	if code != 0 || !strings.Contains(out, "stores that are missing in this configuration: archive\n") {
+		t.Error(code, out, errs)
 	}
 }

@@ -114,6 +114,14 @@ func (a *StoreAdmin) CheckConsistency(ctx context.Context, deleteUnused bool, fo
 	return c.Run(ctx)
 }
 
+// MissingStores returns the ids of the stores that images use and the configuration lacks.
+func (a *StoreAdmin) MissingStores(ctx context.Context) ([]string, error) {
+	if a.node.config.API.SingleStore { // locations contain no store ids
+		return nil, nil
+	}
+	return findMissingStores(ctx, a.node.config, a.DB)
+}
+
 // RequestAudit lets the nodes audit all copies of an image soon, unless the configuration disables audits.
 func (a *StoreAdmin) RequestAudit(ctx context.Context, imageID string) (bool, error) {
 	period := a.node.config.Audit.StorePeriod
