@@ -46,10 +46,10 @@ type CachingNode struct {
 	Removals int64
 	// TTL is the time for which the report is still valid. 0: the node stops.
 	TTL time.Duration
-
-	// Only CachingNodes sets these fields.
-	Name         string // for operators
-	AnswersCalls bool   // the node is part of a cluster, and lists its cached objects for the other nodes
+	// AnswersCalls is true if the node is part of a cluster, and lists its cached objects for the other nodes.
+	AnswersCalls bool
+	// Name is for operators. Only CachingNodes sets it.
+	Name string
 }
 
 // CachedImage is an image with all data in the caches of the live nodes.
@@ -91,7 +91,7 @@ type PinnedImages interface {
 type CacheLists interface {
 	// CachingNodes returns the live nodes. requested is true until the time of RequestCacheLists has passed.
 	CachingNodes(ctx context.Context) (nodes []CachingNode, requested bool, err error)
-	// RequestCacheLists makes all nodes report now. With keep > 0, it requests their lists for this time.
+	// RequestCacheLists makes all nodes save their lists now, and keep them up to date for this time.
 	RequestCacheLists(ctx context.Context, keep time.Duration) error
 	// SaveCacheList replaces objects in the list of a node, and removes those without images. After an error, a part of the
 	// changes may be saved.

@@ -97,23 +97,23 @@ func (f configFlags) withCaches(ctx context.Context, fn func(*sqlstore.DB, node.
 // withUpstreamNode calls fn if the node is in front of another Image service. Then only the running node knows its cache.
 func (f opsFlags) withUpstreamNode(ctx context.Context, fn func(*node.OpsClient) error) (found bool, err error) {
 	c, err := f.load()
-	certain := c.Registry.Upstream != "" || f.At != ""
-	if err != nil || !certain && c.File != "" {
+	if err != nil || c.Registry.Upstream == "" && c.File != "" && f.At == "" {
 		return false, err
 	}
+	found = c.Registry.Upstream != ""
 	err = f.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
-		if !certain { // the node may have been started with --upstream
+		if !found { // the node may have been started with --upstream
 			if _, err := n.CachedImages(ctx); err != nil {
 				return err
 			}
 		}
-		certain = true
+		found = true
 		return fn(n)
 	})
-	if !certain {
+	if !found && (f.At == "" || errors.Is(err, node.ErrUnknownCommand)) {
 		return false, nil
 	}
-	return true, err
+	return found, err
 }
 
 // listUpstreamCache prints the images in the cache of one node. Their names are not known there.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"glimpse/bench/testenv"
@@ -52,7 +53,12 @@ func TestCommandsReadCachesWithClientCertificate(t *testing.T) {
 	cert, key := testenv.Certificate(t)
 	pair, err := tls.LoadX509KeyPair(cert, key)
 	must(t, err)
+	var hasDatabase atomic.Bool
 	n := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if hasDatabase.Load() {
+			http.NotFound(w, r)
+			return
+		}
 		_, _ = io.WriteString(w, map[string]string{"/cache/images": `[{"id":"x"}]`}[r.URL.Path])
 	}))
 	n.TLS = &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAnyClientCert}
@@ -71,5 +77,11 @@ func TestCommandsReadCachesWithClientCertificate(t *testing.T) {
 	list := slices.Concat([]string{"cache", "list", "--set", "registry.url=http://127.0.0.1:1"}, sets, files)
 	if code, out, errs := runCommand(list...); code != 0 || !strings.Contains(out, "x") {
 		t.Error(code, out, errs)
+	}
+	hasDatabase.Store(true)
+	for at, want := range map[string]int{n.Listener.Addr().String(): 0, "127.0.0.1:1": 1} {
+		if code, out, errs := runCommand(slices.Concat([]string{"cache", "list", "--set", "registry.url=" + url, "--at", at}, sets, files)...); code != want {
+			t.Error(at, code, out, errs)
+		}
 	}
 }

@@ -165,14 +165,16 @@ func (s *Service) forgetQueued(gone []chunk.Object) {
 // is never listed, so the wait is limited.
 func (s *Service) waitUntilListed(ctx context.Context, j registry.Job) error {
 	strangers, _, err := s.findStrangers(ctx)
-	if len(strangers) > 0 { // their saved lists are up to half a minute old
-		err = s.cfg.Registry.RequestCacheLists(ctx, 0)
-	}
 	if err != nil {
 		return err
 	}
+	caches := s.Caches
+	//mutate:false TestImageLeavesQueueWhenNodesWithoutClusterListIt
+	if len(strangers) > 0 { // they see only the saved lists
+		caches = FromRegistry(s.cfg.Registry)
+	}
 	for end := time.Now().Add(listingRounds * s.cfg.Interval); time.Now().Before(end); {
-		if all, err := s.CachedImages(ctx, j.ImageID); err != nil || len(all) > 0 {
+		if all, err := caches.CachedImages(ctx, j.ImageID); err != nil || len(all) > 0 {
 			return err
 		}
 		if err := s.renewLease(ctx, j); err != nil {

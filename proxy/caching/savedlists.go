@@ -13,7 +13,7 @@ import (
 // Some readers of the lists can't call all nodes: commands on a machine without a node, nodes without a cluster, and nodes
 // of 6a90564. While there is such a reader, each node also saves its list in the registry.
 
-// requestTime is the time for which the nodes save their lists after a command. For the next one, they only write the changes.
+// requestTime is the time for which the nodes save their lists after a request. For the next one, they only write the changes.
 const requestTime = 10 * time.Minute
 
 // findStrangers returns the other nodes that this node can't call. They can't call this node either. requested is true if a
@@ -65,10 +65,13 @@ func loadLists(ctx context.Context, r registry.CacheLists, nodes []registry.Cach
 	return all, nil
 }
 
-// FromRegistry returns the caches for a command that reaches no node. Each call waits until the nodes have saved their lists
+// FromRegistry returns the caches as readers without calls see them. Each use waits until the nodes have saved their lists
 // again. Of a node that has failed, it uses the last list.
 func FromRegistry(r registry.ImageCaches) Caches {
 	return Caches{r, func(ctx context.Context, names []string) ([]answer, error) {
+		if nodes, _, err := r.CachingNodes(ctx); err != nil || len(nodes) == 0 {
+			return nil, err
+		}
 		begin := time.Now()
 		if err := r.RequestCacheLists(ctx, requestTime); err != nil {
 			return nil, err

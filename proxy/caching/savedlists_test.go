@@ -91,6 +91,26 @@ func TestCommandWithoutNodeGetsCurrentList(t *testing.T) {
 	})
 }
 
+func TestImageLeavesQueueWhenNodesWithoutClusterListIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newTestCluster(t)
+		n1, cache := c.add("1")
+		n2, _ := c.add("2")
+		n1.cfg.Peers, n2.cfg.Peers = nil, nil
+		report(t, n1, n2, n1)
+		id := c.newImage()
+		cache.objects[chunk.Object{Key: "k", Size: 5, Ref: id + "/1"}] = []int{0}
+		for _, s := range []*Service{n1, n2} {
+			defer pause.Every(t.Context(), defaultInterval, func(ctx context.Context) { _, _ = s.report(ctx) })()
+		}
+		time.Sleep(time.Second)
+		must(t, n1.waitUntilListed(t.Context(), registry.Job{ImageID: id}))
+		if ids := cachedIDs(t, n2); len(ids) != 1 {
+			t.Error("the image is neither queued nor cached for the other node")
+		}
+	})
+}
+
 // lostAnswers is a database that saves lists, and then returns an error.
 type lostAnswers struct{ Registry }
 

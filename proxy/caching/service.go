@@ -144,5 +144,5 @@ func (s *Service) close(ctx context.Context) {
 }
 
 func (s *Service) node(ttl time.Duration) registry.CachingNode {
-	return registry.CachingNode{ID: s.cfg.NodeID, Removals: s.removals.Load(), TTL: ttl}
+	return registry.CachingNode{ID: s.cfg.NodeID, Removals: s.removals.Load(), TTL: ttl, AnswersCalls: s.cfg.Peers != nil}
 }

@@ -10,11 +10,29 @@ import (
 	"glimpse/registry"
 )
 
-// listBatch is the number of cached objects in a transaction.
-const listBatch = 100
+const (
+	// listBatch is the number of cached objects in a transaction.
+	listBatch = 100
+	// maxObjectKey is the length of the column. Only keys with an owner of 100 characters are longer.
+	maxObjectKey = 255
+)
 
-// CachingNodes recognizes the nodes that answer calls by two rows: only nodes of a cluster send heartbeats, and nodes of
-// 6a90564 don't join glimpse_members.
+// A node that answers calls copies the end of its report to a counter, which has its id without dashes as the name. The next report
+// of any other process with this id ends the match, also that of a node of 6a90564.
+const counterOfNode = "REPLACE(n.node, '-', '')"
+
+// ReportCachingNode stores which removals a node has carried out.
+func (db *DB) ReportCachingNode(ctx context.Context, n registry.CachingNode) error {
+	return db.write(ctx, "report caching node", func(w *writer) error {
+		w.exec("REPLACE INTO glimpse_caching_nodes (node, api, removals, expires) VALUES (?, ?, ?, "+db.dialect.currentTime()+" + ?)", n.ID, n.API, n.Removals, n.TTL.Microseconds())
+		if n.AnswersCalls {
+			w.exec("REPLACE INTO glimpse_cache_counters (name, value) SELECT "+counterOfNode+", n.expires FROM glimpse_caching_nodes n WHERE n.node = ?", n.ID)
+		}
+		return nil
+	})
+}
+
+// CachingNodes returns the live nodes.
 func (db *DB) CachingNodes(ctx context.Context) (nodes []registry.CachingNode, requested bool, err error) {
 	defer db.observe("caching nodes")()
 	now := db.dialect.currentTime()
@@ -23,7 +41,7 @@ func (db *DB) CachingNodes(ctx context.Context) (nodes []registry.CachingNode, r
 			ID: c[0].String, API: c[1].String, Removals: c[2].int(), TTL: time.Duration(c[3].int()) * time.Microsecond,
 			Name: cmp.Or(c[4].String, c[1].String), AnswersCalls: c[5].bool(),
 		}, nil
-	}, "SELECT n.node, n.api, n.removals, n.expires - ("+now+"), m.name, m.id IS NOT NULL AND n.node IN (SELECT node FROM glimpse_members WHERE since > 0)"+
+	}, "SELECT n.node, n.api, n.removals, n.expires - ("+now+"), m.name, EXISTS (SELECT 1 FROM glimpse_cache_counters c WHERE c.name = "+counterOfNode+" AND c.value = n.expires)"+
 		" FROM glimpse_caching_nodes n LEFT JOIN glimpse_nodes m ON m.id = n.node WHERE n.expires > "+now)
 	if err == nil {
 		err = db.pool.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM glimpse_cache_counters WHERE name = 'lists until' AND value > "+now+")").Scan(&requested)
@@ -35,9 +53,7 @@ func (db *DB) CachingNodes(ctx context.Context) (nodes []registry.CachingNode, r
 func (db *DB) RequestCacheLists(ctx context.Context, keep time.Duration) error {
 	return db.write(ctx, "request cache lists", func(w *writer) error {
 		w.requestReports()
-		if keep > 0 {
-			w.exec("REPLACE INTO glimpse_cache_counters (name, value) VALUES ('lists until', "+db.dialect.currentTime()+" + ?)", keep.Microseconds())
-		}
+		w.exec("REPLACE INTO glimpse_cache_counters (name, value) VALUES ('lists until', "+db.dialect.currentTime()+" + ?)", keep.Microseconds())
 		return nil
 	})
 }
@@ -48,6 +64,9 @@ func (db *DB) SaveCacheList(ctx context.Context, node string, changed []registry
 		var keys []string
 		var rows []any
 		for _, o := range batch {
+			if len(o.Key) > maxObjectKey {
+				continue
+			}
 			keys = append(keys, o.Key)
 			for _, id := range o.Images {
 				rows = append(rows, o.Key, node, id, o.Size, append([]byte{}, o.Extents...), o.Count, o.Hits, o.LastRead.UnixMicro(), o.CachedAt.UnixMicro())

@@ -98,16 +98,11 @@ func (db *DB) StartCaching(ctx context.Context, node string) (removals int64, er
 	return removals, err
 }
 
-// ReportCachingNode stores which removals a node has carried out.
-func (db *DB) ReportCachingNode(ctx context.Context, n registry.CachingNode) error {
-	_, err := db.runStatement(ctx, "report caching node", "REPLACE INTO glimpse_caching_nodes (node, api, removals, expires) VALUES (?, ?, ?, "+db.dialect.currentTime()+" + ?)", n.ID, n.API, n.Removals, n.TTL.Microseconds())
-	return err
-}
-
 // PurgeCachingNodes removes the rows of nodes that are away, and old removals.
 func (db *DB) PurgeCachingNodes(ctx context.Context, age time.Duration) (purged int, err error) {
 	before := db.dialect.currentTime() + " - ?"
 	err = db.write(ctx, "purge caching nodes", func(w *writer) error {
+		w.exec("DELETE FROM glimpse_cache_counters WHERE name IN (SELECT "+counterOfNode+" FROM glimpse_caching_nodes n WHERE n.expires <= "+before+")", age.Microseconds())
 		purged = int(w.exec("DELETE FROM glimpse_cached_objects WHERE node IN (SELECT node FROM glimpse_caching_nodes WHERE expires <= "+before+")", age.Microseconds()) +
 			w.exec("DELETE FROM glimpse_caching_nodes WHERE expires <= "+before, age.Microseconds()) +
 			w.exec("DELETE FROM glimpse_cache_removals WHERE requested <= "+before, age.Microseconds()) +

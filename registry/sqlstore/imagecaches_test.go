@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,38 +63,46 @@ func testCacheRemoval(t *testing.T, r registry.Registry) {
 }
 
 func testCacheLists(t *testing.T, r registry.Registry) {
+	const lister = "5f2e4a8c-0000-4000-8000-000000000001"
 	at := time.UnixMicro(1700000000123456)
 	shared := registry.CachedObject{Key: "k", Images: []string{"one", "two"}, Size: 5, Extents: []byte{0xff, 0, 0x80}, Count: 24, Hits: 3, LastRead: at.Add(time.Hour), CachedAt: at}
 	empty := registry.CachedObject{Key: "l", Images: []string{"three"}, Extents: []byte{}, LastRead: at, CachedAt: at}
 	check := func(names []string, want ...registry.CachedObject) {
 		t.Helper()
-		if got, err := r.LoadCacheList(t.Context(), "lister", names); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := r.LoadCacheList(t.Context(), lister, names); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: %+v, %v; want %+v", names, got, err, want)
 		}
 	}
 	must(t, r.SaveCacheList(t.Context(), "another node", []registry.CachedObject{shared}))
-	must(t, r.SaveCacheList(t.Context(), "lister", []registry.CachedObject{empty, shared}))
+	must(t, r.SaveCacheList(t.Context(), lister, []registry.CachedObject{empty, shared, {Key: strings.Repeat("k", 256), Images: []string{"long"}}}))
 	check(nil, shared, empty)
 	check([]string{"k"}, shared)
 	check([]string{"three"}, empty)
 	shared.Images = []string{"two"}
-	must(t, r.SaveCacheList(t.Context(), "lister", []registry.CachedObject{{Key: "l"}, shared}))
+	must(t, r.SaveCacheList(t.Context(), lister, []registry.CachedObject{{Key: "l"}, shared}))
 	check(nil, shared)
 
-	reportNode(t, r, "lister", 7, time.Hour)
-	defer reportNode(t, r, "lister", 7, 0)
+	reportNode(t, r, lister, 7, time.Hour)
+	defer reportNode(t, r, lister, 7, 0)
 	find := func() (registry.CachingNode, bool) {
 		nodes, requested, err := r.CachingNodes(t.Context())
 		must(t, err)
-		return nodes[slices.IndexFunc(nodes, func(n registry.CachingNode) bool { return n.ID == "lister" })], requested
+		return nodes[slices.IndexFunc(nodes, func(n registry.CachingNode) bool { return n.ID == lister })], requested
 	}
-	for _, keep := range []time.Duration{0, time.Hour} {
+	for _, keep := range []time.Duration{time.Hour, -time.Second} {
 		must(t, r.RequestCacheLists(t.Context(), keep))
-		if n, requested := find(); requested != (keep > 0) || n.Name != "lister:9292" || n.Removals != 7 || n.AnswersCalls || n.TTL <= 0 || n.TTL > time.Hour {
+		if n, requested := find(); requested != (keep > 0) || n.Name != lister+":9292" || n.Removals != 7 || n.TTL <= 0 || n.TTL > time.Hour {
 			t.Errorf("after a request for %v: %+v, %v", keep, n, requested)
 		}
 	}
-	_, err := r.StartCaching(t.Context(), "lister")
+	// The second report is like one of 6a90564, after a crash of the later version.
+	for i, answers := range []bool{true, false} {
+		must(t, r.ReportCachingNode(t.Context(), registry.CachingNode{ID: lister, API: lister + ":9292", TTL: time.Duration(i+1) * time.Hour, AnswersCalls: answers}))
+		if n, _ := find(); n.AnswersCalls != answers {
+			t.Errorf("report %d: %+v", i, n)
+		}
+	}
+	_, err := r.StartCaching(t.Context(), lister)
 	must(t, err)
 	check(nil)
 	if n, _ := find(); n.API != "" {

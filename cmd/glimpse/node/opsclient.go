@@ -25,6 +25,9 @@ const (
 	maxOpsAnswer = 128 << 20
 )
 
+// ErrUnknownCommand is the answer of an earlier version, or of the other kind of node.
+var ErrUnknownCommand = errors.New("the version or the kind of the node does not support this command")
+
 // OpsCredentials are the PEM files for the operator API of a node on another machine.
 type OpsCredentials struct {
 	CA        string // of the node's certificate; "": the CAs of the system
@@ -142,7 +145,7 @@ func (c *OpsClient) call(ctx context.Context, method, path string, body, into an
 		return err
 	}
 	if resp.StatusCode == http.StatusNotFound && !strings.HasPrefix(path, "/cluster") {
-		return errors.New("the version or the kind of the node does not support this command")
+		return ErrUnknownCommand
 	}
 	if resp.StatusCode == http.StatusNotFound {
 		return errors.New("the node is not part of a cluster: cluster.label is not set in its configuration")
