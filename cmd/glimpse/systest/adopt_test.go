@@ -49,6 +49,7 @@ func TestAdoptedConfigurationStartsNode(t *testing.T) {
 		must(t, os.WriteFile(conf, fmt.Appendf(nil, glanceWithKeystone, strings.TrimPrefix(dsn, "mysql"), k.URL, password, folder), 0o600))
 		_, err := testenv.TryRun(t, nil, testenv.Binary(t), append([]string{
 			"adopt", conf, "-o", output, "--set", "data_dir=" + dir, "--set", "listen.api=" + api, "--set", "listen.ops=" + ops, "--set", "cache.memory.size=256MiB",
+			"--user", "no-such-user", // the user of an installed package can't read the folders of the test
 		}, more...)...)
 		return err
 	}
