@@ -38,7 +38,7 @@ type CachedObject struct {
 	CachedAt time.Time `json:"cached_at"`
 }
 
-// CachingNode is a node whose cache carries out removals.
+// CachingNode is the report of a node about its cache.
 type CachingNode struct {
 	ID  string
 	API string // address of its Image API, host:port; "" while it has no saved list

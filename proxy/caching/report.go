@@ -21,7 +21,7 @@ const (
 	purgeInterval = time.Hour
 )
 
-// reports contains what this node has told the registry.
+// reports describes the last report of this node to the registry.
 type reports struct {
 	removals, requests int64                            // registry.CacheRemovals.Last and Reports
 	saved              map[string]registry.CachedObject // its list in the registry, by key

@@ -13,7 +13,7 @@ import (
 const (
 	// listBatch is the number of cached objects in a transaction.
 	listBatch = 100
-	// maxObjectKey is the length of the column. Only keys with an owner of 100 characters are longer.
+	// maxObjectKey is the length of the column. Only keys with an owner of about 100 characters or more are longer.
 	maxObjectKey = 255
 )
 
