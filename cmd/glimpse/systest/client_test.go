@@ -2,6 +2,7 @@ package systest
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha512"
 	"encoding/hex"
 	"encoding/json"
@@ -9,6 +10,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -16,6 +18,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -28,9 +31,20 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	testenv.ClearSettings(testenv.TestVariables...)
+	http.DefaultTransport.(*http.Transport).DialContext = dialWithFixedBuffer
 	code := m.Run()
 	testenv.Stop()
 	os.Exit(code)
+}
+
+// dialWithFixedBuffer keeps a node at most a few MiB ahead of the test that reads a download. Otherwise Linux may enlarge
+// the receive buffer to 32 MiB, and the node ends a download that the test wants to keep running.
+func dialWithFixedBuffer(ctx context.Context, network, addr string) (net.Conn, error) {
+	d := net.Dialer{Control: func(_, _ string, c syscall.RawConn) (err error) {
+		closed := c.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 512<<10) })
+		return errors.Join(closed, err)
+	}}
+	return d.DialContext(ctx, network, addr)
 }
 
 func must(t *testing.T, err error) {
