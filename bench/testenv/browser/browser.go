@@ -100,7 +100,9 @@ func (p *Page) WaitFor(condition string) {
 			return
 		}
 		if time.Now().After(end) {
-			p.t.Fatalf("%s: not within %s", condition, testenv.Limit)
+			text, err := chromedp.Run(p.ctx, chromedp.Evaluate[string]("document.body.innerText"))
+			p.check(err)
+			p.t.Fatalf("%s: not within %s. The page shows:\n%s", condition, testenv.Limit, text)
 		}
 	}
 }
