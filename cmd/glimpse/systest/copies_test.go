@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -96,7 +97,7 @@ func killCopy(t *testing.T, keys map[string]any) {
 			t.Errorf("store clean: %s, not %s", out, want)
 		}
 	}
-	half := countUnfinished(t, keys)
+	unfinished := listUnfinished(t, keys)
 	begin := func() (*exec.Cmd, *pausingServer, *bytes.Buffer) {
 		t.Helper()
 		g, id := newGate(t, data), a.create("copied", "raw")
@@ -105,19 +106,17 @@ func killCopy(t *testing.T, keys map[string]any) {
 		cmd := exec.Command(testenv.Binary(t), args("copy", "--to", "second", id)...)
 		cmd.Env, cmd.Stdout, cmd.Stderr = testenv.Environ(), &out, &out
 		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		before := half()
+		older := unfinished()
 		must(t, cmd.Start())
 		select {
 		case <-g.reached:
 		case <-time.After(testenv.Limit):
 			t.Fatalf("the copy does not read: %s", &out)
 		}
-		for half() != before+1 { // the copy is transferring data
-			if t.Context().Err() != nil {
-				t.Fatal("nothing is half done")
-			}
-			time.Sleep(20 * time.Millisecond)
-		}
+		// The reaper of the node may delete an older copy at any time, so the number of copies says nothing.
+		waitUntil(t, "the copy transfers data", func() bool {
+			return slices.ContainsFunc(unfinished(), func(at backends.Locator) bool { return !slices.Contains(older, at) })
+		})
 		return cmd, g, &out
 	}
 
@@ -128,7 +127,7 @@ func killCopy(t *testing.T, keys map[string]any) {
 	expireLeases(t, n)
 	live, g, out := begin()
 	clean("kept 1") // the reaper of the node may have deleted it already
-	if left := half(); left != 1 {
+	if left := len(unfinished()); left != 1 {
 		t.Errorf("%d unfinished copies, want the one that is running", left)
 	}
 	close(g.released)
@@ -139,23 +138,23 @@ func killCopy(t *testing.T, keys map[string]any) {
 	if out := testenv.Run(t, nil, testenv.Binary(t), args("verify", "second")...); !strings.Contains(out, "1 images read, 0 damaged") {
 		t.Errorf("store verify: %s", out)
 	}
-	if left := half(); left != 0 {
+	if left := len(unfinished()); left != 0 {
 		t.Errorf("%d unfinished copies are left", left)
 	}
 }
 
-// countUnfinished returns a function that counts unfinished uploads in a store.
-func countUnfinished(t *testing.T, keys map[string]any) func() int {
+// listUnfinished returns a function that lists the unfinished uploads in a store.
+func listUnfinished(t *testing.T, keys map[string]any) func() []backends.Locator {
 	t.Helper()
 	c, err := open.Decode("second", keys, open.Dirs{Data: t.TempDir(), Config: t.TempDir()})
 	must(t, err)
 	s, err := open.Open(t.Context(), "second", c)
 	must(t, err)
 	t.Cleanup(func() { must(t, s.Close()) })
-	return func() (n int) {
+	return func() (all []backends.Locator) {
 		t.Helper()
-		must(t, s.Pending(t.Context(), func(backends.Locator, time.Time) error { n++; return nil }))
-		return n
+		must(t, s.Pending(t.Context(), func(at backends.Locator, _ time.Time) error { all = append(all, at); return nil }))
+		return all
 	}
 }
 
