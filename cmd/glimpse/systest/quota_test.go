@@ -17,6 +17,10 @@ func TestKeystoneLimitsApply(t *testing.T) {
 	n.Start()
 	demo, alt := on(t, n.API), on(t, n.API)
 	demo.token, alt.token = k.Token(t, "demo", "demopw", "demo"), k.Token(t, "alt", "altpw", "alt")
+	// On a busy machine, Keystone may answer too late. That gives 503 only until the node has read the limits once.
+	for _, a := range []api{demo, alt} {
+		waitUntil(t, "the node knows the limits", func() bool { code, _ := a.text("GET", "/v2/info/usage", ""); return code != 503 })
+	}
 	create := func(a api, want int) {
 		t.Helper()
 		if code, body := a.text("POST", "/v2/images", `{"disk_format": "raw", "container_format": "bare"}`); code != want {
