@@ -29,8 +29,8 @@ func checkNothingLeft(t *testing.T, images int) {
 	}
 	clean := func() {
 		t.Helper()
-		run("service", "run", "reaper")
-		run("service", "run", "cache-reports")
+		finishService(t, n, "reaper")
+		finishService(t, n, "cache-reports")
 	}
 	run("service", "run")
 	run("service", "pause", "cache-queue") // it would read some images while they are deleted

@@ -81,7 +81,7 @@ func TestQcow2ImagesBecomeClones(t *testing.T) {
 			}
 			h.call("remove", "vms", "vm_disk")
 			user.expect(204, "DELETE", "/v2/images/"+id, "")
-			testenv.Run(t, nil, testenv.CephBinary(t), append([]string{"service", "run", "reaper"}, n.Args()...)...) // the uploaded file
+			finishService(t, n, "reaper") // the uploaded file
 			h.empty(h.c.Pool)
 		})
 	}

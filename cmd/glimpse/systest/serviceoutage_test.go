@@ -1,6 +1,7 @@
 package systest
 
 import (
+	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/registry/periodic"
 )
 
 // waitForServices waits until a member of a cluster with api.delayed_delete runs its services, and
@@ -24,7 +26,20 @@ func waitForServices(t *testing.T, n *testenv.Node) (names []string) {
 	return names
 }
 
-// runService starts a run and waits for its end. It returns the error of the run.
+// finishService calls glimpse service run, and waits for the end of the run. The command itself waits only 20 seconds.
+func finishService(t *testing.T, n *testenv.Node, name string) {
+	t.Helper()
+	requested := time.Now()
+	testenv.Run(t, nil, n.Binary(), append([]string{"service", "run", name}, n.Args()...)...)
+	waitUntil(t, "the run of "+name+" ends", func() bool {
+		var all []periodic.Status
+		_, body := on(t, n.Ops).text("GET", "/services", "")
+		must(t, json.Unmarshal([]byte(body), &all))
+		return slices.ContainsFunc(all, func(s periodic.Status) bool { return s.Name == name && s.LastRun.Add(-s.Took).After(requested) })
+	})
+}
+
+// runService starts a run and waits for its end, for up to 20 seconds. It returns the error of the run.
 func runService(t *testing.T, n *testenv.Node, name string) error {
 	t.Helper()
 	code, body := on(t, n.Ops).text("POST", "/services", fmt.Sprintf(`{"do": "run", "name": %q}`, name), "Content-Type", "application/json")

@@ -57,10 +57,7 @@ func TestStoreAuditorRepairsFlippedBits(t *testing.T) {
 
 	n.Stop()
 	n.Start("audit.store_period=1ms")
-	service := func(name string) string {
-		return testenv.Run(t, nil, testenv.Binary(t), append([]string{"service", "run", name}, n.Args()...)...)
-	}
-	service("store-auditor")
+	finishService(t, n, "store-auditor")
 	if damaged := readMetric(t, n, "glimpse_damaged_locations"); repaired() != images-1 || damaged != 1 {
 		t.Errorf("%v copies were repaired, %v are damaged", repaired(), damaged)
 	}
@@ -70,7 +67,7 @@ func TestStoreAuditorRepairsFlippedBits(t *testing.T) {
 	if log := n.Log(); strings.Count(log, "could not be repaired") != 1 || !strings.Contains(log, alone) {
 		t.Error("the log does not name the damaged image once")
 	}
-	service("reaper") // keeps the damaged objects for some days
+	finishService(t, n, "reaper") // keeps the damaged objects for some days
 	objects, err := filepath.Glob(filepath.Join(n.Dir, "images", "*-*-*-*-*"))
 	must(t, err)
 	if len(objects) != 2*images+1 {

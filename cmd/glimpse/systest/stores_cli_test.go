@@ -45,7 +45,7 @@ func TestStoreCommands(t *testing.T) {
 	if out, err := store("verify", "main"); err == nil || !strings.Contains(out+err.Error(), id+": is not in the store") {
 		t.Errorf("a lost file is not found: %v\n%s", err, out)
 	}
-	testenv.Run(t, nil, testenv.Binary(t), append([]string{"service", "run", "store-auditor"}, n.Args()...)...)
+	finishService(t, n, "store-auditor")
 	check("1 images read, 0 damaged", "verify", "main", id)
 
 	copies, err := filepath.Glob(filepath.Join(second, id+"-*"))
