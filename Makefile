@@ -32,20 +32,20 @@ run: build ## build and start a node without configuration on http://127.0.0.1:9
 	@exec bin/glimpse serve
 
 servers: $(if $(CEPH_TAGS),build-ceph,build) ## start those of Swift, S3, Ceph and nginx that are installed, on loopback, to test a node with them
-	@go build -o bin/servers ./cmd/servers
+	@go build -o bin/servers ./cmd/dev/servers
 	@bin/servers start
 
 servers-stop: go ## stop these servers and delete their images
-	@go build -o bin/servers ./cmd/servers
+	@go build -o bin/servers ./cmd/dev/servers
 	@bin/servers stop
 
 cluster: build ## start a cluster of three nodes, with MariaDB, on loopback; Ctrl-C stops it
-	@go build -o bin/localcluster ./cmd/localcluster
+	@go build -o bin/localcluster ./cmd/dev/localcluster
 	@exec bin/localcluster
 
 cloud: packages ## start an OpenStack cloud in which this version is the Image service; Ctrl-C stops it
 	@.ci/deps cloud
-	@go build -o bin/localcloud ./cmd/localcloud
+	@go build -o bin/localcloud ./cmd/dev/localcloud
 	@exec bin/localcloud bin/packages/*.deb
 
 packages: go ## bin/packages: a .deb, an .rpm and a container image for this machine's architecture
@@ -65,11 +65,11 @@ release-verify: release ## build the release twice under different conditions, a
 
 test: go ## install what the tests need (not with DEPS=skip), and run all tests except the slow ones
 	@.ci/deps offer
-	@go run ./cmd/testreport ./cmd/glimpse/systest ./registry/sqlstore ./... # the longest packages first, beside all others
+	@go run ./cmd/dev/testreport ./cmd/tests/systest ./registry/sqlstore ./... # the longest packages first, beside all others
 	@$(MAKE) --no-print-directory test-ceph
 
 test-ceph: go ## the tests of the rbd store, which need librbd
-	@if [ -n "$(CEPH_TAGS)" ]; then CGO_ENABLED=1 go run ./cmd/testreport -tags "$(CEPH_TAGS)" ./backends/rbd ./backends/open; \
+	@if [ -n "$(CEPH_TAGS)" ]; then CGO_ENABLED=1 go run ./cmd/dev/testreport -tags "$(CEPH_TAGS)" ./backends/rbd ./backends/open; \
 	else echo "librbd or a C compiler is missing: the tests of the rbd store are skipped"; [ "$${CI:-}" != true ]; fi
 
 test-deps: ## install the servers and clients that the tests need (Debian or Ubuntu, as root)
@@ -79,30 +79,30 @@ test-deps: ## install the servers and clients that the tests need (Debian or Ubu
 test-long: go ## all tests, also the slow ones (build tag long), with higher repeat counts
 	@.ci/deps offer long
 	@.ci/deps guest
-	@GLIMPSE_LONG=1 go run ./cmd/testreport -tags long ./...
+	@GLIMPSE_LONG=1 go run ./cmd/dev/testreport -tags long ./...
 
-compat: go ## compare all answers of the Image API with those of the newest Glance; see cmd/glimpse/compat
+compat: go ## compare all answers of the Image API with those of the newest Glance; see cmd/tests/compat
 	@.ci/deps offer
 	@.ci/deps glance
-	@go test ./cmd/glimpse/compat -run '^TestAnswersMatchGlance$$' -count=1 -v -timeout 60m -record all
+	@go test ./cmd/tests/compat -run '^TestAnswersMatchGlance$$' -count=1 -v -timeout 60m -record all
 
 test-cloud: packages ## use this cloud: servers, snapshots, volumes and migrations, with and without glimpse mount
 	@.ci/deps cloud
-	@go test -tags long,netgo,osusergo ./cmd/localcloud -count=1 -v -timeout 120m
+	@go test -tags long,netgo,osusergo ./cmd/dev/localcloud -count=1 -v -timeout 120m
 
 tempest: go ## run the newest Tempest's tests of the Image API on the newest Glance and on Glimpse, and compare the results
 	@.ci/deps offer
 	@.ci/deps glance
-	@go test -tags long ./cmd/glimpse/compat -run '^TestTempestResultsMatchGlance$$' -count=1 -v -timeout 60m
+	@go test -tags long ./cmd/tests/compat -run '^TestTempestResultsMatchGlance$$' -count=1 -v -timeout 60m
 
 mutation-test: go ## disable one guard at a time; its test must fail. MUTATIONS="-within 5m" tries a random part
-	@go run ./cmd/mutationtest $(MUTATIONS)
+	@go run ./cmd/dev/mutationtest $(MUTATIONS)
 
 soak: go ## 30 minutes of mixed load and faults on one node, and 10 minutes with 20 busy nodes
-	@GLIMPSE_SOAK=30m go test -tags long ./cmd/glimpse/systest -run '^(TestSoak|TestOverloadedNodesAreNotMarkedDead)$$' -count=1 -v -timeout 60m
+	@GLIMPSE_SOAK=30m go test -tags long ./cmd/tests/systest -run '^(TestSoak|TestOverloadedNodesAreNotMarkedDead)$$' -count=1 -v -timeout 60m
 
 race: go ## all tests under the race detector
-	@CGO_ENABLED=1 go run ./cmd/testreport -race ./...
+	@CGO_ENABLED=1 go run ./cmd/dev/testreport -race ./...
 
 fuzz: go ## all fuzz targets, 60 s in total
 	@.ci/fuzz 60
@@ -115,7 +115,7 @@ check: go ## format, vet, lint, architecture, known vulnerabilities
 	@bad=$$($(TOOLS) gofumpt -l $$($(GO_FILES))); if [ -n "$$bad" ]; then echo "not formatted: $$bad (run make fmt)"; exit 1; fi
 	@go vet -tags long,netgo,osusergo ./...
 	@go vet -modfile=.ci/tools/go.mod -tags packages,netgo,osusergo ./cmd/packages/image
-	@go test ./cmd/archtest
+	@go test ./cmd/tests/archtest
 	@$(MAKE) --no-print-directory lint
 	@$(MAKE) --no-print-directory vulncheck
 

@@ -110,8 +110,8 @@ func (l *RecordCache) invalidateRemote(ctx context.Context, imageID string, uplo
 	ctx = context.WithoutCancel(ctx)
 	var wg sync.WaitGroup
 	for _, n := range l.liveNodes(ctx, committed) {
-		//mutate:false cmd/glimpse/systest.TestLinearizabilityWithMariaDB
-		//mutate:false cmd/glimpse/systest.TestImageLifecycleBehindLoadBalancer
+		//mutate:false cmd/tests/systest.TestLinearizabilityWithMariaDB
+		//mutate:false cmd/tests/systest.TestImageLifecycleBehindLoadBalancer
 		if n.ID != c.Self && n.Lease > 0 {
 			wg.Go(func() { l.invalidateNode(ctx, n, imageID, uploaded, committed.Add(n.Lease)) })
 		}
@@ -129,7 +129,7 @@ func (l *RecordCache) invalidateNode(ctx context.Context, n NodeRow, imageID str
 		return
 	}
 	l.reportSilentNode(ctx, n, err)
-	//mutate:delete cmd/glimpse/systest.TestPausedNodeServesNoStaleRecords
+	//mutate:delete cmd/tests/systest.TestPausedNodeServesNoStaleRecords
 	//mutate:delete TestWriteWaitsForLeaseOfSilentNode
 	<-ctx.Done()
 }

@@ -262,7 +262,7 @@ func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
 			return backends.Locator{}, translateError(err)
 		}
 	}
-	//mutate:replace cmd/glimpse/systest.TestUploadIsSyncedBeforeItIsAcknowledged w.f.Sync() => error(nil)
+	//mutate:replace cmd/tests/systest.TestUploadIsSyncedBeforeItIsAcknowledged w.f.Sync() => error(nil)
 	if err := w.f.Sync(); err != nil {
 		w.failed = translateError(err) // after a failed sync, the data on the disk are unknown
 		return backends.Locator{}, w.failed
@@ -272,7 +272,7 @@ func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
 		return backends.Locator{}, translateError(err)
 	}
 	w.done = true
-	//mutate:replace cmd/glimpse/systest.TestUploadIsSyncedBeforeItIsAcknowledged , syncFolder(w.root) =>
+	//mutate:replace cmd/tests/systest.TestUploadIsSyncedBeforeItIsAcknowledged , syncFolder(w.root) =>
 	err := errors.Join(w.f.Close(), w.root.Remove(w.temp), syncFolder(w.root))
 	return w.Locator(), translateError(err)
 }

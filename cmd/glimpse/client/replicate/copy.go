@@ -107,7 +107,7 @@ func (r *Replicator) copyOnce(ctx context.Context, c Comparison) error {
 	if !hasData(copied) {
 		return imageapi.Errorf(imageapi.Unreachable, "image %s in the target is %s: another upload is running, or has just ended", id, copied.Text("status"))
 	}
-	//mutate:replace cmd/glimpse/systest.TestReplicateBetweenGlanceAndGlimpse !hasSameData(c.Source, copied) => false
+	//mutate:replace cmd/tests/systest.TestReplicateBetweenGlanceAndGlimpse !hasSameData(c.Source, copied) => false
 	if !hasSameData(c.Source, copied) {
 		return imageapi.Errorf(imageapi.WrongData, "image %s in the target has other data; delete it there, and copy the image again with --new-ids", id)
 	}
@@ -133,7 +133,7 @@ func (r *Replicator) loadOrCreate(ctx context.Context, c Comparison) (imageapi.R
 	}
 	attributes := r.wantedAttributes(c.Source)
 	// Both are set when the data is complete and correct.
-	//mutate:replace cmd/glimpse/systest.TestReplicateBetweenGlanceAndGlimpse "private" => attributes["visibility"]
+	//mutate:replace cmd/tests/systest.TestReplicateBetweenGlanceAndGlimpse "private" => attributes["visibility"]
 	attributes["visibility"] = "private"
 	delete(attributes, "protected")
 	source := c.Source.Text("id")

@@ -16,7 +16,7 @@ func TestDocumentedCommandsWork(t *testing.T) {
 	if len(all) < 4 {
 		t.Fatalf("only %d blocks of commands", len(all))
 	}
-	delete(all, "cluster")      // the test of cmd/localcluster runs these commands
+	delete(all, "cluster")      // the test of cmd/dev/localcluster runs these commands
 	delete(all, "import")       // needs a web server, see TestDocumentedImportWorks
 	delete(all, "glancefolder") // the tests of cmd/packages run these commands, and the next ones
 	delete(all, "normalcopies")

@@ -10,7 +10,7 @@ import (
 
 // The test checks the form of all directives. `make mutation-test` runs them.
 func TestDirectivesMatchCodeAndTests(t *testing.T) {
-	all, err := findMutations("../..")
+	all, err := findMutations("../../..")
 	if err != nil {
 		t.Error(err)
 	}
@@ -21,7 +21,7 @@ func TestDirectivesMatchCodeAndTests(t *testing.T) {
 	for _, m := range all {
 		text, ok := tests[m.testPackage]
 		if !ok {
-			files, err := filepath.Glob(filepath.Join("../..", m.testPackage, "*_test.go"))
+			files, err := filepath.Glob(filepath.Join("../../..", m.testPackage, "*_test.go"))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -40,13 +40,13 @@ const (
 //
 // The test uses the cloud of "make cloud" if it runs, and starts its own one otherwise.
 func TestCloud(t *testing.T) {
-	running, err := filepath.Abs(filepath.Join("../..", folder))
+	running, err := filepath.Abs(filepath.Join("../../..", folder))
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := &cloud{dir: running}
 	if _, err := os.Stat(running); err != nil {
-		packages, err := filepath.Glob("../../bin/packages/*.deb")
+		packages, err := filepath.Glob("../../../bin/packages/*.deb")
 		if err != nil || len(packages) != 1 {
 			t.Skip("make test-cloud builds the package and the cloud")
 		}

@@ -98,7 +98,7 @@ func compareSequence(t *testing.T, allowed []*difference, q sequence, glance, ol
 		}
 		switch {
 		case len(lines) > 0:
-			t.Errorf("%s  differs: %s\n%s  run only this: go test ./cmd/glimpse/compat -v -sequences '%.80s'",
+			t.Errorf("%s  differs: %s\n%s  run only this: go test ./cmd/tests/compat -v -sequences '%.80s'",
 				request, strings.Join(lines, "\n  differs: "), answers, strings.ReplaceAll(q.name, "'", "?"))
 		case *only != "":
 			t.Logf("%s%s", request, answers)

@@ -72,7 +72,7 @@ var policyCases = []struct {
 	}},
 }
 
-// The usual tests compare such answers with recorded answers of Glance; see cmd/glimpse/compat.
+// The usual tests compare such answers with recorded answers of Glance; see cmd/tests/compat.
 // This test also changes the rules while both services run.
 func TestPolicyDecisionsMatchGlance(t *testing.T) {
 	t.Parallel()

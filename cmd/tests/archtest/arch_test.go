@@ -126,7 +126,7 @@ func broken(p pkg) (found []string) {
 	path := strings.TrimPrefix(p.ImportPath, module)
 	rules, known := rule(path)
 	if !known {
-		found = append(found, path+" has no entry in the table allowed in cmd/archtest/arch_test.go")
+		found = append(found, path+" has no entry in the table allowed in cmd/tests/archtest/arch_test.go")
 	}
 	if p.Doc == "" {
 		found = append(found, path+" has no package comment")
@@ -136,7 +136,7 @@ func broken(p pkg) (found []string) {
 		switch {
 		case slices.Contains(everywhere, own):
 		case isOwn && !slices.ContainsFunc(rules, func(r string) bool { return matches(r, own) }):
-			found = append(found, path+" may not import "+own+". If it should, add the import to the table allowed in cmd/archtest/arch_test.go")
+			found = append(found, path+" may not import "+own+". If it should, add the import to the table allowed in cmd/tests/archtest/arch_test.go")
 		case !isOwn && strings.Contains(strings.Split(imp, "/")[0], ".") && slices.Contains(standard, path):
 			found = append(found, path+" imports "+imp+", but may import only the standard library")
 		case imp == "github.com/valyala/fasthttp" && path != "proxy" && !strings.HasPrefix(path, "cmd/"):
@@ -182,7 +182,7 @@ func TestChosenLibrariesAreInUse(t *testing.T) {
 	all := packages(t)
 	for _, library := range libraries {
 		if !slices.ContainsFunc(all, func(p pkg) bool {
-			product := !strings.HasPrefix(p.ImportPath, module+"bench") && !strings.HasPrefix(p.ImportPath, module+"cmd/servers")
+			product := !strings.HasPrefix(p.ImportPath, module+"bench") && !strings.HasPrefix(p.ImportPath, module+"cmd/dev/servers")
 			return product && slices.ContainsFunc(p.Imports, func(imp string) bool { return strings.HasPrefix(imp+"/", library+"/") })
 		}) {
 			t.Errorf("no package of the product imports %s", library)

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-const root = "../.."
+const root = "../../.."
 
 // pathInText matches a path of this repository in a document, such as `proxy/upload.go`.
 var pathInText = regexp.MustCompile("`((?:cmd|proxy|cluster|cachestore|registry|backends|bench|docs)/[A-Za-z0-9_./-]*)`")
