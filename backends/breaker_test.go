@@ -15,6 +15,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 )
 
 // scriptedStore returns configured errors and counts its calls.
@@ -132,7 +133,7 @@ func TestFirstBytesOfProbeCloseBreaker(t *testing.T) {
 		m.err = nil
 		time.Sleep(11 * time.Second)
 		probe, err := s.Open(t.Context(), large, "", 0, -1)
-		must(t, err)
+		testkit.Must(t, err)
 		defer probe.Close()
 		if err := read(t, s, at); !errors.Is(err, backends.ErrUnavailable) {
 			t.Errorf("beside the probe: %v", err)

@@ -12,6 +12,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 )
 
 // cutStore refuses the first calls and interrupts the first reads after some bytes.
@@ -48,11 +49,11 @@ func TestBrokenReadResumesAtSameByte(t *testing.T) {
 		f := &cutStore{Store: mem.New("m")}
 		at := backendtest.PutObject(t, f, "k", data, -1)
 		info, err := f.Stat(t.Context(), at)
-		must(t, err)
+		testkit.Must(t, err)
 		s := backends.Retry(f, backends.Retries{Max: 3})
 		f.refuse, f.cut = 2, 2
 		r, err := s.Open(t.Context(), at, info.Validator, 10, 5000)
-		must(t, err)
+		testkit.Must(t, err)
 		defer r.Close()
 		got, err := io.ReadAll(r)
 		if err != nil || !bytes.Equal(got, data[10:5010]) {
@@ -71,10 +72,10 @@ func TestReadResumesWhileItMakesProgress(t *testing.T) {
 		f := &cutStore{Store: mem.New("m")}
 		at := backendtest.PutObject(t, f, "k", data, -1)
 		info, err := f.Stat(t.Context(), at)
-		must(t, err)
+		testkit.Must(t, err)
 		f.cut = 99 // pieces of 100 bytes
 		r, err := backends.Retry(f, backends.Retries{Max: 1}).Open(t.Context(), at, info.Validator, 0, -1)
-		must(t, err)
+		testkit.Must(t, err)
 		defer r.Close()
 		start := time.Now()
 		got, err := io.ReadAll(r)
@@ -93,7 +94,7 @@ func TestBrokenReadWithoutValidatorDoesNotResume(t *testing.T) {
 	at := backendtest.PutObject(t, f, "k", backendtest.MakeData(10_000), -1)
 	f.cut = 1
 	r, err := backends.Retry(f, backends.Retries{Max: 3}).Open(t.Context(), at, "", 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	defer r.Close()
 	if _, err := io.ReadAll(r); !errors.Is(err, backends.ErrUnavailable) || f.fired != 1 {
 		t.Errorf("%v, %d faults", err, f.fired)
@@ -115,7 +116,7 @@ func TestReadsKeepRateLimit(t *testing.T) {
 		m := mem.New("m")
 		at := backendtest.PutObject(t, m, "k", make([]byte, 10<<20), -1)
 		r, err := backends.Limit(m, backends.Limits{Rate: 1 << 20}).Open(t.Context(), at, "", 0, -1)
-		must(t, err)
+		testkit.Must(t, err)
 		defer r.Close()
 		start := time.Now()
 		if _, err := io.Copy(io.Discard, r); err != nil {
@@ -132,7 +133,7 @@ func TestReadBeyondStreamLimitWaits(t *testing.T) {
 	at := backendtest.PutObject(t, m, "k", []byte("x"), 1)
 	s := backends.Limit(m, backends.Limits{Streams: 1})
 	first, err := s.Open(t.Context(), at, "", 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := s.Open(ctx, at, "", 0, -1); !errors.Is(err, context.Canceled) {
@@ -142,7 +143,7 @@ func TestReadBeyondStreamLimitWaits(t *testing.T) {
 		first.Close()
 	}
 	second, err := s.Open(t.Context(), at, "", 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	defer second.Close()
 	if _, err := s.Open(ctx, at, "", 0, -1); !errors.Is(err, context.Canceled) {
 		t.Errorf("more streams than allowed: %v", err)
@@ -199,11 +200,4 @@ func TestRetriesEndBeforeDeadline(t *testing.T) {
 			t.Errorf("%v after %s", err, d)
 		}
 	})
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

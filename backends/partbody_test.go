@@ -3,15 +3,13 @@ package backends
 import (
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 func TestPartReaderReadsBuffers(t *testing.T) {
-	data := make([]byte, 10_000)
-	for i := range data {
-		data[i] = byte(rand.Uint32())
-	}
+	data := testkit.Bytes(10_000)
 	part := NewPartBody([][]byte{data[:1], nil, data[1:5000], data[5000:]}, func() {})
 	b := part.NewReader()
 	for _, off := range []int64{0, 1, 4999, 5000, 9999, 10_000, 0} {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
@@ -28,7 +29,7 @@ func TestEvictedChunksAreReadFromDisk(t *testing.T) {
 			l := s.NewLevel("home", o)
 			for range 3 {
 				expectRange(t, l, testObject(data), 0, -1, data)
-				eventually(t, "all chunks are on disk", nothingDirty(s))
+				testkit.WaitUntil(t, "all chunks are on disk", nothingDirty(s))
 			}
 			if got, _ := o.stats(); got != int64(len(data)) {
 				t.Fatalf("the origin sent %d bytes, want %d", got, len(data))
@@ -47,7 +48,7 @@ func TestReadAheadIsVerifiedAgainstManifest(t *testing.T) {
 	d := newFakeDisk()
 	first := openStore(t, testConfig(8), d)
 	expectRange(t, first.NewLevel("home", &origin{data: data}), testObject(data), 0, testGeometry.ChunkSize, data[:testGeometry.ChunkSize])
-	eventually(t, "the chunk is on disk", nothingDirty(first))
+	testkit.WaitUntil(t, "the chunk is on disk", nothingDirty(first))
 
 	var damaged atomic.Int32
 	o := &origin{data: data, changePiece: func(p chunk.Piece) chunk.Piece { damaged.Add(1); p.Data[0] ^= 1; return p }}
@@ -82,7 +83,7 @@ func TestCorruptDiskChunkIsFetchedAgain(t *testing.T) {
 			s := openStore(t, testConfig(8), d)
 			l := s.NewLevel("home", o)
 			expectRange(t, l, testObject(data), 0, -1, data)
-			eventually(t, "all chunks are on disk", nothingDirty(s))
+			testkit.WaitUntil(t, "all chunks are on disk", nothingDirty(s))
 			for _, k := range s.memory.chunksOf("p:test") {
 				s.memory.remove(k)
 			}
@@ -110,7 +111,7 @@ func TestResponseIsCutAfterCorruptDiskBytesWereSent(t *testing.T) {
 	s := openStore(t, testConfig(8), d)
 	l := s.NewLevel("home", &origin{data: data})
 	expectRange(t, l, testObject(data), 0, -1, data)
-	eventually(t, "all chunks are on disk", nothingDirty(s))
+	testkit.WaitUntil(t, "all chunks are on disk", nothingDirty(s))
 	for _, k := range s.memory.chunksOf("p:test") {
 		s.memory.remove(k)
 	}
@@ -129,7 +130,7 @@ func TestFailingDiskDoesNotAffectReaders(t *testing.T) {
 	s := openStore(t, testConfig(4), d)
 	l := s.NewLevel("home", &origin{data: data})
 	expectRange(t, l, testObject(data), 0, -1, data)
-	eventually(t, "the disk has refused all chunks", func() bool { return s.Stats().BytesNotOnDisk >= int64(len(data)) })
+	testkit.WaitUntil(t, "the disk has refused all chunks", func() bool { return s.Stats().BytesNotOnDisk >= int64(len(data)) })
 	if !s.Stats().DiskFailing {
 		t.Fatal("the store does not report a failing disk")
 	}
@@ -140,7 +141,7 @@ func TestFailingDiskDoesNotAffectReaders(t *testing.T) {
 	s.disk.health.nextProbe = s.disk.health.nextProbe.Add(-2 * probeInterval) // simulates that the interval has passed
 	s.disk.health.mu.Unlock()
 	expectRange(t, l, testObject(data), 0, -1, data)
-	eventually(t, "the disk is in use again", func() bool { return !s.Stats().DiskFailing && d.count() > 0 })
+	testkit.WaitUntil(t, "the disk is in use again", func() bool { return !s.Stats().DiskFailing && d.count() > 0 })
 }
 
 func TestFullDiskDoesNotAffectReaders(t *testing.T) {
@@ -149,7 +150,7 @@ func TestFullDiskDoesNotAffectReaders(t *testing.T) {
 	d.full = true
 	s := openStore(t, testConfig(4), d)
 	expectRange(t, s.NewLevel("home", &origin{data: data}), testObject(data), 0, -1, data)
-	eventually(t, "the disk has refused all chunks", func() bool { return s.Stats().BytesNotOnDisk >= int64(len(data)) })
+	testkit.WaitUntil(t, "the disk has refused all chunks", func() bool { return s.Stats().BytesNotOnDisk >= int64(len(data)) })
 }
 
 // At most half of the buffers wait for a slow disk. Then new fetches wait; bytes that have
@@ -162,13 +163,13 @@ func TestFetchesWaitForSlowDisk(t *testing.T) {
 	done := make(chan struct{})
 	o := &origin{data: data}
 	go func() { defer close(done); expectRange(t, s.NewLevel("home", o), testObject(data), 0, -1, data) }()
-	eventually(t, "half of the buffers are dirty", func() bool { n, _ := o.stats(); return n == 4*64*kib })
+	testkit.WaitUntil(t, "half of the buffers are dirty", func() bool { n, _ := o.stats(); return n == 4*64*kib })
 	if st := s.Stats(); st.BuffersDirty != 4 {
 		t.Fatalf("unexpected statistics: %+v", st)
 	}
 	close(d.blockWrites)
 	<-done
-	eventually(t, "all chunks are on disk", nothingDirty(s))
+	testkit.WaitUntil(t, "all chunks are on disk", nothingDirty(s))
 	if d.count() != 12 {
 		t.Fatalf("%d chunks are on disk, want 12", d.count())
 	}
@@ -185,14 +186,14 @@ func TestStalledDiskDoesNotBlockReaders(t *testing.T) {
 		defer close(done)
 		expectRange(t, s.NewLevel("home", &origin{data: data}), testObject(data), 0, -1, data)
 	}()
-	eventually(t, "half of the buffers are dirty", func() bool { return s.Stats().BuffersDirty == 4 })
+	testkit.WaitUntil(t, "half of the buffers are dirty", func() bool { return s.Stats().BuffersDirty == 4 })
 	s.disk.health.recordResult(errStalled) // what the timer of a stalled write does
 	<-done
 	if s.Stats().BytesNotOnDisk == 0 {
 		t.Fatal("no chunk is counted as missing on disk")
 	}
 	close(d.blockWrites)
-	eventually(t, "nothing waits for the disk", nothingDirty(s))
+	testkit.WaitUntil(t, "nothing waits for the disk", nothingDirty(s))
 }
 
 func TestPopularDiskChunkIsCopiedToMemory(t *testing.T) {
@@ -201,7 +202,7 @@ func TestPopularDiskChunkIsCopiedToMemory(t *testing.T) {
 	s := openStore(t, testConfig(8), d)
 	l := s.NewLevel("home", &origin{data: data})
 	expectRange(t, l, testObject(data), 0, -1, data)
-	eventually(t, "the chunk is on disk", nothingDirty(s))
+	testkit.WaitUntil(t, "the chunk is on disk", nothingDirty(s))
 	s.memory.remove(chunkID{"p:test", 0})
 	for range readsBeforeCopy + 2 {
 		expectRange(t, l, testObject(data), 0, -1, data)
@@ -221,12 +222,12 @@ func TestRefusedChunkIsWrittenAfterNextRead(t *testing.T) {
 	s := openStore(t, testConfig(16), d)
 	l := s.NewLevel("home", o)
 	expectRange(t, l, testObject(data), 0, -1, data)
-	eventually(t, "the disk has refused all chunks", func() bool { return s.Stats().BytesNotOnDisk >= int64(len(data)) && nothingDirty(s)() })
+	testkit.WaitUntil(t, "the disk has refused all chunks", func() bool { return s.Stats().BytesNotOnDisk >= int64(len(data)) && nothingDirty(s)() })
 	d.mu.Lock()
 	d.full = false
 	d.mu.Unlock()
 	expectRange(t, l, testObject(data), 0, -1, data)
-	eventually(t, "all chunks are on disk", func() bool { return d.count() == 3 })
+	testkit.WaitUntil(t, "all chunks are on disk", func() bool { return d.count() == 3 })
 	if n, _ := o.stats(); n != int64(len(data)) {
 		t.Errorf("the origin sent %d bytes", n)
 	}
@@ -249,7 +250,7 @@ func TestCorruptDiskChunkIsCountedAfterReaderLeft(t *testing.T) {
 	s := openStore(t, testConfig(4), d)
 	l := s.NewLevel("home", &origin{data: data})
 	expectRange(t, l, testObject(data), 0, -1, data)
-	eventually(t, "the chunk is on disk", nothingDirty(s))
+	testkit.WaitUntil(t, "the chunk is on disk", nothingDirty(s))
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	again := openStore(t, testConfig(4), corruptDisk{d, cancel})
@@ -286,7 +287,7 @@ func TestConcurrentReadersQueueChunkOnce(t *testing.T) {
 		t.Errorf("%d buffers count as dirty, want 1", n)
 	}
 	close(d.blockWrites)
-	eventually(t, "nothing waits for the disk", nothingDirty(s))
+	testkit.WaitUntil(t, "nothing waits for the disk", nothingDirty(s))
 	if d.writes != 1 {
 		t.Errorf("the chunk was written %d times", d.writes)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
@@ -28,7 +29,7 @@ func TestConcurrentReadersShareOneCopyOfDiskChunk(t *testing.T) {
 		s := openStore(t, testConfig(8), d)
 		l := s.NewLevel("home", &origin{data: data})
 		expectRange(t, l, testObject(data), 0, -1, data)
-		eventually(t, "the chunk is on disk", nothingDirty(s))
+		testkit.WaitUntil(t, "the chunk is on disk", nothingDirty(s))
 		s.memory.remove(chunkID{"p:test", 0})
 		for range readsBeforeCopy {
 			s.popularity.recordRead(s.memory.seed, chunkID{"p:test", 0})

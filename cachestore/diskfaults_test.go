@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
 	"glimpse/cachestore/vfs/faultfs"
@@ -78,7 +79,7 @@ func TestDiskFaultsDoNotAffectReaders(t *testing.T) {
 				}
 				before := randomImage(40 * 64 * kib)
 				read("p:before", before)
-				eventually(t, "all chunks are on disk", nothingDirty(s))
+				testkit.WaitUntil(t, "all chunks are on disk", nothingDirty(s))
 
 				fs.SetRule(c.rule)
 				small := randomImage(5 * 64 * kib)
@@ -90,7 +91,7 @@ func TestDiskFaultsDoNotAffectReaders(t *testing.T) {
 				read("p:before", before)
 				time.Sleep(3 * time.Second)
 				read("p:more", randomImage(30*64*kib))
-				eventually(t, "nothing waits for the disk", nothingDirty(s))
+				testkit.WaitUntil(t, "nothing waits for the disk", nothingDirty(s))
 				if n := faultLines.Load(); n < c.lines || n > max(1, c.lines) {
 					t.Errorf("%d log lines about the failure, want %d", n, c.lines)
 				}
@@ -103,10 +104,10 @@ func TestDiskFaultsDoNotAffectReaders(t *testing.T) {
 				time.Sleep(30 * time.Second)
 				after := randomImage(33 * 64 * kib)
 				read("p:wake", randomImage(64*kib)) // probes the disk
-				eventually(t, "the chunk is written", nothingDirty(s))
+				testkit.WaitUntil(t, "the chunk is written", nothingDirty(s))
 				time.Sleep(10 * time.Second)
 				read("p:after", after)
-				eventually(t, "all chunks are on disk again", nothingDirty(s))
+				testkit.WaitUntil(t, "all chunks are on disk again", nothingDirty(s))
 				if n := read("p:after", after); n != 0 {
 					t.Errorf("the origin sent %d bytes that the disk should have", n)
 				}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
@@ -53,14 +54,14 @@ func TestFetchContinuesAfterFirstReaderLeaves(t *testing.T) {
 	l := s.NewLevel("home", o)
 	ctx, cancel := context.WithCancel(t.Context())
 	b, err := l.Open(ctx, testObject(data), 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := io.ReadFull(b, make([]byte, 40*kib)); err != nil {
 		t.Fatal(err)
 	}
 	cancel()
 	b.Close()
 	close(half)
-	eventually(t, "the chunk is cached", func() bool {
+	testkit.WaitUntil(t, "the chunk is cached", func() bool {
 		ok, _ := l.store.Peek(t.Context(), testObject(data), 0, func([]byte) error { return nil })
 		return ok
 	})
@@ -82,10 +83,10 @@ func TestFetchStopsWithoutReaders(t *testing.T) {
 	}
 	s = openStore(t, testConfig(8), nil)
 	b, err := s.NewLevel("home", o).Open(t.Context(), testObject(data), 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	b.Close()
 	close(gone)
-	eventually(t, "all buffers are free", func() bool { return s.Stats().BuffersInUse == 0 || s.Stats().MemoryBytes > 0 })
+	testkit.WaitUntil(t, "all buffers are free", func() bool { return s.Stats().BuffersInUse == 0 || s.Stats().MemoryBytes > 0 })
 	if st := s.Stats(); st.MemoryBytes > 2*64*kib {
 		t.Fatalf("the fetch continued without readers: %+v", st)
 	}
@@ -101,7 +102,7 @@ func TestFirstByteIsSentBeforeChunkIsComplete(t *testing.T) {
 	}}
 	s := openStore(t, testConfig(4), nil)
 	b, err := s.NewLevel("home", o).Open(t.Context(), testObject(data), 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	defer b.Close()
 	got := make([]byte, 48*kib)
 	if _, err := io.ReadFull(b, got); err != nil || !bytes.Equal(got, data[:48*kib]) {
@@ -127,7 +128,7 @@ func TestFirstByteIsSentWhileSourceNeverWaits(t *testing.T) {
 	o := &origin{data: data, beforePiece: func(off int64) {
 		switch off {
 		case 0:
-			eventually(t, "all readers wait", func() bool { return s.waitingOpens.Load() == readers })
+			testkit.WaitUntil(t, "all readers wait", func() bool { return s.waitingOpens.Load() == readers })
 		case int64(len(data)) - 16*kib:
 			atEnd = opened.Load()
 		}
@@ -147,7 +148,7 @@ func TestFirstByteIsSentWhileSourceNeverWaits(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	eventually(t, "the fetch has ended", func() bool { return s.Stats().MemoryBytes > 0 })
+	testkit.WaitUntil(t, "the fetch has ended", func() bool { return s.Stats().MemoryBytes > 0 })
 	if atEnd != readers {
 		t.Fatalf("%d of %d readers had their first byte before the last piece arrived", atEnd, readers)
 	}
@@ -222,7 +223,7 @@ func TestWrongChunkIsFetchedAgain(t *testing.T) {
 			}
 			s := openStore(t, cfg, nil)
 			b, err := s.NewLevel("home", o).Open(t.Context(), testObject(data), 0, -1)
-			must(t, err)
+			testkit.Must(t, err)
 			defer b.Close()
 			got := make([]byte, 56*kib)
 			if _, err := io.ReadFull(b, got); err != nil {
@@ -337,7 +338,7 @@ func TestZeroChunksUseNoBuffer(t *testing.T) {
 	if got, _ := o.stats(); got != int64(len(data)) {
 		t.Fatalf("the origin sent %d bytes, want %d", got, len(data))
 	}
-	eventually(t, "9 zero marks and 1 chunk are on disk", func() bool { d.mu.Lock(); defer d.mu.Unlock(); return len(d.zeros) == 9 && len(d.chunks) == 1 })
+	testkit.WaitUntil(t, "9 zero marks and 1 chunk are on disk", func() bool { d.mu.Lock(); defer d.mu.Unlock(); return len(d.zeros) == 9 && len(d.chunks) == 1 })
 	if st := s.Stats(); st.MemoryBytes != 64*kib {
 		t.Fatalf("%d bytes are in memory, want one chunk", st.MemoryBytes)
 	}
@@ -392,7 +393,7 @@ func TestReadAheadUsesConfiguredStreams(t *testing.T) {
 	}
 	done := make(chan struct{})
 	go func() { defer close(done); expectRange(t, s.NewLevel("home", o), testObject(data), 0, -1, data) }()
-	eventually(t, "four streams are open", func() bool { return now.Load() == 4 })
+	testkit.WaitUntil(t, "four streams are open", func() bool { return now.Load() == 4 })
 	close(release)
 	<-done
 	if most.Load() != 4 {

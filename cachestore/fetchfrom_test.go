@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
 	"glimpse/cachestore/vfs/memfs"
@@ -35,7 +36,7 @@ func TestFetchFromUsesGivenSource(t *testing.T) {
 	if n, opens := peer.stats(); n != o.Size || opens != testGeometry.ChunkCount(o.Size) {
 		t.Errorf("the peer sent %d bytes in %d streams, want %d bytes", n, opens, o.Size)
 	}
-	eventually(t, "all chunks are on disk", func() bool { return d.count() == testGeometry.ChunkCount(o.Size) })
+	testkit.WaitUntil(t, "all chunks are on disk", func() bool { return d.count() == testGeometry.ChunkCount(o.Size) })
 	if err := l.FetchFrom(t.Context(), o, testGeometry.ChunkCount(o.Size), peer); !errors.Is(err, chunk.ErrRange) {
 		t.Errorf("chunk after the end: %v", err)
 	}
@@ -53,7 +54,7 @@ func TestFailedFetchFromDoesNotFailReaders(t *testing.T) {
 	o := testObject(data)
 	pulled, read := make(chan error, 1), make(chan error, 1)
 	go func() { pulled <- l.FetchFrom(context.Background(), o, 0, peer) }()
-	eventually(t, "the peer is read", func() bool { _, opens := peer.stats(); return opens > 0 })
+	testkit.WaitUntil(t, "the peer is read", func() bool { _, opens := peer.stats(); return opens > 0 })
 	go func() {
 		got, err := readRange(context.Background(), l, o, 0, -1)
 		if err == nil && !bytes.Equal(got, data) {
@@ -61,7 +62,7 @@ func TestFailedFetchFromDoesNotFailReaders(t *testing.T) {
 		}
 		read <- err
 	}()
-	eventually(t, "the reader has joined", func() bool {
+	testkit.WaitUntil(t, "the reader has joined", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		f := l.fetches[chunkID{o.Key, 0}]
@@ -100,9 +101,9 @@ func TestFetchFromWritesMemoryChunkToDisk(t *testing.T) {
 	}
 	peer := &origin{data: data}
 	for i := range 2 {
-		must(t, zone.FetchFrom(t.Context(), o, i, peer))
+		testkit.Must(t, zone.FetchFrom(t.Context(), o, i, peer))
 	}
-	eventually(t, "the chunks are on disk", func() bool { return d.count() == 2 })
+	testkit.WaitUntil(t, "the chunks are on disk", func() bool { return d.count() == 2 })
 	after, _ := from.stats()
 	if n, _ := peer.stats(); n > 0 || after != before {
 		t.Errorf("%d bytes were read, though the chunks were cached", n+after-before)
@@ -135,7 +136,7 @@ func TestObjectsAreListedAfterRestart(t *testing.T) {
 	c.Disk = disk.Config{Path: "cache", Size: 64 << 20, FS: fs}
 	run := func(fn func(s *Store, l *Level)) {
 		s, err := Open(t.Context(), c)
-		must(t, err)
+		testkit.Must(t, err)
 		fn(s, s.NewLevel("home", &origin{data: randomImage(3 * 64 * kib)}))
 		closeStore(t, s)
 	}
@@ -164,7 +165,7 @@ func TestObjectsAreListedAfterRestart(t *testing.T) {
 		s.Rename(before.Key, hashed)
 		w := s.NewWriter("token", false)
 		b, err := w.AcquireBuffers(t.Context(), 1)
-		must(t, err)
+		testkit.Must(t, err)
 		copy(b[0].Bytes(), data)
 		w.AddChunk(0, b[0], 64*kib, chunkDigest(data[:64*kib]), false)
 		renamed := func() bool {
@@ -172,10 +173,10 @@ func TestObjectsAreListedAfterRestart(t *testing.T) {
 			defer s.namesMu.RUnlock()
 			return len(s.aliases.moving) == 0
 		}
-		eventually(t, "the disk has renamed the object", renamed)
-		eventually(t, "three objects are listed, without the running upload", func() bool { return len(s.Objects()) == 3 })
+		testkit.WaitUntil(t, "the disk has renamed the object", renamed)
+		testkit.WaitUntil(t, "three objects are listed, without the running upload", func() bool { return len(s.Objects()) == 3 })
 		w.Publish(uploaded)
-		eventually(t, "the disk has renamed the object", renamed)
+		testkit.WaitUntil(t, "the disk has renamed the object", renamed)
 	})
 	run(func(s *Store, _ *Level) {
 		check(s, "after the restart")

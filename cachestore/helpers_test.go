@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 	"lukechampine.com/blake3"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
 )
@@ -137,9 +138,9 @@ func testConfig(buffers int) Config {
 func openStore(t *testing.T, c Config, d diskTier) *Store {
 	t.Helper()
 	c = c.withDefaults()
-	must(t, c.validate())
+	testkit.Must(t, c.validate())
 	s, err := newStore(c, d)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { closeStore(t, s) })
 	return s
 }
@@ -349,21 +350,3 @@ func (c *fakeDiskChunk) Verify() error {
 	return nil
 }
 func (c *fakeDiskChunk) Close() error { return nil }
-
-// eventually waits until other goroutines have made a condition true.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for i := 0; !ok(); i++ {
-		if i > 5000 {
-			t.Fatalf("timeout: it never became true that %s", what)
-		}
-		shortSleep()
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"glimpse/bench/testkit"
 )
 
 // pipeClient is a client that receives lent pages late: they stay in a pipe until received is called.
@@ -65,10 +67,10 @@ func openLentImage(t *testing.T, buffers int, data []byte) (*Store, *pipeClient)
 	for len(c.lent) == 0 { // the first reader gets a copy, and on a busy machine also a later one
 		c.parts = nil
 		b, err := l.Open(t.Context(), testObject(data), 0, -1)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = b.WriteTo(c)
 		b.Close()
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	return s, c
 }

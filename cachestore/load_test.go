@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/disk"
 )
 
@@ -38,6 +38,7 @@ func (w *slowClient) Write(p []byte) (int, error) {
 // 500 slow downloads, 20 slow uploads and a scan of twice the cache size run at the same time.
 // All of them make progress, and the origin sends each image once.
 func TestAllTransfersMakeProgressUnderLoad(t *testing.T) {
+	random := testkit.Rand(t)
 	const hotChunks, readers, uploads = 24, 500, 20
 	hot, cold := randomImage(hotChunks*64*kib), randomImage(2*(16+64)*64*kib)
 	c := testConfig(16)
@@ -47,7 +48,7 @@ func TestAllTransfersMakeProgressUnderLoad(t *testing.T) {
 	l := s.NewLevel("client", s.NewLevel("zone", s.NewLevel("home", hotOrigin)))
 	scan := s.NewLevel("client", s.NewLevel("zone", s.NewLevel("home", coldOrigin)))
 	expectRange(t, l, testObject(hot), 0, -1, hot)
-	eventually(t, "the popular image is on disk", nothingDirty(s))
+	testkit.WaitUntil(t, "the popular image is on disk", nothingDirty(s))
 	expectRange(t, l, testObject(hot), 0, -1, hot)
 
 	var crowd []*transfer
@@ -60,7 +61,7 @@ func TestAllTransfersMakeProgressUnderLoad(t *testing.T) {
 	var peak atomic.Int64
 	for i := range readers {
 		m := join(fmt.Sprint("reader ", i))
-		off := rand.N(int64(len(hot) / 2))
+		off := random.Int64N(int64(len(hot) / 2))
 		wg.Go(func() {
 			defer m.done.Store(true)
 			w := &slowClient{transfer: m}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"io"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // A response that runs during a rename continues with the same chunks, and the new key has all
@@ -17,7 +19,7 @@ func TestReaderContinuesAfterRename(t *testing.T) {
 			l := s.NewLevel("home", o)
 			expectRange(t, l, testObject(data), 0, -1, data)
 			b, err := l.Open(t.Context(), testObject(data), 0, -1)
-			must(t, err)
+			testkit.Must(t, err)
 			defer b.Close()
 			head := make([]byte, 100*kib)
 			if _, err := io.ReadFull(b, head); err != nil {
@@ -51,7 +53,7 @@ func TestChunkDroppedDuringFetchIsNotCached(t *testing.T) {
 	s := openStore(t, testConfig(8), d)
 	l := s.NewLevel("home", o)
 	b, err := l.Open(t.Context(), testObject(data), 0, 10*kib)
-	must(t, err)
+	testkit.Must(t, err)
 	defer b.Close()
 	head := make([]byte, 2*kib) // the rest is sent only after verification
 	if _, err := io.ReadFull(b, head); err != nil {
@@ -66,7 +68,7 @@ func TestChunkDroppedDuringFetchIsNotCached(t *testing.T) {
 		}
 	}()
 	<-at
-	eventually(t, "the reader waits for the fetch", func() bool {
+	testkit.WaitUntil(t, "the reader waits for the fetch", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		f := l.fetches[chunkID{"p:test", 0}]
@@ -77,7 +79,7 @@ func TestChunkDroppedDuringFetchIsNotCached(t *testing.T) {
 	s.Drop("p:test")
 	close(gate)
 	<-done
-	eventually(t, "the chunk has left memory and disk", func() bool { return s.Stats().MemoryBytes == 0 && d.count() == 0 && s.Stats().BuffersInUse == 0 })
+	testkit.WaitUntil(t, "the chunk has left memory and disk", func() bool { return s.Stats().MemoryBytes == 0 && d.count() == 0 && s.Stats().BuffersInUse == 0 })
 }
 
 func TestDropRemovesObjectFromMemoryAndDisk(t *testing.T) {
@@ -88,7 +90,7 @@ func TestDropRemovesObjectFromMemoryAndDisk(t *testing.T) {
 	l := s.NewLevel("home", o)
 	expectRange(t, l, testObject(data), 0, -1, data)
 	s.Drop("p:test")
-	eventually(t, "the object has left memory and disk", func() bool { return s.Stats().BuffersInUse == 0 && d.count() == 0 })
+	testkit.WaitUntil(t, "the object has left memory and disk", func() bool { return s.Stats().BuffersInUse == 0 && d.count() == 0 })
 	expectRange(t, l, testObject(data), 0, -1, data)
 	if n, _ := o.stats(); n != 2*int64(len(data)) {
 		t.Fatalf("the origin sent %d bytes", n)

@@ -11,6 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
@@ -26,7 +27,7 @@ func TestAnyRangeReturnsExactBytes(t *testing.T) {
 				return max(0, min(int64(len(data)), b+int64(rapid.IntRange(-2, 2).Draw(t, "beside"))))
 			})
 			off := rapid.OneOf(border, rapid.Int64Range(0, int64(len(data))))
-			rapid.Check(t, func(rt *rapid.T) {
+			testkit.Property(t, func(rt *rapid.T) {
 				a, b := off.Draw(rt, "from"), off.Draw(rt, "to")
 				a, b = min(a, b), max(a, b)
 				want := data[a:b]
@@ -141,10 +142,10 @@ func TestStalledNodesDoNotBlockOthers(t *testing.T) {
 	var pieces []chunk.Piece
 	for i := range 50 {
 		st, err := l.OpenRange(t.Context(), testObject(data), int64(i)*64*kib, 64*kib)
-		must(t, err)
+		testkit.Must(t, err)
 		defer st.Close()
 		p, err := st.Next()
-		must(t, err)
+		testkit.Must(t, err)
 		pieces = append(pieces, p)
 	}
 	expectRange(t, l, testObject(data), 0, -1, data)
@@ -183,7 +184,7 @@ func TestBufferPoolEnforcesReservesAndQuota(t *testing.T) {
 	grab := func(c class, n int) {
 		t.Helper()
 		got, err := take(c, n)
-		must(t, err)
+		testkit.Must(t, err)
 		out = append(out, got...)
 	}
 	if _, _, err := p.acquire(t.Context(), bufferRequest{class: classUpload, count: 9}); err == nil {
@@ -223,7 +224,7 @@ func TestLaterFetchesDoNotOvertakeWaitingUpload(t *testing.T) {
 	var held []*buffer
 	for range 16 {
 		sl, _, err := p.acquire(t.Context(), bufferRequest{class: classHome, count: 1})
-		must(t, err)
+		testkit.Must(t, err)
 		held = append(held, sl...)
 	}
 	var got []chunk.Buffer
@@ -237,7 +238,7 @@ func TestLaterFetchesDoNotOvertakeWaitingUpload(t *testing.T) {
 		}
 		close(served)
 	})
-	eventually(t, "the upload waits", func() bool { return p.waiterCount.Load() == 1 })
+	testkit.WaitUntil(t, "the upload waits", func() bool { return p.waiterCount.Load() == 1 })
 	for range 12 { // long fetches that begin after the upload
 		wg.Go(func() {
 			next, _, err := p.acquire(t.Context(), bufferRequest{class: classHome, count: 1})
@@ -249,7 +250,7 @@ func TestLaterFetchesDoNotOvertakeWaitingUpload(t *testing.T) {
 			p.release(next[0])
 		})
 	}
-	eventually(t, "the fetches wait", func() bool { return p.waiterCount.Load() == 13 })
+	testkit.WaitUntil(t, "the fetches wait", func() bool { return p.waiterCount.Load() == 13 })
 	for _, sl := range held[:12] {
 		p.release(sl)
 	}
@@ -288,7 +289,7 @@ func TestStoreCloseEndsReaders(t *testing.T) {
 	c := testConfig(8).withDefaults()
 	s := openStore(t, c, nil)
 	b, err := s.NewLevel("home", o).Open(t.Context(), testObject(data), 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	defer b.Close()
 	ended := make(chan error, 1)
 	go func() { _, err := io.Copy(io.Discard, b); ended <- err }()
@@ -297,7 +298,7 @@ func TestStoreCloseEndsReaders(t *testing.T) {
 	if err := <-ended; err != nil && !errors.Is(err, chunk.ErrUnavailable) {
 		t.Fatal(err)
 	}
-	eventually(t, "the store is closed", func() bool {
+	testkit.WaitUntil(t, "the store is closed", func() bool {
 		b, err := s.NewLevel("home", o).Open(t.Context(), testObject(data), 0, -1)
 		if err == nil {
 			_ = b.Close() // Store.Close waits for it
@@ -316,7 +317,7 @@ func TestBodyCloseEndsWriteTo(t *testing.T) {
 	}}
 	s := openStore(t, testConfig(8), nil)
 	b, err := s.NewLevel("home", o).Open(t.Context(), testObject(data), 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	ended := make(chan error, 1)
 	go func() { _, err := b.WriteTo(io.Discard); ended <- err }()
 	b.Close()

@@ -6,6 +6,7 @@ import (
 	"io"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
@@ -29,7 +30,7 @@ func openColdImage(t *testing.T, s *Store, name string, data []byte) (*reader, *
 	from, o := &origin{data: data}, testObject(data)
 	o.Key = chunk.Key("p:" + name)
 	b, err := s.NewLevel("client", s.NewLevel("zone", s.NewLevel("home", from))).Open(t.Context(), o, 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = b.Close() })
 	return b.(*reader), from
 }
@@ -43,7 +44,7 @@ func readStep(t *testing.T, r *reader, data []byte, off, n int) {
 	if _, err := io.ReadFull(r, got); err != nil || !bytes.Equal(got, want) {
 		t.Fatalf("read %d bytes at offset %d: %v", len(got), off, err)
 	}
-	eventually(t, "all requested chunks have arrived", func() bool {
+	testkit.WaitUntil(t, "all requested chunks have arrived", func() bool {
 		for _, f := range r.window.fetches {
 			if !f.isDone() {
 				return false
@@ -112,7 +113,7 @@ func TestNewImageStaysInMemoryForSlowerClient(t *testing.T) {
 	readStep(t, earlier, data, 0, len(data))
 	first, from := openColdImage(t, s, "cold", data)
 	b, err := first.level.Open(t.Context(), first.object, 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	defer b.Close()
 	for i := range chunks + behind {
 		if i < chunks {
@@ -190,7 +191,7 @@ func TestReservationsDoNotPinBuffers(t *testing.T) {
 		r, _ := openColdImage(t, s, fmt.Sprint("stalled ", i), data)
 		readStep(t, r, data, 0, 32*kib)
 	}
-	eventually(t, "no fetch is running", func() bool { return s.pool.availableCount() == 16 })
+	testkit.WaitUntil(t, "no fetch is running", func() bool { return s.pool.availableCount() == 16 })
 	var held []*buffer
 	take := func(c class, all int) {
 		t.Helper()

@@ -12,11 +12,13 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"glimpse/bench/testkit"
 )
 
 func resize(t *testing.T, s *Store, buffers int) {
 	t.Helper()
-	must(t, s.ResizeMemory(int64(buffers)*testGeometry.ChunkSize))
+	testkit.Must(t, s.ResizeMemory(int64(buffers)*testGeometry.ChunkSize))
 }
 
 // residentPages counts the pages of the buffers that occupy memory.
@@ -44,8 +46,8 @@ func TestShrinkingMemoryEvictsLeastValuableChunks(t *testing.T) {
 	o.Key = "p:rare"
 	expectRange(t, s.NewLevel("home", &origin{data: rare}), o, 0, -1, rare)
 	resize(t, s, 8)
-	eventually(t, "8 buffers are left", func() bool { return s.Stats().Buffers == 8 })
-	eventually(t, "the memory of the others is returned", func() bool {
+	testkit.WaitUntil(t, "8 buffers are left", func() bool { return s.Stats().Buffers == 8 })
+	testkit.WaitUntil(t, "the memory of the others is returned", func() bool {
 		return residentPages(t, s) <= 8*int(testGeometry.ChunkSize)/os.Getpagesize()
 	})
 	before, _ := from.stats()
@@ -98,7 +100,7 @@ func TestTransfersContinueWhileMemoryChanges(t *testing.T) {
 	}
 	for _, size := range []int{MinBuffers, 64, 8, 200, MinBuffers, 30} {
 		resize(t, s, size)
-		eventually(t, "the memory has its new size", func() bool { return s.Stats().Buffers == size })
+		testkit.WaitUntil(t, "the memory has its new size", func() bool { return s.Stats().Buffers == size })
 	}
 	stop.Store(true)
 	wg.Wait()
@@ -112,13 +114,13 @@ func TestShrinkingMemoryKeepsReserves(t *testing.T) {
 	take := func(c class, n int) {
 		for range n {
 			b, _, err := s.pool.acquire(t.Context(), bufferRequest{class: c, count: 1})
-			must(t, err)
+			testkit.Must(t, err)
 			held = append(held, b...)
 		}
 	}
 	take(classClient, 8)
 	resize(t, s, MinBuffers)
-	eventually(t, "the free buffers without the reserves are gone", func() bool { return s.Stats().Buffers == 10 })
+	testkit.WaitUntil(t, "the free buffers without the reserves are gone", func() bool { return s.Stats().Buffers == 10 })
 	for range 50 {
 		shortSleep()
 	}
@@ -126,7 +128,7 @@ func TestShrinkingMemoryKeepsReserves(t *testing.T) {
 	for _, b := range held {
 		s.pool.release(b)
 	}
-	eventually(t, "the released buffers are gone", func() bool { return s.Stats().Buffers == MinBuffers })
+	testkit.WaitUntil(t, "the released buffers are gone", func() bool { return s.Stats().Buffers == MinBuffers })
 }
 
 // A stalled client keeps a chunk in memory, and receives the rest after the memory has shrunk.
@@ -134,14 +136,14 @@ func TestStalledClientContinuesAfterMemoryShrinks(t *testing.T) {
 	data := randomImage(20 * 64 * kib)
 	s := openStore(t, testConfig(64), nil)
 	b, err := s.NewLevel("client", s.NewLevel("home", &origin{data: data})).Open(t.Context(), testObject(data), 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	blocked, release := make(chan struct{}), make(chan struct{})
 	w := &blockedWriter{blocked: blocked, release: release}
 	ended := make(chan error, 1)
 	go func() { _, err := b.WriteTo(w); ended <- errors.Join(err, b.Close()) }()
 	<-blocked
 	resize(t, s, MinBuffers)
-	eventually(t, "the memory has shrunk", func() bool { return s.Stats().Buffers == MinBuffers })
+	testkit.WaitUntil(t, "the memory has shrunk", func() bool { return s.Stats().Buffers == MinBuffers })
 	close(release)
 	if err := <-ended; err != nil || !bytes.Equal(w.received.Bytes(), data) {
 		t.Errorf("received %d bytes, %v", w.received.Len(), err)
@@ -161,7 +163,7 @@ func TestShrinkingMemoryServesWaitingUpload(t *testing.T) {
 	s := openStore(t, testConfig(32), nil)
 	q := bufferRequest{class: classUpload, count: 12}
 	held, _, err := s.pool.acquire(t.Context(), q)
-	must(t, err)
+	testkit.Must(t, err)
 	type result struct {
 		buffers []*buffer
 		err     error
@@ -171,14 +173,14 @@ func TestShrinkingMemoryServesWaitingUpload(t *testing.T) {
 		b, _, err := s.pool.acquire(t.Context(), q)
 		served <- result{b, err}
 	}()
-	eventually(t, "the second upload waits", func() bool { return s.Stats().BufferWaiters == 1 })
+	testkit.WaitUntil(t, "the second upload waits", func() bool { return s.Stats().BufferWaiters == 1 })
 	resize(t, s, 8)
-	eventually(t, "free buffers are removed", func() bool { return s.Stats().Buffers == 24 })
+	testkit.WaitUntil(t, "free buffers are removed", func() bool { return s.Stats().Buffers == 24 })
 	for _, b := range held {
 		s.pool.release(b)
 	}
 	var r result
-	eventually(t, "the second upload is served", func() bool {
+	testkit.WaitUntil(t, "the second upload is served", func() bool {
 		select {
 		case r = <-served:
 			return true
@@ -192,7 +194,7 @@ func TestShrinkingMemoryServesWaitingUpload(t *testing.T) {
 	for _, b := range r.buffers {
 		s.pool.release(b)
 	}
-	eventually(t, "the memory has shrunk", func() bool { return s.Stats().Buffers == 8 })
+	testkit.WaitUntil(t, "the memory has shrunk", func() bool { return s.Stats().Buffers == 8 })
 }
 
 func TestFailedGrowthKeepsLimits(t *testing.T) {

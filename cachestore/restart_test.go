@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
 )
@@ -21,7 +22,7 @@ func diskConfig(dir string, once bool) Config {
 func openStoreOnDisk(t *testing.T, c Config) *Store {
 	t.Helper()
 	s, err := Open(t.Context(), c)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { closeStore(t, s) })
 	return s
 }
@@ -31,7 +32,7 @@ func fillDisk(t *testing.T, c Config, o *origin) {
 	t.Helper()
 	s := openStoreOnDisk(t, c)
 	expectRange(t, s.NewLevel("home", o), testObject(o.data), 0, -1, o.data)
-	eventually(t, "all chunks are on disk", nothingDirty(s))
+	testkit.WaitUntil(t, "all chunks are on disk", nothingDirty(s))
 	closeStore(t, s)
 }
 
@@ -75,7 +76,7 @@ func TestPiecesHaveDigestsAfterRestart(t *testing.T) {
 	l := s.NewLevel("home", o)
 	for i := range readsBeforeCopy + 1 { // first from disk, then from a copy in memory
 		st, err := l.OpenRange(t.Context(), testObject(data), 0, 64*kib)
-		must(t, err)
+		testkit.Must(t, err)
 		if p, err := st.Next(); err != nil || p.Digest != chunkDigest(data[:64*kib]) {
 			t.Errorf("read %d: digest %x, %v", i, p.Digest, err)
 		}
@@ -111,7 +112,7 @@ func TestFlippedBitIsDetectedAfterCrash(t *testing.T) {
 func simulateCrash(t *testing.T, dir string) {
 	t.Helper()
 	for _, name := range []string{"lock", "clean"} {
-		must(t, os.Remove(filepath.Join(dir, name)))
+		testkit.Must(t, os.Remove(filepath.Join(dir, name)))
 	}
 	flipBit(t, dir)
 }
@@ -134,9 +135,9 @@ func flipBit(t *testing.T, dir string) {
 		t.Fatal("there is no chunk on disk", err)
 	}
 	b, err := os.ReadFile(chunkFile)
-	must(t, err)
+	testkit.Must(t, err)
 	b[1000] ^= 1
-	must(t, os.WriteFile(chunkFile, b, 0o600))
+	testkit.Must(t, os.WriteFile(chunkFile, b, 0o600))
 }
 
 func TestPublishedUploadIsReadFromDisk(t *testing.T) {
@@ -146,10 +147,10 @@ func TestPublishedUploadIsReadFromDisk(t *testing.T) {
 	w := s.NewWriter("token", false)
 	for i := range 20 {
 		b, err := w.AcquireBuffers(t.Context(), 1)
-		must(t, err)
+		testkit.Must(t, err)
 		copy(b[0].Bytes(), data[i*64*kib:])
 		w.AddChunk(i, b[0], 64*kib, chunkDigest(b[0].Bytes()), false)
-		eventually(t, "the chunk is written", nothingDirty(s))
+		testkit.WaitUntil(t, "the chunk is written", nothingDirty(s))
 	}
 	w.Publish(testObject(data))
 	o := &origin{data: data}
@@ -158,7 +159,7 @@ func TestPublishedUploadIsReadFromDisk(t *testing.T) {
 		t.Fatalf("the origin sent %d bytes", n)
 	}
 	// The test asks the disk tier: Peek could copy the chunk to memory under the old key.
-	eventually(t, "the chunk has left the upload key", func() bool {
+	testkit.WaitUntil(t, "the chunk has left the upload key", func() bool {
 		_, _, _, ok := s.disk.tier.Lookup(chunk.UploadKey("token"), 3)
 		return !ok
 	})

@@ -3,6 +3,7 @@ package cachestore
 import (
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
@@ -11,7 +12,7 @@ func uploadAll(t *testing.T, s *Store, w chunk.Writer, data []byte) {
 	t.Helper()
 	for i := 0; testGeometry.ChunkLen(i, int64(len(data))) > 0; i++ {
 		b, err := w.AcquireBuffers(t.Context(), 1)
-		must(t, err)
+		testkit.Must(t, err)
 		n := copy(b[0].Bytes(), data[testGeometry.ChunkOffset(i):])
 		d := chunkDigest(b[0].Bytes()[:n])
 		w.AddChunk(i, b[0], n, d, d == chunk.Digest{})
@@ -57,7 +58,7 @@ func TestCancelledUploadFreesItsChunks(t *testing.T) {
 	uploadAll(t, s, w, data)
 	w.Cancel()
 	w.Publish(testObject(data))
-	eventually(t, "all buffers are free", func() bool { return s.Stats().BuffersInUse == 0 && d.count() == 0 })
+	testkit.WaitUntil(t, "all buffers are free", func() bool { return s.Stats().BuffersInUse == 0 && d.count() == 0 })
 }
 
 // An upload that is larger than the memory continues while no write to disk succeeds.

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
@@ -33,7 +34,7 @@ func TestVerifyResidentRemovesOnlyCorruptCopies(t *testing.T) {
 			s := openStore(t, cfg, d)
 			l := s.NewLevel("home", from)
 			expectRange(t, l, testObject(data), 0, -1, data)
-			eventually(t, "all chunks are on disk", func() bool { return d.count() == 4 })
+			testkit.WaitUntil(t, "all chunks are on disk", func() bool { return d.count() == 4 })
 			k := chunkID{"p:test", 2}
 			if e := s.memory.pin(k); e != nil {
 				if c.memory {
@@ -107,14 +108,14 @@ func TestReaderContinuesWhenSourceCorrectsChunk(t *testing.T) {
 			s := openStore(t, cfg, nil)
 			l := s.NewLevel("client", o)
 			b, err := l.Open(t.Context(), testObject(data), 64*kib, -1)
-			must(t, err)
+			testkit.Must(t, err)
 			defer b.Close()
 			got := make([]byte, took)
 			if _, err := io.ReadFull(b, got); err != nil {
 				t.Fatal(err)
 			}
 			close(half)
-			eventually(t, "the correct chunk is cached", func() bool { return s.memory.contains(chunkID{"p:test", 1}) })
+			testkit.WaitUntil(t, "the correct chunk is cached", func() bool { return s.memory.contains(chunkID{"p:test", 1}) })
 			rest, err := io.ReadAll(b)
 			if took > 32*kib {
 				if !errors.Is(err, chunk.ErrCorrupt) || len(rest) > 0 {
@@ -236,14 +237,14 @@ func TestOnlyKeptChunksAreRestored(t *testing.T) {
 		}
 	}
 	expectRange(t, client, o, 0, -1, data)
-	eventually(t, "all chunks are on disk", func() bool { return d.count() == last+1 })
+	testkit.WaitUntil(t, "all chunks are on disk", func() bool { return d.count() == last+1 })
 	for _, c := range []struct {
 		index             int
 		popular, restored bool
 		from              *origin
 	}{{0, false, true, own}, {last, true, true, owner}, {last, false, false, owner}} {
 		popular = c.popular
-		eventually(t, "the chunk is on disk", func() bool { _, _, _, ok := d.Lookup(o.Key, c.index); return ok })
+		testkit.WaitUntil(t, "the chunk is on disk", func() bool { _, _, _, ok := d.Lookup(o.Key, c.index); return ok })
 		damage(c.index)
 		before, _ := c.from.stats()
 		restored, err := client.Restore(t.Context(), o, c.index)

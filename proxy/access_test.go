@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/proxy/jsonpatch"
 	"glimpse/registry/image"
 	"glimpse/registry/metadef"
@@ -79,14 +80,14 @@ func (n accessNode) newImage(status image.Status, visibility image.Visibility) s
 		m.Locations = []image.Location{{URL: image.Secret("mem://m/" + m.ID), Metadata: map[string]string{"store": "main"}}}
 	}
 	_, err := n.registry.Create(n.t.Context(), m)
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	if visibility == image.Shared {
 		_, err := n.registry.AddMember(n.t.Context(), m.ID, "q", -1)
-		must(n.t, err)
+		testkit.Must(n.t, err)
 	}
 	if hasData && status != image.Active {
 		_, err := n.registry.Update(n.t.Context(), m.ID, func(m *image.Image) error { m.Status = status; return nil })
-		must(n.t, err)
+		testkit.Must(n.t, err)
 	}
 	return m.ID
 }
@@ -98,7 +99,7 @@ func (n accessNode) newNamespace(visibility string) string {
 		_ = n.registry.DeleteNamespace(n.t.Context(), name, func(metadef.Namespace) error { return nil }) // an earlier request may have deleted or created it
 	}
 	_, err := n.registry.CreateNamespace(n.t.Context(), s)
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	return s.Name
 }
 
@@ -141,7 +142,7 @@ func TestAccess(t *testing.T) {
 	}), map[string]string{}}
 	const file = "testdata/access.txt"
 	old, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	header, _, _ := strings.Cut(string(old), "\n\n")
 	lines := []string{header}
 	all := n.server.newRouter().List()
@@ -179,7 +180,7 @@ func TestAccess(t *testing.T) {
 	}
 	got := strings.Join(lines, "\n") + "\n"
 	if *updateAccess {
-		must(t, os.WriteFile(file, []byte(got), 0o644))
+		testkit.Must(t, os.WriteFile(file, []byte(got), 0o644))
 		return
 	}
 	if got == string(old) {

@@ -10,33 +10,22 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 )
 
 // logRecorder collects the entries of a JSON log.
-type logRecorder struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (l *logRecorder) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.buf.Write(p)
-}
+type logRecorder struct{ testkit.Log }
 
 // linesOf returns the entries of a request.
 func (l *logRecorder) linesOf(t *testing.T, id string) (all []map[string]any) {
 	t.Helper()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for line := range strings.Lines(l.buf.String()) {
+	for line := range strings.Lines(l.String()) {
 		var v map[string]any
-		must(t, json.Unmarshal([]byte(line), &v))
+		testkit.Must(t, json.Unmarshal([]byte(line), &v))
 		if v["request_id"] == id {
 			all = append(all, v)
 		}
@@ -90,19 +79,19 @@ func TestEachRequestHasOneAccessLogEntry(t *testing.T) {
 			conn, r := n.sendRaw(formatRequest(c.method, c.path, c.token, append(c.headers, "Connection: close", requestIDHeader+": "+id)...) + c.body)
 			defer conn.Close()
 			resp, err := http.ReadResponse(r, &http.Request{Method: c.method})
-			must(t, err)
+			testkit.Must(t, err)
 			if resp.StatusCode == 100 {
 				resp, err = http.ReadResponse(r, &http.Request{Method: c.method})
-				must(t, err)
+				testkit.Must(t, err)
 			}
 			body, err := io.ReadAll(resp.Body)
-			must(t, err)
+			testkit.Must(t, err)
 			resp.Body.Close()
 			if c.sent < 0 {
 				c.sent = len(body)
 			}
 			path, _, _ := strings.Cut(c.path, "?")
-			waitFor(t, "the line is written", func() bool { return len(log.linesOf(t, id)) > 0 })
+			testkit.WaitUntil(t, "the line is written", func() bool { return len(log.linesOf(t, id)) > 0 })
 			time.Sleep(10 * time.Millisecond) // time for an unexpected second entry
 			lines := log.linesOf(t, id)
 			v := lines[0]
@@ -118,7 +107,7 @@ func TestEachRequestHasOneAccessLogEntry(t *testing.T) {
 			}
 		})
 	}
-	if s := log.buf.String(); strings.Contains(s, "name=x") || strings.Contains(s, memberToken) {
+	if s := log.String(); strings.Contains(s, "name=x") || strings.Contains(s, memberToken) {
 		t.Errorf("a query or a token is in the log: %s", s)
 	}
 }
@@ -130,10 +119,10 @@ func TestInterruptedDownloadIsLoggedOnce(t *testing.T) {
 	id := n.newActiveImage(memberToken, "", backendtest.MakeData(16<<20))
 	conn, r := n.sendRaw(formatRequest("GET", "/v2/images/"+id+"/file", memberToken, requestIDHeader+": req-cut"))
 	_, err := io.CopyN(io.Discard, r, 100_000)
-	must(t, err)
-	must(t, conn.(*net.TCPConn).SetLinger(0))
+	testkit.Must(t, err)
+	testkit.Must(t, conn.(*net.TCPConn).SetLinger(0))
 	conn.Close()
-	waitFor(t, "the line is written", func() bool { return len(log.linesOf(t, "req-cut")) > 0 })
+	testkit.WaitUntil(t, "the line is written", func() bool { return len(log.linesOf(t, "req-cut")) > 0 })
 	lines := log.linesOf(t, "req-cut")
 	v := lines[0]
 	if sent, _ := v["sent"].(float64); len(lines) != 1 || v["level"] != "INFO" || v["error"] == nil || sent < 50_000 || sent >= 16<<20 {
@@ -142,14 +131,14 @@ func TestInterruptedDownloadIsLoggedOnce(t *testing.T) {
 
 	n.store.Replace("direct", backendtest.MakeData(500_000))
 	broken := n.newImage(memberToken, "")
-	must(t, n.setLocation(broken, "mem://m/direct", 500_000))
+	testkit.Must(t, n.setLocation(broken, "mem://m/direct", 500_000))
 	if r := n.get(memberToken, "/v2/images/"+broken+"/file", "Range", "bytes=0-9"); r.code != 206 {
 		t.Fatal(r.code)
 	}
 	n.store.Replace("direct", bytes.Repeat([]byte("evil"), 125_000))
 	_, r = n.sendRaw(formatRequest("GET", "/v2/images/"+broken+"/file", memberToken, requestIDHeader+": req-broken"))
 	_, _ = io.Copy(io.Discard, r)
-	waitFor(t, "the line is written", func() bool { return len(log.linesOf(t, "req-broken")) > 0 })
+	testkit.WaitUntil(t, "the line is written", func() bool { return len(log.linesOf(t, "req-broken")) > 0 })
 	if lines := log.linesOf(t, "req-broken"); len(lines) != 1 || lines[0]["level"] == "INFO" || lines[0]["error"] == nil {
 		t.Errorf("%v", lines)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/proxy/jsonpatch"
 	"glimpse/registry/image"
 )
@@ -119,7 +120,7 @@ func TestInvalidStoredValuesDoNotBlockOtherChanges(t *testing.T) {
 		m.DiskFormat, m.ContainerFormat, m.Properties = &floppy, &floppy, map[string]string{"kernel_id": kernel}
 		return nil
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	if r := n.patch(memberToken, id, `[{"op": "replace", "path": "/name", "value": "new"}]`); r.code != 200 || r.decodeJSON(t)["disk_format"] != "floppy" {
 		t.Errorf("rename: %d %s", r.code, r.body)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/policy"
 	"glimpse/registry/image"
 )
@@ -167,14 +168,14 @@ func (c policyCase) evaluate() (allowed, parsed bool) {
 
 func TestPolicyResultsEqualGlance(t *testing.T) {
 	testenv.NeedFile(t, "/usr/lib/python3/dist-packages/glance/api/policy.py")
-	seed := rand.Uint64()
+	seed := testkit.Seed(t)
 	r := policyGenerator{rand.New(rand.NewPCG(seed, 0))}
 	cases := make([]policyCase, 2000)
 	for i := range cases {
 		cases[i] = r.randomCase()
 	}
 	in, err := json.Marshal(cases)
-	must(t, err)
+	testkit.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), "/usr/bin/python3", "testdata/evaluate_rules.py")
 	cmd.Env = testenv.Environ()
 	var complaints bytes.Buffer
@@ -184,13 +185,13 @@ func TestPolicyResultsEqualGlance(t *testing.T) {
 		t.Fatalf("%v: %s", err, &complaints)
 	}
 	var want []*bool
-	must(t, json.Unmarshal(out, &want))
+	testkit.Must(t, json.Unmarshal(out, &want))
 	results, failures := map[string]int{}, 0
 	for i, c := range cases {
 		allowed, parsed := c.evaluate()
 		if parsed != (want[i] != nil) || parsed && allowed != *want[i] {
 			text, err := json.MarshalIndent(c, "", " ")
-			must(t, err)
+			testkit.Must(t, err)
 			result := "an error"
 			if want[i] != nil {
 				result = fmt.Sprint(*want[i])
@@ -208,7 +209,7 @@ func TestPolicyResultsEqualGlance(t *testing.T) {
 }
 
 func TestExplanationHasResultOfRule(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testkit.Seed(t)
 	r := policyGenerator{rand.New(rand.NewPCG(seed, 0))}
 	for range 2000 {
 		c := r.randomCase()

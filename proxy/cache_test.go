@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/caching"
 	"glimpse/registry"
@@ -57,7 +58,7 @@ func (n *node) cacheState() (s cacheState) {
 	if r.code != 200 {
 		n.t.Fatalf("%d %s", r.code, r.body)
 	}
-	must(n.t, json.Unmarshal(r.body, &s))
+	testkit.Must(n.t, json.Unmarshal(r.body, &s))
 	return s
 }
 
@@ -84,7 +85,7 @@ func (n *node) newCaching(c caching.Config) *caching.Service {
 // runCachingUntil is runCaching until stop is called.
 func (n *node) runCachingUntil(c caching.Config) (s *caching.Service, stop func()) {
 	s = n.newCaching(c)
-	must(n.t, s.Start(n.t.Context()))
+	testkit.Must(n.t, s.Start(n.t.Context()))
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	run := s.Register(ctx, periodic.New(periodic.Config{}), true)
@@ -94,7 +95,7 @@ func (n *node) runCachingUntil(c caching.Config) (s *caching.Service, stop func(
 
 func (n *node) waitUntilCached(id string) {
 	n.t.Helper()
-	waitFor(n.t, "the image is cached", func() bool { return n.cacheState().has(id) })
+	testkit.WaitUntil(n.t, "the image is cached", func() bool { return n.cacheState().has(id) })
 }
 
 func TestQueuedImageIsListedUntilRemoved(t *testing.T) {
@@ -114,7 +115,7 @@ func TestQueuedImageIsListedUntilRemoved(t *testing.T) {
 	for _, id := range []string{id, other, empty} {
 		n.waitUntilCached(id)
 	}
-	waitFor(t, "the queue is empty", func() bool { return len(n.cacheState().Queued) == 0 })
+	testkit.WaitUntil(t, "the queue is empty", func() bool { return len(n.cacheState().Queued) == 0 })
 	s := n.cacheState()
 	for _, m := range s.Cached {
 		if m.ID == id && (m.Size != 300<<10 || m.LastAccessed < 1e9 || m.LastModified < 1e9) {
@@ -136,7 +137,7 @@ func TestQueuedImageIsListedUntilRemoved(t *testing.T) {
 	if r := n.request(adminToken, "DELETE", "/v2/cached_images", ""); r.code != 200 || string(r.body) != `{"num_deleted":2}` {
 		t.Errorf("%d %s", r.code, r.body)
 	}
-	waitFor(t, "the cache is empty", func() bool { return len(n.cache.Objects()) == 0 })
+	testkit.WaitUntil(t, "the cache is empty", func() bool { return len(n.cache.Objects()) == 0 })
 	time.Sleep(100 * time.Millisecond) // several reports
 	if s := n.cacheState(); len(s.Cached) > 0 {
 		t.Errorf("after the removal of all: %+v", s)
@@ -148,15 +149,15 @@ func TestQueuedImageIsListedUntilRemoved(t *testing.T) {
 func TestNewNodeCopiesDataAfterEarlierRemovals(t *testing.T) {
 	n := newNode(t, nil)
 	_, stop := n.runCachingUntil(caching.Config{Registry: n.registry, Cache: n.cache, Interval: 20 * time.Millisecond})
-	must(t, n.registry.RemoveCachedImages(t.Context(), "an earlier image"))
-	waitFor(t, "the removal is forgotten", func() bool {
+	testkit.Must(t, n.registry.RemoveCachedImages(t.Context(), "an earlier image"))
+	testkit.WaitUntil(t, "the removal is forgotten", func() bool {
 		purged, err := n.registry.PurgeCachingNodes(t.Context(), time.Hour)
-		must(t, err)
+		testkit.Must(t, err)
 		return purged > 0
 	})
 	stop()
 	s := caching.New(caching.Config{Registry: n.registry, Cache: n.cache, NodeID: "new"})
-	must(t, s.Start(t.Context()))
+	testkit.Must(t, s.Start(t.Context()))
 	if s.WasRemoved(chunk.Object{Key: "k", Ref: "image/1"}) {
 		t.Error("the new node refuses to copy an image that nobody has removed")
 	}
@@ -170,7 +171,7 @@ func TestReadsOfCachedImagesAreCountedAcrossRestarts(t *testing.T) {
 	for i := range int64(3) {
 		s, stop := n.runCachingUntil(c)
 		if i == 0 {
-			must(t, n.registry.QueueImage(t.Context(), id, 0))
+			testkit.Must(t, n.registry.QueueImage(t.Context(), id, 0))
 		}
 		n.waitUntilCached(id)
 		now := n.cacheState()
@@ -261,7 +262,7 @@ func TestRemovalStopsReadOfQueuedImage(t *testing.T) {
 		data := backendtest.MakeData(300 << 10)
 		n.store.Replace("direct", data)
 		id := n.newImage(memberToken, "")
-		must(t, n.setLocation(id, "mem://m/direct", int64(len(data))))
+		testkit.Must(t, n.setLocation(id, "mem://m/direct", int64(len(data))))
 		n.origin.blocked = make(chan struct{})
 		removed := make(chan struct{})
 		remove := func() {
@@ -278,14 +279,14 @@ func TestRemovalStopsReadOfQueuedImage(t *testing.T) {
 				time.Sleep(100 * time.Millisecond) // the node carries out the removal
 			}
 		}})
-		must(t, n.registry.QueueImage(t.Context(), id, 0))
+		testkit.Must(t, n.registry.QueueImage(t.Context(), id, 0))
 		<-removed
 		close(n.origin.blocked)
 		time.Sleep(300 * time.Millisecond) // several reports
 		if s := n.cacheState(); s.has(id) || len(s.Queued) > 0 {
 			t.Errorf("removed during the read: %v; %+v", during, s)
 		}
-		waitFor(t, "the cache is empty", func() bool { return len(n.cache.Objects()) == 0 })
+		testkit.WaitUntil(t, "the cache is empty", func() bool { return len(n.cache.Objects()) == 0 })
 	}
 }
 
@@ -294,9 +295,9 @@ func TestUnreadableImageLeavesQueue(t *testing.T) {
 	n := newNode(t, nil)
 	n.startCaching()
 	id := n.newImage(memberToken, "")
-	must(t, n.setLocation(id, "mem://m/missing", 5))
-	must(t, n.registry.QueueImage(t.Context(), id, 0))
-	waitFor(t, "the queue is empty", func() bool { return len(n.cacheState().Queued) == 0 })
+	testkit.Must(t, n.setLocation(id, "mem://m/missing", 5))
+	testkit.Must(t, n.registry.QueueImage(t.Context(), id, 0))
+	testkit.WaitUntil(t, "the queue is empty", func() bool { return len(n.cacheState().Queued) == 0 })
 	if n.cacheState().has(id) {
 		t.Error("an unreadable image is cached")
 	}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
+
+	"glimpse/bench/testkit"
 )
 
 func TestLargeDocumentsAreCompressedIfClientAcceptsIt(t *testing.T) {
@@ -15,14 +17,14 @@ func TestLargeDocumentsAreCompressedIfClientAcceptsIt(t *testing.T) {
 	n.createLargeImages(2, "p") // several segments
 	get := func(path, accepted string) (encoding string, body []byte) {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+n.addr+path, nil)
-		must(t, err)
+		testkit.Must(t, err)
 		r.Header.Set("X-Auth-Token", memberToken)
 		r.Header.Set("Accept-Encoding", accepted)
 		resp, err := http.DefaultTransport.RoundTrip(r)
-		must(t, err)
+		testkit.Must(t, err)
 		defer resp.Body.Close()
 		body, err = io.ReadAll(resp.Body)
-		must(t, err)
+		testkit.Must(t, err)
 		if resp.StatusCode != http.StatusOK || resp.ContentLength != int64(len(body)) {
 			t.Fatalf("%s with %q: %d, %d of %d bytes", path, accepted, resp.StatusCode, len(body), resp.ContentLength)
 		}
@@ -54,15 +56,15 @@ func decompress(t *testing.T, encoding string, body []byte) []byte {
 	switch encoding {
 	case "gzip":
 		z, err := gzip.NewReader(r)
-		must(t, err)
+		testkit.Must(t, err)
 		r = z
 	case "zstd":
 		z, err := zstd.NewReader(r)
-		must(t, err)
+		testkit.Must(t, err)
 		defer z.Close()
 		r = z
 	}
 	text, err := io.ReadAll(r)
-	must(t, err)
+	testkit.Must(t, err)
 	return text
 }

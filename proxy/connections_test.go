@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // A client that is sending an image must also see the 503. Connections below the limit
@@ -24,7 +26,7 @@ func TestConnectionsBeyondLimitGet503(t *testing.T) {
 		t.Errorf("an older connection: %d", a.code)
 	}
 	second.Close()
-	waitFor(t, "there is room again", func() bool {
+	testkit.WaitUntil(t, "there is room again", func() bool {
 		c, r := n.sendRaw(formatRequest("GET", "/v2/images", memberToken, "Connection: close"))
 		defer c.Close()
 		return readResponse(t, r).code == 200
@@ -43,7 +45,7 @@ func TestUnusedConnectionsAreClosed(t *testing.T) {
 	unused, _ := n.sendRaw("")
 	defer unused.Close()
 	limiter := n.server.connections
-	waitFor(t, "the server has accepted the connection", func() bool {
+	testkit.WaitUntil(t, "the server has accepted the connection", func() bool {
 		limiter.mu.Lock()
 		defer limiter.mu.Unlock()
 		return len(limiter.unused) == 1

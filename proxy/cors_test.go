@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // corsRequest is a request of a web page.
@@ -57,7 +58,7 @@ func TestCORSHeadersEqualOslo(t *testing.T) {
 			"allowed_origin": origins, "allow_credentials": c.AllowCredentials, "max_age": 3600, "allow_methods": c.AllowMethods,
 			"allow_headers": c.AllowHeaders, "expose_headers": c.ExposeHeaders,
 		}})
-		must(t, err)
+		testkit.Must(t, err)
 		cmd := exec.CommandContext(t.Context(), "/usr/bin/python3", "testdata/cors.py")
 		cmd.Env = testenv.Environ()
 		var complaints bytes.Buffer
@@ -67,7 +68,7 @@ func TestCORSHeadersEqualOslo(t *testing.T) {
 			t.Fatalf("%v: %s", err, &complaints)
 		}
 		var want []corsAnswer
-		must(t, json.Unmarshal(out, &want))
+		testkit.Must(t, json.Unmarshal(out, &want))
 		n := newNode(t, func(cfg *Config) { cfg.CORS = c })
 		for i, r := range corsRequests() {
 			var headers []string

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+
+	"glimpse/bench/testkit"
 )
 
 func TestVersionDiscovery(t *testing.T) {
@@ -127,9 +129,9 @@ func TestImagesMatchTheirSchema(t *testing.T) {
 	delete(schema, "links") // these are hyper-schema links with templates
 	c := jsonschema.NewCompiler()
 	c.DefaultDraft(jsonschema.Draft4)
-	must(t, c.AddResource("image.json", map[string]any(schema)))
+	testkit.Must(t, c.AddResource("image.json", map[string]any(schema)))
 	s, err := c.Compile("image.json")
-	must(t, err)
+	testkit.Must(t, err)
 	for _, id := range []string{n.postImage(memberToken, `{"kernel_id": null, "ramdisk_id": "5f2e4a8c-0000-4000-8000-000000000001"}`).decodeJSON(t)["id"].(string), n.newImage(memberToken, ""), n.newActiveImage(memberToken, `, "os_distro": "debian", "tags": ["a"]`, []byte("x")), n.postImage(memberToken, "{}").decodeJSON(t)["id"].(string)} {
 		v := n.get(memberToken, "/v2/images/"+id).decodeJSON(t)
 		if err := s.Validate(map[string]any(v)); err != nil {

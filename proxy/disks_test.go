@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 )
 
 func diskPath(id string) string {
@@ -84,7 +85,7 @@ func TestDiskIsFoundOnlyIfNovaWouldWriteTheSame(t *testing.T) {
 	old := n.newDisk("qcow2", "")
 	h := qcow2Header(5<<30, func(h []byte) { h[15] = 200 })
 	n.store.Replace("old", h)
-	must(t, n.setLocation(old, "mem://m/old", int64(len(h))))
+	testkit.Must(t, n.setLocation(old, "mem://m/old", int64(len(h))))
 	if r := n.get(memberToken, diskPath(old)); r.code != 404 {
 		t.Errorf("backing file: %d %s", r.code, r.body)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // The name resolves to an allowed address when the location is added, and to an internal
@@ -18,7 +19,7 @@ func TestDNSRebindingIsBlocked(t *testing.T) {
 	s := newWebNode(t, func(c *Config) { c.ShowMultipleLocations = true })
 	var hits atomic.Int64
 	ln, err := net.Listen("tcp4", ":0")
-	must(t, err)
+	testkit.Must(t, err)
 	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		hits.Add(1)
 		w.Header().Set("Connection", "close") // each request needs a new connection and a new DNS query
@@ -29,7 +30,7 @@ func TestDNSRebindingIsBlocked(t *testing.T) {
 	web.Start()
 	defer web.Close()
 	_, port, err := net.SplitHostPort(ln.Addr().String())
-	must(t, err)
+	testkit.Must(t, err)
 	at := "http://rebind.example:" + port + "/image"
 
 	n := testenv.FakeDNS(t, ip)

@@ -15,17 +15,8 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 )
-
-// waitFor waits up to a minute for a condition.
-func waitFor(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%s: not within a minute", what)
-		}
-	}
-}
 
 func (n *node) imageStatus(id string) string {
 	n.t.Helper()
@@ -35,10 +26,10 @@ func (n *node) imageStatus(id string) string {
 // checkNothingLeft checks that a failed upload has left no data and no lock on the image.
 func (n *node) checkNothingLeft(id string) {
 	n.t.Helper()
-	waitFor(n.t, "the image is queued again", func() bool { return n.imageStatus(id) == "queued" })
-	waitFor(n.t, "the partial upload is removed", func() bool {
+	testkit.WaitUntil(n.t, "the image is queued again", func() bool { return n.imageStatus(id) == "queued" })
+	testkit.WaitUntil(n.t, "the partial upload is removed", func() bool {
 		left := n.store.Len()
-		must(n.t, n.store.Pending(n.t.Context(), func(backends.Locator, time.Time) error { left++; return nil }))
+		testkit.Must(n.t, n.store.Pending(n.t.Context(), func(backends.Locator, time.Time) error { left++; return nil }))
 		return left == 0
 	})
 }
@@ -55,9 +46,9 @@ func TestInterruptedUploadLeavesNothing(t *testing.T) {
 			id := n.newImage(memberToken, "")
 			c, r := n.sendRaw(formatRequest("PUT", "/v2/images/"+id+"/file", memberToken, "Content-Type: application/octet-stream", fmt.Sprint("Content-Length: ", size)))
 			_, err := c.Write(data[:sent])
-			must(t, err)
+			testkit.Must(t, err)
 			if sent > 0 {
-				waitFor(t, "the upload begins", func() bool { return n.imageStatus(id) == "saving" })
+				testkit.WaitUntil(t, "the upload begins", func() bool { return n.imageStatus(id) == "saving" })
 			}
 			cut(c)
 			if how == "FIN" && sent > 0 {
@@ -69,7 +60,7 @@ func TestInterruptedUploadLeavesNothing(t *testing.T) {
 			if got := n.upload(memberToken, id, data); got.code != 204 {
 				t.Errorf("%d bytes, %s: the next upload %d %s", sent, how, got.code, got.body)
 			}
-			must(t, n.store.Delete(t.Context(), n.imageLocator(id)))
+			testkit.Must(t, n.store.Delete(t.Context(), n.imageLocator(id)))
 		}
 	}
 }
@@ -86,7 +77,7 @@ func TestInterruptedChunkedUploadLeavesNothing(t *testing.T) {
 		id := n.newImage(memberToken, "")
 		c, r := n.sendRaw(formatRequest("PUT", "/v2/images/"+id+"/file", memberToken, "Content-Type: application/octet-stream", "Transfer-Encoding: chunked"))
 		_, err := c.Write(whole[:sent])
-		must(t, err)
+		testkit.Must(t, err)
 		c.(*net.TCPConn).CloseWrite()
 		got := readResponse(t, r)
 		if sent == len(whole) {
@@ -106,7 +97,7 @@ func TestInterruptedChunkedUploadLeavesNothing(t *testing.T) {
 func (n *node) imageLocator(id string) backends.Locator {
 	n.t.Helper()
 	m, err := n.registry.Get(n.t.Context(), id)
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	return backends.NewLocator(m.Locations[0].URL.Reveal())
 }
 
@@ -115,7 +106,7 @@ func TestStalledUploadTimesOut(t *testing.T) {
 	id := n.newImage(memberToken, "")
 	c, r := n.sendRaw(formatRequest("PUT", "/v2/images/"+id+"/file", memberToken, "Content-Type: application/octet-stream", "Content-Length: 300000"))
 	_, err := c.Write(make([]byte, 10_000))
-	must(t, err)
+	testkit.Must(t, err)
 	if got := readResponse(t, r); got.code != 408 {
 		t.Errorf("%d", got.code)
 	}
@@ -250,7 +241,7 @@ func TestDownloadEndsWhenClientDisconnectsDuringFetch(t *testing.T) {
 	data := backendtest.MakeData(500_000)
 	id := n.newImage(memberToken, "")
 	n.store.Replace("direct", data)
-	must(t, n.setLocation(id, "mem://m/direct", int64(len(data))))
+	testkit.Must(t, n.setLocation(id, "mem://m/direct", int64(len(data))))
 	n.origin.blocked = make(chan struct{})
 	defer close(n.origin.blocked)
 	before := runtime.NumGoroutine()
@@ -262,7 +253,7 @@ func TestDownloadEndsWhenClientDisconnectsDuringFetch(t *testing.T) {
 		time.Sleep(50 * time.Millisecond)
 		cut(c.(*net.TCPConn))
 	}
-	waitFor(t, "the goroutines of disconnected clients end", func() bool { return runtime.NumGoroutine() <= before+8 })
+	testkit.WaitUntil(t, "the goroutines of disconnected clients end", func() bool { return runtime.NumGoroutine() <= before+8 })
 }
 
 // A response that can't be completed correctly must not end cleanly.
@@ -271,20 +262,20 @@ func TestDownloadIsCutWhenOriginDataChanged(t *testing.T) {
 	data := backendtest.MakeData(500_000)
 	id := n.newImage(memberToken, "")
 	n.store.Replace("direct", data)
-	must(t, n.setLocation(id, "mem://m/direct", int64(len(data))))
+	testkit.Must(t, n.setLocation(id, "mem://m/direct", int64(len(data))))
 	resp := n.startDownload("/v2/images/" + id + "/file")
 	defer resp.Body.Close()
 	if resp.StatusCode != 200 {
 		t.Fatal(resp.Status)
 	}
 	got, err := io.ReadAll(resp.Body)
-	must(t, err)
+	testkit.Must(t, err)
 	if !bytes.Equal(got, data) {
 		t.Error("the data is wrong")
 	}
 	n.store.Replace("second", data)
 	second := n.newImage(memberToken, "")
-	must(t, n.setLocation(second, "mem://m/second", int64(len(data))))
+	testkit.Must(t, n.setLocation(second, "mem://m/second", int64(len(data))))
 	if r := n.get(memberToken, "/v2/images/"+second+"/file", "Range", "bytes=0-9"); r.code != 206 {
 		t.Fatal(r.code)
 	}
@@ -303,10 +294,10 @@ func TestDownloadIsCutWhenOriginDataChanged(t *testing.T) {
 func (n *node) startDownload(path string) *http.Response {
 	n.t.Helper()
 	r, err := http.NewRequestWithContext(n.t.Context(), "GET", "http://"+n.addr+path, nil)
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	r.Header.Set("X-Auth-Token", memberToken)
 	resp, err := http.DefaultClient.Do(r)
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	return resp
 }
 
@@ -315,11 +306,11 @@ func TestServeEndsAfterDrain(t *testing.T) {
 	var c Config
 	newNode(t, func(of *Config) { c = *of })
 	s, err := New(c)
-	must(t, err)
-	must(t, s.Drain(t.Context()))
+	testkit.Must(t, err)
+	testkit.Must(t, s.Drain(t.Context()))
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, s.Serve(ln))
+	testkit.Must(t, err)
+	testkit.Must(t, s.Serve(ln))
 }
 
 func TestDrainWaitsForDownloadsUntilDeadline(t *testing.T) {
@@ -329,18 +320,18 @@ func TestDrainWaitsForDownloadsUntilDeadline(t *testing.T) {
 			data := backendtest.MakeData(500_000)
 			id := n.newImage(memberToken, "")
 			n.store.Replace("direct", data)
-			must(t, n.setLocation(id, "mem://m/direct", int64(len(data))))
+			testkit.Must(t, n.setLocation(id, "mem://m/direct", int64(len(data))))
 			n.origin.blocked = make(chan struct{})
 			c, r := n.sendRaw(formatRequest("GET", "/v2/images/"+id+"/file", memberToken))
 			defer c.Close()
-			waitFor(t, "the download begins", func() bool { return n.server.http.GetCurrentConcurrency() > 0 })
+			testkit.WaitUntil(t, "the download begins", func() bool { return n.server.http.GetCurrentConcurrency() > 0 })
 			time.Sleep(50 * time.Millisecond)
 			ctx, cancel := context.WithTimeout(t.Context(), grace)
 			defer cancel()
 			drained := make(chan error, 1)
 			go func() { drained <- n.server.Drain(ctx) }()
 			if name == "finish" {
-				waitFor(t, "new connections are refused", func() bool {
+				testkit.WaitUntil(t, "new connections are refused", func() bool {
 					c, err := net.Dial("tcp", n.addr)
 					if err == nil {
 						c.Close()
@@ -351,7 +342,7 @@ func TestDrainWaitsForDownloadsUntilDeadline(t *testing.T) {
 				if got := readResponse(t, r); !bytes.Equal(got.body, data) {
 					t.Errorf("%d, %d bytes", got.code, len(got.body))
 				}
-				must(t, <-drained)
+				testkit.Must(t, <-drained)
 				return
 			}
 			if err := <-drained; err == nil {

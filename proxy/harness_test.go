@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/caching"
@@ -105,7 +106,7 @@ func newNode(t *testing.T, change func(*Config)) *node { return newNodeWithStore
 func policyWith(t *testing.T, overrides map[string]string) func() *policy.Engine {
 	t.Helper()
 	e, err := policy.New(policy.Defaults(), overrides)
-	must(t, err)
+	testkit.Must(t, err)
 	return func() *policy.Engine { return e }
 }
 
@@ -127,7 +128,7 @@ func buildNode(t *testing.T, more []origin.Store, quotas quota.Config, change fu
 	n.caches = &nodeCaches{ImageCaches: n.registry}
 	f := &clientCache{}
 	stores, err := origin.NewStores(append([]origin.Store{{ID: "main", Type: "mem", Description: "first", Schemes: []string{"mem"}, UserSchemes: []string{"mem"}, Backend: n.store, MemoryOnly: true}}, more...), "main", false)
-	must(t, err)
+	testkit.Must(t, err)
 	source := origin.New(origin.Config{Registry: n.registry, Images: registry.WithHeldImages(n.registry, n.registry), Stores: stores, Secret: []byte("s"), Share: "verified", Geometry: smallGeometry})
 	limit := hashing.NewLimit(2)
 	n.hasher = hashing.New(hashing.Config{Registry: n.registry, Origin: source, Stores: stores, Cache: f, Limit: limit, Geometry: smallGeometry, HashAlgo: "sha512"})
@@ -135,10 +136,10 @@ func buildNode(t *testing.T, more []origin.Store, quotas quota.Config, change fu
 	svc, err := operations.New(operations.Config{
 		Quotas: quota.New(quotas), Registry: n.registry, Origin: source, Stores: stores, Cache: f, Hashing: n.hasher, HashLimit: limit, Geometry: smallGeometry, Limits: image.DefaultLimits(), HashAlgo: "sha512", RequireFormatMatch: true,
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	n.ops = svc
 	cache, err := cachestore.Open(t.Context(), cachestore.Config{Geometry: smallGeometry, Memory: 64 * smallGeometry.ChunkSize, ReadAhead: 4, FetchStreams: 2, Manifests: source, OnFetched: n.hasher.ChunkFetched})
-	must(t, err)
+	testkit.Must(t, err)
 	n.origin.Source, n.cache = source, cache
 	n.newCaching(caching.Config{Registry: n.registry, Cache: cache})
 	f.Store, f.client = cache, cache.NewLevel("client", cache.NewLevel("zone", cache.NewLevel("home", n.origin)))
@@ -151,9 +152,9 @@ func buildNode(t *testing.T, more []origin.Store, quotas quota.Config, change fu
 		change(&c)
 	}
 	n.server, err = New(c)
-	must(t, err)
+	testkit.Must(t, err)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	n.addr = ln.Addr().String()
 	served := make(chan error, 1)
 	go func() { served <- n.server.Serve(ln) }()
@@ -164,10 +165,10 @@ func buildNode(t *testing.T, more []origin.Store, quotas quota.Config, change fu
 		if err := n.server.Drain(ctx); err != nil {
 			t.Errorf("drain: %v", err)
 		}
-		must(t, <-served)
-		must(t, n.hasher.Close(ctx))
-		must(t, source.Close(ctx))
-		must(t, cache.Close(ctx))
+		testkit.Must(t, <-served)
+		testkit.Must(t, n.hasher.Close(ctx))
+		testkit.Must(t, source.Close(ctx))
+		testkit.Must(t, cache.Close(ctx))
 	})
 	return n
 }
@@ -177,7 +178,7 @@ func (n *node) newImporter() *importing.Service {
 	n.t.Helper()
 	web := fetch.New(fetch.Rules{AllowedHosts: []string{"127.0.0.1"}}, fetch.Limits{})
 	pipeline, err := plugins.New(plugins.Config{})
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	s := importing.New(importing.Config{
 		Registry: n.registry, Operations: n.ops, Methods: []importing.Method{importing.GlanceDirect, importing.WebDownload, importing.CopyImage},
 		Fetcher: web, Plugins: pipeline, Limits: image.DefaultLimits(), Poll: 10 * time.Millisecond,
@@ -188,13 +189,6 @@ func (n *node) newImporter() *importing.Service {
 	go func() { defer close(stopped); run() }()
 	n.t.Cleanup(func() { stop(); <-stopped; web.Close() })
 	return s
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 const (
@@ -228,7 +222,7 @@ func (n *node) request(token, method, path, body string, headers ...string) resp
 		in = strings.NewReader(body)
 	}
 	r, err := http.NewRequestWithContext(n.t.Context(), method, "http://"+n.addr+path, in)
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	r.Header.Set("Accept", "application/json")
 	if token != "" {
 		r.Header.Set("X-Auth-Token", token)
@@ -238,10 +232,10 @@ func (n *node) request(token, method, path, body string, headers ...string) resp
 	}
 	c := http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	resp, err := c.Do(r)
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	return response{resp.StatusCode, resp.Header, b}
 }
 
@@ -301,11 +295,11 @@ func (n *node) setLocation(id, url string, size int64) error {
 func (n *node) beginDownload(token, id string, headers ...string) *http.Response {
 	n.t.Helper()
 	c, r := n.sendRaw("")
-	must(n.t, c.(*net.TCPConn).SetReadBuffer(64<<10)) // otherwise the kernel may buffer the whole image
+	testkit.Must(n.t, c.(*net.TCPConn).SetReadBuffer(64<<10)) // otherwise the kernel may buffer the whole image
 	_, err := io.WriteString(c, formatRequest("GET", "/v2/images/"+id+"/file", token, headers...))
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	resp, err := http.ReadResponse(r, nil)
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	n.t.Cleanup(func() { resp.Body.Close() })
 	return resp
 }

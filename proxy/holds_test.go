@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -20,9 +21,9 @@ func TestHeldImageOutlivesItsDeletion(t *testing.T) {
 	path := "/glimpse/v1/images/" + id
 	hold := path + "/holds/compute1"
 	m, err := n.registry.Get(t.Context(), id)
-	must(t, err)
+	testkit.Must(t, err)
 	d, err := n.ops.Data(t.Context(), m)
-	must(t, err)
+	testkit.Must(t, err)
 	r := n.request(novaToken, "PUT", hold, "")
 	if r.code != 204 || r.header.Get("X-Glimpse-Hold-Seconds") != "1209600" {
 		t.Fatalf("%d %v", r.code, r.header)
@@ -41,7 +42,7 @@ func TestHeldImageOutlivesItsDeletion(t *testing.T) {
 	scrub := func() {
 		t.Helper()
 		_, err := n.ops.Scrub(t.Context(), 0)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	n.cache.Drop(d.Object().Key) // the data must come from the store
 	scrub()
@@ -76,7 +77,7 @@ func TestHeldImageOutlivesItsDeletion(t *testing.T) {
 func TestSignedImageIsNoDiskAfterItsDeletion(t *testing.T) {
 	n := newNode(t, nil)
 	id := n.newActiveImage(memberToken, `, "img_signature_hash_method": "SHA-256"`, backendtest.MakeData(1000))
-	must(t, n.registry.HoldImage(t.Context(), id, "a", false))
+	testkit.Must(t, n.registry.HoldImage(t.Context(), id, "a", false))
 	if r := n.request(memberToken, "DELETE", "/v2/images/"+id, ""); r.code != 204 {
 		t.Fatal(r.code)
 	}
@@ -101,7 +102,7 @@ func TestHostReadsDeactivatedImageThatItHolds(t *testing.T) {
 	if r := n.get(novaToken, path+"/blocks?list=0"); r.code != 403 {
 		t.Errorf("without a hold: %d %s", r.code, r.body)
 	}
-	must(t, n.registry.HoldImage(t.Context(), id, "a", false))
+	testkit.Must(t, n.registry.HoldImage(t.Context(), id, "a", false))
 	for token, want := range map[string]int{novaToken: 200, memberToken: 403, readerToken: 403} {
 		if r := n.get(token, path+"/blocks?list=0"); r.code != want {
 			t.Errorf("%s: %d %s", token, r.code, r.body)
@@ -124,15 +125,15 @@ func TestHostReadsHeldImageDuringOutage(t *testing.T) {
 	n.store.Replace("x", []byte("12345"))
 	m := image.Image{ID: id, Status: image.Active, Size: &size, Visibility: image.Private, DiskFormat: &format, ContainerFormat: &container, Locations: []image.Location{{URL: "mem://m/x", Metadata: map[string]string{"store": "main"}}}}
 	_, err := n.registry.Create(t.Context(), m)
-	must(t, err)
-	must(t, n.registry.HoldImage(t.Context(), id, "a", false))
+	testkit.Must(t, err)
+	testkit.Must(t, n.registry.HoldImage(t.Context(), id, "a", false))
 	for _, want := range []int{503, 200} { // the hold gives no access to an image that exists
 		if r := n.get(novaToken, "/glimpse/v1/images/"+id+"/blocks?list=0"); r.code != want {
 			t.Errorf("%d %s, want %d", r.code, r.body, want)
 		}
 		if want == 503 {
 			_, err = n.registry.Update(t.Context(), id, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
-			must(t, err)
+			testkit.Must(t, err)
 		}
 	}
 }
@@ -171,7 +172,7 @@ func TestUsersEndOnlyTheirHolds(t *testing.T) {
 	isHeld := func() bool {
 		t.Helper()
 		_, err := n.registry.RemoveHolds(t.Context(), id)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = n.registry.HeldImage(t.Context(), id)
 		return err == nil
 	}
@@ -184,7 +185,7 @@ func TestUsersEndOnlyTheirHolds(t *testing.T) {
 	if !isHeld() {
 		t.Fatal("another user has ended the hold")
 	}
-	must(t, n.registry.HoldImage(t.Context(), id, "a", true)) // by an earlier version
+	testkit.Must(t, n.registry.HoldImage(t.Context(), id, "a", true)) // by an earlier version
 	check("end by its user", novaToken, "DELETE", hold, 204)
 	check("end of a hold without a user", "heat:services:member,service", "DELETE", hold, 403)
 	if !isHeld() {

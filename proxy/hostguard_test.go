@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/proxy/identity"
 )
 
@@ -34,13 +35,13 @@ func TestForeignWebPagesAreRefusedWithoutAuthentication(t *testing.T) {
 		if method == "GET" {
 			q, err = http.NewRequestWithContext(t.Context(), method, "http://"+n.addr+path, nil)
 		}
-		must(t, err)
+		testkit.Must(t, err)
 		q.Host = host
 		for i := 0; i+1 < len(headers); i += 2 {
 			q.Header.Set(headers[i], headers[i+1])
 		}
 		r, err := http.DefaultClient.Do(q)
-		must(t, err)
+		testkit.Must(t, err)
 		r.Body.Close()
 		return r.StatusCode
 	}

@@ -15,6 +15,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -82,14 +83,14 @@ func TestChunkedUpload(t *testing.T) {
 	for announced, want := range map[string]int{"": 204, "300000": 204, "299999": 400} {
 		id := n.newImage(memberToken, "")
 		r, err := http.NewRequestWithContext(t.Context(), "PUT", "http://"+n.addr+"/v2/images/"+id+"/file", io.MultiReader(bytes.NewReader(data))) // net/http does not know the length of a MultiReader and sends chunks
-		must(t, err)
+		testkit.Must(t, err)
 		r.Header.Set("X-Auth-Token", memberToken)
 		r.Header.Set("Content-Type", "application/octet-stream")
 		if announced != "" {
 			r.Header.Set("X-OpenStack-Image-Size", announced)
 		}
 		resp, err := http.DefaultClient.Do(r)
-		must(t, err)
+		testkit.Must(t, err)
 		resp.Body.Close()
 		if resp.StatusCode != want {
 			t.Errorf("announced %q: %d", announced, resp.StatusCode)
@@ -215,7 +216,7 @@ func TestDownloadOfImageWithoutData(t *testing.T) {
 		}
 	}
 	other := n.newActiveImage(memberToken, "", []byte("y"))
-	must(t, n.store.Delete(t.Context(), n.imageLocator(other)))
+	testkit.Must(t, n.store.Delete(t.Context(), n.imageLocator(other)))
 	if r := n.get(memberToken, "/v2/images/"+other+"/file"); r.code != 200 || string(r.body) != "y" {
 		t.Errorf("cached data is not served: %d", r.code)
 	}
@@ -233,14 +234,14 @@ func TestDownloadOfLostDataGets503(t *testing.T) {
 				m.Locations = []image.Location{{URL: image.Secret("mem://m/" + id), Metadata: map[string]string{"store": "main"}, Status: "active"}}
 				return nil
 			})
-			must(t, err)
+			testkit.Must(t, err)
 			path := "/v2/images/" + id + "/file"
 			if pinned {
 				n.store.Replace(id, make([]byte, 1000))
 				if r := n.request(memberToken, "HEAD", path, ""); r.code != 200 {
 					t.Fatalf("HEAD: %d", r.code)
 				}
-				must(t, n.store.Delete(t.Context(), backends.NewLocator("mem://m/"+id)))
+				testkit.Must(t, n.store.Delete(t.Context(), backends.NewLocator("mem://m/"+id)))
 			}
 			for name, headers := range map[string][]string{"whole": nil, "range": {"Range", "bytes=5-9"}, "rest": {"Range", "bytes=0-"}} {
 				if r := n.get(memberToken, path, headers...); r.code != 503 || r.header.Get("Retry-After") == "" || r.header.Get("Accept-Ranges")+r.header.Get("Content-Range") != "" {
@@ -255,21 +256,21 @@ func TestDownloadOfLostDataGets503(t *testing.T) {
 func (n *node) sendRaw(text string) (net.Conn, *bufio.Reader) {
 	n.t.Helper()
 	c, err := net.Dial("tcp", n.addr)
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	n.t.Cleanup(func() { c.Close() })
-	must(n.t, c.SetDeadline(time.Now().Add(10*time.Minute)))
+	testkit.Must(n.t, c.SetDeadline(time.Now().Add(10*time.Minute)))
 	_, err = io.WriteString(c, text)
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	return c, bufio.NewReader(c)
 }
 
 func readResponse(t *testing.T, r *bufio.Reader) response {
 	t.Helper()
 	resp, err := http.ReadResponse(r, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	must(t, err)
+	testkit.Must(t, err)
 	return response{resp.StatusCode, resp.Header, b}
 }
 
@@ -302,9 +303,9 @@ func TestExpectContinueIsRefusedBeforeBody(t *testing.T) {
 		t.Fatalf("%q %v", line, err)
 	}
 	_, err = r.ReadString('\n')
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = io.WriteString(c, "hello")
-	must(t, err)
+	testkit.Must(t, err)
 	if got := readResponse(t, r); got.code != 204 {
 		t.Errorf("%d %s", got.code, got.body)
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -320,7 +321,7 @@ func imageNames(t *testing.T, r response) (names []string) {
 		t.Fatalf("%d %s", r.code, r.body)
 	}
 	var v struct{ Images []struct{ Name string } }
-	must(t, json.Unmarshal(r.body, &v))
+	testkit.Must(t, json.Unmarshal(r.body, &v))
 	for _, m := range v.Images {
 		names = append(names, m.Name)
 	}
@@ -401,7 +402,7 @@ func TestInternalPropertiesOfGlance(t *testing.T) {
 		m.Properties = map[string]string{"os_glance_stage_host": "http://secret", "os_glance_failed_import": ""}
 		return nil
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	v := n.get(memberToken, "/v2/images/"+id).decodeJSON(t)
 	if v["os_glance_stage_host"] != nil || v["os_glance_failed_import"] != "" {
 		t.Errorf("got %v", v)

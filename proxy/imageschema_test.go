@@ -4,13 +4,14 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/proxy/imageschema"
 )
 
 func TestOperatorRestrictsImageProperties(t *testing.T) {
 	n := newNode(t, func(c *Config) {
 		p, err := imageschema.New(map[string]any{"color": map[string]any{"type": "string", "enum": []any{"red", "green"}}})
-		must(t, err)
+		testkit.Must(t, err)
 		c.Properties = p
 	})
 	if text := string(n.get(memberToken, "/v2/schemas/image").body); !strings.Contains(text, `"color":{"enum":["red","green"],"is_base":false,"type":"string"}`) || strings.Contains(text, "kernel_id") {
@@ -30,7 +31,7 @@ func TestOperatorRestrictsImageProperties(t *testing.T) {
 func TestOperatorRequiresImageProperties(t *testing.T) {
 	n := newNode(t, func(c *Config) {
 		p, err := imageschema.New(map[string]any{"properties": map[string]any{"color": map[string]any{"type": "string"}}, "required": []any{"color", "name"}})
-		must(t, err)
+		testkit.Must(t, err)
 		c.Properties = p
 	})
 	if text := string(n.get(memberToken, "/v2/schemas/image").body); !strings.Contains(text, `"required":["color","name"]`) {

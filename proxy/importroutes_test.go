@@ -5,9 +5,9 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/origin"
 	"glimpse/registry/image"
 )
@@ -23,17 +23,15 @@ func (n *node) importImage(token, id, body string) response {
 }
 
 // waitForTask waits for the end of the newest task of an image, and returns the task.
-func (n *node) waitForTask(id string) map[string]any {
+func (n *node) waitForTask(id string) (task map[string]any) {
 	n.t.Helper()
-	for {
-		tasks := n.get(adminToken, "/v2/images/"+id+"/tasks").decodeJSON(n.t)["tasks"].([]any)
-		if len(tasks) > 0 {
-			if t := tasks[0].(map[string]any); t["status"] == "success" || t["status"] == "failure" {
-				return t
-			}
+	testkit.WaitUntil(n.t, "the task ends", func() bool {
+		if tasks := n.get(adminToken, "/v2/images/"+id+"/tasks").decodeJSON(n.t)["tasks"].([]any); len(tasks) > 0 {
+			task = tasks[0].(map[string]any)
 		}
-		time.Sleep(time.Millisecond)
-	}
+		return task["status"] == "success" || task["status"] == "failure"
+	})
+	return task
 }
 
 func TestImportRequiresPermission(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -21,7 +22,7 @@ func (n *node) createLargeImages(count int, project string) map[string]bool {
 		}
 		id := "00000000-0000-4000-8000-00000000000" + strconv.Itoa(i)
 		_, err := n.registry.Create(n.t.Context(), image.Image{ID: id, Owner: &project, Status: image.Queued, Visibility: image.Private, Properties: properties})
-		must(n.t, err)
+		testkit.Must(n.t, err)
 		ids[id] = true
 	}
 	return ids
@@ -74,12 +75,12 @@ func TestResponseMemoryIsReleasedWhenClientsDisconnect(t *testing.T) {
 	n.createLargeImages(4, "p")
 	for range 5 {
 		conn, err := net.Dial("tcp", n.addr)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = conn.Write([]byte("GET /v2/images HTTP/1.1\r\nHost: x\r\nX-Auth-Token: " + memberToken + "\r\n\r\n"))
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = conn.Read(make([]byte, 1))
-		must(t, err)
-		must(t, conn.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, conn.Close())
 	}
 	n.waitForFreeMemory()
 }
@@ -89,7 +90,7 @@ func TestLargeJSONBodyNeedsFreeMemory(t *testing.T) {
 	id := n.newImage(memberToken, "")
 	document := `[{"op": "add", "path": "/p", "value": "` + strings.Repeat("x", 60_000) + `"}, {"op": "add", "path": "/q", "value": "` + strings.Repeat("x", 60_000) + `"}]`
 	all := &reservation{limit: &n.server.jsonMemory, project: "q"}
-	must(t, all.grow(maxJSONMemory))
+	testkit.Must(t, all.grow(maxJSONMemory))
 	if r := n.patch(memberToken, id, document); r.code != 503 || r.header.Get("Retry-After") == "" {
 		t.Errorf("without memory: %d", r.code)
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/proxy/jsonpatch"
 )
 
@@ -95,7 +96,7 @@ func TestConnectionStaysOpenAfterSmallRefusedBody(t *testing.T) {
 	c, r := n.sendRaw("")
 	for range 3 {
 		_, err := io.WriteString(c, formatRequest("PUT", "/v2/nothing", memberToken, "Content-Length: 1000")+strings.Repeat("x", 1000))
-		must(t, err)
+		testkit.Must(t, err)
 		if got := readResponse(t, r); got.code != 404 {
 			t.Fatal(got.code)
 		}
@@ -138,14 +139,14 @@ func TestRefusedBodyIsDiscardedForBoundedTime(t *testing.T) {
 	n.server.lingering.Add(maxLingering) // all connections with long limits are in use
 	defer n.server.lingering.Add(-maxLingering)
 	conn, err := net.Dial("tcp", n.addr)
-	must(t, err)
+	testkit.Must(t, err)
 	defer conn.Close()
 	_, err = io.WriteString(conn, formatRequest("PUT", "/v2/nothing", memberToken, "Transfer-Encoding: chunked"))
-	must(t, err)
+	testkit.Must(t, err)
 	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
-	must(t, err)
+	testkit.Must(t, err)
 	resp.Body.Close()
-	must(t, conn.SetWriteDeadline(time.Now().Add(10*time.Minute)))
+	testkit.Must(t, conn.SetWriteDeadline(time.Now().Add(10*time.Minute)))
 	for err == nil {
 		_, err = conn.Write(make([]byte, 64<<10))
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -43,11 +44,11 @@ func TestListQueryIsCancelledWhenClientDisconnects(t *testing.T) {
 		c.Observe = func(_ string, code int, _ time.Duration) { codes <- code }
 	})
 	conn, err := net.Dial("tcp", n.addr)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = conn.Write([]byte("GET /v2/images HTTP/1.1\r\nHost: x\r\nX-Auth-Token: " + memberToken + "\r\n\r\n"))
-	must(t, err)
+	testkit.Must(t, err)
 	<-h.started
-	must(t, conn.Close())
+	testkit.Must(t, conn.Close())
 	if code := <-codes; code != http.StatusRequestTimeout {
 		t.Errorf("the request ended with %d", code)
 	}

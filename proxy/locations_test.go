@@ -19,6 +19,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/web"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/jsonpatch"
 	"glimpse/proxy/origin"
 	"glimpse/registry/image"
@@ -55,8 +56,8 @@ func newWebNode(t *testing.T, change func(*Config), hosts ...string) *webNode {
 	}))
 	t.Cleanup(s.webServer.Close)
 	b, err := web.Open(web.Config{AllowedHosts: hosts})
-	must(t, err)
-	t.Cleanup(func() { must(t, b.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, b.Close()) })
 	s.node = newNodeWithStores(t, []origin.Store{
 		{ID: "web", Type: "http", ReadOnly: true, Schemes: []string{"http", "https"}, UserSchemes: []string{"http", "https"}, Backend: b},
 		{ID: "files", Type: "file", Schemes: []string{"file", "filesystem", "swift+config"}, Backend: storeWithEverything{b}},
@@ -83,7 +84,7 @@ func (s *webNode) md5() string    { h := md5.Sum(s.content); return hex.EncodeTo
 func (s *webNode) hashQueuedImages() {
 	s.t.Helper()
 	_, err := s.hasher.HashQueued(s.t.Context())
-	must(s.t, err)
+	testkit.Must(s.t, err)
 }
 
 func (s *webNode) patchAddLocation(token, id, at string, more ...string) response {
@@ -154,7 +155,7 @@ func TestPatchAddsAndRemovesLocations(t *testing.T) {
 func (n *node) loadRecord(id string) image.Image {
 	n.t.Helper()
 	m, err := n.registry.Get(n.t.Context(), id)
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	return m
 }
 
@@ -217,7 +218,7 @@ func TestPatchRefusesInvalidLocations(t *testing.T) {
 	s.checkCode("at creation", s.postImage(memberToken, `{"locations": []}`), 403)
 	s.checkCode("v2.0", s.request(memberToken, "PATCH", "/v2/images/"+id, fmt.Sprintf(`[{"add": "/locations/0", "value": {"url": %q, "metadata": {}}}]`, at), "Content-Type", jsonpatch.MediaTypeV20), 200)
 	_, err := s.registry.Update(t.Context(), id, func(m *image.Image) error { return m.SetStatus(image.Deactivated) })
-	must(t, err)
+	testkit.Must(t, err)
 	s.checkCode("of a deactivated image", s.patchAddLocation(memberToken, id, at+"2"), 409)
 
 	closed := newWebNode(t, nil, "127.0.0.1")
@@ -292,7 +293,7 @@ func TestLocationOfAnotherProjectsImageIsRefused(t *testing.T) {
 	s.checkCode("an admin's", s.patchAddLocation(adminToken, id, url), 200)
 	held := s.newActiveImage(otherToken, "", []byte("their deleted secret"))
 	url = s.loadRecord(held).Locations[0].URL.Reveal()
-	must(t, s.registry.HoldImage(t.Context(), held, "a", false))
+	testkit.Must(t, s.registry.HoldImage(t.Context(), held, "a", false))
 	s.checkCode("deletion", s.request(otherToken, "DELETE", "/v2/images/"+held, ""), 204)
 	s.checkCode("deleted, but a host uses it", s.patchAddLocation(memberToken, s.newImage(memberToken, ""), url), 400)
 	// Everybody can read a web server, so its URLs need no protection.
@@ -304,7 +305,7 @@ func TestLocationOfAnotherProjectsImageIsRefused(t *testing.T) {
 func TestInternalAddressesAreRefused(t *testing.T) {
 	s := newWebNode(t, func(c *Config) { c.ShowMultipleLocations = true })
 	u, err := url.Parse(s.webServer.URL)
-	must(t, err)
+	testkit.Must(t, err)
 	port := u.Port()
 	tried := 0
 	for _, host := range []string{
@@ -335,7 +336,7 @@ func TestRedirectsToInternalAddressesAreRefused(t *testing.T) {
 	s := newWebNodeWithLocations(t)
 	for _, to := range []string{"http://localhost:", "http://[::ffff:127.0.0.1]:", "http://127.0.0.2:"} {
 		u, err := url.Parse(inner.webServer.URL)
-		must(t, err)
+		testkit.Must(t, err)
 		id := s.newImage(memberToken, "")
 		s.checkCode(to, s.patchAddLocation(memberToken, id, s.webServer.URL+"/to?u="+url.QueryEscape(to+u.Port()+"/image")), 400)
 	}
@@ -506,7 +507,7 @@ func TestCallersSeeNoCredentialsOfStores(t *testing.T) {
 		m.Locations = append(m.Locations, image.Location{URL: "swift+https://p%3Au:SECRET@keystone/v3/images/x", Status: "active"})
 		return nil
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	for _, path := range []string{"/v2/images/" + id, "/v2/images", "/v2/images/" + id + "/locations"} {
 		text := string(n.get(adminToken, path).body)
 		if strings.Contains(text, "SEC") || strings.Contains(text, "ACCESS") || !strings.Contains(text, "s3+https://s3.example.org/images/x") || !strings.Contains(text, "swift+https://keystone/v3/images/x") {

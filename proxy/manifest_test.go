@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 
 	"lukechampine.com/blake3"
@@ -49,7 +50,7 @@ func TestManifestListsChunkDigests(t *testing.T) {
 	empty := n.newActiveImage(memberToken, "", nil)
 	n.store.Replace("old", data)
 	old := n.newImage(memberToken, "")
-	must(t, n.setLocation(old, "mem://m/old", int64(len(data))))
+	testkit.Must(t, n.setLocation(old, "mem://m/old", int64(len(data))))
 	for name, c := range map[string]struct {
 		token, id string
 		want      int

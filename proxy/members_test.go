@@ -9,6 +9,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/origin"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -148,7 +149,7 @@ func TestOnlySharedImagesHaveMembers(t *testing.T) {
 	} {
 		id := n.newImage(adminToken, `, "owner": "p", "visibility": "`+c.visibility+`"`)
 		_, err := n.registry.AddMember(t.Context(), id, "q", -1) // a member from a time when the image was shared
-		must(t, err)
+		testkit.Must(t, err)
 		for _, x := range []struct {
 			method, project, body string
 			want                  int
@@ -236,7 +237,7 @@ func TestMemberRequestsObeyTheirPolicyRules(t *testing.T) {
 		n := newNode(t, func(c *Config) { c.Policy = policyWith(t, map[string]string{rule: "!"}) })
 		id := n.newImage(memberToken, "")
 		_, err := n.registry.AddMember(t.Context(), id, "q", -1)
-		must(t, err)
+		testkit.Must(t, err)
 		all := n.requestMembers(adminToken, "GET", id, "", "")
 		if rule == "get_member" && len(all.decodeJSON(t)["members"].([]any)) != 0 {
 			t.Errorf("%s: the list contains a member that a single request would refuse: %s", rule, all.body)
@@ -266,9 +267,9 @@ func TestMembersMatchTheirSchemas(t *testing.T) {
 		delete(schema, "links")
 		k := jsonschema.NewCompiler()
 		k.DefaultDraft(jsonschema.Draft4)
-		must(t, k.AddResource(c.schema+".json", map[string]any(schema)))
+		testkit.Must(t, k.AddResource(c.schema+".json", map[string]any(schema)))
 		s, err := k.Compile(c.schema + ".json")
-		must(t, err)
+		testkit.Must(t, err)
 		v := response{body: []byte(c.body)}.decodeJSON(t)
 		if err := s.Validate(map[string]any(v)); err != nil {
 			t.Errorf("%s: %v", c.body, err)

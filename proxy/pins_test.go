@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/caching"
@@ -43,20 +44,20 @@ func TestOwnedExtentsOfPinnedImageAreRetained(t *testing.T) {
 	})
 	id := n.newActiveImage(memberToken, "", backendtest.MakeData(300<<10)) // 3 extents
 	n.newActiveImage(memberToken, "", []byte("other"))
-	must(t, n.registry.PinImage(t.Context(), id))
-	waitFor(t, "the data of the pinned image is retained", func() bool { return len(cache.retained()) == 1 })
+	testkit.Must(t, n.registry.PinImage(t.Context(), id))
+	testkit.WaitUntil(t, "the data of the pinned image is retained", func() bool { return len(cache.retained()) == 1 })
 	for key, extents := range cache.retained() {
 		if !slices.Equal(extents, []bool{true, false, true}) {
 			t.Errorf("retained: %v", extents)
 		}
-		waitFor(t, "the retained object is the cached one", func() bool {
+		testkit.WaitUntil(t, "the retained object is the cached one", func() bool {
 			return slices.ContainsFunc(n.cache.Objects(), func(o chunk.Object) bool { return o.Key == key && o.Size == 300<<10 })
 		})
 	}
 	if _, err := n.registry.UnpinImage(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "nothing is retained", func() bool { return len(cache.retained()) == 0 })
+	testkit.WaitUntil(t, "nothing is retained", func() bool { return len(cache.retained()) == 0 })
 }
 
 // The cache has space for one second copy besides the owned extents.
@@ -69,8 +70,8 @@ func TestPinnedImagesKeepSecondCopies(t *testing.T) {
 		KeepsCopy: func(_ chunk.Object, extent int) bool { return extent > 0 },
 	})
 	id := n.newActiveImage(memberToken, "", backendtest.MakeData(512<<10)) // 4 extents
-	must(t, n.registry.PinImage(t.Context(), id))
-	waitFor(t, "a second copy is needed", func() bool { return len(service.PinnedCopies()) == 1 })
+	testkit.Must(t, n.registry.PinImage(t.Context(), id))
+	testkit.WaitUntil(t, "a second copy is needed", func() bool { return len(service.PinnedCopies()) == 1 })
 	c := service.PinnedCopies()[0]
 	if !slices.Equal(c.Extents, []int{1}) || !slices.Equal(cache.retained()[c.Object.Key], []bool{false, true, false, true}) {
 		t.Errorf("second copies %v, retained %v", c.Extents, cache.retained())

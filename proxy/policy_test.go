@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/proxy/policy"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -97,9 +98,9 @@ func TestLocationsAreHiddenForDeactivatedImages(t *testing.T) {
 	n := newNode(t, func(c *Config) { c.ShowImageDirectURL, c.ShowMultipleLocations = true, true })
 	shared := n.newActiveImage(memberToken, "", []byte("x"))
 	_, err := n.registry.AddMember(t.Context(), shared, "q", -1)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = n.registry.SetMemberStatus(t.Context(), shared, "q", image.MemberAccepted)
-	must(t, err)
+	testkit.Must(t, err)
 	images := []string{shared, n.newActiveImage(memberToken, `, "visibility": "community"`, []byte("x")), n.newActiveImage(adminToken, `, "visibility": "public"`, []byte("x"))}
 	check := func(token, id string, visible bool) {
 		t.Helper()
@@ -180,7 +181,7 @@ func TestCallerWithoutProjectSeesOnlyPublicAndCommunityImages(t *testing.T) {
 		ids["without owner"] = m.ID
 		return nil
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	for _, token := range []string{"ann::", "ann::member,reader"} {
 		page := n.get(token, "/v2/images")
 		if page.code != 200 || strings.Count(string(page.body), `"id"`) != 2 || strings.Contains(string(page.body), ids["private"]) {
@@ -241,7 +242,7 @@ func TestProtectedPropertiesByRole(t *testing.T) {
 			{Names: ".*", Allowed: allow("@", "@", "@", "@")},
 		},
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	n := newNode(t, func(c *Config) { c.Policy = func() *policy.Engine { return e } })
 	if r := n.postImage(memberToken, `{"secret": "yes"}`); r.code != 403 {
 		t.Errorf("a member creates a protected property: %d", r.code)
@@ -295,7 +296,7 @@ func TestListFindsProtectedPropertiesByExactName(t *testing.T) {
 		return map[policy.PropertyAction]string{"create": role, "read": role, "update": role, "delete": role}
 	}
 	e, err := policy.Configure(policy.Config{Properties: []policy.PropertyRule{{Names: "^billing_code$", Allowed: allow("admin")}, {Names: ".*", Allowed: allow("@")}}})
-	must(t, err)
+	testkit.Must(t, err)
 	n := newNode(t, func(c *Config) {
 		c.Images, c.Policy = mysqlNames{c.Images}, func() *policy.Engine { return e }
 	})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 
 	"github.com/valyala/fasthttp"
 )
@@ -151,7 +152,7 @@ func TestUploadContinuesAfterPauses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, err := New(n.server.cfg)
-				must(t, err)
+				testkit.Must(t, err)
 				defer s.disks.Close()
 				got := make(chan []byte, 1)
 				s.http.NoDefaultDate = true // the task for it never ends
@@ -166,11 +167,11 @@ func TestUploadContinuesAfterPauses(t *testing.T) {
 				}
 				server, client := net.Pipe()
 				defer client.Close()
-				must(t, client.SetDeadline(time.Now().Add(time.Hour)))
+				testkit.Must(t, client.SetDeadline(time.Now().Add(time.Hour)))
 				go s.http.ServeConn(server)
 				for _, part := range []string{formatRequest("PUT", "/", "", c.header), c.before + string(data[:1]), string(data[1:70_000]), string(data[70_000:]) + c.after} {
 					_, err := io.WriteString(client, part)
-					must(t, err)
+					testkit.Must(t, err)
 					time.Sleep(time.Minute)
 				}
 				if body := <-got; !bytes.Equal(body, data) {
@@ -198,8 +199,8 @@ func TestOldestPausedUploadIsCutAtLimit(t *testing.T) {
 		id = n.newImage(memberToken, "")
 		c, r := n.sendRaw(formatRequest("PUT", "/v2/images/"+id+"/file", memberToken, "Content-Type: application/octet-stream", "Content-Length: 100000"))
 		_, err := c.Write(make([]byte, 10))
-		must(t, err)
-		waitFor(t, "the upload pauses", func() bool {
+		testkit.Must(t, err)
+		testkit.WaitUntil(t, "the upload pauses", func() bool {
 			n.server.pausedTransfers.mu.Lock()
 			defer n.server.pausedTransfers.mu.Unlock()
 			return len(n.server.pausedTransfers.mu.since) == 1
@@ -211,5 +212,5 @@ func TestOldestPausedUploadIsCutAtLimit(t *testing.T) {
 	if got := result(); got.code != 408 {
 		t.Errorf("%d %s", got.code, got.body)
 	}
-	waitFor(t, "its image is queued again", func() bool { return n.imageStatus(first) == "queued" })
+	testkit.WaitUntil(t, "its image is queued again", func() bool { return n.imageStatus(first) == "queued" })
 }

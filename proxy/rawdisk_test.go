@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/rawdisk"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -28,12 +29,12 @@ func makeQCOW2(t *testing.T, disk []byte) []byte {
 	}
 	dir := t.TempDir()
 	raw, file := filepath.Join(dir, "raw"), filepath.Join(dir, "qcow2")
-	must(t, os.WriteFile(raw, disk, 0o600))
+	testkit.Must(t, os.WriteFile(raw, disk, 0o600))
 	if out, err := exec.CommandContext(t.Context(), "qemu-img", "convert", "-c", "-f", "raw", "-O", "qcow2", raw, file).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	b, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	return b
 }
 
@@ -155,7 +156,7 @@ func TestUnreadableDisksGetClearErrors(t *testing.T) {
 		n.store.Replace(format+container, data)
 		r := n.postImage(memberToken, `{"disk_format": "`+format+`", "container_format": "`+container+`"}`)
 		id := r.decodeJSON(t)["id"].(string)
-		must(t, n.setLocation(id, "mem://m/"+format+container, int64(len(data))))
+		testkit.Must(t, n.setLocation(id, "mem://m/"+format+container, int64(len(data))))
 		return id
 	}
 	qcow2 := makeQCOW2(t, disk)

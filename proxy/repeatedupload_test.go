@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/identity"
 	"glimpse/registry/image"
 )
@@ -94,11 +95,11 @@ func TestInterruptedUploadIsNotContinued(t *testing.T) {
 				request, received := "req-"+part, n.server.ReceivedBytes()
 				c := put(request)
 				_, err := fmt.Fprintf(c, "%x\r\n%s", size, data[:size/2])
-				must(t, err)
-				waitFor(t, "the upload has begun", func() bool { return n.server.ReceivedBytes() > received })
+				testkit.Must(t, err)
+				testkit.WaitUntil(t, "the upload has begun", func() bool { return n.server.ReceivedBytes() > received })
 				c.Close()
 				if n != glance {
-					waitFor(t, "the image is queued again", func() bool { return n.imageStatus(id) == "queued" })
+					testkit.WaitUntil(t, "the image is queued again", func() bool { return n.imageStatus(id) == "queued" })
 				}
 				before := accepted.Load()
 				for _, next := range []struct {
@@ -106,10 +107,10 @@ func TestInterruptedUploadIsNotContinued(t *testing.T) {
 					want    int
 				}{{request, 409}, {request + "-new", 204}} {
 					r, err := http.NewRequestWithContext(t.Context(), "PUT", "http://"+n.addr+"/v2/images/"+id+"/"+part, io.MultiReader(bytes.NewReader(data[size/2:]))) // chunked
-					must(t, err)
+					testkit.Must(t, err)
 					r.Header = http.Header{"X-Auth-Token": {memberToken}, "Content-Type": {"application/octet-stream"}, requestIDHeader: {next.request}}
 					resp, err := http.DefaultClient.Do(r)
-					must(t, err)
+					testkit.Must(t, err)
 					b, err := io.ReadAll(resp.Body)
 					resp.Body.Close()
 					if err != nil || resp.StatusCode != next.want || next.want == 409 && !strings.Contains(string(b), "only the rest") {

@@ -10,17 +10,18 @@ import (
 	"golang.org/x/sys/unix"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 )
 
 func newTCPPair(t *testing.T) (server, client net.Conn) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	defer ln.Close()
 	client, err = net.Dial("tcp", ln.Addr().String())
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { client.Close() })
 	server, err = ln.Accept()
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { server.Close() })
 	return server, client
 }
@@ -51,11 +52,11 @@ func TestPagesReachClientsThatPause(t *testing.T) {
 	got := make([]byte, len(data))
 	for off := 0; off < len(got); {
 		n, err := io.ReadFull(client, got[off:min(len(got), off+6<<20)])
-		must(t, err)
+		testkit.Must(t, err)
 		off += n
 		time.Sleep(2 * maxPipeTime)
 	}
-	must(t, <-sent)
+	testkit.Must(t, <-sent)
 	if !bytes.Equal(got, data) {
 		t.Error("the client has received wrong bytes")
 	}
@@ -73,7 +74,7 @@ func TestPagesAreCopiedIfKernelRefusesToSendThem(t *testing.T) {
 	defer unix.Close(p.out) // until then the pipe accepts data
 	var err error
 	p.out, err = unix.Open("/dev/null", unix.O_RDONLY|unix.O_CLOEXEC, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	pipes.release(p)
 	w := newConnWriter(server, &pipes, newTestTransfers(10), "p")
 	defer w.progress.stop()
@@ -84,7 +85,7 @@ func TestPagesAreCopiedIfKernelRefusesToSendThem(t *testing.T) {
 	}
 	got := make([]byte, len(data))
 	_, err = io.ReadFull(client, got)
-	must(t, err)
+	testkit.Must(t, err)
 	if !bytes.Equal(got, data) {
 		t.Error("the client has received wrong bytes")
 	}

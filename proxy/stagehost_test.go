@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -20,7 +21,7 @@ func (n *node) stagedElsewhere(address string) (id string) {
 		m.Status, m.Properties = image.Uploading, map[string]string{"os_glance_stage_host": address}
 		return nil
 	})
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	return id
 }
 

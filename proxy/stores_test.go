@@ -8,6 +8,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/origin"
 	"glimpse/registry/image"
 )
@@ -33,7 +34,7 @@ func (n *node) addCopy(id, store string, to *mem.Store, data []byte) {
 		m.Locations = append(m.Locations, image.Location{URL: image.Secret("mem://" + store + "/" + id), Metadata: map[string]string{"store": store}, Status: "active"})
 		return nil
 	})
-	must(n.t, err)
+	testkit.Must(n.t, err)
 }
 
 func TestStoreInfoListsStoresAndSettings(t *testing.T) {
@@ -92,7 +93,7 @@ func TestImageNamesItsStores(t *testing.T) {
 	// A location without a store id gets the id of the store that contains it. Reads don't
 	// write this id to the record.
 	m, err := n.registry.Update(t.Context(), id, func(m *image.Image) error { m.Locations[0].Metadata = nil; return nil })
-	must(t, err)
+	testkit.Must(t, err)
 	list := n.get(memberToken, "/v2/images").decodeJSON(t)["images"].([]any)[0].(map[string]any)
 	for _, v := range []map[string]any{n.get(memberToken, "/v2/images/"+id).decodeJSON(t), list, n.patch(memberToken, id, `[]`).decodeJSON(t)} {
 		if v["stores"] != "heavy,main" {
@@ -100,7 +101,7 @@ func TestImageNamesItsStores(t *testing.T) {
 		}
 	}
 	after, err := n.registry.Get(t.Context(), id)
-	must(t, err)
+	testkit.Must(t, err)
 	if after.Version != m.Version {
 		t.Error("a read has written")
 	}
@@ -158,7 +159,7 @@ func TestStoresOfImageAreInOrderOfWeight(t *testing.T) {
 		m.Locations = append(m.Locations, image.Location{URL: image.Secret("pending://parallel-import/" + id + "/attic"), Metadata: map[string]string{"store": "attic"}, Status: "uploading"})
 		return nil
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	v := n.get(memberToken, "/v2/images/"+id).decodeJSON(t)
 	if at := v["locations"].([]any); v["stores"] != "heavy,main" || len(at) != 2 || at[0].(map[string]any)["url"] != "mem://heavy/"+id {
 		t.Errorf("got %v %v", v["stores"], at)
@@ -186,7 +187,7 @@ func TestDownloadReadsPreferredStore(t *testing.T) {
 	} {
 		id = n.newImage(memberToken, "")
 		data := []byte(id) // unique, because the cache reads equal data only once
-		must(t, n.setLocation(id, "mem://m/"+id, int64(len(data))))
+		testkit.Must(t, n.setLocation(id, "mem://m/"+id, int64(len(data))))
 		n.store.Replace(id, data)
 		n.addCopy(id, "heavy", heavy, data)
 		reads.Store(0)

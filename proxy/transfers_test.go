@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 )
 
 func TestRunningTransfersAreListed(t *testing.T) {
@@ -14,17 +15,17 @@ func TestRunningTransfersAreListed(t *testing.T) {
 	id := n.newImage(memberToken, "")
 	c, r := n.sendRaw(formatRequest("PUT", "/v2/images/"+id+"/file", memberToken, "Content-Type: application/octet-stream", "Content-Length: 100000"))
 	_, err := c.Write(make([]byte, 10))
-	must(t, err)
-	waitFor(t, "the upload is listed", func() bool {
+	testkit.Must(t, err)
+	testkit.WaitUntil(t, "the upload is listed", func() bool {
 		l := n.server.Transfers()
 		return len(l) == 1 && l[0].ImageID == id && l[0].ImageName == "x" && l[0].Upload && l[0].Done == 10 && l[0].Size == 100_000
 	})
 	_, err = c.Write(make([]byte, 100_000-10))
-	must(t, err)
+	testkit.Must(t, err)
 	if got := readResponse(t, r); got.code != 204 {
 		t.Fatalf("%d %s", got.code, got.body)
 	}
-	waitFor(t, "the upload has ended", func() bool { return len(n.server.Transfers()) == 0 })
+	testkit.WaitUntil(t, "the upload has ended", func() bool { return len(n.server.Transfers()) == 0 })
 
 	id = n.newActiveImage(memberToken, "", backendtest.MakeData(16<<20))
 	var downloads []*http.Response
@@ -38,7 +39,7 @@ func TestRunningTransfersAreListed(t *testing.T) {
 	}
 	for _, d := range downloads {
 		_, err := io.Copy(io.Discard, d.Body)
-		must(t, err)
+		testkit.Must(t, err)
 	}
-	waitFor(t, "the downloads have ended", func() bool { return len(n.server.Transfers()) == 0 })
+	testkit.WaitUntil(t, "the downloads have ended", func() bool { return len(n.server.Transfers()) == 0 })
 }

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"glimpse/bench/testkit"
 )
 
 const testPartSize = 64 << 10
@@ -23,7 +25,7 @@ func newPartedNode(t *testing.T, pause time.Duration) (n *node, id string, data 
 	data = make([]byte, 10*testPartSize+123)
 	rand.NewChaCha8([32]byte{1}).Read(data)
 	t.Cleanup(func() {
-		waitFor(t, "the memory of the uploads is free", func() bool { return n.freePartBuffers() == maxPartBuffers })
+		testkit.WaitUntil(t, "the memory of the uploads is free", func() bool { return n.freePartBuffers() == maxPartBuffers })
 	})
 	return n, n.newImage(memberToken, ""), data
 }
@@ -55,14 +57,14 @@ func (n *node) beginPart(id string, data []byte, i, sent int) (net.Conn, *bufio.
 	c, r := n.sendRaw(formatRequest("PUT", partPath(id, i), memberToken, "Content-Type: application/octet-stream", "X-Glimpse-Upload: key",
 		fmt.Sprint("X-Glimpse-Image-Size: ", len(data)), fmt.Sprint("Content-Length: ", testPartSize)))
 	_, err := c.Write(data[i*testPartSize:][:sent])
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	return c, r
 }
 
 // waitForPart waits until the node receives a part.
 func (n *node) waitForPart(id string, i int64) {
 	n.t.Helper()
-	waitFor(n.t, "the node receives the part", func() bool {
+	testkit.WaitUntil(n.t, "the node receives the part", func() bool {
 		u := n.server.partedUploads
 		u.mu.Lock()
 		b := u.running[id]
@@ -218,7 +220,7 @@ func TestUploadsInPartsShareMemory(t *testing.T) {
 	u.mu.Lock()
 	b := u.running[last]
 	u.mu.Unlock()
-	waitFor(t, "part 3 waits", func() bool { b.mu.Lock(); defer b.mu.Unlock(); return b.senders[3] != nil })
+	testkit.WaitUntil(t, "part 3 waits", func() bool { b.mu.Lock(); defer b.mu.Unlock(); return b.senders[3] != nil })
 	b.mu.Lock()
 	if b.receiving[3] || b.arrived[3] != nil {
 		t.Error("the node receives more parts than it has memory for")

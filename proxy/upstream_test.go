@@ -17,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/proxy/upstream"
 )
 
@@ -26,7 +27,7 @@ func newForwardingNode(t *testing.T, tempDir string, other http.HandlerFunc, cha
 	srv := httptest.NewServer(other)
 	t.Cleanup(srv.Close)
 	up, err := upstream.New(upstream.Config{URL: srv.URL, Transport: &http.Transport{DisableCompression: true}, NodeID: "n1", MaxStaleness: time.Minute, Geometry: smallGeometry, Folder: tempDir})
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(up.Close)
 	n := newNode(t, func(c *Config) {
 		c.Upstream = up
@@ -42,7 +43,7 @@ func newForwardingNode(t *testing.T, tempDir string, other http.HandlerFunc, cha
 func send(t *testing.T, n *node, method, path string, body io.Reader, headers ...string) (*http.Response, string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.addr+path, body)
-	must(t, err)
+	testkit.Must(t, err)
 	r.Header.Set("X-Auth-Token", "u:p:member")
 	for i := 0; i < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
@@ -50,10 +51,10 @@ func send(t *testing.T, n *node, method, path string, body io.Reader, headers ..
 	tr := &http.Transport{DisableCompression: true}
 	defer tr.CloseIdleConnections()
 	resp, err := tr.RoundTrip(r)
-	must(t, err)
+	testkit.Must(t, err)
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	must(t, err)
+	testkit.Must(t, err)
 	return resp, string(b)
 }
 
@@ -167,7 +168,7 @@ func TestStalledResponseEnds(t *testing.T) {
 	if _, err := r.ReadString('p'); err != nil {
 		t.Fatal(err)
 	}
-	must(t, c.(*net.TCPConn).SetLinger(0))
+	testkit.Must(t, c.(*net.TCPConn).SetLinger(0))
 	c.Close()
 	<-ended
 }
@@ -194,9 +195,9 @@ func TestResponseWithoutLengthCanEndLate(t *testing.T) {
 			out: newConnWriter(server, nil, newTestTransfers(1), "p"),
 		}
 		_, err := d.WriteTo(nil)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = io.WriteString(server, "0\r\n\r\n")
-		must(t, err)
+		testkit.Must(t, err)
 	})
 }
 
@@ -294,10 +295,10 @@ func TestWrongFileWithoutCacheIsCut(t *testing.T) {
 	for name, wrong := range map[string][]byte{"a damaged file": damaged, "a file that is too long": append(data[:len(data):len(data)], 'x')} {
 		served.Store(&wrong)
 		r, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+n.addr+"/v2/images/"+id+"/file", nil)
-		must(t, err)
+		testkit.Must(t, err)
 		r.Header.Set("X-Auth-Token", "u:p:member")
 		resp, err := http.DefaultClient.Do(r)
-		must(t, err)
+		testkit.Must(t, err)
 		if got, err := io.Copy(io.Discard, resp.Body); err == nil {
 			t.Errorf("%s was served: %s, %d bytes", name, resp.Status, got)
 		}

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
@@ -527,7 +528,7 @@ func TestDuplicateNodeIDIsLoggedOnce(t *testing.T) {
 		a := c.nodes[0]
 		twin := a.row
 		twin.Epoch, twin.Peer, twin.TTL = 2, "elsewhere:9293", time.Hour
-		must(t, c.store.SaveHeartbeat(t.Context(), twin))
+		testkit.Must(t, c.store.SaveHeartbeat(t.Context(), twin))
 		time.Sleep(5 * time.Second) // time for another heartbeat, while the last one is still valid
 		if a.heartbeat.IsLive() {
 			t.Error("the node caches records although the row belongs to another node")

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
@@ -26,7 +27,7 @@ func completeUpload(t *testing.T, s *sqltest.Store, id string) {
 	if err == nil {
 		_, err = s.CompleteUpload(t.Context(), up.Token, registry.Activation{Size: 1, HashAlgo: "sha512", Key: id, URL: image.Secret("file:///" + id)})
 	}
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 // While a database is loaded, the rows of images are missing. Their data must stay. Rows can also be missing because

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
@@ -53,7 +54,7 @@ func beginUpload(t *testing.T, s *sqltest.Store, id, store string) registry.Uplo
 	if err == nil {
 		err = s.SaveLocator(t.Context(), up.Token, image.Secret("file:///"+id))
 	}
-	must(t, err)
+	testkit.Must(t, err)
 	return up
 }
 
@@ -176,7 +177,7 @@ func TestReaperPurgesDeadNodesAfterADay(t *testing.T) {
 		r := newReaper(s, &recordingDeleter{})
 		r.Nodes = s
 		n := registry.NodeRow{ID: "n", Epoch: 2, TTL: time.Minute}
-		must(t, s.SaveHeartbeat(t.Context(), n))
+		testkit.Must(t, s.SaveHeartbeat(t.Context(), n))
 		n.Epoch = 1 // refused until the row is purged
 		for _, step := range []struct {
 			after time.Duration

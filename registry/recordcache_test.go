@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
@@ -79,7 +80,7 @@ func newCache(t *testing.T, d registry.Images, c registry.RecordCacheConfig) *re
 func getImage(t *testing.T, l registry.Images) image.Image {
 	t.Helper()
 	m, err := l.Get(t.Context(), id)
-	must(t, err)
+	testkit.Must(t, err)
 	return m
 }
 
@@ -361,13 +362,13 @@ func TestReadAfterUploadAbortDoesNotJoinEarlierRead(t *testing.T) {
 		l := newCache(t, d, registry.RecordCacheConfig{MaxStaleness: time.Hour})
 		w := l.WithInvalidation(d)
 		up, err := w.BeginUpload(t.Context(), id, "main", "n")
-		must(t, err)
+		testkit.Must(t, err)
 		held := make(chan struct{})
 		d.setBehaviour(nil, held)
 		early := make(chan image.Status)
 		go func() { early <- getImage(t, l).Status }()
 		synctest.Wait()
-		must(t, w.AbortUpload(t.Context(), up.Token, true))
+		testkit.Must(t, w.AbortUpload(t.Context(), up.Token, true))
 		d.setBehaviour(nil, nil)
 		if s := getImage(t, l).Status; s != image.Queued {
 			t.Errorf("an older read was joined: %s", s)
@@ -395,7 +396,7 @@ func TestLargeRecordsAreEvictedBySize(t *testing.T) {
 	var ids []string
 	for i := range 10 {
 		m, err := d.Create(t.Context(), image.Image{ID: "large" + strconv.Itoa(i), Status: image.Active, Visibility: image.Private, Properties: properties})
-		must(t, err)
+		testkit.Must(t, err)
 		ids = append(ids, m.ID)
 	}
 	l := registry.NewRecordCache(d, registry.RecordCacheConfig{MaxStaleness: time.Hour})

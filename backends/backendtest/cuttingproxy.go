@@ -9,13 +9,14 @@ import (
 	"testing"
 
 	"glimpse/backends"
+	"glimpse/bench/testkit"
 )
 
 // StartCuttingProxy returns the address of a proxy that closes every connection after so many bytes.
 func StartCuttingProxy(t *testing.T, server string, after int64) string {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	var running sync.WaitGroup
 	t.Cleanup(func() { l.Close(); running.Wait() })
 	running.Go(func() {
@@ -50,9 +51,9 @@ func CheckReadResumes(t *testing.T, s backends.Store, at backends.Locator, data 
 	t.Helper()
 	s = backends.Retry(backends.WithBreaker(s, backends.BreakerConfig{MaxFailures: 3}), backends.Retries{Max: 2})
 	info, err := s.Stat(t.Context(), at)
-	must(t, err)
+	testkit.Must(t, err)
 	r, err := s.Open(t.Context(), at, info.Validator, 0, int64(len(data)))
-	must(t, err)
+	testkit.Must(t, err)
 	defer r.Close()
 	got, err := io.ReadAll(r)
 	if err != nil || !bytes.Equal(got, data) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"glimpse/backends"
+	"glimpse/bench/testkit"
 )
 
 // testHoles also uses holes at the begin and at the end, and a size that is not announced.
@@ -14,10 +15,10 @@ func testHoles(t *testing.T, s backends.Store, o Options) {
 		return
 	}
 	w, err := s.Create(t.Context(), "holes-0", -1)
-	must(t, err)
+	testkit.Must(t, err)
 	sparse, ok := w.(backends.SparseWriter)
 	if !ok {
-		must(t, w.Cancel())
+		testkit.Must(t, w.Cancel())
 		return
 	}
 	sparse.LeaveHoles()
@@ -25,12 +26,12 @@ func testHoles(t *testing.T, s backends.Store, o Options) {
 	data := MakeData(1<<20 + 100)
 	clear(data[100_000:400_000]) // a hole that the writer finds itself
 	for range 2 {
-		must(t, sparse.WriteHole(hole))
+		testkit.Must(t, sparse.WriteHole(hole))
 		write(t, w, data)
 	}
-	must(t, sparse.WriteHole(hole))
+	testkit.Must(t, sparse.WriteHole(hole))
 	at, err := w.Commit(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	zeros := make([]byte, hole)
 	if got, err := readRange(t.Context(), s, at, "", 0, -1); err != nil || !bytes.Equal(got, slices.Concat(zeros, data, zeros, data, zeros)) {
 		t.Errorf("read %d bytes, %v", len(got), err)
@@ -41,5 +42,5 @@ func testHoles(t *testing.T, s backends.Store, o Options) {
 	if err := w.(backends.SparseWriter).WriteHole(11); err == nil {
 		t.Error("a hole exceeded the announced size")
 	}
-	must(t, w.Cancel())
+	testkit.Must(t, w.Cancel())
 }

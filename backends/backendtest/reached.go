@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/bench/testkit"
 )
 
 // userURLs build location URLs with a given scheme and address.
@@ -27,7 +28,7 @@ var userURLs = []func(scheme, addr string) string{
 func FindReachedURLs(t *testing.T, s backends.Store, schemes []string) (urls []string) {
 	t.Helper()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	var hits atomic.Int64
 	done := make(chan struct{})
 	go func() {
@@ -43,7 +44,7 @@ func FindReachedURLs(t *testing.T, s backends.Store, schemes []string) (urls []s
 	}()
 	defer func() { l.Close(); <-done }()
 	_, port, err := net.SplitHostPort(l.Addr().String())
-	must(t, err)
+	testkit.Must(t, err)
 	for _, scheme := range schemes {
 		for _, host := range []string{"127.0.0.1", "localhost", "[::ffff:127.0.0.1]"} {
 			for _, url := range userURLs {

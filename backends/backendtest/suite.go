@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/bench/testkit"
 
 	"github.com/google/go-cmp/cmp"
 	"golang.org/x/sync/errgroup"
@@ -59,7 +60,7 @@ func (o Options) removeObject(t *testing.T, s backends.Store, at backends.Locato
 	if o.Caps.ReadOnly {
 		o.RemoveObject(t, at)
 	} else {
-		must(t, s.Delete(t.Context(), at))
+		testkit.Must(t, s.Delete(t.Context(), at))
 	}
 }
 
@@ -82,7 +83,7 @@ func RunSuite(t *testing.T, open func(t *testing.T) backends.Store, o Options) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := open(t)
-			t.Cleanup(func() { must(t, s.Close()) })
+			t.Cleanup(func() { testkit.Must(t, s.Close()) })
 			fn(t, s, o)
 		})
 	}
@@ -105,15 +106,15 @@ func MakeData(n int) []byte {
 func PutObject(t *testing.T, s backends.Store, key string, data []byte, size int64) backends.Locator {
 	t.Helper()
 	w, err := s.Create(t.Context(), key, size)
-	must(t, err)
+	testkit.Must(t, err)
 	for rest := data; len(rest) > 0; {
 		n, err := w.Write(rest[:min(len(rest), 4097)])
-		must(t, err)
+		testkit.Must(t, err)
 		rest = rest[n:]
 	}
 	want := w.Locator()
 	at, err := w.Commit(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	if at != want {
 		t.Fatal("the object has another location than its writer returned")
 	}
@@ -137,7 +138,7 @@ func countPending(t *testing.T, s backends.Store) (n int) {
 	if !s.Caps().Pending {
 		return 0
 	}
-	must(t, s.Pending(t.Context(), func(backends.Locator, time.Time) error { n++; return nil }))
+	testkit.Must(t, s.Pending(t.Context(), func(backends.Locator, time.Time) error { n++; return nil }))
 	return n
 }
 
@@ -170,7 +171,7 @@ func testList(t *testing.T, s backends.Store, o Options) {
 		PutObject(t, s, key, MakeData(10), -1)
 	}
 	w, err := s.Create(t.Context(), id+"3", -1)
-	must(t, err)
+	testkit.Must(t, err)
 	write(t, w, MakeData(o.PartSize+10))
 	got := map[string]backends.Locator{}
 	err = backends.List(t.Context(), s, func(key string, at backends.Locator) error {
@@ -180,7 +181,7 @@ func testList(t *testing.T, s backends.Store, o Options) {
 		got[key] = at
 		return nil
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	for key, at := range want {
 		if got[key].Reveal() != at.Reveal() {
 			t.Errorf("%s is missing, or has another location", key)
@@ -189,7 +190,7 @@ func testList(t *testing.T, s backends.Store, o Options) {
 	if len(got) != len(want) {
 		t.Errorf("%d objects are listed, want %d", len(got), len(want))
 	}
-	must(t, w.Cancel())
+	testkit.Must(t, w.Cancel())
 	stop := errors.New("stop")
 	if err := backends.List(t.Context(), s, func(string, backends.Locator) error { return stop }); !errors.Is(err, stop) {
 		t.Errorf("an error of the caller gives %v", err)
@@ -247,7 +248,7 @@ func checkRangesAtBoundaries(t *testing.T, s backends.Store, o Options, at backe
 			})
 		}
 	}
-	must(t, g.Wait())
+	testkit.Must(t, g.Wait())
 	if _, err := readRange(t.Context(), s, at, validator, 0, size+1); !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("size %d: a read past the end gives %v", size, err)
 	}
@@ -259,7 +260,7 @@ func testAnnouncedSize(t *testing.T, s backends.Store, o Options) {
 	}
 	for name, n := range map[string]int{"short": 99, "long": 101} {
 		w, err := s.Create(t.Context(), name, 100)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = w.Write(make([]byte, n))
 		if err == nil {
 			_, err = w.Commit(t.Context())
@@ -267,7 +268,7 @@ func testAnnouncedSize(t *testing.T, s backends.Store, o Options) {
 		if err == nil {
 			t.Errorf("an upload of %d bytes with the announced size 100 succeeded", n)
 		}
-		must(t, w.Cancel())
+		testkit.Must(t, w.Cancel())
 		if _, err := s.Stat(t.Context(), w.Locator()); !errors.Is(err, backends.ErrNotFound) {
 			t.Errorf("%s: the object exists: %v", name, err)
 		}
@@ -283,7 +284,7 @@ func testCancel(t *testing.T, s backends.Store, o Options) {
 	}
 	for _, n := range []int{0, 1, 100_000, o.PartSize, o.PartSize + 1} {
 		w, err := s.Create(t.Context(), "c", int64(max(100_000, o.PartSize+1)))
-		must(t, err)
+		testkit.Must(t, err)
 		if countPending(t, s) != 0 {
 			t.Error("Pending lists an upload before its first write")
 		}
@@ -295,7 +296,7 @@ func testCancel(t *testing.T, s backends.Store, o Options) {
 			t.Error("Pending does not list the running upload")
 		}
 		for range 2 {
-			must(t, w.Cancel())
+			testkit.Must(t, w.Cancel())
 		}
 		if _, err := s.Stat(t.Context(), w.Locator()); !errors.Is(err, backends.ErrNotFound) || countPending(t, s) != 0 {
 			t.Errorf("after %d bytes: %v, %d pending", n, err, countPending(t, s))
@@ -310,17 +311,17 @@ func testAbort(t *testing.T, s backends.Store, _ Options) {
 	}
 	begin := func(key string) backends.Writer {
 		w, err := s.Create(t.Context(), key, -1)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = w.Write(MakeData(10))
 		if errors.Is(err, backends.ErrExists) {
 			return nil // the store allows one upload per key at a time
 		}
-		must(t, err)
+		testkit.Must(t, err)
 		return w
 	}
 	one, again, other := begin("a"), begin("a"), begin("a-b")
 	for range 2 {
-		must(t, s.Abort(t.Context(), one.Locator()))
+		testkit.Must(t, s.Abort(t.Context(), one.Locator()))
 	}
 	if n := countPending(t, s); n != 1 {
 		t.Errorf("%d uploads pending, want only the one of the other key", n)
@@ -345,11 +346,11 @@ func testAbort(t *testing.T, s backends.Store, _ Options) {
 		if _, err := w.Commit(t.Context()); err == nil {
 			t.Error("an aborted upload was committed")
 		}
-		must(t, w.Cancel())
+		testkit.Must(t, w.Cancel())
 	}
 	at, err := other.Commit(t.Context())
-	must(t, err)
-	must(t, s.Abort(t.Context(), at))
+	testkit.Must(t, err)
+	testkit.Must(t, s.Abort(t.Context(), at))
 	if _, err := s.Stat(t.Context(), at); err != nil {
 		t.Errorf("Abort deleted a committed object: %v", err)
 	}
@@ -451,7 +452,7 @@ func testCancelledContext(t *testing.T, s backends.Store, o Options) {
 	at := o.putObject(t, s, "x", MakeData(largeSize), -1)
 	ctx, cancel := context.WithCancel(t.Context())
 	r, err := s.Open(ctx, at, "", 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	defer r.Close()
 	if _, err := r.Read(make([]byte, 10)); err != nil {
 		t.Fatal(err)
@@ -464,11 +465,11 @@ func testCancelledContext(t *testing.T, s backends.Store, o Options) {
 		return
 	}
 	w, err := s.Create(t.Context(), "y", 0)
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := w.Commit(ctx); err == nil {
 		t.Error("Commit succeeded with a cancelled context")
 	}
-	must(t, w.Cancel())
+	testkit.Must(t, w.Cancel())
 }
 
 func testReplacedObject(t *testing.T, s backends.Store, o Options) {
@@ -478,10 +479,10 @@ func testReplacedObject(t *testing.T, s backends.Store, o Options) {
 	}
 	at := o.putObject(t, s, "v", MakeData(200_000), -1)
 	info, err := s.Stat(t.Context(), at)
-	must(t, err)
+	testkit.Must(t, err)
 	begin := func(n int64) io.ReadCloser {
 		r, err := s.Open(t.Context(), at, info.Validator, 0, n)
-		must(t, err)
+		testkit.Must(t, err)
 		if _, err := io.ReadFull(r, make([]byte, 10)); err != nil {
 			t.Fatal(err)
 		}
@@ -514,15 +515,8 @@ func testLocatorIsHidden(t *testing.T, s backends.Store, o Options) {
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func write(t testing.TB, w backends.Writer, data []byte) {
 	t.Helper()
 	_, err := w.Write(data)
-	must(t, err)
+	testkit.Must(t, err)
 }

@@ -10,6 +10,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 )
 
 var caps = backends.Caps{Ranged: true, UnknownSize: true, Validators: true, NoReplace: true, Pending: true}
@@ -17,7 +18,7 @@ var caps = backends.Caps{Ranged: true, UnknownSize: true, Validators: true, NoRe
 func path(t *testing.T, at backends.Locator) string {
 	t.Helper()
 	u, err := url.Parse(at.Reveal())
-	must(t, err)
+	testkit.Must(t, err)
 	return u.Path
 }
 
@@ -33,7 +34,7 @@ func TestStoreSuite(t *testing.T) {
 			backendtest.RunSuite(t, func(t *testing.T) backends.Store { return open(t, make(t)) }, backendtest.Options{
 				Caps: caps,
 				ReplaceObject: func(t *testing.T, at backends.Locator, data []byte) {
-					must(t, os.WriteFile(path(t, at), data, 0o600))
+					testkit.Must(t, os.WriteFile(path(t, at), data, 0o600))
 				},
 			})
 		})
@@ -43,7 +44,7 @@ func TestStoreSuite(t *testing.T) {
 func open(t *testing.T, c Config) *Store {
 	t.Helper()
 	s, err := Open(t.Context(), c)
-	must(t, err)
+	testkit.Must(t, err)
 	return s
 }
 
@@ -77,7 +78,7 @@ func TestFilesOutsideFolderAreNotOpened(t *testing.T) {
 		os.WriteFile(outside, []byte("x"), 0o600), os.Symlink(outside, filepath.Join(dir, "link")),
 		os.Mkdir(filepath.Join(dir, "folder"), 0o700), syscall.Mkfifo(filepath.Join(dir, "fifo"), 0o600),
 	} {
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	for _, u := range []string{
 		"file://" + outside, "file://" + dir + "/../" + filepath.Base(filepath.Dir(outside)) + "/secret", "file://" + dir + "/link",
@@ -109,7 +110,7 @@ func TestThinFileHasHoles(t *testing.T) {
 	defer s.Close()
 	at := backendtest.PutObject(t, s, "k", make([]byte, 8<<20), 8<<20)
 	st, err := os.Stat(path(t, at))
-	must(t, err)
+	testkit.Must(t, err)
 	if st.Size() != 8<<20 || st.Sys().(*syscall.Stat_t).Blocks > 64 {
 		t.Errorf("%d bytes in %d blocks", st.Size(), st.Sys().(*syscall.Stat_t).Blocks)
 	}
@@ -121,7 +122,7 @@ func TestFullDiskIsReportedAndKeepsNoPartialFile(t *testing.T) {
 	s := open(t, Config{Folders: []Folder{{Path: dir}}})
 	defer s.Close()
 	w, err := s.Create(t.Context(), "announced", 2<<20)
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := w.Write(nil); !errors.Is(err, backends.ErrFull) {
 		t.Errorf("an announced size without enough space: %v", err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 
 	"golang.org/x/sys/unix"
 )
@@ -19,7 +20,7 @@ func mounted(t *testing.T, flags uintptr) string {
 		t.Skip("needs root for a small file system")
 	}
 	dir := t.TempDir()
-	must(t, unix.Mount("tmpfs", dir, "tmpfs", flags, "size=1m"))
+	testkit.Must(t, unix.Mount("tmpfs", dir, "tmpfs", flags, "size=1m"))
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 	return dir
 }
@@ -63,7 +64,7 @@ func TestUploadSkipsUnusableFolders(t *testing.T) {
 			first, next := mounted(t, c.flags), t.TempDir()
 			s := open(t, Config{Folders: []Folder{{Path: first, Priority: 2}, {Path: next, Priority: 1}}})
 			defer s.Close()
-			must(t, c.spoil(first))
+			testkit.Must(t, c.spoil(first))
 			for key, size := range map[string]int64{"known": 1, "unknown": -1} {
 				if dir := takes(t, s, key, size); dir != next {
 					t.Errorf("%s size: in %s", key, dir)
@@ -83,7 +84,7 @@ func TestUploadSkipsFolderWithoutEnoughSpace(t *testing.T) {
 		want string
 	}{"fits": {100 << 10, first}, "does not": {2 << 20, next}} {
 		w, err := s.Create(t.Context(), key, c.size)
-		must(t, err)
+		testkit.Must(t, err)
 		if dir := filepath.Dir(path(t, w.Locator())); dir != c.want {
 			t.Errorf("%s: in %s", key, dir)
 		}
@@ -97,7 +98,7 @@ func TestReadOnlyFolderIsReported(t *testing.T) {
 	s := open(t, Config{Folders: []Folder{{Path: mounted(t, unix.MS_RDONLY)}}})
 	defer s.Close()
 	w, err := s.Create(t.Context(), "k", 1)
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := w.Write([]byte("x")); !errors.Is(err, unix.EROFS) || !errors.Is(err, backends.ErrUnavailable) {
 		t.Errorf("%v", err)
 	}
@@ -126,7 +127,7 @@ func TestFileInMissingFolderIsUnavailable(t *testing.T) {
 			if _, err := s.Stat(t.Context(), at); !errors.Is(err, backends.ErrNotFound) {
 				t.Fatalf("while it is there: %v", err)
 			}
-			must(t, c.take(dir))
+			testkit.Must(t, c.take(dir))
 			_, serr := s.Stat(t.Context(), at)
 			_, oerr := s.Open(t.Context(), at, "", 0, -1)
 			for op, err := range map[string]error{"stat": serr, "open": oerr, "delete": s.Delete(t.Context(), at)} {

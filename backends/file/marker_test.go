@@ -1,7 +1,6 @@
 package file
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"log/slog"
@@ -16,6 +15,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 
 	"golang.org/x/sys/unix"
 )
@@ -64,28 +64,10 @@ func (r *records) fail(err error) {
 	r.err = err
 }
 
-// logged is a log that a test can read during writes.
-type logged struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (l *logged) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *logged) count(text string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Count(l.text.String(), text)
-}
-
 // guarded opens a store that checks its folders often.
-func guarded(t *testing.T, r *records, change func(*Config), folders ...string) (*Store, *logged) {
+func guarded(t *testing.T, r *records, change func(*Config), folders ...string) (*Store, *testkit.Log) {
 	t.Helper()
-	log := &logged{}
+	log := &testkit.Log{}
 	c := Config{Registry: r, CheckInterval: 5 * time.Millisecond, Log: slog.New(slog.NewTextHandler(log, nil))}
 	for _, f := range folders {
 		c.Folders = append(c.Folders, Folder{Path: f})
@@ -108,15 +90,6 @@ func isUsed(s *Store) bool {
 	return err == nil
 }
 
-func waitFor(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("timeout: " + what)
-		}
-	}
-}
-
 func names(t *testing.T, folder string) (all []string) {
 	t.Helper()
 	entries, err := os.ReadDir(folder)
@@ -129,13 +102,6 @@ func names(t *testing.T, folder string) (all []string) {
 	return all
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestUnmountedFolderIsUnusedUntilMounted(t *testing.T) {
 	for name, readOnly := range map[string]bool{"writable": false, "read-only": true} {
 		t.Run(name, func(t *testing.T) {
@@ -143,8 +109,8 @@ func TestUnmountedFolderIsUnusedUntilMounted(t *testing.T) {
 			r := &records{}
 			s, _ := guarded(t, r, nil, folder)
 			at := backendtest.PutObject(t, s, "image", []byte("data"), 4)
-			must(t, os.Rename(folder, folder+".elsewhere"))
-			must(t, os.Mkdir(folder, 0o755))
+			testkit.Must(t, os.Rename(folder, folder+".elsewhere"))
+			testkit.Must(t, os.Mkdir(folder, 0o755))
 
 			var away int
 			s, log := guarded(t, r, func(c *Config) { c.ReadOnly = readOnly; c.OnUnavailable = func(n int) { away += n } }, folder)
@@ -162,17 +128,17 @@ func TestUnmountedFolderIsUnusedUntilMounted(t *testing.T) {
 			if left := names(t, folder); len(left) > 0 {
 				t.Errorf("%q were written below the missing file system", left)
 			}
-			if log.count("level=ERROR") != 1 || log.count("Mount its file system") != 1 || away != 1 {
-				t.Errorf("away %d, log: %s", away, log.text.String())
+			if log.Count("level=ERROR") != 1 || log.Count("Mount its file system") != 1 || away != 1 {
+				t.Errorf("away %d, log: %s", away, log.String())
 			}
 
-			must(t, os.Remove(folder))
-			must(t, os.Rename(folder+".elsewhere", folder))
-			waitFor(t, "the folder is used again", func() bool { return isUsed(s) })
+			testkit.Must(t, os.Remove(folder))
+			testkit.Must(t, os.Rename(folder+".elsewhere", folder))
+			testkit.WaitUntil(t, "the folder is used again", func() bool { return isUsed(s) })
 			if _, err := s.Stat(t.Context(), at); err != nil {
 				t.Error(err)
 			}
-			waitFor(t, "the folder is logged as usable", func() bool { return log.count("usable again") == 1 })
+			testkit.WaitUntil(t, "the folder is logged as usable", func() bool { return log.Count("usable again") == 1 })
 		})
 	}
 }
@@ -200,10 +166,10 @@ func TestFolderWithoutMarkerIsUsedOnlyWithKnownImages(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			folder := filepath.Join(t.TempDir(), folder)
 			if !c.missing {
-				must(t, os.Mkdir(folder, 0o755))
+				testkit.Must(t, os.Mkdir(folder, 0o755))
 			}
 			for _, f := range c.inFolder {
-				must(t, os.WriteFile(filepath.Join(folder, f), nil, 0o600))
+				testkit.Must(t, os.WriteFile(filepath.Join(folder, f), nil, 0o600))
 			}
 			r := &records{files: c.inRegistry, markers: map[string]string{}}
 			if c.known != "" {
@@ -230,17 +196,17 @@ func TestFolderWithForeignMarkerIsUnused(t *testing.T) {
 	r := &records{}
 	for _, folder := range []string{one, two} {
 		s, _ := guarded(t, r, nil, folder)
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	}
-	must(t, os.Remove(filepath.Join(one, markerName)))
-	must(t, os.Rename(filepath.Join(two, markerName), filepath.Join(one, markerName)))
+	testkit.Must(t, os.Remove(filepath.Join(one, markerName)))
+	testkit.Must(t, os.Rename(filepath.Join(two, markerName), filepath.Join(one, markerName)))
 	s, log := guarded(t, r, nil, one)
-	if isUsed(s) || log.count(r.markers[one]) == 0 {
-		t.Errorf("used: %v, log: %s", isUsed(s), log.text.String())
+	if isUsed(s) || log.Count(r.markers[one]) == 0 {
+		t.Errorf("used: %v, log: %s", isUsed(s), log.String())
 	}
 	// The error message tells operators to write this text into the marker.
-	must(t, os.WriteFile(filepath.Join(one, markerName), []byte(r.markers[one]+"\n"), 0o644))
-	waitFor(t, "the folder with the right marker is used", func() bool { return isUsed(s) })
+	testkit.Must(t, os.WriteFile(filepath.Join(one, markerName), []byte(r.markers[one]+"\n"), 0o644))
+	testkit.WaitUntil(t, "the folder with the right marker is used", func() bool { return isUsed(s) })
 }
 
 func TestMissingFolderDoesNotAffectOthers(t *testing.T) {
@@ -260,22 +226,22 @@ func TestFileSystemMountedAfterStartIsUsed(t *testing.T) {
 	r := &records{}
 	s, _ := guarded(t, r, nil, disk)
 	at := backendtest.PutObject(t, s, "image", []byte("data"), 4)
-	must(t, s.Close())
+	testkit.Must(t, s.Close())
 	folder := t.TempDir()
 	below := &records{markers: map[string]string{folder: r.markers[disk]}}
 	s, _ = guarded(t, below, nil, folder)
 	if isUsed(s) {
 		t.Fatal("the empty folder is used")
 	}
-	must(t, unix.Mount(disk, folder, "", unix.MS_BIND, ""))
+	testkit.Must(t, unix.Mount(disk, folder, "", unix.MS_BIND, ""))
 	t.Cleanup(func() { _ = unix.Unmount(folder, unix.MNT_DETACH) })
-	waitFor(t, "the mounted folder is used", func() bool { return isUsed(s) })
+	testkit.WaitUntil(t, "the mounted folder is used", func() bool { return isUsed(s) })
 	if _, err := s.Stat(t.Context(), s.dirs[0].locatorFor(filepath.Base(path(t, at)))); err != nil {
 		t.Error(err)
 	}
 	// The file system is unmounted while the node runs.
-	must(t, unix.Unmount(folder, unix.MNT_DETACH))
-	waitFor(t, "the missing file system is noticed", func() bool { return !isUsed(s) })
+	testkit.Must(t, unix.Unmount(folder, unix.MNT_DETACH))
+	testkit.WaitUntil(t, "the missing file system is noticed", func() bool { return !isUsed(s) })
 	if left := names(t, folder); len(left) > 0 {
 		t.Errorf("%q below the file system", left)
 	}
@@ -291,7 +257,7 @@ func TestNodesThatStartTogetherAgreeOnMarker(t *testing.T) {
 	}
 	nodes.Wait()
 	for i, s := range stores {
-		waitFor(t, "the folder is used", func() bool { return isUsed(s) })
+		testkit.WaitUntil(t, "the folder is used", func() bool { return isUsed(s) })
 		if got := names(t, folder); i == 0 && !slices.Equal(got, []string{markerName}) {
 			t.Errorf("%q", got)
 		}
@@ -306,7 +272,7 @@ func TestStoreWaitsForUnavailableRegistry(t *testing.T) {
 		t.Error("the store uses an unchecked folder")
 	}
 	r.fail(nil)
-	waitFor(t, "the folder is used", func() bool { return isUsed(s) })
+	testkit.WaitUntil(t, "the folder is used", func() bool { return isUsed(s) })
 	r.fail(errors.New("away again"))
 	if _, err := s.Stat(t.Context(), s.dirs[0].locatorFor("x")); !errors.Is(err, backends.ErrNotFound) {
 		t.Error(err)
@@ -318,22 +284,22 @@ func TestStoreWaitsForUnavailableRegistry(t *testing.T) {
 
 func TestReadOnlyFolderNeedsNoMarker(t *testing.T) {
 	folder := mounted(t, 0)
-	must(t, os.WriteFile(filepath.Join(folder, "a"), []byte("x"), 0o600))
-	must(t, unix.Mount("", folder, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
+	testkit.Must(t, os.WriteFile(filepath.Join(folder, "a"), []byte("x"), 0o600))
+	testkit.Must(t, unix.Mount("", folder, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
 	s, log := guarded(t, &records{files: []string{"a"}}, nil, folder)
-	if _, err := s.Stat(t.Context(), s.dirs[0].locatorFor("a")); err != nil || log.count("level=WARN") != 1 {
-		t.Errorf("%v, log: %s", err, log.text.String())
+	if _, err := s.Stat(t.Context(), s.dirs[0].locatorFor("a")); err != nil || log.Count("level=WARN") != 1 {
+		t.Errorf("%v, log: %s", err, log.String())
 	}
 }
 
 func TestStartDoesNotWaitForHangingFolder(t *testing.T) {
 	r := &records{hang: make(chan struct{})}
 	s, log := guarded(t, r, func(c *Config) { c.StartTimeout = time.Millisecond }, t.TempDir())
-	if _, err := s.Create(t.Context(), "k", 1); !errors.Is(err, backends.ErrUnavailable) || log.count("does not respond") != 1 {
-		t.Errorf("%v, log: %s", err, log.text.String())
+	if _, err := s.Create(t.Context(), "k", 1); !errors.Is(err, backends.ErrUnavailable) || log.Count("does not respond") != 1 {
+		t.Errorf("%v, log: %s", err, log.String())
 	}
 	close(r.hang)
-	waitFor(t, "the folder is used", func() bool { return isUsed(s) })
+	testkit.WaitUntil(t, "the folder is used", func() bool { return isUsed(s) })
 }
 
 func TestFileListOfRegistryIsReused(t *testing.T) {
@@ -341,13 +307,13 @@ func TestFileListOfRegistryIsReused(t *testing.T) {
 	s, _ := guarded(t, r, nil, folder)
 	for range 5 {
 		before := s.dirs[0].state.Load()
-		waitFor(t, "another check", func() bool { return s.dirs[0].state.Load() != before })
+		testkit.WaitUntil(t, "another check", func() bool { return s.dirs[0].state.Load() != before })
 	}
 	r.mu.Lock()
 	if r.asked != 1 {
 		t.Errorf("%d calls", r.asked)
 	}
 	r.mu.Unlock()
-	must(t, os.WriteFile(filepath.Join(folder, "a"), nil, 0o600))
-	waitFor(t, "the folder with the image is used", func() bool { return isUsed(s) })
+	testkit.Must(t, os.WriteFile(filepath.Join(folder, "a"), nil, 0o600))
+	testkit.WaitUntil(t, "the folder with the image is used", func() bool { return isUsed(s) })
 }

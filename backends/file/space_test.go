@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/backends"
+	"glimpse/bench/testkit"
 
 	"golang.org/x/sys/unix"
 )
@@ -19,7 +20,7 @@ func smallDisk(t *testing.T, size string) string {
 		t.Skip("needs root for a small file system")
 	}
 	dir := t.TempDir()
-	must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size))
+	testkit.Must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size))
 	t.Cleanup(func() {
 		if err := unix.Unmount(dir, 0); err != nil {
 			t.Error(err)
@@ -32,7 +33,7 @@ func smallDisk(t *testing.T, size string) string {
 func begin(t *testing.T, s *Store, key string, size int64, first int) (backends.Writer, error) {
 	t.Helper()
 	w, err := s.Create(t.Context(), key, size)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() {
 		if err := w.Cancel(); err != nil {
 			t.Error(err)
@@ -69,7 +70,7 @@ func TestReservationGrowsWithData(t *testing.T) {
 	t.Cleanup(func() { s.Close() })
 	const size = 200 << 20
 	w, err := begin(t, s, "k", size, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	files, err := filepath.Glob(filepath.Join(dir, tempPrefix+"*"))
 	if err != nil || len(files) != 1 {
 		t.Fatal(files, err)
@@ -77,7 +78,7 @@ func TestReservationGrowsWithData(t *testing.T) {
 	piece := make([]byte, 4<<20)
 	for written := int64(0); ; written += int64(len(piece)) {
 		st, err := os.Stat(files[0])
-		must(t, err)
+		testkit.Must(t, err)
 		if used := st.Sys().(*syscall.Stat_t).Blocks * 512; used > 2*written+firstWindow+1<<20 || used > written+maxWindow+1<<20 {
 			t.Fatalf("after %d bytes the file takes %d bytes of the disk", written, used)
 		}

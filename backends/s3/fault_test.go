@@ -13,6 +13,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 )
 
 // startFaultyServer starts a server with the handler. It returns a store on this server, and the
@@ -224,7 +225,7 @@ func TestFaultyServerWhileWriting(t *testing.T) {
 			})
 			s.config.CreateBucket, s.config.Retries = false, 1
 			w, err := s.Create(t.Context(), "k", -1)
-			must(t, err)
+			testkit.Must(t, err)
 			_, err = w.Write(nil)
 			if err == nil || c.want != nil && !errors.Is(err, c.want) || strings.Contains(strings.ToLower(err.Error()), "hush") {
 				t.Errorf("the first Write ends with %v", err)

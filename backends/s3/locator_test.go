@@ -10,6 +10,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // parseWithGlance parses URLs with the code of Glance.
@@ -29,15 +30,15 @@ func checkGlanceReads(t *testing.T, uris []string) [][]string {
 	t.Helper()
 	testenv.NeedFile(t, "/usr/lib/python3/dist-packages/glance_store/_drivers/s3.py")
 	in, err := json.Marshal(uris)
-	must(t, err)
+	testkit.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), "/usr/bin/python3", "-c", parseWithGlance)
 	cmd.Stdin, cmd.Stderr = strings.NewReader(string(in)), os.Stderr
 	out, err := cmd.Output()
-	must(t, err)
+	testkit.Must(t, err)
 	var all [][]string
 	for line := range strings.Lines(string(out)) {
 		var one []string
-		must(t, json.Unmarshal([]byte(line), &one))
+		testkit.Must(t, json.Unmarshal([]byte(line), &one))
 		all = append(all, one)
 	}
 	if len(all) != len(uris) {

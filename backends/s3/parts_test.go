@@ -9,6 +9,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 )
 
 // The server gets the second part before it has answered the first one.
@@ -28,10 +29,10 @@ func TestPartsAreSentAtTheSameTime(t *testing.T) {
 	w := createObject(t, t.Context(), s, "k", int64(len(data))).(backends.ParallelPartWriter)
 	one, two, three := w.StartPart(data[:MinPart]), w.StartPart(data[MinPart:2*MinPart]), w.StartPart(data[2*MinPart:])
 	for _, wait := range []func() error{three, two, one} {
-		must(t, wait())
+		testkit.Must(t, wait())
 	}
 	at, err := w.Commit(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	if got, err := read(t.Context(), s, at, "", 0, -1); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
@@ -74,7 +75,7 @@ func TestPartsAreSignedForServersWithoutChecksums(t *testing.T) {
 			})
 			w := createObject(t, t.Context(), s, "k", -1)
 			for range 2 {
-				must(t, w.WritePart(make([]byte, MinPart)))
+				testkit.Must(t, w.WritePart(make([]byte, MinPart)))
 			}
 			if signed.Load() != 2 || unsigned.Load() != 1 {
 				t.Errorf("%d parts were signed, %d were not", signed.Load(), unsigned.Load())
@@ -105,7 +106,7 @@ func TestChecksumsAreOmittedForServersThatRefuseThem(t *testing.T) {
 			for _, key := range []string{"a", "b"} {
 				w := createObject(t, t.Context(), s, key, -1)
 				for range 2 {
-					must(t, w.WritePart(make([]byte, MinPart)))
+					testkit.Must(t, w.WritePart(make([]byte, MinPart)))
 				}
 			}
 			if refused.Load() == 0 || refused.Load() > 2 || unsigned.Load() != 0 {

@@ -13,6 +13,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
@@ -41,7 +42,7 @@ func startGateway(t *testing.T) Config {
 func openStore(t *testing.T, c Config) *Store {
 	t.Helper()
 	s, err := Open(c)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = s.Close() })
 	return s
 }
@@ -55,7 +56,7 @@ func replaceObject(t *testing.T, c Config, at backends.Locator, data []byte) {
 	t.Helper()
 	s := openStore(t, c)
 	o, err := s.resolveLocation(at)
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := s.client().PutObject(t.Context(), &s3.PutObjectInput{Bucket: &o.bucket, Key: &o.key, Body: bytes.NewReader(data)}); err != nil {
 		t.Fatal(err)
 	}
@@ -70,8 +71,8 @@ func runSuite(t *testing.T, base Config, open func(Config) (*Store, error)) {
 		c = base
 		c.Bucket = fmt.Sprintf("bucket-%d", buckets.Add(1))
 		s, err := open(c)
-		must(t, err)
-		must(t, s.createBucket(t.Context()))
+		testkit.Must(t, err)
+		testkit.Must(t, s.createBucket(t.Context()))
 		return s
 	}, backendtest.Options{
 		Caps: wantedCaps(base.ConditionalWrites == On), PartSize: MinPart,

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // The table shows the position of the bucket in the URL, and the stores with conditional
@@ -64,7 +66,7 @@ func TestRegionIsPartOfAmazonHost(t *testing.T) {
 func TestPartsForR2HaveEqualSizes(t *testing.T) {
 	for _, size := range []int64{-1, 1 << 40} {
 		w, err := openStore(t, config("https://account.r2.cloudflarestorage.com", "AK", "SK")).Create(t.Context(), "k", size)
-		must(t, err)
+		testkit.Must(t, err)
 		if p := w.(*writer).plan; p.partSize(0) != p.partSize(maxParts-1) || p.partSize(0)*maxParts < size {
 			t.Errorf("%d bytes: %+v", size, p)
 		}

@@ -20,6 +20,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
@@ -29,7 +30,7 @@ import (
 func startProxy(t *testing.T, c Config, fault func(w http.ResponseWriter, r *http.Request, real http.Handler) bool) Config {
 	t.Helper()
 	u, err := url.Parse(c.Endpoint)
-	must(t, err)
+	testkit.Must(t, err)
 	real := httputil.NewSingleHostReverseProxy(u)
 	transport := &http.Transport{}
 	real.Transport, real.ErrorLog = transport, log.New(io.Discard, "", 0)
@@ -50,14 +51,14 @@ func startProxy(t *testing.T, c Config, fault func(w http.ResponseWriter, r *htt
 func countUploads(t *testing.T, c Config) int {
 	t.Helper()
 	out, err := openStore(t, c).client().ListMultipartUploads(t.Context(), &s3.ListMultipartUploadsInput{Bucket: &c.Bucket})
-	must(t, err)
+	testkit.Must(t, err)
 	return len(out.Uploads)
 }
 
 func createObject(t *testing.T, ctx context.Context, s *Store, key string, size int64) backends.PartWriter {
 	t.Helper()
 	w, err := s.Create(ctx, key, size)
-	must(t, err)
+	testkit.Must(t, err)
 	return w.(backends.PartWriter)
 }
 
@@ -102,10 +103,10 @@ func TestUploadSurvivesServerFaults(t *testing.T) {
 				{data[MinPart : 2*MinPart-1], data[2*MinPart-1 : 2*MinPart]},
 				{data[2*MinPart:]},
 			} {
-				must(t, w.WritePart(part...))
+				testkit.Must(t, w.WritePart(part...))
 			}
 			at, err := w.Commit(t.Context())
-			must(t, err)
+			testkit.Must(t, err)
 			got, err := read(t.Context(), s, at, "", 0, -1)
 			if err != nil || !bytes.Equal(got, data) {
 				t.Errorf("%d bytes, %v", len(got), err)
@@ -141,7 +142,7 @@ func TestCancelledUploadLeavesNothing(t *testing.T) {
 	s := openStore(t, c)
 	w := createObject(t, ctx, s, "k", -1)
 	part := make([]byte, MinPart)
-	must(t, w.WritePart(part))
+	testkit.Must(t, w.WritePart(part))
 	if countUploads(t, base) != 1 {
 		t.Fatal("no upload is running")
 	}
@@ -172,7 +173,7 @@ func TestAbortIsRepeatedUntilUploadIsGone(t *testing.T) {
 		return true
 	})
 	w := createObject(t, t.Context(), openStore(t, c), "k", -1)
-	must(t, w.WritePart(make([]byte, 10)))
+	testkit.Must(t, w.WritePart(make([]byte, 10)))
 	if err := w.Cancel(); err != nil {
 		t.Error(err)
 	}
@@ -337,8 +338,8 @@ func TestNewSecretOpensOlderObjects(t *testing.T) {
 		t.Fatalf("the server accepts the former secret: %v", err)
 	}
 	w, err := s.Create(t.Context(), "older", 3)
-	must(t, err)
-	must(t, s.SetKeys(c.AccessKey, c.SecretKey))
+	testkit.Must(t, err)
+	testkit.Must(t, s.SetKeys(c.AccessKey, c.SecretKey))
 	if _, err := w.Write([]byte("old")); err != nil {
 		t.Fatal(err)
 	}
@@ -380,12 +381,5 @@ func TestBoto3ReadsTheSame(t *testing.T) {
 	got, err = read(t.Context(), s, s.locator("from-boto"), "", 0, -1)
 	if err != nil || !bytes.Equal(got, data) {
 		t.Errorf("object of boto3: %d bytes, %v", len(got), err)
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 const secretText = "hush-secret"
@@ -157,7 +158,7 @@ func TestMissingContainerIsNoMissingImage(t *testing.T) {
 		}
 	}
 	w, err := s.Create(t.Context(), "id", 1)
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := w.Write([]byte("x")); err == nil || !strings.Contains(err.Error(), "create_container_on_put") {
 		t.Error(err)
 	}
@@ -239,7 +240,7 @@ func TestExpiredTokenIsReplacedOnce(t *testing.T) {
 	s := openStoreWithContainer(t, c)
 	data := backendtest.MakeData(8 << 20)
 	w, err := s.Create(t.Context(), "long", -1)
-	must(t, err)
+	testkit.Must(t, err)
 	for i, half := range [][]byte{data[:4<<20], data[4<<20:]} {
 		if _, err := w.Write(half); err != nil {
 			t.Fatal(err)
@@ -249,11 +250,11 @@ func TestExpiredTokenIsReplacedOnce(t *testing.T) {
 		}
 	}
 	at, err := w.Commit(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	info, err := s.Stat(t.Context(), at)
-	must(t, err)
+	testkit.Must(t, err)
 	r, err := backends.Retry(s, backends.Retries{Max: 3}).Open(t.Context(), at, info.Validator, 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	defer r.Close()
 	got := make([]byte, 100)
 	if _, err := io.ReadFull(r, got); err != nil {
@@ -290,9 +291,9 @@ func TestReadResumesAfterBrokenConnections(t *testing.T) {
 	data := backendtest.MakeData(4 << 20)
 	at := backendtest.PutObject(t, s, "k", data, -1)
 	g, err := s.ownAccount().getSession(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	u, err := url.Parse(g.storage)
-	must(t, err)
+	testkit.Must(t, err)
 	u.Host = backendtest.StartCuttingProxy(t, u.Host, 1<<20)
 	c.Endpoint = u.String()
 	broken := openStore(t, c)

@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"sync"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // Swift closes a connection after it has refused a body. The client still considers the
@@ -28,7 +30,7 @@ func TestClosedIdleConnectionIsReplaced(t *testing.T) {
 		w.WriteHeader(http.StatusCreated)
 	})
 	p, err := s.ownObject(t.Context(), "id")
-	must(t, err)
+	testkit.Must(t, err)
 	for _, method := range []string{http.MethodPut, http.MethodPut, http.MethodPost, http.MethodDelete, http.MethodPut} {
 		c := request{method: method, container: p.container, object: "id"}
 		s.config.Retries = 0

@@ -15,6 +15,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	"github.com/google/uuid"
 )
@@ -63,7 +64,7 @@ func TestGlanceAndGlimpseReadEachOthersImages(t *testing.T) {
 	var asked [][]string
 	for _, c := range all {
 		path := filepath.Join(t.TempDir(), "image")
-		must(t, os.WriteFile(path, c.data, 0o600))
+		testkit.Must(t, os.WriteFile(path, c.data, 0o600))
 		at := backendtest.PutObject(t, s, uuid.NewString(), c.data, int64(len(c.data)))
 		asked = append(asked, []string{"get", at.Reveal()}, []string{"delete", at.Reveal()}, []string{"add", c.id, path})
 	}
@@ -131,7 +132,7 @@ func TestDamagedLargeObjectsAreDetected(t *testing.T) {
 		t.Run(damage, func(t *testing.T) {
 			at := backendtest.PutObject(t, s, damage, data, -1)
 			info, err := s.Stat(t.Context(), at)
-			must(t, err)
+			testkit.Must(t, err)
 			p, _ := s.ownObject(t.Context(), damage)
 			for _, name := range listNames(t, s, s.config.Container) {
 				if !strings.HasPrefix(name, damage+"/") || !strings.HasSuffix(name, "-00002") {
@@ -142,7 +143,7 @@ func TestDamagedLargeObjectsAreDetected(t *testing.T) {
 				} else {
 					_, err = s.requestHeader(t.Context(), p, request{method: "PUT", container: p.container, object: name, body: [][]byte{make([]byte, part)}})
 				}
-				must(t, err)
+				testkit.Must(t, err)
 			}
 			for _, v := range []string{info.Validator, ""} {
 				got, err := readAll(t, s, at, v, 0, int64(len(data)))
@@ -167,7 +168,7 @@ func TestLocationsOfOtherTenants(t *testing.T) {
 	data := backendtest.MakeData(part + 1)
 	backendtest.PutObject(t, writer, "id", data, -1)
 	g, err := writer.ownAccount().getSession(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	c := config(v1(srv))
 	c.Container, c.MultiTenant = base, true
 	s := openStore(t, c)

@@ -9,6 +9,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func testCredentials(user, key string) Credentials {
@@ -140,7 +141,7 @@ func parseWithGlance(t *testing.T, account string, operations ...[]string) [][]s
 	testenv.NeedFile(t, "/usr/lib/python3/dist-packages/swiftclient/__init__.py")
 	var out [][]string
 	in, err := json.Marshal(operations)
-	must(t, err)
+	testkit.Must(t, err)
 	text := testenv.Run(t, nil, "/usr/bin/python3", "testdata/glance.py", account, string(in))
 	if err := json.Unmarshal([]byte(text), &out); err != nil || len(out) != len(operations) {
 		t.Fatalf("%v: %s", err, text)
@@ -186,7 +187,7 @@ func TestAccountsFileIsParsed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "swift.conf")
 	text := "[DEFAULT]\nauth_address = https://keystone:5000/v3\n[ref1]\nuser = service:glance\nkey = \"se#cr;et%%\"\nauth_version = 3\n\n[ref2]\nuser: a:b\nkey: k\nauth_address = http://x/auth\nauth_version = 1\nuser_domain_name = D\n"
 	write := func(s string) {
-		must(t, os.WriteFile(path, []byte(s), 0o600))
+		testkit.Must(t, os.WriteFile(path, []byte(s), 0o600))
 	}
 	write(text)
 	all, err := ReadAccounts(path, 2)

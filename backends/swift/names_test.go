@@ -12,6 +12,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 const (
@@ -33,7 +34,7 @@ func listedKeys(t *testing.T, s *Store) []string {
 	t.Helper()
 	found := map[string]bool{}
 	err := s.List(t.Context(), func(key string, _ backends.Locator) error { found[key] = true; return nil })
-	must(t, err)
+	testkit.Must(t, err)
 	return slices.Sorted(maps.Keys(found))
 }
 
@@ -70,10 +71,10 @@ func TestUploadsDoNotTouchLargeObjectsOfGlance(t *testing.T) {
 		t.Error(err)
 	}
 	w, err := write(imageID + "-" + token)
-	must(t, err)
+	testkit.Must(t, err)
 	unchanged("an upload with a token")
 	ours, err := w.Commit(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	unchanged("a completed upload")
 	if got, want := listedKeys(t, s), []string{imageID, imageID + "-" + token}; !slices.Equal(got, want) {
 		t.Errorf("listed: %v", got)

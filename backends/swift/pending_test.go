@@ -9,6 +9,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // The table contains sorted names and the keys of the unfinished uploads.
@@ -36,7 +37,7 @@ func TestPendingScannerFindsUploads(t *testing.T) {
 		var got []string
 		fn := func(u upload, _ time.Time) error { got = append(got, u.object); return nil }
 		for _, n := range c.names {
-			must(t, o.add(entry{Name: n}, fn))
+			testkit.Must(t, o.add(entry{Name: n}, fn))
 		}
 		if err := o.finishUpload(fn); err != nil || !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
@@ -71,13 +72,13 @@ func TestSegmentsOfCrashedUploadAreRemoved(t *testing.T) {
 	data := backendtest.MakeData(2 * part)
 	kept := backendtest.PutObject(t, s, "a", data, -1)
 	w, err := s.Create(t.Context(), "a-b", -1)
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := w.Write(data); err != nil {
 		t.Fatal(err)
 	}
 	lost := backendtest.PutObject(t, s, "b", data, -1) // the segments remain, as after an interrupted Delete
 	p, _ := s.ownObject(t.Context(), "b")
-	must(t, s.removeObject(t.Context(), p, p.object))
+	testkit.Must(t, s.removeObject(t.Context(), p, p.object))
 	var found []backends.Locator
 	err = s.Pending(t.Context(), func(at backends.Locator, when time.Time) error {
 		if d := time.Since(when); d < -time.Minute || d > time.Hour {
@@ -114,13 +115,13 @@ func TestParallelUploadsDoNotInterfere(t *testing.T) {
 				if err == nil {
 					_, err = w.Write(data)
 				}
-				must(t, err)
+				testkit.Must(t, err)
 				return w
 			}
 			first, second := backendtest.MakeData(part+1), backendtest.MakeData(2*part+1)
 			a, late, alike := begin("a", first), begin("a", second), begin("a-gb", second)
 			at, err := a.Commit(t.Context())
-			must(t, err)
+			testkit.Must(t, err)
 			if _, err := late.Commit(t.Context()); !errors.Is(err, backends.ErrExists) {
 				t.Errorf("the second commit: %v", err)
 			}
@@ -129,7 +130,7 @@ func TestParallelUploadsDoNotInterfere(t *testing.T) {
 			}
 			checkReadable(t, s, at, first)
 			other, err := alike.Commit(t.Context())
-			must(t, err)
+			testkit.Must(t, err)
 			checkReadable(t, s, other, second)
 		})
 	}

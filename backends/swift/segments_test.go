@@ -12,6 +12,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // recordedRequests counts the requests by method and object.
@@ -35,7 +36,7 @@ func TestRangesAreReadFromSegments(t *testing.T) {
 	data := backendtest.MakeData(4*part + 1)
 	at := backendtest.PutObject(t, s, "k", data, -1)
 	i, err := s.Stat(t.Context(), at)
-	must(t, err)
+	testkit.Must(t, err)
 	read := func(off, n int64) ([]byte, error) {
 		a.all = nil
 		r, err := s.Open(t.Context(), at, i.Validator, off, n)
@@ -63,7 +64,7 @@ func TestRangesAreReadFromSegments(t *testing.T) {
 
 	// The store must refuse a segment with changed data, and a replaced object.
 	p, err := s.resolveLocation(at)
-	must(t, err)
+	testkit.Must(t, err)
 	segment := p
 	for _, name := range listNames(t, s, s.config.Container) {
 		if strings.HasSuffix(name, "-00002") {
@@ -77,7 +78,7 @@ func TestRangesAreReadFromSegments(t *testing.T) {
 		}
 	}
 	begun, err := s.Open(t.Context(), at, i.Validator, 0, size)
-	must(t, err)
+	testkit.Must(t, err)
 	put(segment, backendtest.MakeData(part + 1)[1:])
 	if got, err := io.ReadAll(begun); !errors.Is(err, backends.ErrChanged) || len(got) > part {
 		t.Errorf("a segment was replaced under a read: %d bytes, %v", len(got), err)
@@ -99,16 +100,16 @@ func TestReplacedObjectIsNotReadFromOldSegments(t *testing.T) {
 	data := backendtest.MakeData(3 * part)
 	at := backendtest.PutObject(t, s, "k", data, -1)
 	i, err := s.Stat(t.Context(), at)
-	must(t, err)
+	testkit.Must(t, err)
 	open := func() io.ReadCloser {
 		t.Helper()
 		r, err := s.Open(t.Context(), at, i.Validator, 0, 10)
-		must(t, err)
+		testkit.Must(t, err)
 		return r
 	}
 	_, _ = io.Copy(io.Discard, open())
 	p, err := s.resolveLocation(at)
-	must(t, err)
+	testkit.Must(t, err)
 	if !s.cachedLayout(version{p, i.Validator}).covers(0, 10) {
 		t.Fatal("the layout is not cached")
 	}

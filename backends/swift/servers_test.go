@@ -8,6 +8,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // The test suite runs with version 1 of the login. Only the login differs with Keystone.
@@ -65,7 +66,7 @@ func TestRadosgw(t *testing.T) {
 	runSuite(t, cred, backendtest.Options{Caps: c}, func(c *Config) { c.NoReplace = false })
 	t.Run("a wrong conditional_put is detected", func(t *testing.T) {
 		w, err := openStoreWithContainer(t, config(cred)).Create(t.Context(), "k", 1)
-		must(t, err)
+		testkit.Must(t, err)
 		if _, err := w.Write([]byte("x")); err == nil {
 			t.Error("the store does not notice that the server ignores If-None-Match")
 		}

@@ -11,6 +11,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func TestMain(m *testing.M) {
@@ -36,7 +37,7 @@ func config(c Credentials) Config {
 func openStore(t *testing.T, c Config) *Store {
 	t.Helper()
 	s, err := Open(c)
-	must(t, err)
+	testkit.Must(t, err)
 	return s
 }
 
@@ -69,7 +70,7 @@ func v3(s *testenv.SwiftServer) Credentials {
 func replaceObject(t *testing.T, s *Store, at backends.Locator, data []byte) {
 	t.Helper()
 	p, err := s.resolveLocation(at)
-	must(t, err)
+	testkit.Must(t, err)
 	c := request{method: http.MethodPut, container: p.container, object: p.object, body: [][]byte{data}}
 	if _, err := s.retryRequest(t.Context(), p, c); err != nil {
 		t.Fatal(err)
@@ -124,8 +125,8 @@ func TestNewKeyOpensOlderObjects(t *testing.T) {
 		t.Fatalf("the server accepts the former key: %v", err)
 	}
 	w, err := s.Create(t.Context(), "older", 3)
-	must(t, err)
-	must(t, s.SetAccounts(map[string]Credentials{"ref1": current}))
+	testkit.Must(t, err)
+	testkit.Must(t, s.SetAccounts(map[string]Credentials{"ref1": current}))
 	if _, err := w.Write([]byte("old")); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // openTenantStore opens a TenantStore with full rights.
@@ -18,7 +19,7 @@ func openTenantStore(t *testing.T) TenantStore {
 	c := config(v3(testenv.SwiftKeystone(t)))
 	c.AdminTenants = []string{"0ps"}
 	s, err := OpenTenantStore(c)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = s.Close() })
 	return s
 }
@@ -30,13 +31,13 @@ func uploadAsUser(t *testing.T, s TenantStore, token, key string, data []byte) (
 	if err == nil {
 		_, err = w.Write(data)
 	}
-	must(t, err)
+	testkit.Must(t, err)
 	at, err := w.Commit(t.Context())
 	if err != nil || at != w.Locator() {
 		t.Fatal(err)
 	}
 	p, err := s.resolveLocation(at)
-	must(t, err)
+	testkit.Must(t, err)
 	return p, at
 }
 
@@ -44,7 +45,7 @@ func uploadAsUser(t *testing.T, s TenantStore, token, key string, data []byte) (
 func (s TenantStore) requestStatus(t *testing.T, token string, p objectRef, c request) (int, http.Header) {
 	t.Helper()
 	resp, err := s.sendWithSession(t.Context(), session{token: token, storage: p.storage}, c)
-	must(t, err)
+	testkit.Must(t, err)
 	discardBody(resp)
 	return resp.StatusCode, resp.Header
 }
@@ -57,7 +58,7 @@ func TestUploadGoesToAccountOfUser(t *testing.T) {
 	data := backendtest.MakeData(2*part + 1)
 	p, at := uploadAsUser(t, s, demo, "id", data)
 	own, err := s.ownAccount().getSession(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	if want := s.config.Container + "_id"; p.storage == own.storage || p.container != want || at.Reveal() != "swift+"+p.storage+"/"+want+"/id" {
 		t.Error("the location has not the format of Glance")
 	}
@@ -82,7 +83,7 @@ func TestUploadGoesToAccountOfUser(t *testing.T) {
 		{code: http.StatusForbidden},
 		{everybody: true, read: "*:*", code: http.StatusOK},
 	} {
-		must(t, s.SetReaders(t.Context(), at, c.everybody, c.projects))
+		testkit.Must(t, s.SetReaders(t.Context(), at, c.everybody, c.projects))
 		if code, _ := s.requestStatus(t, alt, p, get); code != c.code {
 			t.Errorf("shared with %v: %d", c.projects, code)
 		}
@@ -129,7 +130,7 @@ func TestUploadNeedsRightsOfUser(t *testing.T) {
 		if err == nil {
 			_, err = w.Write(backendtest.MakeData(2 * part))
 		}
-		must(t, err)
+		testkit.Must(t, err)
 		if err := end(w); err != nil {
 			t.Error(name, err)
 		}
@@ -153,7 +154,7 @@ func TestUploadSurvivesEndOfUserToken(t *testing.T) {
 	if err == nil {
 		_, err = w.Write(data[:part+1])
 	}
-	must(t, err)
+	testkit.Must(t, err)
 	k.Revoke(t, demo)
 	srv.InvalidateTokens(t)
 	p := w.(*writer).object
@@ -164,16 +165,9 @@ func TestUploadSurvivesEndOfUserToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	at, err := w.Commit(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	checkReadable(t, s.Store, at, data)
 	if err := s.Delete(t.Context(), at); err != nil {
 		t.Error(err)
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"glimpse/backends/backendtest"
 	"glimpse/backends/httpread"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func TestMain(m *testing.M) { testenv.Main(m) }
@@ -26,7 +27,7 @@ var caps = backends.Caps{ReadOnly: true, Ranged: true, Validators: true}
 func openStore(t *testing.T, c Config) *Store {
 	t.Helper()
 	s, err := Open(c)
-	must(t, err)
+	testkit.Must(t, err)
 	return s
 }
 
@@ -40,7 +41,7 @@ func openLocalStore(t *testing.T) *Store {
 
 func writeFile(t *testing.T, path string, data []byte) {
 	t.Helper()
-	must(t, os.WriteFile(path, data, 0o600))
+	testkit.Must(t, os.WriteFile(path, data, 0o600))
 }
 
 // The test suite runs with a real nginx: with ranges and validators, without ETags, and
@@ -65,12 +66,12 @@ func TestNginxSuite(t *testing.T) {
 					t.Helper()
 					at := backends.NewLocator(web.URL + "/" + key)
 					writeFile(t, file(at), data)
-					must(t, os.Chtimes(file(at), old, old))
+					testkit.Must(t, os.Chtimes(file(at), old, old))
 					return at
 				},
 				RemoveObject: func(t *testing.T, at backends.Locator) {
 					t.Helper()
-					must(t, os.Remove(file(at)))
+					testkit.Must(t, os.Remove(file(at)))
 				},
 				ReplaceObject: func(t *testing.T, at backends.Locator, data []byte) { t.Helper(); writeFile(t, file(at), data) },
 			})
@@ -250,7 +251,7 @@ func TestInternalAddressesAreRefusedInEverySpelling(t *testing.T) {
 	srv := httptest.NewServer(http.NotFoundHandler())
 	defer srv.Close()
 	u, err := url.Parse(srv.URL)
-	must(t, err)
+	testkit.Must(t, err)
 	s := openStore(t, Config{})
 	defer s.Close()
 	for _, host := range []string{"127.0.0.1", "localhost", "127.1", "2130706433", "0x7f.1", "localhost.", "[::ffff:7f00:1]"} {
@@ -287,7 +288,7 @@ func TestReadResumesAfterBrokenConnections(t *testing.T) {
 		http.ServeContent(w, r, "", time.Unix(1e9, 0), bytes.NewReader(data))
 	})
 	u, err := url.Parse(at.Reveal())
-	must(t, err)
+	testkit.Must(t, err)
 	u.Host = backendtest.StartCuttingProxy(t, u.Host, 1<<20)
 	backendtest.CheckReadResumes(t, openLocalStore(t), backends.NewLocator(u.String()), data)
 }
@@ -342,7 +343,7 @@ func TestRulesApplyToProposedLocations(t *testing.T) {
 		}
 		return nil
 	}})
-	must(t, err)
+	testkit.Must(t, err)
 	defer s.Close()
 	for _, path := range []string{"/image", "/allowed"} {
 		at := backends.NewLocator(srv.URL + path)
@@ -352,12 +353,5 @@ func TestRulesApplyToProposedLocations(t *testing.T) {
 		if _, err := s.Stat(backends.WithProposedLocation(t.Context()), at); err == nil || strings.Contains(err.Error(), srv.URL) {
 			t.Errorf("%s, proposed: %v", path, err)
 		}
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"glimpse/bench/testkit"
 )
 
 // All policies miss only the first read of each chunk if the cache is large enough, and no policy has
@@ -34,7 +36,7 @@ func TestSieveFollowsItsPaper(t *testing.T) {
 		id      chunkID
 		visited bool
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	testkit.Property(t, func(t *rapid.T) {
 		size := rapid.IntRange(1, 6).Draw(t, "size")
 		s, queue, hand := newSieve(size), []node{}, 0 // the oldest chunk is the first
 		for range rapid.IntRange(1, 100).Draw(t, "reads") {

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	reference "lukechampine.com/blake3"
+
+	"glimpse/bench/testkit"
 )
 
 func randomBytes(n int) []byte {
@@ -37,16 +39,17 @@ func TestDigestMatchesReference(t *testing.T) {
 }
 
 func TestDigestIsIndependentOfWriteSizes(t *testing.T) {
+	random := testkit.Rand(t)
 	data := randomBytes(1<<20 + 1)
 	var h Hasher
 	for range 300 {
-		n := rand.IntN(len(data))
+		n := random.IntN(len(data))
 		h.Reset()
 		for off := 0; off < n; {
-			k := min(n-off, 1+rand.IntN([]int{10, 3000, 100_000}[rand.IntN(3)]))
+			k := min(n-off, 1+random.IntN([]int{10, 3000, 100_000}[random.IntN(3)]))
 			_, _ = h.Write(data[off : off+k]) // never fails
 			off += k
-			if rand.IntN(8) == 0 && h.Sum256() != reference.Sum256(data[:off]) {
+			if random.IntN(8) == 0 && h.Sum256() != reference.Sum256(data[:off]) {
 				t.Fatalf("the digest after %d of %d bytes is wrong", off, n)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/vfs"
 	"glimpse/cachestore/vfs/faultfs"
@@ -26,7 +27,7 @@ var testGeometry = chunk.Geometry{ChunkSize: 128 << 10, ChunksPerExtent: 2}
 func openOnFS(t *testing.T, fs vfs.FS, size int64) *Tier {
 	t.Helper()
 	d, err := Open(context.Background(), Config{Path: "/cache", Size: size, FS: fs, Geometry: testGeometry})
-	must(t, err)
+	testkit.Must(t, err)
 	return d
 }
 
@@ -130,7 +131,7 @@ func TestPowerLossAtAnyCallLeavesNoWrongChunk(t *testing.T) {
 	})
 	d := openOnFS(t, fs, 10<<20)
 	runWorkload(d, func() {})
-	must(t, d.Close(t.Context()))
+	testkit.Must(t, d.Close(t.Context()))
 	found := 0
 	for i, c := range clones {
 		again := openOnFS(t, c, 10<<20)
@@ -152,7 +153,7 @@ func TestCleanStopSurvivesPowerLoss(t *testing.T) {
 	mem := memfs.New(0)
 	d := openOnFS(t, mem, 10<<20)
 	runWorkload(d, func() {})
-	must(t, d.Close(t.Context()))
+	testkit.Must(t, d.Close(t.Context()))
 	want := int64(5) // runWorkload leaves four chunks of a under the new key, and one of b
 	for seed := range uint64(20) {
 		again := openOnFS(t, mem.Crash(seed), 10<<20)
@@ -203,7 +204,7 @@ func TestTierRecoversFromEachFault(t *testing.T) {
 				if !d.Reserve(len(b)) {
 					t.Fatal("the tier did not recover")
 				}
-				must(t, d.WriteChunk(t.Context(), "p:a", 2, b, blake3.Sum256(b)))
+				testkit.Must(t, d.WriteChunk(t.Context(), "p:a", 2, b, blake3.Sum256(b)))
 				if expectCorrectChunks(t, d, "after the faults") == 0 {
 					t.Error("no chunk is cached after the faults")
 				}
@@ -246,7 +247,7 @@ func TestTierRecoversFromRemovedDirectory(t *testing.T) {
 		d := openOnFS(t, fs, 10<<20)
 		b := chunkContent("p:a", 0)
 		d.Reserve(len(b))
-		must(t, d.WriteChunk(t.Context(), "p:a", 0, b, blake3.Sum256(b)))
+		testkit.Must(t, d.WriteChunk(t.Context(), "p:a", 0, b, blake3.Sum256(b)))
 		removeAll(t, fs, "/cache")
 		expectCorrectChunks(t, d, "without a directory")
 		time.Sleep(2 * probeInterval)
@@ -274,7 +275,7 @@ func removeAll(t *testing.T, fs vfs.FS, dir string) {
 			removeAll(t, fs, filepath.Join(dir, n))
 		}
 	}
-	must(t, fs.Remove(dir))
+	testkit.Must(t, fs.Remove(dir))
 }
 
 func TestConcurrentCallsReturnCorrectData(t *testing.T) {
@@ -319,12 +320,12 @@ func TestUnknownFilesAreIgnored(t *testing.T) {
 	d := openOnFS(t, mem, 10<<20)
 	b := chunkContent("p:a", 0)
 	d.Reserve(len(b))
-	must(t, d.WriteChunk(t.Context(), "p:a", 0, b, blake3.Sum256(b)))
+	testkit.Must(t, d.WriteChunk(t.Context(), "p:a", 0, b, blake3.Sum256(b)))
 	dir := hashKey("p:a").dir("/cache")
-	must(t, d.Close(t.Context()))
+	testkit.Must(t, d.Close(t.Context()))
 	for _, name := range []string{"/cache/README", "/cache/zz", dir + "/notes.txt", dir + "/0", dir + "/-1-2-3", dir + "/" + strings.Repeat("9", 200)} {
 		f, err := mem.Create(name)
-		must(t, err)
+		testkit.Must(t, err)
 		if _, err := f.Write([]byte("x")); err != nil {
 			t.Fatal(err)
 		}

@@ -3,6 +3,7 @@ package disk
 import (
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/vfs/memfs"
 )
@@ -33,7 +34,7 @@ func isPruneRequested(d *Tier) bool {
 func prune(t *testing.T, d *Tier) int {
 	t.Helper()
 	n, err := d.Prune(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	return n
 }
 
@@ -89,7 +90,7 @@ func TestTierShrinksAndGrows(t *testing.T) {
 		return n
 	}
 	open, err := d.OpenChunk(t.Context(), "k", 0)
-	must(t, err)
+	testkit.Must(t, err)
 	setSize(d, 10)
 	if !isPruneRequested(d) || prune(t, d) != 9 || pinned() < 5 {
 		t.Errorf("%d chunks are left, %d of them pinned; want 7 and at least 5", d.Stats().Chunks, pinned())
@@ -121,7 +122,7 @@ func TestPruneReturnsSpaceToFullFileSystem(t *testing.T) {
 		writeChunk(t, d, "k", i, testData(1, testChunkBytes/2))
 	}
 	f, err := fs.Create("/other")
-	must(t, err)
+	testkit.Must(t, err)
 	defer f.Close()
 	if _, err := f.Write(make([]byte, 55*diskCost(testChunkBytes/2))); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/blake3"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/vfs"
@@ -19,7 +20,7 @@ import (
 func openTier(t *testing.T, dir string, size int64) *Tier {
 	t.Helper()
 	d, err := Open(t.Context(), Config{Path: dir, Size: size, Geometry: chunk.Geometry{ChunkSize: 256 << 10, ChunksPerExtent: 4}})
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = d.lock.Close() })
 	return d
 }
@@ -37,7 +38,7 @@ func writeChunk(t *testing.T, d *Tier, key chunk.Key, index int, data []byte) {
 	if !d.Reserve(len(data)) {
 		t.Fatalf("no space for chunk %d", index)
 	}
-	must(t, d.WriteChunk(t.Context(), key, index, data, blake3.Sum256(data)))
+	testkit.Must(t, d.WriteChunk(t.Context(), key, index, data, blake3.Sum256(data)))
 }
 
 func readChunk(t *testing.T, d *Tier, key chunk.Key, index int) ([]byte, error) {
@@ -69,7 +70,7 @@ func expectChunk(t *testing.T, d *Tier, key chunk.Key, index int, data []byte) {
 func chunkFiles(t *testing.T, dir string) (list []string) {
 	t.Helper()
 	list, err := filepath.Glob(filepath.Join(dir, "??", "*", "*-*-*"))
-	must(t, err)
+	testkit.Must(t, err)
 	return list
 }
 
@@ -80,12 +81,12 @@ func TestChunksSurviveCleanRestart(t *testing.T) {
 	writeChunk(t, d, "k", 0, testData(9, 5))
 	writeChunk(t, d, "k", 0, a) // replaces the first one
 	writeChunk(t, d, "k", 7, b)
-	must(t, d.MarkZero("k", 3))
+	testkit.Must(t, d.MarkZero("k", 3))
 	if _, err := Open(t.Context(), Config{Path: dir, Size: 1}); !errors.Is(err, vfs.ErrLocked) {
 		t.Fatalf("second process: %v", err)
 	}
 	before := d.Stats().Bytes
-	must(t, d.Close(t.Context()))
+	testkit.Must(t, d.Close(t.Context()))
 	d = openTier(t, dir, 1<<30)
 	if st := d.Stats(); st.FoundUnclean || st.Chunks != 2 || st.Bytes != before {
 		t.Errorf("unexpected statistics: %+v, %d bytes before the restart", st, before)
@@ -107,10 +108,10 @@ func TestCorruptionIsDetectedAfterUncleanStop(t *testing.T) {
 	writeChunk(t, d, "k", 0, data)
 	name := chunkFiles(t, dir)[0]
 	good, err := os.ReadFile(name)
-	must(t, err)
+	testkit.Must(t, err)
 	_ = d.lock.Close()
 	check := func(what string, at int, bad []byte) {
-		must(t, errors.Join(os.MkdirAll(filepath.Dir(name), 0o750), os.WriteFile(name, bad, 0o600)))
+		testkit.Must(t, errors.Join(os.MkdirAll(filepath.Dir(name), 0o750), os.WriteFile(name, bad, 0o600)))
 		d := openTier(t, dir, 1<<30)
 		if _, err := d.OpenChunk(t.Context(), "k", 0); !errors.Is(err, chunk.ErrCorrupt) {
 			t.Errorf("%s at %d: %v", what, at, err)
@@ -141,7 +142,7 @@ func TestFlippedBitIsDetectedOnRead(t *testing.T) {
 	writeChunk(t, d, "k", 0, data)
 	name := chunkFiles(t, dir)[0]
 	good, err := os.ReadFile(name)
-	must(t, err)
+	testkit.Must(t, err)
 	marker := filepath.Join(dir, cleanMarkerFile)
 	_ = d.lock.Close()
 	flips := 0
@@ -152,7 +153,7 @@ func TestFlippedBitIsDetectedOnRead(t *testing.T) {
 		flips++
 		bad := bytes.Clone(good)
 		bad[at] ^= 1 << (at % 8)
-		must(t, errors.Join(os.MkdirAll(filepath.Dir(name), 0o750), os.WriteFile(name, bad, 0o600), os.WriteFile(marker, []byte(magic), 0o600)))
+		testkit.Must(t, errors.Join(os.MkdirAll(filepath.Dir(name), 0o750), os.WriteFile(name, bad, 0o600), os.WriteFile(marker, []byte(magic), 0o600)))
 		d := openTier(t, dir, 1<<30)
 		if d.Stats().FoundUnclean {
 			t.Fatal("the tier did not find the clean marker")
@@ -208,7 +209,7 @@ func TestOpenChunkSurvivesEvictionAndRemoval(t *testing.T) {
 	data := testData(3, 256<<10)
 	writeChunk(t, d, "k", 0, data)
 	c, err := d.OpenChunk(t.Context(), "k", 0)
-	must(t, err)
+	testkit.Must(t, err)
 	if d.Reserve(1) {
 		t.Error("an open chunk was evicted")
 	}
@@ -233,7 +234,7 @@ func TestRenamedObjectIsReadableUnderNewKeyOnly(t *testing.T) {
 	d := openTier(t, dir, 1<<30)
 	data := testData(4, 1000)
 	writeChunk(t, d, "p:1", 0, data)
-	must(t, errors.Join(d.MarkZero("p:1", 1), d.RenameObject("p:1", "c:1")))
+	testkit.Must(t, errors.Join(d.MarkZero("p:1", 1), d.RenameObject("p:1", "c:1")))
 	_ = d.lock.Close() // no clean stop
 	d = openTier(t, dir, 1<<30)
 	expectChunk(t, d, "c:1", 0, data)
@@ -341,11 +342,4 @@ func TestRecoveryOpensNoChunk(t *testing.T) {
 		t.Errorf("found %d chunks, want %d; %d directories were listed", n, before, listed.Load())
 	}
 	_ = again.lock.Close()
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 	"pgregory.net/rapid"
+
+	"glimpse/bench/testkit"
 )
 
 func policies() map[string]*S3FIFO[int] {
@@ -17,7 +19,7 @@ func policies() map[string]*S3FIFO[int] {
 func TestPolicyTracksKeysAndCost(t *testing.T) {
 	for name := range policies() {
 		t.Run(name, func(t *testing.T) {
-			rapid.Check(t, func(t *rapid.T) {
+			testkit.Property(t, func(t *rapid.T) {
 				p, want := policies()[name], map[int]int64{}
 				for range rapid.IntRange(1, 200).Draw(t, "steps") {
 					k := rapid.IntRange(0, 20).Draw(t, "key")

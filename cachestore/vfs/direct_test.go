@@ -8,6 +8,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"glimpse/bench/testkit"
 )
 
 // The data of a chunk bypasses the page cache, and its short trailer does not. Both are written
@@ -15,7 +17,7 @@ import (
 func TestChunkBypassesPageCache(t *testing.T) {
 	const size = 1 << 20
 	data, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
-	must(t, err)
+	testkit.Must(t, err)
 	defer func() { _ = unix.Munmap(data) }()
 	for i := range data {
 		data[i] = byte(i>>12 + i)
@@ -23,13 +25,13 @@ func TestChunkBypassesPageCache(t *testing.T) {
 	trailer := []byte("trailer of the chunk")
 	name := filepath.Join(t.TempDir(), "chunk")
 	w, err := OS{}.Create(name)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, p := range [][]byte{data, trailer} {
 		if n, err := w.Write(p); n != len(p) || err != nil {
 			t.Fatal(n, err)
 		}
 	}
-	must(t, w.Close())
+	testkit.Must(t, w.Close())
 	if n, supported := pagesInCache(t, name, size); supported && n != 0 {
 		t.Errorf("%d pages of the chunk are in the page cache", n)
 	}
@@ -43,12 +45,12 @@ func TestChunkBypassesPageCache(t *testing.T) {
 func pagesInCache(t *testing.T, name string, size int) (n int, supported bool) {
 	t.Helper()
 	f, err := os.Open(name)
-	must(t, err)
+	testkit.Must(t, err)
 	defer f.Close()
 	var st unix.Statfs_t
-	must(t, unix.Fstatfs(int(f.Fd()), &st))
+	testkit.Must(t, unix.Fstatfs(int(f.Fd()), &st))
 	m, err := unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ, unix.MAP_SHARED)
-	must(t, err)
+	testkit.Must(t, err)
 	defer func() { _ = unix.Munmap(m) }()
 	in := make([]byte, size/os.Getpagesize())
 	if _, _, e := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&m[0])), uintptr(size), uintptr(unsafe.Pointer(&in[0]))); e != 0 {
@@ -58,11 +60,4 @@ func pagesInCache(t *testing.T, name string, size int) (n int, supported bool) {
 		n += int(b & 1)
 	}
 	return n, st.Type == unix.EXT4_SUPER_MAGIC || st.Type == unix.XFS_SUPER_MAGIC
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

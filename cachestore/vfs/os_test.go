@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // The directory needs several system calls, and has names of all lengths.
@@ -14,15 +16,15 @@ func TestReadDirListsAllNames(t *testing.T) {
 	dir := t.TempDir()
 	for i := range 3000 {
 		name := fmt.Sprintf("%d%s", i, strings.Repeat("é", i%120))
-		must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+		testkit.Must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
 	for _, name := range []string{".hidden", "...", "..b"} {
-		must(t, os.Mkdir(filepath.Join(dir, name), 0o700))
+		testkit.Must(t, os.Mkdir(filepath.Join(dir, name), 0o700))
 	}
 	got, err := OS{}.ReadDir(dir)
-	must(t, err)
+	testkit.Must(t, err)
 	list, err := os.ReadDir(dir)
-	must(t, err)
+	testkit.Must(t, err)
 	var want []string
 	for _, e := range list {
 		want = append(want, e.Name())

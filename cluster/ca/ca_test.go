@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"glimpse/bench/testkit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -24,16 +26,16 @@ func fixedTime() time.Time { return today }
 func newAuthority(t *testing.T, label string) (KeyPair, *Authority) {
 	t.Helper()
 	p, err := CreateAuthority(label, today, 100*oneDay)
-	must(t, err)
+	testkit.Must(t, err)
 	a, err := LoadAuthority(p)
-	must(t, err)
+	testkit.Must(t, err)
 	return p, a
 }
 
 func writeFiles(t *testing.T, c Config, root []byte, p KeyPair) {
 	t.Helper()
 	for name, b := range map[string][]byte{c.CA: root, c.Cert: p.Cert, c.Key: p.Key} {
-		must(t, os.WriteFile(name, b, 0o600))
+		testkit.Must(t, os.WriteFile(name, b, 0o600))
 	}
 }
 
@@ -50,10 +52,10 @@ func newIdentity(t *testing.T, root KeyPair, a *Authority, label, id string) *Id
 	t.Helper()
 	c := testConfig(t, label, id)
 	p, err := a.Issue(label, id, today, 30*oneDay)
-	must(t, err)
+	testkit.Must(t, err)
 	writeFiles(t, c, root.Cert, p)
 	i, err := OpenIdentity(c)
-	must(t, err)
+	testkit.Must(t, err)
 	return i
 }
 
@@ -163,7 +165,7 @@ func TestRenewedCertificateIsUsedWithoutRestart(t *testing.T) {
 		t.Fatalf("unchanged files: %v, %v", changed, err)
 	}
 	p, err := a.Issue("prod", "one", today, 60*oneDay)
-	must(t, err)
+	testkit.Must(t, err)
 	writeFiles(t, one.config, root.Cert, p)
 	if changed, err := one.Reload(); !changed || err != nil {
 		t.Fatalf("changed files: %v, %v", changed, err)
@@ -183,7 +185,7 @@ func TestRenewedCertificateIsUsedWithoutRestart(t *testing.T) {
 
 	// A certificate and a key that don't match, as between two writes, change nothing.
 	other, err := a.Issue("prod", "one", today, oneDay)
-	must(t, err)
+	testkit.Must(t, err)
 	writeFiles(t, one.config, root.Cert, KeyPair{Cert: other.Cert, Key: p.Key})
 	if changed, err := one.Reload(); changed || err == nil || one.ValidFor() != 60*oneDay {
 		t.Fatalf("a certificate with another key: %v, %v, valid for %v", changed, err, one.ValidFor())
@@ -194,7 +196,7 @@ func TestCertificateThatPeersRejectIsNotLoaded(t *testing.T) {
 	root, a := newAuthority(t, "prod")
 	other, _ := newAuthority(t, "prod")
 	good, err := a.Issue("prod", "one", today, oneDay)
-	must(t, err)
+	testkit.Must(t, err)
 	for name, c := range map[string]struct {
 		label, node string
 		root        []byte
@@ -219,7 +221,7 @@ func TestCertificateThatPeersRejectIsNotLoaded(t *testing.T) {
 func TestAuthorityRejectsInvalidRequests(t *testing.T) {
 	root, a := newAuthority(t, "prod")
 	p, err := a.Issue("prod", "one", today, 1000*oneDay)
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := LoadAuthority(p); err == nil {
 		t.Error("the certificate of a node is accepted as a CA")
 	}
@@ -237,15 +239,8 @@ func TestAuthorityRejectsInvalidRequests(t *testing.T) {
 	c := testConfig(t, "prod", "one")
 	writeFiles(t, c, root.Cert, p)
 	i, err := OpenIdentity(c)
-	must(t, err)
+	testkit.Must(t, err)
 	if i.ValidFor() != 100*oneDay {
 		t.Errorf("the certificate is valid longer than its CA: %v", i.ValidFor())
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/ca"
@@ -53,23 +54,23 @@ type testNode struct {
 
 func newTestCluster(t *testing.T) *testCluster {
 	p, err := ca.CreateAuthority("test", time.Now(), time.Hour)
-	must(t, err)
+	testkit.Must(t, err)
 	a, err := ca.LoadAuthority(p)
-	must(t, err)
+	testkit.Must(t, err)
 	return &testCluster{t: t, ca: a, authority: p, nodes: map[string]*testNode{}}
 }
 
 func (cl *testCluster) newIdentity(id string) *ca.Identity {
 	cl.t.Helper()
 	p, err := cl.ca.Issue("test", id, time.Now(), time.Hour)
-	must(cl.t, err)
+	testkit.Must(cl.t, err)
 	dir := cl.t.TempDir()
 	c := ca.Config{CA: filepath.Join(dir, "ca"), Cert: filepath.Join(dir, "cert"), Key: filepath.Join(dir, "key"), Label: "test", Node: id}
 	for name, b := range map[string][]byte{c.CA: cl.authority.Cert, c.Cert: p.Cert, c.Key: p.Key} {
-		must(cl.t, os.WriteFile(name, b, 0o600))
+		testkit.Must(cl.t, os.WriteFile(name, b, 0o600))
 	}
 	i, err := ca.OpenIdentity(c)
-	must(cl.t, err)
+	testkit.Must(cl.t, err)
 	return i
 }
 
@@ -81,7 +82,7 @@ func (cl *testCluster) start(id, zone string, isEdge bool) *testNode {
 func (cl *testCluster) startEpoch(id, zone string, isEdge bool, epoch uint32) *testNode {
 	cl.t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(cl.t, err)
+	testkit.Must(cl.t, err)
 	n := &testNode{cluster: cl, dropped: map[string]bool{}, placement: placement.New(nil, nil)}
 	n.self = placement.Node{ID: id, Name: "name of " + id, Zone: zone, Weight: int64(len(id)) << 30, Peer: l.Addr().String(), Epoch: epoch, State: placement.Ready, Edge: isEdge}
 	identity := cl.newIdentity(id)
@@ -235,19 +236,10 @@ func (l cacheStub) Drop(_ context.Context, image string, _ bool) error {
 	return nil
 }
 
-func waitUntil(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !is(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal(what, ": not within a minute")
-		}
-	}
-}
-
 // waitForAllMembers waits until every placement contains all nodes in their current state.
 func (cl *testCluster) waitForAllMembers() {
 	cl.t.Helper()
-	waitUntil(cl.t, "all placements are current", func() bool {
+	testkit.WaitUntil(cl.t, "all placements are current", func() bool {
 		var want []placement.Node
 		for _, n := range cl.allNodes() {
 			want = append(want, n.Self())
@@ -294,7 +286,7 @@ func TestEdgeZonesReachWholeCluster(t *testing.T) {
 	}
 	cl.waitForAllMembers()
 	for _, n := range edges {
-		waitUntil(t, "two links", func() bool { return n.connector.LinkCount() == 2 })
+		testkit.WaitUntil(t, "two links", func() bool { return n.connector.LinkCount() == 2 })
 	}
 	cl.dropBetweenAll("first ")
 
@@ -315,7 +307,7 @@ func TestEdgeZonesReachWholeCluster(t *testing.T) {
 	t.Logf("stopping %s with %d links", busiest.Self().ID, busiest.connector.LinkCount())
 	busiest.stopped()
 	for _, n := range edges {
-		waitUntil(t, "two links to other nodes", func() bool { return n.connector.LinkCount() == 2 })
+		testkit.WaitUntil(t, "two links to other nodes", func() bool { return n.connector.LinkCount() == 2 })
 	}
 	cl.waitForAllMembers()
 	cl.dropBetweenAll("second ")
@@ -358,10 +350,3 @@ func TestLinkNeedsOwnCertificate(t *testing.T) {
 }
 
 func relayMessage(through string) transport.Message { return transport.Message{RelayTo: through} }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

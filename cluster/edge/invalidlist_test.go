@@ -7,9 +7,9 @@ import (
 	"log/slog"
 	"net"
 	"strings"
-	"sync"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cluster/edge"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
@@ -39,26 +39,9 @@ func (t twoMembers) Placement() *placement.Map                       { return pl
 func (twoMembers) SetRemoteMembers([]placement.Node)                 {}
 func (twoMembers) Watch(func(old, now *placement.Map)) (stop func()) { return func() {} }
 
-type logBuffer struct {
-	mu sync.Mutex
-	b  strings.Builder
-}
-
-func (l *logBuffer) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(b)
-}
-
-func (l *logBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
 // An invalid list changes nothing. Each one is counted, but only the first one is logged.
 func TestInvalidListIsCountedAndLoggedOnce(t *testing.T) {
-	log := &logBuffer{}
+	log := &testkit.Log{}
 	connector := edge.New(edge.Config{Members: twoMembers{}, Peers: invalidPeers{}, Log: slog.New(slog.NewTextHandler(log, nil))})
 	t.Cleanup(connector.Close)
 	for i := range 3 { // each change is forwarded to the other node
@@ -66,7 +49,7 @@ func TestInvalidListIsCountedAndLoggedOnce(t *testing.T) {
 		if _, err := connector.ExchangeMembers("e", []byte(list)); err != nil {
 			t.Fatal(err)
 		}
-		waitUntil(t, "the list is counted", func() bool { return connector.InvalidLists() == int64(i+1) })
+		testkit.WaitUntil(t, "the list is counted", func() bool { return connector.InvalidLists() == int64(i+1) })
 	}
 	connector.Close() // no more lines can follow
 	if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "node=faulty") {

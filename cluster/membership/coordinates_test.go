@@ -7,6 +7,8 @@ import (
 
 	"github.com/hashicorp/serf/coordinate"
 	"pgregory.net/rapid"
+
+	"glimpse/bench/testkit"
 )
 
 func TestProbesEstimateRoundTripTimes(t *testing.T) {
@@ -16,7 +18,7 @@ func TestProbesEstimateRoundTripTimes(t *testing.T) {
 			if n == other {
 				continue
 			}
-			waitUntil(t, "an estimate for each node", func() bool { _, ok := n.RTT(other.config.Self.ID); return ok })
+			testkit.WaitUntil(t, "an estimate for each node", func() bool { _, ok := n.RTT(other.config.Self.ID); return ok })
 			if rtt, _ := n.RTT(other.config.Self.ID); rtt <= 0 || rtt > time.Second {
 				t.Errorf("%v on loopback", rtt)
 			}
@@ -27,7 +29,7 @@ func TestProbesEstimateRoundTripTimes(t *testing.T) {
 	}
 	gone := nodes[2]
 	gone.Close()
-	waitUntil(t, "the position of the failed node is removed", func() bool {
+	testkit.WaitUntil(t, "the position of the failed node is removed", func() bool {
 		_, ok := nodes[0].RTT(gone.config.Self.ID)
 		nodes[0].coordinates.mu.Lock()
 		defer nodes[0].coordinates.mu.Unlock()
@@ -39,7 +41,7 @@ func TestCoordinateRoundTrip(t *testing.T) {
 	if b := encodeCoordinate(coordinate.NewCoordinate(coordinate.DefaultConfig())); len(b) != coordinateBytes {
 		t.Fatalf("the library uses another number of dimensions: %d bytes", len(b))
 	}
-	rapid.Check(t, func(t *rapid.T) {
+	testkit.Property(t, func(t *rapid.T) {
 		c := coordinate.NewCoordinate(coordinate.DefaultConfig())
 		number := rapid.Float64Range(-maxCoordinate, maxCoordinate)
 		for i := range c.Vec {
@@ -76,7 +78,7 @@ func FuzzDecodeCoordinate(f *testing.F) {
 	f.Add(encodeCoordinate(coordinate.NewCoordinate(coordinate.DefaultConfig())))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		far, err := newCoordinates()
-		must(t, err)
+		testkit.Must(t, err)
 		c, ok := decodeCoordinate(b)
 		if !ok {
 			return

@@ -1,13 +1,11 @@
 package membership
 
 import (
-	"bytes"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -15,6 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"go.uber.org/goleak"
 
+	"glimpse/bench/testkit"
 	"glimpse/cluster/placement"
 )
 
@@ -35,45 +34,11 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// logBuffer keeps the log lines of a node.
-type logBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *logBuffer) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(b)
-}
-
-// countLines returns the number of lines that contain all the given texts.
-func (l *logBuffer) countLines(texts ...string) (n int) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for line := range strings.Lines(l.b.String()) {
-		all := true
-		for _, t := range texts {
-			all = all && strings.Contains(line, t)
-		}
-		if all {
-			n++
-		}
-	}
-	return n
-}
-
-func (l *logBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
 // testNode is a member with its configuration and log.
 type testNode struct {
 	*Members
 	config Config
-	logs   *logBuffer
+	logs   *testkit.Log
 }
 
 // shortIntervals makes nodes detect a failure in about 2 s. On loopback, messages arrive
@@ -94,10 +59,10 @@ func testConfig() Config {
 
 func startNode(t *testing.T, c Config) *testNode {
 	t.Helper()
-	n := &testNode{logs: &logBuffer{}}
+	n := &testNode{logs: &testkit.Log{}}
 	c.Log = slog.New(slog.NewTextHandler(n.logs, nil))
 	m, err := New(c)
-	must(t, err)
+	testkit.Must(t, err)
 	n.Members, n.config = m, c
 	t.Cleanup(func() {
 		m.Close()
@@ -126,20 +91,10 @@ func startCluster(t *testing.T, n int, change func(i int, c *Config)) []*testNod
 	return nodes
 }
 
-// waitUntil polls until ok returns true. The limit only ends a test that has failed.
-func waitUntil(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within 30 s: %s", what)
-		}
-	}
-}
-
 // waitForMembers waits until each of the nodes has exactly these nodes in its placement.
 func waitForMembers(t *testing.T, nodes ...*testNode) {
 	t.Helper()
-	waitUntil(t, "all nodes are members", func() bool {
+	testkit.WaitUntil(t, "all nodes are members", func() bool {
 		for _, n := range nodes {
 			if n.NodeCount() != len(nodes) {
 				return false
@@ -157,13 +112,6 @@ func waitForMembers(t *testing.T, nodes ...*testNode) {
 func writeKeyFile(t *testing.T, keys ...string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "keys")
-	must(t, os.WriteFile(file, []byte(strings.Join(keys, "\n")+"\n"), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte(strings.Join(keys, "\n")+"\n"), 0o600))
 	return file
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

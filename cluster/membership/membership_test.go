@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"glimpse/bench/testkit"
 	"glimpse/cluster/placement"
 )
 
@@ -38,8 +39,8 @@ func TestNodesJoinChangeStateFailAndRestart(t *testing.T) {
 			seen = append(seen, n.State)
 		}
 	})
-	must(t, b.SetState(t.Context(), placement.Draining))
-	waitUntil(t, "all nodes know the state", func() bool { return stateSeenBy(a, b) == placement.Draining && stateSeenBy(c, b) == placement.Draining })
+	testkit.Must(t, b.SetState(t.Context(), placement.Draining))
+	testkit.WaitUntil(t, "all nodes know the state", func() bool { return stateSeenBy(a, b) == placement.Draining && stateSeenBy(c, b) == placement.Draining })
 	stop()
 	mu.Lock()
 	if len(seen) != 1 || seen[0] != placement.Draining {
@@ -52,7 +53,7 @@ func TestNodesJoinChangeStateFailAndRestart(t *testing.T) {
 	if a.Placement().Share(b.config.Self.ID) != 0 || a.Placement().Previous() == nil {
 		t.Error("a draining node owns extents, or the previous placement is missing")
 	}
-	must(t, b.SetState(t.Context(), placement.Ready))
+	testkit.Must(t, b.SetState(t.Context(), placement.Ready))
 
 	// A node that failed returns at once when it restarts at another address.
 	c.Close()
@@ -72,7 +73,7 @@ func TestNodesJoinChangeStateFailAndRestart(t *testing.T) {
 	back.Close()
 	again.Self.Epoch, again.Self.Weight = 3, 7
 	third := startNode(t, again)
-	waitUntil(t, "the later start is used", func() bool {
+	testkit.WaitUntil(t, "the later start is used", func() bool {
 		n, _ := a.Placement().Node(c.config.Self.ID)
 		return n.Epoch == 3 && n.Weight == 7
 	})
@@ -84,7 +85,7 @@ func TestNodesJoinChangeStateFailAndRestart(t *testing.T) {
 	again.Self.Epoch, again.Bind = 4, third.Address()
 	fourth := startNode(t, again)
 	waitForMembers(t, a, b, fourth)
-	waitUntil(t, "the earlier starts are removed", func() bool { return len(a.gossip.Members()) == 3 })
+	testkit.WaitUntil(t, "the earlier starts are removed", func() bool { return len(a.gossip.Members()) == 3 })
 	waitForMembers(t, a, b, fourth)
 
 	// A node that leaves does not count as failed, and the others don't try to reach it.
@@ -114,7 +115,7 @@ func TestLaterStartWinsWhenTwoNodesShareAnID(t *testing.T) {
 	c := testConfig()
 	c.Self.ID, c.Self.Epoch, c.Self.Weight, c.Join = b.config.Self.ID, 5, 77, []string{a.Address()}
 	late := startNode(t, c)
-	waitUntil(t, "all nodes use the later start", func() bool {
+	testkit.WaitUntil(t, "all nodes use the later start", func() bool {
 		for _, n := range []*testNode{a, b, late} {
 			if s, _ := n.Placement().Node(c.Self.ID); s.Weight != 77 {
 				return false
@@ -122,14 +123,14 @@ func TestLaterStartWinsWhenTwoNodesShareAnID(t *testing.T) {
 		}
 		return true
 	})
-	waitUntil(t, "the earlier node logs an error", func() bool { return b.logs.countLines("level=ERROR", "two nodes run with one id") == 1 })
-	if b.Stats().DuplicateIDs == 0 || late.logs.countLines("level=ERROR") > 0 {
+	testkit.WaitUntil(t, "the earlier node logs an error", func() bool { return b.logs.Count("level=ERROR", "two nodes run with one id") == 1 })
+	if b.Stats().DuplicateIDs == 0 || late.logs.Count("level=ERROR") > 0 {
 		t.Error("not counted, or the later node logged an error")
 	}
 	// With the same epoch, the first node stays.
 	c.Self.Weight = 78
 	same := startNode(t, c)
-	waitUntil(t, "a copied epoch is detected", func() bool { return same.logs.countLines("level=ERROR", "two nodes run with one id") > 0 })
+	testkit.WaitUntil(t, "a copied epoch is detected", func() bool { return same.logs.Count("level=ERROR", "two nodes run with one id") > 0 })
 	if n, _ := a.Placement().Node(c.Self.ID); n.Weight != 77 {
 		t.Errorf("weight %d", n.Weight)
 	}
@@ -152,7 +153,7 @@ func TestForeignNodesAreRejectedAndLoggedOnce(t *testing.T) {
 			change(&c)
 			x := startNode(t, c)
 			// Every attempt is counted.
-			waitUntil(t, "two rejected messages", func() bool {
+			testkit.WaitUntil(t, "two rejected messages", func() bool {
 				s := a.Stats()
 				switch what {
 				case "label":
@@ -162,14 +163,14 @@ func TestForeignNodesAreRejectedAndLoggedOnce(t *testing.T) {
 				}
 				return s.WrongKey >= before.WrongKey+2
 			})
-			waitUntil(t, "the foreign node logs that it is alone", func() bool { return x.logs.countLines("this node is alone") == 1 })
+			testkit.WaitUntil(t, "the foreign node logs that it is alone", func() bool { return x.logs.Count("this node is alone") == 1 })
 			if a.NodeCount() != 2 || x.NodeCount() != 1 {
 				t.Errorf("%d members, and %d", a.NodeCount(), x.NodeCount())
 			}
 		})
 	}
 	for _, why := range []rejectReason{reasonWrongLabel, reasonNoLabel, reasonWrongKey} {
-		if n := a.logs.countLines("rejected gossip message", why.String()); n != 1 {
+		if n := a.logs.Count("rejected gossip message", why.String()); n != 1 {
 			t.Errorf("%d lines with %q", n, why)
 		}
 	}
@@ -179,13 +180,13 @@ func TestForeignNodesAreRejectedAndLoggedOnce(t *testing.T) {
 	// Send invalid data by UDP and TCP.
 	for _, network := range []string{"udp", "tcp"} {
 		conn, err := net.Dial(network, a.Address())
-		must(t, err)
+		testkit.Must(t, err)
 		for range 50 {
 			_, _ = conn.Write([]byte(strings.Repeat("GET / HTTP/1.1\r\n", 4)))
 		}
 		conn.Close()
 	}
-	waitUntil(t, "invalid data is counted", func() bool { s := a.Stats(); return s.WrongLabel+s.Malformed+s.WrongKey > 10 })
+	testkit.WaitUntil(t, "invalid data is counted", func() bool { s := a.Stats(); return s.WrongLabel+s.Malformed+s.WrongKey > 10 })
 	waitForMembers(t, nodes...)
 }
 
@@ -208,9 +209,9 @@ func TestKeyRotationLosesNoMembers(t *testing.T) {
 	tell := func() { // changes the states of all nodes and waits until every node knows them
 		told++
 		for _, n := range nodes {
-			must(t, n.SetState(ctx, placement.State(told%2)))
+			testkit.Must(t, n.SetState(ctx, placement.State(told%2)))
 		}
-		waitUntil(t, "every node knows all states", func() bool {
+		testkit.WaitUntil(t, "every node knows all states", func() bool {
 			for _, n := range nodes {
 				for _, m := range nodes {
 					if stateSeenBy(n, m) != placement.State(told%2) {
@@ -227,7 +228,7 @@ func TestKeyRotationLosesNoMembers(t *testing.T) {
 		func(n *testNode) error { return n.RemoveKey(ctx, old) },
 	} {
 		for _, n := range nodes {
-			must(t, step(n))
+			testkit.Must(t, step(n))
 			tell()
 		}
 	}
@@ -244,10 +245,10 @@ func TestKeyRotationLosesNoMembers(t *testing.T) {
 	}
 	// A changed file is loaded; an invalid file changes nothing.
 	third := NewKey()
-	must(t, os.WriteFile(nodes[0].config.Keyring, []byte(new+"\n"+third+"\n"), 0o600))
-	waitUntil(t, "the file is loaded", func() bool { return len(nodes[0].Keys()) == 2 })
-	must(t, os.WriteFile(nodes[0].config.Keyring, []byte(third+"\nsecret-garbage\n"), 0o600))
-	waitUntil(t, "an invalid file is logged", func() bool { return nodes[0].logs.countLines("gossip keys not changed", "line 2") == 1 })
+	testkit.Must(t, os.WriteFile(nodes[0].config.Keyring, []byte(new+"\n"+third+"\n"), 0o600))
+	testkit.WaitUntil(t, "the file is loaded", func() bool { return len(nodes[0].Keys()) == 2 })
+	testkit.Must(t, os.WriteFile(nodes[0].config.Keyring, []byte(third+"\nsecret-garbage\n"), 0o600))
+	testkit.WaitUntil(t, "an invalid file is logged", func() bool { return nodes[0].logs.Count("gossip keys not changed", "line 2") == 1 })
 	if len(nodes[0].Keys()) != 2 || strings.Contains(nodes[0].logs.String(), "secret-garbage") {
 		t.Error("an invalid file is used, or its text is logged")
 	}
@@ -266,18 +267,18 @@ func TestNodeWithInvalidMetaIsExcluded(t *testing.T) {
 	x.mu.Lock()
 	x.self.ID = uuid.NewString() // now the description and the name in memberlist differ
 	x.mu.Unlock()
-	must(t, x.SetState(t.Context(), placement.Ready))
+	testkit.Must(t, x.SetState(t.Context(), placement.Ready))
 	waitForMembers(t, nodes...)
 	for _, n := range nodes {
-		if n.Stats().InvalidMeta != 1 || n.logs.countLines("ignored a node") != 1 {
-			t.Errorf("%d counted, %d lines logged", n.Stats().InvalidMeta, n.logs.countLines("ignored a node"))
+		if n.Stats().InvalidMeta != 1 || n.logs.Count("ignored a node") != 1 {
+			t.Errorf("%d counted, %d lines logged", n.Stats().InvalidMeta, n.logs.Count("ignored a node"))
 		}
 	}
 	// A repeated message is counted, but not logged again.
-	must(t, x.SetState(t.Context(), placement.Draining))
+	testkit.Must(t, x.SetState(t.Context(), placement.Draining))
 	for _, n := range nodes {
-		waitUntil(t, "the repeated message is counted", func() bool { return n.Stats().InvalidMeta > 1 })
-		if got := n.logs.countLines("ignored a node"); got != 1 {
+		testkit.WaitUntil(t, "the repeated message is counted", func() bool { return n.Stats().InvalidMeta > 1 })
+		if got := n.logs.Count("ignored a node"); got != 1 {
 			t.Errorf("%d lines logged", got)
 		}
 	}

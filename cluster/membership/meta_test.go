@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"pgregory.net/rapid"
 
+	"glimpse/bench/testkit"
 	"glimpse/cluster/placement"
 )
 
@@ -28,7 +29,7 @@ func generateNode(t *rapid.T) placement.Node {
 }
 
 func TestMetaRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testkit.Property(t, func(t *rapid.T) {
 		n := generateNode(t)
 		b, err := encodeMeta(n)
 		if err != nil || len(b) > MaxMeta {
@@ -64,7 +65,7 @@ func TestMetaRoundTrip(t *testing.T) {
 func TestMetaOfLaterVersionIsDecoded(t *testing.T) {
 	n := placement.Node{ID: uuid.NewString(), Name: "n", Zone: "z", Weight: 7, Peer: "10.0.0.1:9293", Epoch: 3, State: placement.Ready}
 	b, err := encodeMeta(n)
-	must(t, err)
+	testkit.Must(t, err)
 	b[0] = metaVersion + 1
 	if got, err := decodeMeta(append(b, 1, 2, 3), gossipIP); err != nil || got != n {
 		t.Errorf("%+v, %v", got, err)
@@ -79,7 +80,7 @@ func TestMetaOfLaterVersionIsDecoded(t *testing.T) {
 func TestMetaSizeLimits(t *testing.T) {
 	n := placement.Node{ID: uuid.NewString(), Zone: "z", Peer: ":9293", API: "[2001:db8::7]:9292", Name: strings.Repeat("ä", 80)}
 	b, err := encodeMeta(n)
-	must(t, err)
+	testkit.Must(t, err)
 	got, err := decodeMeta(b, gossipIP)
 	if err != nil || got.Peer != "192.0.2.7:9293" || got.Name == "" || !strings.HasPrefix(n.Name, got.Name) {
 		t.Errorf("%+v, %v", got, err)

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster/placement"
 )
@@ -52,11 +53,11 @@ func (c *virtualCluster) config(i int) Config {
 
 func (c *virtualCluster) startNode(conf Config) *testNode {
 	c.t.Helper()
-	n := &testNode{config: conf, logs: &logBuffer{}}
+	n := &testNode{config: conf, logs: &testkit.Log{}}
 	conf.Transport = c.net.attach(conf.Bind)
 	conf.Log = slog.New(slog.NewTextHandler(n.logs, nil))
 	m, err := New(conf)
-	must(c.t, err)
+	testkit.Must(c.t, err)
 	n.Members = m
 	c.t.Cleanup(m.Close)
 	return n

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
@@ -204,7 +205,7 @@ func drawNodes(t *rapid.T) []Node {
 }
 
 func TestMapProperties(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testkit.Property(t, func(t *rapid.T) {
 		nodes := drawNodes(t)
 		r := New(nodes, nil)
 		mixed := slices.Clone(nodes)
@@ -214,7 +215,7 @@ func TestMapProperties(t *testing.T) {
 				mixed = append(mixed, n) // an outdated description must have no effect
 			}
 		}
-		rand.Shuffle(len(mixed), func(i, j int) { mixed[i], mixed[j] = mixed[j], mixed[i] })
+		mixed = rapid.Permutation(mixed).Draw(t, "order")
 		other := New(mixed, r)
 		if other.Previous() != nil || !reflect.DeepEqual(r.Nodes(), other.Nodes()) || !reflect.DeepEqual(r.Zones(), other.Zones()) {
 			t.Fatal("the result depends on the order of the nodes")

@@ -5,13 +5,13 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"golang.org/x/time/rate"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
@@ -142,9 +142,9 @@ func (s *originStream) Close() error { return nil }
 func newTestCluster(t *testing.T, sizes ...int) *testCluster {
 	cl := &testCluster{t: t, network: clustertest.NewNetwork(smallGeometry), images: map[chunk.Key][]byte{}, nodes: map[string]*testNode{}, moved: map[string]int64{}}
 	for i, size := range sizes {
-		b := make([]byte, size)
+		b := testkit.Bytes(size)
 		for j := range b {
-			b[j] = byte(rand.Uint32() | 1)
+			b[j] |= 1
 		}
 		clear(b[2*smallGeometry.ChunkSize : 3*smallGeometry.ChunkSize])
 		key := chunk.Key(fmt.Sprintf("p:image-%d", i))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -12,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
@@ -46,14 +46,14 @@ func TestReadersDoNotWaitForPausingNode(t *testing.T) {
 		reader := w.nodes["reader"]
 		measure := func(reads int) (waits []time.Duration) {
 			for range reads {
-				i := rand.IntN(small.ChunkCount(imageSize))
+				i := w.random.IntN(small.ChunkCount(imageSize))
 				began := time.Now()
 				b, err := reader.client.Open(t.Context(), w.object(), small.ChunkOffset(i), small.ChunkLen(i, imageSize))
 				if err == nil {
 					_, err = io.Copy(io.Discard, b)
 					_ = b.Close()
 				}
-				must(t, err)
+				testkit.Must(t, err)
 				waits = append(waits, time.Since(began))
 				reader.store.Drop(w.object().Key)
 				time.Sleep(10 * time.Millisecond)
@@ -104,8 +104,8 @@ func TestBackupContinuesStalledAnswer(t *testing.T) {
 			var wg sync.WaitGroup
 			wg.Go(func() {
 				for ctx.Err() == nil {
-					time.Sleep(time.Duration(1+rand.IntN(10)) * time.Millisecond)
-					w.halt(nodes[rand.IntN(3)].ID, 300*time.Millisecond)
+					time.Sleep(time.Duration(1+w.random.IntN(10)) * time.Millisecond)
+					w.halt(nodes[w.random.IntN(3)].ID, 300*time.Millisecond)
 				}
 			})
 			if err := w.fetch("reader"); err != nil {
@@ -136,8 +136,8 @@ func TestSlowOwnerCausesNoSecondFetch(t *testing.T) {
 				for some := range slices.Chunk(nodes, 3) { // one of the three nodes is always halted
 					wg.Go(func() {
 						for ctx.Err() == nil {
-							time.Sleep(time.Duration(1+rand.IntN(10)) * time.Millisecond)
-							w.halt(some[rand.IntN(len(some))].ID, 150*time.Millisecond)
+							time.Sleep(time.Duration(1+w.random.IntN(10)) * time.Millisecond)
+							w.halt(some[w.random.IntN(len(some))].ID, 150*time.Millisecond)
 							times.Add(1)
 						}
 					})

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cluster"
 )
@@ -39,7 +40,7 @@ func TestHungNodeDelaysFewQueries(t *testing.T) {
 		cold := func() time.Duration {
 			began := time.Now()
 			b, err := self.client.Open(t.Context(), w.object(), small.ChunkOffset(extents[0]*small.ChunksPerExtent), 1)
-			must(t, err)
+			testkit.Must(t, err)
 			_ = b.Close()
 			extents = extents[1:]
 			return time.Since(began)

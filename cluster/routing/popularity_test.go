@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
@@ -40,7 +41,7 @@ func TestPopularDataIsCopied(t *testing.T) {
 		var each []int64
 		for range 4 {
 			before := w.got(id)
-			must(t, w.fetch(id))
+			testkit.Must(t, w.fetch(id))
 			synctest.Wait() // all chunks are on disk
 			each = append(each, w.got(id)-before)
 		}
@@ -64,7 +65,7 @@ func TestUnpopularDataIsNotCopied(t *testing.T) {
 		w := settleOn(t, imageSize, tight, nodes...)
 		n := w.nodes[nodes[0].ID]
 		for range 3 {
-			must(t, w.fetch(nodes[0].ID))
+			testkit.Must(t, w.fetch(nodes[0].ID))
 			time.Sleep(popularityWindow + time.Second)
 		}
 		own, others := 0, 0
@@ -99,7 +100,7 @@ func TestOwnerReportsPopularData(t *testing.T) {
 			return extents
 		}
 		for i, want := range []bool{false, true} {
-			must(t, w.fetch(nodes[i].ID))
+			testkit.Must(t, w.fetch(nodes[i].ID))
 			if got := popular(nodes[i]) > 0; got != want {
 				t.Errorf("after reads by %d nodes, the last one considers the extent popular: %v", i+1, got)
 			}
@@ -181,11 +182,4 @@ func TestExtentIsPopularInZoneAfterTwoReads(t *testing.T) {
 		}
 		w.close()
 	})
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

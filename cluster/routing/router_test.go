@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
@@ -24,11 +25,12 @@ var small = chunk.Geometry{ChunkSize: 64 << 10, ChunksPerExtent: 4}
 
 // simulation is a cluster of nodes with a simulated network and one origin.
 type simulation struct {
-	t     *testing.T
-	zone  string // zone of the origin
-	alone string // the only node that has the origin, or ""
-	data  []byte
-	nodes map[string]*node
+	random *rand.Rand
+	t      *testing.T
+	zone   string // zone of the origin
+	alone  string // the only node that has the origin, or ""
+	data   []byte
+	nodes  map[string]*node
 
 	mu       sync.Mutex
 	read     int64 // bytes that the origin has sent
@@ -110,7 +112,7 @@ func (n *node) OpenRange(ctx context.Context, at placement.Node, q cluster.Reque
 func (w *simulation) travel(ctx context.Context) error {
 	d := w.lag
 	if w.jitter > 0 {
-		d += rand.N(w.jitter)
+		d += time.Duration(w.random.Int64N(int64(w.jitter)))
 	}
 	select {
 	case <-time.After(d):
@@ -255,16 +257,17 @@ func settle(t *testing.T, size int, descriptions ...placement.Node) *simulation 
 // settleOn is settle with a separate cache configuration for each node.
 func settleOn(t *testing.T, size int, store func() cachestore.Config, descriptions ...placement.Node) *simulation {
 	w := &simulation{t: t, nodes: map[string]*node{}, dead: map[string]bool{}, halted: map[string]chan struct{}{}, readBy: map[string]int64{}, readAt: map[portion]int{}, crossed: map[string]int64{}, pace: 5 * time.Millisecond, lag: time.Millisecond}
-	w.data = make([]byte, size)
+	w.data = testkit.Bytes(size)
 	for i := range w.data {
-		w.data[i] = byte(rand.Uint32() | 1)
+		w.data[i] |= 1
 	}
+	w.random = testkit.Rand(t)
 	all := placement.New(descriptions, nil)
 	for _, d := range descriptions {
 		n := &node{w: w, self: d}
 		n.ring.Store(all)
 		s, err := cachestore.Open(t.Context(), store())
-		must(t, err)
+		testkit.Must(t, err)
 		n.store = s
 		n.r = New(Config{Members: n, Peers: n, Geometry: small, Origin: source{n}, HedgeBudget: 0.05, Uploader: w.whoUploaded})
 		home := s.NewLevel("home", n.r.ToOrigin())

@@ -11,6 +11,7 @@ import (
 
 	"lukechampine.com/blake3"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
@@ -30,7 +31,7 @@ func (w *simulation) upload(id string, keep func(index int) bool) (kept int64) {
 			continue
 		}
 		b, err := u.AcquireBuffers(context.Background(), 1)
-		must(w.t, err)
+		testkit.Must(w.t, err)
 		n := small.ChunkLen(i, imageSize)
 		copy(b[0].Bytes(), w.data[small.ChunkOffset(i):][:n])
 		u.AddChunk(i, b[0], int(n), blake3.Sum256(w.data[small.ChunkOffset(i):][:n]), false)

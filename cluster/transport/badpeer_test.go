@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
@@ -41,7 +42,7 @@ func startFaultyPeer(t *testing.T, answer func(w io.Writer)) placement.Node {
 func startRawPeer(t *testing.T, serve func(c net.Conn, r *bufio.Reader)) placement.Node {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	var (
 		wg    sync.WaitGroup
 		mu    sync.Mutex
@@ -300,7 +301,7 @@ func TestFailingPeerIsSkippedForCooldown(t *testing.T) {
 		}
 	})
 	p := newClient(t, transport.ClientConfig{Cooldown: 200 * time.Millisecond})
-	waitUntil(t, "the peer is skipped", func() bool {
+	testkit.WaitUntil(t, "the peer is skipped", func() bool {
 		_, err := readTenBytes(t, p, at, 0)
 		if !errors.Is(err, cluster.ErrUnreachable) {
 			t.Fatal(err)
@@ -311,7 +312,7 @@ func TestFailingPeerIsSkippedForCooldown(t *testing.T) {
 		t.Errorf("skipped after only %d failures", asked.Load())
 	}
 	good.Store(true)
-	waitUntil(t, "the peer is used again", func() bool {
+	testkit.WaitUntil(t, "the peer is used again", func() bool {
 		got, err := readTenBytes(t, p, at, 0)
 		return err == nil && got == "0123456789"
 	})

@@ -5,21 +5,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"math/rand/v2"
 	"testing"
 
 	"github.com/klauspost/compress/s2"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
-
-func noise(n int) []byte {
-	b := make([]byte, n)
-	for i := range b {
-		b[i] = byte(rand.Uint32())
-	}
-	return b
-}
 
 // unpackAll reads frames until their end.
 func unpackAll(t *testing.T, b []byte) (data []byte, packed int) {
@@ -53,9 +45,9 @@ func TestOnlyCompressibleDataIsCompressed(t *testing.T) {
 	}{
 		"not offered":            {false, text, 0},
 		"text":                   {true, text, 4},
-		"noise":                  {true, noise(3*MaxFrameData + 100), 0},
-		"noise, then text":       {true, append(noise(MaxFrameData), text...), 0},
-		"text, noise, then text": {true, append(append(bytes.Clone(text[:MaxFrameData]), noise(MaxFrameData)...), text...), 1},
+		"noise":                  {true, testkit.Bytes(3*MaxFrameData + 100), 0},
+		"noise, then text":       {true, append(testkit.Bytes(MaxFrameData), text...), 0},
+		"text, noise, then text": {true, append(append(bytes.Clone(text[:MaxFrameData]), testkit.Bytes(MaxFrameData)...), text...), 1},
 	} {
 		k := PieceEncoder{Compress: c.on}
 		var b []byte
@@ -97,7 +89,7 @@ func TestInvalidCompressedDataIsRejected(t *testing.T) {
 		"less than it says":   frameOf(1001, good),
 		"more than it says":   frameOf(999, good),
 		"nothing":             frameOf(0, nil),
-		"noise":               frameOf(1000, append(good[:2:2], noise(60)...)),
+		"noise":               frameOf(1000, append(good[:2:2], testkit.Bytes(60)...)),
 		"cut short":           frameOf(1000, good[:len(good)-1]),
 		"no head":             appendFrame(nil, FramePiece, flagCompressed, []byte("short"), good),
 		"a truncated digest":  appendFrame(nil, FramePiece, flagCompressed|flagDigest, frameOf(1000, nil)[headerBytes:], good),

@@ -6,6 +6,7 @@ import (
 	"io"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/transport"
@@ -16,12 +17,12 @@ func TestDataIsReadIntoMemoryOfCaller(t *testing.T) {
 	data := bytes.Repeat([]byte("0123456789abcdef"), 64<<10)
 	s := listen(t, transport.ServerConfig{Local: compressibleCache{text: data}})
 	st, err := newClient(t, transport.ClientConfig{}).OpenRange(t.Context(), s.at, newRangeRequest(), 0, int64(len(data)))
-	must(t, err)
+	testkit.Must(t, err)
 	defer st.Close()
 	got := make([]byte, len(data))
 	for n := 0; n < len(got); {
 		p, err := chunk.NextInto(st, got[n:])
-		must(t, err)
+		testkit.Must(t, err)
 		if p.Off != int64(n) || p.Len > transport.MaxFrameData {
 			t.Fatalf("%d bytes at offset %d instead of %d", p.Len, p.Off, n)
 		}
@@ -46,7 +47,7 @@ func TestUnrequestedLongPieceIsRejected(t *testing.T) {
 	q := newRangeRequest()
 	q.Object.Size = -1
 	st, err := p.OpenRange(t.Context(), at, q, 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	defer st.Close()
 	if got, err := st.Next(); !errors.Is(err, cluster.ErrUnreachable) {
 		t.Errorf("%d bytes, %v", got.Len, err)

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
@@ -73,14 +74,14 @@ func TestOnlyDataForOtherZonesIsCompressed(t *testing.T) {
 		at.Zone = zone
 		q := newRangeRequest()
 		st, err := p.OpenRange(t.Context(), at, q, 2<<20, 2<<20)
-		must(t, err)
+		testkit.Must(t, err)
 		var got []byte
 		for {
 			piece, err := st.Next()
 			if errors.Is(err, io.EOF) {
 				break
 			}
-			must(t, err)
+			testkit.Must(t, err)
 			got = append(got, piece.Data...)
 		}
 		st.Close()

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/ca"
@@ -52,10 +53,10 @@ func TestForeignNodesAreRefused(t *testing.T) {
 				t.Errorf("%+v", n)
 			}
 			if c.byServer {
-				waitUntil(t, "it is counted", func() bool { return s.Stats().Refused == 1 })
+				testkit.WaitUntil(t, "it is counted", func() bool { return s.Stats().Refused == 1 })
 			}
 			if c.line != "" {
-				waitUntil(t, "the refusal is logged", func() bool { return strings.Contains(s.log.String(), c.line) })
+				testkit.WaitUntil(t, "the refusal is logged", func() bool { return strings.Contains(s.log.String(), c.line) })
 			}
 			if n := s.Stats(); n.Requests > 0 {
 				t.Errorf("the request was served: %+v", n)
@@ -83,7 +84,7 @@ func TestClientWithoutValidCertificateIsRefused(t *testing.T) {
 		if err == nil {
 			t.Errorf("%s: the server accepted the client", name)
 		}
-		waitUntil(t, name+" in the log", func() bool { return strings.Contains(strings.ReplaceAll(s.log.String(), `\\`, ``), c.line) })
+		testkit.WaitUntil(t, name+" in the log", func() bool { return strings.Contains(strings.ReplaceAll(s.log.String(), `\\`, ``), c.line) })
 	}
 	if n := s.Stats(); n.Refused != 2 || n.Requests != 0 {
 		t.Errorf("%+v", n)
@@ -102,7 +103,7 @@ func relabel(i *ca.Identity) *tls.Config {
 
 func TestWithoutCertificatesOnlyLoopbackIsAllowed(t *testing.T) {
 	l, err := net.Listen("tcp", "0.0.0.0:0")
-	must(t, err)
+	testkit.Must(t, err)
 	s := transport.NewServer(transport.ServerConfig{Node: "x", Geometry: testGeometry, Local: &fakeCache{}})
 	if err := s.Serve(l); err == nil || !strings.Contains(err.Error(), "needs certificates") {
 		t.Error(err)
@@ -135,14 +136,14 @@ func TestInvalidRequestsAreRefusedAndCounted(t *testing.T) {
 		m.From = clientID
 		spoil(&m)
 		body, err := m.Encode()
-		must(t, err)
+		testkit.Must(t, err)
 		return string(body)
 	}
 	send := func(method, path, body string) int {
 		req, err := http.NewRequestWithContext(t.Context(), method, "http://"+s.at.Peer+path, strings.NewReader(body))
-		must(t, err)
+		testkit.Must(t, err)
 		resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
-		must(t, err)
+		testkit.Must(t, err)
 		defer resp.Body.Close()
 		_, _ = io.Copy(io.Discard, resp.Body)
 		return resp.StatusCode
@@ -184,7 +185,7 @@ func TestRequestOfLaterVersionGets404WithoutWarning(t *testing.T) {
 	s := listen(t, transport.ServerConfig{Local: &fakeCache{}})
 	for _, body := range []string{"", "{}", "\x00\x01{{{", strings.Repeat("x", transport.MaxMessage+1)} {
 		resp, err := http.Post("http://"+s.at.Peer+transport.PathPrefix+"unknown", "", strings.NewReader(body))
-		must(t, err)
+		testkit.Must(t, err)
 		resp.Body.Close()
 		if resp.StatusCode != http.StatusNotFound {
 			t.Errorf("%.9q: %s", body, resp.Status)
@@ -203,7 +204,7 @@ func TestInvalidHTTPClosesConnection(t *testing.T) {
 		"headers": append([]byte("POST / HTTP/1.1\r\nX: "), bytes.Repeat([]byte("x"), 64<<10)...),
 	} {
 		conn, err := net.Dial("tcp", s.at.Peer)
-		must(t, err)
+		testkit.Must(t, err)
 		_, _ = conn.Write(b)
 		line, err := bufio.NewReader(conn).ReadString('\n')
 		if err == nil && !strings.Contains(line, " 4") {
@@ -211,7 +212,7 @@ func TestInvalidHTTPClosesConnection(t *testing.T) {
 		}
 		conn.Close()
 	}
-	waitUntil(t, "both are counted and logged", func() bool {
+	testkit.WaitUntil(t, "both are counted and logged", func() bool {
 		return s.Stats().IncompleteConns == 2 && strings.Count(s.log.String(), "before a complete request") == 2
 	})
 }
@@ -224,7 +225,7 @@ func TestSlowHeadersAreCut(t *testing.T) {
 	s := listen(t, transport.ServerConfig{Local: &fakeCache{}, Identity: a.node(label, serverID)})
 	open := func(text string) net.Conn {
 		c, err := tls.Dial("tcp", s.at.Peer, a.node(label, clientID).ClientConfig(serverID))
-		must(t, err)
+		testkit.Must(t, err)
 		if _, err := io.WriteString(c, text); err != nil {
 			t.Fatal(err)
 		}
@@ -237,7 +238,7 @@ func TestSlowHeadersAreCut(t *testing.T) {
 	for _, c := range []net.Conn{slow, silent} {
 		_, _ = io.Copy(io.Discard, c) // until the server closes the connection
 	}
-	waitUntil(t, "it is counted", func() bool { return s.Stats().IncompleteConns > 0 })
+	testkit.WaitUntil(t, "it is counted", func() bool { return s.Stats().IncompleteConns > 0 })
 	p := newClient(t, transport.ClientConfig{Identity: a.node(label, clientID)})
 	if err := p.Ping(t.Context(), s.at); err != nil {
 		t.Error(err)
@@ -256,7 +257,7 @@ func TestLimitsOfRequestsAndConnections(t *testing.T) {
 	s := listen(t, transport.ServerConfig{Local: &fakeCache{open: h.Open}, MaxHomeRequests: 2, MaxConns: 8})
 	m := transport.Message{Request: newRangeRequest(), To: serverID, N: 10}
 	body, err := m.Encode()
-	must(t, err)
+	testkit.Must(t, err)
 	var conns []net.Conn
 	defer func() {
 		for _, c := range conns {
@@ -265,19 +266,19 @@ func TestLimitsOfRequestsAndConnections(t *testing.T) {
 	}()
 	dial := func() net.Conn {
 		c, err := net.Dial("tcp", s.at.Peer)
-		must(t, err)
+		testkit.Must(t, err)
 		conns = append(conns, c)
 		return c
 	}
 	post := func(c net.Conn) {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://peer"+transport.PathOpen, bytes.NewReader(body))
-		must(t, err)
-		must(t, req.Write(c))
+		testkit.Must(t, err)
+		testkit.Must(t, req.Write(c))
 	}
 	for range 2 {
 		post(dial())
 	}
-	waitUntil(t, "two requests are running", func() bool { return h.n.Load() == 2 })
+	testkit.WaitUntil(t, "two requests are running", func() bool { return h.n.Load() == 2 })
 	for i := range 3 {
 		c := dial()
 		post(c)
@@ -292,7 +293,7 @@ func TestLimitsOfRequestsAndConnections(t *testing.T) {
 	for range 8 { // five are open
 		dial()
 	}
-	waitUntil(t, "five connections exceed the limit", func() bool { return s.Stats().ExcessConns == 5 })
+	testkit.WaitUntil(t, "five connections exceed the limit", func() bool { return s.Stats().ExcessConns == 5 })
 	// A reached limit is logged once.
 	for _, line := range []string{"too many requests", "too many connections"} {
 		if n := strings.Count(s.log.String(), line); n != 1 {
@@ -309,18 +310,18 @@ func TestStreamEndsWhenClientDisconnects(t *testing.T) {
 		s := listen(t, transport.ServerConfig{Local: &fakeCache{open: h.Open}, Heartbeat: time.Hour}) // nothing is written that could fail
 		m := transport.Message{Request: newRangeRequest(), To: serverID, N: 10}
 		body, err := m.Encode()
-		must(t, err)
+		testkit.Must(t, err)
 		c, err := net.Dial("tcp", s.at.Peer)
-		must(t, err)
+		testkit.Must(t, err)
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://peer"+transport.PathOpen, bytes.NewReader(body))
-		must(t, err)
-		must(t, req.Write(c))
-		waitUntil(t, "the request is running", func() bool { return h.n.Load() == 1 })
+		testkit.Must(t, err)
+		testkit.Must(t, req.Write(c))
+		testkit.WaitUntil(t, "the request is running", func() bool { return h.n.Load() == 1 })
 		if abrupt {
 			_ = c.(*net.TCPConn).SetLinger(0)
 		}
 		c.Close()
-		waitUntil(t, "its stream has ended", func() bool { return h.n.Load() == 0 && s.Stats().Abandoned == 1 })
+		testkit.WaitUntil(t, "its stream has ended", func() bool { return h.n.Load() == 0 && s.Stats().Abandoned == 1 })
 	}
 }
 
@@ -335,14 +336,14 @@ func TestClientThatReadsNothingIsDisconnected(t *testing.T) {
 	m := transport.Message{Request: newRangeRequest(), To: serverID, N: -1}
 	m.Object.Size = -1
 	body, err := m.Encode()
-	must(t, err)
+	testkit.Must(t, err)
 	c, err := net.Dial("tcp", s.at.Peer)
-	must(t, err)
+	testkit.Must(t, err)
 	defer c.Close()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://peer"+transport.PathOpen, bytes.NewReader(body))
-	must(t, err)
-	must(t, req.Write(c))
-	waitUntil(t, "the client is disconnected", func() bool { return s.Stats().Abandoned == 1 })
+	testkit.Must(t, err)
+	testkit.Must(t, req.Write(c))
+	testkit.WaitUntil(t, "the client is disconnected", func() bool { return s.Stats().Abandoned == 1 })
 }
 
 // endlessStream gives the same bytes until its context ends.
@@ -355,10 +356,3 @@ func (e endlessStream) Next() (chunk.Piece, error) {
 	return chunk.Piece{Len: int64(len(e.data)), Data: e.data}, e.ctx.Err()
 }
 func (endlessStream) Close() error { return nil }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

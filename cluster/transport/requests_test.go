@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/ca"
@@ -106,7 +107,7 @@ func (k *requestTest) testRanges(t *testing.T) {
 		}
 	}
 	st, err := peers.OpenRange(t.Context(), at, newRequest(-1), 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	if n, err := readAndCheck(st, b, 0); err != nil || n != objectSize {
 		t.Errorf("unknown size: %d bytes, %v", n, err)
 	}
@@ -128,7 +129,7 @@ func (k *requestTest) testRequestFields(t *testing.T) {
 		sent.Object.MemoryOnly, sent.Object.OriginZone, sent.Object.OriginNode = true, "z", "n" // these fields describe the client's own cache
 		sent.From = "somebody else"
 		st, err := peers.OpenRange(t.Context(), at, sent, 5<<20, 77)
-		must(t, err)
+		testkit.Must(t, err)
 		if _, err := readAndCheck(st, b, 5<<20); err != nil {
 			t.Fatal(err)
 		}
@@ -151,7 +152,7 @@ func (k *requestTest) testPopularity(t *testing.T) {
 	}})
 	for _, popular = range []bool{false, true, false} {
 		st, err := peers.OpenRange(t.Context(), at, newRequest(objectSize), 2<<20, 100)
-		must(t, err)
+		testkit.Must(t, err)
 		if got := cluster.IsPopular(st); got != popular {
 			t.Errorf("popular is %v, the client received %v", popular, got)
 		}
@@ -246,7 +247,7 @@ func (k *requestTest) testErrors(t *testing.T) {
 		}
 		first, later = nil, want
 		st, err := peers.OpenRange(t.Context(), at, newRequest(objectSize), 0, 1<<20)
-		must(t, err)
+		testkit.Must(t, err)
 		if n, err := readAndCheck(st, b, 0); n != b.pieceSize || !isSameKind(err, received) {
 			t.Errorf("%s within the stream: after %d bytes %v", name, n, err)
 		}
@@ -311,10 +312,10 @@ func (k *requestTest) testCancellation(t *testing.T) {
 	}})
 	open := func(t *testing.T, ctx context.Context) chunk.Stream {
 		st, err := peers.OpenRange(ctx, at, newRequest(objectSize), 2<<20, 1<<20)
-		must(t, err)
+		testkit.Must(t, err)
 		for range int(b.pieceSize / (64 << 10)) { // the first piece may arrive in several parts
 			p, err := st.Next()
-			must(t, err)
+			testkit.Must(t, err)
 			if p.Off+p.Len == 2<<20+b.pieceSize {
 				break
 			}

@@ -15,6 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/ca"
@@ -36,23 +37,23 @@ type authority struct {
 func newAuthority(t testing.TB) *authority {
 	t.Helper()
 	p, err := ca.CreateAuthority(label, time.Now(), time.Hour)
-	must(t, err)
+	testkit.Must(t, err)
 	a, err := ca.LoadAuthority(p)
-	must(t, err)
+	testkit.Must(t, err)
 	return &authority{t, p, a}
 }
 
 func (a *authority) node(label, id string) *ca.Identity {
 	a.t.Helper()
 	p, err := a.Issue(label, id, time.Now(), time.Hour)
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	dir := a.t.TempDir()
 	c := ca.Config{CA: filepath.Join(dir, "ca"), Cert: filepath.Join(dir, "cert"), Key: filepath.Join(dir, "key"), Label: label, Node: id}
 	for name, b := range map[string][]byte{c.CA: a.pair.Cert, c.Cert: p.Cert, c.Key: p.Key} {
-		must(a.t, os.WriteFile(name, b, 0o600))
+		testkit.Must(a.t, os.WriteFile(name, b, 0o600))
 	}
 	i, err := ca.OpenIdentity(c)
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	return i
 }
 
@@ -84,7 +85,7 @@ type server struct {
 func listen(t testing.TB, c transport.ServerConfig) *server {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	log := &lines{}
 	if c.Node == "" {
 		c.Node = serverID
@@ -127,16 +128,6 @@ func newRangeRequest() cluster.Request {
 	return cluster.Request{Object: chunk.Object{Key: "p:1", Size: 8 << 20}, Geometry: testGeometry, Owner: cluster.HomeOwner}
 }
 
-// until waits for a condition.
-func waitUntil(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !is(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
-}
-
 // A waiting peer counts as working, before and after its range is open.
 func TestWaitingPeerDoesNotTimeOut(t *testing.T) {
 	b := newTestObject(testGeometry, 8<<20)
@@ -155,14 +146,14 @@ func TestWaitingPeerDoesNotTimeOut(t *testing.T) {
 	}})
 	p := newClient(t, transport.ClientConfig{StallTimeout: 5 * time.Second})
 	go func() {
-		waitUntil(t, "waiting frames before it is open", func() bool { return p.Stats().Waits >= 3 })
+		testkit.WaitUntil(t, "waiting frames before it is open", func() bool { return p.Stats().Waits >= 3 })
 		close(open)
 		n := p.Stats().Waits
-		waitUntil(t, "waiting frames within it", func() bool { return p.Stats().Waits >= n+3 })
+		testkit.WaitUntil(t, "waiting frames within it", func() bool { return p.Stats().Waits >= n+3 })
 		close(resume)
 	}()
 	st, err := p.OpenRange(t.Context(), s.at, newRangeRequest(), 2<<20, 2<<20)
-	must(t, err)
+	testkit.Must(t, err)
 	if n, err := readAndCheck(st, b, 2<<20); err != nil || n != 2<<20 {
 		t.Errorf("%d bytes, %v", n, err)
 	}
@@ -217,14 +208,14 @@ func TestZoneRequestsDoNotBlockOtherRequests(t *testing.T) {
 			}
 		})
 	}
-	waitUntil(t, "all slots for zone requests are in use", func() bool { return h.n.Load() == 2 && s.Stats().Busy > 0 })
+	testkit.WaitUntil(t, "all slots for zone requests are in use", func() bool { return h.n.Load() == 2 && s.Stats().Busy > 0 })
 	resident := zone
 	resident.ResidentOnly = true
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute) // ends only if the requests wait for each other
 	defer cancel()
 	for _, q := range []cluster.Request{newRangeRequest(), resident} {
 		st, err := p.OpenRange(ctx, s.at, q, 0, 10)
-		must(t, err)
+		testkit.Must(t, err)
 		if _, err := readAndCheck(st, b, 0); err != nil {
 			t.Error(err)
 		}
@@ -259,7 +250,7 @@ func TestStatRequestsDoNotBlockInvalidation(t *testing.T) {
 			}
 		})
 	}
-	waitUntil(t, "all slots for Stat are in use", func() bool { return h.n.Load() == 2 && s.Stats().Busy > 0 })
+	testkit.WaitUntil(t, "all slots for Stat are in use", func() bool { return h.n.Load() == 2 && s.Stats().Busy > 0 })
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	if err := p.Drop(ctx, s.at, "image", false); err != nil {
@@ -278,7 +269,7 @@ func TestResidentRequestDoesNotWaitForSlot(t *testing.T) {
 	q.ResidentOnly = true
 	var wg sync.WaitGroup
 	wg.Go(func() { _, _ = p.OpenRange(t.Context(), s.at, q, 0, 10) })
-	waitUntil(t, "the request is running", func() bool { return h.n.Load() == 1 })
+	testkit.WaitUntil(t, "the request is running", func() bool { return h.n.Load() == 1 })
 	if _, err := p.OpenRange(t.Context(), s.at, q, 0, 10); !errors.Is(err, cluster.ErrNotResident) {
 		t.Error(err)
 	}
@@ -291,7 +282,7 @@ func TestShutdownDeadlineEndsRunningAnswers(t *testing.T) {
 	s := listen(t, transport.ServerConfig{Local: &fakeCache{open: h.Open}, Heartbeat: time.Millisecond})
 	p := newClient(t, transport.ClientConfig{})
 	go func() {
-		waitUntil(t, "the request is running", func() bool { return h.n.Load() == 1 })
+		testkit.WaitUntil(t, "the request is running", func() bool { return h.n.Load() == 1 })
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
 		_ = s.Shutdown(ctx)
@@ -300,7 +291,7 @@ func TestShutdownDeadlineEndsRunningAnswers(t *testing.T) {
 		t.Error(err)
 	}
 	if n := h.n.Load(); n != 0 {
-		waitUntil(t, "its stream has ended", func() bool { return h.n.Load() == 0 })
+		testkit.WaitUntil(t, "its stream has ended", func() bool { return h.n.Load() == 0 })
 	}
 }
 
@@ -315,10 +306,10 @@ func TestShutdownWaitsForRunningAnswers(t *testing.T) {
 	}}})
 	p := newClient(t, transport.ClientConfig{})
 	st, err := p.OpenRange(t.Context(), s.at, newRangeRequest(), 2<<20, 1<<20)
-	must(t, err)
+	testkit.Must(t, err)
 	stopped := make(chan error, 1)
 	go func() { stopped <- s.Shutdown(context.Background()) }()
-	waitUntil(t, "no new connections", func() bool {
+	testkit.WaitUntil(t, "no new connections", func() bool {
 		c, err := net.Dial("tcp", s.at.Peer)
 		if err == nil {
 			c.Close()
@@ -338,10 +329,10 @@ func TestShutdownWaitsForRunningAnswers(t *testing.T) {
 func TestShutdownClosesUnusedConnections(t *testing.T) {
 	s := listen(t, transport.ServerConfig{Local: &fakeCache{drop: func(context.Context, string, bool) error { return nil }}})
 	unused, err := net.Dial("tcp", s.at.Peer)
-	must(t, err)
+	testkit.Must(t, err)
 	defer unused.Close()
 	// The server accepts connections in their order.
-	must(t, newClient(t, transport.ClientConfig{}).Drop(t.Context(), s.at, "image", false))
+	testkit.Must(t, newClient(t, transport.ClientConfig{}).Drop(t.Context(), s.at, "image", false))
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
 	defer cancel()
 	if err := s.Shutdown(ctx); err != nil {
@@ -354,7 +345,7 @@ func TestClientCloseEndsRunningRequests(t *testing.T) {
 	s := listen(t, transport.ServerConfig{Local: &fakeCache{open: h.Open}})
 	p := newClient(t, transport.ClientConfig{})
 	go func() {
-		waitUntil(t, "the request is running", func() bool { return h.n.Load() == 1 })
+		testkit.WaitUntil(t, "the request is running", func() bool { return h.n.Load() == 1 })
 		p.Close()
 	}()
 	if _, err := p.OpenRange(t.Context(), s.at, newRangeRequest(), 0, 10); !errors.Is(err, cluster.ErrUnreachable) {
@@ -375,10 +366,10 @@ func TestConnectionsAreReused(t *testing.T) {
 	}})
 	for range 2 {
 		s := listen(t, transport.ServerConfig{Local: &fakeCache{open: b.open}})
-		must(t, p.Ping(t.Context(), s.at))
+		testkit.Must(t, p.Ping(t.Context(), s.at))
 		for range 5 {
 			st, err := p.OpenRange(t.Context(), s.at, newRangeRequest(), 0, 4<<20)
-			must(t, err)
+			testkit.Must(t, err)
 			if _, err := readAndCheck(st, b, 0); err != nil {
 				t.Fatal(err)
 			}
@@ -394,7 +385,7 @@ func TestReadingPieceDoesNotAllocate(t *testing.T) {
 	s := listen(t, transport.ServerConfig{Local: &fakeCache{open: b.open}})
 	p := newClient(t, transport.ClientConfig{})
 	st, err := p.OpenRange(t.Context(), s.at, newRangeRequest(), 4<<20, 4<<20)
-	must(t, err)
+	testkit.Must(t, err)
 	defer st.Close()
 	n := testing.AllocsPerRun(50, func() {
 		if _, err := st.Next(); err != nil {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
@@ -74,7 +75,7 @@ func startCacheNode(t *testing.T, id string, role placement.Role, origin chunk.S
 	n.self = placement.Node{ID: id, Name: "name of " + id, Zone: "a", Peer: s.at.Peer, Role: role, State: placement.Ready, Weight: 1 << 30}
 	var err error
 	n.store, err = cachestore.Open(t.Context(), cachestore.Config{Geometry: testGeometry, Memory: 16 << 20, ReadAhead: 2, FetchStreams: 1})
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() {
 		if err := n.store.Close(context.Background()); err != nil {
 			t.Error(err)
@@ -107,7 +108,7 @@ func TestWrongChunkWithValidChecksumIsFetchedAgain(t *testing.T) {
 		t.Helper()
 		reader.store.Drop(o.Key)
 		b, err := reader.client.Open(t.Context(), o, 0, -1)
-		must(t, err)
+		testkit.Must(t, err)
 		defer b.Close()
 		if got, err := io.ReadAll(b); err != nil || !bytes.Equal(got, origin.data) {
 			t.Errorf("%d bytes of %d, %v", len(got), size, err)

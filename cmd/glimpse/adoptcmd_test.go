@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/adopt"
 	"glimpse/cmd/glimpse/config"
 )
@@ -21,7 +22,7 @@ func TestAdoptWritesPrivateFileOnce(t *testing.T) {
 	if st, err := os.Stat(output); err != nil || st.Mode().Perm() != 0o600 {
 		t.Errorf("the file has the wrong mode: %v, %v", st, err)
 	}
-	must(t, os.WriteFile(output, []byte("mine"), 0o600))
+	testkit.Must(t, os.WriteFile(output, []byte("mine"), 0o600))
 	if code, _, errs := runCommand(args...); code != 2 || !strings.Contains(errs, "--force") {
 		t.Errorf("exit code %d, errors %q", code, errs)
 	}
@@ -48,7 +49,7 @@ func TestAdoptPrintsConfiguration(t *testing.T) {
 func TestAdoptRequiresDatabase(t *testing.T) {
 	dir := t.TempDir()
 	file, more, output := filepath.Join(dir, "glance-api.conf"), filepath.Join(dir, "more"), filepath.Join(dir, "glimpse.yaml")
-	must(t, errors.Join(os.Mkdir(more, 0o700), os.WriteFile(file, []byte("[DEFAULT]\nworkers = 1\n[database]\nmax_retries = -1\n"), 0o600)))
+	testkit.Must(t, errors.Join(os.Mkdir(more, 0o700), os.WriteFile(file, []byte("[DEFAULT]\nworkers = 1\n[database]\nmax_retries = -1\n"), 0o600)))
 	adopt := func(args ...string) int {
 		t.Helper()
 		code, _, _ := runCommand(append([]string{"adopt", "--unattended", "--output", output, file}, args...)...)
@@ -68,7 +69,7 @@ func TestAdoptRequiresDatabase(t *testing.T) {
 		t.Errorf("with the environment: exit code %d", code)
 	}
 	t.Setenv("GLIMPSE_REGISTRY_URL", "")
-	must(t, os.WriteFile(filepath.Join(more, "glance.conf"), []byte("[database]\nconnection = mysql+pymysql://glance:x@db/glance\n"), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(more, "glance.conf"), []byte("[database]\nconnection = mysql+pymysql://glance:x@db/glance\n"), 0o600))
 	if code := adopt("--config-dir", more); code != 0 {
 		t.Errorf("with the setting in another file: exit code %d", code)
 	}
@@ -83,7 +84,7 @@ func TestAdoptFindsFilesThatTheUserCannotUse(t *testing.T) {
 	var paths []adopt.Path
 	for name, mode := range map[string]os.FileMode{"open": 0o755, "private": 0o700, "writable": 0o777} {
 		path := filepath.Join(dir, name)
-		must(t, errors.Join(os.Mkdir(path, 0o700), os.Chmod(path, mode)))
+		testkit.Must(t, errors.Join(os.Mkdir(path, 0o700), os.Chmod(path, mode)))
 		paths = append(paths, adopt.Path{Key: "read " + name, Path: path}, adopt.Path{Key: "write " + name, Path: path, Write: true})
 	}
 	if err := os.Chmod(filepath.Dir(dir), 0o755); err != nil { // only its owner can enter the folder of a test

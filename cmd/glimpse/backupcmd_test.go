@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 func TestBackupIsReadableByItsOwnerOnly(t *testing.T) {
@@ -13,7 +15,7 @@ func TestBackupIsReadableByItsOwnerOnly(t *testing.T) {
 		return runCommand(append(append([]string{"db"}, args...), "--set", "data_dir="+dir)...)
 	}
 	file := filepath.Join(folder, "b")
-	must(t, os.WriteFile(file, []byte("old"), 0o644))
+	testkit.Must(t, os.WriteFile(file, []byte("old"), 0o644))
 	if code, _, errs := manage("backup", file); code == 0 || !strings.Contains(errs, "registry.url") {
 		t.Errorf("a database without tables: %d %s", code, errs)
 	}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/sqltest"
@@ -22,24 +23,24 @@ import (
 // Without a running node, the list has only the queued and the pinned images.
 func TestCacheListNamesQueuedImagesAndZones(t *testing.T) {
 	url := "sqlite:" + filepath.Join(sqltest.MemoryDir(t), "registry.db")
-	must(t, sqltest.CreateDatabase(strings.TrimPrefix(url, "sqlite:")))
+	testkit.Must(t, sqltest.CreateDatabase(strings.TrimPrefix(url, "sqlite:")))
 	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: url})
-	must(t, err)
+	testkit.Must(t, err)
 	defer db.Close()
 	create := func(name string) string {
 		m, err := db.Create(t.Context(), image.Image{ID: uuid.NewString(), Name: &name, Status: image.Queued, Visibility: image.Private})
-		must(t, err)
+		testkit.Must(t, err)
 		return m.ID
 	}
 	waiting, both, pinned := create("debian"), create("fedora"), create("ubuntu")
-	must(t, db.QueueImage(t.Context(), waiting, 0, "west", "east"))
-	must(t, db.QueueImage(t.Context(), both, 0, "west"))
-	must(t, db.QueueImage(t.Context(), both, 0))
-	must(t, db.PinImage(t.Context(), pinned))
+	testkit.Must(t, db.QueueImage(t.Context(), waiting, 0, "west", "east"))
+	testkit.Must(t, db.QueueImage(t.Context(), both, 0, "west"))
+	testkit.Must(t, db.QueueImage(t.Context(), both, 0))
+	testkit.Must(t, db.PinImage(t.Context(), pinned))
 	idle := create("arch")
-	must(t, db.PinImage(t.Context(), idle))
+	testkit.Must(t, db.PinImage(t.Context(), idle))
 	_, err = db.UnqueueImages(t.Context(), idle)
-	must(t, err)
+	testkit.Must(t, err)
 	code, out, errs := runCommand("cache", "list", "--set", "registry.url="+url, "--set", "data_dir="+t.TempDir(), "--set", "listen.ops=127.0.0.1:1")
 	for _, want := range []string{"debian", "queued for east, west", "queued for any zone, west", "ubuntu", "queued, pinned", "arch", "not cached, pinned"} {
 		if code != 0 || !strings.Contains(out, want) {
@@ -52,7 +53,7 @@ func TestCacheListNamesQueuedImagesAndZones(t *testing.T) {
 func TestCommandsReadCachesWithClientCertificate(t *testing.T) {
 	cert, key := testenv.Certificate(t)
 	pair, err := tls.LoadX509KeyPair(cert, key)
-	must(t, err)
+	testkit.Must(t, err)
 	var hasDatabase atomic.Bool
 	n := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if hasDatabase.Load() {
@@ -65,7 +66,7 @@ func TestCommandsReadCachesWithClientCertificate(t *testing.T) {
 	n.StartTLS()
 	defer n.Close()
 	url := "sqlite:" + filepath.Join(sqltest.MemoryDir(t), "registry.db")
-	must(t, sqltest.CreateDatabase(strings.TrimPrefix(url, "sqlite:")))
+	testkit.Must(t, sqltest.CreateDatabase(strings.TrimPrefix(url, "sqlite:")))
 	sets := []string{"--set", "data_dir=" + t.TempDir(), "--set", "listen.ops=" + n.Listener.Addr().String(), "--set", "listen.ops_tls.cert=" + cert, "--set", "listen.ops_tls.key=" + key, "--set", "listen.ops_tls.client_ca=" + cert}
 	files := []string{"--cacert", cert, "--client-cert", cert, "--client-key", key}
 

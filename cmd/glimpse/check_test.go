@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // runCheck runs "serve --check" on a new data folder, and returns all of its output.
@@ -29,9 +31,9 @@ func invalidSettings(t *testing.T) map[string][]string {
 	t.Helper()
 	dir := t.TempDir()
 	text := filepath.Join(dir, "text")
-	must(t, os.WriteFile(text, []byte("x: [y\n"), 0o600))
+	testkit.Must(t, os.WriteFile(text, []byte("x: [y\n"), 0o600))
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { busy.Close() })
 	none := filepath.Join(dir, "none")
 	return map[string][]string{

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // The packages run the node as its own user, and operators run this command as root.
@@ -14,7 +16,7 @@ func TestNodeCanReadItsCertificateIfRootCreatesIt(t *testing.T) {
 	}
 	const user = 65534
 	dir, data := t.TempDir(), t.TempDir()
-	must(t, os.Chown(data, user, user))
+	testkit.Must(t, os.Chown(data, user, user))
 	if code, _, errs := runCommand("cluster", "init", "--label", "x", "--dir", dir); code != 0 {
 		t.Fatal(errs)
 	}
@@ -30,7 +32,7 @@ func TestNodeCanReadItsCertificateIfRootCreatesIt(t *testing.T) {
 	}
 	for name, mode := range map[string]os.FileMode{"node-id": 0o640, "ca.pem": 0o644, "node.pem": 0o644, "node-key.pem": 0o600} {
 		st, err := os.Stat(filepath.Join(data, name))
-		must(t, err)
+		testkit.Must(t, err)
 		if owner := st.Sys().(*syscall.Stat_t).Uid; owner != user || st.Mode() != mode {
 			t.Errorf("%s belongs to user %d and has the mode %s", name, owner, st.Mode())
 		}

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // The test types into a real bash. Each line has the Tab key after incomplete words, and its output
@@ -15,9 +17,9 @@ import (
 func TestBashCompletion(t *testing.T) {
 	dir := t.TempDir()
 	program := fmt.Sprintf("#!/bin/sh\nRUN_GLIMPSE=1 exec %s \"$@\"\n", os.Args[0])
-	must(t, os.WriteFile(filepath.Join(dir, "glimpse"), []byte(program), 0o700))
-	must(t, os.WriteFile(filepath.Join(dir, "broken.yaml"), []byte("no_such_key: 1\n"), 0o600))
-	must(t, os.WriteFile(filepath.Join(dir, "clouds.yaml"), []byte("clouds: {my-cloud: {auth_type: none}}"), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "glimpse"), []byte(program), 0o700))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "broken.yaml"), []byte("no_such_key: 1\n"), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "clouds.yaml"), []byte("clouds: {my-cloud: {auth_type: none}}"), 0o600))
 	t.Setenv("OS_CLIENT_CONFIG_FILE", "")
 	for typed, want := range map[string]string{
 		"glimpse clu\tke\t --help":                  "Usage: glimpse cluster key",

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/sqltest"
@@ -43,13 +44,13 @@ func TestCommandsNeedRecordsOfImages(t *testing.T) {
 
 func TestCheckNamesMissingStores(t *testing.T) {
 	file := filepath.Join(sqltest.MemoryDir(t), "registry.db")
-	must(t, sqltest.CreateDatabase(file))
+	testkit.Must(t, sqltest.CreateDatabase(file))
 	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: "sqlite:" + file})
-	must(t, err)
+	testkit.Must(t, err)
 	defer db.Close()
 	at := image.Location{URL: "file:///archive/x", Metadata: map[string]string{"store": "archive"}}
 	_, err = db.Create(t.Context(), image.Image{ID: uuid.NewString(), Status: image.Active, Visibility: image.Private, Locations: []image.Location{at}})
-	must(t, err)
+	testkit.Must(t, err)
 	code, out, errs := runCommand("db", "check", "--set", "registry.url=sqlite:"+file, "--set", "data_dir="+t.TempDir())
 	if code != 0 || !strings.Contains(out, "stores that are missing in this configuration: archive\n") {
 		t.Error(code, out, errs)

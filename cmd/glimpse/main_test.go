@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/alecthomas/kong"
+
+	"glimpse/bench/testkit"
 )
 
 // runCommand executes a command line.
@@ -67,7 +69,7 @@ func TestErrorsOfFlagsNameValidValues(t *testing.T) {
 func TestPropertiesAndTagsAreNotSplit(t *testing.T) {
 	var c cli
 	k, err := kong.New(&c)
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := k.Parse([]string{"push", "x", "-p", "a=b;c=d,e=f", "--property", "g=", "--tag", "h,i", "--tag", "j;k"}); err != nil {
 		t.Fatal(err)
 	}
@@ -75,12 +77,5 @@ func TestPropertiesAndTagsAreNotSplit(t *testing.T) {
 	tags, _ := a["tags"].([]string)
 	if a["a"] != "b;c=d,e=f" || a["g"] != "" || strings.Join(tags, " ") != "h,i j;k" {
 		t.Errorf("%q", a)
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

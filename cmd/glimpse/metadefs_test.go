@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // Each step loads a file into the same database and exports the result.
@@ -15,7 +17,7 @@ func TestLoadingChangesExistingNamespacesOnRequest(t *testing.T) {
 	}
 	write := func(name, text string) string {
 		file := filepath.Join(dir, name)
-		must(t, os.WriteFile(file, []byte(text), 0o600))
+		testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
 		return file
 	}
 	if code, _, errs := manage("sync"); code != 0 {
@@ -38,7 +40,7 @@ func TestLoadingChangesExistingNamespacesOnRequest(t *testing.T) {
 			t.Fatal(errs)
 		}
 		text, err := os.ReadFile(filepath.Join(folder, "OS-A.json"))
-		must(t, err)
+		testkit.Must(t, err)
 		var names []string
 		for _, name := range []string{"a", "b", "c"} {
 			if strings.Contains(string(text), `"name": "`+name+`"`) {
@@ -54,7 +56,7 @@ func TestLoadingChangesExistingNamespacesOnRequest(t *testing.T) {
 func TestInvalidFilesDoNotStopLoading(t *testing.T) {
 	dir, files := t.TempDir(), t.TempDir()
 	for name, text := range map[string]string{"a.json": `{`, "b.json": `{"namespace": "B"}`, "c.json": "{\"namespace\": \"C\",\n\n\"color\": \"red\"}", "d.txt": `{"namespace": "D"}`} {
-		must(t, os.WriteFile(filepath.Join(files, name), []byte(text), 0o600))
+		testkit.Must(t, os.WriteFile(filepath.Join(files, name), []byte(text), 0o600))
 	}
 	if code, _, errs := runCommand("db", "sync", "--set", "data_dir="+dir); code != 0 {
 		t.Fatal(errs)

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 func TestMountUsesLoginAndImageAPIOfNova(t *testing.T) {
@@ -21,8 +23,8 @@ auth_url = http://keystone:5000
 username = nova
 password = pa%ss
 `
-	must(t, os.WriteFile(file, []byte(text), 0o600))
-	must(t, useNovaLogin(file))
+	testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
+	testkit.Must(t, useNovaLogin(file))
 	for name, want := range map[string]string{"OS_AUTH_URL": "http://keystone:5000", "OS_USERNAME": "nova", "OS_PASSWORD": "pa%ss", "OS_IMAGE_ENDPOINT": "http://images:9292"} {
 		if got := os.Getenv(name); got != want {
 			t.Errorf("%s=%s, want %s", name, got, want)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/node"
 	"glimpse/registry/image"
@@ -15,7 +16,7 @@ import (
 
 func TestPolicyCheckExplainsDecision(t *testing.T) {
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "policy.yaml"), []byte("publicize_image: role:publisher\ndelete_image: role:admin or"), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "policy.yaml"), []byte("publicize_image: role:publisher\ndelete_image: role:admin or"), 0o600))
 	for line, want := range map[string]struct {
 		code int
 		text string
@@ -46,14 +47,14 @@ func TestPolicyCheckReadsImageFromDatabase(t *testing.T) {
 		t.Fatal(errs)
 	}
 	c, err := config.Load("", nil, []string{set})
-	must(t, err)
+	testkit.Must(t, err)
 	db, err := node.OpenDatabase(t.Context(), c)
-	must(t, err)
+	testkit.Must(t, err)
 	defer db.Close()
 	ids, owner := map[image.Visibility]string{}, "q"
 	for _, v := range []image.Visibility{image.Public, image.Private, image.Shared} {
 		m, err := db.Create(t.Context(), image.Image{ID: uuid.NewString(), Status: image.Queued, Visibility: v, Owner: &owner})
-		must(t, err)
+		testkit.Must(t, err)
 		ids[v] = m.ID
 	}
 	if _, err := db.AddMember(t.Context(), ids[image.Shared], "p", -1); err != nil {

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
 )
 
@@ -47,7 +48,7 @@ func TestPullToStandardOutput(t *testing.T) {
 			t.Errorf("%s: exit code %d, %d bytes of output", name, code, len(out))
 		}
 		terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
-		must(t, err)
+		testkit.Must(t, err)
 		defer terminal.Close()
 		c := pullCmd{Image: "x", File: name, Streams: 1, Nodes: 1, Stall: 1, GiveUp: 1}
 		if code := exitCode(c.Run(t.Context(), terminal)); code != 2 {
@@ -60,14 +61,14 @@ func TestPullToStandardOutput(t *testing.T) {
 func captureStderr(t *testing.T, do func()) string {
 	t.Helper()
 	f, err := os.Create(filepath.Join(t.TempDir(), "said"))
-	must(t, err)
+	testkit.Must(t, err)
 	defer f.Close()
 	was := os.Stderr
 	os.Stderr = f
 	defer func() { os.Stderr = was }()
 	do()
 	b, err := os.ReadFile(f.Name())
-	must(t, err)
+	testkit.Must(t, err)
 	return string(b)
 }
 
@@ -88,7 +89,7 @@ func TestProgressBarOnlyOnTerminal(t *testing.T) {
 func TestPullReportsFullDisk(t *testing.T) {
 	s := serveImage(t, bytes.Repeat([]byte("data"), 1000), 0)
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	defer full.Close()
 	c := pullCmd{apiFlags: apiFlags{Endpoint: s.URL, quietFlag: quietFlag{Quiet: true}}, Image: "x", File: "-", Streams: 1, Nodes: 1, Stall: 1e9, GiveUp: 1e9}
 	if err := c.Run(t.Context(), full); exitCode(err) != 1 || !strings.Contains(err.Error(), "no space left on device") {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	"golang.org/x/sys/unix"
 )
@@ -49,8 +50,8 @@ func startPrinter(t *testing.T, attr *syscall.SysProcAttr, files ...*os.File) (c
 	cmd = exec.Command(os.Args[0])
 	cmd.Env, cmd.SysProcAttr, cmd.ExtraFiles = append(os.Environ(), "PRINT_SIGNALS=1"), attr, files
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testkit.Must(t, err)
+	testkit.Must(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	lines := bufio.NewReader(out)
 	next = func(want string) {
@@ -86,10 +87,10 @@ func TestNodeStopsWhenTerminalIsClosed(t *testing.T) {
 	}
 	defer terminal.Close()
 	number, err := unix.IoctlGetInt(int(terminal.Fd()), unix.TIOCGPTN)
-	must(t, err)
-	must(t, unix.IoctlSetPointerInt(int(terminal.Fd()), unix.TIOCSPTLCK, 0))
+	testkit.Must(t, err)
+	testkit.Must(t, unix.IoctlSetPointerInt(int(terminal.Fd()), unix.TIOCSPTLCK, 0))
 	end, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	cmd, next := startPrinter(t, &syscall.SysProcAttr{Setsid: true, Setctty: true, Ctty: 3}, end)
 	end.Close()
 	_ = cmd.Process.Signal(syscall.SIGHUP)

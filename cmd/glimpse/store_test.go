@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // Operators run the commands as root, and the node of the packages runs as its own user.
@@ -16,9 +18,9 @@ func TestFilesOfCommandsBelongToNode(t *testing.T) {
 	}
 	const user = 65534
 	data, err := os.MkdirTemp("", "glimpse-owner-") // other users can't enter t.TempDir
-	must(t, err)
+	testkit.Must(t, err)
 	defer os.RemoveAll(data)
-	must(t, os.Chown(data, user, user))
+	testkit.Must(t, os.Chown(data, user, user))
 	for _, args := range [][]string{{"db", "sync"}, {"store", "check"}} {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], append(args, "--set", "data_dir="+data)...)
 		cmd.Env = append(os.Environ(), "RUN_GLIMPSE=1")

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 func TestSupportArchiveHasOneFolder(t *testing.T) {
@@ -27,17 +29,17 @@ func TestSupportArchiveHasOneFolder(t *testing.T) {
 		t.Fatal(errs)
 	}
 	f, err := os.Open(archive)
-	must(t, err)
+	testkit.Must(t, err)
 	defer f.Close()
 	zip, err := gzip.NewReader(f)
-	must(t, err)
+	testkit.Must(t, err)
 	files := tar.NewReader(zip)
 	for count := 0; ; count++ {
 		h, err := files.Next()
 		if errors.Is(err, io.EOF) && count == 1 {
 			return
 		}
-		must(t, err)
+		testkit.Must(t, err)
 		if !strings.HasPrefix(h.Name, "glimpse-support-") {
 			t.Errorf("the archive contains %s", h.Name)
 		}

@@ -7,13 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 )
 
 func TestSystemdLearnsHowLongTheStopMayTake(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "notify")
 	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
-	must(t, err)
+	testkit.Must(t, err)
 	defer socket.Close()
 	t.Setenv("NOTIFY_SOCKET", path)
 	notifyStop(t.Context(), config.Limits{ShutdownDelay: time.Second, ShutdownGrace: time.Minute})

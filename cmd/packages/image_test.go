@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // imageConfig contains the parts of a container's configuration that the test uses.
@@ -38,7 +39,7 @@ func unpackImage(t *testing.T, archive, dir string) (config imageConfig) {
 	t.Helper()
 	files := map[string][]byte{}
 	f, err := os.Open(archive)
-	must(t, err)
+	testkit.Must(t, err)
 	defer f.Close()
 	readTar(t, f, func(h *tar.Header, r io.Reader) {
 		if files[h.Name], err = io.ReadAll(r); err != nil {
@@ -62,7 +63,7 @@ func unpackImage(t *testing.T, archive, dir string) (config imageConfig) {
 	decode(blob(manifest.Config), &config)
 	for _, l := range manifest.Layers {
 		z, err := gzip.NewReader(bytes.NewReader(files[blob(l)]))
-		must(t, err)
+		testkit.Must(t, err)
 		readTar(t, z, func(h *tar.Header, r io.Reader) {
 			path := filepath.Join(dir, h.Name)
 			if h.Typeflag == tar.TypeDir {
@@ -89,7 +90,7 @@ func readTar(t *testing.T, r io.Reader, use func(*tar.Header, io.Reader)) {
 		if errors.Is(err, io.EOF) {
 			return
 		}
-		must(t, err)
+		testkit.Must(t, err)
 		use(h, tr)
 	}
 }
@@ -103,9 +104,9 @@ func TestContainerImageServesAsNormalUser(t *testing.T) {
 		t.Fatal(archives, err)
 	}
 	root, err := os.MkdirTemp("", "glimpse-container-")
-	must(t, err)
+	testkit.Must(t, err)
 	defer os.RemoveAll(root)
-	must(t, os.Chmod(root, 0o755))
+	testkit.Must(t, os.Chmod(root, 0o755))
 	c := unpackImage(t, archives[0], root).Config
 	if c.User != "42415:42415" || c.Labels["org.opencontainers.image.version"] != version {
 		t.Errorf("%+v", c)
@@ -113,14 +114,14 @@ func TestContainerImageServesAsNormalUser(t *testing.T) {
 	var env []string
 	for _, name := range []string{"API", "OPS"} {
 		port, err := testenv.FreePort()
-		must(t, err)
+		testkit.Must(t, err)
 		env = append(env, fmt.Sprintf("GLIMPSE_LISTEN_%s=127.0.0.1:%d", name, port))
 	}
 	start := func(log *bytes.Buffer, args ...string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
 		cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = c.WorkingDir, slices.Concat(c.Env, env, []string{"TZ=Asia/Tokyo"}), log, log
 		cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: 42415, Gid: 42415}}
-		must(t, cmd.Start())
+		testkit.Must(t, cmd.Start())
 		return cmd
 	}
 	var log, checkLog bytes.Buffer
@@ -136,7 +137,7 @@ func TestContainerImageServesAsNormalUser(t *testing.T) {
 			t.Fatalf("not healthy: %s\n%s", checkLog.String(), log.String())
 		}
 	}
-	must(t, server.Process.Signal(syscall.SIGTERM))
+	testkit.Must(t, server.Process.Signal(syscall.SIGTERM))
 	if err := server.Wait(); err != nil {
 		t.Errorf("%v\n%s", err, log.String())
 	}
@@ -149,12 +150,5 @@ func TestContainerImageServesAsNormalUser(t *testing.T) {
 	roots, err := os.ReadFile(filepath.Join(root, "etc/ssl/certs/ca-certificates.crt"))
 	if err != nil || bytes.Count(roots, []byte("BEGIN CERTIFICATE")) < 100 {
 		t.Errorf("%d bytes of CA certificates, %v", len(roots), err)
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

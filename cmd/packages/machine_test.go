@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // machine is a small Debian in a folder, with the real dpkg and, after boot, the real systemd.
@@ -32,12 +33,12 @@ func newMachine(t *testing.T, debian ...string) *machine {
 	testenv.Need(t, "dpkg", "apt-cache")
 	files := buildPackages(t)
 	root, err := os.MkdirTemp("", "glimpse-machine-")
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(root) })
 	if out, err := exec.CommandContext(t.Context(), "testdata/copy-debian", append([]string{root}, debian...)...).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	must(t, os.CopyFS(filepath.Join(root, "packages"), os.DirFS(files)))
+	testkit.Must(t, os.CopyFS(filepath.Join(root, "packages"), os.DirFS(files)))
 	return &machine{root: root}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 const (
@@ -76,7 +77,7 @@ func testUpgradeWaitsForRunningTransfers(t *testing.T, m *machine) {
 	defer data.Close() // ends the transfer if the test fails
 	sender := m.command(t.Context(), upload+id+"/file")
 	sender.Stdin = body
-	must(t, sender.Start())
+	testkit.Must(t, sender.Start())
 	if _, err := io.WriteString(data, "first half, "); err != nil {
 		t.Fatal(err)
 	}

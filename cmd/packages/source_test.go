@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // TestVersionsSortInOrderOfCommits makes a release, continues without a new number, and then sets one. apt and dnf
@@ -15,7 +16,7 @@ import (
 func TestVersionsSortInOrderOfCommits(t *testing.T) {
 	testenv.Need(t, "rpm")
 	script, err := filepath.Abs("source")
-	must(t, err)
+	testkit.Must(t, err)
 	dir := t.TempDir()
 	run := func(env, command string) string {
 		t.Helper()

@@ -17,6 +17,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/origin/origintest"
 	"glimpse/registry"
@@ -63,7 +64,7 @@ func TestDamagedObjectIsReplaced(t *testing.T) {
 				b.reap(1)
 				b.checkLocations(m, data, 2)
 				_, err := b.RunOnce(t.Context()) // adds the new locations
-				must(t, err)
+				testkit.Must(t, err)
 				b.run(2, 0)
 			})
 		})
@@ -79,7 +80,7 @@ func TestDamagedRawDiskIsReplaced(t *testing.T) {
 		m := origintest.AddGlanceImage(t, b.reg, b.main, file, func(m *image.Image) { m.DiskFormat, m.ContainerFormat = new("qcow2"), new("bare") })
 		m = origintest.AddLocation(t, b.reg, m, "second", b.second, file)
 		m, err := b.operations.Convert(t.Context(), m, nil)
-		must(t, err)
+		testkit.Must(t, err)
 		b.run(0, 0)
 		b.run(2, 0)
 		b.main.Damage(path.Base(m.Locations[0].URL.Reveal()), flip(disk, 70))
@@ -95,7 +96,7 @@ func TestDamagedRawDiskIsReplaced(t *testing.T) {
 func TestLostObjectIsStoredAgainBesideItsLocation(t *testing.T) {
 	for name, lose := range map[string]func(*bench, image.Image){
 		"missing": func(b *bench, m image.Image) {
-			must(b.t, b.main.Delete(b.t.Context(), backends.NewLocator(m.Locations[0].URL.Reveal())))
+			testkit.Must(b.t, b.main.Delete(b.t.Context(), backends.NewLocator(m.Locations[0].URL.Reveal())))
 		},
 		"overwritten": func(b *bench, m image.Image) { b.main.Replace(m.ID, flip(data, 70)) },
 	} {
@@ -141,7 +142,7 @@ func TestWrongServerChangesNoImage(t *testing.T) {
 				}
 				for range 15 {
 					_, err := wrong.RunOnce(t.Context())
-					must(t, err)
+					testkit.Must(t, err)
 					right.reapAll()
 					time.Sleep(24 * time.Hour)
 				}
@@ -174,7 +175,7 @@ func TestManifestOfAnotherImageDamagesNothing(t *testing.T) {
 		t.Fatal(ok, err)
 	}
 	c.LocationID = n.Locations[0].ID
-	must(t, b.reg.SaveContent(t.Context(), c, nil))
+	testkit.Must(t, b.reg.SaveContent(t.Context(), c, nil))
 	b.run(2, 0)
 	b.checkLocations(n, other, 1)
 	if got, _, err := b.reg.VerifiedContent(t.Context(), c.LocationID); err != nil || got.Key == c.Key || b.Count(Repaired) != 0 {
@@ -245,7 +246,7 @@ func TestMissingObjectIsReportedAndNotMarked(t *testing.T) {
 	b := newBench(t, nil)
 	m := b.add(data)
 	b.run(1, 0)
-	must(t, b.main.Delete(t.Context(), backends.NewLocator(m.Locations[0].URL.Reveal())))
+	testkit.Must(t, b.main.Delete(t.Context(), backends.NewLocator(m.Locations[0].URL.Reveal())))
 	b.run(0, 1)
 	if b.Damaged() != 1 || b.errors() != 1 || !strings.Contains(b.log.String(), "is missing in its store") {
 		t.Errorf("%d damaged, the log:\n%s", b.Damaged(), b.log.String())
@@ -295,7 +296,7 @@ func TestForeignDataIsOnlyMarked(t *testing.T) {
 					m.Locations[0].URL = image.Secret("mem://m/" + key)
 					return nil
 				})
-				must(t, err)
+				testkit.Must(t, err)
 			}
 			m = origintest.AddLocation(t, b.reg, m, "second", b.second, data)
 			b.run(2, 0)
@@ -378,7 +379,7 @@ func TestWrongCopiesAreNotUsed(t *testing.T) {
 	m = origintest.AddLocation(t, b.reg, m, "second", b.second, data)
 	b.run(2, 0)
 	r, err := b.source.ResolveLocation(t.Context(), m, m.Locations[0])
-	must(t, err)
+	testkit.Must(t, err)
 	b.cache.AddChunk(r.Object.Key, 1, flip(data[64:128], 3))
 	b.main.Damage(m.ID, flip(data, 70))
 	b.second.Damage(m.ID, flip(data, 71))
@@ -543,7 +544,7 @@ func TestDamageThatAClientReadsIsRepairedAtOnce(t *testing.T) {
 	b.main.Damage(m.ID, flip(data, 70))
 	b.run(0, 0)
 	r, err := b.source.ResolveLocation(t.Context(), m, m.Locations[0])
-	must(t, err)
+	testkit.Must(t, err)
 	for range 3 {
 		b.ReportWrongChunk(r.Object)
 	}
@@ -567,7 +568,7 @@ func TestMissingObjectThatAClientReadsIsStoredAgainAtOnce(t *testing.T) {
 	read := func(m image.Image) {
 		t.Helper()
 		r, err := b.source.ResolveLocation(t.Context(), m, m.Locations[0])
-		must(t, err)
+		testkit.Must(t, err)
 		got, err := origintest.ReadObject(t.Context(), b.source, r.Object, 0, r.Object.Size)
 		if err != nil || !bytes.Equal(got, data) {
 			t.Fatalf("%d bytes, %v", len(got), err)
@@ -579,7 +580,7 @@ func TestMissingObjectThatAClientReadsIsStoredAgainAtOnce(t *testing.T) {
 		t.Error("an unavailable store starts an audit")
 	}
 	flaky.OpenErr = nil
-	must(t, b.main.Delete(t.Context(), backends.NewLocator(missing.Locations[0].URL.Reveal())))
+	testkit.Must(t, b.main.Delete(t.Context(), backends.NewLocator(missing.Locations[0].URL.Reveal())))
 	read(missing)
 	if len(b.Due()) != 1 {
 		t.Fatal("the missing object starts no audit")

@@ -12,6 +12,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/hashing"
 	"glimpse/proxy/operations"
@@ -28,13 +29,6 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // geometry is small, so that a few hundred bytes are several chunks.
 var geometry = chunk.Geometry{ChunkSize: 64, ChunksPerExtent: 2}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // peers is the cache of all nodes. It has only the chunks that a test adds.
 type peers struct{ origintest.Cache }
@@ -86,7 +80,7 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	b.reg = c.Registry
 	var err error
 	c.Config.Stores, err = origin.NewStores(c.Stores, "main", false)
-	must(t, err)
+	testkit.Must(t, err)
 	b.source = origin.New(origin.Config{Registry: b.reg, Images: b.reg, Stores: c.Config.Stores, Clustered: c.Clustered, NodeID: c.NodeID, Secret: []byte("secret"), Share: "verified", Geometry: geometry, OnMissing: func(imageID string, locationID int64) {
 		b.ReportMissing(imageID, locationID)
 	}})
@@ -97,11 +91,11 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	b.operations, err = operations.New(operations.Config{
 		Registry: b.reg, Origin: b.source, Stores: c.Config.Stores, Hashing: c.Hashing, HashLimit: c.HashLimit, Geometry: geometry, Limits: image.DefaultLimits(), HashAlgo: "sha512", NodeID: c.NodeID,
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	c.Config.Registry, c.Origin, c.Operations = b.reg, b.source, b.operations
 	b.Auditor = New(c.Config)
 	t.Cleanup(func() {
-		must(t, errors.Join(c.Hashing.Close(context.Background()), b.source.Close(context.Background())))
+		testkit.Must(t, errors.Join(c.Hashing.Close(context.Background()), b.source.Close(context.Background())))
 	})
 	return b
 }
@@ -128,7 +122,7 @@ func (b *bench) run(correct, damaged int) {
 func (b *bench) record(m image.Image) image.Image {
 	b.t.Helper()
 	m, err := b.reg.Get(b.t.Context(), m.ID)
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	return m
 }
 
@@ -159,7 +153,7 @@ func (b *bench) checkLocations(m image.Image, data []byte, n int) {
 func (b *bench) cacheChunks(m image.Image, indexes ...int) {
 	b.t.Helper()
 	r, err := b.source.ResolveForAudit(b.t.Context(), m, m.Locations[0])
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	for _, i := range indexes {
 		b.cache.AddChunk(r.Object.Key, i, data[i*64:min(len(data), (i+1)*64)])
 	}
@@ -185,7 +179,7 @@ func (b *bench) reapAll() {
 			s.PassDays()
 		}
 	}
-	must(b.t, b.main.Pending(b.t.Context(), func(backends.Locator, time.Time) error { return errors.New("an unfinished object is left") }))
+	testkit.Must(b.t, b.main.Pending(b.t.Context(), func(backends.Locator, time.Time) error { return errors.New("an unfinished object is left") }))
 }
 
 // flip returns data with wrong bytes at some offsets.

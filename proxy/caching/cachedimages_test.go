@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -78,7 +79,7 @@ func (c *testCluster) add(id string) (*Service, *fakeCache) {
 		Registry: c.registry, Cache: cache, Geometry: chunk.Geometry{ChunkSize: 10, ChunksPerExtent: 2}, NodeID: id, NodeName: "name of " + id,
 		Peers: peers{c.nodes, id}, API: func() string { return id + ":9292" },
 	})
-	must(c.t, s.Start(c.t.Context()))
+	testkit.Must(c.t, s.Start(c.t.Context()))
 	c.nodes[id] = s.Answer
 	return s, cache
 }
@@ -86,21 +87,14 @@ func (c *testCluster) add(id string) (*Service, *fakeCache) {
 func (c *testCluster) newImage() string {
 	c.t.Helper()
 	m, err := c.registry.Create(c.t.Context(), image.Image{ID: uuid.NewString(), Status: image.Queued, Visibility: image.Private})
-	must(c.t, err)
+	testkit.Must(c.t, err)
 	return m.ID
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func cachedIDs(t *testing.T, s *Service) (ids []string) {
 	t.Helper()
 	all, err := s.CachedImages(t.Context(), "")
-	must(t, err)
+	testkit.Must(t, err)
 	for _, m := range all {
 		ids = append(ids, m.ID)
 	}
@@ -124,7 +118,7 @@ func TestNodesHaveImageTogether(t *testing.T) {
 		s.CountRead("k")
 		s.CountRead("k")
 		all, err := s.CachedImages(t.Context(), id)
-		must(t, err)
+		testkit.Must(t, err)
 		if len(all) != 1 || all[0].ID != id || all[0].Size != 55 || !slices.Equal(all[0].Names, []string{"name of 1", "name of 2"}) || !slices.Equal(all[0].Nodes, []string{"1:9292", "2:9292"}) {
 			t.Fatalf("%+v", all)
 		}
@@ -145,19 +139,19 @@ func TestRemovedImagesAreMissingAtOnce(t *testing.T) {
 	id, other := c.newImage(), c.newImage()
 	object := chunk.Object{Key: "k", Size: 5, Ref: id + "/1"}
 	cache.objects[object], cache.objects[chunk.Object{Key: "l", Size: 5, Ref: other + "/1"}] = []int{0}, []int{0}
-	must(t, c.registry.RemoveCachedImages(t.Context(), id))
+	testkit.Must(t, c.registry.RemoveCachedImages(t.Context(), id))
 	for _, s := range []*Service{n1, n2} {
 		if ids := cachedIDs(t, s); !slices.Equal(ids, []string{other}) {
 			t.Errorf("after the removal of %s: %v", id, ids)
 		}
 	}
 	_, err := n2.applyRemovals(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	cache.objects[object] = []int{0} // a client has read it again
 	if ids := cachedIDs(t, n1); len(ids) != 2 {
 		t.Errorf("after node 2 has carried out the removal: %v", ids)
 	}
-	must(t, c.registry.RemoveCachedImages(t.Context(), ""))
+	testkit.Must(t, c.registry.RemoveCachedImages(t.Context(), ""))
 	if ids := cachedIDs(t, n1); len(ids) > 0 {
 		t.Errorf("after the removal of all images: %v", ids)
 	}
@@ -179,12 +173,12 @@ func TestDataOfDeletedImagesIsRemoved(t *testing.T) {
 		}
 	}
 	_, err := n2.applyRemovals(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	if len(cache.objects) != 1 {
 		t.Errorf("cached: %v", cache.objects)
 	}
 	_, err = c.registry.Update(t.Context(), id, func(m *image.Image) error { m.Status = image.Deleted; return nil })
-	must(t, err)
+	testkit.Must(t, err)
 	n2.reports.lastPurge = time.Time{}
 	if r, err := n2.report(t.Context()); err != nil || r.Done != 1 || len(cache.objects) > 0 {
 		t.Errorf("%+v, %v; cached: %v", r, err, cache.objects)
@@ -200,7 +194,7 @@ func TestEmptyDeletedImageIsForgotten(t *testing.T) {
 	}
 	s.reports.lastPurge = time.Time{}
 	_, err := s.report(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	if n, err := s.CountUnused(t.Context(), 0); err != nil || n != 0 {
 		t.Errorf("%d unused images, %v", n, err)
 	}
@@ -255,14 +249,14 @@ func TestRemovalIsReportedAfterOutage(t *testing.T) {
 	c.registry = db
 	s, _ := c.add("1")
 	run := func() error { _, err := s.report(t.Context()); return err }
-	must(t, run())
-	must(t, c.registry.RemoveCachedImages(t.Context(), "image"))
+	testkit.Must(t, run())
+	testkit.Must(t, c.registry.RemoveCachedImages(t.Context(), "image"))
 	db.refuse = true
 	if run() == nil {
 		t.Error("a lost report is no error")
 	}
 	db.refuse = false
-	must(t, run())
+	testkit.Must(t, run())
 	if db.removals != s.removals.Load() || db.removals == 0 {
 		t.Errorf("the last report has the removal %d, not %d", db.removals, s.removals.Load())
 	}
@@ -315,9 +309,9 @@ func TestRemovalBetweenPagesHidesImage(t *testing.T) {
 	answers, answer := 0, c.nodes["2"]
 	c.nodes["2"] = func(ctx context.Context, question []byte) ([]byte, error) {
 		if answers++; answers == 2 {
-			must(t, c.registry.RemoveCachedImages(ctx, id))
+			testkit.Must(t, c.registry.RemoveCachedImages(ctx, id))
 			_, err := n2.applyRemovals(ctx)
-			must(t, err)
+			testkit.Must(t, err)
 		}
 		return answer(ctx, question)
 	}

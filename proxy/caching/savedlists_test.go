@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry"
 	"glimpse/registry/pause"
@@ -18,14 +19,14 @@ func report(t *testing.T, nodes ...*Service) {
 	for _, s := range nodes {
 		s.reports.last = time.Time{}
 		_, err := s.report(t.Context())
-		must(t, err)
+		testkit.Must(t, err)
 	}
 }
 
 func (c *testCluster) savedObjects(node string) int {
 	c.t.Helper()
 	list, err := c.registry.LoadCacheList(c.t.Context(), node, nil)
-	must(c.t, err)
+	testkit.Must(c.t, err)
 	return len(list)
 }
 
@@ -47,9 +48,9 @@ func TestNodesWithoutClusterListEachOther(t *testing.T) {
 			t.Errorf("node %s lists %v", s.cfg.NodeID, ids)
 		}
 	}
-	must(t, c.registry.RemoveCachedImages(t.Context(), id))
+	testkit.Must(t, c.registry.RemoveCachedImages(t.Context(), id))
 	_, err := n1.applyRemovals(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	cache1.objects[object] = []int{0, 1}
 	if ids := cachedIDs(t, n1); len(ids) > 0 {
 		t.Errorf("a part that node 2 must remove counts: %v", ids)
@@ -104,7 +105,7 @@ func TestImageLeavesQueueWhenNodesWithoutClusterListIt(t *testing.T) {
 			defer pause.Every(t.Context(), defaultInterval, func(ctx context.Context) { _, _ = s.report(ctx) })()
 		}
 		time.Sleep(time.Second)
-		must(t, n1.waitUntilListed(t.Context(), registry.Job{ImageID: id}))
+		testkit.Must(t, n1.waitUntilListed(t.Context(), registry.Job{ImageID: id}))
 		if ids := cachedIDs(t, n2); len(ids) != 1 {
 			t.Error("the image is neither queued nor cached for the other node")
 		}
@@ -121,7 +122,7 @@ func (r lostAnswers) SaveCacheList(ctx context.Context, node string, changed []r
 func TestSavedListIsCorrectAfterOutage(t *testing.T) {
 	c := newTestCluster(t)
 	s, cache := c.add("1")
-	must(t, c.registry.RequestCacheLists(t.Context(), time.Hour))
+	testkit.Must(t, c.registry.RequestCacheLists(t.Context(), time.Hour))
 	cache.objects[chunk.Object{Key: "k", Size: 5, Ref: "image/1"}] = []int{0}
 	s.cfg.Registry = lostAnswers{c.registry}
 	if _, err := s.report(t.Context()); err == nil || c.savedObjects("1") != 1 {

@@ -13,6 +13,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -25,13 +26,6 @@ import (
 
 const token = "0123456789abcdef0123456789abcdef"
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 type harness struct {
 	t     *testing.T
 	db    *sqlstore.DB
@@ -42,13 +36,13 @@ type harness struct {
 func newHarness(t *testing.T) *harness {
 	t.Helper()
 	path := filepath.Join(sqltest.MemoryDir(t), "registry.db")
-	must(t, sqltest.CreateDatabase(path))
+	testkit.Must(t, sqltest.CreateDatabase(path))
 	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: "sqlite:" + path})
-	must(t, err)
-	t.Cleanup(func() { must(t, db.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, db.Close()) })
 	store := mem.New("m")
 	stores, err := origin.NewStores([]origin.Store{{ID: "main", Schemes: []string{"mem"}, Backend: store}}, "main", false)
-	must(t, err)
+	testkit.Must(t, err)
 	return &harness{t, db, store, Checker{
 		Registry: db, Stores: stores, NodeID: "n1", IsElsewhere: func(context.Context, image.Location) (bool, error) { return false, nil },
 		CountUnusedCached: func(context.Context, time.Duration) (int, error) { return 0, nil },
@@ -60,22 +54,22 @@ func (h *harness) upload(suffix string) (id string, at backends.Locator, complet
 	h.t.Helper()
 	disk := "raw"
 	m, err := h.db.Create(h.t.Context(), image.Image{ID: uuid.NewString(), Status: image.Queued, Visibility: image.Private, DiskFormat: &disk, ContainerFormat: &disk})
-	must(h.t, err)
+	testkit.Must(h.t, err)
 	up, err := h.db.BeginUpload(h.t.Context(), m.ID, "main", "n1")
-	must(h.t, err)
+	testkit.Must(h.t, err)
 	at = backendtest.PutObject(h.t, h.store, m.ID+suffix, []byte("x"), 1)
-	must(h.t, h.db.SaveLocator(h.t.Context(), up.Token, image.Secret(at.Reveal())))
+	testkit.Must(h.t, h.db.SaveLocator(h.t.Context(), up.Token, image.Secret(at.Reveal())))
 	return m.ID, at, func() {
 		h.t.Helper()
 		_, err := h.db.CompleteUpload(h.t.Context(), up.Token, registry.Activation{Size: 1, HashAlgo: "sha512", HashValue: "h", URL: image.Secret(at.Reveal()), Metadata: map[string]string{"store": "main"}, Key: m.ID})
-		must(h.t, err)
+		testkit.Must(h.t, err)
 	}
 }
 
 func (h *harness) update(id string, fn func(*image.Image)) {
 	h.t.Helper()
 	_, err := h.db.Update(h.t.Context(), id, func(m *image.Image) error { fn(m); return nil })
-	must(h.t, err)
+	testkit.Must(h.t, err)
 }
 
 // check returns the problems in alphabetical order.
@@ -84,7 +78,7 @@ func (h *harness) check() (Result, []string) {
 	var found []string
 	h.Found = func(p Problem) { found = append(found, strings.Join([]string{p.What, p.Where, p.ImageID}, ", ")) }
 	r, err := h.Run(h.t.Context())
-	must(h.t, err)
+	testkit.Must(h.t, err)
 	slices.Sort(found)
 	return r, found
 }
@@ -100,7 +94,7 @@ func TestCheckReportsOnlyUnusedObjectsOfGlimpse(t *testing.T) {
 	complete()
 	missing, at, complete := h.upload("-" + token)
 	complete()
-	must(t, h.store.Delete(t.Context(), at))
+	testkit.Must(t, h.store.Delete(t.Context(), at))
 	h.upload("") // it still runs
 	waiting, _, complete := h.upload("")
 	complete()
@@ -110,8 +104,8 @@ func TestCheckReportsOnlyUnusedObjectsOfGlimpse(t *testing.T) {
 	complete()
 	h.update(id, deleted)
 	ups, err := h.db.ObjectOwners(t.Context(), []string{id})
-	must(t, err)
-	must(t, h.db.AbortUpload(t.Context(), ups.Uploads[0].Token, true))
+	testkit.Must(t, err)
+	testkit.Must(t, h.db.AbortUpload(t.Context(), ups.Uploads[0].Token, true))
 	problem := "no image uses an object, main, " + id
 	// Another image uses the object of a deleted one.
 	id, at, complete = h.upload("")
@@ -123,8 +117,8 @@ func TestCheckReportsOnlyUnusedObjectsOfGlimpse(t *testing.T) {
 	})
 	h.update(id, deleted)
 	ups, err = h.db.ObjectOwners(t.Context(), []string{id})
-	must(t, err)
-	must(t, h.db.AbortUpload(t.Context(), ups.Uploads[0].Token, true))
+	testkit.Must(t, err)
+	testkit.Must(t, h.db.AbortUpload(t.Context(), ups.Uploads[0].Token, true))
 
 	// Other services use the store.
 	foreign := []backends.Locator{backendtest.PutObject(t, h.store, uuid.NewString(), []byte("x"), 1), backendtest.PutObject(t, h.store, "notes", []byte("x"), 1)}
@@ -148,7 +142,7 @@ func TestCheckReportsOnlyUnusedObjectsOfGlimpse(t *testing.T) {
 	}
 	reaper := registry.Reaper{Uploads: h.db, Deleter: h, Log: slog.New(slog.DiscardHandler)}
 	_, err = reaper.RunOnce(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	if exists(unused) {
 		t.Error("the unused object still exists")
 	}
@@ -170,8 +164,8 @@ func TestUncertainObjectsAreNotDeleted(t *testing.T) {
 	abort := func(id string) {
 		t.Helper()
 		ups, err := h.db.ObjectOwners(t.Context(), []string{id})
-		must(t, err)
-		must(t, h.db.AbortUpload(t.Context(), ups.Uploads[0].Token, true))
+		testkit.Must(t, err)
+		testkit.Must(t, h.db.AbortUpload(t.Context(), ups.Uploads[0].Token, true))
 	}
 	// After a failed upload to Glimpse, a Glance receives the data. It uses the id as the key.
 	uploading, inGlance, _ := h.upload("")
@@ -193,7 +187,7 @@ func TestUncertainObjectsAreNotDeleted(t *testing.T) {
 	}
 	reaper := registry.Reaper{Uploads: h.db, Deleter: h, Log: slog.New(slog.DiscardHandler)}
 	_, err := reaper.RunOnce(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	for what, at := range map[string]backends.Locator{"an upload to Glance": inGlance, "the first object of another cluster": inCluster, "a further object of another cluster": second} {
 		if _, err := h.store.Stat(t.Context(), at); err != nil {
 			t.Errorf("%s: %v", what, err)
@@ -213,14 +207,14 @@ func TestCheckRecommendsNoDeletionWhileThereIsAnotherCopy(t *testing.T) {
 	actions := func() (all []string) {
 		h.Found = func(p Problem) { all = append(all, p.Action) }
 		_, err := h.Run(t.Context())
-		must(t, err)
+		testkit.Must(t, err)
 		return all
 	}
-	must(t, h.store.Delete(t.Context(), first))
+	testkit.Must(t, h.store.Delete(t.Context(), first))
 	if got := actions(); len(got) != 1 || strings.Contains(got[0], "delete") {
 		t.Errorf("with another copy: %q", got)
 	}
-	must(t, h.store.Delete(t.Context(), second))
+	testkit.Must(t, h.store.Delete(t.Context(), second))
 	if got := actions(); len(got) != 2 || !strings.Contains(got[0], "delete the image") || got[0] != got[1] {
 		t.Errorf("without a copy: %q", got)
 	}
@@ -230,7 +224,7 @@ func TestCheckReportsKnownDamageOnce(t *testing.T) {
 	h := newHarness(t)
 	id, at, complete := h.upload("")
 	complete()
-	must(t, h.db.ScheduleAudits(t.Context(), time.Hour))
+	testkit.Must(t, h.db.ScheduleAudits(t.Context(), time.Hour))
 	due, err := h.db.DueAudits(t.Context(), "", 0, registry.LocationAudit{}, 2)
 	if err != nil || len(due) != 1 {
 		t.Fatalf("%v, %v", due, err)
@@ -241,11 +235,11 @@ func TestCheckReportsKnownDamageOnce(t *testing.T) {
 	if ok, err := h.db.ClaimAudit(t.Context(), due[0], "token", time.Minute); err != nil || !ok {
 		t.Fatal(ok, err)
 	}
-	must(t, h.db.FinishAudit(t.Context(), due[0].LocationID, "token", true))
+	testkit.Must(t, h.db.FinishAudit(t.Context(), due[0].LocationID, "token", true))
 	if _, found := h.check(); !slices.Equal(found, []string{"the data of an image is damaged, main, " + id}) {
 		t.Errorf("after an audit: %q", found)
 	}
-	must(t, h.store.Delete(t.Context(), at))
+	testkit.Must(t, h.store.Delete(t.Context(), at))
 	if _, found := h.check(); !slices.Equal(found, []string{"the data of an image is missing, main, " + id}) {
 		t.Errorf("after the loss of the object: %q", found)
 	}
@@ -263,7 +257,7 @@ func (h *harness) DeleteLocator(ctx context.Context, _ string, at image.Secret) 
 func TestCheckReportsRowsAndCachedDataOfMissingImages(t *testing.T) {
 	h := newHarness(t)
 	_, err := h.db.AddHashJob(t.Context(), "gone", time.Hour)
-	must(t, err)
+	testkit.Must(t, err)
 	h.CountUnusedCached = func(context.Context, time.Duration) (int, error) { return 2, nil }
 	want := []string{"cached data of 2 deleted images, cache, ", "rows of 1 deleted images, locations or uploads, glimpse_hashing, "}
 	if _, found := h.check(); !slices.Equal(found, want) {
@@ -282,10 +276,10 @@ func TestUnavailableStoreIsNoProblemOfItsImages(t *testing.T) {
 	h := newHarness(t)
 	_, at, complete := h.upload("")
 	complete()
-	must(t, h.store.Delete(t.Context(), at))
+	testkit.Must(t, h.store.Delete(t.Context(), at))
 	var err error
 	h.Stores, err = origin.NewStores([]origin.Store{{ID: "main", Schemes: []string{"mem"}, Backend: brokenList{h.store}}}, "main", false)
-	must(t, err)
+	testkit.Must(t, err)
 	h.Found = func(p Problem) { t.Errorf("%+v", p) }
 	if r, err := h.Run(t.Context()); !errors.Is(err, backends.ErrUnavailable) || r != (Result{Skipped: 1}) {
 		t.Errorf("%+v %v", r, err)

@@ -13,6 +13,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/origin"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
@@ -38,9 +39,9 @@ func (s manyObjects) List(_ context.Context, fn func(string, backends.Locator) e
 func TestCheckOfMillionImagesNeedsLittleMemory(t *testing.T) {
 	const images = 1_000_000
 	path := filepath.Join(sqltest.MemoryDir(t), "registry.db")
-	must(t, sqltest.CreateDatabase(path))
+	testkit.Must(t, sqltest.CreateDatabase(path))
 	raw, err := sql.Open("sqlite", path+"?_pragma=synchronous(0)")
-	must(t, err)
+	testkit.Must(t, err)
 	defer raw.Close()
 	const numbers = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?), m AS (SELECT i, printf('%08x-0000-4000-8000-000000000000', i) AS id FROM n) "
 	for _, query := range []string{
@@ -51,13 +52,13 @@ func TestCheckOfMillionImagesNeedsLittleMemory(t *testing.T) {
 		"INSERT INTO glimpse_manifest (content_key, segment, data) " + numbers + "SELECT id, 0, '' FROM m",
 	} {
 		_, err := raw.ExecContext(t.Context(), query, images)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: "sqlite:" + path})
-	must(t, err)
+	testkit.Must(t, err)
 	defer db.Close()
 	stores, err := origin.NewStores([]origin.Store{{ID: "main", Schemes: []string{"mem"}, Backend: manyObjects{mem.New("m"), images}}}, "main", false)
-	must(t, err)
+	testkit.Must(t, err)
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
@@ -67,7 +68,7 @@ func TestCheckOfMillionImagesNeedsLittleMemory(t *testing.T) {
 	}
 	begun := time.Now()
 	r, err := c.Run(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	if r.Locations != images {
 		t.Errorf("%+v", r)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry/image"
 )
@@ -31,7 +32,7 @@ func TestCachedImageWithRightHashGetsManifest(t *testing.T) {
 				data := backendtest.MakeData(300)
 				m := b.foreign(data, func(m *image.Image) { change(m, data) })
 				d, err := b.source.FindCopies(t.Context(), m)
-				must(t, err)
+				testkit.Must(t, err)
 				old := d.Object
 				if !b.source.IsCurrent(t.Context(), old) {
 					t.Error("the key is not current before the image was hashed")
@@ -42,7 +43,7 @@ func TestCachedImageWithRightHashGetsManifest(t *testing.T) {
 					t.Fatalf("%+v", s)
 				}
 				d, err = b.source.FindCopies(t.Context(), m)
-				must(t, err)
+				testkit.Must(t, err)
 				if now := d.Object.Key; !now.IsContent() || b.cache.NewKey(old.Key) != now {
 					t.Errorf("the new key is %s, but the cache uses %s", now, b.cache.NewKey(old.Key))
 				}
@@ -75,7 +76,7 @@ func TestCachedImageWithWrongHashIsNotServed(t *testing.T) {
 		data := backendtest.MakeData(300)
 		m := b.foreign(data, func(m *image.Image) { m.HashAlgo, m.HashValue = ptr("sha512"), ptr(sha512Of([]byte("other"))) })
 		d, err := b.source.FindCopies(t.Context(), m)
-		must(t, err)
+		testkit.Must(t, err)
 		b.addChunks(d.Object, data, []int{0, 1, 2, 3, 4})
 		synctest.Wait()
 		if s := b.Stats(); s.Matched != 0 || s.Mismatched != 1 || b.cache.Dropped() != 1 {
@@ -96,7 +97,7 @@ func TestEvictedChunkDelaysHash(t *testing.T) {
 		b := newBench(t, nil)
 		data := backendtest.MakeData(300)
 		d, err := b.source.FindCopies(t.Context(), b.foreign(data, nil))
-		must(t, err)
+		testkit.Must(t, err)
 		b.addChunks(d.Object, data, []int{0, 1, 3, 4})
 		synctest.Wait()
 		if s := b.Stats(); s.Matched != 0 {
@@ -116,7 +117,7 @@ func TestNumberOfCachedImagesIsBounded(t *testing.T) {
 		data := backendtest.MakeData(200)
 		for range 3 * maxCachedImages {
 			d, err := b.source.FindCopies(t.Context(), b.foreign(data, nil))
-			must(t, err)
+			testkit.Must(t, err)
 			b.addChunks(d.Object, data, []int{0})
 			synctest.Wait()
 		}
@@ -139,15 +140,15 @@ func TestDamagedManifestIsReplaced(t *testing.T) {
 		b.pass()
 		m = b.record(m.ID)
 		d, err := b.source.FindCopies(t.Context(), m)
-		must(t, err)
+		testkit.Must(t, err)
 		count := geometry.ChunkCount(300)
 		good, err := b.source.Segment(t.Context(), d.Object.Key, 0, count)
-		must(t, err)
+		testkit.Must(t, err)
 		c, _, err := b.reg.VerifiedContent(t.Context(), m.Locations[0].ID)
-		must(t, err)
+		testkit.Must(t, err)
 		bad := good.AppendChecksum()
 		bad[77] ^= 1
-		must(t, b.reg.SaveContent(t.Context(), c, [][]byte{bad}))
+		testkit.Must(t, b.reg.SaveContent(t.Context(), c, [][]byte{bad}))
 		if _, err := b.source.Segment(t.Context(), d.Object.Key, 0, count); !errors.Is(err, chunk.ErrCorrupt) {
 			t.Fatal(err)
 		}

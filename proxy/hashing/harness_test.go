@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/origin/origintest"
@@ -86,7 +87,7 @@ func (b *bench) importing(data []byte, claim string) image.Image {
 	m := origintest.Queue(b.t, b.reg, nil)
 	b.store.Replace(m.ID, data)
 	h, err := b.Request(b.t.Context(), m.ID)
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	m, err = b.reg.Update(b.t.Context(), m.ID, func(m *image.Image) error {
 		m.Size = ptr(int64(len(data)))
 		m.Locations = []image.Location{{URL: image.Secret("mem://m/" + m.ID), Metadata: map[string]string{"store": "main"}, Status: "active"}}
@@ -96,7 +97,7 @@ func (b *bench) importing(data []byte, claim string) image.Image {
 		m.HashAlgo, m.HashValue = ptr("sha512"), &claim
 		return m.SetStatus(image.Importing)
 	})
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	b.Release(b.t.Context(), h)
 	return m
 }
@@ -118,14 +119,14 @@ func md5Of(b []byte) string {
 func (b *bench) pass() (seen, done, kept int) {
 	b.t.Helper()
 	r, err := b.HashQueued(b.t.Context())
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	return r.Seen, r.Done, r.Kept
 }
 
 func (b *bench) record(id string) image.Image {
 	b.t.Helper()
 	m, err := b.reg.Get(b.t.Context(), id)
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	return m
 }
 
@@ -133,11 +134,4 @@ func sha512Of(b []byte) string {
 	h := NewHash("sha512")
 	h.Write(b)
 	return HexSum(h)
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

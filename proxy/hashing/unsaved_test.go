@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/vfs/faultfs"
 	"glimpse/cachestore/vfs/memfs"
 	"glimpse/proxy/origin"
@@ -99,7 +100,7 @@ func (o *outage) hash(m image.Image, data []byte) {
 	o.t.Helper()
 	away := o.reg.away.Swap(false) // a client began to read the image before the outage
 	d, err := o.source.FindCopies(o.t.Context(), m)
-	must(o.t, err)
+	testkit.Must(o.t, err)
 	o.reg.away.Store(away)
 	o.addChunks(d.Object, data, []int{0, 1, 2, 3, 4})
 	synctest.Wait()
@@ -120,7 +121,7 @@ func (o *outage) checkUpdate(done, dropped int) {
 func (o *outage) hasManifest(m image.Image, size int64) bool {
 	o.t.Helper()
 	d, err := o.source.FindCopies(o.t.Context(), m)
-	must(o.t, err)
+	testkit.Must(o.t, err)
 	seg, err := o.source.Segment(o.t.Context(), d.Object.Key, 0, geometry.ChunkCount(size))
 	return err == nil && seg != nil && seg.IsComplete() && d.Object.Key.IsContent()
 }

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"glimpse/bench/testkit"
 )
 
 // fakeKeystone implements the login and the validation of Keystone.
@@ -127,7 +129,7 @@ func (f *fakeKeystone) config() KeystoneConfig {
 func newAuth(t *testing.T, c KeystoneConfig) *KeystoneAuth {
 	t.Helper()
 	k, err := Keystone(t.Context(), c)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { k.Close() })
 	k.validator.cachedTokenTimeout = time.Minute // a slow test machine must not look like a slow Keystone
 	return k

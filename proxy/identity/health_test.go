@@ -1,37 +1,18 @@
 package identity
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"log/slog"
 	"net/http"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
-
-// syncBuffer is a log buffer for concurrent use.
-type syncBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (b *syncBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.b.Write(p)
-}
-
-func (b *syncBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.b.String()
-}
 
 // startWatchLogin runs WatchLogin until the test ends.
 func startWatchLogin(t *testing.T, k *KeystoneAuth) {
@@ -60,7 +41,7 @@ func waitForReady(t *testing.T, k *KeystoneAuth, want bool, text string) {
 
 // Operators often create the account of the service user after the first start of the node.
 func TestWrongPasswordIsReportedUntilKeystoneAcceptsIt(t *testing.T) {
-	var log syncBuffer
+	var log testkit.Log
 	f := newFakeKeystone(t)
 	c := f.config()
 	c.Password, c.Log = "created later", slog.New(slog.NewTextHandler(&log, nil))
@@ -136,13 +117,13 @@ func (f roundTripFunc) RoundTrip(r *http.Request) (*http.Response, error) { retu
 func TestServiceUserWithoutRoleIsNotReady(t *testing.T) {
 	f := newFakeKeystone(t)
 	k := newAuth(t, f.config())
-	must(t, k.CheckLogin(t.Context()))
+	testkit.Must(t, k.CheckLogin(t.Context()))
 	f.setHandler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(403) })
 	_, err := authenticate(t, k, Request{Token: "a"})
 	checkKind(t, err, image.Unavailable)
 	f.setHandler(nil)
 	// Every user may validate their own token, so this success does not count.
-	must(t, k.CheckLogin(t.Context()))
+	testkit.Must(t, k.CheckLogin(t.Context()))
 	if ok, reason := k.Ready(); ok || !strings.Contains(reason, "role") {
 		t.Errorf("%v %q", ok, reason)
 	}
@@ -164,7 +145,7 @@ func TestNodeStaysReadyDuringOutageGrace(t *testing.T) {
 	c := f.config()
 	k := newAuth(t, c)
 	never := newAuth(t, c)
-	must(t, k.CheckLogin(t.Context()))
+	testkit.Must(t, k.CheckLogin(t.Context()))
 	f.Close()
 	for _, k := range []*KeystoneAuth{k, never} {
 		if k.CheckLogin(t.Context()) == nil {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -28,7 +29,7 @@ func TestValidTokenGivesIdentity(t *testing.T) {
 	f.addToken("tok", time.Hour, nil, "Member", "READER")
 	k := newAuth(t, f.config())
 	id, err := authenticate(t, k, Request{Token: "tok"})
-	must(t, err)
+	testkit.Must(t, err)
 	if id.UserID != "u-tok" || id.UserDomainID != "ud" || id.ProjectID != "p" || id.ProjectName != "P" || id.ProjectDomainID != "pd" ||
 		!slices.Equal(id.Roles, []string{"member", "reader"}) || id.SystemScope != "" || id.Expires.IsZero() {
 		t.Errorf("%+v", id)
@@ -113,7 +114,7 @@ func TestCachedTokenExpires(t *testing.T) {
 		f.addToken(token, life, nil, "member")
 		id, err = authenticate(t, k, Request{Token: token})
 	}
-	must(t, err)
+	testkit.Must(t, err)
 	f.setHandler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(500) })
 	<-time.After(time.Until(id.Expires))
 	_, err = authenticate(t, k, Request{Token: token})

@@ -9,10 +9,3 @@ import (
 func TestMain(m *testing.M) {
 	testenv.Main(m)
 }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

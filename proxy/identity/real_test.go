@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -26,19 +27,19 @@ func callKeystone(t *testing.T, method, url, token string, in, out any) http.Hea
 		}
 	}
 	r, err := http.NewRequestWithContext(t.Context(), method, url, bytes.NewReader(body))
-	must(t, err)
+	testkit.Must(t, err)
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("X-Auth-Token", token)
 	r.Header.Set("X-Subject-Token", token)
 	resp, err := http.DefaultClient.Do(r)
-	must(t, err)
+	testkit.Must(t, err)
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode >= 300 {
 		t.Fatalf("%s %s: %d %s %v", method, url, resp.StatusCode, b, err)
 	}
 	if out != nil {
-		must(t, json.Unmarshal(b, out))
+		testkit.Must(t, json.Unmarshal(b, out))
 	}
 	return resp.Header
 }

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -138,15 +139,15 @@ func TestWithoutGraceRequestsWaitForSlowKeystone(t *testing.T) {
 // The kernel closes a connection to a server that has vanished within seconds.
 func TestConnectionToVanishedKeystoneTimesOut(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	defer l.Close()
 	transport, err := NewTransport(KeystoneConfig{})
-	must(t, err)
+	testkit.Must(t, err)
 	c, err := transport.DialContext(t.Context(), "tcp", l.Addr().String())
-	must(t, err)
+	testkit.Must(t, err)
 	defer c.Close()
 	raw, err := c.(*net.TCPConn).SyscallConn()
-	must(t, err)
+	testkit.Must(t, err)
 	if e := raw.Control(func(fd uintptr) {
 		ms, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT)
 		if err != nil || ms != 3000 {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/backends"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/operations"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -231,7 +232,7 @@ func crashAt(t *testing.T, step int, lost bool, run func(*testNode, image.Image)
 	m := n1.queue()
 	err := run(n1, m)
 	for err == nil && !c.dead() && s.get(m.ID).Status != image.Active {
-		must(t, t.Context().Err())
+		testkit.Must(t, t.Context().Err())
 	}
 	crashed = c.dead()
 	c.writes.Store(-1)
@@ -242,10 +243,10 @@ func crashAt(t *testing.T, step int, lost bool, run func(*testNode, image.Image)
 	s.reg.ExpireUploadLeases()
 	r := registry.Reaper{Uploads: s.reg, Deleter: n2.cfg.Operations, Log: n2.cfg.Log}
 	_, rerr := r.RunOnce(t.Context())
-	must(t, rerr)
+	testkit.Must(t, rerr)
 	s.reg.PassDays()
 	_, rerr = r.RunOnce(t.Context())
-	must(t, rerr)
+	testkit.Must(t, rerr)
 	got := s.get(m.ID)
 	want := map[string]int{}
 	switch got.Status {

@@ -14,6 +14,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/hashing"
@@ -33,13 +34,6 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var geometry = chunk.Geometry{ChunkSize: 64 << 10, ChunksPerExtent: 2}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // brokenStore refuses new objects while broken is set.
 type brokenStore struct {
@@ -104,15 +98,15 @@ func (s *site) startWith(id string, reg registry.Registry, access func(backends.
 		list = append(list, origin.Store{ID: id, Type: "mem", Schemes: []string{"mem"}, Backend: access(s.stores[id]), StoreRaw: id == s.raw})
 	}
 	stores, err := origin.NewStores(list, "main", false)
-	must(t, err)
+	testkit.Must(t, err)
 	source := origin.New(origin.Config{Registry: reg, Images: reg, Stores: stores, Secret: []byte("s"), Share: "verified", Geometry: geometry, NodeID: id, Near: func(string) bool { return id != s.remote }})
 	cache, err := cachestore.Open(t.Context(), cachestore.Config{Geometry: geometry, Memory: 64 * geometry.ChunkSize, ReadAhead: 4, FetchStreams: 2, Manifests: source})
-	must(t, err)
+	testkit.Must(t, err)
 	ops, err := operations.New(operations.Config{
 		Registry: reg, Origin: source, Stores: stores, Cache: clientCache{cache, cache.NewLevel("client", source)}, HashLimit: hashing.NewLimit(2), Geometry: geometry,
 		Limits: image.DefaultLimits(), HashAlgo: "sha512", RequireFormatMatch: true, Certificates: &s.signer, NodeID: id,
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	n := &testNode{site: s, Service: New(Config{
 		Registry: reg, Operations: ops, Methods: []Method{GlanceDirect, WebDownload, CopyImage, GlanceDownload}, Fetcher: s.web, Remote: regions{s.web}, Plugins: s.plugins,
 		Limits: image.DefaultLimits(), NodeID: id, StageHost: "http://" + id, TaskOptions: TaskOptions{MaxParallel: 2, MaxParallelStores: 2}, LeaseRenew: 10 * time.Millisecond, Poll: 5 * time.Millisecond,
@@ -124,8 +118,8 @@ func (s *site) startWith(id string, reg registry.Registry, access func(backends.
 	n.stop = func() { stop(); <-done }
 	t.Cleanup(func() {
 		n.stop()
-		must(t, source.Close(context.Background()))
-		must(t, cache.Close(context.Background()))
+		testkit.Must(t, source.Close(context.Background()))
+		testkit.Must(t, cache.Close(context.Background()))
 	})
 	return n
 }
@@ -135,7 +129,7 @@ func (n *testNode) queue() image.Image { return origintest.Queue(n.site.t, n.sit
 func (n *testNode) stage(data string) image.Image {
 	n.site.t.Helper()
 	m, err := n.Stage(n.site.t.Context(), operations.Upload{Image: n.queue(), Body: strings.NewReader(data), Announced: int64(len(data))})
-	must(n.site.t, err)
+	testkit.Must(n.site.t, err)
 	return m
 }
 
@@ -143,27 +137,26 @@ func (n *testNode) start(r Request) registry.Task {
 	n.site.t.Helper()
 	r.Caller.ProjectID = cmp.Or(r.Caller.ProjectID, "p")
 	task, err := n.Import(n.site.t.Context(), r)
-	must(n.site.t, err)
+	testkit.Must(n.site.t, err)
 	return task
 }
 
 // wait waits until the task has ended.
-func (s *site) wait(id string) registry.Task {
+func (s *site) wait(id string) (task registry.Task) {
 	s.t.Helper()
-	for {
-		task, err := s.reg.Task(s.t.Context(), id)
-		must(s.t, err)
-		if task.Status.Ended() {
-			return task
-		}
-		time.Sleep(time.Millisecond)
-	}
+	testkit.WaitUntil(s.t, "the task ends", func() bool {
+		var err error
+		task, err = s.reg.Task(s.t.Context(), id)
+		testkit.Must(s.t, err)
+		return task.Status.Ended()
+	})
+	return task
 }
 
 func (s *site) get(id string) image.Image {
 	s.t.Helper()
 	m, err := s.reg.Get(s.t.Context(), id)
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	return m
 }
 
@@ -172,7 +165,7 @@ func (s *site) checkObjects(n *testNode, want map[string]int) {
 	s.t.Helper()
 	r := registry.Reaper{Uploads: s.reg, Deleter: n.cfg.Operations, Log: n.cfg.Log}
 	_, err := r.RunOnce(s.t.Context())
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	for id, store := range s.stores {
 		if got := store.Len(); got != want[id] {
 			s.t.Errorf("store %s has %d objects, want %d", id, got, want[id])
@@ -282,7 +275,7 @@ func (n *testNode) makeQcow2(m image.Image) string {
 		m.DiskFormat = &format
 		return nil
 	})
-	must(n.site.t, err)
+	testkit.Must(n.site.t, err)
 	return string(origintest.MakeQcow2([]byte(data)))
 }
 
@@ -290,7 +283,7 @@ func (n *testNode) makeQcow2(m image.Image) string {
 func (s *site) checkTasksEnd(imageID string) {
 	s.t.Helper()
 	tasks, err := s.reg.Tasks(s.t.Context(), registry.TaskQuery{ImageID: imageID, Limit: 9})
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	for _, task := range tasks {
 		s.wait(task.ID)
 	}

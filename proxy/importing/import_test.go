@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin/origintest"
 	"glimpse/registry"
@@ -241,7 +242,7 @@ func TestImageIsConvertedBeforeItIsCopied(t *testing.T) {
 	m, err := n.Stage(t.Context(), operations.Upload{
 		Image: origintest.Queue(t, s.reg, func(m *image.Image) { m.DiskFormat = &qcow2 }), Body: bytes.NewReader(file), Announced: int64(len(file)),
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	s.wait(n.start(Request{Image: m, Method: GlanceDirect, MustSucceed: true}).ID)
 	s.wait(n.start(Request{Image: m, Method: CopyImage, AllStores: true, MustSucceed: true}).ID)
 	if m = s.get(m.ID); *m.DiskFormat != "raw" || *m.Size != 32<<10 || len(m.Locations) != 3 {
@@ -302,9 +303,7 @@ func TestCompleteImportNeedsNoToken(t *testing.T) {
 	n := s.startWith("n1", brokenEnd{s.reg}, func(b backends.Store) backends.Store { return b })
 	m := n.queue()
 	id := n.start(Request{Image: m, Method: WebDownload, URI: "http://user:password@a/b", MustSucceed: true}).ID
-	for n.Running() > 0 {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.WaitUntil(t, "no task runs", func() bool { return n.Running() == 0 })
 	n.stop()
 	s.reg.ExpireUploadLeases()
 	s.start("n2")
@@ -387,7 +386,7 @@ func TestDeletionDuringImportLeavesNoData(t *testing.T) {
 	s := newSite(t)
 	n := s.start("n1")
 	staged := n.stage(data)
-	must(t, n.cfg.Operations.Delete(t.Context(), staged))
+	testkit.Must(t, n.cfg.Operations.Delete(t.Context(), staged))
 	if s.stores["main"].Len() != 0 {
 		t.Error("the staged data of a deleted image is left")
 	}
@@ -395,7 +394,7 @@ func TestDeletionDuringImportLeavesNoData(t *testing.T) {
 	m := n.queue()
 	id := n.start(Request{Image: m, Method: WebDownload, URI: "http://a/b", MustSucceed: true}).ID
 	<-s.web.reached
-	must(t, n.cfg.Operations.Delete(t.Context(), m))
+	testkit.Must(t, n.cfg.Operations.Delete(t.Context(), m))
 	close(s.web.blocked)
 	if task := s.wait(id); task.Status != registry.TaskFailure {
 		t.Errorf("got %#v", task)
@@ -412,7 +411,7 @@ func TestDeletionInterruptsPlugins(t *testing.T) {
 	m := n.queue()
 	id := n.start(Request{Image: m, Method: WebDownload, URI: "http://a/b", MustSucceed: true}).ID
 	<-s.web.reached
-	must(t, n.cfg.Operations.Delete(t.Context(), m))
+	testkit.Must(t, n.cfg.Operations.Delete(t.Context(), m))
 	if task := s.wait(id); task.Message != errDeleted.Msg {
 		t.Errorf("got %#v", task)
 	}
@@ -448,11 +447,11 @@ func TestFormatIsCheckedAtImport(t *testing.T) {
 	setFormat := func(format *string) {
 		t.Helper()
 		_, err := s.reg.Update(t.Context(), m.ID, func(m *image.Image) error { m.DiskFormat = format; return nil })
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	setFormat(nil)
 	m, err := n.Stage(t.Context(), operations.Upload{Image: m, Body: strings.NewReader(data), Announced: -1})
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = n.Import(t.Context(), Request{Image: m, Method: GlanceDirect, MustSucceed: true})
 	if image.KindOf(err) != image.Conflict {
 		t.Errorf("without a format: %v", err)
@@ -507,11 +506,11 @@ func TestLockOfAnotherImport(t *testing.T) {
 	lock := func(id string) {
 		t.Helper()
 		_, err := s.reg.Update(t.Context(), m.ID, func(m *image.Image) error { m.Properties[lockProperty] = id; return nil })
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	other := registry.TaskRun{Task: registry.Task{ID: uuid.NewString(), Type: registry.TaskImageImport, Status: registry.TaskProcessing, ImageID: m.ID}, Node: "none"}
 	_, _, err := s.reg.StartTask(t.Context(), other, true, func(*image.Image, registry.StagedUpload) error { return nil })
-	must(t, err)
+	testkit.Must(t, err)
 	lock(other.ID)
 	if _, err := n.Import(t.Context(), Request{Image: m, Method: GlanceDirect}); image.KindOf(err) != image.Conflict {
 		t.Errorf("got %v", err)
@@ -530,7 +529,7 @@ func TestStageHostIsThatOfGlance(t *testing.T) {
 		m.Status, m.Properties[registry.StageHostProperty] = image.Uploading, "http://glance"
 		return nil
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	for m, want := range map[*image.Image]string{&ours: "", &theirs: "http://glance"} {
 		if host, err := n2.StageHost(t.Context(), *m); err != nil || host != want {
 			t.Errorf("got %q, %v, want %q", host, err, want)
@@ -583,7 +582,7 @@ func TestProjectLeavesSlotsToOthers(t *testing.T) {
 	}
 	begin("other", "http://a/b")
 	for s.web.opened.Load() < 2 {
-		must(t, t.Context().Err())
+		testkit.Must(t, t.Context().Err())
 		time.Sleep(time.Millisecond)
 	}
 	close(s.web.blocked)
@@ -629,7 +628,7 @@ func TestProjectLeavesWaitingPlacesToOthers(t *testing.T) {
 		s.wait(id)
 	}
 	for n.Running() > 0 {
-		must(t, t.Context().Err())
+		testkit.Must(t, t.Context().Err())
 		time.Sleep(time.Millisecond)
 	}
 	if _, err := begin("greedy"); err != nil {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/backends"
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -87,7 +88,7 @@ func TestImportContinuesAfterOutageOfDatabase(t *testing.T) {
 	for image.KindOf(err) == image.Unavailable && err != nil { // the user sends the request again
 		task, err = n.Import(t.Context(), r)
 	}
-	must(t, err)
+	testkit.Must(t, err)
 	if task = s.wait(task.ID); task.Status != registry.TaskSuccess {
 		t.Errorf("got %#v", task)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/operations"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -24,7 +25,7 @@ func TestImportStoresRawDisks(t *testing.T) {
 	for name, begin := range map[string]func(m image.Image, file string) registry.Task{
 		"staged": func(m image.Image, file string) registry.Task {
 			_, err := n.Stage(t.Context(), operations.Upload{Image: m, Body: strings.NewReader(file), Announced: -1})
-			must(t, err)
+			testkit.Must(t, err)
 			return n.start(Request{Image: m, Method: GlanceDirect, Stores: []string{"main", "second"}, MustSucceed: true})
 		},
 		"download": func(m image.Image, file string) registry.Task {

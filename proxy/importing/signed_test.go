@@ -11,6 +11,7 @@ import (
 	"math/big"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -32,13 +33,13 @@ func (s *signer) Certificate(_ context.Context, _ uuid.UUID, token image.Secret)
 func (s *signer) sign(t *testing.T, data string) map[string]string {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
-	must(t, err)
+	testkit.Must(t, err)
 	c := &x509.Certificate{SerialNumber: big.NewInt(1)}
 	s.certificate, err = x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)
-	must(t, err)
+	testkit.Must(t, err)
 	digest := sha512.Sum384([]byte(data))
 	signature, err := ecdsa.SignASN1(rand.Reader, key, digest[:])
-	must(t, err)
+	testkit.Must(t, err)
 	return map[string]string{
 		"img_signature": base64.StdEncoding.EncodeToString(signature), "img_signature_hash_method": "SHA-384",
 		"img_signature_key_type": "ECC_SECP384R1", "img_signature_certificate_uuid": uuid.NewString(),
@@ -53,7 +54,7 @@ func TestLaterSignatureIsVerified(t *testing.T) {
 		m := n.stage(data)
 		properties := s.signer.sign(t, signed)
 		_, err := s.reg.Update(t.Context(), m.ID, func(m *image.Image) error { m.Properties = properties; return nil })
-		must(t, err)
+		testkit.Must(t, err)
 		task := s.wait(n.start(Request{Image: m, Method: GlanceDirect, MustSucceed: true, Caller: Caller{Token: "users-token"}}).ID)
 		if got := s.get(m.ID); got.Status != want || (task.Status == registry.TaskSuccess) != (want == image.Active) {
 			t.Errorf("the image is %s, want %s; task: %#v", got.Status, want, task)
@@ -75,7 +76,7 @@ func TestStagedDataIsJudgedAtImport(t *testing.T) {
 		"format":    func(m *image.Image) { m.DiskFormat = &format },
 	} {
 		m, err := s.reg.Update(t.Context(), n.queue().ID, func(m *image.Image) error { change(m); return nil })
-		must(t, err)
+		testkit.Must(t, err)
 		if m, err = n.stageData(m); err != nil {
 			t.Errorf("%s: staging: %v", what, err)
 			continue
@@ -100,9 +101,9 @@ func TestAnyNodeCopiesSignedImage(t *testing.T) {
 	stage := func() image.Image {
 		properties := s.signer.sign(t, data)
 		m, err := s.reg.Update(t.Context(), n1.queue().ID, func(m *image.Image) error { m.Properties = properties; return nil })
-		must(t, err)
+		testkit.Must(t, err)
 		m, err = n1.stageData(m)
-		must(t, err)
+		testkit.Must(t, err)
 		return m
 	}
 	staged, active := stage(), stage()
@@ -126,9 +127,9 @@ func TestVerifiedSignatureIsNotVerifiedAgain(t *testing.T) {
 	m := n.queue()
 	properties := s.signer.sign(t, data)
 	m, err := s.reg.Update(t.Context(), m.ID, func(m *image.Image) error { m.Properties = properties; return nil })
-	must(t, err)
+	testkit.Must(t, err)
 	m, err = n.stageData(m)
-	must(t, err)
+	testkit.Must(t, err)
 	if task := n.start(Request{Image: m, Method: GlanceDirect, MustSucceed: true}); task.Status != registry.TaskSuccess || len(s.signer.tokens) != 1 {
 		t.Errorf("got %#v after %d certificates", task, len(s.signer.tokens))
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -121,9 +122,9 @@ func TestUploadWithExpiredLeaseLosesToNewUpload(t *testing.T) {
 				w.expireUploadLeases()
 				if reaped {
 					_, err := w.reaper.RunOnce(t.Context())
-					must(t, err)
+					testkit.Must(t, err)
 				} else {
-					must(t, w.registry.AbortUpload(t.Context(), w.faults.uploadTokens()[0], false))
+					testkit.Must(t, w.registry.AbortUpload(t.Context(), w.faults.uploadTokens()[0], false))
 				}
 				winner := uploadBody{data: randomContent(2, 3*w.options.Chunk, w.options.Chunk, 0), declaredSize: -1}
 				if !w.upload(e, winner) {
@@ -152,7 +153,7 @@ func TestOldUploadCannotCompleteAfterStatusRepeats(t *testing.T) {
 		lost <- w.uploadUnchecked(e, first.body(randomContent(1, 3*w.options.Chunk, w.options.Chunk, 0)))
 	}()
 	<-first.halfRead
-	must(t, w.registry.AbortUpload(t.Context(), w.faults.uploadTokens()[0], false))
+	testkit.Must(t, w.registry.AbortUpload(t.Context(), w.faults.uploadTokens()[0], false))
 	go func() {
 		lost <- w.uploadUnchecked(e, second.body(randomContent(2, 3*w.options.Chunk, w.options.Chunk, 0)))
 	}()
@@ -161,7 +162,7 @@ func TestOldUploadCannotCompleteAfterStatusRepeats(t *testing.T) {
 	if err := <-lost; err == nil {
 		t.Error("the first was acknowledged")
 	}
-	must(t, w.registry.AbortUpload(t.Context(), w.faults.uploadTokens()[1], false))
+	testkit.Must(t, w.registry.AbortUpload(t.Context(), w.faults.uploadTokens()[1], false))
 	if !w.upload(e, uploadBody{data: randomContent(3, 2*w.options.Chunk, w.options.Chunk, 0), declaredSize: -1}) {
 		t.Fatal("the third is not acknowledged")
 	}

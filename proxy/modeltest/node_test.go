@@ -16,6 +16,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/file"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
@@ -40,13 +41,6 @@ type testingT interface {
 	Helper()
 	Fatalf(format string, args ...any)
 	Logf(format string, args ...any)
-}
-
-func must(t testingT, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatalf("%v", err)
-	}
 }
 
 // options configure a node.
@@ -98,11 +92,11 @@ type node struct {
 // newNode starts a node with an empty registry and store.
 func newNode(t testingT, dir string, o options) *node {
 	n := &node{t: t, options: o, faults: newFaults(), dir: dir, store: mem.New("m")}
-	must(t, sqltest.CreateDatabase(n.databasePath()))
+	testkit.Must(t, sqltest.CreateDatabase(n.databasePath()))
 	n.openRegistry()
 	if o.File {
 		s, err := file.Open(context.Background(), file.Config{Folders: []file.Folder{{Path: n.imageFolder()}}})
-		must(t, err)
+		testkit.Must(t, err)
 		n.store = s
 	}
 	size := int64(0)
@@ -119,7 +113,7 @@ func (n *node) imageFolder() string  { return filepath.Join(n.dir, "images") }
 
 func (n *node) openRegistry() {
 	db, err := sqlstore.Open(context.Background(), sqlstore.Config{URL: "sqlite:" + n.databasePath(), UploadLease: uploadLease, MaxOpenConns: 4})
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	n.registry = db
 }
 
@@ -136,7 +130,7 @@ func (n *node) start() {
 	}
 	store := faultyStore{n.store, n.faults, func(at backends.Locator) bool { _, ok := n.glanceObjects.Load(at.Reveal()); return ok }}
 	stores, err := origin.NewStores([]origin.Store{{ID: "main", Type: kind, MemoryOnly: n.options.MemoryOnly, Unshared: n.options.File, StoreRaw: n.options.StoreRaw, Backend: store}}, "main", false)
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	n.source = origin.New(origin.Config{
 		Registry: n.writes, Images: n.leases, Stores: stores, NodeID: "n1", Secret: []byte("secret"), Share: n.options.Share, Geometry: g,
 	})
@@ -146,7 +140,7 @@ func (n *node) start() {
 		Registry: n.writes, Origin: n.source, Stores: stores, Cache: n, Hashing: n.hasher, HashLimit: limit, Geometry: g, Limits: image.DefaultLimits(),
 		HashAlgo: "sha512", RequireFormatMatch: true, NodeID: "n1", LeaseRenew: time.Hour,
 	})
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	n.disk = faultfs.New(n.filesystem)
 	c := cachestore.Config{
 		Geometry: g, Memory: int64(n.options.Slabs) * n.options.Chunk, VerifyOnce: n.options.Once, ReadAhead: n.options.ReadAhead, FetchStreams: n.options.Streams,
@@ -156,7 +150,7 @@ func (n *node) start() {
 		c.Disk = disk.Config{Path: "/cache", Size: n.options.Disk, FS: n.disk}
 	}
 	cache, err := cachestore.Open(context.Background(), c)
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	n.ops, n.cache = svc, cache
 	n.client = cache.NewLevel("client", cache.NewLevel("zone", cache.NewLevel("home", n.source)))
 	n.reaper = &registry.Reaper{Uploads: n.writes, Deleter: svc, Log: slog.New(slog.DiscardHandler)}
@@ -193,7 +187,7 @@ func (n *node) stop() {
 		err = errors.Join(err, cerr) // after a disk failure, the cache may fail to close cleanly
 	}
 	n.leases.Close()
-	must(n.t, errors.Join(err, n.registry.Close()))
+	testkit.Must(n.t, errors.Join(err, n.registry.Close()))
 }
 
 // restart stops the node and starts a new one. After a crash, the disk cache has the state
@@ -226,13 +220,13 @@ func (n *node) close() {
 	n.disk.SetRule(nil)
 	n.faults.clearAll()
 	n.stop()
-	must(n.t, errors.Join(n.store.Close(), os.RemoveAll(n.dir)))
+	testkit.Must(n.t, errors.Join(n.store.Close(), os.RemoveAll(n.dir)))
 }
 
 // expireUploadLeases makes all upload leases expire.
 func (n *node) expireUploadLeases() {
 	n.t.Helper()
-	must(n.t, sqltest.ExpireUploadLeases(n.databasePath()))
+	testkit.Must(n.t, sqltest.ExpireUploadLeases(n.databasePath()))
 }
 
 // countObjects returns the number of objects in the image store.
@@ -242,7 +236,7 @@ func (n *node) countObjects() int {
 		return m.Len()
 	}
 	entries, err := os.ReadDir(n.imageFolder())
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	k := 0
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), ".") {
@@ -259,7 +253,7 @@ func (n *node) writeObject(key string, data []byte) backends.Locator {
 	if m, ok := n.store.(*mem.Store); ok {
 		m.Replace(key, data)
 	} else {
-		must(n.t, os.WriteFile(filepath.Join(n.imageFolder(), key), data, 0o600))
+		testkit.Must(n.t, os.WriteFile(filepath.Join(n.imageFolder(), key), data, 0o600))
 		at = backends.NewLocator((&url.URL{Scheme: "file", Path: filepath.Join(n.imageFolder(), key)}).String())
 	}
 	n.glanceObjects.Store(at.Reveal(), true)
@@ -270,6 +264,6 @@ func (n *node) writeObject(key string, data []byte) backends.Locator {
 // nor removed.
 func (n *node) countPendingUploads() (k int) {
 	n.t.Helper()
-	must(n.t, n.store.Pending(context.Background(), func(backends.Locator, time.Time) error { k++; return nil }))
+	testkit.Must(n.t, n.store.Pending(context.Background(), func(backends.Locator, time.Time) error { k++; return nil }))
 	return k
 }

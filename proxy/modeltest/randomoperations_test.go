@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/vfs/faultfs"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
@@ -28,8 +29,8 @@ func setChecks(t *testing.T, short, long string) {
 	if f.Value.String() != f.DefValue {
 		return // set on the command line
 	}
-	must(t, f.Value.Set(n))
-	t.Cleanup(func() { must(t, f.Value.Set(f.DefValue)) })
+	testkit.Must(t, f.Value.Set(n))
+	t.Cleanup(func() { testkit.Must(t, f.Value.Set(f.DefValue)) })
 }
 
 // eventCounter counts events over all random runs.
@@ -290,13 +291,13 @@ func TestRandomOperationsPreserveImages(t *testing.T) {
 	setChecks(t, "150", "6000")
 	parent := sqltest.MemoryDir(t)
 	var count eventCounter
-	rapid.Check(t, func(rt *rapid.T) { runRandomOperations(rt, parent, &count) })
+	testkit.Property(t, func(rt *rapid.T) { runRandomOperations(rt, parent, &count) })
 	count.checkOccurred(t, "uploads", "broken uploads", "reads", "concurrent reads", "reads of all images", "deletes", "status changes", "images from Glance", "crashes", "restarts", "audits", "faults", "disk faults", "learned", "evicted")
 }
 
 func runRandomOperations(rt *rapid.T, parent string, count *eventCounter) {
 	dir, err := os.MkdirTemp(parent, "system-")
-	must(rt, err)
+	testkit.Must(rt, err)
 	w := newSystem(rt, dir, drawOptions(rt))
 	defer func() {
 		w.close()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/proxy/origin/origintest"
 	"glimpse/registry/image"
 )
@@ -55,14 +56,14 @@ func (w *system) convert(e *imageModel, disk []byte) {
 	ctx, cancel := w.newContext()
 	defer cancel()
 	m, err := w.registry.Get(ctx, e.id)
-	must(w.t, err)
+	testkit.Must(w.t, err)
 	before := w.faults.triggeredCount()
 	if _, err := w.ops.Convert(ctx, m, nil); err != nil {
 		w.requireFault("a conversion", before, err)
 	}
 	var got image.Image
 	got, err = w.registry.Get(ctx, e.id)
-	must(w.t, err)
+	testkit.Must(w.t, err)
 	if *got.DiskFormat == "raw" {
 		e.data = disk
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/operations"
 	"glimpse/registry"
@@ -123,7 +124,7 @@ func (w *system) upload(e *imageModel, b uploadBody) bool {
 	ctx, cancel := w.newContext()
 	defer cancel()
 	m, err := w.registry.Get(ctx, e.id)
-	must(w.t, err)
+	testkit.Must(w.t, err)
 	before := w.faults.triggeredCount()
 	got, err := w.ops.Upload(ctx, operations.Upload{Image: m, Body: b.reader(cancel), Announced: b.declaredSize})
 	complete := !b.endsWithError && (b.declaredSize < 0 || b.declaredSize == int64(len(b.data)))
@@ -176,7 +177,7 @@ func (w *system) checkFailedUpload(e *imageModel, b uploadBody, complete, faults
 		return
 	}
 	m, err := w.registry.Get(context.Background(), e.id)
-	must(w.t, err)
+	testkit.Must(w.t, err)
 	switch {
 	case m.Status == image.Queued, m.Status == image.Saving && faults:
 		e.status = m.Status
@@ -271,7 +272,7 @@ func (w *system) deleteImage(e *imageModel) {
 	ctx, cancel := w.newContext()
 	defer cancel()
 	m, err := w.registry.Get(ctx, e.id)
-	must(w.t, err)
+	testkit.Must(w.t, err)
 	before := w.faults.triggeredCount()
 	if err = w.ops.Delete(ctx, m); err != nil {
 		w.requireFault("a delete", before, err)
@@ -301,7 +302,7 @@ func (w *system) toggleStatus(e *imageModel) {
 	if err != nil {
 		w.requireFault("a change of status", before, err)
 		m, err := w.registry.Get(ctx, e.id)
-		must(w.t, err)
+		testkit.Must(w.t, err)
 		next = m.Status
 	}
 	e.status = next
@@ -328,7 +329,7 @@ func (w *system) addGlanceImage(data []byte, md5Too, sha512Too bool) {
 		m.Locations = []image.Location{{URL: image.Secret(at.Reveal()), Metadata: map[string]string{"store": "main"}, Status: "active"}}
 		return nil
 	})
-	must(w.t, err)
+	testkit.Must(w.t, err)
 	w.leases.Invalidate(e.id)
 	e.status, e.data, e.fromGlance = image.Active, data, true
 }
@@ -343,12 +344,12 @@ func (w *system) audit() {
 	ctx, cancel := w.newContext()
 	defer cancel()
 	_, err := w.reaper.RunOnce(ctx)
-	must(w.t, err)
-	must(w.t, sqltest.PassDays(w.databasePath()))
+	testkit.Must(w.t, err)
+	testkit.Must(w.t, sqltest.PassDays(w.databasePath()))
 	_, err = w.reaper.RunOnce(ctx)
-	must(w.t, err)
+	testkit.Must(w.t, err)
 	left, err := w.registry.UploadsToClean(ctx, 1000, registry.StoreAccess{})
-	must(w.t, err)
+	testkit.Must(w.t, err)
 	if len(left) > 0 {
 		w.t.Fatalf("%d uploads remain after the reaper has run, the first one is %s", len(left), left[0].State)
 	}
@@ -367,7 +368,7 @@ func (w *system) auditRecords(ctx context.Context) {
 			}
 			continue
 		}
-		must(w.t, err)
+		testkit.Must(w.t, err)
 		if e.status == image.Saving {
 			e.status = image.Queued
 		}
@@ -403,7 +404,7 @@ func (w *system) auditStore(ctx context.Context) {
 			continue
 		}
 		m, err := w.registry.Get(ctx, e.id)
-		must(w.t, err)
+		testkit.Must(w.t, err)
 		for _, l := range m.Locations {
 			want++
 			info, err := w.store.Stat(ctx, backends.NewLocator(l.URL.Reveal()))

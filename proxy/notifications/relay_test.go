@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore"
@@ -21,21 +22,14 @@ import (
 
 func TestMain(m *testing.M) { testenv.Main(m) }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // openEvents opens a registry with the target "test".
 func openEvents(t *testing.T) registry.Events {
 	t.Helper()
 	path := filepath.Join(sqltest.MemoryDir(t), "registry.db")
-	must(t, sqltest.CreateDatabase(path))
+	testkit.Must(t, sqltest.CreateDatabase(path))
 	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: "sqlite:" + path, EventTargets: []string{"test"}})
-	must(t, err)
-	t.Cleanup(func() { must(t, db.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, db.Close()) })
 	return db
 }
 
@@ -77,7 +71,7 @@ func addEvents(t *testing.T, events registry.Events, from, to int) (ids []string
 	t.Helper()
 	for i := from; i < to; i++ {
 		ids = append(ids, fmt.Sprint(i))
-		must(t, events.AddEvents(t.Context(), []registry.Event{{ID: fmt.Sprint(i), Payload: []byte("{}")}}))
+		testkit.Must(t, events.AddEvents(t.Context(), []registry.Event{{ID: fmt.Sprint(i), Payload: []byte("{}")}}))
 	}
 	return ids
 }
@@ -152,7 +146,7 @@ func TestDownloadsAreStoredInTheBackground(t *testing.T) {
 		cancel() // the rest is stored at the end
 		<-done
 		all, err := events.NextEvents(t.Context(), "test", 1000, 1<<20)
-		must(t, err)
+		testkit.Must(t, err)
 		if len(all) != 151 || all[0].Type != "image.send" || all[0].Priority != "INFO" || all[150].Priority != "ERROR" {
 			t.Fatalf("%d events, first %+v", len(all), all[0])
 		}

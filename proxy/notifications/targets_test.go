@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -27,9 +28,9 @@ func newEvents(from, to int) (all []registry.Event) {
 
 func TestMessageHasTheFormatOfOslo(t *testing.T) {
 	b, err := encodeOslo(newEvents(0, 1)[0], "image.test")
-	must(t, err)
+	testkit.Must(t, err)
 	var envelope map[string]string
-	must(t, json.Unmarshal(b, &envelope))
+	testkit.Must(t, json.Unmarshal(b, &envelope))
 	want := `{"_unique_id":"00","event_type":"image.update","message_id":"0-0","payload":{"size":1},"priority":"INFO","publisher_id":"image.test","timestamp":"1970-01-01 00:00:01.000005"}`
 	if envelope["oslo.version"] != "2.0" || envelope["oslo.message"] != want {
 		t.Errorf("got %s", b)
@@ -81,7 +82,7 @@ func TestEventHasNoLargeProperties(t *testing.T) {
 func hangingBroker(t *testing.T, reached func()) (address string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	var server sync.WaitGroup
 	server.Go(func() {
 		conn, err := ln.Accept()
@@ -114,7 +115,7 @@ func hangingBroker(t *testing.T, reached func()) (address string) {
 func TestDeliveryEndsWithItsContextIfTheBrokerHangs(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	r, err := NewRabbitMQ(RabbitMQConfig{TransportURL: image.Secret("rabbit://" + hangingBroker(t, cancel)), Topics: []string{"n"}})
-	must(t, err)
+	testkit.Must(t, err)
 	ended := make(chan error, 1)
 	go func() {
 		_, _, err := r.Deliver(ctx, newEvents(0, 1))

@@ -9,6 +9,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/origin"
 	"glimpse/registry/image"
 )
@@ -24,9 +25,9 @@ func withHash(data []byte) func(*image.Image) {
 func (b *bench) readPart(m image.Image) Data {
 	b.t.Helper()
 	d, err := b.Data(b.t.Context(), m)
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	body, err := d.Open(b.t.Context(), 0, 10)
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	if err := body.Close(); err != nil {
 		b.t.Error(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/origin/origintest"
 	"glimpse/registry"
@@ -31,12 +32,12 @@ func TestConvertReplacesDataInAllStores(t *testing.T) {
 	})
 	disk := makeDisk()
 	m, file := uploadQcow2(t, b, disk)
-	must(t, b.Copy(t.Context(), m, "other", nil))
+	testkit.Must(t, b.Copy(t.Context(), m, "other", nil))
 	m, err := b.reg.Get(t.Context(), m.ID)
-	must(t, err)
+	testkit.Must(t, err)
 	bytesDone := 0
 	got, err := b.Convert(t.Context(), m, func(n int) { bytesDone += n })
-	must(t, err)
+	testkit.Must(t, err)
 	if *got.DiskFormat != "raw" || *got.Size != int64(len(disk)) || *got.Checksum != md5Of(disk) || got.Properties[registry.UploadedHashProperty] != "sha512:"+*m.HashValue {
 		t.Errorf("got %+v", got)
 	}
@@ -45,9 +46,9 @@ func TestConvertReplacesDataInAllStores(t *testing.T) {
 	}
 	for _, store := range []string{"main", "other"} {
 		d, err := b.Data(t.Context(), got, store)
-		must(t, err)
+		testkit.Must(t, err)
 		body, err := d.Open(t.Context(), 0, d.Size)
-		must(t, err)
+		testkit.Must(t, err)
 		var data bytes.Buffer
 		if _, err := body.WriteTo(&data); err != nil || !bytes.Equal(data.Bytes(), disk) {
 			t.Errorf("%s: %d bytes, %v", store, data.Len(), err)
@@ -65,12 +66,12 @@ func TestDownloadContinuesDuringConversion(t *testing.T) {
 	b := newBench(t, nil)
 	m, file := uploadQcow2(t, b, makeDisk())
 	download, err := b.Data(t.Context(), m)
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := b.Convert(t.Context(), m, nil); err != nil {
 		t.Fatal(err)
 	}
 	body, err := download.Open(t.Context(), 0, download.Size)
-	must(t, err)
+	testkit.Must(t, err)
 	var data bytes.Buffer
 	if _, err := body.WriteTo(&data); err != nil || !bytes.Equal(data.Bytes(), file) {
 		t.Errorf("%d bytes, %v", data.Len(), err)
@@ -82,7 +83,7 @@ func TestImageWithoutHashIsConverted(t *testing.T) {
 	disk := makeDisk()
 	m := b.foreign(origintest.MakeQcow2(disk), func(m *image.Image) { m.DiskFormat, m.ContainerFormat = ptr("qcow2"), ptr("bare") })
 	got, err := b.Convert(t.Context(), m, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	if data, err := b.read(got); err != nil || !bytes.Equal(data, disk) {
 		t.Errorf("%d bytes, %v", len(data), err)
 	}
@@ -120,7 +121,7 @@ func TestCopyToStoreWithRawDisksConvertsImage(t *testing.T) {
 	})
 	disk := makeDisk()
 	m, _ := uploadQcow2(t, b, disk)
-	must(t, b.Copy(t.Context(), m, "other", nil))
+	testkit.Must(t, b.Copy(t.Context(), m, "other", nil))
 	if m, err := b.reg.Get(t.Context(), m.ID); err != nil || *m.DiskFormat != "raw" || len(m.Locations) != 2 || other.Len() != 1 {
 		t.Errorf("%+v, %v", m, err)
 	}
@@ -145,7 +146,7 @@ func TestCopyDuringConversionHasTheNewData(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, err := b.reg.Get(t.Context(), m.ID)
-	must(t, err)
+	testkit.Must(t, err)
 	if len(m.Locations) != 2 || other.Len() != 1 {
 		t.Errorf("%d locations, %d objects", len(m.Locations), other.Len())
 	}
@@ -165,7 +166,7 @@ func TestConvertedImageKeepsTheHashOfItsRecord(t *testing.T) {
 		m.DiskFormat, m.ContainerFormat, m.HashAlgo, m.HashValue = ptr("qcow2"), ptr("bare"), ptr("sha256"), ptr(hex.EncodeToString(sum[:]))
 	})
 	h, err := b.cfg.Hashing.Request(t.Context(), m.ID)
-	must(t, err)
+	testkit.Must(t, err)
 	b.cfg.Hashing.Release(t.Context(), h)
 	if _, err := b.cfg.Hashing.HashQueued(t.Context()); err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/origin/origintest"
@@ -44,7 +45,7 @@ func (p *pair) twice(data []byte, uploaded bool) image.Image {
 	p.t.Helper()
 	if uploaded {
 		m, err := p.upload(p.queued(nil), bytes.NewReader(data), -1)
-		must(p.t, err)
+		testkit.Must(p.t, err)
 		return origintest.AddLocation(p.t, p.reg, m, "light", p.light.Store, data)
 	}
 	m := origintest.AddGlanceImage(p.t, p.reg, p.heavy.Store, data, func(m *image.Image) {
@@ -78,7 +79,7 @@ func TestUnreadableLocationIsSkipped(t *testing.T) {
 					}
 				}
 				m, err := p.reg.Update(t.Context(), m.ID, func(m *image.Image) error { fault(p, m); return nil })
-				must(t, err)
+				testkit.Must(t, err)
 				if name == "away before" && pinned {
 					return // a location with a known version is opened without a request for its size
 				}
@@ -135,14 +136,14 @@ func TestDownloadContinuesAfterLocationIsDeleted(t *testing.T) {
 	p := newPair(t, nil)
 	m := p.twice(data, true)
 	d, err := p.Data(t.Context(), m)
-	must(t, err)
+	testkit.Must(t, err)
 	// The copy is known to be the same only once it was hashed.
 	light := m.Locations[1]
 	deleteHeavy := func() {
-		must(t, p.DeleteFromStore(t.Context(), m, "heavy"))
+		testkit.Must(t, p.DeleteFromStore(t.Context(), m, "heavy"))
 	}
 	c, _, err := p.reg.VerifiedContent(t.Context(), m.Locations[0].ID)
-	must(t, err)
+	testkit.Must(t, err)
 	deleteHeavy()
 	p.origin.Forget(light.ID)
 	if s, err := p.origin.OpenRange(t.Context(), d.copies.Object, 0, -1); err == nil {
@@ -150,10 +151,10 @@ func TestDownloadContinuesAfterLocationIsDeleted(t *testing.T) {
 		t.Error("data that was never hashed is returned for a content key")
 	}
 	c.LocationID = light.ID
-	must(t, p.reg.SaveContent(t.Context(), c, nil))
+	testkit.Must(t, p.reg.SaveContent(t.Context(), c, nil))
 	p.origin.Forget(light.ID)
 	b, err := d.Open(t.Context(), 0, 1000)
-	must(t, err)
+	testkit.Must(t, err)
 	var out bytes.Buffer
 	if _, err := b.WriteTo(&out); err != nil || !bytes.Equal(out.Bytes(), data) {
 		t.Errorf("%d bytes, %v", out.Len(), err)
@@ -170,7 +171,7 @@ func TestPreferredStoresAreReadFirst(t *testing.T) {
 			p := newPair(t, nil)
 			m := p.twice(data, manifest)
 			d, err := p.Data(t.Context(), m, c.prefer...)
-			must(t, err)
+			testkit.Must(t, err)
 			if b, err := d.Open(t.Context(), 0, 100); err != nil {
 				t.Error(err)
 			} else {
@@ -199,7 +200,7 @@ func TestLocationsWithoutStore(t *testing.T) {
 			m.Locations[0].Metadata = nil
 			return nil
 		})
-		must(t, err)
+		testkit.Must(t, err)
 		if got, err := p.read(m); err != nil || string(got) != "old" {
 			t.Errorf("%q %v", got, err)
 		}
@@ -243,9 +244,9 @@ func TestShareSettingSelectsCommonKeys(t *testing.T) {
 			b := newBench(t, func(c *settings) { c.Share = share })
 			key := func(owner string) chunk.Key {
 				m, err := b.upload(b.queued(func(m *image.Image) { m.Owner = &owner }), strings.NewReader("same"), -1)
-				must(t, err)
+				testkit.Must(t, err)
 				d, err := b.Data(t.Context(), m)
-				must(t, err)
+				testkit.Must(t, err)
 				if seg, err := b.origin.Segment(t.Context(), d.copies.Object.Key, 0, 1); err != nil || seg == nil {
 					t.Errorf("no manifest under %s: %v", d.copies.Object.Key, err)
 				}

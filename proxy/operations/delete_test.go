@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"glimpse/backends"
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -18,20 +19,20 @@ import (
 func TestDeleteKeepsDataOfOtherImages(t *testing.T) {
 	b := newBench(t, nil)
 	m, err := b.upload(b.queued(nil), strings.NewReader("x"), -1)
-	must(t, err)
+	testkit.Must(t, err)
 	protected := b.foreign([]byte("y"), func(m *image.Image) { m.Protected = true })
 	if err := b.Delete(t.Context(), protected); image.KindOf(err) != image.Forbidden {
 		t.Errorf("a protected image: %v", err)
 	}
 	shared := b.foreign([]byte("z"), func(o *image.Image) { o.Locations[0].URL = m.Locations[0].URL; o.Size = ptr(int64(1)) })
-	must(t, b.Delete(t.Context(), m))
+	testkit.Must(t, b.Delete(t.Context(), m))
 	if got, err := b.read(shared); err != nil || string(got) != "x" {
 		t.Errorf("the data of another image was deleted too: %q %v", got, err)
 	}
 	if _, err := b.reg.Get(context.Background(), m.ID); image.KindOf(err) != image.NotFound {
 		t.Errorf("the record still exists: %v", err)
 	}
-	must(t, b.Delete(t.Context(), shared))
+	testkit.Must(t, b.Delete(t.Context(), shared))
 	if _, err := b.store.Stat(t.Context(), locator(m.ID)); err == nil {
 		t.Error("the data was not deleted with the last image")
 	}
@@ -150,7 +151,7 @@ func TestReaperRemovesBytesThatTheStoreRefusedToDelete(t *testing.T) {
 		c.Stores[0].Backend = st
 	})
 	m := b.foreign([]byte("x"), nil)
-	must(t, b.Delete(t.Context(), m))
+	testkit.Must(t, b.Delete(t.Context(), m))
 	reaper := registry.Reaper{Uploads: b.reg, Deleter: b, Log: slog.New(slog.DiscardHandler)}
 	if _, err := reaper.RunOnce(t.Context()); err == nil {
 		t.Error("the reaper did not try to delete the data")
@@ -168,7 +169,7 @@ func TestRemainingDataInUnknownStoreIsLogged(t *testing.T) {
 	var log bytes.Buffer
 	b := newBench(t, func(c *settings) { c.Log = slog.New(slog.NewTextHandler(&log, nil)) })
 	m := b.foreign([]byte("x"), func(m *image.Image) { m.Locations[0].Metadata = map[string]string{"store": "former-store"} })
-	must(t, b.Delete(t.Context(), m))
+	testkit.Must(t, b.Delete(t.Context(), m))
 	if text := log.String(); !strings.Contains(text, m.ID) || !strings.Contains(text, "former-store") {
 		t.Errorf("the log names neither image nor store: %s", text)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/origin/origintest"
 	"glimpse/registry/image"
 )
@@ -17,7 +18,7 @@ func TestDeleteFromStore(t *testing.T) {
 	data := backendtest.MakeData(1000)
 	p := newPair(t, nil)
 	m := p.twice(data, true)
-	must(t, p.DeleteFromStore(t.Context(), m, "heavy"))
+	testkit.Must(t, p.DeleteFromStore(t.Context(), m, "heavy"))
 	if p.heavy.Len() != 0 || p.light.Len() != 1 {
 		t.Errorf("%d objects in the heavy store, %d in the light one", p.heavy.Len(), p.light.Len())
 	}
@@ -62,7 +63,7 @@ func TestRefusedDeleteFromStoreChangesNothing(t *testing.T) {
 				}
 				return nil
 			})
-			must(t, err)
+			testkit.Must(t, err)
 			if err := p.DeleteFromStore(t.Context(), m, c.store); image.KindOf(err) != c.want || err == nil {
 				t.Errorf("got %v", err)
 			}
@@ -78,7 +79,7 @@ func TestDataInUseKeepsItsCacheKey(t *testing.T) {
 	p := newPair(t, nil)
 	m := p.twice(backendtest.MakeData(1000), true)
 	before, err := p.Data(t.Context(), m)
-	must(t, err)
+	testkit.Must(t, err)
 	p.heavy.DeleteErr = backends.ErrInUse
 	if err := p.DeleteFromStore(t.Context(), m, "heavy"); image.KindOf(err) != image.Conflict || !errors.Is(err, backends.ErrInUse) || p.heavy.Faults != 1 {
 		t.Fatal(err)
@@ -104,7 +105,7 @@ func TestLocationIsDeletedEvenIfDataStays(t *testing.T) {
 			p := newPair(t, nil)
 			m := p.twice(data, true)
 			change(p, m)
-			must(t, p.DeleteFromStore(t.Context(), m, "heavy"))
+			testkit.Must(t, p.DeleteFromStore(t.Context(), m, "heavy"))
 			if len(p.record(m.ID).Locations) != 1 || p.heavy.Len() != 1 {
 				t.Errorf("%d locations, %d objects", len(p.record(m.ID).Locations), p.heavy.Len())
 			}
@@ -112,7 +113,7 @@ func TestLocationIsDeletedEvenIfDataStays(t *testing.T) {
 	}
 	p := newPair(t, nil)
 	m := p.twice(data, true)
-	must(t, p.heavy.Store.Delete(t.Context(), p.url(m)))
+	testkit.Must(t, p.heavy.Store.Delete(t.Context(), p.url(m)))
 	if err := p.DeleteFromStore(t.Context(), m, "heavy"); err != nil || len(p.record(m.ID).Locations) != 1 {
 		t.Errorf("data that was already deleted: %v", err)
 	}

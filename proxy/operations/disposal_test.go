@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"glimpse/backends/file"
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
@@ -19,18 +20,18 @@ import (
 func TestObjectOfRunningGlanceStays(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), "images")
 	store, err := file.Open(t.Context(), file.Config{Folders: []file.Folder{{Path: folder}}})
-	must(t, err)
+	testkit.Must(t, err)
 	defer store.Close()
 	b := newBench(t, func(c *settings) { c.Stores[0].Backend = store })
 	db := b.reg.Registry.(*sqltest.Store)
 	m := b.queued(nil)
 	up, err := db.BeginUpload(t.Context(), m.ID, "main", "n9")
-	must(t, err)
+	testkit.Must(t, err)
 	name := filepath.Join(folder, m.ID)
-	must(t, db.SaveLocator(t.Context(), up.Token, image.Secret("file://"+name)))
-	must(t, db.AbortUpload(t.Context(), up.Token, false))
+	testkit.Must(t, db.SaveLocator(t.Context(), up.Token, image.Secret("file://"+name)))
+	testkit.Must(t, db.AbortUpload(t.Context(), up.Token, false))
 	db.Exec("UPDATE images SET status = 'saving'")
-	must(t, os.WriteFile(name, []byte("pre"), 0o600))
+	testkit.Must(t, os.WriteFile(name, []byte("pre"), 0o600))
 	check := func(when string, exists bool) {
 		t.Helper()
 		db.PassDays()
@@ -54,8 +55,8 @@ func TestCopyOfDatabaseDeletesNothing(t *testing.T) {
 	db := original.reg.Registry.(*sqltest.Store)
 	beat := func(db *sqltest.Store, id string) {
 		t.Helper()
-		must(t, db.Join(t.Context(), id))
-		must(t, db.SaveHeartbeat(t.Context(), registry.NodeRow{ID: id, Epoch: 1, TTL: time.Minute}))
+		testkit.Must(t, db.Join(t.Context(), id))
+		testkit.Must(t, db.SaveHeartbeat(t.Context(), registry.NodeRow{ID: id, Epoch: 1, TTL: time.Minute}))
 	}
 	beat(db, "n1")
 	deleted, kept := original.filled([]byte("deleted in the copy")), original.filled([]byte("kept"))
@@ -64,7 +65,7 @@ func TestCopyOfDatabaseDeletesNothing(t *testing.T) {
 	beat(clone, "test1")
 	beat(clone, "test2") // it knows test1, which is as new
 	twin := newBench(t, func(c *settings) { c.Registry, c.Stores[0].Backend = clone, original.store })
-	must(t, twin.Delete(t.Context(), deleted))
+	testkit.Must(t, twin.Delete(t.Context(), deleted))
 	if _, err := twin.reg.Get(t.Context(), deleted.ID); image.KindOf(err) != image.NotFound {
 		t.Errorf("the record of the copy: %v", err)
 	}
@@ -85,14 +86,14 @@ func TestCopyOfDatabaseDeletesNothing(t *testing.T) {
 	// The original has a new node, too. It sees the heartbeat of n1.
 	beat(db, "n2")
 	beat(db, "n1")
-	must(t, original.Delete(t.Context(), left))
+	testkit.Must(t, original.Delete(t.Context(), left))
 	if n := original.store.Len(); n != 2 {
 		t.Errorf("the original has %d objects", n)
 	}
 	_, err := clone.Claim(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = reaper.RunOnce(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := original.read(kept); err != nil || original.store.Len() != 1 {
 		t.Errorf("after the claim, %d objects are left: %v", original.store.Len(), err)
 	}

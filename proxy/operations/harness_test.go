@@ -230,10 +230,3 @@ func md5Of(b []byte) string {
 	h.Write(b)
 	return hashing.HexSum(h)
 }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

@@ -8,6 +8,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
@@ -37,7 +38,7 @@ func folders(t *testing.T) (n1, n2 *bench) {
 func (b *bench) filled(data []byte) image.Image {
 	b.t.Helper()
 	m, err := b.upload(b.queued(nil), bytes.NewReader(data), int64(len(data)))
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	return m
 }
 
@@ -46,7 +47,7 @@ func (b *bench) reap() registry.Report {
 	b.t.Helper()
 	r := registry.Reaper{Uploads: b.reg, Deleter: b.Service, Access: b.origin.Reach(), Log: slog.New(slog.DiscardHandler)}
 	rep, err := r.RunOnce(b.t.Context())
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	return rep
 }
 
@@ -64,7 +65,7 @@ func TestOnlyNodeWithFolderReadsFile(t *testing.T) {
 		}
 		st, err := b.origin.OpenRange(t.Context(), tg.Object, 0, 10)
 		if b == n1 {
-			must(t, err)
+			testkit.Must(t, err)
 			if err := st.Close(); err != nil {
 				t.Error(err)
 			}
@@ -78,7 +79,7 @@ func TestOnlyNodeWithFolderReadsFile(t *testing.T) {
 	}
 	// A file that is missing on its own node does not make the image empty.
 	n1.store.Replace(object(m), nil)
-	must(t, n1.store.Delete(t.Context(), backends.NewLocator(m.Locations[0].URL.Reveal())))
+	testkit.Must(t, n1.store.Delete(t.Context(), backends.NewLocator(m.Locations[0].URL.Reveal())))
 	if _, err := n1.read(m); image.KindOf(err) != image.Unavailable || errors.Is(err, backends.ErrNotFound) {
 		t.Errorf("a deleted file: %v", err)
 	}
@@ -89,7 +90,7 @@ func TestNodeWithFolderDeletesFile(t *testing.T) {
 	n1, n2 := folders(t)
 	m := n1.filled(backendtest.MakeData(1000))
 	n2.store.Replace(object(m), []byte("another file of that name"))
-	must(t, n2.Delete(t.Context(), m))
+	testkit.Must(t, n2.Delete(t.Context(), m))
 	if rep := n2.reap(); rep.Done != 0 {
 		t.Errorf("the reaper of the other node: %+v", rep)
 	}
@@ -108,12 +109,12 @@ func TestNodeWithFolderDeletesFile(t *testing.T) {
 func TestOtherNodeCanDeleteCopyInPrivateFolder(t *testing.T) {
 	n1, n2 := folders(t)
 	m, err := n2.Upload(t.Context(), Upload{Image: n2.queued(nil), Body: bytes.NewReader(backendtest.MakeData(1000)), Announced: 1000, Store: "both"})
-	must(t, err)
-	must(t, n1.Copy(t.Context(), m, "main", func(int) {}))
+	testkit.Must(t, err)
+	testkit.Must(t, n1.Copy(t.Context(), m, "main", func(int) {}))
 	if m, err = n1.reg.Get(t.Context(), m.ID); err != nil || len(m.Locations) != 2 || n1.store.Len() != 2 {
 		t.Fatalf("%v %v", m.Locations, err)
 	}
-	must(t, n2.DeleteFromStore(t.Context(), m, "main"))
+	testkit.Must(t, n2.DeleteFromStore(t.Context(), m, "main"))
 	n2.reap()
 	if n1.store.Len() != 2 {
 		t.Error("the other node removed the file")
@@ -129,9 +130,9 @@ func TestOtherNodeEndsUploadOfFailedNode(t *testing.T) {
 	n1, n2 := folders(t)
 	m := n1.queued(nil)
 	up, err := n1.reg.BeginUpload(t.Context(), m.ID, "main", "n1")
-	must(t, err)
+	testkit.Must(t, err)
 	n1.store.Replace(m.ID, []byte("half"))
-	must(t, n1.reg.SaveLocator(t.Context(), up.Token, image.Secret("mem://m/"+m.ID)))
+	testkit.Must(t, n1.reg.SaveLocator(t.Context(), up.Token, image.Secret("mem://m/"+m.ID)))
 	n1.reg.Registry.(*sqltest.Store).ExpireUploadLeases()
 	n2.reap()
 	if m, err := n1.reg.Get(t.Context(), m.ID); err != nil || m.Status != image.Queued || n1.store.Len() != 1 {
@@ -158,7 +159,7 @@ func TestReaperSkipsInaccessibleStores(t *testing.T) {
 				change(c)
 			})
 			n2.reg = n1.reg
-			must(t, n2.Delete(t.Context(), n1.filled(backendtest.MakeData(1000))))
+			testkit.Must(t, n2.Delete(t.Context(), n1.filled(backendtest.MakeData(1000))))
 			if rep := n2.reap(); rep.Done != 0 || n1.store.Len() != 1 {
 				t.Errorf("the reaper of the other node: %+v, %d files", rep, n1.store.Len())
 			}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -19,7 +20,7 @@ func (b *bench) hashQueued(id string) image.Image {
 		b.t.Fatal(err)
 	}
 	m, err := b.reg.Get(b.t.Context(), id)
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	return m
 }
 
@@ -30,7 +31,7 @@ func TestHashesFollowUpload(t *testing.T) {
 		b := newBench(t, func(c *settings) { hashLater(c); c.Share = share })
 		data := backendtest.MakeData(1000)
 		m, err := b.upload(b.queued(nil), bytes.NewReader(data), -1)
-		must(t, err)
+		testkit.Must(t, err)
 		if m.Status != image.Active || m.Checksum != nil || m.HashAlgo != nil || m.HashValue != nil || *m.Size != 1000 {
 			t.Errorf("after the upload: %v", m)
 		}
@@ -61,7 +62,7 @@ func TestHashesFollowUpload(t *testing.T) {
 func TestHashOfReplacedDataIsNotAdded(t *testing.T) {
 	b := newBench(t, hashLater)
 	m, err := b.upload(b.queued(nil), bytes.NewReader(backendtest.MakeData(1000)), 1000)
-	must(t, err)
+	testkit.Must(t, err)
 	b.store.Replace(object(m), make([]byte, 1000))
 	if m := b.hashQueued(m.ID); m.Checksum != nil || m.HashValue != nil {
 		t.Errorf("got %v", m)

@@ -7,6 +7,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/origin"
 )
 
@@ -21,8 +22,8 @@ func TestStoreMetadataIsRecorded(t *testing.T) {
 		c.Stores = append(c.Stores, origin.Store{ID: "second", Type: "mem", Backend: mem.New("s"), Metadata: metadata})
 	})
 	m, err := b.upload(b.queued(nil), bytes.NewReader([]byte("data")), -1)
-	must(t, err)
-	must(t, b.Copy(t.Context(), m, "second", nil))
+	testkit.Must(t, err)
+	testkit.Must(t, b.Copy(t.Context(), m, "second", nil))
 	if m, err = b.reg.Get(t.Context(), m.ID); err != nil || len(m.Locations) != 2 {
 		t.Fatalf("%d locations, %v", len(m.Locations), err)
 	}

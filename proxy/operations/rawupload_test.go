@@ -15,6 +15,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin/origintest"
 	"glimpse/proxy/rawdisk"
@@ -58,7 +59,7 @@ func TestStoreKeepsRawDiskOfQcow2Image(t *testing.T) {
 			disk := makeDisk()
 			file := origintest.MakeQcow2(disk)
 			m, err := b.upload(queueQcow2(b), bytes.NewReader(file), int64(len(file)))
-			must(t, err)
+			testkit.Must(t, err)
 			sum, full, uploaded := md5.Sum(disk), sha512.Sum512(disk), sha512.Sum512(file)
 			if m.Status != image.Active || *m.DiskFormat != "raw" || *m.Size != int64(len(disk)) || *m.VirtualSize != *m.Size ||
 				*m.Checksum != hex.EncodeToString(sum[:]) || *m.HashValue != hex.EncodeToString(full[:]) {
@@ -146,7 +147,7 @@ func TestSmallFileCanNotFillTheStore(t *testing.T) {
 	disk, err := cache.Open(t.Context(), "qcow2", rawdisk.File{Size: size, Open: func(_ context.Context, off, n int64) (chunk.Body, error) {
 		return memoryBody{bytes.NewReader(file[off : off+n])}, nil
 	}})
-	must(t, err)
+	testkit.Must(t, err)
 	size /= 64 // as if the clusters had 32 KiB instead of 512 bytes
 	body := newDiskBody(t.Context(), disk, size, 4096, nil)
 	defer body.Close()

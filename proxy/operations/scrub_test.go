@@ -5,17 +5,18 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
 func TestDelayedDeleteKeepsTheDataUntilScrubTime(t *testing.T) {
 	b := newBench(t, func(s *settings) { s.DelayedDelete = true })
 	restored, err := b.upload(b.queued(nil), strings.NewReader("one"), -1)
-	must(t, err)
+	testkit.Must(t, err)
 	scrubbed, err := b.upload(b.queued(nil), strings.NewReader("two"), -1)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, m := range []image.Image{restored, scrubbed, b.queued(nil)} { // the last one has no data
-		must(t, b.Delete(t.Context(), m))
+		testkit.Must(t, b.Delete(t.Context(), m))
 		if _, err := b.reg.Get(t.Context(), m.ID); image.KindOf(err) != image.NotFound {
 			t.Errorf("users still see a deleted image: %v", err)
 		}
@@ -30,7 +31,7 @@ func TestDelayedDeleteKeepsTheDataUntilScrubTime(t *testing.T) {
 		t.Errorf("after scrub_time: %+v %v, %d objects", r, err, b.store.Len())
 	}
 	m, err := b.reg.Get(t.Context(), restored.ID)
-	must(t, err)
+	testkit.Must(t, err)
 	if got, err := b.read(m); err != nil || string(got) != "one" {
 		t.Errorf("the restored image: %q %v", got, err)
 	}

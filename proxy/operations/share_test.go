@@ -10,6 +10,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -46,7 +47,7 @@ func TestUploadUsesAccountOfUser(t *testing.T) {
 			}
 		}
 		m, err := b.Upload(t.Context(), Upload{Image: m, Body: strings.NewReader("x"), Announced: 1, Token: token})
-		must(t, err)
+		testkit.Must(t, err)
 		return m
 	}
 	up("one", image.Private)

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 
 	"github.com/google/uuid"
@@ -30,10 +31,10 @@ type signer struct {
 func newSigner(t *testing.T) *signer {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P384(), rand.Reader)
-	must(t, err)
+	testkit.Must(t, err)
 	c := &x509.Certificate{SerialNumber: big.NewInt(1)}
 	der, err := x509.CreateCertificate(rand.Reader, c, c, key.Public(), key)
-	must(t, err)
+	testkit.Must(t, err)
 	return &signer{key: key, id: uuid.New(), certificate: der}
 }
 
@@ -50,7 +51,7 @@ func (s *signer) sign(t *testing.T, data []byte) map[string]string {
 	t.Helper()
 	digest := sha512.Sum384(data)
 	signature, err := ecdsa.SignASN1(rand.Reader, s.key, digest[:])
-	must(t, err)
+	testkit.Must(t, err)
 	return map[string]string{
 		"img_signature": base64.StdEncoding.EncodeToString(signature), "img_signature_hash_method": "SHA-384",
 		"img_signature_key_type": "ECC_SECP384R1", "img_signature_certificate_uuid": s.id.String(),

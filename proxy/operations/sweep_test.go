@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -18,7 +19,7 @@ import (
 func (b *bench) halfDone(key string) {
 	b.t.Helper()
 	w, err := b.store.Create(b.t.Context(), key, -1)
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	if _, err := w.Write([]byte("half")); err != nil {
 		b.t.Fatal(err)
 	}
@@ -26,7 +27,7 @@ func (b *bench) halfDone(key string) {
 
 func (b *bench) pending() (n int) {
 	b.t.Helper()
-	must(b.t, b.store.Pending(b.t.Context(), func(backends.Locator, time.Time) error { n++; return nil }))
+	testkit.Must(b.t, b.store.Pending(b.t.Context(), func(backends.Locator, time.Time) error { n++; return nil }))
 	return n
 }
 
@@ -50,12 +51,12 @@ func TestSweepRemovesOnlyAbandonedObjects(t *testing.T) {
 		"a foreign name":                          {key: func() string { return "backup-" + strings.Repeat("a", 32) }, stays: true},
 		"a running upload": {key: func() string {
 			up, err := b.reg.BeginUpload(t.Context(), b.queued(nil).ID, "main", "n1")
-			must(t, err)
+			testkit.Must(t, err)
 			return up.ImageID + "-" + up.Token
 		}, stays: true},
 		"a failed upload": {key: func() string {
 			up, err := b.reg.BeginUpload(t.Context(), b.queued(nil).ID, "main", "n1")
-			must(t, errors.Join(err, b.reg.AbortUpload(t.Context(), up.Token, false)))
+			testkit.Must(t, errors.Join(err, b.reg.AbortUpload(t.Context(), up.Token, false)))
 			return up.ImageID + "-" + up.Token
 		}, stays: true},
 		"a location of another image": {key: func() string {
@@ -81,7 +82,7 @@ func TestSweepRemovesOnlyAbandonedObjects(t *testing.T) {
 			if left := b.pending(); left == 0 && c.stays || left > 0 && !c.stays || r.Done != 1-left {
 				t.Errorf("%d left, %+v", left, r)
 			}
-			must(t, b.store.Abort(t.Context(), backends.NewLocator("mem://m/"+key)))
+			testkit.Must(t, b.store.Abort(t.Context(), backends.NewLocator("mem://m/"+key)))
 		})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/hashing"
 	"glimpse/registry/image"
 )
@@ -26,21 +27,21 @@ func (b *bench) importing(data []byte, claim string) image.Image {
 		m.HashAlgo, m.HashValue = ptr("sha512"), &claim
 		return m.SetStatus(image.Importing)
 	})
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	return m
 }
 
 func (b *bench) pass() (seen, done, kept int) {
 	b.t.Helper()
 	r, err := b.cfg.Hashing.HashQueued(b.t.Context())
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	return r.Seen, r.Done, r.Kept
 }
 
 func (b *bench) record(id string) image.Image {
 	b.t.Helper()
 	m, err := b.reg.Get(b.t.Context(), id)
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	return m
 }
 
@@ -56,11 +57,11 @@ func TestBackgroundDigestsMatchUpload(t *testing.T) {
 	data := bytes.Repeat([]byte("0123456789"), 50)
 	clear(data[64:192])
 	m, err := b.upload(b.queued(nil), bytes.NewReader(data), -1)
-	must(t, err)
+	testkit.Must(t, err)
 	c, _, err := b.reg.VerifiedContent(t.Context(), m.Locations[0].ID)
-	must(t, err)
+	testkit.Must(t, err)
 	filed, _, err := b.reg.ManifestSegment(t.Context(), c.Key, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, step := range []int{1, 7, 64, 100, 128, 500} {
 		y := hashing.NewDigests(hashing.NewLimit(1), geometry, geometry.ChunkCount(int64(len(data))), "md5", "sha512", "none")
 		for rest := data; len(rest) > 0; {

@@ -17,6 +17,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -34,7 +35,7 @@ func TestUploadIsHashedAndCached(t *testing.T) {
 					clear(data[64:128]) // a chunk of zeros
 				}
 				m, err := b.upload(b.queued(nil), iotest.OneByteReader(bytes.NewReader(data)), announced)
-				must(t, err)
+				testkit.Must(t, err)
 				sum, full := md5.Sum(data), sha512.Sum512(data)
 				if m.Status != image.Active || *m.Size != int64(size) || *m.Checksum != hex.EncodeToString(sum[:]) || *m.HashValue != hex.EncodeToString(full[:]) || *m.HashAlgo != "sha512" {
 					t.Errorf("got %+v", m)
@@ -65,7 +66,7 @@ func TestUploadIsHashedAndCached(t *testing.T) {
 func checkManifest(t *testing.T, b *bench, m image.Image, data []byte) {
 	t.Helper()
 	d, err := b.Data(t.Context(), m)
-	must(t, err)
+	testkit.Must(t, err)
 	count := geometry.ChunkCount(d.Size)
 	seg, err := b.origin.Segment(t.Context(), d.copies.Object.Key, 0, count)
 	if err != nil || seg == nil || seg.ChunkCount() != count {
@@ -231,7 +232,7 @@ func TestDeletionOfImageEndsUpload(t *testing.T) {
 			break
 		}
 	}
-	must(t, b.Delete(t.Context(), m))
+	testkit.Must(t, b.Delete(t.Context(), m))
 	if err := <-errs; image.KindOf(err) != image.Gone {
 		t.Errorf("got %v", err)
 	}
@@ -293,7 +294,7 @@ func TestAcknowledgedUploadIsPublished(t *testing.T) {
 				b.reg.activated = func() { meanwhile(b, leave) }
 				data := backendtest.MakeData(1000)
 				m, err := b.Upload(ctx, Upload{Image: b.queued(nil), Body: bytes.NewReader(data), Announced: -1})
-				must(t, err)
+				testkit.Must(t, err)
 				full := sha512.Sum512(data)
 				kept := b.cache.published[chunk.ContentKey("sha512", hex.EncodeToString(full[:]), 1000, "")]
 				if want := geometry.ChunkCount(1000); len(kept) != want {
@@ -320,9 +321,9 @@ func TestExpiredUploadDoesNotAffectNewerUpload(t *testing.T) {
 		errs <- err
 	}()
 	token := <-b.reg.begun
-	must(t, b.reg.AbortUpload(t.Context(), token, false))
+	testkit.Must(t, b.reg.AbortUpload(t.Context(), token, false))
 	won, err := b.upload(m, bytes.NewReader([]byte("winner")), -1)
-	must(t, err)
+	testkit.Must(t, err)
 	close(late.stop)
 	if err := <-errs; err == nil {
 		t.Error("the expired upload was acknowledged too")
@@ -350,7 +351,7 @@ func TestFinishedUploadDoesNotInterruptConnection(t *testing.T) {
 		b := newBench(t, nil)
 		interrupted := false
 		_, err := b.Upload(t.Context(), Upload{Image: b.queued(nil), Body: bytes.NewReader([]byte("x")), Announced: 1, Interrupt: func() { interrupted = true }})
-		must(t, err)
+		testkit.Must(t, err)
 		synctest.Wait()
 		if interrupted {
 			t.Error("the connection was interrupted")
@@ -376,7 +377,7 @@ func TestUploadSucceedsWithoutCacheBuffers(t *testing.T) {
 					clear(data[128:192])
 				}
 				m, err := b.upload(b.queued(nil), bytes.NewReader(data), -1)
-				must(t, err)
+				testkit.Must(t, err)
 				full := sha512.Sum512(data)
 				if got, err := b.read(m); err != nil || !bytes.Equal(got, data) || *m.HashValue != hex.EncodeToString(full[:]) {
 					t.Errorf("read %d bytes, %v, hash %s", len(got), err, *m.HashValue)
@@ -388,7 +389,7 @@ func TestUploadSucceedsWithoutCacheBuffers(t *testing.T) {
 					return
 				}
 				d, err := b.Data(t.Context(), m)
-				must(t, err)
+				testkit.Must(t, err)
 				count := geometry.ChunkCount(d.Size)
 				seg, err := b.origin.Segment(t.Context(), d.copies.Object.Key, 0, count)
 				if err != nil || seg.ChunkCount() != count {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/origin"
 )
 
@@ -13,7 +14,7 @@ import (
 func TestNewUploadIsFoundByOtherNodes(t *testing.T) {
 	b := newBench(t, nil)
 	m, err := b.upload(b.queued(nil), bytes.NewReader(backendtest.MakeData(1000)), -1)
-	must(t, err)
+	testkit.Must(t, err)
 	o, err := b.origin.FindObject(t.Context(), m.ID)
 	if err != nil || len(b.cache.published[o.Key]) == 0 {
 		t.Errorf("the chunks under %q can't be read: %v", o.Key, err)
@@ -22,7 +23,7 @@ func TestNewUploadIsFoundByOtherNodes(t *testing.T) {
 		t.Errorf("uploaded by %q, %v", node, err)
 	}
 	empty, err := b.upload(b.queued(nil), bytes.NewReader(nil), -1)
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := b.origin.FindObject(t.Context(), empty.ID); !errors.Is(err, origin.ErrNoData) {
 		t.Errorf("an empty image: %v", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/hashing"
 	"glimpse/proxy/origin"
 	"glimpse/registry/image"
@@ -35,7 +36,7 @@ func TestVerifyFindsWrongChunks(t *testing.T) {
 	} {
 		b := newBench(t, nil)
 		m, err := b.upload(b.queued(nil), bytes.NewReader(data), -1)
-		must(t, err)
+		testkit.Must(t, err)
 		b.store.Replace(object(m), c.now)
 		reported := 0
 		v, err := b.Verify(t.Context(), m, m.Locations[0], func(n int) { reported += n })
@@ -66,7 +67,7 @@ func TestVerifyWithoutManifestUsesHash(t *testing.T) {
 			t.Errorf("%+v, %v", v, err)
 		}
 	}
-	must(t, b.store.Delete(t.Context(), backends.NewLocator(gone.Locations[0].URL.Reveal())))
+	testkit.Must(t, b.store.Delete(t.Context(), backends.NewLocator(gone.Locations[0].URL.Reveal())))
 	if v, err := b.Verify(t.Context(), gone, gone.Locations[0], nil); err != nil || !v.Missing || v.Good() {
 		t.Errorf("%+v, %v", v, err)
 	}
@@ -79,8 +80,8 @@ func TestCopyAddsLocationWithCorrectData(t *testing.T) {
 	})
 	data := backendtest.MakeData(1000)
 	m, err := b.upload(b.queued(nil), bytes.NewReader(data), -1)
-	must(t, err)
-	must(t, b.Copy(t.Context(), m, "second", nil))
+	testkit.Must(t, err)
+	testkit.Must(t, b.Copy(t.Context(), m, "second", nil))
 	if m, err = b.reg.Get(t.Context(), m.ID); err != nil || len(m.Locations) != 2 || m.Locations[1].Metadata["store"] != "second" || second.Len() != 1 {
 		t.Fatalf("%+v, %v, %d objects", m.Locations, err, second.Len())
 	}
@@ -94,7 +95,7 @@ func TestCopyAddsLocationWithCorrectData(t *testing.T) {
 	}
 	// Damaged data is not copied.
 	other, err := b.upload(b.queued(nil), bytes.NewReader(data), -1)
-	must(t, err)
+	testkit.Must(t, err)
 	bad := bytes.Clone(data)
 	bad[999] ^= 1
 	b.store.Replace(object(other), bad)
@@ -103,7 +104,7 @@ func TestCopyAddsLocationWithCorrectData(t *testing.T) {
 	}
 	// A copy of a deleted image leaves no object.
 	b.store.Replace(object(other), data)
-	must(t, b.Delete(t.Context(), other))
+	testkit.Must(t, b.Delete(t.Context(), other))
 	b.store.Replace(object(other), data)
 	b.origin.Forget(other.Locations[0].ID)
 	if err := b.Copy(t.Context(), other, "second", nil); err == nil || second.Len() != 1 {
@@ -192,7 +193,7 @@ func TestFailedCopyLeavesNoObject(t *testing.T) {
 	} {
 		b := newBench(t, func(c *settings) { c.Stores = append(c.Stores, origin.Store{ID: "second", Type: "mem"}) })
 		m, err := b.upload(b.queued(nil), bytes.NewReader(backendtest.MakeData(300)), -1)
-		must(t, err)
+		testkit.Must(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
 		b.stores.ByID("second").Backend = c.store(b, m, cancel)
 		before := second.Len()
@@ -235,7 +236,7 @@ func TestInterruptedCopyKeepsOnlyUsedObject(t *testing.T) {
 				c.Stores = append(c.Stores, origin.Store{ID: "second", Type: "mem", Backend: second})
 			})
 			m, err := b.upload(b.queued(nil), bytes.NewReader(backendtest.MakeData(300)), -1)
-			must(t, err)
+			testkit.Must(t, err)
 			c.fault(b)
 			if err := b.Copy(t.Context(), m, "second", nil); (err == nil) != c.passes {
 				t.Errorf("got %v", err)
@@ -280,7 +281,7 @@ func TestCopyErrorNamesTargetStore(t *testing.T) {
 	full := filling{mem.New("s")}
 	b := newBench(t, func(c *settings) { c.Stores = append(c.Stores, origin.Store{ID: "second", Type: "mem", Backend: full}) })
 	m, err := b.upload(b.queued(nil), bytes.NewReader(backendtest.MakeData(300)), -1)
-	must(t, err)
+	testkit.Must(t, err)
 	err = b.Copy(t.Context(), m, "second", nil)
 	if image.KindOf(err) != image.TooLarge || strings.Contains(err.Error(), "origin main") {
 		t.Errorf("got %v", err)

@@ -12,6 +12,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -80,12 +81,12 @@ func TestReadWithDamagedManifestKeepsLocation(t *testing.T) {
 	p := newPair(t, nil)
 	m := p.twice(backendtest.MakeData(1000), true)
 	d, err := p.FindCopies(t.Context(), m)
-	must(t, err)
+	testkit.Must(t, err)
 	c, ok, err := p.reg.VerifiedContent(t.Context(), m.Locations[0].ID)
 	if err != nil || !ok {
 		t.Fatal(err)
 	}
-	must(t, p.reg.SaveContent(t.Context(), c, [][]byte{[]byte("damaged")}))
+	testkit.Must(t, p.reg.SaveContent(t.Context(), c, [][]byte{[]byte("damaged")}))
 	p.heavy.ReadErr = backends.ErrUnavailable
 	if s, err := p.OpenRange(t.Context(), d.Object, 0, -1); err == nil {
 		_, err = s.Next()
@@ -114,7 +115,7 @@ func TestLocationWithOtherSizeOrBadDataIsNotRead(t *testing.T) {
 			if _, err := p.ResolveLocation(t.Context(), m, light); err != nil {
 				t.Fatal(err)
 			}
-			must(t, p.reg.MarkCorrupt(t.Context(), light.ID))
+			testkit.Must(t, p.reg.MarkCorrupt(t.Context(), light.ID))
 			p.Forget(light.ID)
 		},
 	} {
@@ -141,10 +142,10 @@ func TestLocationWithWrongChunkIsReadLast(t *testing.T) {
 			m := p.twice(right, true)
 			p.heavy.CorruptAt = 700
 			d, err := p.FindCopies(t.Context(), m)
-			must(t, err)
+			testkit.Must(t, err)
 			get := func(off, n int64) []byte {
 				got, err := p.stream(d.Object, off, n)
-				must(t, err)
+				testkit.Must(t, err)
 				return got
 			}
 			if got := get(576, 200); bytes.Equal(got, right[576:776]) || p.heavy.Faults != 1 || p.light.Opens != 0 {
@@ -183,10 +184,10 @@ func TestCancelledReadIsNotCountedAsFailure(t *testing.T) {
 	p := newPair(t, nil)
 	m := p.twice(backendtest.MakeData(1000), true)
 	d, err := p.FindCopies(t.Context(), m)
-	must(t, err)
+	testkit.Must(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	s, err := p.OpenRange(ctx, d.Object, 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	defer s.Close()
 	cancel()
 	if _, err := s.Next(); !errors.Is(err, context.Canceled) || p.light.Opens != 0 || p.hasJustFailed(m.Locations[0].ID) {
@@ -199,10 +200,10 @@ func TestCloseInterruptsChangeOfLocation(t *testing.T) {
 	p := newPair(t, nil)
 	m := p.twice(backendtest.MakeData(1000), true)
 	d, err := p.FindCopies(t.Context(), m)
-	must(t, err)
+	testkit.Must(t, err)
 	p.heavy.ReadErr, p.heavy.ReadLimit = backends.ErrUnavailable, 10
 	s, err := p.OpenRange(t.Context(), d.Object, 0, -1)
-	must(t, err)
+	testkit.Must(t, err)
 	held := make(chan struct{})
 	p.light.Store = nil // Open of the hanging store is used instead
 	hang := hanging{began: held}
@@ -287,7 +288,7 @@ func TestOtherLocationsAreReadBeforeRetries(t *testing.T) {
 			}
 			c.fault(p)
 			d, err := p.FindCopies(t.Context(), m)
-			must(t, err)
+			testkit.Must(t, err)
 			got, err := p.stream(d.Object, 0, -1)
 			if c.fails != (err != nil) || err == nil && !bytes.Equal(got, data) {
 				t.Errorf("%d bytes, %v", len(got), err)
@@ -312,7 +313,7 @@ func TestRetriesBridgeShortFailureOfAllStores(t *testing.T) {
 	p.heavy.OpenErr, p.light.OpenErr = backends.ErrUnavailable, backends.ErrNotFound
 	p.heavy.OpenFailures = 3
 	d, err := p.FindCopies(t.Context(), m)
-	must(t, err)
+	testkit.Must(t, err)
 	if got, err := p.stream(d.Object, 0, -1); err != nil || !bytes.Equal(got, data) || p.heavy.Opens != 4 || p.light.Opens != 1 {
 		t.Errorf("%d bytes, %v; the stores were opened %d and %d times", len(got), err, p.heavy.Opens, p.light.Opens)
 	}

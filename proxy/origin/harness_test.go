@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/blake3"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin/origintest"
@@ -87,7 +88,7 @@ func (b *bench) hash(m image.Image, data []byte) {
 	}
 	c := registry.VerifiedContent{LocationID: m.Locations[0].ID, Algo: "sha512", Hash: sha(data), Size: int64(len(data))}
 	c.Key = string(chunk.ContentKey(c.Algo, c.Hash, c.Size, ""))
-	must(b.t, b.reg.SaveContent(b.t.Context(), c, [][]byte{manifest.AppendChecksum()}))
+	testkit.Must(b.t, b.reg.SaveContent(b.t.Context(), c, [][]byte{manifest.AppendChecksum()}))
 	b.ContentSaved(c)
 }
 
@@ -125,7 +126,7 @@ func (b *bench) stream(o chunk.Object, off, n int64) (data []byte, err error) {
 func (b *bench) record(id string) image.Image {
 	b.t.Helper()
 	m, err := b.reg.Get(b.t.Context(), id)
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	return m
 }
 
@@ -164,11 +165,4 @@ func (p *pair) twice(data []byte, manifest bool) image.Image {
 func sha(b []byte) string {
 	s := sha512.Sum512(b)
 	return hex.EncodeToString(s[:])
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

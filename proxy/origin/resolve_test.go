@@ -13,6 +13,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin/origintest"
 	"glimpse/registry"
@@ -29,7 +30,7 @@ func TestUnverifiedHashGivesNoAccessToOtherData(t *testing.T) {
 		m.HashAlgo, m.HashValue = ptr("sha512"), ptr(sha(victim))
 	})
 	d, err := b.FindCopies(t.Context(), attacker)
-	must(t, err)
+	testkit.Must(t, err)
 	if d.Object.Key.IsContent() {
 		t.Errorf("the cache key is %s", d.Object.Key)
 	}
@@ -41,11 +42,11 @@ func TestImageWithLostDataIsUnavailable(t *testing.T) {
 		t.Errorf("queued: %v", err)
 	}
 	gone := b.foreign([]byte("x"), nil)
-	must(t, b.store.Delete(t.Context(), locator(gone.ID)))
+	testkit.Must(t, b.store.Delete(t.Context(), locator(gone.ID)))
 	nowhere := b.foreign([]byte("x"), func(m *image.Image) { m.Locations = nil })
 	elsewhere := b.foreign([]byte("x"), func(m *image.Image) { m.Locations[0].Metadata = map[string]string{"store": "old"} })
 	unsized := b.foreign([]byte("x"), func(m *image.Image) { m.Size = nil })
-	must(t, b.store.Delete(t.Context(), locator(unsized.ID)))
+	testkit.Must(t, b.store.Delete(t.Context(), locator(unsized.ID)))
 	for name, c := range map[string]struct {
 		m    image.Image
 		says string
@@ -70,7 +71,7 @@ func TestWrongDataIsNotReportedAsOutage(t *testing.T) {
 	} {
 		b := newBench(t, nil)
 		d, err := b.FindCopies(t.Context(), b.foreign([]byte("data"), nil))
-		must(t, err)
+		testkit.Must(t, err)
 		var shown *image.Error
 		if err := d.Next(t.Context(), fmt.Errorf("store main: %w", cause)); !errors.As(err, &shown) || shown.Msg != want {
 			t.Errorf("%v: got %v", cause, err)
@@ -90,7 +91,7 @@ func TestInvalidObjectsAreNotOpened(t *testing.T) {
 	b := newBench(t, nil)
 	m := b.foreign(backendtest.MakeData(200), nil)
 	d, err := b.FindCopies(t.Context(), m)
-	must(t, err)
+	testkit.Must(t, err)
 	good := d.Object
 	for name, change := range map[string]func(*chunk.Object){
 		"another key":        func(o *chunk.Object) { o.Key = "p:00" },
@@ -118,16 +119,16 @@ func TestPiecesDoNotCrossChunks(t *testing.T) {
 	b := newBench(t, nil)
 	data := backendtest.MakeData(300)
 	d, err := b.FindCopies(t.Context(), b.foreign(data, nil))
-	must(t, err)
+	testkit.Must(t, err)
 	s, err := b.OpenRange(t.Context(), d.Object, 10, 200)
-	must(t, err)
+	testkit.Must(t, err)
 	var got []byte
 	for {
 		p, err := s.Next()
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		must(t, err)
+		testkit.Must(t, err)
 		if p.Off != 10+int64(len(got)) || p.Len != int64(len(p.Data)) || geometry.ChunkIndex(p.Off) != p.Index || geometry.ChunkIndex(p.Off+p.Len-1) != p.Index {
 			t.Errorf("piece %+v", p)
 		}

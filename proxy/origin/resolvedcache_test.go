@@ -3,6 +3,7 @@ package origin
 import (
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -15,7 +16,7 @@ func TestLocationWithReusedIDIsResolvedAgain(t *testing.T) {
 	}
 	b.store.Replace("other", []byte("two"))
 	m, err := b.reg.Update(t.Context(), m.ID, func(m *image.Image) error { m.Locations[0].URL = "mem://m/other"; return nil })
-	must(t, err)
+	testkit.Must(t, err)
 	r, err := b.ResolveLocation(t.Context(), m, m.Locations[0])
 	if err != nil || r.Locator.Reveal() != "mem://m/other" {
 		t.Errorf("the former object is read: %v", err)

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"glimpse/backends/file"
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -12,7 +13,7 @@ func TestPathSelectsStore(t *testing.T) {
 	s, err := NewStores([]Store{
 		{ID: "one", Schemes: []string{"file"}, Owns: file.Owns("/srv/fs")}, {ID: "two", Schemes: []string{"file"}, Owns: file.Owns("/srv/fs2", "/srv/fs/below")},
 	}, "one", false)
-	must(t, err)
+	testkit.Must(t, err)
 	for url, want := range map[image.Secret]string{
 		"file:///srv/fs/x": "one", "file:///srv/fs2/x": "two", "filesystem:///srv/fs2/x": "two", "file://localhost/srv//fs/../fs2/x": "two",
 		"file:///srv/fs/below/x": "two", "file:///elsewhere/x": "",

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 func TestTransferDoesNotReadLongHoles(t *testing.T) {
@@ -16,7 +18,7 @@ func TestTransferDoesNotReadLongHoles(t *testing.T) {
 	for hashed, want := range map[bool][]int64{false: {0}, true: {0, 8 * 64}} {
 		m := p.twice(data, hashed)
 		r, err := p.ResolveLocation(t.Context(), m, m.Locations[0])
-		must(t, err)
+		testkit.Must(t, err)
 		p.heavy.Offsets, p.heavy.BytesRead = nil, 0
 		var b bytes.Buffer
 		n, err := p.Transfer(t.Context(), r, &b)

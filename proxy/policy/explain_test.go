@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 func TestExplanationNamesDecisiveChecks(t *testing.T) {
@@ -13,7 +15,7 @@ func TestExplanationNamesDecisiveChecks(t *testing.T) {
 		"lock":  "not 'yes':%(locked)s and not 'a%%b':%(missing)s",
 		"empty": "",
 	}, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	target := Attributes{"owner": "q", "visibility": "public", "locked": "yes"}
 	for _, c := range []struct {
 		rule    string

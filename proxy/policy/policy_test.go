@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 func creds(project string, roles ...string) Credentials {
@@ -103,7 +105,7 @@ func TestInvalidOverridesAreRefused(t *testing.T) {
 // a member and a reader of the project that owns the image, o and O of another project.
 func TestDefaultRules(t *testing.T) {
 	e, err := New(Defaults(), nil)
-	must(t, err)
+	testkit.Must(t, err)
 	who := map[byte]Credentials{
 		'a': creds("x", "admin"), 'm': creds("p", "member"), 'r': creds("p", "reader"),
 		'o': creds("q", "member"), 'O': creds("q", "reader"), 's': creds("svc", "service"),
@@ -152,7 +154,7 @@ func TestOnlyProjectScopeIsAccepted(t *testing.T) {
 	system.SystemScope, domain.DomainID = "all", "d"
 	for _, anyScope := range []bool{false, true} {
 		e, err := Configure(Config{AnyScope: anyScope})
-		must(t, err)
+		testkit.Must(t, err)
 		for _, c := range []Credentials{system, domain} {
 			if e.Allows("get_image", c, Attributes{"project_id": "p"}) != anyScope {
 				t.Errorf("AnyScope %v: wrong result for %+v", anyScope, c)
@@ -181,7 +183,7 @@ func TestRulesWithMistakesRefuse(t *testing.T) {
 
 func TestOverrideReplacesDefault(t *testing.T) {
 	e, err := New(Defaults(), map[string]string{"publicize_image": "rule:trusted", "trusted": "role:publisher"})
-	must(t, err)
+	testkit.Must(t, err)
 	if !e.Allows("publicize_image", creds("p", "publisher"), nil) || e.Allows("publicize_image", creds("p", "admin"), nil) {
 		t.Error("it does not")
 	}
@@ -195,7 +197,7 @@ func TestOverrideReplacesDefault(t *testing.T) {
 
 func TestUnusedOverridesAreReported(t *testing.T) {
 	e, err := New(Defaults(), map[string]string{"get_imagge": "role:admin", "mine": "", "get_image": "rule:mine", "copy_from": ""})
-	must(t, err)
+	testkit.Must(t, err)
 	if got := e.Unused(); !slices.Equal(got, []string{"get_imagge"}) {
 		t.Errorf("got %v", got)
 	}
@@ -210,7 +212,7 @@ func TestTenThousandRules(t *testing.T) {
 	}
 	rules["get_image"] = strings.Join(projects, " or ")
 	e, err := New(Defaults(), rules)
-	must(t, err)
+	testkit.Must(t, err)
 	if !e.Allows("get_image", creds(fmt.Sprintf("%032x", 9999)), nil) || !e.Allows("download_image", creds("p", "member"), nil) || e.Allows("download_image", creds("p", "reader"), nil) {
 		t.Error("a long rule gives a wrong result")
 	}
@@ -244,19 +246,12 @@ func FuzzParse(f *testing.F) {
 
 func TestAdminsOfOtherProjectsAreNoAdmins(t *testing.T) {
 	e, err := New(Defaults(), map[string]string{"context_is_admin": "role:admin and is_admin_project:True and project_id:%(project)s"})
-	must(t, err)
+	testkit.Must(t, err)
 	c := creds("p", "admin")
 	if !e.IsAdmin(c) {
 		t.Error("the admin of the admin project is no admin")
 	}
 	if c.NotAdminProject = true; e.IsAdmin(c) || e.Allows("delete_image", c, Attributes{"project_id": "other"}) {
 		t.Error("an admin of another project is an admin")
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

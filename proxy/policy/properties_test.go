@@ -3,6 +3,8 @@ package policy
 import (
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // The tests of the package cmd/glimpse/node compare the protections with Glance itself.
@@ -12,7 +14,7 @@ func TestPropertyRulesApplyInOrder(t *testing.T) {
 		{Names: "^billing_", Allowed: map[PropertyAction]string{CreateProperty: "Admin, biller", ReadProperty: "@", UpdateProperty: "!", DeleteProperty: ""}},
 		{Names: "^[a-y]", Allowed: everybody},
 	}})
-	must(t, err)
+	testkit.Must(t, err)
 	biller, member := creds("p", "biller"), creds("p", "member")
 	service := member
 	service.ServiceRoles = []string{"biller"}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/rawdisk/holes"
 )
@@ -16,8 +17,8 @@ func readHoles(t *testing.T, d *Disk) (m *holes.Map, encoded int) {
 	m = new(holes.Map)
 	for int64(m.Known()) < d.BlockCount() {
 		b, err := d.ListHoles(t.Context(), int64(m.Known()))
-		must(t, err)
-		must(t, m.Append(b, uint32(d.BlockCount())))
+		testkit.Must(t, err)
+		testkit.Must(t, m.Append(b, uint32(d.BlockCount())))
 		encoded += len(b)
 	}
 	return m, encoded
@@ -39,18 +40,18 @@ func TestHolesOfLargeDiskAreShort(t *testing.T) {
 	dir := t.TempDir()
 	raw, file := filepath.Join(dir, "raw"), filepath.Join(dir, "qcow2")
 	f, err := os.Create(raw)
-	must(t, err)
+	testkit.Must(t, err)
 	defer f.Close()
-	must(t, f.Truncate(4<<40))
+	testkit.Must(t, f.Truncate(4<<40))
 	for _, at := range []int64{0, 1 << 30, 3<<40 + 5*BlockSize} {
 		_, err := f.WriteAt([]byte("data"), at)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	runQemuImg(t, "convert", "-O", "qcow2", "-o", "cluster_size=2M", raw, file)
 	data, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	d, err := newTestCache(t).Open(t.Context(), "qcow2", memoryFile(t.Name(), data))
-	must(t, err)
+	testkit.Must(t, err)
 	m, encoded := readHoles(t, d)
 	if encoded > 50 {
 		t.Errorf("%d bytes for 3 holes", encoded)
@@ -71,7 +72,7 @@ func TestHolesOfRawDiskComeFromManifest(t *testing.T) {
 	f := memoryFile(t.Name(), data)
 	open := func() *Disk {
 		d, err := newTestCache(t).Open(t.Context(), "raw", f)
-		must(t, err)
+		testkit.Must(t, err)
 		return d
 	}
 	if b, err := open().ListHoles(t.Context(), 0); b != nil || err != nil {

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry/image"
 
@@ -209,12 +210,12 @@ func TestDamagedEntriesAreLoadedAgain(t *testing.T) {
 	file := craftBomb(deflate(append(disk, make([]byte, 2<<20-len(disk))...)), false)
 	c := newTestCache(t)
 	d, err := c.Open(t.Context(), "qcow2", memoryFile("x", file))
-	must(t, err)
+	testkit.Must(t, err)
 	list := []uint32{0, 1, 2, 3}
 	read := func() [][]byte {
 		t.Helper()
 		blocks, err := d.encodeBlocks(t.Context(), list, false)
-		must(t, err)
+		testkit.Must(t, err)
 		for i, b := range blocks {
 			if !bytes.Equal(b, encodeBlock(disk[i*BlockSize:(i+1)*BlockSize], false)) {
 				t.Fatalf("block %d is wrong", i)
@@ -283,9 +284,9 @@ func TestWaitingReadsLeaveMemoryForOthers(t *testing.T) {
 	for i := range 100 {
 		f := memoryFile(fmt.Sprint(i), file)
 		d, err := c.Open(t.Context(), "qcow2", f)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = d.findExtents(t.Context(), 0, 1) // the tables are known
-		must(t, err)
+		testkit.Must(t, err)
 		d.file.Open = func(ctx context.Context, _, _ int64) (chunk.Body, error) {
 			began <- struct{}{}
 			<-ctx.Done()
@@ -297,17 +298,17 @@ func TestWaitingReadsLeaveMemoryForOthers(t *testing.T) {
 		<-began
 	}
 	d, err := c.Open(t.Context(), "qcow2", memoryFile("other", file))
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = d.encodeBlocks(t.Context(), []uint32{0}, false)
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 // Many searches for disks at the same time need no more memory than other reads.
 func TestFormatCheckWaitsForMemory(t *testing.T) {
 	c := newTestCache(t)
 	d, err := c.Open(t.Context(), "qcow2", memoryFile("x", craftBomb(deflate(make([]byte, 2<<20)), false)))
-	must(t, err)
-	must(t, c.work.Acquire(t.Context(), workSize))
+	testkit.Must(t, err)
+	testkit.Must(t, c.work.Acquire(t.Context(), workSize))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
 	if _, err := d.LooksRaw(ctx); !errors.Is(err, context.DeadlineExceeded) {

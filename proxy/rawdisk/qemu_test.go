@@ -13,15 +13,9 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // memoryFile returns a File with the given content.
 func memoryFile(key string, data []byte) File {
@@ -73,11 +67,11 @@ func TestDiskEqualsThatOfQemuImg(t *testing.T) {
 	dir := t.TempDir()
 	raw, file := filepath.Join(dir, "raw"), filepath.Join(dir, "qcow2")
 	disk := makeDisk(3<<20 + 512*77)
-	must(t, os.WriteFile(raw, disk, 0o600))
+	testkit.Must(t, os.WriteFile(raw, disk, 0o600))
 	check := func(t *testing.T, want []byte) {
 		t.Helper()
 		data, err := os.ReadFile(file)
-		must(t, err)
+		testkit.Must(t, err)
 		compareDisk(t, memoryFile(t.Name(), data), want)
 	}
 	for _, options := range []string{
@@ -104,26 +98,26 @@ func TestDiskEqualsThatOfQemuImg(t *testing.T) {
 		runQemuImg(t, "bench", "-w", "-f", "qcow2", "-c", "20", "-s", "512", "-S", "70000", "--pattern=7", file)
 		runQemuImg(t, "convert", "-O", "raw", file, raw)
 		changed, err := os.ReadFile(raw)
-		must(t, err)
+		testkit.Must(t, err)
 		if bytes.Equal(changed, disk) {
 			t.Fatal("the disk has not changed since the snapshot")
 		}
 		check(t, changed)
 	})
 	t.Run("incomplete sector", func(t *testing.T) {
-		must(t, os.WriteFile(raw, disk, 0o600))
+		testkit.Must(t, os.WriteFile(raw, disk, 0o600))
 		runQemuImg(t, "convert", "-O", "qcow2", raw, file)
 		data, err := os.ReadFile(file)
-		must(t, err)
+		testkit.Must(t, err)
 		binary.BigEndian.PutUint64(data[24:], uint64(len(disk)-100))
-		must(t, os.WriteFile(file, data, 0o600))
+		testkit.Must(t, os.WriteFile(file, data, 0o600))
 		runQemuImg(t, "convert", "-O", "raw", file, raw)
 		shorter, err := os.ReadFile(raw)
-		must(t, err)
+		testkit.Must(t, err)
 		check(t, shorter)
 	})
 	t.Run("larger than its data", func(t *testing.T) {
-		must(t, os.WriteFile(raw, disk, 0o600))
+		testkit.Must(t, os.WriteFile(raw, disk, 0o600))
 		runQemuImg(t, "convert", "-O", "qcow2", raw, file)
 		runQemuImg(t, "resize", file, "5M")
 		check(t, append(bytes.Clone(disk), make([]byte, 5<<20-len(disk))...))
@@ -134,12 +128,12 @@ func TestDiskEqualsThatOfQemuImg(t *testing.T) {
 func compareDisk(t *testing.T, f File, want []byte) {
 	t.Helper()
 	d, err := newTestCache(t).Open(t.Context(), "qcow2", f)
-	must(t, err)
+	testkit.Must(t, err)
 	b, err := d.OpenRange(t.Context(), 0, d.Size)
-	must(t, err)
+	testkit.Must(t, err)
 	defer b.Close()
 	got, err := io.ReadAll(b)
-	must(t, err)
+	testkit.Must(t, err)
 	if !bytes.Equal(got, want) {
 		t.Fatalf("the disk differs: %s", firstDifference(got, want))
 	}
@@ -151,7 +145,7 @@ func compareDisk(t *testing.T, f File, want []byte) {
 	defer blocks.Close()
 	for at := 0; at < len(want); {
 		some, err := blocks.Next()
-		must(t, err)
+		testkit.Must(t, err)
 		for _, got := range some {
 			end := min(len(want), at+BlockSize)
 			if !bytes.Equal(got, encodeBlock(want[at:end], false)) {
@@ -165,7 +159,7 @@ func compareDisk(t *testing.T, f File, want []byte) {
 	for range 50 {
 		off := r.IntN(len(want))
 		p := make([]byte, r.IntN(min(len(want)-off, 200_000)+1))
-		must(t, d.ReadAt(t.Context(), p, int64(off)))
+		testkit.Must(t, d.ReadAt(t.Context(), p, int64(off)))
 		if !bytes.Equal(p, want[off:off+len(p)]) {
 			t.Fatalf("%d bytes at %d differ: %s", len(p), off, firstDifference(p, want[off:]))
 		}

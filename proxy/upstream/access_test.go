@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/proxy/identity"
 )
 
@@ -131,9 +132,7 @@ func TestPermissionEndsWithEveryChange(t *testing.T) {
 		_, _, err := n.file("good")
 		began <- err
 	}()
-	for g.held.Load() == 0 {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.WaitUntil(t, "a request is held", func() bool { return g.held.Load() > 0 })
 	n.noteChange("/v2/images/" + imageID)
 	deactivated := "deactivated"
 	g.status.Store(&deactivated)
@@ -142,7 +141,7 @@ func TestPermissionEndsWithEveryChange(t *testing.T) {
 		t.Errorf("a deactivated image: %v %v", ok, err)
 	}
 	close(gate)
-	must(t, <-began)
+	testkit.Must(t, <-began)
 }
 
 func mustClient(t *testing.T, token string) client {
@@ -241,7 +240,7 @@ func TestWrongAddressIsReported(t *testing.T) {
 		defer srv.Close()
 		var log bytes.Buffer
 		s, err := New(Config{URL: srv.URL, Transport: &http.Transport{}, Log: slog.New(slog.NewTextHandler(&log, nil))})
-		must(t, err)
+		testkit.Must(t, err)
 		c.check(s)
 		s.Close()
 		if strings.Contains(log.String(), "registry.url does not lead to an Image service") != (c.code == http.StatusNotFound) {
@@ -299,13 +298,13 @@ func TestUploadSurvivesPauseOfUpstream(t *testing.T) {
 	}))
 	defer srv.Close()
 	transport, err := identity.NewTransport(identity.KeystoneConfig{})
-	must(t, err)
+	testkit.Must(t, err)
 	s, err := New(Config{URL: srv.URL, Transport: transport})
-	must(t, err)
+	testkit.Must(t, err)
 	defer s.Close()
 	body := io.NopCloser(io.LimitReader(zeros{}, size))
 	resp, err := s.Forward(t.Context(), Request{Method: "PUT", Target: "/v2/images/x/file", Header: http.Header{}, Body: body, Size: size})
-	must(t, err)
+	testkit.Must(t, err)
 	resp.Body.Close()
 	if received.Load() != size || resp.StatusCode != http.StatusNoContent {
 		t.Errorf("%s, %d bytes", resp.Status, received.Load())
@@ -323,11 +322,11 @@ func TestResponseToRefusedUploadArrives(t *testing.T) {
 	}))
 	defer srv.Close()
 	s, err := New(Config{URL: srv.URL, Transport: &http.Transport{}})
-	must(t, err)
+	testkit.Must(t, err)
 	defer s.Close()
 	for range 2 {
 		resp, err := s.Forward(t.Context(), Request{Method: "PUT", Target: "/v2/images/x/file", Header: http.Header{}, Body: io.NopCloser(strings.NewReader("data")), Size: 4})
-		must(t, err)
+		testkit.Must(t, err)
 		resp.Body.Close()
 	}
 	if len(clients) != 2 {
@@ -354,7 +353,7 @@ func TestNodeWorksWithoutConnectionToKeystone(t *testing.T) {
 	}))
 	defer srv.Close()
 	s, err := New(Config{URL: srv.URL, Transport: &http.Transport{}})
-	must(t, err)
+	testkit.Must(t, err)
 	defer s.Close()
 	auth := s.Authenticator(identity.KeystoneConfig{}).(*authenticator)
 	defer auth.Close()
@@ -366,9 +365,7 @@ func TestNodeWorksWithoutConnectionToKeystone(t *testing.T) {
 		t.Error("an unknown caller may use the API of the node")
 	}
 	works.Store(true)
-	for auth.Challenge() == "" {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.WaitUntil(t, "the challenge is known", func() bool { return auth.Challenge() != "" })
 	if id, err := auth.Authenticate(t.Context(), identity.Request{Token: "a"}); err == nil {
 		t.Errorf("Keystone has not validated the token, but the caller is %+v", id)
 	}
@@ -379,7 +376,7 @@ func TestRefusalWithoutChallengeMakesNobodyAdmin(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
 	defer srv.Close()
 	s, err := New(Config{URL: srv.URL, Transport: &http.Transport{}})
-	must(t, err)
+	testkit.Must(t, err)
 	defer s.Close()
 	if id, err := s.Authenticator(identity.KeystoneConfig{}).Authenticate(t.Context(), identity.Request{Path: "/glimpse/v1/nodes"}); err == nil {
 		t.Errorf("a caller without a token may use the API of the node: %+v", id)
@@ -397,7 +394,7 @@ func TestRecordsOfCachedImages(t *testing.T) {
 	} {
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, record) }))
 		s, err := New(Config{URL: srv.URL, Transport: &http.Transport{}})
-		must(t, err)
+		testkit.Must(t, err)
 		if _, err := s.fetchRecord(t.Context(), imageID, client{credentials: http.Header{}}); !errors.Is(err, want) {
 			t.Errorf("%s: %v", record, err)
 		}

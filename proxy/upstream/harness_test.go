@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/identity"
@@ -27,13 +28,6 @@ import (
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 var geometry = chunk.Geometry{ChunkSize: 64 << 10, ChunksPerExtent: 4}
 
@@ -178,9 +172,9 @@ func newTestNode(t *testing.T, g *glance, id string, peers Peers) *node {
 		URL: g.URL, Transport: &http.Transport{DisableCompression: true}, NodeID: id, MaxStaleness: time.Minute, OutageGrace: time.Minute,
 		Geometry: geometry, Folder: t.TempDir(), Peers: peers,
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	store, err := cachestore.Open(t.Context(), cachestore.Config{Geometry: geometry, Memory: 200 * geometry.ChunkSize, ReadAhead: 4, FetchStreams: 2})
-	must(t, err)
+	testkit.Must(t, err)
 	s.Bind(clientCache{store, store.NewLevel("client", store.NewLevel("zone", store.NewLevel("home", s)))})
 	n := &node{Service: s, t: t, id: id, cache: store}
 	t.Cleanup(func() {

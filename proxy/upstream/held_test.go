@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -23,9 +24,7 @@ import (
 // waitForCopy waits until a node has a complete copy of the image.
 func (n *node) waitForCopy() {
 	n.t.Helper()
-	for !n.HasCopy(n.t.Context(), imageID) {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.WaitUntil(n.t, "the node has a copy", func() bool { return n.HasCopy(n.t.Context(), imageID) })
 }
 
 // newNodeWithHeldImage returns a node with a complete copy that a host holds, and its Glance.
@@ -36,7 +35,7 @@ func newNodeWithHeldImage(t *testing.T) (*glance, *node) {
 	if _, err := n.read("good", 0, -1); err != nil {
 		t.Fatal(err)
 	}
-	must(t, n.HoldImage(t.Context(), imageID, "host", false))
+	testkit.Must(t, n.HoldImage(t.Context(), imageID, "host", false))
 	return g, n
 }
 
@@ -44,13 +43,13 @@ func newNodeWithHeldImage(t *testing.T) (*glance, *node) {
 func (n *node) readHeld(t *testing.T) string {
 	t.Helper()
 	m, err := n.HeldImage(t.Context(), imageID)
-	must(t, err)
+	testkit.Must(t, err)
 	b, err := n.FileOf(m).Open(t.Context(), 0, *m.Size)
-	must(t, err)
+	testkit.Must(t, err)
 	defer b.Close()
 	var out writer
 	_, err = b.WriteTo(&out)
-	must(t, err)
+	testkit.Must(t, err)
 	return string(out)
 }
 
@@ -77,8 +76,8 @@ func TestHeldImageOutlivesItsDeletion(t *testing.T) {
 		t.Errorf("a hold without a complete copy: %v", err)
 	}
 	nodes[0].waitForCopy()
-	must(t, nodes[0].HoldImage(t.Context(), imageID, "host1", false))
-	must(t, nodes[1].SaveReadOrder(t.Context(), imageID, []uint32{3, 1, 2}))
+	testkit.Must(t, nodes[0].HoldImage(t.Context(), imageID, "host1", false))
+	testkit.Must(t, nodes[1].SaveReadOrder(t.Context(), imageID, []uint32{3, 1, 2}))
 	if sent := g.sent.Load(); sent != int64(len(g.data)) {
 		t.Errorf("the upstream service has sent %d bytes", sent)
 	}
@@ -89,11 +88,11 @@ func TestHeldImageOutlivesItsDeletion(t *testing.T) {
 		restarted := newTestNode(t, g, n.id, n.cfg.Peers)
 		n.Close()
 		restarted.cfg.Folder = n.cfg.Folder
-		must(t, restarted.loadCopies())
+		testkit.Must(t, restarted.loadCopies())
 		all.Store(n.id, restarted)
 	}
 	n, _ := testPeers{nodes: all}.get("n1")
-	must(t, n.HoldImage(t.Context(), imageID, "host2", true))
+	testkit.Must(t, n.HoldImage(t.Context(), imageID, "host2", true))
 	if n.readHeld(t) != g.data {
 		t.Error("the node returns wrong data")
 	}
@@ -101,7 +100,7 @@ func TestHeldImageOutlivesItsDeletion(t *testing.T) {
 		t.Errorf("read order: %v, %v", order, err)
 	}
 	for _, host := range []string{"host1", "host2"} {
-		must(t, n.EndHold(t.Context(), imageID, host))
+		testkit.Must(t, n.EndHold(t.Context(), imageID, host))
 	}
 	if _, err := n.HeldImage(t.Context(), imageID); image.KindOf(err) != image.NotFound {
 		t.Errorf("after all holds have ended: %v", err)
@@ -133,7 +132,7 @@ func TestDamagedHeldCopyIsNotUsed(t *testing.T) {
 	if got, err := n.read("good", 0, -1); err != nil || got != g.data {
 		t.Errorf("after the node has found the damage: %d bytes, %v", len(got), err)
 	}
-	must(t, n.HoldImage(t.Context(), imageID, "host", true))
+	testkit.Must(t, n.HoldImage(t.Context(), imageID, "host", true))
 }
 
 // damageLog counts the log lines about damage.
@@ -162,7 +161,7 @@ func TestDamagedHeldCopyStaysReadable(t *testing.T) {
 	for try := range 3 {
 		n.RemoveCached("")
 		m, err := n.HeldImage(t.Context(), imageID)
-		must(t, err)
+		testkit.Must(t, err)
 		f := n.FileOf(m)
 		for _, off := range []int64{300 << 10, 0} {
 			b, err := f.Open(t.Context(), off, 4<<10)
@@ -188,12 +187,12 @@ func TestDamagedHeldCopyStaysReadable(t *testing.T) {
 func damageCopy(t *testing.T, n *node) {
 	t.Helper()
 	copies, err := filepath.Glob(filepath.Join(n.cfg.Folder, "*", dataFile))
-	must(t, err)
+	testkit.Must(t, err)
 	f, err := os.OpenFile(copies[0], os.O_WRONLY, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = f.WriteAt([]byte("damage"), 300<<10)
-	must(t, err)
-	must(t, f.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, f.Close())
 }
 
 // A Glimpse adds the hash to a record later. The file is then read again.
@@ -205,13 +204,13 @@ func TestHoldsOutliveChangeOfRecord(t *testing.T) {
 	if _, err := n.read("good", 0, -1); err != nil {
 		t.Fatal(err)
 	}
-	must(t, n.HoldImage(t.Context(), imageID, "host", false))
+	testkit.Must(t, n.HoldImage(t.Context(), imageID, "host", false))
 	g.hash = hash
 	n.noteChange(filePath(imageID))
 	if got, err := n.read("good", 0, -1); err != nil || got != g.data {
 		t.Fatal(len(got), err)
 	}
-	must(t, n.HoldImage(t.Context(), imageID, "host", true))
+	testkit.Must(t, n.HoldImage(t.Context(), imageID, "host", true))
 	if n.readHeld(t) != g.data {
 		t.Error("the node returns wrong data")
 	}
@@ -221,17 +220,17 @@ func TestUnreadableHeldCopyIsNotDeleted(t *testing.T) {
 	g, n := newNodeWithHeldImage(t)
 	n.Close()
 	folders, err := filepath.Glob(filepath.Join(n.cfg.Folder, "*"))
-	must(t, err)
+	testkit.Must(t, err)
 	digests := filepath.Join(folders[0], digestsFile)
-	must(t, os.Rename(digests, digests+".saved"))
-	must(t, os.Mkdir(digests, 0o700)) // it can't be read as a file
+	testkit.Must(t, os.Rename(digests, digests+".saved"))
+	testkit.Must(t, os.Mkdir(digests, 0o700)) // it can't be read as a file
 	restarted := newTestNode(t, g, "n1", nil)
 	restarted.cfg.Folder = n.cfg.Folder
-	must(t, restarted.loadCopies())
-	must(t, os.Remove(digests))
-	must(t, os.Rename(digests+".saved", digests))
-	must(t, restarted.loadCopies())
-	must(t, restarted.HoldImage(t.Context(), imageID, "host", true))
+	testkit.Must(t, restarted.loadCopies())
+	testkit.Must(t, os.Remove(digests))
+	testkit.Must(t, os.Rename(digests+".saved", digests))
+	testkit.Must(t, restarted.loadCopies())
+	testkit.Must(t, restarted.HoldImage(t.Context(), imageID, "host", true))
 }
 
 // A node that restarts loses its tokens, and its copies without a hold. Other nodes still take it for the reader.
@@ -284,7 +283,7 @@ func TestNodeThatHangsDelaysNoLookup(t *testing.T) {
 		t.Fatal(ok, err)
 	}
 	_, err := n.ImageBySHA1(t.Context(), sum)
-	must(t, err)
+	testkit.Must(t, err)
 	if err := <-p.ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("the lookup has waited for the node: %v", err)
 	}
@@ -299,7 +298,7 @@ func TestExpiredHoldsDoNotCount(t *testing.T) {
 		c.holds[holdFile(strconv.Itoa(i))] = time.Now()
 	}
 	c.mu.Unlock()
-	must(t, n.HoldImage(t.Context(), imageID, "host2", false))
+	testkit.Must(t, n.HoldImage(t.Context(), imageID, "host2", false))
 }
 
 func TestWantedCopyCountsItsSpaceOnce(t *testing.T) {
@@ -312,5 +311,5 @@ func TestWantedCopyCountsItsSpaceOnce(t *testing.T) {
 	m, _ := n.images.Peek(imageID)
 	m.Size = 1 << 60 // more than any disk has
 	n.mu.Unlock()
-	must(t, n.startCopy(imageID))
+	testkit.Must(t, n.startCopy(imageID))
 }

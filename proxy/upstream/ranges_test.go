@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry/image"
 
@@ -122,9 +123,7 @@ func TestRangeDoesNotWaitForWholeFile(t *testing.T) {
 		_, err := n.read("good", 0, -1)
 		done <- err
 	}()
-	for n.readState(imageID, "") != reads {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.WaitUntil(t, "the node reads", func() bool { return n.readState(imageID, "") == reads })
 	if got, err := n.read("good", 3<<20, 100); err != nil || got != g.data[3<<20:3<<20+100] {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
@@ -192,7 +191,7 @@ func TestChunkOfEarlierFileIsIgnored(t *testing.T) {
 	earlier, now := record{ID: imageID, Size: 10 * geometry.ChunkSize}, record{ID: imageID, Size: geometry.ChunkSize}
 	n.remember(accessKey{image: imageID}, now, time.Now(), time.Now(), client{})
 	n.rememberDigests(now, make([]byte, 32))
-	must(t, n.checkChunk(earlier, 9, chunk.Digest{1}))
+	testkit.Must(t, n.checkChunk(earlier, 9, chunk.Digest{1}))
 	if n.wasRejectedSince(imageID, time.Time{}) {
 		t.Error("the data of the new image was dropped")
 	}
@@ -217,19 +216,16 @@ func TestRememberedDigestsHaveLimit(t *testing.T) {
 
 // waitForIdleCopy returns the copy of the image when nobody reads it: the cache closes its stream after the client has all
 // data.
-func (n *node) waitForIdleCopy() *fileCopy {
-	for {
+func (n *node) waitForIdleCopy() (c *fileCopy) {
+	testkit.WaitUntil(n.t, "nobody uses the copy", func() bool {
 		n.mu.Lock()
-		c := n.copies[imageID]
+		c = n.copies[imageID]
 		n.mu.Unlock()
 		c.mu.Lock()
-		users := c.users
-		c.mu.Unlock()
-		if users == 0 {
-			return c
-		}
-		time.Sleep(time.Millisecond)
-	}
+		defer c.mu.Unlock()
+		return c.users == 0
+	})
+	return c
 }
 
 // A client may pause, and most stores could then only send the whole file again.
@@ -267,7 +263,7 @@ func TestCopyLeavesFreeSpace(t *testing.T) {
 	}
 	n.waitForIdleCopy()
 	file, err := os.Create(filepath.Join(t.TempDir(), "copy"))
-	must(t, err)
+	testkit.Must(t, err)
 	defer file.Close()
 	hasCopy := func() bool {
 		n.mu.Lock()
@@ -300,7 +296,7 @@ func TestAnotherNodeReadsIfDiskIsFull(t *testing.T) {
 		}
 	}
 	reader, err := nodes[0].chooseReader(t.Context(), question{Image: imageID})
-	must(t, err)
+	testkit.Must(t, err)
 	for _, n := range nodes {
 		if n.id == reader {
 			n.cfg.Folder = filepath.Join(t.TempDir(), "missing")

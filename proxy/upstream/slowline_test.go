@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/identity"
 )
@@ -49,14 +50,14 @@ func TestTransferContinuesOnSlowLine(t *testing.T) {
 			return client, nil
 		}
 		s, err := New(Config{URL: g.URL, Transport: &http.Transport{DialContext: dial}, MaxStaleness: time.Minute, Geometry: geometry, Folder: t.TempDir()})
-		must(t, err)
+		testkit.Must(t, err)
 		defer s.Close()
 		f, ok, err := s.File(t.Context(), Download{ImageID: imageID, Caller: identity.Identity{UserID: "good"}, Header: http.Header{"X-Auth-Token": {"good"}}})
 		if !ok || err != nil {
 			t.Fatal(ok, err)
 		}
 		st, err := s.OpenCopy(t.Context(), f.record.object(dataPart, geometry), 0, 1<<20)
-		must(t, err)
+		testkit.Must(t, err)
 		defer st.Close()
 		var got []byte
 		for err == nil {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/identity"
 )
@@ -52,7 +53,7 @@ func TestDigestsShowZeros(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, err := f.Segment(t.Context(), 0)
-	must(t, err)
+	testkit.Must(t, err)
 	for i := range s.ChunkCount() {
 		if _, zero, known := s.Digest(i); !known || zero != (i == 2) {
 			t.Errorf("chunk %d: zero %v, known %v", i, zero, known)
@@ -74,7 +75,7 @@ func TestDownloadNeedsPermissionOfUpstream(t *testing.T) {
 	}
 	// A change through this node counts at once.
 	resp, err := n.Forward(t.Context(), Request{Method: "POST", Target: "/v2/images/" + imageID + "/actions/deactivate", Header: http.Header{"X-Auth-Token": {"good"}}})
-	must(t, err)
+	testkit.Must(t, err)
 	resp.Body.Close()
 	deactivated, active := "deactivated", "active"
 	g.status.Store(&deactivated)
@@ -232,7 +233,7 @@ func TestAnotherNodeReadsAfterReaderFails(t *testing.T) {
 		}
 	}
 	reader, err := nodes[0].chooseReader(t.Context(), question{Image: imageID})
-	must(t, err)
+	testkit.Must(t, err)
 	var clients sync.WaitGroup
 	for _, n := range nodes {
 		if n.id != reader {
@@ -246,9 +247,9 @@ func TestAnotherNodeReadsAfterReaderFails(t *testing.T) {
 	// All clients wait for the second half of the file.
 	o := record{ID: imageID, Size: int64(len(g.data)), HashAlgo: "sha512", Hash: g.hash}.object(dataPart, geometry)
 	for _, n := range nodes {
-		for n.id != reader && !n.cache.IsResident(o, geometry.ChunkIndex(2<<20)-1) {
-			time.Sleep(time.Millisecond)
-		}
+		testkit.WaitUntil(t, "the node has the chunk", func() bool {
+			return n.id == reader || n.cache.IsResident(o, geometry.ChunkIndex(2<<20)-1)
+		})
 	}
 	all.Delete(reader)
 	close(gate)
@@ -275,9 +276,7 @@ func TestCredentialsAreForgotten(t *testing.T) {
 	n := newTestNode(t, g, "n1", nil)
 	r := record{ID: imageID, Size: 1 << 20}
 	n.remember(accessKey{image: imageID}, r, time.Now(), time.Now(), client{credentials: http.Header{"X-Auth-Token": {"good"}}, expires: time.Now().Add(50 * time.Millisecond)})
-	for n.readState(imageID, "") != cantRead {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.WaitUntil(t, "the node can't read", func() bool { return n.readState(imageID, "") == cantRead })
 	if _, err := n.OpenCopy(t.Context(), r.object(dataPart, geometry), 0, 1); !errors.Is(err, chunk.ErrUnresolved) {
 		t.Error(err)
 	}
@@ -325,7 +324,7 @@ func TestForwardedRequestNamesNode(t *testing.T) {
 	n := newTestNode(t, g, "n1", nil)
 	h := http.Header{"X-Auth-Token": {"good"}}
 	resp, err := n.Forward(t.Context(), Request{Method: "GET", Target: "/v2/images/" + imageID, Header: h})
-	must(t, err)
+	testkit.Must(t, err)
 	resp.Body.Close()
 	if !n.HasPassed(h.Values("Via")) || n.HasPassed([]string{"1.1 other"}) {
 		t.Errorf("a request that was here already is not recognized: %v", h)
@@ -341,7 +340,7 @@ func TestForwardedRequestNamesNode(t *testing.T) {
 
 func TestLinksLeadToNode(t *testing.T) {
 	s, err := New(Config{URL: "https://cloud.example.org/image/", Transport: &http.Transport{}})
-	must(t, err)
+	testkit.Must(t, err)
 	defer s.Close()
 	for text, want := range map[string]string{
 		"https://cloud.example.org/image/v2/images/x": "http://n/v2/images/x",
@@ -355,7 +354,7 @@ func TestLinksLeadToNode(t *testing.T) {
 	}
 	// A load balancer in front of the node has TLS, and the Glance trusts its X-Forwarded-Proto.
 	behind, err := New(Config{URL: "http://10.0.0.11:9292", Transport: &http.Transport{}})
-	must(t, err)
+	testkit.Must(t, err)
 	defer behind.Close()
 	if got := string(behind.ReplaceLinks([]byte("https://10.0.0.11:9292/v2/"), "http://n")); got != "https://n/v2/" {
 		t.Errorf("behind TLS: %s", got)
@@ -393,7 +392,7 @@ func TestRecordsAreSharedUntilTheyChange(t *testing.T) {
 	}
 	before := g.small.Load()
 	resp, err := n.Forward(t.Context(), Request{Method: "DELETE", Target: target + "/tags/x", Header: http.Header{"X-Auth-Token": {"good"}}})
-	must(t, err)
+	testkit.Must(t, err)
 	resp.Body.Close()
 	if _, err := get("good"); err != nil || g.small.Load() != before+2 {
 		t.Errorf("after a change: %d requests, %v", g.small.Load()-before, err)
@@ -418,9 +417,10 @@ func TestRecordsAreSharedUntilTheyChange(t *testing.T) {
 }
 
 func waitUntilReachable(n *node) {
-	for ok := false; !ok; ok, _ = n.Reachable() {
-		time.Sleep(time.Millisecond)
-	}
+	testkit.WaitUntil(n.t, "the service is reachable", func() bool {
+		ok, _ := n.Reachable()
+		return ok
+	})
 }
 
 // hugeImage is a cache that knows all digests of an image of zeros.
@@ -449,7 +449,7 @@ func TestCheckOfLargeImageNeedsLittleMemory(t *testing.T) {
 	f := File{s: s, record: record{ID: imageID, Size: 1 << 20 * geometry.ChunkSize}} // its digests have 32 MB
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	must(t, f.check(t.Context(), time.Now()))
+	testkit.Must(t, f.check(t.Context(), time.Now()))
 	runtime.ReadMemStats(&after)
 	if n := after.TotalAlloc - before.TotalAlloc; n > 1<<20 {
 		t.Errorf("the check has allocated %d bytes", n)

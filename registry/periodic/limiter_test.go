@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/pause"
 )
@@ -22,7 +23,7 @@ func measure(t *testing.T, r *Runner, wait func(ctx context.Context) error) time
 		took = time.Since(begun)
 		return registry.Report{}, err
 	}})
-	must(t, r.RunNow(t.Context(), "s"))
+	testkit.Must(t, r.RunNow(t.Context(), "s"))
 	stop()
 	return took
 }
@@ -57,7 +58,7 @@ func TestNewLimitsApplyToRunningPass(t *testing.T) {
 		took := measure(t, r, func(ctx context.Context) error {
 			time.AfterFunc(time.Minute, func() {
 				to := int64(100 << 20)
-				must(t, r.SetLimits("s", &to, nil))
+				testkit.Must(t, r.SetLimits("s", &to, nil))
 				if l := status(t, r).Limits; l != (Limits{Bytes: to, Requests: 7}) {
 					t.Errorf("the limits are %+v", l)
 				}
@@ -74,7 +75,7 @@ func TestNewLimitsApplyToRunningPass(t *testing.T) {
 func TestReplacedLimitsKeepManualChanges(t *testing.T) {
 	r := New(Config{Limits: map[string]Limits{"a": {Bytes: 1}, "b": {Bytes: 2}}})
 	a, b, manual := r.Limiter("a"), r.Limiter("b"), int64(5)
-	must(t, r.SetLimits("b", &manual, nil))
+	testkit.Must(t, r.SetLimits("b", &manual, nil))
 	r.ReplaceLimits(map[string]Limits{"a": {Requests: 3}, "b": {Bytes: 2}, "c": {Bytes: 4}})
 	if *a.limits.Load() != (Limits{Requests: 3}) || b.limits.Load().Bytes != manual || r.Limiter("c").limits.Load().Bytes != 4 {
 		t.Errorf("a %+v, b %+v, c %+v", *a.limits.Load(), *b.limits.Load(), *r.Limiter("c").limits.Load())
@@ -88,7 +89,7 @@ func TestPausedServiceStopsWaiting(t *testing.T) {
 			return registry.Report{}, pause.ForBytes(ctx, 1<<30)
 		}})
 		time.Sleep(time.Hour + time.Second)
-		must(t, r.Pause(t.Context(), "s"))
+		testkit.Must(t, r.Pause(t.Context(), "s"))
 		synctest.Wait()
 		if s := status(t, r); s.State != Paused || s.Error != errStopped.Error() {
 			t.Errorf("after the pause: %+v", s)
@@ -112,11 +113,11 @@ func TestServicesSlowDownForClients(t *testing.T) {
 		wait := time.Now()
 		done := make(chan error)
 		go func() { done <- a.WaitBytes(t.Context(), 250<<20) }()
-		must(t, b.WaitBytes(t.Context(), 250<<20))
-		must(t, <-done)
+		testkit.Must(t, b.WaitBytes(t.Context(), 250<<20))
+		testkit.Must(t, <-done)
 		expect(t, "two services with 250 MiB each", time.Since(wait), 9*time.Second, 11*time.Second)
 		wait = time.Now()
-		must(t, r.Limiter("urgent").WaitBytes(t.Context(), 100<<30))
+		testkit.Must(t, r.Limiter("urgent").WaitBytes(t.Context(), 100<<30))
 		expect(t, "an urgent service", time.Since(wait), 0, 0)
 		time.Sleep(100 * time.Second)
 		expect(t, "to transfer 100 GiB without clients", measure(t, r, read(100<<30)), 0, time.Second)

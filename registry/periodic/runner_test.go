@@ -13,17 +13,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/sqltest"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // start repeats a service until the end of the test, or until stop is called.
 func start(t *testing.T, r *Runner, s Service) (stop func()) {
@@ -121,7 +115,7 @@ func TestRegisteredServiceObeysOperatorsBeforeItRuns(t *testing.T) {
 			runs++
 			return registry.Report{}, nil
 		}})
-		must(t, r.Pause(ctx, "s"))
+		testkit.Must(t, r.Pause(ctx, "s"))
 		var wg sync.WaitGroup
 		wg.Go(run)
 		time.Sleep(time.Hour)
@@ -147,7 +141,7 @@ func TestPausedServiceRunsAfterResume(t *testing.T) {
 		if s := status(t, r); s.State != Running || runs.Load() != 1 {
 			t.Fatalf("%d runs, %+v", runs.Load(), s)
 		}
-		must(t, r.Pause(t.Context(), "s"))
+		testkit.Must(t, r.Pause(t.Context(), "s"))
 		synctest.Wait()
 		if s := status(t, r); s.State != Paused || s.Error != errStopped.Error() || s.Failures != 0 {
 			t.Errorf("after the pause: %+v", s)
@@ -160,7 +154,7 @@ func TestPausedServiceRunsAfterResume(t *testing.T) {
 		if runs.Load() != 1 {
 			t.Errorf("a paused service ran %d times", runs.Load()-1)
 		}
-		must(t, r.Resume(t.Context(), "s"))
+		testkit.Must(t, r.Resume(t.Context(), "s"))
 		synctest.Wait()
 		if runs.Load() != 2 {
 			t.Errorf("the service was due, but ran %d times after the pause", runs.Load()-1)
@@ -182,10 +176,10 @@ func TestRequiredServiceCannotBePaused(t *testing.T) {
 func openNodes(t *testing.T) (n1, n2 *Runner, leases *sqlstore.DB) {
 	t.Helper()
 	path := filepath.Join(sqltest.MemoryDir(t), "registry.db")
-	must(t, sqltest.CreateDatabase(path))
+	testkit.Must(t, sqltest.CreateDatabase(path))
 	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: "sqlite:" + path})
-	must(t, err)
-	t.Cleanup(func() { must(t, db.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, db.Close()) })
 	return New(Config{Leases: db, Node: "n1"}), New(Config{Leases: db, Node: "n2"}), db
 }
 
@@ -229,7 +223,7 @@ func TestPausedClusterServiceStopsOnAllNodes(t *testing.T) {
 		if err := n2.RunNow(t.Context(), "s"); err == nil || !strings.Contains(err.Error(), "node n1 runs the service now") {
 			t.Errorf("a second run: %v", err)
 		}
-		must(t, n2.Pause(t.Context(), "s"))
+		testkit.Must(t, n2.Pause(t.Context(), "s"))
 		time.Sleep(renewInterval + time.Second)
 		if st := status(t, n1); st.State != Paused || st.Error != errStopped.Error() {
 			t.Fatalf("after the pause: %+v", st)
@@ -237,7 +231,7 @@ func TestPausedClusterServiceStopsOnAllNodes(t *testing.T) {
 		if err := n1.RunNow(t.Context(), "s"); !errors.Is(err, errPaused) {
 			t.Errorf("run a paused service: %v", err)
 		}
-		must(t, n1.Resume(t.Context(), "s"))
+		testkit.Must(t, n1.Resume(t.Context(), "s"))
 		time.Sleep(2 * claimInterval)
 		if st := status(t, n1); st.State != Running {
 			t.Errorf("after the end of the pause: %+v", st)

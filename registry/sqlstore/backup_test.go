@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/klauspost/compress/zstd"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/metadef"
@@ -41,7 +42,7 @@ func fillTables(t *testing.T, db *DB) {
 	} {
 		err = errors.Join(err, f())
 	}
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 func backUp(t *testing.T, db *DB) []byte {
@@ -57,7 +58,7 @@ func backUp(t *testing.T, db *DB) []byte {
 func listRows(t *testing.T, file []byte) (rows []string) {
 	t.Helper()
 	lines, err := newBackupReader(bytes.NewReader(file))
-	must(t, err)
+	testkit.Must(t, err)
 	defer lines.close()
 	table := backupTable{}
 	for {
@@ -66,7 +67,7 @@ func listRows(t *testing.T, file []byte) (rows []string) {
 			slices.Sort(rows)
 			return rows
 		}
-		must(t, err)
+		testkit.Must(t, err)
 		if l.Table != nil {
 			table = *l.Table
 		}
@@ -82,7 +83,7 @@ func TestBackupsMoveBetweenEngines(t *testing.T) {
 	}
 	for from, source := range engines {
 		old := open(t, source(t))
-		must(t, old.Sync(t.Context()))
+		testkit.Must(t, old.Sync(t.Context()))
 		fillTables(t, old)
 		file := backUp(t, old)
 		want := listRows(t, file)
@@ -123,7 +124,7 @@ func TestBackupShowsOneMoment(t *testing.T) {
 		upload(t, db, "old", "key")
 		data := make([]byte, 1<<20) // more than the buffers hold
 		_, _ = rand.NewChaCha8([32]byte{}).Read(data)
-		must(t, db.SaveContent(t.Context(), registry.VerifiedContent{LocationID: 5, Algo: "sha512", Hash: "h", Size: 1, Key: "large"}, [][]byte{data}))
+		testkit.Must(t, db.SaveContent(t.Context(), registry.VerifiedContent{LocationID: 5, Algo: "sha512", Hash: "h", Size: 1, Key: "large"}, [][]byte{data}))
 		want := listRows(t, backUp(t, db))
 		var file bytes.Buffer
 		changed := false
@@ -137,7 +138,7 @@ func TestBackupShowsOneMoment(t *testing.T) {
 			}
 			return file.Write(b)
 		}))
-		must(t, err)
+		testkit.Must(t, err)
 		if d := cmp.Diff(want, listRows(t, file.Bytes())); d != "" {
 			t.Errorf("%.2000s", d)
 		}
@@ -181,7 +182,7 @@ func TestRestoreNeedsStoppedNodes(t *testing.T) {
 		ttl  time.Duration
 		kind image.Kind
 	}{{time.Hour, image.Conflict}, {0, image.Internal}} {
-		must(t, db.ReportCachingNode(t.Context(), registry.CachingNode{ID: "n1", TTL: step.ttl}))
+		testkit.Must(t, db.ReportCachingNode(t.Context(), registry.CachingNode{ID: "n1", TTL: step.ttl}))
 		if _, err := db.Restore(t.Context(), bytes.NewReader(file), true); image.KindOf(err) != step.kind || (err == nil) != (step.ttl == 0) {
 			t.Errorf("%v: %v", step, err)
 		}
@@ -193,11 +194,11 @@ func writeBackup(t *testing.T, lines ...backupLine) []byte {
 	t.Helper()
 	var file bytes.Buffer
 	w, err := newBackupWriter(&file)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, l := range lines {
 		err = errors.Join(err, w.write(l))
 	}
-	must(t, errors.Join(err, w.close()))
+	testkit.Must(t, errors.Join(err, w.close()))
 	return file.Bytes()
 }
 
@@ -220,16 +221,16 @@ func TestDamagedBackupChangesNothing(t *testing.T) {
 	// repack changes the text in the file.
 	repack := func(change func(text string) string) []byte {
 		unzip, err := zstd.NewReader(bytes.NewReader(file))
-		must(t, err)
+		testkit.Must(t, err)
 		defer unzip.Close()
 		text, err := io.ReadAll(unzip)
-		must(t, err)
+		testkit.Must(t, err)
 		var b bytes.Buffer
 		zip, err := zstd.NewWriter(&b)
 		if err == nil {
 			_, err = io.WriteString(zip, change(string(text)))
 		}
-		must(t, errors.Join(err, zip.Close()))
+		testkit.Must(t, errors.Join(err, zip.Close()))
 		return b.Bytes()
 	}
 	flipped := bytes.Clone(file)

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -44,11 +45,11 @@ for line in sys.stdin:
 func TestURLCipherIsCompatibleWithGlance(t *testing.T) {
 	for _, k := range []string{key[:16], key[:24], key, strings.Repeat("ß", 8)} {
 		u, err := newURLCipher(k)
-		must(t, err)
+		testkit.Must(t, err)
 		var plain, ours []string
 		for _, url := range someURLs {
 			text, err := u.encrypt(url)
-			must(t, err)
+			testkit.Must(t, err)
 			if got := u.decrypt(text); got != url {
 				t.Errorf("a URL of %d bytes is decrypted to another one", len(url))
 			}
@@ -72,11 +73,11 @@ func TestURLCipherIsCompatibleWithGlance(t *testing.T) {
 
 func TestUndecryptableTextIsReturnedUnchanged(t *testing.T) {
 	u, err := newURLCipher(key)
-	must(t, err)
+	testkit.Must(t, err)
 	other, err := newURLCipher(strings.Repeat("k", 32))
-	must(t, err)
+	testkit.Must(t, err)
 	foreign, err := other.encrypt("file:///of/another/key")
-	must(t, err)
+	testkit.Must(t, err)
 	for _, text := range []string{"", "http://plain/", "x", "AAAA", strings.Repeat("A", 64), strings.Repeat("A", 43) + "=", foreign} {
 		if got := u.decrypt(text).Reveal(); got != text {
 			t.Errorf("%q is read as %q", text, got)
@@ -97,7 +98,7 @@ func TestURLsAreStoredEncrypted(t *testing.T) {
 	runOnEngines(t, func(t *testing.T, url string) {
 		before := openSyncedDB(t, Config{URL: url})
 		old, err := before.Create(t.Context(), newImageAt("file:///older"))
-		must(t, err)
+		testkit.Must(t, err)
 		db := openSyncedDB(t, Config{URL: url, EncryptionKey: key})
 		for at, want := range map[image.Secret]bool{"file:///older": true, "file:///oldes": false} {
 			if is, err := db.IsReferenced(t.Context(), image.Location{URL: at}); err != nil || is != want {
@@ -105,15 +106,15 @@ func TestURLsAreStoredEncrypted(t *testing.T) {
 			}
 		}
 		m, err := db.Create(t.Context(), newImageAt("file:///newer"))
-		must(t, err)
+		testkit.Must(t, err)
 		up := newImageAt("")
 		up.Locations, up.Status = nil, image.Queued
 		if up, err = db.Create(t.Context(), up); err != nil {
 			t.Fatal(err)
 		}
 		attempt, err := db.BeginUpload(t.Context(), up.ID, "main", "n1")
-		must(t, err)
-		must(t, db.SaveLocator(t.Context(), attempt.Token, "file:///noted"))
+		testkit.Must(t, err)
+		testkit.Must(t, db.SaveLocator(t.Context(), attempt.Token, "file:///noted"))
 		// A change of other fields must not change the stored URLs.
 		for _, id := range []string{old.ID, m.ID} {
 			got, err := db.Update(t.Context(), id, func(m *image.Image) error { m.MinRAM = 7; return nil })

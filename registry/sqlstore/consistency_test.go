@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -25,7 +26,7 @@ func TestObjectsAndTheirImages(t *testing.T) {
 		var read []string
 		for after := int64(0); ; {
 			page, err := db.LocationsAfter(t.Context(), after, 1)
-			must(t, err)
+			testkit.Must(t, err)
 			if len(page) == 0 {
 				break
 			}

@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -16,13 +17,13 @@ var conversionTests = testGroup{
 func testConversion(t *testing.T, r registry.Registry) {
 	m := createImage(t, r, newQueuedImage())
 	original := beginUpload(t, r, m.ID)
-	must(t, r.SaveLocator(t.Context(), original.Token, "file:///original"))
+	testkit.Must(t, r.SaveLocator(t.Context(), original.Token, "file:///original"))
 	_, err := r.BeginConversion(t.Context(), original) // its answer is lost
-	must(t, err)
+	testkit.Must(t, err)
 	up, err := r.BeginConversion(t.Context(), original)
-	must(t, err)
-	must(t, r.SaveLocator(t.Context(), up.Token, "file:///converted"))
-	must(t, r.RenewUpload(t.Context(), original.Token))
+	testkit.Must(t, err)
+	testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///converted"))
+	testkit.Must(t, r.RenewUpload(t.Context(), original.Token))
 	_, err = r.CompleteUpload(t.Context(), original.Token, activation("file:///original"))
 	checkKind(t, err, image.Gone)
 	_, err = r.BeginConversion(t.Context(), original)
@@ -31,7 +32,7 @@ func testConversion(t *testing.T, r registry.Registry) {
 	a.Converted = &registry.Conversion{Upload: original.Token, DiskFormat: "raw", UploadedHash: "sha512:ab"}
 	checkToClean(t, r, original.Token, false)
 	got, err := r.CompleteUpload(t.Context(), up.Token, a)
-	must(t, err)
+	testkit.Must(t, err)
 	if got.Status != image.Active || *got.DiskFormat != "raw" || got.Properties[registry.UploadedHashProperty] != "sha512:ab" || len(got.Locations) != 1 {
 		t.Errorf("got %+v", got)
 	}
@@ -45,12 +46,12 @@ func testFailedConversion(t *testing.T, r registry.Registry) {
 	m := createImage(t, r, newQueuedImage())
 	original := beginUpload(t, r, m.ID)
 	up, err := r.BeginConversion(t.Context(), original)
-	must(t, err)
-	must(t, r.AbortUpload(t.Context(), original.Token, false))
+	testkit.Must(t, err)
+	testkit.Must(t, r.AbortUpload(t.Context(), original.Token, false))
 	if got := getImage(t, r, m.ID); got.Status != image.Saving {
 		t.Errorf("the image is %s during its conversion", got.Status)
 	}
-	must(t, r.AbortUpload(t.Context(), up.Token, false))
+	testkit.Must(t, r.AbortUpload(t.Context(), up.Token, false))
 	if got := getImage(t, r, m.ID); got.Status != image.Queued {
 		t.Errorf("the image is %s after its conversion has failed", got.Status)
 	}
@@ -59,26 +60,26 @@ func testFailedConversion(t *testing.T, r registry.Registry) {
 func testReplaceData(t *testing.T, r registry.Registry) {
 	m := createImage(t, r, newQueuedImage())
 	first := beginUpload(t, r, m.ID)
-	must(t, r.SaveLocator(t.Context(), first.Token, "file:///replaced-0"))
+	testkit.Must(t, r.SaveLocator(t.Context(), first.Token, "file:///replaced-0"))
 	_, err := r.CompleteUpload(t.Context(), first.Token, activation("file:///replaced-0"))
-	must(t, err)
+	testkit.Must(t, err)
 	second, err := r.BeginCopy(t.Context(), m.ID, "other", "n1")
-	must(t, err)
-	must(t, r.SaveLocator(t.Context(), second.Token, "file:///replaced-1"))
+	testkit.Must(t, err)
+	testkit.Must(t, r.SaveLocator(t.Context(), second.Token, "file:///replaced-1"))
 	_, err = r.CompleteCopy(t.Context(), second.Token, "", addLocation("file:///replaced-1"))
-	must(t, err)
+	testkit.Must(t, err)
 	m, err = r.Update(t.Context(), m.ID, func(m *image.Image) error {
 		m.Locations[1].Metadata = map[string]string{"rack": "7"}
 		return nil
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	var copies []registry.ConvertedCopy
 	for i, store := range []string{"main", "other"} {
 		up, err := r.BeginCopy(t.Context(), m.ID, store, "n1")
-		must(t, err)
+		testkit.Must(t, err)
 		a := activation([]string{"file:///converted-0", "file:///converted-1"}[i])
 		a.Size, a.Converted = 99, &registry.Conversion{DiskFormat: "raw", UploadedHash: "sha512:ab"}
-		must(t, r.SaveLocator(t.Context(), up.Token, a.URL))
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, a.URL))
 		copies = append(copies, registry.ConvertedCopy{Upload: up, Activation: a, Old: m.Locations[i]})
 	}
 	_, err = r.ReplaceData(t.Context(), copies[:1])
@@ -90,14 +91,14 @@ func testReplaceData(t *testing.T, r registry.Registry) {
 			}
 			return nil
 		})
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	setSignature(true)
 	_, err = r.ReplaceData(t.Context(), copies)
 	checkKind(t, err, image.Conflict)
 	setSignature(false)
 	got, err := r.ReplaceData(t.Context(), copies)
-	must(t, err)
+	testkit.Must(t, err)
 	if *got.DiskFormat != "raw" || *got.Size != 99 || len(got.Locations) != 2 || got.Locations[1].URL != "file:///converted-1" || got.Locations[1].Metadata["rack"] != "7" || got.Properties[registry.UploadedHashProperty] != "sha512:ab" {
 		t.Errorf("got %+v", got)
 	}
@@ -114,7 +115,7 @@ func testReplaceData(t *testing.T, r registry.Registry) {
 		t.Error("the same copies replaced the data twice")
 	}
 	late, err := r.BeginCopy(t.Context(), m.ID, "third", "n1")
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = r.ReplaceLocation(t.Context(), late, image.Location{}, activation("file:///former-data"))
 	checkKind(t, err, image.Conflict)
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -15,7 +16,7 @@ var delayedDeleteTests = testGroup{
 		_, err := r.Get(t.Context(), before.ID)
 		checkKind(t, err, image.NotFound)
 		_, err = r.RestoreImage(t.Context(), before.ID)
-		must(t, err)
+		testkit.Must(t, err)
 		m := getImage(t, r, before.ID)
 		if m.Status != image.Active || m.Properties["kept"] != "x" || !slices.Equal(m.Tags, before.Tags) || len(m.Locations) != 1 || m.Locations[0].URL != before.Locations[0].URL || m.Locations[0].Status != "active" {
 			t.Errorf("got %+v, before %+v", m, before)
@@ -68,7 +69,7 @@ func deleteLater(t *testing.T, r registry.Registry) (before image.Image) {
 		m.Properties, m.Tags = map[string]string{"kept": "x", "removed": "y"}, []string{"t"}
 	})
 	_, err := r.AddMember(t.Context(), m.ID, "friend", 10)
-	must(t, err)
+	testkit.Must(t, err)
 	if gone := updateImage(t, r, m.ID, func(m *image.Image) { m.Status = image.PendingDelete }); len(gone.Locations) != 1 {
 		t.Fatalf("the deleted image has %d locations", len(gone.Locations))
 	}

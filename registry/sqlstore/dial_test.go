@@ -10,18 +10,20 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"glimpse/bench/testkit"
 )
 
 // A connection to a server that has disappeared must fail within seconds.
 func TestConnectionHasAckTimeout(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	defer l.Close()
 	c, err := dial(t.Context(), "tcp", l.Addr().String())
-	must(t, err)
+	testkit.Must(t, err)
 	defer c.Close()
 	raw, err := c.(*net.TCPConn).SyscallConn()
-	must(t, err)
+	testkit.Must(t, err)
 	if e := raw.Control(func(fd uintptr) {
 		ms, err := unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT)
 		if err != nil || ms != 2500 {
@@ -53,11 +55,11 @@ func TestDialToSilentServerTimesOut(t *testing.T) {
 func startSilentServer(t *testing.T) string {
 	t.Helper()
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = unix.Close(fd) })
-	must(t, errors.Join(unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}), unix.Listen(fd, 0)))
+	testkit.Must(t, errors.Join(unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}), unix.Listen(fd, 0)))
 	at, err := unix.Getsockname(fd)
-	must(t, err)
+	testkit.Must(t, err)
 	addr := fmt.Sprint("127.0.0.1:", at.(*unix.SockaddrInet4).Port)
 	for range 8 { // until the queue is full
 		c, err := net.DialTimeout("tcp", addr, 100*time.Millisecond)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -34,7 +35,7 @@ var diskTests = testGroup{
 		m, token := useImage(t, r)
 		url := m.Locations[0].URL
 		before, err := r.Usage(t.Context(), "p")
-		must(t, err)
+		testkit.Must(t, err)
 		gone := updateImage(t, r, m.ID, func(m *image.Image) { m.Status = image.Deleted })
 		if gone.Status != image.Deleted || len(gone.Locations) > 0 {
 			t.Errorf("the caller would delete the data of %+v", gone)
@@ -57,24 +58,24 @@ var diskTests = testGroup{
 			checkToClean(t, r, token, false)
 		}
 		checkHeld()
-		must(t, r.HoldImage(t.Context(), m.ID, "b", true)) // a guest moves to this host
-		must(t, r.EndHold(t.Context(), m.ID, "a"))
+		testkit.Must(t, r.HoldImage(t.Context(), m.ID, "b", true)) // a guest moves to this host
+		testkit.Must(t, r.EndHold(t.Context(), m.ID, "a"))
 		if left, err := r.RemoveHolds(t.Context(), m.ID); err != nil || len(left.Locations) > 0 || isUnheld(t, r, m.ID) {
 			t.Errorf("a held image: %+v, %v", left, err)
 		}
 		checkHeld()
 
-		must(t, r.EndHold(t.Context(), m.ID, "b"))
+		testkit.Must(t, r.EndHold(t.Context(), m.ID, "b"))
 		if !isUnheld(t, r, m.ID) {
 			t.Error("an ended hold counts")
 		}
 		checkHeld()
 		checkKind(t, r.HoldImage(t.Context(), m.ID, "c", false), image.NotFound)
-		must(t, r.HoldImage(t.Context(), m.ID, "a", true)) // a host that was away for long
+		testkit.Must(t, r.HoldImage(t.Context(), m.ID, "a", true)) // a host that was away for long
 		if isUnheld(t, r, m.ID) {
 			t.Error("a renewed hold does not count")
 		}
-		must(t, r.EndHold(t.Context(), m.ID, "a"))
+		testkit.Must(t, r.EndHold(t.Context(), m.ID, "a"))
 		if left, err := r.RemoveHolds(t.Context(), m.ID); err != nil || len(left.Locations) != 1 || left.Locations[0].URL != url {
 			t.Errorf("nobody deletes the data: %+v, %v", left, err)
 		}
@@ -97,14 +98,14 @@ var diskTests = testGroup{
 		if held, err := r.HeldImage(t.Context(), m.ID); err != nil || len(held.Locations) != 1 {
 			t.Errorf("after the delay: %+v, %v", held, err)
 		}
-		must(t, r.EndHold(t.Context(), m.ID, "a"))
+		testkit.Must(t, r.EndHold(t.Context(), m.ID, "a"))
 		if left, err := r.RemoveHolds(t.Context(), m.ID); err != nil || len(left.Locations) != 1 {
 			t.Errorf("nobody deletes the data: %+v, %v", left, err)
 		}
 	},
 	"a hold changes nothing for an image that exists": func(t *testing.T, r registry.Registry) {
 		m, _ := useImage(t, r)
-		must(t, r.EndHold(t.Context(), m.ID, "a"))
+		testkit.Must(t, r.EndHold(t.Context(), m.ID, "a"))
 		if left, err := r.RemoveHolds(t.Context(), m.ID); err != nil || len(left.Locations) > 0 {
 			t.Errorf("the caller would delete the data of %+v, %v", left, err)
 		}
@@ -115,7 +116,7 @@ var diskTests = testGroup{
 		checkKind(t, r.HoldImage(t.Context(), createImage(t, r, newQueuedImage()).ID, "a", false), image.Conflict)
 		checkKind(t, r.HoldImage(t.Context(), "unknown", "a", false), image.NotFound)
 		for _, status := range []image.Status{image.Deactivated, image.Active} {
-			must(t, r.HoldImage(t.Context(), m.ID, "a", false))
+			testkit.Must(t, r.HoldImage(t.Context(), m.ID, "a", false))
 			updateImage(t, r, m.ID, func(m *image.Image) { m.Status = status })
 			held, err := r.HeldImage(t.Context(), m.ID)
 			if status == image.Active {
@@ -124,7 +125,7 @@ var diskTests = testGroup{
 				t.Errorf("%s: %+v, %v", status, held, err)
 			}
 		}
-		must(t, r.EndHold(t.Context(), m.ID, "a"))
+		testkit.Must(t, r.EndHold(t.Context(), m.ID, "a"))
 		if gone := updateImage(t, r, m.ID, func(m *image.Image) { m.Status = image.Deleted }); len(gone.Locations) != 1 {
 			t.Errorf("nobody deletes the data: %+v", gone)
 		}
@@ -151,7 +152,7 @@ var diskTests = testGroup{
 		check := func(report, want []uint32) {
 			t.Helper()
 			if report != nil {
-				must(t, r.SaveReadOrder(t.Context(), m.ID, report))
+				testkit.Must(t, r.SaveReadOrder(t.Context(), m.ID, report))
 			}
 			if got, err := r.ReadOrder(t.Context(), m.ID); err != nil || !slices.Equal(got, want) {
 				t.Errorf("after %v: %v, %v, want %v", report, got, err, want)
@@ -172,13 +173,13 @@ func useImage(t *testing.T, r registry.Registry) (m image.Image, token string) {
 	t.Helper()
 	up := beginProjectUpload(t, r, "p")
 	m = activate(t, r, up, 5)
-	must(t, r.HoldImage(t.Context(), m.ID, "a", false))
+	testkit.Must(t, r.HoldImage(t.Context(), m.ID, "a", false))
 	return m, up.Token
 }
 
 func isUnheld(t *testing.T, r registry.Registry, id string) bool {
 	t.Helper()
 	ids, _, err := r.UnheldImages(t.Context(), 1000)
-	must(t, err)
+	testkit.Must(t, err)
 	return slices.Contains(ids, id)
 }

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 
 	"github.com/go-sql-driver/mysql"
@@ -41,9 +42,9 @@ func TestImageHasTimeAfterItsLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := openSyncedDB(t, Config{URL: engines["sqlite"](t)})
 		a, b := createImage(t, db, newQueuedImage()), createImage(t, db, newQueuedImage())
-		must(t, db.write(t.Context(), "test", func(w *writer) error {
+		testkit.Must(t, db.write(t.Context(), "test", func(w *writer) error {
 			_, err := w.lockRow(a.ID)
-			must(t, err)
+			testkit.Must(t, err)
 			first := w.timeText()
 			time.Sleep(time.Minute)
 			_, err = w.lockRow(b.ID)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/metadef"
@@ -17,13 +18,13 @@ var eventTests = testGroup{
 	"queues": func(t *testing.T, r registry.Registry) {
 		at := time.Now().UTC().Truncate(time.Microsecond)
 		for i := range 10 {
-			must(t, r.AddEvents(t.Context(), []registry.Event{{ID: fmt.Sprint(i), Type: "image.update", Priority: "INFO", Subject: "s", Time: at, Payload: []byte(`{"ä": 1}`)}}))
+			testkit.Must(t, r.AddEvents(t.Context(), []registry.Event{{ID: fmt.Sprint(i), Type: "image.update", Priority: "INFO", Subject: "s", Time: at, Payload: []byte(`{"ä": 1}`)}}))
 		}
 		ids, events := nextEvents(t, r, "one", 3, 1000)
 		if fmt.Sprint(ids) != "[0 1 2]" || string(events[0].Payload) != `{"ä": 1}` || !events[0].Time.Equal(at) || events[0].Subject != "s" {
 			t.Errorf("got %v, first %+v", ids, events[0])
 		}
-		must(t, r.RemoveEvents(t.Context(), "one", events))
+		testkit.Must(t, r.RemoveEvents(t.Context(), "one", events))
 		if ids, _ := nextEvents(t, r, "one", 100, 10); fmt.Sprint(ids) != "[3 4]" {
 			t.Errorf("two payloads reach the limit of 10 bytes: got %v", ids)
 		}
@@ -66,7 +67,7 @@ var eventTests = testGroup{
 func nextEvents(t *testing.T, r registry.Registry, target string, n, bytes int) (ids []string, events []registry.Event) {
 	t.Helper()
 	events, err := r.NextEvents(t.Context(), target, n, bytes)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, e := range events {
 		ids = append(ids, e.ID)
 	}
@@ -111,12 +112,12 @@ func TestEventsAreStoredWithTheirChanges(t *testing.T) {
 	if _, err := db.SetMemberStatus(t.Context(), m.ID, "p", image.MemberAccepted); err != nil {
 		t.Fatal(err)
 	}
-	must(t, db.RemoveMember(t.Context(), m.ID, "p"))
+	testkit.Must(t, db.RemoveMember(t.Context(), m.ID, "p"))
 	if _, err := db.Update(t.Context(), m.ID, func(m *image.Image) error { m.Status = image.Deleted; return nil }); err != nil {
 		t.Fatal(err)
 	}
 	events, err := db.NextEvents(t.Context(), "t", 100, 1000)
-	must(t, err)
+	testkit.Must(t, err)
 	var got []string
 	for _, e := range events {
 		got = append(got, e.ID)

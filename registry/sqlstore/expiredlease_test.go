@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -17,7 +18,7 @@ var lapseTests = testGroup{
 		checkKind(t, r.RenewUpload(t.Context(), up.Token), image.Gone)
 		checkKind(t, r.SaveLocator(t.Context(), up.Token, "file:///late"), image.Gone)
 		checkToClean(t, r, up.Token, true) // failed, but the store may still contain data
-		must(t, r.AbortUpload(t.Context(), up.Token, true))
+		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, true))
 		checkToClean(t, r, up.Token, false)
 	},
 	"an expired upload can't be completed": func(t *testing.T, r registry.Registry) {
@@ -31,8 +32,8 @@ var lapseTests = testGroup{
 	"an expired copy can't be completed": func(t *testing.T, r registry.Registry) {
 		m := activeImage(t, r, "file:///first")
 		up, err := r.BeginCopy(t.Context(), m.ID, "other", "n1")
-		must(t, err)
-		must(t, r.SaveLocator(t.Context(), up.Token, "file:///lapsedcopy"))
+		testkit.Must(t, err)
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///lapsedcopy"))
 		waitForExpiry(t, r, up.Token)
 		_, err = r.CompleteCopy(t.Context(), up.Token, "", addLocation("file:///lapsedcopy"))
 		checkKind(t, err, image.Gone)
@@ -42,44 +43,44 @@ var lapseTests = testGroup{
 	},
 	"an expired lease can be renewed before the cleanup": func(t *testing.T, r registry.Registry) {
 		up := beginExpiredUpload(t, r, "file:///renewed")
-		must(t, r.RenewUpload(t.Context(), up.Token))
+		testkit.Must(t, r.RenewUpload(t.Context(), up.Token))
 		waitForExpiry(t, r, up.Token)
 	},
 	"an expired upload does not affect a newer one": func(t *testing.T, r registry.Registry) {
 		one := beginExpiredUpload(t, r, "file:///o1")
 		_, err := r.ReapUpload(t.Context(), one.Token)
-		must(t, err)
+		testkit.Must(t, err)
 		two := beginUpload(t, r, one.ImageID)
 		if two.First {
 			t.Error("the second attempt has First set")
 		}
 		_, err = r.CompleteUpload(t.Context(), one.Token, activation("file:///o1"))
 		checkKind(t, err, image.Gone)
-		must(t, r.AbortUpload(t.Context(), one.Token, true))
+		testkit.Must(t, r.AbortUpload(t.Context(), one.Token, true))
 		checkStatus(t, r, one.ImageID, image.Saving)
-		must(t, r.AbortUpload(t.Context(), two.Token, true))
+		testkit.Must(t, r.AbortUpload(t.Context(), two.Token, true))
 	},
 	"expired uploads are listed in order, up to the limit": func(t *testing.T, r registry.Registry) {
 		for {
 			all, err := r.UploadsToClean(t.Context(), 1000, registry.StoreAccess{})
-			must(t, err)
+			testkit.Must(t, err)
 			if len(all) == 0 {
 				break
 			}
 			for _, up := range all {
 				_, err := r.ReapUpload(t.Context(), up.Token)
-				must(t, err)
-				must(t, r.AbortUpload(t.Context(), up.Token, true))
+				testkit.Must(t, err)
+				testkit.Must(t, r.AbortUpload(t.Context(), up.Token, true))
 			}
 		}
 		one, two := beginExpiredUpload(t, r, "file:///1"), beginExpiredUpload(t, r, "file:///2")
 		all, err := r.UploadsToClean(t.Context(), 1, registry.StoreAccess{})
-		must(t, err)
+		testkit.Must(t, err)
 		if len(all) != 1 || all[0].Token != one.Token || all[0].Locator != "file:///1" || all[0].ImageID != one.ImageID {
 			t.Errorf("got %#v", all)
 		}
 		all, err = r.UploadsToClean(t.Context(), 9, registry.StoreAccess{})
-		must(t, err)
+		testkit.Must(t, err)
 		if len(all) != 2 || all[1].Token != two.Token {
 			t.Errorf("got %#v", all)
 		}
@@ -105,7 +106,7 @@ func beginExpiredUpload(t *testing.T, r registry.Registry, locator image.Secret)
 	m := createImage(t, r, newQueuedImage())
 	up := beginUpload(t, r, m.ID)
 	if locator != "" {
-		must(t, r.SaveLocator(t.Context(), up.Token, locator))
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, locator))
 	}
 	waitForExpiry(t, r, up.Token)
 	return up
@@ -127,7 +128,7 @@ func waitForExpiry(t *testing.T, r registry.Registry, token string) {
 func checkListed(t *testing.T, r registry.Registry, token string, within registry.StoreAccess, want bool) {
 	t.Helper()
 	all, err := r.UploadsToClean(t.Context(), 1000, within)
-	must(t, err)
+	testkit.Must(t, err)
 	if slices.ContainsFunc(all, func(u registry.Upload) bool { return u.Token == token }) != want {
 		t.Errorf("with the access %+v, the upload is listed: %v", within, !want)
 	}

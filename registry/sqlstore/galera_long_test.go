@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 )
 
@@ -30,7 +31,7 @@ func TestConformanceOnGalera(t *testing.T) {
 func startRotatingProxy(t *testing.T, dsns []string) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for i := 0; ; i++ {

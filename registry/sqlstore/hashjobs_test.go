@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -13,7 +14,7 @@ import (
 func claimHashJob(t *testing.T, r registry.Registry, hold time.Duration) (registry.Job, bool) {
 	t.Helper()
 	h, ok, err := r.ClaimHashJob(t.Context(), hold)
-	must(t, err)
+	testkit.Must(t, err)
 	return h, ok
 }
 
@@ -34,7 +35,7 @@ func testHashing(t *testing.T, r registry.Registry) {
 	}
 	one, two := uuid.NewString(), uuid.NewString()
 	early, err := r.AddHashJob(t.Context(), one, time.Hour)
-	must(t, err)
+	testkit.Must(t, err)
 	if h, ok := claimHashJob(t, r, time.Hour); ok {
 		t.Fatalf("got %v, which is not due yet", h)
 	}
@@ -54,7 +55,7 @@ func testHashing(t *testing.T, r registry.Registry) {
 
 	// A job that is added during the work must not be lost.
 	late, err := r.AddHashJob(t.Context(), one, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	checkChanged(t, false)(r.FinishJob(t.Context(), h))
 	h.Tries = 7
 	checkChanged(t, false)(r.PostponeJob(t.Context(), h, time.Hour))
@@ -65,7 +66,7 @@ func testHashing(t *testing.T, r registry.Registry) {
 
 	for _, id := range []string{two, one} {
 		_, err := r.AddHashJob(t.Context(), id, -time.Minute)
-		must(t, err)
+		testkit.Must(t, err)
 		time.Sleep(time.Millisecond)
 	}
 	if h, ok := claimHashJob(t, r, time.Hour); !ok || h.ImageID != two {
@@ -96,14 +97,14 @@ func testNamedByOthers(t *testing.T, r registry.Registry) {
 	if got, err := r.IsReferencedByOthers(t.Context(), image.Location{URL: "file:///theirs"}, ""); err != nil || !got {
 		t.Error("an image without an owner is not found", got, err)
 	}
-	must(t, r.HoldImage(t.Context(), m.ID, "a", false))
+	testkit.Must(t, r.HoldImage(t.Context(), m.ID, "a", false))
 	deleteImage(t, r, m.ID)
 	if got, err := r.IsReferencedByOthers(t.Context(), image.Location{URL: "file:///theirs"}, "p2"); err != nil || !got {
 		t.Error("the data of a deleted image that a host holds is not found", got, err)
 	}
-	must(t, r.EndHold(t.Context(), m.ID, "a"))
+	testkit.Must(t, r.EndHold(t.Context(), m.ID, "a"))
 	_, err := r.RemoveHolds(t.Context(), m.ID)
-	must(t, err)
+	testkit.Must(t, err)
 	if got, err := r.IsReferencedByOthers(t.Context(), image.Location{URL: "file:///theirs"}, "p2"); err != nil || got {
 		t.Error(got, err)
 	}

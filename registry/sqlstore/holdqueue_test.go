@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -26,7 +27,7 @@ func TestHostsPlaceHoldsTogether(t *testing.T) {
 	m.Status = image.Active
 	m = createImage(t, db, m)
 	var calls sync.WaitGroup
-	must(t, db.write(t.Context(), "test", func(w *writer) error {
+	testkit.Must(t, db.write(t.Context(), "test", func(w *writer) error {
 		if _, err := w.lockRow(m.ID); err != nil {
 			return err
 		}
@@ -51,7 +52,7 @@ func TestHostsPlaceHoldsTogether(t *testing.T) {
 		t.Errorf("%d transactions", n)
 	}
 	held, err := queryStrings(t.Context(), db.pool, "SELECT host FROM glimpse_holds WHERE image_id = ?", m.ID)
-	must(t, err)
+	testkit.Must(t, err)
 	if len(held) != hosts {
 		t.Errorf("%d hosts hold the image", len(held))
 	}

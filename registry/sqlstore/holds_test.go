@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -27,7 +28,7 @@ func holdAndDelete(t *testing.T, db *DB, id string) {
 	if err == nil {
 		_, err = db.Update(t.Context(), id, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
 	}
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 func TestHeldImageOutlivesPurgesAndRestores(t *testing.T) {
@@ -52,14 +53,14 @@ func TestHeldImageOutlivesPurgesAndRestores(t *testing.T) {
 		if _, err := db.pool.ExecContext(t.Context(), "UPDATE images SET deleted_at = '2020-01-01 00:00:00'"); err != nil {
 			t.Fatal(err)
 		}
-		must(t, db.HoldImage(t.Context(), "i", "a", true))
+		testkit.Must(t, db.HoldImage(t.Context(), "i", "a", true))
 		old, err := queryStrings(t.Context(), db.pool, "SELECT id FROM images WHERE deleted_at < '2021-01-01'")
 		if err != nil || len(old) > 0 {
 			t.Errorf("a renewed hold does not protect the rows from a Glance: %v", err)
 		}
 
 		// The hosts can't have renewed their holds since the backup.
-		must(t, db.EndHold(t.Context(), "i", "a"))
+		testkit.Must(t, db.EndHold(t.Context(), "i", "a"))
 		var file bytes.Buffer
 		if _, err := db.Backup(t.Context(), &file); err != nil {
 			t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 )
 
@@ -22,15 +23,15 @@ func testImageCaches(t *testing.T, r registry.Registry) {
 
 func reportNode(t *testing.T, r registry.Registry, node string, removals int64, ttl time.Duration) {
 	t.Helper()
-	must(t, r.ReportCachingNode(t.Context(), registry.CachingNode{ID: node, API: node + ":9292", Removals: removals, TTL: ttl}))
+	testkit.Must(t, r.ReportCachingNode(t.Context(), registry.CachingNode{ID: node, API: node + ":9292", Removals: removals, TTL: ttl}))
 }
 
 func testCacheRemoval(t *testing.T, r registry.Registry) {
 	m := createImage(t, r, newQueuedImage())
 	begin, err := r.CacheRemovals(t.Context(), 0)
-	must(t, err)
+	testkit.Must(t, err)
 	reportNode(t, r, "n1", begin.Last, time.Hour)
-	must(t, r.RemoveCachedImages(t.Context(), m.ID))
+	testkit.Must(t, r.RemoveCachedImages(t.Context(), m.ID))
 	next, err := r.CacheRemovals(t.Context(), begin.Last)
 	if err != nil || next.All || next.Last != begin.Last+1 || !slices.Equal(next.Images, []string{m.ID}) {
 		t.Errorf("%+v %v", next, err)
@@ -43,17 +44,17 @@ func testCacheRemoval(t *testing.T, r registry.Registry) {
 	if done, err := r.CacheRemovals(t.Context(), begin.Last); err != nil || !done.All {
 		t.Errorf("a removal that all nodes have carried out is kept: %+v %v", done, err)
 	}
-	must(t, r.RemoveCachedImages(t.Context(), ""))
-	must(t, r.RemoveCachedImages(t.Context(), m.ID))
+	testkit.Must(t, r.RemoveCachedImages(t.Context(), ""))
+	testkit.Must(t, r.RemoveCachedImages(t.Context(), m.ID))
 	if late, err := r.CacheRemovals(t.Context(), begin.Last); err != nil || !late.All || late.Last != begin.Last+3 {
 		t.Errorf("a node that was away gets %+v %v", late, err)
 	}
 	_, err = r.PurgeCachingNodes(t.Context(), 0)
-	must(t, err)
+	testkit.Must(t, err)
 	if late, err := r.CacheRemovals(t.Context(), begin.Last+2); err != nil || !late.All || late.Last != begin.Last+3 {
 		t.Errorf("a node that missed a purged removal gets %+v %v", late, err)
 	}
-	must(t, r.RemoveCachedImages(t.Context(), m.ID))
+	testkit.Must(t, r.RemoveCachedImages(t.Context(), m.ID))
 	if late, err := r.CacheRemovals(t.Context(), begin.Last+2); err != nil || !late.All || late.Last != begin.Last+4 {
 		t.Errorf("a node that missed a purged removal and then a new one gets %+v %v", late, err)
 	}
@@ -73,37 +74,37 @@ func testCacheLists(t *testing.T, r registry.Registry) {
 			t.Errorf("%q: %+v, %v; want %+v", names, got, err, want)
 		}
 	}
-	must(t, r.SaveCacheList(t.Context(), "another node", []registry.CachedObject{shared}))
-	must(t, r.SaveCacheList(t.Context(), lister, []registry.CachedObject{empty, shared, {Key: strings.Repeat("k", 256), Images: []string{"long"}}}))
+	testkit.Must(t, r.SaveCacheList(t.Context(), "another node", []registry.CachedObject{shared}))
+	testkit.Must(t, r.SaveCacheList(t.Context(), lister, []registry.CachedObject{empty, shared, {Key: strings.Repeat("k", 256), Images: []string{"long"}}}))
 	check(nil, shared, empty)
 	check([]string{"k"}, shared)
 	check([]string{"three"}, empty)
 	shared.Images = []string{"two"}
-	must(t, r.SaveCacheList(t.Context(), lister, []registry.CachedObject{{Key: "l"}, shared}))
+	testkit.Must(t, r.SaveCacheList(t.Context(), lister, []registry.CachedObject{{Key: "l"}, shared}))
 	check(nil, shared)
 
 	reportNode(t, r, lister, 7, time.Hour)
 	defer reportNode(t, r, lister, 7, 0)
 	find := func() (registry.CachingNode, bool) {
 		nodes, requested, err := r.CachingNodes(t.Context())
-		must(t, err)
+		testkit.Must(t, err)
 		return nodes[slices.IndexFunc(nodes, func(n registry.CachingNode) bool { return n.ID == lister })], requested
 	}
 	for _, keep := range []time.Duration{time.Hour, -time.Second} {
-		must(t, r.RequestCacheLists(t.Context(), keep))
+		testkit.Must(t, r.RequestCacheLists(t.Context(), keep))
 		if n, requested := find(); requested != (keep > 0) || n.Name != lister+":9292" || n.Removals != 7 || n.TTL <= 0 || n.TTL > time.Hour {
 			t.Errorf("after a request for %v: %+v, %v", keep, n, requested)
 		}
 	}
 	// The second report is like one of 6a90564, after a crash of the later version.
 	for i, answers := range []bool{true, false} {
-		must(t, r.ReportCachingNode(t.Context(), registry.CachingNode{ID: lister, API: lister + ":9292", TTL: time.Duration(i+1) * time.Hour, AnswersCalls: answers}))
+		testkit.Must(t, r.ReportCachingNode(t.Context(), registry.CachingNode{ID: lister, API: lister + ":9292", TTL: time.Duration(i+1) * time.Hour, AnswersCalls: answers}))
 		if n, _ := find(); n.AnswersCalls != answers {
 			t.Errorf("report %d: %+v", i, n)
 		}
 	}
 	_, err := r.StartCaching(t.Context(), lister)
-	must(t, err)
+	testkit.Must(t, err)
 	check(nil)
 	if n, _ := find(); n.API != "" {
 		t.Errorf("a restarted node seems to have a list: %+v", n)
@@ -112,7 +113,7 @@ func testCacheLists(t *testing.T, r registry.Registry) {
 
 func testCacheQueue(t *testing.T, r registry.Registry) {
 	for _, id := range []string{"one", "two", "one"} {
-		must(t, r.QueueImage(t.Context(), id, 0))
+		testkit.Must(t, r.QueueImage(t.Context(), id, 0))
 		time.Sleep(time.Millisecond) // the database orders the images by microseconds
 	}
 	if ids, err := r.QueuedImages(t.Context()); err != nil || !slices.Equal(ids, []string{"one", "two"}) {
@@ -135,7 +136,7 @@ func testCacheQueue(t *testing.T, r registry.Registry) {
 	if n, err := r.UnqueueImages(t.Context(), "one"); err != nil || n != 1 {
 		t.Error(n, err)
 	}
-	must(t, r.QueueImage(t.Context(), "one", time.Hour))
+	testkit.Must(t, r.QueueImage(t.Context(), "one", time.Hour))
 	if ok, err := r.FinishJob(t.Context(), one); err != nil || ok {
 		t.Errorf("an earlier job ends the new one: %v %v", ok, err)
 	}
@@ -147,12 +148,12 @@ func testCacheQueue(t *testing.T, r registry.Registry) {
 // A node that learns late about a removal would also remove what a queued image has brought since.
 func testCacheQueueAfterRemoval(t *testing.T, r registry.Registry) {
 	begin, err := r.CacheRemovals(t.Context(), 0)
-	must(t, err)
+	testkit.Must(t, err)
 	reportNode(t, r, "n1", begin.Last, time.Hour)
 	reportNode(t, r, "n2", begin.Last, time.Hour)
-	must(t, r.RemoveCachedImages(t.Context(), "one"))
-	must(t, r.QueueImage(t.Context(), "one", 0))
-	must(t, r.QueueImage(t.Context(), "two", 0))
+	testkit.Must(t, r.RemoveCachedImages(t.Context(), "one"))
+	testkit.Must(t, r.QueueImage(t.Context(), "one", 0))
+	testkit.Must(t, r.QueueImage(t.Context(), "two", 0))
 	claim := func(want string) {
 		t.Helper()
 		if j, ok, err := r.ClaimCacheJob(t.Context(), "", time.Hour); err != nil || ok != (want != "") || j.ImageID != want {
@@ -165,19 +166,19 @@ func testCacheQueueAfterRemoval(t *testing.T, r registry.Registry) {
 	reportNode(t, r, "n2", begin.Last+1, time.Hour)
 	claim("one")
 
-	must(t, r.RemoveCachedImages(t.Context(), ""))
-	must(t, r.QueueImage(t.Context(), "three", 0))
+	testkit.Must(t, r.RemoveCachedImages(t.Context(), ""))
+	testkit.Must(t, r.QueueImage(t.Context(), "three", 0))
 	claim("")
 	reportNode(t, r, "n2", 0, 0) // it stops, and removes all when it starts
 	reportNode(t, r, "n1", begin.Last+2, time.Hour)
 	claim("three")
 	_, err = r.UnqueueImages(t.Context(), "")
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 func testCacheQueueOfZones(t *testing.T, r registry.Registry) {
-	must(t, r.QueueImage(t.Context(), "one", 0, "east", "west"))
-	must(t, r.QueueImage(t.Context(), "one", 0, "west"))
+	testkit.Must(t, r.QueueImage(t.Context(), "one", 0, "east", "west"))
+	testkit.Must(t, r.QueueImage(t.Context(), "one", 0, "west"))
 	if ids, err := r.QueuedImages(t.Context()); err != nil || !slices.Equal(ids, []string{"one"}) {
 		t.Errorf("queued: %v %v", ids, err)
 	}
@@ -200,7 +201,7 @@ func testCacheQueueOfZones(t *testing.T, r registry.Registry) {
 		t.Error(ok, err)
 	}
 	claim("east", "one")
-	must(t, r.QueueImage(t.Context(), "one", 0))
+	testkit.Must(t, r.QueueImage(t.Context(), "one", 0))
 	claim("north", "one")
 	if n, err := r.UnqueueImages(t.Context(), "one"); err != nil || n != 1 {
 		t.Errorf("unqueued %d images, %v", n, err)
@@ -213,9 +214,9 @@ func testCacheQueueOfZones(t *testing.T, r registry.Registry) {
 func testPinnedImages(t *testing.T, r registry.Registry) {
 	m, other := createImage(t, r, newQueuedImage()), createImage(t, r, newQueuedImage())
 	before, err := r.CacheRemovals(t.Context(), 0)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, id := range []string{m.ID, other.ID, m.ID} {
-		must(t, r.PinImage(t.Context(), id))
+		testkit.Must(t, r.PinImage(t.Context(), id))
 		time.Sleep(time.Millisecond) // the database orders the images by microseconds
 	}
 	if ids, err := r.PinnedImages(t.Context()); err != nil || !slices.Equal(ids, []string{m.ID, other.ID}) {
@@ -237,5 +238,5 @@ func testPinnedImages(t *testing.T, r registry.Registry) {
 		t.Errorf("pinned: %v %v", ids, err)
 	}
 	_, err = r.UnqueueImages(t.Context(), "")
-	must(t, err)
+	testkit.Must(t, err)
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -262,7 +263,7 @@ var imageTests = testGroup{
 			t.Error(d)
 		}
 	},
-	"the registry answers": func(t *testing.T, r registry.Registry) { must(t, r.Ping(t.Context())) },
+	"the registry answers": func(t *testing.T, r registry.Registry) { testkit.Must(t, r.Ping(t.Context())) },
 }
 
 // newCompleteImage sets every field.

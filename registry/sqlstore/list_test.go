@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -37,7 +38,7 @@ func names(t *testing.T, r registry.Registry, q registry.Query) string {
 		q.Limit = 1000
 	}
 	page, err := r.List(t.Context(), q)
-	must(t, err)
+	testkit.Must(t, err)
 	var all []string
 	for _, m := range page {
 		if m.Name != nil {
@@ -64,9 +65,9 @@ func testVisibility(t *testing.T, r registry.Registry) {
 	for project, status := range map[string]image.MemberStatus{"p2": image.MemberAccepted, "p3": image.MemberPending, "p4": image.MemberRejected} {
 		for _, name := range []string{"p1sh", "p1pr"} { // a private image's members see nothing
 			_, err := r.AddMember(t.Context(), ids[name], project, -1)
-			must(t, err)
+			testkit.Must(t, err)
 			_, err = r.SetMemberStatus(t.Context(), ids[name], project, status)
-			must(t, err)
+			testkit.Must(t, err)
 		}
 	}
 	const public = "p1pu p2pu p3pu p4pu"
@@ -109,7 +110,7 @@ func testVisibility(t *testing.T, r registry.Registry) {
 		}
 		testWalk(t, r, q, 3)
 	}
-	must(t, r.RemoveMember(t.Context(), ids["p1sh"], "p2"))
+	testkit.Must(t, r.RemoveMember(t.Context(), ids["p1sh"], "p2"))
 	if got := names(t, r, registry.Query{Project: "p2", Visibility: "shared"}); got != "p2sh" {
 		t.Errorf("after unsharing: %s", got)
 	}
@@ -231,7 +232,7 @@ func testFilters(t *testing.T, r registry.Registry) {
 		}
 	}
 	first, err := r.List(t.Context(), registry.Query{Admin: true, Limit: 1, Equals: field("name", "a").Equals})
-	must(t, err)
+	testkit.Must(t, err)
 	for op, want := range map[string]int{"eq": 1, "gte": 1, "lte": 1, "gt": 0, "lt": 0, "neq": 0} {
 		q := at("created_at", op, first[0].CreatedAt.In(time.FixedZone("", 3600)))
 		q.Admin, q.Limit, q.Equals = true, 9, field("id", first[0].ID).Equals
@@ -279,7 +280,7 @@ func testWalk(t *testing.T, r registry.Registry, q registry.Query, step int) {
 	t.Helper()
 	q.Limit = 1000
 	whole, err := r.List(t.Context(), q)
-	must(t, err)
+	testkit.Must(t, err)
 	for i := 1; i < len(whole); i++ {
 		if !checkOrder(q.SortKeys(), whole[i-1], whole[i]) {
 			t.Errorf("sort %+v: out of order at %d", q.Sort, i)
@@ -288,7 +289,7 @@ func testWalk(t *testing.T, r registry.Registry, q registry.Query, step int) {
 	var walked []string
 	for q.Limit = step; ; {
 		page, err := r.List(t.Context(), q)
-		must(t, err)
+		testkit.Must(t, err)
 		for _, m := range page {
 			walked = append(walked, m.ID)
 		}
@@ -315,7 +316,7 @@ func testPageBytes(t *testing.T, r registry.Registry) {
 	}
 	q := registry.Query{Project: owner, Owner: &owner, Limit: 1000}
 	whole, err := r.List(t.Context(), q)
-	must(t, err)
+	testkit.Must(t, err)
 	if len(whole) != 12 || q.IsFull(whole) {
 		t.Fatalf("%d images, full %v", len(whole), q.IsFull(whole))
 	}
@@ -323,7 +324,7 @@ func testPageBytes(t *testing.T, r registry.Registry) {
 	pages := 0
 	for q.MaxBytes = 150_000; ; pages++ {
 		page, err := r.List(t.Context(), q)
-		must(t, err)
+		testkit.Must(t, err)
 		var size int64
 		for _, m := range page {
 			walked = append(walked, m.ID)
@@ -342,7 +343,7 @@ func testPageBytes(t *testing.T, r registry.Registry) {
 	}
 	for _, m := range whole { // later tests count the images
 		_, err := r.Update(t.Context(), m.ID, func(m *image.Image) error { m.Status = image.Deleted; return nil })
-		must(t, err)
+		testkit.Must(t, err)
 	}
 }
 
@@ -392,9 +393,9 @@ func keyText(key string, m image.Image) string {
 
 func testDefaultOrder(t *testing.T, r registry.Registry) {
 	want, err := r.List(t.Context(), registry.Query{Admin: true, Limit: 99, Sort: []registry.SortKey{{Field: "created_at", Desc: true}, {Field: "id", Desc: true}}})
-	must(t, err)
+	testkit.Must(t, err)
 	got, err := r.List(t.Context(), registry.Query{Admin: true, Limit: 99})
-	must(t, err)
+	testkit.Must(t, err)
 	if !slices.EqualFunc(got, want, func(a, b image.Image) bool { return a.ID == b.ID }) {
 		t.Error("the default order does not begin with the newest image")
 	}
@@ -424,9 +425,9 @@ func testMarker(t *testing.T, r registry.Registry) {
 	}
 	checkKind(t, list("p8", "nope"), image.Invalid)
 	checkKind(t, list("p8", secret.ID), image.Invalid)
-	must(t, list("p9", secret.ID))
-	must(t, list("p8", public.ID))
-	must(t, list("p8", hidden.ID)) // hidden from lists only
+	testkit.Must(t, list("p9", secret.ID))
+	testkit.Must(t, list("p8", public.ID))
+	testkit.Must(t, list("p8", hidden.ID)) // hidden from lists only
 	gone := createImage(t, r, newQueuedImage())
 	deleteImage(t, r, gone.ID)
 	checkKind(t, list("p1", gone.ID), image.Invalid)
@@ -435,14 +436,14 @@ func testMarker(t *testing.T, r registry.Registry) {
 	createImage(t, r, shared)
 	checkKind(t, list("p8", shared.ID), image.Invalid)
 	_, err := r.AddMember(t.Context(), shared.ID, "p8", -1)
-	must(t, err)
-	must(t, list("p8", shared.ID)) // pending is enough to see it
+	testkit.Must(t, err)
+	testkit.Must(t, list("p8", shared.ID)) // pending is enough to see it
 	deleteImage(t, r, shared.ID)
 }
 
 func testWhole(t *testing.T, r registry.Registry) {
 	page, err := r.List(t.Context(), registry.Query{Admin: true, Limit: 99})
-	must(t, err)
+	testkit.Must(t, err)
 	for _, m := range page {
 		want := getImage(t, r, m.ID)
 		if fmt.Sprintf("%+v", m) != fmt.Sprintf("%+v", want) && !sameShown(m, want) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -22,7 +23,7 @@ func dueAudits(t *testing.T, r registry.Registry, node string, period time.Durat
 	var after registry.LocationAudit
 	for {
 		page, err := r.DueAudits(t.Context(), node, period, after, 2)
-		must(t, err)
+		testkit.Must(t, err)
 		if len(page) == 0 {
 			slices.Sort(ids)
 			return ids
@@ -44,8 +45,8 @@ func testLocationAudits(t *testing.T, r registry.Registry) {
 	if got := dueAudits(t, r, "", none); len(got) != 0 {
 		t.Errorf("due before they were scheduled: %v", got)
 	}
-	must(t, r.ScheduleAudits(t.Context(), 10*24*time.Hour))
-	must(t, r.ScheduleAudits(t.Context(), 10*24*time.Hour))
+	testkit.Must(t, r.ScheduleAudits(t.Context(), 10*24*time.Hour))
+	testkit.Must(t, r.ScheduleAudits(t.Context(), 10*24*time.Hour))
 	if got := dueAudits(t, r, "", none); !slices.Equal(got, ids) {
 		t.Errorf("got %v, want %v", got, ids)
 	}
@@ -54,7 +55,7 @@ func testLocationAudits(t *testing.T, r registry.Registry) {
 	}
 
 	due, err := r.DueAudits(t.Context(), "", none, registry.LocationAudit{}, 10)
-	must(t, err)
+	testkit.Must(t, err)
 	a := due[slices.IndexFunc(due, func(a registry.LocationAudit) bool { return a.LocationID == ids[1] })]
 	claim := func(token string, hold time.Duration, want bool) {
 		t.Helper()
@@ -70,52 +71,52 @@ func testLocationAudits(t *testing.T, r registry.Registry) {
 	}
 	claim("one", 0, true)
 	claim("two", time.Hour, true)
-	must(t, r.FinishAudit(t.Context(), a.LocationID, "one", true)) // too late
+	testkit.Must(t, r.FinishAudit(t.Context(), a.LocationID, "one", true)) // too late
 	damaged := func() []registry.LocationAudit {
 		t.Helper()
 		all, err := r.DamagedLocations(t.Context(), 10)
-		must(t, err)
+		testkit.Must(t, err)
 		return all
 	}
 	if got := damaged(); len(got) != 0 {
 		t.Errorf("a late result was stored: %v", got)
 	}
 	time.Sleep(time.Millisecond) // otherwise both audits could have the same time
-	must(t, r.FinishAudit(t.Context(), a.LocationID, "two", true))
+	testkit.Must(t, r.FinishAudit(t.Context(), a.LocationID, "two", true))
 	if got := damaged(); len(got) != 1 || got[0].LocationID != a.LocationID || got[0].ImageID != a.ImageID || !got[0].Damaged || !got[0].Last.After(a.Last) {
 		t.Errorf("got %v, want %v", got, a)
 	}
 	claim("three", time.Hour, false) // the location was audited since
 
-	must(t, r.RequestAudits(t.Context(), due[0].ImageID, due[1].LocationID))
+	testkit.Must(t, r.RequestAudits(t.Context(), due[0].ImageID, due[1].LocationID))
 	if got := dueAudits(t, r, "", 100*time.Hour); len(got) != 0 {
 		t.Errorf("the location of another image is due: %v", got)
 	}
-	must(t, r.RequestAudits(t.Context(), due[0].ImageID, 0))
+	testkit.Must(t, r.RequestAudits(t.Context(), due[0].ImageID, 0))
 	if got := dueAudits(t, r, "", 100*time.Hour); !slices.Equal(got, []int64{due[0].LocationID}) {
 		t.Errorf("got %v, want only the location of the requested image", got)
 	}
 
 	// The file of a5 is in the folder of a node.
 	last, err := r.Get(t.Context(), due[len(due)-1].ImageID)
-	must(t, err)
+	testkit.Must(t, err)
 	location := last.Locations[0].ID
 	up, err := r.BeginCopy(t.Context(), last.ID, "main", "n1")
-	must(t, err)
-	must(t, r.SaveLocator(t.Context(), up.Token, "file:///n1"))
+	testkit.Must(t, err)
+	testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///n1"))
 	_, err = r.CompleteCopy(t.Context(), up.Token, "n1", func(m *image.Image) error {
 		m.Locations = append(m.Locations, image.Location{URL: "file:///n1", Status: "active"})
 		return nil
 	})
-	must(t, err)
-	must(t, r.ScheduleAudits(t.Context(), time.Hour))
+	testkit.Must(t, err)
+	testkit.Must(t, r.ScheduleAudits(t.Context(), time.Hour))
 	if one, two := dueAudits(t, r, "n1", none), dueAudits(t, r, "n2", none); len(one) != 6 || len(two) != 5 {
 		t.Errorf("n1 has %v, n2 has %v", one, two)
 	}
 
 	_, err = r.SavePin(t.Context(), registry.Pin{LocationID: location, Size: 1})
-	must(t, err)
-	must(t, r.MarkCorrupt(t.Context(), location))
+	testkit.Must(t, err)
+	testkit.Must(t, r.MarkCorrupt(t.Context(), location))
 	if got := damaged(); len(got) != 2 {
 		t.Errorf("a corrupt pin is missing: %v", got)
 	}
@@ -134,23 +135,23 @@ func testReplaceLocation(t *testing.T, r registry.Registry) {
 		if uploaded {
 			m = createImage(t, r, newQueuedImage())
 			up := beginUpload(t, r, m.ID)
-			must(t, r.SaveLocator(t.Context(), up.Token, old))
+			testkit.Must(t, r.SaveLocator(t.Context(), up.Token, old))
 			var err error
 			m, err = r.CompleteUpload(t.Context(), up.Token, activation(string(old)))
-			must(t, err)
+			testkit.Must(t, err)
 		} else {
 			m = createImageAt(t, r, map[string]string{"store": "main"}, old)
 		}
 		up, err := r.BeginCopy(t.Context(), m.ID, "main", "n1")
-		must(t, err)
+		testkit.Must(t, err)
 		url := "file:///correct-" + name
-		must(t, r.SaveLocator(t.Context(), up.Token, image.Secret(url)))
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, image.Secret(url)))
 		gone := m.Locations[0]
 		gone.ID += 1000
 		_, err = r.ReplaceLocation(t.Context(), up, gone, activation(url))
 		checkKind(t, err, image.Conflict)
 		got, err := r.ReplaceLocation(t.Context(), up, m.Locations[0], activation(url))
-		must(t, err)
+		testkit.Must(t, err)
 		if len(got.Locations) != 1 || got.Locations[0].URL != image.Secret(url) || got.Locations[0].ID == m.Locations[0].ID || got.Status != image.Active {
 			t.Errorf("%s: %+v", name, got)
 		}
@@ -161,7 +162,7 @@ func testReplaceLocation(t *testing.T, r registry.Registry) {
 			t.Errorf("%s: the content is %v %v %v", name, c, ok, err)
 		}
 		clean, err := r.UploadsToClean(t.Context(), 100, registry.StoreAccess{})
-		must(t, err)
+		testkit.Must(t, err)
 		if slices.ContainsFunc(clean, func(u registry.Upload) bool { return u.Locator == old || u.Locator == image.Secret(url) }) {
 			t.Errorf("%s: the reaper gets %v", name, clean)
 		}
@@ -169,9 +170,9 @@ func testReplaceLocation(t *testing.T, r registry.Registry) {
 		checkKind(t, err, image.Gone)
 
 		up, err = r.BeginCopy(t.Context(), m.ID, "main", "n1")
-		must(t, err)
+		testkit.Must(t, err)
 		got, err = r.ReplaceLocation(t.Context(), up, image.Location{}, activation(url+"3"))
-		if must(t, err); len(got.Locations) != 2 || got.Locations[0].URL != image.Secret(url) {
+		if testkit.Must(t, err); len(got.Locations) != 2 || got.Locations[0].URL != image.Secret(url) {
 			t.Errorf("%s: without an old location, the image has %+v", name, got.Locations)
 		}
 	}
@@ -188,8 +189,8 @@ func TestScheduleOfAuditsReadsOnlyNewLocations(t *testing.T) {
 	}
 	schedule := func() (scheduled int) {
 		t.Helper()
-		must(t, db.ScheduleAudits(t.Context(), time.Hour))
-		must(t, db.pool.QueryRow("SELECT COUNT(*) FROM glimpse_location_audits").Scan(&scheduled))
+		testkit.Must(t, db.ScheduleAudits(t.Context(), time.Hour))
+		testkit.Must(t, db.pool.QueryRow("SELECT COUNT(*) FROM glimpse_location_audits").Scan(&scheduled))
 		return scheduled
 	}
 	db.pool.SetMaxOpenConns(1) // the server counts the rows of each connection
@@ -199,7 +200,7 @@ func TestScheduleOfAuditsReadsOnlyNewLocations(t *testing.T) {
 	}
 	addLocations("id = 'public-1-0'")
 	before := countReads(t, db)
-	must(t, db.ScheduleAudits(t.Context(), time.Hour))
+	testkit.Must(t, db.ScheduleAudits(t.Context(), time.Hour))
 	if n := countReads(t, db) - before; n > 5000 {
 		t.Errorf("%d rows read", n)
 	}

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -25,7 +26,7 @@ func reuseLocation(t *testing.T, db *DB, old image.Image, hash string) image.Ima
 		t.Fatal(err)
 	}
 	m, err := db.Get(t.Context(), "new")
-	must(t, err)
+	testkit.Must(t, err)
 	return m
 }
 
@@ -77,7 +78,7 @@ func TestFactsStayAfterChangeOfCredentials(t *testing.T) {
 	db := openSyncedDB(t, Config{URL: "sqlite:" + t.TempDir() + "/db", EncryptionKey: "0123456789abcdef"})
 	m := upload(t, db, "old", "key")
 	m, err := db.Update(t.Context(), m.ID, func(m *image.Image) error { m.Locations[0].URL = "s3://A:B@former/images/old"; return nil })
-	must(t, err)
+	testkit.Must(t, err)
 	if _, err := db.SavePin(t.Context(), registry.Pin{LocationID: m.Locations[0].ID, Size: 1}); err != nil {
 		t.Fatal(err)
 	}

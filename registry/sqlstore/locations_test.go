@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -31,11 +32,11 @@ var locationTests = testGroup{
 
 		m := createImage(t, r, newQueuedImage())
 		up, err := r.BeginUpload(t.Context(), m.ID, "main", "some-node")
-		must(t, err)
+		testkit.Must(t, err)
 		a := activation("file:///b%c/d_e/held")
 		a.Node = "some-node"
 		_, err = r.CompleteUpload(t.Context(), up.Token, a)
-		must(t, err)
+		testkit.Must(t, err)
 		got, err = r.LocationURLs(t.Context(), prefixes, "some-node", 9)
 		if err != nil || !slices.Equal(got, []image.Secret{"file:///b%c/d_e/held"}) {
 			t.Errorf("a node with one image: %d URLs, %v", len(got), err)
@@ -57,7 +58,7 @@ var locationTests = testGroup{
 			t.Errorf("before it is stored: %q %v", got, err)
 		}
 		_, err := r.InitSetting(t.Context(), "known", "value")
-		must(t, err)
+		testkit.Must(t, err)
 		if got, err := r.GetSetting(t.Context(), "known"); got != "value" || err != nil {
 			t.Errorf("afterwards: %q %v", got, err)
 		}

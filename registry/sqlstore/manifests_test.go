@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -30,7 +31,7 @@ var manifestTests = testGroup{
 		a, b := createImageAt(t, r, nil, "file:///a"), createImageAt(t, r, nil, "file:///b")
 		for _, m := range []image.Image{a, b} {
 			_, err := r.SavePin(t.Context(), registry.Pin{LocationID: m.Locations[0].ID, Size: 7, Validator: "v"})
-			must(t, err)
+			testkit.Must(t, err)
 		}
 		result := func(m image.Image, change func(*registry.HashedData)) registry.HashedData {
 			h := registry.HashedData{
@@ -54,7 +55,7 @@ var manifestTests = testGroup{
 			result(gone, nil),
 			result(a, func(h *registry.HashedData) { h.Content.Key = strings.Repeat("k", 300) }),
 		})
-		must(t, err)
+		testkit.Must(t, err)
 		for i, err := range refused {
 			if err == nil || i == 4 && !errors.Is(err, errUpdate) || i == 5 && image.KindOf(err) != image.NotFound {
 				t.Errorf("result %d: %v", i, err)
@@ -71,7 +72,7 @@ var manifestTests = testGroup{
 				}),
 				result(b, func(h *registry.HashedData) { h.Corrupt = true }),
 			})
-			must(t, errors.Join(append(refused, err)...))
+			testkit.Must(t, errors.Join(append(refused, err)...))
 		}
 		if c, ok, err := r.VerifiedContent(t.Context(), a.Locations[0].ID); err != nil || !ok || c.Hash != "h" || c.Size != 7 {
 			t.Error(c, ok, err)
@@ -87,16 +88,16 @@ var manifestTests = testGroup{
 		refused, err = r.SaveHashes(t.Context(), []registry.HashedData{result(b, func(h *registry.HashedData) {
 			h.Update = func(m *image.Image) error { m.Locations = nil; return nil }
 		})})
-		must(t, errors.Join(append(refused, err)...))
+		testkit.Must(t, errors.Join(append(refused, err)...))
 		if _, ok, err := r.VerifiedContent(t.Context(), b.Locations[0].ID); ok || err != nil || len(getImage(t, r, b.ID).Locations) != 0 {
 			t.Error(ok, err)
 		}
 	},
 	"a hash and its manifest are stored": func(t *testing.T, r registry.Registry) {
 		c := registry.VerifiedContent{LocationID: 1002, Algo: "sha256", Hash: "h", Size: 7, Key: "k"}
-		big := bytes.Repeat([]byte{0, '\'', '\\', 255}, 17000)          // about a full segment
-		must(t, r.SaveContent(t.Context(), c, [][]byte{{1, 2, 3}, {}})) // the second call must replace it
-		must(t, r.SaveContent(t.Context(), c, [][]byte{big, {}}))
+		big := bytes.Repeat([]byte{0, '\'', '\\', 255}, 17000)                  // about a full segment
+		testkit.Must(t, r.SaveContent(t.Context(), c, [][]byte{{1, 2, 3}, {}})) // the second call must replace it
+		testkit.Must(t, r.SaveContent(t.Context(), c, [][]byte{big, {}}))
 		got, ok, err := r.VerifiedContent(t.Context(), 1002)
 		if err != nil || !ok || got != c {
 			t.Error(got, ok, err)
@@ -114,7 +115,7 @@ var manifestTests = testGroup{
 			t.Error("keys are not case-sensitive", ok, err)
 		}
 		c.Key, c.Size = "k2", 8
-		must(t, r.SaveContent(t.Context(), c, nil))
+		testkit.Must(t, r.SaveContent(t.Context(), c, nil))
 		if got, _, err := r.VerifiedContent(t.Context(), 1002); err != nil || got != c {
 			t.Error(got, err)
 		}
@@ -151,15 +152,15 @@ var manifestTests = testGroup{
 	"a location can be marked as corrupt": func(t *testing.T, r registry.Registry) {
 		checkKind(t, r.MarkCorrupt(t.Context(), 1005), image.NotFound)
 		_, err := r.SavePin(t.Context(), registry.Pin{LocationID: 1005, Size: 1})
-		must(t, err)
-		must(t, r.MarkCorrupt(t.Context(), 1005))
-		must(t, r.MarkCorrupt(t.Context(), 1005))
+		testkit.Must(t, err)
+		testkit.Must(t, r.MarkCorrupt(t.Context(), 1005))
+		testkit.Must(t, r.MarkCorrupt(t.Context(), 1005))
 		p, ok, err := r.LoadPin(t.Context(), 1005)
 		if err != nil || !ok || !p.Corrupt || p.Size != 1 {
 			t.Error(p, ok, err)
 		}
 		for _, want := range []registry.Pin{{LocationID: 1005, Size: 2, Validator: "restored"}, {LocationID: 1006, Size: 3, Corrupt: true}} {
-			must(t, r.ReplacePin(t.Context(), want))
+			testkit.Must(t, r.ReplacePin(t.Context(), want))
 			if p, ok, err := r.LoadPin(t.Context(), want.LocationID); err != nil || !ok || p != want {
 				t.Errorf("got %v %v %v, want %v", p, ok, err, want)
 			}

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -14,7 +15,7 @@ var memberTests = testGroup{
 	"a member can accept and reject": func(t *testing.T, r registry.Registry) {
 		m := createImage(t, r, newQueuedImage())
 		got, err := r.AddMember(t.Context(), m.ID, "p2", 128)
-		must(t, err)
+		testkit.Must(t, err)
 		if got.ID == 0 || got.ImageID != m.ID || got.MemberID != "p2" || got.Status != image.MemberPending || got.CanShare || got.CreatedAt.IsZero() || got.UpdatedAt.IsZero() {
 			t.Errorf("got %#v", got)
 		}
@@ -28,7 +29,7 @@ var memberTests = testGroup{
 				t.Fatal(got, err)
 			}
 		}
-		must(t, r.RemoveMember(t.Context(), m.ID, "p2"))
+		testkit.Must(t, r.RemoveMember(t.Context(), m.ID, "p2"))
 		checkKind(t, r.RemoveMember(t.Context(), m.ID, "p2"), image.NotFound)
 		_, err = r.Member(t.Context(), m.ID, "p2")
 		checkKind(t, err, image.NotFound)
@@ -39,11 +40,11 @@ var memberTests = testGroup{
 		m := createImage(t, r, newQueuedImage())
 		for _, p := range []string{"z", "a", "m"} {
 			_, err := r.AddMember(t.Context(), m.ID, p, -1)
-			must(t, err)
+			testkit.Must(t, err)
 		}
-		must(t, r.RemoveMember(t.Context(), m.ID, "a"))
+		testkit.Must(t, r.RemoveMember(t.Context(), m.ID, "a"))
 		all, err := r.Members(t.Context(), m.ID)
-		must(t, err)
+		testkit.Must(t, err)
 		if len(all) != 2 || all[0].MemberID != "z" || all[1].MemberID != "m" {
 			t.Errorf("got %v", all)
 		}
@@ -53,14 +54,14 @@ var memberTests = testGroup{
 		_, err := r.AddMember(t.Context(), m.ID, "p2", 0)
 		checkKind(t, err, image.TooLarge)
 		_, err = r.AddMember(t.Context(), m.ID, "p2", 1)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = r.AddMember(t.Context(), m.ID, "p3", 1)
 		checkKind(t, err, image.TooLarge)
 		_, err = r.AddMember(t.Context(), m.ID, "p2", 1)
 		checkKind(t, err, image.TooLarge)
-		must(t, r.RemoveMember(t.Context(), m.ID, "p2"))
+		testkit.Must(t, r.RemoveMember(t.Context(), m.ID, "p2"))
 		_, err = r.AddMember(t.Context(), m.ID, "p3", 1)
-		must(t, err)
+		testkit.Must(t, err)
 	},
 	"the quota limits concurrent calls": func(t *testing.T, r registry.Registry) {
 		m := createImage(t, r, newQueuedImage())
@@ -75,7 +76,7 @@ var memberTests = testGroup{
 		}
 		wg.Wait()
 		all, err := r.Members(t.Context(), m.ID)
-		must(t, err)
+		testkit.Must(t, err)
 		if len(all) != 3 {
 			t.Errorf("%d members", len(all))
 		}
@@ -84,19 +85,19 @@ var memberTests = testGroup{
 		m := createImage(t, r, newQueuedImage())
 		for range 4 {
 			_, err := r.AddMember(t.Context(), m.ID, "p2", -1)
-			must(t, err)
+			testkit.Must(t, err)
 			got, err := r.SetMemberStatus(t.Context(), m.ID, "p2", image.MemberAccepted)
-			must(t, err)
+			testkit.Must(t, err)
 			if got.Status != image.MemberAccepted {
 				t.Errorf("status %s", got.Status)
 			}
-			must(t, r.RemoveMember(t.Context(), m.ID, "p2"))
+			testkit.Must(t, r.RemoveMember(t.Context(), m.ID, "p2"))
 			got, err = r.AddMember(t.Context(), m.ID, "p2", -1)
-			must(t, err)
+			testkit.Must(t, err)
 			if got.Status != image.MemberPending {
 				t.Errorf("the status after adding the member again is %s", got.Status)
 			}
-			must(t, r.RemoveMember(t.Context(), m.ID, "p2"))
+			testkit.Must(t, r.RemoveMember(t.Context(), m.ID, "p2"))
 		}
 	},
 	"a missing image has no members": func(t *testing.T, r registry.Registry) {
@@ -112,7 +113,7 @@ var memberTests = testGroup{
 	"members are deleted with their image": func(t *testing.T, r registry.Registry) {
 		m := createImage(t, r, newQueuedImage())
 		_, err := r.AddMember(t.Context(), m.ID, "p2", -1)
-		must(t, err)
+		testkit.Must(t, err)
 		deleteImage(t, r, m.ID)
 		all, err := r.Members(t.Context(), m.ID)
 		if err != nil || len(all) != 0 {
@@ -124,15 +125,15 @@ var memberTests = testGroup{
 	"an unknown status is refused": func(t *testing.T, r registry.Registry) {
 		m := createImage(t, r, newQueuedImage())
 		_, err := r.AddMember(t.Context(), m.ID, "p2", -1)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = r.SetMemberStatus(t.Context(), m.ID, "p2", "maybe")
 		checkKind(t, err, image.Invalid)
 	},
 	"a change of members increases the version": func(t *testing.T, r registry.Registry) {
 		m := createImage(t, r, newQueuedImage())
 		_, err := r.AddMember(t.Context(), m.ID, "p2", -1)
-		must(t, err)
-		must(t, r.RemoveMember(t.Context(), m.ID, "p2"))
+		testkit.Must(t, err)
+		testkit.Must(t, r.RemoveMember(t.Context(), m.ID, "p2"))
 		if got := getImage(t, r, m.ID).Version; got != m.Version+2 {
 			t.Errorf("version %d after %d", got, m.Version)
 		}

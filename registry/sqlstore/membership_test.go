@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 )
 
@@ -14,10 +15,10 @@ func TestNewNodeMustMeetKnownNode(t *testing.T) {
 		db := openSyncedDB(t, Config{URL: url})
 		beat := func(id string) {
 			t.Helper()
-			must(t, db.SaveHeartbeat(t.Context(), registry.NodeRow{ID: id, Epoch: 1, TTL: time.Minute}))
+			testkit.Must(t, db.SaveHeartbeat(t.Context(), registry.NodeRow{ID: id, Epoch: 1, TTL: time.Minute}))
 		}
 		beat("released")
-		must(t, db.Join(t.Context(), "new"))
+		testkit.Must(t, db.Join(t.Context(), "new"))
 		beat("new")
 		if err := db.CheckMember(t.Context()); !errors.Is(err, registry.ErrCopiedDatabase) {
 			t.Errorf("alone: %v", err)
@@ -35,17 +36,17 @@ func TestCopyOfSingleNodeIsNoticed(t *testing.T) {
 		db := openSyncedDB(t, Config{URL: url})
 		join := func(node string, want error) {
 			t.Helper()
-			must(t, db.Join(t.Context(), node))
+			testkit.Must(t, db.Join(t.Context(), node))
 			if err := db.CheckMember(t.Context()); !errors.Is(err, want) {
 				t.Errorf("%s: %v, want %v", node, err, want)
 			}
 		}
 		upload(t, db, "a", "key") // by n1, which has an earlier version
 		join("copy", registry.ErrCopiedDatabase)
-		must(t, db.Leave(t.Context()))
+		testkit.Must(t, db.Leave(t.Context()))
 		join("second copy", registry.ErrCopiedDatabase)
 		join("n1", nil)
-		must(t, db.Leave(t.Context()))
+		testkit.Must(t, db.Leave(t.Context()))
 		join("replaces n1", nil)
 		join("third copy", registry.ErrCopiedDatabase)
 	})
@@ -56,9 +57,9 @@ func TestLeavingNodeConfirmsItsSuccessor(t *testing.T) {
 	runOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
 		for _, node := range []string{"old", "new", "old"} {
-			must(t, db.Join(t.Context(), node))
+			testkit.Must(t, db.Join(t.Context(), node))
 			if node == "new" {
-				must(t, db.SaveHeartbeat(t.Context(), registry.NodeRow{ID: node, Epoch: 1, TTL: time.Minute}))
+				testkit.Must(t, db.SaveHeartbeat(t.Context(), registry.NodeRow{ID: node, Epoch: 1, TTL: time.Minute}))
 			}
 		}
 		if err := errors.Join(db.Leave(t.Context()), db.Join(t.Context(), "new"), db.CheckMember(t.Context())); err != nil {
@@ -70,11 +71,11 @@ func TestLeavingNodeConfirmsItsSuccessor(t *testing.T) {
 func TestCopyWithSlowClockIsNoticed(t *testing.T) {
 	runOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		must(t, db.SaveHeartbeat(t.Context(), registry.NodeRow{ID: "original", Epoch: 1, TTL: time.Minute}))
+		testkit.Must(t, db.SaveHeartbeat(t.Context(), registry.NodeRow{ID: "original", Epoch: 1, TTL: time.Minute}))
 		if _, err := db.pool.Exec("UPDATE glimpse_nodes SET beat = beat + 3600000000"); err != nil {
 			t.Fatal(err)
 		}
-		must(t, db.Join(t.Context(), "copy"))
+		testkit.Must(t, db.Join(t.Context(), "copy"))
 		if err := db.CheckMember(t.Context()); !errors.Is(err, registry.ErrCopiedDatabase) {
 			t.Error(err)
 		}

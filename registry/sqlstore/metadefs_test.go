@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/metadef"
@@ -30,12 +31,12 @@ var metadefTests = testGroup{
 			}
 		}
 		part, err := r.Namespace(t.Context(), "full", registry.MetadefTags)
-		must(t, err)
+		testkit.Must(t, err)
 		if len(part.Tags) != 2 || part.Objects != nil || part.Properties != nil || part.ResourceTypes != nil {
 			t.Errorf("other parts than tags: %+v", part)
 		}
 		types, err := r.ResourceTypes(t.Context())
-		must(t, err)
+		testkit.Must(t, err)
 		for _, name := range []string{"A full", "B full"} {
 			if !slices.ContainsFunc(types, func(x metadef.ResourceType) bool { return x.Name == name && !x.CreatedAt.IsZero() }) {
 				t.Errorf("%s is missing in %v", name, types)
@@ -51,7 +52,7 @@ var metadefTests = testGroup{
 		change := func(parts registry.MetadefParts, fn func(n *metadef.Namespace)) {
 			t.Helper()
 			_, err := r.UpdateNamespace(t.Context(), "before", parts, func(n *metadef.Namespace) error { fn(n); return nil })
-			must(t, err)
+			testkit.Must(t, err)
 		}
 		want := getNamespace(t, r, "before")
 		change(0, func(n *metadef.Namespace) { n.Description, n.Protected = nil, false })
@@ -154,7 +155,7 @@ var metadefTests = testGroup{
 	},
 	"a deleted namespace takes its definitions": func(t *testing.T, r registry.Registry) {
 		createNamespace(t, r, fullNamespace("gone"))
-		must(t, r.DeleteNamespace(t.Context(), "gone", func(n metadef.Namespace) error {
+		testkit.Must(t, r.DeleteNamespace(t.Context(), "gone", func(n metadef.Namespace) error {
 			if !n.Protected {
 				t.Errorf("the check gets %+v", n)
 			}
@@ -165,13 +166,13 @@ var metadefTests = testGroup{
 		if len(n.Tags)+len(n.Objects)+len(n.Properties)+len(n.ResourceTypes) > 0 {
 			t.Errorf("a new namespace has old definitions: %+v", n)
 		}
-		must(t, r.DeleteMetadefs(t.Context()))
+		testkit.Must(t, r.DeleteMetadefs(t.Context()))
 		if types, err := r.ResourceTypes(t.Context()); err != nil || len(types) > 0 {
 			t.Errorf("%v %v after the deletion of everything", types, err)
 		}
 	},
 	"pages have the requested order and are stable": func(t *testing.T, r registry.Registry) {
-		must(t, r.DeleteMetadefs(t.Context()))
+		testkit.Must(t, r.DeleteMetadefs(t.Context()))
 		for i, name := range []string{"c", "a", "d", "b", "e"} {
 			n := metadef.Namespace{Name: name, Visibility: metadef.Private, Owner: "p", Protected: i%2 == 0}
 			if i > 1 {
@@ -186,7 +187,7 @@ var metadefTests = testGroup{
 				var got []string
 				for q.Limit = 2; ; {
 					page, err := r.Namespaces(t.Context(), q)
-					must(t, err)
+					testkit.Must(t, err)
 					for _, n := range page {
 						got = append(got, n.Name)
 						q.Marker = n.Name
@@ -214,7 +215,7 @@ var metadefTests = testGroup{
 		checkKind(t, err, image.NotFound) // hidden
 	},
 	"projects see their namespaces and public ones": func(t *testing.T, r registry.Registry) {
-		must(t, r.DeleteMetadefs(t.Context()))
+		testkit.Must(t, r.DeleteMetadefs(t.Context()))
 		for name, owner := range map[string]string{"p-private": "p", "p-public": "p", "q-private": "q", "none-private": ""} {
 			_, visibility, _ := strings.Cut(name, "-")
 			createNamespace(t, r, metadef.Namespace{Name: name, Visibility: visibility, Owner: owner, ResourceTypes: []metadef.Association{{Name: "T"}, {Name: name}}})
@@ -238,7 +239,7 @@ var metadefTests = testGroup{
 			}
 		}
 		page, err := r.Namespaces(t.Context(), registry.NamespaceQuery{Limit: 1})
-		must(t, err)
+		testkit.Must(t, err)
 		if len(page) != 1 || len(page[0].ResourceTypes) != 2 {
 			t.Errorf("without resource types: %+v", page)
 		}
@@ -257,7 +258,7 @@ var metadefTests = testGroup{
 		checkKind(t, add(registry.MaxMetadefs+1, 0), image.TooLarge)
 		checkKind(t, add(100, 50_000), image.TooLarge)
 		checkKind(t, add(1, 70_000), image.Invalid)
-		must(t, add(300, 100))
+		testkit.Must(t, add(300, 100))
 	},
 }
 
@@ -286,21 +287,21 @@ var sameMetadefs = []cmp.Option{
 func createNamespace(t *testing.T, r registry.Registry, n metadef.Namespace) metadef.Namespace {
 	t.Helper()
 	stored, err := r.CreateNamespace(t.Context(), n)
-	must(t, err)
+	testkit.Must(t, err)
 	return stored
 }
 
 func getNamespace(t *testing.T, r registry.Registry, name string) metadef.Namespace {
 	t.Helper()
 	n, err := r.Namespace(t.Context(), name, registry.AllMetadefParts)
-	must(t, err)
+	testkit.Must(t, err)
 	return n
 }
 
 func namespaceNames(t *testing.T, r registry.Registry, q registry.NamespaceQuery) string {
 	t.Helper()
 	page, err := r.Namespaces(t.Context(), q)
-	must(t, err)
+	testkit.Must(t, err)
 	var names []string
 	for _, n := range page {
 		names = append(names, n.Name)

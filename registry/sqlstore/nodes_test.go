@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -17,26 +18,26 @@ var nodeTests = testGroup{
 		a, b := newNode(), newNode()
 		b.Stores, b.Lease = nil, 0
 		for _, n := range []registry.NodeRow{a, b} {
-			must(t, r.SaveHeartbeat(t.Context(), n))
+			testkit.Must(t, r.SaveHeartbeat(t.Context(), n))
 			if d := cmp.Diff(&n, liveNode(t, r, n.ID)); d != "" {
 				t.Error(d)
 			}
 		}
 		a.Name, a.State, a.Stores = "n2", "ready", []string{"main"}
-		must(t, r.SaveHeartbeat(t.Context(), a))
-		must(t, r.SaveHeartbeat(t.Context(), a)) // only the time changes
+		testkit.Must(t, r.SaveHeartbeat(t.Context(), a))
+		testkit.Must(t, r.SaveHeartbeat(t.Context(), a)) // only the time changes
 		if d := cmp.Diff(&a, liveNode(t, r, a.ID)); d != "" {
 			t.Error(d)
 		}
-		must(t, r.RemoveNode(t.Context(), a.ID, a.Epoch))
-		must(t, r.RemoveNode(t.Context(), a.ID, a.Epoch))
+		testkit.Must(t, r.RemoveNode(t.Context(), a.ID, a.Epoch))
+		testkit.Must(t, r.RemoveNode(t.Context(), a.ID, a.Epoch))
 		if liveNode(t, r, a.ID) != nil || liveNode(t, r, b.ID) == nil {
 			t.Error("the wrong node was removed")
 		}
 	},
 	"the later start of two nodes with one id wins": func(t *testing.T, r registry.Registry) {
 		n := newNode()
-		must(t, r.SaveHeartbeat(t.Context(), n))
+		testkit.Must(t, r.SaveHeartbeat(t.Context(), n))
 		early := n
 		early.Epoch--
 		err := r.SaveHeartbeat(t.Context(), early)
@@ -51,21 +52,19 @@ var nodeTests = testGroup{
 			t.Error(d)
 		}
 		twin.Epoch++ // restarted elsewhere
-		must(t, r.SaveHeartbeat(t.Context(), twin))
+		testkit.Must(t, r.SaveHeartbeat(t.Context(), twin))
 		checkKind(t, r.SaveHeartbeat(t.Context(), n), image.Conflict)
-		must(t, r.RemoveNode(t.Context(), n.ID, n.Epoch)) // the earlier start leaves
+		testkit.Must(t, r.RemoveNode(t.Context(), n.ID, n.Epoch)) // the earlier start leaves
 		if d := cmp.Diff(&twin, liveNode(t, r, n.ID)); d != "" {
 			t.Error(d)
 		}
 	},
 	"a node without heartbeats expires": func(t *testing.T, r registry.Registry) {
 		alive, n := newNode(), newNode()
-		must(t, r.SaveHeartbeat(t.Context(), alive))
+		testkit.Must(t, r.SaveHeartbeat(t.Context(), alive))
 		n.TTL = time.Millisecond
-		must(t, r.SaveHeartbeat(t.Context(), n))
-		for liveNode(t, r, n.ID) != nil {
-			time.Sleep(time.Millisecond)
-		}
+		testkit.Must(t, r.SaveHeartbeat(t.Context(), n))
+		testkit.WaitUntil(t, "the node is no longer live", func() bool { return liveNode(t, r, n.ID) == nil })
 		if gone, err := r.PurgeNodes(t.Context(), time.Hour); err != nil || gone != 0 {
 			t.Errorf("purged %d nodes that expired more than an hour ago: %v", gone, err)
 		}
@@ -79,7 +78,7 @@ var nodeTests = testGroup{
 			t.Error("a live node was purged")
 		}
 		early.TTL = time.Hour
-		must(t, r.SaveHeartbeat(t.Context(), early))
+		testkit.Must(t, r.SaveHeartbeat(t.Context(), early))
 		if liveNode(t, r, n.ID) == nil {
 			t.Error("the node can't join again after the purge")
 		}
@@ -109,7 +108,7 @@ func newNode() registry.NodeRow {
 func liveNode(t *testing.T, r registry.Registry, id string) *registry.NodeRow {
 	t.Helper()
 	all, err := r.LiveNodes(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	var found *registry.NodeRow
 	for i, n := range all {
 		if i > 0 && all[i-1].ID >= n.ID {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 
 	"github.com/google/uuid"
@@ -16,7 +17,7 @@ func TestNullPropertiesAreStoredAsNull(t *testing.T) {
 		db := openSyncedDB(t, Config{URL: url})
 		nulls := func(id string) (names []string) {
 			names, err := queryStrings(t.Context(), db.pool, "SELECT name FROM image_properties WHERE image_id = ? AND deleted = 0 AND value IS NULL ORDER BY name", id)
-			must(t, err)
+			testkit.Must(t, err)
 			return names
 		}
 		change := func(id string, to map[string]string) {
@@ -28,7 +29,7 @@ func TestNullPropertiesAreStoredAsNull(t *testing.T) {
 		m, err := db.Create(t.Context(), image.Image{
 			ID: uuid.NewString(), Status: image.Queued, Visibility: image.Private, Properties: map[string]string{"kernel_id": "", "os": ""},
 		})
-		must(t, err)
+		testkit.Must(t, err)
 		if got := nulls(m.ID); !slices.Equal(got, []string{"kernel_id"}) {
 			t.Errorf("after creation: %v", got)
 		}

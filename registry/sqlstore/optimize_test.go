@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 )
 
@@ -124,7 +125,7 @@ var listCallers = map[string]func(registry.Query) registry.Query{
 func countReads(t *testing.T, db *DB) int {
 	t.Helper()
 	var n int
-	must(t, db.pool.QueryRow("SELECT SUM(variable_value) FROM information_schema.session_status WHERE variable_name LIKE 'HANDLER_READ%'").Scan(&n))
+	testkit.Must(t, db.pool.QueryRow("SELECT SUM(variable_value) FROM information_schema.session_status WHERE variable_name LIKE 'HANDLER_READ%'").Scan(&n))
 	return n
 }
 
@@ -132,14 +133,14 @@ func countReads(t *testing.T, db *DB) int {
 func explain(t *testing.T, db *DB, q registry.Query) (steps []string) {
 	t.Helper()
 	s, err := db.newPageSearch(t.Context(), q)
-	must(t, err)
+	testkit.Must(t, err)
 	queries := []clause{s.orderedQuery(clause{})}
 	for _, c := range s.listCandidates() {
 		queries = append(queries, s.candidatesQuery(c))
 	}
 	for _, query := range queries {
 		for c, err := range readRows(t.Context(), db.pool, "EXPLAIN QUERY PLAN "+query.sql, query.args...) {
-			must(t, err)
+			testkit.Must(t, err)
 			steps = append(steps, c[3].String)
 		}
 	}
@@ -150,7 +151,7 @@ func TestIndexesFitIntoOldRowFormats(t *testing.T) {
 	for _, charset := range []string{"utf8mb3", "utf8mb4"} {
 		t.Run(charset, func(t *testing.T) {
 			db := openSyncedDB(t, Config{URL: testenv.MariaDB(t)})
-			must(t, db.RemoveSchema(t.Context()))
+			testkit.Must(t, db.RemoveSchema(t.Context()))
 			for _, query := range []string{
 				"ALTER TABLE images ROW_FORMAT=COMPACT, MODIFY name varchar(255) CHARACTER SET " + charset,
 				"ALTER TABLE image_members ROW_FORMAT=COMPACT",

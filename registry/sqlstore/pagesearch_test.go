@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -66,7 +67,7 @@ func newListedImages(r *rand.Rand, n int) []listedImage {
 func insertListedImages(t *testing.T, db *DB, all []listedImage) {
 	t.Helper()
 	tx, err := db.pool.BeginTx(t.Context(), nil)
-	must(t, err)
+	testkit.Must(t, err)
 	insert := func(table, columns string, args ...any) {
 		if _, err := tx.Exec("INSERT INTO "+table+" ("+columns+") VALUES ("+placeholders(len(args))+")", args...); err != nil {
 			t.Fatal(err)
@@ -87,7 +88,7 @@ func insertListedImages(t *testing.T, db *DB, all []listedImage) {
 			insert("image_members", "image_id, member, status, can_share, created_at, deleted", m.id, p, status, 0, created, false)
 		}
 	}
-	must(t, tx.Commit())
+	testkit.Must(t, tx.Commit())
 }
 
 // isListed is the simple definition of what List returns.

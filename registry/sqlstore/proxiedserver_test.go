@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -30,9 +31,9 @@ type databaseProxy struct {
 func newDatabaseProxy(t *testing.T, dsn string) (*databaseProxy, string) {
 	t.Helper()
 	u, err := url.Parse(dsn)
-	must(t, err)
+	testkit.Must(t, err)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	p := &databaseProxy{Listener: ln, server: u.Host}
 	p.work.Go(func() {
 		for {
@@ -100,7 +101,7 @@ func TestOutageBehindProxy(t *testing.T) {
 	proxy, dsn := newDatabaseProxy(t, testenv.MariaDB(t))
 	db := openSyncedDB(t, Config{URL: dsn})
 	m, err := db.Create(t.Context(), image.Image{ID: "i", Status: image.Queued, Visibility: image.Shared})
-	must(t, err)
+	testkit.Must(t, err)
 	if m, err = db.Update(t.Context(), m.ID, func(m *image.Image) error { m.Status = image.Active; return nil }); err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -18,9 +19,9 @@ func upload(t *testing.T, db *DB, id, key string) image.Image {
 	t.Helper()
 	disk, container := "raw", "bare"
 	m, err := db.Create(t.Context(), image.Image{ID: id, Status: image.Queued, Visibility: image.Private, DiskFormat: &disk, ContainerFormat: &container})
-	must(t, err)
+	testkit.Must(t, err)
 	up, err := db.BeginUpload(t.Context(), m.ID, "main", "n1")
-	must(t, err)
+	testkit.Must(t, err)
 	if m, err = db.CompleteUpload(t.Context(), up.Token, registry.Activation{
 		Size: 1, HashAlgo: "sha512", HashValue: "h", URL: image.Secret("file:///" + id), Node: "n1", Key: key, Segments: [][]byte{{1}, {2}},
 	}); err != nil {
@@ -38,7 +39,7 @@ func counts(t *testing.T, db *DB) map[string]string {
 	all := map[string]string{}
 	for _, l := range leftovers {
 		n, err := queryStrings(t.Context(), db.pool, "SELECT COUNT(*) FROM "+l.table)
-		must(t, err)
+		testkit.Must(t, err)
 		all[l.table] = n[0]
 	}
 	return all
@@ -53,7 +54,7 @@ func TestPurgeRemovesRowsOfDeletedImages(t *testing.T) {
 			upload(t, db, fmt.Sprint("deleted", i), "shared key")
 			upload(t, db, fmt.Sprint("purged", i), fmt.Sprint("key ", i))
 			for _, name := range []string{"deleted", "purged"} {
-				must(t, db.PinImage(t.Context(), fmt.Sprint(name, i)))
+				testkit.Must(t, db.PinImage(t.Context(), fmt.Sprint(name, i)))
 			}
 		}
 		deleted := func(m *image.Image) error { m.Status = image.Deleted; return nil }
@@ -81,7 +82,7 @@ func TestPurgeRemovesRowsOfDeletedImages(t *testing.T) {
 			t.Fatalf("%d uploads of deleted images are left, %v", len(late), err)
 		}
 		for _, up := range late {
-			must(t, db.AbortUpload(t.Context(), up.Token, true))
+			testkit.Must(t, db.AbortUpload(t.Context(), up.Token, true))
 		}
 		if _, err := db.PurgeLeftovers(t.Context(), time.Hour); err != nil {
 			t.Fatal(err)
@@ -124,7 +125,7 @@ func TestEachTableIsCleaned(t *testing.T) {
 		cleaned[l.table] = "PurgeLeftovers"
 	}
 	tables, err := queryStrings(t.Context(), db.pool, db.dialect.tablesQuery())
-	must(t, err)
+	testkit.Must(t, err)
 	for _, table := range tables {
 		if strings.HasPrefix(table, tablePrefix) && cleaned[table] == "" {
 			t.Errorf("nothing removes the rows of %s for deleted images: add the table to leftovers", table)
@@ -153,7 +154,7 @@ func TestPurgeRemovesRowsWithoutUse(t *testing.T) {
 		insert("INSERT INTO glimpse_reservation (token, project, bytes) VALUES ('t', 'uploads', 1)")
 		owner := "used"
 		m, err := db.Create(t.Context(), image.Image{ID: "image", Owner: &owner, Status: image.Queued, Visibility: image.Private})
-		must(t, err)
+		testkit.Must(t, err)
 		if _, err := db.BeginUpload(t.Context(), m.ID, "main", "n1"); err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -67,7 +68,7 @@ var quotaTests = testGroup{
 		if granted, _, ok := reserve(t, r, registry.Reservation{Token: failed.Token, Project: project, Min: 1, Max: 60, Quota: 100}); granted != 40 || !ok {
 			t.Errorf("granted %d, %v; want the free 40", granted, ok)
 		}
-		must(t, r.AbortUpload(t.Context(), failed.Token, true))
+		testkit.Must(t, r.AbortUpload(t.Context(), failed.Token, true))
 		if free() != 40 {
 			t.Errorf("after a failed upload %d bytes are free, want 40", free())
 		}
@@ -117,7 +118,7 @@ var quotaTests = testGroup{
 		}
 		// An image whose owner is over the quota can still be changed.
 		_, err = r.UpdateWithinQuota(t.Context(), m.ID, 5, func(m *image.Image) error { m.Name = ptr("new"); return nil })
-		must(t, err)
+		testkit.Must(t, err)
 		cause := errors.New("no")
 		if _, err := r.UpdateWithinQuota(t.Context(), m.ID, 5, func(*image.Image) error { return cause }); !errors.Is(err, cause) {
 			t.Errorf("got error %v", err)
@@ -152,21 +153,21 @@ func beginProjectUpload(t *testing.T, r registry.Registry, project string) regis
 		m.Owner = nil
 	}
 	up, err := r.BeginUpload(t.Context(), createImage(t, r, m).ID, "main", "n1")
-	must(t, err)
+	testkit.Must(t, err)
 	return up
 }
 
 func reserve(t *testing.T, r registry.Registry, q registry.Reservation) (granted, free int64, ok bool) {
 	t.Helper()
 	granted, free, ok, err := r.ReserveStorage(t.Context(), q)
-	must(t, err)
+	testkit.Must(t, err)
 	return granted, free, ok
 }
 
 func activate(t *testing.T, r registry.Registry, up registry.Upload, size int64) image.Image {
 	t.Helper()
 	m, err := r.CompleteUpload(t.Context(), up.Token, registry.Activation{Size: size, HashAlgo: "sha512", HashValue: up.Token, URL: image.Secret("file:///" + up.Token), Key: up.Token})
-	must(t, err)
+	testkit.Must(t, err)
 	return m
 }
 

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -25,13 +26,13 @@ func TestObjectIsReferencedUnderOtherURLs(t *testing.T) {
 				{"swift+config://ref1/images/" + id, "swift+https://p%3Au:k@keystone/v3/images/" + id, true},
 			} {
 				m, err := db.Create(t.Context(), newImageAt(image.Secret(c.stored)))
-				must(t, err)
+				testkit.Must(t, err)
 				at := image.LocationIn("main", image.Secret(c.removed))
 				if is, err := db.IsReferenced(t.Context(), at); err != nil || is != c.want {
 					t.Errorf("%s for %s, encrypted=%t: %v %v", c.removed, c.stored, encryptionKey != "", is, err)
 				}
 				// The upload of the image is found too.
-				must(t, db.AdoptObject(t.Context(), m.ID, "main", "n1", image.Secret(c.stored)))
+				testkit.Must(t, db.AdoptObject(t.Context(), m.ID, "main", "n1", image.Secret(c.stored)))
 				if found, err := db.MarkForDeletion(t.Context(), m.ID, at); err != nil || found != c.want {
 					t.Errorf("the upload of %s for %s: %v %v", c.removed, c.stored, found, err)
 				}
@@ -51,7 +52,7 @@ func TestUndecryptableLocationsKeepAllData(t *testing.T) {
 	url := "sqlite:" + t.TempDir() + "/x.db"
 	encrypted := openSyncedDB(t, Config{URL: url, EncryptionKey: key})
 	m, err := encrypted.Create(t.Context(), newImageAt("rbd://f/images/x/snap"))
-	must(t, err)
+	testkit.Must(t, err)
 	for _, other := range []string{"", strings.Repeat("k", 32)} {
 		db := openSyncedDB(t, Config{URL: url, EncryptionKey: other})
 		if is, err := db.IsReferenced(t.Context(), image.LocationIn("main", "rbd://f/images/x/snap")); err != nil || !is {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -51,15 +52,15 @@ func TestConformance(t *testing.T) {
 func addLaterSchema(t *testing.T, db *DB) {
 	t.Helper()
 	tables, err := db.listTables(t.Context(), db.pool)
-	must(t, err)
+	testkit.Must(t, err)
 	steps := []string{"CREATE TABLE glimpse_later (id int PRIMARY KEY)", "INSERT INTO " + versionTable + " (version_id, is_applied) VALUES (10000, 1)"}
 	for _, table := range tables {
 		if strings.HasPrefix(table, tablePrefix) {
 			steps = append(steps, "ALTER TABLE "+table+" ADD COLUMN later int")
 		}
 	}
-	must(t, runStatements(t.Context(), db.pool, steps))
-	must(t, db.Sync(t.Context()))
+	testkit.Must(t, runStatements(t.Context(), db.pool, steps))
+	testkit.Must(t, db.Sync(t.Context()))
 }
 
 // cachedRegistry reads records through a RecordCache.
@@ -122,14 +123,14 @@ func newQueuedImage() image.Image {
 func createImage(t *testing.T, r registry.Registry, m image.Image) image.Image {
 	t.Helper()
 	stored, err := r.Create(t.Context(), m)
-	must(t, err)
+	testkit.Must(t, err)
 	return stored
 }
 
 func getImage(t *testing.T, r registry.Registry, id string) image.Image {
 	t.Helper()
 	m, err := r.Get(t.Context(), id)
-	must(t, err)
+	testkit.Must(t, err)
 	return m
 }
 
@@ -143,7 +144,7 @@ func checkStatus(t *testing.T, r registry.Registry, id string, want image.Status
 func updateImage(t *testing.T, r registry.Registry, id string, fn func(*image.Image)) image.Image {
 	t.Helper()
 	m, err := r.Update(t.Context(), id, func(m *image.Image) error { fn(m); return nil })
-	must(t, err)
+	testkit.Must(t, err)
 	return m
 }
 
@@ -156,12 +157,5 @@ func checkKind(t *testing.T, err error, kind image.Kind) {
 	t.Helper()
 	if err == nil || image.KindOf(err) != kind {
 		t.Fatalf("got error %v of kind %d, want kind %d", err, image.KindOf(err), kind)
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -68,7 +69,7 @@ func glanceSync(t *testing.T, raw string) {
 	}
 	conf := filepath.Join(t.TempDir(), "glance.conf")
 	text := "[database]\nconnection = " + strings.ReplaceAll(connection, "%", "%%") + "\n"
-	must(t, os.WriteFile(conf, []byte(text), 0o600))
+	testkit.Must(t, os.WriteFile(conf, []byte(text), 0o600))
 	if out, err := osexec.CommandContext(t.Context(), "glance-manage", "--config-file", conf, "db_sync").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -95,7 +96,7 @@ func describe(t *testing.T, db *DB) []string {
 			" UNION ALL SELECT m.name || '|' || f.\"table\" || '|' || f.\"from\" FROM sqlite_master m, pragma_foreign_key_list(m.name) f WHERE m.type = 'table'"
 	}
 	all, err := queryStrings(t.Context(), db.pool, query)
-	must(t, err)
+	testkit.Must(t, err)
 	all = slices.DeleteFunc(all, func(s string) bool {
 		return strings.Contains(s, tablePrefix) || strings.Contains(s, "sqlite_sequence")
 	})
@@ -124,9 +125,9 @@ func TestGlanceSchemaIsUsedAndRestored(t *testing.T) {
 			glanceSync(t, url)
 			db := openDB(t, Config{URL: url})
 			before, err := db.listTables(t.Context(), db.pool)
-			must(t, err)
+			testkit.Must(t, err)
 			shape := describe(t, db)
-			must(t, db.Sync(t.Context()))
+			testkit.Must(t, db.Sync(t.Context()))
 			added, err := db.Optimize(t.Context())
 			if err != nil || len(added) != len(indexes) {
 				t.Fatal(added, err)
@@ -138,9 +139,9 @@ func TestGlanceSchemaIsUsedAndRestored(t *testing.T) {
 			if _, err := db.Create(t.Context(), image.Image{ID: "i", Name: &name, Status: image.Queued, Visibility: image.Shared}); err != nil {
 				t.Error(err)
 			}
-			must(t, db.RemoveSchema(t.Context()))
+			testkit.Must(t, db.RemoveSchema(t.Context()))
 			after, err := db.listTables(t.Context(), db.pool)
-			must(t, err)
+			testkit.Must(t, err)
 			drop := func(s string) bool { return s == "sqlite_sequence" }
 			slices.Sort(before)
 			slices.Sort(after)
@@ -234,8 +235,8 @@ func TestTablesHaveCollationOfGlance(t *testing.T) {
 	if glance == mysqlGlance {
 		t.Fatal("the tables have their usual collation")
 	}
-	must(t, runStatements(t.Context(), db.pool, append(splitStatements(glance), "INSERT INTO alembic_version (version_num) VALUES ('"+newSchemaHead+"')")))
-	must(t, db.Sync(t.Context()))
+	testkit.Must(t, runStatements(t.Context(), db.pool, append(splitStatements(glance), "INSERT INTO alembic_version (version_num) VALUES ('"+newSchemaHead+"')")))
+	testkit.Must(t, db.Sync(t.Context()))
 	upload(t, db, "a", "key")
 	if _, err := db.PurgeLeftovers(t.Context(), 0); err != nil {
 		t.Error(err)
@@ -247,7 +248,7 @@ func TestReleasedSchemasAreUpgraded(t *testing.T) {
 	runOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
 		pool, err := db.openSlowPool()
-		must(t, err)
+		testkit.Must(t, err)
 		defer pool.Close()
 		for _, version := range []int64{3, 15} {
 			tables, err := db.listTables(t.Context(), pool)
@@ -256,7 +257,7 @@ func TestReleasedSchemasAreUpgraded(t *testing.T) {
 					_, err = pool.ExecContext(t.Context(), "DROP TABLE "+table)
 				}
 			}
-			must(t, err)
+			testkit.Must(t, err)
 			p, err := db.newMigrations(t.Context(), pool)
 			if err == nil {
 				_, err = p.UpTo(t.Context(), version)
@@ -267,7 +268,7 @@ func TestReleasedSchemasAreUpgraded(t *testing.T) {
 			if err == nil {
 				err = db.Sync(t.Context())
 			}
-			must(t, err)
+			testkit.Must(t, err)
 			if all, err := db.UploadsToClean(t.Context(), 100, registry.StoreAccess{}); err != nil || len(all) != 1 || all[0].Token != "t" {
 				t.Errorf("schema %d: %v %v", version, all, err)
 			}
@@ -282,7 +283,7 @@ func TestMissingMigrationIsApplied(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	must(t, db.Sync(t.Context()))
+	testkit.Must(t, db.Sync(t.Context()))
 	if err := db.Join(t.Context(), "n1"); err != nil {
 		t.Error(err)
 	}

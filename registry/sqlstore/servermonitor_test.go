@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -16,7 +17,7 @@ import (
 func TestRequestsFailImmediatelyWhileDatabaseHangs(t *testing.T) {
 	db := openSyncedDB(t, Config{URL: testenv.MariaDB(t)})
 	m, err := db.Create(t.Context(), image.Image{ID: "i", Status: image.Queued, Visibility: image.Shared})
-	must(t, err)
+	testkit.Must(t, err)
 	if m, err = db.Update(t.Context(), m.ID, func(m *image.Image) error { m.Status = image.Active; return nil }); err != nil {
 		t.Fatal(err)
 	}
@@ -57,9 +58,10 @@ func TestRequestsFailImmediatelyWhileDatabaseHangs(t *testing.T) {
 	}
 
 	resume()
-	for ok, since = db.Reachable(); !ok; ok, since = db.Reachable() {
-		time.Sleep(10 * time.Millisecond)
-	}
+	testkit.WaitUntil(t, "the database is reachable", func() bool {
+		ok, since = db.Reachable()
+		return ok
+	})
 	if _, err := db.Get(t.Context(), m.ID); err != nil {
 		t.Errorf("when the server is back: %v", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 )
 
@@ -21,7 +22,7 @@ var serviceLeaseTests = testGroup{
 			t.Errorf("a running service: %+v %v", s, err)
 		}
 		result := registry.ServiceResult{Took: 3 * time.Second, Report: registry.Report{Seen: 3, Done: 2, Kept: 1}, Error: "a\x00b\xff😀" + strings.Repeat("ä", 2000)}
-		must(t, r.FinishService(t.Context(), l, result, time.Hour))
+		testkit.Must(t, r.FinishService(t.Context(), l, result, time.Hour))
 		s, err := r.ServiceState(t.Context(), "s")
 		if err != nil || s.Running || s.Took != result.Took || s.Report != result.Report || !strings.HasPrefix(s.Error, "a?b??ä") {
 			t.Errorf("after a run: %+v %v", s, err)
@@ -33,7 +34,7 @@ var serviceLeaseTests = testGroup{
 		if next := claimService(t, r, "s", "n2", time.Hour, true); next.Fence <= l.Fence {
 			t.Errorf("fence %d after %d", next.Fence, l.Fence)
 		}
-		must(t, r.FinishService(t.Context(), l, registry.ServiceResult{}, 0)) // n1 finishes again, late
+		testkit.Must(t, r.FinishService(t.Context(), l, registry.ServiceResult{}, 0)) // n1 finishes again, late
 		checkNoClaim(t, r, "s", true)
 	},
 	"a paused service gets no lease and loses its own": func(t *testing.T, r registry.Registry) {
@@ -41,16 +42,16 @@ var serviceLeaseTests = testGroup{
 		if ok, err := r.RenewService(t.Context(), l, time.Hour); err != nil || !ok {
 			t.Error(ok, err)
 		}
-		must(t, r.PauseService(t.Context(), "p", true))
+		testkit.Must(t, r.PauseService(t.Context(), "p", true))
 		if ok, err := r.RenewService(t.Context(), l, time.Hour); err != nil || ok {
 			t.Errorf("the lease of a paused service is renewed: %v", err)
 		}
-		must(t, r.FinishService(t.Context(), l, registry.ServiceResult{}, 0))
+		testkit.Must(t, r.FinishService(t.Context(), l, registry.ServiceResult{}, 0))
 		if s, err := r.ServiceState(t.Context(), "p"); err != nil || !s.Paused || s.Running {
 			t.Errorf("%+v %v", s, err)
 		}
 		checkNoClaim(t, r, "p", true)
-		must(t, r.PauseService(t.Context(), "p", false))
+		testkit.Must(t, r.PauseService(t.Context(), "p", false))
 		claimService(t, r, "p", "n2", time.Hour, false)
 	},
 	// A node writes without a pause while others take over its service, again and again.
@@ -58,18 +59,18 @@ var serviceLeaseTests = testGroup{
 		for range 3 {
 			old := claimService(t, r, "f", "n1", time.Microsecond, true)
 			work := registry.WithServiceLease(t.Context(), old)
-			must(t, r.QueueImage(work, newQueuedImage().ID, time.Hour))
+			testkit.Must(t, r.QueueImage(work, newQueuedImage().ID, time.Hour))
 			var writing sync.WaitGroup
 			var last error
 			writing.Go(func() {
-				for last == nil {
+				for end := time.Now().Add(testkit.WaitLimit); last == nil && time.Now().Before(end); {
 					time.Sleep(time.Millisecond) // SQLite has one writer at a time, and n2 needs a turn
 					last = r.QueueImage(work, newQueuedImage().ID, time.Hour)
 				}
 			})
 			claimService(t, r, "f", "n2", time.Microsecond, true)
 			before, err := r.QueuedImages(t.Context())
-			must(t, err)
+			testkit.Must(t, err)
 			writing.Wait()
 			if !errors.Is(last, registry.ErrLeaseLost) {
 				t.Errorf("the former node got %v", last)

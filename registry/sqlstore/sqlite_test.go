@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 func TestSQLiteFilesAreReadableByTheirOwnerOnly(t *testing.T) {
@@ -24,7 +26,7 @@ func TestSQLiteFilesAreReadableByTheirOwnerOnly(t *testing.T) {
 	t.Run("new", func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "r.db")
 		pool, err := sqlite{}.open(address{path: path}, nil, false)
-		must(t, err)
+		testkit.Must(t, err)
 		defer pool.Close()
 		check(t, path, 1) // before SQLite opens it
 		db := openSyncedDB(t, Config{URL: "sqlite:" + path})
@@ -36,9 +38,9 @@ func TestSQLiteFilesAreReadableByTheirOwnerOnly(t *testing.T) {
 	t.Run("of an earlier version", func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "r.db")
 		for _, suffix := range []string{"", "-wal", "-shm", "-journal"} {
-			must(t, os.WriteFile(path+suffix, nil, 0o644))
+			testkit.Must(t, os.WriteFile(path+suffix, nil, 0o644))
 		}
-		must(t, makePrivate(path))
+		testkit.Must(t, makePrivate(path))
 		check(t, path, 4)
 	})
 	t.Run("a folder", func(t *testing.T) {

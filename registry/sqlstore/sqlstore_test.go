@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func TestMain(m *testing.M) { testenv.Main(m) }
@@ -39,7 +40,7 @@ func runOnEngines(t *testing.T, test func(t *testing.T, url string)) {
 func openDB(t *testing.T, cfg Config) *DB {
 	t.Helper()
 	db, err := Open(t.Context(), cfg)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() {
 		if err := db.Close(); err != nil {
 			t.Error(err)
@@ -51,6 +52,6 @@ func openDB(t *testing.T, cfg Config) *DB {
 func openSyncedDB(t *testing.T, cfg Config) *DB {
 	t.Helper()
 	db := openDB(t, cfg)
-	must(t, db.Sync(t.Context()))
+	testkit.Must(t, db.Sync(t.Context()))
 	return db
 }

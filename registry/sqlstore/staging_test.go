@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -15,19 +16,19 @@ func stage(t *testing.T, r registry.Registry, url string) registry.StagedUpload 
 	t.Helper()
 	m := createImage(t, r, newQueuedImage())
 	up, err := r.BeginStaging(t.Context(), m.ID, "main", "n1")
-	must(t, err)
+	testkit.Must(t, err)
 	checkStatus(t, r, m.ID, image.Uploading)
-	must(t, r.SaveLocator(t.Context(), up.Token, image.Secret(url)))
+	testkit.Must(t, r.SaveLocator(t.Context(), up.Token, image.Secret(url)))
 	got, err := r.CompleteStaging(t.Context(), up.Token, activation(url), []byte(`{"a":1}`), func(m *image.Image) error {
 		m.Properties[registry.StageHostProperty] = "http://n1"
 		return nil
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	if got.Status != image.Uploading || *got.Size != 5 || got.Checksum != nil || len(got.Locations) != 0 || got.Properties[registry.StageHostProperty] != "http://n1" {
 		t.Errorf("got %#v", got)
 	}
 	s, err := r.StagedUpload(t.Context(), m.ID)
-	must(t, err)
+	testkit.Must(t, err)
 	want := activation(url)
 	want.Segments = nil
 	if d := cmp.Diff(want, s.Activation); d != "" || string(s.Checks) != `{"a":1}` || s.Token != up.Token || s.State != registry.UploadStaged {
@@ -47,7 +48,7 @@ func testStagedImport(t *testing.T, r registry.Registry) {
 		m.Status = image.Active
 		return nil
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	if got.Status != image.Active || len(got.Locations) != 1 || got.Locations[0].URL != "file:///staged" {
 		t.Fatalf("got %#v", got)
 	}
@@ -74,7 +75,7 @@ func testDeletedStaged(t *testing.T, r registry.Registry) {
 	deleteImage(t, r, s.ImageID)
 	checkToClean(t, r, s.Token, true)
 	reap(t, r, s.Token, true)
-	must(t, r.AbortUpload(t.Context(), s.Token, true))
+	testkit.Must(t, r.AbortUpload(t.Context(), s.Token, true))
 	checkToClean(t, r, s.Token, false)
 }
 
@@ -82,7 +83,7 @@ func testDiscardStaged(t *testing.T, r registry.Registry) {
 	s := stage(t, r, "file:///discarded")
 	for {
 		n, err := r.DiscardStaged(t.Context(), 10)
-		must(t, err)
+		testkit.Must(t, err)
 		if n == 0 {
 			break
 		}
@@ -96,12 +97,12 @@ func testDiscardStaged(t *testing.T, r registry.Registry) {
 func testAbortedStaging(t *testing.T, r registry.Registry) {
 	m := createImage(t, r, newQueuedImage())
 	up, err := r.BeginStaging(t.Context(), m.ID, "main", "n1")
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = r.BeginStaging(t.Context(), m.ID, "main", "n1")
 	checkKind(t, err, image.Conflict)
 	_, err = r.CompleteUpload(t.Context(), up.Token, activation("file:///other"))
 	checkKind(t, err, image.Gone)
-	must(t, r.AbortUpload(t.Context(), up.Token, true))
+	testkit.Must(t, r.AbortUpload(t.Context(), up.Token, true))
 	checkStatus(t, r, m.ID, image.Queued)
 }
 
@@ -109,13 +110,13 @@ func testCompleteImport(t *testing.T, r registry.Registry) {
 	m := createImage(t, r, newQueuedImage())
 	startTask(t, r, newRun(m.ID), true)
 	up, err := r.BeginImport(t.Context(), m.ID, "main", "n1")
-	must(t, err)
-	must(t, r.SaveLocator(t.Context(), up.Token, "file:///imported"))
+	testkit.Must(t, err)
+	testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///imported"))
 	got, err := r.CompleteImport(t.Context(), up.Token, activation("file:///imported"), func(m *image.Image) error {
 		m.Locations = append(m.Locations, image.Location{URL: "file:///imported", Status: "active"})
 		return m.SetStatus(image.Active)
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	if c, ok, err := r.VerifiedContent(t.Context(), got.Locations[0].ID); err != nil || !ok || got.Status != image.Active {
 		t.Errorf("got %#v %v %v, image %#v", c, ok, err, got)
 	}
@@ -130,12 +131,12 @@ func testImportRefused(t *testing.T, r registry.Registry) {
 func testLateStaging(t *testing.T, r registry.Registry) {
 	m := createImage(t, r, newQueuedImage())
 	up, err := r.BeginStaging(t.Context(), m.ID, "main", "n1")
-	must(t, err)
+	testkit.Must(t, err)
 	waitForExpiry(t, r, up.Token)
 	_, err = r.CompleteStaging(t.Context(), up.Token, activation("file:///latestage"), nil, func(*image.Image) error { return nil })
 	checkKind(t, err, image.Gone)
 	_, err = r.ReapUpload(t.Context(), up.Token)
-	must(t, err)
+	testkit.Must(t, err)
 	checkStatus(t, r, m.ID, image.Queued)
 }
 
@@ -144,12 +145,12 @@ func testLateImport(t *testing.T, r registry.Registry) {
 	m := createImage(t, r, newQueuedImage())
 	startTask(t, r, newRun(m.ID), true)
 	up, err := r.BeginImport(t.Context(), m.ID, "main", "n1")
-	must(t, err)
+	testkit.Must(t, err)
 	waitForExpiry(t, r, up.Token)
 	_, err = r.CompleteImport(t.Context(), up.Token, activation("file:///lateimport"), func(*image.Image) error { return nil })
 	checkKind(t, err, image.Gone)
 	_, err = r.ReapUpload(t.Context(), up.Token)
-	must(t, err)
+	testkit.Must(t, err)
 	checkStatus(t, r, m.ID, image.Importing)
 }
 
@@ -175,8 +176,8 @@ func TestImageIsQueuedAfterEarlierVersionHasEndedStaging(t *testing.T) {
 			}
 			// Glimpse fails to stage the image, and then a Glance stages it.
 			up, err := db.BeginStaging(t.Context(), id+" by Glance", "main", "n1")
-			must(t, err)
-			must(t, db.AbortUpload(t.Context(), up.Token, state == registry.UploadClean))
+			testkit.Must(t, err)
+			testkit.Must(t, db.AbortUpload(t.Context(), up.Token, state == registry.UploadClean))
 			if _, err := db.Update(t.Context(), id+" by Glance", func(m *image.Image) error { return m.SetStatus(image.Uploading) }); err != nil {
 				t.Fatal(err)
 			}
@@ -202,11 +203,11 @@ func TestUploadsOfKilledNodesEndWhenGlimpseIsRemoved(t *testing.T) {
 		db := openSyncedDB(t, Config{URL: url})
 		disk, container := "raw", "bare"
 		m, err := db.Create(t.Context(), image.Image{ID: "a", Status: image.Queued, Visibility: image.Private, DiskFormat: &disk, ContainerFormat: &container})
-		must(t, err)
+		testkit.Must(t, err)
 		if _, err := db.BeginUpload(t.Context(), m.ID, "main", "n1"); err != nil {
 			t.Fatal(err)
 		}
-		must(t, db.ReleaseImages(t.Context()))
+		testkit.Must(t, db.ReleaseImages(t.Context()))
 		left, err := db.UploadsToClean(t.Context(), 10, registry.StoreAccess{})
 		if err != nil || len(left) != 1 {
 			t.Fatalf("%d uploads to clean, %v", len(left), err)

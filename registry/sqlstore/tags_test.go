@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -32,14 +33,14 @@ func testSingleTags(t *testing.T, r registry.Registry) {
 	m := newCompleteImage()
 	m.Tags = []string{"z", "a"}
 	m = createImage(t, r, m)
-	must(t, changeTag(t, r, m.ID, "ö'", -1, true))
-	must(t, changeTag(t, r, m.ID, "z", -1, false))
+	testkit.Must(t, changeTag(t, r, m.ID, "ö'", -1, true))
+	testkit.Must(t, changeTag(t, r, m.ID, "z", -1, false))
 	got := getImage(t, r, m.ID)
 	if !slices.Equal(got.Tags, []string{"a", "ö'"}) || got.Version != m.Version+2 {
 		t.Errorf("the tags are %q, the version is %d after %d", got.Tags, got.Version, m.Version)
 	}
 	bare, err := r.GetWithoutTags(t.Context(), m.ID)
-	must(t, err)
+	testkit.Must(t, err)
 	if len(bare.Tags) > 0 || bare.Version != got.Version || len(bare.Properties) != len(got.Properties) || len(bare.Locations) != len(got.Locations) {
 		t.Errorf("the record without tags is %+v", bare)
 	}
@@ -47,11 +48,11 @@ func testSingleTags(t *testing.T, r registry.Registry) {
 
 func testTagLimit(t *testing.T, r registry.Registry) {
 	m := createImage(t, r, newQueuedImage())
-	must(t, changeTag(t, r, m.ID, "a", 2, true))
-	must(t, changeTag(t, r, m.ID, "b", 2, true))
+	testkit.Must(t, changeTag(t, r, m.ID, "a", 2, true))
+	testkit.Must(t, changeTag(t, r, m.ID, "b", 2, true))
 	checkKind(t, changeTag(t, r, m.ID, "c", 2, true), image.TooLarge)
-	must(t, changeTag(t, r, m.ID, "a", 2, true)) // the image has it
-	must(t, changeTag(t, r, m.ID, "a", 0, false))
+	testkit.Must(t, changeTag(t, r, m.ID, "a", 2, true)) // the image has it
+	testkit.Must(t, changeTag(t, r, m.ID, "a", 0, false))
 	if got := getImage(t, r, m.ID); !slices.Equal(got.Tags, []string{"b"}) {
 		t.Errorf("the tags are %q", got.Tags)
 	}
@@ -63,14 +64,14 @@ func TestLargeTagLimitCountsChangesOfAllNodes(t *testing.T) {
 		const limit = 600
 		r, other := openSyncedDB(t, Config{URL: url}), openDB(t, Config{URL: url})
 		m := createImage(t, r, newQueuedImage())
-		must(t, changeTag(t, r, m.ID, "a", limit, true))
+		testkit.Must(t, changeTag(t, r, m.ID, "a", limit, true))
 		_, err := other.Update(t.Context(), m.ID, func(m *image.Image) error {
 			for i := range limit - 1 {
 				m.Tags = append(m.Tags, strconv.Itoa(i))
 			}
 			return nil
 		})
-		must(t, err)
+		testkit.Must(t, err)
 		checkKind(t, changeTag(t, r, m.ID, "b", limit, true), image.TooLarge)
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -20,11 +21,11 @@ var taskTests = testGroup{
 			t.Errorf("got %#v", got)
 		}
 		got, err := r.Task(t.Context(), run.ID)
-		must(t, err)
+		testkit.Must(t, err)
 		if d := cmp.Diff(run.Task, got); d != "" {
 			t.Error(d)
 		}
-		must(t, r.RenewTask(t.Context(), run, "Copied 5 MiB"))
+		testkit.Must(t, r.RenewTask(t.Context(), run, "Copied 5 MiB"))
 		if got, err = r.Task(t.Context(), run.ID); err != nil || got.Status != registry.TaskProcessing || got.Message != "Copied 5 MiB" {
 			t.Errorf("got %#v, %v", got, err)
 		}
@@ -34,12 +35,12 @@ var taskTests = testGroup{
 			delete(m.Properties, lockProperty)
 			return m.SetStatus(image.Queued)
 		})
-		must(t, err)
+		testkit.Must(t, err)
 		if after.Status != image.Queued || len(after.Properties) != 0 {
 			t.Errorf("got %#v", after)
 		}
 		got, err = r.Task(t.Context(), run.ID)
-		must(t, err)
+		testkit.Must(t, err)
 		got.UpdatedAt = run.UpdatedAt
 		if d := cmp.Diff(run.Task, got); d != "" {
 			t.Error(d)
@@ -62,7 +63,7 @@ var taskTests = testGroup{
 		check := func(id, want string) {
 			t.Helper()
 			got, err := r.Task(t.Context(), id)
-			must(t, err)
+			testkit.Must(t, err)
 			if d := cmp.Diff(input(want), got.Input); d != "" {
 				t.Error(d)
 			}
@@ -74,7 +75,7 @@ var taskTests = testGroup{
 		check(run.ID, signed) // another node may have to continue it
 		run.Status = registry.TaskFailure
 		_, err := r.EndTask(t.Context(), run, func(m *image.Image) error { return m.SetStatus(image.Queued) })
-		must(t, err)
+		testkit.Must(t, err)
 		check(run.ID, hidden)
 
 		ended := newRun(createImage(t, r, newQueuedImage()).ID)
@@ -100,7 +101,7 @@ var taskTests = testGroup{
 		m := createImage(t, r, newQueuedImage())
 		run := startTask(t, r, newRun(m.ID), true)
 		checkNotClaimable(t, r, run.ID)
-		must(t, r.ReleaseTask(t.Context(), run))
+		testkit.Must(t, r.ReleaseTask(t.Context(), run))
 		if got, ok := claimTask(t, r, "n2", run.ID); !ok || got.Attempts != 1 || !slices.Equal(got.Roles, run.Roles) || got.Lease == run.Lease || got.ImageID != m.ID {
 			t.Errorf("got %#v %v", got, ok)
 		}
@@ -147,7 +148,7 @@ var taskTests = testGroup{
 		deleteImage(t, r, m.ID)
 		run.Status, run.Message = registry.TaskFailure, "The image was deleted."
 		_, err := r.EndTask(t.Context(), run, func(*image.Image) error { t.Error("a deleted image was changed"); return nil })
-		must(t, err)
+		testkit.Must(t, err)
 		if got, err := r.Task(t.Context(), run.ID); err != nil || got.Status != registry.TaskFailure {
 			t.Errorf("got %#v %v", got, err)
 		}
@@ -159,7 +160,7 @@ var taskTests = testGroup{
 			run := newRun(m.ID)
 			run.Owner, run.Status, run.ExpiresAt = "pages", registry.TaskSuccess, ptr(time.Now().Add(time.Hour))
 			_, _, err := r.StartTask(t.Context(), run, false, func(*image.Image, registry.StagedUpload) error { return nil })
-			must(t, err)
+			testkit.Must(t, err)
 			ids = append(ids, run.ID)
 		}
 		slices.Sort(ids)
@@ -169,7 +170,7 @@ var taskTests = testGroup{
 				q := registry.TaskQuery{Owner: "pages", Type: registry.TaskImageImport, Status: registry.TaskSuccess, ImageID: m.ID, Limit: 2, SortKey: key, Ascending: ascending}
 				for {
 					page, err := r.Tasks(t.Context(), q)
-					must(t, err)
+					testkit.Must(t, err)
 					for _, task := range page {
 						got = append(got, task.ID)
 					}
@@ -224,7 +225,7 @@ var expiredTaskTests = testGroup{
 		old := startTask(t, r, newRun(m.ID), true)
 		run, ok := registry.TaskRun{}, false
 		for !ok { // the lease lasts a millisecond
-			must(t, t.Context().Err())
+			testkit.Must(t, t.Context().Err())
 			run, ok = claimTask(t, r, "n2", old.ID)
 		}
 		checkKind(t, r.RenewTask(t.Context(), old, ""), image.Gone)
@@ -233,7 +234,7 @@ var expiredTaskTests = testGroup{
 		checkKind(t, err, image.Gone)
 		run.Status = registry.TaskSuccess
 		_, err = r.EndTask(t.Context(), run, func(*image.Image) error { return nil })
-		must(t, err)
+		testkit.Must(t, err)
 	},
 	"late staging is refused":     testLateStaging,
 	"late import keeps the image": testLateImport,
@@ -257,7 +258,7 @@ func startTask(t *testing.T, r registry.Registry, run registry.TaskRun, hold boo
 		m.Properties[lockProperty] = run.ID
 		return m.SetStatus(image.Importing)
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	return run
 }
 
@@ -275,7 +276,7 @@ func claimTask(t *testing.T, r registry.Registry, node, id string) (registry.Tas
 	t.Helper()
 	for {
 		run, ok, err := r.ClaimTask(t.Context(), node, anyTask)
-		must(t, err)
+		testkit.Must(t, err)
 		if !ok || run.ID == id {
 			return run, ok
 		}

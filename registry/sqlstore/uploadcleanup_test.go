@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -17,12 +18,12 @@ func TestSearchForDeletedImagesIsRareInLargeDatabase(t *testing.T) {
 		tokens := map[string]string{}
 		for _, id := range []string{"deleted", "failed"} {
 			_, err := db.Create(t.Context(), image.Image{ID: id, Status: image.Queued, Visibility: image.Private, DiskFormat: &format, ContainerFormat: &format})
-			must(t, err)
+			testkit.Must(t, err)
 			up, err := db.BeginUpload(t.Context(), id, "main", "node")
 			if err == nil {
 				err = db.SaveLocator(t.Context(), up.Token, image.Secret("file:///"+id))
 			}
-			must(t, err)
+			testkit.Must(t, err)
 			tokens[id] = up.Token
 		}
 		if _, err := db.CompleteUpload(t.Context(), tokens["deleted"], registry.Activation{Size: 1, HashAlgo: "sha512", Key: "k", URL: "file:///deleted"}); err != nil {
@@ -31,7 +32,7 @@ func TestSearchForDeletedImagesIsRareInLargeDatabase(t *testing.T) {
 		if _, err := db.Update(t.Context(), "deleted", func(m *image.Image) error { return m.SetStatus(image.Deleted) }); err != nil {
 			t.Fatal(err)
 		}
-		must(t, db.AbortUpload(t.Context(), tokens["failed"], false))
+		testkit.Must(t, db.AbortUpload(t.Context(), tokens["failed"], false))
 		check := func(when string, want int) {
 			t.Helper()
 			all, err := db.UploadsToClean(t.Context(), 100, registry.StoreAccess{Stores: []string{"main"}})

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -26,16 +27,16 @@ var uploadTests = testGroup{
 		if got := getImage(t, r, m.ID); got.Status != image.Saving || got.Version != m.Version+1 {
 			t.Errorf("got %s, version %d", got.Status, got.Version)
 		}
-		must(t, r.SaveLocator(t.Context(), up.Token, "file:///x"))
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///x"))
 		if ok, err := r.UploadExists(t.Context(), up.Token); err != nil || !ok {
 			t.Errorf("UploadExists: %v %v", ok, err)
 		}
-		must(t, r.RenewUpload(t.Context(), up.Token))
+		testkit.Must(t, r.RenewUpload(t.Context(), up.Token))
 		if node, err := r.UploadNode(t.Context(), m.ID); err != nil || node != "" {
 			t.Errorf("UploadNode before the completion: %q, %v", node, err)
 		}
 		got, err := r.CompleteUpload(t.Context(), up.Token, activation("file:///x"))
-		must(t, err)
+		testkit.Must(t, err)
 		if node, err := r.UploadNode(t.Context(), m.ID); err != nil || node != "n1" {
 			t.Errorf("UploadNode: %q, %v", node, err)
 		}
@@ -51,7 +52,7 @@ var uploadTests = testGroup{
 		checkKind(t, r.SaveLocator(t.Context(), up.Token, "file:///y"), image.Gone)
 		_, err = r.CompleteUpload(t.Context(), up.Token, activation("file:///y"))
 		checkKind(t, err, image.Gone)
-		must(t, r.AbortUpload(t.Context(), up.Token, false))
+		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, false))
 		checkStatus(t, r, m.ID, image.Active)
 	},
 	"only one of several concurrent uploads begins": func(t *testing.T, r registry.Registry) {
@@ -92,8 +93,8 @@ var uploadTests = testGroup{
 	"a second upload can follow a failed one": func(t *testing.T, r registry.Registry) {
 		m := createImage(t, r, newQueuedImage())
 		one := beginUpload(t, r, m.ID)
-		must(t, r.SaveLocator(t.Context(), one.Token, "file:///one"))
-		must(t, r.AbortUpload(t.Context(), one.Token, false))
+		testkit.Must(t, r.SaveLocator(t.Context(), one.Token, "file:///one"))
+		testkit.Must(t, r.AbortUpload(t.Context(), one.Token, false))
 		checkStatus(t, r, m.ID, image.Queued)
 		checkToClean(t, r, one.Token, true)
 		two := beginUpload(t, r, m.ID)
@@ -103,19 +104,19 @@ var uploadTests = testGroup{
 		// The late upload must neither succeed nor damage the other one.
 		_, err := r.CompleteUpload(t.Context(), one.Token, activation("file:///one"))
 		checkKind(t, err, image.Gone)
-		must(t, r.AbortUpload(t.Context(), one.Token, false))
+		testkit.Must(t, r.AbortUpload(t.Context(), one.Token, false))
 		checkStatus(t, r, m.ID, image.Saving)
 		reap(t, r, one.Token, true)
-		must(t, r.AbortUpload(t.Context(), one.Token, true))
+		testkit.Must(t, r.AbortUpload(t.Context(), one.Token, true))
 		checkToClean(t, r, one.Token, false)
 		_, err = r.CompleteUpload(t.Context(), two.Token, activation("file:///two"))
-		must(t, err)
+		testkit.Must(t, err)
 	},
 	"AbortUpload can be repeated": func(t *testing.T, r registry.Registry) {
 		m := createImage(t, r, newQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		for _, clean := range []bool{true, true, false} {
-			must(t, r.AbortUpload(t.Context(), up.Token, clean))
+			testkit.Must(t, r.AbortUpload(t.Context(), up.Token, clean))
 		}
 		checkToClean(t, r, up.Token, false)
 		reap(t, r, up.Token, false)
@@ -134,38 +135,38 @@ var uploadTests = testGroup{
 	"an upload ends when its image is deleted": func(t *testing.T, r registry.Registry) {
 		m := createImage(t, r, newQueuedImage())
 		up := beginUpload(t, r, m.ID)
-		must(t, r.SaveLocator(t.Context(), up.Token, "file:///d"))
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///d"))
 		deleteImage(t, r, m.ID)
 		checkKind(t, r.RenewUpload(t.Context(), up.Token), image.Gone)
 		checkKind(t, r.SaveLocator(t.Context(), up.Token, "file:///e"), image.Gone)
 		_, err := r.CompleteUpload(t.Context(), up.Token, activation("file:///d"))
 		checkKind(t, err, image.Gone)
-		must(t, r.AbortUpload(t.Context(), up.Token, false))
+		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, false))
 		reap(t, r, up.Token, true)
 	},
 	"data of a deleted image is cleaned up": func(t *testing.T, r registry.Registry) {
 		m := createImage(t, r, newQueuedImage())
 		up := beginUpload(t, r, m.ID)
-		must(t, r.SaveLocator(t.Context(), up.Token, "file:///dd"))
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///dd"))
 		_, err := r.CompleteUpload(t.Context(), up.Token, activation("file:///dd"))
-		must(t, err)
+		testkit.Must(t, err)
 		checkToClean(t, r, up.Token, false)
-		must(t, r.AbortUpload(t.Context(), up.Token, true)) // the image exists, so its data is not deleted yet
+		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, true)) // the image exists, so its data is not deleted yet
 		reap(t, r, up.Token, false)
 		deleteImage(t, r, m.ID)
 		checkToClean(t, r, up.Token, true)
 		reap(t, r, up.Token, true)
-		must(t, r.AbortUpload(t.Context(), up.Token, false))
+		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, false))
 		checkToClean(t, r, up.Token, true)
-		must(t, r.AbortUpload(t.Context(), up.Token, true))
+		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, true))
 		checkToClean(t, r, up.Token, false)
 	},
 	"data of an image in pending_delete is kept": func(t *testing.T, r registry.Registry) {
 		m := createImage(t, r, newQueuedImage())
 		up := beginUpload(t, r, m.ID)
-		must(t, r.SaveLocator(t.Context(), up.Token, "file:///dp"))
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///dp"))
 		_, err := r.CompleteUpload(t.Context(), up.Token, activation("file:///dp"))
-		must(t, err)
+		testkit.Must(t, err)
 		updateImage(t, r, m.ID, func(m *image.Image) { m.Status = image.PendingDelete })
 		checkToClean(t, r, up.Token, false)
 		reap(t, r, up.Token, false)
@@ -177,8 +178,8 @@ var uploadTests = testGroup{
 		createImage(t, r, other)
 		m := createImage(t, r, newQueuedImage())
 		up := beginUpload(t, r, m.ID)
-		must(t, r.SaveLocator(t.Context(), up.Token, "file:///named"))
-		must(t, r.AbortUpload(t.Context(), up.Token, false))
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///named"))
+		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, false))
 		reap(t, r, up.Token, false)
 		deleteImage(t, r, other.ID)
 		reap(t, r, up.Token, true)
@@ -187,7 +188,7 @@ var uploadTests = testGroup{
 	"an upload without data needs no cleanup": func(t *testing.T, r registry.Registry) {
 		m := createImage(t, r, newQueuedImage())
 		up := beginUpload(t, r, m.ID)
-		must(t, r.AbortUpload(t.Context(), up.Token, false))
+		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, false))
 		reap(t, r, up.Token, false)
 		checkToClean(t, r, up.Token, false)
 	},
@@ -197,7 +198,7 @@ var uploadTests = testGroup{
 		checkKind(t, r.SaveLocator(t.Context(), token, "file:///n"), image.Gone)
 		_, err := r.CompleteUpload(t.Context(), token, activation("file:///n"))
 		checkKind(t, err, image.Gone)
-		must(t, r.AbortUpload(t.Context(), token, true))
+		testkit.Must(t, r.AbortUpload(t.Context(), token, true))
 		reap(t, r, token, false)
 		if ok, err := r.UploadExists(t.Context(), token); err != nil || ok {
 			t.Errorf("UploadExists: %v %v", ok, err)
@@ -206,35 +207,35 @@ var uploadTests = testGroup{
 	"a running upload is not cleaned up": func(t *testing.T, r registry.Registry) {
 		m := createImage(t, r, newQueuedImage())
 		up := beginUpload(t, r, m.ID)
-		must(t, r.SaveLocator(t.Context(), up.Token, "file:///live"))
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///live"))
 		reap(t, r, up.Token, false)
 		checkToClean(t, r, up.Token, false)
 		_, err := r.CompleteUpload(t.Context(), up.Token, activation("file:///live"))
-		must(t, err)
+		testkit.Must(t, err)
 	},
 	"a completed copy adds a location": func(t *testing.T, r registry.Registry) {
 		_, err := r.BeginCopy(t.Context(), createImage(t, r, newQueuedImage()).ID, "main", "n1")
 		checkKind(t, err, image.Conflict)
 		m := activeImage(t, r, "file:///first")
 		up, err := r.BeginCopy(t.Context(), m.ID, "other", "n1")
-		must(t, err)
+		testkit.Must(t, err)
 		if up.ImageID != m.ID || up.Store != "other" || up.State != registry.UploadLive {
 			t.Errorf("got %#v", up)
 		}
 		if got := getImage(t, r, m.ID); got.Status != image.Active || got.Version != m.Version {
 			t.Errorf("got %s, version %d", got.Status, got.Version)
 		}
-		must(t, r.SaveLocator(t.Context(), up.Token, "file:///copy"))
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///copy"))
 		_, err = r.CompleteCopy(t.Context(), up.Token, "", func(*image.Image) error { return image.Errorf(image.Conflict, "no") })
 		checkKind(t, err, image.Conflict)
 		got, err := r.CompleteCopy(t.Context(), up.Token, "", addLocation("file:///copy"))
-		must(t, err)
+		testkit.Must(t, err)
 		if len(got.Locations) != 2 || got.Locations[1].URL != "file:///copy" {
 			t.Errorf("got %#v", got.Locations)
 		}
 		_, err = r.CompleteCopy(t.Context(), up.Token, "", addLocation("file:///again"))
 		checkKind(t, err, image.Gone)
-		must(t, r.AbortUpload(t.Context(), up.Token, false)) // it is done
+		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, false)) // it is done
 		checkToClean(t, r, up.Token, false)
 		deleteImage(t, r, m.ID)
 		checkToClean(t, r, up.Token, true)
@@ -242,9 +243,9 @@ var uploadTests = testGroup{
 	"an aborted copy can't be completed": func(t *testing.T, r registry.Registry) {
 		m := activeImage(t, r, "file:///first")
 		up, err := r.BeginCopy(t.Context(), m.ID, "other", "n1")
-		must(t, err)
-		must(t, r.SaveLocator(t.Context(), up.Token, "file:///latecopy"))
-		must(t, r.AbortUpload(t.Context(), up.Token, false))
+		testkit.Must(t, err)
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///latecopy"))
+		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, false))
 		reap(t, r, up.Token, true)
 		_, err = r.CompleteCopy(t.Context(), up.Token, "", addLocation("file:///latecopy"))
 		checkKind(t, err, image.Gone)
@@ -256,9 +257,9 @@ var uploadTests = testGroup{
 	"only the node with the folder deletes its data": func(t *testing.T, r registry.Registry) {
 		m := createImage(t, r, newQueuedImage())
 		up := beginUpload(t, r, m.ID) // by node n1, to the store main
-		must(t, r.SaveLocator(t.Context(), up.Token, "file:///doneelsewhere"))
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///doneelsewhere"))
 		got, err := r.CompleteUpload(t.Context(), up.Token, activation("file:///doneelsewhere"))
-		must(t, err)
+		testkit.Must(t, err)
 		if node, err := r.Holder(t.Context(), got.Locations[0].ID); err != nil || node != "n1" {
 			t.Errorf("holder: %q %v", node, err)
 		}
@@ -274,10 +275,10 @@ var uploadTests = testGroup{
 	"the data of a deleted location is cleaned up": func(t *testing.T, r registry.Registry) {
 		m := activeImage(t, r, "file:///retired1")
 		up, err := r.BeginCopy(t.Context(), m.ID, "other", "n1")
-		must(t, err)
-		must(t, r.SaveLocator(t.Context(), up.Token, "file:///retired2"))
+		testkit.Must(t, err)
+		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///retired2"))
 		got, err := r.CompleteCopy(t.Context(), up.Token, "n1", addLocation("file:///retired2"))
-		must(t, err)
+		testkit.Must(t, err)
 		for i, want := range []string{"", "n1"} {
 			if node, err := r.Holder(t.Context(), got.Locations[i].ID); err != nil || node != want {
 				t.Errorf("holder of location %d: %q %v", i, node, err)
@@ -293,12 +294,12 @@ var uploadTests = testGroup{
 		mark("no-such-image", "file:///retired2", false)
 		checkToClean(t, r, up.Token, false)
 		_, err = r.Update(t.Context(), m.ID, func(m *image.Image) error { m.Locations = m.Locations[:1]; return nil })
-		must(t, err)
+		testkit.Must(t, err)
 		mark(m.ID, "file:///retired2", true)
 		mark(m.ID, "file:///retired2", false)
 		checkToClean(t, r, up.Token, true)
 		reap(t, r, up.Token, true)
-		must(t, r.AbortUpload(t.Context(), up.Token, true))
+		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, true))
 		checkToClean(t, r, up.Token, false)
 	},
 	// Objects that stay in a store are listed until they are deleted, also those of images that
@@ -307,23 +308,23 @@ var uploadTests = testGroup{
 		m := createImage(t, r, newQueuedImage())
 		const at = "s3://AK:SK@host/bucket/orphan"
 		_, err := r.ReleaseObject(t.Context(), m.ID, "main", "n1", at)
-		must(t, err)
+		testkit.Must(t, err)
 		if ok, err := r.UploadExists(t.Context(), "no such token"); err != nil || ok {
 			t.Errorf("UploadExists: %v %v", ok, err)
 		}
 		all, err := r.UploadsToClean(t.Context(), 1000, registry.StoreAccess{})
-		must(t, err)
+		testkit.Must(t, err)
 		i := slices.IndexFunc(all, func(up registry.Upload) bool { return up.ImageID == m.ID })
 		if i < 0 || all[i].Locator != at || all[i].Store != "main" || all[i].Node != "n1" {
 			t.Fatalf("not listed: %+v", all)
 		}
 		reap(t, r, all[i].Token, true)
-		must(t, r.AbortUpload(t.Context(), all[i].Token, true))
+		testkit.Must(t, r.AbortUpload(t.Context(), all[i].Token, true))
 		checkToClean(t, r, all[i].Token, false)
 		// Without a row that says so, an object is not known to be unused.
-		must(t, r.AddOrphan(t.Context(), m.ID, "main", "n1", at+"2"))
+		testkit.Must(t, r.AddOrphan(t.Context(), m.ID, "main", "n1", at+"2"))
 		up, err := r.ReleaseObject(t.Context(), m.ID, "main", "n1", at+"2")
-		must(t, err)
+		testkit.Must(t, err)
 		reap(t, r, up.Token, false)
 	},
 	// The data of an image that a Glance has uploaded is listed after the deletion of the image.
@@ -332,17 +333,17 @@ var uploadTests = testGroup{
 		m := activeImage(t, r, at)
 		listed := func() (found []registry.Upload) {
 			all, err := r.UploadsToClean(t.Context(), 1000, registry.StoreAccess{})
-			must(t, err)
+			testkit.Must(t, err)
 			return slices.DeleteFunc(all, func(up registry.Upload) bool { return up.ImageID != m.ID || up.Locator != at })
 		}
 		for range 2 {
-			must(t, r.AdoptObject(t.Context(), m.ID, "main", "n1", at))
+			testkit.Must(t, r.AdoptObject(t.Context(), m.ID, "main", "n1", at))
 		}
 		if all := listed(); len(all) > 0 {
 			t.Errorf("listed while the image exists: %+v", all)
 		}
 		_, err := r.Update(t.Context(), m.ID, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
-		must(t, err)
+		testkit.Must(t, err)
 		if all := listed(); len(all) != 1 || all[0].Store != "main" || all[0].Node != "n1" {
 			t.Errorf("after the deletion: %+v", all)
 		}
@@ -366,8 +367,8 @@ var uploadTests = testGroup{
 			} {
 				m := createImage(t, r, newQueuedImage())
 				up, err := begin(registry.WithUploadRequest(t.Context(), c.first), m.ID, "main", "n1")
-				must(t, err)
-				must(t, r.AbortUpload(t.Context(), up.Token, true))
+				testkit.Must(t, err)
+				testkit.Must(t, r.AbortUpload(t.Context(), up.Token, true))
 				again, err := begin(registry.WithUploadRequest(t.Context(), c.second), m.ID, "main", "n2")
 				if c.refused {
 					checkKind(t, err, image.Conflict)
@@ -387,7 +388,7 @@ var uploadTests = testGroup{
 func beginUpload(t *testing.T, r registry.Registry, id string) registry.Upload {
 	t.Helper()
 	up, err := r.BeginUpload(t.Context(), id, "main", "n1")
-	must(t, err)
+	testkit.Must(t, err)
 	return up
 }
 
@@ -421,7 +422,7 @@ func checkBytes(t *testing.T, r registry.Registry, location int64) {
 func reap(t *testing.T, r registry.Registry, token string, want bool) {
 	t.Helper()
 	may, err := r.ReapUpload(t.Context(), token)
-	if must(t, err); (may != registry.KeepObject) != want {
+	if testkit.Must(t, err); (may != registry.KeepObject) != want {
 		t.Errorf("the data may be deleted: %v, want %v", !want, want)
 	}
 }
@@ -445,7 +446,7 @@ func activeImage(t *testing.T, r registry.Registry, url string) image.Image {
 func isToClean(t *testing.T, r registry.Registry, token string) bool {
 	t.Helper()
 	all, err := r.UploadsToClean(t.Context(), 1000, registry.StoreAccess{})
-	must(t, err)
+	testkit.Must(t, err)
 	return slices.ContainsFunc(all, func(up registry.Upload) bool { return up.Token == token })
 }
 

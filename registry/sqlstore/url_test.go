@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func TestSQLAlchemyURLs(t *testing.T) {
@@ -35,7 +36,7 @@ func TestSQLAlchemyURLs(t *testing.T) {
 
 func TestErrorNamesUnsupportedParameter(t *testing.T) {
 	empty := filepath.Join(t.TempDir(), "ca.pem")
-	must(t, os.WriteFile(empty, nil, 0o600))
+	testkit.Must(t, os.WriteFile(empty, nil, 0o600))
 	for args, want := range map[string]string{
 		"read_default_file=/etc/my.cnf": "read_default_file",
 		"ssl_capath=/etc/ssl":           "ssl_capath",
@@ -60,7 +61,7 @@ func withoutTLS(t *testing.T, url string) string {
 	address := regexp.MustCompile(`@([^/]*)/`)
 	server := address.FindStringSubmatch(url)[1]
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { l.Close() })
 	go func() {
 		for {

@@ -159,15 +159,15 @@ func (u *user) server(name, attribute string) string {
 // wait waits until a server or a volume has a status.
 func (u *user) wait(name, status string, get func() string) {
 	u.t.Helper()
-	for {
+	for end := time.Now().Add(testenv.Limit); time.Now().Before(end); time.Sleep(time.Second) {
 		switch now := get(); {
 		case strings.EqualFold(now, status):
 			return
 		case strings.EqualFold(now, "error"):
 			u.t.Fatalf("%s has an error; see the logs of the cloud", name)
 		}
-		time.Sleep(time.Second)
 	}
+	u.t.Fatalf("%s is not %s within %s", name, status, testenv.Limit)
 }
 
 func (u *user) waitServer(name, status string) {

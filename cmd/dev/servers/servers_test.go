@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,9 +11,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -28,13 +27,6 @@ func TestMain(m *testing.M) {
 		return
 	}
 	testenv.Main(m)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // cliRunner runs the program with a folder of its own.
@@ -57,7 +49,7 @@ func newRunner(t *testing.T) cliRunner {
 func (s cliRunner) command(args ...string) *exec.Cmd {
 	s.t.Helper()
 	self, err := os.Executable()
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	cmd := exec.Command(self, append(args, "--dir", s.Dir)...)
 	cmd.Env = append(os.Environ(), runMainEnv+"=1")
 	return cmd
@@ -90,10 +82,10 @@ func (s cliRunner) expectError(want string, args ...string) {
 func (s cliRunner) daemonPID() int {
 	s.t.Helper()
 	f, err := os.Open(s.pid())
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	defer f.Close()
 	pid, err := lockHolder(f)
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	return pid
 }
 
@@ -101,7 +93,7 @@ func (s cliRunner) daemonPID() int {
 func (s cliRunner) serverProcesses() (all []string) {
 	s.t.Helper()
 	fds, err := filepath.Glob("/proc/[0-9]*/fd/*")
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	seen := map[string]bool{}
 	for _, fd := range fds {
 		file, err := os.Readlink(fd)
@@ -114,16 +106,6 @@ func (s cliRunner) serverProcesses() (all []string) {
 		all = append(all, process+" "+strings.ReplaceAll(string(line), "\x00", " "))
 	}
 	return all
-}
-
-// waitUntil waits for a condition.
-func waitUntil(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("timeout: " + what)
-		}
-	}
 }
 
 func (s cliRunner) checkNothingIsLeft() {
@@ -161,8 +143,8 @@ func TestImageRoundTripOnEveryStore(t *testing.T) {
 		Stores map[string]struct{ Type string }
 	}
 	text, err := os.ReadFile(s.config())
-	must(t, err)
-	must(t, yaml.Unmarshal(text, &config))
+	testkit.Must(t, err)
+	testkit.Must(t, yaml.Unmarshal(text, &config))
 	t.Setenv("GLIMPSE_CONFIG", s.config())
 	n := testenv.Glimpse(t, "cache.memory.size=512MiB")
 	checked := testenv.Run(t, nil, glimpse, append([]string{"store", "check"}, n.Args()...)...)
@@ -182,11 +164,11 @@ func TestImageRoundTripOnEveryStore(t *testing.T) {
 		curl(t, "-T", files[id], "-H", "Content-Type: application/octet-stream", "-H", "X-Image-Meta-Store: "+id, n.URL("/v2/images/"+images[id]+"/file"))
 	}
 	n.Stop()
-	must(t, os.RemoveAll(filepath.Join(n.Dir, "cache"))) // the downloads must read from the stores
+	testkit.Must(t, os.RemoveAll(filepath.Join(n.Dir, "cache"))) // the downloads must read from the stores
 	n.Start()
 	for id, image := range images {
 		var m struct{ Status, Stores string }
-		must(t, json.Unmarshal([]byte(curl(t, n.URL("/v2/images/"+image))), &m))
+		testkit.Must(t, json.Unmarshal([]byte(curl(t, n.URL("/v2/images/"+image))), &m))
 		if m.Status != "active" || m.Stores != id {
 			t.Errorf("%s: got %+v", id, m)
 		}
@@ -209,16 +191,15 @@ func curl(t *testing.T, args ...string) string {
 func createImage(t *testing.T, n *testenv.Node) string {
 	t.Helper()
 	var m struct{ ID string }
-	must(t, json.Unmarshal([]byte(curl(t, "-H", "Content-Type: application/json", "-d", `{"disk_format": "raw", "container_format": "bare"}`, n.URL("/v2/images"))), &m))
+	testkit.Must(t, json.Unmarshal([]byte(curl(t, "-H", "Content-Type: application/json", "-d", `{"disk_format": "raw", "container_format": "bare"}`, n.URL("/v2/images"))), &m))
 	return m.ID
 }
 
 func randomFile(t *testing.T) string {
 	t.Helper()
-	b := make([]byte, 5<<20+3)
-	_, _ = rand.NewChaCha8([32]byte{byte(rand.Uint64())}).Read(b)
+	b := testkit.Bytes(5<<20 + 3)
 	name := filepath.Join(t.TempDir(), "image")
-	must(t, os.WriteFile(name, b, 0o600))
+	testkit.Must(t, os.WriteFile(name, b, 0o600))
 	return name
 }
 
@@ -254,8 +235,8 @@ func TestStartAfterKilledDaemon(t *testing.T) {
 		func() { s.run("not running", "stop"); s.checkNothingIsLeft() },
 	} {
 		s.run("default_store: s3", start...)
-		must(t, syscall.Kill(s.daemonPID(), syscall.SIGKILL))
-		waitUntil(t, "the daemon and its servers have stopped", func() bool { return s.daemonPID() == 0 && len(s.serverProcesses()) == 0 })
+		testkit.Must(t, syscall.Kill(s.daemonPID(), syscall.SIGKILL))
+		testkit.WaitUntil(t, "the daemon and its servers have stopped", func() bool { return s.daemonPID() == 0 && len(s.serverProcesses()) == 0 })
 		next()
 	}
 	s.run("default_store: s3", start...)
@@ -268,17 +249,17 @@ func TestInterruptedStartStopsServers(t *testing.T) {
 	testenv.Need(t, "nginx")
 	s, fake := newRunner(t), t.TempDir()
 	slow := "#!/bin/sh\nuntil [ -e " + fake + "/go ]; do sleep 0.05; done\n"
-	must(t, os.WriteFile(filepath.Join(fake, "versitygw"), []byte(slow), 0o755))
+	testkit.Must(t, os.WriteFile(filepath.Join(fake, "versitygw"), []byte(slow), 0o755))
 	t.Setenv("PATH", fake+":"+os.Getenv("PATH"))
 	var out bytes.Buffer
 	start := s.command("start", "--only", "versitygw,nginx")
 	start.Stdout, start.Stderr = &out, &out
-	must(t, start.Start())
+	testkit.Must(t, start.Start())
 	runs := func(name string) bool { return strings.Contains(strings.Join(s.serverProcesses(), "\n"), name) }
-	waitUntil(t, "nginx and versitygw run", func() bool { return runs("nginx") && runs("versitygw") })
-	must(t, start.Process.Signal(syscall.SIGINT))
-	waitUntil(t, "nginx has stopped", func() bool { return !runs("nginx") })
-	must(t, os.WriteFile(filepath.Join(fake, "go"), nil, 0o600))
+	testkit.WaitUntil(t, "nginx and versitygw run", func() bool { return runs("nginx") && runs("versitygw") })
+	testkit.Must(t, start.Process.Signal(syscall.SIGINT))
+	testkit.WaitUntil(t, "nginx has stopped", func() bool { return !runs("nginx") })
+	testkit.Must(t, os.WriteFile(filepath.Join(fake, "go"), nil, 0o600))
 	if err := start.Wait(); err == nil || !strings.Contains(out.String(), "interrupted") {
 		t.Errorf("%v: %s", err, out.String())
 	}
@@ -290,29 +271,29 @@ func TestInterruptedStartStopsServers(t *testing.T) {
 // it.
 func TestStopSignalsNoOtherProcess(t *testing.T) {
 	s := newRunner(t)
-	must(t, os.Mkdir(s.Dir, 0o755))
+	testkit.Must(t, os.Mkdir(s.Dir, 0o755))
 	other := exec.Command("sleep", "600")
-	must(t, other.Start())
+	testkit.Must(t, other.Start())
 	defer func() {
-		must(t, other.Process.Kill())
+		testkit.Must(t, other.Process.Kill())
 		if err := other.Wait(); err == nil || other.ProcessState.Sys().(syscall.WaitStatus).Signal() != syscall.SIGKILL {
 			t.Errorf("the stop command ended another process: %v", err)
 		}
 	}()
-	must(t, os.WriteFile(s.pid(), fmt.Append(nil, other.Process.Pid, "\n"), 0o600))
+	testkit.Must(t, os.WriteFile(s.pid(), fmt.Append(nil, other.Process.Pid, "\n"), 0o600))
 	s.run("not running", "stop")
 }
 
 // The stop command deletes only files of the program.
 func TestFolderWithOtherFilesIsRefused(t *testing.T) {
 	s := newRunner(t)
-	must(t, os.Mkdir(s.Dir, 0o755))
-	must(t, os.WriteFile(s.config(), []byte("mine"), 0o600))
+	testkit.Must(t, os.Mkdir(s.Dir, 0o755))
+	testkit.Must(t, os.WriteFile(s.config(), []byte("mine"), 0o600))
 	s.expectError("contains other files", "start")
 	s.run("not running", "stop")
 	if b, err := os.ReadFile(s.config()); err != nil || string(b) != "mine" {
 		t.Errorf("%q, %v", b, err)
 	}
-	must(t, os.Remove(s.config()))
+	testkit.Must(t, os.Remove(s.config()))
 	s.expectError("make test-deps", "start", "--only", "nginx")
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/osloconfig"
 )
 
@@ -15,18 +16,18 @@ import (
 func convertFiles(t *testing.T, files ...string) (*Result, string) {
 	t.Helper()
 	s, err := osloconfig.Read(files, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	r, err := Convert(s, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	text, err := r.YAML()
-	must(t, err)
+	testkit.Must(t, err)
 	return r, string(text)
 }
 
 func convert(t *testing.T, text string) (*Result, string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "glance-api.conf")
-	must(t, os.WriteFile(file, []byte(text), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
 	return convertFiles(t, file)
 }
 
@@ -70,7 +71,7 @@ func TestSamplesAreConvertedCompletely(t *testing.T) {
 				t.Errorf("the report contains a secret:\n%s", report)
 			}
 			all, err := osloconfig.Read([]string{file}, nil)
-			must(t, err)
+			testkit.Must(t, err)
 			for _, v := range all.Unread() {
 				v, _ := all.Get(v.Name.Section, v.Name.Option)
 				inReport := slices.ContainsFunc(r.Report.entries, func(e *entry) bool {
@@ -155,8 +156,8 @@ func TestReportNamesWhatIsMissing(t *testing.T) {
 	} {
 		file := filepath.Join(t.TempDir(), "glance-api.conf")
 		paste := "[pipeline:glance-api]\npipeline = context rootapp\n[filter:context]\npaste.filter_factory = glance.api.middleware.context:UnauthenticatedContextMiddleware.factory\n"
-		must(t, os.WriteFile(filepath.Join(filepath.Dir(file), "glance-api-paste.ini"), []byte(paste), 0o600))
-		must(t, os.WriteFile(file, []byte(login+text+"\n"), 0o600))
+		testkit.Must(t, os.WriteFile(filepath.Join(filepath.Dir(file), "glance-api-paste.ini"), []byte(paste), 0o600))
+		testkit.Must(t, os.WriteFile(file, []byte(login+text+"\n"), 0o600))
 		r, _ := convertFiles(t, file)
 		if !slices.ContainsFunc(r.Report.entries, func(e *entry) bool { return e.kind != NoEffect && strings.Contains(e.text, want) }) {
 			t.Errorf("%q: the report does not contain %q:\n%s", text, want, printed(r))
@@ -184,11 +185,11 @@ paste.filter_factory = oslo_middleware:Healthcheck.factory
 disable_by_file_path = /run/off
 `
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "own.ini"), []byte(paste), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "own.ini"), []byte(paste), 0o600))
 	file := filepath.Join(dir, "glance-api.conf")
 	for flavor, want := range map[string]string{"own": "keystone", "headers": "trusted-headers", "": "none"} {
 		text := "[paste_deploy]\nconfig_file = own.ini\nflavor = " + flavor + "\n[database]\nconnection = sqlite:///x\n"
-		must(t, os.WriteFile(file, []byte(text), 0o600))
+		testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
 		r, _ := convertFiles(t, file)
 		if got := r.value("auth.mode"); got != want {
 			t.Errorf("%q: %s", flavor, got)
@@ -237,15 +238,15 @@ paste.filter_factory = keystonemiddleware.auth_token:filter_factory
 [filter:cors]
 paste.filter_factory =  oslo_middleware.cors:filter_factory
 `
-	must(t, os.WriteFile(filepath.Join(dir, "glance-api-paste.ini"), []byte(paste), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "glance-api-paste.ini"), []byte(paste), 0o600))
 	schema := filepath.Join(dir, "schema-image.json")
-	must(t, os.WriteFile(schema, []byte(`{"properties": {}, "required": ["name"]}`), 0o600))
+	testkit.Must(t, os.WriteFile(schema, []byte(`{"properties": {}, "required": ["name"]}`), 0o600))
 	for flavor, mode := range map[string]string{"keystone+caching": "keystone", "": "none"} {
 		text := "[paste_deploy]\nflavor = " + flavor + "\n"
 		if flavor != "" {
 			text += login
 		}
-		must(t, os.WriteFile(file, []byte(text), 0o600))
+		testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
 		r, _ := convertFiles(t, file)
 		if got := r.value("auth.mode"); got != mode || r.value("api.disable_by_file_path") != dir+"/off" || r.value("api.image_schema_file") != schema || flavor != "" && r.Report.Count(Action) > 0 {
 			t.Errorf("%q: %s, %s\n%s", flavor, got, r.value("api.disable_by_file_path"), printed(r))
@@ -279,9 +280,9 @@ func TestReleaseOfGlanceDecidesAboutDefaultRules(t *testing.T) {
 
 func TestSetReplacesConvertedKeys(t *testing.T) {
 	s, err := osloconfig.Read([]string{"testdata/kolla-ansible.conf"}, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	r, err := Convert(s, []string{"listen.api=0.0.0.0:1", "stores={a: {type: file, path: /a}}", "default_store=a", "cluster.label=x"})
-	must(t, err)
+	testkit.Must(t, err)
 	c, err := r.Config("x.yaml")
 	if err != nil || c.Listen.API != "0.0.0.0:1" || len(c.Stores) != 1 || c.Cluster.Label != "x" {
 		t.Errorf("%v, %+v", err, c.Stores)
@@ -294,12 +295,5 @@ func TestSetReplacesConvertedKeys(t *testing.T) {
 		if _, err := Convert(s, []string{set}); err == nil || strings.Contains(err.Error(), "S3cret") {
 			t.Errorf("%s: %v", set, err)
 		}
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

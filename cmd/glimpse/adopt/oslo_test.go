@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/osloconfig"
 )
 
@@ -68,7 +69,7 @@ func readWithOslo(t *testing.T) [][]osloOption {
 	testenv.NeedFile(t, "/usr/lib/python3/dist-packages/glance/opts.py")
 	testenv.NeedFile(t, "/usr/lib/python3/dist-packages/oslo_config/cfg.py")
 	results, err := osloOptions()
-	must(t, err)
+	testkit.Must(t, err)
 	return results
 }
 
@@ -114,7 +115,7 @@ func TestValuesEqualThoseOfOsloConfig(t *testing.T) {
 	compared := 0
 	for i, options := range readWithOslo(t) {
 		s, err := osloconfig.Read(fileSets()[i], nil)
-		must(t, err)
+		testkit.Must(t, err)
 		for _, o := range options {
 			got, ok, err := o.find(s)
 			if ok != o.Set {

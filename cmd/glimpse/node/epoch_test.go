@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"glimpse/bench/testkit"
 )
 
 func TestEpochGrowsWithoutItsFile(t *testing.T) {
@@ -23,7 +25,7 @@ func TestEpochGrowsWithoutItsFile(t *testing.T) {
 		}
 		next()
 		old, err := os.ReadFile(file)
-		must(t, err)
+		testkit.Must(t, err)
 		next()
 		next()
 		time.Sleep(time.Minute)

@@ -13,6 +13,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/open"
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -40,10 +41,10 @@ func (n folderNode) canUse(t *testing.T, r registry.Registry, folder string) boo
 		c.Node.Role = n.role
 	}
 	oc, err := open.Decode("main", config.Store{"type": "file", "path": folder, "shared": n.shared, "read_only": n.readOnly}, open.Dirs{})
-	must(t, err)
+	testkit.Must(t, err)
 	verifyFolders(oc.Driver.(*open.File), oc, c, n.id, r)
 	s, err := open.Open(t.Context(), "main", oc)
-	must(t, err)
+	testkit.Must(t, err)
 	defer s.Close()
 	_, err = s.Stat(t.Context(), backends.NewLocator("file://"+folder+"/nothing"))
 	if !errors.Is(err, backends.ErrNotFound) && !errors.Is(err, backends.ErrUnavailable) {
@@ -58,9 +59,9 @@ func createImage(t *testing.T, r registry.Registry, folder, holder string) {
 	t.Helper()
 	format := "raw"
 	m, err := r.Create(t.Context(), image.Image{ID: uuid.NewString(), Status: image.Queued, Visibility: image.Private, DiskFormat: &format, ContainerFormat: &format})
-	must(t, err)
+	testkit.Must(t, err)
 	up, err := r.BeginUpload(t.Context(), m.ID, "main", "")
-	must(t, err)
+	testkit.Must(t, err)
 	a := registry.Activation{Size: 1, HashAlgo: "sha512", HashValue: "h", URL: image.Secret("file://" + folder + "/" + m.ID), Node: holder, Key: "c:" + m.ID}
 	if _, err := r.CompleteUpload(t.Context(), up.Token, a); err != nil {
 		t.Fatal(err)
@@ -69,7 +70,7 @@ func createImage(t *testing.T, r registry.Registry, folder, holder string) {
 
 func TestSharedFolderKeepsMarkerOfPreviousVersion(t *testing.T) {
 	folder, r := t.TempDir(), sqltest.New(t, time.Minute)
-	must(t, os.WriteFile(filepath.Join(folder, ".glimpse-shared"), []byte("text-of-the-marker\n"), 0o644))
+	testkit.Must(t, os.WriteFile(filepath.Join(folder, ".glimpse-shared"), []byte("text-of-the-marker\n"), 0o644))
 	if _, err := r.InitSetting(t.Context(), fmt.Sprintf("folder %x", sha256.Sum256([]byte(folder))), "text-of-the-marker"); err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +79,7 @@ func TestSharedFolderKeepsMarkerOfPreviousVersion(t *testing.T) {
 		t.Error("the folder is refused")
 	}
 	// The folder is not mounted on another node.
-	must(t, os.Remove(filepath.Join(folder, ".glimpse-shared")))
+	testkit.Must(t, os.Remove(filepath.Join(folder, ".glimpse-shared")))
 	for _, readOnly := range []bool{true, false} {
 		shared.id, shared.readOnly = "n2", readOnly
 		if shared.canUse(t, r, folder) {
@@ -95,12 +96,12 @@ func TestNewNodeMayStartWithEmptyPrivateFolder(t *testing.T) {
 	createImage(t, r, folder, "n1")
 	for id, want := range map[string]bool{"n1": false, "n2": true} {
 		own := t.TempDir() // each node has another folder under the same name
-		must(t, os.Remove(folder))
-		must(t, os.Rename(own, folder))
+		testkit.Must(t, os.Remove(folder))
+		testkit.Must(t, os.Rename(own, folder))
 		if got := (folderNode{id: id, clustered: true}).canUse(t, r, folder); got != want {
 			t.Errorf("%s: used: %v", id, got)
 		}
-		must(t, os.RemoveAll(filepath.Join(folder, ".glimpse-shared")))
+		testkit.Must(t, os.RemoveAll(filepath.Join(folder, ".glimpse-shared")))
 	}
 	if (folderNode{id: "n3"}).canUse(t, r, folder) {
 		t.Error("a node alone uses the folder without its images")

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 )
 
@@ -43,11 +44,11 @@ func startChanged(t *testing.T, log *slog.Logger, file string, sets []string, r 
 	}, sets...)
 	r.Load = func() (config.Config, error) { return config.Load(file, nil, sets) }
 	c, err := r.Load()
-	must(t, err)
+	testkit.Must(t, err)
 	drain, endDrain := context.WithCancel(context.Background())
 	cut, endCut := context.WithCancel(context.Background())
 	n, err := New(drain, Options{Config: c, Log: log, Reload: r})
-	must(t, err)
+	testkit.Must(t, err)
 	change(n)
 	done := make(chan error, 1)
 	go func() { done <- n.Run(drain, cut) }()
@@ -69,10 +70,10 @@ func (r *testNode) get(path string) (code int, body string) {
 		url = "http://" + r.ops.ln.Addr().String() + rest
 	}
 	resp, err := http.Get(url)
-	must(r.t, err)
+	testkit.Must(r.t, err)
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	must(r.t, err)
+	testkit.Must(r.t, err)
 	return resp.StatusCode, string(b)
 }
 
@@ -113,7 +114,7 @@ func TestDisableFileTakesNodeOutOfService(t *testing.T) {
 		want := 200
 		if disabled {
 			want = 503
-			must(t, os.WriteFile(file, nil, 0o600))
+			testkit.Must(t, os.WriteFile(file, nil, 0o600))
 		} else {
 			os.Remove(file)
 		}
@@ -176,7 +177,7 @@ func TestReadyzReportsMissingStoreFolder(t *testing.T) {
 			t.Errorf("%d %s", code, body)
 		}
 	})
-	must(t, os.Rename(filepath.Join(data, "images"), filepath.Join(data, "unmounted")))
+	testkit.Must(t, os.Rename(filepath.Join(data, "images"), filepath.Join(data, "unmounted")))
 	n := startNode(t, slog.New(slog.DiscardHandler), "data_dir="+data)
 	if code, body := n.get("ops/readyz"); code != 200 || !strings.Contains(body, "store main") {
 		t.Errorf("%d %s", code, body)

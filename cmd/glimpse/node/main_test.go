@@ -13,10 +13,3 @@ func TestMain(m *testing.M) {
 	testenv.Stop()
 	os.Exit(code)
 }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 func TestMemoryLimitIsLowerOfCgroupAndMachine(t *testing.T) {
@@ -18,8 +20,8 @@ func TestMemoryLimitIsLowerOfCgroupAndMachine(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			root := t.TempDir() + "/"
 			for file, text := range c.files {
-				must(t, os.MkdirAll(filepath.Dir(root+file), 0o755))
-				must(t, os.WriteFile(root+file, []byte(text), 0o600))
+				testkit.Must(t, os.MkdirAll(filepath.Dir(root+file), 0o755))
+				testkit.Must(t, os.WriteFile(root+file, []byte(text), 0o600))
 			}
 			if got, ok := memoryLimit(root); !ok || got != c.want {
 				t.Errorf("got %d %v, want %d", got, ok, c.want)

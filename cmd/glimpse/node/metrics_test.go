@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"glimpse/bench/testkit"
 )
 
 // Dashboards depend on these names.
@@ -17,7 +19,7 @@ func TestMetricNamesAreStable(t *testing.T) {
 	m.observeStore("main").Opened()
 	m.http.WithLabelValues("r", "200").Observe(1)
 	families, err := m.reg.Gather()
-	must(t, err)
+	testkit.Must(t, err)
 	var names []string
 	for _, f := range families {
 		names = append(names, f.GetName())
@@ -58,7 +60,7 @@ func TestFormerMetricNamesAreExported(t *testing.T) {
 		reg.MustRegister(v)
 	}
 	families, err := withFormerMetrics{reg}.Gather()
-	must(t, err)
+	testkit.Must(t, err)
 	got := map[string]int{} // number of values by metric and label
 	for _, f := range families {
 		for _, m := range f.GetMetric() {

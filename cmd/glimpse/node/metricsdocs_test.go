@@ -6,19 +6,21 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // Operators find every metric in docs/metrics.md.
 func TestMetricsAreDocumented(t *testing.T) {
 	docs, err := os.ReadFile("../../../docs/metrics.md")
-	must(t, err)
+	testkit.Must(t, err)
 	sources, err := filepath.Glob("*.go")
-	must(t, err)
+	testkit.Must(t, err)
 	metric := regexp.MustCompile(`"(glimpse_[a-z_]+)"`)
 	names := map[string]bool{}
 	for _, source := range sources {
 		b, err := os.ReadFile(source)
-		must(t, err)
+		testkit.Must(t, err)
 		for _, m := range metric.FindAllStringSubmatch(string(b), -1) {
 			names[m[1]] = true
 		}

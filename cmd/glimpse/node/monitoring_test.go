@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"glimpse/bench/testkit"
 )
 
 func TestMonitoringListenerHasMetricsAndHealthButNoCommands(t *testing.T) {
@@ -16,12 +18,12 @@ func TestMonitoringListenerHasMetricsAndHealthButNoCommands(t *testing.T) {
 	ask := func(method, path string) (int, string) {
 		t.Helper()
 		req, err := http.NewRequestWithContext(t.Context(), method, "http://"+n.monitoring.ln.Addr().String()+path, nil)
-		must(t, err)
+		testkit.Must(t, err)
 		resp, err := http.DefaultClient.Do(req)
-		must(t, err)
+		testkit.Must(t, err)
 		defer resp.Body.Close()
 		b, err := io.ReadAll(resp.Body)
-		must(t, err)
+		testkit.Must(t, err)
 		return resp.StatusCode, string(b)
 	}
 	for path, want := range map[string]string{"/livez": "ok", "/readyz": "ready", "/metrics": "glimpse_sent_bytes_total"} {
@@ -46,14 +48,14 @@ func TestMonitoringListenerLimitsConnections(t *testing.T) {
 	var last net.Conn
 	for range maxMonitoringConnections + 1 {
 		conn, err := net.Dial("tcp", n.monitoring.ln.Addr().String())
-		must(t, err)
+		testkit.Must(t, err)
 		defer conn.Close()
 		last = conn
 	}
 	if _, err := io.WriteString(last, "GET /livez HTTP/1.0\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	must(t, last.SetReadDeadline(time.Now().Add(200*time.Millisecond)))
+	testkit.Must(t, last.SetReadDeadline(time.Now().Add(200*time.Millisecond)))
 	if got, err := last.Read(make([]byte, 100)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("%d bytes, %v", got, err)
 	}

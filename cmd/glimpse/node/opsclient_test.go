@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry"
 )
@@ -18,13 +19,13 @@ func TestCacheListOfLargeClusterIsComplete(t *testing.T) {
 		all[i] = part
 	}
 	b, err := json.Marshal(all)
-	must(t, err)
+	testkit.Must(t, err)
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(b) }))
 	defer s.Close()
 	c := config.Default()
 	c.Listen.Ops = strings.TrimPrefix(s.URL, "http://")
 	n, err := NewOpsClient(c, OpsCredentials{})
-	must(t, err)
+	testkit.Must(t, err)
 	defer n.Close()
 	var got []registry.CachedImage
 	if err := n.call(t.Context(), http.MethodGet, allCachesPath, nil, &got); err != nil || len(got) != len(all) {

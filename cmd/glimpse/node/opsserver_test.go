@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -26,7 +27,7 @@ func startOpsServer(t *testing.T, c config.Config) *opsServer {
 			}
 		})
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	done := make(chan error)
 	go func() { done <- o.serve() }()
 	t.Cleanup(func() {
@@ -55,9 +56,9 @@ func TestOpsSocketReplacesStaleSocket(t *testing.T) {
 	path := filepath.Join(dir, "ops.sock")
 	// This socket belongs to a node that was killed.
 	old, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
-	must(t, err)
+	testkit.Must(t, err)
 	old.SetUnlinkOnClose(false)
-	must(t, old.Close())
+	testkit.Must(t, old.Close())
 	c := config.Default()
 	c.Listen.Ops = "unix:" + path
 	startOpsServer(t, c)
@@ -75,7 +76,7 @@ func TestOpsSocketReplacesStaleSocket(t *testing.T) {
 // A wrong path in the configuration must not delete a file.
 func TestOpsSocketDoesNotReplaceFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "registry.db")
-	must(t, os.WriteFile(path, []byte("precious"), 0o600))
+	testkit.Must(t, os.WriteFile(path, []byte("precious"), 0o600))
 	c := config.Default()
 	c.Listen.Ops = "unix:" + path
 	if o, err := newOpsServer(t.Context(), c, prometheus.NewRegistry(), &health{}, nil, discardLog()); err == nil {
@@ -135,13 +136,13 @@ func TestOpsServerRefusesWebPages(t *testing.T) {
 		{"GET", "/livez", "rebind.example", "Origin", "http://rebind.example", 200},
 	} {
 		r, err := http.NewRequestWithContext(t.Context(), q.method, "http://"+o.ln.Addr().String()+q.path, nil)
-		must(t, err)
+		testkit.Must(t, err)
 		r.Host = q.host
 		if q.header != "" {
 			r.Header.Set(q.header, q.value)
 		}
 		answer, err := http.DefaultClient.Do(r)
-		must(t, err)
+		testkit.Must(t, err)
 		if answer.Body.Close(); answer.StatusCode != q.want {
 			t.Errorf("%+v: %d", q, answer.StatusCode)
 		}

@@ -3,20 +3,22 @@ package node
 import (
 	"net"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 func TestOnlyConnectionsWithinMachineBeginWithoutPacing(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	defer ln.Close()
 	l := &unpacedListener{ln.(*net.TCPListener), congestionControl(ln.(*net.TCPListener))}
-	must(t, setCongestionControl(l, unpacedAlgorithm))
+	testkit.Must(t, setCongestionControl(l, unpacedAlgorithm))
 	accept := func(from net.IP) string {
 		c, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: from}}).Dial("tcp", ln.Addr().String())
-		must(t, err)
+		testkit.Must(t, err)
 		defer c.Close()
 		accepted, err := l.Accept()
-		must(t, err)
+		testkit.Must(t, err)
 		defer accepted.Close()
 		return congestionControl(accepted.(*net.TCPConn))
 	}
@@ -34,7 +36,7 @@ func TestOnlyConnectionsWithinMachineBeginWithoutPacing(t *testing.T) {
 // 127.0.0.1 looks like one from another machine.
 func otherAddresses(t *testing.T) (all []net.IP) {
 	addrs, err := net.InterfaceAddrs()
-	must(t, err)
+	testkit.Must(t, err)
 	for _, a := range addrs {
 		if ip := a.(*net.IPNet).IP; ip.To4() != nil && !ip.IsLoopback() {
 			all = append(all, ip)

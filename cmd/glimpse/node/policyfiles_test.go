@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/policy"
 )
@@ -24,19 +25,19 @@ func (f policyFolder) path(name string) string { return filepath.Join(f.dir, nam
 func (f policyFolder) write(name, text string) {
 	f.t.Helper()
 	path := f.path(name)
-	must(f.t, os.MkdirAll(filepath.Dir(path), 0o755))
-	must(f.t, os.WriteFile(path, []byte(text), 0o600))
+	testkit.Must(f.t, os.MkdirAll(filepath.Dir(path), 0o755))
+	testkit.Must(f.t, os.WriteFile(path, []byte(text), 0o600))
 }
 
 func (f policyFolder) remove(name string) {
 	f.t.Helper()
-	must(f.t, os.RemoveAll(f.path(name)))
+	testkit.Must(f.t, os.RemoveAll(f.path(name)))
 }
 
 func (f policyFolder) open(sets ...string) (*policyRules, error) {
 	f.t.Helper()
 	c, err := config.Load("", nil, append(sets, "data_dir="+f.dir))
-	must(f.t, err)
+	testkit.Must(f.t, err)
 	return openPolicy(c, slog.New(slog.DiscardHandler))
 }
 
@@ -61,7 +62,7 @@ func TestLaterPolicyFilesOverrideEarlierOnes(t *testing.T) {
 	} {
 		f.write(c.name, c.text)
 		p, err := f.open()
-		must(t, err)
+		testkit.Must(t, err)
 		if got := allowsPublishing(p); got != c.want {
 			t.Errorf("with %s: got %v", c.name, got)
 		}
@@ -79,7 +80,7 @@ func TestFormerDefaultPolicyFileIsUsed(t *testing.T) {
 			f.write(c.write, "")
 		}
 		p, err := f.open(c.set)
-		must(t, err)
+		testkit.Must(t, err)
 		if got := allowsPublishing(p); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
@@ -104,7 +105,7 @@ func TestOnlyDefaultPolicyPathsMayBeMissing(t *testing.T) {
 func TestRulesWithoutEffectAreLogged(t *testing.T) {
 	f := policyFolder{t, t.TempDir()}
 	p, err := f.open()
-	must(t, err)
+	testkit.Must(t, err)
 	var out bytes.Buffer
 	p.log = slog.New(slog.NewTextHandler(&out, nil))
 	f.write("policy.yaml", "publicise_image: role:a\npublicize_image: rule:trusted\ntrusted: role:publisher")
@@ -160,7 +161,7 @@ func TestBrokenPolicyFileKeepsPreviousRules(t *testing.T) {
 	f.write("policy.yaml", "publicize_image: role:publisher")
 	f.write("policy.d/a.yaml", "")
 	p, err := f.open()
-	must(t, err)
+	testkit.Must(t, err)
 	for problem, change := range map[string]func(){
 		"YAML":              func() { f.write("policy.yaml", "publicize_image: [") },
 		"rule":              func() { f.write("policy.yaml", "publicize_image: role:admin or") },
@@ -204,7 +205,7 @@ func TestPropertyProtectionsAreReadAgain(t *testing.T) {
 	const section = "[%s]\ncreate = @\nread = @\nupdate = @\ndelete = @\n"
 	f.write("protect.conf", fmt.Sprintf(section, "^a$"))
 	p, err := f.open("auth.property_protection_file=protect.conf")
-	must(t, err)
+	testkit.Must(t, err)
 	mayRead := func(name string) bool { return p.Engine().AllowsProperty(name, "read", policy.Credentials{}) }
 	for _, text := range []string{"", "[(]\ncreate = @\nread = @\nupdate = @\ndelete = @\n", "[b]\nread = @\n", "[b\n"} {
 		f.write("protect.conf", text)
@@ -221,7 +222,7 @@ func TestPropertyProtectionsAreReadAgain(t *testing.T) {
 func TestChangedPolicyFileIsAppliedWhenComplete(t *testing.T) {
 	f := policyFolder{t, t.TempDir()}
 	p, err := f.open()
-	must(t, err)
+	testkit.Must(t, err)
 	var out bytes.Buffer
 	p.log = slog.New(slog.NewTextHandler(&out, nil))
 	var state policyState

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/policy"
 )
 
@@ -86,7 +87,7 @@ func (c protectionCase) evaluate() (results []bool, err error) {
 
 func TestPropertyProtectionsEqualGlance(t *testing.T) {
 	testenv.NeedFile(t, "/usr/lib/python3/dist-packages/glance/common/property_utils.py")
-	seed := rand.Uint64()
+	seed := testkit.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	cases := make([]protectionCase, 300)
 	for i := range cases {
@@ -94,11 +95,11 @@ func TestPropertyProtectionsEqualGlance(t *testing.T) {
 	}
 	for i, file := range []string{"roles", "policies"} { // the examples of Glance
 		b, err := os.ReadFile("/usr/share/glance-common/property-protections-" + file + ".conf")
-		must(t, err)
+		testkit.Must(t, err)
 		cases[i].Text, cases[i].Format = string(b), file
 	}
 	in, err := json.Marshal(cases)
-	must(t, err)
+	testkit.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), "/usr/bin/python3", "testdata/property_protections.py")
 	cmd.Env = testenv.Environ()
 	var complaints bytes.Buffer
@@ -108,7 +109,7 @@ func TestPropertyProtectionsEqualGlance(t *testing.T) {
 		t.Fatalf("%v: %s", err, &complaints)
 	}
 	var want [][]bool
-	must(t, json.Unmarshal(out, &want))
+	testkit.Must(t, json.Unmarshal(out, &want))
 	refused, allowed := 0, 0
 	for i, c := range cases {
 		got, err := c.evaluate()

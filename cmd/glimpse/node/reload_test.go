@@ -7,33 +7,15 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/policy"
 	"glimpse/registry/periodic"
 )
-
-// logBuffer is a log for several goroutines.
-type logBuffer struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *logBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(p)
-}
-
-func (l *logBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.String()
-}
 
 // reloadableNode is a node with a configuration file, a certificate and a policy file.
 type reloadableNode struct {
@@ -41,11 +23,11 @@ type reloadableNode struct {
 	dir      string
 	requests chan struct{}
 	level    *slog.LevelVar
-	log      *logBuffer
+	log      *testkit.Log
 }
 
 func startWithFiles(t *testing.T) *reloadableNode {
-	r := &reloadableNode{dir: t.TempDir(), requests: make(chan struct{}, 1), level: new(slog.LevelVar), log: new(logBuffer)}
+	r := &reloadableNode{dir: t.TempDir(), requests: make(chan struct{}, 1), level: new(slog.LevelVar), log: new(testkit.Log)}
 	r.writeCertificate(t)
 	r.writeFile(t, "policy.yaml", "")
 	r.writeFile(t, "swift.conf", "[ref1]\nuser = service:glance\nkey = x\nauth_address = http://127.0.0.1:1/v3\n")
@@ -57,7 +39,7 @@ func startWithFiles(t *testing.T) *reloadableNode {
 
 func (r *reloadableNode) writeFile(t *testing.T, name, text string) {
 	t.Helper()
-	must(t, os.WriteFile(filepath.Join(r.dir, name), []byte(text), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(r.dir, name), []byte(text), 0o600))
 }
 
 // writeCertificate writes a new certificate.
@@ -66,7 +48,7 @@ func (r *reloadableNode) writeCertificate(t *testing.T) {
 	cert, key := testenv.Certificate(t)
 	for from, to := range map[string]string{cert: "cert.pem", key: "key.pem"} {
 		b, err := os.ReadFile(from)
-		must(t, err)
+		testkit.Must(t, err)
 		r.writeFile(t, to, string(b))
 	}
 }
@@ -98,14 +80,14 @@ type activeSettings struct {
 func (r *reloadableNode) activeSettings(t *testing.T) (s activeSettings) {
 	t.Helper()
 	c, err := tls.Dial("tcp", r.tls.Addr().String(), &tls.Config{InsecureSkipVerify: true})
-	must(t, err)
+	testkit.Must(t, err)
 	defer c.Close()
 	s.level, s.cert = r.level.Level(), string(c.ConnectionState().PeerCertificates[0].Raw)
 	s.publish = r.policy.Engine().Allows("publicize_image", policy.Credentials{ProjectID: "p", Roles: []string{"publisher"}}, nil)
 	for _, st := range r.stores {
 		if st.ID == "s3" {
 			w, err := st.Backend.Create(t.Context(), "k", 1)
-			must(t, err)
+			testkit.Must(t, err)
 			s.secret = strings.Contains(w.Locator().Reveal(), "current")
 		}
 	}
@@ -140,7 +122,7 @@ func TestReloadAppliesReloadableSettings(t *testing.T) {
 
 func TestReloadChangesCacheSizes(t *testing.T) {
 	next := config.Config{} // set before each reload
-	r := &reloadableNode{requests: make(chan struct{}, 1), level: new(slog.LevelVar), log: new(logBuffer)}
+	r := &reloadableNode{requests: make(chan struct{}, 1), level: new(slog.LevelVar), log: new(testkit.Log)}
 	log := slog.New(slog.NewTextHandler(r.log, nil))
 	sets := []string{"cache.disk.size=100MiB", "stores.s3.type=s3", "stores.s3.endpoint=https://s3.example.org", "stores.s3.bucket=images", "stores.s3.part_size=8MiB", "stores.s3.access_key=a", "stores.s3.secret_key=b"}
 	r.testNode = startChanged(t, log, "", sets, Reload{Requests: r.requests, Level: r.level}, func(n *Node) {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/operations"
 	"glimpse/registry"
 )
@@ -19,10 +20,10 @@ import (
 func (r *testNode) request(method, path, kind, body string, want int) string {
 	r.t.Helper()
 	req, err := http.NewRequestWithContext(r.t.Context(), method, "http://"+r.api.Addr().String()+path, strings.NewReader(body))
-	must(r.t, err)
+	testkit.Must(r.t, err)
 	req.Header.Set("Content-Type", kind)
 	resp, err := http.DefaultClient.Do(req)
-	must(r.t, err)
+	testkit.Must(r.t, err)
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode != want {
@@ -34,7 +35,7 @@ func (r *testNode) request(method, path, kind, body string, want int) string {
 func (r *testNode) upload(data string) (id string) {
 	r.t.Helper()
 	var m struct{ ID string }
-	must(r.t, json.Unmarshal([]byte(r.request("POST", "/v2/images", "application/json", `{"disk_format": "raw", "container_format": "bare"}`, 201)), &m))
+	testkit.Must(r.t, json.Unmarshal([]byte(r.request("POST", "/v2/images", "application/json", `{"disk_format": "raw", "container_format": "bare"}`, 201)), &m))
 	r.request("PUT", "/v2/images/"+m.ID+"/file", "application/octet-stream", data, 204)
 	return m.ID
 }
@@ -43,9 +44,9 @@ func (r *testNode) upload(data string) (id string) {
 func (r *testNode) verifyInStore(id string) operations.Verdict {
 	r.t.Helper()
 	m, err := r.reaper.Uploads.(registry.Registry).Get(r.t.Context(), id)
-	must(r.t, err)
+	testkit.Must(r.t, err)
 	v, err := r.reaper.Deleter.(*operations.Service).Verify(r.t.Context(), m, m.Locations[0], nil)
-	must(r.t, err)
+	testkit.Must(r.t, err)
 	return v
 }
 
@@ -59,10 +60,10 @@ func TestStoreUsesNewSecretAfterReload(t *testing.T) {
 		t.Helper()
 		text := `{default_store: s3, stores: {s3: {type: s3, endpoint: "` + server.URL + `", bucket: images, create_bucket: true, part_size: 8MiB, conditional_writes: on, access_key: ` +
 			server.Access + `, secret_key: "` + server.Secret + `"}}}`
-		must(t, os.WriteFile(file, []byte(text), 0o600))
+		testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
 	}
 	configure()
-	log, requests := new(logBuffer), make(chan struct{}, 1)
+	log, requests := new(testkit.Log), make(chan struct{}, 1)
 	level := new(slog.LevelVar)
 	r := &reloadableNode{requests: requests, level: level, log: log}
 	r.testNode = startReloadable(t, slog.New(slog.NewTextHandler(log, nil)), file, []string{"cache.memory.size=128MiB"}, Reload{Requests: requests, Level: level})

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -21,14 +22,14 @@ func TestObjectSharedUnderAnotherURLStays(t *testing.T) {
 	images := r.reaper.Uploads.(registry.Registry)
 	first := r.upload("shared")
 	m, err := images.Get(t.Context(), first)
-	must(t, err)
+	testkit.Must(t, err)
 	rewritten := m.Locations[0]
 	rewritten.ID, rewritten.URL = 0, image.WithoutCredentials(rewritten.URL)
 	if rewritten.URL == m.Locations[0].URL {
 		t.Fatal("the location of the first image has no credentials")
 	}
 	var second struct{ ID string }
-	must(t, json.Unmarshal([]byte(r.request("POST", "/v2/images", "application/json", `{"disk_format": "raw", "container_format": "bare"}`, 201)), &second))
+	testkit.Must(t, json.Unmarshal([]byte(r.request("POST", "/v2/images", "application/json", `{"disk_format": "raw", "container_format": "bare"}`, 201)), &second))
 	if _, err := images.Update(t.Context(), second.ID, func(s *image.Image) error {
 		s.Size, s.Locations = m.Size, []image.Location{rewritten}
 		return s.SetStatus(image.Active)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -24,9 +25,9 @@ type object = map[string]any
 func readValues(t *testing.T, file, more string) object {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join("glimpse", file))
-	must(t, err)
+	testkit.Must(t, err)
 	values, further := object{}, object{}
-	must(t, errors.Join(yaml.Unmarshal(b, &values), yaml.Unmarshal([]byte(more), &further)))
+	testkit.Must(t, errors.Join(yaml.Unmarshal(b, &values), yaml.Unmarshal([]byte(more), &further)))
 	maps.Copy(values, further)
 	return values
 }
@@ -35,7 +36,7 @@ func readValues(t *testing.T, file, more string) object {
 func render(t *testing.T, values object) map[string]object {
 	t.Helper()
 	text, err := renderText(t, values)
-	must(t, err)
+	testkit.Must(t, err)
 	all := map[string]object{}
 	for d := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var o object
@@ -83,12 +84,12 @@ func loadAPI(t *testing.T) map[string]*jsonschema.Schema {
 	kinds := map[string]*jsonschema.Schema{}
 	for kind, of := range map[string][2]string{"Secret": {"api", "core"}, "Service": {"api", "core"}, "StatefulSet": {"apis__apps", "apps"}} {
 		b, err := os.ReadFile(filepath.Join(m.Dir, "openapi/openapitest/testdata", of[0]+"__v1_openapi.json"))
-		must(t, err)
+		testkit.Must(t, err)
 		doc, err := jsonschema.UnmarshalJSON(bytes.NewReader(b))
-		must(t, err)
+		testkit.Must(t, err)
 		refuseUnknownFields(doc)
 		c := jsonschema.NewCompiler()
-		must(t, c.AddResource("api.json", doc))
+		testkit.Must(t, c.AddResource("api.json", doc))
 		if kinds[kind], err = c.Compile("api.json#/components/schemas/io.k8s.api." + of[1] + ".v1." + kind); err != nil {
 			t.Fatal(err)
 		}
@@ -166,7 +167,7 @@ func TestChartMatchesKubernetesAPIAndConfiguration(t *testing.T) {
 func checkSources(t *testing.T, pod object) {
 	t.Helper()
 	text, err := json.Marshal(pod)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, want := range []string{`"--config-dir=/etc/glance.conf.d"`, `"mountPath":"/etc/glance.conf.d"`, `"sources":[{"secret":{"name":"glance-db-conn"}}]`} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("the pod lacks %s", want)
@@ -178,7 +179,7 @@ func checkSources(t *testing.T, pod object) {
 func checkConfig(t *testing.T, text string, pod object) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "glimpse.yaml")
-	must(t, os.WriteFile(file, []byte(text), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
 	env := []string{"GLIMPSE_CLUSTER_ADVERTISE_GOSSIP=10.1.2.3:7946", "GLIMPSE_NODE_ZONE="}
 	if at[[]any](pod, "containers", 0, "envFrom") != nil {
 		env = append(env, "GLIMPSE_REGISTRY_URL=mysql://glance:x@db/glance", "GLIMPSE_AUTH_KEYSTONE_PASSWORD=x", "GLIMPSE_STORES_S3_ACCESS_KEY=x", "GLIMPSE_STORES_S3_SECRET_KEY=x")
@@ -205,12 +206,5 @@ func checkConfig(t *testing.T, text string, pod object) {
 func TestChartRefusesUnknownValues(t *testing.T) {
 	if _, err := renderText(t, object{"replicas": 5}); err == nil || !strings.Contains(err.Error(), "replicas") {
 		t.Error(err)
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -13,13 +13,15 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v3"
+
+	"glimpse/bench/testkit"
 )
 
 // renderText renders the chart with the functions of Helm that it uses.
 func renderText(t *testing.T, values object) (string, error) {
 	t.Helper()
 	schema, err := jsonschema.NewCompiler().Compile("glimpse/values.schema.json")
-	must(t, err)
+	testkit.Must(t, err)
 	all := merge(readValues(t, "values.yaml", ""), values)
 	if err := checkSchema(schema, all); err != nil {
 		return "", err

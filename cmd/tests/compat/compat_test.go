@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func TestMain(m *testing.M) {
@@ -24,16 +25,16 @@ var (
 // testdata/differences.txt. A sequence without recorded answers is sent to a real Glance.
 func TestAnswersMatchGlance(t *testing.T) {
 	allowed, err := readDifferences("testdata/differences.txt")
-	must(t, err)
+	testkit.Must(t, err)
 	newest, old, err := readReferences()
-	must(t, err)
+	testkit.Must(t, err)
 	if *record == "all" && *only == "" {
 		newest.recordings = recordings{}
 	}
 	if *record != "" {
 		newest.removeOld()
 		old.removeOld()
-		must(t, errors.Join(newest.write(), old.write()))
+		testkit.Must(t, errors.Join(newest.write(), old.write()))
 	}
 	e := environment{t: t}
 	total, requests := 0, 0
@@ -43,9 +44,9 @@ func TestAnswersMatchGlance(t *testing.T) {
 			continue
 		}
 		t.Run(s.name, func(t *testing.T) {
-			must(t, e.ask(t, s, newest, all, *record == "all"))
+			testkit.Must(t, e.ask(t, s, newest, all, *record == "all"))
 			if *record != "" {
-				must(t, e.ask(t, s, old, all, false))
+				testkit.Must(t, e.ask(t, s, old, all, false))
 			}
 			if err := e.startGlimpse(t, s).runAll(all, func(q sequence, answers []answer) {
 				compareSequence(t, allowed, q, newest.recordings[s.key(q)], old.recordings[s.key(q)], answers)
@@ -114,11 +115,4 @@ func (q sequence) compareAnswers(allowed []*difference, k int, glance, glimpse a
 	return slices.DeleteFunc(compare(glance, glimpse), func(line string) bool {
 		return allows(allowed, fmt.Sprintf("%s: %d. %s: %s", q.name, k+1, q.steps[k], line))
 	})
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // difference is an entry of testdata/differences.txt.
@@ -58,7 +60,7 @@ func allows(all []*difference, text string) (ok bool) {
 func TestDifferenceWithoutReasonIsRefused(t *testing.T) {
 	file := t.TempDir() + "/differences.txt"
 	for text, want := range map[string]int{"# reason\na\nb\n": 2, "# reason\n\na\n": -1, "a\n": -1, "# reason\n(\n": -1} {
-		must(t, os.WriteFile(file, []byte(text), 0o600))
+		testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
 		if all, err := readDifferences(file); (err == nil) != (want >= 0) || err == nil && len(all) != want {
 			t.Errorf("%q: %d entries, %v", text, len(all), err)
 		}

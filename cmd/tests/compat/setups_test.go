@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // setup is a configuration of both services, and the sequences for it. In the lines, FILES
@@ -100,7 +101,7 @@ func (e *environment) start() {
 
 func write(t *testing.T, file, text string) {
 	t.Helper()
-	must(t, os.WriteFile(file, []byte(text), 0o644))
+	testkit.Must(t, os.WriteFile(file, []byte(text), 0o644))
 }
 
 // fill replaces the placeholders of a configuration.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // A node in front of a Glance returns the same answers as that Glance. The allowed differences are a part of those in
@@ -15,9 +16,9 @@ import (
 // if the answers differ from the recorded ones, the test sends the same sequence to the Glance itself.
 func TestAnswersThroughNodeMatchGlance(t *testing.T) {
 	allowed, err := readDifferences("testdata/differences.txt")
-	must(t, err)
+	testkit.Must(t, err)
 	newest, _, err := readReferences()
-	must(t, err)
+	testkit.Must(t, err)
 	known := newest.recordings
 	e := environment{t: t}
 	for _, s := range setups() {
@@ -32,7 +33,7 @@ func TestAnswersThroughNodeMatchGlance(t *testing.T) {
 			n := testenv.Glimpse(t, "registry.url="+glance.base)
 			// Before its first image, a Glance does not list its internal stores.
 			first := sequence{name: "first image", number: 1 << 21, steps: active(1, "private", "")}
-			must(t, glance.runAll([]sequence{first}, func(sequence, []answer) {}))
+			testkit.Must(t, glance.runAll([]sequence{first}, func(sequence, []answer) {}))
 			through, repeated := service{base: "http://" + n.API, names: append([]string{n.API, "HOST"}, glance.names[2:]...)}, 0
 			if err := through.runAll(all, func(q sequence, answers []answer) {
 				differs := false

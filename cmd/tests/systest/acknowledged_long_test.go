@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/google/go-cmp/cmp"
@@ -54,7 +55,7 @@ func TestNoAcknowledgedImageIsLost(t *testing.T) {
 	if v := os.Getenv("GLIMPSE_SOAK"); v != "" {
 		var err error
 		length, err = time.ParseDuration(v)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	seed := *eventSeed
 	if seed == 0 {
@@ -134,7 +135,7 @@ func (c *sharedCloud) storeSettings() []string {
 // waitForCleaners waits until the node has all services.
 func waitForCleaners(t *testing.T, n *testenv.Node) {
 	t.Helper()
-	waitUntil(t, "the services run", func() bool {
+	testkit.WaitUntil(t, "the services run", func() bool {
 		_, body := on(t, n.Ops).text("GET", "/services", "")
 		return !slices.ContainsFunc(cleaners, func(name string) bool { return !strings.Contains(body, fmt.Sprintf(`"name":%q`, name)) })
 	})
@@ -172,11 +173,11 @@ func (c *sharedCloud) moveStore() {
 	c.glance.Lock()
 	defer c.glance.Unlock()
 	folder := c.folders[c.r.IntN(2)]
-	must(c.t, os.Rename(folder, folder+".away"))
+	testkit.Must(c.t, os.Rename(folder, folder+".away"))
 	for range 3 {
 		c.runCleaner(c.nodes[c.r.IntN(len(c.nodes))], cleaners[c.r.IntN(len(cleaners))])
 	}
-	must(c.t, os.Rename(folder+".away", folder))
+	testkit.Must(c.t, os.Rename(folder+".away", folder))
 }
 
 // expireLeases ends the leases of all uploads and imports, also of running ones, as if their nodes had
@@ -194,12 +195,12 @@ const daysPass = "UPDATE glimpse_kept_objects SET complete_since = LEAST(complet
 func (c *sharedCloud) change(db *sql.DB, statements ...string) {
 	c.t.Helper()
 	for _, s := range statements {
-		waitUntil(c.t, s, func() bool {
+		testkit.WaitUntil(c.t, s, func() bool {
 			_, err := db.ExecContext(c.t.Context(), s)
 			if deadlock := new(mysql.MySQLError); errors.As(err, &deadlock) && deadlock.Number == 1213 {
 				return false
 			}
-			must(c.t, err)
+			testkit.Must(c.t, err)
 			return true
 		})
 	}
@@ -214,9 +215,9 @@ func (c *sharedCloud) purge() {
 func (c *sharedCloud) useCopy() {
 	dsn := testenv.MariaDB(c.t)
 	from, err := url.Parse(c.dsn)
-	must(c.t, err)
+	testkit.Must(c.t, err)
 	to, err := url.Parse(dsn)
-	must(c.t, err)
+	testkit.Must(c.t, err)
 	login := fmt.Sprintf("--no-defaults -h127.0.0.1 -P%s -uglimpse -pglimpse", from.Port())
 	testenv.Run(c.t, nil, "bash", "-c", fmt.Sprintf("set -o pipefail; mariadb-dump %s --single-transaction %s | mariadb %[1]s %[3]s", login, from.Path[1:], to.Path[1:]))
 	db := database(c.t, dsn)
@@ -242,14 +243,14 @@ func (c *sharedCloud) useCopy() {
 func queryTexts(t *testing.T, db *sql.DB, query string) (all []string) {
 	t.Helper()
 	rows, err := db.QueryContext(t.Context(), query)
-	must(t, err)
+	testkit.Must(t, err)
 	defer rows.Close()
 	for rows.Next() {
 		var text string
-		must(t, rows.Scan(&text))
+		testkit.Must(t, rows.Scan(&text))
 		all = append(all, text)
 	}
-	must(t, rows.Err())
+	testkit.Must(t, rows.Err())
 	return all
 }
 
@@ -276,7 +277,7 @@ func (c *sharedCloud) useOldBackup() {
 		}
 		for _, at := range c.listStored() {
 			if !slices.Contains(known, at) { // only the old database knows this copy of an image
-				must(c.t, os.Remove(at))
+				testkit.Must(c.t, os.Remove(at))
 			}
 		}
 		db("restore", "--replace", load)
@@ -300,15 +301,15 @@ func (c *sharedCloud) cleanUp() {
 	for _, n := range c.nodes {
 		waitForCleaners(c.t, n)
 		// After a restore, some nodes delete nothing until they have seen the others.
-		waitUntil(c.t, "the node may delete data", func() bool { code, _ := c.runCleaner(n, "reaper"); return code == http.StatusOK })
+		testkit.WaitUntil(c.t, "the node may delete data", func() bool { code, _ := c.runCleaner(n, "reaper"); return code == http.StatusOK })
 	}
 	for range 3 {
 		for _, folder := range c.folders {
 			parts, err := filepath.Glob(filepath.Join(folder, ".glimpse-upload-*"))
-			must(c.t, err)
+			testkit.Must(c.t, err)
 			old := time.Now().Add(-48 * time.Hour)
 			for _, part := range parts {
-				must(c.t, os.Chtimes(part, old, old))
+				testkit.Must(c.t, os.Chtimes(part, old, old))
 			}
 		}
 		c.expireLeases()

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // glanceWithKeystone is the configuration of a Glance with a single store, as most tools write it. Its
@@ -46,7 +47,7 @@ func TestAdoptedConfigurationStartsNode(t *testing.T) {
 	conf, output := filepath.Join(dir, "glance-api.conf"), filepath.Join(dir, "glimpse.yaml")
 	api, ops := newAddress(t), newAddress(t)
 	convert := func(password string, more ...string) error {
-		must(t, os.WriteFile(conf, fmt.Appendf(nil, glanceWithKeystone, strings.TrimPrefix(dsn, "mysql"), k.URL, password, folder), 0o600))
+		testkit.Must(t, os.WriteFile(conf, fmt.Appendf(nil, glanceWithKeystone, strings.TrimPrefix(dsn, "mysql"), k.URL, password, folder), 0o600))
 		_, err := testenv.TryRun(t, nil, testenv.Binary(t), append([]string{
 			"adopt", conf, "-o", output, "--set", "data_dir=" + dir, "--set", "listen.api=" + api, "--set", "listen.ops=" + ops, "--set", "cache.memory.size=256MiB",
 			"--user", "no-such-user", // the user of an installed package can't read the folders of the test
@@ -67,17 +68,17 @@ func TestAdoptedConfigurationStartsNode(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	must(t, os.Rename(folder, folder+".away"))
-	must(t, os.Mkdir(folder, 0o755))
+	testkit.Must(t, os.Rename(folder, folder+".away"))
+	testkit.Must(t, os.Mkdir(folder, 0o755))
 	if err := convert("glancepw", "--force"); err == nil || !strings.Contains(err.Error(), "contains none of the images") {
 		t.Errorf("the folder is not mounted: %v", err)
 	}
-	must(t, os.Remove(folder))
-	must(t, os.Rename(folder+".away", folder))
+	testkit.Must(t, os.Remove(folder))
+	testkit.Must(t, os.Rename(folder+".away", folder))
 	if err := convert("glancepw"); err == nil || !strings.Contains(err.Error(), "--force") {
 		t.Errorf("an existing file is replaced: %v", err)
 	}
-	must(t, convert("glancepw", "--force"))
+	testkit.Must(t, convert("glancepw", "--force"))
 
 	n := testenv.NewGlimpseFromFile(t, output, dir, api, ops)
 	n.Start()
@@ -98,6 +99,6 @@ func TestAdoptedConfigurationStartsNode(t *testing.T) {
 func newAddress(t *testing.T) string {
 	t.Helper()
 	port, err := testenv.FreePort()
-	must(t, err)
+	testkit.Must(t, err)
 	return fmt.Sprint("127.0.0.1:", port)
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // attached is a running `glimpse attach`.
@@ -37,10 +38,10 @@ func (a *attached) start() {
 	a.cmd = a.p.command(context.WithoutCancel(a.t.Context()), a.args...) // it ends after the test
 	a.cmd.Stderr = os.Stderr
 	out, err := a.cmd.StdoutPipe()
-	must(a.t, err)
-	must(a.t, a.cmd.Start())
+	testkit.Must(a.t, err)
+	testkit.Must(a.t, a.cmd.Start())
 	a.command, err = bufio.NewReader(out).ReadString('\n')
-	must(a.t, err)
+	testkit.Must(a.t, err)
 }
 
 func (a *attached) stop() {
@@ -54,7 +55,7 @@ func (a *attached) stop() {
 
 func (a *attached) kill() {
 	a.t.Helper()
-	must(a.t, a.cmd.Process.Kill())
+	testkit.Must(a.t, a.cmd.Process.Kill())
 	_ = a.cmd.Wait()
 }
 
@@ -77,15 +78,15 @@ func TestAttachedDiskSurvivesKill(t *testing.T) {
 	testenv.Run(t, nil, "sh", "-c", "cd "+dir+" && "+a.command)
 	io := exec.CommandContext(t.Context(), "qemu-io", guest)
 	in, err := io.StdinPipe()
-	must(t, err)
+	testkit.Must(t, err)
 	out, err := io.StdoutPipe()
-	must(t, err)
-	must(t, io.Start())
+	testkit.Must(t, err)
+	testkit.Must(t, io.Start())
 	lines := bufio.NewScanner(out)
 	read := func(off int) {
 		t.Helper()
 		_, err := fmt.Fprintf(in, "read %d 64k\n", off)
-		must(t, err)
+		testkit.Must(t, err)
 		for lines.Scan() {
 			if strings.Contains(lines.Text(), "65536/65536") {
 				return
@@ -97,8 +98,8 @@ func TestAttachedDiskSurvivesKill(t *testing.T) {
 	a.kill()
 	a.start()
 	read(16 << 20)
-	must(t, in.Close())
-	must(t, io.Wait())
+	testkit.Must(t, in.Close())
+	testkit.Must(t, io.Wait())
 	testenv.Run(t, nil, "qemu-img", "compare", "-f", "raw", "-F", "qcow2", disk, guest)
 
 	other := api.create("other", "vmdk")

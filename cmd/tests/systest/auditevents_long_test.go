@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	"github.com/google/go-cmp/cmp"
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -46,9 +47,9 @@ func TestAuditEventsAreThoseOfKeystonemiddleware(t *testing.T) {
 	broker, k := testenv.RabbitMQ(t), testenv.Keystone(t)
 	url := "rabbit://guest:guest@" + broker.Addr + "/"
 	paste, err := os.ReadFile("/etc/glance/glance-api-paste.ini")
-	must(t, err)
+	testkit.Must(t, err)
 	file := filepath.Join(t.TempDir(), "paste.ini")
-	must(t, os.WriteFile(file, []byte(strings.ReplaceAll(string(paste), "authtoken context", "authtoken audit context")+auditFilter), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte(strings.ReplaceAll(string(paste), "authtoken context", "authtoken audit context")+auditFilter), 0o600))
 	dsn, folder := testenv.MariaDB(t), t.TempDir()
 	testenv.GlanceDB(t, dsn)
 	g := testenv.Glance(t, dsn, folder, fmt.Sprintf(glanceWithAudit, file, url, k.URL))
@@ -56,7 +57,7 @@ func TestAuditEventsAreThoseOfKeystonemiddleware(t *testing.T) {
 	n := testenv.Glimpse(t, "registry.url="+dsn, "stores.main.path="+folder, "notifications.transport_url="+url, "notifications.topics=[glimpse]", "notifications.audit.driver=messagingv2",
 		"auth.mode=keystone", "auth.keystone.auth_url="+k.URL, "auth.keystone.username=glance", "auth.keystone.password=glancepw")
 	conn, err := amqp.Dial("amqp://guest:guest@" + broker.Addr + "/")
-	must(t, err)
+	testkit.Must(t, err)
 	defer conn.Close()
 
 	token := k.Token(t, "demo", "demopw", "demo")
@@ -105,9 +106,9 @@ func readAuditEvents(t *testing.T, conn *amqp.Connection, queue string, response
 				continue
 			}
 			b, err := json.Marshal(e.Payload)
-			must(t, err)
+			testkit.Must(t, err)
 			var p map[string]any
-			must(t, json.Unmarshal([]byte(strings.ReplaceAll(string(b), image, "the image")), &p))
+			testkit.Must(t, json.Unmarshal([]byte(strings.ReplaceAll(string(b), image, "the image")), &p))
 			for _, name := range []string{"id", "eventTime"} {
 				if s, ok := p[name].(string); !ok || s == "" {
 					t.Errorf("%s is %v", name, p[name])

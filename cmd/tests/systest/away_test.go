@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // outageKinds are the two forms of an outage: connections break, or responses never arrive.
@@ -23,7 +24,7 @@ var outageKinds = map[string]func(*faultyProxy){
 func TestUploadDuringDatabaseOutage(t *testing.T) {
 	t.Parallel()
 	const size = 9 << 20
-	data := content(t, size)
+	data := testkit.Bytes(size)
 	var running sync.WaitGroup // the cases run together, because each waits for 30 seconds
 	defer running.Wait()
 	for way, leave := range outageKinds {
@@ -81,7 +82,7 @@ func TestUploadDuringDatabaseOutage(t *testing.T) {
 					if fired == 0 {
 						t.Error("no connection was closed")
 					}
-					waitUntil(t, "the database answers again", func() bool { return isFullyReady(t, n) })
+					testkit.WaitUntil(t, "the database answers again", func() bool { return isFullyReady(t, n) })
 					checkUpload(t, n, a, id, data, code)
 				})
 			})
@@ -95,7 +96,7 @@ func checkUpload(t *testing.T, n *testenv.Node, a api, id string, data []byte, c
 	switch status := a.show(id)["status"]; {
 	case status == "active":
 		got, err := http.Get(n.URL("/v2/images/" + id + "/file"))
-		must(t, err)
+		testkit.Must(t, err)
 		defer got.Body.Close()
 		if b, err := io.ReadAll(got.Body); err != nil || !bytes.Equal(b, data) {
 			t.Errorf("active with %d bytes, %v", len(b), err)
@@ -143,13 +144,13 @@ func (s *triggerReader) Read(p []byte) (int, error) {
 func put(t *testing.T, n *testenv.Node, id string, body io.Reader) (int, string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), "PUT", n.URL("/v2/images/"+id+"/file"), body)
-	must(t, err)
+	testkit.Must(t, err)
 	r.Header.Set("Content-Type", "application/octet-stream")
 	resp, err := http.DefaultClient.Do(r)
-	must(t, err)
+	testkit.Must(t, err)
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	must(t, err)
+	testkit.Must(t, err)
 	return resp.StatusCode, string(b)
 }
 
@@ -169,7 +170,7 @@ func TestKeystoneOutage(t *testing.T) {
 		resp := a.do("GET", "/v2/images", nil)
 		defer resp.Body.Close()
 		_, err := io.Copy(io.Discard, resp.Body)
-		must(t, err)
+		testkit.Must(t, err)
 		return resp.StatusCode, resp.Header.Get("WWW-Authenticate")
 	}
 	for _, n := range nodes {
@@ -186,7 +187,7 @@ func TestKeystoneOutage(t *testing.T) {
 	back := false
 	defer func() {
 		if !back {
-			must(t, k.Start())
+			testkit.Must(t, k.Start())
 		}
 	}()
 	time.Sleep(1100 * time.Millisecond) // the cached tokens have expired
@@ -198,11 +199,11 @@ func TestKeystoneOutage(t *testing.T) {
 			t.Errorf("grace %s: a known token: %d, want %d", n.grace, code, n.known)
 		}
 	}
-	must(t, k.Start())
+	testkit.Must(t, k.Start())
 	back = true
 	for _, n := range nodes {
-		waitUntil(t, "known tokens are accepted again", func() bool { code, _ := ask(n.a, known); return code == 200 })
-		waitUntil(t, "other tokens are accepted again", func() bool { code, _ := ask(n.a, other); return code == 200 })
+		testkit.WaitUntil(t, "known tokens are accepted again", func() bool { code, _ := ask(n.a, known); return code == 200 })
+		testkit.WaitUntil(t, "other tokens are accepted again", func() bool { code, _ := ask(n.a, other); return code == 200 })
 		if code, _ := ask(n.a, "bad"); code != 401 {
 			t.Errorf("grace %s: a bad token, later: %d", n.grace, code)
 		}

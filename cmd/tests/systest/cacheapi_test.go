@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // cachedBytes returns the size of a node's cache.
@@ -40,20 +41,20 @@ func TestCacheAPIAppliesToAllNodes(t *testing.T) {
 		return strings.Contains(body, fmt.Sprintf(`"image_id":%q`, id))
 	}
 
-	data := content(t, 24<<20+5)
+	data := testkit.Bytes(24<<20 + 5)
 	file := filepath.Join(t.TempDir(), "image")
-	must(t, os.WriteFile(file, data, 0o600))
+	testkit.Must(t, os.WriteFile(file, data, 0o600))
 	id := on(t, n1.API).create("x", "raw")
 	on(t, n1.API).upload(id, file)
 	run("remove", "--all")
 	isEmpty := func() bool { return cachedBytes(t, n1)+cachedBytes(t, n2) == 0 }
-	waitUntil(t, "empty caches", isEmpty)
+	testkit.WaitUntil(t, "empty caches", isEmpty)
 	if isListed(n2, id) {
 		t.Error("the image is listed, but the caches are empty")
 	}
 
 	run("queue", id)
-	waitUntil(t, "a cached image", func() bool { return isListed(n2, id) })
+	testkit.WaitUntil(t, "a cached image", func() bool { return isListed(n2, id) })
 	db := database(t, dsn)
 	for i, machine := range [][]string{n1.Args(), {"--set", "registry.url=" + dsn, "--set", "data_dir=" + t.TempDir(), "--set", "listen.ops=127.0.0.1:1"}} {
 		list := testenv.Run(t, nil, testenv.Binary(t), append([]string{"cache", "list"}, machine...)...)
@@ -69,7 +70,7 @@ func TestCacheAPIAppliesToAllNodes(t *testing.T) {
 			t.Error(out)
 		}
 		var rows int
-		must(t, db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM glimpse_cached_objects").Scan(&rows))
+		testkit.Must(t, db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM glimpse_cached_objects").Scan(&rows))
 		if (rows > 0) != (i > 0) {
 			t.Errorf("%d cached objects in the database after the commands of %d machines without a node", rows, i)
 		}
@@ -107,10 +108,10 @@ func TestCacheAPIAppliesToAllNodes(t *testing.T) {
 	if b := cachedBytes(t, n2); b != 0 {
 		t.Errorf("a node that was away during the removal still has %.0f bytes", b)
 	}
-	waitUntil(t, "empty caches", isEmpty)
+	testkit.WaitUntil(t, "empty caches", isEmpty)
 
 	if code, body := on(t, n1.API).text("PUT", "/v2/images/"+id+"/tags/golden", ""); code != 204 {
 		t.Fatal(code, body)
 	}
-	waitUntil(t, "a cached image after it has begun to match a rule", func() bool { return isListed(n1, id) })
+	testkit.WaitUntil(t, "a cached image after it has begun to match a rule", func() bool { return isListed(n1, id) })
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // A rule brings a new image into the cache of another zone. Then the cache of that zone's node
@@ -25,7 +26,7 @@ func TestCachesOfChosenZonesGetImageAndShrinkUnderLoad(t *testing.T) {
 
 	config := filepath.Join(dir, "glimpse.yaml")
 	setSizes := func(memory, disk string) {
-		must(t, os.WriteFile(config, fmt.Appendf(nil, "cache: {memory: {size: %s}, disk: {size: %s, high_mark: 90%%, low_mark: 80%%}}\n", memory, disk), 0o600))
+		testkit.Must(t, os.WriteFile(config, fmt.Appendf(nil, "cache: {memory: {size: %s}, disk: {size: %s, high_mark: 90%%, low_mark: 80%%}}\n", memory, disk), 0o600))
 	}
 	setSizes("128MiB", "1GiB")
 	west := testenv.GlimpseFromFile(t, config, append(testenv.MemberSettings(t, "west1", dsn, strings.TrimPrefix(first[1], "listen.gossip="), store), rule, "node.zone=west")...)
@@ -40,7 +41,7 @@ func TestCachesOfChosenZonesGetImageAndShrinkUnderLoad(t *testing.T) {
 		t.Fatal(code, body)
 	}
 	onDisk := func() float64 { return readMetric(t, west, `glimpse_cache_bytes{tier="disk"}`) }
-	waitUntil(t, "the whole image in the zone west", func() bool { return onDisk() >= size })
+	testkit.WaitUntil(t, "the whole image in the zone west", func() bool { return onDisk() >= size })
 
 	var stop atomic.Bool
 	var clients sync.WaitGroup
@@ -55,12 +56,12 @@ func TestCachesOfChosenZonesGetImageAndShrinkUnderLoad(t *testing.T) {
 	}
 	setSizes("32MiB", "20MiB")
 	west.Signal(syscall.SIGHUP)
-	waitUntil(t, "smaller caches", func() bool {
+	testkit.WaitUntil(t, "smaller caches", func() bool {
 		return readMetric(t, west, `glimpse_slabs{state="all"}`) == 8 && onDisk() <= 20<<20
 	})
 	setSizes("128MiB", "1GiB")
 	west.Signal(syscall.SIGHUP)
-	waitUntil(t, "the whole image again", func() bool {
+	testkit.WaitUntil(t, "the whole image again", func() bool {
 		return readMetric(t, west, `glimpse_slabs{state="all"}`) == 32 && onDisk() >= size
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/cluster/ca"
 )
 
@@ -37,25 +38,25 @@ func (s *slowReader) Read(b []byte) (int, error) {
 func writeShortLivedCertificate(t *testing.T, dir string, n *testenv.Node, life time.Duration) {
 	t.Helper()
 	cert, err := os.ReadFile(dir + "/ca.pem")
-	must(t, err)
+	testkit.Must(t, err)
 	key, err := os.ReadFile(dir + "/ca-key.pem")
-	must(t, err)
+	testkit.Must(t, err)
 	authority, err := ca.LoadAuthority(ca.KeyPair{Cert: cert, Key: key})
-	must(t, err)
+	testkit.Must(t, err)
 	pair, err := authority.Issue("test", readClusterView(t, n).Self, time.Now(), life)
-	must(t, err)
-	must(t, os.WriteFile(settingOf(n, "cluster.tls.key"), pair.Key, 0o600))
-	must(t, os.WriteFile(settingOf(n, "cluster.tls.cert"), pair.Cert, 0o600))
+	testkit.Must(t, err)
+	testkit.Must(t, os.WriteFile(settingOf(n, "cluster.tls.key"), pair.Key, 0o600))
+	testkit.Must(t, os.WriteFile(settingOf(n, "cluster.tls.cert"), pair.Cert, 0o600))
 }
 
 // readSerialNumber returns the serial number of the certificate in the node's file.
 func readSerialNumber(t *testing.T, n *testenv.Node) *big.Int {
 	t.Helper()
 	b, err := os.ReadFile(settingOf(n, "cluster.tls.cert"))
-	must(t, err)
+	testkit.Must(t, err)
 	block, _ := pem.Decode(b)
 	c, err := x509.ParseCertificate(block.Bytes)
-	must(t, err)
+	testkit.Must(t, err)
 	return c.SerialNumber
 }
 
@@ -66,7 +67,7 @@ func dialForSerialNumber(t *testing.T, from, to *testenv.Node) (*big.Int, error)
 	as, err := ca.OpenIdentity(ca.Config{
 		CA: settingOf(from, "cluster.tls.ca"), Cert: settingOf(from, "cluster.tls.cert"), Key: settingOf(from, "cluster.tls.key"), Label: "test", Node: readClusterView(t, from).Self,
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	c, err := tls.Dial("tcp", peerOf(to), as.ClientConfig(readClusterView(t, to).Self))
 	if err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // A file in the store is overwritten or replaced during a download. A complete download
@@ -21,12 +22,12 @@ import (
 func TestDownloadNeverMixesVersionsOfOverwrittenFile(t *testing.T) {
 	t.Parallel()
 	const size = 24 << 20
-	old, fresh := content(t, size), content(t, size)
+	old, fresh := testkit.Bytes(size), testkit.Bytes(size)
 	for name, manifest := range map[string]bool{"with a manifest": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
 			n := testenv.Glimpse(t, "stores.main.rate_limit=40MiB", "cache.memory.size=64MiB")
 			a := on(t, n.API)
-			seed := rand.Uint64()
+			seed := testkit.Seed(t)
 			r := rand.New(rand.NewPCG(seed, 0))
 			during := 0
 			results := map[string]int{}
@@ -34,12 +35,12 @@ func TestDownloadNeverMixesVersionsOfOverwrittenFile(t *testing.T) {
 				id := createImageVersion(t, n, a, old, manifest)
 				file := storedFile(t, filepath.Join(n.Dir, "images"), id)
 				resp, err := http.Get(n.URL("/v2/images/" + id + "/file"))
-				must(t, err)
+				testkit.Must(t, err)
 				after := r.Int64N(size)
 				got := make([]byte, 0, size)
 				got, err = readUpTo(resp.Body, got, after)
-				must(t, err)
-				must(t, overwrite(file, fresh, i%2 == 0))
+				testkit.Must(t, err)
+				testkit.Must(t, overwrite(file, fresh, i%2 == 0))
 				if int64(len(got)) < size {
 					during++
 				}
@@ -49,7 +50,7 @@ func TestDownloadNeverMixesVersionsOfOverwrittenFile(t *testing.T) {
 
 				// A later download returns one version, or is rejected.
 				resp, err = http.Get(n.URL("/v2/images/" + id + "/file"))
-				must(t, err)
+				testkit.Must(t, err)
 				if resp.StatusCode == http.StatusOK {
 					got, err = readUpTo(resp.Body, nil, size)
 					classifyDownload(t, seed, got, err, old, fresh)
@@ -89,15 +90,6 @@ func readUpTo(from io.Reader, got []byte, upTo int64) ([]byte, error) {
 	return append(got, b...), err
 }
 
-func content(t *testing.T, size int) []byte {
-	t.Helper()
-	b := make([]byte, size)
-	r := rand.NewChaCha8([32]byte{byte(rand.Uint64()), byte(rand.Uint64())})
-	_, err := r.Read(b)
-	must(t, err)
-	return b
-}
-
 // createImageVersion creates an active image. It is uploaded, or it has no hash, like an
 // image of an old Glance.
 func createImageVersion(t *testing.T, n *testenv.Node, a api, data []byte, manifest bool) (id string) {
@@ -105,14 +97,14 @@ func createImageVersion(t *testing.T, n *testenv.Node, a api, data []byte, manif
 	id = a.create("v", "raw")
 	if manifest {
 		file := filepath.Join(t.TempDir(), "in")
-		must(t, os.WriteFile(file, data, 0o600))
+		testkit.Must(t, os.WriteFile(file, data, 0o600))
 		a.upload(id, file)
 		n.Stop() // clears the memory cache
 		n.Start()
 		return id
 	}
 	file := filepath.Join(n.Dir, "images", id)
-	must(t, os.WriteFile(file, data, 0o600))
+	testkit.Must(t, os.WriteFile(file, data, 0o600))
 	activateAt(t, n, id, "main", "file://"+file, len(data))
 	return id
 }
@@ -129,11 +121,11 @@ func activateAt(t *testing.T, n *testenv.Node, id, store, url string, size int) 
 func activateIn(t *testing.T, db *sql.DB, id, store, url string, size int) {
 	t.Helper()
 	_, err := db.Exec("UPDATE images SET status = 'active', size = ? WHERE id = ?", size, id)
-	must(t, err)
+	testkit.Must(t, err)
 	now := time.Now().UTC().Format("2006-01-02 15:04:05")
 	_, err = db.Exec("INSERT INTO image_locations (image_id, value, meta_data, status, deleted, created_at, updated_at) VALUES (?, ?, ?, 'active', 0, ?, ?)",
 		id, url, `{"store": "`+store+`"}`, now, now)
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 // overwrite changes a file in place, or replaces it by another file.

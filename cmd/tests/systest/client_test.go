@@ -20,9 +20,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func TestMain(m *testing.M) {
@@ -47,13 +47,6 @@ func dialWithFixedBuffer(ctx context.Context, network, addr string) (net.Conn, e
 	return d.DialContext(ctx, network, addr)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // api sends requests to an Image API.
 type api struct {
 	t       *testing.T
@@ -74,10 +67,10 @@ func (a api) withToken(token string) api {
 func (a api) do(method, path string, body io.Reader, headers ...string) *http.Response {
 	a.t.Helper()
 	r, err := http.NewRequestWithContext(a.t.Context(), method, a.base+path, body)
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	a.sign(r, headers...)
 	resp, err := http.DefaultClient.Do(r)
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	return resp
 }
 
@@ -98,7 +91,7 @@ func (a api) text(method, path, body string, headers ...string) (int, string) {
 	resp := a.do(method, path, strings.NewReader(body), headers...)
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	return resp.StatusCode, string(b)
 }
 
@@ -110,7 +103,7 @@ func (a api) create(name, format string) string {
 		a.t.Fatalf("create: %d %s", code, body)
 	}
 	var m struct{ ID string }
-	must(a.t, json.Unmarshal([]byte(body), &m))
+	testkit.Must(a.t, json.Unmarshal([]byte(body), &m))
 	return m.ID
 }
 
@@ -122,7 +115,7 @@ func (a api) show(id string) map[string]any {
 		a.t.Fatalf("show: %d %s", code, body)
 	}
 	var m map[string]any
-	must(a.t, json.Unmarshal([]byte(body), &m))
+	testkit.Must(a.t, json.Unmarshal([]byte(body), &m))
 	return m
 }
 
@@ -130,16 +123,16 @@ func (a api) show(id string) map[string]any {
 func (a api) upload(id, file string) {
 	a.t.Helper()
 	f, err := os.Open(file)
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	defer f.Close()
 	st, err := f.Stat()
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	r, err := http.NewRequestWithContext(a.t.Context(), "PUT", a.base+"/v2/images/"+id+"/file", f)
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	r.ContentLength = st.Size()
 	a.sign(r, "Content-Type", "application/octet-stream")
 	resp, err := http.DefaultClient.Do(r)
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	defer resp.Body.Close()
 	if b, _ := io.ReadAll(resp.Body); resp.StatusCode != 204 {
 		a.t.Fatalf("upload: %s %s", resp.Status, b)
@@ -156,7 +149,7 @@ func (a api) checkDownload(id, file string) {
 		a.t.Fatalf("download: %s %s", resp.Status, b)
 	}
 	f, err := os.Open(file)
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	defer f.Close()
 	if err := compareStreams(resp.Body, f); err != nil {
 		a.t.Error(err)
@@ -197,22 +190,12 @@ func exitStatus(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err
 func sha(t *testing.T, file string) string {
 	t.Helper()
 	f, err := os.Open(file)
-	must(t, err)
+	testkit.Must(t, err)
 	defer f.Close()
 	h := sha512.New()
 	_, err = io.Copy(h, f)
-	must(t, err)
+	testkit.Must(t, err)
 	return hex.EncodeToString(h.Sum(nil))
-}
-
-// waitUntil waits for a condition, but not longer than testenv.Limit.
-func waitUntil(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(testenv.Limit); !ok(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%s: not within %s", what, testenv.Limit)
-		}
-	}
 }
 
 // readMetric returns the value of a metric of a node.
@@ -222,7 +205,7 @@ func readMetric(t *testing.T, n *testenv.Node, line string) (v float64) {
 	for l := range strings.Lines(text) {
 		if rest, ok := strings.CutPrefix(l, line+" "); ok {
 			_, err := fmt.Sscan(rest, &v)
-			must(t, err)
+			testkit.Must(t, err)
 			return v
 		}
 	}

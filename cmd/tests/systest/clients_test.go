@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // withKeystone starts a node and a real Keystone. The node is in the catalog of Keystone.
@@ -166,7 +167,7 @@ func TestGlanceClientWorks(t *testing.T) {
 	var list struct {
 		Images []struct{ ID, Name, Status string }
 	}
-	must(t, json.Unmarshal([]byte(text), &list))
+	testkit.Must(t, json.Unmarshal([]byte(text), &list))
 	if len(list.Images) != 2 {
 		t.Fatalf("%s", text)
 	}
@@ -265,7 +266,7 @@ func TestAccessWithKeystoneTokens(t *testing.T) {
 	}
 	fresh := as("alt", "altpw", "alt")
 	k.Stop()
-	defer func() { must(t, k.Start()) }()
+	defer func() { testkit.Must(t, k.Start()) }()
 	if code, _ := owner.text("GET", "/v2/images/"+id, ""); code != 200 {
 		t.Errorf("Keystone does not answer, a known token: %d", code)
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // Twenty nodes on one overloaded machine respond slowly, but no node is marked as dead. With
@@ -47,7 +48,7 @@ func TestOverloadedNodesAreNotMarkedDead(t *testing.T) {
 	for range loops {
 		busy := exec.CommandContext(t.Context(), "sh", "-c", "while :; do :; done")
 		busy.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		must(t, busy.Start())
+		testkit.Must(t, busy.Start())
 		t.Cleanup(func() { _ = busy.Process.Kill(); _ = busy.Wait() })
 	}
 	time.Sleep(length)
@@ -90,7 +91,7 @@ func TestZonesOverWAN(t *testing.T) {
 		t.Error("other nodes can connect to the edge zone")
 	}
 
-	w := s.image(content(t, repetitions(5, 25)*4<<20+777)) // each chunk has its own owner
+	w := s.image(testkit.Bytes(repetitions(5, 25)*4<<20 + 777)) // each chunk has its own owner
 	t.Run("storm", func(t *testing.T) { s.checkConcurrentDownloads(w) })
 	t.Run("packed", func(t *testing.T) { s.checkCompression() })
 	t.Run("writes", func(t *testing.T) { s.writes(w) })
@@ -107,18 +108,18 @@ func TestCertificateIsRenewedWithoutRestart(t *testing.T) {
 	renew := func() {
 		t.Helper()
 		testenv.Run(t, nil, testenv.Binary(t), append([]string{"cluster", "cert", "renew", "--ca", dir + "/ca.pem", "--ca-key", dir + "/ca-key.pem"}, node.Args()...)...)
-		waitUntil(t, "the renewed certificate is taken up", func() bool { return readMetric(t, node, certLeft) > year })
+		testkit.WaitUntil(t, "the renewed certificate is taken up", func() bool { return readMetric(t, node, certLeft) > year })
 	}
 	if left := readMetric(t, node, certLeft); left < year {
 		t.Fatalf("a new certificate is valid for %.0f s", left)
 	}
 	writeShortLivedCertificate(t, dir, node, time.Hour)
-	waitUntil(t, "a certificate for an hour is taken up", func() bool { return readMetric(t, node, certLeft) < hour })
+	testkit.WaitUntil(t, "a certificate for an hour is taken up", func() bool { return readMetric(t, node, certLeft) < hour })
 
 	// A download through the other nodes continues, and new ones start.
 	w := createWebImage(t, nodes[0], web, 140<<20+5)
 	body, err := w.open(nodes[0])
-	must(t, err)
+	testkit.Must(t, err)
 	defer body.Close()
 	free, done := make(chan struct{}), make(chan error, 1)
 	slow := &slowReader{r: body, free: free}
@@ -132,7 +133,7 @@ func TestCertificateIsRenewedWithoutRestart(t *testing.T) {
 		t.Errorf("a new connection is shown %v, %v; renewed was %v", got, err, old)
 	}
 	close(free)
-	must(t, <-done)
+	testkit.Must(t, <-done)
 	t.Logf("%d of %d bytes were read before the certificate was renewed", slow.read.Load(), len(w.data))
 	if slow.read.Load() == 0 || slow.read.Load() > 64<<20 {
 		t.Error("the download ended too early: the test proves nothing")
@@ -142,7 +143,7 @@ func TestCertificateIsRenewedWithoutRestart(t *testing.T) {
 		for was := w.read(node); w.read(node) == was; size++ { // until the node owns an extent
 			one := createWebImage(t, nodes[0], web, size)
 			for _, n := range nodes {
-				must(t, one.fetch(n))
+				testkit.Must(t, one.fetch(n))
 			}
 		}
 	}
@@ -161,15 +162,15 @@ func TestCertificateIsRenewedWithoutRestart(t *testing.T) {
 
 	// The certificate expires. A node that starts now has no open connections.
 	writeShortLivedCertificate(t, dir, node, 25*time.Second)
-	waitUntil(t, "the short-lived certificate is loaded", func() bool { return readMetric(t, node, certLeft) < 60 })
-	waitUntil(t, "the certificate has expired", func() bool { return readMetric(t, node, certLeft) < 0 })
+	testkit.WaitUntil(t, "the short-lived certificate is loaded", func() bool { return readMetric(t, node, certLeft) < 60 })
+	testkit.WaitUntil(t, "the certificate has expired", func() bool { return readMetric(t, node, certLeft) < 0 })
 	if _, err := dialForSerialNumber(t, nodes[0], node); err == nil || !strings.Contains(err.Error(), "expired at") {
 		t.Errorf("a connection to a node with an expired certificate: %v", err)
 	}
 	nodes[0].Stop()
 	nodes[0].Start()
-	waitUntil(t, "the node is refused as a client", func() bool { readClusterView(t, node); return refused(nodes[0]) > 0 })
-	waitUntil(t, "the node is refused as a server", func() bool {
+	testkit.WaitUntil(t, "the node is refused as a client", func() bool { readClusterView(t, node); return refused(nodes[0]) > 0 })
+	testkit.WaitUntil(t, "the node is refused as a server", func() bool {
 		readClusterView(t, nodes[0])
 		return readMetric(t, nodes[0], `glimpse_peer_request_failures_total{reason="refused"}`) > 0
 	})
@@ -181,11 +182,11 @@ func TestCertificateIsRenewedWithoutRestart(t *testing.T) {
 	}
 	one := createWebImage(t, nodes[0], web, 2<<20)
 	for _, n := range nodes { // with its own ways, or the others'
-		must(t, one.fetch(n))
+		testkit.Must(t, one.fetch(n))
 	}
 
 	renew()
-	waitUntil(t, "all speak with all again", func() bool { return allNodesAnswer(t, nodes[0]) && allNodesAnswer(t, node) })
+	testkit.WaitUntil(t, "all speak with all again", func() bool { return allNodesAnswer(t, nodes[0]) && allNodesAnswer(t, node) })
 	before := refused(nodes[0])
 	gives(4 << 20)
 	if now := refused(nodes[0]); now != before {

@@ -22,6 +22,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // webImage is an image on a real nginx server. The access log counts the bytes that nginx
@@ -36,14 +37,14 @@ type webImage struct {
 
 // createWebImage creates such an image through a node.
 func createWebImage(t *testing.T, n *testenv.Node, web *testenv.Web, size int) *webImage {
-	return createWebImageWithToken(t, n, web, content(t, size), "")
+	return createWebImageWithToken(t, n, web, testkit.Bytes(size), "")
 }
 
 // createWebImageWithToken creates an image with this data. Each image must have a different
 // size.
 func createWebImageWithToken(t *testing.T, n *testenv.Node, web *testenv.Web, data []byte, token string) *webImage {
 	name := fmt.Sprint("image-", len(data))
-	must(t, os.WriteFile(filepath.Join(web.Root, name), data, 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(web.Root, name), data, 0o600))
 	a := on(t, n.API).withToken(token)
 	id := a.create(name, "raw")
 	patch := fmt.Sprintf(`[{"op": "replace", "path": "/locations", "value": [{"url": "%s/%s", "metadata": {}}]}]`, web.URL, name)
@@ -57,11 +58,11 @@ func createWebImageWithToken(t *testing.T, n *testenv.Node, web *testenv.Web, da
 func (w *webImage) bytesServed() float64 {
 	w.t.Helper()
 	log, err := os.ReadFile(filepath.Join(w.web.Logs, "access.log"))
-	must(w.t, err)
+	testkit.Must(w.t, err)
 	sent := 0
 	for _, m := range regexp.MustCompile(fmt.Sprintf(`"GET /image-%d[^"]*" 20\d (\d+)`, len(w.data))).FindAllStringSubmatch(string(log), -1) {
 		k, err := strconv.Atoi(m[1])
-		must(w.t, err)
+		testkit.Must(w.t, err)
 		sent += k
 	}
 	return float64(sent) / float64(len(w.data))
@@ -135,7 +136,7 @@ func (w *webImage) compare(r io.Reader) error {
 // waitForCluster waits until each node sees all nodes as ready.
 func waitForCluster(t *testing.T, nodes ...*testenv.Node) {
 	t.Helper()
-	waitUntil(t, "one cluster", func() bool { return isComplete(nodes...) })
+	testkit.WaitUntil(t, "one cluster", func() bool { return isComplete(nodes...) })
 }
 
 // isComplete reports whether each node sees all nodes as ready.
@@ -168,7 +169,7 @@ var webStore = []string{"stores.web.type=http", "stores.web.allowed_hosts=[127.0
 func (w *webImage) countSizeRequests() int {
 	w.t.Helper()
 	log, err := os.ReadFile(filepath.Join(w.web.Logs, "access.log"))
-	must(w.t, err)
+	testkit.Must(w.t, err)
 	before, _, _ := strings.Cut(string(log), fmt.Sprintf(`"GET /image-%d`, len(w.data)))
 	return strings.Count(before, fmt.Sprintf(`"HEAD /image-%d`, len(w.data)))
 }
@@ -186,7 +187,7 @@ func TestOnlyCoordinatorSendsFirstRequestToStore(t *testing.T) {
 		t.Fatal("no contact is seen")
 	}
 	_, err := tables(t, nodes[0]).Exec("DELETE FROM glimpse_location")
-	must(t, err)
+	testkit.Must(t, err)
 	for _, err := range w.downloadConcurrently(20, nodes[1:]...) {
 		t.Error(err)
 	}
@@ -202,10 +203,10 @@ func TestOnlyCoordinatorSendsFirstRequestToStore(t *testing.T) {
 func database(t *testing.T, raw string) *sql.DB {
 	t.Helper()
 	u, err := url.Parse(raw)
-	must(t, err)
+	testkit.Must(t, err)
 	password, _ := u.User.Password()
 	db, err := sql.Open("mysql", fmt.Sprintf("%s:%s@tcp(%s)%s", u.User.Username(), password, u.Host, u.Path))
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { db.Close() })
 	return db
 }
@@ -273,7 +274,7 @@ func TestDownloadsContinueAfterOwnerIsKilled(t *testing.T) {
 		})
 	}
 	victim := -1
-	waitUntil(t, "a node reads as an owner", func() bool {
+	testkit.WaitUntil(t, "a node reads as an owner", func() bool {
 		victim = slices.IndexFunc(nodes, func(n *testenv.Node) bool { return w.read(n) >= 8<<20 })
 		return victim >= 0
 	})
@@ -314,7 +315,7 @@ func (w *webImage) read(n *testenv.Node) (bytes float64) {
 		return 0 // no reads yet
 	}
 	bytes, err := strconv.ParseFloat(m[1], 64)
-	must(w.t, err)
+	testkit.Must(w.t, err)
 	return bytes
 }
 
@@ -368,10 +369,10 @@ func startSecuredCluster(t *testing.T, count int) (dir string, nodes []*testenv.
 	dir = t.TempDir()
 	testenv.Run(t, nil, bin, "cluster", "init", "--label", "test", "--dir", dir)
 	keyring, err := os.ReadFile(filepath.Join(dir, "gossip.keys"))
-	must(t, err)
+	testkit.Must(t, err)
 	for i := range count {
 		own := t.TempDir()
-		must(t, os.WriteFile(filepath.Join(own, "keys"), keyring, 0o600))
+		testkit.Must(t, os.WriteFile(filepath.Join(own, "keys"), keyring, 0o600))
 		sets := append(testenv.MemberSettings(t, fmt.Sprint("n", i+1), dsn, join, images), webStore...)
 		sets = append(sets, "cluster.keyring_file="+own+"/keys", "cluster.tls.ca="+own+"/ca.pem", "cluster.tls.cert="+own+"/cert.pem", "cluster.tls.key="+own+"/key.pem")
 		if join == "" {
@@ -410,7 +411,7 @@ func TestClusterRequiresCertificatesAndGossipKeys(t *testing.T) {
 		t.Errorf("a second init replaced the first one: %s", out)
 	}
 	keyring, err := os.ReadFile(filepath.Join(dir, "gossip.keys"))
-	must(t, err)
+	testkit.Must(t, err)
 	web := testenv.Nginx(t, "")
 	w := createWebImage(t, nodes[0], web, 70<<20+111)
 	for _, err := range w.downloadConcurrently(3, nodes...) {
@@ -428,11 +429,11 @@ func TestClusterRequiresCertificatesAndGossipKeys(t *testing.T) {
 		resp.Body.Close()
 		t.Errorf("a peer without a certificate was answered: %s", resp.Status)
 	}
-	waitUntil(t, "the refusal is counted", func() bool { return readMetric(t, nodes[0], `glimpse_peer_rejected_total{reason="certificate"}`) > 0 })
+	testkit.WaitUntil(t, "the refusal is counted", func() bool { return readMetric(t, nodes[0], `glimpse_peer_rejected_total{reason="certificate"}`) > 0 })
 
 	// A node with the same label but without the gossip key can't join.
 	stranger := testenv.Glimpse(t, append(testenv.MemberSettings(t, "stranger", testenv.MariaDB(t), join, t.TempDir()), webStore...)...)
-	waitUntil(t, "the stranger is refused", func() bool {
+	testkit.WaitUntil(t, "the stranger is refused", func() bool {
 		return readMetric(t, nodes[0], `glimpse_peer_rejected_total{reason="wrong_gossip_key"}`) > 0
 	})
 	if _, s := on(t, stranger.Ops).text("GET", "/cluster", ""); strings.Contains(s, `"n1"`) {
@@ -461,11 +462,11 @@ func TestClusterRequiresCertificatesAndGossipKeys(t *testing.T) {
 	// SIGHUP reloads the keys. An invalid file changes nothing.
 	file := settingOf(nodes[2], "cluster.keyring_file")
 	good, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, c := range []struct{ text, want string }{{"not a key", "was not reloaded, and nothing has changed"}, {string(good), "the configuration was reloaded"}} {
-		must(t, os.WriteFile(file, []byte(c.text), 0o600))
+		testkit.Must(t, os.WriteFile(file, []byte(c.text), 0o600))
 		nodes[2].Signal(syscall.SIGHUP)
-		waitUntil(t, c.want, func() bool { return strings.Contains(nodes[2].Log(), c.want) })
+		testkit.WaitUntil(t, c.want, func() bool { return strings.Contains(nodes[2].Log(), c.want) })
 	}
 	waitForCluster(t, nodes...)
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // startTwoZones starts three nodes, two of them in the same zone.
@@ -29,7 +30,7 @@ var chunkFile = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{8}-[0-9a-f]{8}$`)
 // listChunkFiles returns the chunk files in the disk cache of a stopped node.
 func listChunkFiles(t *testing.T, n *testenv.Node) (files []string) {
 	t.Helper()
-	must(t, filepath.WalkDir(filepath.Join(n.Dir, "cache"), func(path string, d os.DirEntry, err error) error {
+	testkit.Must(t, filepath.WalkDir(filepath.Join(n.Dir, "cache"), func(path string, d os.DirEntry, err error) error {
 		if err == nil && chunkFile.MatchString(d.Name()) {
 			files = append(files, path)
 		}

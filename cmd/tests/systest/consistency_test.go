@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	"github.com/anishathalye/porcupine"
 )
@@ -76,8 +77,7 @@ type chaosCluster struct {
 }
 
 func newChaosCluster(t *testing.T, dsns []string) *chaosCluster {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testkit.Seed(t)
 	c := &chaosCluster{
 		t: t, r: rand.New(rand.NewPCG(seed, 0)), heard: map[string]int{},
 		rest: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 16}, Timeout: 4 * time.Second},

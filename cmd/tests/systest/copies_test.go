@@ -18,6 +18,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/open"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // pausingServer is a web server that pauses in the middle of each response.
@@ -80,7 +81,7 @@ func TestUnfinishedCopyIsDeletedAfterKill(t *testing.T) {
 }
 
 func killCopy(t *testing.T, keys map[string]any) {
-	data := content(t, 24<<20)
+	data := testkit.Bytes(24 << 20)
 	sets := []string{"stores.web.type=http", "stores.web.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]"}
 	for k, v := range keys {
 		if b, ok := v.(bool); ok {
@@ -107,21 +108,21 @@ func killCopy(t *testing.T, keys map[string]any) {
 		cmd.Env, cmd.Stdout, cmd.Stderr = testenv.Environ(), &out, &out
 		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 		older := unfinished()
-		must(t, cmd.Start())
+		testkit.Must(t, cmd.Start())
 		select {
 		case <-g.reached:
 		case <-time.After(testenv.Limit):
 			t.Fatalf("the copy does not read: %s", &out)
 		}
 		// The reaper of the node may delete an older copy at any time, so the number of copies says nothing.
-		waitUntil(t, "the copy transfers data", func() bool {
+		testkit.WaitUntil(t, "the copy transfers data", func() bool {
 			return slices.ContainsFunc(unfinished(), func(at backends.Locator) bool { return !slices.Contains(older, at) })
 		})
 		return cmd, g, &out
 	}
 
 	killed, _, _ := begin()
-	must(t, killed.Process.Kill())
+	testkit.Must(t, killed.Process.Kill())
 	_ = killed.Wait()
 	clean("deleted 0 unfinished uploads and copies, kept 1")
 	expireLeases(t, n)
@@ -147,13 +148,13 @@ func killCopy(t *testing.T, keys map[string]any) {
 func listUnfinished(t *testing.T, keys map[string]any) func() []backends.Locator {
 	t.Helper()
 	c, err := open.Decode("second", keys, open.Dirs{Data: t.TempDir(), Config: t.TempDir()})
-	must(t, err)
+	testkit.Must(t, err)
 	s, err := open.Open(t.Context(), "second", c)
-	must(t, err)
-	t.Cleanup(func() { must(t, s.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, s.Close()) })
 	return func() (all []backends.Locator) {
 		t.Helper()
-		must(t, s.Pending(t.Context(), func(at backends.Locator, _ time.Time) error { all = append(all, at); return nil }))
+		testkit.Must(t, s.Pending(t.Context(), func(at backends.Locator, _ time.Time) error { all = append(all, at); return nil }))
 		return all
 	}
 }
@@ -162,8 +163,8 @@ func listUnfinished(t *testing.T, keys map[string]any) func() []backends.Locator
 func expireLeases(t *testing.T, n *testenv.Node) {
 	t.Helper()
 	d, err := sql.Open("sqlite", filepath.Join(n.Dir, "registry.db")+"?_pragma=busy_timeout(5000)")
-	must(t, err)
+	testkit.Must(t, err)
 	defer d.Close()
 	_, err = d.ExecContext(t.Context(), "UPDATE glimpse_uploads SET lease_until = 0 WHERE state = 'live'")
-	must(t, err)
+	testkit.Must(t, err)
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 )
@@ -22,7 +23,7 @@ func TestEventsWaitForTheBroker(t *testing.T) {
 	}
 	a := on(t, n.API)
 	a.create("before", "raw")
-	waitUntil(t, "the first event is delivered", func() bool { return delivered("1") })
+	testkit.WaitUntil(t, "the first event is delivered", func() bool { return delivered("1") })
 	broker.Stop()
 	var ids []string
 	for range 30 {
@@ -30,10 +31,10 @@ func TestEventsWaitForTheBroker(t *testing.T) {
 	}
 	n.Stop()
 	n.Start()
-	must(t, broker.Start())
-	waitUntil(t, "all events are delivered", func() bool { return delivered("30") })
+	testkit.Must(t, broker.Start())
+	testkit.WaitUntil(t, "all events are delivered", func() bool { return delivered("30") })
 	conn, err := amqp.Dial("amqp://guest:guest@" + broker.Addr + "/")
-	must(t, err)
+	testkit.Must(t, err)
 	defer conn.Close()
 	var got []any
 	for range 31 {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	"github.com/google/go-cmp/cmp"
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -24,9 +25,9 @@ type notice struct {
 // readNotices reads a queue until it has got an event of the last type.
 func readNotices(t *testing.T, conn *amqp.Connection, queue, last string) (all []notice) {
 	t.Helper()
-	waitUntil(t, last+" is in "+queue, func() bool {
+	testkit.WaitUntil(t, last+" is in "+queue, func() bool {
 		ch, err := conn.Channel()
-		must(t, err)
+		testkit.Must(t, err)
 		defer ch.Close()
 		m, ok, err := ch.Get(queue, true)
 		if err != nil || !ok { // the first event creates the queue
@@ -36,9 +37,9 @@ func readNotices(t *testing.T, conn *amqp.Connection, queue, last string) (all [
 			Version string `json:"oslo.version"`
 			Message string `json:"oslo.message"`
 		}
-		must(t, json.Unmarshal(m.Body, &envelope))
+		testkit.Must(t, json.Unmarshal(m.Body, &envelope))
 		var n notice
-		must(t, json.Unmarshal([]byte(envelope.Message), &n))
+		testkit.Must(t, json.Unmarshal([]byte(envelope.Message), &n))
 		all = append(all, n)
 		return n.Type == last
 	})
@@ -55,10 +56,10 @@ func TestEventsAreThoseOfGlance(t *testing.T) {
 	dsn, folder := testenv.MariaDB(t), t.TempDir()
 	n := testenv.Glimpse(t, "registry.url="+dsn, "stores.main.path="+folder, "notifications.transport_url=rabbit://guest:guest@127.0.0.1:1,guest:guest@"+broker.Addr+"/", "notifications.topics=[glimpse]")
 	policy := filepath.Join(t.TempDir(), "policy.yaml")
-	must(t, os.WriteFile(policy, []byte(`"metadef_admin": ""`), 0o600)) // callers have no roles
+	testkit.Must(t, os.WriteFile(policy, []byte(`"metadef_admin": ""`), 0o600)) // callers have no roles
 	g := testenv.Glance(t, dsn, folder, "[oslo_policy]", "policy_file = "+policy, "[oslo_messaging_notifications]", "driver = messagingv2", "topics = glance", "transport_url = "+url)
 	conn, err := amqp.Dial("amqp://guest:guest@" + broker.Addr + "/")
-	must(t, err)
+	testkit.Must(t, err)
 	defer conn.Close()
 
 	file := filepath.Join(t.TempDir(), "in")
@@ -70,7 +71,7 @@ func TestEventsAreThoseOfGlance(t *testing.T) {
 			t.Fatal(code, body)
 		}
 		var m struct{ ID string }
-		must(t, json.Unmarshal([]byte(body), &m))
+		testkit.Must(t, json.Unmarshal([]byte(body), &m))
 		a.upload(m.ID, file)
 		for _, r := range [][3]string{
 			{"PATCH", "", `[{"op": "replace", "path": "/name", "value": "new"}, {"op": "add", "path": "/kernel_id", "value": null}]`},
@@ -165,15 +166,15 @@ func TestEventsAreSentAfterTheirQueueHasDisappeared(t *testing.T) {
 	broker := testenv.RabbitMQ(t)
 	n := testenv.Glimpse(t, "notifications.transport_url=rabbit://guest:guest@"+broker.Addr+"/", "notifications.topics=[gone]")
 	conn, err := amqp.Dial("amqp://guest:guest@" + broker.Addr + "/")
-	must(t, err)
+	testkit.Must(t, err)
 	defer conn.Close()
 	a := on(t, n.API)
 	a.create("first", "raw")
 	readNotices(t, conn, "gone.info", "image.create")
 	ch, err := conn.Channel()
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = ch.QueueDelete("gone.info", false, false, false)
-	must(t, err)
+	testkit.Must(t, err)
 	a.create("second", "raw")
 	readNotices(t, conn, "gone.info", "image.create")
 }

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // restingClient pauses after every few MiB, so that data waits in the connection.
@@ -40,7 +41,7 @@ func TestPausingClientsGetEvictedChunks(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "in")
 		random(t, file, 40<<20)
 		b, err := os.ReadFile(file)
-		must(t, err)
+		testkit.Must(t, err)
 		ids, data = append(ids, a.create(fmt.Sprint("image ", i), "raw")), append(data, b)
 		a.upload(ids[i], file)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 const failoverSize = 200 << 20
@@ -27,8 +28,8 @@ func startWithTwoCopies(t *testing.T, url, root, file string, manifest bool) (n 
 	n = testenv.Glimpse(t, "stores.web.type=http", "stores.web.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]", "stores.web.weight=10", "stores.web.rate_limit=100MiB", "stores.web.timeout=2s", "stores.web.retries=0")
 	a := on(t, n.API)
 	data, err := os.ReadFile(file)
-	must(t, err)
-	must(t, os.WriteFile(filepath.Join(root, "image"), data, 0o600))
+	testkit.Must(t, err)
+	testkit.Must(t, os.WriteFile(filepath.Join(root, "image"), data, 0o600))
 	if manifest {
 		id = a.create("mirrored", "raw")
 		a.upload(id, file)
@@ -52,7 +53,7 @@ func fetch(t *testing.T, n *testenv.Node, id string) (out string, ended <-chan i
 	testenv.Need(t, "curl")
 	out = filepath.Join(t.TempDir(), "out")
 	cmd := exec.Command("curl", "-s", "-S", "-f", "-o", out, n.URL("/v2/images/"+id+"/file"))
-	must(t, cmd.Start())
+	testkit.Must(t, cmd.Start())
 	done := make(chan int, 1)
 	go func() {
 		err := cmd.Wait()
@@ -89,7 +90,7 @@ func TestDownloadContinuesFromSecondStore(t *testing.T) {
 			w := newFaultyProxy(t, strings.TrimPrefix(web.URL, "http://"))
 			n, id := startWithTwoCopies(t, "http://"+w.ln.Addr().String(), web.Root, file, c.manifest)
 			out, ended := fetch(t, n, id)
-			waitUntil(t, "the download runs", func() bool { return read(t, n, "web") > 20<<20 })
+			testkit.WaitUntil(t, "the download runs", func() bool { return read(t, n, "web") > 20<<20 })
 			c.fault(web, w)
 			code := <-ended
 			w.setCut(true) // release a hanging connection
@@ -133,19 +134,19 @@ func TestDamagedChunkIsReadFromSecondStore(t *testing.T) {
 	id := a.create("two", "raw")
 	a.upload(id, file)
 	data, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	spare := filepath.Join(n.Dir, "spare", id)
-	must(t, os.WriteFile(spare, data, 0o600))
+	testkit.Must(t, os.WriteFile(spare, data, 0o600))
 	activateAt(t, n, id, "spare", "file://"+spare, size)
 	n.Stop()
 	f, err := os.OpenFile(storedFile(t, filepath.Join(n.Dir, "images"), id), os.O_RDWR, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	st, err := f.Stat()
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = f.WriteAt([]byte("rotten"), 16<<20-10) // in the part that the node sends only after verification
-	must(t, err)
-	must(t, f.Close())
-	must(t, os.Chtimes(f.Name(), st.ModTime(), st.ModTime())) // the modification time does not change, as after a disk error
+	testkit.Must(t, err)
+	testkit.Must(t, f.Close())
+	testkit.Must(t, os.Chtimes(f.Name(), st.ModTime(), st.ModTime())) // the modification time does not change, as after a disk error
 	n.Start()
 	a.checkDownload(id, file)
 	found := 0.0
@@ -154,7 +155,7 @@ func TestDamagedChunkIsReadFromSecondStore(t *testing.T) {
 		if strings.HasPrefix(l, "glimpse_chunk_verify_failures_total") {
 			var v float64
 			_, err := fmt.Sscan(l[strings.LastIndex(l, " ")+1:], &v)
-			must(t, err)
+			testkit.Must(t, err)
 			found += v
 		}
 	}
@@ -168,7 +169,7 @@ func TestDamagedChunkIsReadFromSecondStore(t *testing.T) {
 func TestHangingStoreIsTriedOnce(t *testing.T) {
 	t.Parallel()
 	const size = 3 << 20 // one chunk needs one read
-	data := content(t, size)
+	data := testkit.Bytes(size)
 	var silent atomic.Bool
 	var asked atomic.Int32
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -183,7 +184,7 @@ func TestHangingStoreIsTriedOnce(t *testing.T) {
 	t.Cleanup(web.Close)
 	n := testenv.Glimpse(t, "stores.web.type=http", "stores.web.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]", "stores.web.weight=10", "stores.web.retries=3", "cache.disk.size=0")
 	a, file := on(t, n.API), filepath.Join(t.TempDir(), "in")
-	must(t, os.WriteFile(file, data, 0o600))
+	testkit.Must(t, os.WriteFile(file, data, 0o600))
 	image := func() string {
 		id := a.create("twice", "raw")
 		a.upload(id, file)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // Bits flip in the caches of all nodes, and then in the image store. A host gets the correct disk or an error, and
@@ -34,7 +35,7 @@ func TestFlippedBitsDoNotReachPulledDisks(t *testing.T) {
 	// pull reports whether the disk arrived.
 	pull := func(n *testenv.Node) bool {
 		t.Helper()
-		must(t, os.RemoveAll(out+".part"))
+		testkit.Must(t, os.RemoveAll(out+".part"))
 		code, _, said := commandRunner{t: t, endpoint: n.URL("")}.run("pull", "-q", "--raw", "--give-up", "5s", id, out)
 		if code == 0 {
 			testenv.Run(t, nil, "cmp", disk, out)
@@ -57,7 +58,7 @@ func TestFlippedBitsDoNotReachPulledDisks(t *testing.T) {
 	for round := range 4 {
 		restart(func(n *testenv.Node) {
 			for _, chunk := range listChunkFiles(t, n) {
-				must(t, flip(chunk, int64(1000+round*100_000), 4))
+				testkit.Must(t, flip(chunk, int64(1000+round*100_000), 4))
 				flips++
 			}
 		})
@@ -70,8 +71,8 @@ func TestFlippedBitsDoNotReachPulledDisks(t *testing.T) {
 	if flips < 20 {
 		t.Errorf("only %d flips in the caches", flips)
 	}
-	damageStore := func() { must(t, flip(storedFile(t, images, id), 9<<20, 1)) }
-	restart(func(n *testenv.Node) { must(t, os.RemoveAll(filepath.Join(n.Dir, "cache"))) })
+	damageStore := func() { testkit.Must(t, flip(storedFile(t, images, id), 9<<20, 1)) }
+	restart(func(n *testenv.Node) { testkit.Must(t, os.RemoveAll(filepath.Join(n.Dir, "cache"))) })
 	damageStore()
 	if pull(nodes[0]) {
 		t.Error("the store has a wrong bit, and the disk arrived")

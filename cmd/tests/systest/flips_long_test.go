@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // Single bits flip in the data and the trailers of cache files, while the node runs, while
 // it is stopped and after it was killed. Reads detect all damaged chunks. No damaged data
 // reaches a client, and data from the store replaces it.
 func TestFlippedBitsInCacheAreRepaired(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testkit.Seed(t)
 	f := &flippedCache{T: t, files: map[string]string{}, r: rand.New(rand.NewPCG(seed, 0))}
 	f.n = testenv.Glimpse(t, "stores.main.cache=on", "cache.memory.size=32MiB")
 	f.a = on(t, f.n.API)
@@ -24,7 +25,7 @@ func TestFlippedBitsInCacheAreRepaired(t *testing.T) {
 		file := filepath.Join(t.TempDir(), name)
 		random(t, file, size)
 		if name == "one" { // some chunks contain only zeros
-			must(t, zero(file, 8<<20, 16<<20))
+			testkit.Must(t, zero(file, 8<<20, 16<<20))
 		}
 		id := f.a.create(name, "raw")
 		f.a.upload(id, file)
@@ -76,7 +77,7 @@ func TestFlippedBitsInCacheAreRepaired(t *testing.T) {
 // chunks and repair them from the other zone, without a read from the store. The store is
 // read only if a chunk is damaged in both zones.
 func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testkit.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	web := testenv.Nginx(t, "")
 	dsn := testenv.MariaDB(t)
@@ -95,7 +96,7 @@ func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 	// copies are checked.
 	read := func(zone int) {
 		t.Helper()
-		waitUntil(t, "all chunks are on the disks of the zone", func() bool { // a chunk without space in the cache may be stored by the next read
+		testkit.WaitUntil(t, "all chunks are on the disks of the zone", func() bool { // a chunk without space in the cache may be stored by the next read
 			for _, n := range zones[zone] {
 				if err := w.fetch(n); err != nil {
 					t.Errorf("seed %d: zone %d: %v", seed, zone, err)
@@ -129,12 +130,12 @@ func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 			for _, n := range zones[zone] {
 				for _, file := range listChunkFiles(t, n) {
 					info, err := os.Stat(file)
-					must(t, err)
+					testkit.Must(t, err)
 					at := r.Int64N(info.Size())
 					if r.IntN(2) == 0 { // the trailer
 						at = info.Size() - 1 - r.Int64N(200)
 					}
-					must(t, flip(file, at, 1<<r.IntN(8)))
+					testkit.Must(t, flip(file, at, 1<<r.IntN(8)))
 					flips++
 				}
 				n.Start()
@@ -147,13 +148,13 @@ func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 	// empty.
 	read(0)
 	read(1)
-	waitUntil(t, "the image is hashed", func() (is bool) {
-		must(t, db.QueryRow("SELECT COUNT(*) > 0 FROM glimpse_content").Scan(&is))
+	testkit.WaitUntil(t, "the image is hashed", func() (is bool) {
+		testkit.Must(t, db.QueryRow("SELECT COUNT(*) > 0 FROM glimpse_content").Scan(&is))
 		return is
 	})
 	for _, n := range nodes {
 		n.Stop()
-		must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
+		testkit.Must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
 		n.Start()
 	}
 	waitForCluster(t, nodes...)

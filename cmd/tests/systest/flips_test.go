@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 const diskFailures = `glimpse_chunk_verify_failures_total{source="disk"}`
@@ -41,7 +42,7 @@ func (f *flippedCache) readAll() {
 	for id, file := range f.files {
 		f.a.checkDownload(id, file)
 	}
-	waitUntil(f.T, "the disk has all", func() bool {
+	testkit.WaitUntil(f.T, "the disk has all", func() bool {
 		return readMetric(f.T, f.n, `glimpse_cache_bytes{tier="disk"}`) >= 88<<20
 	})
 }
@@ -50,7 +51,7 @@ func (f *flippedCache) readAll() {
 // the number of damaged chunks.
 func (f *flippedCache) flipBits() (chunks int) {
 	f.Helper()
-	must(f.T, filepath.WalkDir(filepath.Join(f.n.Dir, "cache"), func(path string, d os.DirEntry, err error) error {
+	testkit.Must(f.T, filepath.WalkDir(filepath.Join(f.n.Dir, "cache"), func(path string, d os.DirEntry, err error) error {
 		if err != nil || d.IsDir() || strings.Contains(d.Name(), "lock") || d.Name() == "clean" {
 			return err
 		}
@@ -109,7 +110,7 @@ func TestFlippedBitInStoreIsReportedAndNotServed(t *testing.T) {
 	fired := 0
 	for _, at := range []int64{0, 5<<20 + 1, size - 1} {
 		n.Stop()
-		must(t, flip(stored, at, 16))
+		testkit.Must(t, flip(stored, at, 16))
 		fired++
 		n.Start()
 		resp := a.do("GET", "/v2/images/"+id+"/file", nil)
@@ -121,7 +122,7 @@ func TestFlippedBitInStoreIsReportedAndNotServed(t *testing.T) {
 		if readMetric(t, n, `glimpse_chunk_verify_failures_total{source="origin"}`) == 0 {
 			t.Errorf("the flipped bit at %d was not counted", at)
 		}
-		must(t, flip(stored, at, 16))
+		testkit.Must(t, flip(stored, at, 16))
 		a.checkDownload(id, file)
 	}
 	if !strings.Contains(n.Log(), "wrong digest") {
@@ -133,9 +134,10 @@ func TestFlippedBitInStoreIsReportedAndNotServed(t *testing.T) {
 // Bits flip in the manifests in the database. The node still serves correct data and creates
 // new manifests.
 func TestFlippedBitInManifestIsRepaired(t *testing.T) {
+	draw := testkit.Rand(t)
 	file := filepath.Join(t.TempDir(), "in")
 	random(t, file, 30<<20)
-	must(t, zero(file, 8<<20, 16<<20))
+	testkit.Must(t, zero(file, 8<<20, 16<<20))
 	n := testenv.Glimpse(t)
 	a := on(t, n.API)
 	id := a.create("manifest", "raw")
@@ -143,7 +145,7 @@ func TestFlippedBitInManifestIsRepaired(t *testing.T) {
 	manifest := func() (b []byte) {
 		db := registryOf(t, n)
 		defer db.Close()
-		must(t, db.QueryRow("SELECT data FROM glimpse_manifest").Scan(&b))
+		testkit.Must(t, db.QueryRow("SELECT data FROM glimpse_manifest").Scan(&b))
 		return b
 	}
 	good := manifest()
@@ -151,15 +153,15 @@ func TestFlippedBitInManifestIsRepaired(t *testing.T) {
 	for range repetitions(3, 20) {
 		n.Stop()
 		bad := bytes.Clone(good)
-		bad[rand.IntN(len(bad))] ^= 1 << rand.IntN(8)
+		bad[draw.IntN(len(bad))] ^= 1 << draw.IntN(8)
 		db := registryOf(t, n)
 		_, err := db.Exec("UPDATE glimpse_manifest SET data = ?", bad)
-		must(t, err)
-		must(t, db.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, db.Close())
 		fired++
 		n.Start()
 		a.checkDownload(id, file)
-		waitUntil(t, "the manifest is right again", func() bool { a.checkDownload(id, file); return bytes.Equal(manifest(), good) })
+		testkit.WaitUntil(t, "the manifest is right again", func() bool { a.checkDownload(id, file); return bytes.Equal(manifest(), good) })
 	}
 	if !strings.Contains(n.Log(), "manifest in the registry is damaged") {
 		t.Error("the log does not say so")
@@ -170,6 +172,6 @@ func TestFlippedBitInManifestIsRepaired(t *testing.T) {
 func registryOf(t *testing.T, n *testenv.Node) *sql.DB {
 	t.Helper()
 	db, err := sql.Open("sqlite", filepath.Join(n.Dir, "registry.db")+"?_pragma=busy_timeout(5000)")
-	must(t, err)
+	testkit.Must(t, err)
 	return db
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // Three nodes have private folders and no shared store. Every node accepts uploads, serves
@@ -32,7 +33,7 @@ func TestNodesWithPrivateFolders(t *testing.T) {
 	waitForCluster(t, nodes...)
 	files := func() (counts [3]int) {
 		for i, dir := range dirs {
-			must(t, filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
+			testkit.Must(t, filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
 				if err == nil && d.Type().IsRegular() && !strings.HasPrefix(d.Name(), ".") {
 					counts[i]++
 				}
@@ -48,8 +49,8 @@ func TestNodesWithPrivateFolders(t *testing.T) {
 	var images []*webImage
 	for i, n := range nodes {
 		a, file := on(t, n.API), filepath.Join(t.TempDir(), "image")
-		w := &webImage{t: t, data: content(t, 24<<20+i), id: a.create("own", "raw")}
-		must(t, os.WriteFile(file, w.data, 0o600))
+		w := &webImage{t: t, data: testkit.Bytes(24<<20 + i), id: a.create("own", "raw")}
+		testkit.Must(t, os.WriteFile(file, w.data, 0o600))
 		a.upload(w.id, file)
 		images = append(images, w)
 	}
@@ -59,7 +60,7 @@ func TestNodesWithPrivateFolders(t *testing.T) {
 	clear := func() {
 		for _, n := range nodes {
 			n.Stop()
-			must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
+			testkit.Must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
 		}
 		for _, n := range nodes {
 			n.Start()
@@ -124,7 +125,7 @@ func TestNodesWithPrivateFolders(t *testing.T) {
 	if code, _ := on(t, nodes[1].API).text("GET", "/v2/images/"+images[0].id+"/file", ""); code != http.StatusNotFound {
 		t.Errorf("a deleted image: %d", code)
 	}
-	waitUntil(t, "the file is deleted", func() bool { // the reaper of the node may have removed the file already
+	testkit.WaitUntil(t, "the file is deleted", func() bool { // the reaper of the node may have removed the file already
 		store(nodes[0], clean...)
 		return files() == [3]int{0, 1, 1}
 	})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // countingWriter counts the bytes that an S3 server sends.
@@ -36,7 +37,7 @@ func (c *countingWriter) Unwrap() http.ResponseWriter { return c.ResponseWriter 
 func startCountingS3(t *testing.T) (s testenv.S3Server, given *atomic.Int64) {
 	s = *testenv.Versitygw(t)
 	to, err := url.Parse(s.URL)
-	must(t, err)
+	testkit.Must(t, err)
 	given = new(atomic.Int64)
 	proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(to)
@@ -64,7 +65,7 @@ func TestNewUploadIsServedWithoutReadingStore(t *testing.T) {
 	waitForCluster(t, nodes...)
 	upload := func(size int) *webImage {
 		a := on(t, nodes[0].API)
-		w := &webImage{t: t, data: content(t, size)}
+		w := &webImage{t: t, data: testkit.Bytes(size)}
 		w.id = a.create("fresh", "raw")
 		resp := a.do("PUT", "/v2/images/"+w.id+"/file", bytes.NewReader(w.data), "Content-Type", "application/octet-stream")
 		resp.Body.Close()

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	"golang.org/x/sys/unix"
 )
@@ -20,7 +21,7 @@ func mountSmallDisk(t *testing.T, size string) string {
 		t.Skip("needs root for a small file system")
 	}
 	dir := t.TempDir()
-	must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size))
+	testkit.Must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size))
 	t.Cleanup(func() {
 		if err := unix.Unmount(dir, 0); err != nil {
 			t.Error(err)
@@ -33,7 +34,7 @@ func mountSmallDisk(t *testing.T, size string) string {
 func fillDisk(t *testing.T, file string) {
 	t.Helper()
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
-	must(t, err)
+	testkit.Must(t, err)
 	defer f.Close()
 	for b := make([]byte, 1<<20); len(b) > 0; {
 		switch _, err := f.Write(b); {
@@ -79,11 +80,11 @@ func checkFullDisk(t *testing.T, want int, sets ...string) {
 	upload(a.create("first", "raw"))
 	upload(a.create("second", "raw"))
 	queued := a.create("queued", "raw")
-	waitUntil(t, "images on disk", func() bool { return cached() > 0 })
+	testkit.WaitUntil(t, "images on disk", func() bool { return cached() > 0 })
 	if code, body := a.text("DELETE", "/v2/cache", ""); code != 204 {
 		t.Fatal(code, body)
 	}
-	waitUntil(t, "an empty cache", func() bool { return cached() == 0 })
+	testkit.WaitUntil(t, "an empty cache", func() bool { return cached() == 0 })
 
 	fillDisk(t, ballast)
 	for range 2 { // from the store, and from memory
@@ -104,16 +105,16 @@ func checkFullDisk(t *testing.T, want int, sets ...string) {
 	n.Stop()
 	fillDisk(t, ballast)
 	if want == 503 { // SQLite may need some space to open a database, except after a crash
-		must(t, os.Remove(ballast))
+		testkit.Must(t, os.Remove(ballast))
 		n.Start()
 	} else {
 		n.Start()
 		downloadAll()
-		must(t, os.Remove(ballast))
+		testkit.Must(t, os.Remove(ballast))
 	}
 
 	upload(queued)
-	waitUntil(t, "the disk cache is used again", func() bool { downloadAll(); return cached() > 0 })
+	testkit.WaitUntil(t, "the disk cache is used again", func() bool { downloadAll(); return cached() > 0 })
 	for line := range strings.Lines(n.Log()) {
 		if strings.Contains(line, "level=ERROR") || strings.Contains(line, "level=WARN") {
 			t.Log(line)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/cluster/ca"
 )
 
@@ -47,9 +48,9 @@ func (g openPorts) lines(mark int, texts ...string) (n int) {
 // every server.
 func (g openPorts) tlsConfig(a *ca.Authority, label, node string, from time.Time) *tls.Config {
 	p, err := a.Issue(label, node, from, 24*time.Hour)
-	must(g.t, err)
+	testkit.Must(g.t, err)
 	c, err := tls.X509KeyPair(p.Cert, p.Key)
-	must(g.t, err)
+	testkit.Must(g.t, err)
 	return &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{c}}
 }
 
@@ -72,18 +73,18 @@ func TestPeerAndGossipPortsRejectForeignNodes(t *testing.T) {
 	dir, nodes, _ := startSecuredCluster(t, 2)
 	pair := func(dir string) *ca.Authority {
 		cert, err := os.ReadFile(filepath.Join(dir, "ca.pem"))
-		must(t, err)
+		testkit.Must(t, err)
 		key, err := os.ReadFile(filepath.Join(dir, "ca-key.pem"))
-		must(t, err)
+		testkit.Must(t, err)
 		a, err := ca.LoadAuthority(ca.KeyPair{Cert: cert, Key: key})
-		must(t, err)
+		testkit.Must(t, err)
 		return a
 	}
 	g := openPorts{t, nodes[0], pair(dir)}
 	made, err := ca.CreateAuthority("test", time.Now(), time.Hour)
-	must(t, err)
+	testkit.Must(t, err)
 	foreign, err := ca.LoadAuthority(made)
-	must(t, err)
+	testkit.Must(t, err)
 	now := time.Now()
 	mine := g.tlsConfig(g.a, "test", "n9", now)
 	const open, drop = "/glimpse/peer/v1/open", "/glimpse/peer/v1/drop"
@@ -111,8 +112,8 @@ func TestPeerAndGossipPortsRejectForeignNodes(t *testing.T) {
 		if code := g.request(c.as, c.path, c.body); c.code >= 0 && code != c.code || code == 200 {
 			t.Errorf("%s: %d, want %d", c.name, code, c.code)
 		}
-		waitUntil(t, c.name+" is counted", func() bool { return g.refused(c.reason) > before })
-		waitUntil(t, c.name+" is in the log", func() bool { return g.lines(mark, c.line) > 0 })
+		testkit.WaitUntil(t, c.name+" is counted", func() bool { return g.refused(c.reason) > before })
+		testkit.WaitUntil(t, c.name+" is in the log", func() bool { return g.lines(mark, c.line) > 0 })
 		if n := g.lines(mark, "level=WARN"); n != 1 {
 			t.Errorf("%s: %d lines:\n%s", c.name, n, g.n.Log()[mark:])
 		}
@@ -133,7 +134,7 @@ func TestNodeServesDuringFloodOfInvalidRequests(t *testing.T) {
 	for _, kind := range []string{"udp", "tcp"} {
 		for i := range map[string]int{"udp": 4000, "tcp": 100}[kind] {
 			c, err := net.Dial(kind, join)
-			must(t, err)
+			testkit.Must(t, err)
 			b := noise[i%1000:]
 			if kind == "tcp" {
 				b = bytes.Repeat(noise, 100)
@@ -146,10 +147,10 @@ func TestNodeServesDuringFloodOfInvalidRequests(t *testing.T) {
 	var held []net.Conn
 	for range 30 { // these clients begin a TLS handshake and send nothing more
 		c, err := net.Dial("tcp", peerOf(g.n))
-		must(t, err)
+		testkit.Must(t, err)
 		defer c.Close()
 		_, err = c.Write([]byte{22, 3, 1})
-		must(t, err)
+		testkit.Must(t, err)
 		held = append(held, c)
 		slow++
 	}
@@ -167,9 +168,9 @@ func TestNodeServesDuringFloodOfInvalidRequests(t *testing.T) {
 		}
 	}
 	wg.Wait()
-	waitUntil(t, "each stranger is counted", func() bool { return g.refused("certificate") >= float64(strangers) })
+	testkit.WaitUntil(t, "each stranger is counted", func() bool { return g.refused("certificate") >= float64(strangers) })
 	seen := 0.0
-	waitUntil(t, "the noise is counted", func() bool {
+	testkit.WaitUntil(t, "the noise is counted", func() bool {
 		seen = 0
 		for _, reason := range []string{"wrong_label", "missing_label", "wrong_gossip_key", "invalid_gossip", "gossip_flood"} {
 			seen += g.refused(reason)
@@ -177,7 +178,7 @@ func TestNodeServesDuringFloodOfInvalidRequests(t *testing.T) {
 		return seen > 100 // the kernel drops some packets
 	})
 	for _, c := range held { // closed by the node
-		must(t, c.SetReadDeadline(time.Now().Add(20*time.Second)))
+		testkit.Must(t, c.SetReadDeadline(time.Now().Add(20*time.Second)))
 		if _, err := c.Read(make([]byte, 1)); err == nil || os.IsTimeout(err) {
 			t.Errorf("a silent client keeps its connection: %v", err)
 		}

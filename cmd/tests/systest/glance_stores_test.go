@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	locations "glimpse/registry/image"
 )
 
@@ -122,7 +123,7 @@ func (p sharedDeployment) compareRecords(s comparedStore, first, second string) 
 	}
 	for _, id := range []string{first, second} {
 		var value string
-		must(p.t, p.db.QueryRow("SELECT value FROM image_locations WHERE image_id = ?", id).Scan(&value))
+		testkit.Must(p.t, p.db.QueryRow("SELECT value FROM image_locations WHERE image_id = ?", id).Scan(&value))
 		if strings.Contains(value, "://") == p.encrypted {
 			p.t.Errorf("%s is stored", value)
 		}
@@ -169,7 +170,7 @@ func (p sharedDeployment) oldForms(s comparedStore) {
 func (p sharedDeployment) relocate(id, url, metadata string) {
 	p.t.Helper()
 	_, err := p.db.Exec("UPDATE image_locations SET value = ?, meta_data = ? WHERE image_id = ? AND deleted = 0", url, metadata, id)
-	must(p.t, err)
+	testkit.Must(p.t, err)
 }
 
 // upload creates an image with the test file in a store.
@@ -177,12 +178,12 @@ func (p sharedDeployment) upload(a api, store string, announced bool) string {
 	p.t.Helper()
 	id := a.create("x", "raw")
 	f, err := os.Open(p.file)
-	must(p.t, err)
+	testkit.Must(p.t, err)
 	defer f.Close()
 	body := io.Reader(f) // without a known size, the client sends chunks
 	if announced {
 		data, err := io.ReadAll(f)
-		must(p.t, err)
+		testkit.Must(p.t, err)
 		body = bytes.NewReader(data)
 	}
 	resp := a.do("PUT", "/v2/images/"+id+"/file", body, "Content-Type", "application/octet-stream", "X-Image-Meta-Store", store)
@@ -220,7 +221,7 @@ func (p sharedDeployment) checkRange(id string) {
 	resp := p.ours.do("GET", "/v2/images/"+id+"/file", nil, "Range", rangeHeader(off, n))
 	defer resp.Body.Close()
 	f, err := os.Open(p.file)
-	must(p.t, err)
+	testkit.Must(p.t, err)
 	defer f.Close()
 	if err := compareStreams(resp.Body, io.NewSectionReader(f, off, n)); resp.StatusCode != 206 || err != nil {
 		p.t.Errorf("a range: %s %v", resp.Status, err)
@@ -234,7 +235,7 @@ func (p sharedDeployment) reads(store string) (n float64) {
 	for l := range strings.Lines(text) {
 		if rest, ok := strings.CutPrefix(l, `glimpse_origin_reads_total{store="`+store+`"} `); ok {
 			_, err := fmt.Sscan(rest, &n)
-			must(p.t, err)
+			testkit.Must(p.t, err)
 		}
 	}
 	return n

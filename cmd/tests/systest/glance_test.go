@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // Glance and Glimpse use the same database and folder. Each serves the images of the other.
@@ -26,7 +27,7 @@ func TestGlanceAndGlimpseShareDatabase(t *testing.T) {
 	n := testenv.Glimpse(t, "registry.url="+dsn, "stores.main.path="+folder, "stores.main.cache=on", "stores.main.store_as=raw")
 	ours := on(t, n.API)
 	ours.checkDownload(before, file)
-	waitUntil(t, "the image is learned", func() bool { return readMetric(t, n, `glimpse_hashed_images_total{result="match"}`) == 1 })
+	testkit.WaitUntil(t, "the image is learned", func() bool { return readMetric(t, n, `glimpse_hashed_images_total{result="match"}`) == 1 })
 	ours.checkDownload(before, file)
 
 	id := ours.create("ours", "raw")
@@ -52,7 +53,7 @@ func TestGlanceAndGlimpseShareDatabase(t *testing.T) {
 	if code != 200 {
 		t.Fatalf("%d %s", code, body)
 	}
-	waitUntil(t, "the change is seen", func() bool { m := ours.show(id); return m["name"] == "changed" && m["color"] == "red" })
+	testkit.WaitUntil(t, "the change is seen", func() bool { m := ours.show(id); return m["name"] == "changed" && m["color"] == "red" })
 	if code, body := ours.text("DELETE", "/v2/images/"+before, ""); code != 204 {
 		t.Errorf("%d %s", code, body)
 	}
@@ -78,10 +79,10 @@ func TestDamagedGlanceImageIsDetected(t *testing.T) {
 	theirs.upload(id, file)
 	g.Stop()
 	f, err := os.OpenFile(filepath.Join(folder, id), os.O_RDWR, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = f.WriteAt([]byte("rot"), 5<<20)
-	must(t, err)
-	must(t, f.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, f.Close())
 	n := testenv.Glimpse(t, "registry.url="+dsn, "stores.main.path="+folder)
 	ours := on(t, n.API)
 	resp := ours.do("GET", "/v2/images/"+id+"/file", nil) // the node has not read the image yet
@@ -90,8 +91,8 @@ func TestDamagedGlanceImageIsDetected(t *testing.T) {
 	if resp.StatusCode != 200 || err != nil && !errors.Is(err, io.ErrUnexpectedEOF) { // cut if the node finds the mismatch meanwhile
 		t.Errorf("%d %v", resp.StatusCode, err)
 	}
-	waitUntil(t, "the mismatch is found", func() bool { return readMetric(t, n, `glimpse_hashed_images_total{result="mismatch"}`) == 1 })
-	waitUntil(t, "the request is refused", func() bool {
+	testkit.WaitUntil(t, "the mismatch is found", func() bool { return readMetric(t, n, `glimpse_hashed_images_total{result="mismatch"}`) == 1 })
+	testkit.WaitUntil(t, "the request is refused", func() bool {
 		resp := ours.do("GET", "/v2/images/"+id+"/file", nil)
 		resp.Body.Close() // it may have been cut
 		return resp.StatusCode == 503

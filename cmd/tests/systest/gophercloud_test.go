@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	"github.com/gophercloud/gophercloud/v2"
 	"github.com/gophercloud/gophercloud/v2/openstack"
@@ -20,10 +21,10 @@ func newGophercloudClient(t *testing.T, k *testenv.KeystoneServer) *gophercloud.
 	provider, err := openstack.AuthenticatedClient(t.Context(), gophercloud.AuthOptions{
 		IdentityEndpoint: k.URL, Username: "demo", Password: "demopw", TenantName: "demo", DomainID: "default",
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(provider.HTTPClient.CloseIdleConnections)
 	c, err := openstack.NewImageV2(provider, gophercloud.EndpointOpts{Region: "RegionOne"})
-	must(t, err)
+	testkit.Must(t, err)
 	return c
 }
 
@@ -32,10 +33,10 @@ func newGophercloudClient(t *testing.T, k *testenv.KeystoneServer) *gophercloud.
 func waitWithGophercloud(t *testing.T, c *gophercloud.ServiceClient, id string, pending ...images.ImageStatus) *images.Image {
 	t.Helper()
 	var m *images.Image
-	waitUntil(t, "the image is active", func() (done bool) {
+	testkit.WaitUntil(t, "the image is active", func() (done bool) {
 		var err error
 		m, err = images.Get(t.Context(), c, id).Extract()
-		must(t, err)
+		testkit.Must(t, err)
 		for _, s := range pending {
 			if m.Status == s {
 				return false
@@ -61,7 +62,7 @@ func TestGophercloudImportsImages(t *testing.T) {
 		m, err := images.Create(t.Context(), c, images.CreateOpts{
 			Name: name, ContainerFormat: "bare", DiskFormat: "raw", Protected: &protected, Visibility: &private, Tags: []string{"a"}, Properties: map[string]string{"key": "value"},
 		}).Extract()
-		must(t, err)
+		testkit.Must(t, err)
 		return m.ID
 	}
 	info, err := imageimport.Get(t.Context(), c).Extract()
@@ -70,7 +71,7 @@ func TestGophercloudImportsImages(t *testing.T) {
 	}
 
 	id := create("terraform")
-	must(t, imageimport.Create(t.Context(), c, id, imageimport.CreateOpts{Name: imageimport.WebDownloadMethod, URI: web.URL + "/image.raw"}).ExtractErr())
+	testkit.Must(t, imageimport.Create(t.Context(), c, id, imageimport.CreateOpts{Name: imageimport.WebDownloadMethod, URI: web.URL + "/image.raw"}).ExtractErr())
 	if m := waitWithGophercloud(t, c, id, images.ImageStatusQueued, images.ImageStatusSaving, images.ImageStatusImporting); m.SizeBytes != stat(t, file) || m.Properties["key"] != "value" {
 		t.Errorf("%+v", m)
 	}
@@ -78,10 +79,10 @@ func TestGophercloudImportsImages(t *testing.T) {
 
 	id = create("staged")
 	f, err := os.Open(file)
-	must(t, err)
+	testkit.Must(t, err)
 	defer f.Close()
-	must(t, imagedata.Stage(t.Context(), c, id, f).ExtractErr())
-	must(t, imageimport.Create(t.Context(), c, id, imageimport.CreateOpts{Name: imageimport.GlanceDirectMethod}).ExtractErr())
+	testkit.Must(t, imagedata.Stage(t.Context(), c, id, f).ExtractErr())
+	testkit.Must(t, imageimport.Create(t.Context(), c, id, imageimport.CreateOpts{Name: imageimport.GlanceDirectMethod}).ExtractErr())
 	waitWithGophercloud(t, c, id, images.ImageStatusUploading, images.ImageStatusImporting)
 	a.checkDownload(id, file)
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // A Debian guest boots from Nova's image cache while its image arrives. The process that serves the cache and
@@ -31,18 +32,18 @@ func TestGuestBootsDespiteKills(t *testing.T) {
 	api.upload(id, image)
 
 	cache := filepath.Join(dir, "_base")
-	must(t, os.Mkdir(cache, 0o755))
+	testkit.Must(t, os.Mkdir(cache, 0o755))
 	mount := commandRunner{t: t, endpoint: nodes[0].URL("")}.command(context.WithoutCancel(t.Context()), "mount", "--data", filepath.Join(dir, "data"), cache)
 	mount.Stderr = os.Stderr
-	must(t, mount.Start())
+	testkit.Must(t, mount.Start())
 	t.Cleanup(func() {
-		must(t, mount.Process.Signal(syscall.SIGTERM))
+		testkit.Must(t, mount.Process.Signal(syscall.SIGTERM))
 		if err := mount.Wait(); mount.ProcessState.ExitCode() != 0 {
 			t.Error(err)
 		}
 	})
 	disk := filepath.Join(cache, fmt.Sprintf("%x", sha1.Sum([]byte(id))))
-	waitUntil(t, "the disk", func() bool { _, err := os.Stat(disk); return err == nil })
+	testkit.WaitUntil(t, "the disk", func() bool { _, err := os.Stat(disk); return err == nil })
 	overlay := filepath.Join(dir, "guest.qcow2")
 	testenv.Run(t, nil, "qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", disk, overlay)
 	console := filepath.Join(dir, "console")
@@ -50,13 +51,13 @@ func TestGuestBootsDespiteKills(t *testing.T) {
 		"-display", "none", "-nic", "none", "-no-reboot", "-serial", "file:"+console, "-drive", "file="+overlay+",if=virtio")
 	guest.Stderr = os.Stderr
 	guest.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, guest.Start())
+	testkit.Must(t, guest.Start())
 	begun, done := time.Now(), make(chan struct{})
 	go func() { defer close(done); _ = guest.Wait() }()
 	t.Cleanup(func() { _ = guest.Process.Kill(); <-done })
 	wait := func(text string) {
 		t.Helper()
-		waitUntil(t, text, func() bool {
+		testkit.WaitUntil(t, text, func() bool {
 			b, _ := os.ReadFile(console)
 			select {
 			case <-done:
@@ -72,13 +73,13 @@ func TestGuestBootsDespiteKills(t *testing.T) {
 	}
 	wait("Run /init")
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", mount.Process.Pid))
-	must(t, err)
+	testkit.Must(t, err)
 	killed := 0
 	for _, file := range threads {
 		children, err := os.ReadFile(file)
-		must(t, err)
+		testkit.Must(t, err)
 		if worker, err := strconv.Atoi(strings.TrimSpace(string(children))); err == nil {
-			must(t, syscall.Kill(worker, syscall.SIGKILL))
+			testkit.Must(t, syscall.Kill(worker, syscall.SIGKILL))
 			killed++
 		}
 	}

@@ -3,7 +3,6 @@ package systest
 import (
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // A node keeps copies of popular extents of other nodes. The fourth client reads no data
@@ -29,7 +29,7 @@ func TestPopularExtentsHaveCopies(t *testing.T) {
 	var each []float64
 	for range 4 {
 		before := got()
-		must(t, w.fetch(nodes[0]))
+		testkit.Must(t, w.fetch(nodes[0]))
 		each = append(each, got()-before)
 	}
 	t.Logf("bytes of others for each of four clients: %.0f", each)
@@ -94,6 +94,7 @@ func startSmallNode(t *testing.T, nodes []*testenv.Node) *testenv.Node {
 // measureReads reads random chunks for a while, some of them in parallel. It returns the
 // duration of each read.
 func (w *webImage) measureReads(n *testenv.Node, d time.Duration) (all []time.Duration) {
+	draw := testkit.Rand(w.t)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	const chunk = 4 << 20
@@ -101,7 +102,7 @@ func (w *webImage) measureReads(n *testenv.Node, d time.Duration) (all []time.Du
 	for range 4 {
 		wg.Go(func() {
 			for time.Now().Before(end) {
-				off := rand.Int64N(int64(len(w.data))/chunk) * chunk
+				off := draw.Int64N(int64(len(w.data))/chunk) * chunk
 				began := time.Now()
 				r, err := http.NewRequestWithContext(w.t.Context(), "GET", n.URL("/v2/images/"+w.id+"/file"), nil)
 				if err != nil {

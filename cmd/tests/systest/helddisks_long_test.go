@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
 )
 
@@ -26,13 +27,13 @@ func TestClusterServesDeletedImageThatHostUses(t *testing.T) {
 	nodes := []*testenv.Node{one, two}
 	waitForCluster(t, nodes...)
 
-	data := content(t, 66<<20) // in two extents
+	data := testkit.Bytes(66 << 20) // in two extents
 	file := filepath.Join(t.TempDir(), "image")
-	must(t, os.WriteFile(file, data, 0o600))
+	testkit.Must(t, os.WriteFile(file, data, 0o600))
 	id := on(t, one.API).create("x", "raw")
 	on(t, one.API).upload(id, file)
 	s, err := imageapi.Open(t.Context(), imageapi.Login{Endpoint: one.URL("")})
-	must(t, err)
+	testkit.Must(t, err)
 	defer s.Close()
 	name := sha1.Sum([]byte(id))
 	find := func(n *testenv.Node) (imageapi.Disk, error) {
@@ -57,8 +58,8 @@ func TestClusterServesDeletedImageThatHostUses(t *testing.T) {
 	waitForCluster(t, nodes...)
 	for _, n := range nodes {
 		waitForServices(t, n)
-		must(t, runService(t, n, "scrubber"))
-		must(t, runService(t, n, "reaper"))
+		testkit.Must(t, runService(t, n, "scrubber"))
+		testkit.Must(t, runService(t, n, "reaper"))
 		d, err := find(n)
 		if err != nil || d.ImageID != id || d.Size != int64(len(data)) {
 			t.Fatalf("got %+v, %v", d, err)
@@ -69,15 +70,15 @@ func TestClusterServesDeletedImageThatHostUses(t *testing.T) {
 			}
 			return nil
 		})
-		must(t, err)
+		testkit.Must(t, err)
 	}
 
-	must(t, s.ReleaseImage(t.Context(), one.URL(""), id, "host"))
-	must(t, runService(t, two, "scrubber"))
+	testkit.Must(t, s.ReleaseImage(t.Context(), one.URL(""), id, "host"))
+	testkit.Must(t, runService(t, two, "scrubber"))
 	if n := countFiles(t, images); n > 0 {
 		t.Errorf("%d files are left after the last hold", n)
 	}
-	waitUntil(t, "the node has forgotten the image", func() bool {
+	testkit.WaitUntil(t, "the node has forgotten the image", func() bool {
 		_, err := find(one)
 		return imageapi.CodeOf(err) == imageapi.NotFound
 	})

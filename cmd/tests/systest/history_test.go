@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"glimpse/bench/testkit"
 )
 
 // operation is a request for an image, and response is its result.
@@ -219,9 +221,9 @@ func (h *history) check(patience time.Duration) (porcupine.CheckResult, porcupin
 func (h *history) explain(t *testing.T, info porcupine.LinearizationInfo) {
 	t.Helper()
 	f, err := os.CreateTemp("", "glimpse-history-*.html")
-	must(t, err)
+	testkit.Must(t, err)
 	defer f.Close()
-	must(t, porcupine.Visualize(imageModel, info, f))
+	testkit.Must(t, porcupine.Visualize(imageModel, info, f))
 	var longest []porcupine.Operation
 	for _, part := range info.PartialLinearizationsOperations() {
 		for _, ops := range part {

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
 	"glimpse/cmd/glimpse/client/imageapi"
 )
@@ -21,7 +22,7 @@ func TestDiskOnHostOutlivesImage(t *testing.T) {
 	api, file := on(t, n.API), filepath.Join(t.TempDir(), "disk")
 	random(t, file, 10<<20)
 	content, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	id := api.create("deleted", "raw")
 	api.upload(id, file)
 
@@ -30,16 +31,16 @@ func TestDiskOnHostOutlivesImage(t *testing.T) {
 	}}
 	defer nodes.Close()
 	store, err := hostdisk.Open(hostdisk.Config{Folder: t.TempDir(), Source: nodes, Log: slog.New(slog.DiscardHandler)})
-	must(t, err)
+	testkit.Must(t, err)
 	defer store.Close()
 	d, err := store.OpenImage(t.Context(), id)
-	must(t, err)
+	testkit.Must(t, err)
 	got := make([]byte, len(content))
 	_, err = d.ReadAt(t.Context(), got[:1<<20], 0)
-	must(t, err)
+	testkit.Must(t, err)
 	image := hostdisk.Image{ID: id, Size: d.Size()}
 	order := []uint32{3, 1, 2}
-	must(t, nodes.SaveReadOrder(t.Context(), image, order))
+	testkit.Must(t, nodes.SaveReadOrder(t.Context(), image, order))
 	if known, err := nodes.ReadOrder(t.Context(), image); err != nil || !slices.Equal(known, order) {
 		t.Errorf("read order: %v, %v", known, err)
 	}

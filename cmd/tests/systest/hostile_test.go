@@ -17,16 +17,17 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func dial(t *testing.T, n *testenv.Node, text string) (*net.TCPConn, *bufio.Reader) {
 	t.Helper()
 	c, err := net.Dial("tcp", n.API)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { c.Close() })
-	must(t, c.SetDeadline(time.Now().Add(30*time.Second)))
+	testkit.Must(t, c.SetDeadline(time.Now().Add(30*time.Second)))
 	_, err = io.WriteString(c, text)
-	must(t, err)
+	testkit.Must(t, err)
 	return c.(*net.TCPConn), bufio.NewReader(c)
 }
 
@@ -34,9 +35,9 @@ func dial(t *testing.T, n *testenv.Node, text string) (*net.TCPConn, *bufio.Read
 func rss(t *testing.T, pid int) int64 {
 	t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
-	must(t, err)
+	testkit.Must(t, err)
 	pages, err := strconv.ParseInt(strings.Fields(string(b))[1], 10, 64)
-	must(t, err)
+	testkit.Must(t, err)
 	return pages * int64(os.Getpagesize())
 }
 
@@ -48,7 +49,7 @@ type patientClient struct{ api }
 func (c patientClient) try(method, path string, body []byte, headers ...string) (status int, answer []byte) {
 	c.t.Helper()
 	r, err := http.NewRequestWithContext(c.t.Context(), method, c.base+path, bytes.NewReader(body))
-	must(c.t, err)
+	testkit.Must(c.t, err)
 	c.sign(r, headers...)
 	resp, err := http.DefaultClient.Do(r)
 	if err != nil {
@@ -66,7 +67,7 @@ func (c patientClient) try(method, path string, body []byte, headers ...string) 
 func (c patientClient) send(want int, method, path string, body []byte, headers ...string) (answer []byte) {
 	c.t.Helper()
 	status := 0
-	waitUntil(c.t, method+" "+path, func() bool {
+	testkit.WaitUntil(c.t, method+" "+path, func() bool {
 		status, answer = c.try(method, path, body, headers...)
 		return status != 0
 	})
@@ -79,14 +80,14 @@ func (c patientClient) send(want int, method, path string, body []byte, headers 
 func (c patientClient) create() string {
 	c.t.Helper()
 	var m struct{ ID string }
-	must(c.t, json.Unmarshal(c.send(201, "POST", "/v2/images", []byte(`{"disk_format": "raw", "container_format": "bare"}`), "Content-Type", "application/json"), &m))
+	testkit.Must(c.t, json.Unmarshal(c.send(201, "POST", "/v2/images", []byte(`{"disk_format": "raw", "container_format": "bare"}`), "Content-Type", "application/json"), &m))
 	return m.ID
 }
 
 func (c patientClient) hasStatus(id, status string) bool {
 	c.t.Helper()
 	var m struct{ Status string }
-	must(c.t, json.Unmarshal(c.send(200, "GET", "/v2/images/"+id, nil), &m))
+	testkit.Must(c.t, json.Unmarshal(c.send(200, "GET", "/v2/images/"+id, nil), &m))
 	return m.Status == status
 }
 
@@ -99,7 +100,7 @@ func TestHostileClients(t *testing.T) {
 	_, _ = rand.Read(data) // never fails
 	id := normal.create()
 	file := "/v2/images/" + id + "/file"
-	waitUntil(t, "an upload succeeds", func() bool {
+	testkit.WaitUntil(t, "an upload succeeds", func() bool {
 		normal.try("PUT", file, data, "Content-Type", "application/octet-stream")
 		return normal.hasStatus(id, "active")
 	})
@@ -134,12 +135,12 @@ func TestHostileClients(t *testing.T) {
 	normal.send(431, "GET", "/", nil, "X-A", strings.Repeat("a", 100_000))
 	checkDownload() // normal clients are served at the same time
 	for _, put := range ids {
-		waitUntil(t, "a cut upload is queued again", func() bool { return normal.hasStatus(put, "queued") })
+		testkit.WaitUntil(t, "a cut upload is queued again", func() bool { return normal.hasStatus(put, "queued") })
 	}
-	waitUntil(t, "no unfinished object is left in the store", func() bool {
+	testkit.WaitUntil(t, "no unfinished object is left in the store", func() bool {
 		return len(files(filepath.Join(n.Dir, "images"))(t)) == 1
 	})
-	waitUntil(t, "stalled clients are cut", func() bool { return connections(t, n) < 10 })
+	testkit.WaitUntil(t, "stalled clients are cut", func() bool { return connections(t, n) < 10 })
 	checkDownload()
 	if grown := rss(t, n.PID()) - before; grown > 100<<20 {
 		t.Errorf("the node grew by %d MiB", grown>>20)
@@ -151,7 +152,7 @@ func connections(t *testing.T, n *testenv.Node) (count int) {
 	t.Helper()
 	dir := fmt.Sprintf("/proc/%d/fd", n.PID())
 	entries, err := os.ReadDir(dir)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, e := range entries {
 		if l, err := os.Readlink(filepath.Join(dir, e.Name())); err == nil && strings.HasPrefix(l, "socket:") {
 			count++
@@ -172,8 +173,8 @@ func TestKillDuringUpload(t *testing.T) {
 	half := a.create("half", "raw")
 	c, _ := dial(t, n, "PUT /v2/images/"+half+"/file HTTP/1.1\r\nHost: x\r\nContent-Type: application/octet-stream\r\nContent-Length: 50000000\r\n\r\n")
 	_, err := c.Write(make([]byte, 20<<20))
-	must(t, err)
-	waitUntil(t, "the upload is running", func() bool { return a.show(half)["status"] == "saving" })
+	testkit.Must(t, err)
+	testkit.WaitUntil(t, "the upload is running", func() bool { return a.show(half)["status"] == "saving" })
 	n.Kill()
 	n.Start()
 	a.checkDownload(good, file)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // sample is a real image in a file.
@@ -25,7 +26,7 @@ func samples(t *testing.T) map[string]sample {
 	dir := t.TempDir()
 	raw := filepath.Join(dir, "ext4.raw")
 	tree := filepath.Join(dir, "tree")
-	must(t, os.MkdirAll(filepath.Join(tree, "boot"), 0o755))
+	testkit.Must(t, os.MkdirAll(filepath.Join(tree, "boot"), 0o755))
 	random(t, filepath.Join(tree, "boot", "initrd"), 20<<20)
 	testenv.Run(t, nil, "/sbin/mke2fs", "-q", "-t", "ext4", "-d", tree, raw, "64M")
 	iso := stat(t, isoFile)
@@ -54,7 +55,7 @@ const isoFile = "/usr/lib/grub-rescue/grub-rescue-cdrom.iso"
 func stat(t *testing.T, file string) int64 {
 	t.Helper()
 	st, err := os.Stat(file)
-	must(t, err)
+	testkit.Must(t, err)
 	return st.Size()
 }
 
@@ -62,10 +63,10 @@ func stat(t *testing.T, file string) int64 {
 func random(t *testing.T, file string, n int64) {
 	t.Helper()
 	f, err := os.Create(file)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = io.CopyN(f, rand.Reader, n)
-	must(t, err)
-	must(t, f.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, f.Close())
 }
 
 // Downloads return the same bytes as the upload: from the store, from memory, from disk,
@@ -104,7 +105,7 @@ func TestDownloadedImagesEqualUploads(t *testing.T) {
 		t.Errorf("the disk tier was not asked: %v bytes of the origin", origin())
 	}
 	n.Stop()
-	must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
+	testkit.Must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
 	n.Start()
 	all("cold")
 	cold := origin()
@@ -125,7 +126,7 @@ func rangeOf(a api, id string, off, n int64) []byte {
 	resp := a.do("GET", "/v2/images/"+id+"/file", nil, "Range", rangeHeader(off, n))
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	if resp.StatusCode != 206 {
 		a.t.Fatalf("%s %s", resp.Status, b)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // withImport starts a node and a real Keystone. The node has two stores and may download from
@@ -16,7 +17,7 @@ func withImport(t *testing.T) (n *testenv.Node, k *testenv.KeystoneServer, web *
 	t.Helper()
 	web, k = testenv.Nginx(t, ""), testenv.Keystone(t)
 	random(t, filepath.Join(web.Root, "image.raw"), 5<<20+123)
-	must(t, os.Chmod(filepath.Join(web.Root, "image.raw"), 0o644))
+	testkit.Must(t, os.Chmod(filepath.Join(web.Root, "image.raw"), 0o644))
 	n = testenv.Glimpse(t, "import.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]", "auth.mode=keystone", "auth.keystone.auth_url="+k.URL, "auth.keystone.username=glance", "auth.keystone.password=glancepw",
 		"stores.spare.type=file", "stores.spare.path=spare")
 	k.SetImageEndpoint(t, n.URL(""))
@@ -26,10 +27,10 @@ func withImport(t *testing.T) (n *testenv.Node, k *testenv.KeystoneServer, web *
 // waitForActive waits until an image with this name is active, and returns its id.
 func waitForActive(a api, name string) (id string) {
 	a.t.Helper()
-	waitUntil(a.t, name+" is active", func() bool {
+	testkit.WaitUntil(a.t, name+" is active", func() bool {
 		_, text := a.text("GET", "/v2/images?name="+name, "")
 		var v struct{ Images []struct{ ID, Status string } }
-		must(a.t, json.Unmarshal([]byte(text), &v))
+		testkit.Must(a.t, json.Unmarshal([]byte(text), &v))
 		if len(v.Images) != 1 {
 			a.t.Fatal(text)
 		}

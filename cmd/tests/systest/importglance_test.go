@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // glanceForImports makes a Glance use a Keystone, download from a web server of the test, and
@@ -48,7 +49,7 @@ func TestImportsBesideGlance(t *testing.T) {
 	theirs.stage(id, "0123456789")
 	theirs.stage(other, "0123456789")
 	ours.importImage(id, `{"method": {"name": "glance-direct"}}`)
-	waitUntil(t, "the image is active", func() bool { return ours.show(id)["status"] == "active" })
+	testkit.WaitUntil(t, "the image is active", func() bool { return ours.show(id)["status"] == "active" })
 	if _, text := ours.text("GET", "/v2/images/"+id+"/file", ""); text != "0123456789" {
 		t.Errorf("the data is %q", text)
 	}
@@ -81,7 +82,7 @@ func TestImportsBesideGlance(t *testing.T) {
 	// "glimpse push" imports images with both services.
 	file := filepath.Join(web.Root, "image.raw")
 	random(t, file, 5<<20+7)
-	must(t, os.Chmod(file, 0o644))
+	testkit.Must(t, os.Chmod(file, 0o644))
 	for name, a := range map[string]api{"Glance": theirs, "Glimpse": ours} {
 		p := commandRunner{t: t, endpoint: a.base, env: []string{"OS_TOKEN=" + token}}
 		made, said := p.mustRun("push", "--from", web.URL+"/image.raw", "-p", "color=red")

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // importSettings allow the import from web servers of the test.
@@ -65,12 +66,12 @@ func TestCompressedImageIsImportedAsRaw(t *testing.T) {
 	random(t, raw, 20<<20)
 	testenv.Run(t, nil, "qemu-img", "convert", "-f", "raw", "-O", "qcow2", raw, qcow2)
 	data, err := os.ReadFile(qcow2)
-	must(t, err)
+	testkit.Must(t, err)
 	var packed bytes.Buffer
 	w := gzip.NewWriter(&packed)
 	_, err = w.Write(data)
-	must(t, err)
-	must(t, w.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, w.Close())
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.ServeContent(w, r, "", time.Unix(1e9, 0), bytes.NewReader(packed.Bytes()))
 	}))
@@ -124,7 +125,7 @@ func TestTwentyImportsNeedLittleMemory(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "image")
 	random(t, file, size)
 	data, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.ServeContent(w, r, "", time.Unix(1e9, 0), bytes.NewReader(data))
 	}))
@@ -220,7 +221,7 @@ func TestDocumentedImportWorks(t *testing.T) {
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, disk) }))
 	defer web.Close()
 	file := filepath.Join(t.TempDir(), "glimpse.yaml")
-	must(t, os.WriteFile(file, []byte(testenv.DocBlocks(t, "yaml")["import"]), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte(testenv.DocBlocks(t, "yaml")["import"]), 0o600))
 	n := testenv.GlimpseFromFile(t, file, importSettings...)
 	commands := strings.NewReplacer("127.0.0.1:9292", n.API, "https://cloud.example.org", web.URL).Replace(testenv.DocBlocks(t, "console")["import"])
 	if out := testenv.RunShell(t, testenv.NewProjectFolder(t), commands); !strings.Contains(out, `"disk_format":"raw"`) {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // importImage sends an import request, which must be accepted.
@@ -35,7 +36,7 @@ func (a api) lastTask(id string) (status, message string) {
 	var v struct {
 		Tasks []struct{ Status, Message string }
 	}
-	must(a.t, json.Unmarshal([]byte(text), &v))
+	testkit.Must(a.t, json.Unmarshal([]byte(text), &v))
 	if len(v.Tasks) != 1 {
 		a.t.Fatalf("tasks: %s", text)
 	}
@@ -45,7 +46,7 @@ func (a api) lastTask(id string) (status, message string) {
 func countFiles(t *testing.T, dir string) (n int) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, e := range entries {
 		if e.Name() != folderMarker {
 			n++
@@ -60,7 +61,7 @@ func expireImports(t *testing.T, db *sql.DB) {
 	t.Helper()
 	for _, q := range []string{"UPDATE glimpse_tasks SET lease_until = 0", "UPDATE glimpse_uploads SET lease_until = 0 WHERE state = 'live'"} {
 		_, err := db.ExecContext(t.Context(), q)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 }
 
@@ -68,7 +69,7 @@ func expireImports(t *testing.T, db *sql.DB) {
 // download, and the other node repeats the download.
 func TestImportContinuesOnAnotherNode(t *testing.T) {
 	t.Parallel()
-	data := content(t, 9<<20+5)
+	data := testkit.Bytes(9<<20 + 5)
 	slow := newGate(t, data)
 	spare := t.TempDir()
 	nodes := testenv.Cluster(t, 2, "import.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]", "stores.spare.type=file", "stores.spare.shared=true", "stores.spare.path="+spare)
@@ -94,7 +95,7 @@ func TestImportContinuesOnAnotherNode(t *testing.T) {
 	nodes[0].Kill()
 	close(slow.released)
 	expireImports(t, tables(t, nodes[1]))
-	waitUntil(t, "the other node has imported the image", func() bool { return two.show(id)["status"] == "active" })
+	testkit.WaitUntil(t, "the other node has imported the image", func() bool { return two.show(id)["status"] == "active" })
 	if status, message := two.lastTask(id); status != "success" {
 		t.Errorf("the task is %s: %s", status, message)
 	}
@@ -118,7 +119,7 @@ func TestImportWithFullStore(t *testing.T) {
 		id := a.create("x", "raw")
 		a.stage(id, "0123456789")
 		a.importImage(id, body)
-		waitUntil(t, "the import has ended", func() bool { return a.show(id)["os_glance_import_task"] == nil })
+		testkit.WaitUntil(t, "the import has ended", func() bool { return a.show(id)["os_glance_import_task"] == nil })
 		status, message := a.lastTask(id)
 		m := a.show(id)
 		if got := m["status"].(string) + " " + status; got != want || m["os_glance_failed_import"] != "full" {
@@ -126,7 +127,7 @@ func TestImportWithFullStore(t *testing.T) {
 		}
 	}
 	// The node deletes the data of the failed import after it has ended the task.
-	waitUntil(t, "the first store has only the imported image", func() bool { return countFiles(t, filepath.Join(n.Dir, "images")) == 1 })
+	testkit.WaitUntil(t, "the first store has only the imported image", func() bool { return countFiles(t, filepath.Join(n.Dir, "images")) == 1 })
 }
 
 // "glimpse db remove" queues staged images again, and deletes their data.

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	_ "modernc.org/sqlite" // to read the database without the node
 )
@@ -213,19 +214,19 @@ func (c *workload) check(ctx context.Context) {
 func listKnownFiles(t *testing.T, db string) (locations, attempts map[string]bool) {
 	t.Helper()
 	d, err := sql.Open("sqlite", (&url.URL{Scheme: "file", Opaque: db, RawQuery: "_pragma=busy_timeout(5000)"}).String())
-	must(t, err)
+	testkit.Must(t, err)
 	defer d.Close()
 	read := func(query string) map[string]bool {
 		rows, err := d.QueryContext(t.Context(), query)
-		must(t, err)
+		testkit.Must(t, err)
 		defer rows.Close()
 		found := map[string]bool{}
 		for rows.Next() {
 			var at string
-			must(t, rows.Scan(&at))
+			testkit.Must(t, rows.Scan(&at))
 			found[filepath.Base(at)] = true
 		}
-		must(t, rows.Err())
+		testkit.Must(t, rows.Err())
 		return found
 	}
 	return read("SELECT value FROM image_locations WHERE deleted = 0"),
@@ -238,7 +239,7 @@ func checkFolder(t *testing.T, n *testenv.Node, strict bool) {
 	t.Helper()
 	locations, attempts := listKnownFiles(t, filepath.Join(n.Dir, "registry.db"))
 	entries, err := os.ReadDir(filepath.Join(n.Dir, "images"))
-	must(t, err)
+	testkit.Must(t, err)
 	files := map[string]bool{}
 	for _, e := range entries {
 		if e.Name() == folderMarker {
@@ -266,7 +267,7 @@ func TestKilledNodeLosesNoAcknowledgedData(t *testing.T) {
 	t.Parallel()
 	n := testenv.Glimpse(t, "stores.main.cache=on", "cache.memory.size=64MiB")
 	c := &workload{t: t, base: "http://" + n.API, rest: &http.Client{}}
-	seed := rand.Uint64()
+	seed := testkit.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	hits, all := 0, repetitions(20, 200)
 	for i := range all {
@@ -278,7 +279,7 @@ func TestKilledNodeLosesNoAcknowledgedData(t *testing.T) {
 			wg.Go(func() { c.work(t.Context(), own) })
 		}
 		if i%4 == 0 { // also a slow machine acknowledges something
-			waitUntil(t, "an acknowledged upload or delete", func() bool { return c.acked.Load() > before })
+			testkit.WaitUntil(t, "an acknowledged upload or delete", func() bool { return c.acked.Load() > before })
 		}
 		moment := time.NewTimer(time.Duration(r.IntN(250)) * time.Millisecond)
 		<-moment.C
@@ -311,10 +312,10 @@ func waitForReaper(t *testing.T, n *testenv.Node, c *workload) {
 	t.Helper()
 	n.Kill()
 	d, err := sql.Open("sqlite", filepath.Join(n.Dir, "registry.db"))
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = d.ExecContext(t.Context(), "UPDATE glimpse_uploads SET lease_until = 0 WHERE state = 'live'")
-	must(t, err)
-	must(t, d.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, d.Close())
 	n.Start()
 	for end := time.Now().Add(time.Minute); ; {
 		if _, attempts := listKnownFiles(t, filepath.Join(n.Dir, "registry.db")); len(attempts) == 0 {
@@ -344,7 +345,7 @@ func TestKilledMigrationIsRepeated(t *testing.T) {
 			if name == "mariadb" {
 				all = 6
 			}
-			seed := rand.Uint64()
+			seed := testkit.Seed(t)
 			r := rand.New(rand.NewPCG(seed, 0))
 			bin := testenv.Binary(t)
 			sync := func(url string) []string {
@@ -364,7 +365,7 @@ func TestKilledMigrationIsRepeated(t *testing.T) {
 				url = fresh()
 				cmd := exec.CommandContext(t.Context(), bin, sync(url)...)
 				cmd.Env = testenv.Environ()
-				must(t, cmd.Start())
+				testkit.Must(t, cmd.Start())
 				moment := time.NewTimer(time.Duration(r.Int64N(int64(whole))))
 				<-moment.C
 				_ = cmd.Process.Kill() // the process may have ended already

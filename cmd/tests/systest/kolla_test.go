@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // kollaConfig is a configuration of Glance with keys for the node.
@@ -57,32 +58,32 @@ func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
 	dsn, dir, files := testenv.MariaDB(t), t.TempDir(), t.TempDir()
 	testenv.GlanceDB(t, dsn)
 	for _, folder := range []string{"images", "staging", "tasks"} {
-		must(t, os.Mkdir(filepath.Join(dir, folder), 0o755))
+		testkit.Must(t, os.Mkdir(filepath.Join(dir, folder), 0o755))
 	}
-	must(t, os.Symlink(testenv.Binary(t), filepath.Join(files, "glimpse")))
+	testkit.Must(t, os.Symlink(testenv.Binary(t), filepath.Join(files, "glimpse")))
 	testenv.Run(t, nil, testenv.Binary(t), "cluster", "init", "--label", "kolla", "--dir", filepath.Join(files, "cluster"))
 	address, conf := newAddress(t), filepath.Join(dir, "glance-api.conf")
 	_, port, _ := strings.Cut(address, ":")
 	cluster, err := os.ReadFile("../../packages/kolla/cluster.conf")
-	must(t, err)
+	testkit.Must(t, err)
 	text := fmt.Sprintf(kollaConfig, address, port, strings.TrimPrefix(dsn, "mysql"), dir, newAddress(t)) + string(cluster)
 	for key, value := range map[string]string{"/opt/glimpse": files, "{{ api_interface_address }}:9296": newAddress(t), "{{ api_interface_address }}:7946": newAddress(t)} {
 		text = strings.ReplaceAll(text, key, value)
 	}
-	must(t, os.WriteFile(conf, []byte(text), 0o600))
+	testkit.Must(t, os.WriteFile(conf, []byte(text), 0o600))
 
-	must(t, os.Mkdir(filepath.Join(dir, "data"), 0o700))
-	must(t, os.WriteFile(filepath.Join(dir, "data/ca.pem"), []byte("of a former cluster"), 0o600))
+	testkit.Must(t, os.Mkdir(filepath.Join(dir, "data"), 0o700))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "data/ca.pem"), []byte("of a former cluster"), 0o600))
 
 	cert, key := testenv.Certificate(t)
 	tlsAddress, plainAddress := newAddress(t), newAddress(t)
-	must(t, os.WriteFile(filepath.Join(dir, "uwsgi.ini"), []byte("[uwsgi]\nhttp-auto-chunked = true\nhttps = "+tlsAddress+","+cert+","+key+"\n"), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "uwsgi.ini"), []byte("[uwsgi]\nhttp-auto-chunked = true\nhttps = "+tlsAddress+","+cert+","+key+"\n"), 0o600))
 	paths := strings.NewReplacer("/opt/glimpse/", files+"/", "127.0.0.1:9295", plainAddress,
 		"/var/log/kolla", dir, "/usr/local/bin/kolla_glance_extend_start", "/dev/null")
 	for _, name := range []string{"glance-api", "kolla_extend_start"} {
 		text, err := os.ReadFile("../../packages/kolla/" + name)
-		must(t, err)
-		must(t, os.WriteFile(filepath.Join(files, name), []byte(paths.Replace(string(text))), 0o755))
+		testkit.Must(t, err)
+		testkit.Must(t, os.WriteFile(filepath.Join(files, name), []byte(paths.Replace(string(text))), 0o755))
 	}
 	container := func(command string) *exec.Cmd {
 		cmd := exec.Command("/bin/bash", "-c", kollaStart, "start", command, filepath.Join(files, "kolla_extend_start"))
@@ -94,11 +95,11 @@ func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
 	defer anybody.CloseIdleConnections()
 	start := func(url, command string) (stop func()) {
 		log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-		must(t, err)
+		testkit.Must(t, err)
 		defer log.Close()
 		cmd := container(command)
 		cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-		must(t, cmd.Start())
+		testkit.Must(t, cmd.Start())
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)
@@ -109,7 +110,7 @@ func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
 			<-ended
 		}
 		t.Cleanup(stop)
-		waitUntil(t, "the API answers", func() bool {
+		testkit.WaitUntil(t, "the API answers", func() bool {
 			select {
 			case <-ended:
 				text, _ := os.ReadFile(log.Name())
@@ -143,7 +144,7 @@ func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
 		t.Errorf("an unknown command: %v %s", err, out)
 	}
 
-	must(t, os.WriteFile(filepath.Join(files, "use-glance"), nil, 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(files, "use-glance"), nil, 0o600))
 	start("http://"+address, glance)
 	a.checkDownload(id, file)
 	if code, _ := a.text("GET", "/glimpse/v1/nodes", ""); code == 200 {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // sparseReader is an image of zeros with a block of data every 64 MiB.
@@ -60,8 +61,8 @@ func largeStores(t *testing.T) (ids, sets []string) {
 func peakMiB(t *testing.T, n *testenv.Node) int {
 	t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
-	must(t, err)
+	testkit.Must(t, err)
 	peak, err := strconv.Atoi(regexp.MustCompile(`VmHWM:\s+(\d+) kB`).FindStringSubmatch(string(status))[1])
-	must(t, err)
+	testkit.Must(t, err)
 	return peak >> 10
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // A node hashes an image of a Glance while the database does not answer, and is killed. After its next
@@ -25,7 +26,7 @@ func TestHashIsStoredAfterOutageAndCrash(t *testing.T) {
 
 	w.setCut(true)
 	a.checkDownload(id, file)
-	waitUntil(t, "the hash waits for the database", func() bool { return readMetric(t, n, "glimpse_unsaved_hashes") == 1 })
+	testkit.WaitUntil(t, "the hash waits for the database", func() bool { return readMetric(t, n, "glimpse_unsaved_hashes") == 1 })
 	a.checkDownload(id, file)
 	if w.takeFaultCount() == 0 {
 		t.Error("nothing was cut")
@@ -34,9 +35,9 @@ func TestHashIsStoredAfterOutageAndCrash(t *testing.T) {
 
 	w.setCut(false)
 	n.Start()
-	waitUntil(t, "the hash is stored", func() bool { return readMetric(t, n, "glimpse_unsaved_hashes") == 0 })
+	testkit.WaitUntil(t, "the hash is stored", func() bool { return readMetric(t, n, "glimpse_unsaved_hashes") == 0 })
 	var hashes int
-	must(t, db.QueryRow("SELECT COUNT(*) FROM glimpse_content c JOIN glimpse_manifest m ON m.content_key = c.content_key JOIN image_locations l ON l.id = c.location_id WHERE l.image_id = ?", id).Scan(&hashes))
+	testkit.Must(t, db.QueryRow("SELECT COUNT(*) FROM glimpse_content c JOIN glimpse_manifest m ON m.content_key = c.content_key JOIN image_locations l ON l.id = c.location_id WHERE l.image_id = ?", id).Scan(&hashes))
 	if reads := readMetric(t, n, `glimpse_origin_read_bytes_total{for="fill",store="main"}`); hashes != 1 || reads != 0 {
 		t.Errorf("%d hashes in the database after %v bytes were read", hashes, reads)
 	}

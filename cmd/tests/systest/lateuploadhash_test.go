@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // With api.hash_after_upload, a node is killed before it has hashed an upload. Another node adds the
@@ -34,10 +35,10 @@ func TestOtherNodeHashesUploadOfKilledNode(t *testing.T) {
 	if code, body := on(t, nodes[1].Ops).text("POST", "/services", `{"do": "resume", "name": "hash-queue"}`, "Content-Type", "application/json"); code != 200 {
 		t.Fatal(code, body)
 	}
-	must(t, runService(t, nodes[1], "hash-queue"))
-	waitUntil(t, "the image has its hashes", func() bool { return b.show(id)["os_hash_value"] != nil })
+	testkit.Must(t, runService(t, nodes[1], "hash-queue"))
+	testkit.WaitUntil(t, "the image has its hashes", func() bool { return b.show(id)["os_hash_value"] != nil })
 	data, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	sum := sha512.Sum512(data)
 	if m := b.show(id); m["os_hash_value"] != hex.EncodeToString(sum[:]) || m["os_hash_algo"] != "sha512" || m["checksum"] == nil {
 		t.Errorf("after the queue: %v", m)

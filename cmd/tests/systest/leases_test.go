@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // loadBalancer sends the requests of a client to one of several nodes.
@@ -133,7 +134,7 @@ func TestImageLifecycleBehindLoadBalancer(t *testing.T) {
 		}
 		turn += round // each round sends the writes to other nodes
 		id := fmt.Sprintf("00000000-0000-4000-8000-%012d", round)
-		for i, step := range lifecycleSteps(id, fmt.Sprint("name-", round), content(t, 1<<20+round)) {
+		for i, step := range lifecycleSteps(id, fmt.Sprint("name-", round), testkit.Bytes(1<<20+round)) {
 			for range nodes { // fill the record caches
 				for _, who := range [][]string{owner, neighbor} {
 					f.ask(who, "GET", "/v2/images/"+id, "")
@@ -165,7 +166,7 @@ func TestPausedNodeServesNoStaleRecords(t *testing.T) {
 	node := func(i int) loadBalancer { return loadBalancer{t: t, addr: func() string { return nodes[i].API }} }
 	id := "00000000-0000-4000-8000-000000000001"
 	at := "/v2/images/" + id
-	for _, step := range lifecycleSteps(id, "first", content(t, 1<<20))[:3] {
+	for _, step := range lifecycleSteps(id, "first", testkit.Bytes(1<<20))[:3] {
 		if code, body := step.write(node(0)); code != step.want {
 			t.Fatal(code, body)
 		}
@@ -173,7 +174,7 @@ func TestPausedNodeServesNoStaleRecords(t *testing.T) {
 	fired := 0
 	for round := range repetitions(2, 30) {
 		for range 20 { // renew the lease
-			must(t, checkAnswer(node(2), owner, "GET", at, 200, ""))
+			testkit.Must(t, checkAnswer(node(2), owner, "GET", at, 200, ""))
 		}
 		silence, end := func() { silent.Signal(syscall.SIGSTOP) }, func() { silent.Signal(syscall.SIGCONT) }
 		if round%2 == 1 {
@@ -230,15 +231,15 @@ func TestPausedNodeServesNoStaleRecords(t *testing.T) {
 func sendRequest(t *testing.T, addr, path string, who []string) io.Reader {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { c.Close() })
-	must(t, c.SetDeadline(time.Now().Add(time.Minute)))
+	testkit.Must(t, c.SetDeadline(time.Now().Add(time.Minute)))
 	r, err := http.NewRequest("GET", "http://"+addr+path, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	for i := 0; i < len(who); i += 2 {
 		r.Header.Set(who[i], who[i+1])
 	}
 	r.Close = true
-	must(t, r.Write(c))
+	testkit.Must(t, r.Write(c))
 	return c
 }

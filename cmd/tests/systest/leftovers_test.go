@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -44,8 +45,8 @@ func checkNothingLeft(t *testing.T, images int) {
 	}
 	db := openRegistry(t, n)
 	_, err := db.ExecContext(t.Context(), "UPDATE tasks SET expires_at = created_at") // as if days had passed
-	must(t, err)
-	must(t, db.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, db.Close())
 	for pass := 1; ; pass++ {
 		run("db", "purge", "--age", "0s", "--images")
 		more := cmp.Diff(rows, countRows(t, n)) + cmp.Diff(files, listFiles(t, n.Dir))
@@ -70,7 +71,7 @@ func checkConsistency(t *testing.T, a api, n *testenv.Node) {
 	if out := testenv.Run(t, nil, testenv.Binary(t), check...); !strings.Contains(out, "1 locations checked, 0 problems") {
 		t.Error(out)
 	}
-	must(t, os.Remove(storedFile(t, filepath.Join(n.Dir, "images"), id)))
+	testkit.Must(t, os.Remove(storedFile(t, filepath.Join(n.Dir, "images"), id)))
 	if out, err := testenv.TryRun(t, nil, testenv.Binary(t), check...); err == nil || !strings.Contains(out, "the data of an image is missing") || !strings.Contains(out, id) {
 		t.Errorf("%v\n%s", err, out)
 	}
@@ -130,7 +131,7 @@ func (a api) useAndDeleteImage(i int) {
 func openRegistry(t *testing.T, n *testenv.Node) *sql.DB {
 	t.Helper()
 	db, err := sql.Open("sqlite", filepath.Join(n.Dir, "registry.db")+"?_pragma=busy_timeout(5000)")
-	must(t, err)
+	testkit.Must(t, err)
 	return db
 }
 
@@ -140,18 +141,18 @@ func countRows(t *testing.T, n *testenv.Node) map[string]int {
 	db := openRegistry(t, n)
 	defer db.Close()
 	rows, err := db.QueryContext(t.Context(), "SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
-	must(t, err)
+	testkit.Must(t, err)
 	defer rows.Close()
 	count := map[string]int{}
 	for rows.Next() {
 		var table string
-		must(t, rows.Scan(&table))
+		testkit.Must(t, rows.Scan(&table))
 		count[table] = 0
 	}
-	must(t, rows.Err())
+	testkit.Must(t, rows.Err())
 	for table := range count {
 		var c int
-		must(t, db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM "+table).Scan(&c))
+		testkit.Must(t, db.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM "+table).Scan(&c))
 		count[table] = c
 	}
 	return count
@@ -165,7 +166,7 @@ var cacheFolder = regexp.MustCompile(`^/cache/[0-9a-f]{2}$`)
 func listFiles(t *testing.T, dir string) string {
 	t.Helper()
 	var all []string
-	must(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+	testkit.Must(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		path = strings.TrimPrefix(path, dir)
 		if !cacheFolder.MatchString(path) && !strings.HasSuffix(path, "-wal") && !strings.HasSuffix(path, "-shm") {
 			all = append(all, path)

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	_ "github.com/go-sql-driver/mysql"
 )
@@ -26,7 +27,7 @@ func startWithLocations(t *testing.T, sets ...string) *testenv.Node {
 // publish writes a file for the web server and returns its hash.
 func publish(t *testing.T, w *testenv.Web, name string, data []byte) string {
 	t.Helper()
-	must(t, os.WriteFile(filepath.Join(w.Root, name), data, 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(w.Root, name), data, 0o600))
 	h := sha512.Sum512(data)
 	return hex.EncodeToString(h[:])
 }
@@ -37,7 +38,7 @@ func TestAddedLocationIsHashed(t *testing.T) {
 	web := testenv.Nginx(t, "")
 	n := startWithLocations(t, "api.show_multiple_locations=false")
 	a := on(t, n.API)
-	data := content(t, 9<<20+5)
+	data := testkit.Bytes(9<<20 + 5)
 	hash := publish(t, web, "image", data)
 	add := func(id, more string) {
 		t.Helper()
@@ -57,14 +58,14 @@ func TestAddedLocationIsHashed(t *testing.T) {
 	add(proved, claim(hash))
 	add(false_, claim(strings.Repeat("a", 128)))
 	for _, id := range []string{plain, proved} {
-		waitUntil(t, "hashed", func() bool {
+		testkit.WaitUntil(t, "hashed", func() bool {
 			m := a.show(id)
 			return m["status"] == "active" && m["os_hash_value"] == hash && m["checksum"] != nil
 		})
 	}
-	waitUntil(t, "queued again", func() bool { m := a.show(false_); return m["status"] == "queued" && m["os_hash_value"] == nil })
+	testkit.WaitUntil(t, "queued again", func() bool { m := a.show(false_); return m["status"] == "queued" && m["os_hash_value"] == nil })
 	file := filepath.Join(t.TempDir(), "data")
-	must(t, os.WriteFile(file, data, 0o600))
+	testkit.Must(t, os.WriteFile(file, data, 0o600))
 	a.checkDownload(plain, file)
 	a.checkDownload(proved, file)
 	code, body := a.text("GET", "/v2/images/"+plain+"/locations", "")
@@ -82,25 +83,25 @@ func TestHashingContinuesAfterCrash(t *testing.T) {
 	web := testenv.Nginx(t, "limit_rate 1m;")
 	n := startWithLocations(t)
 	a := on(t, n.API)
-	hash := publish(t, web, "image", content(t, 6<<20))
+	hash := publish(t, web, "image", testkit.Bytes(6<<20))
 	id := a.create("x", "raw")
 	code, body := a.text("POST", "/v2/images/"+id+"/locations", fmt.Sprintf(`{"url": "%s/image", "validation_data": {"os_hash_algo": "sha512", "os_hash_value": %q}}`, web.URL, hash), "Content-Type", "application/json")
 	if code != http.StatusAccepted {
 		t.Fatal(code, body)
 	}
-	waitUntil(t, "the location is read", func() bool { return readMetric(t, n, `glimpse_origin_reads_total{store="web"}`) > 0 })
+	testkit.WaitUntil(t, "the location is read", func() bool { return readMetric(t, n, `glimpse_origin_reads_total{store="web"}`) > 0 })
 	n.Kill()
 	db := registryOf(t, n)
 	var waiting int
-	must(t, db.QueryRow("SELECT COUNT(*) FROM glimpse_hashing h JOIN images i ON i.id = h.image_id WHERE i.status = 'importing'").Scan(&waiting))
+	testkit.Must(t, db.QueryRow("SELECT COUNT(*) FROM glimpse_hashing h JOIN images i ON i.id = h.image_id WHERE i.status = 'importing'").Scan(&waiting))
 	if waiting != 1 {
 		t.Fatalf("%d images wait", waiting)
 	}
 	_, err := db.Exec("UPDATE glimpse_hashing SET due = 0") // expires the lease of the killed node
-	must(t, err)
-	must(t, db.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, db.Close())
 	n.Start()
-	waitUntil(t, "the image is active", func() bool {
+	testkit.WaitUntil(t, "the image is active", func() bool {
 		m := a.show(id)
 		return m["status"] == "active" && m["os_hash_value"] == hash && m["checksum"] != nil
 	})
@@ -114,7 +115,7 @@ func TestGlanceClientAddsLocation(t *testing.T) {
 	n := startWithLocations(t, "auth.mode=keystone", "auth.keystone.auth_url="+k.URL, "auth.keystone.username=glance", "auth.keystone.password=glancepw")
 	k.SetImageEndpoint(t, n.URL(""))
 	env := k.Env("demo", "demopw", "demo")
-	data := content(t, 1<<20)
+	data := testkit.Bytes(1 << 20)
 	hash := publish(t, web, "one", data)
 	publish(t, web, "two", data)
 	a := on(t, n.API)
@@ -160,11 +161,11 @@ func TestGlanceAndGlimpseShareEncryptedLocations(t *testing.T) {
 	if code, body := theirs.text("PATCH", "/v2/images/"+second, `[{"op": "replace", "path": "/name", "value": "changed"}]`, "Content-Type", v21); code != 200 {
 		t.Fatal(code, body)
 	}
-	waitUntil(t, "the change is seen", func() bool { return ours.show(second)["name"] == "changed" })
+	testkit.WaitUntil(t, "the change is seen", func() bool { return ours.show(second)["name"] == "changed" })
 	ours.checkDownload(second, file)
 	db := database(t, dsn)
 	var open, all int
-	must(t, db.QueryRow("SELECT (SELECT COUNT(*) FROM image_locations WHERE value LIKE '%file%') + (SELECT COUNT(*) FROM glimpse_uploads WHERE locator LIKE '%file%'), "+
+	testkit.Must(t, db.QueryRow("SELECT (SELECT COUNT(*) FROM image_locations WHERE value LIKE '%file%') + (SELECT COUNT(*) FROM glimpse_uploads WHERE locator LIKE '%file%'), "+
 		"(SELECT COUNT(*) FROM image_locations) + (SELECT COUNT(*) FROM glimpse_uploads)").Scan(&open, &all))
 	if open > 0 || all != 3 {
 		t.Errorf("%d of %d lie open", open, all)

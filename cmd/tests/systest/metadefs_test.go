@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // metadefRequest is a request of an administrator to the metadata definitions API.
@@ -48,13 +49,13 @@ func metadefAnswer(a api, m metadefRequest) (code int, rest string) {
 	}
 	kind, _, _ := strings.Cut(resp.Header.Get("Content-Type"), ";")
 	location, err := url.PathUnescape(serviceURL.ReplaceAllString(resp.Header.Get("Location"), "URL")) // Glance writes no escapes
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	rest = kind + " " + location + " "
 	if resp.StatusCode == 204 {
 		return resp.StatusCode, rest
 	}
 	text, err := io.ReadAll(resp.Body)
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	if err := json.Unmarshal(metadefTime.ReplaceAll(text, []byte(`"TIME"`)), &v); err != nil {
 		return resp.StatusCode, rest + err.Error()
 	}
@@ -65,7 +66,7 @@ func metadefAnswer(a api, m metadefRequest) (code int, rest string) {
 		removeDescriptions(v)
 	}
 	b, err := json.MarshalIndent(v, "", " ")
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	return resp.StatusCode, rest + string(b)
 }
 
@@ -113,7 +114,7 @@ func startMetadefServices(t *testing.T) metadefServices {
 	dsn, dir := testenv.MariaDB(t), t.TempDir()
 	testenv.GlanceDB(t, dsn)
 	pipeline := filepath.Join(dir, "paste.ini")
-	must(t, os.WriteFile(pipeline, []byte(glancePipeline), 0o600))
+	testkit.Must(t, os.WriteFile(pipeline, []byte(glancePipeline), 0o600))
 	g := testenv.Glance(t, dsn, t.TempDir(), "[DEFAULT]\nenforce_secure_rbac = true\n[oslo_policy]\nenforce_new_defaults = true\n[paste_deploy]\nconfig_file = "+pipeline)
 	n := testenv.Glimpse(t, "auth.mode=trusted-headers", "registry.url="+testenv.MariaDB(t))
 	return metadefServices{on(t, g.Addr), on(t, n.API), dsn}

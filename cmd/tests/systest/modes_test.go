@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // The default segment size of Glance, 200 MB, is not a multiple of the chunk size. A node
@@ -39,10 +40,10 @@ func TestVerifyOnceUsesSendfile(t *testing.T) {
 	}
 	want := make([]byte, 5<<20)
 	f, err := os.Open(file)
-	must(t, err)
+	testkit.Must(t, err)
 	defer f.Close()
 	_, err = f.ReadAt(want, 3<<20+77)
-	must(t, err)
+	testkit.Must(t, err)
 	if !bytes.Equal(rangeOf(a, id, 3<<20+77, 5<<20), want) {
 		t.Error("a range has wrong data")
 	}
@@ -54,11 +55,11 @@ func TestVerifyOnceUsesSendfile(t *testing.T) {
 func TestTLSListenerServesImages(t *testing.T) {
 	cert, key := testenv.Certificate(t)
 	certPEM, err := os.ReadFile(cert)
-	must(t, err)
+	testkit.Must(t, err)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(certPEM)
 	port, err := testenv.FreePort()
-	must(t, err)
+	testkit.Must(t, err)
 	addr := fmt.Sprint("127.0.0.1:", port)
 	n := testenv.Glimpse(t, "listen.tls.address="+addr, "listen.tls.cert="+cert, "listen.tls.key="+key)
 	file := filepath.Join(t.TempDir(), "in")
@@ -70,17 +71,17 @@ func TestTLSListenerServesImages(t *testing.T) {
 	defer client.CloseIdleConnections()
 	for _, part := range []string{"", rangeHeader(1<<20+1, 10<<20)} {
 		r, err := http.NewRequestWithContext(t.Context(), "GET", "https://"+addr+"/v2/images/"+id+"/file", nil)
-		must(t, err)
+		testkit.Must(t, err)
 		if part != "" {
 			r.Header.Set("Range", part)
 		}
 		resp, err := client.Do(r)
-		must(t, err)
+		testkit.Must(t, err)
 		got, err := io.ReadAll(resp.Body)
-		must(t, err)
+		testkit.Must(t, err)
 		resp.Body.Close()
 		want, err := os.ReadFile(file)
-		must(t, err)
+		testkit.Must(t, err)
 		if part != "" {
 			want = want[1<<20+1:][:10<<20]
 		}
@@ -89,10 +90,10 @@ func TestTLSListenerServesImages(t *testing.T) {
 		}
 	}
 	resp, err := client.Get("https://" + addr + "/versions")
-	must(t, err)
+	testkit.Must(t, err)
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	must(t, err)
+	testkit.Must(t, err)
 	if !strings.Contains(string(b), "https://"+addr+"/v2/") {
 		t.Errorf("links: %s", b)
 	}
@@ -116,7 +117,7 @@ func TestIdentityComesFromTrustedHeaders(t *testing.T) {
 
 func TestPolicyFileOverridesDefaults(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "policy.yaml")
-	must(t, os.WriteFile(file, []byte("publicize_image: role:member\nget_images: \"!\"\n"), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte("publicize_image: role:member\nget_images: \"!\"\n"), 0o600))
 	n := testenv.Glimpse(t, "auth.mode=trusted-headers", "auth.policy_file="+file)
 	as := []string{"X-User-Id", "u", "X-Project-Id", "p", "X-Roles", "member,reader"}
 	a := on(t, n.API)
@@ -126,7 +127,7 @@ func TestPolicyFileOverridesDefaults(t *testing.T) {
 	if code, _ := a.text("GET", "/v2/images", "", as...); code != 403 {
 		t.Errorf("lists: %d", code)
 	}
-	must(t, os.WriteFile(file, []byte("get_images: role:member or\n"), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte("get_images: role:member or\n"), 0o600))
 	out, err := testenv.TryRun(t, nil, testenv.Binary(t), "serve", "--check", "--set", "auth.policy_file="+file)
 	if err == nil || !strings.Contains(fmt.Sprint(err), file+`: rule "get_images": unexpected end`) {
 		t.Errorf("%s %v", out, err)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // emptyPanels show nothing while everything works, or without the part of the configuration that they are
@@ -26,23 +27,23 @@ func TestDashboardShowsClusterInUse(t *testing.T) {
 	nodes := testenv.Cluster(t, 2)
 	waitForCluster(t, nodes...)
 	rules, err := filepath.Abs(folder + "glimpse-alerts.yaml")
-	must(t, err)
+	testkit.Must(t, err)
 	p := on(t, testenv.Prometheus(t, []string{rules}, nodes...))
 
 	b, err := os.ReadFile(folder + "glimpse-dashboard.json")
-	must(t, err)
+	testkit.Must(t, err)
 	var dashboard struct {
 		Panels []struct {
 			Title   string
 			Targets []struct{ Expr string }
 		}
 	}
-	must(t, json.Unmarshal(b, &dashboard))
+	testkit.Must(t, json.Unmarshal(b, &dashboard))
 	variables := strings.NewReplacer("$job", ".+", "$instance", ".+", "$__rate_interval", "10s", "$__range", "1m")
 	file := filepath.Join(t.TempDir(), "in")
 	random(t, file, 1<<20)
 	empty := ""
-	waitUntil(t, "all panels have data", func() bool {
+	testkit.WaitUntil(t, "all panels have data", func() bool {
 		for _, n := range nodes { // the rates need traffic during the whole test
 			a := on(t, n.API)
 			id := a.create("in use", "raw")
@@ -57,7 +58,7 @@ func TestDashboardShowsClusterInUse(t *testing.T) {
 					Data struct{ Result []any }
 				}
 				code, text := p.text("GET", "/api/v1/query?query="+url.QueryEscape(variables.Replace(q.Expr)), "")
-				must(t, json.Unmarshal([]byte(text), &answer))
+				testkit.Must(t, json.Unmarshal([]byte(text), &answer))
 				if code != 200 {
 					t.Fatalf("%s: %s", panel.Title, text)
 				}
@@ -71,7 +72,7 @@ func TestDashboardShowsClusterInUse(t *testing.T) {
 	})
 
 	// No alert fires, and each has been evaluated without an error.
-	waitUntil(t, "the alerts are evaluated", func() bool {
+	testkit.WaitUntil(t, "the alerts are evaluated", func() bool {
 		_, text := p.text("GET", "/api/v1/rules", "")
 		return strings.Count(text, `"health":"ok"`) == strings.Count(text, `"health":`) && strings.Count(text, `"type":"alerting"`) > 10
 	})

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // folderMarker is the file that identifies the folder of a file store.
@@ -23,7 +24,7 @@ func TestNodeServesOtherStoresWhileFolderIsUnmounted(t *testing.T) {
 	c.upload(id, file)
 	put := func(id string, headers ...string) int {
 		f, err := os.Open(other)
-		must(t, err)
+		testkit.Must(t, err)
 		defer f.Close()
 		r := c.do("PUT", "/v2/images/"+id+"/file", f, append(headers, "Content-Type", "application/octet-stream")...)
 		defer r.Body.Close()
@@ -43,9 +44,9 @@ func TestNodeServesOtherStoresWhileFolderIsUnmounted(t *testing.T) {
 	n.Stop()
 	check("while the node is stopped", true)
 	images := filepath.Join(n.Dir, "images")
-	must(t, os.Rename(images, images+".disk"))
-	must(t, os.Mkdir(images, 0o755))
-	must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
+	testkit.Must(t, os.Rename(images, images+".disk"))
+	testkit.Must(t, os.Mkdir(images, 0o755))
+	testkit.Must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
 	check("without the folder", false)
 	n.Start()
 
@@ -64,9 +65,9 @@ func TestNodeServesOtherStoresWhileFolderIsUnmounted(t *testing.T) {
 		t.Errorf("the log does not say why: %s", log)
 	}
 
-	must(t, os.Remove(images))
-	must(t, os.Rename(images+".disk", images))
-	waitUntil(t, "the folder is used again", func() bool { return c.canDownload(id) })
+	testkit.Must(t, os.Remove(images))
+	testkit.Must(t, os.Rename(images+".disk", images))
+	testkit.WaitUntil(t, "the folder is used again", func() bool { return c.canDownload(id) })
 	c.checkDownload(id, file)
 	if code := put(late); code != http.StatusNoContent {
 		t.Errorf("the upload again: %d, log: %s", code, n.Log())

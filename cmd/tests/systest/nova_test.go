@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 )
 
@@ -79,7 +80,7 @@ func TestDocumentedNovaConfigurations(t *testing.T) {
 		for i, region := range []string{"site-a", "site-b"} {
 			before := countDownloads(t, c.sites[i])
 			other := countDownloads(t, c.sites[1-i])
-			must(t, c.boot("OS_REGION_NAME="+region, "OS_ENDPOINT_TYPE=internalURL"))
+			testkit.Must(t, c.boot("OS_REGION_NAME="+region, "OS_ENDPOINT_TYPE=internalURL"))
 			if countDownloads(t, c.sites[i]) != before+1 || countDownloads(t, c.sites[1-i]) != other {
 				t.Errorf("the node of %s did not serve it", region)
 			}
@@ -87,12 +88,12 @@ func TestDocumentedNovaConfigurations(t *testing.T) {
 	})
 	t.Run("a node on the hypervisor", func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "glimpse.yaml")
-		must(t, os.WriteFile(file, []byte(testenv.DocBlocks(t, "yaml")["hypervisor"]), 0o600))
+		testkit.Must(t, os.WriteFile(file, []byte(testenv.DocBlocks(t, "yaml")["hypervisor"]), 0o600))
 		plain := []string{"cluster.keyring_file=", "cluster.tls.ca=", "cluster.tls.cert=", "cluster.tls.key="}
 		_, err := config.Load(file, nil, nil) // its files do not exist on this machine
-		must(t, err)
+		testkit.Must(t, err)
 		h := testenv.GlimpseFromFile(t, file, append(c.sets, plain...)...)
-		waitUntil(t, "the node has joined the cluster", func() bool {
+		testkit.WaitUntil(t, "the node has joined the cluster", func() bool {
 			_, s := on(t, h.Ops).text("GET", "/cluster", "")
 			return strings.Count(s, `"ready"`) == 3
 		})
@@ -103,7 +104,7 @@ func TestDocumentedNovaConfigurations(t *testing.T) {
 		}
 		wg.Wait()
 		for _, err := range errs {
-			must(t, err)
+			testkit.Must(t, err)
 		}
 		if countDownloads(t, h) != 2 {
 			t.Errorf("the node served %v downloads", countDownloads(t, h))
@@ -136,7 +137,7 @@ func TestDocumentedNovaConfigurations(t *testing.T) {
 		isReady := func() int { code, _ := on(t, c.sites[0].Ops).text("GET", "/readyz", ""); return code }
 		before := []float64{countDownloads(t, c.sites[0]), countDownloads(t, c.sites[1])}
 		for range 2 {
-			must(t, c.boot("OS_IMAGE_URL="+web.URL))
+			testkit.Must(t, c.boot("OS_IMAGE_URL="+web.URL))
 		}
 		for i, n := range c.sites {
 			if countDownloads(t, n) != before[i]+1 {
@@ -156,12 +157,12 @@ func TestDocumentedNovaConfigurations(t *testing.T) {
 		resp := newDemoAPI(t, c.sites[0], c.k).do("GET", "/v2/images/"+c.id+"/file", nil)
 		defer resp.Body.Close()
 		c.sites[0].Signal(syscall.SIGTERM)
-		waitUntil(t, "the node is not ready", func() bool { return isReady() == 503 })
+		testkit.WaitUntil(t, "the node is not ready", func() bool { return isReady() == 503 })
 		for range 2 {
-			must(t, c.boot("OS_IMAGE_URL="+web.URL))
+			testkit.Must(t, c.boot("OS_IMAGE_URL="+web.URL))
 		}
 		f, err := os.Open(c.file)
-		must(t, err)
+		testkit.Must(t, err)
 		defer f.Close()
 		if err := compareStreams(resp.Body, f); err != nil {
 			t.Errorf("the slow client: %v", err)

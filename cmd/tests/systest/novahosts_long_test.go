@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // novaHosts are two hypervisors that move guests to each other.
@@ -51,12 +52,12 @@ func (n *novaHosts) hash(h *testenv.ComputeHost, guest any) any {
 func (n *novaHosts) mount(h *testenv.ComputeHost) {
 	n.t.Helper()
 	log, err := os.Create(filepath.Join(h.Folder, "mount.log"))
-	must(n.t, err)
+	testkit.Must(n.t, err)
 	defer log.Close()
 	cmd := exec.Command(testenv.Binary(n.t), "mount", h.Base(), "--data", filepath.Join(h.Folder, "disks"), "--user", fmt.Sprint(testenv.QemuUser), "--endpoint", n.node.URL(""))
 	cmd.Env = append(testenv.Environ(), n.k.Env("admin", "secret", "admin")...)
 	cmd.Stdout, cmd.Stderr = log, log
-	must(n.t, cmd.Start())
+	testkit.Must(n.t, cmd.Start())
 	n.t.Cleanup(func() {
 		_ = cmd.Process.Signal(syscall.SIGTERM)
 		_ = cmd.Wait()
@@ -65,9 +66,9 @@ func (n *novaHosts) mount(h *testenv.ComputeHost) {
 			n.t.Logf("%s: %s", h.IP, text)
 		}
 	})
-	waitUntil(n.t, "the mount", func() bool {
+	testkit.WaitUntil(n.t, "the mount", func() bool {
 		mounts, err := os.ReadFile("/proc/self/mounts")
-		must(n.t, err)
+		testkit.Must(n.t, err)
 		return strings.Contains(string(mounts), h.Base()+" ")
 	})
 }
@@ -130,7 +131,7 @@ func (n *novaHosts) removeUnusedImages(h *testenv.ComputeHost) int {
 	n.t.Helper()
 	yesterday := time.Now().Add(-25 * time.Hour)
 	for _, name := range n.call(h, "list_base").([]any) {
-		must(n.t, os.Chtimes(filepath.Join(h.Base(), name.(string)), yesterday, yesterday))
+		testkit.Must(n.t, os.Chtimes(filepath.Join(h.Base(), name.(string)), yesterday, yesterday))
 	}
 	n.call(h, "clean_cache")
 	return len(n.call(h, "list_base").([]any))
@@ -152,7 +153,7 @@ func TestNovaUsesMountedImagesLikeItsOwn(t *testing.T) {
 	demo := newDemoAPI(t, node, k)
 	rawFile, qcow2File := filepath.Join(t.TempDir(), "raw"), filepath.Join(t.TempDir(), "qcow2")
 	random(t, rawFile, 8<<20)
-	must(t, os.Truncate(rawFile, 64<<20))
+	testkit.Must(t, os.Truncate(rawFile, 64<<20))
 	testenv.Run(t, nil, "qemu-img", "convert", "-c", "-O", "qcow2", rawFile, qcow2File)
 
 	results := map[bool][]string{}

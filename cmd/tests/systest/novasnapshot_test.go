@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // novaUpload sends a file like GlanceClientWrapper.call in Nova: it tries the next server after some errors, and does not go
@@ -39,7 +40,7 @@ with open(path, "rb") as file:
 func startCuttingProxy(t *testing.T, to string, n int64) (addr string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { ln.Close() })
 	go func() {
 		for {

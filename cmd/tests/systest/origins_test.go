@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // comparedStore is a store with its configurations for Glance and Glimpse.
@@ -46,7 +47,7 @@ func comparedStores(t *testing.T, folder string) []comparedStore {
 	keys := plain.Access + ":" + plain.Secret + "@"
 	login := overTLS(t, swift.AuthURL, cert, key)
 	refs := filepath.Join(t.TempDir(), "refs.conf")
-	must(t, os.WriteFile(refs, fmt.Appendf(nil, "[site]\nauth_version = 1\nauth_address = %s\nuser = %s\nkey = %s\n", swift.AuthURL, swift.User, swift.Key), 0o600))
+	testkit.Must(t, os.WriteFile(refs, fmt.Appendf(nil, "[site]\nauth_version = 1\nauth_address = %s\nuser = %s\nkey = %s\n", swift.AuthURL, swift.User, swift.Key), 0o600))
 	all := []comparedStore{
 		{
 			id: "main", kind: "file", glance: []string{"filesystem_store_datadir=" + folder}, glimpse: []string{"path=" + folder},
@@ -107,7 +108,7 @@ func cephPool(t *testing.T) comparedStore {
 		pieces: func(t *testing.T, key string) int {
 			t.Helper()
 			var info struct{ Objects int }
-			must(t, json.Unmarshal([]byte(c.RBD(t, "info", "--format", "json", name+"/"+key)), &info))
+			testkit.Must(t, json.Unmarshal([]byte(c.RBD(t, "info", "--format", "json", name+"/"+key)), &info))
 			return info.Objects
 		},
 		tail: "/snap",
@@ -167,9 +168,9 @@ func ourSwift(container string) []string {
 // address of the storage.
 func overTLS(t *testing.T, login, cert, key string) string {
 	to, err := url.Parse(login)
-	must(t, err)
+	testkit.Must(t, err)
 	pair, err := tls.LoadX509KeyPair(cert, key)
-	must(t, err)
+	testkit.Must(t, err)
 	srv := httptest.NewUnstartedServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(&url.URL{Scheme: to.Scheme, Host: to.Host})
 	}})
@@ -183,7 +184,7 @@ func overTLS(t *testing.T, login, cert, key string) string {
 func files(folder string) func(*testing.T) []string {
 	return func(t *testing.T) (names []string) {
 		t.Helper()
-		must(t, filepath.WalkDir(folder, func(path string, d fs.DirEntry, err error) error {
+		testkit.Must(t, filepath.WalkDir(folder, func(path string, d fs.DirEntry, err error) error {
 			if err == nil && !d.IsDir() && d.Name() != folderMarker {
 				names = append(names, path)
 			}
@@ -199,10 +200,10 @@ func parts(bucket string) func(*testing.T, string) int {
 		t.Helper()
 		etag := make([]byte, 100)
 		k, err := syscall.Getxattr(filepath.Join(bucket, key), "user.etag", etag)
-		must(t, err)
+		testkit.Must(t, err)
 		if _, after, ok := strings.Cut(string(etag[:k]), "-"); ok {
 			_, err = fmt.Sscan(strings.Trim(after, `"`), &n)
-			must(t, err)
+			testkit.Must(t, err)
 		}
 		return n
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // During an outage of the database, the node serves images in use and reports the outage. It
@@ -28,7 +29,7 @@ func TestDatabaseOutage(t *testing.T) {
 	if _, err := io.Copy(io.Discard, resp.Body); err != nil || resp.StatusCode != 200 {
 		t.Errorf("a record in use: %s %v", resp.Status, err)
 	}
-	waitUntil(t, "the response has a Warning header", func() bool {
+	testkit.WaitUntil(t, "the response has a Warning header", func() bool {
 		resp := a.do("GET", "/v2/images/"+known, nil)
 		defer resp.Body.Close()
 		return resp.StatusCode == 200 && strings.HasPrefix(resp.Header.Get("Warning"), "110 ")
@@ -56,7 +57,7 @@ func TestDatabaseOutage(t *testing.T) {
 	}
 
 	w.setCut(false)
-	waitUntil(t, "the database answers again", func() bool { return isFullyReady(t, n) })
+	testkit.WaitUntil(t, "the database answers again", func() bool { return isFullyReady(t, n) })
 	if code, body := a.text("PUT", "/v2/images/"+known+"/tags/x", ""); code != 204 {
 		t.Errorf("a tag: %d %s", code, body)
 	}
@@ -67,7 +68,7 @@ func TestDatabaseOutage(t *testing.T) {
 
 	// A hanging server still accepts connections.
 	w.hang()
-	waitUntil(t, "the node notices that the database hangs", func() bool {
+	testkit.WaitUntil(t, "the node notices that the database hangs", func() bool {
 		code, body := on(t, n.Ops).text("GET", "/readyz", "")
 		if code != 200 {
 			t.Fatalf("a balancer removes a node that serves images: %d %s", code, body)
@@ -76,7 +77,7 @@ func TestDatabaseOutage(t *testing.T) {
 	})
 	a.checkDownload(known, file)
 	w.setCut(false)
-	waitUntil(t, "the database answers again", func() bool { return isFullyReady(t, n) })
+	testkit.WaitUntil(t, "the database answers again", func() bool { return isFullyReady(t, n) })
 }
 
 // isFullyReady reports whether the node is ready and reaches the database and Keystone.

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // Clients read other images that need more space than the disk cache has. The pinned image can
@@ -19,8 +20,8 @@ func TestPinnedImageIsNotEvicted(t *testing.T) {
 	n := testenv.Glimpse(t, "stores.main.cache=on", "cache.memory.size=32MiB", "cache.disk.size=128MiB")
 	file := filepath.Join(t.TempDir(), "image")
 	upload := func() (string, []byte) {
-		data := content(t, size)
-		must(t, os.WriteFile(file, data, 0o600))
+		data := testkit.Bytes(size)
+		testkit.Must(t, os.WriteFile(file, data, 0o600))
 		id := on(t, n.API).create("x", "raw")
 		on(t, n.API).upload(id, file)
 		return id, data
@@ -34,9 +35,9 @@ func TestPinnedImageIsNotEvicted(t *testing.T) {
 	}
 	pinned, data := upload()
 	testenv.Run(t, nil, testenv.Binary(t), append([]string{"cache", "pin", pinned}, n.Args()...)...)
-	waitUntil(t, "pinned data", func() bool { return readMetric(t, n, "glimpse_cache_pinned_bytes") >= size })
+	testkit.WaitUntil(t, "pinned data", func() bool { return readMetric(t, n, "glimpse_cache_pinned_bytes") >= size })
 	// The command has also queued the image. A later read would bring evicted data back.
-	waitUntil(t, "an empty queue", func() bool {
+	testkit.WaitUntil(t, "an empty queue", func() bool {
 		_, body := on(t, n.API).text("GET", "/v2/cache", "")
 		return strings.Contains(body, `"queued_images":[]`)
 	})

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // Clouds without the roles member and reader use the default rules before Glance 2023.1.
@@ -17,8 +18,8 @@ func TestOldPolicyDefaultsMatchGlance(t *testing.T) {
 	testenv.GlanceDB(t, dsn)
 	dir := t.TempDir()
 	file, pipeline := filepath.Join(dir, "policy.yaml"), filepath.Join(dir, "paste.ini")
-	must(t, os.WriteFile(file, nil, 0o600))
-	must(t, os.WriteFile(pipeline, []byte(glancePipeline), 0o600))
+	testkit.Must(t, os.WriteFile(file, nil, 0o600))
+	testkit.Must(t, os.WriteFile(pipeline, []byte(glancePipeline), 0o600))
 	g := testenv.Glance(t, dsn, t.TempDir(), fmt.Sprintf(glancePolicy, false, "", file, pipeline))
 	n := testenv.Glimpse(t, "auth.mode=trusted-headers", "auth.policy_file="+file, "auth.enforce_new_defaults=false", "auth.enforce_scope=false",
 		"api.show_image_direct_url=true", "api.show_multiple_locations=true")

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/proxy/policy"
 )
 
@@ -80,9 +81,9 @@ func TestPolicyDecisionsMatchGlance(t *testing.T) {
 	testenv.GlanceDB(t, dsn)
 	dir := t.TempDir()
 	file, pipeline, protected := filepath.Join(dir, "policy.yaml"), filepath.Join(dir, "paste.ini"), filepath.Join(dir, "protections.conf")
-	must(t, os.WriteFile(file, nil, 0o600))
-	must(t, os.WriteFile(pipeline, []byte(glancePipeline), 0o600))
-	must(t, os.WriteFile(protected, []byte(protections), 0o600))
+	testkit.Must(t, os.WriteFile(file, nil, 0o600))
+	testkit.Must(t, os.WriteFile(pipeline, []byte(glancePipeline), 0o600))
+	testkit.Must(t, os.WriteFile(protected, []byte(protections), 0o600))
 	g := testenv.Glance(t, dsn, t.TempDir(), fmt.Sprintf(glancePolicy, true, protected, file, pipeline))
 	n := testenv.Glimpse(t, "auth.mode=trusted-headers", "auth.policy_file="+file, "auth.property_protection_file="+protected, "api.show_image_direct_url=true", "api.show_multiple_locations=true")
 
@@ -100,10 +101,10 @@ func TestPolicyDecisionsMatchGlance(t *testing.T) {
 		maps.Copy(rules, p.changed)
 		rules["stores_info_detail"] = "role:" + role
 		text, err := json.Marshal(rules)
-		must(t, err)
-		must(t, os.WriteFile(file, text, 0o600))
+		testkit.Must(t, err)
+		testkit.Must(t, os.WriteFile(file, text, 0o600))
 		for _, a := range []api{theirs, ours} {
-			waitUntil(t, "the new rules are in force", func() bool {
+			testkit.WaitUntil(t, "the new rules are in force", func() bool {
 				code, _ := withIdentity(a, "p", role).text("GET", "/v2/info/stores/detail", "")
 				return code == 200
 			})
@@ -213,7 +214,7 @@ func newPolicyImage(t *testing.T, a api, kind string) (id string) {
 	}
 	code, text := admin.text("POST", "/v2/images", body, "Content-Type", "application/json")
 	var m struct{ ID string }
-	must(t, json.Unmarshal([]byte(text), &m))
+	testkit.Must(t, json.Unmarshal([]byte(text), &m))
 	if code != 201 {
 		t.Fatal(code, text)
 	}

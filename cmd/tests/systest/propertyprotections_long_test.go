@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // protections is a property protection file for Glance and Glimpse.
@@ -98,7 +100,7 @@ func (a api) newProtectedImage(t *testing.T) (id string) {
 	t.Helper()
 	code, text := a.text("POST", "/v2/images", `{"name": "protected", "secret": "s", "fixed": "f", "write": "w", "other": "o"}`, "Content-Type", "application/json")
 	var m struct{ ID string }
-	must(t, json.Unmarshal([]byte(text), &m))
+	testkit.Must(t, json.Unmarshal([]byte(text), &m))
 	if code != 201 {
 		t.Fatal(code, text)
 	}

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // commandRunner runs glimpse pull and glimpse push with an endpoint.
@@ -71,16 +72,16 @@ func (p commandRunner) mustRun(args ...string) (out, said string) {
 func sparse(t *testing.T, file string, size int64) (data int64) {
 	t.Helper()
 	f, err := os.Create(file)
-	must(t, err)
+	testkit.Must(t, err)
 	defer f.Close()
-	must(t, f.Truncate(size))
+	testkit.Must(t, f.Truncate(size))
 	b := make([]byte, 5<<20)
 	for off := int64(0); off < size; off += 15 << 20 {
 		b := b[:min(int64(len(b)), size-off)]
 		_, err := rand.Read(b)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = f.WriteAt(b, off)
-		must(t, err)
+		testkit.Must(t, err)
 		data += int64(len(b))
 	}
 	return data
@@ -90,7 +91,7 @@ func sparse(t *testing.T, file string, size int64) (data int64) {
 func allocated(t *testing.T, file string) int64 {
 	t.Helper()
 	st, err := os.Stat(file)
-	must(t, err)
+	testkit.Must(t, err)
 	return st.Sys().(*syscall.Stat_t).Blocks * 512
 }
 
@@ -98,7 +99,7 @@ func allocated(t *testing.T, file string) int64 {
 func checkUntouched(t *testing.T, file string) {
 	t.Helper()
 	left, err := filepath.Glob(file + "?*")
-	must(t, err)
+	testkit.Must(t, err)
 	if len(left) > 0 {
 		t.Errorf("remaining files: %v", left)
 	}
@@ -128,7 +129,7 @@ func TestPullFromOneNode(t *testing.T) {
 	}
 	piped, _ := p.mustRun("pull", "-q", id, "-")
 	want, err := os.ReadFile(in)
-	must(t, err)
+	testkit.Must(t, err)
 	if piped != string(want) {
 		t.Errorf("wrong data on standard output, %d bytes", len(piped))
 	}
@@ -142,7 +143,7 @@ func TestPullFromOneNode(t *testing.T) {
 		t.Errorf("on a terminal: %q", shown)
 	}
 	// An existing file is replaced.
-	must(t, os.WriteFile(out, []byte("before"), 0o600))
+	testkit.Must(t, os.WriteFile(out, []byte("before"), 0o600))
 	if _, said := p.mustRun("pull", "--verify-hash", id, out); !strings.Contains(said, "sha512 is correct") {
 		t.Error(said)
 	}
@@ -172,7 +173,7 @@ func checkPulledDisk(t *testing.T, a api, p commandRunner) {
 		}
 		piped, _ := p.mustRun("pull", "-q", "--raw", id, "-")
 		want, err := os.ReadFile(disk)
-		must(t, err)
+		testkit.Must(t, err)
 		if piped != string(want) {
 			t.Errorf("%s: wrong data on standard output, %d bytes", format, len(piped))
 		}
@@ -200,7 +201,7 @@ func createImage(t *testing.T, n *testenv.Node, size int64) (id, file string) {
 // waitForSize waits until a pull has written this many bytes.
 func waitForSize(t *testing.T, file string, n int64) {
 	t.Helper()
-	waitUntil(t, "the pull is running", func() bool {
+	testkit.WaitUntil(t, "the pull is running", func() bool {
 		st, err := os.Stat(file + ".part")
 		return err == nil && st.Sys().(*syscall.Stat_t).Blocks*512 >= n
 	})
@@ -240,7 +241,7 @@ func TestPullAndPushWithACluster(t *testing.T) {
 }
 
 func (c *pullCluster) checkReportedNodes(t *testing.T) {
-	waitUntil(t, "the gossip has measured", func() bool {
+	testkit.WaitUntil(t, "the gossip has measured", func() bool {
 		_, text := on(t, c.nodes[0].API).text("GET", "/glimpse/v1/nodes", "")
 		return strings.Count(text, `"rtt_ms"`) == 2 && strings.Contains(text, c.taps[1].Addr) && strings.Contains(text, c.taps[2].Addr)
 	})
@@ -254,7 +255,7 @@ func (c *pullCluster) nodeDies(t *testing.T) {
 	cmd := p.command(t.Context(), "pull", c.id, out)
 	var said bytes.Buffer
 	cmd.Stderr = &said
-	must(t, cmd.Start())
+	testkit.Must(t, cmd.Start())
 	waitForSize(t, out, 24<<20)
 	c.nodes[2].Kill()
 	for _, p := range c.taps {
@@ -285,14 +286,14 @@ func (c *pullCluster) killedPull(t *testing.T) {
 	c.rate(4 << 20)
 	p, out := c.to(t, 0)
 	cmd := p.command(t.Context(), "pull", "-q", c.id, out)
-	must(t, cmd.Start())
+	testkit.Must(t, cmd.Start())
 	waitForSize(t, out, 40<<20)
-	must(t, cmd.Process.Kill())
+	testkit.Must(t, cmd.Process.Kill())
 	_ = cmd.Wait()
 	if _, err := os.Stat(out); !os.IsNotExist(err) {
 		t.Errorf("a killed pull leaves a file: %v", err)
 	}
-	must(t, flip(out+".part", 3, 1))
+	testkit.Must(t, flip(out+".part", 3, 1))
 	before := c.sent()
 	c.rate(0)
 	_, said := p.mustRun("pull", c.id, out)
@@ -327,7 +328,7 @@ func (c *pullCluster) checkDamagedTransfer(t *testing.T) {
 		} else {
 			text, said := p.mustRun("pull", c.id, "-")
 			t.Log(said)
-			must(t, os.WriteFile(out, []byte(text), 0o600))
+			testkit.Must(t, os.WriteFile(out, []byte(text), 0o600))
 		}
 		testenv.Run(t, nil, "cmp", c.file, out)
 	}
@@ -377,13 +378,13 @@ func TestPullAndPushWithGlance(t *testing.T) {
 	if got := allocated(t, out); got > 30<<20 {
 		t.Errorf("%d bytes on disk", got)
 	}
-	must(t, os.Remove(out))
+	testkit.Must(t, os.Remove(out))
 
 	via.rate.Store(8 << 20)
 	cmd := p.command(t.Context(), "pull", "-q", id, out)
-	must(t, cmd.Start())
-	waitUntil(t, "the pull is running", func() bool { st, err := os.Stat(out + ".part"); return err == nil && st.Size() > 16<<20 })
-	must(t, cmd.Process.Kill())
+	testkit.Must(t, cmd.Start())
+	testkit.WaitUntil(t, "the pull is running", func() bool { st, err := os.Stat(out + ".part"); return err == nil && st.Size() > 16<<20 })
+	testkit.Must(t, cmd.Process.Kill())
 	_ = cmd.Wait()
 	via.rate.Store(0)
 	via.sent.Store(0)
@@ -393,7 +394,7 @@ func TestPullAndPushWithGlance(t *testing.T) {
 	if got := via.sent.Load(); got > 25<<20 {
 		t.Errorf("%d bytes were given again", got)
 	}
-	must(t, flip(filepath.Join(folder, id), 7, 1))
+	testkit.Must(t, flip(filepath.Join(folder, id), 7, 1))
 	if code, _, said := p.run("pull", "-q", id, filepath.Join(dir, "wrong")); code != 5 {
 		t.Errorf("data that differs from the record: %d %s", code, said)
 	}

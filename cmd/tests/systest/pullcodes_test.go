@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // Credentials come from the OS_* variables, clouds.yaml, an application credential or a
@@ -28,12 +29,12 @@ func TestPullAndPushWithKeystone(t *testing.T) {
 		out := filepath.Join(dir, "out")
 		p.mustRun(append(append([]string{"pull", "-q"}, args...), id, out)...)
 		testenv.Run(t, nil, "cmp", in, out)
-		must(t, os.Remove(out))
+		testkit.Must(t, os.Remove(out))
 	}
 	pulls("variables", demo)
 	secret := "the-secret-of-a-user"
 	clouds := filepath.Join(dir, "clouds.yaml")
-	must(t, os.WriteFile(clouds, fmt.Appendf(nil, `clouds:
+	testkit.Must(t, os.WriteFile(clouds, fmt.Appendf(nil, `clouds:
   mine:
     region_name: RegionOne
     auth: {auth_url: %q, username: demo, password: demopw, project_name: demo, user_domain_name: Default, project_domain_name: Default}

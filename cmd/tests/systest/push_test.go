@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // push checks that a failed push leaves no image, and that the command detects the disk
@@ -34,11 +35,11 @@ func (c *pullCluster) push(t *testing.T) {
 	// Upload from standard input.
 	cmd := p.command(t.Context(), "push", "-q", "-", "--disk-format", "raw", "--name", "piped")
 	f, err := os.Open(in)
-	must(t, err)
+	testkit.Must(t, err)
 	defer f.Close()
 	cmd.Stdin = f
 	text, err := cmd.Output()
-	must(t, err)
+	testkit.Must(t, err)
 	on(t, nodes[0].API).checkDownload(strings.TrimSpace(string(text)), in)
 
 	// The service rejects data in another format.
@@ -49,20 +50,20 @@ func (c *pullCluster) push(t *testing.T) {
 	// Interrupted upload.
 	slow := p.command(t.Context(), "push", "-q", "-", "--disk-format", "raw", "--name", "interrupted")
 	r, w, err := os.Pipe()
-	must(t, err)
+	testkit.Must(t, err)
 	defer w.Close()
 	slow.Stdin = r
 	var reason strings.Builder
 	slow.Stderr = &reason
-	must(t, slow.Start())
+	testkit.Must(t, slow.Start())
 	r.Close()
 	_, err = w.Write(make([]byte, 1<<20))
-	must(t, err)
-	waitUntil(t, "the upload has begun", func() bool {
+	testkit.Must(t, err)
+	testkit.WaitUntil(t, "the upload has begun", func() bool {
 		_, text := on(t, nodes[0].API).text("GET", "/v2/images?name=interrupted", "")
 		return strings.Contains(text, `"saving"`)
 	})
-	must(t, slow.Process.Signal(os.Interrupt))
+	testkit.Must(t, slow.Process.Signal(os.Interrupt))
 	_ = slow.Wait()
 	if code := slow.ProcessState.ExitCode(); code != 130 || reason.String() != "glimpse: interrupted\n" {
 		t.Errorf("interrupted: %d %s", code, reason.String())

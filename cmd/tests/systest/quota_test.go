@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // The limits come from a real Keystone: a default for all projects, and one of the project.
@@ -19,7 +20,7 @@ func TestKeystoneLimitsApply(t *testing.T) {
 	demo.token, alt.token = k.Token(t, "demo", "demopw", "demo"), k.Token(t, "alt", "altpw", "alt")
 	// On a busy machine, Keystone may answer too late. That gives 503 only until the node has read the limits once.
 	for _, a := range []api{demo, alt} {
-		waitUntil(t, "the node knows the limits", func() bool { code, _ := a.text("GET", "/v2/info/usage", ""); return code != 503 })
+		testkit.WaitUntil(t, "the node knows the limits", func() bool { code, _ := a.text("GET", "/v2/info/usage", ""); return code != 503 })
 	}
 	create := func(a api, want int) {
 		t.Helper()

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 const (
@@ -23,7 +24,7 @@ func makeQcow2(t *testing.T) (disk, file string) {
 	testenv.Need(t, "qemu-img")
 	disk, file = filepath.Join(t.TempDir(), "disk"), filepath.Join(t.TempDir(), "qcow2")
 	random(t, disk, sparseData)
-	must(t, os.Truncate(disk, sparseDisk))
+	testkit.Must(t, os.Truncate(disk, sparseDisk))
 	testenv.Run(t, nil, "qemu-img", "convert", "-c", "-f", "raw", "-O", "qcow2", disk, file)
 	return disk, file
 }
@@ -33,7 +34,7 @@ func TestQcow2ImagesBecomeClones(t *testing.T) {
 	h := newHost(t)
 	disk, file := makeQcow2(t)
 	qcow2, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	web := httptest.NewServer(http.FileServer(http.Dir(filepath.Dir(file))))
 	t.Cleanup(web.Close)
 	n := startWithCeph(t, h.c, append(importSettings, "stores.ceph.store_as=raw")...)
@@ -105,7 +106,7 @@ func TestStoreConvert(t *testing.T) {
 	}
 	convert("1 converted, 0 failed")
 	convert("0 converted, 0 failed")
-	waitUntil(t, "the node has the new record", func() bool { return user.show(id)["disk_format"] == "raw" })
+	testkit.WaitUntil(t, "the node has the new record", func() bool { return user.show(id)["disk_format"] == "raw" })
 	if m := user.show(id); m["os_hash_value"] != sha(t, disk) || m["size"] != float64(sparseDisk) {
 		t.Errorf("got %v", m)
 	}

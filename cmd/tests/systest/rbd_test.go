@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // startWithCeph starts a node with a Ceph pool. It returns direct URLs, as a cloud requires
@@ -55,10 +56,10 @@ func (h cephClient) disk(pool, name, file string) {
 	out := filepath.Join(h.t.TempDir(), name)
 	h.call("read", pool, name, out)
 	a, err := os.Open(out)
-	must(h.t, err)
+	testkit.Must(h.t, err)
 	defer a.Close()
 	b, err := os.Open(file)
-	must(h.t, err)
+	testkit.Must(h.t, err)
 	defer b.Close()
 	if err := compareStreams(a, b); err != nil {
 		h.t.Errorf("%s/%s: %v", pool, name, err)
@@ -152,7 +153,7 @@ func TestNovaAndCinderCloneImages(t *testing.T) {
 func (a api) stream(id, file string) {
 	a.t.Helper()
 	f, err := os.Open(file)
-	must(a.t, err)
+	testkit.Must(a.t, err)
 	defer f.Close()
 	resp := a.do("PUT", "/v2/images/"+id+"/file", io.MultiReader(f), "Content-Type", "application/octet-stream")
 	defer resp.Body.Close()
@@ -164,7 +165,7 @@ func (a api) stream(id, file string) {
 // chunksOf lists the chunk files on the disk of a node.
 func chunksOf(t *testing.T, n *testenv.Node) (names []string) {
 	t.Helper()
-	must(t, filepath.WalkDir(filepath.Join(n.Dir, "cache"), func(path string, d fs.DirEntry, err error) error {
+	testkit.Must(t, filepath.WalkDir(filepath.Join(n.Dir, "cache"), func(path string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() && strings.Count(d.Name(), "-") == 2 {
 			names = append(names, path)
 		}
@@ -198,7 +199,7 @@ func newDoorkeeper(t *testing.T, data []byte) *lockedServer {
 func TestNovaDirectSnapshot(t *testing.T) {
 	h := newHost(t)
 	// Background hashes wait for this image.
-	g := newDoorkeeper(t, content(t, 1<<20))
+	g := newDoorkeeper(t, testkit.Bytes(1<<20))
 	n := startWithCeph(t, h.c, "api.show_multiple_locations=true", "stores.web.type=http", "stores.web.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]")
 	user, service := userAndService(t, n)
 	file := filepath.Join(t.TempDir(), "in")
@@ -258,12 +259,12 @@ func TestNovaDirectSnapshot(t *testing.T) {
 	}
 	close(g.open)
 	for _, id := range []string{remote, plain, proved} {
-		waitUntil(t, "the image is hashed", func() bool {
+		testkit.WaitUntil(t, "the image is hashed", func() bool {
 			m := user.show(id)
 			return m["status"] == "active" && m["os_hash_value"] != nil && m["checksum"] != nil
 		})
 	}
-	waitUntil(t, "the image is queued again", func() bool { return user.show(wrong)["status"] == "queued" })
+	testkit.WaitUntil(t, "the image is queued again", func() bool { return user.show(wrong)["status"] == "queued" })
 	if m := user.show(patched); m["os_hash_value"] != nil || m["checksum"] != nil {
 		t.Errorf("hashed without need: %v", m)
 	}
@@ -307,14 +308,14 @@ func TestHangingCephOSD(t *testing.T) {
 	user.upload(cold, file)
 	user.upload(large, far)
 	data, err := os.ReadFile(file)
-	must(t, err)
+	testkit.Must(t, err)
 	user.expect(204, "PUT", "/v2/images/"+local+"/file", string(data), "Content-Type", "application/octet-stream", "X-Image-Meta-Store", "main")
 	n.Stop()
 	n.Start() // the memory cache is empty
 	resp := user.do("GET", "/v2/images/"+large+"/file", nil)
 	defer resp.Body.Close()
 	_, err = io.CopyN(io.Discard, resp.Body, 100)
-	must(t, err)
+	testkit.Must(t, err)
 
 	h.c.PauseOSD()
 	t.Cleanup(h.c.ResumeOSD)
@@ -353,7 +354,7 @@ func TestHangingCephOSD(t *testing.T) {
 
 	h.c.ResumeOSD()
 	for id, file := range map[string]string{cold: file, large: far} {
-		waitUntil(t, "the image is readable again", func() bool { return user.canDownload(id) })
+		testkit.WaitUntil(t, "the image is readable again", func() bool { return user.canDownload(id) })
 		user.checkDownload(id, file)
 	}
 	user.upload(fresh, file)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // A node loses all its files except the configuration and the image store. The commands in
@@ -17,11 +18,11 @@ func TestDocumentedRecoveryWorks(t *testing.T) {
 	var addresses []string
 	for range 2 {
 		port, err := testenv.FreePort()
-		must(t, err)
+		testkit.Must(t, err)
 		addresses = append(addresses, fmt.Sprint("127.0.0.1:", port))
 	}
 	config := filepath.Join(etc, "glimpse.yaml")
-	must(t, os.WriteFile(config, fmt.Appendf(nil, "data_dir: %s\nlisten: {api: %q, ops: %q}\nstores: {main: {type: file, path: %s}}\napi: {metadata_encryption_key: 0123456789abcdef}\n",
+	testkit.Must(t, os.WriteFile(config, fmt.Appendf(nil, "data_dir: %s\nlisten: {api: %q, ops: %q}\nstores: {main: {type: file, path: %s}}\napi: {metadata_encryption_key: 0123456789abcdef}\n",
 		dir, addresses[0], addresses[1], images), 0o600))
 	project, blocks := testenv.NewProjectFolder(t), testenv.DocBlocks(t, "console")
 	run := func(block string) string {
@@ -42,8 +43,8 @@ func TestDocumentedRecoveryWorks(t *testing.T) {
 	run("backup")
 	late := a.create("late", "raw")
 	n.Stop()
-	must(t, os.RemoveAll(dir))
-	must(t, os.Mkdir(dir, 0o700))
+	testkit.Must(t, os.RemoveAll(dir))
+	testkit.Must(t, os.Mkdir(dir, 0o700))
 
 	run("restore")
 	n.Start()

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	"github.com/hashicorp/memberlist"
 )
@@ -30,8 +31,8 @@ func TestRejectedPeersAreCountedAndLogged(t *testing.T) {
 	waitForCluster(t, nodes...)
 	refused := func(n *testenv.Node, reason, line string) {
 		t.Helper()
-		waitUntil(t, reason+" is counted", func() bool { return readMetric(t, n, `glimpse_peer_rejected_total{reason="`+reason+`"}`) > 0 })
-		waitUntil(t, reason+" is said", func() bool { return strings.Contains(n.Log(), line) })
+		testkit.WaitUntil(t, reason+" is counted", func() bool { return readMetric(t, n, `glimpse_peer_rejected_total{reason="`+reason+`"}`) > 0 })
+		testkit.WaitUntil(t, reason+" is said", func() bool { return strings.Contains(n.Log(), line) })
 	}
 	for _, reason := range []string{"duplicate_node_id", "invalid_node_description", "incomplete_request", "invalid_node_list", "busy", "too_many_connections"} {
 		if v := readMetric(t, nodes[0], `glimpse_peer_rejected_total{reason="`+reason+`"}`); v != 0 {
@@ -41,11 +42,11 @@ func TestRejectedPeersAreCountedAndLogged(t *testing.T) {
 
 	// The peer port receives bytes that are not a request.
 	c, err := net.Dial("tcp", peerOf(nodes[0]))
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = io.WriteString(c, strings.Repeat("x", 100)+"\r\n\r\n")
-	must(t, err)
+	testkit.Must(t, err)
 	_, _ = io.Copy(io.Discard, c) // until the node closes the connection
-	must(t, c.Close())
+	testkit.Must(t, c.Close())
 	refused(nodes[0], "incomplete_request", "connection closed before a complete request")
 
 	// Each reason has a value under the former name of the metric.
@@ -61,10 +62,10 @@ func TestRejectedPeersAreCountedAndLogged(t *testing.T) {
 	conf.Name, conf.Label, conf.Delegate, conf.Logger = "stranger", "test", invalidMember{}, log.New(io.Discard, "", 0)
 	conf.BindAddr, conf.BindPort = "127.0.0.1", 0
 	m, err := memberlist.Create(conf)
-	must(t, err)
-	defer func() { must(t, m.Shutdown()) }()
+	testkit.Must(t, err)
+	defer func() { testkit.Must(t, m.Shutdown()) }()
 	_, err = m.Join([]string{settingOf(nodes[0], "listen.gossip")})
-	must(t, err)
+	testkit.Must(t, err)
 	for _, n := range nodes {
 		refused(n, "invalid_node_description", "invalid description of a node")
 	}
@@ -73,7 +74,7 @@ func TestRejectedPeersAreCountedAndLogged(t *testing.T) {
 	// the cluster, and the other one logs the problem.
 	twin := testenv.NewGlimpse(t, testenv.MemberSettings(t, "twin", settingOf(nodes[0], "registry.url"), settingOf(nodes[0], "listen.gossip"), settingOf(nodes[0], "stores.main.path"))...)
 	for name, b := range map[string]string{"node-id": readClusterView(t, nodes[1]).Self + "\n", "node-epoch": "4000000000\n"} {
-		must(t, os.WriteFile(filepath.Join(twin.Dir, name), []byte(b), 0o600))
+		testkit.Must(t, os.WriteFile(filepath.Join(twin.Dir, name), []byte(b), 0o600))
 	}
 	twin.Start()
 	refused(nodes[1], "duplicate_node_id", "two nodes run with one id")

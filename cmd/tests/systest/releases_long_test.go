@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func TestDataOfFirstReleaseIsUpgraded(t *testing.T) {
@@ -55,19 +56,19 @@ func TestThinDisksWorkWithRelease(t *testing.T) {
 		testenv.Run(t, nil, v.host, "pull", "-q", "--raw", "--endpoint", n.URL(""), id, out)
 		testenv.Run(t, nil, "cmp", disk, out)
 
-		must(t, os.Mkdir(base, 0o755))
+		testkit.Must(t, os.Mkdir(base, 0o755))
 		mount := exec.Command(v.host, "mount", base, "--data", filepath.Join(dir, v.folder), "--endpoint", n.URL(""))
 		mount.Env, mount.Stderr = testenv.Environ(), os.Stderr
-		must(t, mount.Start())
+		testkit.Must(t, mount.Start())
 		stop := sync.OnceFunc(func() {
 			_ = mount.Process.Signal(syscall.SIGTERM)
 			_ = mount.Wait()
 		})
 		t.Cleanup(stop)
 		mounted := filepath.Join(base, name)
-		waitUntil(t, "the disk is offered", func() bool { _, err := os.Stat(mounted); return err == nil })
-		must(t, os.Chtimes(mounted, time.Now(), time.Now()))
-		waitUntil(t, "the disk is complete", func() bool {
+		testkit.WaitUntil(t, "the disk is offered", func() bool { _, err := os.Stat(mounted); return err == nil })
+		testkit.Must(t, os.Chtimes(mounted, time.Now(), time.Now()))
+		testkit.WaitUntil(t, "the disk is complete", func() bool {
 			b, _ := os.ReadFile(filepath.Join(dir, v.folder, name, "completion"))
 			return string(b) == v.completion
 		})

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/replicate"
 )
@@ -78,7 +79,7 @@ func TestReplicateBetweenGlanceAndGlimpse(t *testing.T) {
 	testenv.Run(t, nil, testenv.Binary(t), "db", "sync", "--set", "registry.url="+dsn)
 	// The callers have no roles, but may publish images.
 	rules := filepath.Join(t.TempDir(), "policy.yaml")
-	must(t, os.WriteFile(rules, []byte(`"publicize_image": ""`), 0o600))
+	testkit.Must(t, os.WriteFile(rules, []byte(`"publicize_image": ""`), 0o600))
 	glance, glimpse := on(t, testenv.Glance(t, dsn, folder, "[oslo_policy]", "policy_file = "+rules).Addr), on(t, testenv.Glimpse(t).API)
 	small, large := filepath.Join(t.TempDir(), "small"), filepath.Join(t.TempDir(), "large")
 	random(t, small, 100_777)
@@ -98,10 +99,10 @@ func TestReplicateBetweenGlanceAndGlimpse(t *testing.T) {
 		damaged := glance.createFrom(large, `"name": "wrong: damaged"`)
 		good := glance.createFrom(small, `"name": "wrong: not at all"`)
 		f, err := os.OpenFile(filepath.Join(folder, damaged), os.O_RDWR, 0)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = f.WriteAt([]byte("rot"), 3<<20)
-		must(t, err)
-		must(t, f.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, f.Close())
 		other := glance.createFrom(small, `"name": "wrong: other data"`)
 		glimpse.createFrom(large, `"name": "mine", "id": "`+other+`"`)
 
@@ -110,7 +111,7 @@ func TestReplicateBetweenGlanceAndGlimpse(t *testing.T) {
 			t.Errorf("%s", said)
 		}
 		r.checkCopy(good, small)
-		waitUntil(t, "the service has ended the upload", func() bool { return glimpse.show(damaged)["status"] == "queued" })
+		testkit.WaitUntil(t, "the service has ended the upload", func() bool { return glimpse.show(damaged)["status"] == "queued" })
 		if m := glimpse.show(damaged); m["visibility"] != "private" {
 			t.Errorf("%v", m)
 		}
@@ -191,7 +192,7 @@ func (r replication) continueCopy(file string) {
 	ctx, cancel := context.WithCancel(r.t.Context())
 	defer cancel()
 	source, err := url.Parse(r.from.base)
-	must(r.t, err)
+	testkit.Must(r.t, err)
 	halting := httptest.NewServer(&httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) { p.SetURL(source) },
 		ModifyResponse: func(resp *http.Response) error {
@@ -205,11 +206,11 @@ func (r replication) continueCopy(file string) {
 	if err := r.copyImage(ctx, halting.URL, id); err == nil {
 		r.t.Error("the copy was not interrupted")
 	}
-	waitUntil(r.t, "the service has ended the upload", func() bool { return r.to.show(id)["status"] == "queued" })
+	testkit.WaitUntil(r.t, "the service has ended the upload", func() bool { return r.to.show(id)["status"] == "queued" })
 	if m := r.to.show(id); m["visibility"] != "private" {
 		r.t.Errorf("after the interruption: %v", m)
 	}
-	must(r.t, r.copyImage(r.t.Context(), r.from.base, id))
+	testkit.Must(r.t, r.copyImage(r.t.Context(), r.from.base, id))
 	r.checkCopy(id, file)
 }
 
@@ -236,14 +237,14 @@ func (b haltingBody) Close() error { return nil }
 func (r replication) copyImage(ctx context.Context, source, id string) (err error) {
 	c := replicate.Config{Selection: replicate.Selection{Images: []string{id}}, Parallel: 1, StallTimeout: time.Minute, Progress: func(int64) {}}
 	c.From, err = imageapi.Open(ctx, imageapi.Login{Endpoint: source})
-	must(r.t, err)
+	testkit.Must(r.t, err)
 	defer c.From.Close()
 	c.To, err = imageapi.Open(ctx, imageapi.Login{Endpoint: r.to.base})
-	must(r.t, err)
+	testkit.Must(r.t, err)
 	defer c.To.Close()
 	replicator := replicate.New(c)
 	list, _, err := replicator.Compare(ctx)
-	must(r.t, err)
+	testkit.Must(r.t, err)
 	var failed error
 	err = replicator.Copy(ctx, list, func(_ replicate.Comparison, err error) { failed = err })
 	return errors.Join(err, failed)

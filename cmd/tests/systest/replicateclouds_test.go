@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // Admins copy the private images of all projects with their owners. Other users copy their own
@@ -22,7 +23,7 @@ func TestReplicateWithCloudsFile(t *testing.T) {
 	for _, c := range [][4]string{{"admin-one", "RegionOne", "admin", "secret"}, {"admin-two", "RegionTwo", "admin", "secret"}, {"demo-one", "RegionOne", "demo", "demopw"}, {"demo-two", "RegionTwo", "demo", "demopw"}} {
 		fmt.Fprintf(&text, "  %s: {region_name: %s, auth: {auth_url: %q, username: %s, password: %s, project_name: %[4]s, user_domain_name: Default, project_domain_name: Default}}\n", c[0], c[1], k.URL, c[2], c[3])
 	}
-	must(t, os.WriteFile(clouds, []byte("clouds:\n"+text.String()), 0o600))
+	testkit.Must(t, os.WriteFile(clouds, []byte("clouds:\n"+text.String()), 0o600))
 	p := commandRunner{t: t, env: []string{"OS_CLIENT_CONFIG_FILE=" + clouds, "OS_REGION_NAME=RegionOne"}}
 
 	demo, alt := newDemoAPI(t, n, k), on(t, n.API).withToken(k.Token(t, "alt", "altpw", "alt"))

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // runbookCommand matches the lines of the runbook that work on any machine with a node.
@@ -23,7 +24,7 @@ func TestRunbookCommandsWork(t *testing.T) {
 	id := a.create("popular", "raw")
 	a.upload(id, data)
 	page, err := os.ReadFile("../../../docs/runbook.md")
-	must(t, err)
+	testkit.Must(t, err)
 	commands := map[string]bool{}
 	script := "glimpse() { bin/glimpse \"$@\" " + strings.Join(n.Args(), " ") + "; }\nset -x\n"
 	for _, m := range runbookCommand.FindAllStringSubmatch(string(page), -1) {

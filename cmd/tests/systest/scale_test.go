@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster/placement"
 )
@@ -50,9 +51,9 @@ func newScaled(t *testing.T, sizes ...int) (*scalingCluster, []storedImage) {
 	a := on(t, first.API)
 	var all []storedImage
 	for i, size := range sizes {
-		k := storedImage{data: content(t, size)}
+		k := storedImage{data: testkit.Bytes(size)}
 		file := filepath.Join(t.TempDir(), "image")
-		must(t, os.WriteFile(file, k.data, 0o600))
+		testkit.Must(t, os.WriteFile(file, k.data, 0o600))
 		k.id = a.create(fmt.Sprint("image-", i), "raw")
 		a.upload(k.id, file)
 		k.key = chunk.ContentKey("sha512", a.show(k.id)["os_hash_value"].(string), int64(size), "")
@@ -80,9 +81,9 @@ func (s *scalingCluster) start(more ...string) *testenv.Node {
 // empty removes all images from the folder. The marker of the folder stays.
 func (s *scalingCluster) empty() {
 	away := s.images + ".away"
-	must(s.t, os.Rename(s.images, away))
-	must(s.t, os.Mkdir(s.images, 0o755))
-	must(s.t, os.Rename(filepath.Join(away, folderMarker), filepath.Join(s.images, folderMarker)))
+	testkit.Must(s.t, os.Rename(s.images, away))
+	testkit.Must(s.t, os.Mkdir(s.images, 0o755))
+	testkit.Must(s.t, os.Rename(filepath.Join(away, folderMarker), filepath.Join(s.images, folderMarker)))
 }
 
 // clusterView is the cluster as one node sees it.
@@ -102,7 +103,7 @@ type clusterView struct {
 func readClusterView(t *testing.T, n *testenv.Node) (s clusterView) {
 	t.Helper()
 	_, text := on(t, n.Ops).text("GET", "/cluster", "")
-	must(t, json.Unmarshal([]byte(text), &s))
+	testkit.Must(t, json.Unmarshal([]byte(text), &s))
 	return s
 }
 
@@ -196,7 +197,7 @@ func waitUntilReady(t *testing.T, nodes ...*testenv.Node) {
 	t.Helper()
 	waitForCluster(t, nodes...)
 	for _, n := range nodes {
-		waitUntil(t, "the former nodes are gone", func() bool { return len(readClusterView(t, n).Nodes) == len(nodes) })
+		testkit.WaitUntil(t, "the former nodes are gone", func() bool { return len(readClusterView(t, n).Nodes) == len(nodes) })
 	}
 }
 
@@ -214,7 +215,7 @@ func TestScaleOutAndDrain(t *testing.T) {
 	waitUntilReady(t, s.nodes...)
 	three, by := s.ringOf(s.nodes...)
 	for _, k := range images {
-		s.owned(three, k, func(_ int, owner string, off, n int64) { must(t, k.part(by[owner].API, off, n)) })
+		s.owned(three, k, func(_ int, owner string, off, n int64) { testkit.Must(t, k.part(by[owner].API, off, n)) })
 	}
 	s.empty()
 	stop := busy.clients(t, 1, len(busy.data), s.nodes[0].API, s.nodes[1].API)
@@ -298,7 +299,7 @@ func TestScaleOutAndDrain(t *testing.T) {
 	}
 	for _, n := range rest {
 		for _, k := range images {
-			must(t, k.part(n.API, 0, int64(len(k.data))))
+			testkit.Must(t, k.part(n.API, 0, int64(len(k.data))))
 		}
 	}
 }
@@ -321,11 +322,11 @@ func TestRollingRestartWithoutFailedRequests(t *testing.T) {
 			}
 			return sum
 		}
-		waitUntil(t, "the node has clients", func() bool { return sent() > 0 })
+		testkit.WaitUntil(t, "the node has clients", func() bool { return sent() > 0 })
 		n.Stop()
 		n.Start()
 		waitUntilReady(t, s.nodes...)
-		waitUntil(t, "the node has clients again", func() bool { return sent() > 0 })
+		testkit.WaitUntil(t, "the node has clients again", func() bool { return sent() > 0 })
 	}
 	for _, stop := range stops {
 		if stop() == 0 {

@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // After a node has failed, joined or drained, all extents are on their owners and have a second copy
 // within a minute. The image store is empty meanwhile.
 func TestClusterConvergesWithinMinute(t *testing.T) {
 	s, image := secondCopies(t, 4)
-	waitUntil(t, "all extents have a second copy", func() bool { return s.replicated(image, s.nodes...) })
+	testkit.WaitUntil(t, "all extents have a second copy", func() bool { return s.replicated(image, s.nodes...) })
 	s.empty()
 	nodes := s.nodes
 	converge := func(change string) {
@@ -31,7 +32,7 @@ func TestClusterConvergesWithinMinute(t *testing.T) {
 		s.owned(owners, image, func(extent int, owner string, off, n int64) {
 			fromOthers := func() float64 { return readMetric(t, by[owner], `glimpse_sent_bytes_total{tier="peer"}`) }
 			before := fromOthers()
-			must(t, image.part(by[owner].API, off, n))
+			testkit.Must(t, image.part(by[owner].API, off, n))
 			if fromOthers() != before {
 				t.Errorf("%s: the owner did not have extent %d", change, extent)
 			}
@@ -48,7 +49,7 @@ func TestClusterConvergesWithinMinute(t *testing.T) {
 	nodes = nodes[1:]
 	converge("a node drained")
 	for _, n := range nodes {
-		must(t, image.part(n.API, 0, int64(len(image.data))))
+		testkit.Must(t, image.part(n.API, 0, int64(len(image.data))))
 	}
 }
 

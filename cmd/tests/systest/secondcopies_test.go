@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // secondCopies is a cluster whose clients have read all extents of an image often, but each of them
@@ -16,7 +17,7 @@ func secondCopies(t *testing.T, nodes int, sets ...string) (*scalingCluster, sto
 	waitUntilReady(t, s.nodes...)
 	owners, by := s.ringOf(s.nodes...)
 	for range 3 {
-		s.owned(owners, images[0], func(_ int, owner string, off, n int64) { must(t, images[0].part(by[owner].API, off, n)) })
+		s.owned(owners, images[0], func(_ int, owner string, off, n int64) { testkit.Must(t, images[0].part(by[owner].API, off, n)) })
 	}
 	return s, images[0]
 }
@@ -38,7 +39,7 @@ func (s *scalingCluster) replicated(k storedImage, nodes ...*testenv.Node) bool 
 func TestSecondCopiesReplaceKilledOwner(t *testing.T) {
 	t.Parallel()
 	s, image := secondCopies(t, 3)
-	waitUntil(t, "all extents have a second copy", func() bool { return s.replicated(image, s.nodes...) })
+	testkit.WaitUntil(t, "all extents have a second copy", func() bool { return s.replicated(image, s.nodes...) })
 	copied := 0.
 	for _, n := range s.nodes {
 		copied += readMetric(t, n, "glimpse_second_copies_received_bytes_total")
@@ -52,7 +53,7 @@ func TestSecondCopiesReplaceKilledOwner(t *testing.T) {
 	s.empty()
 	for id, n := range by {
 		if id != owner.ID {
-			must(t, image.part(n.API, 0, int64(len(image.data))))
+			testkit.Must(t, image.part(n.API, 0, int64(len(image.data))))
 		}
 	}
 }

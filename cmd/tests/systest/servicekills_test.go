@@ -4,7 +4,6 @@ import (
 	"database/sql"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // killCluster is a cluster of two nodes. The first one is killed during the runs of its services.
@@ -41,7 +41,7 @@ var killedServices = []struct {
 	}},
 	{"purger", "DELETE FROM glimpse_", func(c *killCluster) {
 		c.deleteImage()
-		must(c.t, runService(c.t, c.other, "scrubber"))
+		testkit.Must(c.t, runService(c.t, c.other, "scrubber"))
 		c.exec("UPDATE images SET deleted_at = '2020-01-01 00:00:00' WHERE deleted = 1")
 	}, func(c *killCluster) bool {
 		return c.count("SELECT COUNT(*) FROM glimpse_image_version v JOIN images i ON i.id = v.image_id WHERE i.deleted = 1 AND i.deleted_at < '2021-01-01'") == 0
@@ -67,6 +67,7 @@ var killedServices = []struct {
 // the killed node continues after its restart. No image has lost a byte, and nothing is left behind.
 func TestServicesContinueAfterNodeIsKilled(t *testing.T) {
 	t.Parallel()
+	draw := testkit.Rand(t)
 	c := newKillCluster(t)
 	for _, s := range killedServices {
 		reached := c.wire.hangAt(s.text, 0)
@@ -78,7 +79,7 @@ func TestServicesContinueAfterNodeIsKilled(t *testing.T) {
 		if err := runService(t, c.other, s.name); err != nil {
 			t.Errorf("%s on the other node: %v", s.name, err)
 		}
-		waitUntil(t, s.name+" has completed its work on the other node", func() bool { return s.isDone(c) })
+		testkit.WaitUntil(t, s.name+" has completed its work on the other node", func() bool { return s.isDone(c) })
 		c.victim.Start()
 		waitForServices(t, c.victim)
 		if err := runService(t, c.victim, s.name); err != nil {
@@ -90,7 +91,7 @@ func TestServicesContinueAfterNodeIsKilled(t *testing.T) {
 	for range repetitions(1, 40) {
 		c.abandonObject()
 		c.deleteImage()
-		messages := rand.IntN(200)
+		messages := draw.IntN(200)
 		t.Logf("the node dies after %d messages", messages)
 		c.killDuring(c.wire.hangAt("", messages), all...)
 		c.expireLeases()
@@ -119,21 +120,21 @@ func newKillCluster(t *testing.T) *killCluster {
 	waitForCluster(t, c.other, c.victim)
 	waitForServices(t, c.other)
 	waitForServices(t, c.victim)
-	must(t, runService(t, c.victim, "purger")) // the next run is due in an hour
+	testkit.Must(t, runService(t, c.victim, "purger")) // the next run is due in an hour
 	c.upload()
-	must(t, runService(t, c.other, "store-auditor")) // adds the image to its table
+	testkit.Must(t, runService(t, c.other, "store-auditor")) // adds the image to its table
 	return c
 }
 
 func (c *killCluster) exec(query string) {
 	c.t.Helper()
 	_, err := c.db.ExecContext(c.t.Context(), query)
-	must(c.t, err)
+	testkit.Must(c.t, err)
 }
 
 func (c *killCluster) count(query string) (n int) {
 	c.t.Helper()
-	must(c.t, c.db.QueryRowContext(c.t.Context(), query).Scan(&n))
+	testkit.Must(c.t, c.db.QueryRowContext(c.t.Context(), query).Scan(&n))
 	return n
 }
 
@@ -213,7 +214,7 @@ func (c *killCluster) interruptUpload() {
 	before := countFiles(c.t, c.images)
 	from, to := io.Pipe()
 	r, err := http.NewRequestWithContext(c.t.Context(), "PUT", c.victim.URL("/v2/images/"+c.id+"/file"), from)
-	must(c.t, err)
+	testkit.Must(c.t, err)
 	r.Header.Set("Content-Type", "application/octet-stream")
 	go func() {
 		if resp, err := noKeepAlive.Do(r); err == nil {
@@ -221,7 +222,7 @@ func (c *killCluster) interruptUpload() {
 		}
 	}()
 	go to.Write(make([]byte, 2<<20))
-	waitUntil(c.t, "the upload has written data", func() bool { return countFiles(c.t, c.images) > before })
+	testkit.WaitUntil(c.t, "the upload has written data", func() bool { return countFiles(c.t, c.images) > before })
 	c.victim.Kill()
 	to.Close()
 	c.victim.Start()
@@ -235,9 +236,9 @@ const abandonedToken = "0123456789abcdef0123456789abcdef"
 func (c *killCluster) abandonObject() {
 	c.t.Helper()
 	file := filepath.Join(c.images, ".glimpse-upload-00000000-0000-4000-8000-000000000001-"+abandonedToken+"-0123456789abcdef")
-	must(c.t, os.WriteFile(file, []byte("part"), 0o600))
+	testkit.Must(c.t, os.WriteFile(file, []byte("part"), 0o600))
 	old := time.Now().Add(-48 * time.Hour)
-	must(c.t, os.Chtimes(file, old, old))
+	testkit.Must(c.t, os.Chtimes(file, old, old))
 }
 
 // checkAll reads all images through both nodes, and searches for data that no image needs.

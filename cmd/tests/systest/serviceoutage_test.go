@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry/periodic"
 )
 
@@ -19,7 +20,7 @@ func waitForServices(t *testing.T, n *testenv.Node) (names []string) {
 	t.Helper()
 	names = strings.Fields(testenv.Run(t, nil, testenv.Binary(t), "__complete", "--", "service", "run", ""))
 	names = slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, "-events") }) // they need a receiver
-	waitUntil(t, "all services run", func() bool {
+	testkit.WaitUntil(t, "all services run", func() bool {
 		_, body := on(t, n.Ops).text("GET", "/services", "")
 		return !slices.ContainsFunc(names, func(name string) bool { return !strings.Contains(body, fmt.Sprintf(`"name":%q`, name)) })
 	})
@@ -31,10 +32,10 @@ func finishService(t *testing.T, n *testenv.Node, name string) {
 	t.Helper()
 	requested := time.Now()
 	testenv.Run(t, nil, n.Binary(), append([]string{"service", "run", name}, n.Args()...)...)
-	waitUntil(t, "the run of "+name+" ends", func() bool {
+	testkit.WaitUntil(t, "the run of "+name+" ends", func() bool {
 		var all []periodic.Status
 		_, body := on(t, n.Ops).text("GET", "/services", "")
-		must(t, json.Unmarshal([]byte(body), &all))
+		testkit.Must(t, json.Unmarshal([]byte(body), &all))
 		return slices.ContainsFunc(all, func(s periodic.Status) bool { return s.Name == name && s.LastRun.Add(-s.Took).After(requested) })
 	})
 }
@@ -108,7 +109,7 @@ func TestServicesContinueAfterDatabaseOutage(t *testing.T) {
 	}
 
 	w.setCut(false)
-	waitUntil(t, "the database answers again", func() bool { return isFullyReady(t, n) })
+	testkit.WaitUntil(t, "the database answers again", func() bool { return isFullyReady(t, n) })
 	for _, name := range services {
 		if err := runService(t, n, name); err != nil {
 			t.Errorf("%s after the outage: %v", name, err)

@@ -1,13 +1,13 @@
 package systest
 
 import (
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func TestOperatorControlsServices(t *testing.T) {
@@ -17,9 +17,9 @@ func TestOperatorControlsServices(t *testing.T) {
 	}
 	// The completion of names offers exactly the services that can run.
 	names := strings.Fields(testenv.Run(t, nil, testenv.Binary(t), "__complete", "--", "service", "run", ""))
-	waitUntil(t, "all services are listed", func() bool {
+	testkit.WaitUntil(t, "all services are listed", func() bool {
 		out, err := run("list")
-		must(t, err)
+		testkit.Must(t, err)
 		for _, name := range names {
 			if !strings.Contains(out, name) {
 				return false
@@ -62,6 +62,7 @@ func TestOperatorControlsServices(t *testing.T) {
 // from the store, so all data must come from the other node.
 func TestAuditorRepairsDamagedChunksFromOtherNode(t *testing.T) {
 	t.Parallel()
+	draw := testkit.Rand(t)
 	dsn, images, join := testenv.MariaDB(t), t.TempDir(), ""
 	var nodes []*testenv.Node
 	for _, zone := range []string{"a", "b"} {
@@ -82,7 +83,7 @@ func TestAuditorRepairsDamagedChunksFromOtherNode(t *testing.T) {
 		for id, file := range files {
 			on(t, other.API).checkDownload(id, file)
 		}
-		waitUntil(t, "the disk has all", func() bool { return readMetric(t, other, `glimpse_cache_bytes{tier="disk"}`) >= 80<<20 })
+		testkit.WaitUntil(t, "the disk has all", func() bool { return readMetric(t, other, `glimpse_cache_bytes{tier="disk"}`) >= 80<<20 })
 	}
 	n.Stop()
 	chunks := listChunkFiles(t, n)
@@ -90,10 +91,10 @@ func TestAuditorRepairsDamagedChunksFromOtherNode(t *testing.T) {
 		t.Fatalf("the node has %d chunks on disk", len(chunks))
 	}
 	for i := range 1000 {
-		must(t, flip(chunks[i%len(chunks)], rand.Int64N(4<<20), 1<<rand.IntN(8)))
+		testkit.Must(t, flip(chunks[i%len(chunks)], draw.Int64N(4<<20), 1<<draw.IntN(8)))
 	}
 	for id := range files {
-		must(t, os.Remove(storedFile(t, images, id)))
+		testkit.Must(t, os.Remove(storedFile(t, images, id)))
 	}
 	n.Start()
 	waitForCluster(t, nodes...)
@@ -109,7 +110,7 @@ func TestAuditorRepairsDamagedChunksFromOtherNode(t *testing.T) {
 	if readMetric(t, n, "glimpse_audited_bytes_total") < 60<<20 {
 		t.Error("the metric does not count the audited bytes")
 	}
-	waitUntil(t, "the disk has all again", func() bool { return readMetric(t, n, `glimpse_cache_bytes{tier="disk"}`) >= 80<<20 })
+	testkit.WaitUntil(t, "the disk has all again", func() bool { return readMetric(t, n, `glimpse_cache_bytes{tier="disk"}`) >= 80<<20 })
 	for id, file := range files {
 		a.checkDownload(id, file)
 	}

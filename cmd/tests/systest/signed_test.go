@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // The user signs an image with openssl and stores the certificate in Barbican, as Glance's
@@ -25,7 +26,7 @@ func TestSignedImageIsVerifiedWithCertificateFromBarbican(t *testing.T) {
 	read := func(name string) []byte {
 		t.Helper()
 		data, err := os.ReadFile(name)
-		must(t, err)
+		testkit.Must(t, err)
 		return data
 	}
 	properties, err := json.Marshal(map[string]string{
@@ -33,7 +34,7 @@ func TestSignedImageIsVerifiedWithCertificateFromBarbican(t *testing.T) {
 		"img_signature_hash_method": "SHA-256", "img_signature_key_type": "RSA-PSS",
 		"img_signature_certificate_uuid": b.Store(t, a.token, "certificate", string(read(crt))),
 	})
-	must(t, err)
+	testkit.Must(t, err)
 	code, body := a.text("POST", "/v2/images", string(properties), "Content-Type", "application/json")
 	var m struct{ ID string }
 	if err := json.Unmarshal([]byte(body), &m); code != 201 || err != nil {

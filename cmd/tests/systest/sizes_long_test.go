@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // The image has 10 GiB with 100 MiB of data. The test reads a range.
@@ -23,29 +24,29 @@ func TestSparseImageOf10GiB(t *testing.T) {
 	testenv.Need(t, "curl")
 	file := filepath.Join(t.TempDir(), "sparse")
 	f, err := os.Create(file)
-	must(t, err)
-	must(t, f.Truncate(10<<30))
+	testkit.Must(t, err)
+	testkit.Must(t, f.Truncate(10<<30))
 	for i := range int64(10) {
 		_, err := f.Seek(i<<30+i*1000, io.SeekStart)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = io.CopyN(f, rand.Reader, 10<<20)
-		must(t, err)
+		testkit.Must(t, err)
 	}
-	must(t, f.Close())
+	testkit.Must(t, f.Close())
 	n := testenv.Glimpse(t, "stores.main.thin_provisioning=true", "stores.main.cache=on")
 	a := on(t, n.API)
 	id := a.create("sparse", "raw")
 	testenv.Run(t, nil, "curl", "--fail", "-sS", "-T", file, "-H", "Content-Type: application/octet-stream", n.URL("/v2/images/"+id+"/file"))
 	n.Stop()
-	must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
+	testkit.Must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
 	n.Start()
 	for _, off := range []int64{0, 1<<30 + 1000, 5<<30 + 5000 + 9<<20, 10<<30 - 1<<20} {
 		want := make([]byte, 1<<20)
 		f, err := os.Open(file)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = f.ReadAt(want, off)
-		must(t, err)
-		must(t, f.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, f.Close())
 		got := rangeOf(a, id, off, 1<<20)
 		if string(got) != string(want) {
 			t.Errorf("wrong data from offset %d", off)
@@ -71,19 +72,19 @@ func TestUploadOf50GiBUsesLittleMemory(t *testing.T) {
 	a := on(t, n.API)
 	sum := sha512.New()
 	_, err := io.Copy(sum, &sparseReader{size: size})
-	must(t, err)
+	testkit.Must(t, err)
 	want := hex.EncodeToString(sum.Sum(nil))
 	for _, store := range stores {
 		id := a.create("large in "+store, "raw")
 		begin := time.Now()
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, n.URL("/v2/images/"+id+"/file"), io.MultiReader(&sparseReader{size: size}))
-		must(t, err)
+		testkit.Must(t, err)
 		req.Header.Set("Content-Type", "application/octet-stream")
 		req.Header.Set("X-Image-Meta-Store", store)
 		resp, err := http.DefaultClient.Do(req)
-		must(t, err)
+		testkit.Must(t, err)
 		text, err := io.ReadAll(resp.Body)
-		must(t, err)
+		testkit.Must(t, err)
 		resp.Body.Close()
 		if resp.StatusCode != http.StatusNoContent {
 			t.Fatalf("%s: %s %s", store, resp.Status, text)

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // soak is a node with a mixed load and the expected state of its images.
@@ -45,10 +46,10 @@ func TestSoak(t *testing.T) {
 	length := 8 * time.Second
 	if v := os.Getenv("GLIMPSE_SOAK"); v != "" {
 		d, err := time.ParseDuration(v)
-		must(t, err)
+		testkit.Must(t, err)
 		length = d
 	}
-	seed := rand.Uint64()
+	seed := testkit.Seed(t)
 	t.Logf("seed %d, %v", seed, length)
 	s := &soak{
 		t: t, images: map[string][]byte{}, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8}, Timeout: time.Minute},
@@ -96,7 +97,7 @@ func TestSoak(t *testing.T) {
 		t.Error("the node's memory has grown")
 	}
 	s.client.CloseIdleConnections()
-	waitUntil(t, "all resources of the load are released", func() bool {
+	testkit.WaitUntil(t, "all resources of the load are released", func() bool {
 		g := s.gauges()
 		return g.goroutines <= base.goroutines+10 && g.descriptors <= base.descriptors+10
 	})
@@ -115,11 +116,11 @@ func maxGauges(all []gauges) (m gauges) {
 func (s *soak) gauges() gauges {
 	s.t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", s.n.PID()))
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	pages, err := strconv.Atoi(strings.Fields(string(b))[1])
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	fds, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", s.n.PID()))
-	must(s.t, err)
+	testkit.Must(s.t, err)
 	return gauges{pages * os.Getpagesize(), int(readMetric(s.t, s.n, "go_goroutines")), len(fds)}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testenv/browser"
+	"glimpse/bench/testkit"
 
 	"golang.org/x/sys/unix"
 )
@@ -20,10 +21,10 @@ import (
 func randomFile(t *testing.T, size int64) string {
 	t.Helper()
 	f, err := os.Create(filepath.Join(t.TempDir(), "image"))
-	must(t, err)
+	testkit.Must(t, err)
 	defer f.Close()
 	_, err = io.CopyN(f, rand.NewChaCha8([32]byte{1}), size)
-	must(t, err)
+	testkit.Must(t, err)
 	return f.Name()
 }
 
@@ -31,7 +32,7 @@ func randomFile(t *testing.T, size int64) string {
 // fail.
 func TestStatusPageFollowsCluster(t *testing.T) {
 	nodes := testenv.Cluster(t, 2, "node.zone=east")
-	waitUntil(t, "one cluster", func() bool { return isComplete(nodes...) })
+	testkit.WaitUntil(t, "one cluster", func() bool { return isComplete(nodes...) })
 	p := browser.Open(t, "http://"+nodes[0].Ops, 1280)
 	p.WaitForText("summary", "All 2 nodes work")
 
@@ -43,10 +44,10 @@ func TestStatusPageFollowsCluster(t *testing.T) {
 	p.WaitForText("transfers", "ubuntu <b>24.04</b>")
 	p.WaitForText("transfers", "1 download on n2")
 	_, err := io.CopyN(io.Discard, resp.Body, 40<<20)
-	must(t, err)
+	testkit.Must(t, err)
 	p.WaitFor("document.querySelector('#transfers progress')?.position > 0.6")
 	_, err = io.Copy(io.Discard, resp.Body)
-	must(t, err)
+	testkit.Must(t, err)
 	p.WaitForText("transfers", "None at the moment")
 	p.WaitForText("total", "100 %") // the upload has filled the cache
 	if m := p.Messages(); len(m) > 0 {
@@ -74,17 +75,17 @@ func TestStatusPageFollowsCluster(t *testing.T) {
 func testTopInTerminal(t *testing.T, n *testenv.Node) {
 	t.Helper()
 	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	defer terminal.Close()
-	must(t, unix.IoctlSetPointerInt(int(terminal.Fd()), unix.TIOCSPTLCK, 0))
+	testkit.Must(t, unix.IoctlSetPointerInt(int(terminal.Fd()), unix.TIOCSPTLCK, 0))
 	number, err := unix.IoctlGetInt(int(terminal.Fd()), unix.TIOCGPTN)
-	must(t, err)
-	must(t, unix.IoctlSetWinsize(int(terminal.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 80}))
+	testkit.Must(t, err)
+	testkit.Must(t, unix.IoctlSetWinsize(int(terminal.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 80}))
 	side, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), n.Binary(), append([]string{"top"}, n.Args()...)...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Env = side, side, side, append(testenv.Environ(), "TERM=xterm", "LC_ALL=C.UTF-8")
-	must(t, cmd.Start())
+	testkit.Must(t, cmd.Start())
 	side.Close()
 	var shown strings.Builder
 	buf := make([]byte, 16<<10)
@@ -96,11 +97,11 @@ func testTopInTerminal(t *testing.T, n *testenv.Node) {
 		shown.Write(buf[:k])
 		if !pressed && strings.Count(shown.String(), "\r\n") >= 23 { // the first screen is complete
 			_, err := terminal.WriteString("q")
-			must(t, err)
+			testkit.Must(t, err)
 			pressed = true
 		}
 	}
-	must(t, cmd.Wait())
+	testkit.Must(t, cmd.Wait())
 	screens := strings.Split(shown.String(), "\x1b[H")
 	if len(screens) < 2 || !strings.Contains(screens[1], "OK  All 2 nodes work") || strings.Count(screens[1], "\r\n") != 23 || !strings.HasSuffix(shown.String(), "\x1b[?1049l") {
 		t.Errorf("glimpse top shows %q", shown.String())

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // The disk and the memory of a stolen node have no password, and no data of images that its users can't download. The
@@ -30,11 +31,11 @@ func testStolenNode(t *testing.T, u *upstreamGlance) {
 			t.Errorf("the %s image: %d %.100s", name, code, text)
 		}
 		b, err := os.ReadFile(file)
-		must(t, err)
+		testkit.Must(t, err)
 		images[name] = string(b[:64])
 	}
 	onDisk := func(text string) bool { return diskHas(t, n.Dir, text) }
-	waitUntil(t, "the disk has the image of the user", func() bool { return onDisk(images["own"]) })
+	testkit.WaitUntil(t, "the disk has the image of the user", func() bool { return onDisk(images["own"]) })
 	for name, text := range map[string]string{"a password": "demopw", "the password of Glance": "glancepw", "the image of another user": images["foreign"]} {
 		if onDisk(text) {
 			t.Error("the disk has", name)
@@ -54,7 +55,7 @@ func testStolenNode(t *testing.T, u *upstreamGlance) {
 // diskHas reports whether a file in a folder, or its name, contains a text.
 func diskHas(t *testing.T, folder, text string) (found bool) {
 	t.Helper()
-	must(t, filepath.WalkDir(folder, func(path string, d fs.DirEntry, err error) error {
+	testkit.Must(t, filepath.WalkDir(folder, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
 			return nil // the node has removed it
 		}
@@ -73,15 +74,15 @@ func diskHas(t *testing.T, folder, text string) (found bool) {
 func memoryHas(t *testing.T, n *testenv.Node, text string) bool {
 	t.Helper()
 	regions, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", n.PID()))
-	must(t, err)
+	testkit.Must(t, err)
 	memory, err := os.Open(fmt.Sprintf("/proc/%d/mem", n.PID()))
-	must(t, err)
+	testkit.Must(t, err)
 	defer memory.Close()
 	for line := range strings.Lines(string(regions)) {
 		var from, to uint64
 		var access string
 		_, err := fmt.Sscanf(line, "%x-%x %s", &from, &to, &access)
-		must(t, err)
+		testkit.Must(t, err)
 		if strings.HasPrefix(access, "rw") && streamHas(io.NewSectionReader(memory, int64(from), int64(to-from)), text) {
 			return true
 		}

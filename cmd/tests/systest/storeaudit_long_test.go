@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // The only correct copy is in the cache of another node.
@@ -27,14 +28,14 @@ func TestStoreAuditorUsesCachesOfOtherNodes(t *testing.T) {
 	for range 20 {
 		decay(t, storedFile(t, images, id), rand.Int64N(size))
 	}
-	waitUntil(t, "the image is repaired", func() bool {
+	testkit.WaitUntil(t, "the image is repaired", func() bool {
 		return readMetric(t, n2, `glimpse_store_audits_total{result="repaired"}`) == 1
 	})
 	if n := readMetric(t, n2, "glimpse_damaged_locations"); n != 0 {
 		t.Errorf("%v locations are damaged", n)
 	}
 	files, err := filepath.Glob(filepath.Join(images, id+"*"))
-	must(t, err)
+	testkit.Must(t, err)
 	equal := 0
 	for _, f := range files {
 		if sha(t, f) == sha(t, file) {

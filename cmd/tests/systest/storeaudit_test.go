@@ -3,27 +3,28 @@ package systest
 import (
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // decay flips a bit as a failing disk does: the file keeps its time.
 func decay(t *testing.T, file string, at int64) {
 	t.Helper()
 	info, err := os.Stat(file)
-	must(t, err)
-	must(t, flip(file, at, 1<<rand.IntN(8)))
-	must(t, os.Chtimes(file, info.ModTime(), info.ModTime()))
+	testkit.Must(t, err)
+	testkit.Must(t, flip(file, at, 1<<(at%8)))
+	testkit.Must(t, os.Chtimes(file, info.ModTime(), info.ModTime()))
 }
 
 // 100 bits flip in the files of a store. Most images have a copy in a second store.
 func TestStoreAuditorRepairsFlippedBits(t *testing.T) {
 	t.Parallel()
+	draw := testkit.Rand(t)
 	const images, size, flips = 12, 5 << 20, 100
 	second := t.TempDir()
 	n := testenv.Glimpse(t, "stores.second.type=file", "stores.second.path="+second, "audit.store_period=720h", "audit.store_rate=0")
@@ -44,7 +45,7 @@ func TestStoreAuditorRepairsFlippedBits(t *testing.T) {
 
 	n.Stop() // the memory cache has copies of some images
 	for i := range flips {
-		decay(t, storedFile(t, filepath.Join(n.Dir, "images"), ids[i%images]), rand.Int64N(size))
+		decay(t, storedFile(t, filepath.Join(n.Dir, "images"), ids[i%images]), draw.Int64N(size))
 	}
 	decay(t, storedFile(t, filepath.Join(n.Dir, "images"), alone), 1)
 	n.Start()
@@ -53,7 +54,7 @@ func TestStoreAuditorRepairsFlippedBits(t *testing.T) {
 	_, _ = io.Copy(io.Discard, resp.Body)
 	resp.Body.Close()
 	repaired := func() float64 { return readMetric(t, n, `glimpse_store_audits_total{result="repaired"}`) }
-	waitUntil(t, "the image is repaired", func() bool { return repaired() == 1 })
+	testkit.WaitUntil(t, "the image is repaired", func() bool { return repaired() == 1 })
 
 	n.Stop()
 	n.Start("audit.store_period=1ms")
@@ -69,17 +70,17 @@ func TestStoreAuditorRepairsFlippedBits(t *testing.T) {
 	}
 	finishService(t, n, "reaper") // keeps the damaged objects for some days
 	objects, err := filepath.Glob(filepath.Join(n.Dir, "images", "*-*-*-*-*"))
-	must(t, err)
+	testkit.Must(t, err)
 	if len(objects) != 2*images+1 {
 		t.Errorf("%d objects are left", len(objects))
 	}
 	copies, err := filepath.Glob(filepath.Join(second, "*-*-*-*-*"))
-	must(t, err)
+	testkit.Must(t, err)
 	if len(copies) != images {
 		t.Errorf("%d copies in the second store", len(copies))
 	}
 	for _, c := range copies { // from now on, all data comes from the repaired store
-		must(t, os.Remove(c))
+		testkit.Must(t, os.Remove(c))
 	}
 	for id, file := range files {
 		a.checkDownload(id, file)

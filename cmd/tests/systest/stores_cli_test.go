@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // The store commands work beside a running node. A copy saves an image after the loss of its
@@ -38,8 +39,8 @@ func TestStoreCommands(t *testing.T) {
 	}
 
 	n.Stop()
-	must(t, os.Remove(files(first)(t)[0]))
-	must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
+	testkit.Must(t, os.Remove(files(first)(t)[0]))
+	testkit.Must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
 	n.Start()
 	c.checkDownload(id, file) // from the second store
 	if out, err := store("verify", "main"); err == nil || !strings.Contains(out+err.Error(), id+": is not in the store") {
@@ -52,7 +53,7 @@ func TestStoreCommands(t *testing.T) {
 	if err != nil || len(copies) != 1 {
 		t.Fatalf("%v, %v", copies, err)
 	}
-	must(t, flip(copies[0], 5<<20, 1))
+	testkit.Must(t, flip(copies[0], 5<<20, 1))
 	out, err := store("verify", "second")
 	if err == nil || !strings.Contains(out+err.Error(), id+": chunks [1] differ from the manifest") {
 		t.Errorf("a flipped bit is not found: %v\n%s", err, out)
@@ -62,11 +63,11 @@ func TestStoreCommands(t *testing.T) {
 	}
 
 	check("one image was read", "check", "second", "--set", "stores.second.read_only=true")
-	must(t, os.Remove(copies[0]))
+	testkit.Must(t, os.Remove(copies[0]))
 	if out, err := store("check", "second", "--set", "stores.second.read_only=true"); err == nil {
 		t.Errorf("a store with a missing image is reported as correct: %s", out)
 	}
-	must(t, os.Rename(first, first+".unmounted"))
+	testkit.Must(t, os.Rename(first, first+".unmounted"))
 	if out, err := store("verify", "main"); err == nil || !strings.Contains(out+err.Error(), "0 images read, 0 damaged, 2 could not be read") {
 		t.Errorf("an unavailable store: %v\n%s", err, out)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // Eight clients download an image that is not cached. The test traces system calls to count
@@ -65,12 +66,12 @@ func TestDownloadStartsBeforeStoreIsRead(t *testing.T) {
 	resp := a.do("GET", "/v2/images/"+id+"/file", nil)
 	defer resp.Body.Close()
 	_, err := io.ReadFull(resp.Body, make([]byte, 1<<20))
-	must(t, err)
+	testkit.Must(t, err)
 	if read := readMetric(t, n, `glimpse_origin_read_bytes_total{for="fill",store="main"}`); read >= 64<<20 {
 		t.Errorf("the first MiB came when %v bytes had been read", read)
 	}
 	_, err = io.Copy(io.Discard, resp.Body)
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 func TestDrainLetsTransfersFinish(t *testing.T) {
@@ -87,9 +88,9 @@ func TestDrainLetsTransfersFinish(t *testing.T) {
 		resp := a.do("GET", "/v2/images/"+id+"/file", nil)
 		defer resp.Body.Close()
 		_, err := io.ReadFull(resp.Body, make([]byte, 1<<20))
-		must(t, err)
+		testkit.Must(t, err)
 		n.Signal(syscall.SIGTERM)
-		waitUntil(t, "not ready any more", func() bool {
+		testkit.WaitUntil(t, "not ready any more", func() bool {
 			code, _ := on(t, n.Ops).text("GET", "/readyz", "")
 			return code == 503
 		})

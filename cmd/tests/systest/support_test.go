@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // The configuration has secrets, the stores hold locations with credentials, and the log has errors of both.
@@ -44,7 +45,7 @@ func TestSupportArchiveDescribesAllNodesWithoutSecrets(t *testing.T) {
 		}
 		return func(file string) string {
 			b, err := os.ReadFile(filepath.Join(dir, file))
-			must(t, err)
+			testkit.Must(t, err)
 			return string(b)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // throttlingProxy is a proxy for the Image API of a node. It counts image data, and can slow
@@ -32,7 +33,7 @@ type throttlingProxy struct {
 func newThrottlingProxy(t *testing.T) *throttlingProxy {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	p := &throttlingProxy{Addr: ln.Addr().String()}
 	proxy := &httputil.ReverseProxy{
 		Rewrite: func(r *httputil.ProxyRequest) {

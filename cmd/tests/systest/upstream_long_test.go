@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // Most stores of a Glance refuse ranges. The Glance still sends each image once, to 32 clients of three nodes.
@@ -116,7 +117,7 @@ func TestExpiredTokenLeavesMemory(t *testing.T) {
 		t.Error("the memory has no token, so the search does not work")
 	}
 	began := time.Now()
-	waitUntil(t, "the memory has no expired token", func() bool {
+	testkit.WaitUntil(t, "the memory has no expired token", func() bool {
 		time.Sleep(time.Second) // the search needs much CPU time
 		return !memoryHas(t, n, token)
 	})

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // keystoneGlance makes a Glance authenticate its callers with a Keystone.
@@ -184,7 +185,7 @@ func testCacheInFrontOfGlance(t *testing.T, u *upstreamGlance) {
 		}
 	}
 	u.flip.Store(0)
-	waitUntil(t, "the file is read again", func() bool { return a.canDownload(id) })
+	testkit.WaitUntil(t, "the file is read again", func() bool { return a.canDownload(id) })
 	a.checkDownload(id, file)
 
 	// The node gets the database, and keeps its cache. Another node has already hashed one of the images.
@@ -197,13 +198,13 @@ func testCacheInFrontOfGlance(t *testing.T, u *upstreamGlance) {
 	}
 	other := testenv.Glimpse(t, database...)
 	on(t, other.API).withToken(token).checkDownload(id, file)
-	waitUntil(t, "the image is hashed", func() bool { return readMetric(t, other, `glimpse_hashed_images_total{result="match"}`) == 1 })
+	testkit.WaitUntil(t, "the image is hashed", func() bool { return readMetric(t, other, `glimpse_hashed_images_total{result="match"}`) == 1 })
 	other.Stop()
 	n.Stop()
 	n.Start(database...)
-	waitUntil(t, "the cache is adopted", func() bool { return strings.Contains(n.Log(), "stay in the cache") })
+	testkit.WaitUntil(t, "the cache is adopted", func() bool { return strings.Contains(n.Log(), "stay in the cache") })
 	for _, id := range []string{id, second} {
-		must(t, os.Rename(filepath.Join(u.folder, id), filepath.Join(u.folder, id+".away")))
+		testkit.Must(t, os.Rename(filepath.Join(u.folder, id), filepath.Join(u.folder, id+".away")))
 		a.checkDownload(id, file)
 	}
 	if log := n.Log(); strings.Contains(log, token) || strings.Contains(log, foreign) {
@@ -303,14 +304,14 @@ func testClusterInFrontOfGlance(t *testing.T, u *upstreamGlance) {
 				return
 			}
 			f, err := os.Open(file)
-			must(t, err)
+			testkit.Must(t, err)
 			defer f.Close()
 			if err := compareStreams(resp.Body, f); err != nil && reader.Load() != n {
 				t.Errorf("node %d: %v", i+1, err)
 			}
 		})
 	}
-	waitUntil(t, "a third of the file has left the Glance", func() bool { return u.sent.Load() >= held && begun.Load() == int64(len(nodes)) })
+	testkit.WaitUntil(t, "a third of the file has left the Glance", func() bool { return u.sent.Load() >= held && begun.Load() == int64(len(nodes)) })
 	for _, n := range nodes {
 		if hasTemporaryCopy(n) {
 			reader.Store(n)

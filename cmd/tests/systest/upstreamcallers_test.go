@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // checkCallers checks that a node gives the tokens of a user the rights that they have at the Glance.
@@ -61,10 +62,10 @@ func checkRecreatedImage(t *testing.T, u *upstreamGlance, n *testenv.Node, file 
 	db := database(t, u.dsn)
 	for _, table := range []string{"image_locations", "image_properties", "image_members", "image_tags"} {
 		_, err := db.Exec("DELETE FROM "+table+" WHERE image_id = ?", id) // as glance-manage db purge
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	_, err := db.Exec("DELETE FROM images WHERE id = ?", id) // as glance-manage db purge_images_table
-	must(t, err)
+	testkit.Must(t, err)
 
 	other, small := on(t, n.API).withToken(u.keystone.Token(t, "alt", "altpw", "alt")), filepath.Join(t.TempDir(), "small")
 	random(t, small, 5)
@@ -86,7 +87,7 @@ func checkPrivateCA(t *testing.T, u *upstreamGlance, id, file string) {
 		return nil
 	})
 	ca := filepath.Join(t.TempDir(), "ca.pem")
-	must(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: glance.Certificate().Raw}), 0o600))
+	testkit.Must(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: glance.Certificate().Raw}), 0o600))
 	n := testenv.Glimpse(t, "registry.url="+glance.URL, "registry.ca_file="+ca)
 	on(t, n.API).withToken(u.keystone.Token(t, "demo", "demopw", "demo")).checkDownload(id, file)
 	if log := n.Log(); !strings.Contains(log, keystone.URL) || strings.Contains(log, "keystone can't") {
@@ -98,7 +99,7 @@ func checkPrivateCA(t *testing.T, u *upstreamGlance, id, file string) {
 func startTLSProxy(t *testing.T, to string, change func(*http.Response) error) *httptest.Server {
 	t.Helper()
 	target, err := url.Parse(to)
-	must(t, err)
+	testkit.Must(t, err)
 	target.Path = strings.TrimSuffix(target.Path, "/v3")
 	srv := httptest.NewTLSServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }, ModifyResponse: change})
 

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // A cluster is upgraded node by node while clients use it, and returned: from the latest release to
@@ -112,7 +113,7 @@ func (r *upgrade) replaceNode(n *testenv.Node, bin string) {
 	waitUntilReady(t, rest...)
 	r.images++
 	w := createWebImage(t, rest[0], r.web, 24<<20+r.images)
-	must(t, w.fetch(rest[0])) // the node takes over its part of this image when it returns
+	testkit.Must(t, w.fetch(rest[0])) // the node takes over its part of this image when it returns
 	n.SetBinary(bin)
 	r.mark[n], r.newer[n] = len(n.Log()), bin == r.new
 	n.Start()
@@ -140,7 +141,7 @@ func (r *upgrade) checkMixedCluster() {
 	t, begun := r.t, time.Now()
 	t.Helper()
 	for _, n := range r.nodes {
-		waitUntil(t, "the status page shows all nodes", func() bool {
+		testkit.WaitUntil(t, "the status page shows all nodes", func() bool {
 			_, text := on(t, n.Ops).text("GET", "/status.json", "")
 			return strings.Contains(text, fmt.Sprintf(`"summary":"All %d nodes work"`, len(r.nodes)))
 		})
@@ -164,7 +165,7 @@ func (r *upgrade) checkCacheLists() {
 	file := filepath.Join(t.TempDir(), "image")
 	for i, n := range r.nodes[:2] {
 		other := r.nodes[1-i]
-		waitUntil(t, "the "+r.version(other)+" node lists the cache of the "+r.version(n)+" one", func() bool {
+		testkit.WaitUntil(t, "the "+r.version(other)+" node lists the cache of the "+r.version(n)+" one", func() bool {
 			random(t, file, 1<<20)
 			id := on(t, n.API).create("listed", "raw")
 			on(t, n.API).upload(id, file)
@@ -180,7 +181,7 @@ func (r *upgrade) checkSingleRead() {
 	t := r.t
 	t.Helper()
 	r.images++
-	data := content(t, 24<<20+r.images)
+	data := testkit.Bytes(24<<20 + r.images)
 	for at := 0; at+128<<10 < len(data); at += 128 << 10 { // every second block is compressible
 		clear(data[at+1 : at+64<<10])
 	}
@@ -213,7 +214,7 @@ func (r *upgrade) checkWriteVisibility() {
 	for i := range r.nodes {
 		turn := i
 		next := func() string { turn++; return r.nodes[(turn-1)%3].API }
-		if err := runLifecycle(next, len(r.nodes), fmt.Sprint("crossed-", i), content(t, 1<<20+i)); err != nil {
+		if err := runLifecycle(next, len(r.nodes), fmt.Sprint("crossed-", i), testkit.Bytes(1<<20+i)); err != nil {
 			t.Errorf("%s, from node %d on: %v", r.mix(), i+1, err)
 		}
 	}
@@ -225,7 +226,7 @@ func (r *upgrade) lives(clients int, balancer string) (stop func() int64) {
 	var wg sync.WaitGroup
 	var n atomic.Int64
 	done := make(chan struct{})
-	data := content(r.t, 5<<20+1)
+	data := testkit.Bytes(5<<20 + 1)
 	for c := range clients {
 		wg.Go(func() {
 			for {

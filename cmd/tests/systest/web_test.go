@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // An image has a URL as its location, like images of Glance with HTTP locations. Many
@@ -21,8 +22,8 @@ import (
 func TestImageOnWebServer(t *testing.T) {
 	web := testenv.Nginx(t, "")
 	n := testenv.Glimpse(t, "stores.web.type=http", "stores.web.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]")
-	data := content(t, 9<<20)
-	must(t, os.WriteFile(filepath.Join(web.Root, "image"), data, 0o600))
+	data := testkit.Bytes(9 << 20)
+	testkit.Must(t, os.WriteFile(filepath.Join(web.Root, "image"), data, 0o600))
 	a := on(t, n.API)
 	id := a.create("remote", "raw")
 	activateAt(t, n, id, "web", web.URL+"/image?sig=hush", len(data))
@@ -44,11 +45,11 @@ func TestImageOnWebServer(t *testing.T) {
 	}
 	wg.Wait()
 	log, err := os.ReadFile(filepath.Join(web.Logs, "access.log"))
-	must(t, err)
+	testkit.Must(t, err)
 	sent := 0
 	for _, m := range regexp.MustCompile(`"GET /image[^"]*" 20\d (\d+)`).FindAllStringSubmatch(string(log), -1) {
 		k, err := strconv.Atoi(m[1])
-		must(t, err)
+		testkit.Must(t, err)
 		sent += k
 	}
 	if sent != len(data) {

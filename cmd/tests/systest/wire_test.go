@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // faultyProxy is a proxy for a server. It can close connections, or hang without closing
@@ -29,7 +31,7 @@ type faultyProxy struct {
 func newFaultyProxy(t *testing.T, to string) *faultyProxy {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	w := &faultyProxy{ln: ln, to: to, conns: map[net.Conn]bool{}}
 	var wg sync.WaitGroup
 	wg.Go(func() {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // isolatedNode is a node whose connections to other nodes and to its database can be
@@ -72,7 +73,7 @@ func newGossipProxy(t *testing.T, to string) (*faultyProxy, *udpProxy) {
 			continue // the port is in use
 		}
 		out, err := net.Dial("udp", to)
-		must(t, err)
+		testkit.Must(t, err)
 		p := &udpProxy{}
 		var wg sync.WaitGroup
 		wg.Go(func() { p.carry(in, out) })

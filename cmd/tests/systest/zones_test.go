@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // wan is a slow connection: 80 ms round-trip time, 1% packet loss and 50 Mbit/s.
@@ -48,7 +49,7 @@ func startThreeZones(t *testing.T, more ...string) *threeZones {
 	for i, site := range []int{0, 0, 1, 2, 2} {
 		s.nodes = append(s.nodes, z.StartMember(t, z.Site(site), fmt.Sprint("n", i+1), "", slices.Concat(keys, more, []string{fmt.Sprint("cluster.edge=", site == 2)})...))
 	}
-	waitUntil(t, "one cluster", func() bool { return isComplete(s.nodes...) })
+	testkit.WaitUntil(t, "one cluster", func() bool { return isComplete(s.nodes...) })
 	z.Set(wan)
 	return s
 }
@@ -59,7 +60,7 @@ func smallExtents(t *testing.T, program, dsn string) {
 	t.Helper()
 	testenv.Run(t, nil, program, "db", "sync", "--set", "registry.url="+dsn)
 	_, err := database(t, dsn).ExecContext(t.Context(), "INSERT INTO glimpse_setting (name, value) VALUES ('extent_chunks', '1')")
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 // image creates an image on the web server.
@@ -170,8 +171,8 @@ func (s *threeZones) checkCompression() {
 // cutOff disconnects two zones from the WAN, for about 10 seconds or for 15 minutes.
 func (s *threeZones) cutOff(w *webImage) {
 	t := s.t
-	known := s.image(content(t, 1<<20+1))
-	never := s.image(content(t, 1<<20+2))
+	known := s.image(testkit.Bytes(1<<20 + 1))
+	never := s.image(testkit.Bytes(1<<20 + 2))
 	alone := append(s.away(), s.edge()...)
 	for _, n := range alone {
 		s.on(n).show(known.id)
@@ -203,7 +204,7 @@ func (s *threeZones) cutOff(w *webImage) {
 	for _, n := range alone {
 		all.Go(func() {
 			var took []float64 // seconds for each request; the first request after the outage begins takes the longest
-			waitUntil(t, "the response has a Warning header", func() bool {
+			testkit.WaitUntil(t, "the response has a Warning header", func() bool {
 				asked := time.Now()
 				resp := s.on(n).do("GET", "/v2/images/"+w.id, nil)
 				defer resp.Body.Close()
@@ -232,10 +233,10 @@ func (s *threeZones) cutOff(w *webImage) {
 	s.Reconnect(s.Site(1))
 	s.Reconnect(s.Site(2))
 	begun = time.Now()
-	waitUntil(t, "one cluster", func() bool { return isComplete(s.nodes...) })
+	testkit.WaitUntil(t, "one cluster", func() bool { return isComplete(s.nodes...) })
 	t.Logf("one cluster %.1f s after the cut", time.Since(begun).Seconds())
 	for i, n := range s.nodes {
-		waitUntil(t, "the write is seen", func() bool {
+		testkit.WaitUntil(t, "the write is seen", func() bool {
 			resp := s.on(n).do("GET", "/v2/images/"+w.id, nil)
 			defer resp.Body.Close()
 			b, err := io.ReadAll(resp.Body)

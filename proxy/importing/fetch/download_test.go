@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -191,7 +192,7 @@ func TestCancelledDownloadEnds(t *testing.T) {
 		<-r.Context().Done()
 	})
 	body, _, err := newClient(t, Limits{}).Open(ctx, s.URL, nil)
-	must(t, err)
+	testkit.Must(t, err)
 	defer body.Close()
 	reason := errors.New("the image was deleted")
 	time.AfterFunc(time.Millisecond, func() { cancel(reason) })
@@ -238,7 +239,7 @@ func TestSlowServerEndsDownload(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				body, _, err := NewTrusted(c.server, Limits{}).Open(t.Context(), "http://server", nil)
-				must(t, err)
+				testkit.Must(t, err)
 				defer body.Close()
 				start := time.Now()
 				_, err = io.CopyN(io.Discard, body, 5*mib)
@@ -257,7 +258,7 @@ func TestSlowServerEndsDownload(t *testing.T) {
 func TestDownloadEndsAfterOneDay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		body, _, err := NewTrusted(slowServer{600 << 10, 29 * time.Second}, Limits{}).Open(t.Context(), "http://server", nil)
-		must(t, err)
+		testkit.Must(t, err)
 		defer body.Close()
 		start := time.Now()
 		_, err = io.Copy(io.Discard, body)
@@ -271,7 +272,7 @@ func TestDownloadEndsAfterOneDay(t *testing.T) {
 func TestSlowReaderIsNoSlowServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		body, _, err := NewTrusted(slowServer{100, time.Millisecond}, Limits{}).Open(t.Context(), "http://server", nil)
-		must(t, err)
+		testkit.Must(t, err)
 		defer body.Close()
 		for range 100 {
 			if _, err := io.ReadFull(body, make([]byte, 100)); err != nil {

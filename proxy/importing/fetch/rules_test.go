@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -93,9 +94,9 @@ func TestGlanceDecidesTheSame(t *testing.T) {
 	if err == nil {
 		err = os.WriteFile(file, b, 0o600)
 	}
-	must(t, err)
+	testkit.Must(t, err)
 	var results []bool
-	must(t, json.Unmarshal([]byte(testenv.Run(t, nil, "/usr/bin/python3", "-c", glanceRules, file)), &results))
+	testkit.Must(t, json.Unmarshal([]byte(testenv.Run(t, nil, "/usr/bin/python3", "-c", glanceRules, file)), &results))
 	for i, c := range ruleCases {
 		if results[i] != c.Allow {
 			t.Errorf("Glance allows %q with %+v: %v", c.URI, c.Rules, results[i])
@@ -140,7 +141,7 @@ func TestHeadersStayWithFirstServer(t *testing.T) {
 		http.Redirect(w, r, other.URL, http.StatusFound)
 	})
 	body, _, err := newClient(t, Limits{}).Open(t.Context(), secretURL(s.URL), http.Header{"X-Auth-Token": {"sesame"}})
-	must(t, err)
+	testkit.Must(t, err)
 	body.Close()
 	if s.headers[0].Get("X-Auth-Token") != "sesame" {
 		t.Error("the first server got no token")
@@ -157,7 +158,7 @@ func outsideServer(t *testing.T) (ip net.IP, port string, hits *atomic.Int64) {
 	t.Helper()
 	ip = testenv.NonLoopbackAddress(t)
 	l, err := net.Listen("tcp4", ":0")
-	must(t, err)
+	testkit.Must(t, err)
 	hits = &atomic.Int64{}
 	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		hits.Add(1)
@@ -169,7 +170,7 @@ func outsideServer(t *testing.T) (ip net.IP, port string, hits *atomic.Int64) {
 	web.Start()
 	t.Cleanup(web.Close)
 	_, port, err = net.SplitHostPort(l.Addr().String())
-	must(t, err)
+	testkit.Must(t, err)
 	return ip, port, hits
 }
 
@@ -211,12 +212,5 @@ func TestDeniedNetworksAreRefusedAfterDNSQuery(t *testing.T) {
 			t.Errorf("%s: the URL passes the check", denied)
 		}
 		c.Close()
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
@@ -20,10 +21,10 @@ func disk(t *testing.T, data []byte, format string, options ...string) []byte {
 	testenv.Need(t, "qemu-img")
 	dir := t.TempDir()
 	raw, out := filepath.Join(dir, "raw"), filepath.Join(dir, "out")
-	must(t, os.WriteFile(raw, data, 0o600))
+	testkit.Must(t, os.WriteFile(raw, data, 0o600))
 	testenv.Run(t, nil, "qemu-img", append(append([]string{"convert", "-f", "raw", "-O", format}, options...), raw, out)...)
 	b, err := os.ReadFile(out)
-	must(t, err)
+	testkit.Must(t, err)
 	return b
 }
 
@@ -32,10 +33,10 @@ func toRaw(t *testing.T, b []byte, format string) []byte {
 	t.Helper()
 	dir := t.TempDir()
 	in, out := filepath.Join(dir, "in"), filepath.Join(dir, "raw")
-	must(t, os.WriteFile(in, b, 0o600))
+	testkit.Must(t, os.WriteFile(in, b, 0o600))
 	testenv.Run(t, nil, "qemu-img", "convert", "-f", format, "-O", "raw", in, out)
 	raw, err := os.ReadFile(out)
-	must(t, err)
+	testkit.Must(t, err)
 	return raw
 }
 
@@ -109,11 +110,11 @@ func TestUnsafeImageNeverReachesQemu(t *testing.T) {
 	testenv.Need(t, "qemu-img", "prlimit")
 	dir := t.TempDir()
 	secret := filepath.Join(t.TempDir(), "secret")
-	must(t, os.WriteFile(secret, make([]byte, 1<<20), 0o600))
+	testkit.Must(t, os.WriteFile(secret, make([]byte, 1<<20), 0o600))
 	backed := filepath.Join(t.TempDir(), "backed")
 	testenv.Run(t, nil, "qemu-img", "create", "-f", "qcow2", "-b", secret, "-F", "raw", backed)
 	b, err := os.ReadFile(backed)
-	must(t, err)
+	testkit.Must(t, err)
 	p := newPipeline(t, Config{Plugins: []string{Conversion}, ConvertTo: "raw", WorkDir: dir})
 	descriptor := "# Disk DescriptorFile\nversion=1\ncreateType=\"monolithicFlat\"\nRW 2048 FLAT \"" + secret + "\" 0\n"
 	for name, c := range map[string]struct{ data, format string }{
@@ -152,7 +153,7 @@ func TestConversionHasLimits(t *testing.T) {
 	large := filepath.Join(t.TempDir(), "large")
 	testenv.Run(t, nil, "qemu-img", "create", "-f", "qcow2", large, "1T")
 	b, err := os.ReadFile(large)
-	must(t, err)
+	testkit.Must(t, err)
 	p := newPipeline(t, Config{Plugins: []string{Conversion}, ConvertTo: "raw", WorkDir: dir, SizeLimit: 1 << 30})
 	if _, _, err := apply(t, p, bytes.NewReader(b), "qcow2", "bare"); image.KindOf(err) != image.TooLarge {
 		t.Errorf("a disk of 1 TiB: %v", err)
@@ -195,10 +196,3 @@ func TestConversionLeavesSpaceOnDisk(t *testing.T) {
 type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 
 	"github.com/klauspost/compress/zstd"
@@ -21,7 +22,7 @@ import (
 func newPipeline(t testing.TB, c Config) *Pipeline {
 	t.Helper()
 	p, err := New(c)
-	must(t, err)
+	testkit.Must(t, err)
 	return p
 }
 
@@ -69,7 +70,7 @@ func pack(t testing.TB, data []byte, open func(io.Writer) (io.WriteCloser, error
 	if err == nil {
 		err = w.Close()
 	}
-	must(t, err)
+	testkit.Must(t, err)
 	return b.Bytes()
 }
 
@@ -90,10 +91,10 @@ func packZip(t testing.TB, data []byte, names ...string) []byte {
 	w := zip.NewWriter(&b)
 	for _, name := range names {
 		f, err := w.Create(name)
-		must(t, err)
+		testkit.Must(t, err)
 		_, _ = f.Write(data) // a folder has no data
 	}
-	must(t, w.Close())
+	testkit.Must(t, w.Close())
 	return b.Bytes()
 }
 
@@ -176,12 +177,13 @@ func TestIncompleteArchiveIsRefused(t *testing.T) {
 }
 
 func TestDamagedArchiveIsRefused(t *testing.T) {
+	random := testkit.Rand(t)
 	p := newPipeline(t, Config{Plugins: []string{decompression}})
 	data := compressible(3000)
 	for name, archive := range archives(t, data) {
 		for range 200 {
 			damaged := bytes.Clone(archive)
-			damaged[6+rand.IntN(len(damaged)-6)] ^= 1 << rand.IntN(8)
+			damaged[6+random.IntN(len(damaged)-6)] ^= 1 << random.IntN(8)
 			if got, _, err := apply(t, p, bytes.NewReader(damaged), "raw", "bare"); err == nil && !bytes.Equal(got, data) {
 				t.Errorf("%s: %d wrong bytes are accepted", name, len(got))
 			}

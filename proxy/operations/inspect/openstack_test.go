@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // The table has the verdicts of oslo_utils.imageutils.format_inspector, which Glance,
@@ -52,7 +53,7 @@ var differences = func() map[string]string {
 func TestCraftedFilesGetSameResultAsInOpenStack(t *testing.T) {
 	dir := t.TempDir()
 	for name, b := range crafted() {
-		must(t, os.WriteFile(filepath.Join(dir, name), b, 0o600))
+		testkit.Must(t, os.WriteFile(filepath.Join(dir, name), b, 0o600))
 	}
 	compareWithOpenStack(t, dir)
 }
@@ -96,7 +97,7 @@ func compareWithOpenStack(t *testing.T, dir string) {
 	want := readTable(t)
 	which, live := askOpenStack(t, dir)
 	files, err := os.ReadDir(dir)
-	must(t, err)
+	testkit.Must(t, err)
 	for _, f := range files {
 		name := f.Name()
 		if which == "oslo.utils" && *update {
@@ -130,7 +131,7 @@ func askOpenStack(t *testing.T, dir string) (which string, verdicts map[string]s
 func readTable(t *testing.T) map[string]string {
 	t.Helper()
 	b, err := os.ReadFile(table)
-	must(t, err)
+	testkit.Must(t, err)
 	return parseTable(string(b))
 }
 
@@ -150,12 +151,5 @@ func writeTable(t *testing.T, verdicts map[string]string) {
 		lines = append(lines, name+"\t"+v+"\n")
 	}
 	slices.Sort(lines)
-	must(t, os.WriteFile(table, []byte(strings.Join(lines, "")), 0o600))
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, os.WriteFile(table, []byte(strings.Join(lines, "")), 0o600))
 }

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // qemu runs qemu-img in dir.
@@ -27,7 +29,7 @@ func qemu(t *testing.T, dir string, args ...string) []byte {
 func inspectFile(t *testing.T, path string) Result {
 	t.Helper()
 	f, err := os.Open(path)
-	must(t, err)
+	testkit.Must(t, err)
 	defer func() { _ = f.Close() }()
 	i := New()
 	if _, err := io.CopyBuffer(struct{ io.Writer }{i}, struct{ io.Reader }{f}, make([]byte, 100_000)); err != nil {
@@ -43,7 +45,7 @@ func qemuFiles(t *testing.T, dir string) {
 	work := t.TempDir()
 	data := make([]byte, 8<<20)
 	copy(data[1<<20:], strings.Repeat("some data ", 100_000))
-	must(t, os.WriteFile(filepath.Join(work, "source.raw"), data, 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(work, "source.raw"), data, 0o600))
 	for name, c := range map[string]struct{ driver, options string }{
 		"raw":                  {"raw", ""},
 		"qcow2-v2":             {"qcow2", "compat=0.10"},
@@ -82,12 +84,12 @@ func qemuFiles(t *testing.T, dir string) {
 	qemu(t, work, "create", "-f", "qcow2", "--object", "secret,id=s,data=test", "-o", "encrypt.format=aes,encrypt.key-secret=s", "qemu-qcow2-encrypted", "4M")
 	makeLUKS(t, filepath.Join(work, "qemu-luks"))
 	files, err := filepath.Glob(filepath.Join(work, "qemu-*"))
-	must(t, err)
+	testkit.Must(t, err)
 	for _, f := range files {
 		if strings.Contains(f, "-s0") || strings.Contains(f, "-f0") || strings.HasSuffix(f, "-flat-flat") {
 			continue // the data of a VMDK in several files
 		}
-		must(t, os.Rename(f, filepath.Join(dir, filepath.Base(f))))
+		testkit.Must(t, os.Rename(f, filepath.Join(dir, filepath.Base(f))))
 	}
 }
 

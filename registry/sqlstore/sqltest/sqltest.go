@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/sqlstore"
 )
 
@@ -26,7 +27,7 @@ type Store struct {
 func New(t *testing.T, uploadLease time.Duration) *Store {
 	t.Helper()
 	path := filepath.Join(MemoryDir(t), "registry.db")
-	must(t, CreateDatabase(path))
+	testkit.Must(t, CreateDatabase(path))
 	return open(t, path, uploadLease)
 }
 
@@ -41,7 +42,7 @@ func (s *Store) Copy() *Store {
 func open(t *testing.T, path string, uploadLease time.Duration) *Store {
 	t.Helper()
 	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: "sqlite:" + path, UploadLease: uploadLease, EventTargets: []string{"one", "two"}})
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() {
 		if err := errors.Join(checkLocks(path), db.Close()); err != nil {
 			t.Error(err)
@@ -96,13 +97,13 @@ var emptyDatabase = sync.OnceValues(func() (_ []byte, err error) {
 // ExpireUploadLeases ends the leases of all uploads and import tasks, for the reaper.
 func (s *Store) ExpireUploadLeases() {
 	s.t.Helper()
-	must(s.t, ExpireUploadLeases(s.path))
+	testkit.Must(s.t, ExpireUploadLeases(s.path))
 }
 
 // PassDays makes the objects that stay in their stores for some days look old enough for the reaper.
 func (s *Store) PassDays() {
 	s.t.Helper()
-	must(s.t, PassDays(s.path))
+	testkit.Must(s.t, PassDays(s.path))
 }
 
 // PassDays does the same for the registry in the given file.
@@ -113,7 +114,7 @@ func PassDays(path string) error {
 // Exec changes the database as another program would.
 func (s *Store) Exec(statements ...string) {
 	s.t.Helper()
-	must(s.t, execute(s.path, statements...))
+	testkit.Must(s.t, execute(s.path, statements...))
 }
 
 // ExpireUploadLeases does the same for the registry in the given file.
@@ -131,11 +132,4 @@ func execute(path string, statements ...string) error {
 		err = errors.Join(err, serr)
 	}
 	return errors.Join(err, db.Close())
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
 	"glimpse/cmd/glimpse/client/hostdisk/disktest"
 )
@@ -38,16 +39,16 @@ func TestSecondHostFollowsReadOrder(t *testing.T) {
 		for _, b := range order {
 			checkRead(t, d, content, int(b)*block, 100)
 		}
-		must(t, d.Close())
-		must(t, s.Close())
+		testkit.Must(t, d.Close())
+		testkit.Must(t, s.Close())
 
 		second := newSource(content)
 		known, err := source.ReadOrder(t.Context(), hostdisk.Image{ID: imageID})
-		must(t, err)
+		testkit.Must(t, err)
 		if !slices.Equal(known, order) {
 			t.Fatalf("the reported order has %d blocks", len(known))
 		}
-		must(t, second.SaveReadOrder(t.Context(), hostdisk.Image{ID: imageID}, known))
+		testkit.Must(t, second.SaveReadOrder(t.Context(), hostdisk.Image{ID: imageID}, known))
 		s, d = openDisk(t, t.TempDir(), second)
 		checkRead(t, d, content, int(order[0])*block, 100)
 		time.Sleep(time.Second)
@@ -58,7 +59,7 @@ func TestSecondHostFollowsReadOrder(t *testing.T) {
 		if n := len(countRequested(second)); n != len(order) {
 			t.Errorf("%d blocks were fetched, the guest has read %d", n, len(order))
 		}
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -74,7 +75,7 @@ func TestCopyOfDiskIsNotReadOrder(t *testing.T) {
 					checkRead(t, d, content, off, block/2)
 				}
 			}
-			must(t, d.Close())
+			testkit.Must(t, d.Close())
 			time.Sleep(time.Hour)
 			if order, _ := source.ReadOrder(t.Context(), hostdisk.Image{ID: imageID}); order != nil {
 				t.Errorf("thin %v: an order with %d blocks is reported", thin, len(order))
@@ -82,7 +83,7 @@ func TestCopyOfDiskIsNotReadOrder(t *testing.T) {
 			if n := len(source.Requests()); n > 80 {
 				t.Errorf("thin %v: the sequential reads caused %d requests", thin, n)
 			}
-			must(t, s.Close())
+			testkit.Must(t, s.Close())
 		})
 	}
 }
@@ -96,10 +97,10 @@ func TestReadOrderHasNoHoles(t *testing.T) {
 		for _, b := range bootOrder(400) {
 			checkRead(t, d, content, int(b)*block, 100)
 		}
-		must(t, d.Close())
-		must(t, s.Close())
+		testkit.Must(t, d.Close())
+		testkit.Must(t, s.Close())
 		order, err := source.ReadOrder(t.Context(), hostdisk.Image{ID: imageID})
-		must(t, err)
+		testkit.Must(t, err)
 		for _, b := range order {
 			if b%10 == 3 || b%10 == 4 {
 				t.Errorf("block %d has only zeros", b)
@@ -125,7 +126,7 @@ func TestReadOvertakesBackgroundTransfers(t *testing.T) {
 		if took := time.Since(start); took > time.Second {
 			t.Errorf("the read took %v", took)
 		}
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -136,15 +137,15 @@ func TestHoldLastsUntilRemoval(t *testing.T) {
 		if holds := source.Holds(); len(holds) != 1 {
 			t.Errorf("holds: %v", holds)
 		}
-		must(t, d.Close())
-		must(t, s.Close())
+		testkit.Must(t, d.Close())
+		testkit.Must(t, s.Close())
 		s = openStore(t, folder, source)
-		must(t, s.Remove(diskName))
+		testkit.Must(t, s.Remove(diskName))
 		synctest.Wait()
 		if holds := source.Holds(); len(holds) != 0 {
 			t.Errorf("holds after the removal: %v", holds)
 		}
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -160,7 +161,7 @@ func TestDiskNeedsHold(t *testing.T) {
 			if _, err := os.Stat(filepath.Join(folder, diskName)); !errors.Is(err, os.ErrNotExist) {
 				t.Errorf("the disk has files: %v", err)
 			}
-			must(t, s.Close())
+			testkit.Must(t, s.Close())
 		}
 	})
 }
@@ -169,7 +170,7 @@ func TestHoldEndsWhenDiskCannotBeCreated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source, folder := newSource(newContent(1)), t.TempDir()
 		s := openStore(t, folder, source)
-		must(t, os.RemoveAll(folder))
+		testkit.Must(t, os.RemoveAll(folder))
 		if _, err := s.OpenImage(t.Context(), imageID); err == nil {
 			t.Error("the disk was created")
 		}
@@ -177,7 +178,7 @@ func TestHoldEndsWhenDiskCannotBeCreated(t *testing.T) {
 		if holds := source.Holds(); len(holds) != 0 {
 			t.Errorf("holds: %v", holds)
 		}
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -195,23 +196,23 @@ func TestNewDiskKeepsHoldWhileOldOneEnds(t *testing.T) {
 		s := openStore(t, t.TempDir(), slowRelease{source})
 		for range 2 {
 			d, err := s.OpenImage(t.Context(), imageID)
-			must(t, err)
+			testkit.Must(t, err)
 			time.Sleep(time.Minute)
 			if holds := source.Holds(); len(holds) != 1 {
 				t.Errorf("holds: %v", holds)
 			}
-			must(t, d.Close())
-			must(t, s.Remove(diskName))
+			testkit.Must(t, d.Close())
+			testkit.Must(t, s.Remove(diskName))
 			synctest.Wait()
 		}
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
 // folderSize returns the allocated space of all files, in bytes.
 func folderSize(t *testing.T, folder string) (n int64) {
 	t.Helper()
-	must(t, filepath.WalkDir(folder, func(_ string, e fs.DirEntry, err error) error {
+	testkit.Must(t, filepath.WalkDir(folder, func(_ string, e fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -234,7 +235,7 @@ func openLimited(t *testing.T, folder string, source hostdisk.Source) *hostdisk.
 	c := newConfig(folder, source)
 	c.MaxSize = limit
 	s, err := hostdisk.Open(c)
-	must(t, err)
+	testkit.Must(t, err)
 	return s
 }
 
@@ -244,7 +245,7 @@ func TestFolderStaysWithinLimit(t *testing.T) {
 		source, folder := newSource(content), t.TempDir()
 		s := openLimited(t, folder, source)
 		d, err := s.OpenImage(t.Context(), imageID)
-		must(t, err)
+		testkit.Must(t, err)
 		for range 2 {
 			for off := 0; off+5*block <= len(content); off += 5 * block {
 				checkRead(t, d, content, off, 5*block)
@@ -257,7 +258,7 @@ func TestFolderStaysWithinLimit(t *testing.T) {
 		if size := folderSize(t, folder); size > limit+limit/10 || size < limit/4 {
 			t.Errorf("the folder needs %d bytes, the limit is %d", size, limit)
 		}
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -281,21 +282,21 @@ func TestDiskIsCompletedAfterItHasLostBlocks(t *testing.T) {
 		c := newConfig(t.TempDir(), source)
 		c.MaxSize = 360 * block
 		s, err := hostdisk.Open(c)
-		must(t, err)
+		testkit.Must(t, err)
 		d, err := s.OpenImage(t.Context(), imageID)
-		must(t, err)
+		testkit.Must(t, err)
 		time.Sleep(time.Minute)
 		other, err := s.OpenImage(t.Context(), otherID)
-		must(t, err)
+		testkit.Must(t, err)
 		checkRead(t, other, content, 0, 200*block)
 		d.Complete()
 		time.Sleep(time.Hour)
-		must(t, other.Close())
+		testkit.Must(t, other.Close())
 		sum := sha1.Sum([]byte(otherID))
-		must(t, s.Remove(hex.EncodeToString(sum[:])))
+		testkit.Must(t, s.Remove(hex.EncodeToString(sum[:])))
 		time.Sleep(time.Hour)
 		checkComplete(t, source, d)
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -306,16 +307,16 @@ func TestDiskIsCompletedIfGuestStartsWhileItIsDropped(t *testing.T) {
 		s, d := openDisk(t, t.TempDir(), source)
 		d.Complete()
 		time.Sleep(time.Minute)
-		must(t, d.Close())
+		testkit.Must(t, d.Close())
 		s.DropUnused(d, func() {
 			_, err := s.OpenImage(t.Context(), imageID)
-			must(t, err)
+			testkit.Must(t, err)
 			d.Complete()
 			time.Sleep(time.Minute)
 		})
 		time.Sleep(time.Minute)
 		checkComplete(t, source, d)
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -330,7 +331,7 @@ func TestCompletionStopsOnlyForClosedDisk(t *testing.T) {
 		if s.StopCompletion(diskName) {
 			t.Error("the transfer stops although a guest has the disk open")
 		}
-		must(t, d.Close())
+		testkit.Must(t, d.Close())
 		if !s.StopCompletion(diskName) {
 			t.Error("the transfer continues without a guest")
 		}
@@ -339,11 +340,11 @@ func TestCompletionStopsOnlyForClosedDisk(t *testing.T) {
 			t.Errorf("%d blocks were requested", n)
 		}
 		d, err := s.OpenImage(t.Context(), imageID)
-		must(t, err)
+		testkit.Must(t, err)
 		d.Complete()
 		time.Sleep(time.Hour)
 		checkComplete(t, source, d)
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -358,18 +359,18 @@ func fillFolder(t *testing.T, deleted bool) (kept bool) {
 		for _, id := range []string{imageID, otherID} {
 			source.Add(id, content)
 			d, err := s.OpenImage(t.Context(), id)
-			must(t, err)
+			testkit.Must(t, err)
 			time.Sleep(time.Second)
 			checkRead(t, d, content, 0, len(content))
-			must(t, d.Close())
+			testkit.Must(t, d.Close())
 		}
 		time.Sleep(time.Minute)
 		before := len(source.Requests())
 		d, err := s.OpenImage(t.Context(), imageID)
-		must(t, err)
+		testkit.Must(t, err)
 		checkRead(t, d, content, 0, len(content))
 		kept = len(source.Requests()) == before
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 	return kept
 }

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
 )
 
@@ -38,7 +39,7 @@ func TestParallelCopyNeedsFewRequests(t *testing.T) {
 			})
 		}
 		copying.Wait()
-		must(t, d.Close())
+		testkit.Must(t, d.Close())
 		synctest.Wait()
 		blocks := 0
 		for _, list := range source.Requests() {
@@ -50,6 +51,6 @@ func TestParallelCopyNeedsFewRequests(t *testing.T) {
 		if order, _ := source.ReadOrder(t.Context(), hostdisk.Image{ID: imageID}); order != nil {
 			t.Errorf("an order with %d blocks is reported", len(order))
 		}
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
 	"glimpse/cmd/glimpse/client/hostdisk/disktest"
 
@@ -50,7 +51,7 @@ func TestLargeReadFetchesEachBlockOnce(t *testing.T) {
 		source.Each = func(uint32) error { time.Sleep(time.Millisecond); return nil }
 		s, d := openDisk(t, t.TempDir(), source)
 		checkRead(t, d, content, 0, len(content))
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 		if n := len(source.Requests()); n != 1 {
 			t.Errorf("%d requests were sent, not one", n)
 		}
@@ -92,10 +93,10 @@ func TestDamagedBlockIsFetchedAgain(t *testing.T) {
 	checkRead(t, d, content, 0, len(content))
 	for file, off := range map[string]int64{"data": 70_000, "checksums": 5 * 128} {
 		f, err := os.OpenFile(filepath.Join(folder, diskName, file), os.O_RDWR, 0)
-		must(t, err)
+		testkit.Must(t, err)
 		_, err = f.WriteAt([]byte("damaged"), off)
-		must(t, err)
-		must(t, f.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, f.Close())
 	}
 	before := len(source.Requests())
 	checkRead(t, d, content, 0, len(content))
@@ -107,7 +108,7 @@ func TestDamagedBlockIsFetchedAgain(t *testing.T) {
 	if len(source.Requests()) != before {
 		t.Error("the repaired blocks were not stored")
 	}
-	must(t, os.Truncate(filepath.Join(folder, diskName, "data"), 0))
+	testkit.Must(t, os.Truncate(filepath.Join(folder, diskName, "data"), 0))
 	checkRead(t, d, content, 0, len(content))
 }
 
@@ -116,7 +117,7 @@ func TestStoredDiskNeedsNoNode(t *testing.T) {
 	source, folder := newSource(content), t.TempDir()
 	s, d := openDisk(t, folder, source)
 	checkRead(t, d, content, 0, len(content))
-	must(t, s.Close())
+	testkit.Must(t, s.Close())
 	if _, err := d.ReadAt(t.Context(), make([]byte, 1), 0); err == nil {
 		t.Error("a closed store can be read")
 	}
@@ -143,7 +144,7 @@ func TestReadWaitsDuringOutage(t *testing.T) {
 		if _, err := d.ReadAt(ctx, make([]byte, 1), 5*block); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("read: %v", err)
 		}
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -203,7 +204,7 @@ func TestOnlyReadsOfDamagedBlockFail(t *testing.T) {
 		if n := len(source.Requests()); n > before {
 			t.Errorf("the completion has sent %d requests in an hour", n-before)
 		}
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -216,7 +217,7 @@ func TestReadAsksAgainWhenNodeIsSilent(t *testing.T) {
 		if took := time.Since(start); took > 4*time.Second {
 			t.Errorf("the search and the read took %v", took)
 		}
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -240,7 +241,7 @@ func TestUnknownDiskIsReportedQuickly(t *testing.T) {
 		if took := time.Since(start); took > 5*time.Second {
 			t.Errorf("it took %v", took)
 		}
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -262,13 +263,13 @@ func TestSearchesFailAtOnceUntilNodesAnswer(t *testing.T) {
 			t.Errorf("20 searches took %v", took)
 		}
 		again, err := s.OpenImage(t.Context(), imageID)
-		must(t, err)
-		must(t, errors.Join(again.Close(), d.Close()))
+		testkit.Must(t, err)
+		testkit.Must(t, errors.Join(again.Close(), d.Close()))
 		source.SetDown(false)
 		time.Sleep(5 * time.Second)
 		_, err = s.OpenImage(t.Context(), otherID)
-		must(t, err)
-		must(t, s.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -284,8 +285,8 @@ func TestUnavailableImageIsNoOutage(t *testing.T) {
 		source.HoldError = nil
 		synctest.Wait()
 		_, err := s.OpenImage(t.Context(), imageID)
-		must(t, err)
-		must(t, s.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -310,8 +311,8 @@ func TestRefusedHoldsDelayOneSearch(t *testing.T) {
 		}
 		source.HoldError = nil
 		_, err := s.OpenImage(t.Context(), imageID)
-		must(t, err)
-		must(t, s.Close())
+		testkit.Must(t, err)
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -320,9 +321,9 @@ func TestRemovedDiskServesItsUsers(t *testing.T) {
 	folder := t.TempDir()
 	s, d := openDisk(t, folder, newSource(content))
 	checkRead(t, d, content, 0, block)
-	must(t, s.Remove(diskName))
+	testkit.Must(t, s.Remove(diskName))
 	checkRead(t, d, content, 0, len(content))
-	must(t, d.Close())
+	testkit.Must(t, d.Close())
 	if _, err := os.Stat(filepath.Join(folder, diskName)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the files still exist: %v", err)
 	}
@@ -330,10 +331,10 @@ func TestRemovedDiskServesItsUsers(t *testing.T) {
 		t.Errorf("second Remove: %v", err)
 	}
 	d, err := s.Find(t.Context(), diskName)
-	must(t, err)
+	testkit.Must(t, err)
 	checkRead(t, d, content, 0, len(content))
-	must(t, d.Close())
-	must(t, s.Remove(diskName))
+	testkit.Must(t, d.Close())
+	testkit.Must(t, s.Remove(diskName))
 }
 
 func TestCompletedDiskNeedsNoNode(t *testing.T) {
@@ -351,7 +352,7 @@ func TestCompletedDiskNeedsNoNode(t *testing.T) {
 				t.Errorf("block %d was requested %d times", b, n)
 			}
 		}
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }
 
@@ -363,8 +364,8 @@ func TestFolderHasOneProcessAndOneFormat(t *testing.T) {
 			t.Error("two stores use a folder")
 		}
 	})
-	must(t, s.Close())
-	must(t, os.WriteFile(filepath.Join(folder, "format"), []byte("glimpse disks 2\n"), 0o600))
+	testkit.Must(t, s.Close())
+	testkit.Must(t, os.WriteFile(filepath.Join(folder, "format"), []byte("glimpse disks 2\n"), 0o600))
 	if _, err := hostdisk.Open(hostdisk.Config{Folder: folder}); err == nil {
 		t.Error("a folder with another format is opened")
 	}
@@ -376,9 +377,9 @@ func TestOtherDisksWorkBesideUnreadableOne(t *testing.T) {
 	source := newSource(content)
 	s, d := openDisk(t, folder, source)
 	checkRead(t, d, content, 0, len(content))
-	must(t, s.Close())
+	testkit.Must(t, s.Close())
 	data := filepath.Join(folder, diskName, "data")
-	must(t, errors.Join(os.Remove(data), os.Mkdir(data, 0o700)))
+	testkit.Must(t, errors.Join(os.Remove(data), os.Mkdir(data, 0o700)))
 	_, d = openDisk(t, folder, source)
 	checkRead(t, d, content, 0, len(content))
 }
@@ -391,13 +392,13 @@ func TestReadOnlyFileSystemIsNoEmptyFolder(t *testing.T) {
 	}
 	folder := t.TempDir()
 	s, _ := openDisk(t, folder, newSource(newContent(1)))
-	must(t, s.Close())
-	must(t, unix.Mount(folder, folder, "", unix.MS_BIND, ""))
-	defer func() { must(t, unix.Unmount(folder, 0)) }()
-	must(t, unix.Mount("", folder, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, ""))
+	testkit.Must(t, s.Close())
+	testkit.Must(t, unix.Mount(folder, folder, "", unix.MS_BIND, ""))
+	defer func() { testkit.Must(t, unix.Unmount(folder, 0)) }()
+	testkit.Must(t, unix.Mount("", folder, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY, ""))
 	if s, err := hostdisk.Open(newConfig(folder, newSource(nil))); err == nil {
 		t.Error("the store begins without its disks")
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	}
 }
 
@@ -412,13 +413,13 @@ func TestFullFileSystemKeepsNoPartOfDisk(t *testing.T) {
 // createsDisk opens a disk in a file system with space for some files. It returns false if there are too few.
 func createsDisk(t *testing.T, files int) bool {
 	folder := t.TempDir()
-	must(t, unix.Mount("tmpfs", folder, "tmpfs", 0, fmt.Sprintf("nr_inodes=%d", files)))
-	defer func() { must(t, unix.Unmount(folder, 0)) }()
+	testkit.Must(t, unix.Mount("tmpfs", folder, "tmpfs", 0, fmt.Sprintf("nr_inodes=%d", files)))
+	defer func() { testkit.Must(t, unix.Unmount(folder, 0)) }()
 	s, err := hostdisk.Open(newConfig(folder, newSource(newContent(1))))
 	if err != nil {
 		return false
 	}
-	defer func() { must(t, s.Close()) }()
+	defer func() { testkit.Must(t, s.Close()) }()
 	d, err := s.OpenImage(t.Context(), imageID)
 	if err == nil {
 		return d.Close() == nil
@@ -433,7 +434,7 @@ func TestFullFileSystemDoesNotDisturbReads(t *testing.T) {
 	content := newContent(40)
 	source := newSource(content)
 	_, d := openDisk(t, t.TempDir(), source)
-	must(t, d.FailWrites())
+	testkit.Must(t, d.FailWrites())
 	for off := 0; off+4096 <= len(content); off += 4096 {
 		checkRead(t, d, content, off, 4096)
 	}
@@ -447,12 +448,12 @@ func TestNewDiskHasNoBlocksOfRemovedOne(t *testing.T) {
 	content := newContent(4)
 	source := newSource(content)
 	s, d := openDisk(t, t.TempDir(), source)
-	must(t, d.FailWrites()) // the blocks stay in memory
+	testkit.Must(t, d.FailWrites()) // the blocks stay in memory
 	checkRead(t, d, content, 0, len(content))
-	must(t, errors.Join(d.Close(), s.Remove(diskName)))
+	testkit.Must(t, errors.Join(d.Close(), s.Remove(diskName)))
 	replaced := bytes.Repeat([]byte("new"), len(content)/3)
 	source.Add(imageID, replaced)
 	d, err := s.OpenImage(t.Context(), imageID)
-	must(t, err)
+	testkit.Must(t, err)
 	checkRead(t, d, replaced, 0, len(replaced))
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
 	"glimpse/cmd/glimpse/client/hostdisk/disktest"
 
@@ -33,13 +34,6 @@ var diskName = func() string {
 	return hex.EncodeToString(sum[:])
 }()
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // newContent returns random data with some blocks of zeros. The last block is short.
 func newContent(blocks int) []byte {
 	data := make([]byte, blocks*block-block/2-100)
@@ -57,8 +51,8 @@ func newConfig(folder string, source hostdisk.Source) hostdisk.Config {
 func openStore(t testing.TB, folder string, source hostdisk.Source) *hostdisk.Store {
 	t.Helper()
 	s, err := hostdisk.Open(newConfig(folder, source))
-	must(t, err)
-	t.Cleanup(func() { must(t, s.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, s.Close()) })
 	return s
 }
 
@@ -67,7 +61,7 @@ func openDisk(t testing.TB, folder string, source hostdisk.Source) (*hostdisk.St
 	t.Helper()
 	s := openStore(t, folder, source)
 	d, err := s.OpenImage(t.Context(), imageID)
-	must(t, err)
+	testkit.Must(t, err)
 	return s, d
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
 	"glimpse/cmd/glimpse/client/hostdisk/disktest"
 )
@@ -39,9 +40,9 @@ func TestHolesAreNeitherRequestedNorStored(t *testing.T) {
 	source, content := newThinSource()
 	folder := t.TempDir()
 	s, err := hostdisk.Open(newConfig(folder, source))
-	must(t, err)
+	testkit.Must(t, err)
 	d, err := s.OpenImage(t.Context(), imageID)
-	must(t, err)
+	testkit.Must(t, err)
 	d.Complete()
 	const thin = "done except for holes\n"
 	awaitFile(t, filepath.Join(folder, diskName, "completion"), thin)
@@ -51,7 +52,7 @@ func TestHolesAreNeitherRequestedNorStored(t *testing.T) {
 	if size := s.StoredSize(diskName); size < 10*block || size > 13*block {
 		t.Errorf("%d bytes are stored", size)
 	}
-	must(t, s.Close())
+	testkit.Must(t, s.Close())
 
 	source.SetDown(true) // the next process knows the holes without the nodes
 	_, d = openDisk(t, folder, source)
@@ -92,14 +93,14 @@ func TestDamagedHolesAreFetchedAgain(t *testing.T) {
 	source, content := newThinSource()
 	folder := t.TempDir()
 	s, err := hostdisk.Open(newConfig(folder, source))
-	must(t, err)
+	testkit.Must(t, err)
 	d, err := s.OpenImage(t.Context(), imageID)
-	must(t, err)
+	testkit.Must(t, err)
 	d.Complete()
 	file := filepath.Join(folder, diskName, "completion")
 	awaitFile(t, file, "done except for holes\n")
-	must(t, s.Close())
-	must(t, os.WriteFile(filepath.Join(folder, diskName, "holes"), []byte("damaged"), 0o600))
+	testkit.Must(t, s.Close())
+	testkit.Must(t, os.WriteFile(filepath.Join(folder, diskName, "holes"), []byte("damaged"), 0o600))
 	source.SetHoles(false)
 	_, d = openDisk(t, folder, source)
 	awaitFile(t, file, "done\n")

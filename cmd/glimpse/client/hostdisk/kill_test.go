@@ -2,12 +2,14 @@ package hostdisk_test
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
 )
 
@@ -15,6 +17,7 @@ import (
 // when the first ones are stored.
 func writeUntilKilled(folder string) {
 	content := newContent(150)
+	random := rand.New(rand.NewChaCha8([32]byte(testkit.Bytes(32))))
 	for first := true; ; first = false {
 		s, err := hostdisk.Open(newConfig(folder, newSource(content)))
 		if err != nil {
@@ -25,7 +28,7 @@ func writeUntilKilled(folder string) {
 			panic(err)
 		}
 		for range 5 {
-			if _, err := d.ReadAt(context.Background(), make([]byte, 1), rand.Int64N(d.Size()/2)); err != nil {
+			if _, err := d.ReadAt(context.Background(), make([]byte, 1), random.Int64N(d.Size()/2)); err != nil {
 				panic(err)
 			}
 		}
@@ -39,19 +42,20 @@ func writeUntilKilled(folder string) {
 }
 
 func TestKilledProcessLeavesOnlyCorrectBlocks(t *testing.T) {
+	random := testkit.Rand(t)
 	content := newContent(150)
 	folder := t.TempDir()
 	for range 5 {
 		c := exec.Command(os.Args[0])
-		c.Env = append(os.Environ(), "HOSTDISK_TEST_WRITER="+folder)
+		c.Env = append(os.Environ(), "HOSTDISK_TEST_WRITER="+folder, fmt.Sprint("TEST_SEED=", 1+random.Int64()))
 		c.Stderr = os.Stderr
 		out, err := c.StdoutPipe()
-		must(t, err)
-		must(t, c.Start())
+		testkit.Must(t, err)
+		testkit.Must(t, c.Start())
 		_, err = out.Read(make([]byte, 1))
-		must(t, err)
-		time.Sleep(rand.N(5 * time.Millisecond))
-		must(t, c.Process.Kill())
+		testkit.Must(t, err)
+		time.Sleep(time.Duration(random.Int64N(int64(5 * time.Millisecond))))
+		testkit.Must(t, c.Process.Kill())
 		_ = c.Wait() // reports the signal
 	}
 	source := newSource(content)

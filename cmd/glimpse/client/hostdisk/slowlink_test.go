@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
 	"glimpse/cmd/glimpse/client/imageapi"
 
@@ -29,7 +30,7 @@ func TestBlocksCrossSlowLinkOnce(t *testing.T) {
 				return nil
 			}
 			order := bootOrder(400)
-			must(t, source.SaveReadOrder(t.Context(), hostdisk.Image{ID: imageID}, order))
+			testkit.Must(t, source.SaveReadOrder(t.Context(), hostdisk.Image{ID: imageID}, order))
 			s, d := openDisk(t, t.TempDir(), source)
 			for _, b := range order {
 				checkRead(t, d, content, int(b)*block, block)
@@ -42,7 +43,7 @@ func TestBlocksCrossSlowLinkOnce(t *testing.T) {
 			if repeated > total/50 {
 				t.Errorf("%v for each block: %d of %d were requested again", blockTime, repeated, total)
 			}
-			must(t, s.Close())
+			testkit.Must(t, s.Close())
 		})
 	}
 }
@@ -145,7 +146,7 @@ func TestBootOverSlowLinkContinuesWithoutEndpoint(t *testing.T) {
 		if took := time.Since(begin).Seconds(); took > least*1.05 {
 			t.Errorf("the boot needs %.1f s, and the link %.1f s", took, least)
 		}
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 		nodes.Close()
 	})
 }
@@ -157,6 +158,6 @@ func TestOpenImageWaitsForBusyNodes(t *testing.T) {
 		source.Delay = 10 * time.Second
 		s, d := openDisk(t, t.TempDir(), source)
 		checkRead(t, d, content, 0, 100)
-		must(t, s.Close())
+		testkit.Must(t, s.Close())
 	})
 }

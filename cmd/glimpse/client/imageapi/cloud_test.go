@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // describe returns the values that a login uses.
@@ -20,8 +22,8 @@ func TestCloudsFileMeansTheSameAsForOpenStack(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("OS_CLIENT_SECURE_FILE", filepath.Join(dir, "secure.yaml"))
 	t.Setenv("OS_CLIENT_CONFIG_FILE", filepath.Join(dir, "clouds.yaml"))
-	must(t, os.WriteFile(filepath.Join(dir, "secure.yaml"), []byte("clouds: {plain: {auth: {password: 0123}}}"), 0o600))
-	must(t, os.WriteFile(filepath.Join(dir, "clouds.yaml"), []byte("\ufeff"+strings.ReplaceAll(`
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "secure.yaml"), []byte("clouds: {plain: {auth: {password: 0123}}}"), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "clouds.yaml"), []byte("\ufeff"+strings.ReplaceAll(`
 x: &login {auth_url: http://k, username: u, password: p, project_name: x}
 clouds:
   plain: {auth: {auth_url: http://k, username: u, project_name: x}, endpoint_override: http://ignored}

@@ -18,16 +18,10 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func TestMain(m *testing.M) { testenv.Main(m) }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // newTokenRecorder starts a server that counts the requests with a token.
 func newTokenRecorder(t *testing.T, h http.HandlerFunc) (*httptest.Server, *atomic.Int64) {
@@ -46,7 +40,7 @@ func newTokenRecorder(t *testing.T, h http.HandlerFunc) (*httptest.Server, *atom
 func openSession(t *testing.T, endpoint string) *Session {
 	t.Helper()
 	s, err := Open(t.Context(), Login{Endpoint: endpoint, Token: "secret"})
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(s.Close)
 	return s
 }
@@ -90,7 +84,7 @@ func TestListNodesSkipsNodesWithWrongID(t *testing.T) {
 		})
 		s.Endpoint, s.token = "http://front:1", "secret"
 		nodes, err := s.ListNodes(t.Context(), "")
-		must(t, err)
+		testkit.Must(t, err)
 		var bases []string
 		for _, n := range nodes {
 			bases = append(bases, n.URL)
@@ -126,7 +120,7 @@ func TestCertificateOptions(t *testing.T) {
 	}))
 	t.Cleanup(srv.Close)
 	file := filepath.Join(t.TempDir(), "ca.pem")
-	must(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: srv.Certificate().Raw}), 0o600))
+	testkit.Must(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: srv.Certificate().Raw}), 0o600))
 	for _, c := range []struct {
 		name, value string
 		code        Code
@@ -188,7 +182,7 @@ func encodeManifest(size int64, chunk uint32, digests ...Digest) []byte {
 func TestDamagedManifestIsRejected(t *testing.T) {
 	good := encodeManifest(10_000, 8192, Digest{1}, Digest{})
 	m, err := readManifest(bytes.NewReader(good), 10_000)
-	must(t, err)
+	testkit.Must(t, err)
 	if off, n := m.ChunkRange(1); m.IsZero(0) || !m.IsZero(1) || off != 8192 || n != 10_000-8192 {
 		t.Errorf("%+v", m)
 	}
@@ -258,7 +252,7 @@ func TestNamedCloudIgnoresEnvironment(t *testing.T) {
 		w.WriteHeader(http.StatusUnauthorized)
 	})
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "clouds.yaml"), fmt.Appendf(nil, "clouds: {b: {auth: {auth_url: %q, username: u, password: p, project_name: x, user_domain_name: d, project_domain_name: d}}}", keystone.URL+"/v3"), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "clouds.yaml"), fmt.Appendf(nil, "clouds: {b: {auth: {auth_url: %q, username: u, password: p, project_name: x, user_domain_name: d, project_domain_name: d}}}", keystone.URL+"/v3"), 0o600))
 	t.Setenv("OS_CLIENT_CONFIG_FILE", filepath.Join(dir, "clouds.yaml"))
 	t.Setenv("OS_TOKEN", "of-cloud-a")
 	for _, endpoint := range []string{"", "http://a.example.org"} {
@@ -277,7 +271,7 @@ func TestNamedCloudIgnoresEnvironment(t *testing.T) {
 // With two clouds, the region in the environment would apply to both.
 func TestNamedCloudIgnoresRegionOfEnvironment(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "clouds.yaml")
-	must(t, os.WriteFile(file, []byte("clouds: {b: {region_name: two, interface: internal, auth: {auth_url: x}}, a: {}}"), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte("clouds: {b: {region_name: two, interface: internal, auth: {auth_url: x}}, a: {}}"), 0o600))
 	t.Setenv("OS_CLIENT_CONFIG_FILE", file)
 	t.Setenv("OS_REGION_NAME", "one")
 	t.Setenv("OS_INTERFACE", "admin")
@@ -288,7 +282,7 @@ func TestNamedCloudIgnoresRegionOfEnvironment(t *testing.T) {
 	if names := CloudNames(); strings.Join(names, " ") != "a b" {
 		t.Errorf("%v", names)
 	}
-	must(t, os.WriteFile(file, []byte("clouds: {b: {auth: {auth_url: x, auth_url: y}}}"), 0o600))
+	testkit.Must(t, os.WriteFile(file, []byte("clouds: {b: {auth: {auth_url: x, auth_url: y}}}"), 0o600))
 	if _, err := findAccess("b"); err == nil || !strings.Contains(err.Error(), "auth_url: the key is already set") {
 		t.Error(err)
 	}

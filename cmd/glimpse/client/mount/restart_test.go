@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,12 +19,15 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"glimpse/bench/testkit"
 )
 
 // killRepeatedly kills workers while use runs in several goroutines, until they return. Each use must end
 // soon after done is closed.
 func killRepeatedly(t *testing.T, m *testMount, users int, use func(i int, done <-chan struct{}) error) {
 	t.Helper()
+	random := testkit.Rand(t)
 	kills, pause := 5, 200*time.Millisecond
 	if os.Getenv("GLIMPSE_LONG") != "" {
 		kills, pause = 50, 2400*time.Millisecond
@@ -40,7 +42,7 @@ func killRepeatedly(t *testing.T, m *testMount, users int, use func(i int, done 
 		})
 	}
 	for range kills {
-		time.Sleep(rand.N(pause))
+		time.Sleep(time.Duration(random.Int64N(int64(pause))))
 		m.killWorker(t)
 	}
 	close(done)
@@ -57,6 +59,7 @@ func isOpen(done <-chan struct{}) bool {
 }
 
 func TestReadersDoNotNoticeThatWorkersAreKilled(t *testing.T) {
+	random := testkit.Rand(t)
 	m := newTestMount(t)
 	name := diskName("image")
 	m.setState(t, name, true)
@@ -74,9 +77,9 @@ func TestReadersDoNotNoticeThatWorkersAreKilled(t *testing.T) {
 		}
 		defer f.Close()
 		for isOpen(done) {
-			p := alignedMemory(t)[:(1+rand.IntN(64))<<12]
+			p := alignedMemory(t)[:(1+random.IntN(64))<<12]
 			started := time.Now()
-			readContent(t, f, p, rand.Int64N((testDiskSize-int64(len(p)))>>12)<<12)
+			readContent(t, f, p, random.Int64N((testDiskSize-int64(len(p)))>>12)<<12)
 			mu.Lock()
 			longest, reads = max(longest, time.Since(started)), reads+1
 			mu.Unlock()
@@ -123,11 +126,9 @@ func downloadFile(path string) error {
 		return err
 	}
 	defer f.Close()
-	data, written := make([]byte, 100_000), sha256.New()
+	written := sha256.New()
 	for range 20 {
-		for i := range data {
-			data[i] = byte(rand.Uint32())
-		}
+		data := testkit.Bytes(100_000)
 		written.Write(data)
 		if _, err := f.Write(data); err != nil {
 			return err

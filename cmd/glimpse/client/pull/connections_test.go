@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"glimpse/bench/testkit"
 )
 
 func TestSlowConnectionsAreRecognized(t *testing.T) {
@@ -42,6 +44,6 @@ func TestSlowDownloadUsesAllConnections(t *testing.T) {
 	c.Streams, c.StallTimeout, c.GiveUpTimeout = 4, 20*time.Second, 20*time.Second
 	out := filepath.Join(t.TempDir(), "out")
 	_, err := c.DownloadToFile(t.Context(), out)
-	must(t, err)
+	testkit.Must(t, err)
 	o.checkFile(out)
 }

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/proxy/rawdisk/holes"
 
@@ -85,11 +86,11 @@ func TestDiskDownloadSucceedsWithOneGoodNode(t *testing.T) {
 				if piped {
 					var b bytes.Buffer
 					r, err = c.DownloadToWriter(t.Context(), &b)
-					must(t, os.WriteFile(out, b.Bytes(), 0o600))
+					testkit.Must(t, os.WriteFile(out, b.Bytes(), 0o600))
 				} else {
 					r, err = c.DownloadToFile(t.Context(), out)
 				}
-				must(t, err)
+				testkit.Must(t, err)
 				o.checkFile(out)
 				if done.Load() != int64(len(o.data)) || r.Fetched != int64(len(o.data)) || !r.HashProved || (name == "corrupt") != (r.Corrupt > 0) || (name == "cut") && r.FailedTransfers == 0 {
 					t.Errorf("%+v and %d bytes of progress", r, done.Load())
@@ -135,13 +136,13 @@ func TestInterruptedDownloadOfDiskContinues(t *testing.T) {
 		t.Fatal(err)
 	}
 	f, err := os.OpenFile(out+".part", os.O_RDWR, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = f.WriteAt([]byte("damage"), 2*groupSize+100)
-	must(t, err)
-	must(t, f.Close())
+	testkit.Must(t, err)
+	testkit.Must(t, f.Close())
 	s.sent.Store(0)
 	r, err := c.DownloadToFile(t.Context(), out)
-	must(t, err)
+	testkit.Must(t, err)
 	o.checkFile(out)
 	if r.Reused < 3*groupSize || r.Reused+r.Fetched != int64(len(o.data)) {
 		t.Errorf("%+v, %d bytes were sent", r, s.sent.Load())
@@ -158,16 +159,16 @@ func TestDownloadOfDiskLeavesOutHoles(t *testing.T) {
 	r.Add(groupBlocks, false)
 	r.Add(2*groupBlocks+1, true)
 	m := new(holes.Map)
-	must(t, m.Append(r.Encode(), 8*groupBlocks+1))
+	testkit.Must(t, m.Append(r.Encode(), 8*groupBlocks+1))
 	s := o.serveBlocks(nil)
 	c, done := o.diskConfig(s)
 	c.Disk.Holes, c.Streams = m, 1
 	out := filepath.Join(t.TempDir(), "out")
-	must(t, os.WriteFile(out+".part", bytes.Repeat([]byte("old"), groupSize), 0o600))
+	testkit.Must(t, os.WriteFile(out+".part", bytes.Repeat([]byte("old"), groupSize), 0o600))
 	_, err := c.DownloadToFile(t.Context(), out)
-	must(t, err)
+	testkit.Must(t, err)
 	got, err := os.ReadFile(out)
-	must(t, err)
+	testkit.Must(t, err)
 	if !bytes.Equal(got, o.data) {
 		t.Error("the disk differs")
 	}
@@ -186,13 +187,13 @@ func TestDataBetweenHolesNeedsFewRequests(t *testing.T) {
 		r.Add(groupBlocks-1, true)
 	}
 	m := new(holes.Map)
-	must(t, m.Append(r.Encode(), groups*groupBlocks))
+	testkit.Must(t, m.Append(r.Encode(), groups*groupBlocks))
 	s := o.serveBlocks(nil)
 	c, _ := o.diskConfig(s)
 	c.Disk.Holes, c.Streams = m, 1
 	out := filepath.Join(t.TempDir(), "out")
 	_, err := c.DownloadToFile(t.Context(), out)
-	must(t, err)
+	testkit.Must(t, err)
 	o.checkFile(out)
 	if n := s.requests.Load(); n > groups/maxChunksPerRequest || s.sent.Load() != groups*imageapi.BlockSize {
 		t.Errorf("%d requests, %d bytes were sent", n, s.sent.Load())

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
 
 	"lukechampine.com/blake3"
@@ -106,7 +107,7 @@ func (c *countingWriter) Write(b []byte) (int, error) {
 func (o *testImage) config(servers ...*server) (c Config, done *atomic.Int64) {
 	o.t.Helper()
 	s, err := imageapi.Open(o.t.Context(), imageapi.Login{Endpoint: servers[0].URL})
-	must(o.t, err)
+	testkit.Must(o.t, err)
 	o.t.Cleanup(s.Close)
 	done = &atomic.Int64{}
 	c = Config{Session: s, Image: o.image, Manifest: o.manifest, Streams: 4, MaxNodes: 3, StallTimeout: time.Hour, GiveUpTimeout: 30 * time.Second, Progress: func(n int64) { done.Add(n) }}
@@ -120,21 +121,14 @@ func (o *testImage) config(servers ...*server) (c Config, done *atomic.Int64) {
 func (o *testImage) checkFile(name string) {
 	o.t.Helper()
 	got, err := os.ReadFile(name)
-	must(o.t, err)
+	testkit.Must(o.t, err)
 	if !bytes.Equal(got, o.data) {
 		o.t.Errorf("the file has %d bytes and differs from the image of %d bytes", len(got), len(o.data))
 	}
 	left, err := filepath.Glob(name + "?*")
-	must(o.t, err)
+	testkit.Must(o.t, err)
 	if len(left) > 0 {
 		o.t.Errorf("left behind: %v", left)
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }
 

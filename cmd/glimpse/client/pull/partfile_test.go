@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
 )
 
@@ -16,7 +17,7 @@ func TestPartFileMustBeRegular(t *testing.T) {
 	c, _ := o.config(o.serve(nil))
 	dir := t.TempDir()
 	victim := filepath.Join(dir, "victim")
-	must(t, os.WriteFile(victim, []byte("data"), 0o600))
+	testkit.Must(t, os.WriteFile(victim, []byte("data"), 0o600))
 	missing := filepath.Join(dir, "missing")
 	for name, create := range map[string]func(at string) error{
 		"link":     func(at string) error { return os.Symlink(victim, at) },
@@ -25,7 +26,7 @@ func TestPartFileMustBeRegular(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := filepath.Join(dir, name)
-			must(t, create(out+".part"))
+			testkit.Must(t, create(out+".part"))
 			if _, err := c.DownloadToFile(t.Context(), out); err == nil || name == "pipe" && imageapi.CodeOf(err) != imageapi.Usage {
 				t.Errorf("the download used a part file that is not a regular file: %v", err)
 			}
@@ -43,17 +44,17 @@ func TestPartFileMustBeRegular(t *testing.T) {
 // then holds the finished file.
 func TestFinishedFileIsNotTruncated(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "image")
-	must(t, os.WriteFile(out+".part", []byte("whole"), 0o600))
+	testkit.Must(t, os.WriteFile(out+".part", []byte("whole"), 0o600))
 	f, err := os.OpenFile(out+".part", os.O_RDWR, 0)
-	must(t, err)
+	testkit.Must(t, err)
 	p := &partFile{file: f, target: out}
 	defer p.close()
-	must(t, p.checkIdentity())
-	must(t, os.Rename(out+".part", out))
+	testkit.Must(t, p.checkIdentity())
+	testkit.Must(t, os.Rename(out+".part", out))
 	if err := p.checkIdentity(); err == nil {
 		t.Error("checkIdentity accepts a renamed file")
 	}
-	must(t, os.WriteFile(out+".part", nil, 0o600))
+	testkit.Must(t, os.WriteFile(out+".part", nil, 0o600))
 	if err := p.checkIdentity(); err == nil || imageapi.CodeOf(err) != 0 {
 		t.Errorf("with a new part file: %v", err)
 	}
@@ -69,14 +70,14 @@ func TestFailedSyncDeletesPartFile(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			out := filepath.Join(t.TempDir(), "image")
 			p, err := openPartFile(out, c)
-			must(t, err)
+			testkit.Must(t, err)
 			p.syncs.Go(func() error { return syscall.EIO })
 			if err := end(p); !errors.Is(err, syscall.EIO) {
 				t.Errorf("error %v, want that of the sync", err)
 			}
 			p.close()
 			left, err := filepath.Glob(out + "*")
-			must(t, err)
+			testkit.Must(t, err)
 			if len(left) > 0 {
 				t.Errorf("left behind: %v", left)
 			}
@@ -90,12 +91,12 @@ func TestSyncsRunDuringDownload(t *testing.T) {
 	c, _ := o.config(o.serve(nil))
 	out := filepath.Join(t.TempDir(), "image")
 	p, err := openPartFile(out, c)
-	must(t, err)
+	testkit.Must(t, err)
 	defer p.close()
 	for range 4 * maxUnsynced / syncInterval {
-		must(t, p.writeSparse(o.data, 0))
+		testkit.Must(t, p.writeSparse(o.data, 0))
 		p.countWritten(syncInterval)
 	}
-	must(t, p.commit())
+	testkit.Must(t, p.commit())
 	o.checkFile(out)
 }

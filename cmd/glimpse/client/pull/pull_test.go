@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
 )
 
@@ -42,11 +43,11 @@ func TestChunkDownloadSucceedsWithOneGoodNode(t *testing.T) {
 				if piped {
 					var b bytes.Buffer
 					r, err = c.DownloadToWriter(t.Context(), &b)
-					must(t, os.WriteFile(out, b.Bytes(), 0o600))
+					testkit.Must(t, os.WriteFile(out, b.Bytes(), 0o600))
 				} else {
 					r, err = c.DownloadToFile(t.Context(), out)
 				}
-				must(t, err)
+				testkit.Must(t, err)
 				o.checkFile(out)
 				t.Logf("%+v, %d bytes of the bad one, %d of the good one", r, bad.sent.Load(), good.sent.Load())
 				if done.Load() != imageSize || r.Fetched != o.nonZeroBytes() || r.HashAlgo != "sha512" || !r.HashProved {
@@ -94,11 +95,11 @@ func TestStreamDownloadSucceedsWithOneGoodNode(t *testing.T) {
 						}
 						return
 					}
-					must(t, os.WriteFile(out, b.Bytes(), 0o600))
+					testkit.Must(t, os.WriteFile(out, b.Bytes(), 0o600))
 				} else {
 					r, err = c.DownloadToFile(ctx, out)
 				}
-				must(t, err)
+				testkit.Must(t, err)
 				o.checkFile(out)
 				if done.Load() != imageSize || r.HashAlgo != "sha512" {
 					t.Errorf("%+v and %d bytes of progress", r, done.Load())
@@ -116,19 +117,19 @@ func TestFileHasHolesForZeros(t *testing.T) {
 	c, _ := o.config(o.serve(nil))
 	out := filepath.Join(t.TempDir(), "out")
 	_, err := c.DownloadToFile(t.Context(), out)
-	must(t, err)
+	testkit.Must(t, err)
 	st, err := os.Stat(out)
-	must(t, err)
+	testkit.Must(t, err)
 	if got := st.Sys().(*syscall.Stat_t).Blocks * 512; got > o.nonZeroBytes()+chunkSize {
 		t.Errorf("%d bytes on disk, %d are not zeros", got, o.nonZeroBytes())
 	}
 	// The same applies without a manifest.
 	c.Manifest = nil
 	_, err = c.DownloadToFile(t.Context(), out)
-	must(t, err)
+	testkit.Must(t, err)
 	o.checkFile(out)
 	st, err = os.Stat(out)
-	must(t, err)
+	testkit.Must(t, err)
 	if got := st.Sys().(*syscall.Stat_t).Blocks * 512; got > o.nonZeroBytes()+chunkSize {
 		t.Errorf("without a manifest: %d bytes on disk, %d are not zeros", got, o.nonZeroBytes())
 	}
@@ -193,7 +194,7 @@ func TestInterruptedDownloadContinues(t *testing.T) {
 			downloadHalf(t, c, out)
 			s.sent.Store(0)
 			r, err := c.DownloadToFile(t.Context(), out)
-			must(t, err)
+			testkit.Must(t, err)
 			o.checkFile(out)
 			t.Logf("%+v, %d bytes were sent", r, s.sent.Load())
 			if r.Reused < imageSize/8 || s.sent.Load() > imageSize-r.Reused+chunkSize {
@@ -224,12 +225,12 @@ func TestDamagedPartFileIsRepaired(t *testing.T) {
 				out := filepath.Join(t.TempDir(), "out")
 				downloadHalf(t, c, out)
 				f, err := os.OpenFile(out+".part", os.O_RDWR, 0)
-				must(t, err)
-				must(t, spoil(f))
-				must(t, f.Close())
+				testkit.Must(t, err)
+				testkit.Must(t, spoil(f))
+				testkit.Must(t, f.Close())
 				done.Store(0)
 				_, err = c.DownloadToFile(t.Context(), out)
-				must(t, err)
+				testkit.Must(t, err)
 				o.checkFile(out)
 				if done.Load() != imageSize {
 					t.Errorf("%d bytes of progress", done.Load())
@@ -247,7 +248,7 @@ func TestPartFileOfAnotherImageIsDiscarded(t *testing.T) {
 	downloadHalf(t, ca, out)
 	cb, _ := b.config(b.serve(nil))
 	r, err := cb.DownloadToFile(t.Context(), out)
-	must(t, err)
+	testkit.Must(t, err)
 	b.checkFile(out)
 	if r.Reused != 0 {
 		t.Errorf("%d bytes of another image were reused", r.Reused)
@@ -264,7 +265,7 @@ func TestChunkDownloadReusesStreamedData(t *testing.T) {
 	stream.Manifest = nil
 	downloadHalf(t, stream, out)
 	r, err := c.DownloadToFile(t.Context(), out)
-	must(t, err)
+	testkit.Must(t, err)
 	o.checkFile(out)
 	if r.Reused < imageSize/4 {
 		t.Errorf("only %d bytes were reused", r.Reused)
@@ -279,7 +280,7 @@ func TestChunkDownloadReusesStreamedData(t *testing.T) {
 		t.Errorf("the part file was changed: %v, %v", st, err)
 	}
 	r, err = stream.DownloadToFile(t.Context(), out)
-	must(t, err)
+	testkit.Must(t, err)
 	o.checkFile(out)
 	if r.Reused != 0 {
 		t.Errorf("a stream download reused %d bytes of a chunk download", r.Reused)
@@ -291,7 +292,7 @@ func TestConcurrentDownloadsToOneFileAreRefused(t *testing.T) {
 	c, _ := o.config(o.serve(nil))
 	out := filepath.Join(t.TempDir(), "out")
 	p, err := openPartFile(out, c)
-	must(t, err)
+	testkit.Must(t, err)
 	defer p.close()
 	if _, err := c.DownloadToFile(t.Context(), out); err == nil {
 		t.Error("two downloads write to the same file")
@@ -430,7 +431,7 @@ func TestOptionComputesImageHash(t *testing.T) {
 	c.Image, c.Manifest, c.VerifyHash = o.image, o.manifest, true
 	out := filepath.Join(t.TempDir(), "out")
 	r, err := c.DownloadToFile(t.Context(), out)
-	must(t, err)
+	testkit.Must(t, err)
 	o.checkFile(out)
 	if r.HashAlgo != "sha512" || r.HashProved {
 		t.Errorf("%+v", r)
@@ -444,7 +445,7 @@ func TestSlowNodeDoesNotDelayDownload(t *testing.T) {
 	c, _ := o.config(slow, o.serve(nil))
 	start := time.Now()
 	_, err := c.DownloadToFile(t.Context(), filepath.Join(t.TempDir(), "out"))
-	must(t, err)
+	testkit.Must(t, err)
 	t.Logf("took %v", time.Since(start))
 }
 
@@ -455,14 +456,14 @@ func TestStreamRestartsOnServerWithoutRanges(t *testing.T) {
 	c.Manifest = nil
 	out := filepath.Join(t.TempDir(), "out")
 	r, err := c.DownloadToFile(t.Context(), out)
-	must(t, err)
+	testkit.Must(t, err)
 	o.checkFile(out)
 	if r.FailedTransfers == 0 || cut.faults.Load() == 0 || done.Load() != imageSize {
 		t.Errorf("%+v, %d bytes of progress", r, done.Load())
 	}
 	var b bytes.Buffer
 	_, err = c.DownloadToWriter(t.Context(), &b)
-	must(t, err)
+	testkit.Must(t, err)
 	if !bytes.Equal(b.Bytes(), o.data) {
 		t.Error("DownloadToWriter wrote other data")
 	}
@@ -502,7 +503,7 @@ func TestStalledStreamLeavesTimeForAnotherAttempt(t *testing.T) {
 		}
 		w.Write(data[:imageSize/2])
 		http.NewResponseController(w).Flush()
-		for received.Load() < imageSize/2 {
+		for end := time.Now().Add(testkit.WaitLimit); received.Load() < imageSize/2 && time.Now().Before(end); {
 			time.Sleep(10 * time.Millisecond)
 		}
 		ended = time.Now()
@@ -511,5 +512,5 @@ func TestStalledStreamLeavesTimeForAnotherAttempt(t *testing.T) {
 	c, done := o.config(s)
 	received, c.Manifest = done, nil
 	down = c.newStreamDownload(forwardSink{io.Discard})
-	must(t, down.run(t.Context()))
+	testkit.Must(t, down.run(t.Context()))
 }

@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"glimpse/bench/testkit"
 )
 
 // Random operations never lose a chunk, never queue it twice, and never have more than two
 // tasks fetch it. In the end, all chunks are done.
 func TestSchedulerFinishesEveryChunk(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	testkit.Property(t, func(t *rapid.T) {
 		want := rapid.SliceOfN(rapid.Bool(), 1, 40).Draw(t, "want")
 		extent := rapid.IntRange(1, 9).Draw(t, "extent")
 		s := newScheduler(want, extent)

@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"glimpse/bench/testkit"
 )
 
 // Each connection breaks before a whole chunk has arrived.
@@ -12,7 +14,7 @@ func TestDownloadContinuesWithinChunk(t *testing.T) {
 	c, _ := o.config(o.serve(cutAfter(chunkSize*2/3)), o.serve(cutAfter(chunkSize*2/3)))
 	out := filepath.Join(t.TempDir(), "out")
 	_, err := c.DownloadToFile(t.Context(), out)
-	must(t, err)
+	testkit.Must(t, err)
 	o.checkFile(out)
 }
 

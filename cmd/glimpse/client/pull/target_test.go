@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
 )
 
@@ -30,25 +31,25 @@ func TestSymlinkTargetIsReplaced(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			in := func(name string) string { return dir + "/" + name } // not cleaned
-			must(t, os.MkdirAll(in("far/deep"), 0o700))
-			must(t, os.Symlink("far/deep", in("short")))
-			must(t, os.Symlink("file", in("other")))
+			testkit.Must(t, os.MkdirAll(in("far/deep"), 0o700))
+			testkit.Must(t, os.Symlink("far/deep", in("short")))
+			testkit.Must(t, os.Symlink("file", in("other")))
 			for _, file := range []string{"file", "far/file"} {
-				must(t, os.WriteFile(in(file), []byte("before"), 0o600))
+				testkit.Must(t, os.WriteFile(in(file), []byte("before"), 0o600))
 			}
 			if l.to != "" {
 				to := l.to
 				if filepath.IsAbs(to) {
 					to = in(to[1:])
 				}
-				must(t, os.Symlink(to, in(l.at)))
+				testkit.Must(t, os.Symlink(to, in(l.at)))
 			}
 			interruptAfterFirstChunk(t, c, in(l.at))
 			if _, err := os.Stat(in(l.file) + ".part"); err != nil {
 				t.Errorf("the part file is not beside the target: %v", err)
 			}
 			_, err := c.DownloadToFile(t.Context(), in(l.at))
-			must(t, err)
+			testkit.Must(t, err)
 			o.checkFile(in(l.file))
 			if to, err := os.Readlink(in(l.at)); l.to != "" && (err != nil || !strings.HasSuffix(to, l.to)) {
 				t.Errorf("the link was changed to %q, %v", to, err)
@@ -80,7 +81,7 @@ func TestTargetMustBeRegular(t *testing.T) {
 	c, _ := o.config(s)
 	dir := t.TempDir()
 	open, err := os.Create(filepath.Join(dir, "open"))
-	must(t, err)
+	testkit.Must(t, err)
 	defer open.Close()
 	for name, l := range map[string]struct {
 		create    func(at string) error
@@ -97,9 +98,9 @@ func TestTargetMustBeRegular(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			at := filepath.Join(dir, name)
-			must(t, l.create(at))
+			testkit.Must(t, l.create(at))
 			before, err := os.Lstat(at)
-			must(t, err)
+			testkit.Must(t, err)
 			_, err = c.DownloadToFile(t.Context(), at)
 			if err == nil || imageapi.CodeOf(err) != l.want || !strings.Contains(err.Error(), l.errorText) {
 				t.Errorf("%v", err)
@@ -123,13 +124,13 @@ func TestReplacedFileKeepsItsMode(t *testing.T) {
 	c, _ := o.config(o.serve(nil))
 	for _, mode := range []os.FileMode{0o600, 0o640, 0o444} {
 		out := filepath.Join(t.TempDir(), "out")
-		must(t, os.WriteFile(out, []byte("before"), mode))
+		testkit.Must(t, os.WriteFile(out, []byte("before"), mode))
 		interruptAfterFirstChunk(t, c, out)
 		if st, err := os.Stat(out + ".part"); err != nil || st.Mode().Perm() != mode|0o600 {
 			t.Errorf("%v: the mode of the part file is %v, %v", mode, st.Mode(), err)
 		}
 		_, err := c.DownloadToFile(t.Context(), out)
-		must(t, err)
+		testkit.Must(t, err)
 		o.checkFile(out)
 		if st, err := os.Stat(out); err != nil || st.Mode().Perm() != mode {
 			t.Errorf("%v: the mode of the new file is %v, %v", mode, st.Mode(), err)

@@ -1,0 +1,87 @@
+package testkit
+
+import (
+	"encoding/binary"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+// seed is set before TestMain, which removes the variables that begin with GLIMPSE_.
+var seed = chooseSeed(os.Getenv("TEST_SEED"), os.Getenv("GLIMPSE_LONG") != "")
+
+// chooseSeed draws a new seed only for the long tests. In the other tests, a new seed would fail
+// changes that are not at fault.
+func chooseSeed(given string, long bool) uint64 {
+	switch {
+	case given != "":
+		n, err := strconv.ParseUint(given, 10, 64)
+		if err != nil || n == 0 { // rapid takes 0 for "any seed"
+			panic(fmt.Sprintf("TEST_SEED=%q is not a positive number", given))
+		}
+		return n
+	case long:
+		return max(rand.Uint64(), 1)
+	}
+	return 1
+}
+
+// Seed returns the seed of this run, and writes to the test's log how to repeat the run.
+func Seed(t T) uint64 {
+	t.Helper()
+	t.Logf("TEST_SEED=%d repeats the random numbers of this test", seed)
+	return seed
+}
+
+// Rand returns a generator with the seed of this run. Several goroutines may use it.
+func Rand(t T) *rand.Rand {
+	t.Helper()
+	return rand.New(&lockedSource{source: rand.NewPCG(Seed(t), 0)})
+}
+
+type lockedSource struct {
+	mu     sync.Mutex
+	source rand.Source
+}
+
+func (s *lockedSource) Uint64() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.source.Uint64()
+}
+
+var callsOfBytes atomic.Uint64
+
+// Bytes returns n bytes that can't be compressed. Each call returns other bytes, because images
+// with the same content share their cached data.
+func Bytes(n int) []byte {
+	var key [32]byte
+	binary.LittleEndian.PutUint64(key[:], seed)
+	binary.LittleEndian.PutUint64(key[8:], callsOfBytes.Add(1))
+	b := make([]byte, n)
+	_, _ = rand.NewChaCha8(key).Read(b) // never fails
+	return b
+}
+
+// seedRapid gives rapid the seed of this run, unless the command line has one.
+var seedRapid = sync.OnceValue(func() error {
+	f := flag.Lookup("rapid.seed")
+	if f.Value.String() != f.DefValue {
+		return nil
+	}
+	return f.Value.Set(strconv.FormatUint(seed, 10))
+})
+
+// Property is rapid.Check with the seed of this run.
+func Property(t *testing.T, property func(*rapid.T)) {
+	t.Helper()
+	Must(t, seedRapid())
+	rapid.Check(t, property)
+}
