@@ -69,7 +69,7 @@ func (s *Store) knownDigests(id segmentID, count int) chunk.Segment {
 // observedDigests are those of the chunks that were fetched or uploaded. At the limit the least recently used segments are
 // forgotten. Then digests are observed again, and zero chunks that have no mark on disk are fetched again.
 //
-// These digests may exist nowhere else, so they are not in a lossy cache, which can refuse a new value. After a chunk was sent
+// These digests may exist nowhere else, so they are not in a lossy cache, which can lose a value in use. After a chunk was sent
 // and evicted, only its digest can show that the chunk was wrong. proxy/upstream checks this before a client gets the end of an
 // image. For a zero chunk without a mark on disk, the digest is all that a fetch leaves.
 type observedDigests struct {

@@ -1,7 +1,10 @@
 package lossy
 
 import (
-	"hash/maphash"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"sync"
 	"testing"
 )
 
@@ -31,8 +34,8 @@ func TestValuesAreVisibleAtOnce(t *testing.T) {
 
 func TestKeysWithTheSameHashDontMix(t *testing.T) {
 	c := newTestCache(t, 1<<20)
-	c.values.Set(maphash.Comparable(c.seed, 2), entry[int, string]{1, "value of 1"}, 10)
-	c.values.Wait()
+	c.popular.Set(c.hash(2), entry[int, string]{1, "value of 1", 10}, 10)
+	c.popular.Wait()
 	if v, ok := c.Get(2); ok {
 		t.Errorf("key 2 has %q", v)
 	}
@@ -55,21 +58,80 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 }
 
-func TestPopularValuesStay(t *testing.T) {
+// countReads gives ristretto the time to count the reads of a key. It counts in the background, and drops some reads.
+func countReads(c *Cache[int, string], k int) {
+	for range 4 {
+		for range 64 {
+			c.Get(k)
+		}
+		c.popular.Wait()
+	}
+}
+
+func TestNewValuesAreFoundInCacheFullOfPopularOnes(t *testing.T) {
+	const queue = 75 // values
 	c := newTestCache(t, 100_000)
 	value := string(make([]byte, 1000))
-	found := 0
-	for i := range 10_000 {
-		if _, ok := c.Get(-1); ok {
-			found++
-		} else {
+	for i := range 300 {
+		c.Set(-1-i, value)
+		countReads(c, -1-i)
+	}
+	for i := range 1000 {
+		c.Set(i, value)
+		for _, k := range []int{i, max(0, i-queue+1)} {
+			if _, ok := c.Get(k); !ok {
+				t.Fatalf("value %d is missing after value %d was added", k, i)
+			}
+		}
+	}
+}
+
+func TestPopularValuesOutliveManyNewOnes(t *testing.T) {
+	c := newTestCache(t, 100_000)
+	value := string(make([]byte, 1000))
+	missed := 0
+	for i := range 3000 {
+		if _, ok := c.Get(-1); !ok {
+			missed++
 			c.Set(-1, value)
 		}
+		countReads(c, -1)
 		c.Set(i, value)
 	}
-	if found < 9000 {
-		t.Errorf("a value that is read between all others was found %d of 10,000 times", found)
+	if missed > 10 { // the queue alone would lose it 40 times
+		t.Errorf("a value that is read between all others was missing %d times", missed)
 	}
+}
+
+// Each goroutine has its own keys, and the others move them from the queue to ristretto.
+func TestOldValuesNeverReturn(t *testing.T) {
+	c := newTestCache(t, 4000)
+	var all sync.WaitGroup
+	for g := range 4 {
+		all.Go(func() {
+			r, want := rand.New(rand.NewPCG(1, uint64(g))), map[int]string{}
+			for i := range 3000 {
+				k := g + 4*r.IntN(20)
+				if r.IntN(4) == 0 {
+					delete(want, k)
+					c.Delete(k)
+				} else {
+					want[k] = fmt.Sprintf("%0*d", []int{50, 200, 5000}[r.IntN(3)], i)
+					c.Set(k, want[k])
+				}
+				k = g + 4*r.IntN(20)
+				if v, ok := c.Get(k); ok && v != want[k] {
+					t.Errorf("Get returns an old value of key %d", k)
+					return
+				}
+				if v, ok := maps.Collect(c.All())[k]; ok && v != want[k] {
+					t.Errorf("All returns an old value of key %d", k)
+					return
+				}
+			}
+		})
+	}
+	all.Wait()
 }
 
 func TestClosedCacheIsEmpty(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 // Limits of the token cache and of parallel validations.
 const (
-	maxValidTokens    = 20_000
+	maxValidTokens    = 28_000          // the last 21,000 always stay; see package lossy
 	maxInvalidTokens  = 4_000           // in a cache of their own, so that many invalid tokens can't displace valid ones
 	invalidTokenTTL   = 5 * time.Second // time for which an invalid token is not validated again
 	maxValidations    = 2_000           // validations at the same time
