@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 	"github.com/sony/gobreaker/v2"
 )
 
@@ -21,14 +22,14 @@ var ErrCircuitOpen = errors.New("the server is unavailable")
 // errInconclusive marks a call with a result that says nothing about the server.
 var errInconclusive = errors.New("the call was cancelled")
 
-// maxServers limits the number of servers with a breaker.
+// maxServers limits the number of servers with a breaker. A new server replaces the least recently used one.
 const maxServers = 1000
 
 // BreakerConfig configures a circuit breaker.
 type BreakerConfig struct {
 	MaxFailures uint32        // in a row, until the breaker opens; 0: 8
 	OpenTime    time.Duration // until the breaker allows a trial call; 0: 3 s
-	// OnUnavailable receives 1 when a breaker opens, -1 when it closes, or the sum of several changes. It may be nil.
+	// OnUnavailable receives 1 when a breaker opens, and -1 when it closes or is replaced. It may be nil.
 	OnUnavailable func(change int)
 }
 
@@ -43,7 +44,7 @@ type Breakers struct {
 	b  BreakerConfig
 	mu struct {
 		sync.Mutex
-		servers map[string]*breaker
+		servers *simplelru.LRU[string, *breaker]
 	}
 }
 
@@ -54,7 +55,7 @@ func NewBreakers(b BreakerConfig) *Breakers {
 		b.OpenTime = defaultOpenTime
 	}
 	s := &Breakers{b: b}
-	s.mu.servers = map[string]*breaker{}
+	s.mu.servers, _ = simplelru.NewLRU[string, *breaker](maxServers, nil) // fails only for a size of 0
 	return s
 }
 
@@ -62,9 +63,6 @@ func NewBreakers(b BreakerConfig) *Breakers {
 // done. Only ErrUnavailable is a failure: any other error shows that the server answers.
 func (s *Breakers) StartCall(ctx context.Context, server string) (done func(error), err error) {
 	b := s.breakerFor(server)
-	if b == nil {
-		return func(error) {}, nil
-	}
 	ended, err := b.Allow()
 	if err != nil {
 		return nil, b.refusalError()
@@ -74,7 +72,7 @@ func (s *Breakers) StartCall(ctx context.Context, server string) (done func(erro
 
 // CheckOpen returns the error that StartCall would return, without starting a call.
 func (s *Breakers) CheckOpen(server string) error {
-	if b := s.breakerFor(server); b != nil && b.State() == gobreaker.StateOpen {
+	if b := s.breakerFor(server); b.State() == gobreaker.StateOpen {
 		return b.refusalError()
 	}
 	return nil
@@ -138,34 +136,30 @@ func classifyError(ctx context.Context, err error) error {
 // breaker is the circuit breaker of one server.
 type breaker struct {
 	*gobreaker.TwoStepCircuitBreaker[any]
-	retryAt    atomic.Int64 // time of the next trial call, in Unix nanoseconds
-	unreported atomic.Int64 // changes that OnUnavailable has not received yet
+	retryAt atomic.Int64 // time of the next trial call, in Unix nanoseconds
+
+	// The lock of Breakers protects these fields.
+	replaced     bool
+	reportedOpen bool
 }
 
-// breakerFor returns nil if the limit is reached and all breakers are open.
 func (s *Breakers) breakerFor(server string) *breaker {
 	s.mu.Lock()
-	defer s.mu.Unlock()
-	if b := s.mu.servers[server]; b != nil {
-		return b
-	}
-	if len(s.mu.servers) >= maxServers && !s.evictOneLocked() {
-		return nil
-	}
-	b := s.newBreaker()
-	s.mu.servers[server] = b
-	return b
-}
-
-// evictOneLocked removes any closed breaker to make room for another.
-func (s *Breakers) evictOneLocked() bool {
-	for server, b := range s.mu.servers {
-		if b.State() == gobreaker.StateClosed {
-			delete(s.mu.servers, server)
-			return true
+	b, known := s.mu.servers.Get(server)
+	var oldest *breaker
+	if !known {
+		if s.mu.servers.Len() == maxServers {
+			_, oldest, _ = s.mu.servers.RemoveOldest()
+			oldest.replaced = true
 		}
+		b = s.newBreaker()
+		s.mu.servers.Add(server, b)
 	}
-	return false
+	s.mu.Unlock()
+	if oldest != nil {
+		s.reportChange(oldest)
+	}
+	return b
 }
 
 func (s *Breakers) newBreaker() *breaker {
@@ -174,15 +168,9 @@ func (s *Breakers) newBreaker() *breaker {
 		Timeout:     s.b.OpenTime,
 		ReadyToTrip: func(c gobreaker.Counts) bool { return c.ConsecutiveFailures >= s.b.MaxFailures },
 		IsExcluded:  func(err error) bool { return errors.Is(err, errInconclusive) },
-		OnStateChange: func(_ string, from, to gobreaker.State) {
-			switch to {
-			case gobreaker.StateOpen:
+		OnStateChange: func(_ string, _, to gobreaker.State) {
+			if to == gobreaker.StateOpen {
 				b.retryAt.Store(time.Now().Add(s.b.OpenTime).UnixNano())
-				if from == gobreaker.StateClosed {
-					b.unreported.Add(1)
-				}
-			case gobreaker.StateClosed:
-				b.unreported.Add(-1)
 			}
 		},
 	})
@@ -197,8 +185,16 @@ func (b *breaker) refusalError() error {
 
 // reportChange calls OnUnavailable without holding a lock.
 func (s *Breakers) reportChange(b *breaker) {
-	if c := b.unreported.Swap(0); c != 0 && s.b.OnUnavailable != nil {
-		s.b.OnUnavailable(int(c))
+	s.mu.Lock()
+	wasOpen, isOpen := b.reportedOpen, !b.replaced && b.State() != gobreaker.StateClosed
+	b.reportedOpen = isOpen
+	s.mu.Unlock()
+	switch {
+	case isOpen == wasOpen, s.b.OnUnavailable == nil:
+	case isOpen:
+		s.b.OnUnavailable(1)
+	default:
+		s.b.OnUnavailable(-1)
 	}
 }
 

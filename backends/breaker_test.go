@@ -254,3 +254,33 @@ func TestCreateDoesNotCloseBreaker(t *testing.T) {
 		t.Errorf("%d open breakers", away.Load())
 	}
 }
+
+// The breaker of a server that is gone for good never closes.
+func TestNewServersGetBreakersAfterManyDeadOnes(t *testing.T) {
+	const limit = 1000
+	open := 0
+	s := backends.NewBreakers(backends.BreakerConfig{MaxFailures: 2, OpenTime: time.Hour, OnUnavailable: func(n int) { open += n }})
+	failTwice := func(servers ...string) {
+		for range 2 {
+			for _, server := range servers {
+				done, err := s.StartCall(t.Context(), server)
+				if err != nil {
+					t.Fatal(err)
+				}
+				done(backends.ErrUnavailable)
+			}
+		}
+	}
+	for i := range 2 * limit {
+		failTwice(fmt.Sprint("old ", i))
+	}
+	failTwice("new", "other")
+	for _, server := range []string{"new", "other"} {
+		if err := s.CheckOpen(server); !errors.Is(err, backends.ErrCircuitOpen) {
+			t.Errorf("the server %q after two failures: %v", server, err)
+		}
+	}
+	if open != limit {
+		t.Errorf("%d breakers are reported as open, want %d", open, limit)
+	}
+}

@@ -188,7 +188,7 @@ func TestDataOfDeletedImagesIsRemoved(t *testing.T) {
 // An empty image has no chunks, so the cache can't forget it.
 func TestEmptyDeletedImageIsForgotten(t *testing.T) {
 	s, _ := newTestCluster(t).add("1")
-	s.queued["gone/0"] = chunk.Object{Key: "empty:gone", Ref: "gone/0"}
+	s.rememberQueued(chunk.Object{Key: "empty:gone", Ref: "gone/0"})
 	if n, err := s.CountUnused(t.Context(), 0); err != nil || n != 1 {
 		t.Errorf("%d unused images before, %v", n, err)
 	}
@@ -197,6 +197,22 @@ func TestEmptyDeletedImageIsForgotten(t *testing.T) {
 	testkit.Must(t, err)
 	if n, err := s.CountUnused(t.Context(), 0); err != nil || n != 0 {
 		t.Errorf("%d unused images, %v", n, err)
+	}
+}
+
+func TestQueuedImageIsListedAfterManyOthers(t *testing.T) {
+	c := newTestCluster(t)
+	s, _ := c.add("1")
+	for i := range maxQueuedObjects {
+		s.rememberQueued(chunk.Object{Key: chunk.Key(fmt.Sprint("empty:", i)), Ref: fmt.Sprint(i, "/0")})
+	}
+	id := c.newImage()
+	s.rememberQueued(chunk.Object{Key: chunk.Key("empty:" + id), Ref: id + "/0"})
+	if list, err := s.Caches.CachedImages(t.Context(), id); err != nil || len(list) != 1 {
+		t.Errorf("the newest image is listed as %v, %v", list, err)
+	}
+	if n := len(s.objects()); n != maxQueuedObjects {
+		t.Errorf("the node remembers %d objects", n)
 	}
 }
 

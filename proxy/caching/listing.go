@@ -111,7 +111,7 @@ func (s *Service) objects() []chunk.Object {
 	all := s.cfg.Cache.Objects()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.AppendSeq(all, maps.Values(s.queued))
+	return append(all, s.queued.Values()...)
 }
 
 // findExtents returns a bitmap of the completely cached extents. some is false if

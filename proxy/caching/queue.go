@@ -20,7 +20,7 @@ const (
 	jobLease = 2 * time.Minute
 	// listingRounds limits the wait until the caches have the data, in multiples of the interval.
 	listingRounds = 5
-	// maxQueuedObjects limits the objects that this node remembers.
+	// maxQueuedObjects limits the objects that this node remembers. A new one replaces the oldest.
 	maxQueuedObjects = 1000
 	// cleanupTimeout limits the last changes of the queue after a read has ended.
 	cleanupTimeout = 10 * time.Second
@@ -143,12 +143,15 @@ func (s *Service) readImage(ctx context.Context, j registry.Job) error {
 	if n != d.Size {
 		return fmt.Errorf("read %d of %d bytes", n, d.Size)
 	}
+	s.rememberQueued(o)
+	return nil
+}
+
+// rememberQueued makes this node list an image that the cache does not name: an empty one, or one that shares its data.
+func (s *Service) rememberQueued(o chunk.Object) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.queued) < maxQueuedObjects {
-		s.queued[o.Ref] = o
-	}
-	return nil
+	s.queued.Add(o.Ref, o)
 }
 
 // forgetQueued forgets objects that are no longer cached.
@@ -156,7 +159,7 @@ func (s *Service) forgetQueued(gone []chunk.Object) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, o := range gone {
-		delete(s.queued, o.Ref)
+		s.queued.Remove(o.Ref)
 	}
 }
 

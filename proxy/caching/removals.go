@@ -37,10 +37,10 @@ func (s *Service) remove(r registry.CacheRemovals) {
 	if s.current != nil && (r.All || removed[s.current.imageID]) {
 		s.current.cancel()
 	}
-	for ref, o := range s.queued {
+	for _, o := range s.queued.Values() {
 		if isRemoved(o) {
 			objects = append(objects, o)
-			delete(s.queued, ref)
+			s.queued.Remove(o.Ref)
 		}
 	}
 	if r.All {

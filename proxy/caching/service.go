@@ -12,6 +12,8 @@ import (
 	"glimpse/proxy/operations"
 	"glimpse/registry"
 	"glimpse/registry/periodic"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
 // Cache is the cache of this node. No method does I/O, except for Drop.
@@ -75,17 +77,18 @@ type Service struct {
 	copies  atomic.Pointer[[]PinnedCopy]
 
 	mu       sync.Mutex
-	current  *runningRead            // nil: no queued image is being read
-	queued   map[string]chunk.Object // objects of queued images that this node has read, by their Ref
-	recent   map[string]time.Time    // image ids and keys that were removed recently, with the end of that time
-	allUntil time.Time               // the same for a removal of all images
+	current  *runningRead                         // nil: no queued image is being read
+	queued   *simplelru.LRU[string, chunk.Object] // objects of queued images that this node has read, by their Ref
+	recent   map[string]time.Time                 // image ids and keys that were removed recently, with the end of that time
+	allUntil time.Time                            // the same for a removal of all images
 }
 
 // New returns a Service. Start and Register do the work.
 func New(c Config) *Service {
 	c.Interval = cmp.Or(c.Interval, defaultInterval)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	s := &Service{cfg: c, queued: map[string]chunk.Object{}, recent: map[string]time.Time{}}
+	queued, _ := simplelru.NewLRU[string, chunk.Object](maxQueuedObjects, nil) // fails only for a size of 0
+	s := &Service{cfg: c, queued: queued, recent: map[string]time.Time{}}
 	s.Caches = Caches{c.Registry, s.askAll}
 	s.reports = reports{saved: map[string]registry.CachedObject{}, lastPurge: time.Now()}
 	s.pinsDue.Store(true)

@@ -3,12 +3,16 @@ package hashing
 import (
 	"context"
 	"sync"
+	"time"
 
 	"glimpse/cachestore/chunk"
 )
 
 // maxCachedImages are hashed at the same time. Each needs the state of a few hashes, and 32 bytes for each chunk.
 const maxCachedImages = 64
+
+// abandonedAfter is the time without a new chunk after which probably no client reads an image any more.
+const abandonedAfter = time.Minute
 
 // cachedImages hashes images without a manifest from their chunks in the cache. It hashes the chunks in
 // order, so a chunk may be evicted before its turn. The image then waits until the chunk is fetched again.
@@ -62,6 +66,7 @@ func (c *cachedImages) addChunk(o chunk.Object, index int) {
 		j = newJob(o, c.s.cfg.Geometry)
 		c.mu.jobs[o.Key] = j
 	}
+	j.fetched = time.Now()
 	if index < j.waitFor || j.queued {
 		return
 	}
@@ -72,11 +77,19 @@ func (c *cachedImages) addChunk(o chunk.Object, index int) {
 	}
 }
 
-// dropOneLocked makes room for a new job. It drops the waiting job with the fewest hashed chunks.
+// dropOneLocked makes room for a new job. It drops an abandoned job, or else the waiting one with the fewest hashed chunks.
 func (c *cachedImages) dropOneLocked() {
 	var least *job
 	for _, j := range c.mu.jobs {
-		if !j.queued && (least == nil || j.waitFor < least.waitFor) {
+		if j.queued {
+			continue
+		}
+		//mutate:false TestNewImagesReplaceAbandonedOnes
+		if time.Since(j.fetched) > abandonedAfter {
+			least = j
+			break
+		}
+		if least == nil || j.waitFor < least.waitFor {
 			least = j
 		}
 	}

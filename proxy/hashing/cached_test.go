@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testkit"
@@ -126,6 +127,36 @@ func TestNumberOfCachedImagesIsBounded(t *testing.T) {
 		b.cached.mu.Unlock()
 		if n > maxCachedImages {
 			t.Errorf("%d images are being hashed", n)
+		}
+	})
+}
+
+// Clients have read most of many images, long ago. Two new images arrive together, and must not replace each other.
+func TestNewImagesReplaceAbandonedOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBench(t, nil)
+		data := backendtest.MakeData(300)
+		newObject := func() chunk.Object {
+			d, err := b.source.FindCopies(t.Context(), b.foreign(data, nil))
+			must(t, err)
+			return d.Object
+		}
+		for range maxCachedImages {
+			b.addChunks(newObject(), data, []int{0, 1, 2, 3})
+			synctest.Wait()
+		}
+		time.Sleep(2 * abandonedAfter)
+		objects := []chunk.Object{newObject(), newObject()}
+		for _, o := range objects {
+			b.addChunks(o, data, []int{0})
+			synctest.Wait()
+		}
+		b.cached.mu.Lock()
+		defer b.cached.mu.Unlock()
+		for i, o := range objects {
+			if b.cached.mu.jobs[o.Key] == nil {
+				t.Errorf("the hash of new image %d must begin again", i)
+			}
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin"
@@ -25,8 +26,9 @@ type job struct {
 
 	// Protected by the lock of cachedImages.
 	queued  bool
-	waitFor int  // the chunk that the cache lacks
-	over    bool // the result is saved, or the job has failed
+	fetched time.Time // when the cache got the last chunk of the object
+	waitFor int       // the chunk that the cache lacks
+	over    bool      // the result is saved, or the job has failed
 }
 
 func newJob(o chunk.Object, g chunk.Geometry) *job {
