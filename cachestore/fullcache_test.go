@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
 	"glimpse/cachestore/vfs/memfs"
@@ -61,7 +62,7 @@ func TestNewImagesAreCachedAfterManyPopularOnes(t *testing.T) {
 					}
 				}
 				s, err := Open(t.Context(), c)
-				must(t, err)
+				testkit.Must(t, err)
 				defer closeStore(t, s)
 				read := func(name string, data []byte, times int) (sent int64) {
 					from, o := &origin{data: data}, testObject(data)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -30,7 +31,7 @@ func TestNewRecordsAreCachedAfterManyPopularOnes(t *testing.T) {
 	read := func(name string, images, times int) {
 		for i := range images * times {
 			_, err := l.Get(t.Context(), fmt.Sprint(name, i/times))
-			must(t, err)
+			testkit.Must(t, err)
 		}
 	}
 	read("old", 400, 20)

@@ -138,7 +138,7 @@ func TestNewImagesReplaceAbandonedOnes(t *testing.T) {
 		data := backendtest.MakeData(300)
 		newObject := func() chunk.Object {
 			d, err := b.source.FindCopies(t.Context(), b.foreign(data, nil))
-			must(t, err)
+			testkit.Must(t, err)
 			return d.Object
 		}
 		for range maxCachedImages {
