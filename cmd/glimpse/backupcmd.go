@@ -102,6 +102,9 @@ func (c dbRestore) Run(parent context.Context, out io.Writer) error {
 			return err
 		}
 		fmt.Fprintf(out, "restored %d records as of %s\n", r.Rows, r.Created.Format(time.RFC3339))
+		if r.LaterRows > 0 {
+			fmt.Fprintf(out, "left out %d records that only a later version of Glimpse uses; that version restores them, too\n", r.LaterRows)
+		}
 		if r.UnreadableURLs > 0 {
 			_, err = fmt.Fprintf(out, "%d image locations are encrypted with another key: set api.metadata_encryption_key to the key that was in use, before you start a node\n", r.UnreadableURLs)
 		}

@@ -35,7 +35,7 @@ func (c cacheList) Run(ctx context.Context, out io.Writer) error {
 	if found, err := c.withUpstreamNode(ctx, func(n *node.OpsClient) error { return listUpstreamCache(ctx, out, n) }); found || err != nil {
 		return err
 	}
-	return c.withCaches(ctx, func(db *sqlstore.DB, caches node.AllCaches) error {
+	return c.withCaches(ctx, node.Reading, func(db *sqlstore.DB, caches node.AllCaches) error {
 		queued, err := db.QueuedImages(ctx)
 		if err != nil {
 			return err
@@ -85,13 +85,13 @@ func (c cacheList) Run(ctx context.Context, out io.Writer) error {
 	})
 }
 
-// withCaches is like withDB for commands that read the caches of all nodes.
-func (f configFlags) withCaches(ctx context.Context, fn func(*sqlstore.DB, node.AllCaches) error) error {
+// withCaches is like withSchema for commands that read the caches of all nodes.
+func (f configFlags) withCaches(ctx context.Context, use node.Use, fn func(*sqlstore.DB, node.AllCaches) error) error {
 	c, err := f.load()
 	if err != nil {
 		return err
 	}
-	return f.withDB(ctx, func(db *sqlstore.DB) error { return fn(db, node.AllCaches{Config: c, DB: db}) })
+	return f.withSchema(ctx, use, func(db *sqlstore.DB) error { return fn(db, node.AllCaches{Config: c, DB: db}) })
 }
 
 // withUpstreamNode calls fn if the node is in front of another Image service. Then only the running node knows its cache.
@@ -149,7 +149,7 @@ type cacheQueue struct {
 }
 
 func (c cacheQueue) Run(ctx context.Context, out io.Writer) error {
-	return c.withDB(ctx, func(db *sqlstore.DB) error {
+	return c.withSchema(ctx, node.Writing, func(db *sqlstore.DB) error {
 		if err := checkZones(ctx, db, c.Zones); err != nil {
 			return err
 		}
@@ -207,7 +207,9 @@ type cachePin struct {
 }
 
 func (c cachePin) Run(ctx context.Context, out io.Writer) error {
-	return c.withDB(ctx, func(db *sqlstore.DB) error { return forEachActiveImage(ctx, out, db, "pinned", c.IDs, db.PinImage) })
+	return c.withSchema(ctx, node.Writing, func(db *sqlstore.DB) error {
+		return forEachActiveImage(ctx, out, db, "pinned", c.IDs, db.PinImage)
+	})
 }
 
 type cacheUnpin struct {
@@ -216,7 +218,7 @@ type cacheUnpin struct {
 }
 
 func (c cacheUnpin) Run(ctx context.Context, out io.Writer) error {
-	return c.withDB(ctx, func(db *sqlstore.DB) error {
+	return c.withSchema(ctx, node.Writing, func(db *sqlstore.DB) error {
 		var errs []error
 		for _, id := range c.IDs {
 			found, err := db.UnpinImage(ctx, id)
@@ -258,7 +260,7 @@ func (c cacheRemove) Run(ctx context.Context, out io.Writer) error {
 	}); found || err != nil {
 		return err
 	}
-	return c.withDB(ctx, func(db *sqlstore.DB) error {
+	return c.withSchema(ctx, node.Writing, func(db *sqlstore.DB) error {
 		var errs []error
 		for _, id := range c.IDs {
 			_, err := db.UnqueueImages(ctx, id)
@@ -281,7 +283,7 @@ func (c cacheRemove) Run(ctx context.Context, out io.Writer) error {
 type cachePrune struct{ configFlags }
 
 func (c cachePrune) Run(ctx context.Context, out io.Writer) error {
-	return c.withCaches(ctx, func(_ *sqlstore.DB, caches node.AllCaches) error {
+	return c.withCaches(ctx, node.Writing, func(_ *sqlstore.DB, caches node.AllCaches) error {
 		p, err := caches.Prune(ctx)
 		if err == nil {
 			_, err = fmt.Fprintf(out, "removed the data of %d deleted images, %s\n", p.Count, humanize.IBytes(uint64(p.Bytes)))

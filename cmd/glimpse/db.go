@@ -40,7 +40,7 @@ type (
 	}
 )
 
-// withDB opens the database of the configuration and calls fn.
+// withDB opens the database of the configuration and calls fn. Some of Glimpse's tables may be missing.
 func (f configFlags) withDB(ctx context.Context, fn func(*sqlstore.DB) error) error {
 	return f.callWithDB(func(c config.Config) (*sqlstore.DB, error) { return node.OpenDatabase(ctx, c) }, fn)
 }
@@ -50,9 +50,25 @@ func (f configFlags) withNewDB(ctx context.Context, fn func(*sqlstore.DB) error)
 	return f.callWithDB(func(c config.Config) (*sqlstore.DB, error) { return node.OpenNewDatabase(ctx, c) }, fn)
 }
 
-// withEvents is like withDB for commands that change images, about which other services receive events.
+// withSchema is like withDB for commands that use Glimpse's tables.
+func (f configFlags) withSchema(ctx context.Context, use node.Use, fn func(*sqlstore.DB) error) error {
+	return f.withDB(ctx, prepared(ctx, use, fn))
+}
+
+// withEvents is like withSchema for commands that change images, about which other services receive events.
 func (f configFlags) withEvents(ctx context.Context, fn func(*sqlstore.DB) error) error {
-	return f.callWithDB(func(c config.Config) (*sqlstore.DB, error) { return node.OpenDatabase(ctx, c, node.EventTargets(c)...) }, fn)
+	open := func(c config.Config) (*sqlstore.DB, error) { return node.OpenDatabase(ctx, c, node.EventTargets(c)...) }
+	return f.callWithDB(open, prepared(ctx, node.Writing, fn))
+}
+
+// prepared returns fn for a database that may have the schema of an earlier version.
+func prepared(ctx context.Context, use node.Use, fn func(*sqlstore.DB) error) func(*sqlstore.DB) error {
+	return func(db *sqlstore.DB) error {
+		if err := use.Prepare(ctx, db); err != nil {
+			return err
+		}
+		return fn(db)
+	}
 }
 
 func (f configFlags) callWithDB(open func(config.Config) (*sqlstore.DB, error), fn func(*sqlstore.DB) error) error {
@@ -78,7 +94,7 @@ func (c dbSync) Run(ctx context.Context, out io.Writer) error {
 }
 
 func (c dbClaim) Run(ctx context.Context, out io.Writer) error {
-	return c.withDB(ctx, func(db *sqlstore.DB) error {
+	return c.withSchema(ctx, node.Writing, func(db *sqlstore.DB) error {
 		nodes, err := db.Claim(ctx)
 		if err == nil {
 			fmt.Fprintf(out, "all nodes of this database may delete stored data now; %d could not before\n", nodes)
@@ -138,10 +154,8 @@ func (c dbRemove) cleanUp(ctx context.Context, out io.Writer, db *sqlstore.DB) e
 	if err != nil || version < importsVersion {
 		return err
 	}
-	if version < holdsVersion { // the search for leftovers reads this table, too
-		if err := db.Sync(ctx); err != nil {
-			return err
-		}
+	if err := db.UpgradeEarlierSchema(ctx); err != nil {
+		return err
 	}
 	held, err := db.ReleaseHeldImages(ctx)
 	if err != nil {
@@ -167,11 +181,8 @@ func (c dbRemove) cleanUp(ctx context.Context, out io.Writer, db *sqlstore.DB) e
 	return nil
 }
 
-// Versions of Glimpse's tables.
-const (
-	importsVersion = 4  // the first one that stores imports
-	holdsVersion   = 15 // the first one that stores the holds of compute hosts
-)
+// importsVersion is the first version of Glimpse's tables that stores imports.
+const importsVersion = 4
 
 // load reads the configuration that the flags select.
 func (f configFlags) load() (config.Config, error) {
@@ -192,7 +203,11 @@ const maxProblems = 100
 
 // Run prints the problems. It returns an error if there are any.
 func (c dbCheck) Run(ctx context.Context, out io.Writer) error {
-	return c.withStores(ctx, func(ctx context.Context, w *node.StoreAdmin) error {
+	use := node.Reading
+	if c.DeleteUnused {
+		use = node.Writing
+	}
+	return c.withStoresFor(ctx, use, func(ctx context.Context, w *node.StoreAdmin) error {
 		t := newTable(out, "problem", "where", "image", "action")
 		type kind struct{ what, where, action string }
 		similar, total := map[kind]int{}, 0

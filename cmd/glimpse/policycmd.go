@@ -113,7 +113,7 @@ func (c policyCheck) loadImage(ctx context.Context) (s policySubject, err error)
 		}
 		return s, nil
 	}
-	err = c.withDB(ctx, func(db *sqlstore.DB) error {
+	err = c.withSchema(ctx, node.Reading, func(db *sqlstore.DB) error {
 		if s.image, err = db.Get(ctx, c.Image); err != nil {
 			return fmt.Errorf("image %s: %w", c.Image, err)
 		}

@@ -37,8 +37,13 @@ type storeCmd struct {
 	Verify  storeVerify  `cmd:"" help:"Read the images in a store and compare them with their digests. The nodes then replace damaged data by correct copies."`
 }
 
-// withStores calls fn with the database and the stores. SIGINT and SIGTERM cancel the context.
-func (f configFlags) withStores(parent context.Context, fn func(context.Context, *node.StoreAdmin) error) (err error) {
+// withStores is withStoresFor for commands that change images or their data.
+func (f configFlags) withStores(ctx context.Context, fn func(context.Context, *node.StoreAdmin) error) error {
+	return f.withStoresFor(ctx, node.Writing, fn)
+}
+
+// withStoresFor calls fn with the database and the stores. SIGINT and SIGTERM cancel the context.
+func (f configFlags) withStoresFor(parent context.Context, use node.Use, fn func(context.Context, *node.StoreAdmin) error) (err error) {
 	ctx, stop := signal.NotifyContext(parent, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	c, err := f.load()
@@ -49,7 +54,7 @@ func (f configFlags) withStores(parent context.Context, fn func(context.Context,
 		return err
 	}
 	log := newLog(c.Log, c.Log.ParseLevel(), os.Stderr)
-	w, err := node.OpenStores(ctx, c, log)
+	w, err := node.OpenStores(ctx, c, use, log)
 	if err != nil {
 		return err
 	}
@@ -117,7 +122,7 @@ func newTable(out io.Writer, header ...any) table.Writer {
 type storeList struct{ configFlags }
 
 func (c storeList) Run(ctx context.Context, out io.Writer) error {
-	return c.withStores(ctx, func(ctx context.Context, w *node.StoreAdmin) error {
+	return c.withStoresFor(ctx, node.Reading, func(ctx context.Context, w *node.StoreAdmin) error {
 		count, bytes := map[string]int{}, map[string]int64{}
 		err := w.ForEachImage(ctx, func(m image.Image) error {
 			for _, st := range w.Stores().All() {
@@ -159,7 +164,7 @@ type storeCheck struct {
 }
 
 func (c storeCheck) Run(ctx context.Context, out io.Writer) error {
-	return c.withStores(ctx, func(ctx context.Context, w *node.StoreAdmin) error {
+	return c.withStoresFor(ctx, node.Reading, func(ctx context.Context, w *node.StoreAdmin) error {
 		list, err := findStores(w, c.Stores)
 		if err != nil {
 			return err

@@ -23,7 +23,7 @@ type imageCopy struct {
 }
 
 func (c storeVerify) Run(ctx context.Context, out io.Writer) error {
-	return c.withStores(ctx, func(ctx context.Context, w *node.StoreAdmin) error {
+	return c.withStoresFor(ctx, node.Reading, func(ctx context.Context, w *node.StoreAdmin) error {
 		if _, err := w.FindStore(c.Store); err != nil {
 			return err
 		}

@@ -62,6 +62,10 @@ func (db *DB) Backup(ctx context.Context, w io.Writer) (rows int64, err error) {
 	if err != nil {
 		return 0, err
 	}
+	known, err := db.newestSchema(ctx)
+	if err != nil {
+		return 0, db.wrap(ctx, "backup", err)
+	}
 	err = db.runReadTransaction(ctx, "backup", func(tx *sql.Tx) error {
 		heads, version, err := db.queryVersion(ctx, tx)
 		if err != nil {
@@ -70,7 +74,7 @@ func (db *DB) Backup(ctx context.Context, w io.Writer) (rows int64, err error) {
 		if len(heads) == 0 {
 			return image.Errorf(image.Invalid, "the database has no image tables: check registry.url in the configuration")
 		}
-		if err := out.write(backupLine{Header: &backupHeader{backupFormat, time.Now().UTC(), heads, version}}); err != nil {
+		if err := out.write(backupLine{Header: &backupHeader{backupFormat, time.Now().UTC(), heads, version, known}}); err != nil {
 			return err
 		}
 		names, err := db.listBackupTables(ctx, tx)
@@ -145,7 +149,24 @@ type backupHeader struct {
 	Format        int       `json:"format"`
 	Created       time.Time `json:"created"`
 	GlanceSchema  []string  `json:"glance_schema"`
-	GlimpseSchema int64     `json:"glimpse_schema"`
+	GlimpseSchema int64     `json:"glimpse_schema"` // of the database
+	WriterSchema  int64     `json:"writer_schema"`  // the newest one that the writer knows; 0 before 0.4.0
+}
+
+// neededSchema returns the schema that a reader must know. A version restores its own backups, also those of a
+// database that a later version has upgraded.
+func (h backupHeader) neededSchema() int64 {
+	return min(h.GlimpseSchema, cmp.Or(h.WriterSchema, h.GlimpseSchema))
+}
+
+// newestSchema returns the number of the last migration.
+func (db *DB) newestSchema(ctx context.Context) (int64, error) {
+	p, err := db.newMigrations(ctx, db.pool)
+	if err != nil {
+		return 0, err
+	}
+	all := p.ListSources()
+	return all[len(all)-1].Version, nil
 }
 
 type backupTable struct {

@@ -34,12 +34,14 @@
 // wallaby_contract01. Later releases only add tables that Glimpse does not use. Their
 // "glance-manage db sync" can upgrade this schema, but not one that claims a later revision.
 //
+// A migration only adds tables and indexes. So earlier versions work with a later schema, and commands can read an
+// earlier one; see ReadEarlierSchema.
+//
 // # Backups
 //
 // Backup reads all tables in one transaction, except temporaryTables. Restore inserts rows by
-// the names of tables and columns, and never runs migrations on them. So a migration that adds
-// a column to an existing table must give it a default, and backups of older versions keep
-// working. Encrypted URLs stay encrypted in a backup.
+// the names of tables and columns, and never runs migrations on them. Encrypted URLs stay
+// encrypted in a backup.
 //
 // # Encrypted URLs
 //

@@ -62,7 +62,7 @@ func (mysqlDialect) open(a address, dial dialFunc, patient bool) (*sql.DB, error
 	if err != nil {
 		return nil, errURL
 	}
-	sharing := &sharingConnector{Connector: causalConnector{c}}
+	sharing := &sharingConnector{Connector: setupConnector{causalConnector{c}, a.setup}}
 	sharing.pool = sql.OpenDB(sharing)
 	return sharing.pool, nil
 }

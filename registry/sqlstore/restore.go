@@ -20,6 +20,10 @@ type RestoreReport struct {
 	Rows    int64
 	// UnreadableURLs counts locations with another encryption key.
 	UnreadableURLs int64
+	// LaterRows counts rows that were left out, because only a later version has their table.
+	LaterRows int64
+
+	hasLaterTables bool
 }
 
 // Restore inserts the records of a backup. The database may be of another engine than that
@@ -30,7 +34,7 @@ type RestoreReport struct {
 // Restore returns Conflict while a node uses the database. Without replace, it also does so
 // if the database contains records. With replace, it deletes them.
 func (db *DB) Restore(ctx context.Context, file io.ReadSeeker, replace bool) (r RestoreReport, err error) {
-	if r.Created, err = db.checkBackup(ctx, file); err != nil {
+	if r, err = db.checkBackup(ctx, file); err != nil {
 		return r, err
 	}
 	// This check protects the schema of a database with records. The transaction checks again.
@@ -62,27 +66,26 @@ func (db *DB) Restore(ctx context.Context, file io.ReadSeeker, replace bool) (r 
 	return r, err
 }
 
-// checkBackup reads the whole backup and returns the time of its creation.
-func (db *DB) checkBackup(ctx context.Context, file io.Reader) (created time.Time, err error) {
+// checkBackup reads the whole backup and returns a report without rows.
+func (db *DB) checkBackup(ctx context.Context, file io.Reader) (r RestoreReport, err error) {
 	lines, err := newBackupReader(file)
 	if err != nil {
-		return created, err
+		return r, err
 	}
 	defer lines.close()
 	first, err := lines.next()
 	if err != nil && !errors.Is(err, io.EOF) {
-		return created, err
+		return r, err
 	}
 	if first.Header == nil {
-		return created, readError(errors.New("it has no header"))
+		return r, readError(errors.New("it has no header"))
 	}
-	p, err := db.newMigrations(ctx, db.pool)
+	known, err := db.newestSchema(ctx)
 	if err != nil {
-		return created, err
+		return r, err
 	}
-	known := p.ListSources()
-	if first.Header.Format > backupFormat || first.Header.GlimpseSchema > known[len(known)-1].Version {
-		return created, image.Errorf(image.Invalid, "the backup is from a newer version of Glimpse: restore it with that version")
+	if first.Header.Format > backupFormat || first.Header.neededSchema() > known {
+		return r, image.Errorf(image.Invalid, "the backup is from a newer version of Glimpse: restore it with that version")
 	}
 	for err == nil && ctx.Err() == nil {
 		_, err = lines.next()
@@ -90,7 +93,7 @@ func (db *DB) checkBackup(ctx context.Context, file io.Reader) (created time.Tim
 	if err == nil || errors.Is(err, io.EOF) {
 		err = ctx.Err()
 	}
-	return first.Header.Created, err
+	return RestoreReport{Created: first.Header.Created, hasLaterTables: first.Header.GlimpseSchema > known}, err
 }
 
 // checkRestorable returns Conflict if a node uses the database, or without replace, if it has records.
@@ -184,6 +187,7 @@ type tableLoader struct {
 	report  *RestoreReport
 	table   string
 	missing string   // the table or column that the database lacks, or ""
+	isLater bool     // the missing table belongs to a later version
 	insert  string   // the statement without its values
 	types   []string // types of the columns
 	urls    int      // index of the column with URLs, or -1
@@ -197,7 +201,7 @@ func (db *DB) newTableLoader(ctx context.Context, tx *sql.Tx, t backupTable, exi
 	l := &tableLoader{db: db, tx: tx, report: r, table: t.Name, urls: -1}
 	//mutate:false TestBackupOfUnknownTableIsRefused
 	if !slices.Contains(existing, t.Name) {
-		l.missing = "table " + t.Name
+		l.missing, l.isLater = "table "+t.Name, r.hasLaterTables && strings.HasPrefix(t.Name, tablePrefix)
 		return l, nil
 	}
 	rows, err := tx.QueryContext(ctx, "SELECT * FROM `"+t.Name+"` LIMIT 0")
@@ -225,6 +229,10 @@ func (db *DB) newTableLoader(ctx context.Context, tx *sql.Tx, t backupTable, exi
 }
 
 func (l *tableLoader) add(ctx context.Context, row []any) error {
+	if l.isLater {
+		l.report.LaterRows++
+		return nil
+	}
 	if l.missing != "" {
 		return image.Errorf(image.Invalid, "the database lacks the %s, and the backup has records for it. "+
 			"Create the tables with \"glance-manage db sync\" of the Glance release that was in use, then restore again", l.missing)

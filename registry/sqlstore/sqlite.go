@@ -41,8 +41,23 @@ func (sqlite) open(a address, _ dialFunc, _ bool) (*sql.DB, error) {
 		"_txlock": {"immediate"},
 		"_pragma": {"busy_timeout(5000)", "journal_mode(WAL)", "synchronous(FULL)", "foreign_keys(1)", cacheSize},
 	}
-	return sql.Open("sqlite", (&url.URL{Scheme: "file", Opaque: (&url.URL{Path: a.path}).EscapedPath(), RawQuery: q.Encode()}).String())
+	name := (&url.URL{Scheme: "file", Opaque: (&url.URL{Path: a.path}).EscapedPath(), RawQuery: q.Encode()}).String()
+	unused, err := sql.Open("sqlite", name) // only the registered driver has the function glimpse_now
+	if err != nil {
+		return nil, err
+	}
+	return sql.OpenDB(setupConnector{fileConnector{unused.Driver(), name}, a.setup}), unused.Close()
 }
+
+// fileConnector opens connections to one file.
+type fileConnector struct {
+	driver sqldriver.Driver
+	name   string
+}
+
+func (c fileConnector) Connect(context.Context) (sqldriver.Conn, error) { return c.driver.Open(c.name) }
+
+func (c fileConnector) Driver() sqldriver.Driver { return c.driver }
 
 // creating allows one goroutine at a time to create a database file.
 var creating sync.Mutex

@@ -25,6 +25,7 @@ type address struct {
 	network, addr                  string // MySQL
 	user, password, database, args string
 	tls                            *tls.Config // nil: args decide
+	setup                          string      // script for each new connection
 }
 
 // errURL contains no part of the URL, because any part may contain the password.

@@ -196,7 +196,7 @@ func checkDatabase(ctx context.Context, n *Node) error {
 	n.onClose(func(context.Context) error { return db.Close() })
 	synced, err := db.CheckSchema(ctx)
 	if err == nil && synced {
-		n.db = db
+		n.db, err = db, db.ReadEarlierSchema(ctx)
 	}
 	return err
 }

@@ -36,8 +36,26 @@ type StoreAdmin struct {
 	node   *Node
 }
 
+// Use is what a command does with the database.
+type Use int
+
+const (
+	// Reading commands delete no images' data, and leave the schema of an earlier version as it is.
+	Reading Use = iota
+	// Writing commands upgrade the schema, as the start of a node does.
+	Writing
+)
+
+// Prepare makes a database with the schema of an earlier version usable.
+func (u Use) Prepare(ctx context.Context, db *sqlstore.DB) error {
+	if u == Reading {
+		return db.ReadEarlierSchema(ctx)
+	}
+	return db.UpgradeEarlierSchema(ctx)
+}
+
 // OpenStores opens the database and the stores. The database must have Glimpse's tables.
-func OpenStores(ctx context.Context, c config.Config, log *slog.Logger) (_ *StoreAdmin, err error) {
+func OpenStores(ctx context.Context, c config.Config, use Use, log *slog.Logger) (_ *StoreAdmin, err error) {
 	if err := requireDatabase(c); err != nil {
 		return nil, err
 	}
@@ -51,14 +69,19 @@ func OpenStores(ctx context.Context, c config.Config, log *slog.Logger) (_ *Stor
 		return nil, err
 	}
 	n.onClose(func(context.Context) error { return n.db.Close() })
+	if err := use.Prepare(ctx, n.db); err != nil {
+		return nil, err
+	}
 	if n.id, err = EnsureID(c.DataDir); err != nil { // the folders of unshared file stores belong to this node
 		return nil, err
 	}
 	if n.settings, err = loadClusterSettings(ctx, n.db); err != nil {
 		return nil, fmt.Errorf("%w (run glimpse db sync to create Glimpse's tables)", err)
 	}
-	if err := n.db.Join(ctx, n.id); err != nil {
-		return nil, err
+	if use == Writing {
+		if err := n.db.Join(ctx, n.id); err != nil {
+			return nil, err
+		}
 	}
 	stores, err := n.openStores(ctx)
 	if err != nil {
@@ -96,7 +119,7 @@ func (a *StoreAdmin) Close(ctx context.Context) error { return a.node.close(ctx)
 
 // CleanUploads removes the data of failed uploads. An error names the last one whose data stays.
 func CleanUploads(ctx context.Context, c config.Config) error {
-	a, err := OpenStores(ctx, c, slog.New(slog.DiscardHandler))
+	a, err := OpenStores(ctx, c, Writing, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
