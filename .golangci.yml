@@ -1,7 +1,7 @@
 # The linters that run, each with what it is for. Nothing else runs.
 version: "2"
 run:
-  build-tags: [long, netgo, osusergo]
+  build-tags: [long, servers, netgo, osusergo]
   timeout: 10m
   allow-serial-runners: true # an editor may run the linter, too
 linters:

@@ -1,10 +1,12 @@
 # Glimpse. `make help` lists the targets.
 SHELL := /bin/bash
-VERSION := $(firstword $(shell cmd/packages/source))
+VERSION = $(firstword $(shell cmd/packages/source))
 TOOLS := go tool -modfile=.ci/tools/go.mod
 export CGO_ENABLED ?= 0
 # With the same flags everywhere, the checks, the tests and both binaries share compiled packages.
-export GOFLAGS := $(strip $(GOFLAGS) -trimpath -tags=netgo,osusergo)
+TAGS := netgo,osusergo
+export GOFLAGS := $(strip $(GOFLAGS) -trimpath -tags=$(TAGS))
+REPORT := go run ./cmd/dev/testreport
 VULNDB ?= https://vuln.go.dev
 
 # Prints the Go files of the project, also those that are not committed yet.
@@ -12,8 +14,11 @@ GO_FILES = git ls-files --cached --others --exclude-standard --deduplicate '*.go
 
 # The build tags of the rbd store; none where librbd is missing.
 CEPH_TAGS = $(shell .ci/ceph-tags)
+# Begins a recipe that tests the rbd store. It sets the shell variable ceph to these tags. In CI, they must exist.
+WITH_CEPH = ceph=$$(.ci/ceph-tags | tr ' ' ,); if [ -n "$$ceph" ]; then export CGO_ENABLED=1; \
+	else echo "librbd or a C compiler is missing: the tests of the rbd store are skipped"; [ "$${CI:-}" != true ] || exit 1; fi;
 
-.PHONY: help run build build-ceph servers servers-stop cluster cloud packages package-ceph release release-sign release-verify test test-ceph test-deps test-long test-cloud compat tempest mutation-test soak race fuzz bench check vulncheck fmt lint clean go
+.PHONY: help run build build-ceph servers servers-stop cluster cloud packages package-ceph release release-sign release-verify test test-servers test-ceph test-deps test-long test-cloud compat tempest mutation-test soak race fuzz bench check vulncheck fmt lint clean go
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -63,14 +68,17 @@ release-sign: ## sign the checksums and the provenance in bin/release: make rele
 release-verify: release ## build the release twice under different conditions, and compare all files
 	@cmd/packages/verify bin/release
 
-test: go ## install what the tests need (not with DEPS=skip), and run all tests except the slow ones
-	@.ci/deps offer
-	@go run ./cmd/dev/testreport ./cmd/tests/systest ./registry/sqlstore ./... # the longest packages first, beside all others
-	@$(MAKE) --no-print-directory test-ceph
+# The longest packages start first, beside all others.
+test: SHELL := /bin/sh
+test: go ## the tests that need only Go: no root, no installation
+	@$(REPORT) -suite quick -tags $(TAGS) ./cmd/tests/systest ./proxy ./...
 
-test-ceph: go ## the tests of the rbd store, which need librbd
-	@if [ -n "$(CEPH_TAGS)" ]; then CGO_ENABLED=1 go run ./cmd/dev/testreport -tags "$(CEPH_TAGS)" ./backends/rbd ./backends/open; \
-	else echo "librbd or a C compiler is missing: the tests of the rbd store are skipped"; [ "$${CI:-}" != true ]; fi
+test-servers: go ## the tests with real servers, clients and mounts; installs them (Debian or Ubuntu, as root; not with DEPS=skip)
+	@.ci/deps offer
+	@$(WITH_CEPH) $(REPORT) -suite servers -tags $(TAGS),servers$${ceph:+,$$ceph} ./cmd/tests/systest ./cmd/packages ./...
+
+test-ceph: go ## only the tests of the rbd store, which need librbd
+	@$(WITH_CEPH) [ -z "$$ceph" ] || $(REPORT) -tags servers,$$ceph ./backends/rbd ./backends/open
 
 test-deps: ## install the servers and clients that the tests need (Debian or Ubuntu, as root)
 	@.ci/deps install
@@ -79,30 +87,30 @@ test-deps: ## install the servers and clients that the tests need (Debian or Ubu
 test-long: go ## all tests, also the slow ones (build tag long), with higher repeat counts
 	@.ci/deps offer long
 	@.ci/deps guest
-	@GLIMPSE_LONG=1 go run ./cmd/dev/testreport -tags long ./...
+	@GLIMPSE_LONG=1 $(REPORT) -tags $(TAGS),servers,long ./...
 
 compat: go ## compare all answers of the Image API with those of the newest Glance; see cmd/tests/compat
 	@.ci/deps offer
 	@.ci/deps glance
-	@go test ./cmd/tests/compat -run '^TestAnswersMatchGlance$$' -count=1 -v -timeout 60m -record all
+	@go test -tags $(TAGS),servers ./cmd/tests/compat -run '^TestAnswersMatchGlance$$' -count=1 -v -timeout 60m -record all
 
 test-cloud: packages ## use this cloud: servers, snapshots, volumes and migrations, with and without glimpse mount
 	@.ci/deps cloud
-	@go test -tags long,netgo,osusergo ./cmd/dev/localcloud -count=1 -v -timeout 120m
+	@go test -tags $(TAGS),servers,long ./cmd/dev/localcloud -count=1 -v -timeout 120m
 
 tempest: go ## run the newest Tempest's tests of the Image API on the newest Glance and on Glimpse, and compare the results
 	@.ci/deps offer
 	@.ci/deps glance
-	@go test -tags long ./cmd/tests/compat -run '^TestTempestResultsMatchGlance$$' -count=1 -v -timeout 60m
+	@go test -tags $(TAGS),servers,long ./cmd/tests/compat -run '^TestTempestResultsMatchGlance$$' -count=1 -v -timeout 60m
 
 mutation-test: go ## disable one guard at a time; its test must fail. MUTATIONS="-within 5m" tries a random part
 	@go run ./cmd/dev/mutationtest $(MUTATIONS)
 
 soak: go ## 30 minutes of mixed load and faults on one node, and 10 minutes with 20 busy nodes
-	@GLIMPSE_SOAK=30m go test -tags long ./cmd/tests/systest -run '^(TestSoak|TestOverloadedNodesAreNotMarkedDead)$$' -count=1 -v -timeout 60m
+	@GLIMPSE_SOAK=30m go test -tags $(TAGS),servers,long ./cmd/tests/systest -run '^(TestSoak|TestOverloadedNodesAreNotMarkedDead)$$' -count=1 -v -timeout 60m
 
-race: go ## all tests under the race detector
-	@CGO_ENABLED=1 go run ./cmd/dev/testreport -race ./...
+race: go ## the tests of make test and make test-servers under the race detector
+	@CGO_ENABLED=1 $(REPORT) -race -tags $(TAGS),servers ./...
 
 fuzz: go ## all fuzz targets, 60 s in total
 	@.ci/fuzz 60
@@ -110,12 +118,13 @@ fuzz: go ## all fuzz targets, 60 s in total
 bench: build ## compare Glimpse with other servers and clients, and write docs/benchmarks.md (20 minutes)
 	@go run ./bench -binary bin/glimpse -page docs
 
-check: go ## format, vet, lint, architecture, known vulnerabilities
+check: go ## format, modules, vet, lint, architecture, no test left out, known vulnerabilities
 	@echo "check: the first run builds the linter, which takes some minutes"
 	@bad=$$($(TOOLS) gofumpt -l $$($(GO_FILES))); if [ -n "$$bad" ]; then echo "not formatted: $$bad (run make fmt)"; exit 1; fi
-	@go vet -tags long,netgo,osusergo ./...
-	@go vet -modfile=.ci/tools/go.mod -tags packages,netgo,osusergo ./cmd/packages/image
-	@go test ./cmd/tests/archtest
+	@go mod tidy -diff
+	@go vet -tags $(TAGS),servers,long ./...
+	@go vet -modfile=.ci/tools/go.mod -tags $(TAGS),packages ./cmd/packages/image
+	@go test -count=1 ./cmd/tests/archtest ./cmd/dev/testreport
 	@$(MAKE) --no-print-directory lint
 	@$(MAKE) --no-print-directory vulncheck
 
@@ -130,7 +139,7 @@ fmt: go ## format all Go files
 
 lint: go ## golangci-lint with the linters of .golangci.yml
 	@$(TOOLS) golangci-lint run ./...
-	@[ -z "$(CEPH_TAGS)" ] || CGO_ENABLED=1 "$$($(TOOLS) -n golangci-lint)" run --build-tags "$(CEPH_TAGS)" ./backends/rbd ./backends/open
+	@[ -z "$(CEPH_TAGS)" ] || CGO_ENABLED=1 "$$($(TOOLS) -n golangci-lint)" run --build-tags "$(CEPH_TAGS) servers" ./backends/rbd ./backends/open
 
 clean: ## remove what was built
 	@rm -rf bin

@@ -17,7 +17,7 @@ var CephBinary = shared(func(t testing.TB) string {
 	if missing := missingForCeph(t); len(missing) > 0 {
 		skipWithout(t, "not installed: "+strings.Join(missing, ", "))
 	}
-	bin, err := buildNode("CGO_ENABLED=1", "-tags", cephTags(t))
+	bin, err := buildNode([]string{"CGO_ENABLED=1"}, "-tags", cephTags(t))
 	check(t, err)
 	return bin
 })

@@ -16,7 +16,7 @@ func Cluster(t testing.TB, nodes int, more ...string) []*Node {
 // fails the test for such a report.
 var raceBinary = shared(func(t testing.TB) string {
 	Need(t, "gcc")
-	bin, err := buildNode("CGO_ENABLED=1", "-race")
+	bin, err := buildNode([]string{"CGO_ENABLED=1"}, "-race")
 	check(t, err)
 	return bin
 })

@@ -88,6 +88,7 @@ func buildDNSResponse(question []byte, at []net.IP) []byte {
 // link-local.
 func NonLoopbackAddress(t testing.TB) net.IP {
 	t.Helper()
+	needServers(t, "a network interface")
 	all, err := net.InterfaceAddrs()
 	check(t, err)
 	for _, a := range all {

@@ -60,6 +60,7 @@ func NewProjectFolder(t testing.TB) (dir string) {
 // fails or after Limit.
 func RunShell(t testing.TB, dir, commands string) string {
 	t.Helper()
+	Need(t, "bash")
 	ctx, cancel := context.WithTimeout(t.Context(), Limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", commands)

@@ -13,21 +13,21 @@ import (
 
 // Binary returns the path of the glimpse binary.
 var Binary = shared(func(t testing.TB) string {
-	bin, err := buildNode("CGO_ENABLED=0")
+	bin, err := buildNode(nil)
 	check(t, err)
 	return bin
 })
 
-// buildNode builds a binary in a new folder.
-func buildNode(env string, args ...string) (string, error) {
+// buildNode builds a binary in a new folder. The build inherits the settings of go test, so it reuses the compiled packages.
+func buildNode(env []string, args ...string) (string, error) {
 	dir, err := os.MkdirTemp("", "glimpse-bin-")
 	if err != nil {
 		return "", err
 	}
 	AtExit(func() { _ = os.RemoveAll(dir) })
 	bin := filepath.Join(dir, "glimpse")
-	cmd := exec.Command("go", append(append([]string{"build", "-trimpath"}, args...), "-o", bin, "glimpse/cmd/glimpse")...)
-	cmd.Env = append(os.Environ(), env)
+	cmd := exec.Command("go", append(append([]string{"build", "-buildvcs=false", "-ldflags=-s"}, args...), "-o", bin, "glimpse/cmd/glimpse")...)
+	cmd.Env = append(os.Environ(), env...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("go build: %w: %s", err, out)
 	}

@@ -3,8 +3,8 @@
 // that server or returns the one that is already running in the test process. All servers
 // listen on loopback and keep their files in a temporary folder. Main stops them.
 //
-// If the programs for a server are missing, the test is skipped. With CI=true, it fails
-// instead.
+// Tests without the build tag servers can start only Go and Glimpse; anything else fails them.
+// With the tag, a test is skipped if its programs are missing. With CI=true, it fails instead.
 package testenv
 
 import (
@@ -24,6 +24,9 @@ import (
 // test.
 func Need(t testing.TB, bins ...string) {
 	t.Helper()
+	for _, bin := range bins {
+		needProgram(t, bin)
+	}
 	if missing := missingPrograms(bins...); len(missing) > 0 {
 		skipWithout(t, "not installed: "+strings.Join(missing, ", "))
 	}
@@ -42,6 +45,7 @@ func missingPrograms(bins ...string) (missing []string) {
 // NeedFile does the same as Need for a file.
 func NeedFile(t testing.TB, path string) {
 	t.Helper()
+	needServers(t, path)
 	if _, err := os.Stat(path); err != nil {
 		skipWithout(t, "not installed: "+path)
 	}

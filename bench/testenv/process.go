@@ -172,6 +172,7 @@ func Run(t testing.TB, env []string, name string, args ...string) string {
 // TryRun runs a command for up to Limit and returns its standard output.
 func TryRun(t testing.TB, env []string, name string, args ...string) (string, error) {
 	t.Helper()
+	needProgram(t, name)
 	ctx, cancel := context.WithTimeout(t.Context(), Limit)
 	defer cancel()
 	if name == "/usr/bin/openstack" || name == "/usr/bin/glance" {

@@ -22,6 +22,7 @@ var buildsReleases sync.Mutex
 // The source archive of a release has no history, so the test is always skipped there. A shallow clone could have it.
 func BuildRelease(t testing.TB, commit string) Release {
 	t.Helper()
+	needServers(t, "the history of the project")
 	cache, err := os.UserCacheDir()
 	check(t, err)
 	dir := filepath.Join(cache, "glimpse-servers", "release-"+commit)

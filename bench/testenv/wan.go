@@ -46,6 +46,7 @@ type WAN struct {
 // The test is skipped if it does not run as root.
 func NewWAN(t testing.TB, sites ...string) *WAN {
 	t.Helper()
+	needServers(t, "network namespaces")
 	if os.Geteuid() != 0 {
 		skipWithout(t, "network namespaces need root")
 	}

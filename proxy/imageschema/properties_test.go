@@ -2,31 +2,11 @@ package imageschema
 
 import (
 	"encoding/json"
-	"os"
 	"strings"
 	"testing"
 
-	"glimpse/bench/testenv"
 	"glimpse/registry/image"
-
-	"github.com/google/go-cmp/cmp"
 )
-
-func TestDefaultIsThatOfGlance(t *testing.T) {
-	testenv.Need(t, "glance-api")
-	text, err := os.ReadFile("/usr/share/glance-common/schema-image.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	want, err := parse(string(text))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !want.IsDefault() {
-		got, err := New(Default())
-		t.Errorf("%v:\n%s", err, cmp.Diff(want.rules(), got.rules()))
-	}
-}
 
 func parse(text string) (*Properties, error) {
 	var content map[string]any

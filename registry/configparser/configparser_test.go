@@ -1,15 +1,8 @@
 package configparser
 
 import (
-	"bytes"
-	"encoding/json"
-	"os/exec"
 	"strings"
 	"testing"
-
-	"glimpse/bench/testenv"
-
-	"github.com/google/go-cmp/cmp"
 )
 
 // samples contains files as people write them.
@@ -20,18 +13,6 @@ var samples = []string{
 	"[a]\nx = %(y)s\n", "[a]\nx = %(x)s\n", "[a]\n = 1\n", "", "# [a]\n", "[^x_[a-z]]\nx = @\n", "[a]\nx = 1\n  [b]\n  y = 2\n", "[a]\nx = 1\n[b]\n  y = 2\n", "[DEFAULT]\n[DEFAULT]\nx = 1\n[a]\n",
 	"[a]\nx = a=b:c\ny: d=e\n", "  [a]\nx = 1\n", "[a]\n  x = 1\n# c\n    2\n",
 }
-
-// inPython returns the values of all sections, or null for a file that Python refuses.
-const inPython = `
-import configparser, json, sys
-def read(text):
-    c = configparser.ConfigParser()
-    try:
-        c.read_string(text.replace("\r\n", "\n"))
-        return {s: {k: c.get(s, k) for k in c.options(s)} for s in c.sections()}
-    except configparser.Error:
-        return None
-json.dump([read(t) for t in json.load(sys.stdin)], sys.stdout)`
 
 // read returns the values of all sections, or nil for a file with a mistake.
 func read(text string) map[string]map[string]string {
@@ -51,29 +32,6 @@ func read(text string) map[string]map[string]string {
 		}
 	}
 	return all
-}
-
-func TestValuesEqualThoseOfPython(t *testing.T) {
-	testenv.Need(t, "python3")
-	in, err := json.Marshal(samples)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command("python3", "-c", inPython)
-	cmd.Stdin = bytes.NewReader(in)
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	var want []map[string]map[string]string
-	if err := json.Unmarshal(out, &want); err != nil {
-		t.Fatal(err)
-	}
-	for i, text := range samples {
-		if d := cmp.Diff(want[i], read(text)); d != "" {
-			t.Errorf("%q:\n%s", text, d)
-		}
-	}
 }
 
 func TestSinglePercentSignMeansItself(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/klauspost/compress/zstd"
 
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -81,17 +82,17 @@ func TestBackupsMoveBetweenEngines(t *testing.T) {
 	open := func(t *testing.T, url string) *DB {
 		return openDB(t, Config{URL: url, EncryptionKey: key, EventTargets: eventTargets})
 	}
-	for from, source := range engines {
-		old := open(t, source(t))
+	for _, from := range testenv.Engines() {
+		old := open(t, engines[from](t))
 		testkit.Must(t, old.Sync(t.Context()))
 		fillTables(t, old)
 		file := backUp(t, old)
 		want := listRows(t, file)
 		// The restored database remembers that other nodes know its images.
 		restored := slices.Sorted(slices.Values(append(slices.Clone(want), `{glimpse_members [node confirmed since]} ["restored" "0" "0"]`)))
-		for to, target := range engines {
-			t.Run(from+" to "+to, func(t *testing.T) {
-				db := open(t, target(t))
+		for _, to := range testenv.Engines() {
+			t.Run(strings.Join(slices.Compact([]string{from, to}), " to "), func(t *testing.T) {
+				db := open(t, engines[to](t))
 				r, err := db.Restore(t.Context(), bytes.NewReader(file), false)
 				if err != nil || r.Rows != int64(len(want)) || r.Rows < 20 || r.UnreadableURLs != 0 {
 					t.Fatalf("%+v, %v, want %d rows", r, err, len(want))

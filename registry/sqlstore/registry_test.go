@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -29,22 +30,24 @@ type testGroup map[string]func(t *testing.T, r registry.Registry)
 type openRegistry func(t *testing.T, lease time.Duration) registry.Registry
 
 func TestConformance(t *testing.T) {
-	for name, url := range engines {
+	for _, name := range testenv.Engines() {
 		t.Run(name, func(t *testing.T) {
 			testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
-				return openSyncedDB(t, Config{URL: url(t), UploadLease: lease, EventTargets: eventTargets})
+				return openSyncedDB(t, Config{URL: engines[name](t), UploadLease: lease, EventTargets: eventTargets})
 			})
 		})
 	}
-	// Nothing depends on how URLs are stored, or on what a later version has added to the schema. Every write ends the endless lease of a cached record.
-	t.Run("encrypted and cached", func(t *testing.T) {
-		testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
-			db := openSyncedDB(t, Config{URL: engines["sqlite"](t), UploadLease: lease, EventTargets: eventTargets, EncryptionKey: key})
-			addLaterSchema(t, db)
-			records := registry.NewRecordCache(db, registry.RecordCacheConfig{MaxStaleness: time.Hour, OutageGrace: time.Hour})
-			t.Cleanup(records.Close)
-			return cachedRegistry{records.WithInvalidation(db), records}
-		})
+}
+
+// Nothing depends on how URLs are stored, or on what a later version has added to the schema. Every write ends the endless
+// lease of a cached record.
+func TestEncryptedAndCachedRegistryConforms(t *testing.T) {
+	testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
+		db := openSyncedDB(t, Config{URL: engines["sqlite"](t), UploadLease: lease, EventTargets: eventTargets, EncryptionKey: key})
+		addLaterSchema(t, db)
+		records := registry.NewRecordCache(db, registry.RecordCacheConfig{MaxStaleness: time.Hour, OutageGrace: time.Hour})
+		t.Cleanup(records.Close)
+		return cachedRegistry{records.WithInvalidation(db), records}
 	})
 }
 

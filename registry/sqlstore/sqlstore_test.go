@@ -14,7 +14,7 @@ func TestMain(m *testing.M) { testenv.Main(m) }
 // key is a metadata_encryption_key.
 const key = "0123456789abcdef0123456789abcdef"
 
-// engines are run by every test that isn't about one of them.
+// engines create an empty database. A test that isn't about one of them uses runOnEngines.
 var engines = map[string]func(t *testing.T) string{
 	"sqlite":  func(t *testing.T) string { return "sqlite:" + filepath.Join(memoryDir(t), "a b?%41.db") },
 	"mariadb": func(t *testing.T) string { return testenv.MariaDB(t) },
@@ -31,8 +31,8 @@ func memoryDir(t *testing.T) string {
 }
 
 func runOnEngines(t *testing.T, test func(t *testing.T, url string)) {
-	for name, url := range engines {
-		t.Run(name, func(t *testing.T) { test(t, url(t)) })
+	for _, name := range testenv.Engines() {
+		t.Run(name, func(t *testing.T) { test(t, engines[name](t)) })
 	}
 }
 

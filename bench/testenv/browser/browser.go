@@ -41,9 +41,9 @@ func Open(t testing.TB, url string, width int64) *Page {
 	t.Helper()
 	bin, err := exec.LookPath("chromium-headless-shell") // it is smaller than chromium, which also works
 	if err != nil {
-		testenv.Need(t, "chromium")
 		bin = "chromium"
 	}
+	testenv.Need(t, bin)
 	all, stop := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(bin), chromedp.NoSandbox)...)
 	p := &Page{t: t}
 	p.ctx, _ = chromedp.NewContext(all) // chromedp.Cancel ends it

@@ -127,11 +127,12 @@ func (m mutation) run(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	env := append(os.Environ(), "GOFLAGS=-overlay="+file) // also for the binaries that system tests build
+	// The overlay also applies to the binaries that system tests build.
+	env := append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+file)
 	if out, err := goTool(ctx, env, "build", "-o", os.DevNull, "./"+filepath.Dir(m.file)); err != nil {
 		return fmt.Errorf("the changed code does not compile: %s", out)
 	}
-	out, err := goTool(ctx, env, "test", "-v", "-count=1", "-timeout=40s", "-run", m.test, "./"+m.testPackage)
+	out, err := goTool(ctx, env, "test", "-tags=servers,netgo,osusergo", "-v", "-count=1", "-timeout=40s", "-run", m.test, "./"+m.testPackage)
 	switch {
 	case bytes.Contains(out, []byte("no tests to run")):
 		return errors.New("the test does not exist")

@@ -1,6 +1,7 @@
-// Command testreport runs go test and prints a short report: the progress, a line
-// for each package, the output of failed tests, the slowest tests and the skipped
-// tests. Under CI=true a skipped test is a failure.
+// Command testreport runs a suite of tests and prints a short report: the progress, a
+// line for each package, the output of failed tests, the slowest tests and the skipped
+// tests. The run fails if its tests differ from those that the source has for the
+// suite. Under CI=true a skipped test is a failure, too.
 //
 // No limit depends on the speed of the machine as a whole. Go's own limit for a
 // package is off, because a package with many tests reaches it on a busy machine.
@@ -14,6 +15,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -26,27 +28,52 @@ import (
 )
 
 const (
-	defaultLimit     = 15 * time.Minute
-	progressInterval = 20 * time.Second
+	defaultLimit     = "15m"
+	progressInterval = 10 * time.Second
 )
 
 func main() {
-	limit := defaultLimit
-	if text := os.Getenv("GLIMPSE_TEST_LIMIT"); text != "" {
-		var err error
-		if limit, err = time.ParseDuration(text); err != nil || limit <= 0 {
-			fmt.Fprintf(os.Stderr, "testreport: GLIMPSE_TEST_LIMIT=%s is not a positive duration such as 15m\n", text)
-			os.Exit(2)
-		}
+	suite := flag.String("suite", all, "quick: the tests that need only Go; servers: those that the tags add; all: both")
+	tags := flag.String("tags", "", "build tags, separated by commas")
+	race := flag.Bool("race", false, "use the race detector")
+	inner := flag.Bool("exec", false, "run the test binary in the arguments; go test uses this form")
+	flag.Parse()
+	if *inner {
+		exit(execTests(*suite, strings.Split(*tags, ","), flag.Args()))
 	}
-	args := append([]string{"test", "-json", "-timeout", "0"}, os.Args[1:]...)
+	if !slices.Contains([]string{quick, servers, all}, *suite) {
+		exit(fmt.Errorf("unknown suite %q: use quick, servers or all", *suite))
+	}
+	limit, err := time.ParseDuration(cmp.Or(os.Getenv("GLIMPSE_TEST_LIMIT"), defaultLimit))
+	if err != nil || limit <= 0 {
+		exit(errors.New("GLIMPSE_TEST_LIMIT is not a positive duration such as 15m"))
+	}
+	packages, tests, err := plan(*suite, strings.Split(*tags, ","), flag.Args())
+	if err != nil {
+		exit(err)
+	}
+	self, err := os.Executable()
+	if err != nil {
+		exit(err)
+	}
+	// Go's cache of results does not notice changes in the programs that tests start. make check runs go vet.
+	args := append([]string{
+		"test", "-json", "-timeout=0", "-count=1", "-vet=off", "-tags=" + *tags, fmt.Sprint("-race=", *race),
+		fmt.Sprintf(`-exec="%s" -exec -suite=%s -tags=%s`, self, *suite, *tags),
+	}, packages...)
+	fmt.Fprintf(os.Stdout, "building and running %d tests in %d packages; the first build takes some minutes\n", len(tests), len(packages))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	os.Exit(run(ctx, os.Stdout, args, limit, os.Getenv("CI") == "true"))
+	os.Exit(run(ctx, os.Stdout, args, tests, limit, os.Getenv("CI") == "true"))
+}
+
+func exit(err error) {
+	fmt.Fprintln(os.Stderr, "testreport:", err)
+	os.Exit(2)
 }
 
 // run runs the go command and returns the exit code. It ends all processes with ctx, or if a package exceeds the limit.
-func run(ctx context.Context, out io.Writer, args []string, limit time.Duration, ci bool) int {
+func run(ctx context.Context, out io.Writer, args, planned []string, limit time.Duration, ci bool) int {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Stderr = os.Stderr
 	// Signals must reach the tests and the servers that they started, but not this process.
@@ -69,7 +96,7 @@ func run(ctx context.Context, out io.Writer, args []string, limit time.Duration,
 		return 1
 	}
 	r := newReport(out, time.Now())
-	fmt.Fprintln(out, "building and running the tests: go", strings.Join(args, " "))
+	r.planned = planned
 	events := make(chan event)
 	go readEvents(pipe, events)
 	tick := time.NewTicker(progressInterval)
@@ -125,6 +152,7 @@ type testTime struct {
 type report struct {
 	out            io.Writer
 	start          time.Time
+	planned        []string             // the tests that must run
 	output         map[string][]string  // of running tests and packages
 	running        map[string]time.Time // start of each running top-level test
 	waiting        map[string]bool      // tests that wait until another parallel test has ended
@@ -244,15 +272,33 @@ func (r *report) printProgress(now time.Time) {
 		fmt.Fprintf(&text, " %s (%.0f s)", t.name, t.seconds)
 	}
 	if len(tests) == 0 {
-		text.WriteString(" nothing yet; building the tests")
+		text.WriteString(" the compiler")
 	}
-	fmt.Fprintf(r.out, "[%s] %d passed, %d failed, %d wait for others; running:%s\n", now.Sub(r.start).Round(time.Second), r.passed, r.failed, len(r.waiting), &text)
+	fmt.Fprintf(r.out, "[%s, %d%%] %d passed, %d failed, %d wait for others; running:%s\n",
+		now.Sub(r.start).Round(time.Second), 100*len(r.slow)/max(1, len(r.planned)), r.passed, r.failed, len(r.waiting), &text)
 }
 
 func sortSlowestFirst(tests []testTime) {
 	slices.SortFunc(tests, func(a, b testTime) int {
 		return cmp.Or(cmp.Compare(b.seconds, a.seconds), cmp.Compare(a.name, b.name))
 	})
+}
+
+// matchesPlan reports whether exactly the planned tests have run, and prints the differences.
+func (r *report) matchesPlan() bool {
+	missing, matches := slices.Clone(r.planned), true
+	for _, t := range r.slow {
+		if i := slices.Index(missing, t.name); i >= 0 {
+			missing = slices.Delete(missing, i, i+1)
+		} else {
+			fmt.Fprintln(r.out, "FAIL: not part of the suite:", t.name)
+			matches = false
+		}
+	}
+	if len(missing) > 0 {
+		fmt.Fprintln(r.out, "FAIL: did not run:", strings.Join(missing, ", "))
+	}
+	return matches && len(missing) == 0
 }
 
 func (r *report) close(ci bool, waitErr error) int {
@@ -272,10 +318,13 @@ func (r *report) close(ci bool, waitErr error) int {
 	if waitErr != nil || r.failed > 0 {
 		code = 1
 	}
+	if code == 0 && r.planned != nil && !r.matchesPlan() {
+		code = 1
+	}
 	if ci && len(r.skipped) > 0 {
 		fmt.Fprintln(r.out, "FAIL: under CI=true no test may be skipped")
 		code = 1
 	}
-	fmt.Fprintf(r.out, "%d passed, %d failed, %d skipped\n", r.passed, r.failed, len(r.skipped))
+	fmt.Fprintf(r.out, "%d passed, %d failed, %d skipped in %s\n", r.passed, r.failed, len(r.skipped), time.Since(r.start).Round(time.Second))
 	return code
 }

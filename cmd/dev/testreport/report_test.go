@@ -37,7 +37,7 @@ func TestReportShowsFailuresAndSummary(t *testing.T) {
 		t.Error("a failed test does not fail the run")
 	}
 	for _, want := range []string{
-		"--- FAIL: a.TestX (1.50 s)", "it broke", "FAIL\tglimpse/a", "ok  \tglimpse/b", "skipped: a.TestY/sub", "text of the build", "\n1 passed, 1 failed, 1 skipped\n",
+		"--- FAIL: a.TestX (1.50 s)", "it broke", "FAIL\tglimpse/a", "ok  \tglimpse/b", "skipped: a.TestY/sub", "text of the build", "\n1 passed, 1 failed, 1 skipped in ",
 	} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is missing from\n%s", want, out)
@@ -90,9 +90,7 @@ func TestPackageWithSteadyProgressIsNotStuck(t *testing.T) {
 
 // A process that a test started must not outlive an interrupted run.
 func TestInterruptEndsTestsAndTheirProcesses(t *testing.T) {
-	dir := t.TempDir()
-	pid := filepath.Join(dir, "pid")
-	files := map[string]string{
+	dir := writeFiles(t, map[string]string{
 		"go.mod": "module x\n\ngo 1.26\n",
 		"x_test.go": `package x
 
@@ -101,27 +99,26 @@ import (
 	"os/exec"
 	"strconv"
 	"testing"
+	"time"
 )
 
 func TestHang(t *testing.T) {
-	c := exec.Command("sleep", "1000")
+	if os.Getenv("CHILD") != "" { time.Sleep(1000 * time.Second) }
+	t.Setenv("CHILD", "1")
+	c := exec.Command(os.Args[0])
 	if err := c.Start(); err != nil { t.Fatal(err) }
 	os.WriteFile("pid.new", []byte(strconv.Itoa(c.Process.Pid)), 0o600)
 	os.Rename("pid.new", "pid")
 	c.Wait()
 }
 `,
-	}
-	for name, text := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	})
+	pid := filepath.Join(dir, "pid")
 	t.Chdir(dir)
 	ctx, cancel := contextUntilFile(t, pid)
 	defer cancel()
 	var out strings.Builder
-	if code := run(ctx, &out, []string{"test", "-json", "."}, time.Hour, false); code == 0 {
+	if code := run(ctx, &out, []string{"test", "-json", "."}, nil, time.Hour, false); code == 0 {
 		t.Errorf("an interrupted run succeeds:\n%s", &out)
 	}
 	b, err := os.ReadFile(pid)

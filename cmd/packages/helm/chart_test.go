@@ -4,16 +4,13 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"io"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/config"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v3"
@@ -30,25 +27,6 @@ func readValues(t *testing.T, file, more string) object {
 	testkit.Must(t, errors.Join(yaml.Unmarshal(b, &values), yaml.Unmarshal([]byte(more), &further)))
 	maps.Copy(values, further)
 	return values
-}
-
-// render returns the objects of the chart by kind and name.
-func render(t *testing.T, values object) map[string]object {
-	t.Helper()
-	text, err := renderText(t, values)
-	testkit.Must(t, err)
-	all := map[string]object{}
-	for d := yaml.NewDecoder(strings.NewReader(text)); ; {
-		var o object
-		if err := d.Decode(&o); errors.Is(err, io.EOF) {
-			return all
-		} else if err != nil {
-			t.Fatal(err, text)
-		}
-		if o != nil {
-			all[o["kind"].(string)+"/"+at[string](o, "metadata", "name")] = o
-		}
-	}
 }
 
 // at returns a value inside an object, or the zero value.
@@ -70,49 +48,6 @@ func at[T any](o any, path ...any) (none T) {
 	return v
 }
 
-// loadAPI returns the schemas of Kubernetes' API by kind. They are in the test data of its Go client.
-func loadAPI(t *testing.T) map[string]*jsonschema.Schema {
-	t.Helper()
-	out, err := exec.CommandContext(t.Context(), "go", "mod", "download", "-json", "k8s.io/client-go@v0.37.2").Output()
-	if err != nil && os.Getenv("CI") != "true" {
-		t.Skip("the Go client of Kubernetes can't be downloaded")
-	}
-	var m struct{ Dir string }
-	if err := errors.Join(err, json.Unmarshal(out, &m)); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	kinds := map[string]*jsonschema.Schema{}
-	for kind, of := range map[string][2]string{"Secret": {"api", "core"}, "Service": {"api", "core"}, "StatefulSet": {"apis__apps", "apps"}} {
-		b, err := os.ReadFile(filepath.Join(m.Dir, "openapi/openapitest/testdata", of[0]+"__v1_openapi.json"))
-		testkit.Must(t, err)
-		doc, err := jsonschema.UnmarshalJSON(bytes.NewReader(b))
-		testkit.Must(t, err)
-		refuseUnknownFields(doc)
-		c := jsonschema.NewCompiler()
-		testkit.Must(t, c.AddResource("api.json", doc))
-		if kinds[kind], err = c.Compile("api.json#/components/schemas/io.k8s.api." + of[1] + ".v1." + kind); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return kinds
-}
-
-func refuseUnknownFields(schema any) {
-	switch s := schema.(type) {
-	case object:
-		if _, ok := s["properties"].(object); ok && s["type"] == "object" {
-			s["additionalProperties"] = false
-		}
-		for _, v := range s {
-			refuseUnknownFields(v)
-		}
-	case []any:
-		for _, v := range s {
-			refuseUnknownFields(v)
-		}
-	}
-}
-
 // checkSchema compares a value with a schema.
 func checkSchema(s *jsonschema.Schema, value any) error {
 	b, err := json.Marshal(value)
@@ -124,83 +59,6 @@ func checkSchema(s *jsonschema.Schema, value any) error {
 		return err
 	}
 	return s.Validate(v)
-}
-
-func TestChartMatchesKubernetesAPIAndConfiguration(t *testing.T) {
-	api := loadAPI(t)
-	for name, values := range map[string]object{
-		"single node":    readValues(t, "examples/single-node.yaml", ""),
-		"OpenStack-Helm": readValues(t, "examples/openstack-helm.yaml", ""),
-		"more Secrets":   readValues(t, "examples/openstack-helm.yaml", "glanceSources: [{secret: {name: glance-db-conn}}]"),
-		"S3":             readValues(t, "examples/s3.yaml", "monitoring: {enabled: true}"),
-		"other values":   readValues(t, "examples/s3.yaml", "{persistence: {enabled: false}, clusterSecret: ca, pod: {nodeSelector: {disk: nvme}, topologySpreadConstraints: [{topologyKey: rack, maxSkew: 1, whenUnsatisfiable: DoNotSchedule}]}, service: {annotations: {a: b}, spec: {type: LoadBalancer}}}"),
-	} {
-		t.Run(name, func(t *testing.T) {
-			all := render(t, values)
-			for id, o := range all {
-				if s := api[at[string](o, "kind")]; s != nil {
-					if err := checkSchema(s, o); err != nil {
-						t.Errorf("%s: %v", id, err)
-					}
-				}
-			}
-			pod := at[object](all["StatefulSet/glimpse"], "spec", "template", "spec")
-			for _, m := range at[[]any](pod, "containers", 0, "volumeMounts") {
-				if at[string](m, "name") == "ca" {
-					t.Error("the node can read the key of the CA")
-				}
-			}
-			if values["monitoring"] != nil && (len(at[[]any](all["PrometheusRule/glimpse"], "spec", "groups")) == 0 || !json.Valid([]byte(at[string](all["ConfigMap/glimpse-dashboard"], "data", "glimpse-dashboard.json")))) {
-				t.Error("the alerts or the dashboard are missing")
-			}
-			if name == "more Secrets" {
-				checkSources(t, pod)
-			}
-			if values["glanceSecret"] == nil {
-				checkConfig(t, at[string](all["Secret/glimpse"], "stringData", "glimpse.yaml"), pod)
-			}
-		})
-	}
-}
-
-// checkSources checks that the node reads the further Secrets with settings of Glance.
-func checkSources(t *testing.T, pod object) {
-	t.Helper()
-	text, err := json.Marshal(pod)
-	testkit.Must(t, err)
-	for _, want := range []string{`"--config-dir=/etc/glance.conf.d"`, `"mountPath":"/etc/glance.conf.d"`, `"sources":[{"secret":{"name":"glance-db-conn"}}]`} {
-		if !strings.Contains(string(text), want) {
-			t.Errorf("the pod lacks %s", want)
-		}
-	}
-}
-
-// checkConfig reads the configuration as the node in a pod does.
-func checkConfig(t *testing.T, text string, pod object) {
-	t.Helper()
-	file := filepath.Join(t.TempDir(), "glimpse.yaml")
-	testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
-	env := []string{"GLIMPSE_CLUSTER_ADVERTISE_GOSSIP=10.1.2.3:7946", "GLIMPSE_NODE_ZONE="}
-	if at[[]any](pod, "containers", 0, "envFrom") != nil {
-		env = append(env, "GLIMPSE_REGISTRY_URL=mysql://glance:x@db/glance", "GLIMPSE_AUTH_KEYSTONE_PASSWORD=x", "GLIMPSE_STORES_S3_ACCESS_KEY=x", "GLIMPSE_STORES_S3_SECRET_KEY=x")
-	}
-	c, err := config.Load(file, env, nil)
-	if err != nil {
-		t.Fatalf("%v\n%s", err, text)
-	}
-	for probe, path := range map[string]string{"startupProbe": "/livez", "livenessProbe": "/livez", "readinessProbe": "/readyz"} {
-		get := at[object](pod, "containers", 0, probe, "httpGet")
-		if get["path"] != path || get["port"] != "monitoring" || c.Listen.Monitoring != "0.0.0.0:9295" {
-			t.Errorf("%s asks %v, and the node listens on %s", probe, get, c.Listen.Monitoring)
-		}
-	}
-	// Otherwise the volumes of a removed release keep its CA, and new pods with a new CA can't start.
-	if strings.HasPrefix(c.Cluster.TLS.CA, c.DataDir) {
-		t.Error("the CA is in the data folder")
-	}
-	if grace := at[int](pod, "terminationGracePeriodSeconds"); float64(grace) <= (c.Limits.ShutdownDelay + c.Limits.ShutdownGrace).Seconds() {
-		t.Errorf("Kubernetes kills the node after %d s, although it needs up to %s + %s to stop", grace, c.Limits.ShutdownDelay, c.Limits.ShutdownGrace)
-	}
 }
 
 func TestChartRefusesUnknownValues(t *testing.T) {

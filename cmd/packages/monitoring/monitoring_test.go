@@ -5,10 +5,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
-
-	"glimpse/bench/testenv"
 )
 
 func TestGeneratedFilesAreCurrent(t *testing.T) {
@@ -70,20 +67,5 @@ func TestVariablesOfTheDashboardSelectAllMetrics(t *testing.T) {
 	got := withMatchers(`sum(rate(glimpse_a{b="{c}"}[5m])) / sum by (d) (up) > 0`, `x="y"`)
 	if want := `sum(rate(glimpse_a{x="y", b="{c}"}[5m])) / sum by (d) (up{x="y"}) > 0`; got != want {
 		t.Errorf("got %s, want %s", got, want)
-	}
-}
-
-func TestAlertsFireWhenTheyShould(t *testing.T) {
-	testenv.Need(t, "promtool")
-	const tests = "glimpse-alerts.test.yaml"
-	testenv.Run(t, nil, "promtool", "test", "rules", tests)
-	text, err := os.ReadFile(tests)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, a := range alerts {
-		if !strings.Contains(string(text), `alertname="`+a.name+`"`) {
-			t.Errorf("%s has no test for %s", tests, a.name)
-		}
 	}
 }

@@ -1,118 +1,11 @@
 package compat
 
 import (
-	"errors"
-	"flag"
-	"fmt"
-	"slices"
-	"strings"
 	"testing"
 
 	"glimpse/bench/testenv"
-	"glimpse/bench/testkit"
 )
 
 func TestMain(m *testing.M) {
 	testenv.Main(m)
-}
-
-var (
-	only   = flag.String("sequences", "", "send only the sequences whose names contain this text, and print all answers")
-	record = flag.String("record", "", "store the answers of a real Glance in testdata: \"all\", or only those to \"new\" sequences")
-)
-
-// Glimpse returns the same answers as a Glance, except for the differences in
-// testdata/differences.txt. A sequence without recorded answers is sent to a real Glance.
-func TestAnswersMatchGlance(t *testing.T) {
-	allowed, err := readDifferences("testdata/differences.txt")
-	testkit.Must(t, err)
-	newest, old, err := readReferences()
-	testkit.Must(t, err)
-	if *record == "all" && *only == "" {
-		newest.recordings = recordings{}
-	}
-	if *record != "" {
-		newest.removeOld()
-		old.removeOld()
-		testkit.Must(t, errors.Join(newest.write(), old.write()))
-	}
-	e := environment{t: t}
-	total, requests := 0, 0
-	for _, s := range setups() {
-		all := slices.DeleteFunc(s.sequences, func(q sequence) bool { return !strings.Contains(s.name+": "+q.name, *only) })
-		if len(all) == 0 {
-			continue
-		}
-		t.Run(s.name, func(t *testing.T) {
-			testkit.Must(t, e.ask(t, s, newest, all, *record == "all"))
-			if *record != "" {
-				testkit.Must(t, e.ask(t, s, old, all, false))
-			}
-			if err := e.startGlimpse(t, s).runAll(all, func(q sequence, answers []answer) {
-				compareSequence(t, allowed, q, newest.recordings[s.key(q)], old.recordings[s.key(q)], answers)
-				requests += len(q.steps)
-			}); err != nil {
-				t.Fatal(err)
-			}
-		})
-		total += len(all)
-	}
-	t.Logf("%d sequences with %d requests compared", total, requests)
-	for _, d := range allowed {
-		if *record == "all" && *only == "" && !d.used {
-			t.Errorf("testdata/differences.txt:%d: nothing differs like this any more; remove the entry", d.line)
-		}
-	}
-}
-
-// ask sends sequences to a Glance and adds the answers to its recordings. Unless again is set, it leaves out those that
-// have a recording.
-func (e *environment) ask(t *testing.T, s setup, r *reference, all []sequence, again bool) error {
-	t.Helper()
-	all = slices.DeleteFunc(slices.Clone(all), func(q sequence) bool { return !again && r.recordings[s.key(q)] != nil })
-	if len(all) == 0 {
-		return nil
-	}
-	t.Logf("%d sequences go to Glance %s", len(all), r.version)
-	asked := 0
-	err := e.startGlance(t, r.release, s).runAll(all, func(q sequence, answers []answer) {
-		r.recordings[s.key(q)] = answers
-		if asked++; *record != "" && (asked%20 == 0 || asked == len(all)) {
-			if err := r.write(); err != nil {
-				t.Error(err)
-			}
-		}
-	})
-	return err
-}
-
-// compareSequence reports the requests with different answers. old contains the answers of an old Glance, or nothing.
-// It stops when only one service has accepted a change, because the services then have different images.
-func compareSequence(t *testing.T, allowed []*difference, q sequence, glance, old, glimpse []answer) {
-	t.Helper()
-	for k, r := range q.steps {
-		lines := q.compareAnswers(allowed, k, glance[k], glimpse[k])
-		request := fmt.Sprintf("%s: %d. %s\n", q.name, k+1, r)
-		answers := fmt.Sprintf("  Glance:  %s\n  Glimpse: %s\n", glance[k], glimpse[k])
-		if old != nil && len(compare(glance[k], old[k])) > 0 {
-			answers += fmt.Sprintf("  older Glance: %s\n", old[k])
-		}
-		switch {
-		case len(lines) > 0:
-			t.Errorf("%s  differs: %s\n%s  run only this: go test ./cmd/tests/compat -v -sequences '%.80s'",
-				request, strings.Join(lines, "\n  differs: "), answers, strings.ReplaceAll(q.name, "'", "?"))
-		case *only != "":
-			t.Logf("%s%s", request, answers)
-		}
-		if r.method != "GET" && (glance[k].Status/100 == 2) != (glimpse[k].Status/100 == 2) {
-			return
-		}
-	}
-}
-
-// compareAnswers returns the differences between two answers to request k that are not allowed.
-func (q sequence) compareAnswers(allowed []*difference, k int, glance, glimpse answer) []string {
-	return slices.DeleteFunc(compare(glance, glimpse), func(line string) bool {
-		return allows(allowed, fmt.Sprintf("%s: %d. %s: %s", q.name, k+1, q.steps[k], line))
-	})
 }

@@ -59,66 +59,6 @@ func (a api) checkImport(id string) {
 	}
 }
 
-func TestCompressedImageIsImportedAsRaw(t *testing.T) {
-	testenv.Need(t, "qemu-img", "prlimit")
-	dir := t.TempDir()
-	raw, qcow2 := filepath.Join(dir, "raw"), filepath.Join(dir, "qcow2")
-	random(t, raw, 20<<20)
-	testenv.Run(t, nil, "qemu-img", "convert", "-f", "raw", "-O", "qcow2", raw, qcow2)
-	data, err := os.ReadFile(qcow2)
-	testkit.Must(t, err)
-	var packed bytes.Buffer
-	w := gzip.NewWriter(&packed)
-	_, err = w.Write(data)
-	testkit.Must(t, err)
-	testkit.Must(t, w.Close())
-	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		http.ServeContent(w, r, "", time.Unix(1e9, 0), bytes.NewReader(packed.Bytes()))
-	}))
-	defer web.Close()
-
-	n := testenv.Glimpse(t, append(importSettings, "import.plugins=[image_decompression, image_conversion, inject_image_metadata]",
-		"import.convert_to=raw", "import.inject={hw_disk_bus: scsi}", "import.inject_ignore_roles=[]")...)
-	a := on(t, n.API)
-	id := a.create("compressed", "qcow2")
-	a.importImage(id, webDownload(web.URL+"/disk.qcow2.gz?signature=hush"))
-	a.checkImport(id)
-	if m := a.show(id); m["disk_format"] != "raw" || m["size"] != float64(20<<20) || m["hw_disk_bus"] != "scsi" {
-		t.Errorf("%v", m)
-	}
-	a.checkDownload(id, raw)
-	if strings.Contains(n.Log(), "hush") {
-		t.Errorf("the URL is in the log: %s", n.Log())
-	}
-}
-
-func TestImageIsImportedFromGlanceOfOtherRegion(t *testing.T) {
-	k := testenv.Keystone(t)
-	dsn := testenv.MariaDB(t)
-	testenv.GlanceDB(t, dsn)
-	glance := testenv.Glance(t, dsn, t.TempDir())
-	k.SetImageEndpointIn(t, "RegionTwo", glance.URL(""))
-	file := filepath.Join(t.TempDir(), "image")
-	random(t, file, 10<<20)
-	there := on(t, glance.Addr)
-	source := there.create("remote", "raw")
-	there.upload(source, file)
-	if code, body := there.text("PATCH", "/v2/images/"+source, `[{"op": "add", "path": "/os_distro", "value": "debian"}, {"op": "add", "path": "/other", "value": "x"}]`,
-		"Content-Type", "application/openstack-images-v2.1-json-patch"); code != http.StatusOK {
-		t.Fatal(code, body)
-	}
-
-	n := testenv.Glimpse(t, "auth.mode=keystone", "auth.keystone.auth_url="+k.URL, "auth.keystone.username=glance", "auth.keystone.password=glancepw", "import.methods=[glance-download]")
-	a := on(t, n.API).withToken(k.Token(t, "demo", "demopw", "demo"))
-	id := a.create("copy", "qcow2")
-	a.importImage(id, fmt.Sprintf(`{"method": {"name": "glance-download", "glance_region": "RegionTwo", "glance_image_id": %q}}`, source))
-	a.checkImport(id)
-	if m := a.show(id); m["disk_format"] != "raw" || m["os_distro"] != "debian" || m["other"] != nil || m["os_hash_value"] != there.show(source)["os_hash_value"] {
-		t.Errorf("%v", m)
-	}
-	a.checkDownload(id, file)
-}
-
 // Promise: the memory of a node does not depend on the number and the size of its imports.
 func TestTwentyImportsNeedLittleMemory(t *testing.T) {
 	const count, size = 20, 32 << 20
@@ -210,21 +150,5 @@ func TestImportFromHostileServers(t *testing.T) {
 	a.checkImport(id)
 	if strings.Contains(n.Log(), "hush") {
 		t.Errorf("a URL or a response is in the log: %s", n.Log())
-	}
-}
-
-// The commands in docs/import.md work. The test replaces the servers only.
-func TestDocumentedImportWorks(t *testing.T) {
-	testenv.Need(t, "curl", "qemu-img", "prlimit")
-	disk := filepath.Join(t.TempDir(), "disk.qcow2")
-	testenv.Run(t, nil, "qemu-img", "create", "-f", "qcow2", disk, "1M")
-	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, disk) }))
-	defer web.Close()
-	file := filepath.Join(t.TempDir(), "glimpse.yaml")
-	testkit.Must(t, os.WriteFile(file, []byte(testenv.DocBlocks(t, "yaml")["import"]), 0o600))
-	n := testenv.GlimpseFromFile(t, file, importSettings...)
-	commands := strings.NewReplacer("127.0.0.1:9292", n.API, "https://cloud.example.org", web.URL).Replace(testenv.DocBlocks(t, "console")["import"])
-	if out := testenv.RunShell(t, testenv.NewProjectFolder(t), commands); !strings.Contains(out, `"disk_format":"raw"`) {
-		t.Errorf("the image is not converted: %s", out)
 	}
 }

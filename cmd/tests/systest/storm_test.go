@@ -2,9 +2,7 @@ package systest
 
 import (
 	"io"
-	"os"
 	"path/filepath"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -12,44 +10,6 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 )
-
-// Eight clients download an image that is not cached. The test traces system calls to count
-// the reads from the store.
-func TestConcurrentDownloadsReadStoreOnce(t *testing.T) {
-	const size = 128 << 20
-	file := filepath.Join(t.TempDir(), "image")
-	random(t, file, size)
-	n := testenv.Glimpse(t)
-	a := on(t, n.API)
-	id := a.create("storm", "raw")
-	a.upload(id, file)
-	n.Stop()
-	n.Start() // the memory cache is empty, and the disk cache does not store images of local stores
-
-	trace := testenv.Strace(t, n.PID(), testenv.Reads)
-	var wg sync.WaitGroup
-	for range 8 {
-		wg.Go(func() {
-			resp := a.do("GET", "/v2/images/"+id+"/file", nil)
-			defer resp.Body.Close()
-			f, err := os.Open(file)
-			if err != nil {
-				t.Error(err)
-				return
-			}
-			defer f.Close()
-			if err := compareStreams(resp.Body, f); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	wg.Wait()
-	got := trace.BytesRead(filepath.Join(n.Dir, "images"))
-	t.Logf("origin: %d bytes for %d, %.3fx", got, size, float64(got)/size)
-	if got != size {
-		t.Errorf("the origin sent %d bytes of %d: %.3fx", got, size, float64(got)/size)
-	}
-}
 
 // The store sends 20 MiB/s. A client receives the first bytes of an image with 64 MiB long
 // before the store has sent the last byte.

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 )
 
@@ -84,24 +83,4 @@ func (b *throttledReader) Read(buf []byte) (int, error) {
 	b.at += int64(n)
 	b.p.sent.Add(int64(n))
 	return n, err
-}
-
-// startThrottledCluster starts a cluster whose nodes report the proxies as their addresses.
-func startThrottledCluster(t *testing.T, count int, more ...string) (nodes []*testenv.Node, taps []*throttlingProxy) {
-	t.Helper()
-	dsn, images := testenv.MariaDB(t), t.TempDir()
-	join := ""
-	for i := range count {
-		p := newThrottlingProxy(t)
-		sets := append(testenv.MemberSettings(t, "n"+string(rune('1'+i)), dsn, join, images), append([]string{"cluster.advertise.api=" + p.Addr}, more...)...)
-		if join == "" {
-			join = strings.TrimPrefix(sets[1], "listen.gossip=")
-		}
-		n := testenv.NewGlimpse(t, sets...)
-		p.to.Store(&n.API)
-		n.Start()
-		nodes, taps = append(nodes, n), append(taps, p)
-	}
-	waitForCluster(t, nodes...)
-	return nodes, taps
 }

@@ -1,23 +1,13 @@
 package systest
 
 import (
-	"bytes"
 	"fmt"
-	"io"
 	"net/http"
-	"os"
-	"slices"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"glimpse/bench/testenv"
-	"glimpse/bench/testkit"
 )
-
-// wan is a slow connection: 80 ms round-trip time, 1% packet loss and 50 Mbit/s.
-var wan = testenv.Link{Delay: 40 * time.Millisecond, Loss: 0.01, Rate: 50e6 / 8}
 
 // overWAN returns the number of copies of an image that nodes have read from other zones.
 func (w *webImage) overWAN(nodes ...*testenv.Node) (copies float64) {
@@ -38,72 +28,9 @@ type threeZones struct {
 	token string
 }
 
-func startThreeZones(t *testing.T, more ...string) *threeZones {
-	t.Helper()
-	k := testenv.Keystone(t)
-	z := testenv.NewZones(t, "", "home", "away", "edge")
-	s := &threeZones{Zones: z, t: t, token: k.Token(t, "admin", "secret", "admin")}
-	z.BlockInbound(z.Site(2))
-	smallExtents(t, testenv.Binary(t), z.DSN)
-	keys := append(z.KeystoneSettings(t, k), "cluster.profile=wan", "auth.keystone.token_cache_time=2s", "auth.keystone.outage_grace=20m", "registry.outage_grace=20m")
-	for i, site := range []int{0, 0, 1, 2, 2} {
-		s.nodes = append(s.nodes, z.StartMember(t, z.Site(site), fmt.Sprint("n", i+1), "", slices.Concat(keys, more, []string{fmt.Sprint("cluster.edge=", site == 2)})...))
-	}
-	testkit.WaitUntil(t, "one cluster", func() bool { return isComplete(s.nodes...) })
-	z.Set(wan)
-	return s
-}
-
-// smallExtents makes an extent as small as a chunk, so that a small image has several
-// owners.
-func smallExtents(t *testing.T, program, dsn string) {
-	t.Helper()
-	testenv.Run(t, nil, program, "db", "sync", "--set", "registry.url="+dsn)
-	_, err := database(t, dsn).ExecContext(t.Context(), "INSERT INTO glimpse_setting (name, value) VALUES ('extent_chunks', '1')")
-	testkit.Must(t, err)
-}
-
-// image creates an image on the web server.
-func (s *threeZones) image(data []byte) *webImage {
-	return createWebImageWithToken(s.t, s.nodes[0], s.Web, data, s.token)
-}
-
 func (s *threeZones) home() []*testenv.Node { return s.nodes[:2] }
 func (s *threeZones) away() []*testenv.Node { return s.nodes[2:3] }
 func (s *threeZones) edge() []*testenv.Node { return s.nodes[3:] }
-
-// checkConcurrentDownloads downloads an image from all nodes at the same time. It fails if
-// the store sends more than one copy, or if a zone receives more than one copy over the WAN.
-func (s *threeZones) checkConcurrentDownloads(w *webImage) {
-	t := s.t
-	var before [3]int64
-	for i := range before {
-		before[i], _ = s.Site(i).Traffic()
-	}
-	for _, err := range w.downloadConcurrently(15, s.nodes...) {
-		t.Error(err)
-	}
-	for i, nodes := range [][]*testenv.Node{s.home(), s.away(), s.edge()} {
-		in, _ := s.Site(i).Traffic()
-		copies, asked := float64(in-before[i])/float64(len(w.data)), w.overWAN(nodes...)
-		hedges := 0.0
-		for _, n := range nodes {
-			hedges += readMetric(t, n, `glimpse_peer_hedged_requests_total{reason="slow"}`) + readMetric(t, n, `glimpse_peer_hedged_requests_total{reason="stalled"}`)
-		}
-		t.Logf("%s: %.3f copies came over the WAN, %.4f from nodes; %.0f hedges", s.Site(i).Name, copies, asked, hedges)
-		// away may read the store directly, also over the WAN
-		if copies > 1.25 || asked > 1.1 {
-			t.Errorf("%s got more than a copy", s.Site(i).Name)
-		}
-	}
-	t.Logf("the origin sent %.4f copies; %d packets were lost", w.bytesServed(), s.Lost.Load())
-	if w.bytesServed() > 1.001 {
-		t.Errorf("the origin sent %.4f copies", w.bytesServed())
-	}
-	if s.Lost.Load() == 0 {
-		t.Error("the WAN lost nothing")
-	}
-}
 
 func (s *threeZones) on(n *testenv.Node) api { return on(s.t, n.API).withToken(s.token) }
 
@@ -146,105 +73,4 @@ func (s *threeZones) writes(w *webImage) {
 	if after := silent(); after > before {
 		t.Errorf("%.0f writes waited for a node that did not confirm the invalidation", after-before)
 	}
-}
-
-// checkCompression makes an edge node read an image of text. The WAN carries fewer bytes
-// than the image has.
-func (s *threeZones) checkCompression() {
-	t, n := s.t, s.edge()[0]
-	w := s.image(bytes.Repeat([]byte("The same is said again and again. "), 100_000))
-	before, _ := s.Site(2).Traffic()
-	if err := w.fetch(n); err != nil {
-		t.Error(err)
-	}
-	after, _ := s.Site(2).Traffic()
-	saved := 0.0
-	for _, n := range s.edge() {
-		saved += readMetric(t, n, "glimpse_peer_saved_bytes_total")
-	}
-	t.Logf("%d bytes came for %d, %.0f were saved", after-before, len(w.data), saved)
-	if int(after-before) > len(w.data)/2 || saved < float64(len(w.data)/2) {
-		t.Error("the data was not compressed")
-	}
-}
-
-// cutOff disconnects two zones from the WAN, for about 10 seconds or for 15 minutes.
-func (s *threeZones) cutOff(w *webImage) {
-	t := s.t
-	known := s.image(testkit.Bytes(1<<20 + 1))
-	never := s.image(testkit.Bytes(1<<20 + 2))
-	alone := append(s.away(), s.edge()...)
-	for _, n := range alone {
-		s.on(n).show(known.id)
-		if err := w.fetch(n); err != nil { // each zone holds the complete image
-			t.Error(err)
-		}
-	}
-	s.Disconnect(s.Site(1))
-	s.Disconnect(s.Site(2))
-	begun, last := time.Now(), 10*time.Second
-	if os.Getenv("GLIMPSE_LONG") != "" {
-		last = 15 * time.Minute
-	}
-	var all sync.WaitGroup
-	for what, c := range map[string][2]string{
-		"an image not asked for": {s.token, "/v2/images/" + never.id},
-		"an image not held":      {s.token, "/v2/images/" + known.id + "/file"},
-		"an unknown token":       {"gAAAAAunknown", "/v2/images/" + w.id},
-		"a list":                 {s.token, "/v2/images"},
-	} {
-		all.Go(func() {
-			code, body := on(t, s.edge()[0].API).withToken(c[0]).text("GET", c[1], "")
-			t.Logf("%s: %d after %.1f s", what, code, time.Since(begun).Seconds())
-			if code != http.StatusServiceUnavailable {
-				t.Errorf("%s: %d %s", what, code, body)
-			}
-		})
-	}
-	for _, n := range alone {
-		all.Go(func() {
-			var took []float64 // seconds for each request; the first request after the outage begins takes the longest
-			testkit.WaitUntil(t, "the response has a Warning header", func() bool {
-				asked := time.Now()
-				resp := s.on(n).do("GET", "/v2/images/"+w.id, nil)
-				defer resp.Body.Close()
-				took = append(took, time.Since(asked).Seconds())
-				return resp.StatusCode == http.StatusOK && strings.HasPrefix(resp.Header.Get("Warning"), "110 ")
-			})
-			t.Logf("a known image: 200 after %.1f s; the first request took %.2f s, the longest %.2f s", time.Since(begun).Seconds(), took[0], slices.Max(took))
-		})
-	}
-	all.Wait()
-	s.write(s.nodes[0], w.id, "written")
-	t.Logf("a write in the zone that is left: %.1f s after the cut", time.Since(begun).Seconds())
-	served := 0
-	for served == 0 || time.Since(begun) < last {
-		for _, err := range w.downloadConcurrently(6, s.nodes...) {
-			t.Error(err)
-		}
-		served += 6
-		time.Sleep(last / 60)
-	}
-	t.Logf("cut off for %.0f s: %d downloads, %d packets dropped", time.Since(begun).Seconds(), served, s.Dropped.Load())
-	if s.Dropped.Load() == 0 {
-		t.Error("the cut dropped nothing")
-	}
-
-	s.Reconnect(s.Site(1))
-	s.Reconnect(s.Site(2))
-	begun = time.Now()
-	testkit.WaitUntil(t, "one cluster", func() bool { return isComplete(s.nodes...) })
-	t.Logf("one cluster %.1f s after the cut", time.Since(begun).Seconds())
-	for i, n := range s.nodes {
-		testkit.WaitUntil(t, "the write is seen", func() bool {
-			resp := s.on(n).do("GET", "/v2/images/"+w.id, nil)
-			defer resp.Body.Close()
-			b, err := io.ReadAll(resp.Body)
-			return err == nil && strings.Contains(string(b), `"written"`)
-		})
-		if err := known.fetch(n); err != nil {
-			t.Errorf("node %d: %v", i+1, err)
-		}
-	}
-	t.Logf("all is seen %.1f s after the cut", time.Since(begun).Seconds())
 }

@@ -1,0 +1,5 @@
+//go:build !servers && !long && !ceph
+
+package testenv
+
+const withServers = false

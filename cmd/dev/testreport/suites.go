@@ -1,0 +1,175 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"go/ast"
+	"go/build"
+	"go/parser"
+	"go/token"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// The suites. Together, quick and servers contain all tests that don't have the build tag long.
+const (
+	quick   = "quick"   // the tests that need only Go
+	servers = "servers" // the tests that the build tags add
+	all     = "all"     // all tests that exist with the build tags
+)
+
+// selection contains the tests of one package that belong to a suite.
+type selection struct {
+	tests         []string
+	withoutSQLite []string // those of the tests whose subtest "sqlite" belongs to the suite quick
+}
+
+// selectTests returns the tests of a suite in a folder.
+func selectTests(suite, dir string, tags []string) (s selection, err error) {
+	tagged, err := readPackage(dir, tags)
+	if err != nil || suite != servers {
+		return selection{tests: tagged.tests}, err
+	}
+	plain, err := readPackage(dir, nil)
+	for _, name := range tagged.tests {
+		switch {
+		case !slices.Contains(plain.tests, name), tagged.needsCeph:
+			s.tests = append(s.tests, name)
+		case plain.usesEngines(name, map[string]bool{}):
+			s.tests = append(s.tests, name)
+			s.withoutSQLite = append(s.withoutSQLite, name)
+		}
+	}
+	return s, err
+}
+
+// testPackage is what the selection needs to know about the source of a package.
+type testPackage struct {
+	tests     []string
+	uses      map[string][]string // the names in each function of the test files
+	needsCeph bool                // the tag ceph changes the code that is tested
+}
+
+var testFunction = regexp.MustCompile(`^(Test|Fuzz|Example)([^a-z]|$)`)
+
+const enginesFunction = "testenv.Engines"
+
+func readPackage(dir string, tags []string) (p testPackage, err error) {
+	context := build.Default
+	context.BuildTags, context.CgoEnabled = tags, true
+	files, err := context.ImportDir(dir, 0)
+	if none := (*build.NoGoError)(nil); err != nil && !errors.As(err, &none) {
+		return p, err
+	}
+	p.uses = map[string][]string{}
+	p.needsCeph = slices.Contains(files.AllTags, "ceph") && slices.Contains(tags, "ceph")
+	for _, name := range slices.Concat(files.TestGoFiles, files.XTestGoFiles) {
+		if err := p.readFile(filepath.Join(dir, name)); err != nil {
+			return p, err
+		}
+	}
+	return p, nil
+}
+
+func (p *testPackage) readFile(path string) error {
+	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+	if err != nil {
+		return err
+	}
+	for _, d := range file.Decls {
+		if f, ok := d.(*ast.FuncDecl); ok {
+			p.add(f)
+		}
+	}
+	return nil
+}
+
+func (p *testPackage) add(f *ast.FuncDecl) {
+	name := f.Name.Name
+	if f.Recv == nil && testFunction.MatchString(name) && name != "TestMain" {
+		p.tests = append(p.tests, name)
+	}
+	ast.Inspect(f, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.Ident:
+			p.uses[name] = append(p.uses[name], n.Name)
+		case *ast.SelectorExpr:
+			if x, ok := n.X.(*ast.Ident); ok {
+				p.uses[name] = append(p.uses[name], x.Name+"."+n.Sel.Name)
+			}
+		}
+		return true
+	})
+}
+
+// usesEngines reports whether a function calls testenv.Engines, also through other functions of the test files.
+func (p *testPackage) usesEngines(function string, seen map[string]bool) bool {
+	if seen[function] {
+		return false
+	}
+	seen[function] = true
+	return function == enginesFunction || slices.ContainsFunc(p.uses[function], func(name string) bool { return p.usesEngines(name, seen) })
+}
+
+// flags returns the flags with which a test binary runs the selection.
+func (s selection) flags() []string {
+	oneOf := func(names []string) string { return "^(" + strings.Join(names, "|") + ")$" }
+	flags := []string{"-test.run=" + oneOf(s.tests)}
+	if len(s.withoutSQLite) > 0 {
+		flags = append(flags, "-test.skip="+oneOf(s.withoutSQLite)+"/^sqlite$")
+	}
+	return flags
+}
+
+// plan returns the packages that have tests of the suite, in the order of the patterns, and the names of these tests.
+func plan(suite string, tags, patterns []string) (packages, tests []string, err error) {
+	args := append([]string{"list", "-find", "-tags", strings.Join(tags, ","), "-f", "{{.ImportPath}} {{.Dir}}"}, patterns...)
+	list := exec.Command("go", args...) //nolint:noctx // it only reads the source
+	list.Stderr = os.Stderr
+	out, err := list.Output()
+	if err != nil {
+		return nil, nil, fmt.Errorf("go list: %w", err)
+	}
+	for line := range strings.Lines(string(out)) {
+		path, dir, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		s, err := selectTests(suite, dir, tags)
+		if err != nil {
+			return nil, nil, err
+		}
+		if len(s.tests) > 0 {
+			packages = append(packages, path)
+		}
+		for _, name := range s.tests {
+			tests = append(tests, testName(event{Package: path, Test: name}))
+		}
+	}
+	if len(tests) == 0 {
+		return nil, nil, fmt.Errorf("the suite %s has no tests in %s", suite, strings.Join(patterns, " "))
+	}
+	return packages, tests, nil
+}
+
+// execTests replaces this process with a test binary, which go test starts in the folder of its package. The flag -run
+// of go test can't do this job, because it applies to all packages, and their tests may have equal names.
+func execTests(suite string, tags, command []string) error {
+	switch suite {
+	case servers:
+		s, err := selectTests(suite, ".", tags)
+		if err != nil {
+			return err
+		}
+		command = append(command, s.flags()...)
+	case quick:
+		// go test puts the folder with Go's own programs first. The tests find no other program, on any machine.
+		onlyGo, _, _ := strings.Cut(os.Getenv("PATH"), ":")
+		if err := os.Setenv("PATH", onlyGo); err != nil {
+			return err
+		}
+	}
+	return syscall.Exec(command[0], command, os.Environ())
+}

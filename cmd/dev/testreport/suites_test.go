@@ -1,0 +1,95 @@
+package main
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func writeFiles(t *testing.T, files map[string]string) (dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	for name, text := range files {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+func TestSuitesDivideTheTestsOfAPackage(t *testing.T) {
+	dir := writeFiles(t, map[string]string{
+		"a_test.go":         "package a; func TestMain(); func TestPlain(); func TestBoth() { helper() }; func helper() { testenv.Engines() }",
+		"a_servers_test.go": "//go:build servers\n\npackage a_test; func TestServer() { testenv.Engines() }",
+		"a_long_test.go":    "//go:build long\n\npackage a; func TestLong()",
+	})
+	s, err := selectTests(quick, dir, nil)
+	if err != nil || !slices.Equal(s.tests, []string{"TestPlain", "TestBoth"}) {
+		t.Errorf("quick: %v, %v", s, err)
+	}
+	s, err = selectTests(servers, dir, []string{"servers"})
+	if want := []string{"-test.run=^(TestBoth|TestServer)$", "-test.skip=^(TestBoth)$/^sqlite$"}; err != nil || !slices.Equal(s.flags(), want) {
+		t.Errorf("servers: %v, %v", s.flags(), err)
+	}
+}
+
+func TestRunFailsIfItDiffersFromThePlan(t *testing.T) {
+	const ran = `{"Action":"pass","Package":"glimpse/a","Test":"TestX"}` + "\n"
+	for _, c := range []struct {
+		planned []string
+		code    int
+		says    string
+	}{
+		{[]string{"a.TestX"}, 0, "1 passed"},
+		{[]string{"a.TestX", "a.TestY"}, 1, "did not run: a.TestY"},
+		{[]string{"b.TestX"}, 1, "not part of the suite: a.TestX"},
+	} {
+		r, out := readReport(ran)
+		r.planned = c.planned
+		if code := r.close(false, nil); code != c.code || !strings.Contains(out.String(), c.says) {
+			t.Errorf("%v: exit code %d, %s", c.planned, code, out)
+		}
+	}
+}
+
+// The list of all tests comes from all files, so no build tag and no name of a folder can hide a test.
+func TestEveryTestBelongsToACommand(t *testing.T) {
+	t.Chdir("../../..")
+	covered := map[string]bool{}
+	for suite, tags := range map[string][]string{quick: nil, servers: {"servers", "ceph"}, all: {"servers", "long"}} {
+		_, tests, err := plan(suite, tags, []string{"./..."})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range tests {
+			covered[suite+" "+name] = true
+		}
+	}
+	found := 0
+	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() && (path == "bin" || path == ".git") {
+			return fs.SkipDir
+		}
+		if err != nil || !strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		file := testPackage{uses: map[string][]string{}}
+		err = file.readFile(path)
+		for _, test := range file.tests {
+			found++
+			name := filepath.Dir(path) + "." + test
+			slow := strings.HasSuffix(path, "_long_test.go") && covered[all+" "+name]
+			if !slow && !covered[quick+" "+name] && !covered[servers+" "+name] {
+				t.Errorf("%s: neither make test nor make test-servers runs %s. Use no build tag, or servers. "+
+					"Slow tests have the tag long, in a file NAME_long_test.go", path, test)
+			}
+		}
+		return err
+	})
+	if err != nil || found < 1000 {
+		t.Errorf("found %d tests, %v", found, err)
+	}
+}

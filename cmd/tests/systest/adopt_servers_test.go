@@ -1,0 +1,106 @@
+//go:build servers
+
+package systest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+// glanceWithKeystone is the configuration of a Glance with a single store, as most tools write it. Its
+// arguments are the database, the URL of Keystone, the password and the folder of the images.
+const glanceWithKeystone = `[DEFAULT]
+workers = 2
+[database]
+connection = mysql+pymysql%s
+[keystone_authtoken]
+auth_url = %s
+auth_type = password
+username = glance
+password = %s
+project_name = service
+user_domain_id = default
+project_domain_id = default
+[paste_deploy]
+flavor = keystone
+[glance_store]
+filesystem_store_datadir = %s
+`
+
+// A node with the converted configuration serves the images of Glance to users of Keystone. A Glance
+// without store ids, which runs beside it, serves the images of the node.
+func TestAdoptedConfigurationStartsNode(t *testing.T) {
+	t.Parallel()
+	testenv.Need(t, "glance-api", "mariadbd")
+	k, dsn, folder, dir := testenv.Keystone(t), testenv.MariaDB(t), t.TempDir(), t.TempDir()
+	testenv.GlanceDB(t, dsn)
+	g := testenv.Glance(t, dsn, folder, "[DEFAULT]", "enabled_backends =", "[glance_store]", "filesystem_store_datadir = "+folder)
+	theirs, file := on(t, g.Addr), filepath.Join(t.TempDir(), "in")
+	random(t, file, 5<<20+3)
+	first := theirs.create("first", "raw")
+	theirs.upload(first, file)
+
+	conf, output := filepath.Join(dir, "glance-api.conf"), filepath.Join(dir, "glimpse.yaml")
+	api, ops := newAddress(t), newAddress(t)
+	convert := func(password string, more ...string) error {
+		testkit.Must(t, os.WriteFile(conf, fmt.Appendf(nil, glanceWithKeystone, strings.TrimPrefix(dsn, "mysql"), k.URL, password, folder), 0o600))
+		_, err := testenv.TryRun(t, nil, testenv.Binary(t), append([]string{
+			"adopt", conf, "-o", output, "--set", "data_dir=" + dir, "--set", "listen.api=" + api, "--set", "listen.ops=" + ops, "--set", "cache.memory.size=256MiB",
+			"--user", "no-such-user", // the user of an installed package can't read the folders of the test
+		}, more...)...)
+		return err
+	}
+	for name, c := range map[string]struct {
+		password string
+		sets     []string
+		want     string
+	}{
+		"wrong password": {"S3cret", nil, "auth.keystone"},
+		"wrong folder":   {"glancepw", []string{"--set", "stores.file.path=" + t.TempDir()}, "images are in folders that no store"},
+		"no file store":  {"glancepw", []string{"--set", "stores={web: {type: http}}", "--set", "default_store="}, "store of the type file"},
+	} {
+		err := convert(c.password, append(c.sets, "--force")...)
+		if err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), "exit status 6") || strings.Contains(err.Error(), "S3cret") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	testkit.Must(t, os.Rename(folder, folder+".away"))
+	testkit.Must(t, os.Mkdir(folder, 0o755))
+	if err := convert("glancepw", "--force"); err == nil || !strings.Contains(err.Error(), "contains none of the images") {
+		t.Errorf("the folder is not mounted: %v", err)
+	}
+	testkit.Must(t, os.Remove(folder))
+	testkit.Must(t, os.Rename(folder+".away", folder))
+	if err := convert("glancepw"); err == nil || !strings.Contains(err.Error(), "--force") {
+		t.Errorf("an existing file is replaced: %v", err)
+	}
+	testkit.Must(t, convert("glancepw", "--force"))
+
+	n := testenv.NewGlimpseFromFile(t, output, dir, api, ops)
+	n.Start()
+	ours := on(t, n.API).withToken(k.Token(t, "admin", "secret", "admin"))
+	ours.checkDownload(first, file)
+	second := ours.create("second", "raw")
+	ours.upload(second, file)
+	theirs.checkDownload(second, file)
+	err := convert("glancepw", "--force", "--set", "stores={other: {type: file, path: "+folder+"}}", "--set", "default_store=other")
+	if err == nil || !strings.Contains(err.Error(), `images use the store "file"`) {
+		t.Errorf("a store with another id: %v", err)
+	}
+	if code, _ := on(t, n.API).text("GET", "/v2/images", ""); code != 401 {
+		t.Errorf("without a token: %d", code)
+	}
+}
+
+func newAddress(t *testing.T) string {
+	t.Helper()
+	port, err := testenv.FreePort()
+	testkit.Must(t, err)
+	return fmt.Sprint("127.0.0.1:", port)
+}

@@ -1,0 +1,413 @@
+//go:build servers
+
+package systest
+
+import (
+	"bytes"
+	"crypto/tls"
+	"database/sql"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+// createWebImage creates such an image through a node.
+func createWebImage(t *testing.T, n *testenv.Node, web *testenv.Web, size int) *webImage {
+	return createWebImageWithToken(t, n, web, testkit.Bytes(size), "")
+}
+
+// createWebImageWithToken creates an image with this data. Each image must have a different
+// size.
+func createWebImageWithToken(t *testing.T, n *testenv.Node, web *testenv.Web, data []byte, token string) *webImage {
+	name := fmt.Sprint("image-", len(data))
+	testkit.Must(t, os.WriteFile(filepath.Join(web.Root, name), data, 0o600))
+	a := on(t, n.API).withToken(token)
+	id := a.create(name, "raw")
+	patch := fmt.Sprintf(`[{"op": "replace", "path": "/locations", "value": [{"url": "%s/%s", "metadata": {}}]}]`, web.URL, name)
+	if code, body := a.text("PATCH", "/v2/images/"+id, patch, "Content-Type", "application/openstack-images-v2.1-json-patch"); code != http.StatusOK {
+		t.Fatal(code, body)
+	}
+	return &webImage{t: t, web: web, data: data, id: id, token: token}
+}
+
+// bytesServed returns the bytes that nginx has sent, as a multiple of the size of the image.
+func (w *webImage) bytesServed() float64 {
+	w.t.Helper()
+	log, err := os.ReadFile(filepath.Join(w.web.Logs, "access.log"))
+	testkit.Must(w.t, err)
+	sent := 0
+	for _, m := range regexp.MustCompile(fmt.Sprintf(`"GET /image-%d[^"]*" 20\d (\d+)`, len(w.data))).FindAllStringSubmatch(string(log), -1) {
+		k, err := strconv.Atoi(m[1])
+		testkit.Must(w.t, err)
+		sent += k
+	}
+	return float64(sent) / float64(len(w.data))
+}
+
+// downloadConcurrently downloads the image with many clients at the same time and returns
+// their errors.
+func (w *webImage) downloadConcurrently(clients int, nodes ...*testenv.Node) (failed []error) {
+	var wg sync.WaitGroup
+	errs := make([]error, clients)
+	for i := range clients {
+		wg.Go(func() { errs[i] = w.fetch(nodes[i%len(nodes)]) })
+	}
+	wg.Wait()
+	for _, err := range errs {
+		if err != nil {
+			failed = append(failed, err)
+		}
+	}
+	return failed
+}
+
+func (w *webImage) fetch(n *testenv.Node) error {
+	body, err := w.open(n)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	return w.compare(body)
+}
+
+// open starts a download from a node.
+func (w *webImage) open(n *testenv.Node) (io.ReadCloser, error) {
+	r, err := http.NewRequestWithContext(w.t.Context(), http.MethodGet, n.URL("/v2/images/"+w.id+"/file"), nil)
+	if err != nil {
+		return nil, err
+	}
+	if w.token != "" {
+		r.Header.Set("X-Auth-Token", w.token)
+	}
+	resp, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
+		resp.Body.Close()
+		return nil, fmt.Errorf("%s: %s", resp.Status, text)
+	}
+	return resp.Body, nil
+}
+
+// compare compares a stream with the image. It keeps no data, because many clients would
+// need much memory.
+func (w *webImage) compare(r io.Reader) error {
+	room, at := make([]byte, 256<<10), 0
+	for {
+		n, err := r.Read(room)
+		if n > len(w.data)-at || !bytes.Equal(room[:n], w.data[at:at+n]) {
+			return fmt.Errorf("bytes that are not the image's, from %d on", at)
+		}
+		switch at += n; {
+		case err == io.EOF && at == len(w.data):
+			return nil
+		case err != nil:
+			return fmt.Errorf("after %d of %d bytes: %w", at, len(w.data), err)
+		}
+	}
+}
+
+var webStore = []string{"stores.web.type=http", "stores.web.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]", "api.show_multiple_locations=true"}
+
+// countSizeRequests returns the number of HEAD requests before the first byte was read.
+// Later, each read checks once whether the data has changed.
+func (w *webImage) countSizeRequests() int {
+	w.t.Helper()
+	log, err := os.ReadFile(filepath.Join(w.web.Logs, "access.log"))
+	testkit.Must(w.t, err)
+	before, _, _ := strings.Cut(string(log), fmt.Sprintf(`"GET /image-%d`, len(w.data)))
+	return strings.Count(before, fmt.Sprintf(`"HEAD /image-%d`, len(w.data)))
+}
+
+// A new image of Glance is unknown to all nodes. Only one node sends the first request to
+// the store.
+func TestOnlyCoordinatorSendsFirstRequestToStore(t *testing.T) {
+	t.Parallel()
+	web := testenv.Nginx(t, "")
+	nodes := testenv.Cluster(t, 3, webStore...)
+	waitForCluster(t, nodes...)
+	w := createWebImage(t, nodes[0], web, 5<<20+99)
+	before := w.countSizeRequests()
+	if before == 0 {
+		t.Fatal("no contact is seen")
+	}
+	_, err := tables(t, nodes[0]).Exec("DELETE FROM glimpse_location")
+	testkit.Must(t, err)
+	for _, err := range w.downloadConcurrently(20, nodes[1:]...) {
+		t.Error(err)
+	}
+	if n := w.countSizeRequests() - before; n != 1 {
+		t.Errorf("%d contacts with the origin", n)
+	}
+	if got := w.bytesServed(); got > 1.01 {
+		t.Errorf("the origin sent %.4f copies", got)
+	}
+}
+
+// tables opens the database of a node.
+func tables(t *testing.T, n *testenv.Node) *sql.DB {
+	t.Helper()
+	for _, arg := range n.Args() {
+		raw, ok := strings.CutPrefix(arg, "registry.url=")
+		if !ok {
+			continue
+		}
+		return database(t, raw)
+	}
+	t.Fatal("the node has no database of its own kind")
+	return nil
+}
+
+// Many clients download an image from three nodes. The nodes read it only once from the
+// store.
+func TestConcurrentDownloadsFromClusterReadStoreOnce(t *testing.T) {
+	web := testenv.Nginx(t, "")
+	nodes := testenv.Cluster(t, 3, webStore...)
+	waitForCluster(t, nodes...)
+	w := createWebImage(t, nodes[0], web, 130<<20+777)
+	for _, err := range w.downloadConcurrently(32, nodes...) {
+		t.Error(err)
+	}
+	t.Logf("the origin sent %.4f copies", w.bytesServed())
+	if got := w.bytesServed(); got > 1.01 {
+		t.Errorf("the origin sent %.4f copies", got)
+	}
+	from := 0.0
+	for i, n := range nodes {
+		peers := readMetric(t, n, `glimpse_peer_read_bytes_total{zone="same"}`)
+		t.Logf("node %d: %.0f bytes from the origin, %.0f from others", i+1, w.read(n), peers)
+		from += peers
+	}
+	if from < float64(len(w.data)) {
+		t.Errorf("the nodes sent each other %.0f bytes: the test proves nothing", from)
+	}
+	out := testenv.Run(t, nil, testenv.Binary(t), append([]string{"cluster", "status"}, nodes[1].Args()...)...)
+	for _, name := range []string{"n1", "n2", "n3", "ready"} {
+		if !strings.Contains(out, name) {
+			t.Errorf("cluster status does not tell of %s:\n%s", name, out)
+		}
+	}
+}
+
+// A node is killed while many clients download an image that it owns. The other clients see
+// no error, and the store sends little more than one copy.
+func TestDownloadsContinueAfterOwnerIsKilled(t *testing.T) {
+	const clients = 32
+	web := testenv.Nginx(t, "limit_rate 20m;") // per connection; there are several connections
+	nodes := testenv.Cluster(t, 3, webStore...)
+	waitForCluster(t, nodes...)
+	w := createWebImage(t, nodes[0], web, 500<<20+333) // eight extents; the killed node loses up to 32 MiB that it has read ahead
+	var storm sync.WaitGroup
+	var errs [clients]error
+	var over [clients]atomic.Bool
+	for i := range clients {
+		storm.Go(func() {
+			errs[i] = w.fetch(nodes[i%len(nodes)])
+			over[i].Store(true)
+		})
+	}
+	victim := -1
+	testkit.WaitUntil(t, "a node reads as an owner", func() bool {
+		victim = slices.IndexFunc(nodes, func(n *testenv.Node) bool { return w.read(n) >= 8<<20 })
+		return victim >= 0
+	})
+	had := w.read(nodes[victim])
+	nodes[victim].Kill()
+	for i := range over {
+		if i%len(nodes) != victim && over[i].Load() {
+			t.Fatalf("a client finished before the owner failed, so the test proves nothing: %v", errs[i])
+		}
+	}
+	storm.Wait()
+	clientsOf, failed := [3]int{}, 0
+	for i, err := range errs {
+		clientsOf[i%len(nodes)]++
+		switch {
+		case i%len(nodes) == victim:
+			if err == nil {
+				t.Error("a client of the dead node read all of it")
+			}
+		case err != nil:
+			failed++
+			t.Errorf("a client of node %d: %v", i%len(nodes)+1, err)
+		}
+	}
+	given := w.bytesServed()
+	t.Logf("node %d was killed after it had read %.0f bytes of %d; of the others' %d clients %d failed; the origin sent %.4f copies",
+		victim+1, had, len(w.data), clients-clientsOf[victim], failed, given)
+	if given > 1.10 {
+		t.Errorf("the origin sent %.4f copies", given)
+	}
+}
+
+// read returns the bytes that a node has read from the store.
+func (w *webImage) read(n *testenv.Node) (bytes float64) {
+	_, text := on(w.t, n.Ops).text("GET", "/metrics", "")
+	m := regexp.MustCompile(`(?m)^glimpse_origin_read_bytes_total\{for="fill",store="web"\} (.*)$`).FindStringSubmatch(text)
+	if m == nil {
+		return 0 // no reads yet
+	}
+	bytes, err := strconv.ParseFloat(m[1], 64)
+	testkit.Must(w.t, err)
+	return bytes
+}
+
+// A write through one node is visible on all other nodes immediately, as behind a load
+// balancer.
+func TestWriteIsVisibleOnAllNodesImmediately(t *testing.T) {
+	t.Parallel()
+	nodes := testenv.Cluster(t, 3, append([]string{"registry.max_staleness=20s"}, webStore...)...)
+	waitForCluster(t, nodes...)
+	w := createWebImage(t, nodes[0], testenv.Nginx(t, ""), 1<<20)
+	name := func(n *testenv.Node) string {
+		s, _ := on(t, n.API).show(w.id)["name"].(string)
+		return s
+	}
+	cached := func() {
+		for _, n := range nodes {
+			name(n)
+		}
+	}
+	turn := 0
+	for i := range 60 {
+		cached()
+		want := fmt.Sprint("name-", i)
+		patch := fmt.Sprintf(`[{"op": "replace", "path": "/name", "value": %q}]`, want)
+		a := on(t, nodes[turn%3].API)
+		if code, body := a.text("PATCH", "/v2/images/"+w.id, patch, "Content-Type", "application/openstack-images-v2.1-json-patch"); code != http.StatusOK {
+			t.Fatal(code, body)
+		}
+		turn++
+		if got := name(nodes[turn%3]); got != want {
+			t.Fatalf("write %d: another node returns %q, want %q", i, got, want)
+		}
+	}
+	// All nodes reject a deactivated image immediately.
+	cached()
+	if code, body := on(t, nodes[0].API).text("POST", "/v2/images/"+w.id+"/actions/deactivate", ""); code != http.StatusNoContent {
+		t.Fatal(code, body)
+	}
+	for i, n := range nodes {
+		if shown := on(t, n.API).show(w.id)["status"]; shown != "deactivated" {
+			t.Errorf("node %d returns %v", i+1, shown)
+		}
+	}
+}
+
+// startSecuredCluster starts a cluster with a CA and a gossip key in dir. Other nodes join
+// at the returned gossip address.
+func startSecuredCluster(t *testing.T, count int) (dir string, nodes []*testenv.Node, join string) {
+	t.Helper()
+	dsn, images, bin := testenv.MariaDB(t), t.TempDir(), testenv.Binary(t)
+	dir = t.TempDir()
+	testenv.Run(t, nil, bin, "cluster", "init", "--label", "test", "--dir", dir)
+	keyring, err := os.ReadFile(filepath.Join(dir, "gossip.keys"))
+	testkit.Must(t, err)
+	for i := range count {
+		own := t.TempDir()
+		testkit.Must(t, os.WriteFile(filepath.Join(own, "keys"), keyring, 0o600))
+		sets := append(testenv.MemberSettings(t, fmt.Sprint("n", i+1), dsn, join, images), webStore...)
+		sets = append(sets, "cluster.keyring_file="+own+"/keys", "cluster.tls.ca="+own+"/ca.pem", "cluster.tls.cert="+own+"/cert.pem", "cluster.tls.key="+own+"/key.pem")
+		if join == "" {
+			join = strings.TrimPrefix(sets[1], "listen.gossip=")
+		}
+		n := testenv.NewGlimpse(t, sets...)
+		testenv.Run(t, nil, bin, append([]string{"cluster", "cert", "--ca", dir + "/ca.pem", "--ca-key", dir + "/ca-key.pem"}, n.Args()...)...)
+		n.Start()
+		nodes = append(nodes, n)
+	}
+	waitForCluster(t, nodes...)
+	return dir, nodes, join
+}
+
+// A cluster has a CA, certificates and a gossip key, as the documentation describes. It
+// rejects nodes without them and nodes of other clusters. Its gossip key can be replaced
+// without a restart.
+func TestClusterRequiresCertificatesAndGossipKeys(t *testing.T) {
+	t.Parallel()
+	bin := testenv.Binary(t)
+	dir, nodes, join := startSecuredCluster(t, 3)
+	if out, err := exec.Command(bin, "cluster", "init", "--label", "test", "--dir", dir).CombinedOutput(); err == nil {
+		t.Errorf("a second init replaced the first one: %s", out)
+	}
+	keyring, err := os.ReadFile(filepath.Join(dir, "gossip.keys"))
+	testkit.Must(t, err)
+	web := testenv.Nginx(t, "")
+	w := createWebImage(t, nodes[0], web, 70<<20+111)
+	for _, err := range w.downloadConcurrently(3, nodes...) {
+		t.Error(err)
+	}
+	if got := w.bytesServed(); got > 1.01 {
+		t.Errorf("the origin sent %.4f copies", got)
+	}
+
+	// A client without a certificate gets no response. The log has one line, and a metric
+	// counts it.
+	anybody := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	defer anybody.CloseIdleConnections()
+	if resp, err := anybody.Get("https://" + peerOf(nodes[0]) + "/glimpse/peer/v1/ping"); err == nil {
+		resp.Body.Close()
+		t.Errorf("a peer without a certificate was answered: %s", resp.Status)
+	}
+	testkit.WaitUntil(t, "the refusal is counted", func() bool { return readMetric(t, nodes[0], `glimpse_peer_rejected_total{reason="certificate"}`) > 0 })
+
+	// A node with the same label but without the gossip key can't join.
+	stranger := testenv.Glimpse(t, append(testenv.MemberSettings(t, "stranger", testenv.MariaDB(t), join, t.TempDir()), webStore...)...)
+	testkit.WaitUntil(t, "the stranger is refused", func() bool {
+		return readMetric(t, nodes[0], `glimpse_peer_rejected_total{reason="wrong_gossip_key"}`) > 0
+	})
+	if _, s := on(t, stranger.Ops).text("GET", "/cluster", ""); strings.Contains(s, `"n1"`) {
+		t.Errorf("the stranger sees the cluster: %s", s)
+	}
+
+	// The gossip key is replaced: the new key is added and used, then the old key is
+	// removed.
+	old := strings.TrimSpace(string(keyring))
+	fresh := strings.TrimSpace(testenv.Run(t, nil, bin, "cluster", "key", "new"))
+	for _, step := range [][]string{{"add", fresh}, {"use", fresh}, {"remove", old}} {
+		for _, n := range nodes {
+			testenv.Run(t, nil, bin, append(append([]string{"cluster", "key"}, step...), n.Args()...)...)
+		}
+		waitForCluster(t, nodes...)
+	}
+	// The output contains fingerprints instead of keys.
+	if out := testenv.Run(t, nil, bin, append([]string{"cluster", "key", "list"}, nodes[2].Args()...)...); strings.Count(out, "\n") != 1 || strings.Contains(out, fresh) {
+		t.Errorf("the keys are now:\n%s", out)
+	}
+	for _, n := range nodes {
+		if strings.Contains(n.Log(), fresh) || strings.Contains(n.Log(), old) {
+			t.Error("a gossip key is in the log")
+		}
+	}
+	// SIGHUP reloads the keys. An invalid file changes nothing.
+	file := settingOf(nodes[2], "cluster.keyring_file")
+	good, err := os.ReadFile(file)
+	testkit.Must(t, err)
+	for _, c := range []struct{ text, want string }{{"not a key", "was not reloaded, and nothing has changed"}, {string(good), "the configuration was reloaded"}} {
+		testkit.Must(t, os.WriteFile(file, []byte(c.text), 0o600))
+		nodes[2].Signal(syscall.SIGHUP)
+		testkit.WaitUntil(t, c.want, func() bool { return strings.Contains(nodes[2].Log(), c.want) })
+	}
+	waitForCluster(t, nodes...)
+
+	testenv.Run(t, nil, bin, append([]string{"cluster", "drain"}, nodes[2].Args()...)...)
+	<-nodes[2].Done()
+	nodes[2].Stop() // the node must end without an error
+	waitForCluster(t, nodes[:2]...)
+}

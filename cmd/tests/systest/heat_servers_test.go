@@ -1,0 +1,144 @@
+//go:build servers
+
+package systest
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+// A node keeps copies of popular extents of other nodes. The fourth client reads no data
+// from other nodes, although the memory of the node is much smaller than the image. Then the
+// other nodes pause for 100 ms per second. Reads continue from the copies, and the store
+// still sends only one copy.
+func TestPopularExtentsHaveCopies(t *testing.T) {
+	web := testenv.Nginx(t, "")
+	nodes := testenv.Cluster(t, 3, append([]string{"cache.memory.size=64MiB"}, webStore...)...)
+	waitForCluster(t, nodes...)
+	w := createWebImage(t, nodes[0], web, 330<<20+99) // six extents
+	got := func() float64 { return readMetric(t, nodes[0], `glimpse_peer_read_bytes_total{zone="same"}`) }
+	var each []float64
+	for range 4 {
+		before := got()
+		testkit.Must(t, w.fetch(nodes[0]))
+		each = append(each, got()-before)
+	}
+	t.Logf("bytes of others for each of four clients: %.0f", each)
+	if each[0] == 0 {
+		t.Error("the first node owns the whole image: the test proves nothing")
+	}
+	if each[3] > 0 {
+		t.Errorf("the fourth client cost others %.0f bytes", each[3])
+	}
+
+	reader := startSmallNode(t, nodes)
+	won := func() float64 {
+		return readMetric(t, reader, `glimpse_peer_hedged_requests_won_total{reason="slow"}`) + readMetric(t, reader, `glimpse_peer_hedged_requests_won_total{reason="stalled"}`)
+	}
+	quiet, every, victims := 1500*time.Millisecond, time.Second, nodes[1:]
+	if os.Getenv("GLIMPSE_LONG") != "" { // one node is paused with the documented probability
+		quiet, every, victims = 15*time.Second, 2*time.Second, slices.Repeat(nodes[1:2], 15)
+	}
+	before := w.measureReads(reader, quiet)
+	had, times := won(), 0
+	var during []time.Duration
+	for tries := 0; won() == had && tries < 8; tries++ {
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			for _, n := range victims {
+				time.Sleep(every - 100*time.Millisecond)
+				n.Signal(syscall.SIGSTOP)
+				time.Sleep(100 * time.Millisecond)
+				n.Signal(syscall.SIGCONT)
+				times++
+			}
+		})
+		during = append(during, w.measureReads(reader, every*time.Duration(len(victims))+200*time.Millisecond)...)
+		wg.Wait()
+	}
+	t.Logf("wait for a chunk: %s; while nodes stopped %d times: %s; taken over %.0f times", describeDurations(before), times, describeDurations(during), won()-had)
+	if times == 0 || won() == had {
+		t.Error("no backup request was sent")
+	}
+	if g := w.bytesServed(); g > 1.01 {
+		t.Errorf("the origin sent %.4f copies", g)
+	}
+}
+
+// startSmallNode starts a node that owns no extents and has almost no cache.
+func startSmallNode(t *testing.T, nodes []*testenv.Node) *testenv.Node {
+	dsn, join := "", ""
+	for _, a := range nodes[0].Args() {
+		if v, ok := strings.CutPrefix(a, "registry.url="); ok {
+			dsn = v
+		}
+		if v, ok := strings.CutPrefix(a, "listen.gossip="); ok {
+			join = v
+		}
+	}
+	sets := append(testenv.MemberSettings(t, "reader", dsn, join, t.TempDir()), webStore...)
+	n := testenv.Glimpse(t, append(sets, "node.role=client", "cache.memory.size=32MiB", "cache.disk.size=0", "cache.read_ahead=0")...)
+	waitForCluster(t, append(slices.Clone(nodes), n)...)
+	return n
+}
+
+// measureReads reads random chunks for a while, some of them in parallel. It returns the
+// duration of each read.
+func (w *webImage) measureReads(n *testenv.Node, d time.Duration) (all []time.Duration) {
+	draw := testkit.Rand(w.t)
+	var wg sync.WaitGroup
+	var mu sync.Mutex
+	const chunk = 4 << 20
+	end := time.Now().Add(d)
+	for range 4 {
+		wg.Go(func() {
+			for time.Now().Before(end) {
+				off := draw.Int64N(int64(len(w.data))/chunk) * chunk
+				began := time.Now()
+				r, err := http.NewRequestWithContext(w.t.Context(), "GET", n.URL("/v2/images/"+w.id+"/file"), nil)
+				if err != nil {
+					w.t.Error(err)
+					return
+				}
+				r.Header.Set("Range", rangeHeader(off, chunk))
+				resp, err := http.DefaultClient.Do(r)
+				if err != nil {
+					w.t.Error(err)
+					return
+				}
+				got, err := io.ReadAll(resp.Body)
+				resp.Body.Close()
+				if err != nil || string(got) != string(w.data[off:off+chunk]) {
+					w.t.Errorf("%d bytes at %d, %v", len(got), off, err)
+					return
+				}
+				mu.Lock()
+				all = append(all, time.Since(began))
+				mu.Unlock()
+			}
+		})
+	}
+	wg.Wait()
+	return all
+}
+
+// describeDurations summarizes durations.
+func describeDurations(d []time.Duration) string {
+	if len(d) == 0 {
+		return "none"
+	}
+	slices.Sort(d)
+	at := func(of int) time.Duration { return d[len(d)*of/100].Round(time.Millisecond) }
+	return fmt.Sprintf("%d, p50 %v, p99 %v", len(d), at(50), at(99))
+}

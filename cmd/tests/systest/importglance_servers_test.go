@@ -1,0 +1,108 @@
+//go:build servers
+
+package systest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+// glanceForImports makes a Glance use a Keystone, download from a web server of the test, and
+// tell other nodes its address.
+const glanceForImports = `[DEFAULT]
+enabled_import_methods = [glance-direct,web-download]
+worker_self_reference_url = http://127.0.0.1:$bind_port
+[import_filtering_opts]
+allowed_hosts = [127.0.0.1]
+allowed_ports = [%[2]s]
+[paste_deploy]
+flavor = keystone
+[keystone_authtoken]
+auth_type = password
+auth_url = %[1]s
+www_authenticate_uri = %[1]s
+username = glance
+password = glancepw
+project_name = service
+user_domain_id = default
+project_domain_id = default`
+
+// A Glance and a Glimpse use the same database.
+func TestImportsBesideGlance(t *testing.T) {
+	testenv.Need(t, "glance-api", "mariadbd")
+	dsn, folder, k, web := testenv.MariaDB(t), t.TempDir(), testenv.Keystone(t), testenv.Nginx(t, "")
+	testenv.GlanceDB(t, dsn)
+	g := testenv.Glance(t, dsn, folder, fmt.Sprintf(glanceForImports, k.URL, web.URL[strings.LastIndex(web.URL, ":")+1:]))
+	n := testenv.Glimpse(t, "registry.url="+dsn, "stores.main.path="+folder, "stores.spare.type=file", "stores.spare.path="+g.Spare,
+		"import.glance_urls=["+g.URL("")+"]", "import.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]",
+		"auth.mode=keystone", "auth.keystone.auth_url="+k.URL, "auth.keystone.username=glance", "auth.keystone.password=glancepw")
+	token := k.Token(t, "demo", "demopw", "demo")
+	theirs, ours := on(t, g.Addr).withToken(token), on(t, n.API).withToken(token)
+
+	// The import and the deletion through Glimpse reach the Glance that has staged the image.
+	id, other := theirs.create("imported", "raw"), theirs.create("deleted", "raw")
+	ours.show(id) // the node now has a record from the time before the staging
+	theirs.stage(id, "0123456789")
+	theirs.stage(other, "0123456789")
+	ours.importImage(id, `{"method": {"name": "glance-direct"}}`)
+	testkit.WaitUntil(t, "the image is active", func() bool { return ours.show(id)["status"] == "active" })
+	if _, text := ours.text("GET", "/v2/images/"+id+"/file", ""); text != "0123456789" {
+		t.Errorf("the data is %q", text)
+	}
+	if code, text := ours.text("DELETE", "/v2/images/"+other, ""); code != 204 {
+		t.Errorf("delete: %d %s", code, text)
+	}
+	if _, err := os.Stat(filepath.Join(filepath.Dir(g.Spare), "staging", other)); !os.IsNotExist(err) {
+		t.Errorf("the staged data is left: %v", err)
+	}
+
+	// The import and the deletion through Glance reach the Glimpse that has staged the image.
+	before := countFiles(t, folder)
+	id, other = ours.create("imported", "raw"), ours.create("deleted", "raw")
+	ours.stage(id, "0123456789")
+	ours.stage(other, "0123456789")
+	theirs.importImage(id, `{"method": {"name": "glance-direct"}}`)
+	if m := theirs.show(id); m["status"] != "active" {
+		t.Errorf("after the import of data that Glimpse has staged: %v", m)
+	}
+	if _, text := theirs.text("GET", "/v2/images/"+id+"/file", ""); text != "0123456789" {
+		t.Errorf("the data is %q", text)
+	}
+	if code, text := theirs.text("DELETE", "/v2/images/"+other, ""); code != 204 {
+		t.Errorf("delete: %d %s", code, text)
+	}
+	if got := countFiles(t, folder); got != before+1 {
+		t.Errorf("%d more files instead of one", got-before)
+	}
+
+	// "glimpse push" imports images with both services.
+	file := filepath.Join(web.Root, "image.raw")
+	random(t, file, 5<<20+7)
+	testkit.Must(t, os.Chmod(file, 0o644))
+	for name, a := range map[string]api{"Glance": theirs, "Glimpse": ours} {
+		p := commandRunner{t: t, endpoint: a.base, env: []string{"OS_TOKEN=" + token}}
+		made, said := p.mustRun("push", "--from", web.URL+"/image.raw", "-p", "color=red")
+		t.Log(name, said)
+		if m := ours.show(strings.TrimSpace(made)); m["name"] != "image.raw" || m["disk_format"] != "raw" || m["color"] != "red" {
+			t.Errorf("%s: %v", name, m)
+		}
+		ours.checkDownload(strings.TrimSpace(made), file)
+		made, said = p.mustRun("push", file, "--to", "main,spare")
+		t.Log(name, said)
+		if m := ours.show(strings.TrimSpace(made)); m["stores"] != "main,spare" {
+			t.Errorf("%s: %v", name, m)
+		}
+		if code, _, said := p.run("push", "-q", "--from", web.URL+"/missing.raw", "--name", "missing"); code != 1 {
+			t.Errorf("%s: a missing file: %d %s", name, code, said)
+		}
+	}
+	if _, list := ours.text("GET", "/v2/images?name=missing", ""); strings.Contains(list, "missing.raw") || strings.Contains(list, `"status"`) {
+		t.Errorf("an image is left: %s", list)
+	}
+}

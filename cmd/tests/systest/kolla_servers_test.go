@@ -1,0 +1,155 @@
+//go:build servers
+
+package systest
+
+import (
+	"crypto/tls"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+// kollaConfig is a configuration of Glance with keys for the node.
+const kollaConfig = `[DEFAULT]
+worker_self_reference_url = http://%[1]s
+bind_host = 127.0.0.1
+bind_port = %[2]s
+workers = 1
+enabled_backends = file:file, http:http
+[database]
+connection = mysql+pymysql%[3]s
+[paste_deploy]
+config_file = /etc/glance/glance-api-paste.ini
+[oslo_policy]
+enforce_new_defaults = false
+enforce_scope = false
+[oslo_concurrency]
+lock_path = %[4]s
+[glance_store]
+default_backend = file
+[file]
+filesystem_store_datadir = %[4]s/images
+[os_glance_staging_store]
+filesystem_store_datadir = %[4]s/staging
+[os_glance_tasks_store]
+filesystem_store_datadir = %[4]s/tasks
+[glimpse]
+listen.ops = %[5]s
+cache.memory.size = 256MiB
+`
+
+// kollaStart is the end of Kolla's start script.
+const kollaStart = `set -eu
+CMD=$1
+. "$2"
+exec $CMD`
+
+// In Kolla's container, a node of a cluster runs with the configuration of Glance, whether Kolla starts Glance itself or
+// uWSGI. With the file use-glance, Kolla's command runs, and Glance serves the images of the node.
+func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
+	t.Parallel()
+	testenv.Need(t, "glance-api", "mariadbd")
+	dsn, dir, files := testenv.MariaDB(t), t.TempDir(), t.TempDir()
+	testenv.GlanceDB(t, dsn)
+	for _, folder := range []string{"images", "staging", "tasks"} {
+		testkit.Must(t, os.Mkdir(filepath.Join(dir, folder), 0o755))
+	}
+	testkit.Must(t, os.Symlink(testenv.Binary(t), filepath.Join(files, "glimpse")))
+	testenv.Run(t, nil, testenv.Binary(t), "cluster", "init", "--label", "kolla", "--dir", filepath.Join(files, "cluster"))
+	address, conf := newAddress(t), filepath.Join(dir, "glance-api.conf")
+	_, port, _ := strings.Cut(address, ":")
+	cluster, err := os.ReadFile("../../packages/kolla/cluster.conf")
+	testkit.Must(t, err)
+	text := fmt.Sprintf(kollaConfig, address, port, strings.TrimPrefix(dsn, "mysql"), dir, newAddress(t)) + string(cluster)
+	for key, value := range map[string]string{"/opt/glimpse": files, "{{ api_interface_address }}:9296": newAddress(t), "{{ api_interface_address }}:7946": newAddress(t)} {
+		text = strings.ReplaceAll(text, key, value)
+	}
+	testkit.Must(t, os.WriteFile(conf, []byte(text), 0o600))
+
+	testkit.Must(t, os.Mkdir(filepath.Join(dir, "data"), 0o700))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "data/ca.pem"), []byte("of a former cluster"), 0o600))
+
+	cert, key := testenv.Certificate(t)
+	tlsAddress, plainAddress := newAddress(t), newAddress(t)
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "uwsgi.ini"), []byte("[uwsgi]\nhttp-auto-chunked = true\nhttps = "+tlsAddress+","+cert+","+key+"\n"), 0o600))
+	paths := strings.NewReplacer("/opt/glimpse/", files+"/", "127.0.0.1:9295", plainAddress,
+		"/var/log/kolla", dir, "/usr/local/bin/kolla_glance_extend_start", "/dev/null")
+	for _, name := range []string{"glance-api", "kolla_extend_start"} {
+		text, err := os.ReadFile("../../packages/kolla/" + name)
+		testkit.Must(t, err)
+		testkit.Must(t, os.WriteFile(filepath.Join(files, name), []byte(paths.Replace(string(text))), 0o755))
+	}
+	container := func(command string) *exec.Cmd {
+		cmd := exec.Command("/bin/bash", "-c", kollaStart, "start", command, filepath.Join(files, "kolla_extend_start"))
+		cmd.Env = append(testenv.Environ(), "PATH=/usr/bin:/bin", "GLIMPSE_FILES_DIR="+files, "GLIMPSE_DATA_DIR="+filepath.Join(dir, "data"))
+		return cmd
+	}
+
+	anybody := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+	defer anybody.CloseIdleConnections()
+	start := func(url, command string) (stop func()) {
+		log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+		testkit.Must(t, err)
+		defer log.Close()
+		cmd := container(command)
+		cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+		testkit.Must(t, cmd.Start())
+		ended := make(chan struct{})
+		go func() {
+			defer close(ended)
+			_ = cmd.Wait()
+		}()
+		stop = func() {
+			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // also the workers of Glance
+			<-ended
+		}
+		t.Cleanup(stop)
+		testkit.WaitUntil(t, "the API answers", func() bool {
+			select {
+			case <-ended:
+				text, _ := os.ReadFile(log.Name())
+				t.Fatalf("the container has ended:\n%s", text)
+			default:
+			}
+			resp, err := anybody.Get(url + "/versions")
+			if err != nil {
+				return false
+			}
+			return resp.Body.Close() == nil
+		})
+		return stop
+	}
+
+	file := filepath.Join(t.TempDir(), "in")
+	random(t, file, 5<<20+3)
+	glance := "glance-api --config-file " + conf
+	stop := start("http://"+address, glance)
+	a := on(t, address)
+	id := a.create("first", "raw")
+	a.upload(id, file)
+	if code, body := a.text("GET", "/glimpse/v1/nodes", ""); code != 200 || !strings.Contains(body, address) {
+		t.Errorf("the API is not that of a node in a cluster: %d %s", code, body)
+	}
+	stop()
+	stop = start("https://"+tlsAddress, "uwsgi "+filepath.Join(dir, "uwsgi.ini"))
+	on(t, plainAddress).checkDownload(id, file)
+	stop()
+	if out, err := container("echo other").CombinedOutput(); err != nil || !strings.HasPrefix(string(out), "Glance runs, not Glimpse") || !strings.HasSuffix(string(out), "\nother\n") {
+		t.Errorf("an unknown command: %v %s", err, out)
+	}
+
+	testkit.Must(t, os.WriteFile(filepath.Join(files, "use-glance"), nil, 0o600))
+	start("http://"+address, glance)
+	a.checkDownload(id, file)
+	if code, _ := a.text("GET", "/glimpse/v1/nodes", ""); code == 200 {
+		t.Error("Glimpse still runs")
+	}
+}

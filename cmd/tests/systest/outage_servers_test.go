@@ -1,0 +1,90 @@
+//go:build servers
+
+package systest
+
+import (
+	"io"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+// During an outage of the database, the node serves images in use and reports the outage. It
+// answers 503 for unknown images, and acknowledges no change that is not stored.
+func TestDatabaseOutage(t *testing.T) {
+	t.Parallel()
+	w, url := proxyURL(t, testenv.MariaDB(t))
+	n := testenv.Glimpse(t, "registry.url="+url, "stores.main.cache=on")
+	a := on(t, n.API)
+	file := filepath.Join(t.TempDir(), "in")
+	random(t, file, 20<<20)
+	known, never := a.create("known", "raw"), a.create("never asked for", "raw")
+	a.upload(known, file)
+	a.checkDownload(known, file)
+
+	w.setCut(true)
+	resp := a.do("GET", "/v2/images/"+known, nil)
+	defer resp.Body.Close()
+	if _, err := io.Copy(io.Discard, resp.Body); err != nil || resp.StatusCode != 200 {
+		t.Errorf("a record in use: %s %v", resp.Status, err)
+	}
+	testkit.WaitUntil(t, "the response has a Warning header", func() bool {
+		resp := a.do("GET", "/v2/images/"+known, nil)
+		defer resp.Body.Close()
+		return resp.StatusCode == 200 && strings.HasPrefix(resp.Header.Get("Warning"), "110 ")
+	})
+	a.checkDownload(known, file)
+	for what, c := range map[string][3]string{
+		"a list":              {"GET", "/v2/images", ""},
+		"a record not in use": {"GET", "/v2/images/" + never, ""},
+		"a new image":         {"POST", "/v2/images", `{}`},
+		"a tag":               {"PUT", "/v2/images/" + known + "/tags/x", ""},
+	} {
+		if code, body := a.text(c[0], c[1], c[2], "Content-Type", "application/json"); code != 503 || strings.Contains(body, "127.0.0.1") {
+			t.Errorf("%s: %d %s", what, code, body)
+		}
+	}
+	// A load balancer must not remove a node that still serves images in use.
+	if code, body := on(t, n.Ops).text("GET", "/readyz", ""); code != 200 || !strings.Contains(body, "the database has not answered since") {
+		t.Errorf("ready: %d %s", code, body)
+	}
+	if w.takeFaultCount() == 0 {
+		t.Error("nothing was cut")
+	}
+	if n := strings.Count(n.Log(), "serving image records that may be out of date"); n != 1 {
+		t.Errorf("the log has %d lines about old records", n)
+	}
+
+	w.setCut(false)
+	testkit.WaitUntil(t, "the database answers again", func() bool { return isFullyReady(t, n) })
+	if code, body := a.text("PUT", "/v2/images/"+known+"/tags/x", ""); code != 204 {
+		t.Errorf("a tag: %d %s", code, body)
+	}
+	if tags := a.show(known)["tags"].([]any); len(tags) != 1 {
+		t.Errorf("tags %v", tags)
+	}
+	a.checkDownload(known, file)
+
+	// A hanging server still accepts connections.
+	w.hang()
+	testkit.WaitUntil(t, "the node notices that the database hangs", func() bool {
+		code, body := on(t, n.Ops).text("GET", "/readyz", "")
+		if code != 200 {
+			t.Fatalf("a balancer removes a node that serves images: %d %s", code, body)
+		}
+		return strings.Contains(body, "the database has not answered since")
+	})
+	a.checkDownload(known, file)
+	w.setCut(false)
+	testkit.WaitUntil(t, "the database answers again", func() bool { return isFullyReady(t, n) })
+}
+
+// isFullyReady reports whether the node is ready and reaches the database and Keystone.
+func isFullyReady(t *testing.T, n *testenv.Node) bool {
+	t.Helper()
+	code, body := on(t, n.Ops).text("GET", "/readyz", "")
+	return code == 200 && body == "ready\n"
+}

@@ -1,0 +1,253 @@
+//go:build servers
+
+package systest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/client/replicate"
+)
+
+// createFrom creates an image with these attributes. It uploads the file unless its name is "".
+func (a api) createFrom(file, attributes string) string {
+	a.t.Helper()
+	code, body := a.text("POST", "/v2/images", `{"disk_format": "raw", "container_format": "bare", `+attributes+`}`, "Content-Type", "application/json")
+	var m struct{ ID string }
+	if code != 201 || json.Unmarshal([]byte(body), &m) != nil {
+		a.t.Fatalf("create: %d %s", code, body)
+	}
+	if file != "" {
+		a.upload(m.ID, file)
+	}
+	return m.ID
+}
+
+// replication is a test of the copies between two services.
+type replication struct {
+	t        *testing.T
+	from, to api
+	commandRunner
+}
+
+// replicate runs glimpse replicate.
+func (r replication) replicate(want int, args ...string) (out, said string) {
+	r.t.Helper()
+	code, out, said := r.run(append([]string{"replicate", args[0], "--from", r.from.base, "--to", r.to.base}, args[1:]...)...)
+	if code != want {
+		r.t.Errorf("%v ended with %d, want %d: %s%s", args, code, want, out, said)
+	}
+	return out, said
+}
+
+// checkCopy compares the records and the data of an image and its copy.
+func (r replication) checkCopy(id, file string) {
+	r.t.Helper()
+	source, copied := r.from.show(id), r.to.show(id)
+	for _, name := range []string{"created_at", "updated_at", "stores", "direct_url"} {
+		delete(source, name)
+		delete(copied, name)
+	}
+	for _, m := range []map[string]any{source, copied} { // Glance returns tags in any order
+		slices.SortFunc(m["tags"].([]any), func(a, b any) int { return strings.Compare(a.(string), b.(string)) })
+	}
+	if !reflect.DeepEqual(source, copied) {
+		r.t.Errorf("the copy differs: %v\nsource: %v", copied, source)
+	}
+	r.to.checkDownload(id, file)
+}
+
+func TestReplicateBetweenGlanceAndGlimpse(t *testing.T) {
+	t.Parallel()
+	testenv.Need(t, "glance-api", "mariadbd")
+	dsn, folder := testenv.MariaDB(t), t.TempDir()
+	testenv.Run(t, nil, testenv.Binary(t), "db", "sync", "--set", "registry.url="+dsn)
+	// The callers have no roles, but may publish images.
+	rules := filepath.Join(t.TempDir(), "policy.yaml")
+	testkit.Must(t, os.WriteFile(rules, []byte(`"publicize_image": ""`), 0o600))
+	glance, glimpse := on(t, testenv.Glance(t, dsn, folder, "[oslo_policy]", "policy_file = "+rules).Addr), on(t, testenv.Glimpse(t).API)
+	small, large := filepath.Join(t.TempDir(), "small"), filepath.Join(t.TempDir(), "large")
+	random(t, small, 100_777)
+	random(t, large, 5<<20+777)
+	for name, r := range map[string]replication{
+		"from Glance to Glimpse": {from: glance, to: glimpse},
+		"from Glimpse to Glance": {from: glimpse, to: glance},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r.t, r.from.t, r.to.t, r.commandRunner.t = t, t, t, t
+			r.copyAllKinds(small)
+			r.continueCopy(large)
+		})
+	}
+	t.Run("wrong data", func(t *testing.T) {
+		r := replication{t: t, from: glance, to: glimpse, commandRunner: commandRunner{t: t}}
+		damaged := glance.createFrom(large, `"name": "wrong: damaged"`)
+		good := glance.createFrom(small, `"name": "wrong: not at all"`)
+		f, err := os.OpenFile(filepath.Join(folder, damaged), os.O_RDWR, 0)
+		testkit.Must(t, err)
+		_, err = f.WriteAt([]byte("rot"), 3<<20)
+		testkit.Must(t, err)
+		testkit.Must(t, f.Close())
+		other := glance.createFrom(small, `"name": "wrong: other data"`)
+		glimpse.createFrom(large, `"name": "mine", "id": "`+other+`"`)
+
+		_, said := r.replicate(1, "copy", "wrong: *")
+		if !strings.Contains(said, "does not match the sha512") || !strings.Contains(said, "has other data") {
+			t.Errorf("%s", said)
+		}
+		r.checkCopy(good, small)
+		testkit.WaitUntil(t, "the service has ended the upload", func() bool { return glimpse.show(damaged)["status"] == "queued" })
+		if m := glimpse.show(damaged); m["visibility"] != "private" {
+			t.Errorf("%v", m)
+		}
+		if m := glimpse.show(other); m["name"] != "mine" {
+			t.Errorf("%v", m)
+		}
+	})
+}
+
+// copyAllKinds copies images with different attributes, and then their changes.
+func (r replication) copyAllKinds(file string) {
+	t, isJSON := r.t, []string{"Content-Type", "application/json"}
+	empty := filepath.Join(t.TempDir(), "empty")
+	random(t, empty, 0)
+	kernel := r.from.createFrom(file, `"name": "z-kernel"`)
+	shared, blocked := r.from.createFrom(file, `"name": "shared", "owner": "p1"`), r.from.createFrom(file, `"name": "blocked"`)
+	files := map[string]string{
+		kernel: file, shared: file, blocked: file,
+		r.from.createFrom(file, `"name": "machine", "kernel_id": "`+kernel+`", "owner": "p1", "tags": ["b", "a"], "min_ram": 512`):                 file,
+		r.from.createFrom(file, `"name": "public", "visibility": "public", "protected": true, "owner_specified.openstack.md5": "x", "a/b~c": "ü"`): file,
+		r.from.createFrom(empty, `"name": "empty", "os_hidden": true, "visibility": "community"`):                                                  empty,
+	}
+	r.from.expect(200, "POST", "/v2/images/"+shared+"/members", `{"member": "p2"}`, isJSON...)
+	r.from.expect(200, "PUT", "/v2/images/"+shared+"/members/p2", `{"status": "accepted"}`, isJSON...)
+	r.from.expect(204, "POST", "/v2/images/"+blocked+"/actions/deactivate", "")
+	queued := r.from.createFrom("", `"name": "no data"`)
+
+	// The kernel is selected with its image, and copied first.
+	if out, _ := r.replicate(7, "compare", "mach*", "--tag", "a", "--tag", "b", "--owner", "p1"); strings.Count(out, "missing") != 2 {
+		t.Errorf("%s", out)
+	}
+	r.replicate(3, "compare", "machine", "--tag", "c")
+	r.replicate(0, "copy", "--dry-run")
+	if _, said := r.replicate(2, "copy", "z-kernel", "--store", "none"); !strings.Contains(said, "it has ") {
+		t.Errorf("%s", said)
+	}
+	r.to.expect(404, "GET", "/v2/images/"+kernel, "")
+	if out, _ := r.replicate(0, "copy", "mach*", "--parallel", "1"); !strings.HasPrefix(out, kernel) {
+		t.Errorf("the kernel is not the first image: %s", out)
+	}
+	t.Log(r.replicate(0, "copy"))
+	for id, file := range files {
+		r.checkCopy(id, file)
+	}
+	if members := r.to.expect(200, "GET", "/v2/images/"+shared+"/members", ""); !strings.Contains(members, `"p2"`) || !strings.Contains(members, `"accepted"`) {
+		t.Errorf("%s", members)
+	}
+	r.to.expect(404, "GET", "/v2/images/"+queued, "")
+
+	// Only the differences are copied, and other attributes of the copy stay.
+	patch := []string{"Content-Type", "application/openstack-images-v2.1-json-patch"}
+	r.from.expect(200, "PATCH", "/v2/images/"+shared, `[{"op": "replace", "path": "/name", "value": "renamed"}, {"op": "replace", "path": "/tags", "value": ["new"]}]`, patch...)
+	r.to.expect(200, "PATCH", "/v2/images/"+shared, `[{"op": "add", "path": "/local", "value": "x"}, {"op": "replace", "path": "/tags", "value": ["old"]}]`, patch...)
+	if out, _ := r.replicate(7, "compare"); !strings.Contains(out, "name, tags") || strings.Count(out, "\n") != 5 {
+		t.Errorf("%s", out)
+	}
+	r.replicate(0, "copy")
+	if m := r.to.show(shared); m["name"] != "renamed" || m["local"] != "x" || fmt.Sprint(m["tags"]) != "[new old]" && fmt.Sprint(m["tags"]) != "[old new]" {
+		t.Errorf("%v", m)
+	}
+
+	// The id of a deleted image can't be used again.
+	r.to.expect(204, "DELETE", "/v2/images/"+shared, "")
+	if _, said := r.replicate(1, "copy"); !strings.Contains(said, "--new-ids") {
+		t.Errorf("%s", said)
+	}
+	out, _ := r.replicate(0, "copy", "--new-ids")
+	_, id, _ := strings.Cut(strings.TrimSpace(out), ", as ")
+	if m := r.to.show(id); m["name"] != "renamed" {
+		t.Errorf("%v", m)
+	}
+	r.replicate(0, "compare")
+}
+
+// continueCopy interrupts a copy after 4.5 MiB. The next copy continues with the same image.
+func (r replication) continueCopy(file string) {
+	id := r.from.createFrom(file, `"name": "interrupted", "visibility": "public"`)
+	ctx, cancel := context.WithCancel(r.t.Context())
+	defer cancel()
+	source, err := url.Parse(r.from.base)
+	testkit.Must(r.t, err)
+	halting := httptest.NewServer(&httputil.ReverseProxy{
+		Rewrite: func(p *httputil.ProxyRequest) { p.SetURL(source) },
+		ModifyResponse: func(resp *http.Response) error {
+			if strings.HasSuffix(resp.Request.URL.Path, "/file") {
+				resp.Body = haltingBody{io.LimitReader(resp.Body, 9<<19), resp, cancel}
+			}
+			return nil
+		},
+	})
+	defer halting.Close()
+	if err := r.copyImage(ctx, halting.URL, id); err == nil {
+		r.t.Error("the copy was not interrupted")
+	}
+	testkit.WaitUntil(r.t, "the service has ended the upload", func() bool { return r.to.show(id)["status"] == "queued" })
+	if m := r.to.show(id); m["visibility"] != "private" {
+		r.t.Errorf("after the interruption: %v", m)
+	}
+	testkit.Must(r.t, r.copyImage(r.t.Context(), r.from.base, id))
+	r.checkCopy(id, file)
+}
+
+// haltingBody sends the first part of a body. Then it calls interrupt and waits for the end of the
+// request.
+type haltingBody struct {
+	io.Reader
+	resp      *http.Response
+	interrupt func()
+}
+
+func (b haltingBody) Read(p []byte) (int, error) {
+	n, err := b.Reader.Read(p)
+	if err != nil {
+		b.interrupt()
+		<-b.resp.Request.Context().Done()
+	}
+	return n, err
+}
+
+func (b haltingBody) Close() error { return nil }
+
+// copyImage copies an image within the test process.
+func (r replication) copyImage(ctx context.Context, source, id string) (err error) {
+	c := replicate.Config{Selection: replicate.Selection{Images: []string{id}}, Parallel: 1, StallTimeout: time.Minute, Progress: func(int64) {}}
+	c.From, err = imageapi.Open(ctx, imageapi.Login{Endpoint: source})
+	testkit.Must(r.t, err)
+	defer c.From.Close()
+	c.To, err = imageapi.Open(ctx, imageapi.Login{Endpoint: r.to.base})
+	testkit.Must(r.t, err)
+	defer c.To.Close()
+	replicator := replicate.New(c)
+	list, _, err := replicator.Compare(ctx)
+	testkit.Must(r.t, err)
+	var failed error
+	err = replicator.Copy(ctx, list, func(_ replicate.Comparison, err error) { failed = err })
+	return errors.Join(err, failed)
+}

@@ -1,0 +1,43 @@
+//go:build servers
+
+package systest
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+// runbookCommand matches the lines of the runbook that work on any machine with a node.
+var runbookCommand = regexp.MustCompile(`(?m)^ *((?:glimpse|curl) .*)$`)
+
+// Each command that the runbook gives an operator works on a healthy node.
+func TestRunbookCommandsWork(t *testing.T) {
+	t.Parallel()
+	dir, nodes, _ := startSecuredCluster(t, 1)
+	n := nodes[0]
+	a, data := on(t, n.API), filepath.Join(t.TempDir(), "data")
+	random(t, data, 1<<20)
+	id := a.create("popular", "raw")
+	a.upload(id, data)
+	page, err := os.ReadFile("../../../docs/runbook.md")
+	testkit.Must(t, err)
+	commands := map[string]bool{}
+	script := "glimpse() { bin/glimpse \"$@\" " + strings.Join(n.Args(), " ") + "; }\nset -x\n"
+	for _, m := range runbookCommand.FindAllStringSubmatch(string(page), -1) {
+		if !commands[m[1]] {
+			commands[m[1]] = true
+			script += m[1] + "\n"
+		}
+	}
+	if len(commands) < 15 {
+		t.Fatalf("only %d commands", len(commands))
+	}
+	script = strings.NewReplacer("127.0.0.1:9294", n.Ops, "3b72d9d5-fb48-4646-b385-dfbe4f6efa56", id, " ca.pem", " "+dir+"/ca.pem", " ca-key.pem", " "+dir+"/ca-key.pem").Replace(script)
+	testenv.RunShell(t, testenv.NewProjectFolder(t), script)
+}

@@ -1,0 +1,111 @@
+//go:build servers
+
+package systest
+
+import (
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testenv/browser"
+	"glimpse/bench/testkit"
+
+	"golang.org/x/sys/unix"
+)
+
+// randomFile creates a file with random data.
+func randomFile(t *testing.T, size int64) string {
+	t.Helper()
+	f, err := os.Create(filepath.Join(t.TempDir(), "image"))
+	testkit.Must(t, err)
+	defer f.Close()
+	_, err = io.CopyN(f, rand.NewChaCha8([32]byte{1}), size)
+	testkit.Must(t, err)
+	return f.Name()
+}
+
+// The page of one node shows all nodes, follows a download on another node, and reports nodes that
+// fail.
+func TestStatusPageFollowsCluster(t *testing.T) {
+	nodes := testenv.Cluster(t, 2, "node.zone=east")
+	testkit.WaitUntil(t, "one cluster", func() bool { return isComplete(nodes...) })
+	p := browser.Open(t, "http://"+nodes[0].Ops, 1280)
+	p.WaitForText("summary", "All 2 nodes work")
+
+	file := randomFile(t, 64<<20)
+	id := on(t, nodes[0].API).create("ubuntu <b>24.04</b>", "raw")
+	on(t, nodes[0].API).upload(id, file)
+	resp := on(t, nodes[1].API).do("GET", "/v2/images/"+id+"/file", nil)
+	defer resp.Body.Close()
+	p.WaitForText("transfers", "ubuntu <b>24.04</b>")
+	p.WaitForText("transfers", "1 download on n2")
+	_, err := io.CopyN(io.Discard, resp.Body, 40<<20)
+	testkit.Must(t, err)
+	p.WaitFor("document.querySelector('#transfers progress')?.position > 0.6")
+	_, err = io.Copy(io.Discard, resp.Body)
+	testkit.Must(t, err)
+	p.WaitForText("transfers", "None at the moment")
+	p.WaitForText("total", "100 %") // the upload has filled the cache
+	if m := p.Messages(); len(m) > 0 {
+		t.Errorf("messages in the console: %q", m)
+	}
+
+	if text := testenv.Run(t, nil, testenv.Binary(t), append([]string{"top", "--once"}, nodes[1].Args()...)...); !strings.Contains(text, "OK  All 2 nodes work") || !strings.Contains(text, "100 %  clients received 64 MiB, stores sent nothing") {
+		t.Errorf("glimpse top: %s", text)
+	}
+	testTopInTerminal(t, nodes[1])
+
+	nodes[1].Kill()
+	p.WaitForText("problems", "n2")
+	p.WaitForText("summary", "1 of 2 nodes does not work")
+	p.Capture("failed-node", 1280, "light")
+	p.Capture("failed-phone", 375, "light")
+	nodes[0].Kill()
+	p.WaitForText("lost", "No connection to this node since")
+	p.Capture("lost", 375, "light")
+	nodes[0].Start()
+	p.WaitFor("document.getElementById('lost').hidden")
+}
+
+// testTopInTerminal starts glimpse top in a terminal of 80 × 24 characters, and ends it with the key q.
+func testTopInTerminal(t *testing.T, n *testenv.Node) {
+	t.Helper()
+	terminal, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
+	testkit.Must(t, err)
+	defer terminal.Close()
+	testkit.Must(t, unix.IoctlSetPointerInt(int(terminal.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetInt(int(terminal.Fd()), unix.TIOCGPTN)
+	testkit.Must(t, err)
+	testkit.Must(t, unix.IoctlSetWinsize(int(terminal.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 80}))
+	side, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	testkit.Must(t, err)
+	cmd := exec.CommandContext(t.Context(), n.Binary(), append([]string{"top"}, n.Args()...)...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.Env = side, side, side, append(testenv.Environ(), "TERM=xterm", "LC_ALL=C.UTF-8")
+	testkit.Must(t, cmd.Start())
+	side.Close()
+	var shown strings.Builder
+	buf := make([]byte, 16<<10)
+	for pressed := false; ; {
+		k, err := terminal.Read(buf)
+		if err != nil { // the process has ended
+			break
+		}
+		shown.Write(buf[:k])
+		if !pressed && strings.Count(shown.String(), "\r\n") >= 23 { // the first screen is complete
+			_, err := terminal.WriteString("q")
+			testkit.Must(t, err)
+			pressed = true
+		}
+	}
+	testkit.Must(t, cmd.Wait())
+	screens := strings.Split(shown.String(), "\x1b[H")
+	if len(screens) < 2 || !strings.Contains(screens[1], "OK  All 2 nodes work") || strings.Count(screens[1], "\r\n") != 23 || !strings.HasSuffix(shown.String(), "\x1b[?1049l") {
+		t.Errorf("glimpse top shows %q", shown.String())
+	}
+}

@@ -1,0 +1,316 @@
+//go:build servers
+
+package systest
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+// keystoneGlance makes a Glance authenticate its callers with a Keystone.
+const keystoneGlance = `[DEFAULT]
+enforce_secure_rbac = true
+[oslo_policy]
+enforce_new_defaults = true
+policy_file = /nonexistent
+[paste_deploy]
+flavor = keystone
+[keystone_authtoken]
+auth_type = password
+auth_url = %[1]s
+www_authenticate_uri = %[1]s
+username = glance
+password = glancepw
+project_name = service
+user_domain_id = default
+project_domain_id = default`
+
+func newUpstreamGlance(t *testing.T) *upstreamGlance {
+	t.Helper()
+	testenv.Need(t, "glance-api", "mariadbd")
+	dsn, k := testenv.MariaDB(t), testenv.Keystone(t)
+	testenv.GlanceDB(t, dsn)
+	folder := t.TempDir()
+	g := testenv.Glance(t, dsn, folder, fmt.Sprintf(keystoneGlance, k.URL))
+	u := &upstreamGlance{throttlingProxy: newThrottlingProxy(t), glance: g.Addr, dsn: dsn, folder: folder, keystone: k}
+	u.to.Store(&u.glance)
+	return u
+}
+
+// setAway makes the proxy answer 502, as a load balancer does without a working Glance.
+func (u *upstreamGlance) setAway(away bool) {
+	to := u.glance
+	if away {
+		to = "127.0.0.1:1"
+	}
+	u.to.Store(&to)
+}
+
+func TestNodesInFrontOfGlance(t *testing.T) {
+	u := newUpstreamGlance(t) // its start takes seconds
+	t.Run("cluster", func(t *testing.T) { testClusterInFrontOfGlance(t, u) })
+	t.Run("one node", func(t *testing.T) { testCacheInFrontOfGlance(t, u) })
+	t.Run("disk", func(t *testing.T) { testDiskInFrontOfGlance(t, u) })
+	t.Run("stolen node", func(t *testing.T) { testStolenNode(t, u) })
+}
+
+// A node with nothing but the address of a Glance caches its images and forwards everything else.
+func testCacheInFrontOfGlance(t *testing.T, u *upstreamGlance) {
+	n := testenv.Glimpse(t, "registry.url=http://"+u.Addr)
+	token := u.keystone.Token(t, "demo", "demopw", "demo")
+	a, direct := on(t, n.API).withToken(token), on(t, u.glance).withToken(token)
+	foreign := u.keystone.Token(t, "alt", "altpw", "alt")
+
+	file := filepath.Join(t.TempDir(), "image")
+	const size = 12<<20 + 7
+	random(t, file, size)
+	id, queued := a.create("first", "raw"), a.create("queued", "raw")
+	a.upload(id, file)
+	before := u.sent.Load()
+	for range 3 {
+		a.checkDownload(id, file)
+	}
+	if sent := u.sent.Load() - before; sent < size || sent > size*101/100 {
+		t.Errorf("the Glance has sent %d bytes of an image of %d bytes", sent, size)
+	}
+	resp := a.do("GET", "/v2/images/"+id+"/file", nil, "Range", "bytes=5-9")
+	resp.Body.Close()
+	if resp.StatusCode != 206 || resp.Header.Get("Content-Range") != fmt.Sprintf("bytes 5-9/%d", size) {
+		t.Errorf("a range: %s %v", resp.Status, resp.Header)
+	}
+
+	checkCallers(t, u, n, id, file)
+	checkPrivateCA(t, u, id, file)
+	checkRecreatedImage(t, u, n, file)
+
+	// The client can't distinguish the node from the Glance.
+	for name, c := range map[string]struct{ method, path, body, token string }{
+		"record":                {"GET", "/v2/images/" + id, "", token},
+		"list":                  {"GET", "/v2/images?sort=name:asc&limit=1", "", token},
+		"no data":               {"GET", "/v2/images/" + queued + "/file", "", token},
+		"image of another user": {"GET", "/v2/images/" + id + "/file", "", foreign},
+		"no token":              {"GET", "/v2/images/" + id + "/file", "", ""},
+		"invalid token":         {"GET", "/v2/images/" + id + "/file", "", "wrong"},
+		"no such image":         {"GET", "/v2/images/00000000-0000-4000-8000-000000000000/file", "", token},
+		"invalid body":          {"POST", "/v2/images", `{"size": 5}`, token},
+		"unknown route":         {"GET", "/v2/later?x=%2F", "", token},
+		"schema":                {"GET", "/v2/schemas/image", "", token},
+		"resource types":        {"GET", "/v2/metadefs/resource_types", "", token},
+		"another method":        {"DELETE", "/v2/schemas/image", "", token},
+		"refused upload":        {"PUT", "/v2/images/" + id + "/file", strings.Repeat("x", 1<<20), token},
+	} {
+		code, text := a.withToken(c.token).text(c.method, c.path, c.body, "Content-Type", "application/json")
+		wantCode, want := direct.withToken(c.token).text(c.method, c.path, c.body, "Content-Type", "application/json")
+		if code != wantCode || text != want {
+			t.Errorf("%s: %d %.300s\nthe Glance: %d %.300s", name, code, text, wantCode, want)
+		}
+	}
+	if _, text := on(t, n.API).text("GET", "/", ""); !strings.Contains(text, "http://"+n.API+"/v2/") || strings.Contains(text, u.Addr) {
+		t.Errorf("versions: %s", text)
+	}
+	resp = a.do("POST", "/v2/images", strings.NewReader(`{"name": "other"}`), "Content-Type", "application/json")
+	resp.Body.Close()
+	if to := resp.Header.Get("Location"); !strings.HasPrefix(to, "http://"+n.API+"/v2/images/") {
+		t.Errorf("Location: %s", to)
+	}
+
+	// During an outage, images in use stay available.
+	u.setAway(true)
+	a.checkDownload(id, file)
+	a.withToken(u.keystone.Token(t, "demo", "demopw", "demo")).checkDownload(id, file) // a new token of the same user
+	if code, text := a.text("GET", "/v2/images/"+id, ""); code != 200 {
+		t.Errorf("the record of an image in use: %d %s", code, text)
+	}
+	for path, token := range map[string]string{"/v2/images": token, "/v2/images/" + queued: token, "/v2/images/" + queued + "/file": token, "/v2/images/" + id + "/file": foreign} {
+		if code, text := a.withToken(token).text("GET", path, ""); code != 503 && code != 502 {
+			t.Errorf("%s during an outage: %d %s", path, code, text)
+		}
+	}
+	if code, text := on(t, n.Ops).text("GET", "/readyz", ""); code != 200 || !strings.Contains(text, "has not answered since") {
+		t.Errorf("ready: %d %s", code, text)
+	}
+	u.setAway(false)
+
+	// Deactivation and deletion count after max_staleness.
+	admin := direct.withToken(u.keystone.Token(t, "admin", "secret", "admin"))
+	if code, text := admin.text("POST", "/v2/images/"+id+"/actions/deactivate", ""); code != 204 {
+		t.Fatalf("deactivate: %d %s", code, text)
+	}
+	time.Sleep(time.Second) // registry.max_staleness
+	if code, _ := a.text("GET", "/v2/images/"+id+"/file", ""); code != 403 {
+		t.Errorf("a deactivated image: %d", code)
+	}
+	if code, text := admin.text("POST", "/v2/images/"+id+"/actions/reactivate", ""); code != 204 {
+		t.Fatalf("reactivate: %d %s", code, text)
+	}
+	a.checkDownload(id, file)
+	if code, text := direct.text("DELETE", "/v2/images/"+id, ""); code != 204 {
+		t.Fatalf("delete: %d %s", code, text)
+	}
+	time.Sleep(time.Second) // registry.max_staleness
+	if code, _ := a.text("GET", "/v2/images/"+id+"/file", ""); code != 404 {
+		t.Errorf("a deleted image: %d", code)
+	}
+
+	// A file with wrong content is never served to its end, and never kept.
+	id = a.create("damaged", "raw")
+	a.upload(id, file)
+	u.flip.Store(5 << 20)
+	for range 2 {
+		resp := a.do("GET", "/v2/images/"+id+"/file", nil)
+		got, err := io.Copy(io.Discard, resp.Body)
+		resp.Body.Close()
+		if err == nil && resp.StatusCode == 200 {
+			t.Errorf("a damaged file was served: %d bytes", got)
+		}
+	}
+	u.flip.Store(0)
+	testkit.WaitUntil(t, "the file is read again", func() bool { return a.canDownload(id) })
+	a.checkDownload(id, file)
+
+	// The node gets the database, and keeps its cache. Another node has already hashed one of the images.
+	second := a.create("second", "raw")
+	a.upload(second, file)
+	a.checkDownload(second, file)
+	database := []string{
+		"registry.url=" + u.dsn, "default_store=main", "stores.main.type=file", "stores.main.path=" + u.folder, "stores.main.cache=on", "auth.mode=keystone",
+		"auth.keystone.auth_url=" + u.keystone.URL, "auth.keystone.username=glance", "auth.keystone.password=glancepw", "auth.keystone.interface=",
+	}
+	other := testenv.Glimpse(t, database...)
+	on(t, other.API).withToken(token).checkDownload(id, file)
+	testkit.WaitUntil(t, "the image is hashed", func() bool { return readMetric(t, other, `glimpse_hashed_images_total{result="match"}`) == 1 })
+	other.Stop()
+	n.Stop()
+	n.Start(database...)
+	testkit.WaitUntil(t, "the cache is adopted", func() bool { return strings.Contains(n.Log(), "stay in the cache") })
+	for _, id := range []string{id, second} {
+		testkit.Must(t, os.Rename(filepath.Join(u.folder, id), filepath.Join(u.folder, id+".away")))
+		a.checkDownload(id, file)
+	}
+	if log := n.Log(); strings.Contains(log, token) || strings.Contains(log, foreign) {
+		t.Error("the log contains a token")
+	}
+}
+
+// startUpstreamCluster starts three nodes that find each other only by gossip.
+func startUpstreamCluster(t *testing.T, url string, more ...string) (nodes []*testenv.Node) {
+	t.Helper()
+	join := ""
+	for i := range 3 {
+		sets := testenv.MemberSettings(t, fmt.Sprint("n", i+1), url, join, t.TempDir())
+		if join == "" {
+			join = strings.TrimPrefix(sets[1], "listen.gossip=")
+		}
+		nodes = append(nodes, testenv.Glimpse(t, append(sets, more...)...))
+	}
+	waitForCluster(t, nodes...)
+	return nodes
+}
+
+// Three nodes without a database form one cache: the Glance sends each byte once.
+func testClusterInFrontOfGlance(t *testing.T, u *upstreamGlance) {
+	nodes := startUpstreamCluster(t, "http://"+u.Addr)
+	token := u.keystone.Token(t, "demo", "demopw", "demo")
+	file := filepath.Join(t.TempDir(), "image")
+	const size = 24<<20 + 7
+	random(t, file, size)
+	a := on(t, nodes[0].API).withToken(token)
+	id := a.create("first", "raw")
+	a.upload(id, file)
+	var clients sync.WaitGroup
+	for i := range 12 {
+		clients.Go(func() { on(t, nodes[i%3].API).withToken(token).checkDownload(id, file) })
+	}
+	clients.Wait()
+	if sent := u.sent.Load(); sent < size || sent > size*101/100 {
+		t.Errorf("the Glance has sent %d bytes of an image of %d bytes", sent, size)
+	}
+
+	// The node that reads the file dies in the middle. Clients of other nodes notice nothing.
+	id = a.create("second", "raw")
+	a.upload(id, file)
+	held := u.sent.Load() + size/3
+	u.hold.Store(held)
+	var reader atomic.Pointer[testenv.Node]
+	var begun atomic.Int64
+	for i, n := range nodes {
+		clients.Go(func() {
+			resp := on(t, n.API).withToken(token).do("GET", "/v2/images/"+id+"/file", nil)
+			defer resp.Body.Close()
+			begun.Add(1)
+			if resp.StatusCode != 200 {
+				body, _ := io.ReadAll(resp.Body)
+				t.Errorf("node %d: %s %s", i+1, resp.Status, body)
+				return
+			}
+			f, err := os.Open(file)
+			testkit.Must(t, err)
+			defer f.Close()
+			if err := compareStreams(resp.Body, f); err != nil && reader.Load() != n {
+				t.Errorf("node %d: %v", i+1, err)
+			}
+		})
+	}
+	testkit.WaitUntil(t, "a third of the file has left the Glance", func() bool { return u.sent.Load() >= held && begun.Load() == int64(len(nodes)) })
+	for _, n := range nodes {
+		if hasTemporaryCopy(n) {
+			reader.Store(n)
+			n.Kill()
+			break
+		}
+	}
+	u.hold.Store(0)
+	clients.Wait()
+	if reader.Load() == nil {
+		t.Error("no node has read the file")
+	}
+}
+
+// hasTemporaryCopy reports whether a node reads a file of the upstream service.
+func hasTemporaryCopy(n *testenv.Node) bool {
+	open, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", n.PID()))
+	return slices.ContainsFunc(open, func(fd string) bool {
+		to, err := os.Readlink(fd)
+		return err == nil && strings.Contains(to, "/upstream-images/")
+	})
+}
+
+// A guest reads the disk in a qcow2 image through a node without a database. It continues after the image is deleted and the
+// node has restarted.
+func testDiskInFrontOfGlance(t *testing.T, u *upstreamGlance) {
+	testenv.Need(t, "qemu-img", "qemu-io")
+	var disks unix.Statfs_t
+	if err := unix.Statfs(t.TempDir(), &disks); err != nil || disks.Bavail < disks.Blocks/10 {
+		t.Fatalf("nodes copy an image only if a tenth of the disk is free: %d of %d blocks are, %v", disks.Bavail, disks.Blocks, err)
+	}
+	n := testenv.Glimpse(t, "registry.url=http://"+u.Addr, "registry.max_staleness=100ms")
+	token := u.keystone.Token(t, "admin", "secret", "admin")
+	api, dir := on(t, n.API).withToken(token), t.TempDir()
+	disk, image := filepath.Join(dir, "disk"), filepath.Join(dir, "image")
+	sparse(t, disk, 20<<20)
+	testenv.Run(t, nil, "qemu-img", "convert", "-c", "-f", "raw", "-O", "qcow2", disk, image)
+	id := api.create("disk", "qcow2")
+	api.upload(id, image)
+
+	a := attach(t, n.URL(""), id, filepath.Join(dir, "blocks"), "OS_TOKEN="+token)
+	testenv.Run(t, nil, "sh", "-c", "cd "+dir+" && "+a.command)
+	if code, body := on(t, u.glance).withToken(token).text("DELETE", "/v2/images/"+id, ""); code != 204 {
+		t.Fatal(code, body)
+	}
+	n.Kill()
+	n.Start()
+	testenv.Run(t, nil, "qemu-img", "compare", "-f", "raw", "-F", "qcow2", disk, filepath.Join(dir, "guest.qcow2"))
+}

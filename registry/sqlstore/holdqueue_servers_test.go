@@ -1,0 +1,59 @@
+//go:build servers
+
+package sqlstore
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+	"glimpse/registry/image"
+)
+
+// Many hosts place holds while another transaction has locked the image. Two transactions are enough for them.
+func TestHostsPlaceHoldsTogether(t *testing.T) {
+	const hosts = 100
+	var transactions atomic.Int32
+	db := openSyncedDB(t, Config{URL: testenv.MariaDB(t), Observe: func(op string, _ time.Duration) {
+		if op == "hold image" {
+			transactions.Add(1)
+		}
+	}})
+	m := newQueuedImage()
+	m.Status = image.Active
+	m = createImage(t, db, m)
+	var calls sync.WaitGroup
+	testkit.Must(t, db.write(t.Context(), "test", func(w *writer) error {
+		if _, err := w.lockRow(m.ID); err != nil {
+			return err
+		}
+		for i := range hosts {
+			calls.Go(func() {
+				if err := db.HoldImage(t.Context(), m.ID, fmt.Sprint("host ", i), false); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		for queued := 0; queued < hosts-1; time.Sleep(time.Millisecond) { // the first call may have begun alone
+			db.holds.mu.Lock()
+			if b := db.holds.latest[holdKey{m.ID, false}]; b != nil {
+				queued = len(b.hosts)
+			}
+			db.holds.mu.Unlock()
+		}
+		return nil
+	}))
+	calls.Wait()
+	if n := transactions.Load(); n > 2 {
+		t.Errorf("%d transactions", n)
+	}
+	held, err := queryStrings(t.Context(), db.pool, "SELECT host FROM glimpse_holds WHERE image_id = ?", m.ID)
+	testkit.Must(t, err)
+	if len(held) != hosts {
+		t.Errorf("%d hosts hold the image", len(held))
+	}
+}

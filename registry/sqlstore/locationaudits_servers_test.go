@@ -1,0 +1,42 @@
+//go:build servers
+
+package sqlstore
+
+import (
+	"testing"
+	"time"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+func TestScheduleOfAuditsReadsOnlyNewLocations(t *testing.T) {
+	db := openSyncedDB(t, Config{URL: testenv.MariaDB(t)})
+	addImages(t, db, 2000)
+	addLocations := func(images string) {
+		t.Helper()
+		if _, err := db.pool.Exec("INSERT INTO image_locations (image_id, value, created_at, deleted) SELECT id, 'file:///x', created_at, 0 FROM images WHERE " + images); err != nil {
+			t.Fatal(err)
+		}
+	}
+	schedule := func() (scheduled int) {
+		t.Helper()
+		testkit.Must(t, db.ScheduleAudits(t.Context(), time.Hour))
+		testkit.Must(t, db.pool.QueryRow("SELECT COUNT(*) FROM glimpse_location_audits").Scan(&scheduled))
+		return scheduled
+	}
+	db.pool.SetMaxOpenConns(1) // the server counts the rows of each connection
+	addLocations("1 = 1")
+	if n := schedule(); n != 8000 {
+		t.Errorf("%d locations are scheduled, want all", n)
+	}
+	addLocations("id = 'public-1-0'")
+	before := countReads(t, db)
+	testkit.Must(t, db.ScheduleAudits(t.Context(), time.Hour))
+	if n := countReads(t, db) - before; n > 5000 {
+		t.Errorf("%d rows read", n)
+	}
+	if n := schedule(); n != 8001 {
+		t.Errorf("%d locations are scheduled, want the new one too", n)
+	}
+}

@@ -1,0 +1,70 @@
+//go:build servers
+
+package sqlstore
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/registry/image"
+)
+
+// An image can have thousands of tags and members. Another one costs the database as many reads as the first ones.
+func TestCostOfTagsAndMembersDoesNotGrow(t *testing.T) {
+	db := openSyncedDB(t, Config{URL: testenv.MariaDB(t)})
+	db.pool.SetMaxOpenConns(1) // the counters belong to a connection
+	m, err := db.Create(t.Context(), image.Image{ID: "4a5f2c1e-0000-4000-8000-000000000001", Status: image.Queued, Visibility: image.Shared})
+	if err != nil {
+		t.Fatal(err)
+	}
+	countReads := func() (n int) {
+		if err := db.pool.QueryRowContext(t.Context(), "SELECT CAST(SUM(variable_value) AS INT) FROM information_schema.session_status"+
+			" WHERE variable_name IN ('Handler_read_key', 'Handler_read_next', 'Handler_read_prev', 'Handler_read_first')").Scan(&n); err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+	for kind, add := range map[string]func(name string) error{
+		"members": func(name string) error {
+			_, err := db.AddMember(t.Context(), m.ID, name, -1)
+			return err
+		},
+		"tags": func(name string) error {
+			if _, err := db.GetWithoutTags(t.Context(), m.ID); err != nil {
+				return err
+			}
+			_, err := db.UpdateTag(t.Context(), m.ID, name, -1, func(m *image.Image) error {
+				m.Tags = append(m.Tags, name)
+				return nil
+			})
+			return err
+		},
+	} {
+		var reads []int
+		for i := range 200 {
+			before := countReads()
+			if err := add(fmt.Sprint("name ", i)); err != nil {
+				t.Fatal(err)
+			}
+			reads = append(reads, countReads()-before)
+		}
+		if first, last := slices.Max(reads[:5]), slices.Max(reads[195:]); last > first {
+			t.Errorf("%s: the database reads %d rows for one of the first, and %d for one of the last", kind, first, last)
+		}
+	}
+	change := func(limit int, fn func(m *image.Image)) error {
+		_, err := db.UpdateTag(t.Context(), m.ID, "name 7", limit, func(m *image.Image) error { fn(m); return nil })
+		return err
+	}
+	if err := change(0, func(m *image.Image) { m.Tags = nil }); err != nil {
+		t.Error(err)
+	}
+	if err := change(199, func(m *image.Image) { m.Tags = []string{"name 7"} }); image.KindOf(err) != image.TooLarge {
+		t.Errorf("one tag too many: %v", err)
+	}
+	if m, err = db.Get(t.Context(), m.ID); err != nil || len(m.Tags) != 199 || m.Tags[0] != "name 0" || m.Tags[7] != "name 8" {
+		t.Errorf("%v, the tags are %q", err, m.Tags)
+	}
+}
