@@ -180,6 +180,15 @@ func (s *Service) hashLocation(ctx context.Context, m image.Image, l image.Locat
 	if j.digests.Finish(); j.digests.Size() != j.object.Size {
 		return errImageChanged
 	}
+	if m.Status == image.Importing { // it becomes active now, and all data may have come from the cache
+		info, err := s.cfg.Origin.StatObject(ctx, r)
+		if err != nil {
+			return err
+		}
+		if info.Size >= 0 && info.Size != j.object.Size {
+			return fmt.Errorf("hashing: the object has %d bytes, not %d: %w", info.Size, j.object.Size, chunk.ErrChanged)
+		}
+	}
 	return j.finish(ctx, s, true)
 }
 

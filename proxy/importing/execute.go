@@ -28,6 +28,12 @@ func (s *Service) execute(ctx context.Context, j *job) error {
 	case j.Attempts > maxAttempts:
 		return errAttempts
 	}
+	//mutate:false TestLostStagedDataFailsTheImport
+	if m.Status == image.Importing { // its locations come from the staging, or from an earlier attempt
+		if err := s.cfg.Operations.CheckPresent(ctx, m); err != nil {
+			return err
+		}
+	}
 	missing := s.missingStores(m, p)
 	if j.NeedsToken && j.Attempts > 1 && len(missing) > 0 {
 		return errNoToken

@@ -194,6 +194,9 @@ func (s *Service) end(parent context.Context, j *job, cause error) {
 		log.Warn("an import has failed", "error", cause)
 	} else {
 		log.Info("imported an image", "stores", p.stores)
+		if p.method == GlanceDirect { // staged data became a location without its access rights
+			s.cfg.Operations.Share(ctx, m)
+		}
 	}
 	s.cfg.Operations.DeleteRemoved(ctx, m, removed)
 }

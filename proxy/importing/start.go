@@ -141,10 +141,17 @@ func (s *Service) importStaged(ctx context.Context, j *job, m image.Image, lock 
 	if err != nil {
 		return registry.Task{}, err
 	}
-	j.Staged, j.NeedsToken = up.Token, s.needsToken(m, p.stores, after.rewrite)
+	// Otherwise the task looks for the object, on a node that can reach it, and fails without it.
+	present, err := s.cfg.Operations.IsStagedPresent(ctx, up)
+	if err != nil {
+		return registry.Task{}, err
+	}
 	rest := slices.DeleteFunc(slices.Clone(p.stores), func(id string) bool { return id == up.Store })
 	isDestination := len(rest) < len(p.stores)
-	complete := !after.rewrite && isDestination && len(rest) == 0
+	writes := after.rewrite || len(rest) > 0
+	j.Staged, j.NeedsToken = up.Token, writes && s.needsToken(m, p.stores, after.rewrite)
+	//mutate:replace TestLostStagedDataFailsTheImport present && =>
+	complete := present && !writes
 	if complete {
 		s.succeed(j)
 	} else {
@@ -172,7 +179,7 @@ func (s *Service) importStaged(ctx context.Context, j *job, m image.Image, lock 
 		if complete {
 			delete(m.Properties, lockProperty)
 		}
-		if complete || isDestination && !p.mustSucceed {
+		if complete || present && isDestination && !p.mustSucceed {
 			return m.SetStatus(image.Active)
 		}
 		return nil
