@@ -31,12 +31,14 @@ func (s *Server) publicHandler(route string, fn handlerFunc) fasthttp.RequestHan
 }
 
 func (s *Server) authenticatedHandler(route string, fn handlerFunc) fasthttp.RequestHandler {
-	return s.publicHandler(route, func(r *request) error {
+	return s.publicHandler(route, func(r *request) (err error) {
+		r.noteArrival()
+		defer func() { r.order().end(r.ctx, err) }()
 		if err := s.connections.checkLimit(r.http.Conn()); err != nil {
 			r.http.Response.SetConnectionClose()
 			return err
 		}
-		err := r.outlastOutage(r.authenticate)
+		err = r.outlastOutage(r.authenticate)
 		r.beginAudit()
 		if err != nil {
 			return err

@@ -92,6 +92,9 @@ type Config struct {
 	// Nodes returns this node and the other ready ones, for each request for the list. nil: the list does not exist.
 	Nodes func() (self Node, others []Node)
 
+	// Peers get the arrivals of uploads; nil: there is no cluster.
+	Peers Peers
+
 	// TrustedProxies are networks of proxies. The access log has the client address in their X-Forwarded-For.
 	TrustedProxies []netip.Prefix
 
@@ -114,6 +117,7 @@ type Server struct {
 	pausedTransfers *pausedTransfers
 	pipes           pipePool
 	partedUploads   *partedUploads
+	arrivals        *arrivals
 	transfers       runningTransfers
 	disks           *rawdisk.Cache
 	images          imageSource
@@ -162,6 +166,7 @@ func New(c Config) (*Server, error) {
 	s.pausedTransfers = &pausedTransfers{pauseAfter: c.StallTimeout, minRate: int64(c.MinRate), maxPause: cmp.Or(c.PauseTimeout, c.StallTimeout), maxPaused: cmp.Or(c.MaxPaused, 1000)}
 	s.ctx, s.cancelTransfers = context.WithCancel(context.Background())
 	s.stageHosts = stageHosts{urls: c.GlanceURLs, client: c.GlanceClient, running: map[string]bool{}}
+	s.arrivals = newArrivals()
 	s.documents = newStaticDocuments(c)
 	s.connections = &connectionLimiter{limit: c.MaxConnections, log: c.Log, open: map[net.Conn]bool{}, unused: map[net.Conn]bool{}}
 	var handler fasthttp.RequestHandler

@@ -25,6 +25,9 @@ func (r *request) receiveImage(check func() (image.Image, int64, error), target 
 	var m image.Image
 	var size int64
 	err := r.outlastOutage(func() (err error) { m, size, err = check(); return err })
+	if err == nil {
+		err = r.order().check(r.ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -144,8 +147,8 @@ func (r *request) checkStage() (m image.Image, size int64, err error) {
 }
 
 // Nova, Cinder and other clients repeat an upload after a lost connection or 503, and keystoneauth after 401. They
-// don't go back to the start of their file, so the second request has only the rest of the image. The registry
-// refuses it if the first one has reached the registry. So no upload gets these statuses before that.
+// don't go back to the start of their file, so the second request has only the rest of the image. Only a
+// request id shows this (see arrivals.go), and not all clients send one. So no upload gets these statuses.
 
 // sendsImage reports whether the client may have read a part of an image from its file for this request.
 func (r *request) sendsImage() bool {
@@ -181,6 +184,7 @@ func (r *request) uploadRequest(size int64) registry.UploadRequest {
 }
 
 // beginForwardedUpload refuses an upload that may continue an interrupted one. A Glance would accept it.
+// The upload is noted before it waits for the end of an outage, so that the order of arrival decides.
 func (r *request) beginForwardedUpload() error {
 	if !r.sendsImage() {
 		return nil
@@ -189,11 +193,11 @@ func (r *request) beginForwardedUpload() error {
 	if err != nil {
 		return err
 	}
-	if err := r.outlastOutage(func() error { return r.server.cfg.Upstream.CheckOutage(r.ctx) }); err != nil {
+	id, _ := parseUploadPath(r.server.normalizePath(r.http))
+	if err := r.server.cfg.Upstream.BeginUpload(r.ctx, id, r.uploadRequest(size)); err != nil {
 		return err
 	}
-	id, _ := parseUploadPath(r.server.normalizePath(r.http))
-	return r.server.cfg.Upstream.BeginUpload(r.ctx, id, r.uploadRequest(size))
+	return r.outlastOutage(func() error { return r.server.cfg.Upstream.CheckOutage(r.ctx) })
 }
 
 // outlastOutage calls fn again while Keystone or the database do not answer, if the client is sending an image. It returns the
@@ -203,6 +207,7 @@ func (r *request) outlastOutage(fn func() error) error {
 	if image.KindOf(err) != image.Unavailable || !r.sendsImage() {
 		return err
 	}
+	r.order().share(r.ctx)
 	ctx, cancel := context.WithDeadline(r.ctx, r.start.Add(r.server.cfg.StallTimeout))
 	defer cancel()
 	for wait := 10 * time.Millisecond; image.KindOf(err) == image.Unavailable && pause.For(ctx, wait) == nil; wait = min(2*wait, time.Second) {

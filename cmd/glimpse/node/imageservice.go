@@ -74,6 +74,7 @@ func (s *imageService) openCache(ctx context.Context) error {
 		ToLocalObject: s.toLocalObject, Pinned: s.pinnedCopies, Uploader: s.origin.Uploader, FindObject: s.origin.FindObject,
 		// These functions are called only after New has opened the other parts.
 		Report:     func(ctx context.Context, question []byte) ([]byte, error) { return s.caching.Answer(ctx, question) },
+		Answer:     func(ctx context.Context, question []byte) ([]byte, error) { return s.proxy.Answer(ctx, question) },
 		WasRemoved: func(o chunk.Object) bool { return s.caching.WasRemoved(o) },
 		OnRead:     func(o chunk.Object) { s.caching.CountRead(o.Key) },
 		OnFetched:  func(o chunk.Object, index int) { s.hasher.ChunkFetched(o, index) }, OnWrongChunk: s.storeAuditor.report,
@@ -159,6 +160,9 @@ func (s *imageService) openAPI(ctx context.Context) error {
 	}
 	if api.Properties, err = openImageSchema(s.config.API.ImageSchemaFile); err != nil {
 		return err
+	}
+	if s.cluster != nil {
+		api.Peers = upstreamPeers{s.cluster}
 	}
 	s.proxy, err = proxy.New(api)
 	return err
