@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -19,6 +20,7 @@ const (
 	ownMessaging  = "Glimpse manages its connections to RabbitMQ itself"
 	ownDatabase   = "Glimpse manages its connections to the database itself, see registry.max_open_conns"
 	ownTokenCache = "Glimpse keeps validated tokens in its own memory"
+	ownLimits     = "Glimpse reads limits with the login in auth.keystone. This user needs the role reader for the whole system"
 	noNeed        = "Glimpse needs no such setting"
 	otherStore    = "no enabled store of Glance uses it"
 )
@@ -42,7 +44,7 @@ var ignored = []struct{ section, options, reason string }{
 	{"database", "slave_connection asyncio_connection asyncio_slave_connection", "Glimpse uses one database address, registry.url"},
 	{authtoken, "memcached_servers memcache_servers memcache_pool_conn_get_timeout memcache_pool_dead_retry memcache_pool_maxsize memcache_pool_socket_timeout memcache_pool_unused_timeout memcache_secret_key memcache_security_strategy memcache_use_advanced_pool memcache_sasl_enabled memcache_username memcache_password memcache_tls_enabled memcache_tls_cafile memcache_tls_certfile memcache_tls_keyfile memcache_tls_allowed_ciphers cache revocation_cache_time check_revocations_for_cached signing_dir hash_algorithms", ownTokenCache},
 	{authtoken, "auth_version delay_auth_decision enforce_token_bind http_connect_timeout http_request_max_retries include_service_catalog service_type collect_timing split_loggers timeout", noNeed},
-	{"oslo_limit", "auth_section auth_type auth_url cafile certfile collect_timing connect_retries connect_retry_delay default_domain_id default_domain_name domain_id domain_name endpoint_override insecure keyfile max_version min_version password project_domain_id project_domain_name project_id project_name region_name service_name service_type split_loggers status_code_retries status_code_retry_delay retriable_status_codes system_scope tenant_id tenant_name timeout tls_ciphers tls_min_version trust_id user_domain_id user_domain_name user_id username user-name user_name valid_interfaces version interface endpoint_service_name endpoint_service_type endpoint_region_name endpoint_interface", "Glimpse reads limits with the login in auth.keystone. This user needs the role reader for the whole system"},
+	{"oslo_limit", "auth_section auth_type auth_url cafile certfile collect_timing connect_retries connect_retry_delay default_domain_id default_domain_name domain_id domain_name endpoint_override insecure keyfile max_version min_version password project_domain_id project_domain_name project_id project_name region_name service_name service_type split_loggers status_code_retries status_code_retry_delay retriable_status_codes system_scope tenant_id tenant_name timeout tls_ciphers tls_min_version trust_id user_domain_id user_domain_name user_id username user-name user_name valid_interfaces version interface endpoint_service_name endpoint_service_type endpoint_region_name endpoint_interface", ownLimits},
 	{rabbit, "amqp_auto_delete direct_mandatory_flag enable_cancel_on_failover heartbeat_in_pthread heartbeat_rate heartbeat_timeout_threshold hostname processname use_queue_manager kombu_compression kombu_failover_strategy kombu_missing_consumer_retry_timeout kombu_reconnect_timeout kombu_reconnect_delay kombu_reconnect_splay rpc_conn_pool_size rabbit_ha_queues rabbit_interval_max rabbit_login_method rabbit_qos_prefetch_count rabbit_quorum_delivery_limit rabbit_quorum_max_memory_bytes rabbit_quorum_max_memory_length rabbit_quroum_max_memory_bytes rabbit_quroum_max_memory_length rabbit_retry_backoff rabbit_retry_interval rabbit_stream_fanout rabbit_transient_queues_ttl rabbit_transient_quorum_queue ssl_enforce_fips_mode ssl_enforce_hostname_verification ssl_version kombu_ssl_version rabbit_host rabbit_port rabbit_hosts rabbit_userid rabbit_password rabbit_virtual_host rabbit_max_retries fake_rabbit conn_pool_min_size conn_pool_ttl amqp_durable_queues rabbit_quorum_queue rabbit_use_ssl ssl kombu_ssl_ca_certs ssl_ca_file kombu_ssl_certfile ssl_cert_file kombu_ssl_keyfile ssl_key_file", ownMessaging},
 	{messaging, "retry", ownMessaging},
 	{"DEFAULT", "notification_topics amqp_auto_delete kombu_reconnect_delay rabbit_ha_queues rabbit_login_method rabbit_retry_backoff", ownMessaging},
@@ -120,7 +122,9 @@ func classify(n osloconfig.Name) (Kind, osloconfig.Name, string) {
 		return Action, n, "all web pages in cors.allowed_origin have the same options: add the addresses there"
 	case isStoreOption(n.Option):
 		return NoEffect, n, otherStore
-	case slices.Contains(loginOptions, n.Option) && n.Section == authtoken:
+	case isLoginOption(n.Option) && n.Section == "oslo_limit":
+		return NoEffect, n, ownLimits
+	case isLoginOption(n.Option) && n.Section == authtoken:
 		return NoEffect, n, "auth_type or paste_deploy.flavor selects another kind of login"
 	case strings.HasPrefix(n.Section, "filter:") || strings.HasPrefix(n.Section, "pipeline:") || strings.HasPrefix(n.Section, "app:") || strings.HasPrefix(n.Section, "composite:"):
 		return NoEffect, n, "it belongs to the paste file"
@@ -144,6 +148,14 @@ func parseNames(text string) (names []osloconfig.Name) {
 		names = append(names, osloconfig.Name{Section: section, Option: option})
 	}
 	return names
+}
+
+// otherLogins matches the options of those plugins of keystoneauth that Glimpse has no keys for.
+var otherLogins = regexp.MustCompile(`^(oauth2_\w+|access_token\w*|client_(id|secret)|identity_provider\w*|` +
+	`protocol|discovery_endpoint|openid_scope|auth_methods|passcode|endpoint)$`)
+
+func isLoginOption(option string) bool {
+	return slices.Contains(loginOptions, option) || otherLogins.MatchString(option)
 }
 
 // loginOptions contains the options of the section keystone_authtoken that depend on auth_type.
