@@ -55,6 +55,10 @@ func New(content map[string]any) (*Properties, error) {
 	if err != nil {
 		return nil, err
 	}
+	var shown map[string]any // the numbers in all have a type that clients would receive as a text
+	if err := json.Unmarshal(text, &shown); err != nil {
+		return nil, err
+	}
 	p := &Properties{Required: required, documents: map[string]any{}, schemas: map[string]*jsonschema.Schema{}}
 	base := view.ImageSchema(nil, nil, nil)["properties"].(map[string]any)
 	for name, document := range all.(map[string]any) {
@@ -65,7 +69,7 @@ func New(content map[string]any) (*Properties, error) {
 		if err != nil {
 			return nil, fmt.Errorf("the schema of the property %q: %w", name, err)
 		}
-		document := maps.Clone(document.(map[string]any))
+		document := shown[name].(map[string]any)
 		document["is_base"] = false
 		p.documents[name], p.schemas[name] = document, schema
 	}
