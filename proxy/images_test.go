@@ -346,6 +346,7 @@ func TestListFiltersAndSortsImages(t *testing.T) {
 		"visibility=public": "x", "visibility=community": "e", "visibility=private": "a", "visibility=all": "a b e x", "os_hidden=true": "c,d", "os_hidden=True": "c,d", "protected=true": "e",
 		"min_ram_min=512": "a", "min_ram=512": "a", "min_ram_max=100": "b e x", "status=bogus": "", "limit=0": "", "owner=p": "a b e", "created_at=gt:2000-01-01T00:00:00Z": "a b e x",
 		"created_at=lt:2000-01-01": "", "deleted=true": "a b e x", "sort=name:asc,status:desc": "a b e x", "sort_key=name&sort_key=size&sort_dir=asc&sort_dir=desc": "a b e x", "limit=99999": "a b e x",
+		"name=a;b": "", "name=100%": "", "a=%zz": "", "tag=x;tag=y": "a", "name=in:%61,100%;": "a",
 	} {
 		if got := strings.Join(imageNames(t, n.get(memberToken, "/v2/images?"+query)), " "); got != want {
 			t.Errorf("%s: %q, want %q", query, got, want)
@@ -354,7 +355,7 @@ func TestListFiltersAndSortsImages(t *testing.T) {
 	for _, query := range []string{
 		"limit=-1", "limit=x", "marker=x", "marker=5f2e4a8c-0000-4000-8000-00000000dead", "sort_key=color", "sort_key=name&sort_dir=up", "sort=name:up", "sort=name&sort_key=name",
 		"sort_key=name&sort_dir=asc&sort_dir=desc", "name=foo:x", "name=in:%22a", "created_at=x", "created_at=about:2000-01-01", "size_min=x", "visibility=x", "member_status=x", "protected=True", "os_hidden=1",
-		"tag=" + strings.Repeat("a", 256), "changes-since=2000-01-01", "%ff=1", "a=%zz",
+		"tag=" + strings.Repeat("a", 256), "changes-since=2000-01-01", "%ff=1",
 	} {
 		if r := n.get(memberToken, "/v2/images?"+query); r.code != 400 {
 			t.Errorf("%.40s: %d", query, r.code)

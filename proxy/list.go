@@ -29,11 +29,7 @@ func listImages(r *request) error {
 	if err := r.checkPolicyOnTarget("get_images", policy.Attributes{"project_id": project}); err != nil {
 		return err
 	}
-	raw := string(r.http.URI().QueryString())
-	values, err := url.ParseQuery(raw)
-	if err != nil {
-		return image.Errorf(image.Invalid, "The query is malformed.")
-	}
+	values := image.ParseQuery(string(r.http.URI().QueryString()))
 	q, err := parseQuery(values, r.server.cfg.LimitParamDefault, r.server.cfg.APILimitMax)
 	if err != nil {
 		return err

@@ -44,10 +44,7 @@ func (r *request) queryTasks(q registry.TaskQuery) ([]registry.Task, error) {
 
 // listTasks returns one page of tasks.
 func listTasks(r *request) error {
-	values, err := url.ParseQuery(string(r.http.URI().QueryString()))
-	if err != nil {
-		return image.Errorf(image.Invalid, "The query is malformed.")
-	}
+	values := image.ParseQuery(string(r.http.URI().QueryString()))
 	q, err := parseTaskQuery(values, r.server.cfg.LimitParamDefault, r.server.cfg.APILimitMax)
 	if err != nil {
 		return err

@@ -1,7 +1,6 @@
 package metadefs
 
 import (
-	"errors"
 	"net/url"
 	"slices"
 	"strconv"
@@ -20,15 +19,12 @@ const maxParameters = 100
 
 // parseParameters parses a query. If a parameter is repeated, the last value counts.
 func parseParameters(query string) (parameters, error) {
-	all, err := url.ParseQuery(strings.ReplaceAll(query, ";", "%3B")) // as in Glance, only & separates parameters
+	all := image.ParseQuery(strings.ReplaceAll(query, ";", "%3B")) // a marker is a name, which may contain it
 	for name, values := range all {
 		all[name] = values[len(values)-1:]
 		if !utf8.ValidString(name + all.Get(name)) {
-			err = errors.New("not UTF-8")
+			return parameters{}, image.Errorf(image.Invalid, "The query is malformed.")
 		}
-	}
-	if err != nil {
-		return parameters{}, image.Wrap(image.Invalid, err, "The query is malformed.")
 	}
 	if len(all) > maxParameters {
 		return parameters{}, image.Errorf(image.Invalid, "A request has at most %d parameters.", maxParameters)
