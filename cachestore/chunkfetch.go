@@ -12,10 +12,10 @@ import (
 type chunkFetch struct {
 	batch       *fetchBatch
 	id          chunkID
-	offset      int64         // of the chunk in the object
-	length      int64         // of the chunk
-	reservation *reservation  // held while the chunk has readers
-	manifest    chunk.Segment // covers the chunk; nil: there is none. Only the goroutine of the batch uses it
+	offset      int64        // of the chunk in the object
+	length      int64        // of the chunk
+	reservation *reservation // held while the chunk has readers
+	expected    chunk.Digest // see Store.expectedDigest. Only the goroutine of the batch uses it
 
 	// The fields below are guarded by batch.mu.
 

@@ -13,7 +13,8 @@ import (
 // Manifests provides the chunk digests of objects.
 type Manifests interface {
 	// Segment returns the digests of the seg-th group of chunk.SegmentChunks chunks of an
-	// object with count chunks. It returns nil without an error if no digests are known.
+	// object with count chunks. It returns nil without an error only if the object has no
+	// manifest. The error is chunk.ErrCorrupt if the manifest is damaged or lost.
 	// Calls for different segments run concurrently.
 	Segment(ctx context.Context, key chunk.Key, seg, count int) (chunk.Segment, error)
 }

@@ -40,9 +40,7 @@ func digestIn(s chunk.Segment, id chunkID) (chunk.Digest, bool) {
 // knownDigest returns the digest of a chunk from a cached manifest, or else the observed one. Chunks of zeros have the zero
 // digest.
 func (s *Store) knownDigest(id chunkID) (chunk.Digest, bool) {
-	segment, _ := segmentOf(id)
-	manifest, _ := s.manifests.segments.Get(segment)
-	if d, known := digestIn(manifest.digests, id); known {
+	if d, known := s.manifests.digest(id); known {
 		return d, true
 	}
 	return s.observed.lookup(id)

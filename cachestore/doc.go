@@ -31,6 +31,9 @@
 //   - The last 64 KiB that a response needs of a chunk (an eighth of a small chunk) are sent
 //     only after the chunk is verified. If the client has received wrong bytes before, the
 //     response is cut. So a client never takes a corrupt image for complete.
+//   - A manifest that can't be loaded never counts as none. A chunk of an object with a manifest enters
+//     the cache, or goes from the disk to a client, only after a comparison with it. So neither an outage
+//     nor an earlier process can put wrong bytes under a key that images share (manifestcache.go).
 //   - Each byte from the disk is sent from the buffer in which it was verified. Only the memory can
 //     change it after the check. VerifyOnce gives this up: after the first check of a chunk, the
 //     kernel sends the file, and may have read it from the disk again.

@@ -99,9 +99,8 @@ type fetchResult struct {
 // fetchChunk fetches and verifies one chunk. If last is set, the stream must end with it.
 func (b *fetchBatch) fetchChunk(in *sourceReader, f *chunkFetch, last bool) (fetchResult, error) {
 	s := b.level.store
-	// The manifest is not loaded yet if the reader found the preceding chunks on disk.
 	var err error
-	if f.manifest, err = s.loadManifest(b.ctx, b.object, f.id.index); err != nil {
+	if f.expected, err = s.expectedDigest(b.ctx, b.object, f.id.index); err != nil {
 		return fetchResult{}, err
 	}
 	switch err := in.readChunk(f, f.addReceived); {

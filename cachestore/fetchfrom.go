@@ -26,7 +26,7 @@ func (l *Level) FetchFrom(ctx context.Context, o chunk.Object, index int, source
 		if l.keepResident(o, index) {
 			return nil
 		}
-		if _, err := s.loadManifest(ctx, o, index); err != nil {
+		if _, err := s.expectedDigest(ctx, o, index); err != nil {
 			return err
 		}
 		f, started, err := l.joinOrStartFetchFrom(ctx, o, index, source)

@@ -20,14 +20,14 @@ func TestNewManifestsAreCachedAfterManyPopularOnes(t *testing.T) {
 		id := segmentID{"old", i}
 		c.segments.Set(id, full)
 		for range 64 {
-			c.get(id)
+			c.segments.Get(id)
 		}
 	}
 	for i := range capacity / 2 {
 		c.segments.Set(segmentID{"new", i}, full)
 	}
 	for i := range capacity / 2 {
-		if _, ok := c.get(segmentID{"new", i}); !ok {
+		if _, ok := c.segments.Get(segmentID{"new", i}); !ok {
 			t.Fatalf("segment %d of the new manifest is missing", i)
 		}
 	}

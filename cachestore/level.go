@@ -132,17 +132,17 @@ func errEvicted(index int) error {
 
 // findOrFetch finds a chunk, or starts to fetch it. A new fetch includes up to maxChunks-1
 // following chunks if buffers are free for them. Those fetches are joined and returned,
-// too.
-func (l *Level) findOrFetch(ctx context.Context, o chunk.Object, index, maxChunks int) (foundChunk, []*chunkFetch, error) {
+// too. findResident explains rechecked.
+func (l *Level) findOrFetch(ctx context.Context, o chunk.Object, index, maxChunks int, rechecked bool) (foundChunk, []*chunkFetch, error) {
 	l = l.fetchingLevel(o, index)
 	manifestLoaded := false
 	for try := range maxLookups {
-		if at, ok, err := l.store.findResident(ctx, o, index); ok || err != nil {
+		if at, ok, err := l.store.findResident(ctx, o, index, rechecked); ok || err != nil {
 			return at, nil, err
 		}
 		if !manifestLoaded {
 			manifestLoaded = true
-			if _, err := l.store.loadManifest(ctx, o, index); err != nil {
+			if _, err := l.store.expectedDigest(ctx, o, index); err != nil {
 				return foundChunk{}, nil, err
 			}
 			continue // the manifest may mark the chunk as zeros
@@ -158,11 +158,11 @@ func (l *Level) findOrFetch(ctx context.Context, o chunk.Object, index, maxChunk
 	return foundChunk{}, nil, errEvicted(index)
 }
 
-// findOrJoin is findOrFetch without starting a fetch.
+// findOrJoin is findOrFetch for another node, without starting a fetch.
 func (l *Level) findOrJoin(ctx context.Context, o chunk.Object, index int, mayJoinFetch func(int) bool) (foundChunk, error) {
 	l = l.fetchingLevel(o, index)
 	for range maxLookups {
-		if at, ok, err := l.store.findResident(ctx, o, index); ok || err != nil {
+		if at, ok, err := l.store.findResident(ctx, o, index, true); ok || err != nil {
 			return at, err
 		}
 		if mayJoinFetch(index) {

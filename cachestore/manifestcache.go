@@ -2,6 +2,7 @@ package cachestore
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -20,8 +21,8 @@ const (
 	failedManifestRetry = time.Second
 )
 
-// manifestCache saves requests for manifests. It may lose each one at any time, so a fetch keeps the segment that
-// loadManifest has returned.
+// manifestCache saves requests for manifests. It may lose each one at any time, so a check keeps the digest that
+// expectedDigest has returned.
 type manifestCache struct {
 	source   Manifests // nil: there are none
 	segments *lossy.Cache[segmentID, manifestSegment]
@@ -32,13 +33,14 @@ type manifestCache struct {
 
 // manifestSegment is the result of a request.
 type manifestSegment struct {
-	digests chunk.Segment // nil if there is no manifest
-	retryAt time.Time     // when a missing manifest may be requested again
+	digests chunk.Segment // nil if there is no manifest, and after an error
+	err     error
+	retryAt time.Time // when a request without digests may be repeated
 }
 
 type manifestRequest struct {
-	done    chan struct{} // closed when digests is set
-	digests chunk.Segment
+	done   chan struct{} // closed when result is set
+	result manifestSegment
 }
 
 func newManifestCache(source Manifests) *manifestCache {
@@ -46,21 +48,52 @@ func newManifestCache(source Manifests) *manifestCache {
 	return &manifestCache{source: source, segments: lossy.New[segmentID](maxManifestBytes, typicalManifest, size), loading: map[segmentID]*manifestRequest{}}
 }
 
-// get returns false if the segment must be requested.
-func (c *manifestCache) get(id segmentID) (chunk.Segment, bool) {
-	s, _ := c.segments.Get(id)
-	return s.digests, s.digests != nil || time.Now().Before(s.retryAt)
+// LoadManifest loads the whole manifest of an object, unless it is cached. So the chunks of the object can be checked
+// during an outage that follows. The error is that of Config.Manifests.
+func (s *Store) LoadManifest(ctx context.Context, o chunk.Object) error {
+	count := s.geometry.ChunkCount(o.Size)
+	for i := 0; i*chunk.SegmentChunks < count; i++ {
+		if _, err := s.loadSegment(ctx, segmentID{o.Key, i}, count, true); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// loadManifest returns the segment of an object's manifest that covers a chunk. Concurrent calls share one request. A
-// missing or failed manifest is no error: the result is nil, and the cache relies on observed digests.
-func (s *Store) loadManifest(ctx context.Context, o chunk.Object, index int) (chunk.Segment, error) {
-	c, count := s.manifests, s.geometry.ChunkCount(o.Size)
-	id, _ := segmentOf(s.currentID(o, index))
+// expectedDigest returns the digest of a chunk in the manifest, or chunk.UnknownDigest if the object has none. If the
+// manifest can't be loaded, only a digest that this process has checked or computed replaces it. Otherwise the error is
+// chunk.ErrUnresolved, because another node may have the manifest.
+func (s *Store) expectedDigest(ctx context.Context, o chunk.Object, index int) (chunk.Digest, error) {
+	id := s.currentID(o, index)
+	segment, _ := segmentOf(id)
+	digests, err := s.loadSegment(ctx, segment, s.geometry.ChunkCount(o.Size), false)
+	if d, known := digestIn(digests, id); known {
+		return d, nil
+	}
+	//mutate:true TestChunksAreNotServedWithoutTheirManifest
+	if err == nil {
+		return chunk.UnknownDigest, nil
+	}
+	if ctx.Err() != nil {
+		return chunk.UnknownDigest, context.Cause(ctx)
+	}
+	if d, known := s.observed.lookup(id); known {
+		return d, nil
+	}
+	return chunk.UnknownDigest, fmt.Errorf("chunk %d can't be checked without its manifest: %w: %w", index, err, chunk.ErrUnresolved)
+}
+
+// loadSegment returns a segment of the manifest of an object with count chunks, or nil if there is no manifest.
+// Concurrent calls share one request. With again, a request without digests is repeated at once.
+func (s *Store) loadSegment(ctx context.Context, id segmentID, count int, again bool) (chunk.Segment, error) {
+	c := s.manifests
+	if c.source == nil {
+		return nil, nil
+	}
 	c.mu.Lock()
-	if digests, ok := c.get(id); ok || c.source == nil {
+	if last, _ := c.segments.Get(id); last.digests != nil || !again && time.Now().Before(last.retryAt) {
 		c.mu.Unlock()
-		return digests, nil
+		return last.digests, last.err
 	}
 	r, running := c.loading[id]
 	if !running {
@@ -69,12 +102,12 @@ func (s *Store) loadManifest(ctx context.Context, o chunk.Object, index int) (ch
 	}
 	c.mu.Unlock()
 	if !running && !s.startTask(func(ctx context.Context) { c.finish(id, r, c.request(ctx, id, count)) }) {
-		c.finish(id, r, manifestSegment{})
+		c.finish(id, r, manifestSegment{err: errClosed})
 	}
 	if err := wait(ctx, r.done); err != nil {
 		return nil, err
 	}
-	return r.digests, nil
+	return r.result.digests, r.result.err
 }
 
 func (c *manifestCache) request(ctx context.Context, id segmentID, count int) manifestSegment {
@@ -86,7 +119,7 @@ func (c *manifestCache) request(ctx context.Context, id segmentID, count int) ma
 		digests, err = chunk.ParseSegment(digests, id.index, count)
 	}
 	if err != nil {
-		return manifestSegment{retryAt: time.Now().Add(failedManifestRetry)}
+		return manifestSegment{err: err, retryAt: time.Now().Add(failedManifestRetry)}
 	}
 	return manifestSegment{digests: digests}
 }
@@ -96,8 +129,15 @@ func (c *manifestCache) finish(id segmentID, r *manifestRequest, s manifestSegme
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.loading, id)
-	r.digests = s.digests
+	r.result = s
 	close(r.done)
+}
+
+// digest returns the digest of a chunk if its manifest is cached.
+func (c *manifestCache) digest(id chunkID) (chunk.Digest, bool) {
+	segment, _ := segmentOf(id)
+	s, _ := c.segments.Get(segment)
+	return digestIn(s.digests, id)
 }
 
 func (c *manifestCache) removeObject(key chunk.Key) {

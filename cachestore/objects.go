@@ -92,7 +92,7 @@ func (s *Store) Peek(ctx context.Context, o chunk.Object, index int, fn func([]b
 		return false, errClosed
 	}
 	defer s.removeUser()
-	at, ok, err := s.findResident(ctx, o, index)
+	at, ok, err := s.findResident(ctx, o, index, false)
 	if !ok || err != nil {
 		return false, err
 	}

@@ -318,7 +318,7 @@ func (r *reader) locateChunk() (foundChunk, error) {
 		r.current.fetch, r.current.disk = at.fetch, at.disk
 		return at, err
 	}
-	at, following, err := r.level.findOrFetch(r.ctx, r.object, r.current.index, r.window.batchSize(r.current.index))
+	at, following, err := r.level.findOrFetch(r.ctx, r.object, r.current.index, r.window.batchSize(r.current.index), r.internal)
 	if err != nil {
 		return foundChunk{}, err
 	}

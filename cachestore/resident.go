@@ -50,11 +50,18 @@ func (s *Store) diskKeys(key chunk.Key) []chunk.Key {
 	return s.aliases.diskKeys(key)
 }
 
-// findResident finds a chunk in memory, among the known zero chunks, or on disk.
-func (s *Store) findResident(ctx context.Context, o chunk.Object, index int) (foundChunk, bool, error) {
+// findResident finds a chunk in memory, among the known zero chunks, or on disk. The disk may have a
+// chunk that no process has compared with the manifest, so the result is an error while the manifest can't be loaded.
+// rechecked says that the chunk goes to the fetch of another node, which compares it with its own manifest.
+func (s *Store) findResident(ctx context.Context, o chunk.Object, index int, rechecked bool) (foundChunk, bool, error) {
 	id := s.currentID(o, index)
 	if e := s.memory.pin(id); e != nil {
-		return foundChunk{entry: e}, true, nil
+		// The chunk may have got its key after its fetch.
+		if want, known := s.manifests.digest(id); !known || e.verifiedDigest() == want {
+			return foundChunk{entry: e}, true, nil
+		}
+		s.removeFromMemory(o, id)
+		s.memory.unpin(e)
 	}
 	if s.isZero(id) {
 		return foundChunk{zero: true}, true, nil
@@ -65,7 +72,15 @@ func (s *Store) findResident(ctx context.Context, o chunk.Object, index int) (fo
 	var at foundChunk
 	var ok bool
 	for _, key := range s.diskKeys(id.key) {
-		if at, ok = s.openFromDisk(ctx, o, id, key); ok {
+		if _, _, _, onDisk := s.disk.tier.Lookup(key, id.index); !onDisk {
+			continue
+		}
+		want, err := s.digestForCopy(ctx, o, id)
+		//mutate:false TestChunksAreNotServedWithoutTheirManifest
+		if err != nil && !rechecked {
+			return foundChunk{}, false, err
+		}
+		if at, ok = s.openFromDisk(ctx, o, id, key, want, err == nil); ok {
 			break
 		}
 	}
@@ -74,6 +89,15 @@ func (s *Store) findResident(ctx context.Context, o chunk.Object, index int) (fo
 		return foundChunk{}, false, context.Cause(ctx)
 	}
 	return at, ok, nil
+}
+
+// digestForCopy returns the digest that a cached copy must have, or chunk.UnknownDigest if its own digest counts.
+func (s *Store) digestForCopy(ctx context.Context, o chunk.Object, id chunkID) (chunk.Digest, error) {
+	if d, known := s.knownDigest(id); known {
+		return d, nil
+	}
+	//mutate:replace TestWrongChunksOfEarlierProcessAreDropped s.expectedDigest(ctx, o, id.index) => chunk.UnknownDigest, nil
+	return s.expectedDigest(ctx, o, id.index)
 }
 
 // release unpins, closes or leaves the chunk.
@@ -89,24 +113,33 @@ func (at foundChunk) release(s *Store) {
 }
 
 // openFromDisk opens the copy that the disk has under key, the current or the former key of
-// the object. It copies a chunk that is read often to memory; see diskCopies.
-func (s *Store) openFromDisk(ctx context.Context, o chunk.Object, id chunkID, key chunk.Key) (foundChunk, bool) {
+// the object. It removes the copy unless it has the digest want. It copies a chunk that is read often to
+// memory; see diskCopies. Without trusted, the copy leaves nothing in memory, where all counts as checked.
+func (s *Store) openFromDisk(
+	ctx context.Context, o chunk.Object, id chunkID, key chunk.Key, want chunk.Digest, trusted bool,
+) (foundChunk, bool) {
 	_, _, zero, ok := s.disk.tier.Lookup(key, id.index)
 	if !ok {
 		return foundChunk{}, false
 	}
 	if zero {
+		if !s.verifyZeroMark(o, chunkID{key, id.index}, want) {
+			return foundChunk{}, false
+		}
 		s.namesMu.RLock()
 		defer s.namesMu.RUnlock()
 		//mutate:true TestDroppedChunksStayDropped/zeros_from_disk
-		if s.stillOnDisk(id, key, chunk.Digest{}) {
+		if trusted && s.stillOnDisk(id, key, chunk.Digest{}) {
 			s.observed.add(id, chunk.Digest{}, s.geometry.ChunkCount(o.Size))
 		}
 		return foundChunk{zero: true}, true
 	}
-	e, endCopy := s.beginCopy(ctx, id)
-	if e != nil {
-		return foundChunk{entry: e}, true
+	var endCopy func()
+	if trusted {
+		var e *entry
+		if e, endCopy = s.beginCopy(ctx, id); e != nil {
+			return foundChunk{entry: e}, true
+		}
 	}
 	if endCopy != nil {
 		defer endCopy()
@@ -120,7 +153,7 @@ func (s *Store) openFromDisk(ctx context.Context, o chunk.Object, id chunkID, ke
 		}
 		return foundChunk{}, false
 	}
-	if !s.matchesExpected(o, id, c) {
+	if !s.matchesExpected(o, id, c, want) {
 		_ = c.Close()
 		s.removeCorrupt(o, chunkID{key, id.index}, chunk.ErrCorrupt)
 		return foundChunk{}, false
@@ -144,12 +177,30 @@ func (s *Store) openFromDisk(ctx context.Context, o chunk.Object, id chunkID, ke
 }
 
 // matchesExpected compares length and stored digest of a chunk on disk with the known ones.
-func (s *Store) matchesExpected(o chunk.Object, id chunkID, c diskChunk) bool {
+func (s *Store) matchesExpected(o chunk.Object, id chunkID, c diskChunk, want chunk.Digest) bool {
 	if int64(c.Len()) != s.geometry.ChunkLen(id.index, o.Size) {
 		return false
 	}
-	want, known := s.knownDigest(id)
-	return !known || !c.Digest().IsKnown() || c.Digest() == want
+	return !want.IsKnown() || !c.Digest().IsKnown() || c.Digest() == want
+}
+
+// verifyZeroMark returns false if the disk marks a chunk as zeros that has the digest of other data. It then removes
+// the whole object, because the marks are in a log.
+func (s *Store) verifyZeroMark(o chunk.Object, id chunkID, want chunk.Digest) bool {
+	//mutate:true TestWrongChunksOfEarlierProcessAreDropped
+	if !want.IsKnown() || want == (chunk.Digest{}) {
+		return true
+	}
+	s.disk.tier.RemoveObject(id.key)
+	s.removeCorrupt(o, id, chunk.ErrCorrupt)
+	return false
+}
+
+// removeFromMemory removes a corrupt chunk from memory, and reports it.
+func (s *Store) removeFromMemory(o chunk.Object, id chunkID) {
+	s.memory.remove(id)
+	s.stats.addVerifyFailure(sourceMemory)
+	s.log.Error("removed a corrupt chunk from memory", "image", o.ImageID(), "key", id.key, "index", id.index)
 }
 
 // removeCorrupt removes an unusable chunk from the disk, and reports it.

@@ -240,8 +240,8 @@ func (s *Store) discardEntry(e *entry) {
 // that the source claims, if any.
 func (s *Store) isExpectedDigest(f *chunkFetch, d, claimed chunk.Digest) bool {
 	//mutate:false TestChunksAreVerifiedIfManifestsAreNotCached
-	if want, known := digestIn(f.manifest, f.id); known {
-		return d == want
+	if f.expected.IsKnown() {
+		return d == f.expected
 	}
 	if want, known := s.knownDigest(s.currentID(chunk.Object{Key: f.id.key}, f.id.index)); known {
 		return d == want

@@ -2,6 +2,7 @@ package cachestore
 
 import (
 	"context"
+	"errors"
 
 	"glimpse/cachestore/chunk"
 )
@@ -10,66 +11,72 @@ import (
 // corrupt ones. Another node has reported that this node sent a wrong chunk; the report
 // alone removes nothing.
 func (l *Level) VerifyResident(ctx context.Context, o chunk.Object, index int) {
-	l.store.VerifyCopies(ctx, o, index)
+	_, _ = l.store.VerifyCopies(ctx, o, index) // without the manifest, the other node asks elsewhere
 }
 
 // VerifyCopies reads the copies of a chunk in memory and on disk, and removes the corrupt ones.
-// It returns their number. Its reads don't count as reads of clients.
-func (s *Store) VerifyCopies(ctx context.Context, o chunk.Object, index int) (removed int) {
+// It returns their number. Its reads don't count as reads of clients. The error says that
+// the manifest can't be loaded now: the copies were only compared with their own digests.
+func (s *Store) VerifyCopies(ctx context.Context, o chunk.Object, index int) (removed int, err error) {
 	if index < 0 || index >= s.geometry.ChunkCount(o.Size) || !s.addUser() {
-		return 0
+		return 0, nil
 	}
 	defer s.removeUser()
 	id := s.currentID(o, index)
-	if !s.verifyInMemory(o, id) {
+	want, err := s.expectedDigest(ctx, o, index)
+	if errors.Is(err, chunk.ErrCorrupt) { // the manifest is gone, as after the purge of the image; no client gets the chunk
+		err = nil
+	}
+	if d, known := s.knownDigest(id); known && !want.IsKnown() {
+		want = d
+	}
+	if !s.verifyInMemory(o, id, want) {
 		removed++
 	}
 	if s.disk == nil {
-		return removed
+		return removed, err
 	}
 	for _, key := range s.diskKeys(id.key) {
-		if !s.verifyOnDisk(ctx, o, id, key) {
+		if !s.verifyOnDisk(ctx, o, id, key, want) {
 			removed++
 		}
 	}
-	return removed
+	return removed, err
 }
 
-// matchesKnownDigest compares the digest of a cached copy with the known digest of the
+// matchesDigest compares the digest of a cached copy with the known digest of the
 // chunk, or else with the digest that was stored with the copy.
-func (s *Store) matchesKnownDigest(id chunkID, d, stored chunk.Digest) bool {
-	if want, known := s.knownDigest(id); known {
+func matchesDigest(d, want, stored chunk.Digest) bool {
+	if want.IsKnown() {
 		return d == want
 	}
 	return !stored.IsKnown() || d == stored
 }
 
 // verifyInMemory returns false if it has removed a corrupt copy.
-func (s *Store) verifyInMemory(o chunk.Object, id chunkID) bool {
+func (s *Store) verifyInMemory(o chunk.Object, id chunkID, want chunk.Digest) bool {
 	e := s.memory.pin(id)
 	if e == nil {
 		return true
 	}
 	defer s.memory.unpin(e)
 	//mutate:false TestVerifyResidentRemovesOnlyCorruptCopies
-	if s.matchesKnownDigest(id, chunkDigest(e.data()), e.digest) {
+	if matchesDigest(chunkDigest(e.data()), want, e.digest) {
 		return true
 	}
-	s.memory.remove(id)
-	s.stats.addVerifyFailure(sourceMemory)
-	s.log.Error("removed a corrupt chunk from memory", "image", o.ImageID(), "key", id.key, "index", id.index)
+	s.removeFromMemory(o, id)
 	return false
 }
 
 // verifyOnDisk verifies the copy that the disk has under key, the current or the former
 // key of the object. It returns false if it has removed a corrupt copy.
-func (s *Store) verifyOnDisk(ctx context.Context, o chunk.Object, id chunkID, key chunk.Key) bool {
+func (s *Store) verifyOnDisk(ctx context.Context, o chunk.Object, id chunkID, key chunk.Key, want chunk.Digest) bool {
 	if _, _, zero, ok := s.disk.tier.Lookup(key, id.index); !ok || zero {
-		return true
+		return !ok || s.verifyZeroMark(o, chunkID{key, id.index}, want)
 	}
 	c, err := s.disk.tier.OpenChunk(ctx, key, id.index)
 	if err == nil {
-		err = s.verifyDiskChunk(o, id, c)
+		err = s.verifyDiskChunk(o, id, c, want)
 		_ = c.Close() // opened for reading only
 	}
 	if err == nil || ctx.Err() != nil || isNotOnDisk(err) {
@@ -80,15 +87,15 @@ func (s *Store) verifyOnDisk(ctx context.Context, o chunk.Object, id chunkID, ke
 }
 
 // verifyDiskChunk reads the whole chunk, even if it was verified before.
-func (s *Store) verifyDiskChunk(o chunk.Object, id chunkID, c diskChunk) error {
-	if !s.matchesExpected(o, id, c) {
+func (s *Store) verifyDiskChunk(o chunk.Object, id chunkID, c diskChunk, want chunk.Digest) error {
+	if !s.matchesExpected(o, id, c, want) {
 		return chunk.ErrCorrupt
 	}
 	d, err := c.ComputeDigest()
 	if err != nil {
 		return err
 	}
-	if !s.matchesKnownDigest(id, d, c.Digest()) {
+	if !matchesDigest(d, want, c.Digest()) {
 		return chunk.ErrCorrupt
 	}
 	return nil

@@ -50,7 +50,7 @@ func TestVerifyResidentRemovesOnlyCorruptCopies(t *testing.T) {
 			d.mu.Unlock()
 			removed, want := 0, 0
 			for i := range 5 { // the last one does not exist
-				removed += s.VerifyCopies(t.Context(), testObject(data), i)
+				removed += verifyCopies(t, s, testObject(data), i)
 			}
 			for _, corrupt := range []bool{c.memory, c.disk} {
 				if corrupt {
@@ -232,7 +232,7 @@ func TestOnlyKeptChunksAreRestored(t *testing.T) {
 		d.mu.Lock()
 		d.chunks[chunkID{o.Key, index}].data[77] ^= 1
 		d.mu.Unlock()
-		if n := s.VerifyCopies(t.Context(), o, index); n != 1 || s.IsResident(o, index) {
+		if n := verifyCopies(t, s, o, index); n != 1 || s.IsResident(o, index) {
 			t.Fatalf("%d copies of chunk %d were removed", n, index)
 		}
 	}

@@ -6,6 +6,9 @@
 // are spread evenly, and the only state is the time of the last audit, in a small file. After a
 // stop of the node, the missed turns follow.
 //
+// Chunks are compared with their manifests. While these can't be loaded, a run fails, and the next
+// one repeats its turns.
+//
 // The auditor works in the context of a periodic service, and keeps its limits (package pause).
 //
 // Reads go through the page cache of the system. So a chunk that clients read often is checked in
@@ -42,8 +45,9 @@ type Cache interface {
 	Objects() []chunk.Object
 	// IsResident reports whether a chunk is cached. It does no I/O.
 	IsResident(o chunk.Object, index int) bool
-	// VerifyCopies reads all copies of a chunk and removes the damaged ones.
-	VerifyCopies(ctx context.Context, o chunk.Object, index int) (removed int)
+	// VerifyCopies reads all copies of a chunk and removes the damaged ones. The error says that
+	// the manifest can't be loaded now.
+	VerifyCopies(ctx context.Context, o chunk.Object, index int) (removed int, err error)
 	// Restore fetches a chunk after a damaged copy was removed. It returns false if this node
 	// need not keep the chunk.
 	Restore(ctx context.Context, o chunk.Object, index int) (restored bool, err error)
@@ -120,7 +124,7 @@ func (a *Auditor) auditTurns(ctx context.Context, from, to time.Time, r *Result,
 			if err := pause.ForBytes(ctx, size); err != nil {
 				return err
 			}
-			removed := a.config.Cache.VerifyCopies(ctx, o, i)
+			removed, err := a.config.Cache.VerifyCopies(ctx, o, i)
 			if removed > 0 {
 				if err := a.repair(ctx, o, i, r); err != nil {
 					*failed = err
@@ -128,6 +132,9 @@ func (a *Auditor) auditTurns(ctx context.Context, from, to time.Time, r *Result,
 			}
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
+			}
+			if err != nil {
+				return err
 			}
 			r.Read++
 			a.bytes.Add(size)

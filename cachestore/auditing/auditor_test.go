@@ -29,12 +29,12 @@ func (countingCache) Objects() []chunk.Object {
 
 func (countingCache) IsResident(_ chunk.Object, index int) bool { return index != 7 }
 
-func (c countingCache) VerifyCopies(_ context.Context, o chunk.Object, index int) int {
+func (c countingCache) VerifyCopies(_ context.Context, o chunk.Object, index int) (int, error) {
 	c[chunkID{o.Key, index}]++
 	if index == 8 {
-		return 1
+		return 1, nil
 	}
-	return 0
+	return 0, nil
 }
 
 // Restore fails for the object b.

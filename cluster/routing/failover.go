@@ -16,7 +16,7 @@ type step struct {
 	open          func(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error)
 	residentOnly  bool // asks for data that the node already has
 	oneChunk      bool // reads only one chunk and then begins again, while the uploading node may still help
-	ifUnreachable bool // used only if the steps before it found their nodes unreachable
+	ifUnreachable bool // used only if the steps before it found their nodes unreachable, or without the origin or the manifest
 	lastResort    bool // used only if all other steps failed
 	// the node and the kind of owner that the step asks, if it asks another node
 	node    placement.Node
@@ -85,7 +85,7 @@ func (r *failoverStream) openNextStep() error {
 	for len(r.steps) > 0 {
 		s := r.steps[0]
 		r.steps = r.steps[1:]
-		if s.ifUnreachable && !errors.Is(r.lastError, cluster.ErrUnreachable) {
+		if s.ifUnreachable && !errors.Is(r.lastError, cluster.ErrUnreachable) && !errors.Is(r.lastError, cluster.ErrUnresolved) {
 			continue
 		}
 		if s.others != nil {

@@ -145,7 +145,7 @@ func (t ownerSource) OpenRange(ctx context.Context, o chunk.Object, off, n int64
 }
 
 // zoneSteps asks the owner in this zone, then the next candidates. If the zone has no
-// reachable owner, it asks the home owners.
+// owner that is reachable and can check the data, it asks the home owners.
 func (r *Router) zoneSteps(o chunk.Object, extent int) []step {
 	current := r.cfg.Members.Placement()
 	nodes := current.Candidates(r.cfg.Members.Self().Zone, o.Key, extent, 1+standbyNodes)

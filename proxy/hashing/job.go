@@ -98,9 +98,9 @@ func (j *job) finish(ctx context.Context, s *Service, complete bool) error {
 	return nil
 }
 
-// matchesRecord also compares the data with the manifest of its upload, if the key contains it.
-func (j *job) matchesRecord() bool {
-	if origin.ProvesManifest(j.object.Key) && !origin.HasManifest(j.object.Key, j.digests.Manifest(), j.object.Size) {
+// matchesRecord also compares the data with the manifest of its upload, if its key contains it.
+func (j *job) matchesRecord(key chunk.Key) bool {
+	if origin.ProvesManifest(key) && !origin.HasManifest(key, j.digests.Manifest(), j.object.Size) {
 		return false
 	}
 	return MatchesRecord(j.image, j.digests)

@@ -71,14 +71,18 @@ func (r result) completed() comparedRecord {
 // newResult returns the result of a job that has hashed all data.
 func (s *Service) newResult(j *job, complete bool) result {
 	o := j.object
+	key := o.Key
+	if !hasHash(j.image) { // only the key of its upload proves the data, also after the loss of the manifest
+		key = s.cfg.Origin.HashedKey(o)
+	}
 	r := result{
-		ImageID: j.image.ID, Record: newComparedRecord(j.image), Matches: j.matchesRecord(), Complete: complete,
+		ImageID: j.image.ID, Record: newComparedRecord(j.image), Matches: j.matchesRecord(key), Complete: complete,
 		LocationKey: s.cfg.Origin.LocationKey(j.image, j.location, o.Size, o.Validator), Node: o.OriginNode,
 		Content:   registry.VerifiedContent{LocationID: j.location.ID, Algo: s.cfg.HashAlgo, Hash: j.digests.Sum(s.cfg.HashAlgo), Size: o.Size},
 		Validator: o.Validator, Checksum: j.digests.Sum("md5"), Segments: j.digests.EncodeManifest(), Time: time.Now(),
 	}
 	r.Content.Key = string(chunk.ContentKey(r.Content.Algo, r.Content.Hash, r.Content.Size, ""))
-	if origin.ProvesManifest(o.Key) {
+	if origin.ProvesManifest(key) {
 		r.Content.Key = string(origin.ManifestKey(j.digests.Manifest(), o.Size))
 	}
 	return r

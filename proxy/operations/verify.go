@@ -98,7 +98,7 @@ func (p *verifier) conclude(ctx context.Context) (Verdict, error) {
 		count := p.s.cfg.Geometry.ChunkCount(p.t.Object.Size)
 		for seg, got := range p.Manifest() {
 			want, err := p.s.origin.Segment(ctx, p.t.Object.Key, seg, count)
-			if err != nil {
+			if err != nil && !errors.Is(err, chunk.ErrCorrupt) { // without the manifest, the hash decides
 				return v, err
 			}
 			k, bad := differences(got, want)

@@ -26,7 +26,8 @@ type Resolved struct {
 	// ImageHash is the sha256 or sha512 that Glimpse has computed, as algorithm:hex. It is "" until it is known.
 	ImageHash string
 
-	identity string // of the location
+	identity string    // of the location
+	lostKey  chunk.Key // the content key, if its manifest is damaged or lost
 }
 
 // FindLocation returns the image and the location to which an object refers. If the image has no
@@ -136,14 +137,24 @@ func (s *Source) lookUp(ctx context.Context, m image.Image, l image.Location, wr
 	if err != nil {
 		return Resolved{}, err
 	}
-	if refusal != nil && !hashed { // only a manifest shows whether the new data is correct
+	r := s.combine(m, l, st, placement, pin, nil)
+	//mutate:true TestUnverifiedHashGivesNoAccessToOtherData
+	if hashed {
+		shared := s.combine(m, l, st, placement, pin, &c)
+		checked, err := s.canCheck(ctx, shared.Object)
+		if err != nil {
+			return Resolved{}, err
+		}
+		r.ImageHash, r.lostKey = shared.ImageHash, shared.Object.Key
+		if checked {
+			r = shared
+		}
+	}
+	if refusal != nil && !r.Hashed { // only a manifest shows whether the new data is correct
 		return Resolved{}, refusal
 	}
-	//mutate:false TestUnverifiedHashGivesNoAccessToOtherData
-	if !hashed {
-		return s.remember(m, l, st, placement, pin, nil), nil
-	}
-	return s.remember(m, l, st, placement, pin, &c), nil
+	s.keep(r)
+	return r, nil
 }
 
 // remember combines what is known about a location and remembers it. c is nil if Glimpse has not hashed the data.

@@ -54,6 +54,7 @@ type Source struct {
 	stats            statCalls
 	damagedManifests sync.Map // keys of manifests
 	unsaved          unsavedHashes
+	loadManifest     LoadManifest // nil: see SetLoadManifest
 	checkChanged     CheckChanged // nil: see SetCheckChanged
 }
 
@@ -77,45 +78,6 @@ func newLRU[V any]() *lru.Cache[int64, V] {
 
 // Close cancels the first requests to stores that are still running, and waits for them.
 func (s *Source) Close(ctx context.Context) error { return s.stats.close(ctx) }
-
-// Segment returns a part of the manifest of an object, or nil if there is none. The cache compares chunks with it.
-func (s *Source) Segment(ctx context.Context, key chunk.Key, seg, count int) (chunk.Segment, error) {
-	manifest := manifestKey(key)
-	if manifest == "" {
-		return nil, nil
-	}
-	b := s.unsavedSegment(manifest, seg)
-	if b == nil {
-		var ok bool
-		var err error
-		if b, ok, err = s.cfg.Registry.ManifestSegment(ctx, manifest, seg); err != nil || !ok {
-			return nil, err
-		}
-	}
-	digests, err := chunk.ParseChecksummedSegment(b, seg, count)
-	if err != nil {
-		if _, known := s.damagedManifests.LoadOrStore(manifest, true); !known {
-			s.cfg.Log.Error("a manifest in the registry is damaged: it is replaced when all chunks have been read", "key", manifest, "segment", seg, "error", err)
-		}
-		return nil, err
-	}
-	return digests, nil
-}
-
-// LacksManifest reports whether an object has no manifest, or a damaged one.
-func (s *Source) LacksManifest(k chunk.Key) bool {
-	if !k.IsContent() {
-		return true
-	}
-	_, damaged := s.damagedManifests.Load(manifestKey(k))
-	return damaged
-}
-
-// ContentSaved is called after the registry has the hash and the manifest of a location, which change its cache key.
-func (s *Source) ContentSaved(c registry.VerifiedContent) {
-	s.damagedManifests.Delete(c.Key)
-	s.Forget(c.LocationID)
-}
 
 // Forget removes a location from the memory of this node.
 func (s *Source) Forget(locationID int64) { s.resolved.Remove(locationID) }

@@ -82,6 +82,7 @@ func (s *imageService) openCache(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.origin.SetLoadManifest(s.cache.LoadManifest)
 	s.onClose(s.origin.Close)
 	// The node may have cached data before it got the database.
 	s.background = append(s.background, func(ctx context.Context) {
