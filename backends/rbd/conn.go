@@ -70,6 +70,8 @@ func newConnection(c Config, threads string) (conn *rados.Conn, err error) {
 		// own cache.
 		{"rbd_cache", "false"},
 		{"librados_thread_count", threads},
+		// A removed image with clones of version 2 waits in the trash, and goes with its last clone.
+		{"rbd_move_parent_to_trash_on_remove", "true"},
 	} {
 		if err := conn.SetConfigOption(o[0], o[1]); err != nil {
 			return nil, fmt.Errorf("rbd: %s: %w", o[0], err)

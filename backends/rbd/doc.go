@@ -22,6 +22,10 @@
 // crash during the rename can leave a name without an image, which Delete removes. If the
 // cluster is full, writes wait, so the cluster appears to be unavailable.
 //
+// Delete can remove what Glance can. Only clones of version 1 and clients that have opened
+// the image for writing prevent it; the daemon rbd-mirror is no such client. An image with
+// clones of version 2 waits in the trash of its pool until Ceph or EmptyTrash finds no clone.
+//
 // The check of the snapshot reads the header of the image (the omap of rbd_header.<id>,
 // which every version of Ceph has). This takes one request. To open the image again would
 // take about twelve. For the same reason, an image stays open for some seconds after a read.

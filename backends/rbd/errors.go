@@ -36,6 +36,8 @@ func translateError(err error) error {
 		return fmt.Errorf("rbd: %w", backends.ErrNotFound)
 	case syscall.EEXIST:
 		return fmt.Errorf("rbd: %w", backends.ErrExists)
+	case syscall.EPERM:
+		return fmt.Errorf("rbd: the Ceph user needs the rights mon 'profile rbd' and osd 'profile rbd pool=POOL': %w", err)
 	case syscall.ENOSPC, syscall.EDQUOT:
 		return fmt.Errorf("rbd: %w: %w", backends.ErrFull, err)
 	case syscall.EBUSY, syscall.ENOTEMPTY: // the image has watchers, clones or snapshots

@@ -78,10 +78,6 @@ func TestGlanceAndGlimpseReadEachOthersImages(t *testing.T) {
 			t.Errorf("%d bytes with wrong data", len(got))
 		}
 	}
-	// An old location contains no snapshot, so it can't remove an image with a snapshot.
-	if err := s.Delete(t.Context(), backends.NewLocator(scheme+"imported")); !errors.Is(err, backends.ErrInUse) {
-		t.Errorf("by the old form: %v", err)
-	}
 	checkError(t, s.Delete(t.Context(), p.locator()))
 	checkError(t, s.Delete(t.Context(), theirs))
 	runGlanceStore(t, "delete", at.Reveal(), "-")

@@ -71,14 +71,19 @@ func (h *poolHandle) imageID(name string) (string, error) {
 	return info.Block_name_prefix, nil
 }
 
-// removeImage removes an image with its snapshot. It fails without a change if the snapshot
-// has clones.
-func (h *poolHandle) removeImage(p imageRef) error {
+// openForRemoval opens the pool again, on the connection for removals.
+func (h *poolHandle) openForRemoval() (*poolHandle, error) {
 	pool, err := h.pool.GetPoolName()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	r, err := h.store.openPool(h.cluster, h.cluster.removalConn, pool)
+	return h.store.openPool(h.cluster, h.cluster.removalConn, pool)
+}
+
+// removeImage removes an image with its snapshot. It fails without a change if the snapshot
+// has clones of version 1. With clones of version 2, librbd moves the image to the trash.
+func (h *poolHandle) removeImage(p imageRef) error {
+	r, err := h.openForRemoval()
 	if err != nil {
 		return err
 	}
@@ -88,7 +93,11 @@ func (h *poolHandle) removeImage(p imageRef) error {
 			return err
 		}
 	}
-	return ceph.RemoveImage(r.pool, p.image)
+	err = ceph.RemoveImage(r.pool, p.image)
+	if errnoOf(err) == syscall.ENOTEMPTY { // the image has other snapshots
+		return ceph.GetImage(r.pool, p.image).Trash(0)
+	}
+	return err
 }
 
 // removeUpload removes the image of an upload, if it exists.

@@ -33,7 +33,11 @@ type sharedImage struct {
 // still exists. The caller must release the image. The function blocks.
 func (s *Store) openShared(ctx context.Context, at backends.Locator, validator string) (*sharedImage, error) {
 	if src := s.findShared(at); src != nil {
-		err := translateError(src.checkSnapshot())
+		check := src.checkSnapshot
+		if validator == "" { // an image in the trash keeps its snapshot, while a new image can have its name
+			check = src.checkByReopening
+		}
+		err := translateError(check())
 		if err == nil && (validator == "" || src.version.String() == validator) {
 			return src, nil
 		}

@@ -10,7 +10,6 @@ import (
 
 	"glimpse/backends"
 
-	ceph "github.com/ceph/go-ceph/rbd"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -135,53 +134,8 @@ func (s *Store) Stat(ctx context.Context, at backends.Locator) (backends.Info, e
 	})
 }
 
-// InUse reports whether the image has clones, or is open for writing.
-func (s *Store) InUse(ctx context.Context, at backends.Locator) (bool, error) {
-	return callOnPool(ctx, s, at, func(h *poolHandle, p imageRef) (bool, error) {
-		if err := h.openImage(p.image, "", false); err != nil {
-			return false, err
-		}
-		return h.inUse(p)
-	})
-}
-
-// inUse checks for everything that would stop the removal of the image half-way: clones,
-// including those in the trash, other snapshots, and watchers. Snapshots of a mirrored image
-// disappear with the image.
-func (h *poolHandle) inUse(p imageRef) (bool, error) {
-	snaps, err := h.image.GetSnapshotNames()
-	if err != nil {
-		return false, err
-	}
-	for _, sn := range snaps {
-		switch kind, err := h.image.GetSnapNamespaceType(sn.Id); {
-		case err != nil:
-			return false, err
-		case kind == snapNamespaceMirror:
-			continue
-		case kind != ceph.SnapNamespaceTypeTrash && sn.Name != p.snapshot:
-			return true, nil
-		}
-		if err := h.image.SetSnapByID(sn.Id); err != nil {
-			return false, err
-		}
-		children, err := h.image.ListChildrenAttributes()
-		// Glance's user can see that a snapshot has clones, but not their names in other pools.
-		if errnoOf(err) == syscall.EPERM {
-			return true, nil
-		}
-		if err != nil || len(children) > 0 {
-			return err == nil, err
-		}
-	}
-	watchers, err := h.image.ListWatchers()
-	return len(watchers) > 0, err
-}
-
-// snapNamespaceMirror is RBD_SNAP_NAMESPACE_TYPE_MIRROR of librbd.
-const snapNamespaceMirror = ceph.SnapNamespaceType(3)
-
-// Delete removes the snapshot and the image. It changes nothing if the image is in use.
+// Delete removes the snapshot and the image. It changes nothing if the image is in use. As in Glance, an image with clones of
+// version 2 or with other snapshots goes to the trash of its pool.
 func (s *Store) Delete(ctx context.Context, at backends.Locator) error {
 	return runOnPool(ctx, s, at, func(h *poolHandle, p imageRef) error {
 		err := h.openImage(p.image, "", false)
@@ -192,11 +146,7 @@ func (s *Store) Delete(ctx context.Context, at backends.Locator) error {
 		if err != nil {
 			return err
 		}
-		used, err := h.inUse(p)
-		if err == nil && used {
-			err = fmt.Errorf("rbd: %w", backends.ErrInUse)
-		}
-		if err == nil {
+		if err = h.checkUnused(p); err == nil {
 			err = h.closeImage()
 		}
 		if err != nil {

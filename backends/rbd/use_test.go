@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"strings"
 	"testing"
 
 	"glimpse/backends"
@@ -16,7 +15,7 @@ import (
 	ceph "github.com/ceph/go-ceph/rbd"
 )
 
-func TestImageWithClonesIsInUse(t *testing.T) {
+func TestImageWithClonesOfVersion1IsInUse(t *testing.T) {
 	c := testenv.Ceph(t)
 	c.NewPool(t, "vms")
 	// Ceph's documentation gave these rights to Glance before there were profiles.
@@ -38,18 +37,20 @@ func TestImageWithClonesIsInUse(t *testing.T) {
 	}
 	gone := func(t *testing.T) { t.Helper(); c.RBD(t, "rm", "--no-progress", "vms/child") }
 	for name, use := range map[string]struct{ begin, end func(*testing.T) }{
-		"a clone":         {clone("--rbd-default-clone-format", "1"), gone},
-		"a second format": {clone("--rbd-default-clone-format", "2"), gone},
+		"a clone": {clone("--rbd-default-clone-format", "1"), gone},
+		"clones of both versions": {
+			func(t *testing.T) {
+				clone("--rbd-default-clone-format", "1")(t)
+				c.RBD(t, "clone", "--rbd-default-clone-format", "2", snap, "vms/newer")
+			},
+			func(t *testing.T) { gone(t); c.RBD(t, "rm", "--no-progress", "vms/newer") },
+		},
 		"a clone in the trash": {
 			func(t *testing.T) {
 				clone("--rbd-default-clone-format", "1")(t)
 				c.RBD(t, "trash", "mv", "vms/child")
 			},
 			func(t *testing.T) { c.RBD(t, "trash", "purge", "--no-progress", "vms") },
-		},
-		"another snapshot": {
-			func(t *testing.T) { c.RBD(t, "snap", "create", "--no-progress", c.Pool+"/parent@backup") },
-			func(t *testing.T) { c.RBD(t, "snap", "rm", "--no-progress", c.Pool+"/parent@backup") },
 		},
 	} {
 		use.begin(t)
@@ -77,23 +78,6 @@ func TestImageWithClonesIsInUse(t *testing.T) {
 		}
 	}
 	checkError(t, old.Delete(t.Context(), at))
-}
-
-// Ceph adds snapshots to an image that it mirrors to another cluster.
-func TestMirroredImageIsDeleted(t *testing.T) {
-	c := testenv.Ceph(t)
-	s := newStore(t, nil)
-	at := backendtest.PutObject(t, s, "mirrored", backendtest.MakeData(100), 100)
-	c.RBD(t, "mirror", "pool", "enable", c.Pool, "image")
-	defer c.RBD(t, "mirror", "pool", "disable", c.Pool)
-	c.RBD(t, "mirror", "image", "enable", c.Pool+"/mirrored", "snapshot")
-	if all := c.RBD(t, "snap", "ls", "--all", c.Pool+"/mirrored"); !strings.Contains(all, ".mirror.primary") {
-		t.Fatalf("the image has no snapshot for the other cluster: %s", all)
-	}
-	checkError(t, s.Delete(t.Context(), at))
-	if left := strings.TrimSpace(c.RBD(t, "ls", c.Pool)); left != "" {
-		t.Errorf("remaining: %s", left)
-	}
 }
 
 // A mirrored or a rebuilt cluster has another fsid. The locations still contain the former one.

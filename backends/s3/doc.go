@@ -9,7 +9,7 @@
 //   - A read returns the bytes of one version. The store sends If-Match, and checks the
 //     object again before the last bytes.
 //   - Cancel repeats its request until the server no longer lists the upload. So no parts
-//     remain that cost space.
+//     remain that cost space. Without the right to list parts, Cancel sends one request.
 //   - The store uses its current credentials only for objects that it wrote itself. For
 //     locations that users may have written, it uses only the credentials in the location.
 //     All requests go to the configured endpoint.

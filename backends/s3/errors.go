@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +39,8 @@ func translateError(ctx context.Context, err error) error {
 	}
 	var resp *smithyhttp.ResponseError
 	if errors.As(err, &resp) && resp.Response != nil && resp.Response.StatusCode >= http.StatusMultipleChoices {
-		return statusError(resp.Response.StatusCode, errorCode(err), resp.Response.Header)
+		status := resp.Response.StatusCode
+		return cmp.Or(asDenied(err, status), statusError(status, errorCode(err), resp.Response.Header))
 	}
 	if code := errorCode(err); code != "" { // the response has the status 200, but contains an error
 		return statusError(http.StatusInternalServerError, code, http.Header{})

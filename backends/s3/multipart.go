@@ -279,6 +279,10 @@ func (s *Store) abortUpload(ctx context.Context, key, id string) error {
 			left, err = s.uploadExists(ctx, key, id)
 			return err
 		})
+		//mutate:false TestRightsOfGlanceAreEnough
+		if errors.Is(err, errors.ErrUnsupported) { // nothing can confirm the abort
+			return nil
+		}
 		//mutate:true TestAbortIsRepeatedUntilUploadIsGone
 		if err != nil || !left {
 			return err
@@ -307,5 +311,5 @@ func (s *Store) uploadExists(ctx context.Context, key, id string) (bool, error) 
 	if errors.Is(err, errNoUpload) || errors.Is(err, backends.ErrNotFound) {
 		return false, nil
 	}
-	return err != nil || len(out.Parts) > 0, err
+	return err != nil || len(out.Parts) > 0, asOptional(err)
 }

@@ -53,7 +53,8 @@ const maxPages = 1000
 
 var errEndlessList = fmt.Errorf("s3: %w: a list of the server does not end", backends.ErrUnavailable)
 
-// Pending lists the unfinished uploads in the bucket, including those of Glance.
+// Pending lists the unfinished uploads in the bucket, including those of Glance. Pending and Abort return
+// errors.ErrUnsupported if the account may not list uploads.
 func (s *Store) Pending(ctx context.Context, fn func(backends.Locator, time.Time) error) error {
 	return s.forEachUpload(ctx, "", func(u types.MultipartUpload) error {
 		at, err := s.lastWriteTime(ctx, u)
@@ -104,7 +105,7 @@ func (s *Store) forEachUpload(ctx context.Context, prefix string, fn func(types.
 			return nil
 		}
 		if err != nil {
-			return err
+			return asOptional(err)
 		}
 		for _, u := range out.Uploads {
 			if err := fn(u); err != nil {
@@ -126,7 +127,7 @@ func (s *Store) lastWriteTime(ctx context.Context, u types.MultipartUpload) (tim
 	for range maxPages {
 		out, err := callAPI(ctx, s, s.config.Timeout, s.client().ListParts, in)
 		if err != nil {
-			return at, err
+			return at, asOptional(err)
 		}
 		for _, p := range out.Parts {
 			if t := aws.ToTime(p.LastModified); t.After(at) {

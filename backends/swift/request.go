@@ -168,7 +168,7 @@ func statusError(resp *http.Response) error {
 	case http.StatusUnprocessableEntity:
 		return errCorrupted
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return fmt.Errorf("swift: the user lacks the rights for this request: status %d", code)
+		return fmt.Errorf("swift: the user lacks the rights for this request, which a role in Swift's operator_roles gives: status %d", code)
 	case http.StatusServiceUnavailable, http.StatusTooManyRequests, statusRateLimit:
 		return backends.NewBusyError(httpread.ParseRetryAfter(resp.Header), fmt.Errorf("swift: status %d", code))
 	default:

@@ -30,7 +30,7 @@ const (
 //
 // It considers only keys that end in a token of Glimpse. So it never touches the objects of
 // a Glance. The reaper handles objects with an attempt. If the writer still runs, it can no longer commit. Committed objects are
-// never touched.
+// never touched. Sweep also frees the data of deleted objects whose last clone is gone.
 func (s *Service) Sweep(ctx context.Context, idle time.Duration) (registry.Report, error) {
 	var r registry.Report
 	if err := s.cfg.Registry.CheckMember(ctx); err != nil {
@@ -41,11 +41,26 @@ func (s *Service) Sweep(ctx context.Context, idle time.Duration) (registry.Repor
 		if st.ReadOnly || !st.Backend.Caps().Pending {
 			continue
 		}
-		if err := s.sweepStore(ctx, &st, idle, &r); err != nil {
+		if err := errors.Join(s.sweepStore(ctx, &st, idle, &r), s.emptyTrash(ctx, &st, &r)); err != nil {
 			errs = append(errs, fmt.Errorf("store %s: %w", st.ID, err))
 		}
 	}
 	return r, errors.Join(errs...)
+}
+
+func (s *Service) emptyTrash(ctx context.Context, st *origin.Store, r *registry.Report) error {
+	trash, ok := backends.As[backends.TrashEmptier](st.Backend)
+	if !ok {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, sweepTime)
+	defer cancel()
+	n, err := trash.EmptyTrash(ctx)
+	if n > 0 {
+		r.Seen, r.Done = r.Seen+n, r.Done+n
+		s.cfg.Log.InfoContext(ctx, "removed the data of deleted images whose last clone is gone", "store", st.ID, "images", n)
+	}
+	return err
 }
 
 func (s *Service) sweepStore(ctx context.Context, st *origin.Store, idle time.Duration, r *registry.Report) error {
