@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/yamlfile"
-	"glimpse/registry/pemfile"
 
 	"github.com/gophercloud/gophercloud/v2"
 	"go.yaml.in/yaml/v3"
@@ -65,10 +64,6 @@ func asWritten(n *yaml.Node, depth int) any {
 		return all
 	}
 	return n.Value
-}
-
-func (s settings) isTrue(key string) bool {
-	return slices.Contains([]string{"1", "true", "yes", "on"}, strings.ToLower(s.text(key)))
 }
 
 func (s settings) section(key string) settings {
@@ -259,10 +254,7 @@ func (s settings) access() (a access, err error) {
 	case "admin":
 		a.where.Availability = gophercloud.AvailabilityAdmin
 	}
-	a.tls, err = pemfile.ClientTLS(expandHome(s.text("cacert")), expandHome(s.text("cert")), expandHome(s.text("key")))
-	if err == nil {
-		a.tls.InsecureSkipVerify = s.isTrue("insecure") || s.text("verify") != "" && !s.isTrue("verify")
-	}
+	a.tls, err = s.tlsConfig()
 	return a, err
 }
 
