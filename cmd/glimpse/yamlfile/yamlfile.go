@@ -1,5 +1,5 @@
 // Package yamlfile reads YAML and JSON files that people write. It refuses what YAML would silently read as
-// something else: tags, further documents and repeated keys.
+// something else: unknown tags, further documents and repeated keys.
 package yamlfile
 
 import (
@@ -13,12 +13,13 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 )
 
-// plainTags only name the type of a value.
-var plainTags = []string{"!!str", "!!int", "!!float", "!!bool", "!!map", "!!seq"}
+// standardTags are the types that YAML itself defines.
+var standardTags = strings.Fields("!!str !!int !!float !!bool !!null !!binary !!timestamp !!merge !!map !!seq !!set !!omap !!pairs")
 
 // jsonEscape matches an escape sequence in a JSON text, or the two of a character beyond U+FFFF.
 var jsonEscape = regexp.MustCompile(`\\(?:u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}|.)`)
@@ -49,12 +50,25 @@ func Parse(text []byte) (*yaml.Node, error) {
 		return nil, explain(err, text)
 	}
 	//mutate:false TestUnclearFilesAreRefused
-	if err := d.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
+	if hasMoreContent(d) {
 		return nil, errors.New("the file contains more than one YAML document. Remove each line --- except the first")
 	}
 	c := checker{lines: strings.Split(string(text), "\n")}
 	c.check("", doc.Content[0])
 	return doc.Content[0], errors.Join(c.errs...)
+}
+
+// hasMoreContent reports whether a further document is not empty. Many files end with the line ---.
+func hasMoreContent(d *yaml.Decoder) bool {
+	for {
+		var doc yaml.Node
+		if err := d.Decode(&doc); err != nil {
+			return !errors.Is(err, io.EOF)
+		}
+		if n := doc.Content[0]; n.ShortTag() != "!!null" || n.Value != "" {
+			return true
+		}
+	}
 }
 
 // mistakes are frequent ones, by the beginning of a line. The errors of the YAML package don't name their causes.
@@ -120,8 +134,14 @@ func (c *checker) add(n *yaml.Node, path, format string, args ...any) {
 
 // check reports the mistakes in a value. path consists of its keys, with dots between them.
 func (c *checker) check(path string, n *yaml.Node) {
-	if c.hasTag(n) {
+	if c.hasUnclearTag(n) {
 		c.add(n, path, `YAML reads text after "!" as a tag, not as a value. Write the whole value in quotes`)
+	} else if text := ""; n.Tag == "!!binary" {
+		if n.Decode(&text) != nil {
+			c.add(n, path, "the text after !!binary is not valid base64")
+		} else if utf8.ValidString(text) { // some callers read the text of a node without decoding it
+			n.Tag, n.Value, n.Style = "!!str", text, yaml.DoubleQuotedStyle
+		}
 	}
 	if n.Kind == yaml.SequenceNode {
 		for _, item := range n.Content {
@@ -145,16 +165,19 @@ func (c *checker) check(path string, n *yaml.Node) {
 	}
 }
 
-// hasTag reports whether a value has a tag that changes its meaning. The YAML package drops the tag "!", but the
-// position of a value is that of its tag.
-func (c *checker) hasTag(n *yaml.Node) bool {
+// bareTag matches the tag "!" at the beginning of a value, also after an anchor.
+var bareTag = regexp.MustCompile(`^(?:&\S+\s+)?!`)
+
+// hasUnclearTag reports whether a value has a tag that is unknown or drops its text. The YAML package drops the tag "!",
+// but the position of a value is that of its tag.
+func (c *checker) hasUnclearTag(n *yaml.Node) bool {
 	if n.Style&yaml.TaggedStyle != 0 {
 		//mutate:false TestUnclearFilesAreRefused
-		return !slices.Contains(plainTags, n.ShortTag())
+		return !slices.Contains(standardTags, n.ShortTag()) || n.ShortTag() == "!!null" && n.Decode(new(any)) != nil
 	}
-	if n.Line < 1 || n.Line > len(c.lines) {
+	if n.Kind != yaml.ScalarNode || n.Line < 1 || n.Line > len(c.lines) { // a section has the position of its first key
 		return false
 	}
 	line := []rune(c.lines[n.Line-1])
-	return n.Column >= 1 && n.Column <= len(line) && line[n.Column-1] == '!'
+	return n.Column >= 1 && n.Column <= len(line) && bareTag.MatchString(string(line[n.Column-1:]))
 }

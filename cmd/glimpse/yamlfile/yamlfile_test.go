@@ -13,11 +13,13 @@ func TestUnclearFilesAreRefused(t *testing.T) {
 		"{é: ! , b: 1}":                        "line 1: é: YAML reads",
 		"a:\n- b: ! c":                         "line 2: a.b: YAML reads",
 		"a: !!null role:x":                     "line 1: a: YAML reads",
-		"a: !!binary eA==":                     "line 1: a: YAML reads",
+		"a: !!binary x":                        "not valid base64",
+		"a: &x !":                              "line 1: a: YAML reads",
+		"a: !!nul":                             "line 1: a: YAML reads",
 		"!x a: b":                              "line 1: a: YAML reads",
 		"a: !!python/object/apply:os.abort []": "line 1: a: YAML reads",
 		"a: 1\n---\nb: 2":                      "more than one YAML document",
-		"a: 1\n---\n":                          "more than one YAML document",
+		"a: 1\n---\n---\nb: 2":                 "more than one YAML document",
 		"a: 1\n---\n[":                         "more than one YAML document",
 		"a: {b: 1, b: 2}":                      "line 1: a.b: the key is already set in line 1",
 		"a: 1\n'a': 2":                         "line 2: a: the key is already set in line 1",
@@ -48,10 +50,18 @@ func TestClearFilesAreAccepted(t *testing.T) {
 	for _, text := range []string{
 		"", "# nothing", "---\na: 1\n", "\ufeffa: 1\r\nb: 2\r\n", "a: '!'", `a: "!x"`, "a: not !", "a: b # !", "a: |\n  !x\n", "a: !!str 5",
 		"x: &x {a: 1}\ny: {<<: *x, a: 2}", "{\n\t\"a\":\t\"!\"\n}", "a: 1\n...\n",
+		"a: 1\n---", "---\na: 1\n---\n# end\n---\n", "---\n---\n", "a: !!null", "a: !!null ''", "a: !!null null", "a: !!timestamp 2026-01-01",
+		"!!str a: b", "x: &x {a: 1}\ny:\n  !!merge <<: *x", "a: !!set {b, c}", "a: !!binary /w==",
 	} {
 		if _, err := Parse([]byte(text)); err != nil {
 			t.Errorf("%q: %v", text, err)
 		}
+	}
+}
+
+func TestBinaryValueIsItsText(t *testing.T) {
+	if n, err := Parse([]byte("!!binary MDEyMw==")); err != nil || n.Value != "0123" || n.ShortTag() != "!!str" {
+		t.Errorf("%+v, %v", n, err)
 	}
 }
 
