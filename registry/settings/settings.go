@@ -10,6 +10,7 @@
 //	oneof     the valid values, separated by |. A | at the end also allows an empty text
 //	is        url, address (host:port), file (a path that may begin at the folder of the configuration file) or data
 //	          (a path that may begin at data_dir)
+//	protects  true: an empty list ends a protection. So it must be written as []; a key without a value has its default
 //	former    the path that the key had in earlier versions
 //	reload    true: a change takes effect without a restart
 //	rare      true: most operators never need the key, so glimpse.example.yaml leaves it out
@@ -94,6 +95,7 @@ func parse(text string, t reflect.Type) reflect.Value {
 func (k Key) Decode(n *yaml.Node) error {
 	form := Form(k.Value.Type())
 	err := n.Decode(k.Value.Addr().Interface())
+	k.KeepProtection()
 	_, own := k.Value.Addr().Interface().(interface{ Form() string })
 	var wrongType *yaml.TypeError                                     // it contains the names of Go types
 	switch cut := form == wholeNumber && n.ShortTag() == "!!float"; { // the YAML package would silently drop the fraction
@@ -101,6 +103,15 @@ func (k Key) Decode(n *yaml.Node) error {
 		return fmt.Errorf("it must be %s", form)
 	}
 	return err
+}
+
+// KeepProtection restores the default of a list with the tag protects. YAML makes the list nil if the key has no value,
+// for example because a template lacks a variable.
+func (k Key) KeepProtection() {
+	//mutate:false cmd/glimpse/config.TestKeyWithoutValueEndsNoProtection
+	if k.Tag.Get("protects") != "" && k.Value.IsNil() {
+		k.Value.Set(parse(k.Tag.Get("default"), k.Value.Type()))
+	}
 }
 
 // elements returns the elements of a list, or the value itself.

@@ -72,8 +72,8 @@ type Listen struct {
 	// additional listener with only /metrics, /livez and /readyz, for other machines, such as 0.0.0.0:9295. It needs no
 	// certificates. "": none
 	Monitoring string `yaml:"monitoring"`
-	// names under which clients reach this node, such as that of a load balancer. Needed only for api with auth.mode
-	// none, and for ops; see [below](#without-authentication)
+	// names under which browsers reach this node, such as that of a load balancer. Needed only for api without
+	// Keystone, and for ops; see [below](#without-authentication)
 	AllowedHosts []string  `yaml:"allowed_hosts" rare:"true"`
 	TLS          ListenTLS `yaml:"tls"` // additional listener for the Image API over TLS
 }
@@ -133,7 +133,7 @@ type Auth struct {
 	// rules in the format of oslo.policy that replace the defaults, see docs/policy.md. This default file may be missing; "": none
 	PolicyFile string `yaml:"policy_file" default:"policy.yaml" is:"file"`
 	// folders with more policy files. They are read in the order of their names, after policy_file, and the last rule wins
-	PolicyDirs []string `yaml:"policy_dirs" default:"[policy.d]" is:"file" rare:"true"`
+	PolicyDirs []string `yaml:"policy_dirs" default:"[policy.d]" is:"file" protects:"true" rare:"true"`
 	// false: also allow what the default rules before Glance 2023.1 allow
 	EnforceNewDefaults bool `yaml:"enforce_new_defaults" default:"true" rare:"true"`
 	// false: also accept tokens for a domain or the system. An admin of one domain is then an admin of all images

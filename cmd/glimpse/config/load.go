@@ -21,6 +21,9 @@ import (
 // maxFileSize limits the memory for a wrong or damaged configuration file.
 const maxFileSize = 1 << 20
 
+// StandardInput is the path of a file that comes from standard input. Its relative paths begin at the current folder.
+const StandardInput = "/dev/stdin"
+
 // Store contains the keys of one image store. Only its driver knows their types: 0640 can be a number, a file mode or a
 // password. So only texts and booleans are decoded; other values stay *yaml.Node.
 type Store map[string]any
@@ -132,6 +135,9 @@ func (c *Config) decode(b []byte) error {
 		return err
 	}
 	useFormer()
+	for _, k := range settings.Keys(c) {
+		k.KeepProtection()
+	}
 	return nil
 }
 
@@ -163,6 +169,10 @@ func (c *Config) DefaultPolicyPaths() (paths []string) {
 func (c *Config) FilesDir() string {
 	if c.File == "" {
 		return c.DataDir
+	}
+	if c.File == StandardInput {
+		dir, _ := os.Getwd() // "": the paths stay relative
+		return dir
 	}
 	return filepath.Dir(c.File)
 }

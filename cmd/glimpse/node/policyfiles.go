@@ -101,6 +101,12 @@ func (p *policyRules) Prepare() (use func(), err error) {
 func (p *policyRules) use(e *policy.Engine, texts []policyText) {
 	p.engine.Store(e)
 	p.inUse = texts
+	for _, t := range texts {
+		if names := rulesWithoutValue(t.text); len(names) > 0 && t.path != p.auth.PropertyProtectionFile {
+			p.log.Warn(`as in Glance, a policy rule without a value allows everybody: write "@" for everybody, or "!" for nobody`,
+				"file", t.path, "rules", strings.Join(names[:min(len(names), 20)], " "))
+		}
+	}
 	if names := e.Unused(); len(names) > 0 {
 		p.log.Warn("these policy rules have no effect, because the Image API has no such rules, and no other rule refers to them: check whether their names are misspelt", "rules", strings.Join(names[:min(len(names), 20)], " "), "count", len(names))
 	}
@@ -279,6 +285,16 @@ func decodePolicy(text string) (map[string]string, error) {
 		}
 	}
 	return rules, nil
+}
+
+// rulesWithoutValue returns the rules of a valid policy file that have only a name, for example before a comment.
+func rulesWithoutValue(text string) (names []string) {
+	var rules map[string]any
+	if parsed, _ := yamlfile.Parse([]byte(text)); parsed == nil || parsed.Decode(&rules) != nil {
+		return nil
+	}
+	maps.DeleteFunc(rules, func(_ string, rule any) bool { return rule != nil })
+	return slices.Sorted(maps.Keys(rules))
 }
 
 // ruleText returns the text of a rule. In an old form, it is a list of alternatives, each with a list of checks.

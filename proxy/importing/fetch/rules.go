@@ -19,8 +19,8 @@ type Rules struct {
 	AllowedHosts      []string `yaml:"allowed_hosts"`                  // names or addresses, also on this machine; []: all, except this machine and link-local addresses
 	// names, addresses, or networks such as 10.0.0.0/8. Addresses and networks also apply to the addresses of host names
 	DisallowedHosts []string `yaml:"disallowed_hosts" rare:"true"`
-	AllowedPorts    []int    `yaml:"allowed_ports" default:"[80, 443]" min:"1" max:"65535" rare:"true"` // URLs without a port are always allowed
-	DisallowedPorts []int    `yaml:"disallowed_ports" min:"1" max:"65535" rare:"true"`                  // used only if allowed_ports is empty
+	AllowedPorts    []int    `yaml:"allowed_ports" default:"[80, 443]" protects:"true" min:"1" max:"65535" rare:"true"` // URLs without a port are always allowed
+	DisallowedPorts []int    `yaml:"disallowed_ports" min:"1" max:"65535" rare:"true"`                                  // used only if allowed_ports is empty
 }
 
 // isAllowed returns false if v is disallowed. An allowed list replaces the disallowed list.
@@ -35,13 +35,22 @@ func refuse(reason string) error {
 	return image.Errorf(image.Invalid, "The URI does not pass filtering: %s.", reason)
 }
 
-// ForLocations returns the rules for new locations, where more hosts are allowed, and the refused networks.
+// ForLocations returns the rules for new locations, and the refused networks. The hosts in more are allowed too, with
+// each port that is not disallowed: the operator has named them as servers of images.
 func (r Rules) ForLocations(more []string) (check func(*url.URL) error, denied []netip.Prefix) {
 	if len(r.AllowedHosts) > 0 {
 		r.AllowedHosts = slices.Concat(r.AllowedHosts, more)
 	}
 	r = r.normalize()
-	return r.check, r.networks()
+	anyPort := r
+	anyPort.AllowedPorts = nil
+	return func(u *url.URL) error {
+		host := httpread.NormalizeHost(u.Hostname())
+		if slices.ContainsFunc(more, func(named string) bool { return httpread.NormalizeHost(named) == host }) {
+			return anyPort.check(u)
+		}
+		return r.check(u)
+	}, r.networks()
 }
 
 // check applies the rules that need no DNS query.
