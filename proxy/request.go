@@ -85,7 +85,7 @@ func (r *request) authenticate() error {
 		return err
 	}
 	r.caller, r.policy = caller, r.server.cfg.Policy()
-	if err := r.checkHostName(); err != nil {
+	if err := r.checkWebPage(); err != nil {
 		return err
 	}
 	r.credentials = policy.Credentials{

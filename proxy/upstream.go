@@ -83,7 +83,8 @@ func (s *Server) newUpstreamHandler() fasthttp.RequestHandler {
 	}
 }
 
-// limited refuses requests on connections beyond the limit, and requests that have already passed this node.
+// limited refuses requests on connections beyond the limit, requests of foreign web pages, and requests that have
+// already passed this node.
 func (s *Server) limited(fn handlerFunc) handlerFunc {
 	return func(r *request) error {
 		if err := s.connections.checkLimit(r.http.Conn()); err != nil {
@@ -94,6 +95,10 @@ func (s *Server) limited(fn handlerFunc) handlerFunc {
 		if s.cfg.Upstream.HasPassed(r.headerValues("Via")) {
 			writeError(r.http, fasthttp.StatusLoopDetected, "The address in registry.url leads back to this node.")
 			return nil
+		}
+		//mutate:false TestWebPagesDoNotPassThroughNodeInFront
+		if err := r.checkWebPage(); err != nil {
+			return err
 		}
 		return fn(r)
 	}

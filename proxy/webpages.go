@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"net/url"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"glimpse/proxy/upstream"
 	"glimpse/registry/image"
 
 	"github.com/valyala/fasthttp"
@@ -94,13 +96,13 @@ func (c CORS) allowOrigin(http *fasthttp.RequestCtx, origin string) {
 	}
 }
 
-// HostGuard protects a server that needs no credentials against web pages. Their browser sends requests to other
-// origins, and shows the responses if the page's host name resolves to this server (DNS rebinding).
+// HostGuard protects a server that needs no secret against web pages. Their browser sends requests to other origins.
+// If the page's host name resolves to this server (DNS rebinding), the page can also set headers and read the responses.
 type HostGuard struct {
 	// Names are the known names of the server. Addresses, and names that the public DNS can't have, are always known.
 	Names []string
-	// AnyName accepts unknown names, except from a browser. On a network or behind a proxy, a server can have some.
-	AnyName bool
+	// BehindProxy: a proxy authenticates the callers, and sends their identity in headers.
+	BehindProxy bool
 }
 
 // localDomains are domains that nobody can register.
@@ -129,21 +131,55 @@ func (g HostGuard) Accepts(host string, headers func(name string) []string, allo
 	if u, err := url.Parse(origin); origin != "" && !isAllowed && (err != nil || !strings.EqualFold(u.Host, host)) {
 		return false
 	}
-	if g.Knows(host) {
-		return true
-	}
-	// The usual clients of the API don't send these headers. A page can make some of them empty, but can't remove all.
-	fromBrowser := slices.ContainsFunc([]string{"Origin", "Referer", "Accept-Language", "Sec-Fetch-Site"}, func(name string) bool { return len(headers(name)) > 0 })
-	return g.AnyName && (!fromBrowser || isAllowed)
+	return g.Knows(host) || isAllowed || !isFromBrowser(headers)
 }
 
-// checkHostName returns a 403 error if a foreign web page may have sent the request. Requests with credentials need no
+// isFromBrowser looks for headers that the usual clients don't send. A page can make some of them empty, but can't remove all.
+func isFromBrowser(headers func(name string) []string) bool {
+	return slices.ContainsFunc([]string{"Origin", "Referer", "Accept-Language", "Sec-Fetch-Site"}, func(name string) bool {
+		return len(headers(name)) > 0
+	})
+}
+
+// checkWebPage returns a 403 error if a foreign web page may have sent the request. A service that needs a token needs no
 // check, because pages have none.
-func (r *request) checkHostName() error {
-	g := r.server.cfg.HostGuard
-	//mutate:true TestForeignWebPagesAreRefusedWithoutAuthentication
-	if g == nil || !r.caller.Anonymous || g.Accepts(string(r.http.Host()), r.headerValues, r.server.cfg.CORS.AllowedOrigin) {
+func (r *request) checkWebPage() error {
+	cfg, host := &r.server.cfg, string(r.http.Host())
+	g := cfg.HostGuard
+	if g == nil {
 		return nil
 	}
-	return image.Errorf(image.Forbidden, "This node needs no authentication, so it refuses host names and web pages that it does not know. Add the name to listen.allowed_hosts, or the page to cors.allowed_origin.")
+	accepted, behindProxy := g.Accepts(host, r.headerValues, cfg.CORS.AllowedOrigin), g.BehindProxy
+	if !accepted && cfg.Upstream != nil {
+		needs, err := cfg.Upstream.Needs(r.ctx)
+		if err != nil || needs == upstream.Credentials {
+			return err
+		}
+		behindProxy = needs == upstream.IdentityHeaders
+	}
+	if behindProxy {
+		// A page of another origin can send identity headers only if the CORS settings allow it.
+		//mutate:true TestReboundPageCannotSendIdentityHeaders
+		accepted = g.Knows(host) || !isFromBrowser(r.headerValues) || r.hasPassedProxy() ||
+			slices.Contains(cfg.CORS.AllowedOrigin, r.header("Origin"))
+	}
+	//mutate:true TestForeignWebPagesAreRefusedWithoutAuthentication
+	if accepted {
+		return nil
+	}
+	return image.Errorf(image.Forbidden, "This service needs no token, so it refuses browsers with a host name or a web page that it does not know. "+
+		"Add the name to listen.allowed_hosts, or the page to cors.allowed_origin.")
+}
+
+// hasPassedProxy reports whether the request of a browser has come through a proxy. A page can set X-Forwarded-For, so only
+// headers count that a page can't change: proxies add Via or drop the browser's Connection: keep-alive, and a proxy on
+// this machine has another port than the node.
+func (r *request) hasPassedProxy() bool {
+	if r.header("Via") != "" {
+		return true
+	}
+	remote, _ := remoteAddr(r.http)
+	_, ownPort, _ := net.SplitHostPort(r.http.LocalAddr().String())
+	port := cmp.Or((&url.URL{Host: string(r.http.Host())}).Port(), "80")
+	return r.header("Connection") != "keep-alive" && (port != ownPort || !remote.IsLoopback())
 }

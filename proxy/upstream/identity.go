@@ -117,16 +117,43 @@ func (s *Service) requestWithoutToken(ctx context.Context) (challenge string, er
 	challenge, code := resp.Header.Get("WWW-Authenticate"), resp.StatusCode
 	switch {
 	case code == http.StatusUnauthorized:
+		need := Credentials
+		if challenge == "" {
+			need = IdentityHeaders
+		}
+		s.needs.Store(int32(need))
 		//mutate:replace TestRefusalWithoutChallengeMakesNobodyAdmin challenge, "unknown" => challenge
 		return cmp.Or(challenge, "unknown"), nil
 	// Some load balancers answer 200 with a web page while no service works.
 	case code == http.StatusOK && strings.Contains(resp.Header.Get("Content-Type"), "json"):
+		s.needs.Store(int32(Nothing))
 		return challenge, nil
 	case code == http.StatusInternalServerError: // for example because its database does not work
 		return "", fmt.Errorf("%w: it answered %d", errNotWorking, code)
 	default:
 		return "", fmt.Errorf("it answered %d to a request for images", code)
 	}
+}
+
+// Need is what the upstream service requires from its callers.
+type Need int32
+
+// The needs. A service that refuses a request without asking for credentials probably trusts the headers of a proxy.
+const (
+	Nothing Need = iota + 1
+	IdentityHeaders
+	Credentials
+)
+
+// Needs returns what the upstream service requires from its callers. The node asks again until the answer is Credentials,
+// so that it notices when the operator turns authentication on.
+func (s *Service) Needs(ctx context.Context) (Need, error) {
+	if Need(s.needs.Load()) != Credentials {
+		if err := s.Check(ctx); err != nil && s.needs.Load() == 0 {
+			return 0, unavailable(err)
+		}
+	}
+	return Need(s.needs.Load()), nil
 }
 
 // Check returns an error if the upstream service does not answer like an Image service.

@@ -15,6 +15,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"glimpse/cachestore/chunk"
@@ -70,7 +71,8 @@ type Service struct {
 	votes  singleflight.Group // readers that are being chosen, by image
 	reads  singleflight.Group // requests whose responses are shared
 
-	wrongAddress sync.Once // a wrong address is reported
+	wrongAddress sync.Once    // a wrong address is reported
+	needs        atomic.Int32 // the Need in the last answer to a request without a token; 0: unknown
 
 	mu          sync.Mutex
 	closed      bool

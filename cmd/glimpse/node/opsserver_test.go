@@ -124,15 +124,16 @@ func TestOpsServerRefusesWebPages(t *testing.T) {
 	}{
 		{"POST", "/cluster/drain", "127.0.0.1:9294", "Content-Type", "application/json", 200},
 		{"POST", "/cluster/drain", "127.0.0.1:9294", "Content-Type", "application/x-www-form-urlencoded", 403},
-		{"POST", "/cluster/drain", "rebind.example:9294", "Content-Type", "application/json", 403},
+		{"POST", "/cluster/drain", "rebind.example:9294", "Origin", "http://rebind.example:9294", 403},
 		{"GET", "/debug/pprof/cmdline", "localhost:9294", "", "", 200},
-		{"GET", "/debug/pprof/cmdline", "ops.example.org", "", "", 200},
-		{"GET", "/debug/pprof/cmdline", "rebind.example", "", "", 403},
+		{"GET", "/debug/pprof/cmdline", "ops.example.org", "Accept-Language", "en", 200},
+		{"GET", "/debug/pprof/cmdline", "proxy.example.org", "", "", 200},
+		{"GET", "/debug/pprof/cmdline", "rebind.example", "Accept-Language", "en", 403},
 		{"GET", "/debug/pprof/cmdline", "localhost:9294", "Origin", "http://rebind.example", 403},
-		{"GET", "/debug/pprof/goroutine?debug=1", "rebind.example", "", "", 403},
-		{"GET", "/services", "rebind.example", "", "", 403},
-		{"GET", "/none", "rebind.example", "", "", 403},
-		{"GET", "/metrics", "rebind.example", "", "", 200},
+		{"GET", "/debug/pprof/goroutine?debug=1", "rebind.example", "Accept-Language", "en", 403},
+		{"GET", "/services", "rebind.example", "Accept-Language", "en", 403},
+		{"GET", "/none", "rebind.example", "Accept-Language", "en", 403},
+		{"GET", "/metrics", "rebind.example", "Accept-Language", "en", 200},
 		{"GET", "/livez", "rebind.example", "Origin", "http://rebind.example", 200},
 	} {
 		r, err := http.NewRequestWithContext(t.Context(), q.method, "http://"+o.ln.Addr().String()+q.path, nil)

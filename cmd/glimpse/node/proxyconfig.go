@@ -185,13 +185,13 @@ func newHostGuard(c config.Config) proxy.HostGuard {
 	return proxy.HostGuard{Names: names}
 }
 
-// apiHostGuard returns nil if callers need credentials. It allows any name, such as that of a proxy on this machine.
+// apiHostGuard returns nil if callers need a token. A node in front of another service forwards requests without one too.
 func apiHostGuard(c config.Config) *proxy.HostGuard {
-	if c.Auth.Mode != "none" {
+	if c.Auth.Mode == "keystone" && c.Registry.Upstream == "" {
 		return nil
 	}
 	g := newHostGuard(c)
-	g.AnyName = true
+	g.BehindProxy = c.Auth.Mode == "trusted-headers"
 	return &g
 }
 
@@ -210,6 +210,6 @@ func withoutWebPages(g proxy.HostGuard, next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		http.Error(w, "the operator API refuses foreign web pages and host names: use 127.0.0.1 or localhost as host, or add the name to listen.allowed_hosts", http.StatusForbidden)
+		http.Error(w, "the operator API refuses foreign web pages, and browsers with an unknown host name: use 127.0.0.1 or localhost as host, or add the name to listen.allowed_hosts", http.StatusForbidden)
 	})
 }

@@ -96,6 +96,7 @@ func (u *upstreamCache) openAPI(ctx context.Context) error {
 		return err
 	}
 	api.Upstream, api.Disks, api.Members = u.service, u.service, u.db // no image has members
+	api.HostGuard = apiHostGuard(c)
 	u.proxy, err = proxy.New(api)
 	return err
 }
