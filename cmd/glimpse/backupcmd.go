@@ -12,21 +12,27 @@ import (
 	"syscall"
 	"time"
 
+	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/registry/sqlstore"
 
 	"github.com/dustin/go-humanize"
 	"github.com/google/renameio/v2"
+	"golang.org/x/term"
 )
 
 type dbBackup struct {
 	configFlags
-	File string `arg:"" help:"File for the backup. A complete backup replaces an existing file. Only its owner can read it." type:"path"`
+	File string `arg:"" help:"File for the backup, or - for standard output. A complete backup replaces an existing file. Only its owner can read it." type:"path"`
 }
 
 // Run writes the backup to a temporary file in the same folder, which then gets its final name.
 func (c dbBackup) Run(parent context.Context, out io.Writer) error {
 	ctx, stop := signal.NotifyContext(parent, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
+	//mutate:false TestDashIsStandardInputOrOutput
+	if c.File == "-" || c.File == "/dev/stdout" {
+		return c.stream(ctx, out)
+	}
 	if err := c.checkTarget(); err != nil {
 		return err
 	}
@@ -49,6 +55,20 @@ func (c dbBackup) Run(parent context.Context, out io.Writer) error {
 			return err
 		}
 		_, err = fmt.Fprintf(out, "wrote %d records to %s (%s); the file contains credentials\n", rows, c.File, humanize.IBytes(uint64(size)))
+		return err
+	})
+}
+
+// stream writes the backup to standard output, and the summary to standard error.
+func (c dbBackup) stream(ctx context.Context, out io.Writer) error {
+	if f, ok := out.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		return imageapi.Errorf(imageapi.Usage, "standard output is a terminal: name a file, or add a pipe")
+	}
+	return c.withDB(ctx, func(db *sqlstore.DB) error {
+		rows, err := db.Backup(ctx, out)
+		if err == nil {
+			fmt.Fprintf(os.Stderr, "wrote %d records to standard output; they contain credentials\n", rows)
+		}
 		return err
 	})
 }
@@ -84,7 +104,7 @@ func (c dbBackup) checkTarget() error {
 
 type dbRestore struct {
 	configFlags
-	File    string `arg:"" help:"Backup of this version of Glimpse or an older one." type:"existingfile"`
+	File    string `arg:"" help:"Backup of this version of Glimpse or an older one, or - for standard input." type:"existingfile"`
 	Replace bool   `help:"Delete all existing records of the database."`
 }
 

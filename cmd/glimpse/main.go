@@ -52,7 +52,7 @@ type cli struct {
 
 // configFlags select the configuration. All commands that work on a node have them.
 type configFlags struct {
-	Config string   `help:"Configuration file. The default of an installed glimpse is /etc/glimpse/glimpse.yaml." type:"existingfile" env:"GLIMPSE_CONFIG" placeholder:"FILE"`
+	Config string   `help:"Configuration file, or - for standard input. The default of an installed glimpse is /etc/glimpse/glimpse.yaml." type:"existingfile" env:"GLIMPSE_CONFIG" placeholder:"FILE"`
 	Set    []string `help:"Override a configuration key, for example --set listen.api=127.0.0.1:9393." sep:"none" placeholder:"KEY=VALUE"`
 }
 
@@ -71,6 +71,9 @@ func run(args []string, in *os.File, out, errs io.Writer, exit func(int)) int {
 		k.FatalIfErrorf(usageError{err})
 	}
 	if err = checkFIPSMode(); err == nil {
+		err = resolveDashes(parsed, in)
+	}
+	if err == nil {
 		err = parsed.Run()
 	}
 	if err != nil {
