@@ -205,21 +205,6 @@ func testCacheInFrontOfGlance(t *testing.T, u *upstreamGlance) {
 	}
 }
 
-// startUpstreamCluster starts three nodes that find each other only by gossip.
-func startUpstreamCluster(t *testing.T, url string, more ...string) (nodes []*testenv.Node) {
-	t.Helper()
-	join := ""
-	for i := range 3 {
-		sets := testenv.MemberSettings(t, fmt.Sprint("n", i+1), url, join, t.TempDir())
-		if join == "" {
-			join = strings.TrimPrefix(sets[1], "listen.gossip=")
-		}
-		nodes = append(nodes, testenv.Glimpse(t, append(sets, more...)...))
-	}
-	waitForCluster(t, nodes...)
-	return nodes
-}
-
 // Three nodes without a database form one cache: the Glance sends each byte once.
 func testClusterInFrontOfGlance(t *testing.T, u *upstreamGlance) {
 	nodes := startUpstreamCluster(t, "http://"+u.Addr)

@@ -1,8 +1,10 @@
 package systest
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"glimpse/bench/testenv"
@@ -55,4 +57,58 @@ func TestCacheInFrontOfGlimpse(t *testing.T) {
 	if out := list(); strings.Contains(out, id) {
 		t.Errorf("glimpse cache list after the removal: %s", out)
 	}
+}
+
+// startUpstreamCluster starts three nodes that find each other only by gossip.
+func startUpstreamCluster(t *testing.T, url string, more ...string) (nodes []*testenv.Node) {
+	t.Helper()
+	join := ""
+	for i := range 3 {
+		sets := testenv.MemberSettings(t, fmt.Sprint("n", i+1), url, join, t.TempDir())
+		if join == "" {
+			join = strings.TrimPrefix(sets[1], "listen.gossip=")
+		}
+		nodes = append(nodes, testenv.Glimpse(t, append(sets, more...)...))
+	}
+	waitForCluster(t, nodes...)
+	return nodes
+}
+
+// Three nodes without a database form one cache in front of a fourth node, which sends each byte once.
+func TestClusterInFrontOfGlimpse(t *testing.T) {
+	t.Parallel()
+	const size = 24<<20 + 7
+	central, dir := testenv.Glimpse(t), t.TempDir()
+	nodes := startUpstreamCluster(t, central.URL(""))
+	file := filepath.Join(dir, "image")
+	random(t, file, size)
+	printed, _ := commandRunner{t: t, endpoint: nodes[0].URL("")}.mustRun("push", "-q", file, "--name", "pushed")
+	id := strings.TrimSpace(printed)
+	if m := on(t, central.API).show(id); m["status"] != "active" || m["os_hash_value"] != sha(t, file) {
+		t.Fatalf("the pushed image: %v", m)
+	}
+	var clients sync.WaitGroup
+	for i := range 6 {
+		clients.Go(func() { on(t, nodes[i%3].API).checkDownload(id, file) })
+	}
+	clients.Wait()
+	sent := 0.0
+	for _, n := range nodes {
+		sent += readMetric(t, n, `glimpse_origin_read_bytes_total{for="fill",store="upstream"}`)
+	}
+	if sent != size {
+		t.Errorf("the cluster has read %.0f bytes for an image of %d bytes", sent, size)
+	}
+
+	pull := func(from *testenv.Node) {
+		t.Helper()
+		out := filepath.Join(t.TempDir(), "pulled")
+		commandRunner{t: t, endpoint: from.URL("")}.mustRun("pull", "-q", "pushed", out)
+		checkEqualFiles(t, file, out)
+	}
+	pull(nodes[1])
+	nodes[1].Kill()
+	pull(nodes[2])
+	nodes[1].Start()
+	pull(nodes[1])
 }
