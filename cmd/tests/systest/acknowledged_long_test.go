@@ -38,16 +38,17 @@ type sharedCloud struct {
 	r       *rand.Rand
 	dsn     string
 	db      *sql.DB
-	folders []string // of the stores main and spare
+	link    *faultyProxy // between the nodes and the database
+	folders []string     // of the stores main and spare
 	nodes   []*testenv.Node
 	backup  string // file with an old backup
 	hits    int    // kills during an upload
 }
 
-// Clients use images on all servers of a cloud. Meanwhile nodes are killed, the store disappears, leases
-// expire, old backups are loaded, and other nodes work with a copy of the database. At the end, all
-// servers return the exact data of each acknowledged image, and the deleted images have left nothing in the
-// stores. GLIMPSE_SOAK is the duration.
+// Clients use images on all servers of a cloud. Meanwhile nodes are killed, the store disappears, leases expire, bytes
+// rot while the database is away, old backups are loaded, and other nodes work with a copy of the database. At the end,
+// all servers return the exact data of each acknowledged image, and the deleted images have left nothing in the stores.
+// GLIMPSE_SOAK is the duration.
 func TestNoAcknowledgedImageIsLost(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "glance-api", "mariadbd", "mariadb-dump")
@@ -76,7 +77,7 @@ func TestNoAcknowledgedImageIsLost(t *testing.T) {
 
 	events := map[string]func(){
 		"kill": c.killNode, "store away": c.moveStore, "expired leases": c.expireLeases, "days pass": c.passDays, "purge": c.purge,
-		"copy of the database": c.useCopy, "old backup": c.useOldBackup,
+		"copy of the database": c.useCopy, "old backup": c.useOldBackup, "rot and outage": c.rotDuringOutage,
 	}
 	counts := map[string]int{}
 	for names := slices.Sorted(maps.Keys(events)); ctx.Err() == nil && !t.Failed(); {
@@ -110,9 +111,10 @@ func newSharedCloud(t *testing.T, r *rand.Rand) *sharedCloud {
 	main := t.TempDir()
 	g := testenv.Glance(t, c.dsn, main)
 	c.folders = []string{main, g.Spare}
-	join := ""
+	var byLink, join string
+	c.link, byLink = proxyURL(t, c.dsn)
 	for i, more := range [][]string{{"api.delayed_delete=false"}, {"api.delayed_delete=true", "api.scrub_time=1s"}, {"api.delayed_delete=true", "api.scrub_time=1h"}} {
-		sets := append(testenv.MemberSettings(t, fmt.Sprint("n", i+1), c.dsn, join, main), c.storeSettings()...)
+		sets := append(testenv.MemberSettings(t, fmt.Sprint("n", i+1), byLink, join, main), c.storeSettings()...)
 		if i == 0 {
 			join = strings.TrimPrefix(sets[1], "listen.gossip=")
 		}
