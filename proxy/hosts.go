@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha1"
 	"encoding/hex"
@@ -43,21 +44,33 @@ func (r *request) loadForHost() (image.Image, error) {
 		return m, err
 	}
 	held, herr := r.server.cfg.Disks.HeldImage(r.ctx, id)
-	if herr != nil || !errors.Is(err, errDeactivated) && !r.mayUseDeleted(held) {
-		return m, err
+	allowed := herr == nil
+	if allowed && !errors.Is(err, errDeactivated) {
+		allowed, herr = r.mayUseDeleted(held)
 	}
-	return held, nil
+	switch {
+	case allowed:
+		return held, nil
+	//mutate:false TestHeldImageIsNotDeniedDuringOutage
+	case herr != nil && image.KindOf(herr) != image.NotFound: // a host takes 404 and 403 for the end of the disk
+		return m, herr
+	}
+	return m, err
 }
 
 // mayUseDeleted reports whether a compute host may use a deleted image: its user may download such an image, or has
 // placed a hold when it was allowed to.
-func (r *request) mayUseDeleted(m image.Image) bool {
-	if ok, err := r.canSeeImage(m); err == nil && ok && r.allows("download_image", m) {
-		return true
+func (r *request) mayUseDeleted(m image.Image) (bool, error) {
+	visible, errVisible := r.canSeeImage(m)
+	if visible && r.allows("download_image", m) {
+		return true, nil
 	}
-	ok, err := r.server.cfg.Disks.IsHolder(r.ctx, m.ID, r.caller.UserID)
-	//mutate:replace TestDeletedImagesStayPrivate err == nil && ok => true
-	return err == nil && ok
+	holds, err := r.server.cfg.Disks.IsHolder(r.ctx, m.ID, r.caller.UserID)
+	//mutate:true TestDeletedImagesStayPrivate
+	if err == nil && holds {
+		return true, nil
+	}
+	return false, cmp.Or(errVisible, err)
 }
 
 // isWithdrawn reports whether loadForDownload has refused an image because it is deleted or deactivated.

@@ -128,10 +128,10 @@ func (w withHeldImages) Get(ctx context.Context, id string) (image.Image, error)
 		return m, err
 	}
 	held, herr := w.disks.HeldImage(ctx, id)
-	if herr != nil {
+	if image.KindOf(herr) == image.NotFound {
 		return m, err
 	}
-	return held, nil
+	return held, herr
 }
 
 // MayBeHeld reports whether HeldImage may know an image although Images.Get has failed with err.

@@ -86,17 +86,23 @@ func (e *examination) writeCorrect(ctx context.Context, w io.Writer, wrong []int
 	return nil
 }
 
-// findChunk returns a chunk from another location, or from the caches of the nodes.
+// findChunk returns a chunk from another location, or from the caches of the nodes. The error is errNoCopy only if all
+// locations could be asked.
 func (e *examination) findChunk(ctx context.Context, index int) ([]byte, error) {
 	if e.manifest.digest(index) == (chunk.Digest{}) {
 		return make([]byte, e.config.Geometry.ChunkLen(index, e.t.Object.Size)), nil
 	}
+	missing := errNoCopy
 	for _, l := range e.config.Stores.ByWeight(e.m) {
 		if l.ID == e.l.ID {
 			continue
 		}
-		if data := e.readCopy(ctx, l, index); data != nil {
+		data, err := e.readCopy(ctx, l, index)
+		if data != nil {
 			return data, nil
+		}
+		if origin.IsOutage(err) {
+			missing = err
 		}
 	}
 	if data := e.readCache(ctx, index); data != nil {
@@ -105,21 +111,19 @@ func (e *examination) findChunk(ctx context.Context, index int) ([]byte, error) 
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	return nil, errNoCopy
+	return nil, missing
 }
 
 // readCopy returns a chunk from another location of the image, or nil.
-func (e *examination) readCopy(ctx context.Context, l image.Location, index int) []byte {
+func (e *examination) readCopy(ctx context.Context, l image.Location, index int) ([]byte, error) {
 	if near, err := e.config.Origin.IsNear(ctx, l); err != nil || !near {
-		return nil // readCache finds its data through another node
+		return nil, err // readCache finds its data through another node
 	}
-	var r origin.Resolved
 	r, err := e.config.Origin.ResolveLocation(ctx, e.m, l)
 	if err != nil || r.Object.Size != e.t.Object.Size {
-		return nil
+		return nil, err
 	}
-	data, _ := e.readChunk(ctx, r, index) // after an error, there may still be another copy
-	return data
+	return e.readChunk(ctx, r, index)
 }
 
 // readCache returns a chunk that this node or another one has cached, or nil.

@@ -71,7 +71,8 @@ func (s *Service) hashEntry(ctx context.Context, h registry.Job) (done bool) {
 	stop()
 	after, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if unreachable || errors.Is(err, errUnsaved) {
+	var outage *registry.DatabaseOutage // says nothing about the data, so it counts as no try
+	if unreachable || errors.Is(err, errUnsaved) || errors.As(err, &outage) {
 		s.postpone(after, h, otherNodesDelay)
 		return false
 	}

@@ -5,6 +5,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
+	"glimpse/registry"
 	"glimpse/registry/image"
 )
 
@@ -43,6 +44,12 @@ func UserError(err error) error {
 		return image.Wrap(image.Unavailable, err, "The image's data does not match its hash.")
 	}
 	return Unavailable(err)
+}
+
+// IsOutage reports whether the database or a store did not answer. Such an error says nothing about the data.
+func IsOutage(err error) bool {
+	var outage *registry.DatabaseOutage
+	return errors.As(err, &outage) || errors.Is(err, backends.ErrUnavailable)
 }
 
 // isMissing reports whether the store has answered that there is no data.

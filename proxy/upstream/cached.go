@@ -66,7 +66,7 @@ type RenamingCache interface {
 
 // Adopt lets a node with a database use the data that it has cached in front of the Glance of that
 // database. The data gets the keys that the images have in the database. Data that no longer belongs to an
-// image is dropped. If the database does not answer, Adopt does nothing until the next start.
+// image is dropped. If the database or the store does not answer, Adopt does nothing until the next start.
 func Adopt(ctx context.Context, cache RenamingCache, g chunk.Geometry, images origin.Images, source *origin.Source) (adopted int) {
 	for _, o := range cache.Objects() {
 		part := o.Ref[strings.LastIndexByte(o.Ref, '/')+1:]
@@ -77,18 +77,20 @@ func Adopt(ctx context.Context, cache RenamingCache, g chunk.Geometry, images or
 		if err != nil && image.KindOf(err) != image.NotFound || ctx.Err() != nil {
 			continue
 		}
-		if to, ok := findAdopted(ctx, cache, g, o, m, source); err == nil && part != digestsPart && ok {
+		to, err := findAdopted(ctx, cache, g, o, m, source)
+		switch {
+		case err == nil && part != digestsPart:
 			cache.Rename(o.Key, to)
 			adopted++
-			continue
+		case !origin.IsOutage(err) && ctx.Err() == nil:
+			cache.Drop(o.Key)
 		}
-		cache.Drop(o.Key)
 	}
 	return adopted
 }
 
-// findAdopted returns the object of an image in the database if it has the data of o.
-func findAdopted(ctx context.Context, cache Cache, g chunk.Geometry, o chunk.Object, m image.Image, source *origin.Source) (to chunk.Object, ok bool) {
+// findAdopted returns the object of an image in the database if it has the data of o, or else chunk.ErrChanged.
+func findAdopted(ctx context.Context, cache Cache, g chunk.Geometry, o chunk.Object, m image.Image, source *origin.Source) (to chunk.Object, err error) {
 	r := record{ID: m.ID, Updated: m.UpdatedAt.Format(time.RFC3339)}
 	if m.Size != nil {
 		r.Size = *m.Size
@@ -100,32 +102,32 @@ func findAdopted(ctx context.Context, cache Cache, g chunk.Geometry, o chunk.Obj
 		r.Checksum = *m.Checksum
 	}
 	if r.object(dataPart, g).Key != o.Key {
-		return to, false
+		return to, chunk.ErrChanged
 	}
 	found, err := source.Resolve(ctx, m)
 	if err != nil || found.Object.Size != o.Size {
-		return to, false
+		return to, cmp.Or(err, chunk.ErrChanged)
 	}
 	// Other images can share the key of hashed data, so each chunk must have the digest in the manifest.
-	if found.Object.Key.IsContent() && !matchesManifest(ctx, cache, g, o, found.Object.Key, source) {
-		return to, false
+	if found.Object.Key.IsContent() {
+		err = compareManifest(ctx, cache, g, o, found.Object.Key, source)
 	}
-	return found.Object, true
+	return found.Object, err
 }
 
-func matchesManifest(ctx context.Context, cache Cache, g chunk.Geometry, o chunk.Object, key chunk.Key, source *origin.Source) bool {
+func compareManifest(ctx context.Context, cache Cache, g chunk.Geometry, o chunk.Object, key chunk.Key, source *origin.Source) error {
 	count := g.ChunkCount(o.Size)
 	for i, have := range cache.Digests(o.Key, count) {
 		want, err := source.Segment(ctx, key, i, count)
 		if err != nil || len(want) != len(have) {
-			return false
+			return cmp.Or(err, chunk.ErrChanged)
 		}
 		for k := range have.ChunkCount() {
 			d, _, known := have.Digest(k)
 			if w, _, _ := want.Digest(k); known && !bytes.Equal(d[:], w[:]) {
-				return false
+				return chunk.ErrChanged
 			}
 		}
 	}
-	return true
+	return nil
 }
