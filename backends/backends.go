@@ -100,7 +100,7 @@ type Store interface {
 type Writer interface {
 	// A Write without data begins the upload, so that a full store can report it.
 	io.Writer
-	// Locator returns the location that the object has after Commit.
+	// Locator returns the location that the object has after Commit, unless it is published; see PublicWriter.
 	Locator() Locator
 	// Commit makes the object durable and visible. It fails if the size is not the announced one, or if ctx has ended.
 	// It never replaces an object: it returns ErrExists.

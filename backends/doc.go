@@ -11,5 +11,7 @@
 //   - A read returns the bytes of one version, or an error. So a cache never combines two
 //     versions of an object.
 //
+// An upload has a key that nobody else uses. In a Publisher, its object can get Glance's name instead.
+//
 // A crash can leave unfinished uploads behind. Pending lists them, and Abort removes them.
 package backends

@@ -40,6 +40,9 @@ type Deleter interface {
 	DeleteLocator(ctx context.Context, store string, at image.Secret) error
 	// AbortLocator deletes only the data of unfinished objects. complete reports that the object exists.
 	AbortLocator(ctx context.Context, store string, at image.Secret) (complete bool, err error)
+	// AbortPublicName deletes the unfinished data that one upload has written under a name. complete reports that the
+	// object with this name is that of the upload.
+	AbortPublicName(ctx context.Context, store string, name PublicName) (complete bool, err error)
 }
 
 // Disposer is the only code that deletes the objects of ended uploads, as Uploads.ReapUpload decides.
@@ -57,21 +60,45 @@ func (d Disposer) Dispose(ctx context.Context, up Upload) (gone bool, err error)
 	if err != nil || (may == KeepObject || !d.Access.CanDelete(up)) {
 		return false, err
 	}
-	if up.Locator != "" { // else nothing was written
-		complete := false
-		if may == DeleteObject {
-			err = d.Deleter.DeleteLocator(ctx, up.Store, up.Locator)
-		} else {
-			complete, err = d.Deleter.AbortLocator(ctx, up.Store, up.Locator)
-		}
-		if err != nil {
-			return false, err
-		}
-		if complete {
-			return false, d.Uploads.KeepComplete(ctx, up.Token)
-		}
+	current, name, err := d.Uploads.LoadUpload(ctx, up.Token)
+	if err != nil || current.State == UploadClean { // another node was faster, and the name may have a new object
+		return err == nil, err
+	}
+	// The locator comes first. Without the data there, a stalled writer can't take the public name.
+	complete, err := d.removeAtLocator(ctx, current, may)
+	if err == nil && name.Identity != "" {
+		var public bool
+		public, err = d.removePublic(ctx, current.Store, name, may)
+		complete = complete || public
+	}
+	switch {
+	case err != nil:
+		return false, err
+	case complete:
+		return false, d.Uploads.KeepComplete(ctx, up.Token)
 	}
 	return true, d.Uploads.AbortUpload(ctx, up.Token, true)
+}
+
+// removeAtLocator removes what may permits at the locator. kept reports that a complete object stays.
+func (d Disposer) removeAtLocator(ctx context.Context, up Upload, may Disposal) (kept bool, err error) {
+	switch {
+	case up.Locator == "": // nothing was written
+		return false, nil
+	case may == DeleteObject:
+		return false, d.Deleter.DeleteLocator(ctx, up.Store, up.Locator)
+	}
+	return d.Deleter.AbortLocator(ctx, up.Store, up.Locator)
+}
+
+// removePublic is removeAtLocator for a name that the object of somebody else can have.
+func (d Disposer) removePublic(ctx context.Context, store string, name PublicName, may Disposal) (kept bool, err error) {
+	own, err := d.Deleter.AbortPublicName(ctx, store, name)
+	//mutate:replace proxy/operations.TestObjectOfAnotherWriterStays !own || =>
+	if err != nil || !own || may != DeleteObject {
+		return own, err
+	}
+	return false, d.Deleter.DeleteLocator(ctx, store, name.URL)
 }
 
 // ErrCopiedDatabase is the reason why a node deletes no stored data.

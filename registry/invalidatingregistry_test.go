@@ -21,7 +21,7 @@ var keepRecords = strings.Fields(`
 
 	BeginConversion BeginCopy BeginImport SaveLocator RenewUpload KeepComplete StagedUpload
 	MarkForDeletion ReleaseObject AddOrphan AdoptObject UploadsToClean CheckMember
-	UploadExists UploadNode IsReferenced IsReferencedByOthers
+	ReserveName ClaimName LoadUpload UploadExists UploadNode IsReferenced IsReferencedByOthers
 
 	Task Tasks ClaimTask RenewTask ReleaseTask
 

@@ -134,6 +134,15 @@ func (p *reapPass) AbortLocator(ctx context.Context, store string, at image.Secr
 	return complete, err
 }
 
+// AbortPublicName implements Deleter for one run.
+func (p *reapPass) AbortPublicName(ctx context.Context, store string, name PublicName) (complete bool, err error) {
+	err = p.try(ctx, store, func(ctx context.Context) (err error) {
+		complete, err = p.Deleter.AbortPublicName(ctx, store, name)
+		return err
+	})
+	return complete, err
+}
+
 // try calls fn unless the store has failed too often. A refused object is no failure of the store.
 func (p *reapPass) try(ctx context.Context, store string, fn func(context.Context) error) error {
 	if p.failing[store] >= maxStoreFailures {

@@ -19,9 +19,10 @@ import (
 
 // recordingDeleter records the deleted objects. Deletions in failingStore fail.
 type recordingDeleter struct {
-	deleted      []image.Secret
-	calls        int
-	failingStore string
+	registry.Deleter // these uploads have no public names
+	deleted          []image.Secret
+	calls            int
+	failingStore     string
 }
 
 func (b *recordingDeleter) DeleteLocator(_ context.Context, store string, at image.Secret) error {

@@ -112,6 +112,7 @@ func (r StoreAccess) CanDelete(up Upload) bool {
 
 // Uploads stores the uploads, with leases by the clock of the database.
 type Uploads interface {
+	PublicNames
 	// BeginUpload changes the image from queued to saving. It returns Conflict if it is not queued, also because of
 	// WithUploadRequest.
 	BeginUpload(ctx context.Context, imageID, store, node string) (Upload, error)

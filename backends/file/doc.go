@@ -1,11 +1,11 @@
 // Package file stores images in one or more local folders, with the same layout as Glance:
-// one file per image, with its key as the name, at file://<folder>/<key>. An upload writes a
-// hidden temporary file, syncs it, links it to its final name and syncs the folder.
+// one file per image, at file://<folder>/<name>. An upload writes a hidden temporary file,
+// syncs it, moves it to its final name and syncs the folder.
 //
 // Guarantees:
 //   - A file has its final name only when it is complete and durable. So a crash leaves no
-//     damaged image.
-//   - An upload never replaces an existing file, because link fails if the name is taken.
+//     damaged image. Without hard links, an empty file reserves the name for a moment.
+//   - An upload never replaces an existing file.
 //   - The store opens nothing outside its folders, whatever path a location contains. So
 //     users can't read other files of the node.
 //   - With a Registry, the store does not use a folder whose file system is not mounted. So

@@ -69,9 +69,6 @@ func (d *dir) freeSpace() int64 {
 
 // Create prepares an upload. The first Write creates the temporary file.
 func (s *Store) Create(_ context.Context, key string, size int64) (backends.Writer, error) {
-	if key == "" || strings.ContainsAny(key, "/\x00") || strings.HasPrefix(key, ".") || len(key) > 200 {
-		return nil, errors.New("file: the key is not a valid file name")
-	}
 	d := s.chooseFolder(max(size, 0))
 	root, err := d.openedRoot()
 	if err != nil {
@@ -80,8 +77,8 @@ func (s *Store) Create(_ context.Context, key string, size int64) (backends.Writ
 	if !d.isMounted() { // otherwise the upload would go to the wrong file system
 		return nil, fmt.Errorf("file: the folder of the store is missing; is its file system mounted? %w", backends.ErrUnavailable)
 	}
-	if _, err := root.Lstat(key); err == nil {
-		return nil, fmt.Errorf("file: %w", backends.ErrExists)
+	if err := checkFreeName(root, key); err != nil {
+		return nil, err
 	}
 	var salt [saltSize / 2]byte
 	if _, err := rand.Read(salt[:]); err != nil {
@@ -94,8 +91,10 @@ type writer struct {
 	d         *dir
 	root      *os.Root
 	key, temp string
-	f         *os.File     // nil before the first Write
-	out       *direct.File // writes to f
+	public    string         // Glance's name
+	claim     backends.Claim // nil: the file gets the key as its name
+	f         *os.File       // nil before the first Write
+	out       *direct.File   // writes to f
 	size      int64
 	written   int64
 	reserved  int64       // offset up to which disk space is reserved; 0: the file system can't reserve space
@@ -242,7 +241,7 @@ func (w *writer) tooMuchData() error {
 
 func (w *writer) Locator() backends.Locator { return w.d.locatorFor(w.key) }
 
-// Commit syncs the data, then links the file to its name, then syncs the folder.
+// Commit syncs the data, then gives the file its name, then syncs the folder.
 func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
 	switch {
 	case w.done:
@@ -267,14 +266,17 @@ func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
 		w.failed = translateError(err) // after a failed sync, the data on the disk are unknown
 		return backends.Locator{}, w.failed
 	}
-	//mutate:replace TestStoreSuite Link => Rename
-	if err := w.root.Link(w.temp, w.key); err != nil {
-		return backends.Locator{}, translateError(err)
+	// SMB can't rename an open file, and NFS may change its time when it is closed.
+	if w.failed = translateError(w.f.Close()); w.failed != nil {
+		return backends.Locator{}, w.failed
+	}
+	at, err := w.giveName(ctx)
+	if w.failed = err; err != nil {
+		return backends.Locator{}, err
 	}
 	w.done = true
-	//mutate:replace cmd/tests/systest.TestUploadIsSyncedBeforeItIsAcknowledged , syncFolder(w.root) =>
-	err := errors.Join(w.f.Close(), w.root.Remove(w.temp), syncFolder(w.root))
-	return w.Locator(), translateError(err)
+	//mutate:replace cmd/tests/systest.TestUploadIsSyncedBeforeItIsAcknowledged syncFolder(w.root) => nil
+	return at, syncFolder(w.root)
 }
 
 // Cancel removes the temporary file.
@@ -286,9 +288,10 @@ func (w *writer) Cancel() error {
 	if w.f == nil {
 		return nil
 	}
-	err := w.f.Close()
-	if rerr := w.root.Remove(w.temp); rerr != nil && !errors.Is(rerr, syscall.ENOENT) {
-		err = errors.Join(err, rerr)
+	_ = w.f.Close() // Commit may have closed the file, and nobody needs its data
+	err := w.root.Remove(w.temp)
+	if errors.Is(err, syscall.ENOENT) {
+		return nil
 	}
 	return translateError(err)
 }

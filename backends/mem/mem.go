@@ -201,7 +201,7 @@ func (s *Store) Len() int {
 func (s *Store) Replace(key string, data []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.putLocked(key, bytes.Clone(data))
+	s.mu.objects[key] = newObject(bytes.Clone(data))
 }
 
 // Damage changes the data of an object as a failing disk does: its validator stays.
@@ -211,8 +211,8 @@ func (s *Store) Damage(key string, data []byte) {
 	s.mu.objects[key] = object{bytes.Clone(data), s.mu.objects[key].validator}
 }
 
-func (s *Store) putLocked(key string, data []byte) {
-	s.mu.objects[key] = object{data, strconv.FormatInt(lastVersion.Add(1), 10)}
+func newObject(data []byte) object {
+	return object{data, strconv.FormatInt(lastVersion.Add(1), 10)}
 }
 
 type writer struct {
@@ -222,6 +222,9 @@ type writer struct {
 	buf   []byte
 	begun bool
 	done  bool
+
+	public backends.Locator // Glance's name
+	claim  backends.Claim   // nil: the object gets the key
 }
 
 func (w *writer) begin() {
@@ -253,18 +256,28 @@ func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
 		return backends.Locator{}, fmt.Errorf("mem: received %d bytes, but the announced size is %d", len(w.buf), w.size)
 	}
 	w.begin()
+	o := newObject(w.buf)
+	public := backends.PublicName{At: w.public, Identity: o.validator}
+	return backends.CommitPublic(ctx, w.claim, public, w.Locator(), func(at backends.Locator) error { return w.put(at, o) })
+}
+
+func (w *writer) put(at backends.Locator, o object) error {
+	key, err := w.s.key(at)
+	if err != nil {
+		return err
+	}
 	w.s.mu.Lock()
 	defer w.s.mu.Unlock()
 	if _, ok := w.s.mu.pending[w]; !ok {
-		return backends.Locator{}, fmt.Errorf("mem: the upload was aborted: %w", backends.ErrNotFound)
+		return fmt.Errorf("mem: the upload was aborted: %w", backends.ErrNotFound)
 	}
-	if _, ok := w.s.mu.objects[w.key]; ok {
-		return backends.Locator{}, fmt.Errorf("mem: %w", backends.ErrExists)
+	if _, ok := w.s.mu.objects[key]; ok {
+		return fmt.Errorf("mem: %w", backends.ErrExists)
 	}
-	w.s.putLocked(w.key, w.buf)
+	w.s.mu.objects[key] = o
 	delete(w.s.mu.pending, w)
 	w.done = true
-	return w.s.locator(w.key), nil
+	return nil
 }
 
 func (w *writer) Cancel() error {

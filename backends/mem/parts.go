@@ -32,11 +32,11 @@ func (s *PartStore) Create(ctx context.Context, key string, size int64) (backend
 	if err != nil {
 		return nil, err
 	}
-	return &partWriter{Writer: w, part: s.partSize}, nil
+	return &partWriter{PublicWriter: w.(backends.PublicWriter), part: s.partSize}, nil
 }
 
 type partWriter struct {
-	backends.Writer
+	backends.PublicWriter
 	buffer backends.PartBuffer
 	part   int64
 	parts  int
@@ -46,7 +46,7 @@ type partWriter struct {
 func (w *partWriter) PartSize() int64 { return w.part }
 
 func (w *partWriter) Write(p []byte) (int, error) {
-	if _, err := w.Writer.Write(nil); err != nil { // begins the upload
+	if _, err := w.PublicWriter.Write(nil); err != nil { // begins the upload
 		return 0, err
 	}
 	return w.buffer.Write(w, p)
@@ -59,7 +59,7 @@ func (w *partWriter) WritePart(bufs ...[]byte) error {
 	}
 	var n int64
 	for _, b := range bufs {
-		if _, err := w.Writer.Write(b); err != nil {
+		if _, err := w.PublicWriter.Write(b); err != nil {
 			return err
 		}
 		n += int64(len(b))
@@ -78,5 +78,5 @@ func (w *partWriter) Commit(ctx context.Context) (backends.Locator, error) {
 	if err := w.buffer.Flush(w); err != nil {
 		return backends.Locator{}, err
 	}
-	return w.Writer.Commit(ctx)
+	return w.PublicWriter.Commit(ctx)
 }

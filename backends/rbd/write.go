@@ -17,10 +17,12 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
+var errInvalidKey = errors.New("rbd: the key is not a valid image name")
+
 // Create prepares an upload. The first Write creates the image.
 func (s *Store) Create(ctx context.Context, key string, size int64) (backends.Writer, error) {
 	if !isValidKey(key) {
-		return nil, errors.New("rbd: the key is not a valid image name")
+		return nil, errInvalidKey
 	}
 	var salt [saltDigits / 2]byte
 	if _, err := rand.Read(salt[:]); err != nil {
@@ -51,6 +53,9 @@ type writer struct {
 	size    int64  // announced size
 	thin    bool   // leave holes for zeros
 	written int64  // bytes received by Write
+
+	public imageRef       // the image with Glance's name
+	claim  backends.Claim // nil: the image gets the name in at
 
 	block   *[blockSize]byte // current block; nil: none
 	filled  int
@@ -182,12 +187,17 @@ func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
 	if err := w.flushBlock(ctx); err != nil {
 		return backends.Locator{}, err
 	}
-	size := w.written
-	if w.failed = w.runTask(ctx, func() error { return w.commit(size) }); w.failed != nil {
+	size, id := w.written, ""
+	w.failed = w.runTask(ctx, func() (err error) { id, err = w.complete(size); return err })
+	if w.failed != nil {
 		return backends.Locator{}, w.failed
 	}
+	at, err := w.giveName(ctx, id)
+	if w.failed = err; err != nil {
+		return backends.Locator{}, err
+	}
 	w.done = true
-	return w.Locator(), nil
+	return at, nil
 }
 
 // Cancel removes the image. If the cluster does not respond in time, the image remains until
@@ -283,27 +293,18 @@ func (w *writer) nextData(data []byte, pos int) (from, to int) {
 	return from, to
 }
 
-// commit finishes and renames the image. After an error, the caller must call discard.
-func (w *writer) commit(size int64) error {
+// complete finishes and closes the image, and returns its id. After an error, the caller must call discard.
+func (w *writer) complete(size int64) (id string, err error) {
 	if err := w.writes.Wait(); err != nil {
-		return err
+		return "", err
 	}
 	if err := w.finishImage(size); err != nil {
-		return err
+		return "", err
 	}
-	if err := w.close(); err != nil {
-		return err
+	if id, err = w.handle.image.GetId(); err != nil {
+		return "", err
 	}
-	h, _, err := w.s.openPoolOf(context.Background(), w.at.locator())
-	if err != nil {
-		return err
-	}
-	defer func() { _ = h.close() }()
-	if err := h.renameImage(w.name, w.at.image); err != nil {
-		return err
-	}
-	w.ended = true
-	return nil
+	return id, w.close()
 }
 
 // finishImage sets the final size of the image and creates its snapshot.

@@ -1,6 +1,6 @@
 // Package swift stores images in OpenStack Swift, or in Ceph's gateway with the same API.
 // Locations and objects have the same format as in Glance. A small image is one object. A
-// larger one is a dynamic large object: a manifest at <container>/<key> and numbered
+// larger one is a dynamic large object: a manifest at <container>/<name> and numbered
 // segments in the same container. Glance can read and delete these images. This package can
 // also read and delete other dynamic and static large objects.
 //
@@ -36,8 +36,8 @@
 //   - A crash during Abort or Cancel leaves segments that Pending does not find, if the key
 //     has another object.
 //   - Swift checks If-None-Match before it stores an object. If two nodes commit the same
-//     key within milliseconds, both succeed and the later object remains. The image states
-//     in the registry prevent two uploads of one image.
+//     key within milliseconds, both succeed and the later object remains. So an upload asks
+//     the registry before it writes the object with Glance's name.
 //   - In a TenantStore, Pending does not find unfinished uploads in the accounts of users.
 //     Abort needs their location.
 //

@@ -250,7 +250,8 @@ func (s *Store) Abort(ctx context.Context, at backends.Locator) error {
 		}
 	}
 	for u, marked := range uploads {
-		err = errors.Join(err, s.abortUpload(ctx, p, u, marked))
+		_, aerr := s.abortUpload(ctx, p, u, marked)
+		err = errors.Join(err, aerr)
 	}
 	if err != nil || len(uploads) == 0 {
 		return err
@@ -258,24 +259,25 @@ func (s *Store) Abort(ctx context.Context, at backends.Locator) error {
 	return s.dropContainer(ctx, p)
 }
 
-func (s *Store) abortUpload(ctx context.Context, p objectRef, u upload, marked bool) error {
+// abortUpload removes the data of one upload, unless it is committed. marked: its marker may exist.
+func (s *Store) abortUpload(ctx context.Context, p objectRef, u upload, marked bool) (committed bool, err error) {
 	if marked {
 		_, err := s.requestHeader(ctx, p, request{method: http.MethodDelete, container: p.container, object: u.markerName()})
 		if err != nil && !errors.Is(err, backends.ErrNotFound) {
-			return err
+			return false, err
 		}
 		if err == nil { // this call has deleted the marker, so it also deletes the object
 			if err := s.removeUploaded(ctx, p, u); err != nil {
-				return err
+				return false, err
 			}
 		}
 	}
 	h, err := s.requestHeader(ctx, p, request{method: http.MethodHead, container: p.container, object: p.object})
 	switch {
 	case err == nil && h.Get(metaUpload) == u.id:
-		return nil // the upload is committed
+		return true, nil
 	case err != nil && !errors.Is(err, backends.ErrNotFound):
-		return err
+		return false, err
 	}
-	return s.removeSegments(ctx, p, u.prefix())
+	return false, s.removeSegments(ctx, p, u.prefix())
 }

@@ -24,11 +24,14 @@ func (s *Store) Create(ctx context.Context, key string, size int64) (backends.Wr
 	return s.newWriter(ctx, p, size)
 }
 
+var errInvalidKey = errors.New("swift: the key has invalid characters or is too long")
+
 func (s *Store) newWriter(ctx context.Context, p objectRef, size int64) (backends.Writer, error) {
 	if !isValidName(p.object) {
-		return nil, errors.New("swift: the key has invalid characters or is too long")
+		return nil, errInvalidKey
 	}
-	return &writer{s: s, ctx: ctx, object: p, at: s.locatorFor(p, p.object), upload: newUpload(p.object), size: size}, nil
+	at := s.locatorFor(p, p.object)
+	return &writer{s: s, ctx: ctx, object: p, at: at, committedAt: at, upload: newUpload(p.object), size: size}, nil
 }
 
 // writer uploads an object in segments.
@@ -39,6 +42,10 @@ type writer struct {
 	at     backends.Locator // constant, because the registry stores it before the first byte
 	upload upload
 	size   int64 // -1: unknown
+
+	public      objectRef        // the object with Glance's name
+	claim       backends.Claim   // nil unless object is the public one
+	committedAt backends.Locator // of object
 
 	buffer          backends.PartBuffer
 	markerRequested bool // the marker may exist
@@ -214,12 +221,18 @@ func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
 		return backends.Locator{}, err
 	}
 	w.done = true
-	return w.Locator(), nil
+	return w.committedAt, nil
 }
 
 func (w *writer) finishUpload(ctx context.Context) error {
 	if w.size >= 0 && w.written != w.size {
 		return fmt.Errorf("swift: received %d bytes, but the announced size is %d", w.written, w.size)
+	}
+	//mutate:false TestStoreSuite
+	if w.claim != nil {
+		if err := w.claim(ctx, w.publicName()); err != nil {
+			return err
+		}
 	}
 	if err := w.putObject(ctx); err != nil {
 		return err

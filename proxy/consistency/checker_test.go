@@ -245,6 +245,10 @@ func TestCheckReportsKnownDamageOnce(t *testing.T) {
 	}
 }
 
+func (h *harness) AbortPublicName(context.Context, string, registry.PublicName) (bool, error) {
+	return true, nil
+}
+
 func (h *harness) AbortLocator(context.Context, string, image.Secret) (bool, error) { return true, nil }
 
 func (h *harness) DeleteLocator(ctx context.Context, _ string, at image.Secret) error {

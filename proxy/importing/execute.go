@@ -78,7 +78,24 @@ func (s *Service) execute(ctx context.Context, j *job) error {
 	if failed := last.Load(); failed != nil && len(s.missingStores(m, p)) == len(p.stores) {
 		return *failed // no store has the image
 	}
+	if p.method == GlanceDirect {
+		s.renameStaged(ctx, m, p)
+	}
 	return nil
+}
+
+// renameStaged gives the data Glance's name where the staging has prevented that: it could not know whether the import
+// keeps its object, or a node of 0.3.0 has done it. The import also succeeds without the name.
+func (s *Service) renameStaged(ctx context.Context, m image.Image, p parameters) {
+	for _, l := range m.Locations {
+		store := s.cfg.Operations.Stores().NameOf(l)
+		if !slices.Contains(p.stores, store) || !s.cfg.Operations.NeedsRename(m, l) {
+			continue
+		}
+		if err := s.cfg.Operations.Rename(ctx, m, l, nil); err != nil && ctx.Err() == nil {
+			s.cfg.Log.Warn("imported data keeps a random name: run glimpse store rename", "image", m.ID, "store", store, "error", err)
+		}
+	}
 }
 
 // tryStore writes the image to one store. failed is an error after which the import can continue.

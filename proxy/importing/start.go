@@ -151,7 +151,7 @@ func (s *Service) importStaged(ctx context.Context, j *job, m image.Image, lock 
 	writes := after.rewrite || len(rest) > 0
 	j.Staged, j.NeedsToken = up.Token, writes && s.needsToken(m, p.stores, after.rewrite)
 	//mutate:replace TestLostStagedDataFailsTheImport present && =>
-	complete := present && !writes
+	complete := present && !writes && !s.cfg.Operations.NeedsRename(m, up.Location())
 	if complete {
 		s.succeed(j)
 	} else {

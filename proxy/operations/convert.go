@@ -113,11 +113,7 @@ func (c *conversion) finish(parent context.Context) (image.Image, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), cleanupTime)
 	defer cancel()
 	first := c.attempts[0]
-	m, err := first.completeRecord(
-		ctx,
-		func() (image.Image, error) { return c.cfg.Registry.ReplaceData(ctx, c.copies) },
-		func(_ context.Context, m image.Image) bool { return hasLocation(m, first.out.Locator()) },
-	)
+	m, err := first.completeRecord(ctx, func() (image.Image, error) { return c.cfg.Registry.ReplaceData(ctx, c.copies) })
 	for _, a := range c.attempts {
 		a.unknown = first.unknown
 		if err == nil {

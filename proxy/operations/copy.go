@@ -53,7 +53,7 @@ func (s *Service) CopyImport(ctx context.Context, u Upload, progress func(bytes 
 		return err
 	}
 	u.Announced = t.Object.Size
-	a := &attempt{s: s, u: u, st: st, up: up}
+	a := &attempt{uploadKind: uploadKind{naming: publicIfFree}, s: s, u: u, st: st, up: up}
 	if err = a.copy(ctx, t, progress, fn); err == nil {
 		return nil
 	}
@@ -97,20 +97,19 @@ func (a *attempt) transfer(ctx context.Context, t origin.Resolved, progress func
 	if _, err := s.origin.Transfer(ctx, t, io.MultiWriter(p, refusing{a.out}, progressWriter(progress))); err != nil {
 		return backends.Locator{}, err
 	}
-	v, err := p.conclude(ctx)
-	if err != nil {
+	if err := p.requireGood(ctx); err != nil {
 		return backends.Locator{}, err
-	}
-	if !v.Good() {
-		return backends.Locator{}, image.Wrap(image.Unavailable, origin.ErrBadData, "The image's data is damaged: it is not copied.")
 	}
 	return a.commit(ctx)
 }
 
-func (a *attempt) commit(ctx context.Context) (backends.Locator, error) {
-	at, err := a.out.Commit(ctx)
-	a.committed = !errors.Is(err, backends.ErrExists) // after any other error, the object may exist
-	return at, writeError(err)
+// requireGood returns an error unless the data that was read for a copy is correct.
+func (p *verifier) requireGood(ctx context.Context) error {
+	v, err := p.conclude(ctx)
+	if err == nil && !v.Good() {
+		return image.Wrap(image.Unavailable, origin.ErrBadData, "The image's data is damaged: it is not copied.")
+	}
+	return err
 }
 
 // refusing marks the errors of the writer: reading and writing happen in one loop, and either store can fail.
@@ -144,11 +143,7 @@ func (a *attempt) recordCopy(ctx context.Context, at backends.Locator, fn func(*
 		}
 		return nil
 	}
-	return a.completeRecord(
-		ctx,
-		func() (image.Image, error) { return s.cfg.Registry.CompleteCopy(ctx, a.up.Token, a.holder(), add) },
-		func(_ context.Context, m image.Image) bool { return hasLocation(m, at) },
-	)
+	return a.completeRecord(ctx, func() (image.Image, error) { return s.cfg.Registry.CompleteCopy(ctx, a.up.Token, a.holder(), add) })
 }
 
 // recordVerifiedCopy records that the new location's data is verified. Else it is hashed again when it is read.
@@ -185,7 +180,19 @@ func (s *Service) IsReplaceable(m image.Image, l image.Location) bool {
 // fill writes the data, and returns an error unless all of it is correct. After an error, the record is unchanged, and the
 // written data is removed at once or by the reaper.
 func (s *Service) StoreAgain(ctx context.Context, m image.Image, l image.Location, t origin.Audited, replace bool, fill func(context.Context, io.Writer) error) error {
-	if limit := s.cfg.Limits.Locations; !replace && limit >= 0 && len(m.Locations) >= limit {
+	return s.storeAgain(ctx, m, l, t, replacement{removesOld: replace}, fill)
+}
+
+// replacement says what happens to the old object, and which name the new one gets.
+type replacement struct {
+	removesOld bool
+	naming     naming
+}
+
+func (s *Service) storeAgain(
+	ctx context.Context, m image.Image, l image.Location, t origin.Audited, r replacement, fill func(context.Context, io.Writer) error,
+) error {
+	if limit := s.cfg.Limits.Locations; !r.removesOld && limit >= 0 && len(m.Locations) >= limit {
 		return image.Errorf(image.TooLarge, "Image %s has %d locations, no more are allowed.", m.ID, len(m.Locations))
 	}
 	up, err := s.cfg.Registry.BeginCopy(ctx, m.ID, t.Store.ID, s.cfg.NodeID)
@@ -193,12 +200,13 @@ func (s *Service) StoreAgain(ctx context.Context, m image.Image, l image.Locatio
 		return err
 	}
 	a := &attempt{s: s, u: Upload{Image: m, Store: t.Store.ID, Announced: t.Object.Size}, st: t.Store, up: up, replaces: true}
+	a.naming = r.naming
 	v := registry.Activation{Size: t.Content.Size, HashAlgo: t.Content.Algo, HashValue: t.Content.Hash, Key: t.Content.Key, Node: a.holder()}
 	var at backends.Locator
 	err = a.writeLeased(ctx, func(ctx context.Context) (err error) { at, v.Validator, err = a.writeWith(ctx, t, fill); return err })
 	if err == nil {
 		v.URL, v.Metadata = image.Secret(at.Reveal()), s.stores.Metadata(a.st, at, l.Metadata)
-		err = a.recordReplacement(ctx, l, replace, at, v)
+		err = a.recordReplacement(ctx, l, r.removesOld, v)
 	}
 	if err != nil {
 		a.abandon(ctx)
@@ -238,17 +246,13 @@ func (a *attempt) writeWith(ctx context.Context, t origin.Audited, fill func(con
 }
 
 // recordReplacement adds the location of the new object. With replace, it removes the location l.
-func (a *attempt) recordReplacement(parent context.Context, l image.Location, replace bool, at backends.Locator, v registry.Activation) error {
+func (a *attempt) recordReplacement(parent context.Context, l image.Location, replace bool, v registry.Activation) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), cleanupTime)
 	defer cancel()
 	if !replace {
 		l = image.Location{}
 	}
-	m, err := a.completeRecord(
-		ctx,
-		func() (image.Image, error) { return a.s.cfg.Registry.ReplaceLocation(ctx, a.up, l, v) },
-		func(_ context.Context, m image.Image) bool { return hasLocation(m, at) },
-	)
+	m, err := a.completeRecord(ctx, func() (image.Image, error) { return a.s.cfg.Registry.ReplaceLocation(ctx, a.up, l, v) })
 	if err == nil {
 		a.s.Share(ctx, m)
 	}

@@ -195,14 +195,23 @@ func (s *Service) AbortLocator(ctx context.Context, store string, at image.Secre
 // abort removes unfinished uploads to a location, so that no writer can complete them afterwards.
 func (s *Service) abort(ctx context.Context, store string, at image.Secret) (*origin.Store, backends.Locator, error) {
 	own := backends.NewLocator(at.Reveal()).AsOwn() // uploads record only own objects
-	st := s.stores.Of(image.LocationIn(store, at))  // the record can name the wrong store; see Of
-	if st == nil || st.ReadOnly {
-		return nil, own, fmt.Errorf("there is no writable store %q", store)
+	st, err := s.writableStore(store, at)
+	if err != nil {
+		return nil, own, err
 	}
 	if !st.Backend.Caps().Pending {
 		return st, own, nil
 	}
 	return st, own, classifyDeleteError(ctx, st.Backend.Abort(ctx, own))
+}
+
+// writableStore returns the store of an upload's object.
+func (s *Service) writableStore(store string, at image.Secret) (*origin.Store, error) {
+	st := s.stores.Of(image.LocationIn(store, at)) // the record can name the wrong store; see Of
+	if st == nil || st.ReadOnly {
+		return nil, fmt.Errorf("there is no writable store %q", store)
+	}
+	return st, nil
 }
 
 // classifyDeleteError marks the errors of a store that does not answer, and of an object in use.

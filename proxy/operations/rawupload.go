@@ -60,6 +60,7 @@ func (a *attempt) runWithDisk(parent context.Context) (image.Image, error) {
 		attempt: &attempt{uploadKind: a.uploadKind, s: a.s, u: a.u, st: a.st, converted: &registry.Conversion{Upload: a.up.Token, DiskFormat: "raw"}},
 		file:    a.s.newStoredFile(ctx, a.u.Announced),
 	}
+	d.naming = publicIfFree
 	// An upload in parts keeps the memory of a part until the part is complete. The file could then wait for memory that its own
 	// disk keeps, for ever.
 	//mutate:replace proxy/importing.TestDiskInPartsWaitsForItsFile a.st.Backend.Caps().PartSize == 0 => true

@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -8,7 +9,6 @@ import (
 	"io"
 	"slices"
 
-	"glimpse/backends"
 	"glimpse/proxy/operations/inspect"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/quota"
@@ -43,8 +43,12 @@ func (s *Service) Stage(ctx context.Context, u Staging) (image.Image, error) {
 		return m, err
 	}
 	u.Image = m
+	name := publicIfFree // usually, the import takes the object as it is
+	if u.Unchecked || s.StoresDisk(m, []string{cmp.Or(u.Store, s.stores.DefaultID())}) {
+		name = privateName
+	}
 	return s.runAttempt(ctx, u.Upload, uploadKind{
-		begin: s.cfg.Registry.BeginStaging, checked: !u.Unchecked, staged: true,
+		begin: s.cfg.Registry.BeginStaging, checked: !u.Unchecked, staged: true, naming: name,
 		complete: func(ctx context.Context, token string, v registry.Activation, r received) (image.Image, error) {
 			f := findings{Format: r.format}
 			//mutate:true proxy/importing.TestStagedDataIsJudgedAtImport
@@ -61,10 +65,6 @@ func (s *Service) Stage(ctx context.Context, u Staging) (image.Image, error) {
 				}
 				return nil
 			})
-		},
-		isComplete: func(ctx context.Context, m image.Image, at backends.Locator) bool {
-			up, err := s.cfg.Registry.StagedUpload(ctx, m.ID)
-			return err == nil && up.Location().MayShareObject(image.Location{URL: image.Secret(at.Reveal())})
 		},
 	})
 }
@@ -114,11 +114,10 @@ func (s *Service) Import(ctx context.Context, u Upload, fn func(*image.Image, re
 
 func (s *Service) importKind(fn func(*image.Image, registry.Activation) error) uploadKind {
 	return uploadKind{
-		begin: s.cfg.Registry.BeginImport, checked: true,
+		begin: s.cfg.Registry.BeginImport, checked: true, naming: publicIfFree,
 		complete: func(ctx context.Context, token string, v registry.Activation, _ received) (image.Image, error) {
 			return s.cfg.Registry.CompleteImport(ctx, token, v, func(m *image.Image) error { return fn(m, v) })
 		},
-		isComplete: func(_ context.Context, m image.Image, at backends.Locator) bool { return hasLocation(m, at) },
 	}
 }
 

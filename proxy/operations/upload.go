@@ -46,12 +46,9 @@ func (s *Service) Upload(ctx context.Context, u Upload) (image.Image, error) {
 	}
 	u.Image = m
 	return s.runAttempt(ctx, u, uploadKind{
-		begin: s.cfg.Registry.BeginUpload, checked: true, hashLater: s.cfg.HashAfterUpload,
+		begin: s.cfg.Registry.BeginUpload, checked: true, naming: publicIfFree, hashLater: s.cfg.HashAfterUpload,
 		complete: func(ctx context.Context, token string, v registry.Activation, _ received) (image.Image, error) {
 			return s.cfg.Registry.CompleteUpload(ctx, token, v)
-		},
-		isComplete: func(_ context.Context, m image.Image, at backends.Locator) bool {
-			return m.Status == image.Active && hasLocation(m, at)
 		},
 	})
 }
@@ -66,8 +63,7 @@ type uploadKind struct {
 	// hashLater says that the image becomes active without md5 and sha512. They follow in the background.
 	hashLater bool
 	complete  func(ctx context.Context, token string, v registry.Activation, r received) (image.Image, error)
-	// isComplete reports whether complete has succeeded although its answer was lost.
-	isComplete func(ctx context.Context, m image.Image, at backends.Locator) bool
+	naming    naming
 }
 
 func (s *Service) runAttempt(ctx context.Context, u Upload, kind uploadKind) (image.Image, error) {
@@ -82,6 +78,9 @@ func (s *Service) runAttempt(ctx context.Context, u Upload, kind uploadKind) (im
 	kind.checked = kind.checked && hasFormats
 	a := &attempt{s: s, u: u, uploadKind: kind, st: st}
 	a.hasDisk = kind.checked && !kind.staged && s.StoresDisk(u.Image, append(slices.Clip(u.Stores), st.ID))
+	if a.hasDisk { // the disk gets the name
+		a.naming = privateName
+	}
 	if kind.checked {
 		if a.signed, err = s.newVerifier(ctx, u); err != nil && !kind.staged {
 			return image.Image{}, err
@@ -141,8 +140,9 @@ type attempt struct {
 	space     *quota.Space         // storage that the quota allows
 	out       backends.Writer
 	keep      chunk.Writer
-	unknown   bool // the answer of the registry was lost, so no data may be removed
-	committed bool // the object has its final name, or may have it
+	unknown   bool  // the answer of the registry was lost, so no data may be removed
+	committed bool  // the object has its final name, or may have it
+	nameErr   error // of the registry, when the store asked it for a name
 }
 
 // stored describes an object that its store has committed.
@@ -258,10 +258,9 @@ func (a *attempt) store(ctx context.Context) (stored, error) {
 			return stored{}, err
 		}
 	}
-	at, err := a.out.Commit(ctx)
-	a.committed = !errors.Is(err, backends.ErrExists) // after any other error, the object may exist
+	at, err := a.commit(ctx)
 	if err != nil {
-		return stored{}, writeError(err)
+		return stored{}, err
 	}
 	info, err := a.st.Backend.Stat(ctx, at)
 	if err != nil {
@@ -270,8 +269,8 @@ func (a *attempt) store(ctx context.Context) (stored, error) {
 	return stored{at: at, info: info, received: got}, nil
 }
 
-// create reserves storage and begins the object. Its name has the token of the attempt, so neither another attempt nor
-// a Glance on the same store ever writes an object with this name. The registry records the locator before the store
+// create reserves storage and begins the object. Its key has the token of the attempt, so neither another attempt nor
+// a Glance on the same store ever writes an object with this key. The registry records the locator before the store
 // holds any data, so that the reaper finds it after a crash.
 func (a *attempt) create(ctx context.Context) (err error) {
 	outlast := func(fn func() error) error { return fn() }
@@ -295,6 +294,9 @@ func (a *attempt) create(ctx context.Context) (err error) {
 	}); err != nil {
 		return err
 	}
+	if err := a.prepareName(ctx); err != nil {
+		return err
+	}
 	if w, ok := a.out.(backends.SparseWriter); ok && (a.st.StoreRaw || a.converted != nil) {
 		w.LeaveHoles()
 	}
@@ -307,11 +309,7 @@ func (a *attempt) create(ctx context.Context) (err error) {
 // activate completes the upload in the registry.
 func (a *attempt) activate(ctx context.Context, o stored) (image.Image, error) {
 	v := a.activation(o)
-	return a.completeRecord(
-		ctx,
-		func() (image.Image, error) { return a.complete(ctx, a.up.Token, v, o.received) },
-		func(ctx context.Context, m image.Image) bool { return a.isComplete(ctx, m, o.at) },
-	)
+	return a.completeRecord(ctx, func() (image.Image, error) { return a.complete(ctx, a.up.Token, v, o.received) })
 }
 
 // activation returns the results of the upload.
@@ -325,9 +323,9 @@ func (a *attempt) activation(o stored) registry.Activation {
 }
 
 // completeRecord calls complete, which adds the stored data to the record. It tries again until
-// ctx ends if the database does not answer. If an answer is lost, isComplete reads from the record
+// ctx ends if the database does not answer. If an answer is lost, the state of the upload shows
 // whether the call has succeeded. If that is unknown too, no data is removed.
-func (a *attempt) completeRecord(ctx context.Context, complete func() (image.Image, error), isComplete func(context.Context, image.Image) bool) (m image.Image, err error) {
+func (a *attempt) completeRecord(ctx context.Context, complete func() (image.Image, error)) (m image.Image, err error) {
 	a.unknown = true
 	lost := false // the answer of an earlier call
 	err = registry.OutlastOutage(ctx, func() (err error) {
@@ -344,9 +342,12 @@ func (a *attempt) completeRecord(ctx context.Context, complete func() (image.Ima
 		lost = true
 		again, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
 		defer cancel()
-		var gerr error
-		if m, gerr = a.s.cfg.Registry.Get(again, a.up.ImageID); gerr == nil && isComplete(again, m) {
-			return nil
+		// A location with the name of the object is no proof: a Glance can have written it.
+		up, _, gerr := a.s.cfg.Registry.LoadUpload(again, a.up.Token)
+		if gerr == nil && (up.State == registry.UploadDone || up.State == registry.UploadStaged) {
+			if m, gerr = a.s.cfg.Registry.Get(again, a.up.ImageID); gerr == nil {
+				return nil
+			}
 		}
 		a.unknown = !refused || gerr != nil
 		return err
@@ -360,11 +361,6 @@ func (a *attempt) holder() string {
 		return a.s.cfg.NodeID
 	}
 	return ""
-}
-
-// hasLocation reports whether the image may have the object at this URL, which a Glance may have changed.
-func hasLocation(m image.Image, at backends.Locator) bool {
-	return slices.ContainsFunc(m.Locations, image.Location{URL: image.Secret(at.Reveal())}.MayShareObject)
 }
 
 // publish makes the cached chunks readable without the registry and the store. So each acknowledged upload is cached.
@@ -410,9 +406,7 @@ func (a *attempt) abandon(parent context.Context) {
 
 // discard removes the written data after the registry has confirmed that no image uses it.
 func (a *attempt) discard(ctx context.Context) error {
-	up := a.up
-	up.Locator = image.Secret(a.out.Locator().Reveal())
-	_, err := a.s.disposer().Dispose(ctx, up)
+	_, err := a.s.disposer().Dispose(ctx, a.up)
 	return err
 }
 

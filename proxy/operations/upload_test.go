@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
@@ -43,8 +42,7 @@ func TestUploadIsHashedAndCached(t *testing.T) {
 				if size > 0 && *m.VirtualSize != int64(size) {
 					t.Errorf("virtual size %d", *m.VirtualSize)
 				}
-				// A Glance on the same store uses the id as the name.
-				if !strings.HasPrefix(object(m), m.ID+"-") || m.Locations[0].Metadata["store"] != "main" {
+				if object(m) != m.ID || m.Locations[0].Metadata["store"] != "main" {
 					t.Errorf("at %s, %v", m.Locations[0].URL.Reveal(), m.Locations[0].Metadata)
 				}
 				got, err := b.read(m)

@@ -55,6 +55,7 @@ func (db *DB) completeUpload(ctx context.Context, op, token string, status image
 		if a.HashLater {
 			w.addHashJob(old.ID, 0)
 		}
+		w.settleName(&at, newLocation(a, ""))
 		w.setUploadState(at, registry.UploadDone)
 		return nil
 	})
@@ -82,6 +83,7 @@ func (db *DB) CompleteCopy(ctx context.Context, token, holder string, fn func(*i
 			return errUploadOver()
 		}
 		stored, err = w.changeImage(old, fn)
+		w.settleName(&at, stored.Locations...)
 		for _, l := range stored.Locations {
 			if l.URL == at.Locator {
 				w.insertHolder(l.ID, holder)
@@ -105,10 +107,15 @@ func (db *DB) ReplaceLocation(ctx context.Context, up registry.Upload, old image
 		if stored, err = w.addLocation(before, a, func(m *image.Image) error { return replaceLocation(m, old, a) }); err != nil {
 			return err
 		}
-		if old.ID != 0 {
+		switch {
+		case old.ID == 0:
+		case before.Status == image.Importing: // nobody has downloaded the object
+			_, err = w.releaseObject(at.ImageID, at.Store, at.Node, old.URL)
+		default:
 			//mutate:replace proxy/auditing.TestDamagedObjectIsReplaced registry.DamagedObjectAge => 0*registry.DamagedObjectAge
 			err = w.leaseObject(at.Upload, old, registry.DamagedObjectAge)
 		}
+		w.settleName(&at, newLocation(a, ""))
 		w.setUploadState(at, registry.UploadDone)
 		return err
 	})
@@ -234,7 +241,9 @@ func newLocation(a registry.Activation, status string) image.Location {
 
 // insertLocationData stores the hash, manifest, pin and holder of a new location.
 func (w *writer) insertLocationData(location int64, a registry.Activation) {
-	w.insertContent(registry.VerifiedContent{LocationID: location, Algo: a.HashAlgo, Hash: a.HashValue, Size: a.Size, Key: a.Key}, a.Segments)
+	if a.HashValue != "" || a.Key != "" { // otherwise it is a copy of data that Glimpse has not hashed yet
+		w.insertContent(registry.VerifiedContent{LocationID: location, Algo: a.HashAlgo, Hash: a.HashValue, Size: a.Size, Key: a.Key}, a.Segments)
+	}
 	w.insertPin(registry.Pin{LocationID: location, Size: a.Size, Validator: a.Validator})
 	w.insertHolder(location, a.Node)
 }

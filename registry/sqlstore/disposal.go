@@ -33,7 +33,13 @@ func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Dispos
 	}
 	err = db.withLockedUpload(ctx, "reap upload", token, func(w *writer, a lockedUpload, old *record) error {
 		may = registry.KeepObject
-		k := w.loadKept(token)
+		k, name := w.loadKept(token), w.loadName(token)
+		//mutate:false proxy/operations.TestNameIsCleanedAfterAnEarlierVersion
+		if a.State == registry.UploadClean && name.isUnsettled() { // a node of an earlier version knows only the locator
+			w.setUploadState(a, registry.UploadFailed)
+			a.State, k.expired = registry.UploadFailed, true
+			w.saveKept(k)
+		}
 		//mutate:replace registry.TestMissingRowsKeepData a.imageMissing => false
 		if a.imageMissing {
 			if !w.isLongAbsent(k) {
@@ -48,7 +54,9 @@ func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Dispos
 			w.setUploadState(a, registry.UploadClean)
 			return nil
 		}
-		may, err = w.decide(a, k)
+		if may, err = w.decide(a, k, name); err == nil {
+			may, err = w.guardName(a, name, may)
+		}
 		return err
 	})
 	switch {
@@ -85,7 +93,7 @@ func (w *writer) endForReaper(a *lockedUpload, old *record, k *keptObject) (ende
 }
 
 // decide is the only place that permits to delete an object. The upload has ended.
-func (w *writer) decide(a lockedUpload, k keptObject) (registry.Disposal, error) {
+func (w *writer) decide(a lockedUpload, k keptObject, name nameRow) (registry.Disposal, error) {
 	used, err := w.isReferenced(a.Location())
 	if err != nil {
 		return registry.KeepObject, err
@@ -109,7 +117,7 @@ func (w *writer) decide(a lockedUpload, k keptObject) (registry.Disposal, error)
 		if w.isBeingWritten(a.ImageID) {
 			return registry.KeepObject, nil
 		}
-		if !released && !k.expired { // a Glance may have written the object since
+		if !released && !k.expired && name.state == "" { // 0.2.0 recorded names that it did not own yet
 			k.expired = true
 			w.saveKept(k)
 		}
@@ -126,7 +134,7 @@ func (w *writer) decide(a lockedUpload, k keptObject) (registry.Disposal, error)
 	return registry.DeleteObject, nil
 }
 
-// hasGlanceName reports whether a Glance would use the same name, as released versions did for the first upload.
+// hasGlanceName reports whether a Glance would use the same name.
 func (a lockedUpload) hasGlanceName() bool {
 	return strings.EqualFold(image.ParseObject(a.Locator).Key, a.ImageID)
 }
@@ -140,9 +148,8 @@ func (w *writer) wasRemoved(at image.Secret) (bool, error) {
 
 // isBeingWritten reports whether a Glance may be writing data of the image.
 func (w *writer) isBeingWritten(imageID string) bool {
-	busy := w.value("SELECT (SELECT COUNT(*) FROM images WHERE id = ? AND status IN ('saving', 'importing'))"+
-		" + (SELECT COUNT(*) FROM image_properties WHERE image_id = ? AND name = 'os_glance_importing_to_stores' AND deleted = 0 AND value <> '') > 0", imageID, imageID).bool()
-	return busy || w.err != nil
+	busy := w.value("SELECT COUNT(*) FROM images WHERE id = ? AND status IN ('saving', 'uploading', 'importing')", imageID).bool()
+	return busy && !w.hasImportTask(imageID) || w.isImportedByGlance(imageID) || w.err != nil
 }
 
 // keptObject says why the object of an upload stays for some time. Its times are in microseconds since 1970; 0: none.

@@ -55,6 +55,7 @@ var leftovers = []leftover{
 	{tablePrefix + "manifest", "content_key", "r.content_key NOT IN (SELECT content_key FROM glimpse_staged)", ofContents},
 	{tablePrefix + "reservation", "token", "", ofUploads},
 	{tablePrefix + "kept_objects", "token", "", ofUploads},
+	{tablePrefix + "names", "token", "", ofUploads},
 }
 
 // PurgeLeftovers removes Glimpse's rows whose owners no longer exist, or were deleted longer than age ago. It also

@@ -62,6 +62,7 @@ func (db *DB) CompleteStaging(ctx context.Context, token string, a registry.Acti
 			m.Size = &a.Size
 			return fn(m)
 		})
+		w.settleName(&at, newLocation(a, ""))
 		w.setUploadState(at, registry.UploadStaged)
 		w.exec("UPDATE glimpse_staged SET content_key = ?, info = ? WHERE token = ?", a.Key, info, token)
 		// The upload may have reserved more storage than the data needs.

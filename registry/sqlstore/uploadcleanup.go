@@ -72,6 +72,9 @@ func (w *writer) setUploadState(a lockedUpload, next registry.UploadState) {
 	if next == registry.UploadClean {
 		w.forgetKept(a.Token)
 	}
+	if next == registry.UploadClean || next == registry.UploadDone {
+		w.endName(a.Token)
+	}
 	if failed || next == registry.UploadDone {
 		w.endReservation(a.Token)
 	}
@@ -167,7 +170,8 @@ func (db *DB) queryUploadsToClean(ctx context.Context, n int, within registry.St
 		" OR (u.state = 'done' AND (i.id IS NULL OR i.deleted = 1 AND i.status <> 'pending_delete')"+
 		" AND NOT EXISTS (SELECT 1 FROM glimpse_holds h WHERE h.image_id = u.image_id))"+
 		" OR (u.state = 'staged' AND (i.id IS NULL OR i.deleted = 1 OR i.status NOT IN ('uploading', 'importing')))"+
-		" OR (u.state = 'clean' AND u.token IN (SELECT token FROM glimpse_staged)))"+here+")"+db.notWaiting()+" ORDER BY "+order+" LIMIT ?",
+		" OR (u.state = 'clean' AND (u.token IN (SELECT token FROM glimpse_staged) OR u.token IN ("+unsettledNames+"))))"+
+		here+")"+db.notWaiting()+" ORDER BY "+order+" LIMIT ?",
 		append(args, max(n, 0))...)
 }
 

@@ -31,7 +31,7 @@ func TestUploadIsSyncedBeforeItIsAcknowledged(t *testing.T) {
 			got = append(got, "folder synced")
 		case strings.Contains(line, "sync(") && strings.Contains(line, "<"+folder+"/"):
 			got = append(got, "bytes synced")
-		case strings.Contains(line, "link") && strings.Contains(line, `"`+id+`-`):
+		case strings.Contains(line, "link") && strings.Contains(line, `"`+id+`"`):
 			got = append(got, "named")
 		}
 	}

@@ -49,7 +49,7 @@ func TestStoreCommands(t *testing.T) {
 	finishService(t, n, "store-auditor")
 	check("1 images read, 0 damaged", "verify", "main", id)
 
-	copies, err := filepath.Glob(filepath.Join(second, id+"-*"))
+	copies, err := filepath.Glob(filepath.Join(second, id+"*"))
 	if err != nil || len(copies) != 1 {
 		t.Fatalf("%v, %v", copies, err)
 	}
