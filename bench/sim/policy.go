@@ -35,9 +35,6 @@ var Policies = []Policy{
 	{Name: "LRU", newCache: func(size int, _ Trace) cache { return newLRUCache(size) }},
 	{Name: "SIEVE", newCache: func(size int, _ Trace) cache { return newSieve(size) }},
 	{Name: "S3-FIFO", newCache: func(size int, _ Trace) cache { return newS3FIFOCache(size, evict.DefaultSmallShare) }},
-	{Name: "3L-Cache", newCache: func(size int, t Trace) cache {
-		return newLearnedCache(size, max(256, int(trainingRows*realChunkSize/t.ChunkSize)))
-	}},
 	{Name: "Glimpse", newCache: func(size int, _ Trace) cache { return newTwoTiers(size) }},
 	{Name: "perfect", newCache: func(size int, t Trace) cache { return newPerfectCache(size, t) }, Bound: true},
 }

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"math"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -60,62 +59,6 @@ func TestSieveFollowsItsPaper(t *testing.T) {
 			queue = append(queue, node{id: id})
 		}
 	})
-}
-
-func TestForestLearnsFunction(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2))
-	want := func(f features) float64 {
-		if f[0] > 50 {
-			return 3
-		}
-		return float64(f[4]) / 50
-	}
-	rows, labels := make([]features, 5000), make([]float64, 5000)
-	for i := range rows {
-		for j := range rows[i] {
-			rows[i][j] = float32(r.IntN(100))
-		}
-		labels[i] = want(rows[i])
-	}
-	m := trainForest(r, rows, labels)
-	var mean, errors, variance float64
-	for _, l := range labels {
-		mean += l / float64(len(labels))
-	}
-	for i := range rows {
-		wrong, difference := m.predict(&rows[i])-labels[i], mean-labels[i]
-		errors += wrong * wrong
-		variance += difference * difference
-	}
-	// With this learning rate, 16 trees leave at least 3% of the squared errors. They leave more, because
-	// no tree may use all features.
-	if errors/variance > 0.2 {
-		t.Errorf("the squared errors are %.3f of the variance", errors/variance)
-	}
-}
-
-// A chunk that is read regularly stays, and chunks that are read once leave, although LRU would keep them.
-func TestLearnedCacheDetectsScans(t *testing.T) {
-	r := rand.New(rand.NewPCG(1, 2))
-	const size, popular = 1000, 600
-	learned, lru := newLearnedCache(size, 4096), newLRUCache(size)
-	hits, lruHits, next := 0, 0, chunkID(popular)
-	for i := range 200_000 {
-		id := chunkID(r.IntN(popular))
-		if i%2 == 0 {
-			next++
-			id = next
-		}
-		if learned.read(id) {
-			hits++
-		}
-		if lru.read(id) {
-			lruHits++
-		}
-	}
-	if hits < lruHits+200_000*8/100 {
-		t.Errorf("%d hits, LRU has %d", hits, lruHits)
-	}
 }
 
 func TestBootsReadRecordedChunks(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"runtime"
 	"sync/atomic"
+	"testing/synctest"
 
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
@@ -35,7 +35,7 @@ func (r Result) String() string {
 }
 
 // ReplayStore replays a trace with the real cache store. memory and onDisk are its sizes in
-// chunks.
+// chunks. It runs in a bubble of synctest.
 func ReplayStore(ctx context.Context, t Trace, memory, onDisk int) (Result, error) {
 	var res Result
 	o := &origin{}
@@ -59,9 +59,7 @@ func ReplayStore(ctx context.Context, t Trace, memory, onDisk int) (Result, erro
 			return res, err
 		}
 		res.Served += r.To - r.From
-		for s.Stats().BuffersDirty > 0 { // wait for pending writes, so that the result does not depend on the scheduler
-			runtime.Gosched()
-		}
+		synctest.Wait() // for pending writes, so that the result does not depend on the scheduler
 		if _, err := s.Prune(ctx); err != nil {
 			return res, err
 		}
