@@ -107,9 +107,12 @@ type login struct {
 
 // node is a node with its recent problems. Nodes.mu guards the fields.
 type node struct {
-	url    string
-	failed time.Time
-	waits  map[*wait]bool
+	imageapi.NodeUse
+	waits map[*wait]bool
+}
+
+func newNode(url string) *node {
+	return &node{NodeUse: imageapi.NodeUse{Node: imageapi.Node{URL: url}}, waits: map[*wait]bool{}}
 }
 
 // wait is a request that waits for data since a time.
@@ -119,13 +122,13 @@ func (w *wait) isLong(now time.Time) bool {
 	return !w.since.IsZero() && now.Sub(w.since) > silentTime
 }
 
-func (n *node) isAvoided(now time.Time) bool {
+func (n *node) isSilent(now time.Time) bool {
 	for w := range n.waits {
 		if w.isLong(now) {
 			return true
 		}
 	}
-	return now.Sub(n.failed) < avoidTime
+	return false
 }
 
 // startLocked starts a task that Close ends.
@@ -163,15 +166,8 @@ func (n *Nodes) connect(ctx context.Context) (*imageapi.Session, *node, error) {
 		n.listing = true
 		n.startLocked(listTimeout, func(ctx context.Context) { n.list(ctx, s) })
 	}
-	best := n.nodes[0]
-	for _, other := range n.nodes {
-		if !other.isAvoided(now) {
-			return s, other, nil
-		}
-		if other.failed.Before(best.failed) {
-			best = other
-		}
-	}
+	// A guest can't wait for the end of a delay, so a node that is not ready is better than none.
+	best, _ := imageapi.Choice[*node]{IsSilent: func(n *node) bool { return n.isSilent(now) }}.Among(n.nodes, now)
 	return s, best, nil
 }
 
@@ -220,7 +216,7 @@ func (n *Nodes) finishLogin(ctx context.Context, l *login) {
 	}
 	n.session = l.session
 	if n.nodes == nil {
-		n.nodes = []*node{{url: l.session.Endpoint, waits: map[*wait]bool{}}}
+		n.nodes = []*node{newNode(l.session.Endpoint)}
 	}
 }
 
@@ -239,13 +235,13 @@ func (n *Nodes) list(ctx context.Context, s *imageapi.Session) {
 	}
 	known := map[string]*node{}
 	for _, old := range n.nodes {
-		known[old.url] = old
+		known[old.URL] = old
 	}
 	n.nodes = nil
 	for _, f := range found {
 		next := known[f.URL]
 		if next == nil {
-			next = &node{url: f.URL, waits: map[*wait]bool{}}
+			next = newNode(f.URL)
 		}
 		n.nodes = append(n.nodes, next)
 	}
@@ -261,12 +257,12 @@ func (n *Nodes) run(ctx context.Context, request func(s *imageapi.Session, url s
 	n.mu.Lock()
 	to.waits[w] = true
 	n.mu.Unlock()
-	err = request(s, to.url, w)
+	err = request(s, to.URL, w)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(to.waits, w)
 	if now := time.Now(); err != nil && (ctx.Err() == nil || w.isLong(now)) {
-		to.failed = now
+		to.RetryAt = now.Add(avoidTime)
 	}
 	if isRefused(err) && n.session == s { // the password may have changed
 		n.session = nil

@@ -30,7 +30,7 @@ func TestRefusalIsNoFailureOfNode(t *testing.T) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.nodes[0].failed.IsZero() {
+	if !n.nodes[0].RetryAt.IsZero() {
 		t.Error("the host avoids the node")
 	}
 }

@@ -14,10 +14,8 @@ import (
 
 // node is a node of the service. The mutex of the pool protects its fields.
 type node struct {
-	imageapi.Node
-	streams   int // open connections
-	failures  int // consecutive failures
-	retryAt   time.Time
+	imageapi.NodeUse
+	failures  int  // consecutive failures
 	excluded  bool // never used again
 	delivered bool // has sent correct data
 }
@@ -41,7 +39,7 @@ const maxAwaitedFailures = 5
 func newNodePool(list []imageapi.Node, use int) *nodePool {
 	p := &nodePool{maxNodes: max(use, 1)}
 	for _, n := range list {
-		p.nodes = append(p.nodes, &node{Node: n})
+		p.nodes = append(p.nodes, &node{NodeUse: imageapi.NodeUse{Node: n}})
 	}
 	return p
 }
@@ -77,56 +75,32 @@ func (p *nodePool) acquireWithin(ctx context.Context, timeout time.Duration, avo
 func (p *nodePool) selectNode(avoid avoidList, now time.Time) (_ *node, wait time.Duration, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var available, good []*node
-	wait = maxRetryDelay
-	excluded, mayWait := 0, false
-	for _, n := range p.nodes {
-		switch {
-		case n.excluded:
-			excluded++
-		case now.Before(n.retryAt):
-			wait = min(wait, n.retryAt.Sub(now))
-			mayWait = mayWait || n.failures <= maxAwaitedFailures && !slices.Contains(avoid.corrupt, n)
-		default:
-			available = append(available, n)
-			if !slices.Contains(avoid.corrupt, n) {
-				good = append(good, n)
-			}
-		}
-	}
-	switch {
-	case excluded == len(p.nodes):
+	usable := slices.DeleteFunc(slices.Clone(p.nodes), func(n *node) bool { return n.excluded })
+	if len(usable) == 0 {
 		return nil, 0, p.lastErr
-	case len(available) == 0 || len(good) == 0 && mayWait:
-		return nil, wait, nil
-	case len(good) == 0:
-		good = available
 	}
-	var best *node
-	for _, n := range p.preferredNodes(good) {
-		if best == nil || best == avoid.slow || n != avoid.slow && n.streams < best.streams {
-			best = n
-		}
+	good := slices.DeleteFunc(slices.Clone(usable), func(n *node) bool { return slices.Contains(avoid.corrupt, n) })
+	choice := imageapi.Choice[*node]{MaxNodes: p.maxNodes, Slow: avoid.slow}
+	best, ready := choice.Among(good, now)
+	if !ready && !slices.ContainsFunc(good, func(n *node) bool { return n.failures <= maxAwaitedFailures }) {
+		best, ready = choice.Among(usable, now)
 	}
-	best.streams++
+	if !ready {
+		return nil, best.RetryAt.Sub(now), nil
+	}
+	best.Streams++
 	return best, 0, nil
 }
 
-// preferredNodes returns the first nodes that share the work: those in the same zone, or else with a similar round trip.
+// preferredNodes returns the nodes of the list that share the work while none fails.
 func (p *nodePool) preferredNodes(list []*node) []*node {
-	for i, n := range list {
-		first := list[0]
-		if i == p.maxNodes || n.SameZone != first.SameZone || !n.SameZone && n.RTT > 2*first.RTT+2*time.Millisecond {
-			return list[:i]
-		}
-	}
-	return list
+	return imageapi.Choice[*node]{MaxNodes: p.maxNodes}.Sharing(list)
 }
 
 func (p *nodePool) release(n *node) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	n.streams--
+	n.Streams--
 	n.failures = 0
 }
 
@@ -134,17 +108,17 @@ func (p *nodePool) release(n *node) {
 func (p *nodePool) releaseFailed(n *node, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	n.streams--
+	n.Streams--
 	p.lastErr = err
 	if c := imageapi.CodeOf(err); c == imageapi.NotAllowed || c == imageapi.NotFound {
 		n.excluded = true
 		return
 	}
 	now := time.Now()
-	if now.Before(n.retryAt) {
+	if now.Before(n.RetryAt) {
 		return // several connections failed at the same time; this counts as one failure
 	}
-	n.retryAt = now.Add(min(maxRetryDelay, minRetryDelay<<min(n.failures, 10)))
+	n.RetryAt = now.Add(min(maxRetryDelay, minRetryDelay<<min(n.failures, 10)))
 	n.failures++
 }
 

@@ -43,7 +43,7 @@ func TestDownloadUsesNearestNodes(t *testing.T) {
 			now := time.Now()
 			for _, n := range p.nodes {
 				if strings.Contains(c.down, n.URL) {
-					n.retryAt = now.Add(time.Second)
+					n.RetryAt = now.Add(time.Second)
 				}
 				if strings.Contains(c.wrong, n.URL) {
 					avoid.corrupt = append(avoid.corrupt, n)
@@ -88,12 +88,12 @@ func TestPoolWaitsForNodeWithCorrectData(t *testing.T) {
 	p := newNodePool([]imageapi.Node{{URL: "bad", SameZone: true}, {URL: "good"}}, 2)
 	bad, good := p.nodes[0], p.nodes[1]
 	now := time.Now()
-	good.retryAt, good.failures = now.Add(time.Second), 1
+	good.RetryAt, good.failures = now.Add(time.Second), 1
 	avoid := avoidList{corrupt: []*node{bad}}
 	if n, wait, err := p.selectNode(avoid, now); n != nil || wait != time.Second || err != nil {
 		t.Errorf("%v, %v, %v", n, wait, err)
 	}
-	if n, _, _ := p.selectNode(avoid, good.retryAt); n != good {
+	if n, _, _ := p.selectNode(avoid, good.RetryAt); n != good {
 		t.Error("after its retry delay, the good node is not selected")
 	}
 	good.failures = maxAwaitedFailures + 1
@@ -109,7 +109,7 @@ func TestSimultaneousFailuresCountOnce(t *testing.T) {
 	for range 8 {
 		p.releaseFailed(n, errNoData)
 	}
-	if wait := time.Until(n.retryAt); wait > minRetryDelay {
+	if wait := time.Until(n.RetryAt); wait > minRetryDelay {
 		t.Errorf("the retry delay is %v, want at most %v", wait, minRetryDelay)
 	}
 }
