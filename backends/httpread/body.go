@@ -1,10 +1,12 @@
 package httpread
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"time"
 
 	"glimpse/backends"
@@ -13,21 +15,53 @@ import (
 // ErrStalled is the cause of the cancellation when a server sends no data.
 var ErrStalled = fmt.Errorf("the server has stopped sending: %w", backends.ErrUnavailable)
 
-// WatchedBody is a response body with a limit for the time in which the server sends nothing while Read waits.
-type WatchedBody struct {
-	ctx       context.Context
-	cancel    context.CancelCauseFunc
-	body      io.ReadCloser
-	limit     time.Duration
-	translate func(context.Context, error) error
-	timer     *time.Timer
+// Watchdog ends a request whose server is too slow. Only the time in which the caller waits for the server counts.
+type Watchdog struct {
+	Limit    time.Duration // for the beginning of the response, and then for each MinBytes
+	MinBytes int           // so that single bytes don't keep a transfer open; 0: any data is enough
+	Cause    error         // of the cancellation; nil: ErrStalled
+	// Translate converts the errors of the body. It gets the context of the request, and may be nil.
+	Translate func(context.Context, error) error
 }
 
-// WatchBody watches a request that runs under ctx. cancel ends it, and fail converts errors of the body.
-func WatchBody(ctx context.Context, cancel context.CancelCauseFunc, body io.ReadCloser, limit time.Duration, fail func(context.Context, error) error) *WatchedBody {
-	w := &WatchedBody{ctx: ctx, cancel: cancel, body: body, limit: limit, translate: fail}
-	w.timer = time.AfterFunc(limit, func() { cancel(ErrStalled) })
+// Do calls send, which sends a request with the given context. Closing the body of the response ends this context.
+func (d Watchdog) Do(ctx context.Context, send func(context.Context) (*http.Response, error)) (*http.Response, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	w := d.start(ctx, cancel)
+	resp, err := send(ctx)
 	w.timer.Stop()
+	if err != nil {
+		cancel(nil)
+		return nil, err
+	}
+	w.body, resp.Body = resp.Body, w
+	return resp, nil
+}
+
+func (d Watchdog) start(ctx context.Context, cancel context.CancelCauseFunc) *WatchedBody {
+	if d.Translate == nil {
+		d.Translate = func(ctx context.Context, err error) error { return cmp.Or(context.Cause(ctx), err) }
+	}
+	timer := time.AfterFunc(d.Limit, func() { cancel(cmp.Or(d.Cause, ErrStalled)) })
+	return &WatchedBody{watchdog: d, ctx: ctx, cancel: cancel, timer: timer, left: d.Limit}
+}
+
+// WatchedBody is a response body with a Watchdog.
+type WatchedBody struct {
+	watchdog Watchdog
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	body     io.ReadCloser
+	timer    *time.Timer
+	left     time.Duration // until the next MinBytes must have arrived
+	received int           // of these bytes
+}
+
+// WatchBody watches the body of a request that already runs under ctx. cancel ends it, and fail is Watchdog.Translate.
+func WatchBody(ctx context.Context, cancel context.CancelCauseFunc, body io.ReadCloser, limit time.Duration, fail func(context.Context, error) error) *WatchedBody {
+	w := Watchdog{Limit: limit, Translate: fail}.start(ctx, cancel)
+	w.timer.Stop()
+	w.body = body
 	return w
 }
 
@@ -35,13 +69,18 @@ func WatchBody(ctx context.Context, cancel context.CancelCauseFunc, body io.Read
 func (w *WatchedBody) Read(p []byte) (int, error) {
 	// The HTTP client ends a cancelled request in the background. Until then, its body can give all data.
 	if err := w.ctx.Err(); err != nil {
-		return 0, w.translate(w.ctx, err)
+		return 0, w.watchdog.Translate(w.ctx, err)
 	}
-	w.timer.Reset(w.limit)
+	start := time.Now()
+	w.timer.Reset(w.left)
 	n, err := w.body.Read(p)
 	w.timer.Stop()
+	w.left -= time.Since(start)
+	if w.received += n; w.received >= w.watchdog.MinBytes {
+		w.received, w.left = 0, w.watchdog.Limit
+	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = w.translate(w.ctx, err)
+		err = w.watchdog.Translate(w.ctx, err)
 	}
 	return n, err
 }

@@ -10,8 +10,8 @@ func FuzzHeaders(f *testing.F) {
 	f.Add("bytes 5-9/*")
 	f.Add("Wed, 21 Oct 2015 07:28:00 GMT")
 	f.Fuzz(func(t *testing.T, text string) {
-		if first, size, err := ParseContentRange(text); err == nil && (first < 0 || size < -1) {
-			t.Errorf("%q: %d of %d", text, first, size)
+		if r, err := ParseContentRange(text); err == nil && (min(r.First, r.Last, r.Size) < -1 || max(r.First, r.Size) < 0) {
+			t.Errorf("%q: %+v", text, r)
 		}
 		if d := ParseRetryAfter(http.Header{"Retry-After": {text}}); d < 0 || d > maxRetryAfter {
 			t.Errorf("%q: %s", text, d)

@@ -15,14 +15,16 @@ import (
 )
 
 func TestParseContentRange(t *testing.T) {
-	for _, s := range []string{"", "bytes", "bytes 1", "bytes 1-2", "bytes x-2/3", "bytes 1-2/x", "bytes 1-2/-3", "bytes -1-2/3", "rows 1-2/3"} {
-		if _, _, err := ParseContentRange(s); !errors.Is(err, ErrRange) {
+	for _, s := range []string{"", "bytes", "bytes 1", "bytes 1-2", "bytes x-2/3", "bytes 1-2/x", "bytes 1-2/-3", "bytes -1-2/3", "rows 1-2/3", "bytes */*"} {
+		if _, err := ParseContentRange(s); !errors.Is(err, ErrRange) {
 			t.Errorf("the range %q is accepted", s)
 		}
 	}
-	for s, want := range map[string][2]int64{"bytes 7-9/*": {7, -1}, "bytes 7-9/10": {7, 10}} {
-		if first, size, err := ParseContentRange(s); first != want[0] || size != want[1] || err != nil {
-			t.Error(s, first, size, err)
+	for s, want := range map[string]ContentRange{
+		"bytes 7-9/*": {7, 9, -1}, "bytes 7-9/10": {7, 9, 10}, "bytes */0": {-1, -1, 0}, "bytes 7-/10": {7, -1, 10},
+	} {
+		if got, err := ParseContentRange(s); got != want || err != nil {
+			t.Error(s, got, err)
 		}
 	}
 }

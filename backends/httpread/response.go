@@ -89,24 +89,33 @@ func RangeHeader(off, n int64) string {
 // ErrRange means that the response contains another range than requested.
 var ErrRange = errors.New("the server sent another range than requested")
 
-// ParseContentRange returns the offset of the first byte and the size of the whole object (-1: unknown).
-func ParseContentRange(header string) (first, size int64, err error) {
-	span, ok := strings.CutPrefix(header, "bytes ")
-	from, total, ok2 := strings.Cut(span, "/")
-	from, _, ok3 := strings.Cut(from, "-")
-	if !ok || !ok2 || !ok3 {
-		return 0, 0, ErrRange
+// ContentRange is the value of a header Content-Range. A number that the header lacks is -1.
+type ContentRange struct {
+	First, Last int64 // offsets of bytes
+	Size        int64 // of the whole object
+}
+
+// ParseContentRange parses "bytes FIRST-LAST/SIZE". A star can stand for the range or for the size. Some servers send no
+// valid LAST, so callers that need it must check it.
+func ParseContentRange(header string) (ContentRange, error) {
+	spec, hasUnit := strings.CutPrefix(header, "bytes ")
+	span, size, _ := strings.Cut(spec, "/")
+	first, last, isSpan := strings.Cut(span, "-")
+	r := ContentRange{First: parseOffset(first), Last: parseOffset(last), Size: parseOffset(size)}
+	hasSpan, hasSize := isSpan && r.First >= 0, r.Size >= 0
+	if hasUnit && (hasSpan && (hasSize || size == "*") || span == "*" && hasSize) {
+		return r, nil
 	}
-	if first, err = strconv.ParseInt(from, 10, 64); err != nil || first < 0 {
-		return 0, 0, ErrRange
+	return ContentRange{}, ErrRange
+}
+
+// parseOffset returns -1 unless the text has only digits.
+func parseOffset(text string) int64 {
+	n, err := strconv.ParseUint(text, 10, 63)
+	if err != nil {
+		return -1
 	}
-	if total == "*" {
-		return first, -1, nil
-	}
-	if size, err = strconv.ParseInt(total, 10, 64); err != nil || size < 0 {
-		return 0, 0, ErrRange
-	}
-	return first, size, nil
+	return int64(n)
 }
 
 // maxRetryAfter limits the delay that a server can request.

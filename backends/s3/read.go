@@ -97,11 +97,11 @@ func checkResponse(out *s3.GetObjectOutput, validator string, off, n int64) (int
 		}
 	}
 	if out.ContentRange != nil {
-		first, whole, err := httpread.ParseContentRange(*out.ContentRange)
-		if err != nil || first != off {
+		got, err := httpread.ParseContentRange(*out.ContentRange)
+		if err != nil || got.First != off {
 			return 0, errRange
 		}
-		size = whole
+		size = got.Size
 	} else if off > 0 {
 		return 0, errRange // the server has ignored the Range header
 	}

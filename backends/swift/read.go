@@ -148,6 +148,7 @@ func (s *Store) checkVersion(ctx context.Context, p objectRef, validator string)
 
 // checkResponse checks the range and the version. It returns the size of the whole object (-1: unknown).
 func checkResponse(resp *http.Response, validator string, off, n int64) (size int64, err error) {
+	got, rangeErr := httpread.ParseContentRange(resp.Header.Get("Content-Range"))
 	switch resp.StatusCode {
 	case http.StatusOK:
 		if off > 0 || n > 0 {
@@ -155,13 +156,12 @@ func checkResponse(resp *http.Response, validator string, off, n int64) (size in
 		}
 		size = resp.ContentLength
 	case http.StatusPartialContent:
-		var first int64
-		first, size, err = httpread.ParseContentRange(resp.Header.Get("Content-Range"))
-		if err != nil || first != off {
+		if rangeErr != nil || got.First != off {
 			return 0, fmt.Errorf("swift: %w", httpread.ErrRange)
 		}
+		size = got.Size
 	case http.StatusRequestedRangeNotSatisfiable:
-		if n < 0 && resp.Header.Get("Content-Range") == fmt.Sprintf("bytes */%d", off) {
+		if n < 0 && rangeErr == nil && got.First < 0 && got.Size == off {
 			return off, nil // the range begins at the end of the object
 		}
 		return 0, statusError(resp)

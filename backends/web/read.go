@@ -96,8 +96,9 @@ func conditionHeader(validator string) (header, value string) {
 var errRange = fmt.Errorf("http: %w", httpread.ErrRange)
 
 func parseContentRange(resp *http.Response) (first, size int64, err error) {
-	if first, size, err = httpread.ParseContentRange(resp.Header.Get("Content-Range")); err != nil {
-		err = errRange
+	got, err := httpread.ParseContentRange(resp.Header.Get("Content-Range"))
+	if err != nil || got.First < 0 {
+		return 0, 0, errRange
 	}
-	return first, size, err
+	return got.First, got.Size, nil
 }

@@ -120,8 +120,10 @@ func TestPermissionEndsWithEveryChange(t *testing.T) {
 			t.Errorf("the permission outlives a change of %s", path)
 		}
 	}
+	n.images.update("abcdef00-0000-4000-8000-000000000000", func(*imageState) {})
+	before := n.images.changed("abcdef00-0000-4000-8000-000000000000")
 	n.noteChange("/v2/images/ABCDEF00-0000-4000-8000-000000000000")
-	if n.lastChange("abcdef00-0000-4000-8000-000000000000").IsZero() {
+	if n.images.changed("abcdef00-0000-4000-8000-000000000000").Equal(before) {
 		t.Error("a change with an id in capital letters is ignored")
 	}
 	// A request after the change does not wait for the answer to an earlier one.

@@ -190,19 +190,17 @@ const checkInterval = 10 * time.Second
 
 // Check waits until a node has found the hash of the whole file correct. The data of this node then belongs to that file.
 func (f File) Check(ctx context.Context) error {
-	now := time.Now()
-	f.s.mu.Lock()
-	last, ok := f.s.checked.Get(f.Key())
-	f.s.mu.Unlock()
-	if ok && now.Sub(last) < checkInterval && !f.s.wasRejectedSince(f.record.ID, last) {
+	now, key, isChecked := time.Now(), f.Key(), false
+	f.s.images.ifKnown(f.record.ID, func(m *imageState) {
+		isChecked = m.checkedKey == key && now.Sub(m.checked) < checkInterval && !m.rejected.After(m.checked)
+	})
+	if isChecked {
 		return nil
 	}
 	if err := f.check(ctx, now); err != nil {
 		return origin.UserError(err)
 	}
-	f.s.mu.Lock()
-	defer f.s.mu.Unlock()
-	f.s.checked.Add(f.Key(), now)
+	f.s.images.update(f.record.ID, func(m *imageState) { m.checkedKey, m.checked = key, now })
 	return nil
 }
 
@@ -273,16 +271,9 @@ func (s *Service) reject(imageID string) {
 
 // Forget drops the data of an image from the cache of this node.
 func (s *Service) Forget(imageID string) {
-	s.mu.Lock()
-	s.rejected.Add(imageID, time.Now())
-	s.digests.Remove(imageID)
-	m, known := s.images.Peek(imageID)
 	var r record
-	if known {
-		r, m.direct = m.record, nil
-	}
-	s.mu.Unlock()
-	if known { // also the chunks that are on their way
+	s.images.update(imageID, func(m *imageState) { r, m.rejected, m.content = m.record, time.Now(), content{} })
+	if r.ID != "" { // also the chunks that are on their way
 		for _, part := range []string{dataPart, digestsPart} {
 			s.cache.Drop(r.object(part, s.cfg.Geometry).Key)
 		}
@@ -290,9 +281,7 @@ func (s *Service) Forget(imageID string) {
 	s.RemoveCached(imageID)
 }
 
-func (s *Service) wasRejectedSince(imageID string, t time.Time) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	at, ok := s.rejected.Get(imageID)
-	return ok && at.After(t)
+func (s *Service) wasRejectedSince(imageID string, t time.Time) (rejected bool) {
+	s.images.ifKnown(imageID, func(m *imageState) { rejected = m.rejected.After(t) })
+	return rejected
 }

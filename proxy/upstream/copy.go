@@ -43,13 +43,33 @@ const (
 // errNoCopy means that this node can't write a copy, for example because its disk is full. Other nodes may be able to.
 var errNoCopy = fmt.Errorf("%w: data_dir can't keep a copy", chunk.ErrUnavailable)
 
+// copyTable has the copies on this node. The disk limits their number.
+type copyTable struct {
+	mu      sync.Mutex
+	byImage map[string]*fileCopy // the newest; see fileCopy.replaces
+}
+
+// newest returns nil if there is no copy of the image.
+func (t *copyTable) newest(imageID string) *fileCopy {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.byImage[imageID]
+}
+
+// all returns the newest copy of each image.
+func (t *copyTable) all() []*fileCopy {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Values(t.byImage))
+}
+
 // fileCopy is a copy of a file of the upstream service. Readers get its bytes while it grows, except for the
 // last one: it follows only if the hash of the file is correct. The copy is temporary unless compute hosts hold it.
 type fileCopy struct {
 	record  record
 	cancel  context.CancelFunc
 	written int64 // only the task of the copy uses it
-	// replaces is a held copy of the same image. It keeps its holds until this copy is complete. Service.mu protects it.
+	// replaces is a held copy of the same image. It keeps its holds until this copy is complete. copyTable.mu protects it.
 	replaces *fileCopy
 
 	mu        sync.Mutex
@@ -93,18 +113,6 @@ func (s *Service) OpenCopy(ctx context.Context, o chunk.Object, off, n int64) (c
 	return st, nil
 }
 
-// has reports whether o is an object of the image with this range.
-func (r record) has(part string, o chunk.Object, g chunk.Geometry, off, n int64) bool {
-	if part != dataPart && part != digestsPart && part != rangePart {
-		return false
-	}
-	content := dataPart
-	if part == digestsPart {
-		content = part
-	}
-	return r.isKeyOf(o.Key, content) && off >= 0 && n >= 0 && off <= r.object(part, g).Size-n
-}
-
 // readerState describes what a node can do for an image. A larger value makes a better reader.
 type readerState uint8
 
@@ -120,23 +128,28 @@ const (
 // readState returns the state of this node for an image. key names the wanted file; "": any file of the image. A node with an
 // outdated record can't read the wanted file.
 func (s *Service) readState(imageID string, key chunk.Key) readerState {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.copies.mu.Lock()
+	defer s.copies.mu.Unlock()
 	state := cantRead
-	for c := s.copies[imageID]; c != nil; c = c.replaces {
+	for c := s.copies.byImage[imageID]; c != nil; c = c.replaces {
 		if key == "" || c.record.hasKey(key) {
 			state = max(state, c.state())
 		}
 	}
-	m, ok := s.images.Peek(imageID)
-	switch {
-	//mutate:replace TestNodesWithOutdatedRecordDontRead !m.hasKey(key) => false
-	case state != cantRead, !ok, m.credentials == nil, key != "" && !m.hasKey(key):
+	if state != cantRead {
 		return state
-	case s.digests.Contains(imageID):
-		return hasRead
 	}
-	return canRead
+	s.images.ifKnown(imageID, func(m *imageState) {
+		switch {
+		//mutate:replace TestNodesWithOutdatedRecordDontRead !m.record.hasKey(key) => false
+		case m.credentials.header == nil, key != "" && !m.record.hasKey(key):
+		case m.content.digests != nil:
+			state = hasRead
+		default:
+			state = canRead
+		}
+	})
+	return state
 }
 
 func (c *fileCopy) state() readerState {
@@ -155,12 +168,15 @@ func (c *fileCopy) state() readerState {
 // caller can use the file of a record: a Glimpse adds the hash to some records later, so that nodes can know
 // different ones. The caller ends the use with leaveCopy.
 func (s *Service) useCopy(imageID string, fits func(record) bool) (*fileCopy, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	m, ok := s.images.Get(imageID)
-	//mutate:replace TestReaderRefusesOtherObjects fits(m.record) => true
-	canRead := !s.closed && ok && m.credentials != nil && fits(m.record)
-	last := s.copies[imageID]
+	s.copies.mu.Lock()
+	defer s.copies.mu.Unlock()
+	var r record
+	canRead := false
+	s.images.ifKnown(imageID, func(m *imageState) {
+		//mutate:replace TestReaderRefusesOtherObjects fits(m.record) => true
+		r, canRead = m.record, m.credentials.header != nil && fits(m.record)
+	})
+	last := s.copies.byImage[imageID]
 	for c := last; c != nil; c = c.replaces {
 		if fits(c.record) && !(canRead && c.needsRepair()) && c.addUser() {
 			return c, nil
@@ -170,12 +186,15 @@ func (s *Service) useCopy(imageID string, fits func(record) bool) (*fileCopy, er
 		return nil, fmt.Errorf("this node has no valid token for the image, or another record: %w", chunk.ErrUnresolved)
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
-	c := &fileCopy{record: m.record, cancel: cancel, changed: make(chan struct{}), users: 1}
-	if last != nil {
-		s.replaceLocked(last, c)
+	c := &fileCopy{record: r, cancel: cancel, changed: make(chan struct{}), users: 1}
+	if !s.startTask(func(context.Context) { s.runCopy(ctx, c) }) {
+		cancel()
+		return nil, fmt.Errorf("this node stops: %w", chunk.ErrUnresolved)
 	}
-	s.copies[imageID] = c
-	s.tasks.Go(func() { s.runCopy(ctx, c) })
+	if last != nil {
+		replaceLocked(last, c)
+	}
+	s.copies.byImage[imageID] = c
 	return c, nil
 }
 
@@ -237,16 +256,16 @@ func (s *Service) freeSpace() (free, total int64) {
 }
 
 func (s *Service) removeCopy(c *fileCopy) {
-	s.mu.Lock()
+	s.copies.mu.Lock()
 	held := c.replaces
 	c.replaces = nil
-	if s.copies[c.record.ID] == c {
-		delete(s.copies, c.record.ID)
+	if s.copies.byImage[c.record.ID] == c {
+		delete(s.copies.byImage, c.record.ID)
 		if held != nil {
-			s.copies[c.record.ID] = held
+			s.copies.byImage[c.record.ID] = held
 		}
 	}
-	s.mu.Unlock()
+	s.copies.mu.Unlock()
 	if held != nil {
 		s.leaveCopy(held)
 	}
@@ -337,9 +356,9 @@ func (s *Service) readFile(ctx context.Context, c *fileCopy) error {
 	if whole.Hash != nil {
 		s.rememberDigests(c.record, chunks.digests)
 	}
-	s.mu.Lock()
+	s.copies.mu.Lock()
 	held := c.replaces
-	s.mu.Unlock()
+	s.copies.mu.Unlock()
 	holds := held.currentHolds()
 	c.update(func() { c.available, c.digests, c.holds = c.record.Size, chunks.digests, holds })
 	if held != nil {
@@ -350,28 +369,22 @@ func (s *Service) readFile(ctx context.Context, c *fileCopy) error {
 
 // rememberDigests keeps the digests of a correct file, so that single ranges can be checked later.
 func (s *Service) rememberDigests(r record, digests []byte) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if m, ok := s.images.Peek(r.ID); !ok || !m.hasFileOf(r) {
-		return // the image has another file by now
-	}
-	s.digests.Add(r.ID, digests)
+	s.images.ifKnown(r.ID, func(m *imageState) {
+		if m.record.hasFileOf(r) { // else the image has another file by now
+			m.content.digests = digests
+		}
+	})
 	total := 0
-	for _, d := range s.digests.Values() {
-		total += len(d)
-	}
-	for total > maxDigestBytes {
-		_, oldest, _ := s.digests.RemoveOldest()
-		total -= len(oldest)
-	}
+	s.images.all(func(m *imageState) {
+		if total += len(m.content.digests); total > maxDigestBytes {
+			m.content.digests = nil
+		}
+	})
 }
 
 // removeIdleCopies frees the space of copies that nobody has read for some time.
 func (s *Service) removeIdleCopies(since time.Duration) {
-	s.mu.Lock()
-	all := slices.Collect(maps.Values(s.copies))
-	s.mu.Unlock()
-	for _, c := range all {
+	for _, c := range s.copies.all() {
 		c.mu.Lock()
 		idle, file := c.users == 0 && !c.removed && !c.isHeld(time.Now()) && time.Since(c.idleSince) >= since, c.file
 		c.removed = c.removed || idle
@@ -419,14 +432,7 @@ func (s *Service) reserveSpace(ctx context.Context, file *os.File, size int64) e
 
 // receive sends one request for the rest of the file.
 func (s *Service) receive(ctx context.Context, c *fileCopy, whole fileHash, chunks *chunkHash) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stalled := time.AfterFunc(readTimeout, cancel)
-	defer stalled.Stop()
-	body, err := s.openFile(ctx, c, func(n int) {
-		stalled.Reset(readTimeout)
-		s.cfg.OnRead(n)
-	})
+	body, err := s.openFile(ctx, c)
 	if err != nil {
 		return err
 	}

@@ -5,8 +5,6 @@ import (
 	"crypto/sha1" //nolint:gosec // as in Nova
 	"encoding/json"
 	"errors"
-	"maps"
-	"slices"
 	"time"
 
 	"glimpse/cachestore/chunk"
@@ -50,9 +48,15 @@ func noDisk(err error) error {
 
 // findImage answers ImageBySHA1 for this node.
 func (s *Service) findImage(sum [sha1.Size]byte) ([]byte, error) {
-	s.mu.Lock()
-	ids := append(s.images.Keys(), slices.Collect(maps.Keys(s.copies))...)
-	s.mu.Unlock()
+	var ids []string
+	s.images.all(func(m *imageState) {
+		if m.record.ID != "" {
+			ids = append(ids, m.record.ID)
+		}
+	})
+	for _, c := range s.copies.all() {
+		ids = append(ids, c.record.ID)
+	}
 	for _, id := range ids {
 		if sha1.Sum([]byte(id)) == sum { //nolint:gosec // as in Nova
 			return []byte(id), nil
@@ -98,14 +102,12 @@ func (s *Service) beginCopy(ctx context.Context, imageID string) error {
 
 // startCopy makes this node read the file of an image, if its disk has enough space for a held copy.
 func (s *Service) startCopy(imageID string) error {
-	s.mu.Lock()
-	m, known := s.images.Peek(imageID)
-	var size int64
-	//mutate:true TestWantedCopyCountsItsSpaceOnce
-	if c := s.copies[imageID]; known && (c == nil || c.state() < reads) { // else it has its space already
-		size = m.Size
+	r, _, _ := s.images.record(imageID)
+	size := r.Size
+	//mutate:false TestWantedCopyCountsItsSpaceOnce
+	if c := s.copies.newest(imageID); c != nil && c.state() >= reads { // it has its space already
+		size = 0
 	}
-	s.mu.Unlock()
 	if free, total := s.freeSpace(); float64(free-size) <= keptFree*float64(total) {
 		return errNoSpace
 	}
@@ -120,9 +122,9 @@ func (s *Service) startCopy(imageID string) error {
 
 // useCompleteCopy returns the copy of an image if it is complete, else nil. The caller ends the use with leaveCopy.
 func (s *Service) useCompleteCopy(imageID string) *fileCopy {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for c := s.copies[imageID]; c != nil; c = c.replaces {
+	s.copies.mu.Lock()
+	defer s.copies.mu.Unlock()
+	for c := s.copies.byImage[imageID]; c != nil; c = c.replaces {
 		if c.state() == hasRead && c.addUser() {
 			return c
 		}
@@ -167,9 +169,7 @@ func (s *Service) HeldImage(ctx context.Context, imageID string) (image.Image, e
 	if err := json.Unmarshal(answer, &w.record); err != nil {
 		return image.Image{}, err
 	}
-	s.mu.Lock()
-	s.withdrawn.Add(imageID, w)
-	s.mu.Unlock()
+	s.images.update(imageID, func(m *imageState) { m.withdrawn = w })
 	return s.newFile(w.record).Image, nil
 }
 
@@ -184,10 +184,9 @@ func (s *Service) WithdrawnImage(imageID string) (image.Image, bool) {
 }
 
 func (s *Service) withdrawnImage(imageID string, age time.Duration) (image.Image, bool) {
-	s.mu.Lock()
-	w, ok := s.withdrawn.Get(imageID)
-	s.mu.Unlock()
-	if !ok || time.Since(w.since) > age {
+	var w withdrawn
+	s.images.ifKnown(imageID, func(m *imageState) { w = m.withdrawn })
+	if w.since.IsZero() || time.Since(w.since) > age {
 		return image.Image{}, false
 	}
 	return s.newFile(w.record).Image, true

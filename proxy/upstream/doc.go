@@ -37,6 +37,10 @@
 // Data that may be lost: everything that the upstream service has, and held images that it has deleted, if the node with the
 // copy is lost.
 //
-// Service.mu protects the maps of the service, and fileCopy.mu the progress and the holds of a copy. Service.mu is the outer
-// lock. No I/O happens under a lock.
+// The node remembers three things apart from each other: permissions by identity and image (access.go), one state for each
+// image (images.go), and the copies of files (copy.go). A permission counts only together with the state of its image. A copy
+// needs neither, because it can outlive its image.
+//
+// Each table has its own lock. copyTable.mu and responseTable.mu are the outer locks; imageTable.mu, fileCopy.mu and Service.mu
+// are never held together. No I/O happens under a lock.
 package upstream

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 
+	"glimpse/backends/httpread"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/hashing"
 	"glimpse/registry/image"
@@ -83,12 +84,13 @@ var errUncheckedEnd = image.Errorf(image.Unavailable, "This node has no space to
 func (f File) hashBody(resp *http.Response) error {
 	h, size := newFileHash(f.record), f.record.Size
 	isPart := resp.StatusCode == http.StatusPartialContent && resp.ContentLength != size
+	part, err := httpread.ParseContentRange(resp.Header.Get("Content-Range"))
 	switch {
 	case h.Hash == nil, resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusPartialContent:
 	case !isPart:
 		resp.Body = &hashedBody{resp.Body, f, h, size}
-	//mutate:replace proxy.TestEndOfFileWithoutCacheIsRefused strings.HasSuffix( => false && strings.HasSuffix(
-	case strings.HasSuffix(resp.Header.Get("Content-Range"), fmt.Sprintf("-%d/%d", size-1, size)):
+	//mutate:replace proxy.TestEndOfFileWithoutCacheIsRefused err == nil && => err == nil && false &&
+	case err == nil && part.Last == size-1:
 		resp.Body.Close()
 		return errUncheckedEnd
 	}

@@ -174,7 +174,7 @@ func (s *Service) loadCopies() error {
 			}
 			continue
 		}
-		s.copies[c.record.ID] = c
+		s.copies.byImage[c.record.ID] = c
 		s.leaveCopy(c)
 	}
 	return nil
@@ -234,8 +234,8 @@ func (c *fileCopy) needsRepair() bool {
 	return !c.repair.IsZero() && !time.Now().Before(c.repair)
 }
 
-// replaceLocked makes next the successor of last, or of its held predecessor. The caller holds Service.mu.
-func (s *Service) replaceLocked(last, next *fileCopy) {
+// replaceLocked makes next the successor of last, or of its held predecessor. The caller holds copyTable.mu.
+func replaceLocked(last, next *fileCopy) {
 	if last.replaces != nil {
 		next.replaces, last.replaces = last.replaces, nil
 	} else if len(last.currentHolds()) > 0 && last.addUser() {
@@ -278,12 +278,12 @@ func (s *Service) takeHolds(c, held *fileCopy) {
 		s.cfg.Log.Error("the new copy of an image does not survive a restart, so the old one stays: check the disk of data_dir", "image", c.record.ID, "error", err)
 		return
 	}
-	s.mu.Lock()
+	s.copies.mu.Lock()
 	isMine := c.replaces == held
 	if isMine {
 		c.replaces = nil
 	}
-	s.mu.Unlock()
+	s.copies.mu.Unlock()
 	if !isMine { // c was removed or replaced
 		return
 	}

@@ -244,7 +244,7 @@ func TestCopyBeginsAfterRestartOfReader(t *testing.T) {
 	if _, ok, err := nodes[1].file("good"); !ok || err != nil {
 		t.Fatal(ok, err)
 	}
-	nodes[1].readers.Add(question{Image: imageID}.file(), "n1")
+	nodes[1].images.update(imageID, func(m *imageState) { m.readers.set("", "n1") })
 	if nodes[1].HasCopy(t.Context(), imageID) {
 		t.Fatal("a node has a copy")
 	}
@@ -307,9 +307,6 @@ func TestWantedCopyCountsItsSpaceOnce(t *testing.T) {
 	if _, err := n.read("good", 0, -1); err != nil {
 		t.Fatal(err)
 	}
-	n.mu.Lock()
-	m, _ := n.images.Peek(imageID)
-	m.Size = 1 << 60 // more than any disk has
-	n.mu.Unlock()
+	n.images.update(imageID, func(m *imageState) { m.record.Size = 1 << 60 }) // more than any disk has
 	testkit.Must(t, n.startCopy(imageID))
 }

@@ -6,13 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
-	"slices"
 	"strconv"
-	"strings"
-	"time"
 
+	"glimpse/backends/httpread"
 	"glimpse/cachestore/chunk"
 )
 
@@ -40,30 +37,18 @@ func (s *Service) extentSize() int64 {
 // Otherwise it returns no stream and no error.
 func (s *Service) openWithoutCopy(ctx context.Context, part string, o chunk.Object, off, n int64) (chunk.Stream, error) {
 	g := s.cfg.Geometry
-	s.mu.Lock()
-	digests, hasRead := s.digests.Get(o.ImageID())
-	c := s.copies[o.ImageID()]
-	m, known := s.images.Get(o.ImageID())
-	if !known || !m.has(part, o, g, off, n) {
-		s.mu.Unlock()
-		return nil, nil
-	}
-	if part == digestsPart && hasRead {
-		s.mu.Unlock()
+	var r record
+	var digests []byte
+	direct := false
+	s.images.ifKnown(o.ImageID(), func(m *imageState) {
+		if m.record.ID != "" && m.record.has(part, o, g, off, n) {
+			r, digests, direct = m.record, m.content.digests, s.mayReadDirectly(m, part, off)
+		}
+	})
+	if part == digestsPart && digests != nil {
 		return &pieceStream{geometry: g, data: io.NopCloser(bytes.NewReader(digests[off : off+n])), pos: off, end: off + n}, nil
 	}
-	direct := hasRead
-	if part == rangePart && !hasRead && !s.rejected.Contains(m.ID) && m.Size >= minExtents*s.extentSize() {
-		extent := g.ExtentOf(g.ChunkIndex(off))
-		if m.direct == nil {
-			m.direct, m.directExtent = map[int]chunk.Digest{}, extent
-		}
-		direct = m.directExtent == extent
-	}
-	direct = direct && part != digestsPart && !m.noRanges && m.credentials != nil
-	r := m.record
-	s.mu.Unlock()
-	if !direct || c.has(off+n) {
+	if !direct || s.copies.newest(r.ID).has(off+n) {
 		return nil, nil
 	}
 	st, err := s.openRange(ctx, r, off, n)
@@ -71,6 +56,21 @@ func (s *Service) openWithoutCopy(ctx context.Context, part string, o chunk.Obje
 		return nil, nil
 	}
 	return st, err
+}
+
+// mayReadDirectly reports whether a range at off may come from the upstream service without the rest of the file. The first
+// such range of an unchecked file chooses the extent. The caller holds the lock of the image table.
+func (s *Service) mayReadDirectly(m *imageState, part string, off int64) bool {
+	c := &m.content
+	direct := c.digests != nil
+	if part == rangePart && !direct && m.rejected.IsZero() && m.record.Size >= minExtents*s.extentSize() {
+		extent := s.cfg.Geometry.ExtentOf(s.cfg.Geometry.ChunkIndex(off))
+		if c.direct == nil {
+			c.direct, c.directExtent = map[int]chunk.Digest{}, extent
+		}
+		direct = c.directExtent == extent
+	}
+	return direct && part != digestsPart && !m.noRanges && m.credentials.header != nil
 }
 
 // has reports whether a copy has the first n bytes of the file. c can be nil.
@@ -91,12 +91,14 @@ func (s *Service) openRange(ctx context.Context, r record, off, n int64) (chunk.
 	}
 	g := s.cfg.Geometry
 	first := g.ChunkOffset(g.ChunkIndex(off))
-	ctx, cancel := context.WithCancel(ctx)
-	stalled := time.AfterFunc(readTimeout, cancel)
-	resp, err := s.get(ctx, filePath(r.ID), credentials, fmt.Sprintf("bytes=%d-%d", first, off+n-1))
-	if err == nil && resp.StatusCode == http.StatusPartialContent && strings.HasPrefix(resp.Header.Get("Content-Range"), fmt.Sprintf("bytes %d-%d/", first, off+n-1)) {
+	resp, err := s.getFile(ctx, r.ID, credentials, fmt.Sprintf("bytes=%d-%d", first, off+n-1))
+	if err != nil {
+		return nil, err
+	}
+	got, err := httpread.ParseContentRange(resp.Header.Get("Content-Range"))
+	if err == nil && resp.StatusCode == http.StatusPartialContent && got.First == first && got.Last == off+n-1 {
 		st := &pieceStream{
-			geometry: g, data: &rangeReader{resp.Body, cancel, stalled, s.cfg.OnRead}, pos: first, end: off + n,
+			geometry: g, data: rangeReader{resp.Body}, pos: first, end: off + n,
 			chunks: newChunkHash(r.Size-first, g.ChunkSize), check: func(index int, d chunk.Digest) error { return s.checkChunk(r, index, d) },
 		}
 		for st.pos < off {
@@ -107,11 +109,6 @@ func (s *Service) openRange(ctx context.Context, r record, off, n int64) (chunk.
 		}
 		return st, nil
 	}
-	stalled.Stop()
-	cancel()
-	if err != nil {
-		return nil, unreadable(err)
-	}
 	resp.Body.Close()
 	switch code := resp.StatusCode; {
 	case code == http.StatusUnauthorized, code == http.StatusForbidden, code == http.StatusNotFound:
@@ -120,54 +117,48 @@ func (s *Service) openRange(ctx context.Context, r record, off, n int64) (chunk.
 	case code >= http.StatusInternalServerError:
 		return nil, fmt.Errorf("%w: the upstream service answered %d", chunk.ErrUnavailable, code)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if m, ok := s.images.Peek(r.ID); ok {
-		m.noRanges = true
-	}
+	s.images.ifKnown(r.ID, func(m *imageState) { m.noRanges = true })
 	return nil, errNoRanges
 }
 
-// rangeReader reads the response to a request for a range. It ends the request if no data arrives.
-type rangeReader struct {
-	io.ReadCloser
-	cancel  context.CancelFunc
-	stalled *time.Timer
-	onRead  func(n int)
+// getFile requests the file of an image. The request ends if the upstream service sends nothing for readTimeout.
+func (s *Service) getFile(ctx context.Context, imageID string, credentials http.Header, byteRange string) (*http.Response, error) {
+	resp, err := httpread.Watchdog{Limit: readTimeout}.Do(ctx, func(ctx context.Context) (*http.Response, error) {
+		return s.get(ctx, filePath(imageID), credentials, byteRange)
+	})
+	if err != nil {
+		return nil, unreadable(err)
+	}
+	resp.Body = observedBody{resp.Body, s.cfg.OnRead}
+	return resp, nil
 }
 
-func (r *rangeReader) Read(p []byte) (int, error) {
+// rangeReader reads the response to a request for a range. Each read fills its buffer.
+type rangeReader struct{ io.ReadCloser }
+
+func (r rangeReader) Read(p []byte) (int, error) {
 	n, err := io.ReadFull(r.ReadCloser, p)
-	r.stalled.Reset(readTimeout)
-	r.onRead(n)
 	if err != nil {
 		err = unreadable(err)
 	}
 	return n, err
 }
 
-// Close ends a waiting Read.
-func (r *rangeReader) Close() error {
-	r.stalled.Stop()
-	r.cancel()
-	return r.ReadCloser.Close()
-}
-
 // checkChunk compares a chunk with the digests of the correct file. If no node has read the file yet, the digest of
 // the chunk is remembered for checkDirect. A chunk of an earlier file of the image is not checked.
 func (s *Service) checkChunk(r record, index int, d chunk.Digest) error {
-	s.mu.Lock()
-	digests, hasRead := s.digests.Get(r.ID)
-	m, ok := s.images.Peek(r.ID)
-	//mutate:false TestChunkOfEarlierFileIsIgnored
-	if !ok || !m.hasFileOf(r) {
-		hasRead = false
-	} else if !hasRead && m.direct != nil {
-		m.direct[index] = d
-	}
-	s.mu.Unlock()
+	var digests []byte
+	s.images.ifKnown(r.ID, func(m *imageState) {
+		//mutate:false TestChunkOfEarlierFileIsIgnored
+		if !m.record.hasFileOf(r) {
+			return
+		}
+		if digests = m.content.digests; digests == nil && m.content.direct != nil {
+			m.content.direct[index] = d
+		}
+	})
 	//mutate:false TestEvictedDataIsReadAsRanges
-	if hasRead && !bytes.Equal(d[:], digests[index*len(d):][:len(d)]) {
+	if digests != nil && !bytes.Equal(d[:], digests[index*len(d):][:len(d)]) {
 		s.reject(r.ID)
 		return fmt.Errorf("chunk %d differs from an earlier transfer: %w", index, chunk.ErrCorrupt)
 	}
@@ -177,14 +168,15 @@ func (s *Service) checkChunk(r record, index int, d chunk.Digest) error {
 // checkDirect compares the chunks that were read directly with the digests of the correct file. Clients already have
 // these chunks. If one is wrong, they must not get the rest of the image.
 func (s *Service) checkDirect(r record, digests []byte) {
-	s.mu.Lock()
 	wrong := false
-	if m, ok := s.images.Peek(r.ID); ok && m.hasFileOf(r) {
-		for index, d := range m.direct {
+	s.images.ifKnown(r.ID, func(m *imageState) {
+		if !m.record.hasFileOf(r) {
+			return
+		}
+		for index, d := range m.content.direct {
 			wrong = wrong || !bytes.Equal(d[:], digests[index*len(d):][:len(d)])
 		}
-	}
-	s.mu.Unlock()
+	})
 	//mutate:false TestWrongRangeIsNeverCompleted
 	if wrong {
 		s.reject(r.ID)
@@ -192,8 +184,8 @@ func (s *Service) checkDirect(r record, digests []byte) {
 }
 
 // openFile opens the file at the first missing byte. If the upstream store refuses ranges, the bytes
-// before it are read again. onRead is called after each read, also of those bytes.
-func (s *Service) openFile(ctx context.Context, c *fileCopy, onRead func(n int)) (io.ReadCloser, error) {
+// before it are read again.
+func (s *Service) openFile(ctx context.Context, c *fileCopy) (io.ReadCloser, error) {
 	credentials := s.credentialsFor(c.record.ID)
 	if credentials == nil {
 		return nil, chunk.ErrUnresolved
@@ -202,13 +194,13 @@ func (s *Service) openFile(ctx context.Context, c *fileCopy, onRead func(n int))
 	if c.written > 0 {
 		byteRange = "bytes=" + strconv.FormatInt(c.written, 10) + "-"
 	}
-	resp, err := s.get(ctx, filePath(c.record.ID), credentials, byteRange)
+	resp, err := s.getFile(ctx, c.record.ID, credentials, byteRange)
 	if err == nil && byteRange != "" && resp.StatusCode == http.StatusBadRequest {
 		resp.Body.Close()
-		resp, err = s.get(ctx, filePath(c.record.ID), credentials, "")
+		resp, err = s.getFile(ctx, c.record.ID, credentials, "")
 	}
 	if err != nil {
-		return nil, unreadable(err)
+		return nil, err
 	}
 	skip, length := c.written, c.record.Size
 	switch resp.StatusCode {
@@ -227,12 +219,11 @@ func (s *Service) openFile(ctx context.Context, c *fileCopy, onRead func(n int))
 		resp.Body.Close()
 		return nil, fmt.Errorf("the file has %d bytes, and the record says %d: %w", resp.ContentLength, length, chunk.ErrChanged)
 	}
-	body := observedBody{resp.Body, onRead}
-	if _, err := io.CopyN(io.Discard, body, skip); err != nil {
-		body.Close()
+	if _, err := io.CopyN(io.Discard, resp.Body, skip); err != nil {
+		resp.Body.Close()
 		return nil, unreadable(err)
 	}
-	return body, nil
+	return resp.Body, nil
 }
 
 // observedBody reports the size of each read.
@@ -249,22 +240,3 @@ func (b observedBody) Read(p []byte) (int, error) {
 
 // unreadable returns a chunk.ErrUnavailable with the text of err. It does not wrap an io.EOF, which means success.
 func unreadable(err error) error { return fmt.Errorf("%w: %s", chunk.ErrUnavailable, err.Error()) }
-
-// credentialsFor returns credentials with which the file of an image can be read, or nil.
-func (s *Service) credentialsFor(imageID string) http.Header {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if m, ok := s.images.Get(imageID); ok {
-		return m.credentials
-	}
-	return nil
-}
-
-// dropCredentials forgets credentials that the upstream service has refused.
-func (s *Service) dropCredentials(imageID string, refused http.Header) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if m, ok := s.images.Peek(imageID); ok && maps.EqualFunc(m.credentials, refused, slices.Equal) {
-		m.forgetCredentials()
-	}
-}

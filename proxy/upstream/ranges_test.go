@@ -164,9 +164,7 @@ func TestEvictedDataIsReadAsRanges(t *testing.T) {
 	if list := n.CachedImages(); len(list) != 0 {
 		t.Errorf("cached images after their removal: %v", list)
 	}
-	n.mu.Lock()
-	c := n.copies[imageID]
-	n.mu.Unlock()
+	c := n.copies.newest(imageID)
 	n.removeCopy(c)
 	g.sent.Store(0)
 	if got, err := n.read("good", 1<<20, 1<<19); err != nil || got != g.data[1<<20:1<<20+1<<19] {
@@ -195,9 +193,8 @@ func TestChunkOfEarlierFileIsIgnored(t *testing.T) {
 	if n.wasRejectedSince(imageID, time.Time{}) {
 		t.Error("the data of the new image was dropped")
 	}
-	n.images.Remove(imageID)
 	n.remember(accessKey{image: imageID}, earlier, time.Now(), time.Now(), client{})
-	if n.digests.Contains(imageID) {
+	if n.hasDigests(imageID) {
 		t.Error("the digests belong to another file")
 	}
 }
@@ -206,21 +203,24 @@ func TestRememberedDigestsHaveLimit(t *testing.T) {
 	n := newTestNode(t, newGlance(t, 1), "n1", nil)
 	for i, size := range []int{maxDigestBytes / 2, maxDigestBytes / 2, 1} {
 		r := record{ID: strconv.Itoa(i)}
-		n.images.Add(r.ID, &knownImage{record: r})
+		n.images.update(r.ID, func(m *imageState) { m.record = r })
 		n.rememberDigests(r, make([]byte, size))
 	}
-	if n.digests.Len() != 2 || n.digests.Contains("0") {
-		t.Errorf("the node remembers the digests of the images %v", n.digests.Keys())
+	if n.hasDigests("0") || !n.hasDigests("1") || !n.hasDigests("2") {
+		t.Error("the node does not remember exactly the last two images")
 	}
+}
+
+func (n *node) hasDigests(id string) (ok bool) {
+	n.images.ifKnown(id, func(m *imageState) { ok = m.content.digests != nil })
+	return ok
 }
 
 // waitForIdleCopy returns the copy of the image when nobody reads it: the cache closes its stream after the client has all
 // data.
 func (n *node) waitForIdleCopy() (c *fileCopy) {
 	testkit.WaitUntil(n.t, "nobody uses the copy", func() bool {
-		n.mu.Lock()
-		c = n.copies[imageID]
-		n.mu.Unlock()
+		c = n.copies.newest(imageID)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return c.users == 0
@@ -246,9 +246,7 @@ func TestCopyStaysWhileDiskHasSpace(t *testing.T) {
 		f.idleSince = time.Now().Add(-c.since)
 		f.mu.Unlock()
 		n.checkIdleCopy(f, c.free, 100)
-		n.mu.Lock()
-		stays := n.copies[imageID] != nil
-		n.mu.Unlock()
+		stays := n.copies.newest(imageID) != nil
 		if stays != c.stays {
 			t.Errorf("%s: the copy stays: %v", name, stays)
 		}
@@ -266,9 +264,7 @@ func TestCopyLeavesFreeSpace(t *testing.T) {
 	testkit.Must(t, err)
 	defer file.Close()
 	hasCopy := func() bool {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		return n.copies[imageID] != nil
+		return n.copies.newest(imageID) != nil
 	}
 	released := 0
 	n.cfg.ReleaseSpace = func(_ context.Context, bytes int64) {

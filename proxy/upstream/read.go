@@ -11,9 +11,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"glimpse/proxy/identity"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
 const (
@@ -31,6 +34,13 @@ type Response struct {
 	Header http.Header
 	Body   []byte
 	at     time.Time // before the request was sent
+	image  string    // whose record the response has; "": it has another document
+}
+
+// responseTable has the shared responses.
+type responseTable struct {
+	mu        sync.Mutex
+	byRequest *simplelru.LRU[string, *Response]
 }
 
 var (
@@ -67,33 +77,28 @@ func (s *Service) Read(ctx context.Context, q Request, caller identity.Identity)
 		q.Header[name] = headers[name]
 		accepted = append(accepted, headers[name])
 	}
-	// After a change through this node, all clients get a new response.
-	//mutate:replace TestRecordsAreSharedUntilTheyChange s.lastChange(path[1]) => s.lastChange("")
-	sum := sha256.Sum256(fmt.Appendf(nil, "%x %d %q %s", c.identity, s.lastChange(path[1]).UnixNano(), accepted, q.Target))
-	key := string(sum[:])
-	s.mu.Lock()
-	saved, known := s.responses.Get(key)
-	skip := known && !s.unavailable.IsZero()
-	s.mu.Unlock()
+	sum := sha256.Sum256(fmt.Appendf(nil, "%x %q %s", c.identity, accepted, q.Target))
+	key, imageID := string(sum[:]), path[1]
+	s.responses.mu.Lock()
+	saved, known := s.responses.byRequest.Get(key)
+	s.responses.mu.Unlock()
 	if known && time.Since(saved.at) < s.cfg.MaxStaleness {
 		return saved, true, nil
 	}
 	err = errAway
-	if !skip {
-		result := s.reads.DoChan(key, func() (any, error) {
-			ctx, cancel := context.WithTimeout(s.ctx, s.checkTimeout)
-			defer cancel()
-			return s.readShared(ctx, q, key, path[1] == "")
+	if works, _ := s.Reachable(); works || !known {
+		// A request after a change does not wait for a response from before it.
+		changed := s.lastChangeOf(imageID)
+		name := fmt.Sprintf("response %x %d", key, changed.UnixNano())
+		var shared bool
+		r, shared, err = runShared(ctx, s, name, s.checkTimeout, func(ctx context.Context) (*Response, error) {
+			return s.readShared(ctx, q, key, imageID, changed)
 		})
-		select {
-		case got := <-result:
-			r, _ = got.Val.(*Response)
-			err = got.Err
-			if (got.Shared || versions) && err == nil && !isSuccess(r.Code) {
-				err = errNotShared // it may be about the token of another client, or about a missing header
-			}
-		case <-ctx.Done():
+		if ctx.Err() != nil {
 			return nil, false, context.Cause(ctx)
+		}
+		if (shared || versions) && err == nil && !isSuccess(r.Code) {
+			err = errNotShared // it may be about the token of another client, or about a missing header
 		}
 	}
 	switch {
@@ -122,9 +127,10 @@ func isConditional(h http.Header) bool {
 // isSuccess reports whether a response has the requested document. The list of versions has the status 300.
 func isSuccess(code int) bool { return code == http.StatusOK || code == http.StatusMultipleChoices }
 
-// readShared sends the request. It saves the response, but not for inactive images. errNotWorking has a response too.
-func (s *Service) readShared(ctx context.Context, q Request, key string, schema bool) (*Response, error) {
-	r := &Response{at: time.Now()}
+// readShared sends the request. It saves the response, but not for inactive images, or if the image has changed again.
+// errNotWorking has a response too.
+func (s *Service) readShared(ctx context.Context, q Request, key, imageID string, changed time.Time) (*Response, error) {
+	r := &Response{at: time.Now(), image: imageID}
 	resp, err := s.get(ctx, q.Target, q.Header, "")
 	if err != nil {
 		s.startProbe()
@@ -145,15 +151,25 @@ func (s *Service) readShared(ctx context.Context, q Request, key string, schema 
 	if err := checkStatus(r.Code, http.StatusOK); errors.Is(err, errNotWorking) {
 		return r, err
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if isSuccess(r.Code) && (schema || isActive.Match(r.Body)) {
-		s.responses.Add(key, r)
-	} else {
+	s.responses.mu.Lock()
+	defer s.responses.mu.Unlock()
+	switch {
+	case !isSuccess(r.Code) || imageID != "" && !isActive.Match(r.Body):
 		//mutate:delete TestRecordsAreSharedUntilTheyChange
-		s.responses.Remove(key) // it must not come back during an outage
+		s.responses.byRequest.Remove(key) // it must not come back during an outage
+	//mutate:replace TestResponseFromBeforeChangeIsNotShared s.lastChangeOf(imageID).Equal(changed) => true
+	case s.lastChangeOf(imageID).Equal(changed):
+		s.responses.byRequest.Add(key, r)
 	}
 	return r, nil
+}
+
+// lastChangeOf is imageTable.changed for the image in a response, if it has one.
+func (s *Service) lastChangeOf(imageID string) time.Time {
+	if imageID == "" {
+		return time.Time{}
+	}
+	return s.images.changed(imageID)
 }
 
 // noteChange ends the permissions for a changed image on this node, and the shared responses.
@@ -162,17 +178,17 @@ func (s *Service) noteChange(target string) {
 	if decoded, err := url.PathUnescape(path); err == nil {
 		path = decoded
 	}
-	if id := changedPath.FindStringSubmatch(path); id != nil {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.changed.Add(strings.ToLower(id[1]), time.Now())
+	id := changedPath.FindStringSubmatch(path)
+	if id == nil {
+		return
 	}
-}
-
-// lastChange returns the time of the last change of an image through this node, or zero.
-func (s *Service) lastChange(imageID string) time.Time {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	t, _ := s.changed.Get(strings.ToLower(imageID))
-	return t
+	s.responses.mu.Lock()
+	defer s.responses.mu.Unlock()
+	s.images.noteChange(id[1])
+	for _, key := range s.responses.byRequest.Keys() {
+		//mutate:replace TestRecordsAreSharedUntilTheyChange strings.EqualFold(r.image, id[1]) => r == nil
+		if r, _ := s.responses.byRequest.Peek(key); strings.EqualFold(r.image, id[1]) {
+			s.responses.byRequest.Remove(key)
+		}
+	}
 }

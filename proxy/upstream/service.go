@@ -21,6 +21,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/registry/pause"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 	"golang.org/x/sync/singleflight"
 )
@@ -67,36 +68,23 @@ type Service struct {
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
-	checks singleflight.Group // permissions that are being checked, by accessKey
-	votes  singleflight.Group // readers that are being chosen, by image
-	reads  singleflight.Group // requests whose responses are shared
+	shared singleflight.Group // see runShared
+
+	// Each of these has its own lock.
+	permissions *lru.Cache[accessKey, time.Time] // when the upstream service permitted a download
+	images      *imageTable
+	copies      copyTable
+	responses   responseTable
+	uploads     uploadTable
 
 	wrongAddress sync.Once    // a wrong address is reported
 	needs        atomic.Int32 // the Need in the last answer to a request without a token; 0: unknown
 
 	mu          sync.Mutex
 	closed      bool
-	access      *simplelru.LRU[accessKey, time.Time] // when the upstream service permitted the download
-	images      *simplelru.LRU[string, *knownImage]
-	responses   *simplelru.LRU[string, *Response]    // shared responses
-	changed     *simplelru.LRU[string, time.Time]    // when an image was last changed through this node
-	readers     *simplelru.LRU[string, string]       // node that reads a file, as this node knows it; by question.file
-	elected     *simplelru.LRU[string, string]       // the same, for images of which this node is the coordinator
-	rejected    *simplelru.LRU[string, time.Time]    // when wrong data of an image was dropped
-	digests     *simplelru.LRU[string, []byte]       // of all chunks of images that this node has read as a whole
-	copies      map[string]*fileCopy                 // by image
-	checked     *simplelru.LRU[chunk.Key, time.Time] // the last File.Check
-	uploads     *simplelru.LRU[string, int64]        // size of a forwarded upload, or -1, by image and request
-	withdrawn   *simplelru.LRU[string, withdrawn]    // held images that the upstream service has refused to a compute host
-	unavailable time.Time                            // since when the upstream service does not answer; zero: it answers
-	probing     bool                                 // a task waits until the upstream service answers
+	unavailable time.Time // since when the upstream service does not answer; zero: it answers
+	probing     bool      // a task waits until the upstream service answers
 }
-
-// Limits of the memory of a Service, in entries.
-const (
-	maxAccess = 50_000
-	maxImages = 4_096
-)
 
 const (
 	// probeInterval is the time between two requests that look for the end of an outage.
@@ -132,11 +120,15 @@ func New(c Config) (*Service, error) {
 	id := make([]byte, 8)
 	_, _ = rand.Read(id) // never fails
 	s := &Service{
-		cfg: c, name: "glimpse-" + hex.EncodeToString(id), base: u, changes: changes, checkTimeout: checkTimeout, copies: map[string]*fileCopy{},
-		links:  regexp.MustCompile(`(?i)https?://` + regexp.QuoteMeta(u.Host) + `(?:` + regexp.QuoteMeta(u.Path) + `)?(/|"|$)`),
-		access: newLRU[accessKey, time.Time](maxAccess), images: newLRU[string, *knownImage](maxImages), responses: newLRU[string, *Response](maxSharedResponses), changed: newLRU[string, time.Time](maxImages), readers: newLRU[string, string](maxImages),
-		elected: newLRU[string, string](maxImages), rejected: newLRU[string, time.Time](maxImages),
-		digests: newLRU[string, []byte](maxImages), withdrawn: newLRU[string, withdrawn](maxImages), checked: newLRU[chunk.Key, time.Time](maxImages), uploads: newLRU[string, int64](maxImages),
+		cfg: c, name: "glimpse-" + hex.EncodeToString(id), base: u, changes: changes, checkTimeout: checkTimeout,
+		links:     regexp.MustCompile(`(?i)https?://` + regexp.QuoteMeta(u.Host) + `(?:` + regexp.QuoteMeta(u.Path) + `)?(/|"|$)`),
+		images:    newImageTable(),
+		copies:    copyTable{byImage: map[string]*fileCopy{}},
+		responses: responseTable{byRequest: newLRU[string, *Response](maxSharedResponses)},
+		uploads:   uploadTable{sizes: newLRU[string, int64](maxUploads)},
+	}
+	if s.permissions, err = lru.New[accessKey, time.Time](maxPermissions); err != nil {
+		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if err := s.loadCopies(); err != nil {
@@ -162,11 +154,9 @@ func (s *Service) Bind(c Cache) { s.cache = c }
 func (s *Service) Close() {
 	s.mu.Lock()
 	s.closed = true
-	for _, m := range s.images.Values() {
-		m.forgetCredentials()
-	}
 	s.mu.Unlock()
 	s.cancel()
+	s.images.all(func(m *imageState) { m.credentials.forget() })
 	s.tasks.Wait()
 	s.cfg.Transport.CloseIdleConnections()
 }
@@ -200,12 +190,32 @@ func (s *Service) recordAnswer(cause error) {
 	}
 }
 
-// startTask runs fn in a goroutine for which Close waits. It does nothing after Close.
-func (s *Service) startTask(fn func(context.Context)) {
+// startTask runs fn in a goroutine for which Close waits. It returns false after Close.
+func (s *Service) startTask(fn func(context.Context)) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closed {
 		s.tasks.Go(func() { fn(s.ctx) })
+	}
+	return !s.closed
+}
+
+// runShared runs fn once for all concurrent calls with the same name. fn continues if a caller leaves. shared reports whether
+// other callers have got the same result.
+func runShared[T any](ctx context.Context, s *Service, name string, timeout time.Duration,
+	fn func(context.Context) (T, error),
+) (result T, shared bool, err error) {
+	done := s.shared.DoChan(name, func() (any, error) {
+		ctx, cancel := context.WithTimeout(s.ctx, timeout)
+		defer cancel()
+		return fn(ctx)
+	})
+	select {
+	case r := <-done:
+		result, _ = r.Val.(T)
+		return result, r.Shared, r.Err
+	case <-ctx.Done():
+		return result, false, context.Cause(ctx)
 	}
 }
 

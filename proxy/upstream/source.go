@@ -135,18 +135,27 @@ func (r *readerStream) Close() error {
 	return r.current.Close()
 }
 
-// file identifies the wanted file.
-func (q question) file() string { return q.Image + " " + string(q.Key) }
+// readers has the nodes that read an image, by question.Key.
+type readers map[chunk.Key]string
+
+// maxReaderKeys limits the keys of an image. Each file has up to five, and an image gets another file only rarely.
+const maxReaderKeys = 16
+
+func (r *readers) set(key chunk.Key, node string) {
+	if *r == nil || len(*r) == maxReaderKeys {
+		*r = readers{}
+	}
+	(*r)[key] = node
+}
 
 // findReader returns the node that reads the file that q names.
 func (s *Service) findReader(ctx context.Context, q question) (string, error) {
 	if s.cfg.Peers == nil {
 		return s.cfg.NodeID, nil
 	}
-	s.mu.Lock()
-	node, ok := s.readers.Get(q.file())
-	s.mu.Unlock()
-	if ok && node != q.Failed {
+	var node string
+	s.images.ifKnown(q.Image, func(m *imageState) { node = m.readers[q.Key] })
+	if node != "" && node != q.Failed {
 		return node, nil
 	}
 	q.Kind = askReader
@@ -155,9 +164,7 @@ func (s *Service) findReader(ctx context.Context, q question) (string, error) {
 		var answer []byte
 		answer, err = s.askNode(ctx, coordinator, q)
 		if node = string(answer); err == nil {
-			s.mu.Lock()
-			s.readers.Add(q.file(), node)
-			s.mu.Unlock()
+			s.images.update(q.Image, func(m *imageState) { m.readers.set(q.Key, node) })
 			return node, nil
 		}
 		// After chunk.ErrNotFound, the next coordinator may know a reader: this one may have another version or a
@@ -174,27 +181,17 @@ func (s *Service) findReader(ctx context.Context, q question) (string, error) {
 // chooses one if there is none, or if that node has failed. So each file is read once for the whole
 // cluster. The error is chunk.ErrNotFound if no node has valid credentials for the image.
 func (s *Service) chooseReader(ctx context.Context, q question) (string, error) {
-	result := s.votes.DoChan(q.file()+" "+q.Failed, func() (any, error) {
-		ctx, cancel := context.WithTimeout(s.ctx, electionTimeout)
-		defer cancel()
-		return s.electReader(ctx, q)
-	})
-	select {
-	case r := <-result:
-		node, _ := r.Val.(string)
-		return node, r.Err
-	case <-ctx.Done():
-		return "", context.Cause(ctx)
-	}
+	name := fmt.Sprintf("reader %s %s %s", q.Image, q.Key, q.Failed)
+	node, _, err := runShared(ctx, s, name, electionTimeout, func(ctx context.Context) (string, error) { return s.electReader(ctx, q) })
+	return node, err
 }
 
 func (s *Service) electReader(ctx context.Context, q question) (string, error) {
 	others := s.cfg.Peers.Others()
-	s.mu.Lock()
-	node, ok := s.elected.Get(q.file())
-	s.mu.Unlock()
+	var node string
+	s.images.ifKnown(q.Image, func(m *imageState) { node = m.elected[q.Key] })
 	//mutate:false TestReaderStaysWhileOthersCanRead
-	if ok && node != q.Failed && (node == s.cfg.NodeID || slices.Contains(others, node)) {
+	if node != "" && node != q.Failed && (node == s.cfg.NodeID || slices.Contains(others, node)) {
 		return node, nil
 	}
 	nodes := append(others, s.cfg.NodeID)
@@ -228,8 +225,6 @@ func (s *Service) electReader(ctx context.Context, q question) (string, error) {
 	if best < 0 {
 		return "", fmt.Errorf("no node has a valid token for the image: %w", chunk.ErrNotFound)
 	}
-	s.mu.Lock()
-	s.elected.Add(q.file(), nodes[best])
-	s.mu.Unlock()
+	s.images.update(q.Image, func(m *imageState) { m.elected.set(q.Key, nodes[best]) })
 	return nodes[best], nil
 }

@@ -7,11 +7,23 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"sync"
 	"syscall"
 
 	"glimpse/cachestore/chunk"
 	"glimpse/registry"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
+
+// maxUploads limits the uploads that a node remembers.
+const maxUploads = 4_096
+
+// uploadTable has the last uploads. They are no part of imageState, because the upstream service has not permitted them yet.
+type uploadTable struct {
+	mu    sync.Mutex
+	sizes *simplelru.LRU[string, int64] // -1: unknown; by image and request
+}
 
 // forwarded is an upload that a node forwards to the upstream service.
 type forwarded struct {
@@ -49,15 +61,15 @@ func (s *Service) noteUpload(imageID string, u *forwarded) error {
 	if u == nil {
 		return errors.New("the question has no upload")
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.uploads.mu.Lock()
+	defer s.uploads.mu.Unlock()
 	key := imageID + " " + u.Request
-	size, known := s.uploads.Get(key)
+	size, known := s.uploads.sizes.Get(key)
 	//mutate:replace TestInterruptedUploadIsNotContinued known && => known && false &&
 	if known && (u.Size < 0 || u.Size != size) {
 		return nil
 	}
-	s.uploads.Add(key, u.Size)
+	s.uploads.sizes.Add(key, u.Size)
 	return chunk.ErrNotFound
 }
 

@@ -150,9 +150,7 @@ func TestWrongContentIsNeverServedToTheEnd(t *testing.T) {
 
 // forgetFailure lets the node read a wrong file again at once.
 func (n *node) forgetFailure() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if c := n.copies[imageID]; c != nil {
+	if c := n.copies.newest(imageID); c != nil {
 		c.update(func() { c.failed = time.Time{} })
 	}
 }
@@ -291,9 +289,7 @@ func TestReaderRefusesOtherObjects(t *testing.T) {
 	o := record{ID: imageID, Size: 1 << 20, HashAlgo: "sha512", Hash: g.hash}.object(dataPart, geometry)
 	foreign, other := o, o
 	foreign.Key, other.Ref = "p:other", imageID+"/other"
-	n.mu.Lock()
-	c := n.copies[imageID]
-	n.mu.Unlock()
+	c := n.copies.newest(imageID)
 	n.removeCopy(c)
 	for name, o := range map[string]chunk.Object{"another key": foreign, "another part": other} {
 		if _, err := n.OpenCopy(t.Context(), o, 0, 5); !errors.Is(err, chunk.ErrUnresolved) {
@@ -445,7 +441,7 @@ func (zeroBody) Close() error                         { return nil }
 
 // All clients of an image can reach its end at the same time.
 func TestCheckOfLargeImageNeedsLittleMemory(t *testing.T) {
-	s := &Service{cfg: Config{Geometry: geometry}, cache: hugeImage{}, rejected: newLRU[string, time.Time](1)}
+	s := &Service{cfg: Config{Geometry: geometry}, cache: hugeImage{}, images: newImageTable()}
 	f := File{s: s, record: record{ID: imageID, Size: 1 << 20 * geometry.ChunkSize}} // its digests have 32 MB
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

@@ -61,10 +61,8 @@ func versionOf(h http.Header) version {
 
 // request sends a request for the bytes from the offset on. stream reads its body.
 func (d *download) request() (resp *http.Response, stream io.ReadCloser, err error) {
-	ctx, cancel := context.WithCancelCause(d.ctx)
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, d.url, nil)
+	r, err := http.NewRequestWithContext(d.ctx, http.MethodGet, d.url, nil)
 	if err != nil {
-		cancel(nil)
 		return nil, nil, refuse("it is not a valid URL")
 	}
 	for name, values := range d.header {
@@ -78,15 +76,18 @@ func (d *download) request() (resp *http.Response, stream io.ReadCloser, err err
 			r.Header.Set("If-Range", string(d.version))
 		}
 	}
-	silent := time.AfterFunc(d.client.limits.Silence, func() { cancel(httpread.ErrStalled) })
-	resp, err = d.client.http.Do(r)
-	silent.Stop()
+	watchdog := httpread.Watchdog{Limit: d.client.limits.Silence, Translate: translateError}
+	resp, err = watchdog.Do(d.ctx, func(ctx context.Context) (*http.Response, error) {
+		resp, err := d.client.http.Do(r.WithContext(ctx))
+		if err != nil {
+			return nil, translateError(ctx, err)
+		}
+		return resp, nil
+	})
 	if err != nil {
-		err = translateError(ctx, err)
-		cancel(nil)
 		return nil, nil, err
 	}
-	return resp, httpread.WatchBody(ctx, cancel, resp.Body, d.client.limits.Silence, translateError), nil
+	return resp, resp.Body, nil
 }
 
 // begin checks the first response.
@@ -222,15 +223,15 @@ func (d *download) resume() error {
 func (d *download) checkRange(resp *http.Response) error {
 	switch code := resp.StatusCode; {
 	case code == http.StatusPartialContent:
-		first, size, err := httpread.ParseContentRange(resp.Header.Get("Content-Range"))
-		if err != nil || first != d.offset {
+		got, err := httpread.ParseContentRange(resp.Header.Get("Content-Range"))
+		if err != nil || got.First != d.offset {
 			return image.Errorf(image.Invalid, "The server sent another part of the file than requested. Use another server.")
 		}
 		//mutate:false TestChangedFileIsNeverCombined
-		if v := versionOf(resp.Header); v != "" && v != d.version || size >= 0 && d.size >= 0 && size != d.size {
+		if v := versionOf(resp.Header); v != "" && v != d.version || got.Size >= 0 && d.size >= 0 && got.Size != d.size {
 			return errChanged
 		}
-		d.size = max(size, d.size)
+		d.size = max(got.Size, d.size)
 		return d.checkSize()
 	case code == http.StatusOK && versionOf(resp.Header) == d.version:
 		return image.Errorf(image.Unavailable, "The connection broke after %d bytes, and the server can't continue a download. Import the image again.", d.offset)

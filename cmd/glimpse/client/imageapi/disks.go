@@ -11,10 +11,10 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
+	"glimpse/backends/httpread"
 	"glimpse/cachestore/blake3"
 	"glimpse/proxy/rawdisk/holes"
 	"glimpse/registry"
@@ -120,10 +120,10 @@ func (s *Session) ShowDisk(ctx context.Context, base, id string) (size int64, et
 	if err != nil {
 		return 0, "", err
 	}
-	_, total, ok := strings.Cut(resp.Header.Get("Content-Range"), "/")
-	size, parseErr := strconv.ParseInt(total, 10, 64)
+	got, parseErr := httpread.ParseContentRange(resp.Header.Get("Content-Range"))
+	size = got.Size
 	switch {
-	case resp.StatusCode == http.StatusRequestedRangeNotSatisfiable && ok && size == 0: // an empty disk has no first byte
+	case resp.StatusCode == http.StatusRequestedRangeNotSatisfiable && parseErr == nil && size == 0: // an empty disk has no first byte
 	case resp.StatusCode == http.StatusMultipleChoices || resp.StatusCode == http.StatusOK: // Glance lists its versions
 		resp.Body.Close()
 		return 0, "", Errorf(NotFound, "%s can't read the disks in images; this needs Glimpse with a database", resp.Request.URL.Host)
@@ -219,7 +219,7 @@ func (s *Session) requestBlocks(ctx context.Context, base string, d Disk, blocks
 	for limit := MaxBlocks; len(blocks) > 0; {
 		list, n := formatBlockList(blocks[:min(len(blocks), limit)])
 		limit = MaxBlocks
-		b, _, err := s.openData(ctx, base, diskPath(d.ImageID)+"/blocks?encoding=zstd&list="+list, header, stall)
+		resp, err := s.openData(ctx, base, diskPath(d.ImageID)+"/blocks?encoding=zstd&list="+list, header, stall)
 		if IsDamaged(err) && n > 1 { // the node reads several blocks together, and any of them can be damaged
 			limit = 1
 			continue
@@ -227,8 +227,8 @@ func (s *Session) requestBlocks(ctx context.Context, base string, d Disk, blocks
 		if err != nil {
 			return err
 		}
-		received, err := receiveBlocks(b, d, blocks[:n], each)
-		b.Close()
+		received, err := receiveBlocks(resp, d, blocks[:n], each)
+		resp.Body.Close()
 		// If the node can't read a block, it cuts the response. Its next answer has the reason.
 		if err != nil && (received == 0 || !errors.Is(err, io.ErrUnexpectedEOF)) {
 			return err
@@ -283,17 +283,17 @@ var (
 )
 
 // receiveBlocks returns the number of blocks for which each has succeeded.
-func receiveBlocks(from *timedBody, d Disk, blocks []uint32, each func(uint32, []byte, [32]byte) error) (received int, err error) {
+func receiveBlocks(from *http.Response, d Disk, blocks []uint32, each func(uint32, []byte, [32]byte) error) (received int, err error) {
 	m := blockMemories.Get().(*blockMemory)
 	defer blockMemories.Put(m)
-	r := bufio.NewReader(from)
+	r := bufio.NewReader(from.Body)
 	for i, n := range blocks {
 		data, sum, err := m.receive(r, min(BlockSize, d.Size-int64(n)*BlockSize))
 		switch {
 		case errors.Is(err, errBadBlock):
-			return i, &Error{Code: WrongData, Msg: from.resp.Request.URL.Host + " has sent wrong data", Err: err}
+			return i, &Error{Code: WrongData, Msg: from.Request.URL.Host + " has sent wrong data", Err: err}
 		case err != nil:
-			return i, Wrap(Unreachable, err, "the transfer from "+from.resp.Request.URL.Host+" failed")
+			return i, Wrap(Unreachable, err, "the transfer from "+from.Request.URL.Host+" failed")
 		}
 		if err := each(n, data, sum); err != nil {
 			return i, err
