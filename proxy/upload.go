@@ -184,7 +184,7 @@ func (r *request) uploadRequest(size int64) registry.UploadRequest {
 }
 
 // beginForwardedUpload refuses an upload that may continue an interrupted one. A Glance would accept it.
-// The upload is noted before it waits for the end of an outage, so that the order of arrival decides.
+// It comes before every wait, so that the order of arrival decides.
 func (r *request) beginForwardedUpload() error {
 	if !r.sendsImage() {
 		return nil
@@ -194,8 +194,13 @@ func (r *request) beginForwardedUpload() error {
 		return err
 	}
 	id, _ := parseUploadPath(r.server.normalizePath(r.http))
-	if err := r.server.cfg.Upstream.BeginUpload(r.ctx, id, r.uploadRequest(size)); err != nil {
-		return err
+	return r.server.cfg.Upstream.BeginUpload(r.ctx, id, r.uploadRequest(size))
+}
+
+// awaitUpstream lets an upload wait for the end of an outage of the upstream service.
+func (r *request) awaitUpstream() error {
+	if !r.sendsImage() {
+		return nil
 	}
 	return r.outlastOutage(func() error { return r.server.cfg.Upstream.CheckOutage(r.ctx) })
 }

@@ -39,9 +39,13 @@ func (s *Server) newUpstreamHandler() fasthttp.RequestHandler {
 	download := s.cfg.CORS.handle(s.publicHandler("GET /v2/images/{id}/file", s.limited(cancelOnDisconnect(downloadFromUpstream))))
 	read := s.publicHandler(forwardedRoute, s.limited(cancelOnDisconnect(readFromUpstream)))
 	change := s.publicHandler(forwardedRoute, s.limited(func(r *request) error {
+		refused := r.beginForwardedUpload()
 		// For the log, and for the limits of each project. The upstream service decides whether the caller is valid.
 		r.caller, _ = r.identify()
-		if err := r.beginForwardedUpload(); err != nil {
+		if refused != nil {
+			return refused
+		}
+		if err := r.awaitUpstream(); err != nil {
 			return err
 		}
 		return forwardRequest(r)

@@ -101,6 +101,7 @@ func (e *examination) findChunk(ctx context.Context, index int) ([]byte, error) 
 		if data != nil {
 			return data, nil
 		}
+		//mutate:false TestRepairWaitsForSilentCopy
 		if origin.IsOutage(err) {
 			missing = err
 		}

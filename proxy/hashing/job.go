@@ -180,6 +180,7 @@ func (s *Service) hashLocation(ctx context.Context, m image.Image, l image.Locat
 	if j.digests.Finish(); j.digests.Size() != j.object.Size {
 		return errImageChanged
 	}
+	//mutate:false TestCachedDataAloneActivatesNoImage
 	if m.Status == image.Importing { // it becomes active now, and all data may have come from the cache
 		info, err := s.cfg.Origin.StatObject(ctx, r)
 		if err != nil {

@@ -72,6 +72,7 @@ func (r result) completed() comparedRecord {
 func (s *Service) newResult(j *job, complete bool) result {
 	o := j.object
 	key := o.Key
+	//mutate:false TestKeyProvesDataWithoutItsManifest
 	if !hasHash(j.image) { // only the key of its upload proves the data, also after the loss of the manifest
 		key = s.cfg.Origin.HashedKey(o)
 	}
