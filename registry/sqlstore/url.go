@@ -160,14 +160,17 @@ func parseTLS(args url.Values) (*tls.Config, error) {
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return nil, err
 	}
-	if disabled || ca == "" && cert == "" && key == "" && !chainGiven && !identityGiven {
+	if disabled || ca == "" && cert == "" && key == "" && !chainGiven && !identityGiven && !hostname {
 		return nil, nil
 	}
+	// The result replaces the settings of the driver, whose tls=true asks for all checks.
+	driver, _ := mysql.ParseDSN("/?tls=" + url.QueryEscape(cmp.Or(args.Get("tls"), "false"))) // driverArgs reports errors
+	verify := ca != "" || driver != nil && driver.TLSConfig == "true"
 	if !chainGiven {
-		chain = ca != "" || identity
+		chain = verify || identity
 	}
 	if !identityGiven {
-		identity = ca != "" && !chainGiven
+		identity = verify && !chainGiven
 		if hostnameGiven {
 			identity = hostname
 		}

@@ -92,7 +92,11 @@ func (c *converter) convertRabbit(transport osloconfig.Value, query string) {
 		}
 		parameters.Del(o.option)
 	}
-	usesTLS, _ := values["ssl"].Bool()
+	usesTLS, err := values["ssl"].Bool()
+	if v, given := values["ssl"]; given && err != nil { // only a valid "false" sends the password without TLS
+		usesTLS = true
+		c.set("notifications.ssl", true, v)
+	}
 	for _, o := range rabbitOptions {
 		v, ok := values[o.option]
 		if !ok {
