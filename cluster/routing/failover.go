@@ -132,7 +132,19 @@ func (r *failoverStream) openNextStep() error {
 	if r.lastError == nil {
 		r.lastError = cluster.ErrUnresolved // there was no step
 	}
-	return fmt.Errorf("%w: %w", chunk.ErrUnavailable, r.lastError)
+	return r.r.unavailable(r.ctx, r.object, r.lastError)
+}
+
+// unavailable returns the error for an object that no node could read. It names the node that has the file, if only one has.
+func (r *Router) unavailable(ctx context.Context, o chunk.Object, cause error) error {
+	node := o.OriginNode
+	if node == "" {
+		return fmt.Errorf("%w: %w", chunk.ErrUnavailable, cause)
+	}
+	if r.cfg.DescribeNode != nil {
+		node = r.cfg.DescribeNode(ctx, node)
+	}
+	return fmt.Errorf("%w: the file is in the folder of node %s: %w", chunk.ErrUnavailable, node, cause)
 }
 
 // beginFetch marks the chunks of the current step as being fetched, so that other nodes can

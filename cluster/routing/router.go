@@ -32,7 +32,9 @@ type Config struct {
 	Origin   chunk.Source // reads the image store; returns chunk.ErrUnresolved if this node can't find the object
 	// Uploader returns the id of the node that received an upload, or "" if it is unknown.
 	// May be nil.
-	Uploader     func(ctx context.Context, o chunk.Object) (string, error)
+	Uploader func(ctx context.Context, o chunk.Object) (string, error)
+	// DescribeNode returns a name of a node for errors, also after the node has left. nil: its id.
+	DescribeNode func(ctx context.Context, id string) string
 	QueryTimeout time.Duration // limit for a peer query; 0: 200 ms
 	// A backup request is sent if the first byte takes longer than HedgeAfter (0: 20 ms) and
 	// longer than usual, or if an answer pauses for StallAfter (0: 50 ms).

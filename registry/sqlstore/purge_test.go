@@ -108,7 +108,7 @@ func TestEachTableIsCleaned(t *testing.T) {
 	db := openSyncedDB(t, Config{URL: "sqlite:" + t.TempDir() + "/db"})
 	cleaned := map[string]string{
 		"glimpse_members":        "has a row for each node",
-		"glimpse_setting":        "has a fixed number of rows",
+		"glimpse_setting":        "has a fixed number of rows, and one for each node with files",
 		"glimpse_services":       "has a row for each service",
 		"glimpse_cache_counters": "has a fixed number of rows",
 		"glimpse_schema_version": "has a row for each migration",

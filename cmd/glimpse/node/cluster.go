@@ -50,6 +50,7 @@ type clusterNode struct {
 	cache         *cachestore.Store
 	uploadLevel   *cachestore.Level // reads new uploads from the nodes that received them
 	handover      *handover
+	files         *ownFiles
 	hasSeeds      bool // cluster.join contains addresses
 	server        *transport.Server
 	listener      net.Listener
@@ -177,6 +178,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 	cl.router = routing.New(routing.Config{
 		Members: lazyMembers{cl}, Peers: cl.peerCounter, Geometry: g, Origin: images.Source, QueryTimeout: pace.query, HedgeAfter: pace.hedge, StallAfter: pace.hedgeStalled, HedgeInZoneOnly: pace.hedgeInZoneOnly,
 		HedgeBudget: float64(c.Cluster.HedgeBudget), Uploader: images.Uploader,
+		DescribeNode: func(ctx context.Context, id string) string { return describeNode(ctx, n.db, id) },
 	})
 	cl.images = images
 	cl.server = transport.NewServer(transport.ServerConfig{

@@ -60,6 +60,9 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 	if s.imageStores, err = origin.NewStores(s.stores, s.config.DefaultStore, s.config.API.SingleStore); err != nil {
 		return err
 	}
+	if s.cluster != nil {
+		s.cluster.files = newOwnFiles(s.Node, s.imageStores)
+	}
 	s.origin = origin.New(origin.Config{
 		Registry: s.registry, Images: registry.WithHeldImages(s.records, s.disks), Stores: s.imageStores, StatByCoordinator: s.cluster.statByCoordinator(),
 		Near: zoneFilter(s.config), Clustered: s.config.IsClustered(), NodeID: s.id, Secret: s.settings.secret, Share: s.config.Cache.Share,

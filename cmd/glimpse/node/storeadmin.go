@@ -134,7 +134,8 @@ func (a *StoreAdmin) CheckConsistency(ctx context.Context, deleteUnused bool, fo
 		Registry: a.DB, Stores: a.Stores(), NodeID: a.Origin.Reach().Node, IsElsewhere: a.Origin.IsOnOtherNode, DeleteUnused: deleteUnused, Found: found,
 		CountUnusedCached: AllCaches{a.node.config, a.DB}.countUnused,
 	}
-	return c.Run(ctx)
+	result, err := c.Run(ctx)
+	return result, errors.Join(err, a.reportOnlyCopies(ctx, found))
 }
 
 // MissingStores returns the ids of the stores that images use and the configuration lacks.

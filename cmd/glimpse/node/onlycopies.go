@@ -1,0 +1,195 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"glimpse/backends/open"
+	"glimpse/cluster/placement"
+	"glimpse/cmd/glimpse/config"
+	"glimpse/proxy/consistency"
+	"glimpse/proxy/origin"
+	"glimpse/registry/pause"
+	"glimpse/registry/sqlstore"
+)
+
+const (
+	// onlyCopiesInterval is the longest time between two searches for images on nodes that don't run.
+	onlyCopiesInterval = 30 * time.Second
+	// nodeNameTimeout limits the query for a name, which only improves a message.
+	nodeNameTimeout = time.Second
+	// maxNamedImages limits the ids in a message.
+	maxNamedImages = 100
+)
+
+// ownFiles protects the images in file stores that are not shared. It is nil without such a store.
+type ownFiles struct {
+	node    *Node
+	stores  *origin.Stores
+	missing atomic.Pointer[[]string] // one text for each node that has the only copy of images and does not run
+}
+
+func newOwnFiles(n *Node, stores *origin.Stores) *ownFiles {
+	if len(unsharedStores(n.config)) == 0 {
+		return nil
+	}
+	f := &ownFiles{node: n, stores: stores}
+	n.background = append(n.background, f.watch)
+	return f
+}
+
+// unsharedStores returns the ids of the stores in which each node has its own files.
+func unsharedStores(c config.Config) (ids []string) {
+	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
+		if oc, err := open.Decode(id, c.Stores[id], open.Dirs{Data: c.DataDir, Config: c.FilesDir()}); err == nil && oc.IsNodeLocal() {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// warnOfUnsharedStores is a part of Check. Such a store is the default, so operators often have not chosen it.
+func warnOfUnsharedStores(ctx context.Context, c config.Config, log *slog.Logger) {
+	if ids := unsharedStores(c); len(ids) > 0 && c.IsClustered() {
+		log.WarnContext(ctx, "these stores are not shared: an image in them is on one node only, and is unavailable while this node does not run. "+
+			"Use a store that all nodes reach. If all nodes mount the same folder, set shared: true", "stores", strings.Join(ids, " "))
+	}
+}
+
+// checkDrain returns an error if images would be unavailable after the drain of this node.
+func (f *ownFiles) checkDrain(ctx context.Context) error {
+	if f == nil {
+		return nil
+	}
+	search := consistency.OnlyCopies{Registry: f.node.db, Stores: f.stores}
+	for _, other := range f.node.cluster.members.Placement().Nodes() {
+		if other.ID != f.node.id && other.State != placement.Draining {
+			search.Running = append(search.Running, other.ID)
+		}
+	}
+	only, err := search.OnThisNode(ctx, f.node.id)
+	if err != nil {
+		return fmt.Errorf("the node was not drained, because it may have the only copy of images; --force skips this check: %w", err)
+	}
+	//mutate:true cmd/tests/systest.TestDrainKeepsTheOnlyCopy
+	if len(only) == 0 {
+		return nil
+	}
+	var list strings.Builder
+	for _, o := range only[:min(len(only), maxNamedImages)] {
+		fmt.Fprintf(&list, "  %s in the store %s\n", o.ImageID, o.Store)
+	}
+	if len(only) > maxNamedImages {
+		list.WriteString("  and more\n")
+	}
+	return fmt.Errorf("the node was not drained, because it has the only copy of %s:\n%s"+
+		"Copy them to a store that all nodes reach. On this node, run: glimpse store copy --all --from %s --to STORE\n"+
+		"Or drain with --force: the images are then unavailable until this node runs again", countImages(len(only)), &list, only[0].Store)
+}
+
+func countImages(n int) string {
+	switch {
+	case n == 1:
+		return "1 image"
+	case n >= consistency.MaxOnlyCopies:
+		return "at least " + strconv.Itoa(n) + " images"
+	}
+	return strconv.Itoa(n) + " images"
+}
+
+// watch reports nodes that have the only copy of images and don't run. It searches again when a node joins or leaves.
+func (f *ownFiles) watch(ctx context.Context) {
+	n, changed := f.node, make(chan struct{}, 1)
+	defer n.cluster.members.Watch(func(_, _ *placement.Map) { pause.Wake(changed) })()
+	// A node that starts does not know the others yet, so the first search waits.
+	next, changes := time.After(discoveryTimeout), (<-chan struct{})(nil)
+	for {
+		// Other parts report an outage of the database. The last result stays, and the next round tries again.
+		_ = n.db.SaveNodeName(ctx, n.id, nodeName(n.config))
+		select {
+		case <-ctx.Done():
+			return
+		case <-changes:
+		case <-next:
+		}
+		if err := f.findMissing(ctx); err != nil {
+			n.log.DebugContext(ctx, "the search for images on stopped nodes has failed", "error", err)
+		}
+		next, changes = time.After(onlyCopiesInterval), changed
+	}
+}
+
+func (f *ownFiles) findMissing(ctx context.Context) error {
+	n := f.node
+	search := consistency.OnlyCopies{Registry: n.db, Stores: f.stores, Running: append(n.cluster.Others(), n.id)}
+	only, err := search.OnAbsentNodes(ctx)
+	if err != nil {
+		return err
+	}
+	counts := map[string]int{}
+	for _, o := range only {
+		counts[o.Node]++
+	}
+	var texts []string
+	for _, id := range slices.Sorted(maps.Keys(counts)) {
+		text := fmt.Sprintf("node %s does not run, and has the only copy of %s: start this node; glimpse db check lists the images",
+			describeNode(ctx, n.db, id), countImages(counts[id]))
+		if texts = append(texts, text); !slices.Contains(f.reasons(), text) {
+			n.log.WarnContext(ctx, text)
+		}
+	}
+	f.missing.Store(&texts)
+	return nil
+}
+
+// reasons returns the last result of watch, for the status page.
+func (f *ownFiles) reasons() []string {
+	if f == nil || f.missing.Load() == nil {
+		return nil
+	}
+	return *f.missing.Load()
+}
+
+// describeNode returns the name and the id of a node that may have stopped, or only the id.
+func describeNode(ctx context.Context, db *sqlstore.DB, id string) string {
+	ctx, cancel := context.WithTimeout(ctx, nodeNameTimeout)
+	defer cancel()
+	if name, err := db.NodeName(ctx, id); err == nil && name != "" {
+		return name + " (" + id + ")"
+	}
+	return id
+}
+
+// reportOnlyCopies reports the images on nodes that don't run. If no node runs, the operator has stopped the cluster.
+func (a *StoreAdmin) reportOnlyCopies(ctx context.Context, found func(consistency.Problem)) error {
+	if !a.node.config.IsClustered() {
+		return nil
+	}
+	live, err := a.DB.LiveNodes(ctx)
+	if err != nil || len(live) == 0 {
+		return err
+	}
+	search := consistency.OnlyCopies{Registry: a.DB, Stores: a.Stores()}
+	for _, n := range live {
+		search.Running = append(search.Running, n.ID)
+	}
+	only, err := search.OnAbsentNodes(ctx)
+	names := map[string]string{}
+	for _, o := range only {
+		if names[o.Node] == "" {
+			names[o.Node] = describeNode(ctx, a.DB, o.Node)
+		}
+		found(consistency.Problem{
+			What: "the only copy of an image is on node " + names[o.Node] + ", which does not run", Where: o.Store, ImageID: o.ImageID,
+			Action: "start this node, or run on its machine: glimpse store copy --all --from " + o.Store + " --to STORE",
+		})
+	}
+	return err
+}
