@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"testing"
 
@@ -217,7 +216,7 @@ func TestMapProperties(t *testing.T) {
 		}
 		mixed = rapid.Permutation(mixed).Draw(t, "order")
 		other := New(mixed, r)
-		if other.Previous() != nil || !reflect.DeepEqual(r.Nodes(), other.Nodes()) || !reflect.DeepEqual(r.Zones(), other.Zones()) {
+		if other.Previous() != nil || !slices.Equal(r.Nodes(), other.Nodes()) || !slices.Equal(r.Zones(), other.Zones()) {
 			t.Fatal("the result depends on the order of the nodes")
 		}
 		for i := range 20 {
