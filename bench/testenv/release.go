@@ -3,14 +3,45 @@ package testenv
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"sync"
 	"testing"
 )
 
 // Release is a released version.
 type Release struct {
+	Commit string
 	Binary string
 	Config string // its glimpse.example.yaml, with the defaults of all keys
+}
+
+// releaseHeading matches the section of a released version in CHANGELOG.md.
+var releaseHeading = regexp.MustCompile(`(?m)^## \S+ \(commit ([0-9a-f]+)\)$`)
+
+// Releases returns the commits of all released versions, the newest first.
+func Releases(t testing.TB) (commits []string) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(projectRoot(t), "CHANGELOG.md"))
+	check(t, err)
+	for _, m := range releaseHeading.FindAllStringSubmatch(string(text), -1) {
+		commits = append(commits, m[1])
+	}
+	if len(commits) == 0 {
+		t.Fatal("CHANGELOG.md names no commit of a release")
+	}
+	return commits
+}
+
+// LastRelease returns the commit of the newest released version.
+func LastRelease(t testing.TB) string {
+	t.Helper()
+	return Releases(t)[0]
+}
+
+// ReadFiles returns the text of those files of the release that match a pattern, one after the other.
+func (r Release) ReadFiles(t testing.TB, pattern string) string {
+	t.Helper()
+	return Run(t, nil, "bash", "-eo", "pipefail", "-c", `git -C "$1" archive "$2" "$3" | tar -xO`, "bash", projectRoot(t), r.Commit, pattern)
 }
 
 // buildsReleases prevents that two tests build the same release.
@@ -26,7 +57,7 @@ func BuildRelease(t testing.TB, commit string) Release {
 	cache, err := os.UserCacheDir()
 	check(t, err)
 	dir := filepath.Join(cache, "glimpse-servers", "release-"+commit)
-	r := Release{Binary: filepath.Join(dir, "glimpse"), Config: filepath.Join(dir, "glimpse.example.yaml")}
+	r := Release{Commit: commit, Binary: filepath.Join(dir, "glimpse"), Config: filepath.Join(dir, "glimpse.example.yaml")}
 	buildsReleases.Lock()
 	defer buildsReleases.Unlock()
 	if _, err := os.Stat(r.Binary); err == nil {

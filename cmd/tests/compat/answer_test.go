@@ -132,16 +132,26 @@ func normalize(text string, names *strings.Replacer) string {
 	return uuids.ReplaceAllString(dates.ReplaceAllString(names.Replace(text), "DATE"), "UUID")
 }
 
+// comparison has the names of two services for messages, and the differences that are allowed between them.
+type comparison struct {
+	reference, tested string
+	allowed           []*difference
+}
+
 // compare returns one line for each part of the answers that differs. If the status codes differ, it
 // returns only these, because the other parts then differ too.
-func compare(glance, glimpse answer) (lines []string) {
-	if glance.Status != glimpse.Status {
-		return []string{fmt.Sprintf("status: Glance %d, Glimpse %d", glance.Status, glimpse.Status)}
+func (c comparison) compare(theirs, ours answer) []string {
+	if theirs.Status != ours.Status {
+		return []string{fmt.Sprintf("status: %s %d, %s %d", c.reference, theirs.Status, c.tested, ours.Status)}
 	}
-	if glance.Status == 0 {
+	if theirs.Status == 0 {
 		return nil // both connections broke; the bodies contain the errors
 	}
-	theirs, ours := glance.parts(), glimpse.parts()
+	return c.compareParts(theirs.parts(), ours.parts())
+}
+
+// compareParts returns one line for each name whose values differ.
+func (c comparison) compareParts(theirs, ours map[string]string) (lines []string) {
 	all := maps.Clone(theirs)
 	maps.Copy(all, ours)
 	show := func(parts map[string]string, name string) string {
@@ -152,7 +162,7 @@ func compare(glance, glimpse answer) (lines []string) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if a, b := show(theirs, name), show(ours, name); theirs[name] != ours[name] || a != b {
-			lines = append(lines, fmt.Sprintf("%s: Glance %s, Glimpse %s", name, a, b))
+			lines = append(lines, fmt.Sprintf("%s: %s %s, %s %s", name, c.reference, a, c.tested, b))
 		}
 	}
 	return lines

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 )
 
@@ -33,7 +34,7 @@ func TestAnswersMatchGlance(t *testing.T) {
 		old.removeOld()
 		testkit.Must(t, errors.Join(newest.write(), old.write()))
 	}
-	e := environment{t: t}
+	e, c := environment{t: t}, comparison{"Glance", "Glimpse", allowed}
 	total, requests := 0, 0
 	for _, s := range setups() {
 		all := slices.DeleteFunc(s.sequences, func(q sequence) bool { return !strings.Contains(s.name+": "+q.name, *only) })
@@ -45,8 +46,8 @@ func TestAnswersMatchGlance(t *testing.T) {
 			if *record != "" {
 				testkit.Must(t, e.ask(t, s, old, all, false))
 			}
-			if err := e.startGlimpse(t, s).runAll(all, func(q sequence, answers []answer) {
-				compareSequence(t, allowed, q, newest.recordings[s.key(q)], old.recordings[s.key(q)], answers)
+			if err := e.startGlimpse(t, testenv.Binary(t), s).runAll(all, func(q sequence, answers []answer) {
+				c.checkSequence(t, q, newest.recordings[s.key(q)], old.recordings[s.key(q)], answers)
 				requests += len(q.steps)
 			}); err != nil {
 				t.Fatal(err)
@@ -83,33 +84,33 @@ func (e *environment) ask(t *testing.T, s setup, r *reference, all []sequence, a
 	return err
 }
 
-// compareSequence reports the requests with different answers. old contains the answers of an old Glance, or nothing.
+// checkSequence reports the requests with different answers. old contains the answers of an old Glance, or nothing.
 // It stops when only one service has accepted a change, because the services then have different images.
-func compareSequence(t *testing.T, allowed []*difference, q sequence, glance, old, glimpse []answer) {
+func (c comparison) checkSequence(t *testing.T, q sequence, theirs, old, ours []answer) {
 	t.Helper()
 	for k, r := range q.steps {
-		lines := q.compareAnswers(allowed, k, glance[k], glimpse[k])
+		lines := c.compareStep(q, k, theirs[k], ours[k])
 		request := fmt.Sprintf("%s: %d. %s\n", q.name, k+1, r)
-		answers := fmt.Sprintf("  Glance:  %s\n  Glimpse: %s\n", glance[k], glimpse[k])
-		if old != nil && len(compare(glance[k], old[k])) > 0 {
+		answers := fmt.Sprintf("  %-9s %s\n  %-9s %s\n", c.reference+":", theirs[k], c.tested+":", ours[k])
+		if old != nil && len(c.compare(theirs[k], old[k])) > 0 {
 			answers += fmt.Sprintf("  older Glance: %s\n", old[k])
 		}
 		switch {
 		case len(lines) > 0:
-			t.Errorf("%s  differs: %s\n%s  run only this: go test -tags servers ./cmd/tests/compat -v -sequences '%.80s'",
-				request, strings.Join(lines, "\n  differs: "), answers, strings.ReplaceAll(q.name, "'", "?"))
+			t.Errorf("%s  differs: %s\n%s  run only this: go test -tags servers ./cmd/tests/compat -v -run %s -sequences '%.80s'",
+				request, strings.Join(lines, "\n  differs: "), answers, t.Name(), strings.ReplaceAll(q.name, "'", "?"))
 		case *only != "":
 			t.Logf("%s%s", request, answers)
 		}
-		if r.method != "GET" && (glance[k].Status/100 == 2) != (glimpse[k].Status/100 == 2) {
+		if r.method != "GET" && (theirs[k].Status/100 == 2) != (ours[k].Status/100 == 2) {
 			return
 		}
 	}
 }
 
-// compareAnswers returns the differences between two answers to request k that are not allowed.
-func (q sequence) compareAnswers(allowed []*difference, k int, glance, glimpse answer) []string {
-	return slices.DeleteFunc(compare(glance, glimpse), func(line string) bool {
-		return allows(allowed, fmt.Sprintf("%s: %d. %s: %s", q.name, k+1, q.steps[k], line))
+// compareStep returns the differences between two answers to request k that are not allowed.
+func (c comparison) compareStep(q sequence, k int, theirs, ours answer) []string {
+	return slices.DeleteFunc(c.compare(theirs, ours), func(line string) bool {
+		return allows(c.allowed, fmt.Sprintf("%s: %d. %s: %s", q.name, k+1, q.steps[k], line))
 	})
 }

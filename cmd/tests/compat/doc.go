@@ -1,4 +1,8 @@
-// Package compat compares Glimpse with a real Glance. Both services have their own database
+// Package compat compares Glimpse with a real Glance, and with its own last release.
+//
+// # Glance
+//
+// Both services have their own database
 // and their own stores, and receive the same request sequences of the same users. The status
 // codes, the headers and the JSON must be equal.
 //
@@ -18,4 +22,14 @@
 //
 // "make tempest" runs the newest Tempest's tests of the Image API on both services. The results must
 // be equal, also those of failed tests.
+//
+// # The last release
+//
+// TestBehaviourMatchesLastRelease builds the newest commit that CHANGELOG.md names. This version and
+// the present one receive the same sequences, and further ones for the extensions of the API and for
+// the names of objects in folders, S3 and Swift. The test also compares the flags of all commands,
+// exit codes, the fields of JSON output, metrics, and the meaning of configuration files.
+//
+// testdata/corrections.txt lists the allowed differences. Each one is a corrected wrong result, or
+// an addition. The test fails if an entry allows nothing, so a release empties the list.
 package compat

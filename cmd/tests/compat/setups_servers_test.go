@@ -50,8 +50,8 @@ func (e *environment) startGlance(t *testing.T, r *testenv.GlanceRelease, s setu
 	return service{base: "http://" + g.Addr, names: []string{g.Addr, "HOST", folder, "MAIN", g.Spare, "SPARE", e.web.URL, "WEB"}}
 }
 
-// startGlimpse starts a node for the setup.
-func (e *environment) startGlimpse(t *testing.T, s setup) service {
+// startGlimpse starts a node of a version for the setup.
+func (e *environment) startGlimpse(t *testing.T, program string, s setup) service {
 	t.Helper()
 	e.start()
 	sets := []string{ // the database compares texts as Glance's does
@@ -62,6 +62,13 @@ func (e *environment) startGlimpse(t *testing.T, s setup) service {
 	for _, line := range s.glimpse {
 		sets = append(sets, e.fill(line))
 	}
-	n := testenv.Glimpse(t, sets...)
-	return service{base: "http://" + n.API, names: []string{n.API, "HOST", filepath.Join(n.Dir, "main"), "MAIN", filepath.Join(n.Dir, "spare"), "SPARE", e.web.URL, "WEB"}}
+	store, container := s.storeSettings(t)
+	n := testenv.NewGlimpse(t, append(sets, store...)...)
+	n.SetBinary(program)
+	n.Start()
+	names := []string{n.API, "HOST", e.web.URL, "WEB", container, "CONTAINER"}
+	for _, folder := range []string{"main", "spare", "other"} {
+		names = append(names, filepath.Join(n.Dir, folder), strings.ToUpper(folder))
+	}
+	return service{base: "http://" + n.API, names: names}
 }

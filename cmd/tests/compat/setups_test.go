@@ -15,6 +15,9 @@ type setup struct {
 	glance    string   // lines of glance-api.conf
 	glimpse   []string // settings
 	sequences []sequence
+
+	// store returns the keys of a further store of Glimpse, with this bucket or container; nil: there is none.
+	store func(t *testing.T, container string) []string
 }
 
 // files are the contents of the files that the setups use.
@@ -52,6 +55,11 @@ func setups() []setup {
 			sequences: slices.Concat(protections(), storage()),
 		},
 	}
+	return numbered(all)
+}
+
+// numbered gives each sequence its number.
+func numbered(all []setup) []setup {
 	number := 0
 	for _, s := range all {
 		for i := range s.sequences {

@@ -20,7 +20,7 @@ func TestAnswersThroughNodeMatchGlance(t *testing.T) {
 	newest, _, err := readReferences()
 	testkit.Must(t, err)
 	known := newest.recordings
-	e := environment{t: t}
+	e, c := environment{t: t}, comparison{"Glance", "Glimpse", allowed}
 	for _, s := range setups() {
 		all := slices.DeleteFunc(s.sequences, func(q sequence) bool {
 			return !strings.Contains(s.name+": "+q.name, *only) || known[s.key(q)] == nil
@@ -38,7 +38,7 @@ func TestAnswersThroughNodeMatchGlance(t *testing.T) {
 			if err := through.runAll(all, func(q sequence, answers []answer) {
 				differs := false
 				for k, a := range answers {
-					differs = differs || len(q.compareAnswers(allowed, k, known[s.key(q)][k], a)) > 0
+					differs = differs || len(c.compareStep(q, k, known[s.key(q)][k], a)) > 0
 				}
 				if !differs {
 					return
@@ -46,7 +46,7 @@ func TestAnswersThroughNodeMatchGlance(t *testing.T) {
 				repeated++
 				again := q
 				again.number += 1 << 20 // a Glance never uses an id again
-				if err := glance.runAll([]sequence{again}, func(_ sequence, direct []answer) { compareSequence(t, allowed, q, direct, nil, answers) }); err != nil {
+				if err := glance.runAll([]sequence{again}, func(_ sequence, direct []answer) { c.checkSequence(t, q, direct, nil, answers) }); err != nil {
 					t.Error(err)
 				}
 			}); err != nil {
