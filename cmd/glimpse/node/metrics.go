@@ -162,7 +162,7 @@ type formerMetric struct {
 	reasons map[string]string
 }
 
-// formerMetrics keep dashboards and alerts working. The release after the next one can remove them.
+// formerMetrics keep dashboards and alerts working. A released name is never removed.
 var formerMetrics = map[string]formerMetric{
 	"glimpse_peer_asks_total":       {"glimpse_peer_requests_total", nil},
 	"glimpse_peer_late_looks_total": {"glimpse_peer_incomplete_queries_total", nil},
