@@ -31,8 +31,8 @@ func TestExamplesOfEarlierVersionsKeepTheirMeaning(t *testing.T) {
 	defaults := describe("")
 	for commit, changed := range map[string][]string{
 		"5a96a975": {"        shared: false"},
-		"6a90564": {"        shared: false"},
-		"2512499": {"node.weight: 0", "import.methods: []", "        shared: false"},
+		"6a90564":  {"        shared: false"},
+		"2512499":  {"node.weight: 0", "import.methods: []", "        shared: false"},
 	} {
 		text, err := exec.CommandContext(t.Context(), "git", "show", commit+":glimpse.example.yaml").Output()
 		if err != nil {

@@ -17,20 +17,30 @@ import (
 	"glimpse/bench/testkit"
 )
 
-func TestDataOfFirstReleaseIsUpgraded(t *testing.T) {
+func TestDataOfOlderReleasesIsUpgraded(t *testing.T) {
 	t.Parallel()
-	checkUpgrade(t, "2512499", false) // the release 0.1.0
+	checkUpgrades(t, testenv.Releases(t)[recentReleases:])
 }
 
-// A hypervisor and its node have different versions, and the disks on the hypervisor come from the other version. The first
-// release has no disks on hypervisors.
+// An operator may skip releases.
+func TestRollingUpgradeFromOlderReleases(t *testing.T) {
+	t.Parallel()
+	for _, commit := range testenv.Releases(t)[1:] {
+		if commit != firstRelease {
+			t.Run(commit, func(t *testing.T) { newUpgrade(t, commit).roll() })
+		}
+	}
+}
+
+// A hypervisor and its node have different versions, and the disks on the hypervisor come from the other version. The second
+// release knows no holes.
 func TestThinDisksWorkWithRelease(t *testing.T) {
 	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("only root can mount")
 	}
 	testenv.Need(t, "qemu-img")
-	old, n, dir := testenv.BuildRelease(t, latestRelease).Binary, testenv.NewGlimpse(t), t.TempDir()
+	old, n, dir := testenv.BuildRelease(t, secondRelease).Binary, testenv.NewGlimpse(t), t.TempDir()
 	current := n.Binary()
 	disk, file := filepath.Join(dir, "disk"), filepath.Join(dir, "disk.qcow2")
 	sparse(t, disk, 100<<20)

@@ -3,23 +3,94 @@
 package systest
 
 import (
+	"fmt"
+	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
-// latestRelease is the commit of the release 0.2.0. docs/upgrading.md names the releases of these tests.
-const latestRelease = "6a90564"
+// Commits of releases that differ from the later ones. docs/upgrading.md names the releases of these tests.
+const (
+	firstRelease  = "2512499" // 0.1.0 has no backups, no disks on hypervisors, and no rolling upgrade
+	secondRelease = "6a90564" // 0.2.0 writes credentials into locations
+)
 
-func TestDataOfLatestReleaseIsUpgraded(t *testing.T) {
+// recentReleases is the number of releases whose data each run upgrades. The long tests upgrade the others.
+const recentReleases = 2
+
+func TestDataOfRecentReleasesIsUpgraded(t *testing.T) {
 	t.Parallel()
-	checkUpgrade(t, latestRelease, true)
+	checkUpgrades(t, testenv.Releases(t)[:recentReleases])
+}
+
+func checkUpgrades(t *testing.T, commits []string) {
+	for _, commit := range commits {
+		t.Run(commit, func(t *testing.T) {
+			t.Parallel()
+			checkUpgrade(t, commit, commit != firstRelease)
+		})
+	}
+}
+
+// runOn runs a command of a version with the configuration of a node.
+func runOn(t *testing.T, n *testenv.Node, program, command string, more ...string) string {
+	t.Helper()
+	return testenv.Run(t, nil, program, slices.Concat(strings.Fields(command), n.Args(), more)...)
+}
+
+// checkReadingCommands runs this version beside a node of a release. The schema stays that of the release.
+func checkReadingCommands(t *testing.T, n *testenv.Node, id string) {
+	t.Helper()
+	current := testenv.Binary(t)
+	before := runOn(t, n, current, "db version")
+	for command, want := range map[string]string{
+		"store list": "5.0 MiB", "store check": "written, read, deleted", "store verify main": "1 images read, 0 damaged",
+		"db check": "1 locations checked, 0 problems", "cache list": "", "serve --check --connect": "valid",
+		"policy check --as admin get_image " + id: "", "db backup " + filepath.Join(t.TempDir(), "backup"): "wrote",
+	} {
+		if out := runOn(t, n, current, command); !strings.Contains(out, want) {
+			t.Errorf("%s prints %s", command, out)
+		}
+	}
+	if after := runOn(t, n, current, "db version"); after != before {
+		t.Errorf("commands that read have changed %s to %s", before, after)
+	}
+}
+
+// changelogStep matches a command or a setting in CHANGELOG.md.
+var changelogStep = regexp.MustCompile("`(?:glimpse ([^`]+)|([a-z_.]+): ([^`]+))`")
+
+// checkChangelog tries the commands and settings that the changelog names for the versions after a release.
+func checkChangelog(t *testing.T, n *testenv.Node, commit string) {
+	t.Helper()
+	text, err := os.ReadFile("../../../CHANGELOG.md")
+	testkit.Must(t, err)
+	later, _, _ := strings.Cut(string(text), "(commit "+commit+")")
+	fill := strings.NewReplacer("STORE", "main", "FILE", filepath.Join(t.TempDir(), "file"))
+	for _, m := range changelogStep.FindAllStringSubmatch(later, -1) {
+		if m[1] != "" {
+			runOn(t, n, n.Binary(), fill.Replace(m[1]))
+			continue
+		}
+		args := []string{"--set", m[2] + "=" + m[3]}
+		if key, ok := strings.CutPrefix(m[2], "stores.ID."); ok {
+			args = nil
+			for _, set := range []string{"type=swift", "auth_url=http://127.0.0.1:1/v3", "user=p:u", "key=k", key + "=" + m[3]} {
+				args = append(args, "--set", "stores.new."+set)
+			}
+		}
+		runOn(t, n, n.Binary(), "serve --check", args...)
+	}
 }
 
 // checkUpgrade starts a node with the configuration of a release, upgrades it, returns it to the release, and upgrades
-// it again. Each version uses the images and the cache of the other one. With hasHosts, also the backup of the
+// it again. Each version uses the images and the cache of the other one. With hasHosts, also the backups of the
 // release and the data on a hypervisor.
 func checkUpgrade(t *testing.T, commit string, hasHosts bool) {
 	t.Helper()
@@ -41,8 +112,14 @@ func checkUpgrade(t *testing.T, commit string, hasHosts bool) {
 		a.upload(id, file)
 		a.checkDownload(id, file)
 		images[id] = file
-		if hasHosts && i == 0 {
-			testenv.Run(t, nil, program, append(append([]string{"db", "backup"}, n.Args()...), backup)...)
+		if i == 0 {
+			checkReadingCommands(t, n, id)
+		}
+		if hasHosts && program != current {
+			runOn(t, n, program, "db backup", fmt.Sprint(backup, i))
+		}
+		if i == 3 {
+			checkChangelog(t, n, commit)
 		}
 		folder := t.TempDir()
 		if hasHosts {
@@ -53,13 +130,19 @@ func checkUpgrade(t *testing.T, commit string, hasHosts bool) {
 			checkAttached(t, []string{current, release.Binary}[i], n, folder, id, file)
 		}
 	}
-	if hasHosts {
+	if !hasHosts {
+		return
+	}
+	// After the way back, a release before 0.4.0 refuses its own backup. This version restores the backup for it.
+	for i, program := range map[int]string{0: current, 2: release.Binary} {
 		moved := "registry.url=" + testenv.MariaDB(t)
-		testenv.Run(t, nil, current, append(append([]string{"db", "restore"}, n.Args()...), "--set", moved, backup)...)
+		runOn(t, n, current, "db restore", "--set", moved, fmt.Sprint(backup, i))
+		n.SetBinary(program)
 		n.Start(moved)
-		if _, text := a.text("GET", "/v2/images", ""); strings.Count(text, `"active"`) != 1 {
-			t.Errorf("the restored images are %s", text)
+		if _, text := a.text("GET", "/v2/images", ""); strings.Count(text, `"active"`) != i+1 {
+			t.Errorf("the restored images of start %d are %s", i, text)
 		}
+		n.Stop()
 	}
 }
 

@@ -27,11 +27,11 @@ func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	t.Run("from the latest release", func(t *testing.T) {
 		t.Parallel()
-		newUpgrade(t).roll()
+		newUpgrade(t, testenv.LastRelease(t)).roll()
 	})
 	t.Run("an edge zone", func(t *testing.T) {
 		t.Parallel()
-		r := newUpgrade(t)
+		r := newUpgrade(t, testenv.LastRelease(t))
 		r.start(r.old, "node.zone=a")
 		r.start(r.new, "node.zone=a")
 		r.start(r.new, "node.zone=b", "cluster.edge=true", "cluster.join=[]")
@@ -53,9 +53,9 @@ type upgrade struct {
 	moved  float64 // bytes that other nodes have sent to starting nodes
 }
 
-func newUpgrade(t *testing.T) *upgrade {
+func newUpgrade(t *testing.T, commit string) *upgrade {
 	t.Helper()
-	older, newer := testenv.BuildRelease(t, latestRelease).Binary, testenv.Binary(t)
+	older, newer := testenv.BuildRelease(t, commit).Binary, testenv.Binary(t)
 	s := &scalingCluster{t: t, dsn: testenv.MariaDB(t), images: t.TempDir()}
 	smallExtents(t, older, s.dsn)
 	return &upgrade{
