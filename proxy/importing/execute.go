@@ -39,15 +39,15 @@ func (s *Service) execute(ctx context.Context, j *job) error {
 		return errNoToken
 	}
 	var last atomic.Pointer[error] // of a store that may fail
-	add := func(ctx context.Context, store string) error {
-		failed, err := s.tryStore(ctx, j, p, store)
+	add := func(ctx context.Context, store string, turn <-chan struct{}) error {
+		failed, err := s.tryStore(ctx, j, p, store, turn)
 		if failed != nil {
 			last.Store(&failed)
 		}
 		return err
 	}
 	for len(missing) > 0 && (len(m.Locations) == 0 || isRaw(m)) { // only one store gets the data from the source
-		if err := add(ctx, missing[0]); err != nil {
+		if err := add(ctx, missing[0], nil); err != nil {
 			return err
 		}
 		if missing = missing[1:]; len(missing) == 0 {
@@ -59,17 +59,12 @@ func (s *Service) execute(ctx context.Context, j *job) error {
 	}
 	// A store that keeps raw disks converts the image in all its stores. Copies beside that would get the former data.
 	if i := slices.IndexFunc(missing, func(id string) bool { return s.cfg.Operations.StoresDisk(m, []string{id}) }); i >= 0 {
-		if err := add(ctx, missing[i]); err != nil {
+		if err := add(ctx, missing[i], nil); err != nil {
 			return err
 		}
 		missing = slices.Concat(missing[:i], missing[i+1:])
 	}
-	copies, copying := errgroup.WithContext(ctx)
-	copies.SetLimit(s.cfg.MaxParallelStores)
-	for _, store := range missing {
-		copies.Go(func() error { return add(copying, store) })
-	}
-	if err := copies.Wait(); err != nil {
+	if err := s.addInOrder(ctx, missing, add); err != nil {
 		return err
 	}
 	if m, err = s.loadImage(ctx, j); err != nil {
@@ -82,6 +77,28 @@ func (s *Service) execute(ctx context.Context, j *job) error {
 		s.renameStaged(ctx, m, p)
 	}
 	return nil
+}
+
+// addInOrder calls add for several stores at the same time. The turn of a store comes when all stores before it are
+// done, so the image lists its stores in the order of the request, as in Glance.
+func (s *Service) addInOrder(ctx context.Context, stores []string, add func(context.Context, string, <-chan struct{}) error) error {
+	copies, copying := errgroup.WithContext(ctx)
+	copies.SetLimit(s.cfg.MaxParallelStores)
+	next := make(chan struct{})
+	close(next)
+	for _, store := range stores {
+		turn, done := next, make(chan struct{})
+		next = done
+		copies.Go(func() error {
+			defer close(done)
+			err := add(copying, store, turn)
+			if err == nil { // a store that the import can do without may have failed before its turn
+				<-turn
+			}
+			return err
+		})
+	}
+	return copies.Wait()
 }
 
 // renameStaged gives the data Glance's name where the staging has prevented that: it could not know whether the import
@@ -99,11 +116,11 @@ func (s *Service) renameStaged(ctx context.Context, m image.Image, p parameters)
 }
 
 // tryStore writes the image to one store. failed is an error after which the import can continue.
-func (s *Service) tryStore(ctx context.Context, j *job, p parameters, store string) (failed, err error) {
+func (s *Service) tryStore(ctx context.Context, j *job, p parameters, store string, turn <-chan struct{}) (failed, err error) {
 	if ctx.Err() != nil { // another store has failed
 		return nil, context.Cause(ctx)
 	}
-	if err = s.addStore(ctx, j, p, store); err == nil {
+	if err = s.addStore(ctx, j, p, store, turn); err == nil {
 		return nil, nil
 	}
 	if _, gone := s.loadImage(ctx, j); image.KindOf(gone) == image.Gone {
@@ -150,7 +167,7 @@ func isRaw(m image.Image) bool {
 }
 
 // addStore writes the image to one store: to the first one from the import's source, to the others as copies.
-func (s *Service) addStore(ctx context.Context, j *job, p parameters, store string) error {
+func (s *Service) addStore(ctx context.Context, j *job, p parameters, store string, turn <-chan struct{}) error {
 	m, err := s.loadImage(ctx, j)
 	if err != nil {
 		return err
@@ -158,9 +175,10 @@ func (s *Service) addStore(ctx context.Context, j *job, p parameters, store stri
 	if len(m.Locations) == 0 || isRaw(m) {
 		return s.importData(ctx, j, p, m, store)
 	}
-	err = s.cfg.Operations.CopyImport(ctx, operations.Upload{Image: m, Store: store, Token: j.token}, j.progress, func(m *image.Image) error {
-		removeImporting(m, store)
-		return nil
+	err = s.cfg.Operations.CopyImport(ctx, operations.Upload{Image: m, Store: store, Token: j.token}, operations.CopyOptions{
+		Progress: j.progress,
+		Change:   func(m *image.Image) error { removeImporting(m, store); return nil },
+		Turn:     turn,
 	})
 	if errors.Is(err, operations.ErrHasIt) { // a node that has lost the lease was faster
 		return nil

@@ -24,12 +24,21 @@ func (s *Service) Copy(ctx context.Context, m image.Image, store string, progres
 	if m.Status != image.Active {
 		return image.Errorf(image.Conflict, "Image %s is in status '%s', not active.", m.ID, m.Status)
 	}
-	return s.CopyImport(ctx, Upload{Image: m, Store: store}, progress, nil)
+	return s.CopyImport(ctx, Upload{Image: m, Store: store}, CopyOptions{Progress: progress})
+}
+
+// CopyOptions connect a copy with its import.
+type CopyOptions struct {
+	Progress func(bytes int)
+	// Change changes the record together with the new location. nil: nothing else changes.
+	Change func(*image.Image) error
+	// Turn is closed when the location may be added, so that parallel copies keep their order. nil: at once.
+	Turn <-chan struct{}
 }
 
 // CopyImport is Copy for an import. The image may have the status importing if it has a location. The status must not
-// change meanwhile. u needs no Body. fn changes the record together with the new location; nil: nothing else changes.
-func (s *Service) CopyImport(ctx context.Context, u Upload, progress func(bytes int), fn func(*image.Image) error) error {
+// change meanwhile. u needs no Body.
+func (s *Service) CopyImport(ctx context.Context, u Upload, o CopyOptions) error {
 	m, store := u.Image, u.Store
 	st := s.stores.ByID(store)
 	switch {
@@ -54,29 +63,37 @@ func (s *Service) CopyImport(ctx context.Context, u Upload, progress func(bytes 
 	}
 	u.Announced = t.Object.Size
 	a := &attempt{uploadKind: uploadKind{naming: publicIfFree}, s: s, u: u, st: st, up: up}
-	if err = a.copy(ctx, t, progress, fn); err == nil {
+	if err = a.copy(ctx, t, o); err == nil {
 		return nil
 	}
 	a.abandon(ctx)
 	if errors.Is(err, errConverted) {
 		if u.Image, err = s.cfg.Registry.Get(ctx, m.ID); err == nil {
-			return s.CopyImport(ctx, u, progress, fn)
+			return s.CopyImport(ctx, u, o)
 		}
 	}
 	return err
 }
 
 // copy writes the data and adds the location.
-func (a *attempt) copy(parent context.Context, t origin.Resolved, progress func(int), fn func(*image.Image) error) error {
+func (a *attempt) copy(parent context.Context, t origin.Resolved, o CopyOptions) error {
 	var at backends.Locator
-	err := a.writeLeased(parent, func(ctx context.Context) (err error) { at, err = a.transfer(ctx, t, progress); return err })
+	err := a.writeLeased(parent, func(ctx context.Context) (err error) {
+		if at, err = a.transfer(ctx, t, o.Progress); err == nil && o.Turn != nil {
+			select {
+			case <-o.Turn:
+			case <-ctx.Done():
+			}
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
 	// A complete copy is kept, even if the caller has left.
 	after, stop := context.WithTimeout(context.WithoutCancel(parent), cleanupTime)
 	defer stop()
-	m, err := a.recordCopy(after, at, fn)
+	m, err := a.recordCopy(after, at, o.Change)
 	if err != nil {
 		return err
 	}
