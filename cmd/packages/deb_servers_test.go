@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// install installs the .deb; upgrade installs the same files with a higher version.
+// install installs the .deb; upgrade installs a higher version with another default configuration.
 const (
 	install = "dpkg -i /packages/glimpse_" + version + "-1_" + runtime.GOARCH + ".deb"
 	upgrade = "dpkg -i /packages/newer.deb"
@@ -17,7 +17,8 @@ const (
 // buildUpgrade writes the package for upgrade.
 func (m *machine) buildUpgrade(t *testing.T) {
 	t.Helper()
-	m.run(t, "cd /packages; dpkg-deb -R glimpse_*.deb newer && sed -i 's/^Version: .*/Version: 99.0/' newer/DEBIAN/control && dpkg-deb -b -Znone newer newer.deb")
+	m.run(t, "cd /packages; dpkg-deb -R glimpse_*.deb newer && sed -i 's/^Version: .*/Version: 99.0/' newer/DEBIAN/control && "+
+		"echo '# newer' >>$(find newer -name glimpse.yaml) && dpkg-deb -b -Znone newer newer.deb")
 }
 
 // This test needs neither namespaces nor systemd. TestService adds the cases with a running systemd.
@@ -25,7 +26,8 @@ func TestPackageInstallsUpgradesAndRemoves(t *testing.T) {
 	m := newMachine(t, "adduser", "groff-base")
 	m.run(t, install)
 	m.check(t, "stat -c '%a %U:%G' /etc/glimpse/glimpse.yaml /var/lib/glimpse /usr/bin/glimpse", "640 root:glimpse\n750 glimpse:glimpse\n755 root:root")
-	m.check(t, "dpkg-query -W -f '${Conffiles}' glimpse | cut -d' ' -f2", "/etc/glimpse/glimpse.yaml")
+	m.check(t, "dpkg-query -W -f '${Conffiles}' glimpse", "") // dpkg would ask about them
+	m.run(t, "cmp /usr/share/glimpse/glimpse.yaml /etc/glimpse/glimpse.yaml")
 	m.check(t, "dpkg --verify glimpse", "")
 	m.check(t, "ls /etc/systemd/system/multi-user.target.wants", "glimpse.service")
 	m.check(t, "glimpse version", "glimpse "+version)

@@ -18,7 +18,10 @@ contents:
   - {src: cmd/packages/glimpse.service, dst: /usr/lib/systemd/system/glimpse.service, file_info: {mode: 0644}}
   - {src: cmd/packages/glimpse-mount.service, dst: /usr/lib/systemd/system/glimpse-mount.service, file_info: {mode: 0644}}
   - {dst: /etc/glimpse, type: dir, file_info: {mode: 0755}}
-  - {src: cmd/packages/glimpse.yaml, dst: /etc/glimpse/glimpse.yaml, type: config|noreplace, file_info: {mode: 0640, group: glimpse}}
+  # The .deb has no conffile, because dpkg stops an upgrade with a question if both the package and the operator have changed
+  # one. Its postinst copies the file at the first installation. rpm never asks.
+  - {src: cmd/packages/glimpse.yaml, dst: /usr/share/glimpse/glimpse.yaml, packager: deb, file_info: {mode: 0644}}
+  - {src: cmd/packages/glimpse.yaml, dst: /etc/glimpse/glimpse.yaml, packager: rpm, type: config|noreplace, file_info: {mode: 0640, group: glimpse}}
   - {dst: /var/lib/glimpse, type: dir, file_info: {mode: 0750, owner: glimpse, group: glimpse}}
 
   - {src: "${STAGE}/man/*.gz", dst: /usr/share/man/man1/, expand: true, file_info: {mode: 0644}}
