@@ -100,7 +100,7 @@ type joiner struct {
 // joinOnce tries some of the addresses that no member has. It reports whether an address
 // answered that did not answer the previous attempt.
 func (j *joiner) joinOnce(ctx context.Context) (found bool) {
-	configured, errs := j.members.configuredAddresses(ctx)
+	configured, errs := j.members.config.configuredAddresses(ctx)
 	alive, lost := j.members.gossipAddresses()
 	try := append(sampleMissing(configured, alive), sampleMissing(lost, alive)...)
 	reached := map[string]bool{}
@@ -157,10 +157,10 @@ func (j *joiner) logResult(ctx context.Context, joined bool, err error) {
 }
 
 // configuredAddresses returns the addresses of Config.Join and Config.ListAddresses.
-func (m *Members) configuredAddresses(ctx context.Context) (all []string, errs []error) {
-	names := m.config.Join
-	if m.config.ListAddresses != nil {
-		rows, err := m.config.ListAddresses(ctx)
+func (c Config) configuredAddresses(ctx context.Context) (all []string, errs []error) {
+	names := c.Join
+	if c.ListAddresses != nil {
+		rows, err := c.ListAddresses(ctx)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("reading the nodes from the database: %w", err))
 		}

@@ -39,7 +39,7 @@ type Config struct {
 	// the host of the gossip address.
 	Self      placement.Node
 	Bind      string   // IP address and port for gossip, by UDP and TCP
-	Advertise string   // address that others use; "": Bind, or a private address of this machine if Bind is 0.0.0.0
+	Advertise string   // address that others use; "": see ChooseAddress
 	Label     string   // name of the cluster; messages with another label are rejected
 	Keyring   string   // file with the gossip keys; "": gossip is not encrypted
 	Join      []string // gossip addresses of other nodes: host:port or dns:name:port
@@ -171,12 +171,15 @@ func (m *Members) memberlistConfig() (*memberlist.Config, error) {
 	}
 	mc.AdvertisePort = mc.BindPort
 	if c.Advertise != "" {
-		if mc.AdvertiseAddr, mc.AdvertisePort, err = parseIPPort("cluster.advertise.gossip", c.Advertise); err != nil {
+		if _, mc.AdvertisePort, err = parseIPPort("cluster.advertise.gossip", c.Advertise); err != nil {
 			return nil, err
 		}
-	} else if mc.BindAddr == "::" {
-		return nil, errors.New("listen.gossip is [::]: set cluster.advertise.gossip to an address that others reach")
 	}
+	ip, err := ChooseAddress(context.Background(), c)
+	if err != nil {
+		return nil, err
+	}
+	mc.AdvertiseAddr = ip.String()
 	if c.Keyring != "" {
 		if m.keyring, err = openKeyring(c.Keyring); err != nil {
 			return nil, err

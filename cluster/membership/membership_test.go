@@ -291,7 +291,6 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 		"dns":       func(c *Config) { c.Join = []string{"dns::7946"} },
 		"bind":      func(c *Config) { c.Bind = "n1.example:7946" },
 		"advertise": func(c *Config) { c.Advertise = "10.0.0.1" },
-		"any":       func(c *Config) { c.Bind = "[::]:0" },
 		"label":     func(c *Config) { c.Label = strings.Repeat("x", 65) },
 		"no keys":   func(c *Config) { c.Keyring = writeKeyFile(t) },
 		"bad key":   func(c *Config) { c.Keyring = writeKeyFile(t, NewKey(), "c2VjcmV0") },

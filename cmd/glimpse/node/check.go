@@ -34,7 +34,7 @@ import (
 // running node. With connect, it also tests the database, Keystone and every store, and writes and deletes a small object
 // in writable stores.
 func Check(ctx context.Context, c config.Config, log *slog.Logger, connect bool) error {
-	errs := []error{checkMachine(ctx, c), checkFolders(c), checkListeners(ctx, c)}
+	errs := []error{checkMachine(ctx, c), checkFolders(c), checkListeners(ctx, c), checkGossipAddress(ctx, c, log)}
 	_, _ = openPolicy(c, log) // logs rules without effect; checkMachine has returned the errors
 	if connect {
 		errs = append(errs, checkServices(ctx, c, log))
@@ -154,6 +154,16 @@ func checkListeners(ctx context.Context, c config.Config) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// checkGossipAddress warns if only the database could tell the node which of its addresses the others reach.
+func checkGossipAddress(ctx context.Context, c config.Config, log *slog.Logger) error {
+	if !c.IsClustered() {
+		return nil
+	}
+	gossip := membership.Config{Bind: c.Listen.Gossip, Advertise: c.Cluster.Advertise.Gossip, Join: c.Cluster.Join, Log: log}
+	_, err := membership.ChooseAddress(ctx, gossip)
+	return err
 }
 
 // isLocked reports whether a node runs with this data folder.
