@@ -73,7 +73,12 @@ func makePrivate(path string) error {
 		return err
 	}
 	for _, suffix := range []string{"", "-wal", "-shm", "-journal"} { // an earlier version has created some
-		if err := os.Chmod(path+suffix, 0o600); err != nil && (suffix == "" || !errors.Is(err, fs.ErrNotExist)) {
+		err := os.Chmod(path+suffix, 0o600)
+		//mutate:false TestDatabaseOfAnotherUserIsAccepted
+		if errors.Is(err, unix.EPERM) { // the file has another owner, and the node uses it through its group
+			continue
+		}
+		if err != nil && (suffix == "" || !errors.Is(err, fs.ErrNotExist)) {
 			return err
 		}
 	}

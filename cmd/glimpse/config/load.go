@@ -95,6 +95,7 @@ func Parse(text []byte, file string) (Config, error) {
 // complete makes all paths absolute and checks the result.
 func (c *Config) complete() error {
 	c.resolvePaths()
+	c.Cluster.Advertise.addBrackets()
 	return c.validate()
 }
 

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -131,12 +132,27 @@ func checkSources(t *testing.T, pod object) {
 	}
 }
 
+// gossipAddress returns the address that the node announces in a pod with this IP address.
+func gossipAddress(t *testing.T, pod object, ip string) (address string) {
+	t.Helper()
+	for i := range at[[]any](pod, "containers", 0, "env") {
+		if v := at[object](pod, "containers", 0, "env", i); v["name"] == "GLIMPSE_CLUSTER_ADVERTISE_GOSSIP" {
+			address = strings.ReplaceAll(at[string](v, "value"), "$(POD_IP)", ip)
+		}
+	}
+	if host, port, err := net.SplitHostPort(address); host != ip || port != "7946" {
+		t.Errorf("the pod %s announces %q: %v", ip, address, err)
+	}
+	return address
+}
+
 // checkConfig reads the configuration as the node in a pod does.
 func checkConfig(t *testing.T, text string, pod object) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "glimpse.yaml")
 	testkit.Must(t, os.WriteFile(file, []byte(text), 0o600))
-	env := []string{"GLIMPSE_CLUSTER_ADVERTISE_GOSSIP=10.1.2.3:7946", "GLIMPSE_NODE_ZONE="}
+	env := []string{"GLIMPSE_CLUSTER_ADVERTISE_GOSSIP=" + gossipAddress(t, pod, "10.1.2.3"), "GLIMPSE_NODE_ZONE="}
+	gossipAddress(t, pod, "fd00::1")
 	if at[[]any](pod, "containers", 0, "envFrom") != nil {
 		env = append(env, "GLIMPSE_REGISTRY_URL=mysql://glance:x@db/glance", "GLIMPSE_AUTH_KEYSTONE_PASSWORD=x", "GLIMPSE_STORES_S3_ACCESS_KEY=x", "GLIMPSE_STORES_S3_SECRET_KEY=x")
 	}

@@ -42,7 +42,8 @@ resources:
 pod:                            # fields of the pods, such as nodeSelector, tolerations, affinity and imagePullSecrets
   terminationGracePeriodSeconds: 1860   # more than limits.shutdown_delay and limits.shutdown_grace together
   automountServiceAccountToken: false
-  securityContext: {runAsNonRoot: true, runAsUser: 42415, runAsGroup: 42415, fsGroup: 42415, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
+  # With fsGroupChangePolicy: OnRootMismatch, a very large cache starts faster, but runAsUser can't change.
+  securityContext: {runAsNonRoot: true, runAsUser: 42415, runAsGroup: 42415, fsGroup: 42415, seccompProfile: {type: RuntimeDefault}}
 
 extraVolumes: []
 extraVolumeMounts: []

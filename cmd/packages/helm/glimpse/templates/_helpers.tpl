@@ -31,7 +31,7 @@ securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false,
 env:
   - {name: GLIMPSE_CONFIG, value: /etc/glimpse/glimpse.yaml}
   - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
-  - {name: GLIMPSE_CLUSTER_ADVERTISE_GOSSIP, value: "$(POD_IP):7946"}
+  - {name: GLIMPSE_CLUSTER_ADVERTISE_GOSSIP, value: "[$(POD_IP)]:7946"} # IPv6 needs the brackets, and IPv4 permits them
   {{- if not (dig "node" "zone" "" .Values.config) }}
   # Kubernetes 1.35 and later copies this label from the machine to the pod. Without it, all nodes belong to one zone.
   - {name: GLIMPSE_NODE_ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}

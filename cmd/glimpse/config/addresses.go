@@ -1,0 +1,17 @@
+package config
+
+import (
+	"net/netip"
+	"strings"
+)
+
+// addBrackets accepts announced IPv6 addresses without brackets, which templates such as $(POD_IP):7946 write. These keys
+// need a port, so the last colon begins it.
+func (a *Advertise) addBrackets() {
+	for _, address := range []*string{&a.API, &a.Peer, &a.Gossip} {
+		i := strings.LastIndexByte(*address, ':')
+		if ip, err := netip.ParseAddr((*address)[:max(i, 0)]); err == nil && ip.Is6() {
+			*address = "[" + (*address)[:i] + "]" + (*address)[i:]
+		}
+	}
+}
