@@ -36,6 +36,7 @@ import (
 func Check(ctx context.Context, c config.Config, log *slog.Logger, connect bool) error {
 	errs := []error{checkMachine(ctx, c), checkFolders(c), checkListeners(ctx, c), checkGossipAddress(ctx, c, log)}
 	_, _ = openPolicy(c, log) // logs rules without effect; checkMachine has returned the errors
+	warnOfUnsharedStores(ctx, c, log)
 	if connect {
 		errs = append(errs, checkServices(ctx, c, log))
 	}
