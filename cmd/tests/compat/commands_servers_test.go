@@ -112,6 +112,7 @@ const (
 		store verify spare NODE
 		store verify main ID9 NODE
 		store clean NODE
+		db backup DIR/copied NODE
 		cache queue ID2 NODE
 		cache queue ID9 NODE
 		cache pin ID1 NODE
@@ -153,6 +154,8 @@ const (
 		cache remove ID1 NODE
 		db restore DIR/backup NODE
 		db restore DIR/backup --replace NODE
+		db check NODE
+		db restore DIR/copied --replace NODE
 		db check NODE`
 
 	withLostData = `
