@@ -2,6 +2,7 @@ package hashing
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,14 +23,22 @@ func (f sourceFunc) OpenRange(ctx context.Context, o chunk.Object, off, n int64)
 	return f(ctx, o, off, n)
 }
 
-// The object is gone, but its data can still be read, as from a cache.
+// streamWithEnd calls end when it is closed.
+type streamWithEnd struct {
+	chunk.Stream
+	end func() error
+}
+
+func (s streamWithEnd) Close() error { return errors.Join(s.Stream.Close(), s.end()) }
+
+// All data was read, as from a cache, but the object is gone.
 func TestCachedDataAloneActivatesNoImage(t *testing.T) {
 	b := newBench(t, nil)
 	data := backendtest.MakeData(300)
 	m := b.importing(data, sha512Of(data))
 	b.cache.Source = sourceFunc(func(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
-		defer func() { testkit.Must(t, b.store.Delete(ctx, backends.NewLocator("mem://m/"+m.ID))) }()
-		return b.source.OpenRange(ctx, o, off, n)
+		s, err := b.source.OpenRange(ctx, o, off, n)
+		return streamWithEnd{s, func() error { return b.store.Delete(ctx, backends.NewLocator("mem://m/"+m.ID)) }}, err
 	})
 	b.pass()
 	if got := b.record(m.ID).Status; got != image.Queued {
