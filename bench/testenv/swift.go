@@ -86,7 +86,7 @@ user = root
 log_address = /nonexistent
 log_level = WARNING
 [pipeline:main]
-pipeline = catch_errors gatekeeper healthcheck cache listing_formats bulk %[2]s copy container-quotas slo dlo proxy-server
+pipeline = catch_errors gatekeeper healthcheck cache listing_formats bulk tempurl %[2]s copy container-quotas slo dlo proxy-server
 [app:proxy-server]
 use = egg:swift#proxy
 account_autocreate = true
@@ -123,6 +123,8 @@ use = egg:swift#healthcheck
 use = egg:swift#listing_formats
 [filter:bulk]
 use = egg:swift#bulk
+[filter:tempurl]
+use = egg:swift#tempurl
 [filter:copy]
 use = egg:swift#copy
 [filter:container-quotas]

@@ -33,6 +33,7 @@ type storeCmd struct {
 	Check   storeCheck   `cmd:"" help:"Write, read and delete a small object in each writable store."`
 	Copy    storeCopy    `cmd:"" help:"Copy images to another store and add the new location to their records."`
 	Convert storeConvert `cmd:"" help:"Replace qcow2 images in a store by their raw disks, so that Ceph can clone them."`
+	Rename  storeRename  `cmd:"" help:"Give data with a random name the id of its image as the name, as Glance does. Ironic needs that."`
 	Clean   storeClean   `cmd:"" help:"Delete unfinished data of interrupted uploads and copies. Each node does this by itself after a day."`
 	Verify  storeVerify  `cmd:"" help:"Read the images in a store and compare them with their digests. The nodes then replace damaged data by correct copies."`
 }

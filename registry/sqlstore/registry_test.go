@@ -87,6 +87,7 @@ func testConformance(t *testing.T, open openRegistry) {
 		{"tags", longLease, tagTests},
 		{"metadefs", longLease, metadefTests},
 		{"uploads", longLease, uploadTests},
+		{"names", longLease, nameTests},
 		{"conversions", longLease, conversionTests},
 		{"lapsed uploads", expiringLease, lapseTests},
 		{"tasks", longLease, taskTests},

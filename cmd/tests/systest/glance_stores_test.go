@@ -79,7 +79,7 @@ func (p sharedDeployment) compareRecords(s comparedStore, first, second string) 
 		p.t.Errorf("Glance returns %v, Glimpse returns %v", shown, all)
 	}
 	theirs, ours := p.location(first), p.location(second)
-	if key := p.key(s, second); key != second && (!s.token || !strings.HasPrefix(key, second+"-")) {
+	if key := p.key(s, second); key != second && (s.kind != "s3" || !strings.HasPrefix(key, second+"-")) {
 		p.t.Errorf("the key of %s is %s", second, key)
 	}
 	url := strings.TrimSuffix(ours["url"].(string), p.key(s, second)+s.tail) + first + s.tail

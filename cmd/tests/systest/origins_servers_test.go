@@ -37,7 +37,7 @@ func comparedStores(t *testing.T, folder string) []comparedStore {
 		},
 		{
 			id: "two", kind: "s3", glance: glanceS3(secure, "two"), glimpse: append(ourS3(secure, "two"), "cacert="+cert),
-			in: files(secure.Data + "/two"), pieces: parts(secure.Data + "/two"), token: true,
+			in: files(secure.Data + "/two"), pieces: parts(secure.Data + "/two"),
 			old: []form{{from: keys, unread: true}, {from: "s3+https://", to: "s3://", unread: true}, {}},
 		},
 		{
@@ -105,14 +105,14 @@ func cephGateway(t *testing.T) []comparedStore {
 	return []comparedStore{
 		{
 			id: "gate", kind: "s3", glance: glanceS3(s3, "three"), glimpse: append(ourS3(s3, "three"), "region=default"),
-			in: objects(swift, "three"), token: true,
+			in:  objects(swift, "three"),
 			old: []form{{from: s3.Access + ":" + s3.Secret + "@", unread: true}, {}},
 		},
 		{
 			id: "port", kind: "swift",
 			glance:  append(glanceSwift("port"), "swift_store_auth_version=1", "swift_store_auth_address="+swift.AuthURL, "swift_store_user="+swift.User, "swift_store_key="+swift.Key),
 			glimpse: append(ourSwift("port"), "auth_version=1", "auth_address="+swift.AuthURL, "user="+swift.User, "key="+swift.Key, "conditional_put=false"),
-			in:      objects(swift, "port"), pieces: segments(swift, "port"), token: true,
+			in:      objects(swift, "port"), pieces: segments(swift, "port"),
 			old: []form{{from: "img%3Aswift:", to: "img:swift:"}, {}},
 		},
 	}
@@ -135,7 +135,7 @@ func objects(s *testenv.SwiftServer, container string) func(*testing.T) []string
 }
 
 func segments(s *testenv.SwiftServer, container string) func(*testing.T, string) int {
-	return func(t *testing.T, key string) int { return len(listing(t, s, container, key+"-")) }
+	return func(t *testing.T, key string) int { return len(listing(t, s, container, key)) - 1 } // without the manifest
 }
 
 func listing(t *testing.T, s *testenv.SwiftServer, container, prefix string) []string {

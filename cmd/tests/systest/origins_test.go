@@ -22,7 +22,6 @@ type comparedStore struct {
 	glimpse  []string                           // keys of its section in the configuration of Glimpse
 	in       func(*testing.T) []string          // returns the names of all objects
 	pieces   func(t *testing.T, key string) int // returns the number of parts of a large object; nil: objects have one part
-	token    bool                               // Glimpse adds a random suffix to the names of objects
 	tail     string                             // part of a location after the name of the object
 	old      []form
 	age      func(t *testing.T, key string) // changes an object to the layout of the oldest locations; nil: the layout is the same

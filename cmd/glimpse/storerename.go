@@ -1,0 +1,92 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"glimpse/cmd/glimpse/node"
+	"glimpse/proxy/operations"
+	"glimpse/registry/image"
+)
+
+type storeRename struct {
+	configFlags
+	DryRun bool     `help:"Only list the images."`
+	Store  string   `arg:"" help:"Id of the store."`
+	Images []string `arg:"" optional:"" help:"Ids of images (default: all images in the store whose data has a random name)."`
+}
+
+// Run renames one image after the other. A repeated call continues with the images that are left.
+func (c storeRename) Run(ctx context.Context, out io.Writer) error {
+	return c.withStores(ctx, func(ctx context.Context, w *node.StoreAdmin) error {
+		list, err := c.selectImages(ctx, w)
+		if err != nil {
+			return err
+		}
+		if c.DryRun {
+			for _, m := range list {
+				fmt.Fprintln(out, m.ID)
+			}
+			return nil
+		}
+		renamed, failed := 0, 0
+		for i, m := range list {
+			b := newProgressBar(imageSize(m), fmt.Sprintf("image %d of %d", i+1, len(list)))
+			err := w.Rename(ctx, m, lastLocation(w, m, c.Store), func(n int) { _ = b.Add(n) })
+			_ = b.Finish()
+			switch {
+			case err == nil:
+				renamed++
+			case ctx.Err() != nil:
+				return fmt.Errorf("stopped after %d of %d images; run the same command again to continue", renamed, len(list))
+			default:
+				failed++
+				fmt.Fprintf(out, "%s: %v\n", m.ID, err)
+			}
+		}
+		fmt.Fprintf(out, "%d renamed, %d failed\n", renamed, failed)
+		if failed > 0 {
+			return fmt.Errorf("%d images were not renamed", failed)
+		}
+		return nil
+	})
+}
+
+// lastLocation returns the newest location of an image in a store. A repair adds one if the earlier object is lost.
+func lastLocation(w *node.StoreAdmin, m image.Image, store string) image.Location {
+	in := w.Stores().In(m, store)
+	return in[len(in)-1]
+}
+
+// selectImages returns the images that need a new name. It omits those in the private folders of other nodes.
+func (c storeRename) selectImages(ctx context.Context, w *node.StoreAdmin) (list []image.Image, err error) {
+	st, err := w.FindStore(c.Store)
+	if err != nil {
+		return nil, err
+	}
+	if !operations.CanRename(&st) {
+		return nil, fmt.Errorf("store %s can't rename data: that needs the type file, rbd or swift, "+
+			"without read_only, multi_tenant and trial", c.Store)
+	}
+	missing := slices.Clone(c.Images)
+	err = w.ForEachImage(ctx, func(m image.Image) error {
+		if len(w.Stores().In(m, c.Store)) == 0 || len(c.Images) > 0 && !slices.Contains(c.Images, m.ID) {
+			return nil
+		}
+		l := lastLocation(w, m, c.Store)
+		if here, err := isReadableHere(ctx, w, []image.Location{l}); err != nil || !here {
+			return err
+		}
+		missing = slices.DeleteFunc(missing, func(id string) bool { return id == m.ID })
+		if w.NeedsRename(m, l) {
+			list = append(list, m)
+		}
+		return nil
+	})
+	if err == nil && len(missing) > 0 {
+		err = fmt.Errorf("store %s has no image %s on this node", c.Store, missing[0])
+	}
+	return list, err
+}
