@@ -13,6 +13,9 @@
 
 data_dir: ./glimpse-data        # the node writes all its files here, except where another key names a path
 
+trial: false                    # true: the node never removes or replaces stored data. Set it for every test with a
+                                # copy of a database, see docs/deletion.md
+
 node:
   name: ""                      # "": the host name
   zone: ""                      # nodes with a fast network between them have the same zone

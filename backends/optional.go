@@ -3,6 +3,7 @@ package backends
 import (
 	"context"
 	"errors"
+	"reflect"
 	"regexp"
 )
 
@@ -79,19 +80,24 @@ func CreateAsUser(ctx context.Context, s Store, token Secret, key string, size i
 // AsTenantStore returns the TenantStore below the decorators of s, if there is one.
 func AsTenantStore(s Store) (TenantStore, bool) { return As[TenantStore](s) }
 
-// As returns the outermost store of type T among s and the stores that s decorates.
+// As returns the outermost store of type T among s and the stores that s decorates. Below KeepData, it finds only
+// harmless interfaces.
 func As[T any](s Store) (T, bool) {
-	for {
+	for s != nil {
 		if t, ok := s.(T); ok {
 			return t, true
 		}
-		d, ok := s.(interface{ Unwrap() Store })
-		if !ok {
-			var none T
-			return none, false
+		switch d := s.(type) {
+		case keeper:
+			s = d.unwrapFor(reflect.TypeFor[T]())
+		case interface{ Unwrap() Store }:
+			s = d.Unwrap()
+		default:
+			s = nil
 		}
-		s = d.Unwrap()
 	}
+	var none T
+	return none, false
 }
 
 // DirectStore is a store into which other services write images, as Nova does with snapshots on Ceph.

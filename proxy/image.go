@@ -99,7 +99,11 @@ func (r *request) deleteEncryptionKey(m image.Image) {
 	if err != nil || m.Properties["cinder_encryption_key_deletion_policy"] != "on_image_deletion" || r.server.cfg.DeleteKey == nil {
 		return
 	}
-	if err := r.server.cfg.DeleteKey(context.WithoutCancel(r.ctx), id, image.Secret(r.header("X-Auth-Token"))); err != nil {
+	ctx := context.WithoutCancel(r.ctx)
+	if err = r.server.cfg.Operations.CheckMayDelete(ctx); err == nil { // without the key, the data of the original is lost
+		err = r.server.cfg.DeleteKey(ctx, id, image.Secret(r.header("X-Auth-Token")))
+	}
+	if err != nil {
 		r.server.cfg.Log.Warn("the encryption key of a deleted image stays in the key manager", "image", m.ID, "key", id, "error", err)
 	}
 }

@@ -165,6 +165,10 @@ func (r *request) deleteOnStageHost(m image.Image) (done bool, err error) {
 	if address == "" || err != nil {
 		return false, err
 	}
+	//mutate:false TestCopyDeletesNothingThroughOtherServices
+	if r.server.cfg.Operations.CheckMayDelete(r.ctx) != nil { // the Glance would delete the image of the original
+		return false, nil
+	}
 	resp, ok := r.forward(m, address, nil)
 	if !ok || resp.code >= 500 {
 		return false, nil

@@ -2,9 +2,6 @@ package registry
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"log/slog"
 	"time"
 
 	"glimpse/registry/image"
@@ -38,6 +35,8 @@ const (
 type Deleter interface {
 	// DeleteLocator deletes an object, also an unfinished one. It returns no error if there is none.
 	DeleteLocator(ctx context.Context, store string, at image.Secret) error
+	// DeleteForeign deletes the object of an UploadForeign, with the rights in its URL.
+	DeleteForeign(ctx context.Context, up Upload) error
 	// AbortLocator deletes only the data of unfinished objects. complete reports that the object exists.
 	AbortLocator(ctx context.Context, store string, at image.Secret) (complete bool, err error)
 	// AbortPublicName deletes the unfinished data that one upload has written under a name. complete reports that the
@@ -85,6 +84,8 @@ func (d Disposer) removeAtLocator(ctx context.Context, up Upload, may Disposal) 
 	switch {
 	case up.Locator == "": // nothing was written
 		return false, nil
+	case may == DeleteObject && up.State == UploadForeign:
+		return false, d.Deleter.DeleteForeign(ctx, up)
 	case may == DeleteObject:
 		return false, d.Deleter.DeleteLocator(ctx, up.Store, up.Locator)
 	}
@@ -99,19 +100,4 @@ func (d Disposer) removePublic(ctx context.Context, store string, name PublicNam
 		return own, err
 	}
 	return false, d.Deleter.DeleteLocator(ctx, store, name.URL)
-}
-
-// ErrCopiedDatabase is the reason why a node deletes no stored data.
-var ErrCopiedDatabase = image.Errorf(image.Unavailable, "This database knows other nodes, and none of them uses it. If it is a copy, its images belong to the original, "+
-	"so this node deletes no stored data. If the original is gone, run: glimpse db claim")
-
-// ErrUnconfirmed is ErrCopiedDatabase during the first seconds of a node, while it waits for the heartbeats of the others.
-var ErrUnconfirmed = fmt.Errorf("%w", ErrCopiedDatabase)
-
-// LogLevel returns the level for the reason why a deletion has to be repeated.
-func LogLevel(err error) slog.Level {
-	if errors.Is(err, ErrUnconfirmed) {
-		return slog.LevelDebug
-	}
-	return slog.LevelWarn
 }

@@ -20,7 +20,7 @@ var keepRecords = strings.Fields(`
 	Get List GetWithoutTags Members Member Ping Close
 
 	BeginConversion BeginCopy BeginImport SaveLocator RenewUpload KeepComplete StagedUpload
-	MarkForDeletion ReleaseObject AddOrphan AdoptObject UploadsToClean CheckMember
+	MarkForDeletion ReleaseObject ReleaseForeign AddOrphan AdoptObject UploadsToClean CheckMember
 	ReserveName ClaimName LoadUpload UploadExists UploadNode IsReferenced IsReferencedByOthers
 
 	Task Tasks ClaimTask RenewTask ReleaseTask

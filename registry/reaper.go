@@ -33,7 +33,7 @@ type Reaper struct {
 
 // RunOnce cleans up expired and failed uploads. After an error it continues, and returns it at the end.
 func (r *Reaper) RunOnce(ctx context.Context) (Report, error) {
-	if err := r.Uploads.CheckMember(ctx); err != nil {
+	if err := r.Uploads.CheckMember(ctx); err != nil && !errors.Is(err, ErrTrial) { // a trial still ends expired uploads
 		return Report{}, fmt.Errorf("reaper: %w", err)
 	}
 	p := reapPass{Reaper: r, seen: map[string]bool{}, failing: map[string]int{}}
@@ -110,7 +110,7 @@ func (p *reapPass) logRemoval(ctx context.Context, up Upload) {
 	switch up.State {
 	case UploadFailed:
 		log.InfoContext(ctx, "removed data that no image uses: an upload failed, another node deleted the image, or correct data has replaced it")
-	case UploadDone: // The node that deletes an image usually removes its data immediately.
+	case UploadDone, UploadForeign: // The node that deletes an image usually removes its data immediately.
 		log.DebugContext(ctx, "the data of a deleted image is removed")
 	default:
 		log.InfoContext(ctx, "removed an unfinished upload that its node does not continue")
@@ -123,6 +123,11 @@ var errSkipped = errors.New("the store does not answer")
 // DeleteLocator implements Deleter for one run.
 func (p *reapPass) DeleteLocator(ctx context.Context, store string, at image.Secret) error {
 	return p.try(ctx, store, func(ctx context.Context) error { return p.Deleter.DeleteLocator(ctx, store, at) })
+}
+
+// DeleteForeign implements Deleter for one run. The server in a user's URL may be down while the store works.
+func (p *reapPass) DeleteForeign(ctx context.Context, up Upload) error {
+	return p.try(ctx, up.Store+" "+string(UploadForeign), func(ctx context.Context) error { return p.Deleter.DeleteForeign(ctx, up) })
 }
 
 // AbortLocator implements Deleter for one run.

@@ -41,6 +41,10 @@ func (b *recordingDeleter) DeleteLocator(_ context.Context, store string, at ima
 }
 
 // AbortLocator finds no complete object.
+func (b *recordingDeleter) DeleteForeign(ctx context.Context, up registry.Upload) error {
+	return b.DeleteLocator(ctx, up.Store, up.Locator)
+}
+
 func (b *recordingDeleter) AbortLocator(ctx context.Context, store string, at image.Secret) (bool, error) {
 	return false, b.DeleteLocator(ctx, store, at)
 }

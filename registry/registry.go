@@ -77,6 +77,9 @@ const (
 	UploadDone   UploadState = "done"   // complete: an image uses the object
 	UploadFailed UploadState = "failed" // ended; the store may still contain data
 	UploadClean  UploadState = "clean"  // ended; the store contains no data
+	// UploadForeign is UploadFailed for an object that a user has named as a location. Nodes of earlier versions ignore this
+	// state: they would delete the object with the credentials of the store.
+	UploadForeign UploadState = "foreign"
 )
 
 // Activation contains the results of an upload. One transaction stores them.
@@ -150,6 +153,8 @@ type Uploads interface {
 	// ReleaseObject records that an image needs the object, which the store has written for it, no more.
 	// UploadsToClean returns the upload until AbortUpload reports it as clean.
 	ReleaseObject(ctx context.Context, imageID, store, node string, at image.Secret) (Upload, error)
+	// ReleaseForeign is ReleaseObject for a location that a user has added.
+	ReleaseForeign(ctx context.Context, imageID, store, node string, at image.Secret) (Upload, error)
 	// AddOrphan records an object without a location. That is no reason to delete it, so it stays for a day.
 	AddOrphan(ctx context.Context, imageID, store, node string, at image.Secret) error
 	// AdoptObject records an object that the store has written for the image as a complete upload, if there is none.
@@ -162,13 +167,13 @@ type Uploads interface {
 	// reason that the database has recorded, and never while any location refers to it. A missing row is a reason
 	// after a day.
 	ReapUpload(ctx context.Context, token string) (Disposal, error)
-	// CheckMember returns ErrCopiedDatabase if the database is probably a copy, so that this node must not delete
-	// stored data.
+	// CheckMember returns an ErrPaused if this node must not delete stored data now. ReapUpload checks the same.
 	CheckMember(ctx context.Context) error
 	// KeepComplete records that the object of an expired upload is complete. It stays for days: a copy of the
 	// database can miss its success.
 	KeepComplete(ctx context.Context, token string) error
-	// UploadExists reports whether there is an upload with this token, in any state.
+	// UploadExists reports whether there is an upload with this token, in any state. Without one, unfinished data may be
+	// removed, so the errors include those of CheckMember.
 	UploadExists(ctx context.Context, token string) (bool, error)
 	// UploadNode returns the node that uploaded the data of the image, or "".
 	UploadNode(ctx context.Context, imageID string) (node string, err error)

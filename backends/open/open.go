@@ -39,6 +39,8 @@ type CommonConfig struct {
 	RateLimit  Size  `yaml:"rate_limit" rare:"true"`
 	MaxStreams int64 `yaml:"max_streams" min:"0" rare:"true"` // parallel reads; 0: no limit
 
+	// KeepData opens the store with backends.KeepData.
+	KeepData bool `yaml:"-"`
 	// ChunkSize is the unit of upload buffers. The size of parts is rounded to it. 0: no rounding.
 	ChunkSize int64 `yaml:"-"`
 	// OnUnavailable receives the changes of circuit breakers, see backends.BreakerConfig, or is nil.
@@ -181,6 +183,10 @@ func Open(ctx context.Context, id string, c Config) (backends.Store, error) {
 	s, err := c.Driver.Open(ctx, id, c.CommonConfig)
 	if err != nil {
 		return nil, fmt.Errorf("stores.%s: %w", id, err)
+	}
+	//mutate:false cmd/glimpse/node.TestStoresOfTrialKeepData
+	if c.KeepData {
+		s = backends.KeepData(s)
 	}
 	// The breaker counts each attempt. A read keeps its place in the stream limit during retries. The drivers have
 	// their own timeouts: only they see whether data arrives.

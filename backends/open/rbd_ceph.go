@@ -21,7 +21,7 @@ func (r *RBD) Check(CommonConfig) error { return nil }
 func (r *RBD) Owns() func(backends.Locator) bool { return r.Config.Owns() }
 
 func (r *RBD) updateCredentials(running backends.Store) error {
-	s, ok := backends.As[*rbd.Store](running)
+	s, ok := backends.As[interface{ Reconnect() error }](running)
 	if !ok {
 		return errOtherStore
 	}

@@ -37,7 +37,9 @@ func (c *S3) driverConfig(common CommonConfig) s3.Config {
 }
 
 func (c *S3) updateCredentials(running backends.Store) error {
-	s, ok := backends.As[*s3.Store](running)
+	s, ok := backends.As[interface {
+		SetKeys(access, secret backends.Secret) error
+	}](running)
 	if !ok {
 		return errOtherStore
 	}

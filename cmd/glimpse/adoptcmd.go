@@ -36,7 +36,7 @@ type adoptCmd struct {
 	Force      bool     `help:"Replace an existing file."`
 	Connect    bool     `negatable:"" default:"true" help:"Test the database, Keystone and every store. In writable stores, the test creates and deletes a small object."`
 	Unattended bool     `help:"For the start of a container: replace the file, test no services, and succeed if a node accepts the result."`
-	Set        []string `help:"Set a key of the new configuration, for example --set listen.api=0.0.0.0:9392." sep:"none" placeholder:"KEY=VALUE"`
+	Set        []string `help:"Set a key of the new configuration, for example --set listen.api=0.0.0.0:9392. With --set trial=true, the node never removes or replaces stored data." sep:"none" placeholder:"KEY=VALUE"`
 	User       string   `default:"glimpse" help:"User of the node. The command checks that this user can read the files of Glance." placeholder:"NAME"`
 }
 
@@ -202,6 +202,11 @@ func (r *adoptReport) list(title string, lines []string) {
 func (r *adoptReport) finish(output string) error {
 	if output != "" {
 		fmt.Fprintln(r, "wrote", output)
+	}
+	if c, _ := r.result.Config("glimpse.yaml"); c.Trial {
+		fmt.Fprintln(r, "this configuration is for a trial: its nodes never remove or replace stored data")
+	} else {
+		fmt.Fprintln(r, "nodes with this configuration delete data in Glance's stores, also with a copy of the database. For a trial, add --set trial=true")
 	}
 	actions := r.result.Report.Count(adopt.Action)
 	switch {

@@ -2,13 +2,16 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -195,8 +198,25 @@ func printStatus(out io.Writer, s node.ClusterStatus) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "cluster %s, as seen by node %s\n", s.Label, s.Self)
+	_, err := fmt.Fprintf(out, "cluster %s, as seen by node %s\n%s", s.Label, s.Self, describeProblems(s.Nodes))
 	return err
+}
+
+// describeProblems returns a line for each problem, with the nodes that have it.
+func describeProblems(nodes []node.MemberStatus) string {
+	names := map[string][]string{}
+	for _, n := range nodes {
+		for _, p := range n.Problems {
+			if n.State != "draining" {
+				names[p] = append(names[p], cmp.Or(n.Name, n.ID))
+			}
+		}
+	}
+	var text strings.Builder
+	for _, p := range slices.Sorted(maps.Keys(names)) {
+		fmt.Fprintln(&text, printable("problem on "+strings.Join(names[p], ", ")+": "+p))
+	}
+	return text.String()
 }
 
 func mebibytes(n int64) string { return fmt.Sprintf("%dMiB", n>>20) }

@@ -24,7 +24,7 @@ type dbCmd struct {
 	Restore  dbRestore   `cmd:"" help:"Load the records of a backup into a database, also of another type. Stop all nodes first."`
 	Check    dbCheck     `cmd:"" help:"Compare the database with the image stores and the caches. Exit code 1 if something disagrees."`
 	Purge    dbPurge     `cmd:"" help:"Remove the rows of deleted images and expired tasks. Glance's tables keep them until then."`
-	Claim    dbClaim     `cmd:"" help:"Let the nodes of a copied or restored database delete stored data. The nodes of the original must not run any more."`
+	Claim    dbClaim     `cmd:"" help:"Let the nodes delete stored data after a restore, or after all nodes were killed and replaced. Never run it on a copy whose original is in use."`
 	Metadefs metadefsCmd `cmd:"" help:"Load, export and delete metadata definitions."`
 	Remove   dbRemove    `cmd:"" help:"Drop Glimpse's tables and indexes. Glance's tables stay as they are."`
 }
@@ -236,6 +236,11 @@ func (c dbCheck) Run(ctx context.Context, out io.Writer) error {
 		missing, merr := w.MissingStores(ctx)
 		if err = errors.Join(err, merr); len(missing) > 0 {
 			fmt.Fprintln(out, "images use stores that are missing in this configuration:", printable(strings.Join(missing, ", ")))
+		}
+		// This is no problem in a copy of the database.
+		paused, perr := w.DB.CheckOwners(ctx)
+		if err = errors.Join(err, perr); paused != nil {
+			fmt.Fprintln(out, paused)
 		}
 		if total > 0 {
 			err = errors.Join(fmt.Errorf("the database disagrees with the stores or the caches: %s", pluralize(total, "problem")), err)

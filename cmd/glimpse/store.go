@@ -207,7 +207,7 @@ type storeClean struct {
 // same at regular intervals.
 func (c storeClean) Run(ctx context.Context, out io.Writer) error {
 	return c.withStores(ctx, func(ctx context.Context, w *node.StoreAdmin) error {
-		for try := 0; w.DB.CheckMember(ctx) != nil && try < 5; try++ { // the heartbeat of a node shows that the database is no copy
+		for try := 0; errors.Is(w.DB.CheckMember(ctx), registry.ErrUnconfirmed) && try < 5; try++ { // the heartbeat of a node shows that the database is no copy
 			if err := pause.For(ctx, time.Second); err != nil {
 				return err
 			}

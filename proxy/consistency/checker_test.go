@@ -249,6 +249,8 @@ func (h *harness) AbortPublicName(context.Context, string, registry.PublicName) 
 	return true, nil
 }
 
+func (h *harness) DeleteForeign(context.Context, registry.Upload) error { return errors.ErrUnsupported }
+
 func (h *harness) AbortLocator(context.Context, string, image.Secret) (bool, error) { return true, nil }
 
 func (h *harness) DeleteLocator(ctx context.Context, _ string, at image.Secret) error {
@@ -260,6 +262,7 @@ func (h *harness) DeleteLocator(ctx context.Context, _ string, at image.Secret) 
 
 func TestCheckReportsRowsAndCachedDataOfMissingImages(t *testing.T) {
 	h := newHarness(t)
+	h.upload("") // without any image, the table could still be loading
 	_, err := h.db.AddHashJob(t.Context(), "gone", time.Hour)
 	testkit.Must(t, err)
 	h.CountUnusedCached = func(context.Context, time.Duration) (int, error) { return 2, nil }

@@ -94,18 +94,21 @@ func (s *Service) deleteDataOrDefer(ctx context.Context, m image.Image, l image.
 	}
 }
 
-// leaveToReaper records data that could not be removed, so that the reaper tries again until it is gone. Data that a
-// user's location names does not belong to the store and stays.
+// leaveToReaper records data that could not be removed, so that the reaper tries again until it is gone.
 func (s *Service) leaveToReaper(ctx context.Context, m image.Image, l image.Location, cause error) {
 	log := s.cfg.Log.With("image", m.ID, "location", l.ID, "error", cause)
 	st := s.stores.Of(l)
-	if st == nil || !origin.IsWrittenFor(m.ID, l) {
+	if st == nil {
 		log.Error("the data of a deleted location stays in its store")
 		return
 	}
+	release := s.cfg.Registry.ReleaseForeign
+	if origin.Locator(m.ID, l).IsOwn() {
+		release = s.cfg.Registry.ReleaseObject
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
 	defer cancel()
-	if _, err := s.cfg.Registry.ReleaseObject(ctx, m.ID, st.ID, s.cfg.NodeID, l.URL); err != nil {
+	if _, err := release(ctx, m.ID, st.ID, s.cfg.NodeID, l.URL); err != nil {
 		log.Error("the data of a deleted location stays in its store, because it could not be recorded for the reaper", "store", st.ID, "registry_error", err)
 		return
 	}
@@ -151,11 +154,30 @@ func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Locatio
 			return fmt.Errorf("store %s: %w", s.stores.NameOf(l), origin.ErrUnknownStore)
 		}
 	}
-	if err := s.cfg.Registry.CheckMember(ctx); err != nil {
+	// As in Glance, the object that a user's location names belongs to the image.
+	up, err := s.cfg.Registry.ReleaseForeign(ctx, m.ID, st.ID, s.cfg.NodeID, l.URL)
+	if err == nil {
+		_, err = s.disposer().Dispose(ctx, up)
+	}
+	return err
+}
+
+// DeleteForeign implements registry.Deleter. It gives up if the store refuses the URL, because its credentials never change.
+func (s *Service) DeleteForeign(ctx context.Context, up registry.Upload) error {
+	st, err := s.writableStore(up.Store, up.Locator)
+	if err != nil {
 		return err
 	}
-	return s.remove(ctx, st, at) // as in Glance, the object that a user's location names belongs to the image
+	err = classifyDeleteError(ctx, s.remove(ctx, st, origin.Locator(up.ImageID, up.Location())))
+	if kind := image.KindOf(err); err == nil || kind == image.Unavailable || kind == image.Conflict {
+		return err
+	}
+	s.cfg.Log.ErrorContext(ctx, "the data of a deleted location stays in its store", "image", up.ImageID, "store", st.ID, "error", err)
+	return nil
 }
+
+// CheckMayDelete returns an error if this node must not make other services delete what belongs to an image.
+func (s *Service) CheckMayDelete(ctx context.Context) error { return s.cfg.Registry.CheckMember(ctx) }
 
 // disposer deletes the objects that the registry permits to delete.
 func (s *Service) disposer() registry.Disposer {

@@ -58,6 +58,8 @@ func TestCopyOfDatabaseDeletesNothing(t *testing.T) {
 		testkit.Must(t, db.Join(t.Context(), id))
 		testkit.Must(t, db.SaveHeartbeat(t.Context(), registry.NodeRow{ID: id, Epoch: 1, TTL: time.Minute}))
 	}
+	_, err := db.InitSetting(t.Context(), "secret", "00")
+	testkit.Must(t, err)
 	beat(db, "n1")
 	deleted, kept := original.filled([]byte("deleted in the copy")), original.filled([]byte("kept"))
 	left := original.filled([]byte("left"))
@@ -80,6 +82,12 @@ func TestCopyOfDatabaseDeletesNothing(t *testing.T) {
 			t.Errorf("%s of the copy: %v", what, err)
 		}
 	}
+	// The transaction checks again: the database may have been replaced since the start of a run.
+	ups, err := clone.UploadsToClean(t.Context(), 1, registry.StoreAccess{})
+	testkit.Must(t, err)
+	if may, err := clone.ReapUpload(t.Context(), ups[0].Token); may != registry.KeepObject || !errors.Is(err, registry.ErrCopiedDatabase) {
+		t.Errorf("the permission is %v, %v", may, err)
+	}
 	if n := original.store.Len(); n != 3 {
 		t.Fatalf("%d objects are left", n)
 	}
@@ -90,7 +98,7 @@ func TestCopyOfDatabaseDeletesNothing(t *testing.T) {
 	if n := original.store.Len(); n != 2 {
 		t.Errorf("the original has %d objects", n)
 	}
-	_, err := clone.Claim(t.Context())
+	_, err = clone.Claim(t.Context())
 	testkit.Must(t, err)
 	_, err = reaper.RunOnce(t.Context())
 	testkit.Must(t, err)

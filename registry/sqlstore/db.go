@@ -35,6 +35,9 @@ type Config struct {
 	// queued when it becomes active, and for new zones. nil: no zones.
 	WarmCache func(image.Image) []string
 
+	// Trial refuses every deletion of stored data with registry.ErrTrial.
+	Trial bool
+
 	Log     *slog.Logger                        // nil: no log
 	Observe func(op string, took time.Duration) // called after every operation; may be nil
 }
@@ -80,7 +83,7 @@ type DB struct {
 	holds        holdQueue
 	quotaRoom    quotaRoom
 
-	member            membership
+	user              atomic.Pointer[user]
 	nextDeletedSearch atomic.Int64 // Unix time in microseconds; see postponeDeletedSearch
 	nextFullSchedule  atomic.Int64 // Unix time; see ScheduleAudits
 }

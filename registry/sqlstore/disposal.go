@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,11 +29,13 @@ const (
 
 // ReapUpload ends an expired upload and decides about its object. An upload without a locator has written no data.
 func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Disposal, err error) {
-	if err := db.CheckMember(ctx); err != nil {
-		return registry.KeepObject, err
-	}
 	err = db.withLockedUpload(ctx, "reap upload", token, func(w *writer, a lockedUpload, old *record) error {
 		may = registry.KeepObject
+		refusal := w.checkDeleter()
+		//mutate:false proxy/operations.TestCopyOfDatabaseDeletesNothing
+		if refusal != nil && !errors.Is(refusal, registry.ErrTrial) {
+			return refusal
+		}
 		k, name := w.loadKept(token), w.loadName(token)
 		//mutate:false proxy/operations.TestNameIsCleanedAfterAnEarlierVersion
 		if a.State == registry.UploadClean && name.isUnsettled() { // a node of an earlier version knows only the locator
@@ -40,8 +43,8 @@ func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Dispos
 			a.State, k.expired = registry.UploadFailed, true
 			w.saveKept(k)
 		}
-		//mutate:replace registry.TestMissingRowsKeepData a.imageMissing => false
-		if a.imageMissing {
+		//mutate:replace registry.TestMissingRowsKeepData w.lacksRows(a) => false
+		if w.lacksRows(a) {
 			if !w.isLongAbsent(k) {
 				return nil
 			}
@@ -52,6 +55,9 @@ func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Dispos
 		}
 		if a.Locator == "" {
 			w.setUploadState(a, registry.UploadClean)
+			return nil
+		}
+		if refusal != nil { // a trial only queues the image again
 			return nil
 		}
 		if may, err = w.decide(a, k, name); err == nil {
@@ -81,6 +87,8 @@ func (w *writer) endForReaper(a *lockedUpload, old *record, k *keptObject) (ende
 		return true, err
 	case registry.UploadDone:
 		return a.imageDeleted && !a.keepsData, nil
+	case registry.UploadForeign:
+		return true, nil
 	case registry.UploadStaged:
 		if old != nil && (old.Status == image.Uploading || old.Status == image.Importing) {
 			return false, nil
@@ -173,10 +181,12 @@ func (w *writer) saveKept(k keptObject) {
 	values := []any{k.expired, k.completeSince, k.unusedSince, k.unusedSeen}
 	w.exec("INSERT INTO glimpse_kept_objects (token, expired, complete_since, unused_since, unused_seen) VALUES (?, ?, ?, ?, ?)"+
 		w.db.dialect.onDuplicateKey("token", "expired = ?, complete_since = ?, unused_since = ?, unused_seen = ?"), append(append([]any{k.token}, values...), values...)...)
+	w.exec("UPDATE glimpse_uploads SET lease_until = ? WHERE token = ? AND state = 'failed'", keptLease, k.token)
 }
 
 func (w *writer) forgetKept(token string) {
 	w.exec("DELETE FROM glimpse_kept_objects WHERE token = ?", token)
+	w.exec("UPDATE glimpse_uploads SET lease_until = 0 WHERE token = ? AND lease_until = ?", token, keptLease)
 }
 
 // noteUse records that an image uses the object. If that image's rows are missing later, the object stays for a day.

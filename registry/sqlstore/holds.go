@@ -86,6 +86,7 @@ func (w *writer) addHolds(id string, hosts []string, added []int, errs []error, 
 		// A deletion locks this row before it reads the holds, see removeEndedHolds.
 		//mutate:delete TestHoldOnOtherServerKeepsDataOnGalera
 		w.incrementVersion(id)
+		w.markHolds()
 	}
 }
 
@@ -208,6 +209,11 @@ func (db *DB) RemoveHolds(ctx context.Context, imageID string) (m image.Image, e
 // transaction has locked before it reads the holds. A renewed hold changes its own row, and a new one changes the version of the
 // record. So the caller must increment the version first if it deletes data.
 func (w *writer) removeEndedHolds(id string) (held bool) {
+	//mutate:false proxy/operations.TestHalfLoadedDatabaseDeletesNothing
+	if w.lacksHolds() || w.lacksSettings() { // with this ended hold, the scrubber decides after the load
+		w.exec(w.db.dialect.insertIgnore()+" glimpse_holds (image_id, host, expires) VALUES (?, '', 0)", id)
+		return true
+	}
 	held = w.value("SELECT COALESCE(MAX(expires), 0) > "+w.db.dialect.currentTime()+" FROM glimpse_holds WHERE image_id = ?"+w.db.dialect.forUpdate(), id).bool()
 	//mutate:replace TestConformance/sqlite/disks held => false
 	if held || w.err != nil {

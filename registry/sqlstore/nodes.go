@@ -3,7 +3,6 @@ package sqlstore
 import (
 	"context"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"glimpse/registry"
@@ -12,12 +11,18 @@ import (
 // storeSep separates the store ids of a node.
 const storeSep = "\n"
 
-// SaveHeartbeat also looks for the heartbeats that a new node must see, because the others may stop soon.
+// notLive is the TTL of a row that only shows that its node uses the database; see insertIdleNode. No step of a clock
+// makes such a row live.
+const notLive = -100 * 365 * 24 * time.Hour
+
+// SaveHeartbeat stores the row of a node.
 func (db *DB) SaveHeartbeat(ctx context.Context, n registry.NodeRow) error {
 	if err := registry.CheckNodeRow(n); err != nil {
 		return err
 	}
-	err := db.write(ctx, "node beat", func(w *writer) error {
+	// Nodes of 0.3.0 trust the heartbeat of every node that the list of members lacks.
+	_ = db.Attend(ctx) // the services report the result
+	return db.write(ctx, "node beat", func(w *writer) error {
 		query := "INSERT INTO glimpse_nodes (name, zone, gossip, peer, api, epoch, role, state, stores, lease, ttl, beat, id) VALUES (" +
 			placeholders(11) + ", " + db.dialect.currentTime() + ", ?)"
 		if c := w.row("SELECT epoch, peer FROM glimpse_nodes WHERE id = ?"+db.dialect.forUpdate(), n.ID); c != nil {
@@ -26,14 +31,23 @@ func (db *DB) SaveHeartbeat(ctx context.Context, n registry.NodeRow) error {
 			}
 			query = "UPDATE glimpse_nodes SET name = ?, zone = ?, gossip = ?, peer = ?, api = ?, epoch = ?, role = ?, state = ?, stores = ?, lease = ?, ttl = ?, beat = " +
 				db.dialect.currentTime() + " WHERE id = ?"
+		} else {
+			w.waitAgain(n.ID)
 		}
 		w.exec(query, n.Name, n.Zone, n.Gossip, n.Peer, n.API, n.Epoch, n.Role, n.State, strings.Join(n.Stores, storeSep), n.Lease.Microseconds(), n.TTL.Microseconds(), n.ID)
 		return nil
 	})
-	if err == nil {
-		_ = db.CheckMember(ctx) // the services report the result
+}
+
+// insertIdleNode adds a row for a node without heartbeats, and reports whether there was none. A load of the table removes
+// the row, so the node notices the load. Nodes of 0.3.0 also remove all members without such a row.
+func (w *writer) insertIdleNode(id string) (wasMissing bool) {
+	if w.row("SELECT 1 FROM glimpse_nodes WHERE id = ?", id) != nil {
+		return false
 	}
-	return err
+	w.exec(w.db.dialect.insertIgnore()+" glimpse_nodes (id, name, zone, gossip, peer, api, epoch, role, state, stores, lease, ttl, beat)"+
+		" VALUES (?, '', '', '', '', '', 0, '', '', '', 0, ?, "+w.db.dialect.currentTime()+")", id, notLive.Microseconds())
+	return true
 }
 
 // LiveNodes returns the live rows.
@@ -52,119 +66,17 @@ func (db *DB) LiveNodes(ctx context.Context) ([]registry.NodeRow, error) {
 	return all, db.wrap(ctx, "live nodes", err)
 }
 
-// RemoveNode removes the row.
+// RemoveNode removes the row. That of this node only stops being live, and stays until Leave.
 func (db *DB) RemoveNode(ctx context.Context, id string, epoch uint32) error {
-	_, err := db.runStatement(ctx, "node leaves", "DELETE FROM glimpse_nodes WHERE id = ? AND epoch <= ?", id, epoch)
+	change, args := "DELETE FROM glimpse_nodes", []any{id, epoch}
+	if u := db.user.Load(); u != nil && u.node == id {
+		change, args = "UPDATE glimpse_nodes SET ttl = ?", []any{notLive.Microseconds(), id, epoch}
+	}
+	_, err := db.runStatement(ctx, "node leaves", change+" WHERE id = ? AND epoch <= ?", args...)
 	return err
 }
 
 // PurgeNodes removes the rows of nodes that failed long ago.
 func (db *DB) PurgeNodes(ctx context.Context, age time.Duration) (int, error) {
 	return db.runStatement(ctx, "purge nodes", "DELETE FROM glimpse_nodes WHERE beat + ttl <= "+db.dialect.currentTime()+" AND beat <= "+db.dialect.currentTime()+" - ?", age.Microseconds())
-}
-
-// A copy of the database refers to the data of the original. Its nodes are new, and those that it knows work
-// elsewhere. So a new node may delete data only after a known one has sent a heartbeat here, or left while the new
-// one was there. A single node sends none, so the table also says who uses the database (since; 0 after a clean
-// stop). If all have left, a new one replaces them.
-
-// restoredMember stands for the nodes of a backup, which has no table of nodes.
-const restoredMember = "restored"
-
-// confirmationTime is longer than the interval between two heartbeats of the other nodes.
-const confirmationTime = 10 * time.Second
-
-// membership is the node that uses the database. Without a node, it is not checked.
-type membership struct {
-	node      atomic.Pointer[string]
-	joined    atomic.Pointer[time.Time] // nil: not yet
-	confirmed atomic.Bool
-}
-
-// Join tells the database which node uses it, before its first heartbeat. On a full disk, a known node serves images,
-// and joins later.
-func (db *DB) Join(ctx context.Context, node string) error {
-	db.member.node.Store(&node)
-	db.member.confirmed.Store(false)
-	err := db.join(ctx, node)
-	var known bool
-	if err != nil && db.dialect.classifyError(err) == diskFull &&
-		db.pool.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM glimpse_members WHERE node = ?)", node).Scan(&known) == nil && known {
-		return nil
-	}
-	return err
-}
-
-func (db *DB) join(ctx context.Context, node string) error {
-	err := db.write(ctx, "join", func(w *writer) error {
-		// The clock of a copy may be behind that of the original, so all heartbeats in the table count as earlier.
-		//mutate:replace TestCopyWithSlowClockIsNoticed UNION ALL SELECT beat => UNION ALL SELECT 0
-		now := "(SELECT MAX(t) FROM (SELECT " + db.dialect.currentTime() + " AS t UNION ALL SELECT beat FROM glimpse_nodes) s)"
-		if w.exec("UPDATE glimpse_members SET since = "+now+" WHERE node = ?", node) > 0 {
-			return nil
-		}
-		known := w.value("SELECT EXISTS (SELECT 1 FROM glimpse_nodes WHERE id = ?) OR EXISTS (SELECT 1 FROM glimpse_uploads WHERE node = ?)", node, node).bool()
-		// A database of an earlier version has no members, and only the uploads show that a single node uses it.
-		others := w.value("SELECT EXISTS (SELECT 1 FROM glimpse_nodes WHERE id <> ?) OR EXISTS (SELECT 1 FROM glimpse_members WHERE confirmed = 0 OR since > 0)"+
-			" OR NOT EXISTS (SELECT 1 FROM glimpse_members) AND EXISTS (SELECT 1 FROM glimpse_uploads WHERE node <> ?)", node, node).bool()
-		w.exec(db.dialect.insertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, ?, "+now+")", node, known || !others)
-		return nil
-	})
-	if err == nil {
-		now := time.Now()
-		db.member.joined.Store(&now)
-	}
-	return err
-}
-
-// Leave is called when the node stops. If it may delete data, so may the nodes beside it, which may replace it.
-func (db *DB) Leave(ctx context.Context) error {
-	node := db.member.node.Load()
-	if node == nil || db.CheckMember(ctx) != nil {
-		return nil // the node changes nothing for the others
-	}
-	return db.write(ctx, "leave", func(w *writer) error {
-		w.exec("DELETE FROM glimpse_members WHERE node <> ? AND node NOT IN (SELECT id FROM glimpse_nodes)", *node)
-		w.exec("UPDATE glimpse_members SET confirmed = 1, since = CASE WHEN node = ? THEN 0 ELSE since END", *node)
-		return nil
-	})
-}
-
-// CheckMember returns registry.ErrCopiedDatabase if the node must not delete data.
-func (db *DB) CheckMember(ctx context.Context) error {
-	node := db.member.node.Load()
-	if node == nil || db.member.confirmed.Load() {
-		return nil
-	}
-	if db.member.joined.Load() == nil {
-		if err := db.join(ctx, *node); err != nil {
-			return err
-		}
-	}
-	err := db.write(ctx, "check member", func(w *writer) error {
-		// Nodes of earlier versions have no row in glimpse_members.
-		w.exec("UPDATE glimpse_members SET confirmed = 1 WHERE node = ? AND EXISTS (SELECT 1 FROM glimpse_nodes n WHERE n.id <> ? AND n.beat > since"+
-			" AND n.id NOT IN (SELECT s.node FROM (SELECT node FROM glimpse_members WHERE confirmed = 0) s))", *node, *node)
-		confirmed := w.value("SELECT confirmed FROM glimpse_members WHERE node = ?", *node).bool()
-		//mutate:true proxy/operations.TestCopyOfDatabaseDeletesNothing
-		if confirmed {
-			return nil
-		}
-		if time.Since(*db.member.joined.Load()) < confirmationTime {
-			return callbackError{registry.ErrUnconfirmed}
-		}
-		return callbackError{registry.ErrCopiedDatabase}
-	})
-	db.member.confirmed.Store(err == nil)
-	return err
-}
-
-// Claim lets all nodes of this database delete data. It returns the number of nodes that could not do so before.
-func (db *DB) Claim(ctx context.Context) (nodes int, err error) {
-	err = db.write(ctx, "claim", func(w *writer) error {
-		nodes = int(w.exec("UPDATE glimpse_members SET confirmed = 1 WHERE confirmed = 0"))
-		w.exec("DELETE FROM glimpse_members WHERE node = ?", restoredMember)
-		return nil
-	})
-	return nodes, err
 }

@@ -96,6 +96,10 @@ func (db *DB) PurgeLeftovers(ctx context.Context, age time.Duration) (registry.R
 // forEachLeftover calls fn with up to purgeBatch keys at a time, in order. With DISTINCT, MariaDB reads the whole
 // table each time.
 func (db *DB) forEachLeftover(ctx context.Context, l leftover, before time.Time, fn func(keys []string) error) error {
+	//mutate:replace proxy/operations.TestHalfLoadedDatabaseDeletesNothing || !loaded =>
+	if loaded, err := db.seemsLoaded(ctx, l.owner.table); err != nil || !loaded {
+		return err
+	}
 	gone, args := "o."+l.owner.key+" IS NULL", []any(nil)
 	if l.owner.isGlance() {
 		gone = "(" + gone + " OR o.deleted = 1 AND o.status <> 'pending_delete' AND o.deleted_at <= ?)"

@@ -34,6 +34,20 @@ func (w *writer) releaseObject(imageID, store, node string, at image.Secret) (re
 	return w.insertEndedUpload(registry.UploadFailed, imageID, store, node, at), nil
 }
 
+// ReleaseForeign records that an image does not need an object any more that a user has named.
+func (db *DB) ReleaseForeign(ctx context.Context, imageID, store, node string, at image.Secret) (up registry.Upload, err error) {
+	err = db.write(ctx, "release foreign object", func(w *writer) error {
+		all, err := db.uploadsOf(ctx, w, imageID, registry.UploadForeign)
+		if i := slices.IndexFunc(all, func(up registry.Upload) bool { return up.Locator == at }); i >= 0 {
+			up = all[i]
+		} else {
+			up = w.insertEndedUpload(registry.UploadForeign, imageID, store, node, at)
+		}
+		return err
+	})
+	return up, err
+}
+
 // AddOrphan records an object to which no location refers.
 func (db *DB) AddOrphan(ctx context.Context, imageID, store, node string, at image.Secret) error {
 	return db.write(ctx, "note orphan", func(w *writer) error {
@@ -72,7 +86,7 @@ func (db *DB) UploadExists(ctx context.Context, token string) (is bool, err erro
 	err = db.write(ctx, "upload attempted", func(w *writer) error {
 		_, err := w.loadUpload(token, false)
 		is = err == nil
-		return nil
+		return w.checkDeleter()
 	})
 	return is, err
 }

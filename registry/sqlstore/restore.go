@@ -55,7 +55,7 @@ func (db *DB) Restore(ctx context.Context, file io.ReadSeeker, replace bool) (r 
 		w := &writer{Tx: tx, db: db, ctx: ctx}
 		w.fail(w.loadBackup(file, replace, &r))
 		// Hosts need time to renew their holds, which may have expired since the backup.
-		w.exec("UPDATE glimpse_holds SET expires = "+db.dialect.currentTime()+" + ?", registry.HoldLife.Microseconds())
+		w.exec("UPDATE glimpse_holds SET expires = "+db.dialect.currentTime()+" + ? WHERE image_id <> ?", registry.HoldLife.Microseconds(), holdsMark)
 		// The cluster of the backup may still work with the same stores.
 		w.exec(db.dialect.insertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 0, 0)", restoredMember)
 		if w.err != nil {

@@ -22,7 +22,7 @@ func (db *DB) AbortUpload(ctx context.Context, token string, clean bool) error {
 			return w.endUpload(a, old, next)
 		case a.State == registry.UploadFailed && !clean: // its node knows that no image uses the data
 			w.forgetKept(a.Token)
-		case a.State == registry.UploadFailed, a.State == registry.UploadDone && clean && a.imageDeleted:
+		case a.State == registry.UploadFailed, a.State == registry.UploadForeign && clean, a.State == registry.UploadDone && clean && a.imageDeleted:
 			w.setUploadState(a, next)
 		}
 		return nil
@@ -160,13 +160,13 @@ func (db *DB) queryUploadsToClean(ctx context.Context, n int, within registry.St
 	}
 	// Otherwise the index of the state selects few rows. The sum keeps the database from reading all in the order of
 	// ids.
-	states, order := "u.state IN ('live', 'failed', 'staged', 'clean')", "u.id + 0"
+	states, order := "u.state IN ('live', 'failed', 'foreign', 'staged', 'clean')", "u.id + 0"
 	if deleted {
 		states, order = "1 = 1", "u.id"
 	}
 	// The data of an image with the status pending_delete must stay, and that of an image that hosts hold.
 	return db.queryUploads(ctx, db.pool, "SELECT "+uploadColumns+" FROM glimpse_uploads u LEFT JOIN images i ON i.id = u.image_id"+
-		" WHERE "+states+" AND ((u.state = 'live' AND u.lease_until < "+db.dialect.currentTime()+" - ?) OR (u.state = 'failed'"+
+		" WHERE "+states+" AND ((u.state = 'live' AND u.lease_until < "+db.dialect.currentTime()+" - ?) OR (u.state IN ('failed', 'foreign')"+
 		" OR (u.state = 'done' AND (i.id IS NULL OR i.deleted = 1 AND i.status <> 'pending_delete')"+
 		" AND NOT EXISTS (SELECT 1 FROM glimpse_holds h WHERE h.image_id = u.image_id))"+
 		" OR (u.state = 'staged' AND (i.id IS NULL OR i.deleted = 1 OR i.status NOT IN ('uploading', 'importing')))"+

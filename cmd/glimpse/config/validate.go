@@ -339,6 +339,9 @@ func (c *Config) validateUpstream(bad func(key, format string, args ...any)) {
 		}
 		return
 	}
+	if c.Trial {
+		bad("trial", "it needs a database: with an Image service as registry.url, the node forwards deletions, and that service deletes the data")
+	}
 	u, err := url.Parse(c.Registry.Upstream)
 	switch {
 	case err != nil || u.Host == "" || u.RawQuery != "" || u.Fragment != "":

@@ -36,6 +36,8 @@ type MemberStatus struct {
 	Edge bool   `json:"edge"`
 	Peer string `json:"peer"`
 	API  string `json:"api"`
+	// Problems says what does not work on the node.
+	Problems []string `json:"problems,omitempty"`
 	// nil: the node did not send statistics
 	Stats *Stats `json:"vitals,omitempty"`
 }
@@ -142,7 +144,7 @@ func (n *Node) clusterStatus(ctx context.Context) ClusterStatus {
 	for i, at := range current.Nodes() {
 		m := MemberStatus{Member: members[i], Edge: at.Edge, Peer: at.Peer, API: at.API}
 		if r, ok := reports[at.ID]; ok {
-			m.Stats = newStats(r)
+			m.Stats, m.Problems = newStats(r), r.Reasons
 		}
 		s.Nodes = append(s.Nodes, m)
 	}

@@ -61,7 +61,7 @@ func openDB(ctx context.Context, c config.Config, log *slog.Logger, observe func
 		}
 	}
 	return sqlstore.Open(ctx, sqlstore.Config{
-		URL: c.Registry.URL.Reveal(), MaxOpenConns: c.Registry.MaxOpenConns, AcceptSchema: c.Registry.AcceptSchema,
+		URL: c.Registry.URL.Reveal(), MaxOpenConns: c.Registry.MaxOpenConns, AcceptSchema: c.Registry.AcceptSchema, Trial: c.Trial,
 		EncryptionKey: c.API.MetadataEncryptionKey.Reveal(), Events: eventSource(c), EventTargets: targets, WarmCache: warmRules(c), Log: log, Observe: observe,
 	})
 }

@@ -83,9 +83,10 @@ func openRegions(n *Node, limits fetch.Limits) (*remote.Source, error) {
 	return s, nil
 }
 
-// glanceClient returns the client for a Glance on the same database, or nil if the configuration has none.
+// glanceClient returns the client for a Glance on the same database, or nil if the configuration has none. A trial has none:
+// the Glance would change or delete the image of the original.
 func glanceClient(n *Node) (*http.Client, error) {
-	if len(n.config.Import.GlanceURLs) == 0 {
+	if len(n.config.Import.GlanceURLs) == 0 || n.config.Trial {
 		return nil, nil
 	}
 	client, err := n.newHTTPClient()

@@ -115,18 +115,10 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	if err := n.db.Sync(ctx); err != nil {
 		return err
 	}
-	if err := n.db.Join(ctx, n.id); err != nil {
+	if n.settings, err = loadClusterSettings(ctx, n.db); err != nil {
 		return err
 	}
-	n.onClose(func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
-		defer cancel()
-		if err := n.db.Leave(ctx); err != nil {
-			n.log.WarnContext(ctx, "could not tell the database that this node stops", "error", err)
-		}
-		return nil
-	})
-	if n.settings, err = loadClusterSettings(ctx, n.db); err != nil {
+	if err := n.joinOwners(ctx); err != nil {
 		return err
 	}
 	n.cluster = newCluster(c, n.db)

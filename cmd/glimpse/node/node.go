@@ -75,6 +75,7 @@ type Node struct {
 	recentLog    *RecentLog
 	latestConfig atomic.Pointer[config.Config] // with the changes of reloads; only for support reports
 
+	deletionPause deletionPause
 	storeAuditor  storeAuditor
 	cacheAuditor  *auditing.Auditor // nil: disabled
 	countedStores []string          // stores whose bytes the status page shows

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"glimpse/backends"
-	"glimpse/backends/file"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/unixsocket"
 	"glimpse/proxy/identity"
@@ -164,10 +163,13 @@ func (h *health) ready() (ok bool, reasons []string) {
 	return ok, append(reasons, h.unusedFolders()...)
 }
 
+// folderStore is a file store.
+type folderStore interface{ CountUnusable() int }
+
 // unusedFolders reports file stores with an unavailable folder. Other and cached images are still served.
 func (h *health) unusedFolders() (reasons []string) {
 	for _, st := range h.stores {
-		if f, ok := backends.As[*file.Store](st.Backend); ok && f.CountUnusable() > 0 {
+		if f, ok := backends.As[folderStore](st.Backend); ok && f.CountUnusable() > 0 {
 			reasons = append(reasons, "a folder of the store "+st.ID+" can't be used: the log has the reason; requests that need it get 503")
 		}
 	}

@@ -72,10 +72,12 @@ func maintenanceServices(c config.Config, db *sqlstore.DB, reaper *registry.Reap
 	if c.Node.Role == "client" {
 		return nil
 	}
+	scrub := func(ctx context.Context) (registry.Report, error) { return svc.Scrub(ctx, c.API.ScrubTime) }
+	sweep := func(ctx context.Context) (registry.Report, error) { return svc.Sweep(ctx, operations.SweepIdle) }
 	return []periodic.Service{
 		{Name: "reaper", Interval: reapInterval, Pass: reaper.RunOnce},
-		{Name: "scrubber", Interval: scrubInterval, Pass: func(ctx context.Context) (registry.Report, error) { return svc.Scrub(ctx, c.API.ScrubTime) }},
-		{Name: "sweeper", Interval: sweepInterval, Pass: func(ctx context.Context) (registry.Report, error) { return svc.Sweep(ctx, operations.SweepIdle) }},
+		idleInTrial(periodic.Service{Name: "scrubber", Interval: scrubInterval, Pass: scrub}),
+		idleInTrial(periodic.Service{Name: "sweeper", Interval: sweepInterval, Pass: sweep}),
 		purger(db),
 	}
 }

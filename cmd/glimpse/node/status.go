@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"glimpse/backends"
-	"glimpse/backends/file"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/status"
@@ -126,6 +125,9 @@ func (s statusSource) report() status.NodeReport {
 		r.Reasons = append(r.Reasons, "writing to the disk cache fails: the log has the reason; downloads continue without it")
 	}
 	r.Reasons = append(r.Reasons, s.unavailableStores()...)
+	if reason := n.deletionPause.String(); reason != "" {
+		r.Reasons = append(r.Reasons, reason)
+	}
 	if n.cluster != nil {
 		h := n.cluster.handover
 		r.Activity, r.Received, r.HandedOver = h.Status(), h.ReceivedBytes(), h.HandedOverBytes()
@@ -139,7 +141,7 @@ func (s statusSource) report() status.NodeReport {
 func (s statusSource) unavailableStores() (reasons []string) {
 	for _, st := range s.node.stores {
 		var v dto.Metric
-		_, isFile := backends.As[*file.Store](st.Backend)
+		_, isFile := backends.As[folderStore](st.Backend)
 		if err := s.node.metrics.unavailable.WithLabelValues(st.ID).Write(&v); err == nil && v.GetGauge().GetValue() > 0 && !isFile {
 			reasons = append(reasons, "a server of the store "+st.ID+" does not answer")
 		}

@@ -78,10 +78,8 @@ func OpenStores(ctx context.Context, c config.Config, use Use, log *slog.Logger)
 	if n.settings, err = loadClusterSettings(ctx, n.db); err != nil {
 		return nil, fmt.Errorf("%w (run glimpse db sync to create Glimpse's tables)", err)
 	}
-	if use == Writing {
-		if err := n.db.Join(ctx, n.id); err != nil {
-			return nil, err
-		}
+	if err := n.db.Visit(ctx, n.id, use == Writing); err != nil {
+		return nil, err
 	}
 	stores, err := n.openStores(ctx)
 	if err != nil {
@@ -207,8 +205,10 @@ const readSize = 1 << 20
 // checkTime limits the check of a store.
 const checkTime = 2 * time.Minute
 
-// IsWritable reports whether uploads to the store are possible.
-func IsWritable(st origin.Store) bool { return !st.ReadOnly && !st.Backend.Caps().ReadOnly }
+// IsWritable reports whether CheckStore can write an object to the store, and delete it again.
+func IsWritable(st origin.Store) bool {
+	return !st.ReadOnly && !st.Backend.Caps().ReadOnly && !backends.KeepsData(st.Backend)
+}
 
 // CheckStore counts unfinished uploads. Then it writes, reads and deletes an object, or reads an image if it can't write.
 func (w *StoreAdmin) CheckStore(ctx context.Context, st origin.Store) (unfinished string, err error) {

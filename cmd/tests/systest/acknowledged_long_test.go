@@ -11,7 +11,6 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -78,6 +77,8 @@ func TestNoAcknowledgedImageIsLost(t *testing.T) {
 	events := map[string]func(){
 		"kill": c.killNode, "store away": c.moveStore, "expired leases": c.expireLeases, "days pass": c.passDays, "purge": c.purge,
 		"copy of the database": c.useCopy, "old backup": c.useOldBackup, "rot and outage": c.rotDuringOutage,
+		"all stopped and replaced": c.replaceStopped, "all killed and replaced": c.replaceKilled,
+		"test cloud": c.refreshTestCloud, "trial": c.useTrial,
 	}
 	counts := map[string]int{}
 	for names := slices.Sorted(maps.Keys(events)); ctx.Err() == nil && !t.Failed(); {
@@ -210,36 +211,6 @@ func (c *sharedCloud) change(db *sql.DB, statements ...string) {
 
 func (c *sharedCloud) purge() {
 	testenv.Run(c.t, nil, testenv.Binary(c.t), append([]string{"db", "purge", "--age", "0s", "--images"}, c.nodes[0].Args()...)...)
-}
-
-// useCopy starts a new node on a copy of the database, with the same stores. There, days pass, and users
-// delete all images. The node writes nothing, because the original could not know these objects.
-func (c *sharedCloud) useCopy() {
-	dsn := testenv.MariaDB(c.t)
-	from, err := url.Parse(c.dsn)
-	testkit.Must(c.t, err)
-	to, err := url.Parse(dsn)
-	testkit.Must(c.t, err)
-	login := fmt.Sprintf("--no-defaults -h127.0.0.1 -P%s -uglimpse -pglimpse", from.Port())
-	testenv.Run(c.t, nil, "bash", "-c", fmt.Sprintf("set -o pipefail; mariadb-dump %s --single-transaction %s | mariadb %[1]s %[3]s", login, from.Path[1:], to.Path[1:]))
-	db := database(c.t, dsn)
-	c.change(db, "DELETE FROM glimpse_tasks")
-	n := testenv.Glimpse(c.t, append(c.storeSettings(), "registry.url="+dsn)...)
-	waitForCleaners(c.t, n)
-	for _, id := range queryTexts(c.t, db, "SELECT id FROM images WHERE deleted = 0") {
-		if code, body := on(c.t, n.API).text("DELETE", "/v2/images/"+id, ""); code >= 500 {
-			c.t.Errorf("delete an image of the copy: %d %s", code, body)
-		}
-	}
-	for range 2 {
-		c.change(db, "UPDATE glimpse_uploads SET lease_until = 0 WHERE state = 'live'", daysPass)
-		for _, name := range []string{"reaper", "scrubber", "sweeper"} {
-			if err := runService(c.t, n, name); err == nil {
-				c.t.Errorf("%s works in the copy", name)
-			}
-		}
-	}
-	n.Kill()
 }
 
 func queryTexts(t *testing.T, db *sql.DB, query string) (all []string) {

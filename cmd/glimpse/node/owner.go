@@ -1,0 +1,79 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"glimpse/registry"
+	"glimpse/registry/pause"
+	"glimpse/registry/periodic"
+)
+
+// deletionPause is the last known reason why the node deletes no stored data. It is only for operators, and permits nothing.
+type deletionPause struct{ reason atomic.Pointer[string] }
+
+func (p *deletionPause) String() string {
+	if text := p.reason.Load(); text != nil {
+		return *text
+	}
+	return ""
+}
+
+// note returns true if the node has a new reason. An outage of the database changes nothing.
+func (p *deletionPause) note(result error) (isNew bool) {
+	switch {
+	case result == nil, errors.Is(result, registry.ErrUnconfirmed):
+		p.reason.Store(nil)
+	case errors.Is(result, registry.ErrPaused) && result.Error() != p.String():
+		p.reason.Store(new(result.Error()))
+		return true
+	}
+	return false
+}
+
+// joinOwners adds the node to the list that decides who deletes stored data; see docs/deletion.md.
+func (n *Node) joinOwners(ctx context.Context) error {
+	if n.config.Registry.Upstream != "" {
+		return nil // the database has no images
+	}
+	if err := n.db.Join(ctx, n.id); err != nil {
+		return err
+	}
+	n.onClose(func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+		defer cancel()
+		if err := n.db.Leave(ctx); err != nil {
+			n.log.WarnContext(ctx, "could not tell the database that this node stops", "error", err)
+		}
+		return nil
+	})
+	if n.config.Trial {
+		n.notePause(ctx, registry.ErrTrial)
+	}
+	n.background = append(n.background, func(ctx context.Context) {
+		for pause.For(ctx, registry.AttendInterval) == nil {
+			n.notePause(ctx, n.db.Attend(ctx))
+		}
+	})
+	return nil
+}
+
+func (n *Node) notePause(ctx context.Context, result error) {
+	if n.deletionPause.note(result) {
+		n.log.WarnContext(ctx, "this node deletes no stored data", "reason", result)
+	}
+}
+
+// idleInTrial wraps a service that only deletes stored data. In a trial, the refusal is no failure.
+func idleInTrial(s periodic.Service) periodic.Service {
+	pass := s.Pass
+	s.Pass = func(ctx context.Context) (registry.Report, error) {
+		r, err := pass(ctx)
+		if errors.Is(err, registry.ErrTrial) {
+			err = nil
+		}
+		return r, err
+	}
+	return s
+}

@@ -1,0 +1,58 @@
+package node
+
+import (
+	"errors"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"glimpse/backends"
+	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/config"
+	"glimpse/registry/image"
+
+	"github.com/google/uuid"
+)
+
+func TestStoresOfTrialKeepData(t *testing.T) {
+	folder, id := t.TempDir(), uuid.NewString()
+	file := filepath.Join(folder, id)
+	testkit.Must(t, os.WriteFile(file, []byte("data"), 0o600))
+	n := startNode(t, discardLog(), "trial=true", "stores.main.type=file", "stores.main.path="+folder, "import.glance_urls=[http://127.0.0.1:1]")
+	at := image.LocationIn("main", image.Secret("file://"+file))
+	at.Status = "active"
+	_, err := n.db.Create(t.Context(), image.Image{ID: id, Status: image.Active, Visibility: image.Public, Locations: []image.Location{at}})
+	testkit.Must(t, err)
+
+	q, err := http.NewRequestWithContext(t.Context(), http.MethodDelete, "http://"+n.api.Addr().String()+"/v2/images/"+id, nil)
+	testkit.Must(t, err)
+	resp, err := http.DefaultClient.Do(q)
+	testkit.Must(t, err)
+	if resp.Body.Close(); resp.StatusCode != http.StatusNoContent {
+		t.Errorf("DELETE: %s", resp.Status)
+	}
+	for _, name := range []string{"reaper", "scrubber", "sweeper"} {
+		testkit.Must(t, n.runner.RunNow(t.Context(), name))
+	}
+	if err := n.stores[0].Backend.Delete(t.Context(), backends.NewLocator("file://"+file)); !errors.Is(err, backends.ErrKept) {
+		t.Errorf("a caller that does not ask the database: %v", err)
+	}
+	if _, err := os.Stat(file); err != nil {
+		t.Error(err)
+	}
+	if client, err := glanceClient(n.Node); client != nil || err != nil {
+		t.Errorf("the node can forward requests to a Glance: %v", err)
+	}
+	if _, page := n.get("ops/status.json"); !strings.Contains(page, "this node is a trial") {
+		t.Errorf("the status page does not say so: %s", page)
+	}
+}
+
+func TestNodeInFrontOfGlanceCannotBeATrial(t *testing.T) {
+	_, err := config.Load("", nil, []string{"trial=true", "registry.url=http://127.0.0.1:1"})
+	if err == nil || !strings.Contains(err.Error(), "trial") {
+		t.Error(err)
+	}
+}

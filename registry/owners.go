@@ -1,0 +1,35 @@
+package registry
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"glimpse/registry/image"
+)
+
+// AttendInterval is the time between two checks of a node whether it may delete stored data.
+const AttendInterval = 2 * time.Second
+
+// ErrPaused is in every reason why a node deletes no stored data. The database records the deletions for later.
+var ErrPaused = image.Errorf(image.Unavailable, "No stored data is deleted")
+
+// The reasons of ErrPaused.
+var (
+	ErrCopiedDatabase = fmt.Errorf("%w: the database belongs to other nodes, which have not stopped cleanly and don't use it. "+
+		"If it is a copy, its images belong to the original. If these nodes are gone for good, run: glimpse db claim", ErrPaused)
+	// ErrUnconfirmed is ErrCopiedDatabase during the first seconds of a node, while it waits for the others.
+	ErrUnconfirmed = fmt.Errorf("%w", ErrCopiedDatabase)
+	ErrHalfLoaded  = fmt.Errorf("%w: the table glimpse_holds or image_locations lacks its rows, as while a dump is loaded. "+
+		"If the holds are lost for good, run: glimpse db claim", ErrPaused)
+	ErrTrial = fmt.Errorf("%w or replaced: this node is a trial (trial: true in its configuration)", ErrPaused)
+)
+
+// LogLevel returns the level for the reason why a deletion has to be repeated.
+func LogLevel(err error) slog.Level {
+	if errors.Is(err, ErrUnconfirmed) || errors.Is(err, ErrTrial) {
+		return slog.LevelDebug
+	}
+	return slog.LevelWarn
+}

@@ -1,0 +1,85 @@
+package sqlstore
+
+import (
+	"context"
+
+	"glimpse/registry"
+)
+
+// A dump arrives table by table, in any order, perhaps while nodes run. An empty table then says "nobody needs this object",
+// and is wrong. So for each table that can forbid a deletion, another table shows that rows must exist:
+//
+//	images                the upload has the id of its image
+//	image_locations       an image is active, or the upload was complete
+//	glimpse_kept_objects  the upload has the lease keptLease
+//	glimpse_holds         the setting holdsSetting exists
+//	glimpse_setting       a node runs, and the list of members has a seal
+//	glimpse_members       no deletion is permitted without it
+//	glimpse_uploads       no deletion is permitted without it
+
+const (
+	// holdsSetting says that glimpse_holds has a row for holdsMark. That is no image, and its hold never ends.
+	holdsSetting = "holds"
+	holdsMark    = "-"
+
+	// keptLease is the lease of a failed upload that has a row in glimpse_kept_objects.
+	keptLease = -1
+)
+
+// isHalfLoaded reports whether a whole table lacks its rows.
+func (w *writer) isHalfLoaded() bool {
+	if w.lacksHolds() {
+		return true
+	}
+	return w.row("SELECT 1 FROM image_locations LIMIT 1") == nil &&
+		w.row("SELECT 1 FROM images WHERE status IN ('active', 'deactivated', 'pending_delete') AND size > 0 LIMIT 1") != nil
+}
+
+// lacksRows reports whether rows about an upload are missing. They may also be purged, so the object goes after a day.
+func (w *writer) lacksRows(a lockedUpload) bool {
+	if a.imageMissing {
+		return true
+	}
+	if a.State == registry.UploadFailed && a.LeaseUntil.UnixMicro() == keptLease &&
+		w.row("SELECT 1 FROM glimpse_kept_objects WHERE token = ?", a.Token) == nil {
+		return true
+	}
+	if a.State == registry.UploadDone || a.State == registry.UploadForeign {
+		return w.row("SELECT 1 FROM image_locations WHERE image_id = ? LIMIT 1", a.ImageID) == nil
+	}
+	return a.imageDeleted && w.row("SELECT 1 FROM image_locations LIMIT 1") == nil &&
+		w.row("SELECT 1 FROM images WHERE id = ? AND checksum IS NOT NULL", a.ImageID) != nil
+}
+
+// seemsLoaded reports whether the purger can believe that rows are missing in a table. It believes an empty one only if all
+// images are deleted.
+func (db *DB) seemsLoaded(ctx context.Context, table string) (loaded bool, err error) {
+	err = db.pool.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM "+table+") OR EXISTS (SELECT 1 FROM images)"+
+		" AND NOT EXISTS (SELECT 1 FROM images WHERE deleted = 0 OR status = 'pending_delete')").Scan(&loaded)
+	return loaded, err
+}
+
+func (w *writer) lacksHolds() bool {
+	return w.value("SELECT EXISTS (SELECT 1 FROM glimpse_setting WHERE name = ?) AND NOT EXISTS (SELECT 1 FROM glimpse_holds WHERE image_id = ?)",
+		holdsSetting, holdsMark).bool()
+}
+
+// lacksSettings reports whether the secret is missing, without which no node starts.
+func (w *writer) lacksSettings() bool {
+	return w.db.user.Load() != nil && w.row("SELECT 1 FROM glimpse_setting WHERE name = 'secret'") == nil
+}
+
+// markHolds records once that hosts hold images in this database.
+func (w *writer) markHolds() {
+	if w.row("SELECT 1 FROM glimpse_setting WHERE name = ?", holdsSetting) == nil {
+		w.exec(w.db.dialect.insertIgnore()+" glimpse_setting (name, value) VALUES (?, '')", holdsSetting)
+		w.exec(w.db.dialect.insertIgnore()+" glimpse_holds (image_id, host, expires) VALUES (?, '', ?)", holdsMark, int64(1)<<62)
+	}
+}
+
+// acceptHolds accepts that the holds are lost, if they are missing.
+func (w *writer) acceptHolds() {
+	if w.lacksHolds() {
+		w.exec("DELETE FROM glimpse_setting WHERE name = ?", holdsSetting)
+	}
+}

@@ -1,0 +1,305 @@
+package sqlstore
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"time"
+
+	"glimpse/registry"
+)
+
+// A copy of the database refers to the data of the original. No database can know that it is a copy, so this rule is a guess:
+//
+//  1. Only the nodes that the database lists as its owners delete stored data.
+//  2. A node that starts becomes an owner if the database lists no node, or only owners that have stopped cleanly.
+//  3. Every other node waits until an owner works with this database, or until an operator claims the database.
+//
+// The list is the table glimpse_members, so a loaded dump replaces it. Each transaction that permits a deletion reads the list.
+// Nodes of 0.3.0 use the same table, which explains the columns:
+//
+//	confirmed  1: an owner; 0: the node waits
+//	since      positive: the time since which the node runs or waits; negative: the time of its stop; 0: a stop of 0.3.0
+
+const (
+	// restoredMember is a row that waits. It stands for the nodes of a backup, which has no table of nodes.
+	restoredMember = "restored"
+
+	// sealPrefix begins the row that ties the list to the cluster secret. So the list of one database does not count for the
+	// tables of another one, for example after a dump without this table. To 0.3.0, the seal is an owner that has stopped.
+	sealPrefix = "database "
+	isSeal     = "node LIKE '" + sealPrefix + "%'"
+
+	// silenceTime is longer than two intervals between the heartbeats of a node, or between its calls of Attend.
+	silenceTime = 7 * time.Second
+	// stoppedAge is the time for which an owner that has stopped stays in the list.
+	stoppedAge = 30 * 24 * time.Hour
+)
+
+// user is the process that uses the database. Without a user, the list is not checked.
+type user struct {
+	node    string
+	began   time.Time
+	command bool
+	since   int64 // of a command, which has no row
+}
+
+// Join adds a node to the list when it starts, after the cluster secret exists. On a full disk, a known node serves images,
+// and Attend does the rest later.
+func (db *DB) Join(ctx context.Context, node string) error {
+	db.user.Store(&user{node: node, began: time.Now()})
+	err := db.write(ctx, "join", func(w *writer) error {
+		w.openList()
+		// A trial must not become the owner of the images in a dump: its deletions would follow as soon as the setting is gone.
+		//mutate:replace TestTrialDoesNotBecomeOwner !db.config.Trial => true
+		isOwner := w.isAbandoned() && (!db.config.Trial || w.row("SELECT 1 FROM images LIMIT 1") == nil)
+		w.saveRunning(node, isOwner)
+		w.insertIdleNode(node)
+		return nil
+	})
+	var known bool
+	if err != nil && db.dialect.classifyError(err) == diskFull &&
+		db.pool.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM glimpse_members WHERE node = ?)", node).Scan(&known) == nil && known {
+		return nil
+	}
+	return err
+}
+
+// Visit is Join for a command with the data folder of a node. The command does not enter the list, and changes nothing for the
+// nodes. It may delete if this node is an owner or would become one, or after a heartbeat of an owner.
+func (db *DB) Visit(ctx context.Context, node string, writes bool) error {
+	u := &user{node: node, began: time.Now(), command: true}
+	err := db.write(ctx, "visit", func(w *writer) error {
+		if writes && !w.hasOwners() { // otherwise the uploads of the command would later look like those of a node
+			w.openList()
+		}
+		u.since = w.listTime()
+		return nil
+	})
+	db.user.Store(u)
+	return err
+}
+
+// Attend keeps the list up to date, and returns the result of CheckMember. A node calls it every registry.AttendInterval.
+func (db *DB) Attend(ctx context.Context) error {
+	u := db.user.Load()
+	if u == nil {
+		return nil
+	}
+	return db.checkAfter(ctx, "attend", func(w *writer) { w.attend(u) })
+}
+
+// CheckMember returns the reason why this process must not delete stored data now. It permits nothing: ReapUpload checks again.
+func (db *DB) CheckMember(ctx context.Context) error {
+	if u := db.user.Load(); u != nil && !u.command {
+		return db.Attend(ctx)
+	}
+	return db.checkAfter(ctx, "check member", func(*writer) {})
+}
+
+// checkAfter commits the changes of fn, also if the process must not delete.
+func (db *DB) checkAfter(ctx context.Context, op string, fn func(*writer)) (refusal error) {
+	err := db.write(ctx, op, func(w *writer) error {
+		fn(w)
+		refusal = w.checkDeleter()
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return refusal
+}
+
+// checkDeleter is the condition for every deletion of stored data.
+func (w *writer) checkDeleter() error {
+	u := w.db.user.Load()
+	switch {
+	case w.isHalfLoaded():
+		return registry.ErrHalfLoaded
+	case w.db.config.Trial:
+		return registry.ErrTrial
+	case u == nil:
+		return w.err
+	}
+	isOwner := w.isOwner(u.node)
+	if u.command && !isOwner {
+		isOwner = !w.hasForeignSeal() && (w.isAbandoned() || w.hasOwnerBeatAfter(u.since))
+	}
+	//mutate:true TestRandomClouds
+	if isOwner {
+		return w.err
+	}
+	if time.Since(u.began) < silenceTime {
+		return registry.ErrUnconfirmed
+	}
+	return registry.ErrCopiedDatabase
+}
+
+// attend writes only if something has changed.
+func (w *writer) attend(u *user) {
+	//mutate:false TestRandomClouds
+	if w.insertIdleNode(u.node) {
+		w.waitAgain(u.node)
+	}
+	row := w.row("SELECT confirmed, since FROM glimpse_members WHERE node = ?", u.node)
+	switch {
+	case row == nil || row[1].int() <= 0: // a dump was loaded, or another node took this one for dead
+		w.saveRunning(u.node, false)
+	case !row[0].bool() && w.hasOwnerBeatAfter(row[1].int()): // owners of earlier versions admit nobody
+		w.saveRunning(u.node, true)
+	}
+	if w.db.config.Trial || !w.isOwner(u.node) {
+		return
+	}
+	if w.row("SELECT 1 FROM glimpse_members WHERE "+isSeal) == nil { // a node of 0.3.0 has removed it
+		w.openList()
+	}
+	if w.row("SELECT 1 FROM glimpse_members WHERE confirmed = 0 LIMIT 1") != nil {
+		w.admitWaiting()
+	}
+	if w.row("SELECT 1 FROM glimpse_holds LIMIT 1") != nil { // those of earlier versions, too
+		w.markHolds()
+	}
+}
+
+// Leave records a clean stop. An owner also admits the nodes that wait, and records the end of those that have failed. Otherwise
+// one crash would keep all later nodes from replacing the cluster.
+func (db *DB) Leave(ctx context.Context) error {
+	u := db.user.Load()
+	if u == nil {
+		return nil
+	}
+	return db.write(ctx, "leave", func(w *writer) error {
+		w.openList()
+		w.attend(u)
+		now := w.listTime()
+		if !db.config.Trial && w.isOwner(u.node) {
+			w.listNodes("SELECT id FROM glimpse_nodes", now)
+			// A node without heartbeats still reports its cache. If it was only silent, Attend corrects the row.
+			w.exec("UPDATE glimpse_members SET since = ? WHERE since > 0 AND node NOT IN (SELECT id FROM glimpse_nodes WHERE beat > ?)"+
+				" AND node NOT IN (SELECT c.node FROM glimpse_caching_nodes c WHERE c.expires > ?"+
+				" AND c.node NOT IN (SELECT id FROM glimpse_nodes WHERE ttl >= 0))", -now, now-silenceTime.Microseconds(), now)
+			w.exec("DELETE FROM glimpse_members WHERE since < 0 AND since > ? AND NOT "+isSeal, stoppedAge.Microseconds()-now)
+		}
+		w.exec("UPDATE glimpse_members SET since = ? WHERE node = ?", -now, u.node)
+		w.exec("DELETE FROM glimpse_nodes WHERE id = ? AND ttl < 0", u.node)
+		return nil
+	})
+}
+
+// Claim makes all nodes of this database owners, and declares its tables complete. It returns the number of nodes that waited.
+func (db *DB) Claim(ctx context.Context) (nodes int, err error) {
+	err = db.write(ctx, "claim", func(w *writer) error {
+		w.exec("DELETE FROM glimpse_members WHERE " + isSeal)
+		w.openList()
+		now := w.listTime()
+		w.listNodes("SELECT id FROM glimpse_nodes", now)
+		// The nodes that run will correct their rows, except a single node of 0.3.0.
+		w.exec("UPDATE glimpse_members SET since = ? WHERE confirmed = 1 OR node IN (SELECT id FROM glimpse_nodes)"+
+			" OR node NOT IN (SELECT node FROM glimpse_caching_nodes WHERE expires > ?)", -now, now)
+		nodes = w.admitWaiting()
+		w.acceptHolds()
+		return nil
+	})
+	return nodes, err
+}
+
+// CheckOwners returns the reason why nodes of this database delete no stored data, or nil if no node waits.
+func (db *DB) CheckOwners(ctx context.Context) (reason, err error) {
+	err = db.write(ctx, "check owners", func(w *writer) error {
+		reason = w.checkDeleter()
+		if reason != nil && !errors.Is(reason, registry.ErrCopiedDatabase) {
+			return nil
+		}
+		reason = nil
+		since := w.value("SELECT MAX(ABS(since)) FROM glimpse_members WHERE confirmed = 0")
+		if w.hasForeignSeal() || since.Valid && !w.hasOwnerBeatAfter(since.int()) {
+			reason = registry.ErrCopiedDatabase
+		}
+		return nil
+	})
+	return reason, err
+}
+
+// openList creates the list, and locks it by a change of the seal, which other servers of a Galera cluster notice too. So a
+// node can't begin to wait for an owner that stops at the same moment.
+func (w *writer) openList() {
+	now := w.listTime()
+	if w.exec("UPDATE glimpse_members SET since = ? WHERE "+isSeal, -now) > 0 {
+		return
+	}
+	// Earlier versions had no list, so their heartbeats and uploads name the owners.
+	if !w.hasOwners() && !w.hasStoppedCluster() {
+		w.listNodes("SELECT id FROM glimpse_nodes WHERE ttl >= 0", now)
+		w.listNodes("SELECT DISTINCT node FROM glimpse_uploads WHERE LENGTH(node) <= 64", now)
+	}
+	w.exec(w.db.dialect.insertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 1, ?)", w.seal(), -now)
+}
+
+// hasStoppedCluster recognizes a cluster of 0.3.0 whose nodes have stopped together. Each has removed the others from the list,
+// and itself from the table of nodes, but its last report remains.
+func (w *writer) hasStoppedCluster() bool {
+	return w.value("SELECT NOT EXISTS (SELECT 1 FROM glimpse_nodes) AND EXISTS (SELECT 1 FROM glimpse_caching_nodes n" +
+		" JOIN glimpse_cache_counters c ON c.value = n.expires AND c.name = " + counterOfNode + ")").bool()
+}
+
+// listNodes adds the nodes that a query returns as running owners, unless the list has them.
+func (w *writer) listNodes(query string, now int64) {
+	ids, _ := queryStrings(w.ctx, w, query) // an error has ended the transaction
+	for _, id := range ids {
+		w.exec(w.db.dialect.insertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 1, ?)", id, now)
+	}
+}
+
+// saveRunning records that a node runs. An owner stays one.
+func (w *writer) saveRunning(node string, isOwner bool) {
+	now := w.listTime()
+	w.exec("INSERT INTO glimpse_members (node, confirmed, since) VALUES (?, ?, ?)"+
+		w.db.dialect.onDuplicateKey("node", "confirmed = (confirmed OR ?), since = ?"), node, isOwner, now, isOwner, now)
+}
+
+// waitAgain is called after a load of the table of nodes. Its heartbeats were sent to another database.
+func (w *writer) waitAgain(node string) {
+	w.exec("UPDATE glimpse_members SET since = ? WHERE node = ? AND confirmed = 0", w.listTime(), node)
+}
+
+func (w *writer) admitWaiting() (nodes int) {
+	w.exec("DELETE FROM glimpse_members WHERE node = ?", restoredMember)
+	return int(w.exec("UPDATE glimpse_members SET confirmed = 1 WHERE confirmed = 0"))
+}
+
+// listTime returns the time for the list. The clock of a copy may be behind that of the original, so all heartbeats in the table
+// count as earlier.
+func (w *writer) listTime() int64 {
+	//mutate:replace TestCopyWithSlowClockIsNoticed UNION ALL SELECT beat => UNION ALL SELECT 0
+	return w.value("SELECT MAX(t) FROM (SELECT " + w.db.dialect.currentTime() + " AS t UNION ALL SELECT beat FROM glimpse_nodes) s").int()
+}
+
+func (w *writer) hasOwners() bool {
+	return w.row("SELECT 1 FROM glimpse_members WHERE confirmed = 1 LIMIT 1") != nil
+}
+
+func (w *writer) isOwner(node string) bool {
+	return w.value("SELECT confirmed FROM glimpse_members WHERE node = ?", node).bool() && !w.hasForeignSeal()
+}
+
+// isAbandoned reports whether no node waits, and no node runs as far as the database knows.
+func (w *writer) isAbandoned() bool {
+	return w.row("SELECT 1 FROM glimpse_members WHERE confirmed = 0 OR since > 0 LIMIT 1") == nil &&
+		w.row("SELECT 1 FROM glimpse_nodes n LEFT JOIN glimpse_members m ON m.node = n.id WHERE n.beat > -COALESCE(m.since, 0) LIMIT 1") == nil
+}
+
+func (w *writer) hasOwnerBeatAfter(since int64) bool {
+	return w.row("SELECT 1 FROM glimpse_nodes n JOIN glimpse_members m ON m.node = n.id WHERE m.confirmed = 1 AND n.beat > ? LIMIT 1", since) != nil
+}
+
+func (w *writer) seal() string {
+	sum := sha256.Sum256([]byte(sealPrefix + w.value("SELECT value FROM glimpse_setting WHERE name = 'secret'").String))
+	return fmt.Sprintf("%s%x", sealPrefix, sum[:8])
+}
+
+func (w *writer) hasForeignSeal() bool {
+	//mutate:replace TestListOfOtherDatabaseDoesNotCount != nil => != nil && false
+	return w.row("SELECT 1 FROM glimpse_members WHERE "+isSeal+" AND node <> ?", w.seal()) != nil
+}

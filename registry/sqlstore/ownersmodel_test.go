@@ -1,0 +1,310 @@
+package sqlstore
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"glimpse/bench/testkit"
+	"glimpse/registry"
+)
+
+// Nodes of this version and of 0.3.0 start, stop and fail at random, in an original and in a test cloud that gets dumps of it.
+// The test cloud never deletes. The original always deletes, except after a crash that leaves no owner.
+func TestRandomClouds(t *testing.T) { runRandomClouds(t, 4) }
+
+func runRandomClouds(t *testing.T, runs int) {
+	r := testkit.Rand(t)
+	for run := range runs {
+		synctest.Test(t, func(t *testing.T) {
+			var history []string
+			defer func() {
+				if t.Failed() {
+					t.Logf("run %d:\n%s", run, strings.Join(history, "\n"))
+				}
+			}()
+			original := newCloud(t, r, &history, "original", run%4 != 0)
+			test := newCloud(t, r, &history, "test", run%3 != 0)
+			original.start(false)
+			upload(t, original.db, "image", "key")
+			if run%2 == 0 {
+				test.start(false) // on its empty database
+			}
+			test.load(original)
+			for range 40 {
+				original.change()
+				original.checkOriginal()
+				if test.change(); r.IntN(4) == 0 && len(original.running()) > 0 {
+					test.load(original)
+				}
+				test.checkCopy(original)
+			}
+		})
+	}
+}
+
+// modelCloud is a database with its nodes.
+type modelCloud struct {
+	t         *testing.T
+	r         *rand.Rand
+	history   *[]string
+	name      string
+	path      string
+	db        *DB
+	clustered bool
+	nodes     []*modelNode
+	isCopy    bool
+	// crashed is the time of the last crash that no clean stop has made up for.
+	crashed time.Time
+}
+
+type modelNode struct {
+	id      string
+	db      *DB // nil: the node does not run
+	old     bool
+	epoch   uint32
+	deletes bool // at the last check. 0.3.0 remembers this
+}
+
+func newCloud(t *testing.T, r *rand.Rand, history *[]string, name string, clustered bool) *modelCloud {
+	c := &modelCloud{t: t, r: r, history: history, name: name, clustered: clustered, path: filepath.Join(memoryDir(t), "db")}
+	c.db = openSyncedDB(t, Config{URL: "sqlite:" + c.path})
+	_, err := c.db.InitSetting(t.Context(), "secret", name)
+	testkit.Must(t, err)
+	return c
+}
+
+// note also lets time pass, as every step of a real node does.
+func (c *modelCloud) note(format string, args ...any) {
+	time.Sleep(time.Millisecond)
+	*c.history = append(*c.history, fmt.Sprintf("%s (cluster: %v): ", c.name, c.clustered)+fmt.Sprintf(format, args...))
+}
+
+func (c *modelCloud) running() []*modelNode {
+	all := slices.DeleteFunc(slices.Clone(c.nodes), func(n *modelNode) bool { return n.db == nil })
+	c.r.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	return all
+}
+
+func (c *modelCloud) change() {
+	all := c.running()
+	switch event := c.r.IntN(10); {
+	case len(all) == 0 || event < 3 && len(all) < 4:
+		c.start(c.r.IntN(3) == 0)
+	case event < 5:
+		c.stop(all[0])
+	case event < 7:
+		c.stop(all...)
+	case event == 7:
+		c.kill(all[0])
+	case event == 8:
+		c.note("a command runs on another machine")
+		db := openDB(c.t, c.db.config)
+		testkit.Must(c.t, db.Visit(c.t.Context(), "command", true))
+		if err := db.CheckMember(c.t.Context()); c.isCopy && err == nil {
+			c.t.Fatal("a command deletes in the copy")
+		}
+	default:
+		c.note("two minutes pass")
+		time.Sleep(2 * time.Minute)
+	}
+}
+
+// start starts a node with a new data folder, or with that of an earlier node.
+func (c *modelCloud) start(old bool) {
+	// 0.3.0 supports no second node without a cluster.
+	if others := c.running(); !c.clustered && len(others) > 0 && (old || others[0].old) {
+		return
+	}
+	n := &modelNode{id: fmt.Sprint(c.name, len(c.nodes))}
+	if i := c.r.IntN(2*len(c.nodes) + 1); i < len(c.nodes) && c.nodes[i].db == nil {
+		n = c.nodes[i]
+	} else {
+		c.nodes = append(c.nodes, n)
+	}
+	c.note("%s starts (0.3.0: %v)", n.id, old)
+	n.db, n.old, n.deletes = openDB(c.t, c.db.config), old, false
+	n.epoch++
+	if old {
+		c.joinOld(n)
+	} else {
+		testkit.Must(c.t, n.db.Join(c.t.Context(), n.id))
+	}
+	c.work(n)
+	if old && !slices.ContainsFunc(c.running(), func(n *modelNode) bool { return n.deletes }) {
+		c.crashed = time.Now() // 0.3.0 does not recognize every clean stop
+	}
+}
+
+func (c *modelCloud) report(n *modelNode, ttl time.Duration) {
+	testkit.Must(c.t, n.db.ReportCachingNode(c.t.Context(), registry.CachingNode{ID: n.id, TTL: ttl, AnswersCalls: c.clustered}))
+}
+
+// work does what a node does every few seconds.
+func (c *modelCloud) work(n *modelNode) {
+	time.Sleep(time.Millisecond)
+	c.report(n, 90*time.Second)
+	if c.clustered {
+		testkit.Must(c.t, n.db.SaveHeartbeat(c.t.Context(), registry.NodeRow{ID: n.id, Epoch: n.epoch, TTL: 20 * time.Second}))
+	}
+	if n.old {
+		c.checkOld(n)
+		return
+	}
+	err := n.db.Attend(c.t.Context())
+	if n.deletes = err == nil; !errors.Is(err, registry.ErrPaused) {
+		testkit.Must(c.t, err)
+	}
+}
+
+func (c *modelCloud) settle() {
+	for range 2 {
+		for _, n := range c.running() {
+			c.work(n)
+		}
+	}
+}
+
+// stop stops nodes together.
+func (c *modelCloud) stop(nodes ...*modelNode) {
+	for _, n := range nodes {
+		c.note("%s stops", n.id)
+		if c.clustered {
+			testkit.Must(c.t, n.db.RemoveNode(c.t.Context(), n.id, n.epoch))
+		}
+		c.report(n, 0)
+	}
+	for _, n := range nodes {
+		time.Sleep(time.Millisecond)
+		if n.old {
+			c.leaveOld(n)
+		} else {
+			testkit.Must(c.t, n.db.Leave(c.t.Context()))
+		}
+		if !n.old && n.deletes && time.Since(c.crashed) > 90*time.Second {
+			c.crashed = time.Time{}
+		}
+		n.db = nil
+	}
+}
+
+func (c *modelCloud) kill(n *modelNode) {
+	c.note("%s is killed", n.id)
+	n.db, c.crashed = nil, time.Now()
+}
+
+// load replaces the tables by those of the original, in any order, while the nodes work.
+func (c *modelCloud) load(original *modelCloud) {
+	original.settle()
+	tables := []string{"glimpse_members", "glimpse_nodes", "glimpse_caching_nodes", "glimpse_cache_counters", "glimpse_setting", "glimpse_uploads"}
+	c.r.Shuffle(len(tables), func(i, j int) { tables[i], tables[j] = tables[j], tables[i] })
+	c.note("a dump is loaded: %v", tables)
+	for _, table := range tables {
+		execAll(c.t, c.db, fmt.Sprintf("ATTACH '%s' AS dump; DELETE FROM main.%s; INSERT INTO main.%[2]s SELECT * FROM dump.%[2]s; DETACH dump",
+			original.path, table))
+		c.isCopy = c.isCopy || table == "glimpse_members"
+		if c.r.IntN(2) == 0 {
+			c.settle()
+			c.checkNobodyDeletes()
+		}
+	}
+}
+
+// checkNobodyDeletes returns false if a node of 0.3.0 has mistaken the copy for the original. The others then believe it.
+func (c *modelCloud) checkNobodyDeletes() bool {
+	all := c.running()
+	if slices.ContainsFunc(all, func(n *modelNode) bool { return n.old && n.deletes }) {
+		return false
+	}
+	for _, n := range all {
+		if c.isCopy && n.deletes {
+			c.t.Fatalf("%s deletes in the copy", n.id)
+		}
+	}
+	return true
+}
+
+func (c *modelCloud) checkCopy(original *modelCloud) {
+	if c.settle(); c.checkNobodyDeletes() {
+		return
+	}
+	for _, n := range c.running() {
+		c.kill(n)
+	}
+	if len(original.running()) == 0 {
+		original.start(false)
+		original.checkOriginal()
+	}
+	c.load(original)
+}
+
+func (c *modelCloud) checkOriginal() {
+	isPaused := func(n *modelNode) bool { return !n.deletes }
+	hasOwner := slices.ContainsFunc(c.running(), func(n *modelNode) bool { return n.deletes })
+	if c.settle(); !slices.ContainsFunc(c.running(), isPaused) {
+		return
+	}
+	if hasOwner || c.crashed.IsZero() {
+		c.t.Fatal("the original has stopped deleting")
+	}
+	if reason, err := c.db.CheckOwners(c.t.Context()); err != nil || !errors.Is(reason, registry.ErrCopiedDatabase) {
+		c.t.Fatalf("the pause has the reason %v, %v", reason, err)
+	}
+	c.note("claim")
+	_, err := c.db.Claim(c.t.Context())
+	testkit.Must(c.t, err)
+	if c.settle(); slices.ContainsFunc(c.running(), isPaused) {
+		c.t.Fatal("the claim has not ended the pause")
+	}
+	if !slices.ContainsFunc(c.running(), func(n *modelNode) bool { return n.old }) {
+		c.crashed = time.Time{}
+	}
+}
+
+// The following methods have the statements of 0.3.0.
+
+func (c *modelCloud) write(n *modelNode, fn func(w *writer)) {
+	testkit.Must(c.t, n.db.write(c.t.Context(), "0.3.0", func(w *writer) error { fn(w); return nil }))
+}
+
+func (c *modelCloud) joinOld(n *modelNode) {
+	c.write(n, func(w *writer) {
+		now := w.listTime()
+		if w.exec("UPDATE glimpse_members SET since = ? WHERE node = ?", now, n.id) > 0 {
+			return
+		}
+		known := w.value("SELECT EXISTS (SELECT 1 FROM glimpse_nodes WHERE id = ?1)"+
+			" OR EXISTS (SELECT 1 FROM glimpse_uploads WHERE node = ?1)", n.id).bool()
+		others := w.value("SELECT EXISTS (SELECT 1 FROM glimpse_nodes WHERE id <> ?1)"+
+			" OR EXISTS (SELECT 1 FROM glimpse_members WHERE confirmed = 0 OR since > 0)"+
+			" OR NOT EXISTS (SELECT 1 FROM glimpse_members) AND EXISTS (SELECT 1 FROM glimpse_uploads WHERE node <> ?1)", n.id).bool()
+		w.exec("INSERT INTO glimpse_members (node, confirmed, since) VALUES (?, ?, ?)", n.id, known || !others, now)
+	})
+}
+
+func (c *modelCloud) checkOld(n *modelNode) {
+	if n.deletes {
+		return
+	}
+	c.write(n, func(w *writer) {
+		w.exec("UPDATE glimpse_members SET confirmed = 1 WHERE node = ?1 AND EXISTS (SELECT 1 FROM glimpse_nodes n WHERE n.id <> ?1"+
+			" AND n.beat > since AND n.id NOT IN (SELECT node FROM glimpse_members WHERE confirmed = 0))", n.id)
+		n.deletes = w.value("SELECT confirmed FROM glimpse_members WHERE node = ?", n.id).bool()
+	})
+}
+
+func (c *modelCloud) leaveOld(n *modelNode) {
+	if c.checkOld(n); !n.deletes {
+		return
+	}
+	c.write(n, func(w *writer) {
+		w.exec("DELETE FROM glimpse_members WHERE node <> ? AND node NOT IN (SELECT id FROM glimpse_nodes)", n.id)
+		w.exec("UPDATE glimpse_members SET confirmed = 1, since = CASE WHEN node = ? THEN 0 ELSE since END", n.id)
+	})
+}
