@@ -1,7 +1,7 @@
 // Package lossy keeps small values in memory, within a limit of bytes.
 //
-// A new value enters a queue, which has three quarters of the memory. So it is found until that many bytes were added
-// after it, whatever the cache has held before. A value that leaves the queue is offered to ristretto, which keeps those
+// A new value enters a queue, which has three quarters of the memory. So the value stays until that many bytes were
+// added after it, also in a full cache. A value that leaves the queue is offered to ristretto, which keeps those
 // that are read often. Ristretto alone would refuse new values when it is full, because nobody has read them yet.
 //
 // A Cache is never the only place of a value, and a missing value proves nothing. But it never returns an old value:

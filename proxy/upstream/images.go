@@ -37,7 +37,7 @@ type imageState struct {
 	elected readers // as this node has decided, if it is the coordinator
 }
 
-// content is what this node has learned by reading the file of imageState.record.
+// content has the results of reading the file of imageState.record.
 type content struct {
 	digests []byte // of all chunks; nil until the hash of the whole file was found correct
 	// direct has the digests of chunks that were read without the whole file, and directExtent is their extent. nil: none were.

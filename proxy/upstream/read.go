@@ -34,7 +34,7 @@ type Response struct {
 	Header http.Header
 	Body   []byte
 	at     time.Time // before the request was sent
-	image  string    // whose record the response has; "": it has another document
+	image  string    // id of the image in a record; "" for other documents
 }
 
 // responseTable has the shared responses.

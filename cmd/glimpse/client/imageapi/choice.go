@@ -26,7 +26,7 @@ type Choice[N interface {
 }
 
 // Among returns one of the nodes, which are ordered by their distance. The nearest nodes that are ready share the work, and the
-// one with the fewest connections is chosen. If no node is ready, it returns the one whose delay ends first, if there is any.
+// one with the fewest connections is chosen. If no node is ready, it returns the node with the earliest RetryAt, if any.
 func (c Choice[N]) Among(nodes []N, now time.Time) (best N, ready bool) {
 	sharing := c.Sharing(slices.DeleteFunc(slices.Clone(nodes), func(n N) bool {
 		return now.Before(n.Use().RetryAt) || c.IsSilent != nil && c.IsSilent(n)
