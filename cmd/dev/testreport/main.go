@@ -18,6 +18,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -234,6 +235,9 @@ func (r *report) endTest(e event) {
 // endPackage prints the line of a package. After a failure outside a test, it prints all output of unfinished tests.
 func (r *report) endPackage(e event) {
 	delete(r.progress, e.Package)
+	prefix := testName(event{Package: e.Package})
+	maps.DeleteFunc(r.running, func(name string, _ time.Time) bool { return strings.HasPrefix(name, prefix) })
+	maps.DeleteFunc(r.waiting, func(name string, _ bool) bool { return strings.HasPrefix(name, prefix) })
 	switch e.Action {
 	case "pass":
 		fmt.Fprintf(r.out, "ok  \t%s\t%.1fs\n", e.Package, e.Elapsed)

@@ -67,6 +67,10 @@ func TestProgressNamesRunningTests(t *testing.T) {
 	if !strings.Contains(out.String(), "0 passed, 0 failed, 1 wait for others; running: a.TestX (90 s)\n") {
 		t.Error(out)
 	}
+	r.add(event{Action: "fail", Package: "glimpse/a"}, now)
+	if len(r.running)+len(r.waiting) > 0 {
+		t.Errorf("tests of a package that has crashed remain: %v, %v", r.running, r.waiting)
+	}
 }
 
 func TestPackageWithSteadyProgressIsNotStuck(t *testing.T) {
