@@ -1,3 +1,5 @@
+//go:build servers
+
 package systest
 
 // v21 is the media type of PATCH requests.

@@ -20,6 +20,12 @@ import (
 	"glimpse/bench/testkit"
 )
 
+// withRole returns the API with a project and roles.
+func (a api) withRole(project, roles string) api {
+	a.headers = []string{"X-User-Id", "u", "X-Project-Id", project, "X-Roles", roles}
+	return a
+}
+
 // startWithCeph starts a node with a Ceph pool. It returns direct URLs, as a cloud requires
 // it.
 func startWithCeph(t *testing.T, c *testenv.CephCluster, sets ...string) *testenv.Node {

@@ -3,6 +3,7 @@
 package systest
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -19,6 +20,27 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster/placement"
 )
+
+// clusterView is the cluster as one node sees it.
+type clusterView struct {
+	Self  string
+	Nodes []struct {
+		ID, Name, State, Zone string
+		Vitals                *struct {
+			Given    int64 `json:"given_bytes"`
+			Taken    int64 `json:"taken_bytes"`
+			Disk     int64 `json:"disk_bytes"`
+			Handover string
+		}
+	}
+}
+
+func readClusterView(t *testing.T, n *testenv.Node) (s clusterView) {
+	t.Helper()
+	_, text := on(t, n.Ops).text("GET", "/cluster", "")
+	testkit.Must(t, json.Unmarshal([]byte(text), &s))
+	return s
+}
 
 // scalingCluster is a cluster with small extents and a shared folder of images.
 type scalingCluster struct {

@@ -20,6 +20,15 @@ import (
 	"glimpse/bench/testkit"
 )
 
+// upstreamGlance is a real Glance with a Keystone behind a proxy that counts the image data.
+type upstreamGlance struct {
+	*throttlingProxy
+	glance   string // host:port of the Glance
+	dsn      string // of its database
+	folder   string // of its store
+	keystone *testenv.KeystoneServer
+}
+
 // keystoneGlance makes a Glance authenticate its callers with a Keystone.
 const keystoneGlance = `[DEFAULT]
 enforce_secure_rbac = true

@@ -10,15 +10,6 @@ import (
 	"glimpse/bench/testenv"
 )
 
-// upstreamGlance is a real Glance with a Keystone behind a proxy that counts the image data.
-type upstreamGlance struct {
-	*throttlingProxy
-	glance   string // host:port of the Glance
-	dsn      string // of its database
-	folder   string // of its store
-	keystone *testenv.KeystoneServer
-}
-
 // The upstream service can also be a Glimpse, without authentication.
 func TestCacheInFrontOfGlimpse(t *testing.T) {
 	t.Parallel()

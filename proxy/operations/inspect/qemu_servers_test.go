@@ -3,6 +3,7 @@
 package inspect
 
 import (
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -11,6 +12,19 @@ import (
 
 	"glimpse/bench/testkit"
 )
+
+// inspectFile streams a file as an upload would.
+func inspectFile(t *testing.T, path string) Result {
+	t.Helper()
+	f, err := os.Open(path)
+	testkit.Must(t, err)
+	defer func() { _ = f.Close() }()
+	i := New()
+	if _, err := io.CopyBuffer(struct{ io.Writer }{i}, struct{ io.Reader }{f}, make([]byte, 100_000)); err != nil {
+		t.Fatal(err)
+	}
+	return i.Finish()
+}
 
 // qemu runs qemu-img in dir.
 func qemu(t *testing.T, dir string, args ...string) []byte {
