@@ -224,3 +224,13 @@ func storedFile(t *testing.T, folder, id string) string {
 	}
 	return found[0]
 }
+
+// runService starts a run and waits for its end, for up to 20 seconds. It returns the error of the run.
+func runService(t *testing.T, n *testenv.Node, name string) error {
+	t.Helper()
+	code, body := on(t, n.Ops).text("POST", "/services", fmt.Sprintf(`{"do": "run", "name": %q}`, name), "Content-Type", "application/json")
+	if code != 200 {
+		return fmt.Errorf("%d %s", code, strings.TrimSpace(body))
+	}
+	return nil
+}
