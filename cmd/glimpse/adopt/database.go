@@ -149,10 +149,11 @@ func parseOptionFile(text string, groups []string) map[string]string {
 	options := map[string]string{}
 	for _, group := range groups {
 		inGroup := false
-		for line := range strings.Lines(text) {
+		for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
 			line = strings.TrimSpace(line)
-			if strings.HasPrefix(line, "[") {
-				inGroup = strings.HasPrefix(line, "["+group+"]")
+			if header, ok := strings.CutPrefix(line, "["); ok {
+				name, _, _ := strings.Cut(header, "]")
+				inGroup = strings.EqualFold(strings.TrimSpace(name), group)
 			} else if m := optionLine.FindStringSubmatch(line); inGroup && m != nil {
 				value := m[3]
 				if n := len(value); m[2] == "" {

@@ -23,7 +23,7 @@ func TestConnectionKeepsItsProtection(t *testing.T) {
 		"operator with TLS":    {py + "?FILE", "[client]\nssl-ca=/ca.pem\nssl=1", py + "?ssl_ca=/ca.pem", false},
 		"operator without TLS": {py + "?FILE", "[client]\nssl=0", py, false},
 		"client certificate": {
-			py + "?charset=utf8&FILE", "[client]\r\nssl-cert = '/a b.pem'\r\nssl_key=\"/k&.pem\"\r\n#ssl-ca=/old\r\n",
+			py + "?charset=utf8&FILE", "\ufeff[Client]\r\nssl-cert = '/a b.pem'\r\nssl_key=\"/k&.pem\"\r\n#ssl-ca=/old\r\n",
 			py + "?charset=utf8&ssl_cert=/a%20b.pem&ssl_key=/k%26.pem", false,
 		},
 		"the URL has priority": {py + "?ssl_ca=/url.pem&FILE", "[client]\nssl-ca=/file.pem\nuser=x\nhost=y", py + "?ssl_ca=/url.pem", false},
