@@ -23,7 +23,8 @@ type RestoreReport struct {
 	// LaterRows counts rows that were left out, because only a later version has their table.
 	LaterRows int64
 
-	hasLaterTables bool
+	hasLaterTables   bool
+	keepsCredentials bool
 }
 
 // Restore inserts the records of a backup. The database may be of another engine than that
@@ -54,6 +55,9 @@ func (db *DB) Restore(ctx context.Context, file io.ReadSeeker, replace bool) (r 
 		}
 		w := &writer{Tx: tx, db: db, ctx: ctx}
 		w.fail(w.loadBackup(file, replace, &r))
+		if r.keepsCredentials {
+			w.keepCredentials()
+		}
 		// Hosts need time to renew their holds, which may have expired since the backup.
 		w.exec("UPDATE glimpse_holds SET expires = "+db.dialect.currentTime()+" + ? WHERE image_id <> ?", registry.HoldLife.Microseconds(), holdsMark)
 		// The cluster of the backup may still work with the same stores.
@@ -93,7 +97,8 @@ func (db *DB) checkBackup(ctx context.Context, file io.Reader) (r RestoreReport,
 	if err == nil || errors.Is(err, io.EOF) {
 		err = ctx.Err()
 	}
-	return RestoreReport{Created: first.Header.Created, hasLaterTables: first.Header.GlimpseSchema > known}, err
+	schema := first.Header.GlimpseSchema
+	return RestoreReport{Created: first.Header.Created, hasLaterTables: schema > known, keepsCredentials: isBeforeCleanLocations(schema)}, err
 }
 
 // checkRestorable returns Conflict if a node uses the database, or without replace, if it has records.

@@ -32,6 +32,9 @@ func (db *DB) Sync(ctx context.Context) error {
 			return err
 		}
 	}
+	if err == nil && isBeforeCleanLocations(before) {
+		err = db.write(ctx, "keep credentials", func(w *writer) error { w.keepCredentials(); return nil })
+	}
 	if err == nil {
 		err = db.withSchemaLock(ctx, "sync", func(pool *sql.DB) error { return db.createSchema(ctx, pool) })
 	}

@@ -33,7 +33,11 @@ func (n *Node) openStores(ctx context.Context) ([]origin.Store, error) {
 }
 
 func (n *Node) openStore(ctx context.Context, id string) (origin.Store, error) {
-	oc, err := open.Decode(id, n.config.Stores[id], open.Dirs{Data: n.config.DataDir, Config: n.config.FilesDir()})
+	keys, err := n.storeKeys(ctx, id)
+	if err != nil {
+		return origin.Store{}, err
+	}
+	oc, err := open.Decode(id, keys, open.Dirs{Data: n.config.DataDir, Config: n.config.FilesDir()})
 	if err != nil {
 		return origin.Store{}, err
 	}

@@ -1,0 +1,26 @@
+package node
+
+import (
+	"context"
+	"maps"
+)
+
+const credentialsKey = "location_credentials"
+
+// storeKeys returns the configuration of a store. In a database of 0.2.0 or earlier, new locations keep their credentials
+// unless the operator decides otherwise: nodes of these versions, or a Glance beside them, may need the credentials.
+func (n *Node) storeKeys(ctx context.Context, id string) (map[string]any, error) {
+	keys := n.config.Stores[id]
+	if kind := keys["type"]; kind != "s3" && kind != "swift" || keys[credentialsKey] != nil || n.db == nil {
+		return keys, nil
+	}
+	keeps, err := n.db.KeepsCredentials(ctx)
+	if err != nil || !keeps {
+		return keys, err
+	}
+	n.log.Info("new locations contain credentials, as in the version that this database has used before: "+
+		"set location_credentials to false when no such node and no Glance needs them", "store", id)
+	keys = maps.Clone(keys)
+	keys[credentialsKey] = true
+	return keys, nil
+}
