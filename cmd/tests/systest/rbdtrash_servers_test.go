@@ -1,0 +1,35 @@
+//go:build servers
+
+package systest
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testenv"
+)
+
+// Cinder may only read the pool of the images, so Ceph can't remove a deleted image together with its last volume.
+func TestSweeperRemovesImageAfterItsLastClone(t *testing.T) {
+	h := newHost(t)
+	n := startWithCeph(t, h.c)
+	user, _ := userAndService(t, n)
+	file := filepath.Join(t.TempDir(), "in")
+	random(t, file, 1<<20)
+	id := user.create("x", "raw")
+	user.upload(id, file)
+	name := strings.Split(h.direct(user, id), "/")[4]
+	h.c.RBD(t, "clone", "--id", "cinder", "--rbd-default-clone-format", "2", h.c.Pool+"/"+name+"@snap", "volumes/volume-1")
+	sweep := func() { testenv.Run(t, nil, n.Binary(), append([]string{"service", "run", "sweeper"}, n.Args()...)...) }
+
+	user.expect(204, "DELETE", "/v2/images/"+id, "")
+	sweep()
+	h.disk("volumes", "volume-1", file)
+	h.c.RBD(t, "rm", "--id", "cinder", "--no-progress", "volumes/volume-1")
+	if trash := h.c.RBD(t, "trash", "ls", "--all", h.c.Pool); !strings.Contains(trash, name) {
+		t.Errorf("the trash has %q", trash)
+	}
+	sweep()
+	h.empty(h.c.Pool, "volumes")
+}
