@@ -91,7 +91,7 @@ type Store interface {
 	// Pending calls fn for each unfinished upload, with its later location and its last write, until fn fails.
 	Pending(ctx context.Context, fn func(Locator, time.Time) error) error
 	// Abort removes all unfinished uploads to a location, if any, also those of other nodes. They can't be committed
-	// any more. Abort needs the ability Pending.
+	// any more. Abort needs the ability Pending. Both calls return errors.ErrUnsupported if the account may not list uploads.
 	Abort(ctx context.Context, at Locator) error
 	Close() error
 }

@@ -171,16 +171,20 @@ func (c storeCheck) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		t := newTable(out, "store", "type", "result", "took", "unfinished uploads")
-		failed := 0
+		failed, warnings := 0, ""
 		for _, st := range list {
 			start := time.Now()
-			unfinished, result := w.CheckStore(ctx, st)
+			report, result := w.CheckStore(ctx, st)
+			for _, text := range report.Warnings {
+				warnings += fmt.Sprintf("warning: %s: %s\n", st.ID, text)
+			}
 			if result != nil {
 				failed++
 			}
-			t.AppendRow([]any{st.ID, st.Type, describeCheck(st, result), time.Since(start).Round(time.Millisecond), unfinished})
+			t.AppendRow([]any{st.ID, st.Type, describeCheck(st, result), time.Since(start).Round(time.Millisecond), report.Unfinished})
 		}
 		t.Render()
+		fmt.Fprint(out, warnings)
 		if failed > 0 {
 			return fmt.Errorf("%d of %d stores failed", failed, len(list))
 		}

@@ -74,6 +74,9 @@ func (s *Service) sweepStore(ctx context.Context, st *origin.Store, idle time.Du
 		}
 		return nil
 	})
+	if errors.Is(err, errors.ErrUnsupported) { // the account may not list uploads
+		return nil
+	}
 	for at, written := range found {
 		if perr := pause.ForRequest(ctx); perr != nil {
 			return errors.Join(err, perr)

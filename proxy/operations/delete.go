@@ -224,7 +224,12 @@ func (s *Service) abort(ctx context.Context, store string, at image.Secret) (*or
 	if !st.Backend.Caps().Pending {
 		return st, own, nil
 	}
-	return st, own, classifyDeleteError(ctx, st.Backend.Abort(ctx, own))
+	err = st.Backend.Abort(ctx, own)
+	//mutate:false TestCleanupNeedsNoListOfUploads
+	if errors.Is(err, errors.ErrUnsupported) { // as without the ability Pending; glimpse store check tells the operator
+		return st, own, nil
+	}
+	return st, own, classifyDeleteError(ctx, err)
 }
 
 // writableStore returns the store of an upload's object.

@@ -4,14 +4,12 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"runtime"
 	"slices"
-	"strconv"
 	"time"
 
 	"glimpse/backends"
@@ -24,7 +22,6 @@ import (
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 
-	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -211,21 +208,24 @@ func IsWritable(st origin.Store) bool {
 }
 
 // CheckStore counts unfinished uploads. Then it writes, reads and deletes an object, or reads an image if it can't write.
-func (w *StoreAdmin) CheckStore(ctx context.Context, st origin.Store) (unfinished string, err error) {
+func (w *StoreAdmin) CheckStore(ctx context.Context, st origin.Store) (r StoreReport, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTime)
 	defer cancel()
-	unfinished = "unknown"
+	r.Unfinished = "unknown"
 	if st.Backend.Caps().Pending {
-		n := 0
-		if err := st.Backend.Pending(ctx, func(backends.Locator, time.Time) error { n++; return nil }); err != nil {
-			return unfinished, err
+		if err := r.checkUnfinished(ctx, st); err != nil {
+			return r, err
 		}
-		unfinished = strconv.Itoa(n)
 	}
-	if !IsWritable(st) {
-		return unfinished, w.readAnyImage(ctx, st)
+	if IsWritable(st) {
+		err = roundTrip(ctx, st.Backend)
+	} else {
+		err = w.readAnyImage(ctx, st)
 	}
-	return unfinished, roundTrip(ctx, st.Backend)
+	if err == nil {
+		r.checkList(ctx, st.Backend)
+	}
+	return r, err
 }
 
 // errFound ends a search.
@@ -265,11 +265,10 @@ func readPart(ctx context.Context, s backends.Store, at backends.Locator, off in
 }
 
 func roundTrip(ctx context.Context, s backends.Store) error {
-	data, token := make([]byte, probeSize), make([]byte, 16)
+	data := make([]byte, probeSize)
 	_, _ = rand.Read(data) // never fails
-	_, _ = rand.Read(token)
-	// With the key of an image, the sweeper and glimpse db check find the object of a killed check.
-	w, err := s.Create(ctx, uuid.NewString()+"-"+hex.EncodeToString(token), probeSize)
+	key, _ := newProbeKey()
+	w, err := s.Create(ctx, key, probeSize)
 	if err != nil {
 		return fmt.Errorf("create: %w", err)
 	}
