@@ -177,7 +177,7 @@ func writeMarker(root *os.Root, text string) (string, error) {
 	if err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err != nil {
 		return "", err
 	}
-	if err := root.Link(temp, markerName); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := moveFile(root, temp, markerName); err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", err
 	}
 	return readMarker(root)
