@@ -30,7 +30,8 @@ type PublicWriter interface {
 	Publish(claim Claim)
 }
 
-// Publisher is an additional interface of stores whose objects can get Glance's names.
+// Publisher is an additional interface of stores whose objects can get Glance's names. Their Pending and Abort
+// ignore the uploads of a Glance.
 type Publisher interface {
 	// AbortPublic removes the unfinished data that one upload has written under a name. complete reports whether the
 	// object with the name belongs to this upload. Call Abort with the private location first.

@@ -30,4 +30,6 @@ type PublicNames interface {
 	// LoadUpload returns an upload, and the name under which it may have data besides its Locator. The error is Gone if
 	// there is no such upload.
 	LoadUpload(ctx context.Context, token string) (Upload, PublicName, error)
+	// MayHaveData reports whether an upload of the image is not clean.
+	MayHaveData(ctx context.Context, imageID string) (bool, error)
 }

@@ -28,9 +28,9 @@ const (
 // Sweep removes unfinished objects that no upload attempt accounts for, because the
 // attempt's row was deleted with the image.
 //
-// It considers only keys that end in a token of Glimpse. So it never touches the objects of
-// a Glance. The reaper handles objects with an attempt. If the writer still runs, it can no longer commit. Committed objects are
-// never touched. Sweep also frees the data of deleted objects whose last clone is gone.
+// It never touches the objects of a Glance; see parseOwnUpload. The reaper handles objects with an attempt. If the writer
+// still runs, it can no longer commit. Committed objects are never touched. Sweep also frees the data of deleted objects
+// whose last clone is gone.
 func (s *Service) Sweep(ctx context.Context, idle time.Duration) (registry.Report, error) {
 	var r registry.Report
 	if err := s.cfg.Registry.CheckMember(ctx); err != nil {
@@ -69,7 +69,7 @@ func (s *Service) sweepStore(ctx context.Context, st *origin.Store, idle time.Du
 	found := map[backends.Locator]time.Time{} // time of the last write, by any writer
 	// List all objects before the first one is removed.
 	err := st.Backend.Pending(ctx, func(at backends.Locator, written time.Time) error {
-		if _, _, ours := tokenKey(at); ours && (len(found) < sweepMost || !found[at].IsZero()) && written.After(found[at]) {
+		if _, _, ours := parseOwnUpload(st, at); ours && (len(found) < sweepMost || !found[at].IsZero()) && written.After(found[at]) {
 			found[at] = written
 		}
 		return nil
@@ -89,7 +89,7 @@ func (s *Service) sweepStore(ctx context.Context, st *origin.Store, idle time.Du
 }
 
 func (s *Service) sweepOne(ctx context.Context, st *origin.Store, at backends.Locator, old bool) (ended bool, err error) {
-	id, token, _ := tokenKey(at)
+	id, token, _ := parseOwnUpload(st, at)
 	//mutate:false TestSweepRemovesOnlyAbandonedObjects
 	if !old {
 		return false, nil
@@ -107,6 +107,13 @@ func (s *Service) sweepOne(ctx context.Context, st *origin.Store, at backends.Lo
 // wanted reports whether an attempt or a location accounts for an unfinished object. The credentials in the image's
 // own URLs may have changed, so only their keys count.
 func (s *Service) wanted(ctx context.Context, st *origin.Store, id, token string, at backends.Locator) (bool, error) {
+	if token == "" { // any upload of the image may use Glance's name
+		//mutate:replace TestSweepRemovesOnlyAbandonedObjects || may =>
+		if may, err := s.cfg.Registry.MayHaveData(ctx, id); err != nil || may {
+			return may, err
+		}
+		return s.cfg.Registry.IsReferenced(ctx, image.LocationIn(st.ID, image.Secret(at.Reveal())))
+	}
 	//mutate:replace TestSweepRemovesOnlyAbandonedObjects || is =>
 	if is, err := s.cfg.Registry.UploadExists(ctx, token); err != nil || is {
 		return is, err
@@ -127,7 +134,18 @@ func (s *Service) wanted(ctx context.Context, st *origin.Store, id, token string
 	return false, err
 }
 
-// keyWithToken matches the keys of uploads. Glance never uses such keys. The first key was once the id alone.
+// parseOwnUpload returns the image of an unfinished object if Glimpse has written it. The token is "" for an upload under
+// Glance's name. Only a Publisher can tell such uploads from those of a Glance.
+func parseOwnUpload(st *origin.Store, at backends.Locator) (imageID, token string, ok bool) {
+	imageID, token, ok = tokenKey(at)
+	//mutate:replace TestSweepLeavesUploadsOfGlanceInS3 ok || !isPublisher => ok || false && isPublisher
+	if _, isPublisher := backends.As[backends.Publisher](st.Backend); ok || !isPublisher {
+		return imageID, token, ok
+	}
+	return backends.ParseImageKey(origin.ObjectKey(image.Secret(at.Reveal())))
+}
+
+// keyWithToken matches the private keys of uploads. Glance never uses such keys.
 var keyWithToken = regexp.MustCompile(`^([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})[-.]([0-9a-f]{32})$`)
 
 // tokenKey returns the image id and the token in a locator. It does not parse the locator as

@@ -34,6 +34,15 @@ func (b *bench) pending() (n int) {
 // lostKey returns the key of an upload attempt that the registry does not know.
 func lostKey(imageID string) string { return imageID + "-" + strings.Repeat("0f", 16) }
 
+// In S3, the multipart uploads of a Glance look like those of Glimpse.
+func TestSweepLeavesUploadsOfGlanceInS3(t *testing.T) {
+	b := newBench(t, func(c *settings) { c.Stores[0].Backend = struct{ backends.Store }{c.Stores[0].Backend} })
+	b.halfDone(uuid.NewString())
+	if r, err := b.Sweep(t.Context(), 0); err != nil || b.pending() != 1 {
+		t.Errorf("%+v, %v", r, err)
+	}
+}
+
 // Sweep removes an unfinished object only if no upload and no image uses its key.
 func TestSweepRemovesOnlyAbandonedObjects(t *testing.T) {
 	b := newBench(t, nil)
@@ -46,13 +55,18 @@ func TestSweepRemovesOnlyAbandonedObjects(t *testing.T) {
 		"an unknown attempt":                      {key: func() string { return lostKey(uuid.NewString()) }},
 		"an unknown attempt of an existing image": {key: func() string { return lostKey(b.queued(nil).ID) }},
 		"an attempt with a recent write":          {key: func() string { return lostKey(uuid.NewString()) }, idle: time.Hour, stays: true},
-		"a key without a token":                   {key: uuid.NewString, stays: true},
+		"an unknown attempt with Glance's name":   {key: uuid.NewString},
 		"a segment of Glance":                     {key: func() string { return uuid.NewString() + "-00001" }, stays: true},
 		"a foreign name":                          {key: func() string { return "backup-" + strings.Repeat("a", 32) }, stays: true},
 		"a running upload": {key: func() string {
 			up, err := b.reg.BeginUpload(t.Context(), b.queued(nil).ID, "main", "n1")
 			testkit.Must(t, err)
 			return up.ImageID + "-" + up.Token
+		}, stays: true},
+		"a running upload with Glance's name": {key: func() string {
+			up, err := b.reg.BeginUpload(t.Context(), b.queued(nil).ID, "main", "n1")
+			testkit.Must(t, err)
+			return up.ImageID
 		}, stays: true},
 		"a failed upload": {key: func() string {
 			up, err := b.reg.BeginUpload(t.Context(), b.queued(nil).ID, "main", "n1")

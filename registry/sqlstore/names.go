@@ -89,6 +89,13 @@ func (db *DB) LoadUpload(ctx context.Context, token string) (up registry.Upload,
 	return all[0].Upload, name, nil
 }
 
+// MayHaveData reports whether an upload of the image is not clean.
+func (db *DB) MayHaveData(ctx context.Context, imageID string) (bool, error) {
+	defer db.observe("uploads with data")()
+	all, err := db.uploadsOf(ctx, db.pool, imageID, registry.UploadLive, registry.UploadStaged, registry.UploadDone, registry.UploadFailed)
+	return len(all) > 0, db.wrap(ctx, "uploads with data", err)
+}
+
 // ReserveName records that an upload writes unfinished data under a name.
 func (db *DB) ReserveName(ctx context.Context, token string, name registry.PublicName) error {
 	return db.takeName(ctx, token, name, nameReserved)
@@ -196,7 +203,7 @@ func (w *writer) guardName(a lockedUpload, name nameRow, may registry.Disposal) 
 	isWriting := func(o namedUpload) bool {
 		return o.hasName(a.Location()) && o.name.state == nameClaimed && o.State == registry.UploadLive
 	}
-	//mutate:replace proxy/operations.TestLostObjectIsNotDeletedAfterItsNameWasClaimed slices.ContainsFunc(others, isWriting) => isWriting == nil && others == nil
+	//mutate:replace proxy/operations.TestLostObjectIsNotDeletedAfterItsNameWasClaimed others, => others[:0],
 	if err != nil || slices.ContainsFunc(others, isWriting) {
 		return registry.KeepObject, err
 	}
