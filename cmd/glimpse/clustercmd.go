@@ -225,12 +225,13 @@ type clusterDrainCmd struct {
 	opsFlags
 	Node   string        `arg:"" optional:"" help:"Name or id of the node. The command fails if it reaches another node; see --at."`
 	Within time.Duration `default:"1h" help:"Maximum time for moving the data. The node stops after this time in any case."`
+	Force  bool          `help:"Also drain a node whose own file store has the only copy of images. They are unavailable until it runs again."`
 }
 
 // Run starts the drain and does not wait for its end.
 func (c clusterDrainCmd) Run(ctx context.Context, out io.Writer) error {
 	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
-		r, err := n.Drain(ctx, c.Node, c.Within)
+		r, err := n.Drain(ctx, c.Node, c.Within, c.Force)
 		if err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 type drainRequest struct {
 	Node   string `json:"node"`   // id or name; "": the node that receives the request
 	Within string `json:"within"` // a duration; "": defaultDrainTimeout
+	Force  bool   `json:"force"`  // true: also if the node has the only copy of images
 }
 
 // keysRequest is the body of POST /cluster/keys.
@@ -69,12 +70,15 @@ type DrainResponse struct {
 func (n *Node) registerClusterCommands(mux *http.ServeMux) {
 	cl := n.cluster
 	mux.HandleFunc("GET /cluster", func(w http.ResponseWriter, r *http.Request) { writeJSON(w, n.clusterStatus(r.Context()), nil) })
-	handleCommand(mux, "/cluster/drain", func(_ context.Context, q drainRequest) (any, error) {
+	handleCommand(mux, "/cluster/drain", func(ctx context.Context, q drainRequest) (any, error) {
 		within, err := time.ParseDuration(cmp.Or(q.Within, defaultDrainTimeout.String()))
 		if err != nil || within < 0 {
 			return nil, errInvalidRequest
 		}
-		if err = cl.checkIsSelf(q.Node); err == nil {
+		if err = cl.checkIsSelf(q.Node); err == nil && !q.Force {
+			err = cl.files.checkDrain(ctx)
+		}
+		if err == nil {
 			cl.handover.requestDrain(within)
 		}
 		return DrainResponse{OwnStores: cl.images.LocalStores}, err

@@ -79,9 +79,10 @@ func (c *OpsClient) Report(ctx context.Context) (r status.Report, err error) {
 	return r, c.call(ctx, http.MethodGet, "/status.json", nil, &r)
 }
 
-// Drain starts the drain of the node and does not wait. It fails if name belongs to another node.
-func (c *OpsClient) Drain(ctx context.Context, name string, within time.Duration) (r DrainResponse, err error) {
-	return r, c.call(ctx, http.MethodPost, "/cluster/drain", drainRequest{Node: name, Within: within.String()}, &r)
+// Drain starts the drain of the node and does not wait. It fails if name belongs to another node. Without force, it also
+// fails if the node has the only copy of images.
+func (c *OpsClient) Drain(ctx context.Context, name string, within time.Duration, force bool) (r DrainResponse, err error) {
+	return r, c.call(ctx, http.MethodPost, "/cluster/drain", drainRequest{Node: name, Within: within.String(), Force: force}, &r)
 }
 
 // ChangeKeys lists, adds, uses or removes a gossip key. It returns the keys after that; the first one is in use.

@@ -47,7 +47,7 @@ func requestDrain(c *OpsClient, err error) error {
 		return err
 	}
 	defer c.Close()
-	_, err = c.Drain(context.Background(), "", time.Minute)
+	_, err = c.Drain(context.Background(), "", time.Minute, false)
 	return err
 }
 

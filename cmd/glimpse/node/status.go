@@ -129,6 +129,7 @@ func (s statusSource) report() status.NodeReport {
 		r.Reasons = append(r.Reasons, reason)
 	}
 	if n.cluster != nil {
+		r.Reasons = append(r.Reasons, n.cluster.files.reasons()...)
 		h := n.cluster.handover
 		r.Activity, r.Received, r.HandedOver = h.Status(), h.ReceivedBytes(), h.HandedOverBytes()
 	}

@@ -1,0 +1,97 @@
+//go:build servers
+
+package systest
+
+import (
+	"context"
+	"net/http"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+func TestDrainKeepsTheOnlyCopy(t *testing.T) {
+	t.Parallel()
+	dsn, common, join := testenv.MariaDB(t), t.TempDir(), ""
+	var nodes []*testenv.Node
+	for _, name := range []string{"stays", "lost", "copied"} {
+		nodes = append(nodes, testenv.Glimpse(t, append(testenv.MemberSettings(t, name, dsn, join, t.TempDir()), "stores.main.shared=false",
+			"stores.common.type=file", "stores.common.shared=true", "stores.common.path="+common)...))
+		join = settingOf(nodes[0], "listen.gossip")
+	}
+	waitForCluster(t, nodes...)
+	stays, lost, copied := nodes[0], nodes[1], nodes[2]
+	command := func(n *testenv.Node, line string) (string, bool) {
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.Limit)
+		defer cancel()
+		out, err := exec.CommandContext(ctx, testenv.Binary(t), append(strings.Fields(line), n.Args()...)...).CombinedOutput()
+		return string(out), err == nil
+	}
+	upload := func(n *testenv.Node, data string) string {
+		a := on(t, n.API)
+		id := a.create("image", "raw")
+		a.expect(http.StatusNoContent, "PUT", "/v2/images/"+id+"/file", data, "Content-Type", "application/octet-stream")
+		return id
+	}
+	drain := func(n *testenv.Node, line string) {
+		t.Helper()
+		if out, ok := command(n, line); !ok {
+			t.Fatal(out)
+		}
+		<-n.Done()
+		n.Stop()
+	}
+	elsewhere, only, saved, deleted := upload(stays, "elsewhere"), upload(lost, "only"), upload(copied, "saved"), upload(copied, "deleted")
+	on(t, copied.API).expect(http.StatusNoContent, "DELETE", "/v2/images/"+deleted, "")
+	if out, ok := command(stays, "serve --check"); !ok || !strings.Contains(out, "are not shared") {
+		t.Errorf("serve --check: %s", out)
+	}
+
+	// The way out in the refusal works.
+	out, ok := command(copied, "cluster drain")
+	if ok || !strings.Contains(out, saved) || !strings.Contains(out, "store copy --all --from main") || !strings.Contains(out, "1 image:") {
+		t.Fatalf("drain with the only copy: %s", out)
+	}
+	if out, ok := command(copied, "store copy --all --from main --to common"); !ok {
+		t.Fatal(out)
+	}
+	drain(copied, "cluster drain")
+	testkit.WaitUntil(t, "db check finds no problem", func() bool { _, ok := command(stays, "db check"); return ok })
+
+	// A file without a noted node, as a Glance writes it, counts on the node that has it.
+	db := database(t, dsn)
+	unnoted := upload(lost, "unnoted")
+	_, err := db.ExecContext(t.Context(),
+		"DELETE FROM glimpse_location_node WHERE location_id IN (SELECT id FROM image_locations WHERE image_id IN (?, ?))", unnoted, elsewhere)
+	testkit.Must(t, err)
+	if out, ok := command(lost, "cluster drain"); ok || !strings.Contains(out, unnoted) || !strings.Contains(out, "2 images:") {
+		t.Fatalf("drain with a file of a Glance: %s", out)
+	}
+
+	drain(lost, "cluster drain --force")
+	out, ok = command(stays, "db check")
+	if ok || !strings.Contains(out, only) || !strings.Contains(out, "node lost") || strings.Contains(out, saved) {
+		t.Errorf("db check: %s", out)
+	}
+	reportsNode := func() bool {
+		_, report := on(t, stays.Ops).text("GET", "/status.json", "")
+		problems, _, _ := strings.Cut(report, `"warnings"`)
+		return strings.Contains(problems, "node lost (")
+	}
+	testkit.WaitUntil(t, "the status page names the node", reportsNode)
+	testkit.WaitUntil(t, "the cache has dropped the image", func() bool {
+		command(stays, "cache remove --all")
+		code, _ := on(t, stays.API).text("GET", "/v2/images/"+only+"/file", "")
+		return code == http.StatusServiceUnavailable
+	})
+	testkit.WaitUntil(t, "the log of the download names the node", func() bool {
+		return strings.Contains(stays.Log(), "the file is in the folder of node lost (")
+	})
+	on(t, stays.API).expect(http.StatusOK, "GET", "/v2/images/"+saved+"/file", "")
+
+	lost.Start()
+	testkit.WaitUntil(t, "the status page has no problem", func() bool { return !reportsNode() })
+}
