@@ -40,7 +40,8 @@ func (s *Source) FindCopies(ctx context.Context, m image.Image, prefer ...string
 }
 
 // Next goes to the next location after cause has prevented a read from the current one. The new
-// location has the same size and another cache key: data with the same key would fail again.
+// location has the same size and another cache key: the node that reads the store has tried all with the same key. But
+// if only one node can read the current location, this node may have failed.
 func (c *Copies) Next(ctx context.Context, cause error) error {
 	c.last = moreImportantError(c.last, cause)
 	if ctx.Err() != nil {
@@ -59,7 +60,8 @@ func (c *Copies) Next(ctx context.Context, cause error) error {
 			return unreadable(c.m, moreImportantError(c.last, err))
 		}
 		c.rest = rest
-		if r.Object.Size == c.Object.Size && r.Object.Key != c.Object.Key {
+		otherNode := c.Object.OriginNode != "" && r.Object.OriginNode != c.Object.OriginNode
+		if r.Object.Size == c.Object.Size && (r.Object.Key != c.Object.Key || otherNode) {
 			c.Resolved = r
 			return nil
 		}

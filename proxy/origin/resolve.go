@@ -55,8 +55,24 @@ func (s *Source) Resolve(ctx context.Context, m image.Image, prefer ...string) (
 	return r, err
 }
 
-// resolveAny returns the first location that can be resolved, and those after it. Retries follow if no store answers.
+// resolveAny is resolveFirst, but prefers any other location to a file on a node that does not run: only caches have its data.
 func (s *Source) resolveAny(ctx context.Context, m image.Image, locations []image.Location) (Resolved, []image.Location, error) {
+	r, rest, err := s.resolveFirst(ctx, m, locations)
+	if err != nil || len(rest) == 0 || !s.isOnStoppedNode(r) {
+		return r, rest, err
+	}
+	if other, after, err := s.resolveAny(ctx, m, rest); err == nil && !s.isOnStoppedNode(other) {
+		return other, after, nil
+	}
+	return r, rest, nil
+}
+
+func (s *Source) isOnStoppedNode(r Resolved) bool {
+	return r.Object.OriginNode != "" && s.cfg.IsRunning != nil && !s.cfg.IsRunning(r.Object.OriginNode)
+}
+
+// resolveFirst returns the first location that can be resolved, and those after it. Retries follow if no store answers.
+func (s *Source) resolveFirst(ctx context.Context, m image.Image, locations []image.Location) (Resolved, []image.Location, error) {
 	rounds := []func(backends.Store) backends.Store{backends.WithoutRetries, withRetries}
 	if len(locations) == 1 {
 		rounds = rounds[1:]

@@ -40,6 +40,8 @@ type Config struct {
 	Secret    []byte // of the cluster, for private keys
 	Share     string // which images with equal data share cache space: verified | project | off
 	Geometry  chunk.Geometry
+	// IsRunning reports whether a node is a member of the cluster now. It must not block. nil: all nodes run.
+	IsRunning func(node string) bool
 	// OnMissing is called when a store has answered a read that it has no such object. It must not block. nil: nothing.
 	OnMissing func(imageID string, locationID int64)
 	Log       *slog.Logger // nil: no log

@@ -66,7 +66,7 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 	s.origin = origin.New(origin.Config{
 		Registry: s.registry, Images: registry.WithHeldImages(s.records, s.disks), Stores: s.imageStores, StatByCoordinator: s.cluster.statByCoordinator(),
 		Near: zoneFilter(s.config), Clustered: s.config.IsClustered(), NodeID: s.id, Secret: s.settings.secret, Share: s.config.Cache.Share,
-		Geometry: s.settings.geometry, OnMissing: s.storeAuditor.reportMissing, Log: s.log,
+		Geometry: s.settings.geometry, IsRunning: s.cluster.isRunning, OnMissing: s.storeAuditor.reportMissing, Log: s.log,
 	})
 	return nil
 }

@@ -157,6 +157,15 @@ func (f *ownFiles) reasons() []string {
 	return *f.missing.Load()
 }
 
+// isRunning reports whether a node is a member of the cluster, or true if that is not known yet.
+func (cl *clusterNode) isRunning(id string) bool {
+	if cl == nil || cl.members == nil {
+		return true
+	}
+	_, ok := cl.members.Placement().Node(id)
+	return ok
+}
+
 // describeNode returns the name and the id of a node that may have stopped, or only the id.
 func describeNode(ctx context.Context, db *sqlstore.DB, id string) string {
 	ctx, cancel := context.WithTimeout(ctx, nodeNameTimeout)

@@ -94,4 +94,12 @@ func TestDrainKeepsTheOnlyCopy(t *testing.T) {
 
 	lost.Start()
 	testkit.WaitUntil(t, "the status page has no problem", func() bool { return !reportsNode() })
+
+	// The other copy is read at once, also before the gossip has noticed the failure.
+	if out, ok := command(lost, "store copy --to common "+only); !ok {
+		t.Fatal(out)
+	}
+	testkit.WaitUntil(t, "the other node knows the copy", func() bool { return on(t, stays.API).show(only)["stores"] != "main" })
+	lost.Kill()
+	on(t, stays.API).expect(http.StatusOK, "GET", "/v2/images/"+only+"/file", "")
 }
