@@ -123,7 +123,7 @@ check: go ## format, modules, vet, lint, architecture, no test left out, known v
 	@bad=$$($(TOOLS) gofumpt -l $$($(GO_FILES))); if [ -n "$$bad" ]; then echo "not formatted: $$bad (run make fmt)"; exit 1; fi
 	@go mod tidy -diff
 	@go vet -tags $(TAGS),servers,long ./...
-	@go vet -modfile=.ci/tools/go.mod -tags $(TAGS),packages ./cmd/packages/image
+	@go vet -modfile=.ci/tools/go.mod cmd/packages/image/main.go
 	@go test -count=1 ./cmd/tests/archtest ./cmd/dev/testreport
 	@$(MAKE) --no-print-directory lint
 	@$(MAKE) --no-print-directory vulncheck
