@@ -17,7 +17,7 @@ func Engines() []string {
 	return []string{"sqlite"}
 }
 
-// needServers fails a test of make test, also on a machine that has what the test needs.
+// needServers fails a test of make test, also on a machine where the program or the file exists.
 func needServers(t testing.TB, what string) {
 	t.Helper()
 	if testing.Testing() && !withServers {

@@ -1,7 +1,7 @@
-// Command testreport runs a suite of tests and prints a short report: the progress, a
+// Command testreport runs a suite of tests and prints its progress. The report has a
 // line for each package, the output of failed tests, the slowest tests and the skipped
-// tests. The run fails if its tests differ from those that the source has for the
-// suite. Under CI=true a skipped test is a failure, too.
+// tests. The run fails if it differs from the list of the suite's tests in the
+// source. Under CI=true a skipped test is a failure, too.
 //
 // No limit depends on the speed of the machine as a whole. Go's own limit for a
 // package is off, because a package with many tests reaches it on a busy machine.

@@ -26,7 +26,7 @@ const (
 // selection contains the tests of one package that belong to a suite.
 type selection struct {
 	tests         []string
-	withoutSQLite []string // those of the tests whose subtest "sqlite" belongs to the suite quick
+	withoutSQLite []string // the suite quick runs the subtest "sqlite" of these tests
 }
 
 // selectTests returns the tests of a suite in a folder.
@@ -48,7 +48,7 @@ func selectTests(suite, dir string, tags []string) (s selection, err error) {
 	return s, err
 }
 
-// testPackage is what the selection needs to know about the source of a package.
+// testPackage describes the source of the tests of a package.
 type testPackage struct {
 	tests     []string
 	uses      map[string][]string // the names in each function of the test files
