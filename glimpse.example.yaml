@@ -47,8 +47,8 @@ limits:
 log:
   level: info                   # debug | info | warn | error
   format: text                  # text | json
-  trusted_proxies: []           # networks of your load balancers: the log then shows the client from their
-                                # X-Forwarded-For header
+  trusted_proxies: []           # networks of your load balancers: their X-Forwarded-For header names the client, for
+                                # the log and for api.direct_downloads
 
 tracing:
   endpoint: ""                  # URL of an OpenTelemetry collector (OTLP over HTTP), such as http://collector:4318;
@@ -162,6 +162,8 @@ api:                            # options of Glance with the same names
                                 # replace the data of an image
   show_image_direct_url: false  # true: users see where an image is stored. As in Glance, both keys show users the
                                 # credentials in locations of S3 and Swift
+  direct_downloads: []          # networks whose clients are redirected from the load balancer to a node, such as
+                                # [{network: 10.1.0.0/16, zone: rack-1}]. See docs/direct-downloads.md
   image_size_cap: 1TiB
   user_storage_quota: 0         # bytes that each project may store, such as 500GiB; 0: no limit. See docs/quotas.md
   hash_after_upload: false      # true: an uploaded image is active before its checksum and os_hash_value are known.

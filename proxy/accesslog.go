@@ -65,12 +65,21 @@ func responseSize(http *fasthttp.RequestCtx) int64 {
 	return int64(len(resp.Body()))
 }
 
-// clientAddress returns the client's address. Each trusted proxy has appended that of its own client to
-// X-Forwarded-For. So the header counts from its end, up to the first address that is no trusted proxy.
+// clientAddress returns the client's address, or "".
 func (s *Server) clientAddress(http *fasthttp.RequestCtx) string {
+	if client, _ := s.findClient(http); client.IsValid() {
+		return client.String()
+	}
+	return ""
+}
+
+// findClient returns the client's address. Each trusted proxy has appended that of its own client to
+// X-Forwarded-For. So the header counts from its end, up to the first address that is no trusted proxy.
+// proxied is true if a trusted proxy has named the client.
+func (s *Server) findClient(http *fasthttp.RequestCtx) (client netip.Addr, proxied bool) {
 	client, ok := remoteAddr(http)
 	if !ok {
-		return ""
+		return netip.Addr{}, false
 	}
 	var forwarded []string
 	for _, h := range http.Request.Header.PeekAll("X-Forwarded-For") {
@@ -82,11 +91,11 @@ func (s *Server) clientAddress(http *fasthttp.RequestCtx) string {
 		}
 		addr, err := parseClientAddress(strings.TrimSpace(next))
 		if err != nil {
-			break
+			return client, false
 		}
-		client = addr.Unmap()
+		client, proxied = addr.Unmap(), true
 	}
-	return client.String()
+	return client, proxied
 }
 
 // parseClientAddress parses an address with or without a port: some proxies add one.

@@ -81,6 +81,11 @@ func (r *request) sendData(m image.Image, d content) error {
 		h.Set("Content-Range", fmt.Sprintf("bytes */%d", d.Size))
 		return err
 	}
+	if !r.http.IsHead() && part.n > 0 && r.redirectDownload(m) {
+		h.Del("Accept-Ranges")
+		h.Del("ETag")
+		return nil
+	}
 	if m.Checksum != nil && *m.Checksum != "" {
 		h.Set("Content-MD5", *m.Checksum) // as in Glance: hexadecimal, and of the whole image even for a range
 	}
@@ -133,7 +138,9 @@ func (r *request) streamRange(m image.Image, d content, part byteRange) error {
 		return err
 	}
 	r.respondStream(b, part.n, cancel)
-	r.responseStream.transfer = r.server.transfers.add(m, false, part.n != d.Size, part.n, &r.responseStream.out.sent)
+	out := r.responseStream.out
+	r.responseStream.transfer = r.server.transfers.add(m, false, part.n != d.Size, part.n, &out.sent, &out.progress.paused)
+	r.responseStream.redirected = r.wasRedirected()
 	r.responseStream.download = notifications.Download{ImageID: m.ID, Owner: m.OwnerID(), ProjectID: r.caller.ProjectID, UserID: r.caller.UserID}
 	return nil
 }

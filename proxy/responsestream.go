@@ -29,6 +29,7 @@ type responseStream struct {
 	logEntry     accessLogEntry
 	download     notifications.Download // for Config.OnDownload; empty for other documents
 	transfer     *transfer              // nil for other documents
+	redirected   bool                   // a node has redirected the client to this one
 	err          error                  // reason why the client did not get the whole body
 }
 
@@ -77,6 +78,9 @@ func (d *responseStream) Close() error {
 		d.body.Close()
 		d.out.progress.stop()
 		d.server.transfers.remove(d.transfer)
+		if d.redirected {
+			d.server.directBytes.Add(d.out.sent.Load())
+		}
 		d.logEntry.write(d.out.sent.Load(), d.err)
 		if report := d.server.cfg.OnDownload; report != nil && d.download.ImageID != "" {
 			d.download.Bytes, d.download.Complete = d.out.sent.Load(), d.err == nil

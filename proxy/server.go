@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"glimpse/proxy/direct"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/imageschema"
 	"glimpse/proxy/importing"
@@ -95,8 +96,10 @@ type Config struct {
 	// Peers get the arrivals of uploads; nil: there is no cluster.
 	Peers Peers
 
-	// TrustedProxies are networks of proxies. The access log has the client address in their X-Forwarded-For.
+	// TrustedProxies are networks of proxies. Their X-Forwarded-For names the client, for the log and for Direct.
 	TrustedProxies []netip.Prefix
+	// Direct chooses the nodes to which downloads are redirected. nil: this server sends all data itself.
+	Direct *direct.Service
 
 	Observe func(route string, code int, took time.Duration) // records metrics; may be nil
 	// StartTrace begins the trace of a request. header returns a header of the request. The
@@ -127,8 +130,9 @@ type Server struct {
 	running         sync.WaitGroup
 	connections     *connectionLimiter
 
-	lingering atomic.Int64 // connections in a lingering close
-	closed    atomic.Bool
+	directBytes atomic.Int64 // see DirectBytes
+	lingering   atomic.Int64 // connections in a lingering close
+	closed      atomic.Bool
 }
 
 // ReceivedBytes returns the bytes of all uploads since the start, also of those that have not ended.

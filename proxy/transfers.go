@@ -42,7 +42,8 @@ type Transfer struct {
 // transfer has the current value of Done in done.
 type transfer struct {
 	Transfer
-	done *atomic.Int64
+	done   *atomic.Int64
+	paused *atomic.Bool // nil for uploads
 }
 
 // runningTransfers are the uploads and downloads that have not ended.
@@ -51,8 +52,8 @@ type runningTransfers struct {
 	all map[*transfer]struct{}
 }
 
-func (t *runningTransfers) add(m image.Image, upload, partial bool, size int64, done *atomic.Int64) *transfer {
-	r := &transfer{Transfer{ImageID: m.ID, Upload: upload, Partial: partial, Size: size, Start: time.Now()}, done}
+func (t *runningTransfers) add(m image.Image, upload, partial bool, size int64, done *atomic.Int64, paused *atomic.Bool) *transfer {
+	r := &transfer{Transfer{ImageID: m.ID, Upload: upload, Partial: partial, Size: size, Start: time.Now()}, done, paused}
 	if m.Name != nil {
 		r.ImageName = *m.Name
 	}
@@ -92,7 +93,7 @@ type storeFunc func(context.Context, operations.Upload) (image.Image, error)
 func (s *Server) trackUpload(store storeFunc) storeFunc {
 	return func(ctx context.Context, u operations.Upload) (image.Image, error) {
 		b := &countingReader{Reader: u.Body}
-		defer s.transfers.remove(s.transfers.add(u.Image, true, false, u.Announced, &b.count))
+		defer s.transfers.remove(s.transfers.add(u.Image, true, false, u.Announced, &b.count, nil))
 		u.Body = b
 		return store(ctx, u)
 	}

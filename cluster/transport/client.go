@@ -404,6 +404,11 @@ func (p *Client) Report(ctx context.Context, n placement.Node, question []byte) 
 	return p.call(ctx, n, PathReport, Message{Question: question})
 }
 
+// AskDirect sends a question to the direct.Service of another node, and returns its answer.
+func (p *Client) AskDirect(ctx context.Context, n placement.Node, question []byte) ([]byte, error) {
+	return p.call(ctx, n, PathDirect, Message{Question: question})
+}
+
 // AskUpstream sends a question to the upstream.Service of another node, and returns its answer.
 func (p *Client) AskUpstream(ctx context.Context, n placement.Node, question []byte) ([]byte, error) {
 	return p.call(ctx, n, PathUpstream, Message{Question: question})

@@ -191,6 +191,9 @@ func (s *Server) handleCalls(mux *http.ServeMux) {
 	if s.cfg.Report != nil {
 		s.handleCall(mux, call{path: PathReport, answer: func(ctx context.Context, m Message) ([]byte, error) { return s.cfg.Report(ctx, m.Question) }})
 	}
+	if s.cfg.Direct != nil {
+		s.handleCall(mux, call{path: PathDirect, answer: func(ctx context.Context, m Message) ([]byte, error) { return s.cfg.Direct(ctx, m.Question) }})
+	}
 	if s.cfg.FormerStats != nil {
 		s.handleCall(mux, call{path: PathFormerStats, answer: func(context.Context, Message) ([]byte, error) { return s.cfg.FormerStats() }})
 	}

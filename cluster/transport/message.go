@@ -16,6 +16,8 @@ const (
 	PathStat   = "/glimpse/peer/v1/stat"
 	PathDrop   = "/glimpse/peer/v1/drop"
 	PathPing   = "/glimpse/peer/v1/ping"
+	// PathDirect is a question of one direct.Service to another. Nodes of 0.3.0 and earlier don't know it.
+	PathDirect = "/glimpse/peer/v1/direct"
 	// PathUpstream is a question of one upstream.Service to another.
 	PathUpstream = "/glimpse/peer/v1/upstream"
 	// PathMembers exchanges lists of nodes. PathLink turns the connection into a link on

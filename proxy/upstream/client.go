@@ -37,6 +37,9 @@ var harmlessPrefix = regexp.MustCompile(`^(?:Accept|Content-|If-|Sec-|X-Forwarde
 // passedNodes matches the names of nodes in a header Via.
 var passedNodes = regexp.MustCompile(`1\.1 glimpse-[0-9a-f]{16}`)
 
+// HasPassedNode reports whether a request with these values of Via comes from a node in front of this one.
+func HasPassedNode(via []string) bool { return slices.ContainsFunc(via, passedNodes.MatchString) }
+
 // maxPassed is the number of nodes between a client and the first Image service that are remembered.
 const maxPassed = 20
 

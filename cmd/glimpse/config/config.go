@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"glimpse/proxy"
+	"glimpse/proxy/direct"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/importing"
 	"glimpse/proxy/importing/fetch"
@@ -107,7 +108,7 @@ type Limits struct {
 type Log struct {
 	Level  string `yaml:"level" default:"info" oneof:"debug|info|warn|error" reload:"true"`
 	Format string `yaml:"format" default:"text" oneof:"text|json"`
-	// networks of your load balancers: the log then shows the client from their X-Forwarded-For header
+	// networks of your load balancers: their X-Forwarded-For header names the client, for the log and for api.direct_downloads
 	TrustedProxies []netip.Prefix `yaml:"trusted_proxies"`
 }
 
@@ -246,6 +247,7 @@ type Advertise struct {
 // API contains options of the Image API. They have the same names as in Glance.
 type API struct {
 	proxy.Options      `yaml:",inline"`
+	direct.Rules       `yaml:",inline"`
 	ImageSizeCap       Bytes  `yaml:"image_size_cap" default:"1TiB" min:"1"`
 	ImageMemberQuota   int    `yaml:"image_member_quota" default:"128" min:"-1" rare:"true"`   // projects that can share an image; -1: no limit, also for the following quotas
 	ImagePropertyQuota int    `yaml:"image_property_quota" default:"128" min:"-1" rare:"true"` // custom properties of an image

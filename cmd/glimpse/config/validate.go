@@ -76,6 +76,11 @@ func (c *Config) validateAPI(bad func(key, format string, args ...any)) {
 			bad(key, "the list contains an empty or duplicate format")
 		}
 	}
+	for i, n := range c.API.Rules.Networks {
+		if !n.Prefix.IsValid() {
+			bad("api.direct_downloads", "entry %d has no network; write it like {network: 10.1.0.0/16, zone: rack-1}", i+1)
+		}
+	}
 	if n := len(c.API.MetadataEncryptionKey); n != 0 && n != 16 && n != 24 && n != 32 {
 		bad("api.metadata_encryption_key", "has %d bytes, it must have 16, 24 or 32", n)
 	}

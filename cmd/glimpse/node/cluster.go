@@ -183,6 +183,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 	cl.images = images
 	cl.server = transport.NewServer(transport.ServerConfig{
 		Node: id, Geometry: g, Local: n.tracer.LocalCache(images.Peers), Inventory: cl.handover, Identity: cl.identity, Log: n.log, EdgeRelay: cl.edges, Report: n.report, FormerStats: n.formerStats, SupportReport: n.supportReport, Upstream: images.Answer,
+		Direct: func(ctx context.Context, question []byte) ([]byte, error) { return n.direct.Answer(ctx, question) },
 	})
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"glimpse/cmd/glimpse/status"
 	"glimpse/cmd/glimpse/tracing"
 	"glimpse/proxy"
+	"glimpse/proxy/direct"
 	"glimpse/proxy/importing"
 	"glimpse/proxy/notifications"
 	"glimpse/proxy/origin"
@@ -54,6 +55,7 @@ type Node struct {
 
 	stores     []origin.Store // renewStores updates their credentials
 	proxy      *proxy.Server
+	direct     *direct.Service
 	policy     *policyRules
 	limits     *quota.Keystone // nil: Keystone's limits are not used
 	notifier   notifier

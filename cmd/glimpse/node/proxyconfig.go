@@ -41,9 +41,9 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (p
 		Options: c.API.Options, ClientLimits: c.Limits.ClientLimits, CORS: c.CORS,
 		MaxLists: min(max(1, c.Registry.MaxOpenConns/2), 8), // lists need much memory, and the other connections serve single records
 		Limits:   c.API.ImageLimits(), HashAlgo: c.API.HashingAlgorithm, Log: n.log,
-		TrustedProxies: trustedProxies(c),
-		Audit:          n.notifier.onRequest(c.Notifications.Audit, n.health.keystone, n.log),
-		OutOfService:   n.health.outOfService, OnDownload: n.notifier.onDownload(),
+		TrustedProxies: trustedProxies(c), Direct: n.openDirect(),
+		Audit:        n.notifier.onRequest(c.Notifications.Audit, n.health.keystone, n.log),
+		OutOfService: n.health.outOfService, OnDownload: n.notifier.onDownload(),
 		NodeID: n.id, Nodes: nodeLister(n.cluster, c, n.id),
 		StartTrace: n.tracer.StartRequest(),
 		Observe: func(route string, code int, took time.Duration) {
@@ -52,7 +52,7 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (p
 	}, nil
 }
 
-// trustedProxies returns the proxies whose X-Forwarded-For header counts in the access log.
+// trustedProxies returns the proxies whose X-Forwarded-For header names the client.
 func trustedProxies(c config.Config) []netip.Prefix {
 	if c.Auth.Mode == "trusted-headers" {
 		return append(slices.Clone(c.Log.TrustedProxies), c.Auth.TrustedHeaders.From...)

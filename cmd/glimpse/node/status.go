@@ -93,7 +93,7 @@ func (n *Node) formerStats() ([]byte, error) {
 func (s statusSource) traffic() status.Traffic {
 	st := s.node.cache.Stats()
 	own := st.SentMemory + st.SentDisk
-	t := status.Traffic{Clients: own + st.SentPeer + st.SentOrigin, OwnCache: own}
+	t := status.Traffic{Clients: own + st.SentPeer + st.SentOrigin, OwnCache: own, Direct: s.node.proxy.DirectBytes()}
 	for _, store := range s.node.countedStores {
 		t.Stores += s.node.metrics.fetchedBytes(store)
 	}

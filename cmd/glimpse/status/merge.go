@@ -38,6 +38,7 @@ func merge(cluster, self string, members []Member, reports map[string]NodeReport
 		node := reports[id]
 		total.Clients += node.Traffic.Clients
 		total.Stores += node.Traffic.Stores
+		r.Direct += node.Traffic.Direct
 		r.History.Step = max(r.History.Step, node.History.Step)
 		r.History.add(node.History)
 		r.MoreTransfers += node.MoreTransfers

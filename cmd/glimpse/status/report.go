@@ -14,6 +14,7 @@ type Report struct {
 	Total   Savings `json:"total"`  // since the start of each node
 	Recent  Savings `json:"recent"` // in the time of History
 	History History `json:"history"`
+	Direct  int64   `json:"direct_bytes"` // sent past the load balancer, since the start of each node
 
 	Nodes         []Node     `json:"nodes"` // in the order of their zones; within a zone, nodes with problems come first
 	Transfers     []Transfer `json:"transfers"`
@@ -102,6 +103,7 @@ type Traffic struct {
 	OwnCache int64 `json:"own_cache_bytes"` // of these, from the cache of the same node
 	Stores   int64 `json:"stores_bytes"`    // read from the image stores, without audits
 	Peers    int64 `json:"peers_bytes"`     // read from other nodes
+	Direct   int64 `json:"direct_bytes"`    // sent to clients that a node had redirected past the load balancer
 }
 
 // NodeReport is the report of a node to others, as JSON. It has ages instead of times, because clocks differ.

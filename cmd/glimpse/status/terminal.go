@@ -119,6 +119,9 @@ func (s Screen) formatHead(r Report) []string {
 	if r.Cluster != "" {
 		lines = append(lines, s.chart("Between nodes", r.History, r.History.Peers, top))
 	}
+	if r.Direct > 0 {
+		lines = append(lines, fmt.Sprintf("%-18s%10s  went past the load balancer", "Direct downloads", formatBytes(r.Direct)))
+	}
 	return lines
 }
 

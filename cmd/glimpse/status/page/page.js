@@ -233,6 +233,7 @@ function show(r) {
 	draw(find("place"), r.cluster ? `Cluster ${r.cluster}, seen by node ${r.self}` : `Node ${r.self}`)
 	showHealth(r)
 	showSavings("total", "Since the start", r.total)
+	if (r.direct_bytes) find("total").append(el("p", { class: "quiet" }, `${bytes(r.direct_bytes)} went past the load balancer.`))
 	showSavings("recent", "Last 5 minutes", r.recent)
 	showTraffic(r)
 	showNodes(r)
