@@ -79,7 +79,7 @@ func TestChunksAreNotServedWithoutTheirManifest(t *testing.T) {
 					m.away.Store(true)
 					l := s.NewLevel("home", &origin{data: rot(data, damage)})
 					for range 2 * readsBeforeCopy {
-						// Another node compares what it gets. Its reads must not make the chunk count as checked here.
+						// Another node checks the chunk itself. Its reads must not make the chunk count as checked here.
 						if stream, err := l.OpenRange(t.Context(), o, 64*kib, 64*kib); err == nil {
 							_, err = io.ReadAll(&streamBody{stream: stream, sent: new(atomic.Int64)})
 							if _ = stream.Close(); from == "disk" != (err == nil) {

@@ -39,7 +39,8 @@ func TestHeldImageIsNotDeniedDuringOutage(t *testing.T) {
 	disks.Disks = n.registry
 	id := n.newActiveImage(memberToken, `, "visibility": "private"`, backendtest.MakeData(1000))
 	path := "/glimpse/v1/images/" + id
-	if n.request(adminToken, "PUT", path+"/holds/a", "").code != 204 || n.request(memberToken, "DELETE", "/v2/images/"+id, "").code != 204 {
+	if n.request(adminToken, "PUT", path+"/holds/a", "").code != 204 ||
+		n.request(memberToken, "DELETE", "/v2/images/"+id, "").code != 204 {
 		t.Fatal("the image is not held and deleted")
 	}
 	for _, c := range []struct {

@@ -43,7 +43,8 @@ func TestLostStagedDataFailsTheImport(t *testing.T) {
 				}
 				r.Image, r.Method = m, GlanceDirect
 				task := s.wait(entry.start(r).ID)
-				if m = s.get(m.ID); task.Status != registry.TaskFailure || m.Status != image.Queued || !strings.Contains(task.Message, "its store") {
+				m = s.get(m.ID)
+				if task.Status != registry.TaskFailure || m.Status != image.Queued || !strings.Contains(task.Message, "its store") {
 					t.Fatalf("the image is %s, and the task says %s: %s", m.Status, task.Status, task.Message)
 				}
 				r.Image, err = n.stageData(m)

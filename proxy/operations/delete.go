@@ -278,7 +278,10 @@ func (s *Service) DeleteFromStore(ctx context.Context, m image.Image, store stri
 	if _, err := st.Backend.Stat(ctx, origin.Locator(m.ID, l)); err != nil && !errors.Is(err, backends.ErrNotFound) {
 		return origin.Unavailable(err)
 	}
-	known := s.loadLocationInfo(ctx, l)
+	known, err := s.loadLocationInfo(ctx, l)
+	if err != nil {
+		return err
+	}
 	m, err = s.cfg.Registry.Update(ctx, m.ID, func(m *image.Image) error { return removeLocation(m, l.ID, remaining) })
 	if err != nil {
 		return err
@@ -334,11 +337,12 @@ type locationInfo struct {
 	hashed bool
 }
 
-// If the information can't be read, it is determined again at the next read.
-func (s *Service) loadLocationInfo(ctx context.Context, l image.Location) (k locationInfo) {
-	k.pin, k.pinned, _ = s.cfg.Registry.LoadPin(ctx, l.ID)
-	k.hash, k.hashed, _ = s.cfg.Registry.VerifiedContent(ctx, l.ID)
-	return k
+// Without this information, a restored location would lose its manifest and its mark of damaged data.
+func (s *Service) loadLocationInfo(ctx context.Context, l image.Location) (k locationInfo, err error) {
+	if k.pin, k.pinned, err = s.cfg.Registry.LoadPin(ctx, l.ID); err == nil {
+		k.hash, k.hashed, err = s.cfg.Registry.VerifiedContent(ctx, l.ID)
+	}
+	return k, err
 }
 
 // restoreLocation restores a location whose data is in use, with the stored information: it gets a new row.

@@ -40,7 +40,8 @@ func (s *Source) Segment(ctx context.Context, key chunk.Key, seg, count int) (ch
 
 func (s *Source) noteDamagedManifest(manifest string, err error) {
 	if _, known := s.damagedManifests.LoadOrStore(manifest, true); !known {
-		s.cfg.Log.Error("a manifest in the registry is damaged: it is replaced when all chunks have been read", "key", manifest, "error", err)
+		s.cfg.Log.Error("a manifest in the registry is damaged: it is replaced when all chunks have been read",
+			"key", manifest, "error", err)
 	}
 }
 

@@ -31,7 +31,7 @@ func (c *sharedCloud) rotDuringOutage() {
 	}
 	for _, n := range c.nodes {
 		for _, v := range []*trackedImage{rotted, sound} {
-			if c.r.IntN(4) > 0 { // else the node knows only what other nodes ask it for
+			if c.r.IntN(4) > 0 { // else the node has neither the record nor the manifest
 				c.sendTo(n.API, "HEAD", "/v2/images/"+v.id+"/file", nil, "")
 			}
 		}

@@ -148,7 +148,9 @@ func TestWrongChunkOfEarlierReleaseIsDropped(t *testing.T) {
 		r.node.Start()
 		if finder == "cache verify" {
 			on(t, r.node.Ops).expect(200, "POST", "/cache/verification", "{}", "Content-Type", "application/json")
-			testkit.WaitUntil(t, "the audit finds the chunk", func() bool { return strings.Contains(r.node.Log(), "removed a corrupt chunk") })
+			testkit.WaitUntil(t, "the audit finds the chunk", func() bool {
+				return strings.Contains(r.node.Log(), "removed a corrupt chunk")
+			})
 		}
 		if got := r.download(r.sound); got != "correct" {
 			t.Errorf("%s: the sound image is %s", finder, got)
