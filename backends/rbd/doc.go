@@ -22,7 +22,7 @@
 // crash during the rename can leave a name without an image, which Delete removes. If the
 // cluster is full, writes wait, so the cluster appears to be unavailable.
 //
-// Delete can remove what Glance can. Only clones of version 1 and clients that have opened
+// Delete removes the same images as Glance. Only clones of version 1 and clients that have opened
 // the image for writing prevent it; the daemon rbd-mirror is no such client. An image with
 // clones of version 2 waits in the trash of its pool until Ceph or EmptyTrash finds no clone.
 //

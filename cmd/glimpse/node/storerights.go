@@ -19,7 +19,7 @@ import (
 // StoreReport describes a store apart from its errors.
 type StoreReport struct {
 	Unfinished string   // the number of unfinished uploads, or "unknown"
-	Warnings   []string // what does not work, although users notice nothing
+	Warnings   []string // limits of the store that users do not notice
 }
 
 // newProbeKey returns the key of a test object. With the key of an image, the sweeper and glimpse db check find the object of
