@@ -172,7 +172,7 @@ func (r *request) checkWebPage() error {
 }
 
 // hasPassedProxy reports whether the request of a browser has come through a proxy. A page can set X-Forwarded-For, so only
-// headers count that a page can't change: proxies add Via or drop the browser's Connection: keep-alive, and a proxy on
+// headers count that a page can't change. Proxies add Via, or drop the browser's Connection: keep-alive. A proxy on
 // this machine has another port than the node.
 func (r *request) hasPassedProxy() bool {
 	if r.header("Via") != "" {

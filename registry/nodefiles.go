@@ -10,7 +10,7 @@ type NodeFile struct {
 
 // NodeFiles finds the data that depends on single nodes.
 type NodeFiles interface {
-	// FilesOutside returns at most n locations after an id, in order, that are not deleted and whose node is none of
+	// FilesOutside returns at most n locations after an id, in order. It skips deleted locations and the files of these
 	// nodes. The node "" stands for locations without a node.
 	FilesOutside(ctx context.Context, nodes []string, after int64, n int) ([]NodeFile, error)
 	// Holder returns the node of a location, or "".
