@@ -71,11 +71,11 @@ release-verify: release ## build the release twice under different conditions, a
 # The longest packages start first, beside all others.
 test: SHELL := /bin/sh
 test: go ## the tests that need only Go: no root, no installation
-	@$(REPORT) -suite quick -tags $(TAGS) ./cmd/tests/systest ./proxy ./...
+	@$(REPORT) -suite quick -tags $(TAGS) ./cmd/tests/systest ./proxy/modeltest ./cluster/... ./registry/... ./proxy ./...
 
 test-servers: go ## the tests with real servers, clients and mounts; installs them (Debian or Ubuntu, as root; not with DEPS=skip)
 	@.ci/deps offer
-	@$(WITH_CEPH) $(REPORT) -suite servers -tags $(TAGS),servers$${ceph:+,$$ceph} ./cmd/tests/systest ./cmd/packages ./...
+	@$(WITH_CEPH) $(REPORT) -suite servers -tags $(TAGS),servers$${ceph:+,$$ceph} ./cmd/tests/systest ./cmd/packages ./backends/... ./...
 
 test-ceph: go ## only the tests of the rbd store, which need librbd
 	@$(WITH_CEPH) [ -z "$$ceph" ] || $(REPORT) -tags servers,$$ceph ./backends/rbd ./backends/open

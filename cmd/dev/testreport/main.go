@@ -22,6 +22,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -58,8 +59,10 @@ func main() {
 		exit(err)
 	}
 	// Go's cache of results does not notice changes in the programs that tests start. make check runs go vet.
+	// One package more than processors, because many tests wait for timers and servers.
 	args := append([]string{
 		"test", "-json", "-timeout=0", "-count=1", "-vet=off", "-tags=" + *tags, fmt.Sprint("-race=", *race),
+		fmt.Sprint("-p=", runtime.GOMAXPROCS(0)+1),
 		fmt.Sprintf(`-exec="%s" -exec -suite=%s -tags=%s`, self, *suite, *tags),
 	}, packages...)
 	fmt.Fprintf(os.Stdout, "building and running %d tests in %d packages; the first build takes some minutes\n", len(tests), len(packages))

@@ -37,7 +37,7 @@ func TestDownloadNeverMixesVersionsOfOverwrittenFile(t *testing.T) {
 				resp, err := http.Get(n.URL("/v2/images/" + id + "/file"))
 				testkit.Must(t, err)
 				after := r.Int64N(size)
-				got := make([]byte, 0, size)
+				got := make([]byte, 0, size+bytes.MinRead)
 				got, err = readUpTo(resp.Body, got, after)
 				testkit.Must(t, err)
 				testkit.Must(t, overwrite(file, fresh, i%2 == 0))
@@ -52,7 +52,7 @@ func TestDownloadNeverMixesVersionsOfOverwrittenFile(t *testing.T) {
 				resp, err = http.Get(n.URL("/v2/images/" + id + "/file"))
 				testkit.Must(t, err)
 				if resp.StatusCode == http.StatusOK {
-					got, err = readUpTo(resp.Body, nil, size)
+					got, err = readUpTo(resp.Body, got[:0], size)
 					classifyDownload(t, seed, got, err, old, fresh)
 				}
 				resp.Body.Close()
@@ -86,8 +86,10 @@ func classifyDownload(t *testing.T, seed uint64, got []byte, err error, old, fre
 
 // readUpTo reads until got has this length, or until the end.
 func readUpTo(from io.Reader, got []byte, upTo int64) ([]byte, error) {
-	b, err := io.ReadAll(io.LimitReader(from, upTo-int64(len(got))))
-	return append(got, b...), err
+	b := bytes.NewBuffer(got)
+	b.Grow(int(upTo) - len(got) + bytes.MinRead)
+	_, err := b.ReadFrom(io.LimitReader(from, upTo-int64(len(got))))
+	return b.Bytes(), err
 }
 
 // createImageVersion creates an active image. It is uploaded, or it has no hash, like an

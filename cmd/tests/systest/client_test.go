@@ -27,7 +27,7 @@ import (
 
 func TestMain(m *testing.M) {
 	// The tests wait for other processes most of the time. The flag -parallel overrides the number.
-	if err := flag.Set("test.parallel", strconv.Itoa(runtime.GOMAXPROCS(0)*3/2)); err != nil {
+	if err := flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))); err != nil {
 		panic(err)
 	}
 	testenv.ClearSettings(testenv.TestVariables...)

@@ -67,6 +67,7 @@ func (b *pausingReader) Read(p []byte) (int, error) {
 // A killed copy leaves unfinished data. After its lease expires, this data is deleted.
 // Another running copy is not affected.
 func TestUnfinishedCopyIsDeletedAfterKill(t *testing.T) {
+	t.Parallel()
 	for name, second := range map[string]func(t *testing.T) (keys map[string]any){
 		"file": func(t *testing.T) map[string]any { return map[string]any{"type": "file", "path": t.TempDir()} },
 		"s3": func(t *testing.T) map[string]any {

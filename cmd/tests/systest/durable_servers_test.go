@@ -13,6 +13,7 @@ import (
 // A file store syncs the data of an upload before it renames the file. It syncs the folder
 // before the client receives the response. The test traces the system calls.
 func TestUploadIsSyncedBeforeItIsAcknowledged(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "in")
 	random(t, file, 5<<20)
 	n := testenv.Glimpse(t)

@@ -33,6 +33,7 @@ func (r *restingClient) Read(b []byte) (int, error) {
 
 // The kernel sends chunks from the memory of the cache, also after they were evicted.
 func TestPausingClientsGetEvictedChunks(t *testing.T) {
+	t.Parallel()
 	n := testenv.Glimpse(t, "cache.memory.size=64MiB", "cache.disk.size=0")
 	a := on(t, n.API)
 	var ids []string

@@ -24,6 +24,7 @@ func read(t *testing.T, n *testenv.Node, store string) float64 {
 // One of two copies on disk is damaged. The node reads the other copy and sends correct
 // data.
 func TestDamagedChunkIsReadFromSecondStore(t *testing.T) {
+	t.Parallel()
 	const size = 24 << 20
 	n := testenv.Glimpse(t, "stores.spare.type=file", "stores.spare.path=spare", "stores.main.weight=10")
 	a := on(t, n.API)

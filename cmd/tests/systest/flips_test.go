@@ -99,6 +99,7 @@ func zero(path string, from, to int64) error {
 // A bit flips in the store. The manifest reveals it: the node cancels the response, logs the
 // error and counts it. After the bit is repaired, downloads work again.
 func TestFlippedBitInStoreIsReportedAndNotServed(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "in")
 	const size = 20 << 20
 	random(t, file, size)
@@ -134,6 +135,7 @@ func TestFlippedBitInStoreIsReportedAndNotServed(t *testing.T) {
 // Bits flip in the manifests in the database. The node still serves correct data and creates
 // new manifests.
 func TestFlippedBitInManifestIsRepaired(t *testing.T) {
+	t.Parallel()
 	draw := testkit.Rand(t)
 	file := filepath.Join(t.TempDir(), "in")
 	random(t, file, 30<<20)

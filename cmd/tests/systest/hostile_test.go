@@ -164,6 +164,7 @@ func connections(t *testing.T, n *testenv.Node) (count int) {
 // A node is killed during an upload. Acknowledged images are complete, and the reaper
 // removes all data of the unfinished upload.
 func TestKillDuringUpload(t *testing.T) {
+	t.Parallel()
 	n := testenv.Glimpse(t)
 	a := on(t, n.API)
 	file := filepath.Join(t.TempDir(), "in")

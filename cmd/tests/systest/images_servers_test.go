@@ -55,6 +55,7 @@ const isoFile = "/usr/lib/grub-rescue/grub-rescue-cdrom.iso"
 // Downloads return the same bytes as the upload: from the store, from memory, from disk,
 // after a restart and after a kill.
 func TestDownloadedImagesEqualUploads(t *testing.T) {
+	t.Parallel()
 	files := samples(t)
 	n := testenv.Glimpse(t, "stores.main.cache=on")
 	a := on(t, n.API)

@@ -19,6 +19,7 @@ import (
 )
 
 func TestCompressedImageIsImportedAsRaw(t *testing.T) {
+	t.Parallel()
 	testenv.Need(t, "qemu-img", "prlimit")
 	dir := t.TempDir()
 	raw, qcow2 := filepath.Join(dir, "raw"), filepath.Join(dir, "qcow2")
@@ -80,6 +81,7 @@ func TestImageIsImportedFromGlanceOfOtherRegion(t *testing.T) {
 
 // The commands in docs/import.md work. The test replaces the servers only.
 func TestDocumentedImportWorks(t *testing.T) {
+	t.Parallel()
 	testenv.Need(t, "curl", "qemu-img", "prlimit")
 	disk := filepath.Join(t.TempDir(), "disk.qcow2")
 	testenv.Run(t, nil, "qemu-img", "create", "-f", "qcow2", disk, "1M")

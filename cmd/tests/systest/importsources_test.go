@@ -61,6 +61,7 @@ func (a api) checkImport(id string) {
 
 // Promise: the memory of a node does not depend on the number and the size of its imports.
 func TestTwentyImportsNeedLittleMemory(t *testing.T) {
+	t.Parallel()
 	const count, size = 20, 32 << 20
 	file := filepath.Join(t.TempDir(), "image")
 	random(t, file, size)
@@ -100,6 +101,7 @@ func TestTwentyImportsNeedLittleMemory(t *testing.T) {
 
 // A failed import tells the user why, and the image can be imported again.
 func TestImportFromHostileServers(t *testing.T) {
+	t.Parallel()
 	n := testenv.Glimpse(t, append(importSettings, "api.image_size_cap=4MiB", "import.plugins=[image_decompression]")...)
 	a := on(t, n.API)
 	behaviour := map[string]http.HandlerFunc{

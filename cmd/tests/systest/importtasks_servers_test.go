@@ -80,6 +80,7 @@ func TestImportContinuesOnAnotherNode(t *testing.T) {
 
 // One of the stores is full. With all_stores_must_succeed, nothing is left of the import.
 func TestImportWithFullStore(t *testing.T) {
+	t.Parallel()
 	full := testenv.Versitygw(t)
 	n := testenv.Glimpse(t, "stores.full.type=s3", "stores.full.endpoint="+full.URL, "stores.full.bucket=none", "stores.full.access_key="+full.Access, "stores.full.secret_key="+full.Secret)
 	a := on(t, n.API)

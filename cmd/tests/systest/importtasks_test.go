@@ -41,6 +41,7 @@ func countFiles(t *testing.T, dir string) (n int) {
 
 // "glimpse db remove" queues staged images again, and deletes their data.
 func TestRemovalOfTablesReleasesStagedImages(t *testing.T) {
+	t.Parallel()
 	n := testenv.Glimpse(t)
 	a := on(t, n.API)
 	id := a.create("staged", "raw")

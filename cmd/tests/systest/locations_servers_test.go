@@ -37,6 +37,7 @@ func publish(t *testing.T, w *testenv.Web, name string, data []byte) string {
 // An image with a new location is active immediately and hashed later. With a hash in the
 // request, it becomes active after the hash was verified. A wrong hash is detected.
 func TestAddedLocationIsHashed(t *testing.T) {
+	t.Parallel()
 	web := testenv.Nginx(t, "")
 	n := startWithLocations(t, "api.show_multiple_locations=false")
 	a := on(t, n.API)

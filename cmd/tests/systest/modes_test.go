@@ -19,6 +19,7 @@ import (
 // The default segment size of Glance, 200 MB, is not a multiple of the chunk size. A node
 // starts with it without a connection to the store.
 func TestPartSizeNeedNotMatchChunkSize(t *testing.T) {
+	t.Parallel()
 	testenv.Glimpse(t, "cache.memory.size=768MiB",
 		"stores.obj.type=swift", "stores.obj.auth_url=http://127.0.0.1:1/v3", "stores.obj.user=service:glance", "stores.obj.key=x", "stores.obj.large_object_chunk_size=200",
 		"stores.s3.type=s3", "stores.s3.endpoint=http://127.0.0.1:1", "stores.s3.bucket=images", "stores.s3.access_key=x", "stores.s3.secret_key=x", "stores.s3.part_size=5MiB")
@@ -27,6 +28,7 @@ func TestPartSizeNeedNotMatchChunkSize(t *testing.T) {
 // With cache.verify=once, the kernel sends the data from the disk cache, and the bytes are
 // the same.
 func TestVerifyOnceUsesSendfile(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "in")
 	random(t, file, 30<<20+5)
 	n := testenv.Glimpse(t, "stores.main.cache=on", "cache.verify=once")
@@ -53,6 +55,7 @@ func TestVerifyOnceUsesSendfile(t *testing.T) {
 }
 
 func TestTLSListenerServesImages(t *testing.T) {
+	t.Parallel()
 	cert, key := testenv.Certificate(t)
 	certPEM, err := os.ReadFile(cert)
 	testkit.Must(t, err)
@@ -100,6 +103,7 @@ func TestTLSListenerServesImages(t *testing.T) {
 }
 
 func TestIdentityComesFromTrustedHeaders(t *testing.T) {
+	t.Parallel()
 	n := testenv.Glimpse(t, "auth.mode=trusted-headers")
 	a := on(t, n.API)
 	code, body := a.text("POST", "/v2/images", `{"name": "x"}`, "Content-Type", "application/json", "X-User-Id", "u", "X-Project-Id", "p", "X-Roles", "member,reader")
@@ -116,6 +120,7 @@ func TestIdentityComesFromTrustedHeaders(t *testing.T) {
 }
 
 func TestPolicyFileOverridesDefaults(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "policy.yaml")
 	testkit.Must(t, os.WriteFile(file, []byte("publicize_image: role:member\nget_images: \"!\"\n"), 0o600))
 	n := testenv.Glimpse(t, "auth.mode=trusted-headers", "auth.policy_file="+file)

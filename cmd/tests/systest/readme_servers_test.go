@@ -10,6 +10,7 @@ import (
 )
 
 func TestDocumentedCommandsWork(t *testing.T) {
+	t.Parallel()
 	testenv.Need(t, "curl", "openstack")
 	all := testenv.DocBlocks(t, "console")
 	if len(all) < 4 {
@@ -35,6 +36,7 @@ func TestDocumentedCommandsWork(t *testing.T) {
 
 // The commands in the welcome text of a node work.
 func TestPrintedWelcomeCommandsWork(t *testing.T) {
+	t.Parallel()
 	testenv.Need(t, "curl", "openstack")
 	n := testenv.Glimpse(t)
 	_, text, ok := strings.Cut(n.Log(), "in another terminal:\n")

@@ -11,6 +11,7 @@ import (
 )
 
 func TestInterruptStopsNode(t *testing.T) {
+	t.Parallel()
 	n := testenv.Glimpse(t)
 	n.Signal(syscall.SIGINT)
 	select {
@@ -25,6 +26,7 @@ func TestInterruptStopsNode(t *testing.T) {
 }
 
 func TestSecondNodeWithSameDataDirIsRejected(t *testing.T) {
+	t.Parallel()
 	n := testenv.Glimpse(t)
 	out, err := exec.CommandContext(t.Context(), testenv.Binary(t), "serve", "--set", "data_dir="+n.Dir, "--set", "listen.api=127.0.0.1:0", "--set", "listen.ops=127.0.0.1:0").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "another node") {

@@ -16,6 +16,7 @@ import (
 // A node loses all its files except the configuration and the image store. The commands in
 // docs/backup.md bring the images back.
 func TestDocumentedRecoveryWorks(t *testing.T) {
+	t.Parallel()
 	etc, backups, dir, images := t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()
 	var addresses []string
 	for range 2 {

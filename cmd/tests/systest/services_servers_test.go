@@ -13,6 +13,7 @@ import (
 )
 
 func TestOperatorControlsServices(t *testing.T) {
+	t.Parallel()
 	n := testenv.Cluster(t, 1, "api.delayed_delete=true", "notifications.webhook_url=http://127.0.0.1:9/", "notifications.transport_url=rabbit://u:p@127.0.0.1:9/")[0]
 	run := func(args ...string) (string, error) {
 		return testenv.TryRun(t, nil, testenv.Binary(t), append(append([]string{"service"}, args...), n.Args()...)...)

@@ -33,6 +33,7 @@ func randomFile(t *testing.T, size int64) string {
 // The page of one node shows all nodes, follows a download on another node, and reports nodes that
 // fail.
 func TestStatusPageFollowsCluster(t *testing.T) {
+	t.Parallel()
 	nodes := testenv.Cluster(t, 2, "node.zone=east")
 	testkit.WaitUntil(t, "one cluster", func() bool { return isComplete(nodes...) })
 	p := browser.Open(t, "http://"+nodes[0].Ops, 1280)

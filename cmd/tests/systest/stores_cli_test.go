@@ -13,6 +13,7 @@ import (
 // The store commands work beside a running node. A copy saves an image after the loss of its
 // first store, and the nodes restore what verify misses. verify also finds a flipped bit.
 func TestStoreCommands(t *testing.T) {
+	t.Parallel()
 	first, second := t.TempDir(), t.TempDir()
 	n := testenv.Glimpse(t, "stores.main.path="+first, "stores.second.type=file", "stores.second.path="+second, "audit.store_rate=0")
 	c, file := on(t, n.API), filepath.Join(t.TempDir(), "in")

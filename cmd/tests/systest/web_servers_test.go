@@ -22,6 +22,7 @@ import (
 // clients download it, but the nodes read it once from a real nginx. The deletion of the
 // image does not delete the file.
 func TestImageOnWebServer(t *testing.T) {
+	t.Parallel()
 	web := testenv.Nginx(t, "")
 	n := testenv.Glimpse(t, "stores.web.type=http", "stores.web.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]")
 	data := testkit.Bytes(9 << 20)
