@@ -17,7 +17,7 @@ import (
 var tableDefinition = regexp.MustCompile(`(?s)CREATE TABLE IF NOT EXISTS (\w+) (\(.*)`)
 
 // ReadEarlierSchema lets a command read the schema of an earlier version without a change of the database. Each
-// connection gets an empty temporary table for each missing one. What the command writes to these tables is lost.
+// connection gets an empty temporary table for each missing one. Writes to these tables are lost.
 // No other goroutine may use db during the call.
 func (db *DB) ReadEarlierSchema(ctx context.Context) error {
 	missing, err := db.findMissingTables(ctx)

@@ -147,9 +147,10 @@ var includes = regexp.MustCompile(`(?m)^\s*!include`)
 // An option without a value is "1".
 func parseOptionFile(text string, groups []string) map[string]string {
 	options := map[string]string{}
+	text = strings.NewReplacer("\ufeff", "", "\r", "\n").Replace(text)
 	for _, group := range groups {
 		inGroup := false
-		for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
+		for line := range strings.Lines(text) {
 			line = strings.TrimSpace(line)
 			if header, ok := strings.CutPrefix(line, "["); ok {
 				name, _, _ := strings.Cut(header, "]")

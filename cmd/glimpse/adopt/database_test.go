@@ -23,7 +23,7 @@ func TestConnectionKeepsItsProtection(t *testing.T) {
 		"operator with TLS":    {py + "?FILE", "[client]\nssl-ca=/ca.pem\nssl=1", py + "?ssl_ca=/ca.pem", false},
 		"operator without TLS": {py + "?FILE", "[client]\nssl=0", py, false},
 		"client certificate": {
-			py + "?charset=utf8&FILE", "\ufeff[Client]\r\nssl-cert = '/a b.pem'\r\nssl_key=\"/k&.pem\"\r\n#ssl-ca=/old\r\n",
+			py + "?charset=utf8&FILE", "\ufeff[Client]\r\nssl-cert = '/a b.pem'\rssl_key=\"/k&.pem\"\r\n#ssl-ca=/old\r\n",
 			py + "?charset=utf8&ssl_cert=/a%20b.pem&ssl_key=/k%26.pem", false,
 		},
 		"the URL has priority": {py + "?ssl_ca=/url.pem&FILE", "[client]\nssl-ca=/file.pem\nuser=x\nhost=y", py + "?ssl_ca=/url.pem", false},
@@ -36,7 +36,9 @@ func TestConnectionKeepsItsProtection(t *testing.T) {
 			py + "?FILE&read_default_group=tripleo", "[mysqld]\nssl-key=/k\n[tripleo]\nssl-ca=/ca.pem\n[client]\nsocket=/s\n!includedir /d",
 			py + "?ssl_ca=/ca.pem", false,
 		},
-		"groups of the library": {c + "?FILE&read_default_group=g", "[g]\nport=1\n[client]\nport=2\nsocket=/s", "mysql://glance:p@db:1/glance", false},
+		"groups of the library": {
+			c + "?FILE&read_default_group=g", "[g]\nport=1\n[client]\nport=2\nsocket=/s", "mysql://glance:p@db:1/glance", false,
+		},
 		"login": {
 			"mysql+pymysql://?FILE", "[client]\nuser=glance\npassword=a@b?c+%\nhost=::1\nport=3307\ndatabase=images",
 			"mysql+pymysql://glance:a%40b%3Fc%2B%25@[::1]:3307/images", false,

@@ -235,9 +235,10 @@ func (v versions) compareCommands(t *testing.T) {
 		"metric": func(s site) facts { return s.readMetrics(t) },
 	} {
 		// Some fields and series appear when background work has ended, so only a lasting difference counts.
-		both := collect(from)
-		for end := time.Now().Add(30 * time.Second); len(v.findDifferences(subject, both)) > 0 && time.Now().Before(end); both = collect(from) {
+		both, end := collect(from), time.Now().Add(30*time.Second)
+		for len(v.findDifferences(subject, both)) > 0 && time.Now().Before(end) {
 			time.Sleep(time.Second)
+			both = collect(from)
 		}
 		v.check(t, subject, both)
 	}

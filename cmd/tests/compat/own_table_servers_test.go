@@ -20,7 +20,10 @@ func ownSetups() []setup {
 		}},
 		{name: "names in S3", sequences: objectNames("s3"), store: func(t *testing.T, bucket string) []string {
 			s := testenv.Versitygw(t)
-			return []string{"type=s3", "endpoint=" + s.URL, "access_key=" + s.Access, "secret_key=" + s.Secret, "bucket=" + bucket, "create_bucket=true"}
+			return []string{
+				"type=s3", "endpoint=" + s.URL, "access_key=" + s.Access, "secret_key=" + s.Secret,
+				"bucket=" + bucket, "create_bucket=true",
+			}
 		}},
 		{name: "names in Swift", sequences: objectNames("swift"), store: func(t *testing.T, container string) []string {
 			s := testenv.Swift(t)
