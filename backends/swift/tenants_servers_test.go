@@ -107,6 +107,42 @@ func TestUploadGoesToAccountOfUser(t *testing.T) {
 	}
 }
 
+// An upload under Glance's name uses Glance's container too. Neither its abort nor its deletion leaves a container.
+func TestPublicNameIsInAccountOfUser(t *testing.T) {
+	s, demo := openTenantStore(t), testenv.Keystone(t).Token(t, "demo", "demopw", "demo")
+	const id = "3b72d9d5-fb48-4646-b385-dfbe4f6efa56"
+	data := backendtest.MakeData(part + 1)
+	for _, commits := range []bool{false, true} {
+		w, err := s.CreateAsUser(t.Context(), backends.Secret(demo), id+"-"+strings.Repeat("0f", 16), -1)
+		testkit.Must(t, err)
+		public := w.(backends.PublicWriter)
+		name, err := public.PublicName(t.Context(), id)
+		testkit.Must(t, err)
+		public.Publish(func(context.Context, backends.PublicName) error { return nil })
+		_, err = w.Write(data)
+		testkit.Must(t, err)
+		if commits {
+			at, err := w.Commit(t.Context())
+			if err != nil || at != name.At || !strings.HasSuffix(at.Reveal(), "/"+s.config.Container+"_"+id+"/"+id) {
+				t.Fatalf("the location has not the format of Glance: %v", err)
+			}
+		}
+		testkit.Must(t, s.Abort(t.Context(), w.Locator()))
+		if complete, err := s.AbortPublic(t.Context(), name); err != nil || complete != commits {
+			t.Errorf("complete: %v, %v", complete, err)
+		}
+		if commits {
+			checkReadable(t, s.Store, name.At, data)
+			testkit.Must(t, s.Delete(t.Context(), name.At))
+		}
+		p, err := s.resolveLocation(name.At)
+		testkit.Must(t, err)
+		if code, _ := s.requestStatus(t, demo, p, request{method: http.MethodHead, container: p.container}); code != http.StatusNotFound {
+			t.Errorf("the container still exists: %d", code)
+		}
+	}
+}
+
 // A user without write access must not upload with the rights of the store. A failed upload
 // must leave no container.
 func TestUploadNeedsRightsOfUser(t *testing.T) {
