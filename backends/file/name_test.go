@@ -28,7 +28,11 @@ func (f failingLinks) Link(from, to string) error {
 
 func TestFilesAreMovedWithoutHardLinks(t *testing.T) {
 	for _, in := range []failingLinks{
-		{err: syscall.EOPNOTSUPP}, {err: syscall.ENOSYS}, {err: syscall.EPERM}, {err: syscall.EACCES}, {err: syscall.EMLINK},
+		{err: syscall.EOPNOTSUPP},
+		{err: syscall.ENOSYS},
+		{err: syscall.EPERM},
+		{err: syscall.EACCES},
+		{err: syscall.EMLINK},
 		{err: syscall.EEXIST, linked: true},
 	} {
 		t.Run(in.err.Error(), func(t *testing.T) {

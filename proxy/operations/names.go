@@ -88,8 +88,9 @@ func (a *attempt) commit(ctx context.Context) (backends.Locator, error) {
 	if a.naming == publicOnly {
 		return at, registry.ErrNameInUse
 	}
-	a.s.cfg.Log.WarnContext(ctx, "the data of an image gets a random name, because the store has or recently had an object with its id: "+
-		"programs that need the id as the name, such as Ironic, find the data after glimpse store rename", "image", a.up.ImageID, "store", a.st.ID)
+	a.s.cfg.Log.WarnContext(ctx, "the data of an image gets a random name, because its id is not free as a name: "+
+		"if Ironic or another program needs the id as the name, run glimpse store rename later",
+		"image", a.up.ImageID, "store", a.st.ID)
 	return at, nil
 }
 

@@ -31,7 +31,7 @@ func (b *bench) fill(m image.Image, text string, hasPublicName bool) image.Image
 	return m
 }
 
-// crash leaves what a node leaves that fails between the commit in the store and the activation.
+// crash simulates a node that fails between the commit in the store and the activation.
 func (b *bench) crash(m image.Image) {
 	b.t.Helper()
 	b.reg.before = image.Errorf(image.Unavailable, "away")
@@ -131,8 +131,9 @@ func TestOldUploadsDoNotDeleteImageWithTheSameID(t *testing.T) {
 }
 
 func (b *bench) activateAsGlance(id string) {
-	b.db().Exec("UPDATE images SET status = 'active'", "INSERT INTO image_locations (image_id, value, meta_data, status, created_at, deleted)"+
-		" VALUES ('"+id+"', 'mem://m/"+id+"', '{}', 'active', '2026-01-01 00:00:00', 0)")
+	b.db().Exec("UPDATE images SET status = 'active'")
+	b.db().Exec("INSERT INTO image_locations (image_id, value, meta_data, status, created_at, deleted)" +
+		" VALUES ('" + id + "', 'mem://m/" + id + "', '{}', 'active', '2026-01-01 00:00:00', 0)")
 }
 
 func TestUnacknowledgedObjectStaysForDays(t *testing.T) {

@@ -92,7 +92,8 @@ func (db *DB) LoadUpload(ctx context.Context, token string) (up registry.Upload,
 // MayHaveData reports whether an upload of the image is not clean.
 func (db *DB) MayHaveData(ctx context.Context, imageID string) (bool, error) {
 	defer db.observe("uploads with data")()
-	all, err := db.uploadsOf(ctx, db.pool, imageID, registry.UploadLive, registry.UploadStaged, registry.UploadDone, registry.UploadFailed)
+	all, err := db.uploadsOf(ctx, db.pool, imageID,
+		registry.UploadLive, registry.UploadStaged, registry.UploadDone, registry.UploadFailed)
 	return len(all) > 0, db.wrap(ctx, "uploads with data", err)
 }
 
