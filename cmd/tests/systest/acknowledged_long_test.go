@@ -45,9 +45,9 @@ type sharedCloud struct {
 }
 
 // Clients use images on all servers of a cloud. Meanwhile nodes are killed, the store disappears, leases expire, bytes
-// rot while the database is away, old backups are loaded, and other nodes work with a copy of the database. At the end,
-// all servers return the exact data of each acknowledged image, and the deleted images have left nothing in the stores.
-// GLIMPSE_SOAK is the duration.
+// rot while the database is away, old backups are loaded, all nodes are replaced, and other nodes work with a copy of the
+// database. At the end, all servers return the exact data of each acknowledged image, and the deleted images have left
+// nothing in the stores. GLIMPSE_SOAK is the duration.
 func TestNoAcknowledgedImageIsLost(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "glance-api", "mariadbd", "mariadb-dump")

@@ -126,7 +126,7 @@ func (c *sharedCloud) refreshTestCloud() {
 	second := testenv.MemberSettings(c.t, "t2", dsn, strings.TrimPrefix(first[1], "listen.gossip="), c.folders[0])
 	nodes := []*testenv.Node{c.newCopyNode(dsn, first...), c.newCopyNode(dsn, second...)}
 	for _, n := range nodes {
-		n.Start()
+		n.Start("cluster.label=copy") // with the same label, it would join the nodes that the dump names
 	}
 	c.loadDump(dsn)
 	c.deleteInCopy(db, nodes[0], false)
