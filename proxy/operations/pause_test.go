@@ -14,7 +14,7 @@ import (
 	"glimpse/registry/sqlstore/sqltest"
 )
 
-// located returns an image whose location a user has added.
+// located returns an image with a location that a user has added.
 func (b *bench) located(url image.Secret) image.Image {
 	b.t.Helper()
 	m := b.queued(nil)

@@ -237,7 +237,7 @@ func (w *writer) openList() {
 	w.exec(w.db.dialect.insertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 1, ?)", w.seal(), -now)
 }
 
-// hasStoppedCluster recognizes a cluster of 0.3.0 whose nodes have stopped together. Each has removed the others from the list,
+// hasStoppedCluster reports whether all nodes of a 0.3.0 cluster have stopped together. Each has removed the others from the list,
 // and itself from the table of nodes, but its last report remains.
 func (w *writer) hasStoppedCluster() bool {
 	return w.value("SELECT NOT EXISTS (SELECT 1 FROM glimpse_nodes) AND EXISTS (SELECT 1 FROM glimpse_caching_nodes n" +

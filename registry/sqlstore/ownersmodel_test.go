@@ -146,7 +146,7 @@ func (c *modelCloud) report(n *modelNode, ttl time.Duration) {
 	testkit.Must(c.t, n.db.ReportCachingNode(c.t.Context(), registry.CachingNode{ID: n.id, TTL: ttl, AnswersCalls: c.clustered}))
 }
 
-// work does what a node does every few seconds.
+// work has the steps that a node repeats every few seconds.
 func (c *modelCloud) work(n *modelNode) {
 	time.Sleep(time.Millisecond)
 	c.report(n, 90*time.Second)

@@ -37,7 +37,7 @@ type MemberStatus struct {
 	Edge bool   `json:"edge"`
 	Peer string `json:"peer"`
 	API  string `json:"api"`
-	// Problems says what does not work on the node.
+	// Problems are the faults of the node.
 	Problems []string `json:"problems,omitempty"`
 	// nil: the node did not send statistics
 	Stats *Stats `json:"vitals,omitempty"`

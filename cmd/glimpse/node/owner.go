@@ -32,7 +32,7 @@ func (p *deletionPause) note(result error) (isNew bool) {
 	return false
 }
 
-// joinOwners adds the node to the list that decides who deletes stored data; see docs/deletion.md.
+// joinOwners adds the node to the list of the nodes that may delete stored data; see docs/deletion.md.
 func (n *Node) joinOwners(ctx context.Context) error {
 	if n.config.Registry.Upstream != "" {
 		return nil // the database has no images

@@ -16,7 +16,7 @@ import (
 	"glimpse/bench/testkit"
 )
 
-// This file has the events of TestNoAcknowledgedImageIsLost that concern the question who may delete.
+// This file has the events of TestNoAcknowledgedImageIsLost that concern the permission to delete.
 
 func (c *sharedCloud) command(n *testenv.Node, args ...string) string {
 	c.t.Helper()
