@@ -88,7 +88,6 @@ func (c *sharedCloud) loadDump(dsn string, omit ...string) {
 
 // deleteInCopy deletes all images of a copy, lets days pass there, and runs the services that delete data.
 func (c *sharedCloud) deleteInCopy(db *sql.DB, n *testenv.Node, isTrial bool) {
-	waitForCleaners(c.t, n)
 	for _, id := range queryTexts(c.t, db, "SELECT id FROM images WHERE deleted = 0") {
 		if code, body := on(c.t, n.API).text("DELETE", "/v2/images/"+id, ""); code >= http.StatusInternalServerError {
 			c.t.Errorf("delete an image of the copy: %d %s", code, body)
