@@ -164,6 +164,8 @@ api:                            # options of Glance with the same names
                                 # credentials in locations of S3 and Swift
   direct_downloads: []          # networks whose clients are redirected from the load balancer to a node, such as
                                 # [{network: 10.1.0.0/16, zone: rack-1}]. See docs/direct-downloads.md
+  compress_downloads: []        # zstd | gzip; codings for whole downloads of clients that decode them. gzip pays only
+                                # if the network is the limit. See docs/direct-downloads.md
   image_size_cap: 1TiB
   user_storage_quota: 0         # bytes that each project may store, such as 500GiB; 0: no limit. See docs/quotas.md
   hash_after_upload: false      # true: an uploaded image is active before its checksum and os_hash_value are known.

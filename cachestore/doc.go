@@ -24,7 +24,8 @@
 // (Remote). All levels share the cached chunks.
 //
 // Uploads add their chunks through NewWriter. They become readable with Publish. FetchFrom copies
-// a chunk from another node when this node becomes its owner.
+// a chunk from another node when this node becomes its owner. AddForm keeps the compressed
+// form of a chunk beside it (forms.go).
 //
 // Guarantees, and the failure that each one prevents:
 //
@@ -67,5 +68,5 @@
 //	Store.namesMu, Level.mu, Store.mu, fetchBatch.mu, bufferPool.mu, memoryTier.policyMu, shard.mu, entry.mu
 //
 // No other lock is taken under these: reservations.mu, observedDigests.mu, manifestCache.mu, diskHealth.mu,
-// diskChanges.mu, uploadWriter.mu, reader.mu.
+// diskChanges.mu, uploadWriter.mu, reader.mu, heapForms.mu.
 package cachestore

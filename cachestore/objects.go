@@ -35,6 +35,7 @@ func (s *Store) renameObject(from chunk.Key, o chunk.Object, alias bool) {
 	}
 	if s.disk == nil {
 		s.namesMu.Unlock()
+		s.renameForms(from, to)
 		return
 	}
 	s.aliases.moving[to] = from
@@ -44,6 +45,7 @@ func (s *Store) renameObject(from chunk.Key, o chunk.Object, alias bool) {
 	move := func(context.Context) {
 		defer endChange()
 		s.disk.renameObject(from, o)
+		s.renameForms(from, to)
 		s.namesMu.Lock()
 		if s.aliases.moving[to] == from {
 			delete(s.aliases.moving, to)

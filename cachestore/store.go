@@ -36,6 +36,7 @@ type Store struct {
 	manifests   *manifestCache
 	observed    *observedDigests
 	popularity  *popularity
+	forms       *heapForms
 	diskCopies  diskCopies
 	lent        lentPages
 	stats       *counters
@@ -101,6 +102,7 @@ func newStore(c Config, tier diskTier) (*Store, error) {
 		smallShare = NewChunkShare
 	}
 	s.memory, s.pool = newMemoryTier(buffers, smallShare)
+	s.forms = newHeapForms()
 	s.copyBuffers.New = func() any { return new([maxPieceBytes]byte) }
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	if tier != nil {

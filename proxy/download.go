@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/compression"
 	"glimpse/proxy/notifications"
 	"glimpse/proxy/origin"
 	"glimpse/registry/image"
@@ -43,6 +44,7 @@ func downloadImage(r *request) error {
 	if d.Size == 0 {
 		r.http.Request.Header.Del("Range") // clients and proxies add a range to requests for the whole data, to limit the response
 	}
+	r.allowCompression(d.Object())
 	return r.sendData(m, content{d.Size, d.ETag, d.Open})
 }
 
@@ -67,12 +69,17 @@ func (r *request) sendData(m image.Image, d content) error {
 	if d.ETag != "" {
 		h.Set("ETag", d.ETag)
 	}
+	coding := r.chooseCoding(d)
 	switch {
 	case failsIfMatch(r.header("If-Match"), d.ETag):
 		h.Del("ETag")
 		writeError(r.http, fasthttp.StatusPreconditionFailed, "The data of the image does not match If-Match.")
 		return nil
 	case isNotModified(r.header("If-None-Match"), d.ETag):
+		r.http.Response.SetStatusCode(fasthttp.StatusNotModified)
+		return nil
+	case coding != "" && isNotModified(r.header("If-None-Match"), codedETag(d.ETag, coding)):
+		h.Set("ETag", "W/"+codedETag(d.ETag, coding))
 		r.http.Response.SetStatusCode(fasthttp.StatusNotModified)
 		return nil
 	}
@@ -99,7 +106,7 @@ func (r *request) sendData(m image.Image, d content) error {
 		h.SetContentLength(int(part.n))
 		return nil
 	}
-	if err := r.streamRange(m, d, part); err != nil {
+	if err := r.streamRange(m, d, part, coding); err != nil {
 		for _, name := range []string{"Accept-Ranges", "ETag", "Content-MD5", "Content-Range"} { // they describe the data
 			h.Del(name)
 		}
@@ -130,16 +137,21 @@ func (r *request) hasHeader(name string) bool { return r.http.Request.Header.Pee
 //
 // Files and raw disks pass through here, also in front of a Glance. The blocks for hypervisors (getBlocks) and forwarded
 // requests don't.
-func (r *request) streamRange(m image.Image, d content, part byteRange) error {
+func (r *request) streamRange(m image.Image, d content, part byteRange, coding compression.Coding) error {
 	ctx, cancel := context.WithCancel(r.traceCtx)
 	b, err := d.Open(ctx, part.off, part.n)
 	if err != nil {
 		cancel()
 		return err
 	}
-	r.respondStream(b, part.n, cancel)
-	out := r.responseStream.out
-	r.responseStream.transfer = r.server.transfers.add(m, false, part.n != d.Size, part.n, &out.sent, &out.progress.paused)
+	if compressed := r.compressBody(ctx, m, d, part, coding, b); compressed != nil {
+		r.respondStream(compressed, -1, cancel)
+		r.responseStream.delivered = &compressed.Passed
+	} else {
+		r.respondStream(b, part.n, cancel)
+	}
+	paused := &r.responseStream.out.progress.paused
+	r.responseStream.transfer = r.server.transfers.add(m, false, part.n != d.Size, part.n, r.responseStream.delivered, paused)
 	r.responseStream.redirected = r.wasRedirected()
 	r.responseStream.download = notifications.Download{ImageID: m.ID, Owner: m.OwnerID(), ProjectID: r.caller.ProjectID, UserID: r.caller.UserID}
 	return nil

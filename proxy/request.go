@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"glimpse/cachestore/chunk"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/notifications"
 	"glimpse/proxy/policy"
@@ -41,6 +42,7 @@ type request struct {
 	cause          error                         // cause of an error, for the log
 	continued      bool                          // true: only "Expect: 100-continue" was handled, and the request itself follows
 	responseStream *responseStream               // response body of a download
+	compressible   *chunk.Object                 // see allowCompression
 	audited        *notifications.AuditedRequest // nil: the request is not audited, or not authenticated yet
 
 	uploadBody    *bodyReader // request body of an upload

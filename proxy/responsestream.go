@@ -21,7 +21,8 @@ type responseStream struct {
 	server       *Server
 	body         chunk.Body
 	out          *connWriter
-	size         int64 // -1: unknown; then the body writes the chunked encoding of HTTP, except its end
+	delivered    *atomic.Int64 // bytes of the data that the client has got; more than out.sent in a compressed body
+	size         int64         // -1: unknown; then the body writes the chunked encoding of HTTP, except its end
 	cancel       context.CancelFunc
 	once         sync.Once
 	disconnected atomic.Bool // true: the client has disconnected
@@ -39,6 +40,7 @@ func (r *request) respondStream(b chunk.Body, size int64, cancel context.CancelF
 		server: r.server, body: b, size: size, cancel: cancel, err: errNotBegun,
 		out: newConnWriter(r.http.Conn(), &r.server.pipes, r.server.pausedTransfers, r.caller.ProjectID),
 	}
+	d.delivered = &d.out.sent
 	r.server.running.Add(1)
 	d.watchConnection(r.traceCtx)
 	r.responseStream = d
@@ -83,7 +85,7 @@ func (d *responseStream) Close() error {
 		}
 		d.logEntry.write(d.out.sent.Load(), d.err)
 		if report := d.server.cfg.OnDownload; report != nil && d.download.ImageID != "" {
-			d.download.Bytes, d.download.Complete = d.out.sent.Load(), d.err == nil
+			d.download.Bytes, d.download.Complete = d.delivered.Load(), d.err == nil
 			report(d.download)
 		}
 		d.server.running.Done()

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"glimpse/proxy/compression"
 	"glimpse/proxy/direct"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/imageschema"
@@ -100,6 +101,8 @@ type Config struct {
 	TrustedProxies []netip.Prefix
 	// Direct chooses the nodes to which downloads are redirected. nil: this server sends all data itself.
 	Direct *direct.Service
+	// Compression compresses downloads. nil: no download is compressed.
+	Compression *compression.Service
 
 	Observe func(route string, code int, took time.Duration) // records metrics; may be nil
 	// StartTrace begins the trace of a request. header returns a header of the request. The

@@ -124,6 +124,7 @@ func downloadFromUpstream(r *request) error {
 	if !ok {
 		return forwardRequest(r)
 	}
+	r.allowCompression(f.Object())
 	err = r.sendData(f.Image, content{*f.Image.Size, f.ETag, f.Open})
 	//mutate:replace TestClientGetsFileWithoutCache !errors.Is(err, chunk.ErrUnavailable) => true
 	if err == nil || !errors.Is(err, chunk.ErrUnavailable) || errors.Is(err, chunk.ErrCorrupt) {

@@ -59,8 +59,11 @@ func (s *Service) FileOf(m image.Image) File {
 	return s.newFile(r)
 }
 
+// Object returns the data as the cache knows it.
+func (f File) Object() chunk.Object { return f.record.object(dataPart, f.s.cfg.Geometry) }
+
 // Key identifies the data in the cache.
-func (f File) Key() chunk.Key { return f.record.object(dataPart, f.s.cfg.Geometry).Key }
+func (f File) Key() chunk.Key { return f.Object().Key }
 
 // OpenFunc returns n bytes from off.
 type OpenFunc func(ctx context.Context, off, n int64) (chunk.Body, error)

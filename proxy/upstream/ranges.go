@@ -194,7 +194,10 @@ func (s *Service) openFile(ctx context.Context, c *fileCopy) (io.ReadCloser, err
 	if c.written > 0 {
 		byteRange = "bytes=" + strconv.FormatInt(c.written, 10) + "-"
 	}
-	resp, err := s.getFile(ctx, c.record.ID, credentials, byteRange)
+	// A Glimpse may compress the file. It crosses the link only once, so the node does not measure the link first.
+	offer := credentials.Clone()
+	httpread.OfferZstd(offer)
+	resp, err := s.getFile(ctx, c.record.ID, offer, byteRange)
 	if err == nil && byteRange != "" && resp.StatusCode == http.StatusBadRequest {
 		resp.Body.Close()
 		resp, err = s.getFile(ctx, c.record.ID, credentials, "")
@@ -215,6 +218,7 @@ func (s *Service) openFile(ctx context.Context, c *fileCopy) (io.ReadCloser, err
 		resp.Body.Close()
 		return nil, fmt.Errorf("%w: the upstream service answered %d", chunk.ErrUnavailable, resp.StatusCode)
 	}
+	httpread.Decompress(resp, length)
 	if resp.ContentLength >= 0 && resp.ContentLength != length {
 		resp.Body.Close()
 		return nil, fmt.Errorf("the file has %d bytes, and the record says %d: %w", resp.ContentLength, length, chunk.ErrChanged)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"glimpse/proxy"
+	"glimpse/proxy/compression"
 	"glimpse/proxy/direct"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/importing"
@@ -246,16 +247,17 @@ type Advertise struct {
 
 // API contains options of the Image API. They have the same names as in Glance.
 type API struct {
-	proxy.Options      `yaml:",inline"`
-	direct.Rules       `yaml:",inline"`
-	ImageSizeCap       Bytes  `yaml:"image_size_cap" default:"1TiB" min:"1"`
-	ImageMemberQuota   int    `yaml:"image_member_quota" default:"128" min:"-1" rare:"true"`   // projects that can share an image; -1: no limit, also for the following quotas
-	ImagePropertyQuota int    `yaml:"image_property_quota" default:"128" min:"-1" rare:"true"` // custom properties of an image
-	ImageTagQuota      int    `yaml:"image_tag_quota" default:"128" min:"-1" rare:"true"`      // tags of an image
-	ImageLocationQuota int    `yaml:"image_location_quota" default:"10" min:"-1" rare:"true"`  // locations of an image
-	UserStorageQuota   Bytes  `yaml:"user_storage_quota"`                                      // bytes that each project may store, such as 500GiB; 0: no limit. See docs/quotas.md
-	UseKeystoneLimits  bool   `yaml:"use_keystone_limits" rare:"true"`                         // true: the limits of each project come from Keystone, and user_storage_quota has no effect
-	HashingAlgorithm   string `yaml:"hashing_algorithm" default:"sha512" oneof:"sha256|sha512" rare:"true"`
+	proxy.Options        `yaml:",inline"`
+	direct.Rules         `yaml:",inline"`
+	compression.Settings `yaml:",inline"`
+	ImageSizeCap         Bytes  `yaml:"image_size_cap" default:"1TiB" min:"1"`
+	ImageMemberQuota     int    `yaml:"image_member_quota" default:"128" min:"-1" rare:"true"`   // projects that can share an image; -1: no limit, also for the following quotas
+	ImagePropertyQuota   int    `yaml:"image_property_quota" default:"128" min:"-1" rare:"true"` // custom properties of an image
+	ImageTagQuota        int    `yaml:"image_tag_quota" default:"128" min:"-1" rare:"true"`      // tags of an image
+	ImageLocationQuota   int    `yaml:"image_location_quota" default:"10" min:"-1" rare:"true"`  // locations of an image
+	UserStorageQuota     Bytes  `yaml:"user_storage_quota"`                                      // bytes that each project may store, such as 500GiB; 0: no limit. See docs/quotas.md
+	UseKeystoneLimits    bool   `yaml:"use_keystone_limits" rare:"true"`                         // true: the limits of each project come from Keystone, and user_storage_quota has no effect
+	HashingAlgorithm     string `yaml:"hashing_algorithm" default:"sha512" oneof:"sha256|sha512" rare:"true"`
 	// true: an uploaded image is active before its checksum and os_hash_value are known. See docs/configuration.md
 	HashAfterUpload bool `yaml:"hash_after_upload"`
 	// false: accept images whose content does not match disk_format. Unsafe content is always refused

@@ -18,6 +18,7 @@ import (
 	"glimpse/cmd/glimpse/status"
 	"glimpse/cmd/glimpse/tracing"
 	"glimpse/proxy"
+	"glimpse/proxy/compression"
 	"glimpse/proxy/direct"
 	"glimpse/proxy/importing"
 	"glimpse/proxy/notifications"
@@ -53,24 +54,25 @@ type Node struct {
 	settings     clusterSettings
 	eventTargets []notifications.Target
 
-	stores     []origin.Store // renewStores updates their credentials
-	proxy      *proxy.Server
-	direct     *direct.Service
-	policy     *policyRules
-	limits     *quota.Keystone // nil: Keystone's limits are not used
-	notifier   notifier
-	deleteKey  func(context.Context, uuid.UUID, image.Secret) error // see proxy.Config
-	ops        *opsServer
-	status     *status.Collector
-	monitoring *opsServer         // nil: no such listener
-	importer   *importing.Service // nil: the node imports no images
-	api, tls   net.Listener
-	tlsCert    *certificate // certificate of the listener tls
-	cache      *cachestore.Store
-	reads      clientCache  // the same cache as clients see it
-	releasing  sync.Mutex   // held while the disk cache has another size; see releaseSpace
-	cluster    *clusterNode // nil: the node does not belong to a cluster
-	reloader   reloader
+	stores      []origin.Store // renewStores updates their credentials
+	proxy       *proxy.Server
+	direct      *direct.Service
+	compression *compression.Service // nil: downloads are not compressed
+	policy      *policyRules
+	limits      *quota.Keystone // nil: Keystone's limits are not used
+	notifier    notifier
+	deleteKey   func(context.Context, uuid.UUID, image.Secret) error // see proxy.Config
+	ops         *opsServer
+	status      *status.Collector
+	monitoring  *opsServer         // nil: no such listener
+	importer    *importing.Service // nil: the node imports no images
+	api, tls    net.Listener
+	tlsCert     *certificate // certificate of the listener tls
+	cache       *cachestore.Store
+	reads       clientCache  // the same cache as clients see it
+	releasing   sync.Mutex   // held while the disk cache has another size; see releaseSpace
+	cluster     *clusterNode // nil: the node does not belong to a cluster
+	reloader    reloader
 
 	warnings     status.Warnings
 	version      string

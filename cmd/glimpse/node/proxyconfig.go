@@ -35,13 +35,16 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (p
 	if err != nil {
 		n.log.ErrorContext(ctx, "some policy rules have mistakes: the node refuses every request that needs them or a rule that refers to them. Correct the files; no restart is necessary", "error", err)
 	}
+	if err := n.openCompression(); err != nil {
+		return proxy.Config{}, err
+	}
 	n.notifier = newNotifier(c, n.eventTargets, n.db, n.id, n.metrics, n.log)
 	return proxy.Config{
 		Auth: n.tracer.Authenticator(auth), Policy: n.policy.Engine,
 		Options: c.API.Options, ClientLimits: c.Limits.ClientLimits, CORS: c.CORS,
 		MaxLists: min(max(1, c.Registry.MaxOpenConns/2), 8), // lists need much memory, and the other connections serve single records
 		Limits:   c.API.ImageLimits(), HashAlgo: c.API.HashingAlgorithm, Log: n.log,
-		TrustedProxies: trustedProxies(c), Direct: n.openDirect(),
+		TrustedProxies: trustedProxies(c), Direct: n.openDirect(), Compression: n.compression,
 		Audit:        n.notifier.onRequest(c.Notifications.Audit, n.health.keystone, n.log),
 		OutOfService: n.health.outOfService, OnDownload: n.notifier.onDownload(),
 		NodeID: n.id, Nodes: nodeLister(n.cluster, c, n.id),

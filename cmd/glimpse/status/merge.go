@@ -39,6 +39,7 @@ func merge(cluster, self string, members []Member, reports map[string]NodeReport
 		total.Clients += node.Traffic.Clients
 		total.Stores += node.Traffic.Stores
 		r.Direct += node.Traffic.Direct
+		r.Compression += node.Traffic.Compression
 		r.History.Step = max(r.History.Step, node.History.Step)
 		r.History.add(node.History)
 		r.MoreTransfers += node.MoreTransfers

@@ -15,6 +15,8 @@ type Report struct {
 	Recent  Savings `json:"recent"` // in the time of History
 	History History `json:"history"`
 	Direct  int64   `json:"direct_bytes"` // sent past the load balancer, since the start of each node
+	// Compression counts the bytes that clients did not have to receive, since the start of each node.
+	Compression int64 `json:"compression_saved_bytes"`
 
 	Nodes         []Node     `json:"nodes"` // in the order of their zones; within a zone, nodes with problems come first
 	Transfers     []Transfer `json:"transfers"`
@@ -104,6 +106,8 @@ type Traffic struct {
 	Stores   int64 `json:"stores_bytes"`    // read from the image stores, without audits
 	Peers    int64 `json:"peers_bytes"`     // read from other nodes
 	Direct   int64 `json:"direct_bytes"`    // sent to clients that a node had redirected past the load balancer
+	// Compression counts the bytes of Clients that compression has kept off the network.
+	Compression int64 `json:"compression_saved_bytes"`
 }
 
 // NodeReport is the report of a node to others, as JSON. It has ages instead of times, because clocks differ.

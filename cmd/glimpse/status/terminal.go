@@ -122,6 +122,9 @@ func (s Screen) formatHead(r Report) []string {
 	if r.Direct > 0 {
 		lines = append(lines, fmt.Sprintf("%-18s%10s  went past the load balancer", "Direct downloads", formatBytes(r.Direct)))
 	}
+	if r.Compression > 0 {
+		lines = append(lines, fmt.Sprintf("%-18s%10s  saved on the network", "Compression", formatBytes(r.Compression)))
+	}
 	return lines
 }
 

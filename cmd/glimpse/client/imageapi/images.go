@@ -226,7 +226,7 @@ var errStalled = errors.New("less than 16 KiB arrived in time")
 
 // OpenRange requests exactly n bytes at off of an image. Reads fail if less than 16 KiB arrive within the stall timeout.
 func (s *Session) OpenRange(ctx context.Context, base, id string, off, n, size int64, stall time.Duration) (io.ReadCloser, error) {
-	resp, err := s.openData(ctx, base, imagePath(id)+"/file", http.Header{"Range": {fmt.Sprintf("bytes=%d-%d", off, off+n-1)}}, stall)
+	resp, err := s.openFile(ctx, base, id, http.Header{"Range": {fmt.Sprintf("bytes=%d-%d", off, off+n-1)}}, stall)
 	if err != nil {
 		return nil, err
 	}
@@ -238,28 +238,30 @@ func (s *Session) OpenRange(ctx context.Context, base, id string, off, n, size i
 		resp.Body.Close()
 		return nil, Errorf(Unreachable, "%s does not support ranges", resp.Request.URL.Host)
 	}
-	return resp.Body, nil
+	return s.fileBody(ctx, resp, base, id, off, n, size, stall), nil
 }
 
 // OpenFrom requests an image from off to its end, or from 0 if the server lacks ranges. total is its size, or -1.
 func (s *Session) OpenFrom(ctx context.Context, base, id string, off int64, stall time.Duration) (body io.ReadCloser, begin, total int64, err error) {
 	header := http.Header{}
-	if off > 0 {
+	ranged := off > 0 || s.isSlow(base) // a compressed response has the size only in Content-Range
+	if ranged {
 		header.Set("Range", fmt.Sprintf("bytes=%d-", off))
 	}
-	resp, err := s.openData(ctx, base, imagePath(id)+"/file", header, stall)
+	resp, err := s.openFile(ctx, base, id, header, stall)
 	if err != nil {
 		return nil, 0, 0, err
 	}
 	if resp.StatusCode == http.StatusOK {
-		return resp.Body, 0, resp.ContentLength, nil
+		total = resp.ContentLength
+		return s.fileBody(ctx, resp, base, id, 0, total, total, stall), 0, total, nil
 	}
 	got, err := httpread.ParseContentRange(resp.Header.Get("Content-Range"))
-	if err != nil || got.First != off || got.Last != got.Size-1 || off == 0 {
+	if err != nil || got.First != off || got.Last != got.Size-1 || !ranged {
 		resp.Body.Close()
 		return nil, 0, 0, Errorf(Unreachable, "%s sends another range than the requested one", resp.Request.URL.Host)
 	}
-	return resp.Body, off, got.Size, nil
+	return s.fileBody(ctx, resp, base, id, off, got.Size-off, got.Size, stall), off, got.Size, nil
 }
 
 // openData returns a response with the status 200 or 206. Its body returns io.EOF only if it is complete.

@@ -37,6 +37,8 @@ type Session struct {
 	mu    sync.Mutex
 	token string // "" to send none
 	renew func(ctx context.Context, old string) (string, error)
+
+	slowNodes sync.Map // has the addresses for which isSlow is true
 }
 
 // newHTTPClient returns a client without HTTP/2, whose only connection would limit the rate of a transfer.

@@ -234,6 +234,8 @@ function show(r) {
 	showHealth(r)
 	showSavings("total", "Since the start", r.total)
 	if (r.direct_bytes) find("total").append(el("p", { class: "quiet" }, `${bytes(r.direct_bytes)} went past the load balancer.`))
+	const saved = r.compression_saved_bytes
+	if (saved) find("total").append(el("p", { class: "quiet" }, `Compression saved ${bytes(saved)} on the network.`))
 	showSavings("recent", "Last 5 minutes", r.recent)
 	showTraffic(r)
 	showNodes(r)

@@ -1,0 +1,36 @@
+package node
+
+import (
+	"context"
+
+	"glimpse/cachestore/chunk"
+	"glimpse/proxy/compression"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// openCompression creates the service for compressed downloads. It stays nil without api.compress_downloads.
+func (n *Node) openCompression() (err error) {
+	count := func(name, help string, value func() int64) {
+		opts := prometheus.CounterOpts{Name: name, Help: help}
+		n.metrics.reg.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return float64(value()) }))
+	}
+	count("glimpse_compression_saved_bytes_total", "Bytes that clients did not have to receive because of compression.",
+		func() int64 { return n.compression.Stats().Saved })
+	count("glimpse_compression_input_bytes_total", "Bytes of the chunks that this node has compressed.",
+		func() int64 { return n.compression.Stats().Compressed })
+	settings := n.config.API.Settings
+	if len(settings.Codings) == 0 {
+		return nil
+	}
+	n.compression, err = compression.New(compression.Config{Settings: settings, Cache: n.reads, Geometry: n.settings.geometry})
+	if err == nil {
+		n.onClose(func(context.Context) error { n.compression.Close(); return nil })
+	}
+	return err
+}
+
+// OpenResident reads data that the cache has or is fetching.
+func (c clientCache) OpenResident(ctx context.Context, o chunk.Object, off, n int64, mayJoin func(int) bool) (chunk.Stream, error) {
+	return c.client.OpenResident(ctx, o, off, n, mayJoin)
+}

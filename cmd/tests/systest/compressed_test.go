@@ -1,0 +1,190 @@
+package systest
+
+import (
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+const (
+	compressBoth = "api.compress_downloads=[zstd, gzip]"
+	savedMetric  = "glimpse_compression_saved_bytes_total"
+)
+
+// uploadBytes creates a raw image, and returns its id and a file with its data.
+func uploadBytes(t *testing.T, a api, name string, data []byte) (id, file string) {
+	t.Helper()
+	file = filepath.Join(t.TempDir(), name)
+	testkit.Must(t, os.WriteFile(file, data, 0o600))
+	id = a.create(name, "raw")
+	a.upload(id, file)
+	return id, file
+}
+
+// mostlyEmptyDisk has 9 MiB, of which a ninth is used.
+func mostlyEmptyDisk() []byte {
+	return slices.Concat(bytes.Repeat(testkit.Bytes(1000), 500), make([]byte, 8<<20), testkit.Bytes(500_000))
+}
+
+// askAsGlanceclient returns a response and its decoded body. changes replace headers.
+func askAsGlanceclient(t *testing.T, method, url string, changes ...string) (*http.Response, []byte) {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), method, url, nil)
+	testkit.Must(t, err)
+	r.Header = http.Header{"User-Agent": {"python-glanceclient"}, "Accept-Encoding": {"gzip, deflate, zstd"}}
+	for i := 0; i < len(changes); i += 2 {
+		r.Header.Set(changes[i], changes[i+1])
+	}
+	resp, err := http.DefaultTransport.RoundTrip(r)
+	testkit.Must(t, err)
+	defer resp.Body.Close()
+	var body io.Reader = resp.Body
+	switch resp.Header.Get("Content-Encoding") {
+	case "zstd":
+		body, err = zstd.NewReader(body, zstd.WithDecoderConcurrency(1))
+	case "gzip":
+		body, err = gzip.NewReader(body)
+	}
+	testkit.Must(t, err)
+	data, err := io.ReadAll(body)
+	testkit.Must(t, err)
+	return resp, data
+}
+
+func TestOnlyWholeDownloadsOfKnownClientsAreCompressed(t *testing.T) {
+	t.Parallel()
+	central := testenv.Glimpse(t, compressBoth)
+	front := testenv.Glimpse(t, append(testenv.MemberSettings(t, "front", central.URL(""), "", t.TempDir()), compressBoth)...)
+	disk := mostlyEmptyDisk()
+	id, _ := uploadBytes(t, on(t, central.API), "disk", disk)
+	dense, _ := uploadBytes(t, on(t, central.API), "dense", testkit.Bytes(1<<20))
+	path := "/v2/images/" + id + "/file"
+
+	for _, n := range []*testenv.Node{front, central} {
+		coded, _ := askAsGlanceclient(t, "GET", n.URL(path))
+		plain, _ := askAsGlanceclient(t, "HEAD", n.URL(path))
+		etag := plain.Header.Get("ETag")
+		if h := coded.Header; h.Get("ETag") != "W/"+strings.TrimSuffix(etag, `"`)+`-zstd"` ||
+			!strings.Contains(h.Get("Vary"), "Accept-Encoding") || h.Get("Content-MD5") != plain.Header.Get("Content-MD5") {
+			t.Errorf("the headers are %v, and those of HEAD %v", h, plain.Header)
+		}
+		if plain.ContentLength != int64(len(disk)) || plain.Header.Get("Content-Encoding") != "" {
+			t.Errorf("HEAD has the headers %v", plain.Header)
+		}
+		for _, c := range []struct {
+			code    int
+			coding  string
+			want    []byte
+			headers []string
+		}{
+			{200, "zstd", disk, nil},
+			{200, "gzip", disk, []string{"Accept-Encoding", "gzip, deflate"}},
+			{200, "", disk, []string{"Accept-Encoding", "identity"}},
+			{200, "", disk, []string{"User-Agent", "python-requests/2.32"}},
+			{200, "", disk, []string{"If-Match", etag}},
+			{206, "", disk, []string{"Range", "bytes=0-"}},
+			{200, "", disk, []string{"Range", "bytes=5-", "If-Range", coded.Header.Get("ETag")}},
+			{304, "", nil, []string{"If-None-Match", coded.Header.Get("ETag")}},
+			{304, "", nil, []string{"If-None-Match", etag}},
+			{206, "zstd", disk[5:], []string{"Range", "bytes=5-", "User-Agent", "glimpse-transfer"}},
+		} {
+			resp, got := askAsGlanceclient(t, "GET", n.URL(path), c.headers...)
+			if resp.StatusCode != c.code || resp.Header.Get("Content-Encoding") != c.coding || !bytes.Equal(got, c.want) ||
+				c.coding == "" && resp.ContentLength != int64(len(c.want)) {
+				t.Errorf("%q: %s, %d bytes, %v", c.headers, resp.Status, len(got), resp.Header)
+			}
+		}
+		askAsGlanceclient(t, "GET", n.URL("/v2/images/"+dense+"/file"), "Accept-Encoding", "identity") // fills the cache
+		for _, other := range []string{"/v2/images/" + dense + "/file", "/glimpse/v1/images/" + id + "/raw"} {
+			if resp, _ := askAsGlanceclient(t, "GET", n.URL(other)); resp.StatusCode != 200 || resp.ContentLength <= 0 {
+				t.Errorf("%s: %s, %v", other, resp.Status, resp.Header)
+			}
+		}
+		if resp := askWithHTTP10(t, n.API, path); resp.ContentLength != int64(len(disk)) {
+			t.Errorf("HTTP/1.0 gets the headers %v", resp.Header)
+		}
+		if saved := readMetric(t, n, savedMetric); saved < 4<<20 {
+			t.Errorf("compression has saved %v bytes", saved)
+		}
+	}
+}
+
+// askWithHTTP10 returns the header of a response.
+func askWithHTTP10(t *testing.T, address, path string) *http.Response {
+	t.Helper()
+	c, err := new(net.Dialer).DialContext(t.Context(), "tcp", address)
+	testkit.Must(t, err)
+	defer c.Close()
+	testkit.Must(t, c.SetDeadline(time.Now().Add(time.Minute)))
+	_, err = fmt.Fprintf(c, "GET %s HTTP/1.0\r\nHost: %s\r\nUser-Agent: python-glanceclient\r\nAccept-Encoding: zstd\r\n\r\n", path, address)
+	testkit.Must(t, err)
+	resp, err := http.ReadResponse(bufio.NewReader(c), nil)
+	testkit.Must(t, err)
+	return resp
+}
+
+// slowBody is a link with at most 4 MiB/s.
+type slowBody struct {
+	io.ReadCloser
+	bytes *atomic.Int64
+}
+
+func (b slowBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.bytes.Add(int64(n))
+	time.Sleep(time.Duration(n) * time.Second / (4 << 20))
+	return n, err
+}
+
+func TestPullAndNodeInFrontUseCompressionOnSlowLink(t *testing.T) {
+	t.Parallel()
+	central := testenv.Glimpse(t, compressBoth)
+	data := bytes.Repeat(testkit.Bytes(1000), 32<<10)
+	id, file := uploadBytes(t, on(t, central.API), "text", data)
+	askAsGlanceclient(t, "GET", central.URL("/v2/images/"+id+"/file"))
+	var crossed atomic.Int64
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: central.API})
+	forward.Transport = &http.Transport{DisableCompression: true, DisableKeepAlives: true}
+	forward.ModifyResponse = func(resp *http.Response) error {
+		resp.Body = slowBody{resp.Body, &crossed}
+		return nil
+	}
+	link := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, "/nodes") { // pull must not go past the link
+			http.NotFound(w, r)
+			return
+		}
+		forward.ServeHTTP(w, r)
+	}))
+	t.Cleanup(link.Close)
+	front := testenv.Glimpse(t, testenv.MemberSettings(t, "front", link.URL, "", t.TempDir())...)
+
+	for name, endpoint := range map[string]string{"pull": link.URL, "the node in front": front.URL("")} {
+		crossed.Store(0)
+		out := filepath.Join(t.TempDir(), "out")
+		commandRunner{t: t, endpoint: endpoint}.mustRun("pull", "-q", "--streams", "1", id, out)
+		checkEqualFiles(t, file, out)
+		if n := crossed.Load(); n == 0 || n > int64(len(data))/2 {
+			t.Errorf("%s: %d of %d bytes have crossed the link", name, n, len(data))
+		}
+	}
+}

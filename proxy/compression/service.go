@@ -1,0 +1,299 @@
+package compression
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"glimpse/cachestore/blake3"
+	"glimpse/cachestore/chunk"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+)
+
+const (
+	// plainShare is the reciprocal of the part of each chunk that is never compressed; see the package comment.
+	plainShare = 256
+	// maxWorkers limits the jobs that compress at the same time. Each needs about 20 MiB.
+	maxWorkers = 8
+	// defaultPatience is many times the time that the compression of a chunk takes.
+	defaultPatience = 5 * time.Second
+	// jobTimeout ends a job whose chunk does not arrive.
+	jobTimeout = time.Minute
+)
+
+// Cache is the cache of this node; see package cachestore.
+type Cache interface {
+	OpenResident(ctx context.Context, o chunk.Object, off, n int64, mayJoinFetch func(index int) bool) (chunk.Stream, error)
+	IsResident(o chunk.Object, index int) bool
+	Digest(o chunk.Object, index int) (_ chunk.Digest, known bool)
+	HasForm(o chunk.Object, index, kind int) bool
+	OpenForm(ctx context.Context, o chunk.Object, index, kind int) (_ chunk.Form, ok bool)
+	AddForm(ctx context.Context, o chunk.Object, index, kind int, source chunk.Digest, data []byte) error
+}
+
+// Config configures a Service.
+type Config struct {
+	Settings
+	Cache    Cache
+	Geometry chunk.Geometry
+	// Patience limits the wait of a download for a form. Shrinks waits a fiftieth of it for data. 0: 5 s.
+	Patience time.Duration
+}
+
+// Service compresses the chunks of a node.
+type Service struct {
+	Settings
+	cache    Cache
+	geometry chunk.Geometry
+	patience time.Duration
+
+	zeros    map[*codec][]byte // the form of a full chunk of zeros
+	workers  chan *worker      // that are free
+	verdicts *lru.Cache[chunk.Key, verdict]
+
+	saved, compressed atomic.Int64
+
+	ctx    context.Context // ends with Close
+	cancel context.CancelFunc
+	tasks  sync.WaitGroup
+
+	mu   sync.Mutex
+	jobs map[jobID]*job
+}
+
+// worker has the memory for one job at a time.
+type worker struct {
+	encoders   map[*codec]encoder
+	data, form []byte
+}
+
+type jobID struct {
+	key   chunk.Key
+	index int
+	codec *codec
+}
+
+// job makes the form of a chunk.
+type job struct {
+	done chan struct{} // closed when err is set
+	err  error
+}
+
+// New returns a Service, which the caller closes before the cache.
+func New(c Config) (*Service, error) {
+	s := &Service{
+		Settings: c.Settings, cache: c.Cache, geometry: c.Geometry, patience: cmp.Or(c.Patience, defaultPatience),
+		zeros: map[*codec][]byte{}, jobs: map[jobID]*job{},
+		workers: make(chan *worker, min(max(1, runtime.GOMAXPROCS(0)-1), maxWorkers)), // one processor stays free for requests
+	}
+	var err error
+	if s.verdicts, err = lru.New[chunk.Key, verdict](maxVerdicts); err != nil {
+		return nil, err
+	}
+	for _, name := range c.Codings {
+		codec := codecs[Coding(name)]
+		if codec == nil {
+			return nil, fmt.Errorf("compression: unknown coding %q", name)
+		}
+		if s.zeros[codec], err = new(worker).encode(codec, make([]byte, c.Geometry.ChunkSize-s.plainBytes())); err != nil {
+			return nil, err
+		}
+	}
+	for range cap(s.workers) {
+		s.workers <- new(worker)
+	}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	return s, nil
+}
+
+// Close ends the jobs and waits for them.
+func (s *Service) Close() {
+	s.mu.Lock()
+	s.cancel()
+	s.mu.Unlock()
+	s.tasks.Wait()
+}
+
+// Stats are counts of bytes since the start.
+type Stats struct {
+	Saved      int64 // that clients did not have to receive
+	Compressed int64 // of the chunks that jobs have compressed
+}
+
+// Stats returns the counts. They are 0 for a nil Service.
+func (s *Service) Stats() Stats {
+	if s == nil {
+		return Stats{}
+	}
+	return Stats{s.saved.Load(), s.compressed.Load()}
+}
+
+// plainBytes returns the length of the part at the start of each chunk that its form does not have.
+func (s *Service) plainBytes() int64 { return s.geometry.ChunkSize / plainShare }
+
+// hasConstantForm reports whether a chunk is known to be a full chunk of zeros.
+func (s *Service) hasConstantForm(o chunk.Object, index int) bool {
+	d, known := s.cache.Digest(o, index)
+	return known && d == chunk.Digest{} && s.geometry.ChunkLen(index, o.Size) == s.geometry.ChunkSize
+}
+
+// constantForm is a form that needs no cache.
+type constantForm struct{ *bytes.Reader }
+
+func (constantForm) Close() error { return nil }
+
+func (s *Service) openForm(ctx context.Context, o chunk.Object, index int, c *codec) (chunk.Form, bool) {
+	if s.hasConstantForm(o, index) {
+		return constantForm{bytes.NewReader(s.zeros[c])}, true
+	}
+	return s.cache.OpenForm(ctx, o, index, c.kind)
+}
+
+// awaitForm returns the form of a chunk that a download has begun to read. The form is empty if the chunk does not shrink.
+func (s *Service) awaitForm(ctx context.Context, o chunk.Object, index int, c *codec) (chunk.Form, bool) {
+	if f, ok := s.openForm(ctx, o, index, c); ok {
+		return f, true
+	}
+	late := time.NewTimer(s.patience)
+	defer late.Stop()
+	for range 2 { // the first job may have looked for the chunk before its fetch began
+		j := s.startJob(o, index, c)
+		select {
+		case <-j.done:
+		case <-late.C:
+			return nil, false
+		case <-ctx.Done():
+			return nil, false
+		}
+		if !errors.Is(j.err, chunk.ErrNotResident) {
+			break
+		}
+	}
+	return s.openForm(ctx, o, index, c)
+}
+
+// prepareForms starts the jobs for the next chunks from index on, so that they run while the client reads. end is the
+// first chunk that the client does not need whole.
+func (s *Service) prepareForms(o chunk.Object, index, end int, c *codec) {
+	for i := index; i < min(end, index+cap(s.workers)+1); i++ {
+		if !s.hasConstantForm(o, i) && !s.cache.HasForm(o, i, c.kind) {
+			s.startJob(o, i, c)
+		}
+	}
+}
+
+// startJob returns the running job for a form, or starts one. The job continues if its clients leave.
+func (s *Service) startJob(o chunk.Object, index int, c *codec) *job {
+	id := jobID{o.Key, index, c}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	//mutate:false TestEachChunkIsCompressedOnce
+	if j := s.jobs[id]; j != nil {
+		return j
+	}
+	j := &job{done: make(chan struct{}), err: s.ctx.Err()}
+	if j.err != nil {
+		close(j.done)
+		return j
+	}
+	s.jobs[id] = j
+	s.tasks.Go(func() {
+		ctx, cancel := context.WithTimeout(s.ctx, jobTimeout)
+		defer cancel()
+		j.err = s.makeForm(ctx, o, index, c)
+		s.mu.Lock()
+		delete(s.jobs, id)
+		s.mu.Unlock()
+		close(j.done)
+	})
+	return j
+}
+
+func (s *Service) makeForm(ctx context.Context, o chunk.Object, index int, c *codec) error {
+	off, n := s.geometry.ChunkOffset(index), s.geometry.ChunkLen(index, o.Size)
+	// The last byte arrives after the check of the chunk. A slow image store must not occupy a worker until then.
+	if err := s.readCached(ctx, o, off+n-1, make([]byte, 1)); err != nil || n <= s.plainBytes() {
+		return err
+	}
+	if f, ok := s.openForm(ctx, o, index, c); ok {
+		return f.Close()
+	}
+	var w *worker
+	select {
+	case w = <-s.workers:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	defer func() { s.workers <- w }()
+	if w.data == nil {
+		w.data = make([]byte, s.geometry.ChunkSize)
+	}
+	data := w.data[:n]
+	if err := s.readCached(ctx, o, off, data); err != nil {
+		return err
+	}
+	rest := data[s.plainBytes():]
+	form, err := w.encode(c, rest)
+	if err != nil {
+		return err
+	}
+	s.compressed.Add(n)
+	if len(form) > len(rest)-len(rest)/32 { // not worth its space in the cache
+		form = nil
+	}
+	return s.cache.AddForm(ctx, o, index, c.kind, digestOf(data), form)
+}
+
+func digestOf(data []byte) chunk.Digest {
+	if chunk.IsZero(data) {
+		return chunk.Digest{}
+	}
+	var h blake3.Hasher
+	_, _ = h.Write(data) // never fails
+	return h.Sum256()
+}
+
+// encode returns the blocks for data. They are valid until the next call.
+func (w *worker) encode(c *codec, data []byte) (_ []byte, err error) {
+	if w.encoders == nil {
+		w.encoders = map[*codec]encoder{}
+	}
+	e := w.encoders[c]
+	if e == nil {
+		if e, err = c.newEncoder(); err != nil {
+			return nil, err
+		}
+		w.encoders[c] = e
+	}
+	w.form, err = e(w.form[:0], data)
+	return w.form, err
+}
+
+// readCached fills b with data that the cache has or is fetching. For other data, the error is chunk.ErrNotResident.
+func (s *Service) readCached(ctx context.Context, o chunk.Object, off int64, b []byte) error {
+	stream, err := s.cache.OpenResident(ctx, o, off, int64(len(b)), func(int) bool { return true })
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	for len(b) > 0 {
+		p, err := stream.Next()
+		if errors.Is(err, io.EOF) {
+			return io.ErrUnexpectedEOF
+		}
+		if err != nil {
+			return err
+		}
+		clear(b[copy(b, p.Data):p.Len])
+		b = b[p.Len:]
+	}
+	return nil
+}
