@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash"
 	"io"
 	"sync/atomic"
 
@@ -30,9 +29,12 @@ func (s *Service) NewBody(ctx context.Context, coding Coding, o chunk.Object, of
 
 // WriteTo returns the number of uncompressed bytes.
 func (b *Body) WriteTo(w io.Writer) (int64, error) {
-	f := &filter{Body: b, out: newChunkedWriter(w), sum: b.codec.newSum(), pos: b.start}
-	defer f.closeForm()
 	size := b.end - b.start
+	f := &filter{Body: b, out: newChunkedWriter(w), sum: b.service.newChecksum(b.object, size, b.codec), pos: b.start}
+	defer f.closeForm()
+	if err := f.sum.reach(f.pos); err != nil {
+		return 0, err
+	}
 	_, _ = f.out.Write(b.codec.begin(nil, size)) // the next flush returns the error
 	_, err := b.plain.WriteTo(f)
 	if err == nil && f.pos != b.end {
@@ -40,7 +42,7 @@ func (b *Body) WriteTo(w io.Writer) (int64, error) {
 	}
 	//mutate:true TestFailedBodyHasNoEnd
 	if err == nil {
-		_, _ = f.out.Write(b.codec.end(nil, f.sum, size))
+		_, _ = f.out.Write(b.codec.end(nil, f.sum.hash, size))
 		err = f.out.flush()
 	}
 	return b.Passed.Load(), err
@@ -55,7 +57,7 @@ func (b *Body) Close() error { return b.plain.Close() }
 type filter struct {
 	*Body
 	out    *chunkedWriter
-	sum    hash.Hash
+	sum    *checksum
 	pos    int64      // in the object
 	form   chunk.Form // replaces the rest of the current chunk; nil: the data is sent as it is
 	header [8]byte
@@ -87,8 +89,12 @@ func (f *filter) pass(p []byte) (n int, err error) {
 		next = formStart
 	}
 	p = p[:min(int64(len(p)), next-f.pos)]
-	_, _ = f.sum.Write(p) // never fails
-	f.pos += int64(len(p))
+	f.sum.add(p)
+	if f.pos += int64(len(p)); f.pos == formEnd {
+		if err := f.sum.reach(f.pos); err != nil {
+			return 0, err
+		}
+	}
 	switch {
 	case f.form == nil:
 		f.writePlain(p)

@@ -27,7 +27,7 @@ type codec struct {
 	begin      func(b []byte, size int64) []byte
 	plainBlock func(b []byte, n int) []byte // appends the header for n bytes without compression, at most maxPlainBlock
 	end        func(b []byte, sum hash.Hash, size int64) []byte
-	newSum     func() hash.Hash
+	newSum     func() savableHash
 	newEncoder func() (encoder, error)
 }
 
@@ -54,7 +54,7 @@ var zstdCodec = codec{
 		b = append(b, 1, 0, 0) // an empty last block
 		return binary.LittleEndian.AppendUint32(b, uint32(binary.BigEndian.Uint64(sum.Sum(nil))))
 	},
-	newSum:     func() hash.Hash { return xxhash.New() },
+	newSum:     func() savableHash { return xxhash.New() },
 	newEncoder: newZstdEncoder,
 }
 
@@ -102,7 +102,7 @@ var gzipCodec = codec{
 		b = binary.LittleEndian.AppendUint32(b, binary.BigEndian.Uint32(sum.Sum(nil)))
 		return binary.LittleEndian.AppendUint32(b, uint32(size))
 	},
-	newSum:     func() hash.Hash { return crc32.NewIEEE() },
+	newSum:     func() savableHash { return crc32.NewIEEE().(savableHash) },
 	newEncoder: newDeflateEncoder,
 }
 

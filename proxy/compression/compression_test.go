@@ -193,6 +193,7 @@ func TestEachChunkIsCompressedOnce(t *testing.T) {
 	for _, dir := range []string{"", t.TempDir()} {
 		s := &store{data: data}
 		n := newNode(t, s, dir, patient)
+		n.object.Key = "c:0"
 		var clients sync.WaitGroup
 		var wire atomic.Int64
 		for range 20 {
@@ -221,6 +222,27 @@ func TestEachChunkIsCompressedOnce(t *testing.T) {
 		if n.download(Zstd, 0, size); n.Stats().Compressed != 0 {
 			t.Errorf("%d bytes were compressed again after a restart", n.Stats().Compressed)
 		}
+	}
+}
+
+func TestDownloadsShareTheirChecksum(t *testing.T) {
+	n := newNode(t, &store{data: mixedDisk(t)}, "", patient)
+	n.object.Key = "c:1"
+	for _, coding := range codings {
+		// The first client leaves early. The second one skips its chunks and adds the others, and the third one skips all.
+		from, to := io.Pipe()
+		var server sync.WaitGroup
+		server.Go(func() { to.CloseWithError(n.send(to, coding, 0, n.object.Size)) })
+		_, err := io.CopyN(io.Discard, from, chunkSize/2)
+		from.Close()
+		server.Wait()
+		testkit.Must(t, err)
+		if c, _ := n.checkpoints.Peek(checkpointID{n.object.Key, codecs[coding]}); c.pos == 0 || c.pos == n.object.Size {
+			t.Errorf("%s: the first client has added %d bytes", coding, c.pos)
+		}
+		n.download(coding, 0, n.object.Size)
+		n.download(coding, 0, n.object.Size)
+		n.download(coding, 0, chunkSize)
 	}
 }
 

@@ -11,12 +11,12 @@
 //     in later gzip members, and before 2.6 it fails if a read ends between two zstd frames.
 //   - The end of the stream has the checksum of the data that has passed the filter, and follows only if the ordinary body has
 //     ended without an error. So a decoder finds a wrong form and a missing end.
-//   - The first 1/256 of each chunk is not compressed. So the first byte waits for no job, and 64 KiB of a response never
-//     stand for more than about 20 MiB: urllib3 before 2.6 decodes all that it has read at once.
-//   - A chunk whose form is late or has no space in the cache is sent uncompressed. So compression never fails a download.
+//   - The first 1/256 of each chunk is not compressed. So the first byte waits for no job. And 64 KiB of a response stand for
+//     at most about 20 MiB, which matters because urllib3 before 2.6 decodes all that it has read at once.
+//   - If a form is late or has no space in the cache, its chunk is sent uncompressed. So the download continues.
 //   - Jobs read only data that the cache has or is fetching. So the image store sends nothing more.
 //
 // Data that may be lost: every form, at any time. The next download makes it again.
 //
-// No other lock is taken under Service.mu.
+// No other lock is taken under Service.mu or checkpoint.mu.
 package compression

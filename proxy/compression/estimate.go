@@ -16,8 +16,6 @@ const (
 	sampleBytes = 16 << 10
 	// minSavings is the part of an image that compression must save. Less is not worth a response without a length.
 	minSavings = 0.1
-	// maxVerdicts is the number of images whose verdicts are remembered.
-	maxVerdicts = 4096
 	// guessLife is the time for which a verdict counts if some samples were missing.
 	guessLife = time.Second
 )

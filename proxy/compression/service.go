@@ -25,8 +25,10 @@ const (
 	maxWorkers = 8
 	// defaultPatience is many times the time that the compression of a chunk takes.
 	defaultPatience = 5 * time.Second
-	// jobTimeout ends a job whose chunk does not arrive.
+	// jobTimeout ends a job if its chunk does not arrive.
 	jobTimeout = time.Minute
+	// maxObjects limits the verdicts and the checkpoints.
+	maxObjects = 4096
 )
 
 // Cache is the cache of this node; see package cachestore.
@@ -55,9 +57,10 @@ type Service struct {
 	geometry chunk.Geometry
 	patience time.Duration
 
-	zeros    map[*codec][]byte // the form of a full chunk of zeros
-	workers  chan *worker      // that are free
-	verdicts *lru.Cache[chunk.Key, verdict]
+	zeros       map[*codec][]byte // the form of a full chunk of zeros
+	workers     chan *worker      // that are free
+	verdicts    *lru.Cache[chunk.Key, verdict]
+	checkpoints *lru.Cache[checkpointID, *checkpoint]
 
 	saved, compressed atomic.Int64
 
@@ -95,7 +98,10 @@ func New(c Config) (*Service, error) {
 		workers: make(chan *worker, min(max(1, runtime.GOMAXPROCS(0)-1), maxWorkers)), // one processor stays free for requests
 	}
 	var err error
-	if s.verdicts, err = lru.New[chunk.Key, verdict](maxVerdicts); err != nil {
+	if s.verdicts, err = lru.New[chunk.Key, verdict](maxObjects); err != nil {
+		return nil, err
+	}
+	if s.checkpoints, err = lru.New[checkpointID, *checkpoint](maxObjects); err != nil {
 		return nil, err
 	}
 	for _, name := range c.Codings {

@@ -14,7 +14,7 @@ type Settings struct {
 	Decoders []string `yaml:"compress_clients" rare:"true"`
 }
 
-// knownDecoders decode what they offer, and check the hash of the image. Other programs that use the same libraries
+// knownDecoders decode the codings that they offer. Other programs that use the same libraries
 // offer the codings too, but may read the undecoded response.
 var knownDecoders = []string{"python-glanceclient", "openstacksdk"}
 

@@ -73,7 +73,7 @@ func askAsGlanceclient(t *testing.T, method, url string, changes ...string) (*ht
 func TestOnlyWholeDownloadsOfKnownClientsAreCompressed(t *testing.T) {
 	t.Parallel()
 	central := testenv.Glimpse(t, compressBoth)
-	front := testenv.Glimpse(t, append(testenv.MemberSettings(t, "front", central.URL(""), "", t.TempDir()), compressBoth)...)
+	front := startUpstreamCluster(t, central.URL(""), compressBoth)[0]
 	disk := mostlyEmptyDisk()
 	id, _ := uploadBytes(t, on(t, central.API), "disk", disk)
 	dense, _ := uploadBytes(t, on(t, central.API), "dense", testkit.Bytes(1<<20))
