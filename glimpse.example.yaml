@@ -176,6 +176,13 @@ api:                            # options of Glance with the same names
                                 # brings them back
   scrub_time: 0s                # Glance's number of seconds, with a unit
 
+links:                          # downloads without a token, also for Ironic, see docs/links.md
+  keys: []                      # secrets of at least 32 characters, the same on all nodes. The first one signs links,
+                                # and all are accepted; []: no links
+  swift_keys: []                # secrets with which Ironic signs temporary URLs of Swift. Each one gives access to
+                                # all active images; []: no such URLs
+  max_lifetime: 24h             # no link that a node makes is valid for longer
+
 cors:                           # web pages that may use the API, such as Horizon for direct uploads
   allowed_origin: []            # such as [https://horizon.example.org]; "*": all pages
 

@@ -14,6 +14,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/proxy/jsonpatch"
+	"glimpse/proxy/links"
 	"glimpse/registry/image"
 	"glimpse/registry/metadef"
 
@@ -139,6 +140,7 @@ func (n accessNode) codes(method, route, state string, newObject func() string) 
 func TestAccess(t *testing.T) {
 	n := accessNode{newNode(t, func(c *Config) {
 		c.Nodes = func() (Node, []Node) { return Node{ID: "a"}, nil }
+		c.Links = func() links.Options { return linkOptions }
 	}), map[string]string{}}
 	const file = "testdata/access.txt"
 	old, err := os.ReadFile(file)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"glimpse/proxy/links"
 	"glimpse/proxy/notifications"
 
 	"github.com/google/uuid"
@@ -29,9 +30,10 @@ func (r *request) newAccessLogEntry() accessLogEntry {
 	if r.uploadBody != nil {
 		received = r.uploadBody.received
 	}
+	path := truncate(links.HideSignatures(string(r.http.URI().PathOriginal())))
 	a := accessLogEntry{log: r.server.cfg.Log, start: r.start, level: r.logLevel, end: r.endTrace, attrs: []slog.Attr{
 		slog.String("request_id", r.id), slog.String("client", r.server.clientAddress(r.http)),
-		slog.String("method", truncate(string(r.http.Method()))), slog.String("path", truncate(string(r.http.URI().PathOriginal()))),
+		slog.String("method", truncate(string(r.http.Method()))), slog.String("path", path),
 		slog.Int("status", r.http.Response.StatusCode()), slog.String("project", r.caller.ProjectID), slog.String("user", r.caller.UserID),
 		slog.Int64("received", received),
 	}}
@@ -121,6 +123,8 @@ func (r *request) beginAudit() {
 	if query := r.http.URI().QueryString(); len(query) > 0 {
 		path += "?" + string(query)
 	}
+	//mutate:delete TestSignaturesReachNoLog
+	path = links.HideSignatures(path)
 	r.audited = &notifications.AuditedRequest{
 		ID: uuid.NewString(), RequestID: r.id, Begin: r.start, Method: truncate(string(r.http.Method())), Path: path[:min(len(path), maxAuditedPath)],
 		Client: r.server.clientAddress(r.http), UserAgent: truncate(r.header("User-Agent")),

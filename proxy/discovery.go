@@ -30,10 +30,18 @@ func newStaticDocuments(c Config) staticDocuments {
 	return staticDocuments{versions: view.Versions(!c.SingleStore, len(methods) > 0), importMethods: methods, imageSchema: schema, imagesSchema: view.ImagesSchema(schema)}
 }
 
+// versions returns the API versions. They depend on the keys for links, which a reload can change.
+func (s *Server) versions() []string {
+	if s.isMultiStore() && s.cfg.Links().Enabled() {
+		return append([]string{view.TempURLVersion}, s.documents.versions...)
+	}
+	return s.documents.versions
+}
+
 // listVersions lists the API versions that this node supports.
 func listVersions(code int) handlerFunc {
 	return func(r *request) error {
-		return r.respondJSON(code, view.VersionsDocument(r.server.documents.versions, r.publicEndpoint()))
+		return r.respondJSON(code, view.VersionsDocument(r.server.versions(), r.publicEndpoint()))
 	}
 }
 

@@ -34,6 +34,10 @@ func downloadDisk(r *request) error {
 	if err != nil {
 		return err
 	}
+	return r.sendDisk(m)
+}
+
+func (r *request) sendDisk(m image.Image) error {
 	d, file, err := r.openDisk(m)
 	if err != nil {
 		return err
@@ -50,7 +54,7 @@ func downloadDisk(r *request) error {
 func (r *request) openDisk(m image.Image) (d *rawdisk.Disk, file imageFile, err error) {
 	file, err = r.server.images.openFile(r.ctx, m)
 	if errors.Is(err, origin.ErrNoData) {
-		return nil, file, image.Errorf(image.NotFound, "The image has no data.")
+		return nil, file, errNoData
 	}
 	if err != nil {
 		return nil, file, err

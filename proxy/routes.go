@@ -19,6 +19,7 @@ func (s *Server) newHandler() fasthttp.RequestHandler {
 	known := s.publicHandler("/versions", listVersions(fasthttp.StatusOK))
 	health := s.publicHandler("/healthcheck", getHealth)
 	alive := s.publicHandler("/livez", getLiveness)
+	swift := s.linkHandler("GET /v1/{account}/{container}/{id}", checkSwiftURL)
 	bare := s.publicHandler("/v2", func(r *request) error {
 		r.http.Response.Header.Set("Location", r.publicEndpoint()+"/v2/")
 		return r.respondEmpty(fasthttp.StatusFound)
@@ -35,6 +36,8 @@ func (s *Server) newHandler() fasthttp.RequestHandler {
 			bare(http)
 		case strings.HasPrefix(path, "/v2/"), strings.HasPrefix(path, "/glimpse/v1/"):
 			v2(http)
+		case s.isSwiftDownload(http, path):
+			swift(http)
 		default:
 			versions(http)
 		}
@@ -97,6 +100,7 @@ func (s *Server) newRouter() *router.Router {
 	get("/v2/info/usage", getUsage)
 	get("/v2/info/stores/detail", listStoreDetails)
 	add("DELETE", "/v2/stores/{store}/{id}", withTimeout(rejectBody(deleteFromStore)))
+	get("/v2/stores/{store}/{id}/tempurl", getTempURL)
 
 	s.addMetadefRoutes(get, add)
 	addCacheRoutes(get, add)
@@ -105,6 +109,11 @@ func (s *Server) newRouter() *router.Router {
 	get("/glimpse/v1/images/{id}/manifest", getManifest)
 	add("PUT", "/glimpse/v1/images/{id}/parts", cancelOnDisconnect(uploadFirstPart))
 	add("PUT", "/glimpse/v1/images/{id}/parts/{part}", cancelOnDisconnect(uploadPart))
+	get("/glimpse/v1/images/{id}/link", getLink)
+	for _, method := range []string{"GET", "HEAD"} {
+		const path = "/glimpse/v1/links/{id}/{name}"
+		r.Handle(method, path, s.linkHandler(method+" "+path, checkLink))
+	}
 	return r
 }
 
@@ -228,14 +237,14 @@ func mergeSlashes(path string) string {
 // versions that this node does not support.
 func (s *Server) removeMinorVersion(path string, accept []byte) (string, bool) {
 	if m := minorVersionPath.FindStringSubmatch(path); m != nil {
-		return "/v2" + m[2], slices.Contains(s.documents.versions, m[1])
+		return "/v2" + m[2], slices.Contains(s.versions(), m[1])
 	}
 	if path == "/" || path == "/healthcheck" || strings.HasPrefix(path, "/v") || strings.HasPrefix(path, "/glimpse/") {
 		return "", false
 	}
 	if m := acceptVersion.FindSubmatch(accept); m != nil {
 		v := string(m[1])
-		return "/v2" + path, v == "v2" || slices.Contains(s.documents.versions, v)
+		return "/v2" + path, v == "v2" || slices.Contains(s.versions(), v)
 	}
 	return "", false
 }

@@ -17,6 +17,7 @@ import (
 	"glimpse/proxy/identity"
 	"glimpse/proxy/imageschema"
 	"glimpse/proxy/importing"
+	"glimpse/proxy/links"
 	"glimpse/proxy/notifications"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/policy"
@@ -101,6 +102,9 @@ type Config struct {
 	TrustedProxies []netip.Prefix
 	// Direct chooses the nodes to which downloads are redirected. nil: this server sends all data itself.
 	Direct *direct.Service
+
+	Links  func() links.Options     // returns the current keys and limits; nil: there are no links
+	OnLink func(notifications.Link) // called for each link that the server makes; may be nil
 	// Compression compresses downloads. nil: no download is compressed.
 	Compression *compression.Service
 
@@ -161,6 +165,9 @@ func New(c Config) (*Server, error) {
 		if c.Properties, err = imageschema.New(imageschema.Default()); err != nil {
 			return nil, err
 		}
+	}
+	if c.Links == nil {
+		c.Links = func() links.Options { return links.Options{} }
 	}
 	if c.OutOfService == nil {
 		c.OutOfService = func() string { return "" }

@@ -53,6 +53,7 @@ func listStoreDetails(r *request) error {
 	list := []view.StoreDetail{}
 	for _, st := range r.server.cfg.Operations.Stores().All() {
 		d := view.StoreDetail{StoreInfo: r.server.storeInfo(st), Type: st.Type, Weight: st.Weight, Properties: st.Properties}
+		d.TempURL = r.server.cfg.Links().Enabled()
 		if d.Properties == nil {
 			d.Properties = map[string]any{}
 		}
@@ -72,17 +73,23 @@ func (s *Server) storeInfo(st origin.Store) view.StoreInfo {
 	return info
 }
 
+// storeOfPath returns the id of the store in the path, if this node has the store.
+func (r *request) storeOfPath() (string, error) {
+	store, err := r.pathParam("store")
+	if err == nil && !slices.Contains(r.server.storeIDs(), store) {
+		err = image.Errorf(image.Conflict, "The selected store %s is not available on this node.", truncate(store))
+	}
+	return store, err
+}
+
 // deleteFromStore deletes an image's copy in one store. As in Glance, the store is checked before the image.
 func deleteFromStore(r *request) error {
 	if !r.server.isMultiStore() {
 		return errResourceNotFound
 	}
-	store, err := r.pathParam("store")
+	store, err := r.storeOfPath()
 	if err != nil {
 		return err
-	}
-	if !slices.Contains(r.server.storeIDs(), store) {
-		return image.Errorf(image.Conflict, "The selected store %s is not available on this node.", truncate(store))
 	}
 	m, err := r.loadImage("get_image_location")
 	if err != nil {

@@ -269,6 +269,7 @@ func (c dbPurge) Run(ctx context.Context, out io.Writer) error {
 }
 
 type imageCmd struct {
+	Link    imageLinkCmd `cmd:"" help:"Print a link with which an image can be downloaded without a token."`
 	Restore imageRestore `cmd:"" help:"Restore images that were deleted with api.delayed_delete, until api.scrub_time has passed."`
 }
 

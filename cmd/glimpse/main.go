@@ -25,7 +25,7 @@ var defaultConfig string
 type cli struct {
 	Serve   serveCmd   `cmd:"" help:"Run a node."`
 	DB      dbCmd      `cmd:"" name:"db" help:"Create, inspect, back up, restore and remove the database tables."`
-	Image   imageCmd   `cmd:"" help:"Restore deleted images."`
+	Image   imageCmd   `cmd:"" help:"Make links to images, and restore deleted images."`
 	Store   storeCmd   `cmd:"" help:"List, check, copy and verify image stores."`
 	Top     topCmd     `cmd:"" help:"Show nodes, savings, transfers and warnings of a cluster in the terminal."`
 	Cluster clusterCmd `cmd:"" help:"Manage a cluster: certificates, gossip keys, members and draining."`

@@ -181,7 +181,7 @@ const (
 	queueDelay  = time.Second // events are collected for this time
 )
 
-// Occurrence is something that happens without a change in the database: a Download or an Audit.
+// Occurrence is something that happens without a change in the database: a Download, a Link or an Audit.
 type Occurrence interface {
 	events(s Source) []registry.Event
 }

@@ -50,6 +50,8 @@ func Defaults() map[string]string {
 		"metadef_default":        "",
 		"metadef_admin":          admin,
 		"get_metadef_namespaces": adminOrReader,
+
+		"generate_image_temp_url": serviceRole,
 	}
 	for check, names := range map[string][]string{
 		adminOrMember: {

@@ -33,7 +33,7 @@ func Image(m image.Image, o Options) map[string]any {
 	self := "/v2/images/" + m.ID
 	v["self"], v["file"], v["schema"] = self, self+"/file", "/v2/schemas/image"
 	if o.Stores {
-		if ids := storeIDs(m); len(ids) > 0 {
+		if ids := StoreIDs(m); len(ids) > 0 {
 			v["stores"] = strings.Join(ids, ",")
 		}
 	}
@@ -64,7 +64,8 @@ func addBaseAttributes(v map[string]any, m image.Image) {
 // FormatTime formats a time like the Image API: in UTC, with whole seconds.
 func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05Z") }
 
-func storeIDs(m image.Image) (ids []string) {
+// StoreIDs returns the stores that have a copy of the image.
+func StoreIDs(m image.Image) (ids []string) {
 	for _, l := range m.Locations {
 		if id := l.Metadata["store"]; id != "" {
 			ids = append(ids, id)

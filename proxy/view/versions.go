@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// TempURLVersion is the API version that adds temporary URLs. It is newer than all results of Versions.
+const TempURLVersion = "v2.19"
+
 // Versions returns the supported API versions, newest first. Some need several stores or image import.
 func Versions(multiStore, imports bool) []string {
 	v := []string{"v2.18", "v2.17", "v2.16", "v2.15", "v2.14", "v2.9", "v2.8", "v2.7", "v2.6", "v2.5", "v2.4", "v2.3", "v2.2", "v2.1", "v2.0"}
@@ -44,6 +47,7 @@ type StoreDetail struct {
 	Type       string         `json:"type"`
 	Weight     int            `json:"weight"`
 	Properties map[string]any `json:"properties"`
+	TempURL    bool           `json:"temp_url_enabled,omitzero"`
 }
 
 // ImportInfo returns the list of import methods.

@@ -12,6 +12,7 @@ import (
 	"glimpse/proxy/importing"
 	"glimpse/proxy/importing/fetch"
 	"glimpse/proxy/importing/plugins"
+	"glimpse/proxy/links"
 	"glimpse/proxy/notifications"
 	"glimpse/registry/image"
 	"glimpse/registry/settings"
@@ -36,6 +37,7 @@ type Config struct {
 	Services      Services         `yaml:"services" rare:"true"` // the most that a background service does per second, see docs/services.md
 	Cluster       Cluster          `yaml:"cluster"`              // a single node needs none of these keys
 	API           API              `yaml:"api"`                  // options of Glance with the same names
+	Links         links.Options    `yaml:"links"`                // downloads without a token, also for Ironic, see docs/links.md
 	CORS          CORS             `yaml:"cors"`                 // web pages that may use the API, such as Horizon for direct uploads
 	Signatures    Signatures       `yaml:"signatures"`           // for uploads to images with the four img_signature properties, see docs/differences-from-glance.md
 	Import        Import           `yaml:"import"`               // images that are staged, downloaded from a URL, or copied to further stores

@@ -39,6 +39,7 @@ func (c *Config) validate() error {
 	c.validateDiskCache(bad)
 	c.validateWarm(bad)
 	c.validateNotifications(bad)
+	c.Links.Validate(c.Registry.Upstream != "", bad)
 	if err := sqlstore.CheckURL(c.Registry.URL.Reveal()); err != nil {
 		bad("registry.url", "%w", err)
 	}

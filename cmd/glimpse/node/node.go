@@ -77,7 +77,7 @@ type Node struct {
 	warnings     status.Warnings
 	version      string
 	recentLog    *RecentLog
-	latestConfig atomic.Pointer[config.Config] // with the changes of reloads; only for support reports
+	latestConfig atomic.Pointer[config.Config] // with the changes of reloads
 
 	deletionPause deletionPause
 	storeAuditor  storeAuditor

@@ -19,6 +19,7 @@ import (
 	"glimpse/proxy"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/imageschema"
+	"glimpse/proxy/links"
 	"glimpse/proxy/quota"
 	"glimpse/proxy/signature"
 	"glimpse/registry"
@@ -48,6 +49,7 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (p
 		Audit:        n.notifier.onRequest(c.Notifications.Audit, n.health.keystone, n.log),
 		OutOfService: n.health.outOfService, OnDownload: n.notifier.onDownload(),
 		NodeID: n.id, Nodes: nodeLister(n.cluster, c, n.id),
+		Links: func() links.Options { return n.latestConfig.Load().Links }, OnLink: n.notifier.onLink(),
 		StartTrace: n.tracer.StartRequest(),
 		Observe: func(route string, code int, took time.Duration) {
 			n.metrics.http.WithLabelValues(route, strconv.Itoa(code)).Observe(took.Seconds())

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"glimpse/cmd/glimpse/client/imageapi"
+)
+
+type imageLinkCmd struct {
+	OSCloud  string `name:"os-cloud" placeholder:"NAME" suggest:"clouds" help:"Cloud in clouds.yaml (default: the OS_* variables)."`
+	Endpoint string `placeholder:"URL" help:"URL of the Image API (default: OS_IMAGE_ENDPOINT, then Keystone's catalog)."`
+	quietFlag
+	Image   string         `arg:"" help:"Id or name of the image."`
+	Raw     bool           `help:"Link to the disk that a guest sees instead of the file. The nodes decode qcow2 images."`
+	Expires *time.Duration `placeholder:"1h" help:"Time for which the link is valid (default: 1h, or less if the service allows less)."`
+}
+
+func (c imageLinkCmd) Run(ctx context.Context, out io.Writer) error {
+	var lifetime time.Duration
+	if c.Expires != nil {
+		if lifetime = *c.Expires; lifetime < time.Second {
+			return imageapi.Errorf(imageapi.Usage, "set --expires to at least 1s")
+		}
+	}
+	return apiFlags{OSCloud: c.OSCloud, Endpoint: c.Endpoint}.withSession(ctx, func(ctx context.Context, s *imageapi.Session) error {
+		m, err := s.FindImage(ctx, c.Image)
+		if err != nil {
+			return err
+		}
+		link, err := s.MakeLink(ctx, m.ID, c.Raw, lifetime)
+		if imageapi.CodeOf(err) == imageapi.NotFound { // the image was there a moment ago
+			return fmt.Errorf("links need Glimpse 0.4.0 or later, and an image with data: %w", err)
+		}
+		if err != nil {
+			return err
+		}
+		c.printStatus("everybody who has this link can download the image until %s", link.Expires.Local().Format("2006-01-02 15:04:05 MST"))
+		_, err = fmt.Fprintln(out, link.URL)
+		return err
+	})
+}

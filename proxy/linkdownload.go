@@ -1,0 +1,96 @@
+package proxy
+
+import (
+	"errors"
+	"net/url"
+	"time"
+
+	"glimpse/proxy/links"
+	"glimpse/proxy/origin"
+	"glimpse/registry/image"
+
+	"github.com/valyala/fasthttp"
+)
+
+// linkHandler wraps a handler for requests whose URL replaces the token. check runs before anything reads the database.
+func (s *Server) linkHandler(route string, check func(*request) (links.Grant, error)) fasthttp.RequestHandler {
+	return s.publicHandler(route, rejectBody(func(r *request) error {
+		if err := s.connections.checkLimit(r.http.Conn()); err != nil {
+			r.http.Response.SetConnectionClose()
+			return err
+		}
+		r.http.Response.Header.Set("Cache-Control", "no-store") // a proxy would answer after the end of the link
+		g, err := check(r)
+		if err == nil {
+			r.caller.ProjectID, r.caller.UserID, r.isAdmin, r.policy = g.Project, g.User, g.Admin, s.cfg.Policy()
+		}
+		r.beginAudit()
+		if err != nil {
+			return err
+		}
+		return r.downloadGranted(g)
+	}))
+}
+
+func checkLink(r *request) (links.Grant, error) {
+	id, err := r.pathParam("id")
+	if err != nil {
+		return links.Grant{}, err
+	}
+	return r.server.cfg.Links().Check(id, string(r.http.QueryArgs().Peek(links.Parameter)), time.Now())
+}
+
+// isSwiftDownload reports whether the node answers a request as a Swift would. The handler finds the object's name as id.
+func (s *Server) isSwiftDownload(http *fasthttp.RequestCtx, path string) bool {
+	id, ok := links.SwiftObject(path)
+	if !ok || len(s.cfg.Links().SwiftKeys) == 0 || !http.IsGet() && !http.IsHead() {
+		return false
+	}
+	http.SetUserValue("id", id)
+	return true
+}
+
+// checkSwiftURL accepts every account and container. The URL names no project, and its key is for all images.
+func checkSwiftURL(r *request) (links.Grant, error) {
+	path, err := url.PathUnescape(string(r.http.URI().PathOriginal()))
+	if err != nil {
+		return links.Grant{}, image.Errorf(image.Invalid, "The path contains an invalid escape sequence.")
+	}
+	query, _ := url.ParseQuery(string(r.http.URI().QueryString())) // a malformed parameter counts as missing
+	return links.Grant{Admin: true}, r.server.cfg.Links().CheckSwift(string(r.http.Method()), path, query, time.Now())
+}
+
+// downloadGranted sends the image of the path, if the grant still applies to it. The data is never compressed: many programs
+// that read links offer a coding and don't decode it.
+func (r *request) downloadGranted(g links.Grant) error {
+	m, err := r.loadAnyImage(r.server.cfg.Images.Get)
+	if err != nil {
+		return err
+	}
+	visible, err := r.canSeeImage(m)
+	if err != nil {
+		return err
+	}
+	isOther := g.ImageID != "" && g.Created != m.CreatedAt.Unix()
+	switch {
+	//mutate:replace TestLinkEndsWithItsImage !visible => !visible && false
+	case !visible, isOther:
+		return imageNotFound(m.ID)
+	case m.Status == image.Deactivated:
+		return errDeactivated
+	case m.Status != image.Active:
+		return errNoData
+	case g.Raw:
+		return r.sendDisk(m)
+	}
+	d, err := r.server.cfg.Operations.Data(r.ctx, m)
+	if errors.Is(err, origin.ErrNoData) {
+		return errNoData // the owner of a link would take 204 for an empty file
+	}
+	if err != nil {
+		return err
+	}
+	return r.sendData(m, content{Size: d.Size, ETag: d.ETag, Open: d.Open})
+}
+
+var errNoData = image.Errorf(image.NotFound, "The image has no data.")

@@ -1,0 +1,43 @@
+package links
+
+import (
+	"slices"
+	"time"
+
+	"glimpse/registry/image"
+)
+
+// Options are the section links of the configuration.
+type Options struct {
+	// secrets of at least 32 characters, the same on all nodes. The first one signs links, and all are accepted; []: no links
+	Keys []image.Secret `yaml:"keys" reload:"true"`
+	// secrets with which Ironic signs temporary URLs of Swift. Each one gives access to all active images; []: no such URLs
+	SwiftKeys []image.Secret `yaml:"swift_keys" reload:"true"`
+	// the time for which a link of Glance's request tempurl is valid
+	TempURLLifetime time.Duration `yaml:"temp_url_lifetime" default:"5m" min:"1s" max:"8784h" reload:"true" rare:"true"`
+	// no link that a node makes is valid for longer
+	MaxLifetime time.Duration `yaml:"max_lifetime" default:"24h" min:"1s" max:"8784h" reload:"true"`
+}
+
+// minKeyLength prevents that the owner of a link finds the key by trying.
+const minKeyLength = 32
+
+// Enabled reports whether the node makes links.
+func (o Options) Enabled() bool { return len(o.Keys) > 0 }
+
+// Validate reports each mistake with its key. inFront is true for a node without a database.
+func (o Options) Validate(inFront bool, bad func(key, format string, args ...any)) {
+	check := func(name string, keys []image.Secret) {
+		if inFront && len(keys) > 0 {
+			bad(name, "a node in front of another Image service can't check an image without a token; remove the keys")
+		}
+		if slices.ContainsFunc(keys, func(k image.Secret) bool { return len(k) < minKeyLength }) {
+			bad(name, "each key needs at least %d characters; `openssl rand -hex 32` makes one", minKeyLength)
+		}
+	}
+	check("links.keys", o.Keys)
+	check("links.swift_keys", o.SwiftKeys)
+	if slices.ContainsFunc(o.SwiftKeys, func(k image.Secret) bool { return slices.Contains(o.Keys, k) }) {
+		bad("links.swift_keys", "must differ from links.keys, because Ironic knows these keys")
+	}
+}
