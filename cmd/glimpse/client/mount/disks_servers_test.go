@@ -227,7 +227,7 @@ func TestOnlySomeUsersCanReadDisk(t *testing.T) {
 	m := newTestMount(t)
 	name := diskName("image")
 	m.setState(t, name, true)
-	if err := errors.Join(os.Chmod(filepath.Dir(m.dir), 0o755), os.Chmod(filepath.Dir(filepath.Dir(m.dir)), 0o755), os.Chmod(m.dir, 0o755)); err != nil {
+	if err := errors.Join(os.Chmod(filepath.Dir(m.dir), 0o755), os.Chmod(m.dir, 0o755)); err != nil {
 		t.Fatal(err)
 	}
 	read := func(uid uint32) error {
