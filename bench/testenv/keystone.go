@@ -120,6 +120,7 @@ func (k *KeystoneServer) Env(user, password, project string) []string {
 	return []string{
 		"OS_AUTH_URL=" + k.URL, "OS_IDENTITY_API_VERSION=3", "OS_USER_DOMAIN_ID=default", "OS_PROJECT_DOMAIN_ID=default", "OS_REGION_NAME=RegionOne",
 		"OS_USERNAME=" + user, "OS_PASSWORD=" + password, "OS_PROJECT_NAME=" + project,
+		"HOME=" + k.dir, // glance fails with some schemas that it has cached in the user's home folder
 	}
 }
 

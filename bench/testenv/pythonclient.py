@@ -13,6 +13,7 @@ import signal
 import sys
 
 program = sys.argv[1]
+os.environ["HOME"] = "/nonexistent"  # the import of glanceclient reads schemas that it has cached there
 main = importlib.import_module({"openstack": "openstackclient.shell", "glance": "glanceclient.shell"}[program]).main
 for module in ["openstack.image.v2._proxy", "openstackclient.image.client", "keystoneauth1.identity.generic", "glanceclient.v2.client", "glanceclient.v2.shell"]:
     with contextlib.suppress(ImportError):
