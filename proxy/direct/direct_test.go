@@ -63,8 +63,10 @@ func (n *testNode) choose(t *testing.T, d Download) string {
 
 func TestClientGetsNodeOfItsZone(t *testing.T) {
 	networks := []Network{
-		{netip.MustParsePrefix("10.0.0.0/8"), "a"}, {netip.MustParsePrefix("10.2.0.0/16"), "b"},
-		{netip.MustParsePrefix("10.3.0.0/16"), "gone"}, {netip.MustParsePrefix("10.4.0.0/16"), "edge"},
+		{netip.MustParsePrefix("10.0.0.0/8"), "a"},
+		{netip.MustParsePrefix("10.2.0.0/16"), "b"},
+		{netip.MustParsePrefix("10.3.0.0/16"), "gone"},
+		{netip.MustParsePrefix("10.4.0.0/16"), "edge"},
 		{netip.MustParsePrefix("2001:db8::/32"), ""},
 	}
 	for client, want := range map[string]string{

@@ -142,7 +142,7 @@ func (f *ownFiles) findMissing(ctx context.Context) error {
 		text := fmt.Sprintf("node %s does not run, and has the only copy of %s: start this node; glimpse db check lists the images",
 			describeNode(ctx, n.db, id), countImages(counts[id]))
 		if texts = append(texts, text); !slices.Contains(f.reasons(), text) {
-			n.log.WarnContext(ctx, text)
+			n.log.WarnContext(ctx, "images are unavailable", "reason", text)
 		}
 	}
 	f.missing.Store(&texts)
