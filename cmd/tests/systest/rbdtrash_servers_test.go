@@ -4,6 +4,7 @@ package systest
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,6 +18,7 @@ func TestSweeperRemovesImageAfterItsLastClone(t *testing.T) {
 	user, _ := userAndService(t, n)
 	file := filepath.Join(t.TempDir(), "in")
 	random(t, file, 1<<20)
+	before := h.list(h.c.Pool) // the tests share the pools
 	id := user.create("x", "raw")
 	user.upload(id, file)
 	name := strings.Split(h.direct(user, id), "/")[4]
@@ -31,5 +33,7 @@ func TestSweeperRemovesImageAfterItsLastClone(t *testing.T) {
 		t.Errorf("the trash has %q", trash)
 	}
 	sweep()
-	h.empty(h.c.Pool, "volumes")
+	if left := slices.DeleteFunc(h.list(h.c.Pool), func(name string) bool { return slices.Contains(before, name) }); len(left) > 0 {
+		t.Errorf("remaining in the pool: %v", left)
+	}
 }
