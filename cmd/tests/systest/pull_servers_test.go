@@ -172,7 +172,7 @@ func (c *pullCluster) killedPull(t *testing.T) {
 	p, out := c.to(t, 0)
 	cmd := p.command(t.Context(), "pull", "-q", c.id, out)
 	testkit.Must(t, cmd.Start())
-	waitForSize(t, out, 40<<20)
+	waitForSize(t, out, 68<<20) // up to 32 MiB of it are in unfinished chunks
 	testkit.Must(t, cmd.Process.Kill())
 	_ = cmd.Wait()
 	if _, err := os.Stat(out); !os.IsNotExist(err) {
