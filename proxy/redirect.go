@@ -71,8 +71,10 @@ func (r *request) clientUsesPlainHTTP() bool {
 // DirectBytes returns the bytes of the ended downloads that a node had redirected to this one.
 func (s *Server) DirectBytes() int64 { return s.directBytes.Load() }
 
-// ActiveDownloads returns the number of downloads that run and don't pause.
-func (s *Server) ActiveDownloads() (n int) {
+// ActiveDownloads returns the number of downloads that don't pause. It includes those that wait for their first byte:
+// else a node with a cold cache would look idle, and get most clients of a storm.
+func (s *Server) ActiveDownloads() int {
+	n := int(s.opening.Load())
 	s.transfers.mu.Lock()
 	defer s.transfers.mu.Unlock()
 	for t := range s.transfers.all {

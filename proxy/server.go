@@ -137,6 +137,7 @@ type Server struct {
 	running         sync.WaitGroup
 	connections     *connectionLimiter
 
+	opening     atomic.Int64 // downloads that wait for their first byte
 	directBytes atomic.Int64 // see DirectBytes
 	lingering   atomic.Int64 // connections in a lingering close
 	closed      atomic.Bool

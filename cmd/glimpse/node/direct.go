@@ -68,6 +68,9 @@ func (n *Node) offerDownloads() direct.Offer {
 		return direct.Offer{}
 	}
 	o := direct.Offer{Auth: directAuth(c), Load: n.proxy.ActiveDownloads()}
+	if n.cluster != nil { // other nodes use the same link as clients, and their own clients wait for this data
+		o.Load += n.cluster.server.RunningRanges()
+	}
 	o.HTTP, o.HTTPS = directAddresses(c, n.gossipHost())
 	if n.tlsCert == nil || !n.tlsCert.servesAnyClientAt(o.HTTPS, time.Now()) {
 		o.HTTPS = ""
