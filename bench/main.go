@@ -45,6 +45,7 @@ var workloads = []workloadKind{
 	{"peers", runPeers},
 	{"limited", runLimited},
 	{"storm", runStorm},
+	{"balancer", runBalancer},
 	{"hypervisors", runHypervisors},
 	{"nodes", runNodes},
 	{"records", runRecords},
@@ -81,7 +82,7 @@ func main() {
 	}
 	var o options
 	flag.StringVar(&o.binary, "binary", "bin/glimpse", "glimpse binary to measure")
-	flag.StringVar(&o.dir, "dir", "", "folder for temporary files (default: a new one in the system's folder)")
+	flag.StringVar(&o.dir, "dir", "", "folder for temporary files (default: the system's folder)")
 	size := flag.Int64("size", 512, "size of the image in MiB")
 	flag.IntVar(&o.clients, "clients", 16, "number of concurrent clients")
 	flag.IntVar(&o.rounds, "rounds", 5, "number of rounds; the output is their median")
@@ -102,14 +103,11 @@ func main() {
 // run runs the workloads. If one fails, run prints the reason and continues with the next
 // one.
 func run(ctx context.Context, out io.Writer, o options, only *regexp.Regexp) error {
-	if o.dir == "" {
-		d, err := os.MkdirTemp("", "glimpse-bench-")
-		if err != nil {
-			return err
-		}
-		defer os.RemoveAll(d)
-		o.dir = d
+	var err error
+	if o.dir, err = os.MkdirTemp(o.dir, "glimpse-bench-"); err != nil {
+		return err
 	}
+	defer os.RemoveAll(o.dir)
 	if err := os.Chmod(o.dir, 0o755); err != nil { // nginx's workers run as another user
 		return err
 	}
