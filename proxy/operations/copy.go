@@ -218,7 +218,7 @@ func (s *Service) storeAgain(
 	}
 	a := &attempt{s: s, u: Upload{Image: m, Store: t.Store.ID, Announced: t.Object.Size}, st: t.Store, up: up, replaces: true}
 	a.naming = r.naming
-	v := registry.Activation{Size: t.Content.Size, HashAlgo: t.Content.Algo, HashValue: t.Content.Hash, Key: t.Content.Key, Node: a.holder()}
+	v := registry.Activation{Size: t.Object.Size, HashAlgo: t.Content.Algo, HashValue: t.Content.Hash, Key: t.Content.Key, Node: a.holder()}
 	var at backends.Locator
 	err = a.writeLeased(ctx, func(ctx context.Context) (err error) { at, v.Validator, err = a.writeWith(ctx, t, fill); return err })
 	if err == nil {
