@@ -123,7 +123,8 @@ func TestCheckedChunksAreServedDuringOutage(t *testing.T) {
 		expectRange(t, l, o, 0, -1, data)
 		s.memory.remove(chunkID{o.Key, 1})
 		rotten := s.NewLevel("home", &origin{data: rot(data, damages["a byte"])})
-		if _, err := readRange(t.Context(), rotten, o, 0, -1); !errors.Is(err, chunk.ErrCorrupt) {
+		// Repeated mismatches end the trust in the digest, so the read can also fail for the lack of a manifest.
+		if _, err := readRange(t.Context(), rotten, o, 0, -1); !errors.Is(err, chunk.ErrCorrupt) && !errors.Is(err, errOutage) {
 			t.Errorf("a wrong chunk: %v", err)
 		}
 		if _, err := readRange(t.Context(), rotten, o, 0, -1); err == nil {

@@ -229,8 +229,11 @@ func listKnownFiles(t *testing.T, db string) (locations, attempts map[string]boo
 		testkit.Must(t, rows.Err())
 		return found
 	}
+	const unfinished = " FROM glimpse_uploads u LEFT JOIN images i ON i.id = u.image_id LEFT JOIN glimpse_names n ON n.token = u.token" +
+		" WHERE (u.state IN ('live', 'failed') OR u.state = 'done' AND i.deleted = 1)"
+	// An upload that has claimed Glance's name can have its file under either name.
 	return read("SELECT value FROM image_locations WHERE deleted = 0"),
-		read("SELECT u.locator FROM glimpse_uploads u LEFT JOIN images i ON i.id = u.image_id WHERE u.state IN ('live', 'failed') OR u.state = 'done' AND i.deleted = 1")
+		read("SELECT u.locator" + unfinished + " UNION SELECT n.locator" + unfinished + " AND n.state = 'claimed'")
 }
 
 // checkFolder compares the folder of the store with the database. With strict, the reaper
@@ -317,15 +320,14 @@ func waitForReaper(t *testing.T, n *testenv.Node, c *workload) {
 	testkit.Must(t, err)
 	testkit.Must(t, d.Close())
 	n.Start()
-	for end := time.Now().Add(time.Minute); ; {
-		if _, attempts := listKnownFiles(t, filepath.Join(n.Dir, "registry.db")); len(attempts) == 0 {
-			break
-		}
-		if time.Now().After(end) {
-			t.Fatal("the reaper doesn't come")
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
+	testkit.WaitUntil(t, "the reaper has removed all unfinished uploads", func() bool {
+		db := registryOf(t, n)
+		defer db.Close()
+		_, err := db.Exec("UPDATE glimpse_kept_objects SET complete_since = 1 WHERE complete_since > 0") // they would stay for days
+		testkit.Must(t, err)
+		_, attempts := listKnownFiles(t, filepath.Join(n.Dir, "registry.db"))
+		return len(attempts) == 0
+	})
 	c.check(t.Context())
 	checkFolder(t, n, true)
 }
