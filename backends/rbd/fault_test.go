@@ -17,6 +17,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -30,13 +31,13 @@ func TestCallsTimeOutWhenOSDHangs(t *testing.T) {
 	data := backendtest.MakeData(4 << 20)
 	at := backendtest.PutObject(t, s, "there", data, -1)
 	w, err := s.Create(t.Context(), "under-way", -1)
-	checkError(t, err)
+	testkit.Must(t, err)
 	_, err = w.Write(data)
-	checkError(t, err)
+	testkit.Must(t, err)
 	r, err := s.Open(t.Context(), at, "", 0, -1)
-	checkError(t, err)
+	testkit.Must(t, err)
 	_, err = io.ReadFull(r, make([]byte, 10))
-	checkError(t, err)
+	testkit.Must(t, err)
 
 	c.PauseOSD()
 	t.Cleanup(c.ResumeOSD)
@@ -54,7 +55,7 @@ func TestCallsTimeOutWhenOSDHangs(t *testing.T) {
 	fails("Stat", err)
 	_, err = io.Copy(io.Discard, r)
 	fails("Read", err)
-	checkError(t, r.Close())
+	testkit.Must(t, r.Close())
 	fails("Delete", s.Delete(t.Context(), at))
 	_, err = s.InUse(t.Context(), at)
 	fails("InUse", err)
@@ -91,9 +92,9 @@ func TestCallsTimeOutWhenOSDHangs(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	checkError(t, err)
+	testkit.Must(t, err)
 	left := 0
-	checkError(t, s.Pending(t.Context(), func(backends.Locator, time.Time) error { left++; return nil }))
+	testkit.Must(t, s.Pending(t.Context(), func(backends.Locator, time.Time) error { left++; return nil }))
 	if left != 0 {
 		t.Errorf("%d uploads remain", left)
 	}
@@ -125,7 +126,7 @@ func TestCloseEndsUploadsInParallel(t *testing.T) {
 	var first context.Context // ends when Close ends the first upload
 	for i := range 20 {
 		h, _, err := s.openPoolOf(t.Context(), imageRef{image: "x"}.locator())
-		checkError(t, err)
+		testkit.Must(t, err)
 		w := &writer{s: s, handle: h}
 		w.writes, w.failing = errgroup.WithContext(t.Context())
 		if i == 0 {
@@ -144,7 +145,7 @@ func TestCloseEndsUploadsInParallel(t *testing.T) {
 		})
 		s.writers[strconv.Itoa(i)] = w
 	}
-	checkError(t, s.Close())
+	testkit.Must(t, s.Close())
 }
 
 func TestStoreConnectsOnceClusterIsAvailable(t *testing.T) {
@@ -154,8 +155,8 @@ func TestStoreConnectsOnceClusterIsAvailable(t *testing.T) {
 	c.PauseMonitor()
 	t.Cleanup(c.ResumeMonitor)
 	late, err := Open(Config{Conf: c.Conf, User: c.User, Pool: c.Pool, ConnectTimeout: time.Second, OpTimeout: 5 * time.Second})
-	checkError(t, err)
-	t.Cleanup(func() { checkError(t, late.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, late.Close()) })
 	if _, err := late.Stat(t.Context(), at); !errors.Is(err, backends.ErrUnavailable) {
 		t.Errorf("got %v", err)
 	}
@@ -170,7 +171,7 @@ func TestBlocklistedConnectionIsReplaced(t *testing.T) {
 	s := newStore(t, nil)
 	at := backendtest.PutObject(t, s, "x", []byte("x"), 1)
 	before, err := s.acquire(t.Context())
-	checkError(t, err)
+	testkit.Must(t, err)
 	before.release()
 	watch := startTestUpload(t, s)
 	out, err := c.Command("osd", "blocklist", "add", watch)
@@ -181,7 +182,7 @@ func TestBlocklistedConnectionIsReplaced(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	after, err := s.acquire(t.Context())
-	checkError(t, err)
+	testkit.Must(t, err)
 	after.release()
 	if after == before {
 		t.Error("the former connection is still in use")
@@ -192,12 +193,12 @@ func TestBlocklistedConnectionIsReplaced(t *testing.T) {
 func startTestUpload(t *testing.T, s *Store) (address string) {
 	t.Helper()
 	w, err := s.Create(t.Context(), "shut-out", 1)
-	checkError(t, err)
+	testkit.Must(t, err)
 	_, err = w.Write([]byte("x"))
-	checkError(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { _ = w.Cancel() }) // must fail, because the client is blocklisted
 	own := w.(*writer)
-	checkError(t, own.runTask(t.Context(), func() error {
+	testkit.Must(t, own.runTask(t.Context(), func() error {
 		watchers, err := own.handle.image.ListWatchers()
 		if err == nil {
 			address = watchers[0].Addr
@@ -215,19 +216,19 @@ func TestInvalidConfigurationsAreReported(t *testing.T) {
 	at := backendtest.PutObject(t, newStore(t, nil), "x", []byte("x"), 1)
 	s := newStore(t, nil)
 	p, err := parseLocator(at)
-	checkError(t, err)
+	testkit.Must(t, err)
 	other := p
 	other.pool = "nowhere"
 	if _, err := s.Stat(t.Context(), other.locator()); errors.Is(err, backends.ErrNotFound) || !errors.Is(err, backends.ErrUnavailable) {
 		t.Errorf("a missing pool: %v", err)
 	}
 	conf, err := os.ReadFile(c.Conf)
-	checkError(t, err)
+	testkit.Must(t, err)
 	file := filepath.Join(t.TempDir(), "ceph.conf")
-	checkError(t, os.WriteFile(file, bytes.ReplaceAll(conf, []byte("admin.keyring"), []byte("no.keyring")), 0o600))
+	testkit.Must(t, os.WriteFile(file, bytes.ReplaceAll(conf, []byte("admin.keyring"), []byte("no.keyring")), 0o600))
 	bad, err := Open(Config{Conf: file, User: c.User})
-	checkError(t, err)
-	t.Cleanup(func() { checkError(t, bad.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, bad.Close()) })
 	if _, err := bad.Stat(t.Context(), at); err == nil || !strings.Contains(err.Error(), "connect") {
 		t.Errorf("no keyring: %v", err)
 	}

@@ -16,6 +16,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // glanceStore uploads, reads or deletes an image with the driver of Glance.
@@ -61,25 +62,25 @@ func TestGlanceAndGlimpseReadEachOthersImages(t *testing.T) {
 	c.RBD(t, "export", "--no-progress", c.Pool+"/ours@snap", exported)
 	for _, file := range []string{filepath.Join(dir, "out"), exported} {
 		got, err := os.ReadFile(file)
-		checkError(t, err)
+		testkit.Must(t, err)
 		if !bytes.Equal(got, data) {
 			t.Errorf("%s: %d bytes with wrong data", file, len(got))
 		}
 	}
 	in := filepath.Join(dir, "in")
-	checkError(t, os.WriteFile(in, data, 0o600))
+	testkit.Must(t, os.WriteFile(in, data, 0o600))
 	theirs := backends.NewLocator(runGlanceStore(t, "add", "theirs", in))
 	importImage(t, c, c.Pool+"/imported", data)
 	p, err := parseLocator(at)
-	checkError(t, err)
+	testkit.Must(t, err)
 	p.image = "imported"
 	for _, at := range []backends.Locator{theirs, backends.NewLocator(scheme + "imported"), p.locator()} {
 		if got := readAll(t, s, at); !bytes.Equal(got, data) {
 			t.Errorf("%d bytes with wrong data", len(got))
 		}
 	}
-	checkError(t, s.Delete(t.Context(), p.locator()))
-	checkError(t, s.Delete(t.Context(), theirs))
+	testkit.Must(t, s.Delete(t.Context(), p.locator()))
+	testkit.Must(t, s.Delete(t.Context(), theirs))
 	runGlanceStore(t, "delete", at.Reveal(), "-")
 	if names := c.RBD(t, "ls", c.Pool); strings.TrimSpace(names) != "" {
 		t.Errorf("left in the pool: %s", names)
@@ -96,12 +97,12 @@ func TestGlanceAndGlimpseReadEachOthersImages(t *testing.T) {
 func layout(t *testing.T, c *testenv.CephCluster, name string) string {
 	t.Helper()
 	var info map[string]any
-	checkError(t, json.Unmarshal([]byte(c.RBD(t, "info", "--format", "json", c.Pool+"/"+name)), &info))
+	testkit.Must(t, json.Unmarshal([]byte(c.RBD(t, "info", "--format", "json", c.Pool+"/"+name)), &info))
 	for _, own := range []string{"name", "id", "block_name_prefix", "create_timestamp", "access_timestamp", "modify_timestamp"} {
 		delete(info, own)
 	}
 	var snaps []map[string]any
-	checkError(t, json.Unmarshal([]byte(c.RBD(t, "snap", "ls", "--format", "json", c.Pool+"/"+name)), &snaps))
+	testkit.Must(t, json.Unmarshal([]byte(c.RBD(t, "snap", "ls", "--format", "json", c.Pool+"/"+name)), &snaps))
 	for _, sn := range snaps {
 		delete(sn, "id")
 		delete(sn, "timestamp")
@@ -112,10 +113,10 @@ func layout(t *testing.T, c *testenv.CephCluster, name string) string {
 func readAll(t *testing.T, s backends.Store, at backends.Locator) []byte {
 	t.Helper()
 	info, err := s.Stat(t.Context(), at)
-	checkError(t, err)
+	testkit.Must(t, err)
 	r, err := s.Open(t.Context(), at, info.Validator, 0, info.Size)
-	checkError(t, err)
+	testkit.Must(t, err)
 	got, err := io.ReadAll(r)
-	checkError(t, errors.Join(err, r.Close()))
+	testkit.Must(t, errors.Join(err, r.Close()))
 	return got
 }

@@ -37,7 +37,7 @@ func TestImageIsDeletedWhileMirrorDaemonRuns(t *testing.T) {
 	testkit.WaitUntil(t, "the daemon watches the image", func() bool { return strings.Contains(c.RBD(t, "status", pool+"/plain"), "watcher=") })
 
 	// Other clients still count.
-	checkError(t, runOnPool(t.Context(), s, at["plain"], func(h *poolHandle, p imageRef) error {
+	testkit.Must(t, runOnPool(t.Context(), s, at["plain"], func(h *poolHandle, p imageRef) error {
 		if err := h.openImage(p.image, "", true); err != nil {
 			return err
 		}

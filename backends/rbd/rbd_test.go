@@ -11,19 +11,13 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	ceph "github.com/ceph/go-ceph/rbd"
 )
 
 func TestMain(m *testing.M) {
 	testenv.Main(m)
-}
-
-func checkError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func config(c *testenv.CephCluster) Config {
@@ -38,7 +32,7 @@ func newStore(t *testing.T, change func(*Config)) *Store {
 		change(&cfg)
 	}
 	s, err := Open(cfg)
-	checkError(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() {
 		if err := s.Close(); err != nil {
 			t.Error(err)
@@ -53,7 +47,7 @@ func newStore(t *testing.T, change func(*Config)) *Store {
 		}
 		return struct{}{}, err
 	})
-	checkError(t, err)
+	testkit.Must(t, err)
 	return s
 }
 
@@ -64,7 +58,7 @@ func TestStoreSuite(t *testing.T) {
 		PartSize: blockSize,
 		ReplaceObject: func(t *testing.T, at backends.Locator, data []byte) {
 			p, err := parseLocator(at)
-			checkError(t, err)
+			testkit.Must(t, err)
 			spec := p.pool + "/" + p.image
 			c.RBD(t, "snap", "unprotect", spec+"@snap")
 			c.RBD(t, "snap", "rm", spec+"@snap")
@@ -78,7 +72,7 @@ func TestStoreSuite(t *testing.T) {
 func importImage(t *testing.T, c *testenv.CephCluster, spec string, data []byte) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "in")
-	checkError(t, os.WriteFile(file, data, 0o600))
+	testkit.Must(t, os.WriteFile(file, data, 0o600))
 	c.RBD(t, "import", "--no-progress", file, spec)
 	c.RBD(t, "snap", "create", "--no-progress", spec+"@snap")
 	c.RBD(t, "snap", "protect", spec+"@snap")

@@ -11,6 +11,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func TestReadsShareOpenImage(t *testing.T) {
@@ -35,13 +36,13 @@ func TestReadsShareOpenImage(t *testing.T) {
 		t.Fatalf("after a read: %+v", first)
 	}
 	r, err := s.Open(t.Context(), at, "", 0, -1)
-	checkError(t, err)
+	testkit.Must(t, err)
 	if first.readers != 1 {
 		t.Errorf("the second read opened the image again: %+v", first)
 	}
 	s.closeIdle(first) // does nothing, because a reader uses the image
 	got, err := io.ReadAll(r)
-	checkError(t, errors.Join(err, r.Close()))
+	testkit.Must(t, errors.Join(err, r.Close()))
 	if !bytes.Equal(got, data) {
 		t.Errorf("%d bytes with wrong data after idleTimeout", len(got))
 	}
@@ -57,11 +58,11 @@ func TestReadsShareOpenImage(t *testing.T) {
 
 	// The store must detect at once that another client has replaced the image.
 	other, err := Open(config(testenv.Ceph(t)))
-	checkError(t, err)
-	t.Cleanup(func() { checkError(t, other.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, other.Close()) })
 	info, err := s.Stat(t.Context(), at)
-	checkError(t, err)
-	checkError(t, other.Delete(t.Context(), at))
+	testkit.Must(t, err)
+	testkit.Must(t, other.Delete(t.Context(), at))
 	if _, err := s.Open(t.Context(), at, info.Validator, 0, 1); !errors.Is(err, backends.ErrNotFound) {
 		t.Errorf("a removed image: %v", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func checkClone(t *testing.T, spec string, data []byte) {
@@ -56,7 +57,7 @@ func TestDataGoesWithLastCloneOfVersion2(t *testing.T) {
 		if used, err := s.InUse(t.Context(), at); used || err != nil {
 			t.Errorf("in use is %v, %v", used, err)
 		}
-		checkError(t, s.Delete(t.Context(), at))
+		testkit.Must(t, s.Delete(t.Context(), at))
 		if err := s.Delete(t.Context(), at); !errors.Is(err, backends.ErrNotFound) {
 			t.Errorf("the second deletion: %v", err)
 		}
@@ -80,7 +81,7 @@ func TestOpenCloneOutlivesItsParent(t *testing.T) {
 	c.RBD(t, "clone", "--rbd-default-clone-format", "2", c.Pool+"/parent@snap", c.Pool+"/guest")
 	readAll(t, s, at) // the store keeps the image open
 	got := make([]byte, len(data))
-	checkError(t, runOnPool(t.Context(), s, at, func(h *poolHandle, _ imageRef) error {
+	testkit.Must(t, runOnPool(t.Context(), s, at, func(h *poolHandle, _ imageRef) error {
 		if err := h.openImage("guest", "", true); err != nil {
 			return err
 		}
@@ -95,14 +96,14 @@ func TestOpenCloneOutlivesItsParent(t *testing.T) {
 	}
 	backendtest.PutObject(t, s, "parent", []byte("new"), -1)
 	r, err := s.Open(t.Context(), at, "", 0, -1)
-	checkError(t, err)
+	testkit.Must(t, err)
 	got, err = io.ReadAll(r)
-	checkError(t, errors.Join(err, r.Close()))
+	testkit.Must(t, errors.Join(err, r.Close()))
 	if string(got) != "new" {
 		t.Errorf("the new image has %d bytes of other data", len(got))
 	}
-	checkError(t, s.Delete(t.Context(), at))
-	checkError(t, s.Delete(t.Context(), backends.NewLocator(scheme+"guest")))
+	testkit.Must(t, s.Delete(t.Context(), at))
+	testkit.Must(t, s.Delete(t.Context(), backends.NewLocator(scheme+"guest")))
 	checkPoolIsEmpty(t, c.Pool)
 }
 
@@ -114,7 +115,7 @@ func TestEmptyTrashKeepsWhatOthersHavePutThere(t *testing.T) {
 	// As in Glance, an image with a snapshot of the operator is deleted, and the snapshot stays in the trash.
 	at := backendtest.PutObject(t, s, "saved", backendtest.MakeData(100), 100)
 	c.RBD(t, "snap", "create", "--no-progress", c.Pool+"/saved@backup")
-	checkError(t, s.Delete(t.Context(), at))
+	testkit.Must(t, s.Delete(t.Context(), at))
 
 	checkEmptyTrash(t, s, 0)
 	entries := strings.Fields(c.RBD(t, "trash", "ls", c.Pool)) // ids and names
@@ -138,7 +139,7 @@ func TestErrorsNameMissingRights(t *testing.T) {
 		t.Errorf("without the right to find clones: %v", err)
 	}
 	w, err := reader.Create(t.Context(), "new", 1)
-	checkError(t, err)
+	testkit.Must(t, err)
 	if _, err := w.Write([]byte{1}); err == nil || !strings.Contains(err.Error(), "profile rbd pool=") {
 		t.Errorf("without the right to write: %v", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 
 	ceph "github.com/ceph/go-ceph/rbd"
 )
@@ -24,8 +25,8 @@ func TestImageWithClonesOfVersion1IsInUse(t *testing.T) {
 	cfg := config(c)
 	cfg.User = "glance-old"
 	old, err := Open(cfg)
-	checkError(t, err)
-	t.Cleanup(func() { checkError(t, old.Close()) })
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, old.Close()) })
 	data := backendtest.MakeData(3 << 20)
 	at := backendtest.PutObject(t, s, "parent", data, int64(len(data)))
 	snap := c.Pool + "/parent@snap"
@@ -77,7 +78,7 @@ func TestImageWithClonesOfVersion1IsInUse(t *testing.T) {
 			}
 		}
 	}
-	checkError(t, old.Delete(t.Context(), at))
+	testkit.Must(t, old.Delete(t.Context(), at))
 }
 
 // A mirrored or a rebuilt cluster has another fsid. The locations still contain the former one.
@@ -85,12 +86,12 @@ func TestImageIsReadAfterFailoverToAnotherCluster(t *testing.T) {
 	s := newStore(t, nil)
 	data := backendtest.MakeData(100)
 	p, err := parseLocator(backendtest.PutObject(t, s, "moved", data, 100))
-	checkError(t, err)
+	testkit.Must(t, err)
 	p.fsid = "00000000-0000-0000-0000-000000000000"
 	if got := readAll(t, s, p.locator()); !bytes.Equal(got, data) {
 		t.Errorf("%d bytes with wrong data", len(got))
 	}
-	checkError(t, s.Delete(t.Context(), p.locator()))
+	testkit.Must(t, s.Delete(t.Context(), p.locator()))
 }
 
 func TestImageOpenForWritingIsInUse(t *testing.T) {
@@ -105,18 +106,18 @@ func TestImageOpenForWritingIsInUse(t *testing.T) {
 		}
 		return struct{}{}, h.closeImage()
 	})
-	checkError(t, err)
+	testkit.Must(t, err)
 	// An image with readers can be removed. The readers must get an error, and not the zeros
 	// that librbd returns.
 	data := backendtest.MakeData(6 << 20)
 	at = backendtest.PutObject(t, s, "read", data, -1)
 	r, err := s.Open(t.Context(), at, "", 0, int64(len(data)))
-	checkError(t, err)
+	testkit.Must(t, err)
 	defer r.Close()
 	first := make([]byte, 10)
 	_, err = io.ReadFull(r, first)
-	checkError(t, err)
-	checkError(t, s.Delete(t.Context(), at))
+	testkit.Must(t, err)
+	testkit.Must(t, s.Delete(t.Context(), at))
 	rest := make([]byte, len(data)-10)
 	if n, err := io.ReadFull(r, rest); err == nil || n == len(rest) {
 		t.Errorf("a read continued after the removal: %d bytes, %v", n, err)
@@ -144,7 +145,7 @@ func TestThinImagesContainNoZeros(t *testing.T) {
 				return 0
 			}})
 		})
-		checkError(t, err)
+		testkit.Must(t, err)
 		if want := uint64(len(data)); !thin && used != want {
 			t.Errorf("%d of %d bytes are used", used, want)
 		}
@@ -162,19 +163,19 @@ func TestReconnectKeepsRunningReads(t *testing.T) {
 	data := backendtest.MakeData(9 << 20)
 	at := backendtest.PutObject(t, s, "k", data, int64(len(data)))
 	r, err := s.Open(t.Context(), at, "", 0, -1)
-	checkError(t, err)
+	testkit.Must(t, err)
 	defer r.Close()
 	begin := make([]byte, 10)
 	_, err = io.ReadFull(r, begin)
-	checkError(t, err)
+	testkit.Must(t, err)
 	former := s.currentCluster()
 	defer former.release()
-	checkError(t, s.Reconnect())
+	testkit.Must(t, s.Reconnect())
 	rest, err := io.ReadAll(r)
 	if err != nil || !bytes.Equal(append(begin, rest...), data) {
 		t.Errorf("%d bytes, %v", len(begin)+len(rest), err)
 	}
-	checkError(t, s.Delete(t.Context(), at))
+	testkit.Must(t, s.Delete(t.Context(), at))
 	now := s.currentCluster()
 	defer now.release()
 	if now == former {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cluster/transport"
 )
 
@@ -49,7 +50,7 @@ func TestLogNamesFaultyPeerAndFault(t *testing.T) {
 			defer close(stop)
 			at := startFaultyPeer(t, func(w io.Writer) { c.answer(w, stop) })
 			at.Name = "rack-7"
-			log := &lines{}
+			log := &testkit.Log{}
 			config := transport.ClientConfig{Log: slog.New(slog.NewTextHandler(log, nil))}
 			switch name {
 			case "slow":

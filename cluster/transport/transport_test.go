@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -57,36 +56,18 @@ func (a *authority) node(label, id string) *ca.Identity {
 	return i
 }
 
-// lines is a log that tests can read.
-type lines struct {
-	mu sync.Mutex
-	b  strings.Builder
-}
-
-func (l *lines) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(b)
-}
-
-func (l *lines) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
-}
-
 // server is a listening node.
 type server struct {
 	*transport.Server
 	at  placement.Node
-	log *lines
+	log *testkit.Log
 }
 
 func listen(t testing.TB, c transport.ServerConfig) *server {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
-	log := &lines{}
+	log := &testkit.Log{}
 	if c.Node == "" {
 		c.Node = serverID
 	}
