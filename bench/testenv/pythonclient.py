@@ -11,9 +11,11 @@ import json
 import os
 import signal
 import sys
+import tempfile
 
 program = sys.argv[1]
-os.environ["HOME"] = "/nonexistent"  # the import of glanceclient reads schemas that it has cached there
+home = tempfile.TemporaryDirectory()
+os.environ["HOME"] = home.name  # the import of glanceclient reads schemas that it has cached there
 main = importlib.import_module({"openstack": "openstackclient.shell", "glance": "glanceclient.shell"}[program]).main
 for module in ["openstack.image.v2._proxy", "openstackclient.image.client", "keystoneauth1.identity.generic", "glanceclient.v2.client", "glanceclient.v2.shell"]:
     with contextlib.suppress(ImportError):
@@ -22,6 +24,7 @@ for module in ["openstack.image.v2._proxy", "openstackclient.image.client", "key
 sys.argv = ["/usr/bin/" + program] + {"openstack": ["image", "list", "--help"], "glance": ["help"]}[program]
 with contextlib.redirect_stdout(io.StringIO()), contextlib.suppress(SystemExit):
     main()
+home.cleanup()
 
 signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel removes ended children
 for line in sys.stdin:
