@@ -14,6 +14,8 @@ const balancerMbit = 200
 func runBalancer(l *workload) error {
 	l.describe(fmt.Sprintf("Stock glanceclients download a new image through one HAProxy, from the newest Glance with its cache, or from "+
 		"4 nodes with direct downloads and compression. The load balancer and each server have a link of %d Mbit/s.", balancerMbit))
+	l.explainMisses("These images are so small that one node owns all their data. The other nodes get it uncompressed, over the link " +
+		"that this node shares with its clients, and their own clients wait meanwhile. How much of the time this explains was not measured.")
 	l.rounds = min(l.rounds, 3) // Glance needs a minute for a round
 	c := l.startBalancedCloud(4, balancerMbit)
 	compressed := l.newImageFile(16 << 20)
