@@ -45,6 +45,7 @@ func TestNextWorkerContinuesRequests(t *testing.T) {
 	}
 	for i, answered := range []bool{false, true} {
 		in := fuse.MkdirIn{InHeader: fuse.InHeader{Length: uint32(unsafe.Sizeof(fuse.MkdirIn{})) + 2, Opcode: 9, Unique: uint64(i + 1), NodeId: rootNode}, Mode: 0o700}
+		in.Uid, in.Gid = uint32(os.Getuid()), uint32(os.Getgid()) // only root can give a folder to another user
 		s := previous.take()
 		copy(s.buffer()[copy(s.buffer(), unsafe.Slice((*byte)(unsafe.Pointer(&in)), unsafe.Sizeof(in))):], "d\x00")
 		if answered {
