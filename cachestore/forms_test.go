@@ -62,9 +62,11 @@ func TestFormsAreDroppedWithTheirObject(t *testing.T) {
 		}
 		source, _ := s.Digest(o, 0)
 		s.Drop(o.Key)
-		if err := s.AddForm(t.Context(), o, 0, 1, source, []byte("late")); err == nil || s.HasForm(o, 0, 1) || s.Stats().DiskBytes != 0 {
+		if err := s.AddForm(t.Context(), o, 0, 1, source, []byte("late")); err == nil || s.HasForm(o, 0, 1) {
 			t.Errorf("with the disk %q, a form has stayed: %v", dir, err)
 		}
+		// The write of the chunk itself may still have reserved its space.
+		testkit.WaitUntil(t, "the disk is empty", func() bool { return s.Stats().DiskBytes == 0 })
 	}
 }
 
