@@ -116,7 +116,7 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 func (f apiFlags) diskNodes() (*hostdisk.Nodes, error) {
 	host, err := os.Hostname()
 	return &hostdisk.Nodes{Zone: f.Zone, Host: host, Login: func(ctx context.Context) (*imageapi.Session, error) {
-		return imageapi.Open(ctx, imageapi.Login{Cloud: f.OSCloud, Endpoint: f.Endpoint})
+		return imageapi.Open(ctx, f.login())
 	}}, err
 }
 

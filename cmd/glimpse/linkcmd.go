@@ -10,8 +10,7 @@ import (
 )
 
 type imageLinkCmd struct {
-	OSCloud  string `name:"os-cloud" placeholder:"NAME" suggest:"clouds" help:"Cloud in clouds.yaml (default: the OS_* variables)."`
-	Endpoint string `placeholder:"URL" help:"URL of the Image API (default: OS_IMAGE_ENDPOINT, then Keystone's catalog)."`
+	loginFlags
 	quietFlag
 	Image   string         `arg:"" help:"Id or name of the image."`
 	Raw     bool           `help:"Link to the disk that a guest sees instead of the file. The nodes decode qcow2 images."`
@@ -25,7 +24,7 @@ func (c imageLinkCmd) Run(ctx context.Context, out io.Writer) error {
 			return imageapi.Errorf(imageapi.Usage, "set --expires to at least 1s")
 		}
 	}
-	return apiFlags{OSCloud: c.OSCloud, Endpoint: c.Endpoint}.withSession(ctx, func(ctx context.Context, s *imageapi.Session) error {
+	return apiFlags{loginFlags: c.loginFlags}.withSession(ctx, func(ctx context.Context, s *imageapi.Session) error {
 		m, err := s.FindImage(ctx, c.Image)
 		if err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/usertext"
 
 	"github.com/alecthomas/kong"
 )
@@ -77,17 +78,21 @@ func run(args []string, in *os.File, out, errs io.Writer, exit func(int)) int {
 		err = parsed.Run()
 	}
 	if err != nil {
-		fmt.Fprintln(errs, "glimpse:", err)
+		fmt.Fprintln(errs, "glimpse:", usertext.Lines(err.Error()))
 		return exitCode(err)
 	}
 	return 0
 }
 
+// printable returns text of users or of other services for one line of output.
+func printable(text string) string { return usertext.Line(text) }
+
 // opsFlags select the node of the configuration, or a node on another machine.
 type opsFlags struct {
 	configFlags
-	At         string `help:"Address (listen.ops) of a node on another machine. It requires a client certificate." placeholder:"HOST:PORT"`
+	At         string `help:"Address (listen.ops) of a node on another machine, or the local end of an SSH tunnel to it. Only a tunnel needs no client certificate." placeholder:"HOST:PORT"`
 	CACert     string `name:"cacert" help:"CA of that node's certificate (default: the CAs of the system)." type:"existingfile" placeholder:"FILE"`
+	ServerName string `help:"Name in that node's certificate (default: the host of --at)." placeholder:"HOST"`
 	ClientCert string `help:"Client certificate." type:"existingfile" placeholder:"FILE"`
 	ClientKey  string `help:"Private key of the client certificate." type:"existingfile" placeholder:"FILE"`
 }
@@ -103,7 +108,7 @@ func (f opsFlags) withNode(ctx context.Context, fn func(context.Context, *node.O
 }
 
 func (f opsFlags) newClient() (*node.OpsClient, error) {
-	files := node.OpsCredentials{CA: f.CACert, Cert: f.ClientCert, Key: f.ClientKey}
+	files := node.OpsCredentials{CA: f.CACert, Cert: f.ClientCert, Key: f.ClientKey, ServerName: f.ServerName}
 	if f.At != "" {
 		return node.NewRemoteOpsClient(f.At, files)
 	}

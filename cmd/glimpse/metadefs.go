@@ -68,7 +68,7 @@ func (c metadefsLoad) Run(ctx context.Context, out io.Writer) error {
 				failed = append(failed, fmt.Errorf("%s: %w", file, err))
 				continue
 			}
-			fmt.Fprintln(out, done, name)
+			fmt.Fprintln(out, done, printable(name))
 		}
 		return errors.Join(failed...)
 	})
@@ -135,7 +135,7 @@ func (c metadefsExport) Run(ctx context.Context, out io.Writer) error {
 			for _, n := range page {
 				file := filepath.Join(c.Dir, metadefFileName(n.Name, used))
 				if err := exportMetadefs(ctx, db, n.Name, file); err != nil {
-					return fmt.Errorf("namespace %s: %w", n.Name, err)
+					return fmt.Errorf("namespace %s: %w", printable(n.Name), err)
 				}
 				fmt.Fprintln(out, "wrote", file)
 				q.Marker = n.Name
@@ -147,9 +147,15 @@ func (c metadefsExport) Run(ctx context.Context, out io.Writer) error {
 	})
 }
 
+// maxBaseName is in bytes. File systems allow 255, and a file also needs room for its number and its temporary name.
+const maxBaseName = 200
+
 // metadefFileName returns a file name that no other namespace has.
 func metadefFileName(namespace string, used map[string]bool) string {
 	base := strings.Trim(regexp.MustCompile(`[^\pL\pN]+`).ReplaceAllString(namespace, "-"), "-")
+	if len(base) > maxBaseName {
+		base = strings.ToValidUTF8(base[:maxBaseName], "")
+	}
 	name := base
 	for i := 2; name == "" || used[strings.ToLower(name)]; i++ {
 		name = fmt.Sprintf("%s-%d", base, i)

@@ -77,7 +77,7 @@ func (c mountCmd) logIn(ctx context.Context, isNova bool, log *slog.Logger) (*im
 			return nil, err
 		}
 	}
-	s, err := imageapi.Open(ctx, imageapi.Login{Cloud: c.OSCloud, Endpoint: c.Endpoint})
+	s, err := imageapi.Open(ctx, c.login())
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/usertext"
 	"glimpse/proxy"
 	"glimpse/proxy/policy"
 	"glimpse/registry/image"
@@ -159,7 +160,7 @@ func (c policyCheck) explain(out io.Writer, e *policy.Engine, rule policy.Rule, 
 	if rule.Overridden {
 		source = "from your policy files"
 	}
-	fmt.Fprintf(out, "%s: %s for the roles %s in %s, on %s\n\n%s is %s:\n  %s\n\n", verdict, c.Rule, strings.Join(k.Roles, ", "), describeProject(c.Project), c.describeImage(m), c.Rule, source, cmp.Or(rule.Text, `"" (allows everybody)`))
+	fmt.Fprintf(out, "%s: %s for the roles %s in %s, on %s\n\n%s is %s:\n  %s\n\n", verdict, c.Rule, strings.Join(k.Roles, ", "), describeProject(c.Project), c.describeImage(m), c.Rule, source, cmp.Or(usertext.Lines(rule.Text), `"" (allows everybody)`))
 	if further != "" {
 		fmt.Fprintf(out, "%s\n\n", further)
 	}
@@ -183,7 +184,7 @@ func (c policyCheck) describeImage(m image.Image) string {
 	if m.Owner != nil {
 		owner = "project " + *m.Owner
 	}
-	return fmt.Sprintf("the %s image %s of %s", m.Visibility, m.ID, owner)
+	return fmt.Sprintf("the %s image %s of %s", m.Visibility, m.ID, printable(owner))
 }
 
 func printReasons(out io.Writer, reasons []policy.Reason, indent string) {
@@ -192,7 +193,7 @@ func printReasons(out io.Writer, reasons []policy.Reason, indent string) {
 		if r.Values != "" {
 			line += "  (" + r.Values + ")"
 		}
-		fmt.Fprintln(out, line)
+		fmt.Fprintln(out, printable(line))
 		printReasons(out, r.Reasons, indent+"  ")
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/pull"
+	"glimpse/cmd/glimpse/usertext"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
@@ -20,9 +21,8 @@ import (
 )
 
 type apiFlags struct {
-	OSCloud  string `name:"os-cloud" placeholder:"NAME" suggest:"clouds" help:"Cloud in clouds.yaml (default: the OS_* variables)."`
-	Endpoint string `placeholder:"URL" help:"URL of the Image API (default: OS_IMAGE_ENDPOINT, then Keystone's catalog)."`
-	Zone     string `placeholder:"NAME" help:"Zone of this machine (default: the zone of the node that answers first)."`
+	loginFlags
+	Zone string `placeholder:"NAME" help:"Zone of this machine (default: the zone of the node that answers first)."`
 	quietFlag
 }
 
@@ -45,7 +45,7 @@ func interruptSignals() []os.Signal {
 
 func (f apiFlags) withSession(parent context.Context, fn func(context.Context, *imageapi.Session) error) error {
 	return runInterruptible(parent, func(ctx context.Context) error {
-		s, err := imageapi.Open(ctx, imageapi.Login{Cloud: f.OSCloud, Endpoint: f.Endpoint})
+		s, err := imageapi.Open(ctx, f.login())
 		if err != nil {
 			return err
 		}
@@ -72,7 +72,7 @@ func runInterruptible(parent context.Context, fn func(context.Context) error) er
 
 func (f quietFlag) printStatus(format string, args ...any) {
 	if !f.Quiet {
-		fmt.Fprintf(os.Stderr, format+"\n", args...)
+		fmt.Fprintln(os.Stderr, usertext.Lines(fmt.Sprintf(format, args...)))
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode"
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/replicate"
@@ -100,16 +99,6 @@ func printDifferences(out io.Writer, list []replicate.Comparison) (n int) {
 		t.Render()
 	}
 	return n
-}
-
-// printable replaces characters that could control the terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return '?'
-	}, text)
 }
 
 type replicateCompare struct{ replicateFlags }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/osloconfig"
+	"glimpse/cmd/glimpse/usertext"
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
@@ -72,17 +73,7 @@ func (r *Report) Print(out io.Writer) {
 		if i > 0 && (e.kind != sorted[i-1].kind || e.kind == Action) {
 			t.AppendSeparator()
 		}
-		t.AppendRow(table.Row{e.kind, printable("[" + e.section + "] " + strings.Join(e.options, ", ")), printable(e.text)})
+		t.AppendRow(table.Row{e.kind, usertext.Lines("[" + e.section + "] " + strings.Join(e.options, ", ")), usertext.Lines(e.text)})
 	}
 	t.Render()
-}
-
-// printable removes characters that could control the terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if r < ' ' && r != '\n' || r == 0x7f {
-			return '?'
-		}
-		return r
-	}, text)
 }

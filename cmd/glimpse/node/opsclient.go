@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -30,14 +31,16 @@ var ErrUnknownCommand = errors.New("the version or the kind of the node does not
 
 // OpsCredentials are the PEM files for the operator API of a node on another machine.
 type OpsCredentials struct {
-	CA        string // of the node's certificate; "": the CAs of the system
-	Cert, Key string // of the client
+	CA         string // of the node's certificate; "": the CAs of the system
+	Cert, Key  string // of the client
+	ServerName string // in the node's certificate; "": the host of the address
 }
 
 // OpsClient calls the operator API of a node.
 type OpsClient struct {
 	base string
 	http http.Client
+	at   string // the address that the operator has named; "": that of the configuration
 }
 
 // NewOpsClient returns a client for the node that runs with this configuration.
@@ -46,24 +49,43 @@ func NewOpsClient(c config.Config, files OpsCredentials) (*OpsClient, error) {
 		dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", path)
 		}
-		return &OpsClient{"http://node", http.Client{Transport: &http.Transport{DialContext: dial}}}, nil
+		return &OpsClient{base: "http://node", http: http.Client{Transport: &http.Transport{DialContext: dial}}}, nil
 	}
 	if c.Listen.OpsTLS.ClientCA != "" {
-		return NewRemoteOpsClient(c.Listen.Ops, files)
+		return newTLSOpsClient(c.Listen.Ops, files)
 	}
-	return &OpsClient{"http://" + c.Listen.Ops, http.Client{Transport: &http.Transport{}}}, nil
+	return &OpsClient{base: "http://" + c.Listen.Ops, http: http.Client{Transport: &http.Transport{}}}, nil
 }
 
-// NewRemoteOpsClient returns a client for the node at this address. The connection uses TLS.
+// NewRemoteOpsClient returns a client for the node at this address. Without credentials, the address must be on
+// loopback, like the end of an SSH tunnel. All other connections use TLS.
 func NewRemoteOpsClient(address string, files OpsCredentials) (*OpsClient, error) {
+	if _, _, err := net.SplitHostPort(address); err != nil && files == (OpsCredentials{}) {
+		return nil, errors.New("--at must have the form HOST:PORT, such as 127.0.0.1:9294")
+	}
+	//mutate:replace TestEndOfTunnelNeedsNoCertificate && config.IsLoopback(address) =>
+	if files == (OpsCredentials{}) && config.IsLoopback(address) {
+		return &OpsClient{base: "http://" + address, http: http.Client{Transport: &http.Transport{}}, at: address}, nil
+	}
+	c, err := newTLSOpsClient(address, files)
+	if err == nil {
+		c.at = address
+	}
+	return c, err
+}
+
+var errNeedsCertificate = errors.New("this node requires a client certificate; set --client-cert and --client-key")
+
+func newTLSOpsClient(address string, files OpsCredentials) (*OpsClient, error) {
 	if files.Cert == "" || files.Key == "" {
-		return nil, errors.New("this node requires a client certificate; set --client-cert and --client-key")
+		return nil, errNeedsCertificate
 	}
 	t, err := pemfile.ClientTLS(files.CA, files.Cert, files.Key)
 	if err != nil {
 		return nil, err
 	}
-	return &OpsClient{"https://" + address, http.Client{Transport: &http.Transport{TLSClientConfig: t}}}, nil
+	t.ServerName = files.ServerName
+	return &OpsClient{base: "https://" + address, http: http.Client{Transport: &http.Transport{TLSClientConfig: t}}}, nil
 }
 
 // Close closes the connections.
@@ -137,6 +159,12 @@ func (c *OpsClient) call(ctx context.Context, method, path string, body, into an
 	}
 	req.Header.Set("Content-Type", "application/json")
 	resp, err := c.http.Do(req)
+	if _, ok := errors.AsType[x509.HostnameError](err); ok {
+		return fmt.Errorf("set --server-name to a name in the node's certificate: %w", err)
+	}
+	if err != nil && c.at != "" {
+		return fmt.Errorf("no node answers at %s: %w", c.at, err)
+	}
 	if err != nil {
 		return fmt.Errorf("no node answers at listen.ops; start the node, or name its configuration file with --config: %w", err)
 	}
@@ -150,6 +178,9 @@ func (c *OpsClient) call(ctx context.Context, method, path string, body, into an
 	}
 	if resp.StatusCode == http.StatusNotFound {
 		return errors.New("the node is not part of a cluster: cluster.label is not set in its configuration")
+	}
+	if resp.StatusCode == http.StatusBadRequest && bytes.Contains(b, []byte("HTTP request to an HTTPS server")) {
+		return errNeedsCertificate
 	}
 	if resp.StatusCode != http.StatusOK {
 		return errors.New(strings.TrimSpace(string(b)))

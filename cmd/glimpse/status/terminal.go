@@ -10,6 +10,8 @@ import (
 	"time"
 	"unicode"
 
+	"glimpse/cmd/glimpse/usertext"
+
 	"github.com/dustin/go-humanize"
 	"github.com/jedib0t/go-pretty/v6/text"
 )
@@ -73,11 +75,11 @@ func share(rows int, panels []panel) int {
 // fit replaces characters that the terminal can't show, and cuts the line.
 func (s Screen) fit(line string) string {
 	line = strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) || s.ASCII && r > unicode.MaxASCII { // names may contain control sequences
+		if s.ASCII && r > unicode.MaxASCII {
 			return '?'
 		}
 		return r
-	}, line)
+	}, usertext.Line(line))
 	if s.Width > 0 {
 		line = text.Trim(line, s.Width)
 	}

@@ -189,12 +189,16 @@ func (s *Session) callJSON(ctx context.Context, q request, want int, into any) e
 // Login selects the Image API and the credentials. The OS_* variables replace empty fields, but not if a cloud is named:
 // they may contain the token of another cloud.
 type Login struct {
-	Cloud    string // name in clouds.yaml
-	Endpoint string // URL of the Image API; "" for the one in Keystone's catalog
-	Token    string
+	Cloud             string // name in clouds.yaml
+	Region, Interface string // they select the endpoint in the catalog, and win over files and variables
+	Endpoint          string // URL of the Image API; "" for the one in Keystone's catalog
+	Token             string
 	// Dial connects to the Image API. nil: over TCP.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
+
+// ErrNoLogin means that no flag and no variable names a cloud or an Image API.
+var ErrNoLogin = Errorf(Usage, "no Image API is configured; set --os-cloud, --endpoint or the OS_* variables such as OS_AUTH_URL")
 
 // Open finds the Image API and logs in. With an endpoint, it contacts Keystone only to get a token with credentials.
 func Open(ctx context.Context, l Login) (*Session, error) {
@@ -207,6 +211,8 @@ func Open(ctx context.Context, l Login) (*Session, error) {
 	if err != nil {
 		return nil, &Error{Code: Usage, Msg: "invalid credentials or cloud", Err: err}
 	}
+	a.where.Region = cmp.Or(l.Region, a.where.Region)
+	a.where.Availability = cmp.Or(gophercloud.Availability(l.Interface), a.where.Availability)
 	l.Endpoint = cmp.Or(l.Endpoint, a.endpoint)
 	if l.Token != "" {
 		a.auth = gophercloud.AuthOptions{IdentityEndpoint: a.auth.IdentityEndpoint, TokenID: l.Token, Scope: a.auth.Scope}
@@ -222,7 +228,7 @@ func Open(ctx context.Context, l Login) (*Session, error) {
 		return nil, Errorf(Usage, "the cloud %q has neither an auth_url nor an image_endpoint_override", l.Cloud)
 	}
 	if a.auth.IdentityEndpoint == "" {
-		return nil, Errorf(Usage, "no Image API is configured; set --os-cloud, --endpoint or the OS_* variables such as OS_AUTH_URL")
+		return nil, ErrNoLogin
 	}
 	if l.Token == "" && !slices.Contains(loginKinds, a.kind) {
 		return nil, Errorf(Usage, "the login has the unsupported auth_type %q. Get a token with `openstack token issue`, and set OS_TOKEN", a.kind)
