@@ -73,6 +73,7 @@ func (r *request) parseNewImage(body map[string]any) (image.Image, error) {
 			}
 		}
 	}
+	dropInheritedHash(&m)
 	//mutate:delete TestOperatorRequiresImageProperties
 	if err := r.server.cfg.Properties.CheckRequired(func(name string) bool { _, ok := body[name]; return ok }); err != nil {
 		return m, err

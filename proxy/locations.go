@@ -21,7 +21,7 @@ func listLocations(r *request) error {
 	return r.respondJSON(fasthttp.StatusOK, view.Locations(r.withVisibleLocations(m)))
 }
 
-// addImageLocation activates a queued image with existing data. Without a hash in the request, it is active at once
+// addImageLocation activates a queued image with existing data. Without an expected hash, it is active at once
 // and hashed in the background. Otherwise it is importing until the hash is verified.
 func addImageLocation(r *request) error {
 	body, err := r.readJSONObject()
@@ -47,6 +47,10 @@ func addImageLocation(r *request) error {
 	}
 	_, err = r.server.cfg.Operations.UpdateLocations(r.ctx, m.ID, []operations.NewLocation{p}, true, func(m *image.Image) error {
 		if err := r.checkNewLocation(*m); err != nil {
+			return err
+		}
+		hashes, err := withExpectedHash(*m, hashes)
+		if err != nil {
 			return err
 		}
 		next := image.Active

@@ -83,6 +83,9 @@ func (r *request) applyPatch(m *image.Image, patch *imagePatch) error {
 	if err := image.ValidateChange(before, *m, r.server.cfg.Limits); err != nil {
 		return err
 	}
+	if err := settleExpectedHash(before, m); err != nil {
+		return err
+	}
 	if n := len(m.Properties); n > len(before.Properties) {
 		if err := checkQuota("properties", n, r.server.cfg.Limits.Properties); err != nil {
 			return err

@@ -106,6 +106,7 @@ func (s *Server) newRouter() *router.Router {
 	addCacheRoutes(get, add)
 
 	s.addHostRoutes(r)
+	get("/glimpse/v1/features", listFeatures)
 	get("/glimpse/v1/images/{id}/manifest", getManifest)
 	add("PUT", "/glimpse/v1/images/{id}/parts", cancelOnDisconnect(uploadFirstPart))
 	add("PUT", "/glimpse/v1/images/{id}/parts/{part}", cancelOnDisconnect(uploadPart))

@@ -99,6 +99,8 @@ type Activation struct {
 	Segments  [][]byte // parts of the manifest; nil for an empty image
 	// Converted is nil if the data is that of the user.
 	Converted *Conversion
+	// VerifiedHash is the expected hash with which the uploaded file was compared; "": none. Only CompleteUpload uses it.
+	VerifiedHash image.FileHash
 }
 
 // StoreAccess describes the stores from which a node can delete data. Zero: all.

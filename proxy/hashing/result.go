@@ -31,6 +31,7 @@ type result struct {
 	Content     registry.VerifiedContent
 	Validator   string
 	Checksum    string // md5
+	Found       string // hash with the algorithm of the record, as algorithm:hex; "": the record has none
 	Segments    [][]byte
 	Time        time.Time
 }
@@ -82,6 +83,9 @@ func (s *Service) newResult(j *job, complete bool) result {
 		Content:   registry.VerifiedContent{LocationID: j.location.ID, Algo: s.cfg.HashAlgo, Hash: j.digests.Sum(s.cfg.HashAlgo), Size: o.Size},
 		Validator: o.Validator, Checksum: j.digests.Sum("md5"), Segments: j.digests.EncodeManifest(), Time: time.Now(),
 	}
+	if a := j.image.HashAlgo; a != nil {
+		r.Found = *a + ":" + j.digests.Sum(*a)
+	}
 	r.Content.Key = string(chunk.ContentKey(r.Content.Algo, r.Content.Hash, r.Content.Size, ""))
 	if origin.ProvesManifest(key) {
 		r.Content.Key = string(origin.ManifestKey(j.digests.Manifest(), o.Size))
@@ -101,11 +105,16 @@ func (s *Service) updateRecord(r result, m *image.Image) error {
 	//mutate:false proxy.TestNewLocationIsActiveAfterHashVerification
 	if !r.Matches {
 		if r.Record.Importing {
-			return removeLocations(m) // the data stays in its store: it may belong to somebody else
+			return refuseLocation(m, r.Found)
 		}
 		return nil
 	}
 	if m.Status == image.Importing {
+		expected, err := m.ExpectedHash()
+		if err != nil || expected.Check(m.DataHash()) != nil { // a service that ignores the property has added the location
+			return refuseLocation(m, r.Found)
+		}
+		m.SetVerifiedHash(expected)
 		if err := m.SetStatus(image.Active); err != nil {
 			return err
 		}
@@ -113,6 +122,15 @@ func (s *Service) updateRecord(r result, m *image.Image) error {
 	c := r.completed()
 	m.Size, m.Checksum, m.HashAlgo, m.HashValue = c.Size, c.Checksum, c.HashAlgo, c.HashValue
 	return nil
+}
+
+// refuseLocation queues the image again. The data stays in its store: it may belong to somebody else.
+func refuseLocation(m *image.Image, found string) error {
+	err := removeLocations(m)
+	if _, expects := m.Properties[image.ExpectedHashProperty]; expects && found != "" {
+		m.Properties[image.RefusedHashProperty] = found
+	}
+	return err
 }
 
 // isCurrent reports whether the result still fits. Another node may have added the same hashes to the record.

@@ -207,11 +207,16 @@ func (s *Service) noteFailure(ctx context.Context, j *job, store string, err err
 
 // importData reads the data from the source of the import and stores it as the first location.
 func (s *Service) importData(ctx context.Context, j *job, p parameters, m image.Image, store string) error {
-	d, err := s.open(ctx, j, p, m)
+	expected, err := m.ExpectedHash()
+	if err != nil {
+		return sourceError{err}
+	}
+	d, err := s.open(ctx, j, p, plugins.Data{Image: m, Size: -1, Expected: expected})
 	if err != nil {
 		return sourceError{err}
 	}
 	u := operations.Upload{Image: d.Image, Announced: d.Size, Store: store, Stores: p.stores, Token: j.token, Progress: j.progress}
+	u.Expected = d.Expected
 	body, write := &countingBody{ReadCloser: d.Body, job: j}, s.cfg.Operations.ImportDisk
 	if d.Body != nil {
 		defer body.Close()
@@ -226,6 +231,7 @@ func (s *Service) importData(ctx context.Context, j *job, p parameters, m image.
 		}
 		applyChanges(stored, m, d.Image)
 		setData(stored, a)
+		stored.SetVerifiedHash(expected)
 		stored.Locations = []image.Location{{URL: a.URL, Metadata: a.Metadata, Status: string(image.Active)}}
 		removeImporting(stored, store)
 		if !p.mustSucceed {
@@ -233,7 +239,7 @@ func (s *Service) importData(ctx context.Context, j *job, p parameters, m image.
 		}
 		return nil
 	})
-	if err != nil && (body.failed || image.KindOf(err) == image.Unsupported) {
+	if err != nil && (body.failed || image.KindOf(err) == image.Unsupported || errors.Is(err, image.ErrUnexpectedHash)) {
 		return sourceError{err}
 	}
 	if err == nil {
@@ -248,12 +254,15 @@ type sourceError struct{ error }
 func (e sourceError) Unwrap() error { return e.error }
 
 // open opens the source and runs the plugins. The result has no Body if the stores get the raw disk in staged data.
-func (s *Service) open(ctx context.Context, j *job, p parameters, m image.Image) (plugins.Data, error) {
-	d := plugins.Data{Image: m, Size: -1}
+func (s *Service) open(ctx context.Context, j *job, p parameters, d plugins.Data) (plugins.Data, error) {
+	m := d.Image
 	var err error
 	switch p.method {
 	case GlanceDirect:
-		if !s.cfg.Plugins.NeedsData() && s.cfg.Operations.StoresDisk(m, p.stores) {
+		if d.Expected == m.VerifiedHash() { // by the staging
+			d.Expected = ""
+		}
+		if d.Expected == "" && !s.cfg.Plugins.NeedsData() && s.cfg.Operations.StoresDisk(m, p.stores) {
 			break
 		}
 		d.Body, d.Size, err = s.cfg.Operations.OpenVerified(ctx, m)

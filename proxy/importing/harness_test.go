@@ -58,6 +58,8 @@ type site struct {
 	signer  signer
 	remote  string // id of a node that can't reach the stores
 	raw     string // id of a store that keeps raw disks
+
+	configure func(*Config) // changes the nodes that start afterwards; may be nil
 }
 
 func newSite(t *testing.T) *site {
@@ -111,6 +113,9 @@ func (s *site) startWith(id string, reg registry.Registry, access func(backends.
 		Registry: reg, Operations: ops, Methods: []Method{GlanceDirect, WebDownload, CopyImage, GlanceDownload}, Fetcher: s.web, Remote: regions{s.web}, Plugins: s.plugins,
 		Limits: image.DefaultLimits(), NodeID: id, StageHost: "http://" + id, TaskOptions: TaskOptions{MaxParallel: 2, MaxParallelStores: 2}, LeaseRenew: 10 * time.Millisecond, Poll: 5 * time.Millisecond,
 	})}
+	if s.configure != nil {
+		s.configure(&n.cfg)
+	}
 	cut, stop := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	run := n.Register(cut, cut, periodic.New(periodic.Config{}))

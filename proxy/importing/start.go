@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"glimpse/proxy/importing/plugins"
+	"glimpse/proxy/operations"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -161,7 +162,8 @@ func (s *Service) importStaged(ctx context.Context, j *job, m image.Image, lock 
 		if err := lock(m); err != nil {
 			return err
 		}
-		if !sameFormats(*m, after.image) {
+		const expected = image.ExpectedHashProperty
+		if !sameFormats(*m, after.image) || m.Properties[expected] != after.image.Properties[expected] {
 			return image.Errorf(image.Conflict, "The image has changed meanwhile: try again.")
 		}
 		if err := m.SetStatus(image.Importing); err != nil {
@@ -169,6 +171,7 @@ func (s *Service) importStaged(ctx context.Context, j *job, m image.Image, lock 
 		}
 		m.Locations = append(m.Locations, image.Location{URL: up.URL, Metadata: up.Metadata, Status: string(image.Active)})
 		m.Size = &up.Size
+		m.SetVerifiedHash(after.verified)
 		if after.rewrite {
 			return nil // without hashes: the data is not the final one
 		}
@@ -192,11 +195,20 @@ type stagedPlan struct {
 	changed image.Image // record after the plugins
 	virtual *int64      // size of the disk inside
 	rewrite bool        // the data must be read, and perhaps converted
+	// verified is the expected hash if the staging has shown that the data has it.
+	verified image.FileHash
 }
 
 func (s *Service) prepareStaged(ctx context.Context, j *job, m image.Image, up registry.StagedUpload, stores []string) (stagedPlan, error) {
 	p := stagedPlan{image: m, changed: m, rewrite: s.cfg.Plugins.NeedsData()}
-	if p.rewrite {
+	expected, err := m.ExpectedHash()
+	if err != nil {
+		return p, err
+	}
+	if expected == "" || operations.StagedHasHash(up, expected) {
+		p.verified = expected
+	}
+	if p.rewrite = p.rewrite || p.verified != expected; p.rewrite {
 		return p, nil
 	}
 	changed, err := s.applyPlugins(ctx, m, plugins.Data{Image: m, Size: up.Size}, j.Roles)

@@ -41,7 +41,8 @@ type pipeline struct {
 	size     int64
 	algo     string // of sum
 	md5, sum hash.Hash
-	late     bool // md5 and sum are computed after the upload
+	compared hash.Hash // has the algorithm of the expected hash; may be sum
+	late     bool      // md5 and sum are computed after the upload
 	manifest []chunk.Segment
 	pieces   hashing.ChunkDigest // digest of a chunk that is read in pieces
 	inspect  *inspect.Inspector
@@ -73,6 +74,12 @@ func newPipeline(a *attempt, fail context.CancelCauseFunc) *pipeline {
 	}
 	if !p.late && !(a.hasDisk && a.s.cfg.RequireFormatMatch) { // otherwise the record gets the hashes of the raw disk
 		p.consumers = append(p.consumers, p.eachHashed(func(b *block) { p.md5.Write(b.data) }))
+	}
+	if algo, _ := a.expected.Split(); algo == p.algo && !p.late {
+		p.compared = p.sum
+	} else if a.expected != "" {
+		p.compared = a.expected.New()
+		p.consumers = append(p.consumers, p.eachHashed(func(b *block) { p.compared.Write(b.data) }))
 	}
 	if a.signed != nil {
 		p.consumers = append(p.consumers, p.eachHashed(func(b *block) { a.signed.Write(b.data) }))

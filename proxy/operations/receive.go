@@ -54,6 +54,9 @@ func (a *attempt) receive(ctx context.Context) (received, error) {
 	if err == nil && a.u.Announced >= 0 && p.size != a.u.Announced {
 		err = image.Errorf(image.Invalid, "The body has %d bytes, %d were announced.", p.size, a.u.Announced)
 	}
+	if err == nil && a.expected != "" {
+		err = a.expected.Check(image.SumOf(p.compared))
+	}
 	if err != nil {
 		return received{}, err
 	}

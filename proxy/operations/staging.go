@@ -29,11 +29,12 @@ type Staging struct {
 // findings is what the staging has found out about the data, so that the import need not read it again.
 type findings struct {
 	Format    inspect.Result
-	Signature string // of the verified signature's properties; "": nothing was verified
+	Signature string         // of the verified signature's properties; "": nothing was verified
+	Hash      image.FileHash `json:",omitempty"` // the expected hash, which the data has; "": none was expected
 }
 
 // Stage stores the body without making the image active. It gets the status uploading. The
-// errors and the cleanup are those of Upload, except that any content is accepted.
+// errors and the cleanup are those of Upload, except that any content with the expected hash is accepted.
 func (s *Service) Stage(ctx context.Context, u Staging) (image.Image, error) {
 	m, err := s.cfg.Registry.Get(ctx, u.Image.ID)
 	if err != nil {
@@ -43,6 +44,9 @@ func (s *Service) Stage(ctx context.Context, u Staging) (image.Image, error) {
 		return m, err
 	}
 	u.Image = m
+	if u.Expected, err = m.ExpectedHash(); err != nil {
+		return m, err
+	}
 	name := publicIfFree // usually, the import takes the object as it is
 	if u.Unchecked || s.StoresDisk(m, []string{cmp.Or(u.Store, s.stores.DefaultID())}) {
 		name = privateName
@@ -50,7 +54,7 @@ func (s *Service) Stage(ctx context.Context, u Staging) (image.Image, error) {
 	return s.runAttempt(ctx, u.Upload, uploadKind{
 		begin: s.cfg.Registry.BeginStaging, checked: !u.Unchecked, staged: true, naming: name,
 		complete: func(ctx context.Context, token string, v registry.Activation, r received) (image.Image, error) {
-			f := findings{Format: r.format}
+			f := findings{Format: r.format, Hash: u.Expected}
 			//mutate:true proxy/importing.TestStagedDataIsJudgedAtImport
 			if r.verified {
 				f.Signature = signatureID(m.Properties)
@@ -90,6 +94,12 @@ func (a *attempt) publishStaged(m image.Image, o stored) {
 		return
 	}
 	a.keep.Publish(object)
+}
+
+// StagedHasHash reports whether the staging has shown that the data has this hash.
+func StagedHasHash(up registry.StagedUpload, h image.FileHash) bool {
+	var f findings
+	return json.Unmarshal(up.Checks, &f) == nil && f.Hash == h || string(h) == up.HashAlgo+":"+up.HashValue
 }
 
 // CheckStaged checks staged data for an image with both formats, without reading it. It

@@ -30,6 +30,8 @@ type Upload struct {
 	Stores    []string     // further stores that get copies later
 	Token     image.Secret // token of the uploading user, for stores that write to the accounts of their users; may be ""
 	Request   registry.UploadRequest
+	// Expected is the hash that Body must have; "": any. Upload and Stage take it from the image.
+	Expected image.FileHash
 	// Interrupt ends a waiting Read of Body if the upload ends before its body. May be nil.
 	Interrupt func()
 	// Progress gets the number of bytes of a raw disk that were written from an existing qcow2 file. May be nil.
@@ -45,9 +47,13 @@ func (s *Service) Upload(ctx context.Context, u Upload) (image.Image, error) {
 		return image.Image{}, err
 	}
 	u.Image = m
+	if u.Expected, err = m.ExpectedHash(); err != nil {
+		return image.Image{}, err
+	}
 	return s.runAttempt(ctx, u, uploadKind{
-		begin: s.cfg.Registry.BeginUpload, checked: true, naming: publicIfFree, hashLater: s.cfg.HashAfterUpload,
+		begin: s.cfg.Registry.BeginUpload, checked: true, naming: publicIfFree, hashLater: s.cfg.HashAfterUpload && u.Expected == "",
 		complete: func(ctx context.Context, token string, v registry.Activation, _ received) (image.Image, error) {
+			v.VerifiedHash = u.Expected
 			return s.cfg.Registry.CompleteUpload(ctx, token, v)
 		},
 	})
@@ -76,7 +82,7 @@ func (s *Service) runAttempt(ctx context.Context, u Upload, kind uploadKind) (im
 		return image.Image{}, image.Errorf(image.Invalid, "Properties disk_format, container_format must be set prior to saving data.")
 	}
 	kind.checked = kind.checked && hasFormats
-	a := &attempt{s: s, u: u, uploadKind: kind, st: st}
+	a := &attempt{s: s, u: u, uploadKind: kind, st: st, expected: u.Expected}
 	a.hasDisk = kind.checked && !kind.staged && s.StoresDisk(u.Image, append(slices.Clip(u.Stores), st.ID))
 	if a.hasDisk { // the disk gets the name
 		a.naming = privateName
@@ -131,6 +137,7 @@ type attempt struct {
 	st *origin.Store
 	up registry.Upload
 
+	expected  image.FileHash       // of the data; "" for a raw disk from another upload
 	signed    *signature.Verifier  // nil if the image is not signed
 	hasDisk   bool                 // the store keeps the raw disk in the data, if the data is a qcow2 file
 	file      *storedFile          // gets the data while it arrives; may be nil

@@ -23,6 +23,7 @@ func Image(m image.Image, o Options) map[string]any {
 	for name, value := range m.Properties {
 		switch {
 		case hiddenProperties[name]:
+		case name == image.ExpectedHashProperty && m.HasData(): // a Glance has left it there, and snapshots would inherit it
 		case value == "" && image.NullableProperty(name):
 			v[name] = nil
 		default:

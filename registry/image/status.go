@@ -33,7 +33,8 @@ var transitions = map[Status][]Status{
 // CanBecome reports whether the status may change from s to next.
 func (s Status) CanBecome(next Status) bool { return slices.Contains(transitions[s], next) }
 
-// SetStatus changes the status if allowed. Queued clears the sizes and hashes, and active needs both formats.
+// SetStatus changes the status if allowed. Queued clears the sizes and hashes. Active needs both formats, and SetVerifiedHash
+// if the image expects a hash.
 func (m *Image) SetStatus(next Status) error {
 	if !m.Status.CanBecome(next) {
 		return Errorf(Conflict, "Image status transition from %s to %s is not allowed", m.Status, next)
@@ -41,7 +42,13 @@ func (m *Image) SetStatus(next Status) error {
 	if next == Active && (m.DiskFormat == nil || m.ContainerFormat == nil) {
 		return Errorf(Invalid, "Properties disk_format, container_format must be set prior to saving data.")
 	}
+	if next == Active && m.Status != Deactivated && m.Status != PendingDelete {
+		if err := m.endExpectation(); err != nil {
+			return err
+		}
+	}
 	if next == Queued {
+		m.SetVerifiedHash("")
 		m.Size, m.VirtualSize = nil, nil
 		m.Checksum, m.HashAlgo, m.HashValue = nil, nil, nil
 	}

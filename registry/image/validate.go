@@ -49,6 +49,9 @@ func Validate(m Image, l Limits) error {
 			return Errorf(Invalid, "'%s' value out of range: it must be between 0 and %d.", name, math.MaxInt32)
 		}
 	}
+	if _, err := m.ExpectedHash(); err != nil {
+		return err
+	}
 	return checkTexts(m)
 }
 

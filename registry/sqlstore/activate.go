@@ -14,6 +14,7 @@ import (
 // CompleteUpload changes the image from saving to active and stores the results of the upload.
 func (db *DB) CompleteUpload(ctx context.Context, token string, a registry.Activation) (image.Image, error) {
 	return db.completeUpload(ctx, "activate", token, image.Saving, a, func(m *image.Image) error {
+		m.SetVerifiedHash(a.VerifiedHash)
 		if err := m.SetStatus(image.Active); err != nil {
 			return err
 		}

@@ -54,6 +54,7 @@ func (p *Pipeline) convert(ctx context.Context, d Data, _ []string) (Data, error
 		return d, nil // the upload checks that the data has this format
 	}
 	defer d.Body.Close()
+	d.Body = d.takeExpectation()
 	if qemuFormats[format] == "" {
 		return Data{}, image.Errorf(image.Invalid, "This service converts all images to %s, and can't convert the disk format %.20q. Import a disk format such as qcow2, vmdk or raw.", p.config.ConvertTo, format)
 	}
@@ -122,7 +123,7 @@ var zeros [64 << 10]byte
 func (p *Pipeline) spool(ctx context.Context, f *os.File, body io.Reader) (inspect.Result, error) {
 	found, size, buffer := inspect.New(), int64(0), make([]byte, 1<<20)
 	for {
-		n, err := io.ReadFull(body, buffer)
+		n, err := fill(body, buffer)
 		_, _ = found.Write(buffer[:n]) // never fails
 		for at := 0; at < n; at += len(zeros) {
 			part := buffer[at:min(n, at+len(zeros))]
@@ -142,7 +143,8 @@ func (p *Pipeline) spool(ctx context.Context, f *os.File, body io.Reader) (inspe
 			return inspect.Result{}, context.Cause(ctx)
 		case err == nil:
 			continue
-		case !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF):
+		//mutate:replace TestIncompleteSourceIsNotConverted err != io.EOF => !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF)
+		case err != io.EOF: //nolint:errorlint // an error that wraps it is no end
 			return inspect.Result{}, err
 		}
 		if err := f.Truncate(size); err != nil {
@@ -150,6 +152,16 @@ func (p *Pipeline) spool(ctx context.Context, f *os.File, body io.Reader) (inspe
 		}
 		return found.Finish(), nil
 	}
+}
+
+// fill returns the error of r unchanged. io.ReadFull reports the end of r with the error that a cut download has too.
+func fill(r io.Reader, buffer []byte) (n int, err error) {
+	for n < len(buffer) && err == nil {
+		var k int
+		k, err = r.Read(buffer[n:])
+		n += k
+	}
+	return n, err
 }
 
 func (p *Pipeline) fileError(err error) error {

@@ -47,29 +47,29 @@ func (p *Pipeline) decompress(_ context.Context, d Data, _ []string) (Data, erro
 	if d.Image.ContainerFormat != nil && *d.Image.ContainerFormat == "compressed" {
 		return d, nil
 	}
-	source := &countingReader{r: d.Body}
-	buffered := bufio.NewReaderSize(source, 64<<10)
-	head, err := buffered.Peek(6)
+	peeked := bufio.NewReaderSize(d.Body, 16)
+	head, err := peeked.Peek(6)
 	if err != nil && !errors.Is(err, io.EOF) {
 		d.Body.Close()
 		return Data{}, err
 	}
+	d.Body = struct {
+		io.Reader
+		io.Closer
+	}{peeked, d.Body}
 	for _, f := range archiveFormats {
 		if !bytes.HasPrefix(head, []byte(f.magic)) {
 			continue
 		}
-		a := &archiveReader{Closer: d.Body, source: source, buffered: buffered, format: f.name, pipeline: p}
-		if a.content, err = f.open(buffered); err != nil {
-			d.Body.Close()
-			return Data{}, a.translateError(err)
+		source := &countingReader{r: d.takeExpectation()}
+		a := &archiveReader{Closer: d.Body, source: source, buffered: bufio.NewReaderSize(source, 64<<10), format: f.name, pipeline: p}
+		if a.content, err = f.open(a.buffered); err != nil {
+			defer d.Body.Close()
+			return Data{}, preferMismatch(source.r, a.translateError(err))
 		}
 		d.Body, d.Size = a, -1
-		return d, nil
+		break
 	}
-	d.Body = struct {
-		io.Reader
-		io.Closer
-	}{buffered, d.Body}
 	return d, nil
 }
 
@@ -125,6 +125,7 @@ func (a *archiveReader) Read(p []byte) (int, error) {
 		a.err = a.translateError(err)
 	}
 	if a.err != nil && !errors.Is(a.err, io.EOF) {
+		a.err = preferMismatch(a.source.r, a.err)
 		return 0, a.err
 	}
 	return n, a.err

@@ -42,6 +42,8 @@ type Data struct {
 	Body  io.ReadCloser
 	Size  int64       // bytes; -1: unknown
 	Image image.Image // plugins may change DiskFormat, ContainerFormat and Properties
+	// Expected is the hash that Body must have; "": any. A plugin that changes the data compares it, and clears this field.
+	Expected image.FileHash
 }
 
 // Pipeline runs the plugins. Several goroutines may use it.

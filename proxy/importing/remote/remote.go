@@ -139,7 +139,7 @@ func (s *Source) selectProperties(all map[string]any) map[string]string {
 	selected := map[string]string{}
 	for name, v := range all {
 		value, isText := v.(string)
-		if !isText || slices.Contains(baseAttributes, name) || strings.HasPrefix(name, "os_glance_") {
+		if !isText || slices.Contains(baseAttributes, name) || strings.HasPrefix(name, "os_glance_") || name == image.ExpectedHashProperty {
 			continue
 		}
 		if slices.ContainsFunc(s.Prefixes, func(p string) bool { return strings.HasPrefix(name, p) }) {
