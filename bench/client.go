@@ -212,12 +212,6 @@ func cpuSeconds(pids []int) (total float64, err error) {
 	return total, nil
 }
 
-// downloadRange downloads n bytes at off.
-func downloadRange(ctx context.Context, from string, off, n int64) error {
-	_, err := fetchBody(ctx, from, fmt.Sprintf("Range: bytes=%d-%d\r\n", off, off+n-1), http.StatusPartialContent, n)
-	return err
-}
-
 // bodyTimes contains the times of the first and the last byte, measured from the start of
 // the request.
 type bodyTimes struct{ first, last time.Duration }

@@ -1,6 +1,6 @@
-// Command bench measures a Glimpse node over HTTP and compares it with other servers in the
-// same run: nginx for downloads and metadata, glance-api for uploads, the client of each image
-// store for cold images, and curl and aria2 for `glimpse pull`.
+// Command bench measures Glimpse over HTTP, and compares it with Glance, nginx and other programs in
+// the same run. With -page, it writes docs/benchmarks.md and the figures that other documents quote
+// (see figures.go). With -run '^$', it does that from the stored results, without a measurement.
 //
 // Each round measures all servers in random order, and the output contains medians. Compare only
 // the ratios, because absolute figures depend on the machine. The client lets the kernel

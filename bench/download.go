@@ -2,11 +2,8 @@ package main
 
 import (
 	"fmt"
-	"math/rand/v2"
 
 	"glimpse/bench/testenv"
-
-	"golang.org/x/sync/errgroup"
 )
 
 // runWarm measures concurrent downloads of a cached image, from disk and from memory,
@@ -37,63 +34,6 @@ func runWarm(l *workload) error {
 		all = append(all, variant{name: v.name, goal: v.goal, server: g, do: func() error { return downloadConcurrently(l.ctx, from, l.clients, l.size) }})
 	}
 	return l.compareVariants("GiB", float64(l.size)*float64(l.clients)/(1<<30), all...)
-}
-
-// runRanges measures the cost per byte of random ranges of 1 to 64 MiB, compared with
-// downloads of the whole image from the same cache.
-func runRanges(l *workload) error {
-	l.describe("Clients download random parts of 1 to 64 MiB of a cached image, compared with downloads of the whole image. The ratios are for the same amount of data.")
-	l.explainMisses("A range needs about 0.2 ms more CPU time than the same data within a whole image, for its connection and its request. Sending the data takes so little time that this is more than a tenth.")
-	image := l.newImageFile(l.size)
-	plans, total := l.planRanges()
-	for _, tier := range []struct {
-		name string
-		sets []string
-	}{
-		{"memory tier", []string{"cache.memory.size=2GiB", "cache.disk.size=0"}},
-		{"disk tier, verify once", []string{"cache.verify=once"}},
-	} {
-		g := l.startNode(tier.name, append([]string{"stores.main.cache=on"}, tier.sets...)...)
-		from := g.file(l.uploadFile(g, image))
-		l.check(download(l.ctx, from, l.size))
-		parts := func() error {
-			eg, ctx := errgroup.WithContext(l.ctx)
-			for _, plan := range plans {
-				eg.Go(func() error {
-					for _, s := range plan {
-						if err := downloadRange(ctx, from, s.off, s.n); err != nil {
-							return err
-						}
-					}
-					return nil
-				})
-			}
-			return eg.Wait()
-		}
-		l.check(l.compareVariants("GiB", float64(l.size)*float64(l.clients)/(1<<30),
-			variant{name: tier.name + ", whole images", server: g, do: func() error { return downloadConcurrently(l.ctx, from, l.clients, l.size) }},
-			variant{name: tier.name + ", random ranges", goal: "cpu 1.1", server: g, amount: float64(total) / (1 << 30), do: parts}))
-		g.stop()
-	}
-	return nil
-}
-
-type span struct{ off, n int64 }
-
-// planRanges returns the ranges for each client. Their total size is at least that of the
-// image.
-func (l *workload) planRanges() (plans [][]span, total int64) {
-	r := rand.New(rand.NewPCG(1, 2))
-	plans = make([][]span, l.clients)
-	for i := range plans {
-		for sum := int64(0); sum < l.size; {
-			n := min(1<<20+r.Int64N(63<<20), l.size)
-			plans[i] = append(plans[i], span{r.Int64N(l.size - n + 1), n})
-			sum += n
-			total += n
-		}
-	}
-	return plans, total
 }
 
 // runCold measures concurrent downloads of an image that is not cached, compared with nginx

@@ -60,7 +60,11 @@ func (g *glimpse) restart(ctx context.Context) (err error) {
 	if err := g.launch(); err != nil {
 		return err
 	}
-	return waitFor(ctx, g.opsURL("/readyz"))
+	if err := waitFor(ctx, g.opsURL("/readyz")); err != nil {
+		log := readText(filepath.Join(g.dir, filepath.Base(g.binary)+".log"))
+		return fmt.Errorf("%w: %s", err, log[max(0, len(log)-1000):])
+	}
+	return nil
 }
 
 // launch starts the process of the node.
@@ -171,5 +175,12 @@ func (l *workload) uploadFile(g *glimpse, file string) string {
 	id, err := g.newImage(l.ctx)
 	l.check(err)
 	l.check(uploadBody(l.ctx, g.file(id), file))
+	return id
+}
+
+// push uploads a file, deletes it, and returns the id of the image.
+func (l *workload) push(g *glimpse, file string) (id string) {
+	id = strings.TrimSpace(l.run(l.binary, "push", "-q", "--endpoint", g.url(""), file))
+	l.check(os.Remove(file))
 	return id
 }

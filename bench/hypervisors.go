@@ -22,7 +22,9 @@ func hypervisorRate() float64 { return min(1.25e6, 62_500*float64(runtime.NumCPU
 // runHypervisors measures how long 1,000 hosts wait for a new image, and what that costs the nodes and the image store.
 func runHypervisors(l *workload) error {
 	size := l.size / 64 / bootBlock * bootBlock
-	l.describe(fmt.Sprintf("1,000 hypervisors need an image that no node has cached, and start within a second. Each has its own link of %s Mbit/s. A third boots a guest with the reads of a recorded boot, a third runs `glimpse pull`, and a third downloads like Nova. The cluster has 3 nodes, and the image store sends 100 MB/s. The links have 10 Mbit/s if the machine has 20 cores. The image has only %d MB, because all hypervisors share the memory. Then the same with another image, while a node is killed after half of the time. Nova does not continue a broken download, so no plain download uses this node.", formatNumber(hypervisorRate()*8/1e6), size/1e6))
+	l.describe(fmt.Sprintf("Within a second, 1,000 hypervisors with links of %s Mbit/s ask 3 nodes for a new image of %d MB. A third boots a "+
+		"guest, a third runs `glimpse pull`, and a third downloads like Nova. In a second run, a node is killed after half of the time. "+
+		"Nova does not continue a broken download, so no plain download uses this node.", formatNumber(hypervisorRate()*8/1e6), size/1e6))
 	reads, order, err := readBootOf(size)
 	if err != nil {
 		return err
@@ -129,12 +131,12 @@ func (l *workload) startHypervisors(c *stormCluster, id string, reads []diskRead
 	peak, watched, end := before.memory, make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(watched)
-		for {
+		for !kill { // the kill changes the list of nodes
 			select {
 			case <-end:
 				return
 			case <-time.After(500 * time.Millisecond):
-				if now, err := c.memory(); err == nil { // not while a node is being killed
+				if now, err := c.memory(); err == nil {
 					peak = max(peak, now)
 				}
 			}

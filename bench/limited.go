@@ -21,6 +21,7 @@ const limitedClients = 32
 // the store, because strace slows down the node.
 func runLimited(l *workload) error {
 	l.describe("32 clients download an image that is not cached, from a store that is limited to 100 MB/s. The store should send the image once, and nobody should wait longer than a single client.")
+	l.size /= 2
 	image := l.newImageFile(l.size)
 	g := l.startNode("", "stores.main.cache=on", "stores.main.rate_limit=100000000", "cache.disk.size=8GiB")
 	id := l.uploadFile(g, image)
@@ -76,22 +77,6 @@ func (l *workload) limitedStorm(from string, join time.Duration) (first []float6
 		end = max(end, t.last.Seconds())
 	}
 	return first, end, late
-}
-
-// runSparse measures a range of 1 MiB in a cold image of 50 GiB. The node should read only
-// one chunk from the store.
-func runSparse(l *workload) error {
-	l.describe("A client reads 1 MiB of an image of 50 GiB that is not cached. The store should send only the chunk that contains it.")
-	g := l.startNode("", "stores.main.cache=on")
-	id := l.addSparseImage(g, 50<<30)
-	tr := testenv.Strace(l, g.cmd.Process.Pid, testenv.Reads)
-	start := time.Now()
-	l.check(downloadRange(l.ctx, g.file(id), 33<<30+123, 1<<20))
-	took := time.Since(start)
-	read := tr.BytesRead(filepath.Join(g.dir, "images"))
-	l.reportValue("time for the range", took.Seconds()*1e3, "ms", noGoal)
-	l.reportValue("data from the store (a chunk has 4 MiB)", float64(read)/(1<<20), "MiB", 4)
-	return nil
 }
 
 // addSparseImage adds an image with a sparse file to the store and the database of a node,

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -32,32 +33,24 @@ var listCallers = []struct{ project, roles string }{{"admin", "admin,member,read
 
 // runLists measures pages of 25 images.
 func runLists(l *workload) error {
-	l.describe(fmt.Sprintf("Clients request pages of 25 images from a database of %d images, with the filters and sort orders that OpenStack's services use. Each number is the median of the slowest caller: an admin, a project with many images, or one with few.", l.images))
-	l.explainMisses("No index contains both the time of the last change and the name. The database reads all 3,600 images that match the time, which is half of the duration, and then sorts them. A project with 1,000 shared images waits longer for most lists, because the database reads all of these images: their order is unknown.")
-	for _, engine := range []struct{ name, url string }{{"SQLite", ""}, {"MariaDB", testenv.MariaDB(l)}} {
-		if !l.kinds.MatchString(engine.name) {
-			continue
+	l.describe(fmt.Sprintf("An admin, a project with many images and one with few request pages of 25 images from MariaDB, with %d filters "+
+		"and sort orders that OpenStack's services use.", len(listQueries)))
+	l.explainMisses("No index contains both the time of the last change and the name, so the database sorts all images that match the time.")
+	dsn := testenv.MariaDB(l)
+	g := l.startNode("", "auth.mode=trusted-headers", "registry.url="+dsn)
+	g.stop()
+	l.fillRegistry(g, dsn, l.images)
+	l.check(g.restart(l.ctx))
+	var all []float64
+	for _, query := range listQueries {
+		for _, caller := range listCallers {
+			all = append(all, l.measurePages(g.url("/v2/images?limit=25&"+query), caller.project, caller.roles))
 		}
-		sets := []string{"auth.mode=trusted-headers"}
-		if engine.url != "" {
-			sets = append(sets, "registry.url="+engine.url)
-		}
-		g := l.startNode(engine.name, sets...)
-		g.stop()
-		l.fillRegistry(g, engine.url)
-		l.check(g.restart(l.ctx))
-		var all []float64
-		for _, query := range listQueries {
-			slowest := 0.0
-			for _, caller := range listCallers {
-				p50 := l.measurePages(g.url("/v2/images?limit=25&"+query), caller.project, caller.roles)
-				all, slowest = append(all, p50), max(slowest, p50)
-			}
-			l.reportValue(engine.name+", "+cmp.Or(query, "no filter"), slowest, "ms", 10)
-		}
-		l.reportValue(engine.name+", usual list", median(all), "ms", noGoal)
-		g.stop()
+		l.printLine(cmp.Or(query, "no filter") + ": " + formatNumber(slices.Max(all[len(all)-len(listCallers):])) + " ms")
 	}
+	l.reportValue("images", float64(l.images), "", noGoal)
+	l.reportValue("usual list", median(all), "ms", noGoal)
+	l.reportValue("slowest list", slices.Max(all), "ms", 10)
 	return nil
 }
 
@@ -82,20 +75,13 @@ func (l *workload) measurePages(url, project, roles string) (p50 float64) {
 	return median(took)
 }
 
-// fillRegistry adds the images. It creates Glimpse's indexes afterwards, which is faster.
-func (l *workload) fillRegistry(g *glimpse, url string) {
-	sqlite := url == ""
-	if sqlite {
-		url = "sqlite:" + g.dir + "/registry.db"
-	}
+// fillRegistry adds n images. It creates Glimpse's indexes afterwards, which is faster.
+func (l *workload) fillRegistry(g *glimpse, url string, n int) {
 	db, err := openRegistry(url)
 	l.check(err)
 	defer db.Close()
 	db.SetMaxOpenConns(1)
-	start := time.Now()
-	l.check(db.dropIndexes(l.ctx, sqlite))
-	l.check(db.insertImages(l.ctx, l.images, sqlite))
-	inserted := time.Now()
+	l.check(db.dropIndexes(l.ctx))
+	l.check(db.insertImages(l.ctx, n))
 	l.run(g.binary, g.arguments("db", "optimize")...)
-	l.printLine(fmt.Sprintf("inserted in %.0f s, indexed in %.0f s", inserted.Sub(start).Seconds(), time.Since(inserted).Seconds()))
 }

@@ -57,14 +57,13 @@ func readLine(name string) string {
 }
 
 // versionCommands print the versions of the programs with which Glimpse is compared.
-var versionCommands = [][]string{
-	{"nginx", "-v"},
-	{"glance-api", "--version"},
-	{"curl", "--version"},
-	{"aria2c", "--version"},
-	{"swift", "--version"},
-	{"rbd", "--version"},
-	{"mariadbd", "--version"},
+var versionCommands = [][]string{ // the name, and the command
+	{"Glance", ".ci/openstack", "run", "python3", "-c", "from importlib.metadata import version; print(version('glance'))"},
+	{"nginx", "nginx", "-v"},
+	{"curl", "curl", "--version"},
+	{"qemu", "qemu-img", "--version"},
+	{"Ceph", "rbd", "--version"},
+	{"MariaDB", "mariadbd", "--version"},
 }
 
 // program is an installed program and its version.
@@ -75,7 +74,7 @@ func readVersions(ctx context.Context) (all []program) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for _, c := range versionCommands {
-		out, err := exec.CommandContext(ctx, c[0], c[1:]...).CombinedOutput()
+		out, err := exec.CommandContext(ctx, c[1], c[2:]...).CombinedOutput()
 		if err != nil {
 			continue
 		}
@@ -87,7 +86,7 @@ func readVersions(ctx context.Context) (all []program) {
 // shortVersion removes the name of the program and everything after the version.
 func shortVersion(out string) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(out), "\n")
-	if v := regexp.MustCompile(`\d+(\.\d+)+[^\s]*`).FindString(line); v != "" {
+	if v := regexp.MustCompile(`\d+(\.\d+)+`).FindString(line); v != "" {
 		return v
 	}
 	return line

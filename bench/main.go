@@ -12,9 +12,8 @@ import (
 	"os/exec"
 	"os/signal"
 	"regexp"
+	"syscall"
 	"time"
-
-	"glimpse/bench/testenv"
 )
 
 type options struct {
@@ -25,6 +24,8 @@ type options struct {
 	clients int
 	rounds  int
 	images  int
+	nodes   int
+	limit   time.Duration
 	kinds   *regexp.Regexp
 }
 
@@ -35,112 +36,96 @@ type workloadKind struct {
 
 // workloads lists the workloads in the order of the page.
 var workloads = []workloadKind{
-	{"warm", runWarm},
-	{"ranges", runRanges},
-	{"pull", runPull},
-	{"convert", runConvert},
+	{"glance", runGlance},
+	{"balancer", runBalancer},
 	{"boot", runBoot},
-	{"thin", runThin},
+	{"warm", runWarm},
+	{"tls", runTLS},
 	{"cold", runCold},
 	{"peers", runPeers},
 	{"limited", runLimited},
-	{"storm", runStorm},
-	{"balancer", runBalancer},
 	{"hypervisors", runHypervisors},
 	{"nodes", runNodes},
-	{"records", runRecords},
-	{"sparse", runSparse},
-	{"stores", runStores},
-	{"streams", runStreams},
+	{"pull", runPull},
 	{"upload", runUpload},
-	{"upload-s3", runUploadS3},
 	{"upload-rbd", runUploadRBD},
 	{"push", runPush},
-	{"import", runImport},
-	{"staged", runStaged},
-	{"audit", runAudit},
-	{"busy", runBusy},
-	{"metadata", runMetadata},
 	{"lists", runLists},
 	{"memory", runMemory},
-	{"tls", runTLS},
-	{"eviction", runEviction},
 }
 
-// subcommands are clients that run in their own processes.
-var subcommands = map[string]func(context.Context, []string) error{s3Subcommand: s3Download, probeSubcommand: runProbe}
+const defaultSize = 512 << 20
 
 func main() {
 	log.SetFlags(0)
-	if len(os.Args) > 1 {
-		if command := subcommands[os.Args[1]]; command != nil {
-			if err := command(context.Background(), os.Args[2:]); err != nil {
-				log.Fatal("bench: ", err)
-			}
-			return
-		}
-	}
 	var o options
 	flag.StringVar(&o.binary, "binary", "bin/glimpse", "glimpse binary to measure")
 	flag.StringVar(&o.dir, "dir", "", "folder for temporary files (default: the system's folder)")
-	size := flag.Int64("size", 512, "size of the image in MiB")
+	size := flag.Int64("size", defaultSize>>20, "size of the image in MiB")
 	flag.IntVar(&o.clients, "clients", 16, "number of concurrent clients")
 	flag.IntVar(&o.rounds, "rounds", 5, "number of rounds; the output is their median")
 	flag.IntVar(&o.images, "images", 200_000, "number of images in the lists")
+	flag.IntVar(&o.nodes, "nodes", 100, "size of the cluster in the workload nodes")
+	flag.DurationVar(&o.limit, "limit", 10*time.Minute, "time after which a workload counts as failed")
 	only := flag.String("run", "", "regular expression for the workloads to run (default: all)")
-	kinds := flag.String("kinds", "", "regular expression for the types of image store and database to measure (default: all)")
-	flag.StringVar(&o.page, "page", "", "folder with benchmarks.md, in which the results replace the former ones of the same workloads (default: no page)")
+	kinds := flag.String("kinds", "", "regular expression for the formats of images to measure (default: all)")
+	flag.StringVar(&o.page, "page", "", "folder of the manual; the results replace the former ones of the same workloads (default: none)")
 	flag.Parse()
 	o.size = *size << 20
 	o.kinds = regexp.MustCompile(*kinds)
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
-	if err := run(ctx, os.Stdout, o, regexp.MustCompile(*only)); err != nil {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	var err error
+	if name := os.Getenv(workloadVariable); name != "" {
+		err = runAsChild(ctx, os.Stdout, o, name)
+	} else {
+		err = run(ctx, os.Stdout, o, regexp.MustCompile(*only))
+	}
+	stop()
+	if err != nil {
 		log.Fatal("bench: ", err)
 	}
 }
 
-// run runs the workloads. If one fails, run prints the reason and continues with the next
-// one.
+// run runs the workloads, and saves each result at once. If a workload fails, run prints the reason and continues with
+// the next one.
 func run(ctx context.Context, out io.Writer, o options, only *regexp.Regexp) error {
-	var err error
-	if o.dir, err = os.MkdirTemp(o.dir, "glimpse-bench-"); err != nil {
-		return err
-	}
-	defer os.RemoveAll(o.dir)
-	if err := os.Chmod(o.dir, 0o755); err != nil { // nginx's workers run as another user
-		return err
-	}
-	defer testenv.Stop() // only at the end, because several workloads use the same server
-	m := readMachine()
-	fmt.Fprintln(out, m)
-	priorityErr := lowerClients()
-	if priorityErr != nil {
-		fmt.Fprintln(out, "the clients have the same CPU priority as the servers, which slows down the servers:", priorityErr)
-	}
-	version, err := exec.CommandContext(ctx, o.binary, "--version").Output()
-	if err != nil {
-		return err
-	}
-	measured := fmt.Sprintf("%s, %s, %s, %d cores, %s of memory", time.Now().Format(time.DateOnly), bytes.TrimSpace(version), m.CPU, m.Cores, m.Memory)
 	var all results
-	for _, r := range workloads {
-		if !only.MatchString(r.name) || ctx.Err() != nil {
+	var measured string
+	var programs []program
+	for _, w := range workloads {
+		if !only.MatchString(w.name) || ctx.Err() != nil {
 			continue
 		}
-		start := time.Now()
-		fmt.Fprintf(out, "\n== %s\n", r.name)
-		result := &workloadResult{Name: r.name, Measured: measured}
-		all = append(all, result)
-		if result.Err = runWorkload(ctx, out, o, result, r.run); result.Err != nil {
-			fmt.Fprintln(out, r.name, "failed:", result.Err)
+		if measured == "" { // without workloads, no binary is needed
+			version, err := exec.CommandContext(ctx, o.binary, "--version").Output()
+			if err != nil {
+				return err
+			}
+			m := readMachine()
+			fmt.Fprintln(out, m)
+			measured = fmt.Sprintf("%s, %s, %s, %d cores, %s of memory",
+				time.Now().Format(time.DateOnly), bytes.TrimSpace(version), m.CPU, m.Cores, m.Memory)
+			programs = readVersions(ctx)
 		}
-		fmt.Fprintf(out, "(%.0f s)\n", time.Since(start).Seconds())
+		start := time.Now()
+		fmt.Fprintf(out, "\n== %s\n", w.name)
+		result := &workloadResult{Name: w.name}
+		all = append(all, result)
+		if result.Err = runInChild(ctx, out, o, os.Args[1:], result); result.Err != nil {
+			fmt.Fprintln(out, w.name, "failed:", result.Err)
+		} else if result.Measured = measured; o.page != "" {
+			_, result.Err = updatePage(o.page, programs, results{result})
+		}
+		fmt.Fprintf(out, "(%s: %.0f s)\n", w.name, time.Since(start).Seconds())
 	}
 	all.printSummary(out)
-	if o.page != "" && ctx.Err() == nil {
-		if err := updatePage(o.page, readVersions(ctx), all); err != nil {
-			return err
+	if o.page != "" {
+		missing, err := updatePage(o.page, nil, nil)
+		if err != nil {
+			return errors.Join(all.failures(), err)
+		}
+		for _, figure := range missing {
+			fmt.Fprintln(out, "not measured:", figure)
 		}
 	}
 	return errors.Join(all.failures(), ctx.Err())

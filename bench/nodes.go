@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -15,16 +13,9 @@ import (
 
 // runNodes measures what grows with the number of nodes.
 func runNodes(l *workload) error {
-	l.describe("Clusters of 3 and of 100 nodes, with one MariaDB that allows 151 connections, its default. All nodes start at the same time, as after a power failure. Then they are idle, a record changes, a node joins, and a node is killed. The last three times end when the request is answered, or when all nodes know the change.")
-	for _, n := range []int{3, 100} {
-		if err := l.measureNodes(n); err != nil {
-			return fmt.Errorf("%d nodes: %w", n, err)
-		}
-	}
-	return nil
-}
-
-func (l *workload) measureNodes(n int) error {
+	n := l.nodes
+	l.describe(fmt.Sprintf("%d nodes start at the same time, as after a power failure. Their MariaDB allows 151 connections, its default. "+
+		"Then the nodes are idle, a record changes, a node joins, and a node is killed.", n))
 	dsn, store, first := testenv.MariaDB(l), l.TempDir(), ""
 	db, err := openRegistry(dsn)
 	if err != nil {
@@ -45,6 +36,7 @@ func (l *workload) measureNodes(n int) error {
 	}
 	last := c.nodes[n]
 	c.nodes = c.nodes[:n]
+	l.reportValue("nodes", float64(n), "", noGoal)
 	l.reportConfig("node", strings.Join(last.sets, " "))
 	if err := c.nodes[0].restart(l.ctx); err != nil { // creates the tables
 		return err
@@ -63,8 +55,7 @@ func (l *workload) measureNodes(n int) error {
 		}
 		c.servers = append(c.servers, g)
 	}
-	name := fmt.Sprint(n, " nodes: ")
-	if err := l.reportKnown(c.nodes, name+"start, until all know all", begin); err != nil {
+	if err := l.reportKnown(c.nodes, "start, until all know all", begin); err != nil {
 		return err
 	}
 	l.wait(45 * time.Second) // the connections of the start end
@@ -77,7 +68,7 @@ func (l *workload) measureNodes(n int) error {
 	if err != nil {
 		return err
 	}
-	const idle = 30 * time.Second
+	const idle = 20 * time.Second
 	m, err := measureServer(c, func() error { l.wait(idle); return nil })
 	if err != nil {
 		return err
@@ -86,40 +77,23 @@ func (l *workload) measureNodes(n int) error {
 	if err != nil {
 		return err
 	}
-	l.reportValue(name+"processor time of an idle node", 1e3*m.cpu/float64(n)/m.wall, "ms/s", noGoal)
-	l.reportValue(name+"traffic of an idle node, with the database", (sentAfter-sent)/1e3/float64(n)/m.wall, "kB/s", noGoal)
+	l.reportValue("processor time of an idle node", 1e3*m.cpu/float64(n)/m.wall, "ms/s", noGoal)
+	l.reportValue("traffic of an idle node, with the database", (sentAfter-sent)/1e3/float64(n)/m.wall, "kB/s", noGoal)
 	after, err := db.status(l.ctx, "Questions")
 	if err != nil {
 		return err
 	}
-	l.reportValue(name+"statements of an idle node", (after-queries)/float64(n)/m.wall, "/s", noGoal)
+	l.reportValue("statements of an idle node", (after-queries)/float64(n)/m.wall, "/s", noGoal)
 	connections, err := db.status(l.ctx, "Threads_connected")
 	if err != nil {
 		return err
 	}
-	l.reportValue(name+"connections of an idle node to the database", (connections-1)/float64(n), "", noGoal)
+	l.reportValue("connections of an idle node to the database", (connections-1)/float64(n), "", noGoal)
 	memory, err := c.memory()
 	if err != nil {
 		return err
 	}
-	l.reportValue(name+"memory of an idle node", float64(memory)/float64(n)/(1<<20), "MiB", noGoal)
-	sockets, err := c.countSockets()
-	if err != nil {
-		return err
-	}
-	l.reportValue(name+"sockets of an idle node, also to other nodes", float64(sockets)/float64(n), "", noGoal)
-	for _, page := range []string{"metrics", "cluster", "status.json"} {
-		var took []float64
-		for range 5 {
-			begin := time.Now()
-			if err := getOK(l.ctx, http.DefaultClient, fmt.Sprintf("http://127.0.0.1:%d/%s", c.nodes[0].ops, page)); err != nil {
-				return err
-			}
-			took = append(took, time.Since(begin).Seconds()*1e3)
-			l.wait(time.Second) // a node asks the others at most once per second
-		}
-		l.reportValue(name+"/"+page+" of the operator API", median(took), "ms", noGoal)
-	}
+	l.reportValue("memory of an idle node", float64(memory)/float64(n)/(1<<20), "MiB", noGoal)
 
 	var writes []float64
 	for i := range 21 { // the first one connects to the other nodes
@@ -129,20 +103,20 @@ func (l *workload) measureNodes(n int) error {
 		}
 		writes = append(writes, time.Since(begin).Seconds()*1e3)
 	}
-	l.reportValue(name+"write", median(writes), "ms", noGoal)
+	l.reportValue("write", median(writes), "ms", noGoal)
 
 	begin = time.Now()
 	if err := last.launch(); err != nil {
 		return err
 	}
 	c.nodes, c.servers = append(c.nodes, last), append(c.servers, last)
-	if err := l.reportKnown(c.nodes, name+"join", begin); err != nil {
+	if err := l.reportKnown(c.nodes, "join, until all know it", begin); err != nil {
 		return err
 	}
 	last.kill()
 	last.process = nil
 	c.nodes, c.servers = c.nodes[:n], c.servers[:n]
-	if err := l.reportKnown(c.nodes, name+"failure", time.Now()); err != nil {
+	if err := l.reportKnown(c.nodes, "failure, until all know it", time.Now()); err != nil {
 		return err
 	}
 	for _, g := range c.nodes {
@@ -157,26 +131,6 @@ func loopbackBytes() (n float64, err error) {
 	_, line, _ := strings.Cut(readText("/proc/net/dev"), "lo:")
 	if _, err := fmt.Sscan(line, &n); err != nil {
 		return 0, fmt.Errorf("/proc/net/dev: %w", err)
-	}
-	return n, nil
-}
-
-// countSockets returns the number of open sockets of all nodes.
-func (c *stormCluster) countSockets() (n int, err error) {
-	pids, err := c.pids()
-	if err != nil {
-		return 0, err
-	}
-	for _, pid := range pids {
-		files, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
-		if err != nil {
-			return 0, err
-		}
-		for _, f := range files {
-			if to, _ := os.Readlink(f); strings.HasPrefix(to, "socket:") { // it can be closed by now
-				n++
-			}
-		}
 	}
 	return n, nil
 }

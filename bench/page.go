@@ -10,13 +10,16 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"text/template"
 )
 
 //go:embed page.md.tmpl
 var pageText string
 
-var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{"number": formatNumber}).Parse(pageText))
+var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
+	"number": formatNumber, "singular": func(unit string) string { return strings.TrimSuffix(unit, "s") },
+}).Parse(pageText))
 
 // page is the input for the template of the page. The file results.json keeps it, so that a run of some workloads leaves
 // the results of the others on the page.
@@ -24,64 +27,93 @@ type page struct {
 	Programs    []program
 	Results     results
 	Met, Missed int `json:"-"`
+	// Files contains the names of the charts and configurations.
+	Files map[string]bool `json:"-"`
 }
 
-// updatePage writes benchmarks.md and the files that belong to it. New results replace the former ones of the same
-// workloads. Failed workloads keep their former results.
-func updatePage(dir string, programs []program, fresh results) error {
+// updatePage writes benchmarks.md and the files that belong to it, and the figures in the other documents. New results
+// replace the former ones of the same workloads. Failed workloads keep their former results. missing contains the
+// figures that have no result.
+func updatePage(dir string, programs []program, fresh results) (missing []string, err error) {
 	folder := filepath.Join(dir, "benchmarks")
 	if err := os.MkdirAll(folder, 0o755); err != nil {
-		return err
+		return nil, err
 	}
 	var p page
 	stored := filepath.Join(folder, "results.json")
 	if text, err := os.ReadFile(stored); err == nil {
 		if err := json.Unmarshal(text, &p); err != nil {
-			return fmt.Errorf("%s: %w", stored, err)
+			return nil, fmt.Errorf("%s: %w", stored, err)
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return err
+		return nil, err
 	}
-	p.Programs = programs
+	if programs != nil {
+		p.Programs = programs
+	}
 	for _, r := range fresh {
-		if r.Err != nil {
-			continue
-		}
-		p.Results = append(slices.DeleteFunc(p.Results, func(old *workloadResult) bool { return old.Name == r.Name }), r)
-		var text bytes.Buffer
-		for _, c := range r.Configs {
-			fmt.Fprintf(&text, "%s: %s\n", c.Name, c.Text)
-		}
-		if err := os.WriteFile(filepath.Join(folder, r.Name+".txt"), text.Bytes(), 0o644); err != nil {
-			return err
+		if r.Err == nil {
+			p.Results = append(slices.DeleteFunc(p.Results, func(old *workloadResult) bool { return old.Name == r.Name }), r)
 		}
 	}
 	p.Results = slices.DeleteFunc(p.Results, func(r *workloadResult) bool { return orderOf(r) < 0 })
 	slices.SortFunc(p.Results, func(a, b *workloadResult) int { return orderOf(a) - orderOf(b) })
-	for _, r := range p.Results {
-		if c := r.Chart(); c != nil {
-			var b bytes.Buffer
-			if err := c.write(&b); err != nil {
-				return err
-			}
-			if err := os.WriteFile(filepath.Join(folder, r.Name+".svg"), b.Bytes(), 0o644); err != nil {
-				return err
-			}
-		}
-	}
 	text, err := json.MarshalIndent(p, "", " ")
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := os.WriteFile(stored, append(text, '\n'), 0o644); err != nil {
-		return err
+		return nil, err
+	}
+	if err := p.writeFiles(folder, fresh); err != nil {
+		return nil, err
 	}
 	p.Met, p.Missed = p.Results.countGoals()
 	var b bytes.Buffer
 	if err := pageTemplate.Execute(&b, p); err != nil {
-		return err
+		return nil, err
 	}
-	return os.WriteFile(filepath.Join(dir, "benchmarks.md"), b.Bytes(), 0o644)
+	if err := os.WriteFile(filepath.Join(dir, "benchmarks.md"), b.Bytes(), 0o644); err != nil {
+		return nil, err
+	}
+	return updateFigures(p.figures(), filepath.Join(dir, ".."), dir)
+}
+
+// writeFiles writes all charts and the configurations of the fresh results. It deletes the files that the page does not use.
+func (p *page) writeFiles(folder string, fresh results) error {
+	files := map[string]string{}
+	for _, r := range p.Results {
+		if !slices.Contains(fresh, r) {
+			files[r.Name+".txt"] = readText(filepath.Join(folder, r.Name+".txt"))
+		}
+		for _, c := range r.Configs {
+			if strings.TrimSpace(c.Text) != "" {
+				files[r.Name+".txt"] += c.Name + ": " + c.Text + "\n"
+			}
+		}
+		if c := r.Chart(); c != nil {
+			var svg strings.Builder
+			if err := c.write(&svg); err != nil {
+				return err
+			}
+			files[r.Name+".svg"] = svg.String()
+		}
+	}
+	p.Files = map[string]bool{}
+	for name, text := range files {
+		if p.Files[name] = text != ""; p.Files[name] {
+			if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o644); err != nil {
+				return err
+			}
+		}
+	}
+	existing, err := os.ReadDir(folder)
+	for _, f := range existing {
+		if ext := filepath.Ext(f.Name()); (ext == ".txt" || ext == ".svg") && !p.Files[f.Name()] {
+			err = errors.Join(err, os.Remove(filepath.Join(folder, f.Name())))
+		}
+	}
+	return err
 }
 
 // orderOf returns the position of a workload on the page, or -1 if it no longer exists.

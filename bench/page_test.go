@@ -22,7 +22,7 @@ func newTestResults() results {
 				{Name: "memory tier", Rate: 8, CPU: 0.2, Wall: ratio("wall", 0.5, 0.6), CPURatio: ratio("cpu", 0.8, noGoal)},
 			}}},
 		},
-		{Name: "busy", Meaning: "Clients read.", Reason: "Not shown.", Values: []value{
+		{Name: "memory", Meaning: "Clients read.", Reason: "Not shown.", Values: []value{
 			{Name: "failed requests", Goal: 0},
 			{Name: "record read, p50", Unit: "ms", Number: 6, Goal: 20},
 			{Name: "requests", Unit: "/s", Number: 30_000, Goal: 20_000, AtLeast: true},
@@ -31,7 +31,7 @@ func newTestResults() results {
 }
 
 func TestPageShowsGoalsAndCharts(t *testing.T) {
-	dir := t.TempDir()
+	dir := filepath.Join(t.TempDir(), "docs")
 	if d := os.Getenv("BENCH_PAGE"); d != "" { // to look at it
 		dir = d
 	}
@@ -40,7 +40,7 @@ func TestPageShowsGoalsAndCharts(t *testing.T) {
 	again.Err = errors.New("no disk")
 	former := workloadResult{Name: "warm", Meaning: "Former text."}
 	for _, fresh := range []results{{&former, all[1]}, {all[0], &again}} { // two runs
-		if err := updatePage(dir, []program{{"nginx", "1.22.1"}}, fresh); err != nil {
+		if _, err := updatePage(dir, []program{{"nginx", "1.22.1"}}, fresh); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -57,9 +57,12 @@ func TestPageShowsGoalsAndCharts(t *testing.T) {
 	if strings.Contains(text, "Not shown.") || strings.Contains(text, "Former text.") {
 		t.Error("the page explains met goals, or shows former results")
 	}
+	if strings.Contains(text, "memory.txt") || !strings.Contains(text, "warm.txt") {
+		t.Error("the page must link to a configuration only if there is one")
+	}
 	charts, err := filepath.Glob(filepath.Join(dir, "benchmarks", "*.svg"))
 	if err != nil || len(charts) != 2 {
-		t.Fatalf("charts: %v, %v; want busy.svg and warm.svg", charts, err)
+		t.Fatalf("charts: %v, %v; want memory.svg and warm.svg", charts, err)
 	}
 	for _, name := range charts {
 		for d := xml.NewDecoder(strings.NewReader(readText(name))); ; {

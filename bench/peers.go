@@ -18,24 +18,24 @@ import (
 // stormClients is the number of clients, and the number of nodes in the largest cluster.
 const stormClients = 5
 
-// runPeers measures cold storms in clusters of 1 to 5 nodes: clients download an image at the same
+// runPeers measures cold storms in clusters of 1, 2 and 5 nodes: clients download an image at the same
 // time, and no node has cached it. The number of clients is always the same, so the
 // differences are the cost of the transfers between nodes. Two nginx servers, of which one
 // caches from the other, are the comparison for two nodes.
 func runPeers(l *workload) error {
-	l.describe("Clients download an image that no node has cached, from clusters of 1 to 5 nodes. The CPU time is that of all nodes.")
+	l.describe("Clients download an image that no node has cached, from clusters of 1, 2 and 5 nodes. The CPU time is that of all nodes.")
 	l.explainMisses("CPU time: all nodes share the processor here. Of their time, about a quarter is for the digests of the chunks, a quarter for copies between the kernel and the nodes, and a quarter for packets and switches between threads.")
 	size := l.size / 8
 	// The first image fills the memory of the nodes: the first use of memory is slow, and depends
 	// on the machine.
-	memory := 2 * size
+	memory := max(2*size, 64<<20)
 	images := []string{l.newImageFile(memory)}
 	for range l.rounds {
 		images = append(images, l.newImageFile(size))
 	}
 	var clusters []*stormCluster
 	var all []variant
-	for n := 1; n <= stormClients; n++ {
+	for _, n := range []int{1, 2, stormClients} {
 		c, err := l.startStormCluster(n, memory, images)
 		l.check(err)
 		l.check(l.stormFrom(c.nextImage(), memory))

@@ -11,7 +11,8 @@ import (
 // long distance, compared with curl.
 func runPush(l *workload) error {
 	l.describe("glimpse push uploads a file over a network that limits each connection to 50 MB/s, compared with curl.")
-	size := l.size / 2
+	size := l.size / 4
+	l.rounds = min(l.rounds, 3) // the network sets the pace
 	image := l.newImageFile(size)
 	var g *glimpse
 	t := l.throttle("127.0.0.1:0", func(ctx context.Context) (net.Conn, error) {

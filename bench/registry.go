@@ -49,18 +49,9 @@ func (r registry) insertLocation(ctx context.Context, id, store, url string) err
 	return err
 }
 
-// location returns the URL of an image's data.
-func (r registry) location(ctx context.Context, id string) (url string, err error) {
-	err = r.QueryRowContext(ctx, "SELECT value FROM image_locations WHERE image_id = ?", id).Scan(&url)
-	return url, err
-}
-
 // dropIndexes drops Glimpse's indexes on Glance's tables.
-func (r registry) dropIndexes(ctx context.Context, sqlite bool) error {
+func (r registry) dropIndexes(ctx context.Context) error {
 	query := "SELECT DISTINCT CONCAT(index_name, ' ON ', table_name) FROM information_schema.statistics WHERE table_schema = DATABASE() AND index_name LIKE 'glimpse%' AND table_name NOT LIKE 'glimpse%'"
-	if sqlite {
-		query = "SELECT name FROM sqlite_master WHERE type = 'index' AND name LIKE 'glimpse%' AND tbl_name NOT LIKE 'glimpse%'"
-	}
 	rows, err := r.QueryContext(ctx, query)
 	if err != nil {
 		return err
@@ -91,15 +82,10 @@ func (r registry) execAll(ctx context.Context, queries ...string) error {
 
 // insertImages adds n images with tags, properties and members. A tenth is public, a tenth is
 // community, and an eleventh is deleted. The order of their ids is not the order of their times.
-func (r registry) insertImages(ctx context.Context, n int, sqlite bool) error {
+func (r registry) insertImages(ctx context.Context, n int) error {
 	setup := []string{"SET sql_mode = 'PIPES_AS_CONCAT'", "SET GLOBAL innodb_buffer_pool_size = 2147483648", "SET GLOBAL innodb_log_file_size = 1073741824"}
 	numbers := fmt.Sprintf(" FROM (SELECT seq AS n FROM seq_1_to_%d) numbers ", n)
 	at := fmt.Sprintf("'2025-01-01 00:00:00' + INTERVAL n * 7919 %% %d SECOND", n)
-	if sqlite {
-		setup = []string{"PRAGMA synchronous = OFF", "PRAGMA cache_size = -1000000"}
-		numbers = fmt.Sprintf(" FROM (WITH RECURSIVE s(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM s WHERE n < %d) SELECT n FROM s) numbers ", n)
-		at = fmt.Sprintf("strftime('%%Y-%%m-%%d %%H:%%M:%%S.000000', '2025-01-01', (n * 7919 %% %d) || ' seconds')", n)
-	}
 	const id = "'00000000-0000-4000-8000-' || substr('000000000000' || n, -12)"
 	tags := "INSERT INTO image_tags (image_id, value, deleted, created_at) SELECT " + id + ", %s, 0, " + strings.ReplaceAll(at, "%", "%%") + numbers + "WHERE %s"
 	properties := strings.Replace(strings.Replace(tags, "image_tags", "image_properties", 1), "value,", "name, value,", 1)

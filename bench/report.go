@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -40,6 +41,17 @@ func measureServer(s server, do func() error) (measurement, error) {
 	wall := time.Since(start)
 	after, err := cpuSeconds(pids)
 	return measurement{wall.Seconds(), after - before}, err
+}
+
+// measureCommand measures the run time and the CPU time of a command.
+func measureCommand(l *workload, args []string) (measurement, error) {
+	cmd := exec.CommandContext(l.ctx, args[0], args[1:]...)
+	start := time.Now()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return measurement{}, fmt.Errorf("%s: %w: %s", args[0], err, out)
+	}
+	p := cmd.ProcessState
+	return measurement{time.Since(start).Seconds(), (p.UserTime() + p.SystemTime()).Seconds()}, nil
 }
 
 // variant is one of the servers or settings that a workload compares.

@@ -24,8 +24,9 @@ type workloadResult struct {
 	Values      []value
 	// Measured says when, with which version and on which machine.
 	Measured string
-	Configs  []config `json:"-"`
-	Err      error    `json:"-"` // the reason if the workload has failed
+	// Configs are in a text file of their own.
+	Configs []config `json:"-"`
+	Err     error    `json:"-"` // the reason if the workload has failed
 }
 
 // comparison contains the medians of servers or settings. The first variant is the peer.

@@ -48,16 +48,6 @@ func TestSummaryListsMissedGoals(t *testing.T) {
 	}
 }
 
-func TestOutputOfWrkIsRead(t *testing.T) {
-	rate, p99, err := parseWrk("Running 5s test\n  Latency Distribution\n     50%    1.02ms\n     99%  950.00us\n  100000 requests in 5.00s\nRequests/sec:  20000.50\nTransfer/sec: 3MB\n")
-	if err != nil || rate != 20000.5 || p99 != 0.95 {
-		t.Error(rate, p99, err)
-	}
-	if _, _, err := parseWrk("     99%  950.00us\n  Non-2xx or 3xx responses: 7\nRequests/sec:  20000.50\n"); err == nil {
-		t.Error("failed requests are ignored")
-	}
-}
-
 func TestNumbersHaveThreeDigits(t *testing.T) {
 	for f, want := range map[float64]string{0: "0", 1: "1", 1.2345: "1.23", 0.012345: "0.0123", 0.00001: "0.00001", 12345: "12300", 999.9: "1000", 20_000: "20000", -0.5: "-0.5"} {
 		if got := formatNumber(f); got != want {

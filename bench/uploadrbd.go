@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,6 +16,7 @@ func runUploadRBD(l *workload) error {
 	l.describe("A user has a compressed qcow2 image, and guests must be able to clone it in Ceph. A client uploads it to a node with store_as: raw, compared with qemu-img convert, which writes to Ceph directly, and with qemu-img convert to a file and rbd import. Half of the disk has programs and libraries, and the rest is empty. The CPU time is that of the node, or of the commands.")
 	l.explainMisses("The client, the node and Ceph share the cores. Most of the node's CPU time is for MD5 and SHA-512 of the disk and its holes, which the other programs don't compute. The node also stores the uploaded file until the disk is complete.")
 	testenv.Need(l, "qemu-img", "rbd")
+	l.size, l.rounds = l.size/2, min(l.rounds, 3) // each variant needs seconds
 	disk, file, out := filepath.Join(l.TempDir(), "disk"), filepath.Join(l.TempDir(), "image"), filepath.Join(l.TempDir(), "out")
 	if err := copySystemFiles(disk, l.size); err != nil {
 		return err
@@ -64,4 +67,40 @@ func runUploadRBD(l *workload) error {
 		variant{name: "glimpse", goal: "wall 1", server: g, before: again(g), do: func() error { return uploadBody(l.ctx, g.file(id), file) }},
 		variant{name: "glimpse, hashing_algorithm: sha256", server: sha256, before: again(sha256), do: func() error { return uploadBody(l.ctx, sha256.file(id), file) }},
 		variant{name: "glimpse, hash_after_upload", goal: "wall 1", server: later, before: again(later.glimpse), do: func() error { return later.upload(l.ctx, id, file) }})
+}
+
+// copySystemFiles fills a file with the programs and libraries of this machine, which compress like those of a
+// guest.
+func copySystemFiles(name string, size int64) error {
+	to, err := os.Create(name)
+	if err != nil {
+		return err
+	}
+	defer to.Close()
+	for left := size; left > 0; {
+		before := left
+		err := filepath.WalkDir("/usr", func(path string, d fs.DirEntry, err error) error {
+			if err != nil || !d.Type().IsRegular() {
+				return err
+			}
+			if left == 0 {
+				return fs.SkipAll
+			}
+			f, err := os.Open(path)
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			n, err := io.Copy(to, io.LimitReader(f, left))
+			left -= n
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if left == before {
+			return fmt.Errorf("/usr has no data")
+		}
+	}
+	return to.Close()
 }

@@ -14,7 +14,7 @@ import (
 //
 // You can create such a log with awk from the log of Glimpse or of a proxy.
 func ReadLog(name string, r io.Reader, unit int64) (Trace, error) {
-	t := Trace{Name: name, Sizes: map[int]int{}, ChunkSize: unit}
+	t := Trace{Name: name, Sizes: map[int]int{}}
 	images := map[string]int{}
 	s := bufio.NewScanner(r)
 	for n := 1; s.Scan(); n++ {
@@ -36,7 +36,7 @@ func ReadLog(name string, r io.Reader, unit int64) (Trace, error) {
 			images[image] = id
 		}
 		t.Sizes[id] = max(t.Sizes[id], int((size+unit-1)/unit))
-		t.Requests = append(t.Requests, Request{Image: id, From: int(off / unit), To: int((off+length-1)/unit) + 1, Bytes: length})
+		t.Requests = append(t.Requests, Request{Image: id, From: int(off / unit), To: int((off+length-1)/unit) + 1})
 	}
 	return t, s.Err()
 }

@@ -11,32 +11,10 @@ type chunkID uint64
 
 func newChunkID(image, index int) chunkID { return chunkID(image)<<32 | chunkID(index) }
 
-// realChunkSize is the size of the chunks of a node.
-const realChunkSize = 4 << 20
-
 // cache simulates a cache for a fixed number of chunks. It has no data.
 type cache interface {
 	// read reads a chunk, and reports whether it was in the cache.
 	read(id chunkID) bool
-}
-
-// Policy is an eviction policy.
-type Policy struct {
-	Name string
-	// newCache returns an empty cache for size chunks. trace contains all reads that follow.
-	newCache func(size int, trace Trace) cache
-	// Bound is set if no real cache can use the policy, because it knows the future.
-	Bound bool
-}
-
-// Policies lists the policies that Compare compares. "Glimpse" is the way in which a node uses S3-FIFO
-// for its two tiers, and "perfect" knows the future.
-var Policies = []Policy{
-	{Name: "LRU", newCache: func(size int, _ Trace) cache { return newLRUCache(size) }},
-	{Name: "SIEVE", newCache: func(size int, _ Trace) cache { return newSieve(size) }},
-	{Name: "S3-FIFO", newCache: func(size int, _ Trace) cache { return newS3FIFOCache(size, evict.DefaultSmallShare) }},
-	{Name: "Glimpse", newCache: func(size int, _ Trace) cache { return newTwoTiers(size) }},
-	{Name: "perfect", newCache: func(size int, t Trace) cache { return newPerfectCache(size, t) }, Bound: true},
 }
 
 type lruCache struct {

@@ -32,7 +32,7 @@ func checkAgainstLRU(t *testing.T, trace Trace) {
 		t.Errorf("the hit ratio is only %.2f points higher than with LRU, want %.1f", 100*(hits-lru.Hits), 100*lead)
 	}
 	if math.Abs(got.Hits()-model.Hits) > 0.01 {
-		t.Errorf("the model of Compare has a hit ratio of %.3f, the store has %.3f", model.Hits, got.Hits())
+		t.Errorf("the model has a hit ratio of %.3f, the store has %.3f", model.Hits, got.Hits())
 	}
 	if got.Writes() > 0.1 {
 		t.Errorf("%.3f chunks written to disk per served chunk, want at most 0.1", got.Writes())

@@ -23,14 +23,11 @@ func replayStore(t *testing.T, trace Trace, memory, onDisk int) (r Result) {
 	return r
 }
 
-// The cache has a tenth of a trace's footprint. In the trace of boots, both have almost the same hits.
+// The cache has a tenth of a trace's footprint.
 func TestModelBeatsLRU(t *testing.T) {
 	traces, err := Traces()
 	testkit.Must(t, err)
 	for _, trace := range traces {
-		if trace.Name == "boots" {
-			continue
-		}
 		size := trace.Footprint() / 10
 		if model, lru := replay(trace, newTwoTiers(size)), replay(trace, newLRUCache(size)); model.Hits < lru.Hits+0.07 {
 			t.Errorf("%s: the hit ratio is %.3f, and %.3f with LRU", trace.Name, model.Hits, lru.Hits)

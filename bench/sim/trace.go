@@ -9,26 +9,20 @@ import (
 // Request is a read of the chunks From to To of an image; To is exclusive.
 type Request struct {
 	Image, From, To int
-	Bytes           int64 // that the client reads; 0: all
 }
 
 // Trace is a sequence of reads. All sizes are in chunks.
 type Trace struct {
-	Name      string
-	Sizes     map[int]int // size of each image
-	Requests  []Request
-	ChunkSize int64 // bytes of an image that a chunk of the trace represents
+	Name     string
+	Sizes    map[int]int // size of each image
+	Requests []Request
 }
 
-// forEachChunk calls fn for each chunk of each request, with the bytes that the client reads.
-func (t Trace) forEachChunk(fn func(id chunkID, bytes int64)) {
+// forEachChunk calls fn for each chunk of each request.
+func (t Trace) forEachChunk(fn func(id chunkID)) {
 	for _, r := range t.Requests {
-		bytes := r.Bytes
-		if bytes == 0 {
-			bytes = int64(r.To-r.From) * t.ChunkSize
-		}
 		for i := r.From; i < r.To; i++ {
-			fn(newChunkID(r.Image, i), bytes/int64(r.To-r.From))
+			fn(newChunkID(r.Image, i))
 		}
 	}
 }
@@ -36,7 +30,7 @@ func (t Trace) forEachChunk(fn func(id chunkID, bytes int64)) {
 // Footprint returns the number of different chunks that the trace reads.
 func (t Trace) Footprint() int {
 	seen := map[chunkID]bool{}
-	t.forEachChunk(func(id chunkID, _ int64) { seen[id] = true })
+	t.forEachChunk(func(id chunkID) { seen[id] = true })
 	return len(seen)
 }
 
@@ -48,7 +42,7 @@ type traceBuilder struct {
 }
 
 func newTraceBuilder(name string, seed uint64) *traceBuilder {
-	return &traceBuilder{Rand: rand.New(rand.NewPCG(seed, 1)), trace: Trace{Name: name, Sizes: map[int]int{}, ChunkSize: extentSize}}
+	return &traceBuilder{Rand: rand.New(rand.NewPCG(seed, 1)), trace: Trace{Name: name, Sizes: map[int]int{}}}
 }
 
 // extentSize is the size of an extent. The generated traces of whole downloads use extents as

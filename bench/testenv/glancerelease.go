@@ -3,6 +3,7 @@ package testenv
 import (
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"testing"
 )
@@ -25,12 +26,19 @@ var (
 // Start starts a server. further contains configuration lines that override the usual ones.
 func (r *GlanceRelease) Start(t testing.TB, dsn, folder string, further ...string) *GlanceServer {
 	t.Helper()
+	return r.StartWorkers(t, 1, dsn, folder, further...)
+}
+
+// StartWorkers is Start with a number of worker processes. InstalledGlance always has one.
+func (r *GlanceRelease) StartWorkers(t testing.TB, workers int, dsn, folder string, further ...string) *GlanceServer {
+	t.Helper()
 	r.need(t)
 	conf, addr, dir := glanceConfig(t, dsn, folder, further...)
 	command, env := []string{"/usr/bin/python3", "/usr/bin/glance-api", "--config-file", conf}, []string(nil)
 	if r.newest {
 		env = []string{"OS_GLANCE_CONFIG_DIR=" + dir}
 		command = append([]string{"uwsgi_python3"}, uwsgi(addr, "--module", "glance.wsgi.api:application", "--lazy-apps", "--add-header", "Connection: close")...)
+		command = append(command, "--processes", strconv.Itoa(workers)) // the last value counts
 	}
 	command = r.Command(t, command...)
 	g := &GlanceServer{Addr: addr, Spare: filepath.Join(dir, "spare")}

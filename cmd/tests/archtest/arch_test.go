@@ -14,7 +14,7 @@ import (
 // in /... applies to all packages below it.
 var allowed = map[string][]string{
 	"cmd/...":                   {"..."},
-	"bench":                     {"bench/testenv", "bench/sim", "cachestore/blake3", "cmd/glimpse/client/..."},
+	"bench":                     {"bench/testenv", "cachestore/blake3", "cmd/glimpse/client/..."},
 	"bench/testenv":             {},
 	"bench/testkit":             {},
 	"bench/testenv/browser":     {"bench/testenv"},

@@ -1,0 +1,106 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+// A document quotes a result as <!--=NAME-->19<!--/-->, and bench replaces the text between the two comments. NAME is
+// one of these. ROW is the name of a row in lower case, with - in place of spaces and signs.
+//
+//	WORKLOAD/ROW           a value with its unit
+//	WORKLOAD/ROW/COLUMN    a number of a variant: rate, cpu, wall (the ratio) or speedup (1 divided by wall)
+//	WORKLOAD/cores         the cores of the machine
+//	version/PROGRAM        the version of another program
+//
+// A number of a variant can have a factor, as in tls/glimpse/cpu*7.8.
+var (
+	figureInText = regexp.MustCompile(`<!--=([^>*]+)(?:\*([0-9.]+))?-->[^<\n]*<!--/-->`)
+	notInName    = regexp.MustCompile(`[^a-z0-9]+`)
+	coresInText  = regexp.MustCompile(`(\d+) cores`)
+)
+
+// notMeasured stands in a document until the figure has a result.
+const notMeasured = "(not measured)"
+
+// figure is a number that documents can quote, or a text.
+type figure struct {
+	number float64
+	text   string
+}
+
+func figureName(row string) string {
+	return strings.Trim(notInName.ReplaceAllString(strings.ToLower(row), "-"), "-")
+}
+
+// figures returns all figures by their names.
+func (p *page) figures() map[string]figure {
+	all := map[string]figure{}
+	for _, program := range p.Programs {
+		all["version/"+figureName(program.Name)] = figure{text: program.Version}
+	}
+	for _, r := range p.Results {
+		if m := coresInText.FindStringSubmatch(r.Measured); m != nil {
+			all[r.Name+"/cores"] = figure{text: m[1]}
+		}
+		for _, v := range r.Values {
+			all[r.Name+"/"+figureName(v.Name)] = figure{text: v.Result()}
+		}
+		for _, c := range r.Comparisons {
+			for _, v := range c.Variants {
+				for column, n := range map[string]float64{"rate": v.Rate, "cpu": v.CPU, "wall": v.Wall.Number, "speedup": 1 / v.Wall.Number} {
+					all[r.Name+"/"+figureName(v.Name)+"/"+column] = figure{number: n}
+				}
+			}
+		}
+	}
+	return all
+}
+
+// fillFigures returns a document with the current figures, and the names of those that have no result.
+func fillFigures(text string, all map[string]figure) (filled string, missing []string) {
+	filled = figureInText.ReplaceAllStringFunc(text, func(quote string) string {
+		m := figureInText.FindStringSubmatch(quote)
+		f, ok := all[m[1]]
+		switch {
+		case !ok:
+			f.text, missing = notMeasured, append(missing, m[1])
+		case f.text == "":
+			factor := 1.0
+			_, _ = fmt.Sscan(m[2], &factor) // most quotes have none
+			f.text = formatNumber(f.number * factor)
+		}
+		opening, _, _ := strings.Cut(quote, "-->")
+		return opening + "-->" + f.text + "<!--/-->"
+	})
+	return filled, missing
+}
+
+// updateFigures rewrites the figures in all documents of the folders.
+func updateFigures(all map[string]figure, folders ...string) (missing []string, err error) {
+	for _, folder := range folders {
+		documents, err := filepath.Glob(filepath.Join(folder, "*.md"))
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range documents {
+			text, err := os.ReadFile(name)
+			if err != nil {
+				return nil, err
+			}
+			filled, without := fillFigures(string(text), all)
+			for _, figure := range without {
+				missing = append(missing, name+": "+figure)
+			}
+			if filled != string(text) {
+				if err := os.WriteFile(name, []byte(filled), 0o644); err != nil {
+					return nil, err
+				}
+			}
+		}
+	}
+	return missing, nil
+}
