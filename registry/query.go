@@ -76,7 +76,8 @@ type SortKey struct {
 }
 
 // SortKeys adds created_at and id if they are missing, so that the order is unambiguous. As in Glance, they have the
-// direction of a single requested key, and else descend.
+// direction of a single requested key, and else descend. The id is unique, so the keys end with it: a further key would
+// only keep the database from reading an index in order.
 func (q Query) SortKeys() []SortKey {
 	keys := slices.Clone(q.Sort)
 	desc := len(keys) != 1 || keys[0].Desc
@@ -85,7 +86,7 @@ func (q Query) SortKeys() []SortKey {
 			keys = append(keys, SortKey{Field: key, Desc: desc})
 		}
 	}
-	return keys
+	return keys[:1+slices.IndexFunc(keys, func(s SortKey) bool { return s.Field == "id" })]
 }
 
 // Validate returns an Invalid error for an unknown field, operator or sort key.

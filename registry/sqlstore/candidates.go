@@ -73,7 +73,7 @@ func (s *pageSearch) listCandidates() []candidates {
 			}
 		}
 	}
-	if s.q.Hidden {
+	if s.q.Hidden && !s.isByID() { // by id, these images are a range of their index
 		images("", clause{sql: "os_hidden = 1"})
 	}
 	if s.q.Protected != nil {

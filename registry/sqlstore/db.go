@@ -86,6 +86,7 @@ type DB struct {
 	user              atomic.Pointer[user]
 	nextDeletedSearch atomic.Int64 // Unix time in microseconds; see postponeDeletedSearch
 	nextFullSchedule  atomic.Int64 // Unix time; see ScheduleAudits
+	scheduledLocation atomic.Int64 // id of a location up to which all have their audits; see ScheduleAudits
 }
 
 var _ registry.Registry = (*DB)(nil)

@@ -60,6 +60,11 @@ func (db *DB) loadPage(ctx context.Context, q registry.Query) ([]image.Image, er
 	if err != nil {
 		return nil, err
 	}
+	return db.loadListed(ctx, ids, q)
+}
+
+// loadListed returns the first of these images, until the page of q is full.
+func (db *DB) loadListed(ctx context.Context, ids []string, q registry.Query) ([]image.Image, error) {
 	// An image that was deleted meanwhile is still returned. A shorter page would look like the last one.
 	page := make([]image.Image, 0, len(ids))
 	records, fit, err := db.loadWithin(ctx, db.pool, recordQuery{ids: ids, limit: q.MaxBytes})
@@ -82,6 +87,34 @@ func (db *DB) loadPage(ctx context.Context, q registry.Query) ([]image.Image, er
 		ids = ids[n:]
 	}
 	return page, nil
+}
+
+// walkPage limits the records that ForEachImage has in memory.
+var walkPage = registry.Query{Limit: 200, MaxBytes: 4 << 20}
+
+// ForEachImage calls fn for every image of every project, also hidden ones, in the order of their ids. It reads each row
+// once. Unlike the pages of List, it continues after an image that was deleted meanwhile.
+func (db *DB) ForEachImage(ctx context.Context, fn func(image.Image) error) error {
+	const query = "SELECT id FROM images WHERE id > ? AND " + live + " AND COALESCE(status, '') <> 'killed' ORDER BY id LIMIT ?"
+	for after := ""; ; {
+		ids, err := queryStrings(ctx, db.pool, query, after, walkPage.Limit)
+		if err != nil || len(ids) == 0 {
+			return db.wrap(ctx, "list", err)
+		}
+		page, err := db.loadListed(ctx, ids, walkPage)
+		if err != nil {
+			return db.wrap(ctx, "list", err)
+		}
+		for _, m := range page {
+			if err := fn(m); err != nil {
+				return err
+			}
+		}
+		after = ids[len(ids)-1]
+		if walkPage.IsFull(page) {
+			after = page[len(page)-1].ID
+		}
+	}
 }
 
 // countFitting returns how many images, at least one, have together about limit bytes. 0: no limit.

@@ -20,13 +20,23 @@ const (
 	fullSchedulePause = 24 * time.Hour
 	// unseenLocations are read again before the newest scheduled one: their transactions may have been running.
 	unseenLocations = 1000
+	// settledLocation is the age of a location at which all transactions with lower ids have ended.
+	settledLocation = 5 * time.Minute
 )
 
-// ScheduleAudits usually reads only the newest locations, because their ids count up. Once a day it reads all: an
-// administrator may have restored a deleted image.
+// ScheduleAudits usually reads only the newest locations, because their ids count up, and only one if none is new. Once a
+// day it reads all: an administrator may have restored a deleted image.
 func (db *DB) ScheduleAudits(ctx context.Context, period time.Duration) error {
-	from := int64(0)
+	newest, err := queryRow(ctx, db.pool, "SELECT id, created_at < ? FROM image_locations ORDER BY id DESC LIMIT 1",
+		db.dialect.formatTime(time.Now().Add(-settledLocation)))
+	if err != nil || newest == nil {
+		return db.wrap(ctx, "schedule audits", err)
+	}
+	from, settled := int64(0), newest[1].bool()
 	full := time.Now().Unix() >= db.nextFullSchedule.Load()
+	if !full && settled && newest[0].int() == db.scheduledLocation.Load() {
+		return nil
+	}
 	if !full {
 		if err := db.pool.QueryRowContext(ctx, "SELECT COALESCE(MAX(location_id), 0) FROM glimpse_location_audits").Scan(&from); err != nil {
 			return db.wrap(ctx, "schedule audits", err)
@@ -48,6 +58,9 @@ func (db *DB) ScheduleAudits(ctx context.Context, period time.Duration) error {
 	}
 	if full {
 		db.nextFullSchedule.Store(time.Now().Add(fullSchedulePause).Unix())
+	}
+	if settled {
+		db.scheduledLocation.Store(newest[0].int())
 	}
 	return nil
 }
@@ -101,7 +114,8 @@ func (db *DB) DueAudits(ctx context.Context, node string, period time.Duration, 
 	return db.queryAudits(ctx, "due audits", auditColumns+where+" ORDER BY a.audited, a.location_id LIMIT ?", append(args, n)...)
 }
 
-// DamagedLocations first reads the marks in two tables. In a single query, the database would join all locations.
+// DamagedLocations first reads the marks in two tables, through ownIndexes. In a single query, the database would
+// join all locations.
 func (db *DB) DamagedLocations(ctx context.Context, n int) (all []registry.LocationAudit, err error) {
 	ids, err := queryStrings(ctx, db.pool, "SELECT location_id FROM glimpse_location_audits WHERE damaged = 1 UNION SELECT location_id FROM glimpse_location WHERE bad = 1 ORDER BY location_id LIMIT ?", n)
 	if err != nil {

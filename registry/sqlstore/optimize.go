@@ -33,25 +33,36 @@ var indexes = []index{
 	{tablePrefix + "properties_value", "image_properties", "name, value(64), deleted, image_id"},
 }
 
+// ownIndexes belong to tables of Glimpse that released versions create without them. Sync adds them. They are no migration,
+// because MySQL can't repeat a CREATE INDEX after an interruption.
+var ownIndexes = []index{
+	{tablePrefix + "location_bad", tablePrefix + "location", "bad, location_id"},
+	{tablePrefix + "location_audits_damaged", tablePrefix + "location_audits", "damaged, location_id"},
+}
+
 // Optimize adds missing indexes to Glance's tables and returns their names. Glance keeps working.
 func (db *DB) Optimize(ctx context.Context) (added []string, err error) {
 	err = db.withSchemaLock(ctx, "optimize", func(pool *sql.DB) error {
-		added, err = db.addIndexes(ctx, pool)
+		added, err = db.addIndexes(ctx, pool, indexes)
 		return err
 	})
 	return added, err
 }
 
-func (db *DB) addIndexes(ctx context.Context, pool *sql.DB) ([]string, error) {
-	have, err := db.listIndexes(ctx, pool)
+func (db *DB) findMissingIndexes(ctx context.Context, q querier, wanted []index) ([]index, error) {
+	have, err := db.listIndexes(ctx, q)
+	return slices.DeleteFunc(slices.Clone(wanted), func(x index) bool {
+		return slices.ContainsFunc(have, func(h index) bool { return h.name == x.name })
+	}), err
+}
+
+func (db *DB) addIndexes(ctx context.Context, pool *sql.DB, wanted []index) ([]string, error) {
+	missing, err := db.findMissingIndexes(ctx, pool, wanted)
 	if err != nil {
 		return nil, err
 	}
 	var added []string
-	for _, x := range indexes {
-		if slices.ContainsFunc(have, func(h index) bool { return h.name == x.name }) {
-			continue
-		}
+	for _, x := range missing {
 		if err := db.createIndex(ctx, pool, x); err != nil {
 			return added, err
 		}

@@ -95,8 +95,24 @@ func (db *DB) newPageSearch(ctx context.Context, q registry.Query) (s *pageSearc
 		}
 	}
 	s.branches = visibilityBranches(q)
+	if s.isByID() {
+		s.useOrderOfIDs()
+	}
 	s.indexes, err = db.usableIndexes(ctx)
 	return s, err
+}
+
+func (s *pageSearch) isByID() bool { return s.keys[0].Field == "id" }
+
+// useOrderOfIDs lets each page begin at its marker. The primary key is in the order of the ids, and in MySQL also each value
+// of an index with one column. With an index of deleted, the engines would read all images for each page.
+func (s *pageSearch) useOrderOfIDs() {
+	for i, b := range s.branches {
+		s.branches[i].sql = strings.Replace(b.sql, "i.deleted = 0", "COALESCE(i.deleted, 1) = 0", 1)
+	}
+	if s.q.Hidden {
+		s.filters.add("i.os_hidden = 1")
+	}
 }
 
 // isFiltered reports whether a page may need more images than the first ones in order.

@@ -255,8 +255,10 @@ func (db *DB) PurgeDeleted(ctx context.Context, age time.Duration, images bool) 
 	}
 	before := db.dialect.formatTime(now.Add(-age))
 	for _, s := range tables {
-		for {
-			ids, err := queryStrings(ctx, db.pool, "SELECT r.id FROM "+s.table+" r WHERE r.deleted = 1 AND r.deleted_at <= ? AND "+s.where+" LIMIT ?", before, purgeBatch)
+		// Each batch begins behind the last one, so the rows that stay are read once. COALESCE selects the primary key.
+		query := "SELECT r.id FROM " + s.table + " r WHERE COALESCE(r.deleted, 0) = 1 AND r.deleted_at <= ? AND " + s.where
+		for after, args := "", []any{before, purgeBatch}; ; {
+			ids, err := queryStrings(ctx, db.pool, query+after+" ORDER BY r.id LIMIT ?", args...)
 			if err != nil {
 				return removed, db.wrap(ctx, "purge deleted", err)
 			}
@@ -268,9 +270,7 @@ func (db *DB) PurgeDeleted(ctx context.Context, age time.Duration, images bool) 
 			if err != nil {
 				return removed, err
 			}
-			if n == 0 { // they were restored
-				break
-			}
+			after, args = " AND r.id > ?", []any{before, ids[len(ids)-1], purgeBatch}
 		}
 	}
 	return removed, nil

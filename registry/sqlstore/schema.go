@@ -63,8 +63,11 @@ func (db *DB) isCurrent(ctx context.Context) (current bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	pending, err := p.HasPending(ctx)
-	return !pending, err
+	if pending, err := p.HasPending(ctx); pending || err != nil {
+		return false, err
+	}
+	missing, err := db.findMissingIndexes(ctx, pool, ownIndexes)
+	return len(missing) == 0, err
 }
 
 // createSchema creates or upgrades the schema. The caller holds the schema lock.
@@ -88,8 +91,12 @@ func (db *DB) createSchema(ctx context.Context, pool *sql.DB) error {
 	if _, err := p.Up(ctx); err != nil {
 		return err
 	}
+	if _, err := db.addIndexes(ctx, pool, ownIndexes); err != nil { // the account may lack the right
+		db.config.Log.Warn("an index could not be added, so each run of the store-auditor reads all locations: "+
+			"grant the right INDEX, and run glimpse db sync", "error", db.wrap(ctx, "sync", err))
+	}
 	if fresh {
-		_, err = db.addIndexes(ctx, pool)
+		_, err = db.addIndexes(ctx, pool, indexes)
 	}
 	return err
 }

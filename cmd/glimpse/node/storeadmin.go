@@ -161,36 +161,14 @@ func (a *StoreAdmin) FindStore(id string) (origin.Store, error) {
 	return origin.Store{}, fmt.Errorf("the configuration has no store %q", id)
 }
 
-// These limits apply to each page of image records.
-const (
-	pageSize  = 200
-	pageBytes = 4 << 20
-)
-
 // ForEachImage calls fn for every image with data, also hidden ones, in the order of their ids.
 func (a *StoreAdmin) ForEachImage(ctx context.Context, fn func(image.Image) error) error {
-	for _, hidden := range []bool{false, true} {
-		q := registry.Query{Admin: true, Visibility: "all", Hidden: hidden, Sort: []registry.SortKey{{Field: "id"}}, Limit: pageSize, MaxBytes: pageBytes}
-		for {
-			page, err := a.DB.List(ctx, q)
-			if err != nil {
-				return err
-			}
-			for _, m := range page {
-				if len(m.Locations) == 0 {
-					continue
-				}
-				if err := fn(m); err != nil {
-					return err
-				}
-			}
-			if !q.IsFull(page) {
-				break
-			}
-			q.Marker = page[len(page)-1].ID
+	return a.DB.ForEachImage(ctx, func(m image.Image) error {
+		if len(m.Locations) == 0 {
+			return nil
 		}
-	}
-	return nil
+		return fn(m)
+	})
 }
 
 // probeSize is the size of the test object: more than a chunk, and no multiple of the block size.
