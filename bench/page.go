@@ -70,7 +70,7 @@ func updatePage(dir string, programs []program, fresh results) (missing []string
 	}
 	p.Met, p.Missed = p.Results.countGoals()
 	var b bytes.Buffer
-	if err := pageTemplate.Execute(&b, p); err != nil {
+	if err := pageTemplate.Execute(&b, &p); err != nil {
 		return nil, err
 	}
 	if err := os.WriteFile(filepath.Join(dir, "benchmarks.md"), b.Bytes(), 0o644); err != nil {
@@ -119,4 +119,15 @@ func (p *page) writeFiles(folder string, fresh results) error {
 // orderOf returns the position of a workload on the page, or -1 if it no longer exists.
 func orderOf(r *workloadResult) int {
 	return slices.IndexFunc(workloads, func(w workloadKind) bool { return w.name == r.Name })
+}
+
+// Measured says when and where most workloads were measured.
+func (p *page) Measured() (most string) {
+	count := map[string]int{}
+	for _, r := range p.Results {
+		if count[r.Measured]++; count[r.Measured] > count[most] {
+			most = r.Measured
+		}
+	}
+	return most
 }

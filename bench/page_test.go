@@ -47,7 +47,7 @@ func TestPageShowsGoalsAndCharts(t *testing.T) {
 	text := readText(filepath.Join(dir, "benchmarks.md"))
 	for _, want := range []string{
 		"nginx 1.22.1", "**Goals: 5 met, 1 missed.**", "Measured: today.",
-		"| [warm](#warm) | disk <tier>, cpu | 1.5 | 0.75 |", "wall 0.7: met, cpu 0.75: missed (1.5)",
+		"missed goals: [warm](#warm).", "wall 0.7: met, cpu 0.75: missed (1.5)",
 		"**Why goals are missed:** The disk is slow.", "](benchmarks/warm.svg)", "Clients read.",
 	} {
 		if !strings.Contains(text, want) {
