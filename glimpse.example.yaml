@@ -160,8 +160,8 @@ api:                            # options of Glance with the same names
   public_endpoint: ""           # address in links; "": the Host header of the request
   show_multiple_locations: false # true: users see the locations of an image, and may change them. This lets them
                                 # replace the data of an image
-  show_image_direct_url: false  # true: users see where an image is stored. As in Glance, both keys show users the
-                                # credentials in locations of S3 and Swift
+  show_image_direct_url: false  # true: users see where an image is stored. Neither key shows the credentials of a
+                                # configured store
   direct_downloads: []          # networks whose clients are redirected from the load balancer to a node, such as
                                 # [{network: 10.1.0.0/16, zone: rack-1}]. See docs/direct-downloads.md
   compress_downloads: []        # zstd | gzip; codings for whole downloads of clients that decode them. gzip pays only

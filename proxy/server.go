@@ -40,7 +40,7 @@ type Options struct {
 	APILimitMax               int  `yaml:"api_limit_max" default:"1000" min:"1" max:"1000000" rare:"true"`     // the most that a client can ask for in one page
 	// true: users see the locations of an image, and may change them. This lets them replace the data of an image
 	ShowMultipleLocations bool `yaml:"show_multiple_locations"`
-	// true: users see where an image is stored. As in Glance, both keys show users the credentials in locations of S3 and Swift
+	// true: users see where an image is stored. Neither key shows the credentials of a configured store
 	ShowImageDirectURL bool `yaml:"show_image_direct_url"`
 	SingleStore        bool `yaml:"single_store" rare:"true"` // Glance's deprecated mode without store ids
 }
