@@ -232,7 +232,7 @@ func findDisk(r *request) error {
 	if isGuarded(m) {
 		return errNoDisk
 	}
-	if !r.server.images.outlivesDeletion(r.ctx, m.ID) {
+	if !r.server.images.outlivesDeletion(r.ctx, m.ID, string(r.http.QueryArgs().Peek("copy")) != "false") {
 		return errNoCopy
 	}
 	d, file, err := r.openDisk(m)

@@ -16,8 +16,9 @@ type imageSource interface {
 	withdrawn(id string) (image.Image, bool)
 	// checkHold returns an error unless the caller may hold the image of the path after its deletion.
 	checkHold(r *request) error
-	// outlivesDeletion reports whether the data of an image can stay when the image is deleted.
-	outlivesDeletion(ctx context.Context, id string) bool
+	// outlivesDeletion reports whether the data of an image can stay when the image is deleted. With mayCopy, a node
+	// begins the copy that is missing for it.
+	outlivesDeletion(ctx context.Context, id string, mayCopy bool) bool
 	openFile(ctx context.Context, m image.Image) (imageFile, error)
 }
 
@@ -50,7 +51,7 @@ func (registryImages) checkHold(r *request) error {
 	return err
 }
 
-func (registryImages) outlivesDeletion(context.Context, string) bool { return true }
+func (registryImages) outlivesDeletion(context.Context, string, bool) bool { return true }
 
 func (s registryImages) openFile(ctx context.Context, m image.Image) (imageFile, error) {
 	data, err := s.cfg.Operations.Data(ctx, m)
@@ -91,7 +92,10 @@ func (u upstreamImages) withdrawn(id string) (image.Image, bool) { return u.With
 
 func (upstreamImages) checkHold(*request) error { return nil } // HoldImage checks it
 
-func (u upstreamImages) outlivesDeletion(ctx context.Context, id string) bool {
+func (u upstreamImages) outlivesDeletion(ctx context.Context, id string, mayCopy bool) bool {
+	if !mayCopy {
+		return u.IsCopied(ctx, id)
+	}
 	return u.HasCopy(ctx, id)
 }
 

@@ -13,7 +13,7 @@ type CacheQueue interface {
 	// or by any node if there are none. It does nothing if the queue contains the image for the
 	// same zones.
 	QueueImage(ctx context.Context, imageID string, wait time.Duration, zones ...string) error
-	// QueuedImages returns the ids in the queue, at most MaxCachedImages, the oldest first.
+	// QueuedImages returns the ids in the queue, the oldest first.
 	QueuedImages(ctx context.Context) ([]string, error)
 	// UnqueueImages removes one image, or all images if imageID is "". It returns their number.
 	UnqueueImages(ctx context.Context, imageID string) (int, error)
@@ -22,9 +22,6 @@ type CacheQueue interface {
 	// out the earlier removals of its image.
 	ClaimCacheJob(ctx context.Context, zone string, hold time.Duration) (j Job, ok bool, err error)
 }
-
-// MaxCachedImages limits the length of lists of cached and queued images.
-const MaxCachedImages = 10000
 
 // CachedObject describes the part of an object that a node has. Nodes send it to each other as JSON.
 type CachedObject struct {

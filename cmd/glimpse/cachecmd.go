@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/node"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
@@ -26,63 +27,6 @@ type cacheCmd struct {
 	Remove cacheRemove `cmd:"" help:"Remove images from the queue, and within seconds from the caches of all nodes."`
 	Prune  cachePrune  `cmd:"" help:"Remove the cached data of deleted images from all nodes."`
 	Verify cacheVerify `cmd:"" help:"Read the whole cache of a node, and replace damaged data, for example after a failure of its disk."`
-}
-
-type cacheList struct{ opsFlags }
-
-// Run reads the queue first, because an image leaves it after its data is cached.
-func (c cacheList) Run(ctx context.Context, out io.Writer) error {
-	if found, err := c.withUpstreamNode(ctx, func(n *node.OpsClient) error { return listUpstreamCache(ctx, out, n) }); found || err != nil {
-		return err
-	}
-	return c.withCaches(ctx, node.Reading, func(db *sqlstore.DB, caches node.AllCaches) error {
-		queued, err := db.QueuedImages(ctx)
-		if err != nil {
-			return err
-		}
-		zones, err := db.QueuedZones(ctx)
-		if err != nil {
-			return err
-		}
-		cached, err := caches.List(ctx)
-		if err != nil {
-			return err
-		}
-		pinned, err := db.PinnedImages(ctx)
-		if err != nil {
-			return err
-		}
-		ids := slices.Concat(queued, pinned)
-		for _, m := range cached {
-			ids = append(ids, m.ID)
-		}
-		names, err := db.ImageNames(ctx, ids)
-		if err != nil {
-			return err
-		}
-		listed := map[string]bool{}
-		t := newTable(out, "id", "name", "state", "size", "hits", "last read", "nodes")
-		add := func(id, state string, more ...any) {
-			if slices.Contains(pinned, id) {
-				state += ", pinned"
-			}
-			listed[id] = true
-			t.AppendRow(append([]any{id, printable(names[id]), state}, more...))
-		}
-		for _, m := range cached {
-			add(m.ID, "cached", humanize.IBytes(uint64(m.Size)), m.Hits, m.LastRead.UTC().Format(time.DateTime), strings.Join(m.Names, "\n"))
-		}
-		for _, id := range queued {
-			add(id, describeQueued(zones[id]))
-		}
-		for _, id := range pinned {
-			if !listed[id] {
-				add(id, "not cached")
-			}
-		}
-		t.Render()
-		return nil
-	})
 }
 
 // withCaches is like withSchema for commands that read the caches of all nodes.
@@ -116,36 +60,10 @@ func (f opsFlags) withUpstreamNode(ctx context.Context, fn func(*node.OpsClient)
 	return found, err
 }
 
-// listUpstreamCache prints the images in the cache of one node. Their names are not known there.
-func listUpstreamCache(ctx context.Context, out io.Writer, n *node.OpsClient) error {
-	list, err := n.CachedImages(ctx)
-	if err != nil {
-		return err
-	}
-	t := newTable(out, "id", "size", "on this node")
-	for _, m := range list {
-		t.AppendRow([]any{m.ID, humanize.IBytes(uint64(m.Size)), humanize.IBytes(uint64(m.Cached))})
-	}
-	t.Render()
-	return nil
-}
-
-// describeQueued names the zones in which the image will be read. "" stands for any zone.
-func describeQueued(zones []string) string {
-	named := slices.DeleteFunc(slices.Clone(zones), func(zone string) bool { return zone == "" })
-	switch {
-	case len(named) == 0:
-		return "queued"
-	case len(named) < len(zones):
-		return "queued for any zone, " + strings.Join(named, ", ")
-	}
-	return "queued for " + strings.Join(named, ", ")
-}
-
 type cacheQueue struct {
 	configFlags
-	IDs   []string `arg:"" name:"id" help:"Ids of the images."`
-	Zones []string `placeholder:"ZONE,..." help:"Read the images in each of these zones. Without it, one node of any zone reads them."`
+	Images []string `arg:"" name:"image" help:"Ids or names of the images."`
+	Zones  []string `placeholder:"ZONE" help:"Read the images in each of these zones. Without it, one node of any zone reads them."`
 }
 
 func (c cacheQueue) Run(ctx context.Context, out io.Writer) error {
@@ -153,7 +71,7 @@ func (c cacheQueue) Run(ctx context.Context, out io.Writer) error {
 		if err := checkZones(ctx, db, c.Zones); err != nil {
 			return err
 		}
-		return forEachActiveImage(ctx, out, db, "queued", c.IDs, func(ctx context.Context, id string) error { return db.QueueImage(ctx, id, 0, c.Zones...) })
+		return forEachActiveImage(ctx, out, db, "queued", c.Images, func(ctx context.Context, id string) error { return db.QueueImage(ctx, id, 0, c.Zones...) })
 	})
 }
 
@@ -182,13 +100,13 @@ func checkZones(ctx context.Context, db *sqlstore.DB, zones []string) error {
 	return nil
 }
 
-// forEachActiveImage calls fn for each id, and prints done with the id. It returns an error for each image without data.
-func forEachActiveImage(ctx context.Context, out io.Writer, db *sqlstore.DB, done string, ids []string, fn func(ctx context.Context, id string) error) error {
+// forEachActiveImage calls fn for each id or name, and prints done with the id. It returns an error for each image without data.
+func forEachActiveImage(ctx context.Context, out io.Writer, db *sqlstore.DB, done string, images []string, fn func(ctx context.Context, id string) error) error {
 	var errs []error
-	for _, id := range ids {
-		m, err := db.Get(ctx, id)
+	for _, what := range images {
+		m, err := findImage(ctx, db, what)
 		if err == nil && m.Status != image.Active {
-			err = fmt.Errorf("image %s has the status %s; only active images can be cached", id, m.Status)
+			err = fmt.Errorf("image %s has the status %s; only active images can be cached", m.ID, m.Status)
 		}
 		if err == nil {
 			err = fn(ctx, m.ID)
@@ -203,24 +121,29 @@ func forEachActiveImage(ctx context.Context, out io.Writer, db *sqlstore.DB, don
 
 type cachePin struct {
 	configFlags
-	IDs []string `arg:"" name:"id" help:"Ids of the images."`
+	Images []string `arg:"" name:"image" help:"Ids or names of the images."`
 }
 
 func (c cachePin) Run(ctx context.Context, out io.Writer) error {
 	return c.withSchema(ctx, node.Writing, func(db *sqlstore.DB) error {
-		return forEachActiveImage(ctx, out, db, "pinned", c.IDs, db.PinImage)
+		return forEachActiveImage(ctx, out, db, "pinned", c.Images, db.PinImage)
 	})
 }
 
 type cacheUnpin struct {
 	configFlags
-	IDs []string `arg:"" name:"id" help:"Ids of the images."`
+	Images []string `arg:"" name:"image" help:"Ids or names of the images."`
 }
 
 func (c cacheUnpin) Run(ctx context.Context, out io.Writer) error {
 	return c.withSchema(ctx, node.Writing, func(db *sqlstore.DB) error {
 		var errs []error
-		for _, id := range c.IDs {
+		for _, what := range c.Images {
+			id, err := findIDToRemove(ctx, db, what)
+			if err != nil {
+				errs = append(errs, err)
+				continue
+			}
 			found, err := db.UnpinImage(ctx, id)
 			switch {
 			case err != nil:
@@ -237,23 +160,30 @@ func (c cacheUnpin) Run(ctx context.Context, out io.Writer) error {
 
 type cacheRemove struct {
 	opsFlags
-	IDs []string `arg:"" optional:"" name:"id" help:"Ids of the images."`
-	All bool     `help:"Remove all images."`
+	Images []string `arg:"" optional:"" name:"image" help:"Ids or names of the images."`
+	All    bool     `help:"Remove all images."`
 }
 
 func (c cacheRemove) Run(ctx context.Context, out io.Writer) error {
-	if c.All == (len(c.IDs) > 0) {
+	if c.All == (len(c.Images) > 0) {
 		return errors.New("name the images to remove, or use --all")
 	}
+	//mutate:false TestCommandsOnTheDatabaseTakeNames
+	if slices.Contains(c.Images, "") { // below, it stands for all images
+		return errors.New("the name of an image is empty")
+	}
 	if c.All {
-		c.IDs = []string{""}
+		c.Images = []string{""}
 	}
 	if found, err := c.withUpstreamNode(ctx, func(n *node.OpsClient) error {
-		missing, err := n.RemoveCachedImages(ctx, c.IDs)
+		missing, err := n.RemoveCachedImages(ctx, c.Images)
 		if len(missing) > 0 {
-			fmt.Fprintln(out, "not in the cache of this node:", strings.Join(missing, ", "))
+			fmt.Fprintln(out, "not in the cache of this node:", printable(strings.Join(missing, ", ")))
 		}
-		if err == nil && len(missing) < len(c.IDs) {
+		if !c.All && slices.ContainsFunc(missing, func(id string) bool { return !imageapi.IsID(id) }) {
+			fmt.Fprintln(out, "a node without a database knows no names; glimpse image list shows the ids")
+		}
+		if err == nil && len(missing) < len(c.Images) {
 			fmt.Fprintln(out, "removed from the cache of this node")
 		}
 		return err
@@ -262,8 +192,14 @@ func (c cacheRemove) Run(ctx context.Context, out io.Writer) error {
 	}
 	return c.withSchema(ctx, node.Writing, func(db *sqlstore.DB) error {
 		var errs []error
-		for _, id := range c.IDs {
-			_, err := db.UnqueueImages(ctx, id)
+		for _, id := range c.Images {
+			var err error
+			if !c.All {
+				id, err = findIDToRemove(ctx, db, id)
+			}
+			if err == nil {
+				_, err = db.UnqueueImages(ctx, id)
+			}
 			if err == nil {
 				err = db.RemoveCachedImages(ctx, id)
 			}

@@ -11,7 +11,6 @@ import (
 
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/node"
-	"glimpse/proxy/consistency"
 	"glimpse/registry"
 	"glimpse/registry/sqlstore"
 )
@@ -193,62 +192,6 @@ func (f configFlags) load() (config.Config, error) {
 	return config.Load(file, environ(), f.Set)
 }
 
-type dbCheck struct {
-	configFlags
-	DeleteUnused bool `help:"Delete objects that no image uses, if this cluster has certainly written them."`
-}
-
-// maxProblems is the number of similar problems in the table.
-const maxProblems = 100
-
-// Run prints the problems. It returns an error if there are any.
-func (c dbCheck) Run(ctx context.Context, out io.Writer) error {
-	use := node.Reading
-	if c.DeleteUnused {
-		use = node.Writing
-	}
-	return c.withStoresFor(ctx, use, func(ctx context.Context, w *node.StoreAdmin) error {
-		t := newTable(out, "problem", "where", "image", "action")
-		type kind struct{ what, where, action string }
-		similar, total := map[kind]int{}, 0
-		result, err := w.CheckConsistency(ctx, c.DeleteUnused, func(p consistency.Problem) {
-			k := kind{p.What, p.Where, p.Action}
-			similar[k]++
-			total++
-			if similar[k] <= maxProblems {
-				t.AppendRow([]any{p.What, p.Where, p.ImageID, p.Action})
-			}
-		})
-		for k, n := range similar {
-			if n > maxProblems {
-				t.AppendRow([]any{k.what, k.where, fmt.Sprintf("and %d more", n-maxProblems), k.action})
-			}
-		}
-		if total > 0 {
-			t.Render()
-		}
-		fmt.Fprintf(out, "%d locations checked, %s", result.Locations, pluralize(total, "problem"))
-		if result.Skipped > 0 {
-			fmt.Fprintf(out, ", %d locations skipped because this node can't list their store", result.Skipped)
-		}
-		fmt.Fprintln(out)
-		// This is no problem if other nodes have the stores.
-		missing, merr := w.MissingStores(ctx)
-		if err = errors.Join(err, merr); len(missing) > 0 {
-			fmt.Fprintln(out, "images use stores that are missing in this configuration:", printable(strings.Join(missing, ", ")))
-		}
-		// This is no problem in a copy of the database.
-		paused, perr := w.DB.CheckOwners(ctx)
-		if err = errors.Join(err, perr); paused != nil {
-			fmt.Fprintln(out, paused)
-		}
-		if total > 0 {
-			err = errors.Join(fmt.Errorf("the database disagrees with the stores or the caches: %s", pluralize(total, "problem")), err)
-		}
-		return err
-	})
-}
-
 type dbPurge struct {
 	configFlags
 	Age    time.Duration `default:"720h" help:"Remove only rows that were deleted longer than this time ago."`
@@ -265,29 +208,5 @@ func (c dbPurge) Run(ctx context.Context, out io.Writer) error {
 		deleted, err := db.PurgeDeleted(ctx, c.Age, c.Images)
 		fmt.Fprintf(out, "removed %d rows from Glance's tables and %d from Glimpse's\n", deleted, own.Done)
 		return errors.Join(err, oerr)
-	})
-}
-
-type imageCmd struct {
-	Link    imageLinkCmd `cmd:"" help:"Print a link with which an image can be downloaded without a token."`
-	Restore imageRestore `cmd:"" help:"Restore images that were deleted with api.delayed_delete, until api.scrub_time has passed."`
-}
-
-type imageRestore struct {
-	configFlags
-	IDs []string `arg:"" name:"id" help:"Ids of the images."`
-}
-
-func (c imageRestore) Run(ctx context.Context, out io.Writer) error {
-	return c.withEvents(ctx, func(db *sqlstore.DB) error {
-		var errs []error
-		for _, id := range c.IDs {
-			_, err := db.RestoreImage(ctx, id)
-			if err == nil {
-				fmt.Fprintln(out, "restored", id)
-			}
-			errs = append(errs, err)
-		}
-		return errors.Join(errs...)
 	})
 }

@@ -24,7 +24,7 @@ func (c imageLinkCmd) Run(ctx context.Context, out io.Writer) error {
 			return imageapi.Errorf(imageapi.Usage, "set --expires to at least 1s")
 		}
 	}
-	return apiFlags{loginFlags: c.loginFlags}.withSession(ctx, func(ctx context.Context, s *imageapi.Session) error {
+	return apiFlags{loginFlags: c.loginFlags, quietFlag: c.quietFlag}.withSession(ctx, func(ctx context.Context, s *imageapi.Session) error {
 		m, err := s.FindImage(ctx, c.Image)
 		if err != nil {
 			return err

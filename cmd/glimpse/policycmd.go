@@ -75,7 +75,7 @@ type policyCheck struct {
 	User       string   `help:"Id of the caller." placeholder:"ID"`
 	ExactRoles bool     `help:"Use only the given roles, without those that they include."`
 	Rule       string   `arg:"" help:"Name of the rule, such as download_image." suggest:"rules"`
-	Image      string   `arg:"" optional:"" help:"Id of an image in the database (default: a shared image of the caller's project)."`
+	Image      string   `arg:"" optional:"" help:"Id or name of an image in the database (default: a shared image of the caller's project)."`
 }
 
 // errRefused makes the command fail, so that scripts can use its exit code.
@@ -115,10 +115,10 @@ func (c policyCheck) loadImage(ctx context.Context) (s policySubject, err error)
 		return s, nil
 	}
 	err = c.withSchema(ctx, node.Reading, func(db *sqlstore.DB) error {
-		if s.image, err = db.Get(ctx, c.Image); err != nil {
-			return fmt.Errorf("image %s: %w", c.Image, err)
+		if s.image, err = findImage(ctx, db, c.Image); err != nil {
+			return err
 		}
-		_, err := db.Member(ctx, c.Image, c.Project)
+		_, err := db.Member(ctx, s.image.ID, c.Project)
 		s.isMember = err == nil
 		if image.KindOf(err) == image.NotFound {
 			err = nil

@@ -45,7 +45,7 @@ func interruptSignals() []os.Signal {
 
 func (f apiFlags) withSession(parent context.Context, fn func(context.Context, *imageapi.Session) error) error {
 	return runInterruptible(parent, func(ctx context.Context) error {
-		s, err := imageapi.Open(ctx, f.login())
+		s, err := f.openSession(ctx)
 		if err != nil {
 			return err
 		}

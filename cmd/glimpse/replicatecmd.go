@@ -86,26 +86,47 @@ func (f replicateFlags) withComparison(parent context.Context, c replicate.Confi
 	})
 }
 
-// printDifferences prints a table of the images that differ. It returns their number.
-func printDifferences(out io.Writer, list []replicate.Comparison) (n int) {
-	t := newTable(out, "id", "name", "size", "difference")
-	for _, c := range list {
-		if !c.IsEqual() {
-			t.AppendRow([]any{printable(c.Source.Text("id")), printable(c.Source.Text("name")), humanize.IBytes(uint64(c.Source.Size())), printable(c.String())})
-			n++
-		}
-	}
-	if n > 0 {
-		t.Render()
-	}
-	return n
+// differenceRow describes an image that differs in the target.
+type differenceRow struct {
+	ID         string `json:"id"`
+	Name       string `json:"name"`
+	Size       int64  `json:"size"`
+	Difference string `json:"difference"`
 }
 
-type replicateCompare struct{ replicateFlags }
+// printDifferences prints the images that differ. It returns their number.
+func (f jsonFlag) printDifferences(out io.Writer, list []replicate.Comparison) (n int, err error) {
+	var rows []differenceRow
+	for _, c := range list {
+		if !c.IsEqual() {
+			rows = append(rows, differenceRow{c.Source.Text("id"), c.Source.Text("name"), c.Source.Size(), c.String()})
+		}
+	}
+	if f.JSON {
+		return len(rows), printJSON(out, rows)
+	}
+	t := newTable(out, "id", "name", "size", "difference")
+	for _, r := range rows {
+		t.AppendRow([]any{printable(r.ID), printable(r.Name), humanize.IBytes(uint64(r.Size)), printable(r.Difference)})
+	}
+	if len(rows) > 0 {
+		t.Render()
+	}
+	return len(rows), nil
+}
+
+type replicateCompare struct {
+	replicateFlags
+	jsonFlag
+}
 
 func (c replicateCompare) Run(ctx context.Context, out io.Writer) error {
 	return c.withComparison(ctx, replicate.Config{}, func(_ context.Context, _ *replicate.Replicator, list []replicate.Comparison) error {
-		if n := printDifferences(out, list); n > 0 {
+		n, err := c.printDifferences(out, list)
+		if err != nil {
+			return err
+		}
+		if n > 0 {
 			return imageapi.Errorf(imageapi.Different, "%d of %s missing or different in the target", n, pluralize(len(list), "image"))
 		}
 		c.printStatus("%s compared, no difference", pluralize(len(list), "image"))
@@ -115,6 +136,7 @@ func (c replicateCompare) Run(ctx context.Context, out io.Writer) error {
 
 type replicateCopy struct {
 	replicateFlags
+	jsonFlag
 	DryRun   bool          `help:"Only list what would be copied."`
 	NewIDs   bool          `name:"new-ids" help:"Use a new id for an image if the target refuses its id. This happens if the image was deleted there."`
 	Store    string        `placeholder:"NAME" help:"Target store (default: the default store of the target)."`
@@ -126,11 +148,17 @@ func (c replicateCopy) Run(ctx context.Context, out io.Writer) error {
 	if c.Parallel <= 0 || c.Stall <= 0 {
 		return imageapi.Errorf(imageapi.Usage, "--parallel and --stall must be more than 0")
 	}
+	if c.JSON && !c.DryRun {
+		return imageapi.Errorf(imageapi.Usage, "--json needs --dry-run, because a copy prints no table")
+	}
 	p := copyPrinter{quietFlag: c.quietFlag, out: out}
 	config := replicate.Config{NewIDs: c.NewIDs, Store: c.Store, Parallel: c.Parallel, StallTimeout: c.Stall, Progress: p.addBytes}
 	return c.withComparison(ctx, config, func(ctx context.Context, r *replicate.Replicator, list []replicate.Comparison) error {
 		if c.DryRun {
-			n := printDifferences(out, list)
+			n, err := c.printDifferences(out, list)
+			if err != nil {
+				return err
+			}
 			c.printStatus("%d of %s would be copied or changed, %s of data", n, pluralize(len(list), "image"), humanize.IBytes(uint64(missingBytes(list))))
 			return nil
 		}

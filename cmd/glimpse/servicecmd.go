@@ -32,6 +32,7 @@ type serviceCmd struct {
 // serviceFlags select one service or all services of a node.
 type serviceFlags struct {
 	opsFlags
+	jsonFlag
 	Name string `arg:"" optional:"" suggest:"services" help:"Name of the service (default: all services)."`
 }
 
@@ -40,8 +41,10 @@ type serviceList struct{ serviceFlags }
 func (c serviceList) Run(ctx context.Context, out io.Writer) error {
 	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
 		all, err := c.selectServices(ctx, n)
-		printServices(out, all)
-		return err
+		if err != nil {
+			return err
+		}
+		return c.printServices(out, all)
 	})
 }
 
@@ -63,6 +66,7 @@ func (c serviceResume) Run(ctx context.Context, out io.Writer) error {
 
 type serviceLimit struct {
 	opsFlags
+	jsonFlag
 	Name     string        `arg:"" suggest:"services" help:"Name of the service."`
 	Bytes    *config.Bytes `help:"Data that the service reads and writes per second, such as 50MiB; 0: no limit." placeholder:"SIZE"`
 	Requests *int64        `help:"Requests per second to the database, the image stores and other nodes; 0: no limit." placeholder:"N"`
@@ -81,8 +85,10 @@ func (c serviceLimit) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		all, err := serviceFlags{Name: c.Name}.selectServices(ctx, n)
-		printServices(out, all)
-		return err
+		if err != nil {
+			return err
+		}
+		return c.printServices(out, all)
 	})
 }
 
@@ -107,7 +113,9 @@ func (c serviceFlags) change(ctx context.Context, out io.Writer, action string) 
 			errs = append(errs, n.ChangeService(ctx, action, name))
 		}
 		all, err := c.selectServices(ctx, n)
-		printServices(out, all)
+		if err == nil {
+			err = c.printServices(out, all)
+		}
 		return cmp.Or(errors.Join(errs...), err) // both are the same if no node answers
 	})
 }
@@ -120,9 +128,12 @@ func (c serviceFlags) selectServices(ctx context.Context, n *node.OpsClient) ([]
 	return slices.DeleteFunc(all, func(s node.ServiceStatus) bool { return s.Name != c.Name }), nil
 }
 
-func printServices(out io.Writer, all []node.ServiceStatus) {
+func (f jsonFlag) printServices(out io.Writer, all []node.ServiceStatus) error {
+	if f.JSON {
+		return printJSON(out, all)
+	}
 	if len(all) == 0 {
-		return
+		return nil
 	}
 	t := newTable(out, "service", "state", "runs on", "last run", "took", "seen", "done", "left", "next run", "limits", "error")
 	t.SetColumnConfigs([]table.ColumnConfig{{Name: "error", WidthMax: 60, WidthMaxEnforcer: text.WrapSoft}})
@@ -141,6 +152,7 @@ func printServices(out io.Writer, all []node.ServiceStatus) {
 		t.AppendRow(row)
 	}
 	t.Render()
+	return nil
 }
 
 // describeDone returns the completed items, and the copied data if there is some.

@@ -14,7 +14,6 @@ import (
 	"syscall"
 	"time"
 
-	"glimpse/backends"
 	"glimpse/cmd/glimpse/node"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
@@ -22,7 +21,6 @@ import (
 	"glimpse/registry/pause"
 
 	"github.com/dustin/go-humanize"
-	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/schollz/progressbar/v3"
 	"golang.org/x/sys/unix"
 	"golang.org/x/term"
@@ -112,15 +110,24 @@ func newProgressBar(total int64, what string) *progressbar.ProgressBar {
 		progressbar.OptionThrottle(100e6), progressbar.OptionClearOnFinish())
 }
 
-func newTable(out io.Writer, header ...any) table.Writer {
-	t := table.NewWriter()
-	t.SetOutputMirror(out)
-	t.SetStyle(table.StyleLight)
-	t.AppendHeader(table.Row(header))
-	return t
+type storeList struct {
+	configFlags
+	jsonFlag
 }
 
-type storeList struct{ configFlags }
+// storeRow describes a store in glimpse store list.
+type storeRow struct {
+	Store       string `json:"store"`
+	Type        string `json:"type"`
+	Images      int    `json:"images"`
+	Bytes       int64  `json:"bytes"`
+	Weight      int    `json:"weight"`
+	Default     bool   `json:"default"`
+	ReadOnly    bool   `json:"read_only"`
+	Ranges      bool   `json:"ranges"`
+	Validators  bool   `json:"validators"`
+	Description string `json:"description"`
+}
 
 func (c storeList) Run(ctx context.Context, out io.Writer) error {
 	return c.withStoresFor(ctx, node.Reading, func(ctx context.Context, w *node.StoreAdmin) error {
@@ -137,21 +144,32 @@ func (c storeList) Run(ctx context.Context, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		t := newTable(out, "store", "type", "images", "bytes", "weight", "can", "description")
+		var rows []storeRow
 		for _, st := range w.Stores().All() {
-			t.AppendRow([]any{st.ID, st.Type, count[st.ID], humanize.IBytes(uint64(bytes[st.ID])), st.Weight, describeCapabilities(st.Backend.Caps(), st.ReadOnly, st.ID == w.Stores().DefaultID()), st.Description})
+			can := st.Backend.Caps()
+			rows = append(rows, storeRow{
+				Store: st.ID, Type: st.Type, Images: count[st.ID], Bytes: bytes[st.ID], Weight: st.Weight, Description: st.Description,
+				Default: st.ID == w.Stores().DefaultID(), ReadOnly: st.ReadOnly, Ranges: can.Ranged, Validators: can.Validators,
+			})
+		}
+		if c.JSON {
+			return printJSON(out, rows)
+		}
+		t := newTable(out, "store", "type", "images", "bytes", "weight", "can", "description")
+		for _, r := range rows {
+			t.AppendRow([]any{r.Store, r.Type, r.Images, humanize.IBytes(uint64(r.Bytes)), r.Weight, r.describeCapabilities(), r.Description})
 		}
 		t.Render()
 		return nil
 	})
 }
 
-func describeCapabilities(c backends.Caps, readOnly, isDefault bool) string {
+func (r storeRow) describeCapabilities() string {
 	var words []string
 	for _, a := range []struct {
 		has  bool
 		word string
-	}{{isDefault, "default"}, {readOnly, "read-only"}, {!readOnly, "writable"}, {c.Ranged, "ranges"}, {!c.Validators, "no validators"}} {
+	}{{r.Default, "default"}, {r.ReadOnly, "read-only"}, {!r.ReadOnly, "writable"}, {r.Ranges, "ranges"}, {!r.Validators, "no validators"}} {
 		if a.has {
 			words = append(words, a.word)
 		}
@@ -161,7 +179,19 @@ func describeCapabilities(c backends.Caps, readOnly, isDefault bool) string {
 
 type storeCheck struct {
 	configFlags
+	jsonFlag
 	Stores []string `arg:"" optional:"" help:"Ids of stores (default: all)."`
+}
+
+// storeCheckRow is the result of the check of one store.
+type storeCheckRow struct {
+	Store      string        `json:"store"`
+	Type       string        `json:"type"`
+	OK         bool          `json:"ok"`
+	Result     string        `json:"result"`
+	Took       time.Duration `json:"took_ns"`
+	Unfinished *int          `json:"unfinished_uploads"` // nil: unknown
+	Warnings   []string      `json:"warnings"`
 }
 
 func (c storeCheck) Run(ctx context.Context, out io.Writer) error {
@@ -171,6 +201,7 @@ func (c storeCheck) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		t := newTable(out, "store", "type", "result", "took", "unfinished uploads")
+		var rows []storeCheckRow
 		failed, warnings := 0, ""
 		for _, st := range list {
 			start := time.Now()
@@ -181,14 +212,26 @@ func (c storeCheck) Run(ctx context.Context, out io.Writer) error {
 			if result != nil {
 				failed++
 			}
-			t.AppendRow([]any{st.ID, st.Type, describeCheck(st, result), time.Since(start).Round(time.Millisecond), report.Unfinished})
+			r := storeCheckRow{
+				Store: st.ID, Type: st.Type, OK: result == nil, Result: describeCheck(st, result),
+				Took: time.Since(start), Warnings: report.Warnings,
+			}
+			if n, err := strconv.Atoi(report.Unfinished); err == nil {
+				r.Unfinished = &n
+			}
+			rows = append(rows, r)
+			t.AppendRow([]any{r.Store, r.Type, r.Result, r.Took.Round(time.Millisecond), report.Unfinished})
 		}
-		t.Render()
-		fmt.Fprint(out, warnings)
+		if c.JSON {
+			err = printJSON(out, rows)
+		} else {
+			t.Render()
+			fmt.Fprint(out, warnings)
+		}
 		if failed > 0 {
 			return fmt.Errorf("%d of %d stores failed", failed, len(list))
 		}
-		return nil
+		return err
 	})
 }
 

@@ -17,7 +17,7 @@ type storeCopy struct {
 	From   string   `help:"Copy the images of this store only." placeholder:"STORE"`
 	To     string   `required:"" help:"Target store." placeholder:"STORE"`
 	All    bool     `help:"Copy all active images, or all active images of the --from store."`
-	Images []string `arg:"" optional:"" help:"Ids of images."`
+	Images []string `arg:"" optional:"" help:"Ids or names of images."`
 }
 
 func (c storeCopy) Run(ctx context.Context, out io.Writer) error {
@@ -67,10 +67,10 @@ func (c storeCopy) selectImages(ctx context.Context, w *node.StoreAdmin) (list [
 			return nil, err
 		}
 	}
-	for _, id := range c.Images {
-		m, err := w.DB.Get(ctx, id)
+	for _, what := range c.Images {
+		m, err := findImage(ctx, w.DB, what)
 		if err != nil {
-			return nil, fmt.Errorf("image %s: %w", id, err)
+			return nil, err
 		}
 		list = append(list, m)
 	}
@@ -104,7 +104,7 @@ func isReadableHere(ctx context.Context, w *node.StoreAdmin, places []image.Loca
 type storeConvert struct {
 	configFlags
 	Store  string   `arg:"" help:"Id of the store."`
-	Images []string `arg:"" optional:"" help:"Ids of images (default: all qcow2 images in the store)."`
+	Images []string `arg:"" optional:"" help:"Ids or names of images (default: all qcow2 images in the store)."`
 }
 
 // Run converts one image after the other. A repeated call continues with the images that are left.
@@ -150,6 +150,9 @@ func diskSize(m image.Image) int64 {
 
 // selectImages returns the images in the store that can be converted, and all that the user names.
 func (c storeConvert) selectImages(ctx context.Context, w *node.StoreAdmin) (list []image.Image, err error) {
+	if c.Images, err = findImageIDs(ctx, w.DB, c.Images); err != nil {
+		return nil, err
+	}
 	isNamed := func(m image.Image) bool { return slices.Contains(c.Images, m.ID) }
 	err = w.ForEachImage(ctx, func(m image.Image) error {
 		in := w.Stores().In(m, c.Store)

@@ -15,7 +15,7 @@ type storeRename struct {
 	configFlags
 	DryRun bool     `help:"Only list the images."`
 	Store  string   `arg:"" help:"Id of the store."`
-	Images []string `arg:"" optional:"" help:"Ids of images (default: all images in the store whose data has a random name)."`
+	Images []string `arg:"" optional:"" help:"Ids or names of images (default: all images in the store whose data has a random name)."`
 }
 
 // Run renames one image after the other. A repeated call continues with the images that are left.
@@ -69,6 +69,9 @@ func (c storeRename) selectImages(ctx context.Context, w *node.StoreAdmin) (list
 	if !operations.CanRename(&st) {
 		return nil, fmt.Errorf("store %s can't rename data: that needs the type file, rbd or swift, "+
 			"without read_only, multi_tenant and trial", c.Store)
+	}
+	if c.Images, err = findImageIDs(ctx, w.DB, c.Images); err != nil {
+		return nil, err
 	}
 	missing := slices.Clone(c.Images)
 	err = w.ForEachImage(ctx, func(m image.Image) error {

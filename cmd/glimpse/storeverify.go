@@ -14,7 +14,7 @@ import (
 type storeVerify struct {
 	configFlags
 	Store  string   `arg:"" help:"Id of the store."`
-	Images []string `arg:"" optional:"" help:"Ids of images (default: all images in the store)."`
+	Images []string `arg:"" optional:"" help:"Ids or names of images (default: all images in the store)."`
 }
 
 type imageCopy struct {
@@ -109,16 +109,16 @@ func (c storeVerify) findCopies(ctx context.Context, w *node.StoreAdmin) (places
 		err = w.ForEachImage(ctx, add)
 		return places, others, err
 	}
-	for _, id := range c.Images {
-		m, err := w.DB.Get(ctx, id)
-		if err == nil && len(w.Stores().In(m, c.Store)) == 0 {
-			err = fmt.Errorf("it has no data in store %s", c.Store)
-		}
-		if err == nil {
-			err = add(m)
-		}
+	for _, what := range c.Images {
+		m, err := findImage(ctx, w.DB, what)
 		if err != nil {
-			return nil, 0, fmt.Errorf("image %s: %w", id, err)
+			return nil, 0, err
+		}
+		if len(w.Stores().In(m, c.Store)) == 0 {
+			return nil, 0, fmt.Errorf("image %s: it has no data in store %s", m.ID, c.Store)
+		}
+		if err := add(m); err != nil {
+			return nil, 0, fmt.Errorf("image %s: %w", m.ID, err)
 		}
 	}
 	return places, others, nil

@@ -41,9 +41,9 @@ func (p cacheParts) refs() map[string][]string {
 	return refs
 }
 
-// CachedImages returns one image, or all images if imageID is "". It returns at most registry.MaxCachedImages,
-// the last read ones first. The nodes that answer have all data of these images together. After
-// RemoveCachedImages has returned, a removed image is missing until a node has cached it again.
+// CachedImages returns one image, or all images if imageID is "", the last read ones first. The nodes that answer have
+// all data of these images together. After RemoveCachedImages has returned, a removed image is missing until a node has
+// cached it again.
 func (c Caches) CachedImages(ctx context.Context, imageID string) ([]registry.CachedImage, error) {
 	parts, err := c.collectParts(ctx, imageID)
 	if err != nil {
@@ -64,10 +64,9 @@ func (c Caches) CachedImages(ctx context.Context, imageID string) ([]registry.Ca
 			}
 		}
 	}
-	list := slices.SortedFunc(maps.Values(found), func(a, b registry.CachedImage) int {
+	return slices.SortedFunc(maps.Values(found), func(a, b registry.CachedImage) int {
 		return cmp.Or(b.LastRead.Compare(a.LastRead), cmp.Compare(a.ID, b.ID))
-	})
-	return list[:min(len(list), registry.MaxCachedImages)], nil
+	}), nil
 }
 
 // combine reports whether the nodes have all extents of an object together.

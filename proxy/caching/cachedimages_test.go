@@ -364,3 +364,23 @@ func TestListOfLaterVersionIsRead(t *testing.T) {
 		t.Errorf("cached: %v", ids)
 	}
 }
+
+// imagesWithAnyData saves the creation of many records.
+type imagesWithAnyData struct{ registry.Registry }
+
+func (imagesWithAnyData) ImagesWithData(_ context.Context, refs map[string][]string) (map[string][]string, error) {
+	return refs, nil
+}
+
+func TestListHasAllCachedImages(t *testing.T) {
+	const count = 10_001
+	c := newTestCluster(t)
+	c.registry = imagesWithAnyData{c.registry}
+	n, cache := c.add("1")
+	for i := range count {
+		cache.objects[chunk.Object{Key: chunk.Key(fmt.Sprint(i)), Size: 1, Ref: uuid.NewString() + "/1"}] = []int{0}
+	}
+	if ids := cachedIDs(t, n); len(ids) != count {
+		t.Errorf("%d images", len(ids))
+	}
+}

@@ -60,6 +60,8 @@ type Checker struct {
 type Result struct {
 	Locations int // that were checked
 	Skipped   int // locations in stores that this node can't check
+	// Incomplete is true if there are more unused objects or damaged locations than one check reports.
+	Incomplete bool
 }
 
 // Run does one check. An error says that a part of it was not possible.
@@ -78,7 +80,8 @@ func (c *Checker) Run(ctx context.Context) (Result, error) {
 	if err := r.checkLocations(ctx); err != nil {
 		return r.result, errors.Join(append(errs, err)...) // the unused objects are not certain
 	}
-	return r.result, errors.Join(append(errs, r.reportDamaged(ctx), r.reportUnused(ctx), r.checkLeftovers(ctx))...)
+	errs = append(errs, r.reportDamaged(ctx), r.reportUnused(ctx), r.checkLeftovers(ctx))
+	return r.result, errors.Join(errs...)
 }
 
 // run is the state of one check.
@@ -179,7 +182,11 @@ func (r *run) matchObjects(ctx context.Context, st *origin.Store, objects []list
 		up, written := uploads[o.key]
 		// Glance uses keys without a token, and may be writing the data of an existing image.
 		//mutate:replace TestCheckReportsOnlyUnusedObjectsOfGlimpse token == "" => token == "x"
-		if used || up.Pending || token == "" && (!written || slices.Contains(images.Existing, imageID)) || len(r.unused) >= maxUnused {
+		if used || up.Pending || token == "" && (!written || slices.Contains(images.Existing, imageID)) {
+			continue
+		}
+		if len(r.unused) >= maxUnused {
+			r.result.Incomplete = true
 			continue
 		}
 		// Another cluster can have images with the same ids, but never the same token.
@@ -290,9 +297,12 @@ func (r *run) mayExist(ctx context.Context, l registry.ImageLocation) bool {
 
 // reportDamaged reports damaged data that no node could repair. Missing objects are already reported.
 func (r *run) reportDamaged(ctx context.Context) error {
-	all, err := r.Registry.DamagedLocations(ctx, maxDamaged)
+	all, err := r.Registry.DamagedLocations(ctx, maxDamaged+1)
 	if err != nil {
 		return err
+	}
+	if len(all) > maxDamaged {
+		all, r.result.Incomplete = all[:maxDamaged], true
 	}
 	for page := range slices.Chunk(all, batch) {
 		var ids []string

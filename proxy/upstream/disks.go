@@ -65,6 +65,12 @@ func (s *Service) findImage(sum [sha1.Size]byte) ([]byte, error) {
 	return nil, chunk.ErrNotFound
 }
 
+// IsCopied is like HasCopy, but begins no copy.
+func (s *Service) IsCopied(ctx context.Context, imageID string) bool {
+	_, err := s.askNodes(ctx, lookupTimeout, question{Kind: askHasCopy, Image: imageID})
+	return err == nil
+}
+
 // HasCopy reports whether a node has a complete copy of an image. If none has, a node begins to make one. That node must
 // know about all others that they have none, so that the file is not read twice.
 func (s *Service) HasCopy(ctx context.Context, imageID string) bool {

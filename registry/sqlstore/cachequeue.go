@@ -77,7 +77,7 @@ func (w *writer) recordChange(before, after image.Image) {
 func (db *DB) QueuedImages(ctx context.Context) ([]string, error) {
 	defer db.observe("queued images")()
 	ids, err := queryStrings(ctx, db.pool, "SELECT image_id FROM (SELECT image_id, added FROM "+anyZoneQueue+" UNION ALL SELECT image_id, added FROM "+zoneQueue+
-		") jobs GROUP BY image_id ORDER BY MIN(added), image_id LIMIT ?", registry.MaxCachedImages)
+		") jobs GROUP BY image_id ORDER BY MIN(added), image_id")
 	return ids, db.wrap(ctx, "queued images", err)
 }
 

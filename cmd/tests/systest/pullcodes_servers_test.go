@@ -58,7 +58,7 @@ func TestPullAndPushWithKeystone(t *testing.T) {
 		want int
 	}{
 		"no such command line":  {demo, []string{"pull"}, 2},
-		"no endpoint":           {commandRunner{t: t}, []string{"pull", id, out}, 2},
+		"no endpoint":           {commandRunner{t: t, env: []string{"GLIMPSE_LISTEN_API=" + n.API}}, []string{"pull", id, out}, 2},
 		"no such cloud":         {commandRunner{t: t, env: file}, []string{"pull", "--os-cloud", "other", id, out}, 2},
 		"a cloud without auth":  {commandRunner{t: t, env: file}, []string{"pull", "--os-cloud", "empty", id, out}, 2},
 		"no URL":                {commandRunner{t: t}, []string{"pull", "--endpoint", "here", id, out}, 2},

@@ -62,28 +62,6 @@ func (s *Session) ShowImage(ctx context.Context, id string) (m Image, err error)
 
 func imagePath(id string) string { return "/v2/images/" + url.PathEscape(id) }
 
-// FindImage returns the image with this id, or else the image with this name.
-func (s *Session) FindImage(ctx context.Context, what string) (Image, error) {
-	if IsID(what) {
-		m, err := s.ShowImage(ctx, what)
-		if CodeOf(err) != NotFound {
-			return m, err
-		}
-	}
-	var list struct{ Images []Image }
-	q := url.Values{"name": {NameFilter(what)}, "limit": {"2"}}
-	if err := s.callJSON(ctx, request{method: "GET", base: s.Endpoint, path: "/v2/images?" + q.Encode()}, http.StatusOK, &list); err != nil {
-		return Image{}, err
-	}
-	switch len(list.Images) {
-	case 0:
-		return Image{}, Errorf(NotFound, "no image has the id or name %q", what)
-	case 1:
-		return list.Images[0], nil
-	}
-	return Image{}, Errorf(Usage, "several images have the name %q; use the id", what)
-}
-
 // CreateImage creates an image without data.
 func (s *Session) CreateImage(ctx context.Context, attributes map[string]any) (m Image, err error) {
 	return m, s.callJSON(ctx, request{method: "POST", base: s.Endpoint, path: "/v2/images", json: attributes}, http.StatusCreated, &m)

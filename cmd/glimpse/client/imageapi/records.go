@@ -37,22 +37,29 @@ func (s *Session) ShowRecord(ctx context.Context, id string) (r Record, err erro
 
 // ListRecords returns the images that match the query, in the order of their ids. By default, it returns all.
 func (s *Session) ListRecords(ctx context.Context, query url.Values) (list []Record, err error) {
-	q := url.Values{"limit": {fmt.Sprint(listPage)}, "visibility": {"all"}, "sort_key": {"id"}, "sort_dir": {"asc"}}
+	q := url.Values{"visibility": {"all"}}
 	maps.Copy(q, query)
 	for _, hidden := range []string{"false", "true"} {
 		q.Set("os_hidden", hidden)
-		var part []Record
-		for range listAttempts { // the service refuses the marker if its image was deleted meanwhile
-			if part, err = s.listPages(ctx, q); CodeOf(err) != Failed {
-				break
-			}
-		}
+		part, err := s.ListImages(ctx, q)
 		if err != nil {
 			return nil, err
 		}
 		list = append(list, part...)
 	}
 	return list, nil
+}
+
+// ListImages is like ListRecords with the defaults of the service: it omits hidden images, and community images of others.
+func (s *Session) ListImages(ctx context.Context, query url.Values) (list []Record, err error) {
+	q := url.Values{"limit": {fmt.Sprint(listPage)}, "sort_key": {"id"}, "sort_dir": {"asc"}}
+	maps.Copy(q, query)
+	for range listAttempts { // the service refuses the marker if its image was deleted meanwhile
+		if list, err = s.listPages(ctx, q); CodeOf(err) != Failed {
+			break
+		}
+	}
+	return list, err
 }
 
 // listPages does not follow the links in the answers, because Glance omits repeated parameters in them.

@@ -41,14 +41,3 @@ func TestHashDecidesWhetherDataIsTheSame(t *testing.T) {
 		}
 	}
 }
-
-func TestNamePatterns(t *testing.T) {
-	for _, c := range []struct {
-		pattern, name string
-		want          bool
-	}{{"deb*", "debian/13\n", true}, {"deb*", "a deb", false}, {"a?c.", "abc.", true}, {"a?c.", "abcd", false}, {"*", "", true}} {
-		if got := compilePattern(c.pattern).MatchString(c.name); got != c.want {
-			t.Errorf("%q, %q: %v", c.pattern, c.name, got)
-		}
-	}
-}

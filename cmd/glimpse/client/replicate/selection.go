@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -66,7 +65,7 @@ func (s Selection) load(ctx context.Context, from *imageapi.Session) (map[string
 		var err error
 		if strings.ContainsAny(text, "*?") {
 			if err = listAll(); err == nil {
-				name := compilePattern(text)
+				name := imageapi.NamePattern(text)
 				list = slices.DeleteFunc(slices.Clone(all), func(m imageapi.Record) bool { return !name.MatchString(m.Text("name")) })
 			}
 		} else {
@@ -103,11 +102,6 @@ func (s Selection) find(ctx context.Context, from *imageapi.Session, text string
 	q := s.query()
 	q.Set("name", imageapi.NameFilter(text))
 	return from.ListRecords(ctx, q)
-}
-
-// compilePattern converts a pattern with * and ? to a regular expression.
-func compilePattern(text string) *regexp.Regexp {
-	return regexp.MustCompile("(?s)^" + strings.NewReplacer(`\*`, ".*", `\?`, ".").Replace(regexp.QuoteMeta(text)) + "$")
 }
 
 // links are the attributes with the id of another image that a server needs to boot.

@@ -1,0 +1,26 @@
+package main
+
+import (
+	"database/sql"
+	"path/filepath"
+	"testing"
+
+	"glimpse/bench/testkit"
+	"glimpse/registry/sqlstore/sqltest"
+)
+
+func TestCacheListHasAllQueuedImages(t *testing.T) {
+	const count = 10_001
+	file := filepath.Join(sqltest.MemoryDir(t), "registry.db")
+	testkit.Must(t, sqltest.CreateDatabase(file))
+	db, err := sql.Open("sqlite", file)
+	testkit.Must(t, err)
+	defer db.Close()
+	_, err = db.ExecContext(t.Context(), `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?)
+		INSERT INTO glimpse_cache_queue (image_id, token, tries, due, added) SELECT i, i, 0, 0, i FROM n`, count)
+	testkit.Must(t, err)
+	s := testService{t: t, sets: []string{"--set", "registry.url=sqlite:" + file, "--set", "data_dir=" + t.TempDir(), "--set", "listen.ops=" + freeAddress(t)}}
+	if rows := decode[[]cacheRow](t, s.operator("cache list --json", 0)); len(rows) != count {
+		t.Errorf("%d rows", len(rows))
+	}
+}

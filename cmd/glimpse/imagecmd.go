@@ -1,0 +1,96 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/image"
+	"glimpse/registry/sqlstore"
+)
+
+type imageCmd struct {
+	List    imageList    `cmd:"" aliases:"ls" help:"List images."`
+	Show    imageShow    `cmd:"" help:"Show the attributes of an image, where it is cached, and whether it can boot at once."`
+	Delete  imageDelete  `cmd:"" aliases:"rm" help:"Delete images."`
+	Link    imageLinkCmd `cmd:"" help:"Print a link with which an image can be downloaded without a token."`
+	Restore imageRestore `cmd:"" help:"Restore images that were deleted with api.delayed_delete, until api.scrub_time has passed."`
+}
+
+type imageDelete struct {
+	loginFlags
+	quietFlag
+	Images []string `arg:"" name:"image" help:"Ids or names of the images. A hidden image needs its id."`
+	DryRun bool     `help:"Only print what would be deleted."`
+}
+
+// Run finds all images before it deletes one, so that a deletion does not change what a later name means.
+func (c imageDelete) Run(ctx context.Context, out io.Writer) error {
+	if c.Quiet && !c.DryRun {
+		out = io.Discard
+	}
+	return apiFlags{loginFlags: c.loginFlags, quietFlag: c.quietFlag}.withSession(ctx, func(ctx context.Context, s *imageapi.Session) error {
+		var ids []string
+		var errs []error
+		for _, what := range c.Images {
+			id, err := s.FindForDeletion(ctx, what)
+			if err == nil && !slices.Contains(ids, id) {
+				ids = append(ids, id)
+			}
+			if err != nil && (ctx.Err() != nil || imageapi.CodeOf(err) == imageapi.Unreachable) {
+				return err
+			}
+			errs = append(errs, err)
+		}
+		for _, id := range ids {
+			if c.DryRun {
+				fmt.Fprintln(out, "would delete", printable(id))
+				continue
+			}
+			err := s.DeleteImage(ctx, id)
+			if err == nil {
+				fmt.Fprintln(out, "deleted", printable(id))
+				continue
+			}
+			if errs = append(errs, fmt.Errorf("image %s: %w", id, err)); ctx.Err() != nil {
+				break
+			}
+		}
+		return errors.Join(errs...)
+	})
+}
+
+type imageRestore struct {
+	configFlags
+	Images []string `arg:"" name:"image" help:"Ids or names of the images."`
+}
+
+func (c imageRestore) Run(ctx context.Context, out io.Writer) error {
+	return c.withEvents(ctx, func(db *sqlstore.DB) error {
+		var errs []error
+		for _, what := range c.Images {
+			m, err := restoreImage(ctx, db, what)
+			if err == nil {
+				fmt.Fprintln(out, "restored", m.ID)
+			}
+			errs = append(errs, err)
+		}
+		return errors.Join(errs...)
+	})
+}
+
+// restoreImage restores the image with this id, or else the image with this name.
+func restoreImage(ctx context.Context, db *sqlstore.DB, what string) (image.Image, error) {
+	m, err := db.RestoreImage(ctx, what)
+	if image.KindOf(err) != image.NotFound {
+		return m, err
+	}
+	id, err := findByName(ctx, db, what, true)
+	if err != nil {
+		return m, err
+	}
+	return db.RestoreImage(ctx, id)
+}

@@ -1,0 +1,286 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/node"
+)
+
+// testService is an Image service on which a test runs commands.
+type testService struct {
+	t    *testing.T
+	url  string
+	sets []string // flags of the commands that work on a node
+}
+
+func freeAddress(t *testing.T) string {
+	port, err := testenv.FreePort()
+	testkit.Must(t, err)
+	return fmt.Sprint("127.0.0.1:", port)
+}
+
+// startTestNode runs a node in this process.
+func startTestNode(t *testing.T, sets ...string) testService {
+	api := freeAddress(t)
+	sets = append(sets, "data_dir="+t.TempDir(), "listen.api="+api, "listen.ops="+freeAddress(t), "cache.memory.size=32MiB")
+	c, err := config.Load("", nil, sets)
+	testkit.Must(t, err)
+	n, err := node.New(t.Context(), node.Options{Config: c, Log: slog.New(slog.DiscardHandler), RecentLog: &node.RecentLog{}})
+	testkit.Must(t, err)
+	var running sync.WaitGroup
+	running.Go(func() { _ = n.Run(t.Context(), context.WithoutCancel(t.Context())) })
+	t.Cleanup(running.Wait)
+	s := testService{t: t, url: "http://" + api}
+	for _, set := range sets {
+		s.sets = append(s.sets, "--set", set)
+	}
+	return s
+}
+
+// check runs a command, and returns its standard output. Each text in want is a part of its output or its errors.
+func (s testService) check(args []string, wantCode int, want ...string) string {
+	s.t.Helper()
+	code, out, errs := runCommand(args...)
+	if code != wantCode {
+		s.t.Errorf("%q: exit code %d, want %d\n%s%s", args, code, wantCode, out, errs)
+	}
+	for _, text := range want {
+		if !strings.Contains(out+errs, text) {
+			s.t.Errorf("%q: %q is missing\n%s%s", args, text, out, errs)
+		}
+	}
+	return out
+}
+
+// user runs a command that uses the Image API.
+func (s testService) user(line string, code int, want ...string) string {
+	s.t.Helper()
+	return s.check(append(strings.Fields(line), "--endpoint", s.url), code, want...)
+}
+
+// operator runs a command that uses the configuration of the node.
+func (s testService) operator(line string, code int, want ...string) string {
+	s.t.Helper()
+	return s.check(append(strings.Fields(line), s.sets...), code, want...)
+}
+
+// create creates an image without data.
+func (s testService) create(attributes imageapi.Record) string {
+	s.t.Helper()
+	session, err := imageapi.Open(s.t.Context(), imageapi.Login{Endpoint: s.url})
+	testkit.Must(s.t, err)
+	defer session.Close()
+	m, err := session.CreateImage(s.t.Context(), attributes)
+	testkit.Must(s.t, err)
+	return m.ID
+}
+
+func (s testService) push(flags string, size int) string {
+	s.t.Helper()
+	file := filepath.Join(s.t.TempDir(), "disk")
+	testkit.Must(s.t, os.WriteFile(file, []byte(strings.Repeat("x", size)), 0o600))
+	return strings.TrimSpace(s.user("push -q "+file+" "+flags, 0))
+}
+
+func decode[T any](t *testing.T, text string) (v T) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(text), &v); err != nil {
+		t.Fatalf("%v: %s", err, text)
+	}
+	return v
+}
+
+// checkImageCommands must pass with each Image service.
+func checkImageCommands(s testService) {
+	t := s.t
+	s.user("image list --json", 0, "[]")
+	debian := s.push("--name debian --tag a --tag b -p os_distro=debian", 3000)
+	arch := s.push("--name Arch:1 --tag a --visibility private", 5000)
+	empty := s.create(imageapi.Record{"name": "e\x1b[31m\u009b\n", "k\x1b": "v\x1b"})
+	old := s.create(imageapi.Record{"name": "debian", "os_hidden": true})
+	secret := s.create(imageapi.Record{"name": "secret", "os_hidden": true})
+	for flags, want := range map[string][]string{
+		"": {arch, debian, empty}, "deb* A?ch:1": {arch, debian}, "Arch:1": {arch}, "deb": {}, "--tag a --tag b": {debian},
+		"-p os_distro=debian": {debian}, "--status queued": {empty}, "--visibility private": {arch}, "--hidden": {old, secret},
+		"--disk-format raw --sort size": {arch, debian}, "--limit 1": {arch}, "--owner nobody": {}, "--limit 9 --tag b": {debian},
+	} {
+		if got := strings.Fields(s.user("image list --ids "+flags, 0)); fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("image list %s: %s, want %s", flags, got, want)
+		}
+	}
+	s.user("image list -p limit=1", 2)
+	s.user("image ls", 0, debian, "2.9 KiB", "queued")
+	for _, line := range []string{"image list", "image list --json", "image show " + empty, "image show --json " + empty} {
+		if out := s.user(line, 0); strings.ContainsAny(out, "\x1b\u009b") {
+			t.Errorf("%s prints an escape: %q", line, out)
+		}
+	}
+	if list := decode[[]imageapi.Record](t, s.user("image list --json", 0)); len(list) != 3 || list[2].Text("name") != "e\x1b[31m\u009b\n" {
+		t.Errorf("%q", list)
+	}
+
+	s.user("image show debian", 0, debian, "os_distro", "3000 bytes")
+	s.user("image show secret", 0, secret)
+	s.user("image show nothing", 3, `no image has the id or name "nothing"`)
+	twin := s.push("--name Arch:1", 1)
+	for _, line := range []string{"image show Arch:1", "pull Arch:1 -", "image link Arch:1", "image delete Arch:1"} {
+		s.user(line, 2, arch, twin)
+	}
+	s.user("image delete secret", 2, secret)
+	s.user("image delete --dry-run "+twin, 0, "would delete "+twin)
+	s.user("image delete "+twin+" nothing "+secret+" "+twin, 3, "deleted "+twin, "deleted "+secret, "nothing")
+	s.user("image rm Arch:1", 0, "deleted "+arch)
+	s.user("image show "+arch, 3)
+}
+
+func TestImagesAreListedShownAndDeleted(t *testing.T) {
+	s := startTestNode(t)
+	checkImageCommands(s)
+	s.user("pull -q debian -", 0)
+	testkit.WaitUntil(t, "the image is cached", func() bool {
+		shown := decode[shownImage](t, s.user("image show --json debian", 0))
+		return shown.CachedOn != nil && len(*shown.CachedOn) == 1
+	})
+	s.user("image show debian", 0, s.url, "yes, with glimpse mount")
+	s.create(imageapi.Record{"name": "empty"})
+	s.user("image show --json empty", 0, `"instant_boot": false`, `"cached_on": []`)
+}
+
+func TestListHasAllPages(t *testing.T) {
+	s := startTestNode(t, "api.api_limit_max=2", "api.limit_param_default=2")
+	var ids []string
+	for range 5 {
+		ids = append(ids, s.create(imageapi.Record{"name": "same"}))
+	}
+	s.user("image list", 0, ids...)
+	s.user("image show same", 2, ids...)
+	if text := captureStderr(t, func() { s.user("image list --limit 3", 0) }); !strings.Contains(text, "first 3 of 5") {
+		t.Errorf("the list ends silently: %q", text)
+	}
+}
+
+// A repeated deletion must not delete a snapshot that is named after the image.
+func TestDeleteNeedsAnExactName(t *testing.T) {
+	s := startTestNode(t)
+	id := s.create(imageapi.Record{"name": "a"})
+	snapshot := s.create(imageapi.Record{"name": id})
+	s.user("image delete "+id, 0)
+	s.user("image delete "+id, 3)
+	s.check([]string{"image", "delete", "", "--endpoint", s.url}, 3)
+	s.user("image show "+id, 0, snapshot)
+}
+
+func TestNameNeverSelectsAnOfferOfAnotherProject(t *testing.T) {
+	s := startTestNode(t)
+	id := s.create(imageapi.Record{"name": "debian", "visibility": "community", "owner": "stranger"})
+	s.user("image show debian", 3, id, "stranger")
+	s.user("image list --visibility community", 0, id)
+}
+
+func TestShowBeginsNoCopyInFrontOfAService(t *testing.T) {
+	s := startTestNode(t)
+	id := s.push("--name debian", 3000)
+	target, err := url.Parse(s.url)
+	testkit.Must(t, err)
+	var downloads sync.Map
+	watched := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		downloads.Store(r.URL.RequestURI(), true)
+		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
+	}))
+	t.Cleanup(watched.Close)
+	front := startTestNode(t, "registry.url="+watched.URL)
+	for range 3 {
+		front.user("image show --json debian", 0, `"instant_boot": false`)
+	}
+	front.operator("cache list --json", 0, "[]")
+	if _, ok := downloads.Load("/v2/images/" + id + "/file"); ok {
+		t.Error("the node has read the image")
+	}
+	front.operator("cache remove debian", 0, "knows no names")
+}
+
+func TestCommandsOnTheDatabaseTakeNames(t *testing.T) {
+	s := startTestNode(t, "api.delayed_delete=true", "default_store=a",
+		"stores.a.type=file", "stores.a.path="+t.TempDir(), "stores.b.type=file", "stores.b.path="+t.TempDir())
+	s.create(imageapi.Record{"name": "debian", "os_hidden": true})
+	id, one, two := s.push("--name debian", 3000), s.push("--name twin", 1), s.push("--name twin", 1)
+	for _, c := range [][2]string{
+		{"cache queue", id}, {"cache pin", id}, {"cache unpin", id}, {"cache remove", id}, {"policy check --as admin get_image", id},
+		{"store copy --to b", "1 copied"}, {"store verify b", "1 images read"}, {"store rename a", "0 failed"},
+	} {
+		s.operator(c[0]+" debian", 0, c[1])
+		s.operator(c[0]+" twin", 2, one, two)
+		s.operator(c[0]+" nothing", 1, `no image has the id or name "nothing"`)
+	}
+	s.operator("store convert a twin", 2, one, two)
+	s.check(append([]string{"cache", "remove", ""}, s.sets...), 1, "is empty")
+	s.user("image delete debian "+one+" "+two, 0)
+	s.operator("cache remove "+id, 0)
+	s.operator("image restore twin", 2, one, two)
+	s.operator("image restore debian "+one, 0, "restored "+id, "restored "+one)
+	s.operator("image restore debian", 1, "waits for its deletion")
+}
+
+func TestTablesAreAlsoJSON(t *testing.T) {
+	s, other := startTestNode(t), startTestNode(t)
+	type rows = []map[string]any
+	id := s.push("--name debian", 3000)
+	s.operator("cache pin debian", 0)
+	compare := strings.Fields("replicate compare -q --json --from " + s.url + " --to " + other.url)
+	copying := append([]string{"replicate", "copy", "--dry-run"}, compare[2:]...)
+	for _, c := range []struct {
+		out, key string
+		want     any
+	}{
+		{s.operator("cache list --json", 0), "name", "debian"},
+		{s.operator("store list --json", 0), "bytes", 3000.0},
+		{s.operator("store check --json", 0), "ok", true},
+		{s.operator("service list reaper --json", 0), "name", "reaper"},
+		{s.operator("service pause sweeper --json", 0), "name", "sweeper"},
+		{s.operator("service limit auditor --bytes 1MiB --json", 0), "name", "auditor"},
+		{s.check(compare, 7), "id", id},
+		{s.check(copying, 0), "size", 3000.0},
+	} {
+		if list := decode[rows](t, c.out); len(list) == 0 || list[0][c.key] != c.want {
+			t.Errorf("%s is not %v: %s", c.key, c.want, c.out)
+		}
+	}
+	s.operator("db check --json", 0, `"problems": []`, `"locations": 1`)
+}
+
+func TestCommandsWithoutLoginUseOnlyAnOpenLocalNode(t *testing.T) {
+	s := startTestNode(t)
+	list, address := []string{"image", "list"}, strings.TrimPrefix(s.url, "http://")
+	t.Setenv("GLIMPSE_LISTEN_API", address)
+	if text := captureStderr(t, func() { s.check(list, 0) }); !strings.Contains(text, s.url) {
+		t.Errorf("the command does not name the node: %q", text)
+	}
+	glance := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusMultipleChoices) }))
+	defer glance.Close()
+	for _, other := range []string{freeAddress(t), glance.Listener.Addr().String(), strings.Replace(address, "127.0.0.1", "0.0.0.0", 1)} {
+		t.Setenv("GLIMPSE_LISTEN_API", other)
+		s.check(list, 2, "no Image API is configured")
+	}
+	t.Setenv("GLIMPSE_LISTEN_API", address)
+	t.Setenv("OS_TOKEN", "of a cloud")
+	s.check(list, 2)
+	if c, err := config.Load("", nil, nil); err != nil || c.Listen.API != defaultAPI {
+		t.Error(c.Listen.API, err)
+	}
+}

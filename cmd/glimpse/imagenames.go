@@ -1,0 +1,62 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/image"
+	"glimpse/registry/sqlstore"
+)
+
+// findImage returns the image with this id in the database, or else the image with this name.
+func findImage(ctx context.Context, db *sqlstore.DB, what string) (image.Image, error) {
+	m, err := db.Get(ctx, what)
+	if image.KindOf(err) != image.NotFound {
+		return m, err
+	}
+	id, err := findByName(ctx, db, what, false)
+	if err != nil {
+		return m, err
+	}
+	return db.Get(ctx, id)
+}
+
+// findImageIDs replaces the names in a list by ids. It fails unless each element means one image.
+func findImageIDs(ctx context.Context, db *sqlstore.DB, list []string) (ids []string, err error) {
+	var errs []error
+	for _, what := range list {
+		m, err := findImage(ctx, db, what)
+		ids, errs = append(ids, m.ID), append(errs, err)
+	}
+	return ids, errors.Join(errs...)
+}
+
+// findByName returns the id of the image with this name; see imageapi.Choose and DB.ImagesWithName.
+func findByName(ctx context.Context, db *sqlstore.DB, name string, restorable bool) (string, error) {
+	list, err := db.ImagesWithName(ctx, name, restorable)
+	if err != nil {
+		return "", err
+	}
+	// Commands that work on the database have the exit code 1 for an unknown image.
+	switch {
+	case len(list) == 0 && restorable:
+		return "", image.Errorf(image.NotFound, "no image with the id or name %q waits for its deletion", name)
+	case len(list) == 0:
+		return "", image.Errorf(image.NotFound, "no image has the id or name %q", name)
+	}
+	var all []imageapi.Candidate
+	for _, m := range list {
+		all = append(all, imageapi.Candidate(m))
+	}
+	return imageapi.Choose(name, all)
+}
+
+// findIDToRemove is like findImage, but also accepts the id of a deleted image, which can still be in the caches.
+func findIDToRemove(ctx context.Context, db *sqlstore.DB, what string) (string, error) {
+	m, err := findImage(ctx, db, what)
+	if image.KindOf(err) == image.NotFound && imageapi.IsID(what) {
+		return what, nil
+	}
+	return m.ID, err
+}
