@@ -27,6 +27,8 @@ type partFile struct {
 	target string      // final name
 	mode   fs.FileMode // mode of the file that will be replaced; 0 if there is none
 
+	lockFile string // "" if the file system has locks
+
 	written atomic.Int64   // bytes since the file was opened
 	syncs   errgroup.Group // the running sync, and the error of the first failed one
 }
@@ -75,8 +77,8 @@ func openPartFile(name string, c Config) (_ *partFile, err error) {
 			p.close()
 		}
 	}()
-	if err := unix.Flock(int(p.file.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		return nil, busyError(p.target)
+	if err := p.lock(); err != nil {
+		return nil, err
 	}
 	if err := p.checkIdentity(); err != nil {
 		return nil, err
@@ -141,6 +143,7 @@ func (p *partFile) infoPath() string { return p.target + ".part.json" }
 func (p *partFile) close() {
 	_ = p.awaitSync() // commit returns this error; an incomplete file does not need it
 	p.file.Close()
+	p.unlock()
 }
 
 // discard deletes the part file.
