@@ -1,6 +1,17 @@
 package main
 
-import "glimpse/cmd/glimpse/client/imageapi"
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"glimpse/cmd/glimpse/client/imageapi"
+
+	"golang.org/x/sys/unix"
+	"golang.org/x/term"
+)
 
 // loginFlags select a cloud and its Image API, as the same flags of the command openstack do.
 type loginFlags struct {
@@ -11,5 +22,33 @@ type loginFlags struct {
 }
 
 func (f loginFlags) login() imageapi.Login {
-	return imageapi.Login{Cloud: f.OSCloud, Region: f.OSRegionName, Interface: f.OSInterface, Endpoint: f.Endpoint}
+	l := imageapi.Login{Cloud: f.OSCloud, Region: f.OSRegionName, Interface: f.OSInterface, Endpoint: f.Endpoint, Warn: warnOfLogin}
+	if term.IsTerminal(unix.Stdin) {
+		l.Ask = askForSecret
+	}
+	return l
+}
+
+// warnOfLogin also prints with --quiet, because the command may act on another cloud than the user expects.
+func warnOfLogin(text string) { fmt.Fprintln(os.Stderr, "glimpse: warning:", printable(text)) }
+
+// askForSecret reads a line from the terminal without showing it. The terminal is usable again after an interruption.
+func askForSecret(ctx context.Context, what string) (secret string, err error) {
+	tty, err := openTerminal()
+	if err != nil {
+		return "", nil //nolint:nilerr // the caller explains where a secret can be stored
+	}
+	defer tty.Close()
+	before, err := term.MakeRaw(unix.Stdin)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, term.Restore(unix.Stdin, before)) }()
+	defer context.AfterFunc(ctx, func() { _ = tty.SetReadDeadline(time.Now()) })()
+	secret, err = term.NewTerminal(tty, "").ReadPassword("Enter the " + printable(what) + ": ")
+	if err != nil { // also after Ctrl-C, which a raw terminal sends as a character
+		fmt.Fprintln(tty, "\r")
+		return "", imageapi.Errorf(imageapi.Interrupted, "interrupted")
+	}
+	return secret, nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -15,7 +16,6 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/mount"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/osloconfig"
 )
 
 type mountCmd struct {
@@ -49,8 +49,9 @@ func (c mountCmd) Run(ctx context.Context) error {
 		if err != nil {
 			return nil, err
 		}
-		isNova := c.OSCloud == "" && c.Endpoint == "" && os.Getenv("OS_CLOUD") == "" && os.Getenv("OS_AUTH_URL") == "" && os.Getenv("OS_IMAGE_ENDPOINT") == ""
-		nodes.Login = func(ctx context.Context) (*imageapi.Session, error) { return c.logIn(ctx, isNova, log) }
+		login := c.login()
+		login.Ask, login.Warn = nil, warnOnce(log)
+		nodes.Login = func(ctx context.Context) (*imageapi.Session, error) { return c.logIn(ctx, login, log) }
 		store, err := hostdisk.Open(hostdisk.Config{Folder: c.Data, MaxSize: int64(c.MaxSize), CompletionRate: int64(c.MaxRate), Source: nodes, Log: log})
 		return hostDisks{store}, err
 	}
@@ -70,14 +71,27 @@ func (c mountCmd) Run(ctx context.Context) error {
 	return err
 }
 
-// logIn reads Nova's login again each time, because its password can change.
-func (c mountCmd) logIn(ctx context.Context, isNova bool, log *slog.Logger) (*imageapi.Session, error) {
-	if isNova {
-		if err := useNovaLogin(c.NovaConfig); err != nil {
-			return nil, err
+// warnOnce logs each text once, because the login is repeated during an outage. It forgets the texts if there are many.
+func warnOnce(log *slog.Logger) func(string) {
+	seen := map[string]bool{} // only one login runs at a time
+	return func(text string) {
+		if len(seen) > 100 {
+			clear(seen)
+		}
+		if !seen[text] {
+			seen[text] = true
+			log.Warn("the login differs from its settings", "reason", text)
 		}
 	}
-	s, err := imageapi.Open(ctx, c.login())
+}
+
+// logIn reads Nova's login again each time, because its password can change.
+func (c mountCmd) logIn(ctx context.Context, l imageapi.Login, log *slog.Logger) (s *imageapi.Session, err error) {
+	if cmp.Or(l.Cloud, l.Endpoint, os.Getenv("OS_CLOUD"), os.Getenv("OS_AUTH_URL"), os.Getenv("OS_IMAGE_ENDPOINT")) == "" {
+		s, err = imageapi.OpenAsNova(ctx, c.NovaConfig, l)
+	} else {
+		s, err = imageapi.Open(ctx, l)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -91,43 +105,6 @@ func isBelow(path, folder string) bool {
 	path, errPath := filepath.Abs(path)
 	folder, errFolder := filepath.Abs(folder)
 	return errors.Join(errPath, errFolder) == nil && strings.HasPrefix(path+"/", strings.TrimRight(folder, "/")+"/")
-}
-
-// useNovaLogin sets the OS_* variables to the login and the Image API in a configuration file of Nova.
-func useNovaLogin(file string) error {
-	files, dirs := osloconfig.FindFiles(file)
-	s, err := osloconfig.Read(files, dirs)
-	if err != nil {
-		return &imageapi.Error{Code: imageapi.Usage, Msg: "read Nova's login (or set --os-cloud or the OS_* variables)", Err: err}
-	}
-	section := "service_user"
-	if _, ok := s.Get(section, "auth_url"); !ok {
-		section = "keystone_authtoken"
-	}
-	for variable, name := range map[string]osloconfig.Name{
-		"OS_AUTH_URL": {Section: section, Option: "auth_url"}, "OS_USERNAME": {Section: section, Option: "username"}, "OS_PASSWORD": {Section: section, Option: "password"},
-		"OS_PROJECT_NAME": {Section: section, Option: "project_name"}, "OS_USER_DOMAIN_NAME": {Section: section, Option: "user_domain_name"},
-		"OS_PROJECT_DOMAIN_NAME": {Section: section, Option: "project_domain_name"}, "OS_USER_DOMAIN_ID": {Section: section, Option: "user_domain_id"},
-		"OS_PROJECT_DOMAIN_ID": {Section: section, Option: "project_domain_id"}, "OS_CACERT": {Section: section, Option: "cafile"},
-		"OS_REGION_NAME": {Section: "glance", Option: "region_name"}, "OS_IMAGE_ENDPOINT": {Section: "glance", Option: "endpoint_override"},
-		"OS_INTERFACE": {Section: "glance", Option: "valid_interfaces"},
-	} {
-		v, ok := s.Get(name.Section, name.Option)
-		if !ok || v.Text == "" {
-			continue
-		}
-		text := v.Text
-		if variable == "OS_INTERFACE" {
-			text = append(v.List(), "")[0] // the list can be empty
-		}
-		if err := os.Setenv(variable, text); err != nil {
-			return err
-		}
-	}
-	if v, ok := s.Get("glance", "api_servers"); ok && os.Getenv("OS_IMAGE_ENDPOINT") == "" && len(v.List()) > 0 {
-		return os.Setenv("OS_IMAGE_ENDPOINT", v.List()[0]) // an older option, which Kolla uses
-	}
-	return nil
 }
 
 // hostDisks converts the types of hostdisk.Store.

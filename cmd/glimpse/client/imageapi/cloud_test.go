@@ -14,7 +14,7 @@ import (
 func (a access) describe() string {
 	s := a.auth.Scope
 	return fmt.Sprintf("%s %s@%s%s:%s for %s@%s%s in %s %s, %s, insecure %v", a.auth.IdentityEndpoint, a.auth.Username, a.auth.DomainID, a.auth.DomainName, a.auth.Password,
-		s.ProjectID+s.ProjectName, s.DomainID, s.DomainName, a.where.Region, a.where.Availability, a.endpoint, a.tls.InsecureSkipVerify)
+		s.ProjectID+s.ProjectName, s.DomainID, s.DomainName, a.where.region, a.where.interfaces[0], a.endpoint, a.trust.insecure)
 }
 
 // The values are those that the command openstack uses.
@@ -42,27 +42,27 @@ clouds:
 `, "\n", "\r\n")), 0o600))
 	for cloud, want := range map[string]string{
 		"plain":   "http://k u@default:0123 for x@default in  public, , insecure false",
-		"nobody":  " @: for x@default in  public, http://i, insecure false",
+		"nobody":  " @default: for x@default in  public, http://i, insecure false",
 		"keys":    "http://k u@a:p for x@b in r internal, http://i:9292/v2, insecure true",
 		"regions": "http://one:5000 u@d:p for x@d in one admin, http://one, insecure true",
 	} {
-		if a, err := findAccess(cloud); err != nil || a.describe() != want {
+		if a, err := (Login{Cloud: cloud}).findAccess(); err != nil || a.describe() != want {
 			t.Errorf("%s: %v\n got %s\nwant %s", cloud, err, a.describe(), want)
 		}
 	}
-	if _, err := findAccess("other"); err == nil || !strings.Contains(err.Error(), `"other"`) {
+	if _, err := (Login{Cloud: "other"}).findAccess(); err == nil || !strings.Contains(err.Error(), `"other"`) {
 		t.Error(err)
 	}
 }
 
 func TestVariablesMeanTheSameAsForOpenStack(t *testing.T) {
 	for name, value := range map[string]string{
-		"OS_AUTH_URL": "http://k", "OS_USERNAME": "u", "OS_PASSWORD": "p:#'", "OS_TENANT_NAME": "x", "OS_REGION_NAME": "r", "OS_ENDPOINT_TYPE": "internalURL", "OS_TOKEN": "t", "OS_INSECURE": "true",
+		"OS_AUTH_URL": "http://k", "OS_USERNAME": "u", "OS_PASSWORD": "p:#'", "OS_TENANT_NAME": "x", "OS_REGION_NAME": "r", "OS_ENDPOINT_TYPE": "internalURL", "OS_INSECURE": "true",
 	} {
 		t.Setenv(name, value)
 	}
-	a, err := findAccess("")
-	if want := "http://k u@default:p:#' for x@default in r internal, , insecure true"; err != nil || a.describe() != want || a.auth.TokenID != "" {
+	a, err := Login{}.findAccess()
+	if want := "http://k u@default:p:#' for x@default in r internal, , insecure true"; err != nil || a.describe() != want {
 		t.Errorf("%v\n got %s\nwant %s", err, a.describe(), want)
 	}
 }

@@ -23,41 +23,73 @@ func (s settings) isOneOf(key string, words []string) bool {
 	return slices.Contains(words, strings.ToLower(s.text(key)))
 }
 
-// tlsConfig returns the TLS settings of a cloud. As in openstacksdk, verify is a boolean or the path of the trusted
-// authorities, and cacert wins over this path. So a misspelled "false" is a missing file, and never ends the checks.
-func (s settings) tlsConfig() (*tls.Config, error) {
-	c, err := pemfile.ClientTLS("", expandHome(s.text("cert")), expandHome(s.text("key")))
-	if err != nil {
-		return nil, err
-	}
+// trust contains the TLS settings of a cloud.
+type trust struct {
+	insecure  bool
+	ca        string // the trusted authorities; "": those of the system
+	caKey     string // name of the setting for ca
+	cert, key string // of the client
+}
+
+// trust returns the TLS settings. As in openstacksdk, verify is a boolean or the path of the trusted authorities, and
+// cacert wins over this path. So a misspelled "false" is a missing file, and never ends the checks.
+func (s settings) trust() trust {
+	t := trust{cert: expandHome(s.expand(s.text("cert"))), key: expandHome(s.expand(s.text("key"))), caKey: "cacert"}
 	//mutate:replace TestOnlyExplicitOffEndsChecksOfCertificates s.isOneOf("verify", falseWords) => s.text("verify") != ""
-	c.InsecureSkipVerify = s.isOneOf("insecure", trueWords) || s.isOneOf("verify", falseWords)
-	key := "cacert"
-	if s.text(key) == "" && !s.isOneOf("verify", trueWords) {
-		key = "verify"
+	t.insecure = s.isOneOf("insecure", trueWords) || s.isOneOf("verify", falseWords)
+	if s.text("cacert") == "" && !s.isOneOf("verify", trueWords) {
+		t.caKey = "verify"
 	}
-	if c.InsecureSkipVerify || s.text(key) == "" {
+	if !t.insecure {
+		t.ca = expandHome(s.expand(s.text(t.caKey)))
+	}
+	return t
+}
+
+// load reads the files.
+func (t trust) load() (*tls.Config, error) {
+	c, err := pemfile.ClientTLS("", t.cert, t.key)
+	if err != nil {
+		return nil, invalidLogin(err)
+	}
+	c.InsecureSkipVerify = t.insecure
+	if t.ca == "" {
+		c.RootCAs = authoritiesOfPython()
 		return c, nil
 	}
-	if c.RootCAs, err = readAuthorities(expandHome(s.text(key))); err != nil {
-		form := map[string]string{"verify": "true, false or the path of trusted certificates"}[key]
-		return nil, fmt.Errorf("%s must be %s: %w", key, cmp.Or(form, "the path of trusted certificates"), err)
+	c.RootCAs = x509.NewCertPool()
+	if err := readAuthorities(c.RootCAs, t.ca); err != nil {
+		form := map[string]string{"verify": "true, false or the path of trusted certificates"}[t.caKey]
+		return nil, invalidLogin(fmt.Errorf("%s must be %s: %w", t.caKey, cmp.Or(form, "the path of trusted certificates"), err))
 	}
 	return c, nil
+}
+
+// authoritiesOfPython adds the authorities that a variable names for Python's clients to those of the system. nil selects
+// only those of the system. The variable is meant for other programs, so a wrong path is no error.
+func authoritiesOfPython() *x509.CertPool {
+	path := cmp.Or(os.Getenv("REQUESTS_CA_BUNDLE"), os.Getenv("CURL_CA_BUNDLE"))
+	if path == "" {
+		return nil
+	}
+	pool, err := x509.SystemCertPool()
+	if err != nil || readAuthorities(pool, path) != nil {
+		return nil
+	}
+	return pool
 }
 
 // hashedName matches the files that OpenSSL reads in a folder of authorities.
 var hashedName = regexp.MustCompile(`^[0-9a-f]{8}\.[0-9]+$`)
 
 // readAuthorities reads a PEM file, or a folder that "openssl rehash" has prepared.
-func readAuthorities(path string) (*x509.CertPool, error) {
-	pool := x509.NewCertPool()
+func readAuthorities(pool *x509.CertPool, path string) error {
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
-		return pool, pemfile.ReadCertificates(pool, path)
+		return pemfile.ReadCertificates(pool, path)
 	}
 	entries, err := os.ReadDir(path)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	found := false
 	for _, e := range entries {
@@ -67,7 +99,7 @@ func readAuthorities(path string) (*x509.CertPool, error) {
 		}
 	}
 	if !found {
-		return nil, fmt.Errorf("the folder %s has no certificates with the names that openssl rehash gives them", path)
+		return fmt.Errorf("the folder %s has no certificates with the names that openssl rehash gives them", path)
 	}
-	return pool, nil
+	return nil
 }

@@ -62,9 +62,8 @@ func TestOnlyExplicitOffEndsChecksOfCertificates(t *testing.T) {
 		"cacert: none.pem":  "cacert must be",
 	} {
 		testkit.Must(t, os.WriteFile("clouds.yaml", []byte("clouds: {c: {auth_type: none, "+keys+"}}"), 0o600))
-		a, err := findAccess("c")
+		s, err := Open(t.Context(), Login{Cloud: "c", Endpoint: server.URL})
 		if err == nil {
-			s := Session{http: newHTTPClient(a.tls, nil)}
 			_, err = s.fetch(t.Context(), request{method: http.MethodGet, base: server.URL}, http.StatusNotFound)
 			s.Close()
 		}

@@ -275,15 +275,15 @@ func TestNamedCloudIgnoresRegionOfEnvironment(t *testing.T) {
 	t.Setenv("OS_CLIENT_CONFIG_FILE", file)
 	t.Setenv("OS_REGION_NAME", "one")
 	t.Setenv("OS_INTERFACE", "admin")
-	a, err := findAccess("b")
-	if err != nil || a.where.Region != "two" || a.where.Availability != "internal" {
+	a, err := (Login{Cloud: "b"}).findAccess()
+	if err != nil || a.where.region != "two" || a.where.interfaces[0] != "internal" {
 		t.Errorf("%+v, %v", a.where, err)
 	}
 	if names := CloudNames(); strings.Join(names, " ") != "a b" {
 		t.Errorf("%v", names)
 	}
 	testkit.Must(t, os.WriteFile(file, []byte("clouds: {b: {auth: {auth_url: x, auth_url: y}}}"), 0o600))
-	if _, err := findAccess("b"); err == nil || !strings.Contains(err.Error(), "auth_url: the key is already set") {
+	if _, err := (Login{Cloud: "b"}).findAccess(); err == nil || !strings.Contains(err.Error(), "auth_url: the key is already set") {
 		t.Error(err)
 	}
 }

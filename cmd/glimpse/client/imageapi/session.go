@@ -2,7 +2,6 @@ package imageapi
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -12,15 +11,11 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/gophercloud/gophercloud/v2"
-	"github.com/gophercloud/gophercloud/v2/openstack"
-	"github.com/gophercloud/gophercloud/v2/openstack/config"
 )
 
 // requestTimeout limits requests that transfer no image data.
@@ -31,8 +26,9 @@ const maxResponse = 16 << 20
 
 // Session is a connection to an Image API. It is safe for concurrent use.
 type Session struct {
-	Endpoint string // without a slash at the end
-	http     *http.Client
+	Endpoint  string // without a slash at the end
+	ProjectID string // of the token; "" if it has none, or if Keystone was not asked
+	http      *http.Client
 
 	mu    sync.Mutex
 	token string // "" to send none
@@ -186,113 +182,8 @@ func (s *Session) callJSON(ctx context.Context, q request, want int, into any) e
 	return nil
 }
 
-// Login selects the Image API and the credentials. The OS_* variables replace empty fields, but not if a cloud is named:
-// they may contain the token of another cloud.
-type Login struct {
-	Cloud             string // name in clouds.yaml
-	Region, Interface string // they select the endpoint in the catalog, and win over files and variables
-	Endpoint          string // URL of the Image API; "" for the one in Keystone's catalog
-	Token             string
-	// Dial connects to the Image API. nil: over TCP.
-	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-}
-
-// ErrNoLogin means that no flag and no variable names a cloud or an Image API.
-var ErrNoLogin = Errorf(Usage, "no Image API is configured; set --os-cloud, --endpoint or the OS_* variables such as OS_AUTH_URL")
-
-// Open finds the Image API and logs in. With an endpoint, it contacts Keystone only to get a token with credentials.
-func Open(ctx context.Context, l Login) (*Session, error) {
-	if l.Cloud == "" {
-		l.Cloud = os.Getenv("OS_CLOUD")
-		l.Endpoint = cmp.Or(l.Endpoint, os.Getenv("OS_IMAGE_ENDPOINT"), os.Getenv("OS_IMAGE_ENDPOINT_OVERRIDE"), os.Getenv("OS_IMAGE_URL"), os.Getenv("OS_ENDPOINT"))
-		l.Token = cmp.Or(l.Token, os.Getenv("OS_TOKEN"), os.Getenv("OS_AUTH_TOKEN"))
-	}
-	a, err := findAccess(l.Cloud)
-	if err != nil {
-		return nil, &Error{Code: Usage, Msg: "invalid credentials or cloud", Err: err}
-	}
-	a.where.Region = cmp.Or(l.Region, a.where.Region)
-	a.where.Availability = cmp.Or(gophercloud.Availability(l.Interface), a.where.Availability)
-	l.Endpoint = cmp.Or(l.Endpoint, a.endpoint)
-	if l.Token != "" {
-		a.auth = gophercloud.AuthOptions{IdentityEndpoint: a.auth.IdentityEndpoint, TokenID: l.Token, Scope: a.auth.Scope}
-	}
-	s := &Session{token: l.Token}
-	s.http = newHTTPClient(a.tls, l.Dial)
-	none := strings.HasPrefix(a.kind, "no") || a.auth.IdentityEndpoint == "" || l.Token != ""
-	if l.Endpoint != "" && none {
-		s.Endpoint, err = normalizeEndpoint(l.Endpoint)
-		return s, err
-	}
-	if a.auth.IdentityEndpoint == "" && l.Cloud != "" {
-		return nil, Errorf(Usage, "the cloud %q has neither an auth_url nor an image_endpoint_override", l.Cloud)
-	}
-	if a.auth.IdentityEndpoint == "" {
-		return nil, ErrNoLogin
-	}
-	if l.Token == "" && !slices.Contains(loginKinds, a.kind) {
-		return nil, Errorf(Usage, "the login has the unsupported auth_type %q. Get a token with `openstack token issue`, and set OS_TOKEN", a.kind)
-	}
-	return s, s.authenticate(ctx, a.auth, a.where, a.tls, l.Endpoint)
-}
-
-// loginKinds contains the supported values of auth_type.
-var loginKinds = []string{"", "password", "v3password", "v2password", "token", "v3token", "v3applicationcredential"}
-
-// authenticate gets a token from Keystone. Without an endpoint, it also reads the catalog.
-func (s *Session) authenticate(ctx context.Context, auth gophercloud.AuthOptions, where gophercloud.EndpointOpts, secure *tls.Config, endpoint string) error {
-	auth.AllowReauth = auth.TokenID == ""
-	p, err := config.NewProviderClient(ctx, auth, config.WithTLSConfig(secure))
-	if err != nil {
-		return keystoneError(err)
-	}
-	s.token = p.Token()
-	if auth.AllowReauth {
-		s.renew = func(ctx context.Context, old string) (string, error) {
-			err := p.Reauthenticate(ctx, old)
-			return p.Token(), err
-		}
-	}
-	if endpoint == "" {
-		c, err := openstack.NewImageV2(p, where)
-		if err != nil {
-			return &Error{Code: Usage, Msg: "Keystone's catalog has no Image service for this region and interface", Err: err}
-		}
-		endpoint = c.Endpoint
-	}
-	s.Endpoint, err = normalizeEndpoint(endpoint)
-	return err
-}
-
-func keystoneError(err error) error {
-	var code gophercloud.ErrUnexpectedResponseCode
-	switch {
-	case errors.As(err, &code) && code.Actual < 500:
-		// The text of the library contains the whole response; the status is enough.
-		return Errorf(NotAllowed, "Keystone rejects the credentials: %d %s", code.Actual, http.StatusText(code.Actual))
-	case errors.As(err, &code):
-		return Errorf(Unreachable, "Keystone answers %d %s", code.Actual, http.StatusText(code.Actual))
-	}
-	if u, ok := errors.AsType[*url.Error](err); ok {
-		return &Error{Code: Unreachable, Msg: "Keystone does not answer", Err: u.Err}
-	}
-	return &Error{Code: Usage, Msg: "invalid credentials or cloud", Err: err}
-}
-
-// findAccess reads a cloud of clouds.yaml. Without a name, it reads the OS_* variables.
-func findAccess(cloud string) (access, error) {
-	if cloud == "" {
-		return environment().access()
-	}
-	s, err := readCloud(cloud)
-	if err != nil {
-		return access{}, err
-	}
-	for _, k := range []string{"cacert", "cert", "key"} {
-		s.merge(settings{k: os.Getenv("OS_" + strings.ToUpper(k))})
-	}
-	return s.access()
-}
+// apiVersion matches the end of a URL such as http://glance:9292/v2.
+var apiVersion = regexp.MustCompile(`/v2(\.[0-9]+)?$`)
 
 // normalizeEndpoint removes slashes and the API version from the end of the URL.
 func normalizeEndpoint(text string) (string, error) {
@@ -300,6 +191,6 @@ func normalizeEndpoint(text string) (string, error) {
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery != "" || u.User != nil {
 		return "", Errorf(Usage, "the endpoint must be a URL such as http://127.0.0.1:9292")
 	}
-	u.Path = strings.TrimRight(strings.TrimSuffix(u.Path, "/v2"), "/")
+	u.Path = strings.TrimRight(apiVersion.ReplaceAllString(u.Path, ""), "/")
 	return u.String(), nil
 }

@@ -1,0 +1,134 @@
+package imageapi
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"glimpse/cmd/glimpse/yamlfile"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// asWritten returns the content of a file with the text of all values: YAML would read the password 0123 as a number.
+func asWritten(n *yaml.Node, depth int) any {
+	if n.Kind == yaml.AliasNode {
+		n = n.Alias
+	}
+	switch {
+	case depth > 10 || n.Kind == yaml.ScalarNode && n.Tag == "!!null":
+		return ""
+	case n.Kind == yaml.SequenceNode:
+		var list []any
+		for _, v := range n.Content {
+			list = append(list, asWritten(v, depth+1))
+		}
+		return list
+	case n.Kind == yaml.MappingNode:
+		var keys map[string]yaml.Node
+		_ = n.Decode(&keys) // a key that is no text has no meaning here
+		all := map[string]any{}
+		for k, v := range keys {
+			all[k] = asWritten(&v, depth+1)
+		}
+		return all
+	}
+	return n.Value
+}
+
+func expandHome(path string) string {
+	if rest, ok := strings.CutPrefix(path, "~/"); ok {
+		if home, err := os.UserHomeDir(); err == nil {
+			return filepath.Join(home, rest)
+		}
+	}
+	return path
+}
+
+// cloudFiles returns the paths where openstacksdk looks for a file such as clouds.yaml, in its order.
+func cloudFiles(name string) (paths []string) {
+	variable := map[string]string{
+		"clouds": "OS_CLIENT_CONFIG_FILE", "secure": "OS_CLIENT_SECURE_FILE", "clouds-public": "OS_CLIENT_VENDOR_FILE",
+	}[name]
+	if file := os.Getenv(variable); file != "" {
+		paths = append(paths, file)
+	}
+	folders := []string{"."}
+	if own, err := os.UserConfigDir(); err == nil {
+		folders = append(folders, filepath.Join(own, "openstack"))
+	}
+	if home := cmp.Or(os.Getenv("SNAP_REAL_HOME"), os.Getenv("HOME")); home != "" {
+		folders = append(folders, filepath.Join(home, ".config", "openstack"))
+	}
+	for _, site := range filepath.SplitList(cmp.Or(os.Getenv("XDG_CONFIG_DIRS"), "/etc/xdg")) {
+		folders = append(folders, filepath.Join(site, "openstack"))
+	}
+	for _, folder := range append(folders, "/etc/openstack") {
+		for _, extension := range []string{".yaml", ".yml", ".json"} {
+			paths = append(paths, filepath.Join(folder, name+extension))
+		}
+	}
+	return paths
+}
+
+// readClouds returns a section of the first file with this name that can be read. file is "" if there is none.
+func readClouds(name, section string) (clouds settings, file string, err error) {
+	for _, file := range cloudFiles(name) {
+		text, err := os.ReadFile(file)
+		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ENOTDIR) {
+			continue
+		}
+		if err != nil {
+			return nil, file, err
+		}
+		content, err := yamlfile.Parse(text)
+		if err != nil {
+			return nil, file, fmt.Errorf("%s: %w", file, err)
+		}
+		if content == nil {
+			return nil, file, nil
+		}
+		all, _ := asWritten(content, 0).(map[string]any)
+		return settings(all).section(section), file, nil
+	}
+	return nil, "", nil
+}
+
+// readCloud returns a cloud of clouds.yaml, with its secrets in secure.yaml and the values of its provider.
+func readCloud(name string, warn warner) (settings, error) {
+	all, file, err1 := readClouds("clouds", "clouds")
+	secure, _, err2 := readClouds("secure", "clouds")
+	public, _, err3 := readClouds("clouds-public", "public-clouds")
+	switch err := errors.Join(err1, err2, err3); {
+	case err != nil:
+		return nil, err
+	case all.section(name) != nil || secure.section(name) != nil:
+	case file == "":
+		return nil, fmt.Errorf("found no clouds.yaml for the cloud %q in this folder, in ~/.config/openstack or in /etc/openstack", name)
+	default:
+		return nil, fmt.Errorf("%s has no cloud %q; its clouds are %q", file, name, slices.Sorted(maps.Keys(all)))
+	}
+	own := all.section(name).with(secure.section(name))
+	profile := own.text("profile", "cloud")
+	if profile != "" && public.section(profile) == nil {
+		warn.printf("the profile %q is ignored, because it is not in clouds-public.yaml", profile)
+	}
+	provider := public.section(profile).with()
+	if own.text("region_name") != "" && own["regions"] == nil {
+		delete(provider, "regions")
+	}
+	return provider.with(own), nil
+}
+
+// CloudNames returns the names in clouds.yaml. It returns none if there is no valid file.
+func CloudNames() []string {
+	all, _, _ := readClouds("clouds", "clouds")
+	return slices.Sorted(maps.Keys(all))
+}

@@ -1,0 +1,237 @@
+package imageapi
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/gophercloud/gophercloud/v2"
+)
+
+// Login selects the Image API and the credentials. Its fields win over files and variables. The OS_* variables replace
+// empty fields, but not if a cloud is named: they may contain the token of another cloud.
+type Login struct {
+	Cloud             string // name in clouds.yaml
+	Region, Interface string // of the endpoint in Keystone's catalog
+	Endpoint          string // URL of the Image API; "" for the one in Keystone's catalog
+	Token             string
+
+	// Warn gets a sentence for each setting that does not have the expected effect. It can be nil.
+	Warn func(text string)
+	// Ask gets a missing password or passcode from the user. It can be nil.
+	Ask func(ctx context.Context, what string) (string, error)
+	// Dial connects to the Image API. nil: over TCP.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+}
+
+// ErrNoLogin means that no flag and no variable names a cloud, an Image API or credentials.
+var ErrNoLogin = Errorf(Usage, "no Image API is configured; set --os-cloud, --endpoint or the OS_* variables such as OS_AUTH_URL")
+
+func invalidLogin(err error) error { return Wrap(Usage, err, "invalid credentials or cloud") }
+
+// warner is Login.Warn. No text contains the value of a credential.
+type warner func(text string)
+
+func (w warner) printf(format string, args ...any) {
+	if w != nil {
+		w(fmt.Sprintf(format, args...))
+	}
+}
+
+func (w warner) unsupported(options []string) {
+	if len(options) > 0 {
+		w.printf("Glimpse does not support these options of the login, and ignores them: %s", strings.Join(options, ", "))
+	}
+}
+
+// Open finds the Image API and logs in. With an endpoint, it contacts Keystone only to get a token with credentials.
+func Open(ctx context.Context, l Login) (*Session, error) {
+	a, err := l.findAccess()
+	if err != nil {
+		return nil, invalidLogin(err)
+	}
+	secure, err := a.trust.load()
+	if err != nil {
+		return nil, err
+	}
+	s := &Session{token: a.token, http: newHTTPClient(secure, l.Dial)}
+	if a.endpoint != "" {
+		if s.Endpoint, err = normalizeEndpoint(a.endpoint); err != nil {
+			return nil, err
+		}
+	}
+	if a.endpoint != "" && !a.needsToken() {
+		if a.token == "" && !strings.HasPrefix(a.kind, "no") && !slices.Contains(loginKinds, a.kind) {
+			warner(l.Warn).unsupported([]string{"auth_type " + a.kind})
+		}
+		return s, nil
+	}
+	if a.auth.IdentityEndpoint == "" {
+		return nil, l.explainMissingURL(a)
+	}
+	if a.token == "" && !slices.Contains(loginKinds, a.kind) {
+		return nil, Errorf(Usage, "the login has the unsupported auth_type %q. Get a token with `openstack token issue`, and set OS_TOKEN", a.kind)
+	}
+	if err := l.askForSecrets(ctx, &a); err != nil {
+		return nil, err
+	}
+	c, err := s.authenticate(ctx, a, secure)
+	if err == nil && a.endpoint == "" {
+		s.Endpoint, err = c.find(a.where)
+	} else if err != nil && a.endpoint != "" && a.token != "" && ctx.Err() == nil {
+		warner(l.Warn).printf("the token keeps its own project, because it can't be exchanged: %v", err)
+		return s, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// needsToken reports whether Keystone must issue the token. The kinds token and v3token exchange a token for one of their scope.
+func (a access) needsToken() bool {
+	exchanges := (a.kind == "token" || a.kind == "v3token") && *a.auth.Scope != gophercloud.AuthScope{}
+	return a.auth.IdentityEndpoint != "" && (a.token == "" || exchanges)
+}
+
+func (l Login) explainMissingURL(a access) error {
+	if name := cmp.Or(l.Cloud, os.Getenv("OS_CLOUD")); name != "" {
+		return Errorf(Usage, "the cloud %q has neither an auth_url nor an image_endpoint_override", name)
+	}
+	o := a.auth
+	if cmp.Or(a.token, o.Username, o.UserID, o.Password, o.ApplicationCredentialID, o.ApplicationCredentialName, l.Region, l.Interface) != "" {
+		return Errorf(Usage, "no Image API is configured for this login; set --os-cloud, --endpoint or OS_AUTH_URL")
+	}
+	return ErrNoLogin
+}
+
+// askForSecrets completes the login of a user. The files that Horizon offers contain no password.
+func (l Login) askForSecrets(ctx context.Context, a *access) (err error) {
+	o := &a.auth
+	user := cmp.Or(o.Username, o.UserID)
+	if user == "" || o.ApplicationCredentialName != "" {
+		return nil
+	}
+	for _, secret := range []struct {
+		name   string
+		needed bool
+		value  *string
+	}{{"password", a.kind != "v3totp", &o.Password}, {"passcode", a.kind == "v3totp" || a.kind == "v3multifactor", &o.Passcode}} {
+		if secret.needed && *secret.value == "" && l.Ask != nil {
+			if *secret.value, err = l.Ask(ctx, secret.name+" of "+user); err != nil {
+				return err
+			}
+		}
+		if secret.needed && *secret.value == "" {
+			return Errorf(Usage, "the login of %q has no %s; write it to secure.yaml, or set OS_%s and no --os-cloud",
+				user, secret.name, strings.ToUpper(secret.name))
+		}
+	}
+	return nil
+}
+
+// findAccess reads the files and the variables.
+func (l Login) findAccess() (access, error) {
+	name := cmp.Or(l.Cloud, os.Getenv("OS_CLOUD"))
+	if name == "" {
+		all := environment()
+		variables := settings{"region_name": all["region_name"]}
+		delete(all, "region_name") // it is no list of the known regions
+		return l.withVariables().resolve(all, variables, l.Warn)
+	}
+	cloud, err := readCloud(name, l.Warn)
+	if err != nil {
+		return access{}, err
+	}
+	variables := overrides()
+	if l.Cloud == "" {
+		warnOfReplacedCredentials(name, cloud, variables, l.Warn)
+		return l.withVariables().resolve(cloud, variables, l.Warn)
+	}
+	cloud = settings{"cacert": variables["cacert"], "cert": variables["cert"], "key": variables["key"]}.with(cloud)
+	if used := l.effectiveVariables(cloud, variables); len(used) > 0 {
+		warner(l.Warn).printf("a flag names the cloud %q, so Glimpse ignores %s, unlike the command openstack. "+
+			"To use the variables, set OS_CLOUD instead", name, strings.Join(used, ", "))
+	}
+	return l.resolve(cloud, nil, l.Warn)
+}
+
+// withVariables adds the variables that give an endpoint or a token for any kind of login.
+func (l Login) withVariables() Login {
+	all := environment()
+	l.Endpoint = cmp.Or(l.Endpoint, all.text("image_endpoint", "image_endpoint_override", "image_url", "endpoint"))
+	l.Token = cmp.Or(l.Token, all.text("token", "auth_token"))
+	return l
+}
+
+// resolve combines a cloud, the variables that win over it, and the fields of l.
+func (l Login) resolve(cloud, variables settings, warn warner) (access, error) {
+	s, err := cloud.inRegion(cmp.Or(l.Region, variables.text("region_name")), warn)
+	if err != nil {
+		return access{}, err
+	}
+	s = s.with(variables, settings{"region_name": s["region_name"]})
+	return l.apply(s.with(l.selection()).access(warn)), nil
+}
+
+// selection returns the region and the interface under the keys that win over all others.
+func (l Login) selection() settings {
+	return settings{"image_region_name": l.Region, "image_interface": l.Interface, "interface": l.Interface}
+}
+
+// apply replaces the endpoint and the credentials by those of l.
+func (l Login) apply(a access) access {
+	a.endpoint = cmp.Or(l.Endpoint, a.endpoint)
+	if l.Token != "" {
+		a.token = l.Token
+		a.auth = gophercloud.AuthOptions{IdentityEndpoint: a.auth.IdentityEndpoint, TokenID: l.Token, Scope: a.auth.Scope}
+	}
+	return a
+}
+
+// effectiveVariables returns the names of the variables that would change the login.
+func (l Login) effectiveVariables(cloud, variables settings) (names []string) {
+	differ := func(one, other settings) bool {
+		a, errA := l.resolve(cloud, one, nil)
+		b, errB := l.resolve(cloud, other, nil)
+		a.kind, b.kind = "", "" // several names mean the same kind, and the credentials show the difference
+		return (errA == nil) != (errB == nil) || !reflect.DeepEqual(a, b)
+	}
+	for _, k := range slices.Sorted(maps.Keys(variables)) {
+		others := maps.Clone(variables)
+		delete(others, k)
+		if differ(nil, settings{k: variables[k]}) || differ(others, variables) {
+			names = append(names, variableName(k))
+		}
+	}
+	return names
+}
+
+// warnOfReplacedCredentials warns because such variables are often left over from the login to another cloud.
+func warnOfReplacedCredentials(name string, cloud, variables settings, warn warner) {
+	own := cloud.credentials()
+	var names []string
+	for _, k := range authKeys {
+		if v := variables.text(k); v != "" && own.text(k) != "" && v != own.text(k) {
+			names = append(names, variableName(k))
+		}
+	}
+	if len(names) > 0 {
+		warn.printf("variables replace values of the cloud %q: %s. With --os-cloud, only the files count", name, strings.Join(names, ", "))
+	}
+}
+
+// variableName returns the name of the variable that has set a key.
+func variableName(key string) string {
+	name := "OS_" + strings.ToUpper(key)
+	if os.Getenv(name) == "" {
+		return strings.Replace(name, "PROJECT", "TENANT", 1)
+	}
+	return name
+}
