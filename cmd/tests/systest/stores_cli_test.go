@@ -42,14 +42,16 @@ func TestStoreCommands(t *testing.T) {
 	n.Stop()
 	testkit.Must(t, os.Remove(files(first)(t)[0]))
 	testkit.Must(t, os.RemoveAll(filepath.Join(n.Dir, "cache")))
-	n.Start()
-	c.checkDownload(id, file) // from the second store
+	// A download makes the node restore the file at once, so the command runs first.
 	if out, err := store("verify", "main"); err == nil || !strings.Contains(out+err.Error(), id+": is not in the store") {
 		t.Errorf("a lost file is not found: %v\n%s", err, out)
 	}
+	n.Start()
+	c.checkDownload(id, file) // from the second store
 	finishService(t, n, "store-auditor")
 	check("1 images read, 0 damaged", "verify", "main", id)
 
+	n.Stop() // the node would repair the following damage at a random time
 	copies, err := filepath.Glob(filepath.Join(second, id+"*"))
 	if err != nil || len(copies) != 1 {
 		t.Fatalf("%v, %v", copies, err)
