@@ -89,6 +89,8 @@ const (
 	maxAsked = 8
 	// maxRounds limits the time of a choice. Further nodes are asked only if the first ones have no offer.
 	maxRounds = 3
+	// maxDeclines limits how often the announcement of one download is declined.
+	maxDeclines = 3
 	// answerTime is the time for a node to answer. A silent node is not asked for silenceTime, so that it delays few clients.
 	answerTime, silenceTime = 2 * time.Second, 5 * time.Second
 )
@@ -117,19 +119,39 @@ func (s *Service) Choose(ctx context.Context, d Download) (_ Target, ok bool) {
 			asking.Go(func() { s.ask(ctx, c, d, question{Ticket: ticket}) })
 		}
 		asking.Wait()
-		for c := s.takeBest(some); c != nil; c = s.takeBest(some) {
-			s.ask(ctx, c, d, question{Ticket: ticket, Announce: true})
-			s.mu.Lock()
-			c.state.confirmed++
-			s.mu.Unlock()
-			if c.endpoint != "" {
-				s.redirects.Add(1)
-				return Target{c.endpoint, ticket}, true
-			}
+		if endpoint := s.announce(ctx, some, d, ticket); endpoint != "" {
+			s.redirects.Add(1)
+			return Target{endpoint, ticket}, true
 		}
 	}
 	s.withoutTarget.Add(1)
 	return Target{}, false
+}
+
+// announce announces a download to the best target, and returns its endpoint or "". In a storm, the offers are out of
+// date when they arrive, and all nodes choose the same target. So a target declines if it has become busier than the next one.
+func (s *Service) announce(ctx context.Context, all []*candidate, d Download, ticket string) (endpoint string) {
+	for try := 0; ; try++ {
+		c, declineFrom := s.takeBest(all)
+		if c == nil {
+			return ""
+		}
+		if try >= maxDeclines {
+			declineFrom = 0
+		}
+		s.ask(ctx, c, d, question{Ticket: ticket, Announce: true, DeclineFrom: declineFrom})
+		declined := c.offer.Declined && declineFrom > 0
+		s.mu.Lock()
+		if declined {
+			c.state.chosen--
+		} else {
+			c.state.confirmed++
+		}
+		s.mu.Unlock()
+		if c.endpoint != "" && !declined {
+			return c.endpoint
+		}
+	}
 }
 
 // candidates returns the nodes for the clients of a zone. Among equal offers the first one wins, so each node begins
@@ -146,7 +168,7 @@ func (s *Service) candidates(zone string) (all []*candidate) {
 		states[n.ID] = state
 		reachable := n.Zone == zone || zone == "" && (!n.Edge || n.Zone == s.cfg.Zone)
 		if reachable && !time.Now().Before(state.silentUntil) {
-			all = append(all, &candidate{Node: n, state: state, confirmed: state.confirmed})
+			all = append(all, &candidate{Node: n, state: state})
 		}
 	}
 	s.nodes = states
@@ -158,6 +180,9 @@ func (s *Service) candidates(zone string) (all []*candidate) {
 
 // ask gets the offer of a node. c.endpoint is "" afterwards if the node is no target for the download.
 func (s *Service) ask(ctx context.Context, c *candidate, d Download, q question) {
+	s.mu.Lock()
+	c.confirmed = c.state.confirmed
+	s.mu.Unlock()
 	var err error
 	if c.ID == s.cfg.Self {
 		c.offer = s.offer(q)
@@ -214,17 +239,20 @@ func canConnect(address string, onSameMachine bool) bool {
 }
 
 // takeBest returns the target that the client has missed least often, and among those the least busy one, or nil.
-func (s *Service) takeBest(all []*candidate) (best *candidate) {
+// From a load of declineFrom, another target is better; 0: no other one is as good.
+func (s *Service) takeBest(all []*candidate) (best *candidate, declineFrom int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	load := func(c *candidate) int { return c.offer.Load + c.state.chosen - c.confirmed }
-	for _, c := range all {
-		if c.endpoint != "" && (best == nil || cmp.Or(c.offer.Missed-best.offer.Missed, load(c)-load(best)) < 0) {
-			best = c
-		}
+	targets := slices.DeleteFunc(slices.Clone(all), func(c *candidate) bool { return c.endpoint == "" })
+	if len(targets) == 0 {
+		return nil, 0
 	}
-	if best != nil {
-		best.state.chosen++
+	slices.SortStableFunc(targets, func(a, b *candidate) int { return cmp.Or(a.offer.Missed-b.offer.Missed, load(a)-load(b)) })
+	best = targets[0]
+	best.state.chosen++
+	if len(targets) > 1 && targets[1].offer.Missed == best.offer.Missed {
+		declineFrom = load(targets[1]) + 1
 	}
-	return best
+	return best, declineFrom
 }

@@ -149,8 +149,39 @@ func TestStormSpreadsByLoad(t *testing.T) {
 		// All offers are made before the first announcement arrives.
 		nodes = newCluster(everybody, "", "", "")
 		nodes[0].offer.Load, nodes[1].offer.Load = 50, 4
-		if got := storm(t, nodes[:1], 20, 0); !maps.Equal(got, map[string]int{"https://n1:443": 8, "https://n2:443": 12}) {
+		if got := storm(t, nodes[:1], 20, 0); len(got) != 2 || got["https://n1:443"] < 4 || got["https://n2:443"] < 4 {
 			t.Errorf("busy nodes get %v", got)
+		}
+	})
+}
+
+// Other nodes fill the best target while its offer travels.
+func TestTargetThatHasBecomeBusyDeclines(t *testing.T) {
+	nodes := newCluster(everybody, "", "", "")
+	nodes[0].offer.Load, nodes[2].offer.Load = 100, 3
+	offers := 0
+	nodes[1].cfg.Offer = func() Offer {
+		o := nodes[1].offer
+		o.Load = 5 * offers
+		offers++
+		return o
+	}
+	if got := nodes[0].choose(t, from("10.1.0.1")); got != "https://n2:443" {
+		t.Errorf("the client gets %s", got)
+	}
+	if expected, _ := nodes[1].announced.count(""); expected != 0 {
+		t.Errorf("the node that has declined expects %d downloads", expected)
+	}
+}
+
+func TestClientsWithOneAddressSpreadByLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := newCluster(everybody, "", "")
+		nodes[0].offer.Load = 10
+		for range 10 {
+			if got := nodes[0].choose(t, from("10.1.0.1")); got != "https://n1:443" {
+				t.Fatalf("a client gets the busy node %s", got)
+			}
 		}
 	})
 }
@@ -199,16 +230,19 @@ func TestSilentNodeIsNotChosenAndDelaysFewClients(t *testing.T) {
 }
 
 func TestFullTableRemembersNewAnnouncements(t *testing.T) {
-	a := newAnnouncements()
-	for i := range 2 * maxTickets {
-		a.add(fmt.Sprint(i))
-	}
-	for range 2 * maxMissed {
-		a.add("new")
-	}
-	if expected, missed := a.count("new"); expected > maxTickets || missed != maxMissed || a.tickets.Len() != maxTickets {
-		t.Errorf("%d expected, %d missed, %d tickets", expected, missed, a.tickets.Len())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		a := newAnnouncements()
+		for i := range 2 * maxTickets {
+			a.add(fmt.Sprint(i))
+		}
+		for range 2 * maxMissed {
+			a.add("new")
+		}
+		time.Sleep(time.Second)
+		if expected, missed := a.count("new"); expected > maxTickets || missed != maxMissed || a.tickets.Len() != maxTickets {
+			t.Errorf("%d expected, %d missed, %d tickets", expected, missed, a.tickets.Len())
+		}
+	})
 }
 
 func TestOnlyKnownClientsFollow(t *testing.T) {

@@ -20,17 +20,24 @@ type Offer struct {
 
 	// Missed counts the downloads with the ticket of the question that were announced and have not arrived.
 	Missed int `json:"missed,omitempty"`
+	// Declined says that the node has not taken the announcement, because of its load.
+	Declined bool `json:"declined,omitempty"`
 }
 
 // question asks a node for its Offer.
 type question struct {
 	Ticket   string `json:"ticket"`
 	Announce bool   `json:"announce,omitempty"` // the client will be redirected to the node
+	// DeclineFrom is the load from which the node declines the announcement. 0: it never does.
+	DeclineFrom int `json:"decline_from,omitempty"`
 }
 
 const (
 	// arrivalTime is the time for which an announced download counts as load.
 	arrivalTime = 3 * time.Second
+	// travelTime is the time in which an announced download is on its way, and not missed. Clients with one address share a
+	// ticket, and must spread by the load. Clients wait at least twice as long before they repeat a request.
+	travelTime = 250 * time.Millisecond
 	// missedTime is the time for which a download that has not arrived is remembered. A client needs minutes to give up
 	// a connection that a firewall drops.
 	missedTime = 15 * time.Minute
@@ -64,7 +71,7 @@ func (a *announcements) count(ticket string) (expected, missed int) {
 	}
 	times, _ := a.tickets.Peek(ticket)
 	for _, at := range times {
-		if time.Since(at) <= missedTime {
+		if age := time.Since(at); age > travelTime && age <= missedTime {
 			missed++
 		}
 	}
@@ -105,7 +112,8 @@ func (s *Service) offer(q question) Offer {
 	o := s.cfg.Offer()
 	expected, missed := s.announced.count(q.Ticket)
 	o.Load, o.Missed = o.Load+expected, missed
-	if q.Announce {
+	o.Declined = q.DeclineFrom > 0 && o.Load >= q.DeclineFrom
+	if q.Announce && !o.Declined {
 		s.announced.add(q.Ticket)
 	}
 	return o
