@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -364,6 +365,32 @@ func TestOnlyImagesThatShrinkAreCompressed(t *testing.T) {
 			t.Errorf("%s shrinks: %v", name, got)
 		}
 		b.Close()
+	}
+}
+
+// withoutZeros is a cache whose manifest says that no chunk has only zeros.
+type withoutZeros struct{ Cache }
+
+func (withoutZeros) Digest(chunk.Object, int) (chunk.Digest, bool) { return chunk.Digest{1}, true }
+
+func TestStartOfRawDiskDecidesWhileNothingElseArrives(t *testing.T) {
+	for want, data := range map[bool][]byte{true: text(testkit.Rand(t), chunkSize), false: testkit.Bytes(chunkSize)} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNode(t, &store{data: data}, "", patient)
+			n.Service.cache = withoutZeros{n.cache}
+			n.store.before = func(ctx context.Context, off int64) error {
+				if off > 0 {
+					<-ctx.Done()
+				}
+				return ctx.Err()
+			}
+			b, err := n.cache.Open(t.Context(), n.object, 0, n.object.Size)
+			testkit.Must(t, err)
+			defer b.Close()
+			if got := n.Shrinks(t.Context(), n.object, true); got != want {
+				t.Errorf("shrinks: %v, want %v", got, want)
+			}
+		})
 	}
 }
 

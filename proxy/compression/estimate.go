@@ -45,6 +45,11 @@ func (s *Service) Shrinks(ctx context.Context, o chunk.Object, rawDisk bool) boo
 	if e.samples == 0 { // only the first chunk is on its way
 		e.sample(ctx, brief, min(o.Size, s.geometry.ChunkSize))
 	}
+	if e.samples == 0 && rawDisk { // only the first bytes have arrived; in a real disk, most of them are zeros
+		brief, cancel := context.WithTimeout(ctx, s.patience/50)
+		defer cancel()
+		e.add(brief, 0)
+	}
 	v := verdict{shrinks: e.samples == 0 && rawDisk || e.samples > 0 && e.savings >= minSavings*float64(e.samples)}
 	if e.guessed {
 		v.expires = time.Now().Add(guessLife)

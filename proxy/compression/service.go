@@ -283,9 +283,12 @@ func (w *worker) encode(c *codec, data []byte) (_ []byte, err error) {
 	return w.form, err
 }
 
-// readCached fills b with data that the cache has or is fetching. For other data, the error is chunk.ErrNotResident.
+// readCached fills b with data of one chunk that the cache has or is fetching. For other data, the error is
+// chunk.ErrNotResident. Only a read of the chunk's end waits for the check of the chunk.
 func (s *Service) readCached(ctx context.Context, o chunk.Object, off int64, b []byte) error {
-	stream, err := s.cache.OpenResident(ctx, o, off, int64(len(b)), func(int) bool { return true })
+	index := s.geometry.ChunkIndex(off)
+	end := s.geometry.ChunkOffset(index) + s.geometry.ChunkLen(index, o.Size)
+	stream, err := s.cache.OpenResident(ctx, o, off, end-off, func(int) bool { return true })
 	if err != nil {
 		return err
 	}
@@ -298,8 +301,9 @@ func (s *Service) readCached(ctx context.Context, o chunk.Object, off int64, b [
 		if err != nil {
 			return err
 		}
-		clear(b[copy(b, p.Data):p.Len])
-		b = b[p.Len:]
+		n := min(p.Len, int64(len(b)))
+		clear(b[copy(b, p.Data):n])
+		b = b[n:]
 	}
 	return nil
 }
