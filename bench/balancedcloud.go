@@ -26,7 +26,7 @@ type balancedCloud struct {
 // Ports of the load balancer.
 const glimpsePort, glancePort = 9292, 9293
 
-const balancerConfig = `global
+const haproxyDefaults = `global
   nbthread 1
 defaults
   mode http
@@ -37,7 +37,9 @@ defaults
   option forwardfor
   option redispatch 1
   retries 3
-listen glance
+`
+
+const balancerConfig = haproxyDefaults + `listen glance
   bind :%d
   server glance %s:9292
 listen glimpse
@@ -46,7 +48,6 @@ listen glimpse
 `
 
 func (l *workload) startBalancedCloud(nodes, mbit int) *balancedCloud {
-	testenv.Need(l, "haproxy")
 	c := &balancedCloud{stormCluster: &stormCluster{}, lan: testenv.NewLAN(l, mbit)}
 	c.balancer = c.lan.AddMachine()
 	config := fmt.Sprintf(balancerConfig, glancePort, l.addGlance(c), glimpsePort)
@@ -57,20 +58,33 @@ func (l *workload) startBalancedCloud(nodes, mbit int) *balancedCloud {
 	}
 	l.restartNodes(c)
 
+	l.startHAProxy(c.balancer.Namespace, config)
+	outside := fmt.Sprint("127.0.0.1:", l.freePort())
+	l.forward(nil, outside, c.balancer.Namespace, fmt.Sprint("127.0.0.1:", glimpsePort))
+	l.check(waitFor(l.ctx, "http://"+outside+"/healthcheck"))
+	return c
+}
+
+func (l *workload) startHAProxy(in *testenv.Namespace, config string) {
+	testenv.Need(l, "haproxy")
 	dir := l.TempDir()
 	l.reportConfig("haproxy", config)
 	l.check(os.WriteFile(filepath.Join(dir, "haproxy.cfg"), []byte(config), 0o600))
-	l.check(c.balancer.Do(func() error {
+	l.check(inNamespace(in, func() error {
 		p, err := start(dir, "haproxy", "-db", "-f", filepath.Join(dir, "haproxy.cfg"))
 		if err == nil {
 			l.Cleanup(p.stop)
 		}
 		return err
 	}))
-	outside := fmt.Sprint("127.0.0.1:", l.freePort())
-	l.forward(nil, outside, c.balancer.Namespace, fmt.Sprint("127.0.0.1:", glimpsePort))
-	l.check(waitFor(l.ctx, "http://"+outside+"/healthcheck"))
-	return c
+}
+
+// inNamespace calls f in a network namespace. nil is the namespace of this program.
+func inNamespace(n *testenv.Namespace, f func() error) error {
+	if n == nil {
+		return f()
+	}
+	return n.Do(f)
 }
 
 // addGlance starts the newest Glance with its cache, and returns its address in the LAN.
@@ -137,11 +151,7 @@ func (l *workload) forward(in *testenv.Namespace, address string, to *testenv.Na
 		})
 		return nil
 	}
-	if in == nil {
-		l.check(listen())
-	} else {
-		l.check(in.Do(listen))
-	}
+	l.check(inNamespace(in, listen))
 }
 
 // endpoint returns the address of the load balancer for clients in the LAN.

@@ -5,18 +5,18 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"glimpse/bench/testenv"
 )
 
 // balancerMbit is slow enough that the links limit a storm, and not two cores.
-const balancerMbit = 200
+const balancerMbit = 100
 
 // runBalancer measures storms of stock clients that know only the address of a load balancer.
 func runBalancer(l *workload) error {
 	l.describe(fmt.Sprintf("Stock glanceclients download a new image through one HAProxy, from the newest Glance with its cache, or from "+
 		"4 nodes with direct downloads and compression. The load balancer and each server have a link of %d Mbit/s.", balancerMbit))
-	l.explainMisses("These images are so small that one node owns all their data. The other nodes get it uncompressed, over the link " +
-		"that this node shares with its clients, and their own clients wait meanwhile. How much of the time this explains was not measured.")
-	l.rounds = min(l.rounds, 3) // Glance needs a minute for a round
+	l.rounds = min(l.rounds, 3)
 	c := l.startBalancedCloud(4, balancerMbit)
 	compressed := l.newImageFile(16 << 20)
 	l.compareStorms(c, "48 clients, compressed image", compressed, 48, "wall 0.333", noGoal)
@@ -55,7 +55,7 @@ func (l *workload) compareStorms(c *balancedCloud, name, file string, clients in
 	glance := &stormSide{id: l.uploadFile(c.glance, file), port: glancePort}
 	nodes := &stormSide{id: l.uploadFile(c.nodes[0], file), port: glimpsePort}
 	prepare := func(s *stormSide) {
-		s.clients = l.startStockClients(c.lan.Namespace, c.endpoint(s.port), s.id, clients)
+		s.clients = l.startStockClients(testenv.NewestGlance, c.lan.Namespace, c.endpoint(s.port), s.id, clients)
 	}
 	download := func(s *stormSide) error {
 		cpu, err := s.clients.downloadAll()
@@ -65,7 +65,7 @@ func (l *workload) compareStorms(c *balancedCloud, name, file string, clients in
 	var throughBalancer, fromNodes, fromStore, toClients []float64
 	l.check(l.compareVariants("GiB", size*float64(clients)/(1<<30),
 		variant{
-			name: "Glance, " + name, server: c.glance,
+			name: "Glance, " + name, server: c.glance, once: true,
 			before: func() error { prepare(glance); return nil }, do: func() error { return download(glance) },
 		},
 		variant{
@@ -118,9 +118,9 @@ func (l *workload) directBytes(c *balancedCloud) (sum float64) {
 func (l *workload) killNodeInStorm(c *balancedCloud, file string) {
 	id, victim := l.uploadFile(c.nodes[0], file), c.nodes[len(c.nodes)-1]
 	l.restartNodes(c)
-	clients := l.startStockClients(c.lan.Namespace, c.endpoint(glimpsePort), id, 48)
-	defer time.AfterFunc(2*time.Second, func() { victim.cmd.Process.Kill() }).Stop()
-	all, err := clients.download(100 * time.Millisecond)
+	clients := l.startStockClients(testenv.NewestGlance, c.lan.Namespace, c.endpoint(glimpsePort), id, 48)
+	defer time.AfterFunc(4*time.Second, func() { victim.cmd.Process.Kill() }).Stop()
+	all, err := clients.download(200 * time.Millisecond)
 	l.check(err)
 	failed := map[bool]float64{}
 	for _, r := range all {

@@ -38,6 +38,7 @@ type workloadKind struct {
 var workloads = []workloadKind{
 	{"glance", runGlance},
 	{"balancer", runBalancer},
+	{"compression", runCompression},
 	{"boot", runBoot},
 	{"warm", runWarm},
 	{"tls", runTLS},

@@ -62,6 +62,7 @@ type variant struct {
 	// command is measured instead of the server if it is set.
 	command []string
 	amount  float64 // GiB or number of requests; 0 for the amount of the workload
+	once    bool    // a slow link decides the result, so one round is enough
 	before  func() error
 	do      func() error
 }
@@ -79,9 +80,12 @@ func (l *workload) compareVariants(unit string, amount float64, all ...variant) 
 		result.Variants[i] = variantResult{Name: v.name, Wall: value{Name: "wall", Goal: wallGoal}, CPURatio: value{Name: "cpu", Goal: cpuGoal}}
 	}
 	wall, cpu := make([][]float64, len(all)), make([][]float64, len(all))
-	for range l.rounds {
+	for round := range l.rounds {
 		for _, i := range rand.Perm(len(all)) {
 			v := all[i]
+			if v.once && round > 0 {
+				continue
+			}
 			if v.before != nil {
 				if err := v.before(); err != nil {
 					return fmt.Errorf("%s: %w", v.name, err)

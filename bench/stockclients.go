@@ -18,7 +18,7 @@ import (
 //go:embed stockclients.py
 var stockClientsProgram string
 
-// stockClients are the newest glanceclients. They have started, so that a measurement does not contain Python's imports.
+// stockClients are glanceclients. They have started, so that a measurement does not contain Python's imports.
 type stockClients struct {
 	cmd   *exec.Cmd
 	in    io.Writer
@@ -31,17 +31,19 @@ type stockResult struct {
 	Begun bool // a server has begun to send the data
 	Error string
 	CPU   float64 // seconds
+	MiB   float64 // the peak of its memory
 }
 
-func (l *workload) startStockClients(in *testenv.Namespace, endpoint, id string, count int) *stockClients {
-	command := testenv.NewestGlance.Command(l, "/usr/bin/python3", "-c", stockClientsProgram, endpoint, id, strconv.Itoa(count))
+// startStockClients starts the clients that belong to a release of Glance.
+func (l *workload) startStockClients(of *testenv.GlanceRelease, in *testenv.Namespace, endpoint, id string, count int) *stockClients {
+	command := of.Command(l, "/usr/bin/python3", "-c", stockClientsProgram, endpoint, id, strconv.Itoa(count))
 	cmd := exec.CommandContext(l.ctx, command[0], command[1:]...)
 	cmd.Env, cmd.Stderr = append(os.Environ(), "no_proxy=*"), os.Stderr
 	stdin, err := cmd.StdinPipe()
 	l.check(err)
 	stdout, err := cmd.StdoutPipe()
 	l.check(err)
-	l.check(in.Do(cmd.Start))
+	l.check(inNamespace(in, cmd.Start))
 	l.Cleanup(func() { stdin.Close(); cmd.Wait() })
 	c := &stockClients{cmd, stdin, bufio.NewReader(stdout), count}
 	_, err = c.out.ReadString('\n')

@@ -39,9 +39,11 @@ def download():
         result["Error"] = repr(error)
     used = resource.getrusage(resource.RUSAGE_SELF)
     result["CPU"] = used.ru_utime + used.ru_stime
+    result["MiB"] = max(used.ru_maxrss, after_imports) / 1024
     os.write(1, (json.dumps(result) + "\n").encode())
 
 
+after_imports = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
 print("ready", flush=True)
 pause = float(sys.stdin.readline())  # seconds between two clients
 for _ in range(clients):
