@@ -409,6 +409,11 @@ func (p *Client) AskDirect(ctx context.Context, n placement.Node, question []byt
 	return p.call(ctx, n, PathDirect, Message{Question: question})
 }
 
+// AskRoster sends a question to the roster.Roster of another node, and returns its answer.
+func (p *Client) AskRoster(ctx context.Context, n placement.Node, question []byte) ([]byte, error) {
+	return p.call(ctx, n, PathRoster, Message{Question: question})
+}
+
 // AskUpstream sends a question to the upstream.Service of another node, and returns its answer.
 func (p *Client) AskUpstream(ctx context.Context, n placement.Node, question []byte) ([]byte, error) {
 	return p.call(ctx, n, PathUpstream, Message{Question: question})

@@ -194,6 +194,11 @@ func (s *Server) handleCalls(mux *http.ServeMux) {
 	if s.cfg.Direct != nil {
 		s.handleCall(mux, call{path: PathDirect, answer: func(ctx context.Context, m Message) ([]byte, error) { return s.cfg.Direct(ctx, m.Question) }})
 	}
+	if s.cfg.Roster != nil {
+		s.handleCall(mux, call{path: PathRoster, limit: MaxMessage + MaxQuestion, answer: func(_ context.Context, m Message) ([]byte, error) {
+			return s.cfg.Roster(m.Question)
+		}})
+	}
 	if s.cfg.FormerStats != nil {
 		s.handleCall(mux, call{path: PathFormerStats, answer: func(context.Context, Message) ([]byte, error) { return s.cfg.FormerStats() }})
 	}

@@ -18,6 +18,8 @@ const (
 	PathPing   = "/glimpse/peer/v1/ping"
 	// PathDirect is a question of one direct.Service to another. Nodes of 0.3.0 and earlier don't know it.
 	PathDirect = "/glimpse/peer/v1/direct"
+	// PathRoster is a question of one roster.Roster to another. Nodes of 0.3.0 and earlier don't know it.
+	PathRoster = "/glimpse/peer/v1/roster"
 	// PathUpstream is a question of one upstream.Service to another.
 	PathUpstream = "/glimpse/peer/v1/upstream"
 	// PathMembers exchanges lists of nodes. PathLink turns the connection into a link on

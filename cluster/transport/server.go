@@ -76,6 +76,8 @@ type ServerConfig struct {
 	// Upstream answers a question of another node's upstream.Service, with up to MaxAnswer bytes. nil: such requests get
 	// 404.
 	Upstream func(ctx context.Context, question []byte) ([]byte, error)
+	// Roster answers the questions of Client.AskRoster. nil: they get 404.
+	Roster func(question []byte) ([]byte, error)
 	// Direct answers the questions of Client.AskDirect. nil: they get 404.
 	Direct func(ctx context.Context, question []byte) ([]byte, error)
 
