@@ -49,6 +49,8 @@ type Config struct {
 	// Pinned returns the extents of which this node keeps a second copy whether they are popular or
 	// not. nil: none.
 	Popular, Pinned func() []cluster.Extent
+	// RoomForCopies returns the bytes that second copies may use now. nil: the eviction of the cache decides.
+	RoomForCopies func() int64
 	// SettleTime is the time without changes of the placement before a pass begins. A node
 	// that only restarts is back by then. 0: 3 s.
 	SettleTime    time.Duration

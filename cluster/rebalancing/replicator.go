@@ -105,7 +105,7 @@ func (p *Replicator) KeepCopies(ctx context.Context) (ReplicatorStats, error) {
 		asked := p.collectDemand(ctx, current, self)
 		p.nextList = begun.Add(min(time.Duration(asked)*listInterval, maxListInterval))
 	}
-	incomplete := p.findIncomplete(p.listDemand(current, self))
+	incomplete, held := p.findIncomplete(p.listDemand(current, self))
 	unreachable := map[string]bool{} // owners
 	for _, d := range incomplete {
 		if ctx.Err() != nil || time.Since(begun) > maxPassTime || !placement.SameOwnership(current, p.config.Members.Placement()) {
@@ -114,8 +114,13 @@ func (p *Replicator) KeepCopies(ctx context.Context) (ReplicatorStats, error) {
 		if time.Now().Before(d.nextAttempt) {
 			continue
 		}
+		//mutate:false TestFullDiskGetsNoSecondCopies
+		if room := p.config.RoomForCopies; room != nil && held+d.missing+d.absent > room() {
+			continue // the cache would evict the copy at once
+		}
 		before, received := d.missing, p.CopiedBytes()
 		copied := p.copyExtent(ctx, current, d, unreachable)
+		held += p.CopiedBytes() - received
 		p.mu.Lock()
 		p.stats.MissingBytes += d.missing - before
 		p.stats.CopiedBytes += p.CopiedBytes() - received
@@ -134,14 +139,15 @@ func (p *Replicator) KeepCopies(ctx context.Context) (ReplicatorStats, error) {
 }
 
 // findIncomplete returns the extents of which chunks are missing that the owner has, as far as this
-// node knows. It marks the other chunks as used.
-func (p *Replicator) findIncomplete(all []*demand) (incomplete []*demand) {
+// node knows. It marks the other chunks as used, and returns their size.
+func (p *Replicator) findIncomplete(all []*demand) (incomplete []*demand, held int64) {
 	s := ReplicatorStats{Extents: len(all)}
 	for _, d := range all {
 		lacking := int64(0)
 		for i, end := p.chunksOf(d.Extent); i < end; i++ {
 			if p.config.Cache.IsResident(d.Object, i) {
 				p.config.Cache.RecordUse(d.Object, i)
+				held += p.config.Geometry.ChunkLen(i, d.Object.Size)
 			} else {
 				lacking += p.config.Geometry.ChunkLen(i, d.Object.Size)
 			}
@@ -163,7 +169,7 @@ func (p *Replicator) findIncomplete(all []*demand) (incomplete []*demand) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stats = s
-	return incomplete
+	return incomplete, held
 }
 
 // chunksOf returns the first chunk of an extent, and the one after the last.

@@ -354,3 +354,22 @@ func TestMissingBytesAreKnownDuringSlowTransfer(t *testing.T) {
 		cl.closeNodes()
 	})
 }
+
+func TestFullDiskGetsNoSecondCopies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cl, m, _ := newFilledCluster(t, generateNodes(3, "a"))
+		room := int64(0)
+		for _, n := range cl.nodes {
+			n.replicator.config.RoomForCopies = func() int64 { return room }
+		}
+		cl.readOnOwners(m, popularKey)
+		cl.runServices(time.Minute)
+		if got := cl.copiedBytes(); got != 0 {
+			t.Errorf("%d bytes were copied without room for them", got)
+		}
+		room = 1 << 40
+		cl.runServices(time.Minute)
+		cl.checkSecondCopies(m, popularKey)
+		cl.closeNodes()
+	})
+}
