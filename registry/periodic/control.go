@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/pause"
 )
 
 // State says whether a service runs, waits or is paused.
@@ -31,6 +32,7 @@ type Status struct {
 	Took           time.Duration   `json:"took_ns"`
 	Report         registry.Report `json:"report"`
 	Error          string          `json:"error,omitempty"` // of the last run
+	Err            error           `json:"-"`               // of the last run on this node, unless it was only stopped
 	NextRun        time.Time       `json:"next_run,omitzero"`
 	Failures       int64           `json:"failures"` // failed runs on this node since its start
 	Limits         Limits          `json:"limits"`   // on this node
@@ -38,12 +40,13 @@ type Status struct {
 
 // setResult stores the result of a run.
 func (s *Status) setResult(o outcome) {
-	s.LastRun, s.Took, s.Report, s.Error = time.Now(), o.took, o.report, ""
+	s.LastRun, s.Took, s.Report, s.Error, s.Err = time.Now(), o.took, o.report, "", nil
 	if o.err != nil {
 		s.Error = o.err.Error()
 	}
 	if o.err != nil && !errors.Is(o.err, errStopped) {
 		s.Failures++
+		s.Err = o.err
 	}
 }
 
@@ -121,6 +124,13 @@ func (r *Runner) RunNow(ctx context.Context, name string) error {
 		return errors.New("the node stops")
 	case <-ctx.Done():
 		return nil
+	}
+}
+
+// Retry makes a service due now. Unlike after RunNow, the run does only what a periodic one would do.
+func (r *Runner) Retry(name string) {
+	if sv, err := r.find(name); err == nil {
+		pause.Wake(sv.retry)
 	}
 }
 

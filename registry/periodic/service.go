@@ -2,9 +2,11 @@ package periodic
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
+	"glimpse/registry"
 	"glimpse/registry/pause"
 )
 
@@ -13,6 +15,7 @@ type service struct {
 	Service
 	limiter *Limiter
 	wake    chan struct{} // receives a value when request or paused changes
+	retry   chan struct{} // receives a value when the service is due early
 	stopped chan struct{} // closed when the Runner no longer repeats the service
 
 	mu       sync.Mutex
@@ -43,7 +46,10 @@ type turn struct {
 }
 
 func newService(s Service, l *Limiter) *service {
-	return &service{Service: s, limiter: l, wake: make(chan struct{}, 1), stopped: make(chan struct{}), status: Status{Name: s.Name, OncePerCluster: s.OncePerCluster, Required: s.Required}}
+	return &service{
+		Service: s, limiter: l, wake: make(chan struct{}, 1), retry: make(chan struct{}, 1), stopped: make(chan struct{}),
+		status: Status{Name: s.Name, OncePerCluster: s.OncePerCluster, Required: s.Required},
+	}
 }
 
 // waitForTurn waits until the service is due, or requested. One that was due during a pause runs after it. It returns
@@ -59,6 +65,8 @@ func (sv *service) waitForTurn(ctx context.Context, wait time.Duration) (turn, b
 		case <-timer.C:
 			due = true
 		case <-sv.Wake:
+			due = true
+		case <-sv.retry:
 			due = true
 		case <-sv.wake:
 		case <-ctx.Done():
@@ -91,6 +99,11 @@ func (sv *service) endTurn(t turn, o outcome) {
 	defer sv.mu.Unlock()
 	sv.stopPass = nil
 	if o.refused != nil {
+		// The refusal shows that the database answers again. This node may not get the lease for days.
+		_, isOutage := errors.AsType[*registry.DatabaseOutage](sv.status.Err)
+		if errors.Is(o.refused, errNotDue) && (isOutage || errors.Is(sv.status.Err, context.DeadlineExceeded)) {
+			sv.status.Error, sv.status.Err = "", nil
+		}
 		t.request.finish(o.refused)
 		return
 	}
