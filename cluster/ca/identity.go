@@ -98,6 +98,12 @@ func (i *Identity) ValidFor() time.Duration {
 	return i.current.Load().cert.Leaf.NotAfter.Sub(i.config.Now())
 }
 
+// Certificates returns the contents of the files with the CAs and with the node's certificate, as they are in use.
+func (i *Identity) Certificates() (ca, cert []byte) {
+	files := i.current.Load().files
+	return files[0], files[1]
+}
+
 // ServerConfig returns the TLS configuration of the peer listener.
 func (i *Identity) ServerConfig() *tls.Config {
 	return &tls.Config{

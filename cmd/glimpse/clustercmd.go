@@ -2,18 +2,14 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"glimpse/cluster/ca"
@@ -27,8 +23,9 @@ type clusterCmd struct {
 	Init   clusterInitCmd   `cmd:"" help:"Create the CA and the first gossip key of a cluster."`
 	Cert   clusterCertCmd   `cmd:"" help:"Create or renew the certificate of this node."`
 	Key    clusterKeyCmd    `cmd:"" help:"List or change the gossip keys of a running node."`
-	Status clusterStatusCmd `cmd:"" help:"Show members, their states and cache statistics."`
+	Status clusterStatusCmd `cmd:"" help:"Show running and missed nodes, their problems and cache statistics."`
 	Drain  clusterDrainCmd  `cmd:"" help:"Drain a node: move its cached data to other nodes, then stop it."`
+	Forget clusterForgetCmd `cmd:"" help:"End the alarm for missed nodes that are gone for good."`
 }
 
 const (
@@ -168,55 +165,6 @@ func (c clusterKeyCmd) Run(ctx context.Context, in *os.File, out io.Writer) erro
 		}
 		return err
 	})
-}
-
-type clusterStatusCmd struct{ opsFlags }
-
-func (c clusterStatusCmd) Run(ctx context.Context, out io.Writer) error {
-	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
-		s, err := n.Status(ctx)
-		if err != nil {
-			return err
-		}
-		return printStatus(out, s)
-	})
-}
-
-func printStatus(out io.Writer, s node.ClusterStatus) error {
-	w := tabwriter.NewWriter(out, 0, 4, 2, ' ', 0)
-	fmt.Fprintln(w, "NODE\tNAME\tZONE\tSTATE\tROLE\tSHARE\tMEMORY\tDISK\tHITS\tPEER\tAPI\t")
-	for _, n := range s.Nodes {
-		memory, disk, hits, doing := "?", "?", "?", "" // the node did not answer
-		if v := n.Stats; v != nil {
-			memory, disk, hits, doing = mebibytes(v.Memory), mebibytes(v.Disk), "-", v.Handover
-			if v.Sent > 0 {
-				hits = fmt.Sprintf("%.1f%%", 100*v.HitRatio)
-			}
-		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%.1f%%\t%s\t%s\t%s\t%s\t%s\t%s\n", n.ID, n.Name, n.Zone, n.State, n.Role, 100*n.Share, memory, disk, hits, n.Peer, n.API, doing)
-	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintf(out, "cluster %s, as seen by node %s\n%s", s.Label, s.Self, describeProblems(s.Nodes))
-	return err
-}
-
-// describeProblems returns a line for each problem, with the nodes that have it.
-func describeProblems(nodes []node.MemberStatus) string {
-	names := map[string][]string{}
-	for _, n := range nodes {
-		for _, p := range n.Problems {
-			if n.State != "draining" {
-				names[p] = append(names[p], cmp.Or(n.Name, n.ID))
-			}
-		}
-	}
-	var text strings.Builder
-	for _, p := range slices.Sorted(maps.Keys(names)) {
-		fmt.Fprintln(&text, printable("problem on "+strings.Join(names[p], ", ")+": "+p))
-	}
-	return text.String()
 }
 
 func mebibytes(n int64) string { return fmt.Sprintf("%dMiB", n>>20) }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,6 +23,7 @@ import (
 
 type topCmd struct {
 	opsFlags
+	checkFlag
 	Once bool `help:"Print the status once, without limits for the screen. This is the default if the output is not a terminal."`
 	JSON bool `name:"json" help:"Print the status once as JSON."`
 }
@@ -39,12 +41,12 @@ func (c topCmd) Run(ctx context.Context, in *os.File, out io.Writer) error {
 		if c.JSON {
 			e := json.NewEncoder(out)
 			e.SetIndent("", "  ")
-			return e.Encode(r)
+			return cmp.Or(e.Encode(r), c.result(r.Problems))
 		}
 		file, ok := out.(*os.File)
-		if c.Once || !ok || !term.IsTerminal(int(file.Fd())) || !term.IsTerminal(int(in.Fd())) || os.Getenv("TERM") == "dumb" {
+		if c.Once || c.Check || !ok || !term.IsTerminal(int(file.Fd())) || !term.IsTerminal(int(in.Fd())) || os.Getenv("TERM") == "dumb" {
 			_, err := fmt.Fprintln(out, strings.Join(status.Screen{}.Format(r), "\n"))
-			return err
+			return cmp.Or(err, c.result(r.Problems))
 		}
 		return watchStatus(ctx, n, in, file, r)
 	})

@@ -63,7 +63,7 @@ func (v *validator) ready(now time.Time) (ok bool, reason string) {
 	}
 	reason = "Keystone has not validated tokens since " + v.outageStart.UTC().Format(time.RFC3339)
 	if v.hasAnswered && now.Sub(v.outageStart) < v.grace {
-		return true, reason + "; known tokens stay valid for auth.keystone.outage_grace"
+		return true, reason + "; known tokens stay valid for auth.keystone.outage_grace: restore Keystone or the network to it"
 	}
 	return false, reason + ": check auth.keystone.auth_url and cafile, and Keystone; the log of this node has the error"
 }

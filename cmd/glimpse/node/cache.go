@@ -72,7 +72,9 @@ func (n *Node) openCache(ctx context.Context, images imageData) (err error) {
 		if err := n.cluster.openTransport(ctx, n, images); err != nil {
 			return errors.Join(err, n.cache.Close(ctx))
 		}
-		n.reads.client = n.cluster.newLevels(n.cache, rebalancing.Config{Geometry: g, ToLocalObject: images.ToLocalObject, Pinned: images.Pinned, Log: n.log})
+		n.reads.client = n.cluster.newLevels(n.cache, rebalancing.Config{
+			Geometry: g, ToLocalObject: images.ToLocalObject, Pinned: images.Pinned, RoomForCopies: n.cacheSpace.roomForCopies, Log: n.log,
+		})
 	}
 	n.onClose(n.cache.Close)
 	n.metrics.registerCluster(n.cluster)
@@ -142,21 +144,8 @@ func (n *Node) prepareCacheSize(ctx context.Context, next config.Config) (func()
 			n.log.ErrorContext(ctx, "cache.memory.size was not changed", "error", err)
 		}
 		n.cache.SetDiskLimits(diskLimits(next.Cache.Disk))
-		if n.cluster != nil {
-			if err := n.cluster.members.SetWeight(ctx, n.weightAfterReload(next.Cache)); err != nil {
-				n.log.WarnContext(ctx, "other nodes do not know the new size of this cache yet; the gossip repeats the message", "error", err)
-			}
-		}
+		n.announceWeight(ctx, next.Cache)
 	}, nil
-}
-
-// weightAfterReload returns this node's share of the extents. A new disk cache counts only after a restart.
-func (n *Node) weightAfterReload(next config.Cache) int64 {
-	size := next.Memory.Size
-	if n.config.Cache.Disk.Size > 0 {
-		size += next.Disk.Size
-	}
-	return n.config.Node.Weight.Of(size)
 }
 
 // minHeap is the memory for records, tokens and connections. With less, the garbage collector would never rest.

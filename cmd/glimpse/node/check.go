@@ -37,6 +37,7 @@ func Check(ctx context.Context, c config.Config, log *slog.Logger, connect bool)
 	errs := []error{checkMachine(ctx, c), checkFolders(c), checkListeners(ctx, c), checkGossipAddress(ctx, c, log)}
 	_, _ = openPolicy(c, log) // logs rules without effect; checkMachine has returned the errors
 	warnOfUnsharedStores(ctx, c, log)
+	warnOfExpiries(ctx, readExpiries(c), log)
 	if connect {
 		errs = append(errs, checkServices(ctx, c, log))
 	}

@@ -26,6 +26,7 @@ import (
 	"glimpse/cluster/membership"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/rebalancing"
+	"glimpse/cluster/roster"
 	"glimpse/cluster/routing"
 	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/config"
@@ -39,6 +40,7 @@ import (
 // clusterNode contains the connections of this node to its cluster. It is nil without a cluster.
 type clusterNode struct {
 	members       *membership.Members
+	roster        *roster.Roster
 	edges         *edge.Connector
 	isEdge        bool // the node gossips only within its zone
 	zone          string
@@ -183,6 +185,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 	cl.images = images
 	cl.server = transport.NewServer(transport.ServerConfig{
 		Node: id, Geometry: g, Local: n.tracer.LocalCache(images.Peers), Inventory: cl.handover, Identity: cl.identity, Log: n.log, EdgeRelay: cl.edges, Report: n.report, FormerStats: n.formerStats, SupportReport: n.supportReport, Upstream: images.Answer,
+		Roster: func(question []byte) ([]byte, error) { return cl.roster.Answer(question) },
 		Direct: func(ctx context.Context, question []byte) ([]byte, error) { return n.direct.Answer(ctx, question) },
 	})
 	return nil
@@ -232,6 +235,7 @@ func (n *Node) joinCluster(context.Context) error {
 		return fmt.Errorf("cluster: %w", err)
 	}
 	n.onClose(func(context.Context) error { cl.members.Close(); return nil })
+	n.openRoster()
 	weights := weightCheck{numbered: c.Node.Weight.IsNumber(), log: n.log}
 	stop := cl.members.Watch(func(old, now *placement.Map) {
 		weights.check(id, now)

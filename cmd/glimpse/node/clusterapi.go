@@ -28,7 +28,9 @@ type keysRequest struct {
 type ClusterStatus struct {
 	Label string         `json:"label"`
 	Self  string         `json:"self"`
-	Nodes []MemberStatus `json:"nodes"`
+	Nodes []MemberStatus `json:"nodes"` // the members of the gossip; /status.json also has the missed nodes
+	// CanForget is false in the answer of 0.3.0 and earlier versions.
+	CanForget bool `json:"can_forget,omitempty"`
 }
 
 // MemberStatus describes a node and the extents that it owns.
@@ -83,6 +85,7 @@ func (n *Node) registerClusterCommands(mux *http.ServeMux) {
 		}
 		return DrainResponse{OwnStores: cl.images.LocalStores}, err
 	})
+	handleCommand(mux, forgetPath, n.forgetNodes)
 	handleCommand(mux, "/cluster/keys", func(ctx context.Context, q keysRequest) (_ any, err error) {
 		switch q.Do {
 		case "list":
@@ -141,7 +144,7 @@ func writeJSON(w http.ResponseWriter, v any, err error) {
 }
 
 func (n *Node) clusterStatus(ctx context.Context) ClusterStatus {
-	s := ClusterStatus{Label: n.config.Cluster.Label, Self: n.id, Nodes: []MemberStatus{}}
+	s := ClusterStatus{Label: n.config.Cluster.Label, Self: n.id, Nodes: []MemberStatus{}, CanForget: true}
 	current := n.cluster.members.Placement()
 	members := describeMembers(current)
 	reports := n.status.NodeReports(ctx, members, 0)

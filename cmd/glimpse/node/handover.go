@@ -12,6 +12,7 @@ import (
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/rebalancing"
+	"glimpse/cluster/roster"
 	"glimpse/registry"
 	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
@@ -32,6 +33,7 @@ type handover struct {
 	*rebalancing.Rebalancer
 	*rebalancing.Replicator
 	cache     *cachestore.Store
+	roster    *roster.Roster
 	transfers context.Context // cancelled when the node begins to leave the cluster
 	limiter   pause.Limiter   // of the rebalancer, for transfers outside of its passes
 
@@ -52,6 +54,7 @@ func (c rebalancingCache) FetchFrom(ctx context.Context, o chunk.Object, index i
 
 // TakeOver fetches extents from another node. It stops when this node leaves the cluster.
 func (h *handover) TakeOver(ctx context.Context, from string) (cluster.TransferStats, error) {
+	h.roster.MarkDismissed(from) // only a drain sends this request, and nodes of 0.3.0 announce a drain in no other way
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(h.transfers, cancel)()
@@ -116,8 +119,9 @@ func (cl *clusterNode) waitForPeers(ctx context.Context) {
 	}
 }
 
-// handOverData copies the cached extents of a draining node to their new owners.
+// handOverData tells the other nodes not to miss this draining node, and copies its cached extents to their new owners.
 func (cl *clusterNode) handOverData(ctx context.Context, log *slog.Logger) {
+	cl.roster.Dismiss(context.WithoutCancel(ctx), cl.members.Self().ID)
 	ctx, cancel := context.WithTimeout(ctx, cl.handover.drainTimeout)
 	defer cancel()
 	begun := time.Now()

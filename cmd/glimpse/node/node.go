@@ -69,8 +69,9 @@ type Node struct {
 	api, tls    net.Listener
 	tlsCert     *certificate // certificate of the listener tls
 	cache       *cachestore.Store
-	reads       clientCache  // the same cache as clients see it
-	releasing   sync.Mutex   // held while the disk cache has another size; see releaseSpace
+	reads       clientCache // the same cache as clients see it
+	releasing   sync.Mutex  // held while the disk cache has another size; see releaseSpace
+	cacheSpace  cacheSpace
 	cluster     *clusterNode // nil: the node does not belong to a cluster
 	reloader    reloader
 

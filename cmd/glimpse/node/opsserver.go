@@ -151,7 +151,8 @@ func (h *health) ready() (ok bool, reasons []string) {
 	ok = true
 	if reachable, since := h.database(); !reachable {
 		ok = time.Since(since) < h.grace
-		reasons = append(reasons, cmp.Or(h.registry, "the database")+" has not answered since "+since.UTC().Format(time.RFC3339)+"; known images are served for registry.outage_grace")
+		reasons = append(reasons, cmp.Or(h.registry, "the database")+" has not answered since "+since.UTC().Format(time.RFC3339)+
+			"; known images are served for registry.outage_grace: restore it or the network to it, and don't restart the nodes")
 	}
 	if h.keystone != nil {
 		can, reason := h.keystone.Ready()
@@ -170,7 +171,8 @@ type folderStore interface{ CountUnusable() int }
 func (h *health) unusedFolders() (reasons []string) {
 	for _, st := range h.stores {
 		if f, ok := backends.As[folderStore](st.Backend); ok && f.CountUnusable() > 0 {
-			reasons = append(reasons, "a folder of the store "+st.ID+" can't be used: the log has the reason; requests that need it get 503")
+			reasons = append(reasons, "a folder of the store "+st.ID+" can't be used, and requests that need it get 503: "+
+				"mount or repair the folder; the log has the reason")
 		}
 	}
 	return reasons

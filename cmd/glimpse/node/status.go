@@ -9,21 +9,23 @@ import (
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/status"
+	"glimpse/registry/periodic"
 
 	dto "github.com/prometheus/client_model/go"
 )
 
 // statusSource gives the status page access to a node.
 type statusSource struct {
-	node    *Node
-	started time.Time
+	node     *Node
+	started  time.Time
+	problems *problems
 }
 
 func newStatusCollector(n *Node) *status.Collector {
-	s := statusSource{n, time.Now()}
+	s := statusSource{n, time.Now(), newProblems(n)}
 	c := status.Config{Self: n.id, Members: s.members, Local: s.report, Traffic: s.traffic, Warnings: &n.warnings}
 	if n.cluster != nil {
-		c.Cluster, c.Failed, c.Fetch = n.config.Cluster.Label, s.failedNodes, s.fetch
+		c.Cluster, c.Failed, c.Fetch = n.config.Cluster.Label, n.cluster.missedNodes, s.fetch
 	}
 	return status.NewCollector(c)
 }
@@ -55,13 +57,6 @@ func (s statusSource) members() []status.Member {
 		return []status.Member{m}
 	}
 	return describeMembers(cl.members.Placement())
-}
-
-func (s statusSource) failedNodes() (all []status.FailedNode) {
-	for _, n := range s.node.cluster.members.FailedNodes() {
-		all = append(all, status.FailedNode{Member: toMember(n.Node, nil), Age: int64(time.Since(n.At).Seconds())})
-	}
-	return all
 }
 
 // fetch returns the report of another node.
@@ -121,34 +116,19 @@ func (s statusSource) report() status.NodeReport {
 		Cache:   status.Cache{Memory: st.MemoryBytes, MemoryLimit: int64(st.Buffers) * n.settings.geometry.ChunkSize, Disk: st.DiskBytes, DiskLimit: st.DiskLimit},
 		Traffic: s.traffic(),
 	}}
-	r.Ready, r.Reasons = n.health.ready()
-	if st.DiskFailing {
-		r.Reasons = append(r.Reasons, "writing to the disk cache fails: the log has the reason; downloads continue without it")
+	if n.config.Cache.Disk.Size > 0 {
+		r.Cache.DiskSize = int64(n.latestConfig.Load().Cache.Disk.Size)
 	}
-	r.Reasons = append(r.Reasons, s.unavailableStores()...)
-	if reason := n.deletionPause.String(); reason != "" {
-		r.Reasons = append(r.Reasons, reason)
-	}
+	services := n.runner.LocalStatus()
+	r.Ready, r.Reasons = s.problems.list(services)
+	r.ReasonsCoverServices = true
 	if n.cluster != nil {
-		r.Reasons = append(r.Reasons, n.cluster.files.reasons()...)
 		h := n.cluster.handover
 		r.Activity, r.Received, r.HandedOver = h.Status(), h.ReceivedBytes(), h.HandedOverBytes()
 	}
 	s.addTransfers(&r)
-	s.addServices(&r)
+	s.addServices(&r, services)
 	return r
-}
-
-// unavailableStores reports stores whose servers don't answer. health reports the folders.
-func (s statusSource) unavailableStores() (reasons []string) {
-	for _, st := range s.node.stores {
-		var v dto.Metric
-		_, isFile := backends.As[folderStore](st.Backend)
-		if err := s.node.metrics.unavailable.WithLabelValues(st.ID).Write(&v); err == nil && v.GetGauge().GetValue() > 0 && !isFile {
-			reasons = append(reasons, "a server of the store "+st.ID+" does not answer")
-		}
-	}
-	return reasons
 }
 
 func (s statusSource) addTransfers(r *status.NodeReport) {
@@ -167,8 +147,11 @@ func (s statusSource) addTransfers(r *status.NodeReport) {
 	}
 }
 
-func (s statusSource) addServices(r *status.NodeReport) {
-	for _, v := range s.node.runner.LocalStatus() {
+func (s statusSource) addServices(r *status.NodeReport, services []periodic.Status) {
+	for _, v := range services {
+		if !s.problems.hasOwnCause(v) {
+			v.Error = ""
+		}
 		age := int64(-1)
 		if !v.LastRun.IsZero() {
 			age = int64(time.Since(v.LastRun).Seconds())

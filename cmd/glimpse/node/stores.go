@@ -56,6 +56,7 @@ func (n *Node) openStore(ctx context.Context, id string) (origin.Store, error) {
 		return origin.Store{}, err
 	}
 	n.onClose(func(context.Context) error { return b.Close() })
+	b = n.withProbe(id, b)
 	return origin.Store{
 		ID: id, Type: oc.Type, Description: oc.Description, Weight: oc.Weight, ReadOnly: oc.ReadOnly || b.Caps().ReadOnly,
 		MemoryOnly: oc.Cache == "off" || oc.Cache != "on" && skipsDiskCache(n.config, oc), Unshared: oc.IsNodeLocal(), NoDiskCache: oc.Cache == "off", Zone: oc.Zone,

@@ -24,11 +24,11 @@ const (
 // Config connects a Collector with its node.
 type Config struct {
 	Cluster  string
-	Self     string          // id of this node
-	Members  func() []Member // all nodes that this node considers alive, also itself
-	Failed   func() []FailedNode
-	Local    func() NodeReport // of this node, without History and Warnings; Transfers has single transfers
-	Traffic  func() Traffic    // of this node, since its start
+	Self     string              // id of this node
+	Members  func() []Member     // all nodes that this node considers alive, also itself
+	Failed   func() []FailedNode // the missed nodes
+	Local    func() NodeReport   // of this node, without History and Warnings; Transfers has single transfers
+	Traffic  func() Traffic      // of this node, since its start
 	Warnings *Warnings
 	// Fetch requests the report of another node.
 	Fetch func(ctx context.Context, id string) (NodeReport, error)

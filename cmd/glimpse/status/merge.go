@@ -2,7 +2,6 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
@@ -10,7 +9,6 @@ import (
 )
 
 const (
-	maxProblems    = 10
 	minRefresh     = 2  // seconds
 	clusterEntries = 40 // transfers and warnings of all nodes
 )
@@ -18,7 +16,7 @@ const (
 // merge makes the report about a cluster. Nodes without a report don't answer.
 func merge(cluster, self string, members []Member, reports map[string]NodeReport) Report {
 	r := Report{Cluster: cluster, Refresh: max(minRefresh, int64(math.Ceil(interval(len(members)).Seconds()))), History: History{Clients: []int64{}, Stores: []int64{}, Peers: []int64{}}}
-	names, failed := map[string]string{}, map[string]FailedNode{}
+	names := map[string]string{}
 	for _, m := range members {
 		names[m.ID] = cmp.Or(m.Name, m.ID)
 		n := Node{Member: m, Self: m.ID == self}
@@ -43,11 +41,6 @@ func merge(cluster, self string, members []Member, reports map[string]NodeReport
 		r.History.Step = max(r.History.Step, node.History.Step)
 		r.History.add(node.History)
 		r.MoreTransfers += node.MoreTransfers
-		for _, f := range node.Failed {
-			if old, ok := failed[f.ID]; !ok || f.Age < old.Age {
-				failed[f.ID] = f
-			}
-		}
 		for _, t := range node.Transfers {
 			t.Nodes = []string{names[id]}
 			r.Transfers = append(r.Transfers, t)
@@ -57,9 +50,8 @@ func merge(cluster, self string, members []Member, reports map[string]NodeReport
 			r.Warnings = append(r.Warnings, w)
 		}
 	}
-	for _, f := range failed {
+	for _, f := range reports[self].Failed { // nodes of 0.3.0 also report forgotten nodes
 		if _, alive := names[f.ID]; !alive {
-			f.State, f.Share = Failed, 0
 			r.Nodes = append(r.Nodes, Node{Member: f.Member, FailedAge: f.Age})
 		}
 	}
@@ -71,7 +63,7 @@ func merge(cluster, self string, members []Member, reports map[string]NodeReport
 	slices.SortStableFunc(r.Warnings, func(a, b Warning) int { return b.Time.Compare(a.Time) })
 	r.Warnings = append([]Warning{}, r.Warnings[:min(len(r.Warnings), clusterEntries)]...)
 	slices.SortFunc(r.Nodes, compareNodes)
-	r.findProblems()
+	r.findProblems(reports)
 	return r
 }
 
@@ -168,60 +160,4 @@ func strongerState(a, b string) string {
 		}
 	}
 	return a
-}
-
-// findProblems sets Summary, Works and Problems.
-func (r *Report) findProblems() {
-	broken := 0
-	r.Problems = []Problem{}
-	for _, n := range r.Nodes {
-		name := cmp.Or(n.Name, n.ID)
-		switch {
-		case n.State == Failed:
-			r.addProblem(true, name, "the node has stopped without leaving the cluster, or the network to it is broken")
-		case n.State == NoAnswer:
-			r.addProblem(true, name, "the node does not answer")
-		case n.State == NotReady:
-			r.addProblem(true, name, "the node can't serve requests: "+strings.Join(n.Details.Reasons, "; "))
-		case n.State != "draining":
-			for _, reason := range n.Details.Reasons {
-				r.addProblem(false, name, reason)
-			}
-		}
-		if !n.Works() {
-			broken++
-		}
-	}
-	for _, s := range r.Services {
-		for _, node := range s.FailsOn {
-			r.addProblem(false, node, "the service "+s.Name+" has failed: "+s.Error)
-		}
-	}
-	slices.SortStableFunc(r.Problems, func(a, b Problem) int { return compareBools(b.Severe, a.Severe) })
-	r.Problems = r.Problems[:min(len(r.Problems), maxProblems)]
-	r.Works = broken == 0
-	switch all := len(r.Nodes); {
-	case broken == 0 && all == 1:
-		r.Summary = "The node works"
-	case broken == 0:
-		r.Summary = fmt.Sprintf("All %d nodes work", all)
-	case all == 1:
-		r.Summary = "The node does not work"
-	case broken == 1:
-		r.Summary = fmt.Sprintf("1 of %d nodes does not work", all)
-	default:
-		r.Summary = fmt.Sprintf("%d of %d nodes don't work", broken, all)
-	}
-}
-
-// addProblem adds a problem, or a node to a problem with the same text.
-func (r *Report) addProblem(severe bool, node, text string) {
-	i := slices.IndexFunc(r.Problems, func(p Problem) bool { return p.Text == text })
-	if i < 0 {
-		r.Problems = append(r.Problems, Problem{severe, []string{node}, text})
-		return
-	}
-	if p := &r.Problems[i]; !slices.Contains(p.Nodes, node) {
-		p.Nodes = append(p.Nodes, node)
-	}
 }

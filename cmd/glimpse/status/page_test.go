@@ -65,7 +65,7 @@ func sampleCluster(t *testing.T, s *sample) *Collector {
 	}
 	c := NewCollector(Config{
 		Cluster: "production", Self: "id-ctl1", Warnings: &Warnings{}, Members: func() []Member { return members },
-		Failed:  func() []FailedNode { return []FailedNode{{sampleMember("ctl6", "west", "member", "ready", 0), 754}} },
+		Failed:  func() []FailedNode { return []FailedNode{{sampleMember("ctl6", "west", "member", Failed, 0), 754}} },
 		Local:   func() NodeReport { return NodeReport{Details: details, Services: services} },
 		Traffic: func() Traffic { return details.Traffic },
 		Fetch: func(_ context.Context, id string) (NodeReport, error) {

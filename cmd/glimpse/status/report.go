@@ -62,20 +62,26 @@ type Member struct {
 const (
 	NotReady = "not ready" // the node runs but can't serve requests
 	NoAnswer = "no answer"
-	Failed   = "failed" // the node has stopped without leaving the cluster
+	// A node in one of these states is missed until it runs again, is replaced or is forgotten.
+	Failed  = "failed"  // the node has stopped without leaving the cluster
+	Stopped = "stopped" // the node has left the cluster without a drain
+	Missing = "missing" // no running node has seen how the node ended
 )
 
 // Node describes a node of the cluster.
 type Node struct {
 	Member
 	Self      bool  `json:"self,omitempty"`
-	FailedAge int64 `json:"failed_seconds,omitempty"` // time since the failure
+	FailedAge int64 `json:"failed_seconds,omitempty"` // time since the node is missed
 	// Details is nil if the node does not answer.
 	Details *Details `json:"details,omitempty"`
 }
 
 // Works reports whether the node answers and serves requests, or stops on purpose.
-func (n Node) Works() bool { return n.State != NotReady && n.State != NoAnswer && n.State != Failed }
+func (n Node) Works() bool { return n.State != NotReady && n.State != NoAnswer && !n.IsMissed() }
+
+// IsMissed reports whether the node should be a member of the cluster, and is none.
+func (m Member) IsMissed() bool { return m.State == Failed || m.State == Stopped || m.State == Missing }
 
 // Details are the values of a node. All bytes of Traffic count since its start.
 type Details struct {
@@ -97,6 +103,7 @@ type Cache struct {
 	MemoryLimit int64 `json:"memory_limit_bytes"`
 	Disk        int64 `json:"disk_bytes"`
 	DiskLimit   int64 `json:"disk_limit_bytes"`
+	DiskSize    int64 `json:"disk_size_bytes,omitempty"` // as configured; DiskLimit is less in a full file system
 }
 
 // Traffic counts bytes.
@@ -118,10 +125,12 @@ type NodeReport struct {
 	MoreTransfers int          `json:"more_transfers,omitempty"`
 	Services      []Service    `json:"services,omitempty"`
 	Warnings      []Warning    `json:"warnings,omitempty"`
-	Failed        []FailedNode `json:"failed,omitempty"` // as seen by this node
+	Failed        []FailedNode `json:"failed,omitempty"` // the missed nodes; only nodes of 0.3.0 show those of others
+	// ReasonsCoverServices is set if Reasons also explain the errors of Services. Nodes of 0.3.0 don't set it.
+	ReasonsCoverServices bool `json:"reasons_cover_services,omitempty"`
 }
 
-// FailedNode is a node that has stopped without leaving the cluster.
+// FailedNode is a missed node.
 type FailedNode struct {
 	Member
 	Age int64 `json:"failed_seconds"`

@@ -172,7 +172,7 @@ func (s Screen) nodeRows(r Report) []string {
 	slices.SortStableFunc(nodes, compareWorking) // a small screen must show the others
 	for _, n := range nodes {
 		row := []string{cmp.Or(n.Name, n.ID), n.State, "", "", "", "", "", "", n.Zone, ""}
-		if n.State == Failed {
+		if n.IsMissed() {
 			row[2] = formatAge(n.FailedAge) + " ago"
 		}
 		if d := n.Details; d != nil && d.Version != "" {

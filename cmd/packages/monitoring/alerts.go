@@ -42,11 +42,20 @@ and sum by (job, route) (rate(glimpse_http_request_seconds_count{route!~"/.*", c
 		description: "Glimpse answers with a status of 500 or above. Ask a node for the reason: GET /readyz on listen.ops names a database or a Keystone that does not answer. The log lines with msg=request and the level error or warn name all other reasons.",
 	},
 	{
-		// A change of the database server within a minute is no reason to wake somebody up.
+		// A change of the database server within a minute is no reason to wake somebody up. Nodes of 0.3.0 have only
+		// the second metric.
 		name: "GlimpseDatabaseUnavailable", severity: critical, wait: "3m",
-		expr:        `sum by (job) (increase(glimpse_registry_stale_total[2m])) > 0`,
-		summary:     "The database of {{ $labels.job }} does not answer",
+		expr: `max by (job) (glimpse_registry_unavailable) > 0
+or sum by (job) (increase(glimpse_registry_stale_total[2m])) > 0`,
+		summary:     "The database of {{ $labels.job }}, or the Glance behind it, does not answer",
 		description: "Images in use stay available for registry.outage_grace (5 minutes by default), then all requests fail. Restore the database or the connection to it. Don't restart the nodes: they continue by themselves.",
+	},
+	{
+		// A load balancer sends no requests to nodes that are not ready, so GlimpseErrors may stay quiet.
+		name: "GlimpseKeystoneUnavailable", severity: critical, wait: "3m",
+		expr:        `max by (job) (glimpse_keystone_unavailable) > 0`,
+		summary:     "Keystone does not validate the tokens for {{ $labels.job }}",
+		description: "Requests with new tokens fail, and all others after auth.keystone.outage_grace. `glimpse cluster status` or `glimpse top` says whether Keystone does not answer or refuses the login. Restore Keystone, or correct auth.keystone and reload the nodes.",
 	},
 	{
 		// A warning, because users can add locations on servers that don't answer. If an outage
@@ -57,10 +66,14 @@ and sum by (job, route) (rate(glimpse_http_request_seconds_count{route!~"/.*", c
 		description: "Images that are neither cached nor in another store can't be read, and uploads to this store fail. Run `glimpse store check`, which names the error, and repair the store, its network or its mount. In a store of the type http, the location of a single image may be the reason.",
 	},
 	{
+		// A cluster knows which nodes it misses. A target that does not answer counts only if it may be a running node, or if
+		// the nodes have no such knowledge. So a drained node and a hypervisor that was shut down raise no alert.
 		name: "GlimpseNodeDown", severity: warning, wait: "10m",
-		expr:        `min by (job, instance) (up{job=~"glimpse.*"}) == 0 and on (job) sum by (job) (up{job=~"glimpse.*"}) > 0`,
-		summary:     "The Glimpse node {{ $labels.instance }} does not answer",
-		description: "The other nodes serve its clients and read its part of the cache again. Look at the log of the node and start it. If it was removed for good, remove it from the configuration of Prometheus too.",
+		expr: `max by (job, name, zone) (glimpse_missed_node_seconds)
+or min by (job, instance) (up{job=~"glimpse.*"}) == 0 and on (job) sum by (job) (up{job=~"glimpse.*"}) > 0
+  unless on (job) count by (job) (glimpse_missed_nodes) >= max by (job) (sum by (job, instance) (glimpse_members))`,
+		summary:     "The Glimpse node {{ $labels.name }}{{ $labels.instance }} does not answer",
+		description: "The other nodes serve its clients and read its part of the cache again. Look at the log of the node and start it. If it is gone for good, run `glimpse cluster forget`, and remove it from the configuration of Prometheus.",
 	},
 	{
 		name: "GlimpseSlowDownloads", severity: warning, wait: "15m",
@@ -70,8 +83,9 @@ and sum by (job, route) (rate(glimpse_http_request_seconds_count{route!~"/.*", c
 	},
 	{
 		name: "GlimpseCacheDiskFailing", severity: warning, wait: "10m",
-		expr:        `max by (job, instance) (glimpse_cache_disk_failing) > 0`,
-		summary:     "The cache disk of {{ $labels.instance }} can't be written",
+		expr: `max by (job, instance) (glimpse_cache_disk_failing) > 0
+or max by (job, instance) (glimpse_cache_disk_full) > 0`,
+		summary:     "The cache disk of {{ $labels.instance }} is full or can't be written",
 		description: "Downloads continue without the disk cache, and load the image stores more. The log of the node has the error. Free space or replace the disk. The node uses the disk again when it works.",
 	},
 	{
@@ -87,9 +101,11 @@ and sum by (job, route) (rate(glimpse_http_request_seconds_count{route!~"/.*", c
 		description: "Clients get correct data, because Glimpse reads it again from another place. But a disk, the memory or an image store is probably faulty. With the source disk or memory, test the hardware of this node and run `glimpse cache verify`. With origin, run `glimpse store verify`. With peer, the log names the other node.",
 	},
 	{
-		// Two services run once per hour. Only the dashboard shows their failures.
+		// Two services run once per hour. Only the dashboard and the status page show all their failures. An outage of the
+		// database makes most services fail, and has its own alert.
 		name: "GlimpseServiceFailing", severity: warning, wait: "1h",
-		expr:        `sum by (job, instance, service) (increase(glimpse_service_failures_total[15m])) > 0`,
+		expr: `sum by (job, instance, service) (increase(glimpse_service_failures_total[15m])) > 0
+unless on (job) max_over_time(glimpse_registry_unavailable[15m]) > 0`,
 		summary:     "The service {{ $labels.service }} of {{ $labels.instance }} fails again and again",
 		description: "Its work waits, such as the removal of deleted data or the delivery of events. `glimpse service list` on this node shows the error. After the repair, `glimpse service run {{ $labels.service }}` does the work at once.",
 	},
@@ -100,10 +116,12 @@ and sum by (job, route) (rate(glimpse_http_request_seconds_count{route!~"/.*", c
 		description: "Ceilometer and other receivers miss them. Either the receiver was away for too long and more than notifications.max_queued events waited, or it refused them. Repair the receiver. The log of the nodes has the reason.",
 	},
 	{
+		// Nodes of 0.3.0 have only the second metric.
 		name: "GlimpseCertificateExpires", severity: warning, wait: "1h",
-		expr:        `min by (job, instance) (glimpse_cluster_certificate_seconds) < 14 * 86400`,
-		summary:     "The cluster certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}",
-		description: "After that, the other nodes refuse its connections. Create a new certificate with `glimpse cluster cert`, and replace the files of cluster.tls. The node reads them without a restart.",
+		expr: `min by (job, instance, key) (glimpse_certificate_seconds) < 28 * 86400
+or min by (job, instance) (glimpse_cluster_certificate_seconds) < 28 * 86400 unless on (job, instance) glimpse_certificate_seconds`,
+		summary:     "The certificate {{ $labels.key }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}",
+		description: "After that, the connections that use it fail. The label key names its file in the configuration, and `glimpse top` says how to renew it.",
 	},
 	{
 		name: "GlimpsePeersUnreachable", severity: warning, wait: "15m",

@@ -116,6 +116,8 @@ var dashboardRows = []row{
 			queries: []query{
 				{`max by (store) (glimpse_store_unavailable)`, "store {{store}} unavailable"},
 				{`max by (instance) (glimpse_cache_disk_failing)`, "cache disk of {{instance}} failing"},
+				{`max by (instance) (glimpse_cache_disk_full)`, "cache disk of {{instance}} full"},
+				{`max(glimpse_missed_nodes)`, "missed nodes"},
 				{`max(glimpse_damaged_locations)`, "damaged copies in the stores"},
 				{`sum by (source) (increase(glimpse_chunk_verify_failures_total` + rate + `))`, "damaged chunks from {{source}}"},
 				{`sum(increase(glimpse_registry_stale_total` + rate + `))`, "records read during an outage of the database"},

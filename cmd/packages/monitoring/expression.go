@@ -14,6 +14,7 @@ var (
 	metricPattern   = regexp.MustCompile(`\b(up|process_\w+|glimpse_\w+)\b(\{(?:[^}"]|"[^"]*")*\})?`)
 	matcherPattern  = regexp.MustCompile(`(\w+)(?:=|!=|=~|!~)"[^"]*"`)
 	groupingPattern = regexp.MustCompile(`\b(by|on) \(([^)]*)\)`)
+	partPattern     = regexp.MustCompile(`\n(or|unless) `)                       // the metrics of each part may have other labels
 	templatePattern = regexp.MustCompile(`\{\{ *(?:\$labels\.)?([a-z_]+) *\}\}`) // {{store}} or {{ $labels.store }}
 )
 
@@ -21,7 +22,23 @@ var (
 // template that the results of expr don't have.
 func (v inventory) check(expr, template string) error {
 	var errs []error
-	var grouping, results []string
+	var results []string
+	for _, part := range partPattern.Split(expr, -1) {
+		labels, err := v.checkMetrics(part)
+		results, errs = append(results, labels...), append(errs, err)
+	}
+	for _, m := range templatePattern.FindAllStringSubmatch(template, -1) {
+		if !slices.Contains(results, m[1]) {
+			errs = append(errs, fmt.Errorf("the results have no label %s: %s", m[1], expr))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// checkMetrics checks the metrics and labels in expr, and returns the labels of its results.
+func (v inventory) checkMetrics(expr string) (results []string, _ error) {
+	var errs []error
+	var grouping []string
 	for _, m := range groupingPattern.FindAllStringSubmatch(expr, -1) {
 		labels := strings.Split(m[2], ", ")
 		grouping = append(grouping, labels...)
@@ -49,12 +66,7 @@ func (v inventory) check(expr, template string) error {
 			}
 		}
 	}
-	for _, m := range templatePattern.FindAllStringSubmatch(template, -1) {
-		if !slices.Contains(results, m[1]) {
-			errs = append(errs, fmt.Errorf("the results have no label %s: %s", m[1], expr))
-		}
-	}
-	return errors.Join(errs...)
+	return results, errors.Join(errs...)
 }
 
 // withMatchers adds matchers to all metrics of an expression.

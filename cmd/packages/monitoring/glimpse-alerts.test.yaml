@@ -169,3 +169,73 @@ tests:
       - {series: 'glimpse_cache_evicted_bytes_total{job="glimpse", instance="a", tier="disk"}', values: '0x500'}
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 450m}
+
+  - name: a cluster misses a node until it is forgotten, while Prometheus still has its target
+    interval: 1m
+    input_series:
+      - {series: 'up{job="glimpse", instance="a"}', values: '1x60'}
+      - {series: 'up{job="glimpse", instance="b"}', values: '0x60'}
+      - {series: 'glimpse_members{job="glimpse", instance="a", state="ready"}', values: '1x60'}
+      - {series: 'glimpse_missed_nodes{job="glimpse", instance="a"}', values: '1x20 0x40'}
+      - {series: 'glimpse_missed_node_seconds{job="glimpse", instance="a", name="n2", zone="west", id="2"}', values: '0+60x20 stale'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 15m
+        exp_samples: [{labels: 'ALERTS{alertname="GlimpseNodeDown", alertstate="firing", job="glimpse", name="n2", zone="west", severity="warning"}', value: 1}]
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 50m}
+
+  - name: a member runs, but Prometheus does not reach it
+    interval: 1m
+    input_series:
+      - {series: 'up{job="glimpse", instance="a"}', values: '1x20'}
+      - {series: 'up{job="glimpse", instance="b"}', values: '0x20'}
+      - {series: 'glimpse_members{job="glimpse", instance="a", state="ready"}', values: '2x20'}
+      - {series: 'glimpse_missed_nodes{job="glimpse", instance="a"}', values: '0x20'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 15m
+        exp_samples: [{labels: 'ALERTS{alertname="GlimpseNodeDown", alertstate="firing", job="glimpse", instance="b", severity="warning"}', value: 1}]
+
+  - name: the database and Keystone are away while no client sends requests
+    interval: 1m
+    input_series:
+      - {series: 'glimpse_registry_unavailable{job="glimpse", instance="a"}', values: '0x5 1x10 0x5'}
+      - {series: 'glimpse_keystone_unavailable{job="glimpse", instance="a"}', values: '0x5 1x10 0x5'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 12m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="GlimpseDatabaseUnavailable", alertstate="firing", job="glimpse", severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="GlimpseKeystoneUnavailable", alertstate="firing", job="glimpse", severity="critical"}', value: 1}
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 19m}
+
+  - name: another program fills the cache disk
+    interval: 1m
+    input_series:
+      - {series: 'glimpse_cache_disk_failing{job="glimpse", instance="a"}', values: '0x30'}
+      - {series: 'glimpse_cache_disk_full{job="glimpse", instance="a"}', values: '1x30'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 15m
+        exp_samples: [{labels: 'ALERTS{alertname="GlimpseCacheDiskFailing", alertstate="firing", job="glimpse", instance="a", severity="warning"}', value: 1}]
+
+  - name: a certificate with two metrics raises one alert
+    interval: 1m
+    input_series:
+      - {series: 'glimpse_cluster_certificate_seconds{job="glimpse", instance="a"}', values: '2000000x90'}
+      - {series: 'glimpse_certificate_seconds{job="glimpse", instance="a", key="cluster.tls.cert"}', values: '2000000x90'}
+      - {series: 'glimpse_certificate_seconds{job="glimpse", instance="a", key="listen.tls.cert"}', values: '9999999x90'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 70m
+        exp_samples: [{labels: 'ALERTS{alertname="GlimpseCertificateExpires", alertstate="firing", job="glimpse", instance="a", key="cluster.tls.cert", severity="warning"}', value: 1}]
+
+  - name: services fail in a long outage of the database
+    interval: 1m
+    input_series:
+      - {series: 'glimpse_registry_unavailable{job="glimpse", instance="a"}', values: '1x90'}
+      - {series: 'glimpse_service_failures_total{job="glimpse", instance="a", service="reaper"}', values: '0+2x90'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 80m
+        exp_samples: [{labels: 'ALERTS{alertname="GlimpseDatabaseUnavailable", alertstate="firing", job="glimpse", severity="critical"}', value: 1}]

@@ -25,14 +25,25 @@ groups:
           runbook_url: docs/runbook.md#glimpseerrors
           summary: '{{ $value | humanizePercentage }} of the requests {{ $labels.route }} to {{ $labels.job }} fail'
       - alert: GlimpseDatabaseUnavailable
-        expr: sum by (job) (increase(glimpse_registry_stale_total[2m])) > 0
+        expr: |-
+          max by (job) (glimpse_registry_unavailable) > 0
+          or sum by (job) (increase(glimpse_registry_stale_total[2m])) > 0
         for: 3m
         labels:
           severity: critical
         annotations:
           description: 'Images in use stay available for registry.outage_grace (5 minutes by default), then all requests fail. Restore the database or the connection to it. Don''t restart the nodes: they continue by themselves.'
           runbook_url: docs/runbook.md#glimpsedatabaseunavailable
-          summary: The database of {{ $labels.job }} does not answer
+          summary: The database of {{ $labels.job }}, or the Glance behind it, does not answer
+      - alert: GlimpseKeystoneUnavailable
+        expr: max by (job) (glimpse_keystone_unavailable) > 0
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          description: Requests with new tokens fail, and all others after auth.keystone.outage_grace. `glimpse cluster status` or `glimpse top` says whether Keystone does not answer or refuses the login. Restore Keystone, or correct auth.keystone and reload the nodes.
+          runbook_url: docs/runbook.md#glimpsekeystoneunavailable
+          summary: Keystone does not validate the tokens for {{ $labels.job }}
       - alert: GlimpseStoreUnavailable
         expr: max by (job, store) (glimpse_store_unavailable) > 0
         for: 10m
@@ -43,14 +54,17 @@ groups:
           runbook_url: docs/runbook.md#glimpsestoreunavailable
           summary: The image store {{ $labels.store }} of {{ $labels.job }} does not answer
       - alert: GlimpseNodeDown
-        expr: min by (job, instance) (up{job=~"glimpse.*"}) == 0 and on (job) sum by (job) (up{job=~"glimpse.*"}) > 0
+        expr: |-
+          max by (job, name, zone) (glimpse_missed_node_seconds)
+          or min by (job, instance) (up{job=~"glimpse.*"}) == 0 and on (job) sum by (job) (up{job=~"glimpse.*"}) > 0
+            unless on (job) count by (job) (glimpse_missed_nodes) >= max by (job) (sum by (job, instance) (glimpse_members))
         for: 10m
         labels:
           severity: warning
         annotations:
-          description: The other nodes serve its clients and read its part of the cache again. Look at the log of the node and start it. If it was removed for good, remove it from the configuration of Prometheus too.
+          description: The other nodes serve its clients and read its part of the cache again. Look at the log of the node and start it. If it is gone for good, run `glimpse cluster forget`, and remove it from the configuration of Prometheus.
           runbook_url: docs/runbook.md#glimpsenodedown
-          summary: The Glimpse node {{ $labels.instance }} does not answer
+          summary: The Glimpse node {{ $labels.name }}{{ $labels.instance }} does not answer
       - alert: GlimpseSlowDownloads
         expr: histogram_quantile(0.9, sum by (job, le) (rate(glimpse_http_request_seconds_bucket{route="GET /v2/images/{id}/file", code=~"2.."}[10m]))) > 2
         for: 15m
@@ -61,14 +75,16 @@ groups:
           runbook_url: docs/runbook.md#glimpseslowdownloads
           summary: Downloads from {{ $labels.job }} begin late
       - alert: GlimpseCacheDiskFailing
-        expr: max by (job, instance) (glimpse_cache_disk_failing) > 0
+        expr: |-
+          max by (job, instance) (glimpse_cache_disk_failing) > 0
+          or max by (job, instance) (glimpse_cache_disk_full) > 0
         for: 10m
         labels:
           severity: warning
         annotations:
           description: Downloads continue without the disk cache, and load the image stores more. The log of the node has the error. Free space or replace the disk. The node uses the disk again when it works.
           runbook_url: docs/runbook.md#glimpsecachediskfailing
-          summary: The cache disk of {{ $labels.instance }} can't be written
+          summary: The cache disk of {{ $labels.instance }} is full or can't be written
       - alert: GlimpseImagesDamaged
         expr: max by (job) (glimpse_damaged_locations) > 0
         for: 10m
@@ -88,7 +104,9 @@ groups:
           runbook_url: docs/runbook.md#glimpsecorruptdata
           summary: '{{ $labels.instance }} reads damaged data from: {{ $labels.source }}'
       - alert: GlimpseServiceFailing
-        expr: sum by (job, instance, service) (increase(glimpse_service_failures_total[15m])) > 0
+        expr: |-
+          sum by (job, instance, service) (increase(glimpse_service_failures_total[15m])) > 0
+          unless on (job) max_over_time(glimpse_registry_unavailable[15m]) > 0
         for: 1h
         labels:
           severity: warning
@@ -106,14 +124,16 @@ groups:
           runbook_url: docs/runbook.md#glimpseeventsdropped
           summary: Events of {{ $labels.job }} for {{ $labels.target }} are lost
       - alert: GlimpseCertificateExpires
-        expr: min by (job, instance) (glimpse_cluster_certificate_seconds) < 14 * 86400
+        expr: |-
+          min by (job, instance, key) (glimpse_certificate_seconds) < 28 * 86400
+          or min by (job, instance) (glimpse_cluster_certificate_seconds) < 28 * 86400 unless on (job, instance) glimpse_certificate_seconds
         for: 1h
         labels:
           severity: warning
         annotations:
-          description: After that, the other nodes refuse its connections. Create a new certificate with `glimpse cluster cert`, and replace the files of cluster.tls. The node reads them without a restart.
+          description: After that, the connections that use it fail. The label key names its file in the configuration, and `glimpse top` says how to renew it.
           runbook_url: docs/runbook.md#glimpsecertificateexpires
-          summary: The cluster certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
+          summary: The certificate {{ $labels.key }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
       - alert: GlimpsePeersUnreachable
         expr: sum by (job, instance) (rate(glimpse_peer_request_failures_total{reason=~"unreachable|refused"}[5m])) > 0.1
         for: 15m

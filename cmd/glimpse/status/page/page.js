@@ -125,9 +125,10 @@ function showTraffic(r) {
 
 const states = {
 	"ready": "✔ ready", "warming": "◔ warming up", "draining": "◑ draining",
-	"not ready": "✖ not ready", "no answer": "✖ no answer", "failed": "✖ failed",
+	"not ready": "✖ not ready", "no answer": "✖ no answer", "failed": "✖ failed", "stopped": "✖ stopped", "missing": "✖ missing",
 }
-const isBroken = n => ["not ready", "no answer", "failed"].includes(n.state)
+const isMissed = n => ["failed", "stopped", "missing"].includes(n.state)
+const isBroken = n => isMissed(n) || ["not ready", "no answer"].includes(n.state)
 
 const cell = (label, ...content) => el("td", { "data-label": label, role: "cell" }, content)
 
@@ -137,7 +138,7 @@ function nodeRow(n) {
 	const name = el("th", { scope: "row", role: "rowheader" }, n.name || n.id, n.self && el("span", { class: "quiet note" }, " (this node)"), n.role === "client" && el("span", { class: "quiet note" }, " (client)"))
 	const text = el("span", { class: isBroken(n) ? "bad" : null }, states[n.state] ?? n.state)
 	if (!d) {
-		const more = n.state === "failed" && ` ${duration(n.failed_seconds ?? 0)} ago`
+		const more = isMissed(n) && (n.state === "missing" ? ` for ${duration(n.failed_seconds ?? 0)}` : ` ${duration(n.failed_seconds ?? 0)} ago`)
 		return el("tr", { role: "row" }, name, el("td", { class: "state", role: "cell", colspan: 7 }, text, more))
 	}
 	return el("tr", { role: "row" }, name, el("td", { class: "state", role: "cell" }, text, d.activity && el("div", { class: "small quiet" }, d.activity)),
@@ -145,7 +146,7 @@ function nodeRow(n) {
 		cell("Owns", n.role === "client" ? "–" : percent(n.share)),
 		cell("Hits", d.traffic.clients_bytes ? percent(d.traffic.own_cache_bytes / d.traffic.clients_bytes) : "–"),
 		cell("Memory", size(d.cache.memory_bytes, d.cache.memory_limit_bytes)),
-		cell("Disk", d.cache.disk_limit_bytes || d.cache.disk_bytes ? size(d.cache.disk_bytes, d.cache.disk_limit_bytes) : "off"),
+		cell("Disk", d.cache.disk_size_bytes || d.cache.disk_limit_bytes || d.cache.disk_bytes ? size(d.cache.disk_bytes, d.cache.disk_limit_bytes) : "off"),
 		cell("Sent", bytes(d.traffic.clients_bytes)))
 }
 

@@ -1,0 +1,176 @@
+package node
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"glimpse/backends"
+	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/config"
+	"glimpse/registry/periodic"
+)
+
+// certificateUntil returns a certificate with its key that expires after these days.
+func certificateUntil(t *testing.T, subject string, days int) []byte {
+	t.Helper()
+	public, private, err := ed25519.GenerateKey(rand.Reader)
+	testkit.Must(t, err)
+	template := &x509.Certificate{Subject: pkix.Name{CommonName: subject}, NotAfter: time.Now().Add(time.Duration(24*days+12) * time.Hour)}
+	cert, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
+	testkit.Must(t, err)
+	key, err := x509.MarshalPKCS8PrivateKey(private)
+	testkit.Must(t, err)
+	return slices.Concat(
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
+}
+
+func TestFileExpiresWithFirstCertificateThatWasNotRenewed(t *testing.T) {
+	distribution := certificateUntil(t, "retired", -100)
+	for i := range maxOwnAuthorities {
+		distribution = append(distribution, certificateUntil(t, fmt.Sprint(i), 900)...)
+	}
+	for name, c := range map[string]struct {
+		text []byte
+		days int
+	}{
+		"a chain":        {slices.Concat(certificateUntil(t, "leaf", 90), certificateUntil(t, "intermediate", 5)), 5},
+		"a renewed CA":   {slices.Concat(certificateUntil(t, "ca", 900), certificateUntil(t, "ca", 5)), 900},
+		"a distribution": {distribution, 900},
+	} {
+		if got := findExpiry("key", c.text); len(got) != 1 || int(time.Until(got[0].at).Hours()/24) != c.days {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+func TestExpiringCertificatesAreReportedAndPreventNoStart(t *testing.T) {
+	dir := t.TempDir()
+	write := func(name string, days int) string {
+		file := filepath.Join(dir, name)
+		testkit.Must(t, os.WriteFile(file, certificateUntil(t, name, days), 0o600))
+		return file
+	}
+	server, soon := write("server", -2), write("soon", 27)
+	sets := []string{
+		"listen.tls.address=127.0.0.1:0", "listen.tls.cert=" + server, "listen.tls.key=" + server, "listen.tls.client_ca=" + write("ca", 29),
+		"stores.main.type=file", "stores.web.type=http", "stores.web.ca_file=" + soon, "default_store=main",
+		"notifications.webhook_url=https://127.0.0.1:1", "notifications.webhook_ca_file=" + soon,
+	}
+	var log, checkLog testkit.Log
+	requests := make(chan struct{})
+	n := startReloadable(t, slog.New(slog.NewTextHandler(&log, nil)), "", sets, Reload{Requests: requests, Level: new(slog.LevelVar)})
+	testkit.Must(t, Check(t.Context(), n.config, slog.New(slog.NewTextHandler(&checkLog, nil)), false))
+	testkit.WaitUntil(t, "the log has the warnings", func() bool { return log.Count("needs to be renewed") == 3 })
+	reasons := func() string { return strings.Join(n.status.NodeReport().Reasons, "\n") }
+	_, metrics := n.get("ops/metrics")
+	for _, want := range []string{"listen.tls.cert has expired", "stores.web.ca_file expires", "notifications.webhook_ca_file expires"} {
+		key, _, _ := strings.Cut(want, " ")
+		if !strings.Contains(reasons(), want) || checkLog.Count(want) != 1 || !strings.Contains(metrics, `_seconds{key="`+key+`"}`) {
+			t.Errorf("%s: the page has %q, and the check has %q", want, reasons(), checkLog.String())
+		}
+	}
+	if strings.Contains(reasons(), "client_ca") || !strings.Contains(metrics, `{key="listen.tls.client_ca"} 2.5`) {
+		t.Errorf("a certificate for 29 days needs only a metric: %s", reasons())
+	}
+
+	write("server", 90)
+	write("soon", 90)
+	requests <- struct{}{}
+	testkit.WaitUntil(t, "the listener has the new certificate", func() bool { return !strings.Contains(reasons(), "listen.tls") })
+	if !strings.Contains(reasons(), "stores.web.ca_file") {
+		t.Error("the problem has ended, but the store still uses the previous file")
+	}
+}
+
+func TestCertificatesOfDatabaseURLAreFound(t *testing.T) {
+	var c config.Config
+	c.Registry.URL = "mysql://user:pass?word@127.0.0.1/glance?ssl_ca=%2Fetc%2Fca.pem&ssl_cert=/etc/node.pem"
+	if files := certificateFilesOf(c); files["registry.url.ssl_ca"] != "/etc/ca.pem" || files["registry.url.ssl_cert"] != "/etc/node.pem" {
+		t.Errorf("%v", files)
+	}
+}
+
+func TestServicesWithOneCauseAreOneProblem(t *testing.T) {
+	p := problems{node: startNode(t, discardLog()).Node}
+	got := p.describeFailures([]periodic.Status{
+		{Name: "a", Err: fmt.Errorf("a: write /x: %w", syscall.EROFS)},
+		{Name: "b", Err: errors.Join(fmt.Errorf("b: %w", syscall.EROFS), errors.New("more"))},
+		{Name: "c"},
+	})
+	if len(got) != 1 || !strings.HasPrefix(got[0], "the services a, b fail (read-only file system): ") {
+		t.Errorf("%q", got)
+	}
+}
+
+func TestRoomOfDiskCacheChangesInLargeSteps(t *testing.T) {
+	var r diskRoom
+	for _, step := range []struct {
+		available int64
+		want      diskRoom
+	}{
+		{850, diskRoom{}},
+		{700, diskRoom{limited: true, bytes: 700}},
+		{800, diskRoom{limited: true, bytes: 700}},
+		{490, diskRoom{limited: true, bytes: 490, full: true}},
+		{550, diskRoom{limited: true, bytes: 490, full: true}},
+		{-30, diskRoom{limited: true, full: true}},
+		{610, diskRoom{limited: true, bytes: 610}},
+		{5000, diskRoom{}},
+	} {
+		if r = r.next(diskMeasurement{memory: 100, size: 1000, possible: 5000, available: step.available}); r != step.want {
+			t.Errorf("with %d bytes: %+v", step.available, r)
+		}
+	}
+	// A cache that may fill its whole file system is no problem.
+	if r = r.next(diskMeasurement{memory: 100, size: 1000, possible: 300, available: 290}); r != (diskRoom{limited: true, bytes: 290}) {
+		t.Errorf("in a small file system: %+v", r)
+	}
+}
+
+// awayStore has a server that answers only if up is set.
+type awayStore struct {
+	backends.Store
+	up atomic.Bool
+}
+
+func (s *awayStore) Stat(context.Context, backends.Locator) (backends.Info, error) {
+	if s.up.Load() {
+		return backends.Info{}, nil
+	}
+	return backends.Info{}, backends.ErrUnavailable
+}
+
+func TestOutageOfStoreEndsWithoutClients(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var open atomic.Int64
+		server := &awayStore{}
+		s := &probedStore{Store: backends.WithBreaker(server, backends.BreakerConfig{
+			MaxFailures: 1, OnUnavailable: func(change int) { open.Add(int64(change)) },
+		})}
+		go s.probe(t.Context(), func() bool { return open.Load() > 0 })
+		_, _ = s.Stat(t.Context(), backends.NewLocator("s3://host/bucket/a"))
+		for _, want := range []int64{1, 0} {
+			time.Sleep(time.Minute)
+			if open.Load() != want {
+				t.Errorf("%d servers are unavailable, want %d", open.Load(), want)
+			}
+			server.up.Store(true)
+		}
+	})
+}

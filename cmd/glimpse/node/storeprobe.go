@@ -1,0 +1,72 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"glimpse/backends"
+	"glimpse/registry/pause"
+)
+
+const (
+	storeProbeInterval = 10 * time.Second
+	storeProbeTimeout  = 30 * time.Second
+)
+
+// probedStore remembers the last location whose server did not answer. Only a successful request ends the outage of a store,
+// and a node whose clients read from the cache may send none for days.
+type probedStore struct {
+	backends.Store
+	failed atomic.Pointer[backends.Locator]
+}
+
+func (s *probedStore) Unwrap() backends.Store { return s.Store }
+
+func (s *probedStore) note(ctx context.Context, at backends.Locator, err error) {
+	if errors.Is(err, backends.ErrUnavailable) && !backends.IsProposedLocation(ctx) {
+		s.failed.Store(&at)
+	}
+}
+
+func (s *probedStore) Open(ctx context.Context, at backends.Locator, validator string, off, n int64) (io.ReadCloser, error) {
+	r, err := s.Store.Open(ctx, at, validator, off, n)
+	s.note(ctx, at, err)
+	return r, err
+}
+
+func (s *probedStore) Stat(ctx context.Context, at backends.Locator) (backends.Info, error) {
+	info, err := s.Store.Stat(ctx, at)
+	s.note(ctx, at, err)
+	return info, err
+}
+
+func (s *probedStore) Delete(ctx context.Context, at backends.Locator) error {
+	err := s.Store.Delete(ctx, at)
+	s.note(ctx, at, err)
+	return err
+}
+
+// probe asks for the last failed location until its server answers, as long as the store counts as unavailable.
+func (s *probedStore) probe(ctx context.Context, isUnavailable func() bool) {
+	for pause.For(ctx, storeProbeInterval) == nil {
+		at := s.failed.Load()
+		if at == nil || !isUnavailable() {
+			continue
+		}
+		limited, cancel := context.WithTimeout(ctx, storeProbeTimeout)
+		if _, err := s.Store.Stat(limited, *at); !errors.Is(err, backends.ErrUnavailable) && limited.Err() == nil {
+			s.failed.CompareAndSwap(at, nil)
+		}
+		cancel()
+	}
+}
+
+// withProbe returns a store whose outage ends without requests of clients.
+func (n *Node) withProbe(id string, store backends.Store) backends.Store {
+	s := &probedStore{Store: store}
+	n.background = append(n.background, func(ctx context.Context) { s.probe(ctx, func() bool { return n.isUnavailable(id) }) })
+	return s
+}

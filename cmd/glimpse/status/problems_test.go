@@ -1,0 +1,33 @@
+package status
+
+import (
+	"strings"
+	"testing"
+)
+
+// The nodes notice the outage at different times. One of them is no longer ready, and one runs 0.3.0.
+func TestOutageOfDatabaseIsOneProblem(t *testing.T) {
+	const outage = "the database has not answered since 2026-12-22T07:12:4"
+	r := merge("c", "a", members("a", "b", "old"), map[string]NodeReport{
+		"a": {Details: Details{Ready: true, Reasons: []string{outage + "5Z: restore it"}}},
+		"b": {Details: Details{Reasons: []string{outage + "4Z: restore it"}}},
+		"old": {
+			Details:  Details{Ready: true, Reasons: []string{outage + "3Z"}},
+			Services: []Service{{Name: "reaper", Error: "reaper: The image registry is not available: sqlstore: dial tcp"}},
+		},
+	})
+	if p := r.Problems; len(p) != 1 || len(p[0].Nodes) != 3 || !p[0].Severe || p[0].Text != outage+"4Z: restore it" {
+		t.Errorf("%+v", p)
+	}
+}
+
+func TestMissedNodesDoNotWork(t *testing.T) {
+	for _, state := range []string{Failed, Stopped, Missing} {
+		r := merge("c", "a", members("a"), map[string]NodeReport{
+			"a": {Details: Details{Ready: true}, Failed: []FailedNode{{Member: Member{ID: "x", State: state}}}},
+		})
+		if r.Works || len(r.Problems) != 1 || !strings.Contains(r.Problems[0].Text, "glimpse cluster forget") {
+			t.Errorf("%s: %+v", state, r.Problems)
+		}
+	}
+}
