@@ -103,10 +103,13 @@ func (r *Roster) tell(ctx context.Context, nodes []placement.Node, entries []Ent
 	return answered
 }
 
-// others returns the other running nodes in random order, members before clients.
+// others returns the other running nodes in random order, members before clients. It omits draining nodes, which may stop
+// at any moment.
 func (r *Roster) others() []placement.Node {
 	self := r.config.Members.Self().ID
-	nodes := slices.DeleteFunc(slices.Clone(r.config.Members.Placement().Nodes()), func(n placement.Node) bool { return n.ID == self })
+	nodes := slices.DeleteFunc(slices.Clone(r.config.Members.Placement().Nodes()), func(n placement.Node) bool {
+		return n.ID == self || n.State == placement.Draining
+	})
 	rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	slices.SortStableFunc(nodes, func(a, b placement.Node) int { return int(a.Role) - int(b.Role) })
 	return nodes
