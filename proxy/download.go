@@ -34,6 +34,11 @@ func downloadImage(r *request) error {
 	if err != nil {
 		return err
 	}
+	if _, ok := r.wantsFormerFile(m); ok {
+		if m, err = r.server.cfg.Operations.BeforeConversion(r.ctx, m); err != nil {
+			return err
+		}
+	}
 	d, err := r.server.cfg.Operations.Data(r.ctx, m, prefer...)
 	if errors.Is(err, origin.ErrNoData) {
 		return r.respondNoContent(nil) // as in Glance, but also with a range
@@ -46,6 +51,16 @@ func downloadImage(r *request) error {
 	}
 	r.allowCompression(d.Object())
 	return r.sendData(m, content{d.Size, d.ETag, d.Open})
+}
+
+// wantsFormerFile reports whether the client continues a download of the file from which the image was converted.
+func (r *request) wantsFormerFile(m image.Image) (size int64, ok bool) {
+	size, ok = parseDigits(r.header(image.FileSizeHeader))
+	if !ok || size == 0 || size != m.UploadedFile().Size || m.Size == nil || size == *m.Size {
+		return 0, false
+	}
+	r.http.Response.Header.Set("Cache-Control", "no-store") // other clients must not get this response
+	return size, true
 }
 
 // content is image data that can be sent.

@@ -166,7 +166,7 @@ func putReadOrder(r *request) error {
 	if err != nil {
 		return err
 	}
-	d, _, err := r.openDisk(m)
+	d, _, err := r.openDisk(r.server.images.forGuests(r.ctx, m))
 	if err != nil {
 		return err
 	}
@@ -235,7 +235,7 @@ func findDisk(r *request) error {
 	if !r.server.images.outlivesDeletion(r.ctx, m.ID, string(r.http.QueryArgs().Peek("copy")) != "false") {
 		return errNoCopy
 	}
-	d, file, err := r.openDisk(m)
+	d, file, err := r.openDisk(r.server.images.forGuests(r.ctx, m))
 	isRaw := false
 	if err == nil && d.Size > 0 {
 		isRaw, err = d.LooksRaw(r.ctx) // otherwise, Nova refuses the image
@@ -245,6 +245,10 @@ func findDisk(r *request) error {
 	}
 	if err != nil {
 		return err
+	}
+	// Nodes can hold either file of a converted image, and both records have the hash of the uploaded one.
+	if _, hash := m.UploadedFile().SplitHash(); hash != "" && !d.IsDecoded() {
+		file.etag = strconv.Quote(hash + "-raw")
 	}
 	return r.respondJSON(fasthttp.StatusOK, map[string]any{"id": m.ID, "size": d.Size, "etag": file.etag})
 }

@@ -19,6 +19,8 @@ type imageSource interface {
 	// outlivesDeletion reports whether the data of an image can stay when the image is deleted. With mayCopy, a node
 	// begins the copy that is missing for it.
 	outlivesDeletion(ctx context.Context, id string, mayCopy bool) bool
+	// forGuests returns an image with the same disk as m, from which the guests of compute hosts get their data soonest.
+	forGuests(ctx context.Context, m image.Image) image.Image
 	openFile(ctx context.Context, m image.Image) (imageFile, error)
 }
 
@@ -52,6 +54,8 @@ func (registryImages) checkHold(r *request) error {
 }
 
 func (registryImages) outlivesDeletion(context.Context, string, bool) bool { return true }
+
+func (registryImages) forGuests(_ context.Context, m image.Image) image.Image { return m }
 
 func (s registryImages) openFile(ctx context.Context, m image.Image) (imageFile, error) {
 	data, err := s.cfg.Operations.Data(ctx, m)
@@ -97,6 +101,10 @@ func (u upstreamImages) outlivesDeletion(ctx context.Context, id string, mayCopy
 		return u.IsCopied(ctx, id)
 	}
 	return u.HasCopy(ctx, id)
+}
+
+func (u upstreamImages) forGuests(ctx context.Context, m image.Image) image.Image {
+	return u.ForGuests(ctx, m)
 }
 
 func (u upstreamImages) openFile(_ context.Context, m image.Image) (imageFile, error) {

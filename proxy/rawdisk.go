@@ -13,7 +13,6 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/rawdisk"
-	"glimpse/registry"
 	"glimpse/registry/image"
 
 	"github.com/valyala/fasthttp"
@@ -77,7 +76,7 @@ func (r *request) openDiskForHost() (*rawdisk.Disk, error) {
 	if err != nil {
 		return nil, err
 	}
-	d, file, err := r.openDisk(m)
+	d, file, err := r.openDisk(r.server.images.forGuests(r.ctx, m))
 	if err != nil {
 		return nil, err
 	}
@@ -149,9 +148,10 @@ func getBlocks(r *request) error {
 func isReplaced(m image.Image, etag string) bool {
 	hash := strings.TrimSuffix(strings.Trim(etag, `"`), "-raw")
 	isSame := func(known *string) bool { return known != nil && *known == hash }
-	_, uploaded, _ := strings.Cut(m.Properties[registry.UploadedHashProperty], ":") // of the qcow2 file that contained this disk
+	file := m.UploadedFile() // the qcow2 file that contained this disk
+	_, uploaded := file.SplitHash()
 	//mutate:replace TestDiskStaysTheSameAfterConversion isSame(&uploaded) => false
-	return hash != "" && !isSame(m.HashValue) && !isSame(m.Checksum) && !isSame(&uploaded)
+	return hash != "" && !isSame(m.HashValue) && !isSame(m.Checksum) && !isSame(&uploaded) && !isSame(&file.Checksum)
 }
 
 // parseBlockList parses a list such as 0-3,17 for a disk with count blocks.

@@ -88,6 +88,7 @@ func (r *request) receiveBody(m image.Image, size int64, target string, store st
 		b := newBodyReader(r.http.Conn(), stream, int64(r.http.Request.Header.ContentLength()), r.server.pausedTransfers, r.caller.ProjectID)
 		defer b.progress.stop()
 		u.Body, u.Interrupt, r.uploadBody = b, b.interrupt, b
+		u.HasLeft = func() bool { return hasDisconnected(b.conn, true) }
 	}
 	_, err := store(r.ctx, u)
 	if err != nil {

@@ -124,6 +124,9 @@ func downloadFromUpstream(r *request) error {
 	if !ok {
 		return forwardRequest(r)
 	}
+	if size, ok := r.wantsFormerFile(f.Image); ok {
+		f = f.WithSize(size)
+	}
 	r.allowCompression(f.Object())
 	err = r.sendData(f.Image, content{*f.Image.Size, f.ETag, f.Open})
 	//mutate:replace TestClientGetsFileWithoutCache !errors.Is(err, chunk.ErrUnavailable) => true

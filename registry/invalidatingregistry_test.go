@@ -19,7 +19,7 @@ import (
 var keepRecords = strings.Fields(`
 	Get List GetWithoutTags Members Member Ping Close
 
-	BeginConversion BeginCopy BeginImport SaveLocator RenewUpload KeepComplete StagedUpload
+	BeginConversion CancelConversion ReplacedLocations BeginCopy BeginImport SaveLocator RenewUpload KeepComplete StagedUpload
 	MarkForDeletion ReleaseObject ReleaseForeign AddOrphan AdoptObject UploadsToClean CheckMember
 	ReserveName ClaimName LoadUpload MayHaveData UploadExists UploadNode IsReferenced IsReferencedByOthers
 

@@ -124,6 +124,9 @@ type Uploads interface {
 	// BeginConversion creates an upload to the same store for the converted data of a running one. That can't be
 	// completed any more, and its reservation ends. It returns Gone if it has ended.
 	BeginConversion(ctx context.Context, original Upload) (Upload, error)
+	// CancelConversion ends the upload that BeginConversion has created, and does not change the image. The original upload
+	// can be completed again, but has no reservation. It returns Gone if one of the two has ended.
+	CancelConversion(ctx context.Context, original, converted string) error
 	// BeginCopy creates an upload to another store. It returns Conflict if the image is not active, and does not
 	// change it.
 	BeginCopy(ctx context.Context, imageID, store, node string) (Upload, error)
@@ -135,9 +138,11 @@ type Uploads interface {
 	// error is Conflict if the location old is gone, or as for CompleteUpload.
 	ReplaceLocation(ctx context.Context, up Upload, old image.Location, a Activation) (image.Image, error)
 	// ReplaceData ends copies with converted data. One transaction replaces all locations, and changes the record.
-	// The reaper gets the old objects after ReplacedDataAge. The error is Conflict if the image has other locations
-	// than the copies replace, or as for CompleteUpload.
+	// The reaper gets the old objects after ReplacedDataAge, or with the data of the deleted image. The error is Conflict if
+	// the image has other locations than the copies replace, if its file must stay, or as for CompleteUpload.
 	ReplaceData(ctx context.Context, copies []ConvertedCopy) (image.Image, error)
+	// ReplacedLocations returns the former locations of an image whose objects the stores still keep.
+	ReplacedLocations(ctx context.Context, imageID string) ([]image.Location, error)
 	// SaveLocator stores the URL of the object, for the reaper. Call it before writing the first byte.
 	SaveLocator(ctx context.Context, token string, at image.Secret) error
 	// RenewUpload extends the lease. It returns Gone if the image was deleted, or the lease has expired.

@@ -62,29 +62,30 @@ func UploadRequestOf(ctx context.Context) UploadRequest {
 
 // UploadedHashProperty has the hash of the uploaded file, as algorithm:hex, if the store keeps other data. Clients
 // compare it.
-const UploadedHashProperty = "os_glance_uploaded_hash"
+const UploadedHashProperty = image.UploadedHashProperty
 
-// Conversion says that the data of an image is not the data that was uploaded.
+// Conversion is the result of the attempt to store other data than was uploaded.
 type Conversion struct {
 	// Upload is the token of the upload with the original data, to be deleted after the change. "": there is none.
-	Upload       string
-	DiskFormat   string // of the new data
-	UploadedHash string // algorithm:hex; "": unknown
+	Upload     string
+	DiskFormat string // of the new data; "": the data is the uploaded file
+	Uploaded   image.UploadedFile
+	Obstacle   string // why the data is the uploaded file
 }
 
-// Apply changes the record. c is nil for data that was not converted.
+// IsDisk reports whether the data is not the uploaded file. c may be nil.
+func (c *Conversion) IsDisk() bool { return c != nil && c.DiskFormat != "" }
+
+// Apply changes the record. c is nil if nobody has tried to convert the data.
 func (c *Conversion) Apply(m *image.Image) {
-	if c != nil {
+	if c == nil {
+		c = &Conversion{}
+	}
+	if c.IsDisk() {
 		m.DiskFormat = &c.DiskFormat
 	}
-	if c == nil || c.UploadedHash == "" {
-		delete(m.Properties, UploadedHashProperty)
-		return
-	}
-	if m.Properties == nil {
-		m.Properties = map[string]string{}
-	}
-	m.Properties[UploadedHashProperty] = c.UploadedHash
+	m.SetUploadedFile(c.Uploaded)
+	m.SetNotConverted(c.Obstacle)
 }
 
 // ReplacedDataAge is how long the old data of a converted image stays, for running downloads and for backups of the
@@ -94,6 +95,8 @@ const ReplacedDataAge = 7 * 24 * time.Hour
 // ConvertedCopy is an upload that has converted the data of an image in one store.
 type ConvertedCopy struct {
 	Upload
-	Activation // the URL is the Locator
-	Old        image.Location
+	Activation                // the URL is the Locator
+	Old        image.Location // zero: the store had no copy
+	// Change makes further changes of the record. May be nil.
+	Change func(*image.Image) error
 }

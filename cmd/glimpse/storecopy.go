@@ -104,8 +104,19 @@ func isReadableHere(ctx context.Context, w *node.StoreAdmin, places []image.Loca
 type storeConvert struct {
 	configFlags
 	Store  string   `arg:"" help:"Id of the store."`
-	Images []string `arg:"" optional:"" help:"Ids or names of images (default: all qcow2 images in the store)."`
+	Images []string `arg:"" optional:"" help:"Ids or names of images (default: the qcow2 images that the raw_ keys of the store select)."`
+	DryRun bool     `help:"Only print the effects and the images."`
 }
+
+// conversionEffects is printed before the first image changes, because no command reverts a conversion.
+const conversionEffects = `A converted image has another disk_format, size and checksum:
+- Terraform replaces the image at its next run, and rebuilds the servers that use it.
+- Ansible's image module with a checksum creates a duplicate, and fails at the run after that.
+- Nova downloads the full size of the disk to hosts with local disks.
+- Bills and quotas count the full size. This command checks no quota.
+Images with the property glimpse_store_as=original keep their file. The keys raw_owners, raw_visibilities, raw_tags
+and raw_max_size of the store select images.
+`
 
 // Run converts one image after the other. A repeated call continues with the images that are left.
 func (c storeConvert) Run(ctx context.Context, out io.Writer) error {
@@ -117,7 +128,17 @@ func (c storeConvert) Run(ctx context.Context, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		converted, failed := 0, 0
+		if len(list) > 0 {
+			fmt.Fprintln(out, conversionEffects)
+		}
+		if c.DryRun {
+			for _, m := range list {
+				fmt.Fprintln(out, m.ID)
+			}
+			fmt.Fprintf(out, "%s to convert\n", pluralize(len(list), "image"))
+			return nil
+		}
+		converted, failed, kept := 0, 0, 0
 		for i, m := range list {
 			b := newProgressBar(diskSize(m), fmt.Sprintf("image %d of %d", i+1, len(list)))
 			_, err := w.Convert(ctx, m, func(n int) { _ = b.Add(n) })
@@ -127,14 +148,18 @@ func (c storeConvert) Run(ctx context.Context, out io.Writer) error {
 				converted++
 			case ctx.Err() != nil:
 				return fmt.Errorf("stopped after %d of %d images; run the same command again to continue", converted, len(list))
+			case image.KindOf(err) == image.Unsupported: // because of its content, so another run can't help
+				kept++
+				w.NoteObstacle(ctx, m.ID, err)
+				fmt.Fprintf(out, "%s stays qcow2: %v\n", m.ID, err)
 			default:
 				failed++
 				fmt.Fprintf(out, "%s: %v\n", m.ID, err)
 			}
 		}
-		fmt.Fprintf(out, "%d converted, %d failed\n", converted, failed)
-		if failed > 0 {
-			return fmt.Errorf("%d images were not converted", failed)
+		fmt.Fprintf(out, "%d converted, %d failed, %d kept as qcow2\n", converted, failed, kept)
+		if failed > 0 || kept > 0 && len(c.Images) > 0 {
+			return fmt.Errorf("%d images were not converted", failed+kept)
 		}
 		return nil
 	})
@@ -148,15 +173,19 @@ func diskSize(m image.Image) int64 {
 	return *m.VirtualSize * int64(len(m.Locations))
 }
 
-// selectImages returns the images in the store that can be converted, and all that the user names.
+// selectImages returns the images in the store that its rule selects, and all that the user names.
 func (c storeConvert) selectImages(ctx context.Context, w *node.StoreAdmin) (list []image.Image, err error) {
 	if c.Images, err = findImageIDs(ctx, w.DB, c.Images); err != nil {
 		return nil, err
 	}
+	rule := w.Stores().ByID(c.Store).RawRule
+	isSelected := func(m image.Image) bool {
+		return w.IsConvertible(m) && rule.Selects(m) && (m.VirtualSize == nil || *m.VirtualSize <= rule.SizeLimit())
+	}
 	isNamed := func(m image.Image) bool { return slices.Contains(c.Images, m.ID) }
 	err = w.ForEachImage(ctx, func(m image.Image) error {
 		in := w.Stores().In(m, c.Store)
-		if len(in) == 0 || len(c.Images) > 0 && !isNamed(m) || len(c.Images) == 0 && !w.IsConvertible(m) {
+		if len(in) == 0 || len(c.Images) > 0 && !isNamed(m) || len(c.Images) == 0 && !isSelected(m) {
 			return nil
 		}
 		here, err := isReadableHere(ctx, w, in)

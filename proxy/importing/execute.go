@@ -57,12 +57,12 @@ func (s *Service) execute(ctx context.Context, j *job) error {
 			return err
 		}
 	}
-	// A store that keeps raw disks converts the image in all its stores. Copies beside that would get the former data.
-	if i := slices.IndexFunc(missing, func(id string) bool { return s.cfg.Operations.StoresDisk(m, []string{id}) }); i >= 0 {
-		if err := add(ctx, missing[i], nil); err != nil {
-			return err
+	var obstacle error // why the image can't become a raw disk
+	if p.method == CopyImage && s.cfg.Operations.StoresDisk(m, missing) {
+		obstacle = s.copyAsDisk(ctx, j, m, missing)
+		if _, isOutage := errors.AsType[*registry.DatabaseOutage](obstacle); obstacle == nil || isOutage {
+			return obstacle
 		}
-		missing = slices.Concat(missing[:i], missing[i+1:])
 	}
 	if err := s.addInOrder(ctx, missing, add); err != nil {
 		return err
@@ -76,7 +76,24 @@ func (s *Service) execute(ctx context.Context, j *job) error {
 	if p.method == GlanceDirect {
 		s.renameStaged(ctx, m, p)
 	}
+	if obstacle != nil {
+		s.cfg.Operations.NoteObstacle(ctx, m.ID, obstacle)
+	}
 	return nil
+}
+
+// copyAsDisk converts an image and adds all stores in one step. So a task that fails has not converted the image.
+func (s *Service) copyAsDisk(ctx context.Context, j *job, m image.Image, stores []string) error {
+	return s.cfg.Operations.CopyAsDisk(ctx, operations.Upload{Image: m, Token: j.token}, stores, operations.CopyOptions{
+		Progress: j.progress,
+		Change: func(m *image.Image) error {
+			if m.Properties[lockProperty] != j.ID {
+				return image.Errorf(image.Gone, "Another service has taken over the image.")
+			}
+			setImporting(m, nil)
+			return nil
+		},
+	})
 }
 
 // addInOrder calls add for several stores at the same time. The turn of a store comes when all stores before it are

@@ -13,6 +13,7 @@ import (
 	"glimpse/backends/mem"
 	"glimpse/bench/testkit"
 	"glimpse/proxy/operations"
+	"glimpse/proxy/origin/origintest"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -44,6 +45,55 @@ func TestImportStoresRawDisks(t *testing.T) {
 		}
 	}
 	s.checkObjects(n, map[string]int{"main": 2, "second": 2})
+}
+
+func TestImportKeepsFileThatCanNotBeRaw(t *testing.T) {
+	s := newSite(t)
+	s.raw = "second"
+	n := s.start("n1")
+	file := string(origintest.MakeQcow2(append([]byte("LUKS\xba\xbe\x00\x02"), make([]byte, 4088)...)))
+	s.web.data = file
+	for _, method := range []Method{GlanceDirect, WebDownload} {
+		m := n.queue()
+		n.makeQcow2(m)
+		r := Request{Image: m, Method: method, Stores: []string{"main", "second"}, MustSucceed: true}
+		if method == GlanceDirect {
+			_, err := n.Stage(t.Context(), operations.Upload{Image: m, Body: strings.NewReader(file), Announced: -1})
+			testkit.Must(t, err)
+		} else {
+			r.URI = "http://a/b"
+		}
+		task := s.wait(n.start(r).ID)
+		m = s.get(m.ID)
+		if task.Status != registry.TaskSuccess || m.Status != image.Active || len(m.Locations) != 2 || *m.DiskFormat != "qcow2" ||
+			*m.Size != int64(len(file)) || !strings.Contains(m.Properties[image.NotConvertedProperty], "luks") {
+			t.Errorf("%s: %s, %+v", method, task.Message, m)
+		}
+	}
+	s.checkObjects(n, map[string]int{"main": 2, "second": 2})
+}
+
+func TestFailedCopyDoesNotConvertTheImage(t *testing.T) {
+	s := newSite(t)
+	s.raw = "second"
+	n := s.start("n1")
+	m := n.queue()
+	m, err := n.cfg.Operations.Upload(t.Context(), operations.Upload{Image: m, Body: strings.NewReader(n.makeQcow2(m)), Announced: -1})
+	testkit.Must(t, err)
+	copyImage := func() (registry.Task, image.Image) {
+		task := s.wait(n.start(Request{Image: s.get(m.ID), Method: CopyImage, Stores: []string{"second", "third"}, MustSucceed: true}).ID)
+		return task, s.get(m.ID)
+	}
+	s.stores["third"].broken.Store(true)
+	task, got := copyImage()
+	if task.Status != registry.TaskFailure || *got.HashValue != *m.HashValue || len(got.Locations) != 1 || got.Locations[0].ID != m.Locations[0].ID {
+		t.Errorf("%s, %+v", task.Status, got)
+	}
+	s.stores["third"].broken.Store(false)
+	if task, got = copyImage(); task.Status != registry.TaskSuccess || *got.DiskFormat != "raw" {
+		t.Errorf("%s, %+v", task.Message, got)
+	}
+	checkImported(t, got, image.Active, "main", "second", "third")
 }
 
 // conversionHook calls a function before the upload of a raw disk begins.

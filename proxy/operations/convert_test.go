@@ -70,6 +70,7 @@ func TestDownloadContinuesDuringConversion(t *testing.T) {
 	if _, err := b.Convert(t.Context(), m, nil); err != nil {
 		t.Fatal(err)
 	}
+	b.origin.Forget(m.Locations[0].ID) // as on another node
 	body, err := download.Open(t.Context(), 0, download.Size)
 	testkit.Must(t, err)
 	var data bytes.Buffer

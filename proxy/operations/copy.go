@@ -24,7 +24,33 @@ func (s *Service) Copy(ctx context.Context, m image.Image, store string, progres
 	if m.Status != image.Active {
 		return image.Errorf(image.Conflict, "Image %s is in status '%s', not active.", m.ID, m.Status)
 	}
-	return s.CopyImport(ctx, Upload{Image: m, Store: store}, CopyOptions{Progress: progress})
+	u, o := Upload{Image: m, Store: store}, CopyOptions{Progress: progress}
+	if !s.StoresDisk(m, []string{store}) {
+		return s.CopyImport(ctx, u, o)
+	}
+	obstacle := s.CopyAsDisk(ctx, u, []string{store}, o)
+	if obstacle == nil {
+		return nil
+	}
+	err := s.CopyImport(ctx, u, o)
+	if err == nil {
+		s.NoteObstacle(ctx, m.ID, obstacle)
+	}
+	return err
+}
+
+// findCopyTarget returns a store that can get a copy of an image.
+func (s *Service) findCopyTarget(m image.Image, store string) (*origin.Store, error) {
+	st := s.stores.ByID(store)
+	switch {
+	case st == nil:
+		return nil, image.Errorf(image.Invalid, "Store %.64q is not configured.", store)
+	case st.ReadOnly || st.Backend.Caps().ReadOnly:
+		return nil, image.Errorf(image.Invalid, "Store %q takes no images.", store)
+	case len(s.stores.In(m, store)) > 0:
+		return nil, ErrHasIt
+	}
+	return st, nil
 }
 
 // CopyOptions connect a copy with its import.
@@ -37,21 +63,12 @@ type CopyOptions struct {
 }
 
 // CopyImport is Copy for an import. The image may have the status importing if it has a location. The status must not
-// change meanwhile. u needs no Body.
+// change meanwhile. u needs no Body. The store gets the data as it is; see CopyAsDisk.
 func (s *Service) CopyImport(ctx context.Context, u Upload, o CopyOptions) error {
-	m, store := u.Image, u.Store
-	st := s.stores.ByID(store)
-	switch {
-	case st == nil:
-		return image.Errorf(image.Invalid, "Store %.64q is not configured.", store)
-	case st.ReadOnly || st.Backend.Caps().ReadOnly:
-		return image.Errorf(image.Invalid, "Store %q takes no images.", store)
-	case len(s.stores.In(m, store)) > 0:
-		return ErrHasIt
-	}
-	if s.StoresDisk(m, []string{store}) {
-		m = s.convertForCopy(ctx, m)
-		u.Image = m
+	m := u.Image
+	st, err := s.findCopyTarget(m, u.Store)
+	if err != nil {
+		return err
 	}
 	t, err := s.origin.Resolve(ctx, m)
 	if err != nil {

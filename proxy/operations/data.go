@@ -33,6 +33,11 @@ func (s *Service) Data(ctx context.Context, m image.Image, prefer ...string) (Da
 	return Data{Size: copies.Object.Size, ETag: etag(m), s: s, copies: copies}, nil
 }
 
+// BeforeConversion returns a converted image with its former file, or origin.ErrFormerFileGone.
+func (s *Service) BeforeConversion(ctx context.Context, m image.Image) (image.Image, error) {
+	return s.origin.BeforeConversion(ctx, m)
+}
+
 // Object returns the data as the cache knows it. It is the zero value for an empty image.
 func (d Data) Object() chunk.Object { return d.copies.Object }
 

@@ -10,7 +10,8 @@
 //
 // Objects get the names that Glance uses where that is safe; see names.go.
 //
-// A store with the option store_as: raw gets the raw disk in a qcow2 file; see rawupload.go and convert.go.
+// A store with the option store_as: raw gets the raw disk in a qcow2 file; see rawupload.go and convert.go. If that is
+// not possible, the store gets the file; see keepfile.go.
 //
 // Guarantees:
 //   - An upload is acknowledged when both the store and the registry have it. A failure before that leaves the image queued.

@@ -71,8 +71,6 @@ func newPipeline(a *attempt, fail context.CancelCauseFunc) *pipeline {
 	}
 	if !p.late {
 		p.consumers = append(p.consumers, p.eachHashed(func(b *block) { p.sum.Write(b.data) }))
-	}
-	if !p.late && !(a.hasDisk && a.s.cfg.RequireFormatMatch) { // otherwise the record gets the hashes of the raw disk
 		p.consumers = append(p.consumers, p.eachHashed(func(b *block) { p.md5.Write(b.data) }))
 	}
 	if algo, _ := a.expected.Split(); algo == p.algo && !p.late {

@@ -3,153 +3,237 @@ package operations
 import (
 	"context"
 	"errors"
-	"slices"
+	"io"
+	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/operations/inspect"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/rawdisk"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 )
 
 // A store with the option store_as: raw keeps the raw disk in a qcow2 file, so that other services can clone it. The
 // tables of a qcow2 file can be anywhere in it. So the file goes to the store like any other upload. A second upload writes
 // the disk meanwhile. It decodes the chunks that arrive, and reads others from the store when the first upload is complete.
 // The transaction that makes the image active with the disk also ends the first upload, so that its object can be deleted.
+// If the second upload fails, the image gets the file; see keepfile.go.
 
 // maxConversions is the number of disks that a node decodes at the same time. Others wait. As many more can be decoded while their
-// files arrive. Slow clients can keep these places, and the disks of other clients are then decoded later.
+// files arrive. Slow clients can keep these places, and the disks of other clients are then decoded later. A project gets one
+// place of each kind.
 const maxConversions = 2
 
-// mayStoreDisk reports whether a store may keep the raw disk in a qcow2 image instead of the image. Signed and encrypted
-// images must not change.
-func mayStoreDisk(m image.Image) bool {
-	for name := range m.Properties {
-		//mutate:false TestSignedImageStaysAsItIs
-		if image.IsGuard(name) {
-			return false
-		}
+// clientCheckInterval is the time between two calls of Upload.HasLeft.
+const clientCheckInterval = 250 * time.Millisecond
+
+// checkConvertible returns an error with the reason unless a store may keep the raw disk in an image instead of the image.
+func checkConvertible(m image.Image) error {
+	if m.DiskFormat == nil || *m.DiskFormat != "qcow2" || m.ContainerFormat == nil || *m.ContainerFormat != "bare" {
+		return ErrNotConvertible
 	}
-	return m.DiskFormat != nil && *m.DiskFormat == "qcow2" && m.ContainerFormat != nil && *m.ContainerFormat == "bare"
+	return m.CheckMayChange()
 }
 
 // StoresDisk reports whether an image becomes a raw disk if its data is a qcow2 file. All its stores have the same data. So
 // one store with this option is enough.
 func (s *Service) StoresDisk(m image.Image, stores []string) bool {
-	return mayStoreDisk(m) && slices.ContainsFunc(stores, func(id string) bool {
-		st := s.stores.ByID(id)
-		return st != nil && st.StoreRaw
-	})
+	return checkConvertible(m) == nil && s.maxDiskSize(m, stores) > 0
+}
+
+// maxDiskSize returns the size of the largest raw disk that one of the stores wants for an image, or 0.
+func (s *Service) maxDiskSize(m image.Image, stores []string) (size int64) {
+	for _, id := range stores {
+		if st := s.stores.ByID(id); st != nil && st.StoreRaw && st.RawRule.Selects(m) {
+			size = max(size, st.RawRule.SizeLimit())
+		}
+	}
+	return size
+}
+
+// secondUpload writes other data for the image of a running upload, and completes that upload with it.
+type secondUpload struct {
+	*attempt
+	original registry.Upload
+}
+
+func (a *attempt) newSecondUpload(c registry.Conversion) secondUpload {
+	c.Upload = a.up.Token
+	second := &attempt{uploadKind: a.uploadKind, s: a.s, u: a.u, st: a.st, converted: &c}
+	second.naming = publicIfFree
+	return secondUpload{second, a.up}
+}
+
+// register creates the upload. ctx can't interrupt it: an upload with an unknown token would keep the original from its end.
+func (u secondUpload) register(parent context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), cleanupTime)
+	defer cancel()
+	u.up, err = u.s.cfg.Registry.BeginConversion(ctx, u.original)
+	return err
+}
+
+// giveUp reverts the upload, and lets the original one decide about the image again.
+func (u secondUpload) giveUp(parent context.Context) {
+	if u.up.Token == "" {
+		return
+	}
+	if !u.unknown {
+		// After an error, the image is queued again, and the original upload fails.
+		_ = registry.OutlastOutage(parent, func() error {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(parent), cleanupTime)
+			defer cancel()
+			return u.s.cfg.Registry.CancelConversion(ctx, u.original.Token, u.up.Token)
+		})
+	}
+	u.abandon(parent)
 }
 
 // diskUpload is the second upload, with the raw disk in the file of the first one.
 type diskUpload struct {
-	*attempt
-	file *storedFile
-	done chan struct{} // closed when o and err are set; nil before the start
-	o    stored
-	err  error
+	secondUpload
+	file   *storedFile
+	cancel context.CancelCauseFunc // nil before the start
+	done   chan struct{}           // closed when o and err are set
+	o      stored
+	err    error
 }
 
-// runWithDisk stores the body and the raw disk in it, and completes the upload with the disk. If the body is no qcow2 file, it
+// runWithDisk stores the body and the raw disk in it, and completes the upload with the disk. If that is not possible, it
 // completes the upload with the body.
-func (a *attempt) runWithDisk(parent context.Context) (image.Image, error) {
-	ctx, cancel := context.WithCancelCause(parent)
-	defer cancel(nil)
-	d := &diskUpload{
-		attempt: &attempt{uploadKind: a.uploadKind, s: a.s, u: a.u, st: a.st, converted: &registry.Conversion{Upload: a.up.Token, DiskFormat: "raw"}},
-		file:    a.s.newStoredFile(ctx, a.u.Announced),
-	}
-	d.naming = publicIfFree
+func (a *attempt) runWithDisk(ctx context.Context) (image.Image, error) {
+	d := &diskUpload{secondUpload: a.newSecondUpload(registry.Conversion{DiskFormat: "raw"}), file: a.s.newStoredFile(ctx, a.u.Announced)}
 	// An upload in parts keeps the memory of a part until the part is complete. The file could then wait for memory that its own
 	// disk keeps, for ever.
 	//mutate:replace proxy/importing.TestDiskInPartsWaitsForItsFile a.st.Backend.Caps().PartSize == 0 => true
-	if a.u.Announced >= 0 && a.st.Backend.Caps().PartSize == 0 && a.s.earlyConversions.TryAcquire(1) {
-		defer a.s.earlyConversions.Release(1)
+	if project := a.u.Image.OwnerID(); a.u.Announced >= 0 && a.st.Backend.Caps().PartSize == 0 && a.s.earlyConversions.Take(project) {
+		defer a.s.earlyConversions.Release(project)
 		a.file, d.file.early = d.file, true
-		d.start(ctx, a.up, cancel)
+		d.start(ctx)
 	}
 	o, err := a.storeLeased(ctx)
-	if err != nil || o.format.Format != "qcow2" {
-		d.stop(cancel, err)
-		if err != nil {
-			return image.Image{}, err
-		}
-		return a.finish(parent, o)
+	if err != nil {
+		d.stop(err)
+		return image.Image{}, err
 	}
-	if algo, hash, ok := o.key.Hash(); ok && !o.late {
-		d.converted.UploadedHash = algo + ":" + hash
+	if o.format.Format != "qcow2" {
+		d.stop(errNoQcow2)
+		return a.finish(ctx, o)
 	}
-	if d.done == nil { // otherwise the size was announced, and is being read
+	d.converted.Uploaded = o.describe()
+	if d.cancel == nil { // otherwise the size was announced, and is being read
 		d.file.size = o.size
 	}
-	d.file.setStored(
-		origin.Resolved{Store: a.st, Locator: o.at.AsOwn(), Object: chunk.Object{Size: o.size, Validator: o.info.Validator}},
-		func(_ context.Context, i int) (chunk.Segment, error) {
-			return chunk.ParseChecksummedSegment(o.manifest[i], i, a.s.cfg.Geometry.ChunkCount(o.size))
-		},
-	)
-	if d.done == nil {
-		d.start(ctx, a.up, cancel)
+	a.s.setUploaded(d.file, a.st, o)
+	if d.cancel == nil {
+		d.start(ctx)
 	}
-	_ = a.writeLeased(ctx, func(context.Context) error { <-d.done; return nil })
-	if d.err != nil {
-		return image.Image{}, d.err
+	_ = a.writeLeased(ctx, func(ctx context.Context) error { d.await(ctx); return nil })
+	if err = d.err; err == nil {
+		var m image.Image
+		if m, err = d.finish(ctx, d.o); err == nil {
+			a.keep.Cancel() // the reaper deletes the original data, so that the client does not wait for that
+			return m, nil
+		}
+		d.giveUp(ctx)
 	}
-	m, err := d.finish(parent, d.o)
-	if err != nil {
-		d.abandon(parent)
-		return m, err
+	//mutate:true TestDiskThatCanNotBeRawStaysQcow2
+	if d.unknown || !isObstacle(ctx, err) {
+		return image.Image{}, err
 	}
-	a.keep.Cancel() // the reaper deletes the original data, so that the client does not wait for that
-	return m, nil
+	return a.keepFile(ctx, o, err)
 }
 
-// start begins to write the disk. An error ends the first upload too, unless the header of the file is invalid. The checks of the
-// first upload then explain it.
-func (d *diskUpload) start(ctx context.Context, original registry.Upload, cancel context.CancelCauseFunc) {
-	d.done = make(chan struct{})
+var (
+	errNoQcow2    = errors.New("the data is no qcow2 file")
+	errClientLeft = image.Errorf(image.Timeout, "The client disconnected before the raw disk was complete.")
+)
+
+// describe returns what the record of a converted image says about this file.
+func (o stored) describe() image.UploadedFile {
+	f := image.UploadedFile{Size: o.size, Checksum: o.md5}
+	if algo, hash, ok := o.key.Hash(); ok && !o.late {
+		f.Hash = algo + ":" + hash
+	}
+	return f
+}
+
+// setUploaded makes a file read the object of an upload.
+func (s *Service) setUploaded(f *storedFile, st *origin.Store, o stored) *storedFile {
+	return f.setStored(
+		origin.Resolved{Store: st, Locator: o.at.AsOwn(), Object: chunk.Object{Size: o.size, Validator: o.info.Validator}},
+		func(_ context.Context, i int) (chunk.Segment, error) {
+			return chunk.ParseChecksummedSegment(o.manifest[i], i, s.cfg.Geometry.ChunkCount(o.size))
+		},
+	)
+}
+
+// start begins to write the disk. The caller ends it with stop or await. The first upload continues after an error.
+func (d *diskUpload) start(parent context.Context) {
+	ctx, cancel := context.WithCancelCause(parent)
+	d.cancel, d.done = cancel, make(chan struct{})
 	go func() {
 		defer close(d.done)
-		d.o, d.err = d.writeDisk(ctx, d.file, func() (registry.Upload, error) { return d.s.cfg.Registry.BeginConversion(ctx, original) })
-		if d.err != nil && (d.up.Token != "" || image.KindOf(d.err) == image.TooLarge) {
-			cancel(d.err)
+		defer cancel(nil)
+		d.o, d.err = d.writeDisk(ctx, d.file, d.diskLimit(), func(int64) error { return d.register(ctx) })
+		if d.err == nil {
+			return
 		}
+		if cause := context.Cause(ctx); errors.Is(cause, errClientLeft) {
+			d.err = cause
+		}
+		d.giveUp(ctx)
 	}()
 }
 
+// diskLimit returns the size of the largest raw disk for an upload or an import.
+func (a *attempt) diskLimit() int64 {
+	return a.s.maxDiskSize(a.u.Image, append([]string{a.st.ID}, a.u.Stores...))
+}
+
+// await waits for the end of the upload. It ends the upload if the client leaves.
+func (d *diskUpload) await(ctx context.Context) {
+	defer pause.Every(ctx, clientCheckInterval, func(context.Context) {
+		//mutate:false TestConversionEndsWithItsClient
+		if d.u.HasLeft != nil && d.u.HasLeft() {
+			d.cancel(errClientLeft)
+		}
+	})()
+	<-d.done
+}
+
 // stop ends the second upload without a result.
-func (d *diskUpload) stop(cancel context.CancelCauseFunc, cause error) {
-	if cause == nil {
-		cause = errNoQcow2
-	}
+func (d *diskUpload) stop(cause error) {
 	d.file.setFailed(cause)
-	cancel(cause)
-	if d.done != nil {
+	if d.cancel != nil {
+		d.cancel(cause)
 		<-d.done
 	}
 }
 
-var errNoQcow2 = errors.New("the data is no qcow2 file")
-
-// writeDisk stores the raw disk in a qcow2 file. begin creates the upload. After an error, nothing is left to do.
-func (a *attempt) writeDisk(ctx context.Context, file *storedFile, begin func() (registry.Upload, error)) (o stored, err error) {
-	if !file.early {
-		if err := a.s.conversions.Acquire(ctx, 1); err != nil {
+// writeDisk stores the raw disk in a qcow2 file, if it has at most limit bytes. begin gets its size, and sets a.up. After an
+// error, the caller reverts the attempt.
+func (a *attempt) writeDisk(ctx context.Context, file *storedFile, limit int64, begin func(size int64) error) (o stored, err error) {
+	if project := a.u.Image.OwnerID(); !file.early {
+		if !a.s.conversions.Wait(ctx, project, 0) {
 			return o, context.Cause(ctx)
 		}
-		defer a.s.conversions.Release(1)
+		defer a.s.conversions.Release(project)
 	}
 	cache := rawdisk.NewCache()
 	defer cache.Close()
 	disk, err := cache.Open(ctx, "qcow2", file.disk())
+	if err == nil {
+		err = a.s.checkDiskSize(disk.Size, limit)
+	}
+	if err == nil {
+		err = checkBeginOfDisk(ctx, disk)
+	}
+	if err == nil {
+		err = registry.OutlastOutage(ctx, func() error { return begin(disk.Size) })
+	}
 	if err != nil {
-		return o, err
-	}
-	if disk.Size > a.s.cfg.Limits.SizeCap {
-		return o, image.Errorf(image.TooLarge, "The disk in the image has %d bytes, which exceeds the size limit of %d bytes.", disk.Size, a.s.cfg.Limits.SizeCap)
-	}
-	if err := registry.OutlastOutage(ctx, func() (err error) { a.up, err = begin(); return err }); err != nil {
 		return o, err
 	}
 	body := newDiskBody(ctx, disk, file.size, a.s.cfg.Geometry.ChunkSize, a.u.Progress)
@@ -157,10 +241,19 @@ func (a *attempt) writeDisk(ctx context.Context, file *storedFile, begin func() 
 	a.u.Image = a.u.Image.Clone()
 	a.u.Image.DiskFormat = &a.converted.DiskFormat
 	a.u.Body, a.u.Announced, a.u.Interrupt, a.source = body, disk.Size, nil, file
-	if o, err = a.storeLeased(ctx); err != nil {
-		a.abandon(ctx)
+	return a.storeLeased(ctx)
+}
+
+func (s *Service) checkDiskSize(size, limit int64) error {
+	switch {
+	case size == 0:
+		return image.Errorf(image.Unsupported, "The disk in the qcow2 file has no bytes.")
+	case size > s.cfg.Limits.SizeCap:
+		return image.Errorf(image.TooLarge, "The disk has %d bytes, which exceeds the size limit of %d bytes.", size, s.cfg.Limits.SizeCap)
+	case size > limit:
+		return image.Errorf(image.TooLarge, "The disk has %d bytes. Hashing more than %d bytes (raw_max_size) takes too long.", size, limit)
 	}
-	return o, err
+	return nil
 }
 
 // openStored opens the data of an image in one of its stores. It also returns the hash of the data, as algorithm:hex. The
@@ -199,12 +292,32 @@ func (s *Service) openUnhashed(ctx context.Context, m image.Image, t origin.Reso
 	return s.newStoredFile(ctx, t.Object.Size).setStored(t, func(_ context.Context, i int) (chunk.Segment, error) { return manifest[i], nil }), hash, nil
 }
 
-// checkDisk returns an error if the content of a disk is an image in another format. Such a disk boots nowhere, and a
-// hypervisor that detects the format again could open files that the image names.
-func checkDisk(found string) error {
-	//mutate:true TestUnusableQcow2ImageLeavesNothing
-	if slices.Contains([]string{"raw", "gpt", "iso"}, found) {
-		return nil
+// inspectedBytes is the begin of a disk that shows its format. The descriptor of a CD comes last, at 32 KiB.
+const inspectedBytes = 64 << 10
+
+// checkBeginOfDisk is checkDisk before the disk is written.
+func checkBeginOfDisk(ctx context.Context, disk *rawdisk.Disk) error {
+	begin, err := disk.OpenRange(ctx, 0, min(disk.Size, inspectedBytes))
+	if err != nil {
+		return err
 	}
-	return image.Errorf(image.Unsupported, "The disk in the qcow2 image contains another image, in the format %s. Upload that image instead.", found)
+	defer begin.Close()
+	inspector := inspect.New()
+	if _, err := io.Copy(inspector, begin); err != nil {
+		return err
+	}
+	return checkDisk(inspector.Finish())
+}
+
+// checkDisk returns an error if Nova or Cinder would refuse a raw image with this content. They accept the same disk in a qcow2
+// file, because they don't inspect it there. They also don't know which checks this node ignores.
+func checkDisk(found inspect.Result) error {
+	//mutate:false TestDiskThatCanNotBeRawStaysQcow2
+	if found.Format != "raw" && found.Format != "gpt" {
+		return image.Errorf(image.Unsupported, "The disk has the format %s, which other services refuse in a raw image.", found.Format)
+	}
+	if err := found.CheckSafety(nil); err != nil {
+		return image.Errorf(image.Unsupported, "As a raw image, the disk would fail the safety checks of other services: %s.", err.Error())
+	}
+	return nil
 }

@@ -100,34 +100,6 @@ func TestSignedImageStaysAsItIs(t *testing.T) {
 	}
 }
 
-func TestUnusableQcow2ImageLeavesNothing(t *testing.T) {
-	small := func(c *settings) { rawStore(c); c.Limits.SizeCap = 50 * 1024 }
-	with := func(at int, value uint64) []byte {
-		file := origintest.MakeQcow2(makeDisk())
-		binary.BigEndian.PutUint64(file[(at+len(file))%len(file):], value)
-		return file
-	}
-	for name, c := range map[string]struct {
-		change func(*settings)
-		file   []byte
-		want   image.Kind
-	}{
-		"table outside the file":  {rawStore, with(40, 1<<40), image.Unsupported},
-		"cluster outside":         {rawStore, with(-1024-16, 1<<40|1<<63), image.Unsupported},
-		"disk with another image": {rawStore, origintest.MakeQcow2(origintest.MakeQcow2(makeDisk())), image.Unsupported},
-		"disk above the limit":    {small, origintest.MakeQcow2(makeDisk()), image.TooLarge},
-	} {
-		t.Run(name, func(t *testing.T) {
-			b := newBench(t, c.change)
-			m := queueQcow2(b)
-			if _, err := b.upload(m, bytes.NewReader(c.file), -1); image.KindOf(err) != c.want {
-				t.Errorf("got %v", err)
-			}
-			b.clean(m.ID)
-		})
-	}
-}
-
 type memoryBody struct{ *bytes.Reader }
 
 func (memoryBody) Close() error { return nil }

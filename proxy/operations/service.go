@@ -15,8 +15,7 @@ import (
 	"glimpse/proxy/signature"
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"golang.org/x/sync/semaphore"
+	"glimpse/registry/pause"
 )
 
 // Cache is the part of the cache that this package uses.
@@ -66,7 +65,7 @@ type Service struct {
 	origin *origin.Source
 	stores *origin.Stores
 
-	conversions, earlyConversions *semaphore.Weighted // see maxConversions
+	conversions, earlyConversions *pause.Slots // see maxConversions
 }
 
 // New returns a Service.
@@ -77,7 +76,10 @@ func New(c Config) (*Service, error) {
 	if c.HashAlgo != "sha256" && c.HashAlgo != "sha512" {
 		return nil, fmt.Errorf("api.hashing_algorithm: %q is not sha256 or sha512", c.HashAlgo)
 	}
-	return &Service{cfg: c, origin: c.Origin, stores: c.Stores, conversions: semaphore.NewWeighted(maxConversions), earlyConversions: semaphore.NewWeighted(maxConversions)}, nil
+	return &Service{
+		cfg: c, origin: c.Origin, stores: c.Stores,
+		conversions: pause.NewSlots(maxConversions, 1), earlyConversions: pause.NewSlots(maxConversions, 1),
+	}, nil
 }
 
 // Quotas returns the quotas of the projects. It may be nil, which means no quotas.

@@ -131,7 +131,7 @@ func (s *Service) importKind(fn func(*image.Image, registry.Activation) error) u
 	}
 }
 
-// ImportDisk is Import for the raw disk in the qcow2 file that the image has already. u needs no Body.
+// ImportDisk is Import for the raw disk in the qcow2 file that the image has already, or else for that file. u needs no Body.
 func (s *Service) ImportDisk(ctx context.Context, u Upload, fn func(*image.Image, registry.Activation) error) (image.Image, error) {
 	st, err := s.uploadStore(u)
 	if err != nil {
@@ -141,16 +141,33 @@ func (s *Service) ImportDisk(ctx context.Context, u Upload, fn func(*image.Image
 	if err != nil {
 		return image.Image{}, err
 	}
-	a := &attempt{uploadKind: s.importKind(fn), s: s, u: u, st: st, converted: &registry.Conversion{DiskFormat: "raw", UploadedHash: hash}}
-	o, err := a.writeDisk(ctx, file, func() (registry.Upload, error) { return a.begin(ctx, u.Image.ID, st.ID, s.cfg.NodeID) })
+	kind := s.importKind(fn)
+	converted := registry.Conversion{DiskFormat: "raw", Uploaded: describeFile(u.Image, file.size, hash)}
+	a := &attempt{uploadKind: kind, s: s, u: u, st: st, converted: &converted}
+	o, err := a.writeDisk(ctx, file, a.diskLimit(), func(int64) (err error) {
+		a.up, err = a.begin(ctx, u.Image.ID, st.ID, s.cfg.NodeID)
+		return err
+	})
+	if err == nil {
+		var m image.Image
+		if m, err = a.finish(ctx, o); err == nil {
+			return m, nil
+		}
+	}
+	if a.up.Token != "" {
+		a.abandon(ctx)
+	}
+	if a.unknown || !isObstacle(ctx, err) {
+		return image.Image{}, err
+	}
+	kind.obstacle = s.explainObstacle(ctx, u.Image.ID, err)
+	body, size, err := s.OpenVerified(ctx, u.Image)
 	if err != nil {
 		return image.Image{}, err
 	}
-	m, err := a.finish(ctx, o)
-	if err != nil {
-		a.abandon(ctx)
-	}
-	return m, err
+	defer body.Close()
+	u.Body, u.Announced = body, size
+	return s.runAttempt(ctx, u, kind)
 }
 
 // OpenVerified reads an image from its store. The body ends with an error if the data is damaged.

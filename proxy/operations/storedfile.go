@@ -263,6 +263,20 @@ func (f *storedFile) writeBlocks(ctx context.Context, w io.Writer, index, skip, 
 	return int64(k), err
 }
 
+// copyTo writes the whole file, with the memory of one chunk.
+func (f *storedFile) copyTo(w io.Writer) error {
+	for index := int64(0); index*f.chunk < f.size; index++ {
+		data, err := f.readChunk(index)
+		if err == nil {
+			_, err = w.Write(data)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // readChunk reads a chunk. The error is chunk.ErrCorrupt if it has another digest than before.
 func (f *storedFile) readChunk(index int64) ([]byte, error) {
 	off := index * f.chunk

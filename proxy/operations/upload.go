@@ -34,6 +34,8 @@ type Upload struct {
 	Expected image.FileHash
 	// Interrupt ends a waiting Read of Body if the upload ends before its body. May be nil.
 	Interrupt func()
+	// HasLeft reports whether the client has disconnected after its body. It then gets no raw disk. May be nil.
+	HasLeft func() bool
 	// Progress gets the number of bytes of a raw disk that were written from an existing qcow2 file. May be nil.
 	Progress func(bytes int)
 }
@@ -70,6 +72,8 @@ type uploadKind struct {
 	hashLater bool
 	complete  func(ctx context.Context, token string, v registry.Activation, r received) (image.Image, error)
 	naming    naming
+	// obstacle says why the data, which replaces a staged qcow2 file, is not the raw disk in that file.
+	obstacle string
 }
 
 func (s *Service) runAttempt(ctx context.Context, u Upload, kind uploadKind) (image.Image, error) {
@@ -83,9 +87,10 @@ func (s *Service) runAttempt(ctx context.Context, u Upload, kind uploadKind) (im
 	}
 	kind.checked = kind.checked && hasFormats
 	a := &attempt{s: s, u: u, uploadKind: kind, st: st, expected: u.Expected}
-	a.hasDisk = kind.checked && !kind.staged && s.StoresDisk(u.Image, append(slices.Clip(u.Stores), st.ID))
-	if a.hasDisk { // the disk gets the name
-		a.naming = privateName
+	if kind.obstacle != "" {
+		a.converted, a.replaces = &registry.Conversion{Obstacle: kind.obstacle}, true
+	} else if kind.checked && !kind.staged && s.StoresDisk(u.Image, append(slices.Clip(u.Stores), st.ID)) {
+		a.hasDisk, a.naming = true, privateName // the disk gets the name
 	}
 	if kind.checked {
 		if a.signed, err = s.newVerifier(ctx, u); err != nil && !kind.staged {
@@ -141,7 +146,7 @@ type attempt struct {
 	signed    *signature.Verifier  // nil if the image is not signed
 	hasDisk   bool                 // the store keeps the raw disk in the data, if the data is a qcow2 file
 	file      *storedFile          // gets the data while it arrives; may be nil
-	converted *registry.Conversion // nil unless the data is a raw disk from another upload
+	converted *registry.Conversion // nil unless the store wants a raw disk
 	source    *storedFile          // of this disk
 	replaces  bool                 // the object takes the place of another one, so that it needs no quota
 	space     *quota.Space         // storage that the quota allows
@@ -258,7 +263,7 @@ func (a *attempt) store(ctx context.Context) (stored, error) {
 		}
 	}
 	if a.source != nil {
-		if err = checkDisk(got.format.Format); err != nil {
+		if err = checkDisk(got.format); err != nil {
 			return stored{}, err
 		}
 		if err = a.source.awaitStored(ctx); err != nil {
@@ -286,6 +291,9 @@ func (a *attempt) create(ctx context.Context) (err error) {
 	}
 	if !a.replaces {
 		if err := outlast(func() (err error) {
+			if a.source != nil {
+				return a.s.cfg.Quotas.ReserveAll(ctx, a.up.Token, a.u.Image.OwnerID(), a.u.Announced)
+			}
 			a.space, err = a.s.cfg.Quotas.Reserve(ctx, a.up.Token, a.u.Image.OwnerID(), a.u.Announced)
 			return err
 		}); err != nil {
@@ -304,7 +312,7 @@ func (a *attempt) create(ctx context.Context) (err error) {
 	if err := a.prepareName(ctx); err != nil {
 		return err
 	}
-	if w, ok := a.out.(backends.SparseWriter); ok && (a.st.StoreRaw || a.converted != nil) {
+	if w, ok := a.out.(backends.SparseWriter); ok && (a.st.StoreRaw || a.converted.IsDisk()) {
 		w.LeaveHoles()
 	}
 	if _, err := a.out.Write(nil); err != nil {

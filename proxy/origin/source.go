@@ -22,6 +22,8 @@ type Images interface {
 // Registry stores hashes, sizes and versions of the data at locations.
 type Registry interface {
 	registry.Manifests
+	// ReplacedLocations returns the former locations of an image whose objects the stores still keep.
+	ReplacedLocations(ctx context.Context, imageID string) ([]image.Location, error)
 	// UploadNode returns the node that received the upload of an image, or "".
 	UploadNode(ctx context.Context, imageID string) (node string, err error)
 }

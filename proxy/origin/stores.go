@@ -19,6 +19,7 @@ type Store struct {
 	Weight                int            // an image is read from the store with the greatest weight
 	ReadOnly              bool           // takes no uploads
 	StoreRaw              bool           // keeps the raw disk in a qcow2 image instead of the image
+	RawRule               RawRule        // limits StoreRaw and glimpse store convert to some images
 	MemoryOnly            bool           // its data is not cached on disk
 	Zone                  string         // only nodes of this zone read the store; "": all nodes that are not edge nodes
 	Unshared              bool           // a folder that only this node can read

@@ -77,11 +77,13 @@ func (s *Source) find(ctx context.Context, o chunk.Object) (image.Image, Resolve
 		}
 	}
 	// The image was converted during the download. Its former data stays for some time; see registry.ReplaceData.
-	if _, id, rerr := parseRef(o.Ref); rerr == nil {
-		//mutate:false proxy/operations.TestDownloadContinuesDuringConversion
-		if r, _, ok := s.recall(m.ID, id); ok && r.Object.Key == o.Key {
-			return m, r, nil
-		}
+	r, ok, failed := s.findReplaced(ctx, m, o)
+	//mutate:false proxy/operations.TestDownloadContinuesDuringConversion
+	if ok {
+		return m, r, nil
+	}
+	if image.KindOf(failed) == image.Unavailable && !errors.Is(failed, ErrBadData) {
+		err = failed // the data may exist
 	}
 	return m, Resolved{}, err
 }

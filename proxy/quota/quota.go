@@ -168,7 +168,7 @@ func (s *Service) Reserve(ctx context.Context, token, project string, size int64
 		return nil, nil
 	}
 	if s.cfg.Keystone != nil {
-		return nil, s.reserveWithinLimits(ctx, token, project, size)
+		return nil, s.reserveWithinLimits(ctx, token, project, size, true)
 	}
 	space := &Space{service: s, token: token, project: project}
 	if size < 0 {
@@ -177,8 +177,18 @@ func (s *Service) Reserve(ctx context.Context, token, project string, size int64
 	return space, space.reserve(ctx, size, size)
 }
 
+// ReserveAll is Reserve for data that the user has not asked for. Keystone's limits let the last upload exceed them, but a
+// project must not lose its further uploads because of such data.
+func (s *Service) ReserveAll(ctx context.Context, token, project string, size int64) error {
+	if s != nil && s.cfg.Keystone != nil {
+		return s.reserveWithinLimits(ctx, token, project, size, false)
+	}
+	_, err := s.Reserve(ctx, token, project, size)
+	return err
+}
+
 // reserveWithinLimits checks Keystone's limits. The image itself counts already for image_count_uploading.
-func (s *Service) reserveWithinLimits(ctx context.Context, token, project string, size int64) error {
+func (s *Service) reserveWithinLimits(ctx context.Context, token, project string, size int64, mayOvershoot bool) error {
 	if project == "" {
 		return nil
 	}
@@ -193,9 +203,13 @@ func (s *Service) reserveWithinLimits(ctx context.Context, token, project string
 	if limits[SizeTotal] != unlimited {
 		quota = limits[SizeTotal]*mib + mib - 1 // Glance rounds the usage down to MiB
 	}
-	_, free, ok, err := s.cfg.Registry.ReserveStorage(ctx, registry.Reservation{Token: token, Project: project, Max: max(size, 0), Quota: quota, MayOvershoot: true})
+	r := registry.Reservation{Token: token, Project: project, Max: max(size, 0), Quota: quota, MayOvershoot: mayOvershoot}
+	if !mayOvershoot {
+		r.Min = size
+	}
+	_, free, ok, err := s.cfg.Registry.ReserveStorage(ctx, r)
 	if err == nil && !ok {
-		err = s.refuse(SizeTotal, "Project %s is over a limit for %s: it uses %d, the limit is %d.", project, SizeTotal, (quota-free)/mib, limits[SizeTotal])
+		err = s.refuse(SizeTotal, "Project %s is over a limit for %s: it uses %d, the limit is %d.", project, SizeTotal, (quota-free+r.Min)/mib, limits[SizeTotal])
 	}
 	return err
 }

@@ -159,7 +159,8 @@ func (s *Service) fetchRecord(ctx context.Context, id string, c client) (r recor
 			r.Guards = map[string]string{name: ""}
 		}
 	}
-	if r.ID != id || r.Status != string(image.Active) || r.Size <= 0 || r.Size > maxFile {
+	r.Uploaded = image.ParseUploadedFile(func(name string) string { text, _ := properties[name].(string); return text })
+	if r.ID != id || r.Status != string(image.Active) || r.Size <= 0 || max(r.Size, r.Uploaded.Size) > maxFile {
 		return r, errRefused
 	}
 	return r, nil

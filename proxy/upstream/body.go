@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"strconv"
 	"sync"
 	"time"
@@ -32,6 +33,10 @@ type File struct {
 
 func (s *Service) newFile(r record) File {
 	m := image.Image{ID: r.ID, Status: image.Active, Owner: r.Owner, Size: &r.Size, DiskFormat: r.DiskFormat, ContainerFormat: r.ContainerFormat, Properties: r.Guards}
+	if r.Uploaded != (image.UploadedFile{}) {
+		m.Properties = maps.Clone(r.Guards)
+		m.SetUploadedFile(r.Uploaded)
+	}
 	m.UpdatedAt, _ = time.Parse(time.RFC3339, r.Updated)
 	f := File{s: s, record: r}
 	if r.Checksum != "" {
@@ -47,6 +52,7 @@ func (s *Service) newFile(r record) File {
 // FileOf returns the data of an image that this Service has returned.
 func (s *Service) FileOf(m image.Image) File {
 	r := record{ID: m.ID, Owner: m.Owner, Size: *m.Size, DiskFormat: m.DiskFormat, ContainerFormat: m.ContainerFormat, Guards: m.Properties}
+	r.Uploaded = m.UploadedFile()
 	if !m.UpdatedAt.IsZero() {
 		r.Updated = m.UpdatedAt.Format(time.RFC3339)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/proxy/identity"
+	"glimpse/registry/image"
 )
 
 // client is the sender of a request for the upstream service. Clients with the same identity have the same rights.
@@ -30,6 +31,7 @@ const maxCredentials = 16 << 10
 var harmlessHeaders = []string{
 	"Baggage", "Cache-Control", "Date", "Expect", "Forwarded", "Host", "Origin", "Pragma", "Priority", "Range", "Referer", "Traceparent", "Tracestate",
 	"User-Agent", "Via", "X-Correlation-Id", "X-Image-Meta-Store", "X-Openstack-Request-Id", "X-Real-Ip", "X-Request-Id",
+	image.FileSizeHeader,
 }
 
 var harmlessPrefix = regexp.MustCompile(`^(?:Accept|Content-|If-|Sec-|X-Forwarded-)`)

@@ -46,17 +46,27 @@ var errNoCopy = fmt.Errorf("%w: data_dir can't keep a copy", chunk.ErrUnavailabl
 // copyTable has the copies on this node. The disk limits their number.
 type copyTable struct {
 	mu      sync.Mutex
-	byImage map[string]*fileCopy // the newest; see fileCopy.replaces
+	byImage map[string]*fileCopy // the newest in each record.slot; see fileCopy.replaces
 }
 
-// newest returns nil if there is no copy of the image.
-func (t *copyTable) newest(imageID string) *fileCopy {
+// ofImageLocked returns all copies of an image, those of a converted file last.
+func (t *copyTable) ofImageLocked(imageID string) (all []*fileCopy) {
+	for _, slot := range []string{imageID, convertedSlot(imageID)} {
+		for c := t.byImage[slot]; c != nil; c = c.replaces {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// newest returns nil if there is no copy in the slot.
+func (t *copyTable) newest(slot string) *fileCopy {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.byImage[imageID]
+	return t.byImage[slot]
 }
 
-// all returns the newest copy of each image.
+// all returns the newest copy in each slot.
 func (t *copyTable) all() []*fileCopy {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -131,7 +141,7 @@ func (s *Service) readState(imageID string, key chunk.Key) readerState {
 	s.copies.mu.Lock()
 	defer s.copies.mu.Unlock()
 	state := cantRead
-	for c := s.copies.byImage[imageID]; c != nil; c = c.replaces {
+	for _, c := range s.copies.ofImageLocked(imageID) {
 		if key == "" || c.record.hasKey(key) {
 			state = max(state, c.state())
 		}
@@ -140,10 +150,11 @@ func (s *Service) readState(imageID string, key chunk.Key) readerState {
 		return state
 	}
 	s.images.ifKnown(imageID, func(m *imageState) {
+		r, isKnown := m.record.findFile(func(r record) bool { return key == "" || r.hasKey(key) })
 		switch {
-		//mutate:replace TestNodesWithOutdatedRecordDontRead !m.record.hasKey(key) => false
-		case m.credentials.header == nil, key != "" && !m.record.hasKey(key):
-		case m.content.digests != nil:
+		//mutate:replace TestNodesWithOutdatedRecordDontRead !isKnown => !isKnown && false
+		case m.credentials.header == nil, !isKnown:
+		case m.content.digests != nil && r.hasFileOf(m.record):
 			state = hasRead
 		default:
 			state = canRead
@@ -173,11 +184,11 @@ func (s *Service) useCopy(imageID string, fits func(record) bool) (*fileCopy, er
 	var r record
 	canRead := false
 	s.images.ifKnown(imageID, func(m *imageState) {
-		//mutate:replace TestReaderRefusesOtherObjects fits(m.record) => true
-		r, canRead = m.record, m.credentials.header != nil && fits(m.record)
+		r, canRead = m.record.findFile(fits)
+		//mutate:replace TestReaderRefusesOtherObjects canRead && =>
+		canRead = canRead && m.credentials.header != nil
 	})
-	last := s.copies.byImage[imageID]
-	for c := last; c != nil; c = c.replaces {
+	for _, c := range s.copies.ofImageLocked(imageID) {
 		if fits(c.record) && !(canRead && c.needsRepair()) && c.addUser() {
 			return c, nil
 		}
@@ -191,10 +202,10 @@ func (s *Service) useCopy(imageID string, fits func(record) bool) (*fileCopy, er
 		cancel()
 		return nil, fmt.Errorf("this node stops: %w", chunk.ErrUnresolved)
 	}
-	if last != nil {
+	if last := s.copies.byImage[r.slot()]; last != nil {
 		replaceLocked(last, c)
 	}
-	s.copies.byImage[imageID] = c
+	s.copies.byImage[r.slot()] = c
 	return c, nil
 }
 
@@ -259,10 +270,10 @@ func (s *Service) removeCopy(c *fileCopy) {
 	s.copies.mu.Lock()
 	held := c.replaces
 	c.replaces = nil
-	if s.copies.byImage[c.record.ID] == c {
-		delete(s.copies.byImage, c.record.ID)
+	if slot := c.record.slot(); s.copies.byImage[slot] == c {
+		delete(s.copies.byImage, slot)
 		if held != nil {
-			s.copies.byImage[c.record.ID] = held
+			s.copies.byImage[slot] = held
 		}
 	}
 	s.copies.mu.Unlock()

@@ -109,15 +109,16 @@ func (s *Service) beginCopy(ctx context.Context, imageID string) error {
 // startCopy makes this node read the file of an image, if its disk has enough space for a held copy.
 func (s *Service) startCopy(imageID string) error {
 	r, _, _ := s.images.record(imageID)
+	r.ID = imageID // also if the node has forgotten the record
 	size := r.Size
 	//mutate:false TestWantedCopyCountsItsSpaceOnce
-	if c := s.copies.newest(imageID); c != nil && c.state() >= reads { // it has its space already
+	if c := s.copies.newest(r.slot()); c != nil && c.state() >= reads { // it has its space already
 		size = 0
 	}
 	if free, total := s.freeSpace(); float64(free-size) <= keptFree*float64(total) {
 		return errNoSpace
 	}
-	c, err := s.useCopy(imageID, func(record) bool { return true })
+	c, err := s.useCopy(imageID, func(other record) bool { return other.slot() == r.slot() })
 	if err != nil {
 		return err
 	}
@@ -126,13 +127,16 @@ func (s *Service) startCopy(imageID string) error {
 	return nil
 }
 
-// useCompleteCopy returns the copy of an image if it is complete, else nil. The caller ends the use with leaveCopy.
+// useCompleteCopy returns the copy of an image if it is complete, else nil. A held copy comes first, so that all holds are
+// on one file. The caller ends the use with leaveCopy.
 func (s *Service) useCompleteCopy(imageID string) *fileCopy {
 	s.copies.mu.Lock()
 	defer s.copies.mu.Unlock()
-	for c := s.copies.byImage[imageID]; c != nil; c = c.replaces {
-		if c.state() == hasRead && c.addUser() {
-			return c
+	for _, onlyHeld := range []bool{true, false} {
+		for _, c := range s.copies.ofImageLocked(imageID) {
+			if c.state() == hasRead && (!onlyHeld || c.isHeldNow()) && c.addUser() {
+				return c
+			}
 		}
 	}
 	return nil

@@ -45,6 +45,12 @@ func (c *fileCopy) isHeld(now time.Time) bool {
 	return false
 }
 
+func (c *fileCopy) isHeldNow() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.isHeld(time.Now())
+}
+
 // hold creates or renews the hold of a host. onlyHeld requires that a host holds the copy already.
 func (s *Service) hold(c *fileCopy, host string, onlyHeld bool) error {
 	now, name, holds := time.Now(), holdFile(host), c.currentHolds()
@@ -125,10 +131,7 @@ func (c *fileCopy) endHold(host string) error {
 
 // heldRecord returns the record of a held image as JSON.
 func (c *fileCopy) heldRecord() ([]byte, error) {
-	c.mu.Lock()
-	held := c.isHeld(time.Now())
-	c.mu.Unlock()
-	if !held {
+	if !c.isHeldNow() {
 		return nil, chunk.ErrNotFound
 	}
 	return json.Marshal(c.record)
@@ -174,7 +177,7 @@ func (s *Service) loadCopies() error {
 			}
 			continue
 		}
-		s.copies.byImage[c.record.ID] = c
+		s.copies.byImage[c.record.slot()] = c
 		s.leaveCopy(c)
 	}
 	return nil

@@ -26,6 +26,8 @@ type imageState struct {
 	credentials credentials // of such a client
 	withdrawn   withdrawn   // zero unless the upstream service has refused the image to a compute host
 
+	diskSource diskSource // zero unless the image was converted
+
 	content  content
 	noRanges bool      // the store of the upstream service refuses ranges
 	rejected time.Time // when wrong data was dropped

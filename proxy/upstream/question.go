@@ -38,6 +38,8 @@ type question struct {
 	IsHeld bool            `json:"is_held,omitempty"`
 	Order  []byte          `json:"order,omitempty"`
 	Upload *forwarded      `json:"upload,omitempty"`
+
+	Converted *record `json:"converted,omitempty"` // of an image after its conversion
 }
 
 // The kinds of questions. The answer to the others is empty.
@@ -46,6 +48,7 @@ const (
 	askReadState     = "read state"      // a readerState; a second byte says that the node has compared the key
 	askImageBySHA1   = "image by sha1"   // the id of the image
 	askHeldRecord    = "held record"     // the record of a held image as JSON
+	askFormerFile    = "former file"     // the record of a complete copy of the file from which an image was converted, as JSON
 	askReadOrder     = "read order"      // the blocks that guests read first
 	askHasCopy       = "has copy"        // an error unless the node has a complete copy
 	askCopy          = "copy"            // makes the node read the image
@@ -95,6 +98,8 @@ func (s *Service) answer(ctx context.Context, q question) ([]byte, error) {
 		return nil, nil
 	case askHeldRecord:
 		return c.heldRecord()
+	case askFormerFile:
+		return c.formerRecord(q.Converted)
 	case askReadOrder:
 		return c.readOrder()
 	case askHold:

@@ -11,6 +11,7 @@ import (
 
 	"glimpse/backends/httpread"
 	"glimpse/cachestore/chunk"
+	"glimpse/registry/image"
 )
 
 // A client may need only a small part of an image, such as the header of a disk. The reader then requests only this
@@ -48,7 +49,7 @@ func (s *Service) openWithoutCopy(ctx context.Context, part string, o chunk.Obje
 	if part == digestsPart && digests != nil {
 		return &pieceStream{geometry: g, data: io.NopCloser(bytes.NewReader(digests[off : off+n])), pos: off, end: off + n}, nil
 	}
-	if !direct || s.copies.newest(r.ID).has(off+n) {
+	if !direct || s.copies.newest(r.slot()).has(off+n) {
 		return nil, nil
 	}
 	st, err := s.openRange(ctx, r, off, n)
@@ -91,7 +92,7 @@ func (s *Service) openRange(ctx context.Context, r record, off, n int64) (chunk.
 	}
 	g := s.cfg.Geometry
 	first := g.ChunkOffset(g.ChunkIndex(off))
-	resp, err := s.getFile(ctx, r.ID, credentials, fmt.Sprintf("bytes=%d-%d", first, off+n-1))
+	resp, err := s.getFile(ctx, r, credentials, fmt.Sprintf("bytes=%d-%d", first, off+n-1))
 	if err != nil {
 		return nil, err
 	}
@@ -122,9 +123,12 @@ func (s *Service) openRange(ctx context.Context, r record, off, n int64) (chunk.
 }
 
 // getFile requests the file of an image. The request ends if the upstream service sends nothing for readTimeout.
-func (s *Service) getFile(ctx context.Context, imageID string, credentials http.Header, byteRange string) (*http.Response, error) {
+func (s *Service) getFile(ctx context.Context, r record, credentials http.Header, byteRange string) (*http.Response, error) {
+	header := credentials.Clone()
+	//mutate:delete TestFormerFileIsReadAgain
+	header.Set(image.FileSizeHeader, strconv.FormatInt(r.Size, 10))
 	resp, err := httpread.Watchdog{Limit: readTimeout}.Do(ctx, func(ctx context.Context) (*http.Response, error) {
-		return s.get(ctx, filePath(imageID), credentials, byteRange)
+		return s.get(ctx, filePath(r.ID), header, byteRange)
 	})
 	if err != nil {
 		return nil, unreadable(err)
@@ -197,10 +201,10 @@ func (s *Service) openFile(ctx context.Context, c *fileCopy) (io.ReadCloser, err
 	// A Glimpse may compress the file. It crosses the link only once, so the node does not measure the link first.
 	offer := credentials.Clone()
 	httpread.OfferZstd(offer)
-	resp, err := s.getFile(ctx, c.record.ID, offer, byteRange)
+	resp, err := s.getFile(ctx, c.record, offer, byteRange)
 	if err == nil && byteRange != "" && resp.StatusCode == http.StatusBadRequest {
 		resp.Body.Close()
-		resp, err = s.getFile(ctx, c.record.ID, credentials, "")
+		resp, err = s.getFile(ctx, c.record, credentials, "")
 	}
 	if err != nil {
 		return nil, err
@@ -214,6 +218,9 @@ func (s *Service) openFile(ctx context.Context, c *fileCopy) (io.ReadCloser, err
 		resp.Body.Close()
 		s.dropCredentials(c.record.ID, credentials)
 		return nil, fmt.Errorf("the upstream service answered %d: %w", resp.StatusCode, chunk.ErrUnresolved)
+	case http.StatusGone:
+		resp.Body.Close()
+		return nil, fmt.Errorf("the upstream service has converted the image, and has deleted this file: %w", chunk.ErrChanged)
 	default:
 		resp.Body.Close()
 		return nil, fmt.Errorf("%w: the upstream service answered %d", chunk.ErrUnavailable, resp.StatusCode)

@@ -1,6 +1,9 @@
 package upstream
 
-import "glimpse/cachestore/chunk"
+import (
+	"glimpse/cachestore/chunk"
+	"glimpse/registry/image"
+)
 
 // record has the properties of an active image that a download or a disk needs.
 type record struct {
@@ -16,6 +19,8 @@ type record struct {
 	DiskFormat      *string           `json:"disk_format"`
 	ContainerFormat *string           `json:"container_format"`
 	Guards          map[string]string `json:"-"` // properties that forbid the use as a disk; see image.IsGuard
+	// Uploaded is the zero value unless the image was converted. No user can set a property with this name.
+	Uploaded image.UploadedFile `json:"os_glance_uploaded_file,omitzero"`
 }
 
 // hasFileOf reports whether two records of an image describe the same file.

@@ -39,6 +39,12 @@ func (db *DB) completeUpload(ctx context.Context, op, token string, status image
 		if old == nil || !at.isLive() || !at.newest || old.Status != status {
 			return errUploadOver()
 		}
+		//mutate:false proxy/operations.TestPropertyThatArrivesDuringUploadKeepsTheFile
+		if a.Converted.IsDisk() { // the properties may have changed during the upload
+			if err := old.CheckMayChange(); err != nil {
+				return err
+			}
+		}
 		if stored, err = w.addLocation(old, a, fn); err != nil {
 			return err
 		}
@@ -181,17 +187,13 @@ func replaceData(m *image.Image, copies []registry.ConvertedCopy) error {
 	isReplaced := func(l image.Location) bool {
 		return slices.ContainsFunc(copies, func(c registry.ConvertedCopy) bool { return c.Old.ID == l.ID && c.Old.MayShareObject(l) })
 	}
+	replacing := slices.DeleteFunc(slices.Clone(copies), func(c registry.ConvertedCopy) bool { return c.Old.ID == 0 })
 	//mutate:false TestConformance/sqlite/conversions
-	if len(m.Locations) != len(copies) || slices.ContainsFunc(m.Locations, func(l image.Location) bool { return !isReplaced(l) }) {
+	if len(m.Locations) != len(replacing) || slices.ContainsFunc(m.Locations, func(l image.Location) bool { return !isReplaced(l) }) {
 		return image.Errorf(image.Conflict, "The locations of the image have changed meanwhile.")
 	}
-	if err := registry.CheckCopyable(*m); err != nil {
+	if err := cmp.Or(registry.CheckCopyable(*m), m.CheckMayChange()); err != nil {
 		return err
-	}
-	for name := range m.Properties {
-		if image.IsGuard(name) {
-			return image.Errorf(image.Conflict, "The image was signed or encrypted meanwhile.")
-		}
 	}
 	describeData(m, copies[0].Activation)
 	m.Locations = nil
@@ -201,6 +203,14 @@ func replaceData(m *image.Image, copies []registry.ConvertedCopy) error {
 		maps.Copy(l.Metadata, c.Old.Metadata)
 		maps.Copy(l.Metadata, c.Metadata)
 		m.Locations = append(m.Locations, l)
+	}
+	for _, c := range copies {
+		if c.Change == nil {
+			continue
+		}
+		if err := c.Change(m); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -216,7 +226,10 @@ func (w *writer) endConvertedCopy(m image.Image, c registry.ConvertedCopy) error
 			w.insertLocationData(l.ID, c.Activation)
 		}
 	}
-	err = w.leaseObject(up.Upload, c.Old, registry.ReplacedDataAge)
+	if c.Old.ID != 0 {
+		err = w.leaseObject(up.Upload, c.Old, registry.ReplacedDataAge)
+	}
+	w.settleName(&up, newLocation(c.Activation, ""))
 	w.setUploadState(up, registry.UploadDone)
 	return err
 }

@@ -12,6 +12,7 @@ var conversionTests = testGroup{
 	"converted data replaces uploaded data":  testConversion,
 	"a failed conversion ends the upload":    testFailedConversion,
 	"converted copies replace all locations": testReplaceData,
+	"the original upload can continue":       testCancelConversion,
 }
 
 func testConversion(t *testing.T, r registry.Registry) {
@@ -29,7 +30,7 @@ func testConversion(t *testing.T, r registry.Registry) {
 	_, err = r.BeginConversion(t.Context(), original)
 	checkKind(t, err, image.Gone)
 	a := activation("file:///converted")
-	a.Converted = &registry.Conversion{Upload: original.Token, DiskFormat: "raw", UploadedHash: "sha512:ab"}
+	a.Converted = &registry.Conversion{Upload: original.Token, DiskFormat: "raw", Uploaded: image.UploadedFile{Hash: "sha512:ab"}}
 	checkToClean(t, r, original.Token, false)
 	got, err := r.CompleteUpload(t.Context(), up.Token, a)
 	testkit.Must(t, err)
@@ -57,6 +58,30 @@ func testFailedConversion(t *testing.T, r registry.Registry) {
 	}
 }
 
+func testCancelConversion(t *testing.T, r registry.Registry) {
+	m := createImage(t, r, newQueuedImage())
+	original := beginUpload(t, r, m.ID)
+	testkit.Must(t, r.SaveLocator(t.Context(), original.Token, "file:///kept"))
+	up, err := r.BeginConversion(t.Context(), original)
+	testkit.Must(t, err)
+	for range 2 { // the first answer is lost
+		testkit.Must(t, r.CancelConversion(t.Context(), original.Token, up.Token))
+	}
+	testkit.Must(t, r.AbortUpload(t.Context(), up.Token, true))
+	testkit.Must(t, r.RenewUpload(t.Context(), original.Token))
+	a := activation("file:///kept")
+	a.Converted = &registry.Conversion{Obstacle: "Too large."}
+	got, err := r.CompleteUpload(t.Context(), original.Token, a)
+	testkit.Must(t, err)
+	if got.Status != image.Active || *got.DiskFormat != *m.DiskFormat || got.Properties[image.NotConvertedProperty] != "Too large." {
+		t.Errorf("got %+v", got)
+	}
+	if kept, _, err := r.LoadUpload(t.Context(), original.Token); err != nil || kept.Locator != "file:///kept" || !kept.First {
+		t.Errorf("%+v, %v", kept, err)
+	}
+	checkToClean(t, r, original.Token, false)
+}
+
 func testReplaceData(t *testing.T, r registry.Registry) {
 	m := createImage(t, r, newQueuedImage())
 	first := beginUpload(t, r, m.ID)
@@ -78,7 +103,7 @@ func testReplaceData(t *testing.T, r registry.Registry) {
 		up, err := r.BeginCopy(t.Context(), m.ID, store, "n1")
 		testkit.Must(t, err)
 		a := activation([]string{"file:///converted-0", "file:///converted-1"}[i])
-		a.Size, a.Converted = 99, &registry.Conversion{DiskFormat: "raw", UploadedHash: "sha512:ab"}
+		a.Size, a.Converted = 99, &registry.Conversion{DiskFormat: "raw", Uploaded: image.UploadedFile{Hash: "sha512:ab"}}
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, a.URL))
 		copies = append(copies, registry.ConvertedCopy{Upload: up, Activation: a, Old: m.Locations[i]})
 	}
@@ -110,6 +135,9 @@ func testReplaceData(t *testing.T, r registry.Registry) {
 	for _, up := range []registry.Upload{first, second} { // running downloads still need the old data
 		checkToClean(t, r, up.Token, false)
 	}
+	if former, err := r.ReplacedLocations(t.Context(), m.ID); err != nil || len(former) != 2 || former[0].ID != m.Locations[0].ID {
+		t.Errorf("the former locations: %v, %v", former, err)
+	}
 	_, err = r.ReplaceData(t.Context(), copies)
 	if err == nil {
 		t.Error("the same copies replaced the data twice")
@@ -118,4 +146,15 @@ func testReplaceData(t *testing.T, r registry.Registry) {
 	testkit.Must(t, err)
 	_, err = r.ReplaceLocation(t.Context(), late, image.Location{}, activation("file:///former-data"))
 	checkKind(t, err, image.Conflict)
+	_, err = r.Update(t.Context(), m.ID, func(m *image.Image) error { return m.SetStatus(image.PendingDelete) })
+	testkit.Must(t, err)
+	checkToClean(t, r, first.Token, false)
+	_, err = r.RestoreImage(t.Context(), m.ID)
+	testkit.Must(t, err)
+	_, err = r.Update(t.Context(), m.ID, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
+	testkit.Must(t, err)
+	checkToClean(t, r, first.Token, true) // the former data goes with the image
+	if may, err := r.ReapUpload(t.Context(), first.Token); err != nil || may != registry.DeleteObject {
+		t.Errorf("the former data: %v, %v", may, err)
+	}
 }

@@ -78,7 +78,9 @@ func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Dispos
 func (w *writer) endForReaper(a *lockedUpload, old *record, k *keptObject) (ended bool, err error) {
 	switch a.State {
 	case registry.UploadLive:
-		if !a.expired {
+		// A replaced object has a long lease, but goes with its image.
+		goesWithImage := k.expired && a.imageDeleted && !a.keepsData
+		if !a.expired && !goesWithImage {
 			return false, nil
 		}
 		err = w.endUpload(*a, old, registry.UploadFailed)

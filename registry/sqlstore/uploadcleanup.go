@@ -167,7 +167,7 @@ func (db *DB) queryUploadsToClean(ctx context.Context, n int, within registry.St
 	// The data of an image with the status pending_delete must stay, and that of an image that hosts hold.
 	return db.queryUploads(ctx, db.pool, "SELECT "+uploadColumns+" FROM glimpse_uploads u LEFT JOIN images i ON i.id = u.image_id"+
 		" WHERE "+states+" AND ((u.state = 'live' AND u.lease_until < "+db.dialect.currentTime()+" - ?) OR (u.state IN ('failed', 'foreign')"+
-		" OR (u.state = 'done' AND (i.id IS NULL OR i.deleted = 1 AND i.status <> 'pending_delete')"+
+		" OR ((u.state = 'done' OR "+isReplacedObject+") AND (i.id IS NULL OR i.deleted = 1 AND i.status <> 'pending_delete')"+
 		" AND NOT EXISTS (SELECT 1 FROM glimpse_holds h WHERE h.image_id = u.image_id))"+
 		" OR (u.state = 'staged' AND (i.id IS NULL OR i.deleted = 1 OR i.status NOT IN ('uploading', 'importing')))"+
 		" OR (u.state = 'clean' AND (u.token IN (SELECT token FROM glimpse_staged) OR u.token IN ("+unsettledNames+"))))"+

@@ -1,9 +1,11 @@
 package hostdisk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"sync"
 	"time"
@@ -19,8 +21,8 @@ const BlockSize = imageapi.BlockSize
 // ErrNoDisk reports that the nodes offer no such disk. The caller can get the image in another way.
 var ErrNoDisk = errors.New("no node offers this disk")
 
-// ErrDamaged reports that the image has no valid content for a block, for example because a qcow2 file is incomplete.
-// No node can send the block, so a read that waits for it would never end.
+// ErrDamaged reports that the image has no valid content for a block, for example because a qcow2 file is incomplete,
+// or because the image has other data now. No node can send the block, so a read that waits for it would never end.
 var ErrDamaged = errors.New("the image is damaged")
 
 // Image is an image with a disk that the nodes offer.
@@ -73,6 +75,9 @@ const (
 	loginTimeout = 30 * time.Second
 	listInterval = 5 * time.Minute
 	listTimeout  = time.Minute
+	// replacedTime is how long the nodes must say that an image has other data before reads fail. A single node can have an
+	// outdated record, and a guest can't recover from a failed read.
+	replacedTime = 15 * time.Second
 )
 
 // Nodes reads disks from the nodes of a service, and stores holds and read orders there. It logs in
@@ -95,6 +100,30 @@ type Nodes struct {
 	listing bool
 	listed  time.Time
 	alone   int // number of the latest searches that have found no node besides the endpoint
+	// replaced has the disks for which all latest answers say that the image has other data.
+	replaced map[Image]refusals
+}
+
+// refusals are the times of the first and the last answer of a series.
+type refusals struct{ first, last time.Time }
+
+// isReplaced notes the result of a request for blocks. It reports whether the image has had other data for replacedTime.
+func (n *Nodes) isReplaced(image Image, err error, now time.Time) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if imageapi.StatusOf(err) != http.StatusPreconditionFailed {
+		if err == nil {
+			delete(n.replaced, image)
+		}
+		return false
+	}
+	maps.DeleteFunc(n.replaced, func(_ Image, r refusals) bool { return now.Sub(r.last) > listInterval })
+	if n.replaced == nil {
+		n.replaced = map[Image]refusals{}
+	}
+	r := refusals{first: cmp.Or(n.replaced[image].first, now), last: now}
+	n.replaced[image] = r
+	return now.Sub(r.first) >= replacedTime
 }
 
 // login is an attempt to log in.
@@ -315,7 +344,7 @@ func (n *Nodes) ReadBlocks(ctx context.Context, image Image, blocks []uint32, ea
 			failed = each(block, data)
 			return failed
 		})
-		if failed == nil && imageapi.IsDamaged(err) {
+		if failed == nil && (imageapi.IsDamaged(err) || n.isReplaced(image, err, time.Now())) {
 			failed = fmt.Errorf("%w: %w", ErrDamaged, err)
 		}
 		if failed != nil {

@@ -241,6 +241,11 @@ func (s *Session) requestBlocks(ctx context.Context, base string, d Disk, blocks
 // IsDamaged reports whether a node can't read a disk because of the content of the image. Other nodes can't either.
 func IsDamaged(err error) bool { return StatusOf(err) == http.StatusUnsupportedMediaType }
 
+// IsReplaced reports whether the image no longer has the data that a download has begun with.
+func IsReplaced(err error) bool {
+	return StatusOf(err) == http.StatusGone || StatusOf(err) == http.StatusPreconditionFailed
+}
+
 // formatBlockList returns a list such as 0-3,17, and the number of blocks that it includes.
 func formatBlockList(blocks []uint32) (list string, n int) {
 	const longest = len(",4294967295-4294967295")

@@ -204,13 +204,17 @@ var errStalled = errors.New("less than 16 KiB arrived in time")
 
 // OpenRange requests exactly n bytes at off of an image. Reads fail if less than 16 KiB arrive within the stall timeout.
 func (s *Session) OpenRange(ctx context.Context, base, id string, off, n, size int64, stall time.Duration) (io.ReadCloser, error) {
-	resp, err := s.openFile(ctx, base, id, http.Header{"Range": {fmt.Sprintf("bytes=%d-%d", off, off+n-1)}}, stall)
+	resp, err := s.openFile(ctx, base, id, size, http.Header{"Range": {fmt.Sprintf("bytes=%d-%d", off, off+n-1)}}, stall)
 	if err != nil {
 		return nil, err
 	}
 	got, _ := httpread.ParseContentRange(resp.Header.Get("Content-Range"))
 	if resp.StatusCode == http.StatusOK {
 		got = httpread.ContentRange{Last: size - 1, Size: size}
+	}
+	if got.Size > 0 && got.Size != size {
+		resp.Body.Close()
+		return nil, Errorf(Unreachable, "%s has a file of %d bytes, but the download has begun with one of %d", resp.Request.URL.Host, got.Size, size)
 	}
 	if got != (httpread.ContentRange{First: off, Last: off + n - 1, Size: size}) {
 		resp.Body.Close()
@@ -219,14 +223,17 @@ func (s *Session) OpenRange(ctx context.Context, base, id string, off, n, size i
 	return s.fileBody(ctx, resp, base, id, off, n, size, stall), nil
 }
 
-// OpenFrom requests an image from off to its end, or from 0 if the server lacks ranges. total is its size, or -1.
-func (s *Session) OpenFrom(ctx context.Context, base, id string, off int64, stall time.Duration) (body io.ReadCloser, begin, total int64, err error) {
+// OpenFrom requests a file of size bytes from off to its end, or from 0 if the server lacks ranges. total is the size that the
+// server names, or -1.
+func (s *Session) OpenFrom(
+	ctx context.Context, base, id string, off, size int64, stall time.Duration,
+) (body io.ReadCloser, begin, total int64, err error) {
 	header := http.Header{}
 	ranged := off > 0 || s.isSlow(base) // a compressed response has the size only in Content-Range
 	if ranged {
 		header.Set("Range", fmt.Sprintf("bytes=%d-", off))
 	}
-	resp, err := s.openFile(ctx, base, id, header, stall)
+	resp, err := s.openFile(ctx, base, id, size, header, stall)
 	if err != nil {
 		return nil, 0, 0, err
 	}

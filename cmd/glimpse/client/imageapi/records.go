@@ -112,6 +112,11 @@ func (s *Session) DeactivateImage(ctx context.Context, id string) error {
 	return s.callJSON(ctx, request{method: "POST", base: s.Endpoint, path: imagePath(id) + "/actions/deactivate"}, http.StatusNoContent, nil)
 }
 
+// ReactivateImage permits downloads of a deactivated image again.
+func (s *Session) ReactivateImage(ctx context.Context, id string) error {
+	return s.callJSON(ctx, request{method: "POST", base: s.Endpoint, path: imagePath(id) + "/actions/reactivate"}, http.StatusNoContent, nil)
+}
+
 // Member is a project that an image is shared with.
 type Member struct {
 	Project string `json:"member_id"`

@@ -4,9 +4,11 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"strconv"
 	"time"
 
 	"glimpse/backends/httpread"
+	"glimpse/registry/image"
 )
 
 const (
@@ -25,7 +27,12 @@ func (s *Session) isSlow(base string) bool {
 }
 
 // openFile requests the file of an image or a range of it. It asks for a compressed range if the link to this node was slow.
-func (s *Session) openFile(ctx context.Context, base, id string, header http.Header, stall time.Duration) (*http.Response, error) {
+// With the size, a node still sends this file after it has converted the image.
+func (s *Session) openFile(
+	ctx context.Context, base, id string, size int64, header http.Header, stall time.Duration,
+) (*http.Response, error) {
+	//mutate:delete cmd/tests/systest.TestGuestsAndDownloadsContinueAfterConversion
+	header.Set(image.FileSizeHeader, strconv.FormatInt(size, 10))
 	header.Set("User-Agent", httpread.OwnAgent)
 	if s.isSlow(base) && header.Get("Range") != "" {
 		httpread.OfferZstd(header)

@@ -152,6 +152,9 @@ func (d *chunkDownload) runTask(ctx context.Context, t *task, avoid avoidList) e
 	case errors.As(err, &f):
 		d.nodes.release(n)
 		return f.error
+	case imageapi.IsReplaced(err):
+		d.nodes.release(n)
+		return err
 	case err != nil:
 		d.nodes.releaseFailed(n, err)
 		d.failed.Add(1)

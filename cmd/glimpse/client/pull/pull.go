@@ -126,7 +126,7 @@ func (d *orderedDownload) fetch(ctx context.Context, do func(*node) error) error
 			return context.Cause(ctx)
 		case errors.As(err, &f):
 			return f.error
-		case imageapi.IsDamaged(err):
+		case imageapi.IsDamaged(err), imageapi.IsReplaced(err):
 			return err
 		case imageapi.CodeOf(err) == imageapi.WrongData:
 			d.report.Corrupt++

@@ -133,7 +133,7 @@ func (s *streamDownload) fetchFrom(ctx context.Context, n *node) error {
 	if s.offset == s.Size() { // the previous node has sent everything, and then more
 		return nil
 	}
-	body, begin, total, err := s.Session.OpenFrom(ctx, n.URL, s.Image.ID, s.offset, s.StallTimeout)
+	body, begin, total, err := s.Session.OpenFrom(ctx, n.URL, s.Image.ID, s.offset, s.Size(), s.StallTimeout)
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,11 @@ func TestHashDecidesWhetherDataIsTheSame(t *testing.T) {
 	image := func(size float64, algo, hash, checksum any) imageapi.Record {
 		return imageapi.Record{"size": size, "os_hash_algo": algo, "os_hash_value": hash, "checksum": checksum}
 	}
+	converted := func(size, checksum, hash string) imageapi.Record {
+		m := image(9, "sha512", "ee", "99")
+		m["os_glance_uploaded_size"], m["os_glance_uploaded_checksum"], m["os_glance_uploaded_hash"] = size, checksum, hash
+		return m
+	}
 	a := image(1, "sha512", "aa", "cc")
 	for _, c := range []struct {
 		b    imageapi.Record
@@ -33,10 +38,14 @@ func TestHashDecidesWhetherDataIsTheSame(t *testing.T) {
 		{image(1, "sha256", "bb", "cc"), true},
 		{image(1, "sha256", "aa", "dd"), false},
 		{image(1, nil, nil, nil), true},
-		{imageapi.Record{"size": 9.0, "os_hash_value": "ee", uploadedHash: "sha512:aa"}, true}, // the raw disk in the image
-		{imageapi.Record{"size": 9.0, "os_hash_value": "ee", uploadedHash: "sha512:bb"}, false},
+		{imageapi.Record{"size": 9.0, "os_hash_value": "ee", "os_glance_uploaded_hash": "sha512:aa"}, true}, // the raw disk in the image
+		{imageapi.Record{"size": 9.0, "os_hash_value": "ee", "os_glance_uploaded_hash": "sha512:bb"}, false},
+		{converted("1", "cc", "sha256:dd"), true},
+		{converted("1", "ff", "sha256:dd"), false},
+		{converted("1", "", ""), true}, // the target hashes later
+		{converted("2", "", ""), false},
 	} {
-		if got := hasSameData(a, c.b); got != c.want {
+		if got := hasSameData(a, c.b); got != c.want || hasSameData(c.b, a) != c.want {
 			t.Errorf("%v: %v", c.b, got)
 		}
 	}

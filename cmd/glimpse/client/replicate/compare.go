@@ -55,6 +55,7 @@ type Comparison struct {
 	Changes    imageapi.Record
 	Members    []imageapi.Member // that the copy lacks
 	Deactivate bool              // only the source is deactivated
+	Reactivate bool              // only the copy is deactivated
 }
 
 // NeedsData reports whether the data must be copied.
@@ -62,7 +63,7 @@ func (c Comparison) NeedsData() bool { return c.ID == "" || c.NoData }
 
 // IsEqual reports whether there is nothing to copy.
 func (c Comparison) IsEqual() bool {
-	return !c.NeedsData() && !c.OtherData && !c.Deactivate && len(c.Changes) == 0 && len(c.Members) == 0
+	return !c.NeedsData() && !c.OtherData && !c.Deactivate && !c.Reactivate && len(c.Changes) == 0 && len(c.Members) == 0
 }
 
 // String describes the difference.
@@ -79,7 +80,7 @@ func (c Comparison) String() string {
 	if len(c.Members) > 0 {
 		list = append(list, "members")
 	}
-	if c.Deactivate {
+	if c.Deactivate || c.Reactivate {
 		list = append(list, "status")
 	}
 	return strings.Join(list, ", ")
@@ -223,6 +224,10 @@ func (r *Replicator) compare(ctx context.Context, source, copied imageapi.Record
 	c.OtherData = !c.NoData && !hasSameData(source, copied)
 	c.Changes = findChanges(r.wantedAttributes(source), copied)
 	c.Deactivate = source.Text("status") == "deactivated" && copied.Text("status") == "active"
+	c.Reactivate = source.Text("status") == "active" && copied.Text("status") == "deactivated"
+	if isConverted(source) || isConverted(copied) { // each cloud has the format of its own data
+		delete(c.Changes, "disk_format")
+	}
 	var err error
 	c.Members, err = r.findMissingMembers(ctx, source, copied)
 	return c, err
@@ -281,11 +286,7 @@ func (r *Replicator) wantedAttributes(source imageapi.Record) imageapi.Record {
 // findChanges returns the wanted attributes that the copy lacks. Others may come from the operator of the target.
 func findChanges(want, copied imageapi.Record) imageapi.Record {
 	changes := imageapi.Record{}
-	isConverted := copied.Text(uploadedHash) != ""
 	for name, v := range want {
-		if isConverted && name == "disk_format" {
-			continue
-		}
 		if name != "tags" && !reflect.DeepEqual(v, copied[name]) {
 			changes[name] = v
 		}
@@ -301,24 +302,6 @@ func findChanges(want, copied imageapi.Record) imageapi.Record {
 		changes["tags"] = tags
 	}
 	return changes
-}
-
-// uploadedHash is the property with the hash of the uploaded data, if the service has stored the raw disk in it instead.
-const uploadedHash = reservedPrefix + "uploaded_hash"
-
-// hasSameData compares the sizes of an image and its copy, and the hashes if the records have the same kind.
-func hasSameData(a, b imageapi.Record) bool {
-	if algo, hash, ok := strings.Cut(b.Text(uploadedHash), ":"); ok && algo == a.Text("os_hash_algo") && strings.EqualFold(hash, a.Text("os_hash_value")) {
-		return true
-	}
-	if !reflect.DeepEqual(a["size"], b["size"]) {
-		return false
-	}
-	x, y := a.Text("os_hash_value"), b.Text("os_hash_value")
-	if x == "" || y == "" || a.Text("os_hash_algo") != b.Text("os_hash_algo") {
-		x, y = a.Text("checksum"), b.Text("checksum")
-	}
-	return x == "" || y == "" || strings.EqualFold(x, y)
 }
 
 // hasData reports whether the data of an image is complete.

@@ -93,6 +93,9 @@ func (r *Replicator) copyOnce(ctx context.Context, c Comparison) error {
 	}
 	id := copied.Text("id")
 	if copied.Text("status") == "queued" {
+		if err := r.updateFormat(ctx, c.Source, copied); err != nil {
+			return err
+		}
 		uploadErr := r.copyData(ctx, c.Source, id)
 		if uploadErr != nil && !imageapi.IsConflict(uploadErr) {
 			return uploadErr
@@ -112,6 +115,15 @@ func (r *Replicator) copyOnce(ctx context.Context, c Comparison) error {
 		return imageapi.Errorf(imageapi.WrongData, "image %s in the target has other data; delete it there, and copy the image again with --new-ids", id)
 	}
 	return r.updateCopy(ctx, c.Source, copied)
+}
+
+// updateFormat gives a copy without data the format of its source, which may have been converted since an earlier run.
+func (r *Replicator) updateFormat(ctx context.Context, source, copied imageapi.Record) error {
+	format := source.Text("disk_format")
+	if format == "" || format == copied.Text("disk_format") {
+		return nil
+	}
+	return r.To.UpdateImage(ctx, copied, imageapi.Record{"disk_format": format})
 }
 
 // findFailedLink returns the name of the link to an image that was not copied, or "".
@@ -168,6 +180,7 @@ var errUploadEnded = errors.New("the upload has ended")
 // wrong, the upload breaks off before its end, so that the target discards the data.
 func (r *Replicator) copyData(ctx context.Context, source imageapi.Record, id string) error {
 	up := push.Config{Session: r.To, Store: r.Store, StallTimeout: r.StallTimeout, Progress: r.Progress}
+	up.Attributes = map[string]any{"disk_format": source["disk_format"]} // shows whether the target has converted the data
 	var err error
 	if up.Nodes, err = r.To.ListNodes(ctx, ""); err != nil {
 		return err
@@ -177,7 +190,7 @@ func (r *Replicator) copyData(ctx context.Context, source imageapi.Record, id st
 		_, _, err = up.UploadTo(ctx, id)
 		return err
 	}
-	down, err := r.prepareDownload(ctx, source.Text("id"))
+	down, err := r.prepareDownload(ctx, source)
 	if err != nil {
 		return err
 	}
@@ -201,7 +214,8 @@ func (r *Replicator) copyData(ctx context.Context, source imageapi.Record, id st
 }
 
 // prepareDownload returns the configuration for a download from the nearest nodes of the source.
-func (r *Replicator) prepareDownload(ctx context.Context, id string) (pull.Config, error) {
+func (r *Replicator) prepareDownload(ctx context.Context, source imageapi.Record) (pull.Config, error) {
+	id := source.Text("id")
 	c := pull.Config{VerifyHash: true, Session: r.From, Streams: 1, MaxNodes: 1, StallTimeout: r.StallTimeout, GiveUpTimeout: giveUpTimeout, Progress: func(int64) {}}
 	var err error
 	if c.Image, err = r.From.ShowImage(ctx, id); err != nil {
@@ -209,6 +223,11 @@ func (r *Replicator) prepareDownload(ctx context.Context, id string) (pull.Confi
 	}
 	if c.Image.Size == nil {
 		return c, imageapi.Errorf(imageapi.NotFound, "image %s has lost its data", id)
+	}
+	if *c.Image.Size != source.Size() { // converted since the comparison; the copy has the format of the former file
+		f := currentFile(source)
+		algo, hash := f.SplitHash()
+		c.Image.Size, c.Image.Checksum, c.Image.HashAlgo, c.Image.HashValue = &f.Size, &f.Checksum, &algo, &hash
 	}
 	if c.Nodes, err = r.From.ListNodes(ctx, ""); err != nil {
 		return c, err
@@ -237,6 +256,11 @@ func (r *Replicator) updateCopy(ctx context.Context, source, copied imageapi.Rec
 				err = fmt.Errorf("%w; --to-visibility sets another visibility", err)
 			}
 			return fmt.Errorf("can't change %s: %w", c, err)
+		}
+	}
+	if c.Reactivate { // after the changes, which may hide the image from other projects
+		if err := r.To.ReactivateImage(ctx, c.ID); err != nil {
+			return err
 		}
 	}
 	for _, m := range c.Members {
