@@ -38,10 +38,14 @@ type adoptCmd struct {
 	Unattended bool     `help:"For the start of a container: replace the file, test no services, and succeed if a node accepts the result."`
 	Set        []string `help:"Set a key of the new configuration, for example --set listen.api=0.0.0.0:9392. With --set trial=true, the node never removes or replaces stored data." sep:"none" placeholder:"KEY=VALUE"`
 	User       string   `default:"glimpse" help:"User of the node. The command checks that this user can read the files of Glance." placeholder:"NAME"`
+	JSON       bool     `name:"json" help:"Also print the table of settings as JSON to standard output. Needs --output."`
 }
 
 // Run writes the configuration. The report goes to standard error.
 func (a adoptCmd) Run(parent context.Context, out io.Writer) error {
+	if a.JSON && a.Output == "" {
+		return imageapi.Errorf(imageapi.Usage, "--json needs --output, because the configuration would go to standard output, too")
+	}
 	if a.Unattended {
 		a.Force, a.Connect = true, false
 	}
@@ -84,6 +88,9 @@ func (a adoptCmd) Run(parent context.Context, out io.Writer) error {
 		_, err = out.Write(text)
 	} else {
 		err = writeSecretFile(a.Output, text, a.Force, a.User)
+	}
+	if err == nil && a.JSON {
+		err = printJSON(out, result.Report.Rows())
 	}
 	if err != nil {
 		return err

@@ -1,15 +1,11 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
-
-	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/cmd/glimpse/config"
-	"glimpse/proxy/policy"
 
 	"github.com/alecthomas/kong"
 )
@@ -32,6 +28,9 @@ var completionScripts = map[string]string{
 	while IFS= read -r line; do
 		COMPREPLY+=("${line%%$'\t'*}")
 	done < <("${1/#\~/$HOME}" __complete -- "${COMP_WORDS[@]:1:COMP_CWORD}" 2>/dev/null)
+	if [[ ${#COMPREPLY[@]} = 1 && ${COMPREPLY[0]} = *= ]]; then
+		compopt -o nospace
+	fi
 }
 complete -o default -F _glimpse glimpse
 `,
@@ -70,8 +69,8 @@ type suggestCmd struct {
 	Words []string `arg:"" optional:""`
 }
 
-func (c suggestCmd) Run(k *kong.Context, out io.Writer) error {
-	for _, s := range suggest(k.Model.Node, c.Words) {
+func (c suggestCmd) Run(ctx context.Context, k *kong.Context, out io.Writer) error {
+	for _, s := range suggest(ctx, k.Model.Node, c.Words) {
 		if _, err := fmt.Fprintf(out, "%s\t%s\n", s.word, s.help); err != nil {
 			return err
 		}
@@ -81,64 +80,89 @@ func (c suggestCmd) Run(k *kong.Context, out io.Writer) error {
 
 type suggestion struct{ word, help string }
 
-func suggest(node *kong.Node, words []string) (list []suggestion) {
-	// bash makes a word of its own of the "=" in --flag=value.
-	words = slices.DeleteFunc(slices.Clone(words), func(w string) bool { return w == "=" })
+// typedLine describes the words before the one at the cursor.
+type typedLine struct {
+	command   *kong.Node
+	flags     map[string]string // values by the names of the flags
+	open      *kong.Flag        // takes the next word as its value
+	arguments int
+}
+
+func readWords(program *kong.Node, words []string) typedLine {
+	l := typedLine{command: program, flags: map[string]string{}}
+	for _, w := range words {
+		name, value, hasValue := strings.Cut(w, "=")
+		flag, child := findFlag(l.command, name), findCommand(l.command, w)
+		switch {
+		case l.open != nil:
+			l.flags[l.open.Name], l.open = w, nil
+		case flag != nil && hasValue:
+			l.flags[flag.Name] = value
+		case flag != nil && !flag.IsBool():
+			l.open = flag
+		case strings.HasPrefix(w, "-") && w != "-":
+		case w == "help" && l.command == program: // the next words are commands, too
+		case child != nil:
+			l.command = child
+		default:
+			l.arguments++
+		}
+	}
+	return l
+}
+
+// joinWords undoes that bash makes words of their own of "=" and ":". cut is the length of the beginning of the last
+// word that bash keeps when it inserts a suggestion.
+func joinWords(parts []string) (words []string, cut int) {
+	isSeparator := func(part string) bool { return part != "" && strings.Trim(part, "=:") == "" }
+	for i, part := range parts {
+		if i == 0 || part == "" || !isSeparator(part) && !isSeparator(parts[i-1]) {
+			words, cut = append(words, part), 0
+			continue
+		}
+		last := &words[len(words)-1]
+		if *last += part; isSeparator(part) {
+			cut = len(*last)
+		}
+	}
 	if len(words) == 0 {
 		words = []string{""}
 	}
-	last := len(words) - 1
-	var flag *kong.Flag // that takes the next word as its value
-	arguments := 0
-	for _, w := range words[:last] {
-		switch child := findCommand(node, w); {
-		case flag != nil:
-			flag = nil
-		case strings.HasPrefix(w, "-"):
-			flag = findValueFlag(node, w)
-		case child != nil:
-			node = child
-		default:
-			arguments++
-		}
-	}
+	return words, cut
+}
+
+func suggest(ctx context.Context, program *kong.Node, parts []string) (list []suggestion) {
+	words, cut := joinWords(parts)
+	l, current := readWords(program, words[:len(words)-1]), words[len(words)-1]
 	add := func(word, help string) {
-		if strings.HasPrefix(word, words[last]) {
-			list = append(list, suggestion{word, help})
+		if strings.HasPrefix(word, current) {
+			list = append(list, suggestion{word[cut:], help})
 		}
 	}
-	addValues := func(v *kong.Value) {
-		var names []string
-		switch v.Tag.Get("suggest") {
-		case "rules":
-			names = slices.Sorted(maps.Keys(policy.Defaults()))
-		case "services":
-			names = config.ServiceNames()
-		case "clouds":
-			names = imageapi.CloudNames()
-		}
-		if v.Enum != "" {
-			names = append(names, v.EnumSlice()...)
-		}
-		for _, name := range names {
-			add(name, "")
+	addValues := func(prefix string, v *kong.Value) {
+		for _, value := range l.values(ctx, v) {
+			add(prefix+value, "")
 		}
 	}
-	switch {
-	case flag != nil:
-		addValues(flag.Value)
-	case strings.HasPrefix(words[last], "-"):
-		for _, f := range slices.Concat(node.AllFlags(true)...) {
+	name, _, hasValue := strings.Cut(current, "=")
+	switch flag := findFlag(l.command, name); {
+	case l.open != nil:
+		addValues("", l.open.Value)
+	case flag != nil && hasValue:
+		addValues(name+"=", flag.Value)
+	case strings.HasPrefix(current, "-"):
+		for _, f := range slices.Concat(l.command.AllFlags(true)...) {
 			add("--"+f.Name, f.Help)
 		}
 	default:
-		for _, child := range node.Children {
+		for _, child := range l.command.Children {
 			if !child.Hidden {
 				add(child.Name, child.Help)
 			}
 		}
-		if arguments < len(node.Positional) {
-			addValues(node.Positional[arguments])
+		all := l.command.Positional
+		if n := len(all); l.arguments < n || n > 0 && all[n-1].IsSlice() {
+			addValues("", all[min(l.arguments, n-1)])
 		}
 	}
 	return list
@@ -152,10 +176,10 @@ func findCommand(node *kong.Node, name string) *kong.Node {
 	return node.Children[i]
 }
 
-// findValueFlag returns the flag if the next word is its value, or nil.
-func findValueFlag(node *kong.Node, word string) *kong.Flag {
+// findFlag returns the flag for a word such as --quiet or -q, or nil.
+func findFlag(node *kong.Node, word string) *kong.Flag {
 	for _, f := range slices.Concat(node.AllFlags(false)...) {
-		if (word == "--"+f.Name || f.Short != 0 && word == "-"+string(f.Short)) && !f.IsBool() {
+		if word == "--"+f.Name || f.Short != 0 && word == "-"+string(f.Short) {
 			return f
 		}
 	}

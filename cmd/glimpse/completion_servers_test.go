@@ -24,13 +24,15 @@ func TestBashCompletion(t *testing.T) {
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "clouds.yaml"), []byte("clouds: {my-cloud: {auth_type: none}}"), 0o600))
 	t.Setenv("OS_CLIENT_CONFIG_FILE", "")
 	for typed, want := range map[string]string{
-		"glimpse clu\tke\t --help":                  "Usage: glimpse cluster key",
-		"glimpse --versi\t":                         "glimpse " + strings.TrimSpace(release),
-		"glimpse completion fi\t":                   "complete -c glimpse",
-		"glimpse policy check --as admin publici\t": "allowed: publicize_image",
-		"glimpse repl\tcomp\t --fr\tmy\t --to x":    `--from: the cloud "my-cloud" has neither an auth_url`,
-		"glimpse serve --che\t --conf\tbrok\t":      "no_such_key",
-		"./glimpse serve --che\t --config=brok\t":   "no_such_key",
+		"glimpse clu\tke\t --help":                       "Usage: glimpse cluster key",
+		"glimpse serve --check --set listen.ap\tx":       "listen.api=x",
+		"glimpse db metadefs load none --existing=mer\t": "--existing=merge",
+		"glimpse --versi\t":                              "glimpse " + strings.TrimSpace(release),
+		"glimpse completion fi\t":                        "complete -c glimpse",
+		"glimpse policy check --as admin publici\t":      "allowed: publicize_image",
+		"glimpse repl\tcomp\t --fr\tmy\t --to x":         `--from: the cloud "my-cloud" has neither an auth_url`,
+		"glimpse serve --che\t --conf\tbrok\t":           "no_such_key",
+		"./glimpse serve --che\t --config=brok\t":        "no_such_key",
 	} {
 		cmd := exec.CommandContext(t.Context(), "bash", "--norc", "--noprofile", "-i")
 		cmd.Dir = dir

@@ -13,9 +13,9 @@ import (
 )
 
 type imageCmd struct {
-	List    imageList    `cmd:"" aliases:"ls" help:"List images."`
+	List    imageList    `cmd:"" help:"List images."`
 	Show    imageShow    `cmd:"" help:"Show the attributes of an image, where it is cached, and whether it can boot at once."`
-	Delete  imageDelete  `cmd:"" aliases:"rm" help:"Delete images."`
+	Delete  imageDelete  `cmd:"" help:"Delete images."`
 	Link    imageLinkCmd `cmd:"" help:"Print a link with which an image can be downloaded without a token."`
 	Restore imageRestore `cmd:"" help:"Restore images that were deleted with api.delayed_delete, until api.scrub_time has passed."`
 }

@@ -125,7 +125,7 @@ func checkImageCommands(s testService) {
 		}
 	}
 	s.user("image list -p limit=1", 2)
-	s.user("image ls", 0, debian, "2.9 KiB", "queued")
+	s.user("image list", 0, debian, "2.9 KiB", "queued")
 	for _, line := range []string{"image list", "image list --json", "image show " + empty, "image show --json " + empty} {
 		if out := s.user(line, 0); strings.ContainsAny(out, "\x1b\u009b") {
 			t.Errorf("%s prints an escape: %q", line, out)
@@ -145,7 +145,7 @@ func checkImageCommands(s testService) {
 	s.user("image delete secret", 2, secret)
 	s.user("image delete --dry-run "+twin, 0, "would delete "+twin)
 	s.user("image delete "+twin+" nothing "+secret+" "+twin, 3, "deleted "+twin, "deleted "+secret, "nothing")
-	s.user("image rm Arch:1", 0, "deleted "+arch)
+	s.user("image delete Arch:1", 0, "deleted "+arch)
 	s.user("image show "+arch, 3)
 }
 

@@ -12,8 +12,6 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 
 	"github.com/dustin/go-humanize"
-	"github.com/jedib0t/go-pretty/v6/table"
-	"github.com/jedib0t/go-pretty/v6/text"
 )
 
 type imageShow struct {
@@ -60,10 +58,11 @@ var firstAttributes = []string{
 	"id", "name", "status", "visibility", "owner", "disk_format", "container_format", "size", "virtual_size", "created_at", "updated_at",
 }
 
+// print draws no frame, because a hash is wider than most terminals.
 func (s shownImage) print(out io.Writer) {
-	t := newTable(out, "attribute", "value")
-	// Longer values than a SHA-512 are wrapped, so that one property does not widen all lines.
-	t.SetColumnConfigs([]table.ColumnConfig{{Name: "value", WidthMax: 128, WidthMaxEnforcer: text.WrapText}})
+	row := func(name, value string) {
+		fmt.Fprintln(out, strings.TrimRight(fmt.Sprintf("%-20s %s", printable(name)+":", printable(value)), " "))
+	}
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(s.Image)), func(name string) bool {
 		return slices.Contains(firstAttributes, name) || name == "self" || name == "file" || name == "schema"
 	})
@@ -72,20 +71,21 @@ func (s shownImage) print(out io.Writer) {
 		if n, ok := s.Image[name].(float64); ok && (name == "size" || name == "virtual_size") {
 			value = fmt.Sprintf("%s (%s bytes)", humanize.IBytes(uint64(n)), value)
 		}
-		t.AppendRow([]any{printable(name), printable(value)})
+		row(name, value)
 	}
-	t.AppendSeparator()
+	if s.CachedOn != nil || s.InstantBoot != nil {
+		fmt.Fprintln(out) // no property can imitate an empty line
+	}
 	switch {
 	case s.CachedOn == nil:
 	case len(*s.CachedOn) == 0:
-		t.AppendRow([]any{"cached on", "no node, or only in part"})
+		row("cached on", "no node, or only in part")
 	default:
-		t.AppendRow([]any{"cached on", printable(strings.Join(*s.CachedOn, ", "))})
+		row("cached on", strings.Join(*s.CachedOn, ", "))
 	}
 	if s.InstantBoot != nil {
-		t.AppendRow([]any{"instant boot", map[bool]string{true: "yes, with glimpse mount", false: "no"}[*s.InstantBoot]})
+		row("instant boot", map[bool]string{true: "yes, with glimpse mount", false: "no"}[*s.InstantBoot])
 	}
-	t.Render()
 }
 
 // describeValue returns a value of a record as text.

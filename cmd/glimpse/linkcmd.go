@@ -14,7 +14,7 @@ type imageLinkCmd struct {
 	quietFlag
 	Image   string         `arg:"" help:"Id or name of the image."`
 	Raw     bool           `help:"Link to the disk that a guest sees instead of the file. The nodes decode qcow2 images."`
-	Expires *time.Duration `placeholder:"1h" help:"Time for which the link is valid (default: 1h, or less if the service allows less)."`
+	Expires *time.Duration `placeholder:"DURATION" help:"Time for which the link is valid (default: 1h, or less if the service allows less)."`
 }
 
 func (c imageLinkCmd) Run(ctx context.Context, out io.Writer) error {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
-	"slices"
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
@@ -20,18 +19,11 @@ const (
 	localNodeTimeout = 10 * time.Second
 )
 
-// loginVariables show that the user means a cloud, although its address is missing. Its token must not reach another service.
-var loginVariables = []string{"OS_TOKEN", "OS_AUTH_TOKEN", "OS_USERNAME", "OS_PASSWORD", "OS_APPLICATION_CREDENTIAL_SECRET"}
-
 // openSession logs in. If the user has set no login at all, it uses a node on this machine that needs none.
 func (f apiFlags) openSession(ctx context.Context) (*imageapi.Session, error) {
 	s, err := imageapi.Open(ctx, f.login())
 	if !errors.Is(err, imageapi.ErrNoLogin) {
 		return s, err
-	}
-	//mutate:false TestCommandsWithoutLoginUseOnlyAnOpenLocalNode
-	if slices.ContainsFunc(loginVariables, func(name string) bool { return os.Getenv(name) != "" }) {
-		return nil, err
 	}
 	address, parseErr := netip.ParseAddrPort(cmp.Or(os.Getenv("GLIMPSE_LISTEN_API"), defaultAPI))
 	//mutate:false TestCommandsWithoutLoginUseOnlyAnOpenLocalNode

@@ -24,15 +24,15 @@ import (
 var defaultConfig string
 
 type cli struct {
-	Serve   serveCmd   `cmd:"" help:"Run a node."`
-	DB      dbCmd      `cmd:"" name:"db" help:"Create, inspect, back up, restore and remove the database tables."`
-	Image   imageCmd   `cmd:"" help:"Make links to images, and restore deleted images."`
+	Serve   serveCmd   `cmd:"" help:"Run a node, or check its configuration."`
+	DB      dbCmd      `cmd:"" name:"db" help:"Create, check, back up and restore the database."`
+	Image   imageCmd   `cmd:"" help:"List, show, delete and restore images, and make links to them."`
 	Store   storeCmd   `cmd:"" help:"List, check, copy and verify image stores."`
-	Top     topCmd     `cmd:"" help:"Show nodes, savings, transfers and warnings of a cluster in the terminal."`
-	Cluster clusterCmd `cmd:"" help:"Manage a cluster: certificates, gossip keys, members and draining."`
+	Top     topCmd     `cmd:"" help:"Show nodes, savings, transfers and warnings."`
+	Cluster clusterCmd `cmd:"" help:"Show and drain members; manage certificates and gossip keys."`
 	Cache   cacheCmd   `cmd:"" help:"List, fill and clear the caches of all nodes."`
 	Service serviceCmd `cmd:"" help:"List, run and pause the periodic services of a node."`
-	Support supportCmd `cmd:"" help:"Collect versions, configuration, metrics and logs of all nodes for a bug report."`
+	Support supportCmd `cmd:"" help:"Collect settings, metrics and logs of all nodes for a bug report."`
 	Policy  policyCmd  `cmd:"" help:"Explain the decisions of the policy, and list its rules."`
 	Pull    pullCmd    `cmd:"" help:"Download an image to a file from the nearest nodes."`
 	Push    pushCmd    `cmd:"" help:"Upload a file as a new image."`
@@ -40,8 +40,9 @@ type cli struct {
 	Attach  attachCmd  `cmd:"" help:"Offer the disk in an image to qemu, before the image has arrived."`
 
 	Adopt     adoptCmd     `cmd:"" help:"Convert the configuration of a Glance, and test its services."`
-	Replicate replicateCmd `cmd:"" help:"Compare the images of two clouds, and copy them from one to the other."`
+	Replicate replicateCmd `cmd:"" help:"Compare the images of two clouds, and copy them."`
 
+	Help    helpCmd    `cmd:"" help:"Show the flags and examples of a command."`
 	Version versionCmd `cmd:"" help:"Print the version."`
 
 	Completion completionCmd `cmd:"" help:"Print the script for completion in bash, zsh or fish."`
@@ -59,29 +60,37 @@ type configFlags struct {
 
 func main() { os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, os.Exit)) }
 
-// run executes a command line and returns the exit code, or calls exit. Only help after a usage error goes to errs.
+// run executes a command line and returns the exit code. After --help and --version, it calls exit.
 func run(args []string, in *os.File, out, errs io.Writer, exit func(int)) int {
-	var c cli
-	k := kong.Must(&c, kong.Name("glimpse"), kong.UsageOnError(), kong.Writers(out, errs), kong.Exit(func(code int) { exit(usageCode(code)) }),
-		kong.Vars{"version": "glimpse " + version},
-		kong.Description("An OpenStack Image service with a shared cache for image data."),
-		kong.BindTo(context.Background(), (*context.Context)(nil)), kong.BindTo(out, (*io.Writer)(nil)), kong.Bind(in))
-	parsed, err := k.Parse(joinNegativeNumbers(args))
-	if err != nil {
-		k.Stdout = errs
-		k.FatalIfErrorf(usageError{err})
+	parsed, err := newParser(in, out, errs, exit).Parse(joinNegativeNumbers(args))
+	if p, ok := errors.AsType[*kong.ParseError](err); ok {
+		err = usageError{err, p.Context}
 	}
-	if err = checkFIPSMode(); err == nil {
+	if err == nil {
+		err = checkFIPSMode()
+	}
+	if err == nil {
 		err = resolveDashes(parsed, in)
 	}
 	if err == nil {
 		err = parsed.Run()
+	}
+	if mistake, ok := errors.AsType[usageError](err); ok {
+		mistake.print(errs)
+		return mistake.exitCode()
 	}
 	if err != nil {
 		fmt.Fprintln(errs, "glimpse:", usertext.Lines(err.Error()))
 		return exitCode(err)
 	}
 	return 0
+}
+
+func newParser(in *os.File, out, errs io.Writer, exit func(int)) *kong.Kong {
+	return kong.Must(&cli{}, kong.Name("glimpse"), kong.Writers(out, errs), kong.Exit(exit),
+		kong.Help(printHelp), kong.PostBuild(groupFlags), kong.Vars{"version": "glimpse " + version},
+		kong.Description("An OpenStack Image service with a shared cache for image data."),
+		kong.BindTo(context.Background(), (*context.Context)(nil)), kong.BindTo(out, (*io.Writer)(nil)), kong.Bind(in))
 }
 
 // printable returns text of users or of other services for one line of output.
@@ -118,23 +127,6 @@ func (f opsFlags) newClient() (*node.OpsClient, error) {
 	}
 	return node.NewOpsClient(c, files)
 }
-
-// usageError has a clearer text than the error of the parser.
-type usageError struct{ error }
-
-var (
-	missingValue  = regexp.MustCompile(`(expected \w+ value but got "EOL" \(<EOL>\)|missing value, expecting ".*")$`)
-	extraArgument = regexp.MustCompile(`(?s)(unexpected argument [^=]*)=.*$`)
-	flagAsValue   = regexp.MustCompile(`expected \w+ value but got ("-.*") \(\w+ flag\)`)
-)
-
-func (e usageError) Error() string {
-	text := missingValue.ReplaceAllString(e.error.Error(), "a value is missing")
-	text = extraArgument.ReplaceAllString(text, "$1=***") // it may be a secret that lacks --set
-	return flagAsValue.ReplaceAllString(text, "a value is missing before $1")
-}
-
-func (e usageError) Unwrap() error { return e.error }
 
 var (
 	longFlag       = regexp.MustCompile(`^--[a-z][a-z0-9-]*$`)
@@ -174,12 +166,4 @@ func exitCode(err error) int {
 		return int(code)
 	}
 	return int(imageapi.Failed)
-}
-
-// usageCode replaces 80, the exit code of kong for usage errors.
-func usageCode(code int) int {
-	if code == 80 {
-		return int(imageapi.Usage)
-	}
-	return code
 }

@@ -16,8 +16,12 @@ func runCommand(args ...string) (code int, out, errs string) {
 	type ended int
 	var o, e bytes.Buffer
 	defer func() {
-		if c, ok := recover().(ended); ok {
+		switch c := recover().(type) {
+		case nil:
+		case ended:
 			code, out, errs = int(c), o.String(), e.String()
+		default:
+			panic(c)
 		}
 	}()
 	code = run(args, os.Stdin, &o, &e, func(c int) { panic(ended(c)) })
@@ -60,7 +64,7 @@ func TestErrorsOfFlagsNameValidValues(t *testing.T) {
 		"replicate copy --from a --to b --stall -1": `--stall: expected duration but got "-1"`,
 	} {
 		if code, _, errs := runCommand(strings.Fields(line)...); code == 0 || !strings.Contains(errs, want) {
-			t.Errorf("%s: exit code %d, %s", line, code, errs[strings.LastIndex(strings.TrimSpace(errs), "\n")+1:])
+			t.Errorf("%s: exit code %d, %s", line, code, errs)
 		}
 	}
 }

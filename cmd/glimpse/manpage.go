@@ -50,6 +50,7 @@ func manPage(command *kong.Node) string {
 	fmt.Fprintf(&b, ".SH SYNOPSIS\n.B %s\n", roff(usage(command)))
 	fmt.Fprintf(&b, ".SH DESCRIPTION\n%s\n", roff(command.Help))
 	writeArguments(&b, command)
+	writeExamples(&b, command)
 	if command.Parent == nil {
 		b.WriteString(".SH COMMANDS\n")
 		for _, c := range command.Children {
@@ -62,6 +63,7 @@ func manPage(command *kong.Node) string {
 			if c != command {
 				fmt.Fprintf(&b, ".SH %s\n.B %s\n.PP\n%s\n", roff(strings.ToUpper(c.Name)), roff(usage(c)), roff(c.Help))
 				writeArguments(&b, c)
+				writeExamples(&b, c)
 			}
 		}
 	}
@@ -93,6 +95,16 @@ func writeArguments(w io.Writer, command *kong.Node) {
 			}
 			fmt.Fprintf(w, ".TP\n.B %s\n%s\n", roff(f.String()), roff(help))
 		}
+	}
+}
+
+func writeExamples(w io.Writer, command *kong.Node) {
+	if lines := examples[command.Path()]; len(lines) > 0 {
+		fmt.Fprintln(w, ".PP\nExamples:\n.RS\n.nf")
+		for _, line := range lines {
+			fmt.Fprintln(w, strings.ReplaceAll(roff(line), "'", `\(aq`))
+		}
+		fmt.Fprintln(w, ".fi\n.RE")
 	}
 }
 

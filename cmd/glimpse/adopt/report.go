@@ -56,6 +56,26 @@ func (r *Report) Count(k Kind) (n int) {
 	return n
 }
 
+// Row describes settings of Glance.
+type Row struct {
+	Kind    string   `json:"kind"`
+	Section string   `json:"section"`
+	Options []string `json:"options"`
+	Text    string   `json:"text"`
+}
+
+// Rows returns the content of the table.
+func (r *Report) Rows() (rows []Row) {
+	for _, e := range r.sorted() {
+		rows = append(rows, Row{e.kind.String(), e.section, e.options, e.text})
+	}
+	return rows
+}
+
+func (r *Report) sorted() []*entry {
+	return slices.SortedStableFunc(slices.Values(r.entries), func(a, b *entry) int { return int(a.kind - b.kind) })
+}
+
 // Print writes the report as a table.
 func (r *Report) Print(out io.Writer) {
 	if len(r.entries) == 0 {
@@ -67,8 +87,7 @@ func (r *Report) Print(out io.Writer) {
 	t.Style().Format.Header = text.FormatDefault
 	t.SetColumnConfigs([]table.ColumnConfig{{Number: 2, WidthMax: 46, WidthMaxEnforcer: text.WrapSoft}, {Number: 3, WidthMax: 64, WidthMaxEnforcer: text.WrapSoft}})
 	t.AppendHeader(table.Row{"", "setting of Glance", "in Glimpse"})
-	sorted := slices.Clone(r.entries)
-	slices.SortStableFunc(sorted, func(a, b *entry) int { return int(a.kind - b.kind) })
+	sorted := r.sorted()
 	for i, e := range sorted {
 		if i > 0 && (e.kind != sorted[i-1].kind || e.kind == Action) {
 			t.AppendSeparator()

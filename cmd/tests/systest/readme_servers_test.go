@@ -29,6 +29,9 @@ func TestDocumentedCommandsWork(t *testing.T) {
 			if name == "check" { // the default ports may be in use on this machine
 				commands = "export GLIMPSE_LISTEN_API=127.0.0.1:0 GLIMPSE_LISTEN_OPS=127.0.0.1:0\n" + commands
 			}
+			if name == "first" || name == "images" { // they name no address
+				commands = "export GLIMPSE_LISTEN_API=" + n.API + "\n" + commands
+			}
 			testenv.RunShell(t, testenv.NewProjectFolder(t), strings.ReplaceAll(commands, "127.0.0.1:9292", n.API))
 		})
 	}
