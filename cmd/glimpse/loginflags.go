@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,7 +49,7 @@ func askForSecret(ctx context.Context, what string) (secret string, err error) {
 	secret, err = term.NewTerminal(tty, "").ReadPassword("Enter the " + printable(what) + ": ")
 	if err != nil { // also after Ctrl-C, which a raw terminal sends as a character
 		fmt.Fprintln(tty, "\r")
-		return "", imageapi.Errorf(imageapi.Interrupted, "interrupted")
+		return "", cmp.Or(ctx.Err(), imageapi.Errorf(imageapi.Interrupted, "interrupted"))
 	}
 	return secret, nil
 }

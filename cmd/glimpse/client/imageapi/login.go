@@ -115,8 +115,11 @@ func (l Login) explainMissingURL(a access) error {
 func (l Login) askForSecrets(ctx context.Context, a *access) (err error) {
 	o := &a.auth
 	user := cmp.Or(o.Username, o.UserID)
-	if user == "" || o.ApplicationCredentialName != "" {
+	switch {
+	case cmp.Or(o.TokenID, o.ApplicationCredentialID, o.ApplicationCredentialName) != "":
 		return nil
+	case user == "":
+		return Errorf(Usage, "the login has no username, user_id, token or application_credential_id")
 	}
 	for _, secret := range []struct {
 		name   string
@@ -149,15 +152,18 @@ func (l Login) findAccess() (access, error) {
 	if err != nil {
 		return access{}, err
 	}
+	if own := cloud.credentials(); own["application_credential_secret"] != nil && own["password"] == nil && own["token"] == nil {
+		cloud = settings{"auth_plugin": "v3applicationcredential"}.with(cloud) // it wins over a password in the variables
+	}
 	variables := overrides()
 	if l.Cloud == "" {
-		warnOfReplacedCredentials(name, cloud, variables, l.Warn)
+		l.warnOfReplacedCredentials(name, cloud, variables)
 		return l.withVariables().resolve(cloud, variables, l.Warn)
 	}
 	cloud = settings{"cacert": variables["cacert"], "cert": variables["cert"], "key": variables["key"]}.with(cloud)
-	if used := l.effectiveVariables(cloud, variables); len(used) > 0 {
+	if used := l.effectiveKeys(cloud, variables); len(used) > 0 {
 		warner(l.Warn).printf("a flag names the cloud %q, so Glimpse ignores %s, unlike the command openstack. "+
-			"To use the variables, set OS_CLOUD instead", name, strings.Join(used, ", "))
+			"To use the variables, set OS_CLOUD instead", name, variableNames(used))
 	}
 	return l.resolve(cloud, nil, l.Warn)
 }
@@ -195,8 +201,8 @@ func (l Login) apply(a access) access {
 	return a
 }
 
-// effectiveVariables returns the names of the variables that would change the login.
-func (l Login) effectiveVariables(cloud, variables settings) (names []string) {
+// effectiveKeys returns the keys of the variables that would change the login.
+func (l Login) effectiveKeys(cloud, variables settings) (keys []string) {
 	differ := func(one, other settings) bool {
 		a, errA := l.resolve(cloud, one, nil)
 		b, errB := l.resolve(cloud, other, nil)
@@ -207,31 +213,35 @@ func (l Login) effectiveVariables(cloud, variables settings) (names []string) {
 		others := maps.Clone(variables)
 		delete(others, k)
 		if differ(nil, settings{k: variables[k]}) || differ(others, variables) {
-			names = append(names, variableName(k))
+			keys = append(keys, k)
 		}
 	}
-	return names
+	return keys
 }
 
 // warnOfReplacedCredentials warns because such variables are often left over from the login to another cloud.
-func warnOfReplacedCredentials(name string, cloud, variables settings, warn warner) {
-	own := cloud.credentials()
-	var names []string
-	for _, k := range authKeys {
-		if v := variables.text(k); v != "" && own.text(k) != "" && v != own.text(k) {
-			names = append(names, variableName(k))
-		}
+func (l Login) warnOfReplacedCredentials(name string, cloud, variables settings) {
+	subject := func(key string) string { // project_id also replaces project_name, and user_id replaces username
+		return strings.TrimRight(strings.TrimSuffix(strings.TrimSuffix(key, "id"), "name"), "_")
 	}
-	if len(names) > 0 {
-		warn.printf("variables replace values of the cloud %q: %s. With --os-cloud, only the files count", name, strings.Join(names, ", "))
+	has := map[string]bool{}
+	for k := range cloud.credentials() {
+		has[subject(k)] = true
+	}
+	if keys := slices.DeleteFunc(l.effectiveKeys(cloud, variables), func(k string) bool { return !has[subject(k)] }); len(keys) > 0 {
+		warner(l.Warn).printf("variables replace values of the cloud %q: %s. With --os-cloud, only the files count", name, variableNames(keys))
 	}
 }
 
-// variableName returns the name of the variable that has set a key.
-func variableName(key string) string {
-	name := "OS_" + strings.ToUpper(key)
-	if os.Getenv(name) == "" {
-		return strings.Replace(name, "PROJECT", "TENANT", 1)
+// variableNames returns the names of the variables that have set these keys.
+func variableNames(keys []string) string {
+	var names []string
+	for _, key := range keys {
+		name := "OS_" + strings.ToUpper(key)
+		if os.Getenv(name) == "" {
+			name = strings.Replace(name, "PROJECT", "TENANT", 1)
+		}
+		names = append(names, name)
 	}
-	return name
+	return strings.Join(names, ", ")
 }

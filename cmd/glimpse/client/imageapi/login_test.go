@@ -60,6 +60,14 @@ func TestFlagsVariablesAndFilesSelectTheLogin(t *testing.T) {
 		const auth = "auth: {auth_url: HTTP/identity/v3, user_id: u, password: hunter2, project_id: p}"
 		c.expect(t, "clouds.yaml", "clouds: {c: {"+auth+", "+e.text+"}}", e)
 	}
+	for _, e := range []expectation{
+		{"user_id: u, password: p, project_name: project", "OS_CLOUD=c OS_TENANT_ID=q", Login{}, "project:{id:q}", ": OS_TENANT_ID."},
+		{"user_id: u, project_id: p", "OS_CLOUD=c OS_PASSWORD=q", Login{}, "password:q", ""},
+		{"application_credential_id: i, application_credential_secret: s", "OS_CLOUD=c OS_USER_ID=u OS_PASSWORD=q", Login{}, "secret:s", ""},
+		{"password: hunter2", "", named, "the login has no username", ""},
+	} {
+		c.expect(t, "clouds.yaml", "clouds: {c: {auth: {auth_url: HTTP/identity, "+e.text+"}}}", e)
+	}
 	c.expect(t, "secure.yaml", "clouds: {c: {auth_type: http_basic, image_endpoint: HTTP/own, auth: {color: hunter2}}}",
 		expectation{login: named, want: "/own", warning: "auth.color\nGlimpse does not support these options of the login, and ignores them: auth_type"})
 }
