@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/config"
 )
 
 // runCheck runs "serve --check" on a new data folder, and returns all of its output.
@@ -90,6 +91,22 @@ func TestCheckReportsAllErrorsAndChangesNothing(t *testing.T) {
 	}
 }
 
+func TestCheckRefusesNamesThatOtherNodesIgnore(t *testing.T) {
+	for _, key := range []string{"name", "zone"} {
+		file := filepath.Join(t.TempDir(), "glimpse.yaml")
+		testkit.Must(t, os.WriteFile(file, []byte("node:\n  "+key+": |\n    a\n"), 0o600))
+		if code, text := runCheck(t, "--config="+file); code == 0 || !strings.Contains(text, "node."+key+`: "a\n" contains a line feed`) {
+			t.Errorf("%s: %d %s", key, code, text)
+		}
+		if _, err := config.Load(file, nil, nil); err != nil {
+			t.Errorf("a single node does not start: %v", err)
+		}
+		if _, err := config.Load(file, nil, []string{"cluster.label=x", "registry.url=mysql://u@127.0.0.1:1/d"}); err == nil {
+			t.Errorf("a node of a cluster starts with this %s", key)
+		}
+	}
+}
+
 func TestConnectReportsAllUnreachableServices(t *testing.T) {
 	code, text := runCheck(t, "--connect", "registry.url=mysql://u:hunter2@127.0.0.1:1/d", "auth.mode=keystone", "auth.keystone.auth_url=http://127.0.0.1:1/v3", "auth.keystone.password=hunter2",
 		"stores.x.type=s3", "stores.x.endpoint=http://127.0.0.1:1", "stores.x.bucket=images", "stores.x.access_key=a", "stores.x.secret_key=hunter2", "stores.x.retries=0")
@@ -101,4 +118,24 @@ func TestConnectReportsAllUnreachableServices(t *testing.T) {
 	if strings.Contains(text, "hunter2") {
 		t.Errorf("a password: %s", text)
 	}
+}
+
+func TestConnectSaysWhatItHasTested(t *testing.T) {
+	data := "data_dir=" + t.TempDir()
+	expect := func(sets []string, lines ...string) {
+		t.Helper()
+		_, text := runCheck(t, append(sets, data)...)
+		for _, line := range lines {
+			if !strings.Contains(text, line) {
+				t.Errorf("%v: %q is missing in\n%s", sets, line, text)
+			}
+		}
+	}
+	expect(nil, "not tested:    the database, Keystone and the stores; add --connect")
+	expect([]string{"--connect"}, "not tested:    database: the first start creates", "not tested:    store main: ")
+	if code, _, errs := runCommand("db", "sync", "--set", data); code != 0 {
+		t.Fatal(errs)
+	}
+	expect([]string{"--connect", "auth.mode=keystone", "auth.keystone.auth_url=http://127.0.0.1:1/v3", "auth.keystone.password=x"},
+		"tested:        database: connected", "failed:        Keystone\n", "auth.keystone: ")
 }

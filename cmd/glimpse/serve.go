@@ -48,10 +48,14 @@ func (s serveCmd) Run(ctx context.Context, out io.Writer) error {
 	recent := &node.RecentLog{}
 	log := newLog(c.Log, level, io.MultiWriter(recent, os.Stderr))
 	if s.Check || s.Connect {
-		if err := node.Check(ctx, c, log, s.Connect); err != nil {
-			return err
+		tests, err := node.Check(ctx, c, log, s.Connect)
+		if err == nil {
+			err = printPlan(out, c)
 		}
-		return printPlan(out, c)
+		if err == nil || s.Connect {
+			printTests(out, tests)
+		}
+		return err
 	}
 	if c.Registry.Upstream != "" && sig.drain.Err() == nil {
 		if err := eraseFreedMemory(); err != nil {
@@ -123,6 +127,12 @@ disk cache:    %s in %s, verify %s
 `, cmp.Or(c.File, "built-in settings"), c.DataDir, c.Listen.API, authMode(c), opsURL(c), registry, images,
 		c.Cache.Memory.Size, c.Cache.Disk.Size, c.Cache.Disk.Path, c.Cache.Verify)
 	return err
+}
+
+func printTests(out io.Writer, tests node.ServiceTests) {
+	for _, t := range tests {
+		fmt.Fprintf(out, "%-14s %s\n", t.Result+":", t.Text)
+	}
 }
 
 // authMode names the service that authenticates callers.

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"glimpse/backends/open"
 	"glimpse/cachestore/chunk"
@@ -181,6 +182,7 @@ func (c *Config) validateCluster(bad func(key, format string, args ...any)) {
 		}
 		return
 	}
+	c.validateNames(bad)
 	if c.Cluster.Edge && (c.Node.Zone == "" || len(c.Cluster.Label)+1+len(c.Node.Zone) > 64) {
 		bad("node.zone", "an edge zone requires a name; the name and cluster.label have at most 63 bytes together")
 	}
@@ -193,6 +195,21 @@ func (c *Config) validateCluster(bad func(key, format string, args ...any)) {
 	if _, ok := sqlstore.SQLitePath(c.Registry.URL.Reveal()); ok && c.Registry.Upstream == "" {
 		bad("registry.url", "a cluster requires MySQL or MariaDB; SQLite works only for a single node")
 	}
+}
+
+// validateNames rejects what other nodes take for a damaged description, so that they would never see this node.
+func (c *Config) validateNames(bad func(key, format string, args ...any)) {
+	for _, n := range [][2]string{{"node.name", c.Node.Name}, {"node.zone", c.Node.Zone}} {
+		if !utf8.ValidString(n[1]) || strings.ContainsFunc(n[1], func(r rune) bool { return r < ' ' || r == 0x7f }) {
+			bad(n[0], "%q contains a line feed, another control character or invalid UTF-8; other nodes would ignore this node", n[1])
+		}
+	}
+}
+
+// CheckNames returns the errors in the name and the zone. Only in a cluster do they prevent a start.
+func (c *Config) CheckNames() (err error) {
+	c.validateNames(func(key, format string, args ...any) { err = errors.Join(err, fmt.Errorf(key+": "+format, args...)) })
+	return err
 }
 
 // IsClustered reports whether the node belongs to a cluster.

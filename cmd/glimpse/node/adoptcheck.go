@@ -42,7 +42,7 @@ func CheckGlance(ctx context.Context, c config.Config, log *slog.Logger) (r Glan
 	}
 	r.add(checkMachine(ctx, c))
 	r.add(checkFolders(c))
-	r.add(checkServices(ctx, c, log))
+	r.add(checkServices(ctx, c, log, new(ServiceTests)))
 	if err := r.checkImages(ctx, c); err != nil {
 		r.add(fmt.Errorf("registry.url: %w", err))
 	}

@@ -32,16 +32,20 @@ import (
 
 // Check reports every error that would prevent a start with this configuration. It changes nothing and does not disturb a
 // running node. With connect, it also tests the database, Keystone and every store, and writes and deletes a small object
-// in writable stores.
-func Check(ctx context.Context, c config.Config, log *slog.Logger, connect bool) error {
-	errs := []error{checkMachine(ctx, c), checkFolders(c), checkListeners(ctx, c), checkGossipAddress(ctx, c, log)}
+// in writable stores. It lists these tests, also after errors.
+func Check(ctx context.Context, c config.Config, log *slog.Logger, connect bool) (tests ServiceTests, err error) {
+	errs := []error{c.CheckNames(), checkMachine(ctx, c), checkFolders(c), checkListeners(ctx, c), checkGossipAddress(ctx, c, log)}
 	_, _ = openPolicy(c, log) // logs rules without effect; checkMachine has returned the errors
 	warnOfUnsharedStores(ctx, c, log)
 	warnOfExpiries(ctx, readExpiries(c), log)
 	if connect {
-		errs = append(errs, checkServices(ctx, c, log))
+		errs = append(errs, checkServices(ctx, c, log, &tests))
+	} else if c.Registry.Upstream != "" {
+		tests.skip("the upstream service; add --connect")
+	} else {
+		tests.skip("the database, Keystone and the stores; add --connect")
 	}
-	return errors.Join(errs...)
+	return tests, errors.Join(errs...)
 }
 
 // checkMachine checks files, folders and memory with the functions that a start uses. It changes nothing.
@@ -177,49 +181,56 @@ func isLocked(dataDir string) bool {
 }
 
 // checkServices tests the database, Keystone and every store. It continues after errors.
-func checkServices(ctx context.Context, c config.Config, log *slog.Logger) (err error) {
+func checkServices(ctx context.Context, c config.Config, log *slog.Logger, tests *ServiceTests) (err error) {
 	n := &Node{config: c, log: log, id: "check", metrics: newMetrics(prometheus.NewRegistry()), settings: clusterSettings{geometry: chunk.DefaultGeometry}}
 	defer func() { err = errors.Join(err, n.close(ctx)) }()
+	defer tests.skipOthers(c)
 	if c.Registry.Upstream != "" {
 		u, err := openUpstream(n)
 		if err == nil {
 			err = u.Check(ctx)
 		}
-		return err
+		return tests.record("upstream service", "answers like an Image service", err)
 	}
-	dbErr := checkDatabase(ctx, n)
+	dbErr := checkDatabase(ctx, n, tests)
 	if dbErr != nil {
 		dbErr = fmt.Errorf("registry.url: %w", dbErr)
 	}
-	return errors.Join(dbErr, checkKeystone(ctx, c, log), checkKeystoneLimits(ctx, c), connectStores(ctx, n))
+	errs := []error{dbErr, checkKeystone(ctx, c, log, tests)}
+	if c.API.UseKeystoneLimits {
+		errs = append(errs, tests.record("Keystone's limits", "read them", checkKeystoneLimits(ctx, c)))
+	}
+	return errors.Join(append(errs, connectStores(ctx, n, tests))...)
 }
 
 // checkDatabase leaves n.db nil if Glimpse's tables are missing: the first start of a node creates them.
-func checkDatabase(ctx context.Context, n *Node) error {
+func checkDatabase(ctx context.Context, n *Node, tests *ServiceTests) error {
 	if path, ok := sqlstore.SQLitePath(n.config.Registry.URL.Reveal()); ok {
 		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			tests.skip("database: the first start creates its file")
 			return nil
 		}
 	}
 	db, err := openDB(ctx, n.config, n.log, nil)
 	if err != nil {
-		return err
+		return tests.record("database", "", err)
 	}
 	n.onClose(func(context.Context) error { return db.Close() })
 	synced, err := db.CheckSchema(ctx)
-	if err == nil && synced {
-		n.db, err = db, db.ReadEarlierSchema(ctx)
+	if err != nil || !synced {
+		return tests.record("database", "connected; the first start creates the tables of Glimpse", err)
 	}
-	return err
+	n.db = db
+	return tests.record("database", "connected and checked the schema", db.ReadEarlierSchema(ctx))
 }
 
-func checkKeystone(ctx context.Context, c config.Config, log *slog.Logger) error {
+func checkKeystone(ctx context.Context, c config.Config, log *slog.Logger, tests *ServiceTests) error {
 	auth, err := openAuth(ctx, c, log)
 	if err != nil {
 		return nil //nolint:nilerr // checkMachine reports it
 	}
 	if k, ok := auth.(*identity.KeystoneAuth); ok {
-		if err = k.CheckLogin(ctx); err != nil {
+		if err = tests.record("Keystone", "logged in as the service user", k.CheckLogin(ctx)); err != nil {
 			err = fmt.Errorf("auth.keystone: %w", err)
 		}
 	}
@@ -228,7 +239,7 @@ func checkKeystone(ctx context.Context, c config.Config, log *slog.Logger) error
 
 // connectStores runs the test of "glimpse store check" on each store, except on file stores before the first start of a
 // node: the database does not know their folders yet, and checkMachine checks them.
-func connectStores(ctx context.Context, n *Node) (err error) {
+func connectStores(ctx context.Context, n *Node, tests *ServiceTests) (err error) {
 	if n.id, err = readNodeID(n.config.DataDir); err != nil {
 		return nil //nolint:nilerr // checkMachine reports it
 	}
@@ -241,12 +252,15 @@ func connectStores(ctx context.Context, n *Node) (err error) {
 	var stores []origin.Store
 	for _, store := range slices.Sorted(maps.Keys(n.config.Stores)) {
 		if n.config.Stores[store]["type"] == "file" && (n.db == nil || n.id == "") {
+			tests.skip("store " + store + ": a folder is tested only with the database, after the first start of the node")
 			continue
 		}
 		st, err := n.openStore(ctx, store)
-		if errs = append(errs, err); err == nil {
-			stores = append(stores, st)
+		if err != nil {
+			errs = append(errs, tests.record("store "+store, "", err))
+			continue
 		}
+		stores = append(stores, st)
 	}
 	w := &StoreAdmin{}
 	if n.db != nil {
@@ -256,9 +270,14 @@ func connectStores(ctx context.Context, n *Node) (err error) {
 	}
 	for _, st := range stores {
 		if n.db == nil && !IsWritable(st) {
-			continue // without the database, there is no known image to read
+			tests.skip("store " + st.ID + ": it is read-only, and no image is known without the database")
+			continue
 		}
-		if _, err := w.CheckStore(ctx, st); err != nil {
+		done := "wrote, read and deleted an object"
+		if !IsWritable(st) {
+			done = "read an image, if the store has one"
+		}
+		if _, err := w.CheckStore(ctx, st); tests.record("store "+st.ID, done, err) != nil {
 			errs = append(errs, fmt.Errorf("stores.%s: %w", st.ID, err))
 		}
 	}
