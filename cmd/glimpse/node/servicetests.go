@@ -2,7 +2,7 @@ package node
 
 import "glimpse/cmd/glimpse/config"
 
-// ServiceTest says what Check has done with another service.
+// ServiceTest describes one test of another service by Check.
 type ServiceTest struct {
 	Result string // "tested", "failed" or "not tested"
 	Text   string

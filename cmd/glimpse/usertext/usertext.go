@@ -1,5 +1,5 @@
-// Package usertext prepares text for a terminal. Names, properties and messages of other services come from users, and
-// must not move the cursor, change the title of the window, reverse the text around them or look like further lines.
+// Package usertext prepares text for a terminal. Names, properties and messages of other services come from users.
+// They must not move the cursor, change the title of the window, reverse the text around them or look like further lines.
 package usertext
 
 import (

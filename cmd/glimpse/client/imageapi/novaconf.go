@@ -36,7 +36,7 @@ func (c novaConf) text(section, option string, former ...osloconfig.Name) string
 	return v.Text
 }
 
-// login returns the service user. Variables add what the files lack.
+// login returns the service user. Variables add the values that the files lack.
 func (c novaConf) login() settings {
 	auth := settings{}
 	for _, v := range c.Section(strings.ToLower(c.authSection)) {
@@ -55,7 +55,9 @@ func (c novaConf) login() settings {
 func (c novaConf) tls(section string) settings {
 	s := settings{}
 	for _, o := range []struct{ key, option, formerSection, former string }{
-		{"cacert", "cafile", "ssl", "ca_file"}, {"cert", "certfile", "ssl", "cert_file"}, {"key", "keyfile", "ssl", "key_file"},
+		{"cacert", "cafile", "ssl", "ca_file"},
+		{"cert", "certfile", "ssl", "cert_file"},
+		{"key", "keyfile", "ssl", "key_file"},
 		{"insecure", "insecure", "glance", "api_insecure"},
 	} {
 		if s[o.key] = c.text(section, o.option); section == "glance" {

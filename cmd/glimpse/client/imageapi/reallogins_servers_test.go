@@ -57,7 +57,7 @@ var cloudAspects = [][]string{{
 	"auth username: user; auth user_domain_name: U",
 	"auth username: user; auth user_domain_name: U; auth_type: v3totp; OS_PASSCODE=123456",
 	"auth token: t; auth_type: v3token",
-	"auth_type: token; OS_TOKEN=t; OS_USERNAME=user; OS_PASSWORD=p",
+	"auth_type: token; OS_TOKEN=t; OS_USERNAME=user; OS_PASSWORD=p; " + lenient,
 }, {
 	"auth project_name: project; auth project_domain_name: P",
 	"auth tenant_name: project; auth project_domain_id: p; auth project_domain_name: P",
