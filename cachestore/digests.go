@@ -3,6 +3,7 @@ package cachestore
 import (
 	"math"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 
@@ -74,6 +75,7 @@ type observedDigests struct {
 	mu       sync.Mutex
 	segments *simplelru.LRU[segmentID, chunk.Segment]
 	size     int
+	added    atomic.Int64 // digests
 }
 
 func newObservedDigests() *observedDigests {
@@ -113,6 +115,7 @@ func (c *observedDigests) add(id chunkID, d chunk.Digest, count int) {
 		c.addLocked(segment, s)
 	}
 	s.SetDigest(i, d)
+	c.added.Add(1)
 }
 
 func (c *observedDigests) forget(id chunkID) {

@@ -12,6 +12,8 @@ import (
 // diskTier is the part of disk.Tier that a Store uses. Tests replace it.
 type diskTier interface {
 	Lookup(key chunk.Key, index int) (d chunk.Digest, length int, zero, ok bool)
+	MarkPresent(key chunk.Key, have []bool)
+	Changes() int64
 	OpenChunk(ctx context.Context, key chunk.Key, index int) (diskChunk, error)
 	Reserve(n int) bool
 	WriteChunk(ctx context.Context, key chunk.Key, index int, data []byte, d chunk.Digest) error

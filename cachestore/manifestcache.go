@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"glimpse/cachestore/chunk"
@@ -26,6 +27,7 @@ const (
 type manifestCache struct {
 	source   Manifests // nil: there are none
 	segments *lossy.Cache[segmentID, manifestSegment]
+	loaded   atomic.Int64 // segments
 
 	mu      sync.Mutex
 	loading map[segmentID]*manifestRequest
@@ -126,6 +128,7 @@ func (c *manifestCache) request(ctx context.Context, id segmentID, count int) ma
 
 func (c *manifestCache) finish(id segmentID, r *manifestRequest, s manifestSegment) {
 	c.segments.Set(id, s)
+	c.loaded.Add(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.loading, id)

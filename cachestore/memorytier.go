@@ -74,6 +74,7 @@ type memoryTier struct {
 	evictableChunks atomic.Int64
 	residentBytes   atomic.Int64
 	evictedBytes    atomic.Int64
+	changes         atomic.Int64 // of the index
 	pool            *bufferPool
 	directSends     atomic.Int32 // entries that are sent directly from their buffer
 	maxDirectSends  atomic.Int32
@@ -203,6 +204,7 @@ func (m *memoryTier) insert(e *entry) bool {
 		return false
 	}
 	s.entries[id] = e
+	m.changes.Add(1)
 	m.residentBytes.Add(int64(e.length))
 	m.updateEntry(e, func() { e.indexed = true })
 	s.mu.Unlock()
@@ -221,6 +223,7 @@ func (m *memoryTier) remove(id chunkID) {
 	e := s.entries[id]
 	if e != nil {
 		delete(s.entries, e.id)
+		m.changes.Add(1)
 		m.residentBytes.Add(-int64(e.length))
 		// The pin keeps the buffer until the policy has forgotten the chunk.
 		m.updateEntry(e, func() { e.indexed, e.dropped, e.pins = false, true, e.pins+1 })
@@ -270,6 +273,7 @@ func (m *memoryTier) renameChunk(from, to chunkID, info chunk.Object) {
 	}
 	delete(m.shards[a].entries, from)
 	m.shards[b].entries[to] = e
+	m.changes.Add(1)
 	e.mu.Lock()
 	e.id, e.info = to, info
 	e.mu.Unlock()
@@ -335,6 +339,7 @@ func (m *memoryTier) tryEvict(id chunkID, evictReserved bool) (buf *buffer, remo
 	e.indexed, e.freed = false, true
 	m.evictableChunks.Add(-1)
 	delete(s.entries, id)
+	m.changes.Add(1)
 	m.residentBytes.Add(-int64(e.length))
 	m.evictedBytes.Add(int64(e.length))
 	return e.buffer, true

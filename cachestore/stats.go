@@ -25,6 +25,7 @@ type Stats struct {
 	MemoryBytes, DiskBytes                     int64 // cached now
 	EvictedMemory, EvictedDisk                 int64 // bytes
 	DiskLimit                                  int64 // bytes that the disk tier may use now
+	DiskChunks                                 int64 // files
 	RetainedBytes                              int64 // on disk, protected from eviction; see Store.Retain
 	// VerifyFailures counts chunks with a wrong digest, by source: memory, disk, peer,
 	// origin.
@@ -66,7 +67,7 @@ func (s *Store) Stats() Stats {
 	s.pool.mu.Unlock()
 	if s.disk != nil {
 		d := s.disk.tier.Stats()
-		st.DiskBytes, st.EvictedDisk, st.DiskLimit = d.Bytes, d.Evicted, d.Limit
+		st.DiskBytes, st.EvictedDisk, st.DiskLimit, st.DiskChunks = d.Bytes, d.Evicted, d.Limit, d.Chunks
 		st.RetainedBytes = s.disk.tier.RetainedBytes()
 	}
 	return st

@@ -77,27 +77,24 @@ func (t *Tier) OpenChunk(ctx context.Context, key chunk.Key, index int) (*Chunk,
 }
 
 // pinChunk protects a chunk from eviction. It returns false if the index doesn't have it.
-func (t *Tier) pinChunk(h keyHash, index int) (*Chunk, chunkInfo, bool) {
+func (t *Tier) pinChunk(h keyHash, index int) (*Chunk, chunkEntry, bool) {
 	o, mu := t.lockObject(h)
 	defer mu.Unlock()
 	if o == nil || index < 0 || t.closed.Load() {
-		return nil, chunkInfo{}, false
+		return nil, chunkEntry{}, false
 	}
-	info, ok := o.chunks[uint32(index)]
-	if !ok {
-		return nil, info, false
-	}
-	if info.pin == nil {
-		info.pin = &pin{cost: diskCost(int(info.length))}
-		o.chunks[uint32(index)] = info
+	info := o.chunks.find(uint32(index))
+	if info == nil {
+		return nil, chunkEntry{}, false
 	}
 	t.usage.mu.Lock()
-	info.pin.count++
+	pin := o.chunks.pinOf(info)
+	pin.count++
 	t.usage.mu.Unlock()
 	return &Chunk{
 		tier: t, object: h, index: uint32(index), generation: info.generation, length: int(info.length), digest: info.digest,
-		pin: info.pin, verified: info.state == stateVerified,
-	}, info, true
+		pin: pin, verified: info.state == stateVerified,
+	}, *info, true
 }
 
 // openFile opens the file, and checks its size.
@@ -158,12 +155,11 @@ func (t *Tier) recordDigest(c *Chunk) {
 	if o == nil {
 		return
 	}
-	if info, ok := o.chunks[c.index]; ok && info.generation == c.generation {
+	if info := o.chunks.find(c.index); info != nil && info.generation == c.generation {
 		info.digest = c.digest
 		if c.verified {
 			info.state = stateVerified
 		}
-		o.chunks[c.index] = info
 	}
 }
 

@@ -43,6 +43,9 @@
 // chunks that would need another one are removed instead. A reader that looks under the new key,
 // the old key and the new key again always finds a chunk that moves.
 //
+// Memory: the index and the eviction policy need about 125 bytes for each chunk, and contain no pointers per chunk. See
+// MemoryPerChunk.
+//
 // Lock order: Tier.policyMu, shard.mu, diskUsage.mu. Tier.policyMu also guards the retained
 // chunks. No I/O happens under a lock. While the directory of an object is removed, the object
 // is marked, and calls that need it wait.

@@ -11,25 +11,15 @@ import (
 
 const shardCount = 64
 
+// MemoryPerChunk is the memory that a node reserves for each chunk on disk, in bytes. The index needs about half of it. The rest
+// is for the objects of the chunks, and for garbage.
+const MemoryPerChunk = 256
+
 // chunkID identifies a chunk in the eviction policy.
 type chunkID struct {
 	object keyHash
 	index  uint32
 }
-
-// chunkInfo describes the file of a chunk.
-type chunkInfo struct {
-	length, generation uint32
-	pin                *pin // nil if the chunk was never opened
-	state              uint8
-	digest             chunk.Digest // chunk.UnknownDigest until the trailer is read
-}
-
-const (
-	stateUnread     uint8 = iota // written, or found after a clean stop
-	stateUnverified              // found after an unclean stop
-	stateVerified                // completely verified since Open
-)
 
 // shard is a part of the index.
 type shard struct {
@@ -41,7 +31,7 @@ type shard struct {
 type object struct {
 	shard          *shard
 	hash           keyHash
-	chunks         map[uint32]chunkInfo
+	chunks         chunkTable
 	zeros          map[uint32]struct{}
 	moving         *movingChunk // set while RenameObject moves a chunk to another object
 	lastGeneration uint32
@@ -75,7 +65,7 @@ func (t *Tier) holdObject(h keyHash, create bool) *object {
 			continue
 		}
 		if o == nil && create {
-			o = &object{shard: s, hash: h, chunks: map[uint32]chunkInfo{}}
+			o = &object{shard: s, hash: h}
 			s.objects[h] = o
 		}
 		if o != nil {
@@ -90,7 +80,7 @@ func (t *Tier) holdObject(h keyHash, create bool) *object {
 func (t *Tier) releaseObject(o *object) {
 	o.shard.mu.Lock()
 	o.users--
-	if o.users > 0 || len(o.chunks) > 0 || len(o.zeros) > 0 {
+	if o.users > 0 || !o.isEmptyLocked() {
 		o.shard.mu.Unlock()
 		return
 	}
@@ -107,6 +97,8 @@ func (t *Tier) releaseObject(o *object) {
 	close(removed)
 }
 
+func (o *object) isEmptyLocked() bool { return len(o.chunks.entries)+len(o.zeros) == 0 }
+
 func (o *object) isZero(index uint32) bool {
 	o.shard.mu.Lock()
 	defer o.shard.mu.Unlock()
@@ -117,8 +109,7 @@ func (o *object) isZero(index uint32) bool {
 func (o *object) hasChunk(index uint32) bool {
 	o.shard.mu.Lock()
 	defer o.shard.mu.Unlock()
-	_, ok := o.chunks[index]
-	return ok
+	return o.chunks.find(index) != nil
 }
 
 // chunkIndexes lists the indexes of the chunks that have a file, and of those that have only
@@ -126,7 +117,10 @@ func (o *object) hasChunk(index uint32) bool {
 func (o *object) chunkIndexes() (chunks, zeros []uint32) {
 	o.shard.mu.Lock()
 	defer o.shard.mu.Unlock()
-	return slices.Collect(maps.Keys(o.chunks)), slices.Collect(maps.Keys(o.zeros))
+	for _, e := range o.chunks.entries {
+		chunks = append(chunks, e.index)
+	}
+	return chunks, slices.Collect(maps.Keys(o.zeros))
 }
 
 func (o *object) nextGeneration() uint32 {
@@ -148,9 +142,38 @@ func (t *Tier) Lookup(key chunk.Key, index int) (d chunk.Digest, length int, zer
 	if _, zero = o.zeros[uint32(index)]; zero {
 		return d, 0, true, true
 	}
-	info, ok := o.chunks[uint32(index)]
-	if m := o.moving; !ok && m != nil && m.index == uint32(index) {
-		info, ok = m.info, true
+	e := o.chunks.find(uint32(index))
+	if m := o.moving; e == nil && m != nil && m.index == uint32(index) {
+		e = &m.chunkEntry
 	}
-	return info.digest, int(info.length), false, ok
+	if e == nil {
+		return d, 0, false, false
+	}
+	return e.digest, int(e.length), false, true
 }
+
+// MarkPresent sets have[i] for each chunk i that Lookup finds. It is much faster than a Lookup of each one.
+func (t *Tier) MarkPresent(key chunk.Key, have []bool) {
+	o, mu := t.lockObject(hashKey(key))
+	defer mu.Unlock()
+	if o == nil {
+		return
+	}
+	mark := func(index uint32) {
+		if int64(index) < int64(len(have)) {
+			have[index] = true
+		}
+	}
+	for i := range o.chunks.entries {
+		mark(o.chunks.entries[i].index)
+	}
+	for index := range o.zeros {
+		mark(index)
+	}
+	if o.moving != nil {
+		mark(o.moving.index)
+	}
+}
+
+// Changes returns a number that grows after each change of the results of Objects and MarkPresent.
+func (t *Tier) Changes() int64 { return t.counters.changes.Load() }

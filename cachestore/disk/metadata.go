@@ -48,6 +48,7 @@ func (t *Tier) RecordObject(metadata chunk.Object) {
 		return
 	}
 	defer t.releaseObject(o)
+	defer t.counters.changes.Add(1)
 	o.shard.mu.Lock()
 	o.metadata = &metadata
 	o.shard.mu.Unlock()
@@ -78,7 +79,7 @@ func (t *Tier) Objects() (all []chunk.Object) {
 		s := &t.shards[i]
 		s.mu.Lock()
 		for _, o := range s.objects {
-			if o.metadata != nil && len(o.chunks)+len(o.zeros) > 0 {
+			if o.metadata != nil && !o.isEmptyLocked() {
 				all = append(all, *o.metadata)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -102,10 +103,11 @@ func (t *Tier) recoverObject(h keyHash, clean bool) {
 	}
 	o := t.holdObject(h, true)
 	defer t.releaseObject(o)
-	o.chunks = make(map[uint32]chunkInfo, len(names))
+	slices.Sort(names) // each chunk then goes to the end of the table
+	o.chunks.resize(len(names))
 	for _, name := range names {
 		if index, length, generation, ok := parseFileName(name); ok {
-			t.recoverChunk(o, dir, name, index, chunkInfo{length: length, generation: generation, state: state, digest: chunk.UnknownDigest})
+			t.recoverChunk(o, dir, name, chunkEntry{index, length, generation, state, chunk.UnknownDigest})
 		} else if name == zeroLogFile {
 			t.recoverZeros(o, dir)
 		} else if name == metadataFile {
@@ -113,6 +115,9 @@ func (t *Tier) recoverObject(h keyHash, clean bool) {
 		} else if strings.HasPrefix(name, tempPrefix) {
 			_ = t.fs.Remove(filepath.Join(dir, name))
 		}
+	}
+	if n := len(o.chunks.entries); 4*n < 3*len(names) {
+		o.chunks.resize(n)
 	}
 }
 
@@ -124,19 +129,14 @@ func (t *Tier) isAbandonedUpload(dir string) bool {
 }
 
 // recoverChunk adds the newest generation of a chunk, and deletes the older ones.
-func (t *Tier) recoverChunk(o *object, dir, name string, index uint32, info chunkInfo) {
+func (t *Tier) recoverChunk(o *object, dir, name string, info chunkEntry) {
 	if info.length == 0 || int64(info.length) > t.config.Geometry.ChunkSize {
 		_ = t.fs.Remove(filepath.Join(dir, name))
 		return
 	}
 	o.lastGeneration = max(o.lastGeneration, info.generation)
-	older, exists := o.chunks[index]
-	if exists && older.generation > info.generation {
-		older, info = info, older
-	}
-	o.chunks[index] = info
-	if exists {
-		_ = t.fs.Remove(filepath.Join(dir, fileName(index, older.length, older.generation)))
+	if older, exists := o.chunks.put(chunkInfo{chunkEntry: info}); exists {
+		_ = t.fs.Remove(filepath.Join(dir, fileName(older.index, older.length, older.generation)))
 	}
 }
 
@@ -157,17 +157,17 @@ func (t *Tier) addRecovered() {
 	n := 0
 	for s := range t.shards {
 		for _, o := range t.shards[s].objects {
-			n += len(o.chunks)
+			n += len(o.chunks.entries)
 		}
 	}
 	t.policy.Grow(n)
 	t.counters.chunks.Store(int64(n))
 	for s := range t.shards {
 		for h, o := range t.shards[s].objects {
-			for index, info := range o.chunks {
+			for _, info := range o.chunks.entries {
 				cost := diskCost(int(info.length))
 				t.usage.bytes += cost
-				t.policy.Insert(chunkID{h, index}, cost)
+				t.policy.Insert(chunkID{h, info.index}, cost)
 			}
 		}
 	}

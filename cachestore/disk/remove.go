@@ -36,24 +36,21 @@ func (t *Tier) removeGeneration(h keyHash, index, generation uint32) bool {
 	defer t.releaseObject(o)
 	info, ok := t.takeChunk(o, index, generation)
 	if ok {
-		t.deleteFile(o, index, info)
+		t.deleteFile(o, info)
 	}
 	return ok
 }
 
 // takeChunk removes a chunk from the index and the eviction policy, but not its file.
-func (t *Tier) takeChunk(o *object, index, generation uint32) (chunkInfo, bool) {
+func (t *Tier) takeChunk(o *object, index, generation uint32) (info chunkInfo, ok bool) {
 	o.shard.mu.Lock()
-	info, ok := o.chunks[index]
-	ok = ok && (generation == anyGeneration || info.generation == generation)
-	if ok {
-		delete(o.chunks, index)
+	if e := o.chunks.find(index); e != nil && (generation == anyGeneration || e.generation == generation) {
+		info, ok = o.chunks.take(index), true
 	}
 	o.shard.mu.Unlock()
 	if ok {
 		t.policyMu.Lock()
 		t.policy.Remove(chunkID{o.hash, index})
-		t.retained.remove(chunkID{o.hash, index})
 		t.policyMu.Unlock()
 	}
 	return info, ok
@@ -79,5 +76,6 @@ func (t *Tier) removeZeros(o *object) {
 	o.shard.mu.Lock()
 	o.zeros = nil
 	o.shard.mu.Unlock()
+	t.counters.changes.Add(1)
 	_ = t.fs.Remove(filepath.Join(o.hash.dir(t.dir), zeroLogFile)) // most objects have none
 }

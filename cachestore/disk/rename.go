@@ -64,6 +64,7 @@ func (t *Tier) moveChunks(source, target *object, from, to chunk.Key) error {
 // moveChunk moves one chunk. It removes the chunk if the target has it already or if canMove is
 // false. Until it ends, Lookup finds the chunk in the source, and OpenChunk waits.
 func (t *Tier) moveChunk(source, target *object, index uint32, canMove bool) error {
+	defer t.counters.changes.Add(1)
 	defer source.beginMove(index)()
 	info, ok := t.takeChunk(source, index, anyGeneration)
 	if !ok {
@@ -71,7 +72,7 @@ func (t *Tier) moveChunk(source, target *object, index uint32, canMove bool) err
 	}
 	//mutate:replace TestRenameRemovesChunksWhenKeyFileIsFull !canMove || =>
 	if !canMove || target.hasChunk(index) {
-		t.deleteFile(source, index, info)
+		t.deleteFile(source, info)
 		return nil
 	}
 	moved := info
@@ -81,31 +82,30 @@ func (t *Tier) moveChunk(source, target *object, index uint32, canMove bool) err
 		filepath.Join(target.hash.dir(t.dir), fileName(index, info.length, moved.generation)),
 	)
 	if err != nil {
-		t.deleteFile(source, index, info)
+		t.deleteFile(source, info)
 		return err
 	}
 	t.adjustUsage(-diskCost(int(info.length)), 0) // addChunk counts the chunk again
 	t.counters.chunks.Add(-1)
-	t.addChunk(target, index, moved)
+	t.addChunk(target, moved)
 	return nil
 }
 
 // movingChunk is a chunk that has left its object, and is not yet in another one.
 type movingChunk struct {
-	index uint32
-	info  chunkInfo
-	done  chan struct{} // closed at the end of the move
+	chunkEntry
+	done chan struct{} // closed at the end of the move
 }
 
 // beginMove marks a chunk as moving until the caller calls end.
 func (o *object) beginMove(index uint32) (end func()) {
 	o.shard.mu.Lock()
 	defer o.shard.mu.Unlock()
-	info, ok := o.chunks[index]
-	if !ok {
+	e := o.chunks.find(index)
+	if e == nil {
 		return func() {}
 	}
-	m := &movingChunk{index: index, info: info, done: make(chan struct{})}
+	m := &movingChunk{chunkEntry: *e, done: make(chan struct{})}
 	o.moving = m
 	return func() {
 		o.shard.mu.Lock()

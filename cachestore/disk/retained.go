@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"maps"
 	"slices"
 
 	"glimpse/cachestore/chunk"
@@ -15,25 +14,11 @@ const (
 	retainBatch = 500
 )
 
-// retainedChunks are chunks that are not evicted. They are in the index, but not in the eviction
-// policy. All fields are guarded by Tier.policyMu.
+// retainedChunks says which chunks the eviction policy holds. All fields are guarded by Tier.policyMu.
 type retainedChunks struct {
 	extents map[keyHash][]bool // extents to retain, by object
-	costs   map[chunkID]int64  // see diskCost
-	bytes   int64              // sum of costs
-	limit   int64
-	refused bool // a chunk to retain did not fit since the last call of Retain
-}
-
-func (r *retainedChunks) add(id chunkID, cost int64) {
-	r.remove(id)
-	r.costs[id] = cost
-	r.bytes += cost
-}
-
-func (r *retainedChunks) remove(id chunkID) {
-	r.bytes -= r.costs[id]
-	delete(r.costs, id)
+	limit   int64              // for their disk space
+	refused bool               // a chunk to retain did not fit since the last call of Retain
 }
 
 // Retain protects extents from eviction while their chunks fit into half of the tier. It
@@ -47,7 +32,7 @@ func (t *Tier) Retain(extents map[chunk.Key][]bool) {
 	}
 	limit := t.RetainLimit()
 	t.policyMu.Lock()
-	former, recheck := t.retained.extents, t.retained.refused || t.retained.bytes > limit
+	former, recheck := t.retained.extents, t.retained.refused || t.policy.HeldCost() > limit
 	t.retained.extents, t.retained.limit, t.retained.refused = next, limit, false
 	t.policyMu.Unlock()
 	for h := range former {
@@ -67,7 +52,7 @@ func (t *Tier) Retain(extents map[chunk.Key][]bool) {
 func (t *Tier) releaseRetained() {
 	limit := t.RetainLimit()
 	t.policyMu.Lock()
-	exceeded, extents := t.retained.bytes > limit, t.retained.extents
+	exceeded, extents := t.policy.HeldCost() > limit, t.retained.extents
 	if exceeded {
 		t.retained.limit, t.retained.refused = limit, true
 	}
@@ -84,7 +69,7 @@ func (t *Tier) releaseRetained() {
 func (t *Tier) RetainedBytes() int64 {
 	t.policyMu.Lock()
 	defer t.policyMu.Unlock()
-	return t.retained.bytes
+	return t.policy.HeldCost()
 }
 
 // RetainLimit returns the disk space that retained chunks may use now.
@@ -94,23 +79,20 @@ func (t *Tier) RetainLimit() int64 { return int64(float64(t.Stats().Limit) * max
 // or back.
 func (t *Tier) updateRetained(h keyHash) {
 	o, mu := t.lockObject(h)
-	var chunks map[uint32]chunkInfo
+	var chunks []chunkEntry
 	if o != nil {
-		chunks = maps.Clone(o.chunks)
+		chunks = slices.Clone(o.chunks.entries)
 	}
 	mu.Unlock()
-	for batch := range slices.Chunk(slices.Collect(maps.Keys(chunks)), retainBatch) {
+	for batch := range slices.Chunk(chunks, retainBatch) {
 		t.policyMu.Lock()
-		for _, index := range batch {
-			id, cost := chunkID{h, index}, diskCost(int(chunks[index].length))
-			_, retained := t.retained.costs[id]
-			switch {
-			case retained && (!t.isWanted(id) || t.retained.bytes > t.retained.limit):
-				t.retained.remove(id)
+		for _, e := range batch {
+			id, cost := chunkID{h, e.index}, diskCost(int(e.length))
+			switch retained := t.policy.IsHeld(id); {
+			case retained && (!t.isWanted(id) || t.policy.HeldCost() > t.retained.limit):
 				t.policy.Insert(id, cost)
 			case !retained && t.canRetain(id, cost):
-				t.policy.Remove(id)
-				t.retained.add(id, cost)
+				t.policy.Hold(id, cost)
 			}
 		}
 		t.policyMu.Unlock()
@@ -120,10 +102,11 @@ func (t *Tier) updateRetained(h keyHash) {
 // trackChunk adds a written chunk to the retained chunks or to the eviction policy. The caller
 // holds policyMu.
 func (t *Tier) trackChunk(id chunkID, cost int64) {
-	t.retained.remove(id) // an older copy may have another cost
+	if t.policy.IsHeld(id) {
+		t.policy.Remove(id) // an older copy may have another cost
+	}
 	if t.canRetain(id, cost) {
-		t.policy.Remove(id)
-		t.retained.add(id, cost)
+		t.policy.Hold(id, cost)
 		return
 	}
 	t.policy.Insert(id, cost)
@@ -141,15 +124,11 @@ func (t *Tier) canRetain(id chunkID, cost int64) bool {
 	if !t.isWanted(id) {
 		return false
 	}
-	if t.retained.bytes+cost > t.retained.limit {
+	if t.policy.HeldCost()+cost > t.retained.limit {
 		t.retained.refused = true
 		return false
 	}
 	o, mu := t.lockObject(id.object)
 	defer mu.Unlock()
-	if o == nil {
-		return false
-	}
-	_, ok := o.chunks[id.index]
-	return ok
+	return o != nil && o.chunks.find(id.index) != nil
 }

@@ -23,8 +23,8 @@ func TestRetainedChunksAreNotEvicted(t *testing.T) {
 		for i := range 20 {
 			writeChunk(t, d, key, i, data)
 		}
-		if chunks := int(d.Stats().Chunks); d.policy.Len()+len(d.retained.costs) != chunks {
-			t.Errorf("%d chunks can be evicted and %d are retained, but the tier has %d", d.policy.Len(), len(d.retained.costs), chunks)
+		if chunks := int(d.Stats().Chunks); d.policy.Len() != chunks {
+			t.Errorf("the policy knows %d chunks, but the tier has %d", d.policy.Len(), chunks)
 		}
 	}
 
@@ -48,12 +48,12 @@ func TestRetainedChunksAreNotEvicted(t *testing.T) {
 	}
 
 	d.RemoveObject("late")
-	if n := len(d.retained.costs); n != 1 {
+	if n := d.RetainedBytes() / diskCost(len(data)); n != 1 {
 		t.Errorf("%d chunks are retained after the removal of an object", n)
 	}
 	d.Retain(nil)
 	evictOthers("c")
-	if count("early") != 0 || d.retained.bytes != 0 {
-		t.Errorf("%d chunks and %d bytes are still retained", count("early"), d.retained.bytes)
+	if count("early") != 0 || d.RetainedBytes() != 0 {
+		t.Errorf("%d chunks and %d bytes are still retained", count("early"), d.RetainedBytes())
 	}
 }

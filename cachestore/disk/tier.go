@@ -27,8 +27,8 @@ type Tier struct {
 	shards    [shardCount]shard
 
 	policyMu sync.Mutex
-	policy   *evict.S3FIFO[chunkID] // all chunks that can be evicted
-	retained retainedChunks         // the others
+	policy   *evict.S3FIFO[chunkID] // all chunks; it holds the retained ones
+	retained retainedChunks
 
 	usage         diskUsage
 	pruneRequests chan struct{} // has an element while Prune is due
@@ -36,14 +36,14 @@ type Tier struct {
 }
 
 type counters struct {
-	evicted, corrupt, writeErrors, chunks atomic.Int64
+	evicted, corrupt, writeErrors, chunks, changes atomic.Int64
 }
 
 // Open locks the cache directory, and builds the index of its chunks. It removes temporary
 // files and old generations of chunks.
 func Open(ctx context.Context, c Config) (*Tier, error) {
 	c = c.withDefaults()
-	t := &Tier{config: c, fs: c.FS, dir: c.Path, log: c.Log, policy: evict.NewS3FIFO[chunkID](0), retained: retainedChunks{costs: map[chunkID]int64{}}, pruneRequests: make(chan struct{}, 1)}
+	t := &Tier{config: c, fs: c.FS, dir: c.Path, log: c.Log, policy: evict.NewS3FIFO[chunkID](0), pruneRequests: make(chan struct{}, 1)}
 	t.usage.limits = Limits{Size: c.Size, MinFree: c.MinFree, HighMark: c.HighMark, LowMark: c.LowMark}.withDefaults()
 	for i := range t.shards {
 		t.shards[i].objects = map[keyHash]*object{}

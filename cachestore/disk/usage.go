@@ -40,6 +40,7 @@ type diskUsage struct {
 
 // pin counts the open Chunks of a file. It is guarded by diskUsage.mu.
 type pin struct {
+	index   uint32 // of the chunk
 	count   int
 	deleted bool  // the last Close releases the space
 	cost    int64 // see diskCost
@@ -172,7 +173,7 @@ func (t *Tier) Admit(key chunk.Key, index int) bool {
 	id := chunkID{hashKey(key), uint32(index)}
 	t.policyMu.Lock()
 	defer t.policyMu.Unlock()
-	if t.isWanted(id) && t.retained.bytes < t.retained.limit {
+	if t.isWanted(id) && t.policy.HeldCost() < t.retained.limit {
 		return true
 	}
 	return t.policy.Admit(id)
@@ -190,7 +191,7 @@ func (t *Tier) evictChunk() bool {
 	var o *object
 	var info chunkInfo
 	t.policyMu.Lock()
-	id, ok := t.policy.Evict(func(id chunkID) bool {
+	_, ok := t.policy.Evict(func(id chunkID) bool {
 		var removed bool
 		o, info, removed = t.tryEvict(id)
 		return removed
@@ -200,7 +201,7 @@ func (t *Tier) evictChunk() bool {
 		return ok // o is nil if the chunk was already removed: the caller tries again
 	}
 	t.counters.evicted.Add(diskCost(int(info.length)))
-	t.deleteFile(o, id.index, info)
+	t.deleteFile(o, info)
 	t.releaseObject(o)
 	return true
 }
@@ -213,20 +214,18 @@ func (t *Tier) tryEvict(id chunkID) (o *object, info chunkInfo, removed bool) {
 	if o == nil || o.removed != nil {
 		return nil, info, true
 	}
-	info, ok := o.chunks[id.index]
-	if !ok {
+	if o.chunks.find(id.index) == nil {
 		return nil, info, true
 	}
-	if t.isPinned(info) {
+	if t.isOpen(o.chunks.findPin(id.index)) {
 		return nil, info, false
 	}
-	delete(o.chunks, id.index)
 	o.users++
-	return o, info, true
+	return o, o.chunks.take(id.index), true
 }
 
-func (t *Tier) isPinned(info chunkInfo) bool {
+func (t *Tier) isOpen(p *pin) bool {
 	t.usage.mu.Lock()
 	defer t.usage.mu.Unlock()
-	return info.pin != nil && info.pin.count > 0
+	return p != nil && p.count > 0
 }

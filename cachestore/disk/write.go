@@ -25,7 +25,7 @@ func (t *Tier) WriteChunk(ctx context.Context, key chunk.Key, index int, data []
 	}
 	o := t.holdObject(hashKey(key), true)
 	defer t.releaseObject(o)
-	info := chunkInfo{length: uint32(len(data)), generation: o.nextGeneration(), digest: d}
+	info := chunkEntry{index: uint32(index), length: uint32(len(data)), generation: o.nextGeneration(), digest: d}
 	end := trailer{key: key, index: index, length: len(data), digest: d, checksums: blockChecksums(data)}.encode()
 	err := t.inDirectory(o, key, func(dir string) error {
 		return t.replaceFile(dir, fileName(uint32(index), info.length, info.generation), false, data, end)
@@ -34,7 +34,7 @@ func (t *Tier) WriteChunk(ctx context.Context, key chunk.Key, index int, data []
 		t.recordFailure(err)
 		return fmt.Errorf("write chunk %d of %s: %w", index, key, err)
 	}
-	t.addChunk(o, uint32(index), info)
+	t.addChunk(o, chunkInfo{chunkEntry: info})
 	return nil
 }
 
@@ -65,33 +65,30 @@ func (t *Tier) inDirectory(o *object, key chunk.Key, fn func(dir string) error) 
 }
 
 // addChunk adds a written chunk to the index, unless a newer generation is there.
-func (t *Tier) addChunk(o *object, index uint32, info chunkInfo) {
+func (t *Tier) addChunk(o *object, info chunkInfo) {
 	o.shard.mu.Lock()
-	old, replaced := o.chunks[index]
-	if replaced && old.generation > info.generation {
-		old = info
-	} else {
-		o.chunks[index] = info
-	}
+	old, replaced := o.chunks.put(info)
 	o.shard.mu.Unlock()
 	t.adjustUsage(diskCost(int(info.length)), 0)
 	t.counters.chunks.Add(1)
+	t.counters.changes.Add(1)
 	t.policyMu.Lock()
-	t.trackChunk(chunkID{o.hash, index}, diskCost(int(info.length)))
+	t.trackChunk(chunkID{o.hash, info.index}, diskCost(int(info.length)))
 	t.policyMu.Unlock()
 	if replaced {
-		t.deleteFile(o, index, old)
+		t.deleteFile(o, old)
 	}
 }
 
 // deleteFile deletes the file of a chunk that has left the index. Its space is released when
 // no reader has the file open. The caller holds the object.
-func (t *Tier) deleteFile(o *object, index uint32, info chunkInfo) {
-	name := filepath.Join(o.hash.dir(t.dir), fileName(index, info.length, info.generation))
+func (t *Tier) deleteFile(o *object, info chunkInfo) {
+	name := filepath.Join(o.hash.dir(t.dir), fileName(info.index, info.length, info.generation))
 	if err := t.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		t.recordFailure(err)
 	}
 	t.counters.chunks.Add(-1)
+	t.counters.changes.Add(1)
 	t.usage.mu.Lock()
 	defer t.usage.mu.Unlock()
 	if info.pin != nil && info.pin.count > 0 {

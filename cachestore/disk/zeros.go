@@ -66,5 +66,6 @@ func (t *Tier) MarkZero(key chunk.Key, index int) error {
 		o.zeros = map[uint32]struct{}{}
 	}
 	o.zeros[i] = struct{}{}
+	t.counters.changes.Add(1)
 	return nil
 }

@@ -1,7 +1,5 @@
 package evict
 
-import "hash/maphash"
-
 const (
 	// DefaultSmallShare is the share of the small queue in the S3-FIFO paper.
 	DefaultSmallShare = 0.1
@@ -10,13 +8,20 @@ const (
 	minGhosts = 64 // remembered even by an almost empty cache
 )
 
+// The queues of a policy.
+const (
+	inSmall uint8 = iota
+	inMain
+	inHeld
+)
+
 // S3FIFO is the policy of the paper "FIFO queues are all you need for cache eviction" (SOSP
-// 2023). Each key has a cost. Only one goroutine at a time may use it.
+// 2023). Each key has a cost below 4 Gi. Only one goroutine at a time may use it.
 type S3FIFO[K comparable] struct {
-	seed        maphash.Seed
 	smallShare  float64
 	arena       arena[K]
 	small, main queue
+	held        queue // see Hold
 	ghost       ghost
 }
 
@@ -24,46 +29,64 @@ type S3FIFO[K comparable] struct {
 // total cost.
 func NewS3FIFO[K comparable](smallShare float64) *S3FIFO[K] {
 	return &S3FIFO[K]{
-		seed: maphash.MakeSeed(), smallShare: smallShare, arena: newArena[K](),
-		small: newQueue(), main: newQueue(), ghost: newGhost(),
+		smallShare: smallShare, arena: newArena[K](),
+		small: newQueue(), main: newQueue(), held: newQueue(), ghost: newGhost(),
 	}
 }
 
-// Len returns the number of keys.
-func (s *S3FIFO[K]) Len() int { return s.small.len + s.main.len }
+// Len returns the number of keys, also of held ones.
+func (s *S3FIFO[K]) Len() int { return s.small.len + s.main.len + s.held.len }
 
-// Cost returns the total cost of all keys.
+// Cost returns the total cost of the keys that can be evicted.
 func (s *S3FIFO[K]) Cost() int64 { return s.small.cost + s.main.cost }
 
-func (s *S3FIFO[K]) hash(k K) uint64 { return maphash.Comparable(s.seed, k) }
+// HeldCost returns the total cost of the held keys.
+func (s *S3FIFO[K]) HeldCost() int64 { return s.held.cost }
+
+func (s *S3FIFO[K]) hash(k K) uint32 { return uint32(s.arena.hash(k) >> 32) }
 
 func (s *S3FIFO[K]) queueFor(i int32) *queue {
-	if s.arena.nodes[i].main {
-		return &s.main
-	}
-	return &s.small
+	return [...]*queue{inSmall: &s.small, inMain: &s.main, inHeld: &s.held}[s.arena.at(i).queue]
 }
 
-// Grow allocates memory for n more keys, before many are inserted.
+// Grow prepares for n more keys, before many are inserted.
 func (s *S3FIFO[K]) Grow(n int) { s.arena.grow(n) }
 
-// Insert adds a key, or changes the cost of a known one.
+// Insert adds a key, or changes the cost of a known one. A held key enters the queues like a new one.
 func (s *S3FIFO[K]) Insert(k K, cost int64) {
-	if i, ok := s.arena.index[k]; ok {
-		s.queueFor(i).cost += cost - s.arena.nodes[i].cost
-		s.arena.nodes[i].cost = cost
-		return
+	if i, ok := s.arena.find(k); ok {
+		if n := s.arena.at(i); n.queue != inHeld {
+			s.queueFor(i).cost += cost - int64(n.cost)
+			n.cost = uint32(cost)
+			return
+		}
+		s.Remove(k)
 	}
-	i, h := s.arena.add(k, cost), s.hash(k)
-	s.arena.nodes[i].main = s.smallShare == 0 || s.ghost.contains(h)
+	h, queue := s.hash(k), inSmall
+	if s.smallShare == 0 || s.ghost.contains(h) {
+		queue = inMain
+	}
 	s.ghost.remove(h)
+	i := s.arena.add(k, cost, queue)
 	pushHead(&s.arena, s.queueFor(i), i)
+}
+
+// Hold adds or replaces a key that is not evicted until the next Insert of it.
+func (s *S3FIFO[K]) Hold(k K, cost int64) {
+	s.Remove(k)
+	pushHead(&s.arena, &s.held, s.arena.add(k, cost, inHeld))
+}
+
+// IsHeld reports whether Hold protects a key.
+func (s *S3FIFO[K]) IsHeld(k K) bool {
+	i, ok := s.arena.find(k)
+	return ok && s.arena.at(i).queue == inHeld
 }
 
 // Admit reports whether a full cache should accept a key: if the key was rejected or evicted
 // recently. It remembers a key that it rejects.
 func (s *S3FIFO[K]) Admit(k K) bool {
-	if _, ok := s.arena.index[k]; ok {
+	if _, ok := s.arena.find(k); ok {
 		return true
 	}
 	h := s.hash(k)
@@ -77,18 +100,18 @@ func (s *S3FIFO[K]) Admit(k K) bool {
 // remember adds a ghost. The limit is three ghosts for four keys of the main queue; the paper
 // has one for each key. In bench/sim, three quarters write a fifth less to disk with the same
 // hit rate. Half as many ghosts lose one percent of the hits when the popular keys change.
-func (s *S3FIFO[K]) remember(h uint64) { s.ghost.add(h, max(minGhosts, s.main.len*3/4)) }
+func (s *S3FIFO[K]) remember(h uint32) { s.ghost.add(h, max(minGhosts, s.main.len*3/4)) }
 
 // Touch records a use of a key. It ignores unknown keys.
 func (s *S3FIFO[K]) Touch(k K) {
-	if i, ok := s.arena.index[k]; ok {
-		s.arena.nodes[i].freq = min(s.arena.nodes[i].freq+1, maxFreq)
+	if i, ok := s.arena.find(k); ok {
+		s.arena.at(i).freq = min(s.arena.at(i).freq+1, maxFreq)
 	}
 }
 
 // Remove removes a key that has left the cache without Evict. It ignores unknown keys.
 func (s *S3FIFO[K]) Remove(k K) {
-	if i, ok := s.arena.index[k]; ok {
+	if i, ok := s.arena.find(k); ok {
 		unlink(&s.arena, s.queueFor(i), i)
 		s.arena.remove(i)
 	}
@@ -125,11 +148,11 @@ func (s *S3FIFO[K]) evictSmall(canEvict func(K) bool, all bool) (K, bool) {
 			break
 		}
 		i := s.small.tail
-		n := &s.arena.nodes[i]
+		n := s.arena.at(i)
 		unlink(&s.arena, &s.small, i)
 		switch {
 		case n.freq > 1:
-			n.freq, n.main = 0, true
+			n.freq, n.queue = 0, inMain
 			pushHead(&s.arena, &s.main, i)
 		case canEvict(n.key):
 			k := n.key
@@ -149,7 +172,7 @@ func (s *S3FIFO[K]) evictSmall(canEvict func(K) bool, all bool) (K, bool) {
 func (s *S3FIFO[K]) evictMain(canEvict func(K) bool) (K, bool) {
 	for range s.main.len * (maxFreq + 1) {
 		i := s.main.tail
-		n := &s.arena.nodes[i]
+		n := s.arena.at(i)
 		unlink(&s.arena, &s.main, i)
 		switch {
 		case n.freq > 0:

@@ -20,7 +20,7 @@ const (
 	// maxObject is the size of an encoded object without its texts and extents.
 	maxObject = 256
 	// After lookupBatch chunks, a scan pauses for a moment, so that it delays no download.
-	lookupBatch = 8192
+	lookupBatch = 1 << 16
 )
 
 // question asks a node for its cached objects.
@@ -78,7 +78,7 @@ func (s *Service) listObjects(ctx context.Context, q question, most int) (list [
 				return nil, false, err
 			}
 		}
-		extents, count, some := s.findExtents(o, chunks)
+		extents, count, some := s.findExtents(o)
 		if !some {
 			s.forgetQueued(found[key])
 			continue
@@ -116,15 +116,11 @@ func (s *Service) objects() []chunk.Object {
 
 // findExtents returns a bitmap of the completely cached extents. some is false if
 // there are none. An empty object counts as cached.
-func (s *Service) findExtents(o chunk.Object, chunks int) (extents []byte, count int, some bool) {
-	per := s.cfg.Geometry.ChunksPerExtent
-	count = (chunks + per - 1) / per
+func (s *Service) findExtents(o chunk.Object) (extents []byte, count int, some bool) {
+	all := s.cfg.Cache.CompleteExtents(o)
+	count = len(all)
 	extents = make([]byte, (count+7)/8)
-	for e := range count {
-		complete := true
-		for i := e * per; i < min((e+1)*per, chunks) && complete; i++ {
-			complete = s.cfg.Cache.IsResident(o, i)
-		}
+	for e, complete := range all {
 		if complete {
 			extents[e/8] |= 1 << (e % 8)
 			some = true

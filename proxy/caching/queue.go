@@ -152,6 +152,7 @@ func (s *Service) rememberQueued(o chunk.Object) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.queued.Add(o.Ref, o)
+	s.listDue.Store(true)
 }
 
 // forgetQueued forgets objects that are no longer cached.

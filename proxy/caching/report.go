@@ -25,6 +25,9 @@ const (
 type reports struct {
 	removals, requests int64                            // registry.CacheRemovals.Last and Reports
 	saved              map[string]registry.CachedObject // its list in the registry, by key
+	objects            int                              // in the last list
+	cacheChanges       int64                            // Cache.Changes before the last list
+	isShared           bool                             // the last list is in the registry
 	last               time.Time
 	lastPurge          time.Time
 }
@@ -37,17 +40,29 @@ func (s *Service) report(ctx context.Context) (registry.Report, error) {
 		return registry.Report{}, err
 	}
 	s.pinsDue.Store(true)
-	objects, _, err := s.listObjects(ctx, question{}, math.MaxInt)
+	strangers, wanted, err := s.findStrangers(ctx)
 	if err != nil {
 		return registry.Report{}, err
 	}
-	s.forgetReads(objects)
-	done := registry.Report{Seen: len(objects)}
-	if err := s.sendReport(ctx, objects); err != nil {
+	share, purge := len(strangers) > 0 || wanted, requested || time.Since(s.reports.lastPurge) > purgeInterval
+	var objects []registry.CachedObject
+	// An idle node does not look at its cache, whose size would decide the CPU time.
+	changed := s.listDue.Swap(false) || r.Last != s.reports.removals || s.cfg.Cache.Changes() != s.reports.cacheChanges
+	if changed || purge || share != s.reports.isShared {
+		if objects, err = s.updateList(ctx, share); err != nil {
+			s.listDue.Store(true)
+			return registry.Report{}, err
+		}
+	}
+	done, n := registry.Report{Seen: s.reports.objects}, s.node(reportTTL)
+	if share {
+		n.API = s.cfg.API()
+	}
+	if err := s.cfg.Registry.ReportCachingNode(ctx, n); err != nil {
 		return done, err
 	}
 	s.reports.removals, s.reports.requests, s.reports.last = r.Last, r.Reports, time.Now()
-	if requested || time.Since(s.reports.lastPurge) > purgeInterval {
+	if purge {
 		s.reports.lastPurge = time.Now()
 		if done.Done, err = s.purge(ctx, objects); err == nil && requested {
 			_, _, err = s.PruneCachedImages(ctx) // on the other nodes
@@ -56,22 +71,20 @@ func (s *Service) report(ctx context.Context) (registry.Report, error) {
 	return done, err
 }
 
-// sendReport keeps the list of this node in the registry only while somebody needs it there.
-func (s *Service) sendReport(ctx context.Context, objects []registry.CachedObject) error {
-	strangers, requested, err := s.findStrangers(ctx)
+// updateList lists the cached objects, and gives each one a counter of its reads. The list stays in the registry only while
+// somebody needs it there.
+func (s *Service) updateList(ctx context.Context, share bool) ([]registry.CachedObject, error) {
+	changes := s.cfg.Cache.Changes()
+	objects, _, err := s.listObjects(ctx, question{}, math.MaxInt)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	n := s.node(reportTTL)
-	if len(strangers) > 0 || requested {
-		n.API = s.cfg.API()
-	} else {
-		objects = nil
+	s.forgetReads(objects)
+	s.reports.objects, s.reports.cacheChanges, s.reports.isShared = len(objects), changes, share
+	if !share {
+		return objects, s.saveList(ctx, nil)
 	}
-	if err := s.saveList(ctx, objects); err != nil {
-		return err
-	}
-	return s.cfg.Registry.ReportCachingNode(ctx, n)
+	return objects, s.saveList(ctx, objects)
 }
 
 // purge removes the data of deleted images from the cache of this node.

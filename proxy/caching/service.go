@@ -20,8 +20,10 @@ import (
 type Cache interface {
 	// Objects returns the objects that have cached chunks.
 	Objects() []chunk.Object
-	// IsResident reports whether a chunk is cached.
-	IsResident(o chunk.Object, index int) bool
+	// CompleteExtents reports for each extent of an object whether all its chunks are cached.
+	CompleteExtents(o chunk.Object) []bool
+	// Changes returns a number that grows when the results of these two methods change.
+	Changes() int64
 	// Drop removes an object.
 	Drop(key chunk.Key)
 	// Retain replaces the extents that are not evicted from disk.
@@ -70,7 +72,10 @@ type Service struct {
 	reads    sync.Map     // chunk.Key to *readCounter, for the objects that report has found in the cache
 	reports  reports      // used by the goroutine of report only
 
-	statistics statistics // used by the same goroutine
+	statisticsSaved time.Time // used by the same goroutine
+
+	// An object was read or queued since the last list of the objects, or since the statistics were saved.
+	listDue, statisticsDue atomic.Bool
 
 	pinsDue atomic.Bool             // the pinned images may have changed
 	pinned  map[string]pinnedObject // by image id; used by the goroutine of retainPinned only
@@ -92,6 +97,8 @@ func New(c Config) *Service {
 	s.Caches = Caches{c.Registry, s.askAll}
 	s.reports = reports{saved: map[string]registry.CachedObject{}, lastPurge: time.Now()}
 	s.pinsDue.Store(true)
+	s.listDue.Store(true)
+	s.statisticsDue.Store(true)
 	s.copies.Store(&[]PinnedCopy{})
 	return s
 }

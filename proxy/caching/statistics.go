@@ -1,7 +1,6 @@
 package caching
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -43,6 +42,8 @@ func (s *Service) CountRead(key chunk.Key) {
 		c := c.(*readCounter)
 		c.hits.Add(1)
 		c.last.Store(time.Now().UnixMicro())
+		s.listDue.Store(true)
+		s.statisticsDue.Store(true)
 	}
 }
 
@@ -53,6 +54,7 @@ func (s *Service) counterOf(o chunk.Object) *readCounter {
 	}
 	now := time.Now().Truncate(time.Microsecond)
 	c, _ := s.reads.LoadOrStore(o.Key, newReadCounter(o.ImageID(), now, now, 0))
+	s.statisticsDue.Store(true)
 	return c.(*readCounter)
 }
 
@@ -61,17 +63,13 @@ func (s *Service) forgetReads(cached []registry.CachedObject) {
 	s.reads.Range(func(key, _ any) bool {
 		if _, ok := slices.BinarySearchFunc(cached, string(key.(chunk.Key)), func(o registry.CachedObject, key string) int { return strings.Compare(o.Key, key) }); !ok {
 			s.reads.Delete(key)
+			s.statisticsDue.Store(true)
 		}
 		return true
 	})
 }
 
-// statistics keep the reads of cached objects when the node restarts.
-type statistics struct {
-	saved   []byte // content of the file
-	savedAt time.Time
-}
-
+// savedObject keeps the reads of a cached object when the node restarts.
 type savedObject struct {
 	Key      string    `json:"key"`
 	ImageID  string    `json:"image"`
@@ -104,10 +102,10 @@ func (s *Service) loadStatistics() error {
 
 // saveStatistics writes the statistics to disk if they have changed.
 func (s *Service) saveStatistics() error {
-	if s.cfg.StatisticsFile == "" {
+	s.statisticsSaved = time.Now()
+	if s.cfg.StatisticsFile == "" || !s.statisticsDue.Swap(false) {
 		return nil
 	}
-	s.statistics.savedAt = time.Now()
 	all := []savedObject{}
 	s.reads.Range(func(key, c any) bool {
 		r := c.(*readCounter)
@@ -116,13 +114,13 @@ func (s *Service) saveStatistics() error {
 	})
 	slices.SortFunc(all, func(a, b savedObject) int { return cmp.Compare(a.Key, b.Key) })
 	b, err := json.Marshal(all)
-	if err != nil || bytes.Equal(b, s.statistics.saved) {
-		return err
+	if err == nil {
+		err = renameio.WriteFile(s.cfg.StatisticsFile, b, 0o640)
 	}
-	if err := renameio.WriteFile(s.cfg.StatisticsFile, b, 0o640); err != nil {
+	if err != nil {
+		s.statisticsDue.Store(true)
 		return fmt.Errorf("the reads of cached images are not stored on disk: %w", err)
 	}
-	s.statistics.saved = b
 	return nil
 }
 
@@ -130,7 +128,7 @@ func (s *Service) saveStatistics() error {
 // answer, and reports also while the disk is full.
 func (s *Service) reportAndSave(ctx context.Context) (registry.Report, error) {
 	r, err := s.report(ctx)
-	if time.Since(s.statistics.savedAt) >= saveInterval {
+	if time.Since(s.statisticsSaved) >= saveInterval {
 		err = errors.Join(err, s.saveStatistics())
 	}
 	return r, err
