@@ -52,7 +52,9 @@ var workloads = []workloadKind{
 	{"upload-rbd", runUploadRBD},
 	{"push", runPush},
 	{"lists", runLists},
+	{"rows", runRows},
 	{"memory", runMemory},
+	{"large-cache", runLargeCache},
 }
 
 const defaultSize = 512 << 20
