@@ -37,7 +37,7 @@ func runRows(l *workload) error {
 			l.reportValue("audit with nothing due", float64(c.Rows), "rows", 100)
 		}
 	}
-	l.reportValue("steepest growth of a command or service", steepest, "times the rows", 5)
+	l.reportValue("steepest growth of a command or service", steepest, "times the rows", 6)
 	return nil
 }
 

@@ -218,28 +218,31 @@ func (w *writer) deleteLocationData(id int64) {
 // softDeleted is a table of Glance in which deleted rows stay until a purge.
 type softDeleted struct {
 	table string
-	where string // additional condition on the row r
+	where string // further conditions on the row r, each after an AND
 	info  string // table with further columns of the same rows, or ""
 }
 
+// andNo returns the condition that no such row exists. With NOT EXISTS, MariaDB would read the whole table for each batch.
+func andNo(rows string) string { return " AND (SELECT COUNT(*) FROM " + rows + ") = 0" }
+
 // Rows of an image that is pending_delete are needed to restore it and to delete its data, and those of a held one to
 // read it.
-const notPending = "NOT EXISTS (SELECT 1 FROM images i WHERE i.id = r.image_id AND i.status = 'pending_delete')" +
-	" AND NOT EXISTS (SELECT 1 FROM glimpse_holds h WHERE h.image_id = r.image_id)"
+var notPending = andNo("images i WHERE i.id = r.image_id AND i.status = 'pending_delete'") +
+	andNo("glimpse_holds h WHERE h.image_id = r.image_id")
 
 var softDeletedTables = []softDeleted{
 	{table: "image_properties", where: notPending},
 	{table: "image_members", where: notPending},
 	{table: "image_tags", where: notPending},
 	{table: "image_locations", where: notPending},
-	{table: "tasks", where: "1 = 1", info: "task_info"},
+	{table: "tasks", info: "task_info"},
 }
 
 // softDeletedImages have no other rows, and no data in a store.
-var softDeletedImages = softDeleted{table: "images", where: "r.status <> 'pending_delete'" +
-	" AND NOT EXISTS (SELECT 1 FROM image_properties c WHERE c.image_id = r.id) AND NOT EXISTS (SELECT 1 FROM image_members c WHERE c.image_id = r.id)" +
-	" AND NOT EXISTS (SELECT 1 FROM image_tags c WHERE c.image_id = r.id) AND NOT EXISTS (SELECT 1 FROM image_locations c WHERE c.image_id = r.id)" +
-	" AND NOT EXISTS (SELECT 1 FROM glimpse_uploads u WHERE u.image_id = r.id AND u.state <> 'clean')"}
+var softDeletedImages = softDeleted{table: "images", where: " AND r.status <> 'pending_delete'" +
+	andNo("image_properties c WHERE c.image_id = r.id") + andNo("image_members c WHERE c.image_id = r.id") +
+	andNo("image_tags c WHERE c.image_id = r.id") + andNo("image_locations c WHERE c.image_id = r.id") +
+	andNo("glimpse_uploads u WHERE u.image_id = r.id AND u.state <> 'clean'")}
 
 // PurgeDeleted removes rows from Glance's tables that were deleted longer than age ago, like glance-manage db purge.
 // With images, it is also like purge_images_table: new images can then have the same ids.
@@ -256,7 +259,7 @@ func (db *DB) PurgeDeleted(ctx context.Context, age time.Duration, images bool) 
 	before := db.dialect.formatTime(now.Add(-age))
 	for _, s := range tables {
 		// Each batch begins behind the last one, so the rows that stay are read once. COALESCE selects the primary key.
-		query := "SELECT r.id FROM " + s.table + " r WHERE COALESCE(r.deleted, 0) = 1 AND r.deleted_at <= ? AND " + s.where
+		query := "SELECT r.id FROM " + s.table + " r WHERE COALESCE(r.deleted, 0) = 1 AND r.deleted_at <= ?" + s.where
 		for after, args := "", []any{before, purgeBatch}; ; {
 			ids, err := queryStrings(ctx, db.pool, query+after+" ORDER BY r.id LIMIT ?", args...)
 			if err != nil {
