@@ -3,13 +3,7 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math"
 	"net/http"
-	"os"
-	"runtime/debug"
-	"strconv"
-	"strings"
 	"time"
 
 	"glimpse/cachestore"
@@ -21,7 +15,6 @@ import (
 	"glimpse/cluster/rebalancing"
 	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/proxy/operations"
 	"glimpse/registry"
 	"glimpse/registry/periodic"
 )
@@ -64,6 +57,7 @@ func (n *Node) openCache(ctx context.Context, images imageData) (err error) {
 	if err != nil {
 		return err
 	}
+	n.applyMemoryPlan(ctx, c)
 	n.reads = clientCache{Store: n.cache, images: images}
 	if n.cluster == nil {
 		home := n.cache.NewLevel("home", images.Source)
@@ -129,66 +123,15 @@ func prunerServices(cache *cachestore.Store) []periodic.Service {
 
 // prepareCacheSize checks the cache sizes of a configuration. The returned function applies them.
 func (n *Node) prepareCacheSize(ctx context.Context, next config.Config) (func(), error) {
-	memory := int64(next.Cache.Memory.Size)
-	heap, err := heapLimit(next.Cache.Memory.Size)
-	errs := []error{err}
-	for _, st := range n.stores {
-		errs = append(errs, operations.CheckPart(st.ID, st.Backend.Caps().PartSize, cachestore.UploadQuota(memory, n.settings.geometry), n.settings.geometry))
-	}
-	if err := errors.Join(errs...); err != nil {
+	_, err := heapLimit(next.Cache.Memory.Size)
+	if err := errors.Join(err, n.checkParts(int64(next.Cache.Memory.Size))); err != nil {
 		return nil, err
 	}
 	return func() {
-		debug.SetMemoryLimit(heap)
-		if err := n.cache.ResizeMemory(memory); err != nil {
-			n.log.ErrorContext(ctx, "cache.memory.size was not changed", "error", err)
-		}
+		n.applyMemoryPlan(ctx, next.Cache)
 		n.cache.SetDiskLimits(diskLimits(next.Cache.Disk))
 		n.announceWeight(ctx, next.Cache)
 	}, nil
-}
-
-// minHeap is the memory for records, tokens and connections. With less, the garbage collector would never rest.
-const minHeap = 64 << 20
-
-// heapLimit returns the memory limit for the Go runtime: 90% of the memory, without the buffers outside the heap.
-func heapLimit(slabs config.Bytes) (int64, error) {
-	total, ok := memoryLimit("/")
-	if !ok {
-		return math.MaxInt64, nil // no limit
-	}
-	heap := total/10*9 - int64(slabs)
-	if heap < minHeap {
-		return 0, fmt.Errorf("cache.memory.size: %s leaves too little of the %s that this node may use; set it to %s or less",
-			slabs, config.Bytes(total), config.Bytes(max(0, total/10*9-minHeap)))
-	}
-	return heap, nil
-}
-
-// memoryLimit returns the memory of the machine or the limit of its cgroup. Tests use a root other than "/".
-func memoryLimit(root string) (int64, bool) {
-	least := int64(math.MaxInt64)
-	for _, file := range []string{"sys/fs/cgroup/memory.max", "sys/fs/cgroup/memory/memory.limit_in_bytes"} {
-		b, err := os.ReadFile(root + file)
-		if err != nil {
-			continue
-		}
-		if n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64); err == nil && n > 0 { // the text "max" means no limit
-			least = min(least, n)
-		}
-	}
-	if b, err := os.ReadFile(root + "proc/meminfo"); err == nil {
-		for line := range strings.Lines(string(b)) {
-			f := strings.Fields(line)
-			if len(f) < 2 || f[0] != "MemTotal:" {
-				continue
-			}
-			if kb, err := strconv.ParseInt(f[1], 10, 64); err == nil {
-				least = min(least, kb<<10)
-			}
-		}
-	}
-	return least, least != math.MaxInt64
 }
 
 // CacheVerification is the progress of a verification of the whole cache.

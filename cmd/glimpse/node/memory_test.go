@@ -3,6 +3,7 @@ package node
 import (
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"testing"
 
 	"glimpse/bench/testkit"
@@ -27,5 +28,35 @@ func TestMemoryLimitIsLowerOfCgroupAndMachine(t *testing.T) {
 				t.Errorf("got %d %v, want %d", got, ok, c.want)
 			}
 		})
+	}
+}
+
+func TestIndexOfDiskCacheTakesMemoryFromBuffers(t *testing.T) {
+	configured := memoryPlan{buffers: 2048, heap: 256}
+	for name, c := range map[string]struct {
+		needed, leastBuffers int64
+		want                 memoryPlan
+	}{
+		"enough":            {256, 0, configured},
+		"large disk":        {448, 0, memoryPlan{1856, 448}},
+		"at most half":      {5000, 0, memoryPlan{1024, 1280}},
+		"uploads need them": {448, 2000, configured},
+	} {
+		if got := planMemory(configured, c.needed, func(buffers int64) bool { return buffers >= c.leastBuffers }); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestLimitOfOperatorStays(t *testing.T) {
+	const own, computed = 7 << 30, 9 << 30
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	for variable, want := range map[string]int64{"7GiB": own, "off": own, "": computed} {
+		t.Setenv("GOMEMLIMIT", variable)
+		debug.SetMemoryLimit(own) // as the runtime does at its start
+		limitHeap(computed)
+		if got := debug.SetMemoryLimit(-1); got != want {
+			t.Errorf("GOMEMLIMIT=%s: the limit is %d, want %d", variable, got, want)
+		}
 	}
 }

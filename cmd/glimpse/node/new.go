@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 
 	"glimpse/cmd/glimpse/config"
@@ -71,7 +70,7 @@ func (n *Node) openFolder(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	debug.SetMemoryLimit(heap)
+	limitHeap(heap)
 	if n.id, err = EnsureID(c.DataDir); err != nil {
 		return err
 	}

@@ -75,7 +75,8 @@ func TestExpiringCertificatesAreReportedAndPreventNoStart(t *testing.T) {
 	var log, checkLog testkit.Log
 	requests := make(chan struct{})
 	n := startReloadable(t, slog.New(slog.NewTextHandler(&log, nil)), "", sets, Reload{Requests: requests, Level: new(slog.LevelVar)})
-	testkit.Must(t, Check(t.Context(), n.config, slog.New(slog.NewTextHandler(&checkLog, nil)), false))
+	_, checkErr := Check(t.Context(), n.config, slog.New(slog.NewTextHandler(&checkLog, nil)), false)
+	testkit.Must(t, checkErr)
 	testkit.WaitUntil(t, "the log has the warnings", func() bool { return log.Count("needs to be renewed") == 3 })
 	reasons := func() string { return strings.Join(n.status.NodeReport().Reasons, "\n") }
 	_, metrics := n.get("ops/metrics")

@@ -11,7 +11,9 @@ image:
 # Keys of glimpse.yaml; docs/configuration.md lists all of them. The chart sets data_dir, the addresses, the size of the
 # disk cache and the cluster, unless you set them here. The result is stored in a Secret.
 config:
-  cache: {memory: {size: 2GiB}} # resources must have at least 512 MiB more
+  # resources must have 512 MiB more, which is enough for a disk cache of 3 TiB, and 72 MiB for each further TiB. With less,
+  # a node makes its memory cache smaller.
+  cache: {memory: {size: 2GiB}}
 
 # An existing Secret whose keys are variables such as GLIMPSE_AUTH_KEYSTONE_PASSWORD. They replace keys of config.
 envSecret: ""
