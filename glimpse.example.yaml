@@ -98,7 +98,8 @@ stores:                         # image stores by id, see docs/stores.md
   # web:                        # images whose locations are http:// or https:// URLs; read-only
   #   type: http
   #   ca_file: ""               # PEM file with trusted CAs; "": those of the system
-  #   proxy: ""                 # URL of an HTTP proxy. The proxy then decides which servers can be reached
+  #   proxy: ""                 # URL of an HTTP proxy, or environment. The proxy then decides which servers can be
+  #                             # reached
   # ceph:                       # a pool of Ceph RBD; needs a node of `make build-ceph`
   #   type: rbd
   #   conf: /etc/ceph/ceph.conf # it names the monitors and the keyring; "": the default path of Ceph
@@ -196,6 +197,8 @@ import:                         # images that are staged, downloaded from a URL,
                                 # []: no import
   allowed_hosts: []             # names or addresses, also on this machine; []: all, except this machine and
                                 # link-local addresses
+  proxy: ""                     # for web-download: URL of an HTTP proxy, or environment for http_proxy, https_proxy
+                                # and no_proxy; "": none
 
 notifications:                  # events about images for Ceilometer and other services, see docs/notifications.md
   transport_url: ""             # as in Glance: rabbit://user:password@host:5672/vhost, also with several hosts. "":

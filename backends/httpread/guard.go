@@ -1,6 +1,7 @@
 package httpread
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -99,22 +100,36 @@ func (g *Guard) DialContext(ctx context.Context, network, addr string) (net.Conn
 
 // CheckHost returns an error if all addresses of a host are refused. It saves a request: DialContext decides.
 func (g *Guard) CheckHost(ctx context.Context, host string) error {
-	if g.isAllowed(host) {
-		return nil
-	}
-	if isEncodedAddress(host) {
-		return errEncoded
-	}
-	all, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-	if err != nil {
-		return err
-	}
+	all, err := g.addressesToCheck(ctx, host)
 	for _, a := range all {
 		if err = g.checkAddress(a); err == nil {
 			return nil
 		}
 	}
 	return err
+}
+
+// checkAllAddresses returns an error if any address of a host is refused, or if its addresses are not known.
+func (g *Guard) checkAllAddresses(ctx context.Context, host string) error {
+	all, err := g.addressesToCheck(ctx, host)
+	if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound {
+		return fmt.Errorf("%w: this node can't resolve the name; to allow it, add the host to allowed_hosts", ErrForbidden)
+	}
+	for _, a := range all {
+		err = cmp.Or(err, g.checkAddress(a))
+	}
+	return err
+}
+
+// addressesToCheck returns no addresses for a host that may have any.
+func (g *Guard) addressesToCheck(ctx context.Context, host string) ([]netip.Addr, error) {
+	if g.isAllowed(host) {
+		return nil, nil
+	}
+	if isEncodedAddress(host) {
+		return nil, errEncoded
+	}
+	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 }
 
 func (g *Guard) checkDialed(addr string) error {

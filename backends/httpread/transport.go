@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptrace"
-	"net/url"
 	"sync/atomic"
 	"time"
 
@@ -24,14 +23,15 @@ const DefaultTimeout = 30 * time.Second
 
 // TransportConfig configures the connections to servers.
 type TransportConfig struct {
-	CAFile   string        // PEM file; "": the certificates of the system
-	Insecure bool          // do not check certificates
-	Proxy    string        // URL of a proxy; "": none
-	Timeout  time.Duration // limit for the start of a response
+	CAFile   string // PEM file; "": the certificates of the system
+	Insecure bool   // do not check certificates
+	Proxy    Proxy
+	// ProxyDecides leaves it to the proxy which servers can be reached through it.
+	ProxyDecides bool
+	Timeout      time.Duration // limit for the start of a response
 }
 
-// NewTransport returns a transport that connects through guard, and ignores the proxy settings of the environment. A proxy resolves
-// the host names itself, so with a proxy, the guard can't check the addresses of the servers.
+// NewTransport returns a transport that connects through guard. It uses no proxy unless c names one.
 func NewTransport(c TransportConfig, guard *Guard) (*http.Transport, error) {
 	t := &http.Transport{
 		DialContext:           guard.DialContext,
@@ -48,11 +48,7 @@ func NewTransport(c TransportConfig, guard *Guard) (*http.Transport, error) {
 		}
 	}
 	if c.Proxy != "" {
-		u, err := url.Parse(c.Proxy)
-		if err != nil || u.Host == "" {
-			return nil, errors.New("proxy: it must be a URL")
-		}
-		t.Proxy, t.DialContext = http.ProxyURL(u), NewGuard(u.Hostname()).DialContext
+		return t, useProxy(t, c, guard)
 	}
 	return t, nil
 }

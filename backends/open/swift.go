@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/backends/httpread"
 	"glimpse/backends/swift"
 )
 
@@ -49,6 +50,8 @@ type Swift struct {
 	ServiceType  string `yaml:"service_type" default:"object-store" rare:"true"` // another type needs endpoint
 	CACert       string `yaml:"cacert" is:"file"`                                // PEM file with trusted CAs; "": those of the system
 	AuthInsecure bool   `yaml:"auth_insecure" rare:"true"`                       // true: do not check certificates
+	// URL of an HTTP proxy, or environment for http_proxy, https_proxy and no_proxy; "": none
+	Proxy httpread.Proxy `yaml:"proxy" rare:"true"`
 
 	// smaller images are stored as one object; they stay in memory until the upload ends
 	LargeObjectSize megabytes `yaml:"large_object_size" default:"1MiB" rare:"true"`
@@ -107,7 +110,7 @@ func (s *Swift) Open(_ context.Context, _ string, c CommonConfig) (backends.Stor
 		Container: s.Container, Seed: s.Seed, CreateContainer: s.CreateContainer, AdminTenants: s.AdminTenants,
 		Region: s.Region, Endpoint: s.Endpoint, EndpointType: strings.TrimSuffix(s.EndpointType, "URL"), CAFile: s.CACert, Insecure: s.AuthInsecure,
 		PartSize: c.roundPartSize(Size(s.LargeObjectChunkSize), 1), Small: int64(s.LargeObjectSize), NoReplace: s.ConditionalPut,
-		ExpireSoon: time.Duration(s.ExpireSoonInterval) * time.Second, Timeout: c.Timeout, Retries: c.Retries,
+		ExpireSoon: time.Duration(s.ExpireSoonInterval) * time.Second, Timeout: c.Timeout, Retries: c.Retries, Proxy: s.Proxy,
 	}
 	if s.MultiTenant {
 		return swift.OpenTenantStore(cfg)

@@ -45,6 +45,8 @@ type Config struct {
 	CreateBucket bool          `yaml:"create_bucket" rare:"true"` // true: the first upload creates a missing bucket
 	// true: new locations contain the keys, for a Glance before 2026.2 on the same database
 	LocationCredentials bool `yaml:"location_credentials" rare:"true"`
+	// URL of an HTTP proxy, or environment for http_proxy, https_proxy and no_proxy; "": none
+	Proxy httpread.Proxy `yaml:"proxy" rare:"true"`
 
 	Timeout time.Duration `yaml:"-"` // limit for a response, and for a pause in a transfer; 0: 30 s
 	Retries int           `yaml:"-"` // number of retries for each request of an upload
@@ -134,7 +136,8 @@ func newStore(c Config, u *url.URL, amazon bool) (*Store, error) {
 		return nil, fmt.Errorf("s3: conditional_writes: %w", err)
 	}
 	guard := httpread.NewGuard(u.Hostname(), c.Bucket+"."+u.Hostname())
-	if s.transport, err = httpread.NewTransport(httpread.TransportConfig{CAFile: c.CAFile, Timeout: max(c.Timeout, completeTimeout)}, guard); err != nil {
+	transport := httpread.TransportConfig{CAFile: c.CAFile, Proxy: c.Proxy, Timeout: max(c.Timeout, completeTimeout)}
+	if s.transport, err = httpread.NewTransport(transport, guard); err != nil {
 		return nil, fmt.Errorf("s3: cacert: %w", err)
 	}
 	s.transport.WriteBufferSize = 64 << 10

@@ -49,6 +49,7 @@ type Config struct {
 	Endpoint        string                 // storage URL; "": from the service catalog
 	CAFile          string                 // PEM file; "": the certificates of the system
 	Insecure        bool                   // do not check certificates
+	Proxy           httpread.Proxy         // for Keystone and for Swift
 	PartSize        int64                  // size of the first segments of an object
 	Small           int64                  // smaller objects have no segments, and are in memory until Commit
 	NoReplace       bool                   // the server supports If-None-Match, which the first upload checks. Ceph's gateway does not; its connections serve one read each
@@ -94,7 +95,7 @@ func Open(c Config) (*Store, error) {
 	for _, u := range append([]string{c.Endpoint}, c.OtherAuthURLs...) {
 		allowHost(guard, u)
 	}
-	t, err := httpread.NewTransport(httpread.TransportConfig{CAFile: c.CAFile, Insecure: c.Insecure, Timeout: c.Timeout}, guard)
+	t, err := httpread.NewTransport(httpread.TransportConfig{CAFile: c.CAFile, Insecure: c.Insecure, Proxy: c.Proxy, Timeout: c.Timeout}, guard)
 	if err != nil {
 		return nil, fmt.Errorf("swift: cacert: %w", err)
 	}

@@ -18,9 +18,9 @@ import (
 
 // Config configures the connections to the servers.
 type Config struct {
-	CAFile   string `yaml:"ca_file" is:"file"`    // PEM file with trusted CAs; "": those of the system
-	Insecure bool   `yaml:"insecure" rare:"true"` // true: do not check certificates
-	Proxy    string `yaml:"proxy"`                // URL of an HTTP proxy. The proxy then decides which servers can be reached
+	CAFile   string         `yaml:"ca_file" is:"file"`    // PEM file with trusted CAs; "": those of the system
+	Insecure bool           `yaml:"insecure" rare:"true"` // true: do not check certificates
+	Proxy    httpread.Proxy `yaml:"proxy"`                // URL of an HTTP proxy, or environment. The proxy then decides which servers can be reached
 	// servers that may have a loopback or link-local address, besides import.allowed_hosts
 	AllowedHosts []string `yaml:"allowed_hosts" rare:"true"`
 
@@ -71,7 +71,8 @@ func Open(c Config) (*Store, error) {
 func newClient(c Config, b *backends.Breakers, denied []netip.Prefix, checkRedirect func(*http.Request, []*http.Request) error) (*http.Client, error) {
 	guard := httpread.NewGuard(c.AllowedHosts...)
 	guard.DenyNetworks(denied...)
-	t, err := httpread.NewTransport(httpread.TransportConfig{CAFile: c.CAFile, Insecure: c.Insecure, Proxy: c.Proxy, Timeout: c.Timeout}, guard)
+	transport := httpread.TransportConfig{CAFile: c.CAFile, Insecure: c.Insecure, Proxy: c.Proxy, ProxyDecides: true, Timeout: c.Timeout}
+	t, err := httpread.NewTransport(transport, guard)
 	if err != nil {
 		return nil, fmt.Errorf("http: %w", err)
 	}

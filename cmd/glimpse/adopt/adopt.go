@@ -32,6 +32,9 @@ type converter struct {
 	*Result
 	several bool   // there are several files, so comments name them
 	port    string // of Glance's API
+
+	proxyUsers    []string          // sections of the stores that Glance reaches through the proxy of its environment
+	proxySettings []osloconfig.Name // settings that show that the site has a proxy
 }
 
 // Convert converts the settings of a Glance. The section glimpse, and then sets (key=value), replace converted keys.
@@ -66,6 +69,7 @@ func Convert(s *osloconfig.Settings, sets []string) (*Result, error) {
 		key, _, _ := strings.Cut(set, "=")
 		c.Paths = slices.DeleteFunc(c.Paths, func(p Path) bool { return overlap(p.Key, key) })
 	}
+	c.suggestProxies()
 	return c.Result, nil
 }
 

@@ -116,6 +116,9 @@ func (c *converter) convertStore(id, kind, section string, from osloconfig.Value
 	s.copy("store_description", "description", toText)
 	s.copy("weight", "weight", toCount)
 	convert(s)
+	if kind == "s3" || kind == "swift" {
+		c.proxyUsers = append(c.proxyUsers, "stores."+id)
+	}
 }
 
 // get returns a setting of the store. The section backend_defaults contains values for all stores.
@@ -205,6 +208,7 @@ func (s store) convertHTTP() {
 	if !ok {
 		return
 	}
+	s.proxySettings = append(s.proxySettings, v.Name)
 	pairs, err := v.Pairs()
 	if err != nil || len(pairs) == 0 || slices.ContainsFunc(pairs, func(p osloconfig.Pair) bool { return p.Value != pairs[0].Value }) {
 		s.Report.add(Action, v.Name, "Glimpse uses one proxy for all URLs: set stores."+s.id+".proxy")

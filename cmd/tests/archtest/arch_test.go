@@ -81,7 +81,7 @@ var allowed = map[string][]string{
 	"cluster/clustertest":       {"cachestore/chunk", "cluster", "cluster/placement", "cluster/transport"},
 	"backends":                  {"cachestore/chunk", "registry/secret"},
 	"backends/backendtest":      {"backends", "backends/httpread", "cachestore/chunk", "bench/testkit"},
-	"backends/open":             {"backends", "backends/file", "backends/rbd", "backends/s3", "backends/swift", "backends/web"},
+	"backends/open":             {"backends", "backends/httpread", "backends/file", "backends/rbd", "backends/s3", "backends/swift", "backends/web"},
 	"backends/file":             {"backends", "cachestore/chunk", "cachestore/vfs/direct"},
 	"backends/...":              {"backends", "backends/httpread", "cachestore/chunk"},
 }

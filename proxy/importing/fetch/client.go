@@ -46,9 +46,9 @@ func New(r Rules, l Limits) *Client {
 	r = r.normalize()
 	c := &Client{rules: &r, guard: httpread.NewGuard(r.AllowedHosts...), limits: l.withDefaults()}
 	c.guard.DenyNetworks(r.networks()...)
-	t, err := httpread.NewTransport(httpread.TransportConfig{Timeout: c.limits.Silence}, c.guard)
+	t, err := httpread.NewTransport(httpread.TransportConfig{Proxy: r.Proxy, Timeout: c.limits.Silence}, c.guard)
 	if err != nil {
-		panic(err) // impossible without a CA file and a proxy
+		panic(err) // there is no CA file, and the configuration has checked the proxy
 	}
 	c.http = &http.Client{Transport: t, CheckRedirect: c.checkRedirect}
 	return c
@@ -61,6 +61,13 @@ func NewTrusted(t http.RoundTripper, l Limits) *Client {
 	return &Client{limits: l.withDefaults(), immutable: true, http: &http.Client{
 		Transport: t, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
+}
+
+// NewForUser returns a client for a command that downloads the URLs of its own user. No rules apply to them. It uses the proxy
+// of the environment.
+func NewForUser() *Client {
+	t := http.DefaultTransport.(*http.Transport).Clone()
+	return &Client{limits: Limits{}.withDefaults(), http: &http.Client{Transport: t, CheckRedirect: httpread.CheckRedirect}}
 }
 
 func (l Limits) withDefaults() Limits {
@@ -81,10 +88,14 @@ func (c *Client) Check(uri string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
-	if err := c.guard.CheckHost(ctx, u.Hostname()); err != nil {
-		return errAddress
+	switch err := c.guard.CheckHost(ctx, u.Hostname()); {
+	case err == nil:
+		return nil
+	case c.rules.Proxy != "":
+		return refuse("its host has no address that may be used here. If only the proxy can resolve the name, " +
+			"the operator must add it to import.allowed_hosts")
 	}
-	return nil
+	return errAddress
 }
 
 // errAddress is the same for unknown and for refused hosts. Otherwise users could find out internal names.

@@ -4,7 +4,7 @@
 //   - The rules for schemes, hosts and ports apply to the URL and to each redirect. Addresses of
 //     the local machine and link-local addresses are refused, unless the configuration allows
 //     the host. The check applies to the address that is dialled, so a second DNS answer can't
-//     bypass it.
+//     bypass it. A proxy dials itself, so with a proxy, the check applies to all addresses that the node finds.
 //   - A body ends with io.EOF only if all bytes of one version of the file have arrived. After
 //     a broken connection, it continues with a request for the missing range, if the server has
 //     an ETag or a modification time to compare.

@@ -21,6 +21,8 @@ type Rules struct {
 	DisallowedHosts []string `yaml:"disallowed_hosts" rare:"true"`
 	AllowedPorts    []int    `yaml:"allowed_ports" default:"[80, 443]" protects:"true" min:"1" max:"65535" rare:"true"` // URLs without a port are always allowed
 	DisallowedPorts []int    `yaml:"disallowed_ports" min:"1" max:"65535" rare:"true"`                                  // used only if allowed_ports is empty
+	// for web-download: URL of an HTTP proxy, or environment for http_proxy, https_proxy and no_proxy; "": none
+	Proxy httpread.Proxy `yaml:"proxy"`
 }
 
 // isAllowed returns false if v is disallowed. An allowed list replaces the disallowed list.

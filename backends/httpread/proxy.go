@@ -1,0 +1,82 @@
+package httpread
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"net/url"
+
+	"golang.org/x/net/http/httpproxy"
+)
+
+// Proxy is the URL of a proxy, or ProxyFromEnvironment. "" means none.
+type Proxy string
+
+// ProxyFromEnvironment selects the proxy by the variables http_proxy, https_proxy and no_proxy, also in upper case.
+const ProxyFromEnvironment Proxy = "environment"
+
+// UnmarshalText refuses other values.
+func (p *Proxy) UnmarshalText(text []byte) error {
+	*p = Proxy(text)
+	_, err := p.selector()
+	return err
+}
+
+// MarshalText hides the password.
+func (p Proxy) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
+
+// String hides the password.
+func (p Proxy) String() string {
+	if u, err := url.Parse(string(p)); err == nil {
+		return u.Redacted()
+	}
+	return "***"
+}
+
+// Form describes valid values.
+func (Proxy) Form() string { return "a URL such as http://proxy.example.org:3128, or environment" }
+
+// selector returns a function that returns the proxy for a URL, or nil for a direct connection.
+func (p Proxy) selector() (func(*url.URL) (*url.URL, error), error) {
+	if p == ProxyFromEnvironment {
+		return httpproxy.FromEnvironment().ProxyFunc(), nil
+	}
+	u, err := url.Parse(string(p))
+	if p != "" && (err != nil || u.Host == "") { // the error contains the password
+		return nil, errors.New("proxy: it must be " + p.Form())
+	}
+	return func(*url.URL) (*url.URL, error) { return u, nil }, nil
+}
+
+// useProxy makes t connect through the proxy of c. The node can't see the address that a proxy connects to. So it resolves
+// the name of the server before each request, and all addresses must pass the guard.
+func useProxy(t *http.Transport, c TransportConfig, guard *Guard) error {
+	selectProxy, err := c.Proxy.selector()
+	if err != nil {
+		return err
+	}
+	proxies := NewGuard()
+	t.Proxy = func(r *http.Request) (*url.URL, error) {
+		proxy, err := selectProxy(r.URL)
+		if err != nil {
+			return nil, errors.New("the environment names no usable proxy")
+		}
+		if proxy != nil {
+			proxies.AllowHost(proxy.Hostname())
+		}
+		if proxy != nil && c.ProxyDecides {
+			return proxy, nil
+		}
+		// Direct requests are checked too, because they could name the host of the proxy, which the dialer allows.
+		//mutate:replace proxy/importing/fetch.TestRulesHoldBehindProxy guard.checkAllAddresses(r.Context(), r.URL.Hostname()) => nil
+		return proxy, guard.checkAllAddresses(r.Context(), r.URL.Hostname())
+	}
+	t.DialContext = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if host, _, err := net.SplitHostPort(addr); err == nil && proxies.isAllowed(host) {
+			return proxies.DialContext(ctx, network, addr)
+		}
+		return guard.DialContext(ctx, network, addr)
+	}
+	return nil
+}
