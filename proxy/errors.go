@@ -53,6 +53,10 @@ func (r *request) respondError(err error) {
 			r.http.Response.Header.Set("WWW-Authenticate", c)
 		}
 	}
+	// openstacksdk uploads with an empty Accept header, and shows only "Bad Request" for the plain text that it then gets.
+	if errors.Is(err, image.ErrUnexpectedHash) && r.header("Accept") == "" {
+		r.http.Request.Header.Set("Accept", "text/html")
+	}
 	writeError(r.http, code, msg)
 }
 

@@ -39,7 +39,11 @@ func TestExpectedHashIsNeverInherited(t *testing.T) {
 	file := []byte("disk")
 	right, wrong := sha256Text(file), sha256Text(nil)
 	id := n.newExpectingImage(right)
-	n.checkCode("another file", n.upload(memberToken, id, []byte("other")), 400)
+	// openstacksdk shows the text only if it is HTML or JSON.
+	r := n.upload(memberToken, id, nil, "Accept", "")
+	if text := string(r.body); r.code != 400 || !strings.HasPrefix(text, "<html>") || !strings.Contains(text, wrong) {
+		t.Errorf("another file: %d %s", r.code, text)
+	}
 	n.checkCode("the file", n.upload(memberToken, id, file), 204)
 	n.checkCode("set again", n.setExpectedHash(id, right), 200)
 	n.checkCode("os_hash_value", n.setExpectedHash(id, fmt.Sprintf("%x", sha512.Sum512(file))), 200)

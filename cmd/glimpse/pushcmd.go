@@ -9,26 +9,32 @@ import (
 	"net/url"
 	"os"
 	"path"
-	"slices"
-	"strings"
 	"syscall"
 	"time"
 
+	"glimpse/cmd/glimpse/client/checksums"
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/push"
+	"glimpse/registry/image"
 
+	"github.com/alecthomas/kong"
 	"github.com/dustin/go-humanize"
+	"github.com/schollz/progressbar/v3"
 )
 
 type pushCmd struct {
 	apiFlags
 	File            string            `arg:"" optional:"" help:"File to upload, or - for standard input."`
-	From            string            `placeholder:"URL" help:"Let the service download the image from this URL, instead of uploading a file."`
+	From            string            `placeholder:"URL" help:"Take the file from this URL. The service downloads it, unless this machine must detect, unpack or verify it."`
+	Checksum        string            `placeholder:"HASH" xor:"checksum" help:"SHA-256 or SHA-512 that the file must have, before it is unpacked."`
+	Checksums       string            `placeholder:"URL-OR-FILE" xor:"checksum" help:"The vendor's list with this hash, such as SHA256SUMS."`
+	Keyring         string            `placeholder:"FILE" help:"OpenPGP keys, one of which must have signed the list: inline, or in a file beside it."`
+	IfChanged       bool              `help:"If an image of your project has the same name and was made from the same file, print its id and create none."`
 	Name            string            `placeholder:"NAME" help:"Name of the image (default: the name of the file)."`
 	ID              string            `name:"id" placeholder:"ID" help:"Id of the image (default: a new one)."`
-	DiskFormat      string            `placeholder:"FORMAT" help:"Disk format (default: detected from the file)."`
-	ContainerFormat string            `default:"bare" help:"Container format."`
-	Visibility      string            `placeholder:"private" help:"Visibility: private, shared, community or public."`
+	DiskFormat      string            `placeholder:"FORMAT" help:"Disk format (default: detected from the file, after an archive with one disk was unpacked)."`
+	ContainerFormat string            `default:"bare" help:"Container format. With this flag or --disk-format, the file is sent as it is."`
+	Visibility      string            `placeholder:"VISIBILITY" help:"Visibility: private, shared, community or public (default: that of the service, usually shared)."`
 	Property        map[string]string `short:"p" mapsep:"none" help:"Image property. Repeat the flag for several properties." placeholder:"NAME=VALUE"`
 	Tag             []string          `sep:"none" help:"Image tag. Repeat the flag for several tags."`
 	MinDisk         int               `help:"Minimum disk size of a server, in GB."`
@@ -37,12 +43,38 @@ type pushCmd struct {
 	To              []string          `placeholder:"STORE" xor:"store" help:"Store the image in several stores, separated by commas."`
 	Streams         int               `default:"1" help:"Number of parallel connections. More than 1 helps if the network limits the rate of a connection."`
 	Stall           time.Duration     `default:"1m" help:"Cancel the upload if no data is sent for this time."`
+
+	namesFormat bool // the container format has a default, so its value does not show this
 }
 
 // Validate checks the combination of the flags.
-func (c pushCmd) Validate() error {
-	if (c.File == "") == (c.From == "") {
+func (c *pushCmd) Validate(k *kong.Context) error {
+	switch {
+	case (c.File == "") == (c.From == ""):
 		return errors.New("expected either a file or --from=URL")
+	case c.Keyring != "" && c.Checksums == "":
+		return errors.New("--keyring needs --checksums")
+	case c.Property[image.ExpectedHashProperty] != "" && c.Checksum+c.Checksums != "":
+		return errors.New("the property " + image.ExpectedHashProperty + " can't be combined with --checksum or --checksums")
+	}
+	return c.readGivenFlags(k)
+}
+
+// readGivenFlags reads what the values of the flags don't show.
+func (c *pushCmd) readGivenFlags(k *kong.Context) error {
+	for _, p := range k.Path {
+		if p.Flag == nil {
+			continue
+		}
+		isEmpty := k.FlagValue(p.Flag) == ""
+		switch p.Flag.Name {
+		case "disk-format", "container-format":
+			c.namesFormat = c.namesFormat || !isEmpty
+		case "checksum", "checksums", "keyring":
+			if isEmpty { // an unset variable in a script must not end the verification
+				return errors.New("--" + p.Flag.Name + " is empty")
+			}
+		}
 	}
 	return nil
 }
@@ -52,14 +84,13 @@ func (c pushCmd) Run(ctx context.Context, in *os.File, out io.Writer) error {
 		return imageapi.Errorf(imageapi.Usage, "--stall and --streams must be more than 0")
 	}
 	return c.withSession(ctx, func(ctx context.Context, s *imageapi.Session) error {
-		p := push.Config{Session: s, Attributes: c.attributes(), Store: c.Store, Stores: c.To, Streams: c.Streams, StallTimeout: c.Stall, URL: c.From, Stream: in}
-		total, verb := int64(-1), "pushing"
-		if c.From != "" {
-			verb = "importing"
-			if c.Store != "" {
-				p.Stores = []string{c.Store}
-			}
-		} else if c.File != "-" {
+		p, err := c.newRequest(s)
+		if err != nil {
+			return err
+		}
+		if c.File == "-" {
+			p.Stream = in
+		} else if c.File != "" {
 			f, err := openRegular(c.File)
 			if err != nil {
 				return err
@@ -69,41 +100,96 @@ func (c pushCmd) Run(ctx context.Context, in *os.File, out io.Writer) error {
 			if err != nil {
 				return err
 			}
-			p.File, p.Size, total = push.NewFile(f), st.Size(), st.Size()
+			p.File, p.Size = push.NewFile(f), st.Size()
 		}
-		if err := c.setDefaults(&p); err != nil {
+		if p.Expected, err = c.findExpectedHash(ctx, p.FileName); err != nil {
 			return err
 		}
-		var err error
 		if p.Nodes, err = s.ListNodes(ctx, c.Zone); err != nil {
 			return err
 		}
-		b := c.progressBar(total, verb)
+		var b *progressbar.ProgressBar
+		endStep := func() {
+			if b != nil {
+				_ = b.Finish()
+			}
+		}
+		p.BeginStep = func(verb string, total int64) { endStep(); b = c.progressBar(total, verb) }
 		p.Progress = func(n int64) { _ = b.Add64(n) }
 		start := time.Now()
-		m, proof, err := p.Run(ctx)
-		_ = b.Finish()
+		result, err := p.Do(ctx)
+		endStep()
 		if err != nil {
 			return err
 		}
-		c.printResult(m, proof, time.Since(start))
-		_, err = fmt.Fprintln(out, m.ID)
+		c.printResult(p, result, time.Since(start))
+		_, err = fmt.Fprintln(out, result.Image.ID)
 		return err
 	})
 }
 
-func (c pushCmd) printResult(m imageapi.Image, proof string, took time.Duration) {
-	size, took := humanize.IBytes(uint64(*m.Size)), took.Round(10*time.Millisecond)
+func (c pushCmd) newRequest(s *imageapi.Session) (push.Request, error) {
+	p := push.Request{KeepBytes: c.namesFormat, IfChanged: c.IfChanged, Config: push.Config{
+		Session: s, Attributes: c.attributes(), Store: c.Store, Stores: c.To, Streams: c.Streams, StallTimeout: c.Stall, URL: c.From,
+	}}
+	file := c.File
 	if c.From != "" {
+		u, err := url.Parse(c.From)
+		if err != nil {
+			return p, imageapi.Errorf(imageapi.Usage, "--from is not a URL")
+		}
+		if file = u.Path; c.Store != "" {
+			p.Stores = []string{c.Store}
+		}
+	}
+	if name := path.Base(file); c.File != "-" && name != "." && name != "/" {
+		p.FileName, p.Attributes["name"] = name, cmp.Or(c.Name, name)
+	}
+	if c.IfChanged && p.Attributes["name"] == nil {
+		return p, imageapi.Errorf(imageapi.Usage, "--if-changed needs --name")
+	}
+	return p, nil
+}
+
+// findExpectedHash returns "" if the user expects none.
+func (c pushCmd) findExpectedHash(ctx context.Context, fileName string) (image.FileHash, error) {
+	if c.Checksums != "" {
+		hash, signer, err := checksums.Lookup(ctx, c.Checksums, c.Keyring, fileName)
+		if signer != "" {
+			c.printStatus("the list of checksums is signed by %s", signer)
+		} else if err == nil {
+			c.printStatus("no signature of the list of checksums was verified; --keyring does that")
+		}
+		return hash, err
+	}
+	text, isSet := c.Property[image.ExpectedHashProperty]
+	hash, ok := image.ParseFileHash(cmp.Or(c.Checksum, text))
+	if !ok && (isSet || c.Checksum != "") {
+		return "", imageapi.Errorf(imageapi.Usage, "the checksum must be a SHA-256 with 64 hexadecimal digits, or a SHA-512 with 128")
+	}
+	return hash, nil
+}
+
+func (c pushCmd) printResult(p push.Request, r push.Result, took time.Duration) {
+	if r.Existed {
+		c.printStatus("an image with this name has this file already; nothing was sent")
+		return
+	}
+	if algorithm, _ := p.Expected.Split(); algorithm != "" {
+		c.printStatus("the file has the expected %s", algorithm)
+	}
+	size, took := humanize.IBytes(uint64(*r.Image.Size)), took.Round(10*time.Millisecond)
+	if r.Imported {
 		c.printStatus("%s imported in %s", size, took)
 		return
 	}
-	proof = cmp.Or(proof, "size (the image's record has no hash)")
-	file := c.File
+	file := cmp.Or(c.File, p.FileName, "the download")
 	if file == "-" {
 		file = "standard input"
+	} else if r.Unpacked {
+		file = "the disk in " + file
 	}
-	c.printStatus("%s of %s uploaded in %s; %s is correct", size, file, took, proof)
+	c.printStatus("%s of %s uploaded in %s; %s is correct", size, file, took, cmp.Or(r.Proof, "size (the image's record has no hash)"))
 }
 
 func openRegular(name string) (*os.File, error) {
@@ -120,38 +206,6 @@ func openRegular(name string) (*os.File, error) {
 		return nil, err
 	}
 	return f, nil
-}
-
-// setDefaults sets the name and the disk format if the flags are missing.
-func (c pushCmd) setDefaults(p *push.Config) (err error) {
-	file := c.File
-	if c.From != "" {
-		u, err := url.Parse(c.From)
-		if err != nil {
-			return imageapi.Errorf(imageapi.Usage, "--from is not a URL")
-		}
-		file = u.Path
-	}
-	if c.DiskFormat == "" {
-		switch {
-		case p.File != nil:
-			if p.Attributes["disk_format"], err = push.DetectFormat(p.File, p.Size); err != nil {
-				return err
-			}
-		case c.From == "":
-			return imageapi.Errorf(imageapi.Usage, "the disk format of standard input can't be detected; set --disk-format")
-		default:
-			format := strings.TrimPrefix(path.Ext(file), ".")
-			if !slices.Contains([]string{"qcow2", "raw", "iso", "vmdk", "vhdx", "vdi"}, format) {
-				return imageapi.Errorf(imageapi.Usage, "the URL does not name a disk format; set --disk-format")
-			}
-			p.Attributes["disk_format"] = format
-		}
-	}
-	if name := path.Base(file); c.Name == "" && c.File != "-" && name != "." && name != "/" {
-		p.Attributes["name"] = name
-	}
-	return nil
 }
 
 func (c pushCmd) attributes() map[string]any {

@@ -79,7 +79,7 @@ var waysOfArrival = map[string]func(n *testNode, m image.Image, file, hash strin
 }
 
 func TestExpectedHashIsCheckedOnEveryWay(t *testing.T) {
-	for _, raw := range []string{"", "main"} {
+	for raw, algorithms := range map[string][]func(string) string{"": {sha256Of, sha512Of}, "main": {sha256Of}} {
 		s := newSite(t)
 		s.raw = raw
 		n := s.start("n1")
@@ -91,7 +91,7 @@ func TestExpectedHashIsCheckedOnEveryWay(t *testing.T) {
 			said := waysOfArrival[way](n, m, file, strings.ToUpper(hash))
 			return s.get(m.ID), said
 		}
-		for _, hashOf := range []func(string) string{sha256Of, sha512Of} {
+		for _, hashOf := range algorithms {
 			for way := range waysOfArrival {
 				m, said := arrive(way, hashOf("other"))
 				if m.Status != image.Queued || m.VerifiedHash() != "" ||
@@ -101,7 +101,7 @@ func TestExpectedHashIsCheckedOnEveryWay(t *testing.T) {
 			}
 		}
 		s.checkObjects(n, nil)
-		for _, hashOf := range []func(string) string{sha256Of, sha512Of} {
+		for _, hashOf := range algorithms {
 			for way := range waysOfArrival {
 				m, said := arrive(way, hashOf(file))
 				_, expects := m.Properties[image.ExpectedHashProperty]

@@ -98,6 +98,16 @@ func TestImportsBesideGlance(t *testing.T) {
 		if m := ours.show(strings.TrimSpace(made)); m["stores"] != "main,spare" {
 			t.Errorf("%s: %v", name, m)
 		}
+		// Glance ignores the expected hash, so push compares the file by itself.
+		verified := []string{"push", "--from", web.URL + "/image.raw", "--name", name, "--if-changed", "--checksum"}
+		if code, _, said := p.run(append(verified, strings.Repeat("a", 64))...); code != 5 {
+			t.Errorf("%s: another hash: %d %s", name, code, said)
+		}
+		made, _ = p.mustRun(append(verified, sha(t, file))...)
+		again, _ := p.mustRun(append(verified, sha(t, file))...)
+		if m := theirs.show(strings.TrimSpace(made)); again != made || m["glimpse_expected_hash"] != nil {
+			t.Errorf("%s: the second run gave %s: %v", name, again, m)
+		}
 		if code, _, said := p.run("push", "-q", "--from", web.URL+"/missing.raw", "--name", "missing"); code != 1 {
 			t.Errorf("%s: a missing file: %d %s", name, code, said)
 		}

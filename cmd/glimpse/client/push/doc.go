@@ -3,8 +3,12 @@
 // one in the image's record. The service can also download the data from a URL, or store it in
 // several stores. Then the push starts an import and waits for its task.
 //
+// Request adds the steps before that for a vendor's file: it compares the file with an expected hash, looks for an image
+// of the same file, and unpacks an archive. Downloads and unpacked disks are temporary files without a name.
+//
 // Guarantees:
 //
+//   - A file with another hash than expected leaves no image. The client checks by itself unless the service says that it does.
 //   - If the push fails or is interrupted, it deletes the image. If that fails too, the
 //     error names the image. Only a crash of the client can leave an image, which then has
 //     no data.

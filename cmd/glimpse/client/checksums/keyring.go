@@ -1,0 +1,90 @@
+package checksums
+
+import (
+	"bytes"
+	"io"
+	"regexp"
+	"strings"
+	"time"
+
+	"glimpse/cmd/glimpse/client/imageapi"
+
+	"github.com/ProtonMail/go-crypto/openpgp"
+	"github.com/ProtonMail/go-crypto/openpgp/armor"
+)
+
+// keyring contains the keys that the user trusts.
+type keyring struct{ openpgp.EntityList }
+
+// readKeyring reads keys as gpg --export writes them, with or without --armor. It skips those that the library can't read.
+func readKeyring(name string) (k keyring, err error) {
+	file, err := readFile(name)
+	if err != nil {
+		return k, err
+	}
+	for _, packets := range unarmor(file) {
+		keys, _ := openpgp.ReadKeyRing(bytes.NewReader(packets))
+		k.EntityList = append(k.EntityList, keys...)
+	}
+	if len(k.EntityList) == 0 {
+		return k, imageapi.Errorf(imageapi.Usage, "%s has no usable OpenPGP key; write the file with gpg --export", name)
+	}
+	return k, nil
+}
+
+var (
+	armoredBlock = regexp.MustCompile(`(?s)-----BEGIN[^-]+-----.*?-----END[^-]+-----`)
+	// undoCopying repairs a key that was copied from a web page.
+	undoCopying = strings.NewReplacer("\u00a0", " ", "\r\n", "\n", "\r", "\n")
+)
+
+// unarmor returns the packets of each valid block of a text, or else the file itself. The library reads only the first block,
+// but vendors put several keys into one file.
+func unarmor(file []byte) (blocks [][]byte) {
+	for _, text := range armoredBlock.FindAll(decodeText(file), -1) {
+		block, err := armor.Decode(strings.NewReader(undoCopying.Replace(string(text))))
+		if err != nil {
+			continue
+		}
+		if packets, err := io.ReadAll(block.Body); err == nil {
+			blocks = append(blocks, packets)
+		}
+	}
+	if blocks == nil {
+		return [][]byte{file}
+	}
+	return blocks
+}
+
+// signingKeys returns the keys with this id that may sign. Old keys do not state their use.
+func (k keyring) signingKeys(id uint64) (keys []openpgp.Key) {
+	for _, key := range k.KeysById(id) {
+		if s := key.SelfSignature; s != nil && (s.FlagSign || !s.FlagsValid && key.PublicKey == key.Entity.PrimaryKey) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// KeysByIdUsage implements openpgp.KeyRing for the verification of signatures.
+func (k keyring) KeysByIdUsage(id uint64, _ byte) []openpgp.Key { return k.signingKeys(id) }
+
+// checkKey returns an error unless a key could make a signature at this time. A keyring can contain a key twice, for example
+// before and after its renewal. One revocation counts for all copies.
+func (k keyring) checkKey(id uint64, signed time.Time) error {
+	isValid, now := false, time.Now()
+	for _, key := range k.signingKeys(id) {
+		self, identity := key.Entity.PrimarySelfSignature()
+		if key.Entity.Revoked(now) || key.Revoked(now) || identity != nil && identity.Revoked(now) {
+			return imageapi.Errorf(imageapi.WrongData, "the key %016X, which has signed the list of checksums, is revoked", id)
+		}
+		if self != nil && !key.Entity.PrimaryKey.KeyExpired(self, signed) && !key.PublicKey.KeyExpired(key.SelfSignature, signed) {
+			isValid = true
+		}
+	}
+	if !isValid {
+		return imageapi.Errorf(imageapi.WrongData, "the key %016X had expired when it signed the list of checksums; "+
+			"get the current key from the vendor", id)
+	}
+	return nil
+}

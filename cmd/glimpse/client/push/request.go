@@ -1,0 +1,240 @@
+package push
+
+import (
+	"context"
+	"crypto/sha512"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/proxy/importing/fetch"
+	"glimpse/registry/image"
+)
+
+// Request is a push of a file as its vendor offers it: perhaps an archive, and perhaps with a hash.
+type Request struct {
+	Config
+	FileName  string         // without a folder; "" for a Stream
+	Expected  image.FileHash // of the file before it is unpacked; "": any
+	KeepBytes bool           // the user has named a format, so nothing is unpacked or refused
+	IfChanged bool           // create no image if one with the name was made from the same file
+	// BeginStep says what Progress counts from now on. total is -1 if it is unknown.
+	BeginStep func(verb string, total int64)
+}
+
+// Result describes the image of a Request.
+type Result struct {
+	Image    imageapi.Image
+	Proof    string // algorithm of the hash that shows that the service has what was sent; "": none
+	Existed  bool   // nothing was sent
+	Imported bool   // the service has downloaded the file
+	Unpacked bool
+}
+
+// Do creates the image, unless it exists and IfChanged is set.
+func (r Request) Do(ctx context.Context) (Result, error) {
+	r.Attributes = maps.Clone(r.Attributes)
+	if r.Stream != nil && r.Attributes["disk_format"] == nil {
+		return Result{}, imageapi.Errorf(imageapi.Usage, "the disk format of standard input can't be detected; set --disk-format")
+	}
+	switch {
+	case r.URL != "":
+		return r.pushURL(ctx)
+	case r.File != nil:
+		return r.pushFile(ctx, localFile{SectionReader: io.NewSectionReader(r.File, 0, r.Size), name: r.FileName})
+	case r.Expected == "" && !r.IfChanged:
+		r.BeginStep("pushing", -1)
+		m, proof, err := r.Run(ctx)
+		return Result{Image: m, Proof: proof}, err
+	}
+	r.BeginStep("reading", -1)
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
+	f, err := r.saveTemporarily(ctx, "", cancelableReader(reading, r.Stream))
+	if err != nil {
+		return Result{}, err
+	}
+	return r.pushFile(ctx, f)
+}
+
+// pushURL lets the service download the file, unless this machine must see the data.
+func (r *Request) pushURL(ctx context.Context) (Result, error) {
+	ending := endingOf(r.FileName)
+	if r.IfChanged && r.Expected != "" {
+		m, err := r.findExisting(ctx, !r.KeepBytes && slices.Contains(archiveEndings, ending), r.Expected)
+		if err != nil || m.ID != "" {
+			return Result{Image: m, Existed: true}, err
+		}
+	}
+	format := r.Attributes["disk_format"]
+	if format == nil && slices.Contains(diskFormatEndings, ending) {
+		format = ending
+	}
+	isChecked, err := r.askServiceToCheck(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+	//mutate:replace TestClientChecksForServiceThatDoesNot isChecked || r.Expected == "" && !r.IfChanged => true
+	if format != nil && (isChecked || r.Expected == "" && !r.IfChanged) {
+		r.Attributes["disk_format"] = format
+		return r.importURL(ctx)
+	}
+	web := fetch.NewForUser()
+	defer web.Close()
+	body, size, err := web.Open(ctx, r.URL, nil)
+	if err != nil {
+		return Result{}, imageapi.DownloadError(err)
+	}
+	defer body.Close()
+	r.BeginStep("downloading", size)
+	f, err := r.saveTemporarily(ctx, r.FileName, body)
+	if err != nil {
+		return Result{}, imageapi.DownloadError(err)
+	}
+	isDisk := r.Attributes["container_format"] == "bare" && slices.Contains(diskEndings, fmt.Sprint(r.Attributes["disk_format"]))
+	if isDisk && f.archiveFormat() != nil { // an import might have unpacked it, but an upload never does
+		f.close()
+		return Result{}, imageapi.Errorf(imageapi.Usage, "%q is an archive, and this machine must upload it; "+
+			"leave out --disk-format and --container-format, so that push unpacks it", r.FileName)
+	}
+	return r.pushFile(ctx, f)
+}
+
+// askServiceToCheck gives the expected hash to a service that knows the property. Another one would pass it on to snapshots.
+func (r *Request) askServiceToCheck(ctx context.Context) (checks bool, err error) {
+	if r.Expected == "" {
+		return false, nil
+	}
+	err = retryUnreachable(ctx, func() (err error) { checks, err = r.Session.ChecksExpectedHash(ctx); return err })
+	if checks {
+		r.Attributes[image.ExpectedHashProperty] = string(r.Expected)
+	}
+	return checks, err
+}
+
+func (r *Request) importURL(ctx context.Context) (Result, error) {
+	r.BeginStep("importing", -1)
+	m, _, err := r.Run(ctx)
+	if err == nil {
+		err = r.confirmCheck(ctx, m.ID, false)
+	}
+	return Result{Image: m, Imported: true}, r.markMismatch(err)
+}
+
+// pushFile closes f.
+func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err error) {
+	defer func() { f.close() }()
+	result.Unpacked = !r.KeepBytes && f.archiveFormat() != nil
+	hashes, err := r.checkFile(ctx, f, r.IfChanged || result.Unpacked && r.Expected == "")
+	if err != nil {
+		return result, err
+	}
+	if r.IfChanged {
+		if m, err := r.findExisting(ctx, result.Unpacked, hashes...); err != nil || m.ID != "" {
+			return Result{Image: m, Existed: true}, err
+		}
+	}
+	if r.IfChanged || result.Unpacked {
+		tags, _ := r.Attributes["tags"].([]string)
+		r.Attributes["tags"] = append(slices.Clip(tags), fileTag(hashes[0]))
+	}
+	delete(r.Attributes, image.ExpectedHashProperty)
+	if result.Unpacked {
+		err = r.unpack(ctx, &f)
+	} else {
+		_, err = r.askServiceToCheck(ctx)
+	}
+	if err == nil {
+		err = r.setFormat(f)
+	}
+	if err != nil {
+		return result, err
+	}
+	if r.URL != "" && len(r.Stores) == 1 {
+		r.Store, r.Stores = r.Stores[0], nil
+	}
+	r.URL, r.Stream, r.File, r.Size = "", nil, f, f.Size()
+	r.BeginStep("pushing", f.Size())
+	if result.Image, result.Proof, err = r.Run(ctx); err == nil {
+		err = r.confirmCheck(ctx, result.Image.ID, true)
+	}
+	return result, r.markMismatch(err)
+}
+
+// checkFile compares the file with the expected hash. It returns that hash, if there is one, and then the SHA-512 if asked.
+func (r *Request) checkFile(ctx context.Context, f localFile, withSHA512 bool) (hashes []image.FileHash, err error) {
+	var sums []hash.Hash
+	if r.Expected != "" {
+		sums = append(sums, r.Expected.New())
+	}
+	if algorithm, _ := r.Expected.Split(); withSHA512 && algorithm != "sha512" {
+		sums = append(sums, sha512.New())
+	}
+	if len(sums) == 0 {
+		return nil, nil
+	}
+	var writers []io.Writer
+	for _, sum := range sums {
+		writers = append(writers, sum)
+	}
+	r.BeginStep("hashing", f.Size())
+	if err := r.copyData(ctx, io.MultiWriter(writers...), f.reader()); err != nil {
+		return nil, err
+	}
+	for _, sum := range sums {
+		hashes = append(hashes, image.SumOf(sum))
+	}
+	//mutate:false TestClientChecksForServiceThatDoesNot
+	if r.Expected.Check(hashes[0]) != nil {
+		return nil, imageapi.Errorf(imageapi.WrongData, "the file has the hash %s, but %s is expected", hashes[0], r.Expected)
+	}
+	return hashes, nil
+}
+
+func (r *Request) setFormat(f localFile) error {
+	if r.Attributes["disk_format"] != nil {
+		return nil
+	}
+	format, err := DetectFormat(f, f.Size())
+	if err == nil && !r.KeepBytes {
+		err = checkName(f, format)
+	}
+	r.Attributes["disk_format"] = format
+	return err
+}
+
+// confirmCheck handles an image that expected a hash, but has reached a Glance or an older node behind the same address.
+// It deletes the image unless its file is known to be right.
+func (r *Request) confirmCheck(ctx context.Context, id string, isRight bool) error {
+	if r.Attributes[image.ExpectedHashProperty] == nil {
+		return nil
+	}
+	var m imageapi.Record
+	err := retryUnreachable(ctx, func() (err error) { m, err = r.Session.ShowRecord(ctx, id); return err })
+	switch {
+	case err != nil:
+	case m.Text(image.VerifiedHashProperty) == string(r.Expected):
+	case isRight || hasHash(m, r.Expected):
+		err = r.Session.RemoveExpectedHash(ctx, id)
+	default:
+		err = imageapi.Errorf(imageapi.WrongData, "a Glance or an older node has imported the file without comparing its hash; "+
+			"run the command again, or download the file and push it")
+	}
+	if err != nil {
+		err = errors.Join(err, r.deleteImage(ctx, id))
+	}
+	return err
+}
+
+// markMismatch gives the code WrongData to the refusal of a service that names the expected hash.
+func (r *Request) markMismatch(err error) error {
+	if r.Expected != "" && imageapi.CodeOf(err) == imageapi.Failed && strings.Contains(err.Error(), string(r.Expected)) {
+		return imageapi.Errorf(imageapi.WrongData, "%s", err)
+	}
+	return err
+}
