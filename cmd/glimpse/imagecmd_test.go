@@ -193,26 +193,24 @@ func TestNameNeverSelectsAnOfferOfAnotherProject(t *testing.T) {
 	s.user("image list --visibility community", 0, id)
 }
 
-func TestShowBeginsNoCopyInFrontOfAService(t *testing.T) {
+func TestImageCommandsWorkInFrontOfAService(t *testing.T) {
 	s := startTestNode(t)
 	id := s.push("--name debian", 3000)
-	target, err := url.Parse(s.url)
+	front := startTestNode(t, "registry.url="+s.url)
+	target, err := url.Parse(front.url)
 	testkit.Must(t, err)
-	var downloads sync.Map
-	watched := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		downloads.Store(r.URL.RequestURI(), true)
-		httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
-	}))
-	t.Cleanup(watched.Close)
-	front := startTestNode(t, "registry.url="+watched.URL)
-	for range 3 {
-		front.user("image show --json debian", 0, `"instant_boot": false`)
-	}
+	watched := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		if strings.Contains(r.In.URL.Path, "/disks/") && r.In.URL.Query().Get("copy") != "false" {
+			t.Error("show lets the node copy the whole image")
+		}
+		r.SetURL(target)
+	}})
+	defer watched.Close()
+	front.url = watched.URL
+	front.user("image show --json debian", 0, id, `"instant_boot": false`)
 	front.operator("cache list --json", 0, "[]")
-	if _, ok := downloads.Load("/v2/images/" + id + "/file"); ok {
-		t.Error("the node has read the image")
-	}
 	front.operator("cache remove debian", 0, "knows no names")
+	front.user("image delete debian", 0, id)
 }
 
 func TestCommandsOnTheDatabaseTakeNames(t *testing.T) {

@@ -66,9 +66,7 @@ func (s serveCmd) Run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if c.File == "" && c.Registry.Upstream == "" {
-		printWelcome(out, c)
-	}
+	printWelcome(out, c)
 	if fips140.Enabled() {
 		log.Info("FIPS 140-3 mode", "module", fips140.Version())
 	}
@@ -151,26 +149,6 @@ func opsURL(c config.Config) string {
 		return "https://" + c.Listen.Ops
 	}
 	return "http://" + c.Listen.Ops
-}
-
-// printWelcome prints example commands for a first try. A test runs these commands.
-func printWelcome(out io.Writer, c config.Config) {
-	fmt.Fprintf(out, `Glimpse serves images on http://%[1]s (data in %[2]s). Ctrl-C stops it.
-See the cache at work on %[3]s.
-
-Upload with curl, in another terminal:
-  id=$(curl -s http://%[1]s/v2/images -H 'Content-Type: application/json' \
-    -d '{"name": "first", "disk_format": "raw", "container_format": "bare"}' | sed 's/.*"id": *"\([^"]*\)".*/\1/')
-  curl -T README.md -H 'Content-Type: application/octet-stream' http://%[1]s/v2/images/$id/file
-
-Download it again:
-  curl -o first.img http://%[1]s/v2/images/$id/file
-
-Or with the openstack client:
-  export OS_AUTH_TYPE=none OS_ENDPOINT=http://%[1]s
-  openstack image list
-
-`, c.Listen.API, c.DataDir, opsURL(c))
 }
 
 // checkFIPSMode returns an error if Go would end the program when the Image API needs MD5 for checksums and names.

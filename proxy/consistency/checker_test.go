@@ -292,3 +292,13 @@ func TestUnavailableStoreIsNoProblemOfItsImages(t *testing.T) {
 		t.Errorf("%+v %v", r, err)
 	}
 }
+
+func TestCheckSaysThatItsListIsIncomplete(t *testing.T) {
+	h := newHarness(t)
+	for range maxUnused + 1 {
+		backendtest.PutObject(t, h.store, uuid.NewString()+"-"+token, []byte("x"), 1)
+	}
+	if r, found := h.check(); !r.Incomplete || len(found) != maxUnused {
+		t.Errorf("%+v, %d problems", r, len(found))
+	}
+}

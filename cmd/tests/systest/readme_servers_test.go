@@ -40,7 +40,7 @@ func TestDocumentedCommandsWork(t *testing.T) {
 // The commands in the welcome text of a node work.
 func TestPrintedWelcomeCommandsWork(t *testing.T) {
 	t.Parallel()
-	testenv.Need(t, "curl", "openstack")
+	testenv.Need(t, "openstack")
 	n := testenv.Glimpse(t)
 	_, text, ok := strings.Cut(n.Log(), "in another terminal:\n")
 	if !ok {
