@@ -19,7 +19,7 @@ import (
 // completionTimeout limits the time for which the Tab key waits for the Image API.
 const completionTimeout = 3 * time.Second
 
-// plainWord matches what needs no quotes. bash inserts a suggestion as it is, and other users choose the names of images.
+// plainWord matches words that need no quotes. bash inserts suggestions unquoted, and other users choose the names of images.
 var plainWord = regexp.MustCompile(`^[\pL\pN][\pL\pN._+-]*$`)
 
 // values returns the possible values of an argument or a flag. After an error, there are none.

@@ -27,7 +27,7 @@ type imageDelete struct {
 	DryRun bool     `help:"Only print what would be deleted."`
 }
 
-// Run finds all images before it deletes one, so that a deletion does not change what a later name means.
+// Run finds all images before it deletes one, so that a deletion does not change the meaning of a later name.
 func (c imageDelete) Run(ctx context.Context, out io.Writer) error {
 	if c.Quiet && !c.DryRun {
 		out = io.Discard

@@ -219,8 +219,14 @@ func TestCommandsOnTheDatabaseTakeNames(t *testing.T) {
 	s.create(imageapi.Record{"name": "debian", "os_hidden": true})
 	id, one, two := s.push("--name debian", 3000), s.push("--name twin", 1), s.push("--name twin", 1)
 	for _, c := range [][2]string{
-		{"cache queue", id}, {"cache pin", id}, {"cache unpin", id}, {"cache remove", id}, {"policy check --as admin get_image", id},
-		{"store copy --to b", "1 copied"}, {"store verify b", "1 images read"}, {"store rename a", "0 failed"},
+		{"cache queue", id},
+		{"cache pin", id},
+		{"cache unpin", id},
+		{"cache remove", id},
+		{"policy check --as admin get_image", id},
+		{"store copy --to b", "1 copied"},
+		{"store verify b", "1 images read"},
+		{"store rename a", "0 failed"},
 	} {
 		s.operator(c[0]+" debian", 0, c[1])
 		s.operator(c[0]+" twin", 2, one, two)

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/term"
 )
 
-// printWelcome says what to do next. A test runs the commands. A node with a configuration file is usually a service,
+// printWelcome prints the next steps. A test runs the commands. A node with a configuration file is usually a service,
 // so it prints this only in a terminal.
 func printWelcome(out io.Writer, c config.Config) {
 	if f, ok := out.(*os.File); c.File != "" && (!ok || !term.IsTerminal(int(f.Fd()))) {

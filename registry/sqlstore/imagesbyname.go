@@ -8,7 +8,7 @@ import (
 	"glimpse/registry"
 )
 
-// NamedImage is what tells images with the same name apart.
+// NamedImage has the attributes that tell images with the same name apart.
 type NamedImage struct {
 	ID, Name, Status, Owner string
 	Created                 string // in the format of the Image API

@@ -19,7 +19,7 @@ func (s *Session) CachedOn(ctx context.Context, id string) (*[]string, error) {
 	return &nodes, nil
 }
 
-// BootsAtOnce asks what glimpse mount asks when Nova needs the image. The result is nil if the service offers no disks.
+// BootsAtOnce sends the request with which glimpse mount finds a disk. The result is nil if the service offers no disks.
 func (s *Session) BootsAtOnce(ctx context.Context, id string) (*bool, error) {
 	if serves, err := s.ServesDisks(ctx, s.Endpoint); !serves {
 		return nil, unlessRefused(err)

@@ -118,8 +118,8 @@ func (s *Session) mentionOffers(ctx context.Context, name string, notFound error
 	return fmt.Errorf("%w, except images that other projects offer; if you trust one, use its id:%s", notFound, lines)
 }
 
-// FindForDeletion returns the id of an image. It is stricter than FindImage, because a deletion is final: an id never
-// counts as a name, a name must be exactly the same, and a hidden image needs its id.
+// FindForDeletion returns the id of an image. It is stricter than FindImage, because a deletion is final. An id never
+// counts as a name, and a name must be exactly the same. A hidden image needs its id.
 func (s *Session) FindForDeletion(ctx context.Context, what string) (id string, err error) {
 	//mutate:false TestDeleteNeedsAnExactName
 	if IsID(what) {

@@ -11,8 +11,15 @@ func TestNamePatterns(t *testing.T) {
 		patterns, name string
 		want           bool
 	}{
-		{"deb*", "debian/13\n", true}, {"deb*", "a deb", false}, {"a?c.", "abc.", true}, {"a?c.", "abcd", false}, {"*", "", true},
-		{"a b", "b", true}, {"a b", "ab", false}, {`a\*`, `a\b`, true}, {"\xff", "a", false},
+		{"deb*", "debian/13\n", true},
+		{"deb*", "a deb", false},
+		{"a?c.", "abc.", true},
+		{"a?c.", "abcd", false},
+		{"*", "", true},
+		{"a b", "b", true},
+		{"a b", "ab", false},
+		{`a\*`, `a\b`, true},
+		{"\xff", "a", false},
 	} {
 		if got := NamePattern(strings.Fields(c.patterns)...).MatchString(c.name); got != c.want {
 			t.Errorf("%q, %q: %v", c.patterns, c.name, got)
