@@ -7,6 +7,9 @@ import (
 	"time"
 )
 
+// failureMemory is long enough that a disk which accepts only small files stays failing between the writes of a busy node.
+const failureMemory = time.Minute
+
 var errStalled = errors.New("the write takes too long")
 
 // diskHealth decides whether chunks are written to disk. After an error it allows one write
@@ -42,6 +45,17 @@ func (h *diskHealth) beginTry() bool {
 	}
 	h.nextProbe = now.Add(probeInterval)
 	return true
+}
+
+// forgetOldFailure ends a failure that no write has repeated for failureMemory, because an idle node writes nothing. The
+// caller knows that the disk accepts a small file.
+func (h *diskHealth) forgetOldFailure() {
+	h.mu.Lock()
+	old := h.down && !h.slow && time.Since(h.nextProbe) > failureMemory
+	h.mu.Unlock()
+	if old {
+		h.recordResult(nil)
+	}
 }
 
 // recordResult records the result of a write.
