@@ -40,8 +40,9 @@
 //
 // A second copy has the chunks that the owner has. While the extent is popular, the cache treats it
 // like data that clients read; after that, it is evicted normally. A full cache may evict it earlier,
-// and it is then made again, after growing delays. Nodes remember for two minutes which extents were
-// popular, also if the owner that knew it has failed. If all nodes of a zone restart, they forget it.
+// and it is then made again, after growing delays. A node makes no copies beyond Config.RoomForCopies.
+// Nodes remember for two minutes which extents were popular, also if the owner that knew it has failed.
+// If all nodes of a zone restart, they forget it.
 //
 // Any chunk may be lost on the way. The node then fetches it when a client reads it. Previous
 // owners keep their copies until the cache evicts them.

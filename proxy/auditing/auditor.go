@@ -80,7 +80,7 @@ func New(c Config) *Auditor {
 	return &Auditor{config: c, reports: reports{wake: make(chan struct{}, 1), data: map[reported]*report{}}}
 }
 
-// Damaged returns the number of locations with damaged data, as of the last run.
+// Damaged returns the number of locations with damaged data, as of the last run or CountDamaged.
 func (a *Auditor) Damaged() int64 { return a.damaged.Load() }
 
 // Count returns the number of audits of this node with a result.
@@ -106,11 +106,16 @@ func (a *Auditor) RunOnce(ctx context.Context) (registry.Report, error) {
 			return p.report, err
 		}
 	}
+	return p.report, a.CountDamaged(ctx)
+}
+
+// CountDamaged updates Damaged. So a node notices between its runs that another node has found restored data.
+func (a *Auditor) CountDamaged(ctx context.Context) error {
 	all, err := a.config.Registry.DamagedLocations(ctx, damagedMax)
 	if err == nil {
 		a.damaged.Store(int64(len(all)))
 	}
-	return p.report, err
+	return err
 }
 
 func (p *pass) auditDue(ctx context.Context) error {

@@ -228,6 +228,10 @@ func TestUnrepairableDataIsMarkedUntilItIsRestored(t *testing.T) {
 	if b.Damaged() != 1 || b.errors() != 1 || !strings.Contains(b.log.String(), "Restore the object from a backup") {
 		t.Errorf("%d damaged, the log:\n%s", b.Damaged(), b.log.String())
 	}
+	otherNode := New(b.config)
+	if err := otherNode.CountDamaged(t.Context()); err != nil || otherNode.Damaged() != 1 {
+		t.Errorf("another node counts %d: %v", otherNode.Damaged(), err)
+	}
 	b.main.Replace(m.ID, flip(data, 71)) // another version, which is wrong too
 	b.run(0, 1)
 	b.run(0, 0)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/cluster"
+	"glimpse/cmd/glimpse/status"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
@@ -20,8 +22,9 @@ import (
 )
 
 const (
-	watchInterval    = 3 * time.Second // between two checks of the cache's disk and of the failed services
-	expiryInterval   = time.Minute     // between two searches for certificates that the log has not named yet
+	watchInterval    = 3 * time.Second  // between two checks of the cache's disk and of the failed services
+	expiryInterval   = time.Minute      // between two searches for certificates that the log has not named yet
+	recountInterval  = 15 * time.Second // between two counts of damaged images, while there are some
 	maxRetryInterval = 10 * time.Minute
 	maxCauseText     = 150
 )
@@ -36,7 +39,7 @@ type problems struct {
 
 func newProblems(n *Node) *problems {
 	p := &problems{node: n, certificates: newCertificateWatch(n), retries: map[string]time.Duration{}}
-	n.background = append(n.background, p.watch, func(ctx context.Context) {
+	n.background = append(n.background, p.watch, p.watchDamage, func(ctx context.Context) {
 		for p.certificates.logNew(ctx); pause.For(ctx, expiryInterval) == nil; {
 			p.certificates.logNew(ctx)
 		}
@@ -49,6 +52,15 @@ func (p *problems) watch(ctx context.Context) {
 	for pause.For(ctx, watchInterval) == nil {
 		p.node.checkCacheSpace(ctx)
 		p.retryServices()
+	}
+}
+
+// watchDamage ends the problem of damaged images on this node soon after another node has found them restored.
+func (p *problems) watchDamage(ctx context.Context) {
+	for pause.For(ctx, recountInterval) == nil {
+		if a := p.node.storeAuditor.running.Load(); a != nil && a.Damaged() > 0 {
+			_ = a.CountDamaged(ctx) // an outage of the database is a problem of its own
+		}
 	}
 }
 
@@ -112,6 +124,9 @@ func (p *problems) classify(s periodic.Status) consequence {
 		}
 		return causeUnknown
 	}
+	if errors.Is(s.Err, cluster.ErrUnreachable) { // the services that ask other nodes repeat that within seconds
+		return causeLasts
+	}
 	_, isOutage := errors.AsType[*registry.DatabaseOutage](s.Err)
 	if isOutage || image.KindOf(s.Err) == image.Unavailable {
 		switch reachable, since := n.db.Reachable(); {
@@ -147,7 +162,10 @@ func (p *problems) hasOwnCause(s periodic.Status) bool {
 func (p *problems) describeFailures(services []periodic.Status) (all []string) {
 	names := map[string][]string{}
 	for _, s := range services {
-		if p.hasOwnCause(s) {
+		switch {
+		case errors.Is(s.Err, cluster.ErrUnreachable):
+			all = []string{status.PeersFail}
+		case p.hasOwnCause(s):
 			cause := rootCause(s.Err)
 			names[cause] = append(names[cause], s.Name)
 		}

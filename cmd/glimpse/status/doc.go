@@ -13,6 +13,8 @@
 //     shown with its previous report, or as a node that does not answer.
 //   - The number of requests to other nodes does not depend on the number of open pages, and large
 //     clusters are asked less often.
+//   - The missed nodes are those of Config.Failed, so a report agrees with the metrics of its node.
+//   - Nodes with the same problem share one entry, also if they have noticed it at different times.
 //   - All lists have a limit. A NodeReport fits into one answer of package transport.
 //   - A report contains no secrets: its texts are names, errors and lines of the log, which contain
 //     none either.

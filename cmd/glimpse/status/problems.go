@@ -13,6 +13,10 @@ const maxProblems = 10
 
 const forgetRemedy = ". If the node is gone for good, run glimpse cluster forget NODE"
 
+// PeersFail is the problem of a node whose services can't ask other nodes. A report omits it if it shows a node that does
+// not answer, because that is the cause.
+const PeersFail = "requests to other nodes fail: check the network to their listen.peer; the log names the nodes"
+
 // stateProblems describe the nodes without a report.
 var stateProblems = map[string]string{
 	Failed:   "the node has failed, or the network to it is broken: start it" + forgetRemedy,
@@ -25,6 +29,7 @@ var stateProblems = map[string]string{
 func (r *Report) findProblems(reports map[string]NodeReport) {
 	var found problemList
 	broken := 0
+	anySilent := slices.ContainsFunc(r.Nodes, func(n Node) bool { return n.State == NoAnswer })
 	for _, n := range r.Nodes {
 		if !n.Works() {
 			broken++
@@ -38,7 +43,9 @@ func (r *Report) findProblems(reports map[string]NodeReport) {
 			continue
 		}
 		for i, reason := range slices.Concat(n.Details.Reasons, formerServiceProblems(reports[n.ID])) {
-			found.add(i == 0 && n.State == NotReady, name, reason)
+			if reason != PeersFail || !anySilent {
+				found.add(i == 0 && n.State == NotReady, name, reason)
+			}
 		}
 	}
 	r.Problems, r.Works, r.Summary = found.sorted(), broken == 0, summarize(broken, len(r.Nodes))

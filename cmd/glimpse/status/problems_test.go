@@ -31,3 +31,14 @@ func TestMissedNodesDoNotWork(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedRequestsToSilentNodeAreNoSecondProblem(t *testing.T) {
+	reports := map[string]NodeReport{"a": {Details: Details{Ready: true, Reasons: []string{PeersFail}}}}
+	if p := merge("c", "a", members("a", "b"), reports).Problems; len(p) != 1 || p[0].Nodes[0] != "b" {
+		t.Errorf("b does not answer: %+v", p)
+	}
+	reports["b"] = NodeReport{Details: Details{Ready: true}}
+	if p := merge("c", "a", members("a", "b"), reports).Problems; len(p) != 1 || p[0].Text != PeersFail {
+		t.Errorf("b answers this node: %+v", p)
+	}
+}
