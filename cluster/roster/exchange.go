@@ -1,6 +1,7 @@
 package roster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -120,10 +121,11 @@ func (r *Roster) Run(ctx context.Context) {
 	tick := time.NewTicker(exchangeInterval)
 	defer tick.Stop()
 	// A node that starts does not wait for the first tick: it tries at each change until another node has answered.
-	for due := true; pause.For(ctx, minInterval) == nil; {
+	for due, informed := true, false; pause.For(ctx, minInterval) == nil; {
 		r.findSharedNames(ctx)
 		if due {
-			due = !r.exchangeWithAny(ctx)
+			due = !r.exchangeWithAny(ctx, informed)
+			informed = informed || !due
 		}
 		r.save()
 		select {
@@ -136,9 +138,17 @@ func (r *Roster) Run(ctx context.Context) {
 	}
 }
 
-// exchangeWithAny reports whether a node with a roster has answered.
-func (r *Roster) exchangeWithAny(ctx context.Context) bool {
+// exchangeWithAny reports whether a node with a roster has answered. A node that is not informed yet begins with the member
+// that has run longest, because nodes that start together may all be new.
+func (r *Roster) exchangeWithAny(ctx context.Context, informed bool) bool {
 	nodes := r.others()
+	if !informed && len(nodes) > 0 {
+		first := slices.MinFunc(nodes, func(a, b placement.Node) int {
+			return cmp.Or(cmp.Compare(a.Role, b.Role), cmp.Compare(a.Epoch, b.Epoch))
+		})
+		i := slices.Index(nodes, first)
+		nodes[0], nodes[i] = first, nodes[0]
+	}
 	for _, n := range nodes[:min(len(nodes), maxPartners)] {
 		ctx, cancel := context.WithTimeout(ctx, askTimeout)
 		err := r.exchange(ctx, n, r.news())
