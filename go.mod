@@ -43,6 +43,7 @@ require (
 	github.com/sony/gobreaker/v2 v2.4.0
 	github.com/ulikunitz/xz v0.5.18
 	github.com/valyala/fasthttp v1.81.0
+	github.com/zeebo/blake3 v0.2.4
 	github.com/zeebo/xxh3 v1.2.0
 	go.opentelemetry.io/otel v1.48.0
 	go.opentelemetry.io/otel/exporters/otlp/otlptrace v1.48.0
