@@ -129,7 +129,14 @@ func getBlocks(r *request) error {
 	}
 	// fasthttp sends the body after the handler has returned, so the body has a context of its own.
 	ctx, cancel := context.WithCancel(r.traceCtx)
-	blocks := d.OpenBlocks(ctx, list, string(q.Peek("encoding")) == "zstd")
+	encoding := rawdisk.Plain
+	switch {
+	case string(q.Peek("prefer")) == "s2": // a parameter of its own, so that nodes of 0.3.0 still compress
+		encoding = rawdisk.S2
+	case string(q.Peek("encoding")) == "zstd":
+		encoding = rawdisk.Zstd
+	}
+	blocks := d.OpenBlocks(ctx, list, encoding)
 	first, err := blocks.Next()
 	r.http.Response.Header.SetContentType(blocksMediaType)
 	if err == nil && len(first) < len(list) {

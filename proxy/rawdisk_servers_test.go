@@ -91,7 +91,11 @@ func TestBlocksHaveHashes(t *testing.T) {
 	n := newNode(t, nil)
 	disk, ids := newDisks(t, n)
 	for format, id := range ids {
-		for _, query := range []string{"?list=5,0-3,3", "?list=5,0-3,3&encoding=zstd", "?list=5,0-3,3"} {
+		for _, c := range []struct {
+			query    string
+			encoding byte // of text
+		}{{"", 1}, {"&encoding=zstd", 2}, {"&encoding=zstd&prefer=s2", 3}, {"&encoding=zstd&prefer=later", 2}, {"", 1}} {
+			query := "?list=5,0-3,3" + c.query
 			r := n.get(memberToken, "/glimpse/v1/images/"+id+"/blocks"+query)
 			if r.code != 200 || r.header.Get("Content-Type") != blocksMediaType {
 				t.Fatalf("%s%s: %d %s", format, query, r.code, r.body)
@@ -108,10 +112,10 @@ func TestBlocksHaveHashes(t *testing.T) {
 				if k != 1 {
 					wantEncoding[k] = 1
 				}
-				if k == 0 && len(query) > 20 {
-					wantEncoding[k] = 2
+				if k == 0 {
+					wantEncoding[k] = c.encoding
 				}
-				if encoding != wantEncoding[k] || !bytes.Equal(b[5:37], sum[:]) || encoding == 1 && !bytes.Equal(payload, want) || encoding == 2 && size > 1000 {
+				if encoding != wantEncoding[k] || !bytes.Equal(b[5:37], sum[:]) || encoding == 1 && !bytes.Equal(payload, want) || encoding >= 2 && size > 1000 {
 					t.Errorf("%s%s: block %d has the encoding %d and %d bytes", format, query, k, encoding, size)
 				}
 				b = b[37+size:]

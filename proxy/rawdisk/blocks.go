@@ -3,11 +3,13 @@ package rawdisk
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"sync"
 
 	"glimpse/cachestore/blake3"
 	"glimpse/cachestore/chunk"
 
+	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 )
 
@@ -21,12 +23,18 @@ const (
 	blockHeader = 37
 )
 
-// Encodings of blocks.
+// Encoding is the encoding of a block. Its values are those in the header of a block.
+type Encoding byte
+
+// Encodings of blocks. S2 needs a fraction of the CPU time of zstd, and gives more bytes.
 const (
-	encodingZeros = iota
-	encodingPlain
-	encodingZstd
+	onlyZeros Encoding = iota
+	Plain
+	Zstd
+	S2
 )
+
+var blockKinds = [...]entryKind{Plain: plainBlock, Zstd: zstdBlock, S2: s2Block}
 
 // BlockCount returns the number of blocks.
 func (d *Disk) BlockCount() int64 { return (d.Size + BlockSize - 1) / BlockSize }
@@ -35,11 +43,16 @@ func (d *Disk) BlockCount() int64 { return (d.Size + BlockSize - 1) / BlockSize 
 type Blocks struct{ parts pipeline }
 
 // OpenBlocks returns blocks in the order of the list. ctx bounds the life of the result. The caller closes it.
-func (d *Disk) OpenBlocks(ctx context.Context, list []uint32, compress bool) *Blocks {
-	b := &Blocks{pipeline{cache: d.cache, count: int64((len(list) + blocksAtOnce - 1) / blocksAtOnce)}}
+func (d *Disk) OpenBlocks(ctx context.Context, list []uint32, e Encoding) *Blocks {
+	var parts [][]uint32
+	if e == S2 && len(list) > 0 { // a guest waits for the first block, and the others are a guess
+		parts, list = append(parts, list[:1]), list[1:]
+	}
+	parts = slices.AppendSeq(parts, slices.Chunk(list, blocksAtOnce))
+	b := &Blocks{pipeline{cache: d.cache, count: int64(len(parts))}}
 	b.parts.ctx, b.parts.cancel = context.WithCancel(ctx)
 	b.parts.read = func(ctx context.Context, i int64) ([][]byte, error) {
-		return d.encodeBlocks(ctx, list[i*blocksAtOnce:min(int64(len(list)), (i+1)*blocksAtOnce)], compress)
+		return d.encodeBlocks(ctx, parts[i], e)
 	}
 	return b
 }
@@ -55,7 +68,7 @@ func (b *Blocks) Close() error {
 }
 
 // encodeBlocks returns at most blocksAtOnce blocks, each with its header. The data is shared with other readers.
-func (d *Disk) encodeBlocks(ctx context.Context, list []uint32, compress bool) ([][]byte, error) {
+func (d *Disk) encodeBlocks(ctx context.Context, list []uint32, e Encoding) ([][]byte, error) {
 	out := make([][]byte, len(list))
 	var used []int
 	var keys []entryKey
@@ -69,13 +82,9 @@ func (d *Disk) encodeBlocks(ctx context.Context, list []uint32, compress bool) (
 			out[i] = zeroBlock()
 			continue
 		}
-		k := entryKey{d.file.Key, plainBlock, int64(n)}
-		if compress {
-			k.kind = zstdBlock
-		}
-		used, keys = append(used, i), append(keys, k)
+		used, keys = append(used, i), append(keys, entryKey{d.file.Key, blockKinds[e], int64(n)})
 	}
-	blocks, err := d.cache.loadAll(ctx, keys, func(missing []int) ([][]byte, error) { return d.readBlocks(ctx, keys, missing, compress) })
+	blocks, err := d.cache.loadAll(ctx, keys, func(missing []int) ([][]byte, error) { return d.readBlocks(ctx, keys, missing, e) })
 	for i, b := range blocks {
 		out[used[i]] = b
 	}
@@ -95,7 +104,7 @@ func (d *Disk) IsHole(ctx context.Context, pos, n int64) (bool, error) {
 var blockBuffers = sync.Pool{New: func() any { return new([blocksAtOnce * BlockSize]byte) }}
 
 // readBlocks reads and encodes the blocks keys[i] for each i in missing. It reads consecutive blocks together.
-func (d *Disk) readBlocks(ctx context.Context, keys []entryKey, missing []int, compress bool) ([][]byte, error) {
+func (d *Disk) readBlocks(ctx context.Context, keys []entryKey, missing []int, e Encoding) ([][]byte, error) {
 	var ranges [][2]int64 // begin and end
 	for _, i := range missing {
 		begin := keys[i].number * BlockSize
@@ -126,7 +135,7 @@ func (d *Disk) readBlocks(ctx context.Context, keys []entryKey, missing []int, c
 		}
 		for len(b) > 0 {
 			n := min(len(b), BlockSize)
-			out = append(out, encodeBlock(b[:n], compress))
+			out = append(out, encodeBlock(b[:n], e))
 			b = b[n:]
 		}
 	}
@@ -142,32 +151,40 @@ var zstdEncoder = sync.OnceValue(func() *zstd.Encoder {
 })
 
 var (
-	packedBlocks = sync.Pool{New: func() any { return new([BlockSize]byte) }}
+	// packedBlocks have room for a block that grows by its compression.
+	packedBlocks = sync.Pool{New: func() any { return new([BlockSize + 1<<10]byte) }}
 	// zeroBlock returns a full block of zeros with its header.
-	zeroBlock = sync.OnceValue(func() []byte { return newBlock(encodingZeros, nil, make([]byte, BlockSize)) })
+	zeroBlock = sync.OnceValue(func() []byte { return newBlock(onlyZeros, nil, make([]byte, BlockSize)) })
 )
 
 // encodeBlock returns a block with its header. It compresses a block only if that saves an eighth.
-func encodeBlock(b []byte, compress bool) []byte {
+func encodeBlock(b []byte, e Encoding) []byte {
 	switch {
 	case chunk.IsZero(b) && len(b) == BlockSize:
 		return zeroBlock()
 	case chunk.IsZero(b):
-		return newBlock(encodingZeros, nil, b)
-	case compress:
-		buf := packedBlocks.Get().(*[BlockSize]byte)
+		return newBlock(onlyZeros, nil, b)
+	case e != Plain:
+		buf := packedBlocks.Get().(*[BlockSize + 1<<10]byte)
 		defer packedBlocks.Put(buf)
-		if packed := zstdEncoder().EncodeAll(b, buf[:0]); len(packed) < len(b)/8*7 {
-			return newBlock(encodingZstd, packed, b)
+		if packed := compress(buf[:], b, e); len(packed) < len(b)/8*7 {
+			return newBlock(e, packed, b)
 		}
 	}
-	return newBlock(encodingPlain, b, b)
+	return newBlock(Plain, b, b)
+}
+
+func compress(buf, b []byte, e Encoding) []byte {
+	if e == S2 {
+		return s2.Encode(buf, b)
+	}
+	return zstdEncoder().EncodeAll(b, buf[:0])
 }
 
 // newBlock returns a block with its header. payload is the encoded form of b.
-func newBlock(encoding byte, payload, b []byte) []byte {
+func newBlock(e Encoding, payload, b []byte) []byte {
 	sum := blake3.Sum256(b)
 	out := make([]byte, 0, blockHeader+len(payload))
-	out = binary.BigEndian.AppendUint32(append(out, encoding), uint32(len(payload)))
+	out = binary.BigEndian.AppendUint32(append(out, byte(e)), uint32(len(payload)))
 	return append(append(out, sum[:]...), payload...)
 }

@@ -29,7 +29,8 @@ const (
 	tablePage      entryKind = iota // number of a page in the file
 	decodedCluster                  // offset of the compressed cluster in the file
 	plainBlock                      // number of a block on the disk
-	zstdBlock                       // the same, and the host accepts compressed blocks
+	zstdBlock                       // the same, and the host accepts zstd
+	s2Block                         // the same, and the host prefers S2
 )
 
 // entryKey names data that never changes, because the key of the file names its content.

@@ -154,7 +154,7 @@ func readSome(t testing.TB, f File) error {
 	}
 	last := uint32(min(d.BlockCount(), 1<<32) - 1)
 	for _, list := range [][]uint32{{last}, {0, min(1, last), min(2, last)}} {
-		if _, err := d.encodeBlocks(t.Context(), list, true); err != nil {
+		if _, err := d.encodeBlocks(t.Context(), list, Zstd); err != nil {
 			return err
 		}
 	}
@@ -214,10 +214,10 @@ func TestDamagedEntriesAreLoadedAgain(t *testing.T) {
 	list := []uint32{0, 1, 2, 3}
 	read := func() [][]byte {
 		t.Helper()
-		blocks, err := d.encodeBlocks(t.Context(), list, false)
+		blocks, err := d.encodeBlocks(t.Context(), list, Plain)
 		testkit.Must(t, err)
 		for i, b := range blocks {
-			if !bytes.Equal(b, encodeBlock(disk[i*BlockSize:(i+1)*BlockSize], false)) {
+			if !bytes.Equal(b, encodeBlock(disk[i*BlockSize:(i+1)*BlockSize], Plain)) {
 				t.Fatalf("block %d is wrong", i)
 			}
 		}
@@ -292,14 +292,14 @@ func TestWaitingReadsLeaveMemoryForOthers(t *testing.T) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		}
-		waiting.Go(func() { _, _ = d.encodeBlocks(ctx, []uint32{0}, false) })
+		waiting.Go(func() { _, _ = d.encodeBlocks(ctx, []uint32{0}, Plain) })
 	}
 	for range 100 {
 		<-began
 	}
 	d, err := c.Open(t.Context(), "qcow2", memoryFile("other", file))
 	testkit.Must(t, err)
-	_, err = d.encodeBlocks(t.Context(), []uint32{0}, false)
+	_, err = d.encodeBlocks(t.Context(), []uint32{0}, Plain)
 	testkit.Must(t, err)
 }
 

@@ -61,14 +61,14 @@ func compareDisk(t *testing.T, f File, want []byte) {
 	for i := range list {
 		list[i] = uint32(i)
 	}
-	blocks := d.OpenBlocks(t.Context(), list, false)
+	blocks := d.OpenBlocks(t.Context(), list, Plain)
 	defer blocks.Close()
 	for at := 0; at < len(want); {
 		some, err := blocks.Next()
 		testkit.Must(t, err)
 		for _, got := range some {
 			end := min(len(want), at+BlockSize)
-			if !bytes.Equal(got, encodeBlock(want[at:end], false)) {
+			if !bytes.Equal(got, encodeBlock(want[at:end], Plain)) {
 				t.Fatalf("block %d differs", at/BlockSize)
 			}
 			at = end

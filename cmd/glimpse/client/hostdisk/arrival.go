@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io"
 	"time"
+
+	"glimpse/cmd/glimpse/client/imageapi"
 )
 
 const (
@@ -53,8 +55,9 @@ func (t *blockTimer) perBlock() time.Duration { return t.took / time.Duration(ma
 // transfer is a request for blocks.
 type transfer struct {
 	list     []*arrival
-	isPaced  bool // the receiver may wait between blocks
-	received int  // guarded by Disk.mu
+	isPaced  bool                // the receiver may wait between blocks
+	link     *imageapi.LinkSpeed // nil unless a guest waits for the blocks
+	received int                 // guarded by Disk.mu
 }
 
 // isLate reports whether a read should request the block again. The node would send some other blocks of that request
@@ -63,6 +66,8 @@ type transfer struct {
 func (a *arrival) isLate(now time.Time, before int, isCopy bool, blockTime time.Duration) bool {
 	if isCopy && !a.newest.isPaced {
 		before += maxReadAhead
+	} else if a.newest.link.IsFast() { // the rest of a neighbourhood arrives as soon as the answer to a new request
+		before += neighbourhood
 	}
 	//mutate:replace TestBlocksCrossSlowLinkOnce blockTime => 0
 	queue := time.Duration((a.position+1)*(readAheadStreams+1)) * blockTime
@@ -104,7 +109,7 @@ func (d *Disk) fetch(t *transfer, pause func(context.Context, []byte) error) err
 		blocks[i] = a.block
 	}
 	next := 0
-	err := d.store.config.Source.ReadBlocks(d.ctx, d.image, blocks, func(block uint32, data []byte) error {
+	err := d.store.config.Source.ReadBlocks(d.ctx, d.image, blocks, t.link, func(block uint32, data []byte) error {
 		if next == len(blocks) || block != blocks[next] || len(data) != d.file.blockLength(block) {
 			return errors.New("the node sends other blocks than the requested ones")
 		}

@@ -19,6 +19,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
 	"glimpse/cmd/glimpse/client/hostdisk/disktest"
+	"glimpse/cmd/glimpse/client/imageapi"
 )
 
 // bootOrder returns the blocks that a guest reads during a boot, in runs of three.
@@ -397,7 +398,7 @@ func (*emptyDisk) FindDisk(context.Context, string) (hostdisk.Image, error) {
 	return hostdisk.Image{ID: imageID, Size: 100 << 30}, nil
 }
 
-func (e *emptyDisk) ReadBlocks(_ context.Context, _ hostdisk.Image, blocks []uint32, each func(uint32, []byte) error) error {
+func (e *emptyDisk) ReadBlocks(_ context.Context, _ hostdisk.Image, blocks []uint32, _ *imageapi.LinkSpeed, each func(uint32, []byte) error) error {
 	for _, b := range blocks {
 		e.sent.Add(1)
 		if err := each(b, make([]byte, block)); err != nil {

@@ -161,12 +161,16 @@ func (d *Disk) request(first, end uint32, stored int64) *arrival {
 	needed := len(blocks)
 	ahead, isCopy := d.predictReads(end)
 	blocks = append(blocks, d.file.listAhead(end, ahead)...)
+	if !isCopy {
+		blocks = d.addNeighbours(blocks, first)
+	}
 	d.mu.Lock()
 	if d.stored != stored {
 		d.mu.Unlock()
 		return nil
 	}
 	t := d.newTransferLocked(blocks, needed, isCopy)
+	t.link = &d.store.link
 	a := d.arrivals[first]
 	d.mu.Unlock()
 	if len(t.list) > 0 && !d.start(func() {

@@ -17,6 +17,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
 	"glimpse/cmd/glimpse/client/hostdisk/disktest"
+	"glimpse/cmd/glimpse/client/imageapi"
 )
 
 func TestConcurrentReadsFetchEachBlockOnce(t *testing.T) {
@@ -159,12 +160,12 @@ func (s *silent) FindDisk(ctx context.Context, name string) (hostdisk.Image, err
 	return s.Source.FindDisk(ctx, name)
 }
 
-func (s *silent) ReadBlocks(ctx context.Context, image hostdisk.Image, blocks []uint32, each func(uint32, []byte) error) error {
+func (s *silent) ReadBlocks(ctx context.Context, image hostdisk.Image, blocks []uint32, link *imageapi.LinkSpeed, each func(uint32, []byte) error) error {
 	if s.requests.Add(1) == 1 {
 		<-ctx.Done()
 		return context.Cause(ctx)
 	}
-	return s.Source.ReadBlocks(ctx, image, blocks, each)
+	return s.Source.ReadBlocks(ctx, image, blocks, link, each)
 }
 
 func TestOnlyReadsOfDamagedBlockFail(t *testing.T) {

@@ -41,8 +41,9 @@ type Source interface {
 	// ReadBlocks fetches blocks in the order of the list. It calls each for every block that
 	// arrives, after it has compared the data with its hash. The data is valid until each returns.
 	// An error of each ends the transfer, and so does a long time without data. The duration has no limit, because links
-	// can be slow. The error is ErrDamaged if the image is damaged at the next block.
-	ReadBlocks(ctx context.Context, image Image, blocks []uint32, each func(block uint32, data []byte) error) error
+	// can be slow. The error is ErrDamaged if the image is damaged at the next block. link is nil unless a guest waits
+	// for the blocks; see imageapi.Disk.
+	ReadBlocks(ctx context.Context, image Image, blocks []uint32, link *imageapi.LinkSpeed, each func(block uint32, data []byte) error) error
 	// ListHoles returns the blocks that have only zeros. It returns nil if the nodes don't know them yet.
 	ListHoles(ctx context.Context, image Image) (*holes.Map, error)
 	// Hold places or renews the hold of this host on an image. Until it expires, this host can read
@@ -335,10 +336,11 @@ func (n *Nodes) FindDisk(ctx context.Context, sha1 string) (image Image, err err
 }
 
 // ReadBlocks implements Source.
-func (n *Nodes) ReadBlocks(ctx context.Context, image Image, blocks []uint32, each func(uint32, []byte) error) error {
+func (n *Nodes) ReadBlocks(ctx context.Context, image Image, blocks []uint32, link *imageapi.LinkSpeed, each func(uint32, []byte) error) error {
+	disk := imageapi.Disk{ImageID: image.ID, Size: image.Size, ETag: image.ETag, Link: link}
 	var failed error // of each, or because of the image
 	err := n.run(ctx, func(s *imageapi.Session, url string, w *wait) error {
-		err := s.ReadBlocks(ctx, url, imageapi.Disk{ImageID: image.ID, Size: image.Size, ETag: image.ETag}, blocks, stallTimeout, func(block uint32, data []byte, _ [32]byte) error {
+		err := s.ReadBlocks(ctx, url, disk, blocks, stallTimeout, func(block uint32, data []byte, _ [32]byte) error {
 			n.setWaiting(w, time.Time{})
 			defer func() { n.setWaiting(w, time.Now()) }()
 			failed = each(block, data)

@@ -34,6 +34,9 @@ const (
 	// maxParallel is the number of blocks of data that a copy reads at the same time, in any order: qemu-img reads 8 times
 	// 2 MiB.
 	maxParallel = 256
+	// neighbourhood is the number of aligned blocks that a first boot fetches together on a fast link. They are in one chunk
+	// of a raw image. The recorded boot of Debian then needs a quarter of the requests, and up to 80 % more blocks.
+	neighbourhood = 16
 )
 
 // history tells which blocks guests have read. Disk.mu guards it.
@@ -129,6 +132,26 @@ func (d *Disk) predictReads(end uint32) (n uint32, isCopy bool) {
 		return 0, false
 	}
 	return uint32(direct / 4), false
+}
+
+// addNeighbours adds the missing blocks around a block to a request, those after it first. It does so only on a fast link,
+// where a request takes longer than these blocks, and only while no read order tells better. Blocks that can't be
+// stored would be fetched with each of their neighbours again.
+func (d *Disk) addNeighbours(blocks []uint32, b uint32) []uint32 {
+	d.mu.Lock()
+	followed := d.history.followed
+	d.mu.Unlock()
+	if followed || !d.store.link.IsFast() || !d.store.canStore() {
+		return blocks
+	}
+	first := b - b%neighbourhood
+	after, before := d.file.listMissing(b+1, min(first+neighbourhood, d.file.blocks())), d.file.listMissing(first, b)
+	for _, n := range append(after, before...) {
+		if !slices.Contains(blocks, n) {
+			blocks = append(blocks, n)
+		}
+	}
+	return blocks
 }
 
 // listAhead returns the missing blocks among the next n blocks of data.

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/registry/pause"
 
 	"github.com/gofrs/flock"
@@ -67,7 +68,8 @@ type Store struct {
 	cancel   context.CancelFunc
 	searches singleflight.Group
 	unstored *lru.Cache[blockKey, []byte]
-	reads    activity // of blocks for guests, from nodes
+	reads    activity           // of blocks for guests, from nodes
+	link     imageapi.LinkSpeed // as the requests of guests find it
 	tasks    sync.WaitGroup
 
 	size        atomic.Int64 // space that the files need, in bytes

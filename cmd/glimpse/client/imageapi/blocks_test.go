@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/klauspost/compress/s2"
 	"lukechampine.com/blake3"
 )
 
@@ -39,8 +40,12 @@ func TestWrongBlockIsRefused(t *testing.T) {
 		"wrong zeros":          {newBlock(0, nil, full), WrongData, 0},
 		"correct zeros":        {newBlock(0, nil, make([]byte, BlockSize)), Unreachable, 1},
 		"a short block":        {newBlock(1, short, short), WrongData, 0},
-		"an unknown encoding":  {newBlock(3, full, full), WrongData, 0},
+		"an unknown encoding":  {newBlock(4, full, full), WrongData, 0},
 		"an endless block":     {newBlock(1, append(full, 1), append(full, 1)), WrongData, 0},
+		"correct S2":           {newBlock(3, s2.Encode(nil, full), full), Unreachable, 1},
+		"S2 of other data":     {newBlock(3, s2.Encode(nil, bytes.ToUpper(full)), full), WrongData, 0},
+		"cut S2":               {newBlock(3, s2.Encode(nil, full)[:6], full), WrongData, 0},
+		"S2 that claims 1 GiB": {newBlock(3, binary.AppendUvarint(nil, 1<<30), full), WrongData, 0},
 		"text instead of zstd": {newBlock(2, full, full), WrongData, 0},
 	} {
 		srv, _ := newTokenRecorder(t, func(w http.ResponseWriter, r *http.Request) {

@@ -19,6 +19,7 @@ import (
 	"glimpse/proxy/rawdisk/holes"
 	"glimpse/registry"
 
+	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 )
 
@@ -147,6 +148,9 @@ type Disk struct {
 	ETag string
 	// Holes are blocks that ReadBlocks need not request; see ListHoles. nil if unknown.
 	Holes *holes.Map
+	// Link is set if a guest waits for the blocks. ReadBlocks then measures the link. On a fast link it asks for S2,
+	// because the node needs longer for zstd than the link needs for the additional bytes.
+	Link *LinkSpeed
 }
 
 // maxHolesAnswers limits the answers that describe a disk. The rest of the disk then counts as data.
@@ -219,7 +223,11 @@ func (s *Session) requestBlocks(ctx context.Context, base string, d Disk, blocks
 	for limit := MaxBlocks; len(blocks) > 0; {
 		list, n := formatBlockList(blocks[:min(len(blocks), limit)])
 		limit = MaxBlocks
-		resp, err := s.openData(ctx, base, diskPath(d.ImageID)+"/blocks?encoding=zstd&list="+list, header, stall)
+		query, isFast := "encoding=zstd&list="+list, d.Link.IsFast()
+		if isFast {
+			query += "&prefer=s2"
+		}
+		resp, err := s.openData(ctx, base, diskPath(d.ImageID)+"/blocks?"+query, header, stall)
 		if IsDamaged(err) && n > 1 { // the node reads several blocks together, and any of them can be damaged
 			limit = 1
 			continue
@@ -227,8 +235,13 @@ func (s *Session) requestBlocks(ctx context.Context, base string, d Disk, blocks
 		if err != nil {
 			return err
 		}
+		body, began := &countedBody{ReadCloser: resp.Body}, time.Now()
+		resp.Body = body
 		received, err := receiveBlocks(resp, d, blocks[:n], each)
 		resp.Body.Close()
+		if isFast {
+			d.Link.confirm(body.bytes, time.Since(began))
+		}
 		// If the node can't read a block, it cuts the response. Its next answer has the reason.
 		if err != nil && (received == 0 || !errors.Is(err, io.ErrUnexpectedEOF)) {
 			return err
@@ -270,6 +283,7 @@ const (
 	encodingZeros = iota
 	encodingPlain
 	encodingZstd
+	encodingS2
 )
 
 type blockMemory struct{ payload, decoded [BlockSize]byte }
@@ -292,8 +306,10 @@ func receiveBlocks(from *http.Response, d Disk, blocks []uint32, each func(uint3
 	m := blockMemories.Get().(*blockMemory)
 	defer blockMemories.Put(m)
 	r := bufio.NewReader(from.Body)
+	link := d.Link
 	for i, n := range blocks {
-		data, sum, err := m.receive(r, min(BlockSize, d.Size-int64(n)*BlockSize))
+		data, sum, err := m.receive(r, min(BlockSize, d.Size-int64(n)*BlockSize), link)
+		link = nil // later blocks can arrive while each runs, and would seem to need no time
 		switch {
 		case errors.Is(err, errBadBlock):
 			return i, &Error{Code: WrongData, Msg: from.Request.URL.Host + " has sent wrong data", Err: err}
@@ -310,7 +326,7 @@ func receiveBlocks(from *http.Response, d Disk, blocks []uint32, each func(uint3
 var errBadBlock = errors.New("a block does not match its hash")
 
 // receive reads a block of size bytes. Its header: encoding (1 byte), length of the payload (4), hash of the block (32).
-func (m *blockMemory) receive(r io.Reader, size int64) (data []byte, sum [32]byte, err error) {
+func (m *blockMemory) receive(r io.Reader, size int64, link *LinkSpeed) (data []byte, sum [32]byte, err error) {
 	var head [37]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return nil, sum, cutError(err)
@@ -320,10 +336,11 @@ func (m *blockMemory) receive(r io.Reader, size int64) (data []byte, sum [32]byt
 	if size <= 0 || n > size {
 		return nil, sum, errBadBlock
 	}
-	payload := m.payload[:n]
+	payload, began := m.payload[:n], time.Now()
 	if _, err := io.ReadFull(r, payload); err != nil {
 		return nil, sum, cutError(err)
 	}
+	link.Measure(len(payload), time.Since(began))
 	switch head[0] {
 	case encodingZeros:
 		data = zeroBlock[:size]
@@ -334,6 +351,13 @@ func (m *blockMemory) receive(r io.Reader, size int64) (data []byte, sum [32]byt
 		data = payload
 	case encodingZstd:
 		if data, err = zstdDecoder().DecodeAll(payload, m.decoded[:0:size]); err != nil {
+			return nil, sum, errBadBlock
+		}
+	case encodingS2:
+		if claimed, err := s2.DecodedLen(payload); err != nil || int64(claimed) != size { // Decode allocates the claimed length
+			return nil, sum, errBadBlock
+		}
+		if data, err = s2.Decode(m.decoded[:], payload); err != nil {
 			return nil, sum, errBadBlock
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cmd/glimpse/client/hostdisk"
+	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/proxy/rawdisk/holes"
 	"glimpse/registry/pause"
 )
@@ -26,6 +27,8 @@ type Source struct {
 	// end the response; both are optional. Set them before the first use.
 	Delay time.Duration
 	Each  func(block uint32) error
+	// IsFast makes the link to the source count as fast.
+	IsFast bool
 	// Withdrawn is the answer to requests for holds, unless HoldError is set.
 	Withdrawn bool
 	HoldError error
@@ -164,12 +167,15 @@ func (s *Source) ListHoles(_ context.Context, image hostdisk.Image) (*holes.Map,
 }
 
 // ReadBlocks implements hostdisk.Source.
-func (s *Source) ReadBlocks(ctx context.Context, image hostdisk.Image, blocks []uint32, each func(uint32, []byte) error) error {
+func (s *Source) ReadBlocks(ctx context.Context, image hostdisk.Image, blocks []uint32, link *imageapi.LinkSpeed, each func(uint32, []byte) error) error {
 	s.mu.Lock()
 	s.requests = append(s.requests, slices.Clone(blocks))
 	s.mu.Unlock()
 	if err := pause.For(ctx, s.Delay); err != nil {
 		return err
+	}
+	if s.IsFast {
+		link.Measure(hostdisk.BlockSize, 0)
 	}
 	for _, b := range blocks {
 		disk, err := s.disk(image.ID)
