@@ -10,10 +10,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 )
@@ -27,7 +25,6 @@ var recordedBoot string
 
 const (
 	bootDiskSize = 4 << 30
-	bootDiskData = 646_000_000 // bytes; the rest of the disk is empty
 	bootBlock    = 64 << 10
 	networkDelay = 150 * time.Microsecond // in each direction
 )
@@ -62,59 +59,110 @@ func readRecordedBoot() (reads []diskRead, blocks []uint32, err error) {
 
 // runBoot measures how long a guest waits for its disk when it boots on a host without the image.
 func runBoot(l *workload) error {
-	l.describe("A guest boots on a host that does not have the image. qemu reads what a Debian guest has read in a recorded boot, one read after the other, from `glimpse attach` or from Nova's image cache under `glimpse mount`. Later boots run on other hosts. The alternative is to download the image as a compressed qcow2 file and to convert it, before the guest starts.")
-	reads, blocks, err := readRecordedBoot()
-	l.check(err)
-	files := map[string]string{"raw": filepath.Join(l.TempDir(), "disk.raw"), "qcow2": filepath.Join(l.TempDir(), "disk.qcow2")}
-	l.check(writeBootDisk(files["raw"], blocks))
-	l.run("qemu-img", "convert", "-c", "-W", "-O", "qcow2", files["raw"], files["qcow2"])
-	g := l.startNode("", "stores.main.cache=on", "cache.disk.size=8GiB")
-	for _, kind := range []string{"raw", "qcow2"} {
-		if l.kinds.MatchString(kind) {
-			l.measureBoots(g, kind, l.push(g, files[kind]), reads, blocks)
-		}
+	l.describe("A guest boots on a host that does not have the image. qemu reads what a Debian guest has read in a recorded boot, one read after the other, from `glimpse attach` or from Nova's image cache under `glimpse mount`. The disk has 646 MB of data. Later boots run on other hosts, and the node has compressed their blocks before. The alternative is to download the image as a compressed qcow2 file and to convert it, before the guest starts.")
+	l.explainMisses(firstBootMisses)
+	b := l.newBoots()
+	raw, qcow2 := b.writeImage(b.fillSmallDisk())
+	if l.kinds.MatchString("raw") {
+		b.measureFirst("raw, ", l.push(b.node, raw))
 	}
-	g.stop()
+	if l.kinds.MatchString("qcow2") {
+		id := l.push(b.node, qcow2)
+		b.measureFirst("qcow2, ", id)
+		b.measureLater("qcow2, ", "later boot", id, l.attach)
+		b.measureLater("qcow2, ", "later boot with glimpse mount", id, l.mount)
+		b.measureDownload("qcow2, ", id)
+	}
+	b.node.stop()
 	l.measureLargeDisk()
 	return nil
 }
 
-func (l *workload) measureBoots(g *glimpse, kind, id string, reads []diskRead, blocks []uint32) {
-	networks := []struct {
-		name         string
-		rate         float64 // bytes per second
-		first, later float64 // goals in seconds
-		*link
-	}{{"1 Gbit/s", 125e6, 7, 5, nil}, {"100 Mbit/s", 12.5e6, 17, 11, nil}}
-	for i := range networks {
-		networks[i].link = l.link(strings.TrimPrefix(g.url(""), "http://"), networks[i].rate, networkDelay)
+// runBoot2GiB is runBoot for an image of today's usual size.
+func runBoot2GiB(l *workload) error {
+	l.describe("The same boot from a compressed qcow2 image with 2 GiB of data. All blocks near those that the guest reads have data, too.")
+	l.explainMisses(firstBootMisses)
+	b := l.newBoots()
+	_, qcow2 := b.writeImage(b.fillUsualDisk())
+	id := l.push(b.node, qcow2)
+	b.measureFirst("", id)
+	b.measureLater("", "later boot", id, l.attach)
+	b.measureDownload("", id)
+	return nil
+}
+
+const firstBootMisses = "The guest, its host, the node and the simulated link share the cores, and each request passes all of them."
+
+// boots are the boots of the recorded guest from one node.
+type boots struct {
+	*workload
+	node     *glimpse
+	networks []bootNetwork
+	reads    []diskRead
+	touched  []uint32 // blocks, in the order of their first read
+}
+
+type bootNetwork struct {
+	*link
+	name         string
+	rounds       int     // of the first boot
+	first, later float64 // goals in seconds
+	firstData    float64 // goal in MB
+}
+
+func (l *workload) newBoots() *boots {
+	b := &boots{workload: l, node: l.startNode("", "stores.main.cache=on", "cache.disk.size=8GiB")}
+	var err error
+	b.reads, b.touched, err = readRecordedBoot()
+	l.check(err)
+	address := strings.TrimPrefix(b.node.url(""), "http://")
+	b.networks = []bootNetwork{
+		{l.link(address, 125e6, networkDelay), "1 Gbit/s", 3, 2, 2, noGoal},
+		{l.link(address, 12.5e6, networkDelay), "100 Mbit/s", 1, 8, 6, 60},
 	}
-	for _, boot := range []struct {
-		name string
-		open func(endpoint, id string) (disk string, stop func())
-	}{{"first boot", l.attach}, {"later boot", l.attach}, {"later boot with glimpse mount", l.mount}} {
-		for _, n := range networks {
-			before, goal := n.received.Load(), n.later
-			if boot.name == "first boot" {
-				goal = n.first
+	return b
+}
+
+// boot returns the seconds of a boot on a new host, and the MB that the host has received.
+func (b *boots) boot(n bootNetwork, id string, open func(endpoint, id string) (disk string, stop func())) (seconds, data float64) {
+	before := n.received.Load()
+	took := b.bootGuest(func() (string, func()) { return open("http://"+n.addr, id) }, b.reads)
+	return took.Seconds(), float64(n.received.Load()-before) / 1e6
+}
+
+// measureFirst measures boots without a read order, from a node that has the image but has encoded none of its blocks.
+func (b *boots) measureFirst(prefix, id string) {
+	for _, n := range b.networks {
+		seconds, data := make([]float64, n.rounds), make([]float64, n.rounds)
+		for i := range n.rounds {
+			b.check(b.node.restart(b.ctx))
+			for range 2 { // the second download fills the memory, as the upload did
+				b.run("curl", "-sSf", "-o", os.DevNull, b.node.file(id))
 			}
-			took := l.bootGuest(func() (string, func()) { return boot.open("http://"+n.addr, id) }, reads)
-			name := kind + ", " + n.name + ", " + boot.name
-			l.reportValue(name, took.Seconds(), "s", goal)
-			l.reportValue(name+", data on the network", float64(n.received.Load()-before)/1e6, "MB", 60)
+			seconds[i], data[i] = b.boot(n, id, b.attach)
 		}
-		l.check(l.saveReadOrder(g, id, blocks))
+		b.reportValue(prefix+n.name+", first boot", median(seconds), "s", n.first)
+		b.reportValue(prefix+n.name+", first boot, data on the network", median(data), "MB", n.firstData)
 	}
-	if kind == "raw" {
-		return // nobody downloads an image of this size that can be compressed
+}
+
+func (b *boots) measureLater(prefix, name, id string, open func(endpoint, id string) (disk string, stop func())) {
+	b.check(b.saveReadOrder(b.node, id, b.touched))
+	for _, n := range b.networks {
+		seconds, _ := b.boot(n, id, open)
+		b.reportValue(prefix+n.name+", "+name, seconds, "s", n.later)
 	}
-	for _, n := range networks { // as hosts without Glimpse do before a guest starts
-		dir := l.TempDir()
+}
+
+// measureDownload measures what hosts without Glimpse do before a guest starts.
+func (b *boots) measureDownload(prefix, id string) {
+	for _, n := range b.networks {
+		dir := b.TempDir()
 		begin := time.Now()
-		l.run("curl", "-sSf", "-o", dir+"/image", "http://"+n.addr+"/v2/images/"+id+"/file")
-		l.run("qemu-img", "convert", "-O", "raw", dir+"/image", dir+"/disk")
-		l.reportValue(kind+", "+n.name+", download and conversion", time.Since(begin).Seconds(), "s", noGoal)
-		l.check(os.RemoveAll(dir))
+		b.run("curl", "-sSf", "-o", dir+"/image", "http://"+n.addr+"/v2/images/"+id+"/file")
+		b.run("qemu-img", "convert", "-O", "raw", dir+"/image", dir+"/disk")
+		b.reportValue(prefix+n.name+", download and conversion", time.Since(begin).Seconds(), "s", noGoal)
+		b.check(os.RemoveAll(dir))
 	}
 }
 
@@ -196,39 +244,4 @@ func (l *workload) measureLargeDisk() {
 	l.run("qemu-io", "-c", "read 0 512", overlay)
 	l.reportValue("image of 100 GiB, 1 Gbit/s, first sector", time.Since(begin).Seconds(), "s", 2)
 	l.reportValue("image of 100 GiB, data on the network", float64(k.received.Load())/(1<<20), "MiB", 2)
-}
-
-// writeBootDisk creates a disk whose data can be compressed as well as that of a Debian guest: the
-// touched blocks to 45 %, and all together to 33 %.
-func writeBootDisk(path string, touched []uint32) error {
-	f, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	if err := f.Truncate(bootDiskSize); err != nil {
-		return err
-	}
-	random := rand.NewChaCha8([32]byte{})
-	const line = 64
-	b := make([]byte, bootBlock)
-	left := int(bootDiskData)/bootBlock - len(touched)
-	for i := range int64(bootDiskSize / bootBlock) {
-		incompressible := 28 // bytes of each line; the others are zeros
-		if !slices.Contains(touched, uint32(i)) {
-			if i/64%8 != 0 || left == 0 {
-				continue
-			}
-			left--
-			incompressible = 16
-		}
-		clear(b)
-		for at := 0; at < len(b); at += line {
-			_, _ = random.Read(b[at : at+incompressible]) // never fails
-		}
-		if _, err := f.WriteAt(b, i*bootBlock); err != nil {
-			return err
-		}
-	}
-	return f.Close()
 }

@@ -40,6 +40,8 @@ var workloads = []workloadKind{
 	{"balancer", runBalancer},
 	{"compression", runCompression},
 	{"boot", runBoot},
+	{"boot-2gib", runBoot2GiB},
+	{"default-node", runDefaultNode},
 	{"warm", runWarm},
 	{"tls", runTLS},
 	{"cold", runCold},
