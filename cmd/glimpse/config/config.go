@@ -231,6 +231,8 @@ type Cluster struct {
 	RebalanceRate Bytes `yaml:"rebalance_rate" default:"50MiB" rare:"true"`
 	// if an owner answers late, the node asks another node too, for at most this part of all requests; 0%: never
 	HedgeBudget Percent `yaml:"hedge_budget" default:"5%" rare:"true"`
+	// the cluster forgets a missed node after this time, for platforms that give each new node another name; 0s: never
+	ForgetAfter time.Duration `yaml:"forget_after" default:"0s" min:"0s" max:"8784h" rare:"true"`
 }
 
 // ClusterTLS contains the certificate files for connections between nodes.

@@ -24,7 +24,7 @@ func (n *Node) openRoster() {
 	cl.roster = roster.Open(roster.Config{
 		File: filepath.Join(n.config.DataDir, "known-nodes.json"), Label: n.config.Cluster.Label, Members: cl.members,
 		HasFailed: cl.hasFailed, Ask: cl.peers.AskRoster, AskFormer: cl.askForFailedNodes,
-		Log: n.log,
+		ForgetAfter: n.config.Cluster.ForgetAfter, Log: n.log,
 	})
 	cl.handover.roster = cl.roster
 	n.onClose(func(context.Context) error { cl.roster.Close(); return nil })
