@@ -169,8 +169,8 @@ func (c *rowCounter) addImages(store string, n int) {
 		" ELT(seq % 3, " + lastHour + ", UTC_TIMESTAMP() - INTERVAL 1 YEAR) FROM seq_1_to_" + fmt.Sprint(3*n))
 	const common, fromImages = "image_id, created_at, deleted, deleted_at", " id, created_at, deleted, deleted_at FROM images"
 	c.exec("INSERT INTO image_properties (name, value, " + common + ") SELECT 'os_distro', 'debian'," + fromImages)
-	c.exec("INSERT INTO image_locations (value, meta_data, status, "+common+") SELECT CONCAT('file://', ?, '/', id), ?, status,"+fromImages,
-		store, `{"store": "main"}`)
+	c.exec("INSERT INTO image_locations (value, meta_data, status, "+common+")"+
+		" SELECT CONCAT('file://', ?, '/', id), ?, status,"+fromImages, store, `{"store": "main"}`)
 	c.exec("INSERT INTO glimpse_image_version SELECT id, 1 FROM images")
 	c.exec("INSERT INTO glimpse_uploads (token, image_id, store, node, first, locator, state, lease_until)" +
 		" SELECT MD5(id), image_id, 'main', '', 1, value, IF(deleted, 'clean', 'done'), 0 FROM image_locations")

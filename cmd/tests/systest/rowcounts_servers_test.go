@@ -3,7 +3,6 @@
 package systest
 
 import (
-	"strings"
 	"testing"
 
 	"glimpse/bench/testenv"
@@ -14,8 +13,11 @@ func TestRowsOfCommandsAndServicesGrowLinearly(t *testing.T) {
 	const (
 		few, many = 500, 2000 // both have several pages and batches
 		others    = 300       // rows that a node reads meanwhile, with a wide margin
-		perImage  = 9         // for one pass over all records. In small tables, the database reads more than it needs
 	)
+	// In a small table, MariaDB reads more rows than it needs, which hides a slow growth. So these have a limit per image too.
+	perImage := map[string]int{
+		"store list": 9, "db purge --images": 55, "all pages with sort_key=id, as admin": 9, "all pages with sort_key=id, as member": 9,
+	}
 	small, large := testenv.CountRows(t, testenv.Binary(t), few), testenv.CountRows(t, testenv.Binary(t), many)
 	rows := map[string]int{}
 	for _, c := range small {
@@ -26,8 +28,7 @@ func TestRowsOfCommandsAndServicesGrowLinearly(t *testing.T) {
 		if c.Rows > 6*rows[c.Name]+others {
 			t.Errorf("%s reads %d rows for %d images, and %d for %d", c.Name, rows[c.Name], few, c.Rows, many)
 		}
-		isOnePass := strings.HasPrefix(c.Name, "all pages") || strings.HasPrefix(c.Name, "store ") && c.Name != "store verify main"
-		if isOnePass && c.Rows > perImage*many {
+		if most, ok := perImage[c.Name]; ok && c.Rows > most*many {
 			t.Errorf("%s reads %d rows for %d images", c.Name, c.Rows, many)
 		}
 		if c.Name == "service store-auditor" && c.Rows > others {
