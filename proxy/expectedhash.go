@@ -9,7 +9,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// listFeatures names what this version does beyond Glance, where a client can't find that out by trying.
+// listFeatures names the extensions that a client can't detect, because Glance accepts their requests too.
 // A node in front of another Image service forwards the request, as it forwards uploads and imports.
 func listFeatures(r *request) error {
 	return r.respondJSON(fasthttp.StatusOK, map[string]any{"features": []string{image.ExpectedHashProperty}})

@@ -60,7 +60,7 @@ func (c *pushCmd) Validate(k *kong.Context) error {
 	return c.readGivenFlags(k)
 }
 
-// readGivenFlags reads what the values of the flags don't show.
+// readGivenFlags distinguishes the flags in the command line from defaults.
 func (c *pushCmd) readGivenFlags(k *kong.Context) error {
 	for _, p := range k.Path {
 		if p.Flag == nil {

@@ -56,6 +56,15 @@ func TestDailyPushKeepsVerifiedImageCurrent(t *testing.T) {
 			t.Errorf("%s: no image of the new release", name)
 		}
 	}
+	// The target hashes its uploads later, but not one with an expected hash.
+	target := commandRunner{t: t, endpoint: testenv.Glimpse(t, "api.hash_after_upload=true").URL("")}
+	for _, command := range []string{"copy", "compare"} {
+		commandRunner{t: t}.mustRun("replicate", command, "--from", central.URL(""), "--to", target.endpoint)
+	}
+	disk := filepath.Join(dir, "a.raw")
+	if _, said := target.mustRun("push", disk, "--checksum", sha(t, disk)); !strings.Contains(said, "sha512 is correct") {
+		t.Errorf("got %s", said)
+	}
 	archive := filepath.Join(dir, "a.raw.gz")
 	if id, _ := p.mustRun("push", archive, "--container-format", "bare"); on(t, central.API).show(strings.TrimSpace(id))["size"] == 6.0 {
 		t.Error("the archive was unpacked although the user has named a format")

@@ -50,7 +50,7 @@ func newRegion(t *testing.T, record map[string]any, data []byte) *Source {
 	client := s.Client()
 	return &Source{
 		HTTP: client, Data: fetch.NewTrusted(client.Transport, fetch.Limits{RetryDelay: 1}), Catalog: identity.Catalog{HTTP: client, AuthURL: s.URL},
-		Prefixes: []string{"hw_", "os_"},
+		Prefixes: []string{"hw_", "os_", "glimpse_"},
 	}
 }
 
@@ -59,6 +59,7 @@ func newRecord(data []byte) map[string]any {
 	return map[string]any{
 		"status": "active", "size": len(data), "disk_format": "qcow2", "container_format": "bare", "os_hash_algo": "sha512", "os_hash_value": hex.EncodeToString(sum[:]),
 		"checksum": hex.EncodeToString(md[:]), "os_hidden": false, "os_distro": "debian", "hw_disk_bus": "scsi", "os_glance_import_task": "x", "hw_null": nil, "name": "x", "other": "x", "Size": "20 GB",
+		"glimpse_expected_hash": "x", "os_glance_verified_hash": "x",
 	}
 }
 

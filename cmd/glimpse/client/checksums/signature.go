@@ -18,7 +18,7 @@ import (
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
 )
 
-// signedText is a text whose signature is right.
+// signedText is a text with a valid signature.
 type signedText struct {
 	text []byte
 	by   string // describes the key

@@ -23,14 +23,14 @@ type Request struct {
 	Expected  image.FileHash // of the file before it is unpacked; "": any
 	KeepBytes bool           // the user has named a format, so nothing is unpacked or refused
 	IfChanged bool           // create no image if one with the name was made from the same file
-	// BeginStep says what Progress counts from now on. total is -1 if it is unknown.
+	// BeginStep names the step whose bytes Progress counts from now on. total is -1 if it is unknown.
 	BeginStep func(verb string, total int64)
 }
 
 // Result describes the image of a Request.
 type Result struct {
 	Image    imageapi.Image
-	Proof    string // algorithm of the hash that shows that the service has what was sent; "": none
+	Proof    string // algorithm with which the sent data was compared with the record; "": none
 	Existed  bool   // nothing was sent
 	Imported bool   // the service has downloaded the file
 	Unpacked bool

@@ -201,7 +201,8 @@ func chooseDisk(archive string, names []string) (int, error) {
 	return slices.Index(names, disks[0]), nil
 }
 
-// checkName returns an error if a file that is no archive is plainly not what its name says. Endings such as img promise no format.
+// checkName returns an error if the content of a file contradicts its name. The file is no archive.
+// Endings such as img promise no format.
 func checkName(f localFile, format string) error {
 	ending, found := endingOf(f.name), "has the format "+format
 	isRawVMDK := format == "raw" && strings.HasSuffix(f.name, "-flat.vmdk")

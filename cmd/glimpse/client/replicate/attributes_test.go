@@ -11,6 +11,7 @@ func TestReservedPropertiesAreNotCopied(t *testing.T) {
 	source := imageapi.Record{
 		"id": "x", "name": "a", "status": "active", "os_glance_importing_to_stores": "", "os_glance_failed_import": "", "locations": []any{}, "direct_url": "file:///x",
 		"owner_specified.openstack.sha256": "abc", "checksum": "def", "os_type": nil, "owner": "p1",
+		"glimpse_expected_hash": "x", "os_glance_verified_hash": "x",
 	}
 	want := imageapi.Record{"name": "a", "owner_specified.openstack.sha256": "abc", "owner": "p2"}
 	if got := New(Config{Owner: "p2"}).wantedAttributes(source); !reflect.DeepEqual(got, want) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/image"
 
 	"github.com/google/uuid"
 )
@@ -255,6 +256,7 @@ func (r *Replicator) findMissingMembers(ctx context.Context, source, copied imag
 var assigned = []string{
 	"id", "status", "size", "virtual_size", "checksum", "os_hash_algo", "os_hash_value", "created_at", "updated_at", "deleted", "deleted_at",
 	"self", "file", "schema", "direct_url", "location", "locations", "stores",
+	image.ExpectedHashProperty, // a Glance keeps it in active images, but a Glimpse never does
 }
 
 // reservedPrefix begins the names of properties that only a service may set.
