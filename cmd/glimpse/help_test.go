@@ -47,7 +47,7 @@ var commandInExample = regexp.MustCompile(`glimpse ([^|>#)]*)`)
 
 func TestEachCommandHasValidExamples(t *testing.T) {
 	t.Chdir(t.TempDir())
-	for _, file := range []string{"glimpse.yaml", "glance-api.conf", "records.backup", "ca.pem", "ca-key.pem", "keys.gpg", "SHA256SUMS"} {
+	for _, file := range []string{"glimpse.yaml", "glance-api.conf", "records.backup", "ca.pem", "ca-key.pem"} {
 		testkit.Must(t, os.WriteFile(file, nil, 0o600))
 	}
 	k := testParser()
@@ -70,6 +70,18 @@ func TestEachCommandHasValidExamples(t *testing.T) {
 				if _, err := k.Parse(args); err != nil {
 					t.Errorf("%s: %v", line, err)
 				}
+			}
+		}
+	}
+}
+
+// The help shows --flag=value for a default, and --flag=VALUE for a placeholder.
+func TestNoPlaceholderLooksLikeADefault(t *testing.T) {
+	upper := regexp.MustCompile(`^([A-Z]+[:=-]?)*$`)
+	for _, c := range testParser().Model.Leaves(true) {
+		for _, f := range c.Flags {
+			if !upper.MatchString(f.PlaceHolder) {
+				t.Errorf("%s: --%s=%s", c.Path(), f.Name, f.PlaceHolder)
 			}
 		}
 	}

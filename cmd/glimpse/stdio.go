@@ -28,7 +28,7 @@ const (
 var dashMeanings = map[string]dashMeaning{
 	"path": dashIsInput, "file": dashIsStream, "key": dashIsStream, "output": dashIsDefault,
 	"dir": dashIsRefused, "folder": dashIsRefused, "data": dashIsRefused, "socket": dashIsRefused,
-	"config-dir": dashIsRefused, "nova-config": dashIsRefused,
+	"config-dir": dashIsRefused, "nova-config": dashIsRefused, "keyring": dashIsRefused, "checksums": dashIsRefused,
 }
 
 func meaningOfDash(v *kong.Value) dashMeaning {
