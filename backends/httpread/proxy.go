@@ -44,7 +44,7 @@ func (p Proxy) selector() (func(*url.URL) (*url.URL, error), error) {
 	}
 	u, err := url.Parse(string(p))
 	if p != "" && (err != nil || u.Host == "") { // the error contains the password
-		return nil, errors.New("proxy: it must be " + p.Form())
+		return nil, errors.New("it must be " + p.Form())
 	}
 	return func(*url.URL) (*url.URL, error) { return u, nil }, nil
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"encoding"
 	"errors"
 	"fmt"
 	"maps"
@@ -108,6 +109,9 @@ func (c *Config) set(path, value string) error {
 		return errors.New(describeUnknownKey(path))
 	}
 	if k.Value.Kind() == reflect.String { // do not decode text: a password may look like YAML
+		if checked, ok := k.Value.Addr().Interface().(encoding.TextUnmarshaler); ok {
+			return checked.UnmarshalText([]byte(value))
+		}
 		k.Value.SetString(value)
 		return nil
 	}
