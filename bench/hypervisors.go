@@ -21,7 +21,7 @@ func hypervisorRate() float64 { return min(1.25e6, 62_500*float64(runtime.NumCPU
 
 // runHypervisors measures how long 1,000 hosts wait for a new image, and what that costs the nodes and the image store.
 func runHypervisors(l *workload) error {
-	size := l.size / 64 / bootBlock * bootBlock
+	size := l.size * 3 / 256 / bootBlock * bootBlock
 	l.describe(fmt.Sprintf("Within a second, 1,000 hypervisors with links of %s Mbit/s ask 3 nodes for a new image of %d MB. A third boots a "+
 		"guest, a third runs `glimpse pull`, and a third downloads like Nova. In a second run, a node is killed after half of the time. "+
 		"Nova does not continue a broken download, so no plain download uses this node.", formatNumber(hypervisorRate()*8/1e6), size/1e6))
