@@ -129,7 +129,7 @@ func (c storeConvert) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		if len(list) > 0 {
-			fmt.Fprintln(out, conversionEffects)
+			fmt.Fprint(out, conversionEffects+"\n")
 		}
 		if c.DryRun {
 			for _, m := range list {
