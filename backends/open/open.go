@@ -32,7 +32,16 @@ type CommonConfig struct {
 	// keep data of this store in the disk cache. auto: not if the store is a local folder
 	Cache string `yaml:"cache" default:"auto" oneof:"auto|on|off" rare:"true"`
 	// raw: store the raw disk of a qcow2 image, so that Ceph can clone it, see docs/stores.md
-	StoreAs string        `yaml:"store_as" default:"original" oneof:"original|raw"`
+	StoreAs string `yaml:"store_as" default:"original" oneof:"original|raw"`
+	// with store_as: raw, larger disks stay qcow2, because hashing them takes too long; 0: no limit
+	RawMaxSize Size `yaml:"raw_max_size" default:"128GiB" rare:"true"`
+	// ids of the projects whose images become raw disks; []: all
+	RawOwners []string `yaml:"raw_owners" rare:"true"`
+	// only images with one of these visibilities become raw disks; []: all
+	RawVisibilities []string `yaml:"raw_visibilities" oneof:"public|community|shared|private" rare:"true"`
+	// only images with one of these tags become raw disks; []: all
+	RawTags []string `yaml:"raw_tags" rare:"true"`
+
 	Timeout time.Duration `yaml:"timeout" min:"1ms" max:"1h" rare:"true"`            // limit for the start of a response, and for a pause in it; 0s: 30s
 	Retries int           `yaml:"retries" default:"3" min:"0" max:"100" rare:"true"` // after a failed request
 	// bytes per second that this node reads from the store; 0: no limit

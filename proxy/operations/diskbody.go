@@ -13,16 +13,12 @@ import (
 // maxRun is the number of chunks that diskBody reads at once. It reads ahead within a run only.
 const maxRun = 64
 
-// maxGrowth limits the data on a disk to this multiple of its file. Zstandard compresses a cluster with one repeated byte up to
-// 28,000 times. In a hostile file, many table entries could name one cluster, so that a small file fills the store.
-const maxGrowth = 32 << 10
-
 // diskBody is the raw disk in a qcow2 file, as the body of an upload. The upload does not read the holes.
 type diskBody struct {
 	ctx      context.Context // of all reads
 	disk     *rawdisk.Disk
 	chunk    int64
-	dataLeft int64           // see maxGrowth
+	fileLeft int64           // bytes of the file that no part of the disk has needed yet
 	progress func(bytes int) // nil: none
 
 	pos int64
@@ -32,7 +28,7 @@ type diskBody struct {
 
 // newDiskBody returns the disk in a file with size bytes. The caller closes it.
 func newDiskBody(ctx context.Context, disk *rawdisk.Disk, size, chunkSize int64, progress func(int)) *diskBody {
-	return &diskBody{ctx: ctx, disk: disk, chunk: chunkSize, dataLeft: maxGrowth * size, progress: progress}
+	return &diskBody{ctx: ctx, disk: disk, chunk: chunkSize, fileLeft: size, progress: progress}
 }
 
 func (b *diskBody) advance(n int64) {
@@ -67,13 +63,6 @@ func (b *diskBody) Read(p []byte) (int, error) {
 	}
 	n, err := b.run.Read(p[:min(int64(len(p)), b.end-b.pos)])
 	b.advance(int64(n))
-	if !chunk.IsZero(p[:n]) {
-		//mutate:delete TestSmallFileCanNotFillTheStore
-		b.dataLeft -= int64(n)
-	}
-	if b.dataLeft < 0 {
-		return 0, image.Errorf(image.Unsupported, "The disk in the qcow2 image has more than %d times as much data as the file can contain.", maxGrowth)
-	}
 	if errors.Is(err, io.EOF) { // the end of the run is not the end of the disk
 		err = nil
 		if b.pos < b.end {
@@ -93,6 +82,17 @@ func (b *diskBody) nextRun() error {
 			break // the next run reports the error
 		}
 		b.end += n
+	}
+	for pos := b.pos; pos < b.end; pos += b.chunk {
+		n, err := b.disk.CountSourceBytes(b.ctx, pos, min(b.chunk, b.end-pos))
+		if err != nil {
+			return err
+		}
+		// If many table entries name the same cluster, a small file could fill the store.
+		//mutate:false TestSmallFileCanNotFillTheStore
+		if b.fileLeft -= n; b.fileLeft < 0 {
+			return image.Errorf(image.Unsupported, "The disk has more data than the qcow2 file can contain.")
+		}
 	}
 	var err error
 	b.run, err = b.disk.OpenRange(b.ctx, b.pos, b.end-b.pos)

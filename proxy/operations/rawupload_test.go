@@ -120,10 +120,9 @@ func TestSmallFileCanNotFillTheStore(t *testing.T) {
 		return memoryBody{bytes.NewReader(file[off : off+n])}, nil
 	}})
 	testkit.Must(t, err)
-	size /= 64 // as if the clusters had 32 KiB instead of 512 bytes
 	body := newDiskBody(t.Context(), disk, size, 4096, nil)
 	defer body.Close()
-	if n, err := io.Copy(io.Discard, body); image.KindOf(err) != image.Unsupported || n > maxGrowth*size {
+	if n, err := io.Copy(io.Discard, body); image.KindOf(err) != image.Unsupported || n > size {
 		t.Errorf("read %d bytes, %v", n, err)
 	}
 }

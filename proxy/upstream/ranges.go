@@ -125,7 +125,7 @@ func (s *Service) openRange(ctx context.Context, r record, off, n int64) (chunk.
 // getFile requests the file of an image. The request ends if the upstream service sends nothing for readTimeout.
 func (s *Service) getFile(ctx context.Context, r record, credentials http.Header, byteRange string) (*http.Response, error) {
 	header := credentials.Clone()
-	//mutate:delete TestFormerFileIsReadAgain
+	//mutate:replace TestFormerFileIsReadAgain r.Size, => 0,
 	header.Set(image.FileSizeHeader, strconv.FormatInt(r.Size, 10))
 	resp, err := httpread.Watchdog{Limit: readTimeout}.Do(ctx, func(ctx context.Context) (*http.Response, error) {
 		return s.get(ctx, filePath(r.ID), header, byteRange)

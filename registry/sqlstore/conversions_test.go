@@ -6,6 +6,8 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+
+	"golang.org/x/sync/errgroup"
 )
 
 var conversionTests = testGroup{
@@ -62,13 +64,19 @@ func testCancelConversion(t *testing.T, r registry.Registry) {
 	m := createImage(t, r, newQueuedImage())
 	original := beginUpload(t, r, m.ID)
 	testkit.Must(t, r.SaveLocator(t.Context(), original.Token, "file:///kept"))
-	up, err := r.BeginConversion(t.Context(), original)
-	testkit.Must(t, err)
-	for range 2 { // the first answer is lost
-		testkit.Must(t, r.CancelConversion(t.Context(), original.Token, up.Token))
+	for range 20 {
+		up, err := r.BeginConversion(t.Context(), original)
+		testkit.Must(t, err)
+		var renewal errgroup.Group // the file is still arriving
+		for range 3 {
+			renewal.Go(func() error { return r.RenewUpload(t.Context(), original.Token) })
+		}
+		for range 2 { // the first answer is lost
+			testkit.Must(t, r.CancelConversion(t.Context(), original.Token, up.Token))
+		}
+		testkit.Must(t, renewal.Wait())
+		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, true))
 	}
-	testkit.Must(t, r.AbortUpload(t.Context(), up.Token, true))
-	testkit.Must(t, r.RenewUpload(t.Context(), original.Token))
 	a := activation("file:///kept")
 	a.Converted = &registry.Conversion{Obstacle: "Too large."}
 	got, err := r.CompleteUpload(t.Context(), original.Token, a)

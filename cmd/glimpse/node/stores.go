@@ -62,6 +62,7 @@ func (n *Node) openStore(ctx context.Context, id string) (origin.Store, error) {
 		MemoryOnly: oc.Cache == "off" || oc.Cache != "on" && skipsDiskCache(n.config, oc), Unshared: oc.IsNodeLocal(), NoDiskCache: oc.Cache == "off", Zone: oc.Zone,
 		Schemes: open.Schemes(oc.Type), UserSchemes: open.UserSchemes(oc.Type), Credentials: open.HoldsCredentials(oc.Type), Properties: oc.Driver.Properties(), Backend: n.tracer.Store(id, backends.Observe(b, n.metrics.observeStore(id))),
 		Owns: oc.Owns(), Metadata: oc.Metadata(), StoreRaw: oc.StoreAs == "raw",
+		RawRule: origin.RawRule{MaxSize: int64(oc.RawMaxSize), Owners: oc.RawOwners, Visibilities: oc.RawVisibilities, Tags: oc.RawTags},
 	}, nil
 }
 

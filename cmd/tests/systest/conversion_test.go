@@ -139,6 +139,7 @@ func TestStoreConvertExplainsItself(t *testing.T) {
 			}
 		}
 	}
+	convert([]string{"--set", "stores.main.raw_tags=[clone]"}, "0 converted, 0 failed")
 	convert([]string{"--dry-run"}, id, volume, "Terraform", "Ansible", "Nova", "quota", "glimpse_store_as=original")
 	convert(nil, "Terraform", "1 converted, 0 failed, 1 kept as qcow2")
 	testkit.WaitUntil(t, "the image says why", func() bool { return strings.Contains(fmt.Sprint(a.show(volume)["os_glance_not_converted"]), "luks") })

@@ -31,7 +31,7 @@ func (s *Session) isSlow(base string) bool {
 func (s *Session) openFile(
 	ctx context.Context, base, id string, size int64, header http.Header, stall time.Duration,
 ) (*http.Response, error) {
-	//mutate:delete cmd/tests/systest.TestGuestsAndDownloadsContinueAfterConversion
+	//mutate:replace cmd/tests/systest.TestGuestsAndDownloadsContinueAfterConversion (size, => (0,
 	header.Set(image.FileSizeHeader, strconv.FormatInt(size, 10))
 	header.Set("User-Agent", httpread.OwnAgent)
 	if s.isSlow(base) && header.Get("Range") != "" {
