@@ -23,7 +23,7 @@ var patterns = []struct {
 	match   *regexp.Regexp
 	replace string
 }{
-	{regexp.MustCompile(`://[^\s"'<>]*@`), "://***@"},
+	{regexp.MustCompile(`://[^\s"<>]*@`), "://***@"}, // a password may contain an apostrophe
 	{regexp.MustCompile(`(://[^\s"'<>?]*)\?[^\s"'<>]+`), "${1}?***"},
 	{regexp.MustCompile(`gAAAA[\w-]{16,}=*`), "***"},
 }
