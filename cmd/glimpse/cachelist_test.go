@@ -3,6 +3,7 @@ package main
 import (
 	"database/sql"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"glimpse/bench/testkit"
@@ -23,4 +24,12 @@ func TestCacheListHasAllQueuedImages(t *testing.T) {
 	if rows := decode[[]cacheRow](t, s.operator("cache list --json", 0)); len(rows) != count {
 		t.Errorf("%d rows", len(rows))
 	}
+}
+
+// The periodic report of a node begins after a random delay. The command must not depend on that report.
+func TestCacheListFindsNodeThatHasJustStarted(t *testing.T) {
+	s := startTestNode(t)
+	id := s.push("--name first", 3000)
+	testkit.WaitUntil(t, "the image is cached", func() bool { return strings.Contains(s.user("image show first", 0), s.url) })
+	s.operator("cache list", 0, id)
 }

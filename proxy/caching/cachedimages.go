@@ -10,8 +10,8 @@ import (
 	"glimpse/registry"
 )
 
-// maxUnused limits the removals of one call of PruneCachedImages.
-const maxUnused = 1000
+// removalBatch limits the removals of one transaction.
+const removalBatch = 1000
 
 // Caches are the caches of all nodes together.
 type Caches struct {
@@ -108,16 +108,18 @@ func (c Caches) PruneCachedImages(ctx context.Context) (objects int, bytes int64
 	}
 	removed := map[string]bool{}
 	for key, ids := range unused {
-		if len(removed) >= maxUnused {
-			break
-		}
 		objects++
 		bytes += parts[key][0].Size
 		for _, id := range ids {
 			removed[id] = true
 		}
 	}
-	return objects, bytes, c.registry.RemoveCachedImages(ctx, slices.Sorted(maps.Keys(removed))...)
+	for batch := range slices.Chunk(slices.Sorted(maps.Keys(removed)), removalBatch) {
+		if err := c.registry.RemoveCachedImages(ctx, batch...); err != nil {
+			return 0, 0, err
+		}
+	}
+	return objects, bytes, nil
 }
 
 // CountUnused counts the images that were deleted longer than age ago and still have data in the caches.

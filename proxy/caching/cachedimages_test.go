@@ -13,6 +13,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore/sqltest"
 
 	"github.com/google/uuid"
@@ -229,6 +230,34 @@ func TestPruningTakesOneTransaction(t *testing.T) {
 		if n, _, err := s.PruneCachedImages(t.Context()); err != nil || n != want || db.removals != 1 {
 			t.Errorf("pruned %d objects in %d transactions, %v", n, db.removals, err)
 		}
+	}
+}
+
+func TestPruningRemovesMoreImagesThanOneTransactionTakes(t *testing.T) {
+	c := newTestCluster(t)
+	db := &transactions{Registry: c.registry}
+	c.registry = db
+	s, cache := c.add("1")
+	const count = removalBatch + 1
+	for i := range count {
+		cache.objects[chunk.Object{Key: chunk.Key(fmt.Sprint(i)), Size: 5, Ref: fmt.Sprint("gone", i, "/1")}] = []int{0}
+	}
+	if n, size, err := s.PruneCachedImages(t.Context()); err != nil || n != count || size != 5*count || db.removals != 2 {
+		t.Errorf("pruned %d objects with %d bytes in %d transactions, %v", n, size, db.removals, err)
+	}
+	_, err := s.applyRemovals(t.Context())
+	testkit.Must(t, err)
+	if len(cache.objects) > 0 {
+		t.Errorf("%d objects remain", len(cache.objects))
+	}
+}
+
+func TestNodeIsKnownBeforeItsFirstPeriodicReport(t *testing.T) {
+	c := newTestCluster(t)
+	s, _ := c.add("1")
+	s.Register(t.Context(), periodic.New(periodic.Config{}), false)
+	if nodes, _, err := c.registry.CachingNodes(t.Context()); err != nil || len(nodes) != 1 {
+		t.Errorf("nodes: %v, %v", nodes, err)
 	}
 }
 

@@ -60,8 +60,8 @@ type Config struct {
 
 const (
 	defaultInterval = 3 * time.Second
-	// closeTimeout limits the last report of a node that stops.
-	closeTimeout = 2 * time.Second
+	// announceTimeout limits the reports of a node that starts or stops.
+	announceTimeout = 2 * time.Second
 )
 
 // Service is the part of the cache API that works in the background of each node.
@@ -134,6 +134,10 @@ func (s *Service) Register(ctx context.Context, r *periodic.Runner, readQueue bo
 	if readQueue {
 		services = append(services, periodic.Service{Name: "cache-queue", Interval: s.cfg.Interval, Pass: s.readQueued})
 	}
+	// The first periodic report comes after a random delay. Until then, commands would find no node and list no images.
+	if err := s.announce(ctx, reportTTL); err != nil {
+		s.cfg.Log.WarnContext(ctx, "cache commands don't find this node until its next report", "error", err)
+	}
 	repeat := r.Register(ctx, services...)
 	return func() {
 		repeat()
@@ -146,11 +150,16 @@ func (s *Service) close(ctx context.Context) {
 	if err := s.saveStatistics(); err != nil {
 		s.cfg.Log.Warn("the statistics of the cache are lost", "error", err)
 	}
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
-	defer cancel()
-	if err := s.cfg.Registry.ReportCachingNode(last, s.node(0)); err != nil {
+	if err := s.announce(ctx, 0); err != nil {
 		s.cfg.Log.Warn("queued images that were removed from the cache before wait for this node for another minute", "error", err)
 	}
+}
+
+// announce tells the registry that this node runs for the time ttl.
+func (s *Service) announce(ctx context.Context, ttl time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), announceTimeout)
+	defer cancel()
+	return s.cfg.Registry.ReportCachingNode(ctx, s.node(ttl))
 }
 
 func (s *Service) node(ttl time.Duration) registry.CachingNode {
