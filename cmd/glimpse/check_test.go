@@ -139,3 +139,14 @@ func TestConnectSaysWhatItHasTested(t *testing.T) {
 	expect([]string{"--connect", "auth.mode=keystone", "auth.keystone.auth_url=http://127.0.0.1:1/v3", "auth.keystone.password=x"},
 		"tested:        database: connected", "failed:        Keystone\n", "auth.keystone: ")
 }
+
+func TestConnectNamesServicesThatWork(t *testing.T) {
+	s := startTestNode(t)
+	s.user("image list", 0) // the node runs
+	s.operator("serve --check --connect", 0,
+		"tested:        database: connected and checked the schema\n", "tested:        store main: wrote, read and deleted an object\n")
+	code, text := runCheck(t, "--connect", "registry.url="+s.url)
+	if code != 0 || !strings.Contains(text, "\ntested:        upstream service: answers like an Image service\n") {
+		t.Errorf("exit code %d: %s", code, text)
+	}
+}

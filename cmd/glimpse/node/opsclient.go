@@ -182,6 +182,9 @@ func (c *OpsClient) call(ctx context.Context, method, path string, body, into an
 	if resp.StatusCode == http.StatusBadRequest && bytes.Contains(b, []byte("HTTP request to an HTTPS server")) {
 		return errNeedsCertificate
 	}
+	if resp.StatusCode == http.StatusMultipleChoices { // the list of versions, which an Image API sends for unknown paths
+		return fmt.Errorf("%s is an Image API; use the address in listen.ops, by default port 9294", req.URL.Host)
+	}
 	if resp.StatusCode != http.StatusOK {
 		return errors.New(strings.TrimSpace(string(b)))
 	}
