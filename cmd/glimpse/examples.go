@@ -4,7 +4,8 @@ package main
 var examples = map[string][]string{
 	"push": {
 		"glimpse push disk.qcow2 --name debian-13 -p os_distro=debian",
-		"glimpse push disk.raw.xz --checksums SHA256SUMS --keyring keys.gpg --if-changed",
+		"glimpse push disk.raw.xz --checksums SHA256SUMS --keyring keys.gpg",
+		"glimpse push disk.qcow2 --name debian-13 --if-changed --hide-others",
 		"glimpse push --from https://cloud.example.org/debian-13.qcow2 --os-cloud prod",
 	},
 	"pull": {

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -30,6 +31,7 @@ type pushCmd struct {
 	Checksums       string            `placeholder:"URL-OR-FILE" xor:"checksum" help:"The vendor's list with this hash, such as SHA256SUMS."`
 	Keyring         string            `placeholder:"FILE" help:"OpenPGP keys, one of which must have signed the list: inline, or in a file beside it."`
 	IfChanged       bool              `help:"If an image of your project has the same name and was made from the same file, print its id and create none."`
+	HideOthers      bool              `help:"Afterwards, hide the other images of your project with this name, so that the name selects this image."`
 	Name            string            `placeholder:"NAME" help:"Name of the image (default: the name of the file)."`
 	ID              string            `name:"id" placeholder:"ID" help:"Id of the image (default: a new one)."`
 	DiskFormat      string            `placeholder:"FORMAT" help:"Disk format (default: detected from the file, after an archive with one disk was unpacked)."`
@@ -123,13 +125,19 @@ func (c pushCmd) Run(ctx context.Context, in *os.File, out io.Writer) error {
 			return err
 		}
 		c.printResult(p, result, time.Since(start))
-		_, err = fmt.Fprintln(out, result.Image.ID)
+		if _, err := fmt.Fprintln(out, result.Image.ID); err != nil || !c.HideOthers {
+			return err
+		}
+		hidden, err := p.HideOthers(ctx, result.Image.ID)
+		for _, id := range hidden {
+			c.printStatus("the image %s is now hidden", id)
+		}
 		return err
 	})
 }
 
 func (c pushCmd) newRequest(s *imageapi.Session) (push.Request, error) {
-	p := push.Request{KeepBytes: c.namesFormat, IfChanged: c.IfChanged, Config: push.Config{
+	p := push.Request{KeepBytes: c.namesFormat, IfChanged: c.IfChanged, Replaces: c.HideOthers, Config: push.Config{
 		Session: s, Attributes: c.attributes(), Store: c.Store, Stores: c.To, Streams: c.Streams, StallTimeout: c.Stall, URL: c.From,
 	}}
 	file := c.File
@@ -147,6 +155,9 @@ func (c pushCmd) newRequest(s *imageapi.Session) (push.Request, error) {
 	}
 	if c.IfChanged && p.Attributes["name"] == nil {
 		return p, imageapi.Errorf(imageapi.Usage, "--if-changed needs --name")
+	}
+	if c.HideOthers && (p.Attributes["name"] == nil || p.Attributes["os_hidden"] == true) {
+		return p, imageapi.Errorf(imageapi.Usage, "--hide-others needs --name, and an image that is not hidden")
 	}
 	return p, nil
 }
@@ -211,7 +222,7 @@ func openRegular(name string) (*os.File, error) {
 func (c pushCmd) attributes() map[string]any {
 	a := map[string]any{}
 	for k, v := range c.Property {
-		a[k] = v
+		a[k] = parseAttribute(k, v)
 	}
 	for k, v := range map[string]string{"name": c.Name, "id": c.ID, "disk_format": c.DiskFormat, "container_format": c.ContainerFormat, "visibility": c.Visibility} {
 		if v != "" {
@@ -228,4 +239,19 @@ func (c pushCmd) attributes() map[string]any {
 		a["min_ram"] = c.MinRAM
 	}
 	return a
+}
+
+// parseAttribute converts the value of --property for the attributes that are no text. The service refuses an invalid value.
+func parseAttribute(name, text string) any {
+	switch name {
+	case "os_hidden", "protected":
+		if b, err := strconv.ParseBool(text); err == nil {
+			return b
+		}
+	case "min_disk", "min_ram":
+		if n, err := strconv.Atoi(text); err == nil {
+			return n
+		}
+	}
+	return text
 }

@@ -18,14 +18,12 @@ func fileTag(h image.FileHash) string { return "file-" + string(h) }
 // findExisting returns the image of the user's project that has the name and was made from the file, or no image. The hashes
 // in the record of an image with the archive itself don't count if the user wants the disk in it.
 func (r *Request) findExisting(ctx context.Context, isUnpacked bool, hashes ...image.FileHash) (m imageapi.Image, err error) {
-	var list []imageapi.Record
-	query := url.Values{"name": {imageapi.NameFilter(fmt.Sprint(r.Attributes["name"]))}}
-	if err := retryUnreachable(ctx, func() (err error) { list, err = r.Session.ListRecords(ctx, query); return err }); err != nil {
+	list, err := r.listNamesakes(ctx)
+	if err != nil {
 		return m, err
 	}
 	list = slices.DeleteFunc(list, func(m imageapi.Record) bool {
-		hasData := m.Text("status") == "active" || m.Text("status") == "deactivated"
-		return !hasData || m["name"] != r.Attributes["name"] || !slices.ContainsFunc(hashes, func(h image.FileHash) bool {
+		return r.Replaces && isHidden(m) || !slices.ContainsFunc(hashes, func(h image.FileHash) bool {
 			tags, _ := m["tags"].([]any)
 			return slices.Contains(tags, any(fileTag(h))) || !isUnpacked && hasHash(m, h)
 		})
@@ -40,6 +38,40 @@ func (r *Request) findExisting(ctx context.Context, isUnpacked bool, hashes ...i
 		return m, err
 	}
 	return r.Session.ShowImage(ctx, list[i].Text("id"))
+}
+
+// listNamesakes returns the images of all projects that have data and exactly the name of the new image.
+func (r *Request) listNamesakes(ctx context.Context) (list []imageapi.Record, err error) {
+	query := url.Values{"name": {imageapi.NameFilter(fmt.Sprint(r.Attributes["name"]))}}
+	err = retryUnreachable(ctx, func() (err error) { list, err = r.Session.ListRecords(ctx, query); return err })
+	return slices.DeleteFunc(list, func(m imageapi.Record) bool {
+		hasData := m.Text("status") == "active" || m.Text("status") == "deactivated"
+		return !hasData || m["name"] != r.Attributes["name"]
+	}), err
+}
+
+func isHidden(m imageapi.Record) bool { return m["os_hidden"] == true }
+
+// HideOthers hides the images that have the name and the project of the image with this id, so that the name selects only
+// this image. It hides none unless this image is active and visible. It returns the ids of the images that it has hidden.
+func (r Request) HideOthers(ctx context.Context, id string) (hidden []string, err error) {
+	list, err := r.listNamesakes(ctx)
+	list = slices.DeleteFunc(list, isHidden)
+	i := slices.IndexFunc(list, func(m imageapi.Record) bool { return m.Text("id") == id && m.Text("status") == "active" })
+	if err != nil || i < 0 {
+		return nil, err
+	}
+	for _, m := range list {
+		if m.Text("id") == id || m.Text("owner") != list[i].Text("owner") {
+			continue
+		}
+		err := retryUnreachable(ctx, func() error { return r.Session.UpdateImage(ctx, m, imageapi.Record{"os_hidden": true}) })
+		if err != nil {
+			return hidden, fmt.Errorf("can't hide the image %s: %w", m.Text("id"), err)
+		}
+		hidden = append(hidden, m.Text("id"))
+	}
+	return hidden, nil
 }
 
 // hasHash reports whether the service has found this hash when the file of an image arrived.

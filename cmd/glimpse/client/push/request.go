@@ -23,6 +23,9 @@ type Request struct {
 	Expected  image.FileHash // of the file before it is unpacked; "": any
 	KeepBytes bool           // the user has named a format, so nothing is unpacked or refused
 	IfChanged bool           // create no image if one with the name was made from the same file
+	// Replaces announces a call of HideOthers. A hidden image then does not count for IfChanged, because its name does not
+	// select it. So a file that the vendor offers again becomes the current image again.
+	Replaces bool
 	// BeginStep names the step whose bytes Progress counts from now on. total is -1 if it is unknown.
 	BeginStep func(verb string, total int64)
 }
@@ -130,7 +133,7 @@ func (r *Request) importURL(ctx context.Context) (Result, error) {
 func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err error) {
 	defer func() { f.close() }()
 	result.Unpacked = !r.KeepBytes && f.archiveFormat() != nil
-	hashes, err := r.checkFile(ctx, f, r.IfChanged || result.Unpacked && r.Expected == "")
+	hashes, err := r.checkFile(ctx, f, r.IfChanged || result.Unpacked)
 	if err != nil {
 		return result, err
 	}
@@ -141,7 +144,10 @@ func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err
 	}
 	if r.IfChanged || result.Unpacked {
 		tags, _ := r.Attributes["tags"].([]string)
-		r.Attributes["tags"] = append(slices.Clip(tags), fileTag(hashes[0]))
+		for _, h := range hashes { // the next run may have a list with another algorithm, or none
+			tags = append(slices.Clip(tags), fileTag(h))
+		}
+		r.Attributes["tags"] = tags
 	}
 	delete(r.Attributes, image.ExpectedHashProperty)
 	if result.Unpacked {
