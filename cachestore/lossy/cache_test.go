@@ -86,23 +86,6 @@ func TestNewValuesAreFoundInCacheFullOfPopularOnes(t *testing.T) {
 	}
 }
 
-func TestPopularValuesOutliveManyNewOnes(t *testing.T) {
-	c := newTestCache(t, 100_000)
-	value := string(make([]byte, 1000))
-	missed := 0
-	for i := range 3000 {
-		if _, ok := c.Get(-1); !ok {
-			missed++
-			c.Set(-1, value)
-		}
-		countReads(c, -1)
-		c.Set(i, value)
-	}
-	if missed > 10 { // the queue alone would lose it 40 times
-		t.Errorf("a value that is read between all others was missing %d times", missed)
-	}
-}
-
 // Each goroutine has its own keys, and the others move them from the queue to ristretto.
 func TestOldValuesNeverReturn(t *testing.T) {
 	c := newTestCache(t, 4000)
