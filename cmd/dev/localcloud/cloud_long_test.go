@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -62,6 +63,7 @@ func TestCloud(t *testing.T) {
 	}
 	u := &user{t: t, c: c, client: client, name: "admin"}
 	u.step("list the images", 1000, 10000, func() { u.openstack("image list") }) // and all requests before
+	t.Run("past the load balancer", func(t *testing.T) { u.t = t; u.useRawDisk() })
 	t.Run("without mount", func(t *testing.T) { u.t = t; u.use() })
 	t.Run("with mount", func(t *testing.T) { u.t = t; u.mount(); u.use() })
 	t.Run("before the data arrives", func(t *testing.T) { u.t = t; u.mount("--max-rate=256KiB"); u.useEarly() })
@@ -75,6 +77,8 @@ type user struct {
 	client *testenv.PythonClient
 	name   string // of the user in Keystone
 	seen   int64  // size of the part of Glimpse's log that has been checked
+
+	redirects int // in this part of the log
 }
 
 // step runs fn. Without background work, it needs at most this number of requests to Glimpse and this transfer in MiB.
@@ -108,7 +112,9 @@ func (u *user) step(name string, requests int, mebibytes float64, fn func()) {
 		if err := json.Unmarshal(lines.Bytes(), &e); err != nil || e.Level != "INFO" {
 			u.t.Errorf("%s: Glimpse's log: %s", name, lines.Text())
 		}
-		if e.Msg == "request" && e.Path != "/" { // every command of a client reads the versions
+		if e.Status == http.StatusTemporaryRedirect {
+			u.redirects++
+		} else if e.Msg == "request" && e.Path != "/" { // every command of a client reads the versions
 			list = append(list, fmt.Sprintf("%s %s %d, %d bytes", e.Method, e.Path, e.Status, e.Received+e.Sent))
 			bytes += e.Received + e.Sent
 		}
@@ -385,6 +391,29 @@ func (u *user) use() {
 	})
 	u.step("delete everything", 0, 0, func() {
 		u.openstack("server delete --wait %s", strings.Join([]string{n("one"), n("two"), n("four"), n("five"), n("six")}, " "))
+	})
+}
+
+// useRawDisk lets Nova and Cinder download a raw disk of 256 MiB. Both follow the redirect, and get only its 12 MiB of data.
+func (u *user) useRawDisk() {
+	n := names()
+	u.run(1, fmt.Sprintf("cd %s; qemu-img convert -O raw %s sparse.raw; truncate -s 256M sparse.raw", u.c.dir, guestFile))
+	u.step("upload a raw disk", 3, 257, func() { u.upload(n("raw"), "sparse.raw", "--disk-format raw") })
+	download := func(name string, fn func()) {
+		before := u.redirects
+		if u.step(name, 24, 12, fn); u.redirects == before {
+			u.t.Errorf("%s: the data has passed the load balancer", name)
+		}
+	}
+	download("boot from a raw disk", func() { u.boot(n("raw"), "boot 1 of", "--image "+n("raw")) })
+	download("volume from a raw disk", func() {
+		u.openstack("volume create --size 1 --image %s %s", n("raw"), n("raw"))
+		u.waitVolume(n("raw"))
+	})
+	u.step("delete them", 6, 0, func() {
+		u.openstack("server delete --wait %s", n("raw"))
+		u.openstack("volume delete %s", n("raw"))
+		u.openstack("image delete %s", n("raw"))
 	})
 }
 

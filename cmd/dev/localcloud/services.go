@@ -124,7 +124,7 @@ func (s *services) startKeystone() {
 	s.run("python3 /usr/lib/cloud/catalog.py")
 }
 
-// startImages installs the package of Glimpse on both machines, and starts a node on the first one.
+// startImages installs the package of Glimpse on both machines, and starts a node behind HAProxy on the first one.
 func (s *services) startImages(dir string) {
 	for _, m := range []*machine{s.one, s.two} {
 		s.step("", func() error {
@@ -133,7 +133,9 @@ func (s *services) startImages(dir string) {
 	}
 	s.run("glimpse db sync")
 	s.start("glimpse", "glimpse", "glimpse", "serve")
-	s.wait("Glimpse", "127.0.0.1:9292")
+	s.start("haproxy", "haproxy", "haproxy", "-db", "-f", "/etc/haproxy/haproxy.cfg")
+	s.wait("Glimpse", "127.0.0.1:9392")
+	s.wait("HAProxy", "127.0.0.1:9292")
 }
 
 func (s *services) startVolumes() {
