@@ -161,7 +161,7 @@ func TestOutageOfStoreEndsWithoutClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var open atomic.Int64
 		server := &awayStore{}
-		s := &probedStore{Store: backends.WithBreaker(server, backends.BreakerConfig{
+		s := &probedStore{failed: new(atomic.Pointer[backends.Locator]), Store: backends.WithBreaker(server, backends.BreakerConfig{
 			MaxFailures: 1, OnUnavailable: func(change int) { open.Add(int64(change)) },
 		})}
 		go s.probe(t.Context(), func() bool { return open.Load() > 0 })

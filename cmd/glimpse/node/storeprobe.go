@@ -20,10 +20,15 @@ const (
 // and a node whose clients read from the cache may send none for days.
 type probedStore struct {
 	backends.Store
-	failed atomic.Pointer[backends.Locator]
+	failed *atomic.Pointer[backends.Locator]
 }
 
 func (s *probedStore) Unwrap() backends.Store { return s.Store }
+
+// WithoutRetries lets a reader turn to another copy at once.
+func (s *probedStore) WithoutRetries() backends.Store {
+	return &probedStore{backends.WithoutRetries(s.Store), s.failed}
+}
 
 func (s *probedStore) note(ctx context.Context, at backends.Locator, err error) {
 	if errors.Is(err, backends.ErrUnavailable) && !backends.IsProposedLocation(ctx) {
@@ -66,7 +71,7 @@ func (s *probedStore) probe(ctx context.Context, isUnavailable func() bool) {
 
 // withProbe returns a store whose outage ends without requests of clients.
 func (n *Node) withProbe(id string, store backends.Store) backends.Store {
-	s := &probedStore{Store: store}
+	s := &probedStore{store, new(atomic.Pointer[backends.Locator])}
 	n.background = append(n.background, func(ctx context.Context) { s.probe(ctx, func() bool { return n.isUnavailable(id) }) })
 	return s
 }
