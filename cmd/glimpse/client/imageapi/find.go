@@ -121,7 +121,7 @@ func (s *Session) mentionOffers(ctx context.Context, name string, notFound error
 // FindForDeletion returns the id of an image. It is stricter than FindImage, because a deletion is final. An id never
 // counts as a name, and a name must be exactly the same. A hidden image needs its id.
 func (s *Session) FindForDeletion(ctx context.Context, what string) (id string, err error) {
-	//mutate:false TestDeleteNeedsAnExactName
+	//mutate:false cmd/glimpse.TestDeleteNeedsAnExactName
 	if IsID(what) {
 		m, err := s.ShowImage(ctx, what)
 		return m.ID, err
