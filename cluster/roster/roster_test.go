@@ -48,6 +48,13 @@ func (n *testNode) Placement() *placement.Map {
 	return n.view
 }
 
+func (n *testNode) see(members ...placement.Node) {
+	n.mu.Lock()
+	n.view = placement.New(members, nil)
+	n.mu.Unlock()
+	n.watchers.Notify(struct{}{})
+}
+
 func (n *testNode) Watch(fn func(old, now *placement.Map)) func() {
 	return n.watchers.Add(func(struct{}) { fn(nil, nil) })
 }
@@ -77,6 +84,18 @@ func (c *testCluster) ask(_ context.Context, to placement.Node, question []byte)
 	return n.roster.Answer(question)
 }
 
+func (c *testCluster) hasFailed(id string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.failed[id]
+}
+
+func (c *testCluster) setFailed(id string, failed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.failed[id] = failed
+}
+
 // launch starts a node that the others don't see yet. An id that begins with "old" has no roster.
 func (c *testCluster) launch(self placement.Node) {
 	c.epoch++
@@ -85,7 +104,7 @@ func (c *testCluster) launch(self placement.Node) {
 	if !strings.HasPrefix(self.ID, "old") {
 		n.roster = Open(Config{
 			File: filepath.Join(c.dir, self.ID), Label: "test", Members: n, Ask: c.ask, ForgetAfter: c.forgetAfter,
-			HasFailed: func(n placement.Node) bool { return c.failed[n.ID] }, Log: slog.New(slog.DiscardHandler),
+			HasFailed: func(n placement.Node) bool { return c.hasFailed(n.ID) }, Log: slog.New(slog.DiscardHandler),
 			AskFormer: func(context.Context, placement.Node) ([]Entry, error) {
 				return []Entry{{ID: "lost", Name: "lost", Fate: Failed}}, nil
 			},
@@ -111,10 +130,7 @@ func (c *testCluster) connect(ids []string, stale ...placement.Node) {
 		}
 	}
 	for _, n := range group {
-		n.mu.Lock()
-		n.view = placement.New(stale, nil)
-		n.mu.Unlock()
-		n.watchers.Notify(struct{}{})
+		n.see(stale...)
 	}
 	time.Sleep(time.Second)
 }
@@ -251,9 +267,8 @@ func TestNodesWithOneNameAreMissed(t *testing.T) {
 func TestNodeOnOtherSideOfPartitionRaisesNoAlarm(t *testing.T) {
 	withCluster(t, func(c *testCluster) {
 		c.start("a", "b", "c")
-		c.failed["c"] = true
-		c.nodes["a"].view = placement.New([]placement.Node{c.nodes["a"].self, c.nodes["b"].self}, nil)
-		c.nodes["a"].watchers.Notify(struct{}{})
+		c.setFailed("c", true)
+		c.nodes["a"].see(c.nodes["a"].self, c.nodes["b"].self)
 		time.Sleep(5 * time.Minute)
 		if got := c.nodes["b"].roster.Missed(); len(got) > 0 {
 			t.Errorf("b reaches all nodes, and misses %v", got)

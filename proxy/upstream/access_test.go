@@ -183,9 +183,19 @@ func TestHangingUpstreamIsAway(t *testing.T) {
 	if ok, _ := n.Reachable(); ok {
 		t.Error("the outage is not reported")
 	}
-	n.checkTimeout = time.Hour
+}
+
+func TestRequestsDoNotWaitForUpstreamThatIsAway(t *testing.T) {
+	g := newGlance(t, 1<<20)
+	n := newTestNode(t, g, "n1", nil)
+	if _, err := n.read("good", 0, -1); err != nil {
+		t.Fatal(err)
+	}
+	n.cfg.MaxStaleness, n.checkTimeout = 0, time.Hour
+	g.hanging.Store(true)
+	n.recordAnswer(errAway)
 	if got, err := n.read("good", 0, -1); err != nil || got != g.data {
-		t.Errorf("the second request: %d bytes, %v", len(got), err)
+		t.Errorf("%d bytes, %v", len(got), err)
 	}
 	g.hanging.Store(false)
 	g.CloseClientConnections()
