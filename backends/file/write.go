@@ -99,6 +99,7 @@ type writer struct {
 	written   int64
 	reserved  int64       // offset up to which disk space is reserved; 0: the file system can't reserve space
 	perm      fs.FileMode // 0: the umask decides
+	syncs     earlySync
 	thin      bool
 	done      bool
 	failed    error
@@ -192,6 +193,9 @@ func (w *writer) Write(p []byte) (int, error) {
 	}
 	k, err := w.writeData(p)
 	w.written += int64(k)
+	if err == nil {
+		err = w.syncs.wrote(k, w.f.Sync)
+	}
 	w.failed = translateError(err)
 	return k, w.failed
 }
@@ -261,6 +265,10 @@ func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
 			return backends.Locator{}, translateError(err)
 		}
 	}
+	//mutate:false TestCommitFailsAfterFailedEarlySync
+	if w.failed = translateError(w.syncs.wait()); w.failed != nil {
+		return backends.Locator{}, w.failed
+	}
 	//mutate:replace cmd/tests/systest.TestUploadIsSyncedBeforeItIsAcknowledged w.f.Sync() => error(nil)
 	if err := w.f.Sync(); err != nil {
 		w.failed = translateError(err) // after a failed sync, the data on the disk are unknown
@@ -288,7 +296,8 @@ func (w *writer) Cancel() error {
 	if w.f == nil {
 		return nil
 	}
-	_ = w.f.Close() // Commit may have closed the file, and nobody needs its data
+	_ = w.syncs.wait() // nobody needs the data
+	_ = w.f.Close()    // Commit may have closed the file
 	err := w.root.Remove(w.temp)
 	if errors.Is(err, syscall.ENOENT) {
 		return nil
