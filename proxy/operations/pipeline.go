@@ -52,7 +52,6 @@ type pipeline struct {
 	whole    atomic.Bool    // the body was read to its end
 	underWay atomic.Int32   // number of blocks that consumers still use
 	isJob    bool           // false if the upload of the disk in the data is the hashing job
-	isLarge  bool           // the upload uses spareProcessors
 	hashed   sync.WaitGroup // blocks that are not hashed yet
 
 	keep struct {
@@ -197,10 +196,6 @@ func (p *pipeline) send(b *block) {
 	if p.parts != nil {
 		b.part = p.parts.reading
 		b.part.inUse.Add(1)
-	}
-	if p.size >= largeUpload && !p.isLarge {
-		p.isLarge = true
-		spareProcessors.add()
 	}
 	p.hashed.Add(1)
 	if p.underWay.Add(1) == 1 && p.isJob {

@@ -51,9 +51,6 @@ func (a *attempt) receive(ctx context.Context) (received, error) {
 		return err
 	})
 	err := g.Wait()
-	if p.isLarge {
-		spareProcessors.remove()
-	}
 	if err == nil && a.u.Announced >= 0 && p.size != a.u.Announced {
 		err = image.Errorf(image.Invalid, "The body has %d bytes, %d were announced.", p.size, a.u.Announced)
 	}
