@@ -118,7 +118,7 @@ func (l *workload) newBoots() *boots {
 	address := strings.TrimPrefix(b.node.url(""), "http://")
 	b.networks = []bootNetwork{
 		{l.link(address, 125e6, networkDelay), "1 Gbit/s", 3, 2, 2, noGoal},
-		{l.link(address, 12.5e6, networkDelay), "100 Mbit/s", 1, 8, 6, 60},
+		{l.link(address, 12.5e6, networkDelay), "100 Mbit/s", 1, 17, 6, 60},
 	}
 	return b
 }
