@@ -72,7 +72,7 @@ func TestSoak(t *testing.T) {
 	half := time.Now().Add(length / 2)
 	base := s.gauges()
 	var samples []gauges
-	for ctx.Err() == nil {
+	for ctx.Err() == nil || len(samples) == 0 { // on a busy machine, one restart can take the whole second half
 		pause(ctx, time.Duration(200+r.IntN(1500))*time.Millisecond)
 		if restart := r.IntN(4) == 0; restart && time.Now().Before(half) {
 			faults[s.restart(r.IntN(2) == 0)]++
