@@ -234,6 +234,10 @@ func (v versions) compareCommands(t *testing.T) {
 		v.check(t, subject, collect(func(s site) facts { return s.runCommands(t, lines) }))
 	}
 	compare("command", withRunningNode)
+	// The list of services has the field "node" only after a run of the purger, which begins at a random time in the first minute.
+	for _, s := range sites {
+		execute(t, s.node.Binary(), append([]string{"service", "run", "purger"}, s.node.Args()...)...)
+	}
 	for subject, from := range map[string]func(site) facts{
 		"JSON":   func(s site) facts { return s.readJSON(t) },
 		"metric": func(s site) facts { return s.readMetrics(t) },
