@@ -214,7 +214,7 @@ func TestImageCommandsWorkInFrontOfAService(t *testing.T) {
 }
 
 func TestCommandsOnTheDatabaseTakeNames(t *testing.T) {
-	s := startTestNode(t, "api.delayed_delete=true", "default_store=a",
+	s := startTestNode(t, "api.delayed_delete=true", "api.scrub_time=1h", "default_store=a",
 		"stores.a.type=file", "stores.a.path="+t.TempDir(), "stores.b.type=file", "stores.b.path="+t.TempDir())
 	s.create(imageapi.Record{"name": "debian", "os_hidden": true})
 	id, one, two := s.push("--name debian", 3000), s.push("--name twin", 1), s.push("--name twin", 1)
