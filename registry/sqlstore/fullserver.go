@@ -41,7 +41,9 @@ type sharingConnector struct {
 
 const (
 	busyConnects = 10
-	firstTimeout = 30 * time.Second // to get the first connection
+	// firstTimeout limits the wait for the first connection. When many nodes start together, those that came first close
+	// their spare connections only after their start and the idle time.
+	firstTimeout = 2 * time.Minute
 )
 
 func (c *sharingConnector) Connect(ctx context.Context) (driver.Conn, error) {
