@@ -16,6 +16,8 @@ const balancerMbit = 100
 func runBalancer(l *workload) error {
 	l.describe(fmt.Sprintf("Stock glanceclients download a new image through one HAProxy, from the newest Glance with its cache, or from "+
 		"4 nodes with direct downloads and compression. The load balancer and each server have a link of %d Mbit/s.", balancerMbit))
+	l.explainMisses("One node owns all data of so small an image. The other nodes get it over the link that this node shares with its " +
+		"own clients. If TCP gives one of these nodes a small share, all its clients wait.")
 	l.rounds = min(l.rounds, 3)
 	c := l.startBalancedCloud(4, balancerMbit)
 	compressed := l.newImageFile(16 << 20)
