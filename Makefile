@@ -115,7 +115,7 @@ race: go ## the tests of make test and make test-servers under the race detector
 fuzz: go ## all fuzz targets, 60 s in total
 	@.ci/fuzz 60
 
-bench: build ## compare Glimpse with other servers and clients, and write its figures to the manual (25 minutes)
+bench: build ## compare Glimpse with other servers and clients, and write its figures to the manual (35 minutes)
 	@go run ./bench -binary bin/glimpse -page docs
 
 check: go ## format, modules, vet, lint, architecture, no test left out, known vulnerabilities
