@@ -94,7 +94,7 @@ func (l *workload) compareStorms(c *balancedCloud, name, file string, clients in
 	}
 }
 
-// sentBytes returns what the load balancer and the nodes have sent, also to each other.
+// sentBytes returns the outgoing bytes of the load balancer, and of all nodes. Traffic between nodes counts too.
 func (l *workload) sentBytes(c *balancedCloud) (balancer, nodes float64) {
 	n, err := c.balancer.SentBytes()
 	l.check(err)
@@ -106,7 +106,7 @@ func (l *workload) sentBytes(c *balancedCloud) (balancer, nodes float64) {
 	return float64(n), nodes
 }
 
-// directBytes returns what the nodes have sent to redirected clients since their start.
+// directBytes returns the bytes of all redirected downloads since the start of the nodes.
 func (l *workload) directBytes(c *balancedCloud) (sum float64) {
 	for _, g := range c.nodes {
 		sent, err := g.readMetric(l.ctx, "glimpse_direct_bytes_total")

@@ -59,7 +59,10 @@ func readRecordedBoot() (reads []diskRead, blocks []uint32, err error) {
 
 // runBoot measures how long a guest waits for its disk when it boots on a host without the image.
 func runBoot(l *workload) error {
-	l.describe("A guest boots on a host that does not have the image. qemu reads what a Debian guest has read in a recorded boot, one read after the other, from `glimpse attach` or from Nova's image cache under `glimpse mount`. The disk has 646 MB of data. Later boots run on other hosts, and the node has compressed their blocks before. The alternative is to download the image as a compressed qcow2 file and to convert it, before the guest starts.")
+	l.describe("A guest boots on a host that does not have the image. qemu reads what a Debian guest has read in a recorded boot, " +
+		"one read after the other, from `glimpse attach` or from Nova's image cache under `glimpse mount`. The disk has 646 MB of data. " +
+		"Later boots run on other hosts, and the node has compressed their blocks before. The alternative is to download the image as a " +
+		"compressed qcow2 file and to convert it, before the guest starts.")
 	l.explainMisses(firstBootMisses)
 	b := l.newBoots()
 	raw, qcow2 := b.writeImage(b.fillSmallDisk())

@@ -4,7 +4,10 @@ import "fmt"
 
 // runDefaultNode measures downloads from a node without settings, compared with nginx.
 func runDefaultNode(l *workload) error {
-	l.describe(fmt.Sprintf("Downloads from the node of `make run`. The image is in the node's local folder, which has no disk cache, and is twice as large as its memory cache. So the node reads each chunk from the file, and compares it with its digest. Many clients (%d) at the same time share this work. nginx sends the file without a check. For uploads to this node, see [upload](#upload).", l.clients))
+	l.describe(fmt.Sprintf("Downloads from the node of `make run`. The image is in the node's local folder, which has no disk cache, "+
+		"and is twice as large as its memory cache. So the node reads each chunk from the file, and compares it with its digest. Many "+
+		"clients (%d) at the same time share this work. nginx sends the file without a check. For uploads to this node, see "+
+		"[upload](#upload).", l.clients))
 	size := 2 * l.size
 	image := l.newImageFile(size)
 	n, g := l.nginx(image, ""), l.startNode("")

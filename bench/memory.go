@@ -53,7 +53,8 @@ func runMemory(l *workload) error {
 	cancel()
 	l.check(errors.Join(eg.Wait(), watchErr))
 	bound := int64(memory + 64<<20 + (downloads+uploads)*256<<10)
-	l.printLine(fmt.Sprintf("each transfer has 2.5 MB/s, for 20 s; goal: cache of %d MiB + 64 MiB + 256 KiB per transfer; idle before: %d MiB", memory>>20, before>>20))
+	l.printLine(fmt.Sprintf("each transfer has 2.5 MB/s, for 20 s; goal: cache of %d MiB + 64 MiB + 256 KiB per transfer; idle "+
+		"before: %d MiB", memory>>20, before>>20))
 	l.reportValue(fmt.Sprintf("memory with %d downloads and %d uploads", downloads, uploads), float64(peak)/(1<<20), "MiB", float64(bound)/(1<<20))
 
 	l.check(g.restart(l.ctx))

@@ -17,7 +17,9 @@ import (
 
 // runUpload measures the upload of an image of twice the usual size, compared with Glance and with its hashes alone.
 func runUpload(l *workload) error {
-	l.describe("A client uploads an image, compared with the same upload to Glance. The row glimpse is the node of `make run`. An upload has two upper bounds: the rate at which `openssl` computes its MD5 and SHA-512 at the same time, from data in memory, and the best rate at which `dd` writes and syncs the image.")
+	l.describe("A client uploads an image, compared with the same upload to Glance. The row glimpse is the node of `make run`. An " +
+		"upload has two upper bounds: the rate at which `openssl` computes its MD5 and SHA-512 at the same time, from data in memory, " +
+		"and the best rate at which `dd` writes and syncs the image.")
 	l.explainMisses("The client, the connection and the digests of the chunks use the same cores as the two hashes.")
 	image := l.newImageFile(2 * l.size)
 	gib := float64(2*l.size) / (1 << 30)

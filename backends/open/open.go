@@ -82,7 +82,7 @@ type Driver interface {
 	Resolve(d Dirs) error
 	// Open opens the store.
 	Open(ctx context.Context, id string, c CommonConfig) (backends.Store, error)
-	// Properties returns what the Image API shows to admins, named as in Glance.
+	// Properties returns the store's properties for admins of the Image API, with Glance's names.
 	Properties() map[string]any
 }
 

@@ -28,9 +28,10 @@ type alert struct {
 var alerts = []alert{
 	{
 		name: "GlimpseDown", severity: critical, wait: "2m",
-		expr:        `sum by (job) (up{job=~"glimpse.*"}) == 0`,
-		summary:     "No Glimpse node of {{ $labels.job }} answers",
-		description: "Nobody can read or upload images. Look at the log of the nodes (journalctl -u glimpse) and start them. If they run, check the network between them and Prometheus.",
+		expr:    `sum by (job) (up{job=~"glimpse.*"}) == 0`,
+		summary: "No Glimpse node of {{ $labels.job }} answers",
+		description: "Nobody can read or upload images. Look at the log of the nodes (journalctl -u glimpse) and start them. If they " +
+			"run, check the network between them and Prometheus.",
 	},
 	{
 		name: "GlimpseErrors", severity: critical, wait: "5m",
@@ -38,8 +39,9 @@ var alerts = []alert{
 		expr: `sum by (job, route) (rate(glimpse_http_request_seconds_count{route!~"/.*", code=~"5.."}[5m]))
   / sum by (job, route) (rate(glimpse_http_request_seconds_count{route!~"/.*"}[5m])) > 0.05
 and sum by (job, route) (rate(glimpse_http_request_seconds_count{route!~"/.*", code=~"5.."}[5m])) > 0.02`,
-		summary:     "{{ $value | humanizePercentage }} of the requests {{ $labels.route }} to {{ $labels.job }} fail",
-		description: "Glimpse answers with a status of 500 or above. Ask a node for the reason: GET /readyz on listen.ops names a database or a Keystone that does not answer. The log lines with msg=request and the level error or warn name all other reasons.",
+		summary: "{{ $value | humanizePercentage }} of the requests {{ $labels.route }} to {{ $labels.job }} fail",
+		description: "Glimpse answers with a status of 500 or above. Ask a node for the reason: GET /readyz on listen.ops names a " +
+			"database or a Keystone that does not answer. The log lines with msg=request and the level error or warn name all other reasons.",
 	},
 	{
 		// A change of the database server within a minute is no reason to wake somebody up. Nodes of 0.3.0 have only
@@ -47,23 +49,28 @@ and sum by (job, route) (rate(glimpse_http_request_seconds_count{route!~"/.*", c
 		name: "GlimpseDatabaseUnavailable", severity: critical, wait: "3m",
 		expr: `max by (job) (glimpse_registry_unavailable) > 0
 or sum by (job) (increase(glimpse_registry_stale_total[2m])) > 0`,
-		summary:     "The database of {{ $labels.job }}, or the Glance behind it, does not answer",
-		description: "Images in use stay available for registry.outage_grace (5 minutes by default), then all requests fail. Restore the database or the connection to it. Don't restart the nodes: they continue by themselves.",
+		summary: "The database of {{ $labels.job }}, or the Glance behind it, does not answer",
+		description: "Images in use stay available for registry.outage_grace (5 minutes by default), then all requests fail. Restore " +
+			"the database or the connection to it. Don't restart the nodes: they continue by themselves.",
 	},
 	{
 		// A load balancer sends no requests to nodes that are not ready, so GlimpseErrors may stay quiet.
 		name: "GlimpseKeystoneUnavailable", severity: critical, wait: "3m",
-		expr:        `max by (job) (glimpse_keystone_unavailable) > 0`,
-		summary:     "Keystone does not validate the tokens for {{ $labels.job }}",
-		description: "Requests with new tokens fail, and all others after auth.keystone.outage_grace. `glimpse cluster status` or `glimpse top` says whether Keystone does not answer or refuses the login. Restore Keystone, or correct auth.keystone and reload the nodes.",
+		expr:    `max by (job) (glimpse_keystone_unavailable) > 0`,
+		summary: "Keystone does not validate the tokens for {{ $labels.job }}",
+		description: "Requests with new tokens fail, and all others after auth.keystone.outage_grace. `glimpse cluster status` or " +
+			"`glimpse top` says whether Keystone does not answer or refuses the login. Restore Keystone, or correct auth.keystone and " +
+			"reload the nodes.",
 	},
 	{
 		// A warning, because users can add locations on servers that don't answer. If an outage
 		// affects many users, GlimpseErrors fires too.
 		name: "GlimpseStoreUnavailable", severity: warning, wait: "10m",
-		expr:        `max by (job, store) (glimpse_store_unavailable) > 0`,
-		summary:     "The image store {{ $labels.store }} of {{ $labels.job }} does not answer",
-		description: "Images that are neither cached nor in another store can't be read, and uploads to this store fail. Run `glimpse store check`, which names the error, and repair the store, its network or its mount. In a store of the type http, the location of a single image may be the reason.",
+		expr:    `max by (job, store) (glimpse_store_unavailable) > 0`,
+		summary: "The image store {{ $labels.store }} of {{ $labels.job }} does not answer",
+		description: "Images that are neither cached nor in another store can't be read, and uploads to this store fail. Run `glimpse " +
+			"store check`, which names the error, and repair the store, its network or its mount. In a store of the type http, the " +
+			"location of a single image may be the reason.",
 	},
 	{
 		// A cluster knows which nodes it misses. A target that does not answer counts only if it may be a running node, or if
@@ -72,33 +79,40 @@ or sum by (job) (increase(glimpse_registry_stale_total[2m])) > 0`,
 		expr: `max by (job, name, zone) (glimpse_missed_node_seconds)
 or min by (job, instance) (up{job=~"glimpse.*"}) == 0 and on (job) sum by (job) (up{job=~"glimpse.*"}) > 0
   unless on (job) count by (job) (glimpse_missed_nodes) >= max by (job) (sum by (job, instance) (glimpse_members))`,
-		summary:     "The Glimpse node {{ $labels.name }}{{ $labels.instance }} does not answer",
-		description: "The other nodes serve its clients and read its part of the cache again. Look at the log of the node and start it. If it is gone for good, run `glimpse cluster forget`, and remove it from the configuration of Prometheus.",
+		summary: "The Glimpse node {{ $labels.name }}{{ $labels.instance }} does not answer",
+		description: "The other nodes serve its clients and read its part of the cache again. Look at the log of the node and start it. " +
+			"If it is gone for good, run `glimpse cluster forget`, and remove it from the configuration of Prometheus.",
 	},
 	{
 		name: "GlimpseSlowDownloads", severity: warning, wait: "15m",
-		expr:        `histogram_quantile(0.9, sum by (job, le) (rate(glimpse_http_request_seconds_bucket{route="GET /v2/images/{id}/file", code=~"2.."}[10m]))) > 2`,
-		summary:     "Downloads from {{ $labels.job }} begin late",
-		description: "One download in ten waits {{ $value | humanizeDuration }} or longer for its first byte. In the dashboard, compare the image stores, the database queries and the buffers. If the stores are slow, queue popular images with `glimpse cache queue`. If requests wait for buffers, increase cache.memory.size.",
+		expr:    `histogram_quantile(0.9, sum by (job, le) (rate(glimpse_http_request_seconds_bucket{route="GET /v2/images/{id}/file", code=~"2.."}[10m]))) > 2`,
+		summary: "Downloads from {{ $labels.job }} begin late",
+		description: "One download in ten waits {{ $value | humanizeDuration }} or longer for its first byte. In the dashboard, compare " +
+			"the image stores, the database queries and the buffers. If the stores are slow, queue popular images with `glimpse cache " +
+			"queue`. If requests wait for buffers, increase cache.memory.size.",
 	},
 	{
 		name: "GlimpseCacheDiskFailing", severity: warning, wait: "10m",
 		expr: `max by (job, instance) (glimpse_cache_disk_failing) > 0
 or max by (job, instance) (glimpse_cache_disk_full) > 0`,
-		summary:     "The cache disk of {{ $labels.instance }} is full or can't be written",
-		description: "Downloads continue without the disk cache, and load the image stores more. The log of the node has the error. Free space or replace the disk. The node uses the disk again when it works.",
+		summary: "The cache disk of {{ $labels.instance }} is full or can't be written",
+		description: "Downloads continue without the disk cache, and load the image stores more. The log of the node has the error. " +
+			"Free space or replace the disk. The node uses the disk again when it works.",
 	},
 	{
 		name: "GlimpseImagesDamaged", severity: warning, wait: "10m",
-		expr:        `max by (job) (glimpse_damaged_locations) > 0`,
-		summary:     "{{ $value }} copies of images in the stores of {{ $labels.job }} are damaged",
-		description: "Glimpse found no correct data to repair them, and does not serve them. `glimpse db check` lists the images. Restore their objects from a backup, or delete the images and upload them again.",
+		expr:    `max by (job) (glimpse_damaged_locations) > 0`,
+		summary: "{{ $value }} copies of images in the stores of {{ $labels.job }} are damaged",
+		description: "Glimpse found no correct data to repair them, and does not serve them. `glimpse db check` lists the images. " +
+			"Restore their objects from a backup, or delete the images and upload them again.",
 	},
 	{
 		name: "GlimpseCorruptData", severity: warning, wait: "0m",
-		expr:        `sum by (job, instance, source) (increase(glimpse_chunk_verify_failures_total[1h])) > 5`,
-		summary:     "{{ $labels.instance }} reads damaged data from: {{ $labels.source }}",
-		description: "Clients get correct data, because Glimpse reads it again from another place. But a disk, the memory or an image store is probably faulty. With the source disk or memory, test the hardware of this node and run `glimpse cache verify`. With origin, run `glimpse store verify`. With peer, the log names the other node.",
+		expr:    `sum by (job, instance, source) (increase(glimpse_chunk_verify_failures_total[1h])) > 5`,
+		summary: "{{ $labels.instance }} reads damaged data from: {{ $labels.source }}",
+		description: "Clients get correct data, because Glimpse reads it again from another place. But a disk, the memory or an image " +
+			"store is probably faulty. With the source disk or memory, test the hardware of this node and run `glimpse cache verify`. With " +
+			"origin, run `glimpse store verify`. With peer, the log names the other node.",
 	},
 	{
 		// Two services run once per hour. Only the dashboard and the status page show all their failures. An outage of the
@@ -106,14 +120,16 @@ or max by (job, instance) (glimpse_cache_disk_full) > 0`,
 		name: "GlimpseServiceFailing", severity: warning, wait: "1h",
 		expr: `sum by (job, instance, service) (increase(glimpse_service_failures_total[15m])) > 0
 unless on (job) max_over_time(glimpse_registry_unavailable[15m]) > 0`,
-		summary:     "The service {{ $labels.service }} of {{ $labels.instance }} fails again and again",
-		description: "Its work waits, such as the removal of deleted data or the delivery of events. `glimpse service list` on this node shows the error. After the repair, `glimpse service run {{ $labels.service }}` does the work at once.",
+		summary: "The service {{ $labels.service }} of {{ $labels.instance }} fails again and again",
+		description: "Its work waits, such as the removal of deleted data or the delivery of events. `glimpse service list` on this " +
+			"node shows the error. After the repair, `glimpse service run {{ $labels.service }}` does the work at once.",
 	},
 	{
 		name: "GlimpseEventsDropped", severity: warning, wait: "0m",
-		expr:        `sum by (job, target) (increase(glimpse_events_dropped_total[15m])) > 0`,
-		summary:     "Events of {{ $labels.job }} for {{ $labels.target }} are lost",
-		description: "Ceilometer and other receivers miss them. Either the receiver was away for too long and more than notifications.max_queued events waited, or it refused them. Repair the receiver. The log of the nodes has the reason.",
+		expr:    `sum by (job, target) (increase(glimpse_events_dropped_total[15m])) > 0`,
+		summary: "Events of {{ $labels.job }} for {{ $labels.target }} are lost",
+		description: "Ceilometer and other receivers miss them. Either the receiver was away for too long and more than " +
+			"notifications.max_queued events waited, or it refused them. Repair the receiver. The log of the nodes has the reason.",
 	},
 	{
 		// Nodes of 0.3.0 have only the second metric.
@@ -125,9 +141,10 @@ or min by (job, instance) (glimpse_cluster_certificate_seconds) < 28 * 86400 unl
 	},
 	{
 		name: "GlimpsePeersUnreachable", severity: warning, wait: "15m",
-		expr:        `sum by (job, instance) (rate(glimpse_peer_request_failures_total{reason=~"unreachable|refused"}[5m])) > 0.1`,
-		summary:     "{{ $labels.instance }} can't reach other nodes",
-		description: "The gossip says that the nodes run, but requests for their data fail. So this node reads more from the image stores. The log names the nodes and the reason. Check the firewall for the port of listen.peer, and the certificates of cluster.tls.",
+		expr:    `sum by (job, instance) (rate(glimpse_peer_request_failures_total{reason=~"unreachable|refused"}[5m])) > 0.1`,
+		summary: "{{ $labels.instance }} can't reach other nodes",
+		description: "The gossip says that the nodes run, but requests for their data fail. So this node reads more from the image " +
+			"stores. The log names the nodes and the reason. Check the firewall for the port of listen.peer, and the certificates of cluster.tls.",
 	},
 	{
 		name: "GlimpseCacheTooSmall", severity: warning, wait: "1h",
