@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// releasedSchemas are those of 0.1.0, 0.2.0 and 0.3.0.
-var releasedSchemas = []int64{3, 15, 17}
+// releasedSchemas are those of 0.1.0 to 0.4.0.
+var releasedSchemas = []int64{3, 15, 17, 18}
 
 // resetSchema replaces Glimpse's tables by the empty ones of a version.
 func resetSchema(t *testing.T, db *DB, version int64) {

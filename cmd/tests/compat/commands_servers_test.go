@@ -44,11 +44,7 @@ var (
 func (v versions) compareFlags(t *testing.T) {
 	both := [2]facts{{}, {}}
 	for i, program := range v.programs {
-		code, all := execute(t, program, "help", "--all")
-		if code != 0 { // 0.3.0
-			all = testenv.Run(t, nil, program, "--help")
-		}
-		_, commands, _ := strings.Cut(all, "\nCommands:")
+		_, commands, _ := strings.Cut(testenv.Run(t, nil, program, "help", "--all"), "\nCommands:")
 		for _, c := range commandLine.FindAllStringSubmatch(commands, -1) {
 			both[i][c[1]] = "takes" + placeholder.ReplaceAllString(c[2], "_")
 			help := testenv.Run(t, nil, program, append(strings.Fields(c[1]), "--help")...)

@@ -25,7 +25,7 @@ func TestDataOfOlderReleasesIsUpgraded(t *testing.T) {
 // An operator may skip releases.
 func TestRollingUpgradeFromOlderReleases(t *testing.T) {
 	t.Parallel()
-	for _, commit := range testenv.Releases(t)[1:] {
+	for _, commit := range testenv.Releases(t)[recentClusters:] {
 		if commit != firstRelease {
 			t.Run(commit, func(t *testing.T) { newUpgrade(t, commit).roll() })
 		}

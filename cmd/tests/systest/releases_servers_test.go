@@ -17,12 +17,16 @@ import (
 
 // Commits of releases that differ from the later ones. docs/upgrading.md names the releases of these tests.
 const (
-	firstRelease  = "2512499" // 0.1.0 has no backups, no disks on hypervisors, and no rolling upgrade
-	secondRelease = "6a90564" // 0.2.0 writes credentials into locations
+	firstRelease  = "2512499"  // 0.1.0 has no backups, no disks on hypervisors, and no rolling upgrade
+	secondRelease = "6a90564"  // 0.2.0 writes credentials into locations
+	thirdRelease  = "5a96a975" // 0.3.0 compresses no downloads, and has no roster
 )
 
-// recentReleases is the number of releases whose data each run upgrades. The long tests upgrade the others.
-const recentReleases = 2
+// The numbers of releases that each run upgrades. The long tests upgrade the others.
+const (
+	recentReleases = 3 // a single node with its data
+	recentClusters = 2 // a cluster, node by node
+)
 
 func TestDataOfRecentReleasesIsUpgraded(t *testing.T) {
 	t.Parallel()

@@ -20,25 +20,27 @@ import (
 	"glimpse/bench/testkit"
 )
 
-// A cluster is upgraded node by node while clients use it, and returned: from the latest release to
+// A cluster is upgraded node by node while clients use it, and returned: from a recent release to
 // this version. No request fails. With every combination of versions, the store is read once, writes are
 // visible on all nodes immediately, and no node reports invalid messages. The same is true with an edge zone.
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	t.Run("from the latest release", func(t *testing.T) {
-		t.Parallel()
-		newUpgrade(t, testenv.LastRelease(t)).roll()
-	})
-	t.Run("an edge zone", func(t *testing.T) {
-		t.Parallel()
-		r := newUpgrade(t, testenv.LastRelease(t))
-		r.start(r.old, "node.zone=a")
-		r.start(r.new, "node.zone=a")
-		r.start(r.new, "node.zone=b", "cluster.edge=true", "cluster.join=[]")
-		waitUntilReady(t, r.nodes...)
-		r.checkMixedCluster()
-		r.checkLogs()
-	})
+	for _, commit := range testenv.Releases(t)[:recentClusters] {
+		t.Run("from "+commit, func(t *testing.T) {
+			t.Parallel()
+			newUpgrade(t, commit).roll()
+		})
+		t.Run("an edge zone beside "+commit, func(t *testing.T) {
+			t.Parallel()
+			r := newUpgrade(t, commit)
+			r.start(r.old, "node.zone=a")
+			r.start(r.new, "node.zone=a")
+			r.start(r.new, "node.zone=b", "cluster.edge=true", "cluster.join=[]")
+			waitUntilReady(t, r.nodes...)
+			r.checkMixedCluster()
+			r.checkLogs()
+		})
+	}
 }
 
 // upgrade is a cluster of three nodes in two zones.

@@ -1,0 +1,109 @@
+//go:build servers
+
+package systest
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+// Each version sends the compressed chunks that the other one has cached. 0.3.0 does not know these entries, and still
+// uses the rest of the cache.
+func TestCompressedChunksSurviveUpgradeAndWayBack(t *testing.T) {
+	t.Parallel()
+	last, current := testenv.BuildRelease(t, testenv.LastRelease(t)).Binary, testenv.Binary(t)
+	third := testenv.BuildRelease(t, thirdRelease).Binary
+	config := filepath.Join(t.TempDir(), "glimpse.yaml")
+	n := testenv.ReleasedGlimpse(t, testenv.Release{Config: config}, "stores.main.cache=on")
+	disks := map[string][]byte{}
+	download := func(id, coding string) (saved float64) {
+		before := readMetric(t, n, savedMetric)
+		resp, got := askAsGlanceclient(t, "GET", n.URL("/v2/images/"+id+"/file"), "Accept-Encoding", coding)
+		if resp.Header.Get("Content-Encoding") != coding || !bytes.Equal(got, disks[id]) {
+			t.Fatalf("%s: %s with %d other bytes, %v", coding, resp.Status, len(got), resp.Header)
+		}
+		return readMetric(t, n, savedMetric) - before
+	}
+	compress := func(id string) {
+		for _, coding := range []string{"zstd", "gzip"} {
+			testkit.WaitUntil(t, "each chunk is sent with "+coding, func() bool { return download(id, coding) > 0.9*float64(len(disks[id])) })
+		}
+	}
+	for i, program := range []string{last, current, last, current, third, current} {
+		text := "api: {compress_downloads: [zstd, gzip]}"
+		if program == third {
+			text = ""
+		}
+		testkit.Must(t, os.WriteFile(config, []byte(text), 0o600))
+		n.SetBinary(program)
+		n.Start()
+		for id, disk := range disks {
+			if _, got := askAsGlanceclient(t, "GET", n.URL("/v2/images/"+id+"/file"), "Accept-Encoding", "identity"); !bytes.Equal(got, disk) {
+				t.Errorf("start %d: an image has %d other bytes", i, len(got))
+			}
+			if program != third {
+				compress(id)
+			}
+		}
+		if read := readMetric(t, n, `glimpse_origin_read_bytes_total{for="fill",store="main"}`); read > 0 {
+			t.Errorf("start %d: the node has read %.0f cached bytes from the store", i, read)
+		}
+		if i < 4 { // 0.3.0 may drop entries that it does not know
+			if again := readMetric(t, n, "glimpse_compression_input_bytes_total"); again > 0 {
+				t.Errorf("start %d: the node has compressed %.0f bytes again", i, again)
+			}
+			disk := bytes.Repeat(testkit.Bytes(1024+i), 8000)
+			id, _ := uploadBytes(t, on(t, n.API), "disk", disk)
+			disks[id] = disk
+			askAsGlanceclient(t, "GET", n.URL("/v2/images/"+id+"/file"), "Accept-Encoding", "identity") // fills the cache
+			compress(id)
+		}
+		n.Stop()
+	}
+}
+
+// Each version misses the nodes that the other one has missed, and does not miss a forgotten node again. Neither version
+// takes the database for a copy, so deletions continue.
+func TestKnownNodesSurviveUpgradeAndWayBack(t *testing.T) {
+	t.Parallel()
+	last, current := testenv.BuildRelease(t, testenv.LastRelease(t)).Binary, testenv.Binary(t)
+	dsn, images, join := testenv.MariaDB(t), t.TempDir(), ""
+	var nodes []*testenv.Node
+	for _, name := range []string{"n1", "n2", "n3"} {
+		sets := testenv.MemberSettings(t, name, dsn, join, images)
+		if join == "" {
+			join = strings.TrimPrefix(sets[1], "listen.gossip=")
+		}
+		n := testenv.NewGlimpse(t, sets...)
+		n.SetBinary(last)
+		n.Start()
+		nodes = append(nodes, n)
+	}
+	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
+	replace := func(n *testenv.Node, program string) {
+		n.Stop()
+		n.SetBinary(program)
+		n.Start()
+		testkit.WaitUntil(t, "the node deletes", func() bool { return runService(t, n, "reaper") == nil })
+	}
+	waitForStates(t, "n1 ready, n2 ready, n3 ready", nodes...)
+	n2.Stop()
+	n3.Stop()
+	waitForStates(t, "n1 ready, n2 stopped, n3 stopped", n1)
+
+	replace(n1, current)
+	waitForStates(t, "n1 ready, n2 stopped, n3 stopped", n1)
+	runOn(t, n1, current, "cluster forget n3")
+	replace(n1, last)
+	waitForStates(t, "n1 ready, n2 stopped", n1)
+
+	n2.SetBinary(current)
+	n2.Start() // its own list still has n3
+	waitForStates(t, "n1 ready, n2 ready", n1, n2)
+}
