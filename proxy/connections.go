@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"maps"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
+	"glimpse/proxy/delivery"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 
 	"github.com/valyala/fasthttp"
 )
@@ -27,25 +27,33 @@ type connectionLimiter struct {
 	log   *slog.Logger
 
 	mu          sync.Mutex
-	open        map[net.Conn]bool // true: the connection was opened beyond the limit
-	unused      map[net.Conn]bool // connections on which the client has not sent anything yet
-	lastWarning time.Time         // time of the last log entry about the limit
+	open        map[net.Conn]connState
+	listeners   int       // running calls of Serve, which can add connections
+	lastWarning time.Time // time of the last log entry about the limit
+}
+
+type connState struct {
+	beyondLimit bool
+	used        bool      // the client has begun a request
+	idleSince   time.Time // zero during a request
 }
 
 // trackState is the ConnState callback of fasthttp.
 func (c *connectionLimiter) trackState(conn net.Conn, state fasthttp.ConnState) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.unused, conn)
 	switch state {
 	case fasthttp.StateNew:
-		c.unused[conn] = true
 		beyond := len(c.open) >= c.limit
-		c.open[conn] = beyond
+		c.open[conn] = connState{beyondLimit: beyond, idleSince: time.Now()}
 		if beyond && time.Since(c.lastWarning) > time.Minute {
 			c.lastWarning = time.Now()
 			c.log.Warn("limits.max_connections is reached: requests on new connections get 503", "max_connections", c.limit)
 		}
+	case fasthttp.StateActive:
+		c.open[conn] = connState{beyondLimit: c.open[conn].beyondLimit, used: true}
+	case fasthttp.StateIdle:
+		c.open[conn] = connState{beyondLimit: c.open[conn].beyondLimit, used: true, idleSince: time.Now()}
 	case fasthttp.StateClosed, fasthttp.StateHijacked:
 		delete(c.open, conn)
 	}
@@ -55,28 +63,68 @@ func (c *connectionLimiter) trackState(conn net.Conn, state fasthttp.ConnState) 
 func (c *connectionLimiter) checkLimit(conn net.Conn) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.open[conn] {
+	if c.open[conn].beyondLimit {
 		return errTooManyConnections
 	}
 	return nil
 }
 
-func (c *connectionLimiter) closeAll() {
+func (c *connectionLimiter) addListeners(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for conn := range c.open {
-		conn.Close()
+	c.listeners += n
+}
+
+// closeCheckInterval is the time between two searches for idle connections of a server that stops.
+const closeCheckInterval = 10 * time.Millisecond
+
+// awaitClosed waits until all listeners and connections are closed. It ends each connection that has had no request for idle.
+func (c *connectionLimiter) awaitClosed(ctx context.Context, idle time.Duration) error {
+	for {
+		unused, left := c.endIdle(idle)
+		if left == 0 {
+			return nil
+		}
+		for _, conn := range unused {
+			_ = conn.Close() // after a deadline, fasthttp would answer 408
+		}
+		if err := pause.For(ctx, closeCheckInterval); err != nil {
+			return err
+		}
 	}
 }
 
-// closeUnused closes the connections on which the client has not sent anything yet.
-func (c *connectionLimiter) closeUnused() {
+// endIdle makes the goroutines of idle connections close them: Close can block, because TLS writes an alert. It returns the
+// idle connections that never had a request, and the number of all listeners and connections.
+func (c *connectionLimiter) endIdle(idle time.Duration) (unused []net.Conn, left int) {
 	c.mu.Lock()
-	unused := slices.Collect(maps.Keys(c.unused))
-	c.mu.Unlock()
-	for _, conn := range unused {
-		_ = conn.Close() // the client notices it
+	defer c.mu.Unlock()
+	for conn, s := range c.open {
+		switch {
+		//mutate:replace TestBusyClientLosesNoRequestAtStop time.Since(s.idleSince) < idle => false
+		case s.idleSince.IsZero() || time.Since(s.idleSince) < idle:
+		case s.used:
+			// Under the lock, the deadline precedes the next StateActive. After that state, fasthttp sets a new deadline.
+			_ = conn.SetReadDeadline(time.Unix(1, 0))
+		default:
+			unused = append(unused, conn)
+		}
 	}
+	return unused, len(c.open) + c.listeners
+}
+
+// abortAll closes all connections at once, and reports whether one of them had a request.
+func (c *connectionLimiter) abortAll() (hadRequest bool) {
+	var all []net.Conn
+	c.mu.Lock()
+	for conn, s := range c.open {
+		all, hadRequest = append(all, conn), hadRequest || s.idleSince.IsZero()
+	}
+	c.mu.Unlock()
+	for _, conn := range all {
+		delivery.Abort(conn)
+	}
+	return hadRequest
 }
 
 // disconnectCheckInterval is the time between two checks of the client's connection. Most requests end earlier.

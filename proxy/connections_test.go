@@ -3,9 +3,13 @@ package proxy
 import (
 	"errors"
 	"io"
+	"net/http"
+	"syscall"
 	"testing"
+	"time"
 
 	"glimpse/bench/testkit"
+	"glimpse/proxy/notifications"
 )
 
 // A client that is sending an image must also see the 503. Connections below the limit
@@ -33,31 +37,72 @@ func TestConnectionsBeyondLimitGet503(t *testing.T) {
 	})
 }
 
-// A node that stops does not wait for a client that has only connected. Connections with requests
-// are not affected.
-func TestUnusedConnectionsAreClosed(t *testing.T) {
-	n := newNode(t, nil)
-	used, r := n.sendRaw(formatRequest("GET", "/v2/images", memberToken))
-	defer used.Close()
-	if a := readResponse(t, r); a.code != 200 {
+// beginDrain returns when the server accepts no more connections.
+func (n *node) beginDrain() (result <-chan error) {
+	drained := make(chan error, 1)
+	go func() { drained <- n.server.Drain(n.t.Context()) }()
+	<-n.server.accepting.Done()
+	return drained
+}
+
+// A node that stops does not wait for clients that have only connected, or send no further request.
+func TestQuietConnectionsAreClosedAtStop(t *testing.T) {
+	n := newNode(t, func(c *Config) { c.HeaderTimeout, c.IdleTimeout = time.Hour, time.Hour })
+	n.server.quietTime = 0
+	_, unused := n.sendRaw("")
+	_, used := n.sendRaw(formatRequest("GET", "/v2/images", memberToken)) // its answer proves that both are accepted
+	if a := readResponse(t, used); a.code != 200 {
 		t.Fatal(a.code)
 	}
-	unused, _ := n.sendRaw("")
-	defer unused.Close()
-	limiter := n.server.connections
-	testkit.WaitUntil(t, "the server has accepted the connection", func() bool {
-		limiter.mu.Lock()
-		defer limiter.mu.Unlock()
-		return len(limiter.unused) == 1
+	testkit.Must(t, <-n.beginDrain())
+	for name, r := range map[string]io.Reader{"unused": unused, "used": used} {
+		if rest, err := io.ReadAll(r); len(rest) > 0 || err != nil {
+			t.Errorf("the %s connection: %q, %v", name, rest, err)
+		}
+	}
+}
+
+// The next request may be on its way when the node begins to stop.
+func TestBusyClientLosesNoRequestAtStop(t *testing.T) {
+	n := newNode(t, nil)
+	n.server.quietTime = time.Hour
+	request := formatRequest("GET", "/v2/images", memberToken)
+	c, r := n.sendRaw(request)
+	readResponse(t, r)
+	testkit.WaitUntil(t, "the connection is idle", func() bool {
+		n.server.connections.mu.Lock()
+		defer n.server.connections.mu.Unlock()
+		for _, s := range n.server.connections.open {
+			return !s.idleSince.IsZero()
+		}
+		return false
 	})
-	limiter.closeUnused()
-	if _, err := unused.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("the unused connection: %v", err)
+	drained := n.beginDrain()
+	n.server.connections.endIdle(n.server.quietTime) // as Drain does again and again
+	_, err := io.WriteString(c, request)
+	testkit.Must(t, err)
+	resp, err := http.ReadResponse(r, nil)
+	testkit.Must(t, err)
+	if resp.Body.Close(); resp.StatusCode != 200 || !resp.Close {
+		t.Errorf("%s, last response of the connection: %v", resp.Status, resp.Close)
 	}
-	if _, err := used.Write([]byte(formatRequest("GET", "/v2/images", memberToken))); err != nil {
-		t.Fatal(err)
-	}
-	if a := readResponse(t, r); a.code != 200 {
-		t.Errorf("the other connection: %d", a.code)
+	c.Close()
+	testkit.Must(t, <-drained)
+}
+
+// The end of the stream would wait behind the bytes that the client does not read.
+func TestClientThatPausesTooLongIsReset(t *testing.T) {
+	ended := make(chan struct{})
+	n := newNode(t, func(c *Config) {
+		c.PauseTimeout, c.OnDownload = time.Second, func(notifications.Download) { close(ended) }
+	})
+	id, data := n.newImage(memberToken, ""), testkit.Bytes(16<<20)
+	n.store.Replace("large", data)
+	testkit.Must(t, n.setLocation(id, "mem://m/large", int64(len(data))))
+	resp := n.beginDownload(memberToken, id)
+	defer resp.Body.Close()
+	<-ended
+	if _, err := io.Copy(io.Discard, resp.Body); !errors.Is(err, syscall.ECONNRESET) {
+		t.Error(err)
 	}
 }

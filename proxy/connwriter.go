@@ -9,17 +9,24 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
+// tcpConn has the methods of net.TCPConn that a connection with TLS lacks.
+type tcpConn interface {
+	io.ReaderFrom
+	syscall.Conn
+}
+
 // connWriter writes a response body to a connection. pausedTransfers limits the pauses of the client: the time of
 // writing, not the time in which the body waits for data.
 type connWriter struct {
 	conn         net.Conn
-	tcp          *net.TCPConn // conn itself, unless it uses TLS
-	pipes        *pipePool    // for SendPages
+	tcp          tcpConn   // conn itself, unless it uses TLS
+	pipes        *pipePool // for SendPages
 	progress     *clientProgress
 	sent         atomic.Int64
 	interrupted  atomic.Bool // true: all writes fail
@@ -36,7 +43,7 @@ const maxFileWrite = 4 << 20
 func newConnWriter(conn net.Conn, pipes *pipePool, all *pausedTransfers, project string) *connWriter {
 	w := &connWriter{conn: conn, pipes: pipes}
 	w.progress = all.newProgress(project, w.interrupt)
-	w.tcp, _ = conn.(*net.TCPConn)
+	w.tcp, _ = conn.(tcpConn)
 	return w
 }
 
@@ -136,7 +143,7 @@ func hasDisconnected(conn net.Conn, idle bool) bool {
 	if t, ok := conn.(*tls.Conn); ok {
 		conn = t.NetConn()
 	}
-	tcp, ok := conn.(*net.TCPConn)
+	tcp, ok := conn.(tcpConn)
 	if !ok {
 		return false
 	}

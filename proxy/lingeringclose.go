@@ -106,7 +106,7 @@ func (a *lingeringResponse) Close() error {
 func (a *lingeringResponse) discardInput(conn net.Conn, end time.Time) {
 	buf := make([]byte, 64<<10)
 	for got := 0; got < lingerBytes && a.s.ctx.Err() == nil; {
-		if a.s.closed.Load() && time.Until(end) > lingerShort {
+		if a.s.accepting.Err() != nil && time.Until(end) > lingerShort {
 			end = time.Now().Add(lingerShort)
 		}
 		idle := time.Now().Add(lingerIdle)

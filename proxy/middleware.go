@@ -68,6 +68,10 @@ func (s *Server) serveRequest(http *fasthttp.RequestCtx, route string, fn handle
 	}
 	r.bodyMemory.release()
 	size := responseSize(http)
+	//mutate:false TestBusyClientLosesNoRequestAtStop
+	if s.endsConnections.Load() {
+		http.Response.SetConnectionClose()
+	}
 	r.discardUnreadBody()
 	// This deadline is enough for small responses. Transfers set their own deadlines.
 	_ = http.Conn().SetWriteDeadline(time.Now().Add(s.cfg.StallTimeout))

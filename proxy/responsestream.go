@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/delivery"
 	"glimpse/proxy/notifications"
 	"glimpse/registry/pause"
 )
@@ -64,6 +65,10 @@ func (d *responseStream) WriteTo(io.Writer) (int64, error) {
 		_ = d.out.conn.SetWriteDeadline(time.Now().Add(d.server.cfg.StallTimeout))
 	}
 	d.err = err
+	//mutate:false TestClientThatPausesTooLongIsReset
+	if d.out.clientFailed {
+		delivery.Abort(d.out.conn) // the client has had its time for the bytes in the buffer
+	}
 	if err != nil && !d.out.clientFailed && !d.disconnected.Load() {
 		d.logEntry.level = slog.LevelWarn // the cause is on the server's side
 	}

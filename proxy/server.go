@@ -134,13 +134,16 @@ type Server struct {
 
 	ctx             context.Context // ends when the server cuts running requests
 	cancelTransfers context.CancelFunc
+	accepting       context.Context // ends when the server closes its listeners
+	stopAccepting   context.CancelFunc
+	endsConnections atomic.Bool   // see EndConnections
+	quietTime       time.Duration // defaultQuietTime, except in tests
 	running         sync.WaitGroup
 	connections     *connectionLimiter
 
 	opening     atomic.Int64 // downloads that wait for their first byte
 	directBytes atomic.Int64 // see DirectBytes
 	lingering   atomic.Int64 // connections in a lingering close
-	closed      atomic.Bool
 }
 
 // ReceivedBytes returns the bytes of all uploads since the start, also of those that have not ended.
@@ -180,10 +183,12 @@ func New(c Config) (*Server, error) {
 	s := &Server{cfg: c, lists: pause.NewSlots(lists, max(1, lists-1)), jsonMemory: memoryLimiter{projects: map[string]*projectMemory{}}, partedUploads: newPartedUploads(), disks: rawdisk.NewCache()}
 	s.pausedTransfers = &pausedTransfers{pauseAfter: c.StallTimeout, minRate: int64(c.MinRate), maxPause: cmp.Or(c.PauseTimeout, c.StallTimeout), maxPaused: cmp.Or(c.MaxPaused, 1000)}
 	s.ctx, s.cancelTransfers = context.WithCancel(context.Background())
+	s.accepting, s.stopAccepting = context.WithCancel(s.ctx)
+	s.quietTime = defaultQuietTime
 	s.stageHosts = stageHosts{urls: c.GlanceURLs, client: c.GlanceClient, running: map[string]bool{}}
 	s.arrivals = newArrivals()
 	s.documents = newStaticDocuments(c)
-	s.connections = &connectionLimiter{limit: c.MaxConnections, log: c.Log, open: map[net.Conn]bool{}, unused: map[net.Conn]bool{}}
+	s.connections = &connectionLimiter{limit: c.MaxConnections, log: c.Log, open: map[net.Conn]connState{}}
 	var handler fasthttp.RequestHandler
 	var expect func(*fasthttp.RequestCtx) int // nil: the client may send its body
 	if c.Upstream == nil {
@@ -213,7 +218,6 @@ func New(c Config) (*Server, error) {
 		StreamRequestBody:  true,
 		MaxRequestBodySize: 1,
 
-		CloseOnShutdown:              true,
 		DisablePreParseMultipartForm: true,
 		NoDefaultServerHeader:        true,
 		NoDefaultContentType:         true,
@@ -224,33 +228,45 @@ func New(c Config) (*Server, error) {
 }
 
 // Serve accepts connections until Drain, also on several listeners. The kernel can send files directly (sendfile)
-// only if ln returns *net.TCPConn.
+// only if the connections of ln have the methods of net.TCPConn.
 func (s *Server) Serve(ln net.Listener) error {
-	// fasthttp does not stop a listener that begins after the shutdown.
-	defer context.AfterFunc(s.ctx, func() { _ = ln.Close() })()
+	s.connections.addListeners(1)
+	defer s.connections.addListeners(-1)
+	if s.accepting.Err() != nil { // Drain may have returned already
+		_ = ln.Close()
+		return nil
+	}
+	defer context.AfterFunc(s.accepting, func() { _ = ln.Close() })()
 	err := s.http.Serve(ln)
-	if s.closed.Load() {
+	if s.accepting.Err() != nil {
 		return nil
 	}
 	return err
 }
 
-// unusedTime is the time for which Drain waits for the first request on a connection. fasthttp alone would
-// wait for five seconds. Clients often leave such connections behind, for example after a cut response.
-const unusedTime = time.Second
+// EndConnections makes each further response the last one of its connection. The clients then connect again, and a load
+// balancer that moves only new connections can send them to another node.
+func (s *Server) EndConnections() { s.endsConnections.Store(true) }
+
+// defaultQuietTime is the time without a request after which Drain closes a connection. A client that has just got a
+// response may be sending its next request, and could not know whether that request was carried out.
+const defaultQuietTime = time.Second
 
 // Drain stops accepting connections, waits for requests until ctx ends, then cuts the others and waits for them.
+// The last bytes of responses may still be in the buffers of the kernel; see package delivery.
 func (s *Server) Drain(ctx context.Context) error {
-	s.closed.Store(true)
-	defer time.AfterFunc(unusedTime, s.connections.closeUnused).Stop()
-	err := s.http.ShutdownWithContext(ctx)
+	s.EndConnections()
+	s.stopAccepting()
+	err := s.connections.awaitClosed(ctx, s.quietTime)
 	s.cancelTransfers()
 	if err != nil {
-		s.connections.closeAll()
+		if !s.connections.abortAll() {
+			err = nil
+		}
 		// The requests end soon, because their connections and contexts are closed.
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()
-		if again := s.http.ShutdownWithContext(last); again != nil {
+		if again := s.connections.awaitClosed(last, 0); again != nil {
 			return again
 		}
 	}

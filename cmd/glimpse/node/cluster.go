@@ -30,6 +30,7 @@ import (
 	"glimpse/cluster/routing"
 	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/proxy/delivery"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 
@@ -56,6 +57,7 @@ type clusterNode struct {
 	hasSeeds      bool // cluster.join contains addresses
 	server        *transport.Server
 	listener      net.Listener
+	toPeers       *delivery.Tracker
 	identity      *ca.Identity // nil: connections are not encrypted, on loopback only
 	heartbeat     *registry.Heartbeat
 	nodeTable     registry.Nodes
@@ -149,6 +151,9 @@ func (cl *clusterNode) ownsExtent() func(chunk.Object, int) bool {
 	}
 }
 
+// peerPause limits the wait for a node that receives nothing of a finished answer. Such a node has asked another one by then.
+const peerPause = 10 * time.Second
+
 // openTransport creates the server and the client for other nodes, which do not know this node yet.
 func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageData) (err error) {
 	c, id, g := n.config, n.id, n.settings.geometry
@@ -157,9 +162,12 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 			return err
 		}
 	}
-	if cl.listener, err = listenTCP(ctx, c.Listen.Peer); err != nil {
+	ln, err := listenTCP(ctx, c.Listen.Peer)
+	if err != nil {
 		return fmt.Errorf("listen.peer: %w", err)
 	}
+	cl.toPeers = delivery.New(delivery.Config{MaxPause: peerPause, MaxKept: c.Limits.MaxPaused})
+	cl.listener = cl.toPeers.Track(ln, cl.identity != nil)
 	n.onClose(func(context.Context) error { return ignoreClosed(cl.listener.Close()) })
 	pace := profileTimeouts[c.Cluster.Profile]
 	if c.Cluster.Edge {

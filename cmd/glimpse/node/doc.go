@@ -15,5 +15,6 @@
 //   - Other nodes send requests only after all parts of this node work.
 //   - A reload with an error changes nothing. A node never runs with half of a new configuration.
 //   - A stopping node reports itself as not ready first, and closes its listeners only after
-//     limits.shutdown_delay. Load balancers can redirect clients in time.
+//     limits.shutdown_delay. Load balancers can redirect clients in time. Each response ends its connection meanwhile.
+//   - Within limits.shutdown_grace, Run returns only when the clients have received all that the node has written.
 package node

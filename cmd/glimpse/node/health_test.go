@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 	"log/slog"
 	"net/http"
@@ -20,8 +21,9 @@ import (
 // testNode is a node in the process of the test.
 type testNode struct {
 	*Node
-	t     *testing.T
-	drain context.CancelFunc
+	t       *testing.T
+	drain   context.CancelFunc
+	stopped <-chan struct{} // closed when Run has returned
 }
 
 // startNode starts a node on free ports. It stops at the end of the test.
@@ -50,16 +52,19 @@ func startChanged(t *testing.T, log *slog.Logger, file string, sets []string, r 
 	n, err := New(drain, Options{Config: c, Log: log, Reload: r})
 	testkit.Must(t, err)
 	change(n)
-	done := make(chan error, 1)
-	go func() { done <- n.Run(drain, cut) }()
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		if err := n.Run(drain, cut); err != nil {
+			t.Error(err)
+		}
+	}()
 	t.Cleanup(func() {
 		endDrain()
 		endCut()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
+		<-stopped
 	})
-	return &testNode{n, t, endDrain}
+	return &testNode{n, t, endDrain, stopped}
 }
 
 // get sends a request to the Image API, or to the operator API if path begins with ops.
@@ -75,6 +80,30 @@ func (r *testNode) get(path string) (code int, body string) {
 	b, err := io.ReadAll(resp.Body)
 	testkit.Must(r.t, err)
 	return resp.StatusCode, string(b)
+}
+
+// request sends a request to the Image API, and returns the answer's body.
+func (r *testNode) request(method, path, kind, body string, want int) string {
+	r.t.Helper()
+	req, err := http.NewRequestWithContext(r.t.Context(), method, "http://"+r.api.Addr().String()+path, strings.NewReader(body))
+	testkit.Must(r.t, err)
+	req.Header.Set("Content-Type", kind)
+	resp, err := http.DefaultClient.Do(req)
+	testkit.Must(r.t, err)
+	defer resp.Body.Close()
+	b, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != want {
+		r.t.Fatalf("%s %s: %d, want %d, %v: %s", method, path, resp.StatusCode, want, err, b)
+	}
+	return string(b)
+}
+
+func (r *testNode) upload(data string) (id string) {
+	r.t.Helper()
+	var m struct{ ID string }
+	testkit.Must(r.t, json.Unmarshal([]byte(r.request("POST", "/v2/images", "application/json", `{"disk_format": "raw", "container_format": "bare"}`, 201)), &m))
+	r.request("PUT", "/v2/images/"+m.ID+"/file", "application/octet-stream", data, 204)
+	return m.ID
 }
 
 func (r *testNode) waitFor(path string, code int, text string) {

@@ -11,6 +11,7 @@ import (
 
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/tracing"
+	"glimpse/proxy/delivery"
 	"glimpse/registry/periodic"
 
 	"github.com/gofrs/flock"
@@ -151,18 +152,24 @@ func (n *Node) openOperatorAPI(ctx context.Context) (err error) {
 }
 
 // listen opens the listeners of the Image API.
-func (n *Node) listen(ctx context.Context) (err error) {
-	if n.api, err = listenTCP(ctx, n.config.Listen.API); err != nil {
+func (n *Node) listen(ctx context.Context) error {
+	n.toClients = delivery.New(delivery.Config{MaxPause: n.config.Limits.PauseTimeout, MaxKept: n.config.Limits.MaxPaused})
+	ln, err := listenTCP(ctx, n.config.Listen.API)
+	if err != nil {
 		return fmt.Errorf("listen.api: %w", err)
 	}
+	//mutate:replace TestStopWaitsUntilClientsHaveAllBytes n.toClients.Track(ln, false) => ln
+	n.api = n.toClients.Track(ln, false)
 	n.onClose(func(context.Context) error { return ignoreClosed(n.api.Close()) })
 	if t := n.config.Listen.TLS; t.Address != "" {
 		if n.tlsCert, err = openCertificate("listen.tls", certificateFiles{t.Cert, t.Key, t.ClientCA}); err != nil {
 			return err
 		}
-		if n.tls, err = n.tlsCert.listen(ctx, t.Address); err != nil {
+		if ln, err = listenTCP(ctx, t.Address); err != nil {
 			return fmt.Errorf("listen.tls: %w", err)
 		}
+		//mutate:replace TestStopWaitsUntilClientsHaveAllBytes n.toClients.Track(ln, true) => ln
+		n.tls = n.tlsCert.secure(n.toClients.Track(ln, true))
 		n.onClose(func(context.Context) error { return ignoreClosed(n.tls.Close()) })
 	}
 	return nil

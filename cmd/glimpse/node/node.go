@@ -19,6 +19,7 @@ import (
 	"glimpse/cmd/glimpse/tracing"
 	"glimpse/proxy"
 	"glimpse/proxy/compression"
+	"glimpse/proxy/delivery"
 	"glimpse/proxy/direct"
 	"glimpse/proxy/importing"
 	"glimpse/proxy/notifications"
@@ -67,7 +68,8 @@ type Node struct {
 	monitoring  *opsServer         // nil: no such listener
 	importer    *importing.Service // nil: the node imports no images
 	api, tls    net.Listener
-	tlsCert     *certificate // certificate of the listener tls
+	toClients   *delivery.Tracker // of api and tls
+	tlsCert     *certificate      // certificate of the listener tls
 	cache       *cachestore.Store
 	reads       clientCache // the same cache as clients see it
 	releasing   sync.Mutex  // held while the disk cache has another size; see releaseSpace
@@ -119,6 +121,8 @@ func (n *Node) awaitShutdown(drain, cut context.Context, failed <-chan error, le
 	case <-drain.Done():
 	case err = <-failed:
 	}
+	//mutate:delete TestConnectionsEndDuringShutdownDelay
+	n.proxy.EndConnections()
 	n.health.draining.Store(true)
 	began := time.Now()
 	leaveRing()
@@ -216,6 +220,7 @@ func (n *Node) Run(drain, cut context.Context) error {
 	grace, cancel := context.WithTimeout(cut, n.config.Limits.ShutdownGrace)
 	defer cancel()
 	context.AfterFunc(grace, stopImports) // other nodes continue the imports
+	n.toClients.LiftLimit()
 	if derr := n.proxy.Drain(grace); derr != nil {
 		n.log.Warn("running transfers were canceled after limits.shutdown_grace", "error", derr)
 	}
@@ -226,6 +231,12 @@ func (n *Node) Run(drain, cut context.Context) error {
 		if lerr := errors.Join(n.cluster.members.Leave(grace), n.cluster.server.Shutdown(grace)); lerr != nil {
 			n.log.Warn("other nodes may not know yet that this node has stopped", "error", lerr)
 		}
+		n.cluster.toPeers.Wait(grace)
+	}
+	//mutate:replace TestStopWaitsUntilClientsHaveAllBytes n.toClients.Wait(grace) => 0
+	if resets := n.toClients.Wait(grace); resets > 0 {
+		n.log.Warn("clients have not received the end of their responses within limits.shutdown_grace and limits.pause_timeout: "+
+			"their connections were reset", "clients", resets)
 	}
 	stopServices()
 	background.Wait()

@@ -76,8 +76,10 @@ func listenOps(ctx context.Context, c config.Config) (ln net.Listener, cert *cer
 	if cert, err = openCertificate("listen.ops_tls", certificateFiles{t.Cert, t.Key, t.ClientCA}); err != nil {
 		return nil, nil, err
 	}
-	ln, err = cert.listen(ctx, c.Listen.Ops)
-	return ln, cert, err
+	if ln, err = listenTCP(ctx, c.Listen.Ops); err != nil {
+		return nil, nil, err
+	}
+	return cert.secure(ln), cert, nil
 }
 
 // serve answers requests until close is called.

@@ -3,13 +3,9 @@
 package node
 
 import (
-	"encoding/json"
-	"io"
 	"log/slog"
-	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"glimpse/bench/testenv"
@@ -17,30 +13,6 @@ import (
 	"glimpse/proxy/operations"
 	"glimpse/registry"
 )
-
-// request sends a request to the Image API, and returns the answer's body.
-func (r *testNode) request(method, path, kind, body string, want int) string {
-	r.t.Helper()
-	req, err := http.NewRequestWithContext(r.t.Context(), method, "http://"+r.api.Addr().String()+path, strings.NewReader(body))
-	testkit.Must(r.t, err)
-	req.Header.Set("Content-Type", kind)
-	resp, err := http.DefaultClient.Do(req)
-	testkit.Must(r.t, err)
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	if err != nil || resp.StatusCode != want {
-		r.t.Fatalf("%s %s: %d, want %d, %v: %s", method, path, resp.StatusCode, want, err, b)
-	}
-	return string(b)
-}
-
-func (r *testNode) upload(data string) (id string) {
-	r.t.Helper()
-	var m struct{ ID string }
-	testkit.Must(r.t, json.Unmarshal([]byte(r.request("POST", "/v2/images", "application/json", `{"disk_format": "raw", "container_format": "bare"}`, 201)), &m))
-	r.request("PUT", "/v2/images/"+m.ID+"/file", "application/octet-stream", data, 204)
-	return m.ID
-}
 
 // verifyInStore reads an image from its store, past the cache, and compares it with its digests.
 func (r *testNode) verifyInStore(id string) operations.Verdict {

@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -68,14 +67,10 @@ func (c *certificate) prepare(f certificateFiles) (use func(), err error) {
 	return func() { c.current.Store(l) }, nil
 }
 
-// listen opens a TCP listener that uses the current certificate for each new connection.
-func (c *certificate) listen(ctx context.Context, addr string) (net.Listener, error) {
-	ln, err := listenTCP(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
+// secure returns a listener that uses the current certificate for each new connection of ln.
+func (c *certificate) secure(ln net.Listener) net.Listener {
 	return tls.NewListener(ln, &tls.Config{
 		MinVersion:         tls.VersionTLS12,
 		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return c.current.Load().conf, nil },
-	}), nil
+	})
 }

@@ -1,0 +1,117 @@
+package delivery
+
+import (
+	"crypto/tls"
+	"net"
+	"sync/atomic"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Track returns a listener with the connections of ln, which the Tracker keeps after their Close. The connections have
+// all methods of net.TCPConn. withTLS says that they will carry TLS.
+func (t *Tracker) Track(ln net.Listener, withTLS bool) net.Listener {
+	return &listener{Listener: ln, tracker: t, withTLS: withTLS}
+}
+
+type listener struct {
+	net.Listener
+	tracker *Tracker
+	withTLS bool
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if tcp, ok := c.(*net.TCPConn); ok {
+		return &conn{TCPConn: tcp, listener: l}, nil
+	}
+	return c, err
+}
+
+type conn struct {
+	*net.TCPConn
+	listener  *listener
+	lastWrite atomic.Int64 // bytes
+}
+
+func (c *conn) Write(b []byte) (int, error) {
+	n, err := c.TCPConn.Write(b)
+	c.lastWrite.Store(int64(n))
+	return n, err
+}
+
+// Close hands a copy of the socket to the Tracker if the client lacks bytes.
+func (c *conn) Close() error {
+	// TLS writes an alert when it closes. A client that lacks only this alert has all responses.
+	alert := 0
+	//mutate:false TestClientWithAllBytesDoesNotDelayWait
+	if c.listener.withTLS {
+		alert = int(c.lastWrite.Load())
+	}
+	kept := -1
+	control(c, func(fd int) {
+		//mutate:false TestWaitEndsWhenClientHasAllBytes
+		if unacknowledged(fd) > alert {
+			// Without a free descriptor, the result is -1 and the kernel sends the rest.
+			kept, _ = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
+		}
+	})
+	err := c.TCPConn.Close()
+	if kept >= 0 {
+		_ = unix.Shutdown(kept, unix.SHUT_WR) // fails if the client has reset the connection
+		c.listener.tracker.keep(&socket{fd: kept, trailer: alert + finLength})
+	}
+	return err
+}
+
+// Abort closes a connection at once, also below TLS. A client that lacks bytes gets a reset, because the end of the stream
+// would wait behind these bytes.
+func Abort(c net.Conn) {
+	if t, ok := c.(*tls.Conn); ok {
+		c = t.NetConn()
+	}
+	if tracked, ok := c.(*conn); ok {
+		c = tracked.TCPConn
+	}
+	if tcp, ok := c.(*net.TCPConn); ok {
+		control(tcp, func(fd int) {
+			//mutate:false TestAbortResetsOnlyClientThatLacksBytes
+			//mutate:true TestAbortResetsOnlyClientThatLacksBytes
+			if unacknowledged(fd) > 0 {
+				resetAtClose(fd)
+			}
+		})
+	}
+	_ = c.Close() // it may be closed already
+}
+
+// control calls fn with the descriptor of a connection, unless the connection is closed.
+func control(c syscall.Conn, fn func(fd int)) {
+	if raw, err := c.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { fn(int(fd)) })
+	}
+}
+
+const (
+	finLength = 1 // TCP counts the end of the stream as a byte
+	tcpClose  = 7 // the state after a reset (include/net/tcp_states.h)
+)
+
+// unacknowledged returns the bytes that the client can still receive.
+func unacknowledged(fd int) int {
+	n, err := unix.IoctlGetInt(fd, unix.SIOCOUTQ)
+	if err != nil || n == 0 {
+		return 0
+	}
+	// The kernel keeps its count after it has dropped the data.
+	//mutate:false TestClientThatHasLeftDoesNotDelayWait
+	if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err != nil || info.State == tcpClose {
+		return 0
+	}
+	return n
+}
+
+func resetAtClose(fd int) {
+	_ = unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}) // can't fail for an open socket
+}

@@ -1,0 +1,16 @@
+// Package delivery keeps a closed TCP connection until its client has received all that was written to it.
+//
+// A write ends when the data is in the send buffer of the kernel, which can have several MiB. After a close, the kernel
+// still sends this rest. But a container loses its network when its process ends. The client then gets neither the rest
+// nor an error, and waits for ever.
+//
+// So the connections of a Tracker keep their socket after Close, until the client's kernel has acknowledged the last byte.
+// A process calls Tracker.Wait before it ends.
+//
+// Guarantees:
+//   - Close does not wait for the client, and the client sees the end of the stream as after an ordinary close.
+//   - Only a client that lacks bytes gets a reset: after a pause of Config.MaxPause, or when the context of Wait ends.
+//   - A client that has all bytes does not delay Wait, also if its machine is gone.
+//
+// The lock of a Tracker is not held during system calls.
+package delivery
