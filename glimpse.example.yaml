@@ -13,8 +13,8 @@
 
 data_dir: ./glimpse-data        # the node writes all its files here, except where another key names a path
 
-trial: false                    # true: the node never removes or replaces stored data. Set it for every test with a
-                                # copy of a database, see docs/deletion.md
+trial: false                    # true: the node never removes or replaces stored data, and joins only other trials.
+                                # Set it for every test with a copy of a database, see docs/deletion.md
 
 node:
   name: ""                      # "": the host name

@@ -8,6 +8,10 @@ import (
 	"glimpse/cluster/placement"
 )
 
+// TrialPrefix precedes the names by which the nodes of a trial recognize each other: the label of the gossip, and the
+// addressee of a request. No label in a certificate and no node id can begin with it.
+const TrialPrefix = "trial:"
+
 // Members is the list of nodes as one node sees it.
 type Members interface {
 	Self() placement.Node

@@ -150,7 +150,7 @@ func (j *joiner) logResult(ctx context.Context, joined bool, err error) {
 		j.members.log.InfoContext(ctx, "joined the cluster")
 	case !joined && err != nil && j.lastError == "":
 		j.lastError = err.Error()
-		j.members.log.WarnContext(ctx, "this node is alone: no other node answers; if others run, compare cluster.label and the gossip keys", "error", err)
+		j.members.log.WarnContext(ctx, "this node is alone: no other node answers; if others run, compare cluster.label, trial and the gossip keys", "error", err)
 	case err != nil:
 		j.members.log.DebugContext(ctx, "could not join some nodes", "error", err)
 	}

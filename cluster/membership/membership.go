@@ -41,6 +41,7 @@ type Config struct {
 	Bind      string   // IP address and port for gossip, by UDP and TCP
 	Advertise string   // address that others use; "": see ChooseAddress
 	Label     string   // name of the cluster; messages with another label are rejected
+	Trial     bool     // the node gossips only with other trials
 	Keyring   string   // file with the gossip keys; "": gossip is not encrypted
 	Join      []string // gossip addresses of other nodes: host:port or dns:name:port
 	// ListAddresses returns more gossip addresses to join, as host:port. May be nil.
@@ -163,6 +164,10 @@ func (m *Members) memberlistConfig() (*memberlist.Config, error) {
 		return nil, err
 	}
 	mc.Name, mc.Label = m.instanceName, c.Label
+	//mutate:false TestForeignNodesAreRejectedAndLoggedOnce/trial
+	if c.Trial {
+		mc.Label = cluster.TrialPrefix + c.Label
+	}
 	mc.Logger = log.New(m.gossipLog, "", 0)
 	mc.Delegate, mc.Events, mc.Conflict = (*delegate)(m), (*delegate)(m), (*delegate)(m)
 	mc.Ping = (*pingDelegate)(m)

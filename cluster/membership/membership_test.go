@@ -142,6 +142,7 @@ func TestForeignNodesAreRejectedAndLoggedOnce(t *testing.T) {
 	a := nodes[0]
 	for what, change := range map[string]func(*Config){
 		"label":    func(c *Config) { c.Label, c.Keyring = "another", writeKeyFile(t, key) },
+		"trial":    func(c *Config) { c.Trial, c.Keyring = true, writeKeyFile(t, key) },
 		"key":      func(c *Config) { c.Keyring = writeKeyFile(t, other) },
 		"no key":   func(*Config) {},
 		"no label": func(c *Config) { c.Label, c.Keyring = "", writeKeyFile(t, key) },
@@ -156,14 +157,16 @@ func TestForeignNodesAreRejectedAndLoggedOnce(t *testing.T) {
 			testkit.WaitUntil(t, "two rejected messages", func() bool {
 				s := a.Stats()
 				switch what {
-				case "label":
-					return s.WrongLabel >= before.WrongLabel+2
+				case "label", "trial":
+					return s.WrongLabel >= before.WrongLabel+2 || x.NodeCount() > 1
 				case "no label":
 					return s.NoLabel >= before.NoLabel+2
 				}
 				return s.WrongKey >= before.WrongKey+2
 			})
-			testkit.WaitUntil(t, "the foreign node logs that it is alone", func() bool { return x.logs.Count("this node is alone") == 1 })
+			testkit.WaitUntil(t, "the foreign node logs that it is alone", func() bool {
+				return x.logs.Count("this node is alone") == 1 || x.NodeCount() > 1
+			})
 			if a.NodeCount() != 2 || x.NodeCount() != 1 {
 				t.Errorf("%d members, and %d", a.NodeCount(), x.NodeCount())
 			}

@@ -27,6 +27,7 @@ import (
 // ClientConfig configures a Client. Zero values have defaults.
 type ClientConfig struct {
 	Self     string       // id of this node
+	Trial    bool         // only trials accept the requests; see addressee
 	Identity *ca.Identity // nil: plain text, to loopback only
 	Log      *slog.Logger // nil: slog.Default
 
@@ -261,7 +262,7 @@ func busyRetryDelay() time.Duration { return 100*time.Millisecond + rand.N(100*t
 // sendRequest repeats the request until the peer accepts it, and returns the body of the
 // answer. The caller holds a slot.
 func (at *peer) sendRequest(ctx context.Context, w *stallTimer, path string, m Message) (io.ReadCloser, error) {
-	m.From, m.To = at.client.cfg.Self, at.id
+	m.From, m.To = at.client.cfg.Self, addressee(at.id, path, at.client.cfg.Trial)
 	body, err := m.Encode()
 	if err != nil {
 		return nil, err

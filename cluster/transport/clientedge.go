@@ -38,7 +38,7 @@ func (x *exchange) callPlain(path string, m Message) ([]byte, error) {
 // names.
 func (p *Client) OpenConn(ctx context.Context, n placement.Node, path string, m Message) (net.Conn, error) {
 	at := p.peerFor(n)
-	m.From, m.To = p.cfg.Self, n.ID
+	m.From, m.To = p.cfg.Self, addressee(n.ID, path, p.cfg.Trial)
 	body, err := m.Encode()
 	if err != nil {
 		return nil, err

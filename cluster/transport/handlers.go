@@ -48,8 +48,9 @@ func (s *Server) readMessage(w http.ResponseWriter, r *http.Request, limit int64
 			return m, false
 		}
 	}
-	if m.To != s.cfg.Node {
-		s.rejectRequest(w, r, http.StatusMisdirectedRequest, fmt.Errorf("a message for node %.64q, but this is node %s", m.To, s.cfg.Node))
+	//mutate:false TestTrialAndOtherNodesRefuseEachOther
+	if self := addressee(s.cfg.Node, r.URL.Path, s.cfg.Trial); m.To != self {
+		s.rejectRequest(w, r, http.StatusMisdirectedRequest, fmt.Errorf("a message for node %.64q, but this is node %s", m.To, self))
 		return m, false
 	}
 	return m, true

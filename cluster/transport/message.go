@@ -30,6 +30,20 @@ const (
 	PathRelay   = "/glimpse/peer/v1/via"
 )
 
+// addressee returns Message.To for a request to a node. All versions refuse a message for another name than their own. So a
+// trial and a node that is no trial refuse each other, also where the database has given them the addresses, as in edge zones.
+//
+// Only invalidations pass. They do no harm, and while a trial on the real database ends or is upgraded, both kinds of node
+// write the same records. Without them, each write would wait for the end of the leases.
+func addressee(node, path string, isTrial bool) string {
+	//mutate:false TestTrialAndOtherNodesRefuseEachOther
+	//mutate:replace TestTrialAndOtherNodesRefuseEachOther path != PathDrop => true
+	if isTrial && path != PathDrop {
+		return cluster.TrialPrefix + node
+	}
+	return node
+}
+
 // MaxMemberList is the largest size of a list of nodes in bytes.
 const MaxMemberList = 1 << 20
 

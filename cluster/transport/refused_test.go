@@ -65,6 +65,22 @@ func TestForeignNodesAreRefused(t *testing.T) {
 	}
 }
 
+func TestTrialAndOtherNodesRefuseEachOther(t *testing.T) {
+	local := &fakeCache{drop: func(context.Context, string, bool) error { return nil }}
+	for _, serverIsTrial := range []bool{false, true} {
+		s := listen(t, transport.ServerConfig{Local: local, Trial: serverIsTrial})
+		for _, clientIsTrial := range []bool{false, true} {
+			p := newClient(t, transport.ClientConfig{Trial: clientIsTrial})
+			if err := p.Ping(t.Context(), s.at); (err == nil) != (clientIsTrial == serverIsTrial) {
+				t.Errorf("trial client %v, trial server %v: %v", clientIsTrial, serverIsTrial, err)
+			}
+			if err := p.Drop(t.Context(), s.at, "image", false); err != nil {
+				t.Errorf("trial client %v, trial server %v, invalidation: %v", clientIsTrial, serverIsTrial, err)
+			}
+		}
+	}
+}
+
 // A client without a certificate fails during the handshake.
 func TestClientWithoutValidCertificateIsRefused(t *testing.T) {
 	a := newAuthority(t)

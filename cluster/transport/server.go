@@ -60,6 +60,7 @@ type EdgeRelay interface {
 // ServerConfig configures a Server. Zero values have defaults.
 type ServerConfig struct {
 	Node      string // id of this node
+	Trial     bool   // the node accepts only requests of trials; see addressee
 	Geometry  chunk.Geometry
 	Local     LocalCache
 	Inventory Inventory    // nil: requests for inventories get 404

@@ -17,6 +17,7 @@
 //     store. The reaper removes the damaged object a week later, or the new one if the node fails before the transaction.
 //   - The location of a lost object stays, and nothing deletes the object.
 //   - Only objects that the store itself has written for the image are replaced. Other data is only marked.
+//   - A trial writes no object.
 //   - Data that can't be repaired is marked: it is not served until an audit finds it correct. Missing objects are not marked,
 //     because a wrong configuration can make all objects missing.
 //   - An unavailable store or database says nothing about the data. The location is read later.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 
+	"glimpse/backends"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/hashing"
 	"glimpse/proxy/origin"
@@ -19,6 +20,12 @@ var errNoCopy = errors.New("no correct copy of a damaged chunk was found")
 // repair replaces the object by a correct one, or else marks the data. It stores a lost object again beside it.
 func (e *examination) repair(ctx context.Context, wrong []int) outcome {
 	if !e.config.Operations.IsReplaceable(e.m, e.l) {
+		return e.reportDamage(ctx, nil)
+	}
+	// The stores belong to the original, which may have deleted the object on purpose.
+	//mutate:false cmd/glimpse/node.TestTrialRepairsNothing
+	if backends.KeepsData(e.t.Store.Backend) {
+		e.config.Log.InfoContext(ctx, "a trial repairs no image. The original may have deleted or repaired this one", "image", e.m.ID)
 		return e.reportDamage(ctx, nil)
 	}
 	lost := e.isLost()

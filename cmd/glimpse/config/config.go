@@ -22,7 +22,7 @@ import (
 // key to operators: `go test ./cmd/glimpse/config -update` writes it to glimpse.example.yaml and docs/configuration.md.
 type Config struct {
 	DataDir       string           `yaml:"data_dir" default:"./glimpse-data"` // the node writes all its files here, except where another key names a path
-	Trial         bool             `yaml:"trial"`                             // true: the node never removes or replaces stored data. Set it for every test with a copy of a database, see docs/deletion.md
+	Trial         bool             `yaml:"trial"`                             // true: the node never removes or replaces stored data, and joins only other trials. Set it for every test with a copy of a database, see docs/deletion.md
 	Node          Node             `yaml:"node"`
 	Listen        Listen           `yaml:"listen"`
 	Limits        Limits           `yaml:"limits"`

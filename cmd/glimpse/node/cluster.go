@@ -174,7 +174,9 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 		pace = profileTimeouts["wan"]
 	}
 	cl.peers = transport.NewClient(transport.ClientConfig{
-		Self: id, Identity: cl.identity, Log: n.log, StallTimeout: pace.stall, ConnectTimeout: pace.connect, Compress: func(n placement.Node) bool { return n.Zone != c.Node.Zone },
+		//mutate:replace cmd/tests/systest.TestTrialStaysOutOfProduction/this_version c.Trial => false
+		Trial: c.Trial,
+		Self:  id, Identity: cl.identity, Log: n.log, StallTimeout: pace.stall, ConnectTimeout: pace.connect, Compress: func(n placement.Node) bool { return n.Zone != c.Node.Zone },
 		DialEdge: func(ctx context.Context, n placement.Node) (net.Conn, bool, error) { return cl.edges.DialEdge(ctx, n) },
 	})
 	n.onClose(func(context.Context) error { cl.peers.Close(); return nil })
@@ -192,7 +194,9 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 	})
 	cl.images = images
 	cl.server = transport.NewServer(transport.ServerConfig{
-		Node: id, Geometry: g, Local: n.tracer.LocalCache(images.Peers), Inventory: cl.handover, Identity: cl.identity, Log: n.log, EdgeRelay: cl.edges, Report: n.report, FormerStats: n.formerStats, SupportReport: n.supportReport, Upstream: images.Answer,
+		//mutate:replace cmd/tests/systest.TestTrialStaysOutOfProduction/this_version c.Trial => false
+		Trial: c.Trial,
+		Node:  id, Geometry: g, Local: n.tracer.LocalCache(images.Peers), Inventory: cl.handover, Identity: cl.identity, Log: n.log, EdgeRelay: cl.edges, Report: n.report, FormerStats: n.formerStats, SupportReport: n.supportReport, Upstream: images.Answer,
 		Roster: func(question []byte) ([]byte, error) { return cl.roster.Answer(question) },
 		Direct: func(ctx context.Context, question []byte) ([]byte, error) { return n.direct.Answer(ctx, question) },
 	})
@@ -236,7 +240,9 @@ func (n *Node) joinCluster(context.Context) error {
 		return err
 	}
 	cl.members, err = membership.New(membership.Config{
-		Self: describeSelf(c, id, epoch), Bind: c.Listen.Gossip, Advertise: c.Cluster.Advertise.Gossip, Label: gossipLabel(c),
+		//mutate:replace cmd/tests/systest.TestTrialStaysOutOfProduction/this_version c.Trial => false
+		Trial: c.Trial,
+		Self:  describeSelf(c, id, epoch), Bind: c.Listen.Gossip, Advertise: c.Cluster.Advertise.Gossip, Label: gossipLabel(c),
 		Keyring: c.Cluster.KeyringFile, Join: c.Cluster.Join, ListAddresses: func(ctx context.Context) ([]string, error) { return cl.listGossipAddresses(ctx, id) }, Profile: c.Cluster.Profile, Log: n.log,
 	})
 	if err != nil {

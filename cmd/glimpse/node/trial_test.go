@@ -5,12 +5,14 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"glimpse/backends"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/proxy/auditing"
 	"glimpse/registry/image"
 
 	"github.com/google/uuid"
@@ -47,6 +49,37 @@ func TestStoresOfTrialKeepData(t *testing.T) {
 	}
 	if _, page := n.get("ops/status.json"); !strings.Contains(page, "this node is a trial") {
 		t.Errorf("the status page does not say so: %s", page)
+	}
+}
+
+// The cache of the trial has correct copies of both images.
+func TestTrialRepairsNothing(t *testing.T) {
+	folder := t.TempDir()
+	n := startNode(t, discardLog(), "trial=true", "stores.main.type=file", "stores.main.path="+folder, "stores.main.cache=on",
+		"audit.store_period=1ms")
+	fileOf := func(data string) string {
+		id := n.upload(data)
+		n.request("GET", "/v2/images/"+id+"/file", "", "", 200)
+		files, err := filepath.Glob(filepath.Join(folder, id+"*"))
+		testkit.Must(t, err)
+		return files[0]
+	}
+	n.waitFor("/livez", 200, "") // the services are registered by then
+	testkit.Must(t, n.runner.Pause(t.Context(), "store-auditor"))
+	deleted, damaged := fileOf("the original deletes this image"), fileOf("a disk damages this image")
+	info, err := os.Stat(damaged)
+	testkit.Must(t, err)
+	testkit.Must(t, errors.Join(os.Remove(deleted), os.WriteFile(damaged, []byte("a disk DAMAGES this image"), 0o600),
+		os.Chtimes(damaged, info.ModTime(), info.ModTime())))
+
+	testkit.Must(t, n.runner.Resume(t.Context(), "store-auditor"))
+	auditor := n.storeAuditor.running.Load()
+	testkit.WaitUntil(t, "both images are audited", func() bool {
+		testkit.Must(t, n.runner.RunNow(t.Context(), "store-auditor"))
+		return auditor.Damaged()+auditor.Count(auditing.Repaired) >= 2
+	})
+	if files, err := filepath.Glob(filepath.Join(folder, "*-*-*-*-*")); err != nil || !slices.Equal(files, []string{damaged}) {
+		t.Errorf("the store has the files %q: %v", files, err)
 	}
 }
 
