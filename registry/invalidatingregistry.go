@@ -106,6 +106,12 @@ func (w *invalidatingRegistry) ReplaceLocation(ctx context.Context, up Upload, o
 	return m, err
 }
 
+func (w *invalidatingRegistry) DropLostLocation(ctx context.Context, imageID string, lost, good image.Location) error {
+	err := w.Registry.DropLostLocation(ctx, imageID, lost, good)
+	w.cache.invalidateEverywhere(ctx, imageID, err)
+	return err
+}
+
 func (w *invalidatingRegistry) ReplaceData(ctx context.Context, copies []ConvertedCopy) (image.Image, error) {
 	m, err := w.Registry.ReplaceData(ctx, copies)
 	w.cache.invalidateEverywhere(ctx, copies[0].ImageID, err)

@@ -21,7 +21,7 @@ var keepRecords = strings.Fields(`
 
 	BeginConversion CancelConversion ReplacedLocations BeginCopy BeginImport SaveLocator RenewUpload KeepComplete StagedUpload
 	MarkForDeletion ReleaseObject ReleaseForeign AddOrphan AdoptObject UploadsToClean CheckMember
-	ReserveName ClaimName LoadUpload MayHaveData UploadExists UploadNode IsReferenced IsReferencedByOthers
+	ReserveName ClaimName NameUse LoadUpload MayHaveData UploadExists UploadNode IsReferenced IsReferencedByOthers
 
 	Task Tasks ClaimTask RenewTask ReleaseTask
 

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"context"
+	"time"
 
 	"glimpse/registry/image"
 )
@@ -18,6 +19,27 @@ type PublicName struct {
 // ErrNameInUse says that somebody else may write or delete an object with a public name.
 var ErrNameInUse = image.Errorf(image.Conflict, "The name of the image is in use in the store.")
 
+// NameUser says what keeps a public name from a new object. Of several users, the one with the greatest value counts.
+type NameUser int
+
+// The users of a name.
+const (
+	NameUnused           NameUser = iota
+	NameResting                   // a stalled node may still write or delete an object with the name
+	NameOfReleased                // an object that the reaper deletes as soon as possible
+	NameOfUnacknowledged          // the object of a failed upload, which stays for days
+	NameOfReplaced                // an object that other data has replaced, and that stays for days
+	NameOfWriter                  // an upload or a Glance may be writing the object
+	NameOfLocation                // a location of the image has the name, or can't be decrypted
+)
+
+// NameUse is what the database knows about a public name. An object that it does not know can have the name, too.
+type NameUse struct {
+	User    NameUser
+	Until   time.Time // end of NameResting and NameOfReplaced, by the clock of the database
+	WasUsed bool      // an upload to this store has or had the name
+}
+
 // PublicNames decides which upload may use a public name. The call that completes an upload with a claimed name makes
 // this name its Locator.
 type PublicNames interface {
@@ -30,6 +52,11 @@ type PublicNames interface {
 	// LoadUpload returns an upload, and the name under which it may have data besides its Locator. The error is Gone if
 	// there is no such upload.
 	LoadUpload(ctx context.Context, token string) (Upload, PublicName, error)
+	// NameUse describes the name of the location at, whose metadata names its store. The image may be missing.
+	NameUse(ctx context.Context, imageID string, at image.Location) (NameUse, error)
+	// DropLostLocation removes the location lost, whose object the store lacks, so that its name is free. Nothing is deleted,
+	// because the caller may have reached the wrong server. The error is Conflict unless the image keeps the location good.
+	DropLostLocation(ctx context.Context, imageID string, lost, good image.Location) error
 	// MayHaveData reports whether an upload of the image is not clean.
 	MayHaveData(ctx context.Context, imageID string) (bool, error)
 }

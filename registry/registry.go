@@ -127,8 +127,8 @@ type Uploads interface {
 	// CancelConversion ends the upload that BeginConversion has created, and does not change the image. The original upload
 	// can be completed again, but has no reservation. It returns Gone if one of the two has ended.
 	CancelConversion(ctx context.Context, original, converted string) error
-	// BeginCopy creates an upload to another store. It returns Conflict if the image is not active, and does not
-	// change it.
+	// BeginCopy creates an upload to another store. It returns Conflict unless the image is active or deactivated,
+	// and does not change it.
 	BeginCopy(ctx context.Context, imageID, store, node string) (Upload, error)
 	// CompleteCopy ends a copy. fn adds its location, as in Images.Update. Only the node holder can read the object
 	// ("": all). Its errors are those of CompleteUpload.

@@ -113,6 +113,7 @@ const conversionEffects = `A converted image has another disk_format, size and c
 - Terraform replaces the image at its next run, and rebuilds the servers that use it.
 - Ansible's image module with a checksum creates a duplicate, and fails at the run after that.
 - Nova downloads the full size of the disk to hosts with local disks.
+- Ironic reads the former file under the id of the image for 7 days, and then nothing, until you run glimpse store rename.
 - Bills and quotas count the full size. This command checks no quota.
 Images with the property glimpse_store_as=original keep their file. The keys raw_owners, raw_visibilities, raw_tags
 and raw_max_size of the store select images.
@@ -146,6 +147,9 @@ func (c storeConvert) Run(ctx context.Context, out io.Writer) error {
 			switch {
 			case err == nil:
 				converted++
+				for _, l := range m.Locations {
+					printNameWarning(ctx, out, w, m.ID, w.Stores().NameOf(l))
+				}
 			case ctx.Err() != nil:
 				return fmt.Errorf("stopped after %d of %d images; run the same command again to continue", converted, len(list))
 			case image.KindOf(err) == image.Unsupported: // because of its content, so another run can't help

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 
 	"glimpse/cmd/glimpse/node"
@@ -28,13 +29,14 @@ func (c storeRename) Run(ctx context.Context, out io.Writer) error {
 		if c.DryRun {
 			for _, m := range list {
 				fmt.Fprintln(out, m.ID)
+				printNameWarning(ctx, os.Stderr, w, m.ID, c.Store) // scripts read the ids
 			}
 			return nil
 		}
 		renamed, failed := 0, 0
 		for i, m := range list {
 			b := newProgressBar(imageSize(m), fmt.Sprintf("image %d of %d", i+1, len(list)))
-			err := w.Rename(ctx, m, lastLocation(w, m, c.Store), func(n int) { _ = b.Add(n) })
+			err := w.GiveName(ctx, m.ID, c.Store, func(n int) { _ = b.Add(n) })
 			_ = b.Finish()
 			switch {
 			case err == nil:
@@ -54,10 +56,14 @@ func (c storeRename) Run(ctx context.Context, out io.Writer) error {
 	})
 }
 
-// lastLocation returns the newest location of an image in a store. A repair adds one if the earlier object is lost.
-func lastLocation(w *node.StoreAdmin, m image.Image, store string) image.Location {
-	in := w.Stores().In(m, store)
-	return in[len(in)-1]
+// printNameWarning prints a line if Ironic would not get the correct data of an image.
+func printNameWarning(ctx context.Context, out io.Writer, w *node.StoreAdmin, imageID, store string) {
+	switch r, err := w.FindNameWarning(ctx, imageID, store); {
+	case err != nil:
+		fmt.Fprintf(out, "%s: the name of its data in store %s could not be checked: %v\n", imageID, store, err)
+	case r.Problem != "":
+		fmt.Fprintf(out, "%s: %s\n", imageID, r)
+	}
 }
 
 // selectImages returns the images that need a new name. It omits those in the private folders of other nodes.
@@ -78,12 +84,11 @@ func (c storeRename) selectImages(ctx context.Context, w *node.StoreAdmin) (list
 		if len(w.Stores().In(m, c.Store)) == 0 || len(c.Images) > 0 && !slices.Contains(c.Images, m.ID) {
 			return nil
 		}
-		l := lastLocation(w, m, c.Store)
-		if here, err := isReadableHere(ctx, w, []image.Location{l}); err != nil || !here {
+		if here, err := isReadableHere(ctx, w, w.Stores().In(m, c.Store)); err != nil || !here {
 			return err
 		}
 		missing = slices.DeleteFunc(missing, func(id string) bool { return id == m.ID })
-		if w.NeedsRename(m, l) {
+		if r, err := w.CheckName(ctx, m, c.Store); err != nil || r.NeedsRename() { // an error belongs to this image only
 			list = append(list, m)
 		}
 		return nil

@@ -53,6 +53,9 @@ func (c storeVerify) Run(ctx context.Context, out io.Writer) error {
 				continue
 			}
 			read++
+			if w.NeedsRename(p.image, p.location) {
+				printNameWarning(ctx, out, w, p.image.ID, c.Store)
+			}
 			if !v.Good() {
 				bad++
 				fmt.Fprintf(out, "%s: %s\n", p.image.ID, describeDamage(v))

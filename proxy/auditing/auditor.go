@@ -196,6 +196,9 @@ func (p *pass) auditListed(ctx context.Context, d registry.LocationAudit, wanted
 	if o.result == Unreadable {
 		p.config.Log.WarnContext(ctx, "the data of an image could not be audited: the node tries again later", "image", m.ID, "location", l.ID, "store", store, "error", o.err)
 	}
+	if o.result == Repaired || o.result == Correct && p.config.Operations.NeedsRename(m, l) {
+		p.config.Operations.WarnAboutName(ctx, m.ID, store)
+	}
 	if errors.Is(o.err, backends.ErrUnavailable) {
 		p.failing[store]++
 	}

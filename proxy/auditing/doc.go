@@ -10,7 +10,7 @@
 //
 // An object is damaged only if its store has the version that the registry knows, with wrong data. An object that is missing,
 // or is another version, is lost for this node, which may have reached the wrong server. It then stores a correct copy as an
-// additional location.
+// additional location. Either way the correct data has a random name, so the log says how it gets Glance's name again.
 //
 // Guarantees:
 //   - No object is changed. The location changes in one transaction after the new object is complete and was read from the

@@ -1,6 +1,7 @@
 package consistency
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ const (
 	batch = 500 // objects or locations in one query
 	// parallel limits the requests to the stores for single objects.
 	parallel = 16
-	// maxUnused limits the memory for unused objects of one store. Another check finds more.
+	// maxUnused limits the memory for unused objects of one kind, and for names. Another check finds more.
 	maxUnused = 10_000
 	// maxDamaged limits the damaged locations in one check.
 	maxDamaged = 10_000
@@ -34,12 +35,15 @@ type Problem struct {
 	Where   string // id of the store, or another place
 	ImageID string // "": several images, or none
 	Action  string // advice for the operator
+	// IsWarning is true for a state that a healthy cloud can have for a long time.
+	IsWarning bool
 }
 
 // Registry contains the records of the images.
 type Registry interface {
 	registry.Consistency
 	DamagedLocations(ctx context.Context, n int) ([]registry.LocationAudit, error)
+	NameUse(ctx context.Context, imageID string, at image.Location) (registry.NameUse, error)
 	AddOrphan(ctx context.Context, imageID, store, node string, at image.Secret) error
 }
 
@@ -52,6 +56,10 @@ type Checker struct {
 	IsElsewhere  func(ctx context.Context, l image.Location) (bool, error)
 	DeleteUnused bool          // let the reaper delete unused objects that Glimpse has certainly written
 	Found        func(Problem) // receives the problems; called by one goroutine at a time
+	// Restored says that the records come from a backup. Unknown objects are then problems, and no longer warnings.
+	Restored bool
+	// CheckName reports whether the id of an image is the name of the image's correct data.
+	CheckName func(ctx context.Context, imageID, store string) (NameProblem, error)
 	// CountUnusedCached counts the images that were deleted longer than age ago and still have data in the caches.
 	CountUnusedCached func(ctx context.Context, age time.Duration) (int, error)
 }
@@ -62,11 +70,13 @@ type Result struct {
 	Skipped   int // locations in stores that this node can't check
 	// Incomplete is true if there are more unused objects or damaged locations than one check reports.
 	Incomplete bool
+	// SinceRestore counts the problems that would be warnings without Restored.
+	SinceRestore int
 }
 
 // Run does one check. An error says that a part of it was not possible.
 func (c *Checker) Run(ctx context.Context) (Result, error) {
-	r := run{Checker: c, unused: map[objectID]unusedObject{}, failed: map[string]bool{}}
+	r := run{Checker: c, unused: map[objectID]unusedObject{}, names: map[objectID]string{}, failed: map[string]bool{}}
 	var errs []error
 	for _, st := range c.Stores.All() {
 		if err := r.listStore(ctx, &st); err != nil {
@@ -77,6 +87,7 @@ func (c *Checker) Run(ctx context.Context) (Result, error) {
 	if ctx.Err() != nil {
 		return r.result, errors.Join(errs...)
 	}
+	errs = append(errs, r.checkNames(ctx))
 	if err := r.checkLocations(ctx); err != nil {
 		return r.result, errors.Join(append(errs, err)...) // the unused objects are not certain
 	}
@@ -90,9 +101,12 @@ type run struct {
 	result  Result
 	present locationSet // locations with an object in the store
 	unused  map[objectID]unusedObject
-	failed  map[string]bool // ids of stores that could not be listed
+	// kept counts the unused objects by kind. Each kind has its own limit, so that leftovers of a Glance hide nothing.
+	kept   [objectKinds]int
+	names  map[objectID]string // images for checkNames, which adds the action for each problem
+	failed map[string]bool     // ids of stores that could not be listed
 
-	mu sync.Mutex // guards calls of Found
+	mu sync.Mutex // guards calls of Found, and result.SinceRestore
 }
 
 func (r *run) report(p Problem) {
@@ -101,14 +115,21 @@ func (r *run) report(p Problem) {
 	r.Found(p)
 }
 
+// reportUnknown reports an unknown object with the id of an image as its name. Many clouds have such leftovers of a Glance.
+func (r *run) reportUnknown(p Problem) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	//mutate:true cmd/tests/systest.TestUnknownObjectsAreProblemsOnlyAfterARestore/sqlite
+	if r.Restored {
+		r.result.SinceRestore++
+	} else {
+		p.IsWarning = true
+	}
+	r.Found(p)
+}
+
 // objectID identifies an object in a store.
 type objectID struct{ store, key string }
-
-type unusedObject struct {
-	at      backends.Locator
-	imageID string
-	own     bool // an upload in the database has written it
-}
 
 // listedObject is an object in a list of a store.
 type listedObject struct {
@@ -162,12 +183,13 @@ func (r *run) matchObjects(ctx context.Context, st *origin.Store, objects []list
 		key := origin.ObjectKey(l.URL)
 		locations[key] = append(locations[key], l)
 	}
-	uploads := map[string]registry.ObjectUpload{}
+	written, pending := map[string]bool{}, map[string]bool{} // by key, which several uploads can have
 	for _, up := range images.Uploads {
-		if up.Store == st.ID {
-			uploads[origin.ObjectKey(up.Locator)] = up
+		if key := origin.ObjectKey(up.Locator); up.Store == st.ID {
+			written[key], pending[key] = true, pending[key] || up.Pending
 		}
 	}
+	replaced := r.findReplaced(st, images)
 	for _, o := range objects {
 		used := false
 		for _, l := range locations[o.key] {
@@ -179,19 +201,17 @@ func (r *run) matchObjects(ctx context.Context, st *origin.Store, objects []list
 			}
 		}
 		imageID, token, _ := backends.ParseImageKey(o.key)
-		up, written := uploads[o.key]
-		// Glance uses keys without a token, and may be writing the data of an existing image.
-		//mutate:replace TestCheckReportsOnlyUnusedObjectsOfGlimpse token == "" => token == "x"
-		if used || up.Pending || token == "" && (!written || slices.Contains(images.Existing, imageID)) {
+		if used && token != "" && replaced[imageID] {
+			r.noteName(st.ID, imageID)
+		}
+		if used || pending[o.key] {
 			continue
 		}
-		if len(r.unused) >= maxUnused {
-			r.result.Incomplete = true
-			continue
+		exists := slices.Contains(images.Existing, imageID)
+		if token == "" && exists {
+			r.noteName(st.ID, imageID)
 		}
-		// Another cluster can have images with the same ids, but never the same token.
-		//mutate:replace TestUncertainObjectsAreNotDeleted written && token != "" => true
-		r.unused[objectID{st.ID, o.key}] = unusedObject{o.at, imageID, written && token != ""}
+		r.noteUnused(objectID{st.ID, o.key}, unusedObject{o.at, imageID, exists, classifyObject(token != "", written[o.key], exists)})
 	}
 	return nil
 }
@@ -244,20 +264,6 @@ func (r *run) checkLocations(ctx context.Context) error {
 	}
 }
 
-// markUsed removes the object of a location from the unused ones. It can belong to another image.
-func (r *run) markUsed(stores []origin.Store, l image.Location) {
-	if len(r.unused) == 0 {
-		return
-	}
-	key := origin.ObjectKey(l.URL)
-	for i := range stores {
-		id := objectID{stores[i].ID, key}
-		if o, ok := r.unused[id]; ok && l.MayShareObject(image.LocationIn(id.store, image.Secret(o.at.Reveal()))) {
-			delete(r.unused, id)
-		}
-	}
-}
-
 // checkObject reports a missing object, unless the location was removed meanwhile.
 func (r *run) checkObject(ctx context.Context, st *origin.Store, l registry.ImageLocation) error {
 	_, err := st.Backend.Stat(ctx, origin.Locator(l.ImageID, l.Location))
@@ -271,12 +277,20 @@ func (r *run) checkObject(ctx context.Context, st *origin.Store, l registry.Imag
 	if err != nil || !slices.ContainsFunc(now.Locations, func(o registry.ImageLocation) bool { return o.ID == l.ID && origin.IsReadable(o.Location) }) {
 		return err
 	}
-	p := Problem{"the data of an image is missing", st.ID, l.ImageID, "restore the object from a backup, or delete the image"}
+	p := Problem{What: "the data of an image is missing", Where: st.ID, ImageID: l.ImageID, Action: restoreObject}
 	if slices.ContainsFunc(now.Locations, func(o registry.ImageLocation) bool { return o.ID != l.ID && r.mayExist(ctx, o) }) {
 		p.What, p.Action = "a copy of an image is missing", "glimpse store verify "+st.ID+" IMAGE: the nodes then restore it from another copy"
 	}
-	r.report(p)
+	r.reportLocation(p, l)
 	return nil
+}
+
+const restoreObject = "restore the object from a backup, or delete the image"
+
+// reportLocation reports a location without correct data. If an audit has stored the data again, only the name is left to do.
+func (r *run) reportLocation(p Problem, l registry.ImageLocation) {
+	p.Action = cmp.Or(r.names[objectID{p.Where, origin.ObjectKey(l.URL)}], p.Action)
+	r.report(p)
 }
 
 // mayExist returns false only if an object is certainly missing: the operator is then told to delete the image.
@@ -318,48 +332,24 @@ func (r *run) reportDamaged(ctx context.Context) error {
 		}
 		for _, l := range now.Locations {
 			if st := r.Stores.Of(l.Location); damaged[l.ID] && st != nil && r.mayExist(ctx, l) {
-				r.report(Problem{"the data of an image is damaged", st.ID, l.ImageID, "restore the object from a backup, or delete the image"})
+				p := Problem{What: "the data of an image is damaged", Where: st.ID, ImageID: l.ImageID, Action: restoreObject}
+				r.reportLocation(p, l)
 			}
 		}
 	}
 	return nil
 }
 
-// reportUnused reports the unused objects that still exist.
-func (r *run) reportUnused(ctx context.Context) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(parallel)
-	for id, o := range r.unused {
-		g.Go(func() error {
-			if _, err := r.Stores.ByID(id.store).Backend.Stat(ctx, o.at.AsOwn()); errors.Is(err, backends.ErrNotFound) {
-				return nil
-			}
-			p := Problem{"no image uses an object", id.store, o.imageID, "glimpse db check --delete-unused"}
-			switch {
-			case !o.own:
-				p.What, p.Action = "no image uses an object, but another service may have written it", "delete the object, unless a Glance or another cluster uses it"
-			case r.DeleteUnused:
-				if err := r.Registry.AddOrphan(ctx, o.imageID, id.store, r.NodeID, image.Secret(o.at.Reveal())); err != nil {
-					return err
-				}
-				p.Action = "none: the reaper deletes it, within a day"
-			}
-			r.report(p)
-			return nil
-		})
-	}
-	return g.Wait()
-}
-
 // checkLeftovers looks for rows and cached data of deleted images.
 func (r *run) checkLeftovers(ctx context.Context) error {
 	tables, err := r.Registry.CountLeftovers(ctx, settled)
 	for _, t := range tables {
-		r.report(Problem{fmt.Sprintf("rows of %d deleted images, locations or uploads", t.Count), t.Table, "", "glimpse service run purger"})
+		what := fmt.Sprintf("rows of %d deleted images, locations or uploads", t.Count)
+		r.report(Problem{What: what, Where: t.Table, Action: "glimpse service run purger"})
 	}
 	n, cerr := r.CountUnusedCached(ctx, settled)
 	if n > 0 {
-		r.report(Problem{fmt.Sprintf("cached data of %d deleted images", n), "cache", "", "glimpse cache prune"})
+		r.report(Problem{What: fmt.Sprintf("cached data of %d deleted images", n), Where: "cache", Action: "glimpse cache prune"})
 	}
 	return errors.Join(err, cerr)
 }

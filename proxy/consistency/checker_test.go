@@ -46,6 +46,7 @@ func newHarness(t *testing.T) *harness {
 	return &harness{t, db, store, Checker{
 		Registry: db, Stores: stores, NodeID: "n1", IsElsewhere: func(context.Context, image.Location) (bool, error) { return false, nil },
 		CountUnusedCached: func(context.Context, time.Duration) (int, error) { return 0, nil },
+		CheckName:         func(context.Context, string, string) (NameProblem, error) { return NameProblem{}, nil },
 	}}
 }
 
@@ -83,7 +84,7 @@ func (h *harness) check() (Result, []string) {
 	return r, found
 }
 
-func TestCheckReportsOnlyUnusedObjectsOfGlimpse(t *testing.T) {
+func TestCheckReportsUnusedObjectsOfImages(t *testing.T) {
 	h := newHarness(t)
 	exists := func(at backends.Locator) bool {
 		_, err := h.store.Stat(t.Context(), at)
@@ -121,14 +122,14 @@ func TestCheckReportsOnlyUnusedObjectsOfGlimpse(t *testing.T) {
 	testkit.Must(t, h.db.AbortUpload(t.Context(), ups.Uploads[0].Token, true))
 
 	// Other services use the store.
-	foreign := []backends.Locator{backendtest.PutObject(t, h.store, uuid.NewString(), []byte("x"), 1), backendtest.PutObject(t, h.store, "notes", []byte("x"), 1)}
-	other := uuid.NewString()
-	foreign = append(foreign, backendtest.PutObject(t, h.store, other+"-"+token, []byte("x"), 1))
-
-	want := []string{
-		"no image uses an object, but another service may have written it, main, " + other,
-		"the data of an image is missing, main, " + missing,
+	ofGlance, other := uuid.NewString(), uuid.NewString()
+	var foreign []backends.Locator
+	for _, key := range []string{ofGlance, other + "-" + token, "notes"} {
+		foreign = append(foreign, backendtest.PutObject(t, h.store, key, []byte("x"), 1))
 	}
+
+	want := []string{mayBeForeign + ofGlance, mayBeForeign + other, "the data of an image is missing, main, " + missing}
+	slices.Sort(want)
 	all := append(slices.Clone(want), problem)
 	slices.Sort(all)
 	for _, h.DeleteUnused = range []bool{false, true} {
@@ -180,7 +181,7 @@ func TestUncertainObjectsAreNotDeleted(t *testing.T) {
 	complete()
 	second := backendtest.PutObject(t, h.store, shared+"-"+token, []byte("x"), 1)
 
-	want := []string{"no image uses an object, but another service may have written it, main, " + copied, "no image uses an object, but another service may have written it, main, " + shared}
+	want := []string{mayBeForeign + copied, mayBeForeign + shared, mayBeForeign + uploading}
 	slices.Sort(want)
 	if _, found := h.check(); !slices.Equal(found, want) {
 		t.Errorf("%q", found)

@@ -1,6 +1,6 @@
 // Package consistency compares the database with the image stores and the caches. A Checker reports locations without their
 // object in the store, locations with damaged data that no node could repair, objects that no image uses, and rows and cached
-// data that belong to no image.
+// data that belong to no image. It also warns if the id of an image is no longer the name of its correct data.
 //
 // It first lists the objects of the stores and looks for their images, some hundred at a time. It remembers one bit for each
 // location with an object. Then it reads all locations in the order of their ids, and asks the stores only for the others. So it
@@ -10,8 +10,9 @@
 //   - The Checker changes nothing, unless DeleteUnused is set. Then the reaper deletes the unused objects, after it has checked
 //     again that no image uses them, and only those whose key has a token of an upload in the database. A Glance or another
 //     cluster may have written the others, also for images with the same ids.
-//   - Objects of a Glance and files of other programs are never reported as unused. An object belongs to Glimpse if its key has
-//     a token, or if an upload of Glimpse has written it.
+//   - An unknown object with the id of an image as its name is only a warning, because many clouds have such leftovers of a
+//     Glance. After a restore it is a problem: it may be the data of an image that the backup lacks.
+//   - Files of other programs are never reported, and neither are objects that a Glance may be writing.
 //   - Images that change during the check are not reported, because each problem is checked again.
 //   - Data that a service will remove soon is no problem.
 //

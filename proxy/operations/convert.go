@@ -80,6 +80,11 @@ func (c *conversion) run(ctx context.Context, newStores []string) (image.Image, 
 		return m, err
 	}
 	c.Share(ctx, m)
+	for _, t := range c.targets {
+		if t.old.ID != 0 {
+			c.WarnAboutName(ctx, m.ID, t.store.ID)
+		}
+	}
 	return m, nil
 }
 

@@ -89,8 +89,8 @@ func (a *attempt) commit(ctx context.Context) (backends.Locator, error) {
 		return at, registry.ErrNameInUse
 	}
 	a.s.cfg.Log.WarnContext(ctx, "the data of an image gets a random name, because its id is not free as a name: "+
-		"if Ironic or another program needs the id as the name, run glimpse store rename later",
-		"image", a.up.ImageID, "store", a.st.ID)
+		"Ironic may read other data or none. If a program needs the name, run the command, which renames the data or says what to do first",
+		"image", a.up.ImageID, "store", a.st.ID, "command", renameCommand(a.st.ID, a.up.ImageID))
 	return at, nil
 }
 

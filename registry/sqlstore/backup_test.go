@@ -88,8 +88,9 @@ func TestBackupsMoveBetweenEngines(t *testing.T) {
 		fillTables(t, old)
 		file := backUp(t, old)
 		want := listRows(t, file)
-		// The restored database remembers that other nodes know its images.
-		restored := slices.Sorted(slices.Values(append(slices.Clone(want), `{glimpse_members [node confirmed since]} ["restored" "0" "0"]`)))
+		// The restored database remembers that other nodes know its images, and that the stores may have newer objects.
+		restored := slices.Sorted(slices.Values(append(slices.Clone(want),
+			`{glimpse_members [node confirmed since]} ["restored" "0" "0"]`, `{glimpse_setting [name value]} ["restored" "true"]`)))
 		for _, to := range testenv.Engines() {
 			t.Run(strings.Join(slices.Compact([]string{from, to}), " to "), func(t *testing.T) {
 				db := open(t, engines[to](t))

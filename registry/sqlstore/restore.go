@@ -62,12 +62,29 @@ func (db *DB) Restore(ctx context.Context, file io.ReadSeeker, replace bool) (r 
 		w.exec("UPDATE glimpse_holds SET expires = "+db.dialect.currentTime()+" + ? WHERE image_id <> ?", registry.HoldLife.Microseconds(), holdsMark)
 		// The cluster of the backup may still work with the same stores.
 		w.exec(db.dialect.insertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 0, 0)", restoredMember)
+		//mutate:delete cmd/tests/systest.TestUnknownObjectsAreProblemsOnlyAfterARestore/sqlite
+		w.exec(db.dialect.insertIgnore()+" glimpse_setting (name, value) VALUES (?, 'true')", restoredSetting)
 		if w.err != nil {
 			return w.err
 		}
 		return tx.Commit()
 	})
 	return r, err
+}
+
+// restoredSetting says that the stores may have objects that are newer than the records. Earlier versions ignore the row.
+const restoredSetting = "restored"
+
+// IsRestored reports whether Restore has loaded the records, and no call of ForgetRestore has followed.
+func (db *DB) IsRestored(ctx context.Context) (bool, error) {
+	value, err := db.GetSetting(ctx, restoredSetting)
+	return value != "", err
+}
+
+// ForgetRestore records that the operator has dealt with the objects that a restore has left.
+func (db *DB) ForgetRestore(ctx context.Context) error {
+	_, err := db.runStatement(ctx, "forget restore", "DELETE FROM glimpse_setting WHERE name = ?", restoredSetting)
+	return err
 }
 
 // checkBackup reads the whole backup and returns a report without rows.

@@ -47,9 +47,14 @@ func (db *DB) BeginConversion(ctx context.Context, original registry.Upload) (re
 	})
 }
 
-// BeginCopy creates an upload that copies an active image to another store.
+// BeginCopy creates an upload that copies the data of an image. A deactivated image needs that for repairs and renames.
 func (db *DB) BeginCopy(ctx context.Context, imageID, store, node string) (registry.Upload, error) {
-	return db.insertUpload(ctx, "begin copy", imageID, store, node, func(_ *writer, old *record, _ string) error { return registry.CheckCopyable(old.Image) })
+	return db.insertUpload(ctx, "begin copy", imageID, store, node, func(_ *writer, old *record, _ string) error {
+		if old.Status == image.Deactivated {
+			return nil
+		}
+		return registry.CheckCopyable(old.Image)
+	})
 }
 
 // insertUpload creates an upload. prepare checks and changes the image first; it gets the token of the upload.

@@ -125,12 +125,21 @@ func CleanUploads(ctx context.Context, c config.Config) error {
 
 // CheckConsistency compares the database with the stores and the caches; see package consistency.
 func (a *StoreAdmin) CheckConsistency(ctx context.Context, deleteUnused bool, found func(consistency.Problem)) (consistency.Result, error) {
+	restored, err := a.DB.IsRestored(ctx)
+	if err != nil {
+		return consistency.Result{}, err
+	}
 	c := consistency.Checker{
 		Registry: a.DB, Stores: a.Stores(), NodeID: a.Origin.Reach().Node, IsElsewhere: a.Origin.IsOnOtherNode, DeleteUnused: deleteUnused, Found: found,
-		CountUnusedCached: AllCaches{a.node.config, a.DB}.countUnused,
+		CountUnusedCached: AllCaches{a.node.config, a.DB}.countUnused, Restored: restored, CheckName: a.findNameProblem,
 	}
 	result, err := c.Run(ctx)
 	return result, errors.Join(err, a.reportOnlyCopies(ctx, found))
+}
+
+func (a *StoreAdmin) findNameProblem(ctx context.Context, imageID, store string) (consistency.NameProblem, error) {
+	r, err := a.FindNameWarning(ctx, imageID, store)
+	return consistency.NameProblem{What: r.Problem, Action: r.Action, IsUnknown: r.IsUnknown}, err
 }
 
 // MissingStores returns the ids of the stores that images use and the configuration lacks.

@@ -1,0 +1,79 @@
+package consistency
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"glimpse/proxy/origin"
+	"glimpse/registry"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// NameProblem says that the correct data of an image does not have the id of the image as its name.
+type NameProblem struct {
+	What, Action string // "": there is no problem
+	IsUnknown    bool   // the database knows nothing about the object that has the name
+}
+
+// findReplaced returns the images that have had several objects in a store, for example because of a repair.
+func (r *run) findReplaced(st *origin.Store, images registry.ObjectOwners) map[string]bool {
+	uploads, locations, several := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	count := func(seen map[string]bool, id string) { several[id], seen[id] = several[id] || seen[id], true }
+	for _, up := range images.Uploads {
+		if up.Store == st.ID {
+			count(uploads, up.ImageID)
+		}
+	}
+	for _, l := range images.Locations {
+		if r.isIn(st, l.Location) {
+			count(locations, l.ImageID)
+		}
+	}
+	return several
+}
+
+// noteName remembers an image for checkNames.
+func (r *run) noteName(store, imageID string) {
+	if len(r.names) >= maxUnused {
+		r.result.Incomplete = true
+		return
+	}
+	r.names[objectID{store, imageID}] = ""
+}
+
+// checkNames reports the noted images whose name has other data, or has lost its data.
+func (r *run) checkNames(ctx context.Context) error {
+	ids := slices.Collect(maps.Keys(r.names))
+	found := make([]NameProblem, len(ids))
+	var g errgroup.Group
+	g.SetLimit(parallel)
+	for i, id := range ids {
+		g.Go(func() error {
+			p, err := r.CheckName(ctx, id.key, id.store)
+			if err != nil {
+				return fmt.Errorf("store %s, image %s: %w", id.store, id.key, err)
+			}
+			found[i] = p
+			return nil
+		})
+	}
+	err := g.Wait()
+	for i, p := range found {
+		if p.What == "" {
+			continue
+		}
+		id := ids[i]
+		r.names[id] = p.Action
+		row := Problem{What: p.What, Where: id.store, ImageID: id.key, Action: p.Action, IsWarning: !p.IsUnknown}
+		if p.IsUnknown {
+			delete(r.unused, id)
+			r.reportUnknown(row)
+		} else {
+			r.report(row)
+		}
+	}
+	return err
+}

@@ -1,0 +1,113 @@
+package consistency
+
+import (
+	"context"
+	"errors"
+
+	"glimpse/backends"
+	"glimpse/proxy/origin"
+	"glimpse/registry"
+	"glimpse/registry/image"
+
+	"golang.org/x/sync/errgroup"
+)
+
+type unusedObject struct {
+	at          backends.Locator
+	imageID     string
+	imageExists bool
+	kind        objectKind
+}
+
+// objectKind names the writer of an unused object.
+type objectKind int
+
+const (
+	ownObject       objectKind = iota // an upload in the database
+	uncertainObject                   // a Glimpse, which may belong to another cluster
+	unknownObject                     // anybody: the object has the id of an image as its name
+	objectKinds
+)
+
+// classifyObject returns the kind of an unused object. written says that an upload in the database had its key.
+func classifyObject(hasToken, written, imageExists bool) objectKind {
+	switch {
+	// Another cluster can have images with the same ids, but never the same token.
+	//mutate:true TestUncertainObjectsAreNotDeleted
+	case hasToken && written:
+		return ownObject
+	case hasToken || written && !imageExists:
+		return uncertainObject
+	}
+	return unknownObject
+}
+
+func (r *run) noteUnused(id objectID, o unusedObject) {
+	if r.kept[o.kind] >= maxUnused {
+		r.result.Incomplete = true
+		return
+	}
+	r.kept[o.kind]++
+	r.unused[id] = o
+}
+
+// markUsed removes the object of a location from the unused ones. It can belong to another image.
+func (r *run) markUsed(stores []origin.Store, l image.Location) {
+	if len(r.unused) == 0 {
+		return
+	}
+	key := origin.ObjectKey(l.URL)
+	for i := range stores {
+		id := objectID{stores[i].ID, key}
+		if o, ok := r.unused[id]; ok && l.MayShareObject(image.LocationIn(id.store, image.Secret(o.at.Reveal()))) {
+			delete(r.unused, id)
+		}
+	}
+}
+
+// reportUnused reports the unused objects that still exist.
+func (r *run) reportUnused(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallel)
+	for id, o := range r.unused {
+		g.Go(func() error { return r.reportObject(ctx, r.Stores.ByID(id.store), o) })
+	}
+	return g.Wait()
+}
+
+func (r *run) reportObject(ctx context.Context, st *origin.Store, o unusedObject) error {
+	at := image.Secret(o.at.Reveal())
+	if o.kind == unknownObject { // a Glance or a running upload may be about to add its location
+		if use, err := r.Registry.NameUse(ctx, o.imageID, image.LocationIn(st.ID, at)); err != nil || use.User > registry.NameResting {
+			return err
+		}
+	}
+	if _, err := st.Backend.Stat(ctx, o.at.AsOwn()); errors.Is(err, backends.ErrNotFound) {
+		return nil
+	}
+	p := Problem{What: "no image uses an object", Where: st.ID, ImageID: o.imageID, Action: "glimpse db check --delete-unused"}
+	switch {
+	//mutate:replace TestUncertainObjectsAreNotDeleted != ownObject => == uncertainObject
+	case o.kind != ownObject:
+		p.What += ", but another service may have written it"
+		p.Action = "delete the object, unless a Glance or another cluster uses it"
+		if o.kind == unknownObject && o.imageExists { // a location may reach the object by another path, such as a symbolic link
+			p.Action = "move the object aside, unless a Glance or another cluster uses it"
+		}
+		//mutate:false TestTrialAdvisesNoDeletion
+		if backends.KeepsData(st.Backend) {
+			p.Action = "none: this is a trial, and the original may use the object"
+		}
+	case r.DeleteUnused:
+		if err := r.Registry.AddOrphan(ctx, o.imageID, st.ID, r.NodeID, at); err != nil {
+			return err
+		}
+		p.Action = "none: the reaper deletes it, within a day"
+	}
+	if o.kind == unknownObject {
+		r.reportUnknown(p)
+	} else {
+		r.report(p)
+	}
+	return nil
+}
