@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -47,7 +48,7 @@ type sharedCloud struct {
 // Clients use images on all servers of a cloud. Meanwhile nodes are killed, the store disappears, leases expire, bytes
 // rot while the database is away, old backups are loaded, all nodes are replaced, and other nodes work with a copy of the
 // database. At the end, all servers return the exact data of each acknowledged image, and the deleted images have left
-// nothing in the stores. GLIMPSE_SOAK is the duration.
+// nothing in the stores. GLIMPSE_SOAK is the shortest duration.
 func TestNoAcknowledgedImageIsLost(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "glance-api", "mariadbd", "mariadb-dump")
@@ -63,10 +64,10 @@ func TestNoAcknowledgedImageIsLost(t *testing.T) {
 	}
 	t.Logf("repeat the events with -seed %d", seed)
 	c := newSharedCloud(t, rand.New(rand.NewPCG(seed, 0)))
-	ctx, cancel := context.WithTimeout(t.Context(), length)
-	defer cancel()
+	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	defer cancel()
 	for i := range 4 {
 		r := rand.New(rand.NewPCG(seed, uint64(i+1)))
 		wg.Go(func() { c.useImages(ctx, r) })
@@ -80,8 +81,9 @@ func TestNoAcknowledgedImageIsLost(t *testing.T) {
 		"all stopped and replaced": c.replaceStopped, "all killed and replaced": c.replaceKilled,
 		"test cloud": c.refreshTestCloud, "trial": c.useTrial,
 	}
-	counts := map[string]int{}
-	for names := slices.Sorted(maps.Keys(events)); ctx.Err() == nil && !t.Failed(); {
+	counts, names := map[string]int{}, slices.Sorted(maps.Keys(events))
+	// A slow machine needs more time for half of the events.
+	for begun := time.Now(); (time.Since(begun) < length || len(counts) < len(events)/2) && !t.Failed(); {
 		pause(ctx, time.Duration(c.r.IntN(1500))*time.Millisecond)
 		name := names[c.r.IntN(len(names))]
 		t.Log(time.Now().Format(time.TimeOnly), name)
@@ -92,7 +94,7 @@ func TestNoAcknowledgedImageIsLost(t *testing.T) {
 	wg.Wait()
 	t.Logf("%d uploads, %d imports, %d copies, %d deletes, %d downloads; %v; %d kills during an upload",
 		c.uploads.Load(), c.imports.Load(), c.copies.Load(), c.deletes.Load(), c.download.Load(), counts, c.hits)
-	if c.uploads.Load() == 0 || c.deletes.Load() == 0 || len(counts) < len(events)/2 {
+	if c.uploads.Load() == 0 || c.deletes.Load() == 0 {
 		t.Error("too little happened to say anything")
 	}
 	c.deleteUnsure()
@@ -144,6 +146,13 @@ func waitForCleaners(t *testing.T, n *testenv.Node) {
 	})
 }
 
+// waitUntilFullyReady waits until the node has the database and all folders. A node that has missed a folder refuses
+// requests for the store until its next check of the folders.
+func (c *sharedCloud) waitUntilFullyReady(n *testenv.Node) {
+	c.t.Helper()
+	testkit.WaitUntil(c.t, "the node has the database and all folders", func() bool { return isFullyReady(c.t, n) })
+}
+
 // runCleaners runs the services far more often than the nodes do.
 func (c *sharedCloud) runCleaners(ctx context.Context, r *rand.Rand) {
 	for ctx.Err() == nil {
@@ -171,7 +180,7 @@ func (c *sharedCloud) killNode() {
 }
 
 // moveStore removes the folder of a store for a moment. Nobody uses the Glance meanwhile, because a
-// Glance forgets files that it can't delete.
+// Glance forgets files that it can't delete. The next event may begin before the nodes have found the folder again.
 func (c *sharedCloud) moveStore() {
 	c.glance.Lock()
 	defer c.glance.Unlock()
@@ -272,6 +281,7 @@ func (c *sharedCloud) cleanUp() {
 	c.t.Helper()
 	waitForCluster(c.t, c.nodes...)
 	for _, n := range c.nodes {
+		c.waitUntilFullyReady(n)
 		waitForCleaners(c.t, n)
 		// After a restore, some nodes delete nothing until they have seen the others.
 		testkit.WaitUntil(c.t, "the node may delete data", func() bool { code, _ := c.runCleaner(n, "reaper"); return code == http.StatusOK })
@@ -290,12 +300,28 @@ func (c *sharedCloud) cleanUp() {
 		c.change(c.db, "UPDATE images SET deleted_at = '2020-01-01 00:00:00' WHERE status = 'pending_delete'")
 		for _, n := range c.nodes {
 			for _, name := range cleaners {
-				if code, body := c.runCleaner(n, name); code != http.StatusOK {
-					c.t.Errorf("%s on %s: %d %s", name, n.API, code, body)
-				}
+				c.completeCleaner(n, name)
 			}
 		}
 	}
+}
+
+// heldLease matches the refusals of a service that runs on one node at a time. A killed node keeps the lease for a minute.
+var heldLease = regexp.MustCompile(`runs the service now|another node runs it`)
+
+// completeCleaner runs a service as soon as no other node runs it. The run must succeed.
+func (c *sharedCloud) completeCleaner(n *testenv.Node, name string) {
+	c.t.Helper()
+	testkit.WaitUntil(c.t, "no other node runs the "+name, func() bool {
+		code, body := c.runCleaner(n, name)
+		if code == http.StatusConflict && heldLease.Match(body) {
+			return false
+		}
+		if code != http.StatusOK {
+			c.t.Errorf("%s on %s: %d %s", name, n.API, code, body)
+		}
+		return true
+	})
 }
 
 // listStored returns the files in both stores.

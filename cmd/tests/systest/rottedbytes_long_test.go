@@ -51,7 +51,7 @@ func (c *sharedCloud) rotDuringOutage() {
 	readBoth("during the outage")
 	c.link.setCut(false)
 	for _, n := range c.nodes {
-		testkit.WaitUntil(c.t, "the node reaches the database", func() bool { return isFullyReady(c.t, n) })
+		c.waitUntilFullyReady(n)
 	}
 	readBoth("after the outage")
 	testkit.WaitUntil(c.t, "the rotted image is deleted", func() bool {
@@ -66,13 +66,14 @@ func (c *sharedCloud) rotDuringOutage() {
 
 // uploadTwin uploads an image to a random node. No other client knows the image yet.
 func (c *sharedCloud) uploadTwin(data []byte) *trackedImage {
-	node := c.nodes[c.r.IntN(len(c.nodes))].API
-	code, b := c.sendTo(node, "POST", "/v2/images", []byte(`{"disk_format": "raw", "container_format": "bare"}`), "application/json")
+	node := c.nodes[c.r.IntN(len(c.nodes))]
+	c.waitUntilFullyReady(node)
+	code, b := c.sendTo(node.API, "POST", "/v2/images", []byte(`{"disk_format": "raw", "container_format": "bare"}`), "application/json")
 	var m struct{ ID string }
 	if code != http.StatusCreated || json.Unmarshal(b, &m) != nil {
 		c.t.Fatalf("create an image: %d %s", code, b)
 	}
-	if code, b = c.sendTo(node, "PUT", "/v2/images/"+m.ID+"/file", data, "application/octet-stream"); code != http.StatusNoContent {
+	if code, b = c.sendTo(node.API, "PUT", "/v2/images/"+m.ID+"/file", data, "application/octet-stream"); code != http.StatusNoContent {
 		c.t.Fatalf("upload an image: %d %s", code, b)
 	}
 	return &trackedImage{id: m.ID, status: "active", data: data}
