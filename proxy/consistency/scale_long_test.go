@@ -64,7 +64,8 @@ func TestCheckOfMillionImagesNeedsLittleMemory(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	c := Checker{
 		Registry: db, Stores: stores, Found: func(p Problem) { t.Errorf("%+v", p) },
-		IsElsewhere: func(context.Context, image.Location) (bool, error) { return false, nil },
+		IsElsewhere:       func(context.Context, image.Location) (bool, error) { return false, nil },
+		CountUnusedCached: func(context.Context, time.Duration) (int, error) { return 0, nil },
 	}
 	begun := time.Now()
 	r, err := c.Run(t.Context())

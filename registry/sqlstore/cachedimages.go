@@ -23,7 +23,7 @@ func (db *DB) ImagesWithData(ctx context.Context, refs map[string][]string) (ima
 	err = db.runReadTransaction(ctx, "images with data", func(tx *sql.Tx) error {
 		images = map[string][]string{}
 		err := forEachBatch(slices.Sorted(maps.Keys(keys)), func(batch []string) error {
-			ids, err := queryStrings(ctx, tx, "SELECT id FROM images WHERE +deleted = 0 AND id"+inList(batch), appendStrings(nil, batch)...)
+			ids, err := queryStrings(ctx, tx, existingImages+inList(batch), appendStrings(nil, batch)...)
 			for _, id := range ids {
 				for _, key := range keys[id] {
 					images[key] = append(images[key], id)

@@ -14,6 +14,10 @@ import (
 // usedLocations selects the locations l that need an object.
 const usedLocations = "(l.deleted = 0 OR l.status = 'pending_delete')"
 
+// existingImages selects those of a list of ids that are not deleted. Without the plus sign, SQLite uses an index for deleted,
+// and reads all images for each list.
+const existingImages = "SELECT id FROM images WHERE +deleted = 0 AND id"
+
 // LocationsAfter returns one page of all locations.
 func (db *DB) LocationsAfter(ctx context.Context, after int64, n int) ([]registry.ImageLocation, error) {
 	defer db.observe("locations after")()
@@ -36,7 +40,7 @@ func (db *DB) ObjectOwners(ctx context.Context, imageIDs []string) (o registry.O
 		o.Locations, err = db.queryLocations(ctx, "l.image_id"+in+" AND "+usedLocations, args...)
 	}
 	if err == nil {
-		o.Existing, err = queryStrings(ctx, db.pool, "SELECT id FROM images WHERE deleted = 0 AND id"+in, args...)
+		o.Existing, err = queryStrings(ctx, db.pool, existingImages+in, args...)
 	}
 	return o, db.wrap(ctx, "object owners", err)
 }

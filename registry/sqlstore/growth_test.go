@@ -45,6 +45,16 @@ func TestSQLiteReadsPagesByIDWithoutSorting(t *testing.T) {
 	}
 }
 
+func TestSQLiteFindsExistingImagesByID(t *testing.T) {
+	db := openSyncedDB(t, Config{URL: engines["sqlite"](t)})
+	ids := make([]string, 500)
+	step := func(c []cell) (string, error) { return c[3].String, nil }
+	plan, err := queryRows(t.Context(), db.pool, step, "EXPLAIN QUERY PLAN "+existingImages+inList(ids), appendStrings(nil, ids)...)
+	if err != nil || !strings.Contains(strings.Join(plan, "\n"), "sqlite_autoindex_images_1 (id=?)") {
+		t.Errorf("%q, %v", plan, err)
+	}
+}
+
 // Released versions have no such indexes, and a start can end between two of them.
 func TestSyncAddsMissingIndexesOfOwnTables(t *testing.T) {
 	runOnEngines(t, func(t *testing.T, url string) {

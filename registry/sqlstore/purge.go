@@ -285,7 +285,7 @@ func (db *DB) purgeRows(ctx context.Context, s softDeleted, ids []string) (remov
 		if s.info != "" {
 			w.exec("DELETE FROM "+s.info+" WHERE task_id"+inList(ids), args...)
 		}
-		removed = int(w.exec("DELETE FROM "+s.table+" WHERE deleted = 1 AND id"+inList(ids), args...))
+		removed = int(w.exec("DELETE FROM "+s.table+" WHERE +deleted = 1 AND id"+inList(ids), args...))
 		return nil
 	})
 	return removed, err

@@ -84,7 +84,7 @@ func (db *DB) deleteExpiredTasks(ctx context.Context) (int, error) {
 	if err != nil || len(expired) == 0 {
 		return 0, db.wrap(ctx, "expire tasks", err)
 	}
-	_, err = db.runStatement(ctx, "expire tasks", "UPDATE tasks SET deleted = 1, deleted_at = ? WHERE deleted = 0 AND id"+inList(expired), appendStrings([]any{now}, expired)...)
+	_, err = db.runStatement(ctx, "expire tasks", "UPDATE tasks SET deleted = 1, deleted_at = ? WHERE +deleted = 0 AND id"+inList(expired), appendStrings([]any{now}, expired)...)
 	return len(expired), err
 }
 
