@@ -207,6 +207,9 @@ func (n *Node) Done() <-chan struct{} { return n.p.done }
 // it again.
 func (n *Node) MarkStopped() { n.p = nil }
 
+// IsRunning reports whether the test has started the node, and has not stopped it.
+func (n *Node) IsRunning() bool { return n.p != nil }
+
 // PID returns the id of the process.
 func (n *Node) PID() int { return n.p.cmd.Process.Pid }
 

@@ -151,6 +151,7 @@ func (c cacheUnpin) Run(ctx context.Context, out io.Writer) error {
 			case !found:
 				errs = append(errs, fmt.Errorf("image %s is not pinned", id))
 			default:
+				//mutate:replace cmd/tests/compat.TestBehaviourMatchesLastRelease/caches "unpinned" => "released"
 				fmt.Fprintln(out, "unpinned", id)
 			}
 		}

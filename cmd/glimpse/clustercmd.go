@@ -179,6 +179,7 @@ type clusterDrainCmd struct {
 // Run starts the drain and does not wait for its end.
 func (c clusterDrainCmd) Run(ctx context.Context, out io.Writer) error {
 	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+		//mutate:replace cmd/tests/compat.TestBehaviourMatchesLastRelease/cluster c.Force => true
 		r, err := n.Drain(ctx, c.Node, c.Within, c.Force)
 		if err != nil {
 			return err

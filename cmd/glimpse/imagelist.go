@@ -121,6 +121,7 @@ func (c imageList) print(out io.Writer, list []imageapi.Record) error {
 		}
 		return nil
 	}
+	//mutate:replace cmd/tests/compat.TestBehaviourMatchesLastRelease/images "format" => "disk format"
 	t := newTable(out, "id", "name", "status", "format", "size", "visibility", "created")
 	for _, m := range list {
 		size := ""

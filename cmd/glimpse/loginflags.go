@@ -23,6 +23,7 @@ type loginFlags struct {
 }
 
 func (f loginFlags) login() imageapi.Login {
+	//mutate:replace cmd/tests/compat.TestBehaviourMatchesLastRelease/logins f.OSCloud => cmp.Or(os.Getenv("OS_CLOUD"), f.OSCloud)
 	l := imageapi.Login{Cloud: f.OSCloud, Region: f.OSRegionName, Interface: f.OSInterface, Endpoint: f.Endpoint, Warn: warnOfLogin}
 	if term.IsTerminal(unix.Stdin) {
 		l.Ask = askForSecret

@@ -128,6 +128,7 @@ func (c replicateCompare) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		if n > 0 {
+			//mutate:replace cmd/tests/compat.TestBehaviourMatchesLastRelease/images imageapi.Different => imageapi.Failed
 			return imageapi.Errorf(imageapi.Different, "%d of %s missing or different in the target", n, pluralize(len(list), "image"))
 		}
 		c.printStatus("%s compared, no difference", pluralize(len(list), "image"))

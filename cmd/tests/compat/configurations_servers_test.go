@@ -5,9 +5,11 @@ package compat
 import (
 	"archive/tar"
 	"compress/gzip"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -44,8 +46,10 @@ var storeKeys = map[string]string{
 }
 
 var (
-	yamlBlock     = regexp.MustCompile("(?s)```yaml\n(.*?)```")
-	documentedKey = regexp.MustCompile("(?m)^\\| `(\\w+): (\\w+)` \\| `([^`]*)` \\|")
+	documentedList = regexp.MustCompile("(?m)^\\| `(auth|import|cors)\\.(\\w+)` \\| `\\[")
+	exampleValue   = regexp.MustCompile(`(?m)^(  \w+:) +[^\s#].*`)
+	yamlBlock      = regexp.MustCompile("(?s)```yaml\n(.*?)```")
+	documentedKey  = regexp.MustCompile("(?m)^\\| `(\\w+): (\\w+)` \\| `([^`]*)` \\|")
 )
 
 // releasedFiles returns the configurations that the release ships or shows, and a store of each type with all rare keys.
@@ -59,6 +63,10 @@ func (v versions) releasedFiles(t *testing.T) map[string]string {
 		first, _, _ := strings.Cut(m[1], "\n")
 		all[fmt.Sprintf("example %d of the manual (%s)", i+1, first)] = m[1]
 	}
+	for name, value := range map[string]string{"lists without a value": "", "empty lists": " []"} {
+		all[name] = withAllLists(manual, value)
+	}
+	all["example file without values"] = exampleValue.ReplaceAllString(all["glimpse.example.yaml"], "$1")
 	for kind, keys := range storeKeys {
 		for _, m := range documentedKey.FindAllStringSubmatch(manual, -1) {
 			if m[1] == kind {
@@ -68,6 +76,19 @@ func (v versions) releasedFiles(t *testing.T) map[string]string {
 		all["store of the type "+kind] = "stores: {main: {type: file, path: images}, other: {type: " + kind + ", " + keys + "}}"
 	}
 	return all
+}
+
+// withAllLists returns a configuration in which the rare keys with a list have this value.
+func withAllLists(manual, value string) (text string) {
+	written := map[string]bool{}
+	for _, m := range documentedList.FindAllStringSubmatch(manual, -1) {
+		if !written[m[1]] {
+			text += m[1] + ":\n"
+		}
+		written[m[1]] = true
+		text += "  " + m[2] + ":" + value + "\n"
+	}
+	return text
 }
 
 // compareConfigurations gives both versions the files that the release accepts. All keys must have the same values, also
@@ -95,6 +116,17 @@ func (v versions) compareConfigurations(t *testing.T) {
 		both[1] = readConfiguration(t, v.programs[1], args)
 		v.check(t, "configuration "+name, both)
 	}
+}
+
+// execute runs a version of glimpse, and returns its exit code and its standard output.
+func execute(t *testing.T, program string, args ...string) (code int, out string) {
+	t.Helper()
+	out, err := testenv.TryRun(t, nil, program, args...)
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return exit.ExitCode(), out
+	}
+	testkit.Must(t, err)
+	return 0, out
 }
 
 // readConfiguration returns the exit code of serve --check, and the values of the keys if the file can be read.

@@ -27,9 +27,20 @@
 //
 // TestBehaviourMatchesLastRelease builds the newest commit that CHANGELOG.md names. This version and
 // the present one receive the same sequences, and further ones for the extensions of the API and for
-// the names of objects in folders, S3 and Swift. The test also compares the flags of all commands,
-// exit codes, the fields of JSON output, metrics, and the meaning of configuration files.
+// the names of objects in folders, S3 and Swift.
 //
-// testdata/corrections.txt lists the allowed differences. Each one is a corrected wrong result, or
-// an addition. The test fails if an entry allows nothing, so a release empties the list.
+// Both versions also run the scripts in the *table_servers_test.go files. For each command, the test
+// compares the exit code, the lines or JSON fields of the output, and the messages. It also compares
+// which Keystone and which endpoint receive which credentials, and the record and the bytes that
+// push uploads. The test fails if no script has a command or a flag of the release. To see what the
+// release does in one script:
+//
+//	go test -tags servers ./cmd/tests/compat -run LastRelease/logins -v -show
+//
+// The other subjects are the flags of all commands, the operator API, metrics, the answers to
+// browsers and during a shutdown, and the meaning of configuration files.
+//
+// testdata/corrections.txt lists the allowed differences. Each one is a corrected wrong result, a
+// clearer message, or an addition. The test fails if an entry allows nothing, so a release empties
+// the list.
 package compat

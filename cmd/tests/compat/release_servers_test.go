@@ -16,6 +16,8 @@ import (
 
 const corrections = "testdata/corrections.txt"
 
+var show = flag.Bool("show", false, "print what the release does for each line of the scripts")
+
 // versions compares the last release with this commit.
 type versions struct {
 	comparison
@@ -45,8 +47,10 @@ func TestBehaviourMatchesLastRelease(t *testing.T) {
 		}
 	}
 	if *only == "" {
-		run("flags", v.compareFlags)
-		run("commands", v.compareCommands)
+		run("usage", v.compareUsage)
+		for _, s := range scripts() {
+			run(s.name, func(t *testing.T) { v.compareScript(t, s) })
+		}
 		run("configurations", v.compareConfigurations)
 	}
 	for _, d := range allowed {

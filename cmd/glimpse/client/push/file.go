@@ -88,6 +88,7 @@ func DetectFormat(f io.ReaderAt, size int64) (string, error) {
 	switch r := i.Finish(); {
 	case r.Ambiguous:
 		return "", &imageapi.Error{Code: imageapi.Usage, Msg: "the disk format of the file is ambiguous; set --disk-format", Err: errors.New(r.Format)}
+	//mutate:replace cmd/tests/compat.TestBehaviourMatchesLastRelease/push "gpt" => "mbr"
 	case r.Format == "gpt":
 		return "raw", nil
 	default:
