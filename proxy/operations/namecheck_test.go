@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -73,6 +74,28 @@ func TestNameOfReplacedObjectIsFreeOnlyAfterTheReaper(t *testing.T) {
 	b.checkRefusal(m.ID, "main", "UTC, because a stalled node")
 	b.db().Exec("UPDATE glimpse_names SET blocked_until = 1")
 	b.checkGetsName(m.ID)
+}
+
+// The backup permits to delete the replaced object, but the name has the only copy of the correct data by now.
+func TestRestoreKeepsTheObjectThatHasTheNameNow(t *testing.T) {
+	b := newBench(t, nil)
+	renamed := b.storeAgain(true)
+	b.db().ExpireUploadLeases()
+	recent := b.storeAgain(true)
+	var backup bytes.Buffer
+	_, err := b.db().Backup(t.Context(), &backup)
+	testkit.Must(t, err)
+	b.reap()
+	b.checkGetsName(renamed.ID)
+
+	_, err = b.db().Restore(t.Context(), bytes.NewReader(backup.Bytes()), true)
+	testkit.Must(t, err)
+	b.checkRefusal(recent.ID, "main", "wait until the reaper has deleted that object")
+	b.reapForDays()
+	b.checkStored(renamed.ID, "data")
+	if r, err := b.FindNameWarning(t.Context(), renamed.ID, "main"); err != nil || !r.IsUnknown {
+		t.Errorf("%v, %v", r, err)
+	}
 }
 
 func TestNameOfUnacknowledgedObjectIsFreeAfterDays(t *testing.T) {

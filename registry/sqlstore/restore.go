@@ -62,6 +62,8 @@ func (db *DB) Restore(ctx context.Context, file io.ReadSeeker, replace bool) (r 
 		w.exec("UPDATE glimpse_holds SET expires = "+db.dialect.currentTime()+" + ? WHERE image_id <> ?", registry.HoldLife.Microseconds(), holdsMark)
 		// The cluster of the backup may still work with the same stores.
 		w.exec(db.dialect.insertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 0, 0)", restoredMember)
+		//mutate:delete proxy/operations.TestRestoreKeepsTheObjectThatHasTheNameNow
+		w.forgetReusableNames()
 		//mutate:delete cmd/tests/systest.TestUnknownObjectsAreProblemsOnlyAfterARestore/sqlite
 		w.exec(db.dialect.insertIgnore()+" glimpse_setting (name, value) VALUES (?, 'true')", restoredSetting)
 		if w.err != nil {
@@ -70,6 +72,19 @@ func (db *DB) Restore(ctx context.Context, file io.ReadSeeker, replace bool) (r 
 		return tx.Commit()
 	})
 	return r, err
+}
+
+// forgetReusableNames withdraws the permission to delete replaced objects by Glance's name if their time has passed. Since the
+// backup, the reaper may have deleted such an object, and a rename may have given the name to the only copy of the correct data.
+func (w *writer) forgetReusableNames() {
+	overdue, err := w.db.queryUploads(w.ctx, w, "SELECT "+uploadColumns+" FROM glimpse_uploads u JOIN images i ON i.id = u.image_id"+
+		" WHERE i.deleted = 0 AND "+isReplacedObject+" AND u.lease_until < "+w.db.dialect.currentTime())
+	w.fail(err)
+	for _, up := range overdue {
+		if a := (lockedUpload{Upload: up}); a.hasGlanceName() {
+			w.setUploadState(a, registry.UploadClean)
+		}
+	}
 }
 
 // restoredSetting says that the stores may have objects that are newer than the records. Earlier versions ignore the row.
