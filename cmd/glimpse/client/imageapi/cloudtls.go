@@ -46,6 +46,15 @@ func (s settings) trust() trust {
 	return t
 }
 
+// withMissingTLS returns the cloud with the files of the variables for which it has none of its own.
+func (s settings) withMissingTLS(variables settings) settings {
+	files := settings{"cert": variables["cert"], "key": variables["key"]}
+	if s.trust().ca == "" { // cacert would win over a path in verify
+		files["cacert"] = variables["cacert"]
+	}
+	return files.with(s)
+}
+
 // load reads the files.
 func (t trust) load() (*tls.Config, error) {
 	c, err := pemfile.ClientTLS("", t.cert, t.key)

@@ -139,7 +139,7 @@ func (l Login) askForSecrets(ctx context.Context, a *access) (err error) {
 	return nil
 }
 
-// findAccess reads the files and the variables.
+// findAccess reads the files and the variables. docs/login.md says which of them win.
 func (l Login) findAccess() (access, error) {
 	name := cmp.Or(l.Cloud, os.Getenv("OS_CLOUD"))
 	if name == "" {
@@ -157,10 +157,14 @@ func (l Login) findAccess() (access, error) {
 	}
 	variables := overrides()
 	if l.Cloud == "" {
+		//mutate:false TestCloudWinsOverOpenrcOfAnotherKeystone
+		if inRegion := l.selectedRegion(cloud, variables); inRegion.authURL() != "" && variables["auth_url"] != nil {
+			return l.resolveBesideOpenrc(name, cloud, inRegion, variables)
+		}
 		l.warnOfReplacedCredentials(name, cloud, variables)
 		return l.withVariables().resolve(cloud, variables, l.Warn)
 	}
-	cloud = settings{"cacert": variables["cacert"], "cert": variables["cert"], "key": variables["key"]}.with(cloud)
+	cloud = cloud.withMissingTLS(variables)
 	if used := l.effectiveKeys(cloud, variables); len(used) > 0 {
 		warner(l.Warn).printf("a flag names the cloud %q, so Glimpse ignores %s, unlike the command openstack. "+
 			"To use the variables, set OS_CLOUD instead", name, variableNames(used))
@@ -239,7 +243,7 @@ func variableNames(keys []string) string {
 	for _, key := range keys {
 		name := "OS_" + strings.ToUpper(key)
 		if os.Getenv(name) == "" {
-			name = strings.Replace(name, "PROJECT", "TENANT", 1)
+			name = strings.NewReplacer("PROJECT", "TENANT", "TOKEN", "AUTH_TOKEN").Replace(name)
 		}
 		names = append(names, name)
 	}

@@ -29,7 +29,7 @@ var cloudAspects = [][]string{{
 	"auth auth_url: HTTP/identity/",
 	"auth auth-url: HTTP/identity/v3/",
 	"auth auth_url: HTTP/identity-a/v3; auth_url: HTTP/identity-b/v3",
-	"auth auth_url: HTTP/identity-a/v3; OS_AUTH_URL=HTTP/identity-b/v3",
+	"OS_AUTH_URL=HTTP/identity-b/v3", // beside an auth_url of the cloud, the libraries would mix two logins
 	"profile auth: {auth_url: 'HTTP/identity-{site}/v3'}; site: a",
 	"auth auth_url: HTTPS/identity/v3",
 	"auth auth_url: HTTPS/identity/v3; cacert: RIGHT_CA",
