@@ -4,7 +4,8 @@
 // several stores. Then the push starts an import and waits for its task.
 //
 // Request adds the steps before that for a vendor's file: it compares the file with an expected hash, looks for an image
-// of the same file, and unpacks an archive. Downloads and unpacked disks are temporary files without a name.
+// of the same file, and unpacks an archive that is no kernel or ramdisk.
+// Downloads and unpacked disks are temporary files without a name.
 //
 // Guarantees:
 //

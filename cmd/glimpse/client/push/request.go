@@ -100,7 +100,7 @@ func (r *Request) pushURL(ctx context.Context) (Result, error) {
 		return Result{}, imageapi.DownloadError(err)
 	}
 	isDisk := r.Attributes["container_format"] == "bare" && slices.Contains(diskEndings, fmt.Sprint(r.Attributes["disk_format"]))
-	if isDisk && f.archiveFormat() != nil { // an import might have unpacked it, but an upload never does
+	if isDisk && f.archiveFormat() != nil && !r.isBootFile(ctx, f) { // an import might have unpacked it, but an upload never does
 		f.close()
 		return Result{}, imageapi.Errorf(imageapi.Usage, "%q is an archive, and this machine must upload it; "+
 			"leave out --disk-format and --container-format, so that push unpacks it", r.FileName)
@@ -132,13 +132,17 @@ func (r *Request) importURL(ctx context.Context) (Result, error) {
 // pushFile closes f.
 func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err error) {
 	defer func() { f.close() }()
-	result.Unpacked = !r.KeepBytes && f.archiveFormat() != nil
+	//mutate:false TestKernelsAndRamdisksArriveUnchanged
+	isBootFile := !r.KeepBytes && r.isBootFile(ctx, f)
+	result.Unpacked = !r.KeepBytes && !isBootFile && f.archiveFormat() != nil
 	hashes, err := r.checkFile(ctx, f, r.IfChanged || result.Unpacked)
 	if err != nil {
 		return result, err
 	}
 	if r.IfChanged {
-		if m, err := r.findExisting(ctx, result.Unpacked, hashes...); err != nil || m.ID != "" {
+		m, err := r.findExisting(ctx, result.Unpacked, hashes...)
+		wasUnpacked := isBootFile && m.Size != nil && *m.Size != f.Size() // by version 0.4.0
+		if err != nil || m.ID != "" && !wasUnpacked {
 			return Result{Image: m, Existed: true}, err
 		}
 	}
@@ -156,7 +160,7 @@ func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err
 		_, err = r.askServiceToCheck(ctx)
 	}
 	if err == nil {
-		err = r.setFormat(f)
+		err = r.setFormat(f, isBootFile)
 	}
 	if err != nil {
 		return result, err
@@ -202,13 +206,13 @@ func (r *Request) checkFile(ctx context.Context, f localFile, withSHA512 bool) (
 	return hashes, nil
 }
 
-func (r *Request) setFormat(f localFile) error {
+func (r *Request) setFormat(f localFile, isBootFile bool) error {
 	if r.Attributes["disk_format"] != nil {
 		return nil
 	}
 	format, err := DetectFormat(f, f.Size())
 	if err == nil && !r.KeepBytes {
-		err = checkName(f, format)
+		err = checkName(f, format, isBootFile)
 	}
 	r.Attributes["disk_format"] = format
 	return err

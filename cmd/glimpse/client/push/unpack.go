@@ -46,7 +46,7 @@ var archiveFormats = []archiveFormat{
 	{"lz4", 0, "\x04\x22\x4d\x18", nil},
 	{"lzip", 0, "LZIP\x01", nil},
 	{"lzop", 0, "\x89LZO\x00", nil},
-	{"cpio", 0, "07070", nil},
+	{"cpio", 0, cpioMagic, nil},
 }
 
 var (
@@ -201,17 +201,17 @@ func chooseDisk(archive string, names []string) (int, error) {
 	return slices.Index(names, disks[0]), nil
 }
 
-// checkName returns an error if the content of a file contradicts its name. The file is no archive.
+// checkName returns an error if the content of a file contradicts its name. The file is no archive, or a kernel or a ramdisk.
 // Endings such as img promise no format.
-func checkName(f localFile, format string) error {
+func checkName(f localFile, format string, isBootFile bool) error {
 	ending, found := endingOf(f.name), "has the format "+format
 	isRawVMDK := format == "raw" && strings.HasSuffix(f.name, "-flat.vmdk")
 	switch {
 	case webPage.MatchString(f.head()):
 		found = "is a web page or another XML text"
-	case f.Size() == 0 && slices.Contains(diskEndings, ending):
+	case f.Size() == 0 && (isBootFile || slices.Contains(diskEndings, ending)):
 		found = "is empty"
-	case slices.Contains(archiveEndings, ending):
+	case slices.Contains(archiveEndings, ending) && !isBootFile:
 		found = "is no archive that push knows"
 	case ending == format, ending == "raw", isRawVMDK, !slices.Contains(diskFormatEndings, ending):
 		return nil

@@ -79,7 +79,7 @@ func TestArchiveWithOneDiskIsUnpacked(t *testing.T) {
 		"two.tar":     {twoInTar, "several disks"},
 		"two.zip":     {twoInZip, "several disks"},
 		"root.tar":    {noDisk, "no file with the name of a disk"},
-		"initrd.gz":   {packGzip(t, []byte("070701 ramdisk")), "cpio archive"},
+		"a.7z":        {[]byte("7z\xbc\xaf\x27\x1c"), "7z archive"},
 		"a.qcow2":     {disk, "has the format raw"},
 		"a.qcow2.gz":  {packGzip(t, disk), "has the format raw"},
 		"unpacked.gz": {disk, "is no archive"},
