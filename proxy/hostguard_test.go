@@ -1,7 +1,9 @@
 package proxy
 
 import (
+	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
@@ -43,6 +45,9 @@ func TestForeignWebPagesAreRefusedWithoutAuthentication(t *testing.T) {
 	}
 	if code := send("GET", "/v2/images", "rebind.example"); code != 200 {
 		t.Errorf("a script with an unknown name: %d", code)
+	}
+	if code := send("GET", "/v2/images", "rebind.example", "Accept-Language", "*", "Sec-Fetch-Mode", "cors"); code != 200 {
+		t.Errorf("Node.js with an unknown name: %d", code)
 	}
 	if code := send("GET", "/v2/images", "rebind.example", "Accept-Language", ""); code != 403 {
 		t.Errorf("a rebound page with an empty header: %d", code)
@@ -101,6 +106,11 @@ func TestReboundPageCannotSendIdentityHeaders(t *testing.T) {
 		"page":                         {page, browser(), 403},
 		"page that imitates a proxy":   {page, browser("X-Forwarded-For", "192.0.2.1", "Forwarded", "for=192.0.2.1"), 403},
 		"page through a tunnel":        {"rebind.example:1", browser("Connection", "keep-alive"), 403},
+		"page that imitates Node.js":   {page, []string{"Accept-Language", "*", "User-Agent", "node", "Connection", "keep-alive"}, 403},
+		"page that imitates HAProxy":   {page, browser("X-Host", "a", "X-Note", "host: a", "Connection", "keep-alive"), 403},
+		"page in headless Chromium":    {page, []string{"User-Agent", "Mozilla/5.0 HeadlessChrome/140.0", "Connection", "keep-alive"}, 403},
+		"page over TLS":                {page, browser("Sec-Fetch-Mode", "cors", "Sec-Fetch-Site", "same-origin"), 403},
+		"Node.js":                      {page, []string{"Accept-Language", "*", "Sec-Fetch-Mode", "cors", "Connection", "keep-alive"}, 200},
 		"script":                       {page, []string{"Connection", "keep-alive"}, 200},
 		"proxy that keeps the name":    {"images.example.org", browser(), 200},
 		"proxy that replaces the name": {n.addr, browser("Origin", "https://images.example.org"), 200},
@@ -146,5 +156,32 @@ func TestWebPagesDoNotPassThroughNodeInFront(t *testing.T) {
 			check("foreign page", c.foreign, n.addr, "Origin", "https://horizon.example.org")
 			check("script", false, "images.example.org")
 		}
+	}
+}
+
+func TestProxyWithPortOfNodeIsRecognizedOrExplained(t *testing.T) {
+	var log testkit.Log
+	n := newNode(t, func(c *Config) {
+		c.Auth = identity.TrustedHeaders([]netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")})
+		c.HostGuard, c.Log = &HostGuard{BehindProxy: true}, slog.New(slog.NewTextHandler(&log, nil))
+	})
+	_, port, err := net.SplitHostPort(n.addr)
+	testkit.Must(t, err)
+	for start, want := range map[string]string{
+		"HTTP/1.1\r\nhost": "200 OK",
+		"HTTP/1.0\r\nHost": "200 OK",
+		"HTTP/1.1\r\nHost": "add its host name to listen.allowed_hosts",
+	} {
+		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", n.addr)
+		testkit.Must(t, err)
+		fmt.Fprintf(conn, "GET /v2/images %s: images.example.org:%s\r\nAccept-Language: en\r\nConnection: close\r\n"+
+			"X-User-Id: u\r\nX-Project-Id: p\r\nX-Roles: admin\r\n\r\n", start, port)
+		if answer, err := io.ReadAll(conn); !strings.Contains(string(answer), want) {
+			t.Errorf("%q: %s, %v", start, answer, err)
+		}
+		conn.Close()
+	}
+	if log.Count("level=WARN", "listen.allowed_hosts", "images.example.org") != 1 {
+		t.Errorf("the log has no warning: %s", &log)
 	}
 }

@@ -29,6 +29,7 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/valyala/fasthttp"
+	"golang.org/x/time/rate"
 )
 
 // Options are keys in the section api of the configuration. They have the same names as in Glance.
@@ -131,6 +132,7 @@ type Server struct {
 	transfers       runningTransfers
 	disks           *rawdisk.Cache
 	images          imageSource
+	refusedPages    rate.Sometimes // limits the warnings, because any web page can cause them
 
 	ctx             context.Context // ends when the server cuts running requests
 	cancelTransfers context.CancelFunc
@@ -188,6 +190,7 @@ func New(c Config) (*Server, error) {
 	s.stageHosts = stageHosts{urls: c.GlanceURLs, client: c.GlanceClient, running: map[string]bool{}}
 	s.arrivals = newArrivals()
 	s.documents = newStaticDocuments(c)
+	s.refusedPages.Interval = time.Minute
 	s.connections = &connectionLimiter{limit: c.MaxConnections, log: c.Log, open: map[net.Conn]connState{}}
 	var handler fasthttp.RequestHandler
 	var expect func(*fasthttp.RequestCtx) int // nil: the client may send its body

@@ -1,7 +1,9 @@
 package proxy
 
 import (
+	"bytes"
 	"cmp"
+	"fmt"
 	"net"
 	"net/netip"
 	"net/url"
@@ -135,10 +137,18 @@ func (g HostGuard) Accepts(host string, headers func(name string) []string, allo
 }
 
 // isFromBrowser looks for headers that the usual clients don't send. A page can make some of them empty, but can't remove all.
+// The fetch of Node.js sends Accept-Language too, and Sec-Fetch-Mode without Sec-Fetch-Site. A page can't set these two. Browsers
+// send both or neither, except in a preflight, which has no effect.
 func isFromBrowser(headers func(name string) []string) bool {
-	return slices.ContainsFunc([]string{"Origin", "Referer", "Accept-Language", "Sec-Fetch-Site"}, func(name string) bool {
-		return len(headers(name)) > 0
-	})
+	has := func(name string) bool { return len(headers(name)) > 0 }
+	//mutate:replace TestReboundPageCannotSendIdentityHeaders !has("Sec-Fetch-Site") => true
+	if has("Sec-Fetch-Mode") && !has("Sec-Fetch-Site") {
+		return false
+	}
+	// Chromium without a window sends no Accept-Language. Its pages can't set User-Agent.
+	//mutate:false TestReboundPageCannotSendIdentityHeaders
+	isHeadless := strings.Contains(strings.Join(headers("User-Agent"), " "), "HeadlessChrome/")
+	return isHeadless || slices.ContainsFunc([]string{"Origin", "Referer", "Accept-Language", "Sec-Fetch-Site"}, has)
 }
 
 // checkWebPage returns a 403 error if a foreign web page may have sent the request. A service that needs a token needs no
@@ -167,16 +177,31 @@ func (r *request) checkWebPage() error {
 	if accepted {
 		return nil
 	}
+	r.server.refusedPages.Do(func() {
+		cfg.Log.Warn("a browser got 403, because its host name or its web page is unknown. If the name is yours, such as that of your proxy, "+
+			"add it to listen.allowed_hosts. Add your own pages to cors.allowed_origin", "host", fmt.Sprintf("%.260s", host))
+	})
+	if behindProxy {
+		return image.Errorf(image.Forbidden, "This service trusts the headers of a proxy, and can't tell this request from that of a foreign "+
+			"web page. If you use a proxy, add its host name to listen.allowed_hosts.")
+	}
 	return image.Errorf(image.Forbidden, "This service needs no token, so it refuses browsers with a host name or a web page that it does not know. "+
 		"Add the name to listen.allowed_hosts, or the page to cors.allowed_origin.")
 }
 
 // hasPassedProxy reports whether the request of a browser has come through a proxy. A page can set X-Forwarded-For, so only
-// headers count that a page can't change. Proxies add Via, or drop the browser's Connection: keep-alive. A proxy on
-// this machine has another port than the node.
+// what a page can't change counts. Proxies add Via, write Host in lower case (HAProxy), use HTTP/1.0 (nginx), or drop
+// the browser's Connection: keep-alive. The browser's own proxy on this machine can drop it too, but names the port of the node.
 func (r *request) hasPassedProxy() bool {
-	if r.header("Via") != "" {
+	h := &r.http.Request.Header
+	if r.header("Via") != "" || !h.IsHTTP11() {
 		return true
+	}
+	for line := range bytes.Lines(h.RawHeaders()) {
+		//mutate:replace TestReboundPageCannotSendIdentityHeaders HasPrefix => Contains
+		if bytes.HasPrefix(line, []byte("host:")) {
+			return true
+		}
 	}
 	remote, _ := remoteAddr(r.http)
 	_, ownPort, _ := net.SplitHostPort(r.http.LocalAddr().String())

@@ -36,7 +36,7 @@ type Page struct {
 }
 
 // Open starts Chromium and loads a page. Chromium stops at the end of the test. The test is skipped if
-// it is not installed.
+// it is not installed. All names below .example lead to 127.0.0.1.
 func Open(t testing.TB, url string, width int64) *Page {
 	t.Helper()
 	bin, err := exec.LookPath("chromium-headless-shell") // it is smaller than chromium, which also works
@@ -44,7 +44,9 @@ func Open(t testing.TB, url string, width int64) *Page {
 		bin = "chromium"
 	}
 	testenv.Need(t, bin)
-	all, stop := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(bin), chromedp.NoSandbox)...)
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(bin), chromedp.NoSandbox,
+		chromedp.Flag("host-resolver-rules", "MAP *.example 127.0.0.1"), chromedp.Flag("no-proxy-server", true))
+	all, stop := chromedp.NewExecAllocator(context.WithoutCancel(t.Context()), options...)
 	p := &Page{t: t}
 	p.ctx, _ = chromedp.NewContext(all) // chromedp.Cancel ends it
 	t.Cleanup(func() {
