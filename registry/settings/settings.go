@@ -95,7 +95,6 @@ func parse(text string, t reflect.Type) reflect.Value {
 func (k Key) Decode(n *yaml.Node) error {
 	form := Form(k.Value.Type())
 	err := n.Decode(k.Value.Addr().Interface())
-	k.KeepProtection()
 	_, own := k.Value.Addr().Interface().(interface{ Form() string })
 	var wrongType *yaml.TypeError                                     // it contains the names of Go types
 	switch cut := form == wholeNumber && n.ShortTag() == "!!float"; { // the YAML package would silently drop the fraction
@@ -105,13 +104,15 @@ func (k Key) Decode(n *yaml.Node) error {
 	return err
 }
 
-// KeepProtection restores the default of a list with the tag protects. YAML makes the list nil if the key has no value,
-// for example because a template lacks a variable.
-func (k Key) KeepProtection() {
-	//mutate:false cmd/glimpse/config.TestKeyWithoutValueEndsNoProtection
-	if k.Tag.Get("protects") != "" && k.Value.IsNil() {
-		k.Value.Set(parse(k.Tag.Get("default"), k.Value.Type()))
+// KeepProtection restores the default of a list with the tag protects, and reports whether it had to. YAML makes the list
+// nil if the key has no value, for example because a template lacks a variable.
+func (k Key) KeepProtection() bool {
+	//mutate:true cmd/glimpse/config.TestKeyWithoutValueEndsNoProtection
+	if k.Tag.Get("protects") == "" || !k.Value.IsNil() {
+		return false
 	}
+	k.Value.Set(parse(k.Tag.Get("default"), k.Value.Type()))
+	return true
 }
 
 // elements returns the elements of a list, or the value itself.

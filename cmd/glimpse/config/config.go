@@ -45,6 +45,8 @@ type Config struct {
 
 	// File is the path of the configuration file, or "" if there is none.
 	File string `yaml:"-"`
+	// Warnings describe valid settings that may not mean what the operator expects.
+	Warnings []string `yaml:"-"`
 }
 
 // Secret is a text that prints as "***".

@@ -92,8 +92,14 @@ func Parse(text []byte, file string) (Config, error) {
 	return c, err
 }
 
-// complete makes all paths absolute and checks the result.
+// complete restores protections without a value, makes all paths absolute and checks the result.
 func (c *Config) complete() error {
+	for _, k := range settings.Keys(c) {
+		if k.KeepProtection() {
+			c.Warnings = append(c.Warnings, fmt.Sprintf("%s has no value, so it has its default %s. Up to version 0.3.0, it was the empty list: "+
+				"write [] for that, or remove the key", k.Path, k.Tag.Get("default")))
+		}
+	}
 	c.resolvePaths()
 	c.Cluster.Advertise.addBrackets()
 	return c.validate()
@@ -136,9 +142,6 @@ func (c *Config) decode(b []byte) error {
 		return err
 	}
 	useFormer()
-	for _, k := range settings.Keys(c) {
-		k.KeepProtection()
-	}
 	return nil
 }
 

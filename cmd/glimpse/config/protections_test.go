@@ -19,8 +19,8 @@ func TestKeyWithoutValueEndsNoProtection(t *testing.T) {
 	} {
 		v, err := Load(writeFile(t, c.file), nil, c.sets)
 		got := fmt.Sprint(v.Import.AllowedPorts, len(v.Auth.PolicyDirs), v.Auth.EnforceScope, v.API.RequireImageFormatMatch)
-		if err != nil || got != c.want {
-			t.Errorf("%+v: %s, %v", c, got, err)
+		if err != nil || got != c.want || len(v.Warnings) != map[string]int{on: 2}[c.want] {
+			t.Errorf("%+v: %s, %q, %v", c, got, v.Warnings, err)
 		}
 	}
 }
