@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"os"
 	"runtime/debug"
+	"sort"
 	"strconv"
 	"strings"
 
@@ -33,19 +35,48 @@ func planMemory(configured memoryPlan, neededHeap int64, isEnough func(buffers i
 	return memoryPlan{configured.buffers - moved, configured.heap + moved}
 }
 
+// fitMemory returns the plan for a limit of memory. The buffers shrink as far as the node can work with them. The plan can
+// exceed a very low limit: an earlier version did not see the limit and has started, so this version must start too.
+func fitMemory(configured memoryPlan, limit int64, isEnough func(buffers int64) bool) memoryPlan {
+	usable, buffers := limit/10*9, configured.buffers
+	if usable-buffers < minHeap {
+		wanted := max(0, usable-min(max(usable/4, minHeap), roomyHeap)) >> 20
+		more := sort.Search(int(buffers>>20-wanted), func(i int) bool { return isEnough((wanted + int64(i)) << 20) })
+		buffers = min(buffers, (wanted+int64(more))<<20)
+	}
+	return memoryPlan{buffers, min(configured.heap+configured.buffers-buffers, max(usable-buffers, minHeap))}
+}
+
+// fitIntoOwnCgroup is fitMemory for the cgroup of this process. It warns if the limit is too low for the configuration.
+func fitIntoOwnCgroup(ctx context.Context, configured memoryPlan, isEnough func(buffers int64) bool, log *slog.Logger) memoryPlan {
+	limit := cgroupLimit("/")
+	//mutate:true cmd/glimpse.TestLimitOfOwnCgroupShrinksMemoryCache
+	if limit == math.MaxInt64 {
+		return configured
+	}
+	plan := fitMemory(configured, limit, isEnough)
+	if configured.buffers+minHeap > limit/10*9 {
+		log.WarnContext(ctx, "cache.memory.size is too large for the memory limit of the node's cgroup, so the memory cache shrinks as far as "+
+			"it can: raise the limit (MemoryMax= of systemd), or reduce cache.memory.size",
+			"limit", config.Bytes(limit).String(), "memory_cache", config.Bytes(plan.buffers).String())
+	}
+	return plan
+}
+
 // applyMemoryPlan sets the size of the memory cache and the limit of the heap, which contains the index of the disk cache.
 // heapLimit has accepted c.
 func (n *Node) applyMemoryPlan(ctx context.Context, c config.Cache) {
 	heap, _ := heapLimit(c.Memory.Size)
-	configured, index := memoryPlan{int64(c.Memory.Size), heap}, n.indexMemory(c.Disk)
-	plan := planMemory(configured, minHeap+index, func(buffers int64) bool {
+	isEnough := func(buffers int64) bool {
 		return buffers >= cachestore.MinBuffers*n.settings.geometry.ChunkSize && n.checkParts(buffers) == nil
-	})
+	}
+	fitting, index := fitIntoOwnCgroup(ctx, memoryPlan{int64(c.Memory.Size), heap}, isEnough, n.log), n.indexMemory(c.Disk)
+	plan := planMemory(fitting, minHeap+index, isEnough)
 	limitHeap(plan.heap)
 	if err := n.cache.ResizeMemory(plan.buffers); err != nil {
 		n.log.ErrorContext(ctx, "cache.memory.size was not changed", "error", err)
 	}
-	if plan != configured {
+	if plan != fitting {
 		n.log.WarnContext(ctx, "the memory cache is smaller than cache.memory.size, because the index of the disk cache needs the rest: "+
 			"give the node more memory", "memory_cache", config.Bytes(plan.buffers).String(), "index", config.Bytes(index).String())
 	}
@@ -87,8 +118,12 @@ func limitHeap(bytes int64) {
 	}
 }
 
-// minHeap is the memory for records, tokens and connections. With less, the garbage collector would never rest.
-const minHeap = 64 << 20
+const (
+	// minHeap is the memory for records, tokens and connections. With less, the garbage collector would never rest.
+	minHeap = 64 << 20
+	// roomyHeap also has room for large lists and for uploads in parts.
+	roomyHeap = 512 << 20
+)
 
 // heapLimit returns the memory limit for the Go runtime: 90% of the memory, without the buffers outside the heap.
 func heapLimit(slabs config.Bytes) (int64, error) {
@@ -104,17 +139,11 @@ func heapLimit(slabs config.Bytes) (int64, error) {
 	return heap, nil
 }
 
-// memoryLimit returns the memory of the machine or the limit of its cgroup. Tests use a root other than "/".
+// memoryLimit returns the memory of the machine or the limit of its container. Tests use a root other than "/".
 func memoryLimit(root string) (int64, bool) {
 	least := int64(math.MaxInt64)
-	for _, file := range []string{"sys/fs/cgroup/memory.max", "sys/fs/cgroup/memory/memory.limit_in_bytes"} {
-		b, err := os.ReadFile(root + file)
-		if err != nil {
-			continue
-		}
-		if n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64); err == nil && n > 0 { // the text "max" means no limit
-			least = min(least, n)
-		}
+	for _, v := range cgroupVersions {
+		least = min(least, v.readLimit(root, "/"))
 	}
 	if b, err := os.ReadFile(root + "proc/meminfo"); err == nil {
 		for line := range strings.Lines(string(b)) {
