@@ -149,7 +149,9 @@ func (r *adoptReport) check(ctx context.Context, path string, a adoptCmd) {
 		fmt.Fprintln(r, "testing the database, Keystone and the stores")
 		ctx, cancel := context.WithTimeout(ctx, adoptTimeout)
 		defer cancel()
-		found = node.CheckGlance(ctx, c, slog.New(slog.DiscardHandler))
+		if err := asNodeUser(c, func() error { found = node.CheckGlance(ctx, c, slog.New(slog.DiscardHandler)); return nil }); err != nil {
+			found.Problems = append(found.Problems, err.Error())
+		}
 	}
 	r.result.ApplyRelease(found.Heads)
 	r.result.Report.Print(r)

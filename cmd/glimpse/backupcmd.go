@@ -36,7 +36,8 @@ func (c dbBackup) Run(parent context.Context, out io.Writer) error {
 	if err := c.checkTarget(); err != nil {
 		return err
 	}
-	return c.withDB(ctx, func(db *sqlstore.DB) error {
+	//mutate:replace TestFilesOfCommandsBelongToNode exportFromDB => withDB
+	return c.exportFromDB(ctx, func(db *sqlstore.DB) error {
 		//mutate:replace TestBackupIsReadableByItsOwnerOnly 0o600 => 0o644
 		f, err := renameio.NewPendingFile(c.File, renameio.WithTempDir(filepath.Dir(c.File)), renameio.WithStaticPermissions(0o600))
 		if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"glimpse/cluster/ca"
 	"glimpse/cluster/membership"
+	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/node"
 
 	"github.com/google/renameio/v2"
@@ -44,26 +45,30 @@ func (c clusterInitCmd) Run(out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
+	dir, err := filepath.Abs(c.Dir)
+	if err != nil {
 		return err
 	}
-	files := []struct {
-		name string
-		mode fs.FileMode
-		data []byte
-	}{{"ca.pem", 0o644, pair.Cert}, {"ca-key.pem", 0o600, pair.Key}, {"gossip.keys", 0o600, []byte(membership.NewKey() + "\n")}}
-	for _, f := range files {
-		switch _, err := os.Lstat(filepath.Join(c.Dir, f.name)); {
+	for _, name := range []string{"ca.pem", "ca-key.pem", "gossip.keys"} {
+		switch _, err := os.Lstat(filepath.Join(dir, name)); {
 		case err == nil:
-			return fmt.Errorf("%s exists already; no file was written", filepath.Join(c.Dir, f.name))
+			return fmt.Errorf("%s exists already; no file was written", filepath.Join(c.Dir, name))
 		case !errors.Is(err, fs.ErrNotExist):
 			return err
 		}
 	}
-	for _, f := range files {
-		if err := renameio.WriteFile(filepath.Join(c.Dir, f.name), f.data, f.mode); err != nil {
+	err = createFilesAs(findOwner(dir), func() error { // the folder can be that of a node, which never needs the key of the CA
+		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
+		return errors.Join(renameio.WriteFile(filepath.Join(dir, "ca.pem"), pair.Cert, 0o644),
+			renameio.WriteFile(filepath.Join(dir, "gossip.keys"), []byte(membership.NewKey()+"\n"), 0o600))
+	})
+	if err != nil {
+		return err
+	}
+	if err := renameio.WriteFile(filepath.Join(dir, "ca-key.pem"), pair.Key, 0o600); err != nil {
+		return err
 	}
 	_, err = fmt.Fprintf(out, `Created ca.pem, ca-key.pem and gossip.keys in %[1]s.
 Copy them to every node, and create the certificate of the node there:
@@ -98,7 +103,13 @@ func (c clusterCertCmd) Run(out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	authority, err := ca.LoadAuthority(ca.KeyPair{Cert: cert, Key: key})
+	return asNodeUser(cfg, func() error { return issueCertificate(out, cfg, ca.KeyPair{Cert: cert, Key: key}) })
+}
+
+// issueCertificate writes a new certificate for the node, which the CA signs.
+func issueCertificate(out io.Writer, cfg config.Config, signer ca.KeyPair) error {
+	t, cert := cfg.Cluster.TLS, signer.Cert
+	authority, err := ca.LoadAuthority(signer)
 	if err != nil {
 		return err
 	}
@@ -118,7 +129,7 @@ func (c clusterCertCmd) Run(out io.Writer) error {
 	// During a change of the CA, this file contains both. Only the operator can change it.
 	switch now, err := os.ReadFile(t.CA); {
 	case errors.Is(err, fs.ErrNotExist):
-		if err := node.WriteNodeFile(cfg.DataDir, t.CA, cert, 0o644); err != nil {
+		if err := node.WriteNodeFile(t.CA, cert, 0o644); err != nil {
 			return err
 		}
 	case err != nil:
@@ -127,7 +138,7 @@ func (c clusterCertCmd) Run(out io.Writer) error {
 		return fmt.Errorf("%s does not contain this CA; add it to this file on all nodes first", t.CA)
 	}
 	// The key is written first. Until the certificate matches it, a node keeps the previous pair.
-	if err := errors.Join(node.WriteNodeFile(cfg.DataDir, t.Key, pair.Key, 0o600), node.WriteNodeFile(cfg.DataDir, t.Cert, pair.Cert, 0o644)); err != nil {
+	if err := errors.Join(node.WriteNodeFile(t.Key, pair.Key, 0o600), node.WriteNodeFile(t.Cert, pair.Cert, 0o644)); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(out, "created %[3]s and %[4]s for node %[1]s of cluster %[2]s, valid for %[5]d days\n", id, cfg.Cluster.Label, t.Cert, t.Key, int(certLife.Hours()/24))

@@ -75,8 +75,24 @@ func (f configFlags) callWithDB(open func(config.Config) (*sqlstore.DB, error), 
 	if err != nil {
 		return err
 	}
-	db, err := open(c)
+	return asNodeUser(c, func() error {
+		db, err := open(c)
+		if err != nil {
+			return err
+		}
+		defer db.Close()
+		return fn(db)
+	})
+}
+
+// exportFromDB is like withDB for commands that only read the database. The files that fn creates belong to the operator.
+func (f configFlags) exportFromDB(ctx context.Context, fn func(*sqlstore.DB) error) error {
+	c, err := f.load()
 	if err != nil {
+		return err
+	}
+	var db *sqlstore.DB
+	if err := asNodeUser(c, func() (err error) { db, err = node.OpenDatabase(ctx, c); return err }); err != nil {
 		return err
 	}
 	defer db.Close()

@@ -121,7 +121,7 @@ func loadMetadefs(ctx context.Context, r registry.Metadefs, file, existing strin
 }
 
 func (c metadefsExport) Run(ctx context.Context, out io.Writer) error {
-	return c.withDB(ctx, func(db *sqlstore.DB) error {
+	return c.exportFromDB(ctx, func(db *sqlstore.DB) error {
 		if err := os.MkdirAll(c.Dir, 0o755); err != nil {
 			return err
 		}

@@ -47,22 +47,39 @@ func (s serveCmd) Run(ctx context.Context, out io.Writer) error {
 	level.Set(c.Log.ParseLevel())
 	recent := &node.RecentLog{}
 	log := newLog(c.Log, level, io.MultiWriter(recent, os.Stderr))
-	if s.Check || s.Connect {
-		tests, err := node.Check(ctx, c, log, s.Connect)
-		if err == nil {
-			err = printPlan(out, c)
-		}
-		if err == nil || s.Connect {
-			printTests(out, tests)
-		}
-		return err
-	}
-	if c.Registry.Upstream != "" && sig.drain.Err() == nil {
+	onlyChecks := s.Check || s.Connect
+	if c.Registry.Upstream != "" && !onlyChecks && sig.drain.Err() == nil {
 		if err := eraseFreedMemory(); err != nil {
 			log.Warn("expired tokens can stay in the memory of this node. Start it with GODEBUG=clobberfree=1", "error", err)
 		}
 	}
-	n, err := node.New(sig.drain, node.Options{Config: c, Log: log, Reload: node.Reload{Requests: sig.reload, Load: s.load, Level: level}, Version: version, RecentLog: recent})
+	for _, text := range c.Warnings {
+		log.Warn(text)
+	}
+	return asNodeUser(c, func() error {
+		if onlyChecks {
+			return s.check(ctx, out, c, log)
+		}
+		reload := node.Reload{Requests: sig.reload, Load: s.load, Level: level}
+		return runNode(ctx, out, sig, node.Options{Config: c, Log: log, Reload: reload, Version: version, RecentLog: recent})
+	})
+}
+
+func (s serveCmd) check(ctx context.Context, out io.Writer, c config.Config, log *slog.Logger) error {
+	tests, err := node.Check(ctx, c, log, s.Connect)
+	if err == nil {
+		err = printPlan(out, c)
+	}
+	if err == nil || s.Connect {
+		printTests(out, tests)
+	}
+	return err
+}
+
+// runNode starts a node, and returns when a signal has stopped it.
+func runNode(ctx context.Context, out io.Writer, sig nodeSignals, o node.Options) error {
+	c, log := o.Config, o.Log
+	n, err := node.New(sig.drain, o)
 	if err != nil {
 		return err
 	}

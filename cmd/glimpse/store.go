@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"os/user"
 	"strconv"
 	"strings"
 	"syscall"
@@ -22,7 +21,6 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/schollz/progressbar/v3"
-	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 )
 
@@ -42,42 +40,24 @@ func (f configFlags) withStores(ctx context.Context, fn func(context.Context, *n
 }
 
 // withStoresFor calls fn with the database and the stores. SIGINT and SIGTERM cancel the context.
-func (f configFlags) withStoresFor(parent context.Context, use node.Use, fn func(context.Context, *node.StoreAdmin) error) (err error) {
+func (f configFlags) withStoresFor(parent context.Context, use node.Use, fn func(context.Context, *node.StoreAdmin) error) error {
 	ctx, stop := signal.NotifyContext(parent, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	c, err := f.load()
 	if err != nil {
 		return err
 	}
-	if err := becomeNodeUser(c.DataDir); err != nil {
+	if err := dropRoot(c); err != nil {
 		return err
 	}
 	log := newLog(c.Log, c.Log.ParseLevel(), os.Stderr)
-	w, err := node.OpenStores(ctx, c, use, log)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, w.Close(parent)) }()
-	return fn(ctx, w)
-}
-
-// becomeNodeUser makes a command of root continue as the owner of data_dir, who runs the node and must read its files.
-func becomeNodeUser(dataDir string) error {
-	var owner unix.Stat_t
-	if err := unix.Stat(dataDir, &owner); err != nil || os.Geteuid() != 0 || owner.Uid == 0 {
-		return nil // without a data folder, no node has run
-	}
-	c := &syscall.Credential{Uid: owner.Uid, Gid: owner.Gid}
-	if u, err := user.LookupId(strconv.Itoa(int(owner.Uid))); err == nil { // containers may have no such user
-		if c, err = credentialOf(u); err != nil {
+	return asNodeUser(c, func() error {
+		w, err := node.OpenStores(ctx, c, use, log)
+		if err != nil {
 			return err
 		}
-	}
-	groups := make([]int, len(c.Groups))
-	for i, g := range c.Groups {
-		groups[i] = int(g)
-	}
-	return errors.Join(syscall.Setgroups(groups), syscall.Setgid(int(c.Gid)), syscall.Setuid(int(c.Uid)))
+		return errors.Join(fn(ctx, w), w.Close(parent))
+	})
 }
 
 // findStores returns the stores with these ids, or all stores if there are no ids.

@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"net/url"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -101,20 +100,7 @@ func createFile(path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(giveToFolderOwner(path), f.Close())
-}
-
-// giveToFolderOwner changes the owner of an empty file of root. The node may run as another user.
-func giveToFolderOwner(path string) error {
-	st, err := os.Stat(path)
-	if err != nil || st.Size() > 0 || os.Geteuid() != 0 {
-		return err
-	}
-	var folder unix.Stat_t
-	if err := unix.Stat(filepath.Dir(path), &folder); err != nil {
-		return err
-	}
-	return os.Chown(path, int(folder.Uid), int(folder.Gid))
+	return f.Close()
 }
 
 func (sqlite) txOptions() *sql.TxOptions { return nil }
@@ -181,9 +167,6 @@ func (sqlite) lockSchema(ctx context.Context, _ *sql.DB, a address) (func() erro
 	f := flock.New(a.path + ".lock")
 	if _, err := f.TryLockContext(ctx, 20*time.Millisecond); err != nil {
 		return nil, err
-	}
-	if err := giveToFolderOwner(f.Path()); err != nil {
-		return nil, errors.Join(err, f.Close())
 	}
 	return f.Close, nil
 }

@@ -37,6 +37,10 @@ func Check(ctx context.Context, c config.Config, log *slog.Logger, connect bool)
 	errs := []error{c.CheckNames(), checkMachine(ctx, c), checkFolders(c), checkListeners(ctx, c), checkGossipAddress(ctx, c, log)}
 	_, _ = openPolicy(c, log) // logs rules without effect; checkMachine has returned the errors
 	warnOfUnsharedStores(ctx, c, log)
+	if heap, err := heapLimit(c.Cache.Memory.Size); err == nil { // checkMachine has returned the error
+		isEnough := func(buffers int64) bool { return buffers >= cachestore.MinBuffers*chunk.DefaultGeometry.ChunkSize }
+		fitIntoOwnCgroup(ctx, memoryPlan{int64(c.Cache.Memory.Size), heap}, isEnough, log)
+	}
 	warnOfExpiries(ctx, readExpiries(c), log)
 	if connect {
 		errs = append(errs, checkServices(ctx, c, log, &tests))
@@ -174,7 +178,7 @@ func checkGossipAddress(ctx context.Context, c config.Config, log *slog.Logger) 
 
 // isLocked reports whether a node runs with this data folder.
 func isLocked(dataDir string) bool {
-	l := flock.New(lockFile(dataDir), flock.SetFlag(syscall.O_RDONLY))
+	l := flock.New(LockFile(dataDir), flock.SetFlag(syscall.O_RDONLY))
 	defer l.Close()
 	free, err := l.TryLock() // an error means that no node has created the file
 	return err == nil && !free
@@ -186,7 +190,8 @@ func checkServices(ctx context.Context, c config.Config, log *slog.Logger, tests
 	defer func() { err = errors.Join(err, n.close(ctx)) }()
 	defer tests.skipOthers(c)
 	if c.Registry.Upstream != "" {
-		u, err := openUpstream(n)
+		//mutate:replace cmd/glimpse.TestCheckLeavesDataFolderAsItIs "" => filepath.Join(c.DataDir, "upstream-images")
+		u, err := openUpstream(n, "")
 		if err == nil {
 			err = u.Check(ctx)
 		}

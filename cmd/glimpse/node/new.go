@@ -86,11 +86,12 @@ func (n *Node) openFolder(ctx context.Context) error {
 	return nil
 }
 
-func lockFile(dataDir string) string { return filepath.Join(dataDir, "lock") }
+// LockFile returns the file that a running node locks. The first start creates it.
+func LockFile(dataDir string) string { return filepath.Join(dataDir, "lock") }
 
 // lock prevents a second node from using the same data folder.
 func (n *Node) lock() error {
-	l := flock.New(lockFile(n.config.DataDir))
+	l := flock.New(LockFile(n.config.DataDir))
 	ok, err := l.TryLock()
 	if err != nil {
 		return fmt.Errorf("data_dir: %w", err)

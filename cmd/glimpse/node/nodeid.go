@@ -12,7 +12,6 @@ import (
 
 	"github.com/google/renameio/v2"
 	"github.com/google/uuid"
-	"golang.org/x/sys/unix"
 )
 
 // EnsureID returns the id of the node. The first call creates it in data_dir.
@@ -25,25 +24,16 @@ func EnsureID(dataDir string) (string, error) {
 		return id, err
 	}
 	id = uuid.NewString()
-	return id, WriteNodeFile(dataDir, filepath.Join(dataDir, "node-id"), []byte(id+"\n"), 0o640)
+	return id, WriteNodeFile(filepath.Join(dataDir, "node-id"), []byte(id+"\n"), 0o640)
 }
 
-// WriteNodeFile replaces a file that the node reads. For root, the file gets the owner of data_dir, who runs the node.
-func WriteNodeFile(dataDir, file string, data []byte, mode fs.FileMode) error {
+// WriteNodeFile replaces a file that the node reads.
+func WriteNodeFile(file string, data []byte, mode fs.FileMode) error {
 	f, err := renameio.NewPendingFile(file, renameio.WithTempDir(filepath.Dir(file)), renameio.WithStaticPermissions(mode))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = f.Cleanup() }()
-	if os.Geteuid() == 0 {
-		var owner unix.Stat_t
-		if err := unix.Stat(dataDir, &owner); err != nil {
-			return fmt.Errorf("data_dir: %w", err)
-		}
-		if err := f.Chown(int(owner.Uid), int(owner.Gid)); err != nil {
-			return err
-		}
-	}
 	if _, err := f.Write(data); err != nil {
 		return err
 	}

@@ -38,16 +38,18 @@ type upstreamCache struct {
 }
 
 func (u *upstreamCache) openUpstream(context.Context) (err error) {
-	u.service, err = openUpstream(u.Node)
+	copies := filepath.Join(u.config.DataDir, "upstream-images")
+	if err := os.MkdirAll(copies, 0o750); err != nil {
+		return err
+	}
+	u.service, err = openUpstream(u.Node, copies)
 	return err
 }
 
-func openUpstream(n *Node) (*upstream.Service, error) {
+// openUpstream deletes the copies of images in a folder, unless hosts hold them. So only the node may name its folder, and a
+// check passes "".
+func openUpstream(n *Node, copies string) (*upstream.Service, error) {
 	c := n.config
-	copies := filepath.Join(c.DataDir, "upstream-images")
-	if err := os.MkdirAll(copies, 0o750); err != nil {
-		return nil, err
-	}
 	transport, err := identity.NewTransport(identity.KeystoneConfig{CAFile: c.Registry.CAFile})
 	if err != nil {
 		return nil, fmt.Errorf("registry.ca_file: %w", err)
