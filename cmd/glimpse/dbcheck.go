@@ -139,9 +139,6 @@ func (r checkReport) print(out io.Writer) {
 	r.Warnings.print(out, "warning")
 	r.Problems.print(out, "problem")
 	fmt.Fprintf(out, "%d locations checked, %s", r.Locations, pluralize(r.Problems.total, "problem"))
-	if r.Warnings.total > 0 {
-		fmt.Fprint(out, ", ", pluralize(r.Warnings.total, "warning"))
-	}
 	if r.Skipped > 0 {
 		fmt.Fprintf(out, ", %d locations skipped because this node can't list their store", r.Skipped)
 	}

@@ -155,7 +155,7 @@ func (o storeOperator) restoreBackup() (later, queued, leftover string) {
 	o.upload(later, o.newFile())
 	o.upload(queued, o.newFile())
 	o.checkFindings("", nil, []string{leftover})
-	o.run("db check", true, leftover, "3 locations checked, 0 problems, 1 warning")
+	o.run("db check", true, "WARNING", leftover, "3 locations checked, 0 problems\n")
 	o.n.Stop()
 	o.run("db restore --replace "+backup, true)
 	o.n.Start("audit.store_period=1ms")
