@@ -273,6 +273,10 @@ func TestNodeOnOtherSideOfPartitionRaisesNoAlarm(t *testing.T) {
 		if got := c.nodes["b"].roster.Missed(); len(got) > 0 {
 			t.Errorf("b reaches all nodes, and misses %v", got)
 		}
+		// If b believed the report of a, it would take the running c for the successor of the failed one, and tell a.
+		if got := c.nodes["a"].roster.Missed(); len(got) != 1 || got[0].ID != "c" {
+			t.Errorf("a does not reach c, and misses %v", got)
+		}
 		c.nodes["a"].roster.Dismiss(c.t.Context(), "c")
 		c.connect(nil) // c is back without a restart, so it counts again
 		c.expect("")
