@@ -1,0 +1,202 @@
+package main
+
+import (
+	"bytes"
+	"crypto/sha512"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/proxy/links"
+	"glimpse/proxy/origin/origintest"
+	"glimpse/registry/image"
+)
+
+// These tests show that the flags of commands reach the code that protects data.
+
+func (s testService) pushText(flags, text string) (id string) {
+	s.t.Helper()
+	file := filepath.Join(s.t.TempDir(), "disk")
+	testkit.Must(s.t, os.WriteFile(file, []byte(text), 0o600))
+	return strings.TrimSpace(s.user("push -q "+file+" "+flags, 0))
+}
+
+func (s testService) record(id string) imageapi.Record {
+	s.t.Helper()
+	return decode[struct{ Image imageapi.Record }](s.t, s.user("image show --json "+id, 0)).Image
+}
+
+// post sends a request for which glimpse has no command.
+func (s testService) post(path, body string, want int) {
+	s.t.Helper()
+	resp, err := http.Post(s.url+path, "application/json", strings.NewReader(body))
+	testkit.Must(s.t, err)
+	if resp.Body.Close(); resp.StatusCode != want {
+		s.t.Errorf("POST %s %s: %s, want %d", path, body, resp.Status, want)
+	}
+}
+
+func TestLinkHasLifetimeAndContentOfItsFlags(t *testing.T) {
+	options := links.Options{Keys: []image.Secret{image.Secret(strings.Repeat("k", 32))}}
+	s := startTestNode(t, "links.keys=["+options.Keys[0].Reveal()+"]")
+	disk := strings.Repeat("disk", 256)
+	file := string(origintest.MakeQcow2([]byte(disk)))
+	id := s.pushText("", file)
+	for flags, want := range map[string]string{"": file, "--raw": disk} {
+		link := strings.TrimSpace(s.user("image link --expires 30m "+id+" "+flags, 0))
+		_, signature, _ := strings.Cut(link, "=")
+		if _, err := options.Check(id, signature, time.Now().Add(30*time.Minute+time.Second)); err == nil {
+			t.Errorf("%s is valid for longer", link)
+		}
+		resp, err := http.Get(link)
+		testkit.Must(t, err)
+		got, err := io.ReadAll(resp.Body)
+		if resp.Body.Close(); err != nil || string(got) != want {
+			t.Errorf("%q: %s with %d bytes: %v", flags, resp.Status, len(got), err)
+		}
+	}
+	s.user("image link --expires 10ms "+id, 2) // the service would take 0 seconds for its default
+}
+
+// The service names another hash in the record and beside the manifest. Only the hash of the whole file shows that.
+func TestPullVerifiesHashOnRequest(t *testing.T) {
+	s := startTestNode(t)
+	id := s.pushText("", "disk")
+	right, wrong := fmt.Sprintf("%x", sha512.Sum512([]byte("disk"))), fmt.Sprintf("%x", sha512.Sum512(nil))
+	target, err := url.Parse(s.url)
+	testkit.Must(t, err)
+	forward := httputil.NewSingleHostReverseProxy(target)
+	forward.ModifyResponse = func(r *http.Response) error {
+		defer r.Body.Close()
+		body, err := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(bytes.NewReader(bytes.ReplaceAll(body, []byte(right), []byte(wrong))))
+		r.Header.Set("X-Glimpse-Image-Hash", "sha512:"+wrong)
+		return err
+	}
+	front := httptest.NewServer(forward)
+	defer front.Close()
+	s.url = front.URL
+	s.user("pull "+id+" -", 0, "disk")
+	file := filepath.Join(t.TempDir(), "disk")
+	s.user("pull --verify-hash "+id+" "+file, 5)
+	if _, err := os.Stat(file); err == nil {
+		t.Error("the file has appeared")
+	}
+}
+
+func TestCommandsRemoveOnlyWhatTheirFlagsName(t *testing.T) {
+	dir := t.TempDir()
+	s := startTestNode(t, "stores.main.path="+dir)
+	kept, deleted := s.pushText("", string(origintest.MakeQcow2([]byte(strings.Repeat("disk", 256))))), s.pushText("", "data")
+	s.user("image delete --dry-run "+kept, 0)
+	s.user("image delete "+deleted, 0)
+	s.operator("store convert main --dry-run", 0, kept)
+	s.operator("db remove", 1, "--yes")
+	if m := s.record(kept); m["disk_format"] != "qcow2" {
+		t.Errorf("got %v", m)
+	}
+
+	// The rows of a deleted image keep other users from taking its id.
+	sameID := `{"id": "` + deleted + `"}`
+	s.operator("db purge --images", 0)
+	s.post("/v2/images", sameID, 409)
+	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second))) // the database counts whole seconds
+	s.operator("db purge --age 0s", 0)
+	s.post("/v2/images", sameID, 409)
+	s.operator("db purge --age 0s --images", 0)
+	s.post("/v2/images", sameID, 201)
+}
+
+func TestDamagedDataFailsCommandsAndIsNotCopied(t *testing.T) {
+	dir, second := t.TempDir(), t.TempDir()
+	s := startTestNode(t, "default_store=main", "stores.main.path="+dir, "stores.second.type=file", "stores.second.path="+second,
+		"audit.store_period=0s")
+	id := s.pushText("", "good data")
+	s.operator("store verify main", 0)
+	file := filepath.Join(dir, id)
+	info, err := os.Stat(file)
+	testkit.Must(t, err)
+	testkit.Must(t, os.WriteFile(file, []byte("evil data"), 0o600))
+	testkit.Must(t, os.Chtimes(file, info.ModTime(), info.ModTime()))
+	s.operator("store copy --all --to second", 1, "1 failed")
+	s.operator("store verify main", 1, "1 damaged")
+	if copies, _ := filepath.Glob(filepath.Join(second, id+"*")); len(copies) > 0 || s.record(id)["stores"] != "main" {
+		t.Errorf("the image has the copies %v", copies)
+	}
+}
+
+func TestRestoredCopyDeletesNothingBeforeClaim(t *testing.T) {
+	dir, backup := t.TempDir(), filepath.Join(t.TempDir(), "backup")
+	store := []string{"stores.main.path=" + dir, "stores.main.shared=true"}
+	original := startTestNode(t, store...)
+	id := original.pushText("", "data")
+	original.operator("db backup "+backup, 0)
+	database := "registry.url=sqlite:" + filepath.Join(t.TempDir(), "copy.db")
+	commands := testService{t: t, sets: []string{"--set", database, "--set", "data_dir=" + t.TempDir(), "--set", store[0]}}
+	commands.operator("db restore "+backup, 0)
+	commands.operator("db restore "+backup, 1, "--replace")
+
+	restored := startTestNode(t, append(store, database)...)
+	restored.user("image delete "+id, 0)
+	runCommand(append([]string{"service", "run", "reaper"}, restored.sets...)...) // it may report the pause
+	if _, err := os.Stat(filepath.Join(dir, id)); err != nil {
+		t.Fatalf("the data of the original: %v", err)
+	}
+	restored.operator("db claim", 0)
+	restored.operator("service run reaper", 0)
+	if _, err := os.Stat(filepath.Join(dir, id)); err == nil {
+		t.Error("the data stays after the claim")
+	}
+}
+
+func TestReplicateCopiesOnlyWhatItsFlagsName(t *testing.T) {
+	from, to := startTestNode(t), startTestNode(t, "api.image_size_cap=100")
+	replicate := func(line string, code int, want ...string) {
+		t.Helper()
+		from.check(append(strings.Fields("replicate "+line), "--from", from.url, "--to", to.url), code, want...)
+	}
+	const selected = "--tag golden --visibility public -p owner=p"
+	id := from.pushText(selected, "data")
+	for _, flags := range []string{
+		"--visibility public -p owner=p", "--tag golden --visibility private -p owner=p", "--tag golden --visibility public -p owner=q",
+	} {
+		from.pushText(flags, "secret")
+	}
+	from.post("/v2/images/"+id+"/actions/deactivate", "", 204)
+	replicate("copy --dry-run", 0)
+	to.user("image show "+id, 3)
+	const copySelected = "copy --tag golden --visibility public --owner p --to-visibility private --to-project other"
+	replicate(copySelected, 0)
+	ids, m := strings.Fields(to.user("image list --ids", 0)), to.record(id)
+	if len(ids) != 1 || m["visibility"] != "private" || m["owner"] != "other" || m["status"] != "deactivated" {
+		t.Errorf("the target has %v, and the copy is %v", ids, m)
+	}
+	from.post("/v2/images/"+id+"/actions/reactivate", "", 204)
+	replicate(copySelected, 0)
+	if m := to.record(id); m["status"] != "active" {
+		t.Errorf("the copy is %v", m)
+	}
+	to.user("image delete "+id, 0)
+	replicate(copySelected, 1)
+
+	// An image becomes visible only with the right data.
+	tooLarge, different := from.pushText("--visibility public", strings.Repeat("x", 101)), from.pushText("--visibility public", "good")
+	to.pushText("--visibility private --id "+different, "evil")
+	replicate("compare "+different, 7)
+	for _, id := range []string{tooLarge, different} {
+		replicate("copy "+id, 1)
+		if m := to.record(id); m["visibility"] != "private" {
+			t.Errorf("the copy is %v", m)
+		}
+	}
+}
