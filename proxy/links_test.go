@@ -61,8 +61,10 @@ func (n *node) newLink(token, path string, headers ...string) string {
 	return strings.TrimPrefix(r.decodeJSON(n.t)["temp_url"].(string), "http://"+n.addr)
 }
 
-func swiftURL(id string) string {
-	path, expires := "/v1/AUTH_any/glance/"+id, time.Now().Add(time.Hour).Unix()
+func swiftURL(id string) string { return swiftURLUntil(id, time.Now().Add(time.Hour).Unix()) }
+
+func swiftURLUntil(id string, expires int64) string {
+	path := "/v1/AUTH_any/glance/" + id
 	mac := hmac.New(sha256.New, []byte(linkOptions.SwiftKeys[0]))
 	fmt.Fprintf(mac, "GET\n%d\n%s", expires, path)
 	return fmt.Sprintf("%s?temp_url_sig=%x&temp_url_expires=%d", path, mac.Sum(nil), expires)
@@ -209,6 +211,83 @@ func TestLinkLifetimeIsLimited(t *testing.T) {
 	} {
 		if r := n.get(adminToken, "/glimpse/v1/images/"+id+"/link?"+query); r.code != want {
 			t.Errorf("%s: %d %s", query, r.code, r.body)
+		}
+	}
+}
+
+func TestNodeRefusesExpiredLinks(t *testing.T) {
+	n := newNodeWithLinks(t, nil)
+	id := n.newActiveImage(memberToken, "", []byte("data"))
+	m, err := n.registry.Get(t.Context(), id)
+	testkit.Must(t, err)
+	for left, want := range map[time.Duration][]int{time.Hour: {200, 200, 200}, -time.Second: {403, 403, 401}} {
+		expires := time.Now().Add(left).Unix()
+		file := links.Grant{ImageID: id, Created: m.CreatedAt.Unix(), Expires: expires, Project: "p"}
+		disk := file
+		disk.Raw = true
+		for i, link := range []string{linkTarget(linkOptions, m, file), linkTarget(linkOptions, m, disk), swiftURLUntil(id, expires)} {
+			for _, method := range []string{"GET", "HEAD"} {
+				if r := n.request("", method, link, ""); r.code != want[i] {
+					t.Errorf("%s %s, %v before its end: %d", method, link, left, r.code)
+				}
+			}
+		}
+	}
+}
+
+func TestLinkIsSignedForItsLifetime(t *testing.T) {
+	for _, longest := range []time.Duration{2 * time.Hour, time.Minute} {
+		options := linkOptions
+		options.MaxLifetime = longest
+		n := newNodeWithLinks(t, func(c *Config) { c.Links = func() links.Options { return options } })
+		id := n.newActiveImage(memberToken, "", []byte("data"))
+		link := "/glimpse/v1/images/" + id + "/link"
+		for path, lifetime := range map[string]time.Duration{
+			link: min(time.Hour, longest), link + "?expires_in=30": 30 * time.Second, tempURLPath("main", id): min(5*time.Minute, longest),
+		} {
+			began := time.Now()
+			_, signature, _ := strings.Cut(n.newLink(adminToken, path), links.Parameter+"=")
+			_, atEnd := options.Check(id, signature, began.Add(lifetime))
+			_, afterEnd := options.Check(id, signature, time.Now().Add(lifetime+time.Second))
+			if atEnd != nil || afterEnd == nil {
+				t.Errorf("%s with the limit %v: %v after %v, and %v a second later", path, longest, atEnd, lifetime, afterEnd)
+			}
+		}
+	}
+}
+
+func TestOnlyPermittedCallersGetLinks(t *testing.T) {
+	n := newNodeWithLinks(t, nil)
+	id := n.newActiveImage(memberToken, `, "visibility": "private"`, []byte("data"))
+	withdrawn := n.newActiveImage(memberToken, "", []byte("data"))
+	n.request(adminToken, "POST", "/v2/images/"+withdrawn+"/actions/deactivate", "")
+	for _, c := range []struct {
+		want               int
+		token, service, id string
+	}{
+		{200, memberToken, "service", id},
+		{401, "", "service", id},
+		{403, memberToken, "", id},
+		{403, readerToken, "service", id},
+		{404, otherToken, "service", id},
+		{409, adminToken, "", withdrawn},
+	} {
+		if r := n.get(c.token, "/glimpse/v1/images/"+c.id+"/link", "X-Service-Token", c.service); r.code != c.want {
+			t.Errorf("%+v: %d %s", c, r.code, r.body)
+		}
+	}
+}
+
+func TestLinksChangeNothing(t *testing.T) {
+	n := newNodeWithLinks(t, nil)
+	id := n.newActiveImage(memberToken, "", []byte("data"))
+	link := n.newLink(adminToken, "/glimpse/v1/images/"+id+"/link")
+	_, query, _ := strings.Cut(link, "?")
+	for _, target := range []string{link, swiftURL(id), "/v2/images/" + id + "?" + query, "/v2/images/" + id + "/file?" + query} {
+		for _, method := range []string{"PUT", "POST", "DELETE"} {
+			if r := n.request("", method, target, ""); r.code < 300 {
+				t.Errorf("%s %s: %d", method, target, r.code)
+			}
 		}
 	}
 }

@@ -32,3 +32,16 @@ func TestDiskStaysTheSameAfterConversion(t *testing.T) {
 		}
 	}
 }
+
+// A host must not mix the blocks of two images that had the same id.
+func TestHostGetsNoBlocksOfOtherData(t *testing.T) {
+	n := newNode(t, nil)
+	path := "/glimpse/v1/images/" + n.newActiveImage(memberToken, "", []byte("data"))
+	for etag, want := range map[string]int{n.get(memberToken, path+"/raw").header.Get("ETag"): 200, `"other-raw"`: 412} {
+		for _, part := range []string{"/blocks?list=0", "/holes"} {
+			if r := n.get(memberToken, path+part, "If-Match", etag); r.code != want {
+				t.Errorf("%s with %s: %d", part, etag, r.code)
+			}
+		}
+	}
+}

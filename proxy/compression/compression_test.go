@@ -323,6 +323,28 @@ func TestFailedBodyHasNoEnd(t *testing.T) {
 	}
 }
 
+// The checksum covers only the bytes that were sent, so the client would accept a stream with an end.
+func TestBodyOfAnotherLengthHasNoEnd(t *testing.T) {
+	n := newNode(t, &store{data: mixedDisk(t)}, "", patient)
+	for _, coding := range codings {
+		for _, length := range []int64{chunkSize, 2*chunkSize - 1, 2*chunkSize + 1} {
+			plain, err := n.cache.Open(t.Context(), n.object, 0, length)
+			testkit.Must(t, err)
+			var wire bytes.Buffer
+			b := n.NewBody(t.Context(), coding, n.object, 0, 2*chunkSize, plain)
+			_, sendErr := b.WriteTo(&wire)
+			b.Close()
+			stream, _ := io.ReadAll(httputil.NewChunkedReader(&wire))
+			if sendErr == nil {
+				t.Errorf("%s, %d bytes: the server has no error", coding, length)
+			}
+			if _, err := decode(coding, stream); !errors.Is(err, io.ErrUnexpectedEOF) {
+				t.Errorf("%s, %d bytes: the client has the error %v", coding, length, err)
+			}
+		}
+	}
+}
+
 func TestWrongFormFailsInClient(t *testing.T) {
 	for _, coding := range codings {
 		n := newNode(t, &store{data: mixedDisk(t)}, "", patient)

@@ -92,3 +92,26 @@ func TestKeyProvesDataWithoutItsManifest(t *testing.T) {
 		})
 	}
 }
+
+// A Glance on the same database ignores the property. It adds a location with the true hash of other data.
+func TestLocationOfGlanceIsComparedWithExpectedHash(t *testing.T) {
+	b := newBench(t, nil)
+	data := backendtest.MakeData(300)
+	found := "sha512:" + sha512Of(data)
+	for expected, want := range map[string]image.Status{
+		found: image.Active, "sha512:" + sha512Of(nil): image.Queued, "no hash": image.Queued,
+	} {
+		m := b.importing(data, sha512Of(data))
+		_, err := b.reg.Update(t.Context(), m.ID, func(m *image.Image) error {
+			m.Properties = map[string]string{image.ExpectedHashProperty: expected}
+			return nil
+		})
+		testkit.Must(t, err)
+		b.pass()
+		m = b.record(m.ID)
+		verified, refused := string(m.VerifiedHash()), m.Properties[image.RefusedHashProperty]
+		if m.Status != want || (verified == found) != (want == image.Active) || (refused == found) != (want == image.Queued) {
+			t.Errorf("%s: the image is %s with %v", expected, m.Status, m.Properties)
+		}
+	}
+}

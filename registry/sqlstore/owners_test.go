@@ -125,6 +125,22 @@ func TestListOfOtherDatabaseDoesNotCount(t *testing.T) {
 	})
 }
 
+// The list names only a node that has stopped, or an owner with a new heartbeat. But it belongs to another database.
+func TestCommandDoesNotTrustListOfOtherDatabase(t *testing.T) {
+	runOnEngines(t, func(t *testing.T, url string) {
+		command := openSyncedDB(t, Config{URL: url})
+		execAll(t, command, "INSERT INTO glimpse_setting (name, value) VALUES ('secret', 'of the empty database')")
+		db := startNode(t, Config{URL: url}, "first")
+		testkit.Must(t, db.Leave(t.Context()))
+		testkit.Must(t, command.Visit(t.Context(), "elsewhere", true))
+		checkRefusal(t, "before the load", command, nil)
+		execAll(t, command, "UPDATE glimpse_setting SET value = 'of the original'")
+		checkRefusal(t, "after the load", command, registry.ErrCopiedDatabase)
+		sendBeat(t, db, "first")
+		checkRefusal(t, "after a heartbeat", command, registry.ErrCopiedDatabase)
+	})
+}
+
 func TestCommandsAreNoMembers(t *testing.T) {
 	runOnEngines(t, func(t *testing.T, url string) {
 		visit := func(node string) *DB {

@@ -1,0 +1,72 @@
+package sqlstore
+
+import (
+	"bytes"
+	"testing"
+
+	"glimpse/bench/testkit"
+	"glimpse/registry"
+	"glimpse/registry/image"
+)
+
+// The reaper has listed the upload earlier, so the transaction must check again what the search has checked.
+func TestReaperGetsNoPermissionForNeededData(t *testing.T) {
+	runOnEngines(t, func(t *testing.T, url string) {
+		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
+		expectKept := func(name, token string, state registry.UploadState) {
+			may, err := db.ReapUpload(ctx, token)
+			testkit.Must(t, err)
+			if up, _, err := db.LoadUpload(ctx, token); err != nil || may != registry.KeepObject || up.State != state {
+				t.Errorf("%s: the permission is %d, and the upload is %s: %v", name, may, up.State, err)
+			}
+		}
+		for id, status := range map[string]image.Status{"delayed": image.PendingDelete, "held": image.Deleted} {
+			m := image.Image{ID: id, Status: image.Queued, Visibility: image.Private, DiskFormat: new("raw"), ContainerFormat: new("bare")}
+			_, err := db.Create(ctx, m)
+			testkit.Must(t, err)
+			up, err := db.BeginUpload(ctx, id, "main", "n1")
+			testkit.Must(t, err)
+			at := image.Secret("file:///" + id + "-" + up.Token)
+			testkit.Must(t, db.SaveLocator(ctx, up.Token, at))
+			expectKept("running", up.Token, registry.UploadLive)
+			_, err = db.CompleteUpload(ctx, up.Token, registry.Activation{Size: 1, URL: at})
+			testkit.Must(t, err)
+			expectKept("active", up.Token, registry.UploadDone)
+			if status == image.Deleted {
+				testkit.Must(t, db.HoldImage(ctx, id, "host", false))
+			}
+			_, err = db.Update(ctx, id, func(m *image.Image) error { return m.SetStatus(status) })
+			testkit.Must(t, err)
+			expectKept(id, up.Token, registry.UploadDone)
+		}
+	})
+}
+
+func TestEmptyTablePausesDeletions(t *testing.T) {
+	runOnEngines(t, func(t *testing.T, url string) {
+		db := openSyncedDB(t, Config{URL: url})
+		upload(t, db, "a", "key")
+		testkit.Must(t, db.HoldImage(t.Context(), "a", "host", false))
+		for _, table := range []string{"image_locations", "glimpse_holds"} {
+			checkRefusal(t, "with "+table, db, nil)
+			execAll(t, db, "CREATE TABLE later AS SELECT * FROM "+table, "DELETE FROM "+table)
+			checkRefusal(t, "without "+table, db, registry.ErrHalfLoaded)
+			execAll(t, db, "INSERT INTO "+table+" SELECT * FROM later", "DROP TABLE later")
+		}
+	})
+}
+
+// A backup has no table of nodes, and the images of a Glance have no uploads. So no other row names an owner.
+func TestRestoredDatabaseHasNoOwner(t *testing.T) {
+	runOnEngines(t, func(t *testing.T, url string) {
+		db := openSyncedDB(t, Config{URL: url})
+		upload(t, db, "a", "key")
+		execAll(t, db, "DELETE FROM glimpse_uploads")
+		var backup bytes.Buffer
+		_, err := db.Backup(t.Context(), &backup)
+		testkit.Must(t, err)
+		_, err = db.Restore(t.Context(), bytes.NewReader(backup.Bytes()), true)
+		testkit.Must(t, err)
+		checkRefusal(t, "a new node", startNode(t, Config{URL: url}, "new"), registry.ErrCopiedDatabase)
+	})
+}
