@@ -30,6 +30,7 @@ func (r *request) newAccessLogEntry() accessLogEntry {
 	if r.uploadBody != nil {
 		received = r.uploadBody.received
 	}
+	//mutate:replace TestSignaturesReachNoLog links.HideSignatures =>
 	path := truncate(links.HideSignatures(string(r.http.URI().PathOriginal())))
 	a := accessLogEntry{log: r.server.cfg.Log, start: r.start, level: r.logLevel, end: r.endTrace, attrs: []slog.Attr{
 		slog.String("request_id", r.id), slog.String("client", r.server.clientAddress(r.http)),
@@ -88,6 +89,7 @@ func (s *Server) findClient(http *fasthttp.RequestCtx) (client netip.Addr, proxi
 		forwarded = append(forwarded, strings.Split(string(h), ",")...)
 	}
 	for _, next := range slices.Backward(forwarded) {
+		//mutate:false cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets
 		if !slices.ContainsFunc(s.cfg.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(client) }) {
 			break
 		}

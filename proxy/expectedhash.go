@@ -39,6 +39,7 @@ func settleExpectedHash(before image.Image, m *image.Image) error {
 	}
 	delete(m.Properties, image.ExpectedHashProperty)
 	known := []image.FileHash{m.VerifiedHash(), image.FileHash(m.Properties[registry.UploadedHashProperty]), m.DataHash()}
+	//mutate:true TestExpectedHashIsNeverInherited
 	if slices.Contains(known, expected) {
 		return nil
 	}
@@ -59,6 +60,7 @@ func withExpectedHash(m image.Image, stated *expectedHashes) (*expectedHashes, e
 		return stated, err
 	}
 	algorithm, digits := expected.Split()
+	//mutate:false TestLocationIsComparedWithExpectedHash
 	if stated != nil && (stated.algo != algorithm || stated.hash != digits) {
 		return nil, image.Errorf(image.Invalid, "validation_data has the hash %s:%s, but the image expects %s. Name only one hash.",
 			stated.algo, stated.hash, expected)

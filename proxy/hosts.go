@@ -40,6 +40,7 @@ func (r *request) loadForHost() (image.Image, error) {
 		return m, nil
 	}
 	m, err := r.loadForDownload()
+	//mutate:replace TestHeldImageOutlivesItsDeletion || !isHost =>
 	if !isWithdrawn(m, err) || !isHost {
 		return m, err
 	}
@@ -62,6 +63,7 @@ func (r *request) loadForHost() (image.Image, error) {
 // placed a hold when it was allowed to.
 func (r *request) mayUseDeleted(m image.Image) (bool, error) {
 	visible, errVisible := r.canSeeImage(m)
+	//mutate:replace TestNoRouteRevealsPrivateImageOfAnotherProject visible && => (visible || true) &&
 	if visible && r.allows("download_image", m) {
 		return true, nil
 	}
@@ -86,9 +88,11 @@ func holdImage(r *request) error {
 	}
 	m, err := r.loadForDownload()
 	withdrawn := isWithdrawn(m, err)
+	//mutate:false TestNoRouteRevealsPrivateImageOfAnotherProject
 	if err != nil && !withdrawn {
 		return err
 	}
+	//mutate:false TestDeletedImagesStayPrivate
 	if withdrawn && !errors.Is(err, errDeactivated) {
 		if err := r.server.images.checkHold(r); err != nil {
 			return err
@@ -127,6 +131,7 @@ func endHold(r *request) error {
 	if err != nil {
 		return err
 	}
+	//mutate:false TestUsersEndOnlyTheirHolds
 	if !r.isAdmin { // an admin ends the holds of all users
 		host = registry.HoldName(host, r.caller.UserID)
 	}
@@ -135,6 +140,7 @@ func endHold(r *request) error {
 
 // getReadOrder returns the blocks of a disk in the order of a boot. Each number has 4 bytes, the lowest first.
 func getReadOrder(r *request) error {
+	//mutate:replace TestNoRouteRevealsPrivateImageOfAnotherProject r.loadForHost() => r.loadAnyImage(r.server.cfg.Images.Get)
 	m, err := r.loadForHost()
 	if err != nil {
 		return err
@@ -153,6 +159,7 @@ func getReadOrder(r *request) error {
 
 // putReadOrder stores the blocks that a guest has read until it had booted.
 func putReadOrder(r *request) error {
+	//mutate:false TestReadOrderIsShared
 	if err := r.checkHost(); err != nil {
 		return err
 	}
@@ -222,6 +229,7 @@ func findDisk(r *request) error {
 		return err
 	}
 	r.http.SetUserValue("id", id)
+	//mutate:replace TestDiskNameIsSecretLikeTheImage r.loadForHost() => r.loadAnyImage(r.server.cfg.Images.Get)
 	m, err := r.loadForHost()
 	if k := image.KindOf(err); err != nil && (k == image.NotFound || k == image.Forbidden) {
 		return errNoDisk // the caller may not learn the id
@@ -229,6 +237,7 @@ func findDisk(r *request) error {
 	if err != nil {
 		return err
 	}
+	//mutate:false TestSignedImageIsNoDiskAfterItsDeletion
 	if isGuarded(m) {
 		return errNoDisk
 	}

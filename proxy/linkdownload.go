@@ -19,12 +19,15 @@ func (s *Server) linkHandler(route string, check func(*request) (links.Grant, er
 			r.http.Response.SetConnectionClose()
 			return err
 		}
+		//mutate:delete TestLinksDownloadWithoutToken
 		r.http.Response.Header.Set("Cache-Control", "no-store") // a proxy would answer after the end of the link
 		g, err := check(r)
 		if err == nil {
+			//mutate:replace TestLinkEndsWithItsImage g.Admin => true
 			r.caller.ProjectID, r.caller.UserID, r.isAdmin, r.policy = g.Project, g.User, g.Admin, s.cfg.Policy()
 		}
 		r.beginAudit()
+		//mutate:false TestLinksDownloadWithoutToken
 		if err != nil {
 			return err
 		}
@@ -37,6 +40,7 @@ func checkLink(r *request) (links.Grant, error) {
 	if err != nil {
 		return links.Grant{}, err
 	}
+	//mutate:replace TestNodeRefusesExpiredLinks time.Now() => time.Time{}
 	return r.server.cfg.Links().Check(id, string(r.http.QueryArgs().Peek(links.Parameter)), time.Now())
 }
 
@@ -57,6 +61,7 @@ func checkSwiftURL(r *request) (links.Grant, error) {
 		return links.Grant{}, image.Errorf(image.Invalid, "The path contains an invalid escape sequence.")
 	}
 	query, _ := url.ParseQuery(string(r.http.URI().QueryString())) // a malformed parameter counts as missing
+	//mutate:replace TestNodeRefusesExpiredLinks time.Now() => time.Time{}
 	return links.Grant{Admin: true}, r.server.cfg.Links().CheckSwift(string(r.http.Method()), path, query, time.Now())
 }
 
@@ -71,15 +76,18 @@ func (r *request) downloadGranted(g links.Grant) error {
 	if err != nil {
 		return err
 	}
+	//mutate:false TestLinkEndsWithItsImage
 	isOther := g.ImageID != "" && g.Created != m.CreatedAt.Unix()
 	switch {
 	//mutate:replace TestLinkEndsWithItsImage !visible => !visible && false
 	case !visible, isOther:
 		return imageNotFound(m.ID)
+	//mutate:false TestLinkEndsWithItsImage
 	case m.Status == image.Deactivated:
 		return errDeactivated
 	case m.Status != image.Active:
 		return errNoData
+	//mutate:false cmd/glimpse.TestLinkHasLifetimeAndContentOfItsFlags
 	case g.Raw:
 		return r.sendDisk(m)
 	}
@@ -90,6 +98,7 @@ func (r *request) downloadGranted(g links.Grant) error {
 	if err != nil {
 		return err
 	}
+	//mutate:replace cmd/glimpse/node.TestLinksAreNeverCompressed return r.sendData => r.allowCompression(d.Object()); return r.sendData
 	return r.sendData(m, content{Size: d.Size, ETag: d.ETag, Open: d.Open})
 }
 

@@ -32,10 +32,13 @@ func getTempURL(r *request) error {
 	if err != nil {
 		return err
 	}
+	//mutate:replace TestSettingsDecideAboutLinks "download_from_store", =>
+	//mutate:replace TestSettingsDecideAboutLinks , "download_image" =>
 	m, err := r.loadForLink("download_from_store", "download_image")
 	if err != nil {
 		return err
 	}
+	//mutate:false TestTempURLAnswersInOrderOfGlance
 	if !slices.Contains(view.StoreIDs(m), store) {
 		return image.Errorf(image.NotFound, "The store %s has no copy of the image.", store)
 	}
@@ -43,6 +46,8 @@ func getTempURL(r *request) error {
 	if !options.Enabled() {
 		return errLinksOff
 	}
+	//mutate:replace TestLinkIsSignedForItsLifetime , options.MaxLifetime =>
+	//mutate:replace TestLinkIsSignedForItsLifetime min(options.TempURLLifetime, => min(
 	g, err := r.newGrant(m, min(options.TempURLLifetime, options.MaxLifetime))
 	if err != nil {
 		return err
@@ -66,6 +71,7 @@ func (r *request) nearestNode(m image.Image) (_ direct.Target, ok bool) {
 
 // getLink makes a link for another machine and a longer time. So the link has the address of the service, not of a node.
 func getLink(r *request) error {
+	//mutate:replace TestSettingsDecideAboutLinks "download_image" =>
 	m, err := r.loadForLink("download_image")
 	if err != nil {
 		return err
@@ -98,6 +104,7 @@ func getLink(r *request) error {
 func (r *request) requestedLifetime(longest time.Duration) (time.Duration, error) {
 	query := r.http.QueryArgs()
 	if !query.Has("expires_in") {
+		//mutate:replace TestLinkIsSignedForItsLifetime , longest =>
 		return min(defaultLinkLifetime, longest), nil
 	}
 	seconds, ok := parseDigits(string(query.Peek("expires_in")))
@@ -111,6 +118,7 @@ func (r *request) requestedLifetime(longest time.Duration) (time.Duration, error
 // loadForLink returns the image of the path if the caller may make a link to it. The user's own token must pass the rules.
 // The roles of a service token count only for generate_image_temp_url, so a service gets no images that its user can't have.
 func (r *request) loadForLink(rules ...string) (image.Image, error) {
+	//mutate:replace TestNoRouteRevealsPrivateImageOfAnotherProject r.loadVisibleImage() => r.loadAnyImage(r.server.cfg.Images.Get)
 	m, err := r.loadVisibleImage()
 	if err != nil {
 		return m, err
@@ -129,6 +137,7 @@ func (r *request) loadForLink(rules ...string) (image.Image, error) {
 	if !r.caller.Anonymous && !r.policy.Allows("generate_image_temp_url", both, r.policyTarget(&m)) {
 		return m, image.Errorf(image.Forbidden, "You are not authorized to complete generate_image_temp_url action.")
 	}
+	//mutate:false TestOnlyPermittedCallersGetLinks
 	if m.Status != image.Active {
 		return m, image.Errorf(image.Conflict, "The image is %s. Only active images have links.", m.Status)
 	}
@@ -141,7 +150,9 @@ func (r *request) newGrant(m image.Image, lifetime time.Duration) (links.Grant, 
 	withoutAdmin := request{server: r.server, ctx: r.ctx, caller: r.caller}
 	visible, err := withoutAdmin.canSeeImage(m)
 	return links.Grant{
+		//mutate:replace TestLinkIsSignedForItsLifetime Add(lifetime) => Add(2 * lifetime)
 		ImageID: m.ID, Created: m.CreatedAt.Unix(), Expires: time.Now().Add(lifetime).Unix(),
+		//mutate:replace TestLinkEndsWithItsImage !visible => (!visible || true)
 		Project: r.caller.ProjectID, User: r.caller.UserID, Admin: r.isAdmin && !visible,
 	}, err
 }

@@ -40,6 +40,7 @@ func (s *Server) authenticatedHandler(route string, fn handlerFunc) fasthttp.Req
 		}
 		err = r.outlastOutage(r.authenticate)
 		r.beginAudit()
+		//mutate:false TestEveryRouteNeedsAValidToken
 		if err != nil {
 			return err
 		}

@@ -80,6 +80,7 @@ func (r *request) openDiskForHost() (*rawdisk.Disk, error) {
 	if err != nil {
 		return nil, err
 	}
+	//mutate:false TestHostGetsNoBlocksOfOtherData
 	if isReplaced(m, r.header("If-Match")) {
 		writeError(r.http, fasthttp.StatusPreconditionFailed, "The image has other data now. To use it, delete the copy on this host.")
 		return nil, nil

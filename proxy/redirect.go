@@ -32,10 +32,13 @@ func (r *request) redirectDownload(m image.Image) (redirected bool) {
 	}
 	client, proxied := r.server.findClient(r.http)
 	// A node in front of this one has the User-Agent of its client, and follows no redirect.
+	//mutate:replace cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets !proxied => !proxied && false
+	//mutate:replace cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets !nodes.Follows(r.header("User-Agent")) => false
 	if !proxied || !nodes.Follows(r.header("User-Agent")) || upstream.HasPassedNode(r.headerValues("Via")) {
 		return false
 	}
 	proxy, _ := remoteAddr(r.http)
+	//mutate:replace cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets r.clientUsesPlainHTTP() => true
 	target, ok := nodes.Choose(r.ctx, direct.Download{ImageID: m.ID, Client: client, Proxy: proxy, Plain: r.clientUsesPlainHTTP()})
 	if !ok {
 		return false
@@ -57,6 +60,7 @@ func (r *request) clientUsesPlainHTTP() bool {
 	for _, line := range r.headerValues("X-Forwarded-Proto") {
 		schemes = append(schemes, strings.Split(line, ",")...)
 	}
+	//mutate:replace cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets headerValues("Forwarded") => headerValues("")
 	for _, line := range r.headerValues("Forwarded") {
 		for pair := range strings.FieldsFuncSeq(line, func(c rune) bool { return c == ',' || c == ';' }) {
 			if name, value, _ := strings.Cut(pair, "="); strings.EqualFold(strings.TrimSpace(name), "proto") {
@@ -65,6 +69,7 @@ func (r *request) clientUsesPlainHTTP() bool {
 		}
 	}
 	isOther := func(scheme string) bool { return !strings.EqualFold(strings.Trim(scheme, `" `), "http") }
+	//mutate:replace cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets len(schemes) > 0 && =>
 	return len(schemes) > 0 && !slices.ContainsFunc(schemes, isOther)
 }
 

@@ -118,6 +118,7 @@ func (c dbRestore) Run(parent context.Context, out io.Writer) error {
 	}
 	defer f.Close()
 	return c.withNewDB(ctx, func(db *sqlstore.DB) error {
+		//mutate:replace TestRestoredCopyDeletesNothingBeforeClaim c.Replace => true
 		r, err := db.Restore(ctx, f, c.Replace)
 		if err != nil {
 			return err

@@ -148,6 +148,7 @@ func (c dbOptimize) Run(ctx context.Context, out io.Writer) error {
 }
 
 func (c dbRemove) Run(ctx context.Context, out io.Writer) error {
+	//mutate:false TestCommandsRemoveOnlyWhatTheirFlagsName
 	if !c.Yes {
 		return fmt.Errorf("this command drops Glimpse's tables from the database; stop all nodes, then run it again with --yes")
 	}
@@ -221,6 +222,8 @@ func (c dbPurge) Run(ctx context.Context, out io.Writer) error {
 	}
 	return c.withEvents(ctx, func(db *sqlstore.DB) error {
 		own, oerr := db.PurgeLeftovers(ctx, min(c.Age, node.PurgeAge)) // it also soft-deletes expired tasks
+		//mutate:replace TestCommandsRemoveOnlyWhatTheirFlagsName c.Age => 0
+		//mutate:replace TestCommandsRemoveOnlyWhatTheirFlagsName c.Images => true
 		deleted, err := db.PurgeDeleted(ctx, c.Age, c.Images)
 		fmt.Fprintf(out, "removed %d rows from Glance's tables and %d from Glimpse's\n", deleted, own.Done)
 		return errors.Join(err, oerr)

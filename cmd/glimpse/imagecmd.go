@@ -46,6 +46,7 @@ func (c imageDelete) Run(ctx context.Context, out io.Writer) error {
 			errs = append(errs, err)
 		}
 		for _, id := range ids {
+			//mutate:false TestCommandsRemoveOnlyWhatTheirFlagsName
 			if c.DryRun {
 				fmt.Fprintln(out, "would delete", printable(id))
 				continue

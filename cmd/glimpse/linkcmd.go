@@ -20,6 +20,7 @@ type imageLinkCmd struct {
 func (c imageLinkCmd) Run(ctx context.Context, out io.Writer) error {
 	var lifetime time.Duration
 	if c.Expires != nil {
+		//mutate:false TestLinkHasLifetimeAndContentOfItsFlags
 		if lifetime = *c.Expires; lifetime < time.Second {
 			return imageapi.Errorf(imageapi.Usage, "set --expires to at least 1s")
 		}
@@ -29,6 +30,8 @@ func (c imageLinkCmd) Run(ctx context.Context, out io.Writer) error {
 		if err != nil {
 			return err
 		}
+		//mutate:replace TestLinkHasLifetimeAndContentOfItsFlags c.Raw, lifetime => c.Raw, 0
+		//mutate:replace TestLinkHasLifetimeAndContentOfItsFlags c.Raw => false
 		link, err := s.MakeLink(ctx, m.ID, c.Raw, lifetime)
 		if imageapi.CodeOf(err) == imageapi.NotFound { // the image was there a moment ago
 			return fmt.Errorf("links need Glimpse 0.4.0 or later, and an image with data: %w", err)

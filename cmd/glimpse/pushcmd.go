@@ -54,6 +54,7 @@ func (c *pushCmd) Validate(k *kong.Context) error {
 	switch {
 	case (c.File == "") == (c.From == ""):
 		return errors.New("expected either a file or --from=URL")
+	//mutate:false TestPushAcceptsOnlyFilesThatKeyringAndChecksumsProve
 	case c.Keyring != "" && c.Checksums == "":
 		return errors.New("--keyring needs --checksums")
 	case c.Property[image.ExpectedHashProperty] != "" && c.Checksum+c.Checksums != "":
@@ -73,6 +74,7 @@ func (c *pushCmd) readGivenFlags(k *kong.Context) error {
 		case "disk-format", "container-format":
 			c.namesFormat = c.namesFormat || !isEmpty
 		case "checksum", "checksums", "keyring":
+			//mutate:false TestPushAcceptsOnlyFilesThatKeyringAndChecksumsProve
 			if isEmpty { // an unset variable in a script must not end the verification
 				return errors.New("--" + p.Flag.Name + " is empty")
 			}
@@ -104,6 +106,7 @@ func (c pushCmd) Run(ctx context.Context, in *os.File, out io.Writer) error {
 			}
 			p.File, p.Size = push.NewFile(f), st.Size()
 		}
+		//mutate:replace TestPushAcceptsOnlyFilesThatKeyringAndChecksumsProve p.Expected, err => _, err
 		if p.Expected, err = c.findExpectedHash(ctx, p.FileName); err != nil {
 			return err
 		}
@@ -125,6 +128,7 @@ func (c pushCmd) Run(ctx context.Context, in *os.File, out io.Writer) error {
 			return err
 		}
 		c.printResult(p, result, time.Since(start))
+		//mutate:replace TestNameMeansCurrentFileAfterHideOthers || !c.HideOthers =>
 		if _, err := fmt.Fprintln(out, result.Image.ID); err != nil || !c.HideOthers {
 			return err
 		}
@@ -165,6 +169,7 @@ func (c pushCmd) newRequest(s *imageapi.Session) (push.Request, error) {
 // findExpectedHash returns "" if the user expects none.
 func (c pushCmd) findExpectedHash(ctx context.Context, fileName string) (image.FileHash, error) {
 	if c.Checksums != "" {
+		//mutate:replace TestPushAcceptsOnlyFilesThatKeyringAndChecksumsProve c.Keyring => ""
 		hash, signer, err := checksums.Lookup(ctx, c.Checksums, c.Keyring, fileName)
 		if signer != "" {
 			c.printStatus("the list of checksums is signed by %s", signer)
@@ -174,7 +179,9 @@ func (c pushCmd) findExpectedHash(ctx context.Context, fileName string) (image.F
 		return hash, err
 	}
 	text, isSet := c.Property[image.ExpectedHashProperty]
+	//mutate:replace TestPushAcceptsOnlyFilesThatKeyringAndChecksumsProve c.Checksum, text => c.Checksum, text[:0]
 	hash, ok := image.ParseFileHash(cmp.Or(c.Checksum, text))
+	//mutate:false TestPushAcceptsOnlyFilesThatKeyringAndChecksumsProve
 	if !ok && (isSet || c.Checksum != "") {
 		return "", imageapi.Errorf(imageapi.Usage, "the checksum must be a SHA-256 with 64 hexadecimal digits, or a SHA-512 with 128")
 	}

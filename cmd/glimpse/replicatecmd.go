@@ -70,8 +70,13 @@ func (f replicateFlags) withComparison(parent context.Context, c replicate.Confi
 		if c.From.Endpoint == c.To.Endpoint {
 			return imageapi.Errorf(imageapi.Usage, "--from and --to name the same Image API")
 		}
+		//mutate:replace TestReplicateCopiesOnlyWhatItsFlagsName Tags: f.Tag, =>
+		//mutate:replace TestReplicateCopiesOnlyWhatItsFlagsName Visibility: f.Visibility => Visibility: "all"
+		//mutate:replace TestReplicateCopiesOnlyWhatItsFlagsName , Owner: f.Owner =>
 		c.Selection = replicate.Selection{Images: f.Images, Tags: f.Tag, Visibility: f.Visibility, Owner: f.Owner}
+		//mutate:delete TestReplicateCopiesOnlyWhatItsFlagsName
 		c.Owner = f.ToProject
+		//mutate:false TestReplicateCopiesOnlyWhatItsFlagsName
 		if f.ToVisibility != "same" {
 			c.Visibility = f.ToVisibility
 		}
@@ -154,8 +159,10 @@ func (c replicateCopy) Run(ctx context.Context, out io.Writer) error {
 		return imageapi.Errorf(imageapi.Usage, "--json needs --dry-run, because a copy prints no table")
 	}
 	p := copyPrinter{quietFlag: c.quietFlag, out: out}
+	//mutate:replace TestReplicateCopiesOnlyWhatItsFlagsName c.NewIDs, => true,
 	config := replicate.Config{NewIDs: c.NewIDs, Store: c.Store, Parallel: c.Parallel, StallTimeout: c.Stall, Progress: p.addBytes}
 	return c.withComparison(ctx, config, func(ctx context.Context, r *replicate.Replicator, list []replicate.Comparison) error {
+		//mutate:false TestReplicateCopiesOnlyWhatItsFlagsName
 		if c.DryRun {
 			n, err := c.printDifferences(out, list)
 			if err != nil {

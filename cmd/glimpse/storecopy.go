@@ -132,6 +132,7 @@ func (c storeConvert) Run(ctx context.Context, out io.Writer) error {
 		if len(list) > 0 {
 			fmt.Fprint(out, conversionEffects+"\n")
 		}
+		//mutate:false TestCommandsRemoveOnlyWhatTheirFlagsName
 		if c.DryRun {
 			for _, m := range list {
 				fmt.Fprintln(out, m.ID)

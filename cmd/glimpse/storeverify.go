@@ -82,6 +82,7 @@ func (c storeVerify) Run(ctx context.Context, out io.Writer) error {
 		if requested {
 			fmt.Fprintln(out, "Within 10 minutes, the nodes restore this data if they find a correct copy. To start now: glimpse service run store-auditor")
 		}
+		//mutate:false TestDamagedDataFailsCommandsAndIsNotCopied
 		if bad > 0 {
 			return fmt.Errorf("damaged images in store %s: %d", c.Store, bad)
 		}

@@ -37,6 +37,7 @@ func (b *Body) WriteTo(w io.Writer) (int64, error) {
 	}
 	_, _ = f.out.Write(b.codec.begin(nil, size)) // the next flush returns the error
 	_, err := b.plain.WriteTo(f)
+	//mutate:false TestBodyOfAnotherLengthHasNoEnd
 	if err == nil && f.pos != b.end {
 		err = fmt.Errorf("the body ended at %d of %d bytes", f.pos-b.start, size)
 	}

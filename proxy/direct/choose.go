@@ -107,6 +107,8 @@ type candidate struct {
 // Choose returns the node from which the client should download. Without ok, this node sends the data.
 func (s *Service) Choose(ctx context.Context, d Download) (_ Target, ok bool) {
 	network, ok := s.cfg.networkOf(d.Client)
+	//mutate:replace TestTokenReachesOnlySafeTargets || s.cfg.Auth == "" =>
+	//mutate:replace TestClientGetsNodeOfItsZone !ok || => !ok && false ||
 	if !ok || s.cfg.Auth == "" {
 		return Target{}, false
 	}
@@ -214,6 +216,7 @@ func (s *Service) askOther(ctx context.Context, id string, q question) (o Offer,
 // endpointFor returns the address of the node for a download, or "". A client of plain HTTP keeps its scheme if
 // possible, because it may not trust the certificate.
 func (c *candidate) endpointFor(d Download) string {
+	//mutate:true TestTokenReachesOnlySafeTargets
 	onSameMachine := c.Local && d.Client.IsLoopback() && d.Proxy.IsLoopback()
 	switch {
 	//mutate:replace TestTokenReachesOnlySafeTargets d.Plain && =>

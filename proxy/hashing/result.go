@@ -111,6 +111,7 @@ func (s *Service) updateRecord(r result, m *image.Image) error {
 	}
 	if m.Status == image.Importing {
 		expected, err := m.ExpectedHash()
+		//mutate:replace TestLocationOfGlanceIsComparedWithExpectedHash expected.Check(m.DataHash()) != nil => false
 		if err != nil || expected.Check(m.DataHash()) != nil { // a service that ignores the property has added the location
 			return refuseLocation(m, r.Found)
 		}

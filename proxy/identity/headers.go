@@ -44,6 +44,7 @@ type trustedHeaders struct{ proxies []netip.Prefix }
 
 func (t trustedHeaders) Authenticate(_ context.Context, r Request) (Identity, error) {
 	at := r.Remote.Unmap()
+	//mutate:replace TestIdentityHeadersAreAcceptedOnlyFromTrustedProxies p.Contains(at) => p.Contains(at) || true
 	if !slices.ContainsFunc(t.proxies, func(p netip.Prefix) bool { return p.Contains(at) }) || r.Headers == nil {
 		return Identity{}, unauthenticated("This request does not come from a trusted proxy.")
 	}

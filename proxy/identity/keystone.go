@@ -146,6 +146,7 @@ func (k *KeystoneAuth) Authenticate(ctx context.Context, r Request) (Identity, e
 		return Identity{}, err
 	}
 	// Access rules restrict the requests of the user, not those that a service makes for the user.
+	//mutate:false TestApplicationCredentialAccessRules
 	if !hasServiceRole && !isPermitted(v.accessRules, r.Method, r.Path) {
 		return Identity{}, errUnauthenticated
 	}
@@ -182,6 +183,7 @@ func (k *KeystoneAuth) validateService(ctx context.Context, token string) (v tok
 		return tokenInfo{}, false, err
 	}
 	hasServiceRole = slices.ContainsFunc(v.identity.Roles, func(r string) bool { return slices.Contains(k.serviceRoles, r) })
+	//mutate:false TestExpiredTokenNeedsServiceToken
 	if !hasServiceRole && k.rolesRequired {
 		return tokenInfo{}, false, nil
 	}

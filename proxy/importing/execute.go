@@ -233,6 +233,7 @@ func (s *Service) importData(ctx context.Context, j *job, p parameters, m image.
 		return sourceError{err}
 	}
 	u := operations.Upload{Image: d.Image, Announced: d.Size, Store: store, Stores: p.stores, Token: j.token, Progress: j.progress}
+	//mutate:delete TestExpectedHashIsCheckedOnEveryWay
 	u.Expected = d.Expected
 	body, write := &countingBody{ReadCloser: d.Body, job: j}, s.cfg.Operations.ImportDisk
 	if d.Body != nil {
@@ -276,9 +277,11 @@ func (s *Service) open(ctx context.Context, j *job, p parameters, d plugins.Data
 	var err error
 	switch p.method {
 	case GlanceDirect:
+		//mutate:true TestExpectedHashIsCheckedOnEveryWay
 		if d.Expected == m.VerifiedHash() { // by the staging
 			d.Expected = ""
 		}
+		//mutate:replace TestExpectedHashIsCheckedOnEveryWay d.Expected == "" && =>
 		if d.Expected == "" && !s.cfg.Plugins.NeedsData() && s.cfg.Operations.StoresDisk(m, p.stores) {
 			break
 		}

@@ -208,6 +208,7 @@ func (s *Service) prepareStaged(ctx context.Context, j *job, m image.Image, up r
 	if expected == "" || operations.StagedHasHash(up, expected) {
 		p.verified = expected
 	}
+	//mutate:replace TestExpectedHashIsCheckedOnEveryWay || p.verified != expected =>
 	if p.rewrite = p.rewrite || p.verified != expected; p.rewrite {
 		return p, nil
 	}

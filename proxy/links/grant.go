@@ -40,9 +40,11 @@ var encoding = base64.RawURLEncoding.Strict()
 func (o Options) Sign(g Grant) string {
 	text, _ := json.Marshal(g) // never fails for texts and numbers
 	payload := encoding.EncodeToString(text)
+	//mutate:replace TestNodesInNeighbouringStepsOfKeyChange o.Keys[0] => o.Keys[len(o.Keys)-1]
 	return payload + "." + encoding.EncodeToString(sign(sha256.New, o.Keys[0], signedText(g.ImageID, payload)))
 }
 
+//mutate:replace TestChangedLinkIsRefused + imageID + => +
 func signedText(imageID, payload string) string { return purpose + imageID + "\n" + payload }
 
 // Check returns the grant in a value of Parameter, if it is for this image and has not expired.
@@ -51,6 +53,7 @@ func (o Options) Check(imageID, value string, now time.Time) (Grant, error) {
 	mac, macErr := encoding.DecodeString(signature)
 	text, textErr := encoding.DecodeString(payload)
 	g := Grant{ImageID: imageID}
+	//mutate:replace TestNodesInNeighbouringStepsOfKeyChange o.Keys, => slices.Concat(o.Keys, o.SwiftKeys),
 	valid := macErr == nil && textErr == nil && isSigned(sha256.New, o.Keys, signedText(imageID, payload), mac)
 	//mutate:replace TestChangedLinkIsRefused !valid => !valid && false
 	if !valid || json.Unmarshal(text, &g) != nil {

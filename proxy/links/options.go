@@ -28,15 +28,18 @@ func (o Options) Enabled() bool { return len(o.Keys) > 0 }
 // Validate reports each mistake with its key. inFront is true for a node without a database.
 func (o Options) Validate(inFront bool, bad func(key, format string, args ...any)) {
 	check := func(name string, keys []image.Secret) {
+		//mutate:false TestUnsafeKeysAreRefused
 		if inFront && len(keys) > 0 {
 			bad(name, "a node in front of another Image service can't check an image without a token; remove the keys")
 		}
+		//mutate:false TestUnsafeKeysAreRefused
 		if slices.ContainsFunc(keys, func(k image.Secret) bool { return len(k) < minKeyLength }) {
 			bad(name, "each key needs at least %d characters; `openssl rand -hex 32` makes one", minKeyLength)
 		}
 	}
 	check("links.keys", o.Keys)
 	check("links.swift_keys", o.SwiftKeys)
+	//mutate:false TestUnsafeKeysAreRefused
 	if slices.ContainsFunc(o.SwiftKeys, func(k image.Secret) bool { return slices.Contains(o.Keys, k) }) {
 		bad("links.swift_keys", "must differ from links.keys, because Ironic knows these keys")
 	}

@@ -32,6 +32,7 @@ func (o Options) CheckSwift(method, path string, query url.Values, now time.Time
 	digest, mac := parseSwiftSignature(query.Get(swiftSignature))
 	expires, ok := parseSwiftExpiry(query.Get(swiftExpiry))
 	signedFor := func(method string) bool {
+		//mutate:replace TestSwiftURLs o.SwiftKeys, => append(o.SwiftKeys, o.Keys...),
 		return isSigned(digest, o.SwiftKeys, method+"\n"+strconv.FormatInt(expires, 10)+"\n"+path, mac)
 	}
 	//mutate:replace TestSwiftURLs !signedFor("GET") => false

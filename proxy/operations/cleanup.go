@@ -33,6 +33,7 @@ const (
 // whose last clone is gone.
 func (s *Service) Sweep(ctx context.Context, idle time.Duration) (registry.Report, error) {
 	var r registry.Report
+	//mutate:false TestCopyOfDatabaseDeletesNothing
 	if err := s.cfg.Registry.CheckMember(ctx); err != nil {
 		return r, err
 	}
@@ -165,6 +166,7 @@ const scrubMost = 1000
 // Scrub deletes the data of images that were deleted with a delay, longer than age ago, and of deleted images
 // that no compute host holds any more. Several nodes may run it at the same time.
 func (s *Service) Scrub(ctx context.Context, age time.Duration) (r registry.Report, err error) {
+	//mutate:false TestCopyOfDatabaseDeletesNothing
 	if err := s.cfg.Registry.CheckMember(ctx); err != nil {
 		return r, err
 	}

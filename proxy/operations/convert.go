@@ -98,6 +98,7 @@ func (c *conversion) findTargets(newStores []string) error {
 		return err
 	}
 	for _, l := range m.Locations {
+		//mutate:false TestConversionLeavesForeignAndDamagedData
 		if !c.IsReplaceable(m, l) {
 			return image.Errorf(image.Conflict, "Another service has written the data in store %s, or the store takes no images.", c.stores.NameOf(l))
 		}

@@ -140,6 +140,7 @@ func (a *attempt) transfer(ctx context.Context, t origin.Resolved, progress func
 // requireGood returns an error unless the data that was read for a copy is correct.
 func (p *verifier) requireGood(ctx context.Context) error {
 	v, err := p.conclude(ctx)
+	//mutate:false cmd/glimpse.TestDamagedDataFailsCommandsAndIsNotCopied
 	if err == nil && !v.Good() {
 		return image.Wrap(image.Unavailable, origin.ErrBadData, "The image's data is damaged: it is not copied.")
 	}

@@ -29,6 +29,7 @@ func (s *Service) Delete(ctx context.Context, m image.Image) error {
 	staged := false
 	deleted, err := s.cfg.Registry.Update(ctx, m.ID, func(m *image.Image) error {
 		staged = m.Status == image.Uploading
+		//mutate:false proxy.TestDeleteChecksPermissionAndProtection
 		if m.Protected {
 			return image.Errorf(image.Forbidden, "Image %s is protected and cannot be deleted.", m.ID)
 		}
@@ -79,6 +80,7 @@ func (s *Service) checkNotInUse(ctx context.Context, m image.Image, l image.Loca
 	}
 	used, err := backends.InUse(ctx, st.Backend, origin.Locator(m.ID, l))
 	switch {
+	//mutate:false TestImageInUseIsNotDeleted
 	case used:
 		return image.Errorf(image.Conflict, "Image %s could not be deleted because it is in use, for example by a volume that was cloned from it.", m.ID)
 	case errors.Is(err, backends.ErrUnavailable), ctx.Err() != nil:
@@ -271,6 +273,7 @@ func (s *Service) DeleteFromStore(ctx context.Context, m image.Image, store stri
 	if err != nil {
 		return err
 	}
+	//mutate:false TestRefusedDeleteFromStoreChangesNothing
 	if remaining == 0 {
 		return errLast
 	}
@@ -322,6 +325,7 @@ func removeLocation(m *image.Image, location, remaining int64) error {
 	has := func(id int64) bool {
 		return slices.ContainsFunc(m.Locations, func(l image.Location) bool { return l.ID == id && origin.IsReadable(l) })
 	}
+	//mutate:replace TestConcurrentDeletesKeepOneCopy || !has(remaining) =>
 	if m.Status != image.Active || !has(location) || !has(remaining) {
 		return image.Errorf(image.Conflict, "The image has changed meanwhile: try again.")
 	}

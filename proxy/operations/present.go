@@ -55,6 +55,7 @@ func (s *Service) checkObject(ctx context.Context, imageID string, l image.Locat
 			"The image's data is missing from its store. Upload or import the data again.")
 	case err != nil:
 		return origin.Unavailable(err)
+	//mutate:false proxy/importing.TestLostStagedDataFailsTheImport
 	case info.Size >= 0 && info.Size != size:
 		return image.Errorf(image.Conflict,
 			"The image's data has %d bytes in its store instead of %d. Upload or import the data again.", info.Size, size)

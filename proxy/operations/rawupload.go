@@ -31,6 +31,7 @@ const clientCheckInterval = 250 * time.Millisecond
 
 // checkConvertible returns an error with the reason unless a store may keep the raw disk in an image instead of the image.
 func checkConvertible(m image.Image) error {
+	//mutate:replace TestConversionLeavesForeignAndDamagedData *m.ContainerFormat != "bare" => false
 	if m.DiskFormat == nil || *m.DiskFormat != "qcow2" || m.ContainerFormat == nil || *m.ContainerFormat != "bare" {
 		return ErrNotConvertible
 	}
@@ -279,6 +280,7 @@ func (s *Service) openUnhashed(ctx context.Context, m image.Image, t origin.Reso
 		return nil, "", origin.UserError(err)
 	}
 	v, err := p.conclude(ctx)
+	//mutate:false TestConversionLeavesForeignAndDamagedData
 	if err == nil && !v.Good() {
 		err = image.Wrap(image.Unavailable, origin.ErrBadData, "The image's data is damaged.")
 	}
@@ -316,6 +318,7 @@ func checkDisk(found inspect.Result) error {
 	if found.Format != "raw" && found.Format != "gpt" {
 		return image.Errorf(image.Unsupported, "The disk has the format %s, which other services refuse in a raw image.", found.Format)
 	}
+	//mutate:false TestDiskThatCanNotBeRawStaysQcow2
 	if err := found.CheckSafety(nil); err != nil {
 		return image.Errorf(image.Unsupported, "As a raw image, the disk would fail the safety checks of other services: %s.", err.Error())
 	}

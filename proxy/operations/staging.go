@@ -99,6 +99,7 @@ func (a *attempt) publishStaged(m image.Image, o stored) {
 // StagedHasHash reports whether the staging has shown that the data has this hash.
 func StagedHasHash(up registry.StagedUpload, h image.FileHash) bool {
 	var f findings
+	//mutate:true proxy/importing.TestExpectedHashIsCheckedOnEveryWay
 	return json.Unmarshal(up.Checks, &f) == nil && f.Hash == h || string(h) == up.HashAlgo+":"+up.HashValue
 }
 

@@ -53,6 +53,7 @@ func (s *Service) Upload(ctx context.Context, u Upload) (image.Image, error) {
 		return image.Image{}, err
 	}
 	return s.runAttempt(ctx, u, uploadKind{
+		//mutate:replace cmd/glimpse/node.TestConfiguredChecksApplyToUploads && u.Expected == "" =>
 		begin: s.cfg.Registry.BeginUpload, checked: true, naming: publicIfFree, hashLater: s.cfg.HashAfterUpload && u.Expected == "",
 		complete: func(ctx context.Context, token string, v registry.Activation, _ received) (image.Image, error) {
 			v.VerifiedHash = u.Expected
@@ -86,6 +87,7 @@ func (s *Service) runAttempt(ctx context.Context, u Upload, kind uploadKind) (im
 		return image.Image{}, image.Errorf(image.Invalid, "Properties disk_format, container_format must be set prior to saving data.")
 	}
 	kind.checked = kind.checked && hasFormats
+	//mutate:replace cmd/glimpse/node.TestConfiguredChecksApplyToUploads , expected: u.Expected =>
 	a := &attempt{s: s, u: u, uploadKind: kind, st: st, expected: u.Expected}
 	if kind.obstacle != "" {
 		a.converted, a.replaces = &registry.Conversion{Obstacle: kind.obstacle}, true

@@ -162,6 +162,7 @@ func (s *Source) lookUp(ctx context.Context, m image.Image, l image.Location, wr
 			return Resolved{}, err
 		}
 		r.ImageHash, r.lostKey = shared.ImageHash, shared.Object.Key
+		//mutate:true proxy/hashing.TestKeyProvesDataWithoutItsManifest
 		if checked {
 			r = shared
 		}

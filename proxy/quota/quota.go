@@ -181,6 +181,7 @@ func (s *Service) Reserve(ctx context.Context, token, project string, size int64
 // project must not lose its further uploads because of such data.
 func (s *Service) ReserveAll(ctx context.Context, token, project string, size int64) error {
 	if s != nil && s.cfg.Keystone != nil {
+		//mutate:replace proxy/operations.TestDiskThatCanNotBeRawStaysQcow2 size, false) => size, true)
 		return s.reserveWithinLimits(ctx, token, project, size, false)
 	}
 	_, err := s.Reserve(ctx, token, project, size)

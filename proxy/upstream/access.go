@@ -57,6 +57,7 @@ func (s *Service) File(ctx context.Context, q Download) (f File, ok bool, err er
 		return File{}, false, nil
 	}
 	key := accessKey{q.ImageID, c.identity}
+	//mutate:replace TestDownloadNeedsPermissionOfUpstream && age < s.cfg.MaxStaleness { => && age >= 0 {
 	if r, age, known := s.permission(key); known && age < s.cfg.MaxStaleness {
 		return s.newFile(r), true, nil
 	}
@@ -74,6 +75,7 @@ func (s *Service) File(ctx context.Context, q Download) (f File, ok bool, err er
 		return File{}, false, nil
 	}
 	//mutate:replace TestImagesInUseSurviveOutageOfUpstream ; known && => ; known && false &&
+	//mutate:replace TestImagesInUseSurviveOutageOfUpstream s.cfg.OutageGrace => 1<<60
 	if r, age, known := s.permission(key); known && age < s.cfg.MaxStaleness+s.cfg.OutageGrace {
 		return s.newFile(r), true, nil
 	}
@@ -114,6 +116,7 @@ func (s *Service) check(ctx context.Context, key accessKey, c client) (r record,
 	record.Wait()
 	if err = errors.Join(err, unknown); err != nil {
 		if errors.Is(err, errRefused) {
+			//mutate:delete cmd/glimpse/node.TestNodeInFrontAsksAsOftenAsConfigured
 			s.permissions.Remove(key)
 		}
 		return r, err

@@ -43,6 +43,7 @@ func (s *Service) keepCredentials(kept *credentials, c client, at time.Time) {
 	*kept = credentials{header: c.credentials, expires: expires, timer: time.AfterFunc(time.Until(expires), func() {
 		s.images.mu.Lock()
 		defer s.images.mu.Unlock()
+		//mutate:false TestCredentialsAreForgotten
 		if !time.Now().Before(kept.expires) {
 			kept.forget()
 		}

@@ -227,6 +227,7 @@ func (w *writer) endConvertedCopy(m image.Image, c registry.ConvertedCopy) error
 		}
 	}
 	if c.Old.ID != 0 {
+		//mutate:replace proxy/operations.TestFormerFileStaysWhileDeletedImageIsHeld registry.ReplacedDataAge => -registry.ReplacedDataAge
 		err = w.leaseObject(up.Upload, c.Old, registry.ReplacedDataAge)
 	}
 	w.settleName(&up, newLocation(c.Activation, ""))

@@ -80,6 +80,7 @@ func (w *writer) endForReaper(a *lockedUpload, old *record, k *keptObject) (ende
 	case registry.UploadLive:
 		// A replaced object has a long lease, but goes with its image.
 		goesWithImage := k.expired && a.imageDeleted && !a.keepsData
+		//mutate:false TestReaperGetsNoPermissionForNeededData
 		if !a.expired && !goesWithImage {
 			return false, nil
 		}
@@ -108,6 +109,7 @@ func (w *writer) decide(a lockedUpload, k keptObject, name nameRow) (registry.Di
 	if err != nil {
 		return registry.KeepObject, err
 	}
+	//mutate:false proxy/operations.TestDeleteKeepsDataOfOtherImages
 	if used {
 		w.noteUse(k)
 		return registry.KeepObject, nil
@@ -204,8 +206,10 @@ func (w *writer) isLongAbsent(k keptObject) bool {
 	now := w.now()
 	seen := now.Sub(time.UnixMicro(k.unusedSeen))
 	switch {
+	//mutate:false registry.TestMissingRowsKeepData
 	case seen > absenceGap || seen < -absenceGap: // nobody has looked, for example because the row comes from a backup
 		k.unusedSince, k.unusedSeen = now.UnixMicro(), now.UnixMicro()
+	//mutate:replace registry.TestMissingRowsKeepData >= absenceAge => >= 0
 	case now.Sub(time.UnixMicro(k.unusedSince)) >= absenceAge:
 		return w.err == nil
 	case seen > absenceCheck:

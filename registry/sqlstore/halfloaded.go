@@ -28,9 +28,11 @@ const (
 
 // isHalfLoaded reports whether a whole table lacks its rows.
 func (w *writer) isHalfLoaded() bool {
+	//mutate:false TestEmptyTablePausesDeletions
 	if w.lacksHolds() {
 		return true
 	}
+	//mutate:false TestEmptyTablePausesDeletions
 	return w.row("SELECT 1 FROM image_locations LIMIT 1") == nil &&
 		w.row("SELECT 1 FROM images WHERE status IN ('active', 'deactivated', 'pending_delete') AND size > 0 LIMIT 1") != nil
 }
@@ -40,6 +42,7 @@ func (w *writer) lacksRows(a lockedUpload) bool {
 	if a.imageMissing {
 		return true
 	}
+	//mutate:false proxy/operations.TestHalfLoadedDatabaseDeletesNothing
 	if a.State == registry.UploadFailed && a.LeaseUntil.UnixMicro() == keptLease &&
 		w.row("SELECT 1 FROM glimpse_kept_objects WHERE token = ?", a.Token) == nil {
 		return true

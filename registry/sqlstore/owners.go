@@ -124,6 +124,7 @@ func (w *writer) checkDeleter() error {
 	}
 	isOwner := w.isOwner(u.node)
 	if u.command && !isOwner {
+		//mutate:replace TestCommandDoesNotTrustListOfOtherDatabase !w.hasForeignSeal() && =>
 		isOwner = !w.hasForeignSeal() && (w.isAbandoned() || w.hasOwnerBeatAfter(u.since))
 	}
 	//mutate:true TestRandomClouds

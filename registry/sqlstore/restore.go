@@ -59,8 +59,10 @@ func (db *DB) Restore(ctx context.Context, file io.ReadSeeker, replace bool) (r 
 			w.keepCredentials()
 		}
 		// Hosts need time to renew their holds, which may have expired since the backup.
+		//mutate:delete TestHeldImageOutlivesPurgesAndRestores
 		w.exec("UPDATE glimpse_holds SET expires = "+db.dialect.currentTime()+" + ? WHERE image_id <> ?", registry.HoldLife.Microseconds(), holdsMark)
 		// The cluster of the backup may still work with the same stores.
+		//mutate:delete TestRestoredDatabaseHasNoOwner
 		w.exec(db.dialect.insertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 0, 0)", restoredMember)
 		//mutate:delete proxy/operations.TestRestoreKeepsTheObjectThatHasTheNameNow
 		w.forgetReusableNames()

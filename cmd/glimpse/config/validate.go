@@ -40,6 +40,8 @@ func (c *Config) validate() error {
 	c.validateDiskCache(bad)
 	c.validateWarm(bad)
 	c.validateNotifications(bad)
+	//mutate:delete cmd/glimpse/node.TestUnsafeAccessPreventsStart
+	//mutate:replace cmd/glimpse/node.TestUnsafeAccessPreventsStart c.Registry.Upstream != "" => false
 	c.Links.Validate(c.Registry.Upstream != "", bad)
 	if err := sqlstore.CheckURL(c.Registry.URL.Reveal()); err != nil {
 		bad("registry.url", "%w", err)
@@ -50,6 +52,8 @@ func (c *Config) validate() error {
 
 func (c *Config) validateListen(bad func(key, format string, args ...any)) {
 	c.validateOps(bad)
+	//mutate:false TestUnsafeSettingsAreRejected
+	//mutate:replace cmd/glimpse/node.TestUnsafeAccessPreventsStart !IsLoopback(c.Listen.TLS.Address) => false
 	if c.Auth.Mode == "none" && !c.Auth.Force && c.Registry.Upstream == "" && (!IsLoopback(c.Listen.API) || c.Listen.TLS.Address != "" && !IsLoopback(c.Listen.TLS.Address)) {
 		bad("auth.mode", "with the mode none, every client is an administrator; use another mode or a loopback address, or set auth.force: true")
 	}
@@ -120,6 +124,7 @@ func (c *Config) validateOps(bad func(key, format string, args ...any)) {
 		}
 		return
 	}
+	//mutate:false TestUnsafeSettingsAreRejected
 	if !IsLoopback(c.Listen.Ops) && !all {
 		bad("listen.ops", "an address other than loopback requires client certificates; set cert, key and client_ca in listen.ops_tls")
 	}
@@ -186,9 +191,11 @@ func (c *Config) validateCluster(bad func(key, format string, args ...any)) {
 	if c.Cluster.Edge && (c.Node.Zone == "" || len(c.Cluster.Label)+1+len(c.Node.Zone) > 64) {
 		bad("node.zone", "an edge zone requires a name; the name and cluster.label have at most 63 bytes together")
 	}
+	//mutate:false TestUnsafeSettingsAreRejected
 	if !IsLoopback(c.Listen.Peer) && t.CA == "" {
 		bad("listen.peer", "an address other than loopback requires cluster.tls")
 	}
+	//mutate:false TestUnsafeSettingsAreRejected
 	if !IsLoopback(c.Listen.Gossip) && c.Cluster.KeyringFile == "" {
 		bad("listen.gossip", "an address other than loopback requires cluster.keyring_file")
 	}

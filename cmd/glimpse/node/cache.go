@@ -51,6 +51,7 @@ func (n *Node) openCache(ctx context.Context, images imageData) (err error) {
 			Path: c.Disk.Path, Size: limits.Size, MinFree: limits.MinFree, HighMark: limits.HighMark, LowMark: limits.LowMark,
 			FS: vfs.OS{}, Log: n.log, Geometry: g,
 		},
+		//mutate:replace TestLaterDamageOfDiskCacheReachesNoClient c.Verify == "once" => true
 		VerifyOnce: c.Verify == "once", ReadAhead: c.ReadAhead, FetchStreams: c.FillStreams,
 		Manifests: images.Manifests, OnFetched: images.OnFetched, OnWrongChunk: images.OnWrongChunk, FetchContext: n.tracer.FetchContext(), Log: n.log,
 	})

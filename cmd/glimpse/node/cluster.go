@@ -196,7 +196,8 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 	cl.server = transport.NewServer(transport.ServerConfig{
 		//mutate:replace cmd/tests/systest.TestTrialStaysOutOfProduction/this_version c.Trial => false
 		Trial: c.Trial,
-		Node:  id, Geometry: g, Local: n.tracer.LocalCache(images.Peers), Inventory: cl.handover, Identity: cl.identity, Log: n.log, EdgeRelay: cl.edges, Report: n.report, FormerStats: n.formerStats, SupportReport: n.supportReport, Upstream: images.Answer,
+		//mutate:replace TestConfiguredSecretsProtectConnectionsBetweenNodes Identity: cl.identity, =>
+		Node: id, Geometry: g, Local: n.tracer.LocalCache(images.Peers), Inventory: cl.handover, Identity: cl.identity, Log: n.log, EdgeRelay: cl.edges, Report: n.report, FormerStats: n.formerStats, SupportReport: n.supportReport, Upstream: images.Answer,
 		Roster: func(question []byte) ([]byte, error) { return cl.roster.Answer(question) },
 		Direct: func(ctx context.Context, question []byte) ([]byte, error) { return n.direct.Answer(ctx, question) },
 	})
@@ -243,6 +244,7 @@ func (n *Node) joinCluster(context.Context) error {
 		//mutate:replace cmd/tests/systest.TestTrialStaysOutOfProduction/this_version c.Trial => false
 		Trial: c.Trial,
 		Self:  describeSelf(c, id, epoch), Bind: c.Listen.Gossip, Advertise: c.Cluster.Advertise.Gossip, Label: gossipLabel(c),
+		//mutate:replace TestConfiguredSecretsProtectConnectionsBetweenNodes Keyring: c.Cluster.KeyringFile, =>
 		Keyring: c.Cluster.KeyringFile, Join: c.Cluster.Join, ListAddresses: func(ctx context.Context) ([]string, error) { return cl.listGossipAddresses(ctx, id) }, Profile: c.Cluster.Profile, Log: n.log,
 	})
 	if err != nil {

@@ -62,6 +62,7 @@ func openDB(ctx context.Context, c config.Config, log *slog.Logger, observe func
 	}
 	return sqlstore.Open(ctx, sqlstore.Config{
 		URL: c.Registry.URL.Reveal(), MaxOpenConns: c.Registry.MaxOpenConns, AcceptSchema: c.Registry.AcceptSchema, Trial: c.Trial,
+		//mutate:replace TestEncryptionKeyHidesLocationsInDatabase c.API.MetadataEncryptionKey.Reveal() => ""
 		EncryptionKey: c.API.MetadataEncryptionKey.Reveal(), Events: eventSource(c), EventTargets: targets, WarmCache: warmRules(c), Log: log, Observe: observe,
 	})
 }

@@ -42,6 +42,7 @@ func (n *Node) openDirect() *direct.Service {
 
 // directAuth returns how the node checks callers, or "" if only its proxy may send requests.
 func directAuth(c config.Config) string {
+	//mutate:false TestTokensAreNotRedirectedToUnsafeTargets
 	if c.Auth.Mode == "trusted-headers" {
 		return ""
 	}
@@ -64,6 +65,8 @@ func (n *Node) directTargets() (all []direct.Node) {
 // offerDownloads returns the addresses at which clients can download from this node now.
 func (n *Node) offerDownloads() direct.Offer {
 	c := n.config
+	//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate !ready || => !ready && false ||
+	//mutate:replace TestNodeOnHypervisorIsNoTarget c.Node.Role == "client" => false
 	if ready, _ := n.health.ready(); !ready || directAuth(c) == "" || c.Node.Role == "client" {
 		return direct.Offer{}
 	}
@@ -111,6 +114,10 @@ func (c *certificate) servesAnyClientAt(address string, now time.Time) bool {
 	conf := c.current.Load().conf
 	leaf := conf.Certificates[0].Leaf
 	host, _, err := net.SplitHostPort(address)
+	//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate conf.ClientCAs == nil => true
+	//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate leaf.VerifyHostname(host) == nil => host != ""
 	return err == nil && conf.ClientCAs == nil && leaf != nil && leaf.VerifyHostname(host) == nil &&
+		//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate now.Before(leaf.NotAfter) => true
+		//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate !now.Before(leaf.NotBefore) => true
 		!now.Before(leaf.NotBefore) && now.Before(leaf.NotAfter)
 }

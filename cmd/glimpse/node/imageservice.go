@@ -39,6 +39,7 @@ type imageService struct {
 }
 
 func (s *imageService) openRecords(context.Context) error {
+	//mutate:replace TestChangeByGlanceEndsAccessAfterMaxStaleness s.config.Registry.MaxStaleness => 1 << 40
 	c := registry.RecordCacheConfig{MaxStaleness: s.config.Registry.MaxStaleness, OutageGrace: s.config.Registry.OutageGrace, OnStale: s.metrics.observeStale}
 	s.disks = registry.NewCachedDisks(s.db, c)
 	c.Cluster, c.Log = s.cluster.leaseConfig(s.id, s.config, s.log), s.log
@@ -64,8 +65,11 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 		s.cluster.files = newOwnFiles(s.Node, s.imageStores)
 	}
 	s.origin = origin.New(origin.Config{
+		//mutate:replace TestServicesDeleteOnlyDataWithoutAUse registry.WithHeldImages(s.records, s.disks) => s.records
 		Registry: s.registry, Images: registry.WithHeldImages(s.records, s.disks), Stores: s.imageStores, StatByCoordinator: s.cluster.statByCoordinator(),
+		//mutate:replace TestCacheShareSelectsImagesWithCommonData s.config.Cache.Share => "verified"
 		Near: zoneFilter(s.config), Clustered: s.config.IsClustered(), NodeID: s.id, Secret: s.settings.secret, Share: s.config.Cache.Share,
+		//mutate:replace TestDamageThatAClientFindsIsRepairedAtOnce OnMissing: s.storeAuditor.reportMissing, =>
 		Geometry: s.settings.geometry, IsRunning: s.cluster.isRunning, OnMissing: s.storeAuditor.reportMissing, Log: s.log,
 	})
 	return nil
@@ -73,6 +77,7 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 
 func (s *imageService) openCache(ctx context.Context) error {
 	err := s.Node.openCache(ctx, imageData{
+		//mutate:replace TestDamageThatAClientFindsIsRepairedAtOnce Manifests: s.origin, =>
 		Source: s.origin, Peers: s, Manifests: s.origin, LocalStores: s.origin.Reach().LocalStores,
 		ToLocalObject: s.toLocalObject, Pinned: s.pinnedCopies, Uploader: s.origin.Uploader, FindObject: s.origin.FindObject,
 		// These functions are called only after New has opened the other parts.
@@ -80,7 +85,8 @@ func (s *imageService) openCache(ctx context.Context) error {
 		Answer:     func(ctx context.Context, question []byte) ([]byte, error) { return s.proxy.Answer(ctx, question) },
 		WasRemoved: func(o chunk.Object) bool { return s.caching.WasRemoved(o) },
 		OnRead:     func(o chunk.Object) { s.caching.CountRead(o.Key) },
-		OnFetched:  func(o chunk.Object, index int) { s.hasher.ChunkFetched(o, index) }, OnWrongChunk: s.storeAuditor.report,
+		//mutate:replace TestDamageThatAClientFindsIsRepairedAtOnce OnWrongChunk: s.storeAuditor.report, =>
+		OnFetched: func(o chunk.Object, index int) { s.hasher.ChunkFetched(o, index) }, OnWrongChunk: s.storeAuditor.report,
 	})
 	if err != nil {
 		return err
@@ -115,7 +121,10 @@ func (s *imageService) openOperations(ctx context.Context) error {
 	}
 	s.operations, err = operations.New(operations.Config{
 		Registry: s.registry, Origin: s.origin, Stores: s.imageStores, Cache: s.reads, Hashing: s.hasher, HashLimit: s.hashLimit, Geometry: g,
+		//mutate:replace TestConfiguredChecksApplyToUploads c.API.RequireImageFormatMatch => false
+		//mutate:replace TestConfiguredChecksApplyToUploads c.API.HashingAlgorithm => "sha512"
 		Limits: c.API.ImageLimits(), HashAlgo: c.API.HashingAlgorithm, HashAfterUpload: c.API.HashAfterUpload, RequireFormatMatch: c.API.RequireImageFormatMatch,
+		//mutate:replace TestDataOfDeletedImageStaysAsConfigured c.API.DelayedDelete => false
 		IgnoredGPTChecks: c.API.GPTSafetyChecksNonfatal, Certificates: certificates, Quotas: quotas, DelayedDelete: c.API.DelayedDelete,
 		NodeID: s.id, TempDir: c.DataDir, Log: s.log,
 	})

@@ -25,6 +25,7 @@ func openImporter(n *imageService) (*importing.Service, error) {
 	c := n.config
 	i := c.Import
 	limits := fetch.Limits{Size: int64(c.API.ImageSizeCap)}
+	//mutate:replace TestURLsOfUsersFollowConfiguredRules i.Rules => fetch.Rules{AllowedHosts: i.AllowedHosts}
 	client := fetch.New(i.Rules, limits)
 	n.onClose(func(context.Context) error { client.Close(); return nil })
 	pipeline, err := plugins.New(pluginsConfig(c, n.log))
@@ -40,6 +41,7 @@ func openImporter(n *imageService) (*importing.Service, error) {
 		methods[k] = importing.Method(name)
 	}
 	s := importing.New(importing.Config{
+		//mutate:replace TestConfiguredRulesHoldDuringImports Methods: methods => Methods: append(methods, importing.CopyImage)
 		Registry: n.registry, Operations: n.operations, Methods: methods, Fetcher: client, Remote: regions, Plugins: pipeline, Limits: c.API.ImageLimits(),
 		NodeID: n.id, StageHost: stageHost(c), TaskOptions: i.TaskOptions, OwnTasks: c.Node.Role == "client",
 		Observe: func(method importing.Method, ok bool, took time.Duration) {
@@ -58,6 +60,7 @@ func (m *metrics) registerImporter(s *importing.Service) {
 }
 
 func pluginsConfig(c config.Config, log *slog.Logger) plugins.Config {
+	//mutate:replace TestConfiguredRulesHoldDuringImports c.Import.Config => plugins.Config{}
 	p := c.Import.Config
 	p.SizeLimit, p.IgnoredGPTChecks, p.Log = int64(c.API.ImageSizeCap), c.API.GPTSafetyChecksNonfatal, log
 	return p

@@ -119,6 +119,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	if n.settings, err = loadClusterSettings(ctx, n.db); err != nil {
 		return err
 	}
+	//mutate:replace cmd/glimpse.TestRestoredCopyDeletesNothingBeforeClaim n.joinOwners(ctx) => error(nil)
 	if err := n.joinOwners(ctx); err != nil {
 		return err
 	}
@@ -163,6 +164,7 @@ func (n *Node) listen(ctx context.Context) error {
 	n.api = n.toClients.Track(ln, false)
 	n.onClose(func(context.Context) error { return ignoreClosed(n.api.Close()) })
 	if t := n.config.Listen.TLS; t.Address != "" {
+		//mutate:replace TestTLSListenerRequiresClientCertificate t.ClientCA => ""
 		if n.tlsCert, err = openCertificate("listen.tls", certificateFiles{t.Cert, t.Key, t.ClientCA}); err != nil {
 			return err
 		}

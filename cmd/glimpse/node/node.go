@@ -168,6 +168,7 @@ func (n *Node) Run(drain, cut context.Context) error {
 	for _, run := range n.background {
 		background.Go(func() { run(services) })
 	}
+	//mutate:delete TestPolicyFilesDecideAboutRequests
 	background.Go(func() { n.policy.Watch(services) })
 	background.Go(func() { n.status.Run(services) })
 	acceptImports, stopImporting := context.WithCancel(services)

@@ -65,6 +65,7 @@ func newOpsHTTPServer(h http.Handler, log *slog.Logger) *http.Server {
 // listenOps opens the listener of the configuration.
 func listenOps(ctx context.Context, c config.Config) (ln net.Listener, cert *certificate, err error) {
 	if path, ok := c.OpsSocket(); ok {
+		//mutate:replace TestOpsSocketReplacesStaleSocket 0o660 => 0o666
 		ln, err = unixsocket.Listen(ctx, path, 0o660, -1)
 		return ln, nil, err
 	}

@@ -158,6 +158,7 @@ func (p *policyRules) check(last policyState) policyState {
 	}
 	var e *policy.Engine
 	if err == nil {
+		//mutate:replace TestPolicyFilesDecideAboutRequests err == nil { => e != nil {
 		if e, err = p.parse(texts); err == nil {
 			p.use(e, texts)
 		}
@@ -179,12 +180,15 @@ func (p *policyRules) check(last policyState) policyState {
 // parse returns an error and rules if only single rules have mistakes.
 func (p *policyRules) parse(texts []policyText) (*policy.Engine, error) {
 	c := policy.Config{
+		//mutate:replace TestPolicyFilesDecideAboutRequests !p.auth.EnforceNewDefaults => true
+		//mutate:replace TestPolicyFilesDecideAboutRequests !p.auth.EnforceScope => true
 		Overrides: map[string]string{}, OldDefaults: !p.auth.EnforceNewDefaults, AnyScope: !p.auth.EnforceScope,
 		PropertiesByPolicy: p.auth.PropertyProtectionRuleFormat == "policies",
 	}
 	for _, t := range texts {
 		var err error
 		if t.path == p.auth.PropertyProtectionFile {
+			//mutate:replace TestPolicyFilesDecideAboutRequests c.Properties, err => _, err
 			c.Properties, err = decodePropertyProtections(t.text)
 		} else {
 			var rules map[string]string
@@ -213,6 +217,7 @@ func (p *policyRules) sources(texts []policyText) string {
 // read returns the policy file, then the files of each directory, then the property protections. Later rules win.
 func (p *policyRules) read() ([]policyText, error) {
 	paths := []string{p.auth.PolicyFile}
+	//mutate:replace TestPolicyFilesDecideAboutRequests p.auth.PolicyDirs => p.auth.PolicyDirs[:0]
 	for _, dir := range p.auth.PolicyDirs {
 		files, err := policyFiles(dir)
 		if err != nil && !p.mayLack(dir, err) {

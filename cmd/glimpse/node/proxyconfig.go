@@ -44,11 +44,13 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (p
 		Auth: n.tracer.Authenticator(auth), Policy: n.policy.Engine,
 		Options: c.API.Options, ClientLimits: c.Limits.ClientLimits, CORS: c.CORS,
 		MaxLists: min(max(1, c.Registry.MaxOpenConns/2), 8), // lists need much memory, and the other connections serve single records
-		Limits:   c.API.ImageLimits(), HashAlgo: c.API.HashingAlgorithm, Log: n.log,
+		//mutate:replace TestConfiguredLimitsRefuseRequests c.API.ImageLimits() => config.Default().API.ImageLimits()
+		Limits: c.API.ImageLimits(), HashAlgo: c.API.HashingAlgorithm, Log: n.log,
 		TrustedProxies: trustedProxies(c), Direct: n.openDirect(), Compression: n.compression,
 		Audit:        n.notifier.onRequest(c.Notifications.Audit, n.health.keystone, n.log),
 		OutOfService: n.health.outOfService, OnDownload: n.notifier.onDownload(),
 		NodeID: n.id, Nodes: nodeLister(n.cluster, c, n.id),
+		//mutate:replace TestLinksFollowReloadedKeys n.latestConfig.Load() => n.config
 		Links: func() links.Options { return n.latestConfig.Load().Links }, OnLink: n.notifier.onLink(),
 		StartTrace: n.tracer.StartRequest(),
 		Observe: func(route string, code int, took time.Duration) {
@@ -81,11 +83,13 @@ func keystoneConfig(k config.Keystone, log *slog.Logger) identity.KeystoneConfig
 
 func openAuth(ctx context.Context, c config.Config, log *slog.Logger) (identity.Authenticator, error) {
 	switch c.Auth.Mode {
+	//mutate:replace TestIdentityHeadersCountOnlyFromConfiguredProxies "keystone" => "other"
 	case "keystone":
 		k := keystoneConfig(c.Auth.Keystone, log)
 		k.OwnTokens = c.Registry.Upstream != "" && k.Password == "" && k.ApplicationCredentialID == ""
 		return identity.Keystone(ctx, k)
 	case "trusted-headers":
+		//mutate:replace TestIdentityHeadersCountOnlyFromConfiguredProxies c.Auth.TrustedHeaders.From => trustedProxies(c)
 		return identity.TrustedHeaders(c.Auth.TrustedHeaders.From), nil
 	}
 	return identity.None(), nil
@@ -93,6 +97,7 @@ func openAuth(ctx context.Context, c config.Config, log *slog.Logger) (identity.
 
 // openQuotas returns the quotas of the configuration. A reload updates the credentials of n.limits.
 func openQuotas(n *Node, r registry.Quotas) (*quota.Service, error) {
+	//mutate:replace TestConfiguredLimitsRefuseRequests int64(n.config.API.UserStorageQuota) => 0
 	c := quota.Config{Registry: r, Storage: int64(n.config.API.UserStorageQuota), OnRefuse: func(limit string) { n.metrics.overQuota.WithLabelValues(limit).Inc() }}
 	if n.config.API.UseKeystoneLimits {
 		limits, err := quota.NewKeystone(n.config.Auth.Keystone)
@@ -169,6 +174,7 @@ func openKeyManager(n *Node) (*signature.Barbican, error) {
 		return nil, err
 	}
 	b.HTTP, b.Catalog.HTTP = client, client
+	//mutate:delete TestKeyOfImageIsDeletedWithTokenOfUser
 	n.deleteKey = b.DeleteKey
 	return b, nil
 }

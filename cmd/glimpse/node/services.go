@@ -72,7 +72,9 @@ func maintenanceServices(c config.Config, db *sqlstore.DB, reaper *registry.Reap
 	if c.Node.Role == "client" {
 		return nil
 	}
+	//mutate:replace TestDataOfDeletedImageStaysAsConfigured c.API.ScrubTime => 0
 	scrub := func(ctx context.Context) (registry.Report, error) { return svc.Scrub(ctx, c.API.ScrubTime) }
+	//mutate:replace TestServicesDeleteOnlyDataWithoutAUse operations.SweepIdle => 0
 	sweep := func(ctx context.Context) (registry.Report, error) { return svc.Sweep(ctx, operations.SweepIdle) }
 	return []periodic.Service{
 		{Name: "reaper", Interval: reapInterval, Pass: reaper.RunOnce},

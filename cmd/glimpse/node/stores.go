@@ -48,6 +48,7 @@ func (n *Node) openStore(ctx context.Context, id string) (origin.Store, error) {
 		f.Log, f.OnUnavailable = n.log.With("store", id), n.metrics.countUnavailable(id)
 	}
 	if w, ok := oc.Driver.(*open.Web); ok {
+		//mutate:delete TestURLsOfUsersFollowConfiguredRules
 		w.CheckProposed, w.DeniedNetworks = n.config.Import.Rules.ForLocations(w.AllowedHosts)
 		w.AllowedHosts = slices.Concat(w.AllowedHosts, n.config.Import.AllowedHosts)
 	}
@@ -58,10 +59,17 @@ func (n *Node) openStore(ctx context.Context, id string) (origin.Store, error) {
 	n.onClose(func(context.Context) error { return b.Close() })
 	b = n.withProbe(id, b)
 	return origin.Store{
+		//mutate:replace TestServicesDeleteOnlyDataWithoutAUse oc.ReadOnly || b.Caps().ReadOnly => false
 		ID: id, Type: oc.Type, Description: oc.Description, Weight: oc.Weight, ReadOnly: oc.ReadOnly || b.Caps().ReadOnly,
 		MemoryOnly: oc.Cache == "off" || oc.Cache != "on" && skipsDiskCache(n.config, oc), Unshared: oc.IsNodeLocal(), NoDiskCache: oc.Cache == "off", Zone: oc.Zone,
+		//mutate:replace TestLocationsReachNoDataOfConfiguredStores open.UserSchemes => open.Schemes
 		Schemes: open.Schemes(oc.Type), UserSchemes: open.UserSchemes(oc.Type), Credentials: open.HoldsCredentials(oc.Type), Properties: oc.Driver.Properties(), Backend: n.tracer.Store(id, backends.Observe(b, n.metrics.observeStore(id))),
+		//mutate:replace TestLocationsReachNoDataOfConfiguredStores Owns: oc.Owns(), =>
 		Owns: oc.Owns(), Metadata: oc.Metadata(), StoreRaw: oc.StoreAs == "raw",
+		//mutate:replace TestOnlySelectedImagesBecomeRawDisks MaxSize: int64(oc.RawMaxSize), =>
+		//mutate:replace TestOnlySelectedImagesBecomeRawDisks Owners: oc.RawOwners, =>
+		//mutate:replace TestOnlySelectedImagesBecomeRawDisks Visibilities: oc.RawVisibilities, =>
+		//mutate:replace TestOnlySelectedImagesBecomeRawDisks Tags: oc.RawTags =>
 		RawRule: origin.RawRule{MaxSize: int64(oc.RawMaxSize), Owners: oc.RawOwners, Visibilities: oc.RawVisibilities, Tags: oc.RawTags},
 	}, nil
 }

@@ -59,6 +59,7 @@ func (c *certificate) prepare(f certificateFiles) (use func(), err error) {
 	}
 	l.conf = &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, NextProtos: []string{"http/1.1"}}
 	if f.clientCA != "" {
+		//mutate:replace TestTLSListenerRequiresClientCertificate RequireAndVerifyClientCert => RequireAnyClientCert
 		l.conf.ClientCAs, l.conf.ClientAuth = x509.NewCertPool(), tls.RequireAndVerifyClientCert
 		if err := pemfile.AddCertificates(l.conf.ClientCAs, l.files[2]); err != nil {
 			return nil, fmt.Errorf("%s: client_ca %s: %w", c.section, f.clientCA, err)

@@ -50,12 +50,15 @@ func (u *upstreamCache) openUpstream(context.Context) (err error) {
 // check passes "".
 func openUpstream(n *Node, copies string) (*upstream.Service, error) {
 	c := n.config
+	//mutate:replace TestNodeInFrontAsksAsOftenAsConfigured CAFile: c.Registry.CAFile => Insecure: true
 	transport, err := identity.NewTransport(identity.KeystoneConfig{CAFile: c.Registry.CAFile})
 	if err != nil {
 		return nil, fmt.Errorf("registry.ca_file: %w", err)
 	}
 	transport.MaxConnsPerHost, transport.DisableCompression, transport.ForceAttemptHTTP2 = 0, true, false
 	u := upstream.Config{
+		//mutate:replace TestNodeInFrontAsksAsOftenAsConfigured c.Registry.MaxStaleness => time.Hour
+		//mutate:replace TestNodeInFrontAsksAsOftenAsConfigured c.Registry.OutageGrace => time.Hour
 		URL: c.Registry.Upstream, Transport: transport, NodeID: n.id, MaxStaleness: c.Registry.MaxStaleness, OutageGrace: c.Registry.OutageGrace,
 		Geometry: n.settings.geometry, Folder: copies, ReleaseSpace: n.releaseSpace, OnRead: n.metrics.countUpstreamBytes, Log: n.log,
 	}

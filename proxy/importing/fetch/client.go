@@ -46,10 +46,12 @@ func New(r Rules, l Limits) *Client {
 	r = r.normalize()
 	c := &Client{rules: &r, guard: httpread.NewGuard(r.AllowedHosts...), limits: l.withDefaults()}
 	c.guard.DenyNetworks(r.networks()...)
+	//mutate:replace cmd/glimpse/node.TestImportsUseConfiguredProxy Proxy: r.Proxy, =>
 	t, err := httpread.NewTransport(httpread.TransportConfig{Proxy: r.Proxy, Timeout: c.limits.Silence}, c.guard)
 	if err != nil {
 		panic(err) // there is no CA file, and the configuration has checked the proxy
 	}
+	//mutate:replace cmd/glimpse/node.TestConfiguredRulesHoldDuringImports , CheckRedirect: c.checkRedirect =>
 	c.http = &http.Client{Transport: t, CheckRedirect: c.checkRedirect}
 	return c
 }

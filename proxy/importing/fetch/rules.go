@@ -45,6 +45,7 @@ func (r Rules) ForLocations(more []string) (check func(*url.URL) error, denied [
 	}
 	r = r.normalize()
 	anyPort := r
+	//mutate:replace cmd/glimpse/node.TestURLsOfUsersFollowConfiguredRules = nil => , anyPort.DisallowedPorts = nil, nil
 	anyPort.AllowedPorts = nil
 	return func(u *url.URL) error {
 		host := httpread.NormalizeHost(u.Hostname())
@@ -60,6 +61,7 @@ func (r Rules) check(u *url.URL) error {
 	switch host := httpread.NormalizeHost(u.Hostname()); {
 	case u.Scheme != "http" && u.Scheme != "https":
 		return refuse("it must begin with http:// or https://")
+	//mutate:false cmd/glimpse/node.TestURLsOfUsersFollowConfiguredRules
 	case !isAllowed(u.Scheme, r.AllowedSchemes, r.DisallowedSchemes):
 		return refuse("the configuration forbids " + u.Scheme)
 	case host == "":
@@ -71,6 +73,7 @@ func (r Rules) check(u *url.URL) error {
 		return nil
 	}
 	port, err := strconv.Atoi(u.Port())
+	//mutate:replace cmd/glimpse/node.TestURLsOfUsersFollowConfiguredRules !isAllowed(port, r.AllowedPorts, r.DisallowedPorts) => port < 0
 	if err != nil || !isAllowed(port, r.AllowedPorts, r.DisallowedPorts) {
 		return refuse("the configuration forbids this port")
 	}

@@ -34,6 +34,7 @@ func (b *checkedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	b.sum.Write(p[:n])
 	if err == io.EOF { //nolint:errorlint // an error that wraps it is no end
+		//mutate:false cmd/glimpse/node.TestConfiguredRulesHoldDuringImports
 		if wrong := b.expected.Check(image.SumOf(b.sum)); wrong != nil {
 			err = wrong
 		}

@@ -75,13 +75,16 @@ func (k keyring) checkKey(id uint64, signed time.Time) error {
 	isValid, now := false, time.Now()
 	for _, key := range k.signingKeys(id) {
 		self, identity := key.Entity.PrimarySelfSignature()
+		//mutate:replace TestRevocationsCountForAllSignatures || key.Revoked(now) =>
 		if key.Entity.Revoked(now) || key.Revoked(now) || identity != nil && identity.Revoked(now) {
 			return imageapi.Errorf(imageapi.WrongData, "the key %016X, which has signed the list of checksums, is revoked", id)
 		}
+		//mutate:replace TestExpiredSubkeySignsNothing && !key.PublicKey.KeyExpired(key.SelfSignature, signed) =>
 		if self != nil && !key.Entity.PrimaryKey.KeyExpired(self, signed) && !key.PublicKey.KeyExpired(key.SelfSignature, signed) {
 			isValid = true
 		}
 	}
+	//mutate:false TestOnlySignedTextCounts
 	if !isValid {
 		return imageapi.Errorf(imageapi.WrongData, "the key %016X had expired when it signed the list of checksums; "+
 			"get the current key from the vendor", id)

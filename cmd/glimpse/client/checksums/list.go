@@ -85,6 +85,7 @@ func find(list []byte, name string) (image.FileHash, error) {
 	found := map[string]image.FileHash{}
 	for _, e := range entries {
 		algorithm, _ := e.hash.Split()
+		//mutate:false TestListsOfVendorsAreRead
 		if other, ok := found[algorithm]; ok && other != e.hash {
 			return "", imageapi.Errorf(imageapi.Usage, "the list of checksums has different hashes for %q; choose one with --checksum", name)
 		}
@@ -109,6 +110,7 @@ func selectEntries(all []entry, name string) []entry {
 			return entries
 		}
 	}
+	//mutate:false TestListsOfVendorsAreRead
 	if slices.ContainsFunc(all, func(e entry) bool { return e.name != all[0].name }) {
 		return nil
 	}

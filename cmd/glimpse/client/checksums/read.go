@@ -30,6 +30,7 @@ func Lookup(ctx context.Context, list, keyring, name string) (hash image.FileHas
 	if err != nil {
 		return "", "", fmt.Errorf("can't read the list of checksums: %w", err)
 	}
+	//mutate:true TestOnlySignedTextCounts
 	if keyring == "" {
 		hash, err = find(withoutSignature(text), name)
 		return hash, "", err
@@ -45,6 +46,7 @@ func Lookup(ctx context.Context, list, keyring, name string) (hash image.FileHas
 	if err != nil {
 		return "", "", err
 	}
+	//mutate:replace TestOnlySignedTextCounts signed.text => text
 	hash, err = find(signed.text, name)
 	return hash, signed.by, err
 }

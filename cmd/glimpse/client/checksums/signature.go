@@ -91,9 +91,11 @@ func (k keyring) verify(text []byte, s signature) (signer string, err error) {
 	switch {
 	case len(keys) == 0:
 		return "", imageapi.Wrap(imageapi.WrongData, errUnknownKey, fmt.Sprintf("the key %016X has signed the list of checksums", s.keyID))
+	//mutate:replace TestSignaturesWithSHA1AreRefused s.hash == crypto.SHA1 || =>
 	case s.hash == crypto.MD5 || s.hash == crypto.SHA1 || s.hash == crypto.RIPEMD160:
 		return "", imageapi.Errorf(imageapi.WrongData, "the signature of the list of checksums uses %s, which is not safe", s.hash)
 	}
+	//mutate:false TestRevocationsCountForAllSignatures
 	if err := k.checkKey(s.keyID, s.time); err != nil {
 		return "", err
 	}
@@ -120,9 +122,11 @@ func parseSignature(p *packet.OpaquePacket) (signature, bool) {
 	}
 	return signature{*s.IssuerKeyId, s.CreationTime, s.Hash, func(k keyring, text []byte) error {
 		_, _, err := openpgp.VerifyDetachedSignature(k, bytes.NewReader(text), &encoded, nil)
+		//mutate:replace TestOnlySignedTextCounts errors.Is(err, pgperrors.ErrKeyExpired) => true
 		if errors.Is(err, pgperrors.ErrKeyExpired) { // the library reports this only for a right signature
 			err = nil
 		}
+		//mutate:false TestExpiredSignatureIsRefused
 		if err == nil && s.SigLifetimeSecs != nil && *s.SigLifetimeSecs != 0 && s.SigExpired(time.Now()) {
 			return pgperrors.ErrSignatureExpired
 		}
@@ -156,6 +160,7 @@ func parseVersion3(b []byte) (signature, bool) {
 		}
 		sum.Write(hashed)
 		padded := append(make([]byte, key.Size()-len(value)), value...) // OpenPGP drops leading zeros
+		//mutate:replace TestOnlySignedTextCounts rsa.VerifyPKCS1v15 => func(...any) error { return nil }
 		return rsa.VerifyPKCS1v15(key, hash, sum.Sum(nil), padded)
 	}
 	return s, true

@@ -90,6 +90,7 @@ func (s *Session) FindRecord(ctx context.Context, what string) (Record, error) {
 			return m, err
 		}
 	}
+	//mutate:replace cmd/glimpse.TestNameNeverSelectsAnOfferOfAnotherProject url.Values{} => url.Values{"visibility": {"all"}}
 	list, err := s.listByName(ctx, what, url.Values{})
 	if err == nil && len(list) == 0 {
 		list, err = s.listByName(ctx, what, url.Values{"os_hidden": {"true"}})
@@ -140,6 +141,7 @@ func (s *Session) FindForDeletion(ctx context.Context, what string) (id string, 
 			return "", err
 		}
 		if len(hidden) > 0 {
+			//mutate:replace cmd/glimpse.TestImagesAreListedShownAndDeleted return "", Errorf => visible, _ = hidden, Errorf
 			return "", Errorf(Usage, "only hidden images have the name %q; to delete one, use its id:%s", what, describeCandidates(hidden))
 		}
 	}

@@ -268,6 +268,7 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 		if in.Flags&unix.O_ACCMODE != unix.O_RDONLY {
 			return fuse.EROFS // libvirt continues after this error only
 		}
+		//mutate:false TestOnlySomeUsersCanReadDisk
 		if !f.users[in.Uid] {
 			return fuse.EACCES
 		}

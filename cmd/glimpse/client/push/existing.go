@@ -62,6 +62,7 @@ func (r Request) HideOthers(ctx context.Context, id string) (hidden []string, er
 		return nil, err
 	}
 	for _, m := range list {
+		//mutate:replace cmd/glimpse.TestNameMeansCurrentFileAfterHideOthers || m.Text("owner") != list[i].Text("owner") =>
 		if m.Text("id") == id || m.Text("owner") != list[i].Text("owner") {
 			continue
 		}

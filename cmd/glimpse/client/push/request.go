@@ -229,6 +229,7 @@ func (r *Request) confirmCheck(ctx context.Context, id string, isRight bool) err
 	switch {
 	case err != nil:
 	case m.Text(image.VerifiedHashProperty) == string(r.Expected):
+	//mutate:true TestImportThatWasNotCheckedIsDeleted
 	case isRight || hasHash(m, r.Expected):
 		err = r.Session.RemoveExpectedHash(ctx, id)
 	default:

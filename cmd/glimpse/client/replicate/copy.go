@@ -245,6 +245,7 @@ func (r *Replicator) updateCopy(ctx context.Context, source, copied imageapi.Rec
 	if err != nil {
 		return err
 	}
+	//mutate:false cmd/glimpse.TestReplicateCopiesOnlyWhatItsFlagsName
 	if c.Deactivate { // before other projects can see the image
 		if err := r.To.DeactivateImage(ctx, c.ID); err != nil {
 			return err

@@ -41,6 +41,7 @@ func hasSameData(a, b imageapi.Record) bool {
 			case hasHashes && strings.EqualFold(p, q):
 				return x.Size == y.Size || x.Size == 0 || y.Size == 0 // a record may lack the size of its uploaded file
 			case x.Size != y.Size:
+			//mutate:false TestHashDecidesWhetherDataIsTheSame
 			case hasHashes:
 				return false
 			default:
