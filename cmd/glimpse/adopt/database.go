@@ -136,7 +136,7 @@ func (c *converter) addOptionFile(u *connection, isPyMySQL bool, setting oslocon
 	if !isPyMySQL && includes.Match(text) {
 		c.Report.add(Action, setting, "the option file includes other files: add their settings for TLS to registry.url")
 	}
-	options := parseOptionFile(string(text), groups)
+	options := parseOptionFile(string(text), groups, isPyMySQL)
 	u.addLogin(options, isPyMySQL)
 	u.addTLS(options)
 }
@@ -144,13 +144,16 @@ func (c *converter) addOptionFile(u *connection, isPyMySQL bool, setting oslocon
 var includes = regexp.MustCompile(`(?m)^\s*!include`)
 
 // parseOptionFile returns the options of some groups, with underscores in their names. Later groups have priority.
-// An option without a value is "1".
-func parseOptionFile(text string, groups []string) map[string]string {
+// An option without a value is "1". PyMySQL knows neither escapes nor comments after a value.
+func parseOptionFile(text string, groups []string, isPyMySQL bool) map[string]string {
 	options := map[string]string{}
 	text = strings.NewReplacer("\ufeff", "", "\r", "\n").Replace(text)
 	for _, group := range groups {
 		inGroup := false
 		for line := range strings.Lines(text) {
+			if !isPyMySQL {
+				line = commentedLine.ReplaceAllString(line, "$1")
+			}
 			line = strings.TrimSpace(line)
 			if header, ok := strings.CutPrefix(line, "["); ok {
 				name, _, _ := strings.Cut(header, "]")
@@ -162,6 +165,9 @@ func parseOptionFile(text string, groups []string) map[string]string {
 				} else if n >= 2 && value[0] == value[n-1] && (value[0] == '"' || value[0] == '\'') {
 					value = value[1 : n-1]
 				}
+				if !isPyMySQL {
+					value = optionEscapes.Replace(value)
+				}
 				name := strings.ToLower(strings.ReplaceAll(m[1], "-", "_"))
 				options[strings.TrimPrefix(name, "loose_")] = value
 			}
@@ -170,7 +176,12 @@ func parseOptionFile(text string, groups []string) map[string]string {
 	return options
 }
 
-var optionLine = regexp.MustCompile(`^([\w-]+)\s*(?:([=:])\s*(.*)|#.*)?$`)
+var (
+	optionLine = regexp.MustCompile(`^([\w-]+)\s*(?:([=:])\s*(.*)|#.*)?$`)
+	// commentedLine matches a # outside of quotes. A space must precede it, because the library of MariaDB reads a#b as a value.
+	commentedLine = regexp.MustCompile(`^((?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[^"'])*?)\s#.*`)
+	optionEscapes = strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\'`, `'`, `\s`, " ", `\t`, "\t", `\n`, "\n", `\r`, "\r", `\b`, "\b")
+)
 
 // serverAddress splits the address of a server into scheme, user, password, host, port and database.
 var serverAddress = regexp.MustCompile(`^([\w+]+://)(?:([^:/]*)(?::([^@]*))?@)?(\[[^\]]*\]|[^/:]*)(?::(\d*))?(?:/(.*))?$`)
@@ -186,7 +197,7 @@ func (u *connection) addLogin(options map[string]string, isPyMySQL bool) {
 		host = "[" + strings.Trim(host, "[]") + "]"
 	}
 	host = cmp.Or(m[4], host)
-	login := cmp.Or(m[2], url.PathEscape(options["user"]))
+	login := cmp.Or(m[2], strings.ReplaceAll(url.PathEscape(options["user"]), ":", "%3A"))
 	if password := cmp.Or(m[3], escape(options["password"])); password != "" {
 		login += ":" + password
 	}

@@ -32,6 +32,9 @@ func TestConnectionKeepsItsProtection(t *testing.T) {
 		"ssl and a check":      {c + "?ssl_verify_cert=true&FILE", "[client]\nssl=1", c + "?ssl_verify_cert=true", false},
 		"server certificate":   {c + "?FILE", "[client]\nssl-verify-server-cert", c + "?ssl_verify_identity=true", false},
 		"mode":                 {c + "?FILE", "[client]\nssl-mode=verify_ca", c + "?ssl_verify_cert=true", false},
+		"comment after a mode": {c + "?FILE", "[client]\nssl-mode=VERIFY_IDENTITY # since May", c + "?ssl_verify_identity=true", false},
+		"# in a value":         {c + "?FILE", "[client]\nssl-ca=/a#b\\sc.pem\t#old", c + "?ssl_ca=/a%23b%20c.pem", false},
+		"# for PyMySQL":        {py + "?FILE", "[client]\nssl-ca=/a #b\\s", py + "?ssl_ca=/a%20%23b%5Cs", false},
 		"groups of PyMySQL": {
 			py + "?FILE&read_default_group=tripleo", "[mysqld]\nssl-key=/k\n[tripleo]\nssl-ca=/ca.pem\n[client]\nsocket=/s\n!includedir /d",
 			py + "?ssl_ca=/ca.pem", false,
