@@ -64,7 +64,10 @@ func TestCheckOfMillionImagesNeedsLittleMemory(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	c := Checker{
 		Registry: db, Stores: stores, Found: func(p Problem) { t.Errorf("%+v", p) },
-		IsElsewhere:       func(context.Context, image.Location) (bool, error) { return false, nil },
+		IsElsewhere: func(context.Context, image.Location) (bool, error) { return false, nil },
+		CheckName: func(_ context.Context, id, _ string) (p NameProblem, _ error) {
+			return p, fmt.Errorf("the check doubts the name of the image %s", id)
+		},
 		CountUnusedCached: func(context.Context, time.Duration) (int, error) { return 0, nil },
 	}
 	begun := time.Now()
