@@ -301,17 +301,14 @@ func parseISOTime(s string) (time.Time, error) {
 	}
 	year, month, day := number(0, 1), number(1, 2, 3), number(1, 4, 5)
 	hour, minute, second := number(0, 6), number(0, 7), number(0, 8)
-	fraction, err := strconv.ParseFloat("0."+m[9]+"0", 64)
-	if err != nil {
-		return time.Time{}, errInvalidTime
-	}
+	microseconds, _ := strconv.Atoi((m[9] + "000000")[:6]) // the pattern permits only digits
 	offset := time.Duration(number(0, 10)) * time.Hour
 	if minutes := time.Duration(number(0, 11)) * time.Minute; m[10] != "" && m[10][0] == '-' {
 		offset -= minutes
 	} else {
 		offset += minutes
 	}
-	local := time.Date(year, time.Month(month), day, hour, minute, second, int(fraction*1e6)*1e3, time.UTC)
+	local := time.Date(year, time.Month(month), day, hour, minute, second, microseconds*1e3, time.UTC)
 	// time.Date accepts February 30 and returns March 2.
 	if local.Month() != time.Month(month) || local.Day() != day || hour > 23 || minute > 59 || second > 59 || offset.Abs() >= 24*time.Hour {
 		return time.Time{}, errInvalidTime
