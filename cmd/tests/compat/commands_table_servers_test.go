@@ -65,6 +65,8 @@ const imageCommands = `
 	0 replicate copy --from SOLO_URL --to OTHER_URL one --parallel 1
 	0 replicate compare --from SOLO_URL --to OTHER_URL one --json
 	0 replicate copy --from SOLO_URL --to OTHER_URL one --to-visibility private --to-project p --new-ids
+	! post OTHER_URL/v2/images/ID1/actions/deactivate
+	0 replicate copy --from SOLO_URL --to OTHER_URL one --to-visibility private --to-project p
 	0 image list --json --endpoint OTHER_URL
 	2 replicate compare --from SOLO_URL --to SOLO_URL
 
@@ -118,6 +120,9 @@ const setupCommands = `
 const databaseCommands = `
 	~ 0 db sync NODE
 	~ 0 db version NODE
+	~ 0 db version NODE --set registry.url=DB_URL?ssl_ca=DB_CERT
+	1 db version NODE --set registry.url=DB_URL?ssl_ca=CA_FILE
+	1 db version NODE --set registry.url=DB_URL?ssl_check_hostname=true
 	0 db optimize NODE
 	0 db metadefs load namespace.json NODE
 	0 db metadefs load namespace.json --existing merge NODE
@@ -184,6 +189,8 @@ const storeCommands = `
 	1 store rename spare two SOLO
 	0 store clean --idle 1h SOLO
 	4 policy check --as reader delete_image one SOLO
+	# Many stores have objects that a Glance has left behind.
+	0 pull -q one spare/ID8 --endpoint SOLO_URL
 	! stop SOLO
 
 	# No node runs, so nothing is repaired or removed in the background.

@@ -66,7 +66,7 @@ func (v versions) releasedFiles(t *testing.T) map[string]string {
 	for name, value := range map[string]string{"lists without a value": "", "empty lists": " []"} {
 		all[name] = withAllLists(manual, value)
 	}
-	all["example file without values"] = exampleValue.ReplaceAllString(all["glimpse.example.yaml"], "$1")
+	all["glimpse.example.yaml without values"] = exampleValue.ReplaceAllString(all["glimpse.example.yaml"], "$1")
 	for kind, keys := range storeKeys {
 		for _, m := range documentedKey.FindAllStringSubmatch(manual, -1) {
 			if m[1] == kind {

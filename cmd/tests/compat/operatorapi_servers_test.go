@@ -17,18 +17,12 @@ import (
 	"glimpse/bench/testkit"
 )
 
-// fetch sends a request with these headers on a new connection, and returns the status and the body.
-func fetch(t *testing.T, url string, headers ...string) (int, string) {
+// fetch sends a request on a new connection, and returns the status and the body.
+func fetch(t *testing.T, url string) (int, string) {
 	t.Helper()
-	r, err := http.NewRequest(http.MethodGet, url, nil)
-	testkit.Must(t, err)
-	for pair := range slices.Chunk(headers, 2) {
-		r.Header.Set(pair[0], pair[1])
-	}
-	r.Host = r.Header.Get("Host")
 	client := &http.Client{Timeout: testenv.Limit, Transport: &http.Transport{}}
 	defer client.CloseIdleConnections()
-	resp, err := client.Do(r)
+	resp, err := client.Get(url)
 	testkit.Must(t, err)
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)

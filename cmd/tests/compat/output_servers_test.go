@@ -102,6 +102,7 @@ var (
 		{regexp.MustCompile(`\b(\d+h)?(\d+m)?[\d.]+(ns|µs|ms|s)\b`), "DURATION"},
 		{regexp.MustCompile(`127\.0\.0\.1:\d+`), "ADDRESS"},
 		{regexp.MustCompile(`Table '\w+\.`), "Table 'DATABASE."},
+		{regexp.MustCompile(`json: unable to`), "json: cannot"}, // each process chooses one of the two
 		{regexp.MustCompile(`(glimpse_sig=)\S+`), "${1}SIGNATURE"},
 	}
 	masksOfMeasuredValues = []mask{

@@ -123,7 +123,7 @@ func runOnBoth(t *testing.T, sites [2]*site, c command) (both [2]facts, code int
 		both[i] = results[i].describe(s.normalizer(c.varies), c.varies)
 		s.cloud.addRequests(both[i])
 		if c.args[0] == "push" && results[i].code == 0 {
-			s.addImage(both[i], strings.TrimSpace(results[i].out))
+			s.addImage(both[i], strings.TrimSpace(results[i].out), c.args[1])
 		}
 	}
 	if !c.varies {

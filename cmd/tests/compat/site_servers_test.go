@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -37,15 +38,17 @@ type site struct {
 	program string
 	dir     string // the current folder and the home folder of the commands
 	files   string // see writeSharedFiles
+	dsn     string // URL of the database of the cluster
+	dbCert  string // file with the certificate of its server
 	nodes   map[string]*testenv.Node
 	cloud   *cloud
 }
 
 func newSite(t *testing.T, program, files string) *site {
 	s := &site{t: t, program: program, dir: t.TempDir(), files: files, nodes: map[string]*testenv.Node{}}
-	dsn := testenv.MariaDB(t)
-	first := testenv.MemberSettings(t, "n1", dsn, "", s.dir+"/shared")
-	second := testenv.MemberSettings(t, "n2", dsn, strings.TrimPrefix(first[1], "listen.gossip="), s.dir+"/shared")
+	s.dsn, s.dbCert = testenv.MariaDB(t), testenv.MariaDBCertificate(t)
+	first := testenv.MemberSettings(t, "n1", s.dsn, "", s.dir+"/shared")
+	second := testenv.MemberSettings(t, "n2", s.dsn, strings.TrimPrefix(first[1], "listen.gossip="), s.dir+"/shared")
 	keys := "cluster.keyring_file=" + s.dir + "/gossip.keys"
 	s.addNode("NODE", append(first, "node.zone=east", keys)...)
 	s.addNode("PEER", append(second, "node.zone=west", keys, "stores.own.type=file", "stores.own.path=own", "default_store=own")...)
@@ -90,7 +93,7 @@ func (s *site) names() []string {
 	for _, name := range slices.Sorted(maps.Keys(s.cloud.servers)) {
 		pairs = append(pairs, name, s.cloud.servers[name].URL)
 	}
-	return append(pairs, "SITE", s.dir, "FILES", s.files, "CA_FILE", s.cloud.ca)
+	return append(pairs, "SITE", s.dir, "FILES", s.files, "CA_FILE", s.cloud.ca, "DB_URL", s.dsn, "DB_CERT", s.dbCert)
 }
 
 // path returns the file for a word of a script.
@@ -180,8 +183,8 @@ func describeFile(path string) string {
 	return fmt.Sprintf("%s, SHA-256 %x, error %v", info.Mode(), sha256.Sum256(data), err)
 }
 
-// addImage adds the record and the data of an image that push has created on SOLO.
-func (s *site) addImage(f facts, id string) {
+// addImage adds the record and the data of an image that push has created on SOLO from a file.
+func (s *site) addImage(f facts, id, file string) {
 	n := s.nodes["SOLO"]
 	if !n.IsRunning() {
 		return
@@ -189,10 +192,14 @@ func (s *site) addImage(f facts, id string) {
 	var record any
 	testkit.Must(s.t, json.Unmarshal([]byte(getText(s.t, n.URL("/v2/images/"+id))), &record))
 	f.addFields("image ", record, s.normalizer(false), false)
-	f["image data"] = fmt.Sprintf("%x", sha256.Sum256([]byte(getText(s.t, n.URL("/v2/images/"+id+"/file")))))
+	data := getText(s.t, n.URL("/v2/images/"+id+"/file"))
+	f["image data"] = fmt.Sprintf("%x", sha256.Sum256([]byte(data)))
+	if original, err := os.ReadFile(s.path(file)); err == nil && string(original) == data { // other sources are no files
+		f["image data"] = "unchanged"
+	}
 }
 
-// act runs an action on a node or on files, and returns the facts that the action reads.
+// act runs an action on a node, a URL or files, and returns the facts that the action reads.
 func (s *site) act(action, object string) facts {
 	t, n := s.t, s.nodes[object]
 	switch action {
@@ -212,6 +219,11 @@ func (s *site) act(action, object string) facts {
 		return s.readMetrics(n)
 	case "try-callers":
 		return s.tryCallers(n)
+	case "post":
+		resp, err := http.Post(strings.NewReplacer(s.names()...).Replace(object), jsonMedia, nil)
+		testkit.Must(t, err)
+		defer resp.Body.Close()
+		return facts{"status": resp.Status}
 	case "read":
 		text, err := os.ReadFile(s.path(object))
 		testkit.Must(t, err)
