@@ -177,7 +177,7 @@ func parseOptionFile(text string, groups []string, isPyMySQL bool) map[string]st
 }
 
 var (
-	optionLine = regexp.MustCompile(`^([\w-]+)\s*(?:([=:])\s*(.*)|#.*)?$`)
+	optionLine = regexp.MustCompile(`^([\w-]+)[\s\pZ]*(?:([=:])[\s\pZ]*(.*)|#.*)?$`) // Python also skips no-break spaces
 	// commentedLine matches a # outside of quotes. A space must precede it, because the library of MariaDB reads a#b as a value.
 	commentedLine = regexp.MustCompile(`^((?:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[^"'])*?)\s#.*`)
 	optionEscapes = strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\'`, `'`, `\s`, " ", `\t`, "\t", `\n`, "\n", `\r`, "\r", `\b`, "\b")

@@ -35,6 +35,7 @@ func TestConnectionKeepsItsProtection(t *testing.T) {
 		"comment after a mode": {c + "?FILE", "[client]\nssl-mode=VERIFY_IDENTITY # since May", c + "?ssl_verify_identity=true", false},
 		"# in a value":         {c + "?FILE", "[client]\nssl-ca=/a#b\\sc.pem\t#old", c + "?ssl_ca=/a%23b%20c.pem", false},
 		"# for PyMySQL":        {py + "?FILE", "[client]\nssl-ca=/a #b\\s", py + "?ssl_ca=/a%20%23b%5Cs", false},
+		"no-break spaces":      {py + "?FILE", "[client]\nssl-ca\u00a0=\u00a0/ca.pem", py + "?ssl_ca=/ca.pem", false},
 		"groups of PyMySQL": {
 			py + "?FILE&read_default_group=tripleo", "[mysqld]\nssl-key=/k\n[tripleo]\nssl-ca=/ca.pem\n[client]\nsocket=/s\n!includedir /d",
 			py + "?ssl_ca=/ca.pem", false,
