@@ -166,8 +166,12 @@ func (l Login) findAccess() (access, error) {
 	}
 	cloud = cloud.withMissingTLS(variables)
 	if used := l.effectiveKeys(cloud, variables); len(used) > 0 {
-		warner(l.Warn).printf("a flag names the cloud %q, so Glimpse ignores %s, unlike the command openstack. "+
-			"To use the variables, set OS_CLOUD instead", name, variableNames(used))
+		advice := "set OS_CLOUD instead"
+		if variables["auth_url"] != nil { // the cloud would win again
+			advice = "name no cloud"
+		}
+		warner(l.Warn).printf("a flag names the cloud %q, so Glimpse ignores %s, unlike the command openstack. To use the variables, %s",
+			name, variableNames(used), advice)
 	}
 	return l.resolve(cloud, nil, l.Warn)
 }
