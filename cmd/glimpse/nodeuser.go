@@ -37,7 +37,7 @@ func dropRoot(c config.Config) error {
 }
 
 // findNodeUser returns nil unless root runs the command and another user runs the node. The lock file belongs to the user
-// who has started the node. Before the first start, only the folders that were prepared for the node show its user.
+// of the first start. Before that start, only the folders that were prepared for the node show its user.
 func findNodeUser(c config.Config) *syscall.Credential {
 	//mutate:false TestCommandsForNodeOfRootStayRoot
 	if lock := node.LockFile(c.DataDir); exists(lock) {

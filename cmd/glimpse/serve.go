@@ -54,7 +54,7 @@ func (s serveCmd) Run(ctx context.Context, out io.Writer) error {
 		}
 	}
 	for _, text := range c.Warnings {
-		log.Warn(text)
+		log.Warn("a setting may not mean what you expect", "reason", text)
 	}
 	return asNodeUser(c, func() error {
 		if onlyChecks {
