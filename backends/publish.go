@@ -45,6 +45,7 @@ func CommitPublic(ctx context.Context, claim Claim, public PublicName, private L
 		return private, name(private)
 	}
 	err := claim(ctx, public)
+	//mutate:true backends/file.TestStoreSuite
 	if err == nil {
 		err = name(public.At)
 	}

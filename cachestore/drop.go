@@ -26,6 +26,7 @@ func (s *Store) Drop(key chunk.Key) {
 			s.disk.tier.RemoveObject(k)
 		}
 	}
+	//mutate:delete TestFormsAreDroppedWithTheirObject
 	s.removeForms(key)
 	s.namesMu.Lock()
 	defer s.namesMu.Unlock()

@@ -18,6 +18,7 @@ func (r *request) allowCompression(o chunk.Object) { r.compressible = &o }
 // choice. Only images with a hash are compressed, because the client then notices every fault.
 func (r *request) chooseCoding(d content) compression.Coding {
 	c := r.server.cfg.Compression
+	//mutate:replace cmd/glimpse/node.TestImageWithoutHashIsNotCompressed || d.ETag == "" =>
 	if c == nil || r.compressible == nil || d.ETag == "" || d.Size == 0 || !r.http.IsGet() {
 		return ""
 	}

@@ -58,6 +58,7 @@ func (b *decompressedBody) Read(p []byte) (n int, _ error) {
 	switch atEnd := errors.Is(b.err, io.EOF); {
 	case atEnd && b.left > 0:
 		b.err = fmt.Errorf("the compressed data lacks %d bytes: %w", b.left, io.ErrUnexpectedEOF)
+	//mutate:false TestOnlyCorrectStreamIsDecompressedToItsEnd
 	case !atEnd && b.left == 0:
 		return 0, b.err
 	}

@@ -108,6 +108,7 @@ func errExists(path string) error {
 
 // writeSecretFile writes a file for its owner. If root writes it for a user, the group of this user can read it, too.
 func writeSecretFile(path string, text []byte, replace bool, reader string) error {
+	//mutate:replace TestAdoptWritesPrivateFileOnce 0o600 => 0o644
 	f, err := renameio.NewPendingFile(path, renameio.WithTempDir(filepath.Dir(path)), renameio.WithStaticPermissions(0o600))
 	if err != nil {
 		return err

@@ -62,11 +62,13 @@ func (c clusterInitCmd) Run(out io.Writer) error {
 			return err
 		}
 		return errors.Join(renameio.WriteFile(filepath.Join(dir, "ca.pem"), pair.Cert, 0o644),
+			//mutate:replace TestOnlyTheOwnerReadsSecretsOfNewCluster 0o600 => 0o644
 			renameio.WriteFile(filepath.Join(dir, "gossip.keys"), []byte(membership.NewKey()+"\n"), 0o600))
 	})
 	if err != nil {
 		return err
 	}
+	//mutate:replace TestOnlyTheOwnerReadsSecretsOfNewCluster 0o600 => 0o644
 	if err := renameio.WriteFile(filepath.Join(dir, "ca-key.pem"), pair.Key, 0o600); err != nil {
 		return err
 	}
@@ -138,6 +140,7 @@ func issueCertificate(out io.Writer, cfg config.Config, signer ca.KeyPair) error
 		return fmt.Errorf("%s does not contain this CA; add it to this file on all nodes first", t.CA)
 	}
 	// The key is written first. Until the certificate matches it, a node keeps the previous pair.
+	//mutate:replace TestOnlyTheOwnerReadsSecretsOfNewCluster 0o600 => 0o644
 	if err := errors.Join(node.WriteNodeFile(t.Key, pair.Key, 0o600), node.WriteNodeFile(t.Cert, pair.Cert, 0o644)); err != nil {
 		return err
 	}

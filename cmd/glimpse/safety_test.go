@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha512"
 	"fmt"
 	"io"
@@ -11,18 +12,25 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/node"
 	"glimpse/proxy/links"
 	"glimpse/proxy/origin/origintest"
 	"glimpse/registry/image"
+
+	"github.com/google/uuid"
 )
 
 // These tests show that the flags of commands reach the code that protects data.
+
+// noStaleRecords makes a node show at once what a command has changed in the database.
+const noStaleRecords = "registry.max_staleness=0s"
 
 func (s testService) pushText(flags, text string) (id string) {
 	s.t.Helper()
@@ -95,8 +103,7 @@ func TestPullVerifiesHashOnRequest(t *testing.T) {
 }
 
 func TestCommandsRemoveOnlyWhatTheirFlagsName(t *testing.T) {
-	dir := t.TempDir()
-	s := startTestNode(t, "stores.main.path="+dir)
+	s := startTestNode(t, noStaleRecords)
 	kept, deleted := s.pushText("", string(origintest.MakeQcow2([]byte(strings.Repeat("disk", 256))))), s.pushText("", "data")
 	s.user("image delete --dry-run "+kept, 0)
 	s.user("image delete "+deleted, 0)
@@ -120,7 +127,7 @@ func TestCommandsRemoveOnlyWhatTheirFlagsName(t *testing.T) {
 func TestDamagedDataFailsCommandsAndIsNotCopied(t *testing.T) {
 	dir, second := t.TempDir(), t.TempDir()
 	s := startTestNode(t, "default_store=main", "stores.main.path="+dir, "stores.second.type=file", "stores.second.path="+second,
-		"audit.store_period=0s")
+		"audit.store_period=0s", noStaleRecords)
 	id := s.pushText("", "good data")
 	s.operator("store verify main", 0)
 	file := filepath.Join(dir, id)
@@ -197,6 +204,47 @@ func TestReplicateCopiesOnlyWhatItsFlagsName(t *testing.T) {
 		replicate("copy "+id, 1)
 		if m := to.record(id); m["visibility"] != "private" {
 			t.Errorf("the copy is %v", m)
+		}
+	}
+}
+
+func TestStoreCommandsChangeOnlySelectedData(t *testing.T) {
+	s := startTestNode(t, noStaleRecords, "stores.main.raw_tags=[golden]")
+	file := string(origintest.MakeQcow2([]byte(strings.Repeat("disk", 256))))
+	selected, named, other := s.pushText("--tag golden", file), s.pushText("", file), s.pushText("", file)
+	s.operator("store convert main "+named, 0, "1 converted")
+	s.operator("store convert main", 0, "1 converted")
+	for id, want := range map[string]string{selected: "raw", named: "raw", other: "qcow2"} {
+		if m := s.record(id); m["disk_format"] != want {
+			t.Errorf("got %v, want %s", m, want)
+		}
+	}
+
+	// The database does not know this copy, but its writer is still at work.
+	flags := configFlags{Set: slices.DeleteFunc(slices.Clone(s.sets), func(arg string) bool { return arg == "--set" })}
+	testkit.Must(t, flags.withStores(t.Context(), func(ctx context.Context, stores *node.StoreAdmin) error {
+		w, err := stores.Stores().ByID("main").Backend.Create(ctx, uuid.NewString()+"-"+strings.Repeat("a", 32), 4)
+		testkit.Must(t, err)
+		defer w.Cancel()
+		_, err = w.Write([]byte("data"))
+		s.operator("store clean", 0, "deleted 0 ")
+		s.operator("store clean --idle 0s", 0, "deleted 1 ")
+		return err
+	}))
+}
+
+func TestOnlyTheOwnerReadsSecretsOfNewCluster(t *testing.T) {
+	dir := t.TempDir()
+	s := testService{t: t}
+	s.operator("cluster init --label test --dir "+dir, 0)
+	s.operator("cluster cert --ca "+dir+"/ca.pem --ca-key "+dir+"/ca-key.pem --set data_dir="+dir+" --set cluster.label=test"+
+		" --set registry.url=http://glance.invalid --set cluster.tls.ca="+dir+"/ca.pem --set cluster.tls.cert="+dir+"/node.pem"+
+		" --set cluster.tls.key="+dir+"/node-key.pem", 0)
+	for _, name := range []string{"ca-key.pem", "gossip.keys", "node-key.pem"} {
+		info, err := os.Stat(filepath.Join(dir, name))
+		testkit.Must(t, err)
+		if info.Mode().Perm() != 0o600 {
+			t.Errorf("%s has the mode %v", name, info.Mode())
 		}
 	}
 }

@@ -241,6 +241,7 @@ func (c storeClean) Run(ctx context.Context, out io.Writer) error {
 		}
 		reaper := registry.Reaper{Uploads: w.DB, Deleter: w.Service, Access: w.Origin.Reach(), Log: slog.New(slog.DiscardHandler)}
 		reaped, rerr := reaper.RunOnce(ctx)
+		//mutate:replace TestStoreCommandsChangeOnlySelectedData c.Idle => 0
 		swept, serr := w.Sweep(ctx, c.Idle)
 		fmt.Fprintf(out, "deleted %d unfinished uploads and copies, kept %d\n", reaped.Done+swept.Done, reaped.Kept+swept.Kept)
 		return errors.Join(rerr, serr)

@@ -185,11 +185,13 @@ func (c storeConvert) selectImages(ctx context.Context, w *node.StoreAdmin) (lis
 	}
 	rule := w.Stores().ByID(c.Store).RawRule
 	isSelected := func(m image.Image) bool {
+		//mutate:replace TestStoreCommandsChangeOnlySelectedData rule.Selects(m) && =>
 		return w.IsConvertible(m) && rule.Selects(m) && (m.VirtualSize == nil || *m.VirtualSize <= rule.SizeLimit())
 	}
 	isNamed := func(m image.Image) bool { return slices.Contains(c.Images, m.ID) }
 	err = w.ForEachImage(ctx, func(m image.Image) error {
 		in := w.Stores().In(m, c.Store)
+		//mutate:replace TestStoreCommandsChangeOnlySelectedData !isNamed(m) => !isNamed(m) && false
 		if len(in) == 0 || len(c.Images) > 0 && !isNamed(m) || len(c.Images) == 0 && !isSelected(m) {
 			return nil
 		}

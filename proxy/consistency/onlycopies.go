@@ -39,6 +39,7 @@ func (c OnlyCopies) OnThisNode(ctx context.Context, self string) ([]OnlyCopy, er
 		}
 		// A Glance notes no node for its files.
 		_, err := c.Stores.Of(f.Location).Backend.Stat(ctx, origin.Locator(f.ImageID, f.Location))
+		//mutate:true TestOnlyCopiesAreThoseThatNoRunningNodeCanRead
 		if errors.Is(err, backends.ErrNotFound) {
 			return "", nil
 		}
@@ -109,6 +110,7 @@ func (c OnlyCopies) appendOnlyCopies(ctx context.Context, found []OnlyCopy, file
 				return nil, err
 			}
 		}
+		//mutate:true TestOnlyCopiesAreThoseThatNoRunningNodeCanRead
 		if node == "" || slices.Contains(c.Running, node) {
 			skip[l.ImageID] = true
 		}

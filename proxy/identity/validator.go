@@ -149,6 +149,8 @@ var errUnauthenticated = image.Errorf(image.Unauthenticated, "The request you ha
 func (v *validator) startValidation(key tokenKey, token, service string, now time.Time) (tokenInfo, *validation, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	//mutate:replace TestRevokedTokenIsAcceptedAtMostForCacheTime && now.Sub(e.requestedAt) < v.ttl =>
+	//mutate:replace TestCachedTokenExpires && e.info.identity.Expires.After(now) =>
 	if e, ok := v.validTokens.Get(key); ok && now.Sub(e.requestedAt) < v.ttl && e.info.identity.Expires.After(now) {
 		return e.info, nil, nil
 	}
@@ -203,6 +205,8 @@ func (v *validator) cachedDuringOutage(key tokenKey, cause error, now time.Time)
 
 func (v *validator) cachedDuringOutageLocked(key tokenKey, now time.Time) (tokenInfo, bool) {
 	e, ok := v.validTokens.Get(key)
+	//mutate:replace TestOnlyCachedTokensAreAcceptedDuringOutage +v.grace => +1<<60
+	//mutate:replace TestCachedTokenExpires && e.info.identity.Expires.After(now) =>
 	ok = ok && v.grace > 0 && now.Sub(e.requestedAt) < max(v.ttl, 0)+v.grace && e.info.identity.Expires.After(now)
 	return e.info, ok
 }

@@ -56,6 +56,7 @@ func (s *Service) File(ctx context.Context, q Download) (f File, ok bool, err er
 	if !ok {
 		return File{}, false, nil
 	}
+	//mutate:replace cmd/glimpse/node.TestNodeInFrontSharesNothingWithOtherCallers c.identity => [32]byte{}
 	key := accessKey{q.ImageID, c.identity}
 	//mutate:replace TestDownloadNeedsPermissionOfUpstream && age < s.cfg.MaxStaleness { => && age >= 0 {
 	if r, age, known := s.permission(key); known && age < s.cfg.MaxStaleness {

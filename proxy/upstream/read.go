@@ -77,11 +77,13 @@ func (s *Service) Read(ctx context.Context, q Request, caller identity.Identity)
 		q.Header[name] = headers[name]
 		accepted = append(accepted, headers[name])
 	}
+	//mutate:replace cmd/glimpse/node.TestNodeInFrontSharesNothingWithOtherCallers c.identity => []byte{}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%x %q %s", c.identity, accepted, q.Target))
 	key, imageID := string(sum[:]), path[1]
 	s.responses.mu.Lock()
 	saved, known := s.responses.byRequest.Get(key)
 	s.responses.mu.Unlock()
+	//mutate:replace cmd/glimpse/node.TestNodeInFrontAsksAsOftenAsConfigured < s.cfg.MaxStaleness { => >= 0 {
 	if known && time.Since(saved.at) < s.cfg.MaxStaleness {
 		return saved, true, nil
 	}
@@ -106,6 +108,7 @@ func (s *Service) Read(ctx context.Context, q Request, caller identity.Identity)
 		return r, true, nil
 	case errors.Is(err, errNotShared):
 		return nil, false, nil
+	//mutate:replace cmd/glimpse/node.TestNodeInFrontAsksAsOftenAsConfigured s.cfg.OutageGrace => time.Hour
 	case known && time.Since(saved.at) < s.cfg.MaxStaleness+s.cfg.OutageGrace:
 		return saved, true, nil
 	case r != nil:

@@ -36,6 +36,7 @@ func (r record) version() string {
 		return r.hashVersion()
 	case r.Checksum != "":
 		return "checksum:" + r.Checksum
+	//mutate:false TestImageWithoutHashHasNewData
 	case r.Updated != "":
 		return "updated:" + r.Updated
 	}

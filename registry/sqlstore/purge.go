@@ -227,7 +227,10 @@ func andNo(rows string) string { return " AND (SELECT COUNT(*) FROM " + rows + "
 
 // Rows of an image that is pending_delete are needed to restore it and to delete its data, and those of a held one to
 // read it.
+//
+//mutate:replace TestPurgeOfGlancesTablesKeepsRowsInUse i.status = 'pending_delete' => 0 = 1
 var notPending = andNo("images i WHERE i.id = r.image_id AND i.status = 'pending_delete'") +
+	//mutate:replace TestHeldImageOutlivesPurgesAndRestores h.image_id = r.image_id => 0 = 1
 	andNo("glimpse_holds h WHERE h.image_id = r.image_id")
 
 var softDeletedTables = []softDeleted{

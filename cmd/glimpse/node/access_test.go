@@ -166,7 +166,9 @@ func TestNodeInFrontAsksAsOftenAsConfigured(t *testing.T) {
 	for _, code := range []int{403, 503} {
 		refusal.Store(0)
 		front.user().expect(200, "GET", img+"/file", "")
+		front.user().expect(200, "GET", img, "")
 		refusal.Store(int64(code))
+		front.user().expect(code, "GET", img, "")
 		front.user().expect(code, "GET", img+"/file", "")
 	}
 
@@ -227,5 +229,28 @@ func TestOperatorAPIShowsNoSecrets(t *testing.T) {
 	report := ops.expect(200, "GET", "/support", "") // it contains the status page and the metrics
 	if i := strings.Index(report, "hidden-"); i >= 0 || !strings.Contains(report, "links.swift_keys") {
 		t.Errorf("the report has %.300s", report[max(0, i-200):])
+	}
+}
+
+func TestNodeInFrontSharesNothingWithOtherCallers(t *testing.T) {
+	central := startNode(t, discardLog()).user()
+	img := central.upload("", "data")
+	target, err := url.Parse(central.url)
+	testkit.Must(t, err)
+	forward := httputil.NewSingleHostReverseProxy(target)
+	glance := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, img) && r.Header.Get("X-Auth-Token") != "owner" {
+			http.NotFound(w, r)
+			return
+		}
+		forward.ServeHTTP(w, r)
+	}))
+	t.Cleanup(glance.Close)
+	front := startNode(t, discardLog(), "registry.url="+glance.URL, "registry.max_staleness=1h").user()
+	own := "/glimpse/v1/images/" + path.Base(img)
+	for _, part := range []string{img, img + "/file", own + "/raw", own + "/blocks?list=0"} {
+		front.with("X-Auth-Token", "owner").expect(200, "GET", part, "")
+		front.with("X-Auth-Token", "stranger").expect(404, "GET", part, "")
+		front.expect(404, "GET", part, "")
 	}
 }

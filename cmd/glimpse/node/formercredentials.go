@@ -15,6 +15,7 @@ func (n *Node) storeKeys(ctx context.Context, id string) (map[string]any, error)
 		return keys, nil
 	}
 	keeps, err := n.db.KeepsCredentials(ctx)
+	//mutate:replace TestLocationsReachNoDataOfConfiguredStores !keeps => !keeps && false
 	if err != nil || !keeps {
 		return keys, err
 	}

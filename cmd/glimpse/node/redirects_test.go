@@ -14,6 +14,9 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry/image"
+
+	"github.com/google/uuid"
 )
 
 // redirectLocalClients makes this machine the load balancer. No test follows a redirect, so the targets can have the port 0.
@@ -111,5 +114,22 @@ func TestLinksAreNeverCompressed(t *testing.T) {
 		if client.expect(200, "GET", strings.TrimPrefix(link, u.url), "") != disk {
 			t.Errorf("link%s gives other data", query)
 		}
+	}
+}
+
+// Without a hash, a client would not notice wrong data from a compression.
+func TestImageWithoutHashIsNotCompressed(t *testing.T) {
+	dir, id, disk := t.TempDir(), uuid.NewString(), strings.Repeat("disk", 1<<18)
+	n := startNode(t, discardLog(), "api.compress_downloads=[zstd]", "stores.main.path="+dir)
+	at := image.LocationIn("main", image.Secret("file://"+writeTestFile(t, dir, id, disk)))
+	at.Status = "active"
+	_, err := n.db.Create(t.Context(), image.Image{
+		ID: id, Status: image.Active, Visibility: image.Public, DiskFormat: new("raw"), Size: new(int64(len(disk))),
+		Locations: []image.Location{at},
+	})
+	testkit.Must(t, err)
+	client := n.user().with("User-Agent", "python-glanceclient", "Accept-Encoding", "zstd")
+	if client.expect(200, "GET", "/v2/images/"+id+"/file", "") != disk {
+		t.Error("the client gets other bytes")
 	}
 }

@@ -129,10 +129,10 @@ func TestImportsUseConfiguredProxy(t *testing.T) {
 
 func TestLocationsReachNoDataOfConfiguredStores(t *testing.T) {
 	dir, s3 := t.TempDir(), startFileServer(t, "data of another project")
-	nobody := startNode(t, discardLog(), trustHeaders, "api.show_multiple_locations=true", "default_store=main", "stores.main.path="+dir,
+	n := startNode(t, discardLog(), trustHeaders, "api.show_multiple_locations=true", "default_store=main", "stores.main.path="+dir,
 		"stores.s3.type=s3", "stores.s3.endpoint="+s3.url, "stores.s3.bucket=images", "stores.s3.access_key=AK", "stores.s3.secret_key=SK",
-		"stores.s3.part_size=8MiB").user()
-	u, admin := nobody.as("p", memberRoles), nobody.as("p", adminRoles)
+		"stores.s3.part_size=8MiB")
+	u, admin := n.user().as("p", memberRoles), n.user().as("p", adminRoles)
 	admin.expect(400, "POST", admin.create("")+"/locations", newLocation("file://"+writeTestFile(t, dir, "backup", "secret")))
 	img := u.create("")
 	object := "s3+http://AK:SK@127.0.0.1:" + s3.port + "/images/" + path.Base(img)
@@ -140,5 +140,11 @@ func TestLocationsReachNoDataOfConfiguredStores(t *testing.T) {
 	u.expect(400, "PATCH", img, fmt.Sprintf(`[{"op": "add", "path": "/locations/-", "value": {"url": %q, "metadata": {}}}]`, object))
 	if n := s3.requests.Load(); n > 0 {
 		t.Errorf("the store got %d requests", n)
+	}
+	w, err := n.stores[1].Backend.Create(t.Context(), "key", 1)
+	testkit.Must(t, err)
+	defer w.Cancel()
+	if at := w.Locator().Reveal(); strings.Contains(at, "SK") {
+		t.Errorf("a new location has the credentials: %s", at)
 	}
 }

@@ -17,6 +17,7 @@ var flock = unix.Flock
 // lock keeps other downloads away from the part file. Some file systems have no locks, such as NFS without its lock service.
 // There, the file FILE.part.lock names the process that writes.
 func (p *partFile) lock() error {
+	//mutate:replace TestConcurrentDownloadsToOneFileAreRefused unix.LOCK_EX => unix.LOCK_SH
 	err := flock(int(p.file.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		return busyError(p.target)
@@ -29,6 +30,7 @@ func (p *partFile) lock() error {
 	if hasEnded(name, host) {
 		_ = os.Remove(name) // the next step reports a file that has stayed
 	}
+	//mutate:replace TestDownloadWorksOnFileSystemWithoutLocks |os.O_EXCL =>
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o666)
 	if errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%w; if no other download runs, remove %s", busyError(p.target), name)
