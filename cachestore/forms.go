@@ -30,7 +30,10 @@ const (
 
 var errFormNotKept = errors.New("cachestore: the form has no space, or its chunk has left the cache")
 
-func formsKey(key chunk.Key) chunk.Key { return "f:" + key }
+func formsKey(key chunk.Key) chunk.Key {
+	//mutate:replace cmd/tests/systest.TestCompressedChunksSurviveUpgradeAndWayBack "f:" => "g:"
+	return "f:" + key
+}
 
 func formID(id chunkID, kind int) chunkID {
 	return chunkID{formsKey(id.key), id.index*formKinds + kind}
