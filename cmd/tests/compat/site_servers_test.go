@@ -209,7 +209,10 @@ func (s *site) act(action, object string) facts {
 	case "stop":
 		n.Stop()
 	case "await-end":
-		testkit.WaitUntil(t, "the node ends", func() bool { return isClosed(n.Done()) || t.Failed() })
+		if t.Failed() { // the node may not drain
+			t.FailNow()
+		}
+		testkit.WaitUntil(t, "the node ends", func() bool { return isClosed(n.Done()) })
 		n.Stop() // checks the exit code
 	case "shut-down":
 		return s.shutDown(n)
