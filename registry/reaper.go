@@ -110,7 +110,7 @@ func (p *reapPass) logRemoval(ctx context.Context, up Upload) {
 	switch {
 	case up.State == UploadLive && image.ParseObject(up.Locator).Key == up.ImageID: // only 0.2.0 gave such names to running uploads
 		log.InfoContext(ctx, "removed an unfinished upload or the former data of an image, which had the id as its name: "+
-			"if the image has data and Ironic needs this name, run glimpse store rename "+up.Store+" "+up.ImageID)
+			"if the image has data and Ironic needs this name, run the command", "command", "glimpse store rename "+up.Store+" "+up.ImageID)
 	case up.State == UploadFailed:
 		log.InfoContext(ctx, "removed data that no image uses: an upload failed, another node deleted the image, or correct data has replaced it")
 	case up.State == UploadDone, up.State == UploadForeign: // The node that deletes an image usually removes its data immediately.

@@ -70,7 +70,7 @@ func (s *Service) WarnAboutName(ctx context.Context, imageID, store string) {
 	case err != nil && ctx.Err() == nil:
 		log.WarnContext(ctx, "the name of an image's data could not be checked: run glimpse db check", "error", err)
 	case err == nil && r.Problem != "":
-		log.WarnContext(ctx, r.Problem, "action", r.Action)
+		log.WarnContext(ctx, "the correct data of an image does not have the id as its name", "effect", r.Problem, "action", r.Action)
 	}
 }
 
