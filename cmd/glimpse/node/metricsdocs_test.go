@@ -19,6 +19,9 @@ func TestMetricsAreDocumented(t *testing.T) {
 	metric := regexp.MustCompile(`"(glimpse_[a-z_]+)"`)
 	names := map[string]bool{}
 	for _, source := range sources {
+		if strings.HasSuffix(source, "_test.go") { // tests also name properties of images, which have the same prefix
+			continue
+		}
 		b, err := os.ReadFile(source)
 		testkit.Must(t, err)
 		for _, m := range metric.FindAllStringSubmatch(string(b), -1) {

@@ -44,7 +44,7 @@ func startWithSlowClients(t *testing.T, log *testkit.Log, data []byte, sets ...s
 			}
 			_, err = fmt.Fprintf(stream, "GET /v2/images/%s/file HTTP/1.1\r\nHost: localhost\r\nConnection: %s\r\n\r\n", id, connection)
 			testkit.Must(t, err)
-			resp, err := http.ReadResponse(bufio.NewReaderSize(stream, 16), nil) //nolint:bodyclose // closed with the connection
+			resp, err := http.ReadResponse(bufio.NewReaderSize(stream, 16), nil)
 			testkit.Must(t, err)
 			clients = append(clients, slowClient{resp.Body, scheme + " " + connection})
 		}
