@@ -18,7 +18,13 @@ CEPH_TAGS = $(shell .ci/ceph-tags)
 WITH_CEPH = ceph=$$(.ci/ceph-tags | tr ' ' ,); if [ -n "$$ceph" ]; then export CGO_ENABLED=1; \
 	else echo "librbd or a C compiler is missing: the tests of the rbd store are skipped"; [ "$${CI:-}" != true ] || exit 1; fi;
 
-.PHONY: help run build build-ceph servers servers-stop cluster cloud packages package-ceph release release-sign release-verify test test-servers test-ceph test-deps test-long test-cloud compat tempest mutation-test soak race fuzz bench check vulncheck fmt lint clean go
+# The commit of the newest release.
+LAST_RELEASE = $(shell sed -nE 's/^\#\# [^ ]+ \(commit ([0-9a-f]+)\)$$/\1/p' CHANGELOG.md | head -1)
+# The packages of the product that start goroutines or timers, or guard data against them.
+CONCURRENT = $(shell grep -rlE --include='*.go' --exclude='*_test.go' '^\s*go [a-z]|\.(Go|AfterFunc|Every)\b|"sync(/atomic)?"' \
+	./cachestore ./cluster ./registry ./proxy ./backends ./cmd/glimpse | xargs dirname | sort -u)
+
+.PHONY: help run build build-ceph servers servers-stop cluster cloud packages package-ceph release release-sign release-verify test test-servers test-ceph test-deps test-long test-cloud compat tempest mutation-test test-changed-guards soak test-race race fuzz bench check vulncheck fmt lint clean go
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -106,14 +112,20 @@ tempest: go ## run the newest Tempest's tests of the Image API on the newest Gla
 mutation-test: go ## disable one guard at a time; its test must fail. MUTATIONS="-within 5m" tries a random part
 	@go run ./cmd/dev/mutationtest $(MUTATIONS)
 
+test-changed-guards: go ## the same for the files that have changed since the last release, the latest change first
+	@go run ./cmd/dev/mutationtest -since $(LAST_RELEASE) $(MUTATIONS)
+
 soak: go ## 30 minutes of mixed load and faults on one node, and 10 minutes with 20 busy nodes
 	@GLIMPSE_SOAK=30m go test -tags $(TAGS),servers,long ./cmd/tests/systest -run '^(TestSoak|TestOverloadedNodesAreNotMarkedDead)$$' -count=1 -v -timeout 60m
+
+test-race: go ## the tests of make test in the packages with goroutines, under the race detector; needs a C compiler
+	@CGO_ENABLED=1 $(REPORT) -race -suite quick -tags $(TAGS) $(CONCURRENT)
 
 race: go ## the tests of make test and make test-servers under the race detector
 	@CGO_ENABLED=1 $(REPORT) -race -tags $(TAGS),servers ./...
 
-fuzz: go ## all fuzz targets, 60 s in total
-	@.ci/fuzz 60
+fuzz: go ## all fuzz targets, 10 minutes in total
+	@.ci/fuzz 600
 
 bench: build ## compare Glimpse with other servers and clients, and write its figures to the manual (35 minutes)
 	@go run ./bench -binary bin/glimpse -page docs

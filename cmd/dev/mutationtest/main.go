@@ -10,6 +10,9 @@
 // The command builds the product with one change at a time. The named test must then fail.
 // For a test in another package, its folder precedes the name: proxy/operations.TestName. The
 // name can have subtests, as for go test -run.
+//
+// With -since, the command tries only the files that differ from a commit, beginning with the latest change. So each commit has
+// one order, and a time limit leaves out what earlier runs have tried.
 package main
 
 import (
@@ -39,20 +42,28 @@ import (
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	within := flag.Duration("within", 0, "run mutations in random order and start none after this time; 0 runs all")
-	list := flag.Bool("list", false, "print the mutations and run none")
+	var o options
+	flag.DurationVar(&o.within, "within", 0, "start no mutation after this time; without -since, the order is random then. 0 runs all")
+	flag.StringVar(&o.since, "since", "", "run only the mutations in files that have changed since this commit, the latest change first")
+	flag.BoolVar(&o.list, "list", false, "print the mutations and run none")
 	flag.Usage = func() {
 		fmt.Fprintln(os.Stderr, "usage: mutationtest [flags] [PATTERN...]\nA pattern selects mutations by their text in -list.")
 		flag.PrintDefaults()
 	}
 	flag.Parse()
-	if err := run(ctx, os.Stdout, flag.Args(), *within, *list); err != nil {
+	if err := run(ctx, os.Stdout, flag.Args(), o); err != nil {
 		fmt.Fprintln(os.Stderr, "mutationtest:", err)
 		os.Exit(1)
 	}
 }
 
-func run(ctx context.Context, out io.Writer, patterns []string, within time.Duration, list bool) error {
+type options struct {
+	within time.Duration
+	since  string
+	list   bool
+}
+
+func run(ctx context.Context, out io.Writer, patterns []string, o options) error {
 	selected, err := regexp.Compile(strings.Join(patterns, "|")) // matches all without a pattern
 	if err != nil {
 		return err
@@ -66,7 +77,14 @@ func run(ctx context.Context, out io.Writer, patterns []string, within time.Dura
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if within > 0 {
+	switch {
+	case o.since != "":
+		files, err := changedFiles(ctx, ".", o.since)
+		if err != nil {
+			return err
+		}
+		all = inOrderOf(files, all)
+	case o.within > 0:
 		rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	}
 	begin := time.Now()
@@ -75,11 +93,12 @@ func run(ctx context.Context, out io.Writer, patterns []string, within time.Dura
 		if !selected.MatchString(m.String()) {
 			continue
 		}
-		if within > 0 && time.Since(begin) > within {
+		if o.within > 0 && time.Since(begin) > o.within {
+			fmt.Fprintf(out, "the time limit of %s ends the run\n", o.within)
 			break
 		}
 		count++
-		if list {
+		if o.list {
 			fmt.Fprintln(out, m)
 			continue
 		}
@@ -95,12 +114,12 @@ func run(ctx context.Context, out io.Writer, patterns []string, within time.Dura
 		fmt.Fprintf(out, "%s: %s (%.1f s)\n", m, result, time.Since(start).Seconds())
 	}
 	switch {
-	case count == 0:
+	case count == 0 && len(patterns) > 0:
 		return errors.New("no mutation matches the pattern; -list prints all")
 	case failures > 0:
 		return fmt.Errorf("%d of %d mutations are not detected by their test", failures, count)
-	case !list:
-		fmt.Fprintf(out, "the tests detected %d mutations of %d in the project\n", count, len(all))
+	case !o.list:
+		fmt.Fprintf(out, "the tests detected %d mutations of %d\n", count, len(all))
 	}
 	return nil
 }
@@ -129,10 +148,15 @@ func (m mutation) run(ctx context.Context, dir string) error {
 	}
 	// The overlay also applies to the binaries that system tests build.
 	env := append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+file)
-	if out, err := goTool(ctx, env, "build", "-o", os.DevNull, "./"+filepath.Dir(m.file)); err != nil {
+	build := "./" + filepath.Dir(m.file)
+	if strings.HasPrefix(m.testPackage, "cmd/tests/") {
+		build = "./cmd/glimpse" // otherwise the compiler could use up the time of the test, which would count as its failure
+	}
+	if out, err := goTool(ctx, env, "build", "-ldflags=-s", "-o", os.DevNull, build); err != nil {
 		return fmt.Errorf("the changed code does not compile: %s", out)
 	}
-	out, err := goTool(ctx, env, "test", "-tags=servers,netgo,osusergo", "-v", "-count=1", "-timeout=40s", "-run", m.test, "./"+m.testPackage)
+	out, err := goTool(ctx, env, "test", "-tags=servers,netgo,osusergo", "-v", "-vet=off", "-count=1", "-timeout=40s",
+		"-run", m.test, "./"+m.testPackage)
 	switch {
 	case bytes.Contains(out, []byte("no tests to run")):
 		return errors.New("the test does not exist")

@@ -60,11 +60,15 @@ func main() {
 	}
 	// Go's cache of results does not notice changes in the programs that tests start. make check runs go vet.
 	// One package more than processors, because many tests wait for timers and servers.
-	args := append([]string{
+	args := []string{
 		"test", "-json", "-timeout=0", "-count=1", "-vet=off", "-tags=" + *tags, fmt.Sprint("-race=", *race),
 		fmt.Sprint("-p=", runtime.GOMAXPROCS(0)+1),
 		fmt.Sprintf(`-exec="%s" -exec -suite=%s -tags=%s`, self, *suite, *tags),
-	}, packages...)
+	}
+	if *race { // SQLite is translated C. The detector would make each statement many times slower, and can't check its memory.
+		args = append(args, "-gcflags=modernc.org/...=-race=false -d=checkptr=0")
+	}
+	args = append(args, packages...)
 	fmt.Fprintf(os.Stdout, "building and running %d tests in %d packages; the first build takes some minutes\n", len(tests), len(packages))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
