@@ -274,6 +274,7 @@ func (s *Store) abortUpload(ctx context.Context, p objectRef, u upload, marked b
 	}
 	h, err := s.requestHeader(ctx, p, request{method: http.MethodHead, container: p.container, object: p.object})
 	switch {
+	//mutate:false TestStoreSuite/Glance/the_id
 	case err == nil && h.Get(metaUpload) == u.id:
 		return true, nil
 	case err != nil && !errors.Is(err, backends.ErrNotFound):

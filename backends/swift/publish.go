@@ -26,6 +26,7 @@ func (w *writer) PublicName(ctx context.Context, imageID string) (backends.Publi
 	w.public = w.object
 	w.public.container, w.public.object = w.s.containerName(imageID), imageID
 	switch _, err := w.s.requestHeader(ctx, w.public, request{method: http.MethodHead, container: w.public.container, object: imageID}); {
+	//mutate:false TestStoreSuite/Glance/the_id
 	case err == nil:
 		return backends.PublicName{}, fmt.Errorf("swift: %w", backends.ErrExists)
 	case !errors.Is(err, backends.ErrNotFound):

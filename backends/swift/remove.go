@@ -46,6 +46,7 @@ func (s *Store) removeUploaded(ctx context.Context, p objectRef, u upload) error
 	if errors.Is(err, backends.ErrNotFound) {
 		return nil
 	}
+	//mutate:replace TestStoreSuite/Glance/late || h.Get(metaUpload) != u.id => || h == nil
 	if err != nil || h.Get(metaUpload) != u.id {
 		return err
 	}

@@ -250,6 +250,7 @@ func (w *writer) finishUpload(ctx context.Context) error {
 // putObject creates the object from its data, or from its segments.
 func (w *writer) putObject(ctx context.Context) error {
 	c := request{method: http.MethodPut, container: w.object.container, object: w.upload.object, header: map[string]string{
+		//mutate:replace TestStoreSuite/Glance/late "If-None-Match": "*", =>
 		"If-None-Match": "*", "Content-Type": "application/octet-stream",
 		metaUpload: w.upload.id, metaSize: strconv.FormatInt(w.written, 10),
 	}}
