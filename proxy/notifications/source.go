@@ -143,6 +143,7 @@ func imagePayload(m image.Image) object {
 		}
 	}
 	return object{
+		//mutate:replace cmd/glimpse/node.TestEventsContainNoSecrets m.Name => append(m.Locations, image.Location{})[0].URL.Reveal()
 		"id": m.ID, "name": m.Name, "status": string(m.Status), "created_at": formatTime(m.CreatedAt), "updated_at": formatTime(m.UpdatedAt),
 		"min_disk": m.MinDisk, "min_ram": m.MinRAM, "protected": m.Protected, "checksum": m.Checksum, "owner": m.Owner,
 		"disk_format": m.DiskFormat, "container_format": m.ContainerFormat, "size": m.Size, "virtual_size": m.VirtualSize,

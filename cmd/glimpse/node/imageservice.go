@@ -167,6 +167,7 @@ func (s *imageService) openAPI(ctx context.Context) error {
 	}
 	api.Images, api.Tags, api.Members, api.Metadefs, api.Caches, api.Disks = s.tracer.Images(s.records), s.registry, s.registry, s.registry, allCaches{s.registry, s.caching}, s.disks
 	api.Operations, api.Import, api.Tasks, api.DeleteKey = s.operations, s.importer, s.registry, s.deleteKey
+	//mutate:replace TestTokenOfUserReachesOnlyConfiguredGlance s.config.Import.GlanceURLs => nil
 	api.HostGuard, api.GlanceURLs = apiHostGuard(s.config), s.config.Import.GlanceURLs
 	if api.GlanceClient, err = glanceClient(s.Node); err != nil {
 		return err
@@ -175,6 +176,7 @@ func (s *imageService) openAPI(ctx context.Context) error {
 		return err
 	}
 	if s.cluster != nil {
+		//mutate:delete cmd/tests/systest.TestOtherNodeRefusesRestOfRefusedUpload
 		api.Peers = upstreamPeers{s.cluster}
 	}
 	s.proxy, err = proxy.New(api)

@@ -89,6 +89,7 @@ func openRegions(n *Node, limits fetch.Limits) (*remote.Source, error) {
 // glanceClient returns the client for a Glance on the same database, or nil if the configuration has none. A trial has none:
 // the Glance would change or delete the image of the original.
 func glanceClient(n *Node) (*http.Client, error) {
+	//mutate:replace TestStoresOfTrialKeepData || n.config.Trial =>
 	if len(n.config.Import.GlanceURLs) == 0 || n.config.Trial {
 		return nil, nil
 	}

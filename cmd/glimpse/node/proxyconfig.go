@@ -99,6 +99,7 @@ func openAuth(ctx context.Context, c config.Config, log *slog.Logger) (identity.
 func openQuotas(n *Node, r registry.Quotas) (*quota.Service, error) {
 	//mutate:replace TestConfiguredLimitsRefuseRequests int64(n.config.API.UserStorageQuota) => 0
 	c := quota.Config{Registry: r, Storage: int64(n.config.API.UserStorageQuota), OnRefuse: func(limit string) { n.metrics.overQuota.WithLabelValues(limit).Inc() }}
+	//mutate:false cmd/tests/systest.TestKeystoneLimitsApply
 	if n.config.API.UseKeystoneLimits {
 		limits, err := quota.NewKeystone(n.config.Auth.Keystone)
 		if err != nil {

@@ -31,6 +31,7 @@ func (f *fileSystem) lookupDisk(cancel <-chan struct{}, h *fuse.InHeader, sha1 s
 	p := dirEntry{rootNode, diskPrefix + sha1}
 	st, err := stat(f.root, p.name)
 	known := err == nil
+	//mutate:false TestOnlySomeUsersCanReadDisk
 	if !known && !f.users[h.Uid] {
 		return unix.ENOENT
 	}
