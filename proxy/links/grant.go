@@ -40,7 +40,7 @@ var encoding = base64.RawURLEncoding.Strict()
 func (o Options) Sign(g Grant) string {
 	text, _ := json.Marshal(g) // never fails for texts and numbers
 	payload := encoding.EncodeToString(text)
-	//mutate:replace TestNodesInNeighbouringStepsOfKeyChange o.Keys[0] => o.Keys[len(o.Keys)-1]
+	//mutate:replace TestNodesInNeighbouringStepsOfKeyChangeAcceptEachOthersLinks o.Keys[0] => o.Keys[len(o.Keys)-1]
 	return payload + "." + encoding.EncodeToString(sign(sha256.New, o.Keys[0], signedText(g.ImageID, payload)))
 }
 
@@ -53,7 +53,7 @@ func (o Options) Check(imageID, value string, now time.Time) (Grant, error) {
 	mac, macErr := encoding.DecodeString(signature)
 	text, textErr := encoding.DecodeString(payload)
 	g := Grant{ImageID: imageID}
-	//mutate:replace TestNodesInNeighbouringStepsOfKeyChange o.Keys, => slices.Concat(o.Keys, o.SwiftKeys),
+	//mutate:replace TestNodesInNeighbouringStepsOfKeyChangeAcceptEachOthersLinks o.Keys, => slices.Concat(o.Keys, o.SwiftKeys),
 	valid := macErr == nil && textErr == nil && isSigned(sha256.New, o.Keys, signedText(imageID, payload), mac)
 	//mutate:replace TestChangedLinkIsRefused !valid => !valid && false
 	if !valid || json.Unmarshal(text, &g) != nil {
