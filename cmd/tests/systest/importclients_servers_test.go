@@ -86,6 +86,8 @@ func TestOpenStackClientsImportImages(t *testing.T) {
 		testenv.Run(t, env, "bash", "-c", "/usr/bin/"+command+name+" <&-") // glance takes an open standard input for the image
 		id := waitForActive(a, name)
 		a.checkDownload(id, file)
+		// glance allows failures by default, so the first store makes the image active.
+		testkit.WaitUntil(t, "the import has ended", func() bool { return a.show(id)["os_glance_import_task"] == nil })
 		if m := a.show(id); name == "both" && m["stores"] != "main,spare" {
 			t.Errorf("%s is in the stores %v", name, m["stores"])
 		}
