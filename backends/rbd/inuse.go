@@ -46,6 +46,7 @@ func (h *poolHandle) checkUnused(p imageRef) error {
 		return err
 	}
 	for _, w := range watchers {
+		//mutate:false TestImageOpenForWritingIsInUse
 		if !daemons[rados.NotifierID(w.Id)] {
 			return fmt.Errorf("rbd: %w: a client has opened the image", backends.ErrInUse)
 		}
@@ -74,6 +75,7 @@ func (h *poolHandle) checkNoOldClones(snapshot string) error {
 	}
 	for _, pool := range pools {
 		switch found, err := h.hasOldClones(pool, parent); {
+		//mutate:false TestImageWithClonesOfVersion1IsInUse
 		case found:
 			return fmt.Errorf("rbd: %w: the image has clones of version 1", backends.ErrInUse)
 		case errnoOf(err) == syscall.EPERM:

@@ -23,6 +23,7 @@ func (w *writer) PublicName(ctx context.Context, imageID string) (backends.Publi
 	w.public = w.at
 	w.public.image = imageID
 	switch _, err := w.s.readID(ctx, w.public.locator()); {
+	//mutate:false TestStoreSuite/Glance/the_id
 	case err == nil:
 		return backends.PublicName{}, fmt.Errorf("rbd: %w", backends.ErrExists)
 	case !errors.Is(err, backends.ErrNotFound):
@@ -40,6 +41,7 @@ func (s *Store) AbortPublic(ctx context.Context, name backends.PublicName) (comp
 	if errors.Is(err, backends.ErrNotFound) {
 		return false, nil
 	}
+	//mutate:replace TestStoreSuite/Glance/late id == name.Identity => id != ""
 	return err == nil && id == name.Identity, err
 }
 

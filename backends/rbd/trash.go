@@ -75,6 +75,7 @@ func (h *poolHandle) waitsForClones(id string) (bool, error) {
 		return false, cError(code)
 	}
 	defer C.rbd_trash_get_cleanup(&info)
+	//mutate:replace TestEmptyTrashKeepsWhatOthersHavePutThere == => !=
 	return info.source == C.RBD_TRASH_IMAGE_SOURCE_USER_PARENT, nil
 }
 

@@ -101,12 +101,18 @@ func TestImageOpenForWritingIsInUse(t *testing.T) {
 		if err := h.openImage(p.image, "", true); err != nil {
 			return struct{}{}, err
 		}
+		if used, err := s.InUse(t.Context(), at); err != nil || !used {
+			t.Errorf("an image that is open for writing is not in use: %v", err)
+		}
 		if err := s.Delete(t.Context(), at); !errors.Is(err, backends.ErrInUse) {
 			t.Errorf("an image that is open for writing was removed: %v", err)
 		}
 		return struct{}{}, h.closeImage()
 	})
 	testkit.Must(t, err)
+	if _, err := s.Stat(t.Context(), at); err != nil {
+		t.Errorf("the refused deletion has removed the snapshot: %v", err)
+	}
 	// An image with readers can be removed. The readers must get an error, and not the zeros
 	// that librbd returns.
 	data := backendtest.MakeData(6 << 20)

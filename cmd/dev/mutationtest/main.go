@@ -148,15 +148,22 @@ func (m mutation) run(ctx context.Context, dir string) error {
 	}
 	// The overlay also applies to the binaries that system tests build.
 	env := append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+file)
+	tags := "-tags=servers,netgo,osusergo"
+	if bytes.HasPrefix(src, []byte("//go:build ceph\n")) {
+		ceph, err := exec.CommandContext(ctx, ".ci/ceph-tags").Output()
+		if err != nil || len(ceph) == 0 {
+			return errors.New("librbd or a C compiler is missing; make test-deps installs them")
+		}
+		tags, env = tags+","+strings.Join(strings.Fields(string(ceph)), ","), append(env, "CGO_ENABLED=1")
+	}
 	build := "./" + filepath.Dir(m.file)
 	if strings.HasPrefix(m.testPackage, "cmd/tests/") {
 		build = "./cmd/glimpse" // otherwise the compiler could use up the time of the test, which would count as its failure
 	}
-	if out, err := goTool(ctx, env, "build", "-ldflags=-s", "-o", os.DevNull, build); err != nil {
+	if out, err := goTool(ctx, env, "build", tags, "-ldflags=-s", "-o", os.DevNull, build); err != nil {
 		return fmt.Errorf("the changed code does not compile: %s", out)
 	}
-	out, err := goTool(ctx, env, "test", "-tags=servers,netgo,osusergo", "-v", "-vet=off", "-count=1", "-timeout=40s",
-		"-run", m.test, "./"+m.testPackage)
+	out, err := goTool(ctx, env, "test", tags, "-v", "-vet=off", "-count=1", "-timeout=40s", "-run", m.test, "./"+m.testPackage)
 	switch {
 	case bytes.Contains(out, []byte("no tests to run")):
 		return errors.New("the test does not exist")
