@@ -65,8 +65,10 @@ func main() {
 		fmt.Sprint("-p=", runtime.GOMAXPROCS(0)+1),
 		fmt.Sprintf(`-exec="%s" -exec -suite=%s -tags=%s`, self, *suite, *tags),
 	}
-	if *race { // SQLite is translated C. The detector would make each statement many times slower, and can't check its memory.
-		args = append(args, "-gcflags=modernc.org/...=-race=false -d=checkptr=0")
+	if *race {
+		// SQLite is translated C. The detector would make each statement many times slower, and can't check its memory. All other
+		// packages need the detector: the linker may take their copy of generic code such as sync.Map, for the whole program.
+		args = append(args, "-gcflags=modernc.org/...=-d=checkptr=0", "-gcflags=modernc.org/sqlite/lib=-race=false -d=checkptr=0")
 	}
 	args = append(args, packages...)
 	fmt.Fprintf(os.Stdout, "building and running %d tests in %d packages; the first build takes some minutes\n", len(tests), len(packages))
