@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -110,8 +111,8 @@ func TestUnmountedFolderIsUnusedUntilMounted(t *testing.T) {
 			testkit.Must(t, os.Rename(folder, folder+".elsewhere"))
 			testkit.Must(t, os.Mkdir(folder, 0o755))
 
-			var away int
-			s, log := guarded(t, r, func(c *Config) { c.ReadOnly = readOnly; c.OnUnavailable = func(n int) { away += n } }, folder)
+			var away atomic.Int64
+			s, log := guarded(t, r, func(c *Config) { c.ReadOnly = readOnly; c.OnUnavailable = func(n int) { away.Add(int64(n)) } }, folder)
 			_, serr := s.Stat(t.Context(), at)
 			_, oerr := s.Open(t.Context(), at, "", 0, -1)
 			_, cerr := s.Create(t.Context(), "new", 1)
@@ -126,8 +127,10 @@ func TestUnmountedFolderIsUnusedUntilMounted(t *testing.T) {
 			if left := names(t, folder); len(left) > 0 {
 				t.Errorf("%q were written below the missing file system", left)
 			}
-			if log.Count("level=ERROR") != 1 || log.Count("Mount its file system") != 1 || away != 1 {
-				t.Errorf("away %d, log: %s", away, log.String())
+			// The periodic check may be the first to miss the folder.
+			testkit.WaitUntil(t, "the folder is reported", func() bool { return away.Load() > 0 && log.Count("level=ERROR") > 0 })
+			if log.Count("level=ERROR") != 1 || log.Count("Mount its file system") != 1 || away.Load() != 1 {
+				t.Errorf("away %d, log: %s", away.Load(), log.String())
 			}
 
 			testkit.Must(t, os.Remove(folder))
