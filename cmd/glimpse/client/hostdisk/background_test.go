@@ -98,6 +98,7 @@ func TestReadOrderHasNoHoles(t *testing.T) {
 		for _, b := range bootOrder(400) {
 			checkRead(t, d, content, int(b)*block, 100)
 		}
+		synctest.Wait() // the disk learns its holes in the background
 		testkit.Must(t, d.Close())
 		testkit.Must(t, s.Close())
 		order, err := source.ReadOrder(t.Context(), hostdisk.Image{ID: imageID})
