@@ -50,7 +50,11 @@ func main() {
 	if err != nil || limit <= 0 {
 		exit(errors.New("GLIMPSE_TEST_LIMIT is not a positive duration such as 15m"))
 	}
-	packages, tests, err := plan(*suite, strings.Split(*tags, ","), flag.Args())
+	planTags := strings.Split(*tags, ",")
+	if *race {
+		planTags = append(planTags, "race") // the go command sets this tag, and some tests exclude it
+	}
+	packages, tests, err := plan(*suite, planTags, flag.Args())
 	if err != nil {
 		exit(err)
 	}
