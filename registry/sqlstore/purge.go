@@ -96,7 +96,7 @@ func (db *DB) PurgeLeftovers(ctx context.Context, age time.Duration) (registry.R
 // forEachLeftover calls fn with up to purgeBatch keys at a time, in order. With DISTINCT, MariaDB reads the whole
 // table each time.
 func (db *DB) forEachLeftover(ctx context.Context, l leftover, before time.Time, fn func(keys []string) error) error {
-	//mutate:replace proxy/operations.TestHalfLoadedDatabaseDeletesNothing || !loaded =>
+	//mutate:replace proxy/operations.TestHalfLoadedDatabaseDeletesNothing !loaded => !loaded && false
 	if loaded, err := db.seemsLoaded(ctx, l.owner.table); err != nil || !loaded {
 		return err
 	}

@@ -82,7 +82,7 @@ func (r *Request) pushURL(ctx context.Context) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	//mutate:replace TestClientChecksForServiceThatDoesNot isChecked || r.Expected == "" && !r.IfChanged => true
+	//mutate:replace TestClientChecksForServiceThatDoesNot isChecked || => isChecked || true ||
 	if format != nil && (isChecked || r.Expected == "" && !r.IfChanged) {
 		r.Attributes["disk_format"] = format
 		return r.importURL(ctx)
