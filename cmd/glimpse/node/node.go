@@ -25,6 +25,7 @@ import (
 	"glimpse/proxy/notifications"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/quota"
+	"glimpse/proxy/tally"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
@@ -54,6 +55,9 @@ type Node struct {
 	db           *sqlstore.DB
 	settings     clusterSettings
 	eventTargets []notifications.Target
+
+	// Why downloads were not redirected, and not compressed. nil: the node has no such service.
+	directTally, compressionTally *tally.Tally
 
 	stores      []origin.Store // renewStores updates their credentials
 	proxy       *proxy.Server
