@@ -115,6 +115,14 @@ func (p *Page) WaitForText(id, text string) {
 	p.WaitFor(fmt.Sprintf("document.getElementById(%q)?.textContent.includes(%q)", id, text))
 }
 
+// HTML returns the present content of the page.
+func (p *Page) HTML() string {
+	p.t.Helper()
+	html, err := chromedp.Run(p.ctx, chromedp.Evaluate[string]("document.documentElement.outerHTML"))
+	p.check(err)
+	return html
+}
+
 // Click clicks on the first element that a CSS selector finds.
 func (p *Page) Click(selector string) {
 	p.t.Helper()

@@ -133,6 +133,8 @@ func (n *Node) openOperatorAPI(ctx context.Context) (err error) {
 	c := n.config
 	n.runner = periodic.New(periodic.Config{Leases: n.db, Node: cmp.Or(nodeName(c), n.id), Log: n.log, Limits: serviceLimits(c), ClientBytes: n.clientBytes})
 	n.metrics.registerServices(n.runner)
+	n.metrics.registerFeature(directDescs, n.directCounts)
+	n.metrics.registerFeature(compressionDescs, n.compressionCounts)
 	n.status = newStatusCollector(n)
 	n.onClose(func(context.Context) error { n.status.Close(); return nil })
 	routes := append(n.opsRoutes, cacheVerification{n.cacheAuditor, n.runner}.registerHandlers, n.status.Register, n.registerSupport)

@@ -27,9 +27,11 @@ type Config struct {
 	Self     string              // id of this node
 	Members  func() []Member     // all nodes that this node considers alive, also itself
 	Failed   func() []FailedNode // the missed nodes
-	Local    func() NodeReport   // of this node, without History and Warnings; Transfers has single transfers
+	Local    func() NodeReport   // of this node, without History, Features and Warnings; Transfers has single transfers
 	Traffic  func() Traffic      // of this node, since its start
 	Warnings *Warnings
+	// Direct and Compression may be nil.
+	Direct, Compression CountSource
 	// Fetch requests the report of another node.
 	Fetch func(ctx context.Context, id string) (NodeReport, error)
 }
@@ -42,6 +44,8 @@ type Collector struct {
 	stop    context.CancelFunc
 	slots   chan struct{}
 	fetches sync.WaitGroup
+
+	direct, compression countRecorder
 
 	mu    sync.Mutex
 	peers map[string]*peer // by id
@@ -59,12 +63,19 @@ type peer struct {
 // NewCollector returns a collector. The caller must call Close.
 func NewCollector(c Config) *Collector {
 	col := &Collector{config: c, slots: make(chan struct{}, maxFetches), peers: map[string]*peer{}}
+	col.direct.source, col.compression.source = c.Direct, c.Compression
 	col.ctx, col.stop = context.WithCancel(context.Background())
 	return col
 }
 
-// Run records the traffic of this node until ctx ends.
-func (c *Collector) Run(ctx context.Context) { c.history.run(ctx, c.config.Traffic) }
+// Run records the traffic and the counts of this node until ctx ends.
+func (c *Collector) Run(ctx context.Context) {
+	var recorders sync.WaitGroup
+	defer recorders.Wait()
+	recorders.Go(func() { c.direct.run(ctx) })
+	recorders.Go(func() { c.compression.run(ctx) })
+	c.history.run(ctx, c.config.Traffic)
+}
 
 // Close cancels the requests to other nodes and waits for their end.
 func (c *Collector) Close() {
@@ -78,6 +89,7 @@ func (c *Collector) Close() {
 func (c *Collector) NodeReport() NodeReport {
 	r := c.config.Local()
 	r.History, r.Warnings = c.history.snapshot(), c.config.Warnings.List()
+	r.Features = &Features{Direct: c.direct.periods(), Compression: c.compression.periods()}
 	r.Transfers = groupTransfers(r.Transfers)
 	if more := len(r.Transfers) - maxTransfers; more > 0 {
 		r.Transfers, r.MoreTransfers = r.Transfers[:maxTransfers], more

@@ -5,7 +5,8 @@
 //	                                         └──► Config.Fetch    the other nodes, in parallel
 //
 // Collector.Report asks the other nodes for their NodeReport, and merges all of them. Collector.Run
-// measures the traffic of this node for the chart. Warnings keeps the last warnings of the log.
+// measures the traffic of this node for the chart, and keeps the counts of direct and compressed
+// downloads for a day. Warnings keeps the last warnings of the log.
 //
 // Guarantees:
 //
@@ -24,5 +25,5 @@
 //
 // Only the counters since the start of each node are kept, in memory.
 //
-// The mutexes of Collector, Warnings and history are never locked together.
+// The mutexes of Collector, Warnings and the recorders are never locked together.
 package status

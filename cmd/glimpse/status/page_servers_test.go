@@ -3,29 +3,66 @@
 package status
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"glimpse/bench/testenv/browser"
+	"glimpse/proxy/tally"
 )
+
+// openPage shows the reports of a collector. After the test, the console must be empty.
+func openPage(t *testing.T, c *Collector) *browser.Page {
+	mux := http.NewServeMux()
+	c.Register(mux)
+	s := httptest.NewServer(mux)
+	t.Cleanup(s.Close)
+	p := browser.Open(t, s.URL, 1280)
+	t.Cleanup(func() {
+		if m := p.Messages(); len(m) > 0 {
+			t.Errorf("messages in the console: %q", m)
+		}
+	})
+	return p
+}
+
+// scriptValue matches what JavaScript prints for a missing field, a division by 0, or a value of the wrong type.
+var scriptValue = regexp.MustCompile(`.{0,60}(\[object |\b(undefined|NaN|null|Infinity|Invalid Date|true|false)\b).{0,60}`)
+
+// checkValues looks at all texts and attributes of the page.
+func checkValues(t *testing.T, p *browser.Page) {
+	t.Helper()
+	for _, found := range scriptValue.FindAllString(strings.ReplaceAll(p.HTML(), `aria-hidden="true"`, ""), -1) {
+		t.Errorf("the page contains %q", found)
+	}
+}
 
 func TestPageShowsLargeClusterOnAllScreens(t *testing.T) {
 	var shown sample
 	shown.uploaded.Store(9 << 30)
-	mux := http.NewServeMux()
-	sampleCluster(t, &shown).Register(mux)
-	s := httptest.NewServer(mux)
-	defer s.Close()
-	p := browser.Open(t, s.URL, 1280)
+	p := openPage(t, sampleCluster(t, &shown))
 	p.WaitForText("summary", "3 of 46 nodes don't work")
 	p.WaitForText("transfers", "45 % of 20 GiB")
+	for id, texts := range map[string][]string{
+		"direct":      {"93 %", "385 of 412 downloads in the last hour", sampleMistake.Remedy, "the address 10.1.4.17", "2.1 TiB went past"},
+		"compression": {"75 %", "in the last 24 hours", sampleCoding.Remedy, "1 node is not counted", "396 GiB stayed off the network"},
+	} {
+		for _, text := range texts {
+			p.WaitForText(id, text)
+		}
+	}
+	checkValues(t, p)
 	p.Capture("desktop", 1280, "light") // its upper part is docs/status-page.png
 	p.Capture("desktop-dark", 1280, "dark")
 	p.Capture("tablet", 800, "light")
 	p.Capture("phone", 375, "light")
 	shown.hostile.Store(true)
 	p.WaitForText("transfers", "<script>alert(1)</script>")
+	p.WaitForText("direct", "<img src=x onerror=alert(2)>")
 	for _, width := range []int64{320, 375, 600, 800, 1000} {
 		if n := p.Resize(width); n > 0 {
 			t.Errorf("the page is %d pixels wider than a screen of %d pixels", n, width)
@@ -35,7 +72,35 @@ func TestPageShowsLargeClusterOnAllScreens(t *testing.T) {
 	p.WaitForText("transfers", "75 % of 20 GiB") // the page updates itself
 	p.Click("#nodes button")
 	p.WaitForText("nodes", "compute40")
-	if m := p.Messages(); len(m) > 0 {
-		t.Errorf("messages in the console: %q", m)
+	checkValues(t, p)
+}
+
+func TestPageShowsFeaturesOnlyWhereTheyAreUsed(t *testing.T) {
+	var step atomic.Int64
+	c := newTestCollector(nil)
+	defer c.Close()
+	c.config.Cluster = ""
+	c.config.Local = func() NodeReport {
+		r := NodeReport{Details: Details{Ready: true, Version: fmt.Sprint("step ", step.Load())}}
+		if step.Load() == 1 {
+			r.Traffic.Compression = 5 << 20
+		}
+		return r
+	}
+	c.direct.source = func() (tally.Counts, bool) {
+		return tally.Counts{Skipped: []tally.Skipped{{Reason: sampleExpected, Count: step.Load() - 2}}}, step.Load() >= 2
+	}
+	p := openPage(t, c)
+	for i, want := range []string{
+		"",
+		"CompressionSince the start, 5.0 MiB stayed off the network.",
+		"Direct downloads–No suitable download in the last 24 hours.",
+		"Direct downloads–No suitable download in the last 24 hours.Most frequent reason, for 1 download: other_network" +
+			sampleExpected.Remedy + ".",
+	} {
+		step.Store(int64(i))
+		p.WaitForText("nodes", fmt.Sprint("step ", i))
+		p.WaitFor(fmt.Sprintf(`document.getElementById("features").textContent === %q`, want))
+		checkValues(t, p)
 	}
 }

@@ -9,7 +9,29 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"glimpse/proxy/tally"
 )
+
+var (
+	sampleMistake = tally.Reason{
+		Name: "unknown_scheme",
+		Remedy: "The load balancer does not say whether clients use TLS. Let it set X-Forwarded-Proto, or add scheme: http to the entry of " +
+			"api.direct_downloads: only if these clients use http://, otherwise their tokens travel unencrypted",
+	}
+	sampleExpected = tally.Reason{Name: "other_network", Remedy: "No entry of api.direct_downloads contains the client", Expected: true}
+	sampleCoding   = tally.Reason{Name: "no_coding", Remedy: "The client offers no coding of api.compress_downloads"}
+)
+
+// sampleFeatures returns the counts of a node that uses both features.
+func sampleFeatures(s *sample) *Features {
+	mistake := tally.Skipped{Reason: sampleMistake, Count: 27, Address: s.name("10.1.4.17", "<img src=x onerror=alert(2)>")}
+	mistake.Name = s.name(mistake.Name, strings.Repeat("long", 100))
+	return &Features{
+		Direct:      &Periods{Hour: tally.Counts{Used: 385, Skipped: []tally.Skipped{{Reason: sampleExpected, Count: 90}, mistake}}},
+		Compression: &Periods{Day: tally.Counts{Used: 300, Skipped: []tally.Skipped{{Reason: sampleCoding, Count: 100, Address: "10.1.0.9"}}}},
+	}
+}
 
 // sampleHistory returns the traffic of two waves of downloads. Only the first one needs the image stores.
 func sampleHistory() History {
@@ -31,7 +53,7 @@ func sampleMember(name, zone, role, state string, share float64) Member {
 // sample changes while a page shows the cluster.
 type sample struct {
 	uploaded atomic.Int64 // bytes
-	hostile  atomic.Bool  // images have names that are hard to show
+	hostile  atomic.Bool  // images and reasons have texts that are hard to show
 }
 
 func (s *sample) name(good, bad string) string {
@@ -52,14 +74,14 @@ func sampleCluster(t *testing.T, s *sample) *Collector {
 	}
 	details := Details{
 		Version: "1.2.3", Uptime: 266400, Ready: true, Cache: Cache{Memory: 7 << 30, MemoryLimit: 8 << 30, Disk: 380 << 30, DiskLimit: 500 << 30},
-		Traffic: Traffic{Clients: 3 << 40, OwnCache: 2800 << 30, Stores: 45 << 30},
+		Traffic: Traffic{Clients: 3 << 40, OwnCache: 2800 << 30, Stores: 45 << 30, Peers: 1 << 40, Direct: 50 << 30, Compression: 9 << 30},
 	}
 	services := []Service{
 		{Name: "auditor", State: "running", LastRun: 200, Seen: 1204, Done: 1},
 		{Name: "cache-queue", State: "waiting", LastRun: 2},
 		{Name: "purger", State: "waiting", LastRun: 1800, OncePerCluster: true, Seen: 12, Done: 12},
 		{Name: "reaper", State: "waiting", LastRun: 14},
-		{Name: "replicator", State: "waiting", LastRun: 4, Seen: 220, Bytes: 5 << 30},
+		{Name: "replicator", State: "waiting", LastRun: 4, Seen: 220, Left: 2, Bytes: 5 << 30},
 		{Name: "sweeper", State: "paused", LastRun: 2400},
 		{Name: "updater", State: "waiting", LastRun: -1},
 	}
@@ -72,9 +94,12 @@ func sampleCluster(t *testing.T, s *sample) *Collector {
 			r, k := NodeReport{Details: details}, int64(id[len(id)-1]-'0')
 			r.Uptime, r.Cache.Memory, r.Cache.Disk = r.Uptime-k*7300, r.Cache.Memory-k<<29, r.Cache.Disk-k*17<<30
 			r.Traffic.Clients, r.Traffic.OwnCache = r.Traffic.Clients-k*201<<30, r.Traffic.OwnCache-k*230<<30
+			r.Features = &Features{}
 			switch id {
+			case "id-ctl5":
+				r.Features = nil
 			case "id-ctl2":
-				r.History = sampleHistory()
+				r.History, r.Features, r.MoreTransfers = sampleHistory(), sampleFeatures(s), 3
 				r.Transfers = []Transfer{
 					{Image: "0b9c2e1e-1fd5-4a3c-9a0e-0f6b6b8f7a11", Name: "ubuntu-24.04", Kind: Download, Count: 118, Done: 150 << 30, Size: 260 << 30, Rate: 2200 << 20, Age: 71},
 					{Image: "5dd1b1c2-9d62-4d8f-8d5f-7ac5a1c6c1f2", Name: s.name("windows-server-2025", strings.Repeat("windowsserver", 12)), Kind: Upload, Count: 1, Done: s.uploaded.Load(), Size: 20 << 30, Rate: 190 << 20, Age: 48},
@@ -88,7 +113,7 @@ func sampleCluster(t *testing.T, s *sample) *Collector {
 					{Time: time.Now().Add(-26 * time.Hour), Level: "warn", Message: "could not write to the node table; until that works, this node does not cache image records", Details: `error="dial tcp 10.0.0.5:3306: connect: connection refused"`, Count: 1},
 				}
 			case "id-ctl4":
-				r.Activity = "fetching 41 of 120 GiB from ctl5"
+				r.Activity, r.Received, r.HandedOver, r.Cache.DiskSize = "fetching 41 of 120 GiB from ctl5", 41<<30, 1<<30, 600<<30
 			case "id-compute07":
 				return r, errors.New("no answer")
 			}

@@ -17,6 +17,9 @@ type Report struct {
 	Direct  int64   `json:"direct_bytes"` // sent past the load balancer, since the start of each node
 	// Compression counts the bytes that clients did not have to receive, since the start of each node.
 	Compression int64 `json:"compression_saved_bytes"`
+	// The usage of a feature is nil if no node uses the feature.
+	DirectUsage      *Usage `json:"direct_downloads,omitempty"`
+	CompressionUsage *Usage `json:"compressed_downloads,omitempty"`
 
 	Nodes         []Node     `json:"nodes"` // in the order of their zones; within a zone, nodes with problems come first
 	Transfers     []Transfer `json:"transfers"`
@@ -125,7 +128,8 @@ type NodeReport struct {
 	MoreTransfers int          `json:"more_transfers,omitempty"`
 	Services      []Service    `json:"services,omitempty"`
 	Warnings      []Warning    `json:"warnings,omitempty"`
-	Failed        []FailedNode `json:"failed,omitempty"` // the missed nodes; only nodes of 0.3.0 show those of others
+	Failed        []FailedNode `json:"failed,omitempty"`   // the missed nodes; only nodes of 0.3.0 show those of others
+	Features      *Features    `json:"features,omitempty"` // nil: the node has 0.4.0 or an earlier version
 	// ReasonsCoverServices is set if Reasons also explain the errors of Services. Nodes of 0.3.0 don't set it.
 	ReasonsCoverServices bool `json:"reasons_cover_services,omitempty"`
 }

@@ -22,6 +22,9 @@ type Screen struct {
 	ASCII         bool // the terminal shows only ASCII characters
 }
 
+// minHeight is the number of lines that the head needs without remedies.
+const minHeight = 12
+
 // panel is a list with a title. A small screen shows only its first rows.
 type panel struct {
 	title string
@@ -121,13 +124,59 @@ func (s Screen) formatHead(r Report) []string {
 	if r.Cluster != "" {
 		lines = append(lines, s.chart("Between nodes", r.History, r.History.Peers, top))
 	}
-	if r.Direct > 0 {
-		lines = append(lines, fmt.Sprintf("%-18s%10s  went past the load balancer", "Direct downloads", formatBytes(r.Direct)))
+	return slices.Concat(lines, s.formatFeature("Direct downloads", r.DirectUsage, r.Direct, "went past the load balancer"),
+		s.formatFeature("Compression", r.CompressionUsage, r.Compression, "saved on the network"))
+}
+
+// formatFeature returns the share of the downloads that use a feature, its effect in bytes, and the main reason of the others.
+func (s Screen) formatFeature(label string, u *Usage, bytes int64, effect string) []string {
+	if u == nil {
+		if bytes > 0 { // from nodes of 0.4.0
+			return []string{fmt.Sprintf("%-18s%10s  %s", label, formatBytes(bytes), effect)}
+		}
+		return nil
 	}
-	if r.Compression > 0 {
-		lines = append(lines, fmt.Sprintf("%-18s%10s  saved on the network", "Compression", formatBytes(r.Compression)))
+	period := "the last hour"
+	if hours := u.Period / 3600; hours != 1 {
+		period = fmt.Sprintf("the last %d hours", hours)
 	}
-	return lines
+	line := fmt.Sprintf("%-18s%10s  no suitable download in %s", label, "-", period)
+	if all := u.Used + u.Skipped; all > 0 {
+		line = fmt.Sprintf("%-18s%10s  %d of %d in %s", label, formatPercent(u.Share), u.Used, all, period)
+	}
+	if bytes > 0 {
+		line += "; since start, " + formatBytes(bytes) + " " + effect
+	}
+	if u.Uncounted > 0 {
+		line += fmt.Sprintf("; not counted, because of an old version: %d of the nodes", u.Uncounted)
+	}
+	if reason, ok := u.mainReason(); ok {
+		return append([]string{line}, s.formatReason(reason)...)
+	}
+	return []string{line}
+}
+
+// formatReason shows a remedy completely or not at all, because its end may be a condition or a warning.
+func (s Screen) formatReason(r SkipReason) []string {
+	const indent = "    "
+	head := fmt.Sprintf("%d x %s", r.Count, r.Name)
+	if r.Address != "" {
+		head += fmt.Sprintf(" (%s saw %s)", r.Node, r.Address)
+	}
+	for _, remedy := range []string{r.Remedy, "glimpse top --once shows the remedy"} {
+		all := usertext.Line(head + ": " + remedy)
+		if s.Width > len(indent) {
+			all = text.WrapSoft(all, s.Width-len(indent))
+		}
+		lines := strings.Split(indent+strings.ReplaceAll(all, "\n", "\n"+indent), "\n")
+		if !r.Expected {
+			lines[0] = "  ! " + lines[0][len(indent):]
+		}
+		if s.Height == 0 || len(lines) <= (s.Height-minHeight)/3 { // each feature gets a third of the further lines
+			return lines
+		}
+	}
+	return nil
 }
 
 func formatSavings(label string, s Savings) string {

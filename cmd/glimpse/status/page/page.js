@@ -7,6 +7,7 @@ const nodesPerZone = 8
 
 // --- drawing -------------------------------------------------------------------------------------
 
+// el returns a description, not an element of the page. Only draw can show it.
 const el = (tag, attrs, ...children) => ({ tag, attrs: attrs ?? {}, children })
 
 // draw makes the content of an element equal to a description. It changes only what differs, so that
@@ -90,6 +91,36 @@ function showSavings(id, title, s) {
 	}
 	draw(find(id), el("p", null, title), el("p", { class: "big" }, percent(s.saved_ratio)), bar(s.saved_ratio, 1),
 		el("p", { class: "quiet" }, `Clients received ${bytes(s.clients_bytes)}. The image stores sent ${s.stores_bytes ? bytes(s.stores_bytes) : "nothing"}.`))
+}
+
+// usage describes the share of the downloads that have used a feature, and the main reason of the others.
+function usage(u, verb) {
+	const all = u.used + u.skipped, hours = u.period_seconds / 3600
+	const period = hours === 1 ? "the last hour" : `the last ${hours} hours`
+	const reason = (u.used === 0 || u.skipped > 0) && u.reasons[0] // the rule of mainReason in features.go
+	return [
+		el("p", { class: "big" }, all > 0 ? percent(u.share) : "–"), all > 0 && bar(u.share, 1),
+		el("p", { class: "quiet" }, all > 0 ? `${u.used} of ${count(all, "download", "downloads")} in ${period} ${u.used === 1 ? "was" : "were"} ${verb}.`
+			: `No suitable download in ${period}.`,
+			u.uncounted_nodes > 0 && ` ${count(u.uncounted_nodes, "node is", "nodes are")} not counted: the version is too old.`),
+		reason && el("div", { class: "reason" },
+			el("p", null, !reason.expected && "⚠ ", `Most frequent reason, for ${count(reason.count, "download", "downloads")}: `, el("code", null, reason.reason)),
+			el("p", null, reason.remedy, "."),
+			reason.address && el("p", { class: "quiet" }, `Node ${reason.node} saw the address `, el("code", null, el("bdi", null, reason.address)), ".")),
+	]
+}
+
+// Nodes of 0.4.0 report only bytes.
+function showFeatures(r) {
+	const features = [
+		["direct", "Direct downloads", r.direct_downloads, "direct", r.direct_bytes, "went past the load balancer"],
+		["compression", "Compression", r.compressed_downloads, "compressed", r.compression_saved_bytes, "stayed off the network"],
+	]
+	draw(find("features"), features.map(([id, title, u, verb, total, effect]) => {
+		const [share, meter, counts, reason] = u ? usage(u, verb) : []
+		return (u || total > 0) && el("section", { id, class: "tile", "aria-labelledby": `${id}-title` }, el("h2", { id: `${id}-title` }, title),
+			share, meter, counts, total > 0 && el("p", { class: "quiet" }, `Since the start, ${bytes(total)} ${effect}.`), reason)
+	}))
 }
 
 const steps = 60
@@ -234,11 +265,9 @@ function show(r) {
 	draw(find("place"), r.cluster ? `Cluster ${r.cluster}, seen by node ${r.self}` : `Node ${r.self}`)
 	showHealth(r)
 	showSavings("total", "Since the start", r.total)
-	if (r.direct_bytes) find("total").append(el("p", { class: "quiet" }, `${bytes(r.direct_bytes)} went past the load balancer.`))
-	const saved = r.compression_saved_bytes
-	if (saved) find("total").append(el("p", { class: "quiet" }, `Compression saved ${bytes(saved)} on the network.`))
 	showSavings("recent", "Last 5 minutes", r.recent)
 	showTraffic(r)
+	showFeatures(r)
 	showNodes(r)
 	showTransfers(r)
 	showWarnings(r)
