@@ -153,6 +153,15 @@ and sum by (job) (rate(glimpse_cache_evicted_bytes_total{tier="disk"}[6h])) > 1e
 		summary:     "The cache of {{ $labels.job }} is too small for the images in use",
 		description: "More than half of the downloaded data comes from the image stores, while the disk caches evict data. Increase cache.disk.size or add nodes.",
 	},
+	{
+		// The period is a day, because many clouds download only a few images in this time. One or two skipped downloads are
+		// normal when a node stops.
+		name: "GlimpseDirectDownloadsSkipped", severity: warning, wait: "15m",
+		expr:    direct.share("[1d]") + " < 0.8\nand round(sum by (job) (" + direct.mistakes("[1d]") + ")) >= 3",
+		summary: "Only {{ $value | humanizePercentage }} of the downloads from {{ $labels.job }} go past the load balancer",
+		description: "The other downloads work, but share the link of the load balancer. " + direct.mainReason("[1d]") +
+			"`glimpse top` shows the share of the last hour.",
+	},
 }
 
 // checkAlerts returns an error for each metric or label that does not exist.

@@ -28,7 +28,7 @@ func (v inventory) check(expr, template string) error {
 		results, errs = append(results, labels...), append(errs, err)
 	}
 	for _, m := range templatePattern.FindAllStringSubmatch(template, -1) {
-		if !slices.Contains(results, m[1]) {
+		if m[1] != "end" && !slices.Contains(results, m[1]) { // {{ end }} is an action of the template
 			errs = append(errs, fmt.Errorf("the results have no label %s: %s", m[1], expr))
 		}
 	}

@@ -239,3 +239,60 @@ tests:
       - expr: 'ALERTS{alertstate="firing"}'
         eval_time: 80m
         exp_samples: [{labels: 'ALERTS{alertname="GlimpseDatabaseUnavailable", alertstate="firing", job="glimpse", severity="critical"}', value: 1}]
+
+  - name: a quiet cluster skips all its direct downloads, until a restart with another configuration
+    interval: 5m
+    input_series:
+      - {series: 'glimpse_direct_arrivals_total{job="glimpse", instance="a"}', values: '0x200'}
+      - {series: 'glimpse_direct_skipped_total{job="glimpse", instance="a", reason="scheme"}', values: '0x11 1x59 2x59 3x29 0x38'}
+      - {series: 'glimpse_direct_skipped_info{job="glimpse", instance="a", reason="scheme", expected="false", remedy="repair scheme", address="10.0.0.5"}', values: '_x12 1x149 stale'}
+    promql_expr_test:
+      - {expr: 'ALERTS', eval_time: 10h}
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 12h
+        exp_samples: [{labels: 'ALERTS{alertname="GlimpseDirectDownloadsSkipped", alertstate="firing", job="glimpse", severity="warning"}', value: 1}]
+      - {expr: 'ALERTS', eval_time: 14h}
+
+  - name: the alert names the most frequent reason of its cluster, and continues when the address changes
+    interval: 1m
+    input_series:
+      - {series: 'glimpse_direct_arrivals_total{job="glimpse", instance="a"}', values: '0x60'}
+      - {series: 'glimpse_direct_arrivals_total{job="glimpse", instance="b"}', values: '0+7x60'}
+      - {series: 'glimpse_direct_skipped_total{job="glimpse", instance="a", reason="firewall"}', values: '0+2.5x60'}
+      - {series: 'glimpse_direct_skipped_info{job="glimpse", instance="a", reason="firewall", expected="false", remedy="repair firewall", address="10.1.0.7"}', values: '1x54 stale'}
+      - {series: 'glimpse_direct_skipped_info{job="glimpse", instance="a", reason="firewall", expected="false", remedy="repair firewall", address="10.1.0.8"}', values: '_x55 1x5'}
+      - {series: 'glimpse_direct_skipped_total{job="glimpse", instance="b", reason="firewall"}', values: '0+1.5x60'}
+      - {series: 'glimpse_direct_skipped_info{job="glimpse", instance="b", reason="firewall", expected="false", remedy="repair firewall", address="10.1.0.9"}', values: '1x60'}
+      - {series: 'glimpse_direct_skipped_total{job="glimpse", instance="b", reason="scheme"}', values: '0+3x60'}
+      - {series: 'glimpse_direct_skipped_info{job="glimpse", instance="b", reason="scheme", expected="false", remedy="repair scheme", address="10.0.0.5"}', values: '1x60'}
+      - {series: 'glimpse_direct_skipped_total{job="glimpse", instance="b", reason="network"}', values: '0+90x60'}
+      - {series: 'glimpse_direct_skipped_info{job="glimpse", instance="b", reason="network", expected="true", remedy="repair network", address="192.0.2.1"}', values: '1x60'}
+      - {series: 'glimpse_direct_arrivals_total{job="glimpse-2", instance="c"}', values: '0+900x60'}
+      - {series: 'glimpse_direct_skipped_total{job="glimpse-2", instance="c", reason="zone"}', values: '0+50x60'}
+      - {series: 'glimpse_direct_skipped_info{job="glimpse-2", instance="c", reason="zone", expected="false", remedy="repair zone", address="10.2.0.1"}', values: '1x60'}
+    alert_rule_test:
+      - eval_time: 60m
+        alertname: GlimpseDirectDownloadsSkipped
+        exp_alerts:
+          - exp_labels: {job: glimpse, severity: warning}
+            exp_annotations:
+              summary: Only 50% of the downloads from glimpse go past the load balancer
+              description: >-
+                The other downloads work, but share the link of the load balancer. The most frequent reason is firewall
+                (a saw the address 10.1.0.8): repair firewall. `glimpse top` shows the share of the last hour.
+              runbook_url: docs/runbook.md#glimpsedirectdownloadsskipped
+
+  - name: only other networks download, one node only redirects, and compression is skipped
+    interval: 1m
+    input_series:
+      - {series: 'glimpse_direct_arrivals_total{job="glimpse", instance="a"}', values: '0x60'}
+      - {series: 'glimpse_direct_skipped_total{job="glimpse", instance="a", reason="firewall"}', values: '0x60'}
+      - {series: 'glimpse_direct_skipped_total{job="glimpse", instance="a", reason="network"}', values: '0+90x60'}
+      - {series: 'glimpse_direct_skipped_info{job="glimpse", instance="a", reason="network", expected="true", remedy="repair network", address="192.0.2.1"}', values: '1x60'}
+      - {series: 'glimpse_direct_arrivals_total{job="glimpse-2", instance="b"}', values: '0x60'}
+      - {series: 'glimpse_direct_skipped_total{job="glimpse-2", instance="b", reason="firewall"}', values: '0+1x60'}
+      - {series: 'glimpse_direct_skipped_info{job="glimpse-2", instance="b", reason="firewall", expected="false", remedy="repair firewall", address="10.1.0.7"}', values: '1x60'}
+      - {series: 'glimpse_direct_arrivals_total{job="glimpse-2", instance="c"}', values: '0+9x60'}
+      - {series: 'glimpse_compression_skipped_total{job="glimpse-3", instance="d", reason="coding"}', values: '0+9x60'}
+    promql_expr_test:
+      - {expr: 'ALERTS', eval_time: 60m}

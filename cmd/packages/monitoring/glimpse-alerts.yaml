@@ -154,3 +154,15 @@ groups:
           description: More than half of the downloaded data comes from the image stores, while the disk caches evict data. Increase cache.disk.size or add nodes.
           runbook_url: docs/runbook.md#glimpsecachetoosmall
           summary: The cache of {{ $labels.job }} is too small for the images in use
+      - alert: GlimpseDirectDownloadsSkipped
+        expr: |-
+          sum by (job) (increase(glimpse_direct_arrivals_total[1d])) / (sum by (job) (increase(glimpse_direct_arrivals_total[1d]))
+            + (sum by (job) (increase(glimpse_direct_skipped_total[1d]) and ignoring (expected, remedy, address) glimpse_direct_skipped_info{expected="false"}) or sum by (job) (increase(glimpse_direct_arrivals_total[1d])) * 0)) < 0.8
+          and round(sum by (job) (increase(glimpse_direct_skipped_total[1d]) and ignoring (expected, remedy, address) glimpse_direct_skipped_info{expected="false"})) >= 3
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          description: 'The other downloads work, but share the link of the load balancer. {{ range printf "topk(1, topk by (job, reason) (1, glimpse_direct_skipped_info{job=%[1]q, expected=\"false\"} * ignoring (expected, remedy, address) group_left () increase(glimpse_direct_skipped_total{job=%[1]q}[1d])) * 0 + on (job, reason) group_left () round(sum by (job, reason) (glimpse_direct_skipped_info{job=%[1]q, expected=\"false\"} * ignoring (expected, remedy, address) group_left () increase(glimpse_direct_skipped_total{job=%[1]q}[1d]))) > 0)" $labels.job | query }}The most frequent reason is {{ .Labels.reason }}{{ if .Labels.address }} ({{ .Labels.instance }} saw the address {{ .Labels.address }}){{ end }}: {{ .Labels.remedy }}. {{ end }}`glimpse top` shows the share of the last hour.'
+          runbook_url: docs/runbook.md#glimpsedirectdownloadsskipped
+          summary: Only {{ $value | humanizePercentage }} of the downloads from {{ $labels.job }} go past the load balancer
