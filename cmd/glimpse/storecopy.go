@@ -198,6 +198,8 @@ func (c storeConvert) selectImages(ctx context.Context, w *node.StoreAdmin) (lis
 		here, err := isReadableHere(ctx, w, in)
 		if here {
 			list = append(list, m)
+		} else if err == nil && isNamed(m) {
+			return w.ExplainOtherNode(ctx, m, c.Store)
 		}
 		return err
 	})

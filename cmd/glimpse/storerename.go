@@ -84,7 +84,10 @@ func (c storeRename) selectImages(ctx context.Context, w *node.StoreAdmin) (list
 		if len(w.Stores().In(m, c.Store)) == 0 || len(c.Images) > 0 && !slices.Contains(c.Images, m.ID) {
 			return nil
 		}
-		if here, err := isReadableHere(ctx, w, w.Stores().In(m, c.Store)); err != nil || !here {
+		switch here, err := isReadableHere(ctx, w, w.Stores().In(m, c.Store)); {
+		case err == nil && !here && len(c.Images) > 0:
+			return w.ExplainOtherNode(ctx, m, c.Store)
+		case err != nil || !here:
 			return err
 		}
 		missing = slices.DeleteFunc(missing, func(id string) bool { return id == m.ID })

@@ -162,6 +162,15 @@ func (a *StoreAdmin) RequestAudit(ctx context.Context, imageID string) (bool, er
 	return true, a.DB.RequestAudits(ctx, imageID, 0)
 }
 
+// ExplainOtherNode returns the error for an image whose data in a store is in the folder of another node.
+func (a *StoreAdmin) ExplainOtherNode(ctx context.Context, m image.Image, store string) error {
+	holder, err := a.DB.Holder(ctx, a.Stores().In(m, store)[0].ID)
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("store %s has the image %s on the node %s: run this command there", store, m.ID, describeNode(ctx, a.DB, holder))
+}
+
 // FindStore returns the store with this id.
 func (a *StoreAdmin) FindStore(id string) (origin.Store, error) {
 	if st := a.Stores().ByID(id); st != nil {
