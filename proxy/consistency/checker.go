@@ -201,7 +201,8 @@ func (r *run) matchObjects(ctx context.Context, st *origin.Store, objects []list
 			}
 		}
 		imageID, token, _ := backends.ParseImageKey(o.key)
-		if used && token != "" && replaced[imageID] {
+		// The folders of all nodes can have the same path, so a location of another node also matches.
+		if used && (token != "" && replaced[imageID] || token == "" && r.isOnOtherNode(ctx, st, locations[o.key])) {
 			r.noteName(st.ID, imageID)
 		}
 		if used || pending[o.key] {

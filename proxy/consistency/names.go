@@ -35,6 +35,14 @@ func (r *run) findReplaced(st *origin.Store, images registry.ObjectOwners) map[s
 	return several
 }
 
+// isOnOtherNode reports whether another node has the file of one of the locations. After an error, checkNames asks again.
+func (r *run) isOnOtherNode(ctx context.Context, st *origin.Store, locations []registry.ImageLocation) bool {
+	return st.Unshared && slices.ContainsFunc(locations, func(l registry.ImageLocation) bool {
+		elsewhere, err := r.IsElsewhere(ctx, l.Location)
+		return elsewhere || err != nil
+	})
+}
+
 // noteName remembers an image for checkNames.
 func (r *run) noteName(store, imageID string) {
 	if len(r.names) >= maxUnused {

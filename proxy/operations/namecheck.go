@@ -57,10 +57,46 @@ func (s *Service) FindNameWarning(ctx context.Context, imageID, store string) (N
 	if err == nil {
 		r, err = s.CheckName(ctx, m, store)
 	}
+	if err == nil && r.Problem == "" {
+		r, err = s.checkOwnFolder(ctx, m, store, r)
+	}
 	if r.isExpected || image.KindOf(err) == image.NotFound {
 		return NameReport{}, nil
 	}
 	return r, err
+}
+
+// checkOwnFolder returns r, unless the data of the image is on another node, and this node has another file with the same path.
+// A restore of the database can leave such a file. The pin shows whether both nodes have mounted one folder instead.
+func (s *Service) checkOwnFolder(ctx context.Context, m image.Image, store string, r NameReport) (NameReport, error) {
+	for _, l := range s.stores.In(m, store) {
+		elsewhere, err := s.origin.IsOnOtherNode(ctx, l)
+		if err != nil {
+			return r, err
+		}
+		if !elsewhere || !s.IsReplaceable(m, l) || s.NeedsRename(m, l) {
+			continue
+		}
+		c := nameCheck{Service: s, imageID: m.ID, st: s.stores.Of(l)}
+		info, exists, err := c.stat(ctx, l)
+		if err != nil {
+			return r, err
+		}
+		pin, known, err := s.cfg.Registry.LoadPin(ctx, l.ID)
+		if err != nil {
+			return r, err
+		}
+		//mutate:replace TestFileWithThePathOfAnotherNodeIsUnknown info.Validator => info.Validator+"x"
+		if exists && known && pin.Validator != info.Validator {
+			return NameReport{
+				Problem: "this node has an unknown object with the id of the image as its name, and another node has the data of the image",
+				Action: "run glimpse store verify " + store + " " + m.ID + " on the other node; if the data is correct there, " +
+					"rename the object on this node to " + m.ID + ".aside",
+				IsUnknown: true,
+			}, nil
+		}
+	}
+	return r, nil
 }
 
 // WarnAboutName logs the result of FindNameWarning.
@@ -157,9 +193,10 @@ func (c *nameCheck) checkUse(ctx context.Context, at image.Location) error {
 		c.report.isExpected = true
 		c.explain("an upload or a Glance may be writing an object with the id of the image as its name", "wait for its end")
 	case use.User == registry.NameOfReplaced:
-		c.explain(nameHasFormerData, "wait until the reaper has deleted that object, at "+until)
+		return c.explainFormer(ctx, at, exists, endClones, "wait until the reaper has deleted that object, at "+until)
 	case use.User == registry.NameOfReleased:
-		c.explain(nameHasFormerData, "run glimpse service run reaper, which deletes that object unless a clone or another image uses it")
+		return c.explainFormer(ctx, at, exists, endClones+", or rename the object to "+c.imageID+".aside",
+			"run glimpse service run reaper, which deletes that object unless another image uses it")
 	case use.User == registry.NameOfUnacknowledged:
 		c.explain("Ironic would read the data of a failed upload, which has the id of the image as its name",
 			"wait until the reaper has deleted that object, 3 days after the failure")
@@ -175,6 +212,23 @@ func (c *nameCheck) checkUse(ctx context.Context, at image.Location) error {
 	return nil
 }
 
+const endClones = "that object is in use, for example by clones of version 1, and can't be deleted: flatten or remove the clones"
+
+// explainFormer describes the name of an object that waits for the reaper. Ceph can refuse the deletion for years: then the
+// operator needs the step ifInUse first.
+func (c *nameCheck) explainFormer(ctx context.Context, at image.Location, exists bool, ifInUse, step string) error {
+	if !exists {
+		c.explain(nameHasNoData, step)
+		return nil
+	}
+	used, err := backends.InUse(ctx, c.st.Backend, origin.Locator(c.imageID, at))
+	if used {
+		step = ifInUse + "; then " + step
+	}
+	c.explain(nameHasFormerData, step)
+	return err
+}
+
 // explainUnknown never advises to move an object that an image needs.
 func (c *nameCheck) explainUnknown(ctx context.Context, at image.Location) error {
 	used, err := c.cfg.Registry.IsReferenced(ctx, at)
@@ -184,8 +238,15 @@ func (c *nameCheck) explainUnknown(ctx context.Context, at image.Location) error
 			"delete the other image when nobody needs it")
 		return err
 	}
+	if err != nil {
+		return err
+	}
 	c.report.IsUnknown = true
 	c.explain(nameHasOtherData, moveAside(c.st, c.imageID))
+	_, hasData, err := c.stat(ctx, c.report.source)
+	if !hasData { // a rename has followed the backup of the records
+		c.report.Action = "that object may be the only copy of the image's missing data: keep it, and upload its data as a new image"
+	}
 	return err
 }
 

@@ -79,23 +79,64 @@ func TestNameOfReplacedObjectIsFreeOnlyAfterTheReaper(t *testing.T) {
 // The backup permits to delete the replaced object, but the name has the only copy of the correct data by now.
 func TestRestoreKeepsTheObjectThatHasTheNameNow(t *testing.T) {
 	b := newBench(t, nil)
+	cloned := b.storeAgain(true)
+	b.db().ExpireUploadLeases()
+	kept, err := b.reg.UploadsToClean(t.Context(), 1, registry.StoreAccess{})
+	testkit.Must(t, err)
+	_, err = b.reg.ReapUpload(t.Context(), kept[0].Token) // the store refuses the deletion
+	testkit.Must(t, err)
 	renamed := b.storeAgain(true)
 	b.db().ExpireUploadLeases()
 	recent := b.storeAgain(true)
 	var backup bytes.Buffer
-	_, err := b.db().Backup(t.Context(), &backup)
+	_, err = b.db().Backup(t.Context(), &backup)
 	testkit.Must(t, err)
 	b.reap()
+	b.db().Exec("UPDATE glimpse_names SET blocked_until = 1")
 	b.checkGetsName(renamed.ID)
+	b.checkGetsName(cloned.ID)
 
 	_, err = b.db().Restore(t.Context(), bytes.NewReader(backup.Bytes()), true)
 	testkit.Must(t, err)
 	b.checkRefusal(recent.ID, "main", "wait until the reaper has deleted that object")
 	b.reapForDays()
-	b.checkStored(renamed.ID, "data")
-	if r, err := b.FindNameWarning(t.Context(), renamed.ID, "main"); err != nil || !r.IsUnknown {
-		t.Errorf("%v, %v", r, err)
+	for _, m := range []image.Image{renamed, cloned} {
+		b.checkStored(m.ID, "data")
+		if r, err := b.FindNameWarning(t.Context(), m.ID, "main"); err != nil || !r.IsUnknown || !strings.Contains(r.Action, "only copy") {
+			t.Errorf("%v, %v", r, err)
+		}
 	}
+}
+
+// The reaper of each node runs twice a minute, so a node without the folder is usually the first one.
+func TestReaperOfAnotherNodeDoesNotBlockTheName(t *testing.T) {
+	n1, n2 := folders(t)
+	m := n1.storeAgain(true)
+	n1.db().ExpireUploadLeases()
+	n2.reap()
+	n1.reap()
+	n1.checkGetsName(m.ID)
+}
+
+func TestFileWithThePathOfAnotherNodeIsUnknown(t *testing.T) {
+	n1, n2 := folders(t)
+	m := n1.fill(n1.queued(nil), "data", true)
+	mounted := newBench(t, func(c *settings) { // this node has the folder of n1, although its configuration says otherwise
+		c.Clustered, c.NodeID, c.Registry = true, "n3", n1.reg
+		c.Stores[0].Unshared, c.Stores[0].Backend = true, n1.store
+	})
+	expect := func(name string, b *bench, want bool) {
+		t.Helper()
+		if r, err := b.FindNameWarning(t.Context(), m.ID, "main"); err != nil || r.IsUnknown != want {
+			t.Errorf("%s: %v, %v", name, r, err)
+		}
+	}
+	expect("no file", n2, false)
+	expect("the same file", mounted, false)
+	n2.store.Replace("earlier", nil) // each store counts its versions from the same number
+	n2.store.Replace(m.ID, []byte("former"))
+	expect("another file", n2, true)
+	expect("the node with the data", n1, false)
 }
 
 func TestNameOfUnacknowledgedObjectIsFreeAfterDays(t *testing.T) {

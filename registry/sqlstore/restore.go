@@ -76,11 +76,14 @@ func (db *DB) Restore(ctx context.Context, file io.ReadSeeker, replace bool) (r 
 	return r, err
 }
 
-// forgetReusableNames withdraws the permission to delete replaced objects by Glance's name if their time has passed. Since the
-// backup, the reaper may have deleted such an object, and a rename may have given the name to the only copy of the correct data.
+// forgetReusableNames withdraws the permission to delete objects by Glance's name if their time has passed. Since the backup, the
+// reaper may have deleted such an object, and a rename may have given the name to the only copy of the correct data. An upload
+// stays in the state failed for months if clones keep its object.
 func (w *writer) forgetReusableNames() {
+	//mutate:replace proxy/operations.TestRestoreKeepsTheObjectThatHasTheNameNow u.state = 'failed' OR =>
+	isOverdue := "(u.state = 'failed' OR " + isReplacedObject + " AND u.lease_until < " + w.db.dialect.currentTime() + ")"
 	overdue, err := w.db.queryUploads(w.ctx, w, "SELECT "+uploadColumns+" FROM glimpse_uploads u JOIN images i ON i.id = u.image_id"+
-		" WHERE i.deleted = 0 AND "+isReplacedObject+" AND u.lease_until < "+w.db.dialect.currentTime())
+		" WHERE i.deleted = 0 AND "+isOverdue)
 	w.fail(err)
 	for _, up := range overdue {
 		if a := (lockedUpload{Upload: up}); a.hasGlanceName() {

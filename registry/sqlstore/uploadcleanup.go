@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -149,7 +150,7 @@ func (db *DB) postponeDeletedSearch(ctx context.Context) error {
 
 // queryUploadsToClean leaves out the data of deleted images unless deleted is set.
 func (db *DB) queryUploadsToClean(ctx context.Context, n int, within registry.StoreAccess, deleted bool) ([]registry.Upload, error) {
-	args := []any{db.config.UploadLease.Microseconds()}
+	var args []any
 	here := ""
 	if within.Stores != nil {
 		here, args = " AND u.store"+inList(within.Stores), appendStrings(args, within.Stores)
@@ -164,9 +165,14 @@ func (db *DB) queryUploadsToClean(ctx context.Context, n int, within registry.St
 	if deleted {
 		states, order = "1 = 1", "u.id"
 	}
+	// Every node ends expired uploads, because their images wait. A replaced object is left to the nodes that can delete it:
+	// the unused permission of another node would block the name of the object for a day.
+	expired := fmt.Sprintf("u.state = 'live' AND u.lease_until < %s - %d", db.dialect.currentTime(), db.config.UploadLease.Microseconds())
+	//mutate:replace proxy/operations.TestReaperOfAnotherNodeDoesNotBlockTheName " AND NOT (" + isReplacedObject => " AND NOT (1 = 0"
+	onEveryNode := expired + " AND NOT (" + isReplacedObject + ")"
 	// The data of an image with the status pending_delete must stay, and that of an image that hosts hold.
 	return db.queryUploads(ctx, db.pool, "SELECT "+uploadColumns+" FROM glimpse_uploads u LEFT JOIN images i ON i.id = u.image_id"+
-		" WHERE "+states+" AND ((u.state = 'live' AND u.lease_until < "+db.dialect.currentTime()+" - ?) OR (u.state IN ('failed', 'foreign')"+
+		" WHERE "+states+" AND (("+onEveryNode+") OR (("+expired+") OR u.state IN ('failed', 'foreign')"+
 		" OR ((u.state = 'done' OR "+isReplacedObject+") AND (i.id IS NULL OR i.deleted = 1 AND i.status <> 'pending_delete')"+
 		" AND NOT EXISTS (SELECT 1 FROM glimpse_holds h WHERE h.image_id = u.image_id))"+
 		" OR (u.state = 'staged' AND (i.id IS NULL OR i.deleted = 1 OR i.status NOT IN ('uploading', 'importing')))"+

@@ -50,15 +50,14 @@ func TestCorrectDataGetsItsNameInSwift(t *testing.T) {
 	}).checkAllNames()
 }
 
-func TestCorrectDataGetsItsNameInCeph(t *testing.T) {
+func newCephOperator(t *testing.T, pool string) (storeOperator, *testenv.CephCluster) {
 	testenv.CephBinary(t) // skips the test if Ceph is missing
 	c := testenv.Ceph(t)
-	const pool = "names"
 	c.NewPool(t, pool)
 	c.NewUser(t, pool, testenv.GlanceRights(pool)...)
 	n := testenv.CephGlimpse(t, "default_store=tested", "audit.store_rate=0",
 		"stores.tested.type=rbd", "stores.tested.conf="+c.Conf, "stores.tested.pool="+pool, "stores.tested.user="+pool)
-	newStoreOperator(t, n, storeTools{
+	return newStoreOperator(t, n, storeTools{
 		put: func(name, file string) {
 			c.RBD(t, "import", "--no-progress", file, pool+"/"+name)
 			c.RBD(t, "snap", "create", "--no-progress", pool+"/"+name+"@snap")
@@ -70,7 +69,92 @@ func TestCorrectDataGetsItsNameInCeph(t *testing.T) {
 			return c.RBD(t, "export", "--no-progress", pool+"/"+name+"@snap", "-")
 		},
 		setAside: func(name, suffix string) { c.RBD(t, "rename", pool+"/"+name, pool+"/"+name+suffix) },
-	}).checkAllNames()
+	}), c
+}
+
+func TestCorrectDataGetsItsNameInCeph(t *testing.T) {
+	o, _ := newCephOperator(t, "names")
+	o.checkAllNames()
+}
+
+// Ceph moves an object with clones of version 2 to its trash, but refuses to delete an object with clones of version 1.
+func TestClonesKeepTheFormerObjectWhileTheImageGetsItsName(t *testing.T) {
+	const pool, advice = "cloned-names", "flatten or remove the clones, or rename the object to "
+	o, c := newCephOperator(t, pool)
+	files := map[string]string{} // by the name of the clone
+	addCloned := func(clone, version string) (string, string) {
+		id, file, disk := o.addQcow2()
+		c.RBD(t, "clone", "--rbd-default-clone-format", version, pool+"/"+id+"@snap", pool+"/"+clone)
+		files[clone] = string(file)
+		return id, string(disk)
+	}
+	flattened, flattenedDisk := addCloned("flattened", "1")
+	moved, movedDisk := addCloned("moved", "1")
+	trashed, trashedDisk := addCloned("trashed", "2")
+	// Downloads may still read the former object, so it must not be moved yet. A clone of version 2 is no obstacle.
+	if out := o.run("store convert tested", true); strings.Count(out, "remove the clones; then wait") != 2 {
+		t.Errorf("two of three images need advice about their clones: %s", out)
+	}
+
+	o.passWeeks()
+	o.checkObject(flattened, files["flattened"])
+	o.followAdvice(o.run("store verify tested "+trashed, true), trashed, trashedDisk)
+	o.run("store rename tested", false, advice+flattened, advice+moved)
+	o.run("db check", true, advice+flattened, advice+moved)
+
+	c.RBD(t, "flatten", "--no-progress", pool+"/flattened")
+	o.setAside(moved, ".aside")
+	finishService(t, o.n, "reaper")
+	_, err := o.db.ExecContext(t.Context(), "UPDATE glimpse_names SET blocked_until = 1") // a day after the repeated deletion
+	testkit.Must(t, err)
+	o.followAdvice(o.run("store verify tested "+flattened, true), flattened, flattenedDisk)
+	o.followAdvice(o.run("store verify tested "+moved, true), moved, movedDisk)
+	for clone, want := range files {
+		if c.RBD(t, "export", "--no-progress", pool+"/"+clone, "-") != want {
+			t.Errorf("the clone %s has other data", clone)
+		}
+	}
+}
+
+// Each node has a folder of its own. Both folders have the same path, as on real machines.
+func TestCorrectDataGetsItsNameInFoldersOfNodes(t *testing.T) {
+	t.Parallel()
+	dsn, dir := testenv.MariaDB(t), t.TempDir()
+	settings := func(name, join string) []string {
+		return append(testenv.MemberSettings(t, name, dsn, join, t.TempDir()),
+			"default_store=tested", "stores.tested.type=file", "stores.tested.path="+dir)
+	}
+	holder := testenv.Glimpse(t, settings("holder", "")...)
+	o := newStoreOperator(t, holder, folderTools(t, dir))
+	id, _, disk := o.addQcow2()
+	other := newStoreOperator(t, testenv.NewGlimpse(t, settings("other", settingOf(holder, "listen.gossip"))...), folderTools(t, dir))
+	other.checkFindings("", nil, nil)
+
+	// For a moment, the path shows the folder of the other node, which has a file from the time before a restore. The other
+	// node does not run yet, so no node reads the file.
+	o.setAside(id, ".holder")
+	o.put(id, o.newFile())
+	other.checkFindings("", nil, []string{id})
+	testkit.Must(t, os.Rename(filepath.Join(dir, id+".holder"), filepath.Join(dir, id)))
+
+	other.n.Start()
+	waitForCluster(t, holder, other.n)
+	for _, command := range []string{"convert", "rename"} {
+		_, err := testenv.TryRun(t, nil, holder.Binary(), append([]string{"store", command, "tested", id}, other.n.Args()...)...)
+		if err == nil || !strings.Contains(err.Error(), "on the node holder") {
+			t.Errorf("store %s on the other node: %v", command, err)
+		}
+	}
+	advice := o.run("store convert tested", true, "wait until the reaper")
+	o.run("service pause reaper", true)
+	_, err := o.db.ExecContext(t.Context(), "UPDATE glimpse_uploads SET lease_until = 0 WHERE state = 'live'")
+	testkit.Must(t, err)
+	o.run("db claim", true) // the other node need not wait for a heartbeat
+	finishService(t, other.n, "reaper")
+	o.run("service resume reaper", true)
+	finishService(t, holder, "reaper")
+	o.checkLog(id, "the former data of an image")
+	o.followAdvice(advice, id, string(disk))
 }
 
 // In S3, all objects of Glimpse have random names. Those of a Glance do not.
