@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha512"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -155,15 +157,19 @@ func TestRestoredCopyDeletesNothingBeforeClaim(t *testing.T) {
 
 	restored := startTestNode(t, append(store, database)...)
 	restored.user("image delete "+id, 0)
-	runCommand(append([]string{"service", "run", "reaper"}, restored.sets...)...) // it may report the pause
+	testkit.WaitUntil(t, "the reaper refuses", func() bool { // the command does not wait for a slow run
+		_, out, errs := runCommand(append([]string{"service", "run", "reaper"}, restored.sets...)...)
+		return strings.Contains(out+errs, "No stored data is deleted")
+	})
 	if _, err := os.Stat(filepath.Join(dir, id)); err != nil {
 		t.Fatalf("the data of the original: %v", err)
 	}
 	restored.operator("db claim", 0)
 	restored.operator("service run reaper", 0)
-	if _, err := os.Stat(filepath.Join(dir, id)); err == nil {
-		t.Error("the data stays after the claim")
-	}
+	testkit.WaitUntil(t, "the data goes after the claim", func() bool {
+		_, err := os.Stat(filepath.Join(dir, id))
+		return errors.Is(err, fs.ErrNotExist)
+	})
 }
 
 func TestReplicateCopiesOnlyWhatItsFlagsName(t *testing.T) {
@@ -238,7 +244,7 @@ func TestOnlyTheOwnerReadsSecretsOfNewCluster(t *testing.T) {
 	s := testService{t: t}
 	s.operator("cluster init --label test --dir "+dir, 0)
 	s.operator("cluster cert --ca "+dir+"/ca.pem --ca-key "+dir+"/ca-key.pem --set data_dir="+dir+" --set cluster.label=test"+
-		" --set registry.url=http://glance.invalid --set cluster.tls.ca="+dir+"/ca.pem --set cluster.tls.cert="+dir+"/node.pem"+
+		" --set registry.url=http://127.0.0.1:1 --set cluster.tls.ca="+dir+"/ca.pem --set cluster.tls.cert="+dir+"/node.pem"+
 		" --set cluster.tls.key="+dir+"/node-key.pem", 0)
 	for _, name := range []string{"ca-key.pem", "gossip.keys", "node-key.pem"} {
 		info, err := os.Stat(filepath.Join(dir, name))
