@@ -54,6 +54,7 @@ func (i installation) fill(text string) string { return strings.ReplaceAll(text,
 func (i installation) command(line string) *exec.Cmd {
 	cmd := exec.CommandContext(i.t.Context(), "/proc/self/exe", strings.Fields(i.fill(line))...)
 	cmd.Dir, cmd.Env = i.dir, append(os.Environ(), "RUN_GLIMPSE=1", "GLIMPSE_CONFIG="+i.config)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // a node must not outlive a test that runs out of time
 	return cmd
 }
 
@@ -112,7 +113,7 @@ func TestFilesOfCommandsBelongToNode(t *testing.T) {
 	runUntilServing(t, i.command("serve"))
 	i.expectOwners("serve")
 	asUser := i.command("serve")
-	asUser.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nodeUser, Gid: nodeUser}}
+	asUser.SysProcAttr.Credential = &syscall.Credential{Uid: nodeUser, Gid: nodeUser}
 	runUntilServing(t, asUser)
 
 	testkit.Must(t, os.Mkdir(i.dir+"/of-group", 0o770)) // only the lock shows the user of this node
@@ -145,7 +146,7 @@ func TestLimitOfOwnCgroupShrinksMemoryCache(t *testing.T) {
 		script := fmt.Sprintf(`mount -t tmpfs none /sys/fs/cgroup && mount --bind cgroup /proc/$$/cgroup && cd /sys/fs/cgroup &&
 			mkdir -p system.slice/glimpse.service && echo %d >system.slice/glimpse.service/memory.max && exec "$@"`, limit<<20)
 		cmd.Path, cmd.Args = "/bin/sh", append([]string{"sh", "-c", script, "sh", program}, cmd.Args[1:]...)
-		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+		cmd.SysProcAttr.Unshareflags = syscall.CLONE_NEWNS
 		return cmd
 	}
 	for limit, want := range map[int]string{400: `memory_cache="270 MiB"`, 10: "memory_cache=", 1000: ""} {
