@@ -38,9 +38,12 @@ func TestConfiguredSecretsProtectConnectionsBetweenNodes(t *testing.T) {
 		"cluster.tls.key="+writeTestFile(t, dir, "node-key.pem", string(own.Key)))
 
 	// The first message of the gossip follows the plain label. Its type is 10 in memberlist if the message is encrypted.
+	deadline := time.Now().Add(testkit.WaitLimit)
+	testkit.Must(t, seed.(*net.TCPListener).SetDeadline(deadline))
 	conn, err := seed.Accept()
 	testkit.Must(t, err)
 	defer conn.Close()
+	testkit.Must(t, conn.SetDeadline(deadline))
 	label := gossipLabel(n.config)
 	begin := make([]byte, 2+len(label)+1)
 	_, err = io.ReadFull(conn, begin)
