@@ -285,10 +285,13 @@ func TestLinksChangeNothing(t *testing.T) {
 	_, query, _ := strings.Cut(link, "?")
 	for _, target := range []string{link, swiftURL(id), "/v2/images/" + id + "?" + query, "/v2/images/" + id + "/file?" + query} {
 		for _, method := range []string{"PUT", "POST", "DELETE"} {
-			if r := n.request("", method, target, ""); r.code < 300 {
+			if r := n.request("", method, target, ""); r.code < 300 || r.code >= 500 { // paths below /v1 get the list of versions
 				t.Errorf("%s %s: %d", method, target, r.code)
 			}
 		}
+	}
+	if r := n.request("", "GET", link, ""); r.code != 200 || string(r.body) != "data" {
+		t.Errorf("the link gives %d %s", r.code, r.body)
 	}
 }
 
