@@ -3,6 +3,7 @@
 package main
 
 import (
+	"os"
 	"slices"
 	"testing"
 
@@ -13,6 +14,9 @@ import (
 func TestMutationsOfLatestChangeComeFirst(t *testing.T) {
 	testenv.Need(t, "git")
 	dir := t.TempDir()
+	// The user's configuration may sign commits, run hooks or ignore files.
+	t.Setenv("GIT_CONFIG_GLOBAL", os.DevNull)
+	t.Setenv("GIT_CONFIG_SYSTEM", os.DevNull)
 	testenv.Run(t, nil, "bash", "-ec", `
 		cd "$1"
 		commit() { git add .; git -c user.name=test -c user.email=test@example.org commit -qm change; }
