@@ -156,15 +156,15 @@ func (m mutation) run(ctx context.Context, dir string) error {
 		}
 		tags, env = tags+","+strings.Join(strings.Fields(string(ceph)), ","), append(env, "CGO_ENABLED=1")
 	}
-	build := "./" + filepath.Dir(m.file)
-	if strings.HasPrefix(m.testPackage, "cmd/tests/") {
-		build = "./cmd/glimpse" // otherwise the compiler could use up the time of the test, which would count as its failure
-	}
-	if out, err := goTool(ctx, env, "build", tags, "-ldflags=-s", "-o", os.DevNull, build); err != nil {
-		return fmt.Errorf("the changed code does not compile: %s", out)
+	if strings.HasPrefix(m.testPackage, "cmd/tests/") { // otherwise the compiler could use up the time of the test, and so make it fail
+		if out, err := goTool(ctx, env, "build", tags, "-ldflags=-s", "-o", os.DevNull, "./cmd/glimpse"); err != nil {
+			return fmt.Errorf("the changed code does not compile: %s", out)
+		}
 	}
 	out, err := goTool(ctx, env, "test", tags, "-v", "-vet=off", "-count=1", "-timeout=40s", "-run", m.test, "./"+m.testPackage)
 	switch {
+	case bytes.Contains(out, []byte("[build failed]")):
+		return fmt.Errorf("the changed code does not compile: %s", out)
 	case bytes.Contains(out, []byte("no tests to run")):
 		return errors.New("the test does not exist")
 	case err == nil && bytes.Contains(out, []byte("--- SKIP")):
