@@ -90,7 +90,7 @@ func (s *Server) findClient(http *fasthttp.RequestCtx) (client netip.Addr, proxi
 	}
 	for _, next := range slices.Backward(forwarded) {
 		//mutate:false cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets
-		if !slices.ContainsFunc(s.cfg.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(client) }) {
+		if !s.isTrustedProxy(client) {
 			break
 		}
 		addr, err := parseClientAddress(strings.TrimSpace(next))
@@ -100,6 +100,10 @@ func (s *Server) findClient(http *fasthttp.RequestCtx) (client netip.Addr, proxi
 		client, proxied = addr.Unmap(), true
 	}
 	return client, proxied
+}
+
+func (s *Server) isTrustedProxy(a netip.Addr) bool {
+	return slices.ContainsFunc(s.cfg.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
 // parseClientAddress parses an address with or without a port: some proxies add one.

@@ -153,8 +153,10 @@ func (r *request) hasHeader(name string) bool { return r.http.Request.Header.Pee
 // Files and raw disks pass through here, also in front of a Glance. The blocks for hypervisors (getBlocks) and forwarded
 // requests don't.
 func (r *request) streamRange(m image.Image, d content, part byteRange, coding compression.Coding) error {
-	r.server.opening.Add(1)
-	defer r.server.opening.Add(-1)
+	if !r.wasRedirected() { // the service for direct downloads counts the others
+		r.server.opening.Add(1)
+		defer r.server.opening.Add(-1)
+	}
 	ctx, cancel := context.WithCancel(r.traceCtx)
 	b, err := d.Open(ctx, part.off, part.n)
 	if err != nil {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/proxy/direct"
+
 	"github.com/valyala/fasthttp"
 )
 
@@ -56,7 +58,7 @@ func FuzzForwarded(f *testing.F) {
 		if got["proto"] != want["proto"] || got["host"] != want["host"] {
 			t.Errorf("%q gives %q, want %q", first, got, want)
 		}
-		isPlain := requestFrom("192.0.2.1", Config{}, "Forwarded", first).clientUsesPlainHTTP()
+		isPlain := requestFrom("192.0.2.1", Config{}, "Forwarded", first).clientScheme() == direct.HTTP
 		if isPlain != strings.EqualFold(want["proto"], "http") {
 			t.Errorf("%q means plain HTTP: %v", first, isPlain)
 		}
@@ -74,7 +76,7 @@ func FuzzForwardedProto(f *testing.F) {
 			{"X-Forwarded-Proto", proto, "Forwarded", forwarded, "X-Forwarded-Proto", "https"},
 			{"X-Forwarded-Proto", proto, "Forwarded", forwarded, "Forwarded", `Proto="https"`},
 		} {
-			if requestFrom("192.0.2.1", Config{}, headers...).clientUsesPlainHTTP() {
+			if requestFrom("192.0.2.1", Config{}, headers...).clientScheme() != direct.HTTPS {
 				t.Errorf("%q means plain HTTP", headers)
 			}
 		}

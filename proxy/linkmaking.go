@@ -10,7 +10,6 @@ import (
 	"glimpse/proxy/direct"
 	"glimpse/proxy/links"
 	"glimpse/proxy/notifications"
-	"glimpse/proxy/upstream"
 	"glimpse/proxy/view"
 	"glimpse/registry/image"
 
@@ -53,20 +52,10 @@ func getTempURL(r *request) error {
 		return err
 	}
 	link := r.publicEndpoint() + linkTarget(options, m, g)
-	if node, ok := r.nearestNode(m); ok {
+	if node, ok := r.chooseTarget(direct.Download{ImageID: m.ID, Link: true}); ok {
 		link = node.Endpoint + linkTarget(options, m, g) + "&" + ticketParameter + "=" + node.Ticket
 	}
 	return r.respondLink(m, g, store, link)
-}
-
-// nearestNode returns a node that the caller reaches without the load balancer.
-func (r *request) nearestNode(m image.Image) (_ direct.Target, ok bool) {
-	client, proxied := r.server.findClient(r.http)
-	if r.server.cfg.Direct == nil || !proxied || upstream.HasPassedNode(r.headerValues("Via")) {
-		return direct.Target{}, false
-	}
-	proxy, _ := remoteAddr(r.http)
-	return r.server.cfg.Direct.Choose(r.ctx, direct.Download{ImageID: m.ID, Client: client, Proxy: proxy, Plain: r.clientUsesPlainHTTP()})
 }
 
 // getLink makes a link for another machine and a longer time. So the link has the address of the service, not of a node.

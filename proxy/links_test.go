@@ -302,12 +302,12 @@ func TestTempURLNamesNodeOfCallersZone(t *testing.T) {
 			Rules: direct.Rules{Networks: []direct.Network{{Prefix: netip.MustParsePrefix("192.0.2.0/24")}}, Clients: []string{"agent"}},
 			Self:  "n1", Auth: "keystone",
 			Nodes: func() []direct.Node { return []direct.Node{{ID: "n1"}} },
-			Offer: func() direct.Offer { return direct.Offer{Auth: "keystone", HTTPS: "n1.example.org:443"} },
+			Offer: func() direct.Offer { return direct.Offer{Auth: "keystone", HTTPS: "n1.example.org:443", Issuer: "ca"} },
 		})
 	})
 	id := n.newActiveImage(memberToken, "", []byte("data"))
 	const node = "https://n1.example.org:443"
-	inZone := []string{"X-Forwarded-For", "192.0.2.1", "User-Agent", "agent"}
+	inZone := []string{"X-Forwarded-For", "192.0.2.1", "User-Agent", "agent", "X-Forwarded-Proto", "https"}
 	link, ok := strings.CutPrefix(n.newLink(memberToken, tempURLPath("main", id), inZone...), node)
 	if r := n.get("", link, inZone...); !ok || r.code != 200 {
 		t.Errorf("%s: %d", link, r.code)

@@ -1,6 +1,10 @@
 package proxy
 
 import (
+	"bytes"
+	"crypto/tls"
+	"errors"
+	"net"
 	"net/url"
 	"slices"
 	"strings"
@@ -21,25 +25,11 @@ func (r *request) wasRedirected() bool { return r.http.QueryArgs().Has(ticketPar
 // redirectDownload sends the client to a node that it reaches without the load balancer, if there is one for it. Call
 // it only for a permitted download that would begin now, so that errors never take a detour.
 func (r *request) redirectDownload(m image.Image) (redirected bool) {
-	nodes := r.server.cfg.Direct
-	if nodes == nil {
-		return false
-	}
 	//mutate:false cmd/tests/systest.TestDownloadsGoPastLoadBalancer
 	if r.wasRedirected() { // at most one redirect, also if the address of this node leads through a proxy
-		nodes.Arrive(string(r.http.QueryArgs().Peek(ticketParameter)))
 		return false
 	}
-	client, proxied := r.server.findClient(r.http)
-	// A node in front of this one has the User-Agent of its client, and follows no redirect.
-	//mutate:replace cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets !proxied => !proxied && false
-	//mutate:replace cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets !nodes.Follows(r.header("User-Agent")) => false
-	if !proxied || !nodes.Follows(r.header("User-Agent")) || upstream.HasPassedNode(r.headerValues("Via")) {
-		return false
-	}
-	proxy, _ := remoteAddr(r.http)
-	//mutate:replace cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets r.clientUsesPlainHTTP() => true
-	target, ok := nodes.Choose(r.ctx, direct.Download{ImageID: m.ID, Client: client, Proxy: proxy, Plain: r.clientUsesPlainHTTP()})
+	target, ok := r.chooseTarget(direct.Download{ImageID: m.ID})
 	if !ok {
 		return false
 	}
@@ -54,12 +44,33 @@ func (r *request) redirectDownload(m image.Image) (redirected bool) {
 	return true
 }
 
-// clientUsesPlainHTTP reports whether a proxy says so, and no proxy says anything else.
-func (r *request) clientUsesPlainHTTP() bool {
-	var schemes []string
-	for _, line := range r.headerValues("X-Forwarded-Proto") {
-		schemes = append(schemes, strings.Split(line, ",")...)
+// chooseTarget completes d from the request, and returns a node that the caller reaches without the load balancer.
+func (r *request) chooseTarget(d direct.Download) (_ direct.Target, ok bool) {
+	s := r.server
+	// A node in front of this one has the User-Agent of its client, and follows no redirect.
+	if s.cfg.Direct == nil || upstream.HasPassedNode(r.headerValues("Via")) {
+		return direct.Target{}, false
 	}
+	d.UserAgent, d.Scheme, d.NoProxies = r.header("User-Agent"), r.clientScheme(), len(s.cfg.TrustedProxies) == 0
+	d.Proxy, _ = remoteAddr(r.http)
+	d.ProxyIsTrusted = s.isTrustedProxy(d.Proxy)
+	if client, proxied := s.findClient(r.http); proxied {
+		d.Client = client
+	} else if named := r.headerItems("X-Forwarded-For"); !d.ProxyIsTrusted && len(named) > 0 {
+		client, _ = parseClientAddress(named[len(named)-1]) // invalid after an error
+		d.Client = client.Unmap()
+	}
+	return s.cfg.Direct.Choose(r.ctx, d)
+}
+
+// headerItems returns the items of a list in all lines of a header.
+func (r *request) headerItems(name string) []string {
+	return strings.FieldsFunc(strings.Join(r.headerValues(name), ","), func(c rune) bool { return c == ',' || c == ' ' || c == '\t' })
+}
+
+// clientScheme returns "" if no proxy names the scheme of the client, and plain HTTP only if no proxy says anything else.
+func (r *request) clientScheme() string {
+	schemes := slices.Concat(r.headerItems("X-Forwarded-Proto"), r.headerItems("X-Forwarded-Scheme"))
 	//mutate:replace cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets headerValues("Forwarded") => headerValues("")
 	for _, line := range r.headerValues("Forwarded") {
 		for pair := range strings.FieldsFuncSeq(line, func(c rune) bool { return c == ',' || c == ';' }) {
@@ -69,8 +80,47 @@ func (r *request) clientUsesPlainHTTP() bool {
 		}
 	}
 	isOther := func(scheme string) bool { return !strings.EqualFold(strings.Trim(scheme, `" `), "http") }
-	//mutate:replace cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets len(schemes) > 0 && =>
-	return len(schemes) > 0 && !slices.ContainsFunc(schemes, isOther)
+	switch {
+	//mutate:false cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets
+	case slices.ContainsFunc(schemes, isOther) || strings.EqualFold(r.header("X-Forwarded-Ssl"), "on"):
+		return direct.HTTPS
+	//mutate:true cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets
+	case len(schemes) > 0:
+		return direct.HTTP
+	}
+	return ""
+}
+
+// noteArrivals tells the service for direct downloads that a redirected client has come, and whether it has got data. It precedes
+// all checks, because a slow Keystone must not look like a firewall.
+func (s *Server) noteArrivals(next fasthttp.RequestHandler) fasthttp.RequestHandler {
+	if s.cfg.Direct == nil {
+		return next
+	}
+	return func(http *fasthttp.RequestCtx) {
+		if bytes.Contains(http.Request.Header.RequestURI(), []byte(ticketParameter)) {
+			answered := s.cfg.Direct.Arrive(string(http.QueryArgs().Peek(ticketParameter)))
+			defer func() { answered(http.Response.StatusCode() < fasthttp.StatusBadRequest) }()
+		}
+		next(http)
+	}
+}
+
+// noteFailedHandshake tells the service for direct downloads if a closed connection has ended within its TLS handshake.
+func (s *Server) noteFailedHandshake(conn net.Conn) {
+	secure, isTLS := conn.(*tls.Conn)
+	from, isTCP := conn.RemoteAddr().(*net.TCPAddr)
+	if s.cfg.Direct == nil || !isTLS || !isTCP {
+		return
+	}
+	err := secure.HandshakeContext(s.ctx) // returns the result of the handshake that has taken place
+	// With TLS 1.3, OpenSSL sends its alert unencrypted, and Go answers that with an alert of its own.
+	e, _ := errors.AsType[*net.OpError](err)
+	alert := e != nil && (e.Op == "remote error" || e.Op == "local error")
+	timedOut := e != nil && e.Timeout()
+	if alert || err != nil && !timedOut && secure.ConnectionState().Version != 0 {
+		s.cfg.Direct.HandshakeFailed(from.AddrPort().Addr().Unmap().WithZone(""), alert)
+	}
 }
 
 // DirectBytes returns the bytes of the ended downloads that a node had redirected to this one.

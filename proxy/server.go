@@ -200,10 +200,11 @@ func New(c Config) (*Server, error) {
 		s.images, handler = upstreamImages{c.Upstream}, s.newUpstreamHandler()
 	}
 	s.http = &fasthttp.Server{
-		Handler:       handler,
+		//mutate:replace cmd/glimpse/node.TestUnreachableNodeFailsNoDownload s.noteArrivals(handler) => handler
+		Handler:       s.noteArrivals(handler),
 		ExpectHandler: expect,
 		ErrorHandler:  s.respondMalformed,
-		ConnState:     s.connections.trackState,
+		ConnState:     s.trackConnection,
 		Concurrency:   c.MaxConnections + extraConnections,
 
 		ReadBufferSize:  maxHeaderSize,
@@ -228,6 +229,14 @@ func New(c Config) (*Server, error) {
 		Logger:                       connectionLogger{c.Log},
 	}
 	return s, nil
+}
+
+func (s *Server) trackConnection(conn net.Conn, state fasthttp.ConnState) {
+	s.connections.trackState(conn, state)
+	//mutate:false cmd/glimpse/node.TestUntrustedCertificateFailsOneDownload
+	if state == fasthttp.StateClosed {
+		s.noteFailedHandshake(conn)
+	}
 }
 
 // Serve accepts connections until Drain, also on several listeners. The kernel can send files directly (sendfile)

@@ -64,6 +64,7 @@ var examples = map[string][]string{
 	"service limit":      {"glimpse service limit auditor --bytes 50MiB"},
 
 	"top":            {"glimpse top", "glimpse top --json | jq .problems"},
+	"direct retry":   {"glimpse direct retry    # after a repair of a firewall or of the CAs of hypervisors"},
 	"cluster init":   {"glimpse cluster init --label prod"},
 	"cluster cert":   {"glimpse cluster cert --ca ca.pem --ca-key ca-key.pem"},
 	"cluster key":    {"glimpse cluster key list", "glimpse cluster key new | tee new.key | glimpse cluster key add -"},

@@ -1,52 +1,31 @@
 package direct
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
-	"math/rand/v2"
-	"net"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"glimpse/proxy/tally"
+	"glimpse/registry/pause"
 )
 
-// Node is a ready member of the cluster.
-type Node struct {
-	ID, Zone string
-	Edge     bool // only its own zone can connect to the node
-	Local    bool // the node runs on this machine
-}
-
-// Config configures a Service.
-type Config struct {
-	Rules
-	Self, Zone string // id and zone of this node
-	// Auth says how this node checks callers. "": it trusts headers, so it redirects nobody.
-	Auth string
-	// Nodes returns the ready members, possibly with this node.
-	Nodes func() []Node
-	// Offer returns the offer of this node, with its running downloads as the load.
-	Offer func() Offer
-	// Ask sends a question to Service.Answer of another node.
-	Ask func(ctx context.Context, id string, question []byte) ([]byte, error)
-}
-
-// Service redirects downloads, and receives those that other nodes redirect.
-type Service struct {
-	cfg       Config
-	announced *announcements
-
-	redirects, withoutTarget atomic.Int64
-
-	mu    sync.Mutex
-	nodes map[string]*nodeState
-}
+const (
+	// maxAsked limits the nodes that are asked for a download.
+	maxAsked = 24
+	// maxRounds limits how often they are asked, and maxDeclines how often an announcement is declined in each round.
+	maxRounds, maxDeclines = 16, 12
+	// patience is the time for which a request waits until earlier clients have arrived or missed. Without waiting, the first
+	// target that a client has reached would get the whole storm. The intervals are those of the questions meanwhile.
+	patience, firstInterval, maxInterval = travelTime * 3 / 2, 5 * time.Millisecond, 50 * time.Millisecond
+	// A silent node is not asked for silenceTime, so that it delays few clients.
+	silenceTime = 5 * time.Second
+)
 
 // nodeState is what this node knows about a target beyond its offers. Service.mu guards it.
 type nodeState struct {
@@ -56,109 +35,109 @@ type nodeState struct {
 	silentUntil       time.Time
 }
 
-// New returns a service.
-func New(c Config) *Service {
-	return &Service{cfg: c, announced: newAnnouncements(), nodes: map[string]*nodeState{}}
-}
-
-// Follows reports whether the program with this User-Agent is known to follow redirects.
-func (s *Service) Follows(userAgent string) bool { return s.cfg.Follows(userAgent) }
-
-// Stats counts the results of Choose for clients in the configured networks.
-type Stats struct{ Redirects, WithoutTarget int64 }
-
-// Stats returns the counts since the start.
-func (s *Service) Stats() Stats { return Stats{s.redirects.Load(), s.withoutTarget.Load()} }
-
-// Download is a request that has come through a trusted proxy.
-type Download struct {
-	ImageID       string
-	Client, Proxy netip.Addr // Proxy has connected to this node
-	Plain         bool       // the client is known to use plain HTTP
-}
-
-// Target is the node for a download.
-type Target struct {
-	Endpoint string // scheme, host and port
-	Ticket   string // for Service.Arrive of the target
-}
-
-const (
-	ticketLength = 16
-	// maxAsked limits the nodes that are asked at once. The best of a few random nodes is almost as good as the best of all.
-	maxAsked = 8
-	// maxRounds limits the time of a choice. Further nodes are asked only if the first ones have no offer.
-	maxRounds = 3
-	// maxDeclines limits how often the announcement of one download is declined.
-	maxDeclines = 3
-	// answerTime is the time for a node to answer. A silent node is not asked for silenceTime, so that it delays few clients.
-	answerTime, silenceTime = 2 * time.Second, 5 * time.Second
-)
-
-// candidate is a node that can be asked.
+// candidate is a node that is asked for a download.
 type candidate struct {
 	Node
 	state     *nodeState
 	confirmed int // state.confirmed before the question
-	offer     Offer
-	endpoint  string
+	answer    answer
+
+	tls   bool         // which listener the client would get
+	needs reach        // see question.Needs
+	why   tally.Reason // why the node is no target, if it is none
 }
 
-// Choose returns the node from which the client should download. Without ok, this node sends the data.
-func (s *Service) Choose(ctx context.Context, d Download) (_ Target, ok bool) {
-	network, ok := s.cfg.networkOf(d.Client)
-	//mutate:replace TestTokenReachesOnlySafeTargets || s.cfg.Auth == "" =>
-	//mutate:replace TestClientGetsNodeOfItsZone !ok || => !ok && false ||
-	if !ok || s.cfg.Auth == "" {
-		return Target{}, false
-	}
+// search returns a target that expects the client, or the reason why there is none.
+func (s *Service) search(ctx context.Context, d Download, network Network) (Target, tally.Reason) {
 	sum := sha256.Sum256([]byte(d.Client.String() + " " + d.ImageID))
-	ticket := hex.EncodeToString(sum[:ticketLength/2])
-	all := s.candidates(network.Zone)
-	for some := range slices.Chunk(all[:min(len(all), maxRounds*maxAsked)], maxAsked) {
+	q := question{Key: hex.EncodeToString(sum[:keyLength/2]), Network: network.Prefix, Client: d.Client, Link: d.Link}
+	begin := time.Now()
+	awaited := "" // the best target, which was busy
+	for round := range maxRounds {
+		all, zoneExists := s.candidates(network.Zone, q.Key)
+		if !zoneExists {
+			return Target{}, unknownZone
+		}
+		s.collectAnswers(ctx, all, q, begin, awaited)
+		targets, why := s.selectTargets(all, d, network, isPatient(begin) && round < maxRounds/2)
+		if len(targets) == 0 || ctx.Err() != nil {
+			return Target{}, why
+		}
+		c := s.announce(ctx, targets, q)
+		switch ticket := c.answer.Ticket; {
+		case ticket != "" && c.tls:
+			return Target{"https://" + c.answer.HTTPS, ticket}, tally.Reason{}
+		case ticket != "":
+			return Target{"http://" + c.answer.HTTP, ticket}, tally.Reason{}
+		}
+		awaited = c.ID
+	}
+	return Target{}, noTarget
+}
+
+func isPatient(begin time.Time) bool {
+	//mutate:false TestFirstStormSpreadsEvenly
+	//mutate:true TestReachedTargetWithdrawsAfterMissesOfSeveralClients
+	return time.Since(begin) < patience
+}
+
+// collectAnswers asks the nodes until no answer is pending, and the awaited node is not busy. The targets don't wait themselves,
+// because calls between nodes are limited.
+func (s *Service) collectAnswers(ctx context.Context, all []*candidate, q question, begin time.Time, awaited string) {
+	isFinal := func(c *candidate) bool {
+		return !c.answer.Pending && (c.ID != awaited || !c.answer.Plain.Busy && !c.answer.TLS.Busy)
+	}
+	for asked, interval := all, firstInterval; ; {
+		q.Age = time.Since(begin)
 		var asking sync.WaitGroup
-		for _, c := range some {
-			asking.Go(func() { s.ask(ctx, c, d, question{Ticket: ticket}) })
+		for _, c := range asked {
+			asking.Go(func() { s.askCandidate(ctx, c, q) })
 		}
 		asking.Wait()
-		if endpoint := s.announce(ctx, some, d, ticket); endpoint != "" {
-			s.redirects.Add(1)
-			return Target{endpoint, ticket}, true
+		pending := slices.DeleteFunc(slices.Clone(asked), isFinal)
+		switch {
+		case isRepetition(asked):
+			return
+		case len(pending) > 0 && isPatient(begin):
+			if pause.For(ctx, interval) != nil {
+				return
+			}
+			asked, interval = pending, min(2*interval, maxInterval)
+		case len(asked) < len(all): // the other offers are out of date
+			asked = all
+		default:
+			return
 		}
 	}
-	s.withoutTarget.Add(1)
-	return Target{}, false
 }
 
-// announce announces a download to the best target, and returns its endpoint or "". In a storm, the offers are out of
+// announce announces a download to the best target, and returns the last one that it has asked. In a storm, the offers are out of
 // date when they arrive, and all nodes choose the same target. So a target declines if it has become busier than the next one.
-func (s *Service) announce(ctx context.Context, all []*candidate, d Download, ticket string) (endpoint string) {
+func (s *Service) announce(ctx context.Context, targets []*candidate, q question) *candidate {
+	q.Announce = true
 	for try := 0; ; try++ {
-		c, declineFrom := s.takeBest(all)
-		if c == nil {
-			return ""
-		}
-		if try >= maxDeclines {
+		c, declineFrom := s.takeBest(targets)
+		if try == maxDeclines {
 			declineFrom = 0
 		}
-		s.ask(ctx, c, d, question{Ticket: ticket, Announce: true, DeclineFrom: declineFrom})
-		declined := c.offer.Declined && declineFrom > 0
+		q.TLS, q.Needs, q.DeclineFrom = c.tls, c.needs, declineFrom
+		s.askCandidate(ctx, c, q)
 		s.mu.Lock()
-		if declined {
-			c.state.chosen--
-		} else {
+		if c.answer.Ticket != "" {
 			c.state.confirmed++
+		} else {
+			c.state.chosen--
 		}
 		s.mu.Unlock()
-		if c.endpoint != "" && !declined {
-			return c.endpoint
+		if !c.answer.Declined || declineFrom == 0 {
+			return c
 		}
 	}
 }
 
 // candidates returns the nodes for the clients of a zone. Among equal offers the first one wins, so each node begins
 // the list with itself: else all nodes would send the first clients of a storm to the same target.
-func (s *Service) candidates(zone string) (all []*candidate) {
+func (s *Service) candidates(zone, key string) (all []*candidate, zoneExists bool) {
 	nodes := s.cfg.Nodes()
 	slices.SortFunc(nodes, func(a, b Node) int { return strings.Compare(a.ID, b.ID) })
 	self, _ := slices.BinarySearchFunc(nodes, s.cfg.Self, func(n Node, id string) int { return strings.Compare(n.ID, id) })
@@ -168,93 +147,52 @@ func (s *Service) candidates(zone string) (all []*candidate) {
 	for _, n := range slices.Concat(nodes[self:], nodes[:self]) {
 		state := cmp.Or(s.nodes[n.ID], &nodeState{})
 		states[n.ID] = state
+		zoneExists = zoneExists || n.Zone == zone
 		reachable := n.Zone == zone || zone == "" && (!n.Edge || n.Zone == s.cfg.Zone)
-		if reachable && !time.Now().Before(state.silentUntil) {
+		if reachable && !n.Unready && !time.Now().Before(state.silentUntil) {
 			all = append(all, &candidate{Node: n, state: state})
 		}
 	}
 	s.nodes = states
-	if len(all) > maxAsked {
-		rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+	if len(all) > maxAsked { // the key selects them, so that a repetition finds the target of the first attempt
+		ranks := make(map[*candidate][]byte, len(all))
+		for _, c := range all {
+			//mutate:replace TestRepetitionIsServedInLargeCluster key + => s.cfg.Self +
+			sum := sha256.Sum256([]byte(key + c.ID))
+			ranks[c] = sum[:]
+		}
+		slices.SortFunc(all, func(a, b *candidate) int { return bytes.Compare(ranks[a], ranks[b]) })
+		all = all[:maxAsked]
 	}
-	return all
+	return all, zoneExists || zone == ""
 }
 
-// ask gets the offer of a node. c.endpoint is "" afterwards if the node is no target for the download.
-func (s *Service) ask(ctx context.Context, c *candidate, d Download, q question) {
+// askCandidate sets c.answer, which is empty if the node does not answer.
+func (s *Service) askCandidate(ctx context.Context, c *candidate, q question) {
 	s.mu.Lock()
 	c.confirmed = c.state.confirmed
 	s.mu.Unlock()
 	var err error
-	if c.ID == s.cfg.Self {
-		c.offer = s.offer(q)
-	} else if c.offer, err = s.askOther(ctx, c.ID, q); err != nil && ctx.Err() == nil {
+	if c.answer, err = s.ask(ctx, c.ID, q); err == nil {
+		return
+	}
+	c.answer = answer{}
+	if ctx.Err() == nil {
 		s.mu.Lock()
 		c.state.silentUntil = time.Now().Add(silenceTime)
 		s.mu.Unlock()
 	}
-	c.endpoint = ""
-	//mutate:replace TestTokenReachesOnlySafeTargets c.offer.Auth == s.cfg.Auth => true
-	if err == nil && c.offer.Auth == s.cfg.Auth {
-		c.endpoint = c.endpointFor(d)
-	}
 }
 
-func (s *Service) askOther(ctx context.Context, id string, q question) (o Offer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
-	defer cancel()
-	text, err := json.Marshal(q)
-	if err == nil {
-		text, err = s.cfg.Ask(ctx, id, text)
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &o)
-	}
-	return o, err
-}
-
-// endpointFor returns the address of the node for a download, or "". A client of plain HTTP keeps its scheme if
-// possible, because it may not trust the certificate.
-func (c *candidate) endpointFor(d Download) string {
-	//mutate:true TestTokenReachesOnlySafeTargets
-	onSameMachine := c.Local && d.Client.IsLoopback() && d.Proxy.IsLoopback()
-	switch {
-	//mutate:replace TestTokenReachesOnlySafeTargets d.Plain && =>
-	case d.Plain && canConnect(c.offer.HTTP, onSameMachine):
-		return "http://" + c.offer.HTTP
-	case canConnect(c.offer.HTTPS, onSameMachine):
-		return "https://" + c.offer.HTTPS
-	}
-	return ""
-}
-
-// canConnect reports whether an address leads a client to the node, and not to the client's own machine.
-func canConnect(address string, onSameMachine bool) bool {
-	host, _, err := net.SplitHostPort(address)
-	if err != nil || host == "" {
-		return false
-	}
-	if ip, err := netip.ParseAddr(host); err == nil {
-		return !ip.IsUnspecified() && ip.Zone() == "" && (onSameMachine || !ip.Unmap().IsLoopback())
-	}
-	name := "." + strings.ToLower(strings.TrimSuffix(host, "."))
-	return onSameMachine || !strings.HasSuffix(name, ".localhost")
-}
-
-// takeBest returns the target that the client has missed least often, and among those the least busy one, or nil.
-// From a load of declineFrom, another target is better; 0: no other one is as good.
-func (s *Service) takeBest(all []*candidate) (best *candidate, declineFrom int) {
+// takeBest returns the least busy target. From a load of declineFrom, another target is better; 0: there is no other one.
+func (s *Service) takeBest(targets []*candidate) (best *candidate, declineFrom int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	load := func(c *candidate) int { return c.offer.Load + c.state.chosen - c.confirmed }
-	targets := slices.DeleteFunc(slices.Clone(all), func(c *candidate) bool { return c.endpoint == "" })
-	if len(targets) == 0 {
-		return nil, 0
-	}
-	slices.SortStableFunc(targets, func(a, b *candidate) int { return cmp.Or(a.offer.Missed-b.offer.Missed, load(a)-load(b)) })
+	load := func(c *candidate) int { return c.answer.Load + c.state.chosen - c.confirmed }
+	targets = slices.SortedStableFunc(slices.Values(targets), func(a, b *candidate) int { return load(a) - load(b) })
 	best = targets[0]
 	best.state.chosen++
-	if len(targets) > 1 && targets[1].offer.Missed == best.offer.Missed {
+	if len(targets) > 1 {
 		declineFrom = load(targets[1]) + 1
 	}
 	return best, declineFrom

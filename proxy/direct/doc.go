@@ -1,16 +1,21 @@
 // Package direct chooses the node from which a client downloads an image, past the load balancer.
 //
-// For each download, the node that got the request asks some nodes of the client's zone for an Offer. It announces the
-// download to the best one, and redirects the client there. The redirect has a ticket, with which the target recognizes
-// the download.
+// For each download, the node that got the request asks the nodes of the client's zone for an offer (choose.go). It announces the
+// download to the best one, and redirects the client there with a ticket. The target notes whether the client arrives (target.go).
+// From that, it learns which networks reach it (path.go), and keeps this knowledge in a file (memory.go).
 //
 // Guarantees:
 //   - A target has answered during this request, over the authenticated connection between nodes. So a node that has
-//     stopped is never chosen, also before the gossip knows it. Nodes of 0.3.0 and earlier make no offers.
+//     stopped is never chosen, also before the gossip knows it.
 //   - A target checks callers in the same way as this node, and never trusts headers.
 //   - A client gets plain HTTP only if it has used plain HTTP, and a loopback address only on the machine of the target.
-//   - The targets remember which announced downloads have not arrived. So a client that repeats its request gets another
-//     target, through whichever node it asks.
+//   - A client that has not arrived gets its repetition served, through whichever node it asks. If clients share an address,
+//     another one can take that turn. Then the fourth attempt is served at the latest.
+//   - A target takes one download at a time from a network, unless a client has just arrived from there. So a target that a
+//     network does not reach costs one download, also in a storm.
+//   - Nodes of 0.4.0 learn nothing from their clients. They and this version are no targets for each other.
 //
-// A ticket is no permission. All state is in memory and bounded, and its loss only spreads the load less evenly.
+// A ticket is no permission. All state is bounded. After its loss, each target is tried again with one download.
+//
+// No other lock is taken under Service.mu or target.mu.
 package direct

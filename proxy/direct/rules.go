@@ -19,17 +19,33 @@ type Rules struct {
 type Network struct {
 	Prefix netip.Prefix `yaml:"network"`
 	Zone   string       `yaml:"zone"` // "": any zone
+	// Scheme is that of the clients if no header names it. With HTTPS, the clients also trust the certificates of the nodes.
+	Scheme string `yaml:"scheme"`
 }
 
-// knownClients follow a redirect, and send their token along.
-var knownClients = []string{"python-glanceclient", "openstacksdk"}
+// Schemes of clients.
+const (
+	HTTP  = "http"
+	HTTPS = "https"
+)
 
-// Follows reports whether the program with this User-Agent is known to follow redirects.
-func (r Rules) Follows(userAgent string) bool {
+// Both programs follow a redirect, and send their token along. Nova and Cinder, which use glanceclient, also repeat a request
+// after a connection error.
+const glanceclient, openstacksdk = "python-glanceclient", "openstacksdk"
+
+func (r Rules) follows(userAgent string) bool {
+	return namesProgram(userAgent, glanceclient, openstacksdk) || namesProgram(userAgent, r.Clients...)
+}
+
+func repeats(userAgent string) bool {
+	return namesProgram(userAgent, glanceclient) && !namesProgram(userAgent, openstacksdk)
+}
+
+// namesProgram reports whether a User-Agent contains one of the programs, which may have a version.
+func namesProgram(userAgent string, programs ...string) bool {
 	for product := range strings.FieldsSeq(userAgent) {
 		name, _, _ := strings.Cut(product, "/")
-		matches := func(known string) bool { return strings.EqualFold(known, name) || strings.EqualFold(known, product) }
-		if slices.ContainsFunc(knownClients, matches) || slices.ContainsFunc(r.Clients, matches) {
+		if slices.ContainsFunc(programs, func(p string) bool { return strings.EqualFold(p, name) || strings.EqualFold(p, product) }) {
 			return true
 		}
 	}

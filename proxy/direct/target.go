@@ -1,120 +1,232 @@
 package direct
 
 import (
-	"context"
-	"encoding/json"
-	"errors"
+	"crypto/rand"
+	"encoding/hex"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
-
-// Offer describes how clients can download from a node now. The zero value offers nothing.
-type Offer struct {
-	Auth  string `json:"auth"`            // how the node checks callers
-	HTTP  string `json:"http,omitempty"`  // host:port
-	HTTPS string `json:"https,omitempty"` // host:port, for which the certificate of the node is valid
-	Load  int    `json:"load"`            // downloads that run or are about to begin
-
-	// Missed counts the downloads with the ticket of the question that were announced and have not arrived.
-	Missed int `json:"missed,omitempty"`
-	// Declined says that the node has not taken the announcement, because of its load.
-	Declined bool `json:"declined,omitempty"`
-}
-
-// question asks a node for its Offer.
-type question struct {
-	Ticket   string `json:"ticket"`
-	Announce bool   `json:"announce,omitempty"` // the client will be redirected to the node
-	// DeclineFrom is the load from which the node declines the announcement. 0: it never does.
-	DeclineFrom int `json:"decline_from,omitempty"`
-}
 
 const (
-	// arrivalTime is the time for which an announced download counts as load.
-	arrivalTime = 3 * time.Second
-	// travelTime is the time in which an announced download is on its way, and not missed. Clients with one address share a
-	// ticket, and must spread by the load. Clients wait at least twice as long before they repeat a request.
-	travelTime = 250 * time.Millisecond
-	// missedTime is the time for which a download that has not arrived is remembered. A client needs minutes to give up
-	// a connection that a firewall drops.
-	missedTime = 15 * time.Minute
-	// maxTickets limits the remembered tickets, and maxMissed the announcements for each.
-	maxTickets, maxMissed = 10_000, 64
+	// travelTime is the time in which an announced client must arrive. A later arrival takes the miss back.
+	travelTime = time.Second
+	// handshakeTime is the time after an announcement in which a failed handshake can be that of its client.
+	handshakeTime = 10 * time.Second
+	// avoidTime is the time for which a download avoids a target that it has missed. A client needs two minutes to give up a
+	// connection that a firewall drops.
+	avoidTime = 3 * time.Minute
+	// announcementTime is the time for which a download that has not arrived waits for its repetition.
+	announcementTime = 15 * time.Minute
+
+	maxAnnouncements, maxPaths = 10_000, 1024
 )
 
-// announcements are the downloads that other nodes have redirected to this one, and that have not arrived.
-type announcements struct {
-	mu      sync.Mutex
-	tickets *simplelru.LRU[string, []time.Time] // the oldest announcement first
-	recent  []announcement                      // within arrivalTime, the oldest first
+// target is this node as the target of redirects.
+type target struct {
+	changed chan struct{} // has a value while the file lacks a change of paths
+
+	mu        sync.Mutex
+	paths     []*path
+	announced []*announcement // without the downloads that have worked; the oldest first
 }
 
+// announcement is a download that was redirected to this node. target.mu guards the fields that change.
 type announcement struct {
-	ticket string
-	at     time.Time
+	ticket, key string
+	client      netip.Addr
+	path        *path
+	at          time.Time
+	link        bool // the client may come at any time, or never
+
+	arrived bool
+	missed  bool // also after an error of this node
+	refused bool // a handshake has failed while the client was on its way
+	served  bool // a node has served the repetition
 }
 
-func newAnnouncements() *announcements {
-	tickets, _ := simplelru.NewLRU[string, []time.Time](maxTickets, nil) // fails only for a size below 1
-	return &announcements{tickets: tickets}
-}
+func (a *announcement) isOnItsWay() bool { return !a.arrived && !a.missed && !a.link }
 
-// count returns the downloads that are about to begin, and those with the ticket that have not arrived.
-func (a *announcements) count(ticket string) (expected, missed int) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for len(a.recent) > 0 && time.Since(a.recent[0].at) > arrivalTime {
-		a.recent = a.recent[1:]
+func (t *target) markChanged() {
+	select {
+	case t.changed <- struct{}{}:
+	default:
 	}
-	times, _ := a.tickets.Peek(ticket)
-	for _, at := range times {
-		if age := time.Since(at); age > travelTime && age <= missedTime {
-			missed++
+}
+
+// lock takes t.mu, and notes the clients that should have arrived by now.
+func (t *target) lock() {
+	t.mu.Lock()
+	for _, a := range t.announced {
+		if a.isOnItsWay() && time.Since(a.at) >= travelTime {
+			t.miss(a)
 		}
 	}
-	return len(a.recent), missed
-}
-
-func (a *announcements) add(ticket string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	times, _ := a.tickets.Peek(ticket)
-	a.tickets.Add(ticket, append(times[max(0, len(times)+1-maxMissed):], time.Now()))
-	a.recent = append(a.recent[max(0, len(a.recent)+1-maxTickets):], announcement{ticket, time.Now()})
-}
-
-// arrive forgets all misses of the ticket, because its client can reach this node.
-func (a *announcements) arrive(ticket string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.tickets.Remove(ticket)
-	if i := slices.IndexFunc(a.recent, func(r announcement) bool { return r.ticket == ticket }); i >= 0 {
-		a.recent = slices.Delete(a.recent, i, i+1)
+	for len(t.announced) > 0 && time.Since(t.announced[0].at) > announcementTime {
+		t.announced = t.announced[1:]
 	}
 }
 
-// Arrive notes that a redirected client has reached this node.
-func (s *Service) Arrive(ticket string) { s.announced.arrive(ticket) }
-
-// Answer answers the question of another node.
-func (s *Service) Answer(_ context.Context, text []byte) ([]byte, error) {
-	var q question
-	if err := json.Unmarshal(text, &q); err != nil || len(q.Ticket) != ticketLength {
-		return nil, errors.New("direct: the question is invalid")
-	}
-	return json.Marshal(s.offer(q))
+func (t *target) miss(a *announcement) {
+	a.missed = true
+	a.path.fail(a)
+	t.markChanged()
 }
 
-func (s *Service) offer(q question) Offer {
-	o := s.cfg.Offer()
-	expected, missed := s.announced.count(q.Ticket)
-	o.Load, o.Missed = o.Load+expected, missed
-	o.Declined = q.DeclineFrom > 0 && o.Load >= q.DeclineFrom
-	if q.Announce && !o.Declined {
-		s.announced.add(q.Ticket)
+// answer adds the results of earlier redirects to the offer of this node, and takes an announcement if it can.
+func (t *target) answer(o Offer, q question) answer {
+	t.lock()
+	defer t.mu.Unlock()
+	plain, tls := t.findPath(q.Network, "", o.HTTP), t.findPath(q.Network, o.Issuer, o.HTTPS)
+	r := answer{Offer: o, Learns: true, Plain: t.standing(plain, q), TLS: t.standing(tls, q)}
+	for _, a := range t.announced {
+		if !a.missed && (a.arrived || time.Since(a.at) < travelTime) {
+			r.Load++
+		}
+		// An earlier announcement with this key belongs to another client with this address if it arrives, and else to this one.
+		//mutate:false TestRepetitionIsServed
+		if a.isOnItsWay() && a.key == q.Key && time.Since(a.at) >= q.Age {
+			r.Pending = true
+		}
 	}
-	return o
+	if !q.Announce {
+		if !q.Link && t.takeRepetition(q.Key) {
+			r.Repetition = 1
+		}
+		return r
+	}
+	p, s := plain, r.Plain
+	if q.TLS {
+		p, s = tls, r.TLS
+	}
+	switch {
+	case q.DeclineFrom > 0 && r.Load >= q.DeclineFrom:
+		r.Declined = true
+	//mutate:replace TestRefusedCertificateCostsOneDownload s.Busy && !q.Link => false
+	case p.Address == "", s.Busy && !q.Link, s.Reach < q.Needs, s.Missed, s.Refuses: // the offer is no longer true
+	default:
+		r.Ticket = t.announce(p, q)
+	}
+	return r
+}
+
+// findPath returns the path to a listener. A new path is not in t.paths before its first announcement.
+func (t *target) findPath(network netip.Prefix, issuer, address string) *path {
+	//mutate:replace TestWithdrawnTargetReturnsWithAnotherIssuer && p.Issuer == issuer => && (p.Issuer == "") == (issuer == "")
+	i := slices.IndexFunc(t.paths, func(p *path) bool { return p.Network == network && p.Issuer == issuer })
+	if i < 0 || address == "" {
+		return &path{Network: network, Issuer: issuer, Address: address}
+	}
+	if t.paths[i].Address != address {
+		t.paths[i].moveTo(address)
+		t.markChanged()
+	}
+	return t.paths[i]
+}
+
+func (t *target) standing(p *path, q question) standing {
+	s := standing{Reach: p.reach(), Doubts: p.doubts(), Missed: p.Paused[q.Client].lasts(), Refuses: p.Refusers[q.Client]}
+	for _, a := range t.announced {
+		if a.path == p {
+			s.Busy = s.Busy || a.isOnItsWay() && !p.isFresh()
+			//mutate:delete TestFirewallThatDropsPacketsDelaysOneClientForEachNode
+			s.Missed = s.Missed || a.missed && !a.refused && a.key == q.Key && time.Since(a.at) < avoidTime
+		}
+	}
+	return s
+}
+
+// takeRepetition reports whether a download with the key has failed. Each failure counts once, so that other clients with the
+// same address are still redirected.
+func (t *target) takeRepetition(key string) bool {
+	i := slices.IndexFunc(t.announced, func(a *announcement) bool { return a.key == key && a.missed && !a.served && !a.refused })
+	if i < 0 {
+		return false
+	}
+	a := t.announced[i]
+	//mutate:delete TestClientsWithOneAddressSpreadBesideClosedPort
+	a.served = true
+	a.path.noteRepetition(a)
+	t.markChanged()
+	return true
+}
+
+func (t *target) announce(p *path, q question) (ticket string) {
+	p.Used = time.Now()
+	if !slices.Contains(t.paths, p) {
+		slices.SortFunc(t.paths, func(a, b *path) int { return b.Used.Compare(a.Used) })
+		t.paths = append(t.paths[:min(len(t.paths), maxPaths-1)], p)
+	}
+	var random [keyLength / 2]byte
+	rand.Read(random[:]) // only the client knows the ticket, so nobody else can arrive or fail in its name
+	a := &announcement{ticket: hex.EncodeToString(random[:]), key: q.Key, client: q.Client, path: p, at: p.Used, link: q.Link}
+	t.announced = append(t.announced[max(0, len(t.announced)+1-maxAnnouncements):], a)
+	return a.ticket
+}
+
+// Arrive notes that a redirected client has reached this node. Call it before any check that can wait, and call answered with the
+// result. The download counts as load until then.
+func (s *Service) Arrive(ticket string) (answered func(ok bool)) {
+	t := &s.target
+	t.lock()
+	defer t.mu.Unlock()
+	i := slices.IndexFunc(t.announced, func(a *announcement) bool { return a.ticket == ticket && !a.arrived })
+	if i < 0 {
+		return func(bool) {}
+	}
+	a := t.announced[i]
+	a.arrived, a.missed, a.refused, a.path.lastArrival = true, false, false, time.Now()
+	return func(ok bool) {
+		if ok {
+			s.cfg.Tally.Use()
+		}
+		t.end(a, ok)
+	}
+}
+
+func (t *target) end(a *announcement, ok bool) {
+	t.lock()
+	defer t.mu.Unlock()
+	//mutate:false TestTargetThatAnswersWithErrorsPauses
+	if !ok && !a.link { // a link may just have expired
+		t.miss(a)
+		return
+	}
+	t.announced = slices.DeleteFunc(t.announced, func(other *announcement) bool { return other == a })
+	if a.path.succeed(a.client) {
+		t.markChanged()
+	}
+}
+
+// HandshakeFailed notes that a TLS client has given up. With an alert, it has said so; health checks just close their connection.
+// An arrival takes a wrong guess back.
+func (s *Service) HandshakeFailed(from netip.Addr, alert bool) {
+	t := &s.target
+	t.lock()
+	defer t.mu.Unlock()
+	var own, all []*announcement
+	for _, a := range t.announced {
+		if a.path.Issuer != "" && !a.arrived && !a.refused && time.Since(a.at) < handshakeTime {
+			if a.client == from {
+				own = append(own, a)
+			} else if !a.link {
+				all = append(all, a)
+			}
+		}
+	}
+	//mutate:replace TestHealthCheckIsNoRefusal && alert =>
+	//mutate:false TestRefusedCertificateCostsOneDownload
+	if len(own) == 0 && alert { // a client can have another address here than at the load balancer
+		own = all
+	}
+	if slices.ContainsFunc(own, (*announcement).isOnItsWay) { // the others have missed for another reason
+		own = slices.DeleteFunc(own, func(a *announcement) bool { return !a.isOnItsWay() })
+	}
+	for _, a := range own {
+		a.refused = true
+		if len(own) == 1 || !a.isOnItsWay() { // among several, those that arrive in time were not meant
+			t.miss(a)
+		}
+	}
 }

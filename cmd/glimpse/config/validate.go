@@ -13,6 +13,7 @@ import (
 
 	"glimpse/backends/open"
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/direct"
 	"glimpse/proxy/notifications"
 	"glimpse/registry/settings"
 	"glimpse/registry/sqlstore"
@@ -85,6 +86,9 @@ func (c *Config) validateAPI(bad func(key, format string, args ...any)) {
 	for i, n := range c.API.Rules.Networks {
 		if !n.Prefix.IsValid() {
 			bad("api.direct_downloads", "entry %d has no network; write it like {network: 10.1.0.0/16, zone: rack-1}", i+1)
+		}
+		if !slices.Contains([]string{"", direct.HTTP, direct.HTTPS}, n.Scheme) {
+			bad("api.direct_downloads", "entry %d has the scheme %q; use http or https, or leave it out", i+1, n.Scheme)
 		}
 	}
 	if n := len(c.API.MetadataEncryptionKey); n != 0 && n != 16 && n != 24 && n != 32 {

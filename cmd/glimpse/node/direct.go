@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"context"
 	"net"
+	"net/http"
+	"path/filepath"
+	"slices"
 	"time"
 
 	"glimpse/cluster/placement"
@@ -13,14 +16,25 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
+const (
+	directFile      = "direct-downloads.json" // in data_dir
+	directRetryPath = "/direct/retry"
+)
+
+var withdrawnDesc = prometheus.NewDesc("glimpse_direct_withdrawn",
+	"1 for each network whose clients are not redirected to this node, because they did not reach it.", []string{"network", "cause"}, nil)
+
 // openDirect creates the service for direct downloads. A node without api.direct_downloads needs it too, as a target.
 func (n *Node) openDirect() *direct.Service {
 	c := n.config
-	if len(c.API.Rules.Networks) > 0 && (directAuth(c) == "" || len(c.Log.TrustedProxies) == 0) {
-		n.log.Warn("api.direct_downloads has no effect: it needs the load balancers in log.trusted_proxies, and another auth.mode than trusted-headers")
+	if why := directObstacle(c); why != "" {
+		n.log.Warn("api.direct_downloads has no effect on this node", "reason", why)
 	}
+	n.cloudTrust.load(c.Auth.Keystone.CAFile)
+	n.directTally = direct.NewTally()
 	n.direct = direct.New(direct.Config{
 		Rules: c.API.Rules, Self: n.id, Zone: c.Node.Zone, Auth: directAuth(c), Nodes: n.directTargets, Offer: n.offerDownloads,
+		File: filepath.Join(c.DataDir, directFile), Tally: n.directTally, Log: n.log,
 		Ask: func(ctx context.Context, id string, question []byte) ([]byte, error) {
 			other, err := n.cluster.node(id)
 			if err != nil {
@@ -29,6 +43,14 @@ func (n *Node) openDirect() *direct.Service {
 			return n.cluster.peers.AskDirect(ctx, other, question)
 		},
 	})
+	//mutate:delete TestUntrustedCertificateFailsOneDownload
+	n.background = append(n.background, n.direct.Run)
+	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) { handleCommand(mux, directRetryPath, n.retryDirect) })
+	n.metrics.reg.MustRegister(collector(func(to samples) {
+		for _, w := range n.direct.Withdrawals() {
+			to.gauge(withdrawnDesc, 1, w.Network.String(), w.Cause)
+		}
+	}))
 	count := func(name, help string, labels prometheus.Labels, value func() int64) {
 		opts := prometheus.CounterOpts{Name: name, Help: help, ConstLabels: labels}
 		n.metrics.reg.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return float64(value()) }))
@@ -38,6 +60,41 @@ func (n *Node) openDirect() *direct.Service {
 	count("glimpse_direct_downloads_total", help, prometheus.Labels{"result": "redirected"}, func() int64 { return n.direct.Stats().Redirects })
 	count("glimpse_direct_downloads_total", help, prometheus.Labels{"result": "no_target"}, func() int64 { return n.direct.Stats().WithoutTarget })
 	return n.direct
+}
+
+// directObstacle returns the mistake that the configuration alone shows, or "".
+func directObstacle(c config.Config) string {
+	plain, tls := directAddresses(c, "localhost")
+	isRemote := func(n direct.Network) bool { return !n.Prefix.Addr().IsLoopback() }
+	switch {
+	case len(c.API.Rules.Networks) == 0:
+		return ""
+	case directAuth(c) == "":
+		return "it needs another auth.mode than trusted-headers"
+	case len(c.Log.TrustedProxies) == 0:
+		return "it needs the load balancers in log.trusted_proxies"
+	case slices.ContainsFunc(c.API.Rules.Networks, isRemote) && c.Node.Role != "client" && config.IsLoopback(c.Listen.API) &&
+		!direct.Offer{HTTP: plain, HTTPS: tls}.ServesOtherMachines():
+		return "it listens only on a loopback address, to which no client can be redirected"
+	}
+	return ""
+}
+
+// retryDirect answers OpsClient.RetryDirect.
+func (n *Node) retryDirect(ctx context.Context, _ struct{}) (any, error) {
+	n.log.InfoContext(ctx, "an operator lets all clients try direct downloads again")
+	silent := n.direct.Retry(ctx)
+	for i, id := range silent {
+		if other, err := n.cluster.node(id); err == nil {
+			silent[i] = cmp.Or(other.Name, id)
+		}
+	}
+	return silent, nil
+}
+
+// RetryDirect makes all nodes forget which clients did not reach them. It returns the names of the nodes that did not answer.
+func (c *OpsClient) RetryDirect(ctx context.Context) (silent []string, err error) {
+	return silent, c.call(ctx, http.MethodPost, directRetryPath, struct{}{}, &silent)
 }
 
 // directAuth returns how the node checks callers, or "" if only its proxy may send requests.
@@ -55,8 +112,9 @@ func (n *Node) directTargets() (all []direct.Node) {
 		return []direct.Node{{ID: n.id, Zone: n.config.Node.Zone, Local: true}}
 	}
 	for _, m := range n.cluster.members.Placement().Nodes() {
-		if m.Role == placement.Member && m.State == placement.Ready {
-			all = append(all, direct.Node{ID: m.ID, Zone: m.Zone, Edge: m.Edge, Local: m.ID == n.id || config.IsLoopback(m.Peer)})
+		if m.Role == placement.Member {
+			local := m.ID == n.id || config.IsLoopback(m.Peer)
+			all = append(all, direct.Node{ID: m.ID, Zone: m.Zone, Edge: m.Edge, Local: local, Unready: m.State != placement.Ready})
 		}
 	}
 	return all
@@ -74,9 +132,14 @@ func (n *Node) offerDownloads() direct.Offer {
 	if n.cluster != nil { // other nodes use the same link as clients, and their own clients wait for this data
 		o.Load += n.cluster.server.RunningRanges()
 	}
-	o.HTTP, o.HTTPS = directAddresses(c, n.gossipHost())
-	if n.tlsCert == nil || !n.tlsCert.servesAnyClientAt(o.HTTPS, time.Now()) {
-		o.HTTPS = ""
+	var tls string
+	o.HTTP, tls = directAddresses(c, n.gossipHost())
+	if n.tlsCert != nil {
+		cert := n.tlsCert.current.Load()
+		o.Issuer = cert.issuer()
+		if cert.servesAnyClientAt(tls, time.Now()) {
+			o.HTTPS, o.Trusted = tls, n.cloudTrust.trusts(cert)
+		}
 	}
 	return o
 }
@@ -106,18 +169,4 @@ func directAddresses(c config.Config, anyHost string) (plain, tls string) {
 		plain = c.Cluster.Advertise.API
 	}
 	return plain, tls
-}
-
-// servesAnyClientAt reports whether a client that trusts the CA can connect to the address. Nova does not repeat a
-// request after an error of TLS, and the load balancer may be the only one with a client certificate.
-func (c *certificate) servesAnyClientAt(address string, now time.Time) bool {
-	conf := c.current.Load().conf
-	leaf := conf.Certificates[0].Leaf
-	host, _, err := net.SplitHostPort(address)
-	//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate conf.ClientCAs == nil => true
-	//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate leaf.VerifyHostname(host) == nil => host != ""
-	return err == nil && conf.ClientCAs == nil && leaf != nil && leaf.VerifyHostname(host) == nil &&
-		//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate now.Before(leaf.NotAfter) => true
-		//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate !now.Before(leaf.NotBefore) => true
-		!now.Before(leaf.NotBefore) && now.Before(leaf.NotAfter)
 }

@@ -62,6 +62,7 @@ type Node struct {
 	stores      []origin.Store // renewStores updates their credentials
 	proxy       *proxy.Server
 	direct      *direct.Service
+	cloudTrust  cloudTrust
 	compression *compression.Service // nil: downloads are not compressed
 	policy      *policyRules
 	limits      *quota.Keystone // nil: Keystone's limits are not used

@@ -58,7 +58,7 @@ func readNodeID(dataDir string) (string, error) {
 }
 
 // tempFiles match the temporary files in the data folder. Only a crash leaves them: a node removes their names at once.
-var tempFiles = []string{"glimpse-upload-*", "import/convert-*", ".ops-*", unixsocket.TempPattern}
+var tempFiles = []string{"glimpse-upload-*", "import/convert-*", ".ops-*", "." + directFile + "*", unixsocket.TempPattern}
 
 // removeTempFiles removes files of a crashed node. The caller has locked the folder.
 func removeTempFiles(dataDir string) error {

@@ -95,7 +95,8 @@ func (p *problems) list(services []periodic.Status) (ready bool, all []string) {
 	for _, e := range p.certificates.due() {
 		all = append(all, e.problem())
 	}
-	return ready, append(all, p.describeFailures(services)...)
+	//mutate:replace TestStatusNamesMistakesOfDirectDownloads n.direct.Problems(), =>
+	return ready, slices.Concat(all, n.direct.Problems(), p.describeFailures(services))
 }
 
 func (n *Node) isUnavailable(store string) bool {

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"net"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -19,7 +20,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// redirectLocalClients makes this machine the load balancer. No test follows a redirect, so the targets can have the port 0.
+// redirectLocalClients makes this machine the load balancer. A client that does not follow its redirect gets no second one.
 var redirectLocalClients = []string{"log.trusted_proxies=[127.0.0.1/32]", "api.direct_downloads=[{network: 127.0.0.0/8}]"}
 
 func (u apiUser) throughProxy(scheme string) apiUser {
@@ -68,28 +69,31 @@ func TestClientsOfTLSGetOnlyTargetsWithUsableCertificate(t *testing.T) {
 		}
 	}
 	useCertificate(valid, "")
+	writeTestFile(t, "", disable, "")
+	client.expect(200, "GET", file, "") // a node that is out of service is no target
+	testkit.Must(t, os.Remove(disable))
 	if a := client.send("GET", file, ""); a.code != 307 || !strings.HasPrefix(a.header.Get("Location"), "https://127.0.0.1:") {
 		t.Errorf("valid: %d to %s", a.code, a.header.Get("Location"))
 	}
-	writeTestFile(t, "", disable, "")
-	client.expect(200, "GET", file, "") // a node that is out of service is no target
 }
 
 func TestTokensAreNotRedirectedToUnsafeTargets(t *testing.T) {
 	u := startNode(t, discardLog(), redirectLocalClients...).user()
 	file := u.upload("", "data") + "/file"
-	u.throughProxy("http").expect(307, "GET", file, "")
 	for _, headers := range [][]string{
 		{"X-Forwarded-Proto", "https"},
 		{"X-Forwarded-Proto", ""},
 		{"X-Forwarded-Proto", "http, https"},
 		{"Forwarded", "proto=https"},
+		{"X-Forwarded-Scheme", "https"},
+		{"X-Forwarded-Ssl", "on"},
 		{"X-Forwarded-For", "192.0.2.1"},
 		{"X-Forwarded-For", ""},
 		{"User-Agent", "curl/8.0"},
 	} {
 		u.throughProxy("http").with(headers...).expect(200, "GET", file, "")
 	}
+	u.throughProxy("http").expect(307, "GET", file, "")
 	for _, set := range []string{trustHeaders, "log.trusted_proxies=[192.0.2.1/32]"} {
 		u := startNode(t, discardLog(), append(slices.Clone(redirectLocalClients), set)...).user().as("p", memberRoles)
 		u.throughProxy("http").expect(200, "GET", u.upload("", "data")+"/file", "")

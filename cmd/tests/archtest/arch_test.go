@@ -32,7 +32,7 @@ var allowed = map[string][]string{
 	"proxy/importing":           {"proxy/importing/plugins", "proxy/signature", "proxy/importing/remote", "proxy/operations", "proxy/quota", "registry", "registry/image", "registry/periodic", "backends"},
 	"proxy/links":               {"registry/image"},
 	"proxy/delivery":            {},
-	"proxy/direct":              {"proxy/tally"},
+	"proxy/direct":              {"proxy/tally", "registry/pause"},
 	"proxy/tally":               {},
 	"proxy/compression":         {"proxy/tally", "cachestore/chunk", "cachestore/blake3"},
 	"proxy/spool":               {"cachestore/vfs"},

@@ -81,18 +81,22 @@ func TestDownloadsGoPastLoadBalancer(t *testing.T) {
 		}
 	}
 	testkit.WaitUntil(t, "the bytes are counted", func() bool { return readMetric(t, central, "glimpse_direct_bytes_total") == 2*size+5 })
-	if out := testenv.Run(t, nil, testenv.Binary(t), append([]string{"top", "--once"}, central.Args()...)...); !strings.Contains(out, "195 KiB  went past") {
+	if out := testenv.Run(t, nil, testenv.Binary(t), append([]string{"top", "--once"}, central.Args()...)...); !strings.Contains(out, "195 KiB went past") {
 		t.Errorf("glimpse top: %s", out)
 	}
 
-	// The client never arrives, so each repetition leads elsewhere. The gossip does not know yet that a node is dead.
+	// The gossip does not know yet that a node is dead.
 	nodes[2].Kill()
-	targets := map[string]int{}
+	targets := map[string]bool{}
 	testkit.WaitUntil(t, "both living nodes are chosen", func() bool {
-		_, location := askThroughProxy(t, "GET", nodes[0].URL(path))
-		target, _, _ := strings.Cut(location, "/v2/")
-		targets[target]++
-		return targets[nodes[0].URL("")] > 1 && targets[nodes[1].URL("")] > 1
+		for _, n := range nodes[:2] {
+			if _, location := askThroughProxy(t, "GET", n.URL(path)); location != "" {
+				target, _, _ := strings.Cut(location, "/v2/")
+				targets[target] = true
+				askThroughProxy(t, "GET", location)
+			}
+		}
+		return targets[nodes[0].URL("")] && targets[nodes[1].URL("")]
 	})
 	if len(targets) != 2 {
 		t.Errorf("the targets are %v", targets)

@@ -1,0 +1,30 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"glimpse/cmd/glimpse/node"
+)
+
+type directCmd struct {
+	Retry directRetryCmd `cmd:"" help:"Make all nodes forget which clients did not reach them or have refused their certificates."`
+}
+
+type directRetryCmd struct{ opsFlags }
+
+func (c directRetryCmd) Run(ctx context.Context, out io.Writer) error {
+	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+		silent, err := n.RetryDirect(ctx)
+		if err != nil {
+			return err
+		}
+		if len(silent) > 0 {
+			return fmt.Errorf("these nodes did not answer; repeat the command when they run: %s", printable(strings.Join(silent, ", ")))
+		}
+		_, err = fmt.Fprintln(out, "the next downloads try the nodes again; glimpse top shows the result")
+		return err
+	})
+}

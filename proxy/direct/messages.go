@@ -1,0 +1,141 @@
+package direct
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net"
+	"net/netip"
+	"strings"
+	"time"
+)
+
+// Offer describes how clients can download from a node now. The zero value offers nothing.
+type Offer struct {
+	Auth  string `json:"auth"`            // how the node checks callers
+	HTTP  string `json:"http,omitempty"`  // host:port
+	HTTPS string `json:"https,omitempty"` // host:port, for which the certificate of the node is valid
+	Load  int    `json:"load"`            // downloads that run or are about to begin
+
+	// Issuer is equal for all certificates that a client must judge alike. It is "" if the node has no certificate.
+	Issuer string `json:"issuer,omitempty"`
+	// Trusted says that the node has a reason to believe that all programs of the cloud trust its certificate.
+	Trusted bool `json:"trusted,omitempty"`
+}
+
+// question asks a node for its offer, or announces a download to it.
+type question struct {
+	// Key is equal for a request and its repetitions.
+	Key     string       `json:"ticket"`
+	Network netip.Prefix `json:"network"`
+	Client  netip.Addr   `json:"client"`
+	Link    bool         `json:"link,omitempty"` // see Download.Link
+	// Age is the time since the request has come.
+	Age time.Duration `json:"age,omitempty"`
+
+	Announce bool  `json:"announce,omitempty"` // the client will be redirected to the node, if the answer has a ticket
+	TLS      bool  `json:"tls,omitempty"`
+	Needs    reach `json:"needs,omitempty"` // the lowest reach that is good enough for this client
+	// DeclineFrom is the load from which the node declines the announcement. 0: it never does.
+	DeclineFrom int `json:"decline_from,omitempty"`
+
+	// Retry is no question about a download: see Service.Retry.
+	Retry bool `json:"retry,omitempty"`
+}
+
+// answer is the answer to a question.
+type answer struct {
+	Offer
+	Learns bool     `json:"learns,omitempty"` // false: the node runs 0.4.0
+	Plain  standing `json:"plain"`
+	TLS    standing `json:"tls"`
+	// Repetition is above 0 if a download with this key has not arrived, so that this request may be its repetition.
+	Repetition int `json:"missed,omitempty"`
+	// Pending says that an earlier download with this key is still on its way.
+	Pending bool `json:"pending,omitempty"`
+
+	Ticket   string `json:"arrival,omitempty"`  // the node has taken the announcement
+	Declined bool   `json:"declined,omitempty"` // the node has not taken it, because of its load
+}
+
+// standing describes one listener of a node, for the client of a question.
+type standing struct {
+	Reach   reach `json:"reach"`
+	Busy    bool  `json:"busy,omitempty"`    // the node takes one announcement at a time, and has one
+	Doubts  int   `json:"doubts,omitempty"`  // refusals of the certificate that keep the node withdrawn
+	Missed  bool  `json:"missed,omitempty"`  // this client did not arrive a short time ago
+	Refuses bool  `json:"refuses,omitempty"` // this client has refused the certificate
+}
+
+// reach says how likely a client of a network arrives at a listener. Higher is better.
+type reach int
+
+const (
+	withdrawn reach = iota
+	doubted         // the first client has refused the certificate, which may be the fault of this client
+	retryable       // clients did not arrive, but that was some time ago
+	untried
+	reached
+)
+
+const (
+	keyLength = 16
+	// answerTime is the time for a node to answer.
+	answerTime = 2 * time.Second
+)
+
+// Answer answers the question of another node.
+func (s *Service) Answer(_ context.Context, text []byte) ([]byte, error) {
+	var q question
+	if err := json.Unmarshal(text, &q); err != nil || len(q.Key) != keyLength {
+		return nil, errors.New("direct: the question is invalid")
+	}
+	return json.Marshal(s.answer(q))
+}
+
+func (s *Service) answer(q question) answer {
+	switch {
+	case q.Retry:
+		s.forgetFailures()
+		return answer{Learns: true}
+	//mutate:false TestFormerVersionIsNoTargetAndGetsNone
+	case !q.Network.IsValid() || !q.Client.IsValid():
+		return answer{}
+	}
+	return s.target.answer(s.cfg.Offer(), q)
+}
+
+// ask sends a question to a node, which may be this one.
+func (s *Service) ask(ctx context.Context, id string, q question) (a answer, err error) {
+	if id == s.cfg.Self {
+		return s.answer(q), nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	text, err := json.Marshal(q)
+	if err == nil {
+		text, err = s.cfg.Ask(ctx, id, text)
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &a)
+	}
+	return a, err
+}
+
+// ServesOtherMachines reports whether the offer has an address that is useful on another machine.
+func (o Offer) ServesOtherMachines() bool {
+	return canConnect(o.HTTP, false) || canConnect(o.HTTPS, false)
+}
+
+// canConnect reports whether an address leads a client to the node, and not to the client's own machine.
+func canConnect(address string, onSameMachine bool) bool {
+	host, _, err := net.SplitHostPort(address)
+	if err != nil || host == "" {
+		return false
+	}
+	if ip, err := netip.ParseAddr(host); err == nil {
+		return !ip.IsUnspecified() && ip.Zone() == "" && (onSameMachine || !ip.Unmap().IsLoopback())
+	}
+	name := "." + strings.ToLower(strings.TrimSuffix(host, "."))
+	return onSameMachine || !strings.HasSuffix(name, ".localhost")
+}

@@ -1,0 +1,101 @@
+package direct
+
+import (
+	"slices"
+
+	"glimpse/proxy/tally"
+)
+
+const (
+	retryRemedy = "then run glimpse direct retry"
+	plainRemedy = "add scheme: http to their entry of api.direct_downloads, but only if these clients use http://, " +
+		"otherwise their tokens travel unencrypted"
+)
+
+// Direct downloads are not meant for these downloads.
+var (
+	otherClient = tally.Reason{
+		Name: "other_client", Expected: true,
+		Remedy: "the program is not known to follow redirects: if it does, name it in api.direct_clients",
+	}
+	otherNetwork = tally.Reason{
+		Name: "other_network", Expected: true,
+		Remedy: "the client is in no network of api.direct_downloads: add its network if it reaches the nodes",
+	}
+	notProxied = tally.Reason{
+		Name: "not_proxied", Expected: true,
+		Remedy: "the request names no other client: if it comes from a load balancer, that needs mode http, " +
+			"X-Forwarded-For and an entry in log.trusted_proxies",
+	}
+)
+
+// Mistakes of the configuration. They don't end by themselves, so the first download proves them.
+var (
+	untrustedProxy = tally.Reason{
+		Name: "untrusted_proxy",
+		Remedy: "log.trusted_proxies lacks the load balancer: add the address from which it connects to the nodes, " +
+			"which is usually not its virtual address",
+	}
+	noForwardedFor = tally.Reason{
+		Name:   "no_forwarded_for",
+		Remedy: "the load balancer does not name the client: let it add X-Forwarded-For (HAProxy: mode http and option forwardfor)",
+	}
+	trustedHeaders = tally.Reason{
+		Name:   "trusted_headers",
+		Remedy: "with auth.mode trusted-headers, only the proxy may send requests: use keystone, or remove api.direct_downloads",
+	}
+	unknownZone = tally.Reason{
+		Name:   "unknown_zone",
+		Remedy: "no node has the zone of the entry in api.direct_downloads: compare it with node.zone, or start the nodes of this zone",
+	}
+	unknownScheme = tally.Reason{
+		Name:   "unknown_scheme",
+		Remedy: "the scheme of the clients is unknown: let the load balancer set X-Forwarded-Proto, or " + plainRemedy,
+	}
+	noTLS = tally.Reason{
+		Name:   "no_tls",
+		Remedy: "the clients use TLS, which only the load balancer has: set listen.tls on the nodes",
+	}
+	unusableCertificate = tally.Reason{
+		Name: "unusable_certificate",
+		Remedy: "clients can't use listen.tls: it needs no client_ca, and a server certificate that is valid now and for the address " +
+			"of the node. If the certificate has only a name, write this name into cluster.advertise.api",
+	}
+	onlyTLS = tally.Reason{
+		Name: "only_tls",
+		Remedy: "the clients use plain HTTP, and the nodes offer them only TLS: if the clients trust the CA of the nodes, " +
+			"add scheme: https to their entry of api.direct_downloads",
+	}
+	noAddress = tally.Reason{
+		Name: "no_address",
+		Remedy: "the nodes know no address that clients reach: set cluster.advertise.api, and listen on that address. " +
+			"A node on 127.0.0.1 behind a proxy, such as Kolla's glance_tls_proxy, can't get direct downloads",
+	}
+
+	mistakes = []tally.Reason{
+		untrustedProxy, noForwardedFor, trustedHeaders, unknownZone, unknownScheme, noTLS, unusableCertificate, onlyTLS, noAddress,
+	}
+)
+
+// The targets report these causes themselves.
+var (
+	notArrived = tally.Reason{
+		Name: "not_arrived",
+		Remedy: "redirected clients did not arrive, or got errors: open the ports of the nodes for them in the firewall, " +
+			"or correct cluster.advertise.api; the status names the nodes",
+	}
+	certificateRefused = tally.Reason{
+		Name:   "certificate_refused",
+		Remedy: "redirected clients have refused the certificate of a node: use a CA that they trust, " + retryRemedy,
+	}
+	noTarget = tally.Reason{
+		Name:   "no_target",
+		Remedy: "no node of the zone can take the download: check that the nodes are ready, with this version and the same auth.mode",
+	}
+)
+
+// NewTally returns a tally with all reasons of this package.
+func NewTally() *tally.Tally {
+	return tally.New(slices.Concat(
+		[]tally.Reason{otherClient, otherNetwork, notProxied}, mistakes, []tally.Reason{notArrived, certificateRefused, noTarget})...)
+}
