@@ -1,7 +1,9 @@
 package testenv
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -13,6 +15,13 @@ import (
 // the test.
 func HAProxy(t testing.TB, nodes ...*Node) string {
 	t.Helper()
+	addr, _ := HAProxyWithTLS(t, "", "", nodes...)
+	return addr
+}
+
+// HAProxyWithTLS is HAProxy with a second address, which has TLS with this certificate. Without a certificate, there is none.
+func HAProxyWithTLS(t testing.TB, cert, key string, nodes ...*Node) (plain, secure string) {
+	t.Helper()
 	dir := t.TempDir()
 	text, _, _ := strings.Cut(DocBlocks(t, "haproxy")["haproxy"], "  server n1")
 	text = "global\n  maxconn 1024\n" + text + "  retries 0\n  default-server inter 100ms\n"
@@ -20,7 +29,14 @@ func HAProxy(t testing.TB, nodes ...*Node) string {
 		text += fmt.Sprintf("  server n%d %s\n", i+1, n.API)
 	}
 	addr, conf := freeAddress(t), filepath.Join(dir, "haproxy.cfg")
-	writeFile(t, conf, strings.Replace(text, "10.0.0.10:9292", addr, 1))
+	bind := addr
+	if cert != "" {
+		both := filepath.Join(dir, "cert.pem")
+		check(t, errors.Join(os.Symlink(cert, both), os.Symlink(key, both+".key")))
+		secure = freeAddress(t)
+		bind += "\n  bind " + secure + " ssl crt " + both
+	}
+	writeFile(t, conf, strings.Replace(text, "10.0.0.10:9292", bind, 1))
 	serve(t, syscall.SIGUSR1, "http://"+addr+"/healthcheck", filepath.Join(dir, "out.log"), nil, "haproxy", "-db", "-f", conf)
-	return addr
+	return addr, secure
 }

@@ -1,0 +1,119 @@
+//go:build servers
+
+package systest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+// novaDownloads downloads an image with the code of nova-compute, and prints for each boot whether it has its data. Each boot has
+// its own address, as a hypervisor has. All boots begin at once.
+const novaDownloads = `
+import io, os, sys
+import nova.conf, nova.context, nova.image.glance, urllib3.util.connection
+endpoint, ca, image, source, first, count = sys.argv[1:]
+conf = nova.conf.CONF
+conf([], default_config_files=[], default_config_dirs=[])
+conf.set_override("api_servers", [endpoint], "glance")
+conf.set_override("cafile", ca, "glance")
+connect = urllib3.util.connection.create_connection
+
+def boot(address):
+    urllib3.util.connection.create_connection = lambda *a, **k: connect(*a, **{**k, "source_address": (address, 0)})
+    data = io.BytesIO()
+    try:
+        nova.image.glance.API().download(nova.context.RequestContext("user", "project", auth_token="token"), image, data=data)
+    except Exception as e:
+        return "SSLError" if "SSL" in repr(e) else repr(e)
+    return "ok" if data.getvalue() == open(source, "rb").read() else "other data"
+
+for i in range(int(count)):
+    if os.fork() == 0:
+        os.write(1, ("boot: %s\n" % boot("127.0.1.%d" % (int(first) + i))).encode())
+        os._exit(0)
+for i in range(int(count)):
+    os.wait()
+`
+
+func TestNovaBootsBehindHAProxyWithTLSDespiteBadNodes(t *testing.T) {
+	t.Parallel()
+	testenv.NeedFile(t, "/usr/lib/python3/dist-packages/nova")
+	cert, key := testenv.Certificate(t)
+	foreignCert, foreignKey := testenv.Certificate(t)
+	nodes := testenv.Cluster(t, 2, directSettings...)
+	var listen []string
+	restart := func(i int, cert, key string) {
+		nodes[i].Stop()
+		nodes[i].Start("listen.tls.address="+listen[i], "listen.tls.cert="+cert, "listen.tls.key="+key)
+		waitForCluster(t, nodes...)
+	}
+	for range nodes {
+		port, err := testenv.FreePort()
+		testkit.Must(t, err)
+		listen = append(listen, fmt.Sprint("127.0.0.1:", port))
+	}
+	restart(0, cert, key)
+	restart(1, foreignCert, foreignKey)
+	_, balancer := testenv.HAProxyWithTLS(t, cert, key, nodes...)
+	file, id := filepath.Join(t.TempDir(), "image"), on(t, nodes[0].API).create("direct", "raw")
+	random(t, file, 100_000)
+	on(t, nodes[0].API).upload(id, file)
+	hypervisors := 0
+	storm := func(clients int) (failures []string) {
+		t.Helper()
+		out := testenv.Run(t, []string{"REQUESTS_CA_BUNDLE=", "CURL_CA_BUNDLE="}, "/usr/bin/python3", "-c", novaDownloads,
+			"https://"+balancer, cert, id, file, fmt.Sprint(hypervisors+1), fmt.Sprint(clients))
+		if hypervisors += clients; strings.Count(out, "boot: ") != clients {
+			t.Fatal(out)
+		}
+		return slices.DeleteFunc(strings.Split(out, "\n"), func(l string) bool { return !strings.HasPrefix(l, "boot: ") || l == "boot: ok" })
+	}
+	command := func(args ...string) string {
+		return testenv.Run(t, nil, testenv.Binary(t), append(args, nodes[0].Args()...)...)
+	}
+
+	if failures := storm(12); !slices.Equal(failures, []string{"boot: SSLError"}) {
+		t.Errorf("with a foreign certificate on one node: %q", failures)
+	}
+	testkit.WaitUntil(t, "the status names the certificate", func() bool {
+		return strings.Contains(command("cluster", "status"), "did not trust its certificate")
+	})
+	restart(1, foreignCert, foreignKey)
+	if failures := storm(12); len(failures) > 0 {
+		t.Errorf("after its restart: %q", failures)
+	}
+
+	command("direct", "retry")
+	if failures := storm(12); len(failures) != 1 {
+		t.Errorf("after a retry without a repair: %q", failures)
+	}
+	restart(1, cert, key)
+	if failures := storm(12); len(failures) > 0 || readMetric(t, nodes[1], "glimpse_direct_arrivals_total") == 0 {
+		t.Errorf("with the right certificate: %q, or no client arrives", failures)
+	}
+}
+
+// A closed port stands for a firewall that lets only the load balancer in.
+func TestNovaBootsIfItReachesNoNode(t *testing.T) {
+	t.Parallel()
+	testenv.NeedFile(t, "/usr/lib/python3/dist-packages/nova")
+	closed, err := testenv.FreePort()
+	testkit.Must(t, err)
+	n := testenv.Glimpse(t, append(slices.Clone(directSettings), fmt.Sprint("cluster.advertise.api=127.0.0.1:", closed))...)
+	file, id := filepath.Join(t.TempDir(), "image"), on(t, n.API).create("direct", "raw")
+	random(t, file, 100_000)
+	on(t, n.API).upload(id, file)
+	out := testenv.Run(t, nil, "/usr/bin/python3", "-c", novaDownloads, "http://"+testenv.HAProxy(t, n), os.DevNull, id, file, "1", "12")
+	if strings.Count(out, "boot: ok") != 12 {
+		t.Error(out)
+	}
+	testkit.WaitUntil(t, "the log names the firewall", func() bool { return strings.Contains(n.Log(), "did not arrive") })
+}
