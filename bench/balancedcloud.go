@@ -14,13 +14,13 @@ import (
 )
 
 // balancedCloud is a Glance and a cluster behind one HAProxy. Each of these servers has its own machine in one LAN.
-// The database and the image store are outside the LAN.
+// The database and the image store are outside the LAN. All clients run in the namespace of the switch, and share its address.
 type balancedCloud struct {
 	*stormCluster
 	lan      *testenv.LAN
 	balancer testenv.Machine
 	machines []testenv.Machine // of the nodes
-	glance   *glimpse
+	glance   *glimpse          // may be nil
 }
 
 // Ports of the load balancer.
@@ -39,18 +39,24 @@ defaults
   retries 3
 `
 
-const balancerConfig = haproxyDefaults + `listen glance
+const glanceBackend = `listen glance
   bind :%d
   server glance %s:9292
-listen glimpse
+`
+
+const glimpseBackend = `listen glimpse
   bind :%d
   http-request set-header X-Forwarded-Proto http
 `
 
-func (l *workload) startBalancedCloud(nodes, mbit int) *balancedCloud {
+func (l *workload) startBalancedCloud(nodes, mbit int, withGlance bool) *balancedCloud {
 	c := &balancedCloud{stormCluster: &stormCluster{}, lan: testenv.NewLAN(l, mbit)}
 	c.balancer = c.lan.AddMachine()
-	config := fmt.Sprintf(balancerConfig, glancePort, l.addGlance(c), glimpsePort)
+	config := haproxyDefaults
+	if withGlance {
+		config += fmt.Sprintf(glanceBackend, glancePort, l.addGlance(c))
+	}
+	config += fmt.Sprintf(glimpseBackend, glimpsePort)
 	dsn, store, secrets := testenv.MariaDB(l), l.TempDir(), l.TempDir()
 	l.run(l.binary, "cluster", "init", "--label", "bench", "--dir", secrets)
 	for i := range nodes {
@@ -123,17 +129,28 @@ func (l *workload) addNode(c *balancedCloud, dsn, store, secrets string) string 
 	return m.IP
 }
 
-// restartNodes starts all nodes with empty caches.
-func (l *workload) restartNodes(c *balancedCloud) {
+// restartNodes starts all nodes with empty caches. The nodes still know whether clients reach them.
+func (l *workload) restartNodes(c *balancedCloud) { l.restartWithout(c, len(c.nodes), "cache") }
+
+// restartNewNodes stops all nodes, and starts the first count nodes as if they had never seen a client.
+func (l *workload) restartNewNodes(c *balancedCloud, count int) {
+	l.restartWithout(c, count, "cache", "direct-downloads.json")
+}
+
+// restartWithout stops all nodes, removes files from their data folders, and starts the first count nodes.
+func (l *workload) restartWithout(c *balancedCloud, count int, files ...string) {
 	for _, g := range c.nodes {
 		g.stop()
-		l.check(os.RemoveAll(filepath.Join(g.dir, "cache")))
+		for _, name := range files {
+			l.check(os.RemoveAll(filepath.Join(g.dir, name)))
+		}
 	}
-	for i, g := range c.nodes {
+	running := stormCluster{nodes: c.nodes[:count]}
+	for i, g := range running.nodes {
 		l.check(c.machines[i].Do(g.launch))
 		l.check(waitFor(l.ctx, g.opsURL("/readyz")))
 	}
-	l.check(c.waitForMembers(l.ctx))
+	l.check(running.waitForMembers(l.ctx))
 }
 
 // forward connects an address in one namespace with a server in another one. nil is the namespace of this program.

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"glimpse/bench/testenv"
@@ -12,18 +13,48 @@ import (
 // balancerMbit is slow enough that the links limit a storm, and not two cores.
 const balancerMbit = 100
 
+const balancerClients = 48
+
 // runBalancer measures storms of stock clients that know only the address of a load balancer.
 func runBalancer(l *workload) error {
 	l.describe(fmt.Sprintf("Stock glanceclients download a new image through one HAProxy, from the newest Glance with its cache, or from "+
-		"4 nodes with direct downloads and compression. The load balancer and each server have a link of %d Mbit/s.", balancerMbit))
-	l.explainMisses("One node owns all data of so small an image. The other nodes get it over the link that this node shares with its " +
-		"own clients. If TCP gives one of these nodes a small share, all its clients wait.")
+		"4 nodes with direct downloads and compression. The load balancer and each server have a link of %d Mbit/s. "+
+		"The nodes begin with empty caches. New nodes have also never seen a client, so they don't know yet whether clients reach them.",
+		balancerMbit))
+	l.explainMisses("One node owns all data of so small an image. With its 3 copies for the others, the 4 links carry the image " +
+		"51 times, so the goal leaves room for 14 on the busiest one. The owner's link also has a plain queue, in which a connection that " +
+		"begins late gets a small share. If that connection supplies another node, all clients of this node wait.")
 	l.rounds = min(l.rounds, 3)
-	c := l.startBalancedCloud(4, balancerMbit)
+	c := l.startBalancedCloud(4, balancerMbit, true)
+	introduction := &stormSide{id: l.uploadFile(c.nodes[0], l.newImageFile(1<<20)), port: glimpsePort} // clients reach each node once
+	l.prepareStorm(c, introduction, balancerClients)
+	l.check(introduction.download())
 	compressed := l.newImageFile(16 << 20)
-	l.compareStorms(c, "48 clients, compressed image", compressed, 48, "wall 0.333", noGoal)
-	l.compareStorms(c, "12 clients, raw disk", l.newRawDisk(128<<20), 12, "wall 0.1", 12)
+	l.compareStorms(c, storm{
+		name: "48 clients, compressed image", file: compressed, clients: balancerClients, goal: "wall 0.312", newNodes: true, fewerBytes: noGoal,
+	})
+	l.compareStorms(c, storm{name: "12 clients, raw disk", file: l.newRawDisk(128 << 20), clients: 12, goal: "wall 0.0833", fewerBytes: 12})
 	l.killNodeInStorm(c, compressed)
+	return nil
+}
+
+// runEightNodes measures whether more nodes make a storm faster. A Glance would need 18 minutes for this storm.
+func runEightNodes(l *workload) error {
+	const nodes, size = 8, 256 << 20
+	l.describe(fmt.Sprintf("The storm of [balancer](#balancer) with %d clients and a compressed image of 256 MiB, on %d new nodes. "+
+		"`make bench` leaves it out: run `go run ./bench -run eight-nodes -page docs`.", balancerClients, nodes))
+	c := l.startBalancedCloud(nodes, balancerMbit, false)
+	s := &stormSide{id: l.uploadFile(c.nodes[0], l.newImageFile(size)), port: glimpsePort}
+	l.restartNewNodes(c, nodes)
+	l.prepareStorm(c, s, balancerClients)
+	m, err := measureServer(c.servers, func() error { return l.downloadFromNodes(c, s) })
+	if err != nil {
+		return err
+	}
+	l.reportValue("duration", m.wall, "s", noGoal)
+	l.reportRate("the clients receive", balancerClients*size*8/m.wall/(balancerMbit*1e6), "times the rate of one link", 6)
+	l.reportValue("the busiest node sends", s.fromBusiest[0]/size, "times the image", noGoal)
+	l.reportValue("the store sends", s.fromStore[0]/size, "times the image", 1)
 	return nil
 }
 
@@ -41,74 +72,106 @@ func (l *workload) newRawDisk(size int64) string {
 	return name
 }
 
+// storm is a comparison of the cluster with Glance.
+type storm struct {
+	name, file string
+	clients    int
+	goal       string
+	newNodes   bool    // also measure nodes that have never seen a client
+	fewerBytes float64 // the goal for the bytes that clients receive, compared with their images
+}
+
 // stormSide is the Glance or the cluster in a storm, with one value for each round.
 type stormSide struct {
 	id      string
 	port    int
 	clients *stockClients
 	cpu     []float64 // seconds of all clients
+	// These bytes are measured only for the cluster.
+	throughBalancer, fromNodes, fromBusiest, fromStore, toClients []float64
 }
 
-// compareStorms measures one storm. fewerBytes is the goal for the bytes that clients receive, compared with their images.
-func (l *workload) compareStorms(c *balancedCloud, name, file string, clients int, goal string, fewerBytes float64) {
-	st, err := os.Stat(file)
+// compareStorms measures one storm.
+func (l *workload) compareStorms(c *balancedCloud, s storm) {
+	st, err := os.Stat(s.file)
 	l.check(err)
 	size := float64(st.Size())
-	glance := &stormSide{id: l.uploadFile(c.glance, file), port: glancePort}
-	nodes := &stormSide{id: l.uploadFile(c.nodes[0], file), port: glimpsePort}
-	prepare := func(s *stormSide) {
-		s.clients = l.startStockClients(testenv.NewestGlance, c.lan.Namespace, c.endpoint(s.port), s.id, clients)
+	all := size * float64(s.clients)
+	glance := &stormSide{id: l.uploadFile(c.glance, s.file), port: glancePort}
+	nodes := &stormSide{id: l.uploadFile(c.nodes[0], s.file), port: glimpsePort}
+	first := &stormSide{id: nodes.id, port: glimpsePort}
+	variants := []variant{{
+		name: "Glance, " + s.name, server: c.glance, once: true,
+		before: func() error { l.prepareStorm(c, glance, s.clients); return nil }, do: glance.download,
+	}, {
+		name: "4 nodes, " + s.name, server: c.servers, goal: s.goal,
+		before: func() error { l.restartNodes(c); l.prepareStorm(c, nodes, s.clients); return nil },
+		do:     func() error { return l.downloadFromNodes(c, nodes) },
+	}}
+	if s.newNodes {
+		variants = append(variants, variant{
+			name: "4 new nodes, " + s.name, server: c.servers, goal: s.goal,
+			before: func() error { l.restartNewNodes(c, len(c.nodes)); l.prepareStorm(c, first, s.clients); return nil },
+			do:     func() error { return l.downloadFromNodes(c, first) },
+		})
 	}
-	download := func(s *stormSide) error {
-		cpu, err := s.clients.downloadAll()
-		s.cpu = append(s.cpu, cpu)
-		return err
+	l.check(l.compareVariants("GiB", all/(1<<30), variants...))
+	l.reportValue(s.name+": all bytes of the load balancer, compared with the images", 100*median(nodes.throughBalancer)/all, "%", 0.1)
+	l.reportValue(s.name+": the store sends", median(nodes.fromStore)/size, "times the image", 1)
+	if s.newNodes {
+		l.reportValue(s.name+": the busiest node sends", median(nodes.fromBusiest)/size, "times the image", noGoal)
+		l.reportValue(s.name+": the busiest new node sends", median(first.fromBusiest)/size, "times the image", noGoal)
 	}
-	var throughBalancer, fromNodes, fromStore, toClients []float64
-	l.check(l.compareVariants("GiB", size*float64(clients)/(1<<30),
-		variant{
-			name: "Glance, " + name, server: c.glance, once: true,
-			before: func() error { prepare(glance); return nil }, do: func() error { return download(glance) },
-		},
-		variant{
-			name: "4 nodes, " + name, server: c.servers, goal: goal,
-			before: func() error { l.restartNodes(c); prepare(nodes); return nil },
-			do: func() error {
-				balancerBefore, nodesBefore := l.sentBytes(c)
-				l.check(download(nodes))
-				balancer, sent := l.sentBytes(c)
-				toClients = append(toClients, l.directBytes(c))
-				read, err := c.originBytes(l.ctx)
-				throughBalancer, fromNodes = append(throughBalancer, balancer-balancerBefore), append(fromNodes, sent-nodesBefore)
-				fromStore = append(fromStore, read)
-				return err
-			},
-		}))
-	all := size * float64(clients)
-	l.reportValue(name+": all bytes of the load balancer, compared with the images", 100*median(throughBalancer)/all, "%", 0.1)
-	l.reportValue(name+": the store sends", median(fromStore)/size, "times the image", 1)
-	if fewerBytes != noGoal {
-		l.reportRate(name+": the clients receive", all/median(toClients), "times fewer bytes", fewerBytes)
-		l.reportValue(name+": the nodes send, also to each other", all/median(fromNodes), "times fewer bytes", noGoal)
-		l.reportValue(name+": CPU time of the clients, compared with Glance's", median(nodes.cpu)/median(glance.cpu), "", 1)
+	if s.fewerBytes != noGoal {
+		l.reportRate(s.name+": the clients receive", all/median(nodes.toClients), "times fewer bytes", s.fewerBytes)
+		l.reportValue(s.name+": the nodes send, also to each other", all/median(nodes.fromNodes), "times fewer bytes", noGoal)
+		l.reportValue(s.name+": CPU time of the clients, compared with Glance's", median(nodes.cpu)/median(glance.cpu), "", 1)
 	}
 }
 
-// sentBytes returns the outgoing bytes of the load balancer, and of all nodes. Traffic between nodes counts too.
-func (l *workload) sentBytes(c *balancedCloud) (balancer, nodes float64) {
-	n, err := c.balancer.SentBytes()
-	l.check(err)
-	for _, m := range c.machines {
+func (l *workload) prepareStorm(c *balancedCloud, s *stormSide, clients int) {
+	s.clients = l.startStockClients(testenv.NewestGlance, c.lan.Namespace, c.endpoint(s.port), s.id, clients)
+}
+
+func (s *stormSide) download() error {
+	cpu, err := s.clients.downloadAll()
+	s.cpu = append(s.cpu, cpu)
+	return err
+}
+
+// downloadFromNodes runs a prepared storm on nodes that have just started, and records its bytes.
+func (l *workload) downloadFromNodes(c *balancedCloud, s *stormSide) error {
+	machines := append([]testenv.Machine{c.balancer}, c.machines...)
+	before := l.sentBytes(machines)
+	l.check(s.download())
+	sent, sum := l.sentBytes(machines), 0.0
+	for i := range sent {
+		sent[i] -= before[i]
+		sum += sent[i]
+	}
+	s.throughBalancer, s.fromNodes = append(s.throughBalancer, sent[0]), append(s.fromNodes, sum-sent[0])
+	s.fromBusiest, s.toClients = append(s.fromBusiest, slices.Max(sent[1:])), append(s.toClients, l.directBytes(c.nodes))
+	read, err := c.originBytes(l.ctx)
+	s.fromStore = append(s.fromStore, read)
+	return err
+}
+
+// sentBytes returns the outgoing bytes of each machine. Traffic between nodes counts too.
+func (l *workload) sentBytes(machines []testenv.Machine) (all []float64) {
+	for _, m := range machines {
 		sent, err := m.SentBytes()
 		l.check(err)
-		nodes += float64(sent)
+		all = append(all, float64(sent))
 	}
-	return float64(n), nodes
+	return all
 }
 
-// directBytes returns the bytes of all redirected downloads since the start of the nodes.
-func (l *workload) directBytes(c *balancedCloud) (sum float64) {
-	for _, g := range c.nodes {
+// directBytes returns the bytes of all redirected downloads since the start of the running nodes.
+func (l *workload) directBytes(nodes []*glimpse) (sum float64) {
+	for _, g := range nodes {
+		if g.process == nil {
+			continue
+		}
 		sent, err := g.readMetric(l.ctx, "glimpse_direct_bytes_total")
 		l.check(err)
 		sum += sent
@@ -120,7 +183,7 @@ func (l *workload) directBytes(c *balancedCloud) (sum float64) {
 func (l *workload) killNodeInStorm(c *balancedCloud, file string) {
 	id, victim := l.uploadFile(c.nodes[0], file), c.nodes[len(c.nodes)-1]
 	l.restartNodes(c)
-	clients := l.startStockClients(testenv.NewestGlance, c.lan.Namespace, c.endpoint(glimpsePort), id, 48)
+	clients := l.startStockClients(testenv.NewestGlance, c.lan.Namespace, c.endpoint(glimpsePort), id, balancerClients)
 	defer time.AfterFunc(4*time.Second, func() { victim.cmd.Process.Kill() }).Stop()
 	all, err := clients.download(200 * time.Millisecond)
 	l.check(err)

@@ -12,6 +12,8 @@ import (
 	"os/exec"
 	"os/signal"
 	"regexp"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -38,6 +40,8 @@ type workloadKind struct {
 var workloads = []workloadKind{
 	{"glance", runGlance},
 	{"balancer", runBalancer},
+	{"firewall", runFirewall},
+	{"eight-nodes", runEightNodes},
 	{"compression", runCompression},
 	{"boot", runBoot},
 	{"boot-2gib", runBoot2GiB},
@@ -59,6 +63,9 @@ var workloads = []workloadKind{
 	{"large-cache", runLargeCache},
 }
 
+// onRequest lists the slow workloads that run only if -run selects them.
+var onRequest = []string{"eight-nodes"}
+
 const defaultSize = 512 << 20
 
 func main() {
@@ -71,8 +78,8 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 5, "number of rounds; the output is their median")
 	flag.IntVar(&o.images, "images", 200_000, "number of images in the lists")
 	flag.IntVar(&o.nodes, "nodes", 100, "size of the cluster in the workload nodes")
-	flag.DurationVar(&o.limit, "limit", 10*time.Minute, "time after which a workload counts as failed")
-	only := flag.String("run", "", "regular expression for the workloads to run (default: all)")
+	flag.DurationVar(&o.limit, "limit", 15*time.Minute, "time after which a workload counts as failed")
+	only := flag.String("run", "", "regular expression for the workloads to run (default: all but "+strings.Join(onRequest, ", ")+")")
 	kinds := flag.String("kinds", "", "regular expression for the formats of images to measure (default: all)")
 	flag.StringVar(&o.page, "page", "", "folder of the manual; the results replace the former ones of the same workloads (default: none)")
 	flag.Parse()
@@ -98,7 +105,7 @@ func run(ctx context.Context, out io.Writer, o options, only *regexp.Regexp) err
 	var measured string
 	var programs []program
 	for _, w := range workloads {
-		if !only.MatchString(w.name) || ctx.Err() != nil {
+		if !only.MatchString(w.name) || only.String() == "" && slices.Contains(onRequest, w.name) || ctx.Err() != nil {
 			continue
 		}
 		if measured == "" { // without workloads, no binary is needed

@@ -28,10 +28,11 @@ type stockClients struct {
 
 // stockResult is the result of one client.
 type stockResult struct {
-	Begun bool // a server has begun to send the data
-	Error string
-	CPU   float64 // seconds
-	MiB   float64 // the peak of its memory
+	Begun    bool // a server has begun to send the data
+	Error    string
+	Attempts int
+	CPU      float64 // seconds
+	MiB      float64 // the peak of its memory
 }
 
 // startStockClients starts the clients that belong to a release of Glance.

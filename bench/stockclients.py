@@ -17,9 +17,11 @@ endpoint, image, clients = sys.argv[1], sys.argv[2], int(sys.argv[3])
 REPETITIONS = 3  # Nova's default
 
 
-def begin_download():
+def begin_download(result):
+    """Repeats like Nova's GlanceClientWrapper. An error of TLS is none of these exceptions."""
     client = glanceclient.Client("2", session=session.Session(auth=token_endpoint.Token(endpoint, "token")), endpoint_override=endpoint)
     for left in range(REPETITIONS, -1, -1):
+        result["Attempts"] += 1
         try:
             return client.images.data(image)
         except (glanceclient.exc.CommunicationError, glanceclient.exc.InvalidEndpoint, glanceclient.exc.HTTPServiceUnavailable):
@@ -29,9 +31,9 @@ def begin_download():
 
 
 def download():
-    result = {"Begun": False, "Error": ""}
+    result = {"Begun": False, "Error": "", "Attempts": 0}
     try:
-        body = begin_download()
+        body = begin_download(result)
         result["Begun"] = True
         for _ in body:  # glanceclient checks the hash
             pass

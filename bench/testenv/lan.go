@@ -50,8 +50,42 @@ func (l *LAN) AddMachine() Machine {
 		l.size, os.Getpid(), m.ns.Fd()))
 	l.configure(m.Namespace, fmt.Sprintf("ip address add %s/24 dev eth0; ip link set eth0 up; "+
 		"tc qdisc add dev eth0 root tbf rate %dmbit burst 256k latency 50ms; "+
-		"echo reno >/proc/sys/net/ipv4/tcp_congestion_control", m.IP, l.mbit)) // every kernel has it, and it shares a plain queue evenly
+		"echo reno >/proc/sys/net/ipv4/tcp_congestion_control", m.IP, l.mbit)) // every kernel has it
 	return m
+}
+
+// FirewallRule is what happens to a connection to a blocked machine.
+type FirewallRule int
+
+// Refuse answers like a closed port. Drop does not answer.
+const (
+	Refuse FirewallRule = iota
+	Drop
+)
+
+// Block keeps the programs in the namespace of the switch away from machines. Other machines still reach them. Routes and
+// neighbour entries do this, because not every kernel has a packet filter.
+func (l *LAN) Block(rule FirewallRule, machines ...Machine) (unblock func()) {
+	l.t.Helper()
+	// The switch takes the address as its own one, on which nothing listens. It must not tell that to the other machines.
+	add := "echo 1 >/proc/sys/net/ipv4/conf/switch/arp_ignore; ip route add local %s dev lo"
+	remove := "ip route del local %s dev lo"
+	if rule == Drop { // no machine has this hardware address
+		add, remove = "ip neighbour replace %s lladdr 02:00:00:00:00:01 nud permanent dev switch", "ip neighbour del %s dev switch"
+	}
+	apply := func(script string) {
+		for _, m := range machines {
+			l.configure(l.Namespace, fmt.Sprintf(script, m.IP))
+		}
+	}
+	apply(add)
+	return func() { apply(remove) }
+}
+
+// SetSYNRetries sets how often programs in the namespace of the switch repeat the first packet of a connection.
+func (l *LAN) SetSYNRetries(n int) {
+	l.t.Helper()
+	l.configure(l.Namespace, fmt.Sprintf("echo %d >/proc/sys/net/ipv4/tcp_syn_retries", n))
 }
 
 func (l *LAN) configure(n *Namespace, script string) {
