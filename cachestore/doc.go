@@ -68,5 +68,5 @@
 //	Store.namesMu, Level.mu, Store.mu, fetchBatch.mu, bufferPool.mu, memoryTier.policyMu, shard.mu, entry.mu
 //
 // No other lock is taken under these: reservations.mu, observedDigests.mu, manifestCache.mu, diskHealth.mu,
-// diskChanges.mu, uploadWriter.mu, reader.mu, heapForms.mu.
+// diskChanges.mu, uploadWriter.mu, reader.mu, heapForms.mu, addedForms.mu.
 package cachestore

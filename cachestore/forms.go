@@ -6,10 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"sync"
-
-	"github.com/hashicorp/golang-lru/v2/simplelru"
 
 	"glimpse/cachestore/blake3"
 	"glimpse/cachestore/chunk"
@@ -20,15 +17,14 @@ import (
 // other bytes is never used. Forms that the disk doesn't take stay in a small part of the heap.
 const (
 	// formKinds is the number of forms that a chunk can have.
-	formKinds = 4
-	// maxFormMemory limits the forms in the heap, also those that slow clients still read.
-	maxFormMemory = 64 << 20
-	// formOverhead is about the memory that a form needs besides its data.
-	formOverhead = 256
-	digestBytes  = len(chunk.Digest{})
+	formKinds   = 4
+	digestBytes = len(chunk.Digest{})
 )
 
-var errFormNotKept = errors.New("cachestore: the form has no space, or its chunk has left the cache")
+var (
+	errFormNotKept      = errors.New("cachestore: the form has no space, or its chunk has left the cache")
+	errFormOfOtherBytes = errors.New("cachestore: the form belongs to other bytes")
+)
 
 func formsKey(key chunk.Key) chunk.Key {
 	//mutate:replace cmd/tests/systest.TestCompressedChunksSurviveUpgradeAndWayBack "f:" => "g:"
@@ -66,10 +62,27 @@ func (s *Store) HasForm(o chunk.Object, index, kind int) bool {
 	return s.forms.contains(id)
 }
 
+// HasLostForm reports whether the cache has recently evicted or refused a form, so that it would probably lose the form again.
+// It does no I/O.
+func (s *Store) HasLostForm(o chunk.Object, index, kind int) bool {
+	return s.addedForms.contains(formID(s.currentID(o, index), kind)) && !s.HasForm(o, index, kind)
+}
+
+// HasSpaceForForm reports whether the cache can keep one more form without evicting anything.
+func (s *Store) HasSpaceForForm() bool {
+	if s.disk == nil {
+		return s.forms.hasSpace(int(s.geometry.ChunkSize))
+	}
+	const filled = 0.99 // below the usual marks of the pruner
+	d := s.disk.tier.Stats()
+	return !d.Degraded && float64(d.Bytes+d.Reserved+s.geometry.ChunkSize) <= filled*float64(d.Limit)
+}
+
 // AddForm keeps a form of the chunk with the digest source. kind is below 4. data may be empty, and must be at least 32
 // bytes shorter than a full chunk.
 func (s *Store) AddForm(ctx context.Context, o chunk.Object, index, kind int, source chunk.Digest, data []byte) error {
 	record := append(append(make([]byte, 0, digestBytes+len(data)), source[:]...), data...)
+	defer func() { s.addedForms.add(formID(s.currentID(o, index), kind)) }()
 	s.namesMu.RLock()
 	of := s.resolveID(chunkID{o.Key, index})
 	id := formID(of, kind)
@@ -104,7 +117,8 @@ func (s *Store) writeForm(ctx context.Context, id chunkID, record []byte) (writt
 	return s.disk.tier.WriteChunk(ctx, id.key, id.index, record, h.Sum256()) == nil
 }
 
-// OpenForm returns a form of the bytes that a chunk has now. The form is not evicted until the caller closes it.
+// OpenForm returns a form of the bytes that a chunk has now, after a check of the whole form. The form is not evicted until
+// the caller closes it. OpenForm removes a damaged form, which does not count as lost.
 func (s *Store) OpenForm(ctx context.Context, o chunk.Object, index, kind int) (_ chunk.Form, ok bool) {
 	of := s.currentID(o, index)
 	source, known := s.digestOf(of)
@@ -112,37 +126,74 @@ func (s *Store) OpenForm(ctx context.Context, o chunk.Object, index, kind int) (
 		return nil, false
 	}
 	id := formID(of, kind)
-	if f := s.forms.open(id, source); f != nil {
-		return f, true
+	if f := s.forms.open(id); f != nil {
+		intact := f.isIntact()
+		if intact && bytes.HasPrefix(f.record, source[:]) {
+			return f, true
+		}
+		_ = f.Close() // never fails
+		s.forms.remove(id)
+		s.addedForms.remove(id)
+		if !intact {
+			s.stats.addVerifyFailure(sourceMemory)
+			s.log.Error("removed a corrupt compressed chunk from memory", "image", o.ImageID(), "key", of.key, "index", index)
+		}
 	}
 	if s.disk == nil {
 		return nil, false
 	}
+	if _, _, _, ok := s.disk.tier.Lookup(id.key, id.index); !ok {
+		return nil, false
+	}
+	f, err := s.openDiskForm(ctx, o, id, source)
+	switch {
+	case err == nil:
+		s.disk.tier.Touch(id.key, id.index)
+	case errors.Is(err, errFormOfOtherBytes):
+		s.disk.tier.RemoveChunk(id.key, id.index)
+		s.addedForms.remove(id)
+	case ctx.Err() == nil:
+		s.removeDamagedForm(o, id, err)
+	}
+	return f, err == nil
+}
+
+func (s *Store) removeDamagedForm(o chunk.Object, id chunkID, cause error) {
+	s.removeCorrupt(o, id, cause)
+	s.addedForms.remove(id)
+}
+
+// openDiskForm copies a form to the heap, because a response can't continue after half a form. If open forms have filled
+// the heap, the form stays on the disk. Only damage between this check and the write then cuts the response.
+func (s *Store) openDiskForm(ctx context.Context, o chunk.Object, id chunkID, source chunk.Digest) (chunk.Form, error) {
 	c, err := s.disk.tier.OpenChunk(ctx, id.key, id.index)
 	if err != nil {
-		return nil, false
+		return nil, err
 	}
-	buf := formBuffers.Get().(*[diskBlockBytes]byte)
-	defer formBuffers.Put(buf)
-	var first []byte
-	if err = c.Verify(); err == nil {
-		first, err = c.ReadBlocks(buf[:], 0)
+	f := diskForm{c, func(cause error) { s.removeDamagedForm(o, id, cause) }}
+	if err := f.checkSource(source); err != nil {
+		return nil, errors.Join(err, c.Close())
 	}
-	if err != nil {
-		s.removeCorrupt(o, id, err)
+	if !s.forms.reserve(c.Len()) {
+		//mutate:replace TestDamagedFormIsNeverOpened f.copyTo(io.Discard, 0) => f.copyTo(io.Discard, c.Len())
+		if _, err := f.copyTo(io.Discard, 0); err != nil {
+			return nil, errors.Join(err, c.Close())
+		}
+		return f, nil
 	}
-	//mutate:replace TestFormOfOtherBytesIsNotUsed !bytes.HasPrefix(first, source[:]) => first == nil
-	if !bytes.HasPrefix(first, source[:]) {
-		_ = c.Close() // opened for reading only
-		return nil, false
+	defer c.Close()
+	record := bytes.NewBuffer(make([]byte, 0, c.Len()))
+	if _, err := f.copyTo(record, 0); err != nil {
+		s.forms.cancelReservation(c.Len())
+		return nil, err
 	}
-	s.disk.tier.Touch(id.key, id.index)
-	return diskForm{c, func(err error) { s.removeCorrupt(o, id, err) }}, true
+	return s.forms.share(id, record.Bytes()), nil
 }
 
 // removeForms removes the forms of an object.
 func (s *Store) removeForms(key chunk.Key) {
 	s.forms.removeObject(formsKey(key))
+	s.addedForms.removeObject(formsKey(key))
 	if s.disk != nil {
 		s.disk.tier.RemoveObject(formsKey(key))
 	}
@@ -156,6 +207,7 @@ func (s *Store) renameForms(from, to chunk.Key) {
 	if s.disk != nil && s.disk.tier.RenameObject(formsKey(from), formsKey(to)) != nil {
 		s.disk.tier.RemoveObject(formsKey(from))
 	}
+	s.addedForms.rename(formsKey(from), formsKey(to))
 }
 
 var formBuffers = sync.Pool{New: func() any { return new([diskBlockBytes]byte) }}
@@ -168,14 +220,35 @@ type diskForm struct {
 
 func (f diskForm) Len() int { return f.diskChunk.Len() - digestBytes }
 
-// WriteTo verifies each block right before it writes it.
-func (f diskForm) WriteTo(w io.Writer) (n int64, err error) {
+func (f diskForm) checkSource(source chunk.Digest) error {
+	if err := f.Verify(); err != nil {
+		return err
+	}
 	buf := formBuffers.Get().(*[diskBlockBytes]byte)
 	defer formBuffers.Put(buf)
-	for int(n) < f.Len() {
-		b, err := f.ReadBlocks(buf[:], digestBytes+int(n))
+	first, err := f.ReadBlocks(buf[:], 0)
+	//mutate:false TestFormOfOtherBytesIsNotUsed
+	if err == nil && !bytes.HasPrefix(first, source[:]) {
+		return errFormOfOtherBytes
+	}
+	return err
+}
+
+func (f diskForm) WriteTo(w io.Writer) (int64, error) {
+	n, err := f.copyTo(w, digestBytes)
+	if errors.Is(err, chunk.ErrCorrupt) {
+		f.remove(err)
+	}
+	return n, err
+}
+
+// copyTo writes the record from off on. It verifies each block right before it writes it.
+func (f diskForm) copyTo(w io.Writer, off int) (n int64, err error) {
+	buf := formBuffers.Get().(*[diskBlockBytes]byte)
+	defer formBuffers.Put(buf)
+	for off+int(n) < f.diskChunk.Len() {
+		b, err := f.ReadBlocks(buf[:], off+int(n))
 		if err != nil {
-			f.remove(err)
 			return n, fmt.Errorf("a compressed chunk on the cache disk: %w", err)
 		}
 		k, err := w.Write(b)
@@ -184,89 +257,4 @@ func (f diskForm) WriteTo(w io.Writer) (n int64, err error) {
 		}
 	}
 	return n, nil
-}
-
-// heapForms are the forms in the heap. The least recently used ones give way.
-type heapForms struct {
-	mu    sync.Mutex
-	byID  *simplelru.LRU[chunkID, *heapForm]
-	bytes int // also of removed forms that are open
-}
-
-type heapForm struct {
-	all    *heapForms
-	record []byte
-	users  int // the list, and each reader; guarded by all.mu
-}
-
-func newHeapForms() *heapForms {
-	// NewLRU fails only for a size of 0. add bounds the bytes.
-	byID, _ := simplelru.NewLRU(math.MaxInt, func(_ chunkID, f *heapForm) { f.releaseLocked() })
-	return &heapForms{byID: byID}
-}
-
-func (h *heapForms) contains(id chunkID) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.byID.Contains(id)
-}
-
-// add returns false if open forms leave no space.
-func (h *heapForms) add(id chunkID, record []byte) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.byID.Remove(id)
-	for h.bytes+len(record)+formOverhead > maxFormMemory {
-		if _, _, ok := h.byID.RemoveOldest(); !ok {
-			return false
-		}
-	}
-	h.bytes += len(record) + formOverhead
-	h.byID.Add(id, &heapForm{all: h, record: record, users: 1})
-	return true
-}
-
-func (h *heapForms) open(id chunkID, source chunk.Digest) *heapForm {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	f, ok := h.byID.Get(id)
-	if !ok || !bytes.HasPrefix(f.record, source[:]) {
-		return nil
-	}
-	f.users++
-	return f
-}
-
-// removeObject returns the records of the removed forms by their index.
-func (h *heapForms) removeObject(key chunk.Key) map[int][]byte {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	removed := map[int][]byte{}
-	for _, id := range h.byID.Keys() {
-		if f, _ := h.byID.Peek(id); id.key == key {
-			removed[id.index] = f.record
-			h.byID.Remove(id)
-		}
-	}
-	return removed
-}
-
-func (f *heapForm) Len() int { return len(f.record) - digestBytes }
-
-func (f *heapForm) WriteTo(w io.Writer) (int64, error) {
-	n, err := w.Write(f.record[digestBytes:])
-	return int64(n), err
-}
-
-func (f *heapForm) Close() error {
-	f.all.mu.Lock()
-	defer f.all.mu.Unlock()
-	f.releaseLocked()
-	return nil
-}
-
-func (f *heapForm) releaseLocked() {
-	if f.users--; f.users == 0 {
-		f.all.bytes -= len(f.record) + formOverhead
-	}
 }

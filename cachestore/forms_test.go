@@ -2,9 +2,12 @@ package cachestore
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
@@ -15,13 +18,14 @@ import (
 func storeWithForm(t *testing.T, dir string, form []byte) (*Store, chunk.Object) {
 	t.Helper()
 	c := testConfig(8)
+	c.Geometry.ChunkSize, c.Memory = 2*diskBlockBytes, 16*diskBlockBytes
 	if dir != "" {
 		c.Disk = disk.Config{Path: dir, Size: 1 << 30, HighMark: 1, LowMark: 1}
 	}
 	s, err := Open(t.Context(), c)
 	testkit.Must(t, err)
 	t.Cleanup(func() { closeStore(t, s) })
-	data := randomImage(int(testGeometry.ChunkSize))
+	data := randomImage(int(c.Geometry.ChunkSize))
 	o := testObject(data)
 	expectRange(t, s.NewLevel("home", &origin{data: data}), o, 0, o.Size, data)
 	source, _ := s.Digest(o, 0)
@@ -70,9 +74,9 @@ func TestFormsAreDroppedWithTheirObject(t *testing.T) {
 	}
 }
 
-func TestDamagedFormIsRemoved(t *testing.T) {
-	dir := t.TempDir()
-	s, o := storeWithForm(t, dir, []byte("form"))
+// damageForm changes a byte in the file of the form.
+func damageForm(t *testing.T, dir string, o chunk.Object, off int) {
+	t.Helper()
 	name := formsKey(o.Key).DirName()
 	files, err := filepath.Glob(filepath.Join(dir, name[:2], name, "00000001-*"))
 	if err != nil || len(files) != 1 {
@@ -80,17 +84,72 @@ func TestDamagedFormIsRemoved(t *testing.T) {
 	}
 	b, err := os.ReadFile(files[0])
 	testkit.Must(t, err)
-	b[digestBytes] ^= 1
+	b[(off+len(b))%len(b)] ^= 1
 	testkit.Must(t, os.WriteFile(files[0], b, 0o600))
-	if got, ok := readForm(t, s, o); ok || s.HasForm(o, 0, 1) {
-		t.Errorf("the damaged form %q is still there", got)
+}
+
+func TestDamagedFormIsNeverOpened(t *testing.T) {
+	form := testkit.Bytes(diskBlockBytes + 1000)
+	check := func(s *Store, o chunk.Object, where string) {
+		if _, ok := s.OpenForm(t.Context(), o, 0, 1); ok || s.HasForm(o, 0, 1) || s.HasLostForm(o, 0, 1) {
+			t.Errorf("damage %s: opened: %v, kept: %v, lost: %v", where, ok, s.HasForm(o, 0, 1), s.HasLostForm(o, 0, 1))
+		}
 	}
+	for _, off := range []int{0, digestBytes, len(form), -1} {
+		for _, heapIsFull := range []bool{false, true} {
+			dir := t.TempDir()
+			s, o := storeWithForm(t, dir, form)
+			if heapIsFull {
+				s.forms.reserve(maxFormMemory - formOverhead)
+				if got, _ := readForm(t, s, o); !bytes.Equal(got, form) {
+					t.Errorf("with a full heap, the form has %d other bytes", len(got))
+				}
+			}
+			damageForm(t, dir, o, off)
+			check(s, o, fmt.Sprint("at ", off, " with a full heap: ", heapIsFull))
+		}
+	}
+	s, o := storeWithForm(t, "", form)
+	s.forms.byID.Values()[0].record[len(form)] ^= 1
+	check(s, o, "in memory")
+}
+
+func TestOpenFormSurvivesDamageOfItsFile(t *testing.T) {
+	dir, form := t.TempDir(), testkit.Bytes(diskBlockBytes+1000)
+	s, o := storeWithForm(t, dir, form)
+	f, _ := s.OpenForm(t.Context(), o, 0, 1)
+	damageForm(t, dir, o, len(form))
+	if second, _ := readForm(t, s, o); !bytes.Equal(second, form) {
+		t.Error("a second reader does not share the copy")
+	}
+	var got bytes.Buffer
+	_, err := f.WriteTo(&got)
+	f.Close()
+	if err != nil || !bytes.Equal(got.Bytes(), form) || s.forms.bytes != 0 {
+		t.Errorf("got %d bytes, %v; the heap keeps %d bytes", got.Len(), err, s.forms.bytes)
+	}
+}
+
+func TestEvictedFormCountsAsLostForSomeTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, o := storeWithForm(t, "", []byte("form"))
+		if s.HasLostForm(o, 0, 1) || s.HasLostForm(o, 0, 0) || !s.HasSpaceForForm() {
+			t.Error("a form is lost, or the space is used")
+		}
+		s.forms.add(chunkID{"other", 0}, make([]byte, maxFormMemory-formOverhead))
+		if !s.HasLostForm(o, 0, 1) || s.HasSpaceForForm() {
+			t.Error("the form is not lost, or there is space")
+		}
+		if time.Sleep(addedFormsLife); s.HasLostForm(o, 0, 1) {
+			t.Error("the form is lost for ever")
+		}
+	})
 }
 
 func TestOpenFormsCountAgainstMemoryLimit(t *testing.T) {
 	h, record := newHeapForms(), make([]byte, maxFormMemory/2)
 	h.add(chunkID{"a", 0}, record)
-	open := h.open(chunkID{"a", 0}, chunk.Digest{})
+	open := h.open(chunkID{"a", 0})
 	if h.add(chunkID{"a", 1}, record) {
 		t.Error("a form takes the space of an open one")
 	}

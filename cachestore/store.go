@@ -37,6 +37,7 @@ type Store struct {
 	observed    *observedDigests
 	popularity  *popularity
 	forms       *heapForms
+	addedForms  *addedForms
 	diskCopies  diskCopies
 	lent        lentPages
 	stats       *counters
@@ -102,7 +103,7 @@ func newStore(c Config, tier diskTier) (*Store, error) {
 		smallShare = NewChunkShare
 	}
 	s.memory, s.pool = newMemoryTier(buffers, smallShare)
-	s.forms = newHeapForms()
+	s.forms, s.addedForms = newHeapForms(), newAddedForms()
 	s.copyBuffers.New = func() any { return new([maxPieceBytes]byte) }
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	if tier != nil {
