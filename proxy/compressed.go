@@ -2,43 +2,74 @@ package proxy
 
 import (
 	"context"
+	"crypto/tls"
+	"net"
 	"strings"
+	"syscall"
+	"time"
 
 	"glimpse/backends/httpread"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/compression"
+	"glimpse/proxy/tally"
 	"glimpse/registry/image"
+
+	"golang.org/x/sys/unix"
 )
 
 // allowCompression lets sendData compress the data, which must be all bytes of o. Responses of other routes are never
 // compressed.
 func (r *request) allowCompression(o chunk.Object) { r.compressible = &o }
 
-// chooseCoding returns the coding in which the client may get the data, or "". It sets the headers that belong to this
-// choice. Only images with a hash are compressed, because the client then notices every fault.
+// chooseCoding returns the coding in which the client may get the data, or "". It sets the headers that belong to this choice.
 func (r *request) chooseCoding(d content) compression.Coding {
 	c := r.server.cfg.Compression
-	//mutate:replace cmd/glimpse/node.TestImageWithoutHashIsNotCompressed || d.ETag == "" =>
-	if c == nil || r.compressible == nil || d.ETag == "" || d.Size == 0 || !r.http.IsGet() {
-		return ""
-	}
-	agent := r.header("User-Agent")
-	own := agent == httpread.OwnAgent
-	if !own && (r.hasHeader("Range") || r.hasHeader("Content-Range")) {
+	if c == nil || !r.http.IsGet() {
 		return ""
 	}
 	h := &r.http.Response.Header
-	h.Add("Vary", "Accept-Encoding, User-Agent")
-	// HTTP/1.0 has no chunks, so a cut response would look complete. If-Match can only name the uncompressed data.
-	//mutate:replace cmd/tests/systest.TestOnlyWholeDownloadsOfKnownClientsAreCompressed !r.http.Request.Header.IsHTTP11() => false
-	if !r.http.Request.Header.IsHTTP11() || r.hasHeader("If-Match") || !own && !c.Decodes(agent) {
-		return ""
+	if r.compressible != nil && d.ETag != "" && d.Size != 0 && !r.wantsUncompressedRange() {
+		h.Add("Vary", "Accept-Encoding, User-Agent")
 	}
-	coding := c.Choose(strings.Join(r.headerValues("Accept-Encoding"), ","))
-	if own && coding == "" && c.Choose("zstd") != "" {
+	coding, why := r.codingFor(d)
+	if why == compression.FastConnection && c.Choose("zstd") != "" {
 		h.Set(httpread.CodingsHeader, "zstd")
 	}
 	return coding
+}
+
+// wantsUncompressedRange reports whether another program than Glimpse asks for a range.
+func (r *request) wantsUncompressedRange() bool {
+	return r.header("User-Agent") != httpread.OwnAgent && (r.hasHeader("Range") || r.hasHeader("Content-Range"))
+}
+
+// codingFor returns a coding, or the reason why the download has none. Reasons that an operator must repair come last, so that
+// downloads for which compression is not meant raise no alarm.
+func (r *request) codingFor(d content) (compression.Coding, tally.Reason) {
+	c, agent := r.server.cfg.Compression, r.header("User-Agent")
+	offer := strings.Join(r.headerValues("Accept-Encoding"), ",")
+	own, coding := agent == httpread.OwnAgent, c.Choose(offer)
+	switch {
+	case r.compressible == nil:
+		return "", compression.OtherRoute
+	case !own && !c.Decodes(agent):
+		return "", compression.OtherProgram
+	case r.wantsUncompressedRange() || r.hasHeader("If-Match"): // If-Match can only name the uncompressed data
+		return "", compression.Range
+	case d.Size == 0:
+		return "", compression.DoesNotShrink
+	//mutate:false cmd/glimpse/node.TestImageWithoutHashIsNotCompressed
+	case d.ETag == "": // only with a hash, the client notices every fault
+		return "", compression.NoHash
+	//mutate:false cmd/tests/systest.TestOnlyWholeDownloadsOfKnownClientsAreCompressed
+	case !r.http.Request.Header.IsHTTP11(): // HTTP/1.0 has no chunks, so a cut response would look complete
+		return "", compression.HTTP10
+	case own && coding == "" && !strings.Contains(offer, "zstd"): // glimpse pull measures the connection itself
+		return "", compression.FastConnection
+	case coding == "":
+		return "", compression.NoCoding
+	}
+	return coding, tally.Reason{}
 }
 
 // codedETag returns the entity tag of data in a coding, without the mark of a weak tag. It needs this mark, because two
@@ -47,17 +78,50 @@ func codedETag(etag string, coding compression.Coding) string {
 	return strings.TrimSuffix(etag, `"`) + "-" + string(coding) + `"`
 }
 
-// compressBody returns a body with the data of plain in a coding, and sets its headers. It returns nil if the image does not shrink.
+// compressBody returns a body with the data of plain in a coding, and sets its headers. It counts the download, and
+// returns nil if the download is not compressed.
 func (r *request) compressBody(
 	ctx context.Context, m image.Image, d content, part byteRange, coding compression.Coding, plain chunk.Body,
 ) *compression.Body {
 	c, h := r.server.cfg.Compression, &r.http.Response.Header
+	if c == nil {
+		return nil
+	}
+	client := compression.Client{Coding: coding, Address: r.server.clientAddress(r.http), Meter: deliveryMeter(r.http.Conn())}
+	if coding == "" {
+		_, why := r.codingFor(d)
+		c.Skip(why, client.Address)
+		return nil
+	}
 	rawDisk := m.DiskFormat != nil && *m.DiskFormat == "raw" && (m.ContainerFormat == nil || *m.ContainerFormat != "compressed")
-	if coding == "" || !c.Shrinks(ctx, *r.compressible, rawDisk) {
+	if !c.Shrinks(ctx, *r.compressible, rawDisk) {
+		c.Skip(compression.DoesNotShrink, client.Address)
 		return nil
 	}
 	h.Set("Content-Encoding", string(coding))
 	h.Set("ETag", "W/"+codedETag(d.ETag, coding))
 	h.Del("Accept-Ranges") // ranges count the bytes of the uncompressed data
-	return c.NewBody(ctx, coding, *r.compressible, part.off, part.n, plain)
+	return c.NewBody(ctx, client, *r.compressible, part.off, part.n, plain)
+}
+
+// deliveryMeter asks the kernel what the client has acknowledged. The time of writes would show nothing until the send buffer,
+// which has several MiB, is full.
+func deliveryMeter(conn net.Conn) compression.Meter {
+	if t, ok := conn.(*tls.Conn); ok {
+		conn = t.NetConn()
+	}
+	return func() (d compression.Delivery) {
+		tcp, ok := conn.(syscall.Conn)
+		if !ok {
+			return d
+		}
+		if raw, err := tcp.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { // fails only for a closed connection
+				if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+					d = compression.Delivery{Bytes: int64(info.Bytes_acked), Busy: time.Duration(info.Busy_time) * time.Microsecond}
+				}
+			})
+		}
+		return d
+	}
 }

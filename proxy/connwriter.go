@@ -68,6 +68,19 @@ func (w *connWriter) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
+// CanWriteBuffers is false with TLS, which would make a record of each buffer.
+func (w *connWriter) CanWriteBuffers() bool { return w.tcp != nil }
+
+// WriteBuffers sends several buffers with few system calls (writev). It changes the list, but not the data.
+func (w *connWriter) WriteBuffers(b net.Buffers) (n int64, err error) {
+	for len(b) > 0 && err == nil {
+		var k int64
+		k, err = w.writeOnce(func() (int64, error) { return b.WriteTo(w.conn) })
+		n += k
+	}
+	return n, err
+}
+
 // writeOnce calls write until it has written something. Without TLS, a connection can continue after a deadline, so
 // short attempts alternate with checks of the client's progress. TLS has only one attempt.
 func (w *connWriter) writeOnce(write func() (int64, error)) (n int64, err error) {

@@ -16,22 +16,31 @@ type Body struct {
 
 	service    *Service
 	ctx        context.Context
+	client     Client
 	codec      *codec
 	object     chunk.Object
 	plain      chunk.Body
 	start, end int64
 }
 
-// NewBody compresses plain, which has n bytes of an object from off. coding is a result of Choose. Close closes plain.
-func (s *Service) NewBody(ctx context.Context, coding Coding, o chunk.Object, off, n int64, plain chunk.Body) *Body {
-	return &Body{service: s, ctx: ctx, codec: codecs[coding], object: o, plain: plain, start: off, end: off + n}
+// Client is the receiver of a Body.
+type Client struct {
+	Coding  Coding // a result of Choose
+	Address string // for the tally
+	Meter   Meter
+}
+
+// NewBody compresses plain, which has n bytes of an object from off. Close closes plain.
+func (s *Service) NewBody(ctx context.Context, c Client, o chunk.Object, off, n int64, plain chunk.Body) *Body {
+	return &Body{service: s, ctx: ctx, client: c, codec: codecs[c.Coding], object: o, plain: plain, start: off, end: off + n}
 }
 
 // WriteTo returns the number of uncompressed bytes.
 func (b *Body) WriteTo(w io.Writer) (int64, error) {
 	size := b.end - b.start
 	f := &filter{Body: b, out: newChunkedWriter(w), sum: b.service.newChecksum(b.object, size, b.codec), pos: b.start}
-	defer f.closeForm()
+	f.link = newLink(b.client.Meter, b.service.geometry.ChunkSize)
+	defer f.finish()
 	if err := f.sum.reach(f.pos); err != nil {
 		return 0, err
 	}
@@ -57,11 +66,35 @@ func (b *Body) Close() error { return b.plain.Close() }
 // filter receives the uncompressed data.
 type filter struct {
 	*Body
-	out    *chunkedWriter
-	sum    *checksum
-	pos    int64      // in the object
-	form   chunk.Form // replaces the rest of the current chunk; nil: the data is sent as it is
-	header [8]byte
+	out       *chunkedWriter
+	sum       *checksum
+	pos       int64      // in the object
+	form      chunk.Form // replaces the rest of the current chunk; nil: the data is sent as it is
+	formStart int64
+
+	link       link
+	probing    bool // the start of the current chunk measures the connection
+	saved      int64
+	fast, lost int // chunks without a form, because of the speed of the connection, or because the cache has lost the form
+}
+
+// finish counts the download, and leaves the chunks that it has not waited for to the background.
+func (f *filter) finish() {
+	f.closeForm()
+	s := f.service
+	if f.fast > 0 {
+		s.compressLater(f.object, f.codec)
+	}
+	switch {
+	case float64(f.saved) >= minSavings*float64(f.pos-f.start):
+		s.tally.Use()
+	case f.lost > f.fast:
+		s.Skip(SmallCache, f.client.Address)
+	case f.fast > 0:
+		s.Skip(FastConnection, f.client.Address)
+	default:
+		s.Skip(DoesNotShrink, f.client.Address)
+	}
 }
 
 func (f *filter) Write(p []byte) (n int, err error) {
@@ -82,12 +115,15 @@ func (f *filter) pass(p []byte) (n int, err error) {
 	index := g.ChunkIndex(f.pos)
 	formStart := g.ChunkOffset(index) + s.plainBytes()
 	formEnd := g.ChunkOffset(index) + g.ChunkLen(index, f.object.Size)
-	if f.pos == formStart && formEnd <= f.end {
+	probeEnd := g.ChunkOffset(index) + s.probeBytes()
+	if f.pos == formStart && formEnd <= f.end || f.pos == probeEnd && f.probing {
 		f.findForm(index)
 	}
 	next := formEnd
 	if f.pos < formStart {
 		next = formStart
+	} else if f.probing {
+		next = probeEnd
 	}
 	p = p[:min(int64(len(p)), next-f.pos)]
 	f.sum.add(p)
@@ -98,7 +134,7 @@ func (f *filter) pass(p []byte) (n int, err error) {
 	}
 	switch {
 	case f.form == nil:
-		f.writePlain(p)
+		f.out.writePlain(f.codec, p)
 	case f.pos < formEnd: // the form follows when all its data has passed the checks of the cache
 		return len(p), nil
 	default:
@@ -107,7 +143,8 @@ func (f *filter) pass(p []byte) (n int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		s.saved.Add(formEnd - formStart - sent)
+		f.saved += formEnd - f.formStart - sent
+		s.saved.Add(formEnd - f.formStart - sent)
 	}
 	if err := f.out.flush(); err != nil {
 		return 0, err
@@ -116,18 +153,77 @@ func (f *filter) pass(p []byte) (n int, err error) {
 	return len(p), nil
 }
 
+// findForm sets the form for the rest of the chunk, if the cache has it or waiting for it pays.
 func (f *filter) findForm(index int) {
-	s := f.service
-	end := s.geometry.ChunkIndex(f.end)
-	if f.end == f.object.Size {
-		end = s.geometry.ChunkCount(f.end)
+	s, afterProbe := f.service, f.probing
+	f.probing = false
+	f.link.update()
+	form, ok := s.openForm(f.ctx, f.object, index, f.codec)
+	if ok {
+		f.prepareForms(index + 1)
+	} else if f.awaitForm(index) {
+		form, ok = s.openForm(f.ctx, f.object, index, f.codec)
 	}
-	s.prepareForms(f.object, index, end, f.codec)
-	if form, ok := s.awaitForm(f.ctx, f.object, index, f.codec); ok {
-		if f.form = form; form.Len() == 0 {
-			f.closeForm()
+	if !ok {
+		return
+	}
+	f.form, f.formStart = form, f.pos
+	if afterProbe {
+		f.form, ok = s.skipProbe(form, jobID{f.object.Key, index, f.codec})
+	}
+	left := s.geometry.ChunkOffset(index) + s.geometry.ChunkLen(index, f.object.Size) - f.pos
+	if !ok || form.Len() == 0 || int64(f.form.Len()) >= left {
+		f.closeForm()
+	}
+}
+
+// awaitForm waits for a missing form where that delivers the chunk sooner. It returns true if the form may be there now.
+func (f *filter) awaitForm(index int) bool {
+	s, c := f.service, f.codec
+	//mutate:false TestSmallCacheCausesNoRepeatedCompression
+	if s.cache.HasLostForm(f.object, index, c.kind) {
+		f.lost++
+		return false
+	}
+	ctx, cancel := context.WithTimeout(f.ctx, s.patience)
+	defer cancel()
+	// Data that trickles in from the image store would pass every connection at once, and make it look fast.
+	if s.awaitChunk(ctx, f.object, index) != nil {
+		return false
+	}
+	switch {
+	case s.hasConstantForm(f.object, index):
+	case !f.isMeasured() && s.geometry.ChunkLen(index, f.object.Size) > s.probeBytes():
+		f.probing = true
+		return false
+	//mutate:false TestOnlySlowConnectionsWaitForCompression
+	case !f.waitingPays(index):
+		f.fast++
+		return false
+	default:
+		s.startJob(f.object, index, c)
+		f.prepareForms(index + 1)
+		s.awaitJob(ctx, f.object, index, c)
+	}
+	return true
+}
+
+// prepareForms starts the jobs for the next chunks from first on, so that they run while a slow client reads.
+func (f *filter) prepareForms(first int) {
+	s, c := f.service, f.codec
+	for i := first; i < min(f.endIndex(), first+cap(s.workers)); i++ {
+		if s.needsJob(f.object, i, c) && f.waitingPays(i) {
+			s.startJob(f.object, i, c)
 		}
 	}
+}
+
+// endIndex returns the first chunk that the client does not need whole.
+func (f *filter) endIndex() int {
+	if f.end == f.object.Size {
+		return f.service.geometry.ChunkCount(f.end)
+	}
+	return f.service.geometry.ChunkIndex(f.end)
 }
 
 func (f *filter) closeForm() {
@@ -135,56 +231,4 @@ func (f *filter) closeForm() {
 		_ = f.form.Close() // opened for reading only
 		f.form = nil
 	}
-}
-
-// writePlain leaves errors to the next flush.
-func (f *filter) writePlain(p []byte) {
-	for len(p) > 0 {
-		n := min(len(p), maxPlainBlock)
-		_, _ = f.out.Write(f.codec.plainBlock(f.header[:0], n))
-		_, _ = f.out.Write(p[:n])
-		p = p[n:]
-	}
-}
-
-const (
-	// maxHTTPChunk also limits what urllib3 reads at once, whatever its caller asks for.
-	maxHTTPChunk = 64 << 10
-	// chunkHeaderBytes is the length of the longest line before an HTTP chunk.
-	chunkHeaderBytes = len("10000\r\n")
-)
-
-// chunkedWriter collects data and sends each HTTP chunk with one write. After an error, all calls return this error.
-type chunkedWriter struct {
-	to  io.Writer
-	buf []byte // begins with space for the header
-	err error
-}
-
-func newChunkedWriter(to io.Writer) *chunkedWriter {
-	return &chunkedWriter{to: to, buf: make([]byte, chunkHeaderBytes, chunkHeaderBytes+maxHTTPChunk+len("\r\n"))}
-}
-
-func (w *chunkedWriter) Write(p []byte) (n int, _ error) {
-	for n < len(p) && w.err == nil {
-		space := chunkHeaderBytes + maxHTTPChunk - len(w.buf)
-		k := min(len(p)-n, space)
-		w.buf = append(w.buf, p[n:n+k]...)
-		if n += k; k == space {
-			_ = w.flush()
-		}
-	}
-	return n, w.err
-}
-
-func (w *chunkedWriter) flush() error {
-	if n := len(w.buf) - chunkHeaderBytes; n > 0 && w.err == nil {
-		header := fmt.Sprintf("%x\r\n", n)
-		w.buf = append(w.buf, "\r\n"...)
-		b := w.buf[chunkHeaderBytes-len(header):]
-		copy(b, header)
-		_, w.err = w.to.Write(b)
-		w.buf = w.buf[:chunkHeaderBytes]
-	}
-	return w.err
 }

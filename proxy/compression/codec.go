@@ -6,6 +6,7 @@ import (
 	"errors"
 	"hash"
 	"hash/crc32"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/klauspost/compress/flate"
@@ -23,18 +24,18 @@ const (
 
 // codec builds a stream of a coding from blocks that refer to no earlier ones.
 type codec struct {
-	kind       int // of its forms in the cache. Other blocks, or another plainShare, need another number
-	begin      func(b []byte, size int64) []byte
-	plainBlock func(b []byte, n int) []byte // appends the header for n bytes without compression, at most maxPlainBlock
-	end        func(b []byte, sum hash.Hash, size int64) []byte
-	newSum     func() savableHash
-	newEncoder func() (encoder, error)
+	kind          int           // of its forms in the cache. Other blocks, or another plainShare, need another number
+	firstGuess    time.Duration // for the compression of a GiB, until the node has measured it
+	begin         func(b []byte, size int64) []byte
+	plainBlock    func(b []byte, n int) []byte // appends the header for n bytes without compression, at most maxPlainBlock
+	maxPlainBlock int
+	end           func(b []byte, sum hash.Hash, size int64) []byte
+	newSum        func() savableHash
+	newEncoder    func() (encoder, error)
 }
 
 // encoder appends the blocks for data to b.
 type encoder func(b, data []byte) ([]byte, error)
-
-const maxPlainBlock = 1<<16 - 1
 
 var codecs = map[Coding]*codec{Zstd: &zstdCodec, Gzip: &gzipCodec}
 
@@ -43,13 +44,15 @@ const zstdWindowLog = 21
 
 // zstdCodec follows RFC 8878.
 var zstdCodec = codec{
-	kind: 0,
+	kind:       0,
+	firstGuess: 10 * time.Second,
 	begin: func(b []byte, size int64) []byte {
 		const withSizeAndChecksum = 0xc4
 		b = append(b, 0x28, 0xb5, 0x2f, 0xfd, withSizeAndChecksum, (zstdWindowLog-10)<<3)
 		return binary.LittleEndian.AppendUint64(b, uint64(size))
 	},
-	plainBlock: func(b []byte, n int) []byte { return append(b, byte(n<<3), byte(n>>5), byte(n>>13)) },
+	maxPlainBlock: 64 << 10,
+	plainBlock:    func(b []byte, n int) []byte { return append(b, byte(n<<3), byte(n>>5), byte(n>>13)) },
 	end: func(b []byte, sum hash.Hash, _ int64) []byte {
 		b = append(b, 1, 0, 0) // an empty last block
 		return binary.LittleEndian.AppendUint32(b, uint32(binary.BigEndian.Uint64(sum.Sum(nil))))
@@ -94,9 +97,11 @@ func unmarkLastBlock(blocks []byte) error {
 
 // gzipCodec follows RFC 1951 and 1952. All its blocks end at the boundary of a byte.
 var gzipCodec = codec{
-	kind:       1,
-	begin:      func(b []byte, _ int64) []byte { return append(b, 0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff) },
-	plainBlock: func(b []byte, n int) []byte { return append(b, 0, byte(n), byte(n>>8), ^byte(n), ^byte(n>>8)) },
+	kind:          1,
+	firstGuess:    15 * time.Second,
+	begin:         func(b []byte, _ int64) []byte { return append(b, 0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff) },
+	maxPlainBlock: 1<<16 - 1,
+	plainBlock:    func(b []byte, n int) []byte { return append(b, 0, byte(n), byte(n>>8), ^byte(n), ^byte(n>>8)) },
 	end: func(b []byte, sum hash.Hash, size int64) []byte {
 		b = append(b, 1, 0, 0, 0xff, 0xff) // an empty last block
 		b = binary.LittleEndian.AppendUint32(b, binary.BigEndian.Uint32(sum.Sum(nil)))

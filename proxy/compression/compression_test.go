@@ -21,6 +21,7 @@ import (
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
+	"glimpse/proxy/tally"
 
 	"github.com/klauspost/compress/zstd"
 	"go.uber.org/goleak"
@@ -84,20 +85,46 @@ type node struct {
 	cache  cache
 	object chunk.Object
 	stop   func()
+	// rate is the speed of connections in bytes per second.
+	rate float64
+	// running is the number of downloads that the Service sees. It begins so high that nothing happens in the background.
+	running atomic.Int64
+}
+
+// No compressor is so slow or so fast as these connections.
+const slowRate, fastRate = 10, 1e15
+
+// meter describes a connection that has delivered another chunk at each call.
+func (n *node) meter() Meter {
+	var sum Delivery
+	return func() Delivery {
+		sum = Delivery{sum.Bytes + chunkSize, sum.Busy + time.Duration(chunkSize/n.rate*float64(time.Second))}
+		return sum
+	}
 }
 
 // newNode returns a node with its disk cache in dir, or with "" without one. With a patience of a day, no result
 // depends on speed.
 func newNode(t *testing.T, s *store, dir string, patience time.Duration) *node {
 	t.Helper()
+	return newNodeWithDisk(t, s, dir, 1<<30, patience)
+}
+
+func newNodeWithDisk(t *testing.T, s *store, dir string, diskSize int64, patience time.Duration) *node {
+	t.Helper()
 	c := cachestore.Config{Geometry: geometry, Memory: 64 * chunkSize, ReadAhead: 4, FetchStreams: 2}
 	if dir != "" {
-		c.Disk = disk.Config{Path: dir, Size: 1 << 30, HighMark: 1, LowMark: 1}
+		c.Disk = disk.Config{Path: dir, Size: diskSize, HighMark: 1, LowMark: 1}
 	}
 	chunks, err := cachestore.Open(t.Context(), c)
 	testkit.Must(t, err)
 	n := &node{t: t, store: s, cache: cache{chunks, chunks.NewLevel("home", s)}, object: chunk.Object{Key: "p:1", Size: int64(len(s.data))}}
-	n.Service, err = New(Config{Settings: Settings{Codings: []string{"zstd", "gzip"}}, Cache: n.cache, Geometry: geometry, Patience: patience})
+	n.rate = slowRate
+	n.running.Store(1 << 20)
+	n.Service, err = New(Config{
+		Settings: Settings{Codings: []string{"zstd", "gzip"}}, Cache: n.cache, Geometry: geometry, Patience: patience,
+		Tally: tally.New(Reasons...), Downloads: func() int { return int(n.running.Load()) },
+	})
 	testkit.Must(t, err)
 	n.stop = func() {
 		n.Close()
@@ -115,7 +142,7 @@ func (n *node) send(w io.Writer, coding Coding, off, length int64) error {
 	if err != nil {
 		return err
 	}
-	b := n.NewBody(n.t.Context(), coding, n.object, off, length, plain)
+	b := n.NewBody(n.t.Context(), Client{Coding: coding, Meter: n.meter()}, n.object, off, length, plain)
 	defer b.Close()
 	_, err = b.WriteTo(w)
 	_, _ = io.WriteString(w, "0\r\n")
@@ -254,6 +281,7 @@ func TestZerosShrinkButNotWithoutLimit(t *testing.T) {
 	}
 	n := newNode(t, &store{data: data}, "", patient)
 	for _, coding := range codings {
+		n.download(coding, 0, n.object.Size) // has a probe
 		if ratio := len(data) / len(n.download(coding, 0, n.object.Size)); ratio < 150 || ratio > plainShare {
 			t.Errorf("%s: the ratio is %d", coding, ratio)
 		}
@@ -331,7 +359,7 @@ func TestBodyOfAnotherLengthHasNoEnd(t *testing.T) {
 			plain, err := n.cache.Open(t.Context(), n.object, 0, length)
 			testkit.Must(t, err)
 			var wire bytes.Buffer
-			b := n.NewBody(t.Context(), coding, n.object, 0, 2*chunkSize, plain)
+			b := n.NewBody(t.Context(), Client{Coding: coding, Meter: n.meter()}, n.object, 0, 2*chunkSize, plain)
 			_, sendErr := b.WriteTo(&wire)
 			b.Close()
 			stream, _ := io.ReadAll(httputil.NewChunkedReader(&wire))
@@ -426,9 +454,27 @@ func TestCodingFollowsOfferOfClient(t *testing.T) {
 			t.Errorf("%q gives %q, want %q", offer, got, want)
 		}
 	}
-	for _, agent := range strings.Split("python-glanceclient|nova openstacksdk/4.2 python-requests/2|curl/8.1|python-requests/2|", "|") {
-		if got := s.Decodes(agent); got != (agent != "" && agent != "python-requests/2") {
-			t.Errorf("%q decodes: %v", agent, got)
+}
+
+func TestOnlyNamedProgramsWithSDKDecode(t *testing.T) {
+	const script = "openstacksdk/4.2 keystoneauth1/5.0 python-requests/2.28 CPython/3.11"
+	for _, c := range []struct {
+		agent, named string
+		want         bool
+	}{
+		{"python-glanceclient", "", true},
+		{"", "", false},
+		{"python-requests/2", "curl", false},
+		{"curl/8.1", "curl", true},
+		{script, "", false},
+		{script, "python-requests", false},
+		{"python-glanceclient " + script, "", false},
+		{script + " python-glanceclient", "", false},
+		{script, "openstacksdk", true},
+		{"backup/1 " + script, "backup", true},
+	} {
+		if got := (Settings{Decoders: strings.Fields(c.named)}).Decodes(c.agent); got != c.want {
+			t.Errorf("with the names %q, %q decodes: %v", c.named, c.agent, got)
 		}
 	}
 }

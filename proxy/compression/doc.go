@@ -2,8 +2,12 @@
 //
 // A Body is a filter over the ordinary body of a download (body.go). All data passes through it, with the checks of the
 // cache. For each chunk, the filter sends the compressed form from the cache instead of the data. A job makes a missing form,
-// once for all clients and a few chunks ahead of them (service.go). Service.Shrinks decides whether an image is worth it
-// (estimate.go).
+// once for all clients (service.go). Service.Shrinks decides whether an image is worth it (estimate.go).
+//
+// A download waits for a job only if its connection needs longer for the saved bytes than the job takes (pace.go). It then keeps
+// jobs running a few chunks ahead. Other downloads send the chunk uncompressed, and leave the job to a time with free processors
+// (background.go). A download that has not measured its connection yet sends the first quarter of the chunk uncompressed, and can
+// then continue with the rest of the form (probe.go).
 //
 // Guarantees, and the failure that each one prevents:
 //
@@ -14,9 +18,11 @@
 //   - The first 1/256 of each chunk is not compressed. So the first byte waits for no job. And 64 KiB of a response stand for
 //     at most about 20 MiB, which matters because urllib3 before 2.6 decodes all that it has read at once.
 //   - If a form is late or has no space in the cache, its chunk is sent uncompressed. So the download continues.
+//   - No job makes a form that the cache has just lost. So a small cache does not cause the same work for every client.
+//   - The cache checks a whole form before its first byte is sent. So a damaged form only counts as missing.
 //   - Jobs read only data that the cache has or is fetching. So the image store sends nothing more.
 //
-// Data that may be lost: every form, at any time. The next download makes it again.
+// Data that may be lost: every form, at any time. A later download makes it again.
 //
 // No other lock is taken under Service.mu or checkpoint.mu.
 package compression

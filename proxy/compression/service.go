@@ -14,7 +14,9 @@ import (
 
 	"glimpse/cachestore/blake3"
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/tally"
 
+	"github.com/cespare/xxhash/v2"
 	lru "github.com/hashicorp/golang-lru/v2"
 )
 
@@ -27,7 +29,7 @@ const (
 	defaultPatience = 5 * time.Second
 	// jobTimeout ends a job if its chunk does not arrive.
 	jobTimeout = time.Minute
-	// maxObjects limits the verdicts and the checkpoints.
+	// maxObjects limits the verdicts, the checkpoints and the splits.
 	maxObjects = 4096
 )
 
@@ -37,6 +39,8 @@ type Cache interface {
 	IsResident(o chunk.Object, index int) bool
 	Digest(o chunk.Object, index int) (_ chunk.Digest, known bool)
 	HasForm(o chunk.Object, index, kind int) bool
+	HasLostForm(o chunk.Object, index, kind int) bool
+	HasSpaceForForm() bool
 	OpenForm(ctx context.Context, o chunk.Object, index, kind int) (_ chunk.Form, ok bool)
 	AddForm(ctx context.Context, o chunk.Object, index, kind int, source chunk.Digest, data []byte) error
 }
@@ -48,28 +52,38 @@ type Config struct {
 	Geometry chunk.Geometry
 	// Patience limits the wait of a download for a form. Shrinks waits a fiftieth of it for data. 0: 5 s.
 	Patience time.Duration
+	// Downloads returns the number of running downloads, also of uncompressed ones.
+	Downloads func() int
+	// Tally counts the downloads. It has the Reasons.
+	Tally *tally.Tally
 }
 
 // Service compresses the chunks of a node.
 type Service struct {
 	Settings
-	cache    Cache
-	geometry chunk.Geometry
-	patience time.Duration
+	cache     Cache
+	geometry  chunk.Geometry
+	patience  time.Duration
+	downloads func() int
+	tally     *tally.Tally
 
 	zeros       map[*codec][]byte // the form of a full chunk of zeros
 	workers     chan *worker      // that are free
 	verdicts    *lru.Cache[chunk.Key, verdict]
 	checkpoints *lru.Cache[checkpointID, *checkpoint]
+	splits      *lru.Cache[jobID, split]
 
 	saved, compressed atomic.Int64
+	queued            atomic.Int64 // jobs that have a worker or wait for one
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	tasks  sync.WaitGroup
 
-	mu   sync.Mutex
-	jobs map[jobID]*job
+	mu      sync.Mutex
+	jobs    map[jobID]*job
+	costs   map[*codec]cost
+	backlog []backlogEntry // the first one is in work
 }
 
 // worker has the memory for one job at a time.
@@ -94,7 +108,7 @@ type job struct {
 func New(c Config) (*Service, error) {
 	s := &Service{
 		Settings: c.Settings, cache: c.Cache, geometry: c.Geometry, patience: cmp.Or(c.Patience, defaultPatience),
-		zeros: map[*codec][]byte{}, jobs: map[jobID]*job{},
+		zeros: map[*codec][]byte{}, jobs: map[jobID]*job{}, costs: map[*codec]cost{}, downloads: c.Downloads, tally: c.Tally,
 		workers: make(chan *worker, min(max(1, runtime.GOMAXPROCS(0)-1), maxWorkers)), // one processor stays free for requests
 	}
 	var err error
@@ -104,12 +118,15 @@ func New(c Config) (*Service, error) {
 	if s.checkpoints, err = lru.New[checkpointID, *checkpoint](maxObjects); err != nil {
 		return nil, err
 	}
+	if s.splits, err = lru.New[jobID, split](maxObjects); err != nil {
+		return nil, err
+	}
 	for _, name := range c.Codings {
 		codec := codecs[Coding(name)]
 		if codec == nil {
 			return nil, fmt.Errorf("compression: unknown coding %q", name)
 		}
-		if s.zeros[codec], err = new(worker).encode(codec, make([]byte, c.Geometry.ChunkSize-s.plainBytes())); err != nil {
+		if s.zeros[codec], err = new(worker).encode(codec, nil, make([]byte, c.Geometry.ChunkSize-s.plainBytes())); err != nil {
 			return nil, err
 		}
 	}
@@ -163,35 +180,30 @@ func (s *Service) openForm(ctx context.Context, o chunk.Object, index int, c *co
 	return s.cache.OpenForm(ctx, o, index, c.kind)
 }
 
-// awaitForm returns the form of a chunk that a download has begun to read. The form is empty if the chunk does not shrink.
-func (s *Service) awaitForm(ctx context.Context, o chunk.Object, index int, c *codec) (chunk.Form, bool) {
-	if f, ok := s.openForm(ctx, o, index, c); ok {
-		return f, true
+// needsJob reports whether a form is missing, and the cache has not just lost it.
+func (s *Service) needsJob(o chunk.Object, index int, c *codec) bool {
+	return !s.hasConstantForm(o, index) && !s.cache.HasForm(o, index, c.kind) && !s.cache.HasLostForm(o, index, c.kind)
+}
+
+// awaitChunk waits until a chunk that is being fetched has arrived, and has passed its check.
+func (s *Service) awaitChunk(ctx context.Context, o chunk.Object, index int) error {
+	if s.cache.IsResident(o, index) {
+		return nil
 	}
-	late := time.NewTimer(s.patience)
-	defer late.Stop()
+	return s.readCached(ctx, o, s.geometry.ChunkOffset(index)+s.geometry.ChunkLen(index, o.Size)-1, make([]byte, 1))
+}
+
+// awaitJob waits until a job has made a form, or has failed.
+func (s *Service) awaitJob(ctx context.Context, o chunk.Object, index int, c *codec) {
 	for range 2 { // the first job may have looked for the chunk before its fetch began
 		j := s.startJob(o, index, c)
 		select {
 		case <-j.done:
-		case <-late.C:
-			return nil, false
 		case <-ctx.Done():
-			return nil, false
+			return
 		}
 		if !errors.Is(j.err, chunk.ErrNotResident) {
-			break
-		}
-	}
-	return s.openForm(ctx, o, index, c)
-}
-
-// prepareForms starts the jobs for the next chunks from index on, so that they run while the client reads. end is the
-// first chunk that the client does not need whole.
-func (s *Service) prepareForms(o chunk.Object, index, end int, c *codec) {
-	for i := index; i < min(end, index+cap(s.workers)+1); i++ {
-		if !s.hasConstantForm(o, i) && !s.cache.HasForm(o, i, c.kind) {
-			s.startJob(o, i, c)
+			return
 		}
 	}
 }
@@ -224,14 +236,13 @@ func (s *Service) startJob(o chunk.Object, index int, c *codec) *job {
 }
 
 func (s *Service) makeForm(ctx context.Context, o chunk.Object, index int, c *codec) error {
-	off, n := s.geometry.ChunkOffset(index), s.geometry.ChunkLen(index, o.Size)
-	// The last byte arrives after the check of the chunk. A slow image store must not occupy a worker until then.
-	if err := s.readCached(ctx, o, off+n-1, make([]byte, 1)); err != nil || n <= s.plainBytes() {
+	n := s.geometry.ChunkLen(index, o.Size)
+	// A slow image store must not occupy a worker.
+	if err := s.awaitChunk(ctx, o, index); err != nil || n <= s.plainBytes() || !s.needsJob(o, index, c) {
 		return err
 	}
-	if f, ok := s.openForm(ctx, o, index, c); ok {
-		return f.Close()
-	}
+	s.queued.Add(1)
+	defer s.queued.Add(-1)
 	var w *worker
 	select {
 	case w = <-s.workers:
@@ -243,19 +254,32 @@ func (s *Service) makeForm(ctx context.Context, o chunk.Object, index int, c *co
 		w.data = make([]byte, s.geometry.ChunkSize)
 	}
 	data := w.data[:n]
-	if err := s.readCached(ctx, o, off, data); err != nil {
+	if err := s.readCached(ctx, o, s.geometry.ChunkOffset(index), data); err != nil {
 		return err
 	}
-	rest := data[s.plainBytes():]
-	form, err := w.encode(c, rest)
+	return s.compress(ctx, w, o, index, c, data)
+}
+
+// compress adds the form of a chunk to the cache. The blocks after the probe refer to no earlier ones.
+func (s *Service) compress(ctx context.Context, w *worker, o chunk.Object, index int, c *codec, data []byte) error {
+	began, source := time.Now(), digestOf(data)
+	probeEnd := min(s.probeBytes(), int64(len(data)))
+	form, err := w.encode(c, w.form[:0], data[s.plainBytes():probeEnd])
+	head := len(form)
+	if err == nil && probeEnd < int64(len(data)) {
+		form, err = w.encode(c, form, data[probeEnd:])
+	}
 	if err != nil {
 		return err
 	}
-	s.compressed.Add(n)
-	if len(form) > len(rest)-len(rest)/32 { // not worth its space in the cache
+	w.form = form
+	s.compressed.Add(int64(len(data)))
+	s.recordCost(c, time.Since(began), len(data), len(form))
+	if n := len(data) - int(s.plainBytes()); len(form) > n-n/32 { // not worth its space in the cache
 		form = nil
 	}
-	return s.cache.AddForm(ctx, o, index, c.kind, digestOf(data), form)
+	s.splits.Add(jobID{o.Key, index, c}, split{head, xxhash.Sum64(form)})
+	return s.cache.AddForm(ctx, o, index, c.kind, source, form)
 }
 
 func digestOf(data []byte) chunk.Digest {
@@ -267,8 +291,8 @@ func digestOf(data []byte) chunk.Digest {
 	return h.Sum256()
 }
 
-// encode returns the blocks for data. They are valid until the next call.
-func (w *worker) encode(c *codec, data []byte) (_ []byte, err error) {
+// encode appends the blocks for data to b.
+func (w *worker) encode(c *codec, b, data []byte) (_ []byte, err error) {
 	if w.encoders == nil {
 		w.encoders = map[*codec]encoder{}
 	}
@@ -279,8 +303,7 @@ func (w *worker) encode(c *codec, data []byte) (_ []byte, err error) {
 		}
 		w.encoders[c] = e
 	}
-	w.form, err = e(w.form[:0], data)
-	return w.form, err
+	return e(b, data)
 }
 
 // readCached fills b with data of one chunk that the cache has or is fetching. For other data, the error is

@@ -14,20 +14,27 @@ type Settings struct {
 	Decoders []string `yaml:"compress_clients" rare:"true"`
 }
 
-// knownDecoders decode the codings that they offer. Other programs that use the same libraries
-// offer the codings too, but may read the undecoded response.
-var knownDecoders = []string{"python-glanceclient", "openstacksdk"}
+const (
+	// glanceclient decodes the codings that it offers, and gives its callers only the decoded data.
+	glanceclient = "python-glanceclient"
+	// sdk offers the same codings, but its callers may read the undecoded response.
+	sdk = "openstacksdk"
+)
 
 // Decodes reports whether the program with this User-Agent is known to decode the codings that it offers.
-func (s Settings) Decodes(userAgent string) bool {
+func (s Settings) Decodes(userAgent string) (known bool) {
 	for product := range strings.FieldsSeq(userAgent) {
 		name, _, _ := strings.Cut(product, "/")
-		matches := func(known string) bool { return strings.EqualFold(known, name) || strings.EqualFold(known, product) }
-		if slices.ContainsFunc(knownDecoders, matches) || slices.ContainsFunc(s.Decoders, matches) {
+		if slices.ContainsFunc(s.Decoders, func(d string) bool { return strings.EqualFold(d, name) || strings.EqualFold(d, product) }) {
 			return true
 		}
+		//mutate:false TestOnlyNamedProgramsWithSDKDecode
+		if strings.EqualFold(name, sdk) { // the further names are those of its libraries
+			return false
+		}
+		known = known || strings.EqualFold(name, glanceclient)
 	}
-	return false
+	return known
 }
 
 // Choose returns the coding for a client with this Accept-Encoding, or "". Among the codings that the client names, its

@@ -5,6 +5,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/compression"
+	"glimpse/proxy/tally"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -23,7 +24,11 @@ func (n *Node) openCompression() (err error) {
 	if len(settings.Codings) == 0 {
 		return nil
 	}
-	n.compression, err = compression.New(compression.Config{Settings: settings, Cache: n.reads, Geometry: n.settings.geometry})
+	n.compressionTally = tally.New(compression.Reasons...)
+	n.compression, err = compression.New(compression.Config{
+		Settings: settings, Cache: n.reads, Geometry: n.settings.geometry, Tally: n.compressionTally,
+		Downloads: func() int { return n.proxy.ActiveDownloads() },
+	})
 	if err == nil {
 		n.onClose(func(context.Context) error { n.compression.Close(); return nil })
 	}

@@ -9,17 +9,34 @@ import (
 	"glimpse/bench/testenv"
 )
 
+// rawDownload saves the response without decoding it, as some backup scripts do.
+const rawDownload = `
+import shutil
+with open(os.path.join(folder, "raw"), "wb") as f:
+    shutil.copyfileobj(cloud.image.download_image(image, stream=True).raw, f)
+`
+
 func TestStockClientsDecodeDownloadsThroughHAProxy(t *testing.T) {
 	t.Parallel()
-	n, dir, disk := testenv.Glimpse(t, compressBoth), t.TempDir(), mostlyEmptyDisk()
-	balancer := testenv.HAProxy(t, n)
-	id, file := uploadBytes(t, on(t, balancer), "disk", disk)
+	for _, c := range []struct {
+		named, program string
+		files          []string
+		compressed     float64
+	}{
+		{"[]", stockDownloads + rawDownload, []string{"glanceclient", "openstacksdk", "raw"}, 1},
+		{"[openstacksdk]", stockDownloads, []string{"glanceclient", "openstacksdk"}, 2},
+	} {
+		n, dir := testenv.Glimpse(t, compressBoth, "api.compress_clients="+c.named), t.TempDir()
+		balancer := testenv.HAProxy(t, n)
+		id, file := uploadBytes(t, on(t, balancer), "disk", mostlyEmptyDisk())
 
-	testenv.Run(t, []string{"OS_AUTH_TYPE=none", "OS_ENDPOINT=http://" + balancer}, "/usr/bin/python3", "-c", stockDownloads,
-		"http://"+balancer, id, dir)
-	checkEqualFiles(t, file, filepath.Join(dir, "glanceclient"))
-	checkEqualFiles(t, file, filepath.Join(dir, "openstacksdk"))
-	if saved := readMetric(t, n, savedMetric); saved <= float64(len(disk)) {
-		t.Errorf("compression has saved %v bytes in two downloads of %d", saved, len(disk))
+		testenv.Run(t, []string{"OS_AUTH_TYPE=none", "OS_ENDPOINT=http://" + balancer}, "/usr/bin/python3", "-c", c.program,
+			"http://"+balancer, id, dir)
+		for _, name := range c.files {
+			checkEqualFiles(t, file, filepath.Join(dir, name))
+		}
+		if got := readMetric(t, n, "glimpse_compression_downloads_total"); got != c.compressed {
+			t.Errorf("with the clients %s, %v downloads were compressed", c.named, got)
+		}
 	}
 }

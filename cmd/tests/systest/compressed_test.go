@@ -126,6 +126,11 @@ func TestOnlyWholeDownloadsOfKnownClientsAreCompressed(t *testing.T) {
 			t.Errorf("compression has saved %v bytes", saved)
 		}
 	}
+	for reason, want := range map[string]float64{"other_program": 1, "range": 3, "http_1_0": 1, "no_coding": 2, "does_not_shrink": 1} {
+		if got := readMetric(t, front, `glimpse_compression_skipped_total{reason="`+reason+`"}`); got != want {
+			t.Errorf("%v downloads have the reason %s, want %v", got, reason, want)
+		}
+	}
 }
 
 // askWithHTTP10 returns the header of a response.
@@ -140,6 +145,27 @@ func askWithHTTP10(t *testing.T, address, path string) *http.Response {
 	resp, err := http.ReadResponse(bufio.NewReader(c), nil)
 	testkit.Must(t, err)
 	return resp
+}
+
+// The send buffer of the node takes the first chunk at once, so only the kernel knows that the client is slow.
+func TestFirstDownloadIsCompressedForSlowClient(t *testing.T) {
+	t.Parallel()
+	n, data := testenv.Glimpse(t, compressBoth), bytes.Repeat(testkit.Bytes(1000), 8000)
+	id, _ := uploadBytes(t, on(t, n.API), "text", data)
+	r, err := http.NewRequestWithContext(t.Context(), "GET", n.URL("/v2/images/"+id+"/file"), nil)
+	testkit.Must(t, err)
+	r.Header = http.Header{"User-Agent": {"python-glanceclient"}, "Accept-Encoding": {"zstd"}}
+	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(r)
+	testkit.Must(t, err)
+	defer resp.Body.Close()
+	testkit.WaitUntil(t, "the node compresses while the client reads nothing", func() bool {
+		return readMetric(t, n, savedMetric) > 2<<20
+	})
+	z, err := zstd.NewReader(resp.Body, zstd.WithDecoderConcurrency(1))
+	testkit.Must(t, err)
+	if got, err := io.ReadAll(z); err != nil || !bytes.Equal(got, data) {
+		t.Errorf("got %d bytes, %v", len(got), err)
+	}
 }
 
 // slowBody is a link with at most 4 MiB/s.
@@ -161,6 +187,9 @@ func TestPullAndNodeInFrontUseCompressionOnSlowLink(t *testing.T) {
 	data := bytes.Repeat(testkit.Bytes(1000), 32<<10)
 	id, file := uploadBytes(t, on(t, central.API), "text", data)
 	askAsGlanceclient(t, "GET", central.URL("/v2/images/"+id+"/file"))
+	testkit.WaitUntil(t, "the node has compressed the image in the background", func() bool {
+		return readMetric(t, central, "glimpse_compression_input_bytes_total") >= float64(len(data))
+	})
 	var crossed atomic.Int64
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: central.API})
 	forward.Transport = &http.Transport{DisableCompression: true, DisableKeepAlives: true}

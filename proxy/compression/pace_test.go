@@ -1,0 +1,119 @@
+package compression
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"glimpse/bench/testkit"
+	"glimpse/proxy/tally"
+)
+
+// counted returns the counts of the tally that are not 0.
+func (n *node) counted() string {
+	all := n.tally.Counts()
+	text := fmt.Sprint("used ", all.Used)
+	for _, s := range all.Skipped {
+		if s.Count > 0 {
+			text += fmt.Sprint(", ", s.Name, " ", s.Count)
+		}
+	}
+	return text
+}
+
+func TestOnlySlowConnectionsWaitForCompression(t *testing.T) {
+	data := bytes.Repeat(testkit.Bytes(1000), 8*chunkSize/1000)
+	for _, coding := range codings {
+		n := newNode(t, &store{data: data}, "", patient)
+		n.rate = fastRate
+		sent := len(n.download(coding, 0, n.object.Size))
+		if sent < len(data) || n.Stats().Compressed != 0 || n.counted() != "used 0, fast_connection 1" {
+			t.Errorf("%s, fast: sent %d bytes; %+v; %s", coding, sent, n.Stats(), n.counted())
+		}
+		n.rate = slowRate
+		sent = len(n.download(coding, 0, n.object.Size))
+		if sent > chunkSize/2 || n.Stats().Compressed != n.object.Size || n.counted() != "used 1, fast_connection 1" {
+			t.Errorf("%s, slow: sent %d bytes; %+v; %s", coding, sent, n.Stats(), n.counted())
+		}
+		if sent = len(n.download(coding, 0, n.object.Size)); sent > chunkSize/probeShare {
+			t.Errorf("%s: the next download has %d bytes", coding, sent)
+		}
+	}
+}
+
+func TestFreeProcessorsCompressForLaterDownloads(t *testing.T) {
+	n := newNode(t, &store{data: text(testkit.Rand(t), 4*chunkSize)}, t.TempDir(), patient)
+	n.rate = fastRate
+	n.download(Zstd, 0, n.object.Size)
+	n.download(Zstd, 0, n.object.Size)
+	n.running.Store(0)
+	testkit.WaitUntil(t, "the backlog is empty", n.hasNoBacklog)
+	if sent := len(n.download(Zstd, 0, n.object.Size)); sent > 2*chunkSize || n.Stats().Compressed != n.object.Size {
+		t.Errorf("sent %d bytes; %+v", sent, n.Stats())
+	}
+}
+
+func (n *node) hasNoBacklog() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.backlog) == 0
+}
+
+func TestSmallCacheCausesNoRepeatedCompression(t *testing.T) {
+	for rate, reason := range map[float64]tally.Reason{slowRate: SmallCache, fastRate: FastConnection} {
+		n := newNodeWithDisk(t, &store{data: text(testkit.Rand(t), 40*chunkSize)}, t.TempDir(), chunkSize/2, patient)
+		n.rate = rate
+		n.running.Store(0)
+		for range 3 {
+			n.download(Zstd, 0, n.object.Size)
+			testkit.WaitUntil(t, "the backlog is empty", n.hasNoBacklog)
+		}
+		last := n.tally.Counts().Skipped
+		if done := n.Stats().Compressed; done > n.object.Size || rate == fastRate && done > 0 {
+			t.Errorf("rate %g: %d bytes of %d were compressed", rate, done, n.object.Size)
+		}
+		for _, s := range last {
+			if (s.Count > 0) != (s.Reason == reason) {
+				t.Errorf("rate %g: %s", rate, n.counted())
+			}
+		}
+	}
+}
+
+func TestDamagedFormsAreMadeAgain(t *testing.T) {
+	data := text(testkit.Rand(t), 4*chunkSize)
+	for _, coding := range codings {
+		dir := t.TempDir()
+		n := newNode(t, &store{data: data}, dir, patient)
+		n.object.MemoryOnly = true // so all chunks on the disk are forms
+		n.download(coding, 0, n.object.Size)
+		n.download(coding, 0, n.object.Size)
+		files, err := filepath.Glob(filepath.Join(dir, "*", "*", "0*"))
+		testkit.Must(t, err)
+		for _, name := range files {
+			b, err := os.ReadFile(name)
+			testkit.Must(t, err)
+			b[len(b)*3/4] ^= 1
+			testkit.Must(t, os.WriteFile(name, b, 0o600))
+		}
+		if sent := len(n.download(coding, 0, n.object.Size)); sent > len(data)/2 || n.Stats().Compressed != 2*n.object.Size {
+			t.Errorf("%s, %d damaged files: sent %d bytes; %+v", coding, len(files), sent, n.Stats())
+		}
+	}
+}
+
+func TestBreakEvenFollowsMeasuredJobs(t *testing.T) {
+	n := newNode(t, &store{data: make([]byte, 1)}, "", patient)
+	id := jobID{codec: &zstdCodec}
+	for range 50 {
+		n.recordCost(&zstdCodec, 90*time.Millisecond, chunkSize, chunkSize/10)
+	}
+	alone := n.breakEven(id, 1, 1).Round(time.Millisecond)
+	n.queued.Store(3)
+	if inQueue := n.breakEven(id, 1, 1).Round(time.Millisecond); alone != 100*time.Millisecond || inQueue != 4*alone {
+		t.Errorf("waiting pays from %v, and behind 3 jobs from %v", alone, inQueue)
+	}
+}
