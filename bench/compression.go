@@ -4,8 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"time"
 
 	"glimpse/bench/testenv"
+
+	"golang.org/x/sys/unix"
 )
 
 // runCompression measures what compressed downloads cost a node and its clients.
@@ -31,7 +34,48 @@ func runCompression(l *workload) error {
 		l.reportValue("empty disk, "+c.coding+", through HAProxy: memory of the client",
 			l.clientMemory(g, c.release, "http://"+balancer, id), "MiB", 150)
 	}
+	g.stop()
+	l.compareFirstDownloads() // last, because new clients report the peak of this program's memory as their own
 	return nil
+}
+
+// compareFirstDownloads measures a client that is the first one to get a cached image with zstd. Loopback is so fast that
+// the node must not wait for the compression.
+func (l *workload) compareFirstDownloads() {
+	defer l.useTwoProcessors()()
+	file := l.newRawDisk(3 * l.size)
+	l.check(os.Truncate(file, l.size/2)) // only the part with data
+	g := l.startNode("for the first download", "stores.main.cache=on")
+	defer g.stop()
+	id := l.uploadFile(g, file)
+	with := func(codings, name, goal string) variant {
+		var client *stockClients
+		return variant{
+			name: name + " over loopback, two processors", server: g, goal: goal,
+			before: func() error {
+				g.sets = []string{"stores.main.cache=on", "api.compress_downloads=" + codings}
+				l.check(g.restartCold(l.ctx))
+				client = l.startStockClients(testenv.NewestGlance, nil, g.url(""), id, 1)
+				return download(l.ctx, g.file(id), l.size/2)
+			},
+			do: func() error { _, err := client.downloadAll(); return err },
+		}
+	}
+	l.check(l.compareVariants("GiB", float64(l.size/2)/(1<<30), with("[]", "plain download", ""),
+		with("[zstd]", "first compressed download", "wall 1.2"), with("[gzip]", "the same with gzip", "")))
+}
+
+// useTwoProcessors limits the processes that the workload starts, until it calls restore. They inherit the limit from its thread.
+func (l *workload) useTwoProcessors() (restore func()) {
+	var all, two unix.CPUSet
+	l.check(unix.SchedGetaffinity(0, &all))
+	for cpu := 0; two.Count() < min(2, all.Count()); cpu++ {
+		if all.IsSet(cpu) {
+			two.Set(cpu)
+		}
+	}
+	l.check(unix.SchedSetaffinity(0, &two))
+	return func() { l.check(unix.SchedSetaffinity(0, &all)) }
 }
 
 // compressedBytes returns how much data the node compresses when clients download a new disk at the same time.
@@ -39,6 +83,7 @@ func (l *workload) compressedBytes(g *glimpse, clients int) float64 {
 	all := l.startStockClients(testenv.NewestGlance, nil, g.url(""), l.uploadFile(g, l.newRawDisk(48<<20)), clients)
 	return l.growthOf(g, "glimpse_compression_input_bytes_total", func() error {
 		_, err := all.downloadAll()
+		time.Sleep(3 * time.Second) // the node compresses after the downloads of fast clients
 		return err
 	})
 }
