@@ -164,7 +164,11 @@ var dashboardRows = []row{
 			},
 		},
 	}},
-	{optionalRow, slices.Concat(featurePanels(direct, "direct"), featurePanels(compression, "compressed"))},
+	{optionalRow, slices.Concat(featurePanels(direct, "direct"), featurePanels(compression, "compressed"), []panel{{
+		title: "Nodes that get no direct downloads", unit: "short", width: 24, stack: true,
+		description: "The clients of a network did not reach these nodes, or refused their certificate. glimpse top has the remedy.",
+		queries:     []query{{`max by (instance, network, cause) (glimpse_direct_withdrawn)`, "{{instance}} for {{network}}: {{cause}}"}},
+	}})},
 }
 
 // optionalRow is closed at first, because only some clouds use its features.
