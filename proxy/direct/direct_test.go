@@ -158,7 +158,8 @@ func TestSilentNodeIsNotChosenAndDelaysFewClients(t *testing.T) {
 }
 
 func TestFormerVersionIsNoTargetAndGetsNone(t *testing.T) {
-	n := newNodes(2).nodes[0]
+	c := newNodes(2)
+	n := c.nodes[0]
 	n.offer.Load = 100
 	former := `{"auth": "keystone", "https": "n1:443", "load": 0}`
 	n.cfg.Ask = func(context.Context, string, []byte) ([]byte, error) { return []byte(former), nil }
@@ -167,6 +168,11 @@ func TestFormerVersionIsNoTargetAndGetsNone(t *testing.T) {
 		t.Fatalf("the client gets %q", target.Endpoint)
 	}
 	n.Arrive(target.Ticket)(true)
+	n.offer.Auth = "none"
+	if got := n.choose(t, nova()); got != "" || c.skipped()["no_target"] != 1 {
+		t.Errorf("with only the former version, the client gets %q, reasons %v", got, c.skipped())
+	}
+	n.offer.Auth = "keystone"
 	former = `{"auth": "keystone", "https": "n1:443", "load": 0, "missed": 1}`
 	if got := n.choose(t, nova()); got != "" {
 		t.Errorf("a client that has missed the former version gets %s", got)

@@ -135,6 +135,22 @@ func TestUnreachableTargetIsTriedAtGrowingIntervals(t *testing.T) {
 	})
 }
 
+// The address of the node leads to another server, whose answer ends the download.
+func TestMissWithoutRepetitionIsRarelyTriedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, tries := newNodes(1).nodes[0], 0
+		for range 2 * 24 * 60 {
+			if n.choose(t, nova()) != "" {
+				tries++
+			}
+			time.Sleep(time.Minute)
+		}
+		if tries != 5 {
+			t.Errorf("%d tries in two days", tries)
+		}
+	})
+}
+
 func TestTargetWithdrawsOnlyForTheNetworkThatMissesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster([]Network{network("10.1.0.0/16", ""), network("10.2.0.0/16", "")}, "")

@@ -34,7 +34,7 @@ type path struct {
 	lastArrival time.Time
 }
 
-// backoff is the pause after a miss, in which no client is sent the same way. A further miss doubles it.
+// backoff is the pause after a miss, in which no client is sent the same way.
 type backoff struct {
 	Count int       `json:"count"`
 	Since time.Time `json:"since"`
@@ -44,17 +44,23 @@ type backoff struct {
 
 const (
 	// A pause is costFactor times as long as the time that a try costs. A closed port costs Nova a second, and a firewall that
-	// drops packets more than two minutes. unknownPause is longer than that, so the repetition comes within it.
-	costFactor, minPause, unknownPause, maxFirstPause = 10, 15 * time.Second, 3 * time.Minute, 30 * time.Minute
-	maxDoublings                                      = 5
+	// drops packets more than two minutes. A further miss doubles the pause.
+	costFactor, minPause, maxFirstPause, maxDoublings = 10, 15 * time.Second, 30 * time.Minute, 5
+	// A try without a repetition has failed a download, so these pauses grow much faster. The first one is long enough for the
+	// repetition after a firewall.
+	unknownPause, unknownGrowth, maxUnknownPause = 3 * time.Minute, 8, 24 * time.Hour
 )
 
 func (p backoff) lasts() bool {
-	first := unknownPause
-	if p.Cost > 0 {
-		first = min(max(costFactor*p.Cost, minPause), maxFirstPause)
+	length := min(max(costFactor*p.Cost, minPause), maxFirstPause) << min(max(p.Count-1, 0), maxDoublings)
+	//mutate:false TestMissWithoutRepetitionIsRarelyTriedAgain
+	if p.Cost == 0 {
+		length = unknownPause
+		for range min(p.Count-1, maxDoublings) {
+			length = min(unknownGrowth*length, maxUnknownPause)
+		}
 	}
-	return p.Count > 0 && time.Since(p.Since) < first<<min(p.Count-1, maxDoublings)
+	return p.Count > 0 && time.Since(p.Since) < length
 }
 
 // after returns the pause after the miss of an announcement of this time. Misses within a pause have the same cause.
