@@ -89,7 +89,7 @@ func (s *Server) findClient(http *fasthttp.RequestCtx) (client netip.Addr, proxi
 		forwarded = append(forwarded, strings.Split(string(h), ",")...)
 	}
 	for _, next := range slices.Backward(forwarded) {
-		//mutate:false cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets
+		//mutate:false TestAccessLogNamesClientBehindTrustedProxies
 		if !s.isTrustedProxy(client) {
 			break
 		}

@@ -71,7 +71,7 @@ func TestUnreachableNodeFailsNoDownload(t *testing.T) {
 	file, nova = open.user().upload("", "data")+"/file", open.user().throughProxy("http")
 	for range 3 {
 		if got := nova.boot(file, ""); got != "node" {
-			t.Errorf("without a firewall, %s sends the data", got)
+			t.Fatalf("without a firewall, %s sends the data", got)
 		}
 	}
 	open.waitFor("ops/metrics", 200, "glimpse_direct_arrivals_total 3")
