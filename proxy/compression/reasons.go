@@ -5,7 +5,8 @@ import "glimpse/proxy/tally"
 // The reasons why a download is not compressed.
 var (
 	NoCoding = tally.Reason{
-		Name: "no_coding", Remedy: "The client offers no coding of api.compress_downloads: give its Python zstd, or add gzip on a slow network",
+		Name:   "no_coding",
+		Remedy: "The client offers no coding of api.compress_downloads: install zstd for its urllib3, or add gzip on a slow network",
 	}
 	HTTP10 = tally.Reason{
 		Name: "http_1_0", Remedy: "A proxy uses HTTP/1.0: change it to HTTP/1.1, in nginx with proxy_http_version 1.1",
