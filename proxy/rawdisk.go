@@ -158,7 +158,7 @@ func isReplaced(m image.Image, etag string) bool {
 	isSame := func(known *string) bool { return known != nil && *known == hash }
 	file := m.UploadedFile() // the qcow2 file that contained this disk
 	_, uploaded := file.SplitHash()
-	//mutate:replace TestDiskStaysTheSameAfterConversion isSame(&uploaded) => false
+	//mutate:replace TestDiskStaysTheSameAfterConversion isSame(&uploaded) => isSame(new(uploaded + "x"))
 	return hash != "" && !isSame(m.HashValue) && !isSame(m.Checksum) && !isSame(&uploaded) && !isSame(&file.Checksum)
 }
 

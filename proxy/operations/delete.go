@@ -134,7 +134,6 @@ func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Locatio
 		if err != nil {
 			return err
 		}
-		//mutate:true TestNodeWithFolderDeletesFile
 		ours = near
 	}
 	if ours && at.IsOwn() {

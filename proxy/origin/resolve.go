@@ -154,7 +154,7 @@ func (s *Source) lookUp(ctx context.Context, m image.Image, l image.Location, wr
 		return Resolved{}, err
 	}
 	r := s.combine(m, l, st, placement, pin, nil)
-	//mutate:true TestUnverifiedHashGivesNoAccessToOtherData
+	//mutate:replace TestUnverifiedHashGivesNoAccessToOtherData hashed { => hashed || m.HashValue != nil { c.Key = "c:sha512:" + *m.HashValue
 	if hashed {
 		shared := s.combine(m, l, st, placement, pin, &c)
 		checked, err := s.canCheck(ctx, shared.Object)
