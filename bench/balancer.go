@@ -43,6 +43,8 @@ func runEightNodes(l *workload) error {
 	const nodes, size = 8, 256 << 20
 	l.describe(fmt.Sprintf("The storm of [balancer](#balancer) with %d clients and a compressed image of 256 MiB, on %d new nodes. "+
 		"`make bench` leaves it out: run `go run ./bench -run eight-nodes -page docs`.", balancerClients, nodes))
+	l.explainMisses("The image has 4 extents. Their owners send them to all other nodes, and also get clients. The goal leaves room " +
+		"for 8 times the image on the busiest link.")
 	c := l.startBalancedCloud(nodes, balancerMbit, false)
 	s := &stormSide{id: l.uploadFile(c.nodes[0], l.newImageFile(size)), port: glimpsePort}
 	l.restartNewNodes(c, nodes)
