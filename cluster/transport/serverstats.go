@@ -28,6 +28,3 @@ func (s *Server) Stats() ServerStats {
 		Busy: c.busy.Load(), ExcessConns: c.crowded.Load(), Refused: c.refused.Load(), Bad: c.bad.Load(), IncompleteConns: c.cut.Load(),
 	}
 }
-
-// RunningRanges returns the number of requests for data that this node is answering as an owner.
-func (s *Server) RunningRanges() int { return len(s.zone) + len(s.home) + len(s.reader) }

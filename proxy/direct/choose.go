@@ -42,15 +42,16 @@ type candidate struct {
 	confirmed int // state.confirmed before the question
 	answer    answer
 
-	tls   bool         // which listener the client would get
-	needs reach        // see question.Needs
-	why   tally.Reason // why the node is no target, if it is none
+	supply int          // see supplyLoad
+	tls    bool         // which listener the client would get
+	needs  reach        // see question.Needs
+	why    tally.Reason // why the node is no target, if it is none
 }
 
 // search returns a target that expects the client, or the reason why there is none.
 func (s *Service) search(ctx context.Context, d Download, network Network) (Target, tally.Reason) {
 	sum := sha256.Sum256([]byte(d.Client.String() + " " + d.ImageID))
-	q := question{Key: hex.EncodeToString(sum[:keyLength/2]), Network: network.Prefix, Client: d.Client, Link: d.Link}
+	q := question{Key: hex.EncodeToString(sum[:keyLength/2]), Network: network.Prefix, Client: d.Client, Data: d.Data, Link: d.Link}
 	begin := time.Now()
 	awaited := "" // the best target, which was busy
 	for round := range maxRounds {
@@ -114,7 +115,11 @@ func (s *Service) collectAnswers(ctx context.Context, all []*candidate, q questi
 // announce announces a download to the best target, and returns the last one that it has asked. In a storm, the offers are out of
 // date when they arrive, and all nodes choose the same target. So a target declines if it has become busier than the next one.
 func (s *Service) announce(ctx context.Context, targets []*candidate, q question) *candidate {
-	q.Announce = true
+	q.Announce, q.Data = true, Data{}
+	for _, c := range targets {
+		//mutate:delete TestOwnerOfDataGetsFewerClients
+		c.supply = supplyLoad(c, targets)
+	}
 	for try := 0; ; try++ {
 		c, declineFrom := s.takeBest(targets)
 		if try == maxDeclines {
@@ -188,12 +193,12 @@ func (s *Service) askCandidate(ctx context.Context, c *candidate, q question) {
 func (s *Service) takeBest(targets []*candidate) (best *candidate, declineFrom int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	load := func(c *candidate) int { return c.answer.Load + c.state.chosen - c.confirmed }
+	load := func(c *candidate) int { return c.answer.Load + c.supply + c.state.chosen - c.confirmed }
 	targets = slices.SortedStableFunc(slices.Values(targets), func(a, b *candidate) int { return load(a) - load(b) })
 	best = targets[0]
 	best.state.chosen++
 	if len(targets) > 1 {
-		declineFrom = load(targets[1]) + 1
+		declineFrom = load(targets[1]) - best.supply + 1
 	}
 	return best, declineFrom
 }

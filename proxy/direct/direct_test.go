@@ -118,6 +118,28 @@ func TestStormSpreadsByLoad(t *testing.T) {
 	})
 }
 
+func TestOwnerOfDataGetsFewerClients(t *testing.T) {
+	for cached, want := range map[bool]map[string]int{
+		false: {"n0": 3, "n1": 4, "n2": 5, "n3": 5}, // n0 sends three quarters of the image to three nodes, and n1 the rest
+		true:  {"n0": 4, "n1": 4, "n2": 4, "n3": 4},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newNodes(4)
+			for i, n := range c.nodes {
+				n.cfg.Locate = func(d Data, off int64) (bool, bool) { return int64(i) == off/(d.Size*3/4), cached }
+			}
+			s := c.storm(t, want["n0"]+want["n1"]+want["n2"]+want["n3"], 100*time.Millisecond, func() Download {
+				d := nova()
+				d.Data = Data{Key: "key", Size: 1 << 30}
+				return d
+			})
+			if !maps.Equal(s.from, want) {
+				t.Errorf("cached %v: %v", cached, s.from)
+			}
+		})
+	}
+}
+
 // Other nodes fill the best target while its offer travels.
 func TestTargetThatHasBecomeBusyDeclines(t *testing.T) {
 	nodes := newNodes(3).nodes

@@ -29,6 +29,7 @@ type question struct {
 	Key     string       `json:"ticket"`
 	Network netip.Prefix `json:"network"`
 	Client  netip.Addr   `json:"client"`
+	Data    Data         `json:"data,omitzero"`
 	Link    bool         `json:"link,omitempty"` // see Download.Link
 	// Age is the time since the request has come.
 	Age time.Duration `json:"age,omitempty"`
@@ -46,9 +47,10 @@ type question struct {
 // answer is the answer to a question.
 type answer struct {
 	Offer
-	Learns bool     `json:"learns,omitempty"` // false: the node runs 0.4.0
-	Plain  standing `json:"plain"`
-	TLS    standing `json:"tls"`
+	Learns  bool     `json:"learns,omitempty"` // false: the node runs 0.4.0
+	Plain   standing `json:"plain"`
+	TLS     standing `json:"tls"`
+	Samples samples  `json:"samples,omitzero"`
 	// Repetition is above 0 if a download with this key has not arrived, so that this request may be its repetition.
 	Repetition int `json:"missed,omitempty"`
 	// Pending says that an earlier download with this key is still on its way.
@@ -102,7 +104,9 @@ func (s *Service) answer(q question) answer {
 	case !q.Network.IsValid() || !q.Client.IsValid():
 		return answer{}
 	}
-	return s.target.answer(s.cfg.Offer(), q)
+	a := s.target.answer(s.cfg.Offer(), q)
+	a.Samples = s.sample(q.Data)
+	return a
 }
 
 // ask sends a question to a node, which may be this one.

@@ -8,8 +8,9 @@ import (
 
 const (
 	retryRemedy = "then run glimpse direct retry"
-	plainRemedy = "add scheme: http to their entry of api.direct_downloads, but only if these clients use http://, " +
-		"otherwise their tokens travel unencrypted"
+	// The condition comes first, because a terminal can cut the end of a line.
+	plainRemedy = "only if these clients use http:// (otherwise their tokens travel unencrypted), " +
+		"add scheme: http to their entry of api.direct_downloads"
 )
 
 // Direct downloads are not meant for these downloads.
@@ -50,7 +51,7 @@ var (
 	}
 	unknownScheme = tally.Reason{
 		Name:   "unknown_scheme",
-		Remedy: "the scheme of the clients is unknown: let the load balancer set X-Forwarded-Proto, or " + plainRemedy,
+		Remedy: "the scheme of the clients is unknown: let the load balancer set X-Forwarded-Proto. Or, " + plainRemedy,
 	}
 	noTLS = tally.Reason{
 		Name:   "no_tls",

@@ -29,6 +29,8 @@ type Config struct {
 	Nodes func() []Node
 	// Offer returns the offer of this node, with its running downloads as the load.
 	Offer func() Offer
+	// Locate reports whether this node owns the byte at off for its zone, and whether it has this byte in its cache.
+	Locate func(d Data, off int64) (owned, cached bool)
 	// Ask sends a question to Service.Answer of another node.
 	Ask func(ctx context.Context, id string, question []byte) ([]byte, error)
 	// File keeps the results of earlier redirects. Service.Run writes it.
@@ -69,6 +71,7 @@ func (s *Service) Stats() Stats { return Stats{s.redirects.Load(), s.withoutTarg
 // Download is a permitted request for image data.
 type Download struct {
 	ImageID   string
+	Data      Data
 	UserAgent string
 	Proxy     netip.Addr // has connected to this node
 	// Client is the address that X-Forwarded-For names, if any. It proves nothing without ProxyIsTrusted.

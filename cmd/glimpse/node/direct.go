@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"glimpse/cachestore/chunk"
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/direct"
@@ -34,7 +35,7 @@ func (n *Node) openDirect() *direct.Service {
 	n.directTally = direct.NewTally()
 	n.direct = direct.New(direct.Config{
 		Rules: c.API.Rules, Self: n.id, Zone: c.Node.Zone, Auth: directAuth(c), Nodes: n.directTargets, Offer: n.offerDownloads,
-		File: filepath.Join(c.DataDir, directFile), Tally: n.directTally, Log: n.log,
+		File: filepath.Join(c.DataDir, directFile), Locate: n.locateData, Tally: n.directTally, Log: n.log,
 		Ask: func(ctx context.Context, id string, question []byte) ([]byte, error) {
 			other, err := n.cluster.node(id)
 			if err != nil {
@@ -129,9 +130,6 @@ func (n *Node) offerDownloads() direct.Offer {
 		return direct.Offer{}
 	}
 	o := direct.Offer{Auth: directAuth(c), Load: n.proxy.ActiveDownloads()}
-	if n.cluster != nil { // other nodes use the same link as clients, and their own clients wait for this data
-		o.Load += n.cluster.server.RunningRanges()
-	}
 	var tls string
 	o.HTTP, tls = directAddresses(c, n.gossipHost())
 	if n.tlsCert != nil {
@@ -142,6 +140,15 @@ func (n *Node) offerDownloads() direct.Offer {
 		}
 	}
 	return o
+}
+
+func (n *Node) locateData(d direct.Data, off int64) (owned, cached bool) {
+	if n.cluster == nil {
+		return false, false
+	}
+	g, o := n.settings.geometry, chunk.Object{Key: chunk.Key(d.Key), Size: d.Size}
+	owner, _ := n.cluster.members.Placement().Owner(n.config.Node.Zone, o.Key, g.ExtentOf(g.ChunkIndex(off)))
+	return owner.ID == n.id, n.cache.IsResident(o, g.ChunkIndex(off))
 }
 
 // gossipHost returns the address under which the other nodes know this machine, or "".

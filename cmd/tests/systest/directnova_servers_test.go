@@ -69,6 +69,9 @@ func TestNovaBootsBehindHAProxyWithTLSDespiteBadNodes(t *testing.T) {
 	hypervisors := 0
 	storm := func(clients int) (failures []string) {
 		t.Helper()
+		for _, n := range nodes { // else the owner of the data could be spared, and never be tried
+			askThroughProxy(t, "GET", n.URL("/v2/images/"+id+"/file"), "User-Agent", "curl")
+		}
 		out := testenv.Run(t, []string{"REQUESTS_CA_BUNDLE=", "CURL_CA_BUNDLE="}, "/usr/bin/python3", "-c", novaDownloads,
 			"https://"+balancer, cert, id, file, fmt.Sprint(hypervisors+1), fmt.Sprint(clients))
 		if hypervisors += clients; strings.Count(out, "boot: ") != clients {
