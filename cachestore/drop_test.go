@@ -10,16 +10,17 @@ import (
 	"glimpse/cachestore/chunk"
 )
 
-// gatedDisk stops the first call of one operation until release is closed.
+// gatedDisk stops one call of one operation until release is closed.
 type gatedDisk struct {
 	*fakeDisk
 	operation string
+	skip      atomic.Int32 // calls that pass before the one that stops
 	armed     atomic.Bool
 	release   chan struct{}
 }
 
 func (d *gatedDisk) pass(operation string) {
-	if operation == d.operation && d.armed.Swap(false) {
+	if operation == d.operation && d.armed.Load() && d.skip.Add(-1) < 0 && d.armed.Swap(false) {
 		<-d.release
 	}
 }
@@ -101,6 +102,9 @@ func TestDroppedChunksStayDropped(t *testing.T) {
 					synctest.Wait()
 					s.memory.remove(chunkID{"p:test", 0})
 					c.before(s, l)
+				}
+				if c.operation == "lookup" { // the first one only selects the key
+					d.skip.Store(1)
 				}
 				d.armed.Store(true)
 				go c.during(t, s, l)

@@ -44,7 +44,7 @@ func (w pageWriter) Write(b []byte) (int, error) { return w.SendPages(b) }
 func (r *reader) lendPages(w io.Writer, e *entry) io.Writer {
 	to, ok := w.(pageSender)
 	following := r.end - r.store.geometry.ChunkOffset(r.current.index+1)
-	//mutate:replace TestEndOfResponseIsCopied following < maxQueueBytes => false
+	//mutate:replace TestEndOfResponseIsCopied following < maxQueueBytes => following < 0
 	if !ok || !r.fast || r.current.fetched || following < maxQueueBytes || !e.buffer.detachable || !e.buffer.sent.Swap(true) {
 		return w
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"testing"
+	"testing/synctest"
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
@@ -84,19 +85,22 @@ func TestReservedChunksAreNotFetchedTwice(t *testing.T) {
 	for name, d := range map[string]diskTier{"memory": nil, "full disk": full} {
 		for _, uploads := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, uploads %v", name, uploads), func(t *testing.T) {
-				s := openStore(t, testConfig(16), d)
-				fillMemoryWithPopularChunks(t, s)
-				data := randomImage(40*64*kib - 5)
-				r, from := openColdImage(t, s, "cold", data)
-				for off := 0; off < len(data); off += 32 * kib {
-					readStep(t, r, data, off, 32*kib)
-					if uploads {
-						fillBuffersWithUploads(t, s)
+				synctest.Test(t, func(t *testing.T) {
+					s := openStore(t, testConfig(16), d)
+					fillMemoryWithPopularChunks(t, s)
+					data := randomImage(40*64*kib - 5)
+					r, from := openColdImage(t, s, "cold", data)
+					for off := 0; off < len(data); off += 32 * kib {
+						readStep(t, r, data, off, 32*kib)
+						synctest.Wait() // the chunks that are read ahead have arrived, and could be evicted
+						if uploads {
+							fillBuffersWithUploads(t, s)
+						}
 					}
-				}
-				if n, _ := from.stats(); n != int64(len(data)) {
-					t.Errorf("the origin sent %d bytes, want %d", n, len(data))
-				}
+					if n, _ := from.stats(); n != int64(len(data)) {
+						t.Errorf("the origin sent %d bytes, want %d", n, len(data))
+					}
+				})
 			})
 		}
 	}

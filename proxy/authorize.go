@@ -161,7 +161,7 @@ func (t imageTarget) Attribute(name string) (string, bool) {
 // caller, who would then own every image without an owner. So the attribute is missing for such a caller.
 func (t imageTarget) projectID(id *string) (string, bool) {
 	if id == nil || *id == "" {
-		//mutate:replace TestCallerWithoutProjectSeesOnlyPublicAndCommunityImages t.project != "" => true
+		//mutate:replace TestCallerWithoutProjectOwnsNoImageWithoutOwner t.project != "" => true
 		return policyString(nil), t.project != ""
 	}
 	return *id, true

@@ -170,6 +170,20 @@ func TestEachPatchOperationChecksModifyImageRule(t *testing.T) {
 	}
 }
 
+// In the rules, a missing project is None, for the caller and for the image.
+func TestCallerWithoutProjectOwnsNoImageWithoutOwner(t *testing.T) {
+	n := newNode(t, func(c *Config) { c.Policy = policyWith(t, map[string]string{"download_image": "project_id:%(project_id)s"}) })
+	id := n.newActiveImage(adminToken, `, "visibility": "public"`, []byte("x"))
+	_, err := n.registry.Update(t.Context(), id, func(m *image.Image) error {
+		m.Owner = nil
+		return nil
+	})
+	testkit.Must(t, err)
+	if r := n.get("ann::member,reader", "/v2/images/"+id+"/file"); r.code != 403 {
+		t.Errorf("the caller downloads the image: %d", r.code)
+	}
+}
+
 func TestCallerWithoutProjectSeesOnlyPublicAndCommunityImages(t *testing.T) {
 	n := newNode(t, nil)
 	ids := map[string]string{"private": n.newImage(memberToken, `, "visibility": "private"`)}

@@ -192,7 +192,7 @@ func (p *Replicator) copyExtent(ctx context.Context, current *placement.Map, d *
 		return false
 	}
 	o, inUse := p.config.ToLocalObject(ctx, d.Object)
-	//mutate:replace TestCopiesOfOtherNodesAreIndependent !inUse || o.MemoryOnly => false
+	//mutate:replace TestCopiesOfOtherNodesAreIndependent !inUse || o.MemoryOnly => !inUse && false
 	if !inUse || o.MemoryOnly { // nobody reads the copy, or it could not stay on disk
 		d.missing, d.absent, d.nextAttempt = 0, d.missing+d.absent, time.Now().Add(demandTTL)
 		return false

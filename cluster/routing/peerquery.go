@@ -199,7 +199,7 @@ func (r *Router) recentRequestersLocked(p extentKey, after uint64, self string, 
 		if n, ok := current.Node(a.id); ok {
 			nodes = append(nodes, n)
 		} else if a.peer != "" {
-			//mutate:delete TestSpreadingMemberListReadsOriginOnce
+			//mutate:delete TestConcurrentQueriesDetectEachOther
 			nodes = append(nodes, placement.Node{ID: a.id, Peer: a.peer})
 		}
 	}

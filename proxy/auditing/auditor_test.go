@@ -342,8 +342,8 @@ func TestDamageIsReadTwice(t *testing.T) {
 	for range 2 { // without a manifest, and with one
 		s.wrong.Store(1)
 		b.run(1, 0)
-		if s.wrong.Load() >= 0 || b.Count(Repaired) != 0 || b.Damaged() != 0 {
-			t.Errorf("%d repaired, %d damaged", b.Count(Repaired), b.Damaged())
+		if reads := 1 - s.wrong.Load(); reads != 2 || b.Count(Repaired) != 0 || b.Damaged() != 0 {
+			t.Errorf("%d reads, %d repaired, %d damaged", reads, b.Count(Repaired), b.Damaged())
 		}
 	}
 	b.checkLocations(m, data, 1)

@@ -171,7 +171,7 @@ func (m mutation) run(ctx context.Context, dir string) error {
 		return errors.New("the test was skipped; make test-deps installs the servers that tests need")
 	case err == nil:
 		return errors.New("THE TEST PASSES; it must check this code")
-	case bytes.Contains(out, []byte("--- FAIL")), bytes.Contains(out, []byte("panic: ")):
+	case bytes.Contains(out, []byte("--- FAIL")), bytes.Contains(out, []byte("panic: ")), bytes.Contains(out, []byte("*** Test killed")):
 		return nil
 	}
 	return fmt.Errorf("the test did not run: %s", out)
