@@ -104,7 +104,7 @@ func (s *Service) checkReadable(ctx context.Context, p NewLocation, m image.Imag
 		project = *m.Owner
 	}
 	others, err := s.cfg.Registry.IsReferencedByOthers(ctx, p.Location, project)
-	//mutate:replace proxy.TestLocationOfAnotherProjectsImageIsRefused err == nil && others => false
+	//mutate:replace proxy.TestLocationOfAnotherProjectsImageIsRefused && others => && others && false
 	if err == nil && others {
 		err = invalidLocation(nil)
 	}

@@ -374,8 +374,12 @@ func TestUploadSucceedsWithoutCacheBuffers(t *testing.T) {
 					clear(data[64:128]) // chunks of zeros
 					clear(data[128:192])
 				}
+				begin := time.Now()
 				m, err := b.upload(b.queued(nil), bytes.NewReader(data), -1)
 				testkit.Must(t, err)
+				if waited := time.Since(begin); waited > time.Duration(geometry.ChunkCount(int64(size))+1)*bufferWait {
+					t.Errorf("the upload has waited %s for buffers", waited)
+				}
 				full := sha512.Sum512(data)
 				if got, err := b.read(m); err != nil || !bytes.Equal(got, data) || *m.HashValue != hex.EncodeToString(full[:]) {
 					t.Errorf("read %d bytes, %v, hash %s", len(got), err, *m.HashValue)
