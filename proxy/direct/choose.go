@@ -42,64 +42,87 @@ type candidate struct {
 	confirmed int // state.confirmed before the question
 	answer    answer
 
-	supply int          // see supplyLoad
-	tls    bool         // which listener the client would get
-	needs  reach        // see question.Needs
-	why    tally.Reason // why the node is no target, if it is none
+	supplies bool         // see isSupplying
+	supply   int          // see supplyLoad
+	tls      bool         // which listener the client would get
+	needs    reach        // see question.Needs
+	why      tally.Reason // why the node is no target, if it is none
 }
 
-// search returns a target that expects the client, or the reason why there is none.
-func (s *Service) search(ctx context.Context, d Download, network Network) (Target, tally.Reason) {
+// search is the search for the target of one download.
+type search struct {
+	*Service
+	download Download
+	network  Network
+	question question
+
+	begin        time.Time
+	patientUntil time.Time
+	awaited      string // the id of the best target, if it was busy
+	// supply has the highest supplyLoad of each node. When the copies end, the clients that have caused them still count as load of
+	// the other nodes, although they end too.
+	supply map[string]int
+}
+
+// findTarget returns a target that expects the client, or the reason why there is none.
+func (s *Service) findTarget(ctx context.Context, d Download, network Network) (Target, tally.Reason) {
 	sum := sha256.Sum256([]byte(d.Client.String() + " " + d.ImageID))
 	q := question{Key: hex.EncodeToString(sum[:keyLength/2]), Network: network.Prefix, Client: d.Client, Data: d.Data, Link: d.Link}
-	begin := time.Now()
-	awaited := "" // the best target, which was busy
-	for round := range maxRounds {
-		all, zoneExists := s.candidates(network.Zone, q.Key)
+	now := time.Now()
+	one := search{Service: s, download: d, network: network, question: q, begin: now, patientUntil: now.Add(patience), supply: map[string]int{}}
+	return one.run(ctx)
+}
+
+func (s *search) run(ctx context.Context) (Target, tally.Reason) {
+	for round := 0; round < maxRounds; {
+		all, zoneExists := s.candidates(s.network.Zone, s.question.Key)
 		if !zoneExists {
 			return Target{}, unknownZone
 		}
-		s.collectAnswers(ctx, all, q, begin, awaited)
-		targets, why := s.selectTargets(all, d, network, isPatient(begin) && round < maxRounds/2)
+		s.collectAnswers(ctx, all)
+		targets, why := s.selectTargets(all, s.download, s.network, s.isPatient() && round < maxRounds/2)
 		if len(targets) == 0 || ctx.Err() != nil {
 			return Target{}, why
 		}
-		c := s.announce(ctx, targets, q)
-		switch ticket := c.answer.Ticket; {
-		case ticket != "" && c.tls:
-			return Target{"https://" + c.answer.HTTPS, ticket}, tally.Reason{}
-		case ticket != "":
-			return Target{"http://" + c.answer.HTTP, ticket}, tally.Reason{}
+		switch c := s.announce(ctx, targets); {
+		case c == nil:
+			_ = pause.For(ctx, supplyInterval) // the next round notices the end of ctx
+			s.patientUntil = time.Now().Add(patience)
+		case c.answer.Ticket == "":
+			s.awaited, round = c.ID, round+1
+		case c.tls:
+			return Target{"https://" + c.answer.HTTPS, c.answer.Ticket}, tally.Reason{}
+		default:
+			return Target{"http://" + c.answer.HTTP, c.answer.Ticket}, tally.Reason{}
 		}
-		awaited = c.ID
 	}
 	return Target{}, noTarget
 }
 
-func isPatient(begin time.Time) bool {
+func (s *search) isPatient() bool {
 	//mutate:false TestFirstStormSpreadsEvenly
 	//mutate:true TestReachedTargetWithdrawsAfterMissesOfSeveralClients
-	return time.Since(begin) < patience
+	return time.Now().Before(s.patientUntil)
 }
 
 // collectAnswers asks the nodes until no answer is pending, and the awaited node is not busy. The targets don't wait themselves,
 // because calls between nodes are limited.
-func (s *Service) collectAnswers(ctx context.Context, all []*candidate, q question, begin time.Time, awaited string) {
+func (s *search) collectAnswers(ctx context.Context, all []*candidate) {
 	isFinal := func(c *candidate) bool {
-		return !c.answer.Pending && (c.ID != awaited || !c.answer.Plain.Busy && !c.answer.TLS.Busy)
+		return !c.answer.Pending && (c.ID != s.awaited || !c.answer.Plain.Busy && !c.answer.TLS.Busy)
 	}
 	for asked, interval := all, firstInterval; ; {
-		q.Age = time.Since(begin)
+		s.question.Age = time.Since(s.begin)
 		var asking sync.WaitGroup
 		for _, c := range asked {
-			asking.Go(func() { s.askCandidate(ctx, c, q) })
+			asking.Go(func() { s.askCandidate(ctx, c, s.question) })
 		}
 		asking.Wait()
 		pending := slices.DeleteFunc(slices.Clone(asked), isFinal)
 		switch {
 		case isRepetition(asked):
 			return
-		case len(pending) > 0 && isPatient(begin):
+		case len(pending) > 0 && s.isPatient():
 			if pause.For(ctx, interval) != nil {
 				return
 			}
@@ -112,16 +135,24 @@ func (s *Service) collectAnswers(ctx context.Context, all []*candidate, q questi
 	}
 }
 
-// announce announces a download to the best target, and returns the last one that it has asked. In a storm, the offers are out of
-// date when they arrive, and all nodes choose the same target. So a target declines if it has become busier than the next one.
-func (s *Service) announce(ctx context.Context, targets []*candidate, q question) *candidate {
-	q.Announce, q.Data = true, Data{}
+// announce announces a download to the best target, and returns the last one that it has asked. It returns nil if the best target
+// should supply the others first. In a storm, the offers are out of date when they arrive, and all nodes choose the same target. So
+// a target declines if it has become busier than the next one.
+func (s *search) announce(ctx context.Context, targets []*candidate) *candidate {
 	for _, c := range targets {
 		//mutate:delete TestOwnerOfDataGetsFewerClients
-		c.supply = supplyLoad(c, targets)
+		s.supply[c.ID] = max(s.supply[c.ID], supplyLoad(c, targets))
+		c.supply = s.supply[c.ID]
+		//mutate:delete TestOwnerOfSmallImageSuppliesOtherTargetsFirst
+		c.supplies = time.Since(s.begin) < supplyTime && isSupplying(c, targets)
 	}
+	q := s.question
+	q.Announce, q.Data.Size = true, 0 // needs no further samples
 	for try := 0; ; try++ {
 		c, declineFrom := s.takeBest(targets)
+		if c == nil {
+			return nil
+		}
 		if try == maxDeclines {
 			declineFrom = 0
 		}
@@ -189,13 +220,16 @@ func (s *Service) askCandidate(ctx context.Context, c *candidate, q question) {
 	}
 }
 
-// takeBest returns the least busy target. From a load of declineFrom, another target is better; 0: there is no other one.
+// takeBest returns the least busy target, or nil if it supplies the others. From a load of declineFrom, another target is
+// better; 0: there is no other one.
 func (s *Service) takeBest(targets []*candidate) (best *candidate, declineFrom int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	load := func(c *candidate) int { return c.answer.Load + c.supply + c.state.chosen - c.confirmed }
 	targets = slices.SortedStableFunc(slices.Values(targets), func(a, b *candidate) int { return load(a) - load(b) })
-	best = targets[0]
+	if best = targets[0]; best.supplies {
+		return nil, 0
+	}
 	best.state.chosen++
 	if len(targets) > 1 {
 		declineFrom = load(targets[1]) - best.supply + 1

@@ -51,6 +51,7 @@ type answer struct {
 	Plain   standing `json:"plain"`
 	TLS     standing `json:"tls"`
 	Samples samples  `json:"samples,omitzero"`
+	Reads   bool     `json:"reads,omitempty"` // a client for the data has just arrived
 	// Repetition is above 0 if a download with this key has not arrived, so that this request may be its repetition.
 	Repetition int `json:"missed,omitempty"`
 	// Pending says that an earlier download with this key is still on its way.

@@ -7,8 +7,11 @@ import (
 	"net/netip"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"glimpse/proxy/tally"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
 // Node is a member of the cluster.
@@ -56,6 +59,7 @@ type Service struct {
 func New(c Config) *Service {
 	c.Tally, c.Log = cmp.Or(c.Tally, NewTally()), cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	s := &Service{cfg: c, target: target{changed: make(chan struct{}, 1)}, mistakes: map[netip.Prefix]mistake{}}
+	s.target.arrivals, _ = simplelru.NewLRU[string, time.Time](maxArrivals, nil) // fails only for a size below 1
 	if err := s.load(); err != nil {
 		c.Log.Warn("can't read which networks reach this node: direct downloads try it again", "file", c.File, "error", err)
 	}
@@ -96,7 +100,7 @@ func (s *Service) Choose(ctx context.Context, d Download) (t Target, ok bool) {
 	}
 	network, why := s.findNetwork(d)
 	if why == (tally.Reason{}) {
-		t, why = s.search(ctx, d, network)
+		t, why = s.findTarget(ctx, d, network)
 	}
 	if ctx.Err() == nil {
 		d.Client = cmp.Or(d.Client, d.Proxy)

@@ -3,6 +3,8 @@ package direct
 import (
 	"math"
 	"math/bits"
+	"slices"
+	"time"
 )
 
 // Data names the data of an image in the cache. The zero value is unknown data.
@@ -43,4 +45,20 @@ func supplyLoad(owner *candidate, targets []*candidate) int {
 		}
 	}
 	return int(math.Round(float64(missing) / sampleCount))
+}
+
+const (
+	// supplyTime limits the wait for copies, and supplyInterval is the time between two questions meanwhile.
+	supplyTime, supplyInterval = 5 * time.Second, 100 * time.Millisecond
+	// maxArrivals limits the data that a target remembers for supplyTime.
+	maxArrivals = 1024
+)
+
+// isSupplying reports whether a node owns all of the data, and other targets are just reading it from there. A client of this
+// node would take a share of the link from these copies, for which several clients each are waiting. The copies of so little data
+// end soon, and then all targets are equal.
+func isSupplying(owner *candidate, targets []*candidate) bool {
+	return owner.answer.Samples.Owned == math.MaxUint32 && slices.ContainsFunc(targets, func(other *candidate) bool {
+		return other != owner && other.Zone == owner.Zone && other.answer.Reads && other.answer.Samples.Cached != math.MaxUint32
+	})
 }

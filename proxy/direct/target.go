@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
 const (
@@ -29,12 +31,14 @@ type target struct {
 
 	mu        sync.Mutex
 	paths     []*path
-	announced []*announcement // without the downloads that have worked; the oldest first
+	announced []*announcement                   // without the downloads that have worked; the oldest first
+	arrivals  *simplelru.LRU[string, time.Time] // the last one for each Data.Key
 }
 
 // announcement is a download that was redirected to this node. target.mu guards the fields that change.
 type announcement struct {
 	ticket, key string
+	data        string // Data.Key
 	client      netip.Addr
 	path        *path
 	at          time.Time
@@ -91,6 +95,8 @@ func (t *target) answer(o Offer, q question) answer {
 		}
 	}
 	if !q.Announce {
+		last, _ := t.arrivals.Peek(q.Data.Key)
+		r.Reads = time.Since(last) < supplyTime
 		if !q.Link && t.takeRepetition(q.Key) {
 			r.Repetition = 1
 		}
@@ -160,7 +166,9 @@ func (t *target) announce(p *path, q question) (ticket string) {
 	}
 	var random [keyLength / 2]byte
 	rand.Read(random[:]) // only the client knows the ticket, so nobody else can arrive or fail in its name
-	a := &announcement{ticket: hex.EncodeToString(random[:]), key: q.Key, client: q.Client, path: p, at: p.Used, link: q.Link}
+	a := &announcement{
+		ticket: hex.EncodeToString(random[:]), key: q.Key, data: q.Data.Key, client: q.Client, path: p, at: p.Used, link: q.Link,
+	}
 	t.announced = append(t.announced[max(0, len(t.announced)+1-maxAnnouncements):], a)
 	return a.ticket
 }
@@ -177,6 +185,7 @@ func (s *Service) Arrive(ticket string) (answered func(ok bool)) {
 	}
 	a := t.announced[i]
 	a.arrived, a.missed, a.refused, a.path.lastArrival = true, false, false, time.Now()
+	t.arrivals.Add(a.data, time.Now())
 	return func(ok bool) {
 		if ok {
 			s.cfg.Tally.Use()
