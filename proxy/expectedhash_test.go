@@ -45,6 +45,9 @@ func TestExpectedHashIsNeverInherited(t *testing.T) {
 		t.Errorf("another file: %d %s", r.code, text)
 	}
 	n.checkCode("the file", n.upload(memberToken, id, file), 204)
+	if p := n.loadRecord(id).Properties; p[image.ExpectedHashProperty] != "" {
+		t.Errorf("after the upload, a Glance would show %v", p)
+	}
 	n.checkCode("set again", n.setExpectedHash(id, right), 200)
 	n.checkCode("os_hash_value", n.setExpectedHash(id, fmt.Sprintf("%x", sha512.Sum512(file))), 200)
 	n.checkCode("another hash", n.setExpectedHash(id, wrong), 409)

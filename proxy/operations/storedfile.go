@@ -289,7 +289,7 @@ func (f *storedFile) readChunk(index int64) ([]byte, error) {
 		return data, err
 	}
 	want, zero, known := s.Digest(int(index % chunk.SegmentChunks))
-	//mutate:replace TestDamagedOriginalIsNotConverted known && => known && false &&
+	//mutate:replace TestConversionLeavesForeignAndDamagedData known && => known && false &&
 	if known && (zero != chunk.IsZero(data) || !zero && blake3.Sum256(data) != want) {
 		return nil, chunk.ErrCorrupt
 	}

@@ -19,7 +19,7 @@ func (w *writer) checkServiceLease() error {
 		return nil
 	}
 	n := w.exec("UPDATE glimpse_services SET used = used + 1 WHERE name = ? AND fence = ?", l.Service, l.Fence)
-	//mutate:replace TestConformance/sqlite/services n == 0 => false
+	//mutate:replace TestConformance/sqlite/services n == 0 => n < 0
 	if w.err == nil && n == 0 {
 		return callbackError{registry.ErrLeaseLost}
 	}
