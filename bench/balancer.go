@@ -22,8 +22,7 @@ func runBalancer(l *workload) error {
 		"The nodes begin with empty caches. New nodes have also never seen a client, so they don't know yet whether clients reach them.",
 		balancerMbit))
 	l.explainMisses("One node owns all data of so small an image. With its 3 copies for the others, the 4 links carry the image " +
-		"51 times, so the goal leaves room for 14 on the busiest one. The owner's link also has a plain queue, in which a connection that " +
-		"begins late gets a small share. If that connection supplies another node, all clients of this node wait.")
+		"51 times, so the goal leaves room for 14 on the busiest one. Clients need processor time to decode zstd.")
 	l.rounds = min(l.rounds, 3)
 	c := l.startBalancedCloud(4, balancerMbit, true)
 	introduction := &stormSide{id: l.uploadFile(c.nodes[0], l.newImageFile(1<<20)), port: glimpsePort} // clients reach each node once
@@ -43,8 +42,8 @@ func runEightNodes(l *workload) error {
 	const nodes, size = 8, 256 << 20
 	l.describe(fmt.Sprintf("The storm of [balancer](#balancer) with %d clients and a compressed image of 256 MiB, on %d new nodes. "+
 		"`make bench` leaves it out: run `go run ./bench -run eight-nodes -page docs`.", balancerClients, nodes))
-	l.explainMisses("The image has 4 extents. Their owners send them to all other nodes, and also get clients. The goal leaves room " +
-		"for 8 times the image on the busiest link.")
+	l.explainMisses("The 8 links carry the image 55 times, so the goal needs all of them to be full for nine tenths of the time. " +
+		"But all clients begin with the first of 4 extents, and its owner needs the time for 7 copies and its own clients to send it.")
 	c := l.startBalancedCloud(nodes, balancerMbit, false)
 	s := &stormSide{id: l.uploadFile(c.nodes[0], l.newImageFile(size)), port: glimpsePort}
 	l.restartNewNodes(c, nodes)

@@ -183,6 +183,7 @@ type fakeDisk struct {
 	objects     map[chunk.Key]chunk.Object
 	writeErr    error
 	full        bool
+	limit       int64
 	blockWrites chan struct{} // writes wait until it is closed; nil: they don't wait
 	writes      int
 	reads       int
@@ -314,7 +315,7 @@ func (t *fakeDisk) Objects() (all []chunk.Object) {
 	return all
 }
 
-func (t *fakeDisk) Stats() disk.Stats                  { return disk.Stats{} }
+func (t *fakeDisk) Stats() disk.Stats                  { return disk.Stats{Limit: t.limit} }
 func (t *fakeDisk) SetLimits(disk.Limits)              {}
 func (t *fakeDisk) PruneRequests() <-chan struct{}     { return nil }
 func (t *fakeDisk) Prune(context.Context) (int, error) { return 0, nil }

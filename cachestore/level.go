@@ -21,6 +21,7 @@ type Level struct {
 	owns       func(o chunk.Object, extent int) bool // extents that inner fetches; nil: all
 	keepOnDisk func(o chunk.Object, extent int) bool // extents from next that the disk keeps; nil: all
 	onRead     func(o chunk.Object, extent int)      // see Remote; may be nil
+	storms     *storms                               // nil: see Remote.Storms
 
 	mu      sync.Mutex
 	fetches map[chunkID]*chunkFetch
@@ -55,7 +56,7 @@ func (l *Level) byteSource() byteSource {
 
 // keepsOnDisk reports whether a chunk that this level fetches is also written to disk.
 func (l *Level) keepsOnDisk(o chunk.Object, index int) bool {
-	return l.store.usesDisk(o) && (l.keepOnDisk == nil || l.keepOnDisk(o, l.store.geometry.ExtentOf(index)))
+	return l.store.usesDisk(o) && (l.keepOnDisk == nil || l.storms.has(o.Key) || l.keepOnDisk(o, l.store.geometry.ExtentOf(index)))
 }
 
 // Open returns a range of an object for a client. n is -1 for all bytes from off. Open

@@ -144,6 +144,8 @@ type Remote struct {
 	// OnRead is called once for each extent that a response to a client reaches, before
 	// KeepOnDisk. It may be nil.
 	OnRead func(o chunk.Object, extent int)
+	// Storms lets several readers of an object fetch from several owners at once; see storms.go.
+	Storms bool
 }
 
 // NewLevelWithRemote returns a new level in front of inner, a level of this store. Inner
@@ -151,6 +153,9 @@ type Remote struct {
 func (s *Store) NewLevelWithRemote(name string, inner *Level, remote Remote) *Level {
 	l := s.NewLevel(name, inner)
 	l.next, l.owns, l.keepOnDisk, l.onRead = remote.Source, remote.Owns, remote.KeepOnDisk, remote.OnRead
+	if remote.Storms {
+		l.storms = newStorms(s.pool.size())
+	}
 	return l
 }
 

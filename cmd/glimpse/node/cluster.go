@@ -349,13 +349,13 @@ func overwriteFile(file string, text []byte) error {
 }
 
 // newLevels creates the three levels of the cache, and the parts that copy extents between nodes.
-func (cl *clusterNode) newLevels(s *cachestore.Store, c rebalancing.Config) (client *cachestore.Level) {
+func (cl *clusterNode) newLevels(s *cachestore.Store, storms bool, c rebalancing.Config) (client *cachestore.Level) {
 	home := s.NewLevel("home", cl.router.ToOrigin())
 	zone := s.NewLevelWithRemote("zone", home, cachestore.Remote{Source: cl.router.ToHome(), Owns: cl.router.OwnsHome})
 	client = s.NewLevelWithRemote("client", zone, cachestore.Remote{
 		Source: cl.router.ToZone(), Owns: cl.router.OwnsZone,
 		// Extents of other nodes stay in memory, and are written to disk only if they are popular.
-		KeepOnDisk: cl.router.IsPopular, OnRead: cl.router.RecordRead,
+		KeepOnDisk: cl.router.IsPopular, OnRead: cl.router.RecordRead, Storms: storms,
 	})
 	cl.router.Bind(zone, home)
 	cl.cache, cl.uploadLevel = s, s.NewLevel("fresh", uploadSource{cl})
