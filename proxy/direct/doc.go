@@ -1,8 +1,9 @@
 // Package direct chooses the node from which a client downloads an image, past the load balancer.
 //
-// For each download, the node that got the request asks the nodes of the client's zone for an offer (choose.go). It announces the
-// download to the best one, and redirects the client there with a ticket. The target notes whether the client arrives (target.go).
-// From that, it learns which networks reach it (path.go), and keeps this knowledge in a file (memory.go).
+// For each download, the node that got the request asks the nodes of the client's zone for an offer (choose.go), and leaves out
+// those that are a risk for this client (selection.go). It announces the download to the least busy one, and redirects the client
+// there with a ticket. The target notes whether the client arrives (target.go). From that, it learns which networks reach it
+// (path.go), and keeps this knowledge in a file (memory.go).
 //
 // Guarantees:
 //   - A target has answered during this request, over the authenticated connection between nodes. So a node that has
