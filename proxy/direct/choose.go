@@ -85,8 +85,9 @@ func (s *search) run(ctx context.Context) (Target, tally.Reason) {
 			return Target{}, why
 		}
 		switch c := s.announce(ctx, targets); {
-		case c == nil:
+		case c.supplies: // the choice counts as load meanwhile, so that the other targets get their share of the clients now
 			_ = pause.For(ctx, supplyInterval) // the next round notices the end of ctx
+			s.endChoice(c)
 			s.patientUntil = time.Now().Add(patience)
 		case c.answer.Ticket == "":
 			s.awaited, round = c.ID, round+1
@@ -135,8 +136,8 @@ func (s *search) collectAnswers(ctx context.Context, all []*candidate) {
 	}
 }
 
-// announce announces a download to the best target, and returns the last one that it has asked. It returns nil if the best target
-// should supply the others first. In a storm, the offers are out of date when they arrive, and all nodes choose the same target. So
+// announce announces a download to the best target, and returns the last one that it has chosen. A target that supplies the others
+// is not asked, and stays chosen. In a storm, the offers are out of date when they arrive, and all nodes choose the same target. So
 // a target declines if it has become busier than the next one.
 func (s *search) announce(ctx context.Context, targets []*candidate) *candidate {
 	for _, c := range targets {
@@ -150,21 +151,15 @@ func (s *search) announce(ctx context.Context, targets []*candidate) *candidate 
 	q.Announce, q.Data.Size = true, 0 // needs no further samples
 	for try := 0; ; try++ {
 		c, declineFrom := s.takeBest(targets)
-		if c == nil {
-			return nil
+		if c.supplies {
+			return c
 		}
 		if try == maxDeclines {
 			declineFrom = 0
 		}
 		q.TLS, q.Needs, q.DeclineFrom = c.tls, c.needs, declineFrom
 		s.askCandidate(ctx, c, q)
-		s.mu.Lock()
-		if c.answer.Ticket != "" {
-			c.state.confirmed++
-		} else {
-			c.state.chosen--
-		}
-		s.mu.Unlock()
+		s.endChoice(c)
 		if !c.answer.Declined || declineFrom == 0 {
 			return c
 		}
@@ -220,19 +215,27 @@ func (s *Service) askCandidate(ctx context.Context, c *candidate, q question) {
 	}
 }
 
-// takeBest returns the least busy target, or nil if it supplies the others. From a load of declineFrom, another target is
+// takeBest returns the least busy target, for which the caller calls endChoice. From a load of declineFrom, another target is
 // better; 0: there is no other one.
 func (s *Service) takeBest(targets []*candidate) (best *candidate, declineFrom int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	load := func(c *candidate) int { return c.answer.Load + c.supply + c.state.chosen - c.confirmed }
 	targets = slices.SortedStableFunc(slices.Values(targets), func(a, b *candidate) int { return load(a) - load(b) })
-	if best = targets[0]; best.supplies {
-		return nil, 0
-	}
+	best = targets[0]
 	best.state.chosen++
 	if len(targets) > 1 {
 		declineFrom = load(targets[1]) - best.supply + 1
 	}
 	return best, declineFrom
+}
+
+func (s *Service) endChoice(c *candidate) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c.answer.Ticket != "" {
+		c.state.confirmed++
+	} else {
+		c.state.chosen--
+	}
 }

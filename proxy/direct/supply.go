@@ -49,7 +49,7 @@ func supplyLoad(owner *candidate, targets []*candidate) int {
 
 const (
 	// supplyTime limits the wait for copies, and supplyInterval is the time between two questions meanwhile.
-	supplyTime, supplyInterval = 5 * time.Second, 100 * time.Millisecond
+	supplyTime, supplyInterval = 5 * time.Second, 200 * time.Millisecond
 	// maxArrivals limits the data that a target remembers for supplyTime.
 	maxArrivals = 1024
 )
