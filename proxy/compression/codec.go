@@ -28,7 +28,7 @@ type codec struct {
 	firstGuess    time.Duration // for the compression of a GiB, until the node has measured it
 	begin         func(b []byte, size int64) []byte
 	plainBlock    func(b []byte, n int) []byte // appends the header for n bytes without compression, at most maxPlainBlock
-	maxPlainBlock int
+	maxPlainBlock int                          // with its header, a block is one read of glanceclient. A few bytes more would cost a second read
 	end           func(b []byte, sum hash.Hash, size int64) []byte
 	newSum        func() savableHash
 	newEncoder    func() (encoder, error)
@@ -51,7 +51,7 @@ var zstdCodec = codec{
 		b = append(b, 0x28, 0xb5, 0x2f, 0xfd, withSizeAndChecksum, (zstdWindowLog-10)<<3)
 		return binary.LittleEndian.AppendUint64(b, uint64(size))
 	},
-	maxPlainBlock: 64 << 10,
+	maxPlainBlock: maxHTTPChunk - 3,
 	plainBlock:    func(b []byte, n int) []byte { return append(b, byte(n<<3), byte(n>>5), byte(n>>13)) },
 	end: func(b []byte, sum hash.Hash, _ int64) []byte {
 		b = append(b, 1, 0, 0) // an empty last block
@@ -100,7 +100,7 @@ var gzipCodec = codec{
 	kind:          1,
 	firstGuess:    15 * time.Second,
 	begin:         func(b []byte, _ int64) []byte { return append(b, 0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff) },
-	maxPlainBlock: 1<<16 - 1,
+	maxPlainBlock: maxHTTPChunk - 5,
 	plainBlock:    func(b []byte, n int) []byte { return append(b, 0, byte(n), byte(n>>8), ^byte(n), ^byte(n>>8)) },
 	end: func(b []byte, sum hash.Hash, size int64) []byte {
 		b = append(b, 1, 0, 0, 0xff, 0xff) // an empty last block
