@@ -332,7 +332,7 @@ func (m *memoryTier) tryEvict(id chunkID, evictReserved bool) (buf *buffer, remo
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	//mutate:replace TestReservedChunksAreNotFetchedTwice !evictReserved => false
+	//mutate:replace TestReservedChunksAreEvictedLast !evictReserved => false
 	if !e.isEvictableLocked() || !evictReserved && m.reservations.isActive(e.reservation) {
 		return nil, false
 	}

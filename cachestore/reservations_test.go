@@ -219,3 +219,24 @@ func TestReservationsDoNotPinBuffers(t *testing.T) {
 		s.pool.release(sl)
 	}
 }
+
+func TestReservedChunksAreEvictedLast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openStore(t, testConfig(16), nil)
+		r, _ := openColdImage(t, s, "cold", randomImage(40*64*kib))
+		synctest.Wait()
+		evictAll := func(evictReserved bool) {
+			for buf := s.memory.evict(evictReserved); buf != nil; buf = s.memory.evict(evictReserved) {
+				s.pool.mu.Lock()
+				s.pool.free = append(s.pool.free, buf)
+				s.pool.mu.Unlock()
+			}
+		}
+		if evictAll(false); !s.IsResident(r.object, 1) {
+			t.Error("the chunk that was read ahead is evicted")
+		}
+		if evictAll(true); s.IsResident(r.object, 1) {
+			t.Error("a reservation pins its chunk")
+		}
+	})
+}
