@@ -172,7 +172,9 @@ func TestEachPatchOperationChecksModifyImageRule(t *testing.T) {
 
 // In the rules, a missing project is None, for the caller and for the image.
 func TestCallerWithoutProjectOwnsNoImageWithoutOwner(t *testing.T) {
-	n := newNode(t, func(c *Config) { c.Policy = policyWith(t, map[string]string{"download_image": "project_id:%(project_id)s"}) })
+	n := newNode(t, func(c *Config) {
+		c.Policy = policyWith(t, map[string]string{"download_image": "project_id:%(project_id)s"})
+	})
 	id := n.newActiveImage(adminToken, `, "visibility": "public"`, []byte("x"))
 	_, err := n.registry.Update(t.Context(), id, func(m *image.Image) error {
 		m.Owner = nil
