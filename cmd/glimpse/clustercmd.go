@@ -27,6 +27,8 @@ type clusterCmd struct {
 	Status clusterStatusCmd `cmd:"" help:"Show running and missed nodes, their problems and cache statistics."`
 	Drain  clusterDrainCmd  `cmd:"" help:"Drain a node: move its cached data to other nodes, then stop it."`
 	Forget clusterForgetCmd `cmd:"" help:"End the alarm for missed nodes that are gone for good."`
+
+	RetryDirect directRetryCmd `cmd:"" help:"Redirect clients again to nodes that they did not reach or trust."`
 }
 
 const (

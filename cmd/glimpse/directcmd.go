@@ -9,10 +9,6 @@ import (
 	"glimpse/cmd/glimpse/node"
 )
 
-type directCmd struct {
-	Retry directRetryCmd `cmd:"" help:"Make all nodes forget which clients did not reach them or have refused their certificates."`
-}
-
 type directRetryCmd struct{ opsFlags }
 
 func (c directRetryCmd) Run(ctx context.Context, out io.Writer) error {

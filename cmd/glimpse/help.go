@@ -16,7 +16,7 @@ var commandGroups = []struct {
 }{
 	{"Use images", []string{"push", "pull", "image", "replicate"}},
 	{"Run a node", []string{"serve", "adopt", "db", "store", "policy", "service"}},
-	{"Operate a cluster", []string{"top", "cluster", "cache", "direct", "support"}},
+	{"Operate a cluster", []string{"top", "cluster", "cache", "support"}},
 	{"Hypervisors", []string{"mount", "attach"}},
 }
 

@@ -31,7 +31,6 @@ type cli struct {
 	Top     topCmd     `cmd:"" help:"Show nodes, savings, transfers and warnings."`
 	Cluster clusterCmd `cmd:"" help:"Show and drain members; manage certificates and gossip keys."`
 	Cache   cacheCmd   `cmd:"" help:"List, fill and clear the caches of all nodes."`
-	Direct  directCmd  `cmd:"" help:"Let clients try again to download past the load balancer."`
 	Service serviceCmd `cmd:"" help:"List, run and pause the periodic services of a node."`
 	Support supportCmd `cmd:"" help:"Collect settings, metrics and logs of all nodes for a bug report."`
 	Policy  policyCmd  `cmd:"" help:"Explain the decisions of the policy, and list its rules."`

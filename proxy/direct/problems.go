@@ -102,7 +102,7 @@ func (p *path) problem() string {
 	case p.reach() < untried:
 		return fmt.Sprintf("the node gets no direct downloads from %s, because %s did not arrive: "+
 			"open its port %s in the firewall, or correct cluster.advertise.api. The node tries again by itself, "+
-			"and at once after glimpse direct retry", p.Network, someOf(p.Paused), port)
+			"and at once after glimpse cluster retry-direct", p.Network, someOf(p.Paused), port)
 	case len(p.Refusers) > 0:
 		return fmt.Sprintf("%s gets no direct downloads, because it did not trust the certificate of the node: "+
 			"make the client trust the CA, %s", someOf(p.Refusers), retryRemedy)

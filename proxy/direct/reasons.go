@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	retryRemedy = "then run glimpse direct retry"
+	retryRemedy = "then run glimpse cluster retry-direct"
 	// The condition comes first, because a terminal can cut the end of a line.
 	plainRemedy = "only if these clients use http:// (otherwise their tokens travel unencrypted), " +
 		"add scheme: http to their entry of api.direct_downloads"

@@ -94,7 +94,7 @@ func TestNovaBootsBehindHAProxyWithTLSDespiteBadNodes(t *testing.T) {
 		t.Errorf("after its restart: %q", failures)
 	}
 
-	command("direct", "retry")
+	command("cluster", "retry-direct")
 	if failures := storm(12); len(failures) != 1 {
 		t.Errorf("after a retry without a repair: %q", failures)
 	}
