@@ -23,6 +23,11 @@ type Network struct {
 	Scheme string `yaml:"scheme"`
 }
 
+// String is the form in lists of settings. An entry without a scheme looks as in 0.4.0.
+func (n Network) String() string {
+	return "{" + n.Prefix.String() + " " + n.Zone + strings.TrimSuffix(" "+n.Scheme, " ") + "}"
+}
+
 // Schemes of clients.
 const (
 	HTTP  = "http"

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"net"
 	"net/http"
 	"path/filepath"
@@ -176,4 +177,22 @@ func directAddresses(c config.Config, anyHost string) (plain, tls string) {
 		plain = c.Cluster.Advertise.API
 	}
 	return plain, tls
+}
+
+// servesAnyClientAt reports whether a client that trusts the CA can connect to the address. Nova does not repeat a
+// request after an error of TLS, and the load balancer may be the only one with a client certificate.
+func (c *loadedCertificate) servesAnyClientAt(address string, now time.Time) bool {
+	conf := c.conf
+	leaf := conf.Certificates[0].Leaf
+	host, _, err := net.SplitHostPort(address)
+	//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate conf.ClientCAs == nil => true
+	//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate leaf.VerifyHostname(host) == nil => host != ""
+	return err == nil && conf.ClientCAs == nil && isForServers(leaf) && leaf.VerifyHostname(host) == nil &&
+		//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate now.Before(leaf.NotAfter) => true
+		//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate !now.Before(leaf.NotBefore) => true
+		!now.Before(leaf.NotBefore) && now.Before(leaf.NotAfter)
+}
+
+func isForServers(leaf *x509.Certificate) bool {
+	return leaf != nil && (len(leaf.ExtKeyUsage) == 0 || slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth))
 }

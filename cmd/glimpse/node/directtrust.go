@@ -5,31 +5,10 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
-	"net"
-	"slices"
 	"sync/atomic"
-	"time"
 
 	"glimpse/registry/pemfile"
 )
-
-// servesAnyClientAt reports whether a client that trusts the CA can connect to the address. Nova does not repeat a
-// request after an error of TLS, and the load balancer may be the only one with a client certificate.
-func (c *loadedCertificate) servesAnyClientAt(address string, now time.Time) bool {
-	conf := c.conf
-	leaf := conf.Certificates[0].Leaf
-	host, _, err := net.SplitHostPort(address)
-	//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate conf.ClientCAs == nil => true
-	//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate leaf.VerifyHostname(host) == nil => host != ""
-	return err == nil && conf.ClientCAs == nil && isForServers(leaf) && leaf.VerifyHostname(host) == nil &&
-		//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate now.Before(leaf.NotAfter) => true
-		//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate !now.Before(leaf.NotBefore) => true
-		!now.Before(leaf.NotBefore) && now.Before(leaf.NotAfter)
-}
-
-func isForServers(leaf *x509.Certificate) bool {
-	return leaf != nil && (len(leaf.ExtKeyUsage) == 0 || slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth))
-}
 
 // issuer returns a digest of all that leads a client from the certificate to its CA. A renewal keeps it. Another CA with the
 // same name changes it, and so does an intermediate certificate that was missing.
