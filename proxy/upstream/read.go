@@ -80,9 +80,12 @@ func (s *Service) Read(ctx context.Context, q Request, caller identity.Identity)
 	//mutate:replace cmd/glimpse/node.TestNodeInFrontSharesNothingWithOtherCallers c.identity => []byte{}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%x %q %s", c.identity, accepted, q.Target))
 	key, imageID := string(sum[:]), path[1]
-	s.responses.mu.Lock()
-	saved, known := s.responses.byRequest.Get(key)
-	s.responses.mu.Unlock()
+	find := func() (*Response, bool) {
+		s.responses.mu.Lock()
+		defer s.responses.mu.Unlock()
+		return s.responses.byRequest.Get(key)
+	}
+	saved, known := find()
 	//mutate:replace cmd/glimpse/node.TestNodeInFrontAsksAsOftenAsConfigured < s.cfg.MaxStaleness { => >= 0 {
 	if known && time.Since(saved.at) < s.cfg.MaxStaleness {
 		return saved, true, nil
@@ -94,6 +97,9 @@ func (s *Service) Read(ctx context.Context, q Request, caller identity.Identity)
 		name := fmt.Sprintf("response %x %d", key, changed.UnixNano())
 		var shared bool
 		r, shared, err = runShared(ctx, s, name, s.checkTimeout, func(ctx context.Context) (*Response, error) {
+			if newer, ok := find(); ok && newer != saved && time.Since(newer.at) < s.cfg.MaxStaleness {
+				return newer, nil // the request of another client has just ended
+			}
 			return s.readShared(ctx, q, key, imageID, changed)
 		})
 		if ctx.Err() != nil {
