@@ -118,7 +118,8 @@ func deliveryMeter(conn net.Conn) compression.Meter {
 		if raw, err := tcp.SyscallConn(); err == nil {
 			_ = raw.Control(func(fd uintptr) { // fails only for a closed connection
 				if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-					d = compression.Delivery{Bytes: int64(info.Bytes_acked), Busy: time.Duration(info.Busy_time) * time.Microsecond}
+					d.Bytes, d.Busy = int64(info.Bytes_acked), time.Duration(info.Busy_time)*time.Microsecond
+					d.Sending = info.Unacked > 0 || info.Notsent_bytes > 0
 				}
 			})
 		}

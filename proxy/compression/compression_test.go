@@ -87,6 +87,8 @@ type node struct {
 	stop   func()
 	// rate is the speed of connections in bytes per second.
 	rate float64
+	// ownMeter replaces the rate.
+	ownMeter Meter
 	// running is the number of downloads that the Service sees. It begins so high that nothing happens in the background.
 	running atomic.Int64
 }
@@ -96,9 +98,12 @@ const slowRate, fastRate = 10, 1e15
 
 // meter describes a connection that has delivered another chunk at each call.
 func (n *node) meter() Meter {
+	if n.ownMeter != nil {
+		return n.ownMeter
+	}
 	var sum Delivery
 	return func() Delivery {
-		sum = Delivery{sum.Bytes + chunkSize, sum.Busy + time.Duration(chunkSize/n.rate*float64(time.Second))}
+		sum = Delivery{Bytes: sum.Bytes + chunkSize, Busy: sum.Busy + time.Duration(chunkSize/n.rate*float64(time.Second))}
 		return sum
 	}
 }

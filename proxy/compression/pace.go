@@ -18,8 +18,10 @@ const (
 
 // Delivery is what a connection has done since its start.
 type Delivery struct {
-	Bytes int64         // that the client has acknowledged
-	Busy  time.Duration // in which the connection had unacknowledged bytes
+	Bytes int64 // that the client has acknowledged
+	// Busy is the time in which the connection had unacknowledged bytes. The kernel counts it in ticks of up to 10 ms.
+	Busy    time.Duration
+	Sending bool // the connection has unacknowledged bytes now
 }
 
 // Meter reads the counters of a connection. A connection without counters counts as fast.
@@ -44,7 +46,7 @@ func (l *link) update() {
 }
 
 func (l *link) measured() Delivery {
-	return Delivery{l.latest.Bytes - l.older.Bytes, l.latest.Busy - l.older.Busy}
+	return Delivery{l.latest.Bytes - l.older.Bytes, l.latest.Busy - l.older.Busy, l.latest.Sending}
 }
 
 // cost describes the recent jobs of a codec.
@@ -98,13 +100,22 @@ func (f *filter) waitingPays(index int) bool {
 	limit := s.breakEven(jobID{f.object.Key, index, f.codec}, index-current+1, f.endIndex()-current)
 	// A shorter measurement could show only a pause of the client's process.
 	minBusy := limit / 2
-	// The probe may still be in the send buffer. This wait costs nothing, because the connection is busy.
-	for d := f.link.measured(); d.Busy > 0 && d.Busy < minBusy && d.Bytes < s.probeBytes()*7/8; d = f.link.measured() {
+	d := f.awaitProbe(minBusy)
+	return d.Busy >= minBusy && float64(d.Busy)*float64(s.geometry.ChunkSize) > float64(limit)*float64(d.Bytes)
+}
+
+// awaitProbe returns the measurement when most of the probe has left the send buffer, or when the connection has been busy for
+// minBusy. This wait costs nothing, because the connection has data to send.
+func (f *filter) awaitProbe(minBusy time.Duration) Delivery {
+	d, began := f.link.measured(), time.Now()
+	for d.Sending && d.Busy < minBusy && d.Bytes < f.service.probeBytes()*7/8 {
 		if pause.For(f.ctx, time.Millisecond) != nil {
-			return false
+			return Delivery{}
 		}
 		f.link.update()
+		if d = f.link.measured(); d.Sending { // the counter stops after a reset of the connection, and old kernels lack it
+			d.Busy = max(d.Busy, time.Since(began))
+		}
 	}
-	d := f.link.measured()
-	return d.Busy >= minBusy && float64(d.Busy)*float64(s.geometry.ChunkSize) > float64(limit)*float64(d.Bytes)
+	return d
 }

@@ -44,6 +44,30 @@ func TestOnlySlowConnectionsWaitForCompression(t *testing.T) {
 	}
 }
 
+func TestSpeedIsJudgedWithCoarseOrMissingCounters(t *testing.T) {
+	const tick = time.Microsecond
+	for name, c := range map[string]struct {
+		afterProbe Delivery // never changes
+		want       string
+	}{
+		"the probe is in the send buffer before the first tick": {Delivery{Bytes: 1000, Sending: true}, "used 1"},
+		"the counter stops while bytes are left":                {Delivery{Bytes: 1000, Busy: tick, Sending: true}, "used 1"},
+		"a reset has emptied the send buffer":                   {Delivery{Bytes: 1000, Busy: tick}, "used 0, fast_connection 1"},
+		"the client has the probe before the first tick":        {Delivery{Bytes: chunkSize, Sending: true}, "used 0, fast_connection 1"},
+		"no counters": {Delivery{}, "used 0, fast_connection 1"},
+	} {
+		n := newNode(t, &store{data: bytes.Repeat(testkit.Bytes(1024), chunkSize/1024)}, "", patient)
+		var next Delivery
+		n.ownMeter = func() (d Delivery) {
+			d, next = next, c.afterProbe
+			return d
+		}
+		if n.download(Zstd, 0, n.object.Size); n.counted() != c.want {
+			t.Errorf("%s: %s, want %s", name, n.counted(), c.want)
+		}
+	}
+}
+
 func TestFreeProcessorsCompressForLaterDownloads(t *testing.T) {
 	n := newNode(t, &store{data: text(testkit.Rand(t), 4*chunkSize)}, t.TempDir(), patient)
 	n.rate = fastRate

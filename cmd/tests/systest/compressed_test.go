@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"compress/gzip"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -16,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -147,24 +149,29 @@ func askWithHTTP10(t *testing.T, address, path string) *http.Response {
 	return resp
 }
 
-// The send buffer of the node takes the first chunk at once, so only the kernel knows that the client is slow.
+// The send buffer of the node takes the first chunk at once, so only the kernel knows that the client is slow. The image has
+// only this chunk, because the choice for later ones depends on the time that the first job has taken.
 func TestFirstDownloadIsCompressedForSlowClient(t *testing.T) {
 	t.Parallel()
-	n, data := testenv.Glimpse(t, compressBoth), bytes.Repeat(testkit.Bytes(1000), 8000)
+	n, data := testenv.Glimpse(t, compressBoth), bytes.Repeat(testkit.Bytes(1000), 4000)
 	id, _ := uploadBytes(t, on(t, n.API), "text", data)
 	r, err := http.NewRequestWithContext(t.Context(), "GET", n.URL("/v2/images/"+id+"/file"), nil)
 	testkit.Must(t, err)
 	r.Header = http.Header{"User-Agent": {"python-glanceclient"}, "Accept-Encoding": {"zstd"}}
-	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(r)
+	// A large receive buffer would acknowledge the data as a fast client does.
+	dialer := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
+		var err error
+		failed := c.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 64<<10) })
+		return errors.Join(failed, err)
+	}}
+	resp, err := (&http.Transport{DisableKeepAlives: true, DialContext: dialer.DialContext}).RoundTrip(r)
 	testkit.Must(t, err)
 	defer resp.Body.Close()
-	testkit.WaitUntil(t, "the node compresses while the client reads nothing", func() bool {
-		return readMetric(t, n, savedMetric) > 2<<20
-	})
-	z, err := zstd.NewReader(resp.Body, zstd.WithDecoderConcurrency(1))
+	var crossed atomic.Int64
+	z, err := zstd.NewReader(slowBody{resp.Body, &crossed}, zstd.WithDecoderConcurrency(1))
 	testkit.Must(t, err)
-	if got, err := io.ReadAll(z); err != nil || !bytes.Equal(got, data) {
-		t.Errorf("got %d bytes, %v", len(got), err)
+	if got, err := io.ReadAll(z); err != nil || !bytes.Equal(got, data) || crossed.Load() > int64(len(data))/2 {
+		t.Errorf("got %d bytes from %d, %v", len(got), crossed.Load(), err)
 	}
 }
 
