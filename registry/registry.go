@@ -296,6 +296,7 @@ type Registry interface {
 	Metadefs
 	Locations
 	Nodes
+	ZonedStores
 	Quotas
 	Events
 	DelayedDeletes

@@ -137,14 +137,15 @@ func (f *File) Properties() map[string]any {
 }
 
 // Owns recognizes the files in the store's folders.
-func (f *File) Owns() func(backends.Locator) bool {
-	var folders []string
+func (f *File) Owns() func(backends.Locator) bool { return file.Owns(f.absoluteFolders()...) }
+
+func (f *File) absoluteFolders() (folders []string) {
 	for _, p := range f.Paths {
 		if abs, err := filepath.Abs(p.Path); err == nil {
 			folders = append(folders, abs)
 		}
 	}
-	return file.Owns(folders...)
+	return folders
 }
 
 // mount is an entry of Glance's filesystem_store_metadata_file, for clients that mount the same folder.

@@ -20,6 +20,8 @@ func (r *RBD) Check(CommonConfig) error { return nil }
 // Owns recognizes the images in the store's pool.
 func (r *RBD) Owns() func(backends.Locator) bool { return r.Config.Owns() }
 
+func (r *RBD) fsid() string { return r.FSID() }
+
 func (r *RBD) updateCredentials(running backends.Store) error {
 	s, ok := backends.As[interface{ Reconnect() error }](running)
 	if !ok {

@@ -18,3 +18,5 @@ func (r *RBD) Open(context.Context, string, CommonConfig) (backends.Store, error
 
 // Check returns the same error as Open.
 func (r *RBD) Check(CommonConfig) error { return errNoRBD }
+
+func (r *RBD) fsid() string { return "" }

@@ -3,66 +3,27 @@
 package rbd
 
 import (
-	"errors"
 	"net/url"
 	"strings"
 
 	"glimpse/backends"
 )
 
-const (
-	scheme = "rbd://"
-	// the name that Glance, Nova and Cinder expect
-	snapshotName = "snap"
-)
+// snapshotName is the name that Glance, Nova and Cinder expect.
+const snapshotName = "snap"
 
-// imageRef is a parsed location: rbd://fsid/pool/image/snapshot, or the old format
-// rbd://image. The old format means an image without a snapshot in the store's own pool.
-type imageRef struct{ fsid, pool, image, snapshot string }
-
-var errLocator = errors.New("rbd: the location does not belong to this store")
-
-// parseLocator parses both formats as Glance does. The old format has no escape sequences.
-func parseLocator(at backends.Locator) (imageRef, error) {
-	rest, ok := strings.CutPrefix(at.Reveal(), scheme)
-	parts := strings.Split(rest, "/")
-	if !ok || len(parts) != 1 && len(parts) != 4 {
-		return imageRef{}, errLocator
-	}
-	for i, p := range parts {
-		if p == "" || strings.Contains(p, "\x00") {
-			return imageRef{}, errLocator
-		}
-		if len(parts) == 1 {
-			continue
-		}
-		text, err := url.PathUnescape(p)
-		if err != nil || strings.Contains(text, "\x00") {
-			return imageRef{}, errLocator
-		}
-		parts[i] = text
-	}
-	if len(parts) == 1 {
-		return imageRef{image: parts[0]}, nil
-	}
-	return imageRef{parts[0], parts[1], parts[2], parts[3]}, nil
-}
-
-// Owns returns a function that recognizes the locations in the pool. Another cluster can
-// have a pool with the same name. The function distinguishes them only if the Ceph
-// configuration contains the fsid.
-func (c Config) Owns() func(backends.Locator) bool {
-	fsid := ""
+// FSID returns the id of the cluster if the Ceph configuration contains it, or "". It contacts no monitor.
+func (c Config) FSID() string {
 	if conn, err := newConnection(c, oneThread); err == nil {
 		if text, err := conn.GetConfigOption("fsid"); err == nil && strings.Trim(text, "0-") != "" {
-			fsid = text
+			return text
 		}
 	}
-	return func(at backends.Locator) bool {
-		p, err := parseLocator(at)
-		return err == nil && p.pool == c.Pool && (fsid == "" || p.fsid == fsid)
-	}
+	return ""
 }
+
+// Owns recognizes the locations in the pool; see the function Owns.
+func (c Config) Owns() func(backends.Locator) bool { return Owns(c.FSID(), c.Pool) }
 
 func (p imageRef) locator() backends.Locator {
 	if p.snapshot == "" {

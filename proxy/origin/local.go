@@ -56,7 +56,7 @@ func (s *Source) IsNear(ctx context.Context, l image.Location) (bool, error) {
 }
 
 func (s *Source) isNearStore(st *Store) bool {
-	return st.Unshared || s.cfg.Near == nil || s.cfg.Near(st.Zone)
+	return !st.Recorded && (st.Unshared || s.cfg.Near == nil || s.cfg.Near(st.Zone))
 }
 
 // Reach returns the stores in which this node can remove the data of failed uploads.

@@ -131,7 +131,7 @@ func (s *Source) resolveWith(ctx context.Context, m image.Image, l image.Locatio
 }
 
 func (s *Source) lookUp(ctx context.Context, m image.Image, l image.Location, wrap func(backends.Store) backends.Store) (Resolved, error) {
-	st := s.stores.Of(l)
+	st := s.stores.Find(ctx, l)
 	if st == nil {
 		return Resolved{}, ErrUnknownStore
 	}

@@ -2,18 +2,21 @@ package origin
 
 import (
 	"cmp"
+	"context"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"glimpse/backends"
 	"glimpse/registry/image"
 )
 
-// Store is one configured image store.
+// Store is one image store.
 type Store struct {
 	ID, Type, Description string
 	Weight                int            // an image is read from the store with the greatest weight
@@ -31,42 +34,50 @@ type Store struct {
 	Owns                  func(backends.Locator) bool              // reports whether a location is in this store and not in another one of its type; nil: unknown
 	Credentials           bool                                     // its locations contain credentials
 	Metadata              func(backends.Locator) map[string]string // of a new location, in addition to the store's id; nil: none
+
+	// Recorded is true if the configuration of this node lacks the store, and other nodes have described it in the database.
+	Recorded  bool
+	PerTenant bool            // the store writes with the token of the user
+	Keep      json.RawMessage // the rules of stores.ID.keep; nil: none
 }
 
-// Stores are the configured image stores. Stores finds the store of a location.
+// Stores are the configured and the recorded image stores. Stores finds the store of a location.
 type Stores struct {
 	list      []Store
 	defaultID string
 	single    bool
+	known     atomic.Pointer[[]*Store] // the elements of list, and then the recorded stores
+	refresh   func(context.Context)    // nil: no store is recorded
 }
 
 // NewStores returns the stores of a configuration. Without a defaultID, uploads must name their store. singleStore is
 // Glance's old mode without store ids.
 func NewStores(list []Store, defaultID string, singleStore bool) (*Stores, error) {
 	s := &Stores{list: list, defaultID: defaultID, single: singleStore}
+	s.SetRecorded(nil)
 	if defaultID != "" && s.ByID(defaultID) == nil {
 		return nil, fmt.Errorf("default_store: there is no store %q", defaultID)
 	}
 	return s, nil
 }
 
-// All returns the stores in the order of their configuration.
+// All returns the configured stores in their order. Known also has the recorded ones.
 func (s *Stores) All() []Store { return slices.Clone(s.list) }
 
 // DefaultID returns the id of the store that takes uploads by default, or "".
 func (s *Stores) DefaultID() string { return s.defaultID }
 
-// ByID returns a store, or nil if the configuration lacks it.
+// ByID returns a store, or nil if it is neither configured nor recorded.
 func (s *Stores) ByID(id string) *Store {
-	for i := range s.list {
-		if s.list[i].ID == id {
-			return &s.list[i]
+	for _, st := range *s.known.Load() {
+		if st.ID == id {
+			return st
 		}
 	}
 	return nil
 }
 
-// Of returns the store of a location, or nil if the configuration lacks it. The metadata name the store, but the URL
+// Of returns the store of a location, or nil if the store is unknown. The metadata name the store, but the URL
 // decides if it is in another one: a Glance confuses stores if one's folder or bucket begins with that of another.
 // Locations of an old Glance and of the single-store mode have no such metadata.
 func (s *Stores) Of(l image.Location) *Store {
@@ -87,9 +98,9 @@ func (s *Stores) Of(l image.Location) *Store {
 	if d := s.ByID(s.defaultID); d != nil && slices.Contains(d.Schemes, scheme) {
 		return d
 	}
-	for i := range s.list {
-		if slices.Contains(s.list[i].Schemes, scheme) {
-			return &s.list[i]
+	for _, st := range *s.known.Load() {
+		if slices.Contains(st.Schemes, scheme) {
+			return st
 		}
 	}
 	return nil
@@ -97,9 +108,9 @@ func (s *Stores) Of(l image.Location) *Store {
 
 // Owner returns the store whose folder, bucket, container or pool contains the object at a URL, or nil.
 func (s *Stores) Owner(url image.Secret) *Store {
-	for i := range s.list {
-		if owns := s.list[i].Owns; owns != nil && owns(backends.NewLocator(url.Reveal())) {
-			return &s.list[i]
+	for _, st := range *s.known.Load() {
+		if st.Owns != nil && st.Owns(backends.NewLocator(url.Reveal())) {
+			return st
 		}
 	}
 	return nil

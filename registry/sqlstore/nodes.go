@@ -50,19 +50,26 @@ func (w *writer) insertIdleNode(id string) (wasMissing bool) {
 	return true
 }
 
+// nodeColumns are the columns of the table n that parseNode needs.
+const nodeColumns = "n.id, n.name, n.zone, n.gossip, n.peer, n.api, n.epoch, n.role, n.state, n.stores, n.lease, n.ttl"
+
+func parseNode(c []cell) (registry.NodeRow, error) {
+	n := registry.NodeRow{
+		ID: c[0].String, Name: c[1].String, Zone: c[2].String, Gossip: c[3].String, Peer: c[4].String, API: c[5].String,
+		Epoch: uint32(c[6].int()), Role: c[7].String, State: c[8].String,
+		Lease: time.Duration(c[10].int()) * time.Microsecond, TTL: time.Duration(c[11].int()) * time.Microsecond,
+	}
+	if stores := c[9].String; stores != "" {
+		n.Stores = strings.Split(stores, storeSep)
+	}
+	return n, nil
+}
+
 // LiveNodes returns the live rows.
 func (db *DB) LiveNodes(ctx context.Context) ([]registry.NodeRow, error) {
 	defer db.observe("live nodes")()
-	all, err := queryRows(ctx, db.pool, func(c []cell) (registry.NodeRow, error) {
-		n := registry.NodeRow{
-			ID: c[0].String, Name: c[1].String, Zone: c[2].String, Gossip: c[3].String, Peer: c[4].String, API: c[5].String, Epoch: uint32(c[6].int()), Role: c[7].String, State: c[8].String,
-			Lease: time.Duration(c[10].int()) * time.Microsecond, TTL: time.Duration(c[11].int()) * time.Microsecond,
-		}
-		if stores := c[9].String; stores != "" {
-			n.Stores = strings.Split(stores, storeSep)
-		}
-		return n, nil
-	}, "SELECT id, name, zone, gossip, peer, api, epoch, role, state, stores, lease, ttl FROM glimpse_nodes WHERE beat + ttl > "+db.dialect.currentTime()+" ORDER BY id")
+	all, err := queryRows(ctx, db.pool, parseNode,
+		"SELECT "+nodeColumns+" FROM glimpse_nodes n WHERE beat + ttl > "+db.dialect.currentTime()+" ORDER BY id")
 	return all, db.wrap(ctx, "live nodes", err)
 }
 

@@ -230,7 +230,7 @@ func (l lazyMembers) Watch(fn func(old, now *placement.Map)) (stop func()) {
 }
 
 // joinCluster starts the gossip. It is the last step of the start, because other nodes send requests from now on.
-func (n *Node) joinCluster(context.Context) error {
+func (n *Node) joinCluster(ctx context.Context) error {
 	if n.cluster == nil {
 		return nil
 	}
@@ -238,6 +238,9 @@ func (n *Node) joinCluster(context.Context) error {
 	cl.uploadFetcher = cl.newUploadFetcher(c, n.log)
 	epoch, err := incrementEpoch(c.DataDir)
 	if err != nil {
+		return err
+	}
+	if err := n.directory.announce(ctx, epoch); err != nil {
 		return err
 	}
 	cl.members, err = membership.New(membership.Config{

@@ -61,6 +61,9 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 	if s.imageStores, err = origin.NewStores(s.stores, s.config.DefaultStore, s.config.API.SingleStore); err != nil {
 		return err
 	}
+	if err := s.openDirectory(ctx, s.imageStores); err != nil {
+		return err
+	}
 	if s.cluster != nil {
 		s.cluster.files = newOwnFiles(s.Node, s.imageStores)
 	}

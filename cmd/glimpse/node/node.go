@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"glimpse/backends/open"
 	"glimpse/cachestore"
 	"glimpse/cachestore/auditing"
 	"glimpse/cluster/placement"
@@ -59,7 +60,9 @@ type Node struct {
 	// Why downloads were not redirected, and not compressed. nil: the node has no such service.
 	directTally, compressionTally *tally.Tally
 
-	stores      []origin.Store // renewStores updates their credentials
+	stores      []origin.Store        // renewStores updates their credentials
+	storePlaces map[string]open.Place // of the stores with a zone
+	directory   *storeDirectory       // nil: no cluster
 	proxy       *proxy.Server
 	direct      *direct.Service
 	cloudTrust  cloudTrust

@@ -82,7 +82,11 @@ func OpenStores(ctx context.Context, c config.Config, use Use, log *slog.Logger)
 	if err != nil {
 		return nil, err
 	}
-	return n.newStoreAdmin(stores)
+	a, err := n.newStoreAdmin(stores)
+	if err != nil {
+		return nil, err
+	}
+	return a, n.openDirectory(ctx, a.Stores())
 }
 
 func (n *Node) newStoreAdmin(stores []origin.Store) (*StoreAdmin, error) {

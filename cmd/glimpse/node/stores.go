@@ -58,6 +58,13 @@ func (n *Node) openStore(ctx context.Context, id string) (origin.Store, error) {
 	}
 	n.onClose(func(context.Context) error { return b.Close() })
 	b = n.withProbe(id, b)
+	if oc.Zone != "" {
+		if n.storePlaces == nil {
+			n.storePlaces = map[string]open.Place{}
+		}
+		n.storePlaces[id] = oc.Place()
+	}
+	_, perTenant := backends.AsTenantStore(b)
 	return origin.Store{
 		//mutate:replace TestServicesDeleteOnlyDataWithoutAUse oc.ReadOnly || b.Caps().ReadOnly => false
 		ID: id, Type: oc.Type, Description: oc.Description, Weight: oc.Weight, ReadOnly: oc.ReadOnly || b.Caps().ReadOnly,
@@ -65,7 +72,7 @@ func (n *Node) openStore(ctx context.Context, id string) (origin.Store, error) {
 		//mutate:replace TestLocationsReachNoDataOfConfiguredStores open.UserSchemes => open.Schemes
 		Schemes: open.Schemes(oc.Type), UserSchemes: open.UserSchemes(oc.Type), Credentials: open.HoldsCredentials(oc.Type), Properties: oc.Driver.Properties(), Backend: n.tracer.Store(id, backends.Observe(b, n.metrics.observeStore(id))),
 		//mutate:replace TestLocationsReachNoDataOfConfiguredStores Owns: oc.Owns(), =>
-		Owns: oc.Owns(), Metadata: oc.Metadata(), StoreRaw: oc.StoreAs == "raw",
+		Owns: oc.Owns(), Metadata: oc.Metadata(), StoreRaw: oc.StoreAs == "raw", PerTenant: perTenant,
 		//mutate:replace TestOnlySelectedImagesBecomeRawDisks MaxSize: int64(oc.RawMaxSize), =>
 		//mutate:replace TestOnlySelectedImagesBecomeRawDisks Owners: oc.RawOwners, =>
 		//mutate:replace TestOnlySelectedImagesBecomeRawDisks Visibilities: oc.RawVisibilities, =>

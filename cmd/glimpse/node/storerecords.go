@@ -1,0 +1,46 @@
+package node
+
+import (
+	"encoding/json"
+
+	"glimpse/backends"
+	"glimpse/backends/open"
+	"glimpse/proxy/origin"
+	"glimpse/registry"
+)
+
+// storeDescription is what other nodes learn about a store with a zone. The database keeps it as JSON, so the names of the
+// fields never change. It must contain no secret.
+type storeDescription struct {
+	Type        string
+	Place       open.Place
+	Weight      int
+	ReadOnly    bool
+	StoreRaw    bool
+	RawRule     origin.RawRule
+	Unshared    bool
+	NoDiskCache bool
+	Caps        backends.Caps
+	Keep        json.RawMessage `json:",omitempty"`
+}
+
+func describeStore(st origin.Store, place open.Place) storeDescription {
+	return storeDescription{
+		Type: st.Type, Place: place, Weight: st.Weight, ReadOnly: st.ReadOnly, StoreRaw: st.StoreRaw, RawRule: st.RawRule,
+		Unshared: st.Unshared, NoDiskCache: st.NoDiskCache, Caps: st.Backend.Caps(), Keep: st.Keep,
+	}
+}
+
+// recordedStore returns the store that another node has described.
+func (n *Node) recordedStore(r registry.StoreRecord) (*origin.Store, error) {
+	var d storeDescription
+	if err := json.Unmarshal([]byte(r.Description), &d); err != nil {
+		return nil, err
+	}
+	return &origin.Store{
+		ID: r.Store, Zone: r.Zone, Recorded: true, Type: d.Type, Weight: d.Weight, ReadOnly: d.ReadOnly, Keep: d.Keep,
+		StoreRaw: d.StoreRaw, RawRule: d.RawRule, MemoryOnly: d.NoDiskCache, Unshared: d.Unshared, NoDiskCache: d.NoDiskCache,
+		Schemes: open.Schemes(d.Type), UserSchemes: open.UserSchemes(d.Type), Credentials: open.HoldsCredentials(d.Type),
+		Owns: d.Place.Owns(d.Type), Metadata: d.Place.Metadata(), PerTenant: d.Place.PerTenant, Backend: backends.Absent(d.Caps),
+	}, nil
+}

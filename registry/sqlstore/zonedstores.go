@@ -1,0 +1,69 @@
+package sqlstore
+
+import (
+	"cmp"
+	"context"
+
+	"glimpse/registry"
+	"glimpse/registry/image"
+)
+
+// isLiveRecord is the condition for a record s and the row n of its node.
+func (db *DB) isLiveRecord() string {
+	//mutate:replace TestStoreWorkersAreLiveNodesOfZone AND n.epoch = s.epoch =>
+	return "n.id = s.node AND n.epoch = s.epoch AND n.beat + n.ttl > " + db.dialect.currentTime()
+}
+
+// RecordStores replaces the records of a node.
+func (db *DB) RecordStores(ctx context.Context, node string, records []registry.StoreRecord) error {
+	for _, r := range records {
+		err := cmp.Or(registry.CheckText("A store's id", r.Store, 255), registry.CheckText("A store's zone", r.Zone, 255),
+			registry.CheckText("The node's name", r.NodeName, 255))
+		if err != nil {
+			return err
+		}
+	}
+	return db.write(ctx, "record stores", func(w *writer) error {
+		w.exec("DELETE FROM glimpse_zoned_stores WHERE node = ?", node)
+		for _, r := range records {
+			w.exec("INSERT INTO glimpse_zoned_stores (node, store, node_name, epoch, zone, in_zone, description, recorded) VALUES ("+
+				placeholders(7)+", "+db.dialect.currentTime()+")", node, r.Store, r.NodeName, r.Epoch, r.Zone, r.InZone, r.Description)
+		}
+		return nil
+	})
+}
+
+// StoreRecords returns the records of all nodes.
+func (db *DB) StoreRecords(ctx context.Context) ([]registry.StoreRecord, error) {
+	defer db.observe("store records")()
+	all, err := queryRows(ctx, db.pool, func(c []cell) (registry.StoreRecord, error) {
+		return registry.StoreRecord{
+			Store: c[0].String, Zone: c[1].String, Node: c[2].String, NodeName: c[3].String, Epoch: uint32(c[4].int()),
+			InZone: c[5].int() != 0, Description: c[6].String, Live: c[7].String != "",
+		}, nil
+	}, "SELECT s.store, s.zone, s.node, s.node_name, s.epoch, s.in_zone, s.description, n.id FROM glimpse_zoned_stores s"+
+		" LEFT JOIN glimpse_nodes n ON "+db.isLiveRecord()+" ORDER BY s.store, s.in_zone DESC, s.recorded DESC, s.node")
+	return all, db.wrap(ctx, "store records", err)
+}
+
+// StoreWorkers returns the nodes that can work on a store now.
+func (db *DB) StoreWorkers(ctx context.Context, store string) ([]registry.NodeRow, error) {
+	defer db.observe("store workers")()
+	all, err := queryRows(ctx, db.pool, parseNode, "SELECT "+nodeColumns+" FROM glimpse_zoned_stores s JOIN glimpse_nodes n ON "+
+		db.isLiveRecord()+" WHERE s.store = ? AND s.in_zone = 1 AND n.role <> 'client' ORDER BY n.state = 'draining', n.id", store)
+	return all, db.wrap(ctx, "store workers", err)
+}
+
+// ForgetStore removes the records of a store.
+func (db *DB) ForgetStore(ctx context.Context, store string) error {
+	return db.write(ctx, "forget store", func(w *writer) error {
+		c := w.row("SELECT s.node_name FROM glimpse_zoned_stores s JOIN glimpse_nodes n ON "+db.isLiveRecord()+" WHERE s.store = ?", store)
+		if c != nil {
+			return image.Errorf(image.Conflict, "The node %s runs with the store %s in its configuration.", c[0].String, store)
+		}
+		if w.exec("DELETE FROM glimpse_zoned_stores WHERE store = ?", store) == 0 {
+			return image.Errorf(image.NotFound, "No node has recorded a store %q.", store)
+		}
+		return nil
+	})
+}

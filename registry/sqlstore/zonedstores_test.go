@@ -1,0 +1,62 @@
+package sqlstore
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"glimpse/bench/testkit"
+	"glimpse/registry"
+	"glimpse/registry/image"
+)
+
+func TestStoreWorkersAreLiveNodesOfZone(t *testing.T) {
+	runOnEngines(t, func(t *testing.T, url string) {
+		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
+		for _, n := range []registry.NodeRow{
+			{ID: "a-draining", Zone: "site", Role: "member", State: "draining", Epoch: 1, TTL: time.Hour},
+			{ID: "edge", Zone: "site", Role: "edge", Epoch: 1, TTL: time.Hour},
+			{ID: "member", Zone: "site", Role: "member", Epoch: 1, TTL: time.Hour},
+			{ID: "client", Zone: "site", Role: "client", Epoch: 1, TTL: time.Hour},
+			{ID: "dead", Zone: "site", Role: "member", Epoch: 1, TTL: -time.Hour},
+			{ID: "earlier version", Zone: "site", Role: "member", Epoch: 2, TTL: time.Hour},
+			{ID: "centre", Zone: "centre", Role: "member", Epoch: 1, TTL: time.Hour},
+		} {
+			testkit.Must(t, db.SaveHeartbeat(ctx, n))
+			r := registry.StoreRecord{Store: "ceph", Zone: "site", Epoch: 1, InZone: n.Zone == "site", Description: "{}"}
+			testkit.Must(t, db.RecordStores(ctx, n.ID, []registry.StoreRecord{r}))
+		}
+		workers, err := db.StoreWorkers(ctx, "ceph")
+		testkit.Must(t, err)
+		var ids []string
+		for _, n := range workers {
+			ids = append(ids, n.ID)
+		}
+		if want := []string{"edge", "member", "a-draining"}; !slices.Equal(ids, want) {
+			t.Errorf("workers: %v, want %v", ids, want)
+		}
+		records, err := db.StoreRecords(ctx)
+		if err != nil || len(records) != 7 || !records[0].InZone || records[6].Node != "centre" || !records[6].Live {
+			t.Errorf("the record of another zone must come last: %+v, %v", records, err)
+		}
+	})
+}
+
+func TestStoreIsForgottenOnlyWithoutRunningNodes(t *testing.T) {
+	runOnEngines(t, func(t *testing.T, url string) {
+		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
+		testkit.Must(t, db.SaveHeartbeat(ctx, registry.NodeRow{ID: "n", Epoch: 1, TTL: time.Hour}))
+		testkit.Must(t, db.RecordStores(ctx, "n", []registry.StoreRecord{{Store: "a", Epoch: 1}, {Store: "b", Epoch: 1}}))
+		if err := db.ForgetStore(ctx, "a"); image.KindOf(err) != image.Conflict {
+			t.Errorf("with a running node: %v", err)
+		}
+		testkit.Must(t, db.RemoveNode(ctx, "n", 1))
+		testkit.Must(t, db.ForgetStore(ctx, "a"))
+		if err := db.ForgetStore(ctx, "a"); image.KindOf(err) != image.NotFound {
+			t.Errorf("a second time: %v", err)
+		}
+		if records, err := db.StoreRecords(ctx); err != nil || len(records) != 1 || records[0].Store != "b" {
+			t.Errorf("records: %+v, %v", records, err)
+		}
+	})
+}
