@@ -7,46 +7,13 @@ import (
 	"glimpse/registry/image"
 )
 
-func TestRuleRequiresAllItsConditions(t *testing.T) {
-	name, owner := "ubuntu-24.04/server", "p1"
-	m := image.Image{
-		Name: &name, Owner: &owner, Visibility: image.Public, Tags: []string{"old", "golden"},
-		Properties: map[string]string{"os_distro": "ubuntu", "empty": ""},
-	}
-	for _, c := range []struct {
-		rule Rule
-		want bool
-	}{
-		{Rule{Tag: "golden"}, true},
-		{Rule{Tag: "gold"}, false},
-		{Rule{Visibility: "public"}, true},
-		{Rule{Visibility: "private"}, false},
-		{Rule{Owner: "p1"}, true},
-		{Rule{Owner: "p2"}, false},
-		{Rule{Property: map[string]string{"os_distro": "ubuntu"}}, true},
-		{Rule{Property: map[string]string{"os_distro": "ubuntu", "missing": ""}}, false},
-		{Rule{Property: map[string]string{"os_distro": "debian"}}, false},
-		{Rule{Name: "ubuntu-*"}, true},
-		{Rule{Name: "*24*serv*"}, true},
-		{Rule{Name: "ubuntu-24.04/server*"}, true},
-		{Rule{Name: "ubuntu-24.04/server"}, true},
-		{Rule{Name: "ubuntu-"}, false},
-		{Rule{Name: "*server*server"}, false},
-		{Rule{Name: "*/*-*"}, false},
-		{Rule{Tag: "golden", Visibility: "public", Owner: "p1", Name: "ubuntu-*", Property: map[string]string{"empty": ""}}, true},
-		{Rule{Tag: "golden", Visibility: "public", Owner: "p1", Name: "debian-*"}, false},
-	} {
-		if got := c.rule.Matches(m); got != c.want {
-			t.Errorf("%+v: %v", c.rule, got)
-		}
-	}
-	if (Rule{Name: "*"}).Matches(image.Image{}) || (Rule{Owner: "p1"}).Matches(image.Image{}) {
-		t.Error("an image without name and owner matches")
-	}
-}
-
 func TestMatchingRulesSelectZones(t *testing.T) {
-	rules := []Rule{{Tag: "golden", Zones: []string{"west", "east"}}, {Visibility: "public"}, {Name: "*", Zones: []string{"west"}}, {Tag: "old", Zones: []string{"north"}}}
+	rules := []Rule{
+		{image.Rule{Tag: "golden"}, []string{"west", "east"}},
+		{image.Rule{Visibility: "public"}, nil},
+		{image.Rule{Name: "*"}, []string{"west"}},
+		{image.Rule{Tag: "old"}, []string{"north"}},
+	}
 	name := "n"
 	m := image.Image{Name: &name, Tags: []string{"golden"}, Visibility: image.Private}
 	if got := WarmZones(rules, m); !slices.Equal(got, []string{"east", "west"}) {

@@ -1,0 +1,58 @@
+package image
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Rule selects images, for the keys cache.warm and stores.ID.keep. An image must meet all conditions that are set.
+type Rule struct {
+	Tag        string            `yaml:"tag" json:"tag,omitempty"`
+	Property   map[string]string `yaml:"property" json:"property,omitempty"` // values of custom properties, by name
+	Visibility string            `yaml:"visibility" json:"visibility,omitempty"`
+	Owner      string            `yaml:"owner" json:"owner,omitempty"` // id of the project
+	Name       string            `yaml:"name" json:"name,omitempty"`   // "*" stands for any text, also for none
+}
+
+// CheckRules returns the mistakes in a list of rules.
+func CheckRules(rules []Rule) (errs []error) {
+	for i, r := range rules {
+		if r.Tag == "" && len(r.Property) == 0 && r.Visibility == "" && r.Owner == "" && r.Name == "" {
+			errs = append(errs, fmt.Errorf(`rule %d has no condition, so it would match every image; set name: "*" if you want that`, i+1))
+		}
+		if !slices.Contains([]string{"", "public", "community", "shared", "private"}, r.Visibility) {
+			errs = append(errs, fmt.Errorf("the visibility %q in rule %d is not one of public, community, shared, private", r.Visibility, i+1))
+		}
+	}
+	return errs
+}
+
+// Matches reports whether an image meets the conditions, in any status.
+func (r Rule) Matches(m Image) bool {
+	for name, value := range r.Property {
+		if has, ok := m.Properties[name]; !ok || has != value {
+			return false
+		}
+	}
+	return (r.Tag == "" || slices.Contains(m.Tags, r.Tag)) &&
+		(r.Visibility == "" || r.Visibility == string(m.Visibility)) &&
+		(r.Owner == "" || m.OwnedBy(r.Owner)) &&
+		(r.Name == "" || m.Name != nil && matchesPattern(r.Name, *m.Name))
+}
+
+// matchesPattern compares a text with a pattern in which "*" stands for any text.
+func matchesPattern(pattern, text string) bool {
+	parts := strings.Split(pattern, "*")
+	last := len(parts) - 1
+	if last == 0 {
+		return text == pattern
+	}
+	rest, ok := strings.CutPrefix(text, parts[0])
+	for _, part := range parts[1:last] {
+		if ok {
+			_, rest, ok = strings.Cut(rest, part)
+		}
+	}
+	return ok && strings.HasSuffix(rest, parts[last])
+}
