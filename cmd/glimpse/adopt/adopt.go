@@ -70,6 +70,7 @@ func Convert(s *osloconfig.Settings, sets []string) (*Result, error) {
 		c.Paths = slices.DeleteFunc(c.Paths, func(p Path) bool { return overlap(p.Key, key) })
 	}
 	c.suggestProxies()
+	c.suggestZones()
 	return c.Result, nil
 }
 

@@ -234,7 +234,7 @@ func (s store) convertRBD() {
 			s.Report.add(NoEffect, v.Name, "it selects the default, see connect_timeout")
 		}
 	}
-	if is, _, v := s.flag("DEFAULT", "show_image_direct_url"); is {
+	if is, _, v := s.flag("DEFAULT", "show_image_direct_url"); is && !s.hasSites() { // other sites need the cache
 		s.set("cache", "off", v) // compute hosts clone the images inside Ceph
 	}
 	s.skip("rbd_store_replication rbd_store_crush_rule", "it belongs to the tool that creates the pool")
