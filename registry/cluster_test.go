@@ -75,6 +75,7 @@ func (k *faultyDB) LiveNodes(ctx context.Context) ([]registry.NodeRow, error) {
 type testNode struct {
 	row           registry.NodeRow
 	db            *faultyDB
+	cluster       *registry.Cluster
 	cache         *registry.RecordCache
 	heartbeat     *registry.Heartbeat
 	writes        registry.Registry
@@ -133,12 +134,12 @@ func (c *testCluster) join(t *testing.T, prepare func(*faultyDB)) *testNode {
 	}
 	log := slog.New(slog.NewTextHandler(&p.log, nil))
 	p.heartbeat = registry.NewHeartbeat(p.db, func() registry.NodeRow { return p.row }, log)
+	p.cluster = &registry.Cluster{
+		Self: p.row.ID, Nodes: p.db, RemoteCaches: c, Live: p.heartbeat.IsLive, Log: log,
+		OnSilent: func(string) { p.silentNodes.Add(1) },
+	}
 	p.cache = registry.NewRecordCache(p.db, registry.RecordCacheConfig{
-		MaxStaleness: staleness, OutageGrace: time.Minute,
-		Cluster: &registry.Cluster{
-			Self: p.row.ID, Nodes: p.db, RemoteCaches: c, Live: p.heartbeat.IsLive, Log: log,
-			OnSilent: func(string) { p.silentNodes.Add(1) },
-		},
+		MaxStaleness: staleness, OutageGrace: time.Minute, Cluster: p.cluster,
 	})
 	p.writes = p.cache.WithInvalidation(p.db)
 	c.nodes = append(c.nodes, p)

@@ -35,6 +35,8 @@ type Cluster struct {
 	Live         func() bool       // Heartbeat.IsLive; always false on a node that must not cache records
 	OnSilent     func(node string) // called for each node that did not answer, with "" if the node table could not be read; may be nil
 	Log          *slog.Logger
+	// MayFetchUpload reports whether the nodes of a zone need the announcement of an upload. nil: all nodes do.
+	MayFetchUpload func(m image.Image, zone string) bool
 }
 
 // isLive reports whether this node may use cached records.
@@ -102,6 +104,17 @@ func mayBeCommitted(err error) bool {
 // invalidateRemote informs the other nodes. It continues when ctx ends: the write is committed, and the client may
 // still receive the response. uploaded reports that the image has just received its data.
 func (l *RecordCache) invalidateRemote(ctx context.Context, imageID string, uploaded bool) {
+	l.invalidateZones(ctx, imageID, uploaded, func(string) bool { return true })
+}
+
+// announceUpload informs the nodes that may fetch a new upload. No node has cached the record of an image that was saving, so the
+// other zones need no message, and an absent one delays nothing.
+func (l *RecordCache) announceUpload(ctx context.Context, m image.Image) {
+	c := l.config.Cluster
+	l.invalidateZones(ctx, m.ID, true, func(zone string) bool { return c.MayFetchUpload == nil || c.MayFetchUpload(m, zone) })
+}
+
+func (l *RecordCache) invalidateZones(ctx context.Context, imageID string, uploaded bool, includes func(zone string) bool) {
 	c := l.config.Cluster
 	if c == nil {
 		return
@@ -112,7 +125,7 @@ func (l *RecordCache) invalidateRemote(ctx context.Context, imageID string, uplo
 	for _, n := range l.liveNodes(ctx, committed) {
 		//mutate:false cmd/tests/systest.TestLinearizabilityWithMariaDB
 		//mutate:false cmd/tests/systest.TestImageLifecycleBehindLoadBalancer
-		if n.ID != c.Self && n.Lease > 0 {
+		if n.ID != c.Self && n.Lease > 0 && includes(n.Zone) {
 			wg.Go(func() { l.invalidateNode(ctx, n, imageID, uploaded, committed.Add(n.Lease)) })
 		}
 	}

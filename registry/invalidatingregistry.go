@@ -76,14 +76,14 @@ func (w *invalidatingRegistry) BeginUpload(ctx context.Context, imageID, store, 
 }
 
 // CompleteUpload, AbortUpload and ReapUpload know the token, but not the image. It is queued or saving, so no cache
-// has it, and only pending reads are discarded. Other nodes repeat theirs, see mustReadAgain. After CompleteUpload
-// they may cache the image, so they are informed.
+// has it, and only pending reads are discarded. Other nodes repeat theirs, see mustReadAgain. After CompleteUpload,
+// the owners of the data are informed.
 
 func (w *invalidatingRegistry) CompleteUpload(ctx context.Context, token string, a Activation) (image.Image, error) {
 	m, err := w.Registry.CompleteUpload(ctx, token, a)
 	w.cache.discardPendingReads()
 	if err == nil {
-		w.cache.invalidateRemote(ctx, m.ID, true)
+		w.cache.announceUpload(ctx, m)
 	}
 	return m, err
 }

@@ -32,7 +32,7 @@ var keepRecords = strings.Fields(`
 
 	Namespaces Namespace CreateNamespace UpdateNamespace DeleteNamespace ResourceTypes DeleteMetadefs
 
-	SaveHeartbeat LiveNodes RemoveNode PurgeNodes
+	SaveHeartbeat LiveNodes RemoveNode PurgeNodes RecordStores StoreRecords StoreWorkers ForgetStore
 
 	AddEvents ClaimTarget NextEvents RemoveEvents TrimEvents
 
