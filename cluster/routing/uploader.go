@@ -31,7 +31,8 @@ func (r *Router) rememberUploader(key chunk.Key, node string) {
 }
 
 // uploaderNode returns the node that received the upload, if it is another node and still a
-// member. If it is unknown, uploaderNode asks the registry once.
+// member. If it is unknown, uploaderNode asks the registry once. A store with a zone is nearer to
+// its readers than an uploading node of another zone.
 func (r *Router) uploaderNode(ctx context.Context, o chunk.Object) []placement.Node {
 	r.mu.Lock()
 	u, ok := r.uploaders.Get(o.Key)
@@ -47,7 +48,7 @@ func (r *Router) uploaderNode(ctx context.Context, o chunk.Object) []placement.N
 		r.rememberUploader(o.Key, node)
 	}
 	n, ok := r.cfg.Members.Placement().Node(u.node)
-	if !ok || n.ID == r.cfg.Members.Self().ID {
+	if !ok || n.ID == r.cfg.Members.Self().ID || o.OriginZone != "" && n.Zone != o.OriginZone {
 		return nil
 	}
 	return []placement.Node{n}

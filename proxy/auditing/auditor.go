@@ -182,7 +182,7 @@ func (p *pass) auditListed(ctx context.Context, d registry.LocationAudit, wanted
 		return nil
 	}
 	l := m.Locations[i]
-	if near, err := p.config.Origin.IsNear(ctx, l); err != nil || !near {
+	if duty, err := p.config.Origin.DutyFor(ctx, l); err != nil || duty == origin.NoDuty {
 		return err
 	}
 	store := p.config.Stores.Of(l).ID

@@ -64,6 +64,8 @@ type settings struct {
 	registry.Registry
 	Stores    []origin.Store
 	Clustered bool
+	Near      func(zone string) bool
+	HasNodes  func(context.Context, *origin.Store) (bool, error)
 }
 
 func newBench(t *testing.T, change func(*settings)) *bench {
@@ -83,7 +85,7 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	testkit.Must(t, err)
 	b.source = origin.New(origin.Config{Registry: b.reg, Images: b.reg, Stores: c.Config.Stores, Clustered: c.Clustered, NodeID: c.NodeID, Secret: []byte("secret"), Share: "verified", Geometry: geometry, OnMissing: func(imageID string, locationID int64) {
 		b.ReportMissing(imageID, locationID)
-	}})
+	}, Near: c.Near, HasNodes: c.HasNodes})
 	b.cache.Source = b.source
 	c.Hashing = hashing.New(hashing.Config{
 		Registry: b.reg, Origin: b.source, Stores: c.Config.Stores, Cache: &b.cache.Cache, Limit: c.HashLimit, Geometry: geometry, HashAlgo: "sha512",

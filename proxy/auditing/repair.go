@@ -100,7 +100,7 @@ func (e *examination) findChunk(ctx context.Context, index int) ([]byte, error) 
 		return make([]byte, e.config.Geometry.ChunkLen(index, e.t.Object.Size)), nil
 	}
 	missing := errNoCopy
-	for _, l := range e.config.Stores.ByWeight(e.m) {
+	for _, l := range e.config.Origin.InReadOrder(e.m) {
 		if l.ID == e.l.ID {
 			continue
 		}
@@ -113,7 +113,7 @@ func (e *examination) findChunk(ctx context.Context, index int) ([]byte, error) 
 			missing = err
 		}
 	}
-	if data := e.readCache(ctx, index); data != nil {
+	if data, _ := e.readCache(ctx, e.t.Object, index); data != nil {
 		return data, nil
 	}
 	if ctx.Err() != nil {
@@ -124,30 +124,34 @@ func (e *examination) findChunk(ctx context.Context, index int) ([]byte, error) 
 
 // readCopy returns a chunk from another location of the image, or nil.
 func (e *examination) readCopy(ctx context.Context, l image.Location, index int) ([]byte, error) {
-	if near, err := e.config.Origin.IsNear(ctx, l); err != nil || !near {
-		return nil, err // readCache finds its data through another node
+	near, err := e.config.Origin.IsNear(ctx, l)
+	if err != nil {
+		return nil, err
 	}
 	r, err := e.config.Origin.ResolveLocation(ctx, e.m, l)
 	if err != nil || r.Object.Size != e.t.Object.Size {
 		return nil, err
 	}
+	if !near { // another node reads the store
+		return e.readCache(ctx, r.Object, index)
+	}
 	return e.readChunk(ctx, r, index)
 }
 
-// readCache returns a chunk that this node or another one has cached, or nil.
-func (e *examination) readCache(ctx context.Context, index int) []byte {
-	size := e.config.Geometry.ChunkLen(index, e.t.Object.Size)
-	body, err := e.config.Cache.Open(ctx, e.t.Object, e.config.Geometry.ChunkOffset(index), size)
+// readCache returns a chunk from the caches of the nodes, or nil if it is wrong.
+func (e *examination) readCache(ctx context.Context, o chunk.Object, index int) ([]byte, error) {
+	size := e.config.Geometry.ChunkLen(index, o.Size)
+	body, err := e.config.Cache.Open(ctx, o, e.config.Geometry.ChunkOffset(index), size)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	defer body.Close()
 	var b bytes.Buffer
 	b.Grow(int(size))
 	if _, err := body.WriteTo(&b); err != nil {
-		return nil
+		return nil, err
 	}
-	return e.verified(index, b.Bytes())
+	return e.verified(index, b.Bytes()), nil
 }
 
 // manifest has the digests of all chunks of an object.

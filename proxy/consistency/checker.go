@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -53,7 +54,9 @@ type Checker struct {
 	Stores   *origin.Stores
 	NodeID   string
 	// IsElsewhere reports whether the file of a location is in the folder of another node.
-	IsElsewhere  func(ctx context.Context, l image.Location) (bool, error)
+	IsElsewhere func(ctx context.Context, l image.Location) (bool, error)
+	// IsFar reports whether the nodes of another zone answer for a store. nil: no store is far.
+	IsFar        func(st *origin.Store) bool
 	DeleteUnused bool          // let the reaper delete unused objects that Glimpse has certainly written
 	Found        func(Problem) // receives the problems; called by one goroutine at a time
 	// Restored says that the records come from a backup. Unknown objects are then problems, and no longer warnings.
@@ -77,11 +80,14 @@ type Result struct {
 // Run does one check. An error says that a part of it was not possible.
 func (c *Checker) Run(ctx context.Context) (Result, error) {
 	r := run{Checker: c, unused: map[objectID]unusedObject{}, names: map[objectID]string{}, failed: map[string]bool{}}
+	r.silent = map[string]error{}
 	var errs []error
 	for _, st := range c.Stores.All() {
 		if err := r.listStore(ctx, &st); err != nil {
 			r.failed[st.ID] = true
-			errs = append(errs, fmt.Errorf("store %s: %w", st.ID, err))
+			if !r.isFar(&st) || !errors.Is(err, backends.ErrUnavailable) { // only its own zone may reach the store
+				errs = append(errs, fmt.Errorf("store %s: %w", st.ID, err))
+			}
 		}
 	}
 	if ctx.Err() != nil {
@@ -92,8 +98,13 @@ func (c *Checker) Run(ctx context.Context) (Result, error) {
 		return r.result, errors.Join(append(errs, err)...) // the unused objects are not certain
 	}
 	errs = append(errs, r.reportDamaged(ctx), r.reportUnused(ctx), r.checkLeftovers(ctx))
+	for _, id := range slices.Sorted(maps.Keys(r.silent)) {
+		errs = append(errs, fmt.Errorf("store %s: %w", id, r.silent[id]))
+	}
 	return r.result, errors.Join(errs...)
 }
+
+func (c *Checker) isFar(st *origin.Store) bool { return c.IsFar != nil && c.IsFar(st) }
 
 // run is the state of one check.
 type run struct {
@@ -106,7 +117,8 @@ type run struct {
 	names  map[objectID]string // images for checkNames, which adds the action for each problem
 	failed map[string]bool     // ids of stores that could not be listed
 
-	mu sync.Mutex // guards calls of Found, and result.SinceRestore
+	mu     sync.Mutex       // guards calls of Found, result.SinceRestore and silent
+	silent map[string]error // by id: far stores that did not answer
 }
 
 func (r *run) report(p Problem) {
@@ -246,7 +258,7 @@ func (r *run) checkLocations(ctx context.Context) error {
 				continue
 			}
 			st := r.Stores.Of(l.Location)
-			elsewhere := st == nil || r.failed[st.ID] || !hasList(st)
+			elsewhere := st == nil || !r.isFar(st) && (r.failed[st.ID] || !hasList(st))
 			if !elsewhere {
 				if elsewhere, err = r.IsElsewhere(ctx, l.Location); err != nil {
 					return errors.Join(err, g.Wait())
@@ -265,10 +277,27 @@ func (r *run) checkLocations(ctx context.Context) error {
 	}
 }
 
+// statObject does not ask a far store again that has not answered. An absent site must not prevent the check of the others.
+func (r *run) statObject(ctx context.Context, st *origin.Store, l registry.ImageLocation) error {
+	r.mu.Lock()
+	err := r.silent[st.ID]
+	r.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	_, err = st.Backend.Stat(ctx, origin.Locator(l.ImageID, l.Location))
+	if r.isFar(st) && errors.Is(err, backends.ErrUnavailable) {
+		r.mu.Lock()
+		r.silent[st.ID] = err
+		r.mu.Unlock()
+	}
+	return err
+}
+
 // checkObject reports a missing object, unless the location was removed meanwhile.
 func (r *run) checkObject(ctx context.Context, st *origin.Store, l registry.ImageLocation) error {
-	_, err := st.Backend.Stat(ctx, origin.Locator(l.ImageID, l.Location))
-	if err == nil {
+	err := r.statObject(ctx, st, l)
+	if err == nil || r.isFar(st) && errors.Is(err, backends.ErrUnavailable) { // Run reports the store
 		return nil
 	}
 	if !errors.Is(err, backends.ErrNotFound) {
@@ -306,8 +335,7 @@ func (r *run) mayExist(ctx context.Context, l registry.ImageLocation) bool {
 	if elsewhere, err := r.IsElsewhere(ctx, l.Location); elsewhere || err != nil {
 		return true
 	}
-	_, err := st.Backend.Stat(ctx, origin.Locator(l.ImageID, l.Location))
-	return !errors.Is(err, backends.ErrNotFound)
+	return !errors.Is(r.statObject(ctx, st, l), backends.ErrNotFound)
 }
 
 // reportDamaged reports damaged data that no node could repair. Missing objects are already reported.

@@ -42,6 +42,7 @@ type settings struct {
 	Stores       []origin.Store
 	DefaultStore string
 	Near         func(zone string) bool
+	HasNodes     func(context.Context, *origin.Store) (bool, error)
 	NodeID       string
 }
 
@@ -61,7 +62,7 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	}
 	b.source = origin.New(origin.Config{
 		Registry: c.Registry, Images: c.Registry, Stores: c.Config.Stores, Near: c.Near, Clustered: c.Clustered, NodeID: c.NodeID,
-		Secret: []byte("secret"), Share: "verified", Geometry: geometry,
+		Secret: []byte("secret"), Share: "verified", Geometry: geometry, HasNodes: c.HasNodes,
 	})
 	b.cache.Source = b.source
 	c.Config.Registry, c.Origin = c.Registry, b.source

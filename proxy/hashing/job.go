@@ -125,7 +125,7 @@ func (s *Service) hashImage(ctx context.Context, imageID string) error {
 	if !needsHash(m) {
 		return nil
 	}
-	for _, l := range s.cfg.Stores.ByWeight(m) {
+	for _, l := range s.cfg.Origin.InReadOrder(m) {
 		// The previous location may have changed the record.
 		if m, err = s.cfg.Registry.Get(ctx, imageID); err != nil {
 			return err

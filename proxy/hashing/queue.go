@@ -63,8 +63,9 @@ func (s *Service) HashQueued(ctx context.Context) (registry.Report, error) {
 // hashEntry reports whether the work on an image has ended, with or without success.
 func (s *Service) hashEntry(ctx context.Context, h registry.Job) (done bool) {
 	stop := pause.Every(ctx, s.cfg.LeaseTime/3, func(ctx context.Context) { s.postpone(ctx, h, s.cfg.LeaseTime) })
-	//mutate:replace TestImageIsLeftToNodesThatCanReadIt s.isForOtherNodes(ctx, h.ImageID) => false, error(nil)
-	unreachable, err := s.isForOtherNodes(ctx, h.ImageID)
+	//mutate:replace TestImageIsLeftToNodesThatCanReadIt s.findDuty(ctx, h.ImageID) => origin.OwnDuty, error(nil)
+	duty, err := s.findDuty(ctx, h.ImageID)
+	unreachable := err == nil && duty == origin.NoDuty
 	if err == nil && !unreachable {
 		err = s.hashImage(ctx, h.ImageID)
 	}
@@ -75,6 +76,11 @@ func (s *Service) hashEntry(ctx context.Context, h registry.Job) (done bool) {
 	//mutate:replace TestOutageOfDatabaseIsNoTry errors.As(err, &outage) => outage != nil
 	if unreachable || errors.Is(err, errUnsaved) || errors.As(err, &outage) {
 		s.postpone(after, h, otherNodesDelay)
+		return false
+	}
+	//mutate:false TestAbsentSiteLosesNoLocation
+	if duty == origin.StandIn && origin.IsOutage(err) { // the site may return, so this counts as no try either
+		s.postpone(after, h, s.cfg.LeaseTime)
 		return false
 	}
 	if err != nil && ctx.Err() != nil {
@@ -116,23 +122,24 @@ func (s *Service) hasOnlyManifest(ctx context.Context, imageID string) bool {
 	return false
 }
 
-// isForOtherNodes reports whether this node should not read any location of an image: it lacks the
-// stores, or they are near the nodes of another zone, or the file is on another node.
-func (s *Service) isForOtherNodes(ctx context.Context, imageID string) (bool, error) {
+// findDuty returns the strongest duty of this node for a location of an image.
+func (s *Service) findDuty(ctx context.Context, imageID string) (strongest origin.Duty, err error) {
 	if !s.cfg.Clustered {
-		return false, nil
+		return origin.OwnDuty, nil
 	}
 	m, err := s.cfg.Registry.Get(ctx, imageID)
-	if err != nil {
-		return false, ignoreNotFound(err)
-	}
 	locations := s.cfg.Stores.ByWeight(m)
-	for _, l := range locations {
-		if near, err := s.cfg.Origin.IsNear(ctx, l); err != nil || near {
-			return false, err
-		}
+	if err != nil || len(locations) == 0 {
+		return origin.OwnDuty, ignoreNotFound(err)
 	}
-	return len(locations) > 0, nil
+	for _, l := range locations {
+		duty, err := s.cfg.Origin.DutyFor(ctx, l)
+		if err != nil {
+			return origin.NoDuty, err
+		}
+		strongest = max(strongest, duty)
+	}
+	return strongest, nil
 }
 
 // postpone makes the job due after wait.

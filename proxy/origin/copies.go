@@ -41,7 +41,7 @@ func (s *Source) FindCopies(ctx context.Context, m image.Image, prefer ...string
 
 // Next goes to the next location after cause has prevented a read from the current one. The new
 // location has the same size and another cache key: the node that reads the store has tried all with the same key. But
-// if only one node can read the current location, this node may have failed.
+// if only one node or zone can read the current location, this node or zone may have failed.
 func (c *Copies) Next(ctx context.Context, cause error) error {
 	c.last = moreImportantError(c.last, cause)
 	if ctx.Err() != nil {
@@ -61,7 +61,8 @@ func (c *Copies) Next(ctx context.Context, cause error) error {
 		}
 		c.rest = rest
 		otherNode := c.Object.OriginNode != "" && r.Object.OriginNode != c.Object.OriginNode
-		if r.Object.Size == c.Object.Size && (r.Object.Key != c.Object.Key || otherNode) {
+		otherReaders := otherNode || r.Object.OriginZone != c.Object.OriginZone
+		if r.Object.Size == c.Object.Size && (r.Object.Key != c.Object.Key || otherReaders) {
 			c.Resolved = r
 			return nil
 		}

@@ -21,5 +21,8 @@
 // Only that node reads and deletes it. Files that a Glance has written there have no such note: every node looks into its own
 // folder.
 //
+// A store with a zone is read by the nodes of this zone. A node takes the copies of its own zone first, and those of a zone
+// without running nodes last (order.go). It also knows the stores that only other nodes have in their configuration (recorded.go).
+//
 // Locks: each type has its own. No lock is held during I/O or while another one is taken.
 package origin

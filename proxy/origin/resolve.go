@@ -49,7 +49,7 @@ func (s *Source) FindLocation(ctx context.Context, o chunk.Object) (image.Image,
 }
 
 // Resolve returns the first location of an image that its store can read now. Stores in prefer
-// come first, in this order, then stores with a greater weight.
+// come first, in this order, then those of this zone, then stores with a greater weight.
 func (s *Source) Resolve(ctx context.Context, m image.Image, prefer ...string) (Resolved, error) {
 	r, _, err := s.resolveAny(ctx, m, s.sortLocations(m, prefer...))
 	return r, err
@@ -277,29 +277,6 @@ func checkPin(m image.Image, l image.Location, p registry.Pin) error {
 		return image.Wrap(image.Unavailable, err, "The image's data does not match its size.")
 	}
 	return nil
-}
-
-// sortLocations sorts locations for reading: preferred stores, then by weight, and last those that have just failed.
-func (s *Source) sortLocations(m image.Image, prefer ...string) []image.Location {
-	list := s.stores.ByWeight(m)
-	rank := func(l image.Location) int {
-		if st := s.stores.Of(l); st != nil {
-			if i := slices.Index(prefer, st.ID); i >= 0 {
-				return i
-			}
-		}
-		return len(prefer)
-	}
-	slices.SortStableFunc(list, func(a, b image.Location) int { return rank(a) - rank(b) })
-	var failed []image.Location
-	list = slices.DeleteFunc(list, func(l image.Location) bool {
-		if s.hasJustFailed(l.ID) {
-			failed = append(failed, l)
-			return true
-		}
-		return false
-	})
-	return append(list, failed...)
 }
 
 // A resolved location changes only when its data has been hashed or found to be bad. This node forgets the location then. If

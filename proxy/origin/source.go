@@ -44,6 +44,10 @@ type Config struct {
 	Geometry  chunk.Geometry
 	// IsRunning reports whether a node is a member of the cluster now. It must not block. nil: all nodes run.
 	IsRunning func(node string) bool
+	// IsZoneRunning reports whether a node of a zone is a member of the cluster now. It must not block. nil: all zones run.
+	IsZoneRunning func(zone string) bool
+	// HasNodes reports whether a node of the store's zone runs with the store. nil: always. It needs Near.
+	HasNodes func(ctx context.Context, st *Store) (bool, error)
 	// OnMissing is called when a store has answered a read that it has no such object. It must not block. nil: nothing.
 	OnMissing func(imageID string, locationID int64)
 	Log       *slog.Logger // nil: no log

@@ -153,7 +153,7 @@ func (s *Source) statObject(ctx context.Context, o chunk.Object) (registry.Pin, 
 		return registry.Pin{}, chunk.ErrUnresolved // another node may know the location
 	}
 	st := s.stores.Of(l)
-	if st == nil {
+	if st == nil || st.Recorded {
 		return registry.Pin{}, chunk.ErrUnresolved // another node may have the store
 	}
 	return s.statHere(ctx, m.ID, l, st, st.Backend)

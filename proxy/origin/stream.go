@@ -38,6 +38,9 @@ func (s *Source) OpenRange(ctx context.Context, o chunk.Object, off, n int64) (c
 	reader, err := f.open(off, n)
 	if err != nil {
 		cancel()
+		if r.Store.Recorded { // the next home candidate may have the credentials
+			err = unresolved(err)
+		}
 		return nil, err
 	}
 	return &stream{reader: reader, failover: f, cancel: cancel, geometry: s.cfg.Geometry, off: off, left: n, buf: pieceBuffers.Get().(*[]byte)}, nil
