@@ -77,3 +77,12 @@ func (p Place) Metadata() func(backends.Locator) map[string]string {
 	}
 	return (&File{mounts: p.Mounts}).Metadata
 }
+
+// MayEqual reports whether two nodes can mean the same store of this type. Sites can reach one server under different addresses, but
+// a Ceph cluster has one fsid.
+func (p Place) MayEqual(o Place, kind string) bool {
+	if kind == "rbd" && p.Server != "" && o.Server != "" && p.Server != o.Server {
+		return false
+	}
+	return p.Container == o.Container
+}

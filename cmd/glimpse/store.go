@@ -31,6 +31,7 @@ type storeCmd struct {
 	Convert storeConvert `cmd:"" help:"Replace qcow2 images in a store by their raw disks, so that Ceph can clone them."`
 	Rename  storeRename  `cmd:"" help:"Give data with a random name the id of its image as the name, as Glance does. Ironic needs that."`
 	Clean   storeClean   `cmd:"" help:"Delete unfinished data of interrupted uploads and copies. Each node does this by itself after a day."`
+	Forget  storeForget  `cmd:"" help:"Forget the store of a zone whose nodes have left for good."`
 	Verify  storeVerify  `cmd:"" help:"Read the images in a store and compare them with their digests. The nodes then replace damaged data by correct copies."`
 }
 

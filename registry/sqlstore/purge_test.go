@@ -113,7 +113,7 @@ func TestEachTableIsCleaned(t *testing.T) {
 		"glimpse_cache_counters": "has a fixed number of rows",
 		"glimpse_schema_version": "has a row for each migration",
 		"glimpse_nodes":          "PurgeNodes",
-		"glimpse_zoned_stores":   "has a row for each node and zoned store",
+		"glimpse_zoned_stores":   "RecordStores",
 		"glimpse_cached_objects": "PurgeCachingNodes",
 		"glimpse_caching_nodes":  "PurgeCachingNodes",
 		"glimpse_cache_removals": "PurgeCachingNodes",

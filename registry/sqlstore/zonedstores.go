@@ -3,10 +3,14 @@ package sqlstore
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
+
+// replacedRecordAge is the age from which the record of a stopped node gives way to that of another node.
+const replacedRecordAge = time.Hour
 
 // isLiveRecord is the condition for a record s and the row n of its node.
 func (db *DB) isLiveRecord() string {
@@ -26,6 +30,9 @@ func (db *DB) RecordStores(ctx context.Context, node string, records []registry.
 	return db.write(ctx, "record stores", func(w *writer) error {
 		w.exec("DELETE FROM glimpse_zoned_stores WHERE node = ?", node)
 		for _, r := range records {
+			// Nodes that get a new id at each start would fill the table. A node that returns writes its records again.
+			w.exec("DELETE FROM glimpse_zoned_stores WHERE store = ? AND in_zone <= ? AND recorded < "+db.dialect.currentTime()+" - ?"+
+				" AND node NOT IN (SELECT id FROM glimpse_nodes)", r.Store, r.InZone, replacedRecordAge.Microseconds())
 			w.exec("INSERT INTO glimpse_zoned_stores (node, store, node_name, epoch, zone, in_zone, description, recorded) VALUES ("+
 				placeholders(7)+", "+db.dialect.currentTime()+")", node, r.Store, r.NodeName, r.Epoch, r.Zone, r.InZone, r.Description)
 		}

@@ -79,7 +79,7 @@ func (r *GlanceCheck) checkImages(ctx context.Context, c config.Config) error {
 	if len(r.Heads) == 0 {
 		return errors.New("the database has no tables of Glance")
 	}
-	missing, err := findMissingStores(ctx, c, db)
+	missing, err := findUnconfiguredStores(ctx, c, db)
 	if err != nil {
 		return err
 	}

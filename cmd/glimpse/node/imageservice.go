@@ -43,6 +43,9 @@ func (s *imageService) openRecords(context.Context) error {
 	c := registry.RecordCacheConfig{MaxStaleness: s.config.Registry.MaxStaleness, OutageGrace: s.config.Registry.OutageGrace, OnStale: s.metrics.observeStale}
 	s.disks = registry.NewCachedDisks(s.db, c)
 	c.Cluster, c.Log = s.cluster.leaseConfig(s.id, s.config, s.log), s.log
+	if c.Cluster != nil {
+		c.Cluster.MayFetchUpload = s.mayFetchUpload
+	}
 	s.records = registry.NewRecordCache(s.db, c)
 	s.registry = s.records.WithInvalidation(s.db)
 	s.onClose(func(context.Context) error { s.disks.Close(); s.records.Close(); return nil })
@@ -74,6 +77,7 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 		Near: zoneFilter(s.config), Clustered: s.config.IsClustered(), NodeID: s.id, Secret: s.settings.secret, Share: s.config.Cache.Share,
 		//mutate:replace TestDamageThatAClientFindsIsRepairedAtOnce OnMissing: s.storeAuditor.reportMissing, =>
 		Geometry: s.settings.geometry, IsRunning: s.cluster.isRunning, OnMissing: s.storeAuditor.reportMissing, Log: s.log,
+		IsZoneRunning: s.cluster.isZoneRunning, HasNodes: s.hasNodes,
 	})
 	return nil
 }

@@ -90,7 +90,7 @@ func (p *problems) list(services []periodic.Status) (ready bool, all []string) {
 		all = append(all, reason)
 	}
 	if n.cluster != nil {
-		all = append(all, n.cluster.files.reasons()...)
+		all = slices.Concat(all, n.cluster.files.reasons(), n.directory.problems())
 	}
 	for _, e := range p.certificates.due() {
 		all = append(all, e.problem())

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"glimpse/cluster/placement"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
+	"glimpse/registry/image"
 	"glimpse/registry/pause"
 )
 
@@ -23,14 +25,21 @@ const (
 
 // storeDirectory writes the zoned stores of this node to the database, and reads those of the other nodes.
 type storeDirectory struct {
-	node   *Node
-	stores *origin.Stores
-	own    atomic.Pointer[[]registry.StoreRecord] // nil: this process records nothing
-	wake   chan struct{}
+	node      *Node
+	stores    *origin.Stores
+	own       atomic.Pointer[[]registry.StoreRecord] // nil: this process records nothing
+	wake      chan struct{}
+	conflicts atomic.Pointer[[]string] // ids of the stores that other nodes describe differently
 
 	turn   chan struct{} // its holder talks to the database, and uses the following fields
 	readAt time.Time
-	built  map[[3]string]*origin.Store // by id, zone and description
+	built  map[builtKey]*origin.Store
+}
+
+// builtKey contains everything from which a recorded store is built.
+type builtKey struct {
+	id, zone, description string
+	weight                int
 }
 
 // openDirectory adds the recorded stores to the configured ones. Without a cluster, no other node could do work for this one.
@@ -135,26 +144,86 @@ func recordsOf(node string, all []registry.StoreRecord) (own []registry.StoreRec
 	return own
 }
 
-// apply builds a store from the first readable record of each id.
+// apply builds the recorded stores, and compares the configured ones with the records.
 func (d *storeDirectory) apply(records []registry.StoreRecord) {
-	var list []*origin.Store
-	built := map[[3]string]*origin.Store{}
+	byStore := map[string][]describedRecord{}
 	for _, r := range records {
-		// A record of this node is configured, or outdated.
-		if r.Node == d.node.id || len(list) > 0 && list[len(list)-1].ID == r.Store {
-			continue
+		parsed := describedRecord{StoreRecord: r}
+		if err := json.Unmarshal([]byte(r.Description), &parsed.storeDescription); err != nil {
+			d.node.log.Warn("the record of a store is damaged", "store", r.Store, "node", r.NodeName, "error", err)
+		} else if r.Node != d.node.id { // a store of this node is configured, or its record is outdated
+			byStore[r.Store] = append(byStore[r.Store], parsed)
 		}
-		key := [3]string{r.Store, r.Zone, r.Description}
-		st := d.built[key]
-		if st == nil {
-			var err error
-			if st, err = d.node.recordedStore(r); err != nil {
-				d.node.log.Warn("the record of a store is damaged", "store", r.Store, "node", r.NodeName, "error", err)
-				continue
-			}
+	}
+	d.reportConflicts(byStore)
+	var list []*origin.Store
+	built := map[builtKey]*origin.Store{}
+	for _, id := range slices.Sorted(maps.Keys(byStore)) {
+		r := byStore[id][0]
+		r.Weight = d.sharedWeight(byStore[id])
+		key := builtKey{id, r.Zone, r.Description, r.Weight}
+		if built[key] = d.built[key]; built[key] == nil {
+			built[key] = d.node.recordedStore(r)
 		}
-		list, built[key] = append(list, st), st
+		list = append(list, built[key])
 	}
 	d.built = built
 	d.stores.SetRecorded(list)
+}
+
+// sharedWeight returns the weight of a store on nodes that lack it. A site with its own endpoint gives its store the highest
+// weight, so that direct_url names this store. Such a weight must not win at other sites.
+func (d *storeDirectory) sharedWeight(records []describedRecord) int {
+	weight := slices.MinFunc(records, func(a, b describedRecord) int { return a.Weight - b.Weight }).Weight
+	onlyItsZone := !slices.ContainsFunc(records, func(r describedRecord) bool { return !r.InZone })
+	ties := slices.ContainsFunc(d.stores.All(), func(st origin.Store) bool { return st.Weight == weight })
+	if onlyItsZone && ties {
+		return max(weight-1, 0)
+	}
+	return weight
+}
+
+// reportConflicts notes the stores that running nodes describe as other ones than this node does. The address of a server may differ
+// between sites.
+func (d *storeDirectory) reportConflicts(byStore map[string][]describedRecord) {
+	var ids []string
+	known := d.conflicts.Load()
+	for _, st := range d.stores.All() {
+		i := slices.IndexFunc(byStore[st.ID], func(r describedRecord) bool {
+			return r.Live && (r.Zone != st.Zone || r.Type != st.Type || !r.Place.MayEqual(d.node.storePlaces[st.ID], st.Type))
+		})
+		if i < 0 {
+			continue
+		}
+		if ids = append(ids, st.ID); known == nil || !slices.Contains(*known, st.ID) {
+			r := byStore[st.ID][i]
+			d.node.log.Warn("another node has a store with the same id, but with another zone, type or place",
+				"store", st.ID, "zone", st.Zone, "other_node", r.NodeName, "other_zone", r.Zone)
+		}
+	}
+	d.conflicts.Store(&ids)
+}
+
+// problems returns the sentences for the status page.
+func (d *storeDirectory) problems() (all []string) {
+	if d == nil {
+		return nil
+	}
+	for _, id := range *d.conflicts.Load() {
+		all = append(all, "the nodes disagree about the zone, type or place of the store "+id+
+			": make stores."+id+" the same on all nodes, or give different stores different ids")
+	}
+	return all
+}
+
+// ForgetStore removes the records of a store whose nodes have stopped. Without force, no image may have a copy there.
+func (a *StoreAdmin) ForgetStore(ctx context.Context, id string, force bool) error {
+	used, err := a.DB.LocationStores(ctx, maxMetadataTexts)
+	if err != nil {
+		return err
+	}
+	if !force && slices.Contains(used, id) {
+		return image.Errorf(image.Conflict, "Images have copies in the store %s: remove these copies first, or add --force.", id)
+	}
+	return a.DB.ForgetStore(ctx, id)
 }

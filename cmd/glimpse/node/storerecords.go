@@ -31,16 +31,18 @@ func describeStore(st origin.Store, place open.Place) storeDescription {
 	}
 }
 
+// describedRecord is a record with its parsed description.
+type describedRecord struct {
+	registry.StoreRecord
+	storeDescription
+}
+
 // recordedStore returns the store that another node has described.
-func (n *Node) recordedStore(r registry.StoreRecord) (*origin.Store, error) {
-	var d storeDescription
-	if err := json.Unmarshal([]byte(r.Description), &d); err != nil {
-		return nil, err
-	}
+func (n *Node) recordedStore(d describedRecord) *origin.Store {
 	return &origin.Store{
-		ID: r.Store, Zone: r.Zone, Recorded: true, Type: d.Type, Weight: d.Weight, ReadOnly: d.ReadOnly, Keep: d.Keep,
+		ID: d.Store, Zone: d.Zone, Recorded: true, Type: d.Type, Weight: d.Weight, ReadOnly: d.ReadOnly, Keep: d.Keep,
 		StoreRaw: d.StoreRaw, RawRule: d.RawRule, MemoryOnly: d.NoDiskCache, Unshared: d.Unshared, NoDiskCache: d.NoDiskCache,
 		Schemes: open.Schemes(d.Type), UserSchemes: open.UserSchemes(d.Type), Credentials: open.HoldsCredentials(d.Type),
 		Owns: d.Place.Owns(d.Type), Metadata: d.Place.Metadata(), PerTenant: d.Place.PerTenant, Backend: backends.Absent(d.Caps),
-	}, nil
+	}
 }

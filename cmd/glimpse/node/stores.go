@@ -110,8 +110,9 @@ func zoneFilter(c config.Config) func(zone string) bool {
 }
 
 // skipsDiskCache reports whether the data is already on a local disk, or Ceph clones the images without Glimpse.
+// The Ceph of another zone is behind a WAN, so its data is worth the space.
 func skipsDiskCache(c config.Config, oc open.Config) bool {
-	return oc.IsNodeLocal() || oc.Type == "rbd" && c.API.ShowImageDirectURL
+	return oc.IsNodeLocal() || oc.Type == "rbd" && c.API.ShowImageDirectURL && !isInOtherZone(c, oc)
 }
 
 // folderRegistry stores the markers of folders and finds their images, so that a file store notices an unmounted folder.
@@ -184,7 +185,7 @@ const (
 )
 
 // logMissingStores logs the stores that images use and the configuration lacks. The search can take long.
-func logMissingStores(ctx context.Context, c config.Config, r registry.Locations, log *slog.Logger) {
+func logMissingStores(ctx context.Context, c config.Config, r registry.Registry, log *slog.Logger) {
 	if c.API.SingleStore { // locations contain no store ids
 		return
 	}
@@ -201,7 +202,19 @@ func logMissingStores(ctx context.Context, c config.Config, r registry.Locations
 	}
 }
 
-func findMissingStores(ctx context.Context, c config.Config, r registry.Locations) ([]string, error) {
+// findMissingStores omits the stores that this node can use through the nodes of their zones.
+func findMissingStores(ctx context.Context, c config.Config, r registry.Registry) ([]string, error) {
+	used, err := findUnconfiguredStores(ctx, c, r)
+	if err != nil || len(used) == 0 || !c.IsClustered() {
+		return used, err
+	}
+	records, err := r.StoreRecords(ctx)
+	return slices.DeleteFunc(used, func(id string) bool {
+		return slices.ContainsFunc(records, func(r registry.StoreRecord) bool { return r.Store == id })
+	}), err
+}
+
+func findUnconfiguredStores(ctx context.Context, c config.Config, r registry.Locations) ([]string, error) {
 	used, err := r.LocationStores(ctx, maxMetadataTexts)
 	return slices.DeleteFunc(used, func(id string) bool { return c.Stores[id] != nil }), err
 }

@@ -1,0 +1,136 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"glimpse/backends/open"
+	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/config"
+	"glimpse/proxy/origin"
+	"glimpse/proxy/origin/origintest"
+	"glimpse/registry"
+	"glimpse/registry/image"
+	"glimpse/registry/sqlstore"
+	"glimpse/registry/sqlstore/sqltest"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+func openSitesDatabase(t *testing.T) *sqlstore.DB {
+	path := filepath.Join(sqltest.MemoryDir(t), "registry.db")
+	testkit.Must(t, sqltest.CreateDatabase(path))
+	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: "sqlite:" + path})
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, db.Close()) })
+	return db
+}
+
+// zonedBucket returns the keys of a store that receives no request.
+func zonedBucket(zone string, weight int) config.Store {
+	return config.Store{
+		"type": "s3", "endpoint": "http://127.0.0.1:1", "bucket": "bucket-" + zone, "access_key": "sesame", "secret_key": "sesame",
+		"zone": zone, "weight": weight,
+	}
+}
+
+// announceSite opens the stores of a node whose id is its zone, and records them.
+func announceSite(t *testing.T, db *sqlstore.DB, zone string, stores map[string]config.Store) *Node {
+	t.Helper()
+	n := &Node{config: config.Default(), log: discardLog(), db: db, id: zone, metrics: newMetrics(prometheus.NewRegistry())}
+	n.config.Node.Zone, n.config.Stores, n.config.Cluster.Label = zone, stores, "test"
+	t.Cleanup(func() { testkit.Must(t, n.close(context.Background())) })
+	list, err := n.openStores(t.Context())
+	testkit.Must(t, err)
+	all, err := origin.NewStores(list, "", false)
+	testkit.Must(t, err)
+	testkit.Must(t, n.openDirectory(t.Context(), all))
+	testkit.Must(t, n.directory.announce(t.Context(), 1))
+	testkit.Must(t, db.SaveHeartbeat(t.Context(), registry.NodeRow{ID: zone, Zone: zone, Epoch: 1, TTL: time.Hour}))
+	return n
+}
+
+func TestNodeFindsStoresThatOthersRecord(t *testing.T) {
+	db := openSitesDatabase(t)
+	az1 := announceSite(t, db, "az1", map[string]config.Store{"az1": zonedBucket("az1", 0)})
+	announceSite(t, db, "az2", map[string]config.Store{"az2": zonedBucket("az2", 5)})
+	stores := az1.directory.stores
+	az1.directory.readAt = time.Time{}
+	st := stores.Find(t.Context(), image.LocationIn("az2", "s3://127.0.0.1:1/bucket-az2/x"))
+	if st == nil || !st.Recorded || st.Zone != "az2" || st.Weight != 5 || len(stores.All()) != 1 {
+		t.Fatalf("%+v", st)
+	}
+	testkit.Must(t, az1.directory.exchange(t.Context(), 0))
+	if stores.Owner("s3://127.0.0.1:1/bucket-az2/x") != st {
+		t.Error("the URL alone does not lead to the same store")
+	}
+	records, err := db.StoreRecords(t.Context())
+	if testkit.Must(t, err); len(records) != 2 || strings.Contains(records[0].Description, "sesame") {
+		t.Errorf("%+v", records)
+	}
+}
+
+func TestWeightOfOneSiteDoesNotWinAtOthers(t *testing.T) {
+	db := openSitesDatabase(t)
+	announceSite(t, db, "az0", map[string]config.Store{"az1": zonedBucket("az1", 0)})
+	announceSite(t, db, "az1", map[string]config.Store{"az1": zonedBucket("az1", 200)})
+	announceSite(t, db, "az2", map[string]config.Store{"az2": zonedBucket("az2", 100)})
+	stores := announceSite(t, db, "az3", map[string]config.Store{"az3": zonedBucket("az3", 100)}).directory.stores
+	m := image.Image{Locations: []image.Location{image.LocationIn("az1", "x"), image.LocationIn("az2", "y"), image.LocationIn("az3", "z")}}
+	if first := stores.NameOf(stores.ByWeight(m)[0]); first != "az3" {
+		t.Errorf("direct_url names the store %s", first)
+	}
+}
+
+func TestConflictingStoresAreProblems(t *testing.T) {
+	db := openSitesDatabase(t)
+	announceSite(t, db, "az1", map[string]config.Store{"ceph": zonedBucket("az1", 0), "az0": zonedBucket("az0", 0)})
+	n := announceSite(t, db, "az2", map[string]config.Store{"ceph": zonedBucket("az2", 0), "az0": zonedBucket("az0", 9)})
+	if got := n.directory.problems(); len(got) != 1 || !strings.Contains(got[0], "store ceph:") {
+		t.Error(got)
+	}
+}
+
+func TestStoreWithCopiesIsForgottenOnlyByForce(t *testing.T) {
+	db := openSitesDatabase(t)
+	announceSite(t, db, "az1", map[string]config.Store{"az1": zonedBucket("az1", 0)})
+	n := announceSite(t, db, "az0", nil)
+	testkit.Must(t, db.RemoveNode(t.Context(), "az1", 1))
+	origintest.Queue(t, db, func(m *image.Image) { m.Locations = []image.Location{origintest.Location("az1", m.ID)} })
+	if missing, err := findMissingStores(t.Context(), n.config, db); err != nil || len(missing) > 0 {
+		t.Errorf("missing: %v, %v", missing, err)
+	}
+	admin := StoreAdmin{DB: db}
+	if err := admin.ForgetStore(t.Context(), "az1", false); image.KindOf(err) != image.Conflict {
+		t.Errorf("without force: %v", err)
+	}
+	testkit.Must(t, admin.ForgetStore(t.Context(), "az1", true))
+	if testkit.Must(t, n.directory.exchange(t.Context(), 0)); n.directory.stores.ByID("az1") != nil {
+		t.Error("the node still knows the store")
+	}
+}
+
+func TestCephOfAnotherZoneIsCachedOnDisk(t *testing.T) {
+	c := config.Default()
+	c.API.ShowImageDirectURL, c.Node.Zone, c.Cluster.Label = true, "az1", "test"
+	for zone, want := range map[string]bool{"": true, "az1": true, "az2": false} {
+		if got := skipsDiskCache(c, open.Config{CommonConfig: open.CommonConfig{Type: "rbd", Zone: zone}}); got != want {
+			t.Errorf("zone %q: %t", zone, got)
+		}
+	}
+}
+
+func TestCheckWarnsOfIDsThatNovaConfuses(t *testing.T) {
+	c := config.Default()
+	c.Stores = map[string]config.Store{"az1": zonedBucket("a", 0), "az10": zonedBucket("b", 0), "az": {"type": "http"}}
+	var log bytes.Buffer
+	warnOfZonedStores(t.Context(), c, slog.New(slog.NewTextHandler(&log, nil)))
+	if strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), "az10") {
+		t.Error(log.String())
+	}
+}

@@ -1,0 +1,62 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+
+	"glimpse/backends/open"
+	"glimpse/cluster/placement"
+	"glimpse/cmd/glimpse/config"
+	"glimpse/proxy/origin"
+	"glimpse/registry"
+	"glimpse/registry/image"
+)
+
+// isZoneRunning reports whether the gossip knows a node of the zone that reads stores.
+func (cl *clusterNode) isZoneRunning(zone string) bool {
+	return cl == nil || cl.members == nil || slices.Contains(cl.members.Placement().Zones(), zone)
+}
+
+// hasNodes reports whether a node of the store's zone runs with the store. Earlier versions count: they audit and hash, too.
+func (n *Node) hasNodes(ctx context.Context, st *origin.Store) (bool, error) {
+	rows, err := n.db.LiveNodes(ctx)
+	return slices.ContainsFunc(rows, func(r registry.NodeRow) bool {
+		return r.Zone == st.Zone && r.Role != placement.Client.String() && slices.Contains(r.Stores, st.ID)
+	}), err
+}
+
+// mayFetchUpload reports whether nodes of a zone can be home owners of a new upload.
+func (s *imageService) mayFetchUpload(m image.Image, zone string) bool {
+	return slices.ContainsFunc(m.Locations, func(l image.Location) bool {
+		st := s.imageStores.Of(l)
+		return st == nil || st.Zone == "" || st.Zone == zone
+	})
+}
+
+// isInOtherZone reports whether a store belongs to another zone than this node.
+func isInOtherZone(c config.Config, oc open.Config) bool {
+	return c.IsClustered() && oc.Zone != "" && oc.Zone != c.Node.Zone
+}
+
+// warnOfZonedStores logs the mistakes that cost Nova its clones at several sites.
+func warnOfZonedStores(ctx context.Context, c config.Config, log *slog.Logger) {
+	var all, cloned []string
+	for id, keys := range c.Stores {
+		all = append(all, id)
+		oc, err := open.Decode(id, keys, open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
+		if err != nil { // checkStores reports it
+			continue
+		}
+		if oc.Zone != "" || oc.Type == "rbd" {
+			cloned = append(cloned, id)
+		}
+		if oc.Zone != "" && oc.Type == "rbd" && oc.Place().Server == "" {
+			log.WarnContext(ctx, "the Ceph configuration of a store with a zone has no fsid, so the nodes can't tell its snapshots "+
+				"from those of other sites: add the fsid to the file", "store", id)
+		}
+	}
+	for _, text := range config.DescribeConfusedStores(cloned, all) {
+		log.WarnContext(ctx, text)
+	}
+}
