@@ -166,10 +166,18 @@ func (w *invalidatingRegistry) StartTask(ctx context.Context, r TaskRun, hold bo
 	return r, m, err
 }
 
-func (w *invalidatingRegistry) EndTask(ctx context.Context, r TaskRun, fn func(*image.Image) error) (image.Image, error) {
+func (w *invalidatingRegistry) EndTask(ctx context.Context, r TaskRun, fn func(*Imports) error) (image.Image, error) {
 	m, err := w.Registry.EndTask(ctx, r, fn)
 	w.invalidateTaskImage(ctx, r.ImageID, m, err)
 	return m, err
+}
+
+func (w *invalidatingRegistry) UpdateImports(ctx context.Context, imageID string, fn func(*Imports) error) (image.Image, bool, error) {
+	m, changed, err := w.Registry.UpdateImports(ctx, imageID, fn)
+	if changed {
+		w.invalidateTaskImage(ctx, imageID, m, err)
+	}
+	return m, changed, err
 }
 
 func (w *invalidatingRegistry) invalidateTaskImage(ctx context.Context, id string, m image.Image, err error) {

@@ -290,6 +290,7 @@ type Registry interface {
 	Uploads
 	Staging
 	Tasks
+	CopyJobs
 	Manifests
 	HashJobs
 	Settings

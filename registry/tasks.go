@@ -80,6 +80,7 @@ type TaskRun struct {
 	Roles      []string // of the user
 	NeedsToken bool     // the task needs the token of its user, which is never stored, so no other node can continue it
 	Attempts   int      // number of nodes that have run the task and not released it
+	Resumed    bool     // the task was parked before this claim; see ImportTask
 }
 
 // Tasks stores the tasks. Leases use the clock of the database.
@@ -94,15 +95,16 @@ type Tasks interface {
 	// lease. Without hold, any node can claim the task. If the error is Unavailable, the task may exist, with the
 	// returned lease.
 	StartTask(ctx context.Context, r TaskRun, hold bool, fn func(*image.Image, StagedUpload) error) (TaskRun, image.Image, error)
-	// ClaimTask returns the task with the oldest expired lease that accept does not leave to other nodes.
-	ClaimTask(ctx context.Context, node string, accept func(Task) bool) (r TaskRun, ok bool, err error)
+	// ClaimTask returns the task with the oldest expired lease that accept does not leave to other nodes. It considers the
+	// tasks whose Node is "" or one of nodes.
+	ClaimTask(ctx context.Context, nodes []string, accept func(TaskRun) bool) (r TaskRun, ok bool, err error)
 	// RenewTask extends the lease and stores the message. It returns Gone if it is lost, and NotFound if the image is
 	// deleted.
 	RenewTask(ctx context.Context, r TaskRun, message string) error
 	// ReleaseTask ends the lease, so that another node can claim the task at once.
 	ReleaseTask(ctx context.Context, r TaskRun) error
-	// EndTask stores Status, Message, Result and ExpiresAt of r, hides queries, and changes an existing image with
-	// fn, in one transaction. The reaper deletes the data of locations that fn removes. It returns Gone if another
-	// node has claimed the task.
-	EndTask(ctx context.Context, r TaskRun, fn func(*image.Image) error) (image.Image, error)
+	// EndTask stores Status, Message, Result and ExpiresAt of r, hides queries, and calls fn as UpdateImports does, in one
+	// transaction. fn no longer sees the task. The reaper deletes the data of locations that fn removes. It returns Gone
+	// if another node has claimed the task.
+	EndTask(ctx context.Context, r TaskRun, fn func(*Imports) error) (image.Image, error)
 }

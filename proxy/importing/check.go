@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"glimpse/backends"
 	"glimpse/proxy/quota"
 	"glimpse/proxy/signature"
 	"glimpse/registry"
@@ -60,27 +59,57 @@ func CheckImage(m image.Image, method Method) error {
 	return nil
 }
 
-// checkLock returns the task with an outdated lock on the image, or "". A valid lock is a Conflict.
-func (s *Service) checkLock(ctx context.Context, m image.Image) (stale string, err error) {
-	lock, locked := m.Properties[lockProperty]
-	if !locked {
-		return "", nil
+// maxJoined limits the tasks of an image. A further request that adds no store gets no task of its own.
+const maxJoined = 100
+
+// lockState describes the lock of an image before a request.
+type lockState struct {
+	holder string // id of its task; "": none
+	shared bool   // the request may join this task; otherwise the lock is outdated
+	tasks  int    // that share it
+}
+
+// checkLock returns a Conflict if the image has a valid lock that the request can't share. A copy shares the lock with the
+// tasks of Glimpse that expect this.
+func (s *Service) checkLock(ctx context.Context, m image.Image, method Method) (l lockState, err error) {
+	if l.holder = m.Properties[lockProperty]; l.holder == "" {
+		return l, nil
 	}
+	if method == CopyImage {
+		_, _, err := s.cfg.Registry.UpdateImports(ctx, m.ID, func(x *registry.Imports) error {
+			if x.Image == nil {
+				return nil
+			}
+			l = lockState{holder: x.Image.Properties[lockProperty], tasks: len(x.Tasks)}
+			t := x.Task(l.holder)
+			//mutate:replace TestLockOfGlanceIsRespected l.shared = t != nil && ( => l.shared = t == nil || (
+			l.shared = t != nil && (parametersOf(t.Task).method == CopyImage || t.Resumed || t.Node == sinceCopyJobs)
+			return nil
+		})
+		if err != nil || l.shared || l.holder == "" {
+			return l, err
+		}
+	}
+	return l, s.checkOutdated(ctx, l.holder)
+}
+
+// checkOutdated returns a Conflict unless a Glance would ignore the lock of a task.
+func (s *Service) checkOutdated(ctx context.Context, lock string) error {
 	t, err := s.cfg.Registry.Task(ctx, lock)
 	if image.KindOf(err) == image.NotFound {
-		return lock, nil
+		return nil
 	}
 	if err != nil {
-		return "", err
+		return err
 	}
 	limit := staleLock
 	if t.Status == registry.TaskPending {
 		limit *= 2
 	}
 	if time.Since(t.UpdatedAt) < limit {
-		return "", image.Errorf(image.Conflict, "Image has active task")
+		return image.Errorf(image.Conflict, "Image has active task")
 	}
-	return lock, nil
+	return nil
 }
 
 // destinations returns the stores that get the image, and the requested stores that can't get it. Without
@@ -132,20 +161,13 @@ func (s *Service) destinations(r Request) (stores, refused []string, err error) 
 
 // needsToken reports whether a task writes to the account of its user or, with verify, reads a certificate.
 func (s *Service) needsToken(m image.Image, stores []string, verify bool) bool {
-	for _, id := range stores {
-		if st := s.cfg.Operations.Stores().ByID(id); st != nil {
-			if _, ok := backends.AsTenantStore(st.Backend); ok {
-				return true
-			}
-		}
-	}
-	return verify && signature.IsSigned(m.Properties)
+	return slices.ContainsFunc(stores, s.isTenantStore) || verify && signature.IsSigned(m.Properties)
 }
 
 // checkQuota checks Keystone's limits. The size of data that is still to be downloaded is not known.
 func (s *Service) checkQuota(ctx context.Context, m image.Image, method Method) error {
 	var size int64
-	if m.Size != nil {
+	if m.Size != nil && m.Properties[importingProperty] == "" { // otherwise the usage contains the image already
 		size = *m.Size
 	}
 	operation := quota.Download

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"glimpse/backends"
 	"glimpse/bench/testkit"
@@ -50,7 +51,7 @@ func (r crashingRegistry) StartTask(ctx context.Context, t registry.TaskRun, hol
 	return run, m, err
 }
 
-func (r crashingRegistry) EndTask(ctx context.Context, t registry.TaskRun, fn func(*image.Image) error) (m image.Image, err error) {
+func (r crashingRegistry) EndTask(ctx context.Context, t registry.TaskRun, fn func(*registry.Imports) error) (m image.Image, err error) {
 	err = r.write(func() (err error) { m, err = r.Registry.EndTask(ctx, t, fn); return err })
 	return m, err
 }
@@ -58,6 +59,11 @@ func (r crashingRegistry) EndTask(ctx context.Context, t registry.TaskRun, fn fu
 func (r crashingRegistry) Update(ctx context.Context, id string, fn func(*image.Image) error) (m image.Image, err error) {
 	err = r.write(func() (err error) { m, err = r.Registry.Update(ctx, id, fn); return err })
 	return m, err
+}
+
+func (r crashingRegistry) UpdateImports(ctx context.Context, id string, fn func(*registry.Imports) error) (m image.Image, changed bool, err error) {
+	err = r.write(func() (err error) { m, changed, err = r.Registry.UpdateImports(ctx, id, fn); return err })
+	return m, changed, err
 }
 
 func (r crashingRegistry) begin(do func() (registry.Upload, error)) (up registry.Upload, err error) {
@@ -131,7 +137,7 @@ func (r crashingRegistry) ReleaseTask(ctx context.Context, t registry.TaskRun) e
 	return r.unlessDead(func() error { return r.Registry.ReleaseTask(ctx, t) })
 }
 
-func (r crashingRegistry) ClaimTask(ctx context.Context, node string, accept func(registry.Task) bool) (t registry.TaskRun, ok bool, err error) {
+func (r crashingRegistry) ClaimTask(ctx context.Context, node []string, accept func(registry.TaskRun) bool) (t registry.TaskRun, ok bool, err error) {
 	err = r.unlessDead(func() (err error) { t, ok, err = r.Registry.ClaimTask(ctx, node, accept); return err })
 	return t, ok, err
 }
@@ -226,14 +232,13 @@ func TestNodeCrashesAtEachStep(t *testing.T) {
 func crashAt(t *testing.T, step int, lost bool, run func(*testNode, image.Image) error) (crashed bool) {
 	s := newSite(t)
 	s.web.data, s.raw = data, "second"
+	s.configure = func(c *Config) { c.LeaseRenew = time.Minute } // renewals are no steps
 	c := &crash{lost: lost}
 	c.writes.Store(int32(step))
 	n1 := s.startWith("n1", crashingRegistry{s.reg, c}, func(b backends.Store) backends.Store { return crashingStore{b, c} })
 	m := n1.queue()
 	err := run(n1, m)
-	for err == nil && !c.dead() && s.get(m.ID).Status != image.Active {
-		testkit.Must(t, t.Context().Err())
-	}
+	testkit.WaitUntil(t, "the import ends", func() bool { return err != nil || c.dead() || s.get(m.ID).Status == image.Active })
 	crashed = c.dead()
 	c.writes.Store(-1)
 	n1.stop()

@@ -6,8 +6,10 @@
 // the completed ones:
 //
 //  1. obtain the data: download it, or convert staged data. The image gets its first location.
-//  2. copy the data to the other stores, several at the same time.
-//  3. end the task: one transaction removes the lock and makes the image active.
+//  2. copy the data to the other stores. The task adds a job for each store, or joins the existing one, and is parked until a
+//     job ends (plan.go). A node that reaches the store claims the job (copyqueue.go, copyrun.go). The rules of stores add the
+//     same jobs, without a task. Only a conversion, and a copy with the token of the user, are work of the task itself.
+//  3. end the task: one transaction removes the lock and makes the image active (end.go).
 //
 // Guarantees:
 //
@@ -16,12 +18,15 @@
 //   - If a node fails, another node claims the task when the lease has expired, and continues after the last complete step. A
 //     task that needs the token of its user fails, because tokens are never stored.
 //   - While the database does not answer, the node tries again, until another node has claimed the task.
+//   - An outage between zones delays a job for at most Config.Patience, and counts as no attempt.
 //   - If an import fails, the image is queued again without locations, and the message of the task says why. The same
-//     transaction gives the data to the reaper. A failed copy to another store leaves the image as it was.
+//     transaction gives the data to the reaper. A failed copy-image with MustSucceed removes its other copies, except those
+//     that have clones, or that another request or a rule wants.
+//   - The locations have the order of the requests, whichever copy ends first.
 //   - A Glance on the same database does not start a second import of the image: the property os_glance_import_task is its
-//     lock, and RenewTask keeps the lock valid.
+//     lock. It names one of the image's running tasks, and each look of this task at its jobs keeps the lock valid.
 //
 // Data that may be lost: the data of an import that fails, also if it was staged.
 //
-// Locks: Service has one for its state. No code holds it during I/O.
+// Locks: Service has one each for its state, its running copies and its probes. No code holds one during I/O.
 package importing

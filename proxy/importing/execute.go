@@ -1,14 +1,16 @@
 package importing
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"maps"
 	"net/http"
 	"slices"
-	"sync/atomic"
+	"time"
 
+	"glimpse/backends"
 	"glimpse/proxy/importing/plugins"
 	"glimpse/proxy/operations"
 	"glimpse/registry"
@@ -19,7 +21,6 @@ import (
 
 // execute does the steps of a task that the record does not show as complete. It can be called again after an outage.
 func (s *Service) execute(ctx context.Context, j *job) error {
-	j.copied.Store(0)
 	p := j.parameters()
 	m, err := s.loadImage(ctx, j)
 	switch {
@@ -31,96 +32,129 @@ func (s *Service) execute(ctx context.Context, j *job) error {
 	//mutate:false TestLostStagedDataFailsTheImport
 	if m.Status == image.Importing { // its locations come from the staging, or from an earlier attempt
 		if err := s.cfg.Operations.CheckPresent(ctx, m); err != nil {
-			return err
+			return s.waitForSite(ctx, j, m, nil, err)
 		}
 	}
 	missing := s.missingStores(m, p)
 	if j.NeedsToken && j.Attempts > 1 && len(missing) > 0 {
 		return errNoToken
 	}
-	var last atomic.Pointer[error] // of a store that may fail
-	add := func(ctx context.Context, store string, turn <-chan struct{}) error {
-		failed, err := s.tryStore(ctx, j, p, store, turn)
-		if failed != nil {
-			last.Store(&failed)
-		}
-		return err
-	}
-	for len(missing) > 0 && (len(m.Locations) == 0 || isRaw(m)) { // only one store gets the data from the source
-		if err := add(ctx, missing[0], nil); err != nil {
-			return err
-		}
-		if missing = missing[1:]; len(missing) == 0 {
-			break
-		}
-		if m, err = s.loadImage(ctx, j); err != nil {
+	if len(m.Locations) == 0 || isRaw(m) {
+		if err := s.obtainData(ctx, j, p); err != nil {
 			return err
 		}
 	}
-	var obstacle error // why the image can't become a raw disk
-	if p.method == CopyImage && s.cfg.Operations.StoresDisk(m, missing) {
-		obstacle = s.copyAsDisk(ctx, j, m, missing)
-		if _, isOutage := errors.AsType[*registry.DatabaseOutage](obstacle); obstacle == nil || isOutage {
-			return obstacle
+	for {
+		next, err := s.plan(ctx, j, p)
+		switch {
+		case err != nil:
+			return err
+		case next.failure != nil:
+			return next.failure
+		case next.parked:
+			return errParked
+		case len(next.convert) > 0:
+			err = s.copyAsDisk(ctx, j, next.convert)
+		case len(next.write) > 0:
+			err = s.writeAsUser(ctx, j, p, next.write)
+		default:
+			return s.renameStaged(ctx, j, p)
+		}
+		if err != nil {
+			return err
 		}
 	}
-	if err := s.addInOrder(ctx, missing, add); err != nil {
-		return err
-	}
-	if m, err = s.loadImage(ctx, j); err != nil {
-		return err
-	}
-	if failed := last.Load(); failed != nil && len(s.missingStores(m, p)) == len(p.stores) {
-		return *failed // no store has the image
-	}
-	if p.method == GlanceDirect {
-		s.renameStaged(ctx, m, p)
-	}
-	if obstacle != nil {
-		s.cfg.Operations.NoteObstacle(ctx, m.ID, obstacle)
-	}
-	return nil
 }
 
-// copyAsDisk converts an image and adds all stores in one step. So a task that fails has not converted the image.
-func (s *Service) copyAsDisk(ctx context.Context, j *job, m image.Image, stores []string) error {
-	return s.cfg.Operations.CopyAsDisk(ctx, operations.Upload{Image: m, Token: j.token}, stores, operations.CopyOptions{
+// obtainData writes the data from the source of the import to one store. The others get copies. The stores that this node
+// reaches come first, so that an absent site delays nothing.
+func (s *Service) obtainData(ctx context.Context, j *job, p parameters) (err error) {
+	if err := s.takeSlot(ctx, j); err != nil {
+		return err
+	}
+	if len(p.stores) > 1 {
+		if err := s.reserveOrder(ctx, j, p.stores); err != nil {
+			return err
+		}
+	}
+	isFar := func(store string) bool { return !s.cfg.Operations.CanWrite([]string{store}) }
+	near := slices.DeleteFunc(slices.Clone(p.stores), isFar)
+	far := slices.DeleteFunc(slices.Clone(p.stores), func(store string) bool { return !isFar(store) })
+	var failed error
+	for _, store := range append(near, far...) {
+		if failed, err = s.tryStore(ctx, j, p, store); failed == nil {
+			return err
+		}
+	}
+	return failed
+}
+
+// waitForSite parks a task whose work an outage between zones has ended. It returns errParked then, and else cause.
+func (s *Service) waitForSite(ctx context.Context, j *job, m image.Image, stores []string, cause error) error {
+	if !errors.Is(cause, backends.ErrUnavailable) || j.NeedsToken || !s.involvesZones(m, stores) || time.Since(j.CreatedAt) > s.cfg.Patience {
+		return cause
+	}
+	_, _, err := s.cfg.Registry.UpdateImports(ctx, j.ImageID, func(x *registry.Imports) error {
+		parkTask(x, j, min(maxOutagePause, 2*s.cfg.Poll))
+		return nil
+	})
+	return cmp.Or(err, errParked)
+}
+
+// copyAsDisk converts an image and adds all stores in one step. So a task that fails has not converted the image. If the image
+// can't become a raw disk, the stores get its file.
+func (s *Service) copyAsDisk(ctx context.Context, j *job, stores []string) error {
+	if err := s.takeSlot(ctx, j); err != nil {
+		return err
+	}
+	m, err := s.loadImage(ctx, j)
+	if err != nil {
+		return err
+	}
+	obstacle := s.cfg.Operations.CopyAsDisk(ctx, operations.Upload{Image: m, Token: j.token}, stores, operations.CopyOptions{
 		Progress: j.progress,
 		Change: func(m *image.Image) error {
 			if m.Properties[lockProperty] != j.ID {
-				return image.Errorf(image.Gone, "Another service has taken over the image.")
+				return errTakenOver
 			}
-			setImporting(m, nil)
+			removeImporting(m, stores...)
 			return nil
 		},
 	})
+	if _, isOutage := errors.AsType[*registry.DatabaseOutage](obstacle); obstacle == nil || isOutage || ctx.Err() != nil {
+		return obstacle
+	}
+	if errors.Is(s.waitForSite(ctx, j, m, stores, obstacle), errParked) { // Ceph could not clone the file
+		return errParked
+	}
+	j.triedDisk = true
+	s.cfg.Operations.NoteObstacle(ctx, m.ID, obstacle)
+	return nil
 }
 
-// addInOrder calls add for several stores at the same time. The turn of a store comes when all stores before it are
-// done, so the image lists its stores in the order of the request, as in Glance.
-func (s *Service) addInOrder(ctx context.Context, stores []string, add func(context.Context, string, <-chan struct{}) error) error {
+// writeAsUser copies the image to stores with accounts of users, at the same time. No other node has the token.
+func (s *Service) writeAsUser(ctx context.Context, j *job, p parameters, stores []string) error {
+	if j.Resumed {
+		return errNoToken
+	}
+	if err := s.takeSlot(ctx, j); err != nil {
+		return err
+	}
 	copies, copying := errgroup.WithContext(ctx)
 	copies.SetLimit(s.cfg.MaxParallelStores)
-	next := make(chan struct{})
-	close(next)
 	for _, store := range stores {
-		turn, done := next, make(chan struct{})
-		next = done
-		copies.Go(func() error {
-			defer close(done)
-			err := add(copying, store, turn)
-			if err == nil { // a store that the import can do without may have failed before its turn
-				<-turn
-			}
-			return err
-		})
+		copies.Go(func() error { _, err := s.tryStore(copying, j, p, store); return err })
 	}
 	return copies.Wait()
 }
 
 // renameStaged gives the data Glance's name where the staging has prevented that: it could not know whether the import
 // keeps its object, or a node of 0.3.0 has done it. The import also succeeds without the name.
-func (s *Service) renameStaged(ctx context.Context, m image.Image, p parameters) {
+func (s *Service) renameStaged(ctx context.Context, j *job, p parameters) error {
+	if p.method != GlanceDirect {
+		return nil
+	}
+	m, err := s.loadImage(ctx, j)
 	for _, l := range m.Locations {
 		store := s.cfg.Operations.Stores().NameOf(l)
 		if !slices.Contains(p.stores, store) || !s.cfg.Operations.NeedsRename(m, l) {
@@ -130,24 +164,31 @@ func (s *Service) renameStaged(ctx context.Context, m image.Image, p parameters)
 			s.cfg.Log.Warn("imported data keeps a random name: run glimpse store rename", "image", m.ID, "store", store, "error", err)
 		}
 	}
+	return err
 }
 
 // tryStore writes the image to one store. failed is an error after which the import can continue.
-func (s *Service) tryStore(ctx context.Context, j *job, p parameters, store string, turn <-chan struct{}) (failed, err error) {
+func (s *Service) tryStore(ctx context.Context, j *job, p parameters, store string) (failed, err error) {
 	if ctx.Err() != nil { // another store has failed
 		return nil, context.Cause(ctx)
 	}
-	if err = s.addStore(ctx, j, p, store, turn); err == nil {
+	if err = s.addStore(ctx, j, p, store); err == nil {
 		return nil, nil
 	}
-	if _, gone := s.loadImage(ctx, j); image.KindOf(gone) == image.Gone {
+	m, gone := s.loadImage(ctx, j)
+	if image.KindOf(gone) == image.Gone {
 		return nil, gone
 	}
 	var outage *registry.DatabaseOutage
 	if ctx.Err() != nil || errors.As(err, &outage) {
 		return nil, err
 	}
-	err = s.noteFailure(ctx, j, store, err)
+	if parked := s.waitForSite(ctx, j, m, []string{store}, err); errors.Is(parked, errParked) {
+		return nil, parked
+	}
+	if nerr := s.noteFailure(ctx, j, store, err); nerr != nil {
+		return nil, nerr
+	}
 	var source sourceError
 	if p.mustSucceed || errors.As(err, &source) {
 		return nil, err
@@ -156,7 +197,8 @@ func (s *Service) tryStore(ctx context.Context, j *job, p parameters, store stri
 	return err, nil
 }
 
-// loadImage returns the current record. The error is Gone if the image is deleted or locked by another task.
+// loadImage returns the current record. The error is Gone if the image is deleted, or if another import has taken it over. Only
+// active images have tasks that share the lock; plan checks it for them.
 func (s *Service) loadImage(ctx context.Context, j *job) (image.Image, error) {
 	m, err := s.cfg.Registry.Get(ctx, j.ImageID)
 	switch {
@@ -164,8 +206,8 @@ func (s *Service) loadImage(ctx context.Context, j *job) (image.Image, error) {
 		return m, errDeleted
 	case err != nil:
 		return m, err
-	case m.Properties[lockProperty] != j.ID:
-		return m, image.Errorf(image.Gone, "Another service has taken over the image.")
+	case m.Status != image.Active && m.Status != image.Deactivated && m.Properties[lockProperty] != j.ID:
+		return m, errTakenOver
 	}
 	return m, nil
 }
@@ -184,18 +226,23 @@ func isRaw(m image.Image) bool {
 }
 
 // addStore writes the image to one store: to the first one from the import's source, to the others as copies.
-func (s *Service) addStore(ctx context.Context, j *job, p parameters, store string, turn <-chan struct{}) error {
+func (s *Service) addStore(ctx context.Context, j *job, p parameters, store string) error {
 	m, err := s.loadImage(ctx, j)
 	if err != nil {
 		return err
 	}
 	if len(m.Locations) == 0 || isRaw(m) {
-		return s.importData(ctx, j, p, m, store)
+		j.copied.Store(0)
+		err := s.importData(ctx, j, p, m, store)
+		j.sizes.Store(store, j.copied.Load())
+		return err
+	}
+	if m.Size != nil {
+		j.sizes.Store(store, *m.Size)
 	}
 	err = s.cfg.Operations.CopyImport(ctx, operations.Upload{Image: m, Store: store, Token: j.token}, operations.CopyOptions{
 		Progress: j.progress,
 		Change:   func(m *image.Image) error { removeImporting(m, store); return nil },
-		Turn:     turn,
 	})
 	if errors.Is(err, operations.ErrHasIt) { // a node that has lost the lease was faster
 		return nil
@@ -205,20 +252,16 @@ func (s *Service) addStore(ctx context.Context, j *job, p parameters, store stri
 
 func (j *job) progress(bytes int) { j.copied.Add(int64(bytes)) }
 
-// noteFailure adds the store to os_glance_failed_import. It returns err.
-func (s *Service) noteFailure(ctx context.Context, j *job, store string, err error) error {
+// noteFailure adds the store to os_glance_failed_import, unless another service has taken over the image.
+func (s *Service) noteFailure(ctx context.Context, j *job, store string, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTime)
 	defer cancel()
-	_, uerr := s.cfg.Registry.Update(ctx, j.ImageID, func(m *image.Image) error {
-		if m.Properties[lockProperty] == j.ID {
-			removeImporting(m, store)
-			addFailed(m, store)
+	_, _, err := s.cfg.Registry.UpdateImports(ctx, j.ImageID, func(x *registry.Imports) error {
+		if x.Image != nil && x.Task(x.Image.Properties[lockProperty]) != nil {
+			failStore(x, store, userMessage(cause))
 		}
 		return nil
 	})
-	if uerr != nil && image.KindOf(uerr) != image.NotFound {
-		s.cfg.Log.Warn("the failure of a store could not be noted in the image", "image", j.ImageID, "store", store, "error", uerr)
-	}
 	return err
 }
 
@@ -242,7 +285,7 @@ func (s *Service) importData(ctx context.Context, j *job, p parameters, m image.
 	}
 	_, err = write(ctx, u, func(stored *image.Image, a registry.Activation) error {
 		if stored.Properties[lockProperty] != j.ID {
-			return image.Errorf(image.Gone, "Another service has taken over the image.")
+			return errTakenOver
 		}
 		if !sameFormats(*stored, m) { // the data was checked for the old ones
 			return image.Errorf(image.Conflict, "The disk_format or container_format has changed during the import.")

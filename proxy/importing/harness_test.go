@@ -25,6 +25,7 @@ import (
 	"glimpse/proxy/origin/origintest"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore/sqltest"
 
@@ -39,9 +40,42 @@ var geometry = chunk.Geometry{ChunkSize: 64 << 10, ChunksPerExtent: 2}
 type brokenStore struct {
 	*mem.Store
 	broken atomic.Bool
+	down   atomic.Bool  // the store does not answer
+	held   atomic.Bool  // a new object waits
+	cloned atomic.Bool  // all objects are in use
+	begun  atomic.Int32 // objects
+	read   atomic.Int32 // requests for data
+}
+
+func (s *brokenStore) Caps() backends.Caps {
+	c := s.Store.Caps()
+	c.InUse = true
+	return c
+}
+
+func (s *brokenStore) InUse(context.Context, backends.Locator) (bool, error) {
+	return s.cloned.Load(), nil
+}
+
+func (s *brokenStore) Open(ctx context.Context, at backends.Locator, validator string, off, n int64) (io.ReadCloser, error) {
+	if s.read.Add(1); s.down.Load() {
+		return nil, backends.ErrUnavailable
+	}
+	return s.Store.Open(ctx, at, validator, off, n)
 }
 
 func (s *brokenStore) Create(ctx context.Context, key string, size int64) (backends.Writer, error) {
+	if size != 0 {
+		s.begun.Add(1)
+	}
+	for s.held.Load() {
+		if err := pause.For(ctx, time.Millisecond); err != nil {
+			return nil, err
+		}
+	}
+	if s.down.Load() {
+		return nil, backends.ErrUnavailable
+	}
 	if s.broken.Load() {
 		return nil, backends.ErrFull
 	}
@@ -58,6 +92,8 @@ type site struct {
 	signer  signer
 	remote  string // id of a node that can't reach the stores
 	raw     string // id of a store that keeps raw disks
+	// zones has the zone of some stores. A node belongs to the zone with its id.
+	zones map[string]string
 
 	configure func(*Config) // changes the nodes that start afterwards; may be nil
 }
@@ -97,11 +133,12 @@ func (s *site) startWith(id string, reg registry.Registry, access func(backends.
 	t.Helper()
 	var list []origin.Store
 	for _, id := range []string{"main", "second", "third"} {
-		list = append(list, origin.Store{ID: id, Type: "mem", Schemes: []string{"mem"}, Backend: access(s.stores[id]), StoreRaw: id == s.raw})
+		list = append(list, origin.Store{ID: id, Type: "mem", Schemes: []string{"mem"}, Backend: access(s.stores[id]), StoreRaw: id == s.raw, Zone: s.zones[id]})
 	}
 	stores, err := origin.NewStores(list, "main", false)
 	testkit.Must(t, err)
-	source := origin.New(origin.Config{Registry: reg, Images: reg, Stores: stores, Secret: []byte("s"), Share: "verified", Geometry: geometry, NodeID: id, Near: func(string) bool { return id != s.remote }})
+	near := func(zone string) bool { return id != s.remote && (zone == "" || zone == id) }
+	source := origin.New(origin.Config{Registry: reg, Images: reg, Stores: stores, Secret: []byte("s"), Share: "verified", Geometry: geometry, NodeID: id, Near: near})
 	cache, err := cachestore.Open(t.Context(), cachestore.Config{Geometry: geometry, Memory: 64 * geometry.ChunkSize, ReadAhead: 4, FetchStreams: 2, Manifests: source})
 	testkit.Must(t, err)
 	ops, err := operations.New(operations.Config{
@@ -168,6 +205,7 @@ func (s *site) get(id string) image.Image {
 // checkObjects runs the reaper, and compares the number of objects in each store.
 func (s *site) checkObjects(n *testNode, want map[string]int) {
 	s.t.Helper()
+	testkit.WaitUntil(s.t, "the node is idle", func() bool { return n.Running() == 0 })
 	r := registry.Reaper{Uploads: s.reg, Deleter: n.cfg.Operations, Log: n.cfg.Log}
 	_, err := r.RunOnce(s.t.Context())
 	testkit.Must(s.t, err)

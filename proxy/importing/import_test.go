@@ -337,7 +337,7 @@ func (r forgetfulStart) StartTask(ctx context.Context, run registry.TaskRun, hol
 // brokenEnd is a registry that is away at the end of each task.
 type brokenEnd struct{ registry.Registry }
 
-func (brokenEnd) EndTask(context.Context, registry.TaskRun, func(*image.Image) error) (image.Image, error) {
+func (brokenEnd) EndTask(context.Context, registry.TaskRun, func(*registry.Imports) error) (image.Image, error) {
 	return image.Image{}, errCrashed
 }
 

@@ -70,7 +70,7 @@ func (r flakyRegistry) CompleteCopy(ctx context.Context, token, holder string, f
 	return r.Registry.CompleteCopy(ctx, token, holder, fn)
 }
 
-func (r flakyRegistry) EndTask(ctx context.Context, t registry.TaskRun, fn func(*image.Image) error) (image.Image, error) {
+func (r flakyRegistry) EndTask(ctx context.Context, t registry.TaskRun, fn func(*registry.Imports) error) (image.Image, error) {
 	if err := r.fail(); err != nil {
 		return image.Image{}, err
 	}

@@ -61,6 +61,11 @@ type Config struct {
 	StageHost  string
 	LeaseRenew time.Duration // time between two renewals of a lease; 0: 20 s
 	Poll       time.Duration // time between two searches for tasks of failed nodes; 0: 5 s
+	// Patience is the longest outage between zones for which a copy waits; 0: an hour, after which a Glance ignores a lock.
+	Patience time.Duration
+	// StandInDelay is the time for which the work on a store is left to the nodes of its zone; 0: 15 s.
+	StandInDelay time.Duration
+	Rules        Rules // nil: no store has any
 	TaskOptions
 	// OwnTasks says that the node runs only tasks that it has started.
 	OwnTasks bool
@@ -80,6 +85,10 @@ type Service struct {
 	slots *pause.Slots // for running tasks
 	held  *pause.Slots // for jobs that need the token of their user
 	tasks sync.WaitGroup
+	woken chan struct{} // starts the search for tasks and jobs
+
+	copies   runningCopies
+	standIns standIns
 
 	mu struct {
 		sync.Mutex
@@ -94,11 +103,16 @@ func New(c Config) *Service {
 	c.TaskTTL = cmp.Or(c.TaskTTL, 48*time.Hour)
 	c.LeaseRenew = cmp.Or(c.LeaseRenew, 20*time.Second)
 	c.Poll = cmp.Or(c.Poll, 5*time.Second)
+	c.Patience = cmp.Or(c.Patience, staleLock)
+	c.StandInDelay = cmp.Or(c.StandInDelay, 15*time.Second)
 	if c.Observe == nil {
 		c.Observe = func(Method, bool, time.Duration) {}
 	}
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	return &Service{cfg: c, slots: pause.NewSlots(c.MaxParallel, (c.MaxParallel+1)/2), held: pause.NewSlots(maxHeldJobs, maxHeldJobs/2)}
+	return &Service{
+		cfg: c, slots: pause.NewSlots(c.MaxParallel, (c.MaxParallel+1)/2), held: pause.NewSlots(maxHeldJobs, maxHeldJobs/2),
+		woken: make(chan struct{}, 1), standIns: standIns{stores: map[string]standIn{}},
+	}
 }
 
 // Methods returns the enabled methods.
@@ -142,9 +156,11 @@ func (s *Service) Register(drain, cut context.Context, r *periodic.Runner) (run 
 	s.mu.Unlock()
 	repeat := func() { <-drain.Done() }
 	if !s.cfg.OwnTasks {
-		now := make(chan struct{}, 1) // tasks may wait since the last stop
-		now <- struct{}{}
-		repeat = r.Register(drain, periodic.Service{Name: "import-queue", Interval: s.cfg.Poll, Pass: s.claimTasks, Wake: now})
+		s.wake() // tasks may wait since the last stop
+		repeat = r.Register(drain, periodic.Service{
+			Name: "import-queue", Interval: s.pollInterval(), Wake: s.woken,
+			Pass: func(ctx context.Context) (registry.Report, error) { return s.claim(ctx, cut, "") },
+		})
 	}
 	return func() {
 		repeat()
@@ -155,48 +171,104 @@ func (s *Service) Register(drain, cut context.Context, r *periodic.Runner) (run 
 	}
 }
 
-// patience is the time after which any node takes a task for a store that it can't write to. The
-// task then fails with a message. Otherwise it could wait for a store that no node has.
-const patience = 24 * time.Hour
-
-// accepts reports whether this node can run a task that no node runs.
-func (s *Service) accepts(t registry.Task) bool {
-	j := job{TaskRun: registry.TaskRun{Task: t}}
-	return s.slots.CanTake(t.Owner) && (s.cfg.Operations.CanWrite(j.parameters().stores) || time.Since(t.UpdatedAt) > patience)
+// pollInterval is shorter in the zone of a store: guests wait for the copies that other nodes have accepted.
+func (s *Service) pollInterval() time.Duration {
+	for _, st := range s.cfg.Operations.Stores().All() {
+		if st.Zone != "" && s.cfg.Operations.CanWrite([]string{st.ID}) {
+			return s.cfg.Poll / 5
+		}
+	}
+	return s.cfg.Poll
 }
 
-// claimTasks starts tasks that no node runs, as long as there are free slots.
-func (s *Service) claimTasks(ctx context.Context) (r registry.Report, err error) {
-	for s.slots.CanTake("") {
-		t, ok, err := s.cfg.Registry.ClaimTask(ctx, s.cfg.NodeID, s.accepts)
+func (s *Service) wake() {
+	select {
+	case s.woken <- struct{}{}:
+	default:
+	}
+}
+
+// unclaimedLimit is the time after which any node takes a task for a store that it can't write to. The
+// task then fails with a message. Otherwise it could wait for a store that no node has.
+const unclaimedLimit = 24 * time.Hour
+
+// canRun reports whether this node is the right one for a task. Every node reaches a store with a zone through the nodes of this
+// zone. But unless the task is urgent, its download is left to a node that needs no WAN for one of its stores.
+func (s *Service) canRun(t registry.TaskRun, urgent bool) bool {
+	stores := parametersOf(t.Task).stores
+	writes := func(store string) bool { return s.cfg.Operations.CanWrite([]string{store}) }
+	return (urgent || isLight(t) || slices.ContainsFunc(stores, writes)) &&
+		!slices.ContainsFunc(stores, func(store string) bool { return !writes(store) && !s.hasZone(store) })
+}
+
+// accepts reports whether this node can run a task that no node runs.
+func (s *Service) accepts(t registry.TaskRun) bool {
+	waited := time.Since(t.UpdatedAt)
+	return (isLight(t) || s.slots.CanTake(t.Owner)) && (s.canRun(t, waited > s.cfg.StandInDelay) || waited > unclaimedLimit)
+}
+
+// claim starts the tasks and jobs that no node runs, as long as there are free slots. imageID limits them to one image.
+// ctx is that of the claims, and running that of the work.
+func (s *Service) claim(ctx, running context.Context, imageID string) (registry.Report, error) {
+	r, err := s.claimCopies(ctx, running, imageID)
+	accepts := func(t registry.TaskRun) bool {
+		return (imageID == "" || t.ImageID == imageID && t.Resumed) && s.accepts(t)
+	}
+	for err == nil {
+		t, ok, err := s.cfg.Registry.ClaimTask(ctx, []string{s.cfg.NodeID, sinceCopyJobs}, accepts)
 		if err != nil || !ok {
 			return r, err
 		}
-		r.Seen++
-		r.Done++
-		s.start(&job{TaskRun: t, began: time.Now()}, s.slots.Take(t.Owner))
+		r.Count(true)
+		j := &job{TaskRun: t, began: time.Now(), hasSlot: !isLight(t) && s.slots.Take(t.Owner)}
+		if t.Resumed {
+			j.began = t.CreatedAt
+		}
+		s.spawn(func() { s.runAndContinue(running, j) })
 	}
-	return r, nil
+	return r, err
 }
 
-// start runs a job of this node. hasSlot says that it has a slot. Otherwise the job waits for one.
-func (s *Service) start(j *job, hasSlot bool) {
+// continueImport claims what the last step has made due. So an import continues at once, also on a node that drains, or whose
+// search is paused. After an error, the search of any node finds the work.
+func (s *Service) continueImport(ctx context.Context, imageID string) {
+	if ctx.Err() == nil {
+		_, _ = s.claim(ctx, ctx, imageID)
+	}
+}
+
+func (s *Service) runAndContinue(ctx context.Context, j *job) {
+	s.runJob(ctx, j)
+	s.releaseHeld(j)
+	s.continueImport(ctx, j.ImageID)
+}
+
+// start runs a job that this node has accepted from a user.
+func (s *Service) start(j *job) {
 	s.mu.Lock()
 	ctx := s.mu.running
+	if ctx != nil {
+		s.spawnLocked(func() { s.runAndContinue(ctx, j) })
+	}
+	s.mu.Unlock()
 	if ctx == nil { // the node stops
-		s.mu.Unlock()
 		s.giveUp(context.Background(), j)
 		s.releaseHeld(j)
-		if hasSlot {
-			s.slots.Release(j.Owner)
-		}
-		return
+		s.releaseSlot(j)
 	}
+}
+
+// spawn runs fn as work for which Register waits. Only the search and other such work may call it.
+func (s *Service) spawn(fn func()) {
+	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.spawnLocked(fn)
+}
+
+func (s *Service) spawnLocked(fn func()) {
 	s.mu.jobs++
 	s.tasks.Go(func() {
-		s.runJob(ctx, j, hasSlot)
-		s.releaseHeld(j)
+		fn()
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.mu.jobs--

@@ -110,11 +110,7 @@ func TestAnyNodeCopiesSignedImage(t *testing.T) {
 	n1.start(Request{Image: active, Method: GlanceDirect, MustSucceed: true})
 	for _, r := range []Request{{Image: staged, Method: GlanceDirect}, {Image: active, Method: CopyImage}} {
 		r.AllStores, r.MustSucceed = true, true
-		task := n1.start(r)
-		if n1.Running() > 0 {
-			t.Fatalf("%s waits for n1", r.Method)
-		}
-		s.wait(task.ID)
+		s.wait(n1.start(r).ID)
 		checkImported(t, s.get(r.Image.ID), image.Active, "main", "second", "third")
 	}
 	s.checkObjects(n2, map[string]int{"main": 2, "second": 2, "third": 2})

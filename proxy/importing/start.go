@@ -3,9 +3,9 @@ package importing
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/url"
 	"slices"
-	"strings"
 	"time"
 
 	"glimpse/proxy/importing/plugins"
@@ -16,15 +16,14 @@ import (
 	"github.com/google/uuid"
 )
 
-// Properties of an image during an import, as in Glance. Clients wait until the first two are empty.
-const (
-	importingProperty = "os_glance_importing_to_stores"
-	failedProperty    = "os_glance_failed_import"
-	lockProperty      = "os_glance_import_task" // id of the task that may change the image
-)
+// errLockChanged says that another request has changed the lock since it was checked.
+var errLockChanged = errors.New("the lock has changed")
+
+// maxLockChanges limits how often a request begins again because of other requests.
+const maxLockChanges = 20
 
 // Import checks the request, locks the image and starts a task. It returns no task if all
-// stores have the image already. The caller has checked the permission. Errors have these
+// stores have the image already. A copy joins the running copies of the image. The caller has checked the permission. Errors have these
 // kinds:
 //
 //   - Invalid: the method, its parameters or the URL are not allowed
@@ -35,15 +34,25 @@ func (s *Service) Import(ctx context.Context, r Request) (registry.Task, error) 
 	if err := s.checkMethod(&r); err != nil {
 		return registry.Task{}, err
 	}
+	for try := 1; ; try++ {
+		task, err := s.tryImport(ctx, r)
+		if !errors.Is(err, errLockChanged) || r.Method != CopyImage || try == maxLockChanges {
+			return task, err
+		}
+	}
+}
+
+func (s *Service) tryImport(ctx context.Context, r Request) (registry.Task, error) {
 	m, err := s.cfg.Registry.Get(ctx, r.Image.ID) // the caller's record may come from a cache
 	if err != nil {
 		return registry.Task{}, err
 	}
 	r.Image = m
+	s.findStores(ctx, r)
 	if err := CheckImage(m, r.Method); err != nil {
 		return registry.Task{}, err
 	}
-	stale, err := s.checkLock(ctx, m)
+	found, err := s.checkLock(ctx, m, r.Method)
 	if err != nil {
 		return registry.Task{}, err
 	}
@@ -51,33 +60,52 @@ func (s *Service) Import(ctx context.Context, r Request) (registry.Task, error) 
 	if err != nil || len(stores) == 0 {
 		return registry.Task{}, err
 	}
-	if n, limit := len(m.Locations)+len(stores), s.cfg.Limits.Locations; limit >= 0 && n > limit {
-		return registry.Task{}, image.Errorf(image.TooLarge, "Image %s would have %d locations, the limit is %d.", m.ID, n, limit)
+	var running []string // the stores of the tasks that the request joins
+	if found.shared {
+		running = listed(m, importingProperty)
 	}
-	if err := s.checkQuota(ctx, m, r.Method); err != nil {
+	added := slices.DeleteFunc(slices.Clone(stores), func(id string) bool { return slices.Contains(running, id) })
+	if len(added) == 0 && found.tasks >= maxJoined {
+		return registry.Task{}, nil
+	}
+	if err := s.checkRoom(ctx, m, r.Method, len(running), len(added)); err != nil {
 		return registry.Task{}, err
 	}
 	j := s.newJob(r, stores)
+	//mutate:replace TestEarlierVersionsClaimNoWorkOfZones found.shared || s.involvesZones(m, stores) => false
+	if found.shared || s.involvesZones(m, stores) {
+		j.Node = sinceCopyJobs
+	}
 	lock := func(m *image.Image) error {
 		if err := CheckImage(*m, r.Method); err != nil {
 			return err
 		}
-		if id, locked := m.Properties[lockProperty]; locked && id != stale {
-			return image.Errorf(image.Conflict, "New operation on image '%s' is not permitted as prior operation is still in progress", m.ID)
+		holder := m.Properties[lockProperty]
+		switch {
+		case holder != "" && holder != found.holder:
+			return image.Wrap(image.Conflict, errLockChanged,
+				"New operation on image '"+m.ID+"' is not permitted as prior operation is still in progress")
+		case holder != "" && found.shared:
+			addListed(m, importingProperty, stores...)
+			removeListed(m, failedProperty, stores...)
+			addListed(m, failedProperty, refused...)
+		default:
+			m.Properties[lockProperty] = j.ID
+			setListed(m, importingProperty, stores)
+			setListed(m, failedProperty, refused)
 		}
-		m.Properties[lockProperty] = j.ID
-		setImporting(m, stores)
-		setFailed(m, strings.Join(slices.Sorted(slices.Values(refused)), ","))
 		delete(m.Properties, registry.StageHostProperty)
 		return nil
 	}
 	if r.Method == GlanceDirect {
 		return s.importStaged(ctx, j, m, lock)
 	}
-	if r.Method == CopyImage {
-		if j.Node, err = s.cfg.Operations.FindReader(ctx, m); err != nil {
+	if r.Method == CopyImage && (j.Node == "" || s.cfg.Operations.StoresDisk(m, stores)) { // only jobs read through the cache
+		reader, err := s.cfg.Operations.FindReader(ctx, m)
+		if err != nil {
 			return registry.Task{}, err
 		}
+		j.Node = cmp.Or(reader, j.Node)
 	}
 	return s.startTask(ctx, j, func(m *image.Image, _ registry.StagedUpload) error {
 		if err := lock(m); err != nil || r.Method == CopyImage {
@@ -85,6 +113,31 @@ func (s *Service) Import(ctx context.Context, r Request) (registry.Task, error) 
 		}
 		return m.SetStatus(image.Importing)
 	})
+}
+
+// findStores makes this node know the stores of a request that other nodes have just recorded.
+func (s *Service) findStores(ctx context.Context, r Request) {
+	all := slices.Clone(r.Image.Locations)
+	for _, store := range r.Stores {
+		all = append(all, image.LocationIn(store, ""))
+	}
+	for _, l := range all {
+		if s.cfg.Operations.Stores().Find(ctx, l) == nil {
+			return
+		}
+	}
+}
+
+// checkRoom checks the limits for a request that adds some stores to the running ones.
+func (s *Service) checkRoom(ctx context.Context, m image.Image, method Method, running, added int) error {
+	//mutate:false TestJoiningNeedsNoRoom
+	if added == 0 {
+		return nil
+	}
+	if n, limit := len(m.Locations)+running+added, s.cfg.Limits.Locations; limit >= 0 && n > limit {
+		return image.Errorf(image.TooLarge, "Image %s would have %d locations, the limit is %d.", m.ID, n, limit)
+	}
+	return s.checkQuota(ctx, m, method)
 }
 
 // newJob returns the job for a request. The description of the request has Glance's format.
@@ -155,9 +208,10 @@ func (s *Service) importStaged(ctx context.Context, j *job, m image.Image, lock 
 	complete := present && !writes && !s.cfg.Operations.NeedsRename(m, up.Location())
 	if complete {
 		s.succeed(j)
-	} else {
-		j.Node = up.Activation.Node // the only node that can read the data, or ""
+	} else if s.hasZone(up.Store) {
+		j.Node = sinceCopyJobs
 	}
+	j.Node = cmp.Or(up.Activation.Node, j.Node) // the only node that can read the data
 	return s.startTask(ctx, j, func(m *image.Image, up registry.StagedUpload) error {
 		if err := lock(m); err != nil {
 			return err
@@ -178,7 +232,7 @@ func (s *Service) importStaged(ctx context.Context, j *job, m image.Image, lock 
 		setData(m, up.Activation)
 		m.VirtualSize = after.virtual
 		applyChanges(m, after.image, after.changed)
-		setImporting(m, rest)
+		setListed(m, importingProperty, rest)
 		if complete {
 			delete(m.Properties, lockProperty)
 		}
@@ -232,7 +286,7 @@ func (s *Service) startTask(ctx context.Context, j *job, fn func(*image.Image, r
 		}
 		return run.Task, err
 	}
-	here := (j.Node == "" || j.Node == s.cfg.NodeID) && s.cfg.Operations.CanWrite(j.parameters().stores)
+	here := slices.Contains([]string{"", sinceCopyJobs, s.cfg.NodeID}, j.Node) && s.canRun(j.TaskRun, j.NeedsToken || j.Staged != "")
 	ready := s.isReady()
 	switch {
 	case j.NeedsToken && !here:
@@ -244,18 +298,16 @@ func (s *Service) startTask(ctx context.Context, j *job, fn func(*image.Image, r
 			return j.Task, err
 		}
 	}
-	slot := here && ready && s.slots.Take(j.Owner)
-	run, _, err := s.storeTask(ctx, j, slot || j.NeedsToken, fn)
+	j.hasSlot = here && ready && !isLight(j.TaskRun) && s.slots.Take(j.Owner)
+	runs := j.hasSlot || j.NeedsToken || here && ready && isLight(j.TaskRun)
+	run, _, err := s.storeTask(ctx, j, runs, fn)
 	if err != nil {
 		s.releaseHeld(j)
-		if slot {
-			s.slots.Release(j.Owner)
-		}
+		s.releaseSlot(j)
 		return j.Task, err
 	}
-	j.TaskRun = run
-	if slot || j.NeedsToken {
-		s.start(j, slot) // it owns j from now on
+	if j.TaskRun = run; runs {
+		s.start(j) // it owns j from now on
 	}
 	return run.Task, nil
 }
@@ -269,28 +321,6 @@ func (s *Service) storeTask(ctx context.Context, j *job, hold bool, fn func(*ima
 		}
 	}
 	return run, m, err
-}
-
-// setImporting sets the list of stores that do not have the image yet.
-func setImporting(m *image.Image, stores []string) {
-	m.Properties[importingProperty] = strings.Join(slices.Sorted(slices.Values(stores)), ",")
-}
-
-func setFailed(m *image.Image, stores string) { m.Properties[failedProperty] = stores }
-
-// addFailed adds a store to the list of stores that could not get the image.
-func addFailed(m *image.Image, store string) {
-	list := append(splitList(m.Properties[failedProperty]), store)
-	slices.Sort(list)
-	setFailed(m, strings.Join(slices.Compact(list), ","))
-}
-
-func removeImporting(m *image.Image, store string) {
-	setImporting(m, slices.DeleteFunc(splitList(m.Properties[importingProperty]), func(id string) bool { return id == store }))
-}
-
-func splitList(s string) []string {
-	return slices.DeleteFunc(strings.Split(s, ","), func(id string) bool { return id == "" })
 }
 
 func sameFormats(a, b image.Image) bool {

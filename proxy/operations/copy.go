@@ -58,8 +58,10 @@ type CopyOptions struct {
 	Progress func(bytes int)
 	// Change changes the record together with the new location. nil: nothing else changes.
 	Change func(*image.Image) error
-	// Turn is closed when the location may be added, so that parallel copies keep their order. nil: at once.
-	Turn <-chan struct{}
+	// Wait gets each part of the data before the store, and can delay it. May be nil.
+	Wait func(data []byte) error
+	// Optional says that no user has asked for the copy. It must then fit into the quota completely.
+	Optional bool
 }
 
 // CopyImport is Copy for an import. The image may have the status importing if it has a location. The status must not
@@ -70,10 +72,14 @@ func (s *Service) CopyImport(ctx context.Context, u Upload, o CopyOptions) error
 	if err != nil {
 		return err
 	}
-	t, err := s.origin.Resolve(ctx, m)
+	if limit := s.cfg.Limits.Locations; limit >= 0 && len(m.Locations) >= limit {
+		return errTooManyLocations(m)
+	}
+	t, err := s.openCopySource(ctx, m, st)
 	if err != nil {
 		return err
 	}
+	defer t.close()
 	up, err := s.cfg.Registry.BeginCopy(ctx, m.ID, st.ID, s.cfg.NodeID)
 	if err != nil {
 		return err
@@ -92,18 +98,14 @@ func (s *Service) CopyImport(ctx context.Context, u Upload, o CopyOptions) error
 	return err
 }
 
+func errTooManyLocations(m image.Image) error {
+	return image.Errorf(image.TooLarge, "Image %s has %d locations, no more are allowed.", m.ID, len(m.Locations))
+}
+
 // copy writes the data and adds the location.
-func (a *attempt) copy(parent context.Context, t origin.Resolved, o CopyOptions) error {
+func (a *attempt) copy(parent context.Context, t *copySource, o CopyOptions) error {
 	var at backends.Locator
-	err := a.writeLeased(parent, func(ctx context.Context) (err error) {
-		if at, err = a.transfer(ctx, t, o.Progress); err == nil && o.Turn != nil {
-			select {
-			case <-o.Turn:
-			case <-ctx.Done():
-			}
-		}
-		return err
-	})
+	err := a.writeLeased(parent, func(ctx context.Context) (err error) { at, err = a.transfer(ctx, t, o); return err })
 	if err != nil {
 		return err
 	}
@@ -115,26 +117,41 @@ func (a *attempt) copy(parent context.Context, t origin.Resolved, o CopyOptions)
 		return err
 	}
 	a.s.Share(after, m)
-	if err := a.s.recordVerifiedCopy(after, m, t, at); err != nil {
+	if err := a.s.recordVerifiedCopy(after, m, t.Resolved, at); err != nil {
 		a.s.cfg.Log.Warn("the stored information about a copy was not saved; it is determined again later", "image", m.ID, "error", err)
 	}
 	return nil
 }
 
 // transfer writes the data, and commits it when it is verified.
-func (a *attempt) transfer(ctx context.Context, t origin.Resolved, progress func(int)) (backends.Locator, error) {
+func (a *attempt) transfer(ctx context.Context, t *copySource, o CopyOptions) (backends.Locator, error) {
+	s, m := a.s, a.u.Image
+	if a.replaces = o.Optional; o.Optional {
+		if err := s.cfg.Quotas.ReserveAll(ctx, a.up.Token, m.OwnerID(), a.u.Announced); err != nil {
+			return backends.Locator{}, err
+		}
+	}
 	if err := a.create(ctx); err != nil {
 		return backends.Locator{}, err
 	}
-	s, m := a.s, a.u.Image
-	p := s.newProof(m, t)
-	if _, err := s.origin.Transfer(ctx, t, io.MultiWriter(p, refusing{a.out}, progressWriter(progress))); err != nil {
+	p := s.newProof(m, t.Resolved)
+	if err := t.writeTo(ctx, io.MultiWriter(waitingWriter(o.Wait), p, refusing{a.out}, progressWriter(o.Progress))); err != nil {
 		return backends.Locator{}, err
 	}
 	if err := p.requireGood(ctx); err != nil {
 		return backends.Locator{}, err
 	}
 	return a.commit(ctx)
+}
+
+// waitingWriter is a writer that only delays bytes.
+type waitingWriter func([]byte) error
+
+func (f waitingWriter) Write(b []byte) (int, error) {
+	if f == nil {
+		return len(b), nil
+	}
+	return len(b), f(b)
 }
 
 // requireGood returns an error unless the data that was read for a copy is correct.
@@ -168,7 +185,7 @@ func (a *attempt) recordCopy(ctx context.Context, at backends.Locator, fn func(*
 		case len(s.stores.In(*m, st.ID)) > 0: // another copy was faster
 			return image.Wrap(image.Conflict, ErrHasIt, "Another copy was faster.")
 		case limit >= 0 && len(m.Locations) >= limit:
-			return image.Errorf(image.TooLarge, "Image %s has %d locations, no more are allowed.", m.ID, len(m.Locations))
+			return errTooManyLocations(*m)
 		}
 		m.Locations = append(m.Locations, image.Location{
 			URL: image.Secret(at.Reveal()), Metadata: s.stores.Metadata(st, at, nil), Status: string(image.Active),
@@ -228,7 +245,7 @@ func (s *Service) storeAgain(
 	ctx context.Context, m image.Image, l image.Location, t origin.Audited, r replacement, fill func(context.Context, io.Writer) error,
 ) error {
 	if limit := s.cfg.Limits.Locations; !r.removesOld && limit >= 0 && len(m.Locations) >= limit {
-		return image.Errorf(image.TooLarge, "Image %s has %d locations, no more are allowed.", m.ID, len(m.Locations))
+		return errTooManyLocations(m)
 	}
 	up, err := s.cfg.Registry.BeginCopy(ctx, m.ID, t.Store.ID, s.cfg.NodeID)
 	if err != nil {

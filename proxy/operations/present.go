@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"glimpse/backends"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
+
+	"github.com/google/uuid"
 )
 
 // A row says that an object was complete once. A cleanup job or a restore may have removed or shortened the object
@@ -61,4 +64,26 @@ func (s *Service) checkObject(ctx context.Context, imageID string, l image.Locat
 			"The image's data has %d bytes in its store instead of %d. Upload or import the data again.", info.Size, size)
 	}
 	return nil
+}
+
+// CheckUnused returns an error unless the store has confirmed that the image's copy has no clones there.
+func (s *Service) CheckUnused(ctx context.Context, m image.Image, store string) error {
+	for _, l := range s.stores.In(m, store) {
+		if err := s.checkNotInUse(ctx, m, l); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Answers reports whether a store answers a request. It asks for an object that nobody has written.
+func (s *Service) Answers(ctx context.Context, store string) bool {
+	st := s.stores.ByID(store)
+	w, err := st.Backend.Create(ctx, uuid.NewString()+"-"+strings.ReplaceAll(uuid.NewString(), "-", ""), 0)
+	if err == nil {
+		at := w.Locator().AsOwn()
+		_ = w.Cancel() // nothing was written
+		_, err = st.Backend.Stat(ctx, at)
+	}
+	return ctx.Err() == nil && !errors.Is(err, backends.ErrUnavailable)
 }

@@ -45,6 +45,9 @@ func (db *DB) completeUpload(ctx context.Context, op, token string, status image
 				return err
 			}
 		}
+		if status == image.Importing {
+			w.place = w.findPlace(old.ID, at.Store)
+		}
 		if stored, err = w.addLocation(old, a, fn); err != nil {
 			return err
 		}
@@ -89,6 +92,8 @@ func (db *DB) CompleteCopy(ctx context.Context, token, holder string, fn func(*i
 		if old == nil || !at.isLive() {
 			return errUploadOver()
 		}
+		//mutate:delete proxy/importing.TestStoresKeepTheOrderOfTheRequest
+		w.place = w.findPlace(old.ID, at.Store)
 		stored, err = w.changeImage(old, fn)
 		w.settleName(&at, stored.Locations...)
 		for _, l := range stored.Locations {

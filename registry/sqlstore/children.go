@@ -120,6 +120,10 @@ func (w *writer) updateLocations(old *record, m image.Image) {
 }
 
 func (w *writer) insertLocation(id string, l image.Location) {
+	if row := w.takePlace(l); row != 0 {
+		w.deleteLocationData(row)
+		return
+	}
 	res, err := w.ExecContext(w.ctx, "INSERT INTO image_locations (image_id, value, meta_data, status, created_at, updated_at, deleted) VALUES (?, ?, ?, ?, ?, ?, 0)",
 		id, w.encrypt(l.URL), encodeMetadata(l.Metadata), cmp.Or(l.Status, string(image.Active)), w.timeText(), w.timeText())
 	if err != nil {

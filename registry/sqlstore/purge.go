@@ -40,6 +40,7 @@ var (
 var leftovers = []leftover{
 	{tablePrefix + "image_version", "image_id", "", ofImages},
 	{tablePrefix + "hashing", "image_id", "", ofImages},
+	{copyJobTable, "image_id", "", ofImages},
 	{tablePrefix + "pinned_images", "image_id", "", ofImages},
 	{tablePrefix + "cache_queue", "image_id", "", ofImages},
 	{tablePrefix + "cache_zone_queue", "image_id", "", ofImages},

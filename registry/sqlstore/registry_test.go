@@ -91,6 +91,7 @@ func testConformance(t *testing.T, open openRegistry) {
 		{"conversions", longLease, conversionTests},
 		{"lapsed uploads", expiringLease, lapseTests},
 		{"tasks", longLease, taskTests},
+		{"copy jobs", longLease, copyJobTests},
 		{"expired tasks", expiringLease, expiredTaskTests},
 		{"manifests", longLease, manifestTests},
 		{"hashings", longLease, testGroup{"an image waits to be hashed": testHashing}},

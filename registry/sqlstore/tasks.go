@@ -14,6 +14,8 @@ import (
 
 const taskColumns = "t.id, t.type, t.status, t.owner, t.image_id, t.user_id, t.request_id, t.created_at, t.updated_at, t.expires_at, i.input, i.result, i.message"
 
+const taskRunColumns = taskColumns + ", g.task_id, g.lease, g.node, g.staged, g.roles, g.needs_token, g.attempts"
+
 const taskTables = " FROM tasks t LEFT JOIN task_info i ON i.task_id = t.id"
 
 // taskSortKeys are the columns by which tasks can be sorted. Only expires_at can be NULL.
@@ -104,6 +106,16 @@ func parseTask(c []cell) (t registry.Task, err error) {
 	return t, cmp.Or(err, expiryErr)
 }
 
+// parseTaskRun parses taskRunColumns.
+func parseTaskRun(c []cell) (registry.TaskRun, error) {
+	t, err := parseTask(c)
+	r := registry.TaskRun{Task: t, Lease: c[14].String, Node: c[15].String, Staged: c[16].String, NeedsToken: c[18].bool(), Attempts: int(c[19].int())}
+	if r.Resumed = r.Lease == ""; c[17].String != "" {
+		r.Roles = strings.Split(c[17].String, ",")
+	}
+	return r, err
+}
+
 // decodeObject returns nil for a text that is no JSON object. A Glance may have stored it.
 func decodeObject(text string) (v map[string]any) {
 	_ = json.Unmarshal([]byte(text), &v)
@@ -190,31 +202,29 @@ func encodeObject(v map[string]any) (any, error) {
 }
 
 // ClaimTask claims the task with the oldest expired lease. It removes the leases of those that a Glance has ended.
-func (db *DB) ClaimTask(ctx context.Context, node string, accept func(registry.Task) bool) (r registry.TaskRun, ok bool, err error) {
+func (db *DB) ClaimTask(ctx context.Context, nodes []string, accept func(registry.TaskRun) bool) (r registry.TaskRun, ok bool, err error) {
 	lease := newToken()
 	for !ok {
-		id, err := db.findClaimable(ctx, node, accept)
+		id, err := db.findClaimable(ctx, nodes, accept)
 		if err != nil || id == "" {
 			return r, false, db.wrap(ctx, "claim task", err)
 		}
 		err = db.write(ctx, "claim task", func(w *writer) error {
 			ok = false
-			c := w.row("SELECT node, staged, roles, needs_token, attempts FROM glimpse_tasks WHERE task_id = ? AND lease_until <= "+db.dialect.currentTime()+db.dialect.forUpdate(), id)
-			if c == nil { // another node was faster
-				return nil
+			if w.row("SELECT 1 FROM glimpse_tasks WHERE task_id = ? AND lease_until <= "+db.dialect.currentTime()+db.dialect.forUpdate(), id) == nil {
+				return nil // another node was faster
 			}
-			tasks, err := db.queryTasks(ctx, w, " WHERE t.id = ? AND t.deleted = 0 AND t.status IN ('pending', 'processing')", id)
+			runs, err := queryRows(ctx, w, parseTaskRun, "SELECT "+taskRunColumns+taskTables+" JOIN glimpse_tasks g ON g.task_id = t.id"+
+				" WHERE t.id = ? AND t.deleted = 0 AND t.status IN ('pending', 'processing')", id)
 			if err != nil {
 				return err
 			}
-			if len(tasks) == 0 {
+			if len(runs) == 0 {
 				w.exec("DELETE FROM glimpse_tasks WHERE task_id = ?", id)
 				return w.removeQueries(id)
 			}
-			r, ok = registry.TaskRun{Task: tasks[0], Lease: lease, Node: c[0].String, Staged: c[1].String, NeedsToken: c[3].bool(), Attempts: int(c[4].int()) + 1}, true
-			if roles := c[2].String; roles != "" {
-				r.Roles = strings.Split(roles, ",")
-			}
+			r, ok = runs[0], true
+			r.Lease, r.Attempts = lease, r.Attempts+1
 			w.exec("UPDATE glimpse_tasks SET lease = ?, attempts = ?, lease_until = "+db.dialect.currentTime()+" + ? WHERE task_id = ?",
 				lease, r.Attempts, db.config.UploadLease.Microseconds(), id)
 			return nil
@@ -228,16 +238,17 @@ func (db *DB) ClaimTask(ctx context.Context, node string, accept func(registry.T
 
 // findClaimable returns the first task without a lease that has ended, or that the node accepts. Usually there is
 // none, so it takes no lock.
-func (db *DB) findClaimable(ctx context.Context, node string, accept func(registry.Task) bool) (id string, err error) {
-	_, err = queryRows(ctx, db.pool, func(c []cell) (t registry.Task, err error) {
-		t, err = parseTask(c)
+func (db *DB) findClaimable(ctx context.Context, nodes []string, accept func(registry.TaskRun) bool) (id string, err error) {
+	nodes = append([]string{""}, nodes...)
+	_, err = queryRows(ctx, db.pool, func(c []cell) (registry.TaskRun, error) {
+		t, err := parseTaskRun(c)
 		if err == nil && id == "" && (t.ID == "" || t.Status.Ended() || accept(t)) { // without an id, it is deleted
 			id = c[13].String
 		}
 		return t, err
-	}, "SELECT "+taskColumns+", g.task_id FROM glimpse_tasks g"+
+	}, "SELECT "+taskRunColumns+" FROM glimpse_tasks g"+
 		" LEFT JOIN tasks t ON t.id = g.task_id AND t.deleted = 0 LEFT JOIN task_info i ON i.task_id = g.task_id"+
-		" WHERE g.lease_until <= "+db.dialect.currentTime()+" AND (g.node = '' OR g.node = ?) ORDER BY g.lease_until, g.task_id", node)
+		" WHERE g.lease_until <= "+db.dialect.currentTime()+" AND g.node"+inList(nodes)+" ORDER BY g.lease_until, g.task_id", appendStrings(nil, nodes)...)
 	return id, err
 }
 
@@ -268,7 +279,7 @@ func (db *DB) ReleaseTask(ctx context.Context, r registry.TaskRun) error {
 }
 
 // EndTask stores the result of a task and changes its image.
-func (db *DB) EndTask(ctx context.Context, r registry.TaskRun, fn func(*image.Image) error) (image.Image, error) {
+func (db *DB) EndTask(ctx context.Context, r registry.TaskRun, fn func(*registry.Imports) error) (image.Image, error) {
 	if err := registry.CheckText("Message", r.Message, 65535); err != nil {
 		return image.Image{}, err
 	}
@@ -287,10 +298,10 @@ func (db *DB) EndTask(ctx context.Context, r registry.TaskRun, fn func(*image.Im
 		if w.exec("DELETE FROM glimpse_tasks WHERE task_id = ? AND lease = ?", r.ID, r.Lease) == 0 {
 			return errTaskOver()
 		}
+		if stored, err = w.changeImports(r.ImageID, old, fn); err != nil {
+			return err
+		}
 		if old != nil {
-			if stored, err = w.changeImage(old, fn); err != nil {
-				return err
-			}
 			//mutate:delete proxy/importing.TestNodeCrashesAtEachStep
 			if err := w.markRemoved(old, stored); err != nil {
 				return err
@@ -326,7 +337,11 @@ func (db *DB) abandonTasks(ctx context.Context, message string) error {
 		return db.wrap(ctx, "abandon tasks", err)
 	}
 	for _, r := range runs {
-		_, err := db.EndTask(ctx, r, func(m *image.Image) error {
+		_, err := db.EndTask(ctx, r, func(x *registry.Imports) error {
+			m := x.Image
+			if x.Jobs = nil; m == nil {
+				return nil
+			}
 			for name := range m.Properties {
 				if strings.HasPrefix(name, "os_glance_import") {
 					delete(m.Properties, name)

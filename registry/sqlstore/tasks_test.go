@@ -31,7 +31,8 @@ var taskTests = testGroup{
 		}
 		run.Status, run.Message, run.Result = registry.TaskFailure, "broken", map[string]any{"image_id": m.ID}
 		run.ExpiresAt = ptr(time.Now().UTC().Add(time.Hour).Truncate(time.Second))
-		after, err := r.EndTask(t.Context(), run, func(m *image.Image) error {
+		after, err := r.EndTask(t.Context(), run, func(x *registry.Imports) error {
+			m := x.Image
 			delete(m.Properties, lockProperty)
 			return m.SetStatus(image.Queued)
 		})
@@ -46,7 +47,7 @@ var taskTests = testGroup{
 			t.Error(d)
 		}
 		checkKind(t, r.RenewTask(t.Context(), run, ""), image.Gone)
-		_, err = r.EndTask(t.Context(), run, func(*image.Image) error { t.Error("the image of an ended task was changed"); return nil })
+		_, err = r.EndTask(t.Context(), run, func(*registry.Imports) error { t.Error("the image of an ended task was changed"); return nil })
 		checkKind(t, err, image.Gone)
 	},
 	"ended task has no lease": func(t *testing.T, r registry.Registry) {
@@ -74,7 +75,7 @@ var taskTests = testGroup{
 		run = startTask(t, r, run, true)
 		check(run.ID, signed) // another node may have to continue it
 		run.Status = registry.TaskFailure
-		_, err := r.EndTask(t.Context(), run, func(m *image.Image) error { return m.SetStatus(image.Queued) })
+		_, err := r.EndTask(t.Context(), run, func(x *registry.Imports) error { return x.Image.SetStatus(image.Queued) })
 		testkit.Must(t, err)
 		check(run.ID, hidden)
 
@@ -112,7 +113,7 @@ var taskTests = testGroup{
 		run.Node = "n7"
 		startTask(t, r, run, false)
 		checkNotClaimable(t, r, run.ID)
-		if _, ok, err := r.ClaimTask(t.Context(), "n7", func(registry.Task) bool { return false }); ok || err != nil {
+		if _, ok, err := r.ClaimTask(t.Context(), []string{"n7"}, func(registry.TaskRun) bool { return false }); ok || err != nil {
 			t.Errorf("a refused task was claimed: %v", err)
 		}
 		if _, ok := claimTask(t, r, "n7", run.ID); !ok {
@@ -125,7 +126,7 @@ var taskTests = testGroup{
 		claims := make(chan bool, 4)
 		for range 4 {
 			go func() {
-				got, ok, err := r.ClaimTask(t.Context(), "n2", anyTask)
+				got, ok, err := r.ClaimTask(t.Context(), []string{"n2"}, anyTask)
 				if err != nil {
 					t.Error(err)
 				}
@@ -147,7 +148,12 @@ var taskTests = testGroup{
 		run := startTask(t, r, newRun(m.ID), true)
 		deleteImage(t, r, m.ID)
 		run.Status, run.Message = registry.TaskFailure, "The image was deleted."
-		_, err := r.EndTask(t.Context(), run, func(*image.Image) error { t.Error("a deleted image was changed"); return nil })
+		_, err := r.EndTask(t.Context(), run, func(x *registry.Imports) error {
+			if x.Image != nil {
+				t.Error("a deleted image can be changed")
+			}
+			return nil
+		})
 		testkit.Must(t, err)
 		if got, err := r.Task(t.Context(), run.ID); err != nil || got.Status != registry.TaskFailure {
 			t.Errorf("got %#v %v", got, err)
@@ -230,10 +236,10 @@ var expiredTaskTests = testGroup{
 		}
 		checkKind(t, r.RenewTask(t.Context(), old, ""), image.Gone)
 		old.Status = registry.TaskSuccess
-		_, err := r.EndTask(t.Context(), old, func(*image.Image) error { t.Error("the former owner changed the image"); return nil })
+		_, err := r.EndTask(t.Context(), old, func(*registry.Imports) error { t.Error("the former owner changed the image"); return nil })
 		checkKind(t, err, image.Gone)
 		run.Status = registry.TaskSuccess
-		_, err = r.EndTask(t.Context(), run, func(*image.Image) error { return nil })
+		_, err = r.EndTask(t.Context(), run, func(*registry.Imports) error { return nil })
 		testkit.Must(t, err)
 	},
 	"late staging is refused":     testLateStaging,
@@ -270,12 +276,12 @@ func checkNotClaimable(t *testing.T, r registry.Registry, id string) {
 	}
 }
 
-func anyTask(registry.Task) bool { return true }
+func anyTask(registry.TaskRun) bool { return true }
 
 func claimTask(t *testing.T, r registry.Registry, node, id string) (registry.TaskRun, bool) {
 	t.Helper()
 	for {
-		run, ok, err := r.ClaimTask(t.Context(), node, anyTask)
+		run, ok, err := r.ClaimTask(t.Context(), []string{node}, anyTask)
 		testkit.Must(t, err)
 		if !ok || run.ID == id {
 			return run, ok

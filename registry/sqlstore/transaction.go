@@ -94,6 +94,8 @@ type writer struct {
 	ctx  context.Context
 	err  error     // that has ended the transaction
 	time time.Time // of the rows that the transaction changes for the last locked image; zero before the first one
+	// place is the row that the next new location gets; see findPlace. 0: a new row.
+	place int64
 }
 
 // fail ends the transaction with an error. It does nothing if err is nil.

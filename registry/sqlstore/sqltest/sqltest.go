@@ -119,7 +119,8 @@ func (s *Store) Exec(statements ...string) {
 
 // ExpireUploadLeases does the same for the registry in the given file.
 func ExpireUploadLeases(path string) error {
-	return execute(path, "UPDATE glimpse_uploads SET lease_until = 0", "UPDATE glimpse_tasks SET lease_until = 0")
+	return execute(path, "UPDATE glimpse_uploads SET lease_until = 0", "UPDATE glimpse_tasks SET lease_until = 0",
+		"UPDATE glimpse_copy_jobs SET due = due - 3600000000")
 }
 
 func execute(path string, statements ...string) error {
