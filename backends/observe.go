@@ -28,6 +28,14 @@ func WithPurpose(ctx context.Context, p Purpose) context.Context {
 	return context.WithValue(ctx, purposeKey{}, p)
 }
 
+// PurposeOf returns the purpose of the reads under ctx.
+func PurposeOf(ctx context.Context) Purpose {
+	if p, ok := ctx.Value(purposeKey{}).(Purpose); ok {
+		return p
+	}
+	return PurposeFetch
+}
+
 // Observe reports the reads from s to an observer.
 func Observe(s Store, o Observer) Store { return observedStore{s, o} }
 
@@ -50,11 +58,7 @@ func (s observedStore) Open(ctx context.Context, at Locator, validator string, o
 	if s.o.Read == nil {
 		return r, nil
 	}
-	p, ok := ctx.Value(purposeKey{}).(Purpose)
-	if !ok {
-		p = PurposeFetch
-	}
-	return countedReader{r, s.o.Read, p}, nil
+	return countedReader{r, s.o.Read, PurposeOf(ctx)}, nil
 }
 
 func (s observedStore) reportError(op string, err error) {

@@ -243,6 +243,9 @@ func (r *request) appendLocation(m *image.Image, input locationInput, patch *ima
 		if !ok {
 			return image.Errorf(image.Conflict, "Another request has changed the image. Try again.")
 		}
+		if store, ok := found.Metadata[image.StoreKey]; ok && p.Direct { // only the cluster may know its fsid
+			p.Metadata[image.StoreKey] = store
+		}
 		p.Size = found.Size
 		switch {
 		case m.Size == nil || *m.Size == 0:

@@ -73,10 +73,10 @@ func (s *Server) storeInfo(st origin.Store) view.StoreInfo {
 	return info
 }
 
-// storeOfPath returns the id of the store in the path, if this node has the store.
+// storeOfPath returns the id of the store in the path, if this node knows the store.
 func (r *request) storeOfPath() (string, error) {
 	store, err := r.pathParam("store")
-	if err == nil && !slices.Contains(r.server.storeIDs(), store) {
+	if err == nil && r.server.cfg.Operations.Stores().ByID(store) == nil {
 		err = image.Errorf(image.Conflict, "The selected store %s is not available on this node.", truncate(store))
 	}
 	return store, err
@@ -129,9 +129,8 @@ func (r *request) preferredStores(m image.Image) ([]string, error) {
 	if err := r.authorize("download_from_store", m); err != nil {
 		return nil, err
 	}
-	known := r.server.storeIDs()
 	for _, id := range list {
-		if !slices.Contains(known, id) {
+		if r.server.cfg.Operations.Stores().ByID(id) == nil {
 			if cached, err := r.server.cfg.Caches.CachedImages(r.ctx, m.ID); err == nil && len(cached) > 0 {
 				return nil, nil // as in Glance: the data comes from no store
 			}

@@ -67,6 +67,7 @@ type ServerConfig struct {
 	Identity  *ca.Identity // nil: plain text, on loopback only
 	Log       *slog.Logger // nil: slog.Default
 	EdgeRelay EdgeRelay    // nil: there are no edge nodes
+	StoreWork StoreWork    // nil: requests for work on stores get 404
 	// SupportReport describes this node for a bug report. nil: requests for it get 404.
 	SupportReport func(context.Context) ([]byte, error)
 	// Report answers a question about this node, with up to MaxAnswer bytes: without one, about its status. nil: requests
@@ -128,10 +129,10 @@ type Server struct {
 	inbox         *connListener
 	hijackedConns sync.WaitGroup // connections that links and relays use
 
-	zone, home, reader, resident, stat, calls, links, relays slots
-	counts                                                   serverCounters
-	refuseLog                                                *rate.Limiter // prevents that other hosts fill the log
-	busyLog, connLog                                         *rate.Limiter // for limits that normal load can reach, too
+	zone, home, reader, resident, stat, calls, links, relays, storeWork slots
+	counts                                                              serverCounters
+	refuseLog                                                           *rate.Limiter // prevents that other hosts fill the log
+	busyLog, connLog                                                    *rate.Limiter // for limits that normal load can reach, too
 }
 
 // NewServer returns a server that does not listen yet.
@@ -140,7 +141,7 @@ func NewServer(c ServerConfig) *Server {
 	s := &Server{
 		cfg: c, zone: make(slots, c.MaxZoneRequests), home: make(slots, c.MaxHomeRequests), reader: make(slots, c.MaxHomeRequests), resident: make(slots, c.MaxResidentRequests),
 		stat: make(slots, c.MaxStats), calls: make(slots, c.MaxCalls), links: make(slots, c.MaxLinks), relays: make(slots, c.MaxRelays),
-		inbox:     newConnListener(),
+		inbox: newConnListener(), storeWork: make(slots, maxStoreWork),
 		refuseLog: rate.NewLimiter(1, 20), busyLog: rate.NewLimiter(limitLogRate, 1), connLog: rate.NewLimiter(limitLogRate, 1),
 	}
 	base, stop := context.WithCancel(context.Background())
@@ -150,6 +151,9 @@ func NewServer(c ServerConfig) *Server {
 	s.handleCalls(mux)
 	if c.SupportReport != nil {
 		mux.HandleFunc(PathSupport, s.handleSupport)
+	}
+	if c.StoreWork != nil {
+		mux.HandleFunc(PathStoreWork, s.handleStoreWork)
 	}
 	if c.EdgeRelay != nil {
 		mux.HandleFunc(PathMembers, s.handleMembers)
@@ -212,6 +216,8 @@ const unusedTime = time.Second
 func (s *Server) Shutdown(ctx context.Context) error {
 	defer time.AfterFunc(unusedTime, s.requestStates.closeUnused).Stop()
 	err := s.http.Shutdown(ctx)
+	//mutate:delete TestShutdownWaitsForStoreWork
+	s.awaitStoreWork(ctx)
 	s.stop()
 	if err != nil {
 		_ = s.http.Close()

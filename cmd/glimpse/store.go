@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"os/signal"
 	"strconv"
@@ -114,7 +113,7 @@ func (c storeList) Run(ctx context.Context, out io.Writer) error {
 	return c.withStoresFor(ctx, node.Reading, func(ctx context.Context, w *node.StoreAdmin) error {
 		count, bytes := map[string]int{}, map[string]int64{}
 		err := w.ForEachImage(ctx, func(m image.Image) error {
-			for _, st := range w.Stores().All() {
+			for _, st := range w.Stores().Known() {
 				if len(w.Stores().In(m, st.ID)) > 0 {
 					count[st.ID]++
 					bytes[st.ID] += imageSize(m)
@@ -126,7 +125,7 @@ func (c storeList) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		var rows []storeRow
-		for _, st := range w.Stores().All() {
+		for _, st := range w.Stores().Known() {
 			can := st.Backend.Caps()
 			rows = append(rows, storeRow{
 				Store: st.ID, Type: st.Type, Images: count[st.ID], Bytes: bytes[st.ID], Weight: st.Weight, Description: st.Description,
@@ -240,8 +239,7 @@ func (c storeClean) Run(ctx context.Context, out io.Writer) error {
 				return err
 			}
 		}
-		reaper := registry.Reaper{Uploads: w.DB, Deleter: w.Service, Access: w.Origin.Reach(), Log: slog.New(slog.DiscardHandler)}
-		reaped, rerr := reaper.RunOnce(ctx)
+		reaped, rerr := w.Reap(ctx)
 		//mutate:replace TestStoreCommandsChangeOnlySelectedData c.Idle => 0
 		swept, serr := w.Sweep(ctx, c.Idle)
 		fmt.Fprintf(out, "deleted %d unfinished uploads and copies, kept %d\n", reaped.Done+swept.Done, reaped.Kept+swept.Kept)

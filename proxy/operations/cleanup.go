@@ -38,15 +38,31 @@ func (s *Service) Sweep(ctx context.Context, idle time.Duration) (registry.Repor
 		return r, err
 	}
 	var errs []error
-	for _, st := range s.stores.All() {
-		if st.ReadOnly || !st.Backend.Caps().Pending {
+	for _, st := range s.stores.Known() {
+		far, isFar := asFarStore(&st)
+		if st.ReadOnly || !st.Backend.Caps().Pending || st.Recorded && !isFar {
 			continue
 		}
-		if err := errors.Join(s.sweepStore(ctx, &st, idle, &r), s.emptyTrash(ctx, &st, &r)); err != nil {
+		var swept registry.Report
+		var err error
+		if isFar {
+			swept, err = far.Sweep(ctx, idle)
+		} else {
+			swept, err = s.sweepAll(ctx, &st, idle)
+		}
+		r.Seen, r.Done, r.Kept = r.Seen+swept.Seen, r.Done+swept.Done, r.Kept+swept.Kept
+		// The nodes of an absent site sweep their store when they are back.
+		if err != nil && !(st.Recorded && errors.Is(err, backends.ErrUnavailable)) {
 			errs = append(errs, fmt.Errorf("store %s: %w", st.ID, err))
 		}
 	}
 	return r, errors.Join(errs...)
+}
+
+// sweepAll is Sweep for one store.
+func (s *Service) sweepAll(ctx context.Context, st *origin.Store, idle time.Duration) (r registry.Report, err error) {
+	err = errors.Join(s.sweepStore(ctx, st, idle, &r), s.emptyTrash(ctx, st, &r))
+	return r, err
 }
 
 func (s *Service) emptyTrash(ctx context.Context, st *origin.Store, r *registry.Report) error {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"glimpse/backends"
 	"glimpse/proxy/origin"
@@ -44,9 +45,7 @@ func (s *Service) Delete(ctx context.Context, m image.Image) error {
 	}
 	cleanupCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
 	defer cancel()
-	for _, l := range deleted.Locations {
-		s.deleteDataOrDefer(cleanupCtx, deleted, l)
-	}
+	s.deleteAllData(cleanupCtx, deleted, deleted.Locations)
 	if staged {
 		s.discardStaged(cleanupCtx, deleted.ID)
 	}
@@ -60,7 +59,7 @@ func (s *Service) adoptData(ctx context.Context, m image.Image) error {
 		if !s.IsReplaceable(m, l) {
 			continue
 		}
-		near, err := s.origin.IsNear(ctx, l)
+		near, err := s.canRemove(ctx, l)
 		if err == nil && near {
 			err = s.cfg.Registry.AdoptObject(ctx, m.ID, s.stores.Of(l).ID, s.cfg.NodeID, l.URL)
 		}
@@ -87,6 +86,20 @@ func (s *Service) checkNotInUse(ctx context.Context, m image.Image, l image.Loca
 		return origin.Unavailable(err)
 	}
 	return nil
+}
+
+// deleteAllData is deleteDataOrDefer for several locations. Those in other zones go at the same time, so that an absent
+// site does not use up the time for the others.
+func (s *Service) deleteAllData(ctx context.Context, m image.Image, locations []image.Location) {
+	var far sync.WaitGroup
+	defer far.Wait()
+	for _, l := range locations {
+		if _, ok := asFarStore(s.stores.Of(l)); ok {
+			far.Go(func() { s.deleteDataOrDefer(ctx, m, l) })
+		} else {
+			s.deleteDataOrDefer(ctx, m, l)
+		}
+	}
 }
 
 // deleteDataOrDefer is deleteData, but after an error the reaper tries again.
@@ -130,7 +143,7 @@ func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Locatio
 	at := origin.Locator(m.ID, l)
 	ours := st != nil && !st.ReadOnly
 	if ours {
-		near, err := s.origin.IsNear(ctx, l)
+		near, err := s.canRemove(ctx, l)
 		if err != nil {
 			return err
 		}
@@ -139,7 +152,7 @@ func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Locatio
 	if ours && at.IsOwn() {
 		up, err := s.cfg.Registry.ReleaseObject(ctx, m.ID, st.ID, s.cfg.NodeID, l.URL)
 		if err == nil {
-			_, err = s.disposer().Dispose(ctx, up)
+			err = s.dispose(ctx, up)
 		}
 		return err
 	}
@@ -158,7 +171,7 @@ func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Locatio
 	// As in Glance, the object that a user's location names belongs to the image.
 	up, err := s.cfg.Registry.ReleaseForeign(ctx, m.ID, st.ID, s.cfg.NodeID, l.URL)
 	if err == nil {
-		_, err = s.disposer().Dispose(ctx, up)
+		err = s.dispose(ctx, up)
 	}
 	return err
 }
@@ -179,11 +192,6 @@ func (s *Service) DeleteForeign(ctx context.Context, up registry.Upload) error {
 
 // CheckMayDelete returns an error if this node must not make other services delete what belongs to an image.
 func (s *Service) CheckMayDelete(ctx context.Context) error { return s.cfg.Registry.CheckMember(ctx) }
-
-// disposer deletes the objects that the registry permits to delete.
-func (s *Service) disposer() registry.Disposer {
-	return registry.Disposer{Uploads: s.cfg.Registry, Deleter: s, Access: s.origin.Reach()}
-}
 
 // remove deletes an object. A missing object is not an error.
 func (s *Service) remove(ctx context.Context, st *origin.Store, at backends.Locator) error {

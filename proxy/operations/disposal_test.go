@@ -77,6 +77,7 @@ func TestCopyOfDatabaseDeletesNothing(t *testing.T) {
 		"reaper":   func() error { _, err := reaper.RunOnce(t.Context()); return err },
 		"scrubber": func() error { _, err := twin.Scrub(t.Context(), 0); return err },
 		"sweeper":  func() error { _, err := twin.Sweep(t.Context(), 0); return err },
+		"worker":   func() error { _, err := twin.SweepHere(t.Context(), "main", 0); return err },
 	} {
 		if err := run(); !errors.Is(err, registry.ErrCopiedDatabase) {
 			t.Errorf("%s of the copy: %v", what, err)

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"glimpse/backends"
@@ -58,6 +60,9 @@ func (s *Service) Locate(url string, metadata map[string]string) (NewLocation, e
 func (s *Service) DetermineSize(ctx context.Context, p NewLocation, m image.Image, trusted bool) (NewLocation, error) {
 	ctx, cancel := context.WithTimeout(backends.WithProposedLocation(ctx), sizeTimeout)
 	defer cancel()
+	if st := s.findCluster(ctx, p, m.ID); st != nil {
+		p.Metadata = s.stores.Metadata(st, backends.NewLocator(p.URL.Reveal()), p.Metadata)
+	}
 	at := backends.NewLocator(p.URL.Reveal())
 	if trusted {
 		at = origin.Locator(m.ID, p.Location)
@@ -77,6 +82,34 @@ func (s *Service) DetermineSize(ctx context.Context, p NewLocation, m image.Imag
 	}
 	p.Size, p.Validator = info.Size, info.Validator
 	return p, nil
+}
+
+// findCluster returns the store of a snapshot that several stores claim, or nil. Sites often have pools with the same name,
+// and only the cluster knows its fsid if the Ceph configuration lacks it.
+func (s *Service) findCluster(ctx context.Context, p NewLocation, imageID string) *origin.Store {
+	owners := slices.DeleteFunc(s.stores.Known(), func(st origin.Store) bool {
+		return !p.Direct || st.Zone == "" || st.Owns == nil || !st.Owns(backends.NewLocator(p.URL.Reveal()))
+	})
+	if len(owners) < 2 {
+		return nil
+	}
+	// All stores are asked at once, so that an absent site delays no other one.
+	ctx, found := context.WithCancel(ctx)
+	defer found()
+	var asking sync.WaitGroup
+	var match atomic.Pointer[origin.Store]
+	for _, st := range owners {
+		if d, ok := backends.As[backends.DirectStore](st.Backend); ok {
+			asking.Go(func() {
+				if at, err := d.DirectLocation(ctx, imageID); err == nil && at.Reveal() == p.URL.Reveal() {
+					match.Store(&st)
+					found()
+				}
+			})
+		}
+	}
+	asking.Wait()
+	return match.Load()
 }
 
 // checkReadable returns an error if users may not add the location to image m. The node reads the configured stores

@@ -216,9 +216,7 @@ func (b *verifiedBody) Close() error {
 func (s *Service) DeleteRemoved(ctx context.Context, m image.Image, removed []image.Location) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
 	defer cancel()
-	for _, l := range removed {
-		s.deleteDataOrDefer(ctx, m, l)
-	}
+	s.deleteAllData(ctx, m, removed)
 }
 
 // discardStaged deletes the staged data of a deleted image. If that fails, the reaper tries again.
@@ -228,7 +226,7 @@ func (s *Service) discardStaged(ctx context.Context, imageID string) {
 		return
 	}
 	if err == nil {
-		_, err = s.disposer().Dispose(ctx, up.Upload)
+		err = s.dispose(ctx, up.Upload)
 	}
 	if err != nil {
 		s.cfg.Log.Log(ctx, registry.LogLevel(err), "the staged data of a deleted image could not be removed: the reaper tries again", "image", imageID, "error", err)

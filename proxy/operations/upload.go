@@ -414,17 +414,11 @@ func (a *attempt) abandon(parent context.Context) {
 	clean := !a.committed && left == nil
 	err := a.s.cfg.Registry.AbortUpload(ctx, a.up.Token, clean)
 	if err == nil && !clean {
-		err = a.discard(ctx)
+		err = a.s.dispose(ctx, a.up)
 	}
 	if err != nil {
 		a.s.cfg.Log.Log(ctx, registry.LogLevel(err), "the data of a failed upload could not be removed: the reaper tries again", "image", a.up.ImageID, "store", a.st.ID, "error", errors.Join(left, err))
 	}
-}
-
-// discard removes the written data after the registry has confirmed that no image uses it.
-func (a *attempt) discard(ctx context.Context) error {
-	_, err := a.s.disposer().Dispose(ctx, a.up)
-	return err
 }
 
 // writeError returns the API error for an error of a store.
@@ -432,6 +426,8 @@ func writeError(err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case image.KindOf(err) == image.Gone, image.KindOf(err) == image.Invalid: // the refusal of a node in another zone
+		return err
 	case errors.Is(err, backends.ErrFull):
 		return image.Wrap(image.TooLarge, err, "The store is full.")
 	case errors.Is(err, backends.ErrExists):

@@ -57,6 +57,7 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 	if s.stores, err = s.Node.openStores(ctx); err != nil {
 		return err
 	}
+	s.openFarStores(s.stores)
 	s.health.stores = s.stores
 	for _, st := range s.stores {
 		s.countedStores = append(s.countedStores, st.ID)
@@ -138,6 +139,7 @@ func (s *imageService) openOperations(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.far.setOperations(s.operations, s.origin)
 	var peers caching.Peers
 	if s.cluster != nil {
 		peers = s.cluster
@@ -199,7 +201,7 @@ type allCaches struct {
 func (s *imageService) addServices(context.Context) error {
 	s.reaper = &registry.Reaper{Uploads: s.registry, Deleter: s.operations, Log: s.log, Nodes: s.db, Access: s.origin.Reach()}
 	s.repeated = slices.Concat(
-		maintenanceServices(s.config, s.db, s.reaper, s.operations), s.auditServices(), hashingServices(s.config, s.hasher),
+		maintenanceServices(s.config, s.db, s.far.reap(s.reaper), s.operations), s.auditServices(), hashingServices(s.config, s.hasher),
 		s.storeAuditor.services(s.config, auditing.Config{
 			Registry: s.registry, Origin: s.origin, Stores: s.imageStores, Operations: s.operations, Hashing: s.hasher, HashLimit: s.hashLimit,
 			Cache: s.reads.client, Geometry: s.settings.geometry, NodeID: s.id, Log: s.log,

@@ -62,7 +62,8 @@ type Node struct {
 
 	stores      []origin.Store        // renewStores updates their credentials
 	storePlaces map[string]open.Place // of the stores with a zone
-	directory   *storeDirectory       // nil: no cluster
+	far         *farStores
+	directory   *storeDirectory // nil: no cluster
 	proxy       *proxy.Server
 	direct      *direct.Service
 	cloudTrust  cloudTrust

@@ -68,7 +68,9 @@ func (n *Node) clientBytes() int64 {
 }
 
 // maintenanceServices returns the services that remove unneeded data. Client nodes have none.
-func maintenanceServices(c config.Config, db *sqlstore.DB, reaper *registry.Reaper, svc *operations.Service) []periodic.Service {
+func maintenanceServices(
+	c config.Config, db *sqlstore.DB, reap func(context.Context) (registry.Report, error), svc *operations.Service,
+) []periodic.Service {
 	if c.Node.Role == "client" {
 		return nil
 	}
@@ -77,7 +79,7 @@ func maintenanceServices(c config.Config, db *sqlstore.DB, reaper *registry.Reap
 	//mutate:replace TestServicesDeleteOnlyDataWithoutAUse operations.SweepIdle => 0
 	sweep := func(ctx context.Context) (registry.Report, error) { return svc.Sweep(ctx, operations.SweepIdle) }
 	return []periodic.Service{
-		{Name: "reaper", Interval: reapInterval, Pass: reaper.RunOnce},
+		{Name: "reaper", Interval: reapInterval, Pass: reap},
 		idleInTrial(periodic.Service{Name: "scrubber", Interval: scrubInterval, Pass: scrub}),
 		idleInTrial(periodic.Service{Name: "sweeper", Interval: sweepInterval, Pass: sweep}),
 		purger(db),

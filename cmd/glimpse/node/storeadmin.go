@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"glimpse/backends"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/consistency"
+	"glimpse/proxy/farstore"
 	"glimpse/proxy/hashing"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
@@ -82,10 +84,12 @@ func OpenStores(ctx context.Context, c config.Config, use Use, log *slog.Logger)
 	if err != nil {
 		return nil, err
 	}
+	n.openFarStores(stores)
 	a, err := n.newStoreAdmin(stores)
 	if err != nil {
 		return nil, err
 	}
+	n.far.setOperations(a.Service, a.Origin)
 	return a, n.openDirectory(ctx, a.Stores())
 }
 
@@ -122,9 +126,13 @@ func CleanUploads(ctx context.Context, c config.Config) error {
 	if err != nil {
 		return err
 	}
-	r := registry.Reaper{Uploads: a.DB, Deleter: a, Access: a.Origin.Reach(), Log: slog.New(slog.DiscardHandler)}
-	_, err = r.RunOnce(ctx)
+	_, err = a.Reap(ctx)
 	return errors.Join(err, a.Close(ctx))
+}
+
+// Reap runs the reaper once.
+func (a *StoreAdmin) Reap(ctx context.Context) (registry.Report, error) {
+	return a.node.far.reap(&registry.Reaper{Uploads: a.DB, Deleter: a, Access: a.Origin.Reach(), Log: slog.New(slog.DiscardHandler)})(ctx)
 }
 
 // CheckConsistency compares the database with the stores and the caches; see package consistency.
@@ -211,9 +219,14 @@ func IsWritable(st origin.Store) bool {
 func (w *StoreAdmin) CheckStore(ctx context.Context, st origin.Store) (r StoreReport, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTime)
 	defer cancel()
+	if far, ok := backends.As[*farstore.Store](st.Backend); ok {
+		r, err = far.Check(ctx)
+		r.Unfinished = cmp.Or(r.Unfinished, "unknown")
+		return r, err
+	}
 	r.Unfinished = "unknown"
 	if st.Backend.Caps().Pending {
-		if err := r.checkUnfinished(ctx, st); err != nil {
+		if err := checkUnfinished(ctx, st, &r); err != nil {
 			return r, err
 		}
 	}
@@ -223,7 +236,7 @@ func (w *StoreAdmin) CheckStore(ctx context.Context, st origin.Store) (r StoreRe
 		err = w.readAnyImage(ctx, st)
 	}
 	if err == nil {
-		r.checkList(ctx, st.Backend)
+		checkList(ctx, st.Backend, &r)
 	}
 	return r, err
 }

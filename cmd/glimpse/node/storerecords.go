@@ -39,10 +39,10 @@ type describedRecord struct {
 
 // recordedStore returns the store that another node has described.
 func (n *Node) recordedStore(d describedRecord) *origin.Store {
-	return &origin.Store{
+	return n.far.wrap(&origin.Store{
 		ID: d.Store, Zone: d.Zone, Recorded: true, Type: d.Type, Weight: d.Weight, ReadOnly: d.ReadOnly, Keep: d.Keep,
 		StoreRaw: d.StoreRaw, RawRule: d.RawRule, MemoryOnly: d.NoDiskCache, Unshared: d.Unshared, NoDiskCache: d.NoDiskCache,
 		Schemes: open.Schemes(d.Type), UserSchemes: open.UserSchemes(d.Type), Credentials: open.HoldsCredentials(d.Type),
 		Owns: d.Place.Owns(d.Type), Metadata: d.Place.Metadata(), PerTenant: d.Place.PerTenant, Backend: backends.Absent(d.Caps),
-	}
+	})
 }

@@ -11,16 +11,14 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/proxy/farstore"
 	"glimpse/proxy/origin"
 
 	"github.com/google/uuid"
 )
 
 // StoreReport describes a store apart from its errors.
-type StoreReport struct {
-	Unfinished string   // the number of unfinished uploads, or "unknown"
-	Warnings   []string // limits of the store that users do not notice
-}
+type StoreReport = farstore.CheckReport
 
 // newProbeKey returns the key of a test object. With the key of an image, the sweeper and glimpse db check find the object of
 // a killed check.
@@ -33,7 +31,7 @@ func newProbeKey() (key, token string) {
 
 // checkUnfinished counts the unfinished uploads. In a writable store, it begins and cancels an upload meanwhile, because
 // the description and the removal of an upload can need rights of their own.
-func (r *StoreReport) checkUnfinished(ctx context.Context, st origin.Store) (err error) {
+func checkUnfinished(ctx context.Context, st origin.Store, r *StoreReport) (err error) {
 	key, token := newProbeKey()
 	if IsWritable(st) {
 		w, cerr := st.Backend.Create(ctx, key, probeSize)
@@ -68,7 +66,7 @@ func (r *StoreReport) checkUnfinished(ctx context.Context, st origin.Store) (err
 }
 
 // checkList reads the beginning of the list of objects.
-func (r *StoreReport) checkList(ctx context.Context, s backends.Store) {
+func checkList(ctx context.Context, s backends.Store, r *StoreReport) {
 	err := backends.List(ctx, s, func(string, backends.Locator) error { return errFound })
 	if err != nil && !errors.Is(err, errFound) && !errors.Is(err, errors.ErrUnsupported) {
 		r.Warnings = append(r.Warnings, "glimpse db check can't list the store: "+err.Error())

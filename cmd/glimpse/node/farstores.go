@@ -1,0 +1,163 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"glimpse/cluster/ca"
+	"glimpse/cluster/placement"
+	"glimpse/cluster/transport"
+	"glimpse/proxy/farstore"
+	"glimpse/proxy/operations"
+	"glimpse/proxy/origin"
+	"glimpse/registry"
+)
+
+// farStores connects package farstore with a node or a command. It is nil if the process uses only its own configuration.
+type farStores struct {
+	*farstore.Service
+	*storeTasks
+	node *Node
+}
+
+// storeTasks is the work that other nodes ask for. It has no operations until New has opened them.
+type storeTasks struct{ admin StoreAdmin }
+
+func (t *storeTasks) DisposeHere(ctx context.Context, up registry.Upload) error {
+	return t.admin.DisposeHere(ctx, up)
+}
+
+func (t *storeTasks) SweepHere(ctx context.Context, store string, idle time.Duration) (registry.Report, error) {
+	return t.admin.SweepHere(ctx, store, idle)
+}
+
+func (t *storeTasks) CheckHere(ctx context.Context, st origin.Store) (StoreReport, error) {
+	return t.admin.CheckStore(ctx, st)
+}
+
+// openFarStores decorates the stores of other zones. Hypervisors and trials neither ask for work nor do any.
+func (n *Node) openFarStores(stores []origin.Store) {
+	c := n.config
+	//mutate:replace TestTrialDoesNoWorkForOtherNodes || c.Trial =>
+	if !c.IsClustered() || c.Node.Role == "client" || c.Trial {
+		return
+	}
+	f := &farStores{storeTasks: &storeTasks{}, node: n}
+	f.Service = farstore.New(farstore.Config{
+		Registry: n.db, NodeID: n.id, Zone: c.Node.Zone, Dial: f.dial, IsMember: f.isMember, Tasks: f.storeTasks,
+	})
+	for i := range stores {
+		f.wrap(&stores[i])
+	}
+	n.far = f
+}
+
+func (f *farStores) wrap(st *origin.Store) *origin.Store {
+	if f != nil {
+		st.Backend = f.Wrap(*st)
+	}
+	return st
+}
+
+func (f *farStores) setOperations(s *operations.Service, source *origin.Source) {
+	if f != nil {
+		f.admin = StoreAdmin{s, source, f.node.db, f.node}
+	}
+}
+
+// storeWork returns what the server for other nodes needs. nil: it answers 404.
+func (f *farStores) storeWork() transport.StoreWork {
+	if f == nil {
+		return nil
+	}
+	return f
+}
+
+// findNode asks the database, because the gossip may not know a new node yet.
+func (f *farStores) findNode(ctx context.Context, id string) (registry.NodeRow, error) {
+	rows, err := f.node.db.LiveNodes(ctx)
+	if err != nil {
+		return registry.NodeRow{}, err
+	}
+	i := slices.IndexFunc(rows, func(r registry.NodeRow) bool { return r.ID == id })
+	if i < 0 {
+		return registry.NodeRow{}, fmt.Errorf("the node %s does not run", id)
+	}
+	return rows[i], nil
+}
+
+func (f *farStores) isMember(ctx context.Context, id string) bool {
+	if n, ok := f.node.cluster.members.Placement().Node(id); ok {
+		//mutate:true TestHypervisorMayNotUseStoresOfOtherNodes
+		return n.Role != placement.Client
+	}
+	row, err := f.findNode(ctx, id)
+	return err == nil && row.Role != placement.Client.String()
+}
+
+// DialWorker implements transport.StoreWork.
+func (f *farStores) DialWorker(ctx context.Context, id string) (net.Conn, error) {
+	row, err := f.findNode(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return f.dial(ctx, row)
+}
+
+func (f *farStores) dial(ctx context.Context, worker registry.NodeRow) (net.Conn, error) {
+	if cl := f.node.cluster; cl != nil {
+		return cl.peers.OpenStoreWork(ctx, toNode(worker), "")
+	}
+	return f.dialThroughNode(ctx, worker)
+}
+
+// relayTimeout is enough for the node of a command to connect and to get an answer over a WAN.
+const relayTimeout = 12 * time.Second
+
+// dialThroughNode connects a command to a worker through the running node with the same configuration.
+func (f *farStores) dialThroughNode(ctx context.Context, worker registry.NodeRow) (net.Conn, error) {
+	n := f.node
+	self, err := f.findNode(ctx, n.id)
+	if err != nil {
+		return nil, fmt.Errorf("a command reaches other zones only while the node of its configuration runs: %w", err)
+	}
+	var identity *ca.Identity
+	if t := n.config.Cluster.TLS; t.CA != "" {
+		identity, err = ca.OpenIdentity(ca.Config{CA: t.CA, Cert: t.Cert, Key: t.Key, Label: n.config.Cluster.Label, Node: n.id})
+		if err != nil {
+			return nil, err
+		}
+	}
+	peers := transport.NewClient(transport.ClientConfig{Self: n.id, Identity: identity, Log: n.log, ConnectTimeout: relayTimeout})
+	defer peers.Close() // the connection stays open
+	return peers.OpenStoreWork(ctx, toNode(self), worker.ID)
+}
+
+// unattendedPause follows a failure to clean up in stores whose zones have no node. Such a store is often out of reach, and
+// its timeouts delay the other work of the reaper.
+const unattendedPause = 10 * time.Minute
+
+// reap returns the pass of a reaper that also cleans up in the stores whose zones have no node.
+func (f *farStores) reap(r *registry.Reaper) func(context.Context) (registry.Report, error) {
+	if f == nil {
+		return r.RunOnce
+	}
+	var next time.Time
+	return func(ctx context.Context) (registry.Report, error) {
+		if time.Now().Before(next) {
+			return r.RunOnce(ctx)
+		}
+		stores, lookupErr := f.Unattended(ctx)
+		wider := *r
+		wider.Access.Stores = append(slices.Clip(r.Access.Stores), stores...)
+		report, err := wider.RunOnce(ctx)
+		if err != nil && len(stores) > 0 {
+			next = time.Now().Add(unattendedPause)
+		}
+		return report, errors.Join(lookupErr, err)
+	}
+}

@@ -1,0 +1,170 @@
+package farstore
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"time"
+
+	"glimpse/backends"
+	"glimpse/proxy/origin"
+	"glimpse/registry/image"
+)
+
+// Serve answers the call of the node from. It returns when that node closes the connection or is silent, or when ctx ends.
+func (s *Service) Serve(ctx context.Context, from string, conn net.Conn) {
+	l := newLink(ctx, conn, transferSilence)
+	defer l.close()
+	q, err := l.receive(ctx)
+	if err != nil {
+		return
+	}
+	c := &call{Service: s, link: l, from: from}
+	if reason := c.answer(l.ctx, q); reason != nil {
+		c.reply(message{Op: q.Op, Declined: reason.Error()}, nil)
+	}
+	for err == nil {
+		_, err = l.receive(ctx)
+	}
+}
+
+// call is the work for one connection.
+type call struct {
+	*Service
+	link *link
+	from string
+}
+
+// reply sends an answer. The caller can't have it after the end of the link, so the error does not matter.
+func (c *call) reply(a message, err error) {
+	if c.link.ctx.Err() == nil { // otherwise, err may only say that this node stops
+		a.Failure = newFailure(err)
+		_ = c.link.send(c.link.ctx, a, nil)
+	}
+}
+
+// answer does the work, or returns the reason why this node declines it.
+func (c *call) answer(ctx context.Context, q message) error {
+	//mutate:false TestHypervisorsAreRefused
+	if !c.cfg.IsMember(ctx, c.from) {
+		return errors.New("only members of the cluster may use the stores of other nodes")
+	}
+	st, ok := c.configured[q.Store]
+	if !ok {
+		return errors.New("its configuration lacks the store")
+	}
+	if q.NoRetries {
+		st.Backend = backends.WithoutRetries(st.Backend)
+	}
+	//mutate:false TestProposedLocationStaysProposed
+	if q.Proposed {
+		ctx = backends.WithProposedLocation(ctx)
+	}
+	a := message{Op: q.Op}
+	var err error
+	switch q.Op {
+	case opStat, opInUse, opOpen:
+		return c.answerAt(ctx, st.Backend, q)
+	case opCreate:
+		return c.write(ctx, st, q)
+	case opDirect:
+		var at backends.Locator
+		if at, err = directLocation(ctx, st.Backend, q.Image); err == nil {
+			a.At, err = toPlace(at)
+		}
+	case opDispose:
+		err = c.dispose(ctx, st, q.Upload)
+	case opSweep:
+		a.Swept, err = c.cfg.Tasks.SweepHere(ctx, st.ID, q.Idle)
+	case opCheck:
+		a.Checked, err = c.cfg.Tasks.CheckHere(ctx, st)
+	default:
+		return errors.New("its version does not know the call")
+	}
+	c.reply(a, err)
+	return nil
+}
+
+// answerAt is answer for the calls about a location.
+func (c *call) answerAt(ctx context.Context, store backends.Store, q message) error {
+	at, err := c.findLocator(ctx, q.At)
+	if err != nil {
+		return err
+	}
+	a := message{Op: q.Op}
+	switch q.Op {
+	case opStat:
+		var info backends.Info
+		info, err = store.Stat(ctx, at)
+		a.Size, a.Validator = info.Size, []byte(info.Validator)
+	case opInUse:
+		a.InUse, err = backends.InUse(ctx, store, at)
+	case opOpen:
+		if q.Purpose == backends.PurposeAudit {
+			ctx = backends.WithPurpose(ctx, q.Purpose)
+		}
+		var r io.ReadCloser
+		if r, err = store.Open(ctx, at, string(q.Validator), q.Off, q.Size); err == nil {
+			defer r.Close()
+			c.reply(a, nil)
+			a.Op, err = opEnd, c.sendObject(ctx, r)
+		}
+	}
+	c.reply(a, err)
+	return nil
+}
+
+func (c *call) sendObject(ctx context.Context, r io.Reader) error {
+	block := make([]byte, blockSize)
+	for off := int64(0); ; {
+		// io.ReadFull would report a short last block like an object that ends too early.
+		var n int
+		var err error
+		for n < len(block) && err == nil {
+			var k int
+			k, err = r.Read(block[n:])
+			n += k
+		}
+		if n > 0 {
+			if err := c.link.send(ctx, dataMessage(off, block[:n]), nil); err != nil {
+				return err
+			}
+			off += int64(n)
+		}
+		if err == io.EOF { //nolint:errorlint // an error that wraps it is no end
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+// Limits for the removal of one object.
+const (
+	disposeTimeout = time.Minute
+	// Outside the zone, the store may be out of reach, and a request waits. The reaper continues later.
+	distantDisposeTimeout = 5 * time.Second
+)
+
+// dispose removes the object of an upload in this store if the database permits it. It continues if the caller leaves,
+// because a second permission would block the name of the object for a day.
+func (s *Service) dispose(ctx context.Context, st origin.Store, token string) error {
+	limit := disposeTimeout
+	if st.Zone != s.cfg.Zone {
+		limit = distantDisposeTimeout
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+	defer cancel()
+	up, _, err := s.cfg.Registry.LoadUpload(ctx, token)
+	switch {
+	case image.KindOf(err) == image.Gone: // purged together with its image
+		return nil
+	case err != nil:
+		return err
+	//mutate:false TestWorkerDisposesOnlyInItsWritableStore
+	case up.Store != st.ID || st.ReadOnly:
+		return errors.New("the upload is in another store, or the store is read-only")
+	}
+	return s.cfg.Tasks.DisposeHere(ctx, up)
+}
