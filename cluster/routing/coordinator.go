@@ -44,8 +44,14 @@ func (r *Router) StatByCoordinator(ctx context.Context, o chunk.Object) (found c
 			break
 		}
 	}
-	if o.OriginNode != "" || self.Edge || self.Role != placement.Member {
+	if !mayReadAsLastResort(self, o) {
 		return o, false, fmt.Errorf("%w: %w", chunk.ErrUnavailable, lastErr)
 	}
 	return o, false, nil
+}
+
+// mayReadAsLastResort reports whether a node turns to its own origin after all home candidates have failed. For a store with a
+// zone, an edge node does so too: its origin continues from a copy in another zone, through the nodes of that zone.
+func mayReadAsLastResort(self placement.Node, o chunk.Object) bool {
+	return o.OriginNode == "" && self.Role == placement.Member && (!self.Edge || o.OriginZone != "")
 }

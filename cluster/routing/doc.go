@@ -47,7 +47,7 @@
 //     names, whatever its own list of nodes says, and each level waits only for the next
 //     one.
 //   - A node that is not a home candidate reads the origin only if no candidate can. Clients
-//     and nodes of edge zones never read it for others.
+//     never read it for others, and nodes of edge zones only if its store has a zone.
 //
 // The origin may send data twice if nodes disagree about more than one change of ownership,
 // or if a node does not answer a peer query in time. Recent requesters, popularity and

@@ -200,7 +200,7 @@ func (r *Router) homeOwnerSteps(o chunk.Object, extent int) []step {
 	return append(append(steps, ask(first)...), step{others: func() []step {
 		all := current.HomeCandidatesOf(o, extent, len(current.Nodes()))
 		steps := ask(all[len(first):])
-		mayReadHere := o.OriginNode == "" && !self.Edge && self.Role == placement.Member
+		mayReadHere := mayReadAsLastResort(self, o)
 		if slices.ContainsFunc(all, func(n placement.Node) bool { return n.ID == self.ID }) {
 			mayReadHere = unresolved
 		}

@@ -18,3 +18,17 @@ func TestZoneReadsItsStoreInsteadOfFarUploadingNode(t *testing.T) {
 		w.close()
 	})
 }
+
+func TestEdgeZoneTurnsToItsOriginWithoutZoneOfStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := members(2, "core", "edge")
+		nodes[1].Edge = true
+		w := settle(t, imageSize, nodes...)
+		w.zone = "core"
+		w.kill(nodes[0].ID)
+		if failed := w.storm(1, nodes[1].ID); failed > 0 {
+			t.Errorf("%d clients failed", failed)
+		}
+		w.close()
+	})
+}
