@@ -60,3 +60,27 @@ func TestStoreIsForgottenOnlyWithoutRunningNodes(t *testing.T) {
 		}
 	})
 }
+
+func TestRecordsOfReplacedNodesAreRemoved(t *testing.T) {
+	runOnEngines(t, func(t *testing.T, url string) {
+		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
+		record := func(node string, inZone bool) (nodes []string) {
+			testkit.Must(t, db.RecordStores(ctx, node, []registry.StoreRecord{{Store: "ceph", InZone: inZone}}))
+			execAll(t, db, "UPDATE glimpse_zoned_stores SET recorded = 0")
+			all, err := db.StoreRecords(ctx)
+			testkit.Must(t, err)
+			for _, r := range all {
+				nodes = append(nodes, r.Node)
+			}
+			return nodes
+		}
+		testkit.Must(t, db.SaveHeartbeat(ctx, registry.NodeRow{ID: "centre", TTL: time.Hour}))
+		record("former", true)
+		if got := record("centre", false); !slices.Equal(got, []string{"former", "centre"}) {
+			t.Errorf("while the site is away: %v", got)
+		}
+		if got := record("new", true); !slices.Equal(got, []string{"new", "centre"}) {
+			t.Errorf("with a new node at the site: %v", got)
+		}
+	})
+}
