@@ -95,6 +95,8 @@ stores:                         # image stores by id, see docs/stores.md
     # read_only: false          # true: the store receives no uploads
     # store_as: original        # original | raw; raw: store the raw disk of a qcow2 image, so that Ceph can clone it,
     #                           # see docs/stores.md
+    # keep: []                  # images that get a copy in this store without a command, such as [{visibility:
+    #                           # public}], see docs/stores.md
   # web:                        # images whose locations are http:// or https:// URLs; read-only
   #   type: http
   #   ca_file: ""               # PEM file with trusted CAs; "": those of the system

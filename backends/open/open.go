@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/registry/image"
 	"glimpse/registry/settings"
 )
 
@@ -41,6 +42,10 @@ type CommonConfig struct {
 	RawVisibilities []string `yaml:"raw_visibilities" oneof:"public|community|shared|private" rare:"true"`
 	// only images with one of these tags become raw disks; []: all
 	RawTags []string `yaml:"raw_tags" rare:"true"`
+	// images that get a copy in this store without a command, such as [{visibility: public}], see docs/stores.md
+	Keep []image.Rule `yaml:"keep"`
+	// bytes per second for the copies of keep, for all nodes and all stores of a zone together; 0: no limit
+	KeepRate Size `yaml:"keep_rate" rare:"true"`
 
 	Timeout time.Duration `yaml:"timeout" min:"1ms" max:"1h" rare:"true"`            // limit for the start of a response, and for a pause in it; 0s: 30s
 	Retries int           `yaml:"retries" default:"3" min:"0" max:"100" rare:"true"` // after a failed request

@@ -51,6 +51,7 @@ var examples = map[string][]string{
 	"store list":         {"glimpse store list"},
 	"store check":        {"glimpse store check ceph"},
 	"store copy":         {"glimpse store copy --to ceph debian-13", "glimpse store copy --from swift --to ceph --all"},
+	"store keep":         {"glimpse store keep", "glimpse store keep ceph --rule=\"$RULE\"    # RULE='{visibility: public}'"},
 	"store convert":      {"glimpse store convert ceph debian-13"},
 	"store rename":       {"glimpse store rename swift --dry-run"},
 	"store clean":        {"glimpse store clean --idle 6h"},

@@ -27,6 +27,7 @@ type storeCmd struct {
 	List    storeList    `cmd:"" help:"List the stores, their capabilities and their content."`
 	Check   storeCheck   `cmd:"" help:"Write, read and delete a small object in each writable store."`
 	Copy    storeCopy    `cmd:"" help:"Copy images to another store and add the new location to their records."`
+	Keep    storeKeep    `cmd:"" help:"Show which images the rules in stores.ID.keep copy, and which they skip. Changes nothing."`
 	Convert storeConvert `cmd:"" help:"Replace qcow2 images in a store by their raw disks, so that Ceph can clone them."`
 	Rename  storeRename  `cmd:"" help:"Give data with a random name the id of its image as the name, as Glance does. Ironic needs that."`
 	Clean   storeClean   `cmd:"" help:"Delete unfinished data of interrupted uploads and copies. Each node does this by itself after a day."`

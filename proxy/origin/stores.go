@@ -3,7 +3,6 @@ package origin
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"regexp"
@@ -37,8 +36,7 @@ type Store struct {
 
 	// Recorded is true if the configuration of this node lacks the store, and other nodes have described it in the database.
 	Recorded  bool
-	PerTenant bool            // the store writes with the token of the user
-	Keep      json.RawMessage // the rules of stores.ID.keep; nil: none
+	PerTenant bool // the store writes with the token of the user
 }
 
 // Stores are the configured and the recorded image stores. Stores finds the store of a location.

@@ -30,6 +30,7 @@ var parentTables = []string{"images", "tasks", "metadef_namespaces", "metadef_re
 var temporaryTables = []string{
 	lockTable, versionTable, creatingTable, "alembic_version", "migrate_version",
 	tablePrefix + "nodes", tablePrefix + "caching_nodes", tablePrefix + "cached_objects", tablePrefix + "cache_removals", tablePrefix + "cache_counters",
+	tablePrefix + "keep_rules", tablePrefix + "keep_rates",
 	"cached_images", "node_reference",
 }
 

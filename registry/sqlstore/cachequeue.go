@@ -56,7 +56,7 @@ func (w *writer) addCacheJobs(imageID string, wait time.Duration, zones ...strin
 const warmDelay = 2 * time.Second
 
 // recordChange stores what follows from a change of an image, in the transaction of the change:
-// its events, and a job for each zone whose caches must now have the image.
+// its events, and a job for each zone and each store that must now have the image.
 func (w *writer) recordChange(before, after image.Image) {
 	c := w.db.config
 	warmZones := func(m image.Image) []string {
@@ -70,6 +70,7 @@ func (w *writer) recordChange(before, after image.Image) {
 		zones = slices.DeleteFunc(slices.Clone(zones), func(zone string) bool { return slices.Contains(former, zone) })
 		w.addCacheJobs(after.ID, warmDelay, zones...)
 	}
+	w.keepAfterChange(before, after)
 	w.addEvents(c.Events.ImageChanged(&before, after))
 }
 

@@ -84,9 +84,10 @@ type DB struct {
 	quotaRoom    quotaRoom
 
 	user              atomic.Pointer[user]
-	nextDeletedSearch atomic.Int64 // Unix time in microseconds; see postponeDeletedSearch
-	nextFullSchedule  atomic.Int64 // Unix time; see ScheduleAudits
-	scheduledLocation atomic.Int64 // id of a location up to which all have their audits; see ScheduleAudits
+	keepRules         atomic.Pointer[registry.KeepRules] // nil: no rules; see SetKeepRules
+	nextDeletedSearch atomic.Int64                       // Unix time in microseconds; see postponeDeletedSearch
+	nextFullSchedule  atomic.Int64                       // Unix time; see ScheduleAudits
+	scheduledLocation atomic.Int64                       // id of a location up to which all have their audits; see ScheduleAudits
 }
 
 var _ registry.Registry = (*DB)(nil)

@@ -94,8 +94,8 @@ func (db *DB) UpdateWithinQuota(ctx context.Context, id string, quota int64, fn 
 // UpdateTag calls fn with a record that has no other tags, and writes the changes.
 func (db *DB) UpdateTag(ctx context.Context, id, tag string, limit int, fn func(*image.Image) error) (image.Image, error) {
 	only := &tag
-	// Events and the rules for the cache need all tags. The database may refuse to compare other text.
-	if len(db.config.EventTargets) > 0 || db.config.WarmCache != nil || registry.CheckText("Tag", tag, 255) != nil {
+	// Events and rules need all tags. The database may refuse to compare other text.
+	if len(db.config.EventTargets) > 0 || db.config.WarmCache != nil || db.hasKeepRules() || registry.CheckText("Tag", tag, 255) != nil {
 		only = nil
 	}
 	return db.update(ctx, "update tag", id, only, fn, func(w *writer, old, stored image.Image) error {
@@ -120,6 +120,8 @@ func (db *DB) update(ctx context.Context, op, id string, onlyTag *string, fn fun
 		if stored, err = w.changeImage(old, fn); err != nil {
 			return err
 		}
+		//mutate:delete proxy/keeping.TestRemovedCopyDoesNotComeBack
+		w.noteRemovedCopies(old.Image, stored)
 		return check(w, old.Image, stored)
 	})
 	return stored, err

@@ -44,6 +44,7 @@ var leftovers = []leftover{
 	{tablePrefix + "pinned_images", "image_id", "", ofImages},
 	{tablePrefix + "cache_queue", "image_id", "", ofImages},
 	{tablePrefix + "cache_zone_queue", "image_id", "", ofImages},
+	{tablePrefix + "keep_copies", "image_id", "", ofImages},
 	{tablePrefix + "read_orders", "image_id", "", ofImages},
 	{tablePrefix + "tasks", "task_id", "", ofTasks},
 	{tablePrefix + "uploads", "image_id", "r.state = 'clean'", ofImages}, // the reaper needs the others to find data in the stores

@@ -14,6 +14,7 @@ type Services struct {
 	CacheReports   struct{}       `yaml:"cache-reports"`
 	HashQueue      DataService    `yaml:"hash-queue"`
 	ImportQueue    struct{}       `yaml:"import-queue"`
+	Keeper         RequestService `yaml:"keeper"`
 	PinnedImages   RequestService `yaml:"pinned-images"`
 	Pruner         struct{}       `yaml:"pruner"`
 	Purger         RequestService `yaml:"purger"`

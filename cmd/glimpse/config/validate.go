@@ -156,6 +156,12 @@ func (c *Config) validateStores(bad func(key, format string, args ...any)) (errs
 			continue
 		}
 		readOnly[id] = s.ReadOnly || s.Type == "http"
+		for _, err := range image.CheckRules(s.Keep) {
+			bad("stores."+id+".keep", "%w", err)
+		}
+		if len(s.Keep) > 0 && readOnly[id] {
+			bad("stores."+id+".keep", "the store is read-only, so it can get no copies")
+		}
 		if s.IsNodeLocal() && c.Node.Role == "client" {
 			bad("stores."+id, "other nodes can't read a private folder of a client node; set shared: true if all nodes mount this folder")
 		}

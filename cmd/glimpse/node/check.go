@@ -38,6 +38,7 @@ func Check(ctx context.Context, c config.Config, log *slog.Logger, connect bool)
 	_, _ = openPolicy(c, log) // logs rules without effect; checkMachine has returned the errors
 	warnOfUnsharedStores(ctx, c, log)
 	warnOfZonedStores(ctx, c, log)
+	warnOfOpenRules(ctx, c, log)
 	if heap, err := heapLimit(c.Cache.Memory.Size); err == nil { // checkMachine has returned the error
 		isEnough := func(buffers int64) bool { return buffers >= cachestore.MinBuffers*chunk.DefaultGeometry.ChunkSize }
 		fitIntoOwnCgroup(ctx, memoryPlan{int64(c.Cache.Memory.Size), heap}, isEnough, log)

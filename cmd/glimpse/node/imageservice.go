@@ -208,6 +208,9 @@ func (s *imageService) addServices(context.Context) error {
 		}, s.metrics),
 		prunerServices(s.cache),
 	)
+	if s.config.Node.Role != "client" {
+		s.repeated = append(s.repeated, s.keeping.Keeper())
+	}
 	return nil
 }
 

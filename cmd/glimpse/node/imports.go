@@ -43,7 +43,7 @@ func openImporter(n *imageService) (*importing.Service, error) {
 	s := importing.New(importing.Config{
 		//mutate:replace TestConfiguredRulesHoldDuringImports Methods: methods => Methods: append(methods, importing.CopyImage)
 		Registry: n.registry, Operations: n.operations, Methods: methods, Fetcher: client, Remote: regions, Plugins: pipeline, Limits: c.API.ImageLimits(),
-		NodeID: n.id, StageHost: stageHost(c), TaskOptions: i.TaskOptions, OwnTasks: c.Node.Role == "client",
+		NodeID: n.id, StageHost: stageHost(c), TaskOptions: i.TaskOptions, OwnTasks: c.Node.Role == "client", Rules: n.keeping,
 		Observe: func(method importing.Method, ok bool, took time.Duration) {
 			result := map[bool]string{true: "success", false: "failure"}[ok]
 			n.metrics.imports.WithLabelValues(string(method), result).Observe(took.Seconds())

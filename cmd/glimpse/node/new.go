@@ -43,7 +43,7 @@ func New(ctx context.Context, o Options) (*Node, error) {
 	var images []step
 	if n.config.Registry.Upstream == "" {
 		s := &imageService{Node: n}
-		images = []step{s.openRecords, s.openStores, s.openCache, s.openOperations, s.openAPI, s.addServices}
+		images = []step{s.openRecords, s.openStores, s.openKeeping, s.openCache, s.openOperations, s.openAPI, s.addServices}
 	} else {
 		u := &upstreamCache{Node: n}
 		images = []step{u.openUpstream, u.openCache, u.openAPI, u.addServices}

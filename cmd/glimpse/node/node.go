@@ -23,6 +23,7 @@ import (
 	"glimpse/proxy/delivery"
 	"glimpse/proxy/direct"
 	"glimpse/proxy/importing"
+	"glimpse/proxy/keeping"
 	"glimpse/proxy/notifications"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/quota"
@@ -76,6 +77,7 @@ type Node struct {
 	status      *status.Collector
 	monitoring  *opsServer         // nil: no such listener
 	importer    *importing.Service // nil: the node imports no images
+	keeping     *keeping.Service   // nil: the node has no stores
 	api, tls    net.Listener
 	toClients   *delivery.Tracker // of api and tls
 	tlsCert     *certificate      // certificate of the listener tls

@@ -24,7 +24,7 @@ type statusSource struct {
 func newStatusCollector(n *Node) *status.Collector {
 	s := statusSource{n, time.Now(), newProblems(n)}
 	c := status.Config{Self: n.id, Members: s.members, Local: s.report, Traffic: s.traffic, Warnings: &n.warnings}
-	c.Direct, c.Compression = n.directCounts, n.compressionCounts
+	c.Direct, c.Compression, c.Copies = n.directCounts, n.compressionCounts, n.missingCopies
 	if n.cluster != nil {
 		c.Cluster, c.Failed, c.Fetch = n.config.Cluster.Label, n.cluster.missedNodes, s.fetch
 	}

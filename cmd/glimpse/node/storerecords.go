@@ -1,8 +1,6 @@
 package node
 
 import (
-	"encoding/json"
-
 	"glimpse/backends"
 	"glimpse/backends/open"
 	"glimpse/proxy/origin"
@@ -21,13 +19,12 @@ type storeDescription struct {
 	Unshared    bool
 	NoDiskCache bool
 	Caps        backends.Caps
-	Keep        json.RawMessage `json:",omitempty"`
 }
 
 func describeStore(st origin.Store, place open.Place) storeDescription {
 	return storeDescription{
 		Type: st.Type, Place: place, Weight: st.Weight, ReadOnly: st.ReadOnly, StoreRaw: st.StoreRaw, RawRule: st.RawRule,
-		Unshared: st.Unshared, NoDiskCache: st.NoDiskCache, Caps: st.Backend.Caps(), Keep: st.Keep,
+		Unshared: st.Unshared, NoDiskCache: st.NoDiskCache, Caps: st.Backend.Caps(),
 	}
 }
 
@@ -40,7 +37,7 @@ type describedRecord struct {
 // recordedStore returns the store that another node has described.
 func (n *Node) recordedStore(d describedRecord) *origin.Store {
 	return n.far.wrap(&origin.Store{
-		ID: d.Store, Zone: d.Zone, Recorded: true, Type: d.Type, Weight: d.Weight, ReadOnly: d.ReadOnly, Keep: d.Keep,
+		ID: d.Store, Zone: d.Zone, Recorded: true, Type: d.Type, Weight: d.Weight, ReadOnly: d.ReadOnly,
 		StoreRaw: d.StoreRaw, RawRule: d.RawRule, MemoryOnly: d.NoDiskCache, Unshared: d.Unshared, NoDiskCache: d.NoDiskCache,
 		Schemes: open.Schemes(d.Type), UserSchemes: open.UserSchemes(d.Type), Credentials: open.HoldsCredentials(d.Type),
 		Owns: d.Place.Owns(d.Type), Metadata: d.Place.Metadata(), PerTenant: d.Place.PerTenant, Backend: backends.Absent(d.Caps),

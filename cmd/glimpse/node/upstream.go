@@ -120,7 +120,7 @@ func (u *upstreamCache) addServices(context.Context) error {
 func idleServices(c config.Config) (all []periodic.Service) {
 	names := []string{"updater"}
 	if c.Node.Role != "client" {
-		names = append(names, "hash-queue", "import-queue", "reaper", "scrubber", "sweeper")
+		names = append(names, "hash-queue", "import-queue", "keeper", "reaper", "scrubber", "sweeper")
 		if c.Audit.StorePeriod > 0 {
 			names = append(names, "store-auditor")
 		}

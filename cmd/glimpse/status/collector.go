@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"glimpse/proxy/keeping"
 )
 
 const (
@@ -32,6 +34,8 @@ type Config struct {
 	Warnings *Warnings
 	// Direct and Compression may be nil.
 	Direct, Compression CountSource
+	// Copies returns the stores with rules. Each node has the numbers of the whole cluster. It may be nil.
+	Copies func() []keeping.StoreStatus
 	// Fetch requests the report of another node.
 	Fetch func(ctx context.Context, id string) (NodeReport, error)
 }
@@ -126,7 +130,11 @@ func Decode(b []byte) (r NodeReport, err error) { return r, json.Unmarshal(b, &r
 // Report asks all nodes and returns a report about the cluster.
 func (c *Collector) Report(ctx context.Context) Report {
 	members := c.config.Members()
-	return merge(c.config.Cluster, c.config.Self, members, c.NodeReports(ctx, members, interval(len(members))))
+	r := merge(c.config.Cluster, c.config.Self, members, c.NodeReports(ctx, members, interval(len(members))))
+	if c.config.Copies != nil {
+		r.Copies = c.config.Copies()
+	}
+	return r
 }
 
 // NodeReports returns the reports of the members that answer, by their ids. It asks again if the last request to a node is

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/proxy/keeping"
 	"glimpse/proxy/tally"
 )
 
@@ -63,6 +64,17 @@ func (s *sample) name(good, bad string) string {
 	return good
 }
 
+func sampleCopies(s *sample) []keeping.StoreStatus {
+	const id = "0b9c2e1e-1fd5-4a3c-9a0e-0f6b6b8f7a11"
+	return []keeping.StoreStatus{
+		{Store: "ceph-east", Zone: "east", Reasons: []keeping.Reason{}},
+		{Store: "ceph-west", Zone: "west", Missing: 3, Bytes: 6 << 30, Reasons: []keeping.Reason{
+			{Text: "being copied", Images: 2, Example: id},
+			{Text: s.name("Image exceeds the storage quota.", strings.Repeat("<b>quota", 30)), Images: 1, Example: id, Blocked: true},
+		}},
+	}
+}
+
 // sampleCluster returns a collector of a cluster with many nodes and all kinds of problems.
 func sampleCluster(t *testing.T, s *sample) *Collector {
 	members := []Member{
@@ -90,6 +102,7 @@ func sampleCluster(t *testing.T, s *sample) *Collector {
 		Failed:  func() []FailedNode { return []FailedNode{{sampleMember("ctl6", "west", "member", Failed, 0), 754}} },
 		Local:   func() NodeReport { return NodeReport{Details: details, Services: services} },
 		Traffic: func() Traffic { return details.Traffic },
+		Copies:  func() []keeping.StoreStatus { return sampleCopies(s) },
 		Fetch: func(_ context.Context, id string) (NodeReport, error) {
 			r, k := NodeReport{Details: details}, int64(id[len(id)-1]-'0')
 			r.Uptime, r.Cache.Memory, r.Cache.Disk = r.Uptime-k*7300, r.Cache.Memory-k<<29, r.Cache.Disk-k*17<<30

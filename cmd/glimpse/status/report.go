@@ -1,6 +1,10 @@
 package status
 
-import "time"
+import (
+	"time"
+
+	"glimpse/proxy/keeping"
+)
 
 // Report describes a cluster or a single node. Its JSON form is an interface for scripts: fields may be added.
 type Report struct {
@@ -20,6 +24,8 @@ type Report struct {
 	// The usage of a feature is nil if no node uses the feature.
 	DirectUsage      *Usage `json:"direct_downloads,omitempty"`
 	CompressionUsage *Usage `json:"compressed_downloads,omitempty"`
+	// Copies has an entry for each store with rules in stores.ID.keep.
+	Copies []keeping.StoreStatus `json:"kept_copies,omitempty"`
 
 	Nodes         []Node     `json:"nodes"` // in the order of their zones; within a zone, nodes with problems come first
 	Transfers     []Transfer `json:"transfers"`

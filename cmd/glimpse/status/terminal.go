@@ -42,12 +42,16 @@ func (s Screen) Format(r Report) []string {
 		{title: fmt.Sprintf("LAST WARNINGS IN THE LOG (%d)", len(r.Warnings)), rows: warningRows(r)},
 		{title: services[0], rows: services[1:]},
 	}
+	if len(r.Copies) > 0 {
+		panels = slices.Insert(panels, 1, panel{title: fmt.Sprintf("STORES WITH RULES (%d)", len(r.Copies)), rows: copyRows(r)})
+	}
 	left := math.MaxInt
 	if s.Height > 0 {
 		left = s.Height - len(lines) - len(panels)
 	}
-	left = share(left, panels[:3])
-	share(left, panels[3:]) // failed services are also in the list of problems
+	last := len(panels) - 1
+	left = share(left, panels[:last])
+	share(left, panels[last:]) // failed services are also in the list of problems
 	for _, p := range panels {
 		lines = append(append(lines, p.title), p.rows[:p.shown]...)
 	}
@@ -253,6 +257,26 @@ func (s Screen) serviceRows(r Report) []string {
 		}
 	}
 	return s.align(append(append(rows, failed...), others...))
+}
+
+// copyRows puts the stores with missing copies first, because a small screen shows only some rows.
+func copyRows(r Report) (rows []string) {
+	var complete []string
+	for _, st := range r.Copies {
+		if st.Missing == 0 {
+			complete = append(complete, st.Store+": no copy is missing")
+			continue
+		}
+		rows = append(rows, fmt.Sprintf("%s: %d missing, %s", st.Store, st.Missing, formatBytes(st.Bytes)))
+		for _, reason := range st.Reasons {
+			mark := "    "
+			if reason.Blocked {
+				mark = "  ! "
+			}
+			rows = append(rows, fmt.Sprintf("%s%d x %s", mark, reason.Images, reason.Text))
+		}
+	}
+	return append(rows, complete...)
 }
 
 func transferRows(r Report) (rows []string) {

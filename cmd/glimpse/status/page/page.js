@@ -208,6 +208,18 @@ document.addEventListener("click", e => {
 	showNodes(latest)
 })
 
+function showCopies(r) {
+	const stores = r.kept_copies ?? []
+	find("kept").hidden = stores.length === 0
+	draw(find("copies"), el("ul", { class: "entries" }, stores.map(s => el("li", null,
+		el("div", { class: "row" }, el("span", null, el("strong", null, s.store), s.zone && el("span", { class: "quiet" }, ` in zone ${s.zone}`)),
+			el("span", { class: "number" },
+				s.missing ? `${count(s.missing, "copy", "copies")} missing, ${bytes(s.missing_bytes)}` : "✔ no copy is missing")),
+		s.reasons.map(reason => el("div", { class: "small" }, reason.blocked && "⚠ ",
+			`${count(reason.images, "image", "images")}: ${reason.text}`,
+			reason.blocked && el("span", { class: "quiet" }, ` (such as ${reason.example})`)))))))
+}
+
 const kinds = { "upload": ["↑", "upload", "uploads"], "download": ["↓", "download", "downloads"], "partial download": ["↓", "download of a part", "downloads of parts"] }
 
 function showTransfers(r) {
@@ -269,6 +281,7 @@ function show(r) {
 	showTraffic(r)
 	showFeatures(r)
 	showNodes(r)
+	showCopies(r)
 	showTransfers(r)
 	showWarnings(r)
 	showServices(r)

@@ -1,0 +1,133 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+
+	"glimpse/backends/open"
+	"glimpse/cmd/glimpse/config"
+	"glimpse/proxy/keeping"
+	"glimpse/proxy/policy"
+	"glimpse/registry"
+	"glimpse/registry/image"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+// keepRules returns the keys keep and keep_rate of the stores that set them.
+func keepRules(c config.Config) map[string]keeping.StoreRules {
+	all := map[string]keeping.StoreRules{}
+	for id, keys := range c.Stores {
+		oc, err := open.Decode(id, keys, open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
+		if err == nil && (len(oc.Keep) > 0 || oc.KeepRate > 0) { // config.Load has returned the errors
+			all[id] = keeping.StoreRules{Rules: oc.Keep, Rate: int64(oc.KeepRate), Zone: oc.Zone}
+		}
+	}
+	return all
+}
+
+// openKeeping lets each change of a record apply the rules of stores. A trial has none, because its stores belong to the original.
+func (s *imageService) openKeeping(context.Context) error {
+	c := keeping.Config{
+		Registry: s.db, Stores: s.imageStores, Rules: keepRules(s.config), NodeID: s.id, Zone: s.config.Node.Zone,
+		Passive: s.config.Node.Role == "client", Log: s.log,
+	}
+	//mutate:false TestTrialFollowsNoRules
+	if s.config.Trial {
+		c.Registry, c.Passive = withoutRules{s.db}, true
+	}
+	if s.cluster != nil {
+		c.HasWorkers = func(ctx context.Context, store string) (bool, error) {
+			workers, err := s.db.StoreWorkers(ctx, store)
+			return len(workers) > 0, err
+		}
+	}
+	s.keeping = keeping.New(c)
+	s.db.SetKeepRules(s.keeping)
+	s.background = append(s.background, s.keeping.Run)
+	s.metrics.registerKeeping(s.keeping)
+	return nil
+}
+
+// withoutRules hides the rules that a copy of a database has from its original.
+type withoutRules struct{ registry.Keeping }
+
+func (withoutRules) RuleRecords(context.Context) ([]registry.RuleRecord, error) { return nil, nil }
+
+// missingCopies is nil in front of another Image service.
+func (n *Node) missingCopies() []keeping.StoreStatus {
+	if n.keeping == nil {
+		return nil
+	}
+	return n.keeping.Status()
+}
+
+var missingCopiesDesc = prometheus.NewDesc("glimpse_keep_missing_copies", "Copies that the rules of a store want and the store lacks.",
+	[]string{"store", "state"}, nil)
+
+func (m *metrics) registerKeeping(s *keeping.Service) {
+	m.reg.MustRegister(collector(func(to samples) {
+		for _, st := range s.Status() {
+			blocked := 0
+			for _, r := range st.Reasons {
+				if r.Blocked {
+					blocked += r.Images
+				}
+			}
+			to.gauge(missingCopiesDesc, float64(blocked), st.Store, "blocked")
+			to.gauge(missingCopiesDesc, float64(st.Missing-blocked), st.Store, "queued")
+		}
+	}))
+}
+
+// warnOfOpenRules names the rules with which any member of any project can fill a store and the link to its site.
+func warnOfOpenRules(ctx context.Context, c config.Config, log *slog.Logger) {
+	e, _ := LoadPolicy(c) // checkMachine returns the errors
+	if e == nil {
+		return
+	}
+	all := keepRules(c)
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		for i, r := range all[id].Rules {
+			if anyMemberMatches(e, r) {
+				log.WarnContext(ctx, "any member of any project can make an image match this rule, and so fill the store: "+
+					"add the condition owner or visibility: public, or set quotas and keep_rate", "key", "stores."+id+".keep", "rule", i+1)
+			}
+		}
+	}
+}
+
+// anyMemberMatches asks the policy whether a member of some project can meet all conditions. Names and tags are free.
+func anyMemberMatches(e *policy.Engine, r image.Rule) bool {
+	member := policy.Credentials{UserID: "any", ProjectID: "any", Roles: []string{"member", "reader"}}
+	own := policy.Attributes{"project_id": "any", "owner": "any", "visibility": r.Visibility}
+	action := map[string]string{"public": "publicize_image", "community": "communitize_image"}[r.Visibility]
+	if r.Owner != "" || !e.Allows("add_image", member, own) || action != "" && !e.Allows(action, member, own) {
+		return false
+	}
+	for name := range r.Property {
+		if !e.AllowsProperty(name, policy.CreateProperty, member) && !e.AllowsProperty(name, policy.UpdateProperty, member) {
+			return false
+		}
+	}
+	return true
+}
+
+// KeepRules returns the rules of the configuration together with those of the other nodes.
+func (a *StoreAdmin) KeepRules(ctx context.Context) (*keeping.RuleSet, error) {
+	records, err := a.DB.RuleRecords(ctx)
+	others := slices.DeleteFunc(records, func(r registry.RuleRecord) bool { return r.Node == a.node.id })
+	return keeping.NewRuleSet(a.Stores(), keepRules(a.node.config), others), err
+}
+
+// CopyLimits returns the limits that the configuration sets for further copies.
+func (a *StoreAdmin) CopyLimits() keeping.Limits {
+	api := a.node.config.API
+	l := keeping.Limits{Locations: api.ImageLocationQuota, Storage: int64(api.UserStorageQuota)}
+	if api.UseKeystoneLimits {
+		l.Storage = 0
+	}
+	return l
+}

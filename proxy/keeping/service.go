@@ -1,0 +1,192 @@
+package keeping
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"glimpse/proxy/origin"
+	"glimpse/registry"
+	"glimpse/registry/image"
+	"glimpse/registry/pause"
+	"glimpse/registry/periodic"
+)
+
+const (
+	// interval is the time between two runs of the keeper, and between two reads of the rules.
+	interval = 10 * time.Second
+	// passiveInterval replaces interval on passive nodes, of which a cloud may have thousands.
+	passiveInterval = 10 * time.Minute
+
+	renewAge = time.Minute // a node writes its records again at this age
+	// goneAge is the age at which the other nodes of a zone remove the record of a node. The configuration of the zone may
+	// have changed while that node was down.
+	goneAge = 5 * time.Minute
+	// forgetAge is the age at which any node removes a record.
+	forgetAge = 7 * 24 * time.Hour
+)
+
+// Config configures a Service.
+type Config struct {
+	Registry registry.Keeping
+	Stores   *origin.Stores
+	Rules    map[string]StoreRules // of this node, by the id of the store
+	NodeID   string
+	Zone     string // of this node
+	// Passive nodes run on hypervisors. They follow the rules of the other nodes, and record none.
+	Passive bool
+	// HasWorkers reports whether a node of a store's zone runs. nil: always.
+	HasWorkers func(ctx context.Context, store string) (bool, error)
+	Log        *slog.Logger
+}
+
+// Service applies the rules. It implements registry.KeepRules.
+type Service struct {
+	config  Config
+	rules   atomic.Pointer[RuleSet]
+	missing atomic.Pointer[[]StoreStatus]
+	changed chan struct{} // receives a value when the rules change
+	turn    chan struct{} // its holder exchanges the rules with the database
+
+	mu      sync.Mutex
+	credits map[string]int64 // bytes that this node has booked and not used yet, by site
+}
+
+// New returns a Service that knows only the rules of this node. It starts no goroutine.
+func New(c Config) *Service {
+	if c.Passive {
+		c.Rules = nil
+	}
+	s := &Service{config: c, changed: make(chan struct{}, 1), turn: make(chan struct{}, 1), credits: map[string]int64{}}
+	s.rules.Store(NewRuleSet(c.Stores, c.Rules, nil))
+	s.missing.Store(new([]StoreStatus))
+	return s
+}
+
+// WantedStores implements registry.KeepRules.
+func (s *Service) WantedStores(m image.Image) []string { return s.rules.Load().WantedStores(m) }
+
+// StoreOf implements registry.KeepRules.
+func (s *Service) StoreOf(l image.Location) string { return s.rules.Load().StoreOf(l) }
+
+// HasRules implements registry.KeepRules.
+func (s *Service) HasRules() bool { return s.rules.Load().HasRules() }
+
+// Wants reports whether a rule wants the copy of an image in a store. For a copy that m has, Wants does no I/O.
+func (s *Service) Wants(ctx context.Context, m image.Image, store string) (bool, error) {
+	if len(s.config.Stores.In(m, store)) > 0 {
+		return slices.Contains(s.WantedStores(m), store), nil
+	}
+	// The job may come from a rule that this node has not read yet, or has outlived its rule.
+	//mutate:replace TestNodeAsksForNewRulesBeforeItRefusesAJob s.Exchange(ctx) => error(nil)
+	if err := s.Exchange(ctx); err != nil {
+		return false, err
+	}
+	plans, err := s.config.Registry.PlanCopies(ctx, s.rules.Load(), []image.Image{m})
+	if err != nil {
+		return false, err
+	}
+	isMissing := func(c registry.RuleCopy) bool { return c.Store == store && c.State == registry.RuleCopyMissing }
+	return slices.ContainsFunc(plans[0].Copies, isMissing), nil
+}
+
+// Exchange reads the rules of the other nodes, and writes those of this node if that is due.
+func (s *Service) Exchange(ctx context.Context) error {
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	records, err := s.config.Registry.RuleRecords(ctx)
+	if err != nil {
+		return err
+	}
+	c := s.config
+	var own, others, outdated []registry.RuleRecord
+	for id, r := range c.Rules {
+		own = append(own, registry.RuleRecord{Node: c.NodeID, NodeZone: c.Zone, Store: id, Rules: encode(r)})
+	}
+	for _, r := range records {
+		current := func(o registry.RuleRecord) bool { o.Age = r.Age; return o == r && r.Age < renewAge }
+		switch i := slices.IndexFunc(own, current); {
+		case i >= 0:
+			own = slices.Delete(own, i, i+1)
+		case r.Node == c.NodeID || s.isOutdated(r):
+			outdated = append(outdated, r)
+		default:
+			others = append(others, r)
+		}
+	}
+	rules := NewRuleSet(c.Stores, c.Rules, others)
+	if s.rules.Swap(rules).fingerprint() != rules.fingerprint() {
+		pause.Wake(s.changed)
+	}
+	if len(own)+len(outdated) == 0 {
+		return nil
+	}
+	// The jobs of a rule go with the rule. It may return before the keeper has noticed its absence.
+	ends := func(r registry.RuleRecord) bool { return r.Node != c.NodeID || r.Rules != encode(c.Rules[r.Store]) }
+	if slices.ContainsFunc(outdated, ends) {
+		if err := c.Registry.SaveKeepState(ctx, ""); err != nil {
+			return err
+		}
+	}
+	return c.Registry.RecordRules(ctx, own, outdated)
+}
+
+// isOutdated reports whether the record of another node no longer counts. That node writes it again if it returns.
+func (s *Service) isOutdated(r registry.RuleRecord) bool {
+	replaced := r.NodeZone == s.config.Zone || s.config.Stores.ByID(r.Store) == nil // the operator has forgotten the store
+	return !s.config.Passive && (r.Age > forgetAge || r.Age > goneAge && replaced)
+}
+
+// Run reads the rules and the results of the keeper until ctx ends.
+func (s *Service) Run(ctx context.Context) {
+	every := interval
+	if s.config.Passive {
+		every = passiveInterval
+	}
+	for failed := false; ; {
+		err := s.Refresh(ctx)
+		if err != nil && !failed && ctx.Err() == nil {
+			s.config.Log.Log(ctx, registry.LogLevel(err), "could not exchange the rules of stores with the database", "error", err)
+		}
+		failed = err != nil
+		if pause.For(ctx, every) != nil {
+			return
+		}
+	}
+}
+
+// Refresh is Exchange, and also reads the results of the keeper. Without rules, it sends one statement.
+func (s *Service) Refresh(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, interval)
+	defer cancel()
+	if err := s.Exchange(ctx); err != nil || !s.HasRules() {
+		return err
+	}
+	st, err := s.loadState(ctx)
+	if err == nil {
+		s.missing.Store(&st.Missing)
+	}
+	return err
+}
+
+// Keeper returns the periodic service. It sleeps while no store has a rule.
+func (s *Service) Keeper() periodic.Service {
+	delay := func() time.Duration {
+		if s.HasRules() {
+			return interval
+		}
+		return fullPeriod
+	}
+	if s.HasRules() {
+		pause.Wake(s.changed)
+	}
+	// With a shorter interval than the delay, the service is due whenever a node tries.
+	return periodic.Service{Name: "keeper", Interval: interval * 3 / 4, OncePerCluster: true, Pass: s.RunOnce, Wake: s.changed, Delay: delay}
+}
