@@ -34,7 +34,7 @@ var allowed = map[string][]string{
 	"proxy/importing/fetch":     {"registry/image", "backends/httpread"},
 	"proxy/importing/plugins":   {"proxy/operations/inspect", "registry/image"},
 	"proxy/importing/remote":    {"proxy/identity", "proxy/hashing", "proxy/importing/fetch", "registry/image", "backends/httpread"},
-	"proxy/importing":           {"proxy/importing/plugins", "proxy/signature", "proxy/importing/remote", "proxy/operations", "proxy/quota", "registry", "registry/image", "registry/periodic", "backends"},
+	"proxy/importing":           {"proxy/importing/plugins", "proxy/signature", "proxy/importing/remote", "proxy/operations", "proxy/origin", "proxy/quota", "registry", "registry/image", "registry/periodic", "backends"},
 	"proxy/links":               {"registry/image"},
 	"proxy/delivery":            {},
 	"proxy/direct":              {"proxy/tally", "registry/pause"},
