@@ -23,11 +23,8 @@ var allowed = map[string][]string{
 	"proxy/notifications":       {"registry", "registry/image", "registry/metadef", "registry/periodic"},
 	"proxy/caching":             {"proxy/operations", "registry", "registry/image", "registry/periodic", "registry/pause", "cachestore/chunk"},
 	"proxy/auditing":            {"proxy/operations", "proxy/origin", "proxy/hashing", "registry", "registry/image", "registry/pause", "cachestore/chunk", "backends"},
-<<<<<<< HEAD
 	"proxy/farstore":            {"proxy/origin", "registry", "registry/image", "cachestore/chunk", "backends"},
-=======
 	"proxy/keeping":             {"proxy/origin", "registry", "registry/image", "registry/periodic"},
->>>>>>> 3883ef3e (keeping: copy images to stores by the rules in stores.ID.keep)
 	"proxy/quota":               {"proxy/identity", "registry", "registry/image"},
 	"proxy/consistency":         {"proxy/origin", "registry", "registry/image", "backends"},
 	"proxy/operations":          {"proxy/origin", "proxy/rawdisk", "proxy/quota", "proxy/hashing", "proxy/operations/inspect", "proxy/signature", "registry", "registry/image", "cachestore/chunk", "cachestore/blake3", "backends"},
