@@ -56,7 +56,7 @@ func (s *Service) claimCopy(ctx context.Context, due registry.CopyJob) (run *cop
 			c.Attempts = 0
 			failJob(x, c, errAttempts.Msg)
 		case c.State == registry.CopyByRule && isListed(*x.Image, importingProperty, c.Store): // a Glance writes the store
-			c.Lease, c.Due = "", x.LeaseEnd
+			c.Lease, c.Due, c.Failure = "", x.LeaseEnd, "The image names the store in "+importingProperty+": another import writes it."
 		default:
 			c.Lease, c.Due, c.Node = lease, x.LeaseEnd, ""
 			run = &copyRun{s: s, job: *c, m: x.Image.Clone()}

@@ -3,7 +3,7 @@
 //
 // Each node writes its rules to the database and reads those of the others. A rule applies while one node has it, so a
 // site can have its rules in its own configuration. The transaction that changes a record adds the jobs of that image.
-// The service keeper, on one node at a time, finds what Glance and earlier versions have changed. It reads all images after
+// The service keeper, on one node at a time, finds the changes of Glance and of earlier versions. It reads all images after
 // a change of the rules and once a day, and otherwise only the changed ones.
 //
 // Guarantees:

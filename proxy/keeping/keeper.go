@@ -89,7 +89,7 @@ func (s *Service) RunOnce(ctx context.Context) (r registry.Report, err error) {
 	if err != nil {
 		return r, err
 	}
-	if search.Since.IsZero() || now.Since.After(st.NextCount) {
+	if search.Since.IsZero() || !now.Since.Before(st.NextCount) {
 		if st.Missing, err = s.countMissing(ctx, rules); err != nil {
 			return r, err
 		}

@@ -39,7 +39,7 @@ func (s *Service) Wait(ctx context.Context, store string, data []byte) error {
 	return nil
 }
 
-// pay adds booked bytes to the credit of a site, and takes the needed ones from it. It returns what is still needed.
+// pay adds booked bytes to the credit of a site, and takes the needed ones from it. It returns the missing bytes.
 func (s *Service) pay(site string, need, booked int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
