@@ -57,6 +57,6 @@ func warnOfZonedStores(ctx context.Context, c config.Config, log *slog.Logger) {
 		}
 	}
 	for _, text := range config.DescribeConfusedStores(cloned, all) {
-		log.WarnContext(ctx, text)
+		log.WarnContext(ctx, "Nova confuses the ids of two stores", "problem", text)
 	}
 }
