@@ -2,7 +2,7 @@ package registry
 
 import "context"
 
-// StoreRecord is what one node says about a store with a zone in its configuration. It contains no secret.
+// StoreRecord describes a store with a zone, as one node has configured it. It contains no secret.
 type StoreRecord struct {
 	Store, Zone    string
 	Node, NodeName string

@@ -48,7 +48,7 @@ func (s *Source) newFailover(ctx context.Context, m image.Image, r Resolved, o c
 	if r.Object.Ref == o.Ref {
 		first.validator = o.Validator
 	}
-	if s.hasJustFailed(r.LocationID) {
+	if s.hasJustFailed(r.LocationID) || s.isLastResort(r.Store) {
 		f.addOthers(r.LocationID)
 	}
 	f.queue = append(f.queue, first)

@@ -54,3 +54,9 @@ func (s *Source) distance(st *Store) int {
 	}
 	return otherZone
 }
+
+// isLastResort reports whether a store has running nodes in another zone. The cache asks this node for its data only after these
+// nodes have failed.
+func (s *Source) isLastResort(st *Store) bool {
+	return st.Zone != "" && s.cfg.IsZoneRunning != nil && s.cfg.Near != nil && !st.Unshared && s.distance(st) == otherZone
+}

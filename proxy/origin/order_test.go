@@ -63,3 +63,11 @@ func TestNodeWithoutCredentialsLeavesReadsToOthers(t *testing.T) {
 		t.Errorf("as the home owner: %v", err)
 	}
 }
+
+func TestSilentZoneIsNotAskedAgainBeforeOtherCopies(t *testing.T) {
+	p := newSites(t, "other", "")
+	m := p.twice([]byte("data"), true)
+	if data, err := p.read(m); err != nil || string(data) != "data" || p.heavy.Opens > 0 {
+		t.Errorf("%q, %v after %d reads from the centre", data, err, p.heavy.Opens)
+	}
+}

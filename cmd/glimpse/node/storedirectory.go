@@ -17,7 +17,7 @@ import (
 
 const (
 	// A node records its stores before it joins the gossip, and the others read the records when they see the node. The
-	// interval only repairs what failures have left.
+	// interval covers failed reads and forgotten stores.
 	directoryInterval = time.Minute
 	directoryPause    = time.Second     // between two reads for locations in unknown stores, and after an error
 	directoryTimeout  = 5 * time.Second // for one exchange with the database

@@ -7,7 +7,7 @@ import (
 	"glimpse/registry"
 )
 
-// storeDescription is what other nodes learn about a store with a zone. The database keeps it as JSON, so the names of the
+// storeDescription describes a store with a zone for other nodes. The database keeps it as JSON, so the names of the
 // fields never change. It must contain no secret.
 type storeDescription struct {
 	Type        string
