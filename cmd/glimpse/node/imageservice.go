@@ -44,6 +44,7 @@ func (s *imageService) openRecords(context.Context) error {
 	s.disks = registry.NewCachedDisks(s.db, c)
 	c.Cluster, c.Log = s.cluster.leaseConfig(s.id, s.config, s.log), s.log
 	if c.Cluster != nil {
+		//mutate:delete TestUploadWaitsForNoNodeOfAnotherZone
 		c.Cluster.MayFetchUpload = s.mayFetchUpload
 	}
 	s.records = registry.NewRecordCache(s.db, c)
@@ -78,6 +79,7 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 		Near: zoneFilter(s.config), Clustered: s.config.IsClustered(), NodeID: s.id, Secret: s.settings.secret, Share: s.config.Cache.Share,
 		//mutate:replace TestDamageThatAClientFindsIsRepairedAtOnce OnMissing: s.storeAuditor.reportMissing, =>
 		Geometry: s.settings.geometry, IsRunning: s.cluster.isRunning, OnMissing: s.storeAuditor.reportMissing, Log: s.log,
+		//mutate:replace TestNodeNoticesZoneThatLeaves HasNodes: s.hasNodes, =>
 		IsZoneRunning: s.cluster.isZoneRunning, HasNodes: s.hasNodes,
 	})
 	return nil

@@ -1,0 +1,45 @@
+package node
+
+import (
+	"path"
+	"testing"
+	"time"
+
+	"glimpse/bench/testkit"
+	"glimpse/proxy/origin"
+	"glimpse/registry"
+)
+
+func TestNodeNoticesZoneThatLeaves(t *testing.T) {
+	c := newFarCloud(t)
+	centre, east := c.start("centre", []string{"centre", "east", "west"}), c.start("east", []string{"east"})
+	c.start("west", []string{"west"})
+	id := path.Base(east.user().upload("", "data"))
+	m, err := centre.db.Get(t.Context(), id)
+	testkit.Must(t, err)
+	testkit.Must(t, c.openCommand(centre).Copy(t.Context(), m, "west", nil))
+	m, err = centre.db.Get(t.Context(), id)
+	testkit.Must(t, err)
+
+	source := centre.cluster.images.Source.(*origin.Source)
+	expect := func(wantFirst string, wantDuty origin.Duty) {
+		t.Helper()
+		first := centre.directory.stores.NameOf(source.InReadOrder(m)[0])
+		if duty, err := source.DutyFor(t.Context(), m.Locations[0]); err != nil || duty != wantDuty || first != wantFirst {
+			t.Errorf("the centre reads %s first, and has the duty %d for the east: %v", first, duty, err)
+		}
+	}
+	expect("east", origin.NoDuty)
+	c.stop(east)
+	testkit.WaitUntil(t, "the node has left", func() bool { return len(centre.cluster.Others()) == 1 })
+	expect("west", origin.StandIn)
+}
+
+func TestUploadWaitsForNoNodeOfAnotherZone(t *testing.T) {
+	n := newFarCloud(t).start("centre", []string{"centre"})
+	absent := registry.NodeRow{ID: "absent", Zone: "east", Peer: "127.0.0.1:1", Epoch: 1, Lease: time.Second, TTL: time.Hour}
+	testkit.Must(t, n.db.SaveHeartbeat(t.Context(), absent))
+	if n.user().upload("", "data"); n.cluster.silentNodes.Load() > 0 {
+		t.Error("the upload has waited for the lease of the absent node")
+	}
+}
