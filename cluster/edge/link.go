@@ -3,10 +3,12 @@ package edge
 import (
 	"cmp"
 	"context"
+	"errors"
 	"hash/fnv"
 	"io"
 	"math"
 	"net"
+	"os"
 	"slices"
 	"time"
 
@@ -189,8 +191,21 @@ func (c *Connector) runLink(l *link) error {
 		if err != nil {
 			return err
 		}
-		c.config.ServeConn(stream)
+		//mutate:replace cmd/glimpse/node.TestNodesAndCommandsWorkInStoresOfOtherZones servedStream{stream} => stream
+		c.config.ServeConn(servedStream{stream})
 	}
+}
+
+// servedStream reports a deadline as a TCP connection does. net/http interrupts a read with a deadline after each request, and
+// TLS would take the error of yamux for the end of the connection.
+type servedStream struct{ net.Conn }
+
+func (s servedStream) Read(b []byte) (int, error) {
+	n, err := s.Conn.Read(b)
+	if errors.Is(err, yamux.ErrTimeout) {
+		err = os.ErrDeadlineExceeded
+	}
+	return n, err
 }
 
 // ServeLink accepts the link of an edge node. It returns when the link ends.
