@@ -28,7 +28,7 @@ type CommonConfig struct {
 	Description string `yaml:"description"`                // users see it in /v2/info/stores
 	Weight      int    `yaml:"weight" default:"0" min:"0"` // if an image has several copies, the store with the highest weight is read first
 	ReadOnly    bool   `yaml:"read_only"`                  // true: the store receives no uploads
-	// only nodes of this zone read the store, also for all other nodes; "": all zones except edge zones
+	// the nodes of this zone read and write the store for all other nodes; "": all zones except edge zones
 	Zone string `yaml:"zone" rare:"true"`
 	// keep data of this store in the disk cache. auto: not if the store is a local folder
 	Cache string `yaml:"cache" default:"auto" oneof:"auto|on|off" rare:"true"`

@@ -57,9 +57,6 @@ type Service struct {
 	partSlots  chan struct{}
 }
 
-// maxPartUploads limits the uploads of other nodes to stores that need parts, because each one keeps a part in memory.
-const maxPartUploads = 16
-
 // New returns a Service without stores.
 func New(c Config) *Service {
 	return &Service{cfg: c, configured: map[string]origin.Store{}, partSlots: make(chan struct{}, maxPartUploads)}
@@ -112,7 +109,7 @@ const (
 )
 
 // errNoWorker says that no other node has taken a call. Like an open circuit breaker, it says nothing about a location.
-var errNoWorker = fmt.Errorf("no node that reaches the store answers: %w: %w", backends.ErrCircuitOpen, backends.ErrUnavailable)
+var errNoWorker error = &failure{Text: "no node that reaches the store has taken the request", Kinds: []string{"circuit_open", "unavailable"}}
 
 // begin sends a call to one worker after the other, and returns the first answer. The caller closes the link.
 func (s *Store) begin(ctx context.Context, q message) (*link, message, error) {

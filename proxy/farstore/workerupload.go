@@ -4,11 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"glimpse/backends"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
+)
+
+const (
+	// maxPartUploads limits the uploads of other nodes to stores that need parts, because each one keeps a part in memory.
+	maxPartUploads = 16
+	partSlotWait   = 30 * time.Second // afterwards, the caller tries another node
 )
 
 // write is answer for an upload.
@@ -17,7 +24,9 @@ func (c *call) write(ctx context.Context, st origin.Store, q message) error {
 		select {
 		case c.partSlots <- struct{}{}:
 			defer func() { <-c.partSlots }()
-		default:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-time.After(partSlotWait):
 			return errors.New("it writes too many uploads of other nodes")
 		}
 	}

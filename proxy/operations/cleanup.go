@@ -32,13 +32,23 @@ const (
 // still runs, it can no longer commit. Committed objects are never touched. Sweep also frees the data of deleted objects
 // whose last clone is gone.
 func (s *Service) Sweep(ctx context.Context, idle time.Duration) (registry.Report, error) {
+	return s.sweep(ctx, s.stores.All(), idle)
+}
+
+// SweepEverywhere is Sweep, also for the stores that only other nodes have. It is for operators: with many sites, regular
+// sweeps by all nodes would be too many.
+func (s *Service) SweepEverywhere(ctx context.Context, idle time.Duration) (registry.Report, error) {
+	return s.sweep(ctx, s.stores.Known(), idle)
+}
+
+func (s *Service) sweep(ctx context.Context, stores []origin.Store, idle time.Duration) (registry.Report, error) {
 	var r registry.Report
 	//mutate:false TestCopyOfDatabaseDeletesNothing
 	if err := s.cfg.Registry.CheckMember(ctx); err != nil {
 		return r, err
 	}
 	var errs []error
-	for _, st := range s.stores.Known() {
+	for _, st := range stores {
 		far, isFar := asFarStore(&st)
 		if st.ReadOnly || !st.Backend.Caps().Pending || st.Recorded && !isFar {
 			continue
@@ -48,19 +58,18 @@ func (s *Service) Sweep(ctx context.Context, idle time.Duration) (registry.Repor
 		if isFar {
 			swept, err = far.Sweep(ctx, idle)
 		} else {
-			swept, err = s.sweepAll(ctx, &st, idle)
+			swept, err = s.sweepLocally(ctx, &st, idle)
 		}
 		r.Seen, r.Done, r.Kept = r.Seen+swept.Seen, r.Done+swept.Done, r.Kept+swept.Kept
-		// The nodes of an absent site sweep their store when they are back.
-		if err != nil && !(st.Recorded && errors.Is(err, backends.ErrUnavailable)) {
+		if err != nil {
 			errs = append(errs, fmt.Errorf("store %s: %w", st.ID, err))
 		}
 	}
 	return r, errors.Join(errs...)
 }
 
-// sweepAll is Sweep for one store.
-func (s *Service) sweepAll(ctx context.Context, st *origin.Store, idle time.Duration) (r registry.Report, err error) {
+// sweepLocally is Sweep for one store.
+func (s *Service) sweepLocally(ctx context.Context, st *origin.Store, idle time.Duration) (r registry.Report, err error) {
 	err = errors.Join(s.sweepStore(ctx, st, idle, &r), s.emptyTrash(ctx, st, &r))
 	return r, err
 }

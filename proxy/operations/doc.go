@@ -8,6 +8,8 @@
 // With HashAfterUpload, md5 and sha512 are not computed meanwhile. The transaction that makes the image active also adds it to
 // the queue of package hashing. Signed images are always hashed at once.
 //
+// A store of another zone works like any other one, except for the removal of data; see farstores.go.
+//
 // Objects get the names that Glance uses where that is safe; see names.go.
 //
 // A store with the option store_as: raw gets the raw disk in a qcow2 file; see rawupload.go and convert.go. If that is

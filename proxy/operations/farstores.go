@@ -56,7 +56,7 @@ func (s *Service) SweepHere(ctx context.Context, store string, idle time.Duratio
 		return r, err
 	}
 	if st := s.stores.ByID(store); st != nil && !st.ReadOnly {
-		return s.sweepAll(ctx, st, idle)
+		return s.sweepLocally(ctx, st, idle)
 	}
 	return r, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"path"
@@ -11,9 +12,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"glimpse/backends"
 	"glimpse/bench/testkit"
+	"glimpse/cluster/ca"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/farstore"
 	"glimpse/proxy/origin"
@@ -26,20 +29,40 @@ import (
 type farCloud struct {
 	t     *testing.T
 	dir   string
+	root  ca.KeyPair
 	nodes []*testNode
 }
 
 func newFarCloud(t *testing.T) *farCloud {
 	c := &farCloud{t: t, dir: sqltest.MemoryDir(t)}
 	testkit.Must(t, sqltest.CreateDatabase(filepath.Join(c.dir, "registry.db")))
+	var err error
+	c.root, err = ca.CreateAuthority("test", time.Now(), 24*time.Hour)
+	testkit.Must(t, err)
 	return c
+}
+
+// newIdentity returns the settings for a data folder and the certificate of its node.
+func (c *farCloud) newIdentity() []string {
+	t, dir := c.t, c.t.TempDir()
+	id, err := EnsureID(dir)
+	testkit.Must(t, err)
+	authority, err := ca.LoadAuthority(c.root)
+	testkit.Must(t, err)
+	own, err := authority.Issue("test", id, time.Now(), time.Hour)
+	testkit.Must(t, err)
+	return []string{
+		"data_dir=" + dir, "cluster.tls.ca=" + writeTestFile(t, dir, "ca.pem", string(c.root.Cert)),
+		"cluster.tls.cert=" + writeTestFile(t, dir, "node.pem", string(own.Cert)),
+		"cluster.tls.key=" + writeTestFile(t, dir, "node-key.pem", string(own.Key)),
+	}
 }
 
 // start runs a node that has the given stores in its configuration, and waits until the other nodes know it.
 func (c *farCloud) start(zone string, stores []string, sets ...string) *testNode {
 	t := c.t
 	t.Helper()
-	sets = append(sets, "data_dir="+t.TempDir(), "cache.memory.size=64MiB", "cache.disk.size=0", "node.zone="+zone, "cluster.label=test",
+	sets = append(append(sets, c.newIdentity()...), "cache.memory.size=64MiB", "cache.disk.size=0", "node.zone="+zone, "cluster.label=test",
 		"registry.url=mysql://127.0.0.1:1/unused", "default_store="+stores[0], "limits.shutdown_delay=0s")
 	if len(c.nodes) > 0 && !slices.Contains(sets, "cluster.edge=true") {
 		sets = append(sets, "cluster.join=["+c.nodes[0].cluster.members.Address()+"]")
@@ -58,7 +81,13 @@ func (c *farCloud) start(zone string, stores []string, sets ...string) *testNode
 	conf.Registry.URL = config.Secret("sqlite:" + filepath.Join(c.dir, "registry.db"))
 	conf.Listen.Peer = freeLoopbackAddress(t)
 	ctx, stop := context.WithCancel(context.Background())
-	n, err := New(ctx, Options{Config: conf, Log: discardLog()})
+	log := &testkit.Log{}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("log of the node in the zone %s:\n%s", zone, log)
+		}
+	})
+	n, err := New(ctx, Options{Config: conf, Log: slog.New(slog.NewTextHandler(log, nil))})
 	testkit.Must(t, err)
 	stopped := make(chan struct{})
 	go func() { defer close(stopped); n.Run(ctx, ctx) }()
@@ -75,6 +104,9 @@ func (c *farCloud) start(zone string, stores []string, sets ...string) *testNode
 	})
 	for _, other := range c.nodes {
 		testkit.WaitUntil(t, "the nodes know each other", func() bool { return len(other.cluster.Others()) == len(c.nodes)-1 })
+		testkit.WaitUntil(t, "an edge node has its link", func() bool {
+			return other.cluster.peers.Ping(t.Context(), toNode(n.cluster.nodeRow(conf))) == nil
+		})
 		testkit.Must(t, other.directory.exchange(t.Context(), 0))
 	}
 	return node
@@ -108,13 +140,14 @@ func (c *farCloud) openCommand(n *testNode) *StoreAdmin {
 }
 
 func TestNodesAndCommandsWorkInStoresOfOtherZones(t *testing.T) {
+	t.Parallel() // the nodes wait for their gossip
 	c := newFarCloud(t)
 	centre, edge := c.start("centre", []string{"centre"}), c.start("edge", []string{"edge"}, "cluster.edge=true")
 	for _, way := range []struct {
 		from       *testNode
 		near, away string
 	}{{centre, "centre", "edge"}, {edge, "edge", "centre"}} {
-		u, data := way.from.user(), string(testkit.Bytes(100_000))+strings.Repeat("\x00", 1<<20)
+		u, data := way.from.user(), strings.Repeat("data", 100_000)+strings.Repeat("\x00", 1<<20)
 		img := u.with("X-Image-Meta-Store", way.away).upload("", data)
 		id := path.Base(img)
 		c.expectFiles(way.away, id)
@@ -141,6 +174,14 @@ func TestNodesAndCommandsWorkInStoresOfOtherZones(t *testing.T) {
 		if r, err := command.CheckStore(t.Context(), *command.Stores().ByID(way.away)); err != nil || r.Unfinished != "0" {
 			t.Errorf("check: %+v %v", r, err)
 		}
+
+		unfinished := filepath.Join(c.dir, way.away, ".glimpse-upload-"+id+"-"+strings.Repeat("0", 32)+"-"+strings.Repeat("0", 16))
+		testkit.Must(t, os.WriteFile(unfinished, nil, 0o600))
+		testkit.WaitUntil(t, "store clean removes unfinished data", func() bool {
+			centre.cluster.heartbeat.Trigger() // shows the command that the database is no copy
+			r, err := command.SweepEverywhere(t.Context(), 0)
+			return err == nil && r.Done == 1
+		})
 
 		// The far copy is confirmed before the near one goes.
 		file := filepath.Join(c.dir, way.away, id)
@@ -169,6 +210,7 @@ func TestNodesAndCommandsWorkInStoresOfOtherZones(t *testing.T) {
 }
 
 func TestZoneWithoutNodeIsServedByNodesWithCredentials(t *testing.T) {
+	t.Parallel() // the nodes wait for their gossip
 	c := newFarCloud(t)
 	centre, other := c.start("centre", []string{"centre", "site"}), c.start("other", []string{"other"})
 	for _, n := range []*testNode{centre, other} {
@@ -207,6 +249,7 @@ func statFrom(t *testing.T, caller, worker *testNode) error {
 }
 
 func TestHypervisorMayNotUseStoresOfOtherNodes(t *testing.T) {
+	t.Parallel() // the nodes wait for their gossip
 	c := newFarCloud(t)
 	site, centre := c.start("site", []string{"site"}), c.start("centre", []string{"centre"})
 	hypervisor := c.start("centre", []string{"centre"}, "node.role=client")
@@ -219,6 +262,7 @@ func TestHypervisorMayNotUseStoresOfOtherNodes(t *testing.T) {
 }
 
 func TestTrialDoesNoWorkForOtherNodes(t *testing.T) {
+	t.Parallel() // the nodes wait for their gossip
 	c := newFarCloud(t)
 	site, centre := c.start("site", []string{"site"}, "trial=true"), c.start("centre", []string{"centre"}, "trial=true")
 	if err := statFrom(t, centre, site); !errors.Is(err, backends.ErrUnavailable) {

@@ -1,0 +1,88 @@
+//go:build servers
+
+package systest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+// Only the node of the site has the Ceph in its configuration. All requests and commands go to the node of the centre.
+func TestCephOfAnotherZoneWorksThroughAnyNode(t *testing.T) {
+	h, dsn, images := newHost(t), testenv.MariaDB(t), t.TempDir()
+	ofSite := testenv.MemberSettings(t, "site", dsn, "", images)
+	site := startWithCeph(t, h.c, append(ofSite, "node.zone=site", "stores.ceph.zone=site", "stores.ceph.store_as=raw")...)
+	join := strings.TrimPrefix(ofSite[1], "listen.gossip=")
+	centre := testenv.CephGlimpse(t, append(testenv.MemberSettings(t, "centre", dsn, join, images),
+		"node.zone=centre", "auth.mode=trusted-headers", "api.show_image_direct_url=true")...)
+	user, admin := on(t, centre.API).withRole("p", "member,reader"), on(t, centre.API).withRole("p", "admin")
+	command := func(args ...string) string {
+		return testenv.Run(t, nil, centre.Binary(), append(args, centre.Args()...)...)
+	}
+	expectInPool := func(id string, want bool) {
+		t.Helper()
+		if got := strings.Fields(h.c.RBD(t, "ls", h.c.Pool)); slices.Contains(got, id) != want {
+			t.Errorf("the pool has %v; want %s in it: %v", got, id, want)
+		}
+	}
+	disk, file := makeQcow2(t)
+	qcow2, err := os.ReadFile(file)
+	testkit.Must(t, err)
+	for _, n := range []*testenv.Node{site, centre} {
+		testenv.Run(t, nil, n.Binary(), append([]string{"store", "clean"}, n.Args()...)...) // waits for a heartbeat
+	}
+
+	converted := user.create("x", "qcow2")
+	user.expect(204, "PUT", "/v2/images/"+converted+"/file", string(qcow2),
+		"Content-Type", "application/octet-stream", "X-Image-Meta-Store", "ceph")
+	h.disk(h.c.Pool, converted, disk)
+	if out := command("store", "verify", "ceph", converted); !strings.Contains(out, "1 images read, 0 damaged") {
+		t.Error(out)
+	}
+	if out := command("store", "check", "ceph"); !strings.Contains(out, "written, read, deleted") {
+		t.Error(out)
+	}
+
+	// Nova writes a snapshot to the pool, and names no store.
+	snapshot, data := user.create("snapshot", "raw"), filepath.Join(t.TempDir(), "snapshot")
+	random(t, data, 1<<20)
+	location := fmt.Sprintf(`{"url": "rbd://%s/%s/%s/snap"}`, h.c.FSID, h.c.Pool, snapshot)
+	user.expect(400, "POST", "/v2/images/"+snapshot+"/locations", location, "Content-Type", "application/json")
+	h.c.RBD(t, "import", "--no-progress", data, h.c.Pool+"/"+snapshot)
+	h.c.RBD(t, "snap", "create", h.c.Pool+"/"+snapshot+"@snap")
+	h.c.RBD(t, "snap", "protect", h.c.Pool+"/"+snapshot+"@snap")
+	user.expect(202, "POST", "/v2/images/"+snapshot+"/locations", location, "Content-Type", "application/json")
+	testkit.WaitUntil(t, "the snapshot is active", func() bool { return user.show(snapshot)["status"] == "active" })
+	user.checkDownload(snapshot, data)
+	command("store", "copy", "--to", "main", snapshot)
+
+	h.c.RBD(t, "clone", "--rbd-default-clone-format", "1", h.c.Pool+"/"+snapshot+"@snap", "volumes/far-volume")
+	user.expect(409, "DELETE", "/v2/images/"+snapshot, "")
+	admin.expect(409, "DELETE", "/v2/stores/ceph/"+snapshot, "")
+	if stores := user.show(snapshot)["stores"].(string); !strings.Contains(stores, "ceph") {
+		t.Errorf("the image is in %s", stores)
+	}
+	h.c.RBD(t, "rm", "--no-progress", "volumes/far-volume")
+	admin.expect(204, "DELETE", "/v2/stores/ceph/"+snapshot, "")
+	expectInPool(snapshot, false)
+
+	site.Stop()
+	user.expect(503, "DELETE", "/v2/images/"+converted, "")
+	expectInPool(converted, true)
+	site.Start()
+	testkit.WaitUntil(t, "the image is deleted", func() bool {
+		code, _ := user.text("DELETE", "/v2/images/"+converted, "")
+		return code == 204
+	})
+	testkit.WaitUntil(t, "the pool is empty", func() bool {
+		testenv.Run(t, nil, site.Binary(), append([]string{"store", "clean"}, site.Args()...)...) // runs the reaper
+		return !strings.Contains(h.c.RBD(t, "ls", h.c.Pool), converted)
+	})
+}
