@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// runCompression measures what compressed downloads cost a node and its clients.
+// runCompression measures the processor time and the memory that compressed downloads need.
 func runCompression(l *workload) error {
 	l.describe(fmt.Sprintf("Stock glanceclients download raw disks from a node with compression. The newest client offers zstd, and "+
 		"that of Debian 12 only gzip. The empty disk has %d MiB.", 4*l.size>>20))
@@ -65,7 +65,8 @@ func (l *workload) compareFirstDownloads() {
 		with("[zstd]", "first compressed download", "wall 1.2"), with("[gzip]", "the same with gzip", "")))
 }
 
-// useTwoProcessors limits the processes that the workload starts, until it calls restore. They inherit the limit from its thread.
+// useTwoProcessors limits new processes to two processors, until the call of restore. The processes inherit the limit from the
+// thread of the workload; see lowerClients.
 func (l *workload) useTwoProcessors() (restore func()) {
 	var all, two unix.CPUSet
 	l.check(unix.SchedGetaffinity(0, &all))
@@ -103,7 +104,7 @@ func (l *workload) clientMemory(g *glimpse, of *testenv.GlanceRelease, endpoint,
 	return mib
 }
 
-// growthOf returns what f adds to a counter of the node. The counter must grow.
+// growthOf calls f, and returns the increase of a counter of the node. The workload fails if the counter stays the same.
 func (l *workload) growthOf(g *glimpse, metric string, f func() error) float64 {
 	before, err := g.readMetric(l.ctx, metric)
 	l.check(err)

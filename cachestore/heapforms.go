@@ -18,7 +18,7 @@ const (
 	formOverhead = 256
 )
 
-// heapForms are the forms in the heap. The least recently used ones give way.
+// heapForms are the forms in the heap. A new form evicts the least recently used ones.
 type heapForms struct {
 	mu     sync.Mutex
 	byID   *simplelru.LRU[chunkID, *heapForm]
@@ -88,7 +88,7 @@ func (h *heapForms) add(id chunkID, record []byte) bool {
 	return true
 }
 
-// share opens the copy of a form on disk, whose space the caller has reserved. Further readers use the same copy.
+// share opens a heap copy of a disk form. The caller has reserved the space for the copy. Further readers use the same copy.
 func (h *heapForms) share(id chunkID, record []byte) *heapForm {
 	f := h.newForm(id, record)
 	h.mu.Lock()

@@ -11,7 +11,7 @@ import (
 
 const extentBytes = 4 * 64 * kib
 
-// stormNode is a node whose peers own all 20 extents of an image.
+// stormNode reads an image of 20 extents. Other nodes own all extents.
 type stormNode struct {
 	*Store
 	client *Level

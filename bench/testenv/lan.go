@@ -24,7 +24,7 @@ type Machine struct {
 // LANNetwork contains the addresses of a LAN.
 const LANNetwork = "10.77.0.0/24"
 
-// NewLAN creates a switch whose machines send with this many Mbit/s.
+// NewLAN creates a switch. Each machine can send mbit Mbit/s.
 func NewLAN(t testing.TB, mbit int) *LAN {
 	t.Helper()
 	Need(t, "ip", "tc")
@@ -54,7 +54,7 @@ func (l *LAN) AddMachine() Machine {
 	return m
 }
 
-// FirewallRule is what happens to a connection to a blocked machine.
+// FirewallRule selects how a blocked machine treats connections.
 type FirewallRule int
 
 // Refuse answers like a closed port. Drop does not answer.
@@ -63,11 +63,11 @@ const (
 	Drop
 )
 
-// Block keeps the programs in the namespace of the switch away from machines. Other machines still reach them. Routes and
-// neighbour entries do this, because not every kernel has a packet filter.
+// Block prevents connections from the namespace of the switch to the machines. Connections between machines still work.
+// Block uses routes and neighbour entries, because not every kernel has a packet filter.
 func (l *LAN) Block(rule FirewallRule, machines ...Machine) (unblock func()) {
 	l.t.Helper()
-	// The switch takes the address as its own one, on which nothing listens. It must not tell that to the other machines.
+	// The address becomes a local address of the switch, where nothing listens. arp_ignore hides this from the other machines.
 	add := "echo 1 >/proc/sys/net/ipv4/conf/switch/arp_ignore; ip route add local %s dev lo"
 	remove := "ip route del local %s dev lo"
 	if rule == Drop { // no machine has this hardware address

@@ -1,9 +1,9 @@
 // Package direct chooses the node from which a client downloads an image, past the load balancer.
 //
-// For each download, the node that got the request asks the nodes of the client's zone for an offer (choose.go), and leaves out
-// those that are a risk for this client (selection.go). It announces the download to the least busy one, and redirects the client
-// there with a ticket. The target notes whether the client arrives (target.go). From that, it learns which networks reach it
-// (path.go), and keeps this knowledge in a file (memory.go).
+// The node that gets a download request asks the nodes of the client's zone for an offer (choose.go). It leaves out the nodes that
+// the client may not reach or trust (selection.go). It announces the download to the least busy node, and redirects the client there
+// with a ticket. The target notes whether the client arrives (target.go). So the target learns which networks reach it (path.go).
+// A file keeps these results (memory.go).
 //
 // Guarantees:
 //   - A target has answered during this request, over the authenticated connection between nodes. So a node that has
