@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"glimpse/proxy/keeping"
+	"glimpse/registry/pause"
 )
 
 const (
@@ -74,10 +75,10 @@ func NewCollector(c Config) *Collector {
 
 // Run records the traffic and the counts of this node until ctx ends.
 func (c *Collector) Run(ctx context.Context) {
-	var recorders sync.WaitGroup
-	defer recorders.Wait()
-	recorders.Go(func() { c.direct.run(ctx) })
-	recorders.Go(func() { c.compression.run(ctx) })
+	defer pause.Every(ctx, periodStep, func(context.Context) {
+		c.direct.record()
+		c.compression.record()
+	})()
 	c.history.run(ctx, c.config.Traffic)
 }
 

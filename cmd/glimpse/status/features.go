@@ -2,7 +2,6 @@ package status
 
 import (
 	"cmp"
-	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -68,24 +67,15 @@ type countRecorder struct {
 	earlier []tally.Counts // one for each periodStep, the newest at the end
 }
 
-// run records the counts until ctx ends.
-func (r *countRecorder) run(ctx context.Context) {
+// record keeps the present counts. The caller calls it after each periodStep.
+func (r *countRecorder) record() {
 	if r.source == nil {
 		return
 	}
-	t := time.NewTicker(periodStep)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-		}
-		now, _ := r.source()
-		r.mu.Lock()
-		r.earlier = append(r.earlier[max(0, len(r.earlier)-int(longPeriod/periodStep)):], now)
-		r.mu.Unlock()
-	}
+	now, _ := r.source()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.earlier = append(r.earlier[max(0, len(r.earlier)-int(longPeriod/periodStep)):], now)
 }
 
 func (r *countRecorder) periods() *Periods {
