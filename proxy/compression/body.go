@@ -75,7 +75,7 @@ type filter struct {
 	link       link
 	probing    bool // the start of the current chunk measures the connection
 	saved      int64
-	fast, lost int // chunks without a form, because of the speed of the connection, or because the cache has lost the form
+	fast, lost int // chunks without a form: the form would have come too late, or the cache has lost it
 }
 
 // finish counts the download, and leaves the chunks that it has not waited for to the background.
@@ -189,6 +189,7 @@ func (f *filter) awaitForm(index int) bool {
 	defer cancel()
 	// Data that trickles in from the image store would pass every connection at once, and make it look fast.
 	if s.awaitChunk(ctx, f.object, index) != nil {
+		f.fast++
 		return false
 	}
 	switch {
@@ -203,7 +204,9 @@ func (f *filter) awaitForm(index int) bool {
 	default:
 		s.startJob(f.object, index, c)
 		f.prepareForms(index + 1)
-		s.awaitJob(ctx, f.object, index, c)
+		if s.awaitJob(ctx, f.object, index, c); ctx.Err() != nil {
+			f.fast++
+		}
 	}
 	return true
 }

@@ -2,10 +2,12 @@ package compression
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -66,6 +68,18 @@ func TestSpeedIsJudgedWithCoarseOrMissingCounters(t *testing.T) {
 			t.Errorf("%s: %s, want %s", name, n.counted(), c.want)
 		}
 	}
+}
+
+func TestChunksOfSlowStoreAreCompressedLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slow := func(context.Context, int64) error { time.Sleep(2 * time.Second); return nil }
+		n := newNode(t, &store{data: text(testkit.Rand(t), 2*chunkSize), before: slow}, "", time.Second)
+		n.running.Store(0)
+		n.download(Zstd, 0, n.object.Size)
+		if time.Sleep(time.Minute); n.counted() != "used 0, fast_connection 1" || n.Stats().Compressed != n.object.Size {
+			t.Errorf("%s; %+v", n.counted(), n.Stats())
+		}
+	})
 }
 
 func TestFreeProcessorsCompressForLaterDownloads(t *testing.T) {

@@ -15,7 +15,7 @@ var (
 		Name: "small_cache", Remedy: "The cache can't keep the compressed chunks: raise cache.disk.size",
 	}
 	FastConnection = tally.Reason{
-		Name: "fast_connection", Remedy: "The connection is faster than the compressor", Expected: true,
+		Name: "fast_connection", Remedy: "The connection is faster than the compressor or the image store", Expected: true,
 	}
 	DoesNotShrink = tally.Reason{
 		Name: "does_not_shrink", Remedy: "The image shrinks by less than a tenth", Expected: true,
