@@ -272,7 +272,9 @@ func settleOn(t *testing.T, size int, store func() cachestore.Config, descriptio
 		n.r = New(Config{Members: n, Peers: n, Geometry: small, Origin: source{n}, HedgeBudget: 0.05, Uploader: w.whoUploaded})
 		home := s.NewLevel("home", n.r.ToOrigin())
 		zone := s.NewLevelWithRemote("zone", home, cachestore.Remote{Source: n.r.ToHome(), Owns: n.r.OwnsHome})
-		n.client = s.NewLevelWithRemote("client", zone, cachestore.Remote{Source: n.r.ToZone(), Owns: n.r.OwnsZone, KeepOnDisk: n.r.IsPopular, OnRead: n.r.RecordRead})
+		n.client = s.NewLevelWithRemote("client", zone, cachestore.Remote{
+			Source: n.r.ToZone(), Owns: n.r.OwnsZone, KeepOnDisk: n.r.IsPopular, OnRead: n.r.RecordRead, Storms: true,
+		})
 		n.r.Bind(zone, home)
 		n.fresh = s.NewLevel("fresh", n.r.ToUploader())
 		w.nodes[d.ID] = n
