@@ -43,7 +43,9 @@ func runEightNodes(l *workload) error {
 	l.describe(fmt.Sprintf("The storm of [balancer](#balancer) with %d clients and a compressed image of 256 MiB, on %d new nodes. "+
 		"`make bench` leaves it out: run `go run ./bench -run eight-nodes -page docs`.", balancerClients, nodes))
 	l.explainMisses("The 8 links carry the image 55 times, so the goal needs all of them to be full for nine tenths of the time. " +
-		"But all clients begin with the first of 4 extents, and its owner needs the time for 7 copies and its own clients to send it.")
+		"But all clients begin with the first of 4 extents, whose owner sends 7 copies beside its own downloads. " +
+		"The links have no fair queue, so a connection that opens on a full link gets about a tenth of the rate of the older ones. " +
+		"The clients of a node then wait for such a connection.")
 	c := l.startBalancedCloud(nodes, balancerMbit, false)
 	s := &stormSide{id: l.uploadFile(c.nodes[0], l.newImageFile(size)), port: glimpsePort}
 	l.restartNewNodes(c, nodes)
