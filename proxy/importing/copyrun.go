@@ -59,6 +59,9 @@ func (s *Service) claimCopy(ctx context.Context, due registry.CopyJob) (run *cop
 			c.Lease, c.Due, c.Failure = "", x.LeaseEnd, "The image names the store in "+importingProperty+": another import writes it."
 		default:
 			c.Lease, c.Due, c.Node = lease, x.LeaseEnd, ""
+			if c.Failure == noNodeInZone {
+				c.Stalled, c.Failure = time.Time{}, ""
+			}
 			run = &copyRun{s: s, job: *c, m: x.Image.Clone()}
 			run.requested.Store(c.State == registry.CopyRequested)
 		}

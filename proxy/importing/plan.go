@@ -172,7 +172,7 @@ func (pl planner) checkUnclaimed(c *registry.CopyJob) (failure string) {
 	x := pl.x
 	switch {
 	case pl.absent[c.Store] && c.Stalled.IsZero():
-		c.Stalled, c.Failure = c.Due, noNodeInZone
+		c.Stalled, c.Failure = x.Now, noNodeInZone
 	case !pl.absent[c.Store] && c.Failure == noNodeInZone: // the job only waits for its turn
 		c.Stalled, c.Failure = time.Time{}, ""
 	}
@@ -234,6 +234,9 @@ func (pl planner) request(store string) registry.CopyState {
 		c.State, c.Project = registry.CopyRequested, j.Owner
 		if c.Lease == "" {
 			c.Due = x.Now
+		}
+		if pl.absent[store] {
+			c.Stalled, c.Failure = x.Now, noNodeInZone
 		}
 		if pl.cfg.Operations.CanWrite([]string{store}) && (j.hasSlot || pl.slots.CanTake(j.Owner)) {
 			c.Node = pl.cfg.NodeID
