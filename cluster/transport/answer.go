@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,6 +97,9 @@ func (s *Server) writeAnswer(w http.ResponseWriter, r *http.Request, m Message, 
 	buffer := writeBuffers.Get().(*[framesPerWrite * MaxFrameSize]byte)
 	defer writeBuffers.Put(buffer)
 	f := &frameWriter{s: s, w: w, rc: http.NewResponseController(w), buf: buffer[:0], encoder: PieceEncoder{Compress: m.AcceptsCompressed}, long: m.AcceptsLong}
+	var release func()
+	f.zstd, release = s.takeZstdEncoder(m)
+	defer release()
 	w.Header().Set("Content-Type", "application/octet-stream")
 	if !s.sendItems(ctx, f, m, out, used) {
 		s.counts.gone.Add(1)
@@ -173,8 +177,9 @@ type frameWriter struct {
 	rc      *http.ResponseController
 	buf     []byte
 	encoder PieceEncoder
-	long    bool // the message accepts long pieces
-	dirty   bool // written but not flushed
+	zstd    *zstdEncoder // replaces encoder for data; may be nil
+	long    bool         // the message accepts long pieces
+	dirty   bool         // written but not flushed
 	// complete is set if the client has received all data: a flush would only send the end of
 	// an HTTP chunk.
 	complete bool
@@ -201,6 +206,12 @@ func (f *frameWriter) addPiece(p chunk.Piece) {
 	}
 	for p.Len > 0 {
 		f.makeRoom()
+		if f.zstd != nil && !p.Zero {
+			var err error
+			f.buf, p, err = f.zstd.append(f.buf, p)
+			f.err = cmp.Or(f.err, err)
+			continue
+		}
 		if f.long && !p.Zero && p.Len >= minLongPiece && f.encoder.skips(p) {
 			f.writeLongPiece(p)
 			return

@@ -41,6 +41,8 @@ type ClientConfig struct {
 	// Compress reports whether data from a node should be compressed. nil: never.
 	// Compression costs CPU time and helps on slow links.
 	Compress func(n placement.Node) bool
+	// OverWAN selects a stronger and slower compression for these nodes. Edge nodes always get it.
+	OverWAN bool
 	// DialEdge connects to nodes that can't be dialled directly. ok is false for all other
 	// nodes. nil: all nodes are dialled.
 	DialEdge func(ctx context.Context, n placement.Node) (c net.Conn, ok bool, err error)

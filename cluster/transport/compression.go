@@ -10,10 +10,7 @@ import (
 
 // flagCompressed marks a piece with one s2 block as data. A node sends it only if the
 // message offers AcceptsCompressed, which happens only between zones.
-//
-// On frames of 64 KiB with programs and Python packages, zstd compressed 14 to 20 % better
-// than s2, but took up to eight times as long. On a fast link, it would limit the
-// throughput.
+// On a fast link, zstd would limit the throughput.
 const flagCompressed = 2
 
 // isWorthCompressing requires savings of at least an eighth.
@@ -55,18 +52,10 @@ func (k *PieceEncoder) Append(b []byte, p chunk.Piece) ([]byte, chunk.Piece) {
 		return AppendPiece(b, p)
 	}
 	k.Saved += int64(len(now) - len(small))
-	at := len(b)
-	short := p
-	short.Len, short.Data = int64(len(small)), small
-	b, _ = AppendPiece(b, short)
-	rest := p
-	n := int64(len(now))
+	rest, n := p, int64(len(now))
 	rest.Off, rest.Len, rest.Data = p.Off+n, p.Len-n, p.Data[n:]
-	// The head contains the uncompressed length.
-	b[at+1] |= flagCompressed
-	binary.LittleEndian.PutUint32(b[at+headerBytes+12:], uint32(n))
-	binary.LittleEndian.PutUint32(b[at+8:], frameChecksum(b[at:]))
-	return b, rest
+	p.Len = n
+	return appendPieceFrame(b, FramePiece, flagCompressed, p, small), rest
 }
 
 // IsCompressed reports whether the data of a frame is compressed.

@@ -130,3 +130,21 @@ func FuzzDecompress(f *testing.F) {
 		}
 	})
 }
+
+func FuzzZstdPiece(f *testing.F) {
+	e := zstdEncoders.Get().(*zstdEncoder)
+	e.stream.Reset(&e.out)
+	frame, _, _ := e.append(nil, chunk.Piece{Len: 1000, Data: bytes.Repeat([]byte("ab"), 500)})
+	data := frame[headerBytes+pieceHead:]
+	for _, n := range []uint32{1000, 999, 1001, 0, MaxFrameData + 1} {
+		f.Add(n, data)
+	}
+	f.Add(uint32(1000), data[:len(data)-1])
+	f.Fuzz(func(t *testing.T, n uint32, data []byte) {
+		b := appendPieceFrame(nil, FramePiece, flagZstd, chunk.Piece{Len: int64(n)}, data[:min(len(data), MaxFrameData)])
+		p, err := new(zstdDecoder).piece(read(t, bytes.NewReader(b)), make([]byte, MaxFrameData))
+		if err == nil && (p.Len != int64(n) || len(p.Data) != int(n)) || err != nil && !errors.Is(err, ErrProtocol) {
+			t.Errorf("%d bytes instead of %d, %v", len(p.Data), n, err)
+		}
+	})
+}

@@ -67,7 +67,6 @@ func AppendFrame(b []byte, t FrameType, head, data []byte) []byte {
 // AppendPiece appends one frame with the beginning of p, and returns the rest. A piece of
 // zeros fits into one frame.
 func AppendPiece(b []byte, p chunk.Piece) (_ []byte, rest chunk.Piece) {
-	var head [pieceHead + len(chunk.Digest{})]byte
 	now := p
 	t := FrameZero
 	if !p.Zero {
@@ -77,14 +76,20 @@ func AppendPiece(b []byte, p chunk.Piece) (_ []byte, rest chunk.Piece) {
 		rest = p
 		rest.Off, rest.Len, rest.Data = p.Off+now.Len, p.Len-now.Len, p.Data[now.Len:]
 	}
-	binary.LittleEndian.PutUint64(head[0:], uint64(now.Off))
-	binary.LittleEndian.PutUint32(head[8:], uint32(now.Index))
-	binary.LittleEndian.PutUint32(head[12:], uint32(now.Len))
+	return appendPieceFrame(b, t, 0, now, now.Data), rest
+}
+
+// appendPieceFrame appends a frame with the description of p as its head.
+func appendPieceFrame(b []byte, t FrameType, flags uint8, p chunk.Piece, data []byte) []byte {
+	var head [pieceHead + len(chunk.Digest{})]byte
+	binary.LittleEndian.PutUint64(head[0:], uint64(p.Off))
+	binary.LittleEndian.PutUint32(head[8:], uint32(p.Index))
+	binary.LittleEndian.PutUint32(head[12:], uint32(p.Len))
 	if p.Digest == (chunk.Digest{}) {
-		return appendFrame(b, t, 0, head[:pieceHead], now.Data), rest
+		return appendFrame(b, t, flags, head[:pieceHead], data)
 	}
 	copy(head[pieceHead:], p.Digest[:])
-	return appendFrame(b, t, flagDigest, head[:], now.Data), rest
+	return appendFrame(b, t, flags|flagDigest, head[:], data)
 }
 
 // AppendLongPiece appends the header and the head of a frame with all data of p. The data must
@@ -155,7 +160,11 @@ func ReadFrame(r io.Reader, buf []byte) (Frame, error) {
 	if FrameType(buf[0]) == FramePiece && buf[1]&flagLong != 0 {
 		data, long = 0, data
 	}
-	if head > maxHead || data > MaxFrameData {
+	mostHead, mostData := maxHead, int64(MaxFrameData)
+	if buf[1]&flagZstd != 0 {
+		mostHead, mostData = maxHead-zstdOverhead, MaxFrameData+zstdOverhead
+	}
+	if head > mostHead || data > mostData {
 		return Frame{}, protocolError("a frame with a head of %d and data of %d bytes", head, data)
 	}
 	f := buf[:headerBytes+head+int(data)]

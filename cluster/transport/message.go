@@ -80,6 +80,8 @@ type Message struct {
 	After    cluster.Cursor // position of an inventory request
 	// AcceptsCompressed allows compressed pieces.
 	AcceptsCompressed bool
+	// AcceptsZstd allows pieces that are parts of one zstd stream.
+	AcceptsZstd bool
 	// AcceptsLong allows long pieces. Their data has no checksum.
 	AcceptsLong bool
 	// RelayTo is the node that a relayed connection leads to. MemberList is a list of nodes
@@ -107,6 +109,7 @@ type messageJSON struct {
 	After    []byte            `json:"after,omitempty"`
 	Index    int               `json:"index,omitempty"`
 	Packed   bool              `json:"packed,omitempty"`
+	Zstd     bool              `json:"zstd,omitempty"`
 	Long     bool              `json:"long,omitempty"`
 	Through  string            `json:"through,omitempty"`
 	Book     json.RawMessage   `json:"book,omitempty"`
@@ -120,7 +123,8 @@ func (m Message) Encode() ([]byte, error) {
 		From: m.From, Peer: m.PeerAddress, To: m.To, Object: encodeObject(m.Object), Chunk: m.Geometry.ChunkSize, Extent: m.Geometry.ChunksPerExtent,
 		Level: m.Owner, Resident: m.ResidentOnly, Doubt: m.SuspectCopy, Off: m.Off, N: m.N, Image: m.Image, Uploaded: m.Uploaded,
 		After: []byte(m.After.Key), Index: m.After.Index,
-		Packed: m.AcceptsCompressed, Long: m.AcceptsLong, Through: m.RelayTo, Book: m.MemberList, Trace: m.Trace, Question: m.Question,
+		Packed: m.AcceptsCompressed, Zstd: m.AcceptsZstd, Long: m.AcceptsLong,
+		Through: m.RelayTo, Book: m.MemberList, Trace: m.Trace, Question: m.Question,
 	})
 	if err == nil && (len(b) > MaxMessage+len(m.MemberList)+len(m.Question) || len(m.MemberList) > MaxMemberList || len(m.Question) > MaxQuestion) {
 		err = fmt.Errorf("a message of %d bytes is larger than %d", len(b), MaxMessage)
@@ -140,7 +144,7 @@ func DecodeMessage(b []byte) (Message, error) {
 			Owner: a.Level, ResidentOnly: a.Resident, SuspectCopy: a.Doubt, From: a.From, PeerAddress: a.Peer, Trace: a.Trace,
 		},
 		To: a.To, Off: a.Off, N: a.N, Image: a.Image, Uploaded: a.Uploaded, After: cluster.Cursor{Key: chunk.Key(a.After), Index: a.Index},
-		AcceptsCompressed: a.Packed, AcceptsLong: a.Long, RelayTo: a.Through, MemberList: a.Book, Question: a.Question,
+		AcceptsCompressed: a.Packed, AcceptsZstd: a.Zstd, AcceptsLong: a.Long, RelayTo: a.Through, MemberList: a.Book, Question: a.Question,
 	}, nil
 }
 

@@ -112,3 +112,28 @@ func TestUnrequestedCompressionIsRejected(t *testing.T) {
 		t.Errorf("%+v", n)
 	}
 }
+
+// The data repeats itself only across frames, and its first part does not shrink at all.
+func TestWANCarriesOneZstdStream(t *testing.T) {
+	text := bytes.Repeat(testkit.Bytes(200<<10), 11)[:2<<20]
+	s := listen(t, transport.ServerConfig{Local: compressibleCache{text: text}})
+	p := newClient(t, transport.ClientConfig{Compress: func(placement.Node) bool { return true }, OverWAN: true})
+	const answers = 20 // more than the server has encoders
+	for range answers {
+		st, err := p.OpenRange(t.Context(), s.at, newRangeRequest(), 2<<20, 2<<20)
+		testkit.Must(t, err)
+		var got []byte
+		for err == nil {
+			var piece chunk.Piece
+			piece, err = st.Next()
+			got = append(got, piece.Data...)
+		}
+		st.Close()
+		if !errors.Is(err, io.EOF) || !bytes.Equal(got, text) {
+			t.Fatalf("got %d bytes, %v", len(got), err)
+		}
+	}
+	if saved := p.Stats().SavedBytes; saved < (answers-1)*(2<<20-256<<10) {
+		t.Errorf("%d bytes saved", saved)
+	}
+}

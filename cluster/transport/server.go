@@ -129,10 +129,10 @@ type Server struct {
 	inbox         *connListener
 	hijackedConns sync.WaitGroup // connections that links and relays use
 
-	zone, home, reader, resident, stat, calls, links, relays, storeWork slots
-	counts                                                              serverCounters
-	refuseLog                                                           *rate.Limiter // prevents that other hosts fill the log
-	busyLog, connLog                                                    *rate.Limiter // for limits that normal load can reach, too
+	zone, home, reader, resident, stat, calls, links, relays, storeWork, zstdAnswers slots
+	counts                                                                           serverCounters
+	refuseLog                                                                        *rate.Limiter // prevents that other hosts fill the log
+	busyLog, connLog                                                                 *rate.Limiter // for limits that normal load can reach, too
 }
 
 // NewServer returns a server that does not listen yet.
@@ -141,7 +141,7 @@ func NewServer(c ServerConfig) *Server {
 	s := &Server{
 		cfg: c, zone: make(slots, c.MaxZoneRequests), home: make(slots, c.MaxHomeRequests), reader: make(slots, c.MaxHomeRequests), resident: make(slots, c.MaxResidentRequests),
 		stat: make(slots, c.MaxStats), calls: make(slots, c.MaxCalls), links: make(slots, c.MaxLinks), relays: make(slots, c.MaxRelays),
-		inbox: newConnListener(), storeWork: make(slots, maxStoreWork),
+		inbox: newConnListener(), storeWork: make(slots, maxStoreWork), zstdAnswers: make(slots, maxZstdAnswers),
 		refuseLog: rate.NewLimiter(1, 20), busyLog: rate.NewLimiter(limitLogRate, 1), connLog: rate.NewLimiter(limitLogRate, 1),
 	}
 	base, stop := context.WithCancel(context.Background())

@@ -19,6 +19,7 @@ type stream struct {
 	tracker    PieceTracker
 	popular    bool
 	compressed bool                // the message accepts compressed pieces
+	zstd       *zstdDecoder        // nil unless the message accepts zstd
 	buffer     *[MaxFrameData]byte // of the last decompressed piece; nil before the first one
 	long       bool                // the message accepts long pieces
 	rest       chunk.Piece         // the part of a long piece that has not been read yet
@@ -47,6 +48,7 @@ func (p *Client) OpenRange(ctx context.Context, n placement.Node, q cluster.Requ
 		return nil, err
 	}
 	m := Message{Request: q, Off: off, N: length, AcceptsCompressed: p.cfg.Compress != nil && p.cfg.Compress(n)}
+	m.AcceptsZstd = m.AcceptsCompressed && (p.cfg.OverWAN || n.Edge)
 	// The cache verifies the chunks of an object with a known size. Other data needs checksums.
 	m.AcceptsLong = q.Object.Size >= 0
 	popular, err := x.open(m)
@@ -58,7 +60,11 @@ func (p *Client) OpenRange(ctx context.Context, n placement.Node, q cluster.Requ
 	}
 	x.reportResult(nil)
 	x.reportResult = at.reportLateFailure
-	return &stream{exchange: x, tracker: NewPieceTracker(m), popular: popular, compressed: m.AcceptsCompressed, long: m.AcceptsLong}, nil
+	s := &stream{exchange: x, tracker: NewPieceTracker(m), popular: popular, compressed: m.AcceptsCompressed, long: m.AcceptsLong}
+	if m.AcceptsZstd {
+		s.zstd = new(zstdDecoder)
+	}
+	return s, nil
 }
 
 // IsPopular reports whether several nodes read the extent, according to its owner.
@@ -154,16 +160,20 @@ func (s *stream) readLongPiece(buf []byte) (chunk.Piece, error) {
 
 // decodePiece returns the piece of a frame, decompressed if necessary.
 func (s *stream) decodePiece(f Frame) (chunk.Piece, error) {
+	decompress := Frame.DecompressPiece
+	switch {
+	case s.zstd != nil && f.isZstd():
+		decompress = s.zstd.piece
 	//mutate:replace TestUnrequestedCompressionIsRejected !s.compressed || =>
-	if !s.compressed || !f.IsCompressed() {
+	case !s.compressed || !f.IsCompressed():
 		return f.Piece()
 	}
 	if s.buffer == nil {
 		s.buffer = pieceBuffers.Get().(*[MaxFrameData]byte)
 	}
-	p, err := f.DecompressPiece(s.buffer[:])
+	p, err := decompress(f, s.buffer[:])
 	if err == nil {
-		s.peer.client.counts.saved.Add(p.Len - int64(len(f.Data())))
+		s.peer.client.counts.saved.Add(max(0, p.Len-int64(len(f.Data()))))
 	}
 	return p, err
 }

@@ -177,6 +177,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 		//mutate:replace cmd/tests/systest.TestTrialStaysOutOfProduction/this_version c.Trial => false
 		Trial: c.Trial,
 		Self:  id, Identity: cl.identity, Log: n.log, StallTimeout: pace.stall, ConnectTimeout: pace.connect, Compress: func(n placement.Node) bool { return n.Zone != c.Node.Zone },
+		OverWAN:  c.Cluster.Profile == "wan" || c.Cluster.Edge,
 		DialEdge: func(ctx context.Context, n placement.Node) (net.Conn, bool, error) { return cl.edges.DialEdge(ctx, n) },
 	})
 	n.onClose(func(context.Context) error { cl.peers.Close(); return nil })
