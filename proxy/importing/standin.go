@@ -55,7 +55,7 @@ func (s *Service) takesJobs(ctx, running context.Context, store string) (bool, e
 		return true, nil
 	}
 	absent, err := s.isAbsent(ctx, store)
-	//mutate:replace TestNodeWithCredentialsStandsInOnlyForAbsentNodes !absent => err != nil
+	//mutate:replace TestNodeWithCredentialsStandsInOnlyForAbsentNodes !absent => !absent && err != nil
 	if !absent {
 		return false, err
 	}
