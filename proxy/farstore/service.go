@@ -109,7 +109,9 @@ const (
 )
 
 // errNoWorker says that no other node has taken a call. Like an open circuit breaker, it says nothing about a location.
-var errNoWorker error = &failure{Text: "no node that reaches the store has taken the request", Kinds: []string{"circuit_open", "unavailable"}}
+var errNoWorker error = &failure{
+	Text: "no node that reaches the store has taken the request", Kinds: []string{"circuit_open", "unavailable"},
+}
 
 // begin sends a call to one worker after the other, and returns the first answer. The caller closes the link.
 func (s *Store) begin(ctx context.Context, q message) (*link, message, error) {

@@ -132,7 +132,7 @@ func (c *call) sendObject(ctx context.Context, r io.Reader) error {
 			}
 			off += int64(n)
 		}
-		if err == io.EOF { //nolint:errorlint // an error that wraps it is no end
+		if err == io.EOF { // an error that wraps it is no end
 			return nil
 		} else if err != nil {
 			return err

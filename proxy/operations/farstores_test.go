@@ -23,8 +23,9 @@ func (absentCluster) DirectLocation(ctx context.Context, _ string) (backends.Loc
 func TestSnapshotGoesToTheClusterWithItsFSID(t *testing.T) {
 	b := newBench(t, func(c *settings) {
 		site := origin.Store{
-			ID: "site", Zone: "site", Schemes: []string{"mem"}, UserSchemes: []string{"mem"}, Backend: directStore{c.Stores[0].Backend.(*mem.Store)},
-			Owns: func(at backends.Locator) bool { return strings.HasPrefix(at.Reveal(), "mem://") }, // the fsid is unknown
+			ID: "site", Zone: "site", Schemes: []string{"mem"}, UserSchemes: []string{"mem"},
+			Backend: directStore{c.Stores[0].Backend.(*mem.Store)},
+			Owns:    func(at backends.Locator) bool { return strings.HasPrefix(at.Reveal(), "mem://") }, // the fsid is unknown
 		}
 		absent := site
 		absent.ID, absent.Zone, absent.Backend = "main", "absent", absentCluster{mem.New("absent")}

@@ -62,8 +62,8 @@ func (c *farCloud) newIdentity() []string {
 func (c *farCloud) start(zone string, stores []string, sets ...string) *testNode {
 	t := c.t
 	t.Helper()
-	sets = append(append(sets, c.newIdentity()...), "cache.memory.size=64MiB", "cache.disk.size=0", "node.zone="+zone, "cluster.label=test",
-		"registry.url=mysql://127.0.0.1:1/unused", "default_store="+stores[0], "limits.shutdown_delay=0s")
+	sets = append(append(sets, c.newIdentity()...), "cache.memory.size=64MiB", "cache.disk.size=0", "node.zone="+zone,
+		"cluster.label=test", "registry.url=mysql://127.0.0.1:1/unused", "default_store="+stores[0], "limits.shutdown_delay=0s")
 	if len(c.nodes) > 0 && !slices.Contains(sets, "cluster.edge=true") {
 		sets = append(sets, "cluster.join=["+c.nodes[0].cluster.members.Address()+"]")
 	}

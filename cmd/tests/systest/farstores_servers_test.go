@@ -86,3 +86,30 @@ func TestCephOfAnotherZoneWorksThroughAnyNode(t *testing.T) {
 		return !strings.Contains(h.c.RBD(t, "ls", h.c.Pool), converted)
 	})
 }
+
+// Swift needs Glance's name before the first byte. The locations contain credentials, which the centre reads from the database.
+func TestSwiftOfAnotherZoneGetsGlancesNames(t *testing.T) {
+	i, dsn, images := newIronic(t, 0), testenv.MariaDB(t), t.TempDir()
+	ofSite := testenv.MemberSettings(t, "site", dsn, "", images)
+	site := testenv.Glimpse(t, slices.Concat(ofSite, i.storeKeys(),
+		[]string{"node.zone=site", "stores.swift.zone=site", "stores.swift.location_credentials=true"})...)
+	join := strings.TrimPrefix(ofSite[1], "listen.gossip=")
+	centre := testenv.Glimpse(t, append(testenv.MemberSettings(t, "centre", dsn, join, images), "node.zone=centre")...)
+	a, file := on(t, centre.API), filepath.Join(t.TempDir(), "in")
+	random(t, file, 9<<20)
+	data, err := os.ReadFile(file)
+	testkit.Must(t, err)
+	testenv.Run(t, nil, site.Binary(), append([]string{"store", "clean"}, site.Args()...)...) // waits for a heartbeat
+
+	id := a.create("x", "raw")
+	a.expect(204, "PUT", "/v2/images/"+id+"/file", string(data), "Content-Type", "application/octet-stream", "X-Image-Meta-Store", "swift")
+	i.check("after the upload", id, file)
+	out := testenv.Run(t, nil, centre.Binary(), append([]string{"store", "verify", "swift"}, centre.Args()...)...)
+	if !strings.Contains(out, "1 images read, 0 damaged") {
+		t.Error(out)
+	}
+	a.expect(204, "DELETE", "/v2/images/"+id, "")
+	if left := i.objectsOf(id); len(left) > 0 {
+		t.Errorf("the store still has %v", left)
+	}
+}
