@@ -134,7 +134,11 @@ func (l *Level) copyExtent(ctx context.Context, o chunk.Object, extent int, ende
 		select {
 		case <-ended:
 		default:
-			err = l.FetchFrom(ctx, o, i, nil)
+			// Without the disk, the copies would evict the chunks that readers need first.
+			//mutate:true cluster/routing.TestCopiesAheadEndAtFullDisk
+			if !s.disk.tier.Stats().Degraded {
+				err = l.FetchFrom(ctx, o, i, nil)
+			}
 		}
 		<-l.storms.fetching
 		if err != nil {

@@ -2,6 +2,8 @@ package routing
 
 import (
 	"slices"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
+	"glimpse/cachestore/vfs/faultfs"
 	"glimpse/cachestore/vfs/memfs"
 	"glimpse/cluster/placement"
 )
@@ -17,12 +20,14 @@ import (
 // aheadExtent is beyond the read-ahead of a client at the start of the image. Only the copies of a storm fetch it.
 const aheadExtent = 5
 
-// withDisk returns a cache whose limit allows copies ahead. The file system has only freeBytes; 0: enough.
-func withDisk(freeBytes int64) func() cachestore.Config {
+// withDisk returns a cache whose disk is large enough for copies ahead. Its memory holds less than the image.
+func withDisk(rule faultfs.Rule) func() cachestore.Config {
 	return func() cachestore.Config {
+		fs := faultfs.New(memfs.New(0))
+		fs.SetRule(rule)
 		return cachestore.Config{
-			Geometry: small, Memory: 64 * small.ChunkSize, ReadAhead: 4, FetchStreams: 2,
-			Disk: disk.Config{Path: "cache", Size: 64 << 20, FS: memfs.New(freeBytes), Geometry: small},
+			Geometry: small, Memory: 24 * small.ChunkSize, ReadAhead: 4, FetchStreams: 2,
+			Disk: disk.Config{Path: "cache", Size: 64 << 20, FS: fs, Geometry: small},
 		}
 	}
 }
@@ -46,7 +51,7 @@ func TestCopiesAheadSurviveTheirOwner(t *testing.T) {
 	first, last := aheadExtent*small.ChunksPerExtent, (aheadExtent+1)*small.ChunksPerExtent-1
 	synctest.Test(t, func(t *testing.T) {
 		nodes := members(6, "a")
-		w := settleOn(t, imageSize, withDisk(0), nodes...)
+		w := settleOn(t, imageSize, withDisk(nil), nodes...)
 		owner, _ := placement.New(nodes, nil).Owner("a", w.object().Key, aheadExtent)
 		living := slices.DeleteFunc(slices.Clone(nodes), func(n placement.Node) bool { return n.ID == owner.ID })
 		reader := w.nodes[living[0].ID].store
@@ -69,21 +74,33 @@ func TestCopiesAheadSurviveTheirOwner(t *testing.T) {
 	})
 }
 
-func TestCopiesAheadSurviveFullDisks(t *testing.T) {
+// Another program has filled the disks, so only a failed write shows that. Copies ahead would then evict each other from memory.
+func TestCopiesAheadEndAtFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		var full atomic.Bool
 		nodes := members(6, "a")
-		w := settleOn(t, imageSize, withDisk(imageSize/8), nodes...)
+		w := settleOn(t, imageSize, withDisk(func(op faultfs.Op, _ string) error {
+			if op == faultfs.Write && full.Load() {
+				return syscall.ENOSPC
+			}
+			return nil
+		}), nodes...)
+		full.Store(true)
 		end := w.beginStorm(nodes)
-		time.Sleep(time.Minute)
+		time.Sleep(time.Second)
 		if failed := w.storm(24, ids(nodes)...); failed > 0 {
 			t.Errorf("%d clients failed", failed)
 		}
+		// The first copies begin before the first write fails.
+		limit := imageSize + 7*small.ChunkSize
 		for _, n := range nodes {
-			if got := w.got(n.ID); got > imageSize {
+			if got := w.got(n.ID); got > limit {
 				t.Errorf("%s has received %d bytes of an image of %d bytes", n.ID, got, imageSize)
 			}
 		}
-		w.once()
+		if w.read > limit {
+			t.Errorf("the origin has sent %d bytes of an image of %d bytes", w.read, imageSize)
+		}
 		end()
 		w.close()
 	})
