@@ -43,6 +43,17 @@ for i in range(int(count)):
     os.wait()
 `
 
+// failedBoots runs novaDownloads through a load balancer with TLS, and returns the errors. first is the number of the first hypervisor.
+func failedBoots(t *testing.T, balancer, ca, id, file string, first, count int) []string {
+	t.Helper()
+	out := testenv.Run(t, []string{"REQUESTS_CA_BUNDLE=", "CURL_CA_BUNDLE="}, "/usr/bin/python3", "-c", novaDownloads,
+		"https://"+balancer, ca, id, file, fmt.Sprint(first), fmt.Sprint(count))
+	if strings.Count(out, "boot: ") != count {
+		t.Fatal(out)
+	}
+	return slices.DeleteFunc(strings.Split(out, "\n"), func(l string) bool { return !strings.HasPrefix(l, "boot: ") || l == "boot: ok" })
+}
+
 func TestNovaBootsBehindHAProxyWithTLSDespiteBadNodes(t *testing.T) {
 	t.Parallel()
 	testenv.NeedFile(t, "/usr/lib/python3/dist-packages/nova")
@@ -72,12 +83,8 @@ func TestNovaBootsBehindHAProxyWithTLSDespiteBadNodes(t *testing.T) {
 		for _, n := range nodes { // else the owner of the data could be spared, and never be tried
 			askThroughProxy(t, "GET", n.URL("/v2/images/"+id+"/file"), "User-Agent", "curl")
 		}
-		out := testenv.Run(t, []string{"REQUESTS_CA_BUNDLE=", "CURL_CA_BUNDLE="}, "/usr/bin/python3", "-c", novaDownloads,
-			"https://"+balancer, cert, id, file, fmt.Sprint(hypervisors+1), fmt.Sprint(clients))
-		if hypervisors += clients; strings.Count(out, "boot: ") != clients {
-			t.Fatal(out)
-		}
-		return slices.DeleteFunc(strings.Split(out, "\n"), func(l string) bool { return !strings.HasPrefix(l, "boot: ") || l == "boot: ok" })
+		hypervisors += clients
+		return failedBoots(t, balancer, cert, id, file, hypervisors-clients+1, clients)
 	}
 	command := func(args ...string) string {
 		return testenv.Run(t, nil, testenv.Binary(t), append(args, nodes[0].Args()...)...)
@@ -119,4 +126,52 @@ func TestNovaBootsIfItReachesNoNode(t *testing.T) {
 		t.Error(out)
 	}
 	testkit.WaitUntil(t, "the log names the firewall", func() bool { return strings.Contains(n.Log(), "did not arrive") })
+}
+
+// These nodes have no database. One has a closed port, and one a certificate that Nova does not trust.
+func TestNovaBootsDespiteBadNodesInFrontOfGlance(t *testing.T) {
+	t.Parallel()
+	testenv.NeedFile(t, "/usr/lib/python3/dist-packages/nova")
+	testenv.Need(t, "glance-api", "mariadbd")
+	dsn := testenv.MariaDB(t)
+	testenv.GlanceDB(t, dsn)
+	glance := testenv.Glance(t, dsn, t.TempDir())
+	cert, key := testenv.Certificate(t)
+	foreignCert, foreignKey := testenv.Certificate(t)
+	var nodes []*testenv.Node
+	join := ""
+	for _, c := range []struct{ name, host, cert, key string }{
+		{"good", "127.0.0.1", cert, key}, {"closed", "127.0.0.2", cert, key}, {"untrusted", "127.0.0.1", foreignCert, foreignKey},
+	} {
+		port, err := testenv.FreePort()
+		testkit.Must(t, err)
+		nodes = append(nodes, testenv.Glimpse(t, slices.Concat(
+			testenv.MemberSettings(t, c.name, glance.URL(""), join, t.TempDir()), directSettings, []string{
+				fmt.Sprintf("listen.tls.address=%s:%d", c.host, port), fmt.Sprint("cluster.advertise.api=127.0.0.1:", port),
+				"listen.tls.cert=" + c.cert, "listen.tls.key=" + c.key,
+			})...))
+		join = settingOf(nodes[0], "listen.gossip")
+	}
+	waitForCluster(t, nodes...)
+	_, balancer := testenv.HAProxyWithTLS(t, cert, key, nodes...)
+	file, id := filepath.Join(t.TempDir(), "image"), on(t, glance.Addr).create("direct", "raw")
+	random(t, file, 100_000)
+	on(t, glance.Addr).upload(id, file)
+
+	const clients = 12
+	var failures []string
+	for first := 1; ; first += clients {
+		failures = append(failures, failedBoots(t, balancer, cert, id, file, first, clients)...)
+		status := testenv.Run(t, nil, testenv.Binary(t), append([]string{"cluster", "status"}, nodes[0].Args()...)...)
+		if strings.Contains(status, "did not arrive") && strings.Contains(status, "did not trust its certificate") &&
+			readMetric(t, nodes[0], "glimpse_direct_arrivals_total") > 0 {
+			break
+		}
+		if first > 10*clients { // usually, the first storm tries all nodes
+			t.Fatalf("the status does not name both bad nodes, or no client arrives at the good one: %s", status)
+		}
+	}
+	if !slices.Equal(failures, []string{"boot: SSLError"}) {
+		t.Errorf("failed boots: %q", failures)
+	}
 }
