@@ -70,15 +70,22 @@ type lockState struct {
 }
 
 // checkLock returns a Conflict if the image has a valid lock that the request can't share. A copy shares the lock with the
-// tasks of Glimpse that expect this.
-func (s *Service) checkLock(ctx context.Context, m image.Image, method Method) (l lockState, err error) {
-	if l.holder = m.Properties[lockProperty]; l.holder == "" {
+// tasks of Glimpse that expect this. The caller relies on the copies that these tasks have finished, so those stay from now on.
+func (s *Service) checkLock(ctx context.Context, r Request) (l lockState, err error) {
+	if l.holder = r.Image.Properties[lockProperty]; l.holder == "" {
 		return l, nil
 	}
-	if method == CopyImage {
-		_, _, err := s.cfg.Registry.UpdateImports(ctx, m.ID, func(x *registry.Imports) error {
+	if r.Method == CopyImage {
+		_, _, err := s.cfg.Registry.UpdateImports(ctx, r.Image.ID, func(x *registry.Imports) error {
 			if x.Image == nil {
 				return nil
+			}
+			for _, c := range x.Jobs {
+				hasCopy := len(s.cfg.Operations.Stores().In(*x.Image, c.Store)) > 0
+				//mutate:false TestFailureRemovesNoCopyThatALaterRequestHasFound
+				if hasCopy && (r.AllStores || slices.Contains(r.Stores, c.Store)) {
+					c.Task = registry.SeveralTasks
+				}
 			}
 			l = lockState{holder: x.Image.Properties[lockProperty], tasks: len(x.Tasks)}
 			t := x.Task(l.holder)

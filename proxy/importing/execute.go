@@ -31,8 +31,10 @@ func (s *Service) execute(ctx context.Context, j *job) error {
 	}
 	//mutate:false TestLostStagedDataFailsTheImport
 	if m.Status == image.Importing { // its locations come from the staging, or from an earlier attempt
-		if err := s.cfg.Operations.CheckPresent(ctx, m); err != nil {
-			return s.waitForSite(ctx, j, m, nil, err)
+		if err := s.cfg.Operations.CheckPresent(ctx, m); s.isSiteAway(j, m, nil, err) {
+			return s.waitForSite(ctx, j)
+		} else if err != nil {
+			return err
 		}
 	}
 	missing := s.missingStores(m, p)
@@ -81,21 +83,32 @@ func (s *Service) obtainData(ctx context.Context, j *job, p parameters) (err err
 	near := slices.DeleteFunc(slices.Clone(p.stores), isFar)
 	far := slices.DeleteFunc(slices.Clone(p.stores), func(store string) bool { return !isFar(store) })
 	var failed error
+	waits := false
 	for _, store := range append(near, far...) {
 		if failed, err = s.tryStore(ctx, j, p, store); failed == nil {
 			return err
 		}
+		waits = waits || errors.Is(failed, errSiteAway)
+	}
+	if waits {
+		return s.waitForSite(ctx, j)
 	}
 	return failed
 }
 
-// waitForSite parks a task whose work an outage between zones has ended. It returns errParked then, and else cause.
-func (s *Service) waitForSite(ctx context.Context, j *job, m image.Image, stores []string, cause error) error {
-	if !errors.Is(cause, backends.ErrUnavailable) || j.NeedsToken || !s.involvesZones(m, stores) || time.Since(j.CreatedAt) > s.cfg.Patience {
-		return cause
-	}
+// errSiteAway says that a store may still get the image after an outage.
+var errSiteAway = errors.New("a site is away")
+
+// isSiteAway reports whether an outage between zones has ended the work of a task, and the task can wait for its end.
+func (s *Service) isSiteAway(j *job, m image.Image, stores []string, cause error) bool {
+	mayWait := !j.NeedsToken && time.Since(j.CreatedAt) <= s.cfg.Patience
+	return mayWait && errors.Is(cause, backends.ErrUnavailable) && s.involvesZones(m, stores)
+}
+
+// waitForSite parks a task, and returns errParked. The pauses grow, because each try may begin a download.
+func (s *Service) waitForSite(ctx context.Context, j *job) error {
 	_, _, err := s.cfg.Registry.UpdateImports(ctx, j.ImageID, func(x *registry.Imports) error {
-		parkTask(x, j, min(maxOutagePause, 2*s.cfg.Poll))
+		parkTask(x, j, min(max(time.Since(j.CreatedAt)/8, 2*s.cfg.Poll), maxOutagePause))
 		return nil
 	})
 	return cmp.Or(err, errParked)
@@ -124,8 +137,13 @@ func (s *Service) copyAsDisk(ctx context.Context, j *job, stores []string) error
 	if _, isOutage := errors.AsType[*registry.DatabaseOutage](obstacle); obstacle == nil || isOutage || ctx.Err() != nil {
 		return obstacle
 	}
-	if errors.Is(s.waitForSite(ctx, j, m, stores, obstacle), errParked) { // Ceph could not clone the file
-		return errParked
+	if s.isSiteAway(j, m, stores, obstacle) { // Ceph could not clone the file
+		return s.waitForSite(ctx, j)
+	}
+	// Another copy has ended meanwhile. The next try converts that copy too.
+	sameRow := func(a, b image.Location) bool { return a.ID == b.ID }
+	if now, err := s.loadImage(ctx, j); err != nil || !slices.EqualFunc(now.Locations, m.Locations, sameRow) {
+		return err
 	}
 	j.triedDisk = true
 	s.cfg.Operations.NoteObstacle(ctx, m.ID, obstacle)
@@ -183,8 +201,8 @@ func (s *Service) tryStore(ctx context.Context, j *job, p parameters, store stri
 	if ctx.Err() != nil || errors.As(err, &outage) {
 		return nil, err
 	}
-	if parked := s.waitForSite(ctx, j, m, []string{store}, err); errors.Is(parked, errParked) {
-		return nil, parked
+	if s.isSiteAway(j, m, []string{store}, err) {
+		return errSiteAway, nil
 	}
 	if nerr := s.noteFailure(ctx, j, store, err); nerr != nil {
 		return nil, nerr

@@ -139,6 +139,10 @@ func (pl planner) decide() (next step, err error) {
 	if m.Status == image.Importing && !p.mustSucceed && failed+len(missing) < len(p.stores) && onlySites {
 		err = m.SetStatus(image.Active)
 	}
+	// A node of 0.4.0 may run the task with the lock. The end of that task wakes no other one.
+	if holder := pl.x.Task(m.Properties[lockProperty]); holder.ID != pl.j.ID && holder.Lease != "" {
+		return pl.park(pl.cfg.Poll), err
+	}
 	return pl.park(pl.cfg.Patience / checksInPatience), err
 }
 
@@ -153,6 +157,10 @@ func (pl planner) inspect(store string) (has bool, failure string) {
 	case len(pl.cfg.Operations.Stores().In(*x.Image, store)) > 0:
 		if c != nil && c.State == registry.CopyPlanned {
 			c.State, c.Copied = registry.CopyDone, pl.j.written(store)
+		}
+		//mutate:false TestFailureRemovesNoCopyThatALaterRequestHasFound
+		if c != nil && c.Task != pl.j.ID {
+			c.Task = registry.SeveralTasks
 		}
 		removeImporting(x.Image, store)
 		return true, ""
@@ -211,6 +219,7 @@ func (pl planner) awaitConversion(missing []string) step {
 // request adds the job for a missing store, or joins it. It returns the state of the job.
 func (pl planner) request(store string) registry.CopyState {
 	x, j := pl.x, pl.j
+	wasListed := isListed(*x.Image, importingProperty, store)
 	addListed(x.Image, importingProperty, store)
 	c := x.Job(store)
 	if c == nil {
@@ -222,6 +231,10 @@ func (pl planner) request(store string) registry.CopyState {
 		*c = registry.CopyJob{ImageID: c.ImageID, Store: store, Task: j.ID}
 	case registry.CopyByRule: // a running copy continues
 		c.Attempts, c.Stalled, c.Failure = 0, time.Time{}, ""
+	case registry.CopyRequested:
+		if !wasListed && c.Lease == "" { // the job has waited for its place in the list
+			c.Due = x.Now
+		}
 	}
 	//mutate:false TestFailureRemovesNoCopyThatOthersWant
 	if c.Task != j.ID {

@@ -52,7 +52,7 @@ func (s *Service) tryImport(ctx context.Context, r Request) (registry.Task, erro
 	if err := CheckImage(m, r.Method); err != nil {
 		return registry.Task{}, err
 	}
-	found, err := s.checkLock(ctx, m, r.Method)
+	found, err := s.checkLock(ctx, r)
 	if err != nil {
 		return registry.Task{}, err
 	}

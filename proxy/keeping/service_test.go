@@ -335,3 +335,16 @@ func TestPreviewNamesWhatIsSkipped(t *testing.T) {
 	}
 	f.expectJobs("after the preview")
 }
+
+// A node of 0.4.0 knows no jobs, so they stay if its task is the last one.
+func TestJobOfEndedRequestHindersNoRule(t *testing.T) {
+	f := newFixture(t)
+	f.create("a", "golden")
+	_, _, err := f.db.UpdateImports(t.Context(), "a", func(x *registry.Imports) error {
+		x.Jobs = []*registry.CopyJob{{Store: "site", State: registry.CopyFailed}}
+		return nil
+	})
+	testkit.Must(t, err)
+	f.run(f.node("n1", "west", golden))
+	f.expectJobs("the request has ended", "a")
+}

@@ -183,6 +183,7 @@ func (db *DB) ReplaceData(ctx context.Context, copies []registry.ConvertedCopy) 
 				return err
 			}
 		}
+		w.movePlacesToEnd(old.ID)
 		return nil
 	})
 	return stored, err

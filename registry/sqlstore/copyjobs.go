@@ -74,9 +74,11 @@ func (db *DB) DueCopies(ctx context.Context, q registry.CopyQuery) ([]registry.C
 	return jobs, db.wrap(ctx, "due copies", err)
 }
 
-// addRuleJobs adds a job for each store that has none for the image.
+// addRuleJobs adds a job for each store that has none for the image, or only one that has ended.
 func (w *writer) addRuleJobs(imageID string, stores []string) {
 	for _, store := range stores {
+		w.exec("DELETE FROM "+copyJobTable+" WHERE image_id = ? AND store = ? AND state IN (?, ?)",
+			imageID, store, string(registry.CopyDone), string(registry.CopyFailed))
 		w.exec(w.db.dialect.insertIgnore()+" "+copyJobTable+" ("+copyJobColumns+", location_id)"+
 			" VALUES (?, ?, ?, '', '', '', '', "+w.db.dialect.currentTime()+", 0, 0, 0, '', 0)", imageID, store, string(registry.CopyByRule))
 	}
@@ -219,6 +221,17 @@ func (w *writer) findPlace(imageID, store string) int64 {
 func (w *writer) freePlace(imageID, store string) {
 	if row := w.findPlace(imageID, store); row != 0 {
 		w.exec("DELETE FROM image_locations WHERE id = ?", row)
+	}
+}
+
+// movePlacesToEnd keeps the waiting copies behind the locations of an image that has got new rows for all of them.
+func (w *writer) movePlacesToEnd(imageID string) {
+	stores, err := queryStrings(w.ctx, w, "SELECT store FROM "+copyJobTable+" WHERE image_id = ? AND state IN (?, ?) ORDER BY location_id",
+		imageID, string(registry.CopyPlanned), string(registry.CopyRequested))
+	w.fail(err)
+	for _, store := range stores {
+		w.freePlace(imageID, store)
+		w.reservePlace(imageID, store)
 	}
 }
 

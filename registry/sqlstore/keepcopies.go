@@ -138,7 +138,11 @@ func (db *DB) planCopies(ctx context.Context, q querier, rules registry.KeepRule
 }
 
 func (db *DB) planImage(rules registry.KeepRules, m image.Image, f keepFacts) (k keepWork) {
-	jobs := slices.Clone(f.jobs[db.dialect.normalizeID(m.ID)])
+	isFinal := m.Properties[importLockProperty] == "" // a running import may still remove its copy
+	// The ended jobs of requests stay if a node of 0.4.0 has ended the last task.
+	jobs := slices.DeleteFunc(slices.Clone(f.jobs[db.dialect.normalizeID(m.ID)]), func(j registry.CopyJob) bool {
+		return isFinal && (j.State == registry.CopyDone || j.State == registry.CopyFailed)
+	})
 	for _, store := range rules.WantedStores(m) {
 		key := db.copyKey(m.ID, store)
 		created, noted := f.noted[key]
@@ -156,7 +160,6 @@ func (db *DB) planImage(rules registry.KeepRules, m image.Image, f keepFacts) (k
 		default:
 			k.addJobs = append(k.addJobs, store)
 		}
-		isFinal := m.Properties[importLockProperty] == "" // a running import may still remove its copy
 		if !noted && (c.State == registry.RuleCopyRemoved || c.State == registry.RuleCopyPresent && isFinal) {
 			k.note = append(k.note, store)
 		}
