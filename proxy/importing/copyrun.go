@@ -20,6 +20,8 @@ const (
 	maxOutagePause = 30 * time.Second
 	// ruleRetry is the time after which the failed copy of a rule is tried again.
 	ruleRetry = 10 * time.Minute
+	// lockedPart makes renewals rarer where they are slow. Each one locks the image, over a WAN for half a second.
+	lockedPart = 20
 )
 
 var (
@@ -100,7 +102,13 @@ func (r *copyRun) run(parent context.Context) {
 	limited, unlimit := context.WithCancel(ctx)
 	defer unlimit()
 	r.unlimit = unlimit
-	stop := pause.Every(ctx, min(s.cfg.LeaseRenew, progressInterval), func(ctx context.Context) { r.renew(ctx, cancel) })
+	var next time.Time
+	stop := pause.Every(ctx, min(s.cfg.LeaseRenew, progressInterval), func(ctx context.Context) {
+		if began := time.Now(); began.After(next) {
+			r.renew(ctx, cancel)
+			next = began.Add(min(lockedPart*time.Since(began), s.cfg.LeaseRenew/2))
+		}
+	})
 	err := r.copy(ctx, limited)
 	stop()
 	if err != nil && ctx.Err() != nil {

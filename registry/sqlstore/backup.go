@@ -68,6 +68,12 @@ func (db *DB) Backup(ctx context.Context, w io.Writer) (rows int64, err error) {
 		return 0, db.wrap(ctx, "backup", err)
 	}
 	err = db.runReadTransaction(ctx, "backup", func(tx *sql.Tx) error {
+		//mutate:false TestBackupWaitsForASlowReader
+		if db.monitor != nil { // the reader of w may pause, and the transaction locks no rows
+			if _, err := tx.ExecContext(ctx, "SET SESSION wait_timeout = 86400"); err != nil {
+				return err
+			}
+		}
 		heads, version, err := db.queryVersion(ctx, tx)
 		if err != nil {
 			return err

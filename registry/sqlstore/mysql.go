@@ -28,6 +28,11 @@ var mysqlGlance string
 // mysqlDialect supports MySQL, MariaDB and Galera.
 type mysqlDialect struct{}
 
+// silenceSeconds is the time after which the server ends a silent connection. Otherwise a node that is cut off within a
+// transaction would block its rows for hours. The pool closes idle connections earlier (connIdle), and a transaction that
+// waits for such a row succeeds within maxRetryTime. MariaDB's limit for transactions alone is unknown to MySQL and to ProxySQL.
+const silenceSeconds = "12"
+
 func (mysqlDialect) open(a address, dial dialFunc, patient bool) (*sql.DB, error) {
 	cfg, err := mysql.ParseDSN("/?" + a.args)
 	if err != nil {
@@ -58,6 +63,10 @@ func (mysqlDialect) open(a address, dial dialFunc, patient bool) (*sql.DB, error
 	cfg.Params["sql_mode"] = "'STRICT_TRANS_TABLES,ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION'"
 	cfg.Params["time_zone"] = "'+00:00'"
 	cfg.Params["innodb_lock_wait_timeout"] = "10"
+	//mutate:false TestSilentNodeLosesItsLocks
+	if !patient && cfg.Params["wait_timeout"] == "" { // the URL may have it
+		cfg.Params["wait_timeout"] = silenceSeconds
+	}
 	c, err := mysql.NewConnector(cfg)
 	if err != nil {
 		return nil, errURL
