@@ -32,6 +32,7 @@ type testCluster struct {
 
 	originBytes atomic.Int64 // bytes read from the origin
 	staleKey    chunk.Key    // object with an outdated key
+	originZone  string       // only the receivers of an inventory know it
 
 	mu    sync.Mutex
 	moved map[string]int64 // bytes that each node has copied from others, by node id
@@ -179,8 +180,11 @@ func (cl *testCluster) startNode(d placement.Node) *testNode {
 	n.router.Bind(n.zone, home)
 	config := Config{
 		Members: n, Peers: peers, Cache: zoneCache{n.store, n.zone}, Geometry: smallGeometry,
-		ToLocalObject: func(_ context.Context, o chunk.Object) (chunk.Object, bool) { return o, o.Key != cl.staleKey },
-		Popular:       n.router.PopularExtents, Pinned: func() []cluster.Extent { return n.pinned },
+		ToLocalObject: func(_ context.Context, o chunk.Object) (chunk.Object, bool) {
+			o.OriginZone = cl.originZone
+			return o, o.Key != cl.staleKey
+		},
+		Popular: n.router.PopularExtents, Pinned: func() []cluster.Extent { return n.pinned },
 	}
 	n.rebalancer, n.replicator = New(config), NewReplicator(config)
 	cl.nodes[d.ID] = n

@@ -406,3 +406,16 @@ func TestStaleObjectsAreNotMoved(t *testing.T) {
 		cl.closeNodes()
 	})
 }
+
+func TestObjectsOfOtherZoneDoNotDelayWarmUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := generateNodes(1, "a")
+		cl, _, _ := newFilledCluster(t, nodes)
+		cl.originZone = "a"
+		_, fresh := cl.addNode(nodes, "b")
+		if stats := fresh.rebalancer.WarmUp(t.Context()); !fresh.rebalancer.isComplete() || stats.Bytes != 0 {
+			t.Errorf("the warm-up must end without data from the other zone: %+v", stats)
+		}
+		cl.closeNodes()
+	})
+}

@@ -47,9 +47,16 @@ func (r *Rebalancer) fetchObject(ctx context.Context, from placement.Node, kind 
 	}
 	for _, run := range cached.Runs {
 		for i := run.First; i < run.First+run.Count; i++ {
-			if !r.ownsExtent(r.config.Members.Placement(), r.config.Members.Self(), kind, o, r.config.Geometry.ExtentOf(i)) {
-				//mutate:delete TestPassIsIncompleteUntilPlacementsAgree
-				total.Remaining++ // by the other node's placement, this node owns it: one placement is outdated
+			current, self, extent := r.config.Members.Placement(), r.config.Members.Self(), r.config.Geometry.ExtentOf(i)
+			if !r.ownsExtent(current, self, kind, o, extent) {
+				// A cache disk does not keep the zone of an origin, so the other node may have offered the extent to any zone.
+				anywhere := o
+				anywhere.OriginZone, anywhere.OriginNode = "", ""
+				//mutate:true TestObjectsOfOtherZoneDoNotDelayWarmUp
+				if !r.ownsExtent(current, self, kind, anywhere, extent) {
+					//mutate:delete TestPassIsIncompleteUntilPlacementsAgree
+					total.Remaining++ // by the other node's placement, this node owns it: one placement is outdated
+				}
 				continue
 			}
 			stats, err := r.fetchChunk(ctx, from, kind, o, i)
