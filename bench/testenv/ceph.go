@@ -36,8 +36,8 @@ var Ceph = shared(newCeph)
 const cephConf = `[global]
 fsid = %[2]s
 mon host = [v2:%[3]s,v1:%[4]s]
-public addr = 127.0.0.1
-cluster addr = 127.0.0.1
+public addr = %[6]s
+cluster addr = %[6]s
 ms bind ipv6 = false
 auth cluster required = cephx
 auth service required = cephx
@@ -90,14 +90,17 @@ bluestore compression algorithm = lz4
 osd memory target = 1073741824
 `
 
-func newCeph(t testing.TB) *CephCluster {
+func newCeph(t testing.TB) *CephCluster { return newCephAt(t, freeAddress(t), freeAddress(t)) }
+
+// newCephAt starts a cluster whose monitor has these addresses for the two versions of Ceph's protocol.
+func newCephAt(t testing.TB, v2, v1 string) *CephCluster {
 	Need(t, cephPrograms...)
 	dir := t.TempDir()
 	for _, d := range []string{"run", "log", "mon", "osd"} {
 		check(t, os.Mkdir(filepath.Join(dir, d), 0o755))
 	}
 	c := &CephCluster{dir: dir, Conf: dir + "/ceph.conf", Keyring: dir + "/admin.keyring", User: "glance", Pool: "images"}
-	c.startMonitor(t)
+	c.startMonitor(t, v2, v1)
 	c.startOSD(t)
 	c.NewUser(t, c.User, GlanceRights(c.Pool)...)
 	c.makePool(t, c.Pool)
@@ -130,15 +133,15 @@ func (c *CephCluster) keyring(t testing.TB, file, entity string, caps ...string)
 	Run(t, nil, "ceph-authtool", args...)
 }
 
-func (c *CephCluster) startMonitor(t testing.TB) {
+func (c *CephCluster) startMonitor(t testing.TB, v2, v1 string) {
 	t.Helper()
-	v2, v1 := freeAddress(t), freeAddress(t)
+	ip, _, _ := strings.Cut(v2, ":")
 	c.FSID = uuid.NewString()
 	objects := cephInMemory
 	if os.Getenv("GLIMPSE_LONG") != "" {
 		objects = cephOnDisk
 	}
-	writeFile(t, c.Conf, fmt.Sprintf(cephConf, c.dir, c.FSID, v2, v1, objects))
+	writeFile(t, c.Conf, fmt.Sprintf(cephConf, c.dir, c.FSID, v2, v1, objects, ip))
 	mon, osd, monmap := c.dir+"/mon.keyring", c.dir+"/osd/keyring", c.dir+"/monmap"
 	c.keyring(t, mon, "mon.", "mon", "allow *")
 	c.keyring(t, c.Keyring, "client.admin", "mon", "allow *", "osd", "allow *", "mds", "allow *", "mgr", "allow *")

@@ -32,19 +32,26 @@ func (r *GlanceRelease) Start(t testing.TB, dsn, folder string, further ...strin
 // StartWorkers is Start with a number of worker processes. InstalledGlance always has one.
 func (r *GlanceRelease) StartWorkers(t testing.TB, workers int, dsn, folder string, further ...string) *GlanceServer {
 	t.Helper()
+	g := r.launch(t, dsn, folder, further, "--processes", strconv.Itoa(workers))
+	check(t, g.p.waitUntilReady(g.URL("/versions")))
+	return g
+}
+
+// launch does not wait for the server. Only NewestGlance uses the flags for uWSGI.
+func (r *GlanceRelease) launch(t testing.TB, dsn, folder string, further []string, flags ...string) *GlanceServer {
+	t.Helper()
 	r.need(t)
 	conf, addr, dir := glanceConfig(t, dsn, folder, further...)
 	command, env := []string{"/usr/bin/python3", "/usr/bin/glance-api", "--config-file", conf}, []string(nil)
 	if r.newest {
 		env = []string{"OS_GLANCE_CONFIG_DIR=" + dir}
 		command = append([]string{"uwsgi_python3"}, uwsgi(addr, "--module", "glance.wsgi.api:application", "--lazy-apps", "--add-header", "Connection: close")...)
-		command = append(command, "--processes", strconv.Itoa(workers)) // the last value counts
+		command = append(command, flags...) // the last value counts
 	}
 	command = r.Command(t, command...)
 	g := &GlanceServer{Addr: addr, Spare: filepath.Join(dir, "spare")}
 	t.Cleanup(g.Stop)
 	g.p = launch(t, filepath.Join(dir, "log"), env, command[0], command[1:]...)
-	check(t, g.p.waitUntilReady(g.URL("/versions")))
 	return g
 }
 

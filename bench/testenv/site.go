@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"runtime"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -42,13 +44,47 @@ func (s *Site) NewGlimpse(t testing.TB, sets ...string) *Node {
 	t.Helper()
 	n := NewGlimpse(t, sets...)
 	n.runIn = s.net.Do
-	for _, addr := range []*string{&n.API, &n.Ops} {
-		l := listen(t, "127.0.0.1:0") // a free port here is also free in the site
-		to := l.Addr().String()
-		*addr = to
-		Forward(t, l, func(ctx context.Context) (net.Conn, error) { return s.Dial(ctx, to) }, copyAll)
-	}
+	s.forwardInto(t, n.API)
+	s.forwardInto(t, n.Ops)
 	return n
+}
+
+// forwardInto forwards a free address of the test's loopback interface to the same address in the site.
+func (s *Site) forwardInto(t testing.TB, addr string) {
+	t.Helper()
+	Forward(t, listen(t, addr), func(ctx context.Context) (net.Conn, error) { return s.Dial(ctx, addr) }, copyAll)
+}
+
+// Do calls fn in the site. The programs that fn starts run there.
+func (s *Site) Do(fn func()) {
+	s.w.t.Helper()
+	check(s.w.t, s.net.Do(func() error { fn(); return nil }))
+}
+
+// NewCeph starts a cluster in the site, with further pools. All sites reach it, but the test must call its methods in Do.
+func (s *Site) NewCeph(t testing.TB, pools ...string) (c *CephCluster) {
+	t.Helper()
+	s.Do(func() {
+		c = newCephAt(t, s.NewAddress(), s.NewAddress())
+		for _, pool := range pools {
+			c.NewPool(t, pool)
+		}
+	})
+	return c
+}
+
+// StartGlance starts NewestGlance in the site. The test reaches it at its Addr, and all sites at url. Its workers
+// have threads and wait long for a client, so that downloads over the WAN neither fail nor block other requests.
+func (s *Site) StartGlance(t testing.TB, dsn string, further ...string) (g *GlanceServer, url string) {
+	t.Helper()
+	addr := s.NewAddress()
+	s.Do(func() {
+		g = NewestGlance.launch(t, dsn, t.TempDir(), further,
+			"--http-socket", addr, "--processes", strconv.Itoa(runtime.NumCPU()), "--threads", "16", "--socket-timeout", "600")
+	})
+	s.forwardInto(t, g.Addr)
+	check(t, g.p.waitUntilReady(g.URL("/versions")))
+	return g, "http://" + addr
 }
 
 // Expose makes a server on the test's loopback interface available in the site and returns

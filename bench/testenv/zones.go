@@ -45,9 +45,25 @@ func (z *Zones) KeystoneSettings(t testing.TB, k *KeystoneServer) []string {
 	return []string{"auth.mode=keystone", "auth.keystone.auth_url=http://" + at + "/v3", "auth.keystone.interface=", "auth.keystone.username=glance", "auth.keystone.password=glancepw"}
 }
 
-// StartMember starts a node at a site. join is the gossip address of another node. If it is
-// "", the node finds the others in the database.
+// StartMember starts a node at a site, with a shared folder and the web server as stores. join is the gossip address of
+// another node. If it is "", the node finds the others in the database.
 func (z *Zones) StartMember(t testing.TB, at *Site, name, join string, more ...string) *Node {
+	t.Helper()
+	sets := []string{
+		"stores.main.type=file", "stores.main.path=" + z.dir + "/images", "stores.main.shared=true",
+		"stores.web.type=http", "import.allowed_ports=[]",
+		fmt.Sprintf("stores.web.allowed_hosts=[%s]", z.sites[0].IP), "api.show_multiple_locations=true",
+	}
+	if join != "" {
+		sets = append(sets, "cluster.join=["+join+"]")
+	}
+	n := z.NewMember(t, Binary(t), at, name, append(sets, more...)...)
+	n.Start()
+	return n
+}
+
+// NewMember prepares a node at a site, with its certificate. Its stores are those of more.
+func (z *Zones) NewMember(t testing.TB, binary string, at *Site, name string, more ...string) *Node {
 	t.Helper()
 	own := t.TempDir()
 	keys, err := os.ReadFile(filepath.Join(z.dir, "gossip.keys"))
@@ -56,13 +72,11 @@ func (z *Zones) StartMember(t testing.TB, at *Site, name, join string, more ...s
 	sets := []string{
 		"listen.peer=" + at.NewAddress(), "listen.gossip=" + at.NewAddress(), "node.name=" + name, "node.zone=" + at.Name, "cluster.label=test", "registry.url=" + z.url,
 		"cluster.keyring_file=" + own + "/keys", "cluster.tls.ca=" + own + "/ca.pem", "cluster.tls.cert=" + own + "/cert.pem", "cluster.tls.key=" + own + "/key.pem",
-		"stores.main.path=" + z.dir + "/images", "stores.main.shared=true", "stores.web.type=http", "import.allowed_ports=[]", fmt.Sprintf("stores.web.allowed_hosts=[%s]", z.sites[0].IP), "api.show_multiple_locations=true",
-	}
-	if join != "" {
-		sets = append(sets, "cluster.join=["+join+"]")
 	}
 	n := at.NewGlimpse(t, append(sets, more...)...)
-	Run(t, nil, Binary(t), append([]string{"cluster", "cert", "--ca", z.dir + "/ca.pem", "--ca-key", z.dir + "/ca-key.pem"}, n.Args()...)...)
-	n.Start()
+	n.SetBinary(binary)
+	n.file = filepath.Join(own, "glimpse.yaml")
+	writeFile(t, n.file, "{stores: {}, cache: {memory: {size: 256MiB}}}") // only a file removes the default store
+	Run(t, nil, binary, append([]string{"cluster", "cert", "--ca", z.dir + "/ca.pem", "--ca-key", z.dir + "/ca-key.pem"}, n.Args()...)...)
 	return n
 }
