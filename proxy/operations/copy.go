@@ -75,6 +75,11 @@ func (s *Service) CopyImport(ctx context.Context, u Upload, o CopyOptions) error
 	if limit := s.cfg.Limits.Locations; limit >= 0 && len(m.Locations) >= limit {
 		return errTooManyLocations(m)
 	}
+	if o.Optional && m.Size != nil { // opening the source already sends data over the WAN
+		if err := s.cfg.Quotas.CheckRoom(ctx, m.OwnerID(), *m.Size); err != nil {
+			return err
+		}
+	}
 	t, err := s.openCopySource(ctx, m, st)
 	if err != nil {
 		return err

@@ -8,7 +8,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/proxy/origin/origintest"
 	"glimpse/proxy/quota"
 	"glimpse/registry/image"
 )
@@ -95,5 +97,18 @@ func TestStagedDataCountsForQuota(t *testing.T) {
 	}
 	if _, err := b.upload(other, bytes.NewReader(backendtest.MakeData(200)), 200); err != nil {
 		t.Errorf("an upload that fits: %v", err)
+	}
+}
+
+func TestOptionalCopyOverTheQuotaDoesNotAskTheSource(t *testing.T) {
+	for name, c := range map[string]quota.Config{"storage": {Storage: 3 << 20}, "keystone": {Keystone: limitsOf(3)}} {
+		p := newPair(t, func(s *settings) { c.Registry = s.Registry; s.Quotas = quota.New(c) })
+		m := origintest.AddGlanceImage(t, p.reg, p.heavy.Store, make([]byte, 2<<20), func(m *image.Image) {
+			m.Owner, m.Locations = new("p"), []image.Location{origintest.Location("heavy", m.ID)}
+		})
+		p.heavy.StatErr = backends.ErrUnavailable
+		if err := p.CopyImport(t.Context(), Upload{Image: m, Store: "light"}, CopyOptions{Optional: true}); image.KindOf(err) != image.TooLarge {
+			t.Errorf("%s: got %v", name, err)
+		}
 	}
 }

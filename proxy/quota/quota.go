@@ -188,6 +188,25 @@ func (s *Service) ReserveAll(ctx context.Context, token, project string, size in
 	return err
 }
 
+// CheckRoom returns TooLarge if the stored data of a project leaves no room for ReserveAll. It reserves nothing.
+func (s *Service) CheckRoom(ctx context.Context, project string, size int64) error {
+	switch {
+	case s == nil || project == "":
+		return nil
+	case s.cfg.Keystone != nil:
+		return s.check(ctx, project, Limits{SizeTotal: size / mib})
+	}
+	u, err := s.cfg.Registry.Usage(ctx, project)
+	if free := s.cfg.Storage - u.Stored; err == nil && size > free {
+		return s.refuseStorage(max(free, 0))
+	}
+	return err
+}
+
+func (s *Service) refuseStorage(left int64) error {
+	return s.refuse("user_storage_quota", "Image exceeds the storage quota: the project has %d bytes left for it.", left)
+}
+
 // reserveWithinLimits checks Keystone's limits. The image itself counts already for image_count_uploading.
 func (s *Service) reserveWithinLimits(ctx context.Context, token, project string, size int64, mayOvershoot bool) error {
 	if project == "" {
@@ -231,7 +250,7 @@ func (p *Space) reserve(ctx context.Context, least, most int64) error {
 		return err
 	}
 	if !ok {
-		return s.refuse("user_storage_quota", "Image exceeds the storage quota: the project has %d bytes left for it.", p.granted+max(free, 0))
+		return s.refuseStorage(p.granted + max(free, 0))
 	}
 	p.granted, p.free = p.granted+granted, free-granted
 	return nil
