@@ -47,7 +47,7 @@ func importImage(r *request) error {
 			return r.respondForwarded(resp)
 		}
 	}
-	q.Caller = r.importCaller()
+	q.Caller, q.IgnoresTask = r.importCaller(), true
 	if _, err := r.server.cfg.Import.Import(r.ctx, q); err != nil {
 		return err
 	}

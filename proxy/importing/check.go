@@ -67,6 +67,7 @@ type lockState struct {
 	holder string // id of its task; "": none
 	shared bool   // the request may join this task; otherwise the lock is outdated
 	tasks  int    // that share it
+	copies []parameters
 }
 
 // checkLock returns a Conflict if the image has a valid lock that the request can't share. A copy shares the lock with the
@@ -87,7 +88,7 @@ func (s *Service) checkLock(ctx context.Context, r Request) (l lockState, err er
 					c.Task = registry.SeveralTasks
 				}
 			}
-			l = lockState{holder: x.Image.Properties[lockProperty], tasks: len(x.Tasks)}
+			l = lockState{holder: x.Image.Properties[lockProperty], tasks: len(x.Tasks), copies: openCopies(x)}
 			t := x.Task(l.holder)
 			//mutate:replace TestLockOfGlanceIsRespected l.shared = t != nil && ( => l.shared = t == nil || (
 			l.shared = t != nil && (parametersOf(t.Task).method == CopyImage || t.Resumed || t.Node == sinceCopyJobs)

@@ -193,6 +193,17 @@ func (r *copyRun) renew(ctx context.Context, cancel context.CancelCauseFunc) {
 	case state == registry.CopyRequested:
 		r.requested.Store(true)
 		r.unlimit()
+	case r.s.isDraining(): // with its limit on the rate, the copy of a rule could delay the stop for hours
+		cancel(errOtherWish)
+	}
+}
+
+func (s *Service) isDraining() bool {
+	select {
+	case <-s.drain:
+		return true
+	default:
+		return false
 	}
 }
 
@@ -224,6 +235,8 @@ func (r *copyRun) settle(x *registry.Imports, err error) (failed bool) {
 	switch {
 	case c.State == registry.CopyByRule && (err == nil || errors.Is(err, errUnwanted)):
 		x.RemoveJob(c.Store)
+	case err == nil && isListed(*x.Image, importingProperty, c.Store) && len(r.s.cfg.Operations.Stores().In(*x.Image, c.Store)) == 0:
+		// Somebody has removed the new copy, and a further request wants it again.
 	case err == nil:
 		c.State = registry.CopyDone
 		removeImporting(x.Image, c.Store)

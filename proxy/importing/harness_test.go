@@ -109,8 +109,9 @@ func newSite(t *testing.T) *site {
 // testNode is a node of a site.
 type testNode struct {
 	*Service
-	site *site
-	stop func() // ends Run, and waits for it
+	site  *site
+	drain func() // begins the stop
+	stop  func() // ends Run, and waits for it
 }
 
 type clientCache struct {
@@ -155,7 +156,9 @@ func (s *site) startWith(id string, reg registry.Registry, access func(backends.
 	}
 	cut, stop := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	run := n.Register(cut, cut, periodic.New(periodic.Config{}))
+	var drain context.Context
+	drain, n.drain = context.WithCancel(cut)
+	run := n.Register(drain, cut, periodic.New(periodic.Config{}))
 	go func() { defer close(done); run() }()
 	n.stop = func() { stop(); <-done }
 	t.Cleanup(func() {

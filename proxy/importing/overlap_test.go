@@ -141,3 +141,35 @@ func TestAbsentFirstStoreDelaysNoOther(t *testing.T) {
 	s.checkStatus(registry.TaskSuccess, id)
 	s.checkOrder(m.ID, "second", "third")
 }
+
+func TestCopyOfARuleDelaysNoStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		rules := &fakeRules{store: "second"}
+		s.configure = func(c *Config) { c.Rules, c.Poll, c.LeaseRenew = rules, time.Second, time.Second }
+		n := s.start("n1")
+		m := n.active()
+		s.change(m.ID, func(x *registry.Imports) { x.Jobs = []*registry.CopyJob{{Store: "second", State: registry.CopyByRule}} })
+		testkit.WaitUntil(t, "the rule limits its copy", rules.waiting.Load)
+		n.drain()
+		time.Sleep(5 * time.Second)
+		s.change(m.ID, func(x *registry.Imports) {
+			if c := x.Job("second"); n.Running() > 0 || c.Lease != "" || c.Due.After(x.Now) || c.Attempts > 0 {
+				t.Errorf("another node can't continue at once: %+v", c)
+			}
+		})
+	})
+}
+
+func TestRequestAfterRemovalOfAFreshCopy(t *testing.T) {
+	x := &registry.Imports{
+		Image: &image.Image{Properties: map[string]string{importingProperty: "second"}},
+		Tasks: []*registry.ImportTask{{}},
+		Jobs:  []*registry.CopyJob{{Store: "second", State: registry.CopyRequested, Lease: "ours"}},
+	}
+	x.Tasks[0].Input = map[string]any{"backend": []string{"second"}}
+	run := copyRun{s: newSite(t).start("n1").Service, job: *x.Jobs[0]}
+	if run.settle(x, nil); x.Jobs[0].State != registry.CopyRequested || !isListed(*x.Image, importingProperty, "second") {
+		t.Errorf("the request ends without a copy: %+v", x.Jobs[0])
+	}
+}

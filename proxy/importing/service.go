@@ -89,6 +89,8 @@ type Service struct {
 
 	copies   runningCopies
 	standIns standIns
+	equal    equalRequests
+	drain    <-chan struct{} // closed when the node begins to stop
 
 	mu struct {
 		sync.Mutex
@@ -112,6 +114,7 @@ func New(c Config) *Service {
 	return &Service{
 		cfg: c, slots: pause.NewSlots(c.MaxParallel, (c.MaxParallel+1)/2), held: pause.NewSlots(maxHeldJobs, maxHeldJobs/2),
 		woken: make(chan struct{}, 1), standIns: standIns{stores: map[string]standIn{}},
+		equal: equalRequests{lines: map[string]*requestLine{}},
 	}
 }
 
@@ -149,10 +152,10 @@ func (s *Service) StageHost(ctx context.Context, m image.Image) (string, error) 
 
 // Register makes s accept the tasks of Import, and adds the search for tasks of failed nodes to r.
 // run starts these tasks too. After the end of drain, s starts no tasks. Running tasks may continue
-// until cut ends. Then other nodes continue them. run returns when all tasks have stopped.
+// until cut ends, but the copies of rules end at once. Then other nodes continue them. run returns when all tasks have stopped.
 func (s *Service) Register(drain, cut context.Context, r *periodic.Runner) (run func()) {
 	s.mu.Lock()
-	s.mu.running = cut
+	s.mu.running, s.drain = cut, drain.Done()
 	s.mu.Unlock()
 	repeat := func() { <-drain.Done() }
 	if !s.cfg.OwnTasks {

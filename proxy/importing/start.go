@@ -34,6 +34,13 @@ func (s *Service) Import(ctx context.Context, r Request) (registry.Task, error) 
 	if err := s.checkMethod(&r); err != nil {
 		return registry.Task{}, err
 	}
+	if s.sharesTask(r) {
+		return registry.Task{}, s.equal.run(ctx, r, func() error { _, err := s.accept(ctx, r); return err })
+	}
+	return s.accept(ctx, r)
+}
+
+func (s *Service) accept(ctx context.Context, r Request) (registry.Task, error) {
 	for try := 1; ; try++ {
 		task, err := s.tryImport(ctx, r)
 		if !errors.Is(err, errLockChanged) || r.Method != CopyImage || try == maxLockChanges {
@@ -59,6 +66,10 @@ func (s *Service) tryImport(ctx context.Context, r Request) (registry.Task, erro
 	stores, refused, err := s.destinations(r)
 	if err != nil || len(stores) == 0 {
 		return registry.Task{}, err
+	}
+	isEqual := func(p parameters) bool { return p.mustSucceed == r.MustSucceed && slices.Equal(p.stores, stores) }
+	if found.shared && len(refused) == 0 && s.sharesTask(r) && slices.ContainsFunc(found.copies, isEqual) {
+		return registry.Task{}, nil
 	}
 	var running []string // the stores of the tasks that the request joins
 	if found.shared {
@@ -376,6 +387,8 @@ type Request struct {
 	// MustSucceed makes one failed store end the import. Otherwise the image is active after the first success.
 	MustSucceed bool
 	TaskType    string // of the task; "": registry.TaskImageImport
+	// IgnoresTask says that the caller needs no task as a result. Equal copies then share one.
+	IgnoresTask bool
 	Caller      Caller
 }
 
