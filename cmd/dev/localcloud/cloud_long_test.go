@@ -67,6 +67,7 @@ func TestCloud(t *testing.T) {
 	t.Run("without mount", func(t *testing.T) { u.t = t; u.use() })
 	t.Run("with mount", func(t *testing.T) { u.t = t; u.mount(); u.use() })
 	t.Run("before the data arrives", func(t *testing.T) { u.t = t; u.mount("--max-rate=256KiB"); u.useEarly() })
+	t.Run("with bad nodes", func(t *testing.T) { u.t = t; u.useBadNodes() }) // last, because the nodes log warnings
 }
 
 // user is somebody who uses the cloud.
@@ -301,7 +302,7 @@ func (u *user) use() {
 	})
 
 	u.step("shelve", 13, 13, func() {
-		u.openstack("server shelve --offload --wait %s", n("two"))
+		u.openstack("server shelve --wait %s", n("two")) // with --offload, the client would race with the offload of Nova
 		u.waitServer(n("two"), "SHELVED_OFFLOADED")
 	})
 	u.step("unshelve", 13, 13, func() {

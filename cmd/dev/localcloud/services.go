@@ -16,6 +16,9 @@ import (
 // ready is the last line that startServices prints.
 const ready = "the cloud is ready"
 
+// caFile is the CA that Nova trusts for the Image service.
+const caFile = "/etc/cloud/ca.pem"
+
 // services starts the services in the namespaces of the cloud. The first error ends the start.
 type services struct {
 	ctx     context.Context
@@ -131,7 +134,11 @@ func (s *services) startImages(dir string) {
 			return m.run(s.ctx, "dpkg", "--install", "--force-confold", filepath.Join(dir, packageFile))
 		})
 	}
-	s.run("glimpse db sync")
+	s.run("sh -e /usr/lib/cloud/certificates.sh", "glimpse db sync")
+	s.step("", func() error {
+		ca, err := os.ReadFile(filepath.Join(s.one.root, caFile))
+		return errors.Join(err, s.two.write(caFile, string(ca)))
+	})
 	s.start("glimpse", "glimpse", "glimpse", "serve")
 	s.start("haproxy", "haproxy", "haproxy", "-db", "-f", "/etc/haproxy/haproxy.cfg")
 	s.wait("Glimpse", "127.0.0.1:9392")

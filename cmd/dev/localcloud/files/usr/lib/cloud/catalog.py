@@ -21,4 +21,6 @@ for name, kind, address in [
     ("cinder", "block-storage", ":8776/v3"),
 ]:
     service = cloud.create_service(name, type=kind)
-    cloud.create_endpoint(service.id, public_url="http://127.0.0.1" + address, internal_url="http://127.0.0.1" + address, region="RegionOne")
+    public = "http://127.0.0.1" + address
+    internal = "https://127.0.0.1:9291" if kind == "image" else public
+    cloud.create_endpoint(service.id, public_url=public, internal_url=internal, region="RegionOne")
