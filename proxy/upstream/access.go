@@ -58,14 +58,23 @@ func (s *Service) File(ctx context.Context, q Download) (f File, ok bool, err er
 	}
 	//mutate:replace cmd/glimpse/node.TestNodeInFrontSharesNothingWithOtherCallers c.identity => [32]byte{}
 	key := accessKey{q.ImageID, c.identity}
-	//mutate:replace TestDownloadNeedsPermissionOfUpstream && age < s.cfg.MaxStaleness { => && age >= 0 {
-	if r, age, known := s.permission(key); known && age < s.cfg.MaxStaleness {
+	recent := func() (record, bool) {
+		r, age, known := s.permission(key)
+		//mutate:replace TestDownloadNeedsPermissionOfUpstream age < s.cfg.MaxStaleness => age >= 0
+		return r, known && age < s.cfg.MaxStaleness
+	}
+	if r, ok := recent(); ok {
 		return s.newFile(r), true, nil
 	}
 	// A request after a change does not wait for a check that began before it.
 	//mutate:replace TestPermissionEndsWithEveryChange s.images.changed(key.image).UnixNano() => 0
 	name := fmt.Sprintf("permission %s %x %d", key.image, key.identity, s.images.changed(key.image).UnixNano())
-	r, _, err := runShared(ctx, s, name, s.checkTimeout, func(ctx context.Context) (record, error) { return s.check(ctx, key, c) })
+	r, _, err := runShared(ctx, s, name, s.checkTimeout, func(ctx context.Context) (record, error) {
+		if r, ok := recent(); ok { // the check of another client has just ended
+			return r, nil
+		}
+		return s.check(ctx, key, c)
+	})
 	if err == nil {
 		return s.newFile(r), true, nil
 	}
