@@ -67,7 +67,8 @@ type lockState struct {
 	holder string // id of its task; "": none
 	shared bool   // the request may join this task; otherwise the lock is outdated
 	tasks  int    // that share it
-	copies []parameters
+
+	copies []parameters // the requests that an equal one can rely on
 }
 
 // checkLock returns a Conflict if the image has a valid lock that the request can't share. A copy shares the lock with the

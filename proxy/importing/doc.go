@@ -2,8 +2,9 @@
 //
 // Import checks the request and starts a task in the registry. Staged data is already in the default store. If this node finds
 // it there, and nothing else has to be done, the transaction that starts the task also makes the image active, without moving
-// data. All other tasks run on a node that has the task's lease. They have up to three steps, and the record of the image shows
-// the completed ones:
+// data. Equal requests for a copy share one task (equal.go).
+//
+// A task runs on the node that has its lease. It has up to three steps, and the record of the image shows the completed ones:
 //
 //  1. obtain the data: download it, or convert staged data. The image gets its first location.
 //  2. copy the data to the other stores. The task adds a job for each store, or joins the existing one, and is parked until a
@@ -28,5 +29,6 @@
 //
 // Data that may be lost: the data of an import that fails, also if it was staged.
 //
-// Locks: Service has one each for its state, its running copies and its probes. No code holds one during I/O.
+// Locks: Service has one each for its state, its running copies, its probes and its equal requests.
+// No code holds one during I/O.
 package importing

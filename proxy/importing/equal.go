@@ -20,8 +20,8 @@ func (s *Service) sharesTask(r Request) bool {
 	return r.Method == CopyImage && r.IgnoresTask && !slices.ContainsFunc(s.cfg.Operations.Stores().Known(), needsToken)
 }
 
-// openCopies returns the requests of the running copies whose stores have neither got the image nor failed. The task of a node
-// of 0.4.0 doesn't count, because such a node can't write to other zones.
+// openCopies returns the requests of the tasks that still wait for all their stores. The task of a node of 0.4.0 doesn't
+// count, because such a node can't write to other zones.
 func openCopies(x *registry.Imports) (all []parameters) {
 	for _, t := range x.Tasks {
 		p := parametersOf(t.Task)

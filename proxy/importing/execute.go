@@ -124,6 +124,7 @@ func (s *Service) copyAsDisk(ctx context.Context, j *job, stores []string) error
 	if err != nil {
 		return err
 	}
+	j.copied.Store(0) // an earlier try has left no data
 	obstacle := s.cfg.Operations.CopyAsDisk(ctx, operations.Upload{Image: m, Token: j.token}, stores, operations.CopyOptions{
 		Progress: j.progress,
 		Change: func(m *image.Image) error {
