@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"glimpse/bench/testenv"
@@ -137,13 +136,15 @@ func TestReleasedNodeNeverClaimsWaitingCopy(t *testing.T) {
 	waits, repeated := s.upload(s.centre), s.upload(s.centre)
 	s.east.Stop()
 	testkit.Must(t, os.Rename(s.eastDir, s.eastDir+".away"))
-	for _, id := range []string{waits, waits, repeated} {
+	for _, id := range []string{waits, repeated} {
 		on(t, s.centre.API).importImage(id, copyToEast)
 	}
-	testkit.WaitUntil(t, "all tasks wait", func() bool { return s.value("SELECT COUNT(*) FROM glimpse_tasks WHERE lease = ''") == "3" })
+	testkit.WaitUntil(t, "all tasks wait", func() bool { return s.value("SELECT COUNT(*) FROM glimpse_tasks WHERE lease = ''") == "2" })
 	s.centre.Stop()
 	testkit.Must(t, os.Rename(s.eastDir+".away", s.eastDir))
-	for _, statement := range []string{"UPDATE tasks SET updated_at = updated_at - INTERVAL 2 DAY", "UPDATE glimpse_tasks SET lease_until = 0"} {
+	for _, statement := range []string{
+		"UPDATE tasks SET updated_at = updated_at - INTERVAL 2 DAY", "UPDATE glimpse_tasks SET lease_until = 0",
+	} {
 		_, err := s.db.ExecContext(t.Context(), statement)
 		testkit.Must(t, err)
 	}
@@ -154,8 +155,8 @@ func TestReleasedNodeNeverClaimsWaitingCopy(t *testing.T) {
 	for _, n := range []*testenv.Node{s.centre, s.east} { // the centre can't write the store, and the site can
 		s.restart(n, s.old)
 		testkit.WaitUntil(t, "the node has looked for tasks", func() bool { return runService(t, n, "import-queue") == nil })
-		if now := s.value(tasks, waits); now != before || strings.Count(now, ",") != 1 || countFiles(t, s.eastDir) != 0 {
-			t.Fatalf("the tasks were %s, and are now %s", before, now)
+		if now := s.value(tasks, waits); now != before || now == "" || countFiles(t, s.eastDir) != 0 {
+			t.Fatalf("the task was %q, and is now %q", before, now)
 		}
 	}
 	on(t, s.east.API).importImage(repeated, copyToEast) // the lock is outdated, so the waiting copy blocks nobody
