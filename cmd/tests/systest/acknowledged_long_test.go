@@ -39,7 +39,7 @@ type sharedCloud struct {
 	dsn     string
 	db      *sql.DB
 	link    *faultyProxy // between the nodes and the database
-	folders []string     // of the stores main and spare
+	folders []string     // of the stores
 	nodes   []*testenv.Node
 	backup  string // file with an old backup
 	hits    int    // kills during an upload
@@ -48,10 +48,39 @@ type sharedCloud struct {
 // Clients use images on all servers of a cloud. Meanwhile nodes are killed, the store disappears, leases expire, bytes
 // rot while the database is away, old backups are loaded, all nodes are replaced, and other nodes work with a copy of the
 // database. At the end, all servers return the exact data of each acknowledged image, and the deleted images have left
-// nothing in the stores. GLIMPSE_SOAK is the shortest duration.
+// nothing in the stores. In a second cloud, images travel between sites whose links are cut. GLIMPSE_SOAK is the shortest duration.
 func TestNoAcknowledgedImageIsLost(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "glance-api", "mariadbd", "mariadb-dump")
+	t.Run("one site", func(t *testing.T) {
+		t.Parallel()
+		c := newSharedCloud(t)
+		c.useDuring(map[string]func(){
+			"kill": c.killNode, "store away": c.moveStore, "expired leases": c.expireLeases, "days pass": c.passDays, "purge": c.purge,
+			"copy of the database": c.useCopy, "old backup": c.useOldBackup, "rot and outage": c.rotDuringOutage,
+			"all stopped and replaced": c.replaceStopped, "all killed and replaced": c.replaceKilled,
+			"test cloud": c.refreshTestCloud, "trial": c.useTrial,
+		})
+		c.deleteUnsure()
+		c.checkEnd()
+	})
+	t.Run("three sites", func(t *testing.T) {
+		t.Parallel()
+		c := newCloudOfSites(t)
+		c.useDuring(map[string]func(){
+			"kill": c.killNode, "cut": c.cutSite, "kill during a cut": c.killDuringCut, "store away": c.moveStore,
+			"expired leases": c.expireLeases, "days pass": c.passDays, "purge": c.purge,
+		})
+		c.waitUntilConnected()
+		c.deleteUnsure()
+		c.checkCopies()
+		c.checkEnd()
+	})
+}
+
+// useDuring lets clients use the cloud while random events happen.
+func (c *sharedCloud) useDuring(events map[string]func()) {
+	t := c.t
 	length := 3 * time.Minute
 	if v := os.Getenv("GLIMPSE_SOAK"); v != "" {
 		var err error
@@ -63,7 +92,7 @@ func TestNoAcknowledgedImageIsLost(t *testing.T) {
 		seed = rand.Uint64()
 	}
 	t.Logf("repeat the events with -seed %d", seed)
-	c := newSharedCloud(t, rand.New(rand.NewPCG(seed, 0)))
+	c.r = rand.New(rand.NewPCG(seed, 0))
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -75,12 +104,6 @@ func TestNoAcknowledgedImageIsLost(t *testing.T) {
 	services := rand.New(rand.NewPCG(seed, 99))
 	wg.Go(func() { c.runCleaners(ctx, services) })
 
-	events := map[string]func(){
-		"kill": c.killNode, "store away": c.moveStore, "expired leases": c.expireLeases, "days pass": c.passDays, "purge": c.purge,
-		"copy of the database": c.useCopy, "old backup": c.useOldBackup, "rot and outage": c.rotDuringOutage,
-		"all stopped and replaced": c.replaceStopped, "all killed and replaced": c.replaceKilled,
-		"test cloud": c.refreshTestCloud, "trial": c.useTrial,
-	}
 	counts, names := map[string]int{}, slices.Sorted(maps.Keys(events))
 	// A slow machine needs more time for half of the events.
 	for begun := time.Now(); (time.Since(begun) < length || len(counts) < len(events)/2) && !t.Failed(); {
@@ -92,12 +115,15 @@ func TestNoAcknowledgedImageIsLost(t *testing.T) {
 	}
 	cancel()
 	wg.Wait()
-	t.Logf("%d uploads, %d imports, %d copies, %d deletes, %d downloads; %v; %d kills during an upload",
-		c.uploads.Load(), c.imports.Load(), c.copies.Load(), c.deletes.Load(), c.download.Load(), counts, c.hits)
-	if c.uploads.Load() == 0 || c.deletes.Load() == 0 {
+	t.Logf("%d uploads, %d imports, %d copies, %d removed copies, %d deletes, %d downloads; %v; %d kills during an upload",
+		c.uploads.Load(), c.imports.Load(), c.copies.Load(), c.removals.Load(), c.deletes.Load(), c.download.Load(), counts, c.hits)
+	if c.uploads.Load() == 0 || c.copies.Load() == 0 || c.deletes.Load() == 0 {
 		t.Error("too little happened to say anything")
 	}
-	c.deleteUnsure()
+}
+
+// checkEnd compares the servers and the stores with the ledger, before and after the deletion of all images.
+func (c *sharedCloud) checkEnd() {
 	c.cleanUp()
 	c.checkAll()
 	c.checkFiles()
@@ -106,9 +132,9 @@ func TestNoAcknowledgedImageIsLost(t *testing.T) {
 	c.checkFiles()
 }
 
-func newSharedCloud(t *testing.T, r *rand.Rand) *sharedCloud {
+func newSharedCloud(t *testing.T) *sharedCloud {
 	t.Helper()
-	c := &sharedCloud{r: r, dsn: testenv.MariaDB(t)}
+	c := &sharedCloud{dsn: testenv.MariaDB(t)}
 	c.db = database(t, c.dsn)
 	testenv.GlanceDB(t, c.dsn)
 	main := t.TempDir()
@@ -127,6 +153,7 @@ func newSharedCloud(t *testing.T, r *rand.Rand) *sharedCloud {
 	}
 	waitForCluster(t, c.nodes...)
 	c.ledger = newLedger(t, c.nodes[0].API, c.nodes[1].API, c.nodes[2].API, g.Addr)
+	c.targets = []copyTarget{{c.nodes[0].API, "spare"}}
 	return c
 }
 
@@ -184,7 +211,7 @@ func (c *sharedCloud) killNode() {
 func (c *sharedCloud) moveStore() {
 	c.glance.Lock()
 	defer c.glance.Unlock()
-	folder := c.folders[c.r.IntN(2)]
+	folder := c.folders[c.r.IntN(len(c.folders))]
 	testkit.Must(c.t, os.Rename(folder, folder+".away"))
 	for range 3 {
 		c.runCleaner(c.nodes[c.r.IntN(len(c.nodes))], cleaners[c.r.IntN(len(cleaners))])
@@ -219,7 +246,9 @@ func (c *sharedCloud) change(db *sql.DB, statements ...string) {
 }
 
 func (c *sharedCloud) purge() {
-	testenv.Run(c.t, nil, testenv.Binary(c.t), append([]string{"db", "purge", "--age", "0s", "--images"}, c.nodes[0].Args()...)...)
+	direct := []string{"--set", "registry.url=" + c.dsn} // the address in the node's settings may exist only at its site
+	args := slices.Concat([]string{"db", "purge", "--age", "0s", "--images"}, c.nodes[0].Args(), direct)
+	testenv.Run(c.t, nil, testenv.Binary(c.t), args...)
 }
 
 func queryTexts(t *testing.T, db *sql.DB, query string) (all []string) {
@@ -324,10 +353,13 @@ func (c *sharedCloud) completeCleaner(n *testenv.Node, name string) {
 	})
 }
 
-// listStored returns the files in both stores.
-func (c *sharedCloud) listStored() []string {
+// listStored returns the files in all stores.
+func (c *sharedCloud) listStored() (all []string) {
 	c.t.Helper()
-	return append(files(c.folders[0])(c.t), files(c.folders[1])(c.t)...)
+	for _, folder := range c.folders {
+		all = append(all, files(folder)(c.t)...)
+	}
+	return all
 }
 
 // checkFiles compares the stores with the locations in the database.

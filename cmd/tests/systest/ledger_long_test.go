@@ -21,15 +21,20 @@ import (
 
 // ledger sends the requests of clients to several servers, and records what the answers promise.
 type ledger struct {
-	workload          // the images; an image is unsure if the answer to the last change said too little
-	servers  []string // addresses of the Image APIs; the last one is a Glance
+	workload           // the images; an image is unsure if the answer to the last change said too little
+	servers   []string // addresses of the Image APIs; the last one is a Glance
+	targets   []copyTarget
+	removable []string // stores from which clients remove copies
 
 	quiet  sync.RWMutex // locked while no client may send requests
 	glance sync.RWMutex // locked while no client may use the Glance
 
-	uploading                                   atomic.Int32
-	uploads, imports, copies, deletes, download atomic.Int64
+	uploading                                             atomic.Int32
+	uploads, imports, copies, removals, deletes, download atomic.Int64
 }
+
+// copyTarget is a store that gets copies, and the server that clients ask for them.
+type copyTarget struct{ server, store string }
 
 func newLedger(t *testing.T, servers ...string) *ledger {
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: testenv.Limit}
@@ -40,13 +45,15 @@ func newLedger(t *testing.T, servers ...string) *ledger {
 func (l *ledger) useImages(ctx context.Context, r *rand.Rand) {
 	for ctx.Err() == nil {
 		l.quiet.RLock()
-		switch n, active := r.IntN(10), l.count("active"); {
+		switch n, active := r.IntN(10+2*len(l.removable)), l.count("active"); {
 		case active < 8, n < 4 && active < 30:
 			l.addImage(r)
 		case n < 6:
 			l.deleteImage(r)
-		case n == 6:
+		case n == 6, n >= 10+len(l.removable):
 			l.copyImage(r)
+		case n >= 10:
+			l.removeCopies(r)
 		default:
 			l.readImage(r)
 		}
@@ -155,15 +162,35 @@ func (l *ledger) deleteImage(r *rand.Rand) {
 	}
 }
 
-// copyImage requests a copy in the second store. The image may be deleted while the copy is made.
+// copyImage requests a copy in another store. The image may be deleted while the copy is made.
 func (l *ledger) copyImage(r *rand.Rand) {
 	if v := l.pick(r, "active"); v != nil {
-		code, _ := l.sendTo(l.servers[0], "POST", "/v2/images/"+v.id+"/import", []byte(`{"method": {"name": "copy-image"}, "stores": ["spare"]}`), "application/json")
-		if code == http.StatusAccepted {
+		to := l.targets[r.IntN(len(l.targets))]
+		body := fmt.Appendf(nil, `{"method": {"name": "copy-image"}, "stores": [%q]}`, to.store)
+		if code, _ := l.sendTo(to.server, "POST", "/v2/images/"+v.id+"/import", body, "application/json"); code == http.StatusAccepted {
 			l.copies.Add(1)
 		}
 		l.settle(v, "active", true)
 	}
+}
+
+// removeCopies asks different nodes at once to remove an image from all removable stores. One copy must remain.
+func (l *ledger) removeCopies(r *rand.Rand) {
+	v := l.pick(r, "active")
+	if v == nil {
+		return
+	}
+	var wg sync.WaitGroup
+	for _, store := range l.removable {
+		node := l.servers[r.IntN(len(l.servers)-1)]
+		wg.Go(func() {
+			if code, _ := l.sendTo(node, "DELETE", "/v2/stores/"+store+"/"+v.id, nil, ""); code == http.StatusNoContent {
+				l.removals.Add(1)
+			}
+		})
+	}
+	wg.Wait()
+	l.settle(v, "active", true)
 }
 
 // readImage accepts that a server is unavailable, but no other answer than the data.
