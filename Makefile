@@ -127,7 +127,7 @@ race: go ## the tests of make test and make test-servers under the race detector
 fuzz: go ## all fuzz targets, 10 minutes in total
 	@.ci/fuzz 600
 
-bench: build ## compare Glimpse with other servers and clients, and write its figures to the manual (40 minutes)
+bench: build ## compare Glimpse with other servers and clients, and write its figures to the manual (1 hour)
 	@go run ./bench -binary bin/glimpse -page docs
 
 check: go ## format, modules, vet, lint, architecture, no test left out, known vulnerabilities

@@ -74,8 +74,10 @@ func runAsChild(ctx context.Context, out io.Writer, o options, name string) erro
 	}
 	o.dir = os.Getenv(folderVariable)
 	defer testenv.Stop()
-	if err := lowerClients(); err != nil {
-		fmt.Fprintln(out, "the clients have the same CPU priority as the servers, which slows down the servers:", err)
+	if !slices.Contains(withWAN, name) {
+		if err := lowerClients(); err != nil {
+			fmt.Fprintln(out, "the clients have the same CPU priority as the servers, which slows down the servers:", err)
+		}
 	}
 	result := &workloadResult{Name: name}
 	if err := runWorkload(ctx, out, o, result, workloads[i].run); err != nil {

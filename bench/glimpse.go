@@ -159,6 +159,7 @@ func (g *glimpse) remove(ctx context.Context, id string) error {
 // imageRecord is a part of the record of an image.
 type imageRecord struct {
 	ID, Status string
+	Stores     string
 	Hash       string `json:"os_hash_value"`
 }
 

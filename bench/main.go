@@ -42,6 +42,8 @@ var workloads = []workloadKind{
 	{"balancer", runBalancer},
 	{"firewall", runFirewall},
 	{"eight-nodes", runEightNodes},
+	{"sites", runSites},
+	{"site-rules", runSiteRules},
 	{"compression", runCompression},
 	{"boot", runBoot},
 	{"boot-2gib", runBoot2GiB},
@@ -66,6 +68,9 @@ var workloads = []workloadKind{
 // onRequest lists the slow workloads that run only if -run selects them.
 var onRequest = []string{"eight-nodes"}
 
+// withWAN lists the workloads in which this process forwards the packets of the servers. It needs their CPU priority for that.
+var withWAN = []string{"sites", "site-rules"}
+
 const defaultSize = 512 << 20
 
 func main() {
@@ -78,7 +83,7 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 5, "number of rounds; the output is their median")
 	flag.IntVar(&o.images, "images", 200_000, "number of images in the lists")
 	flag.IntVar(&o.nodes, "nodes", 100, "size of the cluster in the workload nodes")
-	flag.DurationVar(&o.limit, "limit", 15*time.Minute, "time after which a workload counts as failed")
+	flag.DurationVar(&o.limit, "limit", 20*time.Minute, "time after which a workload counts as failed")
 	only := flag.String("run", "", "regular expression for the workloads to run (default: all but "+strings.Join(onRequest, ", ")+")")
 	kinds := flag.String("kinds", "", "regular expression for the formats of images to measure (default: all)")
 	flag.StringVar(&o.page, "page", "", "folder of the manual; the results replace the former ones of the same workloads (default: none)")
