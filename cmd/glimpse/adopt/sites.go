@@ -60,7 +60,7 @@ func (c *converter) suggestZones() {
 	}
 	if len(keys) > 0 {
 		c.Report.add(Check, backends, "the stores are in several Ceph clusters, as in a cloud with several sites. For each site where "+
-			"a node will run, set node.zone of this node, and the same zone for the site's stores: "+strings.Join(keys, ", "))
+			"a node will run, set node.zone of this node, and the same zone for the site's stores: "+strings.Join(keys, ", ")+". See docs/sites.md")
 	}
 	if is, _, _ := c.flag("DEFAULT", "show_multiple_locations"); !is {
 		c.Report.add(Check, osloconfig.Name{Section: "DEFAULT", Option: "show_multiple_locations"}, "Nova clones at several sites only "+
