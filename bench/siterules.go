@@ -51,15 +51,12 @@ func runSiteRules(l *workload) error {
 	return nil
 }
 
-// waitForCopies returns how many of the images the store of a site has received within some minutes.
+// waitForCopies returns how many of the images the store of a site has received. It waits as long as copies arrive.
 func (c *siteCloud) waitForCopies(at *cephSite, ids []string) float64 {
 	n := 0
-	c.waitAtMost(4*time.Minute, func() bool {
-		for n < len(ids) && c.hasCopy(c.glimpse, at, ids[n]) {
-			n++
-		}
-		return n == len(ids)
-	})
+	for n < len(ids) && c.waitAtMost(3*time.Minute, func() bool { return c.hasCopy(c.glimpse, at, ids[n]) }) {
+		n++
+	}
 	for _, id := range ids[n:] {
 		if c.hasCopy(c.glimpse, at, id) {
 			n++

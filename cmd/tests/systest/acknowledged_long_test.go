@@ -105,8 +105,12 @@ func (c *sharedCloud) useDuring(events map[string]func()) {
 	wg.Go(func() { c.runCleaners(ctx, services) })
 
 	counts, names := map[string]int{}, slices.Sorted(maps.Keys(events))
-	// A slow machine needs more time for half of the events.
-	for begun := time.Now(); (time.Since(begun) < length || len(counts) < len(events)/2) && !t.Failed(); {
+	begun := time.Now()
+	isEnough := func() bool {
+		return len(counts) >= len(events)/2 && c.uploads.Load() > 0 && c.copies.Load() > 0 && c.deletes.Load() > 0
+	}
+	// A slow machine needs more time for half of the events, and for each kind of request.
+	for (time.Since(begun) < length || !isEnough() && time.Since(begun) < length+testenv.Limit) && !t.Failed() {
 		pause(ctx, time.Duration(c.r.IntN(1500))*time.Millisecond)
 		name := names[c.r.IntN(len(names))]
 		t.Log(time.Now().Format(time.TimeOnly), name)
@@ -117,7 +121,7 @@ func (c *sharedCloud) useDuring(events map[string]func()) {
 	wg.Wait()
 	t.Logf("%d uploads, %d imports, %d copies, %d removed copies, %d deletes, %d downloads; %v; %d kills during an upload",
 		c.uploads.Load(), c.imports.Load(), c.copies.Load(), c.removals.Load(), c.deletes.Load(), c.download.Load(), counts, c.hits)
-	if c.uploads.Load() == 0 || c.copies.Load() == 0 || c.deletes.Load() == 0 {
+	if !isEnough() {
 		t.Error("too little happened to say anything")
 	}
 }
