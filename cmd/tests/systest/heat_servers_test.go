@@ -27,16 +27,21 @@ func TestPopularExtentsHaveCopies(t *testing.T) {
 	nodes := testenv.Cluster(t, 3, append([]string{"cache.memory.size=64MiB"}, webStore...)...)
 	waitForCluster(t, nodes...)
 	w := createWebImage(t, nodes[0], web, 330<<20+99) // six extents
-	got := func() float64 { return readMetric(t, nodes[0], `glimpse_peer_read_bytes_total{zone="same"}`) }
-	var each []float64
-	for range 4 {
-		before := got()
+	fetch := func() float64 {
+		const metric = `glimpse_peer_read_bytes_total{zone="same"}`
+		before := readMetric(t, nodes[0], metric)
 		testkit.Must(t, w.fetch(nodes[0]))
-		each = append(each, got()-before)
+		return readMetric(t, nodes[0], metric) - before
 	}
+	first := fetch()
+	if first == 0 { // by chance, this node owns the whole image
+		nodes[0], nodes[1] = nodes[1], nodes[0]
+		first = fetch()
+	}
+	each := []float64{first, fetch(), fetch(), fetch()}
 	t.Logf("bytes of others for each of four clients: %.0f", each)
 	if each[0] == 0 {
-		t.Error("the first node owns the whole image: the test proves nothing")
+		t.Error("no node has read from another one: the test proves nothing")
 	}
 	if each[3] > 0 {
 		t.Errorf("the fourth client cost others %.0f bytes", each[3])
