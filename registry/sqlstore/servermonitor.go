@@ -214,12 +214,20 @@ func (w *serverMonitor) dial(ctx context.Context, network, addr string) (net.Con
 	if err != nil {
 		return nil, err
 	}
+	return w.watch(c.(*monitoredConn))
+}
+
+// watch registers a new connection, or closes it if the server has become silent during the handshake.
+func (w *serverMonitor) watch(c *monitoredConn) (net.Conn, error) {
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	if err := w.dialErrorLocked(); err != nil {
-		return nil, errors.Join(err, c.Close())
+	err := w.dialErrorLocked()
+	if err == nil {
+		w.conns[c] = struct{}{}
 	}
-	w.conns[c.(*monitoredConn)] = struct{}{}
+	w.mu.Unlock()
+	if err != nil {
+		return nil, errors.Join(err, c.Close()) // Close needs the lock
+	}
 	return c, nil
 }
 
