@@ -26,14 +26,10 @@ func TestDatabaseOfAnotherUserIsAccepted(t *testing.T) {
 	for _, name := range []string{filepath.Dir(dir), dir, path, path + "-wal"} {
 		testkit.Must(t, os.Chmod(name, 0o770))
 	}
-	result := make(chan error)
-	go func() {
-		runtime.LockOSThread() // the thread and its user id end with the goroutine
-		err := unix.Setfsuid(70002)
-		if err == nil {
-			err = makePrivate(path)
-		}
-		result <- err
-	}()
-	testkit.Must(t, <-result)
+	// The thread must not end: it may have started the MariaDB of all tests, which the kernel would then kill.
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	testkit.Must(t, unix.Setfsuid(70002))
+	defer func() { testkit.Must(t, unix.Setfsuid(0)) }()
+	testkit.Must(t, makePrivate(path))
 }
