@@ -412,6 +412,11 @@ func (p *Client) AskDirect(ctx context.Context, n placement.Node, question []byt
 	return p.call(ctx, n, PathDirect, Message{Question: question})
 }
 
+// AskDiagnosis sends a question to ServerConfig.Diagnosis of another node, and returns its answer.
+func (p *Client) AskDiagnosis(ctx context.Context, n placement.Node, question []byte) ([]byte, error) {
+	return p.call(ctx, n, PathDiagnosis, Message{Question: question})
+}
+
 // AskRoster sends a question to the roster.Roster of another node, and returns its answer.
 func (p *Client) AskRoster(ctx context.Context, n placement.Node, question []byte) ([]byte, error) {
 	return p.call(ctx, n, PathRoster, Message{Question: question})

@@ -200,6 +200,11 @@ func (s *Server) handleCalls(mux *http.ServeMux) {
 			return s.cfg.Roster(m.Question)
 		}})
 	}
+	if s.cfg.Diagnosis != nil {
+		answer := func(ctx context.Context, m Message) ([]byte, error) { return s.cfg.Diagnosis(ctx, m.Question) }
+		// A check may wait for a store. With its own slots, it delays no invalidation of a record.
+		s.handleCall(mux, call{path: PathDiagnosis, slots: make(slots, cap(s.calls)), limit: MaxMessage + MaxQuestion, answer: answer})
+	}
 	if s.cfg.FormerStats != nil {
 		s.handleCall(mux, call{path: PathFormerStats, answer: func(context.Context, Message) ([]byte, error) { return s.cfg.FormerStats() }})
 	}

@@ -20,6 +20,8 @@ const (
 	PathDirect = "/glimpse/peer/v1/direct"
 	// PathRoster is a question of one roster.Roster to another. Nodes of 0.3.0 and earlier don't know it.
 	PathRoster = "/glimpse/peer/v1/roster"
+	// PathDiagnosis is a question by which nodes check each other. Nodes of 0.4.0 and earlier don't know it.
+	PathDiagnosis = "/glimpse/peer/v1/diagnosis"
 	// PathUpstream is a question of one upstream.Service to another.
 	PathUpstream = "/glimpse/peer/v1/upstream"
 	// PathMembers exchanges lists of nodes. PathLink turns the connection into a link on

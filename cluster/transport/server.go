@@ -80,6 +80,8 @@ type ServerConfig struct {
 	Upstream func(ctx context.Context, question []byte) ([]byte, error)
 	// Roster answers the questions of Client.AskRoster. nil: they get 404.
 	Roster func(question []byte) ([]byte, error)
+	// Diagnosis answers the questions of Client.AskDiagnosis. nil: they get 404.
+	Diagnosis func(ctx context.Context, question []byte) ([]byte, error)
 	// Direct answers the questions of Client.AskDirect. nil: they get 404.
 	Direct func(ctx context.Context, question []byte) ([]byte, error)
 

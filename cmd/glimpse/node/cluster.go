@@ -200,6 +200,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 		//mutate:replace TestConfiguredSecretsProtectConnectionsBetweenNodes Identity: cl.identity, =>
 		Node: id, Geometry: g, Local: n.tracer.LocalCache(images.Peers), Inventory: cl.handover, Identity: cl.identity, Log: n.log, EdgeRelay: cl.edges, Report: n.report, FormerStats: n.formerStats, SupportReport: n.supportReport, Upstream: images.Answer,
 		StoreWork: n.far.storeWork(),
+		Diagnosis: n.questions.answer,
 		Roster:    func(question []byte) ([]byte, error) { return cl.roster.Answer(question) },
 		Direct:    func(ctx context.Context, question []byte) ([]byte, error) { return n.direct.Answer(ctx, question) },
 	})

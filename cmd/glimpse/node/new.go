@@ -37,6 +37,7 @@ func New(ctx context.Context, o Options) (*Node, error) {
 	n := &Node{config: o.Config, version: o.Version, recentLog: cmp.Or(o.RecentLog, &RecentLog{})}
 	n.log = slog.New(n.warnings.Attach(o.Log.Handler()))
 	n.latestConfig.Store(&o.Config)
+	n.questions = questions{}
 	n.reloader = reloader{Reload: o.Reload, node: n}
 
 	first := []step{n.openFolder, n.openRegistry}
@@ -138,6 +139,7 @@ func (n *Node) openOperatorAPI(ctx context.Context) (err error) {
 	n.status = newStatusCollector(n)
 	n.onClose(func(context.Context) error { n.status.Close(); return nil })
 	routes := append(n.opsRoutes, cacheVerification{n.cacheAuditor, n.runner}.registerHandlers, n.status.Register, n.registerSupport)
+	routes = append(routes, n.registerDiagnosis)
 	if n.cluster != nil {
 		routes = append(routes, n.registerClusterCommands)
 	}

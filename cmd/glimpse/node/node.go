@@ -87,6 +87,7 @@ type Node struct {
 	cacheSpace  cacheSpace
 	cluster     *clusterNode // nil: the node does not belong to a cluster
 	reloader    reloader
+	questions   questions
 
 	warnings     status.Warnings
 	version      string

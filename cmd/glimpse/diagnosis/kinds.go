@@ -1,0 +1,39 @@
+package diagnosis
+
+// Kind is the type of a problem. Scripts and alerts rely on the values, so they never change.
+type Kind string
+
+// Problems that a node finds alone.
+const (
+	OutOfService        Kind = "out_of_service"
+	RegistryUnavailable Kind = "registry_unavailable"
+	KeystoneUnavailable Kind = "keystone_unavailable"
+	StoreUnavailable    Kind = "store_unavailable" // Subject: the id of the store
+	CacheDiskFull       Kind = "cache_disk_full"
+	CacheDiskFails      Kind = "cache_disk_fails"
+	ImagesDamaged       Kind = "images_damaged"
+	OnlyCopyAbsent      Kind = "only_copy_absent"
+	DeletionPaused      Kind = "deletion_paused"
+	CertificateExpires  Kind = "certificate_expires" // Subject: the key of the file
+	DirectDownloadsFail Kind = "direct_downloads_fail"
+	ServiceFails        Kind = "service_fails"
+	PeersFail           Kind = "peers_fail"
+)
+
+// Problems that nodes find by a comparison with others.
+const (
+	SettingDiffers  Kind = "setting_differs" // Subject: the key
+	StoreDiffers    Kind = "store_differs"   // Subject: the id of the store
+	OtherDatabase   Kind = "other_database"
+	FolderNotShared Kind = "folder_not_shared" // Subject: the id of the store
+	PathBlocked     Kind = "path_blocked"
+	NodeClock       Kind = "node_clock"
+	DatabaseClock   Kind = "database_clock"
+)
+
+// Problems of nodes that don't describe themselves.
+const (
+	NodeMissed Kind = "node_missed"
+	NodeSilent Kind = "node_silent"
+	Untyped    Kind = "untyped" // the sentence of a node of 0.4.0 or earlier
+)

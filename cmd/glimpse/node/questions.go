@@ -1,0 +1,74 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+
+	"glimpse/cluster"
+)
+
+// questions has the functions that answer other nodes, by topic. The steps of New fill it before the node joins the cluster.
+type questions map[string]func(ctx context.Context, question []byte) ([]byte, error)
+
+type topicQuestion struct {
+	Topic string `json:"topic"`
+	Body  []byte `json:"body,omitempty"`
+}
+
+// topicAnswer carries an error as text, because the errors of the transport describe reads of image data.
+type topicAnswer struct {
+	Body    []byte `json:"body,omitempty"`
+	Error   string `json:"error,omitempty"`
+	Unknown bool   `json:"unknown,omitempty"` // the topic belongs to a later version, or to the other kind of node
+}
+
+func (all questions) answer(ctx context.Context, message []byte) ([]byte, error) {
+	var q topicQuestion
+	if err := json.Unmarshal(message, &q); err != nil {
+		return nil, err
+	}
+	answer, ok := all[q.Topic]
+	if !ok {
+		return json.Marshal(topicAnswer{Unknown: true})
+	}
+	body, err := answer(ctx, q.Body)
+	if err != nil {
+		return json.Marshal(topicAnswer{Error: err.Error()})
+	}
+	return json.Marshal(topicAnswer{Body: body})
+}
+
+// askNode returns the answer of a node, which may be this one. cluster.ErrUnsupported: the node does not know the topic.
+func (n *Node) askNode(ctx context.Context, id, topic string, question []byte) ([]byte, error) {
+	message, err := json.Marshal(topicQuestion{topic, question})
+	if err != nil {
+		return nil, err
+	}
+	if id == n.id || n.cluster == nil {
+		message, err = n.questions.answer(ctx, message)
+	} else {
+		message, err = n.cluster.diagnose(ctx, id, message)
+	}
+	var a topicAnswer
+	if err == nil {
+		err = json.Unmarshal(message, &a)
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case a.Unknown:
+		return nil, cluster.ErrUnsupported
+	case a.Error != "":
+		return nil, errors.New(a.Error)
+	}
+	return a.Body, nil
+}
+
+func (cl *clusterNode) diagnose(ctx context.Context, id string, message []byte) ([]byte, error) {
+	at, err := cl.node(id)
+	if err != nil {
+		return nil, err
+	}
+	return cl.peers.AskDiagnosis(ctx, at, message)
+}
