@@ -10,6 +10,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"glimpse/registry/pemfile"
@@ -22,6 +23,9 @@ type KeyPair struct{ Cert, Key []byte }
 // clocks of the nodes differ.
 const clockTolerance = time.Hour
 
+// namePrefix and the label of the cluster are the name of a CA.
+const namePrefix = "glimpse cluster "
+
 // CreateAuthority creates a CA for the cluster label. It is valid for life.
 func CreateAuthority(label string, now time.Time, life time.Duration) (KeyPair, error) {
 	if err := checkName("label", label); err != nil {
@@ -32,7 +36,7 @@ func CreateAuthority(label string, now time.Time, life time.Duration) (KeyPair, 
 		return KeyPair{}, err
 	}
 	t := &x509.Certificate{
-		Subject:               pkix.Name{CommonName: "glimpse cluster " + label},
+		Subject:               pkix.Name{CommonName: namePrefix + label},
 		NotBefore:             now.Add(-clockTolerance),
 		NotAfter:              now.Add(life),
 		IsCA:                  true,
@@ -60,6 +64,37 @@ func LoadAuthority(p KeyPair) (*Authority, error) {
 		return nil, errors.New("the cluster CA: this is not the certificate of a CA")
 	}
 	return &Authority{cert: c.Leaf, key: key}, nil
+}
+
+// Label returns the label for which CreateAuthority has created the CA, or "" for a CA from another tool.
+func (a *Authority) Label() string {
+	if label, ok := strings.CutPrefix(a.cert.Subject.CommonName, namePrefix); ok {
+		return label
+	}
+	return ""
+}
+
+// IsKeyIn reports whether a text contains the CA's key in PEM.
+func (a *Authority) IsKeyIn(text []byte) bool {
+	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.cert.Raw})
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		if _, err := pemfile.KeyPair(cert, pem.EncodeToMemory(block)); err == nil {
+			return true
+		}
+	}
+	return false
+}
+
+// OnlyCertificates returns the certificates in a PEM file, which can also contain keys.
+func OnlyCertificates(text []byte) string {
+	var all []byte
+	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+		//mutate:true cmd/glimpse/invitation.TestKeyOfCADoesNotTravel
+		if block.Type == "CERTIFICATE" {
+			all = append(all, pem.EncodeToMemory(block)...)
+		}
+	}
+	return string(all)
 }
 
 // Issue creates a certificate for a node. It expires with the CA at the latest.

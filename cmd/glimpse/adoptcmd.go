@@ -20,6 +20,7 @@ import (
 
 	"glimpse/cmd/glimpse/adopt"
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/node"
 	"glimpse/cmd/glimpse/osloconfig"
 
@@ -37,6 +38,8 @@ type adoptCmd struct {
 	Connect    bool     `negatable:"" default:"true" help:"Test the database, Keystone and every store. In writable stores, the test creates and deletes a small object."`
 	Unattended bool     `help:"For the start of a container: replace the file, test no services, and succeed if a node accepts the result."`
 	Set        []string `help:"Set a key of the new configuration, for example --set listen.api=0.0.0.0:9392. With --set trial=true, the node never removes or replaces stored data." sep:"none" placeholder:"KEY=VALUE"`
+	Beside     bool     `help:"Let Glance keep its port: the node listens on a port that is higher by 100, such as 9392."`
+	Trial      string   `help:"Try Glimpse with a copy of Glance's database that has this name on the same server. The node runs beside Glance, removes no stored data, and sends no notifications." placeholder:"DATABASE"`
 	User       string   `default:"glimpse" help:"User of the node. The command checks that this user can read the files of Glance." placeholder:"NAME"`
 	JSON       bool     `name:"json" help:"Also print the table of settings as JSON to standard output. Needs --output."`
 }
@@ -76,6 +79,14 @@ func (a adoptCmd) Run(parent context.Context, out io.Writer) error {
 	result, err := adopt.Convert(settings, sets)
 	if err != nil {
 		return err
+	}
+	if a.Beside || a.Trial != "" {
+		result.MoveBesideGlance()
+	}
+	if a.Trial != "" {
+		if err := result.UseCopy(a.Trial); err != nil {
+			return imageapi.Errorf(imageapi.Usage, "--trial: %v", err)
+		}
 	}
 	report := adoptReport{Writer: os.Stderr, result: result}
 	fmt.Fprintln(report, "read", strings.Join(settings.Files(), ", "))
@@ -146,6 +157,10 @@ type adoptReport struct {
 func (r *adoptReport) check(ctx context.Context, path string, a adoptCmd) {
 	c, invalid := r.result.Config(path)
 	var found node.GlanceCheck
+	if t := c.Cluster.TLS; t.Cert != "" && !exists(t.Cert) { // that command needs the file that this one writes
+		c.Cluster.TLS = config.ClusterTLS{}
+		fmt.Fprintln(r, "the node has no certificate yet: run glimpse cluster cert before its start")
+	}
 	if a.Connect && invalid == nil {
 		fmt.Fprintln(r, "testing the database, Keystone and the stores")
 		ctx, cancel := context.WithTimeout(ctx, adoptTimeout)
@@ -213,7 +228,12 @@ func (r *adoptReport) finish(output string) error {
 	if output != "" {
 		fmt.Fprintln(r, "wrote", output)
 	}
-	if c, _ := r.result.Config("glimpse.yaml"); c.Trial {
+	c, _ := r.result.Config("glimpse.yaml")
+	for _, id := range r.result.UnsharedStores() {
+		fmt.Fprintf(r, "warning: stores.%[1]s has shared: false, because its folder is on no network file system. "+
+			"If several nodes use this same folder, add --set stores.%[1]s.shared=true\n", id)
+	}
+	if c.Trial {
 		fmt.Fprintln(r, "this configuration is for a trial: its nodes never remove or replace stored data")
 	} else {
 		fmt.Fprintln(r, "nodes with this configuration delete data in Glance's stores, also with a copy of the database. For a trial, add --set trial=true")

@@ -22,6 +22,8 @@ import (
 
 type clusterCmd struct {
 	Init   clusterInitCmd   `cmd:"" help:"Create the CA and the first gossip key of a cluster."`
+	Invite clusterInviteCmd `cmd:"" help:"Write a file for each new node, with its configuration, its certificate and all other secrets."`
+	Join   clusterJoinCmd   `cmd:"" help:"Make this machine a node of a cluster, with a file of cluster invite."`
 	Cert   clusterCertCmd   `cmd:"" help:"Create or renew the certificate of this node."`
 	Key    clusterKeyCmd    `cmd:"" help:"List or change the gossip keys of a running node."`
 	Status clusterStatusCmd `cmd:"" help:"Show running and missed nodes, their problems and cache statistics."`
@@ -79,6 +81,7 @@ Copy them to every node, and create the certificate of the node there:
   glimpse cluster cert --ca %[1]s/ca.pem --ca-key %[1]s/ca-key.pem --config FILE
 Then delete ca-key.pem on the nodes, and keep one copy in a safe place: it signs the certificates of all nodes.
 `, c.Dir)
+	fmt.Fprintln(os.Stderr, "A shorter way, on which these files stay here: glimpse cluster invite NAME... --dir", c.Dir)
 	return err
 }
 

@@ -37,6 +37,12 @@ type converter struct {
 	proxySettings []osloconfig.Name // settings that show that the site has a proxy
 }
 
+// The comments of the keys that the operator has set.
+const (
+	fromSection = "[glimpse]"
+	fromSet     = "--set"
+)
+
 // Convert converts the settings of a Glance. The section glimpse, and then sets (key=value), replace converted keys.
 func Convert(s *osloconfig.Settings, sets []string) (*Result, error) {
 	c := &converter{Settings: s, Result: &Result{}, several: len(s.Files()) > 1}
@@ -59,9 +65,9 @@ func Convert(s *osloconfig.Settings, sets []string) (*Result, error) {
 	}
 	c.reportIgnored()
 	for i, set := range append(own, sets...) {
-		comment := "[glimpse]"
+		comment := fromSection
 		if i >= len(own) {
-			comment = "--set"
+			comment = fromSet
 		}
 		if err := c.document.override(set, comment); err != nil {
 			return nil, err

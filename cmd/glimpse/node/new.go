@@ -79,6 +79,10 @@ func (n *Node) openFolder(ctx context.Context) error {
 	if err := n.lock(); err != nil {
 		return err
 	}
+	//mutate:replace cmd/glimpse.TestInviteNoticesTrialOutsideOfTheFile markTrial(c) => error(nil)
+	if err := markTrial(c); err != nil {
+		return fmt.Errorf("data_dir: %w", err)
+	}
 	n.metrics = newMetrics(prometheus.NewRegistry())
 	if n.tracer, err = tracing.New(ctx, tracing.Config{Endpoint: c.Tracing.Endpoint, Ratio: float64(c.Tracing.SamplingRatio), NodeID: n.id, NodeName: nodeName(c), Log: n.log}); err != nil {
 		return err

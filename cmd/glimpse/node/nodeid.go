@@ -24,7 +24,7 @@ func EnsureID(dataDir string) (string, error) {
 		return id, err
 	}
 	id = uuid.NewString()
-	return id, WriteNodeFile(filepath.Join(dataDir, "node-id"), []byte(id+"\n"), 0o640)
+	return id, WriteNodeFile(IDFile(dataDir), []byte(id+"\n"), 0o640)
 }
 
 // WriteNodeFile replaces a file that the node reads.
@@ -42,7 +42,7 @@ func WriteNodeFile(file string, data []byte, mode fs.FileMode) error {
 
 // readNodeID returns the id of the node, or "" before its first start.
 func readNodeID(dataDir string) (string, error) {
-	file := filepath.Join(dataDir, "node-id")
+	file := IDFile(dataDir)
 	b, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil

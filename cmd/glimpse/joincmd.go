@@ -1,0 +1,269 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"glimpse/backends/open"
+	"glimpse/cmd/glimpse/adopt"
+	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/invitation"
+	"glimpse/cmd/glimpse/node"
+)
+
+type clusterJoinCmd struct {
+	File    string     `arg:"" help:"File from glimpse cluster invite, or - for standard input. The command deletes the file."`
+	Config  string     `default:"/etc/glimpse/glimpse.yaml" env:"GLIMPSE_CONFIG" help:"Where the command writes the configuration of the node."`
+	Force   bool       `help:"Replace an existing configuration, such as that of the package."`
+	Zone    string     `help:"Zone of this node (default: that of the invitation)." placeholder:"ZONE"`
+	Address netip.Addr `help:"Listen only on this address. Needed if the machine has several networks." placeholder:"IP"`
+	Set     []string   `help:"Set a key of this node, for example --set cache.disk.size=500GiB." sep:"none" placeholder:"KEY=VALUE"`
+	User    string     `default:"glimpse" help:"User of the node. Only root and its group can read the configuration." placeholder:"NAME"`
+	Connect bool       `negatable:"" default:"true" help:"Record in the database that the invitation is used, and test the database, Keystone and the stores."`
+}
+
+// Run replaces nothing before the invitation is accepted, and writes the configuration last. After a failure, the same
+// invitation works again on the same machine.
+func (j clusterJoinCmd) Run(parent context.Context, in *os.File, out io.Writer) error {
+	ctx, cancel := context.WithTimeout(parent, adoptTimeout)
+	defer cancel()
+	v, err := j.read(in)
+	if err != nil {
+		return err
+	}
+	if j.Config == "-" {
+		return imageapi.Errorf(imageapi.Usage, "--config can't be standard output, because the configuration contains passwords")
+	}
+	if j.Config, err = filepath.Abs(j.Config); err != nil {
+		return err
+	}
+	//mutate:false TestJoinKeepsWhatTheMachineHas
+	if _, err := os.Lstat(j.Config); err == nil && !j.Force {
+		return imageapi.Errorf(imageapi.Usage, "%s exists: replace it with --force, or name another file with --config", j.Config)
+	}
+	c, err := j.install(ctx, v)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "wrote %s for the node %s of the cluster %s, in the zone %q\n", j.Config, c.Node.Name, c.Cluster.Label, c.Node.Zone)
+	if c.Trial {
+		fmt.Fprintln(out, "the node is a trial: it never removes or replaces stored data")
+	}
+	//mutate:false TestInvitedNodeGetsPrivateFiles
+	if j.File != "-" {
+		if err := os.Remove(j.File); err != nil {
+			fmt.Fprintln(out, "warning: delete the invitation, because it contains secrets:", err)
+		}
+	}
+	return j.check(ctx, c, out)
+}
+
+func (j clusterJoinCmd) read(in *os.File) (*invitation.Invitation, error) {
+	if j.File != "-" {
+		var err error
+		if in, err = os.Open(j.File); err != nil {
+			return nil, err
+		}
+		defer in.Close()
+	}
+	text, err := io.ReadAll(io.LimitReader(in, invitation.MaxSize))
+	if err != nil {
+		return nil, err
+	}
+	return invitation.Decode(text, time.Now())
+}
+
+// install writes all files of the node. The files of the invitation first go to a temporary folder, because the check of
+// the configuration and the connection to the database need them.
+func (j clusterJoinCmd) install(ctx context.Context, v *invitation.Invitation) (c config.Config, err error) {
+	dir := filepath.Dir(j.Config)
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return c, err
+	}
+	m := invitation.Machine{File: j.Config, Address: j.Address, Sets: withZone(j.Zone, j.Set)}
+	if m.Networks, err = listNetworks(); err != nil {
+		return c, err
+	}
+	staged, err := os.MkdirTemp(dir, ".join-")
+	if err != nil {
+		return c, err
+	}
+	defer os.RemoveAll(staged)
+	if err := j.writeFiles(staged, v.Files); err != nil {
+		return c, err
+	}
+	m.Folder = staged
+	if _, c, err = v.Configure(m); err != nil {
+		return c, err
+	}
+	if err := j.checkFormerNode(c, v.ID); err != nil {
+		return c, err
+	}
+	err = asNodeUser(c, func() error {
+		if err := os.MkdirAll(c.DataDir, 0o750); err != nil {
+			return fmt.Errorf("data_dir: %w", err)
+		}
+		if j.Connect && c.Registry.Upstream == "" {
+			//mutate:replace TestInvitationServesOneNode useInvitation(ctx, c, v) => error(nil)
+			if err := useInvitation(ctx, c, v); err != nil {
+				return err
+			}
+		}
+		return writeCredentials(c, v)
+	})
+	if err != nil {
+		return c, err
+	}
+	if len(v.Files) > 0 {
+		m.Folder = j.Config + ".files"
+		if err := errors.Join(os.RemoveAll(m.Folder), os.Chmod(staged, 0o755), os.Rename(staged, m.Folder)); err != nil {
+			return c, err
+		}
+	}
+	text, c, err := v.Configure(m)
+	if err != nil {
+		return c, err
+	}
+	return c, writeSecretFile(j.Config, text, j.Force, j.User)
+}
+
+func listNetworks() (networks []netip.Prefix, err error) {
+	addresses, err := net.InterfaceAddrs()
+	for _, a := range addresses {
+		if p, err := netip.ParsePrefix(a.String()); err == nil {
+			networks = append(networks, p)
+		}
+	}
+	return networks, err
+}
+
+// writeFiles gives the files the permissions of the configuration, because some of them contain passwords.
+func (j clusterJoinCmd) writeFiles(folder string, files map[string]string) error {
+	for name, content := range files {
+		inner, base := filepath.Split(name)
+		if err := os.MkdirAll(filepath.Join(folder, inner), 0o755); err != nil {
+			return err
+		}
+		for p := filepath.Clean(inner); p != "."; p = filepath.Dir(p) { // the umask of root must not lock the node out
+			if err := os.Chmod(filepath.Join(folder, p), 0o755); err != nil {
+				return err
+			}
+		}
+		if base == "" {
+			continue
+		}
+		file := filepath.Join(folder, name)
+		//mutate:replace TestInvitedNodeGetsPrivateFiles writeSecretFile(file, []byte(content), true, j.User) => os.WriteFile(file, []byte(content), 0o644)
+		if err := writeSecretFile(file, []byte(content), true, j.User); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkFormerNode protects the id of a member, and of a node that has used this database: the images in its own folders
+// belong to that id. The node that the package starts has neither.
+func (j clusterJoinCmd) checkFormerNode(c config.Config, invited string) error {
+	id, err := node.ReadID(c.DataDir)
+	if err != nil || id == "" || id == invited {
+		return err
+	}
+	former, err := config.Load(j.Config, environ(), nil)
+	isInUse := err == nil && former.DataDir == c.DataDir && (former.IsClustered() || node.NameDatabase(former) == node.NameDatabase(c))
+	//mutate:false TestJoinKeepsWhatTheMachineHas
+	if isInUse || exists(c.Cluster.TLS.Cert) {
+		return fmt.Errorf("%[1]s belongs to the node %[2]s. To keep this node, invite it with --id %[2]s. "+
+			"To replace it, stop it and delete %[3]s", c.DataDir, id, node.IDFile(c.DataDir))
+	}
+	return nil
+}
+
+// useInvitation lets only one data_dir use an invitation. Two nodes with one id would take each other's place.
+func useInvitation(ctx context.Context, c config.Config, v *invitation.Invitation) error {
+	file := filepath.Join(c.DataDir, "join-mark")
+	mark, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		mark = []byte(rand.Text())
+		err = node.WriteNodeFile(file, mark, 0o640)
+	}
+	if err != nil {
+		return err
+	}
+	first, err := node.RecordInvitation(ctx, c, v.Serial, string(mark))
+	if err != nil {
+		return imageapi.Errorf(imageapi.Unreachable, "registry.url: %v. Repeat the command when this machine can use the database", err)
+	}
+	//mutate:false TestInvitationServesOneNode
+	if first != string(mark) {
+		return fmt.Errorf("another machine has already joined as %s with this invitation: delete the file, and invite this node", v.Name)
+	}
+	return nil
+}
+
+// writeCredentials writes the id first, so that checkFormerNode accepts a repetition.
+func writeCredentials(c config.Config, v *invitation.Invitation) error {
+	t := c.Cluster.TLS
+	for _, f := range []struct {
+		path, content string
+		mode          fs.FileMode
+	}{
+		{node.IDFile(c.DataDir), v.ID + "\n", 0o640},
+		{t.CA, v.CA, 0o644},
+		//mutate:replace TestInvitedNodeGetsPrivateFiles 0o600 => 0o644
+		{t.Key, v.Key, 0o600},
+		{t.Cert, v.Cert, 0o644},
+		//mutate:replace TestInvitedNodeGetsPrivateFiles 0o600 => 0o644
+		{c.Cluster.KeyringFile, v.GossipKeys, 0o600},
+	} {
+		if err := node.WriteNodeFile(f.path, []byte(f.content), f.mode); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// check reports what the machine still lacks, in the same way as glimpse adopt.
+func (j clusterJoinCmd) check(ctx context.Context, c config.Config, out io.Writer) error {
+	report := adoptReport{Writer: out, result: &adopt.Result{Paths: listFolders(c)}}
+	err := asNodeUser(c, func() error {
+		_, err := node.Check(ctx, c, slog.New(slog.DiscardHandler), j.Connect)
+		return err
+	})
+	if err != nil {
+		report.list("these tests failed:", strings.Split(err.Error(), "\n"))
+	}
+	report.checkAccess(ctx, j.User, report.foldersOutside(c.DataDir))
+	if report.problems > 0 {
+		return imageapi.Errorf(imageapi.Unreachable, "the node is set up. Before you start it, solve %s: see the lists above. "+
+			"glimpse doctor tests the node again", pluralize(report.problems, "problem"))
+	}
+	_, err = fmt.Fprintln(out, "start the node: systemctl enable glimpse && systemctl restart glimpse")
+	return err
+}
+
+// listFolders returns the folders of the file stores.
+func listFolders(c config.Config) (paths []adopt.Path) {
+	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
+		s, _ := open.Decode(id, c.Stores[id], open.Dirs{Data: c.DataDir, Config: c.FilesDir()}) // c is valid
+		if f, ok := s.Driver.(*open.File); ok {
+			for _, p := range f.Paths {
+				paths = append(paths, adopt.Path{Key: "stores." + id + ".path", Path: p.Path, Write: !s.ReadOnly})
+			}
+		}
+	}
+	return paths
+}
