@@ -55,6 +55,21 @@ func (r *request) chooseTarget(d direct.Download) (_ direct.Target, ok bool) {
 	if s.cfg.Direct == nil || upstream.HasPassedNode(r.headerValues("Via")) {
 		return direct.Target{}, false
 	}
+	return s.cfg.Direct.Choose(r.ctx, r.describeClient(d))
+}
+
+// listDirectTargets tells the caller where a download of Nova from the same address could be redirected to.
+func listDirectTargets(r *request) error {
+	if r.server.cfg.Direct == nil {
+		return errResourceNotFound
+	}
+	r.http.Response.Header.Set("Cache-Control", "no-store")
+	return r.respondJSON(fasthttp.StatusOK, r.server.cfg.Direct.Preview(r.ctx, r.describeClient(direct.Download{})))
+}
+
+// describeClient completes d from the request.
+func (r *request) describeClient(d direct.Download) direct.Download {
+	s := r.server
 	d.UserAgent, d.Scheme, d.NoProxies = r.header("User-Agent"), r.clientScheme(), len(s.cfg.TrustedProxies) == 0
 	d.Proxy, _ = remoteAddr(r.http)
 	d.ProxyIsTrusted = s.isTrustedProxy(d.Proxy)
@@ -64,7 +79,7 @@ func (r *request) chooseTarget(d direct.Download) (_ direct.Target, ok bool) {
 		client, _ = parseClientAddress(named[len(named)-1]) // invalid after an error
 		d.Client = client.Unmap()
 	}
-	return s.cfg.Direct.Choose(r.ctx, d)
+	return d
 }
 
 // headerItems returns the items of a list in all lines of a header.

@@ -131,6 +131,7 @@ func (s *Server) routeAdders(r *router.Router) (add func(method, path string, fn
 func (s *Server) addHostRoutes(r *router.Router) {
 	add, get := s.routeAdders(r)
 	get("/glimpse/v1/nodes", listNodes)
+	get("/glimpse/v1/direct-targets", listDirectTargets)
 	add("GET", "/glimpse/v1/images/{id}/raw", rejectBody(downloadDisk))
 	add("HEAD", "/glimpse/v1/images/{id}/raw", rejectBody(downloadDisk))
 	add("GET", "/glimpse/v1/images/{id}/blocks", rejectBody(getBlocks))

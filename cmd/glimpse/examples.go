@@ -30,6 +30,8 @@ var examples = map[string][]string{
 	"replicate compare": {"glimpse replicate compare --from prod --to edge"},
 	"replicate copy":    {"glimpse replicate copy --from prod --to edge 'debian-*' --dry-run"},
 
+	"doctor": {"glimpse doctor", "glimpse doctor --nova-config /etc/nova/nova.conf    # on a hypervisor"},
+	"config": {"glimpse config --changed", "glimpse config stores"},
 	"serve": {
 		"glimpse serve                                  # a first try, on 127.0.0.1:9292",
 		"glimpse serve --config glimpse.yaml --check    # only check the configuration",

@@ -14,10 +14,9 @@ var commandGroups = []struct {
 	title    string
 	commands []string
 }{
-	{"Use images", []string{"push", "pull", "image", "replicate"}},
-	{"Run a node", []string{"serve", "adopt", "db", "store", "policy", "service"}},
-	{"Operate a cluster", []string{"top", "cluster", "cache", "support"}},
-	{"Hypervisors", []string{"mount", "attach"}},
+	{"Use images", []string{"push", "pull", "image", "replicate", "mount", "attach"}},
+	{"Run a node", []string{"serve", "config", "adopt", "db", "store", "policy", "service"}},
+	{"Operate a cluster", []string{"doctor", "top", "cluster", "cache", "support"}},
 }
 
 const overviewFooter = "More: glimpse help COMMAND, glimpse help --all, glimpse completion, --version"
@@ -71,7 +70,7 @@ func printHelp(options kong.HelpOptions, k *kong.Context) error {
 
 func printOverview(out io.Writer, program *kong.Node) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "Usage: %s\n%s\n\n", usage(program), program.Help)
+	fmt.Fprintf(&b, "Usage: %s\n%s\n", usage(program), program.Help)
 	for _, g := range commandGroups {
 		fmt.Fprintf(&b, "%s:\n", g.title)
 		for _, name := range g.commands {

@@ -29,6 +29,8 @@ type cli struct {
 	Image   imageCmd   `cmd:"" help:"List, show, delete and restore images, and make links to them."`
 	Store   storeCmd   `cmd:"" help:"List, check, copy and verify image stores."`
 	Top     topCmd     `cmd:"" help:"Show nodes, savings, transfers and warnings."`
+	Doctor  doctorCmd  `cmd:"" help:"Test whether the cluster, or this hypervisor, is set up right."`
+	Config  configCmd  `cmd:"" help:"Print the settings of a node, and the source of each value."`
 	Cluster clusterCmd `cmd:"" help:"Show and drain members; manage certificates and gossip keys."`
 	Cache   cacheCmd   `cmd:"" help:"List, fill and clear the caches of all nodes."`
 	Service serviceCmd `cmd:"" help:"List, run and pause the periodic services of a node."`

@@ -179,8 +179,7 @@ func (s *Service) candidates(zone, key string) (all []*candidate, zoneExists boo
 		state := cmp.Or(s.nodes[n.ID], &nodeState{})
 		states[n.ID] = state
 		zoneExists = zoneExists || n.Zone == zone
-		reachable := n.Zone == zone || zone == "" && (!n.Edge || n.Zone == s.cfg.Zone)
-		if reachable && !n.Unready && !time.Now().Before(state.silentUntil) {
+		if s.servesZone(n, zone) && !n.Unready && !time.Now().Before(state.silentUntil) {
 			all = append(all, &candidate{Node: n, state: state})
 		}
 	}
@@ -196,6 +195,11 @@ func (s *Service) candidates(zone, key string) (all []*candidate, zoneExists boo
 		all = all[:maxAsked]
 	}
 	return all, zoneExists || zone == ""
+}
+
+// servesZone reports whether the clients of a zone, or of any zone if it is "", may get the node.
+func (s *Service) servesZone(n Node, zone string) bool {
+	return n.Zone == zone || zone == "" && (!n.Edge || n.Zone == s.cfg.Zone)
 }
 
 // askCandidate sets c.answer, which is empty if the node does not answer.

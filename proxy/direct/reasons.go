@@ -24,7 +24,7 @@ var (
 		Remedy: "the client is in no network of api.direct_downloads: add its network if it reaches the nodes",
 	}
 	notProxied = tally.Reason{
-		Name: "not_proxied", Expected: true,
+		Name: NotProxied, Expected: true,
 		Remedy: "the request names no other client: if it comes from a load balancer, that needs mode http, " +
 			"X-Forwarded-For and an entry in log.trusted_proxies",
 	}
@@ -90,7 +90,7 @@ var (
 		Remedy: "redirected clients have refused the certificate of a node: use a CA that they trust, " + retryRemedy,
 	}
 	noTarget = tally.Reason{
-		Name:   "no_target",
+		Name:   NoTarget,
 		Remedy: "no node of the zone can take the download: check that the nodes are ready, with this version and the same auth.mode",
 	}
 )

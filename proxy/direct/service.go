@@ -17,6 +17,7 @@ import (
 // Node is a member of the cluster.
 type Node struct {
 	ID, Zone string
+	Name     string
 	Edge     bool // only its own zone can connect to the node
 	Local    bool // the node runs on this machine
 	Unready  bool // the node warms up or drains

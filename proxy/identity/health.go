@@ -85,6 +85,12 @@ func (k *KeystoneAuth) CheckConnection(ctx context.Context) error {
 	return nil
 }
 
+// OwnRoles returns the roles of the service user in its project, in lower case. Call it after CheckLogin.
+func (k *KeystoneAuth) OwnRoles(ctx context.Context) ([]string, error) {
+	v, err := k.client.requestValidation(ctx, k.client.provider.Token(), "")
+	return v.identity.Roles, err
+}
+
 // CheckLogin validates the node's own token and logs in first if necessary. Ready uses the result.
 func (k *KeystoneAuth) CheckLogin(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, validationTimeout)

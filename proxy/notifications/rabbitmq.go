@@ -86,6 +86,9 @@ func (r *RabbitMQ) Deliver(ctx context.Context, events []registry.Event) (done, 
 	return done / len(r.config.Topics), 0, err
 }
 
+// CheckConnection logs in, and sends no event.
+func (r *RabbitMQ) CheckConnection(ctx context.Context) error { return r.connect(ctx) }
+
 // closeAfter closes the connection when ctx ends before stop: the library's calls end only with the connection.
 func (r *RabbitMQ) closeAfter(ctx context.Context) (stop func() bool) {
 	conn := r.conn

@@ -47,6 +47,8 @@ type Config struct {
 	File string `yaml:"-"`
 	// Warnings describe valid settings that may not mean what the operator expects.
 	Warnings []string `yaml:"-"`
+
+	sources map[string]string `yaml:"-"` // by the path of a key; see Setting.Source
 }
 
 // Secret is a text that prints as "***".

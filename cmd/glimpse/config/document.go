@@ -19,7 +19,7 @@ type Document struct{ root *yaml.Node }
 // NewDocument returns the keys of a file, with the values of the variables in environ.
 func NewDocument(text []byte, environ []string) (*Document, error) {
 	c := Default()
-	if err := c.decode(text); err != nil {
+	if err := c.decode(text, ""); err != nil {
 		return nil, err
 	}
 	d := &Document{&yaml.Node{Kind: yaml.MappingNode}}

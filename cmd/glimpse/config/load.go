@@ -82,7 +82,7 @@ func Load(file string, environ, sets []string) (Config, error) {
 // Parse returns the configuration in a text for this file, which need not exist, also if it returns an error.
 func Parse(text []byte, file string) (Config, error) {
 	c := Default()
-	err := c.decode(text)
+	err := c.decode(text, file)
 	if err == nil {
 		c.File, err = filepath.Abs(file)
 	}
@@ -121,7 +121,7 @@ func (c *Config) readFile(file string) error {
 	if len(b) > maxFileSize {
 		return fmt.Errorf("configuration %s: larger than %d bytes", file, maxFileSize)
 	}
-	if err := c.decode(b); err != nil {
+	if err := c.decode(b, file); err != nil {
 		return fmt.Errorf("configuration %s: %w", file, err)
 	}
 	c.File, err = filepath.Abs(file)
@@ -129,7 +129,7 @@ func (c *Config) readFile(file string) error {
 }
 
 // decode applies a YAML file. The stores of the file replace the default store.
-func (c *Config) decode(b []byte) error {
+func (c *Config) decode(b []byte, file string) error {
 	content, err := yamlfile.Parse(b)
 	if content == nil {
 		return err
@@ -142,6 +142,7 @@ func (c *Config) decode(b []byte) error {
 		return err
 	}
 	useFormer()
+	c.noteLines("", content, filepath.Base(file))
 	return nil
 }
 

@@ -57,6 +57,7 @@ func (c *Config) applyEnv(environ []string) error {
 		if err := c.set(path, value); err != nil {
 			return fmt.Errorf("environment: %s: %w", name, err)
 		}
+		c.noteSource(path, name)
 	}
 	return nil
 }
@@ -96,6 +97,7 @@ func (c *Config) applySet(s string) error {
 	if err := c.set(path, value); err != nil {
 		return fmt.Errorf("--set %s: %w", path, err)
 	}
+	c.noteSource(path, "--set")
 	return nil
 }
 

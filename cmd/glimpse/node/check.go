@@ -27,7 +27,6 @@ import (
 	"glimpse/registry/sqlstore"
 
 	"github.com/gofrs/flock"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Check reports every error that would prevent a start with this configuration. It changes nothing and does not disturb a
@@ -39,10 +38,7 @@ func Check(ctx context.Context, c config.Config, log *slog.Logger, connect bool)
 	warnOfUnsharedStores(ctx, c, log)
 	warnOfZonedStores(ctx, c, log)
 	warnOfOpenRules(ctx, c, log)
-	if heap, err := heapLimit(c.Cache.Memory.Size); err == nil { // checkMachine has returned the error
-		isEnough := func(buffers int64) bool { return buffers >= cachestore.MinBuffers*chunk.DefaultGeometry.ChunkSize }
-		fitIntoOwnCgroup(ctx, memoryPlan{int64(c.Cache.Memory.Size), heap}, isEnough, log)
-	}
+	warnOfMemoryLimit(ctx, c, log)
 	warnOfExpiries(ctx, readExpiries(c), log)
 	if connect {
 		errs = append(errs, checkServices(ctx, c, log, &tests))
@@ -52,6 +48,13 @@ func Check(ctx context.Context, c config.Config, log *slog.Logger, connect bool)
 		tests.skip("the database, Keystone and the stores; add --connect")
 	}
 	return tests, errors.Join(errs...)
+}
+
+func warnOfMemoryLimit(ctx context.Context, c config.Config, log *slog.Logger) {
+	if heap, err := heapLimit(c.Cache.Memory.Size); err == nil { // checkMachine has returned the error
+		isEnough := func(buffers int64) bool { return buffers >= cachestore.MinBuffers*chunk.DefaultGeometry.ChunkSize }
+		fitIntoOwnCgroup(ctx, memoryPlan{int64(c.Cache.Memory.Size), heap}, isEnough, log)
+	}
 }
 
 // checkMachine checks files, folders and memory with the functions that a start uses. It changes nothing.
@@ -188,7 +191,7 @@ func isLocked(dataDir string) bool {
 
 // checkServices tests the database, Keystone and every store. It continues after errors.
 func checkServices(ctx context.Context, c config.Config, log *slog.Logger, tests *ServiceTests) (err error) {
-	n := &Node{config: c, log: log, id: "check", metrics: newMetrics(prometheus.NewRegistry()), settings: clusterSettings{geometry: chunk.DefaultGeometry}}
+	n := newCheckNode(c, log)
 	defer func() { err = errors.Join(err, n.close(ctx)) }()
 	defer tests.skipOthers(c)
 	if c.Registry.Upstream != "" {

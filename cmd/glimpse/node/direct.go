@@ -111,12 +111,14 @@ func directAuth(c config.Config) string {
 // directTargets returns the nodes that may get clients. Nodes with the role client run on hypervisors.
 func (n *Node) directTargets() (all []direct.Node) {
 	if n.cluster == nil {
-		return []direct.Node{{ID: n.id, Zone: n.config.Node.Zone, Local: true}}
+		return []direct.Node{{ID: n.id, Name: nodeName(n.config), Zone: n.config.Node.Zone, Local: true}}
 	}
 	for _, m := range n.cluster.members.Placement().Nodes() {
 		if m.Role == placement.Member {
 			local := m.ID == n.id || config.IsLoopback(m.Peer)
-			all = append(all, direct.Node{ID: m.ID, Zone: m.Zone, Edge: m.Edge, Local: local, Unready: m.State != placement.Ready})
+			all = append(all, direct.Node{
+				ID: m.ID, Name: m.Name, Zone: m.Zone, Edge: m.Edge, Local: local, Unready: m.State != placement.Ready,
+			})
 		}
 	}
 	return all

@@ -44,10 +44,10 @@ func New(ctx context.Context, o Options) (*Node, error) {
 	var images []step
 	if n.config.Registry.Upstream == "" {
 		s := &imageService{Node: n}
-		images = []step{s.openRecords, s.openStores, s.openKeeping, s.openCache, s.openOperations, s.openAPI, s.addServices}
+		images = []step{s.openRecords, s.openStores, s.openKeeping, s.openCache, s.openOperations, s.openAPI, s.addServices, s.openDoctor}
 	} else {
 		u := &upstreamCache{Node: n}
-		images = []step{u.openUpstream, u.openCache, u.openAPI, u.addServices}
+		images = []step{u.openUpstream, u.openCache, u.openAPI, u.addServices, u.openDoctor}
 	}
 	last := []step{n.openOperatorAPI, n.listen, n.joinCluster}
 

@@ -144,6 +144,10 @@ func (c *OpsClient) SupportReport(ctx context.Context, id string) (files map[str
 
 // call sends a request and decodes the response.
 func (c *OpsClient) call(ctx context.Context, method, path string, body, into any) error {
+	return c.callWithin(ctx, opsCallTime, method, path, body, into)
+}
+
+func (c *OpsClient) callWithin(ctx context.Context, limit time.Duration, method, path string, body, into any) error {
 	var sent []byte // empty for GET
 	if body != nil {
 		var err error
@@ -151,7 +155,7 @@ func (c *OpsClient) call(ctx context.Context, method, path string, body, into an
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, opsCallTime)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, c.base+path, bytes.NewReader(sent))
 	if err != nil {

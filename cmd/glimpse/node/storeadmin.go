@@ -244,17 +244,29 @@ func (w *StoreAdmin) CheckStore(ctx context.Context, st origin.Store) (r StoreRe
 // errFound ends a search.
 var errFound = errors.New("found")
 
+// searchError is an error of the database, and says nothing about the store.
+type searchError struct{ error }
+
+func (e searchError) Unwrap() error { return e.error }
+
 func (w *StoreAdmin) readAnyImage(ctx context.Context, st origin.Store) error {
 	var at backends.Locator
 	err := w.ForEachImage(ctx, func(m image.Image) error {
-		if places := w.Stores().In(m, st.ID); len(places) > 0 && m.Size != nil && *m.Size > 0 {
-			at = origin.Locator(m.ID, places[0])
-			return errFound
+		places := w.Stores().In(m, st.ID)
+		if len(places) == 0 || m.Size == nil || *m.Size == 0 {
+			return nil
 		}
-		return nil
+		if elsewhere, err := w.Origin.IsOnOtherNode(ctx, places[0]); err != nil || elsewhere {
+			return err
+		}
+		at = origin.Locator(m.ID, places[0])
+		return errFound
 	})
+	if err == nil {
+		return nil
+	}
 	if !errors.Is(err, errFound) {
-		return err
+		return searchError{err}
 	}
 	_, _, err = readPart(ctx, st.Backend, at, 0)
 	return err
@@ -281,7 +293,12 @@ func roundTrip(ctx context.Context, s backends.Store) error {
 	data := make([]byte, probeSize)
 	_, _ = rand.Read(data) // never fails
 	key, _ := newProbeKey()
-	w, err := s.Create(ctx, key, probeSize)
+	return withObject(ctx, s, key, data, func(at backends.Locator) error { return readBack(ctx, s, at, data) })
+}
+
+// withObject writes a test object, calls use, and deletes the object.
+func withObject(ctx context.Context, s backends.Store, key string, data []byte, use func(backends.Locator) error) error {
+	w, err := s.Create(ctx, key, int64(len(data)))
 	if err != nil {
 		return fmt.Errorf("create: %w", err)
 	}
@@ -296,7 +313,7 @@ func roundTrip(ctx context.Context, s backends.Store) error {
 		}
 		return err
 	}
-	return errors.Join(readBack(ctx, s, at, data), deleteObject(ctx, s, at))
+	return errors.Join(use(at), deleteObject(ctx, s, at))
 }
 
 // deleteObject deletes the test object, also after the end of ctx, and checks that it is gone.

@@ -14,16 +14,31 @@ const routeTimeout = 5 * time.Second
 // OpenAsNova logs in as the service user in Nova's configuration, and selects the Image API that Nova uses. If that one
 // does not answer, or is no Glimpse, it tries the one that Glimpse 0.3.0 has used. It ignores l.Cloud and l.Endpoint.
 func OpenAsNova(ctx context.Context, file string, l Login) (*Session, error) {
-	c, err := readNovaConf(file)
+	login, routes, err := logInAsNova(ctx, file, l)
 	if err != nil {
 		return nil, err
+	}
+	var distinct []route
+	for _, r := range routes {
+		if !slices.ContainsFunc(distinct, func(other route) bool { return other.endpoint == r.endpoint && other.trust == r.trust }) {
+			distinct = append(distinct, r)
+		}
+	}
+	return login.chooseRoute(ctx, distinct, l)
+}
+
+// logInAsNova returns the routes of Nova, and last the one of Glimpse 0.3.0.
+func logInAsNova(ctx context.Context, file string, l Login) (*Session, []route, error) {
+	c, err := readNovaConf(file)
+	if err != nil {
+		return nil, nil, err
 	}
 	warn := warner(l.Warn)
 	warn.unsupported(c.unsupportedOptions())
 	routes, former := c.routes(l), c.formerRoute(l)
 	user := l.withVariables().apply(c.login().access(warn))
 	if user.auth.IdentityEndpoint == "" && routes[0].endpoint == "" {
-		return nil, Errorf(Usage, "%s has no auth_url in [service_user] or [keystone_authtoken]; "+
+		return nil, nil, Errorf(Usage, "%s has no auth_url in [service_user] or [keystone_authtoken]; "+
 			"add one, or set --os-cloud or the OS_* variables", file)
 	}
 	login := &Session{token: user.token}
@@ -31,7 +46,7 @@ func OpenAsNova(ctx context.Context, file string, l Login) (*Session, error) {
 	if user.needsToken() || routes[0].endpoint == "" {
 		trusts := c.keystoneTrusts(user.trust, routes[0].trust, former.trust)
 		if services, err = login.authenticateWithAny(ctx, user, trusts); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	var found []route
@@ -42,11 +57,9 @@ func OpenAsNova(ctx context.Context, file string, l Login) (*Session, error) {
 		} else {
 			r.endpoint, r.err = normalizeEndpoint(a.endpoint)
 		}
-		if !slices.ContainsFunc(found, func(other route) bool { return other.endpoint == r.endpoint && other.trust == r.trust }) {
-			found = append(found, r)
-		}
+		found = append(found, r)
 	}
-	return login.chooseRoute(ctx, found, l)
+	return login, found, nil
 }
 
 // authenticateWithAny tries the next TLS settings until Keystone answers. So Keystone counts a wrong password only once.

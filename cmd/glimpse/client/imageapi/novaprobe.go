@@ -1,0 +1,96 @@
+package imageapi
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+)
+
+// ErrUntrusted means that the client would refuse the certificate of a server.
+var ErrUntrusted = errors.New("the certificate is not trusted")
+
+// OpenEachAsNova returns a session for each Image API that Nova uses, with Nova's trust in certificates. Unlike OpenAsNova, it
+// tries nothing else. It returns the usable sessions also with an error.
+func OpenEachAsNova(ctx context.Context, file string) (all []*Session, err error) {
+	login, routes, err := logInAsNova(ctx, file, Login{})
+	if err != nil {
+		return nil, err
+	}
+	var errs []error
+	for _, r := range routes[:len(routes)-1] {
+		s, err := login.through(r, Login{})
+		if errs = append(errs, err); err == nil {
+			all = append(all, s)
+		}
+	}
+	return all, errors.Join(errs...)
+}
+
+// Identify returns the id of the node at base, or "" for another server. It sends no token. It completes the handshake before it
+// judges the certificate, because a node takes a failed handshake for the refusal of a redirected client.
+func (s *Session) Identify(ctx context.Context, base string) (node string, err error) {
+	trust := s.http.Transport.(*http.Transport).TLSClientConfig
+	lenient := trust.Clone()
+	//mutate:delete cmd/glimpse/node.TestDoctorNeitherConfirmsNorWithdrawsTarget
+	lenient.InsecureSkipVerify = true
+	anonymous := Session{http: newHTTPClient(lenient, nil)}
+	defer anonymous.Close()
+	resp, err := anonymous.sendOnce(ctx, request{method: http.MethodGet, base: base, path: "/healthcheck"}, "")
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	if resp.TLS != nil && !trust.InsecureSkipVerify {
+		err = verifyServer(resp.TLS, resp.Request.URL.Hostname(), trust.RootCAs)
+	}
+	return resp.Header.Get("X-Glimpse-Node"), err
+}
+
+func verifyServer(state *tls.ConnectionState, host string, authorities *x509.CertPool) error {
+	o := x509.VerifyOptions{DNSName: host, Roots: authorities, Intermediates: x509.NewCertPool()}
+	for _, c := range state.PeerCertificates[1:] {
+		o.Intermediates.AddCert(c)
+	}
+	if _, err := state.PeerCertificates[0].Verify(o); err != nil {
+		return fmt.Errorf("%w (%w)", ErrUntrusted, err)
+	}
+	return nil
+}
+
+// PreviewRedirects asks where a download of Nova could be redirected to. Each call has a connection of its own, so that a load
+// balancer chooses another node.
+func (s *Session) PreviewRedirects(ctx context.Context, into any) error {
+	q := request{method: http.MethodGet, base: s.Endpoint, path: "/glimpse/v1/direct-targets", header: http.Header{"Connection": {"close"}}}
+	return s.callJSON(ctx, q, http.StatusOK, into)
+}
+
+// FindAnyImage returns the id of an image with data from the first page of the list at base, or "".
+func (s *Session) FindAnyImage(ctx context.Context, base string) (id string, err error) {
+	var page struct{ Images []Record }
+	err = s.callJSON(ctx, request{method: http.MethodGet, base: base, path: "/v2/images?status=active&limit=10"}, http.StatusOK, &page)
+	for _, m := range page.Images {
+		if m.Size() > 0 {
+			return m.Text("id"), err
+		}
+	}
+	return "", err
+}
+
+// ReadFirstByte begins a download. Its ticket is unknown to all nodes, so none redirects the request, or learns from it.
+func (s *Session) ReadFirstByte(ctx context.Context, base, id string) error {
+	path := "/v2/images/" + id + "/file?glimpse_direct=probe"
+	resp, err := s.send(ctx, request{method: http.MethodGet, base: base, path: path, header: http.Header{"Range": {"bytes=0-0"}}})
+	if err != nil {
+		return err
+	}
+	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusPartialContent {
+		return responseError(resp)
+	}
+	defer resp.Body.Close()
+	_, err = io.ReadFull(resp.Body, make([]byte, 1))
+	return err
+}

@@ -1,0 +1,159 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"glimpse/cluster"
+	"glimpse/cmd/glimpse/diagnosis"
+)
+
+// The questions between nodes.
+const (
+	ExamineTopic = "doctor-examine" // no question; the answer is an Examination
+	ShareTopic   = "doctor-share"   // a ShareRequest; the answer has a Sighting for each reader
+	LookTopic    = "doctor-look"    // a Probe; the answer says whether the node sees it
+)
+
+// Member is a running node.
+type Member struct{ ID, Name string }
+
+// Examination is the result of the checks of one node.
+type Examination struct {
+	Report
+	Stores []WorkingStore `json:"stores,omitempty"`
+}
+
+// WorkingStore has passed its check on a node.
+type WorkingStore struct {
+	ID       string `json:"id"`
+	Unshared bool   `json:"unshared,omitempty"`
+	Writable bool   `json:"writable,omitempty"`
+}
+
+// Cluster gives access to all nodes.
+type Cluster struct {
+	Members []Member
+	// Ask returns cluster.ErrUnsupported for a node of an earlier version.
+	Ask func(ctx context.Context, id, topic string, question []byte) ([]byte, error)
+}
+
+func (c Cluster) ask(ctx context.Context, id, topic string, question, answer any) error {
+	text, err := json.Marshal(question)
+	if err == nil {
+		text, err = c.Ask(ctx, id, topic, text)
+	}
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, answer)
+}
+
+// each returns the results of fn for all items, which it calls at the same time.
+func each[T, R any](items []T, fn func(T) R) []R {
+	results := make([]R, len(items))
+	var running sync.WaitGroup
+	for i, item := range items {
+		running.Go(func() { results[i] = fn(item) })
+	}
+	running.Wait()
+	return results
+}
+
+// Examine lets all nodes run their checks. It needs at most ClusterTime.
+func (c Cluster) Examine(ctx context.Context) (all Report) {
+	groups := map[WorkingStore]*storeGroup{}
+	for i, e := range each(c.Members, func(m Member) Examination { return c.examineNode(ctx, m) }) {
+		m := c.Members[i]
+		all.Merge(e.Report, m.Name)
+		for _, st := range e.Stores {
+			key := WorkingStore{ID: st.ID, Unshared: st.Unshared}
+			groups[key] = cmp.Or(groups[key], &storeGroup{WorkingStore: key})
+			groups[key].add(m, st.Writable)
+		}
+	}
+	sorted := slices.SortedFunc(maps.Values(groups), func(a, b *storeGroup) int { return strings.Compare(a.ID, b.ID) })
+	for _, r := range each(sorted, func(g *storeGroup) Report { return c.checkSharing(ctx, g) }) {
+		all.Merge(r)
+	}
+	return all
+}
+
+func (c Cluster) examineNode(ctx context.Context, m Member) (e Examination) {
+	ctx, cancel := context.WithTimeout(ctx, CheckTime+2*graceTime)
+	defer cancel()
+	switch err := c.ask(ctx, m.ID, ExamineTopic, nil, &e); {
+	case errors.Is(err, cluster.ErrUnsupported):
+		e.Skip("settings, stores and services of nodes with an earlier version: run glimpse serve --check --connect there")
+	case err != nil:
+		e.Skip("settings, stores and services of nodes that did not answer")
+	}
+	return e
+}
+
+// storeGroup contains the nodes on which a store works.
+type storeGroup struct {
+	WorkingStore
+	writer  Member
+	readers []Member
+}
+
+func (g *storeGroup) add(m Member, writable bool) {
+	if writable && g.writer.ID == "" {
+		g.writer = m
+	} else {
+		g.readers = append(g.readers, m)
+	}
+}
+
+// checkSharing compares who sees a new object with what the configuration claims.
+func (c Cluster) checkSharing(ctx context.Context, g *storeGroup) (r Report) {
+	what := "whether all nodes see the same objects in the store " + g.ID
+	if len(g.readers) == 0 || g.writer.ID == "" {
+		if len(g.readers) > 1 && !g.Unshared {
+			r.Skip(what + ", because no node may write and delete an object there")
+		}
+		return r
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookTime+4*graceTime)
+	defer cancel()
+	var sightings []Sighting
+	if err := c.ask(ctx, g.writer.ID, ShareTopic, ShareRequest{g.ID, g.readers}, &sightings); err != nil || len(sightings) != len(g.readers) {
+		r.Skip(fmt.Sprintf("%s (%v)", what, err), g.writer.Name)
+		return r
+	}
+	names := map[Sighting][]string{}
+	for i, s := range sightings {
+		names[s] = append(names[s], g.readers[i].Name)
+	}
+	switch seen, unseen := names[Seen], names[Unseen]; {
+	case g.Unshared && len(seen) > 0:
+		r.Add(diagnosis.Problem{
+			Kind: FolderShared, Subject: g.ID, Nodes: union(seen, []string{g.writer.Name}),
+			Cause:  "the nodes use the same folder for the store " + g.ID + ", but each image is read only by the node that has received it",
+			Remedy: "set stores." + g.ID + ".shared: true on all nodes",
+		})
+	case g.Unshared:
+	case len(unseen) > 0:
+		r.Add(diagnosis.Problem{
+			Kind: diagnosis.FolderNotShared, Subject: g.ID, Nodes: unseen,
+			Cause: fmt.Sprintf("the store %s is not shared, because an object that %s has just written does not appear on %s",
+				g.ID, g.writer.Name, strings.Join(unseen, ", ")),
+			Remedy: "let all nodes use the same bucket, or mount the same file system at the same path, and first copy the newer images into it; " +
+				"a copy of a folder is not enough",
+		})
+	case len(seen) > 0:
+		r.Pass("a new object in the store "+g.ID+" is visible on the other nodes", union(seen, []string{g.writer.Name})...)
+	}
+	if unknown := names[Unknown]; len(unknown) > 0 && !g.Unshared {
+		r.Skip(what, unknown...)
+	}
+	return r
+}

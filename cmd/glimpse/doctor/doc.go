@@ -1,0 +1,11 @@
+// Package doctor answers the question "is this installation right?" with tests that are too costly for the status page.
+//
+// The command asks one node, and Cluster.Examine on this node asks all nodes to run their checks. Then one node for each store
+// writes an object, and the others look for it (cluster.go). On a hypervisor, the command acts as Nova (hypervisor.go).
+//
+// Guarantees:
+//   - Run returns in time, whatever hangs. A check that hangs is a finding, and hides no other check.
+//   - What can't be tested is no finding.
+//   - All texts pass secret.Redact.
+//   - No probe confirms or withdraws a target of direct downloads.
+package doctor

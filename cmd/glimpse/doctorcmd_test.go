@@ -1,0 +1,39 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/doctor"
+)
+
+func TestDoctorAndConfigWorkWithRunningAndStoppedNode(t *testing.T) {
+	n := testenv.Glimpse(t, "log.format=json")
+	file := filepath.Join(t.TempDir(), "glimpse.yaml")
+	testkit.Must(t, os.WriteFile(file, []byte("data_dir: "+n.Dir+"\nlisten: {api: "+n.API+", ops: "+n.Ops+"}"), 0o600))
+	expect := func(code int, text string, args ...string) string {
+		t.Helper()
+		got, out, errs := runCommand(append(args, "--config", file)...)
+		if got != code || !strings.Contains(strings.Join(strings.Fields(out), " "), text) {
+			t.Errorf("%q: exit code %d\n%s%s", args, got, out, errs)
+		}
+		return out
+	}
+	expect(0, "the store main", "doctor")
+	expect(0, "log.format: json # --set", "config", "log")
+	expect(0, "log.format: text # default", "config", "log", "--next")
+	expect(1, "another node answers there", "doctor", "--set", "data_dir="+t.TempDir(), "--set", "node.name=other")
+	expect(1, "FINDING: the configuration can't be used", "doctor", "--set", "log.level=loud")
+	n.Stop()
+	expect(0, "settings of the next start", "config", "--changed")
+	var r doctorOutput
+	testkit.Must(t, json.Unmarshal([]byte(expect(1, "wrote, read and deleted", "doctor", "--json")), &r))
+	if r.OK || len(r.Findings) != 1 || r.Findings[0].Kind != doctor.NodeStopped {
+		t.Errorf("%+v", r)
+	}
+}

@@ -1,0 +1,92 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"slices"
+	"syscall"
+	"time"
+
+	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/doctor"
+	"glimpse/proxy/direct"
+)
+
+// checkDirect finds the mistakes of direct downloads that show without a hypervisor.
+func (e examiner) checkDirect() doctor.Check {
+	return doctor.Check{
+		Name: "the address for clients", Kind: diagnosis.DirectDownloadsFail, Subject: "cluster.advertise.api", Remedy: advertiseRemedy,
+		Run: func(ctx context.Context, r *doctor.Report) error {
+			networks := e.config.API.Rules.Networks
+			for _, network := range networks {
+				inZone := func(n direct.Node) bool { return n.Zone == network.Zone }
+				if network.Zone != "" && !slices.ContainsFunc(e.directTargets(), inZone) {
+					r.Find(diagnosis.DirectDownloadsFail, network.Prefix.String(),
+						"api.direct_downloads sends "+network.Prefix.String()+" to the zone "+network.Zone+", in which no node runs",
+						"compare the entry with node.zone, or start the nodes of this zone")
+				}
+			}
+			if len(networks) > 0 {
+				r.Skip("the way from the hypervisors to the nodes: run glimpse doctor on a hypervisor")
+			}
+			if offer := e.offerDownloads(); offer.Auth != "" {
+				e.checkOffer(ctx, offer, r)
+			}
+			return nil
+		},
+	}
+}
+
+const advertiseRemedy = "write the node's own address into cluster.advertise.api"
+
+func (e examiner) checkOffer(ctx context.Context, offer direct.Offer, r *doctor.Report) {
+	c := e.config
+	var schemes []string // of the clients that this node can get
+	for _, network := range c.API.Rules.Networks {
+		if network.Zone == "" || network.Zone == c.Node.Zone {
+			schemes = append(schemes, network.Scheme)
+		}
+	}
+	needsTLS := slices.Contains(schemes, direct.HTTPS)
+	switch {
+	case needsTLS && e.tlsCert == nil:
+		r.Find(diagnosis.DirectDownloadsFail, "listen.tls", "the clients in api.direct_downloads use TLS, and the node has no such listener",
+			"set listen.tls")
+	case e.tlsCert != nil && offer.HTTPS == "" && (needsTLS || slices.Contains(schemes, "") && c.Listen.TLS.ClientCA == ""):
+		_, address := directAddresses(c, e.gossipHost())
+		r.Find(diagnosis.DirectDownloadsFail, "listen.tls", "redirected clients can't use the certificate of listen.tls at "+address,
+			"use no client_ca, and a server certificate that is valid now and for this address, or write its name into cluster.advertise.api")
+	}
+	if c.Cluster.Advertise.API == "" || len(schemes) == 0 {
+		return
+	}
+	// Only an answer proves a mistake: some networks don't lead a machine back to its own public address.
+	id, err := identifyServer(ctx, offer.HTTP)
+	if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound {
+		r.Note("the node can't resolve the name in cluster.advertise.api")
+	}
+	switch {
+	case err == nil && id != e.id:
+		r.Find(diagnosis.DirectDownloadsFail, "cluster.advertise.api", "another server than the node answers at "+offer.HTTP, advertiseRemedy)
+	case errors.Is(err, syscall.ECONNREFUSED) && offer.HTTPS == "":
+		r.Find(diagnosis.DirectDownloadsFail, "cluster.advertise.api", "clients are redirected to "+offer.HTTP+", where nothing listens",
+			advertiseRemedy+", and listen on that address")
+	}
+}
+
+// identifyServer returns the id of the node at an address of plain HTTP, or "" for another server.
+func identifyServer(ctx context.Context, address string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/healthcheck", nil)
+	if err != nil {
+		return "", err
+	}
+	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(q)
+	if err != nil {
+		return "", err
+	}
+	return resp.Header.Get("X-Glimpse-Node"), resp.Body.Close()
+}
