@@ -21,7 +21,9 @@ var (
 		"If it is a copy, its images belong to the original. If these nodes are gone for good, run: glimpse db claim", ErrPaused)
 	// ErrUnconfirmed is ErrCopiedDatabase during the first seconds of a node, while it waits for the others.
 	ErrUnconfirmed = fmt.Errorf("%w", ErrCopiedDatabase)
-	ErrHalfLoaded  = fmt.Errorf("%w: the table glimpse_holds or image_locations lacks its rows, as while a dump is loaded. "+
+	// ErrOtherDatabase replaces ErrCopiedDatabase on a node that knows that it is the one with the copy.
+	ErrOtherDatabase = fmt.Errorf("%w: other nodes of the cluster use another database. Set the same registry.url on all nodes", ErrPaused)
+	ErrHalfLoaded    = fmt.Errorf("%w: the table glimpse_holds or image_locations lacks its rows, as while a dump is loaded. "+
 		"If the holds are lost for good, run: glimpse db claim", ErrPaused)
 	ErrTrial = fmt.Errorf("%w or replaced: this node is a trial (trial: true in its configuration)", ErrPaused)
 )

@@ -19,8 +19,8 @@ import (
 // A folder can be empty or wrong because its file system is not mounted. Then images seem to be lost, and new uploads
 // would disappear after the mount. So each folder has a marker file with a random text, which the registry knows.
 
-// markerName can't change, because nodes of earlier versions wrote such files into shared folders.
-const markerName = ".glimpse-shared"
+// MarkerName can't change, because nodes of earlier versions wrote such files into shared folders.
+const MarkerName = ".glimpse-shared"
 
 // maxMarker limits the length of a marker.
 const maxMarker = 64
@@ -101,7 +101,7 @@ func (s *Store) checkMarker(ctx context.Context, root *os.Root, d *dir, known st
 		}
 	}
 	if err != nil {
-		return newFolderError("the marker %s can't be read: %w", markerName, removePath(err))
+		return newFolderError("the marker %s can't be read: %w", MarkerName, removePath(err))
 	}
 	if known, err = s.registry.SetMarker(ctx, d.path, text); err != nil {
 		return newFolderError("the registry can't tell whether this is the right folder: %w", err)
@@ -109,7 +109,7 @@ func (s *Store) checkMarker(ctx context.Context, root *os.Root, d *dir, known st
 	//mutate:false TestFolderWithForeignMarkerIsUnused
 	if text != known {
 		return newFolderError("this is another folder than the one that held the store's images: its marker %s holds %q instead of %q. "+
-			"Mount the right file system. If this folder is the right one, write %q into the marker", markerName, text, known, known)
+			"Mount the right file system. If this folder is the right one, write %q into the marker", MarkerName, text, known, known)
 	}
 	return nil
 }
@@ -130,7 +130,7 @@ func (s *Store) checkImages(ctx context.Context, root *os.Root, d *dir, known st
 		return nil
 	}
 	return newFolderError("the folder held the store's images, and now it has neither one of them nor its marker. Mount its file system. "+
-		"If the images are lost and the folder is to be used as it is, write %q into the file %s in it", cmp.Or(known, "new"), markerName)
+		"If the images are lost and the folder is to be used as it is, write %q into the file %s in it", cmp.Or(known, "new"), MarkerName)
 }
 
 // fileListLifetime is the time for which the list of known files is reused. The query can read the locations of all
@@ -149,7 +149,7 @@ func (s *Store) knownFiles(ctx context.Context, d *dir) ([]string, error) {
 }
 
 func readMarker(root *os.Root) (string, error) {
-	f, err := root.Open(markerName)
+	f, err := root.Open(MarkerName)
 	if err != nil {
 		return "", err
 	}
@@ -167,7 +167,7 @@ func writeMarker(root *os.Root, text string) (string, error) {
 	if text == "" {
 		text = rand.Text()
 	}
-	temp := markerName + "-" + rand.Text()
+	temp := MarkerName + "-" + rand.Text()
 	f, err := root.OpenFile(temp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 	if err != nil {
 		return "", err
@@ -177,7 +177,7 @@ func writeMarker(root *os.Root, text string) (string, error) {
 	if err = errors.Join(err, f.Chmod(0o644), f.Sync(), f.Close()); err != nil {
 		return "", err
 	}
-	if err := moveFile(root, temp, markerName); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := moveFile(root, temp, MarkerName); err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", err
 	}
 	return readMarker(root)

@@ -181,10 +181,10 @@ func TestFolderWithoutMarkerIsUsedOnlyWithKnownImages(t *testing.T) {
 				_, err := s.dirs[0].openedRoot()
 				t.Errorf("used: %v, %v", isUsed(s), err)
 			}
-			if marked := slices.Contains(names(t, folder), markerName); marked != c.used {
+			if marked := slices.Contains(names(t, folder), MarkerName); marked != c.used {
 				t.Errorf("marked: %v", marked)
 			}
-			b, _ := os.ReadFile(filepath.Join(folder, markerName))
+			b, _ := os.ReadFile(filepath.Join(folder, MarkerName))
 			if c.used && (r.markers[folder] == "" || strings.TrimSpace(string(b)) != r.markers[folder]) {
 				t.Errorf("marker %q, the registry has %q", b, r.markers[folder])
 			}
@@ -199,14 +199,14 @@ func TestFolderWithForeignMarkerIsUnused(t *testing.T) {
 		s, _ := guarded(t, r, nil, folder)
 		testkit.Must(t, s.Close())
 	}
-	testkit.Must(t, os.Remove(filepath.Join(one, markerName)))
-	testkit.Must(t, os.Rename(filepath.Join(two, markerName), filepath.Join(one, markerName)))
+	testkit.Must(t, os.Remove(filepath.Join(one, MarkerName)))
+	testkit.Must(t, os.Rename(filepath.Join(two, MarkerName), filepath.Join(one, MarkerName)))
 	s, log := guarded(t, r, nil, one)
 	if isUsed(s) || log.Count(r.markers[one]) == 0 {
 		t.Errorf("used: %v, log: %s", isUsed(s), log.String())
 	}
 	// The error message tells operators to write this text into the marker.
-	testkit.Must(t, os.WriteFile(filepath.Join(one, markerName), []byte(r.markers[one]+"\n"), 0o644))
+	testkit.Must(t, os.WriteFile(filepath.Join(one, MarkerName), []byte(r.markers[one]+"\n"), 0o644))
 	testkit.WaitUntil(t, "the folder with the right marker is used", func() bool { return isUsed(s) })
 }
 
@@ -233,7 +233,7 @@ func TestNodesThatStartTogetherAgreeOnMarker(t *testing.T) {
 	nodes.Wait()
 	for i, s := range stores {
 		testkit.WaitUntil(t, "the folder is used", func() bool { return isUsed(s) })
-		if got := names(t, folder); i == 0 && !slices.Equal(got, []string{markerName}) {
+		if got := names(t, folder); i == 0 && !slices.Equal(got, []string{MarkerName}) {
 			t.Errorf("%q", got)
 		}
 	}

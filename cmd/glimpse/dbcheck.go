@@ -9,6 +9,7 @@ import (
 
 	"glimpse/cmd/glimpse/node"
 	"glimpse/proxy/consistency"
+	"glimpse/registry"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -126,6 +127,9 @@ func (c dbCheck) check(ctx context.Context, w *node.StoreAdmin) (checkReport, er
 	missing, merr := w.MissingStores(ctx)
 	r.MissingStores = missing
 	paused, perr := w.DB.CheckOwners(ctx)
+	if errors.Is(paused, registry.ErrCopiedDatabase) && w.IsOnOtherDatabase(ctx) {
+		paused = registry.ErrOtherDatabase
+	}
 	if paused != nil {
 		r.Paused = fmt.Sprint(paused)
 	}

@@ -56,7 +56,9 @@ type Checker struct {
 	// IsElsewhere reports whether the file of a location is in the folder of another node.
 	IsElsewhere func(ctx context.Context, l image.Location) (bool, error)
 	// IsFar reports whether the nodes of another zone answer for a store. nil: no store is far.
-	IsFar        func(st *origin.Store) bool
+	IsFar func(st *origin.Store) bool
+	// Clustered says that other nodes may have the file of a shared folder, if this folder is only a copy of theirs.
+	Clustered    bool
 	DeleteUnused bool          // let the reaper delete unused objects that Glimpse has certainly written
 	Found        func(Problem) // receives the problems; called by one goroutine at a time
 	// Restored says that the records come from a backup. Unknown objects are then problems, and no longer warnings.
@@ -307,7 +309,7 @@ func (r *run) checkObject(ctx context.Context, st *origin.Store, l registry.Imag
 	if err != nil || !slices.ContainsFunc(now.Locations, func(o registry.ImageLocation) bool { return o.ID == l.ID && origin.IsReadable(o.Location) }) {
 		return err
 	}
-	p := Problem{What: "the data of an image is missing", Where: st.ID, ImageID: l.ImageID, Action: restoreObject}
+	p := Problem{What: "the data of an image is missing", Where: st.ID, ImageID: l.ImageID, Action: r.restoreAdvice(st)}
 	if slices.ContainsFunc(now.Locations, func(o registry.ImageLocation) bool { return o.ID != l.ID && r.mayExist(ctx, o) }) {
 		p.What, p.Action = "a copy of an image is missing", "glimpse store verify "+st.ID+" IMAGE: the nodes then restore it from another copy"
 	}
@@ -315,7 +317,14 @@ func (r *run) checkObject(ctx context.Context, st *origin.Store, l registry.Imag
 	return nil
 }
 
-const restoreObject = "restore the object from a backup, or delete the image"
+// restoreAdvice never advises a deletion where this node can't know that the data is lost.
+func (c *Checker) restoreAdvice(st *origin.Store) string {
+	//mutate:false TestImageInSharedFolderIsNotGivenUp
+	if c.Clustered && st.Type == "file" && !st.Unshared {
+		return "run glimpse doctor: if the folder is not really shared, another node has the file. Else restore it from a backup"
+	}
+	return "restore the object from a backup, or delete the image"
+}
 
 // reportLocation reports a location without correct data. If an audit has stored the data again, only the name is left to do.
 func (r *run) reportLocation(p Problem, l registry.ImageLocation) {
@@ -361,7 +370,7 @@ func (r *run) reportDamaged(ctx context.Context) error {
 		}
 		for _, l := range now.Locations {
 			if st := r.Stores.Of(l.Location); damaged[l.ID] && st != nil && r.mayExist(ctx, l) {
-				p := Problem{What: "the data of an image is damaged", Where: st.ID, ImageID: l.ImageID, Action: restoreObject}
+				p := Problem{What: "the data of an image is damaged", Where: st.ID, ImageID: l.ImageID, Action: r.restoreAdvice(st)}
 				r.reportLocation(p, l)
 			}
 		}

@@ -221,6 +221,22 @@ func TestCheckRecommendsNoDeletionWhileThereIsAnotherCopy(t *testing.T) {
 	}
 }
 
+// The folder of this node may be only a copy, and the file intact on another node.
+func TestImageInSharedFolderIsNotGivenUp(t *testing.T) {
+	h := newHarness(t)
+	_, at, complete := h.upload("")
+	complete()
+	testkit.Must(t, h.store.Delete(t.Context(), at))
+	stores, err := origin.NewStores([]origin.Store{{ID: "main", Type: "file", Schemes: []string{"mem"}, Backend: h.store}}, "main", false)
+	testkit.Must(t, err)
+	var actions []string
+	h.Stores, h.Clustered, h.Found = stores, true, func(p Problem) { actions = append(actions, p.Action) }
+	_, err = h.Run(t.Context())
+	if err != nil || len(actions) != 1 || strings.Contains(actions[0], "delete") {
+		t.Errorf("%q, %v", actions, err)
+	}
+}
+
 func TestCheckReportsKnownDamageOnce(t *testing.T) {
 	h := newHarness(t)
 	id, at, complete := h.upload("")

@@ -49,6 +49,14 @@ func newLoginRejection(status int, c KeystoneConfig) *rejection {
 // OutageGrace still covers; "": nothing.
 func (k *KeystoneAuth) Ready() (ok bool, reason string) { return k.validator.ready(time.Now()) }
 
+// IsRefused reports whether the reason of Ready is a refusal by Keystone, and no outage.
+func (k *KeystoneAuth) IsRefused() bool {
+	k.validator.mu.Lock()
+	defer k.validator.mu.Unlock()
+	_, refused := errors.AsType[*rejection](k.validator.outageErr)
+	return refused
+}
+
 func (v *validator) ready(now time.Time) (ok bool, reason string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

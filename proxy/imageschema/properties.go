@@ -176,3 +176,8 @@ func Default() map[string]any {
 		"cinder_encryption_key_deletion_policy": deletion,
 	}
 }
+
+// Effect returns one text for all files with the same schemas.
+func (p *Properties) Effect() string {
+	return fmt.Sprint(slices.Sorted(slices.Values(p.Required)), p.documents)
+}

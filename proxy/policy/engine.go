@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 )
 
 // maxChecks bounds the evaluation of a rule with all that it refers to. A rule may list thousands of projects.
@@ -23,6 +24,13 @@ type Engine struct {
 	unclear    []string
 	anyScope   bool
 	ownerOnly  bool
+	defaults   map[string]string
+
+	effect struct {
+		once       sync.Once
+		rules      map[string]string
+		properties string
+	}
 }
 
 // Config contains the settings of an operator.
@@ -82,7 +90,7 @@ func New(defaults, overrides map[string]string) (*Engine, error) {
 			}
 		}
 	}
-	e := &Engine{rules: l.rules, texts: all, overridden: maps.Clone(overrides)}
+	e := &Engine{rules: l.rules, texts: all, defaults: maps.Clone(defaults), overridden: maps.Clone(overrides)}
 	for _, name := range slices.Sorted(maps.Keys(overrides)) {
 		if _, known := defaults[name]; !known && !used[name] && !slices.Contains(obsolete, name) {
 			e.unused = append(e.unused, name)

@@ -84,6 +84,7 @@ type DB struct {
 	quotaRoom    quotaRoom
 
 	user              atomic.Pointer[user]
+	apart             atomic.Bool                        // see SetApart
 	keepRules         atomic.Pointer[registry.KeepRules] // nil: no rules; see SetKeepRules
 	nextDeletedSearch atomic.Int64                       // Unix time in microseconds; see postponeDeletedSearch
 	nextFullSchedule  atomic.Int64                       // Unix time; see ScheduleAudits

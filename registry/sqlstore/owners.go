@@ -134,6 +134,9 @@ func (w *writer) checkDeleter() error {
 	if time.Since(u.began) < silenceTime {
 		return registry.ErrUnconfirmed
 	}
+	if w.db.apart.Load() {
+		return registry.ErrOtherDatabase
+	}
 	return registry.ErrCopiedDatabase
 }
 

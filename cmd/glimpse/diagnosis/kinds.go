@@ -1,5 +1,7 @@
 package diagnosis
 
+import "slices"
+
 // Kind is the type of a problem. Scripts and alerts rely on the values, so they never change.
 type Kind string
 
@@ -14,6 +16,7 @@ const (
 	ImagesDamaged       Kind = "images_damaged"
 	OnlyCopyAbsent      Kind = "only_copy_absent"
 	DeletionPaused      Kind = "deletion_paused"
+	Trial               Kind = "trial"               // the node deletes nothing, as its operator wants
 	CertificateExpires  Kind = "certificate_expires" // Subject: the key of the file
 	DirectDownloadsFail Kind = "direct_downloads_fail"
 	ServiceFails        Kind = "service_fails"
@@ -26,7 +29,9 @@ const (
 	StoreDiffers    Kind = "store_differs"   // Subject: the id of the store
 	OtherDatabase   Kind = "other_database"
 	FolderNotShared Kind = "folder_not_shared" // Subject: the id of the store
-	PathBlocked     Kind = "path_blocked"
+	PathBlocked     Kind = "path_blocked"      // Subject: the name of the node that is not reached
+	NotInGossip     Kind = "not_in_gossip"     // Subject: the name of the node
+	HeartbeatFails  Kind = "heartbeat_fails"
 	NodeClock       Kind = "node_clock"
 	DatabaseClock   Kind = "database_clock"
 )
@@ -37,3 +42,22 @@ const (
 	NodeSilent Kind = "node_silent"
 	Untyped    Kind = "untyped" // the sentence of a node of 0.4.0 or earlier
 )
+
+var (
+	ownKinds = []Kind{
+		OutOfService, RegistryUnavailable, KeystoneUnavailable, StoreUnavailable, CacheDiskFull, CacheDiskFails, ImagesDamaged,
+		OnlyCopyAbsent, DeletionPaused, Trial, CertificateExpires, DirectDownloadsFail, ServiceFails, PeersFail,
+	}
+	// ComparedKinds are the kinds that a Comparison finds.
+	ComparedKinds = []Kind{
+		SettingDiffers, StoreDiffers, OtherDatabase, FolderNotShared, PathBlocked, NotInGossip, HeartbeatFails, NodeClock, DatabaseClock,
+	}
+	// NodeKinds are the kinds that a running node reports.
+	NodeKinds = slices.Concat(ownKinds, ComparedKinds)
+)
+
+// hasOneCause reports whether the subject alone identifies a problem. The sentences of the nodes then differ only in what
+// each node has measured, such as the start of an outage.
+func (k Kind) hasOneCause() bool {
+	return k == RegistryUnavailable || k == KeystoneUnavailable || slices.Contains(ComparedKinds, k)
+}

@@ -7,11 +7,8 @@ import (
 
 	"glimpse/cachestore/vfs"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/diagnosis"
 )
-
-// diskFullProblem has no numbers, so that the status page shows it once for all nodes.
-const diskFullProblem = "other files leave the disk cache less than half of its size: " +
-	"free space in the file system of cache.disk.path, or set a smaller cache.disk.size"
 
 // diskRoom is the space that the file system leaves the disk cache. The zero value means all of cache.disk.size.
 type diskRoom struct {
@@ -82,7 +79,7 @@ func (n *Node) checkCacheSpace(ctx context.Context) {
 	s.room.Store(&now)
 	switch {
 	case now.full && !before.full:
-		n.log.WarnContext(ctx, diskFullProblem, "path", n.config.Cache.Disk.Path, "available", config.Bytes(now.bytes).String())
+		n.log.WarnContext(ctx, diagnosis.DiskFull.Text(), "path", n.config.Cache.Disk.Path, "available", config.Bytes(now.bytes).String())
 	case before.full && !now.full:
 		n.log.InfoContext(ctx, "the disk cache has space again")
 	}

@@ -20,6 +20,7 @@ import (
 	"glimpse/cluster/ca"
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/importing/plugins"
 	"glimpse/proxy/operations"
@@ -39,7 +40,7 @@ func Check(ctx context.Context, c config.Config, log *slog.Logger, connect bool)
 	warnOfZonedStores(ctx, c, log)
 	warnOfOpenRules(ctx, c, log)
 	warnOfMemoryLimit(ctx, c, log)
-	warnOfExpiries(ctx, readExpiries(c), log)
+	diagnosis.WarnOfExpiries(ctx, diagnosis.ReadExpiries(c), log)
 	if connect {
 		errs = append(errs, checkServices(ctx, c, log, &tests))
 	} else if c.Registry.Upstream != "" {

@@ -1,32 +1,118 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"net/http"
+	"slices"
 
+	"glimpse/cluster"
+	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/status"
 )
 
-const diagnosisPath = "/diagnosis"
+const (
+	diagnosisPath = "/diagnosis"
 
-func (n *Node) registerDiagnosis(mux *http.ServeMux) {
-	handleCommand(mux, diagnosisPath, func(ctx context.Context, _ struct{}) (any, error) {
-		report := n.status.Report(ctx)
-		r := diagnosis.Result{Problems: []diagnosis.Problem{}}
-		for _, at := range report.Nodes {
-			if at.Details != nil {
-				r.Nodes = append(r.Nodes, at.Name)
-			}
+	factsTopic = "facts"
+	checkTopic = "check"
+)
+
+// newComparison connects the node with package diagnosis.
+func newComparison(n *Node) *diagnosis.Comparison {
+	c, cl := n.config, n.cluster
+	self := diagnosis.Member{
+		ID: n.id, Name: cmp.Or(nodeName(c), n.id), Zone: c.Node.Zone, Client: c.Node.Role == "client", Edge: c.Cluster.Edge,
+	}
+	node := diagnosis.Node{
+		Self: self, Stores: n.stores, Log: n.log, Members: cl.comparedMembers, Knows: cl.knows,
+		Ask: func(ctx context.Context, id string, question []byte) ([]byte, error) {
+			return n.askNode(ctx, id, factsTopic, question)
+		},
+		Setup: func() diagnosis.Setup {
+			inForce := c
+			inForce.Links = n.latestConfig.Load().Links
+			return diagnosis.Setup{Config: inForce, Policy: n.policy.Engine(), Schema: n.imageSchema, Secret: n.settings.secret}
+		},
+	}
+	if c.Registry.Upstream == "" {
+		node.Database = n.db
+	}
+	if cl != nil {
+		node.InDatabase = func() bool { return cl.heartbeat.IsLive() }
+	}
+	comparison := diagnosis.NewComparison(node)
+	n.questions[factsTopic] = comparison.Answer
+	n.background = append(n.background, func(ctx context.Context) {
+		if cl != nil {
+			defer cl.members.Watch(func(_, _ *placement.Map) { comparison.MembersChanged() })()
 		}
-		for _, p := range report.Problems {
-			r.Problems = append(r.Problems, diagnosis.Problem{Kind: diagnosis.Untyped, Severe: p.Severe, Nodes: p.Nodes, Cause: p.Text})
-		}
-		return r, nil
+		comparison.Run(ctx)
 	})
+	return comparison
+}
+
+func (cl *clusterNode) comparedMembers() (all []diagnosis.Member) {
+	if cl == nil {
+		return nil
+	}
+	for _, n := range cl.members.Placement().Nodes() {
+		if n.State != placement.Draining {
+			all = append(all, diagnosis.Member{
+				ID: n.ID, Name: cmp.Or(n.Name, n.ID), Zone: n.Zone, Epoch: n.Epoch, Client: n.Role == placement.Client, Edge: n.Edge,
+			})
+		}
+	}
+	return all
+}
+
+// knows reports whether the status shows a node.
+func (cl *clusterNode) knows(id string) bool {
+	return cl.isRunning(id) || slices.ContainsFunc(cl.missedNodes(), func(m status.FailedNode) bool { return m.ID == id })
+}
+
+// registerDiagnosis lets commands and other nodes check this node.
+func (s statusSource) registerDiagnosis() {
+	n := s.node
+	n.questions[checkTopic] = func(ctx context.Context, _ []byte) ([]byte, error) {
+		found, notTested := s.problems.comparison.Check(ctx)
+		ready, state := s.problems.state()
+		state.Compared = found
+		return json.Marshal(status.Check{Ready: ready, Problems: state.Problems(), NotTested: notTested})
+	}
+	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) {
+		handleCommand(mux, diagnosisPath, func(ctx context.Context, _ struct{}) (any, error) { return n.status.Diagnose(ctx), nil })
+	})
+}
+
+// check makes a node check itself now.
+func (s statusSource) check(ctx context.Context, id string) (c status.Check, err error) {
+	b, err := s.node.askNode(ctx, id, checkTopic, nil)
+	if errors.Is(err, cluster.ErrUnsupported) {
+		return c, errors.ErrUnsupported
+	}
+	if err != nil {
+		return c, err
+	}
+	return c, json.Unmarshal(b, &c)
 }
 
 // Diagnose makes all nodes check themselves now, and returns their problems. ErrUnknownCommand: the node has 0.4.0 or an
 // earlier version.
 func (c *OpsClient) Diagnose(ctx context.Context) (r diagnosis.Result, err error) {
 	return r, c.call(ctx, http.MethodPost, diagnosisPath, struct{}{}, &r)
+}
+
+// IsOnOtherDatabase reports whether the running node of this configuration knows that the nodes use different databases.
+func (a *StoreAdmin) IsOnOtherDatabase(ctx context.Context) bool {
+	c, err := NewOpsClient(a.node.config, OpsCredentials{})
+	if err != nil || !a.node.config.IsClustered() {
+		return false
+	}
+	defer c.Close()
+	r, _ := c.Report(ctx) // a stopped node knows nothing
+	return slices.ContainsFunc(r.Problems, func(p status.Problem) bool { return p.Kind == diagnosis.OtherDatabase })
 }

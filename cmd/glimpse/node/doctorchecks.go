@@ -34,7 +34,7 @@ func newCheckNode(c config.Config, log *slog.Logger) *Node {
 func ExamineAlone(ctx context.Context, c config.Config) (all doctor.Report) {
 	checks := append(commonChecks(c), startCheck(func(ctx context.Context, r *doctor.Report) error {
 		findStartErrors(r, errors.Join(checkStart(ctx, c), checkFolders(c), checkListeners(ctx, c)))
-		warnOfExpiries(ctx, readExpiries(c), r.FindingsLog(diagnosis.CertificateExpires))
+		diagnosis.WarnOfExpiries(ctx, diagnosis.ReadExpiries(c), r.FindingsLog(diagnosis.CertificateExpires))
 		return nil
 	}))
 	if c.Registry.Upstream == "" {

@@ -186,6 +186,7 @@ func (s *imageService) openAPI(ctx context.Context) error {
 	if api.Properties, err = openImageSchema(s.config.API.ImageSchemaFile); err != nil {
 		return err
 	}
+	s.imageSchema = api.Properties
 	if s.cluster != nil {
 		//mutate:delete cmd/tests/systest.TestOtherNodeRefusesRestOfRefusedUpload
 		api.Peers = upstreamPeers{s.cluster}

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"log/slog"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -268,25 +267,6 @@ func (m *metrics) registerCache(cache *cachestore.Store, hasher *hashing.Service
 		to.count(descLearned, hashed.Matched, "match")
 		to.count(descLearned, hashed.Mismatched, "mismatch")
 	}))
-}
-
-// reportUnavailable returns a function that counts and logs servers that are skipped after repeated errors.
-func (m *metrics) reportUnavailable(id string, log *slog.Logger) func(int) {
-	count := m.countUnavailable(id)
-	return func(change int) {
-		count(change)
-		if change > 0 {
-			log.Error("a server of the store is skipped for a while after repeated errors", "store", id)
-			return
-		}
-		log.Info("a server of the store works again", "store", id)
-	}
-}
-
-// countUnavailable returns a function that counts unavailable servers and folders.
-func (m *metrics) countUnavailable(id string) func(int) {
-	gauge := m.unavailable.WithLabelValues(id)
-	return func(change int) { gauge.Add(float64(change)) }
 }
 
 // observeStore counts the reads from a store and their bytes.

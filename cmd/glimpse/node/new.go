@@ -143,7 +143,6 @@ func (n *Node) openOperatorAPI(ctx context.Context) (err error) {
 	n.status = newStatusCollector(n)
 	n.onClose(func(context.Context) error { n.status.Close(); return nil })
 	routes := append(n.opsRoutes, cacheVerification{n.cacheAuditor, n.runner}.registerHandlers, n.status.Register, n.registerSupport)
-	routes = append(routes, n.registerDiagnosis)
 	if n.cluster != nil {
 		routes = append(routes, n.registerClusterCommands)
 	}

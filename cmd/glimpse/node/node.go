@@ -22,6 +22,7 @@ import (
 	"glimpse/proxy/compression"
 	"glimpse/proxy/delivery"
 	"glimpse/proxy/direct"
+	"glimpse/proxy/imageschema"
 	"glimpse/proxy/importing"
 	"glimpse/proxy/keeping"
 	"glimpse/proxy/notifications"
@@ -70,6 +71,8 @@ type Node struct {
 	cloudTrust  cloudTrust
 	compression *compression.Service // nil: downloads are not compressed
 	policy      *policyRules
+	imageSchema *imageschema.Properties // nil: the node has no database
+	outages     storeOutages
 	limits      *quota.Keystone // nil: Keystone's limits are not used
 	notifier    notifier
 	deleteKey   func(context.Context, uuid.UUID, image.Secret) error // see proxy.Config

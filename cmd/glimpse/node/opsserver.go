@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +16,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/unixsocket"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/origin"
@@ -139,7 +139,7 @@ func (h *health) outOfService() string {
 	}
 	if h.disableFile != "" {
 		if _, err := os.Stat(h.disableFile); err == nil {
-			return "DISABLED BY FILE"
+			return diagnosis.DisabledByFile
 		}
 	}
 	return ""
@@ -148,38 +148,30 @@ func (h *health) outOfService() string {
 // ready reports whether the node can serve requests. A short outage of the database does not count: all nodes lose it at
 // once, and a load balancer would remove them all. The reasons contain no addresses.
 func (h *health) ready() (ok bool, reasons []string) {
-	if out := h.outOfService(); out != "" {
-		return false, []string{strings.ToLower(out)}
-	}
-	ok = true
+	ok, state := h.check()
+	return ok, diagnosis.Texts(state.Problems())
+}
+
+func (h *health) check() (ready bool, s diagnosis.Health) {
+	s.OutOfService, s.Registry = h.outOfService(), h.registry
+	ready = s.OutOfService == ""
 	if reachable, since := h.database(); !reachable {
-		ok = time.Since(since) < h.grace
-		reasons = append(reasons, cmp.Or(h.registry, "the database")+" has not answered since "+since.UTC().Format(time.RFC3339)+
-			"; known images are served for registry.outage_grace: restore it or the network to it, and don't restart the nodes")
+		ready, s.RegistryOutage = ready && time.Since(since) < h.grace, since
 	}
 	if h.keystone != nil {
 		can, reason := h.keystone.Ready()
-		ok = ok && can
-		if reason != "" {
-			reasons = append(reasons, reason)
+		ready, s.Keystone, s.KeystoneRefuses = ready && can, reason, h.keystone.IsRefused()
+	}
+	for _, st := range h.stores { // other and cached images are still served
+		if f, ok := backends.As[folderStore](st.Backend); ok && f.CountUnusable() > 0 {
+			s.UnusableFolders = append(s.UnusableFolders, st.ID)
 		}
 	}
-	return ok, append(reasons, h.unusedFolders()...)
+	return ready, s
 }
 
 // folderStore is a file store.
 type folderStore interface{ CountUnusable() int }
-
-// unusedFolders reports file stores with an unavailable folder. Other and cached images are still served.
-func (h *health) unusedFolders() (reasons []string) {
-	for _, st := range h.stores {
-		if f, ok := backends.As[folderStore](st.Backend); ok && f.CountUnusable() > 0 {
-			reasons = append(reasons, "a folder of the store "+st.ID+" can't be used, and requests that need it get 503: "+
-				"mount or repair the folder; the log has the reason")
-		}
-	}
-	return reasons
-}
 
 // handle adds the health checks to the operator API. /healthz is the former name of /livez.
 func (h *health) handle(mux *http.ServeMux) {

@@ -11,22 +11,22 @@ import (
 )
 
 // deletionPause is the last known reason why the node deletes no stored data. It is only for operators, and permits nothing.
-type deletionPause struct{ reason atomic.Pointer[string] }
+type deletionPause struct{ last atomic.Pointer[error] }
 
-func (p *deletionPause) String() string {
-	if text := p.reason.Load(); text != nil {
-		return *text
+func (p *deletionPause) reason() error {
+	if err := p.last.Load(); err != nil {
+		return *err
 	}
-	return ""
+	return nil
 }
 
 // note returns true if the node has a new reason. An outage of the database changes nothing.
 func (p *deletionPause) note(result error) (isNew bool) {
 	switch {
 	case result == nil, errors.Is(result, registry.ErrUnconfirmed):
-		p.reason.Store(nil)
-	case errors.Is(result, registry.ErrPaused) && result.Error() != p.String():
-		p.reason.Store(new(result.Error()))
+		p.last.Store(nil)
+	case errors.Is(result, registry.ErrPaused) && !errors.Is(result, p.reason()):
+		p.last.Store(&result)
 		return true
 	}
 	return false

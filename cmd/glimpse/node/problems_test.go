@@ -7,23 +7,18 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"errors"
-	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/config"
-	"glimpse/registry/periodic"
 )
 
 // certificateUntil returns a certificate with its key that expires after these days.
@@ -38,25 +33,6 @@ func certificateUntil(t *testing.T, subject string, days int) []byte {
 	testkit.Must(t, err)
 	return slices.Concat(
 		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
-}
-
-func TestFileExpiresWithFirstCertificateThatWasNotRenewed(t *testing.T) {
-	distribution := certificateUntil(t, "retired", -100)
-	for i := range maxOwnAuthorities {
-		distribution = append(distribution, certificateUntil(t, fmt.Sprint(i), 900)...)
-	}
-	for name, c := range map[string]struct {
-		text []byte
-		days int
-	}{
-		"a chain":        {slices.Concat(certificateUntil(t, "leaf", 90), certificateUntil(t, "intermediate", 5)), 5},
-		"a renewed CA":   {slices.Concat(certificateUntil(t, "ca", 900), certificateUntil(t, "ca", 5)), 900},
-		"a distribution": {distribution, 900},
-	} {
-		if got := findExpiry("key", c.text); len(got) != 1 || int(time.Until(got[0].at).Hours()/24) != c.days {
-			t.Errorf("%s: %v", name, got)
-		}
-	}
 }
 
 func TestExpiringCertificatesAreReportedAndPreventNoStart(t *testing.T) {
@@ -96,26 +72,6 @@ func TestExpiringCertificatesAreReportedAndPreventNoStart(t *testing.T) {
 	testkit.WaitUntil(t, "the listener has the new certificate", func() bool { return !strings.Contains(reasons(), "listen.tls") })
 	if !strings.Contains(reasons(), "stores.web.ca_file") {
 		t.Error("the problem has ended, but the store still uses the previous file")
-	}
-}
-
-func TestCertificatesOfDatabaseURLAreFound(t *testing.T) {
-	var c config.Config
-	c.Registry.URL = "mysql://user:pass?word@127.0.0.1/glance?ssl_ca=%2Fetc%2Fca.pem&ssl_cert=/etc/node.pem"
-	if files := certificateFilesOf(c); files["registry.url.ssl_ca"] != "/etc/ca.pem" || files["registry.url.ssl_cert"] != "/etc/node.pem" {
-		t.Errorf("%v", files)
-	}
-}
-
-func TestServicesWithOneCauseAreOneProblem(t *testing.T) {
-	p := problems{node: startNode(t, discardLog()).Node}
-	got := p.describeFailures([]periodic.Status{
-		{Name: "a", Err: fmt.Errorf("a: write /x: %w", syscall.EROFS)},
-		{Name: "b", Err: errors.Join(fmt.Errorf("b: %w", syscall.EROFS), errors.New("more"))},
-		{Name: "c"},
-	})
-	if len(got) != 1 || !strings.HasPrefix(got[0], "the services a, b fail (read-only file system): ") {
-		t.Errorf("%q", got)
 	}
 }
 

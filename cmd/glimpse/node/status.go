@@ -8,8 +8,8 @@ import (
 	"glimpse/backends"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/status"
-	"glimpse/registry/periodic"
 
 	dto "github.com/prometheus/client_model/go"
 )
@@ -24,7 +24,8 @@ type statusSource struct {
 func newStatusCollector(n *Node) *status.Collector {
 	s := statusSource{n, time.Now(), newProblems(n)}
 	c := status.Config{Self: n.id, Members: s.members, Local: s.report, Traffic: s.traffic, Warnings: &n.warnings}
-	c.Direct, c.Compression, c.Copies = n.directCounts, n.compressionCounts, n.missingCopies
+	c.Direct, c.Compression, c.Copies, c.Check = n.directCounts, n.compressionCounts, n.missingCopies, s.check
+	s.registerDiagnosis()
 	if n.cluster != nil {
 		c.Cluster, c.Failed, c.Fetch = n.config.Cluster.Label, n.cluster.missedNodes, s.fetch
 	}
@@ -120,15 +121,15 @@ func (s statusSource) report() status.NodeReport {
 	if n.config.Cache.Disk.Size > 0 {
 		r.Cache.DiskSize = int64(n.latestConfig.Load().Cache.Disk.Size)
 	}
-	services := n.runner.LocalStatus()
-	r.Ready, r.Reasons = s.problems.list(services)
-	r.ReasonsCoverServices = true
+	ready, state := s.problems.state()
+	r.Ready, r.Problems = ready, state.Problems()
+	r.Reasons, r.ReasonsCoverServices = diagnosis.Texts(r.Problems), true
 	if n.cluster != nil {
 		h := n.cluster.handover
 		r.Activity, r.Received, r.HandedOver = h.Status(), h.ReceivedBytes(), h.HandedOverBytes()
 	}
 	s.addTransfers(&r)
-	s.addServices(&r, services)
+	addServices(&r, state)
 	return r
 }
 
@@ -148,9 +149,9 @@ func (s statusSource) addTransfers(r *status.NodeReport) {
 	}
 }
 
-func (s statusSource) addServices(r *status.NodeReport, services []periodic.Status) {
-	for _, v := range services {
-		if !s.problems.hasOwnCause(v) {
+func addServices(r *status.NodeReport, state diagnosis.State) {
+	for _, v := range state.Services {
+		if !state.HasOwnCause(v) {
 			v.Error = ""
 		}
 		age := int64(-1)

@@ -144,6 +144,7 @@ func (a *StoreAdmin) CheckConsistency(ctx context.Context, deleteUnused bool, fo
 	c := consistency.Checker{
 		Registry: a.DB, Stores: a.Stores(), NodeID: a.Origin.Reach().Node, IsElsewhere: a.Origin.IsOnOtherNode, DeleteUnused: deleteUnused, Found: found,
 		CountUnusedCached: AllCaches{a.node.config, a.DB}.countUnused, Restored: restored, CheckName: a.findNameProblem, IsFar: a.Origin.IsFar,
+		Clustered: a.node.config.IsClustered(),
 	}
 	result, err := c.Run(ctx)
 	return result, errors.Join(err, a.reportOnlyCopies(ctx, found))

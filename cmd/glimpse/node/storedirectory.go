@@ -204,16 +204,11 @@ func (d *storeDirectory) reportConflicts(byStore map[string][]describedRecord) {
 	d.conflicts.Store(&ids)
 }
 
-// problems returns the sentences for the status page.
-func (d *storeDirectory) problems() (all []string) {
+func (d *storeDirectory) conflictingStores() []string {
 	if d == nil {
 		return nil
 	}
-	for _, id := range *d.conflicts.Load() {
-		all = append(all, "the nodes disagree about the zone, type or place of the store "+id+
-			": make stores."+id+" the same on all nodes, or give different stores different ids")
-	}
-	return all
+	return *d.conflicts.Load()
 }
 
 // ForgetStore removes the records of a store whose nodes have stopped. Without force, no image may have a copy there.

@@ -91,7 +91,7 @@ func TestConflictingStoresAreProblems(t *testing.T) {
 	db := openSitesDatabase(t)
 	announceSite(t, db, "az1", map[string]config.Store{"ceph": zonedBucket("az1", 0), "az0": zonedBucket("az0", 0)})
 	n := announceSite(t, db, "az2", map[string]config.Store{"ceph": zonedBucket("az2", 0), "az0": zonedBucket("az0", 9)})
-	if got := n.directory.problems(); len(got) != 1 || !strings.Contains(got[0], "store ceph:") {
+	if got := n.directory.conflictingStores(); len(got) != 1 || got[0] != "ceph" {
 		t.Error(got)
 	}
 }

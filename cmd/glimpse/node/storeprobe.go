@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -72,6 +73,38 @@ func (s *probedStore) probe(ctx context.Context, isUnavailable func() bool) {
 // withProbe returns a store whose outage ends without requests of clients.
 func (n *Node) withProbe(id string, store backends.Store) backends.Store {
 	s := &probedStore{store, new(atomic.Pointer[backends.Locator])}
-	n.background = append(n.background, func(ctx context.Context) { s.probe(ctx, func() bool { return n.isUnavailable(id) }) })
+	n.background = append(n.background, func(ctx context.Context) { s.probe(ctx, func() bool { return n.outages.has(id) }) })
 	return s
+}
+
+// storeOutages counts the unavailable servers and folders of each store.
+type storeOutages struct{ counts sync.Map } // *atomic.Int64 by id
+
+func (o *storeOutages) count(id string) *atomic.Int64 {
+	count, _ := o.counts.LoadOrStore(id, new(atomic.Int64))
+	return count.(*atomic.Int64)
+}
+
+func (o *storeOutages) has(id string) bool { return o.count(id).Load() > 0 }
+
+// countUnavailable returns a function that counts unavailable servers and folders.
+func (n *Node) countUnavailable(id string) func(change int) {
+	gauge := n.metrics.unavailable.WithLabelValues(id)
+	return func(change int) {
+		n.outages.count(id).Add(int64(change))
+		gauge.Add(float64(change))
+	}
+}
+
+// reportUnavailable returns a function that counts and logs unavailable servers.
+func (n *Node) reportUnavailable(id string) func(change int) {
+	count := n.countUnavailable(id)
+	return func(change int) {
+		count(change)
+		if change > 0 {
+			n.log.Error("a server of the store is skipped for a while after repeated errors", "store", id)
+			return
+		}
+		n.log.Info("a server of the store works again", "store", id)
+	}
 }

@@ -41,11 +41,11 @@ func (n *Node) openStore(ctx context.Context, id string) (origin.Store, error) {
 	if err != nil {
 		return origin.Store{}, err
 	}
-	oc.OnUnavailable, oc.ChunkSize = n.metrics.reportUnavailable(id, n.log), n.settings.geometry.ChunkSize
+	oc.OnUnavailable, oc.ChunkSize = n.reportUnavailable(id), n.settings.geometry.ChunkSize
 	oc.KeepData = n.config.Trial
 	if f, ok := oc.Driver.(*open.File); ok {
 		verifyFolders(f, oc, n.config, n.id, n.db)
-		f.Log, f.OnUnavailable = n.log.With("store", id), n.metrics.countUnavailable(id)
+		f.Log, f.OnUnavailable = n.log.With("store", id), n.countUnavailable(id)
 	}
 	if w, ok := oc.Driver.(*open.Web); ok {
 		//mutate:delete TestURLsOfUsersFollowConfiguredRules

@@ -39,6 +39,8 @@ type Config struct {
 	Copies func() []keeping.StoreStatus
 	// Fetch requests the report of another node.
 	Fetch func(ctx context.Context, id string) (NodeReport, error)
+	// Check makes a node, also this one, check itself now. errors.ErrUnsupported: the node has an earlier version.
+	Check func(ctx context.Context, id string) (Check, error)
 }
 
 // Collector makes reports.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/proxy/keeping"
 	"glimpse/proxy/tally"
 )
@@ -120,6 +121,7 @@ func sampleCluster(t *testing.T, s *sample) *Collector {
 				}
 			case "id-ctl3":
 				r.Ready, r.Reasons = false, []string{"the database has not answered since 2026-12-22T07:12:44Z; known images are served for registry.outage_grace"}
+				r.Problems = []diagnosis.Problem{{Kind: diagnosis.RegistryUnavailable, Subject: "registry.url", Cause: r.Reasons[0]}}
 				r.Services = []Service{{Name: "reaper", State: "waiting", LastRun: 8, Error: "the database does not answer: dial tcp 10.0.0.5:3306: connect: connection refused"}}
 				r.Warnings = []Warning{
 					{Time: time.Now().Add(-2 * time.Minute), Level: "error", Message: "a server of the store is skipped for a while after repeated errors", Details: "store=swift", Count: 3},

@@ -3,6 +3,9 @@ package status
 import (
 	"strings"
 	"testing"
+	"time"
+
+	"glimpse/cmd/glimpse/diagnosis"
 )
 
 // The nodes notice the outage at different times. One of them is no longer ready, and one runs 0.3.0.
@@ -33,12 +36,37 @@ func TestMissedNodesDoNotWork(t *testing.T) {
 }
 
 func TestFailedRequestsToSilentNodeAreNoSecondProblem(t *testing.T) {
-	reports := map[string]NodeReport{"a": {Details: Details{Ready: true, Reasons: []string{PeersFail}}}}
+	reports := map[string]NodeReport{"a": {Details: Details{Ready: true, Reasons: []string{diagnosis.FailingPeers.Text()}}}}
 	if p := merge("c", "a", members("a", "b"), reports).Problems; len(p) != 1 || p[0].Nodes[0] != "b" {
 		t.Errorf("b does not answer: %+v", p)
 	}
 	reports["b"] = NodeReport{Details: Details{Ready: true}}
-	if p := merge("c", "a", members("a", "b"), reports).Problems; len(p) != 1 || p[0].Text != PeersFail {
+	if p := merge("c", "a", members("a", "b"), reports).Problems; len(p) != 1 || p[0].Text != diagnosis.FailingPeers.Text() {
 		t.Errorf("b answers this node: %+v", p)
+	}
+}
+
+func TestBlockedPathIsShownUnlessItsEndIsSilentForAll(t *testing.T) {
+	ready := NodeReport{Details: Details{Ready: true}}
+	blocked := ready
+	blocked.Problems = []diagnosis.Problem{diagnosis.FailingPeers, {Kind: diagnosis.PathBlocked, Subject: "b"}}
+	p := merge("c", "a", members("a", "b", "c"), map[string]NodeReport{"a": ready, "b": ready, "c": blocked}).Problems
+	if len(p) != 1 || p[0].Text != "requests from c to b fail" || p[0].Severe {
+		t.Errorf("only c can't reach b: %+v", p)
+	}
+	p = merge("c", "a", members("a", "b", "c"), map[string]NodeReport{"a": blocked, "c": blocked}).Problems
+	if len(p) != 1 || p[0].Kind != diagnosis.NodeSilent {
+		t.Errorf("no node reaches b: %+v", p)
+	}
+}
+
+func TestNodesOfTwoVersionsShareOneProblem(t *testing.T) {
+	outage := diagnosis.Health{RegistryOutage: time.Now()}.Problems()
+	p := merge("c", "a", members("a", "old"), map[string]NodeReport{
+		"a":   {Details: Details{Ready: true}, Problems: append(outage, diagnosis.DiskFull)},
+		"old": {Details: Details{Ready: true, Reasons: []string{"the database has not answered since 2026", diagnosis.DiskFull.Text()}}},
+	}).Problems
+	if len(p) != 2 || len(p[0].Nodes) != 2 || len(p[1].Nodes) != 2 || p[1].Kind != diagnosis.CacheDiskFull {
+		t.Errorf("%+v", p)
 	}
 }

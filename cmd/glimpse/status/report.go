@@ -3,6 +3,7 @@ package status
 import (
 	"time"
 
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/proxy/keeping"
 )
 
@@ -39,6 +40,9 @@ type Problem struct {
 	Severe bool     `json:"severe"` // a node does not serve requests
 	Nodes  []string `json:"nodes"`  // names
 	Text   string   `json:"text"`
+	// Kind and Subject identify the cause for scripts.
+	Kind    diagnosis.Kind `json:"kind,omitempty"`
+	Subject string         `json:"subject,omitempty"`
 }
 
 // Savings compares the data for clients with the data that the image stores had to send for it.
@@ -136,6 +140,8 @@ type NodeReport struct {
 	Warnings      []Warning    `json:"warnings,omitempty"`
 	Failed        []FailedNode `json:"failed,omitempty"`   // the missed nodes; only nodes of 0.3.0 show those of others
 	Features      *Features    `json:"features,omitempty"` // nil: the node has 0.4.0 or an earlier version
+	// Problems are the Reasons with their types. Nodes of 0.4.0 and earlier have none.
+	Problems []diagnosis.Problem `json:"problems,omitempty"`
 	// ReasonsCoverServices is set if Reasons also explain the errors of Services. Nodes of 0.3.0 don't set it.
 	ReasonsCoverServices bool `json:"reasons_cover_services,omitempty"`
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 
+	"glimpse/cmd/glimpse/diagnosis"
+
 	"go.yaml.in/yaml/v3"
 )
 
@@ -147,6 +149,14 @@ or min by (job, instance) (glimpse_cluster_certificate_seconds) < 28 * 86400 unl
 			"stores. The log names the nodes and the reason. Check the firewall for the port of listen.peer, and the certificates of cluster.tls.",
 	},
 	{
+		// The nodes have already waited ten minutes for a difference, but only seconds for a path.
+		name: "GlimpseNodesDisagree", severity: warning, wait: "5m",
+		expr:    `max by (job, kind) (glimpse_problems{kind=~"` + comparedKinds() + `"}) > 0`,
+		summary: "The nodes of {{ $labels.job }} have compared themselves, and found: {{ $labels.kind }}",
+		description: "The answer to a request may depend on the node that receives it. `glimpse top` on any node names the setting or " +
+			"the path, the nodes and the remedy.",
+	},
+	{
 		name: "GlimpseCacheTooSmall", severity: warning, wait: "1h",
 		expr: `sum by (job) (rate(glimpse_origin_read_bytes_total{for="fill"}[6h])) > 0.5 * sum by (job) (rate(glimpse_sent_bytes_total[6h]))
 and sum by (job) (rate(glimpse_cache_evicted_bytes_total{tier="disk"}[6h])) > 1e6`,
@@ -162,6 +172,14 @@ and sum by (job) (rate(glimpse_cache_evicted_bytes_total{tier="disk"}[6h])) > 1e
 		description: "The other downloads work, but share the link of the load balancer. " + direct.mainReason("[1d]") +
 			"`glimpse top` shows the share of the last hour.",
 	},
+}
+
+func comparedKinds() string {
+	var names []string
+	for _, kind := range diagnosis.ComparedKinds {
+		names = append(names, string(kind))
+	}
+	return strings.Join(names, "|")
 }
 
 // checkAlerts returns an error for each metric or label that does not exist.

@@ -296,3 +296,17 @@ tests:
       - {series: 'glimpse_compression_skipped_total{job="glimpse-3", instance="d", reason="coding"}', values: '0+9x60'}
     promql_expr_test:
       - {expr: 'ALERTS', eval_time: 60m}
+
+  - name: a difference is one warning, and a trial is none
+    interval: 1m
+    input_series:
+      - {series: 'glimpse_problems{job="glimpse", instance="a", kind="setting_differs"}', values: '1x10'}
+      - {series: 'glimpse_problems{job="glimpse", instance="b", kind="setting_differs"}', values: '1x10'}
+      - {series: 'glimpse_problems{job="glimpse", instance="a", kind="other_database"}', values: '0x10'}
+      - {series: 'glimpse_problems{job="glimpse", instance="a", kind="trial"}', values: '1x10'}
+    promql_expr_test:
+      - expr: 'ALERTS'
+        eval_time: 10m
+        exp_samples:
+          - labels: 'ALERTS{alertname="GlimpseNodesDisagree", alertstate="firing", job="glimpse", kind="setting_differs", severity="warning"}'
+            value: 1

@@ -143,6 +143,15 @@ groups:
           description: The gossip says that the nodes run, but requests for their data fail. So this node reads more from the image stores. The log names the nodes and the reason. Check the firewall for the port of listen.peer, and the certificates of cluster.tls.
           runbook_url: docs/runbook.md#glimpsepeersunreachable
           summary: '{{ $labels.instance }} can''t reach other nodes'
+      - alert: GlimpseNodesDisagree
+        expr: max by (job, kind) (glimpse_problems{kind=~"setting_differs|store_differs|other_database|folder_not_shared|path_blocked|not_in_gossip|heartbeat_fails|node_clock|database_clock"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          description: The answer to a request may depend on the node that receives it. `glimpse top` on any node names the setting or the path, the nodes and the remedy.
+          runbook_url: docs/runbook.md#glimpsenodesdisagree
+          summary: 'The nodes of {{ $labels.job }} have compared themselves, and found: {{ $labels.kind }}'
       - alert: GlimpseCacheTooSmall
         expr: |-
           sum by (job) (rate(glimpse_origin_read_bytes_total{for="fill"}[6h])) > 0.5 * sum by (job) (rate(glimpse_sent_bytes_total[6h]))

@@ -1,0 +1,146 @@
+package diagnosis
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"glimpse/registry"
+	"glimpse/registry/periodic"
+)
+
+// Health is what the health checks of a node know. Its problems contain no addresses.
+type Health struct {
+	OutOfService    string    // Glance's text for the reason; "": the node is in service
+	Registry        string    // its name in sentences; "": the database
+	RegistryOutage  time.Time // its start; zero: the registry answers
+	Keystone        string    // the sentence of identity.KeystoneAuth.Ready
+	KeystoneRefuses bool      // Keystone answers, and refuses the node
+	UnusableFolders []string  // ids of stores
+}
+
+// DisabledByFile is a value of Health.OutOfService.
+const DisabledByFile = "DISABLED BY FILE"
+
+// Problems returns the reasons of /readyz. The first one is the reason if the node serves no requests.
+func (h Health) Problems() (all []Problem) {
+	if h.OutOfService != "" {
+		return []Problem{{Kind: OutOfService, Cause: strings.ToLower(h.OutOfService)}}
+	}
+	if !h.RegistryOutage.IsZero() {
+		all = append(all, Problem{
+			Kind: RegistryUnavailable,
+			Cause: cmp.Or(h.Registry, "the database") + " has not answered since " + h.RegistryOutage.UTC().Format(time.RFC3339) +
+				"; known images are served for registry.outage_grace",
+			Remedy: "restore it or the network to it, and don't restart the nodes",
+		})
+	}
+	if h.Keystone != "" {
+		p := FromSentence(KeystoneUnavailable, h.Keystone)
+		if h.KeystoneRefuses {
+			p.Subject = "auth.keystone"
+		}
+		all = append(all, p)
+	}
+	for _, id := range h.UnusableFolders {
+		all = append(all, Problem{
+			Kind: StoreUnavailable, Subject: id, Cause: "a folder of the store " + id + " can't be used, and requests that need it get 503",
+			Remedy: "mount or repair the folder; the log has the reason",
+		})
+	}
+	return all
+}
+
+// State is what the parts of a node know about themselves.
+type State struct {
+	Health
+	// The database of a node in front of another Image service is a file of the node, and not its registry.
+	DatabaseDown  bool
+	DatabaseSince time.Time // of the last change of DatabaseDown
+
+	DiskFull, DiskFails bool     // of the cache
+	SilentStores        []string // ids of the stores with a server that does not answer
+	ConflictingStores   []string // ids of the stores with a zone that other nodes describe differently
+	HasDamagedImages    bool
+	DeletionPause       error    // a registry.ErrPaused; nil: the node may delete
+	OnlyCopies, Direct  []string // sentences
+	Certificates        []Expiry
+	Services            []periodic.Status
+	Compared            []Problem // see Comparison.Problems
+}
+
+// DiskFull has no numbers, so that the status page shows it once for all nodes.
+var DiskFull = Problem{
+	Kind: CacheDiskFull, Cause: "other files leave the disk cache less than half of its size",
+	Remedy: "free space in the file system of cache.disk.path, or set a smaller cache.disk.size",
+}
+
+// Problems returns all problems of the node. The first one is the reason if the node serves no requests.
+func (s State) Problems() []Problem {
+	all := s.Health.Problems()
+	if s.OutOfService == DisabledByFile {
+		all[0].Remedy = "remove the file that api.disable_by_file_path names"
+	}
+	switch {
+	case s.DiskFull:
+		all = append(all, DiskFull)
+	case s.DiskFails:
+		all = append(all, Problem{
+			Kind: CacheDiskFails, Cause: "writing to the disk cache fails, and downloads continue without it",
+			Remedy: "check the disk of cache.disk.path; the log has the error",
+		})
+	}
+	all = slices.Concat(all, s.storeProblems(), s.pauseProblems(), fromSentences(OnlyCopyAbsent, s.OnlyCopies))
+	for _, e := range DueExpiries(s.Certificates) {
+		p, _ := e.Problem()
+		all = append(all, p)
+	}
+	//mutate:replace cmd/glimpse/node.TestStatusNamesMistakesOfDirectDownloads fromSentences(DirectDownloadsFail, s.Direct), =>
+	return slices.Concat(all, fromSentences(DirectDownloadsFail, s.Direct), s.serviceProblems(), s.Compared)
+}
+
+func fromSentences(kind Kind, sentences []string) (all []Problem) {
+	for _, s := range sentences {
+		all = append(all, FromSentence(kind, s))
+	}
+	return all
+}
+
+func (s State) storeProblems() (all []Problem) {
+	for _, id := range s.SilentStores {
+		all = append(all, Problem{
+			Kind: StoreUnavailable, Subject: id, Cause: "a server of the store " + id + " does not answer",
+			Remedy: "repair it; glimpse store check shows the error",
+		})
+	}
+	for _, id := range s.ConflictingStores {
+		all = append(all, Problem{
+			Kind: StoreDiffers, Subject: id, Cause: "the nodes disagree about the zone, type or place of the store " + id,
+			Remedy: "make stores." + id + " the same on all nodes, or give different stores different ids",
+		})
+	}
+	if s.HasDamagedImages {
+		all = append(all, Problem{
+			Kind: ImagesDamaged, Cause: "image data in the stores is damaged or missing", Remedy: "restore the images that glimpse db check lists",
+		})
+	}
+	return all
+}
+
+func (s State) pauseProblems() []Problem {
+	switch err := s.DeletionPause; {
+	case err == nil:
+		return nil
+	case errors.Is(err, registry.ErrTrial):
+		return []Problem{FromSentence(Trial, err.Error())}
+	case !errors.Is(err, registry.ErrOtherDatabase):
+		return []Problem{FromSentence(DeletionPaused, err.Error())}
+	case slices.ContainsFunc(s.Compared, func(p Problem) bool { return p.Kind == OtherDatabase }):
+		return nil
+	}
+	return []Problem{{
+		Kind: OtherDatabase, Cause: "the node uses another database than other nodes, and deletes no stored data", Remedy: databaseRemedy,
+	}}
+}
