@@ -93,10 +93,10 @@ func (k *KeystoneAuth) CheckConnection(ctx context.Context) error {
 	return nil
 }
 
-// OwnRoles returns the roles of the service user in its project, in lower case. Call it after CheckLogin.
-func (k *KeystoneAuth) OwnRoles(ctx context.Context) ([]string, error) {
+// ServiceUser returns the identity of the node itself. Call it after CheckLogin.
+func (k *KeystoneAuth) ServiceUser(ctx context.Context) (Identity, error) {
 	v, err := k.client.requestValidation(ctx, k.client.provider.Token(), "")
-	return v.identity.Roles, err
+	return v.identity, err
 }
 
 // CheckLogin validates the node's own token and logs in first if necessary. Ready uses the result.

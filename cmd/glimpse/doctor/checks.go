@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -78,7 +79,7 @@ func (c Check) run(ctx context.Context) (r Report) {
 func (r *Report) FindingsLog(kind diagnosis.Kind) *slog.Logger {
 	return slog.New(warningHandler(func(message, details string) {
 		cause, remedy := splitSentence(message)
-		r.Find(kind, "", cause+details, remedy)
+		r.Find(kind, "", cause+details, cmp.Or(remedy, "correct this setting"))
 	}))
 }
 

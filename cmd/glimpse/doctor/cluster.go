@@ -29,6 +29,13 @@ type Member struct{ ID, Name string }
 type Examination struct {
 	Report
 	Stores []WorkingStore `json:"stores,omitempty"`
+	Login  Login          `json:"login,omitzero"`
+}
+
+// Login identifies a Keystone under any address: only another Keystone has another id for the same project.
+type Login struct {
+	Project   string `json:"project"` // of the service user, with its domain
+	ProjectID string `json:"project_id"`
 }
 
 // WorkingStore has passed its check on a node.
@@ -70,9 +77,18 @@ func each[T, R any](items []T, fn func(T) R) []R {
 // Examine lets all nodes run their checks. It needs at most ClusterTime.
 func (c Cluster) Examine(ctx context.Context) (all Report) {
 	groups := map[WorkingStore]*storeGroup{}
-	for i, e := range each(c.Members, func(m Member) Examination { return c.examineNode(ctx, m) }) {
+	results := each(c.Members, func(m Member) Examination { return c.examineNode(ctx, m) })
+	for i, e := range results {
 		m := c.Members[i]
 		all.Merge(e.Report, m.Name)
+		first := slices.IndexFunc(results, func(other Examination) bool { return other.Login.Project == e.Login.Project })
+		if results[first].Login != e.Login {
+			all.Add(diagnosis.Problem{
+				Kind: diagnosis.SettingDiffers, Subject: "auth.keystone.auth_url", Nodes: []string{m.Name},
+				Cause:  "auth.keystone.auth_url leads to another Keystone than on " + c.Members[first].Name,
+				Remedy: "let all nodes use the same Keystone",
+			})
+		}
 		for _, st := range e.Stores {
 			key := WorkingStore{ID: st.ID, Unshared: st.Unshared}
 			groups[key] = cmp.Or(groups[key], &storeGroup{WorkingStore: key})

@@ -56,6 +56,17 @@ func TestSilentAndEarlierNodesAreNotTested(t *testing.T) {
 	})
 }
 
+func TestNodeWithAnotherKeystoneIsNamed(t *testing.T) {
+	logins := map[string]Login{"a": {"service", "1"}, "b": {"service", "1"}, "c": {"service", "2"}, "d": {"edge", "3"}, "e": {}}
+	c := Cluster{Members: []Member{{"a", "a"}, {"b", "b"}, {"c", "c"}, {"d", "d"}, {"e", "e"}}}
+	c.Ask = func(_ context.Context, id, _ string, _ []byte) ([]byte, error) {
+		return json.Marshal(Examination{Login: logins[id]})
+	}
+	if r := c.Examine(t.Context()); len(r.Findings) != 1 || fmt.Sprint(r.Findings[0].Nodes) != "[c]" {
+		t.Errorf("%+v", r)
+	}
+}
+
 func TestObjectHasTimeToAppearOnNetworkFileSystem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for lag, want := range map[time.Duration]Sighting{20 * time.Second: Seen, time.Hour: Unseen} {

@@ -13,6 +13,7 @@ import (
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/doctor"
+	"glimpse/proxy/identity"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -120,9 +121,14 @@ func (e examiner) allNodes() doctor.Cluster {
 
 func (e examiner) examine(ctx context.Context, _ struct{}) (doctor.Examination, error) {
 	c := *e.latestConfig.Load()
-	checks := append(commonChecks(c), e.checkNextStart(), e.checkDirect())
 	var mu sync.Mutex // an abandoned check can end later
 	var working []doctor.WorkingStore
+	var login doctor.Login
+	checks := append(commonChecks(c, func(user identity.Identity) {
+		mu.Lock()
+		defer mu.Unlock()
+		login = doctor.Login{Project: user.ProjectDomainID + "/" + user.ProjectName, ProjectID: user.ProjectID}
+	}), e.checkNextStart(), e.checkDirect())
 	if e.admin != nil {
 		checks = append(checks, databaseCheck(e.checkRecords))
 		for _, st := range e.stores {
@@ -139,5 +145,5 @@ func (e examiner) examine(ctx context.Context, _ struct{}) (doctor.Examination, 
 	report := doctor.Run(ctx, doctor.CheckTime, checks...)
 	mu.Lock()
 	defer mu.Unlock()
-	return doctor.Examination{Report: report, Stores: slices.Clone(working)}, nil
+	return doctor.Examination{Report: report, Stores: slices.Clone(working), Login: login}, nil
 }

@@ -145,6 +145,8 @@ func withCertificate(t *testing.T, address string, until time.Duration) []string
 	return []string{"listen.tls.address=" + freeLoopbackAddress(t), "listen.tls.cert=" + file, "listen.tls.key=" + file}
 }
 
+var oldLinkKey, newLinkKey = strings.Repeat("s3cret", 7), strings.Repeat("s3cret", 8)
+
 const year = 365 * 24 * time.Hour
 
 var ordinaryMistakes = []struct {
@@ -165,6 +167,12 @@ var ordinaryMistakes = []struct {
 	{"key belongs to another certificate", doctor.StartFails, "listen.tls", func(c *clinic) doctor.Report {
 		other := writeServerCertificate(c.t, "127.0.0.1", 0, year)
 		return c.alone("a", append(withCertificate(c.t, "127.0.0.1", year), "listen.tls.key="+other)...)
+	}},
+	{"certificate expires", diagnosis.CertificateExpires, "listen.tls.cert", func(c *clinic) doctor.Report {
+		return c.start("a", withCertificate(c.t, "127.0.0.1", time.Hour)...).examine()
+	}},
+	{"certificate of stopped node has expired", diagnosis.CertificateExpires, "has expired", func(c *clinic) doctor.Report {
+		return c.alone("a", withCertificate(c.t, "127.0.0.1", -time.Minute)...)
 	}},
 	{"password of Keystone is wrong", diagnosis.KeystoneUnavailable, "refuses the login", func(c *clinic) doctor.Report {
 		return c.start("a", withKeystone(c.answerWith(401))...).examine()
@@ -240,8 +248,25 @@ var ordinaryMistakes = []struct {
 	}},
 	{"reload was forgotten", doctor.SettingsPending, "(links.keys): reload", func(c *clinic) doctor.Report {
 		a := c.start("a")
-		c.write("a/glimpse.yaml", "links: {keys: ["+strings.Repeat("s3cret", 8)+"]}")
+		c.write("a/glimpse.yaml", "links: {keys: ["+newLinkKey+"]}")
 		return a.examine()
+	}},
+	{"label has a typo", diagnosis.NotInGossip, "node b", func(c *clinic) doctor.Report {
+		c.start("b", "cluster.label=tset")
+		return c.start("a", inCluster).examine()
+	}},
+	{"one node lacks the policy file", diagnosis.SettingDiffers, "policy", func(c *clinic) doctor.Report {
+		c.write("a/policy.yaml", `download_image: "!"`)
+		c.start("a", inCluster)
+		return c.start("b", inCluster).examine()
+	}},
+	{"one node has other keys for links", diagnosis.SettingDiffers, "links.keys", func(c *clinic) doctor.Report {
+		c.start("a", inCluster, "links.keys=["+oldLinkKey+"]")
+		return c.start("b", inCluster, "links.keys=["+newLinkKey+"]").examine()
+	}},
+	{"one node has a number as weight", doctor.SettingDoubtful, "node.weight", func(c *clinic) doctor.Report {
+		c.start("a", inCluster, "node.weight=2")
+		return c.start("b", inCluster).examine()
 	}},
 	{"label is missing", doctor.NotInCluster, "cluster.label", func(c *clinic) doctor.Report {
 		c.start("a", inCluster)
@@ -267,6 +292,10 @@ var ordinaryMistakes = []struct {
 	}},
 	{"advertised port is wrong", diagnosis.DirectDownloadsFail, "nothing listens", func(c *clinic) doctor.Report {
 		return c.start("a", append([]string{"cluster.advertise.api=" + freeLoopbackAddress(c.t)}, redirectLocalClients...)...).examine()
+	}},
+	{"node was left out of service", diagnosis.OutOfService, "api.disable_by_file_path", func(c *clinic) doctor.Report {
+		c.write("off", "")
+		return c.start("a", "api.disable_by_file_path=DIR/off").examine()
 	}},
 }
 
@@ -315,6 +344,10 @@ func TestDoctorFindsNothingInSoundInstallations(t *testing.T) {
 		"hypervisor":       {member, with("node.role=client")},
 		"edge zone":        {member, with("node.zone=edge", "cluster.edge=true")},
 		"direct downloads": {with(redirectLocalClients...), with(redirectLocalClients...)},
+		"rotation of keys": {
+			with("links.keys=[" + oldLinkKey + ", " + newLinkKey + "]"), with("links.keys=[" + newLinkKey + ", " + oldLinkKey + "]"),
+		},
+		"trial": {with("trial=true"), with("trial=true")},
 		"sites": {
 			with(slices.Concat(zoneStore("east"), zoneStore("west"), []string{"node.zone=east"})...),
 			with(append(zoneStore("west"), "node.zone=west")...),

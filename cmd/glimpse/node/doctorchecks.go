@@ -32,9 +32,12 @@ func newCheckNode(c config.Config, log *slog.Logger) *Node {
 
 // ExamineAlone runs the checks of glimpse doctor that need no running node.
 func ExamineAlone(ctx context.Context, c config.Config) (all doctor.Report) {
-	checks := append(commonChecks(c), startCheck(func(ctx context.Context, r *doctor.Report) error {
+	checks := append(commonChecks(c, func(identity.Identity) {}), startCheck(func(ctx context.Context, r *doctor.Report) error {
 		findStartErrors(r, errors.Join(checkStart(ctx, c), checkFolders(c), checkListeners(ctx, c)))
-		diagnosis.WarnOfExpiries(ctx, diagnosis.ReadExpiries(c), r.FindingsLog(diagnosis.CertificateExpires))
+		for _, e := range diagnosis.DueExpiries(diagnosis.ReadExpiries(c)) {
+			p, _ := e.Problem()
+			r.Add(p)
+		}
 		return nil
 	}))
 	if c.Registry.Upstream == "" {
@@ -51,7 +54,7 @@ func ExamineAlone(ctx context.Context, c config.Config) (all doctor.Report) {
 }
 
 // commonChecks open all that they need by themselves. So they also notice a password that has changed since the node has logged in.
-func commonChecks(c config.Config) []doctor.Check {
+func commonChecks(c config.Config, onLogin func(identity.Identity)) []doctor.Check {
 	checks := []doctor.Check{{
 		Name: "the policy and other settings", Kind: doctor.SettingDoubtful, Remedy: "check the file systems with the files of the configuration",
 		Run: func(ctx context.Context, r *doctor.Report) error { findDoubtfulSettings(ctx, c, r); return nil },
@@ -59,7 +62,7 @@ func commonChecks(c config.Config) []doctor.Check {
 	if c.Auth.Mode == "keystone" {
 		checks = append(checks, doctor.Check{
 			Name: "Keystone", Kind: diagnosis.KeystoneUnavailable, Remedy: "correct auth.keystone, or repair Keystone and the network to it",
-			Run: func(ctx context.Context, r *doctor.Report) error { return examineKeystone(ctx, c, r) },
+			Run: func(ctx context.Context, r *doctor.Report) error { return examineKeystone(ctx, c, r, onLogin) },
 		})
 	}
 	if c.Registry.Upstream != "" {
@@ -121,6 +124,10 @@ func (e examiner) checkNextStart() doctor.Check {
 			}
 		}
 		findStartErrors(r, checkStart(ctx, next))
+		if e.cluster != nil {
+			weights := weightCheck{numbered: latest.Node.Weight.IsNumber(), log: r.FindingsLog(doctor.SettingDoubtful)}
+			weights.check(e.id, e.cluster.members.Placement())
+		}
 		if keys, reloadIsEnough := e.config.Pending(latest, next); len(keys) > 0 {
 			remedy := map[bool]string{true: "reload the node (systemctl reload glimpse)", false: "restart the node"}[reloadIsEnough]
 			r.Find(doctor.SettingsPending, "", "the configuration file has changes that are not in effect ("+strings.Join(keys, ", ")+")", remedy)
@@ -154,6 +161,9 @@ func findDoubtfulSettings(ctx context.Context, c config.Config, r *doctor.Report
 		warnOfUnsharedStores(ctx, c, r.NotesLog())
 	}
 	warnOfOpenRules(ctx, c, r.NotesLog())
+	if c.Auth.Mode == "none" && c.Auth.Force && c.Registry.Upstream == "" {
+		r.Note("with auth.mode none and auth.force, everybody who reaches the node is an admin")
+	}
 	if c.Trial {
 		r.Note("this is a trial, which removes no stored data")
 	}
@@ -163,21 +173,25 @@ func findDoubtfulSettings(ctx context.Context, c config.Config, r *doctor.Report
 }
 
 // examineKeystone also looks at the roles, because every user may validate their own token.
-func examineKeystone(ctx context.Context, c config.Config, r *doctor.Report) error {
+func examineKeystone(ctx context.Context, c config.Config, r *doctor.Report, onLogin func(identity.Identity)) error {
 	auth, err := openAuth(ctx, c, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
 	defer auth.Close()
 	k := auth.(*identity.KeystoneAuth)
-	if user := c.Auth.Keystone; c.Registry.Upstream != "" && user.Password == "" && user.ApplicationCredentialID == "" {
+	if own := c.Auth.Keystone; c.Registry.Upstream != "" && own.Password == "" && own.ApplicationCredentialID == "" {
 		return k.CheckConnection(ctx)
 	}
 	if err := k.CheckLogin(ctx); err != nil {
 		return err
 	}
-	roles, err := k.OwnRoles(ctx)
-	if err == nil && !slices.Contains(roles, "service") && !slices.Contains(roles, "admin") {
+	user, err := k.ServiceUser(ctx)
+	if err != nil {
+		return err
+	}
+	onLogin(user)
+	if !slices.Contains(user.Roles, "service") && !slices.Contains(user.Roles, "admin") {
 		r.Find(diagnosis.KeystoneUnavailable, "", "the service user has neither the role service nor admin, so Keystone does not let it validate tokens",
 			"give the user in auth.keystone the role service in its project")
 	}
@@ -185,7 +199,7 @@ func examineKeystone(ctx context.Context, c config.Config, r *doctor.Report) err
 		r.Find(diagnosis.KeystoneUnavailable, "api.use_keystone_limits", fmt.Sprintf("the node can't read Keystone's limits (%v)", limitsErr),
 			"give the service user the role reader on the system, and check auth.keystone.region_name and limit_endpoint_id")
 	}
-	return err
+	return nil
 }
 
 func examineTargets(ctx context.Context, c config.Config, r *doctor.Report) error {
@@ -209,6 +223,12 @@ func checkDatabaseAlone(ctx context.Context, c config.Config, r *doctor.Report) 
 		tests.addTo(r)
 		return err
 	}
+	sent := time.Now()
+	now, err := n.db.Now(ctx)
+	if err != nil {
+		return err
+	}
+	r.Merge(doctor.Report{Findings: diagnosis.CheckDatabaseClock(nodeName(c), now, sent, time.Now())})
 	return checkLocations(ctx, c, n.db, r)
 }
 

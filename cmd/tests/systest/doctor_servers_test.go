@@ -1,0 +1,63 @@
+//go:build servers
+
+package systest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+func TestDoctorWithRealServers(t *testing.T) {
+	k, s3, dsn, images := testenv.Keystone(t), testenv.NewVersitygw(t), testenv.MariaDB(t), t.TempDir()
+	testkit.Must(t, os.Mkdir(filepath.Join(s3.Data, "images"), 0o700))
+	common := []string{
+		"cache.memory.size=128MiB", "cache.disk.size=0", "log.trusted_proxies=[127.0.0.1/32]", "api.direct_downloads=[{network: 127.0.0.0/8}]",
+		"auth.mode=keystone", "auth.keystone.auth_url=" + k.URL, "auth.keystone.password=glancepw",
+		"stores.s3.type=s3", "stores.s3.endpoint=" + s3.URL, "stores.s3.bucket=images",
+		"stores.s3.access_key=" + s3.Access, "stores.s3.secret_key=" + s3.Secret,
+	}
+	n1 := testenv.Glimpse(t, slices.Concat(testenv.MemberSettings(t, "n1", dsn, "", images), common)...)
+	member := func(name string, more ...string) *testenv.Node {
+		return testenv.Glimpse(t, slices.Concat(testenv.MemberSettings(t, name, dsn, settingOf(n1, "listen.gossip"), images), common, more)...)
+	}
+	n2 := member("n2")
+	waitForCluster(t, n1, n2)
+	expect := func(sound bool, out string, ok bool, texts ...string) {
+		t.Helper()
+		if ok != sound || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(out, text) }) {
+			t.Errorf("want %q:\n%s", texts, out)
+		}
+		t.Log(out)
+	}
+	out, ok := runOnNode(t, n2, "doctor")
+	expect(true, out, ok, "[n1, n2] Keystone", "[n1, n2] a new object in the store s3", "[n1, n2] a new object in the store main")
+	if left, _ := filepath.Glob(filepath.Join(s3.Data, "images", "[^.]*")); len(left) > 0 {
+		t.Errorf("objects of the doctor are left: %q", left)
+	}
+
+	k.SetImageEndpoint(t, "http://"+testenv.HAProxy(t, n1, n2))
+	file := filepath.Join(t.TempDir(), "nova.conf")
+	testkit.Must(t, os.WriteFile(file, []byte("data"), 0o600))
+	testenv.Run(t, k.Env("admin", "secret", "admin"), n1.Binary(), "push", file, "--name", "public", "--visibility", "public")
+	const novaConf = "[service_user]\nauth_type = password\nauth_url = %s\nusername = swift\npassword = %s\nproject_name = service\n" +
+		"user_domain_name = Default\nproject_domain_name = Default\n"
+	for password, text := range map[string]string{"swiftpw": "[n1, n2] direct downloads to this machine", "wrong": "[service_user]"} {
+		testkit.Must(t, os.WriteFile(file, fmt.Appendf(nil, novaConf, k.URL, password), 0o600))
+		// The login of the operator's shell must not replace that of Nova.
+		out, err := testenv.TryRun(t, k.Env("admin", "secret", "admin"), n1.Binary(), "doctor", "--nova-config", file)
+		expect(password != "wrong", fmt.Sprint(out, err), err == nil, text)
+	}
+
+	n3 := member("n3", "auth.keystone.username=demo", "auth.keystone.password=demopw", "auth.keystone.project_name=demo",
+		"stores.s3.secret_key=wrong")
+	waitForCluster(t, n1, n2, n3)
+	out, ok = runOnNode(t, n1, "doctor")
+	expect(false, out, ok, "[n3] the service user has neither the role", "[n3] the test of the store s3 fails")
+}
