@@ -71,11 +71,9 @@ type State struct {
 	Compared            []Problem // see Comparison.Problems
 }
 
-// DiskFull has no numbers, so that the status page shows it once for all nodes.
-var DiskFull = Problem{
-	Kind: CacheDiskFull, Cause: "other files leave the disk cache less than half of its size",
-	Remedy: "free space in the file system of cache.disk.path, or set a smaller cache.disk.size",
-}
+// DiskFullText has no numbers, so that the status page shows it once for all nodes.
+const DiskFullText = "other files leave the disk cache less than half of its size: " +
+	"free space in the file system of cache.disk.path, or set a smaller cache.disk.size"
 
 // Problems returns all problems of the node. The first one is the reason if the node serves no requests.
 func (s State) Problems() []Problem {
@@ -85,7 +83,7 @@ func (s State) Problems() []Problem {
 	}
 	switch {
 	case s.DiskFull:
-		all = append(all, DiskFull)
+		all = append(all, FromSentence(CacheDiskFull, DiskFullText))
 	case s.DiskFails:
 		all = append(all, Problem{
 			Kind: CacheDiskFails, Cause: "writing to the disk cache fails, and downloads continue without it",

@@ -79,7 +79,7 @@ func (n *Node) checkCacheSpace(ctx context.Context) {
 	s.room.Store(&now)
 	switch {
 	case now.full && !before.full:
-		n.log.WarnContext(ctx, diagnosis.DiskFull.Text(), "path", n.config.Cache.Disk.Path, "available", config.Bytes(now.bytes).String())
+		n.log.WarnContext(ctx, diagnosis.DiskFullText, "path", n.config.Cache.Disk.Path, "available", config.Bytes(now.bytes).String())
 	case before.full && !now.full:
 		n.log.InfoContext(ctx, "the disk cache has space again")
 	}

@@ -61,10 +61,10 @@ func TestBlockedPathIsShownUnlessItsEndIsSilentForAll(t *testing.T) {
 }
 
 func TestNodesOfTwoVersionsShareOneProblem(t *testing.T) {
-	outage := diagnosis.Health{RegistryOutage: time.Now()}.Problems()
+	outage := diagnosis.State{Health: diagnosis.Health{RegistryOutage: time.Now()}, DiskFull: true}
 	p := merge("c", "a", members("a", "old"), map[string]NodeReport{
-		"a":   {Details: Details{Ready: true}, Problems: append(outage, diagnosis.DiskFull)},
-		"old": {Details: Details{Ready: true, Reasons: []string{"the database has not answered since 2026", diagnosis.DiskFull.Text()}}},
+		"a":   {Details: Details{Ready: true}, Problems: outage.Problems()},
+		"old": {Details: Details{Ready: true, Reasons: []string{"the database has not answered since 2026", diagnosis.DiskFullText}}},
 	}).Problems
 	if len(p) != 2 || len(p[0].Nodes) != 2 || len(p[1].Nodes) != 2 || p[1].Kind != diagnosis.CacheDiskFull {
 		t.Errorf("%+v", p)
