@@ -21,7 +21,7 @@ const defaultNovaConfig = "/etc/nova/nova.conf"
 type doctorCmd struct {
 	opsFlags
 	jsonFlag
-	NovaConfig string `placeholder:"FILE" help:"Try what Nova would do with this nova.conf (default: /etc/nova/nova.conf on a machine where no node has run)."`
+	NovaConfig string `placeholder:"FILE" help:"Act as Nova with this file (default where no node has run: /etc/nova/nova.conf)."`
 }
 
 // doctorOutput is the JSON of glimpse doctor.

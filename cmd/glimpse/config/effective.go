@@ -133,7 +133,7 @@ func describeValue(k settings.Key) string {
 	case open.Mode:
 		return fmt.Sprintf("%#o", uint32(v))
 	}
-	//mutate:replace TestEffectiveSettingsContainNoSecret secret.Redact( => (
+	//mutate:replace TestEffectiveSettingsContainNoSecret secret.Redact( => secret.Redact("") + (
 	return secret.Redact(fmt.Sprint(reflect.Indirect(k.Value)))
 }
 

@@ -49,7 +49,8 @@ func TestOnlyReloadableKeysChangeWithoutRestart(t *testing.T) {
 	start, next := loadEffective(t, "{}", nil), loadEffective(t, "log: {level: warn, format: json}", nil)
 	next.File, next.Auth = start.File, start.Auth
 	all := start.Effective(next)
-	if !slices.Contains(all, Setting{"log.level", "warn", "glimpse.yaml:1"}) || !slices.Contains(all, Setting{"log.format", "text", "default"}) {
+	if !slices.Contains(all, Setting{"log.level", "warn", "glimpse.yaml:1"}) ||
+		!slices.Contains(all, Setting{"log.format", "text", "default"}) {
 		t.Error(all)
 	}
 	if keys, reloadIsEnough := start.Pending(next, next); fmt.Sprint(keys) != "[log.format]" || reloadIsEnough {
@@ -71,7 +72,8 @@ notifications: {transport_url: "rabbit://u:s3cret@127.0.0.1:1/"}`, nil)
 		"mysql://u:a s3cret@db/glance":               "***",
 	} {
 		c.Registry.URL = url
-		if all := c.Effective(c); strings.Contains(fmt.Sprint(all), "s3cret") || !slices.Contains(all, Setting{"registry.url", want, "default"}) {
+		all := c.Effective(c)
+		if strings.Contains(fmt.Sprint(all), "s3cret") || !slices.Contains(all, Setting{"registry.url", want, "default"}) {
 			t.Error(all)
 		}
 	}

@@ -141,7 +141,8 @@ func (c Cluster) checkSharing(ctx context.Context, g *storeGroup) (r Report) {
 	ctx, cancel := context.WithTimeout(ctx, lookTime+4*graceTime)
 	defer cancel()
 	var sightings []Sighting
-	if err := c.ask(ctx, g.writer.ID, ShareTopic, ShareRequest{g.ID, g.readers}, &sightings); err != nil || len(sightings) != len(g.readers) {
+	err := c.ask(ctx, g.writer.ID, ShareTopic, ShareRequest{g.ID, g.readers}, &sightings)
+	if err != nil || len(sightings) != len(g.readers) {
 		r.Skip(fmt.Sprintf("%s (%v)", what, err), g.writer.Name)
 		return r
 	}
@@ -162,8 +163,8 @@ func (c Cluster) checkSharing(ctx context.Context, g *storeGroup) (r Report) {
 			Kind: diagnosis.FolderNotShared, Subject: g.ID, Nodes: unseen,
 			Cause: fmt.Sprintf("the store %s is not shared, because an object that %s has just written does not appear on %s",
 				g.ID, g.writer.Name, strings.Join(unseen, ", ")),
-			Remedy: "let all nodes use the same bucket, or mount the same file system at the same path, and first copy the newer images into it; " +
-				"a copy of a folder is not enough",
+			Remedy: "let all nodes use the same bucket, or mount the same file system at the same path; " +
+				"first copy the newer images into it",
 		})
 	case len(seen) > 0:
 		r.Pass("a new object in the store "+g.ID+" is visible on the other nodes", union(seen, []string{g.writer.Name})...)

@@ -191,10 +191,12 @@ func (h *hypervisor) tryTarget(ctx context.Context, t direct.PreviewTarget) (r R
 			"open this port in the firewall, or correct cluster.advertise.api")
 	//mutate:false TestTokenOfNovaReachesOnlyIdentifiedNodes
 	case id != t.ID:
-		return find("other_server", "another server than the node answers at "+t.Endpoint, "write the node's own address into cluster.advertise.api")
+		return find("other_server", "another server than the node answers at "+t.Endpoint,
+			"write the node's own address into cluster.advertise.api")
 	}
 	if err := h.download(ctx, t.Endpoint, &r); err != nil {
-		return find("download_fails", fmt.Sprintf("a download from the node at %s fails (%v)", t.Endpoint, err), "run glimpse doctor on a node")
+		return find("download_fails", fmt.Sprintf("a download from the node at %s fails (%v)", t.Endpoint, err),
+			"run glimpse doctor on a node")
 	}
 	if t.Paused {
 		return find("paused", "this machine reaches the node, but gets no direct downloads from it after earlier failures",

@@ -43,7 +43,7 @@ const maxText = 600
 
 // oneLine also removes secrets.
 func oneLine(text string) string {
-	//mutate:replace TestReportContainsNoSecret secret.Redact(text) => text
+	//mutate:replace TestReportContainsNoSecret secret.Redact(text) => secret.Redact("") + text
 	text = strings.ReplaceAll(strings.TrimSpace(secret.Redact(text)), "\n", "; ")
 	return strings.TrimSuffix(strings.ToValidUTF8(text[:min(len(text), maxText)], ""), ".")
 }

@@ -222,8 +222,8 @@ var ordinaryMistakes = []struct {
 		c.start("a", "api.metadata_encryption_key=s3cret7890123456").user().upload("", "data")
 		return c.alone("b")
 	}},
-	{"policy rule is misspelt", doctor.SettingDoubtful, "downlaod_image", func(c *clinic) doctor.Report {
-		c.write("a/policy.yaml", `downlaod_image: "!"`)
+	{"policy rule is misspelt", doctor.SettingDoubtful, "download_images", func(c *clinic) doctor.Report {
+		c.write("a/policy.yaml", `download_images: "!"`)
 		return c.start("a").examine()
 	}},
 	{"policy rule has no value", doctor.SettingDoubtful, "delete_image", func(c *clinic) doctor.Report {
@@ -276,7 +276,8 @@ var ordinaryMistakes = []struct {
 		return c.start("a", redirectLocalClients[1]).examine()
 	}},
 	{"zone of direct downloads has a typo", diagnosis.DirectDownloadsFail, "zone rack1", func(c *clinic) doctor.Report {
-		return c.start("a", "node.zone=rack-1", redirectLocalClients[0], "api.direct_downloads=[{network: 127.0.0.0/8, zone: rack1}]").examine()
+		const entry = "api.direct_downloads=[{network: 127.0.0.0/8, zone: rack1}]"
+		return c.start("a", "node.zone=rack-1", redirectLocalClients[0], entry).examine()
 	}},
 	{"certificate has another address", diagnosis.DirectDownloadsFail, "certificate of listen.tls", func(c *clinic) doctor.Report {
 		return c.start("a", append(withCertificate(c.t, "127.0.0.2", year), redirectLocalClients...)...).examine()

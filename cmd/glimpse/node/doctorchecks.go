@@ -56,7 +56,7 @@ func ExamineAlone(ctx context.Context, c config.Config) (all doctor.Report) {
 // commonChecks open all that they need by themselves. So they also notice a password that has changed since the node has logged in.
 func commonChecks(c config.Config, onLogin func(identity.Identity)) []doctor.Check {
 	checks := []doctor.Check{{
-		Name: "the policy and other settings", Kind: doctor.SettingDoubtful, Remedy: "check the file systems with the files of the configuration",
+		Name: "the policy and other settings", Kind: doctor.SettingDoubtful, Remedy: "check the file system with these files",
 		Run: func(ctx context.Context, r *doctor.Report) error { findDoubtfulSettings(ctx, c, r); return nil },
 	}}
 	if c.Auth.Mode == "keystone" {
@@ -76,8 +76,9 @@ func commonChecks(c config.Config, onLogin func(identity.Identity)) []doctor.Che
 	}
 	if c.Notifications.TransportURL != "" || c.Notifications.WebhookURL != "" {
 		checks = append(checks, doctor.Check{
-			Name: "RabbitMQ", Kind: doctor.NotificationsFail, Remedy: "correct notifications.transport_url, or repair RabbitMQ and the network to it",
-			Run: func(ctx context.Context, r *doctor.Report) error { return examineTargets(ctx, c, r) },
+			Name: "RabbitMQ", Kind: doctor.NotificationsFail,
+			Remedy: "correct notifications.transport_url, or repair RabbitMQ and the network to it",
+			Run:    func(ctx context.Context, r *doctor.Report) error { return examineTargets(ctx, c, r) },
 		})
 	}
 	return checks
@@ -130,7 +131,8 @@ func (e examiner) checkNextStart() doctor.Check {
 		}
 		if keys, reloadIsEnough := e.config.Pending(latest, next); len(keys) > 0 {
 			remedy := map[bool]string{true: "reload the node (systemctl reload glimpse)", false: "restart the node"}[reloadIsEnough]
-			r.Find(doctor.SettingsPending, "", "the configuration file has changes that are not in effect ("+strings.Join(keys, ", ")+")", remedy)
+			cause := "the configuration file has changes that are not in effect (" + strings.Join(keys, ", ") + ")"
+			r.Find(doctor.SettingsPending, "", cause, remedy)
 		}
 		return nil
 	})
@@ -145,7 +147,7 @@ func findDoubtfulSettings(ctx context.Context, c config.Config, r *doctor.Report
 	_, _ = openPolicy(c, mistakes) // checkMachine returns the errors
 	warnOfZonedStores(ctx, c, mistakes)
 	for _, text := range c.Warnings {
-		mistakes.WarnContext(ctx, text)
+		r.Add(diagnosis.FromSentence(doctor.SettingDoubtful, text))
 	}
 	warnOfMemoryLimit(ctx, c, mistakes)
 	var files syscall.Rlimit
@@ -192,7 +194,8 @@ func examineKeystone(ctx context.Context, c config.Config, r *doctor.Report, onL
 	}
 	onLogin(user)
 	if !slices.Contains(user.Roles, "service") && !slices.Contains(user.Roles, "admin") {
-		r.Find(diagnosis.KeystoneUnavailable, "", "the service user has neither the role service nor admin, so Keystone does not let it validate tokens",
+		r.Find(diagnosis.KeystoneUnavailable, "",
+			"the service user has neither the role service nor admin, so Keystone does not let it validate tokens",
 			"give the user in auth.keystone the role service in its project")
 	}
 	if limitsErr := checkKeystoneLimits(ctx, c); limitsErr != nil {
