@@ -13,7 +13,7 @@ import (
 
 // docBlock matches a code block of the documentation that tests use. The groups are its
 // name, language and text.
-var docBlock = regexp.MustCompile("(?s)<!-- test: (\\w+) -->\n```(\\w+)\n(.*?)```")
+var docBlock = regexp.MustCompile("(?s)<!-- test: (\\w+) -->\n *```(\\w+)\n(.*?)```")
 
 // DocBlocks returns the code blocks of README.md and docs/ that are marked for tests and
 // have the given language. The key is the name of the block.

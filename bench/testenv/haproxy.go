@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// HAProxy starts a load balancer with the configuration of docs/upgrading.md for the Image APIs of the nodes, and
+// HAProxy starts a load balancer with the configuration of docs/adopting.md for the Image APIs of the nodes, and
 // returns its host:port. Its health checks are more frequent, and it never retries a request. It stops at the end of
 // the test.
 func HAProxy(t testing.TB, nodes ...*Node) string {
