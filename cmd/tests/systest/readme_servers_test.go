@@ -23,6 +23,9 @@ func TestDocumentedCommandsWork(t *testing.T) {
 	for _, name := range []string{"backup", "restore", "verify"} {
 		delete(all, name) // see TestDocumentedRecoveryWorks
 	}
+	for _, name := range []string{"copydatabase", "adopttrial", "usetrial", "endtrial", "invite", "join", "doctor", "back"} {
+		delete(all, name) // see TestPageLeadsFromGlanceToClusterAndBack
+	}
 	n := testenv.Glimpse(t)
 	for name, commands := range all {
 		t.Run(name, func(t *testing.T) {
