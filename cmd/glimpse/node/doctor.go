@@ -55,13 +55,24 @@ func (c *OpsClient) Settings(ctx context.Context) (s Settings, err error) {
 
 // Examine lets all nodes run the checks of glimpse doctor, and compare themselves. An error leaves the report incomplete.
 func (c *OpsClient) Examine(ctx context.Context) (r doctor.Report, err error) {
+	ctx, cancel := context.WithTimeout(ctx, doctor.ClusterTime)
+	defer cancel()
 	var compared diagnosis.Result
 	var comparing errgroup.Group
 	comparing.Go(func() (err error) { compared, err = c.Diagnose(ctx); return err })
 	err = c.callWithin(ctx, doctor.ClusterTime, http.MethodPost, doctorPath, struct{}{}, &r)
 	err = cmp.Or(err, comparing.Wait())
+	if slices.ContainsFunc(compared.Problems, isSilence) { // the checks themselves can make a busy node answer late
+		if again, err := c.Diagnose(ctx); err == nil {
+			compared = again
+		}
+	}
 	r.AddDiagnosis(compared)
 	return r, err
+}
+
+func isSilence(p diagnosis.Problem) bool {
+	return p.Kind == diagnosis.NodeSilent || p.Kind == diagnosis.PathBlocked
 }
 
 // examiner answers the questions of glimpse doctor on a running node.

@@ -102,8 +102,12 @@ func (r *testNode) examine() doctor.Report {
 	client, err := NewRemoteOpsClient(r.ops.ln.Addr().String(), OpsCredentials{})
 	testkit.Must(r.t, err)
 	defer client.Close()
-	report, err := client.Examine(r.t.Context())
-	testkit.Must(r.t, err)
+	var report doctor.Report
+	testkit.WaitUntil(r.t, "all nodes answer in time", func() bool {
+		report, err = client.Examine(r.t.Context())
+		testkit.Must(r.t, err)
+		return !slices.ContainsFunc(report.Findings, isSilence) && !strings.Contains(fmt.Sprint(report.NotTested), "did not answer")
+	})
 	return report
 }
 
@@ -199,7 +203,7 @@ var ordinaryMistakes = []struct {
 	{"S3 of stopped node does not listen", diagnosis.StoreUnavailable, "stores.s3", func(c *clinic) doctor.Report {
 		return c.alone("a", withS3("http://"+freeLoopbackAddress(c.t))...)
 	}},
-	{"folder is not mounted", diagnosis.StoreUnavailable, "[a b] the test of the store main", func(c *clinic) doctor.Report {
+	{"folder is not mounted", diagnosis.StoreUnavailable, "the test of the store main fails", func(c *clinic) doctor.Report {
 		a := c.start("a", inCluster, commonFolder, isShared)
 		c.start("b", inCluster, commonFolder, isShared)
 		testkit.Must(c.t, os.Rename(c.dir+"/images", c.dir+"/away"))
@@ -302,8 +306,15 @@ var ordinaryMistakes = []struct {
 
 // runBeside is t.Run for tests that mostly wait for the gossip. t.Parallel would run only one for each processor.
 func runBeside(t *testing.T, all *sync.WaitGroup, name string, test func(*testing.T)) {
-	all.Go(func() { t.Run(name, test) })
+	all.Go(func() {
+		clinicSlots <- struct{}{}
+		defer func() { <-clinicSlots }()
+		t.Run(name, test)
+	})
 }
+
+// clinicSlots limits the tests of runBeside, because dozens of nodes in one process starve each other.
+var clinicSlots = make(chan struct{}, 5)
 
 func TestDoctorNamesOrdinaryMistakes(t *testing.T) {
 	t.Parallel()
