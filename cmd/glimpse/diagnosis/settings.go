@@ -254,7 +254,6 @@ func (l *settingList) addStores() (all []StoreFacts) {
 		}
 		l.add(key+"read_only", zone, oc.ReadOnly)
 		l.add(key+"weight", zone, oc.Weight)
-		l.add(key+"keep", "", oc.Keep)
 		l.add(key+"store_as", "", oc.StoreAs)
 		if oc.StoreAs == "raw" {
 			l.add(key+"raw_max_size", "", oc.RawMaxSize)
