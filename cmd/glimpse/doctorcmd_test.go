@@ -13,6 +13,7 @@ import (
 )
 
 func TestDoctorAndConfigWorkWithRunningAndStoppedNode(t *testing.T) {
+	t.Setenv("CGO_ENABLED", "0") // make test-race turns it on, but its tests find no C compiler
 	n := testenv.Glimpse(t, "log.format=json")
 	file := filepath.Join(t.TempDir(), "glimpse.yaml")
 	testkit.Must(t, os.WriteFile(file, []byte("data_dir: "+n.Dir+"\nlisten: {api: "+n.API+", ops: "+n.Ops+"}"), 0o600))
