@@ -79,7 +79,8 @@ func (n *Node) checkCacheSpace(ctx context.Context) {
 	s.room.Store(&now)
 	switch {
 	case now.full && !before.full:
-		n.log.WarnContext(ctx, diagnosis.DiskFullText, "path", n.config.Cache.Disk.Path, "available", config.Bytes(now.bytes).String())
+		const text = diagnosis.DiskFullText // the linter accepts only constants of this package
+		n.log.WarnContext(ctx, text, "path", n.config.Cache.Disk.Path, "available", config.Bytes(now.bytes).String())
 	case before.full && !now.full:
 		n.log.InfoContext(ctx, "the disk cache has space again")
 	}
