@@ -16,7 +16,7 @@ const rowsAboutImages = `SELECT COALESCE(SUM(rows_read), 0) FROM information_sch
 	WHERE table_schema = DATABASE() AND (table_name = 'images' OR table_name IN
 		(SELECT table_name FROM information_schema.columns WHERE table_schema = DATABASE() AND column_name = 'image_id'))`
 
-// measureIdleRows counts what nodes read when the rules have nothing to do.
+// measureIdleRows counts the database rows that nodes read while no copy is missing.
 func (c *siteCloud) measureIdleRows() {
 	db, err := openRegistry(c.zones.DSN)
 	c.check(err)

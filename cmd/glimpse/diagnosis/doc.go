@@ -1,9 +1,9 @@
 // Package diagnosis finds what an operator must repair. The status page, glimpse top, glimpse doctor and the alerts share its
 // type Problem.
 //
-//	State.Problems   what a node sees alone: outages, its disk, certificates, failed services
-//	Comparison       what a node sees beside the others: settings, stores, database, folders, clocks, paths
-//	List             the problems of all nodes, with one entry for each cause
+//	State.Problems   the problems of one node: outages, its disk, certificates, failed services.
+//	Comparison       the differences between nodes: settings, stores, database, folders, clocks, paths.
+//	List             the problems of all nodes, with one entry for each cause.
 //
 // Each node publishes Facts, and compares those of all nodes. So every node has the same differences, and no node leads.
 //

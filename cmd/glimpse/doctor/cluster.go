@@ -129,7 +129,7 @@ func (g *storeGroup) add(m Member, writable bool) {
 	}
 }
 
-// checkSharing compares who sees a new object with what the configuration claims.
+// checkSharing tests that other nodes see a new object exactly if the store is configured as shared.
 func (c Cluster) checkSharing(ctx context.Context, g *storeGroup) (r Report) {
 	what := "whether all nodes see the same objects in the store " + g.ID
 	if len(g.readers) == 0 || g.writer.ID == "" {
