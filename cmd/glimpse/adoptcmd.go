@@ -21,6 +21,7 @@ import (
 	"glimpse/cmd/glimpse/adopt"
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/node"
 	"glimpse/cmd/glimpse/osloconfig"
 
@@ -156,7 +157,7 @@ type adoptReport struct {
 
 func (r *adoptReport) check(ctx context.Context, path string, a adoptCmd) {
 	c, invalid := r.result.Config(path)
-	var found node.GlanceCheck
+	var found doctor.GlanceCheck
 	if t := c.Cluster.TLS; t.Cert != "" && !exists(t.Cert) { // that command needs the file that this one writes
 		c.Cluster.TLS = config.ClusterTLS{}
 		fmt.Fprintln(r, "the node has no certificate yet: run glimpse cluster cert before its start")

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/node"
 	"glimpse/registry/pause"
 
@@ -144,7 +145,7 @@ disk cache:    %s in %s, verify %s
 	return err
 }
 
-func printTests(out io.Writer, tests node.ServiceTests) {
+func printTests(out io.Writer, tests doctor.ServiceTests) {
 	for _, t := range tests {
 		fmt.Fprintf(out, "%-14s %s\n", t.Result+":", t.Text)
 	}

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/node"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
@@ -220,7 +221,7 @@ func describeCheck(st origin.Store, err error) string {
 	switch {
 	case err != nil:
 		return err.Error()
-	case node.IsWritable(st):
+	case doctor.IsWritable(st):
 		return "written, read, deleted"
 	}
 	return "read-only: one image was read, if the store has any"

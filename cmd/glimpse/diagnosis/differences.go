@@ -120,7 +120,7 @@ func compareStores(nodes []sample) (all []Problem) {
 	used := map[string]StoreFacts{}
 	for _, n := range nodes {
 		for _, st := range n.Stores {
-			if n.reads(st.Zone) || st.Zone != "" {
+			if n.Reads(st.Zone) || st.Zone != "" {
 				used[st.ID] = st
 			}
 		}
@@ -130,7 +130,7 @@ func compareStores(nodes []sample) (all []Problem) {
 		for _, n := range nodes {
 			if _, ok := n.store(id); ok {
 				have = append(have, n)
-			} else if n.reads(used[id].Zone) {
+			} else if n.Reads(used[id].Zone) {
 				lack = append(lack, n)
 			}
 		}
@@ -157,7 +157,7 @@ func compareStores(nodes []sample) (all []Problem) {
 // findOtherID returns the id under which only the node that lacks a store has the same place.
 func findOtherID(st StoreFacts, has, lacks sample) (string, bool) {
 	for _, other := range lacks.Stores {
-		if _, known := has.store(other.ID); !known && other.Place == st.Place && other.Zone == st.Zone && has.reads(st.Zone) {
+		if _, known := has.store(other.ID); !known && other.Place == st.Place && other.Zone == st.Zone && has.Reads(st.Zone) {
 			return other.ID, true
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"time"
+
+	"glimpse/cmd/glimpse/config"
 )
 
 // Facts are what a node tells the others for a comparison. Nodes of different versions exchange them as JSON. They contain
@@ -65,8 +67,13 @@ type Member struct {
 	Client, Edge   bool
 }
 
-// reads reports whether the node needs the stores of a zone in its configuration.
-func (m Member) reads(zone string) bool {
+// MemberOf returns the place of the node with this configuration in its cluster.
+func MemberOf(c config.Config) Member {
+	return Member{Zone: c.Node.Zone, Edge: c.Cluster.Edge, Client: c.Node.Role == "client"}
+}
+
+// Reads reports whether the node needs the stores of a zone in its configuration.
+func (m Member) Reads(zone string) bool {
 	return !m.Client && (zone == "" && !m.Edge || zone != "" && zone == m.Zone)
 }
 

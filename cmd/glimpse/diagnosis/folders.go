@@ -44,10 +44,9 @@ type observer struct {
 
 func newObserver(c config.Config, stores []origin.Store, db Database) *observer {
 	o := &observer{database: db, wake: make(chan struct{}, 1), done: make(chan struct{})}
-	self := Member{Zone: c.Node.Zone, Edge: c.Cluster.Edge, Client: c.Node.Role == "client"}
-	configs := decodeStores(c)
+	configs := DecodeStores(c)
 	for _, st := range stores {
-		if st.Type == "file" && !st.Unshared && self.reads(st.Zone) && c.IsClustered() {
+		if st.Type == "file" && !st.Unshared && MemberOf(c).Reads(st.Zone) && c.IsClustered() {
 			o.folders = append(o.folders, sharedFolder{st, configs[st.ID].Place().Folders})
 		}
 	}

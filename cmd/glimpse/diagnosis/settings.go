@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"glimpse/backends/open"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/imageschema"
 	"glimpse/proxy/policy"
@@ -211,20 +210,9 @@ func publicEndpoint(address string) string {
 	return u.Scheme + "://" + host + strings.TrimRight(u.Path, "/")
 }
 
-// decodeStores returns the stores of a node that runs, so they are valid.
-func decodeStores(c config.Config) map[string]open.Config {
-	stores := map[string]open.Config{}
-	for id, keys := range c.Stores {
-		if oc, err := open.Decode(id, keys, open.Dirs{Data: c.DataDir, Config: c.FilesDir()}); err == nil {
-			stores[id] = oc
-		}
-	}
-	return stores
-}
-
 // addStores adds the settings of the stores that the node reads. Credentials and the addresses of servers may differ.
 func (l *settingList) addStores() (all []StoreFacts) {
-	c, stores := l.Config, decodeStores(l.Config)
+	c, stores := l.Config, DecodeStores(l.Config)
 	self, zone := Member{Zone: c.Node.Zone, Edge: c.Cluster.Edge}, "zone "+c.Node.Zone
 	for _, id := range slices.Sorted(maps.Keys(stores)) {
 		oc, key := stores[id], "stores."+id+"."
@@ -234,7 +222,7 @@ func (l *settingList) addStores() (all []StoreFacts) {
 		}
 		where := fmt.Sprint(oc.Type, place.Container, format(reflect.ValueOf(place.Folders)))
 		all = append(all, StoreFacts{ID: id, Zone: oc.Zone, Place: digest(nil, where)})
-		if !self.reads(oc.Zone) {
+		if !self.Reads(oc.Zone) {
 			continue
 		}
 		if oc.Zone == "" { // the records of the stores with a zone show these differences at once

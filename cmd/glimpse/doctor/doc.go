@@ -3,6 +3,9 @@
 // The command asks one node, and Cluster.Examine on this node asks all nodes to run their checks. Then one node for each store
 // writes an object, and the others look for it (cluster.go). On a hypervisor, the command acts as Nova (hypervisor.go).
 //
+// The checks reach a node only through Parts and Node, which package node fills. Parts.Check (glimpse serve --check),
+// Parts.CheckGlance (glimpse adopt) and CheckStore (glimpse store check) also serve their own commands.
+//
 // Guarantees:
 //   - Run returns in time, whatever hangs. A check that hangs is a finding, and hides no other check.
 //   - What can't be tested is no finding.

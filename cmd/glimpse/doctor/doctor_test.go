@@ -71,7 +71,7 @@ func TestObjectHasTimeToAppearOnNetworkFileSystem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for lag, want := range map[time.Duration]Sighting{20 * time.Second: Seen, time.Hour: Unseen} {
 			begin := time.Now()
-			if got := Look(t.Context(), true, func(context.Context) error {
+			if got := awaitObject(t.Context(), true, func(context.Context) error {
 				if time.Since(begin) < lag {
 					return backends.ErrNotFound
 				}
@@ -80,7 +80,7 @@ func TestObjectHasTimeToAppearOnNetworkFileSystem(t *testing.T) {
 				t.Errorf("lag of %s: %s after %s", lag, got, time.Since(begin))
 			}
 		}
-		if got := Look(t.Context(), true, func(context.Context) error { return backends.ErrUnavailable }); got != Unknown {
+		if got := awaitObject(t.Context(), true, func(context.Context) error { return backends.ErrUnavailable }); got != Unknown {
 			t.Errorf("outage: %s", got)
 		}
 	})

@@ -36,8 +36,8 @@ const (
 	Unknown Sighting = "unknown"
 )
 
-// AskReaders returns the sighting of each reader.
-func (c Cluster) AskReaders(ctx context.Context, readers []Member, p Probe) []Sighting {
+// askReaders returns the sighting of each reader.
+func (c Cluster) askReaders(ctx context.Context, readers []Member, p Probe) []Sighting {
 	ctx, cancel := context.WithTimeout(ctx, lookTime+graceTime)
 	defer cancel()
 	return each(readers, func(m Member) (s Sighting) {
@@ -50,8 +50,8 @@ func (c Cluster) AskReaders(ctx context.Context, readers []Member, p Probe) []Si
 
 const lookInterval = 500 * time.Millisecond
 
-// Look calls stat until it finds the object. If the view of this node can be out of date, the object has lookTime to appear.
-func Look(ctx context.Context, mayLag bool, stat func(context.Context) error) Sighting {
+// awaitObject calls stat until it finds the object. If the view of this node can be out of date, the object has lookTime to appear.
+func awaitObject(ctx context.Context, mayLag bool, stat func(context.Context) error) Sighting {
 	for end := time.Now().Add(lookTime - lookInterval); ; {
 		switch err := stat(ctx); {
 		case err == nil:
@@ -75,14 +75,14 @@ var localFileSystems = []uint32{
 	unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.TMPFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC, zfsMagic,
 }
 
-// MayLag reports whether a folder can hide the new files of other machines for a while, as NFS does.
-func MayLag(folder string) bool {
+// hidesNewFiles reports whether a folder can hide the new files of other machines for a while, as NFS does.
+func hidesNewFiles(folder string) bool {
 	var st unix.Statfs_t
 	return unix.Statfs(folder, &st) != nil || !slices.Contains(localFileSystems, uint32(st.Type))
 }
 
-// Refresh makes an NFS client compare its cache of a folder with the server. Without that, it may wait for a minute.
-func Refresh(folder string) {
+// refresh makes an NFS client compare its cache of a folder with the server. Without that, it may wait for a minute.
+func refresh(folder string) {
 	if f, err := os.Open(folder); err == nil { // the next use of the folder has the same error
 		_ = f.Close()
 	}

@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"maps"
-	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
@@ -20,41 +17,51 @@ import (
 	"glimpse/cluster/ca"
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/proxy/identity"
+	"glimpse/cmd/glimpse/doctor"
 	"glimpse/proxy/importing/plugins"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
 	"glimpse/registry/sqlstore"
 
 	"github.com/gofrs/flock"
+	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Check reports every error that would prevent a start with this configuration. It changes nothing and does not disturb a
-// running node. With connect, it also tests the database, Keystone and every store, and writes and deletes a small object
-// in writable stores. It lists these tests, also after errors.
-func Check(ctx context.Context, c config.Config, log *slog.Logger, connect bool) (tests ServiceTests, err error) {
-	errs := []error{c.CheckNames(), checkMachine(ctx, c), checkFolders(c), checkListeners(ctx, c), checkGossipAddress(ctx, c, log)}
-	_, _ = openPolicy(c, log) // logs rules without effect; checkMachine has returned the errors
-	warnOfUnsharedStores(ctx, c, log)
-	warnOfZonedStores(ctx, c, log)
-	warnOfOpenRules(ctx, c, log)
-	warnOfMemoryLimit(ctx, c, log)
-	diagnosis.WarnOfExpiries(ctx, diagnosis.ReadExpiries(c), log)
-	if connect {
-		errs = append(errs, checkServices(ctx, c, log, &tests))
-	} else if c.Registry.Upstream != "" {
-		tests.skip("the upstream service; add --connect")
-	} else {
-		tests.skip("the database, Keystone and the stores; add --connect")
-	}
-	return tests, errors.Join(errs...)
+var parts = doctor.Parts{
+	CheckMachine: checkMachine, Warn: warnOfSettings, DirectObstacle: directObstacle, IsRunning: isLocked,
+	OpenAuth: openAuth, OpenTargets: openTargets, CheckUpstream: checkUpstream, ConnectStores: connectStores,
+	OpenDatabase: func(ctx context.Context, c config.Config, log *slog.Logger) (*sqlstore.DB, error) {
+		if err := requireDatabase(c); err != nil {
+			return nil, err
+		}
+		return openDB(ctx, c, log, nil)
+	},
+	FilesIn: func(ctx context.Context, db *sqlstore.DB, folder string, n int) ([]string, error) {
+		return folderRegistry{registry: db}.Files(ctx, folder, n)
+	},
 }
 
-func warnOfMemoryLimit(ctx context.Context, c config.Config, log *slog.Logger) {
+// Check finds errors without starting a node; see doctor.Parts.Check.
+func Check(ctx context.Context, c config.Config, log *slog.Logger, connect bool) (doctor.ServiceTests, error) {
+	return parts.Check(ctx, c, log, connect)
+}
+
+// CheckGlance examines the services of a Glance; see doctor.Parts.CheckGlance.
+func CheckGlance(ctx context.Context, c config.Config, log *slog.Logger) doctor.GlanceCheck {
+	return parts.CheckGlance(ctx, c, log)
+}
+
+// ExamineAlone runs the checks of glimpse doctor that need no running node.
+func ExamineAlone(ctx context.Context, c config.Config) doctor.Report {
+	return parts.ExamineAlone(ctx, c, nodeName(c))
+}
+
+func warnOfSettings(ctx context.Context, c config.Config, mistakes, choices *slog.Logger) {
+	_, _ = openPolicy(c, mistakes) // logs rules without effect; checkMachine returns the errors
+	warnOfOpenRules(ctx, c, choices)
 	if heap, err := heapLimit(c.Cache.Memory.Size); err == nil { // checkMachine has returned the error
 		isEnough := func(buffers int64) bool { return buffers >= cachestore.MinBuffers*chunk.DefaultGeometry.ChunkSize }
-		fitIntoOwnCgroup(ctx, memoryPlan{int64(c.Cache.Memory.Size), heap}, isEnough, log)
+		fitIntoOwnCgroup(ctx, memoryPlan{int64(c.Cache.Memory.Size), heap}, isEnough, mistakes)
 	}
 }
 
@@ -122,23 +129,6 @@ func checkStores(ctx context.Context, c config.Config) error {
 	return errors.Join(errs...)
 }
 
-// checkFolders checks the folders of file stores. A node also starts without them, and answers 503 for their images.
-func checkFolders(c config.Config) error {
-	var errs []error
-	for id, keys := range c.Stores {
-		oc, err := open.Decode(id, keys, open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
-		if err != nil {
-			continue // checkStores reports it
-		}
-		if f, ok := oc.Driver.(*open.File); ok {
-			if err := f.CheckFolders(oc.ReadOnly); err != nil {
-				errs = append(errs, fmt.Errorf("stores.%s: %w", id, err))
-			}
-		}
-	}
-	return errors.Join(errs...)
-}
-
 // checkAuth checks the policy, the Keystone settings and the certificates of signed images.
 func checkAuth(ctx context.Context, c config.Config) error {
 	_, perr := openPolicy(c, slog.New(slog.DiscardHandler))
@@ -151,37 +141,6 @@ func checkAuth(ctx context.Context, c config.Config) error {
 	return errors.Join(perr, err, cerr, n.close(ctx))
 }
 
-// checkListeners opens each address for a moment. A node with this data_dir may use them already.
-func checkListeners(ctx context.Context, c config.Config) error {
-	runs := isLocked(c.DataDir)
-	var errs []error
-	if path, unix := c.OpsSocket(); unix {
-		if err := file.CheckFolderAccess(filepath.Dir(path), true); err != nil {
-			errs = append(errs, fmt.Errorf("listen.ops: %w", err))
-		}
-	}
-	for _, l := range c.Listeners() {
-		ln, err := new(net.ListenConfig).Listen(ctx, "tcp", l.Address)
-		if err == nil {
-			err = ln.Close()
-		}
-		if err != nil && !(runs && errors.Is(err, syscall.EADDRINUSE)) {
-			errs = append(errs, fmt.Errorf("%s: %w", l.Key, err))
-		}
-	}
-	return errors.Join(errs...)
-}
-
-// checkGossipAddress warns if only the database could tell the node which of its addresses the others reach.
-func checkGossipAddress(ctx context.Context, c config.Config, log *slog.Logger) error {
-	if !c.IsClustered() {
-		return nil
-	}
-	gossip := membership.Config{Bind: c.Listen.Gossip, Advertise: c.Cluster.Advertise.Gossip, Join: c.Cluster.Join, Log: log}
-	_, err := membership.ChooseAddress(ctx, gossip)
-	return err
-}
-
 // isLocked reports whether a node runs with this data folder.
 func isLocked(dataDir string) bool {
 	l := flock.New(LockFile(dataDir), flock.SetFlag(syscall.O_RDONLY))
@@ -190,67 +149,28 @@ func isLocked(dataDir string) bool {
 	return err == nil && !free
 }
 
-// checkServices tests the database, Keystone and every store. It continues after errors.
-func checkServices(ctx context.Context, c config.Config, log *slog.Logger, tests *ServiceTests) (err error) {
+// newCheckNode returns a node that only opens parts for a check.
+func newCheckNode(c config.Config, log *slog.Logger) *Node {
+	settings := clusterSettings{geometry: chunk.DefaultGeometry}
+	return &Node{config: c, log: log, id: "check", metrics: newMetrics(prometheus.NewRegistry()), settings: settings}
+}
+
+func checkUpstream(ctx context.Context, c config.Config, log *slog.Logger) error {
 	n := newCheckNode(c, log)
-	defer func() { err = errors.Join(err, n.close(ctx)) }()
-	defer tests.skipOthers(c)
-	if c.Registry.Upstream != "" {
-		//mutate:replace cmd/glimpse.TestCheckLeavesDataFolderAsItIs "" => filepath.Join(c.DataDir, "upstream-images")
-		u, err := openUpstream(n, "")
-		if err == nil {
-			err = u.Check(ctx)
-		}
-		return tests.record("upstream service", "answers like an Image service", err)
+	//mutate:replace cmd/glimpse.TestCheckLeavesDataFolderAsItIs "" => filepath.Join(c.DataDir, "upstream-images")
+	u, err := openUpstream(n, "")
+	if err == nil {
+		err = u.Check(ctx)
 	}
-	dbErr := checkDatabase(ctx, n, tests)
-	if dbErr != nil {
-		dbErr = fmt.Errorf("registry.url: %w", dbErr)
-	}
-	errs := []error{dbErr, checkKeystone(ctx, c, log, tests)}
-	if c.API.UseKeystoneLimits {
-		errs = append(errs, tests.record("Keystone's limits", "read them", checkKeystoneLimits(ctx, c)))
-	}
-	return errors.Join(append(errs, connectStores(ctx, n, tests))...)
-}
-
-// checkDatabase leaves n.db nil if Glimpse's tables are missing: the first start of a node creates them.
-func checkDatabase(ctx context.Context, n *Node, tests *ServiceTests) error {
-	if path, ok := sqlstore.SQLitePath(n.config.Registry.URL.Reveal()); ok {
-		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-			tests.skip("database: the first start creates its file")
-			return nil
-		}
-	}
-	db, err := openDB(ctx, n.config, n.log, nil)
-	if err != nil {
-		return tests.record("database", "", err)
-	}
-	n.onClose(func(context.Context) error { return db.Close() })
-	synced, err := db.CheckSchema(ctx)
-	if err != nil || !synced {
-		return tests.record("database", "connected; the first start creates the tables of Glimpse", err)
-	}
-	n.db = db
-	return tests.record("database", "connected and checked the schema", db.ReadEarlierSchema(ctx))
-}
-
-func checkKeystone(ctx context.Context, c config.Config, log *slog.Logger, tests *ServiceTests) error {
-	auth, err := openAuth(ctx, c, log)
-	if err != nil {
-		return nil //nolint:nilerr // checkMachine reports it
-	}
-	if k, ok := auth.(*identity.KeystoneAuth); ok {
-		if err = tests.record("Keystone", "logged in as the service user", k.CheckLogin(ctx)); err != nil {
-			err = fmt.Errorf("auth.keystone: %w", err)
-		}
-	}
-	return errors.Join(err, auth.Close())
+	return errors.Join(err, n.close(ctx))
 }
 
 // connectStores runs the test of "glimpse store check" on each store, except on file stores before the first start of a
 // node: the database does not know their folders yet, and checkMachine checks them.
-func connectStores(ctx context.Context, n *Node, tests *ServiceTests) (err error) {
+func connectStores(ctx context.Context, c config.Config, db *sqlstore.DB, log *slog.Logger, tests *doctor.ServiceTests) (err error) {
+	n := newCheckNode(c, log)
+	n.db = db
+	defer func() { err = errors.Join(err, n.close(ctx)) }()
 	if n.id, err = readNodeID(n.config.DataDir); err != nil {
 		return nil //nolint:nilerr // checkMachine reports it
 	}
@@ -263,12 +183,12 @@ func connectStores(ctx context.Context, n *Node, tests *ServiceTests) (err error
 	var stores []origin.Store
 	for _, store := range slices.Sorted(maps.Keys(n.config.Stores)) {
 		if n.config.Stores[store]["type"] == "file" && (n.db == nil || n.id == "") {
-			tests.skip("store " + store + ": a folder is tested only with the database, after the first start of the node")
+			tests.Skip("store " + store + ": a folder is tested only with the database, after the first start of the node")
 			continue
 		}
 		st, err := n.openStore(ctx, store)
 		if err != nil {
-			errs = append(errs, tests.record("store "+store, "", err))
+			errs = append(errs, tests.Record("store "+store, "", err))
 			continue
 		}
 		stores = append(stores, st)
@@ -280,15 +200,15 @@ func connectStores(ctx context.Context, n *Node, tests *ServiceTests) (err error
 		}
 	}
 	for _, st := range stores {
-		if n.db == nil && !IsWritable(st) {
-			tests.skip("store " + st.ID + ": it is read-only, and no image is known without the database")
+		if n.db == nil && !doctor.IsWritable(st) {
+			tests.Skip("store " + st.ID + ": it is read-only, and no image is known without the database")
 			continue
 		}
 		done := "wrote, read and deleted an object"
-		if !IsWritable(st) {
+		if !doctor.IsWritable(st) {
 			done = "read an image, if the store has one"
 		}
-		if _, err := w.CheckStore(ctx, st); tests.record("store "+st.ID, done, err) != nil {
+		if _, err := w.CheckStore(ctx, st); tests.Record("store "+st.ID, done, err) != nil {
 			errs = append(errs, fmt.Errorf("stores.%s: %w", st.ID, err))
 		}
 	}

@@ -24,9 +24,8 @@ const (
 // newComparison connects the node with package diagnosis.
 func newComparison(n *Node) *diagnosis.Comparison {
 	c, cl := n.config, n.cluster
-	self := diagnosis.Member{
-		ID: n.id, Name: cmp.Or(nodeName(c), n.id), Zone: c.Node.Zone, Client: c.Node.Role == "client", Edge: c.Cluster.Edge,
-	}
+	self := diagnosis.MemberOf(c)
+	self.ID, self.Name = n.id, cmp.Or(nodeName(c), n.id)
 	node := diagnosis.Node{
 		Self: self, Stores: n.stores, Log: n.log, Members: cl.comparedMembers, Knows: cl.knows,
 		Ask: func(ctx context.Context, id string, question []byte) ([]byte, error) {

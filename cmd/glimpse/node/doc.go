@@ -6,8 +6,8 @@
 // stands in front of another Image service (upstream.go). New shows the steps of both. All other code
 // works for both kinds.
 //
-// The commands also use Check, which finds errors without starting a node, StoreAdmin for the image
-// stores, and OpsClient for the operator API of a running node.
+// The commands also use StoreAdmin for the image stores, and OpsClient for the operator API of a running
+// node. The packages diagnosis and doctor judge a node: problems.go, diagnose.go, check.go and doctor.go connect them.
 //
 // Guarantees:
 //

@@ -5,15 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"log/slog"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/doctor"
-	"glimpse/proxy/identity"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -75,32 +74,50 @@ func isSilence(p diagnosis.Problem) bool {
 	return p.Kind == diagnosis.NodeSilent || p.Kind == diagnosis.PathBlocked
 }
 
-// examiner answers the questions of glimpse doctor on a running node.
-type examiner struct {
-	*Node
-	admin *StoreAdmin // nil: the node is in front of another Image service
-}
-
 func (s *imageService) openDoctor(context.Context) error {
-	examiner{s.Node, &StoreAdmin{s.operations, s.origin, s.db, s.Node}}.register()
+	s.registerDoctor(&StoreAdmin{s.operations, s.origin, s.db, s.Node})
 	return nil
 }
 
 func (u *upstreamCache) openDoctor(context.Context) error {
-	examiner{Node: u.Node}.register()
+	u.registerDoctor(nil)
 	return nil
 }
 
-func (e examiner) register() {
-	addQuestion(e.Node, doctor.ExamineTopic, e.examine)
-	addQuestion(e.Node, doctor.ShareTopic, e.share)
-	addQuestion(e.Node, doctor.LookTopic, e.look)
-	e.opsRoutes = append(e.opsRoutes, func(mux *http.ServeMux) {
-		handleCommand(mux, doctorPath, func(ctx context.Context, _ struct{}) (any, error) { return e.allNodes().Examine(ctx), nil })
+// registerDoctor answers the questions of glimpse doctor. admin is nil in front of another Image service.
+func (n *Node) registerDoctor(admin *StoreAdmin) {
+	addQuestion(n, doctor.ExamineTopic, func(ctx context.Context, _ struct{}) (doctor.Examination, error) {
+		return n.forDoctor(admin).Examine(ctx), nil
+	})
+	addQuestion(n, doctor.ShareTopic, func(ctx context.Context, q doctor.ShareRequest) ([]doctor.Sighting, error) {
+		return n.forDoctor(admin).Share(ctx, q)
+	})
+	addQuestion(n, doctor.LookTopic, func(ctx context.Context, p doctor.Probe) (doctor.Sighting, error) {
+		return n.forDoctor(admin).Look(ctx, p)
+	})
+	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) {
+		handleCommand(mux, doctorPath, func(ctx context.Context, _ struct{}) (any, error) { return n.allNodes().Examine(ctx), nil })
 		handleCommand(mux, settingsPath, func(context.Context, struct{}) (any, error) {
-			return Settings{true, e.id, e.config.DataDir, e.config.File, e.config.Effective(*e.latestConfig.Load())}, nil
+			return Settings{true, n.id, n.config.DataDir, n.config.File, n.config.Effective(*n.latestConfig.Load())}, nil
 		})
 	})
+}
+
+func (n *Node) forDoctor(admin *StoreAdmin) doctor.Node {
+	d := doctor.Node{
+		Parts: parts, ID: n.id, Config: n.config, Latest: *n.latestConfig.Load(), Load: n.reloader.Load, Cluster: n.allNodes(),
+		Targets: n.directTargets(), Offer: n.offerDownloads, Stores: n.stores, HasNodes: n.hasNodes,
+	}
+	_, d.TLSAddress = directAddresses(n.config, n.gossipHost())
+	d.CheckWeight = func(log *slog.Logger) {
+		if n.cluster != nil {
+			(&weightCheck{numbered: d.Latest.Node.Weight.IsNumber(), log: log}).check(n.id, n.cluster.members.Placement())
+		}
+	}
+	if admin != nil {
+		d.DB, d.FindImage = n.db, admin.findImageIn
+	}
+	return d
 }
 
 func addQuestion[Q, A any](n *Node, topic string, answer func(context.Context, Q) (A, error)) {
@@ -117,44 +134,15 @@ func addQuestion[Q, A any](n *Node, topic string, answer func(context.Context, Q
 	}
 }
 
-func (e examiner) allNodes() doctor.Cluster {
-	c := doctor.Cluster{Ask: e.askNode, Members: []doctor.Member{{ID: e.id, Name: cmp.Or(nodeName(e.config), e.id)}}}
-	if e.cluster != nil {
-		for _, m := range e.cluster.members.Placement().Nodes() {
-			if m.ID != e.id {
+func (n *Node) allNodes() doctor.Cluster {
+	c := doctor.Cluster{Ask: n.askNode, Members: []doctor.Member{{ID: n.id, Name: cmp.Or(nodeName(n.config), n.id)}}}
+	if n.cluster != nil {
+		for _, m := range n.cluster.members.Placement().Nodes() {
+			if m.ID != n.id {
 				c.Members = append(c.Members, doctor.Member{ID: m.ID, Name: cmp.Or(m.Name, m.ID)})
 			}
 		}
 	}
 	slices.SortStableFunc(c.Members[1:], func(a, b doctor.Member) int { return strings.Compare(a.Name, b.Name) })
 	return c
-}
-
-func (e examiner) examine(ctx context.Context, _ struct{}) (doctor.Examination, error) {
-	c := *e.latestConfig.Load()
-	var mu sync.Mutex // an abandoned check can end later
-	var working []doctor.WorkingStore
-	var login doctor.Login
-	checks := append(commonChecks(c, func(user identity.Identity) {
-		mu.Lock()
-		defer mu.Unlock()
-		login = doctor.Login{Project: user.ProjectDomainID + "/" + user.ProjectName, ProjectID: user.ProjectID}
-	}), e.checkNextStart(), e.checkDirect())
-	if e.admin != nil {
-		checks = append(checks, databaseCheck(e.checkRecords))
-		for _, st := range e.stores {
-			checks = append(checks, storeCheck(st.ID, func(ctx context.Context, r *doctor.Report) error {
-				works, err := e.checkStore(ctx, st, r)
-				if mu.Lock(); works {
-					working = append(working, doctor.WorkingStore{ID: st.ID, Unshared: st.Unshared, Writable: IsWritable(st)})
-				}
-				mu.Unlock()
-				return err
-			}))
-		}
-	}
-	report := doctor.Run(ctx, doctor.CheckTime, checks...)
-	mu.Lock()
-	defer mu.Unlock()
-	return doctor.Examination{Report: report, Stores: slices.Clone(working), Login: login}, nil
 }

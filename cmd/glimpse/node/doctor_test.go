@@ -19,6 +19,8 @@ import (
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/registry/sqlstore/sqltest"
+
+	"github.com/google/uuid"
 )
 
 // clinic runs nodes with one SQLite database in this process. In their settings, DIR is a common folder.
@@ -327,13 +329,13 @@ func TestDoctorNamesOrdinaryMistakes(t *testing.T) {
 
 func TestCopyOfFolderLacksNewObject(t *testing.T) {
 	c := newClinic(t)
-	key, _ := newProbeKey()
-	e, p := examiner{Node: c.start("a", commonFolder, isShared).Node}, doctor.Probe{Store: "main", Key: key, Folder: c.dir + "/images"}
-	if s, err := e.look(t.Context(), p); s != doctor.Unseen {
+	key := uuid.NewString() + "-" + strings.Repeat("0", 32)
+	e, p := c.start("a", commonFolder, isShared).forDoctor(nil), doctor.Probe{Store: "main", Key: key, Folder: c.dir + "/images"}
+	if s, err := e.Look(t.Context(), p); s != doctor.Unseen {
 		t.Error(s, err)
 	}
 	c.write("images/"+key, "")
-	if s, err := e.look(t.Context(), p); s != doctor.Seen {
+	if s, err := e.Look(t.Context(), p); s != doctor.Seen {
 		t.Error(s, err)
 	}
 }
@@ -405,7 +407,7 @@ func TestDoctorWritesNothingInTrialsAndReadOnlyStores(t *testing.T) {
 		past := time.Unix(1e9, 0)
 		testkit.Must(t, os.Chtimes(c.dir+"/images", past, past))
 		r := a.examine()
-		_, err := examiner{Node: a.Node}.share(t.Context(), doctor.ShareRequest{Store: "main"})
+		_, err := a.forDoctor(nil).Share(t.Context(), doctor.ShareRequest{Store: "main"})
 		info, statErr := os.Stat(c.dir + "/images")
 		testkit.Must(t, statErr)
 		if err == nil || !info.ModTime().Equal(past) || !strings.Contains(fmt.Sprint(r.NotTested), "same objects in the store main") {

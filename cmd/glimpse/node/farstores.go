@@ -11,6 +11,7 @@ import (
 	"glimpse/cluster/ca"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
+	"glimpse/cmd/glimpse/doctor"
 	"glimpse/proxy/farstore"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
@@ -35,7 +36,7 @@ func (t *storeTasks) SweepHere(ctx context.Context, store string, idle time.Dura
 	return t.admin.SweepHere(ctx, store, idle)
 }
 
-func (t *storeTasks) CheckHere(ctx context.Context, st origin.Store) (StoreReport, error) {
+func (t *storeTasks) CheckHere(ctx context.Context, st origin.Store) (doctor.StoreReport, error) {
 	return t.admin.CheckStore(ctx, st)
 }
 

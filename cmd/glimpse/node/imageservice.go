@@ -9,6 +9,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/vfs"
 	"glimpse/cluster"
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/proxy"
 	"glimpse/proxy/auditing"
 	"glimpse/proxy/caching"
@@ -50,7 +51,7 @@ func (s *imageService) openRecords(context.Context) error {
 	s.records = registry.NewRecordCache(s.db, c)
 	s.registry = s.records.WithInvalidation(s.db)
 	s.onClose(func(context.Context) error { s.disks.Close(); s.records.Close(); return nil })
-	s.background = append(s.background, func(ctx context.Context) { logMissingStores(ctx, s.config, s.db, s.log) })
+	s.background = append(s.background, func(ctx context.Context) { diagnosis.LogMissingStores(ctx, s.config, s.db, s.log) })
 	return nil
 }
 

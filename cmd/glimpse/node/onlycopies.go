@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
@@ -11,9 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/backends/open"
 	"glimpse/cluster/placement"
-	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/proxy/consistency"
 	"glimpse/proxy/origin"
 	"glimpse/registry/pause"
@@ -37,30 +35,12 @@ type ownFiles struct {
 }
 
 func newOwnFiles(n *Node, stores *origin.Stores) *ownFiles {
-	if len(unsharedStores(n.config)) == 0 {
+	if len(diagnosis.UnsharedStores(n.config)) == 0 {
 		return nil
 	}
 	f := &ownFiles{node: n, stores: stores}
 	n.background = append(n.background, f.watch)
 	return f
-}
-
-// unsharedStores returns the ids of the stores in which each node has its own files.
-func unsharedStores(c config.Config) (ids []string) {
-	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
-		if oc, err := open.Decode(id, c.Stores[id], open.Dirs{Data: c.DataDir, Config: c.FilesDir()}); err == nil && oc.IsNodeLocal() {
-			ids = append(ids, id)
-		}
-	}
-	return ids
-}
-
-// warnOfUnsharedStores is a part of Check. Such a store is the default, so operators often have not chosen it.
-func warnOfUnsharedStores(ctx context.Context, c config.Config, log *slog.Logger) {
-	if ids := unsharedStores(c); len(ids) > 0 && c.IsClustered() {
-		log.WarnContext(ctx, "these stores are not shared: an image in them is on one node only, and is unavailable while this node does not run. "+
-			"Use a store that all nodes reach. If all nodes mount the same folder, set shared: true", "stores", strings.Join(ids, " "))
-	}
 }
 
 // checkDrain returns an error if images would be unavailable after the drain of this node.

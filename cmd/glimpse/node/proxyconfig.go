@@ -111,19 +111,6 @@ func openQuotas(n *Node, r registry.Quotas) (*quota.Service, error) {
 	return quota.New(c), nil
 }
 
-// checkKeystoneLimits reports whether the service user can read limits.
-func checkKeystoneLimits(ctx context.Context, c config.Config) error {
-	if !c.API.UseKeystoneLimits {
-		return nil
-	}
-	limits, err := quota.NewKeystone(c.Auth.Keystone)
-	if err != nil {
-		return err
-	}
-	defer limits.Close()
-	return limits.Check(ctx)
-}
-
 // openImageSchema reads the schemas of image properties. Without a file, Glance's schemas apply.
 func openImageSchema(file string) (*imageschema.Properties, error) {
 	if file == "" {

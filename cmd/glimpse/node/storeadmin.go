@@ -1,22 +1,18 @@
 package node
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"runtime"
 	"slices"
-	"time"
 
 	"glimpse/backends"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/doctor"
 	"glimpse/proxy/consistency"
-	"glimpse/proxy/farstore"
 	"glimpse/proxy/hashing"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
@@ -160,7 +156,7 @@ func (a *StoreAdmin) MissingStores(ctx context.Context) ([]string, error) {
 	if a.node.config.API.SingleStore { // locations contain no store ids
 		return nil, nil
 	}
-	return findMissingStores(ctx, a.node.config, a.DB)
+	return diagnosis.FindMissingStores(ctx, a.node.config, a.DB)
 }
 
 // RequestAudit lets the nodes audit all copies of an image soon, unless the configuration disables audits.
@@ -202,145 +198,29 @@ func (a *StoreAdmin) ForEachImage(ctx context.Context, fn func(image.Image) erro
 	})
 }
 
-// probeSize is the size of the test object: more than a chunk, and no multiple of the block size.
-const probeSize = 5<<20 + 3
-
-// readSize is the number of bytes that the check reads back.
-const readSize = 1 << 20
-
-// checkTime limits the check of a store.
-const checkTime = 2 * time.Minute
-
-// IsWritable reports whether CheckStore can write an object to the store, and delete it again.
-func IsWritable(st origin.Store) bool {
-	return !st.ReadOnly && !st.Backend.Caps().ReadOnly && !backends.KeepsData(st.Backend)
-}
-
-// CheckStore counts unfinished uploads. Then it writes, reads and deletes an object, or reads an image if it can't write.
-func (w *StoreAdmin) CheckStore(ctx context.Context, st origin.Store) (r StoreReport, err error) {
-	ctx, cancel := context.WithTimeout(ctx, checkTime)
-	defer cancel()
-	if far, ok := backends.As[*farstore.Store](st.Backend); ok {
-		r, err = far.Check(ctx)
-		r.Unfinished = cmp.Or(r.Unfinished, "unknown")
-		return r, err
-	}
-	r.Unfinished = "unknown"
-	if st.Backend.Caps().Pending {
-		if err := checkUnfinished(ctx, st, &r); err != nil {
-			return r, err
-		}
-	}
-	if IsWritable(st) {
-		err = roundTrip(ctx, st.Backend)
-	} else {
-		err = w.readAnyImage(ctx, st)
-	}
-	if err == nil {
-		checkList(ctx, st.Backend, &r)
-	}
-	return r, err
+// CheckStore tests a store; see doctor.CheckStore.
+func (a *StoreAdmin) CheckStore(ctx context.Context, st origin.Store) (doctor.StoreReport, error) {
+	return doctor.CheckStore(ctx, st, a.findImageIn)
 }
 
 // errFound ends a search.
 var errFound = errors.New("found")
 
-// searchError is an error of the database, and says nothing about the store.
-type searchError struct{ error }
-
-func (e searchError) Unwrap() error { return e.error }
-
-func (w *StoreAdmin) readAnyImage(ctx context.Context, st origin.Store) error {
-	var at backends.Locator
-	err := w.ForEachImage(ctx, func(m image.Image) error {
-		places := w.Stores().In(m, st.ID)
+// findImageIn is a doctor.FindImage.
+func (a *StoreAdmin) findImageIn(ctx context.Context, store string) (at backends.Locator, found bool, err error) {
+	err = a.ForEachImage(ctx, func(m image.Image) error {
+		places := a.Stores().In(m, store)
 		if len(places) == 0 || m.Size == nil || *m.Size == 0 {
 			return nil
 		}
-		if elsewhere, err := w.Origin.IsOnOtherNode(ctx, places[0]); err != nil || elsewhere {
+		if elsewhere, err := a.Origin.IsOnOtherNode(ctx, places[0]); err != nil || elsewhere {
 			return err
 		}
 		at = origin.Locator(m.ID, places[0])
 		return errFound
 	})
-	if err == nil {
-		return nil
+	if errors.Is(err, errFound) {
+		return at, true, nil
 	}
-	if !errors.Is(err, errFound) {
-		return searchError{err}
-	}
-	_, _, err = readPart(ctx, st.Backend, at, 0)
-	return err
-}
-
-// readPart reads up to readSize bytes of an object. It also returns the size of the object, or -1 if that is unknown.
-func readPart(ctx context.Context, s backends.Store, at backends.Locator, off int64) (data []byte, size int64, err error) {
-	info, err := s.Stat(ctx, at)
-	if err != nil {
-		return nil, -1, fmt.Errorf("stat: %w", err)
-	}
-	r, err := s.Open(ctx, at, info.Validator, off, min(max(info.Size-off, 1), readSize))
-	if err != nil {
-		return nil, info.Size, fmt.Errorf("read: %w", err)
-	}
-	defer r.Close()
-	if data, err = io.ReadAll(io.LimitReader(r, readSize+1)); err != nil {
-		err = fmt.Errorf("read: %w", err)
-	}
-	return data, info.Size, err
-}
-
-func roundTrip(ctx context.Context, s backends.Store) error {
-	data := make([]byte, probeSize)
-	_, _ = rand.Read(data) // never fails
-	key, _ := newProbeKey()
-	return withObject(ctx, s, key, data, func(at backends.Locator) error { return readBack(ctx, s, at, data) })
-}
-
-// withObject writes a test object, calls use, and deletes the object.
-func withObject(ctx context.Context, s backends.Store, key string, data []byte, use func(backends.Locator) error) error {
-	w, err := s.Create(ctx, key, int64(len(data)))
-	if err != nil {
-		return fmt.Errorf("create: %w", err)
-	}
-	if _, err := w.Write(data); err != nil {
-		return errors.Join(fmt.Errorf("write: %w", err), w.Cancel())
-	}
-	at, err := w.Commit(ctx)
-	if err != nil {
-		err = errors.Join(fmt.Errorf("commit: %w", err), w.Cancel())
-		if derr := deleteObject(ctx, s, w.Locator()); derr != nil && !errors.Is(derr, backends.ErrNotFound) {
-			err = errors.Join(err, derr) // the commit may have succeeded without an answer
-		}
-		return err
-	}
-	return errors.Join(use(at), deleteObject(ctx, s, at))
-}
-
-// deleteObject deletes the test object, also after the end of ctx, and checks that it is gone.
-func deleteObject(ctx context.Context, s backends.Store, at backends.Locator) error {
-	after, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkTime)
-	defer cancel()
-	if err := s.Delete(after, at); err != nil {
-		return fmt.Errorf("delete: %w", err)
-	}
-	switch _, err := s.Stat(after, at); {
-	case errors.Is(err, backends.ErrNotFound):
-		return nil
-	case err != nil:
-		return fmt.Errorf("stat after the deletion: %w", err)
-	}
-	return errors.New("the object still exists after its deletion")
-}
-
-func readBack(ctx context.Context, s backends.Store, at backends.Locator, data []byte) error {
-	off := len(data) / 2
-	got, size, err := readPart(ctx, s, at, int64(off))
-	switch {
-	case size != int64(len(data)) && size >= 0:
-		return fmt.Errorf("stat: the size is %d bytes, but %d were written", size, len(data))
-	case err == nil && !bytes.Equal(got, data[off:off+readSize]):
-		return errors.New("read: the data differs from what was written")
-	}
-	return err
+	return at, false, err
 }

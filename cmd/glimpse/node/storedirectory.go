@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"glimpse/cluster/placement"
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -213,7 +214,7 @@ func (d *storeDirectory) conflictingStores() []string {
 
 // ForgetStore removes the records of a store whose nodes have stopped. Without force, no image may have a copy there.
 func (a *StoreAdmin) ForgetStore(ctx context.Context, id string, force bool) error {
-	used, err := a.DB.LocationStores(ctx, maxMetadataTexts)
+	used, err := a.DB.LocationStores(ctx, diagnosis.MaxMetadataTexts)
 	if err != nil {
 		return err
 	}

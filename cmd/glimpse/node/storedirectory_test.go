@@ -12,6 +12,8 @@ import (
 	"glimpse/backends/open"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/doctor"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/origin/origintest"
 	"glimpse/registry"
@@ -102,7 +104,7 @@ func TestStoreWithCopiesIsForgottenOnlyByForce(t *testing.T) {
 	n := announceSite(t, db, "az0", nil)
 	testkit.Must(t, db.RemoveNode(t.Context(), "az1", 1))
 	origintest.Queue(t, db, func(m *image.Image) { m.Locations = []image.Location{origintest.Location("az1", m.ID)} })
-	if missing, err := findMissingStores(t.Context(), n.config, db); err != nil || len(missing) > 0 {
+	if missing, err := diagnosis.FindMissingStores(t.Context(), n.config, db); err != nil || len(missing) > 0 {
 		t.Errorf("missing: %v, %v", missing, err)
 	}
 	admin := StoreAdmin{DB: db}
@@ -129,7 +131,7 @@ func TestCheckWarnsOfIDsThatNovaConfuses(t *testing.T) {
 	c := config.Default()
 	c.Stores = map[string]config.Store{"az1": zonedBucket("a", 0), "az10": zonedBucket("b", 0), "az": {"type": "http"}}
 	var log bytes.Buffer
-	warnOfZonedStores(t.Context(), c, slog.New(slog.NewTextHandler(&log, nil)))
+	doctor.WarnOfZonedStores(t.Context(), c, slog.New(slog.NewTextHandler(&log, nil)))
 	if strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), "az10") {
 		t.Error(log.String())
 	}

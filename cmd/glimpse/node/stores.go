@@ -5,12 +5,10 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"glimpse/backends"
 	"glimpse/backends/file"
@@ -177,44 +175,3 @@ func (r folderRegistry) Files(ctx context.Context, folder string, n int) ([]stri
 }
 
 var _ file.Registry = folderRegistry{}
-
-const (
-	missingStoresTimeout = time.Minute
-	// maxMetadataTexts limits the different metadata texts. Each store normally has one.
-	maxMetadataTexts = 100
-)
-
-// logMissingStores logs the stores that images use and the configuration lacks. The search can take long.
-func logMissingStores(ctx context.Context, c config.Config, r registry.Registry, log *slog.Logger) {
-	if c.API.SingleStore { // locations contain no store ids
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, missingStoresTimeout)
-	defer cancel()
-	missing, err := findMissingStores(ctx, c, r)
-	switch {
-	case ctx.Err() != nil: // the node stops, or the database is slow; each download also logs a missing store
-	case err != nil:
-		log.Warn("could not check whether the configuration contains the stores of all images", "error", err)
-	case len(missing) > 0:
-		log.Error("images use stores that are missing in the configuration; requests for their data return 503",
-			"missing", missing, "configured", slices.Sorted(maps.Keys(c.Stores)))
-	}
-}
-
-// findMissingStores omits the stores that this node can use through the nodes of their zones.
-func findMissingStores(ctx context.Context, c config.Config, r registry.Registry) ([]string, error) {
-	used, err := findUnconfiguredStores(ctx, c, r)
-	if err != nil || len(used) == 0 || !c.IsClustered() {
-		return used, err
-	}
-	records, err := r.StoreRecords(ctx)
-	return slices.DeleteFunc(used, func(id string) bool {
-		return slices.ContainsFunc(records, func(r registry.StoreRecord) bool { return r.Store == id })
-	}), err
-}
-
-func findUnconfiguredStores(ctx context.Context, c config.Config, r registry.Locations) ([]string, error) {
-	used, err := r.LocationStores(ctx, maxMetadataTexts)
-	return slices.DeleteFunc(used, func(id string) bool { return c.Stores[id] != nil }), err
-}

@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"log/slog"
 	"slices"
 
 	"glimpse/backends/open"
@@ -37,26 +36,4 @@ func (s *imageService) mayFetchUpload(m image.Image, zone string) bool {
 // isInOtherZone reports whether a store belongs to another zone than this node.
 func isInOtherZone(c config.Config, oc open.Config) bool {
 	return c.IsClustered() && oc.Zone != "" && oc.Zone != c.Node.Zone
-}
-
-// warnOfZonedStores logs the mistakes that cost Nova its clones at several sites.
-func warnOfZonedStores(ctx context.Context, c config.Config, log *slog.Logger) {
-	var all, cloned []string
-	for id, keys := range c.Stores {
-		all = append(all, id)
-		oc, err := open.Decode(id, keys, open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
-		if err != nil { // checkStores reports it
-			continue
-		}
-		if oc.Zone != "" || oc.Type == "rbd" {
-			cloned = append(cloned, id)
-		}
-		if oc.Zone != "" && oc.Type == "rbd" && oc.Place().Server == "" {
-			log.WarnContext(ctx, "the Ceph configuration of a store with a zone has no fsid, so the nodes can't tell its snapshots "+
-				"from those of other sites: add the fsid to the file", "store", id)
-		}
-	}
-	for _, text := range config.DescribeConfusedStores(cloned, all) {
-		log.WarnContext(ctx, "Nova confuses the ids of two stores", "problem", text)
-	}
 }

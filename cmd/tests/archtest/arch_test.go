@@ -13,7 +13,12 @@ import (
 // allowed lists the packages of this module that each package may import. An entry that ends
 // in /... applies to all packages below it.
 var allowed = map[string][]string{
-	"cmd/...":                   {"..."},
+	"cmd/...":               {"..."},
+	"cmd/glimpse/diagnosis": {"cmd/glimpse/config", "proxy/...", "cluster", "registry/...", "backends/..."},
+	"cmd/glimpse/doctor": {
+		"cmd/glimpse/diagnosis", "cmd/glimpse/config", "cmd/glimpse/client/imageapi", "proxy/...", "cluster", "cluster/membership",
+		"registry/...", "backends/...",
+	},
 	"bench":                     {"bench/testenv", "cachestore/blake3", "cmd/glimpse/client/..."},
 	"bench/testenv":             {},
 	"bench/testkit":             {},
@@ -204,6 +209,7 @@ func TestChosenLibrariesAreInUse(t *testing.T) {
 func TestBrokenRulesAreDetected(t *testing.T) {
 	for name, p := range map[string]pkg{
 		"upwards":         {"glimpse/registry", "x", []string{"glimpse/proxy"}},
+		"into the wiring": {"glimpse/cmd/glimpse/doctor", "x", []string{"glimpse/cmd/glimpse/node"}},
 		"sideways":        {"glimpse/backends/file", "x", []string{"glimpse/backends/mem"}},
 		"across planes":   {"glimpse/cachestore", "x", []string{"glimpse/registry"}},
 		"a library":       {"glimpse/registry/image", "x", []string{"github.com/google/uuid"}},

@@ -1,4 +1,4 @@
-package node
+package doctor
 
 import (
 	"context"
@@ -10,19 +10,18 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/doctor"
 	"glimpse/proxy/direct"
 )
 
 // checkDirect finds the mistakes of direct downloads that show without a hypervisor.
-func (e examiner) checkDirect() doctor.Check {
-	return doctor.Check{
+func (n Node) checkDirect() Check {
+	return Check{
 		Name: "the address for clients", Kind: diagnosis.DirectDownloadsFail, Subject: "cluster.advertise.api", Remedy: advertiseRemedy,
-		Run: func(ctx context.Context, r *doctor.Report) error {
-			networks := e.config.API.Rules.Networks
+		Run: func(ctx context.Context, r *Report) error {
+			networks := n.Config.API.Rules.Networks
 			for _, network := range networks {
-				inZone := func(n direct.Node) bool { return n.Zone == network.Zone }
-				if network.Zone != "" && !slices.ContainsFunc(e.directTargets(), inZone) {
+				inZone := func(target direct.Node) bool { return target.Zone == network.Zone }
+				if network.Zone != "" && !slices.ContainsFunc(n.Targets, inZone) {
 					r.Find(diagnosis.DirectDownloadsFail, network.Prefix.String(),
 						"api.direct_downloads sends "+network.Prefix.String()+" to the zone "+network.Zone+", in which no node runs",
 						"compare the entry with node.zone, or start the nodes of this zone")
@@ -31,8 +30,8 @@ func (e examiner) checkDirect() doctor.Check {
 			if len(networks) > 0 {
 				r.Skip("the way from the hypervisors to the nodes: run glimpse doctor on a hypervisor")
 			}
-			if offer := e.offerDownloads(); offer.Auth != "" {
-				e.checkOffer(ctx, offer, r)
+			if offer := n.Offer(); offer.Auth != "" {
+				n.checkOffer(ctx, offer, r)
 			}
 			return nil
 		},
@@ -41,8 +40,8 @@ func (e examiner) checkDirect() doctor.Check {
 
 const advertiseRemedy = "write the node's own address into cluster.advertise.api"
 
-func (e examiner) checkOffer(ctx context.Context, offer direct.Offer, r *doctor.Report) {
-	c := e.config
+func (n Node) checkOffer(ctx context.Context, offer direct.Offer, r *Report) {
+	c := n.Config
 	var schemes []string // of the clients that this node can get
 	for _, network := range c.API.Rules.Networks {
 		if network.Zone == "" || network.Zone == c.Node.Zone {
@@ -51,12 +50,11 @@ func (e examiner) checkOffer(ctx context.Context, offer direct.Offer, r *doctor.
 	}
 	needsTLS := slices.Contains(schemes, direct.HTTPS)
 	switch {
-	case needsTLS && e.tlsCert == nil:
+	case needsTLS && c.Listen.TLS.Address == "":
 		r.Find(diagnosis.DirectDownloadsFail, "listen.tls", "the clients in api.direct_downloads use TLS, and the node has no such listener",
 			"set listen.tls")
-	case e.tlsCert != nil && offer.HTTPS == "" && (needsTLS || slices.Contains(schemes, "") && c.Listen.TLS.ClientCA == ""):
-		_, address := directAddresses(c, e.gossipHost())
-		r.Find(diagnosis.DirectDownloadsFail, "listen.tls", "redirected clients can't use the certificate of listen.tls at "+address,
+	case c.Listen.TLS.Address != "" && offer.HTTPS == "" && (needsTLS || slices.Contains(schemes, "") && c.Listen.TLS.ClientCA == ""):
+		r.Find(diagnosis.DirectDownloadsFail, "listen.tls", "redirected clients can't use the certificate of listen.tls at "+n.TLSAddress,
 			"use no client_ca, and a server certificate that is valid now and for this address, or write its name into cluster.advertise.api")
 	}
 	if c.Cluster.Advertise.API == "" || len(schemes) == 0 {
@@ -68,7 +66,7 @@ func (e examiner) checkOffer(ctx context.Context, offer direct.Offer, r *doctor.
 		r.Note("the node can't resolve the name in cluster.advertise.api")
 	}
 	switch {
-	case err == nil && id != e.id:
+	case err == nil && id != n.ID:
 		r.Find(diagnosis.DirectDownloadsFail, "cluster.advertise.api", "another server than the node answers at "+offer.HTTP, advertiseRemedy)
 	case errors.Is(err, syscall.ECONNREFUSED) && offer.HTTPS == "":
 		r.Find(diagnosis.DirectDownloadsFail, "cluster.advertise.api", "clients are redirected to "+offer.HTTP+", where nothing listens",

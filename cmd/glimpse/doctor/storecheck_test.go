@@ -1,4 +1,4 @@
-package node
+package doctor
 
 import (
 	"context"
@@ -58,10 +58,25 @@ func TestStoreCheckNamesMissingRights(t *testing.T) {
 		testkit.Must(t, err)
 		_, err = other.Write([]byte{1})
 		testkit.Must(t, err)
-		r, err := new(StoreAdmin).CheckStore(t.Context(), origin.Store{Backend: c.store})
+		r, err := CheckStore(t.Context(), origin.Store{Backend: c.store}, nil)
 		warns := strings.Contains(strings.Join(r.Warnings, ""), denied.Error())
 		if r.Unfinished != c.unfinished || warns != c.warns || errors.Is(err, denied) != c.ends || err != nil && !c.ends {
 			t.Errorf("%s: %+v, %v", name, r, err)
 		}
+	}
+}
+
+func TestStoreCheckReportsWrongSizes(t *testing.T) {
+	s := mem.New("m")
+	w, err := s.Create(t.Context(), "probe", 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	at, err := w.Commit(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := readBack(t.Context(), s, at, make([]byte, probeSize)); err == nil || !strings.Contains(err.Error(), "the size is 0 bytes") {
+		t.Error(err)
 	}
 }

@@ -1,4 +1,4 @@
-package node
+package diagnosis
 
 import (
 	"bytes"
@@ -25,13 +25,13 @@ func TestMissingStoresAreLogged(t *testing.T) {
 	}
 	c := config.Default()
 	var log bytes.Buffer
-	logMissingStores(t.Context(), c, r, slog.New(slog.NewTextHandler(&log, nil)))
+	LogMissingStores(t.Context(), c, r, slog.New(slog.NewTextHandler(&log, nil)))
 	if !strings.Contains(log.String(), `missing="[Cellar attic]" configured=[main]`) {
 		t.Error(log.String())
 	}
 	log.Reset()
 	c.Stores["attic"], c.Stores["Cellar"] = config.Store{"type": "file"}, config.Store{"type": "file"}
-	if logMissingStores(t.Context(), c, r, slog.New(slog.NewTextHandler(&log, nil))); log.Len() > 0 {
+	if LogMissingStores(t.Context(), c, r, slog.New(slog.NewTextHandler(&log, nil))); log.Len() > 0 {
 		t.Errorf("although nothing is missing: %s", log.String())
 	}
 }

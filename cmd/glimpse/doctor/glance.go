@@ -1,4 +1,4 @@
-package node
+package doctor
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/open"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 )
@@ -29,9 +30,9 @@ type GlanceCheck struct {
 
 // CheckGlance examines the services of a Glance that the configuration will replace. It changes nothing,
 // except that it creates and deletes a small object in each writable store that is not a folder.
-func CheckGlance(ctx context.Context, c config.Config, log *slog.Logger) (r GlanceCheck) {
+func (p Parts) CheckGlance(ctx context.Context, c config.Config, log *slog.Logger) (r GlanceCheck) {
 	var all interface{ Unwrap() []error }
-	if errors.As(checkListeners(ctx, c), &all) {
+	if errors.As(p.checkListeners(ctx, c), &all) {
 		for _, err := range all.Unwrap() {
 			if errors.Is(err, syscall.EADDRINUSE) {
 				r.InUse = append(r.InUse, err.Error())
@@ -40,10 +41,10 @@ func CheckGlance(ctx context.Context, c config.Config, log *slog.Logger) (r Glan
 			}
 		}
 	}
-	r.add(checkMachine(ctx, c))
+	r.add(p.CheckMachine(ctx, c))
 	r.add(checkFolders(c))
-	r.add(checkServices(ctx, c, log, new(ServiceTests)))
-	if err := r.checkImages(ctx, c); err != nil {
+	r.add(p.checkServices(ctx, c, log, new(ServiceTests)))
+	if err := r.checkImages(ctx, p, c); err != nil {
 		r.add(fmt.Errorf("registry.url: %w", err))
 	}
 	return r
@@ -62,13 +63,13 @@ func (r *GlanceCheck) add(err error) {
 }
 
 // checkImages compares the stores of the configuration with those that the images in the database use.
-func (r *GlanceCheck) checkImages(ctx context.Context, c config.Config) error {
+func (r *GlanceCheck) checkImages(ctx context.Context, parts Parts, c config.Config) error {
 	if path, ok := sqlstore.SQLitePath(c.Registry.URL.Reveal()); ok {
 		if _, err := os.Stat(path); err != nil { // the error of OpenDatabase is about a database of Glimpse
 			return err
 		}
 	}
-	db, err := OpenDatabase(ctx, c)
+	db, err := parts.OpenDatabase(ctx, c, slog.New(slog.DiscardHandler))
 	if err != nil {
 		return err
 	}
@@ -79,7 +80,7 @@ func (r *GlanceCheck) checkImages(ctx context.Context, c config.Config) error {
 	if len(r.Heads) == 0 {
 		return errors.New("the database has no tables of Glance")
 	}
-	missing, err := findUnconfiguredStores(ctx, c, db)
+	missing, err := diagnosis.FindUnconfiguredStores(ctx, c, db)
 	if err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func (r *GlanceCheck) checkImages(ctx context.Context, c config.Config) error {
 	if err := r.checkSchemes(ctx, c, db); err != nil {
 		return err
 	}
-	return r.checkFiles(ctx, c, db)
+	return r.checkFiles(ctx, parts, c, db)
 }
 
 // checkSchemes finds locations without a store id whose URLs belong to no configured store.
@@ -121,17 +122,17 @@ func (r *GlanceCheck) checkSchemes(ctx context.Context, c config.Config, db *sql
 const sampledFiles = 20
 
 // checkFiles finds images in folders that the configuration lacks, and unmounted folders, which lack their newest images.
-func (r *GlanceCheck) checkFiles(ctx context.Context, c config.Config, db *sqlstore.DB) error {
+func (r *GlanceCheck) checkFiles(ctx context.Context, parts Parts, c config.Config, db *sqlstore.DB) error {
 	var owners []func(backends.Locator) bool
-	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
-		oc, err := open.Decode(id, c.Stores[id], open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
-		f, ok := oc.Driver.(*open.File)
-		if err != nil || !ok {
+	stores := diagnosis.DecodeStores(c)
+	for _, id := range slices.Sorted(maps.Keys(stores)) {
+		f, ok := stores[id].Driver.(*open.File)
+		if !ok {
 			continue
 		}
 		owners = append(owners, f.Owns())
 		for _, p := range f.Paths {
-			names, err := folderRegistry{registry: db}.Files(ctx, p.Path, sampledFiles)
+			names, err := parts.FilesIn(ctx, db, p.Path, sampledFiles)
 			if err != nil {
 				return err
 			}
