@@ -7,8 +7,9 @@ import (
 )
 
 const (
-	idleImages   = 5000
-	idleDuration = 30 * time.Second
+	fewIdleImages = 500
+	idleImages    = 5000
+	idleDuration  = 30 * time.Second
 )
 
 // rowsAboutImages counts the rows that MariaDB has read in the tables that have rows for single images.
@@ -25,7 +26,7 @@ func (c *siteCloud) measureIdleRows() {
 	c.waitUntil("both sites have the image", func() bool {
 		return c.hasCopy(c.glimpse, c.sites[0], id) && c.hasCopy(c.glimpse, c.sites[1], id)
 	})
-	c.check(db.execAll(c.ctx, append(multiplyImage(id, idleImages-1), "SET GLOBAL userstat = 1")...))
+	c.check(db.execAll(c.ctx, append(multiplyImage(id, 1, fewIdleImages-1), "SET GLOBAL userstat = 1")...))
 	count := func(do func()) float64 {
 		var before, after float64
 		c.check(db.QueryRowContext(c.ctx, rowsAboutImages).Scan(&before))
@@ -34,23 +35,26 @@ func (c *siteCloud) measureIdleRows() {
 		return after - before
 	}
 	if count(func() {
-		_, err := c.glimpse.centre.send(c.ctx, http.MethodGet, c.glimpse.centre.url("/v2/images?limit=1000"), nil)
+		_, err := c.glimpse.centre.send(c.ctx, http.MethodGet, c.glimpse.centre.url("/v2/images?limit=100"), nil)
 		c.check(err)
-	}) < 1000 {
+	}) < 100 {
 		c.Fatal("MariaDB does not count the rows of a list")
 	}
-	c.pause(idleDuration) // the keeper reads the new images once
-
-	idle := func() { c.pause(idleDuration) }
-	c.reportValue("3 idle nodes with rules, in 30 s: rows read for each image", count(idle)/idleImages, "", 0.1)
-	c.controlServices("pause", "reaper")
-	c.reportValue("the same without the reaper", count(idle)/idleImages, "", 0.1)
-	c.controlServices("resume", "reaper")
+	idleRows := func() float64 {
+		c.pause(idleDuration) // the keeper reads the new images once
+		return count(func() { c.pause(idleDuration) })
+	}
+	few := idleRows()
+	c.check(db.execAll(c.ctx, multiplyImage(id, fewIdleImages, idleImages-1)...))
+	many := idleRows()
+	c.reportValue(fmt.Sprintf("3 idle nodes with rules, in 30 s: rows read with %d images", fewIdleImages), few, "", noGoal)
+	c.reportValue(fmt.Sprintf("the same with %d images", idleImages), many, "", noGoal)
+	c.reportValue("rows for each further image", max(many-few, 0)/(idleImages-fewIdleImages), "", 0.1)
 }
 
-// multiplyImage returns the statements that add n images with the same tags and copies as an image. They have no data,
+// multiplyImage returns the statements that add the images first to last, with the same tags and copies as an image. They have no data,
 // so they count as just audited.
-func multiplyImage(id string, n int) (statements []string) {
+func multiplyImage(id string, first, last int) (statements []string) {
 	const newID = "CONCAT('00000000-0000-4000-8000-', LPAD(seq, 12, '0'))"
 	const withNewID = ", image_id, " + newID + ")"
 	for _, t := range []struct{ table, key, same, changed, values string }{
@@ -65,8 +69,8 @@ func multiplyImage(id string, n int) (statements []string) {
 		{"image_locations", "image_id", "meta_data, status, created_at, deleted", ", value", ", REPLACE(value" + withNewID},
 	} {
 		statements = append(statements, fmt.Sprintf(
-			"INSERT INTO %s (%s, %s%s) SELECT %s, %[3]s%[6]s FROM %[1]s, seq_1_to_%[7]d WHERE %[2]s = '%[8]s'",
-			t.table, t.key, t.same, t.changed, newID, t.values, n, id))
+			"INSERT INTO %s (%s, %s%s) SELECT %s, %[3]s%[6]s FROM %[1]s, seq_%[7]d_to_%[8]d WHERE %[2]s = '%[9]s'",
+			t.table, t.key, t.same, t.changed, newID, t.values, first, last, id))
 	}
 	return append(statements,
 		"INSERT IGNORE INTO glimpse_location_audits (location_id, audited) SELECT id, UNIX_TIMESTAMP() * 1000000 FROM image_locations",

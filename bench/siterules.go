@@ -18,9 +18,7 @@ func runSiteRules(l *workload) error {
 		"`keep: [{tag: golden, visibility: public}]`, "+
 		"and the centre receives %d such images of %d MiB while one site is cut off. Then a member creates a guest and a volume at this site, "+
 		"with the code of Nova and Cinder. Neither asks for a copy. Glance has no rules, so it gets only one image. "+
-		"The idle nodes have %d images with all their copies.", keptImages, keptImageSize>>20, idleImages))
-	l.explainMisses("The rules read no row for each image. The reaper does, also without rules: twice a minute, it looks for the data of " +
-		"deleted images. From 100,000 uploads on, it looks every 15 minutes.")
+		"The idle nodes have %d and then %d images with all their copies.", keptImages, keptImageSize>>20, fewIdleImages, idleImages))
 	c := l.startSiteCloud()
 	near, away := c.sites[0], c.sites[1]
 	cinder := l.startCallers(away, "cinder", testenv.NewestGlance)

@@ -155,7 +155,7 @@ func (c *siteCloud) measureSnapshot(s *siteService, at *cephSite, id string, dis
 		return r.Hash != ""
 	})
 	if s == c.glimpse {
-		c.controlServices("run", "store-auditor", "rebalancer", "replicator")
+		c.runServices("store-auditor", "rebalancer", "replicator")
 	}
 	if !c.hasCopy(s, at, snapshot) {
 		c.Fatal("the snapshot is not in the store of its site")
@@ -163,11 +163,11 @@ func (c *siteCloud) measureSnapshot(s *siteService, at *cephSite, id string, dis
 	c.reportValue(s.row("a snapshot that nobody reads: WAN relative to the image in zstd"), traffic()/disk.zstdMiB, "", s.goal(0.05))
 }
 
-// controlServices runs, pauses or resumes periodic services on all nodes.
-func (c *siteCloud) controlServices(verb string, names ...string) {
+// runServices runs periodic services on all nodes.
+func (c *siteCloud) runServices(names ...string) {
 	for _, s := range c.places() {
 		for _, name := range names {
-			s.Do(func() { c.run(s.node.Binary(), append([]string{"service", verb, name}, s.node.Args()...)...) })
+			s.Do(func() { c.run(s.node.Binary(), append([]string{"service", "run", name}, s.node.Args()...)...) })
 		}
 	}
 }

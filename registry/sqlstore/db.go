@@ -86,7 +86,7 @@ type DB struct {
 	user              atomic.Pointer[user]
 	apart             atomic.Bool                        // see SetApart
 	keepRules         atomic.Pointer[registry.KeepRules] // nil: no rules; see SetKeepRules
-	nextDeletedSearch atomic.Int64                       // Unix time in microseconds; see postponeDeletedSearch
+	walkedUpload      atomic.Int64                       // id of the last upload that walkUploads has returned
 	nextFullSchedule  atomic.Int64                       // Unix time; see ScheduleAudits
 	scheduledLocation atomic.Int64                       // id of a location up to which all have their audits; see ScheduleAudits
 }

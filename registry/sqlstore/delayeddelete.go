@@ -31,11 +31,18 @@ func (db *DB) FinishDelete(ctx context.Context, id string, age time.Duration) (i
 		if w.removeEndedHolds(old.ID) {
 			return image.Image{ID: old.ID, Status: image.Deleted}, nil // RemoveHolds returns the locations later
 		}
-		w.exec("UPDATE image_locations SET status = 'deleted', updated_at = ? WHERE image_id = ? AND status = 'pending_delete'", w.timeText(), old.ID)
+		w.releaseLocations(old.ID)
 		deleted := old.Clone()
 		deleted.Status = image.Deleted
 		return deleted, nil
 	})
+}
+
+// releaseLocations ends the use of the data that a deleted image has kept.
+func (w *writer) releaseLocations(id string) {
+	w.exec("UPDATE image_locations SET status = 'deleted', updated_at = ? WHERE image_id = ? AND status = 'pending_delete'", w.timeText(), id)
+	//mutate:delete TestNodeFindsDeletedImagesAmongMany
+	w.markUploadsDue(id)
 }
 
 // RestoreImage makes an image active again.

@@ -36,6 +36,10 @@ func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Dispos
 		if refusal != nil && !errors.Is(refusal, registry.ErrTrial) {
 			return refusal
 		}
+		if a.State == registry.UploadDone && a.imageDeleted && a.LeaseUntil.UnixMicro() != dueLease { // the walk has found the upload
+			//mutate:delete TestNodeFindsDeletedImagesAmongMany
+			w.markUploadsDue(a.ImageID)
+		}
 		k, name := w.loadKept(token), w.loadName(token)
 		//mutate:false proxy/operations.TestNameIsCleanedAfterAnEarlierVersion
 		if a.State == registry.UploadClean && name.isUnsettled() { // a node of an earlier version knows only the locator

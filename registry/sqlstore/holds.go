@@ -196,7 +196,7 @@ func (db *DB) RemoveHolds(ctx context.Context, imageID string) (m image.Image, e
 		}
 		m = found.Image
 		m.Locations, err = db.pendingLocations(ctx, w, m.ID)
-		w.exec("UPDATE image_locations SET status = 'deleted', updated_at = ? WHERE image_id = ? AND status = 'pending_delete'", w.timeText(), m.ID)
+		w.releaseLocations(m.ID)
 		return err
 	})
 	return m, err

@@ -231,6 +231,10 @@ func (w *writer) softDelete(old *record, m image.Image) (image.Image, error) {
 	if held {
 		data = image.PendingDelete
 	}
+	if data == image.Deleted {
+		//mutate:delete TestNodeFindsDeletedImagesAmongMany
+		w.markUploadsDue(m.ID)
+	}
 	w.exec("UPDATE image_locations SET deleted = 1, deleted_at = ?, updated_at = ?, status = ? WHERE image_id = ? AND deleted = 0", at, at, string(data), m.ID)
 	deleted, now := old.Clone(), w.time
 	deleted.Status, deleted.UpdatedAt, deleted.DeletedAt, deleted.Version = m.Status, now, &now, old.Version+1

@@ -28,8 +28,8 @@ const (
 // nameRest is the time after which no stalled node and no delayed request is expected to reach a store any more.
 const nameRest = 24 * time.Hour
 
-// unsettledNames selects the tokens of uploads that may have data under a name besides their locator.
-const unsettledNames = "SELECT token FROM glimpse_names WHERE state IN ('reserved', 'claimed')"
+// isUnsettledName selects the names n under which an upload may have data besides its locator.
+const isUnsettledName = "n.state IN ('reserved', 'claimed')"
 
 // nameRow is a row of glimpse_names. The zero value means that the upload has none.
 type nameRow struct {

@@ -2,10 +2,8 @@ package sqlstore
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -118,67 +116,6 @@ func (db *DB) uploadsOf(ctx context.Context, q querier, imageID string, states .
 		args = append(args, string(s))
 	}
 	return db.queryUploads(ctx, q, "SELECT "+uploadColumns+" FROM glimpse_uploads u WHERE u.image_id = ? AND u.state IN ("+placeholders(len(states))+")", args...)
-}
-
-// UploadsToClean returns expired uploads only after another lease. With manyUploads, deleted images appear later.
-func (db *DB) UploadsToClean(ctx context.Context, n int, within registry.StoreAccess) ([]registry.Upload, error) {
-	defer db.observe("lapsed uploads")()
-	deleted := time.Now().UnixMicro() >= db.nextDeletedSearch.Load()
-	all, err := db.queryUploadsToClean(ctx, n, within, deleted)
-	if deleted && err == nil && len(all) < n {
-		err = db.postponeDeletedSearch(ctx)
-	}
-	return all, db.wrap(ctx, "lapsed uploads", err)
-}
-
-// The search for uploads of deleted images reads all images, twice a minute on each node. They are rare, because a
-// node that deletes an image removes its data at once. So with manyUploads, it has a pause.
-const (
-	manyUploads        = 100_000
-	deletedSearchPause = 15 * time.Minute
-)
-
-// postponeDeletedSearch is called after a search that has found everything.
-func (db *DB) postponeDeletedSearch(ctx context.Context) error {
-	var newest int64 // the ids of uploads count up from 1
-	err := db.pool.QueryRowContext(ctx, "SELECT COALESCE(MAX(id), 0) FROM glimpse_uploads").Scan(&newest)
-	if err == nil && newest >= manyUploads {
-		db.nextDeletedSearch.Store(time.Now().Add(deletedSearchPause).UnixMicro())
-	}
-	return err
-}
-
-// queryUploadsToClean leaves out the data of deleted images unless deleted is set.
-func (db *DB) queryUploadsToClean(ctx context.Context, n int, within registry.StoreAccess, deleted bool) ([]registry.Upload, error) {
-	var args []any
-	here := ""
-	if within.Stores != nil {
-		here, args = " AND u.store"+inList(within.Stores), appendStrings(args, within.Stores)
-	}
-	if len(within.LocalStores) > 0 {
-		here += " AND (u.node = ? OR NOT u.store" + inList(within.LocalStores) + ")"
-		args = appendStrings(append(args, within.Node), within.LocalStores)
-	}
-	// Otherwise the index of the state selects few rows. The sum keeps the database from reading all in the order of
-	// ids.
-	states, order := "u.state IN ('live', 'failed', 'foreign', 'staged', 'clean')", "u.id + 0"
-	if deleted {
-		states, order = "1 = 1", "u.id"
-	}
-	// Every node ends expired uploads, because their images wait. A replaced object is left to the nodes that can delete it:
-	// the unused permission of another node would block the name of the object for a day.
-	expired := fmt.Sprintf("u.state = 'live' AND u.lease_until < %s - %d", db.dialect.currentTime(), db.config.UploadLease.Microseconds())
-	//mutate:replace proxy/operations.TestReaperOfAnotherNodeDoesNotBlockTheName " AND NOT (" + isReplacedObject => " AND NOT (1 = 0"
-	onEveryNode := expired + " AND NOT (" + isReplacedObject + ")"
-	// The data of an image with the status pending_delete must stay, and that of an image that hosts hold.
-	return db.queryUploads(ctx, db.pool, "SELECT "+uploadColumns+" FROM glimpse_uploads u LEFT JOIN images i ON i.id = u.image_id"+
-		" WHERE "+states+" AND (("+onEveryNode+") OR (("+expired+") OR u.state IN ('failed', 'foreign')"+
-		" OR ((u.state = 'done' OR "+isReplacedObject+") AND (i.id IS NULL OR i.deleted = 1 AND i.status <> 'pending_delete')"+
-		" AND NOT EXISTS (SELECT 1 FROM glimpse_holds h WHERE h.image_id = u.image_id))"+
-		" OR (u.state = 'staged' AND (i.id IS NULL OR i.deleted = 1 OR i.status NOT IN ('uploading', 'importing')))"+
-		" OR (u.state = 'clean' AND (u.token IN (SELECT token FROM glimpse_staged) OR u.token IN ("+unsettledNames+"))))"+
-		here+")"+db.notWaiting()+" ORDER BY "+order+" LIMIT ?",
-		append(args, max(n, 0))...)
 }
 
 // inList matches any of the values, which appendStrings adds to the arguments.

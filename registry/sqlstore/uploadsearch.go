@@ -1,0 +1,116 @@
+package sqlstore
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+
+	"glimpse/registry"
+)
+
+// Each node looks for uploads to clean twice a minute. Nearly all uploads are complete and in use, so a node reads only:
+//
+//   - the uploads that run or have failed
+//   - the complete uploads with the lease dueLease, which they get when the data of their image may go
+//   - the next walkedUploads of all uploads. This walk finds the images that Glance or an earlier version has deleted.
+//
+// These are only candidates. The conditions of UploadsToClean select among them, and ReapUpload decides.
+const (
+	dueLease      = -2
+	walkedUploads = 100
+)
+
+// markUploadsDue makes all nodes look at the complete uploads of an image, until these uploads are clean.
+func (w *writer) markUploadsDue(imageID string) {
+	w.exec("UPDATE glimpse_uploads SET lease_until = ? WHERE image_id = ? AND state = 'done'", dueLease, imageID)
+}
+
+// UploadsToClean returns expired uploads only after another lease.
+func (db *DB) UploadsToClean(ctx context.Context, n int, within registry.StoreAccess) ([]registry.Upload, error) {
+	defer db.observe("lapsed uploads")()
+	candidates, err := db.candidateUploads(ctx)
+	if err != nil {
+		return nil, db.wrap(ctx, "lapsed uploads", err)
+	}
+	where := db.needsCleaning(within)
+	all, err := db.queryUploads(ctx, db.pool, "SELECT "+db.dialect.keepOrder()+uploadColumns+" FROM "+candidates+
+		" LEFT JOIN images i ON i.id = u.image_id WHERE "+where.sql+" ORDER BY u.id LIMIT ?", append(where.args, max(n, 0))...)
+	return all, db.wrap(ctx, "lapsed uploads", err)
+}
+
+// candidateUploads returns the table u of the uploads to read. A command runs once, so it reads all uploads.
+func (db *DB) candidateUploads(ctx context.Context) (string, error) {
+	if u := db.user.Load(); u == nil || u.command {
+		return "glimpse_uploads u", nil
+	}
+	walked, err := db.walkUploads(ctx)
+	if err != nil {
+		return "", err
+	}
+	queries := []string{
+		"SELECT id FROM glimpse_uploads WHERE state IN ('live', 'failed', 'foreign', 'staged')",
+		"SELECT id FROM glimpse_uploads WHERE state = 'done' AND lease_until = " + strconv.Itoa(dueLease),
+		"SELECT (SELECT id FROM glimpse_uploads WHERE token = s.token) FROM glimpse_staged s",
+	}
+	if len(walked) > 0 {
+		queries = append(queries, "SELECT id FROM glimpse_uploads WHERE id IN ("+strings.Join(walked, ", ")+")")
+	}
+	return "(" + strings.Join(queries, " UNION ") + ") c CROSS JOIN glimpse_uploads u ON u.id = c.id", nil
+}
+
+// walkUploads returns the ids of the next walkedUploads uploads. After the last upload, the walk continues with the first one.
+// The walk begins at a random id, so that nodes and their restarts read different uploads.
+func (db *DB) walkUploads(ctx context.Context) (ids []string, err error) {
+	after := db.walkedUpload.Load()
+	if after == 0 {
+		if err := db.pool.QueryRowContext(ctx, "SELECT COALESCE(MAX(id), 0) FROM glimpse_uploads").Scan(&after); err != nil {
+			return nil, err
+		}
+		after = rand.Int64N(after + 1)
+	}
+	start := after
+	for _, side := range []string{"id > ?", "id <= ?"} {
+		query := "SELECT id FROM glimpse_uploads WHERE " + side + " ORDER BY id LIMIT ?"
+		for c, err := range readRows(ctx, db.pool, query, start, walkedUploads-len(ids)) {
+			if err != nil {
+				return nil, err
+			}
+			after = c[0].int()
+			ids = append(ids, strconv.FormatInt(after, 10))
+		}
+		if len(ids) == walkedUploads {
+			break
+		}
+	}
+	db.walkedUpload.Store(after)
+	return ids, nil
+}
+
+// needsCleaning selects the uploads u of images i for the reaper of a node.
+func (db *DB) needsCleaning(within registry.StoreAccess) clause {
+	var args []any
+	here := ""
+	if within.Stores != nil {
+		here, args = " AND u.store"+inList(within.Stores), appendStrings(args, within.Stores)
+	}
+	if len(within.LocalStores) > 0 {
+		here += " AND (u.node = ? OR NOT u.store" + inList(within.LocalStores) + ")"
+		args = appendStrings(append(args, within.Node), within.LocalStores)
+	}
+	// Every node ends expired uploads, because their images wait. A replaced object is left to the nodes that can delete it:
+	// the unused permission of another node would block the name of the object for a day.
+	expired := fmt.Sprintf("u.state = 'live' AND u.lease_until < %s - %d", db.dialect.currentTime(), db.config.UploadLease.Microseconds())
+	//mutate:replace proxy/operations.TestReaperOfAnotherNodeDoesNotBlockTheName " AND NOT (" + isReplacedObject => " AND NOT (1 = 0"
+	onEveryNode := expired + " AND NOT (" + isReplacedObject + ")"
+	// The data of an image with the status pending_delete must stay, and that of an image that hosts hold.
+	ofDeletedImage := "(u.state = 'done' OR " + isReplacedObject + ") AND (i.id IS NULL OR i.deleted = 1 AND i.status <> 'pending_delete')" +
+		andNo("glimpse_holds h WHERE h.image_id = u.image_id")
+	const abandoned = "u.state = 'staged' AND (i.id IS NULL OR i.deleted = 1 OR i.status NOT IN ('uploading', 'importing'))"
+	// An earlier version has ended these uploads, and did not know the tables.
+	const halfClean = "u.state = 'clean' AND (SELECT COUNT(*) FROM glimpse_staged s WHERE s.token = u.token)" +
+		" + (SELECT COUNT(*) FROM glimpse_names n WHERE n.token = u.token AND " + isUnsettledName + ") > 0"
+	ended := strings.Join([]string{expired, "u.state IN ('failed', 'foreign')", ofDeletedImage, abandoned, halfClean}, " OR ")
+	return clause{"(" + onEveryNode + " OR (" + ended + ")" + here + ")" + db.notWaiting(), args}
+}
