@@ -32,7 +32,8 @@ type testCluster struct {
 
 	originBytes atomic.Int64 // bytes read from the origin
 	staleKey    chunk.Key    // object with an outdated key
-	originZone  string       // only the receivers of an inventory know it
+	originZone  string       // as the receivers of an inventory know it
+	listedZone  string       // the same for its sender
 
 	mu    sync.Mutex
 	moved map[string]int64 // bytes that each node has copied from others, by node id
@@ -58,7 +59,16 @@ func (n *testNode) Watch(func(old, now *placement.Map)) (stop func()) { return f
 // zoneCache implements Cache, like cmd/glimpse/node.
 type zoneCache struct {
 	*cachestore.Store
-	zone *cachestore.Level
+	zone    *cachestore.Level
+	cluster *testCluster
+}
+
+func (c zoneCache) Objects() []chunk.Object {
+	all := c.Store.Objects()
+	for i := range all {
+		all[i].OriginZone = c.cluster.listedZone
+	}
+	return all
 }
 
 func (c zoneCache) FetchFrom(ctx context.Context, o chunk.Object, index int, from chunk.Source) error {
@@ -179,7 +189,7 @@ func (cl *testCluster) startNode(d placement.Node) *testNode {
 	n.client = n.store.NewLevelWithRemote("client", n.zone, cachestore.Remote{Source: n.router.ToZone(), Owns: n.router.OwnsZone, KeepOnDisk: never, OnRead: n.router.RecordRead})
 	n.router.Bind(n.zone, home)
 	config := Config{
-		Members: n, Peers: peers, Cache: zoneCache{n.store, n.zone}, Geometry: smallGeometry,
+		Members: n, Peers: peers, Cache: zoneCache{n.store, n.zone, cl}, Geometry: smallGeometry,
 		ToLocalObject: func(_ context.Context, o chunk.Object) (chunk.Object, bool) {
 			o.OriginZone = cl.originZone
 			return o, o.Key != cl.staleKey

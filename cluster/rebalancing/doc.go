@@ -26,7 +26,7 @@
 //     the network and the limits of the services let the data pass in a few seconds. Otherwise it
 //     takes as much longer.
 //   - The origin is never read, because only resident chunks are copied.
-//   - A pass of the Rebalancer is complete only if every node answered, all agreed about the owners,
+//   - A pass of the Rebalancer is complete only if every node answered, its zone agreed about the owners,
 //     and the placement did not change. So a node does not become ready without its extents because
 //     others did not know it yet.
 //   - A chunk is copied once. If a client reads it at the same time, both share the transfer.

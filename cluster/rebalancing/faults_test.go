@@ -407,15 +407,18 @@ func TestStaleObjectsAreNotMoved(t *testing.T) {
 	})
 }
 
-func TestObjectsOfOtherZoneDoNotDelayWarmUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := generateNodes(1, "a")
-		cl, _, _ := newFilledCluster(t, nodes)
-		cl.originZone = "a"
-		_, fresh := cl.addNode(nodes, "b")
-		if stats := fresh.rebalancer.WarmUp(t.Context()); !fresh.rebalancer.isComplete() || stats.Bytes != 0 {
-			t.Errorf("the warm-up must end without data from the other zone: %+v", stats)
-		}
-		cl.closeNodes()
-	})
+// A cache disk does not keep the zone of an origin, and the database no longer has the zone for a deleted image.
+func TestUnknownZoneOfOriginDoesNotDelayWarmUp(t *testing.T) {
+	for _, c := range []struct{ receiver, sender string }{{"a", ""}, {"", "b"}} {
+		synctest.Test(t, func(t *testing.T) {
+			nodes := generateNodes(1, "a")
+			cl, _, _ := newFilledCluster(t, nodes)
+			cl.originZone, cl.listedZone = c.receiver, c.sender
+			_, fresh := cl.addNode(nodes, "b")
+			if stats := fresh.rebalancer.WarmUp(t.Context()); !fresh.rebalancer.isComplete() || c.receiver != "" && stats.Bytes != 0 {
+				t.Errorf("%+v: the warm-up must end, without the data of a store in the other zone: %+v", c, stats)
+			}
+			cl.closeNodes()
+		})
+	}
 }

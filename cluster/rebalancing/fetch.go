@@ -49,11 +49,9 @@ func (r *Rebalancer) fetchObject(ctx context.Context, from placement.Node, kind 
 		for i := run.First; i < run.First+run.Count; i++ {
 			current, self, extent := r.config.Members.Placement(), r.config.Members.Self(), r.config.Geometry.ExtentOf(i)
 			if !r.ownsExtent(current, self, kind, o, extent) {
-				// A cache disk does not keep the zone of an origin, so the other node may have offered the extent to any zone.
-				anywhere := o
-				anywhere.OriginZone, anywhere.OriginNode = "", ""
-				//mutate:true TestObjectsOfOtherZoneDoNotDelayWarmUp
-				if !r.ownsExtent(current, self, kind, anywhere, extent) {
+				// Nodes with the same placement can disagree about a home owner, because one may not know the zone of the origin.
+				//mutate:true TestUnknownZoneOfOriginDoesNotDelayWarmUp
+				if kind == cluster.ZoneOwner {
 					//mutate:delete TestPassIsIncompleteUntilPlacementsAgree
 					total.Remaining++ // by the other node's placement, this node owns it: one placement is outdated
 				}
@@ -83,6 +81,7 @@ func (r *Rebalancer) fetchChunk(ctx context.Context, from placement.Node, kind c
 	case errors.Is(err, cluster.ErrUnreachable):
 		stats.Remaining = 1
 		return stats, err
+	case isWrongData(err) && errors.Is(err, chunk.ErrUnresolved): // the manifest is gone, as a day after the deletion of an image
 	case isWrongData(err):
 		r.config.Log.WarnContext(ctx, "a chunk was not copied: its digest is wrong or its object has changed", "node", from.ID, "key", o.Key, "index", index)
 	default: // the node has evicted the chunk in the meantime, or one of the two is busy
