@@ -17,8 +17,10 @@ var ErrPaused = image.Errorf(image.Unavailable, "No stored data is deleted")
 
 // The reasons of ErrPaused.
 var (
-	ErrCopiedDatabase = fmt.Errorf("%w: the database belongs to other nodes, which have not stopped cleanly and don't use it. "+
-		"If it is a copy, its images belong to the original. If these nodes are gone for good, run: glimpse db claim", ErrPaused)
+	// ErrCopiedDatabase names no command that ends the pause: on a copy, that command would let the node delete the original's data.
+	ErrCopiedDatabase = fmt.Errorf("%w: the database may be a copy, because it belongs to other nodes, which have not stopped cleanly "+
+		"and don't use it. Set registry.url to the original database, or set trial: true to work on a copy. "+
+		`If you have moved or restored the database, or replaced all nodes, see "Copies of the database" in docs/deletion.md`, ErrPaused)
 	// ErrUnconfirmed is ErrCopiedDatabase during the first seconds of a node, while it waits for the others.
 	ErrUnconfirmed = fmt.Errorf("%w", ErrCopiedDatabase)
 	// ErrOtherDatabase replaces ErrCopiedDatabase on a node that knows that it is the one with the copy.

@@ -14,6 +14,7 @@ import (
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/status"
 )
 
 const defaultNovaConfig = "/etc/nova/nova.conf"
@@ -136,7 +137,7 @@ func addFormerStatus(ctx context.Context, client *node.OpsClient, r *doctor.Repo
 	defer cancel()
 	s, _ := client.Report(ctx) // 0.2.0 has no status
 	for _, p := range s.Problems {
-		r.Add(diagnosis.Problem{Kind: diagnosis.Untyped, Severe: p.Severe, Nodes: p.Nodes, Cause: p.Text})
+		r.Add(diagnosis.Problem{Kind: diagnosis.Untyped, Severe: p.Severe, Nodes: p.Nodes, Cause: status.CorrectAdvice(p.Text)})
 	}
 }
 

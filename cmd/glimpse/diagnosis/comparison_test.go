@@ -286,7 +286,7 @@ func TestNodeOnCopyOfDatabaseIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := startCluster(t, "", "ab", "ab", "abc")
 		if time.Sleep(5 * time.Second); !v.nodes["c"].node.Database.(nodeTable).apart.Load() {
-			t.Error("after its first seconds, the node would be told to claim the copy")
+			t.Error("after its first seconds, the node does not know that it has a copy")
 		}
 		time.Sleep(11 * time.Minute)
 		for node := range v.nodes {

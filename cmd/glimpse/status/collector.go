@@ -128,7 +128,11 @@ func (c *Collector) Encode(most int) ([]byte, error) {
 }
 
 // Decode reads the report of another node.
-func Decode(b []byte) (r NodeReport, err error) { return r, json.Unmarshal(b, &r) }
+func Decode(b []byte) (r NodeReport, err error) {
+	err = json.Unmarshal(b, &r)
+	r.correctAdvice()
+	return r, err
+}
 
 // Report asks all nodes and returns a report about the cluster.
 func (c *Collector) Report(ctx context.Context) Report {

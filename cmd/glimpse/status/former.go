@@ -16,11 +16,34 @@ var formerKinds = map[diagnosis.Kind]*regexp.Regexp{
 	diagnosis.RegistryUnavailable: regexp.MustCompile(`^the (database|Image service in registry.url) has not answered since `),
 	diagnosis.KeystoneUnavailable: regexp.MustCompile(`^Keystone has not validated tokens since `),
 	diagnosis.PeersFail:           regexp.MustCompile(`^requests to other nodes fail: `),
+	diagnosis.DeletionPaused:      regexp.MustCompile(`^` + regexp.QuoteMeta(registry.ErrPaused.Error()+": ")),
 	diagnosis.Trial:               regexp.MustCompile(`^` + regexp.QuoteMeta(registry.ErrTrial.Error())),
 }
 
 // outageError matches the errors of services that only follow from an outage of the database.
 var outageError = regexp.MustCompile(`The image registry (is not available|did not answer in time)`)
+
+// formerAdvice matches registry.ErrCopiedDatabase of 0.4.0, also if a report has shortened the text.
+var formerAdvice = regexp.MustCompile(`No stored data is deleted: the database belongs to other nodes, .*?(glimpse db claim|…)`)
+
+// CorrectAdvice replaces the advice of 0.4.0 to claim a database that may be a copy. The copy would delete the original's data.
+func CorrectAdvice(text string) string {
+	//mutate:replace TestFormerAdviceToClaimCopyIsReplaced registry.ErrCopiedDatabase.Error() => "glimpse db claim"
+	return formerAdvice.ReplaceAllLiteralString(text, registry.ErrCopiedDatabase.Error())
+}
+
+// correctAdvice changes the lists of the report in place.
+func (r NodeReport) correctAdvice() {
+	for i, text := range r.Reasons {
+		r.Reasons[i] = CorrectAdvice(text)
+	}
+	for i, s := range r.Services {
+		r.Services[i].Error = CorrectAdvice(s.Error)
+	}
+	for i, w := range r.Warnings {
+		r.Warnings[i].Details = CorrectAdvice(w.Details)
+	}
+}
 
 // problems returns the problems of a node of any version.
 func (r NodeReport) problems() (all []diagnosis.Problem) {

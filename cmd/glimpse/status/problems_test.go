@@ -1,11 +1,14 @@
 package status
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/registry"
 )
 
 // The nodes notice the outage at different times. One of them is no longer ready, and one runs 0.3.0.
@@ -67,6 +70,31 @@ func TestNodesOfTwoVersionsShareOneProblem(t *testing.T) {
 		"old": {Details: Details{Ready: true, Reasons: []string{"the database has not answered since 2026", diagnosis.DiskFullText}}},
 	}).Problems
 	if len(p) != 2 || len(p[0].Nodes) != 2 || len(p[1].Nodes) != 2 || p[1].Kind != diagnosis.CacheDiskFull {
+		t.Errorf("%+v", p)
+	}
+}
+
+func TestFormerAdviceToClaimCopyIsReplaced(t *testing.T) {
+	const advice = "No stored data is deleted: the database belongs to other nodes, which have not stopped cleanly and don't use it. " +
+		"If it is a copy, its images belong to the original. If these nodes are gone for good, run: glimpse db claim"
+	text, err := json.Marshal(NodeReport{
+		Details:  Details{Ready: true, Reasons: []string{advice}},
+		Services: []Service{{Name: "reaper", Error: shorten("reaper: "+advice, maxServiceText)}},
+		Warnings: []Warning{{Details: `error="` + advice + `"`}},
+	})
+	testkit.Must(t, err)
+	old, err := Decode(text)
+	testkit.Must(t, err)
+	r := merge("c", "a", members("a", "old"), map[string]NodeReport{
+		"a":   {Details: Details{Ready: true}, Problems: diagnosis.State{DeletionPause: registry.ErrCopiedDatabase}.Problems()},
+		"old": old,
+	})
+	text, err = json.Marshal(r)
+	testkit.Must(t, err)
+	if s := string(text); strings.Contains(s, "gone for good") || strings.Contains(s, "claim") {
+		t.Error(s)
+	}
+	if p := r.Problems; len(p) != 1 || len(p[0].Nodes) != 2 || p[0].Text != registry.ErrCopiedDatabase.Error() {
 		t.Errorf("%+v", p)
 	}
 }

@@ -65,7 +65,7 @@ func (c *sharedCloud) replaceKilled() {
 	}
 	c.startWithEmptyFolders()
 	testkit.WaitUntil(c.t, "cluster status names the way out", func() bool {
-		return strings.Contains(c.command(c.nodes[0], "cluster", "status"), "glimpse db claim")
+		return strings.Contains(c.command(c.nodes[0], "cluster", "status"), "docs/deletion.md")
 	})
 	c.command(c.nodes[0], "db", "claim")
 	c.waitUntilAllDelete()

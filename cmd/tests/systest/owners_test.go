@@ -26,16 +26,19 @@ func TestSuccessorDeletesAfterStopOrClaim(t *testing.T) {
 
 	n := testenv.Glimpse(t, sets...)
 	testkit.Must(t, runService(t, n, "reaper"))
-	if out := run(elsewhere, "db", "check"); strings.Contains(out, "claim") {
+	if out := run(elsewhere, "db", "check"); strings.Contains(out, "No stored data is deleted") {
 		t.Errorf("db check without a pause: %s", out)
 	}
 	n.Kill()
 
 	n = testenv.Glimpse(t, sets...)
-	if err := runService(t, n, "reaper"); err == nil || !strings.Contains(err.Error(), "glimpse db claim") {
+	advisesSafely := func(text string) bool {
+		return strings.Contains(text, "Copies of the database") && !strings.Contains(text, "db claim")
+	}
+	if err := runService(t, n, "reaper"); err == nil || !advisesSafely(err.Error()) {
 		t.Errorf("the reaper after a crash: %v", err)
 	}
-	if out := run(elsewhere, "db", "check"); !strings.Contains(out, "glimpse db claim") {
+	if out := run(elsewhere, "db", "check"); !advisesSafely(out) {
 		t.Errorf("db check during the pause: %s", out)
 	}
 	run(elsewhere, "db", "claim")
