@@ -113,9 +113,7 @@ func (c *Comparison) MembersChanged() { pause.Wake(c.changed) }
 
 // Run compares until ctx ends.
 func (c *Comparison) Run(ctx context.Context) {
-	var observing sync.WaitGroup
-	defer observing.Wait()
-	observing.Go(func() { c.observer.run(ctx) })
+	defer c.observer.start(ctx)()
 	var compared time.Time
 	for soon := settleRounds; ; {
 		least := time.Duration(len(c.node.Members())) * time.Second / requestsPerSecond

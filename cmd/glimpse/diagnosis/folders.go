@@ -74,6 +74,22 @@ func (o *observer) get(ctx context.Context, age time.Duration) map[string]Folder
 	return nil
 }
 
+// start looks at the folders on demand until ctx ends. wait abandons a look that hangs, so that the node can stop. That is
+// safe, because a look only reads.
+func (o *observer) start(ctx context.Context) (wait func()) {
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		o.run(ctx)
+	}()
+	return func() {
+		select {
+		case <-stopped:
+		case <-time.After(folderWait):
+		}
+	}
+}
+
 func (o *observer) run(ctx context.Context) {
 	for {
 		select {
