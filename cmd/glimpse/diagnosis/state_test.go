@@ -1,11 +1,6 @@
 package diagnosis
 
 import (
-	"crypto/ed25519"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"slices"
@@ -19,27 +14,17 @@ import (
 	"glimpse/registry/periodic"
 )
 
-func certificateUntil(t *testing.T, subject string, days int) []byte {
-	t.Helper()
-	public, private, err := ed25519.GenerateKey(rand.Reader)
-	testkit.Must(t, err)
-	template := &x509.Certificate{Subject: pkix.Name{CommonName: subject}, NotAfter: time.Now().Add(time.Duration(24*days+12) * time.Hour)}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
-	testkit.Must(t, err)
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})
-}
-
 func TestFileExpiresWithFirstCertificateThatWasNotRenewed(t *testing.T) {
-	distribution := certificateUntil(t, "retired", -100)
+	distribution := testkit.CertificateUntil(t, "retired", -100)
 	for i := range maxOwnAuthorities {
-		distribution = append(distribution, certificateUntil(t, fmt.Sprint(i), 900)...)
+		distribution = append(distribution, testkit.CertificateUntil(t, fmt.Sprint(i), 900)...)
 	}
 	for name, c := range map[string]struct {
 		text []byte
 		days int
 	}{
-		"a chain":        {slices.Concat(certificateUntil(t, "leaf", 90), certificateUntil(t, "intermediate", 5)), 5},
-		"a renewed CA":   {slices.Concat(certificateUntil(t, "ca", 900), certificateUntil(t, "ca", 5)), 900},
+		"a chain":        {slices.Concat(testkit.CertificateUntil(t, "leaf", 90), testkit.CertificateUntil(t, "intermediate", 5)), 5},
+		"a renewed CA":   {slices.Concat(testkit.CertificateUntil(t, "ca", 900), testkit.CertificateUntil(t, "ca", 5)), 900},
 		"a distribution": {distribution, 900},
 	} {
 		if got := FindExpiry("key", c.text); len(got) != 1 || int(time.Until(got[0].At).Hours()/24) != c.days {

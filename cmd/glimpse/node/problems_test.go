@@ -2,15 +2,9 @@ package node
 
 import (
 	"context"
-	"crypto/ed25519"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,25 +15,11 @@ import (
 	"glimpse/bench/testkit"
 )
 
-// certificateUntil returns a certificate with its key that expires after these days.
-func certificateUntil(t *testing.T, subject string, days int) []byte {
-	t.Helper()
-	public, private, err := ed25519.GenerateKey(rand.Reader)
-	testkit.Must(t, err)
-	template := &x509.Certificate{Subject: pkix.Name{CommonName: subject}, NotAfter: time.Now().Add(time.Duration(24*days+12) * time.Hour)}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
-	testkit.Must(t, err)
-	key, err := x509.MarshalPKCS8PrivateKey(private)
-	testkit.Must(t, err)
-	return slices.Concat(
-		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))
-}
-
 func TestExpiringCertificatesAreReportedAndPreventNoStart(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name string, days int) string {
 		file := filepath.Join(dir, name)
-		testkit.Must(t, os.WriteFile(file, certificateUntil(t, name, days), 0o600))
+		testkit.Must(t, os.WriteFile(file, testkit.CertificateUntil(t, name, days), 0o600))
 		return file
 	}
 	server, soon := write("server", -2), write("soon", 27)
