@@ -12,30 +12,19 @@ import (
 func TestDocumentedCommandsWork(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "curl", "openstack")
-	all := testenv.DocBlocks(t, "console")
-	if len(all) < 4 {
-		t.Fatalf("only %d blocks of commands", len(all))
-	}
-	delete(all, "cluster")      // the test of cmd/dev/localcluster runs these commands
-	delete(all, "import")       // needs a web server, see TestDocumentedImportWorks
-	delete(all, "glancefolder") // the tests of cmd/packages run these commands, and the next ones
-	delete(all, "normalcopies")
-	for _, name := range []string{"backup", "restore", "verify"} {
-		delete(all, name) // see TestDocumentedRecoveryWorks
-	}
-	for _, name := range []string{"copydatabase", "adopttrial", "usetrial", "endtrial", "invite", "join", "doctor", "back"} {
-		delete(all, name) // see TestPageLeadsFromGlanceToClusterAndBack
-	}
-	n := testenv.Glimpse(t)
-	for name, commands := range all {
+	blocks, n := testenv.DocBlocks(t, "console"), testenv.Glimpse(t)
+	address := "export GLIMPSE_LISTEN_API=" + n.API + "\n" // for commands that name no address
+	for name, setup := range map[string]string{
+		"first":     address,
+		"images":    address,
+		"check":     "export GLIMPSE_LISTEN_API=127.0.0.1:0 GLIMPSE_LISTEN_OPS=127.0.0.1:0\n", // the default ports may be in use
+		"openstack": "",
+	} {
 		t.Run(name, func(t *testing.T) {
-			if name == "check" { // the default ports may be in use on this machine
-				commands = "export GLIMPSE_LISTEN_API=127.0.0.1:0 GLIMPSE_LISTEN_OPS=127.0.0.1:0\n" + commands
+			if blocks[name] == "" {
+				t.Fatal("no document has this block")
 			}
-			if name == "first" || name == "images" { // they name no address
-				commands = "export GLIMPSE_LISTEN_API=" + n.API + "\n" + commands
-			}
-			testenv.RunShell(t, testenv.NewProjectFolder(t), strings.ReplaceAll(commands, "127.0.0.1:9292", n.API))
+			testenv.RunShell(t, testenv.NewProjectFolder(t), setup+strings.ReplaceAll(blocks[name], "127.0.0.1:9292", n.API))
 		})
 	}
 }
