@@ -2,6 +2,9 @@ package main
 
 import (
 	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -36,5 +39,20 @@ func TestDoctorAndConfigWorkWithRunningAndStoppedNode(t *testing.T) {
 	testkit.Must(t, json.Unmarshal([]byte(expect(1, "wrote, read and deleted", "doctor", "--json")), &r))
 	if r.OK || len(r.Findings) != 1 || r.Findings[0].Kind != doctor.NodeStopped {
 		t.Errorf("%+v", r)
+	}
+}
+
+func TestDoctorFailsIfNodeDoesNotFinish(t *testing.T) {
+	ops := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/doctor" {
+			panic(http.ErrAbortHandler) // as if the node was killed
+		}
+		io.WriteString(w, "{}")
+	}))
+	defer ops.Close()
+	code, out, errs := runCommand("doctor", "--json", "--at", ops.Listener.Addr().String())
+	var r doctorOutput
+	if err := json.Unmarshal([]byte(out), &r); err != nil || code != 1 || len(r.Findings) != 1 || r.Findings[0].Kind != doctor.Incomplete {
+		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
 }

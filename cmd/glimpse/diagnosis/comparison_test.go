@@ -300,3 +300,16 @@ func TestNodeOutsideTheGossipIsNamed(t *testing.T) {
 		startCluster(t, "", "abcd").expect(t, 11*time.Minute, "a", "node d uses the same database, but is not in the gossip")
 	})
 }
+
+func TestRefusedHeartbeatIsNamed(t *testing.T) {
+	s := setupOf(t, "")
+	synctest.Test(t, func(t *testing.T) {
+		c := NewComparison(Node{
+			Self: memberOf("a", s.Config), Setup: func() Setup { return s }, Members: func() []Member { return nil },
+			Database: nodeTable{apart: new(atomic.Bool)}, InDatabase: func() bool { return false },
+		})
+		if found, _ := c.Check(t.Context()); len(found) != 1 || found[0].Kind != HeartbeatFails {
+			t.Errorf("%+v", found)
+		}
+	})
+}

@@ -11,6 +11,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/registry"
 	"glimpse/registry/periodic"
 )
 
@@ -49,5 +50,26 @@ func TestServicesWithOneCauseAreOneProblem(t *testing.T) {
 	}}.Problems())
 	if len(got) != 1 || !strings.HasPrefix(got[0], "the services a, b fail (read-only file system): ") {
 		t.Errorf("%q", got)
+	}
+}
+
+func TestStateNamesKindAndRemedy(t *testing.T) {
+	for _, c := range []struct {
+		state  State
+		kind   Kind
+		remedy string
+	}{
+		{State{DiskFails: true}, CacheDiskFails, "check the disk of cache.disk.path"},
+		{State{DiskFails: true, DiskFull: true}, CacheDiskFull, "free space"},
+		{State{HasDamagedImages: true}, ImagesDamaged, "glimpse db check"},
+		{State{OnlyCopies: []string{"node a does not run: start this node"}}, OnlyCopyAbsent, "start this node"},
+		{State{DeletionPause: registry.ErrCopiedDatabase}, DeletionPaused, "registry.url"},
+		{State{DeletionPause: registry.ErrHalfLoaded}, DeletionPaused, "glimpse_holds"},
+		{State{DeletionPause: registry.ErrOtherDatabase}, OtherDatabase, "registry.url"},
+		{State{DeletionPause: registry.ErrTrial}, Trial, "trial: true"},
+	} {
+		if got := c.state.Problems(); len(got) != 1 || got[0].Kind != c.kind || !strings.Contains(got[0].Remedy, c.remedy) {
+			t.Errorf("%s: %+v", c.kind, got)
+		}
 	}
 }

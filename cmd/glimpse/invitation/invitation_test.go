@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cluster/ca"
 	"glimpse/cluster/membership"
@@ -46,13 +47,18 @@ func (m *inviter) write(name, content string) string {
 	return file
 }
 
-func (m *inviter) try(text string, sets ...string) (*Invitation, error) {
+func (m *inviter) request(text string, sets ...string) Request {
 	m.Helper()
 	source, err := config.Load(m.write("glimpse.yaml", text), m.environ, nil)
 	testkit.Must(m, err)
-	v, _, err := Make(Request{
+	return Request{
 		Source: source, Environ: m.environ, CADir: m.dir, Name: "n2", Sets: sets, Now: time.Now(), Life: time.Hour, CertLife: time.Hour,
-	})
+	}
+}
+
+func (m *inviter) try(text string, sets ...string) (*Invitation, error) {
+	m.Helper()
+	v, _, err := Make(m.request(text, sets...))
 	return v, err
 }
 
@@ -79,6 +85,29 @@ func wantError(t *testing.T, err error, text string) {
 	t.Helper()
 	if err == nil || !strings.Contains(err.Error(), text) || strings.Contains(err.Error(), "dbsecret") {
 		t.Errorf("want an error with %q, got %v", text, err)
+	}
+}
+
+func TestWrongRequestIsRefusedWithItsRemedy(t *testing.T) {
+	for want, spoil := range map[string]func(*inviter, *Request){
+		"no name for a node":  func(_ *inviter, r *Request) { r.Name = "../n2" },
+		"--id must be":        func(_ *inviter, r *Request) { r.ID = "n2" },
+		"with --config":       func(_ *inviter, r *Request) { r.Source.File = "" },
+		"with --dir":          func(m *inviter, r *Request) { r.CADir = m.TempDir() },
+		"lacks cluster.tls":   func(_ *inviter, r *Request) { r.Source.Cluster.Label = "live" },
+		"gossip.keys":         func(m *inviter, _ *Request) { m.write("gossip.keys", "dbsecret") },
+		"is for an edge zone": func(_ *inviter, r *Request) { r.Source.Cluster.Edge, r.Sets = true, []string{"node.zone=other"} },
+		"cluster.label: set it": func(m *inviter, _ *Request) {
+			cert, key := testenv.Certificate(m)
+			testkit.Must(m, os.Rename(cert, filepath.Join(m.dir, "ca.pem")))
+			testkit.Must(m, os.Rename(key, filepath.Join(m.dir, "ca-key.pem")))
+		},
+	} {
+		m := newInviter(t)
+		r := m.request(shared)
+		spoil(m, &r)
+		_, _, err := Make(r)
+		wantError(t, err, want)
 	}
 }
 
