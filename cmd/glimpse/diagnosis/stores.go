@@ -12,7 +12,6 @@ import (
 	"glimpse/registry"
 )
 
-// decodeStores returns the stores of a node that runs, so they are valid.
 // DecodeStores returns the valid stores of a configuration by their ids.
 func DecodeStores(c config.Config) map[string]open.Config {
 	stores := map[string]open.Config{}
