@@ -142,6 +142,9 @@ func (db *DB) StartTask(ctx context.Context, r registry.TaskRun, hold bool, fn f
 		if err != nil {
 			return err
 		}
+		if stored.Version == old.Version { // the task joins others
+			w.touchVersion(old.ID)
+		}
 		w.exec("INSERT INTO tasks (id, type, status, owner, expires_at, created_at, updated_at, image_id, request_id, user_id, deleted) VALUES ("+placeholders(len(row.task))+", 0)", row.task...)
 		w.exec("INSERT INTO task_info (task_id, input, result, message) VALUES (?, ?, ?, ?)", row.info...)
 		// The task is due at once, and the first node that runs it usually created it.
