@@ -81,6 +81,9 @@ type TaskRun struct {
 	NeedsToken bool     // the task needs the token of its user, which is never stored, so no other node can continue it
 	Attempts   int      // number of nodes that have run the task and not released it
 	Resumed    bool     // the task was parked before this claim; see ImportTask
+	// Preempted is the task that had the outdated lock of the image, or nil. If a Glance has not ended that task, StartTask
+	// stores its failure, with Message and ExpiresAt.
+	Preempted *Task
 }
 
 // Tasks stores the tasks. Leases use the clock of the database.

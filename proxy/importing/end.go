@@ -11,9 +11,14 @@ import (
 
 // succeed sets the result of a successful task.
 func (s *Service) succeed(j *job) {
-	at := time.Now().UTC().Add(s.cfg.TaskTTL).Truncate(time.Second)
-	j.Status, j.Message, j.ExpiresAt = registry.TaskSuccess, progressMessage(j.copied.Load()), &at
+	j.Status, j.Message, j.ExpiresAt = registry.TaskSuccess, progressMessage(j.copied.Load()), s.taskExpiry()
 	j.Result = map[string]any{"image_id": j.ImageID}
+}
+
+// taskExpiry returns the time until which the API shows a task that ends now.
+func (s *Service) taskExpiry() *time.Time {
+	at := time.Now().UTC().Add(s.cfg.TaskTTL).Truncate(time.Second)
+	return &at
 }
 
 // end stores the result and releases the image in one transaction. Without an answer, another node claims the task.

@@ -148,6 +148,24 @@ func TestLockOfGlanceIsRespected(t *testing.T) {
 	}
 }
 
+func TestTaskOfGlanceFailsWithItsExpiredLock(t *testing.T) {
+	s := newSite(t)
+	n := s.start("n1")
+	for before, want := range map[registry.TaskStatus]registry.TaskStatus{
+		registry.TaskProcessing: registry.TaskFailure, registry.TaskPending: registry.TaskFailure, registry.TaskSuccess: registry.TaskSuccess,
+	} {
+		m := n.active()
+		glance := s.lockAsGlance(m)
+		s.reg.Exec("UPDATE tasks SET status = '" + string(before) + "', updated_at = '2020-01-01 00:00:00' WHERE id = '" + glance + "'")
+		s.checkStatus(registry.TaskSuccess, n.copyTo(m, "second"))
+		task, err := s.reg.Task(t.Context(), glance)
+		preempted := task.Message == "Expired lock preempted" && task.ExpiresAt != nil
+		if err != nil || task.Status != want || preempted != (want == registry.TaskFailure) {
+			t.Errorf("the task was %s, and is %#v: %v", before, task, err)
+		}
+	}
+}
+
 func TestGlanceKeepsTheLockThatItHasTaken(t *testing.T) {
 	s := newSite(t)
 	n := s.start("n1")

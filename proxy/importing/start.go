@@ -87,6 +87,9 @@ func (s *Service) tryImport(ctx context.Context, r Request) (registry.Task, erro
 	if found.shared || s.involvesZones(m, stores) {
 		j.Node = sinceCopyJobs
 	}
+	if found.holder != "" && !found.shared {
+		j.Preempted = &registry.Task{ID: found.holder, Message: "Expired lock preempted", ExpiresAt: s.taskExpiry()} // Glance's text
+	}
 	lock := func(m *image.Image) error {
 		if err := CheckImage(*m, r.Method); err != nil {
 			return err

@@ -145,6 +145,8 @@ func (db *DB) StartTask(ctx context.Context, r registry.TaskRun, hold bool, fn f
 		if stored.Version == old.Version { // the task joins others
 			w.touchVersion(old.ID)
 		}
+		//mutate:delete proxy/importing.TestTaskOfGlanceFailsWithItsExpiredLock
+		w.failPreempted(r.Preempted)
 		w.exec("INSERT INTO tasks (id, type, status, owner, expires_at, created_at, updated_at, image_id, request_id, user_id, deleted) VALUES ("+placeholders(len(row.task))+", 0)", row.task...)
 		w.exec("INSERT INTO task_info (task_id, input, result, message) VALUES (?, ?, ?, ?)", row.info...)
 		// The task is due at once, and the first node that runs it usually created it.
@@ -165,6 +167,15 @@ func (db *DB) StartTask(ctx context.Context, r registry.TaskRun, hold bool, fn f
 		return nil
 	})
 	return r, stored, err
+}
+
+// failPreempted ends the task of a Glance that has lost its lock. A task of Glimpse notices the loss and ends itself.
+func (w *writer) failPreempted(t *registry.Task) {
+	if t != nil && w.exec("UPDATE tasks SET status = 'failure', updated_at = ?, expires_at = ? WHERE id = ? AND deleted = 0"+
+		" AND status IN ('pending', 'processing') AND id NOT IN (SELECT task_id FROM glimpse_tasks)",
+		w.timeText(), w.db.formatOptionalTime(t.ExpiresAt), t.ID) > 0 {
+		w.exec("UPDATE task_info SET message = ? WHERE task_id = ?", t.Message, t.ID)
+	}
 }
 
 // taskRow contains the values of a new task for Glance's tables.
