@@ -20,6 +20,10 @@ var (
 	ErrUnavailable = chunk.ErrUnavailable               // the store does not answer; a retry may succeed
 )
 
+// ErrNoFolder marks an ErrUnavailable of Create: a node that should have the folder of the store has looked, and can't use it.
+// So the cause is no broken link.
+var ErrNoFolder = errors.New("the folder of the store is missing")
+
 // Locator names an object by its location URL, in the format that Glance uses for the
 // driver. The URL may hold credentials. Its text must never reach logs, errors, metrics or
 // peers.

@@ -51,6 +51,17 @@ func (d *dir) openedRoot() (*os.Root, error) {
 	return o.root, nil
 }
 
+// isChecked reports whether the last check of the folder had a result.
+func (d *dir) isChecked() bool {
+	o := d.state.Load()
+	return o != nil && !errors.Is(o.err, errUnchecked)
+}
+
+// noFolderError adds backends.ErrNoFolder to an error, and keeps its text.
+type noFolderError struct{ error }
+
+func (e noFolderError) Unwrap() []error { return []error{backends.ErrNoFolder, e.error} }
+
 func (d *dir) locatorFor(key string) backends.Locator {
 	return backends.NewLocator((&url.URL{Scheme: "file", Path: filepath.Join(d.path, key)}).String())
 }

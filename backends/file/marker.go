@@ -38,6 +38,8 @@ type Registry interface {
 	Files(ctx context.Context, folder string, n int) ([]string, error)
 }
 
+var errUnchecked = errors.New("the registry can't tell whether this is the right folder")
+
 // newFolderError returns the error for an unusable folder.
 func newFolderError(format string, args ...any) error {
 	return &folderError{fmt.Errorf(format, args...)}
@@ -58,7 +60,7 @@ func (s *Store) openRoot(ctx context.Context, d *dir) (*os.Root, error) {
 	}
 	known, err := s.registry.Marker(ctx, path)
 	if err != nil {
-		return nil, newFolderError("the registry can't tell whether this is the right folder: %w", err)
+		return nil, newFolderError("%w: %w", errUnchecked, err)
 	}
 	root, err := os.OpenRoot(path)
 	if errors.Is(err, fs.ErrNotExist) && known == "" {
@@ -104,7 +106,7 @@ func (s *Store) checkMarker(ctx context.Context, root *os.Root, d *dir, known st
 		return newFolderError("the marker %s can't be read: %w", MarkerName, removePath(err))
 	}
 	if known, err = s.registry.SetMarker(ctx, d.path, text); err != nil {
-		return newFolderError("the registry can't tell whether this is the right folder: %w", err)
+		return newFolderError("%w: %w", errUnchecked, err)
 	}
 	//mutate:false TestFolderWithForeignMarkerIsUnused
 	if text != known {
@@ -118,7 +120,7 @@ func (s *Store) checkMarker(ctx context.Context, root *os.Root, d *dir, known st
 func (s *Store) checkImages(ctx context.Context, root *os.Root, d *dir, known string) error {
 	names, err := s.knownFiles(ctx, d)
 	if err != nil {
-		return newFolderError("the registry can't tell whether this is the right folder: %w", err)
+		return newFolderError("%w: %w", errUnchecked, err)
 	}
 	for _, name := range names {
 		if _, err := root.Lstat(name); err == nil {

@@ -124,6 +124,9 @@ func TestUnmountedFolderIsUnusedUntilMounted(t *testing.T) {
 					t.Errorf("%s: %v", op, err)
 				}
 			}
+			if !errors.Is(cerr, backends.ErrNoFolder) {
+				t.Errorf("a copy would wait for the folder: %v", cerr)
+			}
 			if left := names(t, folder); len(left) > 0 {
 				t.Errorf("%q were written below the missing file system", left)
 			}
@@ -245,6 +248,9 @@ func TestStoreWaitsForUnavailableRegistry(t *testing.T) {
 	s, _ := guarded(t, r, nil, folder)
 	if isUsed(s) {
 		t.Error("the store uses an unchecked folder")
+	}
+	if _, err := s.Create(t.Context(), "k", 1); errors.Is(err, backends.ErrNoFolder) {
+		t.Errorf("an unchecked folder counts as missing: %v", err)
 	}
 	r.fail(nil)
 	testkit.WaitUntil(t, "the folder is used", func() bool { return isUsed(s) })

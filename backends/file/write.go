@@ -71,11 +71,16 @@ func (d *dir) freeSpace() int64 {
 func (s *Store) Create(_ context.Context, key string, size int64) (backends.Writer, error) {
 	d := s.chooseFolder(max(size, 0))
 	root, err := d.openedRoot()
-	if err != nil {
-		return nil, err
+	if err == nil && !d.isMounted() { // otherwise the upload would go to the wrong file system
+		err = fmt.Errorf("file: the folder of the store is missing; is its file system mounted? %w", backends.ErrUnavailable)
 	}
-	if !d.isMounted() { // otherwise the upload would go to the wrong file system
-		return nil, fmt.Errorf("file: the folder of the store is missing; is its file system mounted? %w", backends.ErrUnavailable)
+	if err != nil {
+		//mutate:true TestStoreWaitsForUnavailableRegistry
+		//mutate:false TestUnmountedFolderIsUnusedUntilMounted
+		if d.isChecked() {
+			err = noFolderError{err}
+		}
+		return nil, err
 	}
 	if err := checkFreeName(root, key); err != nil {
 		return nil, err

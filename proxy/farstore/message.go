@@ -77,6 +77,7 @@ var knownErrors = map[string]error{
 	"exists": backends.ErrExists, "full": backends.ErrFull, "in_use": backends.ErrInUse, "not_found": backends.ErrNotFound,
 	"changed": backends.ErrChanged, "unavailable": backends.ErrUnavailable, "circuit_open": backends.ErrCircuitOpen,
 	"unsupported": errors.ErrUnsupported, "short": io.ErrUnexpectedEOF, "upload_over": errUploadOver, "needs_token": errNeedsToken,
+	"no_folder": backends.ErrNoFolder,
 }
 
 // failure is an error of a worker. The errors of stores and of the database contain neither credentials nor URLs.
@@ -99,6 +100,14 @@ func newFailure(err error) *failure {
 		f.Kinds = append(f.Kinds, "unavailable")
 	}
 	return f
+}
+
+// asOutage removes backends.ErrNoFolder from the error of a node outside the zone of a store. That node may only lack the link.
+func asOutage(err error) error {
+	if !errors.Is(err, backends.ErrNoFolder) {
+		return err
+	}
+	return &failure{Text: err.Error(), Kinds: []string{"circuit_open", "unavailable"}}
 }
 
 func (f *failure) Error() string { return f.Text }

@@ -50,6 +50,10 @@ func (c *call) write(ctx context.Context, st origin.Store, q message) error {
 		return nil
 	}
 	out, err := st.Backend.Create(ctx, up.ImageID+"-"+up.Token, q.Size)
+	//mutate:false TestOnlyItsZoneFindsAFolderMissing
+	if st.Zone != c.cfg.Zone {
+		err = asOutage(err)
+	}
 	if err != nil {
 		c.reply(message{Op: opCreate}, err)
 		return nil

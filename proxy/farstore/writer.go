@@ -19,7 +19,9 @@ func (s *Store) Create(ctx context.Context, key string, size int64) (backends.Wr
 	imageID, token, _ := backends.ParseImageKey(key)
 	l, a, err := s.begin(ctx, message{Op: opCreate, Image: imageID, Upload: token, Size: size})
 	if s.fallsBack(err) {
-		return s.Store.Create(ctx, key, size)
+		w, err := s.Store.Create(ctx, key, size)
+		//mutate:replace TestOnlyItsZoneFindsAFolderMissing asOutage(err) => err
+		return w, asOutage(err)
 	}
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package farstore
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"slices"
 	"testing"
@@ -160,5 +161,24 @@ func TestUnconfirmedCancelIsAnError(t *testing.T) {
 	s.cut()
 	if err := w.Cancel(); err == nil {
 		t.Error("the caller takes the store for clean")
+	}
+}
+
+type storeWithoutFolder struct{ backends.Store }
+
+func (storeWithoutFolder) Create(context.Context, string, int64) (backends.Writer, error) {
+	return nil, errors.Join(backends.ErrNoFolder, backends.ErrUnavailable)
+}
+
+func TestOnlyItsZoneFindsAFolderMissing(t *testing.T) {
+	for _, writer := range []string{"site", "third zone", "caller"} {
+		store := storeWithoutFolder{mem.New("far")}
+		s := newSites(t, sqltest.New(t, 0), origin.Store{Backend: store}, store)
+		s.worker.cfg.Zone, s.down = writer, writer == "caller"
+		up := s.beginUpload("far", "caller")
+		_, err := s.store.Create(t.Context(), up.ImageID+"-"+up.Token, 1)
+		if !errors.Is(err, backends.ErrUnavailable) || errors.Is(err, backends.ErrNoFolder) != (writer == "site") {
+			t.Errorf("%s: %#v", writer, err)
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"glimpse/backends"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
@@ -260,6 +261,10 @@ func (r *copyRun) settle(x *registry.Imports, err error) (failed bool) {
 func (r *copyRun) isOutage(err error) bool {
 	if _, isDatabase := errors.AsType[*registry.DatabaseOutage](err); isDatabase || image.KindOf(err) == image.Gone { // the lease of the upload
 		return true
+	}
+	//mutate:false TestMissingFolderIsNoAbsentSite
+	if r.job.State == registry.CopyRequested && errors.Is(err, backends.ErrNoFolder) { // only a rule waits for the folder
+		return false
 	}
 	return origin.IsOutage(err) && r.s.involvesZones(r.m, []string{r.job.Store})
 }

@@ -102,7 +102,9 @@ var errSiteAway = errors.New("a site is away")
 // isSiteAway reports whether an outage between zones has ended the work of a task, and the task can wait for its end.
 func (s *Service) isSiteAway(j *job, m image.Image, stores []string, cause error) bool {
 	mayWait := !j.NeedsToken && time.Since(j.CreatedAt) <= s.cfg.Patience
-	return mayWait && errors.Is(cause, backends.ErrUnavailable) && s.involvesZones(m, stores)
+	//mutate:replace TestMissingFolderIsNoAbsentSite && !errors.Is(cause, backends.ErrNoFolder) =>
+	isAway := errors.Is(cause, backends.ErrUnavailable) && !errors.Is(cause, backends.ErrNoFolder)
+	return mayWait && isAway && s.involvesZones(m, stores)
 }
 
 // waitForSite parks a task, and returns errParked. The pauses grow, because each try may begin a download.

@@ -41,6 +41,7 @@ type brokenStore struct {
 	*mem.Store
 	broken atomic.Bool
 	down   atomic.Bool  // the store does not answer
+	gone   atomic.Bool  // its folder is missing
 	held   atomic.Bool  // a new object waits
 	cloned atomic.Bool  // all objects are in use
 	begun  atomic.Int32 // objects
@@ -75,6 +76,9 @@ func (s *brokenStore) Create(ctx context.Context, key string, size int64) (backe
 	}
 	if s.down.Load() {
 		return nil, backends.ErrUnavailable
+	}
+	if s.gone.Load() {
+		return nil, errors.Join(backends.ErrNoFolder, backends.ErrUnavailable)
 	}
 	if s.broken.Load() {
 		return nil, backends.ErrFull

@@ -143,6 +143,26 @@ func TestAbsentSiteFailsAfterSomeTime(t *testing.T) {
 	}
 }
 
+func TestMissingFolderIsNoAbsentSite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newZonedSite(t)
+		s.configure = func(c *Config) { c.Poll, c.LeaseRenew = 5*time.Second, 20*time.Second }
+		s.web.data = data
+		n := s.start("main")
+		s.start("second")
+		s.stores["second"].gone.Store(true)
+		for _, r := range []Request{{Image: n.active(), Method: CopyImage}, {Image: n.queue(), Method: WebDownload, URI: "http://a/b"}} {
+			r.Stores = []string{"second"}
+			id := n.start(r).ID
+			time.Sleep(time.Minute)
+			task, err := s.reg.Task(t.Context(), id)
+			if m := s.get(r.Image.ID); err != nil || task.Status != registry.TaskFailure || m.Properties[failedProperty] != "second" {
+				t.Errorf("%s: the task is %s, the image has %v: %v", r.Method, task.Status, m.Properties, err)
+			}
+		}
+	})
+}
+
 func TestOutagesAreNoAttempts(t *testing.T) {
 	s := newZonedSite(t)
 	n, store := s.start("main"), s.stores["second"]
