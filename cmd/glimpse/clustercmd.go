@@ -76,12 +76,20 @@ func (c clusterInitCmd) Run(out io.Writer) error {
 	if err := renameio.WriteFile(filepath.Join(dir, "ca-key.pem"), pair.Key, 0o600); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(out, `Created ca.pem, ca-key.pem and gossip.keys in %[1]s.
-Copy them to every node, and create the certificate of the node there:
+	if !strings.HasSuffix(c.Dir, ".") { // the sentence ends with another dot
+		dir = c.Dir
+	}
+	fmt.Fprintf(out, "Created ca.pem, ca-key.pem and gossip.keys in %s.\n", dir)
+	// Scripts may read standard output, so this advice goes to standard error.
+	fmt.Fprintf(os.Stderr, `Keep ca-key.pem in a safe place. Next, write an invitation for each node. The key then stays on this machine:
+  glimpse cluster invite NAME... --dir %s --config FILE
+
+Only if you use no invitations, the nodes need the three files.
+`, c.Dir)
+	_, err = fmt.Fprintf(out, `Copy them to every node, and create the certificate of the node there:
   glimpse cluster cert --ca %[1]s/ca.pem --ca-key %[1]s/ca-key.pem --config FILE
 Then delete ca-key.pem on the nodes, and keep one copy in a safe place: it signs the certificates of all nodes.
 `, c.Dir)
-	fmt.Fprintln(os.Stderr, "A shorter way, on which these files stay here: glimpse cluster invite NAME... --dir", c.Dir)
 	return err
 }
 
