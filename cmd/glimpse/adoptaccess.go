@@ -51,12 +51,12 @@ func canUse(ctx context.Context, c *syscall.Credential, p adopt.Path) bool {
 var plainPath = regexp.MustCompile(`^/[\w/.,@:+-]*$`)
 
 // findReadOnly returns the folders to which the systemd service glimpse can't write, as far as systemd knows.
-func findReadOnly(ctx context.Context, folders []string) []string {
-	out, err := exec.CommandContext(ctx, "systemctl", "show", "--property=ProtectSystem,ReadWritePaths", "glimpse").Output()
+func (h host) findReadOnly(ctx context.Context, folders []string) []string {
+	out, err := h.run(ctx, "systemctl", "show", "--property=ProtectSystem,ReadWritePaths", "glimpse")
 	if err != nil {
 		return nil
 	}
-	return readOnlyFolders(string(out), folders)
+	return readOnlyFolders(out, folders)
 }
 
 func readOnlyFolders(properties string, folders []string) (found []string) {
@@ -80,58 +80,27 @@ func readOnlyFolders(properties string, folders []string) (found []string) {
 	return found
 }
 
-// grantUser returns commands after which a user can use the paths, as a member of the groups that own them.
-func grantUser(name string, unusable []adopt.Path) (commands []string) {
-	var groups, folders []string
-	for _, p := range unusable {
-		group := findGroup(p)
-		if group == "" || !plainPath.MatchString(p.Path) {
-			continue
-		}
-		groups = append(groups, group)
-		if p.Write {
-			folders = append(folders, filepath.Clean(p.Path))
-		}
-	}
-	if len(groups) > 0 {
-		slices.Sort(groups)
-		commands = append(commands, "usermod --append --groups "+strings.Join(slices.Compact(groups), ",")+" "+name)
-	}
-	if len(folders) > 0 {
-		commands = append(commands, "chmod g+rwxs "+strings.Join(folders, " "))
-	}
-	return commands
-}
-
-// findGroup returns the group that owns a path, or the folder around a file to read, unless it is root.
-func findGroup(p adopt.Path) string {
-	for path := filepath.Clean(p.Path); path != "/"; path = filepath.Dir(path) {
+// findGroup returns the id of the group that owns a path, or the folder around a file to read. 0 means root, or none.
+func findGroup(p adopt.Path) uint32 {
+	for path := filepath.Clean(p.Path); path != "/" && path != "."; path = filepath.Dir(path) {
 		info, err := os.Stat(path)
 		if err != nil {
-			return ""
+			return 0
 		}
-		if gid := info.Sys().(*syscall.Stat_t).Gid; gid != 0 {
-			if g, err := user.LookupGroupId(strconv.Itoa(int(gid))); err == nil {
-				return g.Name
-			}
-			return ""
-		}
-		if p.Write {
-			return ""
+		if gid := groupOf(info); gid != 0 || p.Write {
+			return gid
 		}
 	}
-	return ""
+	return 0
 }
 
-// grantService returns commands after which the systemd service can write to all these folders.
-func grantService(folders []string) []string {
-	if slices.ContainsFunc(folders, func(f string) bool { return !plainPath.MatchString(f) }) {
-		return nil
+func groupOf(info os.FileInfo) uint32 { return info.Sys().(*syscall.Stat_t).Gid }
+
+// nameGroup returns "" if the machine has no group with this id.
+func nameGroup(gid uint32) string {
+	g, err := user.LookupGroupId(strconv.Itoa(int(gid)))
+	if err != nil {
+		return ""
 	}
-	const dropIn = "/etc/systemd/system/glimpse.service.d"
-	return []string{
-		"mkdir -p " + dropIn,
-		`printf '[Service]\nReadWritePaths=` + strings.Join(folders, " ") + `\n' > ` + dropIn + "/folders.conf",
-		"systemctl daemon-reload",
-	}
+	return g.Name
 }

@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -43,6 +44,7 @@ type adoptCmd struct {
 	Trial      string   `help:"Try Glimpse with a copy of Glance's database that has this name on the same server. The node runs beside Glance, removes no stored data, and sends no notifications." placeholder:"DATABASE"`
 	User       string   `default:"glimpse" help:"User of the node. The command checks that this user can read the files of Glance." placeholder:"NAME"`
 	JSON       bool     `name:"json" help:"Also print the table of settings as JSON to standard output. Needs --output."`
+	grantFlag
 }
 
 // Run writes the configuration. The report goes to standard error.
@@ -91,6 +93,15 @@ func (a adoptCmd) Run(parent context.Context, out io.Writer) error {
 	}
 	report := adoptReport{Writer: os.Stderr, result: result}
 	fmt.Fprintln(report, "read", strings.Join(settings.Files(), ", "))
+	if c, invalid := result.Config(cmp.Or(a.Output, "glimpse.yaml")); invalid == nil {
+		//mutate:replace TestTrialGetsNoAccess a.checkGrant(c, a.User) => error(nil)
+		if err := a.checkGrant(c, a.User); err != nil {
+			return err
+		}
+		// --set can have changed the stores.
+		result.Paths = append(slices.DeleteFunc(result.Paths, func(p adopt.Path) bool { return p.Write }), listFolders(c)...)
+		report.grantAccess(ctx, a.grantFlag, c, a.User)
+	}
 	report.check(ctx, cmp.Or(a.Output, "glimpse.yaml"), a)
 	text, err := result.YAML()
 	if err != nil {
@@ -177,11 +188,23 @@ func (r *adoptReport) check(ctx context.Context, path string, a adoptCmd) {
 	}
 	r.list("these tests failed:", found.Problems)
 	r.list("some images are not available:", found.Images)
-	if a.Connect {
-		r.checkAccess(ctx, a.User, r.foldersOutside(c.DataDir))
+	if a.Connect || a.GrantAccess {
+		r.checkAccess(ctx, a.User, foldersOutside(c.DataDir, r.result.Paths))
 	}
 	for _, address := range found.InUse {
 		fmt.Fprintf(r, "%s. If Glance uses it, stop Glance before you start Glimpse, or choose another address with --set\n", address)
+	}
+}
+
+// grantAccess must run before the tests of the stores, which would create a folder that is not yet mounted.
+func (r *adoptReport) grantAccess(ctx context.Context, flag grantFlag, c config.Config, name string) {
+	//mutate:false TestOnlyTheFlagGrantsAccess
+	if !flag.GrantAccess {
+		return
+	}
+	folders := listFolders(c)
+	if err := thisHost.grant(ctx, r, name, findUnusable(ctx, name, folders), foldersOutside(c.DataDir, folders)); err != nil {
+		r.list("--grant-access failed:", []string{err.Error()})
 	}
 }
 
@@ -193,20 +216,22 @@ func (r *adoptReport) checkAccess(ctx context.Context, name string, outside []st
 		lines = append(lines, p.Path+" ("+p.Key+")")
 	}
 	r.list("the user "+name+" can't use these files and folders. See \"File permissions\" in docs/adopting.md:", lines)
-	commands := grantUser(name, unusable)
-	if readOnly := findReadOnly(ctx, outside); len(readOnly) > 0 {
+	steps := thisHost.planUser(name, unusable)
+	if readOnly := thisHost.findReadOnly(ctx, outside); len(readOnly) > 0 {
 		r.list("the systemd service can't write to these folders:", readOnly)
-		commands = append(commands, grantService(outside)...)
+		steps = append(steps, thisHost.planService(outside)...)
 	}
-	if len(commands) > 0 {
+	if len(steps) > 0 {
 		fmt.Fprintln(r, "these commands give access, and leave it to Glance as well:")
-		fmt.Fprintln(r, "  "+strings.Join(commands, "\n  "))
+	}
+	for _, step := range steps {
+		fmt.Fprintln(r, " ", step.command)
 	}
 }
 
 // foldersOutside returns the folders outside of data_dir to which the node writes.
-func (r *adoptReport) foldersOutside(dataDir string) (folders []string) {
-	for _, p := range r.result.Paths {
+func foldersOutside(dataDir string, paths []adopt.Path) (folders []string) {
+	for _, p := range paths {
 		if rel, err := filepath.Rel(dataDir, p.Path); p.Write && (err != nil || !filepath.IsLocal(rel)) {
 			folders = append(folders, filepath.Clean(p.Path))
 		}

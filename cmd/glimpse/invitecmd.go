@@ -85,9 +85,13 @@ func (c clusterInviteCmd) Run(out io.Writer) error {
 	for _, note := range notes {
 		fmt.Fprintln(out, "note:", printable(note))
 	}
+	hint := c.Names[0] + ".invitation"
+	if !v.Trial && len(foldersOutside(source.DataDir, listFolders(source))) > 0 {
+		hint += " --grant-access"
+	}
 	_, err = fmt.Fprintf(out, `Each file contains passwords and keys of the cluster %s, serves one node, and expires at %s.
 Move it to its machine, keep no copy, and run there:
-  glimpse cluster join %s.invitation
-`, v.Cluster, v.Expires.Format("2006-01-02 15:04 MST"), c.Names[0])
+  glimpse cluster join %s
+`, v.Cluster, v.Expires.Format("2006-01-02 15:04 MST"), hint)
 	return err
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -28,12 +29,24 @@ import (
 type clusterJoinCmd struct {
 	File    string     `arg:"" help:"File from glimpse cluster invite, or - for standard input. The command deletes the file."`
 	Config  string     `default:"/etc/glimpse/glimpse.yaml" env:"GLIMPSE_CONFIG" help:"Where the command writes the configuration of the node."`
-	Force   bool       `help:"Replace an existing configuration, such as that of the package."`
+	Force   bool       `help:"Replace an existing configuration. The unchanged example of the package needs no flag."`
 	Zone    string     `help:"Zone of this node (default: that of the invitation)." placeholder:"ZONE"`
 	Address netip.Addr `help:"Listen only on this address. Needed if the machine has several networks." placeholder:"IP"`
 	Set     []string   `help:"Set a key of this node, for example --set cache.disk.size=500GiB." sep:"none" placeholder:"KEY=VALUE"`
 	User    string     `default:"glimpse" help:"User of the node. Only root and its group can read the configuration." placeholder:"NAME"`
 	Connect bool       `negatable:"" default:"true" help:"Record in the database that the invitation is used, and test the database, Keystone and the stores."`
+	grantFlag
+}
+
+// packageExample is the configuration that the packages install. Tests change the path.
+var packageExample = "/usr/share/glimpse/glimpse.yaml"
+
+// isPackageExample reports whether a file contains nothing of the operator.
+func isPackageExample(file string) bool {
+	example, exampleErr := os.ReadFile(packageExample)
+	text, err := os.ReadFile(file)
+	//mutate:replace TestJoinReplacesOnlyTheExampleOfThePackage bytes.Equal(text, example) => bytes.HasPrefix(text, example)
+	return exampleErr == nil && err == nil && bytes.Equal(text, example)
 }
 
 // Run replaces nothing before the invitation is accepted, and writes the configuration last. After a failure, the same
@@ -51,6 +64,7 @@ func (j clusterJoinCmd) Run(parent context.Context, in *os.File, out io.Writer) 
 	if j.Config, err = filepath.Abs(j.Config); err != nil {
 		return err
 	}
+	j.Force = j.Force || isPackageExample(j.Config)
 	//mutate:false TestJoinKeepsWhatTheMachineHas
 	if _, err := os.Lstat(j.Config); err == nil && !j.Force {
 		return imageapi.Errorf(imageapi.Usage, "%s exists: replace it with --force, or name another file with --config", j.Config)
@@ -108,6 +122,10 @@ func (j clusterJoinCmd) install(ctx context.Context, v *invitation.Invitation) (
 	}
 	m.Folder = staged
 	if _, c, err = v.Configure(m); err != nil {
+		return c, err
+	}
+	//mutate:replace TestTrialGetsNoAccess j.checkGrant(c, j.User) => error(nil)
+	if err := j.checkGrant(c, j.User); err != nil {
 		return c, err
 	}
 	if err := j.checkFormerNode(c, v.ID); err != nil {
@@ -239,6 +257,7 @@ func writeCredentials(c config.Config, v *invitation.Invitation) error {
 // check reports what the machine still lacks, in the same way as glimpse adopt.
 func (j clusterJoinCmd) check(ctx context.Context, c config.Config, out io.Writer) error {
 	report := adoptReport{Writer: out, result: &adopt.Result{Paths: listFolders(c)}}
+	report.grantAccess(ctx, j.grantFlag, c, j.User)
 	err := asNodeUser(c, func() error {
 		_, err := node.Check(ctx, c, slog.New(slog.DiscardHandler), j.Connect)
 		return err
@@ -246,7 +265,7 @@ func (j clusterJoinCmd) check(ctx context.Context, c config.Config, out io.Write
 	if err != nil {
 		report.list("these tests failed:", strings.Split(err.Error(), "\n"))
 	}
-	report.checkAccess(ctx, j.User, report.foldersOutside(c.DataDir))
+	report.checkAccess(ctx, j.User, foldersOutside(c.DataDir, report.result.Paths))
 	if report.problems > 0 {
 		return imageapi.Errorf(imageapi.Unreachable, "the node is set up. Before you start it, solve %s: see the lists above. "+
 			"glimpse doctor tests the node again", pluralize(report.problems, "problem"))

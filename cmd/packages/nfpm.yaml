@@ -20,7 +20,8 @@ contents:
   - {dst: /etc/glimpse, type: dir, file_info: {mode: 0755}}
   # The .deb has no conffile, because dpkg stops an upgrade with a question if both the package and the operator have changed
   # one. Its postinst copies the file at the first installation. rpm never asks.
-  - {src: cmd/packages/glimpse.yaml, dst: /usr/share/glimpse/glimpse.yaml, packager: deb, file_info: {mode: 0644}}
+  # "glimpse cluster join" replaces a configuration that equals the file in /usr/share.
+  - {src: cmd/packages/glimpse.yaml, dst: /usr/share/glimpse/glimpse.yaml, file_info: {mode: 0644}}
   - {src: cmd/packages/glimpse.yaml, dst: /etc/glimpse/glimpse.yaml, packager: rpm, type: config|noreplace, file_info: {mode: 0640, group: glimpse}}
   - {dst: /var/lib/glimpse, type: dir, file_info: {mode: 0750, owner: glimpse, group: glimpse}}
 

@@ -39,8 +39,8 @@ func (m *pageMachine) run(block string) (output string) {
 	}
 	replacer := strings.NewReplacer(append([]string{
 		"/etc/glimpse", m.root + "/etc", "/var/lib/glimpse", m.root + "/data", "10.0.0.11", m.address,
-		"join n1.invitation", "join " + m.name + ".invitation --user no-such-user --address " + m.address + " --set data_dir=" + m.root + "/data",
-		"glimpse adopt", "glimpse adopt --user no-such-user",
+		"join n1.invitation", "join " + m.name + ".invitation --user root --address " + m.address + " --set data_dir=" + m.root + "/data",
+		"glimpse adopt", "glimpse adopt --user root",
 	}, m.page.names...)...)
 	for line := range strings.Lines(text) {
 		switch line = strings.TrimSpace(line); line {
@@ -86,6 +86,9 @@ func TestPageLeadsFromGlanceToClusterAndBack(t *testing.T) {
 		prelude: "mariadb() { command mariadb" + login + "mariadb-dump() { command mariadb-dump" + login +
 			"glimpse() { " + testenv.Binary(t) + ` "$@"; }` + "\nexport " + strings.Join(k.Env("admin", "secret", "admin"), " ") + "\n",
 	}
+	// --grant-access must not change this machine: the user root needs no group, and this systemctl knows no service.
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "systemctl"), []byte("#!/bin/sh\nexit 1\n"), 0o755))
+	page.prelude += "export PATH=" + dir + ":$PATH\n"
 	var machines []*pageMachine
 	var nodes []*testenv.Node
 	for i := range 3 {
@@ -118,6 +121,7 @@ func TestPageLeadsFromGlanceToClusterAndBack(t *testing.T) {
 	page.commands, page.keys = 0, 0
 	testkit.Must(t, os.WriteFile(n1.root+"/etc/glimpse.yaml", nil, 0o600)) // GLIMPSE_CONFIG must exist
 	n1.run("invite")
+	testkit.Must(t, os.Remove(n1.root+"/etc/glimpse.yaml"))
 	for _, m := range machines {
 		testkit.Must(t, os.Rename(filepath.Join(n1.root, m.name+".invitation"), filepath.Join(m.root, m.name+".invitation")))
 		m.run("join")
