@@ -42,6 +42,7 @@ func (c *siteCloud) measureIdleRows() {
 	}
 	idleRows := func() float64 {
 		c.pause(idleDuration) // the keeper reads the new images once
+		c.runServices("purger", "store-auditor")
 		return count(func() { c.pause(idleDuration) })
 	}
 	few := idleRows()

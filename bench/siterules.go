@@ -18,7 +18,9 @@ func runSiteRules(l *workload) error {
 		"`keep: [{tag: golden, visibility: public}]`, "+
 		"and the centre receives %d such images of %d MiB while one site is cut off. Then a member creates a guest and a volume at this site, "+
 		"with the code of Nova and Cinder. Neither asks for a copy. Glance has no rules, so it gets only one image. "+
-		"The idle nodes have %d and then %d images with all their copies.", keptImages, keptImageSize>>20, fewIdleImages, idleImages))
+		"The idle nodes have %d and then %d images with all their copies. The measurement leaves out the services that read "+
+		"all images by design: the purger, once an hour on one node, and the daily searches of the keeper and the store-auditor.",
+		keptImages, keptImageSize>>20, fewIdleImages, idleImages))
 	c := l.startSiteCloud()
 	near, away := c.sites[0], c.sites[1]
 	cinder := l.startCallers(away, "cinder", testenv.NewestGlance)
