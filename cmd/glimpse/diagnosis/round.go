@@ -139,7 +139,8 @@ func blockedPath(from []string, to string) Problem {
 	return Problem{
 		Kind: PathBlocked, Subject: to, Cause: "requests from " + listNames(from) + " to " + to + " fail",
 		Remedy: "open the port of listen.peer on " + to + " in the firewall, " +
-			"and check its cluster.advertise.peer and the cluster.tls of both sides",
+			"and check its cluster.advertise.peer and the cluster.tls of both sides; " +
+			"if connections open and then stall, check the MTU of the path",
 	}
 }
 

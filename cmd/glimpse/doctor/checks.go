@@ -68,7 +68,7 @@ func (c Check) run(ctx context.Context) (r Report) {
 	case err != nil && ctx.Err() != nil:
 		r.Find(c.Kind, c.Subject, fmt.Sprintf("the test of %s got no answer in time (%v)", c.Name, err), c.Remedy)
 	case err != nil:
-		r.Find(c.Kind, c.Subject, fmt.Sprintf("the test of %s fails (%v)", c.Name, err), c.Remedy)
+		r.Find(c.Kind, c.Subject, fmt.Sprintf("the test of %s fails (%v)", c.Name, err), remedyFor(err, c.Remedy))
 	case len(r.Findings)+len(r.NotTested)+len(r.Tested) == 0:
 		r.Pass(c.Name)
 	}

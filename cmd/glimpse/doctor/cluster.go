@@ -23,13 +23,21 @@ const (
 )
 
 // Member is a running node.
-type Member struct{ ID, Name string }
+type Member struct {
+	ID, Name string
+	Address  string `json:"-"` // of its peer listener
+	Stopping bool   `json:"-"`
+}
 
 // Examination is the result of the checks of one node.
 type Examination struct {
 	Report
 	Stores []WorkingStore `json:"stores,omitempty"`
 	Login  Login          `json:"login,omitzero"`
+	// SilentByUDP has the ids of the nodes that have answered no ping of the gossip.
+	SilentByUDP []string `json:"silent_by_udp,omitempty"`
+
+	answered bool // the node runs, and its peer listener works
 }
 
 // Login identifies a Keystone under any address: only another Keystone has another id for the same project.
@@ -95,6 +103,8 @@ func (c Cluster) Examine(ctx context.Context) (all Report) {
 			groups[key].add(m, st.Writable)
 		}
 	}
+	c.findSameNames(results, &all)
+	c.findBlockedUDP(results, &all)
 	sorted := slices.SortedFunc(maps.Values(groups), func(a, b *storeGroup) int { return strings.Compare(a.ID, b.ID) })
 	for _, r := range each(sorted, func(g *storeGroup) Report { return c.checkSharing(ctx, g) }) {
 		all.Merge(r)
@@ -105,7 +115,9 @@ func (c Cluster) Examine(ctx context.Context) (all Report) {
 func (c Cluster) examineNode(ctx context.Context, m Member) (e Examination) {
 	ctx, cancel := context.WithTimeout(ctx, CheckTime+2*graceTime)
 	defer cancel()
-	switch err := c.ask(ctx, m.ID, ExamineTopic, nil, &e); {
+	err := c.ask(ctx, m.ID, ExamineTopic, nil, &e)
+	e.answered = err == nil || errors.Is(err, cluster.ErrUnsupported)
+	switch {
 	case errors.Is(err, cluster.ErrUnsupported):
 		e.Skip("settings, stores and services of nodes with an earlier version: run glimpse serve --check --connect there")
 	case err != nil:

@@ -37,7 +37,9 @@ func TestCheckThatHangsHidesNoOtherOne(t *testing.T) {
 
 func TestSilentAndEarlierNodesAreNotTested(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := Cluster{Members: []Member{{"a", "a"}, {"b", "b"}, {"old", "old"}, {"silent", "silent"}}}
+		c := Cluster{Members: []Member{
+			{ID: "a", Name: "a"}, {ID: "b", Name: "b"}, {ID: "old", Name: "old"}, {ID: "silent", Name: "silent"},
+		}}
 		c.Ask = func(ctx context.Context, id, topic string, _ []byte) ([]byte, error) {
 			switch {
 			case id == "old":
@@ -58,7 +60,7 @@ func TestSilentAndEarlierNodesAreNotTested(t *testing.T) {
 
 func TestNodeWithAnotherKeystoneIsNamed(t *testing.T) {
 	logins := map[string]Login{"a": {"service", "1"}, "b": {"service", "1"}, "c": {"service", "2"}, "d": {"edge", "3"}, "e": {}}
-	c := Cluster{Members: []Member{{"a", "a"}, {"b", "b"}, {"c", "c"}, {"d", "d"}, {"e", "e"}}}
+	c := Cluster{Members: []Member{{ID: "a", Name: "a"}, {ID: "b", Name: "b"}, {ID: "c", Name: "c"}, {ID: "d", Name: "d"}, {ID: "e", Name: "e"}}}
 	c.Ask = func(_ context.Context, id, _ string, _ []byte) ([]byte, error) {
 		return json.Marshal(Examination{Login: logins[id]})
 	}

@@ -21,6 +21,7 @@ type Node struct {
 	Latest  config.Config                 // with the changes of reloads
 	Load    func() (config.Config, error) // reads the configuration again; may be nil
 	Cluster Cluster
+	Network *Network // nil: a single node
 	// CheckWeight logs a node.weight that does not fit those of the other nodes.
 	CheckWeight func(*slog.Logger)
 
@@ -40,11 +41,24 @@ func (n Node) Examine(ctx context.Context) Examination {
 	var mu sync.Mutex // an abandoned check can end later
 	var working []WorkingStore
 	var login Login
+	var silent []string
 	checks := append(n.commonChecks(n.Latest, func(user identity.Identity) {
 		mu.Lock()
 		defer mu.Unlock()
 		login = Login{Project: user.ProjectDomainID + "/" + user.ProjectName, ProjectID: user.ProjectID}
 	}), n.checkNextStart(), n.checkDirect())
+	if n.Network != nil {
+		checks = append(checks, Check{
+			Name: "the addresses of the gossip", Kind: UDPBlocked, Remedy: "check the network between the nodes",
+			Run: func(ctx context.Context, r *Report) error {
+				ids := n.Network.check(ctx, r)
+				mu.Lock()
+				defer mu.Unlock()
+				silent = ids
+				return nil
+			},
+		})
+	}
 	if n.DB != nil {
 		checks = append(checks, databaseCheck(n.checkRecords))
 		for _, st := range n.Stores {
@@ -61,5 +75,5 @@ func (n Node) Examine(ctx context.Context) Examination {
 	report := Run(ctx, CheckTime, checks...)
 	mu.Lock()
 	defer mu.Unlock()
-	return Examination{Report: report, Stores: slices.Clone(working), Login: login}
+	return Examination{Report: report, Stores: slices.Clone(working), Login: login, SilentByUDP: silent}
 }

@@ -98,8 +98,11 @@ func findStartErrors(r *Report, err error) {
 		return
 	}
 	for line := range strings.Lines(err.Error()) {
-		r.Find(StartFails, "", "the configuration has an error ("+strings.TrimSpace(line)+")",
-			"correct it before the next start; glimpse serve --check tests it again")
+		remedy := "correct it before the next start; glimpse serve --check tests it again"
+		if strings.Contains(line, syscall.EROFS.Error()) {
+			remedy = remedyFor(err, remedy)
+		}
+		r.Find(StartFails, "", "the configuration has an error ("+strings.TrimSpace(line)+")", remedy)
 	}
 }
 
@@ -135,6 +138,7 @@ func (p Parts) findDoubtfulSettings(ctx context.Context, c config.Config, r *Rep
 	for _, text := range c.Warnings {
 		r.Add(diagnosis.FromSentence(SettingDoubtful, text))
 	}
+	findOpenKeys(c, isInContainer(), r)
 	var files syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil && files.Cur <= lowFileLimit && int(files.Cur) < c.Limits.MaxConnections {
 		r.Find(SettingDoubtful, "limits.max_connections", fmt.Sprintf("the node may open only %d files", files.Cur),
@@ -215,6 +219,11 @@ func (p Parts) checkDatabaseAlone(ctx context.Context, c config.Config, name str
 			return err
 		}
 		r.Merge(Report{Findings: diagnosis.CheckDatabaseClock(name, now, sent, time.Now())})
+		//mutate:replace cmd/glimpse/node.TestDoctorNamesMistakesOfTheDatabase !c.Trial => true
+		tryWrites := !c.Trial // before its start, a trial may still name the original database
+		if err := checkAccess(ctx, c, db, tryWrites, r); err != nil {
+			return err
+		}
 		return checkLocations(ctx, c, db, r)
 	})
 }
@@ -233,6 +242,9 @@ func (t *ServiceTests) addTo(r *Report) {
 
 // checkRecords also finds a node that has forgotten its cluster. Members compare the table of nodes with the gossip themselves.
 func (n Node) checkRecords(ctx context.Context, r *Report) error {
+	if err := checkAccess(ctx, n.Config, n.DB, true, r); err != nil {
+		return err
+	}
 	rows, err := n.DB.LiveNodes(ctx)
 	if err != nil {
 		return err

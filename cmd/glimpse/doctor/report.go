@@ -21,6 +21,12 @@ const (
 	FolderShared      diagnosis.Kind = "folder_shared"
 	NotificationsFail diagnosis.Kind = "notifications_fail"
 	NovaFails         diagnosis.Kind = "nova_fails"
+	DatabaseRefuses   diagnosis.Kind = "database_refuses"
+	SameName          diagnosis.Kind = "same_name"
+	UDPBlocked        diagnosis.Kind = "udp_blocked"
+	LoopbackAddress   diagnosis.Kind = "loopback_address"
+	FilesUnreadable   diagnosis.Kind = "files_unreadable"
+	KeyReadable       diagnosis.Kind = "key_readable"
 	Incomplete        diagnosis.Kind = "incomplete"
 )
 
@@ -111,7 +117,8 @@ func (r *Report) AddDiagnosis(d diagnosis.Result) {
 	own := slices.Clone(r.Findings)
 	for _, p := range d.Problems {
 		isKnown := func(f diagnosis.Problem) bool {
-			return f.Kind == p.Kind && f.Subject == p.Subject && (p.Kind == diagnosis.FolderNotShared || isSubset(p.Nodes, f.Nodes))
+			return explainsSilence(f, p) ||
+				f.Kind == p.Kind && f.Subject == p.Subject && (p.Kind == diagnosis.FolderNotShared || isSubset(p.Nodes, f.Nodes))
 		}
 		if !slices.ContainsFunc(own, isKnown) {
 			r.Add(p)

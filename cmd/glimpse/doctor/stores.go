@@ -50,6 +50,7 @@ func (n Node) checkStore(ctx context.Context, st origin.Store, r *Report) (works
 		if err := f.CheckFolders(!IsWritable(st)); err != nil {
 			return false, err
 		}
+		n.findUnreadableFiles(ctx, st.ID, oc.Place().Folders, r)
 	}
 	report, err := CheckStore(ctx, st, n.FindImage)
 	if _, ok := errors.AsType[searchError](err); ok {

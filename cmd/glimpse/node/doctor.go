@@ -106,7 +106,7 @@ func (n *Node) registerDoctor(admin *StoreAdmin) {
 func (n *Node) forDoctor(admin *StoreAdmin) doctor.Node {
 	d := doctor.Node{
 		Parts: parts, ID: n.id, Config: n.config, Latest: *n.latestConfig.Load(), Load: n.reloader.Load, Cluster: n.allNodes(),
-		Targets: n.directTargets(), Offer: n.offerDownloads, Stores: n.stores, HasNodes: n.hasNodes,
+		Targets: n.directTargets(), Offer: n.offerDownloads, Stores: n.stores, HasNodes: n.hasNodes, Network: n.doctorNetwork(),
 	}
 	_, d.TLSAddress = directAddresses(n.config, n.gossipHost())
 	d.CheckWeight = func(log *slog.Logger) {
@@ -139,7 +139,9 @@ func (n *Node) allNodes() doctor.Cluster {
 	if n.cluster != nil {
 		for _, m := range n.cluster.members.Placement().Nodes() {
 			if m.ID != n.id {
-				c.Members = append(c.Members, doctor.Member{ID: m.ID, Name: cmp.Or(m.Name, m.ID)})
+				c.Members = append(c.Members, doctorMember(m))
+			} else {
+				c.Members[0] = doctorMember(m)
 			}
 		}
 	}

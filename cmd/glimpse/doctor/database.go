@@ -1,0 +1,68 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"glimpse/cmd/glimpse/config"
+	"glimpse/registry"
+	"glimpse/registry/sqlstore"
+)
+
+// checkAccess finds a database server that answers, but refuses a part of the work.
+func checkAccess(ctx context.Context, c config.Config, db *sqlstore.DB, tryWrites bool, r *Report) error {
+	access, err := db.CheckAccess(ctx, tryWrites)
+	if ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded) {
+		r.Skip("the rights in the database, because a new connection took too long")
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	switch {
+	case access.Full:
+		r.Find(DatabaseRefuses, "connections",
+			"the database server refuses new connections, because "+access.LimitName+" is reached",
+			"raise "+access.LimitName+" on the server, or end the connections of other programs")
+	case access.ReadOnly:
+		r.Find(DatabaseRefuses, "read_only", "the database server is read-only, so no image can be created, changed or deleted",
+			"let registry.url lead to the primary server, or turn off read_only there")
+	case len(access.MissingRights) > 0:
+		r.Find(DatabaseRefuses, "rights", "the user in registry.url lacks rights in the database ("+strings.Join(access.MissingRights, ", ")+")",
+			"GRANT ALL on this database to the user")
+	case !tryWrites && access.ConnectionLimit > 0:
+		r.Skip("whether the database of a trial accepts writes, while the node does not run")
+	}
+	nodes, err := db.LiveNodes(ctx)
+	if err == nil {
+		findLowConnectionLimit(access, nodes, c.Registry.MaxOpenConns, r)
+	}
+	return err
+}
+
+// With a limit of usualLimit, and of two connections for each node, the requests of a node only wait for each other in a burst.
+const usualLimit = 100
+
+func findLowConnectionLimit(access sqlstore.Access, nodes []registry.NodeRow, maxOpenConns int, r *Report) {
+	perNode, needed := maxOpenConns+1, 0
+	for _, row := range nodes {
+		if row.Role == "client" { // the nodes on hypervisors are rarely busy at the same time
+			needed++
+		} else {
+			needed += perNode
+		}
+	}
+	needed = max(needed, perNode) // a single node has no row
+	limit := access.ConnectionLimit
+	if limit == 0 || limit >= needed {
+		return
+	}
+	cause := fmt.Sprintf("%s of the database server is %d, and the nodes can need %d connections", access.LimitName, limit, needed)
+	if limit >= max(usualLimit, 2*len(nodes)) {
+		r.Note(cause + ", so their requests can wait for each other")
+		return
+	}
+	r.Find(DatabaseRefuses, "connections", cause, "raise "+access.LimitName+" on the server, or lower registry.max_open_conns")
+}
