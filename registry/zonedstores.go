@@ -24,6 +24,6 @@ type ZonedStores interface {
 	// StoreWorkers returns the nodes that can work on a store now: live nodes of its zone that have recorded it since
 	// their start. Draining nodes come last. A store without a zone has no workers.
 	StoreWorkers(ctx context.Context, store string) ([]NodeRow, error)
-	// ForgetStore removes the records of a store. It returns NotFound if there are none, and Conflict if one is live.
+	// ForgetStore removes the records and rules of a store. It returns NotFound without a record, and Conflict if one is live.
 	ForgetStore(ctx context.Context, store string) error
 }

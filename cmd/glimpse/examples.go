@@ -50,7 +50,7 @@ var examples = map[string][]string{
 	"db metadefs export": {"glimpse db metadefs export ./metadefs"},
 	"db metadefs unload": {"glimpse db metadefs unload --yes"},
 	"db remove":          {"glimpse db remove --yes"},
-	"store list":         {"glimpse store list"},
+	"store list":         {"glimpse store list", "glimpse store list --images ceph"},
 	"store check":        {"glimpse store check ceph"},
 	"store copy":         {"glimpse store copy --to ceph debian-13", "glimpse store copy --from swift --to ceph --all"},
 	"store keep":         {"glimpse store keep", "glimpse store keep ceph --rule=\"$RULE\"    # RULE='{visibility: public}'"},

@@ -95,6 +95,7 @@ func newProgressBar(total int64, what string) *progressbar.ProgressBar {
 type storeList struct {
 	configFlags
 	jsonFlag
+	Images string `help:"Print only the ids of the images in this store." placeholder:"STORE"`
 }
 
 // storeRow describes a store in glimpse store list.
@@ -113,6 +114,9 @@ type storeRow struct {
 
 func (c storeList) Run(ctx context.Context, out io.Writer) error {
 	return c.withStoresFor(ctx, node.Reading, func(ctx context.Context, w *node.StoreAdmin) error {
+		if c.Images != "" {
+			return c.printImages(ctx, out, w)
+		}
 		count, bytes := map[string]int{}, map[string]int64{}
 		err := w.ForEachImage(ctx, func(m image.Image) error {
 			for _, st := range w.Stores().Known() {
@@ -144,6 +148,30 @@ func (c storeList) Run(ctx context.Context, out io.Writer) error {
 		t.Render()
 		return nil
 	})
+}
+
+// printImages also prints hidden images and those of all projects. The API has no filter for a store.
+func (c storeList) printImages(ctx context.Context, out io.Writer, w *node.StoreAdmin) error {
+	if _, err := w.FindStore(c.Images); err != nil {
+		return err
+	}
+	ids := []string{}
+	err := w.ForEachImage(ctx, func(m image.Image) error {
+		if len(w.Stores().In(m, c.Images)) > 0 {
+			ids = append(ids, m.ID)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if c.JSON {
+		return printJSON(out, ids)
+	}
+	for _, id := range ids {
+		fmt.Fprintln(out, id)
+	}
+	return nil
 }
 
 func (r storeRow) describeCapabilities() string {

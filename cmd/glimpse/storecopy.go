@@ -16,7 +16,7 @@ type storeCopy struct {
 	configFlags
 	From   string   `help:"Copy the images of this store only." placeholder:"STORE"`
 	To     string   `required:"" help:"Target store." placeholder:"STORE"`
-	All    bool     `help:"Copy all active images, or all active images of the --from store."`
+	All    bool     `help:"Copy all active and deactivated images, or all those of the --from store."`
 	Images []string `arg:"" optional:"" help:"Ids or names of images."`
 }
 
@@ -83,7 +83,8 @@ func (c storeCopy) selectImages(ctx context.Context, w *node.StoreAdmin) (list [
 			from = w.Stores().In(m, c.From)
 		}
 		here, err := isReadableHere(ctx, w, from)
-		if here && m.Status == image.Active {
+		//mutate:replace TestCopyOfAllImagesIncludesDeactivatedOnes || m.Status == image.Deactivated =>
+		if here && (m.Status == image.Active || m.Status == image.Deactivated) {
 			list = append(list, m)
 		}
 		return err

@@ -17,15 +17,16 @@ var ErrHasIt = errors.New("the store has the image already")
 // errConverted says that the image has become a raw disk while its former data was copied.
 var errConverted = errors.New("the image was converted")
 
-// Copy copies an active image to another store. It verifies the data while it reads it from the store with the
-// greatest weight, commits it if it is correct, and adds the location to the record. After an error, the record is
+// Copy copies an active or deactivated image to another store. It verifies the data while it reads it from the store with
+// the greatest weight, commits it if it is correct, and adds the location to the record. After an error, the record is
 // unchanged, and the written data is removed at once or by the reaper.
 func (s *Service) Copy(ctx context.Context, m image.Image, store string, progress func(bytes int)) error {
-	if m.Status != image.Active {
+	if m.Status != image.Active && m.Status != image.Deactivated {
 		return image.Errorf(image.Conflict, "Image %s is in status '%s', not active.", m.ID, m.Status)
 	}
 	u, o := Upload{Image: m, Store: store}, CopyOptions{Progress: progress}
-	if !s.StoresDisk(m, []string{store}) {
+	// A deactivated image may be under investigation, so it keeps its file.
+	if m.Status == image.Deactivated || !s.StoresDisk(m, []string{store}) {
 		return s.CopyImport(ctx, u, o)
 	}
 	obstacle := s.CopyAsDisk(ctx, u, []string{store}, o)

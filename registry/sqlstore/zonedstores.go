@@ -71,6 +71,8 @@ func (db *DB) ForgetStore(ctx context.Context, store string) error {
 		if w.exec("DELETE FROM glimpse_zoned_stores WHERE store = ?", store) == 0 {
 			return image.Errorf(image.NotFound, "No node has recorded a store %q.", store)
 		}
+		//mutate:delete TestStoreIsForgottenOnlyWithoutRunningNodes
+		w.exec("DELETE FROM glimpse_keep_rules WHERE store = ?", store)
 		return nil
 	})
 }

@@ -47,6 +47,8 @@ func TestStoreIsForgottenOnlyWithoutRunningNodes(t *testing.T) {
 		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
 		testkit.Must(t, db.SaveHeartbeat(ctx, registry.NodeRow{ID: "n", Epoch: 1, TTL: time.Hour}))
 		testkit.Must(t, db.RecordStores(ctx, "n", []registry.StoreRecord{{Store: "a", Epoch: 1}, {Store: "b", Epoch: 1}}))
+		rules := []registry.RuleRecord{{Store: "a", Node: "n", Rules: "{}"}, {Store: "b", Node: "n", Rules: "{}"}}
+		testkit.Must(t, db.RecordRules(ctx, rules, nil))
 		if err := db.ForgetStore(ctx, "a"); image.KindOf(err) != image.Conflict {
 			t.Errorf("with a running node: %v", err)
 		}
@@ -57,6 +59,9 @@ func TestStoreIsForgottenOnlyWithoutRunningNodes(t *testing.T) {
 		}
 		if records, err := db.StoreRecords(ctx); err != nil || len(records) != 1 || records[0].Store != "b" {
 			t.Errorf("records: %+v, %v", records, err)
+		}
+		if rules, err := db.RuleRecords(ctx); err != nil || len(rules) != 1 || rules[0].Store != "b" {
+			t.Errorf("rules: %+v, %v", rules, err)
 		}
 	})
 }
