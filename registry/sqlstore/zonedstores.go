@@ -73,6 +73,9 @@ func (db *DB) ForgetStore(ctx context.Context, store string) error {
 		}
 		//mutate:delete TestStoreIsForgottenOnlyWithoutRunningNodes
 		w.exec("DELETE FROM glimpse_keep_rules WHERE store = ?", store)
+		// No node is left that would claim these jobs and find them unwanted.
+		//mutate:delete TestStoreIsForgottenOnlyWithoutRunningNodes
+		w.exec("DELETE FROM "+copyJobTable+" WHERE state = ? AND store = ?", string(registry.CopyByRule), store)
 		return nil
 	})
 }

@@ -49,6 +49,9 @@ func TestStoreIsForgottenOnlyWithoutRunningNodes(t *testing.T) {
 		testkit.Must(t, db.RecordStores(ctx, "n", []registry.StoreRecord{{Store: "a", Epoch: 1}, {Store: "b", Epoch: 1}}))
 		rules := []registry.RuleRecord{{Store: "a", Node: "n", Rules: "{}"}, {Store: "b", Node: "n", Rules: "{}"}}
 		testkit.Must(t, db.RecordRules(ctx, rules, nil))
+		updateImports(t, db, createImage(t, db, newQueuedImage()).ID, func(x *registry.Imports) {
+			x.Jobs = []*registry.CopyJob{{Store: "a", State: registry.CopyByRule}, {Store: "b", State: registry.CopyByRule}}
+		})
 		if err := db.ForgetStore(ctx, "a"); image.KindOf(err) != image.Conflict {
 			t.Errorf("with a running node: %v", err)
 		}
@@ -62,6 +65,10 @@ func TestStoreIsForgottenOnlyWithoutRunningNodes(t *testing.T) {
 		}
 		if rules, err := db.RuleRecords(ctx); err != nil || len(rules) != 1 || rules[0].Store != "b" {
 			t.Errorf("rules: %+v, %v", rules, err)
+		}
+		jobs, err := db.DueCopies(ctx, registry.CopyQuery{RuleStores: []string{"a", "b"}})
+		if err != nil || len(jobs) != 1 || jobs[0].Store != "b" {
+			t.Errorf("jobs: %+v, %v", jobs, err)
 		}
 	})
 }
