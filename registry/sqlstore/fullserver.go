@@ -52,7 +52,11 @@ func (c *sharingConnector) Connect(ctx context.Context) (driver.Conn, error) {
 		if pause.For(ctx, probeTick) != nil {
 			break
 		}
-		conn, err = c.Connector.Connect(ctx)
+		full := err
+		if conn, err = c.Connector.Connect(ctx); err != nil && ctx.Err() != nil {
+			err = full // the cause of the wait
+			break
+		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
