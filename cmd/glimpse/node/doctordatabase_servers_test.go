@@ -11,10 +11,11 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/doctor"
 )
 
-// The test is not parallel, because read_only affects the whole server.
+// The test is not parallel, because global variables affect the whole server.
 func TestDoctorNamesMistakesOfTheDatabase(t *testing.T) {
 	u, err := url.Parse(testenv.MariaDB(t))
 	testkit.Must(t, err)
@@ -52,6 +53,12 @@ func TestDoctorNamesMistakesOfTheDatabase(t *testing.T) {
 			expectFinding(t, a.examine(), doctor.DatabaseRefuses, m.text)
 		})
 	}
+
+	t.Run("clock", func(t *testing.T) {
+		run("SET GLOBAL init_connect = 'SET timestamp = UNIX_TIMESTAMP() + 600'")
+		defer run("SET GLOBAL init_connect = ''")
+		expectFinding(t, newClinic(t).start("ahead", dsn).examine(), diagnosis.DatabaseClock, "10m0s ahead")
+	})
 
 	run("REVOKE DELETE ON {db} FROM {user}")
 	expectFinding(t, c.alone("b", dsn), doctor.DatabaseRefuses, "(DELETE)")

@@ -3,11 +3,9 @@
 package systest
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"glimpse/bench/testenv"
 )
@@ -22,9 +20,11 @@ type mistake struct {
 func examineMistakes(t *testing.T, start func(testing.TB, ...string) *testenv.Node, sound []string, mistakes ...mistake) {
 	t.Helper()
 	for _, m := range append([]mistake{{text: "no findings"}}, mistakes...) {
-		n := start(t, slices.Concat([]string{"cache.memory.size=64MiB", "cache.disk.size=0"}, sound, m.sets)...)
+		n := start(t, slices.Concat([]string{"cache.memory.size=512MiB", "cache.disk.size=0"}, sound, m.sets)...)
 		out, ok := runOnNode(t, n, "doctor")
-		n.Stop()
+		if n.IsRunning() {
+			n.Stop()
+		}
 		if ok != (m.sets == nil) || !strings.Contains(out, m.text) || strings.Contains(out, "s3cret") {
 			t.Errorf("%q: want %q, and no secret", m.sets, m.text)
 		}
@@ -64,13 +64,13 @@ func TestDoctorNamesMistakesWithRabbitMQ(t *testing.T) {
 
 func TestDoctorNamesMistakesWithKeystone(t *testing.T) {
 	sound := []string{"auth.mode=keystone", "auth.keystone.auth_url=" + testenv.Keystone(t).URL, "auth.keystone.password=glancepw"}
-	examineMistakes(t, testenv.Glimpse, sound,
+	start := func(t testing.TB, sets ...string) *testenv.Node {
+		if sets[len(sets)-1] != sound[len(sound)-1] { // such a node never becomes ready, so the doctor tests its machine alone
+			return testenv.NewGlimpse(t, sets...)
+		}
+		return testenv.Glimpse(t, sets...)
+	}
+	examineMistakes(t, start, sound,
 		mistake{"refuses the login", []string{"auth.keystone.password=s3cret"}},
 		mistake{"refuses the login", []string{"auth.keystone.username=demo", "auth.keystone.password=demopw"}})
-}
-
-func TestDoctorNamesClockOfDatabase(t *testing.T) {
-	dsn := "registry.url=" + testenv.MariaDB(t)
-	ahead := fmt.Sprint(dsn, "?timestamp=", time.Now().Add(10*time.Minute).Unix()) // sets the clock of each session
-	examineMistakes(t, testenv.Glimpse, []string{dsn}, mistake{"the clock of the database is", []string{ahead}})
 }
