@@ -60,7 +60,9 @@ func TestSilentAndEarlierNodesAreNotTested(t *testing.T) {
 
 func TestNodeWithAnotherKeystoneIsNamed(t *testing.T) {
 	logins := map[string]Login{"a": {"service", "1"}, "b": {"service", "1"}, "c": {"service", "2"}, "d": {"edge", "3"}, "e": {}}
-	c := Cluster{Members: []Member{{ID: "a", Name: "a"}, {ID: "b", Name: "b"}, {ID: "c", Name: "c"}, {ID: "d", Name: "d"}, {ID: "e", Name: "e"}}}
+	c := Cluster{Members: []Member{
+		{ID: "a", Name: "a"}, {ID: "b", Name: "b"}, {ID: "c", Name: "c"}, {ID: "d", Name: "d"}, {ID: "e", Name: "e"},
+	}}
 	c.Ask = func(_ context.Context, id, _ string, _ []byte) ([]byte, error) {
 		return json.Marshal(Examination{Login: logins[id]})
 	}
