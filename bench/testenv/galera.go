@@ -18,7 +18,7 @@ const wsrepProvider = "/usr/lib/galera/libgalera_smm.so"
 type GaleraCluster struct{ nodes []*galeraNode }
 
 type galeraNode struct {
-	*mariadb
+	*sqlServer
 	group, ist, sst string // addresses
 }
 
@@ -95,7 +95,7 @@ func (c *GaleraCluster) group() string {
 func (c *GaleraCluster) start(t testing.TB, i int, group string) {
 	t.Helper()
 	n := c.nodes[i]
-	n.mariadb.start(
+	n.sqlServer.start(
 		t, "--binlog-format=ROW", "--innodb-autoinc-lock-mode=2", "--innodb-doublewrite=0",
 		"--wsrep-on=ON", "--wsrep-provider="+wsrepProvider, "--wsrep-cluster-name=glimpse", "--wsrep-node-name=n"+strconv.Itoa(i+1),
 		"--wsrep-node-address=127.0.0.1", fmt.Sprint("--wsrep-node-incoming-address=127.0.0.1:", n.port), "--wsrep-slave-threads=2",

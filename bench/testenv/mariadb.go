@@ -47,7 +47,8 @@ func PauseMariaDB(t testing.TB) (resume func()) {
 
 const grantAll = "GRANT ALL ON *.* TO glimpse@'127.0.0.1' IDENTIFIED BY 'glimpse' WITH GRANT OPTION"
 
-type mariadb struct {
+// sqlServer is a server of MariaDB or MySQL. Only install and start are specific to MariaDB.
+type sqlServer struct {
 	dir       string
 	port      int
 	cert      string // certificate file; "" without TLS
@@ -55,7 +56,7 @@ type mariadb struct {
 	databases atomic.Int64
 }
 
-func newMariaDB(t testing.TB) *mariadb {
+func newMariaDB(t testing.TB) *sqlServer {
 	s := newMariaDBServer(t)
 	s.install(t)
 	cert, key := Certificate(t)
@@ -72,21 +73,20 @@ func newMariaDB(t testing.TB) *mariadb {
 
 // newMariaDBServer returns a server without data. It is killed at the end of the test: nobody needs its data any more, so
 // a clean shutdown would only take time.
-func newMariaDBServer(t testing.TB) *mariadb {
+func newMariaDBServer(t testing.TB) *sqlServer {
 	t.Helper()
 	Need(t, "mariadbd", "mariadb-install-db")
 	port, err := FreePort()
 	check(t, err)
-	s := &mariadb{dir: t.TempDir(), port: port}
+	s := &sqlServer{dir: t.TempDir(), port: port}
 	t.Cleanup(func() { s.p.stop(syscall.SIGKILL) })
 	return s
 }
 
 // newDatabase creates an empty database, which is deleted at the end of the test.
-func (s *mariadb) newDatabase(t testing.TB) (name string) {
+func (s *sqlServer) newDatabase(t testing.TB) (name string) {
 	t.Helper()
-	name = "t" + strconv.FormatInt(s.databases.Add(1), 10)
-	check(t, s.exec("CREATE DATABASE "+name+" CHARACTER SET utf8mb4"))
+	name = s.createDatabase(t)
 	t.Cleanup(func() {
 		if err := s.exec("DROP DATABASE " + name); err != nil {
 			t.Error(err)
@@ -95,14 +95,21 @@ func (s *mariadb) newDatabase(t testing.TB) (name string) {
 	return name
 }
 
-func (s *mariadb) url(database string) string {
+func (s *sqlServer) createDatabase(t testing.TB) (name string) {
+	t.Helper()
+	name = "t" + strconv.FormatInt(s.databases.Add(1), 10)
+	check(t, s.exec("CREATE DATABASE "+name+" CHARACTER SET utf8mb4"))
+	return name
+}
+
+func (s *sqlServer) url(database string) string {
 	return fmt.Sprintf("mysql://glimpse:glimpse@127.0.0.1:%d/%s", s.port, database)
 }
 
 // makeTempFolder creates a folder for the server's temporary tables and returns the argument for
 // it. In a shared folder, a starting server deletes the temporary tables of the other
 // servers.
-func (s *mariadb) makeTempFolder(t testing.TB) string {
+func (s *sqlServer) makeTempFolder(t testing.TB) string {
 	t.Helper()
 	dir := filepath.Join(s.dir, "tmp")
 	check(t, os.MkdirAll(dir, 0o755))
@@ -110,7 +117,7 @@ func (s *mariadb) makeTempFolder(t testing.TB) string {
 	return "--tmpdir=" + dir
 }
 
-func (s *mariadb) install(t testing.TB) {
+func (s *sqlServer) install(t testing.TB) {
 	t.Helper()
 	args := []string{
 		"--no-defaults", "--datadir=" + filepath.Join(s.dir, "data"), s.makeTempFolder(t),
@@ -137,10 +144,10 @@ func serverAccount(t testing.TB) *syscall.Credential {
 	return &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
 }
 
-func (s *mariadb) socket() string { return filepath.Join(s.dir, "data", "s.sock") }
+func (s *sqlServer) socket() string { return filepath.Join(s.dir, "data", "s.sock") }
 
 // start starts the server with additional arguments.
-func (s *mariadb) start(t testing.TB, more ...string) {
+func (s *sqlServer) start(t testing.TB, more ...string) {
 	t.Helper()
 	cmd := exec.Command(program(t, "mariadbd"), append([]string{
 		"--no-defaults", "--datadir=" + filepath.Join(s.dir, "data"), s.makeTempFolder(t), "--socket=" + s.socket(),
@@ -153,12 +160,12 @@ func (s *mariadb) start(t testing.TB, more ...string) {
 	s.p = launchCommand(t, filepath.Join(s.dir, "log"), cmd)
 }
 
-func (s *mariadb) waitUntilReady() error {
+func (s *sqlServer) waitUntilReady() error {
 	return s.p.waitFor(func() error { return s.exec("DO 1") })
 }
 
 // exec runs a statement as root.
-func (s *mariadb) exec(query string) error {
+func (s *sqlServer) exec(query string) error {
 	db, err := s.open()
 	if err != nil {
 		return err
@@ -168,8 +175,19 @@ func (s *mariadb) exec(query string) error {
 	return err
 }
 
+// value returns the only column of the first row of a query, which runs as root.
+func (s *sqlServer) value(query string) (value string, err error) {
+	db, err := s.open()
+	if err != nil {
+		return "", err
+	}
+	defer db.Close()
+	err = db.QueryRow(query).Scan(&value)
+	return value, err
+}
+
 // open connects to the server's socket as root.
-func (s *mariadb) open() (*sql.DB, error) {
+func (s *sqlServer) open() (*sql.DB, error) {
 	cfg := mysql.NewConfig()
 	cfg.User, cfg.Net, cfg.Addr = "root", "unix", s.socket()
 	cfg.Logger = &mysql.NopLogger{}
