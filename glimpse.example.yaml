@@ -197,8 +197,8 @@ import:                         # images that are staged, downloaded from a URL,
   convert_to: raw               # raw | qcow2 | vmdk; used by image_conversion
   methods: [glance-direct, web-download, copy-image] # glance-direct | web-download | copy-image | glance-download;
                                 # []: no import
-  allowed_hosts: []             # names or addresses, also on this machine; []: all, except this machine and
-                                # link-local addresses
+  allowed_hosts: []             # names, addresses, or patterns such as "*.example.org"; []: all. Only a name or an
+                                # address allows this machine and link-local addresses
   proxy: ""                     # for web-download: URL of an HTTP proxy, or environment for http_proxy, https_proxy
                                 # and no_proxy; "": none
 

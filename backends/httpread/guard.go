@@ -19,7 +19,11 @@ var ErrForbidden = errors.New("the address is not allowed")
 
 var errEncoded = fmt.Errorf("%w: it is not written as four decimal numbers", ErrForbidden)
 
-const connectTimeout = 10 * time.Second
+const (
+	connectTimeout = 10 * time.Second
+	// patternLookupTimeout ends the wait of a node whose DNS server drops the queries for outside names.
+	patternLookupTimeout = 3 * time.Second
+)
 
 // Guard makes the connections of a store. Users name servers in locations, and servers name
 // other servers in redirects. The guard refuses connections to the local machine and to
@@ -31,12 +35,19 @@ type Guard struct {
 	mu     sync.RWMutex
 	hosts  map[string]bool
 	denied []netip.Prefix
+	// patterns match names that only a proxy may know. They allow no further address, because strangers may own such a name.
+	patterns []string
 }
 
-// NewGuard returns a guard that allows any address for the given hosts.
+// NewGuard returns a guard that allows any address for the given hosts, but not for the patterns among them.
 func NewGuard(hosts ...string) *Guard {
 	g := &Guard{hosts: map[string]bool{}}
 	for _, h := range hosts {
+		//mutate:false proxy/importing/fetch.TestPatternsAllowNoLocalAddress
+		if IsHostPattern(h) {
+			g.patterns = append(g.patterns, h)
+			continue
+		}
 		g.AllowHost(h)
 	}
 	return g
@@ -56,14 +67,6 @@ func (g *Guard) isAllowed(host string) bool {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	return g.hosts[NormalizeHost(host)]
-}
-
-// NormalizeHost returns the same text for all spellings of a host name or an address.
-func NormalizeHost(host string) string {
-	if a, err := netip.ParseAddr(host); err == nil {
-		return a.WithZone("").String()
-	}
-	return strings.TrimSuffix(strings.ToLower(host), ".")
 }
 
 // isEncodedAddress recognizes IPv4 addresses such as 2130706433, 127.1 or 0x7f.1, which some resolvers accept. No
@@ -99,8 +102,8 @@ func (g *Guard) DialContext(ctx context.Context, network, addr string) (net.Conn
 }
 
 // CheckHost returns an error if all addresses of a host are refused. It saves a request: DialContext decides.
-func (g *Guard) CheckHost(ctx context.Context, host string) error {
-	all, err := g.addressesToCheck(ctx, host)
+func (g *Guard) CheckHost(ctx context.Context, host string, viaProxy bool) error {
+	all, err := g.addressesToCheck(ctx, host, viaProxy)
 	for _, a := range all {
 		if err = g.checkAddress(a); err == nil {
 			return nil
@@ -110,8 +113,8 @@ func (g *Guard) CheckHost(ctx context.Context, host string) error {
 }
 
 // checkAllAddresses returns an error if any address of a host is refused, or if its addresses are not known.
-func (g *Guard) checkAllAddresses(ctx context.Context, host string) error {
-	all, err := g.addressesToCheck(ctx, host)
+func (g *Guard) checkAllAddresses(ctx context.Context, host string, viaProxy bool) error {
+	all, err := g.addressesToCheck(ctx, host, viaProxy)
 	if dns, ok := errors.AsType[*net.DNSError](err); ok && dns.IsNotFound {
 		return fmt.Errorf("%w: this node can't resolve the name; to allow it, add the host to allowed_hosts", ErrForbidden)
 	}
@@ -121,15 +124,25 @@ func (g *Guard) checkAllAddresses(ctx context.Context, host string) error {
 	return err
 }
 
-// addressesToCheck returns no addresses for a host that may have any.
-func (g *Guard) addressesToCheck(ctx context.Context, host string) ([]netip.Addr, error) {
+// addressesToCheck returns no addresses for a host that may have any, and for a name of a pattern that only the proxy can resolve.
+func (g *Guard) addressesToCheck(ctx context.Context, host string, viaProxy bool) ([]netip.Addr, error) {
 	if g.isAllowed(host) {
 		return nil, nil
 	}
+	host = toASCII(host)
 	if isEncodedAddress(host) {
 		return nil, errEncoded
 	}
-	return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	// The node sends no query for an invalid name, and some proxies resolve all names below localhost without a query.
+	//mutate:replace proxy/importing/fetch.TestPatternsAllowNoLocalAddress || !IsHostName(host) =>
+	if !viaProxy || !MatchesHost(g.patterns, host) || !IsHostName(host) || strings.HasSuffix(NormalizeHost(host), ".localhost") {
+		return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	}
+	lookup, cancel := context.WithTimeout(ctx, patternLookupTimeout)
+	defer cancel()
+	all, _ := net.DefaultResolver.LookupNetIP(lookup, "ip", host) // sites without outside DNS answer with all kinds of errors
+	//mutate:replace proxy/importing/fetch.TestPatternsAllowNoLocalAddress all, => all[:0],
+	return all, ctx.Err()
 }
 
 func (g *Guard) checkDialed(addr string) error {

@@ -28,6 +28,8 @@ func StatusError(driver string, code int, h http.Header) error {
 		return fmt.Errorf("%s: %w", driver, io.ErrUnexpectedEOF)
 	case code >= 500, code == http.StatusTooManyRequests, code == http.StatusRequestTimeout:
 		return backends.NewBusyError(ParseRetryAfter(h), fmt.Errorf("%s: %w: status %d", driver, backends.ErrUnavailable, code))
+	case CheckProxyAnswer(code, h) != nil:
+		return fmt.Errorf("%s: %w", driver, ProxyError(code))
 	}
 	return fmt.Errorf("%s: status %d", driver, code)
 }
@@ -42,12 +44,15 @@ func RemoveURL(err error) error {
 }
 
 // SanitizeError returns an error without the URL of the request, which may hold credentials, and without text from
-// the server. It keeps errors of the connection and of the certificate.
+// the server. It keeps errors of the connection, of the certificate and of a proxy.
 func SanitizeError(err error, protocol string) error {
 	err = RemoveURL(err) // url.Error is a net.Error too
 	var ce *tls.CertificateVerificationError
 	if errors.As(err, &ce) {
 		return ce
+	}
+	if answer, ok := errors.AsType[ProxyError](err); ok {
+		return answer
 	}
 	var ne net.Error
 	if errors.As(err, &ne) {

@@ -21,7 +21,7 @@ type Config struct {
 	CAFile   string         `yaml:"ca_file" is:"file"`    // PEM file with trusted CAs; "": those of the system
 	Insecure bool           `yaml:"insecure" rare:"true"` // true: do not check certificates
 	Proxy    httpread.Proxy `yaml:"proxy"`                // URL of an HTTP proxy, or environment. The proxy then decides which servers can be reached
-	// servers that may have a loopback or link-local address, besides import.allowed_hosts
+	// servers that may have a loopback or link-local address, besides import.allowed_hosts. Patterns allow no such address
 	AllowedHosts []string `yaml:"allowed_hosts" rare:"true"`
 
 	Timeout  time.Duration          `yaml:"-"` // limit for the start of a response, and for a pause in its body; 0: 30 s

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"time"
 
@@ -351,7 +350,7 @@ func (s *Service) open(ctx context.Context, j *job, p parameters, d plugins.Data
 		}
 		d.Body, d.Size, err = s.cfg.Operations.OpenVerified(ctx, m)
 	case WebDownload:
-		d.Body, d.Size, err = s.cfg.Fetcher.Open(ctx, p.uri, http.Header{})
+		d.Body, d.Size, err = s.cfg.Fetcher.OpenExpecting(ctx, p.uri, d.Expected)
 	case GlanceDownload:
 		r, rerr := s.cfg.Remote.Open(ctx, j.token, p.remote.Region, p.remote.Interface, p.remote.ImageID)
 		if err = rerr; err == nil {

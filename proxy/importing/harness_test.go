@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net/http"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -238,7 +237,7 @@ func (w *fakeWeb) Check(uri string) error {
 	return nil
 }
 
-func (w *fakeWeb) Open(ctx context.Context, uri string, _ http.Header) (io.ReadCloser, int64, error) {
+func (w *fakeWeb) OpenExpecting(ctx context.Context, uri string, _ image.FileHash) (io.ReadCloser, int64, error) {
 	w.opened.Add(1)
 	if strings.Contains(uri, "missing") {
 		return nil, 0, image.Errorf(image.Invalid, "The server has no such file.")
@@ -283,7 +282,7 @@ func (w *fakeWeb) openRemote(ctx context.Context, token image.Secret) (remote.Im
 	if token == "" {
 		return remote.Image{}, image.Errorf(image.Unauthenticated, "no token")
 	}
-	body, _, err := w.Open(ctx, "", nil)
+	body, _, err := w.OpenExpecting(ctx, "", "")
 	return remote.Image{Body: body, Size: int64(len(w.data)), DiskFormat: "raw", ContainerFormat: "bare", Properties: map[string]string{"hw_disk_bus": "scsi"}}, err
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"io"
 	"log/slog"
-	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -23,8 +22,9 @@ import (
 type Fetcher interface {
 	// Check returns an Invalid error for a URL that must not be opened.
 	Check(uri string) error
-	// Open starts a download. The body ends with io.EOF only if it is complete. size is -1 if it is unknown.
-	Open(ctx context.Context, uri string, h http.Header) (body io.ReadCloser, size int64, err error)
+	// OpenExpecting starts a download. size is -1 if it is unknown. The caller compares the data with the expected hash.
+	// Without a hash, the body ends with io.EOF only if it is complete.
+	OpenExpecting(ctx context.Context, uri string, expected image.FileHash) (body io.ReadCloser, size int64, err error)
 }
 
 // RemoteSource downloads images of other regions. *remote.Source implements it.

@@ -100,6 +100,7 @@ func (c *Config) complete() error {
 				"write [] for that, or remove the key", k.Path, k.Tag.Get("default")))
 		}
 	}
+	c.warnOfHostsAndProxies()
 	c.resolvePaths()
 	c.Cluster.Advertise.addBrackets()
 	return c.validate()

@@ -3,16 +3,13 @@ package fetch
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
 	"time"
 
 	"glimpse/backends/httpread"
-	"glimpse/registry/image"
 )
 
 // Limits end downloads that do not get on.
@@ -36,6 +33,7 @@ type Client struct {
 	http   *http.Client
 	rules  *Rules // nil: the URLs come from a trusted source
 	guard  *httpread.Guard
+	proxy  httpread.Proxy
 	limits Limits
 	// immutable files never change, so a download continues without an ETag.
 	immutable bool
@@ -43,8 +41,7 @@ type Client struct {
 
 // New returns a client for URLs that users give.
 func New(r Rules, l Limits) *Client {
-	r = r.normalize()
-	c := &Client{rules: &r, guard: httpread.NewGuard(r.AllowedHosts...), limits: l.withDefaults()}
+	c := &Client{rules: &r, guard: httpread.NewGuard(r.AllowedHosts...), proxy: r.Proxy, limits: l.withDefaults()}
 	c.guard.DenyNetworks(r.networks()...)
 	//mutate:replace cmd/glimpse/node.TestImportsUseConfiguredProxy Proxy: r.Proxy, =>
 	t, err := httpread.NewTransport(httpread.TransportConfig{Proxy: r.Proxy, Timeout: c.limits.Silence}, c.guard)
@@ -69,7 +66,11 @@ func NewTrusted(t http.RoundTripper, l Limits) *Client {
 // of the environment.
 func NewForUser() *Client {
 	t := http.DefaultTransport.(*http.Transport).Clone()
-	return &Client{limits: Limits{}.withDefaults(), http: &http.Client{Transport: t, CheckRedirect: httpread.CheckRedirect}}
+	c := &Client{proxy: httpread.ProxyFromEnvironment, limits: Limits{}.withDefaults()}
+	t.Proxy = func(r *http.Request) (*url.URL, error) { return c.proxy.For(r.URL), nil }
+	t.OnProxyConnectResponse = httpread.CheckTunnel
+	c.http = &http.Client{Transport: t, CheckRedirect: httpread.CheckRedirect}
+	return c
 }
 
 func (l Limits) withDefaults() Limits {
@@ -90,18 +91,11 @@ func (c *Client) Check(uri string) error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
-	switch err := c.guard.CheckHost(ctx, u.Hostname()); {
-	case err == nil:
-		return nil
-	case c.rules.Proxy != "":
-		return refuse("its host has no address that may be used here. If only the proxy can resolve the name, " +
-			"the operator must add it to import.allowed_hosts")
+	if c.guard.CheckHost(ctx, u.Hostname(), c.proxy.For(u) != nil) != nil {
+		return c.rules.refuseAddress(u)
 	}
-	return errAddress
+	return nil
 }
-
-// errAddress is the same for unknown and for refused hosts. Otherwise users could find out internal names.
-var errAddress = refuse("its host has no address that may be used here")
 
 func (c *Client) parse(uri string) (*url.URL, error) {
 	u, err := url.Parse(uri)
@@ -109,13 +103,13 @@ func (c *Client) parse(uri string) (*url.URL, error) {
 		return nil, refuse("it is not a valid URL")
 	}
 	if c.rules == nil {
-		return u, nil
+		return u, Rules{}.check(u)
 	}
 	return u, c.rules.check(u)
 }
 
 // ownHeaders are the headers that the client itself sets.
-var ownHeaders = []string{"Accept-Encoding", "User-Agent", "Range", "If-Range"}
+var ownHeaders = []string{"Accept-Encoding", "User-Agent", "Range", "If-Range", "Cache-Control", "Pragma"}
 
 func (c *Client) checkRedirect(r *http.Request, via []*http.Request) error {
 	if err := httpread.CheckRedirect(r, via); err != nil {
@@ -133,48 +127,4 @@ func (c *Client) checkRedirect(r *http.Request, via []*http.Request) error {
 		}
 	}
 	return nil
-}
-
-// Open starts a download. h has additional headers or is nil. size is -1 if it is not announced. If the data is
-// incomplete or has changed, the body ends with an error, never with io.EOF. One goroutine at a time may read it. The
-// caller must close it, also during a Read.
-func (c *Client) Open(ctx context.Context, uri string, h http.Header) (body io.ReadCloser, size int64, err error) {
-	u, err := c.parse(uri)
-	if err != nil {
-		return nil, 0, err
-	}
-	b := &download{client: c, first: u.String(), header: h}
-	ctx, b.stop = context.WithTimeoutCause(ctx, maxDuration, errDuration)
-	b.ctx, b.cancel = context.WithCancelCause(ctx)
-	b.url = b.first
-	resp, stream, err := b.request() //nolint:bodyclose // the end of the context closes it
-	if err == nil {
-		err = b.begin(resp)
-	}
-	if err != nil {
-		b.Close()
-		return nil, 0, err
-	}
-	b.stream = stream
-	return b, b.size, nil
-}
-
-// translateError converts an error of the HTTP client to an image.Error without the URL.
-func translateError(ctx context.Context, err error) error {
-	cause := context.Cause(ctx)
-	var known *image.Error
-	switch {
-	case errors.Is(cause, httpread.ErrStalled):
-		return image.Wrap(image.Unavailable, cause, "The server has stopped sending. Try again later.")
-	case cause != nil:
-		return cause
-	case errors.Is(err, httpread.ErrRedirect):
-		if errors.As(err, &known) {
-			return image.Errorf(image.Invalid, "The server redirects to another URI. %s", known.Msg)
-		}
-		return image.Errorf(image.Invalid, "The download failed: %w.", httpread.RemoveURL(err))
-	case errors.Is(err, httpread.ErrForbidden):
-		return errAddress
-	}
-	return image.Wrap(image.Unavailable, httpread.SanitizeError(err, "HTTP"), "The server can't be reached, or its answer is not valid.")
 }

@@ -29,14 +29,14 @@ const (
 
 // download is the body of a file. It spans several responses if connections break.
 type download struct {
-	client *Client
-	ctx    context.Context // Close ends it
-	cancel context.CancelCauseFunc
-	stop   context.CancelFunc // stops the timer for maxDuration
-	first  string             // URL from the caller
-	url    string             // URL after the redirects
-	header http.Header
-	stream io.ReadCloser // nil after a broken connection
+	client  *Client
+	ctx     context.Context // Close ends it
+	cancel  context.CancelCauseFunc
+	stop    context.CancelFunc // stops the timer for maxDuration
+	first   string             // URL from the caller
+	url     string             // URL after the redirects
+	options Options
+	stream  io.ReadCloser // nil after a broken connection
 
 	size     int64 // -1: unknown
 	version  version
@@ -65,22 +65,28 @@ func (d *download) request() (resp *http.Response, stream io.ReadCloser, err err
 	if err != nil {
 		return nil, nil, refuse("it is not a valid URL")
 	}
-	for name, values := range d.header {
+	for name, values := range d.options.Header {
 		r.Header[name] = values
 	}
 	r.Header.Set("Accept-Encoding", "identity")
 	r.Header.Set("User-Agent", "glimpse")
+	// Vendors replace files under the same URL. max-age=0 is not enough: the cache would then compare only modification times.
+	//mutate:false TestCachesAreAskedForCurrentFile
+	if !d.client.immutable {
+		r.Header.Set("Cache-Control", "no-cache")
+		r.Header.Set("Pragma", "no-cache")
+	}
 	if d.offset > 0 {
 		r.Header.Set("Range", "bytes="+strconv.FormatInt(d.offset, 10)+"-")
 		if d.version != "" {
 			r.Header.Set("If-Range", string(d.version))
 		}
 	}
-	watchdog := httpread.Watchdog{Limit: d.client.limits.Silence, Translate: translateError}
+	watchdog := httpread.Watchdog{Limit: d.client.limits.Silence, Translate: d.client.translateError}
 	resp, err = watchdog.Do(d.ctx, func(ctx context.Context) (*http.Response, error) {
 		resp, err := d.client.http.Do(r.WithContext(ctx))
 		if err != nil {
-			return nil, translateError(ctx, err)
+			return nil, d.client.translateError(ctx, err)
 		}
 		return resp, nil
 	})
@@ -93,10 +99,11 @@ func (d *download) request() (resp *http.Response, stream io.ReadCloser, err err
 // begin checks the first response.
 func (d *download) begin(resp *http.Response) error {
 	if resp.StatusCode != http.StatusOK {
-		return statusError(resp)
+		return d.client.statusError(resp)
 	}
-	if resp.ContentLength < 0 && len(resp.TransferEncoding) == 0 && resp.ProtoMajor < 2 {
-		return image.Errorf(image.Invalid, "The server announces neither the size nor the end of the file, so an incomplete download could not be detected. Use another server.")
+	if resp.ContentLength < 0 && len(resp.TransferEncoding) == 0 && resp.ProtoMajor < 2 && !d.options.DetectsCut {
+		return image.Errorf(image.Invalid, "The server announces neither the size nor the end of the file, "+
+			"so an incomplete download could not be detected. Give the hash of the file, or use another server.")
 	}
 	d.size, d.version, d.url = resp.ContentLength, versionOf(resp.Header), resp.Request.URL.String()
 	return d.checkSize()
@@ -107,20 +114,6 @@ func (d *download) checkSize() error {
 		return image.Errorf(image.TooLarge, "The file exceeds the size limit of %d bytes.", limit)
 	}
 	return nil
-}
-
-// statusError returns the error for a response without data.
-func statusError(resp *http.Response) error {
-	code := resp.StatusCode
-	kind := image.Invalid
-	if isTemporary(code) {
-		kind = image.Unavailable
-	}
-	return image.Errorf(kind, "The server answered %d %s.", code, http.StatusText(code))
-}
-
-func isTemporary(status int) bool {
-	return status >= 500 || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout
 }
 
 // Read continues after a broken connection.
@@ -243,7 +236,7 @@ func (d *download) checkRange(resp *http.Response) error {
 		d.url = d.first
 		return nil
 	}
-	return statusError(resp)
+	return d.client.statusError(resp)
 }
 
 var errChanged = image.Errorf(image.Invalid, "The file on the server has changed during the download, or it is shorter than announced. Import the image again.")

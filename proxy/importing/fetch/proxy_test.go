@@ -1,12 +1,15 @@
 package fetch
 
 import (
+	"errors"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 
 	"glimpse/backends/httpread"
 	"glimpse/bench/testkit"
+	"glimpse/registry/image"
 )
 
 func TestRulesHoldBehindProxy(t *testing.T) {
@@ -44,4 +47,36 @@ func TestRulesHoldBehindProxy(t *testing.T) {
 	if internal.requests() > 0 {
 		t.Error("a request has reached the local machine")
 	}
+}
+
+// Tasks show the message of an error, and the log shows its cause too.
+func TestErrorsNameProxyAsCauseButNotItsAddress(t *testing.T) {
+	proxy := serve(t, 0, func(_ *fileServer, w http.ResponseWriter, r *http.Request, _ int) {
+		status, _ := strconv.Atoi(r.Host[1:4])
+		w.Header().Set("Location", "http://127.0.0.1/login")
+		w.WriteHeader(status)
+	})
+	c := New(Rules{
+		Proxy:        httpread.Proxy(strings.Replace(proxy.URL, "//", "//user:sesame@", 1)),
+		AllowedHosts: []string{"s302.test", "s403.test", "s404.test", "s407.test", "s503.test"},
+	}, Limits{})
+	defer c.Close()
+	check := func(uri, want string, kind image.Kind) {
+		t.Helper()
+		_, err := read(t, c, uri)
+		known, ok := errors.AsType[*image.Error](err)
+		if problem := checkError(err, want); problem != "" || !ok || known.Kind != kind || strings.Contains(known.Msg, "127.0.0.1") {
+			t.Errorf("%s: %v; %s", uri, err, problem)
+		}
+	}
+	check("https://s407.test", "the proxy wants a login", image.Invalid)
+	check("http://s407.test", "the proxy wants a login", image.Invalid)
+	check("https://s403.test", "the proxy refuses the request (403", image.Invalid)
+	check("http://s403.test", "The server or the proxy answered 403", image.Invalid)
+	check("http://s404.test", "The server answered 404", image.Invalid)
+	check("https://s503.test", "the proxy can't reach the server", image.Unavailable)
+	check("http://s302.test", "forbids this host", image.Invalid)
+	proxy.Close()
+	c.Close()
+	check("https://s403.test", "The proxy can't be reached", image.Unavailable)
 }

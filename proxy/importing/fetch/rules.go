@@ -7,7 +7,6 @@ import (
 	"strconv"
 
 	"glimpse/backends/httpread"
-	"glimpse/registry/image"
 )
 
 // Rules decide which URLs are allowed, as Glance's import_filtering_opts: if an allowed list has entries, the
@@ -16,8 +15,9 @@ type Rules struct {
 	// the URLs of web-download and of new http locations, with the rules of Glance: an allowed list replaces the disallowed list
 	AllowedSchemes    []string `yaml:"allowed_schemes" default:"[http, https]" rare:"true"`
 	DisallowedSchemes []string `yaml:"disallowed_schemes" rare:"true"` // used only if allowed_schemes is empty
-	AllowedHosts      []string `yaml:"allowed_hosts"`                  // names or addresses, also on this machine; []: all, except this machine and link-local addresses
-	// names, addresses, or networks such as 10.0.0.0/8. Addresses and networks also apply to the addresses of host names
+	// names, addresses, or patterns such as "*.example.org"; []: all. Only a name or an address allows this machine and link-local addresses
+	AllowedHosts []string `yaml:"allowed_hosts"`
+	// names, patterns, addresses, or networks such as 10.0.0.0/8. Addresses and networks also apply to the addresses of host names
 	DisallowedHosts []string `yaml:"disallowed_hosts" rare:"true"`
 	AllowedPorts    []int    `yaml:"allowed_ports" default:"[80, 443]" protects:"true" min:"1" max:"65535" rare:"true"` // URLs without a port are always allowed
 	DisallowedPorts []int    `yaml:"disallowed_ports" min:"1" max:"65535" rare:"true"`                                  // used only if allowed_ports is empty
@@ -33,8 +33,16 @@ func isAllowed[T comparable](v T, allowed, disallowed []T) bool {
 	return !slices.Contains(disallowed, v)
 }
 
-func refuse(reason string) error {
-	return image.Errorf(image.Invalid, "The URI does not pass filtering: %s.", reason)
+// allowsHost is isAllowed with patterns. The disallowed list makes exceptions from a pattern, but not from a name.
+func (r Rules) allowsHost(host string) bool {
+	if httpread.NamesHost(r.AllowedHosts, host) {
+		return true
+	}
+	//mutate:false TestPatternsMatchNamesBelowTheirDomain
+	if httpread.NamesHost(r.DisallowedHosts, host) || httpread.MatchesHost(r.DisallowedHosts, host) {
+		return false
+	}
+	return len(r.AllowedHosts) == 0 || httpread.MatchesHost(r.AllowedHosts, host)
 }
 
 // ForLocations returns the rules for new locations, and the refused networks. The hosts in more are allowed too, with
@@ -43,13 +51,11 @@ func (r Rules) ForLocations(more []string) (check func(*url.URL) error, denied [
 	if len(r.AllowedHosts) > 0 {
 		r.AllowedHosts = slices.Concat(r.AllowedHosts, more)
 	}
-	r = r.normalize()
 	anyPort := r
 	//mutate:replace cmd/glimpse/node.TestURLsOfUsersFollowConfiguredRules = nil => , anyPort.DisallowedPorts = nil, nil
 	anyPort.AllowedPorts = nil
 	return func(u *url.URL) error {
-		host := httpread.NormalizeHost(u.Hostname())
-		if slices.ContainsFunc(more, func(named string) bool { return httpread.NormalizeHost(named) == host }) {
+		if httpread.NamesHost(more, u.Hostname()) || httpread.MatchesHost(more, u.Hostname()) {
 			return anyPort.check(u)
 		}
 		return r.check(u)
@@ -66,8 +72,8 @@ func (r Rules) check(u *url.URL) error {
 		return refuse("the configuration forbids " + u.Scheme)
 	case host == "":
 		return refuse("it has no host")
-	case !isAllowed(host, r.AllowedHosts, r.DisallowedHosts):
-		return refuse("the configuration forbids this host")
+	case !r.allowsHost(host):
+		return refuse("the configuration forbids " + r.describeHost(u))
 	}
 	if u.Port() == "" {
 		return nil
@@ -80,22 +86,8 @@ func (r Rules) check(u *url.URL) error {
 	return nil
 }
 
-// normalize returns the rules with all hosts in the form of httpread.NormalizeHost.
-func (r Rules) normalize() Rules {
-	for _, list := range []*[]string{&r.AllowedHosts, &r.DisallowedHosts} {
-		*list = slices.Clone(*list)
-		for i, host := range *list {
-			(*list)[i] = httpread.NormalizeHost(host)
-		}
-	}
-	return r
-}
-
-// networks returns the addresses and networks in DisallowedHosts.
+// networks returns the addresses and networks in DisallowedHosts. The guard does not apply them to hosts that AllowedHosts names.
 func (r Rules) networks() (all []netip.Prefix) {
-	if len(r.AllowedHosts) > 0 {
-		return nil
-	}
 	for _, host := range r.DisallowedHosts {
 		if p, err := netip.ParsePrefix(host); err == nil {
 			if p.Addr().Is4In6() && p.Bits() >= 96 {
@@ -103,7 +95,7 @@ func (r Rules) networks() (all []netip.Prefix) {
 			}
 			all = append(all, p.Masked())
 		} else if a, err := netip.ParseAddr(host); err == nil {
-			a = a.Unmap()
+			a = a.WithZone("").Unmap()
 			all = append(all, netip.PrefixFrom(a, a.BitLen()))
 		}
 	}

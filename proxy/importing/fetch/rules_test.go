@@ -81,8 +81,8 @@ func TestRulesApplyToRedirects(t *testing.T) {
 	defer c.Close()
 	for to, want := range map[string]string{
 		secret.URL + "/sesame":     "forbids this port",
-		"http://localhost/sesame":  "forbids this host",
-		"http://2130706433/sesame": "forbids this host",
+		"http://localhost/sesame":  `forbids the host "localhost"`,
+		"http://2130706433/sesame": `forbids the host "2130706433"`,
 		"file:///etc/sesame":       "not lead to an HTTP URL",
 		s.URL + "/sesame":          "more than 5",
 	} {

@@ -93,10 +93,10 @@ func read(ctx context.Context, web *fetch.Client, at, ending string) ([]byte, er
 		u.RawPath += ending
 	}
 	var text []byte
-	body, _, err := web.Open(ctx, u.String(), nil)
+	f, err := web.Get(ctx, u.String(), fetch.Options{DetectsCut: true})
 	if err == nil {
-		defer body.Close()
-		text, err = readAll(body)
+		defer f.Body.Close()
+		text, err = readAll(f.Body)
 	}
 	return text, imageapi.DownloadError(err)
 }

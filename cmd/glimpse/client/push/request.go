@@ -89,7 +89,7 @@ func (r *Request) pushURL(ctx context.Context) (Result, error) {
 	}
 	web := fetch.NewForUser()
 	defer web.Close()
-	body, size, err := web.Open(ctx, r.URL, nil)
+	body, size, err := web.OpenExpecting(ctx, r.URL, r.Expected)
 	if err != nil {
 		return Result{}, imageapi.DownloadError(err)
 	}

@@ -1,0 +1,43 @@
+package config
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"glimpse/backends/httpread"
+)
+
+// warnOfHostsAndProxies finds values without the expected effect. They are no errors, because earlier versions start with them.
+func (c *Config) warnOfHostsAndProxies() {
+	c.warnOfProxy("import.proxy", c.Import.Proxy)
+	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
+		if proxy, ok := c.Stores[id]["proxy"].(string); ok {
+			c.warnOfProxy("stores."+id+".proxy", httpread.Proxy(proxy))
+		}
+	}
+	c.warnOfHosts("import.allowed_hosts", c.Import.AllowedHosts)
+	c.warnOfHosts("import.disallowed_hosts", slices.DeleteFunc(slices.Clone(c.Import.DisallowedHosts), func(entry string) bool {
+		_, err := netip.ParsePrefix(entry)
+		return err == nil
+	}))
+}
+
+func (c *Config) warnOfProxy(key string, p httpread.Proxy) {
+	if doubt := p.Doubt(); doubt != "" {
+		c.Warnings = append(c.Warnings, key+" "+doubt)
+	}
+}
+
+func (c *Config) warnOfHosts(key string, entries []string) {
+	for _, entry := range entries {
+		if _, err := netip.ParseAddr(entry); err == nil || httpread.IsHostName(entry) || httpread.IsHostPattern(entry) {
+			continue
+		}
+		withoutLogin := entry[strings.LastIndexByte(entry, '@')+1:]
+		c.Warnings = append(c.Warnings, fmt.Sprintf("%s has the entry %.100q, which matches no host: "+
+			"write a name, an address, or a pattern such as *.example.org", key, withoutLogin))
+	}
+}
