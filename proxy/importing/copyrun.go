@@ -144,6 +144,10 @@ func (r *copyRun) copy(ctx, limited context.Context) error {
 			if isListed(*m, importingProperty, store) != r.requested.Load() {
 				return errOtherWish
 			}
+			//mutate:false TestLateCopyDoesNotPreventConversion
+			if r.precedesConversion(*m) {
+				return errOtherWish
+			}
 			if r.requested.Load() {
 				removeImporting(m, store)
 			}
@@ -174,6 +178,13 @@ func (r *copyRun) copy(ctx, limited context.Context) error {
 		return nil
 	}
 	return err
+}
+
+// precedesConversion reports whether a later request may be converting the image for the store. The request of this copy has then
+// failed, and the node has not noticed that yet. If the job still exists, the copy begins again.
+func (r *copyRun) precedesConversion(now image.Image) bool {
+	return r.job.State == registry.CopyRequested && now.Properties[lockProperty] != r.m.Properties[lockProperty] &&
+		r.s.cfg.Operations.StoresDisk(now, []string{r.job.Store})
 }
 
 // renew extends the lease and stores the progress. It cancels the copy if the job is no longer that of this node.

@@ -96,6 +96,63 @@ func TestFailedCopyDoesNotConvertTheImage(t *testing.T) {
 	checkImported(t, got, image.Active, "main", "second", "third")
 }
 
+// copyHooks calls functions before a copy begins, and instead of its last transaction.
+type copyHooks struct {
+	registry.Registry
+	begin    func(store string)
+	complete func(run func())
+}
+
+func (r copyHooks) BeginCopy(ctx context.Context, imageID, store, node string) (registry.Upload, error) {
+	r.begin(store)
+	return r.Registry.BeginCopy(ctx, imageID, store, node)
+}
+
+func (r copyHooks) CompleteCopy(ctx context.Context, token, holder string, fn func(*image.Image) error) (m image.Image, err error) {
+	r.complete(func() { m, err = r.Registry.CompleteCopy(ctx, token, holder, fn) })
+	return m, err
+}
+
+// A request has begun to copy the qcow2 file, and has failed. That copy ends while the next request converts the image.
+func TestLateCopyDoesNotPreventConversion(t *testing.T) {
+	s := newSite(t)
+	s.raw = "second"
+	var m image.Image
+	var repaired atomic.Bool
+	written, converting, ended := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	beginConversion := sync.OnceFunc(func() { close(converting) })
+	defer beginConversion()
+	var late sync.Once
+	n := s.startWith("n1", copyHooks{s.reg, func(store string) {
+		if repaired.Load() {
+			beginConversion()
+			<-ended
+		} else if store == "third" && s.get(m.ID).Properties[image.NotConvertedProperty] != "" {
+			<-written
+		}
+	}, func(run func()) {
+		isLate := false
+		late.Do(func() { isLate = true })
+		if isLate {
+			close(written)
+			<-converting
+			defer close(ended)
+		}
+		run()
+	}}, func(s backends.Store) backends.Store { return s })
+	m = n.queue()
+	_, err := n.cfg.Operations.Upload(t.Context(), operations.Upload{Image: m, Body: strings.NewReader(n.makeQcow2(m)), Announced: -1})
+	testkit.Must(t, err)
+	s.stores["third"].broken.Store(true)
+	s.checkStatus(registry.TaskFailure, n.copyTo(m, "second", "third"))
+	s.stores["third"].broken.Store(false)
+	repaired.Store(true)
+	s.checkStatus(registry.TaskSuccess, n.copyTo(m, "second", "third"))
+	if got := s.get(m.ID); *got.DiskFormat != "raw" {
+		t.Errorf("the image is %s", *got.DiskFormat)
+	}
+}
+
 // conversionHook calls a function before the upload of a raw disk begins.
 type conversionHook struct {
 	registry.Registry
