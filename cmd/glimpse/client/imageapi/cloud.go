@@ -134,8 +134,8 @@ func (s settings) inRegion(wanted string, warn warner) (settings, error) {
 func environment() settings {
 	s := settings{}
 	for _, kv := range os.Environ() {
-		if name, value, _ := strings.Cut(kv, "="); strings.HasPrefix(name, "OS_") && value != "" {
-			s[strings.ToLower(name[3:])] = value
+		if name, _, _ := strings.Cut(kv, "="); strings.HasPrefix(name, "OS_") && getVariable(name) != "" {
+			s[strings.ToLower(name[3:])] = getVariable(name)
 		}
 	}
 	if s["interface"] != nil {

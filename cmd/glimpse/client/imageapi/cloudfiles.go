@@ -57,7 +57,7 @@ func cloudFiles(name string) (paths []string) {
 	variable := map[string]string{
 		"clouds": "OS_CLIENT_CONFIG_FILE", "secure": "OS_CLIENT_SECURE_FILE", "clouds-public": "OS_CLIENT_VENDOR_FILE",
 	}[name]
-	if file := os.Getenv(variable); file != "" {
+	if file := getVariable(variable); file != "" {
 		paths = append(paths, file)
 	}
 	folders := []string{"."}

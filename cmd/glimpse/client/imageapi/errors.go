@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+
+	"glimpse/backends/httpread"
 )
 
 // Code is the kind of an error and the exit code of the process.
@@ -75,6 +77,9 @@ func IsConflict(err error) bool { return StatusOf(err) == http.StatusConflict }
 
 // unreachableError reports a request without a response. It omits the URL: the cause usually names the host.
 func unreachableError(host string, err error) error {
+	if _, ok := errors.AsType[httpread.ProxyError](err); ok {
+		return Wrap(Unreachable, err, host+" was not reached")
+	}
 	return Wrap(Unreachable, err, host+" does not answer")
 }
 
@@ -85,6 +90,9 @@ func responseError(r *http.Response) error {
 	msg := fmt.Sprintf("%s answers %s", r.Request.URL.Host, r.Status)
 	if text := strings.TrimSpace(strings.TrimPrefix(plainText(b), r.Status)); text != "" {
 		msg += ": " + text
+	}
+	if byProxy := httpread.CheckProxyAnswer(r.StatusCode, r.Header); byProxy != nil {
+		msg = unreachableError(r.Request.URL.Host, byProxy).Error()
 	}
 	if isRedirect(r.StatusCode) {
 		msg += "; redirects are not supported: set the endpoint to the target of the redirect"

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"glimpse/backends/httpread"
+
 	"github.com/gophercloud/gophercloud/v2"
 	"github.com/gophercloud/gophercloud/v2/openstack/config"
 	tokens2 "github.com/gophercloud/gophercloud/v2/openstack/identity/v2/tokens"
@@ -24,7 +26,9 @@ func (s *Session) authenticate(ctx context.Context, a access, secure *tls.Config
 	if root := strings.TrimRight(auth.IdentityEndpoint, "/"); strings.HasPrefix(a.kind, "v3") && !hasIdentityVersion(root) {
 		auth.IdentityEndpoint = root + "/v3"
 	}
-	p, err := config.NewProviderClient(ctx, auth, config.WithHTTPClient(http.Client{Timeout: requestTimeout}), config.WithTLSConfig(secure))
+	t := http.DefaultTransport.(*http.Transport).Clone()
+	t.TLSClientConfig, t.OnProxyConnectResponse = secure, httpread.CheckTunnel
+	p, err := config.NewProviderClient(ctx, auth, config.WithHTTPClient(http.Client{Transport: t, Timeout: requestTimeout}))
 	if err != nil {
 		return nil, keystoneError(err)
 	}
@@ -62,6 +66,8 @@ func hasIdentityVersion(url string) bool {
 func keystoneError(err error) error {
 	var code gophercloud.ErrUnexpectedResponseCode
 	switch {
+	case errors.As(err, &code) && httpread.CheckProxyAnswer(code.Actual, code.ResponseHeader) != nil:
+		return unreachableError("Keystone", httpread.ProxyError(code.Actual))
 	case errors.As(err, &code) && code.Actual < 500:
 		// The text of the library contains the whole response; the status is enough.
 		return Errorf(NotAllowed, "Keystone rejects the credentials: %d %s", code.Actual, http.StatusText(code.Actual))
@@ -69,7 +75,7 @@ func keystoneError(err error) error {
 		return Errorf(Unreachable, "Keystone answers %d %s", code.Actual, http.StatusText(code.Actual))
 	}
 	if u, ok := errors.AsType[*url.Error](err); ok {
-		return &Error{Code: Unreachable, Msg: "Keystone does not answer", Err: u.Err}
+		return unreachableError("Keystone", u.Err)
 	}
 	return invalidLogin(err)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -52,6 +51,10 @@ func (w warner) unsupported(options []string) {
 
 // Open finds the Image API and logs in. With an endpoint, it contacts Keystone only to get a token with credentials.
 func Open(ctx context.Context, l Login) (*Session, error) {
+	if hasWindowsLineEnds() {
+		warner(l.Warn).printf("OS_* variables end with a carriage return, which Glimpse ignores. Their openrc file has the line ends " +
+			"of Windows, so the shell may have skipped a part of it: convert the file with dos2unix")
+	}
 	a, err := l.findAccess()
 	if err != nil {
 		return nil, invalidLogin(err)
@@ -101,7 +104,7 @@ func (a access) needsToken() bool {
 }
 
 func (l Login) explainMissingURL(a access) error {
-	if name := cmp.Or(l.Cloud, os.Getenv("OS_CLOUD")); name != "" {
+	if name := cmp.Or(l.Cloud, getVariable("OS_CLOUD")); name != "" {
 		return Errorf(Usage, "the cloud %q has neither an auth_url nor an image_endpoint_override", name)
 	}
 	o := a.auth
@@ -141,7 +144,7 @@ func (l Login) askForSecrets(ctx context.Context, a *access) (err error) {
 
 // findAccess reads the files and the variables. docs/login.md says which of them win.
 func (l Login) findAccess() (access, error) {
-	name := cmp.Or(l.Cloud, os.Getenv("OS_CLOUD"))
+	name := cmp.Or(l.Cloud, getVariable("OS_CLOUD"))
 	if name == "" {
 		all := environment()
 		variables := settings{"region_name": all["region_name"]}
@@ -246,7 +249,7 @@ func variableNames(keys []string) string {
 	var names []string
 	for _, key := range keys {
 		name := "OS_" + strings.ToUpper(key)
-		if os.Getenv(name) == "" {
+		if getVariable(name) == "" {
 			name = strings.NewReplacer("PROJECT", "TENANT", "TOKEN", "AUTH_TOKEN").Replace(name)
 		}
 		names = append(names, name)

@@ -5,10 +5,27 @@ import (
 	"maps"
 	"net"
 	"net/url"
+	"os"
 	"path"
 	"slices"
 	"strings"
 )
+
+// getVariable returns an OS_* variable without the carriage return that a shell keeps from a file with the line ends of Windows.
+func getVariable(name string) string {
+	value, hasReturn := strings.CutSuffix(os.Getenv(name), "\r")
+	if hasReturn && !hasWindowsLineEnds() {
+		return os.Getenv(name)
+	}
+	return value
+}
+
+// hasWindowsLineEnds does not look at the password, which can end with any character.
+func hasWindowsLineEnds() bool {
+	return slices.ContainsFunc(os.Environ(), func(kv string) bool {
+		return strings.HasPrefix(kv, "OS_") && !strings.HasPrefix(kv, "OS_PASSWORD=") && strings.HasSuffix(kv, "\r")
+	})
+}
 
 // resolveBesideOpenrc returns the login of the cloud in OS_CLOUD if the variables have an auth_url too. Such variables are
 // often left over from an openrc file, so the cloud wins. inRegion is the cloud in the selected region.

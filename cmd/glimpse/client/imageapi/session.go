@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"glimpse/backends/httpread"
 )
 
 // requestTimeout limits requests that transfer no image data.
@@ -44,7 +46,7 @@ func newHTTPClient(secure *tls.Config, dial func(ctx context.Context, network, a
 	}
 	return &http.Client{
 		Transport: &http.Transport{
-			Proxy: http.ProxyFromEnvironment, DialContext: dial,
+			Proxy: http.ProxyFromEnvironment, OnProxyConnectResponse: httpread.CheckTunnel, DialContext: dial,
 			TLSClientConfig: secure, TLSHandshakeTimeout: 10 * time.Second, TLSNextProto: map[string]func(string, *tls.Conn) http.RoundTripper{},
 			MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute, ExpectContinueTimeout: 5 * time.Second,
 			// Reads that are longer than the buffer go directly to the memory of the caller.

@@ -1,0 +1,44 @@
+package imageapi
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testkit"
+)
+
+func TestOpenrcWithLineEndsOfWindowsLogsIn(t *testing.T) {
+	c := newFakeCloud(t)
+	check := func(want, warning string, variables ...string) {
+		t.Helper()
+		files := map[string]string{"clouds.yaml": "clouds: {c: {auth: {auth_url: HTTP/identity/v3, " + stagingUser + "}}}"}
+		got, warnings, err := c.arrive(t, loginCase{Files: files, Variables: variables}, Login{})
+		if err != nil || !strings.Contains(got, want) || !strings.Contains(warnings, warning) || warning == "" && warnings != "" {
+			t.Errorf("%q: got %q, %q, %v", variables, got, warnings, err)
+		}
+	}
+	check("password:hunter2}", "dos2unix",
+		"OS_AUTH_URL=HTTP/identity/v3\r", "OS_USER_ID=u\r", "OS_PASSWORD=hunter2\r", "OS_PROJECT_ID=p\r", "OS_REGION_NAME=\r")
+	check("password:hunter2}", "dos2unix", "OS_CLOUD=c\r")
+	check(`password:hunter2\r}`, "", "OS_AUTH_URL=HTTP/identity/v3", "OS_USER_ID=u", "OS_PASSWORD=hunter2\r", "OS_PROJECT_ID=p")
+}
+
+func TestRefusalOfProxyIsNotBlamedOnKeystone(t *testing.T) {
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusProxyAuthRequired)
+	}))
+	defer proxy.Close()
+	at, err := url.Parse(proxy.URL)
+	testkit.Must(t, err)
+	c := newFakeCloud(t)
+	defer func(before http.RoundTripper) { http.DefaultTransport = before }(http.DefaultTransport)
+	http.DefaultTransport = &http.Transport{Proxy: http.ProxyURL(at), DisableKeepAlives: true}
+	for _, site := range []string{"HTTP", "HTTPS"} {
+		c.expect(t, "clouds.yaml", "", expectation{
+			variables: "OS_USER_ID=u OS_PASSWORD=hunter2 OS_AUTH_URL=" + site + "/identity/v3", want: "the proxy wants a login",
+		})
+	}
+}
