@@ -24,15 +24,15 @@ type loginFlags struct {
 
 func (f loginFlags) login() imageapi.Login {
 	//mutate:replace cmd/tests/compat.TestBehaviourMatchesLastRelease/logins f.OSCloud => cmp.Or(os.Getenv("OS_CLOUD"), f.OSCloud)
-	l := imageapi.Login{Cloud: f.OSCloud, Region: f.OSRegionName, Interface: f.OSInterface, Endpoint: f.Endpoint, Warn: warnOfLogin}
+	l := imageapi.Login{Cloud: f.OSCloud, Region: f.OSRegionName, Interface: f.OSInterface, Endpoint: f.Endpoint, Warn: printWarning}
 	if term.IsTerminal(unix.Stdin) {
 		l.Ask = askForSecret
 	}
 	return l
 }
 
-// warnOfLogin also prints with --quiet, because the command may act on another cloud than the user expects.
-func warnOfLogin(text string) { fmt.Fprintln(os.Stderr, "glimpse: warning:", printable(text)) }
+// printWarning also prints with --quiet, because the command may act on another cloud or file than the user expects.
+func printWarning(text string) { fmt.Fprintln(os.Stderr, "glimpse: warning:", printable(text)) }
 
 // askForSecret reads a line from the terminal without showing it. The terminal is usable again after an interruption.
 func askForSecret(ctx context.Context, what string) (secret string, err error) {

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -29,7 +30,7 @@ type pushCmd struct {
 	From            string            `placeholder:"URL" help:"Take the file from this URL. The service downloads it, unless this machine must detect, unpack or verify it."`
 	Checksum        string            `placeholder:"HASH" xor:"checksum" help:"SHA-256 or SHA-512 that the file must have, before it is unpacked."`
 	Checksums       string            `placeholder:"URL-OR-FILE" xor:"checksum" help:"The vendor's list with this hash, such as SHA256SUMS."`
-	Keyring         string            `placeholder:"FILE" help:"OpenPGP keys, one of which must have signed the list: inline, or in a file beside it."`
+	Keyring         []string          `sep:"none" placeholder:"FILE" help:"File or https URL with OpenPGP keys, one of which must have signed the list. Repeat the flag for several files."`
 	IfChanged       bool              `help:"If an image of your project has the same name and was made from the same file, print its id and create none."`
 	HideOthers      bool              `help:"Afterwards, hide the other images of your project with this name, so that the name selects this image."`
 	Name            string            `placeholder:"NAME" help:"Name of the image (default: the name of the file)."`
@@ -55,7 +56,7 @@ func (c *pushCmd) Validate(k *kong.Context) error {
 	case (c.File == "") == (c.From == ""):
 		return errors.New("expected either a file or --from=URL")
 	//mutate:false TestPushAcceptsOnlyFilesThatKeyringAndChecksumsProve
-	case c.Keyring != "" && c.Checksums == "":
+	case len(c.Keyring) > 0 && c.Checksums == "":
 		return errors.New("--keyring needs --checksums")
 	case c.Property[image.ExpectedHashProperty] != "" && c.Checksum+c.Checksums != "":
 		return errors.New("the property " + image.ExpectedHashProperty + " can't be combined with --checksum or --checksums")
@@ -69,7 +70,7 @@ func (c *pushCmd) readGivenFlags(k *kong.Context) error {
 		if p.Flag == nil {
 			continue
 		}
-		isEmpty := k.FlagValue(p.Flag) == ""
+		isEmpty := k.FlagValue(p.Flag) == "" || p.Flag.Name == "keyring" && slices.Contains(c.Keyring, "")
 		switch p.Flag.Name {
 		case "disk-format", "container-format":
 			c.namesFormat = c.namesFormat || !isEmpty
@@ -107,7 +108,7 @@ func (c pushCmd) Run(ctx context.Context, in *os.File, out io.Writer) error {
 			p.File, p.Size = push.NewFile(f), st.Size()
 		}
 		//mutate:replace TestPushAcceptsOnlyFilesThatKeyringAndChecksumsProve p.Expected, err => _, err
-		if p.Expected, err = c.findExpectedHash(ctx, p.FileName); err != nil {
+		if p.Expected, err = c.findExpectedHash(ctx); err != nil {
 			return err
 		}
 		if p.Nodes, err = s.ListNodes(ctx, c.Zone); err != nil {
@@ -167,10 +168,14 @@ func (c pushCmd) newRequest(s *imageapi.Session) (push.Request, error) {
 }
 
 // findExpectedHash returns "" if the user expects none.
-func (c pushCmd) findExpectedHash(ctx context.Context, fileName string) (image.FileHash, error) {
+func (c pushCmd) findExpectedHash(ctx context.Context) (image.FileHash, error) {
 	if c.Checksums != "" {
-		//mutate:replace TestPushAcceptsOnlyFilesThatKeyringAndChecksumsProve c.Keyring => ""
-		hash, signer, err := checksums.Lookup(ctx, c.Checksums, c.Keyring, fileName)
+		//mutate:replace TestPushAcceptsOnlyFilesThatKeyringAndChecksumsProve c.Keyring => nil
+		q := checksums.Query{List: c.Checksums, Keyrings: c.Keyring, URL: c.From, Warn: printWarning}
+		if c.File != "-" {
+			q.Path = c.File
+		}
+		hash, signer, err := checksums.Lookup(ctx, q)
 		if signer != "" {
 			c.printStatus("the list of checksums is signed by %s", signer)
 		} else if err == nil {

@@ -43,7 +43,7 @@ func openCloud(ctx context.Context, flag, cloud string) (*imageapi.Session, erro
 	if cloud == "" {
 		return nil, imageapi.Errorf(imageapi.Usage, "%s must name a cloud", flag)
 	}
-	l.Warn = warnOfLogin
+	l.Warn = printWarning
 	s, err := imageapi.Open(ctx, l)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", flag, err)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry/image"
 
 	"github.com/ProtonMail/go-crypto/openpgp"
 	"github.com/ProtonMail/go-crypto/openpgp/armor"
@@ -24,6 +25,23 @@ import (
 )
 
 var right, wrong = strings.Repeat("a1", 32), strings.Repeat("b2", 32)
+
+// find returns the hash of a file that has this name and no folder.
+func find(list []byte, name string) (image.FileHash, error) {
+	all, err := parseList(list)
+	if err != nil {
+		return "", err
+	}
+	if named := all.at(name, ""); len(named) > 0 || !all.hasOneFile() {
+		all = named
+	}
+	return all.hash(name)
+}
+
+// inFolder asks for a.img in the list SUMS, which a key in the file keys must have signed.
+func inFolder(dir string) Query {
+	return Query{List: filepath.Join(dir, "SUMS"), Keyrings: []string{filepath.Join(dir, "keys")}, Path: "a.img"}
+}
 
 func TestListsOfVendorsAreRead(t *testing.T) {
 	fill := strings.NewReplacer("R256", right, "R512", right+right, "W256", wrong, "W512", wrong+wrong, "MD", wrong[:32])
@@ -149,7 +167,7 @@ func TestOnlySignedTextCounts(t *testing.T) {
 		}
 		web := httptest.NewServer(http.FileServer(http.Dir(dir)))
 		for _, at := range []string{filepath.Join(dir, "SUMS"), web.URL + "/SUMS?a=b"} {
-			hash, signer, err := Lookup(t.Context(), at, keyring, "a.img")
+			hash, signer, err := Lookup(t.Context(), Query{List: at, Keyrings: []string{keyring}, Path: "a.img"})
 			if c.want == "" && (string(hash) != "sha256:"+right || !strings.Contains(signer, "Vendor")) ||
 				c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 				t.Errorf("%s at %s: got %s, %s, %v", what, at, hash, signer, err)

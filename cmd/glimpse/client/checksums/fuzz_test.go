@@ -119,8 +119,8 @@ func FuzzArmor(f *testing.F) {
 
 // A signature of version 3 or 4 is valid only for the signed text and time. The target gets the packet without its armor.
 func FuzzSignaturePacket(f *testing.F) {
-	keys, err := readKeyring("testdata/keyring.asc")
-	testkit.Must(f, err)
+	var keys keyring
+	testkit.Must(f, keys.add(readSample(f, "keyring.asc")))
 	list, times := readSample(f, "SUMS"), map[int64]bool{}
 	for _, name := range detachedSamples {
 		p, err := packet.NewOpaqueReader(bytes.NewReader(unarmor(readSample(f, name))[0])).Next()
@@ -154,7 +154,7 @@ func FuzzSignedList(f *testing.F) {
 		for name, b := range map[string][]byte{"SUMS": list, "SUMS.asc": beside, "keys": keys} {
 			testkit.Must(t, os.WriteFile(filepath.Join(dir, name), b, 0o600))
 		}
-		hash, _, err := Lookup(t.Context(), filepath.Join(dir, "SUMS"), filepath.Join(dir, "keys"), "a.img")
+		hash, _, err := Lookup(t.Context(), inFolder(dir))
 		return string(hash), err
 	}
 	for _, name := range append(detachedSamples, "inline.asc") {

@@ -1,9 +1,9 @@
 package checksums
 
 import (
-	"bytes"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,25 +11,13 @@ import (
 
 	"github.com/ProtonMail/go-crypto/openpgp"
 	"github.com/ProtonMail/go-crypto/openpgp/armor"
+	"github.com/ProtonMail/go-crypto/openpgp/packet"
 )
 
 // keyring contains the keys that the user trusts.
-type keyring struct{ openpgp.EntityList }
-
-// readKeyring reads keys as gpg --export writes them, with or without --armor. It skips those that the library can't read.
-func readKeyring(name string) (k keyring, err error) {
-	file, err := readFile(name)
-	if err != nil {
-		return k, err
-	}
-	for _, packets := range unarmor(file) {
-		keys, _ := openpgp.ReadKeyRing(bytes.NewReader(packets))
-		k.EntityList = append(k.EntityList, keys...)
-	}
-	if len(k.EntityList) == 0 {
-		return k, imageapi.Errorf(imageapi.Usage, "%s has no usable OpenPGP key; write the file with gpg --export", name)
-	}
-	return k, nil
+type keyring struct {
+	openpgp.EntityList
+	revoked []uint64 // ids of primary keys
 }
 
 var (
@@ -69,14 +57,28 @@ func (k keyring) signingKeys(id uint64) (keys []openpgp.Key) {
 // KeysByIdUsage implements openpgp.KeyRing for the verification of signatures.
 func (k keyring) KeysByIdUsage(id uint64, _ byte) []openpgp.Key { return k.signingKeys(id) }
 
+// newestDate returns the date of the latest signature with which the owner has confirmed a key.
+func (k keyring) newestDate(id uint64) (newest time.Time) {
+	for _, key := range k.signingKeys(id) {
+		self, _ := key.Entity.PrimarySelfSignature()
+		for _, s := range []*packet.Signature{self, key.SelfSignature, key.SelfSignature.EmbeddedSignature} {
+			if s != nil && s.CreationTime.After(newest) {
+				newest = s.CreationTime
+			}
+		}
+	}
+	return newest
+}
+
 // checkKey returns an error unless a key could make a signature at this time. A keyring can contain a key twice, for example
 // before and after its renewal. One revocation counts for all copies.
-func (k keyring) checkKey(id uint64, signed time.Time) error {
-	isValid, now := false, time.Now()
+func (k keyring) checkKey(id uint64, signed, now time.Time) error {
+	isValid := false
 	for _, key := range k.signingKeys(id) {
 		self, identity := key.Entity.PrimarySelfSignature()
-		//mutate:replace TestRevocationsCountForAllSignatures || key.Revoked(now) =>
-		if key.Entity.Revoked(now) || key.Revoked(now) || identity != nil && identity.Revoked(now) {
+		// The date of a revocation does not matter, because the clock of this machine may be behind.
+		//mutate:replace TestRevocationsCountForAllSignatures || len(key.Revocations) > 0 =>
+		if slices.Contains(k.revoked, key.Entity.PrimaryKey.KeyId) || len(key.Revocations) > 0 || identity != nil && identity.Revoked(now) {
 			return imageapi.Errorf(imageapi.WrongData, "the key %016X, which has signed the list of checksums, is revoked", id)
 		}
 		//mutate:replace TestExpiredSubkeySignsNothing && !key.PublicKey.KeyExpired(key.SelfSignature, signed) =>

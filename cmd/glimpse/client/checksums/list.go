@@ -1,10 +1,10 @@
 package checksums
 
 import (
-	"bytes"
-	"path"
+	"net/http"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
@@ -20,6 +20,9 @@ type entry struct {
 	hash image.FileHash // "" for other algorithms
 }
 
+// entries are the lines of a list, or some of them.
+type entries []entry
+
 var (
 	// SHA256 (name) = hex, from Fedora and Rocky. OpenSSL leaves out spaces.
 	bsdLine = regexp.MustCompile(`^([\w/-]+) ?\((.+)\) ?= ?([[:xdigit:]]{32,})$`)
@@ -32,7 +35,7 @@ var (
 )
 
 // parse skips the lines that are no entries, as sha256sum does.
-func parse(list []byte) (entries []entry) {
+func parse(list []byte) (all entries) {
 	section := ""
 	for _, line := range strings.FieldsFunc(string(decodeText(list)), func(r rune) bool { return r == '\n' || r == '\r' }) {
 		line, isEscaped := strings.CutPrefix(strings.TrimSpace(line), `\`)
@@ -54,9 +57,9 @@ func parse(list []byte) (entries []entry) {
 			digits = strings.Replace(algorithm, "SHA2-", "SHA", 1) + ":" + digits
 		}
 		hash, _ := image.ParseFileHash(digits)
-		entries = append(entries, entry{strings.TrimPrefix(name, "./"), hash})
+		all = append(all, entry{strings.TrimPrefix(name, "./"), hash})
 	}
-	return entries
+	return all
 }
 
 // decodeText converts a text with a byte order mark, as Windows saves it, to UTF-8. Other data stays as it is.
@@ -68,51 +71,79 @@ func decodeText(text []byte) []byte {
 	return decoded
 }
 
-// find returns the hash of the file with this name, without its folder. SHA-512 wins, because nodes compute it anyway.
-func find(list []byte, name string) (image.FileHash, error) {
-	all := parse(list)
-	if len(all) == 0 {
-		if bytes.HasPrefix(bytes.TrimSpace(list), []byte("-----BEGIN PGP SIGNATURE")) {
-			return "", imageapi.Errorf(imageapi.Usage, "--checksums names a signature; name the list beside it")
-		}
-		return "", imageapi.Errorf(imageapi.Usage, "the list of checksums has no line such as \"HASH  NAME\" or \"SHA256 (NAME) = HASH\"")
+// parseList returns an error for a file without entries.
+func parseList(text []byte) (entries, error) {
+	all := parse(text)
+	switch {
+	case len(all) > 0:
+		return all, nil
+	case isSignature(text):
+		return nil, imageapi.Errorf(imageapi.Usage, "--checksums names a signature; name the list beside it")
+	case strings.HasPrefix(http.DetectContentType(text), "text/html"):
+		return nil, imageapi.Errorf(imageapi.Usage, "--checksums names a web page, which has no line with a hash; name the list itself")
 	}
-	entries := selectEntries(all, name)
-	if len(entries) == 0 {
+	return nil, imageapi.Errorf(imageapi.Usage, "the list of checksums has no line such as \"HASH  NAME\" or \"SHA256 (NAME) = HASH\"")
+}
+
+func (all entries) filter(keep func(entry) bool) (kept entries) {
+	for _, e := range all {
+		if keep(e) {
+			kept = append(kept, e)
+		}
+	}
+	return kept
+}
+
+// hasOneFile reports whether a list applies to any name. openSUSE offers a file under several names, and lists only one of them.
+func (all entries) hasOneFile() bool {
+	//mutate:replace TestListsOfVendorsAreRead e.name != all[0].name => false
+	return !slices.ContainsFunc(all, func(e entry) bool { return e.name != all[0].name })
+}
+
+func (all entries) hasHashOf(other entry) bool {
+	return slices.ContainsFunc(all, func(e entry) bool { return e == other || e.hash != "" && e.hash == other.hash })
+}
+
+// isAmbiguous reports whether there are two different hashes of one algorithm.
+func (all entries) isAmbiguous() bool {
+	found := map[string]image.FileHash{}
+	return slices.ContainsFunc(all, func(e entry) bool {
+		algorithm, _ := e.hash.Split()
+		other, ok := found[algorithm]
+		found[algorithm] = e.hash
+		return ok && other != e.hash
+	})
+}
+
+// names returns the first names for a message.
+func (all entries) names() string {
+	const maxNames = 5
+	var names []string
+	for _, e := range all {
+		if name := strconv.Quote(e.name); len(names) < maxNames && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return strings.Join(names, ", ")
+}
+
+// hash returns the hash in the entries of the file with this name. SHA-512 wins, because nodes compute it anyway.
+func (all entries) hash(name string) (image.FileHash, error) {
+	if len(all) == 0 {
 		return "", imageapi.Errorf(imageapi.Usage, "the list of checksums has no file %q; "+
 			"keep the vendor's name of the file, or use --checksum", name)
 	}
-	found := map[string]image.FileHash{}
-	for _, e := range entries {
-		algorithm, _ := e.hash.Split()
-		//mutate:false TestListsOfVendorsAreRead
-		if other, ok := found[algorithm]; ok && other != e.hash {
-			return "", imageapi.Errorf(imageapi.Usage, "the list of checksums has different hashes for %q; choose one with --checksum", name)
-		}
-		found[algorithm] = e.hash
+	//mutate:false TestListsOfVendorsAreRead
+	if all.isAmbiguous() {
+		return "", imageapi.Errorf(imageapi.Usage, "the list of checksums has different hashes for %q, in the entries %s; "+
+			"keep the vendor's folder of the file, or choose one with --checksum", name, all.names())
 	}
-	for _, algorithm := range []string{"sha512", "sha256"} {
-		if hash, ok := found[algorithm]; ok {
-			return hash, nil
+	for _, wanted := range []string{"sha512", "sha256"} {
+		for _, e := range all {
+			if algorithm, _ := e.hash.Split(); algorithm == wanted {
+				return e.hash, nil
+			}
 		}
 	}
 	return "", imageapi.Errorf(imageapi.Usage, "the list of checksums has neither a SHA-256 nor a SHA-512 for %q", name)
-}
-
-// selectEntries returns the entries of a file. A list of one file applies to any name: openSUSE offers a file under several
-// names, and its list has only one of them.
-func selectEntries(all []entry, name string) []entry {
-	for _, isFile := range []func(entry) bool{
-		func(e entry) bool { return e.name == name },
-		func(e entry) bool { return path.Base(e.name) == name },
-	} {
-		if entries := slices.DeleteFunc(slices.Clone(all), func(e entry) bool { return !isFile(e) }); len(entries) > 0 {
-			return entries
-		}
-	}
-	//mutate:false TestListsOfVendorsAreRead
-	if slices.ContainsFunc(all, func(e entry) bool { return e.name != all[0].name }) {
-		return nil
-	}
-	return all
 }

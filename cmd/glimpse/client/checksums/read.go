@@ -2,112 +2,95 @@ package checksums
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/url"
 	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/proxy/importing/fetch"
-	"glimpse/registry/image"
 )
 
 // maxFile limits a list, a signature and a keyring, in bytes. Debian's largest keyring has 30 MB.
 const maxFile = 64 << 20
 
-// signatureEndings are those of Ubuntu, Debian, openSUSE and Rocky, and Flatcar.
-var signatureEndings = []string{".gpg", ".sign", ".asc", ".sig"}
+// place is the URL of a file on a web server. Without a scheme, Path is the path of a local file.
+type place struct{ url.URL }
 
-// Lookup returns the hash of the file with this name. list is a URL or a path. keyring is the path of the keys that may have
-// signed the list, or "" to accept any list. signer describes the key.
-func Lookup(ctx context.Context, list, keyring, name string) (hash image.FileHash, signer string, err error) {
-	web := fetch.NewForUser()
-	defer web.Close()
-	text, err := read(ctx, web, list, "")
-	if err != nil {
-		return "", "", fmt.Errorf("can't read the list of checksums: %w", err)
-	}
-	//mutate:true TestOnlySignedTextCounts
-	if keyring == "" {
-		hash, err = find(withoutSignature(text), name)
-		return hash, "", err
-	}
-	keys, err := readKeyring(keyring)
-	if err != nil {
-		return "", "", fmt.Errorf("--keyring: %w", err)
-	}
-	signed, err := keys.verifyInline(text)
-	if errors.Is(err, errNotInline) {
-		signed, err = keys.verifyBeside(text, func(ending string) ([]byte, error) { return read(ctx, web, list, ending) })
-	}
-	if err != nil {
-		return "", "", err
-	}
-	//mutate:replace TestOnlySignedTextCounts signed.text => text
-	hash, err = find(signed.text, name)
-	return hash, signed.by, err
-}
+var urlStart = regexp.MustCompile(`^(?i)([a-z][a-z0-9+.-]*://|file:/)`)
 
-// verifyBeside tries the files beside a list until one proves it. Some servers answer every name with a web page.
-func (k keyring) verifyBeside(list []byte, read func(ending string) ([]byte, error)) (signedText, error) {
-	var refused, unreadable error
-	for _, ending := range signatureEndings {
-		file, err := read(ending)
-		if err != nil {
-			if !errors.Is(err, fs.ErrNotExist) && imageapi.CodeOf(err) != imageapi.Failed {
-				unreadable = fmt.Errorf("can't read the signature of the list of checksums: %w", err)
-			}
-			continue
-		}
-		signed, err := k.verifyInline(file) // Flatcar's .asc is a signed copy of the list
-		if errors.Is(err, errNotInline) {
-			signed, err = k.verifyDetached(list, file)
-		}
-		if err == nil {
-			return signed, nil
-		}
-		if !errors.Is(err, errNoSignature) {
-			refused = err
-		}
+// parsePlace returns errors without the URL, which may hold a password.
+func parsePlace(text string) (place, error) {
+	if !urlStart.MatchString(text) {
+		return place{url.URL{Path: text}}, nil
 	}
+	u, err := url.Parse(text)
 	switch {
-	case refused != nil:
-		return signedText{}, refused
-	case unreadable != nil:
-		return signedText{}, unreadable
+	case err != nil:
+		return place{}, imageapi.Errorf(imageapi.Usage, "the URL is not valid")
+	case u.Scheme == "http" || u.Scheme == "https":
+		return place{*u}, nil
+	case u.Scheme != "file":
+		return place{}, imageapi.Errorf(imageapi.Usage, "URLs with %s:// are not supported; use https://, or download the file", u.Scheme)
+	case u.Host != "" && u.Host != "localhost":
+		return place{}, imageapi.Errorf(imageapi.Usage, "a file URL needs three slashes and the whole path, as in file:///srv/name")
 	}
-	return signedText{}, imageapi.Errorf(imageapi.WrongData, "the list of checksums has no signature, neither inline nor in a file "+
-		"with its name and one of the endings %s", strings.Join(signatureEndings, ", "))
+	return place{url.URL{Path: u.Path}}, nil
 }
 
-// read returns the file at a URL or a path, after it has added an ending to the name.
-func read(ctx context.Context, web *fetch.Client, at, ending string) ([]byte, error) {
-	u, err := url.Parse(at)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" {
-		return readFile(at + ending)
+// downloadPage follows the name of a file in the URLs of SourceForge.
+const downloadPage = "/download"
+
+// withEnding returns the place of the file whose name is longer by this ending.
+func (p place) withEnding(ending string) place {
+	add := func(path string) string {
+		if name, ok := strings.CutSuffix(path, downloadPage); ok && p.Scheme != "" {
+			return name + ending + downloadPage
+		}
+		return path + ending
 	}
-	if u.Path += ending; u.RawPath != "" {
-		u.RawPath += ending
+	if p.Path = add(p.Path); p.RawPath != "" {
+		p.RawPath = add(p.RawPath)
 	}
-	var text []byte
-	f, err := web.Get(ctx, u.String(), fetch.Options{DetectsCut: true})
+	return p
+}
+
+// folder returns the absolute path of the file's folder, with a slash at the end.
+func (p place) folder() string {
+	path := strings.TrimSuffix(p.Path, downloadPage)
+	if p.Scheme == "" {
+		path, _ = filepath.Abs(p.Path) // without a folder, the other rules for names still apply
+	}
+	return path[:strings.LastIndexByte(path, '/')+1]
+}
+
+// readList also returns the place to which the server has redirected. A cut list can only lack the right hash.
+func (s search) readList(ctx context.Context, at place) (text []byte, target place, err error) {
+	text, f, err := s.read(ctx, at, fetch.Options{DetectsCut: true})
+	if f.Age > 0 {
+		s.warnf("the list of checksums may be old: a cache has sent its copy from %s ago, although the request forbids that", f.Age)
+	}
+	if n := len(f.Redirects); n > 0 {
+		at = place{*f.Redirects[n-1]}
+	}
+	return text, at, err
+}
+
+// read returns the content of a file, and the description of its download.
+func (s search) read(ctx context.Context, at place, o fetch.Options) (text []byte, f fetch.File, err error) {
+	if at.Scheme == "" {
+		f.Body, err = os.Open(at.Path)
+	} else {
+		f, err = s.web.Get(ctx, at.String(), o)
+	}
 	if err == nil {
 		defer f.Body.Close()
 		text, err = readAll(f.Body)
 	}
-	return text, imageapi.DownloadError(err)
-}
-
-func readFile(name string) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return readAll(f)
+	return text, f, imageapi.DownloadError(err)
 }
 
 func readAll(r io.Reader) ([]byte, error) {

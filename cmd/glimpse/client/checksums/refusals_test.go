@@ -48,7 +48,7 @@ func (v vendor) checkSignature(what, list, signature, want string) {
 	for name, text := range map[string]string{"keys": v.key(), "SUMS": list, "SUMS.sig": signature} {
 		testkit.Must(v.t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
-	_, _, err := Lookup(v.t.Context(), filepath.Join(dir, "SUMS"), filepath.Join(dir, "keys"), "a.img")
+	_, _, err := Lookup(v.t.Context(), inFolder(dir))
 	if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 		v.t.Errorf("%s: got %v, want %q", what, err, want)
 	}

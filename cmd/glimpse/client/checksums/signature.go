@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
@@ -20,8 +21,9 @@ import (
 
 // signedText is a text with a valid signature.
 type signedText struct {
-	text []byte
-	by   string // describes the key
+	text  []byte
+	by    string        // describes the key
+	ahead time.Duration // by which the dates of the signer are in the future
 }
 
 var (
@@ -32,6 +34,9 @@ var (
 
 // withoutSignature returns the text that an inline signature covers, or else the whole list.
 func withoutSignature(list []byte) []byte {
+	if text, _, ok := openMessage(list); ok {
+		return text
+	}
 	if block, _ := clearsign.Decode(decodeText(list)); block != nil {
 		return block.Plaintext
 	}
@@ -39,6 +44,9 @@ func withoutSignature(list []byte) []byte {
 }
 
 func (k keyring) verifyInline(list []byte) (signedText, error) {
+	if text, signatures, ok := openMessage(list); ok {
+		return k.verifyDetached(text, signatures)
+	}
 	list = decodeText(list)
 	block, _ := clearsign.Decode(list)
 	if block == nil && bytes.Contains(list, []byte("-----BEGIN PGP SIGNED MESSAGE-----")) {
@@ -53,8 +61,6 @@ func (k keyring) verifyInline(list []byte) (signedText, error) {
 	return k.verifyDetached(block.Bytes, signatures)
 }
 
-const signatureTag = 2
-
 // verifyDetached succeeds if one of the signatures in a file is right. Vendors sign with an old and a new key.
 func (k keyring) verifyDetached(text, file []byte) (signedText, error) {
 	refused := errNoSignature
@@ -68,9 +74,9 @@ func (k keyring) verifyDetached(text, file []byte) (signedText, error) {
 		if !ok {
 			continue
 		}
-		by, err := k.verify(text, s)
+		signed, err := k.verify(text, s)
 		if err == nil {
-			return signedText{text, by}, nil
+			return signed, nil
 		}
 		if !errors.Is(err, errUnknownKey) || errors.Is(refused, errNoSignature) { // the error of a known key says more
 			refused = err
@@ -83,31 +89,35 @@ type signature struct {
 	keyID uint64
 	time  time.Time
 	hash  crypto.Hash
-	check func(k keyring, text []byte) error // ignores the expiry of the key
+	check func(k keyring, text []byte, now time.Time) error // ignores the expiry of the key
 }
 
-func (k keyring) verify(text []byte, s signature) (signer string, err error) {
+func (k keyring) verify(text []byte, s signature) (signedText, error) {
 	keys := k.signingKeys(s.keyID)
 	switch {
 	case len(keys) == 0:
-		return "", imageapi.Wrap(imageapi.WrongData, errUnknownKey, fmt.Sprintf("the key %016X has signed the list of checksums", s.keyID))
+		return signedText{}, imageapi.Wrap(imageapi.WrongData, errUnknownKey,
+			fmt.Sprintf("the key %016X has signed the list of checksums", s.keyID))
 	//mutate:replace TestSignaturesWithSHA1AreRefused s.hash == crypto.SHA1 || =>
 	case s.hash == crypto.MD5 || s.hash == crypto.SHA1 || s.hash == crypto.RIPEMD160:
-		return "", imageapi.Errorf(imageapi.WrongData, "the signature of the list of checksums uses %s, which is not safe", s.hash)
+		return signedText{}, imageapi.Errorf(imageapi.WrongData, "the signature of the list of checksums uses %s, which is not safe", s.hash)
 	}
+	// The library would call a signature from the future expired. A later time makes no expired signature valid.
+	clock := time.Now().Truncate(time.Second)
+	now := slices.MaxFunc([]time.Time{clock, s.time, k.newestDate(s.keyID)}, time.Time.Compare)
 	//mutate:false TestRevocationsCountForAllSignatures
-	if err := k.checkKey(s.keyID, s.time); err != nil {
-		return "", err
+	if err := k.checkKey(s.keyID, s.time, now); err != nil {
+		return signedText{}, err
 	}
 	//mutate:false TestOnlySignedTextCounts
-	if err := s.check(k, text); err != nil {
-		return "", imageapi.Wrap(imageapi.WrongData, err, "the signature of the list of checksums is wrong")
+	if err := s.check(k, text, now); err != nil {
+		return signedText{}, imageapi.Wrap(imageapi.WrongData, err, "the signature of the list of checksums is wrong")
 	}
-	signer = fmt.Sprintf("%X", keys[0].Entity.PrimaryKey.Fingerprint)
+	signer := fmt.Sprintf("%X", keys[0].Entity.PrimaryKey.Fingerprint)
 	if identity := keys[0].Entity.PrimaryIdentity(); identity != nil {
 		signer = fmt.Sprintf("%q, key %s", identity.Name, signer)
 	}
-	return signer, nil
+	return signedText{text, signer, now.Sub(clock)}, nil
 }
 
 func parseSignature(p *packet.OpaquePacket) (signature, bool) {
@@ -120,14 +130,14 @@ func parseSignature(p *packet.OpaquePacket) (signature, bool) {
 	if !ok || s.IssuerKeyId == nil || p.Serialize(&encoded) != nil {
 		return signature{}, false
 	}
-	return signature{*s.IssuerKeyId, s.CreationTime, s.Hash, func(k keyring, text []byte) error {
-		_, _, err := openpgp.VerifyDetachedSignature(k, bytes.NewReader(text), &encoded, nil)
+	return signature{*s.IssuerKeyId, s.CreationTime, s.Hash, func(k keyring, text []byte, now time.Time) error {
+		_, _, err := openpgp.VerifyDetachedSignature(k, bytes.NewReader(text), &encoded, &packet.Config{Time: func() time.Time { return now }})
 		//mutate:replace TestOnlySignedTextCounts errors.Is(err, pgperrors.ErrKeyExpired) => true
 		if errors.Is(err, pgperrors.ErrKeyExpired) { // the library reports this only for a right signature
 			err = nil
 		}
 		//mutate:false TestExpiredSignatureIsRefused
-		if err == nil && s.SigLifetimeSecs != nil && *s.SigLifetimeSecs != 0 && s.SigExpired(time.Now()) {
+		if err == nil && s.SigLifetimeSecs != nil && *s.SigLifetimeSecs != 0 && s.SigExpired(now) {
 			return pgperrors.ErrSignatureExpired
 		}
 		return err
@@ -147,7 +157,7 @@ func parseVersion3(b []byte) (signature, bool) {
 		return signature{}, false
 	}
 	s := signature{keyID: binary.BigEndian.Uint64(b[7:15]), time: time.Unix(int64(binary.BigEndian.Uint32(b[3:7])), 0), hash: hash}
-	s.check = func(k keyring, text []byte) error {
+	s.check = func(k keyring, text []byte, _ time.Time) error {
 		key, isRSA := k.signingKeys(s.keyID)[0].PublicKey.PublicKey.(*rsa.PublicKey)
 		if !isRSA || len(value) > key.Size() {
 			return errors.New("a signature of version 3 must be one of RSA")
