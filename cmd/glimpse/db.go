@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
 	"strings"
+	"syscall"
 	"time"
 
 	"glimpse/cmd/glimpse/config"
@@ -81,6 +83,7 @@ func (f configFlags) callWithDB(open func(config.Config) (*sqlstore.DB, error), 
 			return err
 		}
 		defer db.Close()
+		db.ReportWaitsTo(os.Stderr)
 		return fn(db)
 	})
 }
@@ -103,6 +106,9 @@ func (c dbSync) Run(ctx context.Context, out io.Writer) error {
 	return c.withNewDB(ctx, func(db *sqlstore.DB) error {
 		if err := db.Sync(ctx); err != nil {
 			return err
+		}
+		if err := db.TryOwnIndexes(ctx); err != nil { // a deployment must not wait for a dump
+			fmt.Fprintf(os.Stderr, "an index is missing: %v. Nodes work without the index, and try to add it\n", err)
 		}
 		return printVersion(ctx, out, db)
 	})
@@ -134,7 +140,9 @@ func printVersion(ctx context.Context, out io.Writer, db *sqlstore.DB) error {
 	return err
 }
 
-func (c dbOptimize) Run(ctx context.Context, out io.Writer) error {
+func (c dbOptimize) Run(parent context.Context, out io.Writer) error {
+	ctx, stop := signal.NotifyContext(parent, syscall.SIGINT, syscall.SIGTERM) // the command then frees the schema lock
+	defer stop()
 	return c.withDB(ctx, func(db *sqlstore.DB) error {
 		added, err := db.Optimize(ctx)
 		for _, name := range added {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"io"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -79,9 +80,11 @@ type DB struct {
 	opened       time.Time
 	knownIndexes knownIndexes
 	limits       searchLimits
+	pauses       schemaPauses
 	diskNames    *diskNames
 	holds        holdQueue
 	quotaRoom    quotaRoom
+	waits        io.Writer // see ReportWaitsTo
 
 	user              atomic.Pointer[user]
 	apart             atomic.Bool                        // see SetApart
@@ -104,6 +107,7 @@ func Open(ctx context.Context, cfg Config) (*DB, error) {
 		return nil, err
 	}
 	db := &DB{config: cfg.withDefaults(), address: at, dialect: d, urlCipher: urls, opened: time.Now(), limits: defaultLimits, diskNames: newDiskNames()}
+	db.pauses = defaultPauses
 	if err := db.connect(); err != nil {
 		return nil, err
 	}
@@ -180,8 +184,8 @@ func (db *DB) observe(op string) func() {
 }
 
 // openSlowPool opens a pool without time limits, for statements such as CREATE INDEX.
-func (db *DB) openSlowPool() (*sql.DB, error) {
-	pool, err := db.dialect.open(db.address, dial, true)
+func (db *DB) openSlowPool(at address) (*sql.DB, error) {
+	pool, err := db.dialect.open(at, dial, true)
 	if err != nil {
 		return nil, err
 	}

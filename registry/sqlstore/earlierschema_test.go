@@ -19,7 +19,7 @@ var releasedSchemas = []int64{3, 15, 17, 18}
 // resetSchema replaces Glimpse's tables by the empty ones of a version.
 func resetSchema(t *testing.T, db *DB, version int64) {
 	t.Helper()
-	pool, err := db.openSlowPool()
+	pool, err := db.openSlowPool(db.address)
 	testkit.Must(t, err)
 	defer pool.Close()
 	tables, err := db.listTables(t.Context(), pool)

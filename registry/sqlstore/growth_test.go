@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
@@ -56,14 +57,26 @@ func TestSQLiteFindsExistingImagesByID(t *testing.T) {
 }
 
 // Released versions have no such indexes, and a start can end between two of them.
-func TestSyncAddsMissingIndexesOfOwnTables(t *testing.T) {
+func TestMissingIndexesOfOwnTablesAreAdded(t *testing.T) {
 	runOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
 		x := ownIndexes[1]
 		testkit.Must(t, runStatements(t.Context(), db.pool, []string{db.dialect.dropIndex(x.table, x.name)}))
-		testkit.Must(t, db.Sync(t.Context()))
+		db.AddOwnIndexes(t.Context(), "n1")
 		if missing, err := db.findMissingIndexes(t.Context(), db.pool, ownIndexes); err != nil || len(missing) > 0 {
 			t.Error(missing, err)
 		}
 	})
+}
+
+// Each attempt behind a dump delays requests, so their number must not grow with the nodes.
+func TestNodesTakeTurnsToAddIndexes(t *testing.T) {
+	db := openSyncedDB(t, Config{URL: engines["sqlite"](t)})
+	x := ownIndexes[0]
+	testkit.Must(t, runStatements(t.Context(), db.pool, []string{db.dialect.dropIndex(x.table, x.name)}))
+	_, _, err := db.ClaimService(t.Context(), indexerLease, "n1", time.Hour, true)
+	testkit.Must(t, err)
+	if done, err := db.takeIndexerTurn(t.Context(), "n2"); done || err != nil {
+		t.Errorf("during the turn of another node: %v, %v", done, err)
+	}
 }

@@ -151,7 +151,10 @@ func (mysqlDialect) glanceSchema() string { return mysqlGlance }
 
 // lockSchema locks a row with a lease. If the node fails, others wait for at most half a minute.
 func (mysqlDialect) lockSchema(ctx context.Context, db *sql.DB, _ address) (func() error, error) {
+	isLocked := false
 	l, err := lock.NewMySQLTableLocker(
+		// A dump can lock all tables. The caller then says what it waits for.
+		lock.WithTableRetryPolicy(func(err error) bool { return isLocked || !isLockTimeout(err) }),
 		lock.WithTableName(lockTable),
 		lock.WithTableLockTimeout(250*time.Millisecond, 480),
 		lock.WithTableUnlockTimeout(250*time.Millisecond, 40),
@@ -162,6 +165,7 @@ func (mysqlDialect) lockSchema(ctx context.Context, db *sql.DB, _ address) (func
 	if err := l.Lock(ctx, db); err != nil {
 		return nil, err
 	}
+	isLocked = true
 	return func() error {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 		defer cancel()

@@ -33,17 +33,16 @@ var indexes = []index{
 	{tablePrefix + "properties_value", "image_properties", "name, value(64), deleted, image_id"},
 }
 
-// ownIndexes belong to tables of Glimpse that released versions create without them. Sync adds them. They are no migration,
-// because MySQL can't repeat a CREATE INDEX after an interruption.
-var ownIndexes = []index{
-	{tablePrefix + "location_bad", tablePrefix + "location", "bad, location_id"},
-	{tablePrefix + "location_audits_damaged", tablePrefix + "location_audits", "damaged, location_id"},
-}
-
-// Optimize adds missing indexes to Glance's tables and returns their names. Glance keeps working.
+// Optimize adds all missing indexes and returns their names. Glance keeps working. Behind a dump, Optimize waits without the
+// schema lock.
 func (db *DB) Optimize(ctx context.Context) (added []string, err error) {
-	err = db.withSchemaLock(ctx, "optimize", func(pool *sql.DB) error {
-		added, err = db.addIndexes(ctx, pool, indexes)
+	err = db.changeSchema(ctx, "optimize", func(pool *sql.DB) error {
+		own, err := db.findMissingOwnIndexes(ctx, pool)
+		if err != nil {
+			return err
+		}
+		names, err := db.addIndexes(ctx, pool, slices.Concat(indexes, own))
+		added = append(added, names...)
 		return err
 	})
 	return added, err
@@ -64,7 +63,7 @@ func (db *DB) addIndexes(ctx context.Context, pool *sql.DB, wanted []index) ([]s
 	var added []string
 	for _, x := range missing {
 		if err := db.createIndex(ctx, pool, x); err != nil {
-			return added, err
+			return added, db.markBlocked(ctx, "add the index "+x.name+" to the table "+x.table, err)
 		}
 		added = append(added, x.name)
 	}
@@ -95,7 +94,7 @@ func (db *DB) listIndexes(ctx context.Context, q querier) ([]index, error) {
 // RemoveSchema removes Glimpse's tables and indexes, with the hashes and manifests. Glance and its records are not
 // affected. Call Sync before using the registry again.
 func (db *DB) RemoveSchema(ctx context.Context) error {
-	err := db.withSchemaLock(ctx, "remove", func(pool *sql.DB) error {
+	err := db.changeSchema(ctx, "remove", func(pool *sql.DB) error {
 		have, err := db.listIndexes(ctx, pool)
 		if err != nil {
 			return err
@@ -103,7 +102,7 @@ func (db *DB) RemoveSchema(ctx context.Context) error {
 		for _, x := range have {
 			if strings.HasPrefix(x.name, tablePrefix) && !strings.HasPrefix(x.table, tablePrefix) {
 				if _, err := pool.ExecContext(ctx, db.dialect.dropIndex(x.table, x.name)); err != nil {
-					return err
+					return db.markBlocked(ctx, "drop the index "+x.name+" of the table "+x.table, err)
 				}
 			}
 		}
@@ -111,25 +110,23 @@ func (db *DB) RemoveSchema(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return dropTables(ctx, pool, names, func(name string) bool { return name != lockTable })
+		// The version goes first. After an interruption, Sync then creates the tables that are missing.
+		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, tablePrefix) || name == lockTable })
+		return db.dropTables(ctx, pool, append([]string{versionTable}, names...)...)
 	})
 	if err != nil {
 		return err
 	}
 	// The table of the schema lock is removed last, after the lock is released.
-	pool, err := db.openSlowPool()
-	if err != nil {
-		return err
-	}
-	return db.wrap(ctx, "remove", errors.Join(dropTables(ctx, pool, []string{lockTable}, func(string) bool { return true }), pool.Close()))
+	return db.repeatWhileBlocked(ctx, func() error {
+		return db.withSchemaPool(ctx, "remove", func(pool *sql.DB) error { return db.dropTables(ctx, pool, lockTable) })
+	})
 }
 
-func dropTables(ctx context.Context, pool *sql.DB, names []string, which func(string) bool) error {
+func (db *DB) dropTables(ctx context.Context, pool *sql.DB, names ...string) error {
 	for _, name := range names {
-		if strings.HasPrefix(name, tablePrefix) && which(name) {
-			if _, err := pool.ExecContext(ctx, "DROP TABLE IF EXISTS "+name); err != nil {
-				return err
-			}
+		if _, err := pool.ExecContext(ctx, "DROP TABLE IF EXISTS "+name); err != nil {
+			return db.markBlocked(ctx, "drop the table "+name, err)
 		}
 	}
 	return nil

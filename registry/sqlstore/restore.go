@@ -42,7 +42,7 @@ func (db *DB) Restore(ctx context.Context, file io.ReadSeeker, replace bool) (r 
 	if err := db.checkRestorable(ctx, db.pool, replace); err != nil {
 		return r, db.wrap(ctx, "restore", err)
 	}
-	err = db.withSchemaLock(ctx, "restore", func(pool *sql.DB) error {
+	err = db.changeSchema(ctx, "restore", func(pool *sql.DB) error {
 		if err := db.createSchema(ctx, pool); err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ const (
 const identityVersion = 17
 
 // Sync creates or upgrades Glimpse's tables, and in an empty database also Glance's, with the indexes of Optimize. If
-// several nodes call it, one works and the others wait.
+// several nodes call it, one works and the others wait. Sync does not wait for an index; see AddOwnIndexes.
 func (db *DB) Sync(ctx context.Context) error {
 	_, before, err := db.Version(ctx)
 	if err == nil && before > 0 {
@@ -36,7 +36,7 @@ func (db *DB) Sync(ctx context.Context) error {
 		err = db.write(ctx, "keep credentials", func(w *writer) error { w.keepCredentials(); return nil })
 	}
 	if err == nil {
-		err = db.withSchemaLock(ctx, "sync", func(pool *sql.DB) error { return db.createSchema(ctx, pool) })
+		err = db.changeSchema(ctx, "sync", func(pool *sql.DB) error { return db.createSchema(ctx, pool) })
 	}
 	if err == nil && before > 0 && before < identityVersion {
 		_, err = db.bindLocations(ctx)
@@ -47,7 +47,7 @@ func (db *DB) Sync(ctx context.Context) error {
 // isCurrent reports whether Sync has nothing to do. Without a lock, nodes that start together don't wait.
 func (db *DB) isCurrent(ctx context.Context) (current bool, err error) {
 	defer db.observe("check version")()
-	pool, err := db.openSlowPool()
+	pool, err := db.openSlowPool(db.address)
 	if err != nil {
 		return false, err
 	}
@@ -63,11 +63,8 @@ func (db *DB) isCurrent(ctx context.Context) (current bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if pending, err := p.HasPending(ctx); pending || err != nil {
-		return false, err
-	}
-	missing, err := db.findMissingIndexes(ctx, pool, ownIndexes)
-	return len(missing) == 0, err
+	pending, err := p.HasPending(ctx)
+	return !pending, err
 }
 
 // createSchema creates or upgrades the schema. The caller holds the schema lock.
@@ -79,7 +76,7 @@ func (db *DB) createSchema(ctx context.Context, pool *sql.DB) error {
 	fresh := len(heads) == 0
 	if fresh {
 		if err := db.createGlance(ctx, pool); err != nil {
-			return err
+			return db.markBlocked(ctx, "create the tables of Glance", err)
 		}
 	} else if err := db.acceptHeads(heads); err != nil {
 		return err
@@ -88,33 +85,22 @@ func (db *DB) createSchema(ctx context.Context, pool *sql.DB) error {
 	if err != nil {
 		return err
 	}
-	if _, err := p.Up(ctx); err != nil {
-		return err
+	applied, err := p.Up(ctx)
+	if err != nil {
+		return db.markBlocked(ctx, "create the tables of Glimpse", err)
 	}
-	if _, err := db.addIndexes(ctx, pool, ownIndexes); err != nil { // the account may lack the right
-		db.config.Log.Warn("an index could not be added, so each run of the store-auditor reads all locations: "+
-			"grant the right INDEX, and run glimpse db sync", "error", db.wrap(ctx, "sync", err))
+	if len(applied) > 0 { // of the nodes that start together, only one tries
+		_, _ = db.addIndexes(ctx, pool, ownIndexes) // AddOwnIndexes tries again, and reports the error
 	}
-	if fresh {
-		_, err = db.addIndexes(ctx, pool, indexes)
+	if !fresh {
+		return nil
+	}
+	_, err = db.addIndexes(ctx, pool, indexes)
+	if blocked, ok := errors.AsType[*blockedError](err); ok {
+		db.reportWait(blocked.Error() + ": run glimpse db optimize later")
+		return nil
 	}
 	return err
-}
-
-// withSchemaLock calls fn with a pool without time limits while it holds the schema lock.
-func (db *DB) withSchemaLock(ctx context.Context, op string, fn func(pool *sql.DB) error) (err error) {
-	defer db.observe(op)()
-	pool, err := db.openSlowPool()
-	if err != nil {
-		return err
-	}
-	defer func() { err = db.wrap(ctx, op, errors.Join(err, pool.Close())) }()
-	unlock, err := db.dialect.lockSchema(ctx, pool, db.address)
-	if err != nil {
-		return err
-	}
-	defer db.knownIndexes.reset()
-	return errors.Join(fn(pool), unlock())
 }
 
 func (db *DB) acceptHeads(heads []string) error {

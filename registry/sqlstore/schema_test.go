@@ -105,7 +105,7 @@ func TestUnreachableDatabaseIsUnavailable(t *testing.T) {
 func TestReleasedSchemasAreUpgraded(t *testing.T) {
 	runOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		pool, err := db.openSlowPool()
+		pool, err := db.openSlowPool(db.address)
 		testkit.Must(t, err)
 		defer pool.Close()
 		for _, version := range []int64{3, 15} {
@@ -151,7 +151,7 @@ func TestMissingMigrationIsApplied(t *testing.T) {
 func TestCurrentSchemaNeedsNoLock(t *testing.T) {
 	runOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		err := db.withSchemaLock(t.Context(), "test", func(*sql.DB) error {
+		err := db.changeSchema(t.Context(), "test", func(*sql.DB) error {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
 			return openDB(t, Config{URL: url}).Sync(ctx)

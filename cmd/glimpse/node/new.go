@@ -128,6 +128,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	if err := n.joinOwners(ctx); err != nil {
 		return err
 	}
+	n.background = append(n.background, func(ctx context.Context) { n.db.AddOwnIndexes(ctx, n.id) })
 	n.cluster = newCluster(c, n.db)
 	n.health.database, n.health.grace, n.health.disableFile = n.db.Reachable, c.Registry.OutageGrace, c.API.DisableByFilePath
 	return nil

@@ -1,0 +1,158 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"glimpse/registry/image"
+	"glimpse/registry/pause"
+)
+
+// In MySQL and MariaDB, a change of a table waits for all transactions that have used the table, and all later statements on
+// the table wait behind the change. A dump is such a transaction, and can take hours. So a change gives up after a second, and
+// tries again later.
+
+// shortLockWait sets the lowest limit that MySQL accepts.
+const shortLockWait = "SET SESSION lock_wait_timeout = 1;\n"
+
+// schemaPauses separate blocked attempts, because each one delays requests.
+type schemaPauses struct {
+	// quiet keeps the schema lock after an attempt, so that the delayed requests end before the attempt of another process.
+	quiet time.Duration
+	// retry is the time without the schema lock between two attempts of a process.
+	retry time.Duration
+	// indexer is the time between two attempts of all running nodes together.
+	indexer time.Duration
+}
+
+var defaultPauses = schemaPauses{quiet: time.Second, retry: 4 * time.Second, indexer: 10 * time.Second}
+
+// blockedError says that another session has prevented a change of the schema. The change can be repeated.
+type blockedError struct {
+	change string // such as "add the index x to the table y"
+	err    error
+}
+
+func (e *blockedError) Error() string {
+	return "another session of the database, such as a dump or a long transaction, does not allow to " + e.change
+}
+
+func (e *blockedError) Unwrap() error { return e.err }
+
+func isLockTimeout(err error) bool {
+	e, ok := errors.AsType[*mysql.MySQLError](err)
+	return ok && e.Number == 1205
+}
+
+// markBlocked returns a blockedError if a change has failed because of a lock, and otherwise err. The caller holds the schema lock.
+func (db *DB) markBlocked(ctx context.Context, change string, err error) error {
+	if err == nil || db.dialect.classifyError(err) != retryable {
+		return err
+	}
+	_ = pause.For(ctx, db.pauses.quiet) // the caller notices the end of ctx
+	blocked := &blockedError{change, err}
+	return image.Wrap(image.Unavailable, blocked, blocked.Error())
+}
+
+// changeSchema repeats trySchemaChange while other sessions block fn, and says what it waits for.
+func (db *DB) changeSchema(ctx context.Context, op string, fn func(pool *sql.DB) error) error {
+	return db.repeatWhileBlocked(ctx, func() error { return db.trySchemaChange(ctx, op, fn) })
+}
+
+func (db *DB) repeatWhileBlocked(ctx context.Context, attempt func() error) error {
+	for reported := ""; ; {
+		err := attempt()
+		blocked, isBlocked := errors.AsType[*blockedError](err)
+		if isBlocked && blocked.change != reported {
+			reported = blocked.change
+			db.reportWait("waiting to " + blocked.change + ": another session, such as a dump or a long transaction, holds a lock. " +
+				db.describeOldestTransaction(ctx))
+		}
+		if isBlocked && pause.For(ctx, db.pauses.retry) == nil {
+			continue
+		}
+		if err != nil && ctx.Err() != nil && reported != "" {
+			return image.Errorf(image.Unavailable, "interrupted after a wait to %s: %w", reported, ctx.Err())
+		}
+		return err
+	}
+}
+
+// trySchemaChange calls fn while it holds the schema lock. Statements in the pool have no time limit, but wait only briefly
+// for a table.
+func (db *DB) trySchemaChange(ctx context.Context, op string, fn func(pool *sql.DB) error) error {
+	defer db.observe(op)()
+	defer db.knownIndexes.reset()
+	return db.withSchemaPool(ctx, op, func(pool *sql.DB) error {
+		unlock, err := db.dialect.lockSchema(ctx, pool, db.address)
+		if err != nil {
+			return db.markBlocked(ctx, "lock the schema", err)
+		}
+		return errors.Join(fn(pool), unlock())
+	})
+}
+
+func (db *DB) withSchemaPool(ctx context.Context, op string, fn func(pool *sql.DB) error) (err error) {
+	defer func() { err = db.wrap(ctx, op, err) }()
+	variables, err := db.readVariables(ctx, db.pool, "wsrep_on")
+	if err != nil {
+		return err
+	}
+	at := db.address
+	// Galera does not wait: it ends the other transactions. A change must not fail there on one server alone.
+	//mutate:false TestRequestsContinueWhileOptimizeWaits
+	if db.monitor != nil && variables["wsrep_on"] != "ON" {
+		at.setup += shortLockWait
+	}
+	pool, err := db.openSlowPool(at)
+	if err != nil {
+		return err
+	}
+	return errors.Join(fn(pool), pool.Close())
+}
+
+// readVariables returns those of the named variables that the server has.
+func (db *DB) readVariables(ctx context.Context, q querier, names ...string) (map[string]string, error) {
+	values := map[string]string{}
+	if db.monitor == nil { // SQLite has no server
+		return values, nil
+	}
+	for c, err := range readRows(ctx, q, "SHOW VARIABLES WHERE Variable_name"+inList(names), appendStrings(nil, names)...) {
+		if err != nil {
+			return nil, err
+		}
+		values[c[0].String] = c[1].String
+	}
+	return values, nil
+}
+
+// describeOldestTransaction names the likely cause of a wait. It leaves out the statement, which may contain secrets.
+func (db *DB) describeOldestTransaction(ctx context.Context) string {
+	if db.monitor == nil {
+		return "Another program writes to the file"
+	}
+	c, err := queryRow(ctx, db.pool, "SELECT p.id, p.user, p.host FROM information_schema.innodb_trx t"+
+		" JOIN information_schema.processlist p ON p.id = t.trx_mysql_thread_id WHERE p.id <> CONNECTION_ID() ORDER BY t.trx_started LIMIT 1")
+	if err != nil || c == nil { // the query needs the right PROCESS, and LOCK TABLES needs no transaction
+		return "An administrator finds it with SHOW PROCESSLIST, or in information_schema.innodb_trx"
+	}
+	return fmt.Sprintf("The oldest transaction belongs to connection %s of %s from %s", c[0].String, c[1].String, c[2].String)
+}
+
+// ReportWaitsTo lets a command say what it waits for. Without this call, the text goes to the log.
+// No other goroutine may use db during the call.
+func (db *DB) ReportWaitsTo(w io.Writer) { db.waits = w }
+
+func (db *DB) reportWait(text string) {
+	if db.waits != nil {
+		fmt.Fprintln(db.waits, text)
+		return
+	}
+	db.config.Log.Warn("a change of the database's schema is delayed", "reason", text)
+}

@@ -1,0 +1,206 @@
+//go:build servers
+
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+	"glimpse/registry"
+)
+
+// runOnServers runs a test that mostly waits on both servers at the same time.
+func runOnServers(t *testing.T, test func(t *testing.T, url string)) {
+	t.Parallel()
+	for name, open := range map[string]func(testing.TB) string{"mariadb": testenv.MariaDB, "mysql": testenv.MySQL} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, open(t))
+		})
+	}
+}
+
+// shortPauses leave a second process time to get the schema lock.
+var shortPauses = schemaPauses{retry: 600 * time.Millisecond, indexer: 600 * time.Millisecond}
+
+// startDump reads tables in a transaction that stays open until end.
+func startDump(t *testing.T, db *DB, tables ...string) (end func()) {
+	t.Helper()
+	pool, err := db.openSlowPool(db.address)
+	testkit.Must(t, err)
+	tx, err := pool.BeginTx(t.Context(), &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
+	testkit.Must(t, err)
+	end = sync.OnceFunc(func() { tx.Rollback(); pool.Close() })
+	t.Cleanup(end)
+	for _, table := range tables {
+		_, err := queryStrings(t.Context(), tx, "SELECT COUNT(*) FROM "+table)
+		testkit.Must(t, err)
+	}
+	return end
+}
+
+// startChange calls change with its own connections, and returns when change has reported a wait with this text.
+func startChange(ctx context.Context, t *testing.T, url, text string, change func(*DB, context.Context) error) (result func() error) {
+	t.Helper()
+	db, waits, done := openDB(t, Config{URL: url}), &testkit.Log{}, make(chan error, 1)
+	db.ReportWaitsTo(waits)
+	db.pauses = shortPauses
+	go func() { done <- change(db, ctx) }()
+	result = sync.OnceValue(func() error { return <-done })
+	t.Cleanup(func() { result() })
+	testkit.WaitUntil(t, "the change waits", func() bool {
+		read, cancel := context.WithTimeout(t.Context(), 20*time.Second) // ends only a read that waits for the whole dump
+		defer cancel()
+		_, err := queryStrings(read, db.pool, "SELECT id FROM images")
+		testkit.Must(t, err)
+		return len(done) > 0 || waits.Count("waiting to") > 0
+	})
+	if len(done) > 0 {
+		t.Fatalf("the change has ended during the dump: %v", result())
+	}
+	if waits.Count(text, "dump") != 1 {
+		t.Errorf("got %q, want %q", waits, text)
+	}
+	return result
+}
+
+func dropIndexes(t *testing.T, db *DB, all ...index) {
+	t.Helper()
+	for _, x := range all {
+		testkit.Must(t, runStatements(t.Context(), db.pool, []string{db.dialect.dropIndex(x.table, x.name)}))
+	}
+}
+
+func countMissing(t *testing.T, db *DB, wanted []index) int {
+	t.Helper()
+	missing, err := db.findMissingIndexes(t.Context(), db.pool, wanted)
+	testkit.Must(t, err)
+	return len(missing)
+}
+
+// sendRequests fails if a change blocks the tables until the end of the dump.
+func sendRequests(t *testing.T, db *DB, id string) {
+	t.Helper()
+	upload(t, db, id, "key")
+	_, err := db.Get(t.Context(), id)
+	_, lerr := db.List(t.Context(), registry.Query{Admin: true, Visibility: "all", Limit: 5})
+	testkit.Must(t, errors.Join(err, lerr))
+}
+
+func TestRequestsContinueWhileOptimizeWaits(t *testing.T) {
+	runOnServers(t, func(t *testing.T, url string) {
+		db := openSyncedDB(t, Config{URL: url})
+		dropIndexes(t, db, indexes[0], indexes[len(indexes)-1], ownIndexes[0])
+		endDump := startDump(t, db, "images")
+		var added []string
+		optimize := func(db *DB, ctx context.Context) (err error) { added, err = db.Optimize(ctx); return err }
+		const text = "add the index glimpse_images_name to the table images"
+
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		result := startChange(ctx, t, url, text, optimize)
+		interrupt()
+		if err := result(); err == nil || !strings.Contains(err.Error(), text) {
+			t.Errorf("after an interruption: %v", err)
+		}
+
+		result = startChange(t.Context(), t, url, text, optimize)
+		sendRequests(t, db, "i1")
+		// A new version needs the schema lock for its tables.
+		testkit.Must(t, runStatements(t.Context(), db.pool,
+			[]string{"DELETE FROM " + versionTable + " WHERE version_id = 20", "DROP TABLE " + copyJobTable}))
+		testkit.Must(t, db.Sync(t.Context()))
+		dropIndexes(t, db, ownIndexes[0])
+		endDump()
+		if err := result(); err != nil || len(added) != 3 || countMissing(t, db, indexes)+countMissing(t, db, ownIndexes) > 0 {
+			t.Errorf("added %v: %v", added, err)
+		}
+	})
+}
+
+func TestNewVersionStartsDuringDumpAndAddsIndexesLater(t *testing.T) {
+	runOnServers(t, func(t *testing.T, url string) {
+		log := &testkit.Log{}
+		db := openSyncedDB(t, Config{URL: url, Log: slog.New(slog.NewTextHandler(log, nil))})
+		db.pauses = shortPauses
+		dropIndexes(t, db, ownIndexes...)
+		testkit.Must(t, runStatements(t.Context(), db.pool,
+			[]string{"DELETE FROM " + versionTable + " WHERE version_id = 20", "DROP TABLE " + copyJobTable}))
+		tables, err := db.listTables(t.Context(), db.pool)
+		testkit.Must(t, err)
+		endDump := startDump(t, db, tables...)
+		testkit.Must(t, db.Sync(t.Context()))
+
+		var node sync.WaitGroup
+		t.Cleanup(node.Wait)
+		node.Go(func() { db.AddOwnIndexes(t.Context(), "n1") })
+		testkit.WaitUntil(t, "the node has tried", func() bool { return log.Count("adds it later", ownIndexes[0].name) > 0 })
+		sendRequests(t, db, "i1")
+		if n := countMissing(t, db, ownIndexes); n != len(ownIndexes) {
+			t.Fatalf("%d indexes are missing during the dump", n)
+		}
+		endDump()
+		node.Wait()
+		if n := countMissing(t, db, ownIndexes); n > 0 || log.Count("WARN") > 0 {
+			t.Errorf("%d indexes are missing: %s", n, log)
+		}
+	})
+}
+
+func TestRemoveSchemaWaitsForDump(t *testing.T) {
+	runOnServers(t, func(t *testing.T, url string) {
+		db := openSyncedDB(t, Config{URL: url})
+		endDump := startDump(t, db, "glimpse_uploads")
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		result := startChange(ctx, t, url, "drop the table glimpse_uploads", (*DB).RemoveSchema)
+		interrupt()
+		if result() == nil {
+			t.Error("no error after an interruption")
+		}
+		endDump()
+		testkit.Must(t, db.Sync(t.Context())) // the operator has changed the plan
+		sendRequests(t, db, "i1")
+
+		_, err := db.Optimize(t.Context())
+		testkit.Must(t, err)
+		endDump = startDump(t, db, "images")
+		result = startChange(t.Context(), t, url, "drop the index", (*DB).RemoveSchema)
+		sendRequests(t, db, "i2")
+		endDump()
+		testkit.Must(t, result())
+		tables, err := db.listTables(t.Context(), db.pool)
+		if err != nil || strings.Contains(strings.Join(tables, " "), tablePrefix) {
+			t.Error(tables, err)
+		}
+	})
+}
+
+// Without --single-transaction, mysqldump locks all tables, also that of the schema lock.
+func TestOptimizeWaitsForLockedTables(t *testing.T) {
+	runOnServers(t, func(t *testing.T, url string) {
+		db := openSyncedDB(t, Config{URL: url})
+		dropIndexes(t, db, indexes[0])
+		dump, err := db.pool.Conn(t.Context())
+		testkit.Must(t, err)
+		defer dump.Close()
+		_, err = dump.ExecContext(t.Context(), "SET SESSION wait_timeout = 600")
+		testkit.Must(t, err)
+		_, err = dump.ExecContext(t.Context(), "LOCK TABLES images READ, "+lockTable+" READ")
+		testkit.Must(t, err)
+		optimize := func(db *DB, ctx context.Context) error { _, err := db.Optimize(ctx); return err }
+		result := startChange(t.Context(), t, url, "lock the schema", optimize)
+		_, err = dump.ExecContext(t.Context(), "UNLOCK TABLES")
+		if err := errors.Join(err, result()); err != nil || countMissing(t, db, indexes) > 0 {
+			t.Error(err)
+		}
+	})
+}
