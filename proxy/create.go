@@ -73,7 +73,10 @@ func (r *request) parseNewImage(body map[string]any) (image.Image, error) {
 			}
 		}
 	}
-	dropInheritedHash(&m)
+	r.dropInheritedHash(&m)
+	if err := r.applyHashTags(image.Image{}, &m); err != nil {
+		return m, err
+	}
 	//mutate:delete TestOperatorRequiresImageProperties
 	if err := r.server.cfg.Properties.CheckRequired(func(name string) bool { _, ok := body[name]; return ok }); err != nil {
 		return m, err

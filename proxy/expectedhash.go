@@ -1,8 +1,10 @@
 package proxy
 
 import (
+	"fmt"
 	"slices"
 
+	"glimpse/proxy/policy"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -16,18 +18,41 @@ func listFeatures(r *request) error {
 }
 
 // dropInheritedHash removes the expected hash from a new snapshot of Nova. The image of the server still has the property if
-// a Glance on the same database has made it active.
-func dropInheritedHash(m *image.Image) {
-	if m.Properties["instance_uuid"] != "" && m.Properties["image_type"] != "" {
-		delete(m.Properties, image.ExpectedHashProperty)
+// a Glance on the same database has made it active. Snapshots inherit no tags.
+func (r *request) dropInheritedHash(m *image.Image) {
+	text, isSet := m.Properties[image.ExpectedHashProperty]
+	if !isSet || m.Properties["instance_uuid"] == "" || m.Properties["image_type"] == "" {
+		return
 	}
+	delete(m.Properties, image.ExpectedHashProperty)
+	r.server.cfg.Log.Info("dropped "+image.ExpectedHashProperty+" from a new snapshot, which has inherited it from the image of its server",
+		"request_id", r.id, "image", m.ID, "server", truncate(m.Properties["instance_uuid"]), "hash", fmt.Sprintf("%.140s", text))
 }
+
+// applyHashTags lets a tag set or remove the expected hash, if the caller may do the same with the property.
+func (r *request) applyHashTags(before image.Image, m *image.Image) error {
+	const name = image.ExpectedHashProperty
+	old := m.Properties[name]
+	if err := m.ApplyHashTags(before); err != nil || m.Properties[name] == old {
+		return err
+	}
+	action := policy.UpdateProperty
+	if old == "" {
+		action = policy.CreateProperty
+	} else if m.Properties[name] == "" {
+		action = policy.DeleteProperty
+	}
+	return r.checkProperty(name, action)
+}
+
+const setHashEarlier = "Set " + image.ExpectedHashProperty + " before the file arrives. With Ansible, use the tag " +
+	image.ExpectedHashProperty + "=HASH."
 
 // settleExpectedHash judges a patch that sets the expected hash after the file has begun to arrive. Tools such as Ansible and
 // Terraform set the property again, because the activation has removed it. That succeeds if the file had this hash.
 func settleExpectedHash(before image.Image, m *image.Image) error {
 	text, isSet := m.Properties[image.ExpectedHashProperty]
-	if !isSet || text == before.Properties[image.ExpectedHashProperty] || m.Status == image.Queued || m.Status == image.Uploading {
+	if !isSet || text == before.Properties[image.ExpectedHashProperty] || m.AwaitsFile() {
 		return nil
 	}
 	expected, err := m.ExpectedHash()
@@ -35,7 +60,10 @@ func settleExpectedHash(before image.Image, m *image.Image) error {
 		return err
 	}
 	if !m.HasData() {
-		return image.Errorf(image.Conflict, "%s can't be set while the image is %s.", image.ExpectedHashProperty, m.Status)
+		if running, _ := before.ExpectedHash(); running == expected { // another spelling, while an import runs
+			return nil
+		}
+		return image.Errorf(image.Conflict, "%s can't be set while the image is %s. %s", image.ExpectedHashProperty, m.Status, setHashEarlier)
 	}
 	delete(m.Properties, image.ExpectedHashProperty)
 	known := []image.FileHash{m.VerifiedHash(), image.FileHash(m.Properties[registry.UploadedHashProperty]), m.DataHash()}
@@ -46,11 +74,10 @@ func settleExpectedHash(before image.Image, m *image.Image) error {
 	algorithm, _ := expected.Split()
 	for _, h := range known {
 		if a, _ := h.Split(); a == algorithm {
-			return image.Errorf(image.Conflict, "The image has a file already. Its hash is %s, and not %s.", h, expected)
+			return image.Errorf(image.Conflict, "The image has a file already. Its hash is %s, and not %s. %s", h, expected, setHashEarlier)
 		}
 	}
-	return image.Errorf(image.Conflict, "The image has a file already, whose %s is not known. Set %s before the file arrives.",
-		algorithm, image.ExpectedHashProperty)
+	return image.Errorf(image.Conflict, "The image has a file already, whose %s is not known. %s", algorithm, setHashEarlier)
 }
 
 // withExpectedHash returns the hashes that the data at a new location must have. stated are those of the request, or nil.

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -83,7 +84,7 @@ func (r *request) applyPatch(m *image.Image, patch *imagePatch) error {
 	if err := image.ValidateChange(before, *m, r.server.cfg.Limits); err != nil {
 		return err
 	}
-	if err := settleExpectedHash(before, m); err != nil {
+	if err := cmp.Or(r.applyHashTags(before, m), settleExpectedHash(before, m)); err != nil {
 		return err
 	}
 	if n := len(m.Properties); n > len(before.Properties) {
@@ -212,10 +213,11 @@ func (r *request) changeTags(fn func(*image.Image, string) error) error {
 		return err
 	}
 	if _, err := r.server.cfg.Tags.UpdateTag(r.ctx, m.ID, tag, r.server.cfg.Limits.Tags, func(m *image.Image) error {
+		before := m.Clone()
 		if err := fn(m, tag); err != nil {
 			return err
 		}
-		return r.checkOwner(*m)
+		return cmp.Or(r.checkOwner(*m), r.applyHashTags(before, m))
 	}); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +10,10 @@ import (
 
 	"glimpse/cmd/glimpse/node"
 	"glimpse/proxy/operations"
+	"glimpse/proxy/origin"
 	"glimpse/registry/image"
+
+	"github.com/alecthomas/kong"
 )
 
 type storeCopy struct {
@@ -121,12 +125,12 @@ and raw_max_size of the store select images.
 `
 
 // Run converts one image after the other. A repeated call continues with the images that are left.
-func (c storeConvert) Run(ctx context.Context, out io.Writer) error {
+func (c storeConvert) Run(ctx context.Context, k *kong.Context, out io.Writer) error {
 	return c.withStores(ctx, func(ctx context.Context, w *node.StoreAdmin) error {
 		if _, err := w.FindStore(c.Store); err != nil {
 			return err
 		}
-		list, err := c.selectImages(ctx, w)
+		list, err := c.selectImages(ctx, w, k.Stderr)
 		if err != nil {
 			return err
 		}
@@ -179,28 +183,56 @@ func diskSize(m image.Image) int64 {
 	return *m.VirtualSize * int64(len(m.Locations))
 }
 
-// selectImages returns the images in the store that its rule selects, and all that the user names.
-func (c storeConvert) selectImages(ctx context.Context, w *node.StoreAdmin) (list []image.Image, err error) {
+// skipReason says why the command leaves an image that the user has not named. It returns nil for an image to convert.
+func skipReason(m image.Image, rule origin.RawRule) error {
+	switch err := operations.CheckConvertible(m); {
+	case err != nil:
+		return err
+	case m.Status != image.Active:
+		return image.Errorf(image.Conflict, "The image is %s.", m.Status)
+	//mutate:false TestStoreCommandsChangeOnlySelectedData
+	case !rule.Selects(m):
+		return image.Errorf(image.Conflict, "The keys raw_owners, raw_visibilities and raw_tags of the store don't select the image.")
+	case m.VirtualSize != nil && *m.VirtualSize > rule.SizeLimit():
+		return image.Errorf(image.Conflict, "The disk is larger than raw_max_size of the store.")
+	}
+	return nil
+}
+
+// printSkipped names a disk that stays in another format than raw. Scripts take the ids in the standard output of a dry run
+// as those to convert, so the line goes to the standard error.
+func printSkipped(stderr io.Writer, m image.Image, reason error) {
+	if m.DiskFormat != nil && !slices.Contains([]string{"raw", "iso", "aki", "ari", "ami"}, *m.DiskFormat) {
+		fmt.Fprintf(stderr, "skipped %s (%q, %s): %v\n", m.ID, *cmp.Or(m.Name, new("")), *m.DiskFormat, reason)
+	}
+}
+
+// selectImages returns the images in the store that its rule selects, or those that the user names.
+func (c storeConvert) selectImages(ctx context.Context, w *node.StoreAdmin, stderr io.Writer) (list []image.Image, err error) {
 	if c.Images, err = findImageIDs(ctx, w.DB, c.Images); err != nil {
 		return nil, err
 	}
 	rule := w.Stores().ByID(c.Store).RawRule
-	isSelected := func(m image.Image) bool {
-		//mutate:replace TestStoreCommandsChangeOnlySelectedData rule.Selects(m) && =>
-		return w.IsConvertible(m) && rule.Selects(m) && (m.VirtualSize == nil || *m.VirtualSize <= rule.SizeLimit())
-	}
 	isNamed := func(m image.Image) bool { return slices.Contains(c.Images, m.ID) }
 	err = w.ForEachImage(ctx, func(m image.Image) error {
 		in := w.Stores().In(m, c.Store)
 		//mutate:replace TestStoreCommandsChangeOnlySelectedData !isNamed(m) => !isNamed(m) && false
-		if len(in) == 0 || len(c.Images) > 0 && !isNamed(m) || len(c.Images) == 0 && !isSelected(m) {
+		if len(in) == 0 || len(c.Images) > 0 && !isNamed(m) {
+			return nil
+		}
+		if reason := skipReason(m, rule); reason != nil && !isNamed(m) {
+			printSkipped(stderr, m, reason)
 			return nil
 		}
 		here, err := isReadableHere(ctx, w, in)
-		if here {
+		switch {
+		case err != nil:
+		case here:
 			list = append(list, m)
-		} else if err == nil && isNamed(m) {
+		case isNamed(m):
 			return w.ExplainOtherNode(ctx, m, c.Store)
+		default:
+			printSkipped(stderr, m, w.ExplainOtherNode(ctx, m, c.Store))
 		}
 		return err
 	})

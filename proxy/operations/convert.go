@@ -12,11 +12,6 @@ import (
 // ErrNotConvertible says that the formats of an image allow no conversion.
 var ErrNotConvertible = image.Errorf(image.Conflict, "The image is not a qcow2 image with the container_format bare.")
 
-// IsConvertible reports whether Convert accepts an image.
-func (s *Service) IsConvertible(m image.Image) bool {
-	return checkConvertible(m) == nil && m.Status == image.Active
-}
-
 // Convert replaces the data of an active qcow2 image by the raw disk in it, in all its stores. It writes all new objects
 // first. Then one transaction changes the record. The old objects stay for registry.ReplacedDataAge, so that running
 // downloads can end. After an error, the image is unchanged, and the new objects are removed at once or by the reaper.
@@ -91,7 +86,7 @@ func (c *conversion) run(ctx context.Context, newStores []string) (image.Image, 
 // findTargets checks the image, and lists its stores and the new ones.
 func (c *conversion) findTargets(newStores []string) error {
 	m := c.u.Image
-	if err := checkConvertible(m); err != nil {
+	if err := CheckConvertible(m); err != nil {
 		return err
 	}
 	if err := registry.CheckCopyable(m); err != nil {

@@ -37,7 +37,7 @@ func (s *Service) explainObstacle(ctx context.Context, imageID string, obstacle 
 func (s *Service) NoteObstacle(ctx context.Context, imageID string, obstacle error) {
 	reason := s.explainObstacle(ctx, imageID, obstacle)
 	_, err := s.cfg.Registry.Update(ctx, imageID, func(m *image.Image) error {
-		if checkConvertible(*m) == nil {
+		if CheckConvertible(*m) == nil {
 			m.SetNotConverted(reason)
 		}
 		return nil

@@ -141,7 +141,7 @@ func TestUserKeepsTheFileWithOneProperty(t *testing.T) {
 	m, err := b.upload(b.queued(func(m *image.Image) {
 		m.DiskFormat, m.Properties = ptr("qcow2"), map[string]string{image.StoreAsProperty: "original"}
 	}), bytes.NewReader(origintest.MakeQcow2(makeDisk())), -1)
-	if err != nil || *m.DiskFormat != "qcow2" || b.IsConvertible(m) {
+	if err != nil || *m.DiskFormat != "qcow2" || CheckConvertible(m) == nil {
 		t.Errorf("%+v, %v", m, err)
 	}
 	if _, err := b.Convert(t.Context(), m, nil); !errors.Is(err, image.ErrKeepsOriginal) {

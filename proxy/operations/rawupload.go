@@ -29,8 +29,8 @@ const maxConversions = 2
 // clientCheckInterval is the time between two calls of Upload.HasLeft.
 const clientCheckInterval = 250 * time.Millisecond
 
-// checkConvertible returns an error with the reason unless a store may keep the raw disk in an image instead of the image.
-func checkConvertible(m image.Image) error {
+// CheckConvertible returns an error with the reason unless a store may keep the raw disk in an image instead of the image.
+func CheckConvertible(m image.Image) error {
 	//mutate:replace TestConversionLeavesForeignAndDamagedData *m.ContainerFormat != "bare" => false
 	if m.DiskFormat == nil || *m.DiskFormat != "qcow2" || m.ContainerFormat == nil || *m.ContainerFormat != "bare" {
 		return ErrNotConvertible
@@ -41,7 +41,7 @@ func checkConvertible(m image.Image) error {
 // StoresDisk reports whether an image becomes a raw disk if its data is a qcow2 file. All its stores have the same data. So
 // one store with this option is enough.
 func (s *Service) StoresDisk(m image.Image, stores []string) bool {
-	return checkConvertible(m) == nil && s.maxDiskSize(m, stores) > 0
+	return CheckConvertible(m) == nil && s.maxDiskSize(m, stores) > 0
 }
 
 // maxDiskSize returns the size of the largest raw disk that one of the stores wants for an image, or 0.

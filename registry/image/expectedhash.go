@@ -69,13 +69,15 @@ func (h FileHash) Check(found FileHash) error {
 	return Wrap(Invalid, ErrUnexpectedHash, "The file has the hash "+string(found)+", but the image expects "+string(h)+".")
 }
 
+var errInvalidHash = Errorf(Invalid, "Invalid value for %s: it is not sha256: with 64 hexadecimal digits, or sha512: with 128.",
+	ExpectedHashProperty)
+
 // ExpectedHash returns the hash of the file that the image waits for, or "". A Glance stores invalid values too.
 func (m Image) ExpectedHash() (FileHash, error) {
 	text, isSet := m.Properties[ExpectedHashProperty]
 	h, ok := ParseFileHash(text)
 	if isSet && !ok {
-		return "", Errorf(Invalid, "Invalid value for %s: it is not sha256: with 64 hexadecimal digits, or sha512: with 128.",
-			ExpectedHashProperty)
+		return "", errInvalidHash
 	}
 	return h, nil
 }
@@ -122,6 +124,9 @@ func (m *Image) endExpectation() error {
 	delete(m.Properties, ExpectedHashProperty)
 	return nil
 }
+
+// AwaitsFile reports whether an expected hash that is set now will still be compared. The import compares staged data.
+func (m Image) AwaitsFile() bool { return m.Status == Queued || m.Status == Uploading }
 
 // HasData reports whether the image has its final data.
 func (m Image) HasData() bool { return m.Status == Active || m.Status == Deactivated }

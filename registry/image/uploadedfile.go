@@ -74,7 +74,7 @@ func (f UploadedFile) SplitHash() (algo, value string) {
 // CheckMayChange returns an error with the reason if the file of the image must stay as it was uploaded.
 func (m Image) CheckMayChange() error {
 	//mutate:false proxy/operations.TestUserKeepsTheFileWithOneProperty
-	if strings.EqualFold(m.Properties[StoreAsProperty], "original") {
+	if m.keepsOriginal() {
 		return ErrKeepsOriginal
 	}
 	for name := range m.Properties {
@@ -88,6 +88,6 @@ func (m Image) CheckMayChange() error {
 
 // The errors of CheckMayChange.
 var (
-	ErrKeepsOriginal = Errorf(Conflict, "The image has the property %s=original.", StoreAsProperty)
+	ErrKeepsOriginal = Errorf(Conflict, "The image has the property or tag %s=original.", StoreAsProperty)
 	ErrGuarded       = Errorf(Conflict, "The image is signed or encrypted.")
 )

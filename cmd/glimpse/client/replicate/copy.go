@@ -13,6 +13,7 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/pull"
 	"glimpse/cmd/glimpse/client/push"
+	"glimpse/registry/image"
 	"glimpse/registry/pause"
 )
 
@@ -93,7 +94,7 @@ func (r *Replicator) copyOnce(ctx context.Context, c Comparison) error {
 	}
 	id := copied.Text("id")
 	if copied.Text("status") == "queued" {
-		if err := r.updateFormat(ctx, c.Source, copied); err != nil {
+		if err := r.prepareUpload(ctx, c.Source, copied); err != nil {
 			return err
 		}
 		uploadErr := r.copyData(ctx, c.Source, id)
@@ -117,8 +118,14 @@ func (r *Replicator) copyOnce(ctx context.Context, c Comparison) error {
 	return r.updateCopy(ctx, c.Source, copied)
 }
 
-// updateFormat gives a copy without data the format of its source, which may have been converted since an earlier run.
-func (r *Replicator) updateFormat(ctx context.Context, source, copied imageapi.Record) error {
+// prepareUpload corrects what an earlier run has left in a copy without data. The source may have been converted since then,
+// and the command of 0.4.0 creates a copy with all tags, so that the target expects a hash.
+func (r *Replicator) prepareUpload(ctx context.Context, source, copied imageapi.Record) error {
+	if copied[image.ExpectedHashProperty] != nil && slices.ContainsFunc(listTags(source), image.IsHashTag) {
+		if err := r.To.RemoveExpectedHash(ctx, copied.Text("id")); err != nil {
+			return err
+		}
+	}
 	format := source.Text("disk_format")
 	if format == "" || format == copied.Text("disk_format") {
 		return nil
@@ -148,6 +155,12 @@ func (r *Replicator) loadOrCreate(ctx context.Context, c Comparison) (imageapi.R
 	//mutate:replace cmd/tests/systest.TestReplicateBetweenGlanceAndGlimpse "private" => attributes["visibility"]
 	attributes["visibility"] = "private"
 	delete(attributes, "protected")
+	// Such a tag names the file that the source has received, and the data may be the unpacked or converted disk. So the tag
+	// follows after the data, when the target compares nothing with it.
+	if tags := listTags(attributes); len(tags) > 0 {
+		//mutate:delete cmd/glimpse.TestReplicateCopiesHashTagAfterTheData
+		attributes["tags"] = slices.DeleteFunc(tags, image.IsHashTag)
+	}
 	source := c.Source.Text("id")
 	for _, id := range possibleIDs(source) {
 		attributes["id"] = id
