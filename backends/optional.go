@@ -10,7 +10,7 @@ import (
 // Lister is an additional interface of stores that can list their complete objects.
 type Lister interface {
 	// List calls fn for each complete object with an image key, in any order, until fn fails. It omits objects of
-	// other programs, and unfinished uploads with their parts.
+	// other programs, and unfinished uploads with their parts. A key can repeat if objects change meanwhile.
 	List(ctx context.Context, fn func(key string, at Locator) error) error
 }
 

@@ -19,6 +19,7 @@ import (
 var (
 	errNoBucket     = fmt.Errorf("s3: %w: the bucket does not exist (set create_bucket to create it)", backends.ErrUnavailable)
 	errNoUpload     = errors.New("s3: the upload no longer exists")
+	errOtherStatus  = errors.New("s3: the response has the")
 	errPrecondition = errors.New("s3: the condition of the request is not met")
 	// errNotImplemented is the answer of some servers to headers that they don't know.
 	errNotImplemented = fmt.Errorf("s3: %w: the server does not support the request", backends.ErrUnavailable)
@@ -91,7 +92,7 @@ func statusError(status int, code string, h http.Header) error {
 	case "SlowDown", "RequestTimeout", "OperationAborted", "ConditionalRequestConflict", "InternalError", "ServiceUnavailable":
 		return busyError(status, code, h)
 	case "AuthorizationHeaderMalformed", "PermanentRedirect", "IllegalLocationConstraintException":
-		return fmt.Errorf("s3: the bucket is in another region (%s)", code)
+		return regionError(code, h)
 	}
 	switch {
 	case status == http.StatusNotFound:
@@ -109,7 +110,7 @@ func statusError(status int, code string, h http.Header) error {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		return fmt.Errorf("s3: the server refuses the credentials or the request (%s)", describeStatus(status, code))
 	}
-	return fmt.Errorf("s3: the response has the %s", describeStatus(status, code))
+	return fmt.Errorf("%w %s", errOtherStatus, describeStatus(status, code))
 }
 
 func busyError(status int, code string, h http.Header) error {

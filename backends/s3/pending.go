@@ -13,10 +13,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 )
 
-// List lists the image objects in the bucket. A missing bucket has none.
+// List lists the image objects in the bucket. A missing bucket has none. Some servers, such as rclone, don't sort the keys.
 func (s *Store) List(ctx context.Context, fn func(string, backends.Locator) error) error {
 	in := &s3.ListObjectsV2Input{Bucket: &s.config.Bucket}
-	last := ""
+	var pages pageWatch
 	for {
 		out, err := callAPI(ctx, s, s.config.Timeout, s.client().ListObjectsV2, in)
 		if errors.Is(err, errNoBucket) && s.config.CreateBucket {
@@ -27,10 +27,6 @@ func (s *Store) List(ctx context.Context, fn func(string, backends.Locator) erro
 		}
 		for _, o := range out.Contents {
 			key := aws.ToString(o.Key)
-			if key <= last {
-				return errEndlessList
-			}
-			last = key
 			if _, _, ok := backends.ParseImageKey(key); !ok {
 				continue
 			}
@@ -41,11 +37,36 @@ func (s *Store) List(ctx context.Context, fn func(string, backends.Locator) erro
 		if !aws.ToBool(out.IsTruncated) {
 			return nil
 		}
-		if len(out.Contents) == 0 || aws.ToString(out.NextContinuationToken) == "" {
+		//mutate:replace TestEndlessListIsAnError pages.isEndless(out.Contents) => pages.isEndless(out.Contents) && false
+		if aws.ToString(out.NextContinuationToken) == "" || pages.isEndless(out.Contents) {
 			return errEndlessList
 		}
 		in.ContinuationToken = out.NextContinuationToken
 	}
+}
+
+// pageWatch notices a list whose pages repeat. It keeps the last key of the 1st, 2nd, 4th, 8th page and so on, each until the
+// next one (Brent's algorithm). So it finds a cycle of any length with the memory of one key.
+type pageWatch struct {
+	kept        string
+	full, empty int // pages with keys; pages without keys since the last of them
+}
+
+// isEndless gets each page in turn. A page can be empty if the server has met only deleted versions.
+func (w *pageWatch) isEndless(page []types.Object) bool {
+	if len(page) == 0 {
+		w.empty++
+		return w.empty >= maxPages
+	}
+	last := aws.ToString(page[len(page)-1].Key)
+	if last == w.kept {
+		return true
+	}
+	w.full, w.empty = w.full+1, 0
+	if w.full&(w.full-1) == 0 {
+		w.kept = last
+	}
+	return false
 }
 
 // maxPages limits the pages of a list. A page has up to 1000 entries.
@@ -101,7 +122,8 @@ func (s *Store) forEachUpload(ctx context.Context, prefix string, fn func(types.
 	}
 	for range maxPages {
 		out, err := callAPI(ctx, s, s.config.Timeout, s.client().ListMultipartUploads, in)
-		if errors.Is(err, errNoBucket) && s.config.CreateBucket {
+		// rclone answers NoSuchUpload if the bucket has had no upload since its start.
+		if errors.Is(err, errNoBucket) && s.config.CreateBucket || errors.Is(err, errNoUpload) {
 			return nil
 		}
 		if err != nil {

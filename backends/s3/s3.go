@@ -202,7 +202,11 @@ func (s *Store) statObject(ctx context.Context, o objectRef) (backends.Info, err
 }
 
 func (s *Store) headObject(ctx context.Context, o objectRef) (*s3.HeadObjectOutput, error) {
-	return callAPI(ctx, s, s.config.Timeout, o.client.HeadObject, &s3.HeadObjectInput{Bucket: &o.bucket, Key: &o.key})
+	out, err := callAPI(ctx, s, s.config.Timeout, o.client.HeadObject, &s3.HeadObjectInput{Bucket: &o.bucket, Key: &o.key})
+	if errors.Is(err, errOtherStatus) {
+		err = cmp.Or(s.checkRegion(ctx, o), err)
+	}
+	return out, err
 }
 
 // checkBucket distinguishes a missing bucket from a missing object, which a HEAD response does not.

@@ -1,0 +1,71 @@
+package s3
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
+)
+
+// regionHeader names the region of the bucket in Amazon's responses. Other servers name it only in the body of an error.
+const regionHeader = "X-Amz-Bucket-Region"
+
+var (
+	errRegion     = errors.New("s3: the bucket is in another region")
+	regionElement = regexp.MustCompile(`<Region>([^<]*)</Region>`)
+	regionName    = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
+)
+
+// regionError names the right region if the server has done so.
+func regionError(code string, h http.Header) error {
+	if region := h.Get(regionHeader); regionName.MatchString(region) {
+		return fmt.Errorf("%w (%s): set the key region of the store to %s", errRegion, code, region)
+	}
+	return fmt.Errorf("%w (%s): check the keys region and endpoint of the store", errRegion, code)
+}
+
+// regionTransport puts the region of the bucket into regionHeader of a refusal, unless the store uses this region already.
+// The SDK drops the region in the body.
+type regionTransport struct {
+	http.RoundTripper
+	configured string
+}
+
+func (t regionTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := t.RoundTripper.RoundTrip(r)
+	if err != nil || resp.StatusCode != http.StatusBadRequest && resp.StatusCode != http.StatusMovedPermanently {
+		return resp, err
+	}
+	start, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // the SDK gets an error again when it reads the rest
+	resp.Body = struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(bytes.NewReader(start), resp.Body), resp.Body}
+	if m := regionElement.FindSubmatch(start); m != nil {
+		resp.Header.Set(regionHeader, string(m[1]))
+	}
+	if resp.Header.Get(regionHeader) == t.configured {
+		resp.Header.Del(regionHeader)
+	}
+	return resp, nil
+}
+
+// checkRegion repeats a refused HEAD request as a GET, because only its response has a body with the reason. It returns
+// an error only for a wrong region.
+func (s *Store) checkRegion(ctx context.Context, o objectRef) error {
+	in := &s3.GetObjectInput{Bucket: &o.bucket, Key: &o.key, Range: aws.String("bytes=0-0")}
+	out, err := callAPI(ctx, s, s.config.Timeout, o.client.GetObject, in)
+	if err == nil {
+		_ = out.Body.Close()
+	}
+	if errors.Is(err, errRegion) {
+		return err
+	}
+	return nil
+}
