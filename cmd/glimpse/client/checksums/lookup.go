@@ -52,6 +52,9 @@ func Lookup(ctx context.Context, q Query) (hash image.FileHash, signer string, e
 	if err != nil {
 		return "", "", fmt.Errorf("can't read the list of checksums: %w", err)
 	}
+	if len(text) == 0 {
+		return "", "", imageapi.Errorf(imageapi.Usage, "the list of checksums is empty")
+	}
 	//mutate:true TestOnlySignedTextCounts
 	if len(q.Keyrings) == 0 {
 		hash, err = s.find(ctx, withoutSignature(text), at)
@@ -78,6 +81,7 @@ var signatureEndings = []string{".gpg", ".sign", ".asc", ".sig"}
 // verifyBeside tries the files beside the places of a list until one proves it. Some servers answer every name with a web page.
 func (s search) verifyBeside(ctx context.Context, k keyring, list []byte, places []place) (signedText, error) {
 	var refused, unreadable error
+	var foreign string
 	for i, at := range places {
 		for _, ending := range signatureEndings {
 			file, _, err := s.read(ctx, at.withEnding(ending), fetch.Options{DetectsCut: true})
@@ -96,7 +100,9 @@ func (s search) verifyBeside(ctx context.Context, k keyring, list []byte, places
 			if err == nil {
 				return signed, nil
 			}
-			if !errors.Is(err, errNoSignature) {
+			if errors.Is(err, errNoSignature) {
+				foreign = "; the file with the ending " + ending + " is no valid OpenPGP signature"
+			} else {
 				refused = err
 			}
 		}
@@ -108,7 +114,7 @@ func (s search) verifyBeside(ctx context.Context, k keyring, list []byte, places
 		return signedText{}, unreadable
 	}
 	return signedText{}, imageapi.Errorf(imageapi.WrongData, "the list of checksums has no signature, neither inline nor in a file "+
-		"with its name and one of the endings %s", strings.Join(signatureEndings, ", "))
+		"with its name and one of the endings %s%s", strings.Join(signatureEndings, ", "), foreign)
 }
 
 // isMissing accepts each final refusal of a server, because S3 answers 403 for a missing file.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"time"
 
@@ -43,11 +44,22 @@ func withoutSignature(list []byte) []byte {
 	return list
 }
 
+var spacesAtEnd = regexp.MustCompile(`[ \t]+(\r?\n|$)`)
+
+// restoreLines undoes the changes of editors that the library does not accept in the marks of an inline signature. Such a
+// signature does not cover the ends of lines.
+func restoreLines(text []byte) []byte {
+	if !bytes.Contains(text, []byte("\n")) {
+		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	}
+	return spacesAtEnd.ReplaceAll(text, []byte("$1"))
+}
+
 func (k keyring) verifyInline(list []byte) (signedText, error) {
 	if text, signatures, ok := openMessage(list); ok {
 		return k.verifyDetached(text, signatures)
 	}
-	list = decodeText(list)
+	list = restoreLines(decodeText(list))
 	block, _ := clearsign.Decode(list)
 	if block == nil && bytes.Contains(list, []byte("-----BEGIN PGP SIGNED MESSAGE-----")) {
 		return signedText{}, errNoSignature
