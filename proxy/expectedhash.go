@@ -25,7 +25,7 @@ func (r *request) dropInheritedHash(m *image.Image) {
 		return
 	}
 	delete(m.Properties, image.ExpectedHashProperty)
-	r.server.cfg.Log.Info("dropped "+image.ExpectedHashProperty+" from a new snapshot, which has inherited it from the image of its server",
+	r.server.cfg.Log.Info("dropped glimpse_expected_hash from a new snapshot, which has inherited it from the image of its server",
 		"request_id", r.id, "image", m.ID, "server", truncate(m.Properties["instance_uuid"]), "hash", fmt.Sprintf("%.140s", text))
 }
 
