@@ -73,6 +73,9 @@ func (db *DB) addIndexes(ctx context.Context, pool *sql.DB, wanted []index) ([]s
 // indexTooLong contains the error numbers for an index with too long columns.
 var indexTooLong = []uint16{1071, 1709}
 
+// indexExists is error 1061 of MySQL.
+const indexExists = 1061
+
 var shorten = strings.NewReplacer("name,", "name(191),", "owner,", "owner(191),", "member,", "member(191),", "value,", "value(191),")
 
 // createIndex creates an index. Old row formats allow 767 bytes per column, or 191 characters, which it then
@@ -83,6 +86,9 @@ func (db *DB) createIndex(ctx context.Context, pool *sql.DB, x index) error {
 	if errors.As(err, &e) && slices.Contains(indexTooLong, e.Number) {
 		x.columns = shorten.Replace(x.columns)
 		_, err = pool.ExecContext(ctx, db.dialect.createIndex(x))
+	}
+	if errors.As(err, &e) && e.Number == indexExists { // the server completes the statement of a process that has ended
+		return nil
 	}
 	return err
 }

@@ -59,7 +59,7 @@ func (db *DB) AddOwnIndexes(ctx context.Context, node string) {
 			reported = true
 			db.config.Log.Info("the node works without an index, and adds it later", "reason", err)
 		case err != nil && image.KindOf(err) != image.Unavailable:
-			db.config.Log.Warn("an index could not be added, so each run of the store-auditor reads all locations: "+
+			db.config.Log.Warn("an index could not be added, so background work reads whole tables: "+
 				"grant the right INDEX, and run glimpse db sync", "error", err)
 			return
 		}

@@ -40,7 +40,7 @@ type blockedError struct {
 }
 
 func (e *blockedError) Error() string {
-	return "another session of the database, such as a dump or a long transaction, does not allow to " + e.change
+	return "another session of the database, such as a dump or a long transaction, has blocked an attempt to " + e.change
 }
 
 func (e *blockedError) Unwrap() error { return e.err }
@@ -94,7 +94,12 @@ func (db *DB) trySchemaChange(ctx context.Context, op string, fn func(pool *sql.
 		if err != nil {
 			return db.markBlocked(ctx, "lock the schema", err)
 		}
-		return errors.Join(fn(pool), unlock())
+		err = fn(pool)
+		// A dump that has locked all tables meanwhile prevents this. The result of fn stands, and the lock expires.
+		if unlockErr := unlock(); unlockErr != nil {
+			db.config.Log.Warn("the schema lock was not released", "error", unlockErr)
+		}
+		return err
 	})
 }
 

@@ -204,3 +204,15 @@ func TestOptimizeWaitsForLockedTables(t *testing.T) {
 		}
 	})
 }
+
+// The server continues the CREATE INDEX of a killed process, so the index can appear after the next process has looked for it.
+func TestIndexOfAnotherProcessCounts(t *testing.T) {
+	db := openSyncedDB(t, Config{URL: testenv.MariaDB(t)})
+	testkit.Must(t, db.createIndex(t.Context(), db.pool, indexes[0]))
+}
+
+func TestChangeCountsWhenSchemaLockIsNotReleased(t *testing.T) {
+	t.Parallel() // the attempts to release the lock take 10 seconds
+	db := openDB(t, Config{URL: testenv.MariaDB(t)})
+	testkit.Must(t, db.changeSchema(t.Context(), "test", func(pool *sql.DB) error { return db.dropTables(t.Context(), pool, lockTable) }))
+}
