@@ -81,6 +81,9 @@ func (db *DB) Backup(ctx context.Context, w io.Writer) (rows int64, err error) {
 		if len(heads) == 0 {
 			return image.Errorf(image.Invalid, "the database has no image tables: check registry.url in the configuration")
 		}
+		if err := refuseHalfRestored(heads); err != nil { // the backup would replace the complete one
+			return err
+		}
 		if err := out.write(backupLine{Header: &backupHeader{backupFormat, time.Now().UTC(), heads, version, known}}); err != nil {
 			return err
 		}

@@ -290,3 +290,10 @@ func TestLocationsOfAnotherKeyAreCounted(t *testing.T) {
 		}
 	}
 }
+
+func TestBackupOfHalfRestoredDatabaseIsRefused(t *testing.T) {
+	db := openSyncedDB(t, Config{URL: engines["sqlite"](t)})
+	upload(t, db, "i1", "key")
+	header := &backupHeader{Format: 1, GlanceSchema: []string{incompleteMark, newSchemaHead}}
+	checkUnchanged(t, db, writeBackup(t, backupLine{Header: header}), "half-restored")
+}

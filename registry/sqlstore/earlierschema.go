@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"database/sql/driver"
 	"errors"
@@ -51,10 +52,15 @@ func (db *DB) UpgradeEarlierSchema(ctx context.Context) error {
 }
 
 // findMissingTables returns name and columns of each table that Sync would add to those of an earlier version.
+// It refuses a half-restored database, in which commands would miss records.
 func (db *DB) findMissingTables(ctx context.Context) (missing []string, err error) {
 	defer func() { err = db.wrap(ctx, "missing tables", err) }()
 	existing, err := db.listTables(ctx, db.pool)
 	if err != nil || !slices.Contains(existing, versionTable) {
+		return nil, err
+	}
+	heads, err := db.listHeads(ctx, db.pool)
+	if err := cmp.Or(err, refuseHalfRestored(heads)); err != nil {
 		return nil, err
 	}
 	files, err := db.dialect.migrations(ctx, db.pool)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"glimpse/registry"
@@ -25,6 +24,7 @@ type RestoreReport struct {
 
 	hasLaterTables   bool
 	keepsCredentials bool
+	size             transactionSize
 }
 
 // Restore inserts the records of a backup. The database may be of another engine than that
@@ -32,62 +32,114 @@ type RestoreReport struct {
 // error, the database contains the same records as before. It reads the file twice, and
 // changes nothing if the file is damaged.
 //
+// If the server limits transactions, a database without records gets a large backup in parts. An
+// interruption then leaves a half-restored database, which only Restore accepts.
+//
 // Restore returns Conflict while a node uses the database. Without replace, it also does so
 // if the database contains records. With replace, it deletes them.
 func (db *DB) Restore(ctx context.Context, file io.ReadSeeker, replace bool) (r RestoreReport, err error) {
 	if r, err = db.checkBackup(ctx, file); err != nil {
 		return r, err
 	}
-	// This check protects the schema of a database with records. The transaction checks again.
-	if err := db.checkRestorable(ctx, db.pool, replace); err != nil {
+	// The checks of the plan protect the schema of a database with records. The first transaction checks again.
+	plan, err := db.planRestore(ctx, r.size, replace)
+	if err != nil {
 		return r, db.wrap(ctx, "restore", err)
 	}
+	if _, err := file.Seek(0, io.SeekStart); err != nil {
+		return r, readError(err)
+	}
 	err = db.changeSchema(ctx, "restore", func(pool *sql.DB) error {
-		if err := db.createSchema(ctx, pool); err != nil {
-			return err
-		}
-		if _, err := file.Seek(0, io.SeekStart); err != nil {
-			return readError(err)
-		}
-		tx, err := pool.BeginTx(ctx, db.dialect.txOptions())
+		heads, err := db.listHeads(ctx, pool)
 		if err != nil {
 			return err
 		}
-		w := &writer{Tx: tx, db: db, ctx: ctx}
-		w.fail(w.loadBackup(file, replace, &r))
-		if r.keepsCredentials {
-			w.keepCredentials()
+		if err := db.createSchema(ctx, pool, slices.DeleteFunc(heads, isRestoreMark)); err != nil {
+			return err
 		}
-		// Hosts need time to renew their holds, which may have expired since the backup.
-		//mutate:delete TestHeldImageOutlivesPurgesAndRestores
-		w.exec("UPDATE glimpse_holds SET expires = "+db.dialect.currentTime()+" + ? WHERE image_id <> ?", registry.HoldLife.Microseconds(), holdsMark)
-		// The cluster of the backup may still work with the same stores.
-		//mutate:delete TestRestoredDatabaseHasNoOwner
-		w.exec(db.dialect.insertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 0, 0)", restoredMember)
-		//mutate:delete proxy/operations.TestRestoreKeepsTheObjectThatHasTheNameNow
-		w.forgetReusableNames()
-		//mutate:delete cmd/tests/systest.TestUnknownObjectsAreProblemsOnlyAfterARestore/sqlite
-		w.exec(db.dialect.insertIgnore()+" glimpse_setting (name, value) VALUES (?, 'true')", restoredSetting)
-		if w.err != nil {
-			return w.err
-		}
-		return tx.Commit()
+		return db.restoreRecords(ctx, file, plan, &r)
 	})
 	return r, err
+}
+
+// restoreRecords has its own connections, because it must wait for a lock for longer than a change of the schema.
+func (db *DB) restoreRecords(ctx context.Context, file io.Reader, plan restorePlan, r *RestoreReport) error {
+	pool, err := db.openSlowPool(db.address)
+	if err != nil {
+		return err
+	}
+	defer pool.Close()
+	w := &partWriter{pool: pool, limits: plan.limits}
+	if err := w.begin(ctx, db); err != nil {
+		return err
+	}
+	w.fail(db.checkRestorable(ctx, &w.writer, plan.replace))
+	wasHalfRestored := w.unmark()
+	if plan.inParts {
+		w.mark()
+	}
+	if plan.replace || wasHalfRestored {
+		w.deleteRecords()
+	}
+	if w.err == nil {
+		w.fail(w.loadBackup(file, r))
+	}
+	w.adaptRecords(r.keepsCredentials)
+	if w.finish() == nil {
+		return nil
+	}
+	err = db.explainFailedRestore(ctx, plan, w.err)
+	//mutate:replace TestFailedRestoreInPartsLeavesNoRecords w.undo() => error(nil)
+	if w.undo() != nil {
+		return fmt.Errorf("%w. The database may be half restored: nodes then refuse it until you run the command again", err)
+	}
+	return err
+}
+
+func (db *DB) explainFailedRestore(ctx context.Context, plan restorePlan, err error) error {
+	switch {
+	case errors.Is(ctx.Err(), context.Canceled):
+		return image.Errorf(image.Unavailable, "the restore was interrupted")
+	case !plan.limits.mayHaveCaused(err):
+		return db.wrap(ctx, "restore", err)
+	case plan.replace:
+		return image.Errorf(image.Conflict, "--replace needs one transaction, which the server has refused, probably because of its limit %s. %s. The server says: %w",
+			plan.limits, largeReplaceAdvice, err)
+	}
+	return image.Errorf(image.Conflict, "the server has refused a transaction. Its limit is %s. The server says: %w", plan.limits, err)
+}
+
+// adaptRecords accounts for all that may have happened since the backup.
+func (w *partWriter) adaptRecords(keepsCredentials bool) {
+	// Hosts need time to renew their holds, which may have expired since the backup.
+	expires, changedHold := w.now().Add(registry.HoldLife).UnixMicro(), transactionSize{rows: 1, bytes: 1000}
+	//mutate:delete TestHeldImageOutlivesPurgesAndRestores
+	w.execInParts(changedHold, "UPDATE glimpse_holds SET expires = ? WHERE image_id <> ? AND expires <> ?", expires, holdsMark, expires)
+	//mutate:delete proxy/operations.TestRestoreKeepsTheObjectThatHasTheNameNow
+	w.forgetReusableNames()
+	if keepsCredentials {
+		w.keepCredentials()
+	}
+	// The cluster of the backup may still work with the same stores.
+	//mutate:delete TestRestoredDatabaseHasNoOwner
+	w.exec(w.db.dialect.insertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 0, 0)", restoredMember)
+	//mutate:delete cmd/tests/systest.TestUnknownObjectsAreProblemsOnlyAfterARestore/sqlite
+	w.exec(w.db.dialect.insertIgnore()+" glimpse_setting (name, value) VALUES (?, 'true')", restoredSetting)
 }
 
 // forgetReusableNames withdraws the permission to delete objects by Glance's name if their time has passed. Since the backup, the
 // reaper may have deleted such an object, and a rename may have given the name to the only copy of the correct data. An upload
 // stays in the state failed for months if clones keep its object.
-func (w *writer) forgetReusableNames() {
+func (w *partWriter) forgetReusableNames() {
 	//mutate:replace proxy/operations.TestRestoreKeepsTheObjectThatHasTheNameNow u.state = 'failed' OR =>
 	isOverdue := "(u.state = 'failed' OR " + isReplacedObject + " AND u.lease_until < " + w.db.dialect.currentTime() + ")"
-	overdue, err := w.db.queryUploads(w.ctx, w, "SELECT "+uploadColumns+" FROM glimpse_uploads u JOIN images i ON i.id = u.image_id"+
+	overdue, err := w.db.queryUploads(w.ctx, &w.writer, "SELECT "+uploadColumns+" FROM glimpse_uploads u JOIN images i ON i.id = u.image_id"+
 		" WHERE i.deleted = 0 AND "+isOverdue)
 	w.fail(err)
 	for _, up := range overdue {
 		if a := (lockedUpload{Upload: up}); a.hasGlanceName() {
 			w.setUploadState(a, registry.UploadClean)
+			w.nextPart()
 		}
 	}
 }
@@ -107,7 +159,7 @@ func (db *DB) ForgetRestore(ctx context.Context) error {
 	return err
 }
 
-// checkBackup reads the whole backup and returns a report without rows.
+// checkBackup reads the whole backup and returns a report with its size, but without inserted rows.
 func (db *DB) checkBackup(ctx context.Context, file io.Reader) (r RestoreReport, err error) {
 	lines, err := newBackupReader(file)
 	if err != nil {
@@ -128,14 +180,39 @@ func (db *DB) checkBackup(ctx context.Context, file io.Reader) (r RestoreReport,
 	if first.Header.Format > backupFormat || first.Header.neededSchema() > known {
 		return r, image.Errorf(image.Invalid, "the backup is from a newer version of Glimpse: restore it with that version")
 	}
-	for err == nil && ctx.Err() == nil {
-		_, err = lines.next()
-	}
-	if err == nil || errors.Is(err, io.EOF) {
-		err = ctx.Err()
+	//mutate:false TestBackupOfHalfRestoredDatabaseIsRefused
+	if slices.ContainsFunc(first.Header.GlanceSchema, isRestoreMark) { // earlier releases write such backups
+		return r, image.Errorf(image.Invalid, "the backup is that of a half-restored database: use an older backup")
 	}
 	schema := first.Header.GlimpseSchema
-	return RestoreReport{Created: first.Header.Created, hasLaterTables: schema > known, keepsCredentials: isBeforeCleanLocations(schema)}, err
+	r = RestoreReport{Created: first.Header.Created, hasLaterTables: schema > known, keepsCredentials: isBeforeCleanLocations(schema)}
+	for ctx.Err() == nil {
+		l, err := lines.next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return r, err
+		}
+		row, err := decodeRow(l.Row)
+		if err != nil {
+			return r, err
+		}
+		if len(row) > 0 {
+			r.size = r.size.plus(measureRow(row))
+		}
+	}
+	return r, ctx.Err()
+}
+
+func decodeRow(values []any) (row []cell, err error) {
+	row = make([]cell, len(values))
+	for i, v := range values {
+		if row[i], err = decodeValue(v); err != nil {
+			return nil, readError(err)
+		}
+	}
+	return row, nil
 }
 
 // checkRestorable returns Conflict if a node uses the database, or without replace, if it has records.
@@ -157,36 +234,41 @@ func (db *DB) checkRestorable(ctx context.Context, q querier, replace bool) erro
 	if replace {
 		return nil
 	}
+	filled, _, err := db.findRecords(ctx, q)
+	//mutate:false TestRestoreKeepsExistingRecords
+	if filled != "" {
+		return image.Errorf(image.Conflict, "the database contains records already, for example in the table %s. Restore into an empty database, or add --replace to delete all existing records", filled)
+	}
+	return err
+}
+
+// findRecords returns a table with records, or "". The rows of a half-restored database don't count.
+func (db *DB) findRecords(ctx context.Context, q querier) (filled string, isHalfRestored bool, err error) {
+	heads, err := db.listHeads(ctx, q)
+	if err != nil || slices.ContainsFunc(heads, isRestoreMark) {
+		return "", err == nil, err
+	}
 	tables, err := db.listBackupTables(ctx, q)
 	if err != nil {
-		return err
+		return "", false, err
 	}
 	for _, table := range tables {
 		found, err := queryStrings(ctx, q, "SELECT 1 FROM `"+table+"` LIMIT 1")
 		if err != nil {
-			return err
+			return "", false, err
 		}
-		//mutate:false TestRestoreKeepsExistingRecords
 		if len(found) > 0 {
-			return image.Errorf(image.Conflict, "the database contains records already, for example in the table %s. Restore into an empty database, or add --replace to delete all existing records", table)
+			return table, false, nil
 		}
 	}
-	return nil
+	return "", false, nil
 }
 
-// loadBackup replaces the records of all tables.
-func (w *writer) loadBackup(file io.Reader, replace bool, r *RestoreReport) error {
-	if err := w.db.checkRestorable(w.ctx, w, replace); err != nil {
-		return err
-	}
-	tables, err := w.db.listBackupTables(w.ctx, w)
+// loadBackup inserts the records of all tables.
+func (w *partWriter) loadBackup(file io.Reader, r *RestoreReport) error {
+	tables, err := w.db.listBackupTables(w.ctx, &w.writer)
 	if err != nil {
 		return err
-	}
-	if replace {
-		for _, table := range slices.Backward(tables) {
-			w.exec("DELETE FROM `" + table + "`")
-		}
 	}
 	lines, err := newBackupReader(file)
 	if err != nil {
@@ -198,136 +280,20 @@ func (w *writer) loadBackup(file io.Reader, replace bool, r *RestoreReport) erro
 		l, err := lines.next()
 		switch {
 		case errors.Is(err, io.EOF):
-			return to.flush(w.ctx)
+			return to.flush()
 		case err != nil:
 			return err
 		case l.Table != nil:
-			if err := to.flush(w.ctx); err != nil {
+			if err := to.flush(); err != nil {
 				return err
 			}
-			if to, err = w.db.newTableLoader(w.ctx, w.Tx, *l.Table, tables, r); err != nil {
+			if to, err = w.newTableLoader(*l.Table, tables, r); err != nil {
 				return err
 			}
 		case l.Row != nil:
-			if err := to.add(w.ctx, l.Row); err != nil {
+			if err := to.add(l.Row); err != nil {
 				return err
 			}
 		}
 	}
-}
-
-// Limits for one INSERT statement.
-const (
-	loadRows  = 200
-	loadBytes = 1 << 20
-)
-
-// tableLoader inserts the rows of one table.
-type tableLoader struct {
-	db      *DB
-	tx      *sql.Tx
-	report  *RestoreReport
-	table   string
-	missing string   // the table or column that the database lacks, or ""
-	isLater bool     // the missing table belongs to a later version
-	insert  string   // the statement without its values
-	types   []string // types of the columns
-	urls    int      // index of the column with URLs, or -1
-
-	args        []any
-	rows, bytes int
-}
-
-// newTableLoader accepts only existing names, because they become a part of statements.
-func (db *DB) newTableLoader(ctx context.Context, tx *sql.Tx, t backupTable, existing []string, r *RestoreReport) (*tableLoader, error) {
-	l := &tableLoader{db: db, tx: tx, report: r, table: t.Name, urls: -1}
-	//mutate:false TestBackupOfUnknownTableIsRefused
-	if !slices.Contains(existing, t.Name) {
-		l.missing, l.isLater = "table "+t.Name, r.hasLaterTables && strings.HasPrefix(t.Name, tablePrefix)
-		return l, nil
-	}
-	rows, err := tx.QueryContext(ctx, "SELECT * FROM `"+t.Name+"` LIMIT 0")
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	columns, err := rows.ColumnTypes()
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range t.Columns {
-		i := slices.IndexFunc(columns, func(c *sql.ColumnType) bool { return c.Name() == name })
-		if i < 0 {
-			l.missing = "column " + name + " of the table " + t.Name
-			return l, nil
-		}
-		l.types = append(l.types, columns[i].DatabaseTypeName())
-	}
-	l.insert = "INSERT INTO `" + t.Name + "` (`" + strings.Join(t.Columns, "`, `") + "`) VALUES "
-	if t.Name == "image_locations" {
-		l.urls = slices.Index(t.Columns, "value")
-	}
-	return l, rows.Err()
-}
-
-func (l *tableLoader) add(ctx context.Context, row []any) error {
-	if l.isLater {
-		l.report.LaterRows++
-		return nil
-	}
-	if l.missing != "" {
-		return image.Errorf(image.Invalid, "the database lacks the %s, and the backup has records for it. "+
-			"Create the tables with \"glance-manage db sync\" of the Glance release that was in use, then restore again", l.missing)
-	}
-	if len(row) != len(l.types) || len(row) == 0 {
-		return readError(errors.New("a row has the wrong number of values"))
-	}
-	for i, v := range row {
-		c, err := decodeValue(v)
-		if err != nil {
-			return readError(err)
-		}
-		if i == l.urls && c.String != "" && !strings.Contains(l.db.urlCipher.decrypt(c.String).Reveal(), "://") {
-			l.report.UnreadableURLs++
-		}
-		l.args = append(l.args, l.db.columnValue(c, l.types[i]))
-		l.bytes += len(c.String)
-	}
-	l.report.Rows++
-	if l.rows++; l.rows == loadRows || l.bytes >= loadBytes {
-		return l.flush(ctx)
-	}
-	return nil
-}
-
-// columnValue converts a value for a column. The engines convert numbers themselves.
-func (db *DB) columnValue(c cell, columnType string) any {
-	switch {
-	case !c.Valid:
-		return nil
-	case strings.Contains(columnType, "BLOB"):
-		return []byte(c.String)
-	case columnType == "DATETIME":
-		if t, err := c.time(); err == nil {
-			return db.dialect.formatTime(t)
-		}
-	}
-	return c.String
-}
-
-// flush inserts the rows that wait.
-func (l *tableLoader) flush(ctx context.Context) error {
-	if l.rows == 0 {
-		return nil
-	}
-	row := "(" + placeholders(len(l.types)) + ")"
-	_, err := l.tx.ExecContext(ctx, l.insert+row+strings.Repeat(", "+row, l.rows-1), l.args...)
-	l.args, l.rows, l.bytes = l.args[:0], 0, 0
-	if err == nil {
-		return nil
-	}
-	if l.db.dialect.classifyError(err) == duplicateKey {
-		return image.Errorf(image.Conflict, "this database considers two records of the table %s equal. MySQL and MariaDB ignore the case of most names, SQLite does not", l.table)
-	}
-	return fmt.Errorf("table %s: %w", l.table, err)
 }

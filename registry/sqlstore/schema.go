@@ -36,7 +36,13 @@ func (db *DB) Sync(ctx context.Context) error {
 		err = db.write(ctx, "keep credentials", func(w *writer) error { w.keepCredentials(); return nil })
 	}
 	if err == nil {
-		err = db.changeSchema(ctx, "sync", func(pool *sql.DB) error { return db.createSchema(ctx, pool) })
+		err = db.changeSchema(ctx, "sync", func(pool *sql.DB) error {
+			heads, err := db.listHeads(ctx, pool)
+			if err != nil {
+				return err
+			}
+			return db.createSchema(ctx, pool, heads)
+		})
 	}
 	if err == nil && before > 0 && before < identityVersion {
 		_, err = db.bindLocations(ctx)
@@ -67,12 +73,8 @@ func (db *DB) isCurrent(ctx context.Context) (current bool, err error) {
 	return !pending, err
 }
 
-// createSchema creates or upgrades the schema. The caller holds the schema lock.
-func (db *DB) createSchema(ctx context.Context, pool *sql.DB) error {
-	heads, err := db.listHeads(ctx, pool)
-	if err != nil {
-		return err
-	}
+// createSchema creates or upgrades the schema, which has these revisions. The caller holds the schema lock.
+func (db *DB) createSchema(ctx context.Context, pool *sql.DB, heads []string) error {
 	fresh := len(heads) == 0
 	if fresh {
 		if err := db.createGlance(ctx, pool); err != nil {
@@ -201,6 +203,9 @@ var knownHeads = []string{
 // checkHeads warns of unknown expand revisions, which only add columns or tables. A contract revision may have
 // removed some, so an unknown one is an error unless it is accept.
 func checkHeads(heads []string, accept string) (warnings []string, err error) {
+	if err := refuseHalfRestored(heads); err != nil {
+		return nil, err
+	}
 	for _, head := range heads {
 		switch {
 		case slices.Contains(knownHeads, head), head == accept:
