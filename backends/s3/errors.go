@@ -19,7 +19,6 @@ import (
 var (
 	errNoBucket     = fmt.Errorf("s3: %w: the bucket does not exist (set create_bucket to create it)", backends.ErrUnavailable)
 	errNoUpload     = errors.New("s3: the upload no longer exists")
-	errOtherStatus  = errors.New("s3: the response has the")
 	errPrecondition = errors.New("s3: the condition of the request is not met")
 	// errNotImplemented is the answer of some servers to headers that they don't know.
 	errNotImplemented = fmt.Errorf("s3: %w: the server does not support the request", backends.ErrUnavailable)
@@ -110,8 +109,13 @@ func statusError(status int, code string, h http.Header) error {
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		return fmt.Errorf("s3: the server refuses the credentials or the request (%s)", describeStatus(status, code))
 	}
-	return fmt.Errorf("%w %s", errOtherStatus, describeStatus(status, code))
+	return otherStatusError(describeStatus(status, code))
 }
+
+// otherStatusError describes a response with an unknown cause.
+type otherStatusError string
+
+func (e otherStatusError) Error() string { return "s3: the response has the " + string(e) }
 
 func busyError(status int, code string, h http.Header) error {
 	return backends.NewBusyError(httpread.ParseRetryAfter(h), fmt.Errorf("s3: %w: the response has the %s", backends.ErrUnavailable, describeStatus(status, code)))

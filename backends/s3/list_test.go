@@ -10,8 +10,8 @@ import (
 	"glimpse/backends"
 )
 
-// listPages lists a bucket whose page n has the key with the number that page returns; negative: no key. The token of
-// each page is new.
+// listPages lists a bucket with one key on each page. page returns the number of this key, or -1 for an empty page. The
+// token of each page is new.
 func listPages(t *testing.T, page func(n int) (key int, isLast bool)) (keys int, err error) {
 	t.Helper()
 	s, _ := startFaultyServer(t, func(w http.ResponseWriter, r *http.Request) {

@@ -45,7 +45,7 @@ func (s *Store) List(ctx context.Context, fn func(string, backends.Locator) erro
 	}
 }
 
-// pageWatch notices a list whose pages repeat. It keeps the last key of the 1st, 2nd, 4th, 8th page and so on, each until the
+// pageWatch notices repeated pages in a list. It keeps the last key of the 1st, 2nd, 4th, 8th page and so on, each until the
 // next one (Brent's algorithm). So it finds a cycle of any length with the memory of one key.
 type pageWatch struct {
 	kept        string

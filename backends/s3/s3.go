@@ -203,7 +203,7 @@ func (s *Store) statObject(ctx context.Context, o objectRef) (backends.Info, err
 
 func (s *Store) headObject(ctx context.Context, o objectRef) (*s3.HeadObjectOutput, error) {
 	out, err := callAPI(ctx, s, s.config.Timeout, o.client.HeadObject, &s3.HeadObjectInput{Bucket: &o.bucket, Key: &o.key})
-	if errors.Is(err, errOtherStatus) {
+	if errors.As(err, new(otherStatusError)) {
 		err = cmp.Or(s.checkRegion(ctx, o), err)
 	}
 	return out, err
