@@ -1,6 +1,7 @@
 package testenv
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 // GlanceRelease is a Glance that tests can start.
 type GlanceRelease struct {
 	newest bool
+	script string // replaces glance-api
 
 	lock   sync.Mutex
 	tables []string // statements that create the tables of a new database
@@ -42,7 +44,7 @@ func (r *GlanceRelease) launch(t testing.TB, dsn, folder string, further []strin
 	t.Helper()
 	r.need(t)
 	conf, addr, dir := glanceConfig(t, dsn, folder, further...)
-	command, env := []string{"/usr/bin/python3", "/usr/bin/glance-api", "--config-file", conf}, []string(nil)
+	command, env := []string{"/usr/bin/python3", cmp.Or(r.script, "/usr/bin/glance-api"), "--config-file", conf}, []string(nil)
 	if r.newest {
 		env = []string{"OS_GLANCE_CONFIG_DIR=" + dir}
 		command = append([]string{"uwsgi_python3"}, uwsgi(addr, "--module", "glance.wsgi.api:application", "--lazy-apps", "--add-header", "Connection: close")...)
