@@ -24,6 +24,9 @@ var (
 // So the cause is no broken link.
 var ErrNoFolder = errors.New("the folder of the store is missing")
 
+// ErrVacant marks an ErrUnavailable that is no fault: the folder can't be used, but has no images, and nothing depends on it.
+var ErrVacant = errors.New("the folder has no images, and has lost its marker: it refuses uploads")
+
 // Locator names an object by its location URL, in the format that Glance uses for the
 // driver. The URL may hold credentials. Its text must never reach logs, errors, metrics or
 // peers.

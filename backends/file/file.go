@@ -27,6 +27,7 @@ type Config struct {
 	// Registry knows the markers of the folders. Without it, the store uses every folder as it is.
 	Registry      Registry
 	ReadOnly      bool             // the store writes no markers into the folders
+	Optional      bool             // nothing depends on a folder without images, so the loss of its marker is no fault
 	CheckInterval time.Duration    // time between two checks of the folders; 0: 2 s
 	StartTimeout  time.Duration    // limit for the first check, which can hang on a network file system; 0: 10 s
 	Log           *slog.Logger     // nil: no messages
@@ -47,6 +48,7 @@ type Store struct {
 
 	registry      Registry
 	readOnly      bool
+	optional      bool
 	log           *slog.Logger
 	onUnavailable func(int)
 	stop          context.CancelFunc
@@ -61,7 +63,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	if len(c.Folders) == 0 {
 		return nil, errors.New("file: the store has no folder")
 	}
-	s := &Store{perm: c.Perm, thin: c.Thin, registry: c.Registry, readOnly: c.ReadOnly, log: c.Log, onUnavailable: c.OnUnavailable, stop: func() {}, stopped: make(chan struct{})}
+	s := &Store{perm: c.Perm, thin: c.Thin, registry: c.Registry, readOnly: c.ReadOnly, optional: c.Optional, log: c.Log, onUnavailable: c.OnUnavailable, stop: func() {}, stopped: make(chan struct{})}
 	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 	for _, p := range c.Folders {
 		path, err := filepath.Abs(p.Path)
@@ -200,6 +202,9 @@ func syncFolder(root *os.Root) error {
 func (s *Store) Pending(ctx context.Context, fn func(backends.Locator, time.Time) error) error {
 	for _, d := range s.dirs {
 		root, err := d.openedRoot()
+		if errors.Is(err, backends.ErrVacant) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -303,7 +308,7 @@ const listBatch = 1000
 // List lists the image files in all folders.
 func (s *Store) List(ctx context.Context, fn func(string, backends.Locator) error) error {
 	for _, d := range s.dirs {
-		if err := d.list(ctx, fn); err != nil {
+		if err := d.list(ctx, fn); err != nil && !errors.Is(err, backends.ErrVacant) {
 			return err
 		}
 	}

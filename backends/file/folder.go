@@ -39,16 +39,19 @@ type folderState struct {
 	err  error
 }
 
+// isFault reports whether the operator has to repair the folder.
+func isFault(err error) bool { return err != nil && !errors.Is(err, backends.ErrVacant) }
+
 // openedRoot returns the open folder, or the reason why it is unusable.
 func (d *dir) openedRoot() (*os.Root, error) {
 	o := d.state.Load()
 	if o == nil {
 		return nil, newFolderError("file: the folder does not respond")
 	}
-	if o.err != nil {
+	if isFault(o.err) {
 		return nil, newFolderError("%s", o.err.Error()) // not wrapped: a missing folder is not a missing image
 	}
-	return o.root, nil
+	return o.root, o.err
 }
 
 // isChecked reports whether the last check of the folder had a result.
@@ -80,19 +83,28 @@ func (d *dir) isMounted() bool {
 	return err == nil && os.SameFile(opened, now)
 }
 
-// CountUnusable returns the number of unusable folders.
+// CountUnusable returns the number of unusable folders, without the vacant ones.
 func (s *Store) CountUnusable() (n int) {
 	for _, d := range s.dirs {
-		if _, err := d.openedRoot(); err != nil {
+		if _, err := d.openedRoot(); isFault(err) {
 			n++
 		}
 	}
 	return n
 }
 
+// isStillVacant spares the registry a query every few seconds, because a folder can stay vacant for ever.
+func (d *dir) isStillVacant() bool {
+	if _, err := d.openedRoot(); !errors.Is(err, backends.ErrVacant) || time.Since(d.filesAt) >= fileListLifetime {
+		return false
+	}
+	_, err := os.Lstat(filepath.Join(d.path, MarkerName))
+	return errors.Is(err, fs.ErrNotExist)
+}
+
 // ensureOpen opens a closed folder, or returns the reason why it is unusable.
 func (s *Store) ensureOpen(ctx context.Context, d *dir) error {
-	if d.isMounted() {
+	if d.isMounted() || d.isStillVacant() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
@@ -114,16 +126,22 @@ func (s *Store) ensureOpen(ctx context.Context, d *dir) error {
 
 // reportChange logs each change of a folder between usable and unusable once.
 func (s *Store) reportChange(d *dir, old *folderState, err error) {
-	wasUnusable := old != nil && old.err != nil
+	var before error
+	if old != nil {
+		before = old.err
+	}
 	switch {
-	case err != nil && (!wasUnusable || old.err.Error() != err.Error()):
+	case fmt.Sprint(before) == fmt.Sprint(err):
+	case isFault(err):
 		s.log.Error("a folder of a store is unusable: requests for its images get the status 503", "folder", d.path, "error", err)
-	case err == nil && wasUnusable:
+	case err != nil:
+		s.log.Info("a folder of a store is not used", "folder", d.path, "reason", err)
+	default:
 		s.log.Info("a folder of a store is usable again", "folder", d.path)
 	}
-	if s.onUnavailable != nil && wasUnusable != (err != nil) {
+	if s.onUnavailable != nil && isFault(before) != isFault(err) {
 		change := 1
-		if wasUnusable {
+		if isFault(before) {
 			change = -1
 		}
 		s.onUnavailable(change)

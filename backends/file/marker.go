@@ -71,6 +71,9 @@ func (s *Store) openRoot(ctx context.Context, d *dir) (*os.Root, error) {
 			err = fs.ErrNotExist
 		}
 	}
+	if errors.Is(err, fs.ErrNotExist) && known != "" && s.isVacant(ctx, d) {
+		return nil, newVacantError(known)
+	}
 	if err != nil {
 		return nil, newFolderError("the folder can't be opened; is its file system mounted? %w", removePath(err))
 	}
@@ -131,8 +134,26 @@ func (s *Store) checkImages(ctx context.Context, root *os.Root, d *dir, known st
 	if known == "" && len(names) == 0 {
 		return nil
 	}
+	if s.isVacant(ctx, d) {
+		return newVacantError(known)
+	}
 	return newFolderError("the folder held the store's images, and now it has neither one of them nor its marker. Mount its file system. "+
 		"If the images are lost and the folder is to be used as it is, write %q into the file %s in it", cmp.Or(known, "new"), MarkerName)
+}
+
+// isVacant reports whether nobody misses a folder. OpenStack-Helm, for example, enables a store in a temporary folder beside the
+// real stores. The folder stays unused all the same: an upload could disappear below a later mount.
+func (s *Store) isVacant(ctx context.Context, d *dir) bool {
+	if !s.optional {
+		return false
+	}
+	names, err := s.knownFiles(ctx, d)
+	//mutate:replace TestFolderWithoutImagesRaisesNoAlarm len(names) == 0 => len(names) >= 0
+	return err == nil && len(names) == 0
+}
+
+func newVacantError(known string) error {
+	return newFolderError("%w. To use the folder, mount its file system, or write %q into the file %s in it", backends.ErrVacant, known, MarkerName)
 }
 
 // fileListLifetime is the time for which the list of known files is reused. The query can read the locations of all

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -193,6 +194,63 @@ func TestFolderWithoutMarkerIsUsedOnlyWithKnownImages(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestFolderWithoutImagesRaisesNoAlarm(t *testing.T) {
+	for name, c := range map[string]struct {
+		images                  []string
+		needed, missing, alarms bool
+	}{
+		"empty folder":      {},
+		"missing folder":    {missing: true},
+		"with images":       {images: []string{"a"}, alarms: true},
+		"missing, images":   {images: []string{"a"}, missing: true, alarms: true},
+		"uploads depend on": {needed: true, alarms: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			folder := t.TempDir()
+			if c.missing {
+				testkit.Must(t, os.Remove(folder))
+			}
+			var away atomic.Int64
+			r := &records{files: c.images, markers: map[string]string{folder: "m"}}
+			s, log := guarded(t, r, func(to *Config) { to.Optional, to.OnUnavailable = !c.needed, func(n int) { away.Add(int64(n)) } }, folder)
+			if _, err := s.Create(t.Context(), "new", 1); !errors.Is(err, backends.ErrNoFolder) || len(names(t, folder)) > 0 {
+				t.Errorf("an upload: %v, the folder has %q", err, names(t, folder))
+			}
+			if _, err := s.Stat(t.Context(), s.dirs[0].locatorFor("a")); !errors.Is(err, backends.ErrUnavailable) || errors.Is(err, backends.ErrNotFound) {
+				t.Errorf("a file: %v", err)
+			}
+			for what, alarms := range map[string]bool{
+				"metric": away.Load() > 0, "status": s.CountUnusable() > 0, "log": log.Count("level=ERROR") > 0,
+				"sweep": s.Pending(t.Context(), nil) != nil, "list": s.List(t.Context(), nil) != nil,
+			} {
+				if alarms != c.alarms {
+					t.Errorf("%s: alarm %v", what, alarms)
+				}
+			}
+
+			testkit.Must(t, os.MkdirAll(folder, 0o755))
+			testkit.Must(t, os.WriteFile(filepath.Join(folder, MarkerName), []byte("m"), 0o644))
+			testkit.WaitUntil(t, "the folder with its marker is used", func() bool { return isUsed(s) && away.Load() == 0 })
+		})
+	}
+}
+
+// Another node, or a Glance, can store the first image in a shared folder.
+func TestVacantFolderRaisesAlarmWithItsFirstImage(t *testing.T) {
+	folder := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		r := &records{markers: map[string]string{folder: "m"}}
+		s, _ := guarded(t, r, func(c *Config) { c.Optional, c.CheckInterval = true, checkInterval }, folder)
+		r.mu.Lock()
+		r.files = []string{"a"}
+		r.mu.Unlock()
+		time.Sleep(fileListLifetime + 2*checkInterval)
+		if s.CountUnusable() != 1 {
+			t.Error("nobody misses the folder")
+		}
+	})
 }
 
 func TestFolderWithForeignMarkerIsUnused(t *testing.T) {

@@ -37,6 +37,7 @@ type File struct {
 	// Registry stores the markers of the folders; nil: the folders are not checked.
 	Registry      file.Registry `yaml:"-"`
 	Log           *slog.Logger  `yaml:"-"`
+	Optional      bool          `yaml:"-"` // see file.Config
 	OnUnavailable func(int)     `yaml:"-"` // see file.Config
 
 	mounts []mount
@@ -104,7 +105,7 @@ func (f *File) Resolve(d Dirs) error {
 func (f *File) Open(ctx context.Context, _ string, common CommonConfig) (backends.Store, error) {
 	c := file.Config{
 		Perm: fs.FileMode(f.FilePerm), Thin: f.ThinProvisioning,
-		Registry: f.Registry, ReadOnly: common.ReadOnly, Log: f.Log, OnUnavailable: f.OnUnavailable,
+		Registry: f.Registry, ReadOnly: common.ReadOnly, Optional: f.Optional, Log: f.Log, OnUnavailable: f.OnUnavailable,
 	}
 	for _, p := range f.Paths {
 		c.Folders = append(c.Folders, file.Folder{Path: p.Path, Priority: p.Priority})

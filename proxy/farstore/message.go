@@ -77,7 +77,7 @@ var knownErrors = map[string]error{
 	"exists": backends.ErrExists, "full": backends.ErrFull, "in_use": backends.ErrInUse, "not_found": backends.ErrNotFound,
 	"changed": backends.ErrChanged, "unavailable": backends.ErrUnavailable, "circuit_open": backends.ErrCircuitOpen,
 	"unsupported": errors.ErrUnsupported, "short": io.ErrUnexpectedEOF, "upload_over": errUploadOver, "needs_token": errNeedsToken,
-	"no_folder": backends.ErrNoFolder,
+	"no_folder": backends.ErrNoFolder, "vacant": backends.ErrVacant,
 }
 
 // failure is an error of a worker. The errors of stores and of the database contain neither credentials nor URLs.

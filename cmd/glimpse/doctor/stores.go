@@ -57,6 +57,10 @@ func (n Node) checkStore(ctx context.Context, st origin.Store, r *Report) (works
 		r.Skip("the store " + st.ID + ", because the database has named none of its images in time")
 		return false, nil
 	}
+	if errors.Is(err, backends.ErrVacant) {
+		r.Note("the store " + st.ID + ": " + backends.ErrVacant.Error())
+		return false, nil
+	}
 	for _, text := range report.Warnings {
 		r.Note("the store " + st.ID + ": " + text)
 	}

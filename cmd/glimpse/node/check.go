@@ -10,6 +10,7 @@ import (
 	"slices"
 	"syscall"
 
+	"glimpse/backends"
 	"glimpse/backends/file"
 	"glimpse/backends/open"
 	"glimpse/cachestore"
@@ -208,7 +209,9 @@ func connectStores(ctx context.Context, c config.Config, db *sqlstore.DB, log *s
 		if !doctor.IsWritable(st) {
 			done = "read an image, if the store has one"
 		}
-		if _, err := w.CheckStore(ctx, st); tests.Record("store "+st.ID, done, err) != nil {
+		if _, err := w.CheckStore(ctx, st); errors.Is(err, backends.ErrVacant) {
+			tests.Skip("store " + st.ID + ": " + backends.ErrVacant.Error())
+		} else if tests.Record("store "+st.ID, done, err) != nil {
 			errs = append(errs, fmt.Errorf("stores.%s: %w", st.ID, err))
 		}
 	}
