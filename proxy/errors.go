@@ -34,7 +34,7 @@ var statusCodes = map[image.Kind]int{
 // respondError sends an error to the client. Internal errors and causes appear only in the log.
 func (r *request) respondError(err error) {
 	kind := image.KindOf(err)
-	code := r.statusForUpload(statusCodes[kind])
+	code := r.statusForUpload(statusCodes[kind], err)
 	msg := "The server has either erred or is incapable of performing the requested operation."
 	var e *image.Error
 	if errors.As(err, &e) && kind != image.Internal {

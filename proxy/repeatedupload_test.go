@@ -3,6 +3,7 @@ package proxy
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -12,9 +13,12 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/backends/mem"
 	"glimpse/bench/testkit"
 	"glimpse/proxy/identity"
+	"glimpse/proxy/origin"
 	"glimpse/registry/image"
 )
 
@@ -49,6 +53,26 @@ func TestUploadDuringOutageIsNotRepeated(t *testing.T) {
 	}
 	if r := n.get(memberToken, "/v2/images/"+id); r.code != 503 {
 		t.Errorf("another request: %d", r.code)
+	}
+}
+
+// unmountedStore is a file store without its folder.
+type unmountedStore struct{ *mem.Store }
+
+func (unmountedStore) Create(context.Context, string, int64) (backends.Writer, error) {
+	return nil, errors.Join(backends.ErrNoFolder, backends.ErrUnavailable)
+}
+
+func TestUploadToMissingFolderIsNotRepeated(t *testing.T) {
+	n := newNodeWithStores(t, []origin.Store{{ID: "nfs", Type: "mem", Backend: unmountedStore{mem.New("nfs")}}}, nil)
+	id := n.newImage(memberToken, "")
+	for _, c := range []struct {
+		agent, size string
+		want        int
+	}{{"python-glanceclient", "", 502}, {"python-glanceclient", "5", 503}, {"curl/8.0", "", 503}} {
+		if r := n.upload(memberToken, id, []byte("hello"), "User-Agent", c.agent, imageSizeHeader, c.size, "X-Image-Meta-Store", "nfs"); r.code != c.want {
+			t.Errorf("%+v: %d %s", c, r.code, r.body)
+		}
 	}
 }
 

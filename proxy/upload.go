@@ -9,6 +9,7 @@ import (
 
 	"glimpse/proxy/importing"
 	"glimpse/proxy/operations"
+	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
@@ -161,22 +162,26 @@ func (r *request) sendsImage() bool {
 }
 
 // statusForUpload returns another status for one after which clients would repeat the upload of this request.
-func (r *request) statusForUpload(code int) int {
+func (r *request) statusForUpload(code int, cause error) int {
 	switch {
+	//mutate:replace TestUploadToMissingFolderIsNotRepeated && !r.repeatsWithRest() =>
+	case origin.LacksFolder(cause) && !r.repeatsWithRest():
+		return code
 	//mutate:false TestUploadDuringOutageIsNotRepeated
 	case code == fasthttp.StatusServiceUnavailable && r.sendsImage():
 		return fasthttp.StatusBadGateway
 	//mutate:false TestUploadWithInvalidTokenIsNotRepeated
-	case code == fasthttp.StatusUnauthorized && r.sendsImage() && r.usesKeystoneauth() && r.header(imageSizeHeader) == "":
+	case code == fasthttp.StatusUnauthorized && r.sendsImage() && r.repeatsWithRest():
 		return fasthttp.StatusForbidden
 	}
 	return code
 }
 
-// usesKeystoneauth reports whether the client repeats a request after 401.
-func (r *request) usesKeystoneauth() bool {
+// repeatsWithRest reports whether the client repeats an upload with only the rest of its file, and announces no size that would
+// reveal the loss.
+func (r *request) repeatsWithRest() bool {
 	agent := r.header("User-Agent")
-	return strings.Contains(agent, "keystoneauth1") || strings.Contains(agent, "python-glanceclient")
+	return r.header(imageSizeHeader) == "" && (strings.Contains(agent, "keystoneauth1") || strings.Contains(agent, "python-glanceclient"))
 }
 
 // uploadRequest identifies the upload of this request. size is the announced size, or -1.

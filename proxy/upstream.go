@@ -230,7 +230,7 @@ func (r *request) forwardDownload(file *upstream.File) error {
 // respondUpstream sends a response of the upstream service. short: the whole response is read before the return.
 func (r *request) respondUpstream(resp *http.Response, short bool, detach func() bool, cancel context.CancelFunc) error {
 	out, endpoint, path := &r.http.Response, r.publicEndpoint(), string(r.http.Path())
-	out.SetStatusCode(r.statusForUpload(resp.StatusCode))
+	out.SetStatusCode(r.statusForUpload(resp.StatusCode, nil))
 	upstream.RemoveHopHeaders(resp.Header)
 	r.copyHeaders(resp.Header)
 	if to := resp.Header.Get("Location"); to != "" {

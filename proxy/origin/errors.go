@@ -52,6 +52,9 @@ func IsOutage(err error) bool {
 	return errors.As(err, &outage) || errors.Is(err, backends.ErrUnavailable)
 }
 
+// LacksFolder reports whether a file store has refused a new object, because its folder is not mounted.
+func LacksFolder(err error) bool { return errors.Is(err, backends.ErrNoFolder) }
+
 // isMissing reports whether the store has answered that there is no data.
 func isMissing(err error) bool {
 	return errors.Is(err, ErrNoData) || errors.Is(err, backends.ErrNotFound)

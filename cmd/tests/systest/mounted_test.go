@@ -55,7 +55,7 @@ func TestNodeServesOtherStoresWhileFolderIsUnmounted(t *testing.T) {
 	}
 	c.checkDownload(spare, other)
 	late := c.create("late", "raw")
-	if code := put(late); code != http.StatusBadGateway {
+	if code := put(late); code != http.StatusServiceUnavailable {
 		t.Errorf("an upload to the missing folder: %d", code)
 	}
 	if left := files(images)(t); len(left) > 0 {
