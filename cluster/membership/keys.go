@@ -13,6 +13,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/google/renameio/v2"
@@ -135,7 +136,10 @@ func (k *keyring) updateFile(ctx context.Context, text string, change func(all [
 	for _, a := range all {
 		out.WriteString(base64.StdEncoding.EncodeToString(a) + "\n")
 	}
-	if err := renameio.WriteFile(k.file, []byte(out.String()), 0o600); err != nil {
+	if err := renameio.WriteFile(k.file, []byte(out.String()), 0o600); errors.Is(err, syscall.EROFS) {
+		return fmt.Errorf("%s is on a read-only file system. Change the file at its source, such as a Secret of Kubernetes: the node notices "+
+			"the change. The file has one key in each line, and the first key encrypts. See docs/kubernetes.md", k.file)
+	} else if err != nil {
 		return fmt.Errorf("gossip keys: %w", err)
 	}
 	return k.replaceKeys(all)
