@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 
@@ -21,11 +22,39 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// render returns the objects of the chart by kind and name.
-func render(t *testing.T, values object) map[string]object {
+// at returns a value inside an object, or the zero value.
+func at[T any](o any, path ...any) (none T) {
+	for _, p := range path {
+		switch key := p.(type) {
+		case string:
+			m, _ := o.(object)
+			o = m[key]
+		case int:
+			l, _ := o.([]any)
+			if key >= len(l) {
+				return none
+			}
+			o = l[key]
+		}
+	}
+	v, _ := o.(T)
+	return v
+}
+
+// writeJSON returns a file with the value. JSON is also YAML.
+func writeJSON(t *testing.T, value any) (file string) {
 	t.Helper()
-	text, err := renderText(t, values)
+	text, err := json.Marshal(value)
 	testkit.Must(t, err)
+	file = filepath.Join(t.TempDir(), "file.yaml")
+	testkit.Must(t, os.WriteFile(file, text, 0o600))
+	return file
+}
+
+// render returns the objects of a release in the namespace openstack, by kind and name.
+func render(t *testing.T, release string, values object) map[string]object {
+	t.Helper()
+	text := testenv.Run(t, nil, testenv.Helm(t), "template", release, "glimpse", "--namespace", "openstack", "--values", writeJSON(t, values))
 	all := map[string]object{}
 	for d := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var o object
@@ -93,7 +122,7 @@ func TestChartMatchesKubernetesAPIAndConfiguration(t *testing.T) {
 		"other values":   readValues(t, "examples/s3.yaml", "{persistence: {enabled: false}, clusterSecret: ca, pod: {nodeSelector: {disk: nvme}, topologySpreadConstraints: [{topologyKey: rack, maxSkew: 1, whenUnsatisfiable: DoNotSchedule}]}, service: {annotations: {a: b}, spec: {type: LoadBalancer}}}"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			all := render(t, values)
+			all := render(t, "glimpse", values)
 			for id, o := range all {
 				if s := api[at[string](o, "kind")]; s != nil {
 					if err := checkSchema(s, o); err != nil {

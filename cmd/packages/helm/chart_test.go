@@ -10,11 +10,14 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"go.yaml.in/yaml/v3"
 )
+
+func TestMain(m *testing.M) { testenv.Main(m) }
 
 type object = map[string]any
 
@@ -27,25 +30,6 @@ func readValues(t *testing.T, file, more string) object {
 	testkit.Must(t, errors.Join(yaml.Unmarshal(b, &values), yaml.Unmarshal([]byte(more), &further)))
 	maps.Copy(values, further)
 	return values
-}
-
-// at returns a value inside an object, or the zero value.
-func at[T any](o any, path ...any) (none T) {
-	for _, p := range path {
-		switch key := p.(type) {
-		case string:
-			m, _ := o.(object)
-			o = m[key]
-		case int:
-			l, _ := o.([]any)
-			if key >= len(l) {
-				return none
-			}
-			o = l[key]
-		}
-	}
-	v, _ := o.(T)
-	return v
 }
 
 // checkSchema compares a value with a schema.
@@ -62,7 +46,10 @@ func checkSchema(s *jsonschema.Schema, value any) error {
 }
 
 func TestChartRefusesUnknownValues(t *testing.T) {
-	if _, err := renderText(t, object{"replicas": 5}); err == nil || !strings.Contains(err.Error(), "replicas") {
+	schema, err := jsonschema.NewCompiler().Compile("glimpse/values.schema.json")
+	testkit.Must(t, err)
+	testkit.Must(t, checkSchema(schema, readValues(t, "values.yaml", "")))
+	if err := checkSchema(schema, readValues(t, "values.yaml", "replicas: 5")); err == nil || !strings.Contains(err.Error(), "replicas") {
 		t.Error(err)
 	}
 }

@@ -1,4 +1,3 @@
-// Package helm contains the tests of the Helm chart in the folder glimpse. They render the chart, compare
-// the result with the API of Kubernetes, and read glimpse.yaml as a node does. Helm itself takes minutes to
-// build, so only the long tests use it. The others replace it by the functions in template_test.go.
+// Package helm contains the tests of the Helm chart in the folder glimpse. They render the chart with Helm, and read glimpse.yaml as a
+// node does. Then they install, upgrade, scale and restart it on a real Kubernetes.
 package helm
