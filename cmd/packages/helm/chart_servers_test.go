@@ -149,6 +149,36 @@ func TestChartMatchesKubernetesAPIAndConfiguration(t *testing.T) {
 	}
 }
 
+// Each series has the labels that the Prometheus Operator gives to the targets of the chart's PodMonitor.
+func TestAlertsNameReleaseWithoutNodes(t *testing.T) {
+	rules := writeJSON(t, render(t, "images", object{"monitoring": object{"enabled": true}})["PrometheusRule/images"]["spec"])
+	const (
+		down     = `{alertname="GlimpseDown", job="images", namespace="openstack"}`
+		nodeDown = `{alertname="GlimpseNodeDown", job="images"}`
+	)
+	var tests []object
+	for name, c := range map[string]struct{ first, second, alert string }{
+		"all pods answer":      {"1x30", "1x30", ""},
+		"one pod is silent":    {"1x30", "1x5 0x25", nodeDown},
+		"all pods are silent":  {"1x15 0x15", "1x15 0x15", down},
+		"all pods are Pending": {"1x5 stale", "1x5 stale", down},
+		"no pod has ever run":  {"_", "_", down},
+		"pods come and go":     {"1x15 0x3 stale", "1x5 stale", down},
+	} {
+		check := object{"expr": `count by (alertname, job, namespace) (ALERTS{alertstate="firing"})`, "eval_time": "20m"}
+		if c.alert != "" {
+			check["exp_samples"] = []object{{"labels": c.alert, "value": 1}}
+		}
+		tests = append(tests, object{"name": name, "interval": "1m", "promql_expr_test": []object{check}, "input_series": []object{
+			{"series": `up{job="images", namespace="openstack", instance="a"}`, "values": c.first},
+			{"series": `up{job="images", namespace="openstack", instance="b"}`, "values": c.second},
+			{"series": `up{job="images", namespace="another-cloud", instance="c"}`, "values": "1x30"},
+			{"series": `up{job="keystone", namespace="openstack", instance="d"}`, "values": "0x30"},
+		}})
+	}
+	testenv.Run(t, nil, "promtool", "test", "rules", writeJSON(t, object{"rule_files": []string{rules}, "tests": tests}))
+}
+
 // checkSources checks that the node reads the further Secrets with settings of Glance.
 func checkSources(t *testing.T, pod object) {
 	t.Helper()

@@ -29,11 +29,14 @@ type alert struct {
 // label job, so that one Prometheus can watch several clusters.
 var alerts = []alert{
 	{
+		// A pod without an address is no target, and has no series. These rules don't know which jobs should exist, so they miss
+		// a job for a day after its last target. The Helm chart knows its job, and replaces the expression.
 		name: "GlimpseDown", severity: critical, wait: "2m",
-		expr:    `sum by (job) (up{job=~"glimpse.*"}) == 0`,
+		expr: `sum by (job) (up{job=~"glimpse.*"}) == 0
+or 0 * max by (job) (max_over_time(up{job=~"glimpse.*"}[1d])) unless on (job) up{job=~"glimpse.*"}`,
 		summary: "No Glimpse node of {{ $labels.job }} answers",
-		description: "Nobody can read or upload images. Look at the log of the nodes (journalctl -u glimpse) and start them. If they " +
-			"run, check the network between them and Prometheus.",
+		description: "Nobody can read or upload images. Look at the log of the nodes (journalctl -u glimpse, or kubectl describe pod) " +
+			"and start them. If they run, check the network between them and Prometheus.",
 	},
 	{
 		name: "GlimpseErrors", severity: critical, wait: "5m",

@@ -14,6 +14,19 @@ tests:
         eval_time: 9m
         exp_samples: [{labels: 'ALERTS{alertname="GlimpseDown", alertstate="firing", job="glimpse", severity="critical"}', value: 1}]
 
+  - name: one cluster has no targets any more, and another one has only new targets
+    interval: 1m
+    input_series:
+      - {series: 'up{job="glimpse-east", instance="a"}', values: '1x5 stale'}
+      - {series: 'up{job="glimpse-west", instance="b"}', values: '1x5 stale'}
+      - {series: 'up{job="glimpse-west", instance="c"}', values: '_x6 1x90'}
+      - {series: 'up{job="other", instance="d"}', values: '1x5 stale'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 7m}
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 90m
+        exp_samples: [{labels: 'ALERTS{alertname="GlimpseDown", alertstate="firing", job="glimpse-east", severity="critical"}', value: 1}]
+
   - name: one node is down
     interval: 1m
     input_series:

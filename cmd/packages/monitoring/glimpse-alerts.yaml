@@ -4,12 +4,14 @@ groups:
   - name: glimpse
     rules:
       - alert: GlimpseDown
-        expr: sum by (job) (up{job=~"glimpse.*"}) == 0
+        expr: |-
+          sum by (job) (up{job=~"glimpse.*"}) == 0
+          or 0 * max by (job) (max_over_time(up{job=~"glimpse.*"}[1d])) unless on (job) up{job=~"glimpse.*"}
         for: 2m
         labels:
           severity: critical
         annotations:
-          description: Nobody can read or upload images. Look at the log of the nodes (journalctl -u glimpse) and start them. If they run, check the network between them and Prometheus.
+          description: Nobody can read or upload images. Look at the log of the nodes (journalctl -u glimpse, or kubectl describe pod) and start them. If they run, check the network between them and Prometheus.
           runbook_url: docs/runbook.md#glimpsedown
           summary: No Glimpse node of {{ $labels.job }} answers
       - alert: GlimpseErrors

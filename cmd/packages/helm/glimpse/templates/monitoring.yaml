@@ -10,7 +10,15 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata: {name: {{ .Release.Name }}, labels: {{ toJson .Values.monitoring.labels }}}
-spec: {{ .Files.Get "files/glimpse-alerts.yaml" | fromYaml | toJson }}
+{{- /* The label job is the name of the release. A pod without an address is no target, so it has no series up. */}}
+{{- $jobs := printf `job=~"glimpse.*|%s"` .Release.Name }}
+{{- $own := printf `up{job="%s", namespace=~"%s|"}` .Release.Name .Release.Namespace }}
+{{- $down := printf `sum by (job, namespace) (up{%s}) == 0 or label_replace(absent(%s), "namespace", "%s", "", "")` $jobs $own .Release.Namespace }}
+{{- $alerts := .Files.Get "files/glimpse-alerts.yaml" | replace `job=~"glimpse.*"` $jobs | fromYaml }}
+{{- range (first $alerts.groups).rules }}
+{{- if eq .alert "GlimpseDown" }}{{ $_ := set . "expr" $down }}{{ end }}
+{{- end }}
+spec: {{ toJson $alerts }}
 ---
 apiVersion: v1
 kind: ConfigMap
