@@ -30,14 +30,14 @@ clusterSecret: ""
 
 persistence:                    # the data folder of each node, with its disk cache
   enabled: true                 # false: a temporary folder, so each restart begins with an empty cache
-  size: 100Gi
+  size: 100Gi                   # a later change of these three values needs further steps, which helm upgrade names
   storageClass: ""              # "": the default class. Choose fast local disks
 
 service:                        # the Image API, on port 9292
   annotations: {}
   spec: {type: ClusterIP}       # fields of the Service
 
-resources:
+resources:                      # of the node, and of the init containers that run before it
   requests: {cpu: 500m, memory: 2560Mi}
   limits: {memory: 2560Mi}
 

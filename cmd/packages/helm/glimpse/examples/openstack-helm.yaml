@@ -4,6 +4,7 @@ glanceSources: [] # if Glance has `connection: null`: its pod.etcSources.glance_
 pod:
   securityContext: {runAsUser: 42424, runAsGroup: 42424, fsGroup: 42424} # the user of Glance
 extraVolumes:
-  - {name: images, emptyDir: {}} # if Glance has `storage: pvc`: {name: images, persistentVolumeClaim: {claimName: glance-images}}
+  # If Glance has `storage: pvc`: {name: images, persistentVolumeClaim: {claimName: glance-images}}. The claim must be ReadWriteMany.
+  - {name: images, emptyDir: {}}
 extraVolumeMounts:
   - {name: images, mountPath: /var/lib/glance/images}

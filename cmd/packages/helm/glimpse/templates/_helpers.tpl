@@ -28,6 +28,8 @@ cluster:
 image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 securityContext: {readOnlyRootFilesystem: true, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+{{- /* A ResourceQuota demands resources of init containers too. They run before the node, so the pod needs no more. */}}
+resources: {{ toJson .Values.resources }}
 env:
   - {name: GLIMPSE_CONFIG, value: /etc/glimpse/glimpse.yaml}
   - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}

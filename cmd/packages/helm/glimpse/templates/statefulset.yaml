@@ -1,3 +1,4 @@
+{{- include "glimpse.checkVolumes" . }}
 {{- $clustered := gt (int .Values.replicaCount) 1 }}
 {{- $clusterSecret := .Values.clusterSecret | default (printf "%s-cluster" .Release.Name) }}
 apiVersion: apps/v1
@@ -69,7 +70,6 @@ spec:
           livenessProbe: {httpGet: {path: /livez, port: monitoring}, timeoutSeconds: 5, failureThreshold: 6}
           # After SIGTERM, the node answers 503 here, and accepts connections for limits.shutdown_delay.
           readinessProbe: {httpGet: {path: /readyz, port: monitoring}, periodSeconds: 3, timeoutSeconds: 5, failureThreshold: 2}
-          resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts: {{- include "glimpse.mounts" . | nindent 12 }}
       volumes:
         - {name: tmp, emptyDir: {}}
