@@ -120,7 +120,8 @@ func FuzzArmor(f *testing.F) {
 // A signature of version 3 or 4 is valid only for the signed text and time. The target gets the packet without its armor.
 func FuzzSignaturePacket(f *testing.F) {
 	var keys keyring
-	testkit.Must(f, keys.add(readSample(f, "keyring.asc")))
+	_, err := keys.add(readSample(f, "keyring.asc"))
+	testkit.Must(f, err)
 	list, times := readSample(f, "SUMS"), map[int64]bool{}
 	for _, name := range detachedSamples {
 		p, err := packet.NewOpaqueReader(bytes.NewReader(unarmor(readSample(f, name))[0])).Next()

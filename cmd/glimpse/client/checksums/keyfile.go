@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"unicode/utf8"
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/proxy/importing/fetch"
@@ -15,12 +16,19 @@ import (
 
 // The tags of packets, from RFC 4880.
 const (
-	signatureTag  = 2
-	secretKeyTag  = 5
-	publicKeyTag  = 6
-	compressedTag = 8
-	literalTag    = 11
+	signatureTag    = 2
+	secretKeyTag    = 5
+	publicKeyTag    = 6
+	secretSubkeyTag = 7
+	compressedTag   = 8
+	literalTag      = 11
+	userIDTag       = 13
+	publicSubkeyTag = 14
+	attributeTag    = 17
 )
+
+// newestVersion is that of keys and signatures in RFC 9580.
+const newestVersion = 6
 
 // readKeyrings returns the keys and the revocations of all files together.
 func (s search) readKeyrings(ctx context.Context) (k keyring, err error) {
@@ -38,10 +46,11 @@ func (s search) readKeyrings(ctx context.Context) (k keyring, err error) {
 		if err != nil {
 			return k, err
 		}
-		if err := k.add(file); err != nil {
+		isDamaged, err := k.add(file)
+		if err != nil {
 			return k, fmt.Errorf("%s%s %w", at.Host, at.Path, err)
 		}
-		if hasDamagedBlock(file) {
+		if isDamaged {
 			s.warnf("%s%s has a damaged block, which may be a key or a revocation; the block is ignored", at.Host, at.Path)
 		}
 	}
@@ -53,38 +62,61 @@ func (s search) readKeyrings(ctx context.Context) (k keyring, err error) {
 
 // add reads keys as gpg --export writes them, with or without --armor, and revocation certificates. It skips the keys that the
 // library can't read. The error completes a sentence about the file.
-func (k *keyring) add(file []byte) error {
+func (k *keyring) add(file []byte) (isDamaged bool, err error) {
 	before := len(k.EntityList) + len(k.revoked)
-	for _, part := range splitFile(file) {
-		for _, packets := range splitKeys(part) {
-			k.addKey(packets)
+	parts, isDamaged := splitFile(file)
+	for _, part := range parts {
+		keys := splitKeys(part)
+		isDamaged = isDamaged || len(keys) == 0
+		for _, packets := range keys {
+			isDamaged = !k.addKey(packets) || isDamaged
 		}
 	}
 	switch {
 	case len(k.EntityList)+len(k.revoked) > before:
-		return nil
+		return isDamaged, nil
 	case bytes.HasPrefix(file, []byte("untrusted comment:")):
-		return imageapi.Errorf(imageapi.Usage, "is a key of signify or minisign, but only OpenPGP is supported; "+
+		return false, imageapi.Errorf(imageapi.Usage, "is a key of signify or minisign, but only OpenPGP is supported; "+
 			"verify the list with that program, and leave out --keyring")
 	}
-	return imageapi.Errorf(imageapi.Usage, "has no usable OpenPGP key; write the file with gpg --export")
+	return false, imageapi.Errorf(imageapi.Usage, "has no usable OpenPGP key; write the file with gpg --export")
 }
 
-// hasDamagedBlock reports whether an armored block has no end, or no complete packet.
-func hasDamagedBlock(file []byte) bool {
-	blocks := slices.DeleteFunc(unarmor(file), func(block []byte) bool { return len(splitKeys(block)) == 0 })
-	return len(blocks) < bytes.Count(decodeText(file), []byte("-----BEGIN"))
+// splitFile returns the packets of the binary parts and of the armored blocks. cat joins files of both forms. Text inside of
+// a packet is never a block: anybody can add a signature with any text to a key on a key server.
+func splitFile(file []byte) (parts [][]byte, isDamaged bool) {
+	for file = decodeText(file); len(file) > 0; {
+		file = bytes.TrimLeft(file, " \t\r\n")
+		//mutate:replace TestTextInsideOfKeyAddsNoKey n > 0 => n > 0 && !armoredBlock.Match(file)
+		if n := lengthOfPackets(file); n > 0 {
+			parts, file = append(parts, file[:n]), file[n:]
+			isDamaged = isDamaged || len(file) > 0 && file[0] >= utf8.RuneSelf && !bytes.HasPrefix(file, byteOrderMark)
+			continue
+		}
+		at := armoredBlock.FindIndex(file)
+		if at == nil {
+			return parts, isDamaged || bytes.Contains(file, blockStart)
+		}
+		start := bytes.LastIndex(file[:at[1]], blockStart) // earlier blocks have no end
+		isDamaged = isDamaged || bytes.Contains(file[:start], blockStart)
+		parts, file = append(parts, unarmor(file[start:at[1]])...), file[at[1]:]
+	}
+	return parts, isDamaged
 }
 
-// splitFile returns the packets of the armored blocks, and the data between them. cat joins files of both forms.
-func splitFile(file []byte) (parts [][]byte) {
-	for _, between := range armoredBlock.Split(string(file), -1) {
-		parts = append(parts, bytes.TrimLeft([]byte(between), "\r\n"))
+var byteOrderMark, blockStart = []byte("\ufeff"), []byte("-----BEGIN")
+
+// lengthOfPackets returns the number of bytes in the complete packets at the start, or 0 for a text.
+func lengthOfPackets(data []byte) (n int) {
+	rest := bytes.NewReader(data)
+	for packets := packet.NewOpaqueReader(rest); !bytes.HasPrefix(data[n:], byteOrderMark); n = len(data) - rest.Len() {
+		p, err := packets.Next()
+		// Many letters look like the header of a packet. But keys and signatures begin with their version, which is no letter.
+		if err != nil || n == 0 && (len(p.Contents) == 0 || p.Contents[0] > newestVersion) {
+			break
+		}
 	}
-	if armoredBlock.Match(decodeText(file)) {
-		parts = append(parts, unarmor(file)...)
-	}
-	return parts
+	return n
 }
 
 // splitKeys returns the packets of each key. Packets before the first key are a group of their own.
@@ -102,36 +134,57 @@ func splitKeys(data []byte) (groups [][]*packet.OpaquePacket) {
 }
 
 // addKey keeps revocations away from the library, which ignores a certificate or drops the key before it. A revocation needs no
-// verification: the user trusts the file, and a damaged certificate must not make its key valid.
-func (k *keyring) addKey(packets []*packet.OpaquePacket) {
+// verification: the user trusts the file, and a damaged certificate must not make its key valid. The result is false if a
+// certificate does not show its key.
+func (k *keyring) addKey(packets []*packet.OpaquePacket) (ok bool) {
 	var key bytes.Buffer
-	var issuers []uint64
+	subject := &packet.OpaquePacket{} // of the following signatures
+	ok = true
 	for _, p := range packets {
-		if issuer, ok := parseRevocation(p); ok {
-			issuers = append(issuers, issuer)
-		} else {
+		if slices.Contains([]uint8{publicKeyTag, secretKeyTag, publicSubkeyTag, secretSubkeyTag, userIDTag, attributeTag}, p.Tag) {
+			subject = p
+		}
+		switch {
+		// After a key, the issuer can be a designated revoker or the primary key.
+		case isSignatureOfType(p, packet.SigTypeKeyRevocation) && (subject.Tag == publicKeyTag || subject.Tag == secretKeyTag),
+			isSignatureOfType(p, packet.SigTypeSubkeyRevocation):
+			//mutate:delete TestRevocationsCountForAllSignatures
+			k.revoked = append(k.revoked, keyIDOf(subject))
+		case isSignatureOfType(p, packet.SigTypeKeyRevocation):
+			//mutate:delete TestRevocationCertificatesCountInAnyPlace
+			k.revoked = append(k.revoked, keyIDOf(p))
+			ok = ok && keyIDOf(p) != 0
+		default:
 			_ = p.Serialize(&key) // a buffer accepts all data
 		}
 	}
 	entities, _ := openpgp.ReadKeyRing(&key)
 	k.EntityList = append(k.EntityList, entities...)
-	if len(entities) > 0 && len(packets) > 1 {
-		if _, ok := parseRevocation(packets[1]); ok { // at this position, the issuer can be a designated revoker
-			issuers[0] = entities[0].PrimaryKey.KeyId
-		}
-	}
-	//mutate:delete TestRevocationCertificatesCountInAnyPlace
-	k.revoked = append(k.revoked, issuers...)
+	return ok
 }
 
-// parseRevocation returns the id of the key that has issued the revocation of a primary key, or 0 if the packet names none.
-func parseRevocation(p *packet.OpaquePacket) (issuer uint64, ok bool) {
-	if p.Tag != signatureTag || len(p.Contents) < 2 || packet.SignatureType(p.Contents[1]) != packet.SigTypeKeyRevocation {
-		return 0, false
+func isSignatureOfType(p *packet.OpaquePacket, wanted packet.SignatureType) bool {
+	if p.Tag != signatureTag {
+		return false
 	}
-	parsed, _ := p.Parse()
-	if s, ok := parsed.(*packet.Signature); ok && s.IssuerKeyId != nil {
-		issuer = *s.IssuerKeyId
+	fromType, isVersion3 := bytes.CutPrefix(p.Contents, []byte{3, 5})
+	if !isVersion3 && len(fromType) > 0 {
+		fromType = fromType[1:]
 	}
-	return issuer, true
+	return bytes.HasPrefix(fromType, []byte{byte(wanted)})
+}
+
+// keyIDOf returns the id of a key or of the issuer of a signature, or else 0.
+func keyIDOf(p *packet.OpaquePacket) uint64 {
+	switch parsed, _ := p.Parse(); parsed := parsed.(type) {
+	case *packet.PublicKey:
+		return parsed.KeyId
+	case *packet.PrivateKey:
+		return parsed.KeyId
+	case *packet.Signature:
+		if parsed.IssuerKeyId != nil {
+			return *parsed.IssuerKeyId
+		}
+	}
+	return 0
 }

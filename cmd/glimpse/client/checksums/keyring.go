@@ -17,7 +17,7 @@ import (
 // keyring contains the keys that the user trusts.
 type keyring struct {
 	openpgp.EntityList
-	revoked []uint64 // ids of primary keys
+	revoked []uint64 // ids of primary keys and subkeys
 }
 
 var (
@@ -77,8 +77,8 @@ func (k keyring) checkKey(id uint64, signed, now time.Time) error {
 	for _, key := range k.signingKeys(id) {
 		self, identity := key.Entity.PrimarySelfSignature()
 		// The date of a revocation does not matter, because the clock of this machine may be behind.
-		//mutate:replace TestRevocationsCountForAllSignatures || len(key.Revocations) > 0 =>
-		if slices.Contains(k.revoked, key.Entity.PrimaryKey.KeyId) || len(key.Revocations) > 0 || identity != nil && identity.Revoked(now) {
+		//mutate:replace TestRevocationsCountForAllSignatures || slices.Contains(k.revoked, id) =>
+		if slices.Contains(k.revoked, key.Entity.PrimaryKey.KeyId) || slices.Contains(k.revoked, id) || identity != nil && identity.Revoked(now) {
 			return imageapi.Errorf(imageapi.WrongData, "the key %016X, which has signed the list of checksums, is revoked", id)
 		}
 		//mutate:replace TestExpiredSubkeySignsNothing && !key.PublicKey.KeyExpired(key.SelfSignature, signed) =>

@@ -116,7 +116,7 @@ func (all entries) at(file, folder string) entries {
 		}
 	}
 	if found := all.best(func(name string) int {
-		if strings.HasSuffix("/"+file, "/"+name) {
+		if strings.HasSuffix("/"+file, "/"+name) || strings.HasSuffix("/"+file, "/"+strings.ReplaceAll(name, `\`, "/")) {
 			return len(name)
 		}
 		return 0

@@ -59,6 +59,7 @@ func TestTypedNameWinsOverNamesOfServer(t *testing.T) {
 		{"/v/a.img", "", "", "./a.img v/a.img", "", ""},
 		{"/mirror/uefi/a.img", "", "", "uefi/a.img a.img old/uefi/a.img", "", ""},
 		{"/current/uefi/a.img", "", "", `42\uefi\a.img 42\bios\a.img`, "", ""},
+		{"/v/uefi/a.img", "", "", `uefi\a.img a.img`, "", ""},
 		{"/x/a.img", "", "", "uefi/a.img bios/a.img", `"uefi/a.img", "bios/a.img"`, ""},
 		{"/x/a.img", "/uefi/a.img", "attachment; filename=a.img", "uefi/a.img bios/a.img", "", chosen + ` "uefi/a.img"`},
 		{"/x/a.img", "/b.img", "", "uefi/a.img bios/a.img b.img", "name different files", ""},
