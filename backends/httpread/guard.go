@@ -17,7 +17,10 @@ import (
 // ErrForbidden means that the address of a server is allowed only for configured hosts.
 var ErrForbidden = errors.New("the address is not allowed")
 
-var errEncoded = fmt.Errorf("%w: it is not written as four decimal numbers", ErrForbidden)
+var (
+	errEncoded  = fmt.Errorf("%w: it is not written as four decimal numbers", ErrForbidden)
+	errUnmapped = fmt.Errorf("%w: the proxy would get another name; write the name in ASCII", ErrForbidden)
+)
 
 const (
 	connectTimeout = 10 * time.Second
@@ -126,6 +129,10 @@ func (g *Guard) checkAllAddresses(ctx context.Context, host string, viaProxy boo
 
 // addressesToCheck returns no addresses for a host that may have any, and for a name of a pattern that only the proxy can resolve.
 func (g *Guard) addressesToCheck(ctx context.Context, host string, viaProxy bool) ([]netip.Addr, error) {
+	//mutate:false proxy/importing/fetch.TestPatternsAllowNoLocalAddress
+	if viaProxy && !reachesProxyUnchanged(host) {
+		return nil, errUnmapped
+	}
 	if g.isAllowed(host) {
 		return nil, nil
 	}

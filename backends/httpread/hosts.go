@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/net/idna"
+	"golang.org/x/net/publicsuffix"
 )
 
 // NormalizeHost returns the same text for all spellings of a host name or an address.
@@ -20,9 +21,11 @@ func NormalizeHost(host string) string {
 	return strings.TrimSuffix(strings.ToLower(host), ".")
 }
 
-// toASCII returns the name that the HTTP client dials, or sends to a proxy.
+func isASCII(host string) bool { return utf8.RuneCountInString(host) == len(host) }
+
+// toASCII returns the name that the HTTP client dials.
 func toASCII(host string) string {
-	if utf8.RuneCountInString(host) == len(host) {
+	if isASCII(host) {
 		return host
 	}
 	if first, domain, ok := strings.Cut(host, "."); ok && strings.Contains(first, "*") {
@@ -32,6 +35,13 @@ func toASCII(host string) string {
 		return ascii
 	}
 	return host
+}
+
+// reachesProxyUnchanged reports whether a proxy gets the name that the rules have seen. For plain HTTP, the HTTP client only
+// encodes a name, and does not replace characters such as a full stop of another script.
+func reachesProxyUnchanged(host string) bool {
+	sent, err := idna.ToASCII(host)
+	return isASCII(host) || err == nil && NormalizeHost(sent) == NormalizeHost(host)
 }
 
 var validName = regexp.MustCompile(`^(\w([\w-]{0,61}\w)?(\.|$))+$`)
@@ -44,10 +54,15 @@ func IsHostName(host string) bool {
 }
 
 // IsHostPattern reports whether an entry is a name with stars in its first label, such as *.example.org or mirror*.example.org.
-// A star at another place would match the domains of strangers.
+// A star at another place would match the domains of strangers, and so would *example.org.
 func IsHostPattern(entry string) bool {
 	first, domain, _ := strings.Cut(entry, ".")
-	return strings.Contains(first, "*") && IsHostName(domain) && IsHostName(strings.ReplaceAll(entry, "*", "x"))
+	if !strings.Contains(first, "*") || !IsHostName(domain) || !IsHostName(strings.ReplaceAll(entry, "*", "x")) {
+		return false
+	}
+	suffix, isPublic := publicsuffix.PublicSuffix(NormalizeHost(domain))
+	//mutate:replace proxy/importing/fetch.TestPatternsMatchNamesBelowTheirDomain !isPublic => !isPublic || true
+	return first == "*" || !isPublic || suffix != NormalizeHost(domain)
 }
 
 // NamesHost reports whether an entry is the name or the address of a host. Patterns don't count.

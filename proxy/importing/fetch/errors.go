@@ -61,6 +61,8 @@ func (c *Client) translateError(ctx context.Context, err error) error {
 		return proxyError(answer)
 	case errors.As(err, &connection) && connection.Op == "proxyconnect":
 		return image.Wrap(image.Unavailable, httpread.SanitizeError(err, "HTTP"), "The proxy can't be reached.")
+	case connection != nil && connection.Op == "socks connect":
+		return image.Wrap(image.Unavailable, connection, "The proxy refuses the login or the request, or can't reach the server.")
 	}
 	return image.Wrap(image.Unavailable, httpread.SanitizeError(err, "HTTP"), "The server can't be reached, or its answer is not valid.")
 }

@@ -16,7 +16,10 @@ func sendAll(s *fileServer, w http.ResponseWriter, r *http.Request, _ int) { s.s
 
 func TestPatternsMatchNamesBelowTheirDomain(t *testing.T) {
 	allowing := Rules{
-		AllowedHosts:    []string{"*.Example.org.", "mirror*.example.net", "*.bücher.example", "*.0.0.1", "10.*", "*", "named.in.example.org"},
+		AllowedHosts: []string{
+			"*.Example.org.", "mirror*.example.net", "*.bücher.example", "*.0.0.1", "10.*", "*", "named.in.example.org",
+			"*example.org", "*example.co.uk", "mirror*.internal",
+		},
 		DisallowedHosts: []string{"*.in.example.org", "secret.example.org"},
 	}
 	denying := Rules{DisallowedHosts: []string{"*.example.org"}}
@@ -25,9 +28,9 @@ func TestPatternsMatchNamesBelowTheirDomain(t *testing.T) {
 		allowed, refused string
 	}{
 		{
-			allowing, "a.example.org A.B.EXAMPLE.ORG. mirror7.example.net a.xn--bcher-kva.example named.in.example.org",
+			allowing, "a.example.org A.B.EXAMPLE.ORG. mirror7.example.net a.xn--bcher-kva.example named.in.example.org mirror1.internal",
 			"example.org badexample.org a.example.org.example.com a.example.net mirror.a.example.net 10.0.0.1 10.example.com " +
-				"secret.example.org a.in.example.org",
+				"secret.example.org a.in.example.org badexample.co.uk",
 		},
 		{denying, "example.org badexample.org", "a.example.org a.b.Example.org. -a.example.org a.ｅxample。org"},
 	} {
@@ -45,7 +48,7 @@ func TestPatternsMatchNamesBelowTheirDomain(t *testing.T) {
 // The proxy of this test answers by itself, so no packet goes to the addresses from the DNS server, even without the guard.
 func TestPatternsAllowNoLocalAddress(t *testing.T) {
 	server, dns := serve(t, 10, sendAll), testenv.FakeDNS(t, net.IPv4(127, 0, 0, 1))
-	rules := Rules{AllowedHosts: []string{"*.example.test", "*.localhost"}, DisallowedHosts: []string{"10.0.0.0/8"}}
+	rules := Rules{AllowedHosts: []string{"*.example.test", "*.localhost", "named.example.org"}, DisallowedHosts: []string{"10.0.0.0/8"}}
 	direct := New(rules, Limits{})
 	defer direct.Close()
 	_, err := read(t, direct, strings.Replace(server.URL, "127.0.0.1", "a.example.test", 1))
@@ -69,6 +72,9 @@ func TestPatternsAllowNoLocalAddress(t *testing.T) {
 		{"*.example.test", "127.0.0.1", false},
 		{"-a.example.test", "127.0.0.1", false},
 		{"a.localhost", "", false},
+		{"Bücher.example.test", "", true},
+		{"a。example.test", "", false}, // the proxy would get a name beside example.test
+		{"named。example.org", "", false},
 	} {
 		if dns.SetAddresses(); c.addresses != "" {
 			dns.SetAddresses(net.ParseIP(c.addresses))

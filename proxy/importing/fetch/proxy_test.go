@@ -2,9 +2,12 @@ package fetch
 
 import (
 	"errors"
+	"io"
+	"net"
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"glimpse/backends/httpread"
@@ -79,4 +82,25 @@ func TestErrorsNameProxyAsCauseButNotItsAddress(t *testing.T) {
 	proxy.Close()
 	c.Close()
 	check("https://s403.test", "The proxy can't be reached", image.Unavailable)
+}
+
+func TestRefusalOfSOCKSProxyIsNamed(t *testing.T) {
+	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	testkit.Must(t, err)
+	var server sync.WaitGroup
+	defer server.Wait()
+	defer listener.Close()
+	server.Go(func() {
+		if conn, err := listener.Accept(); err == nil {
+			defer conn.Close()
+			_, _ = conn.Write([]byte{5, 0xff}) // accepts no method of login
+			_, _ = io.Copy(io.Discard, conn)
+		}
+	})
+	c := New(Rules{Proxy: httpread.Proxy("socks5://user:sesame@" + listener.Addr().String()), AllowedHosts: []string{"a.test"}}, Limits{})
+	defer c.Close()
+	_, err = read(t, c, "http://a.test")
+	if known, ok := errors.AsType[*image.Error](err); !ok || !strings.Contains(known.Msg, "proxy") || strings.Contains(known.Msg, "127.0.0.1") {
+		t.Errorf("got %v", err)
+	}
 }
