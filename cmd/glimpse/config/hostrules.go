@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"glimpse/backends/httpread"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // warnOfHostsAndProxies finds values without the expected effect. They are no errors, because earlier versions start with them.
@@ -16,6 +18,10 @@ func (c *Config) warnOfHostsAndProxies() {
 	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
 		if proxy, ok := c.Stores[id]["proxy"].(string); ok {
 			c.warnOfProxy("stores."+id+".proxy", httpread.Proxy(proxy))
+		}
+		var hosts []string
+		if list, ok := c.Stores[id]["allowed_hosts"].(*yaml.Node); ok && list.Decode(&hosts) == nil {
+			c.warnOfHosts("stores."+id+".allowed_hosts", hosts)
 		}
 	}
 	c.warnOfHosts("import.allowed_hosts", c.Import.AllowedHosts)

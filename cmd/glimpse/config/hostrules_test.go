@@ -19,9 +19,10 @@ func TestUselessHostsAndProxiesStartWithWarning(t *testing.T) {
 		`import.allowed_hosts=["10.0.0.0/8"]`:                              "matches no host",
 		`import.allowed_hosts=["http://user:sesame@example.org"]`:          "matches no host",
 		`import.disallowed_hosts=["10.0.0.0/8", "*.example.org"]`:          "",
+		`stores.web.allowed_hosts=["*example.org"]`:                        "stores.web.allowed_hosts has the entry",
 		`import.disallowed_hosts=[".example.org"]`:                         "import.disallowed_hosts has the entry",
 	} {
-		c, err := Load("", nil, []string{set})
+		c, err := Load("", nil, []string{"default_store=main", "stores.main.type=file", "stores.main.path=images", "stores.web.type=http", set})
 		testkit.Must(t, err)
 		got := strings.Join(c.Warnings, "\n")
 		if (got == "") != (want == "") || !strings.Contains(got, want) || strings.Contains(got+c.Import.Proxy.String(), "sesame") {

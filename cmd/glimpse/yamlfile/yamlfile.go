@@ -98,6 +98,9 @@ func explain(err error, text []byte) error {
 			return fmt.Errorf("line %d: it contains a no-break space, as texts from web pages do. Replace it by a space (%w)", number, err)
 		}
 	}
+	if strings.Contains(err.Error(), "expected alphabetic or numeric character") { // in the name of an alias or an anchor
+		err = fmt.Errorf(`%w. Write a value that begins with * or & in quotes, as in "*.example.org"`, err)
+	}
 	if !strings.Contains(err.Error(), "line ") {
 		return fmt.Errorf("line 1: %w", err) // the package names only later lines
 	}

@@ -38,6 +38,7 @@ func TestCommonMistakesAreExplained(t *testing.T) {
 		"```yaml\na: 1\n```":           "line 1: this mark",
 		"a: 1\nb:\u00a02\nc: 3":        "line 2: it contains a no-break space",
 		"{\n\t\"a\": 1,\n\t\"b\" 2\n}": "line 3: not valid JSON",
+		"a:\n- *.example.org":          "in quotes",
 		"@a":                           "line 1: yaml: ",
 	} {
 		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
