@@ -97,4 +97,7 @@ type CopyJobs interface {
 	// DueCopies returns some jobs without a valid lease, those of requests first, and else the oldest first. It takes no
 	// lock, and reads no other jobs.
 	DueCopies(ctx context.Context, q CopyQuery) ([]CopyJob, error)
+	// HasDueImports is false if DueCopies finds no job for these stores, and Tasks.ClaimTask no task for these nodes. It costs
+	// less than these calls.
+	HasDueImports(ctx context.Context, stores, nodes []string) (bool, error)
 }

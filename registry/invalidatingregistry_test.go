@@ -23,7 +23,7 @@ var keepRecords = strings.Fields(`
 	MarkForDeletion ReleaseObject ReleaseForeign AddOrphan AdoptObject UploadsToClean CheckMember
 	ReserveName ClaimName NameUse LoadUpload MayHaveData UploadExists UploadNode IsReferenced IsReferencedByOthers
 
-	Task Tasks ClaimTask RenewTask ReleaseTask DueCopies
+	Task Tasks ClaimTask RenewTask ReleaseTask DueCopies HasDueImports
 
 	VerifiedContent SaveContent LoadPin SavePin ReplacePin Holder MarkCorrupt ManifestSegment
 	PostponeJob FinishJob AddHashJob ClaimHashJob

@@ -10,7 +10,7 @@ import (
 )
 
 // AttendInterval is the time between two checks of a node whether it may delete stored data.
-const AttendInterval = 2 * time.Second
+const AttendInterval = 3 * time.Second
 
 // ErrPaused is in every reason why a node deletes no stored data. The database records the deletions for later.
 var ErrPaused = image.Errorf(image.Unavailable, "No stored data is deleted")

@@ -13,11 +13,10 @@ import (
 
 // Limits of one run of the reaper.
 const (
-	reapBatch        = 100            // uploads per query
-	reapLimit        = 1000           // uploads per run
-	maxStoreFailures = 3              // failures after which the run skips a store
-	deleteTimeout    = time.Minute    // for the data of one upload
-	deadNodeAge      = 24 * time.Hour // age after which the row of a failed node is removed
+	reapBatch        = 100         // uploads per query
+	reapLimit        = 1000        // uploads per run
+	maxStoreFailures = 3           // failures after which the run skips a store
+	deleteTimeout    = time.Minute // for the data of one upload
 )
 
 // Reaper ends the uploads of failed nodes, and deletes the data of failed uploads and deleted images. Each step can
@@ -27,7 +26,6 @@ type Reaper struct {
 	Deleter Deleter
 	// Access describes the data that this node can delete. Other nodes delete the rest.
 	Access StoreAccess
-	Nodes  Nodes // table from which rows of failed nodes are removed; nil: none
 	Log    *slog.Logger
 }
 
@@ -37,18 +35,17 @@ func (r *Reaper) RunOnce(ctx context.Context) (Report, error) {
 		return Report{}, fmt.Errorf("reaper: %w", err)
 	}
 	p := reapPass{Reaper: r, seen: map[string]bool{}, failing: map[string]int{}}
-	purgeErr := p.purgeNodes(ctx)
 	for len(p.seen) < reapLimit {
 		// The query returns uploads that this run has kept again, before the others.
 		ups, err := r.Uploads.UploadsToClean(ctx, min(p.report.Kept+reapBatch, reapLimit), r.Access)
 		if err != nil {
-			return p.report, fmt.Errorf("reaper: %w", errors.Join(purgeErr, p.err, err))
+			return p.report, fmt.Errorf("reaper: %w", errors.Join(p.err, err))
 		}
 		if !p.reapAll(ctx, ups) || ctx.Err() != nil {
 			break
 		}
 	}
-	if err := errors.Join(purgeErr, p.err, ctx.Err()); err != nil {
+	if err := errors.Join(p.err, ctx.Err()); err != nil {
 		return p.report, fmt.Errorf("reaper: %w", err)
 	}
 	return p.report, nil
@@ -60,17 +57,6 @@ type reapPass struct {
 	seen    map[string]bool // by token
 	failing map[string]int  // failures by store
 	err     error           // last error
-}
-
-// purgeNodes removes the rows of nodes that failed long ago.
-func (p *reapPass) purgeNodes(ctx context.Context) error {
-	if p.Nodes == nil {
-		return nil
-	}
-	purged, err := p.Nodes.PurgeNodes(ctx, deadNodeAge)
-	p.report.Seen += purged
-	p.report.Done += purged
-	return err
 }
 
 // reapAll cleans up the uploads. It returns false if this run has seen all of them before.

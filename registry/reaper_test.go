@@ -176,11 +176,9 @@ func TestCancelledReaperStops(t *testing.T) {
 	})
 }
 
-func TestReaperPurgesDeadNodesAfterADay(t *testing.T) {
+func TestPurgerRemovesDeadNodesAfterADay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := sqltest.New(t, 0)
-		r := newReaper(s, &recordingDeleter{})
-		r.Nodes = s
 		n := registry.NodeRow{ID: "n", Epoch: 2, TTL: time.Minute}
 		testkit.Must(t, s.SaveHeartbeat(t.Context(), n))
 		n.Epoch = 1 // refused until the row is purged
@@ -190,7 +188,7 @@ func TestReaperPurgesDeadNodesAfterADay(t *testing.T) {
 			kind  image.Kind
 		}{{23 * time.Hour, 0, image.Conflict}, {time.Hour, 1, image.Internal}} {
 			time.Sleep(step.after)
-			report, err := r.RunOnce(t.Context())
+			report, err := s.PurgeLeftovers(t.Context(), 0)
 			if err != nil || report.Done != step.gone {
 				t.Errorf("%v: %+v", err, report)
 			}

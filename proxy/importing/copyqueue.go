@@ -72,19 +72,24 @@ func (r *runningCopies) groupLocked(c registry.CopyJob) []registry.CopyJob {
 	})
 }
 
-// claimCopies starts the due jobs for which this node is the right one. With an imageID, it takes only those of its requests.
-// ctx is that of the claims, and running that of the jobs.
-func (s *Service) claimCopies(ctx, running context.Context, imageID string) (r registry.Report, err error) {
-	q := registry.CopyQuery{Node: s.cfg.NodeID, ImageID: imageID}
+// jobStores returns the stores whose jobs this node may take.
+func (s *Service) jobStores() (ids []string) {
 	for _, st := range s.cfg.Operations.Stores().All() {
 		reaches := s.cfg.Operations.CanWrite([]string{st.ID})
 		if st.ReadOnly || s.isTenantStore(st.ID) || !reaches && (st.Zone == "" || s.cfg.OwnTasks) {
 			continue
 		}
-		q.Stores = append(q.Stores, st.ID)
-		if imageID == "" && s.cfg.Rules != nil {
-			q.RuleStores = append(q.RuleStores, st.ID)
-		}
+		ids = append(ids, st.ID)
+	}
+	return ids
+}
+
+// claimCopies starts the due jobs for which this node is the right one. With an imageID, it takes only those of its requests.
+// ctx is that of the claims, and running that of the jobs.
+func (s *Service) claimCopies(ctx, running context.Context, imageID string) (r registry.Report, err error) {
+	q := registry.CopyQuery{Node: s.cfg.NodeID, ImageID: imageID, Stores: s.jobStores()}
+	if imageID == "" && s.cfg.Rules != nil {
+		q.RuleStores = q.Stores
 	}
 	jobs, err := s.cfg.Registry.DueCopies(ctx, q)
 	takes := map[string]bool{}

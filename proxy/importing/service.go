@@ -213,12 +213,16 @@ func (s *Service) accepts(t registry.TaskRun) bool {
 // claim starts the tasks and jobs that no node runs, as long as there are free slots. imageID limits them to one image.
 // ctx is that of the claims, and running that of the work.
 func (s *Service) claim(ctx, running context.Context, imageID string) (registry.Report, error) {
+	nodes := []string{s.cfg.NodeID, sinceCopyJobs}
+	if due, err := s.cfg.Registry.HasDueImports(ctx, s.jobStores(), nodes); !due {
+		return registry.Report{}, err
+	}
 	r, err := s.claimCopies(ctx, running, imageID)
 	accepts := func(t registry.TaskRun) bool {
 		return (imageID == "" || t.ImageID == imageID && t.Resumed) && s.accepts(t)
 	}
 	for err == nil {
-		t, ok, err := s.cfg.Registry.ClaimTask(ctx, []string{s.cfg.NodeID, sinceCopyJobs}, accepts)
+		t, ok, err := s.cfg.Registry.ClaimTask(ctx, nodes, accepts)
 		if err != nil || !ok {
 			return r, err
 		}

@@ -115,6 +115,9 @@ func (db *DB) UnqueueImages(ctx context.Context, imageID string) (removed int, e
 
 // ClaimCacheJob returns the oldest job for a zone that is due. Jobs for any zone come first.
 func (db *DB) ClaimCacheJob(ctx context.Context, zone string, hold time.Duration) (j registry.Job, ok bool, err error) {
+	if due, err := db.isTrue(ctx, "claim cache job", db.hasDueJob(anyZoneQueue, "")+" OR "+db.hasDueJob(zoneQueue, " AND zone = ?"), zone); !due {
+		return j, false, err
+	}
 	// A live node that has yet to carry out a removal of the image would also remove what it caches now.
 	removed := " AND NOT EXISTS (SELECT 1 FROM glimpse_cache_removals r WHERE r.image_id IN ('', q.image_id) AND r.id >" +
 		" (SELECT MIN(n.removals) FROM glimpse_caching_nodes n WHERE n.expires > " + db.dialect.currentTime() + "))"

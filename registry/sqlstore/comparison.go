@@ -15,14 +15,18 @@ func (db *DB) Now(ctx context.Context) (time.Time, error) {
 	return time.UnixMicro(micros), db.wrap(ctx, "now", err)
 }
 
-// NewestLocations returns the ids and URLs of the last n active locations that were added before a time.
+// searchedLocations limits the search of NewestLocations. Nodes search every minute, and most rows can be of deleted images.
+const searchedLocations = 100
+
+// NewestLocations returns the ids and URLs of the last n active locations that were added before a time. It considers only the
+// newest locations.
 func (db *DB) NewestLocations(ctx context.Context, before time.Time, n int) ([]registry.ImageLocation, error) {
 	defer db.observe("newest locations")()
 	all, err := queryRows(ctx, db.pool, func(c []cell) (l registry.ImageLocation, err error) {
 		l.ID, l.URL = c[0].int(), db.urlCipher.decrypt(c[1].String)
 		return l, nil
-	}, "SELECT id, value FROM image_locations WHERE deleted = 0 AND status = 'active' AND created_at < ? ORDER BY id DESC LIMIT ?",
-		db.dialect.formatTime(before), n)
+	}, "SELECT id, value FROM (SELECT id, value, status, created_at FROM image_locations WHERE deleted = 0 ORDER BY id DESC LIMIT ?) l"+
+		" WHERE status = 'active' AND created_at < ? ORDER BY id DESC LIMIT ?", searchedLocations, db.dialect.formatTime(before), n)
 	return all, db.wrap(ctx, "newest locations", err)
 }
 

@@ -47,6 +47,10 @@ func (db *DB) AddEvents(ctx context.Context, events []registry.Event) error {
 
 // ClaimTarget makes a node the only one that delivers to the target.
 func (db *DB) ClaimTarget(ctx context.Context, target, node string, hold time.Duration) (ok bool, err error) {
+	isTaken := "EXISTS (SELECT 1 FROM glimpse_event_target WHERE target = ? AND node <> ? AND claimed_until >= " + db.dialect.currentTime() + ")"
+	if taken, err := db.isTrue(ctx, "claim event target", isTaken, target, node); taken || err != nil {
+		return false, err
+	}
 	err = db.write(ctx, "claim event target", func(w *writer) error {
 		w.exec(db.dialect.insertIgnore()+" glimpse_event_target (target, node, claimed_until) VALUES (?, '', 0)", target)
 		ok = w.exec("UPDATE glimpse_event_target SET node = ?, claimed_until = "+db.dialect.currentTime()+" + ? WHERE target = ?"+

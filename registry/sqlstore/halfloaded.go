@@ -26,16 +26,18 @@ const (
 	keptLease = -1
 )
 
-// isHalfLoaded reports whether a whole table lacks its rows.
-func (w *writer) isHalfLoaded() bool {
-	//mutate:false TestEmptyTablePausesDeletions
-	if w.lacksHolds() {
-		return true
-	}
-	//mutate:false TestEmptyTablePausesDeletions
-	return w.row("SELECT 1 FROM image_locations LIMIT 1") == nil &&
-		w.row("SELECT 1 FROM images WHERE status IN ('active', 'deactivated', 'pending_delete') AND size > 0 LIMIT 1") != nil
-}
+// These conditions find a whole table without its rows.
+const (
+	hasHoldsSetting = "EXISTS (SELECT 1 FROM glimpse_setting WHERE name = '" + holdsSetting + "')"
+	lacksHolds      = hasHoldsSetting + " AND NOT EXISTS (SELECT 1 FROM glimpse_holds WHERE image_id = '" + holdsMark + "')"
+	// CASE keeps the server from searching the images while a location exists.
+	lacksLocations = "CASE WHEN EXISTS (SELECT 1 FROM image_locations) THEN 0" +
+		" ELSE EXISTS (SELECT 1 FROM images WHERE status IN ('active', 'deactivated', 'pending_delete') AND size > 0) END"
+
+	//mutate:replace TestEmptyTablePausesDeletions lacksHolds => "0"
+	//mutate:replace TestEmptyTablePausesDeletions lacksLocations => "0"
+	isHalfLoaded = lacksHolds + " OR " + lacksLocations
+)
 
 // lacksRows reports whether rows about an upload are missing. They may also be purged, so the object goes after a day.
 func (w *writer) lacksRows(a lockedUpload) bool {
@@ -54,8 +56,8 @@ func (w *writer) lacksRows(a lockedUpload) bool {
 		w.row("SELECT 1 FROM images WHERE id = ? AND checksum IS NOT NULL", a.ImageID) != nil
 }
 
-// seemsLoaded reports whether the purger can believe that rows are missing in a table. It believes an empty one only if all
-// images are deleted.
+// seemsLoaded returns false if a table may be empty only because a dump is being loaded. The purger then removes no rows that
+// belong to this table. An empty table is complete only if all images are deleted.
 func (db *DB) seemsLoaded(ctx context.Context, table string) (loaded bool, err error) {
 	err = db.pool.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM "+table+") OR EXISTS (SELECT 1 FROM images)"+
 		" AND NOT EXISTS (SELECT 1 FROM images WHERE deleted = 0 OR status = 'pending_delete')").Scan(&loaded)
@@ -63,8 +65,7 @@ func (db *DB) seemsLoaded(ctx context.Context, table string) (loaded bool, err e
 }
 
 func (w *writer) lacksHolds() bool {
-	return w.value("SELECT EXISTS (SELECT 1 FROM glimpse_setting WHERE name = ?) AND NOT EXISTS (SELECT 1 FROM glimpse_holds WHERE image_id = ?)",
-		holdsSetting, holdsMark).bool()
+	return w.value("SELECT " + lacksHolds).bool()
 }
 
 // lacksSettings reports whether the secret is missing, without which no node starts.

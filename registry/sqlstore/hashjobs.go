@@ -34,6 +34,9 @@ func (w *writer) addHashJob(imageID string, wait time.Duration) registry.Job {
 
 // ClaimHashJob returns the oldest job that is due.
 func (db *DB) ClaimHashJob(ctx context.Context, hold time.Duration) (j registry.Job, ok bool, err error) {
+	if due, err := db.isTrue(ctx, "claim hash job", db.hasDueJob(hashQueue, "")); !due {
+		return j, false, err
+	}
 	err = db.write(ctx, "claim hash job", func(w *writer) error {
 		j, ok = w.claimJob(hashQueue, hold, "")
 		return nil

@@ -20,7 +20,27 @@ func (db *DB) SaveHeartbeat(ctx context.Context, n registry.NodeRow) error {
 	if err := registry.CheckNodeRow(n); err != nil {
 		return err
 	}
+	values := []any{
+		n.Name, n.Zone, n.Gossip, n.Peer, n.API, n.Epoch, n.Role, n.State, strings.Join(n.Stores, storeSep),
+		n.Lease.Microseconds(), n.TTL.Microseconds(), n.ID,
+	}
+	update := "UPDATE glimpse_nodes SET name = ?, zone = ?, gossip = ?, peer = ?, api = ?, epoch = ?, role = ?, state = ?, stores = ?," +
+		" lease = ?, ttl = ?, beat = " + db.dialect.currentTime() + " WHERE id = ?"
+
+	// Nearly all heartbeats only renew the row of this process.
+	usual := conditions{{update, values}}
+	//mutate:replace TestConformance/sqlite/nodes "epoch = ? AND peer = ?" => "? <> 0 AND ? <> ''"
+	usual.add("epoch = ? AND peer = ?", n.Epoch, n.Peer)
 	// Nodes of 0.3.0 trust the heartbeat of every node that the list of members lacks.
+	//mutate:false TestHeartbeatAfterLoadedDumpListsNodeFirst
+	if u := db.user.Load(); u != nil {
+		usual.add("EXISTS (SELECT 1 FROM glimpse_members WHERE node = ? AND since > 0)", u.node)
+	}
+	renewal := usual.join()
+	if done, err := db.tryUpdate(ctx, "node beat", renewal.sql, renewal.args...); done || err != nil {
+		return err
+	}
+
 	_ = db.Attend(ctx) // the services report the result
 	return db.write(ctx, "node beat", func(w *writer) error {
 		query := "INSERT INTO glimpse_nodes (name, zone, gossip, peer, api, epoch, role, state, stores, lease, ttl, beat, id) VALUES (" +
@@ -29,12 +49,11 @@ func (db *DB) SaveHeartbeat(ctx context.Context, n registry.NodeRow) error {
 			if err := registry.CheckHeartbeat(uint32(c[0].int()), c[1].String, n); err != nil {
 				return err
 			}
-			query = "UPDATE glimpse_nodes SET name = ?, zone = ?, gossip = ?, peer = ?, api = ?, epoch = ?, role = ?, state = ?, stores = ?, lease = ?, ttl = ?, beat = " +
-				db.dialect.currentTime() + " WHERE id = ?"
+			query = update
 		} else {
 			w.waitAgain(n.ID)
 		}
-		w.exec(query, n.Name, n.Zone, n.Gossip, n.Peer, n.API, n.Epoch, n.Role, n.State, strings.Join(n.Stores, storeSep), n.Lease.Microseconds(), n.TTL.Microseconds(), n.ID)
+		w.exec(query, values...)
 		return nil
 	})
 }

@@ -1,10 +1,9 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
-	"fmt"
 	"time"
 
 	"glimpse/registry"
@@ -30,6 +29,9 @@ const (
 	// tables of another one, for example after a dump without this table. To 0.3.0, the seal is an owner that has stopped.
 	sealPrefix = "database "
 	isSeal     = "node LIKE '" + sealPrefix + "%'"
+
+	// ownerBeatsAfter selects the heartbeats of owners. A time completes the text.
+	ownerBeatsAfter = "FROM glimpse_nodes n JOIN glimpse_members o ON o.node = n.id WHERE o.confirmed = 1 AND n.beat > "
 
 	// silenceTime is longer than two intervals between the heartbeats of a node, or between its calls of Attend.
 	silenceTime = 7 * time.Second
@@ -87,6 +89,15 @@ func (db *DB) Attend(ctx context.Context) error {
 	if u == nil {
 		return nil
 	}
+	done := db.observe("attend")
+	s, err := db.readStanding(ctx, db.pool, u.node)
+	done()
+	if err != nil {
+		return db.wrap(ctx, "attend", err)
+	}
+	if s.isUpToDate(db.config.Trial) {
+		return db.refuseDeletion(u, s)
+	}
 	return db.checkAfter(ctx, "attend", func(w *writer) { w.attend(u) })
 }
 
@@ -113,56 +124,40 @@ func (db *DB) checkAfter(ctx context.Context, op string, fn func(*writer)) (refu
 
 // checkDeleter is the condition for every deletion of stored data.
 func (w *writer) checkDeleter() error {
-	u := w.db.user.Load()
-	switch {
-	case w.isHalfLoaded():
-		return registry.ErrHalfLoaded
-	case w.db.config.Trial:
-		return registry.ErrTrial
-	case u == nil:
-		return w.err
+	u, node := w.db.user.Load(), ""
+	if u != nil {
+		node = u.node
 	}
-	isOwner := w.isOwner(u.node)
-	if u.command && !isOwner {
-		//mutate:replace TestCommandDoesNotTrustListOfOtherDatabase !w.hasForeignSeal() && =>
-		isOwner = !w.hasForeignSeal() && (w.isAbandoned() || w.hasOwnerBeatAfter(u.since))
+	s := w.standing(node)
+	if u != nil && u.command && !s.confirmed {
+		s.confirmed = w.isAbandoned() || w.hasOwnerBeatAfter(u.since)
 	}
-	//mutate:true TestRandomClouds
-	if isOwner {
-		return w.err
-	}
-	if time.Since(u.began) < silenceTime {
-		return registry.ErrUnconfirmed
-	}
-	if w.db.apart.Load() {
-		return registry.ErrOtherDatabase
-	}
-	return registry.ErrCopiedDatabase
+	return cmp.Or(w.err, w.db.refuseDeletion(u, s))
 }
 
-// attend writes only if something has changed.
+// attend writes only if something has changed; see standing.isUpToDate.
 func (w *writer) attend(u *user) {
 	//mutate:false TestRandomClouds
 	if w.insertIdleNode(u.node) {
 		w.waitAgain(u.node)
 	}
-	row := w.row("SELECT confirmed, since FROM glimpse_members WHERE node = ?", u.node)
-	switch {
-	case row == nil || row[1].int() <= 0: // a dump was loaded, or another node took this one for dead
+	switch s := w.standing(u.node); {
+	case !s.runs: // a dump was loaded, or another node took this one for dead
 		w.saveRunning(u.node, false)
-	case !row[0].bool() && w.hasOwnerBeatAfter(row[1].int()): // owners of earlier versions admit nobody
+	case s.metOwner: // owners of earlier versions admit nobody
 		w.saveRunning(u.node, true)
 	}
-	if w.db.config.Trial || !w.isOwner(u.node) {
+	s := w.standing(u.node)
+	if w.db.config.Trial || !s.isOwner() {
 		return
 	}
-	if w.row("SELECT 1 FROM glimpse_members WHERE "+isSeal) == nil { // a node of 0.3.0 has removed it
+	if !s.hasSeal { // a node of 0.3.0 has removed it
 		w.openList()
 	}
-	if w.row("SELECT 1 FROM glimpse_members WHERE confirmed = 0 LIMIT 1") != nil {
+	if s.othersWait {
 		w.admitWaiting()
 	}
-	if w.row("SELECT 1 FROM glimpse_holds LIMIT 1") != nil { // those of earlier versions, too
+	if s.needsMark { // the holds of earlier versions, too
 		w.markHolds()
 	}
 }
@@ -178,7 +173,7 @@ func (db *DB) Leave(ctx context.Context) error {
 		w.openList()
 		w.attend(u)
 		now := w.listTime()
-		if !db.config.Trial && w.isOwner(u.node) {
+		if !db.config.Trial && w.standing(u.node).isOwner() {
 			w.listNodes("SELECT id FROM glimpse_nodes", now)
 			// A node without heartbeats still reports its cache. If it was only silent, Attend corrects the row.
 			w.exec("UPDATE glimpse_members SET since = ? WHERE since > 0 AND node NOT IN (SELECT id FROM glimpse_nodes WHERE beat > ?)"+
@@ -218,7 +213,7 @@ func (db *DB) CheckOwners(ctx context.Context) (reason, err error) {
 		}
 		reason = nil
 		since := w.value("SELECT MAX(ABS(since)) FROM glimpse_members WHERE confirmed = 0")
-		if w.hasForeignSeal() || since.Valid && !w.hasOwnerBeatAfter(since.int()) {
+		if w.standing("").foreignSeal || since.Valid && !w.hasOwnerBeatAfter(since.int()) {
 			reason = registry.ErrCopiedDatabase
 		}
 		return nil
@@ -238,7 +233,8 @@ func (w *writer) openList() {
 		w.listNodes("SELECT id FROM glimpse_nodes WHERE ttl >= 0", now)
 		w.listNodes("SELECT DISTINCT node FROM glimpse_uploads WHERE LENGTH(node) <= 64", now)
 	}
-	w.exec(w.db.dialect.insertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 1, ?)", w.seal(), -now)
+	seal := sealOf(w.value("SELECT value FROM glimpse_setting WHERE name = 'secret'").String)
+	w.exec(w.db.dialect.insertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 1, ?)", seal, -now)
 }
 
 // hasStoppedCluster reports whether all nodes of a 0.3.0 cluster have stopped together. Each has removed the others from the list,
@@ -284,10 +280,6 @@ func (w *writer) hasOwners() bool {
 	return w.row("SELECT 1 FROM glimpse_members WHERE confirmed = 1 LIMIT 1") != nil
 }
 
-func (w *writer) isOwner(node string) bool {
-	return w.value("SELECT confirmed FROM glimpse_members WHERE node = ?", node).bool() && !w.hasForeignSeal()
-}
-
 // isAbandoned reports whether no node waits, and no node runs as far as the database knows.
 func (w *writer) isAbandoned() bool {
 	return w.row("SELECT 1 FROM glimpse_members WHERE confirmed = 0 OR since > 0 LIMIT 1") == nil &&
@@ -295,15 +287,5 @@ func (w *writer) isAbandoned() bool {
 }
 
 func (w *writer) hasOwnerBeatAfter(since int64) bool {
-	return w.row("SELECT 1 FROM glimpse_nodes n JOIN glimpse_members m ON m.node = n.id WHERE m.confirmed = 1 AND n.beat > ? LIMIT 1", since) != nil
-}
-
-func (w *writer) seal() string {
-	sum := sha256.Sum256([]byte(sealPrefix + w.value("SELECT value FROM glimpse_setting WHERE name = 'secret'").String))
-	return fmt.Sprintf("%s%x", sealPrefix, sum[:8])
-}
-
-func (w *writer) hasForeignSeal() bool {
-	//mutate:replace TestListOfOtherDatabaseDoesNotCount != nil => != nil && false
-	return w.row("SELECT 1 FROM glimpse_members WHERE "+isSeal+" AND node <> ?", w.seal()) != nil
+	return w.row("SELECT 1 "+ownerBeatsAfter+"? LIMIT 1", since) != nil
 }

@@ -15,6 +15,7 @@ import (
 var ownIndexes = []index{
 	{tablePrefix + "location_bad", tablePrefix + "location", "bad, location_id"},
 	{tablePrefix + "location_audits_damaged", tablePrefix + "location_audits", "damaged, location_id"},
+	{tablePrefix + "members_confirmed", tablePrefix + "members", "confirmed"},
 }
 
 // indexerLease is the name of a lease that gives one node the next attempt.

@@ -14,6 +14,9 @@ import (
 // purgeBatch is the number of keys per transaction.
 const purgeBatch = 500
 
+// deadNodeAge is the age at which the row of a failed node is removed.
+const deadNodeAge = 24 * time.Hour
+
 // leftover is a table with rows that belong to another table, from which Glance may delete the owners.
 type leftover struct {
 	table, key string
@@ -87,7 +90,8 @@ func (db *DB) PurgeLeftovers(ctx context.Context, age time.Duration) (registry.R
 		})
 		errs = append(errs, db.wrap(ctx, "purge leftovers", err))
 	}
-	for _, purge := range []func(context.Context) (int, error){db.purgeUndeliverable, db.purgeQuotas, db.bindLocations} {
+	purgeNodes := func(ctx context.Context) (int, error) { return db.PurgeNodes(ctx, deadNodeAge) }
+	for _, purge := range []func(context.Context) (int, error){db.purgeUndeliverable, db.purgeQuotas, db.bindLocations, purgeNodes} {
 		n, err := purge(ctx)
 		r.Seen, r.Done = r.Seen+n, r.Done+n
 		errs = append(errs, db.wrap(ctx, "purge leftovers", err))

@@ -203,7 +203,7 @@ type allCaches struct {
 }
 
 func (s *imageService) addServices(context.Context) error {
-	s.reaper = &registry.Reaper{Uploads: s.registry, Deleter: s.operations, Log: s.log, Nodes: s.db, Access: s.origin.Reach()}
+	s.reaper = &registry.Reaper{Uploads: s.registry, Deleter: s.operations, Log: s.log, Access: s.origin.Reach()}
 	s.repeated = slices.Concat(
 		maintenanceServices(s.config, s.db, s.far.reap(s.reaper), s.operations), s.auditServices(), hashingServices(s.config, s.hasher),
 		s.storeAuditor.services(s.config, auditing.Config{
