@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"glimpse/registry/pause"
+
 	"github.com/cenkalti/backoff/v5"
 )
 
@@ -77,15 +79,15 @@ func (m *Members) joinMissingNodes(ctx context.Context) {
 		if found := j.joinOnce(ctx); found {
 			wait.Reset()
 		}
-		pause := time.NewTimer(wait.NextBackOff())
+		timer := time.NewTimer(wait.NextBackOff())
 		select {
 		case <-ctx.Done():
-			pause.Stop()
+			timer.Stop()
 			return
 		case <-m.lost:
 			wait.Reset()
-			pause.Stop()
-		case <-pause.C:
+			timer.Stop()
+		case <-timer.C:
 		}
 	}
 }
@@ -100,8 +102,8 @@ type joiner struct {
 // joinOnce tries some of the addresses that no member has. It reports whether an address
 // answered that did not answer the previous attempt.
 func (j *joiner) joinOnce(ctx context.Context) (found bool) {
-	configured, errs := j.members.config.configuredAddresses(ctx)
 	alive, lost := j.members.gossipAddresses()
+	configured, errs := j.members.config.configuredAddresses(ctx, len(alive))
 	try := append(sampleMissing(configured, alive), sampleMissing(lost, alive)...)
 	reached := map[string]bool{}
 	var mu sync.Mutex // guards reached and errs
@@ -156,10 +158,11 @@ func (j *joiner) logResult(ctx context.Context, joined bool, err error) {
 	}
 }
 
-// configuredAddresses returns the addresses of Config.Join and Config.ListAddresses.
-func (c Config) configuredAddresses(ctx context.Context) (all []string, errs []error) {
+// configuredAddresses returns the addresses of Config.Join and Config.ListAddresses. One member that finds a missing node
+// is enough, so the members of a large cluster take turns to read the list.
+func (c Config) configuredAddresses(ctx context.Context, members int) (all []string, errs []error) {
 	names := c.Join
-	if c.ListAddresses != nil {
+	if c.ListAddresses != nil && pause.IsTurn(members) {
 		rows, err := c.ListAddresses(ctx)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("reading the nodes from the database: %w", err))

@@ -35,7 +35,7 @@ func (s *Service) askAll(ctx context.Context, names []string) ([]answer, error) 
 	if err != nil {
 		return nil, err
 	}
-	strangers, _, err := s.findStrangers(ctx)
+	strangers, err := s.findStrangers(ctx)
 	if err != nil {
 		return nil, err
 	}

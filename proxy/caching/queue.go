@@ -168,7 +168,7 @@ func (s *Service) forgetQueued(gone []chunk.Object) {
 // neither in the queue nor in the cache for a moment. An image that doesn't fit in the caches
 // is never listed, so the wait is limited.
 func (s *Service) waitUntilListed(ctx context.Context, j registry.Job) error {
-	strangers, _, err := s.findStrangers(ctx)
+	strangers, err := s.findStrangers(ctx)
 	if err != nil {
 		return err
 	}

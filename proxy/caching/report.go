@@ -28,6 +28,7 @@ type reports struct {
 	objects            int                              // in the last list
 	cacheChanges       int64                            // Cache.Changes before the last list
 	isShared           bool                             // the last list is in the registry
+	nodes              int                              // in the registry, at the last search for strangers
 	last               time.Time
 	lastPurge          time.Time
 }
@@ -40,11 +41,11 @@ func (s *Service) report(ctx context.Context) (registry.Report, error) {
 		return registry.Report{}, err
 	}
 	s.pinsDue.Store(true)
-	strangers, wanted, err := s.findStrangers(ctx)
+	share, err := s.isListNeeded(ctx, requested || r.Reports != s.reports.requests)
 	if err != nil {
 		return registry.Report{}, err
 	}
-	share, purge := len(strangers) > 0 || wanted, requested || time.Since(s.reports.lastPurge) > purgeInterval
+	purge := requested || time.Since(s.reports.lastPurge) > purgeInterval
 	var objects []registry.CachedObject
 	// An idle node does not look at its cache, whose size would decide the CPU time.
 	changed := s.listDue.Swap(false) || r.Last != s.reports.removals || s.cfg.Cache.Changes() != s.reports.cacheChanges
@@ -69,6 +70,26 @@ func (s *Service) report(ctx context.Context) (registry.Report, error) {
 		}
 	}
 	return done, err
+}
+
+// isListNeeded reports whether a command or a stranger reads the list of this node from the registry. The answer needs a row for
+// each node, so the nodes of a large cluster take turns. A node that meets a stranger in its turn tells all others.
+func (s *Service) isListNeeded(ctx context.Context, isAsked bool) (bool, error) {
+	byTurn := !isAsked && !s.reports.isShared && s.cfg.Peers != nil
+	if byTurn && !s.isTurn(s.reports.nodes) {
+		return false, nil
+	}
+	all, wanted, err := s.cfg.Registry.CachingNodes(ctx)
+	if err != nil {
+		return false, err
+	}
+	s.reports.nodes = len(all)
+	hasStranger := slices.ContainsFunc(all, s.isStranger)
+	//mutate:false TestLargeClusterSharesListsWithNewStranger
+	if hasStranger && byTurn && !wanted {
+		err = s.cfg.Registry.RequestCacheLists(ctx, requestTime)
+	}
+	return hasStranger || wanted, err
 }
 
 // updateList lists the cached objects, and gives each one a counter of its reads. The list stays in the registry only while

@@ -16,13 +16,15 @@ import (
 // requestTime is the time for which the nodes save their lists after a request. For the next one, they only write the changes.
 const requestTime = 10 * time.Minute
 
-// findStrangers returns the other nodes that this node can't call. They can't call this node either. requested is true if a
-// command reads the lists.
-func (s *Service) findStrangers(ctx context.Context) (strangers []registry.CachingNode, requested bool, err error) {
-	all, requested, err := s.cfg.Registry.CachingNodes(ctx)
-	return slices.DeleteFunc(all, func(n registry.CachingNode) bool {
-		return n.ID == s.cfg.NodeID || n.AnswersCalls && s.cfg.Peers != nil
-	}), requested, err
+// findStrangers returns the nodes for which isStranger is true.
+func (s *Service) findStrangers(ctx context.Context) ([]registry.CachingNode, error) {
+	all, _, err := s.cfg.Registry.CachingNodes(ctx)
+	return slices.DeleteFunc(all, func(n registry.CachingNode) bool { return !s.isStranger(n) }), err
+}
+
+// isStranger reports whether n is another node that this node can't call. Such a node can't call this node either.
+func (s *Service) isStranger(n registry.CachingNode) bool {
+	return n.ID != s.cfg.NodeID && (!n.AnswersCalls || s.cfg.Peers == nil)
 }
 
 // saveList writes the differences between objects and the saved list of this node.

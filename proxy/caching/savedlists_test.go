@@ -62,6 +62,25 @@ func TestNodesWithoutClusterListEachOther(t *testing.T) {
 	}
 }
 
+func TestLargeClusterSharesListsWithNewStranger(t *testing.T) {
+	c := newTestCluster(t)
+	lucky, _ := c.add("1")
+	other, cache := c.add("2")
+	cache.objects[chunk.Object{Key: "k", Size: 5, Ref: c.newImage() + "/1"}] = []int{0}
+	report(t, lucky, other)
+	other.isTurn = func(int) bool { return false }
+	stranger, _ := c.add("3")
+	stranger.cfg.Peers = nil
+	report(t, stranger, other)
+	if n := c.savedObjects("2"); n != 0 {
+		t.Errorf("a node has read the list of nodes without its turn, and saved %d objects", n)
+	}
+	report(t, lucky, other)
+	if n := c.savedObjects("2"); n != 1 {
+		t.Errorf("the stranger finds %d objects", n)
+	}
+}
+
 func TestCommandWithoutNodeGetsCurrentList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t)

@@ -11,6 +11,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/operations"
 	"glimpse/registry"
+	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
@@ -72,7 +73,8 @@ type Service struct {
 	reads    sync.Map     // chunk.Key to *readCounter, for the objects that report has found in the cache
 	reports  reports      // used by the goroutine of report only
 
-	statisticsSaved time.Time // used by the same goroutine
+	statisticsSaved time.Time      // used by the same goroutine
+	isTurn          func(int) bool // pause.IsTurn
 
 	// An object was read or queued since the last list of the objects, or since the statistics were saved.
 	listDue, statisticsDue atomic.Bool
@@ -93,7 +95,7 @@ func New(c Config) *Service {
 	c.Interval = cmp.Or(c.Interval, defaultInterval)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	queued, _ := simplelru.NewLRU[string, chunk.Object](maxQueuedObjects, nil) // fails only for a size of 0
-	s := &Service{cfg: c, queued: queued, recent: map[string]time.Time{}}
+	s := &Service{cfg: c, queued: queued, recent: map[string]time.Time{}, isTurn: pause.IsTurn}
 	s.Caches = Caches{c.Registry, s.askAll}
 	s.reports = reports{saved: map[string]registry.CachedObject{}, lastPurge: time.Now()}
 	s.pinsDue.Store(true)

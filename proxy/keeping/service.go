@@ -49,7 +49,11 @@ type Service struct {
 	rules   atomic.Pointer[RuleSet]
 	missing atomic.Pointer[[]StoreStatus]
 	changed chan struct{} // receives a value when the rules change
-	turn    chan struct{} // its holder exchanges the rules with the database
+	turn    chan struct{} // its holder exchanges the rules with the database, and may use renewed
+	renewed time.Time     // of the last write of renew
+
+	recorders atomic.Int64   // nodes with a record, at the last exchange
+	isTurn    func(int) bool // pause.IsTurn
 
 	mu      sync.Mutex
 	credits map[string]int64 // bytes that this node has booked and not used yet, by site
@@ -61,6 +65,7 @@ func New(c Config) *Service {
 		c.Rules = nil
 	}
 	s := &Service{config: c, changed: make(chan struct{}, 1), turn: make(chan struct{}, 1), credits: map[string]int64{}}
+	s.isTurn = pause.IsTurn
 	s.rules.Store(NewRuleSet(c.Stores, c.Rules, nil))
 	s.missing.Store(new([]StoreStatus))
 	return s
@@ -93,24 +98,38 @@ func (s *Service) Wants(ctx context.Context, m image.Image, store string) (bool,
 	return slices.ContainsFunc(plans[0].Copies, isMissing), nil
 }
 
-// Exchange reads the rules of the other nodes, and writes those of this node if that is due.
-func (s *Service) Exchange(ctx context.Context) error {
+// beginExchange waits until no other goroutine exchanges the rules.
+func (s *Service) beginExchange(ctx context.Context) (end func(), err error) {
 	select {
 	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
+		return func() { <-s.turn }, nil
 	case <-ctx.Done():
-		return context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	}
+}
+
+func (s *Service) ownRecords() (own []registry.RuleRecord) {
+	for id, r := range s.config.Rules {
+		own = append(own, registry.RuleRecord{Node: s.config.NodeID, NodeZone: s.config.Zone, Store: id, Rules: encode(r)})
+	}
+	return own
+}
+
+// Exchange reads the rules of the other nodes, and writes those of this node if that is due.
+func (s *Service) Exchange(ctx context.Context) error {
+	end, err := s.beginExchange(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
 	records, err := s.config.Registry.RuleRecords(ctx)
 	if err != nil {
 		return err
 	}
-	c := s.config
-	var own, others, outdated []registry.RuleRecord
-	for id, r := range c.Rules {
-		own = append(own, registry.RuleRecord{Node: c.NodeID, NodeZone: c.Zone, Store: id, Rules: encode(r)})
-	}
+	c, own, recorders := s.config, s.ownRecords(), map[string]bool{}
+	var others, outdated []registry.RuleRecord
 	for _, r := range records {
+		recorders[r.Node] = true
 		current := func(o registry.RuleRecord) bool { o.Age = r.Age; return o == r && r.Age < renewAge }
 		switch i := slices.IndexFunc(own, current); {
 		case i >= 0:
@@ -121,6 +140,7 @@ func (s *Service) Exchange(ctx context.Context) error {
 			others = append(others, r)
 		}
 	}
+	s.recorders.Store(int64(len(recorders)))
 	rules := NewRuleSet(c.Stores, c.Rules, others)
 	if s.rules.Swap(rules).fingerprint() != rules.fingerprint() {
 		pause.Wake(s.changed)
@@ -142,38 +162,6 @@ func (s *Service) Exchange(ctx context.Context) error {
 func (s *Service) isOutdated(r registry.RuleRecord) bool {
 	replaced := r.NodeZone == s.config.Zone || s.config.Stores.ByID(r.Store) == nil // the operator has forgotten the store
 	return !s.config.Passive && (r.Age > forgetAge || r.Age > goneAge && replaced)
-}
-
-// Run reads the rules and the results of the keeper until ctx ends.
-func (s *Service) Run(ctx context.Context) {
-	every := interval
-	if s.config.Passive {
-		every = passiveInterval
-	}
-	for failed := false; ; {
-		err := s.Refresh(ctx)
-		if err != nil && !failed && ctx.Err() == nil {
-			s.config.Log.Log(ctx, registry.LogLevel(err), "could not exchange the rules of stores with the database", "error", err)
-		}
-		failed = err != nil
-		if pause.For(ctx, every) != nil {
-			return
-		}
-	}
-}
-
-// Refresh is Exchange, and also reads the results of the keeper. Without rules, it sends one statement.
-func (s *Service) Refresh(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, interval)
-	defer cancel()
-	if err := s.Exchange(ctx); err != nil || !s.HasRules() {
-		return err
-	}
-	st, err := s.loadState(ctx)
-	if err == nil {
-		s.missing.Store(&st.Missing)
-	}
-	return err
 }
 
 // Keeper returns the periodic service. It sleeps while no store has a rule.

@@ -32,3 +32,18 @@ func TestForReturnsCauseOfCancellation(t *testing.T) {
 		t.Errorf("after the duration: %v", err)
 	}
 }
+
+func TestFewNodesOfLargeClusterTakeTurn(t *testing.T) {
+	const rounds = 1000
+	for nodes, want := range map[int]int{1: 1, 3: 3, 50: turnTakers} {
+		turns := 0
+		for range rounds * nodes {
+			if IsTurn(nodes) {
+				turns++
+			}
+		}
+		if turns < rounds*want*2/3 || turns > rounds*want*3/2 {
+			t.Errorf("%d nodes took %d turns in %d rounds", nodes, turns, rounds)
+		}
+	}
+}

@@ -129,9 +129,9 @@ func (c *Comparison) Run(ctx context.Context) {
 			continue
 		case <-time.After(wait):
 		}
-		if soon > 0 || time.Since(compared) >= factsInterval || c.hasDifferences() {
+		if isUnsettled := soon > 0 || c.hasDifferences(); isUnsettled || time.Since(compared) >= factsInterval {
 			compared, soon = time.Now(), max(soon-1, 0)
-			c.compare(ctx, false)
+			c.compare(ctx, false, isUnsettled || pause.IsTurn(len(c.node.Members())))
 		} else {
 			r := c.ask(ctx, question{PathOnly: true})
 			c.note(ctx, &c.paths, r.pathProblems(), blockedTime)
@@ -146,9 +146,9 @@ func (c *Comparison) hasDifferences() bool {
 }
 
 // compare runs a whole round, and returns all that it has found.
-func (c *Comparison) compare(ctx context.Context, fresh bool) (round, []Problem) {
+func (c *Comparison) compare(ctx context.Context, fresh, withNodes bool) (round, []Problem) {
 	r := c.ask(ctx, question{Fresh: fresh})
-	c.readDatabase(ctx, &r)
+	c.readDatabase(ctx, &r, withNodes)
 	if ctx.Err() != nil {
 		return r, nil
 	}
@@ -229,9 +229,9 @@ func limit(all []Problem, most int) []Problem {
 // Check compares now, and returns the findings without a wait for their duration. It repeats a round with findings, because a
 // node that starts or stops, or an image that is deleted, can look like a difference for a moment.
 func (c *Comparison) Check(ctx context.Context) (found []Problem, notTested []string) {
-	r, found := c.compare(ctx, true)
+	r, found := c.compare(ctx, true, true)
 	if first := found; len(first) > 0 && pause.For(ctx, settleTime) == nil {
-		r, found = c.compare(ctx, true)
+		r, found = c.compare(ctx, true, true)
 		found = slices.DeleteFunc(found, func(p Problem) bool {
 			return !slices.ContainsFunc(first, func(o Problem) bool { return o.identity() == p.identity() })
 		})

@@ -84,7 +84,8 @@ func (c *Comparison) ask(ctx context.Context, q question) (r round) {
 }
 
 // readDatabase follows ask. So a node that was in its database when it answered is in this one too, if both are the same.
-func (c *Comparison) readDatabase(ctx context.Context, r *round) {
+// Without withNodes, the round finds neither a node on a copy of the database nor one outside the gossip.
+func (c *Comparison) readDatabase(ctx context.Context, r *round, withNodes bool) {
 	if c.node.Database == nil {
 		return
 	}
@@ -94,7 +95,8 @@ func (c *Comparison) readDatabase(ctx context.Context, r *round) {
 	now, err := c.node.Database.Now(ctx)
 	received := time.Now()
 	var rows []registry.NodeRow
-	if err == nil && c.node.InDatabase != nil {
+	withNodes = withNodes || len(r.former) > 0 // formerApart needs the rows in each round
+	if err == nil && c.node.InDatabase != nil && withNodes {
 		rows, err = c.node.Database.LiveNodes(ctx)
 	}
 	if err != nil {
@@ -106,7 +108,7 @@ func (c *Comparison) readDatabase(ctx context.Context, r *round) {
 	members := c.node.Members() // a node that has begun to stop since its answer removes its row
 	isMember := func(id string) bool { return slices.ContainsFunc(members, func(m Member) bool { return m.ID == id }) }
 	lacksRow := func(m Member) bool {
-		return !slices.ContainsFunc(rows, func(row registry.NodeRow) bool { return row.ID == m.ID && row.Epoch >= m.Epoch })
+		return withNodes && !slices.ContainsFunc(rows, func(row registry.NodeRow) bool { return row.ID == m.ID && row.Epoch >= m.Epoch })
 	}
 	r.formerApart = slices.ContainsFunc(r.former, lacksRow)
 	for _, n := range r.nodes {
