@@ -150,13 +150,14 @@ func (s *site) startWith(id string, reg registry.Registry, access func(backends.
 		Limits: image.DefaultLimits(), HashAlgo: "sha512", RequireFormatMatch: true, Certificates: &s.signer, NodeID: id,
 	})
 	testkit.Must(t, err)
-	n := &testNode{site: s, Service: New(Config{
+	c := Config{
 		Registry: reg, Operations: ops, Methods: []Method{GlanceDirect, WebDownload, CopyImage, GlanceDownload}, Fetcher: s.web, Remote: regions{s.web}, Plugins: s.plugins,
 		Limits: image.DefaultLimits(), NodeID: id, StageHost: "http://" + id, TaskOptions: TaskOptions{MaxParallel: 2, MaxParallelStores: 2}, LeaseRenew: 10 * time.Millisecond, Poll: 5 * time.Millisecond,
-	})}
-	if s.configure != nil {
-		s.configure(&n.cfg)
 	}
+	if s.configure != nil {
+		s.configure(&c)
+	}
+	n := &testNode{site: s, Service: New(c)}
 	cut, stop := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	var drain context.Context

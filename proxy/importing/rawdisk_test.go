@@ -117,6 +117,7 @@ func (r copyHooks) CompleteCopy(ctx context.Context, token, holder string, fn fu
 func TestLateCopyDoesNotPreventConversion(t *testing.T) {
 	s := newSite(t)
 	s.raw = "second"
+	s.configure = func(c *Config) { c.MaxParallel = 4 } // the late copy keeps its slot
 	var m image.Image
 	var repaired atomic.Bool
 	written, converting, ended := make(chan struct{}), make(chan struct{}), make(chan struct{})
