@@ -44,6 +44,16 @@ type Deleter interface {
 	AbortPublicName(ctx context.Context, store string, name PublicName) (complete bool, err error)
 }
 
+type bulkKey struct{}
+
+// WithBulkDeletion marks work that may delete many objects. Its deletions can share one search for other users of the objects.
+func WithBulkDeletion(ctx context.Context) context.Context {
+	return context.WithValue(ctx, bulkKey{}, true)
+}
+
+// IsBulkDeletion reports whether ctx comes from WithBulkDeletion.
+func IsBulkDeletion(ctx context.Context) bool { return ctx.Value(bulkKey{}) != nil }
+
 // Disposer is the only code that deletes the objects of ended uploads, as Uploads.ReapUpload decides.
 type Disposer struct {
 	Uploads Uploads
@@ -79,7 +89,8 @@ func (d Disposer) Dispose(ctx context.Context, up Upload) (gone bool, err error)
 	return true, d.Uploads.AbortUpload(ctx, up.Token, true)
 }
 
-// removeAtLocator removes what may permits at the locator. kept reports that a complete object stays.
+// removeAtLocator deletes the object at the locator of an upload. With AbortObject, it deletes only unfinished data, and kept
+// reports that a complete object stays.
 func (d Disposer) removeAtLocator(ctx context.Context, up Upload, may Disposal) (kept bool, err error) {
 	switch {
 	case up.Locator == "": // nothing was written

@@ -34,6 +34,7 @@ func (r *Reaper) RunOnce(ctx context.Context) (Report, error) {
 	if err := r.Uploads.CheckMember(ctx); err != nil && !errors.Is(err, ErrTrial) { // a trial still ends expired uploads
 		return Report{}, fmt.Errorf("reaper: %w", err)
 	}
+	ctx = WithBulkDeletion(ctx)
 	p := reapPass{Reaper: r, seen: map[string]bool{}, failing: map[string]int{}}
 	for len(p.seen) < reapLimit {
 		// The query returns uploads that this run has kept again, before the others.

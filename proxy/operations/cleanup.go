@@ -195,6 +195,7 @@ func (s *Service) Scrub(ctx context.Context, age time.Duration) (r registry.Repo
 	if err := s.cfg.Registry.CheckMember(ctx); err != nil {
 		return r, err
 	}
+	ctx = registry.WithBulkDeletion(ctx)
 	var delayed []string
 	if s.cfg.DelayedDelete {
 		if delayed, err = s.cfg.Registry.PendingDeletes(ctx, age, scrubMost); err != nil {

@@ -45,6 +45,7 @@ func (s *Service) dispose(ctx context.Context, up registry.Upload) error {
 func (s *Service) DisposeHere(ctx context.Context, up registry.Upload) error {
 	access := s.origin.Reach()
 	access.Stores = []string{up.Store}
+	ctx = registry.WithBulkDeletion(ctx) // the other node may be a scrubber
 	_, err := registry.Disposer{Uploads: s.cfg.Registry, Deleter: s, Access: access}.Dispose(ctx, up)
 	return err
 }

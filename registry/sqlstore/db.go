@@ -84,6 +84,7 @@ type DB struct {
 	diskNames    *diskNames
 	holds        holdQueue
 	quotaRoom    quotaRoom
+	scans        sharedScans
 	waits        io.Writer // see ReportWaitsTo
 
 	user              atomic.Pointer[user]
@@ -107,7 +108,7 @@ func Open(ctx context.Context, cfg Config) (*DB, error) {
 		return nil, err
 	}
 	db := &DB{config: cfg.withDefaults(), address: at, dialect: d, urlCipher: urls, opened: time.Now(), limits: defaultLimits, diskNames: newDiskNames()}
-	db.pauses = defaultPauses
+	db.pauses, db.scans.turn = defaultPauses, make(chan struct{}, 1)
 	if err := db.connect(); err != nil {
 		return nil, err
 	}

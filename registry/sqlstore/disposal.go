@@ -29,6 +29,9 @@ const (
 
 // ReapUpload ends an expired upload and decides about its object. An upload without a locator has written no data.
 func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Disposal, err error) {
+	if err := db.prepareScan(ctx); err != nil {
+		return registry.KeepObject, err
+	}
 	err = db.withLockedUpload(ctx, "reap upload", token, func(w *writer, a lockedUpload, old *record) error {
 		may = registry.KeepObject
 		refusal := w.checkDeleter()
@@ -157,8 +160,8 @@ func (a lockedUpload) hasGlanceName() bool {
 
 // wasRemoved reports whether an image certainly no longer needs the object at this URL.
 func (w *writer) wasRemoved(at image.Secret) (bool, error) {
-	where := w.db.possibleURLs("value", at)
-	texts, err := queryStrings(w.ctx, w, "SELECT value FROM image_locations WHERE deleted = 1 AND status <> 'pending_delete' AND "+where.sql, where.args...)
+	where := w.possibleRows(at)
+	texts, err := queryStrings(w.ctx, w, "SELECT l.value FROM image_locations l WHERE NOT "+usedLocations+" AND "+where.sql, where.args...)
 	return slices.ContainsFunc(texts, func(text string) bool { return w.db.urlCipher.decrypt(text) == at }), err
 }
 

@@ -100,6 +100,9 @@ func (db *DB) UploadNode(ctx context.Context, imageID string) (node string, err 
 
 // IsReferenced reports whether any image may need the object at this location.
 func (db *DB) IsReferenced(ctx context.Context, at image.Location) (is bool, err error) {
+	if err := db.prepareScan(ctx); err != nil {
+		return false, err
+	}
 	err = db.write(ctx, "location named", func(w *writer) (err error) {
 		is, err = w.isReferenced(at)
 		return err
@@ -123,7 +126,7 @@ func (w *writer) isReferenced(at image.Location) (bool, error) {
 
 // hasLocation reports whether a location that may have the same object matches the condition.
 func (w *writer) hasLocation(at image.Location, which clause) (bool, error) {
-	where := conditions{which, w.db.possibleURLs("l.value", at.URL)}.join() // most rows can be of deleted images
+	where := conditions{which, w.possibleRows(at.URL)}.join() // most rows can be of deleted images
 	for c, err := range readRows(w.ctx, w, "SELECT l.value, l.meta_data, l.image_id FROM image_locations l LEFT JOIN images i ON i.id = l.image_id WHERE "+where.sql, where.args...) {
 		if err != nil {
 			return false, err
@@ -141,12 +144,12 @@ func (w *writer) hasLocation(at image.Location, which clause) (bool, error) {
 	return false, nil
 }
 
-// possibleURLs selects all texts that may be a URL of the object, for the caller to decrypt and compare. Most contain
-// the key as it is. The search reads all locations, so it compares bytes, not characters.
-func (db *DB) possibleURLs(column string, url image.Secret) clause {
-	column = db.dialect.textBytes(column)
-	return clause{
-		"(INSTR(" + column + ", ?) > 0 OR INSTR(" + column + ", '://') = 0 OR INSTR(" + column + ", '%') > 0 AND SUBSTR(" + column + ", 1, 4) IN ('file', 'rbd:'))",
+// possibleRows selects all locations l that may have a URL of the object, for the caller to decrypt and compare. Most contain
+// the key as it is. The search may read all locations, so it compares bytes, not characters.
+func (w *writer) possibleRows(url image.Secret) clause {
+	text := w.db.dialect.textBytes("l.value")
+	return conditions{w.scannedRows(url), {
+		"(INSTR(" + text + ", ?) > 0 OR INSTR(" + text + ", '://') = 0 OR INSTR(" + text + ", '%') > 0 AND SUBSTR(" + text + ", 1, 4) IN ('file', 'rbd:'))",
 		[]any{image.ParseObject(url).Key},
-	}
+	}}.join()
 }
