@@ -11,10 +11,19 @@ import (
 )
 
 // DatabaseOutage is in an Unavailable error if the database does not answer. The operation may have succeeded.
-type DatabaseOutage struct{ Err error }
+type DatabaseOutage struct {
+	Err      error
+	ReadOnly bool // the server answers, and has refused a write
+}
 
 func (o *DatabaseOutage) Error() string { return o.Err.Error() }
 func (o *DatabaseOutage) Unwrap() error { return o.Err }
+
+// IsReadOnly reports whether a write has failed because the database server is read-only.
+func IsReadOnly(err error) bool {
+	outage, ok := errors.AsType[*DatabaseOutage](err)
+	return ok && outage.ReadOnly
+}
 
 // maxOutagePause is the longest time between two calls of fn in OutlastOutage.
 const maxOutagePause = time.Second

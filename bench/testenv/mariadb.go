@@ -38,7 +38,11 @@ func MariaDBCertificate(t testing.TB) string {
 // the pause.
 func PauseMariaDB(t testing.TB) (resume func()) {
 	t.Helper()
-	s := mariaDB(t)
+	return mariaDB(t).pause(t)
+}
+
+func (s *sqlServer) pause(t testing.TB) (resume func()) {
+	t.Helper()
 	check(t, s.p.cmd.Process.Signal(syscall.SIGSTOP))
 	resume = sync.OnceFunc(func() { _ = s.p.cmd.Process.Signal(syscall.SIGCONT) })
 	t.Cleanup(resume)

@@ -49,6 +49,22 @@ func (s *MySQLServer) Exec(t testing.TB, statements ...string) {
 	}
 }
 
+// Number returns the result of a query, which runs as root.
+func (s *MySQLServer) Number(t testing.TB, query string) int {
+	t.Helper()
+	text, err := s.server.value(query)
+	check(t, err)
+	n, err := strconv.Atoi(text)
+	check(t, err)
+	return n
+}
+
+// Pause simulates a server that hangs or is cut off, until resume is called.
+func (s *MySQLServer) Pause(t testing.TB) (resume func()) {
+	t.Helper()
+	return s.server.pause(t)
+}
+
 // Socket returns the path of the server's Unix socket.
 func (s *MySQLServer) Socket() string { return s.server.socket() }
 

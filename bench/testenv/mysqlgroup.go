@@ -82,13 +82,14 @@ func (g *MySQLGroup) Database(t testing.TB) (dsns []string) {
 	return dsns
 }
 
-// SwitchTo makes a server the primary, as an operator does before maintenance.
+// SwitchTo makes a server the primary, as an operator does before maintenance. The former primary refuses new transactions, and
+// waits for the open ones.
 func (g *MySQLGroup) SwitchTo(t testing.TB, i int) {
 	t.Helper()
 	s := g.Servers[i].server
 	id, err := s.value("SELECT @@server_uuid")
 	check(t, err)
-	_, err = s.value("SELECT group_replication_set_as_primary('" + id + "')")
+	_, err = s.value("SELECT group_replication_set_as_primary('" + id + "', 3600)")
 	check(t, err)
 }
 

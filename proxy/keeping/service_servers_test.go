@@ -14,14 +14,8 @@ import (
 	"glimpse/registry/sqlstore"
 )
 
-func newMariaDBFixture(t *testing.T) fixture {
-	f, _ := openMariaDB(t)
-	return f
-}
-
-// openMariaDB also returns the connections of another program.
-func openMariaDB(t *testing.T) (fixture, *sql.DB) {
-	dsn := testenv.MariaDB(t)
+// openServer also returns the connections of another program.
+func openServer(t *testing.T, dsn string) (fixture, *sql.DB) {
 	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: dsn})
 	testkit.Must(t, err)
 	t.Cleanup(func() { db.Close() })
@@ -39,12 +33,17 @@ func openMariaDB(t *testing.T) (fixture, *sql.DB) {
 	}}, other
 }
 
-func TestRulesOnMariaDB(t *testing.T) {
-	testKeeperFindsChanges(newMariaDBFixture(t))
-	testRemovalsOfImports(newMariaDBFixture(t))
-	testStatus(newMariaDBFixture(t))
+func TestRulesOnMariaDB(t *testing.T) { testRulesOnServer(t, testenv.MariaDB) }
 
-	f := newMariaDBFixture(t)
+func TestRulesOnMySQL(t *testing.T) { testRulesOnServer(t, testenv.MySQL) }
+
+func testRulesOnServer(t *testing.T, newDatabase func(testing.TB) string) {
+	open := func() fixture { f, _ := openServer(t, newDatabase(t)); return f }
+	testKeeperFindsChanges(open())
+	testRemovalsOfImports(open())
+	testStatus(open())
+
+	f := open()
 	f.node("n1", "west", map[string]StoreRules{"site": {Rules: []image.Rule{{Name: "🐧 ä*"}}}})
 	if got := f.node("n2", "east", nil).rules.Load().byID["site"].Rules; len(got) != 1 || got[0].Name != "🐧 ä*" {
 		t.Errorf("another node has read %+v", got)
@@ -57,7 +56,7 @@ func TestRulesOnMariaDB(t *testing.T) {
 }
 
 func TestIdleKeeperReadsNoRowForEachImage(t *testing.T) {
-	f, db := openMariaDB(t)
+	f, db := openServer(t, testenv.MariaDB(t))
 	const old, from = "'2020-01-01 00:00:00'", " FROM seq_1_to_600"
 	f.exec("SET GLOBAL userstat = 1",
 		"INSERT INTO images (id, size, status, visibility, min_disk, min_ram, protected, os_hidden, created_at, updated_at, deleted)"+

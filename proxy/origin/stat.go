@@ -38,7 +38,7 @@ func (s *Source) statFirst(ctx context.Context, m image.Image, l image.Location,
 		case err != nil:
 			return registry.Pin{}, UserError(err)
 		case ok:
-			return s.cfg.Registry.SavePin(ctx, registry.Pin{LocationID: l.ID, Size: o.Size, Validator: o.Validator, Identity: l.Identity(m.ID)})
+			return s.savePin(ctx, registry.Pin{LocationID: l.ID, Size: o.Size, Validator: o.Validator, Identity: l.Identity(m.ID)})
 		}
 		return s.statHere(ctx, m.ID, l, st, b)
 	})
@@ -58,8 +58,18 @@ func (s *Source) statHere(ctx context.Context, imageID string, l image.Location,
 			}
 			return registry.Pin{}, err
 		}
-		return s.cfg.Registry.SavePin(ctx, registry.Pin{LocationID: l.ID, Size: info.Size, Validator: info.Validator, Identity: l.Identity(imageID)})
+		return s.savePin(ctx, registry.Pin{LocationID: l.ID, Size: info.Size, Validator: info.Validator, Identity: l.Identity(imageID)})
 	})
+}
+
+// savePin lets downloads work on a read-only database. The location then stays without a pin, as before its first read. Cached
+// data still has the size and the validator in its key.
+func (s *Source) savePin(ctx context.Context, p registry.Pin) (registry.Pin, error) {
+	stored, err := s.cfg.Registry.SavePin(ctx, p)
+	if registry.IsReadOnly(err) {
+		return p, nil
+	}
+	return stored, err
 }
 
 // shareCall runs fn once for all callers with a key, until limit or Close, even if the first caller leaves.

@@ -3,7 +3,6 @@ package sqlstore
 import (
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"errors"
 	"slices"
 	"time"
@@ -83,7 +82,7 @@ func (a *Access) tryWrites(ctx context.Context, conn *sql.Conn) error {
 		} {
 			_, err := tx.ExecContext(ctx, s.text+" WHERE 1 = 0")
 			switch e, _ := errors.AsType[*mysql.MySQLError](err); {
-			case errors.Is(err, driver.ErrBadConn): // the driver's answer to a read-only server; a lost answer is ErrInvalidConn
+			case e != nil && classifyMySQLError(e.Number) == readOnly:
 				a.ReadOnly = true
 				return nil
 			case e != nil && slices.Contains(accessDenied, e.Number):

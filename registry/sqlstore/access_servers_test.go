@@ -9,7 +9,11 @@ import (
 )
 
 func TestCheckAccessNamesLimitOfFullServer(t *testing.T) {
-	dsn, _ := limitedServer(t, 1)
+	runOnServers(t, testCheckAccessNamesLimitOfFullServer)
+}
+
+func testCheckAccessNamesLimitOfFullServer(t *testing.T, url string) {
+	dsn, _ := limitedServer(t, url, 1)
 	db := openDB(t, Config{URL: dsn})
 	only, err := db.pool.Conn(t.Context())
 	testkit.Must(t, err)

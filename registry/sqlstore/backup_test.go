@@ -14,7 +14,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/klauspost/compress/zstd"
 
-	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -82,7 +81,7 @@ func TestBackupsMoveBetweenEngines(t *testing.T) {
 	open := func(t *testing.T, url string) *DB {
 		return openDB(t, Config{URL: url, EncryptionKey: key, EventTargets: eventTargets})
 	}
-	for _, from := range testenv.Engines() {
+	for _, from := range engineNames() {
 		old := open(t, engines[from](t))
 		testkit.Must(t, old.Sync(t.Context()))
 		fillTables(t, old)
@@ -91,7 +90,7 @@ func TestBackupsMoveBetweenEngines(t *testing.T) {
 		// The restored database remembers that other nodes know its images, and that the stores may have newer objects.
 		restored := slices.Sorted(slices.Values(append(slices.Clone(want),
 			`{glimpse_members [node confirmed since]} ["restored" "0" "0"]`, `{glimpse_setting [name value]} ["restored" "true"]`)))
-		for _, to := range testenv.Engines() {
+		for _, to := range engineNames() {
 			t.Run(strings.Join(slices.Compact([]string{from, to}), " to "), func(t *testing.T) {
 				db := open(t, engines[to](t))
 				r, err := db.Restore(t.Context(), bytes.NewReader(file), false)

@@ -14,7 +14,10 @@ import (
 // Two transactions on different servers read the same jobs, and write different rows. One of them must see the result of the
 // other. Otherwise a task could begin to wait for a job that has just ended.
 func TestImportsChangeOneAfterTheOtherOnGalera(t *testing.T) {
-	dsns := testenv.Galera(t).Database(t)
+	testImportsChangeOneAfterTheOther(t, testenv.Galera(t).Database(t))
+}
+
+func testImportsChangeOneAfterTheOther(t *testing.T, dsns []string) {
 	servers := map[string]*DB{"a": openSyncedDB(t, Config{URL: dsns[0]}), "b": openDB(t, Config{URL: dsns[1]})}
 	for range 20 {
 		m := createImage(t, servers["a"], newQueuedImage())

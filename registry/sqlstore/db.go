@@ -139,11 +139,13 @@ func (db *DB) connect() (err error) {
 		return err
 	}
 	m := newServerMonitor(db.config.Log)
-	probe, err := db.dialect.open(db.address, m.dialProbe, false)
+	at := db.address
+	at.monitor = m
+	probe, err := db.dialect.open(at, m.dialProbe, false)
 	if err != nil {
 		return err
 	}
-	if db.pool, err = db.dialect.open(db.address, m.dial, false); err != nil {
+	if db.pool, err = db.dialect.open(at, m.dial, false); err != nil {
 		return errors.Join(err, probe.Close())
 	}
 	db.config.configurePool(db.pool)
@@ -161,6 +163,19 @@ func (db *DB) Reachable() (reachable bool, since time.Time) {
 		return true, db.opened
 	}
 	return db.monitor.state()
+}
+
+// ReadOnly reports whether the server refuses writes because it is read-only, and since when.
+func (db *DB) ReadOnly() (readOnly bool, since time.Time) {
+	if db.monitor == nil {
+		return false, db.opened
+	}
+	return db.monitor.writes.state()
+}
+
+// LacksQuorum reports whether the database is unreachable because the server can't work with the other servers of its group.
+func (db *DB) LacksQuorum() bool {
+	return db.monitor != nil && errors.Is(db.monitor.cause(), errNoQuorum)
 }
 
 // Ping returns an error if the database does not answer.

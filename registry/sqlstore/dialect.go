@@ -63,4 +63,5 @@ const (
 	invalidValue            // the column can't store the value
 	unavailable             // the database does not answer or can't work
 	diskFull                // the database can't write, but reads still work
+	readOnly                // the server refuses writes, as a former primary does
 )

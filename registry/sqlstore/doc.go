@@ -2,7 +2,7 @@
 // own tables, so a Glance can run on the same database at the same time, or later. Glimpse
 // adds tables with the prefix glimpse_. They have no foreign keys to Glance's tables, so
 // Glance can purge its rows. RemoveSchema removes them. The differences between the engines
-// are in mysql.go and sqlite.go.
+// are in mysql*.go and sqlite.go.
 //
 // A write locks the row of the image, reads the record, calls the caller's function, and
 // writes only the differences. A record is read with one statement, so its parts always fit

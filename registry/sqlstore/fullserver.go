@@ -4,23 +4,16 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
-	"errors"
-	"slices"
 	"sync"
 	"time"
 
 	"glimpse/registry/pause"
-
-	"github.com/go-sql-driver/mysql"
 )
 
 // tooManyConnections are the errors of a server that accepts no further connection, at all or of this user.
 var tooManyConnections = []uint16{1040, 1203, 1226}
 
-func isServerFull(err error) bool {
-	var e *mysql.MySQLError
-	return errors.As(err, &e) && slices.Contains(tooManyConnections, e.Number)
-}
+func isServerFull(err error) bool { return hasNumber(err, tooManyConnections...) }
 
 // sharingConnector adapts the pool to a server with too few connections for all nodes. Requests then wait for those
 // of their node. Each new connection that the server accepts allows another one. A node without any waits until others

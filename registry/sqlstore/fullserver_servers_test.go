@@ -9,13 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"glimpse/bench/testenv"
 	"glimpse/registry/image"
 )
 
 // limitedServer returns the URL of a server that allows most connections, and a function that counts them.
-func limitedServer(t *testing.T, most int) (dsn string, count func() int) {
-	dsn = testenv.MariaDB(t)
+func limitedServer(t *testing.T, dsn string, most int) (limited string, count func() int) {
 	admin := openSyncedDB(t, Config{URL: dsn})
 	u, err := url.Parse(dsn)
 	if err != nil {
@@ -41,7 +39,11 @@ func limitedServer(t *testing.T, most int) (dsn string, count func() int) {
 
 // The server allows fewer connections than the node may open.
 func TestRequestsShareConnectionsOfFullServer(t *testing.T) {
-	dsn, _ := limitedServer(t, 3)
+	runOnServers(t, testRequestsShareConnectionsOfFullServer)
+}
+
+func testRequestsShareConnectionsOfFullServer(t *testing.T, url string) {
+	dsn, _ := limitedServer(t, url, 3)
 	db := openDB(t, Config{URL: dsn})
 	var requests sync.WaitGroup
 	for range 50 {
@@ -60,8 +62,10 @@ func TestRequestsShareConnectionsOfFullServer(t *testing.T) {
 }
 
 // 100 nodes must fit into the 151 connections that MariaDB allows by default.
-func TestIdleNodeNeedsOneConnection(t *testing.T) {
-	dsn, count := limitedServer(t, 5)
+func TestIdleNodeNeedsOneConnection(t *testing.T) { runOnServers(t, testIdleNodeNeedsOneConnection) }
+
+func testIdleNodeNeedsOneConnection(t *testing.T, url string) {
+	dsn, count := limitedServer(t, url, 5)
 	db := openDB(t, Config{URL: dsn})
 	var requests sync.WaitGroup
 	for range 4 {
@@ -80,8 +84,10 @@ func TestIdleNodeNeedsOneConnection(t *testing.T) {
 	}
 }
 
-func TestNodeWaitsForFirstConnection(t *testing.T) {
-	dsn, _ := limitedServer(t, 1)
+func TestNodeWaitsForFirstConnection(t *testing.T) { runOnServers(t, testNodeWaitsForFirstConnection) }
+
+func testNodeWaitsForFirstConnection(t *testing.T, url string) {
+	dsn, _ := limitedServer(t, url, 1)
 	other := openDB(t, Config{URL: dsn})
 	closed := make(chan error, 1)
 	time.AfterFunc(100*time.Millisecond, func() { closed <- other.Close() })

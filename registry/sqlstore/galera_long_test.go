@@ -19,9 +19,16 @@ import (
 // Each operation uses another server of a Galera cluster than the one before. Every write
 // must be visible immediately, and conflicting transactions must be repeated.
 func TestConformanceOnGalera(t *testing.T) {
-	cluster := testenv.Galera(t)
+	testConformanceOnServers(t, testenv.Galera(t).Database)
+}
+
+func TestConformanceOnSeveralPrimaries(t *testing.T) {
+	testConformanceOnServers(t, testenv.StartMySQLGroup(t, testenv.SeveralPrimaries, "--group-replication-member-expel-timeout=3600").Database)
+}
+
+func testConformanceOnServers(t *testing.T, newDatabase func(testing.TB) []string) {
 	testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
-		db := openSyncedDB(t, Config{URL: startRotatingProxy(t, cluster.Database(t)), UploadLease: lease, EventTargets: eventTargets})
+		db := openSyncedDB(t, Config{URL: startRotatingProxy(t, newDatabase(t)), UploadLease: lease, EventTargets: eventTargets})
 		db.pool.SetMaxIdleConns(-1) // a new connection for each operation
 		return db
 	})

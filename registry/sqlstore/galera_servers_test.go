@@ -17,7 +17,10 @@ import (
 // Another node takes over a service, on another server, between the check of the lease and the
 // commit.
 func TestFormerLeaseCannotCommitOnGalera(t *testing.T) {
-	dsns := testenv.Galera(t).Database(t)
+	testFormerLeaseCannotCommit(t, testenv.Galera(t).Database(t))
+}
+
+func testFormerLeaseCannotCommit(t *testing.T, dsns []string) {
 	one, two := openSyncedDB(t, Config{URL: dsns[0]}), openDB(t, Config{URL: dsns[1]})
 	if _, err := one.Create(t.Context(), image.Image{ID: "i", Status: image.Queued, Visibility: image.Private}); err != nil {
 		t.Fatal(err)
@@ -60,7 +63,10 @@ func (h deletionHook) ImageChanged(_ *image.Image, after image.Image) []registry
 
 // A host holds the image on another server, after the deletion has found no holds.
 func TestHoldOnOtherServerKeepsDataOnGalera(t *testing.T) {
-	dsns := testenv.Galera(t).Database(t)
+	testHoldOnOtherServerKeepsData(t, testenv.Galera(t).Database(t))
+}
+
+func testHoldOnOtherServerKeepsData(t *testing.T, dsns []string) {
 	two := openSyncedDB(t, Config{URL: dsns[1]})
 	calls := 0
 	one := openDB(t, Config{URL: dsns[0], Events: deletionHook{fn: func() {
@@ -84,7 +90,10 @@ func TestHoldOnOtherServerKeepsDataOnGalera(t *testing.T) {
 // A hold on one server and the removal of the data on another one, at the same time. Either the hold fails or the data
 // stays.
 func TestHoldDuringRemovalKeepsDataOnGalera(t *testing.T) {
-	dsns := testenv.Galera(t).Database(t)
+	testHoldDuringRemovalKeepsData(t, testenv.Galera(t).Database(t))
+}
+
+func testHoldDuringRemovalKeepsData(t *testing.T, dsns []string) {
 	one, two := openSyncedDB(t, Config{URL: dsns[0]}), openDB(t, Config{URL: dsns[1]})
 	format := "raw"
 	for i := range 20 {

@@ -9,16 +9,17 @@ import (
 	"testing"
 	"time"
 
-	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 )
 
 // Many hosts place holds while another transaction has locked the image. Two transactions are enough for them.
-func TestHostsPlaceHoldsTogether(t *testing.T) {
+func TestHostsPlaceHoldsTogether(t *testing.T) { runOnServers(t, testHostsPlaceHoldsTogether) }
+
+func testHostsPlaceHoldsTogether(t *testing.T, url string) {
 	const hosts = 100
 	var transactions atomic.Int32
-	db := openSyncedDB(t, Config{URL: testenv.MariaDB(t), Observe: func(op string, _ time.Duration) {
+	db := openSyncedDB(t, Config{URL: url, Observe: func(op string, _ time.Duration) {
 		if op == "hold image" {
 			transactions.Add(1)
 		}

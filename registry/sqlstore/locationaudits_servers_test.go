@@ -6,12 +6,15 @@ import (
 	"testing"
 	"time"
 
-	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 )
 
 func TestScheduleOfAuditsReadsOnlyNewLocations(t *testing.T) {
-	db := openSyncedDB(t, Config{URL: testenv.MariaDB(t)})
+	runOnServers(t, testScheduleOfAuditsReadsOnlyNewLocations)
+}
+
+func testScheduleOfAuditsReadsOnlyNewLocations(t *testing.T, url string) {
+	db := openSyncedDB(t, Config{URL: url})
 	addImages(t, db, 2000)
 	addLocations := func(images string) {
 		t.Helper()

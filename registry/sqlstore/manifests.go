@@ -131,6 +131,10 @@ func (db *DB) InitSetting(ctx context.Context, name, value string) (stored strin
 	if err := cmp.Or(registry.CheckText("Setting", name, 255), registry.CheckText("Setting", value, 65535)); err != nil {
 		return "", err
 	}
+	// A read is enough for all but the first node, also on a read-only server.
+	if stored, err = db.GetSetting(ctx, name); stored != "" || err != nil {
+		return stored, err
+	}
 	err = db.write(ctx, "setting", func(w *writer) error {
 		w.exec(db.dialect.insertIgnore()+" glimpse_setting (name, value) VALUES (?, ?)", name, value)
 		stored = w.value("SELECT value FROM glimpse_setting WHERE name = ?", name).String

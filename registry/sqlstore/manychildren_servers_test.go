@@ -7,25 +7,22 @@ import (
 	"slices"
 	"testing"
 
-	"glimpse/bench/testenv"
 	"glimpse/registry/image"
 )
 
 // An image can have thousands of tags and members. Another one costs the database as many reads as the first ones.
 func TestCostOfTagsAndMembersDoesNotGrow(t *testing.T) {
-	db := openSyncedDB(t, Config{URL: testenv.MariaDB(t)})
+	runOnServers(t, testCostOfTagsAndMembersDoesNotGrow)
+}
+
+func testCostOfTagsAndMembersDoesNotGrow(t *testing.T, url string) {
+	db := openSyncedDB(t, Config{URL: url})
 	db.pool.SetMaxOpenConns(1) // the counters belong to a connection
 	m, err := db.Create(t.Context(), image.Image{ID: "4a5f2c1e-0000-4000-8000-000000000001", Status: image.Queued, Visibility: image.Shared})
 	if err != nil {
 		t.Fatal(err)
 	}
-	countReads := func() (n int) {
-		if err := db.pool.QueryRowContext(t.Context(), "SELECT CAST(SUM(variable_value) AS INT) FROM information_schema.session_status"+
-			" WHERE variable_name IN ('Handler_read_key', 'Handler_read_next', 'Handler_read_prev', 'Handler_read_first')").Scan(&n); err != nil {
-			t.Fatal(err)
-		}
-		return n
-	}
+	const byIndex = "HANDLER_READ_(KEY|NEXT|PREV|FIRST)"
 	for kind, add := range map[string]func(name string) error{
 		"members": func(name string) error {
 			_, err := db.AddMember(t.Context(), m.ID, name, -1)
@@ -44,11 +41,11 @@ func TestCostOfTagsAndMembersDoesNotGrow(t *testing.T) {
 	} {
 		var reads []int
 		for i := range 200 {
-			before := countReads()
+			before := sumStatus(t, db, byIndex)
 			if err := add(fmt.Sprint("name ", i)); err != nil {
 				t.Fatal(err)
 			}
-			reads = append(reads, countReads()-before)
+			reads = append(reads, sumStatus(t, db, byIndex)-before)
 		}
 		if first, last := slices.Max(reads[:5]), slices.Max(reads[195:]); last > first {
 			t.Errorf("%s: the database reads %d rows for one of the first, and %d for one of the last", kind, first, last)

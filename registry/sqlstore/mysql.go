@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
-	"database/sql/driver"
 	"embed"
 	"errors"
 	"io"
 	"io/fs"
-	"net"
 	"path"
 	"strings"
 	"time"
@@ -47,7 +45,7 @@ func (mysqlDialect) open(a address, dial dialFunc, patient bool) (*sql.DB, error
 	cfg.ParseTime = patient    // the schema lock of goose needs it; other code reads times as text
 	cfg.ClientFoundRows = true // RowsAffected then counts matched rows
 	cfg.InterpolateParams = true
-	cfg.RejectReadOnly = true
+	cfg.RejectReadOnly = false // see session
 	cfg.MultiStatements = false
 	cfg.Timeout = 5 * time.Second
 	cfg.DialFunc = dial
@@ -71,7 +69,11 @@ func (mysqlDialect) open(a address, dial dialFunc, patient bool) (*sql.DB, error
 	if err != nil {
 		return nil, errURL
 	}
-	sharing := &sharingConnector{Connector: setupConnector{causalConnector{c}, a.setup}}
+	//mutate:true TestTLSWithPrivateCA
+	if a.triesTLS {
+		c = &optionalTLS{Connector: c, config: cfg}
+	}
+	sharing := &sharingConnector{Connector: setupConnector{sessionConnector{c, a.monitor}, a.setup}}
 	sharing.pool = sql.OpenDB(sharing)
 	return sharing.pool, nil
 }
@@ -96,46 +98,6 @@ func (mysqlDialect) formatTime(t time.Time) string { return t.UTC().Format("2006
 func (mysqlDialect) textBytes(column string) string { return "CAST(" + column + " AS BINARY)" }
 
 func (mysqlDialect) normalizeID(id string) string { return strings.ToLower(id) }
-
-func (mysqlDialect) classifyError(err error) errorClass {
-	var e *mysql.MySQLError
-	var n net.Error
-	switch {
-	case errors.As(err, &e):
-		return classifyMySQLError(e.Number)
-	case errors.Is(err, driver.ErrBadConn), errors.Is(err, mysql.ErrInvalidConn), errors.Is(err, sql.ErrConnDone), errors.Is(err, errServerSilent), errors.As(err, &n):
-		return unavailable
-	}
-	return otherError
-}
-
-// classifyMySQLError classifies the error numbers of a server or of a proxy in front of it.
-func classifyMySQLError(number uint16) errorClass {
-	switch number {
-	case 1213, 1205, 1020, 3101: // deadlock (Galera: certification), lock wait, record changed, certification of Group Replication
-		return retryable
-	case 1062, 1586:
-		return duplicateKey
-	case 1366, 1406, 1264, 1265: // not in the character set, too long, out of range, truncated
-		return invalidValue
-	case 1021, 1114: // of the server, of a table or of the temporary tables
-		return diskFull
-	case 1040, 1129, 1203, 1226, 1637, // too many connections or transactions
-		1042, 1044, 1045, 1049, 1130, // the server refuses the connection
-		1053, 1158, 1159, 1160, 1161, 1927, 3032, 3168, 4031, // the server or the connection ends
-		1047, 1180, 3100, // no quorum in a Galera cluster or in Group Replication
-		1290, 1792, 1836, 1874, // read-only, for example after a failover
-		1317, 1969, 3024, // killed, too slow
-		9001, 9002, 9004: // ProxySQL has no server for the statement
-		return unavailable
-	}
-	// These are numbers of clients, so they come from a proxy: it has lost its connection to the server.
-	//mutate:false TestOutageBehindProxy
-	if number >= 2000 && number < 3000 {
-		return unavailable
-	}
-	return otherError
-}
 
 func (mysqlDialect) gooseDialect() goose.Dialect { return goose.DialectMySQL }
 
@@ -193,27 +155,6 @@ func (mysqlDialect) keepOrder() string { return "STRAIGHT_JOIN " }
 
 func (mysqlDialect) dropIndex(table, index string) string {
 	return "DROP INDEX " + index + " ON " + table
-}
-
-// noSuchVariable is error 1193 of MySQL.
-const noSuchVariable = 1193
-
-// causalConnector opens sessions with causal reads. In a Galera cluster, they wait for earlier commits on other
-// servers. Otherwise a node could read the old record after a write was announced. Other servers ignore or lack the
-// variable.
-type causalConnector struct{ driver.Connector }
-
-func (c causalConnector) Connect(ctx context.Context) (driver.Conn, error) {
-	conn, err := c.Connector.Connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	_, err = conn.(driver.ExecerContext).ExecContext(ctx, "SET SESSION wsrep_sync_wait = 1", nil)
-	var e *mysql.MySQLError
-	if err != nil && !(errors.As(err, &e) && e.Number == noSuchVariable) {
-		return nil, errors.Join(err, conn.Close())
-	}
-	return conn, nil
 }
 
 // matchCollation returns migrations with the collation of Glance's tables. The server's default can differ, as after

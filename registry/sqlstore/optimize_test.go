@@ -13,7 +13,10 @@ import (
 // own name, property and tag, and a tag and a property that all have.
 func addImages(t *testing.T, db *DB, n int) {
 	t.Helper()
-	concat, at, numbers := "CONCAT(v, '-', seq, '-', d)", "'2026-01-01 00:00:00' + INTERVAL seq SECOND", fmt.Sprintf("SELECT seq FROM seq_1_to_%d", n)
+	concat, at, numbers := "CONCAT(v, '-', seq, '-', d)", "'2026-01-01 00:00:00' + INTERVAL seq SECOND", fmt.Sprintf(
+		// The servers allow 1,000 recursions.
+		"WITH RECURSIVE s(k) AS (SELECT 0 UNION ALL SELECT k + 1 FROM s WHERE k < 199) SELECT 200 * a.k + b.k + 1 AS seq FROM s a, s b"+
+			" WHERE 200 * a.k + b.k < %d ORDER BY seq", n)
 	if db.address.path != "" {
 		concat, at = "v || '-' || seq || '-' || d", "datetime('2026-01-01', seq || ' seconds')"
 		numbers = fmt.Sprintf("WITH RECURSIVE s(seq) AS (SELECT 1 UNION ALL SELECT seq + 1 FROM s WHERE seq < %d) SELECT seq FROM s", n)

@@ -47,9 +47,12 @@ func TestEmptyTablePausesDeletions(t *testing.T) {
 		db := openSyncedDB(t, Config{URL: url})
 		upload(t, db, "a", "key")
 		testkit.Must(t, db.HoldImage(t.Context(), "a", "host", false))
-		for _, table := range []string{"image_locations", "glimpse_holds"} {
+		for table, key := range map[string]string{"image_locations": "(PRIMARY KEY (id))", "glimpse_holds": "(PRIMARY KEY (image_id, host))"} {
+			if db.address.path != "" { // only MySQL demands a key, and SQLite does not know this form
+				key = ""
+			}
 			checkRefusal(t, "with "+table, db, nil)
-			execAll(t, db, "CREATE TABLE later AS SELECT * FROM "+table, "DELETE FROM "+table)
+			execAll(t, db, "CREATE TABLE later "+key+" AS SELECT * FROM "+table, "DELETE FROM "+table)
 			checkRefusal(t, "without "+table, db, registry.ErrHalfLoaded)
 			execAll(t, db, "INSERT INTO "+table+" SELECT * FROM later", "DROP TABLE later")
 		}

@@ -50,7 +50,7 @@ func newDatabaseProxy(t *testing.T, dsn string) (*databaseProxy, string) {
 		_ = ln.Close()
 		p.work.Wait()
 	})
-	u.Host = ln.Addr().String()
+	u.Host, u.RawQuery = ln.Addr().String(), "ssl_mode=DISABLED" // the proxy reads the packets
 	return p, u.String()
 }
 

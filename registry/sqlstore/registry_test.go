@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -30,7 +29,7 @@ type testGroup map[string]func(t *testing.T, r registry.Registry)
 type openRegistry func(t *testing.T, lease time.Duration) registry.Registry
 
 func TestConformance(t *testing.T) {
-	for _, name := range testenv.Engines() {
+	for _, name := range engineNames() {
 		t.Run(name, func(t *testing.T) {
 			testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
 				return openSyncedDB(t, Config{URL: engines[name](t), UploadLease: lease, EventTargets: eventTargets})

@@ -57,7 +57,7 @@ func plain(t *testing.T, engine string) string {
 	if engine == "sqlite" {
 		return "sqlite:" + filepath.Join(t.TempDir(), "r.db")
 	}
-	return testenv.MariaDB(t)
+	return engines[engine](t)
 }
 
 // describe lists the tables with their columns and indexes, without those of Glimpse.
@@ -139,8 +139,10 @@ func TestGlanceSchemaIsUsedAndRestored(t *testing.T) {
 }
 
 // A newer server has another default collation than the one that has created Glance's tables.
-func TestTablesHaveCollationOfGlance(t *testing.T) {
-	db := openDB(t, Config{URL: testenv.MariaDB(t)})
+func TestTablesHaveCollationOfGlance(t *testing.T) { runOnServers(t, testTablesHaveCollationOfGlance) }
+
+func testTablesHaveCollationOfGlance(t *testing.T, url string) {
+	db := openDB(t, Config{URL: url})
 	glance := strings.ReplaceAll(mysqlGlance, "CHARSET=utf8mb3", "CHARSET=utf8mb3 COLLATE=utf8mb3_unicode_ci")
 	if glance == mysqlGlance {
 		t.Fatal("the tables have their usual collation")

@@ -32,6 +32,12 @@ const (
 // errServerSilent is returned for every operation while the server does not answer.
 var errServerSilent = errors.New("the database server does not answer")
 
+// errProbeHangs says that a probe has got no answer, although the server has sent data on other connections.
+var errProbeHangs = errors.New("the probe hangs")
+
+// probeQuery has a table, because Galera and Group Replication answer queries without one even if they have no quorum.
+const probeQuery = "SELECT @@read_only FROM (SELECT 1) one"
+
 // serverMonitor detects a database server that no longer answers. Such a server may still
 // accept connections, so each statement would wait for its own timeout.
 //
@@ -44,6 +50,8 @@ type serverMonitor struct {
 	pool     *sql.DB // for requests
 	probe    *sql.DB // has one connection, which is open only if all others are busy
 	received atomic.Int64
+	inGroup  atomic.Bool // the latest connection has reached a member of a replication group
+	writes   writeWatch
 	stop     context.CancelFunc
 	done     chan struct{}
 
@@ -54,13 +62,13 @@ type serverMonitor struct {
 }
 
 func newServerMonitor(log *slog.Logger) *serverMonitor {
-	return &serverMonitor{log: log, since: time.Now(), conns: map[*monitoredConn]struct{}{}, done: make(chan struct{})}
+	return &serverMonitor{log: log, writes: writeWatch{log: log}, since: time.Now(), conns: map[*monitoredConn]struct{}{}, done: make(chan struct{})}
 }
 
 // start sends probes until close is called.
 func (w *serverMonitor) start(probe, pool *sql.DB) {
 	probe.SetMaxOpenConns(1)
-	probe.SetConnMaxIdleTime(connIdle)
+	probe.SetConnMaxLifetime(connIdle) // behind a load balancer, the next connection may reach a server that works
 	w.probe, w.pool = probe, pool
 	ctx, stop := context.WithCancel(context.Background())
 	w.stop = stop
@@ -89,8 +97,25 @@ func (w *serverMonitor) close() error {
 
 // checkServer returns nil if the server can be used.
 func (w *serverMonitor) checkServer(ctx context.Context) error {
+	//mutate:false TestSeveralPrimaries/no_quorum
+	if errors.Is(w.cause(), errServerSilent) && w.waitsForGroup(ctx) {
+		return errGroupSilent
+	}
+	err := w.probeServer(ctx)
+	switch hangs := errors.Is(err, errProbeHangs); {
+	case err == nil:
+		w.writes.confirm(ctx, w.pool)
+	case (hangs || errors.Is(err, errServerSilent)) && w.waitsForGroup(ctx):
+		return errGroupSilent
+	case hangs:
+		return nil
+	}
+	return nameQuorum(err)
+}
+
+func (w *serverMonitor) probeServer(ctx context.Context) error {
 	err := w.sendProbe(ctx, w.askPool)
-	if err == nil || errors.Is(err, errServerSilent) {
+	if err == nil || errors.Is(err, errServerSilent) || errors.Is(err, errProbeHangs) {
 		return err
 	}
 	// Only the old connection may be broken. A second query opens a new one.
@@ -118,13 +143,11 @@ func (w *serverMonitor) askPool(ctx context.Context) error {
 	if err != nil {
 		return w.ask(ctx)
 	}
-	var one int
-	return errors.Join(c.QueryRowContext(ctx, "SELECT 1").Scan(&one), c.Close())
+	return errors.Join(w.writes.readVariable(c.QueryRowContext(ctx, probeQuery)), c.Close())
 }
 
 func (w *serverMonitor) ask(ctx context.Context) error {
-	var one int
-	return w.probe.QueryRowContext(ctx, "SELECT 1").Scan(&one)
+	return w.writes.readVariable(w.probe.QueryRowContext(ctx, probeQuery))
 }
 
 // sendProbe waits for its answer as long as the server sends anything.
@@ -140,7 +163,11 @@ func (w *serverMonitor) sendProbe(ctx context.Context, query func(context.Contex
 	tick := time.NewTicker(probeTick)
 	defer tick.Stop()
 	received, silent := w.received.Load(), 0
-	for range slowTicks {
+	limit := slowTicks
+	if w.inGroup.Load() { // without a quorum, new connections still receive data
+		limit = silentTicks + 1
+	}
+	for range limit {
 		select {
 		case <-answered:
 			return err
@@ -159,7 +186,7 @@ func (w *serverMonitor) sendProbe(ctx context.Context, query func(context.Contex
 	if silent == silentTicks {
 		return errServerSilent
 	}
-	return nil
+	return errProbeHangs
 }
 
 // setState stores and logs the result of a probe, and disconnects from a silent server.
@@ -169,6 +196,7 @@ func (w *serverMonitor) setState(reason error) {
 	if changed {
 		w.since = time.Now()
 	}
+	learned := errors.Is(reason, errNoQuorum) && !errors.Is(w.reason, errNoQuorum)
 	w.reason = reason
 	var dead []*monitoredConn
 	if w.dialErrorLocked() != nil {
@@ -179,7 +207,7 @@ func (w *serverMonitor) setState(reason error) {
 		_ = c.Close()
 	}
 	switch {
-	case changed && reason != nil:
+	case changed && reason != nil, learned:
 		w.log.Warn("the database is unreachable: requests that need it get 503 until it answers again", "error", reason)
 	case changed:
 		w.log.Info("the database is reachable again", "outage_seconds", time.Since(before).Seconds())
@@ -190,9 +218,16 @@ func (w *serverMonitor) setState(reason error) {
 // again at any time.
 func (w *serverMonitor) dialErrorLocked() error {
 	if errors.Is(w.reason, errServerSilent) {
-		return errServerSilent
+		return w.reason
 	}
 	return nil
+}
+
+// cause returns why the server can't be used, or nil.
+func (w *serverMonitor) cause() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.reason
 }
 
 // state reports whether the server can be used, and since when.

@@ -14,9 +14,10 @@ import (
 )
 
 // For the server, a site that is cut off looks like a transaction that sends nothing more.
-func TestSilentNodeLosesItsLocks(t *testing.T) {
-	t.Parallel()
-	_, dsn := newDatabaseProxy(t, testenv.MariaDB(t))
+func TestSilentNodeLosesItsLocks(t *testing.T) { runOnServers(t, testSilentNodeLosesItsLocks) }
+
+func testSilentNodeLosesItsLocks(t *testing.T, url string) {
+	_, dsn := newDatabaseProxy(t, url)
 	db := openSyncedDB(t, Config{URL: dsn})
 	m := createImage(t, db, newQueuedImage())
 	var otherErr error

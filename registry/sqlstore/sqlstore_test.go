@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"glimpse/bench/testenv"
@@ -18,6 +19,16 @@ const key = "0123456789abcdef0123456789abcdef"
 var engines = map[string]func(t *testing.T) string{
 	"sqlite":  func(t *testing.T) string { return "sqlite:" + filepath.Join(memoryDir(t), "a b?%41.db") },
 	"mariadb": func(t *testing.T) string { return testenv.MariaDB(t) },
+	"mysql":   func(t *testing.T) string { return testenv.MySQL(t) },
+}
+
+// engineNames adds MySQL to the engines of make test-servers. The tests of other packages leave it out, to save time.
+func engineNames() []string {
+	names := testenv.Engines()
+	if slices.Contains(names, "mariadb") {
+		return append(names, "mysql")
+	}
+	return names
 }
 
 // memoryDir returns a folder in memory, if possible. On a disk, most of the time would be spent waiting for writes.
@@ -31,7 +42,7 @@ func memoryDir(t *testing.T) string {
 }
 
 func runOnEngines(t *testing.T, test func(t *testing.T, url string)) {
-	for _, name := range testenv.Engines() {
+	for _, name := range engineNames() {
 		t.Run(name, func(t *testing.T) { test(t, engines[name](t)) })
 	}
 }

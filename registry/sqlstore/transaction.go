@@ -182,14 +182,20 @@ func (db *DB) wrap(ctx context.Context, op string, err error) error {
 	if cause := ctx.Err(); cause != nil {
 		return image.Wrap(image.Unavailable, fmt.Errorf("sqlstore: %s: %w", op, cause), "The image registry did not answer in time.")
 	}
-	err = fmt.Errorf("sqlstore: %s: %w", op, err)
 	class := db.dialect.classifyError(err)
-	if class == unavailable {
+	if class == unavailable && db.LacksQuorum() && !errors.Is(err, errNoQuorum) { // the monitor may have closed the connection
+		err = fmt.Errorf("%w: %w", errNoQuorum, err)
+	}
+	err = fmt.Errorf("sqlstore: %s: %w", op, nameQuorum(err))
+	if class == unavailable || class == readOnly {
 		db.closeIdle()
 	}
 	switch class {
 	case retryable, unavailable:
 		return image.Wrap(image.Unavailable, &registry.DatabaseOutage{Err: err}, "The image registry is not available.")
+	case readOnly:
+		return image.Wrap(image.Unavailable, &registry.DatabaseOutage{Err: err, ReadOnly: true},
+			"The image registry is not available for changes, because its database server is read-only.")
 	case diskFull:
 		return image.Wrap(image.Unavailable, &registry.DatabaseOutage{Err: err}, "The disk of the image registry is full. Ask an administrator to free space.")
 	case duplicateKey:

@@ -24,8 +24,10 @@ type address struct {
 	path                           string // SQLite
 	network, addr                  string // MySQL
 	user, password, database, args string
-	tls                            *tls.Config // nil: args decide
-	setup                          string      // script for each new connection
+	tls                            *tls.Config    // nil: args decide
+	triesTLS                       bool           // the URL says nothing about TLS; see optionalTLS
+	monitor                        *serverMonitor // of the pool that opens the address; may be nil
+	setup                          string         // script for each new connection
 }
 
 // errURL contains no part of the URL, because any part may contain the password.
@@ -68,9 +70,11 @@ func parseURL(raw string) (dialect, address, error) {
 	if socket := args.Get("unix_socket"); socket != "" {
 		a.network, a.addr = "unix", socket
 	}
-	if a.tls, err = parseTLS(args); err != nil {
+	var disabled bool
+	if a.tls, disabled, err = parseTLS(args); err != nil {
 		return nil, address{}, err
 	}
+	a.triesTLS = a.network == "tcp" && a.tls == nil && !disabled && args.Get("tls") == ""
 	a.args, err = driverArgs(args)
 	return mysqlDialect{}, a, err
 }
@@ -129,7 +133,7 @@ func (a address) prefersTLS() bool {
 
 // parseTLS takes the TLS parameters out of args. As in glance-api.conf, ssl_ca alone verifies the certificate and the
 // host name, ssl_verify_cert the certificate, and ssl_verify_identity both.
-func parseTLS(args url.Values) (*tls.Config, error) {
+func parseTLS(args url.Values) (_ *tls.Config, disabled bool, _ error) {
 	take := func(name string) string {
 		defer args.Del(name)
 		return args.Get(name)
@@ -137,7 +141,7 @@ func parseTLS(args url.Values) (*tls.Config, error) {
 	if mode := take("ssl_mode"); mode != "" {
 		m, ok := sslModes[strings.ToUpper(mode)]
 		if !ok {
-			return nil, errors.New("ssl_mode must be DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY")
+			return nil, false, errors.New("ssl_mode must be DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY")
 		}
 		maps.Copy(args, m)
 	}
@@ -158,10 +162,10 @@ func parseTLS(args url.Values) (*tls.Config, error) {
 	identity, identityGiven, err3 := flag("ssl_verify_identity")
 	hostname, hostnameGiven, err4 := flag("ssl_check_hostname")
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	if disabled || ca == "" && cert == "" && key == "" && !chainGiven && !identityGiven && !hostname {
-		return nil, nil
+		return nil, disabled, nil
 	}
 	// The result replaces the settings of the driver, whose tls=true asks for all checks.
 	driver, _ := mysql.ParseDSN("/?tls=" + url.QueryEscape(cmp.Or(args.Get("tls"), "false"))) // driverArgs reports errors
@@ -179,13 +183,13 @@ func parseTLS(args url.Values) (*tls.Config, error) {
 	if ca != "" {
 		c.RootCAs = x509.NewCertPool()
 		if err := pemfile.ReadCertificates(c.RootCAs, ca); err != nil {
-			return nil, fmt.Errorf("ssl_ca: %w", err)
+			return nil, false, fmt.Errorf("ssl_ca: %w", err)
 		}
 	}
 	if cert != "" || key != "" {
 		pair, err := pemfile.ReadKeyPair(cert, cmp.Or(key, cert))
 		if err != nil {
-			return nil, fmt.Errorf("ssl_cert and ssl_key: %w", err)
+			return nil, false, fmt.Errorf("ssl_cert and ssl_key: %w", err)
 		}
 		c.Certificates = []tls.Certificate{pair}
 	}
@@ -196,7 +200,7 @@ func parseTLS(args url.Values) (*tls.Config, error) {
 			c.VerifyConnection = func(s tls.ConnectionState) error { return verifyChain(c.RootCAs, s) }
 		}
 	}
-	return c, nil
+	return c, false, nil
 }
 
 // verifyChain verifies the server's certificate, but not the host name.

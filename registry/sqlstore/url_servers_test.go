@@ -68,7 +68,12 @@ func TestTLSWithPrivateCA(t *testing.T) {
 		warning   bool
 		refused   string
 	}{
-		"without":                          {url: url},
+		"default":                          {url: url, encrypted: true},
+		"default without TLS":              {url: withoutTLS(t, url)},
+		"disabled":                         {url: url + "&ssl_mode=DISABLED"},
+		"disabled for PyMySQL":             {url: url + "&ssl_disabled=true"},
+		"disabled for the driver":          {url: url + "&tls=false"},
+		"required without TLS":             {url: withoutTLS(t, url) + "&ssl_mode=REQUIRED", refused: "does not support TLS"},
 		"private CA":                       {url: url + ca, encrypted: true},
 		"another name":                     {url: byName + ca, refused: "certificate"},
 		"another name that is not checked": {url: byName + ca + "&ssl_verify_cert=true", encrypted: true},

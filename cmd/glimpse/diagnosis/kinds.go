@@ -9,6 +9,7 @@ type Kind string
 const (
 	OutOfService        Kind = "out_of_service"
 	RegistryUnavailable Kind = "registry_unavailable"
+	DatabaseRefuses     Kind = "database_refuses" // Subject: what the server refuses
 	KeystoneUnavailable Kind = "keystone_unavailable"
 	StoreUnavailable    Kind = "store_unavailable" // Subject: the id of the store
 	CacheDiskFull       Kind = "cache_disk_full"
@@ -45,7 +46,7 @@ const (
 
 var (
 	ownKinds = []Kind{
-		OutOfService, RegistryUnavailable, KeystoneUnavailable, StoreUnavailable, CacheDiskFull, CacheDiskFails, ImagesDamaged,
+		OutOfService, RegistryUnavailable, DatabaseRefuses, KeystoneUnavailable, StoreUnavailable, CacheDiskFull, CacheDiskFails, ImagesDamaged,
 		OnlyCopyAbsent, DeletionPaused, Trial, CertificateExpires, DirectDownloadsFail, ServiceFails, PeersFail,
 	}
 	// ComparedKinds are the kinds that a Comparison finds.

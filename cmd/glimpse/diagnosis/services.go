@@ -50,7 +50,7 @@ func (s State) Classify(service periodic.Status) Consequence {
 	_, isOutage := errors.AsType[*registry.DatabaseOutage](err)
 	if isOutage || image.KindOf(err) == image.Unavailable {
 		switch {
-		case s.DatabaseDown:
+		case s.DatabaseDown, s.ReadOnly && registry.IsReadOnly(err):
 			return CauseLasts
 		case service.LastRun.Add(-service.Took).Before(s.DatabaseSince):
 			return CauseIsOver

@@ -16,6 +16,8 @@ type Health struct {
 	OutOfService    string    // Glance's text for the reason; "": the node is in service
 	Registry        string    // its name in sentences; "": the database
 	RegistryOutage  time.Time // its start; zero: the registry answers
+	NoQuorum        bool      // the cause of the outage
+	ReadOnly        bool      // the database answers, and refuses writes
 	Keystone        string    // the sentence of identity.KeystoneAuth.Ready
 	KeystoneRefuses bool      // Keystone answers, and refuses the node
 	UnusableFolders []string  // ids of stores
@@ -24,18 +26,28 @@ type Health struct {
 // DisabledByFile is a value of Health.OutOfService.
 const DisabledByFile = "DISABLED BY FILE"
 
+// ReadOnlyDatabase is the problem of a node that can only read its database.
+var ReadOnlyDatabase = Problem{
+	Kind: DatabaseRefuses, Subject: "read_only", Cause: "the database server is read-only, so no image can be created, changed or deleted",
+	Remedy: "let registry.url lead to the primary server, or turn off read_only there",
+}
+
+func (h Health) outageProblem() Problem {
+	cause, remedy := cmp.Or(h.Registry, "the database")+" has not answered since "+h.RegistryOutage.UTC().Format(time.RFC3339), "restore it or the network to it"
+	if h.NoQuorum {
+		cause += ", because its server has no quorum in its group or lags behind the other servers"
+		remedy = "restore the other database servers or the network between them"
+	}
+	return Problem{Kind: RegistryUnavailable, Cause: cause + "; known images are served for registry.outage_grace", Remedy: remedy + ", and don't restart the nodes"}
+}
+
 // Problems returns the reasons of /readyz. The first one is the reason if the node serves no requests.
 func (h Health) Problems() (all []Problem) {
 	if h.OutOfService != "" {
 		return []Problem{{Kind: OutOfService, Cause: strings.ToLower(h.OutOfService)}}
 	}
 	if !h.RegistryOutage.IsZero() {
-		all = append(all, Problem{
-			Kind: RegistryUnavailable,
-			Cause: cmp.Or(h.Registry, "the database") + " has not answered since " + h.RegistryOutage.UTC().Format(time.RFC3339) +
-				"; known images are served for registry.outage_grace",
-			Remedy: "restore it or the network to it, and don't restart the nodes",
-		})
+		all = append(all, h.outageProblem())
 	}
 	if h.Keystone != "" {
 		p := FromSentence(KeystoneUnavailable, h.Keystone)
@@ -43,6 +55,9 @@ func (h Health) Problems() (all []Problem) {
 			p.Subject = "auth.keystone"
 		}
 		all = append(all, p)
+	}
+	if h.ReadOnly && h.RegistryOutage.IsZero() {
+		all = append(all, ReadOnlyDatabase)
 	}
 	for _, id := range h.UnusableFolders {
 		all = append(all, Problem{
@@ -58,7 +73,7 @@ type State struct {
 	Health
 	// The database of a node in front of another Image service is a file of the node, and not its registry.
 	DatabaseDown  bool
-	DatabaseSince time.Time // of the last change of DatabaseDown
+	DatabaseSince time.Time // of the last change of DatabaseDown or ReadOnly
 
 	DiskFull, DiskFails bool     // of the cache
 	SilentStores        []string // ids of the stores with a server that does not answer

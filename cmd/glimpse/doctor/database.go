@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/registry"
 	"glimpse/registry/sqlstore"
 )
@@ -23,14 +24,13 @@ func checkAccess(ctx context.Context, c config.Config, db *sqlstore.DB, tryWrite
 	}
 	switch {
 	case access.Full:
-		r.Find(DatabaseRefuses, "connections",
+		r.Find(diagnosis.DatabaseRefuses, "connections",
 			"the database server refuses new connections, because "+access.LimitName+" is reached",
 			"raise "+access.LimitName+" on the server, or end the connections of other programs")
 	case access.ReadOnly:
-		r.Find(DatabaseRefuses, "read_only", "the database server is read-only, so no image can be created, changed or deleted",
-			"let registry.url lead to the primary server, or turn off read_only there")
+		r.Add(diagnosis.ReadOnlyDatabase)
 	case len(access.MissingRights) > 0:
-		r.Find(DatabaseRefuses, "rights", "the user in registry.url lacks rights in the database ("+strings.Join(access.MissingRights, ", ")+")",
+		r.Find(diagnosis.DatabaseRefuses, "rights", "the user in registry.url lacks rights in the database ("+strings.Join(access.MissingRights, ", ")+")",
 			"GRANT ALL on this database to the user")
 	case !tryWrites && access.ConnectionLimit > 0:
 		r.Skip("whether the database of a trial accepts writes, while the node does not run")
@@ -64,5 +64,5 @@ func findLowConnectionLimit(access sqlstore.Access, nodes []registry.NodeRow, ma
 		r.Note(cause + ", so their requests can wait for each other")
 		return
 	}
-	r.Find(DatabaseRefuses, "connections", cause, "raise "+access.LimitName+" on the server, or lower registry.max_open_conns")
+	r.Find(diagnosis.DatabaseRefuses, "connections", cause, "raise "+access.LimitName+" on the server, or lower registry.max_open_conns")
 }

@@ -21,7 +21,6 @@ const (
 	FolderShared      diagnosis.Kind = "folder_shared"
 	NotificationsFail diagnosis.Kind = "notifications_fail"
 	NovaFails         diagnosis.Kind = "nova_fails"
-	DatabaseRefuses   diagnosis.Kind = "database_refuses"
 	SameName          diagnosis.Kind = "same_name"
 	UDPBlocked        diagnosis.Kind = "udp_blocked"
 	LoopbackAddress   diagnosis.Kind = "loopback_address"

@@ -12,7 +12,6 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/cmd/glimpse/doctor"
 )
 
 // The test is not parallel, because global variables affect the whole server.
@@ -50,7 +49,7 @@ func TestDoctorNamesMistakesOfTheDatabase(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			run(m.mistake)
 			defer run(m.repair)
-			expectFinding(t, a.examine(), doctor.DatabaseRefuses, m.text)
+			expectFinding(t, a.examine(), diagnosis.DatabaseRefuses, m.text)
 		})
 	}
 
@@ -61,7 +60,7 @@ func TestDoctorNamesMistakesOfTheDatabase(t *testing.T) {
 	})
 
 	run("REVOKE DELETE ON {db} FROM {user}")
-	expectFinding(t, c.alone("b", dsn), doctor.DatabaseRefuses, "(DELETE)")
+	expectFinding(t, c.alone("b", dsn), diagnosis.DatabaseRefuses, "(DELETE)")
 	if r := c.alone("b", dsn, "trial=true"); strings.Contains(fmt.Sprint(r.Findings), "DELETE") {
 		t.Errorf("a trial has tried to write before its start: %+v", r)
 	}

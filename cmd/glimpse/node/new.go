@@ -130,6 +130,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	}
 	n.background = append(n.background, func(ctx context.Context) { n.db.AddOwnIndexes(ctx, n.id) })
 	n.cluster = newCluster(c, n.db)
+	n.health.server = n.db
 	n.health.database, n.health.grace, n.health.disableFile = n.db.Reachable, c.Registry.OutageGrace, c.API.DisableByFilePath
 	return nil
 }

@@ -21,6 +21,7 @@ import (
 	"glimpse/proxy/identity"
 	"glimpse/proxy/origin"
 	"glimpse/registry/periodic"
+	"glimpse/registry/sqlstore"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
@@ -126,6 +127,7 @@ type health struct {
 	disableFile string // the node is out of service while this file exists; "": disabled
 	draining    atomic.Bool
 	database    func() (reachable bool, since time.Time)
+	server      *sqlstore.DB           // names the causes of its problems; may be nil
 	registry    string                 // its name in messages; "": the database
 	grace       time.Duration          // how long the node serves cached records without the database
 	keystone    *identity.KeystoneAuth // nil: auth.mode is not keystone
@@ -157,6 +159,10 @@ func (h *health) check() (ready bool, s diagnosis.Health) {
 	ready = s.OutOfService == ""
 	if reachable, since := h.database(); !reachable {
 		ready, s.RegistryOutage = ready && time.Since(since) < h.grace, since
+	}
+	if h.server != nil {
+		s.NoQuorum = h.server.LacksQuorum()
+		s.ReadOnly, _ = h.server.ReadOnly()
 	}
 	if h.keystone != nil {
 		can, reason := h.keystone.Ready()

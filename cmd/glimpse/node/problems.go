@@ -61,6 +61,9 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	ready, s.Health = n.health.check()
 	reachable, since := n.db.Reachable()
 	s.DatabaseDown, s.DatabaseSince = !reachable, since
+	if _, changed := n.db.ReadOnly(); changed.After(since) {
+		s.DatabaseSince = changed
+	}
 	s.DiskFull, s.DiskFails = n.cacheSpace.current().full, n.cache.Stats().DiskFailing
 	for _, st := range n.stores {
 		if _, isFolder := backends.As[folderStore](st.Backend); !isFolder && n.outages.has(st.ID) { // health reports folders

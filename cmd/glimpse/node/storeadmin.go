@@ -71,7 +71,10 @@ func OpenStores(ctx context.Context, c config.Config, use Use, log *slog.Logger)
 		return nil, err
 	}
 	if n.settings, err = loadClusterSettings(ctx, n.db); err != nil {
-		return nil, fmt.Errorf("%w (run glimpse db sync to create Glimpse's tables)", err)
+		if image.KindOf(err) != image.Unavailable { // an outage names its own cause
+			err = fmt.Errorf("%w (run glimpse db sync to create Glimpse's tables)", err)
+		}
+		return nil, err
 	}
 	if err := n.db.Visit(ctx, n.id, use == Writing); err != nil {
 		return nil, err
@@ -159,16 +162,21 @@ func (a *StoreAdmin) MissingStores(ctx context.Context) ([]string, error) {
 	return diagnosis.FindMissingStores(ctx, a.node.config, a.DB)
 }
 
-// RequestAudit lets the nodes audit all copies of an image soon, unless the configuration disables audits.
+// RequestAudit lets the nodes audit all copies of an image soon, unless the configuration disables audits or the database is
+// read-only.
 func (a *StoreAdmin) RequestAudit(ctx context.Context, imageID string) (bool, error) {
 	period := a.node.config.Audit.StorePeriod
 	if period == 0 {
 		return false, nil
 	}
-	if err := a.DB.ScheduleAudits(ctx, period); err != nil { // new locations are not in the list yet
-		return false, err
+	err := a.DB.ScheduleAudits(ctx, period) // new locations are not in the list yet
+	if err == nil {
+		err = a.DB.RequestAudits(ctx, imageID, 0)
 	}
-	return true, a.DB.RequestAudits(ctx, imageID, 0)
+	if registry.IsReadOnly(err) {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 // ExplainOtherNode returns the error for an image whose data in a store is in the folder of another node.

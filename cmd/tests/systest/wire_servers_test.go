@@ -17,9 +17,9 @@ import (
 // them.
 type faultyProxy struct {
 	ln net.Listener
-	to string
 
 	mu    sync.Mutex
+	to    string
 	cut   bool
 	dead  chan struct{} // not nil: no data passes until the channel is closed
 	conns map[net.Conn]bool
@@ -58,12 +58,18 @@ func proxyURL(t *testing.T, url string) (w *faultyProxy, by string) {
 	}
 	end := at + strings.Index(url[at:], "/")
 	w = newFaultyProxy(t, url[at:end])
+	if strings.HasPrefix(url, "mysql:") {
+		url += "?ssl_mode=DISABLED" // hangAt reads the statements
+	}
 	return w, url[:at] + w.ln.Addr().String() + url[end:]
 }
 
 func (w *faultyProxy) carry(c net.Conn) {
 	defer c.Close()
-	s, err := net.Dial("tcp", w.to)
+	w.mu.Lock()
+	to := w.to
+	w.mu.Unlock()
+	s, err := net.Dial("tcp", to)
 	if err != nil || !w.hold(c, s) {
 		return
 	}
@@ -133,6 +139,13 @@ func (w *faultyProxy) setCut(cut bool) {
 		}
 		clear(w.conns)
 	}
+}
+
+// redirect sends new connections to another server.
+func (w *faultyProxy) redirect(to string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.to = to
 }
 
 // takeFaultCount returns the number of affected connections since the last call.
