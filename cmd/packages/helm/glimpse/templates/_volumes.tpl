@@ -22,8 +22,9 @@ objects, such as the Secret with the size of the disk cache.
 {{- fail (printf "Kubernetes can't change persistence.size of a StatefulSet, which is %s. %s\n%s\n%s Only new volumes are smaller." $size $steps $keep $again) }}
 {{- else if gt $growth 0 }}
 {{- $patch := dict "spec" (dict "resources" (dict "requests" (dict "storage" $new.size))) | toJson }}
+{{- $fixed := "If the storage class lacks allowVolumeExpansion, only new volumes can be larger: skip the first line, and set config.cache.disk.size to what fits the old ones." }}
 {{- $grow := printf "  %[1]s get pvc -l glimpse-release=%[2]s -o name | xargs %[1]s patch -p '%[3]s' &&" $kubectl $.Release.Name $patch }}
-{{- fail (printf "Kubernetes can't change persistence.size of a StatefulSet, which is %s. %s\n%s\n%s\n%s The storage class must have allowVolumeExpansion." $size $steps $grow $keep $again) }}
+{{- fail (printf "Kubernetes can't change persistence.size of a StatefulSet, which is %s. %s\n%s\n%s\n%s\n%s" $size $steps $grow $keep $again $fixed) }}
 {{- end }}
 {{- end }}
 {{- end -}}
