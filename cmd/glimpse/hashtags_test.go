@@ -3,9 +3,11 @@ package main
 import (
 	"crypto/sha256"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/proxy/origin/origintest"
 )
 
@@ -14,6 +16,13 @@ func TestReplicateCopiesHashTagAfterTheData(t *testing.T) {
 	file := origintest.MakeQcow2([]byte(strings.Repeat("disk", 256)))
 	tag := fmt.Sprintf("glimpse_expected_hash=sha256:%x", sha256.Sum256(file))
 	fresh, begun := from.pushText("--tag "+tag, string(file)), from.pushText("--tag "+tag, string(file))
+	// The target would refuse a new image with this tag, which is only a tag on an active image.
+	late := from.pushText("", "data")
+	r, err := http.NewRequest(http.MethodPut, from.url+"/v2/images/"+late+"/tags/glimpse_expected_hash=unknown", nil)
+	testkit.Must(t, err)
+	resp, err := http.DefaultClient.Do(r)
+	testkit.Must(t, err)
+	resp.Body.Close()
 	// The command of 0.4.0 leaves such a copy.
 	to.post("/v2/images", fmt.Sprintf(`{"id": %q, "container_format": "bare", "tags": [%q]}`, begun, tag), 201)
 	for _, command := range []string{"copy", "compare"} {
@@ -23,6 +32,9 @@ func TestReplicateCopiesHashTagAfterTheData(t *testing.T) {
 		if m := to.record(id); m["status"] != "active" || m["disk_format"] != "raw" || fmt.Sprint(m["tags"]) != "["+tag+"]" {
 			t.Errorf("the copy is %v", m)
 		}
+	}
+	if m := to.record(late); m["status"] != "active" || fmt.Sprint(m["tags"]) != "[glimpse_expected_hash=unknown]" {
+		t.Errorf("the copy with a late tag is %v", m)
 	}
 }
 
