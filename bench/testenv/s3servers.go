@@ -3,6 +3,7 @@ package testenv
 import (
 	"fmt"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -52,16 +53,28 @@ func SeaweedFS(t testing.TB) *S3Server {
 	port := func(addr string) string {
 		_, port, err := net.SplitHostPort(addr)
 		check(t, err)
+		t.Cleanup(func() { // SeaweedFS also listens on sockets with fixed paths
+			sockets, _ := filepath.Glob("/tmp/seaweedfs-*-" + port + ".sock")
+			for _, socket := range sockets {
+				os.Remove(socket)
+			}
+		})
 		return port
 	}
+	master := freeAddress(t)
 	args := []string{
 		"server", "-dir", dir, "-ip", "127.0.0.1", "-ip.bind", "127.0.0.1", "-master.telemetry=false", "-s3", "-s3.port", port(addr),
 		"-s3.port.iceberg", "0", "-volume.max", "1000", "-master.volumeSizeLimitMB", "64", // each bucket takes several volumes
+		"-master.port", port(master), "-master.peers", "none",
 	}
-	for _, flag := range []string{"master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc"} {
+	for _, flag := range []string{"master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc"} {
 		args = append(args, "-"+flag, port(freeAddress(t)))
 	}
 	s.run(t, "/", []string{"AWS_ACCESS_KEY_ID=" + s.Access, "AWS_SECRET_ACCESS_KEY=" + s.Secret}, "weed", args...)
+	check(t, s.p.waitFor(func() error { // S3 answers before the master has a volume for writes
+		_, _, err := send("", "GET", "http://"+master+"/dir/assign", nil)
+		return err
+	}))
 	return s
 }
 
