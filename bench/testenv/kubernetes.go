@@ -1,6 +1,7 @@
 package testenv
 
 import (
+	"context"
 	"crypto/rand"
 	_ "embed"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 //go:embed kubernetes.sh
@@ -125,11 +127,18 @@ func (k *Kubernetes) await(t testing.TB, command string) {
 
 // TryShell runs shell commands in the network of the machine, with kubectl and helm, and returns their standard output. The variables
 // of the test are not passed on, so a developer's own cluster or proxy plays no role.
-func (k *Kubernetes) TryShell(t testing.TB, commands string) (out string, err error) {
+func (k *Kubernetes) TryShell(t testing.TB, commands string) (string, error) {
 	t.Helper()
-	args := append(append([]string{"-i"}, k.env...), "bash", "-euo", "pipefail", "-c", commands)
-	err = k.Do(func() (err error) { out, err = TryRun(t, nil, "env", args...); return err })
-	return out, err
+	ctx, cancel := context.WithTimeout(t.Context(), Limit)
+	defer cancel()
+	var stdout, stderr strings.Builder
+	cmd := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", commands)
+	cmd.Env, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = k.env, &stdout, &stderr, time.Minute
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if err := k.Do(cmd.Run); err != nil {
+		return "", fmt.Errorf("%s: %w\n%s%s", commands, err, &stdout, &stderr)
+	}
+	return stdout.String(), nil
 }
 
 // Shell does the same as TryShell. The test fails if a command fails.
@@ -146,11 +155,19 @@ func (k *Kubernetes) Create(t testing.TB, objects ...string) {
 	k.Shell(t, "kubectl create -f - <<'END'\n---\n"+strings.ReplaceAll(strings.Join(objects, "\n---\n"), "\t", " ")+"\nEND")
 }
 
+// StaticBinary builds glimpse for an image without libraries. Binary needs libc where the tests run with cgo, as in make test-servers.
+func StaticBinary(t testing.TB) string {
+	t.Helper()
+	bin, err := buildNode([]string{"CGO_ENABLED=0"})
+	check(t, err)
+	return bin
+}
+
 // AddImage packs a static binary as make packages does, and gives the image to the machine as glimpse:TAG.
 func (k *Kubernetes) AddImage(t testing.TB, binary, tag string) {
 	t.Helper()
 	file := filepath.Join(k.dir, tag+".tar")
-	Run(t, []string{"ARCH=" + runtime.GOARCH, "VERSION=" + tag, "SOURCE_DATE_EPOCH=0"},
+	Run(t, []string{"ARCH=" + runtime.GOARCH, "VERSION=" + tag, "SOURCE_DATE_EPOCH=0", "CGO_ENABLED=0"},
 		"go", "run", "-C", projectRoot(t), "-modfile=.ci/tools/go.mod", "cmd/packages/image/main.go", binary, file)
 	k.Shell(t, "ctr --address "+k.dir+"/containerd.sock --timeout 10m --namespace k8s.io images import "+file+" && rm "+file)
 }

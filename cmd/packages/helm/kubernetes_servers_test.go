@@ -15,7 +15,7 @@ import (
 // The subtests share one Kubernetes, and mostly wait for pods.
 func TestChartOnKubernetes(t *testing.T) {
 	k := testenv.StartKubernetes(t)
-	k.AddImage(t, testenv.Binary(t), "new")
+	k.AddImage(t, testenv.StaticBinary(t), "new")
 	k.AddVolumes(t, 4, "ReadWriteOnce")
 	t.Run("single node", func(t *testing.T) {
 		t.Parallel()

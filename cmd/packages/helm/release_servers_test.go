@@ -68,7 +68,7 @@ func (r release) await(check func() error) {
 		if err == nil {
 			return
 		}
-		if time.Since(began) > testkit.WaitLimit {
+		if time.Since(began) > testenv.Limit {
 			r.t.Fatalf("%v\n%s", err, r.kubectl("get pods,events"))
 		}
 	}
