@@ -119,7 +119,7 @@ func TestLargeReplacementIsRefused(t *testing.T) {
 	for _, c := range []struct {
 		variable string
 		value    int
-	}{{galeraBytesLimit, smallLimit}, {galeraRowsLimit, 200}} {
+	}{{galeraBytesLimit, smallLimit}, {galeraRowsLimit, 200}, {logBytesLimit, smallLimit}} {
 		t.Run(c.variable, func(t *testing.T) {
 			db, file := openLimitedGalera(t, c.variable, c.value), makeLargeBackup(t, 3*smallLimit)
 			_, err := db.Restore(t.Context(), bytes.NewReader(file), true) // without records, there is nothing to keep
@@ -145,13 +145,28 @@ func TestReplacementNearTheLimitKeepsRecords(t *testing.T) {
 
 func TestLargeBackupIsRestoredIntoGroup(t *testing.T) {
 	t.Parallel()
-	urls := testenv.StartMySQLGroup(t, testenv.SinglePrimary, fmt.Sprint("--group-replication-transaction-size-limit=", smallLimit)).Database(t)
-	db, file := openDB(t, Config{URL: urls[0]}), makeLargeBackup(t, 3*smallLimit)
+	group := testenv.StartMySQLGroup(t, testenv.SinglePrimary, fmt.Sprint("--group-replication-transaction-size-limit=", smallLimit))
+	db, file := openDB(t, Config{URL: group.Database(t)[0]}), makeLargeBackup(t, 3*smallLimit)
 	interruptRestore(t, db, file)
 	_, err := db.Restore(t.Context(), bytes.NewReader(file), false)
 	testkit.Must(t, err)
 	checkRestored(t, db, file)
 	checkUnchanged(t, db, file, fmt.Sprint("the server has the limit ", groupBytesLimit, " = ", smallLimit))
+
+	// With compression, only the server knows what fits.
+	group.Servers[0].Exec(t, "SET GLOBAL binlog_transaction_compression = ON")
+	db = openDB(t, Config{URL: db.config.URL})
+	checkUnchanged(t, db, file, fmt.Sprint("probably because of its limit ", groupBytesLimit, " = ", smallLimit))
+	for deleted := 1; deleted > 0; {
+		deleted, err = db.runStatement(t.Context(), "test", "DELETE FROM glimpse_manifest LIMIT 32")
+		testkit.Must(t, err)
+	}
+	lines := []backupLine{{Header: &backupHeader{Format: 1}}, {Table: &backupTable{"glimpse_setting", []string{"name", "value"}}}}
+	for i := range 64 {
+		lines = append(lines, backupLine{Row: []any{fmt.Sprint(i), strings.Repeat("x", smallLimit/32)}})
+	}
+	_, err = db.Restore(t.Context(), bytes.NewReader(writeBackup(t, lines...)), true)
+	testkit.Must(t, err)
 }
 
 func TestInterruptedRestoreIsRefusedAndRepeated(t *testing.T) {

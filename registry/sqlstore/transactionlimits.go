@@ -66,11 +66,14 @@ type transactionLimits struct {
 	list []transactionLimit
 	// logsDeletedRows says that a deleted row counts with all its values, and not only with its key.
 	logsDeletedRows bool
+	// isCompressed says that only the server can tell how many bytes count.
+	isCompressed bool
 }
 
 func (db *DB) readTransactionLimits(ctx context.Context) (l transactionLimits, err error) {
 	v, err := db.readVariables(ctx, db.pool, groupBytesLimit, galeraBytesLimit, galeraRowsLimit, logBytesLimit,
-		"group_replication_group_name", "wsrep_on", "wsrep_trx_fragment_size", "log_bin", "binlog_row_image")
+		"group_replication_group_name", "wsrep_on", "wsrep_trx_fragment_size", "log_bin", "binlog_row_image",
+		"binlog_transaction_compression", "log_bin_compress")
 	add := func(variable string, applies bool) {
 		// 0 and numbers beyond 63 bits mean "no limit".
 		if n, err := strconv.ParseInt(v[variable], 10, 64); applies && err == nil && n > 0 {
@@ -84,11 +87,15 @@ func (db *DB) readTransactionLimits(ctx context.Context) (l transactionLimits, e
 	add(galeraRowsLimit, isGalera)
 	add(logBytesLimit, isGalera || v["log_bin"] == "ON")
 	l.logsDeletedRows = v["binlog_row_image"] == "FULL"
+	l.isCompressed = v["binlog_transaction_compression"] == "ON" || v["log_bin_compress"] == "ON"
 	return l, err
 }
 
 // findExceeded returns a limit that certainly refuses a transaction.
 func (l transactionLimits) findExceeded(s transactionSize) (_ transactionLimit, ok bool) {
+	if l.isCompressed {
+		s.bytes = 0
+	}
 	for _, limit := range l.list {
 		if limit.variable == galeraRowsLimit && s.rows > limit.value || limit.variable != galeraRowsLimit && s.bytes > limit.value {
 			return limit, true
