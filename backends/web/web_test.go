@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -204,6 +205,7 @@ func TestSizeIsFoundWithoutLengthInHead(t *testing.T) {
 
 // Every notation of a local address must be refused.
 func TestInternalAddressesAreRefusedInEverySpelling(t *testing.T) {
+	testenv.FakeDNS(t, net.IPv4(127, 0, 0, 1)) // the file of hosts has no name with a final dot
 	srv := httptest.NewServer(http.NotFoundHandler())
 	defer srv.Close()
 	u, err := url.Parse(srv.URL)

@@ -49,13 +49,20 @@ func Squid(t testing.TB) (addr string) {
 		writeFile(t, filepath.Join(dir, name), text)
 		check(t, os.Chmod(filepath.Join(dir, name), 0o644))
 	}
-	cmd := exec.Command(squid, "-N", "-d", "1", "-n", fmt.Sprint("glimpse", os.Getpid()), "-f", filepath.Join(dir, "squid.conf"))
+	service := fmt.Sprint("glimpse", os.Getpid())
+	cmd := exec.Command(squid, "-N", "-d", "1", "-n", service, "-f", filepath.Join(dir, "squid.conf"))
 	if os.Getuid() == 0 { // if Squid changed its user by itself, it would survive a crash of the test
 		const nobody = 65534
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	}
 	p := launchCommand(t, filepath.Join(dir, "out.log"), cmd)
-	t.Cleanup(func() { p.stop(syscall.SIGKILL) })
+	t.Cleanup(func() {
+		p.stop(syscall.SIGKILL)
+		segments, _ := filepath.Glob("/dev/shm/" + service + "-*.shm") // a killed Squid leaves its shared memory
+		for _, name := range segments {
+			os.Remove(name)
+		}
+	})
 	check(t, p.waitForPort(addr))
 	return addr
 }

@@ -18,12 +18,18 @@ import (
 
 // glanceRules prints the decisions of Glance. The second program argument is a file with the cases.
 const glanceRules = `
-import json, sys
+import json, socket, sys
 from glance.common import utils
 from oslo_config import cfg
 names = {"AllowedSchemes": "allowed_schemes", "DisallowedSchemes": "disallowed_schemes", "AllowedHosts": "allowed_hosts",
          "DisallowedHosts": "disallowed_hosts", "AllowedPorts": "allowed_ports", "DisallowedPorts": "disallowed_ports"}
 cfg.CONF([])
+# Glance would ask the DNS server of the machine for a spelling such as 0x7f000001.
+def resolve(host, port):
+    if host.lower() != "localhost.":
+        raise socket.gaierror(socket.EAI_NONAME, "unknown name")
+    return socket.getaddrinfo("127.0.0.1", port)
+utils.socket.getaddrinfo = resolve
 results = []
 for case in json.load(open(sys.argv[1])):
     for name, option in names.items():
