@@ -144,7 +144,7 @@ func (s State) storeProblems() (all []Problem) {
 
 func (s State) pauseProblems() []Problem {
 	switch err := s.DeletionPause; {
-	case err == nil:
+	case err == nil, s.ReadOnly && errors.Is(err, registry.ErrCopiedDatabase): // no owner can admit a new node there
 		return nil
 	case errors.Is(err, registry.ErrTrial):
 		return []Problem{FromSentence(Trial, err.Error())}

@@ -23,7 +23,7 @@ var stateProblems = map[string]diagnosis.Problem{
 	},
 }
 
-// findProblems sets Summary, Works and Problems.
+// findProblems sets Summary, Works, Limited and Problems.
 func (r *Report) findProblems(reports map[string]NodeReport) {
 	broken := 0
 	for _, n := range r.Nodes {
@@ -32,10 +32,29 @@ func (r *Report) findProblems(reports map[string]NodeReport) {
 		}
 	}
 	r.Problems, r.Works, r.Summary = []Problem{}, broken == 0, summarize(broken, len(r.Nodes))
+	limited := countLimited(reports)
+	if r.Limited = limited > 0; r.Limited && r.Works {
+		r.Summary = fmt.Sprintf("%d of %d nodes can't change images", limited, len(r.Nodes))
+		if len(r.Nodes) == 1 {
+			r.Summary = "The node can't change images"
+		}
+	}
 	all := r.listProblems(reports)
 	for _, p := range all[:min(len(all), maxProblems)] {
 		r.Problems = append(r.Problems, Problem{Severe: p.Severe, Nodes: p.Nodes, Text: p.Text(), Kind: p.Kind, Subject: p.Subject})
 	}
+}
+
+// countLimited returns the number of nodes whose registry is read-only or does not answer.
+func countLimited(reports map[string]NodeReport) (n int) {
+	for _, report := range reports {
+		if slices.ContainsFunc(report.problems(), func(p diagnosis.Problem) bool {
+			return p.Kind == diagnosis.DatabaseRefuses || p.Kind == diagnosis.RegistryUnavailable
+		}) {
+			n++
+		}
+	}
+	return n
 }
 
 // listProblems returns one problem for each cause.

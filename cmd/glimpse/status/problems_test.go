@@ -27,6 +27,18 @@ func TestOutageOfDatabaseIsOneProblem(t *testing.T) {
 	}
 }
 
+func TestReadOnlyDatabaseIsInTheSummary(t *testing.T) {
+	// A node that has just started can't become an owner on a read-only server, so it suspects a copy.
+	state := diagnosis.State{Health: diagnosis.Health{ReadOnly: true}, DeletionPause: registry.ErrCopiedDatabase}
+	r := merge("c", "a", members("a", "b"), map[string]NodeReport{
+		"a": {Details: Details{Ready: true}, Problems: state.Problems()},
+		"b": {Details: Details{Ready: true}},
+	})
+	if !r.Works || !r.Limited || r.Summary != "1 of 2 nodes can't change images" || len(r.Problems) != 1 {
+		t.Errorf("%s: %+v", r.Summary, r.Problems)
+	}
+}
+
 func TestMissedNodesDoNotWork(t *testing.T) {
 	for _, state := range []string{Failed, Stopped, Missing} {
 		r := merge("c", "a", members("a"), map[string]NodeReport{

@@ -101,6 +101,8 @@ func (s Screen) formatHead(r Report) []string {
 	mark := "OK  "
 	if !r.Works {
 		mark = "BAD "
+	} else if r.Limited {
+		mark = "!   "
 	}
 	lines := []string{"Glimpse, " + place, mark + r.Summary}
 	problems := r.Problems

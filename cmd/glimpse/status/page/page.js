@@ -77,7 +77,7 @@ const bar = (value, max) => max > 0 && el("progress", { max, value: Math.min(val
 
 function showHealth(r) {
 	find("health").classList.toggle("broken", !r.works)
-	draw(find("summary"), r.works ? "✔ " : "✖ ", r.summary)
+	draw(find("summary"), !r.works ? "✖ " : r.limited ? "⚠ " : "✔ ", r.summary)
 	find("problems").hidden = r.problems.length === 0
 	draw(find("problems"), r.problems.map(p => el("li", null,
 		el("span", { class: p.severe ? "mark bad" : "mark" }, p.severe ? "✖" : "⚠"),
