@@ -44,7 +44,7 @@ func (w *serverMonitor) waitsForGroup(ctx context.Context) bool {
 		return err == nil
 	}
 	// The waiting sessions of many nodes can fill the server.
-	return (isServerFull(err) || ctx.Err() != nil) && errors.Is(w.cause(), errGroupSilent)
+	return isServerFull(err) && errors.Is(w.cause(), errServerSilent) || ctx.Err() != nil && errors.Is(w.cause(), errGroupSilent)
 }
 
 // nameQuorum adds errNoQuorum to an error that the lack of a quorum has caused.

@@ -50,6 +50,9 @@ func TestReadOnlyServer(t *testing.T) {
 			if secret, err := db.InitSetting(t.Context(), "secret", "second"); secret != "first" {
 				t.Errorf("an existing setting: %q, %v", secret, err)
 			}
+			if _, err := db.Optimize(t.Context()); !registry.IsReadOnly(err) || strings.Contains(err.Error(), "retryable") {
+				t.Errorf("a change of the schema: %v", err)
+			}
 			if text := log.String(); strings.Count(text, "server is read-only") != 1 || strings.Contains(text, "bad connection") {
 				t.Errorf("the log: %s", text)
 			}
