@@ -3,6 +3,7 @@
 package sqlstore
 
 import (
+	"errors"
 	"io"
 	"net"
 	"net/url"
@@ -75,4 +76,21 @@ func proxyConnection(c net.Conn, to string) {
 	_, _ = io.Copy(c, s)
 	c.Close()
 	wg.Wait()
+}
+
+func TestGaleraWithoutQuorumIsNamed(t *testing.T) {
+	cluster := testenv.Galera(t)
+	db := openSyncedDB(t, Config{URL: cluster.Database(t)[0]})
+	m := createImage(t, db, newQueuedImage())
+	resume := func() { cluster.Resume(1); cluster.Resume(2) }
+	defer resume()
+	cluster.Pause(1)
+	cluster.Pause(2)
+	testkit.WaitUntil(t, "an idle node misses the quorum", db.LacksQuorum)
+	get := func() error { _, err := db.Get(t.Context(), m.ID); return err }
+	if err := get(); !errors.Is(err, errNoQuorum) {
+		t.Errorf("a read: %v", err)
+	}
+	resume()
+	testkit.Must(t, registry.OutlastOutage(t.Context(), get))
 }
