@@ -14,7 +14,9 @@ import (
 // listFeatures names the extensions that a client can't detect, because Glance accepts their requests too.
 // A node in front of another Image service forwards the request, as it forwards uploads and imports.
 func listFeatures(r *request) error {
-	return r.respondJSON(fasthttp.StatusOK, map[string]any{"features": []string{image.ExpectedHashProperty}})
+	return r.respondJSON(fasthttp.StatusOK, map[string]any{
+		"features": []string{image.ExpectedHashProperty}, "image_size_cap": r.server.cfg.Limits.SizeCap,
+	})
 }
 
 // dropInheritedHash removes the expected hash from a new snapshot of Nova. The image of the server still has the property if

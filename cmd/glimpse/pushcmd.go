@@ -194,6 +194,9 @@ func (c pushCmd) findExpectedHash(ctx context.Context) (image.FileHash, error) {
 }
 
 func (c pushCmd) printResult(p push.Request, r push.Result, took time.Duration) {
+	if r.Warning != "" {
+		printWarning(r.Warning)
+	}
 	if r.Existed {
 		c.printStatus("an image with this name has this file already; nothing was sent")
 		return

@@ -6,7 +6,10 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"net/url"
+	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"glimpse/backends"
@@ -291,7 +294,7 @@ func (s *Service) importData(ctx context.Context, j *job, p parameters, m image.
 	if err != nil {
 		return sourceError{err}
 	}
-	d, err := s.open(ctx, j, p, plugins.Data{Image: m, Size: -1, Expected: expected})
+	d, err := s.open(ctx, j, p, plugins.Data{Image: m, Name: fileName(p, m), Size: -1, Expected: expected})
 	if err != nil {
 		return sourceError{err}
 	}
@@ -327,6 +330,17 @@ func (s *Service) importData(ctx context.Context, j *job, p parameters, m image.
 		s.cfg.Operations.DeleteRemoved(ctx, m, m.Locations)
 	}
 	return err
+}
+
+// fileName returns the name of the imported file. Without a URL, the name of the image is the best guess.
+func fileName(p parameters, m image.Image) string {
+	if u, err := url.Parse(p.uri); err == nil && strings.Trim(u.Path, "/") != "" {
+		return path.Base(u.Path)
+	}
+	if m.Name == nil {
+		return ""
+	}
+	return *m.Name
 }
 
 // sourceError is an error of the source of an import. It does not help to try another store.

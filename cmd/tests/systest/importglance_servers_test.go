@@ -85,6 +85,7 @@ func TestImportsBesideGlance(t *testing.T) {
 	file := filepath.Join(web.Root, "image.raw")
 	random(t, file, 5<<20+7)
 	testkit.Must(t, os.Chmod(file, 0o644))
+	testenv.Run(t, nil, "sh", "-c", `cd "$0" && umask 022 && gzip -1 <image.raw >packed.raw && echo '<html>' >page.raw`, web.Root)
 	for name, a := range map[string]api{"Glance": theirs, "Glimpse": ours} {
 		p := commandRunner{t: t, endpoint: a.base, env: []string{"OS_TOKEN=" + token}}
 		made, said := p.mustRun("push", "--from", web.URL+"/image.raw", "-p", "color=red")
@@ -108,6 +109,11 @@ func TestImportsBesideGlance(t *testing.T) {
 		if m := theirs.show(strings.TrimSpace(made)); again != made || m["glimpse_expected_hash"] != nil {
 			t.Errorf("%s: the second run gave %s: %v", name, again, m)
 		}
+		if code, _, said := p.run("push", "--from", web.URL+"/page.raw", "--name", "missing"); code != 5 {
+			t.Errorf("%s: a web page: %d %s", name, code, said)
+		}
+		made, _ = p.mustRun("push", "--from", web.URL+"/packed.raw")
+		ours.checkDownload(strings.TrimSpace(made), file)
 		if code, _, said := p.run("push", "-q", "--from", web.URL+"/missing.raw", "--name", "missing"); code != 1 {
 			t.Errorf("%s: a missing file: %d %s", name, code, said)
 		}

@@ -2,7 +2,7 @@
 // converts disk formats and adds properties. The plugins have the names and the meaning of
 // Glance's import plugins, and run in the order of the configuration.
 //
-// Decompression works on the stream. It needs up to 64 MiB of memory for each import. Conversion
+// The package unpack decompresses the stream. It needs up to 64 MiB of memory for each import. Conversion
 // runs qemu-img, which needs files: Pipeline.Apply returns when the conversion is complete.
 //
 // Guarantees:

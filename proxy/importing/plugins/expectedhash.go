@@ -14,6 +14,7 @@ type checkedBody struct {
 	expected image.FileHash
 	sum      hash.Hash
 	end      error // result of all further reads
+	isOff    bool  // a later step compares the data
 }
 
 // takeExpectation returns a body that compares the data with d.Expected. A plugin calls it before it changes the data, because
@@ -30,6 +31,9 @@ func (d *Data) takeExpectation() io.ReadCloser {
 func (b *checkedBody) Read(p []byte) (int, error) {
 	if b.end != nil {
 		return 0, b.end
+	}
+	if b.isOff {
+		return b.ReadCloser.Read(p)
 	}
 	n, err := b.ReadCloser.Read(p)
 	b.sum.Write(p[:n])

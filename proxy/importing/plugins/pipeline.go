@@ -41,6 +41,7 @@ type Config struct {
 type Data struct {
 	Body  io.ReadCloser
 	Size  int64       // bytes; -1: unknown
+	Name  string      // of the file, without a folder; "": unknown
 	Image image.Image // plugins may change DiskFormat, ContainerFormat and Properties
 	// Expected is the hash that Body must have; "": any. A plugin that changes the data compares it, and clears this field.
 	Expected image.FileHash
@@ -48,11 +49,9 @@ type Data struct {
 
 // Pipeline runs the plugins. Several goroutines may use it.
 type Pipeline struct {
-	config  Config
-	plugins []plugin
-	// limits for unpacked data, see archiveReader
-	freeUnpacked, maxRatio int64
-	hasSpace               func(dir string) bool
+	config   Config
+	plugins  []plugin
+	hasSpace func(dir string) bool
 }
 
 // plugin changes the data. It takes ownership of d.Body, also on errors.
@@ -83,7 +82,7 @@ func New(c Config) (*Pipeline, error) {
 		return nil, err
 	}
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	p := &Pipeline{config: c, freeUnpacked: 10 << 30, maxRatio: 500, hasSpace: hasSpace}
+	p := &Pipeline{config: c, hasSpace: hasSpace}
 	for _, name := range c.Plugins {
 		switch name {
 		case injectMetadata:

@@ -10,15 +10,29 @@ import (
 	"glimpse/registry/image"
 )
 
+// Features describes the extensions of a service. A Glance has the zero value.
+type Features struct {
+	Names        []string `json:"features"`
+	ImageSizeCap int64    `json:"image_size_cap"` // largest image in bytes; 0: unknown
+}
+
 // ChecksExpectedHash reports whether the service compares files with image.ExpectedHashProperty. A Glance stores the
 // property and ignores it.
-func (s *Session) ChecksExpectedHash(ctx context.Context) (bool, error) {
+func (f Features) ChecksExpectedHash() bool {
+	return slices.Contains(f.Names, image.ExpectedHashProperty)
+}
+
+// ListFeatures fails only if the service does not answer.
+func (s *Session) ListFeatures(ctx context.Context) (Features, error) {
 	a, err := s.fetch(ctx, request{method: "GET", base: s.Endpoint, path: "/glimpse/v1/features"}, http.StatusOK)
 	if a.status == 0 {
-		return false, err
+		return Features{}, err
 	}
-	var answer struct{ Features []string }
-	return err == nil && json.Unmarshal(a.body, &answer) == nil && slices.Contains(answer.Features, image.ExpectedHashProperty), nil
+	var f Features
+	if err == nil && json.Unmarshal(a.body, &f) == nil {
+		return f, nil
+	}
+	return Features{}, nil
 }
 
 // RemoveExpectedHash removes image.ExpectedHashProperty from an image that has it.

@@ -4,7 +4,7 @@
 // several stores. Then the push starts an import and waits for its task.
 //
 // Request adds the steps before that for a vendor's file: it compares the file with an expected hash, looks for an image
-// of the same file, and unpacks an archive that is no kernel or ramdisk.
+// of the same file, and lets the package unpack judge and unpack the file.
 // Downloads and unpacked disks are temporary files without a name.
 //
 // Guarantees:
@@ -12,7 +12,7 @@
 //   - A file with another hash than expected leaves no image. The client checks by itself unless the service says that it does.
 //   - If the push fails or is interrupted, it deletes the image. If that fails too, the
 //     error names the image. Only a crash of the client can leave an image, which then has
-//     no data.
+//     no data, or imported data that nothing has judged.
 //   - If a response is lost, the push finds its image again, because the client chooses the
 //     id. A lost response never leads to a second image.
 //   - If the token expires during the upload, the push renews it once and sends the data

@@ -129,6 +129,9 @@ func (c Config) checkIDIsFree(ctx context.Context, id string) error {
 func (c Config) deleteImage(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 	defer cancel()
+	if c.Attributes["protected"] == true { // if this fails, the deletion names the cause
+		_ = c.Session.UpdateImage(ctx, imageapi.Record{"id": id, "protected": true}, imageapi.Record{"protected": false})
+	}
 	err := retryUnreachable(ctx, func() error { return c.Session.DeleteImage(ctx, id) })
 	if imageapi.CodeOf(err) == imageapi.NotFound {
 		return nil

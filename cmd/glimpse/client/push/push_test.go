@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -219,33 +218,6 @@ func TestFileIsSentInOneRequestToOtherServices(t *testing.T) {
 	}
 	if progress.Load() != int64(len(data)) {
 		t.Errorf("progress %d, want %d", progress.Load(), len(data))
-	}
-}
-
-func TestFormatIsDetectedFromContent(t *testing.T) {
-	image := func(at int, magic string, size int) []byte {
-		b := make([]byte, size)
-		copy(b[at:], magic)
-		return b
-	}
-	gpt := image(510, "\x55\xaa", 1<<20)
-	gpt[446+4] = 0x83
-	for want, b := range map[string][]byte{
-		"raw":   bytes.Repeat([]byte{1}, 3<<20),
-		"qcow2": image(0, "QFI\xfb\x00\x00\x00\x03", 2<<20),
-		"iso":   image(32769, "CD001", 5<<20),
-		"vhdx":  image(0, "vhdxfile", 2<<20),
-	} {
-		got, err := DetectFormat(bytes.NewReader(b), int64(len(b)))
-		if err != nil || got != want {
-			t.Errorf("%s was detected as %s, %v", want, got, err)
-		}
-	}
-	if got, err := DetectFormat(bytes.NewReader(gpt), int64(len(gpt))); err != nil || got != "raw" {
-		t.Errorf("a partition table was detected as %s, %v", got, err)
-	}
-	if got, err := DetectFormat(strings.NewReader(""), 0); err != nil || got != "raw" {
-		t.Errorf("an empty file was detected as %s, %v", got, err)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha512"
 	"errors"
-	"fmt"
 	"hash"
 	"io"
 	"maps"
@@ -12,7 +11,6 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/importing/fetch"
 	"glimpse/registry/image"
 )
 
@@ -37,6 +35,7 @@ type Result struct {
 	Existed  bool   // nothing was sent
 	Imported bool   // the service has downloaded the file
 	Unpacked bool
+	Warning  string // "": none
 }
 
 // Do creates the image, unless it exists and IfChanged is set.
@@ -49,7 +48,7 @@ func (r Request) Do(ctx context.Context) (Result, error) {
 	case r.URL != "":
 		return r.pushURL(ctx)
 	case r.File != nil:
-		return r.pushFile(ctx, localFile{SectionReader: io.NewSectionReader(r.File, 0, r.Size), name: r.FileName})
+		return r.pushFile(ctx, localFile{SectionReader: io.NewSectionReader(r.File, 0, r.Size)})
 	case r.Expected == "" && !r.IfChanged:
 		r.BeginStep("pushing", -1)
 		m, proof, err := r.Run(ctx)
@@ -58,90 +57,25 @@ func (r Request) Do(ctx context.Context) (Result, error) {
 	r.BeginStep("reading", -1)
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
-	f, err := r.saveTemporarily(ctx, "", cancelableReader(reading, r.Stream))
+	f, err := r.saveTemporarily(ctx, cancelableReader(reading, r.Stream))
 	if err != nil {
 		return Result{}, err
 	}
 	return r.pushFile(ctx, f)
-}
-
-// pushURL lets the service download the file, unless this machine must see the data.
-func (r *Request) pushURL(ctx context.Context) (Result, error) {
-	ending := endingOf(r.FileName)
-	if r.IfChanged && r.Expected != "" {
-		m, err := r.findExisting(ctx, !r.KeepBytes && slices.Contains(archiveEndings, ending), r.Expected)
-		if err != nil || m.ID != "" {
-			return Result{Image: m, Existed: true}, err
-		}
-	}
-	format := r.Attributes["disk_format"]
-	if format == nil && slices.Contains(diskFormatEndings, ending) {
-		format = ending
-	}
-	isChecked, err := r.askServiceToCheck(ctx)
-	if err != nil {
-		return Result{}, err
-	}
-	//mutate:replace TestClientChecksForServiceThatDoesNot isChecked || => isChecked || true ||
-	if format != nil && (isChecked || r.Expected == "" && !r.IfChanged) {
-		r.Attributes["disk_format"] = format
-		return r.importURL(ctx)
-	}
-	web := fetch.NewForUser()
-	defer web.Close()
-	body, size, err := web.OpenExpecting(ctx, r.URL, r.Expected)
-	if err != nil {
-		return Result{}, imageapi.DownloadError(err)
-	}
-	defer body.Close()
-	r.BeginStep("downloading", size)
-	f, err := r.saveTemporarily(ctx, r.FileName, body)
-	if err != nil {
-		return Result{}, imageapi.DownloadError(err)
-	}
-	isDisk := r.Attributes["container_format"] == "bare" && slices.Contains(diskEndings, fmt.Sprint(r.Attributes["disk_format"]))
-	if isDisk && f.archiveFormat() != nil && !r.isBootFile(ctx, f) { // an import might have unpacked it, but an upload never does
-		f.close()
-		return Result{}, imageapi.Errorf(imageapi.Usage, "%q is an archive, and this machine must upload it; "+
-			"leave out --disk-format and --container-format, so that push unpacks it", r.FileName)
-	}
-	return r.pushFile(ctx, f)
-}
-
-// askServiceToCheck gives the expected hash to a service that knows the property. Another one would pass it on to snapshots.
-func (r *Request) askServiceToCheck(ctx context.Context) (checks bool, err error) {
-	if r.Expected == "" {
-		return false, nil
-	}
-	err = retryUnreachable(ctx, func() (err error) { checks, err = r.Session.ChecksExpectedHash(ctx); return err })
-	if checks {
-		r.Attributes[image.ExpectedHashProperty] = string(r.Expected)
-	}
-	return checks, err
-}
-
-func (r *Request) importURL(ctx context.Context) (Result, error) {
-	r.BeginStep("importing", -1)
-	m, _, err := r.Run(ctx)
-	if err == nil {
-		err = r.confirmCheck(ctx, m.ID, false)
-	}
-	return Result{Image: m, Imported: true}, r.markMismatch(err)
 }
 
 // pushFile closes f.
 func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err error) {
 	defer func() { f.close() }()
-	//mutate:false TestKernelsAndRamdisksArriveUnchanged
-	isBootFile := !r.KeepBytes && r.isBootFile(ctx, f)
-	result.Unpacked = !r.KeepBytes && !isBootFile && f.archiveFormat() != nil
+	verdict, refusal := r.judge(f) // a wrong hash says more, and an existing image ends the push
+	result.Unpacked = verdict.IsArchive
 	hashes, err := r.checkFile(ctx, f, r.IfChanged || result.Unpacked)
 	if err != nil {
 		return result, err
 	}
 	if r.IfChanged {
 		m, err := r.findExisting(ctx, result.Unpacked, hashes...)
-		wasUnpacked := isBootFile && m.Size != nil && *m.Size != f.Size() // by version 0.4.0
+		wasUnpacked := verdict.IsBootFile && m.Size != nil && *m.Size != f.Size() // by version 0.4.0
 		if err != nil || m.ID != "" && !wasUnpacked {
 			return Result{Image: m, Existed: true}, err
 		}
@@ -154,16 +88,19 @@ func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err
 		r.Attributes["tags"] = tags
 	}
 	delete(r.Attributes, image.ExpectedHashProperty)
-	if result.Unpacked {
-		err = r.unpack(ctx, &f)
-	} else {
+	switch {
+	case refusal != nil:
+		err = refusal
+	case result.Unpacked:
+		verdict.Format, err = r.unpack(ctx, &f)
+	default:
 		_, err = r.askServiceToCheck(ctx)
-	}
-	if err == nil {
-		err = r.setFormat(f, isBootFile)
 	}
 	if err != nil {
 		return result, err
+	}
+	if r.Attributes["disk_format"] == nil {
+		r.Attributes["disk_format"] = verdict.Format
 	}
 	if r.URL != "" && len(r.Stores) == 1 {
 		r.Store, r.Stores = r.Stores[0], nil
@@ -204,18 +141,6 @@ func (r *Request) checkFile(ctx context.Context, f localFile, withSHA512 bool) (
 		return nil, imageapi.Errorf(imageapi.WrongData, "the file has the hash %s, but %s is expected", hashes[0], r.Expected)
 	}
 	return hashes, nil
-}
-
-func (r *Request) setFormat(f localFile, isBootFile bool) error {
-	if r.Attributes["disk_format"] != nil {
-		return nil
-	}
-	format, err := DetectFormat(f, f.Size())
-	if err == nil && !r.KeepBytes {
-		err = checkName(f, format, isBootFile)
-	}
-	r.Attributes["disk_format"] = format
-	return err
 }
 
 // confirmCheck handles an image that expected a hash, but has reached a Glance or an older node behind the same address.

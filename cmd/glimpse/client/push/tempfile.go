@@ -17,7 +17,6 @@ const maxTempFile = 16 << 40
 // localFile is the file of the user, or a temporary one.
 type localFile struct {
 	*io.SectionReader
-	name string   // without a folder; "" for standard input
 	temp *os.File // nil for the file of the user
 }
 
@@ -39,7 +38,7 @@ func tempDir() string {
 }
 
 // saveTemporarily writes data to a sparse file without a name, which also disappears after a crash.
-func (r *Request) saveTemporarily(ctx context.Context, name string, data io.Reader) (localFile, error) {
+func (r *Request) saveTemporarily(ctx context.Context, data io.Reader) (localFile, error) {
 	f, err := os.CreateTemp(tempDir(), "glimpse-push-")
 	if err != nil {
 		return localFile{}, tempError(err)
@@ -55,7 +54,7 @@ func (r *Request) saveTemporarily(ctx context.Context, name string, data io.Read
 		f.Close()
 		return localFile{}, err
 	}
-	return localFile{io.NewSectionReader(NewFile(f), 0, w.size), name, f}, nil
+	return localFile{io.NewSectionReader(NewFile(f), 0, w.size), f}, nil
 }
 
 func tempError(err error) error {

@@ -1,0 +1,84 @@
+package main
+
+import (
+	"bytes"
+	"compress/gzip"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/client/imageapi"
+
+	"github.com/google/uuid"
+)
+
+func TestPushFromURLGivesResultOfLocalFile(t *testing.T) {
+	disk := append([]byte("disk"), make([]byte, 300_000)...)
+	qcow2 := append([]byte("QFI\xfb\x00\x00\x00\x03"), make([]byte, 1000)...)
+	pack := func(data []byte) []byte {
+		var archive bytes.Buffer
+		w := gzip.NewWriter(&archive)
+		_, _ = w.Write(data)
+		testkit.Must(t, w.Close())
+		return archive.Bytes()
+	}
+	files := map[string][]byte{
+		"disk.raw": disk, "disk.qcow2": qcow2, "qcow2.raw": qcow2, "packed.raw": pack(disk), "packed.qcow2": pack(qcow2),
+		"raw.qcow2": disk, "cut.raw": pack(disk)[:100], "page.raw": []byte("<html>"), "page.iso": []byte("<html>"), "empty.raw": {},
+	}
+	dir, requests := t.TempDir(), atomic.Int32{}
+	mirror := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if requests.Add(1) == 2 && r.URL.RawQuery == "only-for-the-service" { // the client asks after the service, if at all
+			w.WriteHeader(http.StatusForbidden)
+		} else {
+			_, _ = w.Write(files[filepath.Base(r.URL.Path)])
+		}
+	}))
+	defer mirror.Close()
+	s := startTestNode(t, "import.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]")
+	session, err := imageapi.Open(t.Context(), imageapi.Login{Endpoint: s.url})
+	testkit.Must(t, err)
+	defer session.Close()
+	type outcome struct {
+		Code         int
+		Format, Hash string
+	}
+	images := 0
+	push := func(line string) (o outcome) {
+		requests.Store(0)
+		code, id, _ := runCommand(strings.Fields("push -q --endpoint " + s.url + " " + line)...)
+		if o.Code = code; code == 0 {
+			m, err := session.ShowRecord(t.Context(), strings.TrimSpace(id))
+			testkit.Must(t, err)
+			o.Format, o.Hash = m.Text("disk_format"), m.Text("os_hash_value")
+			images++
+		}
+		return o
+	}
+	for name, file := range files {
+		testkit.Must(t, os.WriteFile(filepath.Join(dir, name), file, 0o600))
+		want := push(filepath.Join(dir, name))
+		if isDisk := strings.HasPrefix(name, "disk") || strings.HasPrefix(name, "packed") || name == "qcow2.raw"; isDisk != (want.Hash != "") {
+			t.Errorf("%s: %+v", name, want)
+		}
+		for _, more := range []string{"?only-for-the-service", " --id " + uuid.NewString(), " -p protected=true", ""} {
+			if got := push("--from " + mirror.URL + "/" + name + more); got != want {
+				t.Errorf("%s%s: got %+v, want %+v", name, more, got, want)
+			}
+		}
+		if strings.HasPrefix(name, "disk") && requests.Load() != 1 {
+			t.Errorf("%s: %d requests for a link that may work only once", name, requests.Load())
+		}
+	}
+	if got := push("--disk-format raw --from " + mirror.URL + "/page.raw"); got.Code != 0 {
+		t.Errorf("with a format: %+v", got)
+	}
+	if left := len(strings.Fields(s.user("image list --ids", 0))); left != images {
+		t.Errorf("%d images after %d successful pushes", left, images)
+	}
+}

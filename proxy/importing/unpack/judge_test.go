@@ -1,0 +1,71 @@
+package unpack
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/unicode"
+)
+
+func TestFormatIsDetectedFromContent(t *testing.T) {
+	for _, c := range []struct {
+		want string
+		head []byte
+	}{
+		{"raw", nil},
+		{"raw", compressible(HeadSize)},
+		{"raw", withMagic(510, "\x55\xaa")},
+		{"qcow2", withMagic(0, "QFI\xfb\x00\x00\x00\x03")},
+		{"iso", append(withMagic(32769, "CD001"), make([]byte, 4096)...)},
+		{"vhdx", withMagic(0, "vhdxfile")},
+	} {
+		if got, err := DetectFormat(c.head); err != nil || got != c.want {
+			t.Errorf("%s was detected as %s, %v", c.want, got, err)
+		}
+	}
+}
+
+func TestFilesWithoutDiskAreRefused(t *testing.T) {
+	encodings := []encoding.Encoding{encoding.Nop, unicode.UTF8BOM}
+	for _, order := range []unicode.Endianness{unicode.BigEndian, unicode.LittleEndian} {
+		encodings = append(encodings, unicode.UTF16(order, unicode.UseBOM), unicode.UTF16(order, unicode.IgnoreBOM))
+	}
+	for text, want := range map[string]string{
+		"\r\n<!DOCTYPE html>" + strings.Repeat("<p>", HeadSize): "web page",
+		"<!-- login --><form>":                                           "web page",
+		"<Error><Code>AccessDenied</Code></Error>":                       "XML",
+		`{"message": "Zugriff verweigert"}`:                              "JSON",
+		"version https://git-lfs.github.com/spec/v1\noid sha256:4d7a2\n": "Git LFS",
+		"Forbidden":                     "error message",
+		"error code: 1020":              "error message",
+		"The file has moved elsewhere.": "a text",
+		"\r\n":                          "a text",
+	} {
+		for _, e := range encodings {
+			file, _ := e.NewEncoder().Bytes([]byte(text))
+			expect(t, "a.raw", file, nil, want)
+			expect(t, "a.gz", gz(t, file), nil, want)
+			if want != "a text" {
+				expect(t, "download", file, nil, want)
+			}
+		}
+	}
+	disk := compressible(1000)
+	expect(t, "a.iso", []byte("d8:announce3:url4:infod6:pieces1:\x00ee"), nil, "torrent")
+	expect(t, "a.raw", nil, nil, "is empty")
+	expect(t, "a.gz", gz(t, nil), nil, "is empty")
+	expect(t, "a.qcow2", disk, nil, "has the format raw")
+	expect(t, "a.QCOW2.gz", gz(t, disk), nil, "has the format raw")
+	expect(t, "a.gz", disk, nil, "is no archive")
+}
+
+func TestTestDataIsAccepted(t *testing.T) {
+	for name, file := range map[string][]byte{
+		"hello.raw": []byte("hello world\n"), "yes.raw": bytes.Repeat([]byte("y\n"), 512), "x.raw": bytes.Repeat([]byte("x"), 1000),
+		"script": []byte("#!/bin/sh\necho a b c\n"), "nothing": {}, "zeros.img": make([]byte, 10240), "a-flat.vmdk": compressible(1000),
+	} {
+		expect(t, name, file, file, "")
+	}
+}

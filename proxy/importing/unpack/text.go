@@ -1,0 +1,76 @@
+package unpack
+
+import (
+	"bytes"
+	"regexp"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+var (
+	webPage      = regexp.MustCompile(`(?i)^\s*<(!doctype html|html|head|\?xml)`)
+	markup       = regexp.MustCompile(`^\s*<[a-zA-Z!?][^>]*>`)
+	jsonText     = regexp.MustCompile(`^\s*(\[\s*)?(\{\s*["}]|\[\s*["\]])`)
+	lfsPointer   = regexp.MustCompile(`^\s*version https://(git-lfs|hawser)\.`)
+	errorMessage = regexp.MustCompile(`(?i)\b(error|denied|forbidden|unauthori[sz]ed|not ?found|no such|expired|invalid|unavailable|` +
+		`too many|bad (request|gateway)|(log|sign) ?in|[45][0-2]\d)\b`)
+	torrent = regexp.MustCompile(`^d\d{1,2}:(announce|comment|created by|creation date|encoding|infod)`)
+)
+
+const (
+	sector = 512
+	// maxSample is the length of a text with which people try a service, such as "hello".
+	maxSample = 16
+)
+
+// describeText says what a file is if it is a text that servers send instead of a disk. Other texts count only if a disk was
+// promised, because users also store scripts and test data as images. The result is "" for all other files.
+func describeText(f file, promisesDisk bool) string {
+	text := decodeText(f.head)
+	switch {
+	case webPage.Match(text), isText(text) && markup.Match(text):
+		return "a web page or another XML text"
+	case !isText(text):
+		return ""
+	case jsonText.Match(text):
+		return "a JSON text"
+	case lfsPointer.Match(text):
+		return "a pointer of Git LFS"
+	case len(text) < sector && errorMessage.Match(text):
+		return "a text that looks like an error message"
+	case promisesDisk && f.isSmall() && len(f.head)%sector != 0 && bytes.ContainsAny(text, " \r\n"):
+		if len(text) > maxSample || len(bytes.TrimSpace(text)) == 0 {
+			return "a text"
+		}
+	}
+	return ""
+}
+
+// decodeText removes a byte order mark, and converts UTF-16 to UTF-8.
+func decodeText(head []byte) []byte {
+	var fallback transform.Transformer = transform.Nop
+	if len(head) >= 4 && head[0] != 0 && head[1] == 0 && head[2] != 0 && head[3] == 0 {
+		fallback = unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM).NewDecoder()
+	} else if len(head) >= 4 && head[0] == 0 && head[1] != 0 && head[2] == 0 && head[3] != 0 {
+		fallback = unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM).NewDecoder()
+	}
+	text, _, _ := transform.Bytes(unicode.BOMOverride(fallback), head) // the decoders replace invalid bytes
+	return text
+}
+
+// isText accepts UTF-8, and older encodings if most characters are ASCII.
+func isText(text []byte) bool {
+	const endOfFile, escape = 0x1a, 0x1b
+	other := 0
+	for _, b := range text {
+		if b < ' ' && (b < '\t' || b > '\r') && b != endOfFile && b != escape {
+			return false
+		}
+		if b >= utf8.RuneSelf {
+			other++
+		}
+	}
+	return len(text) > 0 && (other <= len(text)/5 || utf8.Valid(text))
+}
