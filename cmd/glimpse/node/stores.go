@@ -43,6 +43,7 @@ func (n *Node) openStore(ctx context.Context, id string) (origin.Store, error) {
 	oc.KeepData = n.config.Trial
 	if f, ok := oc.Driver.(*open.File); ok {
 		verifyFolders(f, oc, n.config, n.id, n.db)
+		//mutate:replace cmd/tests/systest.TestFolderWithoutImagesIsMissedOnlyIfUploadsNeedIt && => ||
 		f.Optional = id != n.config.DefaultStore && len(oc.Keep) == 0 // otherwise, uploads or copies need the folder
 		f.Log, f.OnUnavailable = n.log.With("store", id), n.countUnavailable(id)
 	}

@@ -73,3 +73,17 @@ func TestNodeServesOtherStoresWhileFolderIsUnmounted(t *testing.T) {
 		t.Errorf("the upload again: %d, log: %s", code, n.Log())
 	}
 }
+
+func TestFolderWithoutImagesIsMissedOnlyIfUploadsNeedIt(t *testing.T) {
+	t.Parallel()
+	n := testenv.Glimpse(t, "stores.spare.type=file", "stores.spare.path=spare")
+	n.Stop()
+	for _, folder := range []string{"images", "spare"} {
+		testkit.Must(t, os.Remove(filepath.Join(n.Dir, folder, folderMarker)))
+	}
+	n.Start()
+	_, text := on(t, n.Ops).text("GET", "/readyz", "")
+	if !strings.Contains(text, "the store main") || strings.Contains(text, "the store spare") {
+		t.Errorf("/readyz: %s", text)
+	}
+}
