@@ -81,7 +81,7 @@ test: go ## the tests that need only Go: no root, no installation
 
 test-servers: go ## the tests with real servers, clients and mounts; installs them (Debian or Ubuntu, as root; not with DEPS=skip)
 	@.ci/deps offer
-	@$(WITH_CEPH) $(REPORT) -suite servers -tags $(TAGS),servers$${ceph:+,$$ceph} ./cmd/tests/systest ./cmd/packages ./backends/... ./...
+	@$(WITH_CEPH) $(REPORT) -suite servers -tags $(TAGS),servers$${ceph:+,$$ceph} ./cmd/tests/systest ./cmd/packages ./cmd/packages/helm ./backends/... ./...
 
 test-ceph: go ## only the tests of the rbd store, which need librbd
 	@$(WITH_CEPH) [ -z "$$ceph" ] || $(REPORT) -tags servers,$$ceph ./backends/rbd ./backends/open
