@@ -81,7 +81,7 @@ func (o Options) judge(f file, k kind, isBootFile, isUnpacked bool) (Verdict, er
 	switch {
 	case k.hasNoDisk:
 		found = k.name
-	case len(f.head) == 0 && promisesDisk:
+	case len(f.head) == 0:
 		found = "empty"
 	case format == "raw":
 		found = describeText(f, promisesDisk)

@@ -54,7 +54,8 @@ func TestFilesWithoutDiskAreRefused(t *testing.T) {
 	}
 	disk := compressible(1000)
 	expect(t, "a.iso", []byte("d8:announce3:url4:infod6:pieces1:\x00ee"), nil, "torrent")
-	expect(t, "a.raw", nil, nil, "is empty")
+	expect(t, "download", nil, nil, "is empty")
+	expect(t, "a.raw", []byte("404 page not found\x00\n"), nil, "error message")
 	expect(t, "a.gz", gz(t, nil), nil, "is empty")
 	expect(t, "a.qcow2", disk, nil, "has the format raw")
 	expect(t, "a.QCOW2.gz", gz(t, disk), nil, "has the format raw")
@@ -64,7 +65,7 @@ func TestFilesWithoutDiskAreRefused(t *testing.T) {
 func TestTestDataIsAccepted(t *testing.T) {
 	for name, file := range map[string][]byte{
 		"hello.raw": []byte("hello world\n"), "yes.raw": bytes.Repeat([]byte("y\n"), 512), "x.raw": bytes.Repeat([]byte("x"), 1000),
-		"script": []byte("#!/bin/sh\necho a b c\n"), "nothing": {}, "zeros.img": make([]byte, 10240), "a-flat.vmdk": compressible(1000),
+		"script": []byte("#!/bin/sh\necho a b c\n"), "zeros.img": make([]byte, 10240), "a-flat.vmdk": compressible(1000),
 	} {
 		expect(t, name, file, file, "")
 	}

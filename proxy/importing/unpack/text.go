@@ -29,6 +29,9 @@ const (
 // promised, because users also store scripts and test data as images. The result is "" for all other files.
 func describeText(f file, promisesDisk bool) string {
 	text := decodeText(f.head)
+	if len(text) < sector && bytes.Count(text, []byte{0}) == 1 { // programs in C may send the end of their string
+		text = bytes.ReplaceAll(text, []byte{0}, nil)
+	}
 	switch {
 	case webPage.Match(text), isText(text) && markup.Match(text):
 		return "a web page or another XML text"
