@@ -55,6 +55,8 @@ var workloads = []workloadKind{
 	{"limited", runLimited},
 	{"hypervisors", runHypervisors},
 	{"nodes", runNodes},
+	{"database", runDatabase},
+	{"deletions", runDeletions},
 	{"pull", runPull},
 	{"upload", runUpload},
 	{"upload-rbd", runUploadRBD},
@@ -82,7 +84,7 @@ func main() {
 	flag.IntVar(&o.clients, "clients", 16, "number of concurrent clients")
 	flag.IntVar(&o.rounds, "rounds", 5, "number of rounds; the output is their median")
 	flag.IntVar(&o.images, "images", 200_000, "number of images in the lists")
-	flag.IntVar(&o.nodes, "nodes", 100, "size of the cluster in the workload nodes")
+	flag.IntVar(&o.nodes, "nodes", 50, "size of the cluster in the workloads nodes and database")
 	flag.DurationVar(&o.limit, "limit", 20*time.Minute, "time after which a workload counts as failed")
 	only := flag.String("run", "", "regular expression for the workloads to run (default: all but "+strings.Join(onRequest, ", ")+")")
 	kinds := flag.String("kinds", "", "regular expression for the formats of images to measure (default: all)")

@@ -7,123 +7,75 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"glimpse/bench/testenv"
 )
 
 // runNodes measures what grows with the number of nodes.
 func runNodes(l *workload) error {
 	n := l.nodes
-	l.describe(fmt.Sprintf("%d nodes start at the same time, as after a power failure. Their MariaDB allows 151 connections, its default. "+
-		"Then the nodes are idle, a record changes, a node joins, and a node is killed.", n))
-	dsn, store, first := testenv.MariaDB(l), l.TempDir(), ""
-	db, err := openRegistry(dsn)
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	db.SetMaxOpenConns(1)
-	if err := db.execAll(l.ctx, "SET GLOBAL max_connections = 151"); err != nil { // the default of MariaDB
-		return err
-	}
-	c := &stormCluster{}
-	for i := range n + 1 {
-		sets := testenv.MemberSettings(l, fmt.Sprint("n", i+1), dsn, first, store)
-		if i == 0 {
-			first = sets[1][len("listen.gossip="):]
+	l.describe(fmt.Sprintf("%d nodes start at the same time, as after a power failure, and then one more joins. The rounds alternate "+
+		"with those of version 0.3.0. Their MariaDB allows 151 connections, its default. "+
+		"At the end, the nodes are idle, a record changes, and a node is killed.", n))
+	former, current := l.versions()
+	starts, joins := map[version][]float64{}, map[version][]float64{}
+	var c *databaseCluster
+	for range l.rounds {
+		for _, v := range []version{former, current} {
+			if c != nil {
+				c.killDownTo(0)
+			}
+			c = l.newDatabaseCluster(v, n+1)
+			starts[v] = append(starts[v], c.grow(n))
+			l.wait(15 * time.Second) // the work of the start ends
+			joins[v] = append(joins[v], c.grow(n+1))
 		}
-		c.nodes = append(c.nodes, l.newNode(append(sets, "cache.memory.size=64MiB", "cache.disk.size=0")...))
 	}
-	last := c.nodes[n]
-	c.nodes = c.nodes[:n]
 	l.reportValue("nodes", float64(n), "", noGoal)
-	l.reportConfig("node", strings.Join(last.sets, " "))
-	if err := c.nodes[0].restart(l.ctx); err != nil { // creates the tables
-		return err
+	l.reportConfig("node", strings.Join(c.all[n].sets, " "))
+	for _, r := range []struct {
+		name    string
+		seconds map[version][]float64
+	}{{"start, until all know all", starts}, {"join, until all know it", joins}} {
+		l.printLine(fmt.Sprintf("%s: %.2f, 0.3.0: %.2f", r.name, r.seconds[current], r.seconds[former]))
+		l.reportValue(r.name+former.suffix, median(r.seconds[former]), "s", noGoal)
+		l.reportValue(r.name, median(r.seconds[current]), "s", median(r.seconds[former]))
 	}
-	record, err := c.nodes[0].newImage(l.ctx)
-	if err != nil {
-		return err
-	}
-	c.nodes[0].kill()
-	c.nodes[0].process = nil
-
+	c.measureIdleNodes()
+	c.measureWrites()
 	begin := time.Now()
-	for _, g := range c.nodes {
-		if err := g.launch(); err != nil {
-			return err
-		}
-		c.servers = append(c.servers, g)
-	}
-	if err := l.reportKnown(c.nodes, "start, until all know all", begin); err != nil {
-		return err
-	}
-	l.wait(45 * time.Second) // the connections of the start end
+	c.killDownTo(n)
+	l.waitUntilKnown(c.all[:n])
+	l.reportValue("failure, until all know it", time.Since(begin).Seconds(), "s", noGoal)
+	c.killDownTo(0)
+	return nil
+}
 
-	queries, err := db.status(l.ctx, "Questions")
-	if err != nil {
-		return err
-	}
+func (c *databaseCluster) measureIdleNodes() {
+	n := float64(len(c.running.nodes))
+	c.wait(30 * time.Second) // the connections of the start end
 	sent, err := loopbackBytes()
-	if err != nil {
-		return err
-	}
-	const idle = 20 * time.Second
-	m, err := measureServer(c, func() error { l.wait(idle); return nil })
-	if err != nil {
-		return err
-	}
+	c.check(err)
+	m, err := measureServer(&c.running, func() error { c.wait(20 * time.Second); return nil })
+	c.check(err)
 	sentAfter, err := loopbackBytes()
-	if err != nil {
-		return err
-	}
-	l.reportValue("processor time of an idle node", 1e3*m.cpu/float64(n)/m.wall, "ms/s", noGoal)
-	l.reportValue("traffic of an idle node, with the database", (sentAfter-sent)/1e3/float64(n)/m.wall, "kB/s", noGoal)
-	after, err := db.status(l.ctx, "Questions")
-	if err != nil {
-		return err
-	}
-	l.reportValue("statements of an idle node", (after-queries)/float64(n)/m.wall, "/s", noGoal)
-	connections, err := db.status(l.ctx, "Threads_connected")
-	if err != nil {
-		return err
-	}
-	l.reportValue("connections of an idle node to the database", (connections-1)/float64(n), "", noGoal)
-	memory, err := c.memory()
-	if err != nil {
-		return err
-	}
-	l.reportValue("memory of an idle node", float64(memory)/float64(n)/(1<<20), "MiB", noGoal)
+	c.check(err)
+	c.reportValue("processor time of an idle node", 1e3*m.cpu/n/m.wall, "ms/s", noGoal)
+	c.reportValue("traffic of an idle node, with the database", (sentAfter-sent)/1e3/n/m.wall, "kB/s", noGoal)
+	c.reportValue("connections of an idle node to the database", (c.status("Threads_connected")-1)/n, "", noGoal)
+	memory, err := c.running.memory()
+	c.check(err)
+	c.reportValue("memory of an idle node", float64(memory)/n/(1<<20), "MiB", noGoal)
+}
 
+func (c *databaseCluster) measureWrites() {
+	record, err := c.all[0].newImage(c.ctx)
+	c.check(err)
 	var writes []float64
 	for i := range 21 { // the first one connects to the other nodes
-		begin = time.Now()
-		if err := c.nodes[0].request(l.ctx, http.MethodPut, "/v2/images/"+record+"/tags/"+strconv.Itoa(i), ""); err != nil {
-			return err
-		}
+		begin := time.Now()
+		c.check(c.all[0].request(c.ctx, http.MethodPut, "/v2/images/"+record+"/tags/"+strconv.Itoa(i), ""))
 		writes = append(writes, time.Since(begin).Seconds()*1e3)
 	}
-	l.reportValue("write", median(writes), "ms", noGoal)
-
-	begin = time.Now()
-	if err := last.launch(); err != nil {
-		return err
-	}
-	c.nodes, c.servers = append(c.nodes, last), append(c.servers, last)
-	if err := l.reportKnown(c.nodes, "join, until all know it", begin); err != nil {
-		return err
-	}
-	last.kill()
-	last.process = nil
-	c.nodes, c.servers = c.nodes[:n], c.servers[:n]
-	if err := l.reportKnown(c.nodes, "failure, until all know it", time.Now()); err != nil {
-		return err
-	}
-	for _, g := range c.nodes {
-		g.kill()
-		g.process = nil
-	}
-	return nil
+	c.reportValue("write", median(writes), "ms", noGoal)
 }
 
 // loopbackBytes returns the data that this machine has sent to itself. Only the nodes and their database do so now.
@@ -142,8 +94,8 @@ func (l *workload) wait(d time.Duration) {
 	}
 }
 
-// reportKnown waits until all nodes know each other and no others, and reports the time since begin.
-func (l *workload) reportKnown(nodes []*glimpse, name string, begin time.Time) error {
+// waitUntilKnown waits until all nodes know each other and no others.
+func (l *workload) waitUntilKnown(nodes []*glimpse) {
 	ctx, cancel := context.WithTimeout(l.ctx, 5*time.Minute)
 	defer cancel()
 	for _, g := range nodes {
@@ -160,16 +112,9 @@ func (l *workload) reportKnown(nodes []*glimpse, name string, begin time.Time) e
 				break
 			}
 			if ctx.Err() != nil {
-				return fmt.Errorf("%s: a node knows %g of %d nodes after %v", name, sum, len(nodes), time.Since(begin))
+				l.Fatalf("a node knows only %g of %d nodes", sum, len(nodes))
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
 	}
-	l.reportValue(name, time.Since(begin).Seconds(), "s", noGoal)
-	return nil
-}
-
-// status returns a counter of a MariaDB server.
-func (r registry) status(ctx context.Context, name string) (n float64, err error) {
-	return n, r.QueryRowContext(ctx, "SELECT variable_value FROM information_schema.global_status WHERE variable_name = ?", name).Scan(&n)
 }
