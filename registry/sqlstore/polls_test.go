@@ -36,6 +36,27 @@ func TestPollsWithoutWorkBeginNoTransaction(t *testing.T) {
 	})
 }
 
+func TestAnswersReplaceSomeProbes(t *testing.T) {
+	var p probeTurns
+	for i, turn := range []struct{ answered, inDoubt, want bool }{
+		{false, false, true},
+		{true, true, true},
+		{true, false, false},
+		{true, false, false},
+		{true, false, true},
+		{true, false, false},
+		{false, false, true},
+	} {
+		received := p.received
+		if turn.answered {
+			received++
+		}
+		if got := p.isDue(received, turn.inDoubt); got != turn.want {
+			t.Errorf("turn %d: probe %t", i, got)
+		}
+	}
+}
+
 // Nodes of 0.3.0 would take a node with a heartbeat and without a row in the list for an owner.
 func TestHeartbeatAfterLoadedDumpListsNodeFirst(t *testing.T) {
 	runOnEngines(t, func(t *testing.T, url string) {

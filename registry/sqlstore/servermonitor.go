@@ -22,6 +22,8 @@ import (
 const (
 	probeEvery = time.Second // time between two probes
 	probeTick  = 250 * time.Millisecond
+	// maxSkipped is the number of probes in a row that other answers replace. Only a probe shows a read-only server.
+	maxSkipped = 2
 	// silentTicks is how long a server may send nothing during a query: 3 s. Ticks don't count while this process is
 	// suspended, for example with its virtual machine.
 	silentTicks = 12
@@ -41,7 +43,7 @@ const probeQuery = "SELECT @@read_only FROM (SELECT 1) one"
 // serverMonitor detects a database server that no longer answers. Such a server may still
 // accept connections, so each statement would wait for its own timeout.
 //
-// A background task sends a small query every second. If the server
+// A background task sends a small query after each second without an answer. If the server
 // sends nothing, serverMonitor closes all connections, so that running statements fail, and
 // refuses new ones until a probe succeeds. Requests then fail immediately, and the
 // recovering server does not receive many waiting requests at once.
@@ -51,6 +53,7 @@ type serverMonitor struct {
 	probe    *sql.DB // has one connection, which is open only if all others are busy
 	received atomic.Int64
 	inGroup  atomic.Bool // the latest connection has reached a member of a replication group
+	failed   atomic.Bool // a statement has failed since the last probe, perhaps because of an outage
 	writes   writeWatch
 	stop     context.CancelFunc
 	done     chan struct{}
@@ -74,10 +77,14 @@ func (w *serverMonitor) start(probe, pool *sql.DB) {
 	w.stop = stop
 	go func() {
 		defer close(w.done)
+		var turns probeTurns
 		for wait := probeEvery; pause.For(ctx, wait) == nil; {
-			if err := w.checkServer(ctx); ctx.Err() == nil {
-				w.setState(err)
+			if turns.isDue(w.received.Load(), w.failed.Swap(false) || w.cause() != nil) {
+				if err := w.checkServer(ctx); ctx.Err() == nil {
+					w.setState(err)
+				}
 			}
+			turns.received = w.received.Load()
 			if pool.Stats().OpenConnections <= 2 { // the node is not busy any more; see sharingConnector
 				pool.SetMaxIdleConns(1)
 			}
@@ -87,6 +94,19 @@ func (w *serverMonitor) start(probe, pool *sql.DB) {
 			}
 		}
 	}()
+}
+
+// probeTurns saves the probes of a server that answers other statements.
+type probeTurns struct {
+	received int64 // at the end of the last turn
+	skipped  int
+}
+
+func (p *probeTurns) isDue(received int64, inDoubt bool) bool {
+	if p.skipped++; inDoubt || received == p.received || p.skipped > maxSkipped {
+		p.skipped = 0
+	}
+	return p.skipped == 0
 }
 
 func (w *serverMonitor) close() error {

@@ -222,6 +222,7 @@ func (db *DB) closeIdle() {
 	if db.monitor == nil { // SQLite has no server
 		return
 	}
+	db.monitor.failed.Store(true)
 	//mutate:delete TestOutageBehindProxy
 	db.pool.SetMaxIdleConns(0)
 	db.pool.SetMaxIdleConns(db.config.MaxOpenConns)
