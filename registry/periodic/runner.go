@@ -28,6 +28,8 @@ type Service struct {
 	Wake <-chan struct{}
 	// Delay returns the time until the next run, after each run. nil: the interval.
 	Delay func() time.Duration
+	// Postpone is added to the time before the first run. A request does not wait for it.
+	Postpone time.Duration
 }
 
 // Config configures a Runner.
@@ -92,7 +94,7 @@ func (r *Runner) repeat(ctx context.Context, sv *service) {
 	if sv.Delay != nil {
 		delay = sv.Delay
 	}
-	for wait := jitter(0, every); ; wait = delay() {
+	for wait := sv.Postpone + jitter(0, every); ; wait = delay() {
 		t, ok := sv.waitForTurn(ctx, wait)
 		if !ok {
 			return

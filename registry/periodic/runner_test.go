@@ -41,6 +41,20 @@ func status(t *testing.T, r *Runner) Status {
 	return all[0]
 }
 
+func TestFirstRunIsPostponed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var runs atomic.Int64
+		pass := func(context.Context) (registry.Report, error) { runs.Add(1); return registry.Report{}, nil }
+		start(t, New(Config{}), Service{Name: "s", Interval: time.Second, Postpone: time.Minute, Pass: pass})
+		time.Sleep(59 * time.Second)
+		early := runs.Load()
+		time.Sleep(3 * time.Second)
+		if early != 0 || runs.Load() == 0 {
+			t.Errorf("%d runs before the minute, and %d after it", early, runs.Load())
+		}
+	})
+}
+
 func TestServiceRepeatsUntilCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer

@@ -88,7 +88,11 @@ func maintenanceServices(
 
 // purger returns the service that removes rows without a use. In front of another Image service, these are events.
 func purger(db *sqlstore.DB) periodic.Service {
-	return periodic.Service{Name: "purger", Interval: purgeInterval, OncePerCluster: true, Pass: func(ctx context.Context) (registry.Report, error) { return db.PurgeLeftovers(ctx, PurgeAge) }}
+	return periodic.Service{
+		Name: "purger", Interval: purgeInterval, OncePerCluster: true,
+		Postpone: time.Minute, // the purger reads all images, and the database is busy while the nodes start
+		Pass:     func(ctx context.Context) (registry.Report, error) { return db.PurgeLeftovers(ctx, PurgeAge) },
+	}
 }
 
 // hashingServices returns the services that hash images, and store late hashes in the database.
