@@ -41,8 +41,9 @@ func TestDNSRebindingIsBlocked(t *testing.T) {
 	if hits.Load() == 0 || n.Queries() == 0 {
 		t.Fatalf("%d requests after %d look-ups", hits.Load(), n.Queries())
 	}
+	// With a broken guard, these addresses would still lead only to this test. The tests of the guard have the other kinds.
 	for what, now := range map[string][]net.IP{
-		"loopback": {net.IPv4(127, 0, 0, 1)}, "metadata": {net.IPv4(169, 254, 169, 254)}, "both": {net.IPv4(127, 0, 0, 2), net.IPv4(169, 254, 0, 1)},
+		"loopback": {net.IPv4(127, 0, 0, 1)}, "two": {net.IPv4(127, 0, 0, 2), net.IPv4(127, 0, 0, 3)},
 	} {
 		n.SetAddresses(now...)
 		before, asked := hits.Load(), n.Queries()

@@ -89,7 +89,7 @@ func TestDNSRebindingIsBlocked(t *testing.T) {
 	if err := c.Check(uri); err != nil {
 		t.Error(err)
 	}
-	for _, now := range [][]net.IP{{net.IPv4(127, 0, 0, 1)}, {net.IPv4(169, 254, 169, 254)}, {}} {
+	for _, now := range [][]net.IP{{net.IPv4(127, 0, 0, 1)}, {net.IPv4(127, 0, 0, 2), net.IPv4(127, 0, 0, 3)}, {}} {
 		dns.SetAddresses(now...)
 		before := hits.Load()
 		if _, err := read(t, c, uri); err == nil || hits.Load() != before {
