@@ -174,7 +174,9 @@ func (o storeOperator) checkNamesAfterRestore() {
 	o.upload(queued, file)
 	o.checkFindings("", []string{later, queued, leftover}, nil)
 	o.checkLog(queued, "random name")
-	finishService(o.t, o.n, "store-auditor")
+	for range 2 { // the first run schedules the new location, whose audit is due a millisecond later
+		finishService(o.t, o.n, "store-auditor")
+	}
 	o.checkLog(queued, "Ironic would read an unknown object")
 	o.run("store verify tested", true, queued+": Ironic would read an unknown object")
 	o.run("store rename tested", false, queued, "unknown object", "unless a Glance or another cluster uses it")

@@ -48,9 +48,14 @@ func TestDatabaseOutage(t *testing.T) {
 		}
 	}
 	// A load balancer must not remove a node that still serves images in use.
-	if code, body := on(t, n.Ops).text("GET", "/readyz", ""); code != 200 || !strings.Contains(body, "the database has not answered since") {
-		t.Errorf("ready: %d %s", code, body)
+	reportsOutage := func() bool {
+		code, body := on(t, n.Ops).text("GET", "/readyz", "")
+		if code != 200 {
+			t.Fatalf("a balancer removes a node that serves images: %d %s", code, body)
+		}
+		return strings.Contains(body, "the database has not answered since")
 	}
+	testkit.WaitUntil(t, "the node notices the cut", reportsOutage)
 	if w.takeFaultCount() == 0 {
 		t.Error("nothing was cut")
 	}
@@ -70,13 +75,7 @@ func TestDatabaseOutage(t *testing.T) {
 
 	// A hanging server still accepts connections.
 	w.hang()
-	testkit.WaitUntil(t, "the node notices that the database hangs", func() bool {
-		code, body := on(t, n.Ops).text("GET", "/readyz", "")
-		if code != 200 {
-			t.Fatalf("a balancer removes a node that serves images: %d %s", code, body)
-		}
-		return strings.Contains(body, "the database has not answered since")
-	})
+	testkit.WaitUntil(t, "the node notices that the database hangs", reportsOutage)
 	a.checkDownload(known, file)
 	w.setCut(false)
 	testkit.WaitUntil(t, "the database answers again", func() bool { return isFullyReady(t, n) })
