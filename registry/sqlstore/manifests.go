@@ -131,9 +131,9 @@ func (db *DB) InitSetting(ctx context.Context, name, value string) (stored strin
 	if err := cmp.Or(registry.CheckText("Setting", name, 255), registry.CheckText("Setting", value, 65535)); err != nil {
 		return "", err
 	}
-	// A read is enough for all but the first node, also on a read-only server.
-	if stored, err = db.GetSetting(ctx, name); stored != "" || err != nil {
-		return stored, err
+	// A read is enough for all but the first node, also on a read-only server. After an error, the write names the cause.
+	if stored, _ = db.GetSetting(ctx, name); stored != "" {
+		return stored, nil
 	}
 	err = db.write(ctx, "setting", func(w *writer) error {
 		w.exec(db.dialect.insertIgnore()+" glimpse_setting (name, value) VALUES (?, ?)", name, value)
