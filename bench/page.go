@@ -48,8 +48,12 @@ func updatePage(dir string, programs []program, fresh results) (missing []string
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if programs != nil {
-		p.Programs = programs
+	for _, found := range programs { // former results may name a program that this machine lacks
+		if i := slices.IndexFunc(p.Programs, func(old program) bool { return old.Name == found.Name }); i >= 0 {
+			p.Programs[i] = found
+		} else {
+			p.Programs = append(p.Programs, found)
+		}
 	}
 	for _, r := range fresh {
 		if r.Err == nil {

@@ -39,14 +39,15 @@ func TestPageShowsGoalsAndCharts(t *testing.T) {
 	again := *all[1]
 	again.Err = errors.New("no disk")
 	former := workloadResult{Name: "warm", Meaning: "Former text."}
-	for _, fresh := range []results{{&former, all[1]}, {all[0], &again}} { // two runs
-		if _, err := updatePage(dir, []program{{"nginx", "1.22.1"}}, fresh); err != nil {
+	programs := [][]program{{{"Glance", "33.0.0"}, {"nginx", "1.18.0"}}, {{"nginx", "1.22.1"}}}
+	for i, fresh := range []results{{&former, all[1]}, {all[0], &again}} { // two runs
+		if _, err := updatePage(dir, programs[i], fresh); err != nil {
 			t.Fatal(err)
 		}
 	}
 	text := readText(filepath.Join(dir, "benchmarks.md"))
 	for _, want := range []string{
-		"nginx 1.22.1", "**Goals: 5 met, 1 missed.**", "Measured: today.",
+		"Glance 33.0.0, nginx 1.22.1", "**Goals: 5 met, 1 missed.**", "Measured: today.",
 		"missed goals: [warm](#warm).", "wall 0.7: met, cpu 0.75: missed (1.5)",
 		"**Why goals are missed:** The disk is slow.", "](benchmarks/warm.svg)", "Clients read.",
 	} {
