@@ -102,7 +102,7 @@ func listCandidates(bind netip.Addr) (all []candidate, err error) {
 func markRoutes(ctx context.Context, c Config, all []candidate) {
 	lookups, cancel := context.WithTimeout(ctx, 2*lookupTimeout)
 	defer cancel()
-	nodes, _ := c.configuredAddresses(lookups, 1) // the attempts to join report these errors
+	nodes, _ := c.configuredAddresses(lookups, true) // the attempts to join report these errors
 	for _, node := range nodes {
 		// For UDP, a connection only selects the route.
 		conn, err := new(net.Dialer).DialContext(ctx, "udp", node)

@@ -24,6 +24,7 @@ const (
 	// nodes are dead.
 	maxJoinInterval   = 8 * time.Second
 	firstJoinInterval = 500 * time.Millisecond
+	eagerAttempts     = 8 // about 20 seconds
 	lookupTimeout     = 5 * time.Second
 	maxParallelJoins  = 8
 	lostAddressTTL    = 24 * time.Hour
@@ -96,6 +97,7 @@ func (m *Members) joinMissingNodes(ctx context.Context) {
 type joiner struct {
 	members   *Members
 	reached   map[string]bool // addresses that answered the previous attempt
+	attempts  int             // since the start, or since an attempt has found a node
 	lastError string          // "" after a successful attempt
 }
 
@@ -103,7 +105,10 @@ type joiner struct {
 // answered that did not answer the previous attempt.
 func (j *joiner) joinOnce(ctx context.Context) (found bool) {
 	alive, lost := j.members.gossipAddresses()
-	configured, errs := j.members.config.configuredAddresses(ctx, len(alive))
+	// One member that finds a missing node is enough, so the members of a large cluster take turns to read the list. But while
+	// many nodes start, gossip can miss some of them.
+	j.attempts++
+	configured, errs := j.members.config.configuredAddresses(ctx, j.attempts <= eagerAttempts || pause.IsTurn(len(alive)))
 	try := append(sampleMissing(configured, alive), sampleMissing(lost, alive)...)
 	reached := map[string]bool{}
 	var mu sync.Mutex // guards reached and errs
@@ -124,7 +129,9 @@ func (j *joiner) joinOnce(ctx context.Context) (found bool) {
 	for a := range reached {
 		found = found || !j.reached[a]
 	}
-	j.reached = reached
+	if j.reached = reached; found {
+		j.attempts = 0
+	}
 	// memberlist may lose a change of state that happens during the exchange, so this node
 	// announces its state again.
 	if len(reached) > 0 {
@@ -158,11 +165,10 @@ func (j *joiner) logResult(ctx context.Context, joined bool, err error) {
 	}
 }
 
-// configuredAddresses returns the addresses of Config.Join and Config.ListAddresses. One member that finds a missing node
-// is enough, so the members of a large cluster take turns to read the list.
-func (c Config) configuredAddresses(ctx context.Context, members int) (all []string, errs []error) {
+// configuredAddresses returns the addresses of Config.Join, and with withList those of Config.ListAddresses.
+func (c Config) configuredAddresses(ctx context.Context, withList bool) (all []string, errs []error) {
 	names := c.Join
-	if c.ListAddresses != nil && pause.IsTurn(members) {
+	if c.ListAddresses != nil && withList {
 		rows, err := c.ListAddresses(ctx)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("reading the nodes from the database: %w", err))
