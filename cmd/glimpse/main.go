@@ -10,7 +10,9 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"runtime"
 	"strings"
+	"time"
 	_ "time/tzdata" // TZ also works in containers without time zone files
 
 	"glimpse/cmd/glimpse/client/imageapi"
@@ -60,7 +62,19 @@ type configFlags struct {
 	Set    []string `help:"Override a configuration key, for example --set listen.api=127.0.0.1:9393." sep:"none" placeholder:"KEY=VALUE"`
 }
 
-func main() { os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, os.Exit)) }
+func main() {
+	if len(os.Args) > 1 && os.Args[1] == "serve" {
+		collectRarelyAtStart()
+	}
+	os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, os.Exit))
+}
+
+// collectRarelyAtStart saves CPU time when many nodes start. The garbage collector runs each time the heap doubles, which is
+// often while the heap is small. An unused block counts as heap, and needs no memory.
+func collectRarelyAtStart() {
+	unused := make([]byte, 16<<20)
+	time.AfterFunc(10*time.Second, func() { runtime.KeepAlive(unused) })
+}
 
 // run executes a command line and returns the exit code. After --help and --version, it calls exit.
 func run(args []string, in *os.File, out, errs io.Writer, exit func(int)) int {

@@ -116,18 +116,22 @@ func (c *Comparison) Run(ctx context.Context) {
 	defer c.observer.start(ctx)()
 	var compared time.Time
 	for soon := settleRounds; ; {
-		least := time.Duration(len(c.node.Members())) * time.Second / requestsPerSecond
-		wait, changed := max(pathInterval, least), c.changed
+		began, wait, changed := time.Now(), pathInterval, c.changed
 		if soon > 0 {
-			wait, changed = max(settleTime, least), nil
+			wait, changed = settleTime, nil
 		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
-			soon = settleRounds
-			continue
-		case <-time.After(wait):
+		// The cluster may grow during the wait, as when all nodes start together.
+		left := func() time.Duration {
+			return max(wait, time.Duration(len(c.node.Members()))*time.Second/requestsPerSecond) - time.Since(began)
+		}
+		for left() > 0 {
+			select {
+			case <-ctx.Done():
+				return
+			case <-changed:
+				soon, began, wait, changed = settleRounds, time.Now(), settleTime, nil
+			case <-time.After(left()):
+			}
 		}
 		if isUnsettled := soon > 0 || c.hasDifferences(); isUnsettled || time.Since(compared) >= factsInterval {
 			compared, soon = time.Now(), max(soon-1, 0)

@@ -8,10 +8,12 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/tracing"
 	"glimpse/proxy/delivery"
+	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
 
 	"github.com/gofrs/flock"
@@ -108,6 +110,9 @@ func (n *Node) lock() error {
 	return removeTempFiles(n.config.DataDir)
 }
 
+// indexDelay keeps the search for missing indexes out of the start: the server opens all tables for it.
+const indexDelay = 10 * time.Second
+
 // openRegistry opens the database. In front of another Image service, it is a file of this node, and has no images.
 func (n *Node) openRegistry(ctx context.Context) (err error) {
 	c := n.config
@@ -128,7 +133,11 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	if err := n.joinOwners(ctx); err != nil {
 		return err
 	}
-	n.background = append(n.background, func(ctx context.Context) { n.db.AddOwnIndexes(ctx, n.id) })
+	n.background = append(n.background, func(ctx context.Context) {
+		if pause.For(ctx, indexDelay) == nil {
+			n.db.AddOwnIndexes(ctx, n.id)
+		}
+	})
 	n.cluster = newCluster(c, n.db)
 	n.health.server = n.db
 	n.health.database, n.health.grace, n.health.disableFile = n.db.Reachable, c.Registry.OutageGrace, c.API.DisableByFilePath

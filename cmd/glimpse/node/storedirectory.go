@@ -20,7 +20,7 @@ const (
 	// A node records its stores before it joins the gossip, and the others read the records when they see the node. The
 	// interval covers failed reads and forgotten stores.
 	directoryInterval = time.Minute
-	directoryPause    = time.Second     // between two reads for locations in unknown stores, and after an error
+	directoryPause    = time.Second     // between two reads for new nodes or for locations in unknown stores, and after an error
 	directoryTimeout  = 5 * time.Second // for one exchange with the database
 )
 
@@ -99,9 +99,10 @@ func (d *storeDirectory) run(ctx context.Context) {
 		if failed = err != nil; failed {
 			next = directoryPause
 		}
+		_ = pause.For(ctx, directoryPause) // one read serves many nodes that start together; the select notices the end of ctx
 		select {
 		case <-d.wake:
-		case <-time.After(next):
+		case <-time.After(next - directoryPause):
 		case <-ctx.Done():
 			return
 		}
