@@ -15,6 +15,8 @@ func runNodes(l *workload) error {
 	l.describe(fmt.Sprintf("%d nodes start at the same time, as after a power failure, and then one more joins. The rounds alternate "+
 		"with those of version 0.3.0. Their MariaDB allows 151 connections, its default. "+
 		"At the end, the nodes are idle, a record changes, and a node is killed.", n))
+	l.explainMisses("The start of so many nodes is limited by the CPU. A node now has more commands, keys and services to set up, " +
+		"and each new connection asks the database for its replication group. In a profile, no single function explains the difference.")
 	former, current := l.versions()
 	starts, joins := map[version][]float64{}, map[version][]float64{}
 	var c *databaseCluster
@@ -25,7 +27,7 @@ func runNodes(l *workload) error {
 			}
 			c = l.newDatabaseCluster(v, n+1)
 			starts[v] = append(starts[v], c.grow(n))
-			l.wait(15 * time.Second) // the work of the start ends
+			l.wait(30 * time.Second) // the nodes compare their settings twice after the start
 			joins[v] = append(joins[v], c.grow(n+1))
 		}
 	}
