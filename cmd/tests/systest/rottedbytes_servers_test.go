@@ -148,8 +148,11 @@ func TestWrongChunkOfEarlierReleaseIsDropped(t *testing.T) {
 		r.node.Start()
 		if finder == "cache verify" {
 			on(t, r.node.Ops).expect(200, "POST", "/cache/verification", "{}", "Content-Type", "application/json")
-			testkit.WaitUntil(t, "the audit finds the chunk", func() bool {
-				return strings.Contains(r.node.Log(), "removed a corrupt chunk")
+			// The audit fetches the chunk again, perhaps from the rotted object. A download that joined this fetch would be cut.
+			testkit.WaitUntil(t, "the audit has found the chunk, and has ended", func() bool {
+				isFound := strings.Contains(r.node.Log(), "removed a corrupt chunk")
+				_, progress := on(t, r.node.Ops).text("GET", "/cache/verification", "")
+				return isFound && strings.Contains(progress, `"pending":false`)
 			})
 		}
 		if got := r.download(r.sound); got != "correct" {
