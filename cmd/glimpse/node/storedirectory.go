@@ -20,7 +20,7 @@ const (
 	// A node records its stores before it joins the gossip, and the others read the records when they see the node. The
 	// interval covers failed reads and forgotten stores.
 	directoryInterval = time.Minute
-	directoryPause    = time.Second     // between two reads for new nodes or for locations in unknown stores, and after an error
+	directoryPause    = time.Second     // between two reads for locations in unknown stores, and after an error
 	directoryTimeout  = 5 * time.Second // for one exchange with the database
 )
 
@@ -81,9 +81,15 @@ func (d *storeDirectory) announce(ctx context.Context, epoch uint32) error {
 	return nil
 }
 
+// promptNodes is the size up to which a cluster reads the records for each new node. In a larger one, many nodes may start
+// together, and one read per directoryPause serves them all.
+const promptNodes = 10
+
 // run reads the records again when a node has started, and after each interval.
 func (d *storeDirectory) run(ctx context.Context) {
+	var isLarge atomic.Bool
 	defer d.node.cluster.members.Watch(func(old, now *placement.Map) {
+		isLarge.Store(len(now.Nodes()) > promptNodes)
 		for _, n := range now.Nodes() {
 			if former, ok := old.Node(n.ID); n.Role != placement.Client && (!ok || former.Epoch != n.Epoch) {
 				pause.Wake(d.wake)
@@ -99,10 +105,12 @@ func (d *storeDirectory) run(ctx context.Context) {
 		if failed = err != nil; failed {
 			next = directoryPause
 		}
-		_ = pause.For(ctx, directoryPause) // one read serves many nodes that start together; the select notices the end of ctx
+		if isLarge.Load() {
+			_ = pause.For(ctx, directoryPause) // the select notices the end of ctx
+		}
 		select {
 		case <-d.wake:
-		case <-time.After(next - directoryPause):
+		case <-time.After(next):
 		case <-ctx.Done():
 			return
 		}
