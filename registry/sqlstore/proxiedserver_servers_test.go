@@ -4,6 +4,7 @@ package sqlstore
 
 import (
 	"context"
+	"database/sql/driver"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -135,5 +136,18 @@ func TestOutageBehindProxy(t *testing.T) {
 		if err != nil {
 			t.Errorf("%d: after %d tries: %v", number, tries, err)
 		}
+	}
+}
+
+// Behind a proxy, the other connections of the pool lead to the same failed server.
+func TestOutageClosesIdleConnections(t *testing.T) {
+	db := openDB(t, Config{URL: testenv.MariaDB(t)})
+	db.monitor.stop() // a probe would use the connection
+	<-db.monitor.done
+	testkit.Must(t, db.Ping(t.Context()))
+	before := db.pool.Stats().Idle
+	err := db.wrap(t.Context(), "get", driver.ErrBadConn)
+	if after := db.pool.Stats().Idle; before == 0 || after != 0 {
+		t.Errorf("%d idle connections before the error, and %d after it: %v", before, after, err)
 	}
 }

@@ -223,7 +223,7 @@ func (db *DB) closeIdle() {
 		return
 	}
 	db.monitor.failed.Store(true)
-	//mutate:delete TestOutageBehindProxy
+	//mutate:delete TestOutageClosesIdleConnections
 	db.pool.SetMaxIdleConns(0)
 	db.pool.SetMaxIdleConns(db.config.MaxOpenConns)
 }
