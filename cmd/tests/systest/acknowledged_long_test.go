@@ -295,6 +295,7 @@ func (c *sharedCloud) useOldBackup() {
 				testkit.Must(c.t, os.Remove(at))
 			}
 		}
+		c.change(c.db, "UPDATE glimpse_caching_nodes SET expires = 0") // nodes that were killed and replaced count for 90 seconds
 		db("restore", "--replace", load)
 		for _, n := range c.nodes {
 			n.Start()
