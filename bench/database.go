@@ -118,7 +118,7 @@ func (c *databaseCluster) controlService(do, name string) {
 	}
 }
 
-// idleLoad is what one idle node costs the database in a second.
+// idleLoad is the load of one idle node on the database, per second.
 type idleLoad struct{ statements, rows float64 }
 
 // measureIdle leaves out the services that run once an hour or less often.

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// runNodes measures what grows with the number of nodes.
+// runNodes measures the start, the joins and the idle costs of a large cluster.
 func runNodes(l *workload) error {
 	n := l.nodes
 	l.describe(fmt.Sprintf("%d nodes start at the same time, as after a power failure, and then one more joins. The rounds alternate "+

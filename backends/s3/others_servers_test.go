@@ -9,7 +9,7 @@ import (
 	"glimpse/bench/testenv"
 )
 
-// defaultConfig returns the configuration of an operator who sets only the usual keys.
+// defaultConfig returns a configuration with only the usual keys.
 func defaultConfig(s *testenv.S3Server) Config {
 	c := config(s.URL, s.Access, s.Secret)
 	c.ConditionalWrites = Auto
