@@ -92,10 +92,3 @@ func (g *MySQLGroup) SwitchTo(t testing.TB, i int) {
 	_, err = s.value("SELECT group_replication_set_as_primary('" + id + "', 3600)")
 	check(t, err)
 }
-
-// Restart starts a killed server and waits until it is a member again.
-func (g *MySQLGroup) Restart(t testing.TB, i int) {
-	t.Helper()
-	g.Servers[i].launch(t)
-	check(t, g.Servers[i].join())
-}
