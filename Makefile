@@ -128,7 +128,7 @@ fuzz: go ## all fuzz targets, 10 minutes in total
 	@.ci/fuzz 600
 
 bench: build ## compare Glimpse with other servers and clients, and write its figures to the manual (1 hour)
-	@go run ./bench -binary bin/glimpse -page docs
+	@go run ./bench -binary bin/glimpse -page docs $(BENCH)
 
 check: go ## format, modules, vet, lint, architecture, no test left out, known vulnerabilities
 	@echo "check: the first run builds the linter, which takes some minutes"

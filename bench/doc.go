@@ -1,5 +1,5 @@
 // Command bench measures Glimpse over HTTP, and compares it with Glance, nginx and other programs in
-// the same run. With -page, it writes docs/benchmarks.md and the figures that other documents quote
+// the same run. With -page, it writes bench/README.md, the charts, and the figures that the manual quotes
 // (see figures.go). With -run '^$', it does that from the stored results, without a measurement.
 //
 // Each round measures all servers in random order, and the output contains medians. Compare only

@@ -12,13 +12,13 @@ import (
 // one of these. ROW is the name of a row in lower case, with - in place of spaces and signs.
 //
 //	WORKLOAD/ROW           a value with its unit
-//	WORKLOAD/ROW/COLUMN    a number of a variant: rate, cpu, wall (the ratio) or speedup (1 divided by wall)
+//	WORKLOAD/ROW/COLUMN    a number of a variant: rate, seconds (1 divided by rate), cpu, wall (the ratio) or speedup (1 divided by wall)
 //	WORKLOAD/cores         the cores of the machine
 //	version/PROGRAM        the version of another program
 //
 // A number of a variant can have a factor, as in tls/glimpse/cpu*7.8.
 var (
-	figureInText = regexp.MustCompile(`<!--=([^>*]+)(?:\*([0-9.]+))?-->[^<\n]*<!--/-->`)
+	figureInText = regexp.MustCompile(`<!--=([^>*]+(?:\*[0-9.]+)?)-->[^<\n]*<!--/-->`)
 	notInName    = regexp.MustCompile(`[^a-z0-9]+`)
 	coresInText  = regexp.MustCompile(`(\d+) cores`)
 )
@@ -32,13 +32,27 @@ type figure struct {
 	text   string
 }
 
+// figures contains all figures by their names.
+type figures map[string]figure
+
+// find returns a figure. The name can end with a factor.
+func (all figures) find(name string) (figure, bool) {
+	name, factorText, _ := strings.Cut(name, "*")
+	f, ok := all[name]
+	factor := 1.0
+	_, _ = fmt.Sscan(factorText, &factor) // most names have none
+	if f.number *= factor; f.text == "" {
+		f.text = formatNumber(f.number)
+	}
+	return f, ok
+}
+
 func figureName(row string) string {
 	return strings.Trim(notInName.ReplaceAllString(strings.ToLower(row), "-"), "-")
 }
 
-// figures returns all figures by their names.
-func (p *page) figures() map[string]figure {
-	all := map[string]figure{}
+func (p *page) figures() figures {
+	all := figures{}
 	for _, program := range p.Programs {
 		all["version/"+figureName(program.Name)] = figure{text: program.Version}
 	}
@@ -47,11 +61,13 @@ func (p *page) figures() map[string]figure {
 			all[r.Name+"/cores"] = figure{text: m[1]}
 		}
 		for _, v := range r.Values {
-			all[r.Name+"/"+figureName(v.Name)] = figure{text: v.Result()}
+			all[r.Name+"/"+figureName(v.Name)] = figure{v.Number, v.Result()}
 		}
 		for _, c := range r.Comparisons {
 			for _, v := range c.Variants {
-				for column, n := range map[string]float64{"rate": v.Rate, "cpu": v.CPU, "wall": v.Wall.Number, "speedup": 1 / v.Wall.Number} {
+				for column, n := range map[string]float64{
+					"rate": v.Rate, "seconds": 1 / v.Rate, "cpu": v.CPU, "wall": v.Wall.Number, "speedup": 1 / v.Wall.Number,
+				} {
 					all[r.Name+"/"+figureName(v.Name)+"/"+column] = figure{number: n}
 				}
 			}
@@ -61,17 +77,12 @@ func (p *page) figures() map[string]figure {
 }
 
 // fillFigures returns a document with the current figures, and the names of those that have no result.
-func fillFigures(text string, all map[string]figure) (filled string, missing []string) {
+func fillFigures(text string, all figures) (filled string, missing []string) {
 	filled = figureInText.ReplaceAllStringFunc(text, func(quote string) string {
 		m := figureInText.FindStringSubmatch(quote)
-		f, ok := all[m[1]]
-		switch {
-		case !ok:
+		f, ok := all.find(m[1])
+		if !ok {
 			f.text, missing = notMeasured, append(missing, m[1])
-		case f.text == "":
-			factor := 1.0
-			_, _ = fmt.Sscan(m[2], &factor) // most quotes have none
-			f.text = formatNumber(f.number * factor)
 		}
 		opening, _, _ := strings.Cut(quote, "-->")
 		return opening + "-->" + f.text + "<!--/-->"
@@ -80,7 +91,7 @@ func fillFigures(text string, all map[string]figure) (filled string, missing []s
 }
 
 // updateFigures rewrites the figures in all documents of the folders.
-func updateFigures(all map[string]figure, folders ...string) (missing []string, err error) {
+func updateFigures(all figures, folders ...string) (missing []string, err error) {
 	for _, folder := range folders {
 		documents, err := filepath.Glob(filepath.Join(folder, "*.md"))
 		if err != nil {

@@ -15,7 +15,8 @@ func TestFiguresFollowTheResults(t *testing.T) {
 	p := page{Programs: []program{{"Glance", "33.0.0"}}, Results: newTestResults()}
 	p.Results[0].Measured = "today, 16 cores, 1 GiB"
 	for name, want := range map[string]string{
-		"warm/disk-tier/rate": "6", "warm/disk-tier/cpu*2.5": "0.75", "warm/memory-tier/speedup": "2", "warm/memory-tier/wall": "0.5",
+		"warm/disk-tier/rate": "6", "warm/disk-tier/cpu*2.5": "0.75", "warm/memory-tier/speedup": "2",
+		"warm/memory-tier/seconds*4": "0.5", "warm/memory-tier/wall": "0.5",
 		"memory/record-read-p50": "6 ms", "memory/failed-requests": "0", "warm/cores": "16", "version/glance": "33.0.0", "warm/gone": notMeasured,
 	} {
 		quote := func(figure string) string { return strings.Repeat("It is <!--="+name+"-->"+figure+"<!--/-->. ", 2) }
@@ -33,10 +34,13 @@ func TestDocumentsHaveTheStoredResults(t *testing.T) {
 	root := t.TempDir()
 	testkit.Must(t, os.CopyFS(filepath.Join(root, "docs"), os.DirFS("../docs")))
 	testkit.Must(t, os.WriteFile(filepath.Join(root, "README.md"), []byte(readText("../README.md")), 0o600))
-	_, err := updatePage(filepath.Join(root, "docs"), nil, nil)
+	missing, err := updatePage(filepath.Join(root, "docs"), nil, nil)
 	testkit.Must(t, err)
+	for _, figure := range missing {
+		t.Errorf("%s has no result. If its row has a new name, correct the figure", strings.TrimPrefix(figure, root))
+	}
 	quotes := 0
-	for _, pattern := range []string{"README.md", "docs/*.md", "docs/benchmarks/*"} {
+	for _, pattern := range []string{"README.md", "bench/README.md", "docs/*.md", "docs/benchmarks/*"} {
 		files, err := filepath.Glob("../" + pattern)
 		testkit.Must(t, err)
 		for _, name := range files {
@@ -51,12 +55,7 @@ func TestDocumentsHaveTheStoredResults(t *testing.T) {
 			if line := figureAtStart.FindString(text); line != "" {
 				t.Errorf("%s: a line begins with a figure: %s", name, line)
 			}
-			for _, m := range found {
-				quotes++
-				if workload, _, _ := strings.Cut(m[1], "/"); workload != "version" && orderOf(&workloadResult{Name: workload}) < 0 {
-					t.Errorf("%s: the figure %s has no workload", name, m[1])
-				}
-			}
+			quotes += len(found)
 		}
 	}
 	if quotes == 0 {

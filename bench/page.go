@@ -14,14 +14,14 @@ import (
 	"text/template"
 )
 
-//go:embed page.md.tmpl
+//go:embed README.md.tmpl
 var pageText string
 
 var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
 	"number": formatNumber, "singular": func(unit string) string { return strings.TrimSuffix(unit, "s") },
 }).Parse(pageText))
 
-// page is the input for the template of the page. The file results.json keeps it, so that a run of some workloads leaves
+// page is the input for the template of bench/README.md. The file results.json keeps it, so that a run of some workloads leaves
 // the results of the others on the page.
 type page struct {
 	Programs    []program
@@ -31,12 +31,13 @@ type page struct {
 	Files map[string]bool `json:"-"`
 }
 
-// updatePage writes benchmarks.md and the files that belong to it, and the figures in the other documents. New results
-// replace the former ones of the same workloads. Failed workloads keep their former results. missing contains the
-// figures that have no result.
+// updatePage writes the page for developers, the charts, and the figures in the documents. dir is the folder of the manual.
+// New results replace the former ones of the same workloads. Failed workloads keep their former results. missing contains
+// the figures that have no result.
 func updatePage(dir string, programs []program, fresh results) (missing []string, err error) {
 	folder := filepath.Join(dir, "benchmarks")
-	if err := os.MkdirAll(folder, 0o755); err != nil {
+	developers := filepath.Join(dir, "..", "bench")
+	if err := errors.Join(os.MkdirAll(folder, 0o755), os.MkdirAll(developers, 0o755)); err != nil {
 		return nil, err
 	}
 	var p page
@@ -69,7 +70,8 @@ func updatePage(dir string, programs []program, fresh results) (missing []string
 	if err := os.WriteFile(stored, append(text, '\n'), 0o644); err != nil {
 		return nil, err
 	}
-	if err := p.writeFiles(folder, fresh); err != nil {
+	missing, err = p.writeFiles(folder, fresh)
+	if err != nil {
 		return nil, err
 	}
 	p.Met, p.Missed = p.Results.countGoals()
@@ -77,14 +79,15 @@ func updatePage(dir string, programs []program, fresh results) (missing []string
 	if err := pageTemplate.Execute(&b, &p); err != nil {
 		return nil, err
 	}
-	if err := os.WriteFile(filepath.Join(dir, "benchmarks.md"), b.Bytes(), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(developers, "README.md"), b.Bytes(), 0o644); err != nil {
 		return nil, err
 	}
-	return updateFigures(p.figures(), filepath.Join(dir, ".."), dir)
+	inDocuments, err := updateFigures(p.figures(), filepath.Join(dir, ".."), dir)
+	return append(missing, inDocuments...), err
 }
 
-// writeFiles writes all charts and the configurations of the fresh results. It deletes the files that the page does not use.
-func (p *page) writeFiles(folder string, fresh results) error {
+// writeFiles writes all charts and the configurations of the fresh results. It deletes the files that no page uses.
+func (p *page) writeFiles(folder string, fresh results) (missing []string, err error) {
 	files := map[string]string{}
 	for _, r := range p.Results {
 		if !slices.Contains(fresh, r) {
@@ -95,19 +98,22 @@ func (p *page) writeFiles(folder string, fresh results) error {
 				files[r.Name+".txt"] += c.Name + ": " + c.Text + "\n"
 			}
 		}
-		if c := r.Chart(); c != nil {
-			var svg strings.Builder
-			if err := c.write(&svg); err != nil {
-				return err
-			}
-			files[r.Name+".svg"] = svg.String()
+	}
+	for _, c := range charts {
+		svg, without, err := c.draw(p.figures())
+		if err != nil {
+			return nil, err
 		}
+		for _, figure := range without {
+			missing = append(missing, c.File+": "+figure)
+		}
+		files[c.File] = svg
 	}
 	p.Files = map[string]bool{}
 	for name, text := range files {
 		if p.Files[name] = text != ""; p.Files[name] {
 			if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o644); err != nil {
-				return err
+				return nil, err
 			}
 		}
 	}
@@ -117,7 +123,7 @@ func (p *page) writeFiles(folder string, fresh results) error {
 			err = errors.Join(err, os.Remove(filepath.Join(folder, f.Name())))
 		}
 	}
-	return err
+	return missing, err
 }
 
 // orderOf returns the position of a workload on the page, or -1 if it no longer exists.

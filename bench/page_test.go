@@ -3,12 +3,12 @@ package main
 import (
 	"encoding/xml"
 	"errors"
-	"fmt"
-	"io"
-	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 func newTestResults() results {
@@ -30,11 +30,8 @@ func newTestResults() results {
 	}
 }
 
-func TestPageShowsGoalsAndCharts(t *testing.T) {
+func TestPageForDevelopersShowsGoals(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "docs")
-	if d := os.Getenv("BENCH_PAGE"); d != "" { // to look at it
-		dir = d
-	}
 	all := newTestResults()
 	again := *all[1]
 	again.Err = errors.New("no disk")
@@ -45,11 +42,11 @@ func TestPageShowsGoalsAndCharts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	text := readText(filepath.Join(dir, "benchmarks.md"))
+	text := readText(filepath.Join(dir, "../bench/README.md"))
 	for _, want := range []string{
 		"Glance 33.0.0, nginx 1.22.1", "**Goals: 5 met, 1 missed.**", "Measured: today.",
 		"missed goals: [warm](#warm).", "wall 0.7: met, cpu 0.75: missed (1.5)",
-		"**Why goals are missed:** The disk is slow.", "](benchmarks/warm.svg)", "Clients read.",
+		"**Why goals are missed:** The disk is slow.", "](../docs/benchmarks/warm.txt)", "Clients read.",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is missing in %s", want, text)
@@ -61,34 +58,33 @@ func TestPageShowsGoalsAndCharts(t *testing.T) {
 	if strings.Contains(text, "memory.txt") || !strings.Contains(text, "warm.txt") {
 		t.Error("the page must link to a configuration only if there is one")
 	}
-	charts, err := filepath.Glob(filepath.Join(dir, "benchmarks", "*.svg"))
-	if err != nil || len(charts) != 2 {
-		t.Fatalf("charts: %v, %v; want memory.svg and warm.svg", charts, err)
-	}
-	for _, name := range charts {
-		for d := xml.NewDecoder(strings.NewReader(readText(name))); ; {
-			if _, err := d.Token(); errors.Is(err, io.EOF) {
-				break
-			} else if err != nil {
-				t.Fatal(name, err)
-			}
-		}
-	}
 	if c := readText(filepath.Join(dir, "benchmarks", "warm.txt")); !strings.Contains(c, "workers 2;") {
 		t.Errorf("the configuration is %q", c)
 	}
-	if svg := readText(charts[1]); !strings.Contains(svg, `class="missed"`) || !strings.Contains(svg, "cpu 1.5, goal 0.75: missed") {
-		t.Errorf("the chart does not show the missed goal: %s", svg)
-	}
 }
 
-func TestChartOfManyValuesShowsTheWorst(t *testing.T) {
-	r := &workloadResult{Name: "lists"}
-	for i := range 50 {
-		r.Values = append(r.Values, value{Name: fmt.Sprint("query ", i), Number: float64(i), Goal: 10, Unit: "ms"})
+func TestChartShowsGlimpseBesideItsPeer(t *testing.T) {
+	all := (&page{Results: newTestResults()}).figures()
+	c := chart{"warm.svg", "Downloads", []barGroup{{"8 GiB", "s", []bar{
+		{"nginx", "warm/nginx/seconds*8"}, {"<memory>", "warm/memory-tier/seconds*8"},
+	}}}}
+	svg, _, err := c.draw(all)
+	testkit.Must(t, err)
+	type rect struct {
+		Class string `xml:"class,attr"`
+		Width int    `xml:"width,attr"`
 	}
-	c := newChart(r)
-	if bars := c.Sections[0].Bars; len(bars) != mostValues || !strings.HasPrefix(bars[0].Text, "49 ms") || r.Values[0].Name != "query 0" {
-		t.Errorf("%+v", bars)
+	var got struct {
+		Bars  []rect   `xml:"g>rect"`
+		Texts []string `xml:"g>text"`
+	}
+	testkit.Must(t, xml.Unmarshal([]byte(svg), &got))
+	if !slices.Equal(got.Bars, []rect{{"peer", longestBar}, {"glimpse", longestBar / 2}}) ||
+		!slices.Equal(got.Texts, []string{"8 GiB", "nginx", "2 s", "<memory>", "1 s"}) {
+		t.Errorf("%+v", got)
+	}
+	c.Groups[0].Bars[0].Figure = "warm/gone"
+	if svg, missing, _ := c.draw(all); svg != "" || !slices.Equal(missing, []string{"warm/gone"}) {
+		t.Errorf("without a result, the chart is %q, and %q are missing", svg, missing)
 	}
 }

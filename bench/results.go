@@ -176,9 +176,6 @@ func (r *workloadResult) MissedGoals() []value {
 	return slices.DeleteFunc(r.goals(), value.met)
 }
 
-// Chart returns the chart of the workload, or nil if there is nothing to compare.
-func (r *workloadResult) Chart() *chart { return newChart(r) }
-
 // Goals returns the goals of the variant and whether they are met.
 func (v variantResult) Goals() string {
 	var all []string
