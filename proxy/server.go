@@ -34,16 +34,20 @@ import (
 
 // Options are keys in the section api of the configuration. They have the same names as in Glance.
 type Options struct {
-	PublicEndpoint string `yaml:"public_endpoint" is:"url"` // address in links; "": the Host header of the request
-	// true: links use the address in Forwarded or X-Forwarded-Proto, -Host and -Prefix; for a proxy that sets them
+	// the address of the service in the URLs of answers; "": the Host header of the request
+	PublicEndpoint string `yaml:"public_endpoint" is:"url"`
+	// true: the URLs in answers use the headers Forwarded, or X-Forwarded-Proto, -Host and -Prefix. Your proxy must set them
 	EnableProxyHeadersParsing bool `yaml:"enable_proxy_headers_parsing" rare:"true"`
-	LimitParamDefault         int  `yaml:"limit_param_default" default:"25" min:"1" max:"1000000" rare:"true"` // images in one page of a list
-	APILimitMax               int  `yaml:"api_limit_max" default:"1000" min:"1" max:"1000000" rare:"true"`     // the most that a client can ask for in one page
+	// images in one page of a list, if the client names no limit
+	LimitParamDefault int `yaml:"limit_param_default" default:"25" min:"1" max:"1000000" rare:"true"`
+	// the most images in one page of a list
+	APILimitMax int `yaml:"api_limit_max" default:"1000" min:"1" max:"1000000" rare:"true"`
 	// true: users see the locations of an image, and may change them. This lets them replace the data of an image
 	ShowMultipleLocations bool `yaml:"show_multiple_locations"`
-	// true: users see where an image is stored. Neither key shows the credentials of a configured store
+	// true: users see where an image is stored, but never the credentials of a configured store
 	ShowImageDirectURL bool `yaml:"show_image_direct_url"`
-	SingleStore        bool `yaml:"single_store" rare:"true"` // Glance's deprecated mode without store ids
+	// true: the API shows no store ids, as in Glance's deprecated mode. The node must have exactly one store
+	SingleStore bool `yaml:"single_store" rare:"true"`
 }
 
 // Config configures a Server. The node sets most fields from its configuration file: the

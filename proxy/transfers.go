@@ -16,12 +16,13 @@ import (
 // ClientLimits protect a node from slow clients and too many connections. They are keys in the section limits of the
 // configuration.
 type ClientLimits struct {
-	MaxConnections int `yaml:"max_connections" default:"20000" min:"1" max:"1000000" rare:"true"` // connections of clients at the same time
+	// the most connections of clients at the same time
+	MaxConnections int `yaml:"max_connections" default:"20000" min:"1" max:"1000000" rare:"true"`
 	// time for a client to send the header of a request
 	HeaderTimeout time.Duration `yaml:"header_timeout" default:"10s" min:"100ms" max:"1h" rare:"true"`
 	// an upload or download without progress for this time counts as paused; also the time limit for JSON bodies
 	StallTimeout time.Duration `yaml:"stall_timeout" default:"30s" min:"100ms" max:"24h" rare:"true"`
-	// per second; a slower upload or download counts as paused
+	// an upload or download with fewer bytes per second counts as paused
 	MinRate settings.Size `yaml:"min_rate" default:"1KiB" max:"1GiB" rare:"true"`
 	// an upload or download that pauses for longer is cancelled
 	PauseTimeout time.Duration `yaml:"pause_timeout" default:"15m" min:"100ms" max:"24h" rare:"true"`

@@ -20,7 +20,7 @@ import (
 
 // CORS lets web pages of other origins use the API, such as Horizon for direct uploads, as Glance's section [cors].
 type CORS struct {
-	AllowedOrigin    []string      `yaml:"allowed_origin"`                                                                                                                                                                                                          // such as [https://horizon.example.org]; "*": all pages
+	AllowedOrigin    []string      `yaml:"allowed_origin"`                                                                                                                                                                                                          // the web pages, such as [https://horizon.example.org]; "*": all pages
 	AllowCredentials bool          `yaml:"allow_credentials" default:"true" rare:"true"`                                                                                                                                                                            // true: web pages may send cookies and TLS certificates
 	ExposeHeaders    []string      `yaml:"expose_headers" default:"[X-Image-Meta-Checksum, X-Auth-Token, X-Subject-Token, X-Service-Token, X-OpenStack-Request-ID]" rare:"true"`                                                                                    // headers of responses that web pages may read
 	MaxAge           time.Duration `yaml:"max_age" default:"1h" min:"0s" max:"168h" rare:"true"`                                                                                                                                                                    // how long browsers remember these settings

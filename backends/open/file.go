@@ -25,13 +25,14 @@ import (
 
 // File contains the keys of the type file.
 type File struct {
-	Path     string `yaml:"path" example:"images"`
-	Paths    []Path `yaml:"paths" rare:"true"`     // several folders instead of path: [{path: /a, priority: 200}, {path: /b, priority: 100}]
-	Shared   bool   `yaml:"shared"`                // true: all nodes mount this folder (for example NFS); false: each node has its own folder
-	FilePerm Mode   `yaml:"file_perm" rare:"true"` // mode of new files, such as 0640; 0: the umask decides
-	// true: do not write zeros
-	ThinProvisioning bool `yaml:"thin_provisioning" rare:"true"`
-	// JSON file with the id and mountpoint of the folder, or a list of them, for clients that mount the folder
+	Path string `yaml:"path" example:"images"` // folder for the images; a relative path begins at data_dir
+	// several folders instead of path, such as [{path: /a, priority: 200}, {path: /b, priority: 100}]
+	Paths            []Path `yaml:"paths" rare:"true"`
+	Shared           bool   `yaml:"shared"`                        // true: all nodes mount this folder (for example NFS); false: each node has its own folder
+	FilePerm         Mode   `yaml:"file_perm" rare:"true"`         // mode of new files, such as 0640; 0: the umask decides
+	ThinProvisioning bool   `yaml:"thin_provisioning" rare:"true"` // true: zeros become holes in the file, and take no space
+	// Glance's filesystem_store_metadata_file: JSON with the id and the mountpoint of each folder, for clients that mount the
+	// folder too
 	MetadataFile string `yaml:"metadata_file" is:"file" rare:"true"`
 
 	// Registry stores the markers of the folders; nil: the folders are not checked.
@@ -45,8 +46,8 @@ type File struct {
 
 // Path is one of several folders.
 type Path struct {
-	Path     string `yaml:"path"`
-	Priority int    `yaml:"priority"`
+	Path     string `yaml:"path"`     // one folder
+	Priority int    `yaml:"priority"` // an upload goes to a folder with the highest priority that has enough space
 }
 
 // Mode is the permissions of new files in octal notation, as in Glance. If it is 0 or less, the umask decides.

@@ -24,34 +24,40 @@ type Config struct {
 
 // CommonConfig contains the keys that every type of store has. The package settings explains the tags.
 type CommonConfig struct {
-	Type        string `yaml:"type"`
-	Description string `yaml:"description"`                // users see it in /v2/info/stores
+	Type        string `yaml:"type"`                       // the type of the store. Each type has further keys
+	Description string `yaml:"description"`                // users see this text in /v2/info/stores
 	Weight      int    `yaml:"weight" default:"0" min:"0"` // if an image has several copies, the store with the highest weight is read first
 	ReadOnly    bool   `yaml:"read_only"`                  // true: the store receives no uploads
-	// the nodes of this zone read and write the store for all other nodes; "": all zones except edge zones
+	// only the nodes of this zone use the store, and do its work for all other nodes, see docs/sites.md; "": all zones except
+	// edge zones
 	Zone string `yaml:"zone" rare:"true"`
-	// keep data of this store in the disk cache. auto: not if the store is a local folder
+	// whether the disk cache keeps data of this store. auto: yes, except for this node's own folder, and for a Ceph of its zone
+	// with api.show_image_direct_url
 	Cache string `yaml:"cache" default:"auto" oneof:"auto|on|off" rare:"true"`
-	// raw: store the raw disk of a qcow2 image, so that Ceph can clone it, see docs/stores.md
+	// raw: store the raw disk of a qcow2 image, so that Ceph can clone it. See
+	// docs/stores.md#raw-disks-so-that-guests-are-clones
 	StoreAs string `yaml:"store_as" default:"original" oneof:"original|raw"`
 	// with store_as: raw, larger disks stay qcow2, because hashing them takes too long; 0: no limit
 	RawMaxSize Size `yaml:"raw_max_size" default:"128GiB" rare:"true"`
-	// ids of the projects whose images become raw disks; []: all
+	// with store_as: raw, only images of the projects with these ids become raw disks; []: all
 	RawOwners []string `yaml:"raw_owners" rare:"true"`
-	// only images with one of these visibilities become raw disks; []: all
+	// with store_as: raw, only images with one of these visibilities become raw disks; []: all
 	RawVisibilities []string `yaml:"raw_visibilities" oneof:"public|community|shared|private" rare:"true"`
-	// only images with one of these tags become raw disks; []: all
+	// with store_as: raw, only images with one of these tags become raw disks; []: all
 	RawTags []string `yaml:"raw_tags" rare:"true"`
-	// images that get a copy in this store without a command, such as [{visibility: public}], see docs/stores.md
+	// rules for images that get a copy in this store, such as [{visibility: public}]. See
+	// docs/stores.md#copies-without-a-command-keep
 	Keep []image.Rule `yaml:"keep"`
 	// bytes per second for the copies of keep, for all nodes and all stores of a zone together; 0: no limit
 	KeepRate Size `yaml:"keep_rate" rare:"true"`
 
-	Timeout time.Duration `yaml:"timeout" min:"1ms" max:"1h" rare:"true"`            // limit for the start of a response, and for a pause in it; 0s: 30s
-	Retries int           `yaml:"retries" default:"3" min:"0" max:"100" rare:"true"` // after a failed request
+	// how long the node waits for an answer of an http, s3 or swift store, and for further data in it; 0s means 30s
+	Timeout time.Duration `yaml:"timeout" min:"1ms" max:"1h" rare:"true"`
+	Retries int           `yaml:"retries" default:"3" min:"0" max:"100" rare:"true"` // how often the node repeats a failed request
 	// bytes per second that this node reads from the store; 0: no limit
-	RateLimit  Size  `yaml:"rate_limit" rare:"true"`
-	MaxStreams int64 `yaml:"max_streams" min:"0" rare:"true"` // parallel reads; 0: no limit
+	RateLimit Size `yaml:"rate_limit" rare:"true"`
+	// the most reads of this node from the store at the same time; 0: no limit
+	MaxStreams int64 `yaml:"max_streams" min:"0" rare:"true"`
 
 	// KeepData opens the store with backends.KeepData.
 	KeepData bool `yaml:"-"`

@@ -15,53 +15,61 @@ import (
 
 // Swift contains Glance's options without the prefix swift_store_.
 type Swift struct {
+	// address of Keystone, or of Swift's own authentication
 	AuthURL     string          `yaml:"auth_url" former:"auth_address" example:"https://keystone:5000/v3"`
-	AuthVersion int             `yaml:"auth_version" default:"3"`                    // 1 (tempauth), 2 or 3
-	User        string          `yaml:"user" example:"service:glance" reload:"true"` // project:user; for version 1 account:user
+	AuthVersion int             `yaml:"auth_version" default:"3"`                    // 1 (tempauth), 2 or 3 (Keystone)
+	User        string          `yaml:"user" example:"service:glance" reload:"true"` // project:user; with auth_version 1, account:user
 	Key         backends.Secret `yaml:"key" reload:"true"`                           // the password
-	// or user_domain_name
-	UserDomainID    string `yaml:"user_domain_id" example:"default" reload:"true"`
-	UserDomainName  string `yaml:"user_domain_name" reload:"true" rare:"true"`        // replaces user_domain_id
-	ProjectDomainID string `yaml:"project_domain_id" example:"default" reload:"true"` // or project_domain_name
-	// replaces project_domain_id
-	ProjectDomainName string          `yaml:"project_domain_name" reload:"true" rare:"true"`
-	AppID             string          `yaml:"application_credential_id" reload:"true" rare:"true"`     // instead of user and key
-	AppSecret         backends.Secret `yaml:"application_credential_secret" reload:"true" rare:"true"` // see application_credential_id
-	// Glance's swift_store_config_file: accounts with a name (reference)
+	// domain of the user; without this key and user_domain_name, it is default
+	UserDomainID   string `yaml:"user_domain_id" example:"default" reload:"true"`
+	UserDomainName string `yaml:"user_domain_name" reload:"true" rare:"true"` // instead of user_domain_id
+	// domain of the project; without this key and project_domain_name, it is default
+	ProjectDomainID   string `yaml:"project_domain_id" example:"default" reload:"true"`
+	ProjectDomainName string `yaml:"project_domain_name" reload:"true" rare:"true"` // instead of project_domain_id
+	// an application credential, instead of user and key
+	AppID     string          `yaml:"application_credential_id" reload:"true" rare:"true"`
+	AppSecret backends.Secret `yaml:"application_credential_secret" reload:"true" rare:"true"` // its secret
+	// Glance's swift_store_config_file, which has named accounts. It replaces the keys above, and a reload reads it again
 	ConfigFile string `yaml:"config_file" is:"file" rare:"true"`
 	Reference  string `yaml:"default_swift_reference" default:"ref1" rare:"true"` // the account in config_file that receives uploads
-	// other authentication servers that locations with their own user and key may use
+	// further authentication servers that a location with its own user and key may name
 	OtherAuthURLs []string `yaml:"other_auth_urls" rare:"true"`
 
-	Container       string `yaml:"container" default:"glance"`
-	Seed            int    `yaml:"multiple_containers_seed" rare:"true"` // number of digits of the image id that are added to the container name
-	CreateContainer bool   `yaml:"create_container_on_put"`              // true: uploads create missing containers
-	// true: each image has its own container in the account of the user who uploads it. user then needs Swift's
+	Container string `yaml:"container" default:"glance"` // the container for the images
+	// 1 to 32: spread the images over containers whose names end with so many digits of the image id; 0: one container
+	Seed            int  `yaml:"multiple_containers_seed" rare:"true"`
+	CreateContainer bool `yaml:"create_container_on_put"` // true: uploads create missing containers
+	// true: each image has its own container in the account of the user who uploads it. The store's user then needs Swift's
 	// reseller_admin_role
-	MultiTenant    bool     `yaml:"multi_tenant" rare:"true"`
-	AdminTenants   []string `yaml:"admin_tenants" rare:"true"`                  // projects that may write to the containers of multi_tenant
-	ConditionalPut bool     `yaml:"conditional_put" default:"true" rare:"true"` // set it to false for Ceph's gateway, which ignores If-None-Match
-	// true: new locations contain user and key, for a Glance without config_file on the same database
+	MultiTenant  bool     `yaml:"multi_tenant" rare:"true"`
+	AdminTenants []string `yaml:"admin_tenants" rare:"true"` // projects that may write to the containers of multi_tenant
+	// true: the server must support If-None-Match, so that no upload replaces an object. Set false for Ceph's gateway, which
+	// ignores this header
+	ConditionalPut bool `yaml:"conditional_put" default:"true" rare:"true"`
+	// true: new locations contain user and key, for a Glance on the same database that has no swift_store_config_file. See
+	// docs/stores.md#credentials
 	LocationCredentials bool `yaml:"location_credentials" rare:"true"`
 
-	Region       string `yaml:"region"`
-	Endpoint     string `yaml:"endpoint" rare:"true"`                            // storage URL; "": the URL in Keystone's catalog
-	EndpointType string `yaml:"endpoint_type" default:"publicURL" rare:"true"`   // or internalURL, adminURL
-	ServiceType  string `yaml:"service_type" default:"object-store" rare:"true"` // another type needs endpoint
-	CACert       string `yaml:"cacert" is:"file"`                                // PEM file with trusted CAs; "": those of the system
-	AuthInsecure bool   `yaml:"auth_insecure" rare:"true"`                       // true: do not check certificates
-	// URL of an HTTP proxy, or environment for http_proxy, https_proxy and no_proxy; "": none
+	Region   string `yaml:"region"`               // region of Swift in Keystone's catalog; "": any
+	Endpoint string `yaml:"endpoint" rare:"true"` // URL of the account in Swift; "": the URL in Keystone's catalog
+	// which URL in the catalog: publicURL, internalURL or adminURL
+	EndpointType string `yaml:"endpoint_type" default:"publicURL" rare:"true"`
+	// type of the service in the catalog. With another type, you must set endpoint
+	ServiceType  string `yaml:"service_type" default:"object-store" rare:"true"`
+	CACert       string `yaml:"cacert" is:"file"`          // PEM file with trusted CAs; "": those of the system
+	AuthInsecure bool   `yaml:"auth_insecure" rare:"true"` // true: do not check certificates
+	// HTTP proxy: a URL, or the word environment to use http_proxy, https_proxy and no_proxy; "": none
 	Proxy httpread.Proxy `yaml:"proxy" rare:"true"`
 
-	// smaller images are stored as one object; they stay in memory until the upload ends
+	// smaller images become one object without segments, and stay in memory until their upload ends
 	LargeObjectSize megabytes `yaml:"large_object_size" default:"1MiB" rare:"true"`
-	// segment size, rounded to 4 MiB. A number without a unit means MB, as in Glance. Each upload keeps one segment in
-	// memory: at most a quarter of cache.memory.size. Glance's default of 200 needs 768MiB
+	// size of a segment, rounded down to a multiple of 4MiB. A number without a unit means MB, as in Glance. cache.memory.size
+	// must be four times as large: Glance's default of 200 needs 768MiB
 	LargeObjectChunkSize megabytes `yaml:"large_object_chunk_size" default:"64MiB" rare:"true"`
-	// seconds before its expiry at which the node replaces a token
+	// the node replaces a token so many seconds before it expires
 	ExpireSoonInterval int64 `yaml:"expire_soon_interval" default:"60" min:"0" max:"86400" rare:"true"`
 
-	RetryGetCount string `yaml:"retry_get_count" rare:"true"` // not supported: use retries
+	RetryGetCount string `yaml:"retry_get_count" rare:"true"` // the node refuses this option of Glance: use retries
 }
 
 // megabytes is a size. A number without a unit means units of 1,024,000 bytes, as in Glance.

@@ -10,13 +10,17 @@ import (
 
 // Config configures the store. Its fields are keys of the configuration.
 type Config struct {
-	Conf             string        `yaml:"conf" is:"file" example:"/etc/ceph/ceph.conf"` // it names the monitors and the keyring; "": the default path of Ceph
-	Pool             string        `yaml:"pool" default:"images"`
-	User             string        `yaml:"user" example:"glance"`                    // the cephx user without "client."; "": the user in conf
-	ChunkSize        settings.Size `yaml:"chunk_size" default:"8MiB" rare:"true"`    // object size of new images: a power of two from 4KiB to 32MiB
-	ThinProvisioning bool          `yaml:"thin_provisioning" rare:"true"`            // true: do not write zeros
-	ConnectTimeout   time.Duration `yaml:"connect_timeout" default:"5s" rare:"true"` // limit for the first contact with the Ceph cluster
-	OpTimeout        time.Duration `yaml:"op_timeout" default:"30s" rare:"true"`     // limit for each request to the Ceph cluster
+	// Ceph's configuration, which names the monitors and the keyring; "": the default path of Ceph
+	Conf string `yaml:"conf" is:"file" example:"/etc/ceph/ceph.conf"`
+	Pool string `yaml:"pool" default:"images"` // the pool for the images
+	User string `yaml:"user" example:"glance"` // the cephx user without "client."; "": the user in conf
+	// object size of new images, from 4KiB to 32MiB; rounded down to a power of two
+	ChunkSize        settings.Size `yaml:"chunk_size" default:"8MiB" rare:"true"`
+	ThinProvisioning bool          `yaml:"thin_provisioning" rare:"true"` // true: zeros are not written, and take no space
+	// time limit for the first contact with Ceph; at least 1s
+	ConnectTimeout time.Duration `yaml:"connect_timeout" default:"5s" rare:"true"`
+	// time limit for each request to Ceph; at least 1s
+	OpTimeout time.Duration `yaml:"op_timeout" default:"30s" rare:"true"`
 }
 
 // The RADOS objects of an image have 2^12 to 2^25 bytes.

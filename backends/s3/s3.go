@@ -30,22 +30,25 @@ const (
 
 // Config configures the store. The fields with tags are keys of the configuration.
 type Config struct {
-	Endpoint  string          `yaml:"endpoint" example:"https://s3.example.org"` // without the bucket
-	Bucket    string          `yaml:"bucket" example:"images"`
-	AccessKey backends.Secret `yaml:"access_key" reload:"true"`
-	SecretKey backends.Secret `yaml:"secret_key" reload:"true"`
-	Region    string          `yaml:"region"`                                                           // "": the region in the name of Amazon's host, otherwise us-east-1
-	URLFormat string          `yaml:"url_format" default:"auto" oneof:"auto|virtual|path|" rare:"true"` // auto: virtual for Amazon, path for others
-	// on: the server supports If-None-Match at the end of an upload; the radosgw of Ceph 16 does not. auto: on for Amazon
+	Endpoint  string          `yaml:"endpoint" example:"https://s3.example.org"` // URL of the server, without the bucket
+	Bucket    string          `yaml:"bucket" example:"images"`                   // the bucket for the images
+	AccessKey backends.Secret `yaml:"access_key" reload:"true"`                  // id of the account's access key
+	SecretKey backends.Secret `yaml:"secret_key" reload:"true"`                  // its secret
+	Region    string          `yaml:"region"`                                    // region of the bucket; "": the region in the name of Amazon's host, otherwise us-east-1
+	// virtual: the bucket is a part of the host name; path: of the path; auto: virtual for Amazon, path for others
+	URLFormat string `yaml:"url_format" default:"auto" oneof:"auto|virtual|path|" rare:"true"`
+	// on: the server supports If-None-Match, so that no upload replaces an object. The gateway of Ceph 16 does not. auto: on
+	// only for Amazon
 	ConditionalWrites string `yaml:"conditional_writes" default:"auto" oneof:"auto|on|off|" rare:"true"`
-	// of an upload, rounded to 4 MiB. Up to 4 parts of 64 MiB together are sent at the same time. Large images get larger
-	// parts, because S3 allows 10,000 parts
+	// size of the parts of an upload, from 5MiB to 1GiB; rounded to a multiple of 4MiB. An upload sends up to 4 parts at a time,
+	// if they have at most 64MiB together. Large images get larger parts, because S3 allows only 10,000
 	PartSize     settings.Size `yaml:"part_size" default:"16MiB" rare:"true"`
 	CAFile       string        `yaml:"cacert" is:"file"`          // PEM file with trusted CAs; "": those of the system
 	CreateBucket bool          `yaml:"create_bucket" rare:"true"` // true: the first upload creates a missing bucket
-	// true: new locations contain the keys, for a Glance before 2026.2 on the same database
+	// true: new locations contain the access key and its secret, for a Glance before 2026.2 on the same database. See
+	// docs/stores.md#credentials
 	LocationCredentials bool `yaml:"location_credentials" rare:"true"`
-	// URL of an HTTP proxy, or environment for http_proxy, https_proxy and no_proxy; "": none
+	// HTTP proxy: a URL, or the word environment to use http_proxy, https_proxy and no_proxy; "": none
 	Proxy httpread.Proxy `yaml:"proxy" rare:"true"`
 
 	Timeout time.Duration `yaml:"-"` // limit for a response, and for a pause in a transfer; 0: 30 s

@@ -18,10 +18,13 @@ import (
 
 // Config configures the connections to the servers.
 type Config struct {
-	CAFile   string         `yaml:"ca_file" is:"file"`    // PEM file with trusted CAs; "": those of the system
-	Insecure bool           `yaml:"insecure" rare:"true"` // true: do not check certificates
-	Proxy    httpread.Proxy `yaml:"proxy"`                // URL of an HTTP proxy, or environment. The proxy then decides which servers can be reached
-	// servers that may have a loopback or link-local address, besides import.allowed_hosts. Patterns allow no such address
+	CAFile   string `yaml:"ca_file" is:"file"`    // PEM file with trusted CAs; "": those of the system
+	Insecure bool   `yaml:"insecure" rare:"true"` // true: do not check certificates
+	// HTTP proxy: a URL, or the word environment to use http_proxy, https_proxy and no_proxy. The proxy then decides which
+	// servers users can reach; "": none
+	Proxy httpread.Proxy `yaml:"proxy"`
+	// servers that locations may name besides import.allowed_hosts, with any port except import.disallowed_ports. A server on
+	// this machine or with a link-local address needs its own entry, not a pattern
 	AllowedHosts []string `yaml:"allowed_hosts" rare:"true"`
 
 	Timeout  time.Duration          `yaml:"-"` // limit for the start of a response, and for a pause in its body; 0: 30 s

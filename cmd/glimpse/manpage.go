@@ -68,7 +68,7 @@ func manPage(command *kong.Node) string {
 		}
 	}
 	b.WriteString(".SH FILES\n.TP\n.I /etc/glimpse/glimpse.yaml\nConfiguration of the service glimpse, and of all commands that work on this node.\n" +
-		".TP\n.I /usr/share/doc/glimpse/\nDocumentation. docs/installing.md is a good beginning, and docs/configuration.md describes the configuration.\n")
+		".TP\n.I /usr/share/doc/glimpse/\nDocumentation. docs/installing.md is a good beginning, and docs/keys.md describes all keys of the configuration.\n")
 	if command.Parent != nil {
 		b.WriteString(".SH SEE ALSO\n.BR glimpse (1)\n")
 	}

@@ -8,7 +8,8 @@ import (
 
 // Settings are keys in the section api of the configuration.
 type Settings struct {
-	// codings for whole downloads of clients that decode them. gzip pays only if the network is the limit. See docs/direct-downloads.md
+	// the node may compress whole downloads with these codings. gzip pays only if the network is the limit. See
+	// docs/direct-downloads.md#compression
 	Codings []string `yaml:"compress_downloads" oneof:"zstd|gzip"`
 	// further programs that decode compressed downloads, by their names in the header User-Agent, such as [curl]
 	Decoders []string `yaml:"compress_clients" rare:"true"`

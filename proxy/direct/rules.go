@@ -17,9 +17,10 @@ type Rules struct {
 
 // Network contains clients that can reach the nodes of a zone.
 type Network struct {
-	Prefix netip.Prefix `yaml:"network"`
-	Zone   string       `yaml:"zone"` // "": any zone
-	// Scheme is that of the clients if no header names it. With HTTPS, the clients also trust the certificates of the nodes.
+	Prefix netip.Prefix `yaml:"network"` // addresses of the clients, such as 10.1.0.0/16
+	Zone   string       `yaml:"zone"`    // these clients get nodes of this zone; "": of any zone
+	// http or https: the scheme of these clients, if the load balancer sets no X-Forwarded-Proto. https also says that they
+	// trust the certificates of the nodes
 	Scheme string `yaml:"scheme"`
 }
 

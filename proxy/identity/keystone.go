@@ -16,27 +16,33 @@ import (
 
 // KeystoneConfig has the address of Keystone, and the service user or an application credential instead.
 type KeystoneConfig struct {
-	AuthURL                     string       `yaml:"auth_url" default:"http://127.0.0.1:5000/v3"`
-	Username                    string       `yaml:"username" default:"glance" reload:"true"` // the service user, with its password ...
-	Password                    image.Secret `yaml:"password" reload:"true"`
-	ProjectName                 string       `yaml:"project_name" default:"service" reload:"true"`
-	UserDomainName              string       `yaml:"user_domain_name" default:"Default" reload:"true"`
-	ProjectDomainName           string       `yaml:"project_domain_name" default:"Default" reload:"true"`
-	UserDomainID                string       `yaml:"user_domain_id" reload:"true" rare:"true"`    // replaces user_domain_name
-	ProjectDomainID             string       `yaml:"project_domain_id" reload:"true" rare:"true"` // replaces project_domain_name
-	ApplicationCredentialID     string       `yaml:"application_credential_id" reload:"true"`     // ... or with an application credential
-	ApplicationCredentialSecret image.Secret `yaml:"application_credential_secret" reload:"true"`
-	RegionName                  string       `yaml:"region_name"`
-	Interface                   string       `yaml:"interface" default:"internal" oneof:"public|internal|admin|"`
-	CAFile                      string       `yaml:"cafile" is:"file"`     // PEM file with additional trusted CAs
-	Insecure                    bool         `yaml:"insecure" rare:"true"` // true: do not check certificates
-	WWWAuthenticateURI          string       `yaml:"www_authenticate_uri"` // the address of Keystone in 401 responses; "": auth_url
-	// the node accepts a revoked token for at most this time
+	AuthURL  string       `yaml:"auth_url" default:"http://127.0.0.1:5000/v3"` // address of Keystone
+	Username string       `yaml:"username" default:"glance" reload:"true"`     // the service user
+	Password image.Secret `yaml:"password" reload:"true"`                      // its password
+	// the project to which the service user logs in
+	ProjectName       string `yaml:"project_name" default:"service" reload:"true"`
+	UserDomainName    string `yaml:"user_domain_name" default:"Default" reload:"true"`    // domain of the service user
+	ProjectDomainName string `yaml:"project_domain_name" default:"Default" reload:"true"` // domain of this project
+	UserDomainID      string `yaml:"user_domain_id" reload:"true" rare:"true"`            // replaces user_domain_name
+	ProjectDomainID   string `yaml:"project_domain_id" reload:"true" rare:"true"`         // replaces project_domain_name
+	// an application credential, instead of username and password
+	ApplicationCredentialID     string       `yaml:"application_credential_id" reload:"true"`
+	ApplicationCredentialSecret image.Secret `yaml:"application_credential_secret" reload:"true"` // its secret
+	// the node uses the endpoints of this region in Keystone's catalog; "": of any region
+	RegionName string `yaml:"region_name"`
+	// the node validates tokens at Keystone's endpoint with this interface; "": at auth_url
+	Interface string `yaml:"interface" default:"internal" oneof:"public|internal|admin|"`
+	CAFile    string `yaml:"cafile" is:"file"` // PEM file with additional trusted CAs
+	// true: do not check the certificates of Keystone and of the services in its catalog
+	Insecure           bool   `yaml:"insecure" rare:"true"`
+	WWWAuthenticateURI string `yaml:"www_authenticate_uri"` // the address of Keystone in 401 responses; "": auth_url
+	// the node remembers a valid token for this time, so it may accept a revoked token for as long
 	TokenCacheTime time.Duration `yaml:"token_cache_time" default:"300s" min:"0s" max:"24h" rare:"true"`
 	// roles of other services that may send a service token together with the token of a user
 	ServiceTokenRoles         []string `yaml:"service_token_roles" default:"[service]" rare:"true"`
 	ServiceTokenRolesRequired bool     `yaml:"service_token_roles_required" default:"true" rare:"true"` // true: a service token without one of these roles is ignored
-	// for api.use_keystone_limits: endpoint_id of Glance's [oslo_limit]; "": the Image service in region_name
+	// for api.use_keystone_limits: the value of endpoint_id in Glance's [oslo_limit]; "": the endpoint of the Image service in
+	// region_name
 	LimitEndpointID string `yaml:"limit_endpoint_id" rare:"true"`
 	// while Keystone does not answer, known tokens stay valid for at most this time, but not longer than their own expiry
 	OutageGrace time.Duration `yaml:"outage_grace" default:"5m" min:"0s" max:"168h" rare:"true"`

@@ -13,9 +13,9 @@ type Options struct {
 	Keys []image.Secret `yaml:"keys" reload:"true"`
 	// secrets with which Ironic signs temporary URLs of Swift. Each one gives access to all active images; []: no such URLs
 	SwiftKeys []image.Secret `yaml:"swift_keys" reload:"true"`
-	// the time for which a link of Glance's request tempurl is valid
+	// a link from Glance's request tempurl is valid for this time
 	TempURLLifetime time.Duration `yaml:"temp_url_lifetime" default:"5m" min:"1s" max:"8784h" reload:"true" rare:"true"`
-	// no link that a node makes is valid for longer
+	// the longest time for which a new link is valid
 	MaxLifetime time.Duration `yaml:"max_lifetime" default:"24h" min:"1s" max:"8784h" reload:"true"`
 }
 

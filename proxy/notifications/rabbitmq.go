@@ -23,13 +23,17 @@ const connectTimeout = 10 * time.Second
 // RabbitMQConfig has the options of Glance and oslo.messaging.
 type RabbitMQConfig struct {
 	// as in Glance: rabbit://user:password@host:5672/vhost, also with several hosts. "": no RabbitMQ
-	TransportURL       image.Secret `yaml:"transport_url"`
-	Topics             []string     `yaml:"topics" default:"[notifications]" rare:"true"`               // names of the queues
-	ControlExchange    string       `yaml:"control_exchange" default:"glance" rare:"true"`              // exchange of the queues
-	DefaultPublisherID string       `yaml:"default_publisher_id" default:"image.localhost" rare:"true"` // sender in the events
-	AMQPDurableQueues  bool         `yaml:"amqp_durable_queues" rare:"true"`                            // options of queues that the node creates; use the values of your other services
-	RabbitQuorumQueue  bool         `yaml:"rabbit_quorum_queue" rare:"true"`                            // see amqp_durable_queues
-	TLS                *tls.Config  `yaml:"-"`                                                          // nil: no encryption
+	TransportURL image.Secret `yaml:"transport_url"`
+	// each topic has the queues TOPIC.info and TOPIC.error
+	Topics          []string `yaml:"topics" default:"[notifications]" rare:"true"`
+	ControlExchange string   `yaml:"control_exchange" default:"glance" rare:"true"` // the exchange that leads to these queues
+	// the name of the sender in each event
+	DefaultPublisherID string `yaml:"default_publisher_id" default:"image.localhost" rare:"true"`
+	// true: queues that the node creates are durable. Use the value of your other services
+	AMQPDurableQueues bool `yaml:"amqp_durable_queues" rare:"true"`
+	// true: these queues are quorum queues. Use the value of your other services
+	RabbitQuorumQueue bool        `yaml:"rabbit_quorum_queue" rare:"true"`
+	TLS               *tls.Config `yaml:"-"` // nil: no encryption
 }
 
 // RabbitMQ sends events to a broker, in the format 2.0 of oslo.messaging.

@@ -8,11 +8,12 @@ import (
 
 // Rule selects images, for the keys cache.warm and stores.ID.keep. An image must meet all conditions that are set.
 type Rule struct {
-	Tag        string            `yaml:"tag" json:"tag,omitempty"`
-	Property   map[string]string `yaml:"property" json:"property,omitempty"` // values of custom properties, by name
-	Visibility string            `yaml:"visibility" json:"visibility,omitempty"`
-	Owner      string            `yaml:"owner" json:"owner,omitempty"` // id of the project
-	Name       string            `yaml:"name" json:"name,omitempty"`   // "*" stands for any text, also for none
+	Tag string `yaml:"tag" json:"tag,omitempty"` // the image has this tag
+	// the image has these custom properties, such as {os_distro: ubuntu}
+	Property   map[string]string `yaml:"property" json:"property,omitempty"`
+	Visibility string            `yaml:"visibility" json:"visibility,omitempty"` // the image is public, community, shared or private
+	Owner      string            `yaml:"owner" json:"owner,omitempty"`           // the project with this id owns the image
+	Name       string            `yaml:"name" json:"name,omitempty"`             // the image has this name; "*" stands for any text
 }
 
 // CheckRules returns the mistakes in a list of rules.

@@ -3,7 +3,7 @@
 //	// transfers that may pause at the same time
 //	MaxPaused int `yaml:"max_paused" default:"1000" min:"1" max:"1000000"`
 //
-// The comment describes the key in the documentation. The tags are optional:
+// The comment describes the key in docs/keys.md. The tags are optional:
 //
 //	default   the value if the key is not set. All values in tags have the same form as in a configuration file
 //	min, max  limits for a number, a size, a duration or a percentage. A key without a default may also be 0
@@ -14,7 +14,7 @@
 //	former    the path that the key had in earlier versions
 //	reload    true: a change takes effect without a restart
 //	rare      true: most operators never need the key, so glimpse.example.yaml leaves it out
-//	example   a value for the documentation, if the key has no default
+//	example   a value for glimpse.example.yaml, if the key has no default
 //
 // For a list, the limits apply to each of its elements.
 package settings

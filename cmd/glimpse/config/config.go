@@ -19,29 +19,36 @@ import (
 )
 
 // Config is the configuration of a node. The package settings explains the tags. The comment of a field describes its
-// key to operators: `go test ./cmd/glimpse/config -update` writes it to glimpse.example.yaml and docs/configuration.md.
+// key to operators: `go test ./cmd/glimpse/config -update` writes it to docs/keys.md and glimpse.example.yaml.
 type Config struct {
-	DataDir       string           `yaml:"data_dir" default:"./glimpse-data"` // the node writes all its files here, except where another key names a path
-	Trial         bool             `yaml:"trial"`                             // true: the node never removes or replaces stored data, and joins only other trials. Set it for every test with a copy of a database, see docs/deletion.md
-	Node          Node             `yaml:"node"`
-	Listen        Listen           `yaml:"listen"`
-	Limits        Limits           `yaml:"limits"`
-	Log           Log              `yaml:"log"`
-	Tracing       Tracing          `yaml:"tracing"`
-	Auth          Auth             `yaml:"auth"`
-	Registry      Registry         `yaml:"registry"`                                            // the database
-	DefaultStore  string           `yaml:"default_store" default:"main"`                        // receives uploads that name no store. "": this node accepts no uploads, because all its stores are read-only
-	Stores        map[string]Store `yaml:"stores" default:"{main: {type: file, path: images}}"` // image stores by id, see docs/stores.md
-	Cache         Cache            `yaml:"cache"`
-	Audit         Audit            `yaml:"audit"`                // finds damage before a client needs the data
-	Services      Services         `yaml:"services" rare:"true"` // the most that a background service does per second, see docs/services.md
-	Cluster       Cluster          `yaml:"cluster"`              // a single node needs none of these keys
-	API           API              `yaml:"api"`                  // options of Glance with the same names
-	Links         links.Options    `yaml:"links"`                // downloads without a token, also for Ironic, see docs/links.md
-	CORS          CORS             `yaml:"cors"`                 // web pages that may use the API, such as Horizon for direct uploads
-	Signatures    Signatures       `yaml:"signatures"`           // for uploads to images with the four img_signature properties, see docs/differences-from-glance.md
-	Import        Import           `yaml:"import"`               // images that are staged, downloaded from a URL, or copied to further stores
-	Notifications Notifications    `yaml:"notifications"`        // events about images for Ceilometer and other services, see docs/notifications.md
+	DataDir  string   `yaml:"data_dir" default:"./glimpse-data"` // the node writes all its files here, except where another key names a path
+	Trial    bool     `yaml:"trial"`                             // true: the node never removes or replaces stored data, and joins only other trials. Set it for every test with a copy of a database, see docs/deletion.md
+	Node     Node     `yaml:"node"`                              // the place of this node in its cluster
+	Listen   Listen   `yaml:"listen"`                            // the addresses at which the node accepts connections, as host:port
+	Limits   Limits   `yaml:"limits"`                            // limits for slow clients, and the times of a shutdown
+	Log      Log      `yaml:"log"`
+	Tracing  Tracing  `yaml:"tracing"`
+	Auth     Auth     `yaml:"auth"`     // who the caller is, and what the caller may do
+	Registry Registry `yaml:"registry"` // the database
+	// the store for uploads that name no store. "": this node accepts no uploads, because all its stores are read-only
+	DefaultStore string `yaml:"default_store" default:"main"`
+	// image stores by id, see docs/stores.md
+	Stores map[string]Store `yaml:"stores" default:"{main: {type: file, path: images}}"`
+	Cache  Cache            `yaml:"cache"` // copies of image data in the memory and on the disk of this node, see docs/caches.md
+	Audit  Audit            `yaml:"audit"` // the nodes read stored data again, to find damage before a client needs the data
+	// the most that a periodic service does on this node, see docs/services.md#limits. By default, the auditors follow
+	// audit.rate and audit.store_rate, the rebalancer and the replicator follow cluster.rebalance_rate, and the others have no
+	// limit
+	Services Services      `yaml:"services" rare:"true"`
+	Cluster  Cluster       `yaml:"cluster"` // a single node needs none of these keys, see docs/clustering.md
+	API      API           `yaml:"api"`     // the Image API. Glance's options have the same names here
+	Links    links.Options `yaml:"links"`   // downloads without a token, also for Ironic, see docs/links.md
+	// web pages that may use the API, such as Horizon for direct uploads. The keys are those of Glance's [cors]
+	CORS       CORS       `yaml:"cors"`
+	Signatures Signatures `yaml:"signatures"` // for uploads to images with the four img_signature properties, see docs/differences-from-glance.md
+	// images that are staged, downloaded from a URL, or copied to further stores, see docs/import.md
+	Import        Import        `yaml:"import"`
+	Notifications Notifications `yaml:"notifications"` // events about images for Ceilometer and other services, see docs/notifications.md
 
 	// File is the path of the configuration file, or "" if there is none.
 	File string `yaml:"-"`
@@ -62,59 +69,64 @@ type CORS = proxy.CORS
 
 // Node describes this node to the other nodes of its cluster.
 type Node struct {
-	Name string `yaml:"name"` // "": the host name
+	Name string `yaml:"name"` // name of the node in the status and in commands; "": the host name
 	Zone string `yaml:"zone"` // nodes with a fast network between them have the same zone
-	// share of the cached data that this node owns: a percentage of the share that the size of its cache gives it. Or a
-	// number such as 2, relative to the numbers of the other nodes; then set a number on all nodes
+	// how much of the cached data this node owns. With 100%, the size of its cache decides, and 50% halves that. Instead, all
+	// nodes can have a number, such as 1 and 2: the shares then follow these numbers
 	Weight Weight `yaml:"weight" default:"100%" rare:"true"`
-	Role   string `yaml:"role" default:"member" oneof:"member|client"` // a client owns no data and reads no image store
+	// a client owns no data and reads no image store, see docs/compute-hosts.md
+	Role string `yaml:"role" default:"member" oneof:"member|client"`
 }
 
 // Listen contains the addresses of the listeners.
 type Listen struct {
-	API    string `yaml:"api" default:"127.0.0.1:9292"`    // Image API
-	Peer   string `yaml:"peer" default:"127.0.0.1:9293"`   // requests from other nodes; used only in a cluster
-	Gossip string `yaml:"gossip" default:"127.0.0.1:7946"` // list of nodes, UDP and TCP; used only in a cluster
-	// status page, /metrics, /livez, /readyz, /debug/pprof and the cluster commands; or unix:PATH
+	API  string `yaml:"api" default:"127.0.0.1:9292"`  // the Image API
+	Peer string `yaml:"peer" default:"127.0.0.1:9293"` // requests from other nodes; used only in a cluster
+	// the nodes tell each other who is alive, over UDP and TCP; used only in a cluster
+	Gossip string `yaml:"gossip" default:"127.0.0.1:7946"`
+	// status page, /metrics, /livez, /readyz, /debug/pprof and the cluster commands. unix:PATH is a Unix socket
 	Ops    string `yaml:"ops" default:"127.0.0.1:9294"`
-	OpsTLS OpsTLS `yaml:"ops_tls"` // ops requires client certificates; needed if ops is not on loopback
+	OpsTLS OpsTLS `yaml:"ops_tls"` // TLS with client certificates for listen.ops; needed if that address is not on loopback
 	// additional listener with only /metrics, /livez and /readyz, for other machines, such as 0.0.0.0:9295. It needs no
 	// certificates. "": none
 	Monitoring string `yaml:"monitoring"`
-	// names under which browsers reach this node, such as that of a load balancer. Needed only for api without
-	// Keystone, and for ops; see [below](#without-authentication)
+	// further host names under which browsers may reach this node, such as that of a load balancer. Needed only for listen.ops,
+	// and for an API without Keystone; see docs/configuration.md#without-authentication
 	AllowedHosts []string  `yaml:"allowed_hosts" rare:"true"`
 	TLS          ListenTLS `yaml:"tls"` // additional listener for the Image API over TLS
 }
 
 // OpsTLS makes the operator API require client certificates.
 type OpsTLS struct {
-	Cert     string `yaml:"cert" is:"file" reload:"true"`
-	Key      string `yaml:"key" is:"file" reload:"true"`
-	ClientCA string `yaml:"client_ca" is:"file" reload:"true"`
+	Cert     string `yaml:"cert" is:"file" reload:"true"`      // PEM file with the certificate of the listener
+	Key      string `yaml:"key" is:"file" reload:"true"`       // PEM file with its private key
+	ClientCA string `yaml:"client_ca" is:"file" reload:"true"` // PEM file; clients need a certificate of this CA
 }
 
 // ListenTLS is an additional listener for the Image API over TLS.
 type ListenTLS struct {
-	Address  string `yaml:"address"` // "": no such listener
-	Cert     string `yaml:"cert" is:"file" reload:"true"`
-	Key      string `yaml:"key" is:"file" reload:"true"`
-	ClientCA string `yaml:"client_ca" is:"file" reload:"true"` // clients need a certificate of this CA; "": they need none
+	Address string `yaml:"address"`                      // such as 0.0.0.0:9443; "": no such listener
+	Cert    string `yaml:"cert" is:"file" reload:"true"` // PEM file with the certificate of the listener
+	Key     string `yaml:"key" is:"file" reload:"true"`  // PEM file with its private key
+	// PEM file; clients need a certificate of this CA. "": they need none
+	ClientCA string `yaml:"client_ca" is:"file" reload:"true"`
 }
 
 // Limits protect the node from slow clients and too many connections, and control its shutdown.
 type Limits struct {
 	proxy.ClientLimits `yaml:",inline"`
-	// after SIGTERM, the node accepts connections for this time, while /readyz answers 503: set it to the time that your
-	// load balancer needs to notice
+	// after SIGTERM, the node still accepts connections for this time, while /readyz answers 503. Set it to the time that your
+	// load balancer needs to notice that
 	ShutdownDelay time.Duration `yaml:"shutdown_delay" min:"0s" max:"24h"`
-	ShutdownGrace time.Duration `yaml:"shutdown_grace" default:"30m" min:"1ms" max:"168h"` // then running uploads and downloads have this time to finish
+	// after shutdown_delay, running uploads and downloads have this time to finish
+	ShutdownGrace time.Duration `yaml:"shutdown_grace" default:"30m" min:"1ms" max:"168h"`
 }
 
 // Log controls the log of the node.
 type Log struct {
+	// the log has messages of this level and above
 	Level  string `yaml:"level" default:"info" oneof:"debug|info|warn|error" reload:"true"`
-	Format string `yaml:"format" default:"text" oneof:"text|json"`
+	Format string `yaml:"format" default:"text" oneof:"text|json"` // the form of each line
 	// networks of your load balancers: their X-Forwarded-For header names the client, for the log and for api.direct_downloads
 	TrustedProxies []netip.Prefix `yaml:"trusted_proxies"`
 }
@@ -134,12 +146,15 @@ type Tracing struct {
 
 // Auth configures authentication and the policy.
 type Auth struct {
-	// with none, every caller is an admin; it works only on loopback
-	Mode           string         `yaml:"mode" default:"none" oneof:"none|trusted-headers|keystone"`
-	Force          bool           `yaml:"force" rare:"true"` // true: allow the mode none on other addresses than loopback
-	TrustedHeaders TrustedHeaders `yaml:"trusted_headers"`   // for the mode trusted-headers, see docs/configuration.md
-	Keystone       Keystone       `yaml:"keystone"`
-	// rules in the format of oslo.policy that replace the defaults, see docs/policy.md. This default file may be missing; "": none
+	// how the node identifies the caller. With none, every caller is an admin, so the API may listen only on loopback
+	Mode  string `yaml:"mode" default:"none" oneof:"none|trusted-headers|keystone"`
+	Force bool   `yaml:"force" rare:"true"` // true: allow the mode none on other addresses than loopback
+	// for the mode trusted-headers, see docs/configuration.md#authentication-by-a-proxy
+	TrustedHeaders TrustedHeaders `yaml:"trusted_headers"`
+	// for the mode keystone. The node logs in with username and password, or with an application credential
+	Keystone Keystone `yaml:"keystone"`
+	// rules in the format of oslo.policy that replace the defaults, see docs/policy.md. Only the default file may be missing;
+	// "": no file
 	PolicyFile string `yaml:"policy_file" default:"policy.yaml" is:"file"`
 	// folders with more policy files. They are read in the order of their names, after policy_file, and the last rule wins
 	PolicyDirs []string `yaml:"policy_dirs" default:"[policy.d]" is:"file" protects:"true" rare:"true"`
@@ -147,9 +162,9 @@ type Auth struct {
 	EnforceNewDefaults bool `yaml:"enforce_new_defaults" default:"true" rare:"true"`
 	// false: also accept tokens for a domain or the system. An admin of one domain is then an admin of all images
 	EnforceScope bool `yaml:"enforce_scope" default:"true" rare:"true"`
-	// Glance's file that protects custom properties; "": none
+	// Glance's file that protects custom properties, see docs/policy.md#protect-custom-properties; "": none
 	PropertyProtectionFile string `yaml:"property_protection_file" is:"file" rare:"true"`
-	// policies: that file contains names of policy rules
+	// whether property_protection_file names roles or policy rules
 	PropertyProtectionRuleFormat string `yaml:"property_protection_rule_format" default:"roles" oneof:"roles|policies" rare:"true"`
 }
 
@@ -160,17 +175,19 @@ type TrustedHeaders struct {
 
 // Registry is the connection to the database.
 type Registry struct {
-	// or mysql://user:password@host:3306/glance, or the value of connection from a glance-api.conf. Or the address of a
-	// Glance such as https://images.example.org:9292, see docs/caching-glance.md
-	URL    Secret `yaml:"url" default:"sqlite:registry.db"`
-	CAFile string `yaml:"ca_file" is:"file" rare:"true"` // PEM file with trusted CAs for the address of a Glance; "": those of the system
+	// sqlite:PATH, mysql://user:password@host:3306/glance, or the value of connection from a glance-api.conf. Or the address of
+	// a Glance, such as https://images.example.org:9292, see docs/caching-glance.md
+	URL Secret `yaml:"url" default:"sqlite:registry.db"`
+	// only if url is the address of a Glance: PEM file with additional trusted CAs
+	CAFile string `yaml:"ca_file" is:"file" rare:"true"`
 	// a change that Glance makes in the same database is visible after at most this time
 	MaxStaleness time.Duration `yaml:"max_staleness" default:"1s" min:"0s" max:"24h" rare:"true"`
 	// while the database does not answer, the images in use stay available for this time; 0s: not at all
 	OutageGrace time.Duration `yaml:"outage_grace" default:"5m" min:"0s" max:"168h" rare:"true"`
-	// connections to the database under load; an idle node keeps 1. At most half of them, and at most 8, are used for lists of images
+	// the most connections of this node to the database; an idle node keeps 1. Lists of images use at most half of them, and at
+	// most 8
 	MaxOpenConns int `yaml:"max_open_conns" default:"8" min:"1" max:"10000" rare:"true"`
-	// name of an unknown version of Glance's tables with which the node may start
+	// the node refuses to start with a version of Glance's tables that it does not know, unless this key names the version
 	AcceptSchema string `yaml:"accept_schema" rare:"true"`
 
 	// Upstream is the address of the Image service that URL contained, or "". URL is then a local file without images.
@@ -181,13 +198,15 @@ type Registry struct {
 type Cache struct {
 	Disk   DiskCache   `yaml:"disk"`
 	Memory MemoryCache `yaml:"memory"`
-	// check each chunk of the disk cache whenever it is sent, or only at its first use after a start; see docs/configuration.md
+	// always: check data of the disk cache at each read; once: only at its first use after a start. See
+	// docs/configuration.md#checks-of-the-disk-cache
 	Verify string `yaml:"verify" default:"always" oneof:"always|once"`
-	// which images with the same content share cached data. verified: all, if Glimpse itself computed the hash; project:
-	// those of one project
-	Share       string `yaml:"share" default:"verified" oneof:"verified|project|off" rare:"true"`
-	ReadAhead   int    `yaml:"read_ahead" default:"8" min:"0" max:"1000" rare:"true"`   // chunks of 4 MiB that a download fetches in advance
-	FillStreams int    `yaml:"fill_streams" default:"4" min:"1" max:"1000" rare:"true"` // parallel fetches for one download
+	// which images with the same content share their cached data. verified: all images whose hash Glimpse itself has computed;
+	// project: only those of one project
+	Share     string `yaml:"share" default:"verified" oneof:"verified|project|off" rare:"true"`
+	ReadAhead int    `yaml:"read_ahead" default:"8" min:"0" max:"1000" rare:"true"` // chunks of 4 MiB that a download fetches in advance
+	// chunks that one download fetches at the same time
+	FillStreams int `yaml:"fill_streams" default:"4" min:"1" max:"1000" rare:"true"`
 	// images that enter the cache before a client reads them, such as [{tag: golden}, {visibility: public, name:
 	// "ubuntu-*", zones: [east, west]}]. See docs/caches.md
 	Warm []WarmRule `yaml:"warm"`
@@ -195,26 +214,31 @@ type Cache struct {
 
 // DiskCache is the part of the cache on disk.
 type DiskCache struct {
-	Path    string  `yaml:"path" default:"cache" is:"data"`
-	Size    Bytes   `yaml:"size" default:"10GiB" reload:"true"`                             // 0: no disk cache
+	Path string `yaml:"path" default:"cache" is:"data"` // folder of the disk cache
+	// the most that the disk cache stores; 0: no disk cache. A node that has started with 0 needs a restart for another size
+	Size    Bytes   `yaml:"size" default:"10GiB" reload:"true"`
 	MinFree Percent `yaml:"min_free" default:"5%" max:"99.9999%" reload:"true" rare:"true"` // the cache leaves this part of the file system free
-	// when the cache uses more of its size, it evicts data in the background ...
+	// when the disk cache has filled this part of its size, it removes data in the background
 	HighMark Percent `yaml:"high_mark" default:"99.95%" reload:"true" rare:"true"`
-	LowMark  Percent `yaml:"low_mark" default:"99.9%" reload:"true" rare:"true"` // ... until it uses no more than this
+	// this removal ends when the disk cache has filled no more than this part
+	LowMark Percent `yaml:"low_mark" default:"99.9%" reload:"true" rare:"true"`
 }
 
 // MemoryCache is the part of the cache in memory. Its buffers also serve all transfers.
 type MemoryCache struct {
-	Size Bytes `yaml:"size" default:"512MiB" min:"16MiB" reload:"true"` // cached data and the buffers of all transfers
+	// memory for cached data and for the buffers of all transfers, see docs/configuration.md#memory
+	Size Bytes `yaml:"size" default:"512MiB" min:"16MiB" reload:"true"`
 }
 
 // Audit configures the repeated verification of stored data.
 type Audit struct {
 	CachePeriod time.Duration `yaml:"cache_period" default:"720h" min:"0s" max:"8784h" rare:"true"` // the node reads each cached chunk again within this time; 0s: never
-	Rate        Bytes         `yaml:"rate" default:"16MiB" reload:"true" rare:"true"`               // per second: the most that this audit reads; 0: no limit
+	// bytes per second that the node reads from its disk cache for this check; 0: no limit
+	Rate Bytes `yaml:"rate" default:"16MiB" reload:"true" rare:"true"`
 	// the nodes together read each image in the stores again within this time, and repair it from other copies; 0s: never
 	StorePeriod time.Duration `yaml:"store_period" default:"720h" min:"0s" max:"8784h" rare:"true"`
-	StoreRate   Bytes         `yaml:"store_rate" default:"16MiB" reload:"true" rare:"true"` // per second: the most that a node reads from the stores for this; 0: no limit
+	// bytes per second that the node reads from the stores for this check; 0: no limit
+	StoreRate Bytes `yaml:"store_rate" default:"16MiB" reload:"true" rare:"true"`
 }
 
 // Cluster configures the connections between nodes.
@@ -223,15 +247,19 @@ type Cluster struct {
 	Label string `yaml:"label"`
 	// gossip addresses of some nodes, as host:port or dns:name:port; the database lists the others
 	Join []string `yaml:"join"`
-	// gossip keys, one per line; the first one encrypts. Needed if listen.gossip is not on loopback
-	KeyringFile string     `yaml:"keyring_file" is:"file"`
-	TLS         ClusterTLS `yaml:"tls"`                                               // see `glimpse cluster init` and `glimpse cluster cert`. Needed if listen.peer is not on loopback
-	Advertise   Advertise  `yaml:"advertise"`                                         // addresses for other nodes and for `glimpse pull`, if they differ from listen
-	Profile     string     `yaml:"profile" default:"lan" oneof:"lan|wan" rare:"true"` // wan: nodes wait longer for distant zones
-	// true: nodes of other zones can't connect to this zone. It reads no image store for others, and join lists only its own nodes
+	// file with the gossip keys, one per line; the first one encrypts. Needed if listen.gossip is not on loopback
+	KeyringFile string `yaml:"keyring_file" is:"file"`
+	// PEM files from `glimpse cluster init` and `glimpse cluster cert`. Needed if listen.peer is not on loopback
+	TLS ClusterTLS `yaml:"tls"`
+	// addresses as host:port under which others reach this node, if they differ from those in listen
+	Advertise Advertise `yaml:"advertise"`
+	// wan: nodes wait longer for each other, and compress data between zones more strongly
+	Profile string `yaml:"profile" default:"lan" oneof:"lan|wan" rare:"true"`
+	// true: nodes of other zones can't connect to this zone. The zone then reads only its own stores for them, and join lists
+	// only its own nodes
 	Edge bool `yaml:"edge"`
-	// per second: the most that the node copies in the background for each purpose: as a new owner, for second copies, and
-	// from new uploads; 0: no limit
+	// bytes per second that the node copies in the background. The limit applies separately to data that the node now owns, to
+	// second copies, and to new uploads; 0: no limit
 	RebalanceRate Bytes `yaml:"rebalance_rate" default:"50MiB" rare:"true"`
 	// if an owner answers late, the node asks another node too, for at most this part of all requests; 0%: never
 	HedgeBudget Percent `yaml:"hedge_budget" default:"5%" rare:"true"`
@@ -241,16 +269,16 @@ type Cluster struct {
 
 // ClusterTLS contains the certificate files for connections between nodes.
 type ClusterTLS struct {
-	CA   string `yaml:"ca" is:"file"`
-	Cert string `yaml:"cert" is:"file"`
-	Key  string `yaml:"key" is:"file"`
+	CA   string `yaml:"ca" is:"file"`   // certificate of the cluster's CA
+	Cert string `yaml:"cert" is:"file"` // certificate of this node
+	Key  string `yaml:"key" is:"file"`  // private key of this node
 }
 
 // Advertise contains the addresses for other nodes, if they differ from those of the listeners.
 type Advertise struct {
-	API    string `yaml:"api" is:"address"`
-	Peer   string `yaml:"peer" is:"address"`
-	Gossip string `yaml:"gossip" is:"address"`
+	API    string `yaml:"api" is:"address"`    // for `glimpse pull` and for direct downloads
+	Peer   string `yaml:"peer" is:"address"`   // for requests of other nodes
+	Gossip string `yaml:"gossip" is:"address"` // for the gossip of other nodes
 }
 
 // API contains options of the Image API. They have the same names as in Glance.
@@ -258,38 +286,48 @@ type API struct {
 	proxy.Options        `yaml:",inline"`
 	direct.Rules         `yaml:",inline"`
 	compression.Settings `yaml:",inline"`
-	ImageSizeCap         Bytes  `yaml:"image_size_cap" default:"1TiB" min:"1"`
-	ImageMemberQuota     int    `yaml:"image_member_quota" default:"128" min:"-1" rare:"true"`   // projects that can share an image; -1: no limit, also for the following quotas
-	ImagePropertyQuota   int    `yaml:"image_property_quota" default:"128" min:"-1" rare:"true"` // custom properties of an image
-	ImageTagQuota        int    `yaml:"image_tag_quota" default:"128" min:"-1" rare:"true"`      // tags of an image
-	ImageLocationQuota   int    `yaml:"image_location_quota" default:"10" min:"-1" rare:"true"`  // locations of an image
-	UserStorageQuota     Bytes  `yaml:"user_storage_quota"`                                      // bytes that each project may store, such as 500GiB; 0: no limit. See docs/quotas.md
-	UseKeystoneLimits    bool   `yaml:"use_keystone_limits" rare:"true"`                         // true: the limits of each project come from Keystone, and user_storage_quota has no effect
-	HashingAlgorithm     string `yaml:"hashing_algorithm" default:"sha512" oneof:"sha256|sha512" rare:"true"`
-	// true: an uploaded image is active before its checksum and os_hash_value are known. See docs/configuration.md
+	ImageSizeCap         Bytes `yaml:"image_size_cap" default:"1TiB" min:"1"` // the largest size of an image
+	// the most projects with which an image can be shared; -1: no limit
+	ImageMemberQuota int `yaml:"image_member_quota" default:"128" min:"-1" rare:"true"`
+	// the most custom properties of an image; -1: no limit
+	ImagePropertyQuota int `yaml:"image_property_quota" default:"128" min:"-1" rare:"true"`
+	ImageTagQuota      int `yaml:"image_tag_quota" default:"128" min:"-1" rare:"true"` // the most tags of an image; -1: no limit
+	// the most locations of an image; -1: no limit
+	ImageLocationQuota int   `yaml:"image_location_quota" default:"10" min:"-1" rare:"true"`
+	UserStorageQuota   Bytes `yaml:"user_storage_quota"`              // bytes that each project may store, such as 500GiB; 0: no limit. See docs/quotas.md
+	UseKeystoneLimits  bool  `yaml:"use_keystone_limits" rare:"true"` // true: the limits of each project come from Keystone, and user_storage_quota has no effect
+	// algorithm for os_hash_value of new images
+	HashingAlgorithm string `yaml:"hashing_algorithm" default:"sha512" oneof:"sha256|sha512" rare:"true"`
+	// true: an uploaded image is active before its checksum and os_hash_value are known. See
+	// docs/configuration.md#faster-uploads-apihash_after_upload
 	HashAfterUpload bool `yaml:"hash_after_upload"`
 	// false: accept images whose content does not match disk_format. Unsafe content is always refused
 	RequireImageFormatMatch bool `yaml:"require_image_format_match" default:"true" rare:"true"`
-	// [mbr]: accept disks with an unusual partition table. Nova may refuse them
+	// checks of the partition table that a disk may fail. With [mbr], the node accepts disks with an unusual table, which Nova
+	// may refuse
 	GPTSafetyChecksNonfatal []string `yaml:"gpt_safety_checks_nonfatal" oneof:"mbr|gptmbr" rare:"true"`
-	// schemas of image properties in the format of Glance's schema-image.json; "": those that Glance ships
+	// file with the schemas of image properties, like Glance's schema-image.json; "": the schemas that Glance ships
 	ImageSchemaFile  string   `yaml:"image_schema_file" is:"file" rare:"true"`
 	DiskFormats      []string `yaml:"disk_formats" default:"[ami, ari, aki, vhd, vhdx, vmdk, raw, qcow2, vdi, iso, ploop]" rare:"true"` // values that users may give as disk_format
 	ContainerFormats []string `yaml:"container_formats" default:"[ami, ari, aki, bare, ovf, ova, docker, compressed]" rare:"true"`      // values that users may give as container_format
 	// encrypts image locations in the database: 16, 24 or 32 bytes, the same as in Glance on this database
 	MetadataEncryptionKey Secret `yaml:"metadata_encryption_key"`
-	OnDeactivate          string `yaml:"on_deactivate" default:"finish" oneof:"finish" rare:"true"` // running downloads of a deactivated image finish
+	// running downloads of a deactivated image finish. There is no other value
+	OnDeactivate string `yaml:"on_deactivate" default:"finish" oneof:"finish" rare:"true"`
 	// true: the data of deleted images stays for scrub_time, and `glimpse image restore` brings them back
-	DelayedDelete bool          `yaml:"delayed_delete"`
-	ScrubTime     time.Duration `yaml:"scrub_time" min:"0s" max:"8784h"` // Glance's number of seconds, with a unit
+	DelayedDelete bool `yaml:"delayed_delete"`
+	// how long delayed_delete keeps the data. Unlike in Glance, the number needs a unit
+	ScrubTime time.Duration `yaml:"scrub_time" min:"0s" max:"8784h"`
 	// while this file exists, /healthcheck and /readyz answer 503, so that load balancers send no requests
 	DisableByFilePath string `yaml:"disable_by_file_path" is:"file" rare:"true"`
 }
 
 // Signatures configures the verification of signed images.
 type Signatures struct {
-	Certificates string `yaml:"certificates" is:"file" rare:"true"` // folder with certificates named UUID.pem, UUID.crt or UUID.der; "": Barbican, with the user's token
-	// "": from Keystone's catalog. interface, region_name and cafile of auth.keystone also apply to Barbican
+	// folder with certificates named UUID.pem, UUID.crt or UUID.der; "": the node asks Barbican, with the user's token
+	Certificates string `yaml:"certificates" is:"file" rare:"true"`
+	// address of Barbican; "": the address in Keystone's catalog. The keys interface, region_name and cafile of auth.keystone
+	// apply to Barbican too
 	BarbicanEndpoint string `yaml:"barbican_endpoint" is:"url" rare:"true"`
 }
 
@@ -297,40 +335,42 @@ type Signatures struct {
 type Import struct {
 	plugins.Config        `yaml:",inline"`
 	importing.TaskOptions `yaml:",inline"`
-	// []: no import
+	// the import methods that users may choose; []: no import
 	Methods []string `yaml:"methods" default:"[glance-direct, web-download, copy-image]" oneof:"glance-direct|web-download|copy-image|glance-download" former:"api.enabled_import_methods"`
-	// URL that reaches any Glimpse node and no Glance, for a Glance on the same database; "": the address of the node that
-	// staged the image
+	// a Glance on the same database forwards the import of an image that Glimpse has staged to this URL. It must reach a Glimpse
+	// node and never a Glance; "": the address of the node that staged the image
 	WorkerSelfReferenceURL string `yaml:"worker_self_reference_url" is:"url" rare:"true"`
-	// addresses of Glance nodes on the same database: requests for images that they have staged go there, with the token
-	// of the user
+	// addresses of the Glance nodes on the same database. Glimpse forwards requests for images that such a node has staged, with
+	// the token of the user
 	GlanceURLs  []string `yaml:"glance_urls" is:"url" rare:"true"`
 	fetch.Rules `yaml:",inline"`
-	// properties that glance-download copies; each text is a prefix
+	// glance-download copies the properties whose names begin with one of these texts
 	GlanceDownloadProperties []string `yaml:"glance_download_properties" default:"['hw_', 'trait:', os_distro, os_secure_boot, os_type]" rare:"true"`
 }
 
 // Notifications configures events for other services. Most options have their names in Glance and oslo.messaging.
 type Notifications struct {
 	notifications.RabbitMQConfig `yaml:",inline"`
-	DisabledNotifications        []string `yaml:"disabled_notifications" rare:"true"`    // types such as image.send, or groups such as image.member
-	SSL                          bool     `yaml:"ssl"`                                   // true: TLS to RabbitMQ
-	SSLCAFile                    string   `yaml:"ssl_ca_file" is:"file"`                 // PEM file with trusted CA certificates; "": those of the system
-	SSLCertFile                  string   `yaml:"ssl_cert_file" is:"file" rare:"true"`   // client certificate
-	SSLKeyFile                   string   `yaml:"ssl_key_file" is:"file" rare:"true"`    // key of the client certificate
-	WebhookURL                   Secret   `yaml:"webhook_url" is:"url"`                  // this address receives each event as a CloudEvent. "": none
-	WebhookToken                 Secret   `yaml:"webhook_token"`                         // sent in the header Authorization: Bearer
-	WebhookCAFile                string   `yaml:"webhook_ca_file" is:"file" rare:"true"` // PEM file with trusted CA certificates for the webhook; "": those of the system
-	// events that wait for RabbitMQ or for the webhook. If there are more, the oldest are dropped
+	// events that the node does not send: types such as image.send, or groups such as image.member
+	DisabledNotifications []string `yaml:"disabled_notifications" rare:"true"`
+	SSL                   bool     `yaml:"ssl"`                                 // true: TLS to RabbitMQ
+	SSLCAFile             string   `yaml:"ssl_ca_file" is:"file"`               // PEM file with trusted CAs for RabbitMQ; "": those of the system
+	SSLCertFile           string   `yaml:"ssl_cert_file" is:"file" rare:"true"` // PEM file with a client certificate for RabbitMQ
+	SSLKeyFile            string   `yaml:"ssl_key_file" is:"file" rare:"true"`  // PEM file with the key of this client certificate
+	WebhookURL            Secret   `yaml:"webhook_url" is:"url"`                // this address receives each event as a CloudEvent. "": none
+	WebhookToken          Secret   `yaml:"webhook_token"`                       // the node sends it to the webhook in the header Authorization: Bearer
+	// PEM file with trusted CAs for the webhook; "": those of the system
+	WebhookCAFile string `yaml:"webhook_ca_file" is:"file" rare:"true"`
+	// the most events that wait for RabbitMQ or for the webhook. If there are more, the oldest are dropped
 	MaxQueued int         `yaml:"max_queued" default:"100000" min:"1" max:"1000000" rare:"true"`
 	Audit     AuditEvents `yaml:"audit"` // two events in the format CADF for each request to the API, as keystonemiddleware's filter audit writes them
 }
 
 // AuditEvents configures an event for each request, with the options of keystonemiddleware's filter audit.
 type AuditEvents struct {
-	// messagingv2: to RabbitMQ and the webhook; log: to the log of this node
+	// noop: no audit events; messagingv2: to RabbitMQ and the webhook; log: to the log of this node
 	Driver        string   `yaml:"driver" default:"noop" oneof:"noop|messagingv2|log"`
-	IgnoreReqList []string `yaml:"ignore_req_list" rare:"true"` // methods without these events, such as [GET, HEAD]
+	IgnoreReqList []string `yaml:"ignore_req_list" rare:"true"` // HTTP methods without audit events, such as [GET, HEAD]
 }
 
 // Default returns the configuration without a file: SQLite, one file store and a cache below ./glimpse-data, on loopback.

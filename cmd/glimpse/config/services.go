@@ -31,13 +31,13 @@ type Services struct {
 
 // DataService has the limits of a service that moves data. 0 selects the default of the service.
 type DataService struct {
-	BytesPerSecond    Bytes `yaml:"bytes_per_second" reload:"true"`
-	RequestsPerSecond int   `yaml:"requests_per_second" min:"0" max:"1000000" reload:"true"`
+	BytesPerSecond    Bytes `yaml:"bytes_per_second" reload:"true"`                          // 0: the default of the service
+	RequestsPerSecond int   `yaml:"requests_per_second" min:"0" max:"1000000" reload:"true"` // 0: no limit
 }
 
 // RequestService has the limits of a service that moves no data.
 type RequestService struct {
-	RequestsPerSecond int `yaml:"requests_per_second" min:"0" max:"1000000" reload:"true"`
+	RequestsPerSecond int `yaml:"requests_per_second" min:"0" max:"1000000" reload:"true"` // 0: no limit
 }
 
 // ServiceNames returns the names of all periodic services, in their order. Some nodes lack some.

@@ -339,7 +339,7 @@ func (c *Config) validateNotifications(bad func(key, format string, args ...any)
 // WarmRule selects images that a node reads into the cache before a client needs them. All conditions must match.
 type WarmRule struct {
 	image.Rule `yaml:",inline"`
-	Zones      []string `yaml:"zones"` // zones with caches that get the image
+	Zones      []string `yaml:"zones"` // the zones whose caches get the image; []: one node of any zone reads it
 }
 
 func (c *Config) validateWarm(bad func(key, format string, args ...any)) {

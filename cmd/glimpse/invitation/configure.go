@@ -55,7 +55,7 @@ func (v *Invitation) Configure(m Machine) (text []byte, c config.Config, err err
 	if text, err = d.YAML(); err != nil {
 		return nil, c, err
 	}
-	text = append([]byte("# Written by `glimpse cluster join`. docs/configuration.md describes all keys.\n\n"), text...)
+	text = append([]byte("# Written by `glimpse cluster join`. docs/keys.md describes all keys.\n\n"), text...)
 	if c, err = config.Parse(text, m.File); err != nil {
 		return nil, c, err
 	}

@@ -49,10 +49,9 @@ var (
 	documentedList = regexp.MustCompile("(?m)^\\| `(auth|import|cors)\\.(\\w+)` \\| `\\[")
 	exampleValue   = regexp.MustCompile(`(?m)^(  \w+:) +[^\s#].*`)
 	yamlBlock      = regexp.MustCompile("(?s)```yaml\n(.*?)```")
-	documentedKey  = regexp.MustCompile("(?m)^\\| `(\\w+): (\\w+)` \\| `([^`]*)` \\|")
 )
 
-// releasedFiles returns the configurations that the release ships or shows, and a store of each type with all rare keys.
+// releasedFiles returns the configurations that the release ships or shows, and a store of each type with all its keys.
 func (v versions) releasedFiles(t *testing.T) map[string]string {
 	all := map[string]string{}
 	for _, name := range []string{"glimpse.example.yaml", "cmd/packages/glimpse.yaml"} {
@@ -68,9 +67,9 @@ func (v versions) releasedFiles(t *testing.T) map[string]string {
 	}
 	all["glimpse.example.yaml without values"] = exampleValue.ReplaceAllString(all["glimpse.example.yaml"], "$1")
 	for kind, keys := range storeKeys {
-		for _, m := range documentedKey.FindAllStringSubmatch(manual, -1) {
-			if m[1] == kind {
-				keys += ", " + m[2] + ": " + m[3]
+		for _, m := range documentedStoreKeys(t, manual, kind) {
+			if !strings.Contains(" "+keys, " "+m[1]+":") {
+				keys += ", " + m[1] + ": " + m[2]
 			}
 		}
 		all["store of the type "+kind] = "stores: {main: {type: file, path: images}, other: {type: " + kind + ", " + keys + "}}"
@@ -78,7 +77,22 @@ func (v versions) releasedFiles(t *testing.T) map[string]string {
 	return all
 }
 
-// withAllLists returns a configuration in which the rare keys with a list have this value.
+// documentedStoreKeys returns the rows of the manual for a type of store. The groups are a key and its default.
+func documentedStoreKeys(t *testing.T, manual, kind string) [][]string {
+	t.Helper()
+	prefix := kind + ": " // up to 0.4.0, one table has the keys of all types
+	if _, table, ok := strings.Cut(manual, "\n### Type "+kind+"\n"); ok {
+		prefix = `stores\.ID\.`
+		manual, _, _ = strings.Cut(table, "\n#")
+	}
+	rows := regexp.MustCompile("(?m)^\\| `"+prefix+"(\\w+)` \\| `([^`]*)` \\|").FindAllStringSubmatch(manual, -1)
+	if len(rows) == 0 {
+		t.Errorf("the manual of the release has no keys of the store type %s", kind)
+	}
+	return rows
+}
+
+// withAllLists returns a configuration in which the documented keys with a list have this value.
 func withAllLists(manual, value string) (text string) {
 	written := map[string]bool{}
 	for _, m := range documentedList.FindAllStringSubmatch(manual, -1) {

@@ -12,16 +12,21 @@ import (
 // Rules decide which URLs are allowed, as Glance's import_filtering_opts: if an allowed list has entries, the
 // disallowed one has no effect. URLs without a port pass the rules for ports.
 type Rules struct {
-	// the URLs of web-download and of new http locations, with the rules of Glance: an allowed list replaces the disallowed list
-	AllowedSchemes    []string `yaml:"allowed_schemes" default:"[http, https]" rare:"true"`
-	DisallowedSchemes []string `yaml:"disallowed_schemes" rare:"true"` // used only if allowed_schemes is empty
-	// names, addresses, or patterns such as "*.example.org"; []: all. Only a name or an address allows this machine and link-local addresses
+	// schemes that the URLs of web-download and of new http locations may have; []: all except disallowed_schemes
+	AllowedSchemes []string `yaml:"allowed_schemes" default:"[http, https]" rare:"true"`
+	// schemes that these URLs must not have; used only if allowed_schemes is empty
+	DisallowedSchemes []string `yaml:"disallowed_schemes" rare:"true"`
+	// hosts that the URLs of web-download and of new http locations may have: names, addresses, or patterns such as
+	// "*.example.org"; []: all. A host on this machine or with a link-local address needs its own entry, not a pattern
 	AllowedHosts []string `yaml:"allowed_hosts"`
-	// names, patterns, addresses, or networks such as 10.0.0.0/8. Addresses and networks also apply to the addresses of host names
+	// hosts that these URLs must not have: names, patterns, addresses, or networks such as 10.0.0.0/8. Addresses and networks
+	// also refuse the names that lead to them. A name or an address in allowed_hosts wins
 	DisallowedHosts []string `yaml:"disallowed_hosts" rare:"true"`
-	AllowedPorts    []int    `yaml:"allowed_ports" default:"[80, 443]" protects:"true" min:"1" max:"65535" rare:"true"` // URLs without a port are always allowed
-	DisallowedPorts []int    `yaml:"disallowed_ports" min:"1" max:"65535" rare:"true"`                                  // used only if allowed_ports is empty
-	// for web-download: URL of an HTTP proxy, or environment for http_proxy, https_proxy and no_proxy; "": none
+	// ports that these URLs may have; []: all except disallowed_ports. URLs without a port are always allowed
+	AllowedPorts []int `yaml:"allowed_ports" default:"[80, 443]" protects:"true" min:"1" max:"65535" rare:"true"`
+	// ports that these URLs must not have; used only if allowed_ports is empty
+	DisallowedPorts []int `yaml:"disallowed_ports" min:"1" max:"65535" rare:"true"`
+	// HTTP proxy for web-download: a URL, or the word environment to use http_proxy, https_proxy and no_proxy; "": none
 	Proxy httpread.Proxy `yaml:"proxy"`
 }
 

@@ -22,14 +22,15 @@ const (
 
 // Config configures a Pipeline.
 type Config struct {
-	// they run in this order, and not for copy-image
+	// steps that change an imported image, in the order of your list. copy-image runs none
 	Plugins []string `yaml:"plugins" oneof:"image_decompression|image_conversion|inject_image_metadata|no_op"`
 	// folder for the files of image_conversion; each conversion needs the space of the image twice
 	WorkDir   string `yaml:"work_dir" default:"import" is:"data"`
-	ConvertTo string `yaml:"convert_to" default:"raw" oneof:"raw|qcow2|vmdk"` // used by image_conversion
-	// properties for inject_image_metadata, such as {hw_qemu_guest_agent: "yes"}
-	Inject            map[string]string `yaml:"inject" rare:"true"`
-	InjectIgnoreRoles []string          `yaml:"inject_ignore_roles" default:"[admin]" rare:"true"` // images of users with one of these roles do not get them
+	ConvertTo string `yaml:"convert_to" default:"raw" oneof:"raw|qcow2|vmdk"` // the format that image_conversion writes
+	// properties that inject_image_metadata sets, such as {hw_qemu_guest_agent: "yes"}
+	Inject map[string]string `yaml:"inject" rare:"true"`
+	// inject_image_metadata skips the imports of users with one of these roles
+	InjectIgnoreRoles []string `yaml:"inject_ignore_roles" default:"[admin]" rare:"true"`
 
 	SizeLimit int64 `yaml:"-"` // largest image in bytes, before and after each plugin
 	// IgnoredGPTChecks are safety checks that a disk with a partition table may fail.

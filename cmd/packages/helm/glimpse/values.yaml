@@ -8,7 +8,7 @@ image:
   tag: ""                       # "": appVersion of the chart
   pullPolicy: IfNotPresent
 
-# Keys of glimpse.yaml; docs/configuration.md lists all of them. The chart sets data_dir, the addresses, the size of the
+# Keys of glimpse.yaml; docs/keys.md lists all of them. The chart sets data_dir, the addresses, the size of the
 # disk cache and the cluster, unless you set them here. The result is stored in a Secret.
 config:
   # resources must have 512 MiB more, which is enough for a disk cache of 3 TiB, and 72 MiB for each further TiB. With less,
