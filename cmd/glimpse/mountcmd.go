@@ -97,7 +97,7 @@ func (c mountCmd) logIn(ctx context.Context, l imageapi.Login, log *slog.Logger)
 		return nil, err
 	}
 	if ok, err := s.ServesDisks(ctx, s.Endpoint); err == nil && !ok {
-		log.Error("this Image API can't offer images before their data has arrived, so Nova downloads them; it must be a Glimpse node with a database", "endpoint", s.Endpoint)
+		log.Error("this Image API can't offer images before their data has arrived, so Nova downloads them; it must be a Glimpse node", "endpoint", s.Endpoint)
 	}
 	return s, nil
 }
