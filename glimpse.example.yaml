@@ -78,7 +78,8 @@ auth:                           # who the caller is, and what the caller may do
     cafile: ""                  # PEM file with additional trusted CAs
     www_authenticate_uri: ""    # the address of Keystone in 401 responses; "": auth_url
   policy_file: policy.yaml      # rules in the format of oslo.policy that replace the defaults, see docs/policy.md.
-                                # Only the default file may be missing; "": no file
+                                # Only the default file may be missing: the node then reads policy.json, if there is
+                                # one. "": no file
 
 registry:                       # the database
   url: sqlite:registry.db       # sqlite:PATH, mysql://user:password@host:3306/glance, or the value of connection from

@@ -14,8 +14,10 @@
 //   - settings: Config. The function proxyConfig in cmd/glimpse/node sets its fields from the configuration file.
 //
 // Guarantees:
-//   - Each request is authenticated, except version discovery and health checks. Policy, visibility and status are checked
-//     for cached images too.
+//   - Each request is authenticated, except version discovery, health checks, OPTIONS and links. Policy, visibility and status
+//     are checked for cached images too.
+//   - A link, or a temporary URL of Swift, has no token: linkHandler checks its signature and its expiry before anything reads
+//     the database. The request can then download only the image that the URL names.
 //   - An image that the caller may not see gives 404, an action that the caller may not do gives 403. So nobody can find out
 //     which images exist.
 //   - Requests for images that a Glance has staged are forwarded with the caller's token (stagehost.go), and only to the

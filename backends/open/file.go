@@ -29,7 +29,7 @@ type File struct {
 	// several folders instead of path, such as [{path: /a, priority: 200}, {path: /b, priority: 100}]
 	Paths            []Path `yaml:"paths" rare:"true"`
 	Shared           bool   `yaml:"shared"`                        // true: all nodes mount this folder (for example NFS); false: each node has its own folder
-	FilePerm         Mode   `yaml:"file_perm" rare:"true"`         // mode of new files, such as 0640; 0: the umask decides
+	FilePerm         Mode   `yaml:"file_perm" rare:"true"`         // mode of new files, such as 0644; 0: 0640, minus the bits of the umask
 	ThinProvisioning bool   `yaml:"thin_provisioning" rare:"true"` // true: zeros become holes in the file, and take no space
 	// Glance's filesystem_store_metadata_file: JSON with the id and the mountpoint of each folder, for clients that mount the
 	// folder too

@@ -153,8 +153,8 @@ type Auth struct {
 	TrustedHeaders TrustedHeaders `yaml:"trusted_headers"`
 	// for the mode keystone. The node logs in with username and password, or with an application credential
 	Keystone Keystone `yaml:"keystone"`
-	// rules in the format of oslo.policy that replace the defaults, see docs/policy.md. Only the default file may be missing;
-	// "": no file
+	// rules in the format of oslo.policy that replace the defaults, see docs/policy.md. Only the default file may be missing:
+	// the node then reads policy.json, if there is one. "": no file
 	PolicyFile string `yaml:"policy_file" default:"policy.yaml" is:"file"`
 	// folders with more policy files. They are read in the order of their names, after policy_file, and the last rule wins
 	PolicyDirs []string `yaml:"policy_dirs" default:"[policy.d]" is:"file" protects:"true" rare:"true"`
