@@ -127,7 +127,7 @@ func (l *workload) compareStorms(c *balancedCloud, s storm) {
 	}
 	if s.fewerBytes != noGoal {
 		l.reportRate(s.name+": the clients receive", all/median(nodes.toClients), "times fewer bytes", s.fewerBytes)
-		l.reportValue(s.name+": the nodes send, also to each other", all/median(nodes.fromNodes), "times fewer bytes", noGoal)
+		l.reportRate(s.name+": the nodes send, also to each other", all/median(nodes.fromNodes), "times fewer bytes", noGoal)
 		l.reportValue(s.name+": CPU time of the clients, compared with Glance's", median(nodes.cpu)/median(glance.cpu), "", 1)
 	}
 }

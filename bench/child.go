@@ -21,6 +21,7 @@ import (
 const (
 	workloadVariable = "BENCH_WORKLOAD"
 	folderVariable   = "BENCH_FOLDER"
+	releaseVariable  = "BENCH_RELEASE"
 	resultFile       = "result.gob"
 )
 
@@ -45,7 +46,7 @@ func runInChild(ctx context.Context, out io.Writer, o options, args []string, re
 	ctx, cancel := context.WithTimeoutCause(ctx, o.limit, fmt.Errorf("no end after %v", o.limit))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, self, args...)
-	cmd.Env = append(os.Environ(), workloadVariable+"="+result.Name, folderVariable+"="+dir)
+	cmd.Env = append(os.Environ(), workloadVariable+"="+result.Name, folderVariable+"="+dir, releaseVariable+"="+o.release)
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
@@ -72,7 +73,7 @@ func runAsChild(ctx context.Context, out io.Writer, o options, name string) erro
 	if i < 0 {
 		return fmt.Errorf("no workload %q", name)
 	}
-	o.dir = os.Getenv(folderVariable)
+	o.dir, o.release = os.Getenv(folderVariable), os.Getenv(releaseVariable)
 	defer testenv.Stop()
 	if !slices.Contains(withWAN, name) {
 		if err := lowerClients(); err != nil {

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"os"
 	"testing"
@@ -17,13 +19,15 @@ func TestMain(m *testing.M) {
 	workloads = []workloadKind{
 		{"crashes", func(*workload) error { go panic("crash"); select {} }},
 		{"hangs", func(*workload) error { time.Sleep(time.Hour); return nil }},
+		{"fails", func(*workload) error { return errors.New("unknown key\na.b") }},
 		{"works", func(l *workload) error {
 			l.reportConfig("node", "a=b")
 			l.reportValue("failed requests", 3, "", 0)
 			return nil
 		}},
 	}
-	if runAsChild(context.Background(), os.Stdout, options{}, name) != nil {
+	if err := runAsChild(context.Background(), os.Stdout, options{}, name); err != nil {
+		fmt.Fprintln(os.Stderr, errorPrefix+err.Error())
 		os.Exit(1)
 	}
 }

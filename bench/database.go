@@ -13,12 +13,24 @@ import (
 // leanRelease is the commit of 0.3.0, the last release that put little load on its database.
 const leanRelease = "5a96a975"
 
+// formerSuffix ends the names of the results of leanRelease.
+const formerSuffix = ", 0.3.0"
+
 // version is a binary, and the end of the names of its results.
 type version struct{ binary, suffix string }
 
 // versions returns 0.3.0 and the version that is measured.
 func (l *workload) versions() (former, current version) {
-	return version{testenv.BuildRelease(l, leanRelease).Binary, ", 0.3.0"}, version{l.binary, ""}
+	return version{testenv.BuildRelease(l, leanRelease).Binary, formerSuffix}, version{l.binary, ""}
+}
+
+// measuredVersions leaves out 0.3.0 if the whole run compares releases.
+func (l *workload) measuredVersions() []version {
+	former, current := l.versions()
+	if l.beside != "" {
+		return []version{current}
+	}
+	return []version{current, former}
 }
 
 // goal returns noGoal for 0.3.0.
@@ -140,8 +152,7 @@ const idleTime = time.Minute
 func runDatabase(l *workload) error {
 	l.describe(fmt.Sprintf("Idle nodes on MariaDB, beside version 0.3.0. First the cluster gets more images, and then %d nodes. "+
 		"The purger and the audit of the stores are paused: they run rarely, and read all images.", l.nodes))
-	former, current := l.versions()
-	for _, v := range []version{current, former} {
+	for _, v := range l.measuredVersions() {
 		c := l.newDatabaseCluster(v, l.nodes)
 		idle := func(nodes, images int) idleLoad {
 			if images > c.images {
@@ -167,8 +178,7 @@ func runDeletions(l *workload) error {
 	const images, deleted = 100_000, 1000
 	l.describe("The reaper and the scrubber each delete the files of 1,000 images among 100,000, on MariaDB, beside version 0.3.0. " +
 		"The result is the number of rows that the database reads, divided by the number of images.")
-	former, current := l.versions()
-	for _, v := range []version{current, former} {
+	for _, v := range l.measuredVersions() {
 		c := l.newDatabaseCluster(v, 1, "api.delayed_delete=true", "api.scrub_time=1s")
 		c.addImages(images)
 		c.grow(1)

@@ -10,4 +10,6 @@
 // A workload has goals: ratios to a peer (variant.goal), or limits for a measured number
 // (reportValue, reportRate). bench prints whether they are met, and a summary at the end. A missed goal
 // is not an error, and no test depends on the results.
+//
+// With -beside, bench compares this version with releases instead of other programs (see beside.go).
 package main

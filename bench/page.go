@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	_ "embed"
 	"encoding/json"
 	"errors"
@@ -26,14 +27,14 @@ var pageTemplate = template.Must(template.New("page").Funcs(template.FuncMap{
 type page struct {
 	Programs    []program
 	Results     results
-	Met, Missed int `json:"-"`
+	Met, Missed int            `json:"-"`
+	Releases    releaseResults `json:"-"`
 	// Files contains the names of the charts and configurations.
 	Files map[string]bool `json:"-"`
 }
 
 // updatePage writes the page for developers, the charts, and the figures in the documents. dir is the folder of the manual.
-// New results replace the former ones of the same workloads. Failed workloads keep their former results. missing contains
-// the figures that have no result.
+// New results replace the former ones of the same workloads. missing contains the figures that have no result.
 func updatePage(dir string, programs []program, fresh results) (missing []string, err error) {
 	folder := filepath.Join(dir, "benchmarks")
 	developers := filepath.Join(dir, "..", "bench")
@@ -42,11 +43,7 @@ func updatePage(dir string, programs []program, fresh results) (missing []string
 	}
 	var p page
 	stored := filepath.Join(folder, "results.json")
-	if text, err := os.ReadFile(stored); err == nil {
-		if err := json.Unmarshal(text, &p); err != nil {
-			return nil, fmt.Errorf("%s: %w", stored, err)
-		}
-	} else if !errors.Is(err, fs.ErrNotExist) {
+	if err := errors.Join(readJSON(stored, &p), readJSON(filepath.Join(folder, releasesFile), &p.Releases)); err != nil {
 		return nil, err
 	}
 	for _, found := range programs { // former results may name a program that this machine lacks
@@ -57,17 +54,11 @@ func updatePage(dir string, programs []program, fresh results) (missing []string
 		}
 	}
 	for _, r := range fresh {
-		if r.Err == nil {
-			p.Results = append(slices.DeleteFunc(p.Results, func(old *workloadResult) bool { return old.Name == r.Name }), r)
-		}
+		p.Results = append(slices.DeleteFunc(p.Results, func(old *workloadResult) bool { return old.Name == r.Name }), r)
 	}
-	p.Results = slices.DeleteFunc(p.Results, func(r *workloadResult) bool { return orderOf(r) < 0 })
-	slices.SortFunc(p.Results, func(a, b *workloadResult) int { return orderOf(a) - orderOf(b) })
-	text, err := json.MarshalIndent(p, "", " ")
-	if err != nil {
-		return nil, err
-	}
-	if err := os.WriteFile(stored, append(text, '\n'), 0o644); err != nil {
+	p.Results = slices.DeleteFunc(p.Results, func(r *workloadResult) bool { return orderOf(r.Name) < 0 })
+	slices.SortFunc(p.Results, func(a, b *workloadResult) int { return orderOf(a.Name) - orderOf(b.Name) })
+	if err := writeJSON(stored, p); err != nil {
 		return nil, err
 	}
 	missing, err = p.writeFiles(folder, fresh)
@@ -84,6 +75,51 @@ func updatePage(dir string, programs []program, fresh results) (missing []string
 	}
 	inDocuments, err := updateFigures(p.figures(), filepath.Join(dir, ".."), dir)
 	return append(missing, inDocuments...), err
+}
+
+// releasesFile keeps the comparisons with releases, beside results.json.
+const releasesFile = "releases.json"
+
+// storeReleaseResults replaces the stored comparisons that have the same workload and release.
+func storeReleaseResults(dir string, fresh releaseResults) error {
+	file := filepath.Join(dir, "benchmarks", releasesFile)
+	var stored releaseResults
+	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o755), readJSON(file, &stored)); err != nil {
+		return err
+	}
+	order := func(a, b *releaseResult) int {
+		return cmp.Or(orderOf(a.Workload)-orderOf(b.Workload), strings.Compare(a.Release, b.Release))
+	}
+	all := slices.DeleteFunc(slices.Concat(fresh, stored), func(r *releaseResult) bool { return orderOf(r.Workload) < 0 })
+	slices.SortStableFunc(all, order)
+	return writeJSON(file, slices.CompactFunc(all, func(a, b *releaseResult) bool { return order(a, b) == 0 }))
+}
+
+// readJSON leaves v unchanged if the file does not exist.
+func readJSON(file string, v any) error {
+	text, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err == nil {
+		err = json.Unmarshal(text, v)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", file, err)
+	}
+	return nil
+}
+
+// writeJSON replaces the file in one step, so that a full disk or a kill does not lose the results of earlier hours.
+func writeJSON(file string, v any) error {
+	text, err := json.MarshalIndent(v, "", " ")
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(file+".new", append(text, '\n'), 0o644); err != nil {
+		return errors.Join(err, os.Remove(file+".new"))
+	}
+	return os.Rename(file+".new", file)
 }
 
 // writeFiles writes all charts and the configurations of the fresh results. It deletes the files that no page uses.
@@ -127,8 +163,8 @@ func (p *page) writeFiles(folder string, fresh results) (missing []string, err e
 }
 
 // orderOf returns the position of a workload on the page, or -1 if it no longer exists.
-func orderOf(r *workloadResult) int {
-	return slices.IndexFunc(workloads, func(w workloadKind) bool { return w.name == r.Name })
+func orderOf(name string) int {
+	return slices.IndexFunc(workloads, func(w workloadKind) bool { return w.name == name })
 }
 
 // Measured says when and where most workloads were measured.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/xml"
-	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -33,11 +32,9 @@ func newTestResults() results {
 func TestPageForDevelopersShowsGoals(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "docs")
 	all := newTestResults()
-	again := *all[1]
-	again.Err = errors.New("no disk")
 	former := workloadResult{Name: "warm", Meaning: "Former text."}
 	programs := [][]program{{{"Glance", "33.0.0"}, {"nginx", "1.18.0"}}, {{"nginx", "1.22.1"}}}
-	for i, fresh := range []results{{&former, all[1]}, {all[0], &again}} { // two runs
+	for i, fresh := range []results{{&former, all[1]}, {all[0]}} { // two runs
 		if _, err := updatePage(dir, programs[i], fresh); err != nil {
 			t.Fatal(err)
 		}

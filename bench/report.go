@@ -83,7 +83,7 @@ func (l *workload) compareVariants(unit string, amount float64, all ...variant) 
 	for round := range l.rounds {
 		for _, i := range rand.Perm(len(all)) {
 			v := all[i]
-			if v.once && round > 0 {
+			if v.once && round > 0 || !l.measures(v) {
 				continue
 			}
 			if v.before != nil {
@@ -123,7 +123,28 @@ func (l *workload) compareVariants(unit string, amount float64, all ...variant) 
 	return nil
 }
 
+// measures reports whether the run needs a variant. A comparison with releases needs no other programs.
+func (l *workload) measures(v variant) bool {
+	return l.beside == "" || isGlimpse(v.server) || slices.Contains(v.command, l.binary)
+}
+
+func isGlimpse(s server) bool {
+	switch s := s.(type) {
+	case *glimpse:
+		return s.binary != "" // a Glance has the same type
+	case servers:
+		return slices.ContainsFunc(s, isGlimpse)
+	case *stormCluster, *lateHashes:
+		return true
+	}
+	return false
+}
+
+// median returns NaN if there are no numbers.
 func median(v []float64) float64 {
+	if len(v) == 0 {
+		return math.NaN()
+	}
 	s := slices.Sorted(slices.Values(v))
 	return s[len(s)/2]
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -26,7 +25,6 @@ type workloadResult struct {
 	Measured string
 	// Configs are in a text file of their own.
 	Configs []config `json:"-"`
-	Err     error    `json:"-"` // the reason if the workload has failed
 }
 
 // comparison contains the medians of servers or settings. The first variant is the peer.
@@ -53,6 +51,8 @@ type value struct {
 	// set.
 	Goal    float64
 	AtLeast bool
+	// OfPeer is set if the number describes another program or the machine.
+	OfPeer bool `json:",omitempty"`
 }
 
 // noGoal is the goal of a value that has none. JSON has no infinity.
@@ -128,9 +128,14 @@ func (l *workload) reportValue(name string, number float64, unit string, goal fl
 	l.report(value{Name: name, Number: number, Unit: unit, Goal: goal})
 }
 
-// reportRate prints and keeps a number that should be at least the goal.
+// reportRate prints and keeps a number that should be at least the goal. goal can be noGoal.
 func (l *workload) reportRate(name string, number float64, unit string, goal float64) {
 	l.report(value{Name: name, Number: number, Unit: unit, Goal: goal, AtLeast: true})
+}
+
+// reportPeer prints and keeps a number that describes another program or the machine. -beside ignores such numbers.
+func (l *workload) reportPeer(name string, number float64, unit string) {
+	l.report(value{Name: name, Number: number, Unit: unit, Goal: noGoal, OfPeer: true})
 }
 
 func (l *workload) report(v value) {
@@ -205,15 +210,4 @@ func (r results) printSummary(out io.Writer) {
 			fmt.Fprintf(out, "missed: %s: %s: %s, goal %s\n", w.Name, g.Name, g.Result(), g.Limit())
 		}
 	}
-}
-
-// failures returns an error if workloads have failed.
-func (r results) failures() error {
-	var errs []error
-	for _, w := range r {
-		if w.Err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", w.Name, w.Err))
-		}
-	}
-	return errors.Join(errs...)
 }

@@ -134,7 +134,7 @@ func (c *siteCloud) startGlimpse(rules string) {
 		}
 		sets = append(sets, "default_store="+s.Name, "cache.memory.size=512MiB")
 		c.reportConfig("glimpse at "+s.Name, strings.Join(sets, " "))
-		s.node = c.zones.NewMember(c, testenv.CephBinary(c), s.Site, s.Name, sets...)
+		s.node = c.zones.NewMember(c, c.cephBinary(), s.Site, s.Name, sets...)
 		s.node.Start()
 	}
 	c.glimpse = &siteService{"Glimpse", &glimpse{base: c.centre.node.URL("")}, func(s *cephSite) string { return s.node.URL("") }}

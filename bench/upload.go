@@ -51,10 +51,10 @@ func runUpload(l *workload) error {
 	l.check(l.compareVariants("GiB", gib, all...))
 	variants := l.result.Comparisons[len(l.result.Comparisons)-1].Variants
 	hashes, disk := median(hashRates), slices.Max(diskRates)
-	l.reportValue("MD5 and SHA-512 in openssl", hashes, "GiB/s", noGoal)
-	l.reportValue("the disk alone", disk, "GiB/s", noGoal)
+	l.reportPeer("MD5 and SHA-512 in openssl", hashes, "GiB/s")
+	l.reportPeer("the disk alone", disk, "GiB/s")
 	l.reportRate("glimpse, compared with the lower of these bounds", variants[1].Rate/min(hashes, disk), "", 0.8)
-	l.reportValue("folder in memory, compared with openssl", variants[3].Rate/hashes, "", noGoal)
+	l.reportRate("folder in memory, compared with openssl", variants[3].Rate/hashes, "", noGoal)
 	return nil
 }
 

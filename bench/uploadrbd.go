@@ -29,7 +29,7 @@ func runUploadRBD(l *workload) error {
 	}
 	c := testenv.Ceph(l)
 	with := *l
-	with.binary = testenv.CephBinary(l)
+	with.binary = l.cephBinary()
 	sets := []string{"stores.ceph.type=rbd", "stores.ceph.conf=" + c.Conf, "stores.ceph.pool=" + c.Pool, "stores.ceph.user=" + c.User, "stores.ceph.store_as=raw", "stores.ceph.cache=off", "default_store=ceph"}
 	g := with.startNode("", sets...)
 	later := &lateHashes{glimpse: with.startNode("", append(sets, "api.hash_after_upload=true")...)}

@@ -33,7 +33,12 @@ func runWorkload(ctx context.Context, out io.Writer, o options, result *workload
 	}
 	o.dir = dir
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	return testenv.RunStandalone(ctx, dir, out, func(s *testenv.Standalone) error { return row(&workload{s, o, ctx, out, result}) })
+	return testenv.RunStandalone(ctx, dir, out, func(s *testenv.Standalone) error {
+		if o.release != "" {
+			o.binary = testenv.BuildRelease(s, o.release).Binary
+		}
+		return row(&workload{s, o, ctx, out, result})
+	})
 }
 
 func (l *workload) printLine(line string) { fmt.Fprintln(l.out, line) }

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"sync"
 	"testing"
 )
@@ -16,20 +17,40 @@ type Release struct {
 }
 
 // releaseHeading matches the section of a released version in CHANGELOG.md.
-var releaseHeading = regexp.MustCompile(`(?m)^## \S+ \(commit ([0-9a-f]+)\)$`)
+var releaseHeading = regexp.MustCompile(`(?m)^## (\S+) \(commit ([0-9a-f]+)\)$`)
 
 // Releases returns the commits of all released versions, the newest first.
 func Releases(t testing.TB) (commits []string) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(projectRoot(t), "CHANGELOG.md"))
-	check(t, err)
-	for _, m := range releaseHeading.FindAllStringSubmatch(string(text), -1) {
-		commits = append(commits, m[1])
-	}
-	if len(commits) == 0 {
-		t.Fatal("CHANGELOG.md names no commit of a release")
+	for _, m := range releaseHeadings(t) {
+		commits = append(commits, m[2])
 	}
 	return commits
+}
+
+// ReleaseCommit returns the commit of a released version, such as 0.4.0.
+func ReleaseCommit(t testing.TB, version string) string {
+	t.Helper()
+	var known []string
+	for _, m := range releaseHeadings(t) {
+		if m[1] == version {
+			return m[2]
+		}
+		known = append(known, m[1])
+	}
+	t.Fatalf("CHANGELOG.md has no release %q, only %s", version, strings.Join(known, ", "))
+	return ""
+}
+
+func releaseHeadings(t testing.TB) [][]string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(projectRoot(t), "CHANGELOG.md"))
+	check(t, err)
+	all := releaseHeading.FindAllStringSubmatch(string(text), -1)
+	if len(all) == 0 {
+		t.Fatal("CHANGELOG.md names no commit of a release")
+	}
+	return all
 }
 
 // LastRelease returns the commit of the newest released version.
@@ -53,10 +74,25 @@ var buildsReleases sync.Mutex
 // The source archive of a release has no history, so the test is always skipped there. A shallow clone could have it.
 func BuildRelease(t testing.TB, commit string) Release {
 	t.Helper()
+	return buildRelease(t, commit, "release-", "CGO_ENABLED=0 go build")
+}
+
+// BuildCephRelease is BuildRelease for a binary with the rbd store.
+func BuildCephRelease(t testing.TB, commit string) Release {
+	t.Helper()
+	if missing := missingForCeph(t); len(missing) > 0 {
+		skipWithout(t, "not installed: "+strings.Join(missing, ", "))
+	}
+	return buildRelease(t, commit, "release-ceph-", `CGO_ENABLED=1 go build -tags "$(.ci/ceph-tags)"`)
+}
+
+// buildRelease uses a folder that begins with prefix. goBuild is the beginning of a shell command.
+func buildRelease(t testing.TB, commit, prefix, goBuild string) Release {
+	t.Helper()
 	needServers(t, "the history of the project")
 	cache, err := os.UserCacheDir()
 	check(t, err)
-	dir := filepath.Join(cache, "glimpse-servers", "release-"+commit)
+	dir := filepath.Join(cache, "glimpse-servers", prefix+commit)
 	r := Release{Commit: commit, Binary: filepath.Join(dir, "glimpse"), Config: filepath.Join(dir, "glimpse.example.yaml")}
 	buildsReleases.Lock()
 	defer buildsReleases.Unlock()
@@ -81,7 +117,7 @@ func BuildRelease(t testing.TB, commit string) Release {
 		mkdir "$3/source" "$3/release"
 		git -C "$1" archive "$2" | tar -x -C "$3/source"
 		cd "$3/source"
-		CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags=-s -o ../release/glimpse ./cmd/glimpse
+		`+goBuild+` -trimpath -buildvcs=false -ldflags=-s -o ../release/glimpse ./cmd/glimpse
 		cp glimpse.example.yaml ../release`, "bash", root, commit, work)
 	if err := os.Rename(filepath.Join(work, "release"), dir); err != nil && !os.IsExist(err) {
 		t.Fatal(err)
