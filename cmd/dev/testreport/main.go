@@ -35,28 +35,39 @@ const (
 )
 
 func main() {
-	suite := flag.String("suite", all, "quick: the tests that need only Go; servers: those that the tags add; all: both")
+	suite := flag.String("suite", all, "quick: the tests that need only Go; servers: those that the tags add; "+
+		"long: those that the tag long adds or GLIMPSE_LONG changes; all: all with these tags")
 	tags := flag.String("tags", "", "build tags, separated by commas")
 	race := flag.Bool("race", false, "use the race detector")
 	inner := flag.Bool("exec", false, "run the test binary in the arguments; go test uses this form")
+	list := flag.Bool("list", false, "print the names of the tests and run none")
+	verbose := flag.Bool("v", false, "print the output of all tests")
+	testArgs := flag.String("args", "", "flags for the tests, separated by spaces")
+	var f filter
+	f.addFlags(flag.CommandLine)
 	flag.Parse()
 	if *inner {
-		exit(execTests(*suite, strings.Split(*tags, ","), flag.Args()))
+		exit(execTests(*suite, strings.Split(*tags, ","), flag.Args(), f))
 	}
-	if !slices.Contains([]string{quick, servers, all}, *suite) {
-		exit(fmt.Errorf("unknown suite %q: use quick, servers or all", *suite))
+	if !slices.Contains([]string{quick, servers, long, all}, *suite) {
+		exit(fmt.Errorf("unknown suite %q: use quick, servers, long or all", *suite))
 	}
 	limit, err := time.ParseDuration(cmp.Or(os.Getenv("GLIMPSE_TEST_LIMIT"), defaultLimit))
 	if err != nil || limit <= 0 {
 		exit(errors.New("GLIMPSE_TEST_LIMIT is not a positive duration such as 15m"))
 	}
+	_ = os.Unsetenv("GLIMPSE_TEST_LIMIT") // nodes refuse unknown variables that begin with GLIMPSE_
 	planTags := strings.Split(*tags, ",")
 	if *race {
 		planTags = append(planTags, "race") // the go command sets this tag, and some tests exclude it
 	}
-	packages, tests, err := plan(*suite, planTags, flag.Args())
+	packages, tests, err := plan(*suite, planTags, flag.Args(), f)
 	if err != nil {
 		exit(err)
+	}
+	if *list {
+		fmt.Fprintln(os.Stdout, strings.Join(tests, "\n"))
+		return
 	}
 	self, err := os.Executable()
 	if err != nil {
@@ -67,18 +78,20 @@ func main() {
 	args := []string{
 		"test", "-json", "-timeout=0", "-count=1", "-vet=off", "-tags=" + *tags, fmt.Sprint("-race=", *race),
 		fmt.Sprint("-p=", runtime.GOMAXPROCS(0)+1),
-		fmt.Sprintf(`-exec="%s" -exec -suite=%s -tags=%s`, self, *suite, *tags),
+		fmt.Sprintf(`-exec="%s" -exec -suite=%s -tags=%s %s`, self, *suite, strings.Join(planTags, ","), f),
 	}
 	if *race {
 		// SQLite is translated C. The detector would make each statement many times slower, and can't check its memory. All other
 		// packages need the detector: the linker may take their copy of generic code such as sync.Map, for the whole program.
 		args = append(args, "-gcflags=modernc.org/...=-d=checkptr=0", "-gcflags=modernc.org/sqlite/lib=-race=false -d=checkptr=0")
 	}
-	args = append(args, packages...)
+	args = slices.Concat(args, packages, strings.Fields(*testArgs))
 	fmt.Fprintf(os.Stdout, "building and running %d tests in %d packages; the first build takes some minutes\n", len(tests), len(packages))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	os.Exit(run(ctx, os.Stdout, args, tests, limit, os.Getenv("CI") == "true"))
+	r := newReport(os.Stdout, time.Now())
+	r.planned, r.verbose = tests, *verbose
+	os.Exit(r.run(ctx, args, limit, os.Getenv("CI") == "true"))
 }
 
 func exit(err error) {
@@ -87,7 +100,7 @@ func exit(err error) {
 }
 
 // run runs the go command and returns the exit code. It ends all processes with ctx, or if a package exceeds the limit.
-func run(ctx context.Context, out io.Writer, args, planned []string, limit time.Duration, ci bool) int {
+func (r *report) run(ctx context.Context, args []string, limit time.Duration, ci bool) int {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Stderr = os.Stderr
 	// Signals must reach the tests and the servers that they started, but not this process.
@@ -109,8 +122,6 @@ func run(ctx context.Context, out io.Writer, args, planned []string, limit time.
 		fmt.Fprintln(os.Stderr, "testreport:", err)
 		return 1
 	}
-	r := newReport(out, time.Now())
-	r.planned = planned
 	events := make(chan event)
 	go readEvents(pipe, events)
 	tick := time.NewTicker(progressInterval)
@@ -123,7 +134,7 @@ func run(ctx context.Context, out io.Writer, args, planned []string, limit time.
 			}
 		case now := <-tick.C:
 			if name := r.findStuckPackage(now, limit); name != "" {
-				fmt.Fprintf(out, "FAIL: %s made no progress for %s; the stacks of all running tests follow\n", name, limit)
+				fmt.Fprintf(r.out, "FAIL: %s made no progress for %s; the stacks of all running tests follow\n", name, limit)
 				r.stuck = true
 				tick.Stop()
 				_ = signalGroup(syscall.SIGQUIT) // Go programs print their stacks and exit
@@ -165,6 +176,7 @@ type testTime struct {
 // report collects events and prints them for readers. It is used by one goroutine.
 type report struct {
 	out            io.Writer
+	verbose        bool
 	start          time.Time
 	planned        []string             // the tests that must run
 	output         map[string][]string  // of running tests and packages
@@ -203,6 +215,10 @@ func (r *report) add(e event, now time.Time) {
 			r.waiting[testName(e)] = true
 		}
 	case "output":
+		if r.verbose {
+			fmt.Fprint(r.out, e.Output)
+			return
+		}
 		r.output[key] = append(r.output[key], e.Output)
 	case "build-output":
 		fmt.Fprint(r.out, e.Output)

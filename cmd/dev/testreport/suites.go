@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"go/ast"
 	"go/build"
@@ -14,14 +15,41 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"glimpse/cmd/dev/part"
 )
 
 // The suites. Together, quick and servers contain all tests that don't have the build tag long.
 const (
 	quick   = "quick"   // the tests that need only Go
 	servers = "servers" // the tests that the build tags add
+	long    = "long"    // the tests with the tag long, and those that GLIMPSE_LONG makes longer or gives a new seed
 	all     = "all"     // all tests that exist with the build tags
 )
+
+// filter reduces a suite. The zero value keeps all tests.
+type filter struct {
+	only, except string // names of tests, separated by commas
+	part         part.Part
+}
+
+func (f *filter) addFlags(flags *flag.FlagSet) {
+	flags.StringVar(&f.only, "only", "", "run only the tests with these names, separated by commas")
+	flags.Func("except", "leave out the tests with these names, separated by commas; can be repeated", func(names string) error {
+		f.except += "," + names
+		return nil
+	})
+	flags.Var(&f.part, "part", "run only a part of the tests, such as 2/5")
+}
+
+func (f filter) String() string {
+	return fmt.Sprintf("-only=%s -except=%s -part=%s", f.only, f.except, f.part)
+}
+
+func (f filter) removes(test string) bool {
+	has := func(names string) bool { return slices.Contains(strings.Split(names, ","), test) }
+	return f.only != "" && !has(f.only) || has(f.except) || !f.part.Contains(test)
+}
 
 // selection contains the tests of one package that belong to a suite.
 type selection struct {
@@ -30,17 +58,25 @@ type selection struct {
 }
 
 // selectTests returns the tests of a suite in a folder.
-func selectTests(suite, dir string, tags []string) (s selection, err error) {
+func selectTests(suite, dir string, tags []string, f filter) (s selection, err error) {
 	tagged, err := readPackage(dir, tags)
-	if err != nil || suite != servers {
+	tagged.tests = slices.DeleteFunc(tagged.tests, f.removes)
+	if err != nil || suite == quick || suite == all {
 		return selection{tests: tagged.tests}, err
+	}
+	if suite == long {
+		short, err := readPackage(dir, slices.DeleteFunc(slices.Clone(tags), func(tag string) bool { return tag == long }))
+		s.tests = slices.DeleteFunc(tagged.tests, func(name string) bool {
+			return slices.Contains(short.tests, name) && !tagged.reaches(name, changedByLong, map[string]bool{})
+		})
+		return s, err
 	}
 	plain, err := readPackage(dir, nil)
 	for _, name := range tagged.tests {
 		switch {
 		case !slices.Contains(plain.tests, name), tagged.needsCeph:
 			s.tests = append(s.tests, name)
-		case plain.usesEngines(name, map[string]bool{}):
+		case plain.reaches(name, []string{enginesFunction}, map[string]bool{}):
 			s.tests = append(s.tests, name)
 			s.withoutSQLite = append(s.withoutSQLite, name)
 		}
@@ -58,6 +94,11 @@ type testPackage struct {
 var testFunction = regexp.MustCompile(`^(Test|Fuzz|Example)([^a-z]|$)`)
 
 const enginesFunction = "testenv.Engines"
+
+const longVariable = `"GLIMPSE_LONG"`
+
+// changedByLong is the code that depends on GLIMPSE_LONG. testkit.Bytes is missing, because other random bytes test nothing new.
+var changedByLong = []string{longVariable, "testkit.Seed", "testkit.Rand", "testkit.Property"}
 
 func readPackage(dir string, tags []string) (p testPackage, err error) {
 	context := build.Default
@@ -98,6 +139,10 @@ func (p *testPackage) add(f *ast.FuncDecl) {
 		switch n := n.(type) {
 		case *ast.Ident:
 			p.uses[name] = append(p.uses[name], n.Name)
+		case *ast.BasicLit:
+			if n.Value == longVariable {
+				p.uses[name] = append(p.uses[name], n.Value)
+			}
 		case *ast.SelectorExpr:
 			if x, ok := n.X.(*ast.Ident); ok {
 				p.uses[name] = append(p.uses[name], x.Name+"."+n.Sel.Name)
@@ -107,13 +152,14 @@ func (p *testPackage) add(f *ast.FuncDecl) {
 	})
 }
 
-// usesEngines reports whether a function calls testenv.Engines, also through other functions of the test files.
-func (p *testPackage) usesEngines(function string, seen map[string]bool) bool {
+// reaches reports whether a function uses one of the targets, also through other functions of the test files.
+func (p *testPackage) reaches(function string, targets []string, seen map[string]bool) bool {
 	if seen[function] {
 		return false
 	}
 	seen[function] = true
-	return function == enginesFunction || slices.ContainsFunc(p.uses[function], func(name string) bool { return p.usesEngines(name, seen) })
+	return slices.Contains(targets, function) ||
+		slices.ContainsFunc(p.uses[function], func(name string) bool { return p.reaches(name, targets, seen) })
 }
 
 // flags returns the flags with which a test binary runs the selection.
@@ -127,7 +173,7 @@ func (s selection) flags() []string {
 }
 
 // plan returns the packages that have tests of the suite, in the order of the patterns, and the names of these tests.
-func plan(suite string, tags, patterns []string) (packages, tests []string, err error) {
+func plan(suite string, tags, patterns []string, f filter) (packages, tests []string, err error) {
 	args := append([]string{"list", "-find", "-tags", strings.Join(tags, ","), "-f", "{{.ImportPath}} {{.Dir}}"}, patterns...)
 	list := exec.Command("go", args...) //nolint:noctx // it only reads the source
 	list.Stderr = os.Stderr
@@ -137,7 +183,7 @@ func plan(suite string, tags, patterns []string) (packages, tests []string, err 
 	}
 	for line := range strings.Lines(string(out)) {
 		path, dir, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
-		s, err := selectTests(suite, dir, tags)
+		s, err := selectTests(suite, dir, tags, f)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -148,6 +194,11 @@ func plan(suite string, tags, patterns []string) (packages, tests []string, err 
 			tests = append(tests, testName(event{Package: path, Test: name}))
 		}
 	}
+	for name := range strings.SplitSeq(f.only, ",") {
+		if name != "" && !slices.ContainsFunc(tests, func(test string) bool { return strings.HasSuffix(test, "."+name) }) {
+			return nil, nil, fmt.Errorf("the suite %s has no test %s, or another flag leaves it out", suite, name)
+		}
+	}
 	if len(tests) == 0 {
 		return nil, nil, fmt.Errorf("the suite %s has no tests in %s", suite, strings.Join(patterns, " "))
 	}
@@ -156,15 +207,13 @@ func plan(suite string, tags, patterns []string) (packages, tests []string, err 
 
 // execTests replaces this process with a test binary, which go test starts in the folder of its package. The flag -run
 // of go test can't do this job, because it applies to all packages, and their tests may have equal names.
-func execTests(suite string, tags, command []string) error {
-	switch suite {
-	case servers:
-		s, err := selectTests(suite, ".", tags)
-		if err != nil {
-			return err
-		}
-		command = append(command, s.flags()...)
-	case quick:
+func execTests(suite string, tags, command []string, f filter) error {
+	s, err := selectTests(suite, ".", tags, f)
+	if err != nil {
+		return err
+	}
+	command = append(command, s.flags()...)
+	if suite == quick {
 		// go test puts the folder with Go's own programs first. The tests find no other program, on any machine.
 		onlyGo, _, _ := strings.Cut(os.Getenv("PATH"), ":")
 		if err := os.Setenv("PATH", onlyGo); err != nil {

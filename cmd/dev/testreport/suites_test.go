@@ -1,6 +1,7 @@
 package main
 
 import (
+	"flag"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -26,13 +27,60 @@ func TestSuitesDivideTheTestsOfAPackage(t *testing.T) {
 		"a_servers_test.go": "//go:build servers\n\npackage a_test; func TestServer() { testenv.Engines() }",
 		"a_long_test.go":    "//go:build long\n\npackage a; func TestLong()",
 	})
-	s, err := selectTests(quick, dir, nil)
+	s, err := selectTests(quick, dir, nil, filter{})
 	if err != nil || !slices.Equal(s.tests, []string{"TestPlain", "TestBoth"}) {
 		t.Errorf("quick: %v, %v", s, err)
 	}
-	s, err = selectTests(servers, dir, []string{"servers"})
+	s, err = selectTests(servers, dir, []string{"servers"}, filter{})
 	if want := []string{"-test.run=^(TestBoth|TestServer)$", "-test.skip=^(TestBoth)$/^sqlite$"}; err != nil || !slices.Equal(s.flags(), want) {
 		t.Errorf("servers: %v, %v", s.flags(), err)
+	}
+}
+
+func TestSuiteLongHasOnlyTestsThatDiffer(t *testing.T) {
+	dir := writeFiles(t, map[string]string{
+		"a_test.go": `package a; func TestPlain() { testkit.Bytes(1) }; func TestSeed() { testkit.Rand(t) }
+			func TestRepeats() { x.count() }; func (x) count() { os.Getenv("GLIMPSE_LONG") }`,
+		"a_servers_test.go": "//go:build servers\n\npackage a; func TestServer()",
+		"a_long_test.go":    "//go:build long\n\npackage a; func TestLong()",
+	})
+	s, err := selectTests(long, dir, []string{"servers", "long"}, filter{})
+	if err != nil || !slices.Equal(s.tests, []string{"TestLong", "TestSeed", "TestRepeats"}) {
+		t.Error(s, err)
+	}
+}
+
+func TestFiltersReduceThePlan(t *testing.T) {
+	t.Chdir(writeFiles(t, map[string]string{
+		"go.mod": "module glimpse/a\n", "a_test.go": "package a; func TestA(); func TestAB(); func TestC(); func TestD()",
+	}))
+	parse := func(args string) (f filter) {
+		flags := flag.NewFlagSet("", flag.PanicOnError)
+		f.addFlags(flags)
+		_ = flags.Parse(strings.Fields(args))
+		return f
+	}
+	planned := func(args string) string {
+		_, tests, err := plan(all, nil, []string{"."}, parse(parse(args).String())) // as the flags reach execTests
+		if err != nil {
+			return err.Error()
+		}
+		return strings.ReplaceAll(strings.Join(tests, " "), "a.Test", "")
+	}
+	for args, want := range map[string]string{
+		"":                                  "A AB C D",
+		"-only TestA,TestD":                 "A D",
+		"-except TestA,TestD -except TestC": "AB",
+		"-only TestA,TestGone":              "the suite all has no test TestGone, or another flag leaves it out",
+		"-except TestA,TestAB,TestC,TestD":  "the suite all has no tests in .",
+	} {
+		if got := planned(args); got != want {
+			t.Errorf("%s: %s, want %s", args, got, want)
+		}
+	}
+	both := strings.Fields(planned("-part 1/2") + " " + planned("-part 2/2"))
+	if slices.Sort(both); strings.Join(both, " ") != "A AB C D" {
+		t.Errorf("the two parts have %v", both)
 	}
 }
 
@@ -59,8 +107,8 @@ func TestRunFailsIfItDiffersFromThePlan(t *testing.T) {
 func TestEveryTestBelongsToACommand(t *testing.T) {
 	t.Chdir("../../..")
 	covered := map[string]bool{}
-	for suite, tags := range map[string][]string{quick: nil, servers: {"servers", "ceph"}, all: {"servers", "long"}} {
-		_, tests, err := plan(suite, tags, []string{"./..."})
+	for suite, tags := range map[string][]string{quick: nil, servers: {"servers", "ceph"}, long: {"servers", "long"}} {
+		_, tests, err := plan(suite, tags, []string{"./..."}, filter{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -81,7 +129,7 @@ func TestEveryTestBelongsToACommand(t *testing.T) {
 		for _, test := range file.tests {
 			found++
 			name := filepath.Dir(path) + "." + test
-			slow := strings.HasSuffix(path, "_long_test.go") && covered[all+" "+name]
+			slow := strings.HasSuffix(path, "_long_test.go") && covered[long+" "+name]
 			if !slow && !covered[quick+" "+name] && !covered[servers+" "+name] {
 				t.Errorf("%s: neither make test nor make test-servers runs %s. Use no build tag, or servers. "+
 					"Slow tests have the tag long, in a file NAME_long_test.go", path, test)
