@@ -37,6 +37,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"glimpse/cmd/dev/part"
 )
 
 func main() {
@@ -45,6 +47,7 @@ func main() {
 	var o options
 	flag.DurationVar(&o.within, "within", 0, "start no mutation after this time; without -since, the order is random then. 0 runs all")
 	flag.StringVar(&o.since, "since", "", "run only the mutations in files that have changed since this commit, the latest change first")
+	flag.Var(&o.part, "part", "run only a part of the mutations, such as 2/5")
 	flag.BoolVar(&o.list, "list", false, "print the mutations and run none")
 	flag.Usage = func() {
 		fmt.Fprintln(os.Stderr, "usage: mutationtest [flags] [PATTERN...]\nA pattern selects mutations by their text in -list.")
@@ -60,6 +63,7 @@ func main() {
 type options struct {
 	within time.Duration
 	since  string
+	part   part.Part
 	list   bool
 }
 
@@ -87,6 +91,8 @@ func run(ctx context.Context, out io.Writer, patterns []string, o options) error
 	case o.within > 0:
 		rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	}
+	// Without the number of the line, a mutation stays in its part when the file changes.
+	all = slices.DeleteFunc(all, func(m mutation) bool { return !o.part.Contains(m.file + " " + m.test) })
 	begin := time.Now()
 	count, failures := 0, 0
 	for _, m := range all {
@@ -104,7 +110,9 @@ func run(ctx context.Context, out io.Writer, patterns []string, o options) error
 		}
 		start := time.Now()
 		result := "ok, the test fails"
-		if err := m.run(ctx, dir); err != nil {
+		if err := m.run(ctx, dir); errors.Is(err, errTimeout) {
+			result = "ok, but " + err.Error()
+		} else if err != nil {
 			result = "ERROR: " + err.Error()
 			failures++
 		}
@@ -114,8 +122,8 @@ func run(ctx context.Context, out io.Writer, patterns []string, o options) error
 		fmt.Fprintf(out, "%s: %s (%.1f s)\n", m, result, time.Since(start).Seconds())
 	}
 	switch {
-	case count == 0 && len(patterns) > 0:
-		return errors.New("no mutation matches the pattern; -list prints all")
+	case count == 0 && (len(patterns) > 0 || o.part.Of > 0):
+		return errors.New("no mutation matches the pattern and the part; -list prints all")
 	case failures > 0:
 		return fmt.Errorf("%d of %d mutations are not detected by their test", failures, count)
 	case !o.list:
@@ -135,6 +143,9 @@ func writeOverlay(dir, file, text string) (string, error) {
 	return overlay, errors.Join(err, os.WriteFile(changed, []byte(text), 0o600), os.WriteFile(overlay, b, 0o600))
 }
 
+// errTimeout counts as a failed test, because many mutations make a test wait for ever. But a slow test has the same result.
+var errTimeout = errors.New("the test only ran out of time")
+
 // run runs the test with the changed code. It returns an error unless the test fails.
 func (m mutation) run(ctx context.Context, dir string) error {
 	src, err := os.ReadFile(m.file)
@@ -146,8 +157,9 @@ func (m mutation) run(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	// The overlay also applies to the binaries that system tests build.
-	env := append(os.Environ(), "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+file)
+	// The overlay also applies to the binaries that system tests build. With CI=true, a missing server would fail the test,
+	// and the mutation would count as detected.
+	env := append(os.Environ(), "CI=", "GOFLAGS="+os.Getenv("GOFLAGS")+" -overlay="+file)
 	tags := "-tags=servers,netgo,osusergo"
 	if bytes.HasPrefix(src, []byte("//go:build ceph\n")) {
 		ceph, err := exec.CommandContext(ctx, ".ci/ceph-tags").Output()
@@ -171,6 +183,8 @@ func (m mutation) run(ctx context.Context, dir string) error {
 		return errors.New("the test was skipped; make test-deps installs the servers that tests need")
 	case err == nil:
 		return errors.New("THE TEST PASSES; it must check this code")
+	case bytes.Contains(out, []byte("panic: test timed out")) && !bytes.Contains(out, []byte("--- FAIL")):
+		return errTimeout
 	case bytes.Contains(out, []byte("--- FAIL")), bytes.Contains(out, []byte("panic: ")), bytes.Contains(out, []byte("*** Test killed")):
 		return nil
 	}
