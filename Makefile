@@ -7,6 +7,9 @@ export CGO_ENABLED ?= 0
 TAGS := netgo,osusergo
 export GOFLAGS := $(strip $(GOFLAGS) -trimpath -tags=$(TAGS))
 REPORT := go run ./cmd/dev/testreport
+# For tests that can be busy for a long time with one subtest.
+SLOW_REPORT := GLIMPSE_TEST_LIMIT=$${GLIMPSE_TEST_LIMIT:-40m} $(REPORT)
+RESULTS ?= bin/release-check
 VULNDB ?= https://vuln.go.dev
 
 # Prints the Go files of the project, also those that are not committed yet.
@@ -24,7 +27,7 @@ LAST_RELEASE = $(shell sed -nE 's/^\#\# [^ ]+ \(commit ([0-9a-f]+)\)$$/\1/p' CHA
 CONCURRENT = $(shell grep -rlE --include='*.go' --exclude='*_test.go' '^\s*go [a-z]|\.(Go|AfterFunc|Every)\b|"sync(/atomic)?"' \
 	./cachestore ./cluster ./registry ./proxy ./backends ./cmd/glimpse | xargs dirname | sort -u)
 
-.PHONY: help run build build-ceph servers servers-stop cluster cloud packages package-ceph release release-sign release-verify test test-servers test-ceph test-deps test-long test-cloud compat tempest mutation-test test-changed-guards soak test-race race fuzz bench check vulncheck fmt lint clean go
+.PHONY: help run build build-ceph servers servers-stop cluster cloud packages package-ceph release release-sign release-verify release-check test test-servers test-ceph test-deps test-long test-cloud compat tempest mutation-test test-changed-guards soak test-race race fuzz bench check vulncheck fmt lint clean go
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -74,6 +77,10 @@ release-sign: ## sign the checksums and the provenance in bin/release: make rele
 release-verify: release ## build the release twice under different conditions, and compare all files
 	@cmd/packages/verify bin/release
 
+release-check: go ## all that CI leaves out, in steps; it continues where it stopped. STEPS=-h explains more
+	@go build -o bin/releasecheck ./cmd/dev/releasecheck
+	@exec bin/releasecheck -results "$(RESULTS)" $(STEPS)
+
 # The longest packages start first, beside all others.
 test: SHELL := /bin/sh
 test: go ## the tests that need only Go: no root, no installation
@@ -90,24 +97,25 @@ test-deps: ## install the servers and clients that the tests need (Debian or Ubu
 	@.ci/deps install
 	@.ci/deps servers
 
-test-long: go ## all tests, also the slow ones (build tag long), with higher repeat counts
+test-long: go ## the slow tests (build tag long), and those that then repeat more or draw new seeds. TESTS=-h tells how to choose some
 	@.ci/deps offer long
 	@.ci/deps guest
-	@GLIMPSE_LONG=1 $(REPORT) -tags $(TAGS),servers,long ./...
+	@[ "$${DEPS:-}" = skip ] || .ci/deps glance
+	@GLIMPSE_LONG=1 $(SLOW_REPORT) -suite long -tags $(TAGS),servers,long -except TestCloud,TestTempestResultsMatchGlance $(TESTS) ./...
 
 compat: go ## compare all answers of the Image API with those of the newest Glance; see cmd/tests/compat
 	@.ci/deps offer
 	@.ci/deps glance
-	@go test -tags $(TAGS),servers ./cmd/tests/compat -run '^TestAnswersMatchGlance$$' -count=1 -v -timeout 60m -record all
+	@$(SLOW_REPORT) -v -tags $(TAGS),servers -only TestAnswersMatchGlance -args -record=all ./cmd/tests/compat
 
 test-cloud: packages ## use this cloud: servers, snapshots, volumes and migrations, with and without glimpse mount
 	@.ci/deps cloud
-	@go test -tags $(TAGS),servers,long ./cmd/dev/localcloud -count=1 -v -timeout 120m
+	@$(SLOW_REPORT) -v -tags $(TAGS),servers,long -only TestCloud ./cmd/dev/localcloud
 
 tempest: go ## run the newest Tempest's tests of the Image API on the newest Glance and on Glimpse, and compare the results
 	@.ci/deps offer
 	@.ci/deps glance
-	@go test -tags $(TAGS),servers,long ./cmd/tests/compat -run '^TestTempestResultsMatchGlance$$' -count=1 -v -timeout 60m
+	@$(SLOW_REPORT) -v -tags $(TAGS),servers,long -only TestTempestResultsMatchGlance ./cmd/tests/compat
 
 mutation-test: go ## disable one guard at a time; its test must fail. MUTATIONS="-within 5m" tries a random part
 	@go run ./cmd/dev/mutationtest $(MUTATIONS)
@@ -121,8 +129,8 @@ soak: go ## 30 minutes of mixed load and faults on one node, and 10 minutes with
 test-race: go ## the tests of make test in the packages with goroutines, under the race detector; needs a C compiler
 	@CGO_ENABLED=1 $(REPORT) -race -suite quick -tags $(TAGS) $(CONCURRENT)
 
-race: go ## the tests of make test and make test-servers under the race detector
-	@CGO_ENABLED=1 $(REPORT) -race -tags $(TAGS),servers ./...
+race: go ## the tests of make test and make test-servers under the race detector; with TESTS as for test-long
+	@$(WITH_CEPH) CGO_ENABLED=1 $(REPORT) -race -tags $(TAGS),servers$${ceph:+,$$ceph} $(TESTS) ./cmd/tests/systest ./...
 
 fuzz: go ## all fuzz targets, 10 minutes in total
 	@.ci/fuzz 600
