@@ -14,7 +14,7 @@ import (
 func TestPackageReplacesGlanceOfDebian(t *testing.T) {
 	m := newMachine(t, "adduser", "curl", "systemd", "glance-api", "python3-pymysql", "mariadb-server")
 	if !m.boot(t) {
-		return
+		t.Skip("the test needs systemd")
 	}
 	testenv.Run(t, nil, "cp", "-a", "/usr/share/zoneinfo", filepath.Join(m.root, "usr/share")) // Python needs it
 	m.run(t, `mariadb-install-db --user=mysql >/dev/null && systemctl start mariadb &&

@@ -23,7 +23,7 @@ fetch(%q, {method: "PUT", body: new Blob(["data from a browser"]),
 </script>`
 
 func TestBrowserUploadsFromAllowedOrigins(t *testing.T) {
-	testenv.Need(t, "chromium")
+	testenv.Need(t, "chromium-headless-shell")
 	var upload string
 	page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html")
@@ -55,7 +55,7 @@ func TestBrowserUploadsFromAllowedOrigins(t *testing.T) {
 // openInBrowser returns the content of a page after its scripts have finished.
 func openInBrowser(t *testing.T, url string) string {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), "chromium", "--headless", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run",
+	out, err := exec.CommandContext(t.Context(), "chromium-headless-shell", "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run",
 		"--disable-background-networking", "--disable-component-update", "--disable-sync", "--user-data-dir="+t.TempDir(),
 		"--virtual-time-budget=20000", "--dump-dom", url).Output()
 	if err != nil {

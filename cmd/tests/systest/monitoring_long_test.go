@@ -17,7 +17,10 @@ import (
 
 // emptyPanels show nothing while everything works, or without the part of the configuration that they are
 // about.
-var emptyPanels = []string{"Failed requests", "Failed requests between nodes"}
+var emptyPanels = []string{
+	"Failed requests", "Failed requests between nodes", "Share of direct downloads", "Why downloads were not direct",
+	"Nodes that get no direct downloads", "Share of compressed downloads", "Why downloads were not compressed",
+}
 
 // A real Prometheus evaluates all expressions of the dashboard and of the alerts with the metrics of a
 // cluster in use.
