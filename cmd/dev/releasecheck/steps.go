@@ -29,10 +29,11 @@ func allSteps() []step {
 		{"fuzz", "make fuzz", nil},
 		{"cloud", "make test-cloud", []step{glance, cloud}},
 	}
-	// Each of these tests takes a quarter of an hour or more. Two of them in one part would exceed the limit.
+	// Each of these tests can take a quarter of an hour or more. Two of them in one part could exceed the limit.
 	var slowest []string
 	for _, s := range [][2]string{
 		{"long-model", "TestRandomOperationsPreserveImages"},
+		{"long-stores", "TestEachStoreOfGlanceSendsImageOnce"},
 		{"long-upload", "TestUploadOf50GiBUsesLittleMemory"},
 		{"long-zones", "TestZonesOverWAN"},
 	} {
