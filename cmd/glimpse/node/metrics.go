@@ -49,7 +49,7 @@ func newMetrics(reg *prometheus.Registry) *metrics {
 			Name: "glimpse_registry_stale_total", Help: "Records served from the cache during an outage of the database.",
 		}),
 		http: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "glimpse_http_request_seconds", Help: "Duration of requests to the Image API, including the body.", Buckets: prometheus.ExponentialBuckets(0.0005, 4, 11),
+			Name: "glimpse_http_request_seconds", Help: "Duration of requests to the Image API. A download counts until its first byte.", Buckets: prometheus.ExponentialBuckets(0.0005, 4, 11),
 		}, []string{"route", "code"}),
 		readBytes: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "glimpse_origin_read_bytes_total", Help: "Bytes read from image stores.",
