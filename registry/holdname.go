@@ -49,8 +49,8 @@ func IsHolder(user string, all []string) bool {
 	})
 }
 
-// EndedHolds returns the holds that end with a name: for a host without a user, those of all users. It returns
-// ErrForeignHold if all are of others.
+// EndedHolds returns the holds that a request with this name ends. A name without a user ends the holds of all users on its
+// host. The error is ErrForeignHold if the host has only holds of other users.
 func EndedHolds(name string, all []string) (ended []string, err error) {
 	host, user := SplitHoldName(name)
 	for _, other := range all {

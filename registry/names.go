@@ -19,7 +19,7 @@ type PublicName struct {
 // ErrNameInUse says that somebody else may write or delete an object with a public name.
 var ErrNameInUse = image.Errorf(image.Conflict, "The name of the image is in use in the store.")
 
-// NameUser says what keeps a public name from a new object. Of several users, the one with the greatest value counts.
+// NameUser is the reason why a new object can't get a public name. Of several reasons, the greatest value counts.
 type NameUser int
 
 // The users of a name.

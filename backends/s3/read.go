@@ -25,8 +25,8 @@ func versionOf(size int64, etag, id *string) string {
 	return httpread.Validator("e", size, tag)
 }
 
-// isSameVersion compares the sizes and the ETags of two validators, but not the ids of the versions: all
-// objects get one when the versioning of the bucket is switched on, and another one in a copy of the bucket.
+// isSameVersion compares the sizes and the ETags of two validators. It ignores the version ids, because these change without a
+// change of the data: when the bucket gets versioning, and in a copy of the bucket.
 func isSameVersion(a, b string) bool {
 	withoutID := func(v string) string {
 		if f := strings.SplitN(v, " ", 3); len(f) == 3 {

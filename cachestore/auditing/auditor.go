@@ -110,7 +110,7 @@ func (a *Auditor) RunOnce(ctx context.Context) (r Result, err error) {
 	return r, errors.Join(err, failed)
 }
 
-// auditTurns reads the chunks that are due after from, until to.
+// auditTurns reads the chunks that are due in the interval (from, to].
 func (a *Auditor) auditTurns(ctx context.Context, from, to time.Time, r *Result, failed *error) error {
 	for _, o := range a.config.Cache.Objects() {
 		h := fnv.New64a()
@@ -163,7 +163,7 @@ func (a *Auditor) repair(ctx context.Context, o chunk.Object, index int, r *Resu
 	return nil
 }
 
-// hasTurn reports whether the turn of a chunk is after from, until to.
+// hasTurn reports whether a chunk is due in the interval (from, to].
 func (a *Auditor) hasTurn(seed uint64, index int, from, to time.Time) bool {
 	period := int64(a.config.Period)
 	turn := int64(mix(seed+uint64(index)) % uint64(period))

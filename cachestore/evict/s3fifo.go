@@ -140,8 +140,8 @@ func (s *S3FIFO[K]) isSmallFull() bool {
 	return s.small.len > 0 && float64(s.small.cost) > s.smallShare*float64(s.Cost())
 }
 
-// evictSmall moves keys that were used more than once to the main queue. Without all, it stops when the
-// small queue has only its share, so that a new key does not leave because popular keys were still beside it.
+// evictSmall moves keys that were used more than once to the main queue. If all is false, it stops when the small queue is back
+// at its share. Otherwise a new key would be evicted only because popular keys had filled the small queue.
 func (s *S3FIFO[K]) evictSmall(canEvict func(K) bool, all bool) (K, bool) {
 	for range s.small.len {
 		if !all && !s.isSmallFull() {

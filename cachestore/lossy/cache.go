@@ -42,8 +42,8 @@ type entry[K comparable, V any] struct {
 	size  int64
 }
 
-// New returns an empty cache for maxBytes. size returns the memory that a value takes, and typical is its usual
-// result: the cache counts the reads of ten times as many keys as it can hold values of this size.
+// New returns an empty cache for maxBytes. The function size returns the memory of a value, and typical is the usual size. The
+// cache counts the reads of ten times as many keys as it can hold typical values.
 func New[K comparable, V any](maxBytes, typical int64, size func(V) int64) *Cache[K, V] {
 	maxPopularBytes := maxBytes / 4
 	popular, err := ristretto.NewCache(&ristretto.Config[uint64, entry[K, V]]{

@@ -18,7 +18,7 @@ const answerTimeout = time.Second
 
 // queryPeers asks all nodes at the same time for a resident copy. It returns the first
 // answer and cancels the other requests, or returns nil if no node has a copy. known is the
-// id of a node that certainly has the data, or "". This node gets more time, also if it is
+// id of a node that certainly has the data, or "". That node gets more time, also if it is
 // busy.
 func (r *Router) queryPeers(ctx context.Context, p extentKey, nodes []placement.Node, known string, o chunk.Object, off, n int64) *queryStream {
 	nodes = r.latency.responsiveNodes(nodes, known)

@@ -32,7 +32,7 @@ func credentialOf(u *user.User) (*syscall.Credential, error) {
 	return &syscall.Credential{Uid: ids[0], Gid: ids[1], Groups: ids[2:]}, nil
 }
 
-// canUse lets the program test run as a user, so that the kernel also applies access control lists.
+// canUse runs test(1) as a user, so that the kernel also applies access control lists.
 func canUse(ctx context.Context, c *syscall.Credential, p adopt.Path) bool {
 	for _, access := range []string{"-r", "-w"} {
 		if access == "-w" && !p.Write {

@@ -346,7 +346,7 @@ func (r *reports) settle(imageID string, locationID int64) {
 	}
 }
 
-// take returns what new reports are about.
+// take returns the reports that no run has seen yet, and marks them as seen.
 func (r *reports) take() (list []reported) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

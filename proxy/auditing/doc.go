@@ -23,8 +23,8 @@
 //   - An unavailable store or database says nothing about the data. The location is read later.
 //   - If a node fails, its claim ends and another node reads the location.
 //
-// ReportWrongChunk and ReportMissing make data due at once that was damaged or missing when a client read it. If the table of audits is lost, the
-// audits begin again, spread over a period.
+// If a client reads damaged or missing data, ReportWrongChunk or ReportMissing starts its audit at once. If the table of audits is
+// lost, the audits begin again, spread over a period.
 //
 // An Auditor runs once at a time. It has one lock, for the reports, which is not held during I/O.
 package auditing

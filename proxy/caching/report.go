@@ -72,8 +72,9 @@ func (s *Service) report(ctx context.Context) (registry.Report, error) {
 	return done, err
 }
 
-// isListNeeded reports whether a command or a stranger reads the list of this node from the registry. The answer needs a row for
-// each node, so the nodes of a large cluster take turns. A node that meets a stranger in its turn tells all others.
+// isListNeeded reports whether this node must save its list in the registry: for a command, or for a node that can't call it
+// (see isStranger). To find such a node, it reads one row for each node, so the nodes of a large cluster take turns. The node
+// that finds one asks all others to save their lists.
 func (s *Service) isListNeeded(ctx context.Context, isAsked bool) (bool, error) {
 	byTurn := !isAsked && !s.reports.isShared && s.cfg.Peers != nil
 	if byTurn && !s.isTurn(s.reports.nodes) {

@@ -12,7 +12,8 @@ import (
 	"glimpse/registry/image"
 )
 
-// Serve answers the call of the node from. It returns when that node closes the connection or is silent, or when ctx ends.
+// Serve answers the call of another node, whose id is from. It returns when that node closes the connection or is silent, or
+// when ctx ends.
 func (s *Service) Serve(ctx context.Context, from string, conn net.Conn) {
 	l := newLink(ctx, conn, transferSilence)
 	defer l.close()

@@ -236,8 +236,8 @@ func (s *Service) claim(ctx, running context.Context, imageID string) (registry.
 	return r, err
 }
 
-// continueImport claims what the last step has made due. So an import continues at once, also on a node that drains, or whose
-// search is paused. After an error, the search of any node finds the work.
+// continueImport claims the next jobs of an import after one step has ended. So the import continues at once, even if this node
+// drains or its import-queue is paused. After an error, the import-queue of any node finds the jobs.
 func (s *Service) continueImport(ctx context.Context, imageID string) {
 	if ctx.Err() == nil {
 		_, _ = s.claim(ctx, ctx, imageID)

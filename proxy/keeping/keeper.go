@@ -10,8 +10,9 @@ import (
 	"glimpse/registry/pause"
 )
 
-// The time of a change comes from the clock of its writer, and its transaction ends later. So each run overlaps the
-// previous one a little, a review repeats a longer time, and a full search finds what a very wrong clock has hidden.
+// The keeper searches for changed images by the time of the change. That time can lie before the last search, because the
+// writer's clock may be late and its transaction commits later. So each search begins earlier by overlap. After each
+// reviewPeriod, a search goes back two periods. After each fullPeriod, a search reads all images.
 const (
 	overlap      = 2 * time.Second
 	reviewPeriod = 10 * time.Minute

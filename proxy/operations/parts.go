@@ -189,9 +189,9 @@ func CheckPart(store string, part, quota int64, g chunk.Geometry) error {
 // maxBufferTime is the time for which an upload may hold cache buffers that are not full.
 const maxBufferTime = 10 * time.Second
 
-// partBuffer receives one part of a body, a chunk or what the store needs for a part, in buffers of the cache. If the
-// client is slow, the data moves to a temporary file, so that other uploads can use the buffers, and back when it is
-// complete.
+// partBuffer receives one part of a body in buffers of the cache. A part is one chunk, or more if the store needs larger parts.
+// If the client is slow, the data moves to a temporary file, so that other uploads can use the buffers. It moves back when the
+// part is complete.
 type partBuffer struct {
 	p     *pipeline
 	a     *attempt

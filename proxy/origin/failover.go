@@ -116,9 +116,9 @@ func (f *failover) next(err error, off, n int64) (io.ReadCloser, error) {
 	return f.open(off, n)
 }
 
-// addCandidates finds more candidates when the queue is empty. First come the other locations of the image,
-// then the stores that did not answer, now with retries, and at last the locations that refused the
-// validator: without one if a manifest proves the chunks, else after a check of all data.
+// addCandidates finds more candidates when the queue is empty. First come the other locations of the image. Then come the stores
+// that did not answer, now with retries. Last come the locations whose object has another validator. Such an object is read only
+// if a manifest proves its chunks, or after a check of all its data.
 func (f *failover) addCandidates() bool {
 	if !f.othersAdded {
 		f.addOthers(f.current.LocationID)

@@ -45,8 +45,8 @@ func (s *Source) IsOnOtherNode(ctx context.Context, l image.Location) (bool, err
 	return node != "" && node != s.cfg.NodeID, err
 }
 
-// IsNear reports whether this node is one of those that read and clean up a location: it has the
-// store, which is not for the nodes of another zone, and the file is not on another node.
+// IsNear reports whether this node reads and cleans up a location itself. For that, the node must have the store, the store must
+// not belong to another zone, and the file must not be on another node.
 func (s *Source) IsNear(ctx context.Context, l image.Location) (bool, error) {
 	if st := s.stores.Of(l); st == nil || !s.isNearStore(st) {
 		return false, nil

@@ -174,7 +174,7 @@ func (s *Source) lookUp(ctx context.Context, m image.Image, l image.Location, wr
 	return r, nil
 }
 
-// remember combines what is known about a location and remembers it. c is nil if Glimpse has not hashed the data.
+// remember builds the Resolved of a location, and caches it. c is nil if Glimpse has not hashed the data.
 func (s *Source) remember(m image.Image, l image.Location, st *Store, placement chunk.Object, pin registry.Pin, c *registry.VerifiedContent) Resolved {
 	r := s.combine(m, l, st, placement, pin, c)
 	s.keep(r)

@@ -88,8 +88,8 @@ func (e *Engine) parsePermission(text string, byPolicy bool) (check, error) {
 	return roles, nil
 }
 
-// UnclearPermissions returns the permissions for properties that probably mean something else than their author thinks:
-// as in Glance, a comment behind a role, a semicolon or a quote is a part of its name.
+// UnclearPermissions returns the permissions for properties that are probably mistakes. As in Glance, a comment, a semicolon or
+// a quote after a role becomes a part of the role's name.
 func (e *Engine) UnclearPermissions() []string { return e.unclear }
 
 // ProtectsProperties reports whether any custom property is protected.

@@ -145,9 +145,9 @@ func (s *Service) Update(ctx context.Context, r registry.Registry, id string, fn
 	return r.UpdateWithinQuota(ctx, id, s.cfg.Storage, fn)
 }
 
-// An upload of unknown size reserves storage step by step. Each step counts the usage of the
-// project, which takes about 5 µs per image. But what is reserved in advance is missing for
-// other uploads. Therefore a step is a part of what the upload has or of what is free.
+// An upload of unknown size reserves storage in steps. Small steps are slow, because each step counts the usage of the project,
+// at about 5 µs per image. Large steps take storage from other uploads. So a step is the largest of minStep, the size so far
+// divided by sizePart, and the free storage divided by freePart.
 const (
 	minStep  = 16 << 20
 	sizePart = 16

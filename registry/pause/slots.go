@@ -48,8 +48,8 @@ func (s *Slots) canTakeLocked(project string) bool {
 	return s.free > 0 && (project == "" || s.used[project] < s.share)
 }
 
-// Wait takes a slot as soon as the project may have one. It returns false if ctx ends before, or if already most others
-// wait, or half of them for this project; 0: no limit.
+// Wait takes a slot as soon as the project may have one. It returns false if ctx ends first, or if too many callers wait. The
+// parameter most limits their number, and one project may have half of them; 0: no limit.
 func (s *Slots) Wait(ctx context.Context, project string, most int) bool {
 	w := &waiter{project, make(chan struct{})}
 	s.mu.Lock()

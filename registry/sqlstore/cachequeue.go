@@ -118,7 +118,8 @@ func (db *DB) ClaimCacheJob(ctx context.Context, zone string, hold time.Duration
 	if due, err := db.isTrue(ctx, "claim cache job", db.hasDueJob(anyZoneQueue, "")+" OR "+db.hasDueJob(zoneQueue, " AND zone = ?"), zone); !due {
 		return j, false, err
 	}
-	// A live node that has yet to carry out a removal of the image would also remove what it caches now.
+	// The job waits until all live nodes have carried out earlier removals of the image. Otherwise a late removal would drop the
+	// newly cached data.
 	removed := " AND NOT EXISTS (SELECT 1 FROM glimpse_cache_removals r WHERE r.image_id IN ('', q.image_id) AND r.id >" +
 		" (SELECT MIN(n.removals) FROM glimpse_caching_nodes n WHERE n.expires > " + db.dialect.currentTime() + "))"
 	err = db.write(ctx, "claim cache job", func(w *writer) error {

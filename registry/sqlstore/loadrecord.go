@@ -90,7 +90,8 @@ func (q recordQuery) sql() (string, []any) {
 // imageRows contains the rows of one image by part.
 type imageRows [partVersion + 1][][]cell
 
-// loadWithin returns the existing images in the order of their ids, including deleted ones. It returns fit=false if the images have at least what.limit bytes.
+// loadWithin returns the existing images in the order of their ids, including deleted ones. fit is false if their size reaches
+// the limit of the query.
 func (db *DB) loadWithin(ctx context.Context, q querier, what recordQuery) (records []*record, fit bool, err error) {
 	if len(what.ids) == 0 {
 		return nil, true, nil

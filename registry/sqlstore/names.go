@@ -142,7 +142,7 @@ func (o namedUpload) hasName(at image.Location) bool {
 	return o.name.state != "" && image.LocationIn(o.Store, o.name.URL).MayShareObject(at)
 }
 
-// blocks reports whether this upload prevents that another one gives its object in a store the name at.
+// blocks reports whether this upload keeps another upload from using the given location as its name in a store.
 func (o namedUpload) blocks(at image.Location, store string) bool {
 	if o.State != registry.UploadDone && o.State != registry.UploadClean && o.Location().MayShareObject(at) {
 		return true // its object will be deleted by name

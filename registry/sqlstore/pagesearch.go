@@ -165,8 +165,8 @@ func (s *pageSearch) readInOrder(ctx context.Context) (ids []string, ok bool, er
 	return nil, false, nil
 }
 
-// findEnd returns a condition that ends the list after about n images of a branch, or "" without an index. more: a
-// branch has as many.
+// findEnd returns a condition that ends the list after about n images of a branch, or "" without an index. The result more is
+// false if each branch is known to have fewer images.
 func (s *pageSearch) findEnd(ctx context.Context, n int) (end clause, more bool, err error) {
 	key := s.keys[0]
 	var parts []string

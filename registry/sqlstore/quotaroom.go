@@ -2,9 +2,10 @@ package sqlstore
 
 import "sync"
 
-// quotaRoom saves counts of tags and members: counting 10,000 takes longer than adding one. After a count, an image may get
-// 1/256 of what its quota still allows without another count. The version of its record shows how many rows it got at most
-// from all nodes. So quotas are exact. Only a Glance on the same database can add rows that larger quotas than 256 miss.
+// quotaRoom avoids most counts of tags and members, because counting 10,000 rows takes longer than adding one. After a count,
+// the next count is due when the image may have used 1/256 of its remaining quota. Each addition on any node raises the version
+// of the record, so the quota stays exact. A Glance does not raise the version: with a quota above 256, its rows can exceed the
+// quota.
 type quotaRoom struct {
 	mu     sync.Mutex
 	counts map[quotaKey]quotaCount

@@ -88,7 +88,7 @@ func (db *DB) ServiceState(ctx context.Context, name string) (s registry.Service
 	return s, nil
 }
 
-// storableText replaces what the tables can't store, and cuts the text after most characters.
+// storableText replaces the characters that the tables can't store, and cuts the text at the given number of characters.
 func storableText(s string, most int) string {
 	r := []rune(strings.ToValidUTF8(s, "?"))
 	r = r[:min(len(r), most)]

@@ -172,8 +172,8 @@ func (db *DB) withLockedUpload(ctx context.Context, op, token string, fn func(w 
 	})
 }
 
-// The token of an upload has 32 hexadecimal digits. If the client has sent a request id, it begins with parts of the
-// hashes of image and request, and of the size, so that every node recognizes a repeated request.
+// The token of an upload has 32 hexadecimal digits. If the client has sent a request id, the first digits are a hash of the
+// image id and the request id. The next digits are a hash of the size. So every node recognizes a repeated request.
 const (
 	requestDigits = 16
 	sizeDigits    = 8

@@ -47,7 +47,7 @@ func (n Network) check(ctx context.Context, r *Report) (silent []string) {
 			r.Add(loopbackProblem(self.Name, "gossip", self.Gossip))
 		case results[i].unreachable:
 			r.Add(loopbackProblem(p.Name, "peer", p.Address))
-		case results[i].silent && !p.Client: // a hypervisor may refuse what it has not asked for
+		case results[i].silent && !p.Client: // the firewall of a hypervisor may drop incoming packets
 			silent = append(silent, p.ID)
 		}
 	}

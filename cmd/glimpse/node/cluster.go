@@ -73,7 +73,8 @@ func newCluster(c config.Config, table registry.Nodes) *clusterNode {
 	return &clusterNode{nodeTable: table, isEdge: c.Cluster.Edge, zone: c.Node.Zone, hasSeeds: len(c.Cluster.Join) > 0, handover: &handover{drainRequested: make(chan struct{})}}
 }
 
-// leaseConfig returns what keeps cached records consistent between nodes. Client nodes hold no leases.
+// leaseConfig returns the configuration of the leases, which keep cached records consistent between nodes. Client nodes hold no
+// leases.
 func (cl *clusterNode) leaseConfig(id string, c config.Config, log *slog.Logger) *registry.Cluster {
 	if cl == nil {
 		return nil

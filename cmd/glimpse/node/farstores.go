@@ -70,7 +70,7 @@ func (f *farStores) setOperations(s *operations.Service, source *origin.Source) 
 	}
 }
 
-// storeWork returns what the server for other nodes needs. nil: it answers 404.
+// storeWork returns the handler for the calls of other nodes. Without one, the peer server answers 404.
 func (f *farStores) storeWork() transport.StoreWork {
 	if f == nil {
 		return nil

@@ -110,7 +110,7 @@ func (c *Collector) NodeReport() NodeReport {
 	return r
 }
 
-// Encode returns the report of this node for another node, with at most most bytes.
+// Encode returns the report of this node for another node. It shortens the report to the given number of bytes.
 func (c *Collector) Encode(most int) ([]byte, error) {
 	r := c.NodeReport()
 	for {

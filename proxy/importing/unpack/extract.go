@@ -66,7 +66,7 @@ func canRunXz(f io.ReaderAt) bool {
 	return err == nil && (k.name == "xz" || k.name == "lzip")
 }
 
-// runXz gives the output of the program xz to use.
+// runXz runs the program xz, and passes its output to the callback.
 func runXz(ctx context.Context, archive io.Reader, use func(io.Reader) error) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()

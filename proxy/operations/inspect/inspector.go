@@ -93,8 +93,8 @@ type capture struct {
 	onComplete func() // runs when the capture is whole; may be nil
 }
 
-// captureRange requests size bytes at off, behind the capture after. Else it returns nil: whether earlier bytes are
-// still available would depend on the sizes of the writes.
+// captureRange requests size bytes at off. It returns nil if the range begins before the end of the given earlier capture.
+// Whether such bytes are still available would depend on the sizes of the writes.
 func (i *Inspector) captureRange(after *capture, off int64, size int, then func()) *capture {
 	if after != nil && off < after.off+int64(after.size) {
 		return nil

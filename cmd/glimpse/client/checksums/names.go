@@ -107,8 +107,9 @@ func (all entries) atURL(u *url.URL, folder string) (found entries) {
 	return found
 }
 
-// at returns the entries of the file with this path. folder is that of the list. For the same name in several folders, the
-// entry wins that sha256sum would read, then the longest one with which the path ends, then the one with most folders in common.
+// at returns the entries for the file with this path. folder is the folder of the list. Several entries can have the file's
+// name. The best one is the entry that sha256sum would read. The second best is the longest entry that matches the end of the
+// path. Otherwise the entry wins that shares the most folders with the path.
 func (all entries) at(file, folder string) entries {
 	if relative, ok := strings.CutPrefix(file, folder); ok && relative != "" {
 		if found := all.filter(func(e entry) bool { return e.name == relative }); len(found) > 0 {

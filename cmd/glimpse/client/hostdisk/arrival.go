@@ -60,9 +60,9 @@ type transfer struct {
 	received int                 // guarded by Disk.mu
 }
 
-// isLate reports whether a read should request the block again. The node would send some other blocks of that request
-// first: before is their number. A copy needs these blocks, too. On a slow link, the block also waits for the blocks of the
-// other requests: each block needs blockTime.
+// isLate reports whether a read should request the block again instead of waiting for the running request. The parameter before
+// is the number of other blocks that the node would send first for a new request. A reader that copies the disk needs those
+// blocks anyway. On a slow link, the block also waits behind the blocks of other requests, for blockTime each.
 func (a *arrival) isLate(now time.Time, before int, isCopy bool, blockTime time.Duration) bool {
 	if isCopy && !a.newest.isPaced {
 		before += maxReadAhead

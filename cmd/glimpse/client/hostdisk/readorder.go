@@ -28,8 +28,8 @@ const (
 	// guests have read directly before. In a recorded boot of Debian, reading 8 blocks ahead saves 30 % of the requests,
 	// and 3 % of the data is fetched in vain. Programs that copy the disk read ahead further.
 	maxReadAhead = 64
-	// minCopy is the number of consecutive blocks after which a read is part of a copy, so that it also reads ahead if
-	// the read order of the boot is known.
+	// minCopy is the number of consecutive blocks after which the reader counts as a program that copies the disk. Such a reader
+	// gets read-ahead even if the read order of the boot is known.
 	minCopy = 128
 	// maxParallel is the number of blocks of data that a copy reads at the same time, in any order: qemu-img reads 8 times
 	// 2 MiB.

@@ -175,10 +175,10 @@ func (s *Session) ListHoles(ctx context.Context, base string, d Disk) (*holes.Ma
 	return m, nil
 }
 
-// ReadBlocks requests blocks of a disk from the node at base. It compares each block with its BLAKE3-256 hash, and passes
-// it to each, in the order of the list. data is valid until each returns, and must not be changed. An error of each ends
-// the call. After IsDamaged, the image has no content for the next block. After WrongData and Unreachable, another node
-// may have the rest. Reads fail if less than 16 KiB arrive within the stall timeout.
+// ReadBlocks requests blocks of a disk from the node at base. It compares each block with its BLAKE3-256 hash, and passes it to
+// the callback, in the order of the list. The callback must not change or keep the data, and its error ends the call. After
+// IsDamaged, the image has no content for the next block. After WrongData and Unreachable, another node may have the rest. Reads
+// fail if less than 16 KiB arrive within the stall timeout.
 func (s *Session) ReadBlocks(ctx context.Context, base string, d Disk, blocks []uint32, stall time.Duration, each func(block uint32, data []byte, sum [32]byte) error) error {
 	if d.Holes == nil {
 		return s.requestBlocks(ctx, base, d, blocks, stall, each)
@@ -301,7 +301,7 @@ var (
 	})
 )
 
-// receiveBlocks returns the number of blocks for which each has succeeded.
+// receiveBlocks returns the number of blocks that the callback has accepted.
 func receiveBlocks(from *http.Response, d Disk, blocks []uint32, each func(uint32, []byte, [32]byte) error) (received int, err error) {
 	m := blockMemories.Get().(*blockMemory)
 	defer blockMemories.Put(m)

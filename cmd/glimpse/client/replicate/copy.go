@@ -118,8 +118,8 @@ func (r *Replicator) copyOnce(ctx context.Context, c Comparison) error {
 	return r.updateCopy(ctx, c.Source, copied)
 }
 
-// prepareUpload corrects what an earlier run has left in a copy without data. The source may have been converted since then,
-// and the command of 0.4.0 creates a copy with all tags, so that the target expects a hash.
+// prepareUpload corrects the record of a copy that an earlier run has left without data. The source may have been converted
+// since then. And the command of 0.4.0 copied all tags, also the one that makes the target expect a hash.
 func (r *Replicator) prepareUpload(ctx context.Context, source, copied imageapi.Record) error {
 	if copied[image.ExpectedHashProperty] != nil && slices.ContainsFunc(listTags(source), image.IsHashTag) {
 		if err := r.To.RemoveExpectedHash(ctx, copied.Text("id")); err != nil {
