@@ -57,7 +57,7 @@ func TestPageShowsLargeClusterOnAllScreens(t *testing.T) {
 		}
 	}
 	checkValues(t, p)
-	p.Capture("desktop", 1280, "light") // its upper part is docs/status-page.png
+	p.Capture("desktop", 1280, "light")
 	p.Capture("desktop-dark", 1280, "dark")
 	p.Capture("tablet", 800, "light")
 	p.Capture("phone", 375, "light")
