@@ -14,7 +14,9 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-func testParser() *kong.Kong { return newParser(os.Stdin, io.Discard, io.Discard, func(int) {}) }
+func testParser() *kong.Kong {
+	return newParser(&cli{}, os.Stdin, io.Discard, io.Discard, func(int) {})
+}
 
 func TestOverviewFitsOnScreenAndHasAllCommands(t *testing.T) {
 	_, out, _ := runCommand("--help")
@@ -30,7 +32,10 @@ func TestOverviewFitsOnScreenAndHasAllCommands(t *testing.T) {
 }
 
 func TestHelpCommandEqualsHelpFlag(t *testing.T) {
-	for line, want := range map[string]string{"": "Use images:", "db": "db metadefs load", "image list": "Examples:\n  glimpse image list"} {
+	for line, want := range map[string]string{
+		"": "Use images:", "db": "db metadefs load", "image list": "Examples:\n  glimpse image list",
+		"serve": "--version", // the flag uses nodeCLI
+	} {
 		_, flag, _ := runCommand(strings.Fields(line + " --help")...)
 		code, out, errs := runCommand(strings.Fields("help " + line)...)
 		if code != 0 || errs != "" || out != flag || !strings.Contains(out, want) {

@@ -11,8 +11,8 @@ import (
 	"os"
 	"regexp"
 	"runtime"
+	"runtime/debug"
 	"strings"
-	"time"
 	_ "time/tzdata" // TZ also works in containers without time zone files
 
 	"glimpse/cmd/glimpse/client/imageapi"
@@ -62,23 +62,36 @@ type configFlags struct {
 	Set    []string `help:"Override a configuration key, for example --set listen.api=127.0.0.1:9393." sep:"none" placeholder:"KEY=VALUE"`
 }
 
+// nodeCLI is the part of cli that starts a node. The parser for all commands would need a fifteenth of the CPU time of the start.
+type nodeCLI struct {
+	Serve serveCmd `cmd:"" help:"Run a node, or check its configuration."`
+
+	VersionFlag kong.VersionFlag `name:"version" help:"Print the version."`
+}
+
 func main() {
-	if len(os.Args) > 1 && os.Args[1] == "serve" {
-		collectRarelyAtStart()
+	if isServe(os.Args[1:]) && os.Getenv("GOGC") == "" {
+		postponeFirstCollection()
 	}
 	os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, os.Exit))
 }
 
-// collectRarelyAtStart saves CPU time when many nodes start. The garbage collector runs each time the heap doubles, which is
-// often while the heap is small. An unused block counts as heap, and needs no memory.
-func collectRarelyAtStart() {
-	unused := make([]byte, 16<<20)
-	time.AfterFunc(10*time.Second, func() { runtime.KeepAlive(unused) })
+func isServe(args []string) bool { return len(args) > 0 && args[0] == "serve" }
+
+// postponeFirstCollection saves CPU time when many nodes start. The garbage collector runs each time the heap doubles, which is
+// often while the heap is small. Its next run now comes at about 32 MiB, and restores the usual pace.
+func postponeFirstCollection() {
+	usual := debug.SetGCPercent(800)
+	runtime.AddCleanup(new(*byte), func(percent int) { debug.SetGCPercent(percent) }, usual)
 }
 
 // run executes a command line and returns the exit code. After --help and --version, it calls exit.
 func run(args []string, in *os.File, out, errs io.Writer, exit func(int)) int {
-	parsed, err := newParser(in, out, errs, exit).Parse(joinNegativeNumbers(args))
+	var commands any = &cli{}
+	if isServe(args) {
+		commands = &nodeCLI{}
+	}
+	parsed, err := newParser(commands, in, out, errs, exit).Parse(joinNegativeNumbers(args))
 	if p, ok := errors.AsType[*kong.ParseError](err); ok {
 		err = usageError{err, p.Context}
 	}
@@ -102,8 +115,8 @@ func run(args []string, in *os.File, out, errs io.Writer, exit func(int)) int {
 	return 0
 }
 
-func newParser(in *os.File, out, errs io.Writer, exit func(int)) *kong.Kong {
-	return kong.Must(&cli{}, kong.Name("glimpse"), kong.Writers(out, errs), kong.Exit(exit),
+func newParser(commands any, in *os.File, out, errs io.Writer, exit func(int)) *kong.Kong {
+	return kong.Must(commands, kong.Name("glimpse"), kong.Writers(out, errs), kong.Exit(exit),
 		kong.Help(printHelp), kong.PostBuild(groupFlags), kong.Vars{"version": "glimpse " + version},
 		kong.Description("An OpenStack Image service with a shared cache for image data."),
 		kong.BindTo(context.Background(), (*context.Context)(nil)), kong.BindTo(out, (*io.Writer)(nil)), kong.Bind(in))
