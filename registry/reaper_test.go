@@ -198,3 +198,29 @@ func TestPurgerRemovesDeadNodesAfterADay(t *testing.T) {
 		}
 	})
 }
+
+// bulkWitness counts the decisions about objects that may share a scan of the locations.
+type bulkWitness struct {
+	registry.Uploads
+	shared int
+}
+
+func (w *bulkWitness) ReapUpload(ctx context.Context, token string) (registry.Disposal, error) {
+	if registry.IsBulkDeletion(ctx) {
+		w.shared++
+	}
+	return w.Uploads.ReapUpload(ctx, token)
+}
+
+func TestDeletionsOfReaperMayShareAScan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := sqltest.New(t, time.Minute)
+		beginUpload(t, s, "a", "main")
+		time.Sleep(3 * time.Minute)
+		r, witness := newReaper(s, &recordingDeleter{}), &bulkWitness{Uploads: s}
+		r.Uploads = witness
+		if rep, err := r.RunOnce(t.Context()); err != nil || rep.Done != 1 || witness.shared != 1 {
+			t.Errorf("%+v, %d decisions may share a scan: %v", rep, witness.shared, err)
+		}
+	})
+}

@@ -1,11 +1,14 @@
 package operations
 
 import (
+	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry"
 	"glimpse/registry/image"
 )
 
@@ -34,5 +37,34 @@ func TestDelayedDeleteKeepsTheDataUntilScrubTime(t *testing.T) {
 	testkit.Must(t, err)
 	if got, err := b.read(m); err != nil || string(got) != "one" {
 		t.Errorf("the restored image: %q %v", got, err)
+	}
+}
+
+// bulkWitness records for each decision about an object whether it may share a scan of the locations.
+type bulkWitness struct {
+	registry.Registry
+	shared []bool
+}
+
+func (w *bulkWitness) ReapUpload(ctx context.Context, token string) (registry.Disposal, error) {
+	w.shared = append(w.shared, registry.IsBulkDeletion(ctx))
+	return w.Registry.ReapUpload(ctx, token)
+}
+
+// A shared scan can be a minute old. A user's deletion gets its own one.
+func TestOnlyTheScrubberSharesAScan(t *testing.T) {
+	for _, delayed := range []bool{false, true} {
+		witness := &bulkWitness{}
+		b := newBench(t, func(s *settings) {
+			witness.Registry = s.Registry
+			s.Registry, s.DelayedDelete = witness, delayed
+		})
+		m, err := b.upload(b.queued(nil), strings.NewReader("data"), -1)
+		testkit.Must(t, err)
+		testkit.Must(t, b.Delete(t.Context(), m))
+		_, err = b.Scrub(t.Context(), 0)
+		if err != nil || b.store.Len() != 0 || !slices.Equal(witness.shared, []bool{delayed}) {
+			t.Errorf("delayed: %t; shared: %v, %d objects: %v", delayed, witness.shared, b.store.Len(), err)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -310,6 +311,37 @@ func TestRefusedHeartbeatIsNamed(t *testing.T) {
 		})
 		if found, _ := c.Check(t.Context()); len(found) != 1 || found[0].Kind != HeartbeatFails {
 			t.Errorf("%+v", found)
+		}
+	})
+}
+
+// Otherwise, nodes that start together would all compare while the last ones need the CPU for their start.
+func TestComparisonWaitsLongerIfTheClusterGrows(t *testing.T) {
+	s := setupOf(t, "")
+	synctest.Test(t, func(t *testing.T) {
+		began, all := time.Now(), make([]Member, 50)
+		for i := range all {
+			all[i] = memberOf(strconv.Itoa(i), s.Config)
+		}
+		var asked atomic.Bool
+		go NewComparison(Node{
+			Self: all[0], Setup: func() Setup { return s }, Knows: func(string) bool { return true },
+			Members: func() []Member {
+				if time.Since(began) < time.Second {
+					return slices.Clone(all[:2])
+				}
+				return slices.Clone(all)
+			},
+			Ask: func(context.Context, string, []byte) ([]byte, error) {
+				asked.Store(true)
+				return nil, cluster.ErrUnsupported
+			},
+		}).Run(t.Context())
+		if time.Sleep(9 * time.Second); asked.Load() {
+			t.Error("the node compares within 9 seconds")
+		}
+		if time.Sleep(2 * time.Second); !asked.Load() {
+			t.Error("the node has not compared after 11 seconds")
 		}
 	})
 }

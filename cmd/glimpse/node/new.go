@@ -36,7 +36,7 @@ type Options struct {
 // There are two kinds of node. Both have a cache, a cluster and an operator API. An imageService also has a database, and
 // is a complete Image service. An upstreamCache stands in front of another one.
 func New(ctx context.Context, o Options) (*Node, error) {
-	n := &Node{config: o.Config, version: o.Version, recentLog: cmp.Or(o.RecentLog, &RecentLog{})}
+	n := &Node{config: o.Config, version: o.Version, recentLog: cmp.Or(o.RecentLog, &RecentLog{}), indexDelay: indexDelay}
 	n.log = slog.New(n.warnings.Attach(o.Log.Handler()))
 	n.latestConfig.Store(&o.Config)
 	n.questions = questions{}
@@ -134,7 +134,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 		return err
 	}
 	n.background = append(n.background, func(ctx context.Context) {
-		if pause.For(ctx, indexDelay) == nil {
+		if pause.For(ctx, n.indexDelay) == nil {
 			n.db.AddOwnIndexes(ctx, n.id)
 		}
 	})

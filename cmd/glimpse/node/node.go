@@ -108,6 +108,7 @@ type Node struct {
 	registered []func(context.Context, *periodic.Runner) (run func()) // parts that add services to runner themselves
 	background []func(context.Context)                                // run until the node stops
 	opsRoutes  []func(*http.ServeMux)                                 // further requests of the operator API
+	indexDelay time.Duration                                          // tests shorten it
 }
 
 func (n *Node) onClose(fn func(context.Context) error) { n.closers = append(n.closers, fn) }
