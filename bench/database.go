@@ -56,6 +56,7 @@ func (l *workload) newDatabaseCluster(v version, nodes int, sets ...string) *dat
 	dsn, first := testenv.MariaDB(l), ""
 	db, err := openRegistry(dsn)
 	l.check(err)
+	dsn += "?ssl_mode=DISABLED" // the server offers TLS, which 0.3.0 would not use
 	l.Cleanup(func() { _ = db.Close() })
 	db.SetMaxOpenConns(1)
 	l.check(db.execAll(l.ctx, "SET GLOBAL max_connections = 151", "SET GLOBAL userstat = 1")) // 151 is the default of MariaDB

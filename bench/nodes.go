@@ -13,10 +13,8 @@ import (
 func runNodes(l *workload) error {
 	n := l.nodes
 	l.describe(fmt.Sprintf("%d nodes start at the same time, as after a power failure, and then one more joins. The rounds alternate "+
-		"with those of version 0.3.0. Their MariaDB allows 151 connections, its default. "+
+		"with those of version 0.3.0. Their MariaDB allows 151 connections, its default, and both versions connect without TLS. "+
 		"At the end, the nodes are idle, a record changes, and a node is killed.", n))
-	l.explainMisses("The start of so many nodes is limited by the CPU. A node now has more commands, keys and services to set up, " +
-		"and each new connection asks the database for its replication group. In a profile, no single function explains the difference.")
 	former, current := l.versions()
 	starts, joins := map[version][]float64{}, map[version][]float64{}
 	var c *databaseCluster
@@ -102,21 +100,27 @@ func (l *workload) waitUntilKnown(nodes []*glimpse) {
 	defer cancel()
 	for _, g := range nodes {
 		for {
-			sum := 0.0
-			for _, state := range []string{"warming", "ready", "draining"} {
-				members, err := g.readMetric(ctx, `glimpse_members{state="`+state+`"}`)
-				if err != nil {
-					break // it starts
-				}
-				sum += members
-			}
-			if int(sum) == len(nodes) {
+			sum := g.countMembers(ctx)
+			if sum == len(nodes) {
 				break
 			}
 			if ctx.Err() != nil {
-				l.Fatalf("a node knows only %g of %d nodes", sum, len(nodes))
+				l.Fatalf("a node knows only %d of %d nodes", sum, len(nodes))
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
 	}
+}
+
+// countMembers returns the number of members that a node knows, or 0 while it starts. It reads the metrics only once, because
+// this takes CPU time from the nodes.
+func (g *glimpse) countMembers(ctx context.Context) (sum int) {
+	text, _ := g.send(ctx, http.MethodGet, g.opsURL("/metrics"), nil)
+	for line := range strings.Lines(string(text)) {
+		if name, value, _ := strings.Cut(line, " "); strings.HasPrefix(name, "glimpse_members{") {
+			n, _ := strconv.Atoi(strings.TrimSpace(value))
+			sum += n
+		}
+	}
+	return sum
 }
