@@ -1,0 +1,68 @@
+package archtest
+
+import (
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// maxManualWords makes each new text replace an old one, so that an operator can still read the whole manual.
+const maxManualWords = 38_800
+
+// manual returns README.md and the pages in docs, by their paths in the repository.
+func manual(t *testing.T) map[string]string {
+	t.Helper()
+	pages := map[string]string{}
+	for page, text := range documents(t) {
+		if name := strings.TrimPrefix(page, root+"/"); name == "README.md" || filepath.Dir(name) == "docs" {
+			pages[name] = text
+		}
+	}
+	if pages["README.md"] == "" || pages["docs/README.md"] == "" {
+		t.Fatalf("the manual has only the pages %q", slices.Sorted(maps.Keys(pages)))
+	}
+	return pages
+}
+
+func TestManualStaysShort(t *testing.T) {
+	pages, words := manual(t), 0
+	delete(pages, "docs/keys.md") // generated, and only for looking up
+	for _, text := range pages {
+		words += len(strings.Fields(text))
+	}
+	if words > maxManualWords {
+		t.Errorf("README.md and docs/*.md without keys.md have %d words, %d too many: cut where you add (wc -w counts them)", words, words-maxManualWords)
+	}
+}
+
+var (
+	changelogVersion = regexp.MustCompile(`(?m)^## (\d+\.\d+\.\d+)`)
+	// dottedNumber matches a whole number with its dots, so that no part of an IP address counts as a version.
+	dottedNumber = regexp.MustCompile(`\d+(?:\.\d+)+`)
+)
+
+// The manual describes one version. The benchmarks name the versions that they have measured.
+func TestOnlyUpgradePageNamesVersions(t *testing.T) {
+	var versions []string
+	for _, m := range changelogVersion.FindAllStringSubmatch(documents(t)[filepath.Join(root, "CHANGELOG.md")], -1) {
+		versions = append(versions, m[1])
+	}
+	if len(versions) == 0 {
+		t.Fatal("CHANGELOG.md names no version")
+	}
+	for page, text := range manual(t) {
+		if page == "docs/upgrading.md" || page == "docs/benchmarks.md" {
+			continue
+		}
+		for i, line := range strings.Split(text, "\n") {
+			for _, number := range dottedNumber.FindAllString(line, -1) {
+				if slices.Contains(versions, number) {
+					t.Errorf("%s:%d names the version %s: move the statement to docs/upgrading.md or CHANGELOG.md", page, i+1, number)
+				}
+			}
+		}
+	}
+}
