@@ -191,7 +191,8 @@ func (d *chunkDownload) fetchTask(ctx context.Context, n *node, t *task, to int)
 	var h blake3.Hasher
 	for i := t.from; d.scheduler.isWanted(t, i); i++ {
 		_, length := m.ChunkRange(i)
-		b := (*buf)[:length]
+		b, share := (*buf)[:length], float64(length-int64(len(head)))/float64(m.ChunkSize)
+		head = nil // belongs to the first chunk
 		digest, received, err := readChunk(from, b, &h)
 		if err != nil {
 			d.keepHead(i, bytes.Clone(b[:received]))
@@ -207,7 +208,7 @@ func (d *chunkDownload) fetchTask(ctx context.Context, n *node, t *task, to int)
 		if err := d.part.writeSparse(b, int64(i)*m.ChunkSize); err != nil {
 			return &fatalError{err}
 		}
-		d.finishChunk(n, t, i, length)
+		d.finishChunk(n, t, i, length, share)
 	}
 	return nil
 }
@@ -229,10 +230,10 @@ func (d *chunkDownload) takeHead(chunk int) []byte {
 	return d.heads[chunk]
 }
 
-// finishChunk counts a correct chunk that the part file has.
-func (d *chunkDownload) finishChunk(n *node, t *task, i int, length int64) {
+// finishChunk counts a correct chunk that the part file has. For share, see scheduler.finishChunk.
+func (d *chunkDownload) finishChunk(n *node, t *task, i int, length int64, share float64) {
 	d.nodes.markDelivered(n)
-	if d.scheduler.finishChunk(t, i) {
+	if d.scheduler.finishChunk(t, i, share) {
 		d.fetched.Add(length)
 		d.Progress(length)
 	}

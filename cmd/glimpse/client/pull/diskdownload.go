@@ -78,7 +78,7 @@ func (d *chunkDownload) fetchGroups(ctx context.Context, n *node, t *task, group
 		if _, err := d.part.file.WriteAt(sums, sumsOffset(d.Size(), int(block)/groupBlocks)); err != nil {
 			return &fatalError{err}
 		}
-		d.finishChunk(n, t, i, received)
+		d.finishChunk(n, t, i, received, float64(received)/groupSize)
 		i, received, sums = i+1, 0, sums[:0]
 		return nil
 	})

@@ -17,8 +17,29 @@ type scheduler struct {
 	corruptFrom  map[int][]*node // nodes that sent a corrupt copy of the chunk, once for each copy
 	remaining    int             // chunks that are not done
 	lastProgress time.Time       // time of the last finished chunk
-	chunkTime    time.Duration   // time that this chunk needed
-	changed      chan struct{}   // closed and replaced at each change
+	timer        chunkTimer
+	changed      chan struct{} // closed and replaced at each change
+}
+
+// chunkTimer estimates the time that a connection needs for a whole chunk.
+type chunkTimer struct {
+	chunks float64       // the last whole chunk and the parts since then
+	took   time.Duration // their time
+}
+
+// minChunks limits the estimate after a few bytes, whose time is mostly latency.
+const minChunks = 1.0 / 256
+
+// add notes a transfer. share is below 1 for the last chunk of an image, and for a chunk that another transfer has begun.
+func (c *chunkTimer) add(share float64, took time.Duration) {
+	if share >= 1 {
+		*c = chunkTimer{}
+	}
+	c.chunks, c.took = c.chunks+share, c.took+took
+}
+
+func (c *chunkTimer) perChunk() time.Duration {
+	return time.Duration(float64(c.took) / max(c.chunks, minChunks))
 }
 
 // chunkRange is a range of adjacent chunks; to is exclusive.
@@ -64,7 +85,7 @@ const (
 	splitDelay     = 500 * time.Millisecond
 )
 
-// duplicateDelay is the age at which an idle worker also requests a chunk: on slow links, twice the time of the last one.
+// duplicateDelay is the age at which an idle worker also requests a chunk: on slow links, twice the time of a whole chunk.
 const duplicateDelay = 2 * time.Second
 
 // nextTask returns the next task and the nodes to avoid for it: a pending one, half of an active one, or a duplicate of
@@ -112,7 +133,7 @@ func (s *scheduler) pickTaskLocked(now time.Time) (*task, avoidList) {
 			if longest == nil || rest > longest.to-longest.next {
 				longest = t
 			}
-		case rest == 1 && !t.duplicated && now.Sub(t.chunkStarted) >= max(duplicateDelay, 2*s.chunkTime) && (oldest == nil || t.chunkStarted.Before(oldest.chunkStarted)):
+		case rest == 1 && !t.duplicated && now.Sub(t.chunkStarted) >= max(duplicateDelay, 2*s.timer.perChunk()) && (oldest == nil || t.chunkStarted.Before(oldest.chunkStarted)):
 			oldest = t
 		}
 	}
@@ -162,8 +183,9 @@ func (s *scheduler) isWanted(t *task, i int) bool {
 	return i < t.to && !s.done[i]
 }
 
-// finishChunk records that a task has written a chunk. It returns false if another task was faster.
-func (s *scheduler) finishChunk(t *task, i int) bool {
+// finishChunk records that a task has written a chunk. share is the part of a whole chunk that the task has received for
+// it. The result is false if another task was faster.
+func (s *scheduler) finishChunk(t *task, i int, share float64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	first := !s.done[i]
@@ -172,7 +194,7 @@ func (s *scheduler) finishChunk(t *task, i int) bool {
 		s.remaining--
 	}
 	now := time.Now()
-	s.chunkTime = now.Sub(t.chunkStarted)
+	s.timer.add(share, now.Sub(t.chunkStarted))
 	t.next, t.chunkStarted, s.lastProgress = i+1, now, now
 	for other := range s.active {
 		if other != t && other.next <= i && i < other.to {

@@ -93,7 +93,7 @@ func TestSchedulerFinishesEveryChunk(t *testing.T) {
 				if rapid.IntRange(0, 4).Draw(t, "spoilt") == 0 {
 					s.rejectChunk(f.task, f.next, n)
 				} else {
-					s.finishChunk(f.task, f.next)
+					s.finishChunk(f.task, f.next, 1)
 				}
 				f.next++
 			},
@@ -112,7 +112,7 @@ func TestSchedulerFinishesEveryChunk(t *testing.T) {
 				break
 			}
 			for i := r.from; s.isWanted(r, i); i++ {
-				s.finishChunk(r, i)
+				s.finishChunk(r, i, 1)
 			}
 			s.releaseTask(r)
 		}
