@@ -9,8 +9,8 @@ import (
 
 // runPull measures `glimpse pull` of a cached image to a file, compared with curl.
 func runPull(l *workload) error {
-	l.describe("glimpse pull downloads a cached image to a file, compared with curl. The CPU time is that of the client.")
-	l.explainMisses("curl ends before its data is on the disk, and glimpse pull ends afterwards. Compare it with curl and fsync.")
+	l.describe("glimpse pull downloads a cached image to a file, and ends when the data is on the disk. So it is compared with curl and fsync. " +
+		"The CPU time is that of the client.")
 	image := l.newImageFile(l.size)
 	out := filepath.Join(l.TempDir(), "out")
 
@@ -19,8 +19,8 @@ func runPull(l *workload) error {
 	l.check(download(l.ctx, one.file(id), l.size))
 	pull := []string{l.binary, "pull", "-q", "--endpoint", one.url(""), id, out}
 	l.check(l.compareVariants("GiB", float64(l.size)/(1<<30),
-		l.clientVariant("curl, one node", "", out, "curl", "-sSf", "-o", out, one.file(id)),
 		l.clientVariant("curl and fsync", "", out, "sh", "-c", `curl -sSf -o "$0" "$1" && sync "$0"`, out, one.file(id)),
+		l.clientVariant("curl without fsync", "", out, "curl", "-sSf", "-o", out, one.file(id)),
 		l.clientVariant("glimpse pull", "wall 1.1", out, pull...),
 		l.clientVariant("glimpse pull --verify-hash", "", out, append(pull, "--verify-hash")...)))
 	l.run("cmp", image, out)
