@@ -25,6 +25,11 @@ func runHypervisors(l *workload) error {
 	l.describe(fmt.Sprintf("Within a second, 1,000 hypervisors with links of %s Mbit/s ask 3 nodes for a new image of %d MB. A third boots a "+
 		"guest, a third runs `glimpse pull`, and a third downloads like Nova. In a second run, a node is killed after half of the time. "+
 		"Nova does not continue a broken download, so no plain download uses this node.", formatNumber(hypervisorRate()*8/1e6), size/1e6))
+	// With these variables, each login reads a file of authorities for some milliseconds. All hosts would queue for the
+	// processors of this machine, and their links would be idle meanwhile. The nodes have no TLS here.
+	if err := errors.Join(os.Unsetenv("REQUESTS_CA_BUNDLE"), os.Unsetenv("CURL_CA_BUNDLE")); err != nil {
+		return err
+	}
 	reads, order, err := readBootOf(size)
 	if err != nil {
 		return err
