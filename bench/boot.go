@@ -94,7 +94,9 @@ func runBoot2GiB(l *workload) error {
 	return nil
 }
 
-const firstBootMisses = "The guest, its host, the node and the simulated link share the cores, and each request passes all of them."
+const firstBootMisses = "The guest reads one block after the other, so each request passes the guest, its host, the simulated link and the node in " +
+	"turn. In a profile of the raw image at 1 Gbit/s, the cores are idle for 30 % of the time. The host uses 37 %, mostly to " +
+	"store the blocks and to collect garbage. The node uses 18 %, mostly to compress and hash the blocks."
 
 // boots are the boots of the recorded guest from one node.
 type boots struct {

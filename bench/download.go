@@ -15,7 +15,9 @@ import (
 // machine. With BBR, the pacing would take a third of the node's CPU time.
 func runWarm(l *workload) error {
 	l.describe(fmt.Sprintf("%d clients download the same cached image at the same time.", l.clients))
-	l.explainMisses("With verify once, the kernel sends the files as for nginx, with the same number of system calls. This is about three quarters of the CPU time. The rest is for opening a file for every 4 MiB, and for the Go runtime, which switches between the clients.")
+	l.explainMisses("With verify once, the node calls sendfile like nginx, so it can't need less CPU time than nginx. In a profile, sendfile " +
+		"has 98 % of nginx's time and 88 % of the node's. Another 5 % are for finding and opening a file for every 4 MiB. With " +
+		"verify always, the clients share one checked copy of each chunk in memory.")
 	image := l.newImageFile(l.size)
 	n := l.nginx(image, "")
 	all := []variant{{name: "nginx sendfile", server: n, do: func() error { return downloadConcurrently(l.ctx, n.static, l.clients, l.size) }}}

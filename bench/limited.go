@@ -21,6 +21,9 @@ const limitedClients = 32
 // the store, because strace slows down the node.
 func runLimited(l *workload) error {
 	l.describe("32 clients download an image that is not cached, from a store that is limited to 100 MB/s. The store should send the image once, and nobody should wait longer than a single client.")
+	l.explainMisses("The node fetches 8 chunks ahead in 4 streams, which share the rate of the store and end together. A timeline shows that " +
+		"the node then sends these 32 MiB to all clients at once, with both cores. After the last fetch, this adds up to 1 GiB of " +
+		"sending to the time of the store.")
 	l.size /= 2
 	image := l.newImageFile(l.size)
 	g := l.startNode("", "stores.main.cache=on", "stores.main.rate_limit=100000000", "cache.disk.size=8GiB")

@@ -35,7 +35,10 @@ var listCallers = []struct{ project, roles string }{{"admin", "admin,member,read
 func runLists(l *workload) error {
 	l.describe(fmt.Sprintf("An admin, a project with many images and one with few request pages of 25 images from MariaDB, with %d filters "+
 		"and sort orders that OpenStack's services use.", len(listQueries)))
-	l.explainMisses("No index contains both the time of the last change and the name, so the database sorts all images that match the time.")
+	l.explainMisses("MariaDB reads each matching image by its id, because no index contains all columns that a list checks and sorts. For the " +
+		"slowest list, these are 3,600 images that match a time and are sorted by name. In a profile, their lookups take more than " +
+		"half of the time, and the sort 2 %. The 1,800 images with the same name, and the 1,000 shared images of the large project, " +
+		"also bring lists above the goal.")
 	dsn := testenv.MariaDB(l)
 	g := l.startNode("", "auth.mode=trusted-headers", "registry.url="+dsn)
 	g.stop()

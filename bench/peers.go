@@ -24,7 +24,9 @@ const stormClients = 5
 // caches from the other, are the comparison for two nodes.
 func runPeers(l *workload) error {
 	l.describe("Clients download an image that no node has cached, from clusters of 1, 2 and 5 nodes. The CPU time is that of all nodes.")
-	l.explainMisses("CPU time: all nodes share the processor here. Of their time, about a quarter is for the digests of the chunks, a quarter for copies between the kernel and the nodes, and a quarter for packets and switches between threads.")
+	l.explainMisses("CPU time: each node receives the image and verifies it. In a profile of 2 nodes, a quarter of the time is for the digests, " +
+		"a quarter for sending, and a sixth for reading the file. The nodes share the processor here: while both work, each needs " +
+		"about 1.4 times as long for the same digests as a single node.")
 	size := l.size / 8
 	// The first image fills the memory of the nodes: the first use of memory is slow, and depends
 	// on the machine.

@@ -11,6 +11,9 @@ import (
 func runPull(l *workload) error {
 	l.describe("glimpse pull downloads a cached image to a file, and ends when the data is on the disk. So it is compared with curl and fsync. " +
 		"The CPU time is that of the client.")
+	l.explainMisses("In a virtual machine whose host takes back free memory, the first use of a page is slow. In a profile of such a run, new " +
+		"pages of the file take 42 % of the CPU time of glimpse pull, which writes larger pieces, and 15 % of curl's. The digests " +
+		"of the chunks take 18 %; curl checks nothing.")
 	image := l.newImageFile(l.size)
 	out := filepath.Join(l.TempDir(), "out")
 

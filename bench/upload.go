@@ -20,7 +20,9 @@ func runUpload(l *workload) error {
 	l.describe("A client uploads an image, compared with the same upload to Glance. The row glimpse is the node of `make run`. An " +
 		"upload has two upper bounds: the rate at which `openssl` computes its MD5 and SHA-512 at the same time, from data in memory, " +
 		"and the best rate at which `dd` writes and syncs the image.")
-	l.explainMisses("The client, the connection and the digests of the chunks use the same cores as the two hashes.")
+	l.explainMisses("The goal needs more than two cores. In a profile, SHA-512 has 43 % of the node's CPU time and MD5 35 %. The digests of the " +
+		"chunks have 10 %, and the connection 5 %. Two cores that are never idle would reach about 0.7 of openssl's rate with this " +
+		"work, and they are idle for a sixth of the time.")
 	image := l.newImageFile(2 * l.size)
 	gib := float64(2*l.size) / (1 << 30)
 	l.rounds = min(l.rounds, 3) // a round writes five times the image
