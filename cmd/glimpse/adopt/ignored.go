@@ -10,7 +10,7 @@ import (
 
 // Texts that several entries of the tables use.
 const (
-	noWorkers     = "a Glimpse node is one process without workers. See limits in docs/keys.md"
+	noWorkers     = "a Glimpse node is one process without workers. See limits in docs/configuration.md"
 	ownLog        = "Glimpse writes its log to standard error, from where systemd or the container takes it"
 	ownCache      = "Glimpse has its own cache, see cache. When Glance is gone, you can delete the folder of its cache"
 	ownStaging    = "Glimpse keeps staged images in the default store"
@@ -73,7 +73,7 @@ var ignored = []struct{ section, options, reason string }{
 	{"service_user", "*", "only stores of the type cinder use it"},
 	{"audit_middleware_notifications", "*", "only the audit middleware uses it"},
 	{"ssl", "ciphers version", noNeed},
-	{"oslo_middleware_tracing", "*", "Glimpse has its own traces: see tracing in docs/keys.md"},
+	{"oslo_middleware_tracing", "*", "Glimpse has its own traces: see tracing in glimpse.example.yaml"},
 	{"oslo_versionedobjects", "*", noNeed},
 	{"cache", "*", ownTokenCache},
 }
