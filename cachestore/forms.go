@@ -152,7 +152,7 @@ func (s *Store) OpenForm(ctx context.Context, o chunk.Object, index, kind int) (
 	case errors.Is(err, errFormOfOtherBytes):
 		s.disk.tier.RemoveChunk(id.key, id.index)
 		s.addedForms.remove(id)
-	case ctx.Err() == nil:
+	case ctx.Err() == nil && !isNotOnDisk(err): // a form that was evicted meanwhile counts as lost
 		s.removeDamagedForm(o, id, err)
 	}
 	return f, err == nil

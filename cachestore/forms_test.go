@@ -74,18 +74,24 @@ func TestFormsAreDroppedWithTheirObject(t *testing.T) {
 	}
 }
 
-// damageForm changes a byte in the file of the form.
-func damageForm(t *testing.T, dir string, o chunk.Object, off int) {
+func formFile(t *testing.T, dir string, o chunk.Object) string {
 	t.Helper()
 	name := formsKey(o.Key).DirName()
 	files, err := filepath.Glob(filepath.Join(dir, name[:2], name, "00000001-*"))
 	if err != nil || len(files) != 1 {
 		t.Fatalf("the files of the form are %v, %v", files, err)
 	}
-	b, err := os.ReadFile(files[0])
+	return files[0]
+}
+
+// damageForm changes a byte in the file of the form.
+func damageForm(t *testing.T, dir string, o chunk.Object, off int) {
+	t.Helper()
+	file := formFile(t, dir, o)
+	b, err := os.ReadFile(file)
 	testkit.Must(t, err)
 	b[(off+len(b))%len(b)] ^= 1
-	testkit.Must(t, os.WriteFile(files[0], b, 0o600))
+	testkit.Must(t, os.WriteFile(file, b, 0o600))
 }
 
 func TestDamagedFormIsNeverOpened(t *testing.T) {
@@ -144,6 +150,16 @@ func TestEvictedFormCountsAsLostForSomeTime(t *testing.T) {
 			t.Error("the form is lost for ever")
 		}
 	})
+}
+
+// The disk tier can evict a form after OpenForm has found it in the index.
+func TestFormThatVanishesWhileItOpensCountsAsLost(t *testing.T) {
+	dir := t.TempDir()
+	s, o := storeWithForm(t, dir, []byte("form"))
+	testkit.Must(t, os.Remove(formFile(t, dir, o)))
+	if _, ok := readForm(t, s, o); ok || !s.HasLostForm(o, 0, 1) {
+		t.Errorf("opened: %t, lost: %t", ok, s.HasLostForm(o, 0, 1))
+	}
 }
 
 func TestOpenFormsCountAgainstMemoryLimit(t *testing.T) {
