@@ -67,7 +67,7 @@ func (n Node) checkStore(ctx context.Context, st origin.Store, r *Report) (works
 	if err == nil && IsWritable(st) {
 		findFullFolders(st.ID, oc, r)
 	}
-	return err == nil && own && st.Type != "rbd" && st.Type != "web", err // the fsid identifies a Ceph
+	return err == nil && own && st.Type != "rbd" && st.Type != "http", err // the fsid identifies a Ceph
 }
 
 // A store is nearly full if each of its folders has less free space than both limits.

@@ -397,6 +397,18 @@ func TestDoctorFindsNothingInSoundInstallations(t *testing.T) {
 	})
 }
 
+// A store of the type http has no objects of its own.
+func TestDoctorMissesNoTestOfWebStore(t *testing.T) {
+	t.Parallel()
+	c := newClinic(t)
+	sets := []string{inCluster, commonFolder, isShared, "stores.mirrors.type=http"}
+	a := c.start("a", sets...)
+	c.start("b", sets...)
+	if r := a.examine(); strings.Contains(fmt.Sprint(r.NotTested), "mirrors") || !strings.Contains(fmt.Sprint(r.Tested), "mirrors") {
+		t.Errorf("%+v", r)
+	}
+}
+
 func TestDoctorWritesNothingInTrialsAndReadOnlyStores(t *testing.T) {
 	t.Parallel()
 	for _, sets := range [][]string{{"trial=true"}, {"stores.main.read_only=true", "default_store="}} {
