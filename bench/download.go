@@ -42,8 +42,8 @@ func runWarm(l *workload) error {
 // and its proxy_cache.
 //
 // The node touches its cache memory for the first time here. That takes about 30 ms of CPU time for 512
-// MiB, so it would not help to touch the memory at the start. Only in a virtual machine whose host has
-// taken back the free memory, it takes up to 540 ms, once: the first round is then slower than the others.
+// MiB, so it would not help to touch the memory at the start. The host of a virtual machine may have taken back the free memory.
+// Then the first touch takes up to 540 ms, and the first round is slower than the others.
 func runCold(l *workload) error {
 	l.describe("Several clients download the same image at the same time, and it is not cached.")
 	l.explainMisses("The node computes the digest of each chunk that it fetches. nginx does not check the data.")

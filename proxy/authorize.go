@@ -46,8 +46,8 @@ func (r *request) authorize(rule string, m image.Image) error {
 	return err
 }
 
-// checkOwner returns a 403 error unless the caller may change the record of the image. As in Glance, only admins and
-// its project may, whatever the policy allows: old policy files allow changes to everybody.
+// checkOwner returns a 403 error unless the caller may change the record of the image. As in Glance, only admins and the project
+// that owns the image may change it. The policy can't allow more, because old policy files allow changes to everybody.
 func (r *request) checkOwner(m image.Image) error {
 	//mutate:true TestOnlyOwnersAndAdminsChangeImages
 	if r.isAdmin || m.OwnedBy(r.caller.ProjectID) {
@@ -157,8 +157,9 @@ func (t imageTarget) Attribute(name string) (string, bool) {
 	return v, ok
 }
 
-// projectID returns the id of a project that the image refers to. Rules see a missing one as None, also that of the
-// caller, who would then own every image without an owner. So the attribute is missing for such a caller.
+// projectID returns the id of a project that the image refers to. Policy rules see a missing id as None. A caller without a
+// project also has None, and would match every image without an owner. So for such a caller, projectID reports that the attribute
+// is missing.
 func (t imageTarget) projectID(id *string) (string, bool) {
 	if id == nil || *id == "" {
 		//mutate:replace TestCallerWithoutProjectOwnsNoImageWithoutOwner t.project != "" => true

@@ -175,7 +175,7 @@ func hasDisconnected(conn net.Conn, idle bool) bool {
 const (
 	// pipeBytes is the largest size of a pipe that Linux gives every user. Smaller pipes need more CPU time.
 	pipeBytes = 1 << 20
-	// maxPipes limits the pipes to half of what Linux gives a user without privileges.
+	// maxPipes keeps the memory of all pipes at half of Linux's limit for a user without privileges.
 	maxPipes = 32
 	// maxPipeTime is the time in which a client must read the content of a pipe. Then others get the pipe.
 	maxPipeTime = 20 * time.Millisecond

@@ -125,7 +125,7 @@ func (r *request) holdParams() (id, host string, err error) {
 	return id, host, err
 }
 
-// endHold ends the hold of a compute host. Only the user who placed it, or an admin, may.
+// endHold ends the hold of a compute host. The caller must be an admin, or the user who placed the hold.
 func endHold(r *request) error {
 	id, host, err := r.holdParams()
 	if err != nil {

@@ -182,8 +182,8 @@ func (r *request) copyHeaders(h http.Header) {
 	}
 }
 
-// headers returns a copy of the request's headers, without those of the connection, and without names with an
-// underscore: a Glance treats Transfer_Encoding as Transfer-Encoding, and takes the next request for a body.
+// headers returns a copy of the request's headers, without the headers of the connection. It also omits names with an underscore:
+// a Glance treats Transfer_Encoding as Transfer-Encoding, and takes the next request for a body.
 func (r *request) headers() http.Header {
 	h := http.Header{}
 	for name, value := range r.allHeaders {

@@ -189,9 +189,9 @@ func (r *request) checkWebPage() error {
 		"Add the name to listen.allowed_hosts, or the page to cors.allowed_origin.")
 }
 
-// hasPassedProxy reports whether the request of a browser has come through a proxy. A page can set X-Forwarded-For, so only
-// what a page can't change counts. Proxies add Via, write Host in lower case (HAProxy), use HTTP/1.0 (nginx), or drop
-// the browser's Connection: keep-alive. The browser's own proxy on this machine can drop it too, but names the port of the node.
+// hasPassedProxy reports whether the request of a browser has come through a proxy. A page can set X-Forwarded-For, so only signs
+// that a page can't forge count. Proxies add Via, write Host in lower case (HAProxy), use HTTP/1.0 (nginx), or drop the browser's
+// Connection: keep-alive. The browser's own proxy on this machine can drop it too, but names the port of the node.
 func (r *request) hasPassedProxy() bool {
 	h := &r.http.Request.Header
 	if r.header("Via") != "" || !h.IsHTTP11() {

@@ -65,7 +65,8 @@ type ImageChanges struct {
 	AfterLocation int64
 }
 
-// Keeping stores what the rules of stores need. Each change of a record also applies the rules, in its transaction.
+// Keeping is the part of the registry for the rules that say which images each store must keep. Each change of a record also
+// applies the rules, in its transaction.
 type Keeping interface {
 	// RuleRecords returns the rules of all nodes, ordered by store and node.
 	RuleRecords(ctx context.Context) ([]RuleRecord, error)

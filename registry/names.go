@@ -8,8 +8,8 @@ import (
 )
 
 // PublicName is the location that a Glance would use for the object of an upload: its name is the id of the image.
-// Until the upload is complete, its Locator stays the private one, because nodes of earlier versions delete whatever
-// has that name.
+// Until the upload is complete, Upload.Locator keeps the private name. Nodes of earlier versions clean up a failed upload by
+// deleting the object at Upload.Locator, without further checks.
 type PublicName struct {
 	URL image.Secret // "": none
 	// Identity distinguishes the object of the upload from other objects with this name. "": there is no data yet.
@@ -52,10 +52,10 @@ type PublicNames interface {
 	// LoadUpload returns an upload, and the name under which it may have data besides its Locator. The error is Gone if
 	// there is no such upload.
 	LoadUpload(ctx context.Context, token string) (Upload, PublicName, error)
-	// NameUse describes the name of the location at, whose metadata names its store. The image may be missing.
+	// NameUse describes the use of the object name in at. The metadata of at names the store. The image may be missing.
 	NameUse(ctx context.Context, imageID string, at image.Location) (NameUse, error)
-	// DropLostLocation removes the location lost, whose object the store lacks, so that its name is free. Nothing is deleted,
-	// because the caller may have reached the wrong server. The error is Conflict unless the image keeps the location good.
+	// DropLostLocation removes the location lost, which has no object in the store. That frees the name of the object. Nothing is
+	// deleted, because the caller may have reached the wrong server. The error is Conflict unless the image keeps the location good.
 	DropLostLocation(ctx context.Context, imageID string, lost, good image.Location) error
 	// MayHaveData reports whether an upload of the image is not clean.
 	MayHaveData(ctx context.Context, imageID string) (bool, error)

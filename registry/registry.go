@@ -168,7 +168,7 @@ type Uploads interface {
 	// So the reaper removes data of a Glance if a node fails while it deletes the image.
 	AdoptObject(ctx context.Context, imageID, store, node string, at image.Secret) error
 	// UploadsToClean returns at most n uploads, the oldest first: expired ones, failed ones that are not clean, and
-	// those of deleted images. It omits ended ones whose data the node can't delete. A node may need
+	// those of deleted images. It omits an ended upload if the node can't delete its data. A node may need
 	// many calls to find an image that another program has deleted.
 	UploadsToClean(ctx context.Context, n int, within StoreAccess) ([]Upload, error)
 	// ReapUpload ends an expired upload, and queues its image again. It permits to delete the object only for a

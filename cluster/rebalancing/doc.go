@@ -22,9 +22,8 @@
 //
 //   - One minute after the nodes have noticed that a node joined, failed or drains, each owner has
 //     the chunks of its extents that another node of its zone has, and popular extents have their
-//     second copy. This holds if the nodes reach each other in the last half of that minute, and if
-//     the network and the limits of the services let the data pass in a few seconds. Otherwise it
-//     takes as much longer.
+//     second copy. The nodes must reach each other in the last half of that minute. If the network or the limits of the services
+//     need more than a few seconds for the data, add that time.
 //   - The origin is never read, because only resident chunks are copied.
 //   - A pass of the Rebalancer is complete only if every node answered, its zone agreed about the owners,
 //     and the placement did not change. So a node does not become ready without its extents because

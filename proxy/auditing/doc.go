@@ -5,8 +5,9 @@
 // time, which claims it in the registry. Each chunk is compared with the manifest. Without one, the whole data is compared with
 // the hash in the image's record, and gets a manifest. Images without any hash go to the queue of package hashing.
 //
-// A wrong chunk is read a second time. If it is wrong again, the node writes a new object with the correct data: the good
-// chunks of the object itself, and the others from other locations or from the caches of the nodes. It replaces the damaged one.
+// A wrong chunk is read a second time. If it is wrong again, the node writes a new object with the correct data. The good chunks
+// come from the damaged object, and the others from other locations or from the caches of the nodes. The new object replaces the
+// damaged one.
 //
 // An object is damaged only if its store has the version that the registry knows, with wrong data. An object that is missing,
 // or is another version, is lost for this node, which may have reached the wrong server. It then stores a correct copy as an

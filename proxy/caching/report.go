@@ -47,7 +47,7 @@ func (s *Service) report(ctx context.Context) (registry.Report, error) {
 	}
 	purge := requested || time.Since(s.reports.lastPurge) > purgeInterval
 	var objects []registry.CachedObject
-	// An idle node does not look at its cache, whose size would decide the CPU time.
+	// An idle node does not list its cache, because the CPU time for the list grows with the cache.
 	changed := s.listDue.Swap(false) || r.Last != s.reports.removals || s.cfg.Cache.Changes() != s.reports.cacheChanges
 	if changed || purge || share != s.reports.isShared {
 		if objects, err = s.updateList(ctx, share); err != nil {

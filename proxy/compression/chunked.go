@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// maxHTTPChunk also limits how much of a form urllib3 reads at once, whatever its caller asks for.
+	// maxHTTPChunk also limits how many compressed bytes urllib3 reads at once, even if the Python program asks for more.
 	maxHTTPChunk = 64 << 10
 	// chunkHeaderBytes is the length of the longest line before an HTTP chunk.
 	chunkHeaderBytes = len("10000\r\n")

@@ -16,7 +16,7 @@ const (
 	costLife = time.Minute
 )
 
-// Delivery is what a connection has done since its start.
+// Delivery contains the kernel's counters of a connection, since its start.
 type Delivery struct {
 	Bytes int64 // that the client has acknowledged
 	// Busy is the time in which the connection had unacknowledged bytes. The kernel counts it in ticks of up to 10 ms.

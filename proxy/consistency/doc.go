@@ -7,9 +7,9 @@
 // needs little memory and few requests, also for millions of images.
 //
 // Guarantees:
-//   - The Checker changes nothing, unless DeleteUnused is set. Then the reaper deletes the unused objects, after it has checked
-//     again that no image uses them, and only those whose key has a token of an upload in the database. A Glance or another
-//     cluster may have written the others, also for images with the same ids.
+//   - The Checker changes nothing, unless DeleteUnused is set. Then the reaper checks again that no image uses the objects. It
+//     deletes an object only if the key contains the token of an upload in the database. A Glance or another cluster may have
+//     written the others, also for images with the same ids.
 //   - An unknown object with the id of an image as its name is only a warning, because many clouds have such leftovers of a
 //     Glance. After a restore it is a problem: it may be the data of an image that the backup lacks.
 //   - Files of other programs are never reported, and neither are objects that a Glance may be writing.

@@ -52,7 +52,8 @@ func (r *run) noteName(store, imageID string) {
 	r.names[objectID{store, imageID}] = ""
 }
 
-// checkNames reports the noted images whose name has other data, or has lost its data.
+// checkNames checks the images in r.names. It reports an image if the object with the image's id as its name has other data, or
+// is missing.
 func (r *run) checkNames(ctx context.Context) error {
 	ids := slices.Collect(maps.Keys(r.names))
 	found := make([]NameProblem, len(ids))

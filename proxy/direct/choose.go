@@ -27,7 +27,7 @@ const (
 	silenceTime = 5 * time.Second
 )
 
-// nodeState is what this node knows about a target beyond its offers. Service.mu guards it.
+// nodeState records how often this node has chosen a target, and whether the target was silent. Service.mu guards it.
 type nodeState struct {
 	// A storm asks for many offers at once, and all would choose the same node. So a choice counts as load until the
 	// node has confirmed it.

@@ -59,7 +59,7 @@ func (c *call) write(ctx context.Context, st origin.Store, q message) error {
 		return nil
 	}
 	//mutate:delete TestLostConnectionLeavesNoData
-	defer func() { _ = out.Cancel() }() // the reaper removes what stays
+	defer func() { _ = out.Cancel() }() // if Cancel fails, the reaper removes the data
 	u := &upload{registry: c.cfg.Registry, Upload: up, out: out}
 	a := message{Op: opCreate}
 	if a.At, err = toPlace(out.Locator().AsOwn()); err == nil {

@@ -26,7 +26,7 @@ const (
 )
 
 var (
-	// errOtherWish ends a copy whose request has ended, or has just arrived.
+	// errOtherWish ends a copy because its job has changed: for example, a user's request for the copy has ended or begun.
 	errOtherWish = image.Errorf(image.Conflict, "The requests for the copy have changed.")
 	errUnwanted  = errors.New("no rule wants the copy")
 )
@@ -76,7 +76,7 @@ func (s *Service) claimCopy(ctx context.Context, due registry.CopyJob) (run *cop
 	return run, nil
 }
 
-// dropOrphan removes a job whose image is deleted, or whose tasks another program has ended.
+// dropOrphan removes a copy job if the image is deleted, or if another program has ended the tasks that requested the copy.
 func dropOrphan(x *registry.Imports, c *registry.CopyJob) (dropped bool) {
 	if x.Image != nil && (c.State == registry.CopyByRule || isWanted(x, c.Store)) {
 		return false

@@ -158,8 +158,8 @@ func (e *ending) finishImage(x *registry.Imports) error {
 	return nil
 }
 
-// revertImage removes what only this import has added. Clients wait until each store is in one of two lists. So if the
-// task itself has failed, all stores that still miss the image count as failed.
+// revertImage removes the locations that only this import has added. Clients wait until each store is listed as done or as
+// failed. So if the task itself has failed, all stores that still miss the image count as failed.
 func (e *ending) revertImage(x *registry.Imports) error {
 	m, p := x.Image, e.p
 	if !p.mustSucceed || !slices.ContainsFunc(p.stores, func(store string) bool { return isListed(*m, failedProperty, store) }) {

@@ -15,7 +15,7 @@ import (
 // probeTimeout limits the question whether a store answers.
 const probeTimeout = 5 * time.Second
 
-// standIns has what this node knows about the stores of other zones for which jobs wait.
+// standIns records since when the stores of other zones have answered this node. It covers the stores for which copy jobs wait.
 type standIns struct {
 	sync.Mutex
 	stores map[string]standIn

@@ -32,7 +32,7 @@ func newFixture(t *testing.T) fixture {
 
 var golden = map[string]StoreRules{"site": {Rules: []image.Rule{{Tag: "golden"}}, Zone: "west"}}
 
-// node starts a node whose changes apply the rules.
+// node starts a node that applies the rules at each change of an image.
 func (f fixture) node(id, zone string, rules map[string]StoreRules) *Service {
 	f.t.Helper()
 	stores, err := origin.NewStores([]origin.Store{{ID: "main"}, {ID: "site"}}, "main", false)

@@ -28,7 +28,7 @@ type Grant struct {
 	// The maker of the link.
 	Project string `json:"p,omitempty"`
 	User    string `json:"u,omitempty"`
-	Admin   bool   `json:"a,omitempty"` // true: the project could not see the image, and the maker was an admin
+	Admin   bool   `json:"a,omitempty"` // true: an admin made the link for an image that is invisible to Project
 }
 
 // purpose begins each signed text.

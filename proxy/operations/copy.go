@@ -234,8 +234,8 @@ func (s *Service) IsReplaceable(m image.Image, l image.Location) bool {
 }
 
 // StoreAgain writes the correct data of the location l to a new object in the same store, and reads it again. Then one
-// transaction adds the new location. With replace, it also removes l, whose damaged object the reaper removes days later.
-// fill writes the data, and returns an error unless all of it is correct. After an error, the record is unchanged, and the
+// transaction adds the new location. With replace, the transaction also removes l. The reaper deletes the damaged object days
+// later. fill writes the data, and returns an error unless all of it is correct. After an error, the record is unchanged, and the
 // written data is removed at once or by the reaper.
 func (s *Service) StoreAgain(ctx context.Context, m image.Image, l image.Location, t origin.Audited, replace bool, fill func(context.Context, io.Writer) error) error {
 	return s.storeAgain(ctx, m, l, t, replacement{removesOld: replace}, fill)

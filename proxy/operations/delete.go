@@ -190,7 +190,8 @@ func (s *Service) DeleteForeign(ctx context.Context, up registry.Upload) error {
 	return nil
 }
 
-// CheckMayDelete returns an error if this node must not make other services delete what belongs to an image.
+// CheckMayDelete returns an error if this node must not ask other services to delete an image's key or staged data. Such a node
+// may run on a copy of the database.
 func (s *Service) CheckMayDelete(ctx context.Context) error { return s.cfg.Registry.CheckMember(ctx) }
 
 // remove deletes an object. A missing object is not an error.

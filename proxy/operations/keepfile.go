@@ -12,7 +12,7 @@ import (
 	"glimpse/registry/image"
 )
 
-// Whatever works without the option store_as: raw also works with it. If a disk can't be stored raw, the image gets its qcow2
+// The option store_as: raw must not make an upload or a copy fail. If a disk can't be stored raw, the image gets its qcow2
 // file, and a property with the reason.
 
 // isObstacle reports whether the file of an image can still be stored after this error of its raw disk.

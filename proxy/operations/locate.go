@@ -32,9 +32,9 @@ var errOwnObject = errors.New("the location names an object of the store, which 
 // invalidLocation hides the cause. Otherwise users could explore the network by adding locations.
 func invalidLocation(err error) error { return image.Wrap(image.Invalid, err, "Invalid location") }
 
-// Locate finds the store for a URL: its owner, else the one in the metadata, else one whose type supports the scheme.
-// It sends no request. It refuses schemes that are not open to callers, because they could give access to files or
-// credentials of this node.
+// Locate finds the store for a URL. It prefers the store that contains the object, then the store that the metadata names, and
+// then any store that supports the scheme. It sends no request. It refuses schemes that are not open to callers, because they
+// could give access to files or credentials of this node.
 func (s *Service) Locate(url string, metadata map[string]string) (NewLocation, error) {
 	scheme, _, ok := strings.Cut(url, "://")
 	scheme = strings.ToLower(scheme)

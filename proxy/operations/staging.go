@@ -104,8 +104,8 @@ func StagedHasHash(up registry.StagedUpload, h image.FileHash) bool {
 }
 
 // CheckStaged checks staged data for an image with both formats, without reading it. It
-// returns the virtual size. final is false if the data must be read: to verify a signature that was not
-// verified when the data was staged, or because one of the stores keeps the raw disk in it.
+// returns the virtual size. final is false if the data must be read. That is necessary if the staging has not verified the
+// signature, or if one of the stores converts the data to a raw disk.
 func (s *Service) CheckStaged(m image.Image, up registry.StagedUpload, stores []string) (virtual *int64, final bool, err error) {
 	var f findings
 	if err := json.Unmarshal(up.Checks, &f); err != nil {

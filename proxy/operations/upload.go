@@ -166,7 +166,7 @@ type stored struct {
 	received
 }
 
-// content returns what the registry knows about the data.
+// content returns the hash, the size and the cache key of the data, for the registry.
 func (o stored) content() registry.VerifiedContent {
 	algo, hash, _ := o.key.Hash()
 	return registry.VerifiedContent{Algo: algo, Hash: hash, Size: o.size, Key: string(o.key)}

@@ -99,7 +99,7 @@ type statCalls struct {
 	singleflight.Group
 	ctx     context.Context
 	cancel  context.CancelFunc
-	running sync.WaitGroup // callers, and calls whose callers have left
+	running sync.WaitGroup // counts the callers, and the calls that continue after their callers have left
 
 	mu     sync.Mutex
 	closed bool

@@ -37,8 +37,8 @@ type Engine struct {
 type Config struct {
 	Overrides map[string]string // rules that replace defaults, and helpers for other rules
 
-	// OldDefaults selects the permissions of Glance before 2023.1: what either the old or the
-	// new default rule allows is allowed. In Glance, enforce_new_defaults is false.
+	// OldDefaults selects the permissions of Glance before 2023.1: an action is allowed if the old or the new default rule allows
+	// it. In Glance, enforce_new_defaults is false.
 	OldDefaults bool
 	// AnyScope accepts tokens for a domain or the whole system. In Glance, enforce_scope is false.
 	AnyScope bool

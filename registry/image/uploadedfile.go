@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The properties of an image whose store keeps the raw disk in the uploaded qcow2 file instead of the file.
+// These properties describe the uploaded qcow2 file, if the store keeps the raw disk instead of this file.
 const (
 	UploadedSizeProperty     = "os_glance_uploaded_size"
 	UploadedChecksumProperty = "os_glance_uploaded_checksum"

@@ -134,8 +134,8 @@ func backUpTable(ctx context.Context, tx *sql.Tx, name string, out *backupWriter
 	return n, rows.Err()
 }
 
-// A backup has one JSON object per line, compressed with zstd: the header, for each table a line with its name and
-// columns and a line per row, and the SHA-256 of all lines before.
+// A backup has one JSON object per line, compressed with zstd. The first line is the header. Each table has a line with its name
+// and columns, and then a line per row. The last line has the SHA-256 of all lines before.
 
 const (
 	backupFormat = 1

@@ -55,8 +55,8 @@ func (w *writer) addCacheJobs(imageID string, wait time.Duration, zones ...strin
 // warmDelay lets a node end an upload first. Its cache then has the data, and no store is read.
 const warmDelay = 2 * time.Second
 
-// recordChange stores what follows from a change of an image, in the transaction of the change:
-// its events, and a job for each zone and each store that must now have the image.
+// recordChange runs in the transaction that changes an image. It stores the events of the change, and a job for each zone and
+// each store that must now have the image.
 func (w *writer) recordChange(before, after image.Image) {
 	c := w.db.config
 	warmZones := func(m image.Image) []string {

@@ -51,7 +51,7 @@ func (db *DB) RestoreImage(ctx context.Context, id string) (image.Image, error) 
 		if len(old.Locations) == 0 {
 			return image.Image{}, image.Errorf(image.Conflict, "Image %s has no data any more.", id)
 		}
-		// What users had removed earlier stays removed.
+		// Properties, tags and members that users had removed before the deletion stay removed.
 		for _, table := range []string{"image_properties", "image_tags", "image_members"} {
 			w.exec("UPDATE "+table+" SET deleted = 0, deleted_at = NULL, updated_at = ? WHERE image_id = ? AND deleted = 1"+
 				" AND deleted_at >= (SELECT i.deleted_at FROM images i WHERE i.id = ?)", w.timeText(), old.ID, old.ID)

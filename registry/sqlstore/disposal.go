@@ -228,7 +228,8 @@ func (w *writer) isLongAbsent(k keptObject) bool {
 	return false
 }
 
-// notWaiting omits uploads u of images i whose objects must stay for now anyway.
+// notWaiting returns an SQL condition on the upload u and its image i. The condition omits an upload while its object must be
+// kept.
 func (db *DB) notWaiting() string {
 	before := func(age time.Duration) string {
 		return fmt.Sprintf("%s - %d", db.dialect.currentTime(), age.Microseconds())

@@ -115,7 +115,7 @@ func (mysqlDialect) glanceSchema() string { return mysqlGlance }
 func (mysqlDialect) lockSchema(ctx context.Context, db *sql.DB, _ address) (func() error, error) {
 	isLocked := false
 	l, err := lock.NewMySQLTableLocker(
-		// A dump can lock all tables. The caller then says what it waits for. A read-only server is an error at once.
+		// A dump can lock all tables. The caller then reports the wait. A read-only server is an error at once.
 		lock.WithTableRetryPolicy(func(err error) bool {
 			return isLocked || !isLockTimeout(err) && mysqlDialect{}.classifyError(err) != readOnly
 		}),

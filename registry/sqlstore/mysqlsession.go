@@ -27,7 +27,7 @@ type driverConn interface {
 // other servers. Otherwise a node could read the old record after a write was announced.
 type sessionConnector struct {
 	driver.Connector
-	monitor *serverMonitor // learns what the sessions find out; may be nil
+	monitor *serverMonitor // sessions report to it whether the server accepts writes and is in a group; may be nil
 }
 
 func (c sessionConnector) Connect(ctx context.Context) (driver.Conn, error) {

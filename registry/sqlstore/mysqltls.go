@@ -74,8 +74,8 @@ func (c *optionalTLS) connectWithTLS(ctx context.Context) (conn driver.Conn, beg
 	return conn, hello.began, err
 }
 
-// helloConn notices the start of a handshake of TLS, and limits the wait for the answer. Some proxies pass the server's offer on,
-// and then drop what they don't understand.
+// helloConn notices the start of a handshake of TLS, and limits the wait for the answer. Some proxies forward the server's offer
+// of TLS, but then drop the packets of the handshake.
 type helloConn struct {
 	net.Conn
 	writes       int

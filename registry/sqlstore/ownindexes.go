@@ -21,7 +21,7 @@ var ownIndexes = []index{
 // indexerLease is the name of a lease that gives one node the next attempt.
 const indexerLease = "indexer"
 
-// findMissingOwnIndexes leaves out those whose tables are missing too.
+// findMissingOwnIndexes returns the missing indexes among ownIndexes, but not the indexes of missing tables.
 func (db *DB) findMissingOwnIndexes(ctx context.Context, q querier) ([]index, error) {
 	missing, err := db.findMissingIndexes(ctx, q, ownIndexes)
 	if err != nil || len(missing) == 0 {

@@ -188,7 +188,8 @@ func (db *DB) purgeQuotas(ctx context.Context) (purged int, err error) {
 var errOwned = errors.New("a row is in use again")
 
 // removeLeftovers removes these rows, or none if a key has a new owner, such as a second image with the same content.
-// It locks the owners last. Who adds one also writes the removed row, so one transaction waits for the other.
+// It locks the owners last. A transaction that adds an owner also writes the leftover row, so one transaction waits for the
+// other.
 func (db *DB) removeLeftovers(ctx context.Context, l leftover, keys []string) (removed int64, err error) {
 	args := appendStrings(nil, keys)
 	where := ""
@@ -212,7 +213,8 @@ func (db *DB) removeLeftovers(ctx context.Context, l leftover, keys []string) (r
 	return removed, err
 }
 
-// deleteLocationData removes the facts about a purged location whose id a new one has.
+// deleteLocationData removes Glimpse's rows for a location id. A new location can get the id of a purged one, and must not
+// inherit these rows.
 func (w *writer) deleteLocationData(id int64) {
 	for _, l := range leftovers {
 		if l.owner == ofLocations {

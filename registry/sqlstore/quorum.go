@@ -15,7 +15,7 @@ import (
 // errNoQuorum names two causes, because a node can't tell a missing quorum from a long backlog.
 var errNoQuorum = errors.New("the database server has no quorum in its replication group or Galera cluster, or lags behind the other servers")
 
-// errGroupSilent is errNoQuorum for a server whose statements wait.
+// errGroupSilent is both errNoQuorum and errServerSilent: the server has no quorum, and keeps statements waiting.
 var errGroupSilent error = groupSilence{}
 
 type groupSilence struct{}

@@ -150,7 +150,7 @@ func (db *DB) describeOldestTransaction(ctx context.Context) string {
 	return fmt.Sprintf("The oldest transaction belongs to connection %s of %s from %s", c[0].String, c[1].String, c[2].String)
 }
 
-// ReportWaitsTo lets a command say what it waits for. Without this call, the text goes to the log.
+// ReportWaitsTo sends the messages about waits for locks to w. Without this call, the text goes to the log.
 // No other goroutine may use db during the call.
 func (db *DB) ReportWaitsTo(w io.Writer) { db.waits = w }
 

@@ -27,7 +27,7 @@ const (
 	// silentTicks is how long a server may send nothing during a query: 3 s. Ticks don't count while this process is
 	// suspended, for example with its virtual machine.
 	silentTicks = 12
-	// slowTicks limits a probe whose connection hangs while others work. The next one opens a new connection.
+	// slowTicks ends a probe that hangs while other connections work. The next probe opens a new connection.
 	slowTicks = 4 * silentTicks
 )
 

@@ -85,8 +85,8 @@ func (db *DB) runStatement(ctx context.Context, op, query string, args ...any) (
 	return n, nil
 }
 
-// writer writes in a transaction. After an error of the database, also in readRows, it rolls back, so that later
-// statements have no effect, and the transaction returns this error, whatever its function returns. So code checks only
+// writer writes in a transaction. After an error of the database, also in readRows, it rolls back, so that later statements have
+// no effect. The transaction then returns this error instead of the result of its function. So code must check for errors only
 // before it passes a result on.
 type writer struct {
 	*sql.Tx

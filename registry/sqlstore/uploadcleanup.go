@@ -51,7 +51,7 @@ func (w *writer) requeueImage(a lockedUpload, old *record) error {
 	return err
 }
 
-// requeueAbandoned queues an image whose staging a node of an earlier version has ended. Such a node does not know
+// requeueAbandoned sets an image to queued after a node of an earlier version has ended its staging. Such a node does not know
 // the table glimpse_staged, so the row is still there.
 func (w *writer) requeueAbandoned(a lockedUpload, old *record) error {
 	if w.exec("DELETE FROM glimpse_staged WHERE token = ?", a.Token) == 0 {

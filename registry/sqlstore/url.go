@@ -167,7 +167,7 @@ func parseTLS(args url.Values) (_ *tls.Config, disabled bool, _ error) {
 	if disabled || ca == "" && cert == "" && key == "" && !chainGiven && !identityGiven && !hostname {
 		return nil, disabled, nil
 	}
-	// The result replaces the settings of the driver, whose tls=true asks for all checks.
+	// The result replaces the TLS settings of the driver. As in the driver, tls=true asks for all checks.
 	driver, _ := mysql.ParseDSN("/?tls=" + url.QueryEscape(cmp.Or(args.Get("tls"), "false"))) // driverArgs reports errors
 	verify := ca != "" || driver != nil && driver.TLSConfig == "true"
 	if !chainGiven {

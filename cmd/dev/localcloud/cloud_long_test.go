@@ -30,8 +30,8 @@ func TestMain(m *testing.M) {
 const (
 	// stepLimit ends a step that would wait for ever.
 	stepLimit = 5 * time.Minute
-	// Each step may need this in addition to what was measured. Nova and the mount also work in the background, clients
-	// ask again while they wait, and Nova downloads an image again if it has removed it as unused, after a minute.
+	// Each step may exceed its measured requests and bytes by these amounts. Nova and the mount also work in the background, and
+	// clients ask again while they wait. Nova also downloads an image again if it has removed it as unused, after a minute.
 	moreRequests  = 15
 	moreMebibytes = 13
 )
@@ -266,7 +266,7 @@ func (u *user) upload(name, file, more string) {
 	u.openstack("image create --container-format bare --file %s %s %s", filepath.Join(u.c.dir, file), more, name)
 }
 
-// use does what users and operators do.
+// use runs the usual commands of users and operators against the cloud.
 func (u *user) use() {
 	n := names()
 	u.step("upload an image", 3, 10, func() { u.upload(n("guest"), guestFile, "--disk-format qcow2 --public") })

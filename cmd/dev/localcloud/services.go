@@ -55,7 +55,7 @@ func startServices(ctx context.Context, dir string, out io.Writer) error {
 	return nil
 }
 
-// step runs a part of the start, and prints what it has reached.
+// step runs fn, unless an earlier step has failed. After a success, step prints the text reached.
 func (s *services) step(reached string, fn func() error) {
 	if s.failure != nil {
 		return

@@ -11,8 +11,8 @@
 // For a test in another package, its folder precedes the name: proxy/operations.TestName. The
 // name can have subtests, as for go test -run.
 //
-// With -since, the command tries only the files that differ from a commit, beginning with the latest change. So each commit has
-// one order, and a time limit leaves out what earlier runs have tried.
+// With -since, the command tries only the files that differ from a commit, beginning with the latest change. So the order is
+// fixed for each commit, and a time limit skips the oldest changes, which earlier runs have tried.
 package main
 
 import (

@@ -215,7 +215,8 @@ func (c *Config) validateCluster(bad func(key, format string, args ...any)) {
 	}
 }
 
-// validateNames rejects what other nodes take for a damaged description, so that they would never see this node.
+// validateNames rejects a name or zone with control characters or invalid UTF-8. Other nodes would take the description of this
+// node for damaged, and ignore the node.
 func (c *Config) validateNames(bad func(key, format string, args ...any)) {
 	for _, n := range [][2]string{{"node.name", c.Node.Name}, {"node.zone", c.Node.Zone}} {
 		if !utf8.ValidString(n[1]) || strings.ContainsFunc(n[1], func(r rune) bool { return r < ' ' || r == 0x7f }) {

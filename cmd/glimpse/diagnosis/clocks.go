@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// maxClockOffset is far above what NTP leaves, and below the lifetime of links and leases of uploads.
+// maxClockOffset is far above the error of a clock with NTP, and below the lifetime of links and leases of uploads.
 const maxClockOffset = 10 * time.Second
 
 // clockOffset returns how far a clock is certainly ahead of this node's. The clock showed at between sent and received.

@@ -20,7 +20,8 @@ var remedies = map[string]string{
 	"links.swift_keys":              "set Ironic's key on all nodes, and reload the nodes",
 }
 
-// agrees reports whether two nodes with these settings behave alike. During a rotation, each node accepts what the other signs.
+// agrees reports whether two nodes with these settings behave alike. While keys are rotated, two nodes agree if each accepts the
+// signing key of the other.
 func (s Setting) agrees(o Setting) bool {
 	switch {
 	case len(s.Accepts) == 0 || len(o.Accepts) == 0:

@@ -37,7 +37,7 @@ var (
 	}
 )
 
-// Setup contains what is in force on a node.
+// Setup contains the configuration, the policy and the schema that a node uses now.
 type Setup struct {
 	Config config.Config
 	Policy *policy.Engine

@@ -11,7 +11,7 @@ import (
 	"glimpse/registry/periodic"
 )
 
-// Health is what the health checks of a node know. Its problems contain no addresses.
+// Health is the result of the health checks of a node. Its problems contain no addresses.
 type Health struct {
 	OutOfService    string    // Glance's text for the reason; "": the node is in service
 	Registry        string    // its name in sentences; "": the database
@@ -68,7 +68,7 @@ func (h Health) Problems() (all []Problem) {
 	return all
 }
 
-// State is what the parts of a node know about themselves.
+// State is the condition of one node, as its components report it.
 type State struct {
 	Health
 	// The database of a node in front of another Image service is a file of the node, and not its registry.

@@ -7,8 +7,8 @@
 // Parts.CheckGlance (glimpse adopt) and CheckStore (glimpse store check) also serve their own commands.
 //
 // Guarantees:
-//   - Run returns in time, whatever hangs. A check that hangs is a finding, and hides no other check.
-//   - What can't be tested is no finding.
+//   - Run returns in time, also if a check hangs. A check that hangs is a finding, and hides no other check.
+//   - A check that can't run is listed as not tested, and is no finding.
 //   - All texts pass secret.Redact.
 //   - No probe confirms or withdraws a target of direct downloads.
 package doctor

@@ -21,7 +21,7 @@ type diskRoom struct {
 type diskMeasurement struct {
 	memory, size int64 // as configured
 	possible     int64 // for the cache, if no other files were in the file system
-	available    int64 // for the cache now, including what it uses
+	available    int64 // bytes that the cache can have now, including the bytes that it already uses
 }
 
 // next returns the room after a measurement. Each change moves data between the nodes, so small changes are ignored, and

@@ -166,8 +166,8 @@ func checkUpstream(ctx context.Context, c config.Config, log *slog.Logger) error
 	return errors.Join(err, n.close(ctx))
 }
 
-// connectStores runs the test of "glimpse store check" on each store, except on file stores before the first start of a
-// node: the database does not know their folders yet, and checkMachine checks them.
+// connectStores runs the test of "glimpse store check" on each store. Before the first start of a node, it skips file stores: the
+// database does not know their folders yet, and checkMachine checks them.
 func connectStores(ctx context.Context, c config.Config, db *sqlstore.DB, log *slog.Logger, tests *doctor.ServiceTests) (err error) {
 	n := newCheckNode(c, log)
 	n.db = db

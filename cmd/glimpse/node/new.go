@@ -144,7 +144,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	return nil
 }
 
-// openOperatorAPI opens the operator API, and what it reports: the periodic services and the status of the node.
+// openOperatorAPI opens the operator API and the sources of its reports: the periodic services and the status of the node.
 func (n *Node) openOperatorAPI(ctx context.Context) (err error) {
 	c := n.config
 	n.runner = periodic.New(periodic.Config{Leases: n.db, Node: cmp.Or(nodeName(c), n.id), Log: n.log, Limits: serviceLimits(c), ClientBytes: n.clientBytes})

@@ -55,7 +55,7 @@ func (p *problems) watchDamage(ctx context.Context) {
 	}
 }
 
-// state returns whether the node serves requests, and what its parts know.
+// state returns whether the node serves requests, and the condition of its components.
 func (p *problems) state() (ready bool, s diagnosis.State) {
 	n := p.node
 	ready, s.Health = n.health.check()

@@ -31,7 +31,7 @@ type StoreAdmin struct {
 	node   *Node
 }
 
-// Use is what a command does with the database.
+// Use says whether a command only reads the database, or also writes.
 type Use int
 
 const (
@@ -119,7 +119,7 @@ func (n *Node) newStoreAdmin(stores []origin.Store) (*StoreAdmin, error) {
 // Close closes the stores and the database.
 func (a *StoreAdmin) Close(ctx context.Context) error { return a.node.close(ctx) }
 
-// CleanUploads removes the data of failed uploads. An error names the last one whose data stays.
+// CleanUploads removes the data of failed uploads. The error names the last upload that could not be cleaned.
 func CleanUploads(ctx context.Context, c config.Config) error {
 	a, err := OpenStores(ctx, c, Writing, slog.New(slog.DiscardHandler))
 	if err != nil {

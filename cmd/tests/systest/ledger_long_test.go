@@ -223,8 +223,8 @@ func (l *ledger) compareData(server string, v *trackedImage) error {
 	return fmt.Errorf("image %s on %s: %d, %d bytes of %d: %.200s", v.id, server, code, len(b), len(v.data), b)
 }
 
-// deleteUnsure ends all doubts: it deletes the images whose state no answer has told. If they are
-// active, their data must be complete.
+// deleteUnsure deletes the queued images, and the images with an unknown state after an unclear answer. If such an image is
+// active, its data must be complete.
 func (l *ledger) deleteUnsure() {
 	l.t.Helper()
 	for _, v := range l.images {

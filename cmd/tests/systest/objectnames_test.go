@@ -203,7 +203,8 @@ func (o storeOperator) checkLog(id, text string) {
 	}
 }
 
-// checkReplacedName follows an image whose name has data that the database has replaced. Only the time frees the name.
+// checkReplacedName tests an image that has a new object, while the replaced object still has the image's id as its name. The
+// name is free only after the reaper has deleted the replaced object.
 func (o storeOperator) checkReplacedName(id, data string) {
 	o.t.Helper()
 	former, wait := o.read(id), "wait until the reaper has deleted that object, at 20"

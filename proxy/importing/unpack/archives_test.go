@@ -283,7 +283,7 @@ func xzHeader(filters string, size byte) string {
 	return "\xfd7zXZ\x00" + flags + little(crc32.ChecksumIEEE([]byte(flags))) + block + little(crc32.ChecksumIEEE([]byte(block)))
 }
 
-// Whatever a stream gives, a local file gives too. All errors are meant for users.
+// If a stream can be unpacked, a local file with the same bytes gives the same disk. All errors are meant for users.
 func FuzzOpen(f *testing.F) {
 	for _, archive := range archives(f, compressible(1000)) {
 		f.Add(archive)

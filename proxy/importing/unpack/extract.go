@@ -46,7 +46,8 @@ func extractOnce(r io.Reader, o Options, depth int, chosen map[int]int, save fun
 	return save(disk)
 }
 
-// contextReader ends with its context. Members that are skipped never reach the caller, who could not stop them.
+// contextReader fails when its context ends. Without it, the caller could not interrupt Extract while Extract skips a large
+// member of an archive.
 type contextReader struct {
 	ctx  context.Context
 	from io.Reader

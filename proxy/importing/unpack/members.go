@@ -43,7 +43,7 @@ func (t tarReader) next() (string, int64, error) {
 	return h.Name, h.Size, nil
 }
 
-// role is what a member is for.
+// role is the purpose of a file in an archive.
 type role int
 
 const (

@@ -154,7 +154,7 @@ func Decompress(r io.Reader, o Options) (Disk, error) {
 // maxRecording is more than any compression needs for HeadSize bytes. bzip2 needs a block of 900 kB.
 const maxRecording = 2 << 20
 
-// recorder keeps what it has read.
+// recorder keeps a copy of the bytes that it has read, up to maxRecording.
 type recorder struct {
 	from      io.Reader
 	kept      []byte

@@ -25,7 +25,7 @@ const (
 	maxSample = 16
 )
 
-// describeText says what a file is if it is a text that servers send instead of a disk. Other texts count only if a disk was
+// describeText describes a text that servers send instead of a disk, such as an error page. Other texts count only if a disk was
 // promised, because users also store scripts and test data as images. The result is "" for all other files.
 func describeText(f file, promisesDisk bool) string {
 	text := decodeText(f.head)

@@ -95,7 +95,8 @@ func (z *zipReader) isAt(signature string) bool {
 	return string(b) == signature
 }
 
-// readRecord reads a header of this size, and the name and the additional fields, whose lengths are at this offset.
+// readRecord reads a header of size bytes, and then the name and the extra fields. The header has their lengths at the offset
+// lengthsAt.
 func (z *zipReader) readRecord(size, lengthsAt int) (header, name, extra []byte, err error) {
 	header = make([]byte, size)
 	if _, err := io.ReadFull(z.archive, header); err != nil {

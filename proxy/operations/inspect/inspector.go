@@ -33,7 +33,7 @@ var truncatedHeader = []Problem{{"incomplete", "the file ends within its header"
 // New returns an Inspector that has seen nothing.
 func New() *Inspector {
 	i := &Inspector{}
-	i.head = i.captureRange(nil, 0, sector, func() { i.captureVMDK(); i.captureVHDX() }) // what it points to
+	i.head = i.captureRange(nil, 0, sector, func() { i.captureVMDK(); i.captureVHDX() }) // the first sector points to further headers
 	i.volume = i.captureRange(nil, isoOffset, isoSize, nil)
 	return i
 }

@@ -44,7 +44,7 @@ func parsePlace(text string) (place, error) {
 // downloadPage follows the name of a file in the URLs of SourceForge.
 const downloadPage = "/download"
 
-// withEnding returns the place of the file whose name is longer by this ending.
+// withEnding appends an ending to the name of the file, for example to find its signature.
 func (p place) withEnding(ending string) place {
 	add := func(path string) string {
 		if name, ok := strings.CutSuffix(path, downloadPage); ok && p.Scheme != "" {

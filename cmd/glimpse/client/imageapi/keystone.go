@@ -22,7 +22,7 @@ import (
 func (s *Session) authenticate(ctx context.Context, a access, secure *tls.Config) (catalog, error) {
 	auth := a.auth
 	auth.AllowReauth = auth.TokenID == "" && auth.Passcode == "" // a passcode is valid only for a moment
-	// These kinds don't ask Keystone for its versions, whose addresses may be those of another network.
+	// The v3 kinds of login skip Keystone's version discovery, which may return addresses of another network.
 	if root := strings.TrimRight(auth.IdentityEndpoint, "/"); strings.HasPrefix(a.kind, "v3") && !hasIdentityVersion(root) {
 		auth.IdentityEndpoint = root + "/v3"
 	}

@@ -39,7 +39,7 @@ type Session struct {
 	slowNodes sync.Map // has the addresses for which isSlow is true
 }
 
-// newHTTPClient returns a client without HTTP/2, whose only connection would limit the rate of a transfer.
+// newHTTPClient returns a client without HTTP/2. HTTP/2 uses a single connection, which would limit the rate of a transfer.
 func newHTTPClient(secure *tls.Config, dial func(ctx context.Context, network, address string) (net.Conn, error)) *http.Client {
 	if dial == nil {
 		dial = (&net.Dialer{Timeout: 5 * time.Second, KeepAlive: 15 * time.Second}).DialContext

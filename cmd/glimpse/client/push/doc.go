@@ -3,9 +3,8 @@
 // one in the image's record. The service can also download the data from a URL, or store it in
 // several stores. Then the push starts an import and waits for its task.
 //
-// Request adds the steps before that for a vendor's file: it compares the file with an expected hash, looks for an image
-// of the same file, and lets the package unpack judge and unpack the file.
-// Downloads and unpacked disks are temporary files without a name.
+// Request prepares a vendor's file for the push. It compares the file with an expected hash, and looks for an image of the same
+// file. Then the package unpack identifies and unpacks the file. Downloads and unpacked disks are temporary files without a name.
 //
 // Guarantees:
 //
