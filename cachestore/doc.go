@@ -56,6 +56,9 @@
 //     stop downloads.
 //   - An error of a fetch reaches the readers that wait for it, and nobody later. The next
 //     reader starts a new fetch.
+//   - Images with equal data share a fetch, but each has its own stored object. A reader that has joined
+//     the fetch of another image sends only verified bytes, and tries again if that fetch fails. So a
+//     damaged or deleted image does not cut the downloads of the others.
 //   - Drop removes an object from all tiers, and also its chunks that are on their way into one
 //     (drop.go). So readers that come later never get the dropped bytes.
 //

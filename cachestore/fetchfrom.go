@@ -10,8 +10,8 @@ import (
 
 // FetchFrom fetches one chunk from the given source instead of the level's own. It joins
 // a running fetch, and writes a chunk that is only in memory to disk. If source fails,
-// FetchFrom returns the error; readers that have joined start a fetch of their own. If source is
-// nil, the chunk comes from the level's own source.
+// FetchFrom returns the error; readers that have joined start a fetch of their own. So these readers get
+// no byte before the chunk is verified. If source is nil, the chunk comes from the level's own source.
 func (l *Level) FetchFrom(ctx context.Context, o chunk.Object, index int, source chunk.Source) error {
 	s := l.store
 	if index < 0 || index >= s.geometry.ChunkCount(o.Size) {

@@ -17,6 +17,9 @@ const (
 	maxHoldBackBytes = 64 << 10  // largest part of a chunk that is sent only after verification
 )
 
+// maxForeignRetries is how often a reader looks a chunk up again after fetches for other images have failed.
+const maxForeignRetries = 3
+
 var errReaderClosed = fmt.Errorf("cachestore: body: %w", io.ErrClosedPipe)
 
 // reader sends a range of an object, chunk by chunk. It is the chunk.Body of a client. While
@@ -61,6 +64,7 @@ type currentChunk struct {
 	badDisk       diskChunk // corrupt, but partly sent: the replacement must have the same bytes
 	fetched       bool      // the reader had to wait for a fetch
 	retried       bool      // see shouldRetry
+	foreignFails  int       // failed fetches for other images; see shouldRetry
 }
 
 func (l *Level) newReader(ctx context.Context, o chunk.Object, off, n int64) (*reader, error) {
@@ -276,7 +280,7 @@ func (r *reader) nextView() (view, error) {
 		v := view{zero: at.zero, entry: at.entry, disk: at.disk, wanted: r.wantedRange()}
 		if at.fetch != nil {
 			r.current.fetched = true
-			v.entry, v.wanted.end, err = at.fetch.waitForBytes(r.ctx, v.wanted, r.current.badDisk != nil)
+			v.entry, v.wanted.end, err = at.fetch.waitForBytes(r.ctx, v.wanted, r.needsVerifiedChunk())
 			switch {
 			case r.shouldRetry(err):
 				r.leaveFetch()
@@ -298,16 +302,47 @@ func (r *reader) nextView() (view, error) {
 	}
 }
 
-// shouldRetry reports whether the reader should look the chunk up again after a failed
-// fetch. It does so if the fetch never started. It also does so once if this node can't
-// find the origin: another node may have become the owner.
+// isForeignFetch reports whether the current fetch reads the stored object of another image with equal data.
+func (r *reader) isForeignFetch() bool {
+	return r.current.fetch.batch.object.ImageID() != r.object.ImageID()
+}
+
+// needsVerifiedChunk reports whether the reader sends nothing of the current fetch until the chunk is verified. After a
+// failure of a foreign fetch or of FetchFrom, the reader continues with another fetch. Nothing would then check the bytes
+// that the client already has.
+func (r *reader) needsVerifiedChunk() bool {
+	//mutate:false TestWrongBytesOfFailedFetchFromReachNoReader
+	if r.current.fetch.batch.source != nil {
+		return true
+	}
+	//mutate:replace TestImageIsReadDespiteFaultOfImageWithEqualData || r.isForeignFetch() =>
+	return r.current.badDisk != nil || r.isForeignFetch()
+}
+
+// shouldRetry reports whether the reader should look the chunk up again after the current fetch has returned err.
 func (r *reader) shouldRetry(err error) bool {
+	if err == nil {
+		return false
+	}
+	if errors.Is(err, errNotStarted) {
+		return true
+	}
+	// The stored object of the other image may be damaged or deleted, while this image's object is sound.
+	if r.isForeignFetch() && r.ctx.Err() == nil && r.current.foreignFails < maxForeignRetries {
+		r.current.foreignFails++
+		return true
+	}
+	//mutate:false TestReaderWithUnverifiedBytesDoesNotChangeOwner
+	if p := r.wantedRange(); p.pos > p.start { // the client has bytes that the failed fetch has never verified
+		return false
+	}
+	// This node can't find the origin. Another node may have become the owner.
 	//mutate:false cluster/routing.TestNextCandidateReadsUnresolvedOrigin
 	if errors.Is(err, chunk.ErrUnresolved) && r.level.owns != nil && !r.current.retried {
 		r.current.retried = true
 		return true
 	}
-	return errors.Is(err, errNotStarted)
+	return false
 }
 
 // locateChunk finds or fetches the current chunk, and extends the read-ahead.
