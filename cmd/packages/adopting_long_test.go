@@ -13,9 +13,7 @@ import (
 // The commands of docs/adopting.md replace the Glance of Debian, and bring it back.
 func TestPackageReplacesGlanceOfDebian(t *testing.T) {
 	m := newMachine(t, "adduser", "curl", "systemd", "glance-api", "python3-pymysql", "mariadb-server")
-	if !m.boot(t) {
-		t.Skip("the test needs systemd")
-	}
+	m.boot(t)
 	testenv.Run(t, nil, "cp", "-a", "/usr/share/zoneinfo", filepath.Join(m.root, "usr/share")) // Python needs it
 	m.run(t, `mariadb-install-db --user=mysql >/dev/null && systemctl start mariadb &&
 		mariadb -e "create database glance; create user glance@localhost identified by 'x'; grant all on glance.* to glance@localhost" &&

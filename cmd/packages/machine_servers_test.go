@@ -60,9 +60,9 @@ func newMachine(t *testing.T, debian ...string) *machine {
 	return &machine{root: root}
 }
 
-// boot starts systemd. It returns false if this host does not permit a second systemd, as in most
+// boot starts systemd. It skips the test if this host does not permit a second systemd, as in most
 // containers.
-func (m *machine) boot(t *testing.T) bool {
+func (m *machine) boot(t *testing.T) {
 	t.Helper()
 	testenv.Need(t, "unshare", "nsenter")
 	var log bytes.Buffer
@@ -73,8 +73,7 @@ func (m *machine) boot(t *testing.T) bool {
 		Setsid:     true, Pdeathsig: syscall.SIGKILL,
 	}
 	if err := cmd.Start(); err != nil {
-		t.Logf("not tested, because this host permits no namespaces: %v", err)
-		return false
+		t.Skipf("this host permits no namespaces: %v", err)
 	}
 	ended := make(chan struct{})
 	go func() { defer close(ended); _ = cmd.Wait() }()
@@ -87,12 +86,11 @@ func (m *machine) boot(t *testing.T) bool {
 	for deadline := time.Now().Add(time.Minute); ; {
 		out, err := m.try(t.Context(), "systemctl is-active basic.target")
 		if err == nil {
-			return true
+			return
 		}
 		select {
 		case <-ended:
-			t.Logf("not tested, because this host permits no second systemd: %s", log.String())
-			return false
+			t.Skipf("this host permits no second systemd: %s", log.String())
 		case <-time.After(200 * time.Millisecond):
 		}
 		if time.Now().After(deadline) {

@@ -21,9 +21,7 @@ const (
 // TestService runs the service of the packages under systemd. All parts use the same machine.
 func TestService(t *testing.T) {
 	m := newMachine(t, "adduser", "curl", "rpm", "systemd")
-	if !m.boot(t) {
-		return
-	}
+	m.boot(t)
 	m.buildUpgrade(t)
 	for _, part := range []struct {
 		name string
