@@ -364,7 +364,8 @@ func TestNodeWorksWithoutConnectionToKeystone(t *testing.T) {
 		w.WriteHeader(http.StatusUnauthorized)
 	}))
 	defer srv.Close()
-	s, err := New(Config{URL: srv.URL, Transport: &http.Transport{}})
+	var log testkit.Log
+	s, err := New(Config{URL: srv.URL, Transport: &http.Transport{}, Log: slog.New(slog.NewTextHandler(&log, nil))})
 	testkit.Must(t, err)
 	defer s.Close()
 	auth := s.Authenticator(identity.KeystoneConfig{}).(*authenticator)
@@ -375,6 +376,9 @@ func TestNodeWorksWithoutConnectionToKeystone(t *testing.T) {
 	}
 	if _, err := auth.Authenticate(t.Context(), identity.Request{Token: "a", Path: "/glimpse/v1/nodes"}); err == nil {
 		t.Error("an unknown caller may use the API of the node")
+	}
+	if !strings.Contains(log.String(), "Instant boot and glimpse pull --raw don't work") {
+		t.Errorf("the warning does not name the functions that fail: %s", log.String())
 	}
 	works.Store(true)
 	testkit.WaitUntil(t, "the challenge is known", func() bool { return auth.Challenge() != "" })

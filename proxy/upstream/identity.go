@@ -85,7 +85,7 @@ func (a *authenticator) find() error {
 			a.s.cfg.Log.Info("the tokens of callers are validated by the Keystone of the upstream service", "auth_url", m[1])
 		} else {
 			defer a.s.startTask(func(ctx context.Context) { a.awaitKeystone(ctx, k) })
-			a.s.cfg.Log.Warn("this node can't reach the Keystone of the upstream service, so it asks the upstream service about each token. Set registry.ca_file, or auth.mode: keystone and auth.keystone.auth_url, to cause fewer requests", "auth_url", m[1], "error", err)
+			a.s.cfg.Log.Warn("this node can't reach the Keystone of the upstream service, so it asks the upstream service about each token. Instant boot and glimpse pull --raw don't work until it can. Set registry.ca_file, or auth.mode: keystone and auth.keystone.auth_url", "auth_url", m[1], "error", err)
 		}
 	}
 	a.found.Store(&auth)
