@@ -34,7 +34,9 @@ type sharedImage struct {
 func (s *Store) openShared(ctx context.Context, at backends.Locator, validator string) (*sharedImage, error) {
 	if src := s.findShared(at); src != nil {
 		check := src.checkSnapshot
-		if validator == "" { // an image in the trash keeps its snapshot, while a new image can have its name
+		// A renamed image or one in the trash keeps its snapshot, while a new image can have its name. Downloads
+		// continue with such an image, but an audit must see what the name has now.
+		if validator == "" || backends.PurposeOf(ctx) == backends.PurposeAudit {
 			check = src.checkByReopening
 		}
 		err := translateError(check())

@@ -73,3 +73,29 @@ func TestReadsShareOpenImage(t *testing.T) {
 	}
 	read()
 }
+
+// The node that serves an image also reads it for glimpse store verify in another zone.
+func TestAuditNoticesThatAnOpenImageHasLostItsName(t *testing.T) {
+	s, c := newStore(t, nil), testenv.Ceph(t)
+	at := backendtest.PutObject(t, s, "moved", backendtest.MakeData(1<<20), -1)
+	info, err := s.Stat(t.Context(), at)
+	testkit.Must(t, err)
+	download, err := s.Open(t.Context(), at, info.Validator, 0, -1) // keeps the image open
+	testkit.Must(t, err)
+	defer download.Close()
+	audit := func(want error) {
+		t.Helper()
+		r, err := s.Open(backends.WithPurpose(t.Context(), backends.PurposeAudit), at, info.Validator, 0, 1)
+		if err == nil {
+			testkit.Must(t, r.Close())
+		}
+		if !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+	audit(nil)
+	c.RBD(t, "rename", c.Pool+"/moved", c.Pool+"/moved.aside")
+	audit(backends.ErrNotFound)
+	c.RBD(t, "rename", c.Pool+"/moved.aside", c.Pool+"/moved")
+	audit(nil)
+}
