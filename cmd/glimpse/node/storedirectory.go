@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"glimpse/cluster/placement"
-	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -221,14 +220,38 @@ func (d *storeDirectory) conflictingStores() []string {
 	return *d.conflicts.Load()
 }
 
-// ForgetStore removes the records of a store whose nodes have stopped. Without force, no image may have a copy there.
+// ForgetStore removes the records of a store whose nodes have stopped. Without force, no image may need data there.
 func (a *StoreAdmin) ForgetStore(ctx context.Context, id string, force bool) error {
-	used, err := a.DB.LocationStores(ctx, diagnosis.MaxMetadataTexts)
-	if err != nil {
-		return err
-	}
-	if !force && slices.Contains(used, id) {
-		return image.Errorf(image.Conflict, "Images have copies in the store %s: remove these copies first, or add --force.", id)
+	if !force {
+		if err := a.checkUnneeded(ctx, id); err != nil {
+			return err
+		}
 	}
 	return a.DB.ForgetStore(ctx, id)
+}
+
+// checkUnneeded reads all locations, because some name no store in their metadata.
+func (a *StoreAdmin) checkUnneeded(ctx context.Context, store string) (refusal error) {
+	const batch = 500
+	for after := int64(0); ; {
+		page, err := a.DB.LocationsAfter(ctx, after, batch)
+		if err != nil {
+			return err
+		}
+		for _, l := range page {
+			after = l.ID
+			if st := a.Stores().Of(l.Location); st == nil || st.ID != store {
+				continue
+			}
+			//mutate:false TestStoreWithCopiesIsForgottenOnlyByForce
+			if l.Status != string(image.PendingDelete) {
+				return image.Errorf(image.Conflict, "Images have copies in the store %s: remove these copies first, or add --force.", store)
+			}
+			refusal = image.Errorf(image.Conflict, "The deleted image %s keeps its data in the store %s, for glimpse image restore or "+
+				"for running guests: wait until api.scrub_time has passed and no guest uses the image, or add --force.", l.ImageID, store)
+		}
+		if len(page) < batch {
+			return refusal
+		}
+	}
 }

@@ -103,14 +103,28 @@ func TestStoreWithCopiesIsForgottenOnlyByForce(t *testing.T) {
 	announceSite(t, db, "az1", map[string]config.Store{"az1": zonedBucket("az1", 0)})
 	n := announceSite(t, db, "az0", nil)
 	testkit.Must(t, db.RemoveNode(t.Context(), "az1", 1))
-	origintest.Queue(t, db, func(m *image.Image) { m.Locations = []image.Location{origintest.Location("az1", m.ID)} })
+	m := origintest.Queue(t, db, func(m *image.Image) { m.Locations = []image.Location{origintest.Location("az1", m.ID)} })
 	if missing, err := diagnosis.FindMissingStores(t.Context(), n.config, db); err != nil || len(missing) > 0 {
 		t.Errorf("missing: %v, %v", missing, err)
 	}
-	admin := StoreAdmin{DB: db}
-	if err := admin.ForgetStore(t.Context(), "az1", false); image.KindOf(err) != image.Conflict {
-		t.Errorf("without force: %v", err)
+	var err error
+	n.settings, err = loadClusterSettings(t.Context(), db)
+	testkit.Must(t, err)
+	admin, err := n.newStoreAdmin(nil)
+	testkit.Must(t, err)
+	testkit.Must(t, n.openDirectory(t.Context(), admin.Stores()))
+	refuses := func(reason string, change func(*image.Image)) {
+		t.Helper()
+		_, err := db.Update(t.Context(), m.ID, func(m *image.Image) error { change(m); return nil })
+		testkit.Must(t, err)
+		if err := admin.ForgetStore(t.Context(), "az1", false); image.KindOf(err) != image.Conflict || !strings.Contains(err.Error(), reason) {
+			t.Fatalf("want %q, got %v", reason, err)
+		}
 	}
+	refuses("Images have copies", func(m *image.Image) { m.Status = image.Active })
+	// A Glance with a single store names no store in its locations.
+	refuses("Images have copies", func(m *image.Image) { m.Locations = []image.Location{{URL: "s3://127.0.0.1:1/bucket-az1/x"}} })
+	refuses("The deleted image "+m.ID, func(m *image.Image) { m.Status = image.PendingDelete })
 	testkit.Must(t, admin.ForgetStore(t.Context(), "az1", true))
 	if testkit.Must(t, n.directory.exchange(t.Context(), 0)); n.directory.stores.ByID("az1") != nil {
 		t.Error("the node still knows the store")
