@@ -95,7 +95,7 @@ func (c *Checker) Run(ctx context.Context) (Result, error) {
 	if ctx.Err() != nil {
 		return r.result, errors.Join(errs...)
 	}
-	errs = append(errs, r.checkNames(ctx))
+	errs = append(errs, r.noteFarNames(ctx), r.checkNames(ctx))
 	if err := r.checkLocations(ctx); err != nil {
 		return r.result, errors.Join(append(errs, err)...) // the unused objects are not certain
 	}
@@ -279,16 +279,22 @@ func (r *run) checkLocations(ctx context.Context) error {
 	}
 }
 
-// statObject does not ask a far store again that has not answered. An absent site must not prevent the check of the others.
 func (r *run) statObject(ctx context.Context, st *origin.Store, l registry.ImageLocation) error {
+	return r.ask(st, func() error {
+		_, err := st.Backend.Stat(ctx, origin.Locator(l.ImageID, l.Location))
+		return err
+	})
+}
+
+// ask does not ask a far store again that has not answered. An absent site must not prevent the check of the others.
+func (r *run) ask(st *origin.Store, request func() error) error {
 	r.mu.Lock()
 	err := r.silent[st.ID]
 	r.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	_, err = st.Backend.Stat(ctx, origin.Locator(l.ImageID, l.Location))
-	if r.isFar(st) && errors.Is(err, backends.ErrUnavailable) {
+	if err = request(); r.isSilent(st, err) {
 		r.mu.Lock()
 		r.silent[st.ID] = err
 		r.mu.Unlock()
@@ -296,10 +302,15 @@ func (r *run) statObject(ctx context.Context, st *origin.Store, l registry.Image
 	return err
 }
 
+// isSilent reports whether err says that a far store does not answer. Run reports such a store once.
+func (r *run) isSilent(st *origin.Store, err error) bool {
+	return r.isFar(st) && errors.Is(err, backends.ErrUnavailable)
+}
+
 // checkObject reports a missing object, unless the location was removed meanwhile.
 func (r *run) checkObject(ctx context.Context, st *origin.Store, l registry.ImageLocation) error {
 	err := r.statObject(ctx, st, l)
-	if err == nil || r.isFar(st) && errors.Is(err, backends.ErrUnavailable) { // Run reports the store
+	if err == nil || r.isSilent(st, err) {
 		return nil
 	}
 	if !errors.Is(err, backends.ErrNotFound) {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"glimpse/backends"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 
@@ -43,6 +44,32 @@ func (r *run) isOnOtherNode(ctx context.Context, st *origin.Store, locations []r
 	})
 }
 
+// noteFarNames notes all images with a random name in the far stores that this node can't list.
+func (r *run) noteFarNames(ctx context.Context) error {
+	unlisted := map[string]bool{}
+	for _, st := range r.Stores.Known() {
+		if _, hasNames := backends.As[backends.Publisher](st.Backend); hasNames && r.isFar(&st) && (r.failed[st.ID] || !hasList(&st)) {
+			unlisted[st.ID] = true
+		}
+	}
+	if len(unlisted) == 0 {
+		return nil
+	}
+	for after := int64(0); ; {
+		page, err := r.Registry.LocationsAfter(ctx, after, batch)
+		for _, l := range page {
+			after = l.ID
+			_, token, _ := backends.ParseImageKey(origin.ObjectKey(l.URL))
+			if st := r.Stores.Of(l.Location); token != "" && st != nil && unlisted[st.ID] && origin.IsReadable(l.Location) {
+				r.noteName(st.ID, l.ImageID)
+			}
+		}
+		if err != nil || len(page) < batch {
+			return err
+		}
+	}
+}
+
 // noteName remembers an image for checkNames.
 func (r *run) noteName(store, imageID string) {
 	if len(r.names) >= maxUnused {
@@ -61,11 +88,20 @@ func (r *run) checkNames(ctx context.Context) error {
 	g.SetLimit(parallel)
 	for i, id := range ids {
 		g.Go(func() error {
-			p, err := r.CheckName(ctx, id.key, id.store)
-			if err != nil {
+			st := r.Stores.ByID(id.store)
+			if st == nil { // forgotten meanwhile
+				return nil
+			}
+			var p NameProblem
+			err := r.ask(st, func() (err error) {
+				p, err = r.CheckName(ctx, id.key, id.store)
+				return err
+			})
+			if err == nil {
+				found[i] = p
+			} else if !r.isSilent(st, err) {
 				return fmt.Errorf("store %s, image %s: %w", id.store, id.key, err)
 			}
-			found[i] = p
 			return nil
 		})
 	}

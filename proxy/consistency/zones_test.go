@@ -1,13 +1,17 @@
 package consistency
 
 import (
+	"context"
 	"errors"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"glimpse/backends"
 	"glimpse/backends/mem"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/origin/origintest"
+	"glimpse/registry/image"
 )
 
 func TestFarStoresAreCheckedObjectByObject(t *testing.T) {
@@ -26,5 +30,29 @@ func TestFarStoresAreCheckedObjectByObject(t *testing.T) {
 	_, err := h.Run(t.Context())
 	if !errors.Is(err, backends.ErrNoCredentials) || len(found) != 1 || found[0].Where != "far" {
 		t.Errorf("problems: %+v, error: %v", found, err)
+	}
+}
+
+func TestAbsentSiteIsNotAskedForEachName(t *testing.T) {
+	h := newHarness(t)
+	h.IsFar = func(st *origin.Store) bool { return st.Recorded }
+	far := mem.New("far")
+	type withoutList struct {
+		backends.Store
+		backends.Publisher
+	}
+	h.Stores.SetRecorded([]*origin.Store{{ID: "far", Recorded: true, Backend: withoutList{far, far}}})
+	for range 2 * parallel {
+		origintest.Queue(t, h.db, func(m *image.Image) { m.Locations = []image.Location{origintest.Location("far", m.ID+"-"+token)} })
+	}
+	var asked atomic.Int32
+	h.CheckName = func(context.Context, string, string) (NameProblem, error) {
+		asked.Add(1)
+		return NameProblem{}, backends.ErrUnavailable
+	}
+	h.Found = func(p Problem) { t.Errorf("%+v", p) }
+	_, err := h.Run(t.Context())
+	if !errors.Is(err, backends.ErrUnavailable) || strings.Count(err.Error(), "store far") != 1 || asked.Load() > parallel {
+		t.Errorf("%d requests: %v", asked.Load(), err)
 	}
 }
