@@ -136,7 +136,8 @@ func (s State) storeProblems() (all []Problem) {
 	}
 	if s.HasDamagedImages {
 		all = append(all, Problem{
-			Kind: ImagesDamaged, Cause: "image data in the stores is damaged or missing", Remedy: "restore the images that glimpse db check lists",
+			Kind: ImagesDamaged, Cause: "image data in the stores is damaged or missing",
+			Remedy: "do the actions that glimpse db check prints; the nodes notice the result after about 10 minutes",
 		})
 	}
 	return all
