@@ -72,6 +72,9 @@ func (c storeRename) selectImages(ctx context.Context, w *node.StoreAdmin) (list
 	if err != nil {
 		return nil, err
 	}
+	if st.Recorded && st.Unshared {
+		return nil, fmt.Errorf("store %s is not shared: run this command on each node of the zone %s", c.Store, st.Zone)
+	}
 	if !operations.CanRename(&st) {
 		return nil, fmt.Errorf("store %s can't rename data: that needs the type file, rbd or swift, "+
 			"without read_only, multi_tenant and trial", c.Store)
