@@ -31,7 +31,7 @@ type CephCluster struct {
 var cephPrograms = []string{"ceph-mon", "ceph-osd", "ceph", "rados", "rbd", "monmaptool", "ceph-authtool"}
 
 // Ceph returns the cluster of the test process.
-var Ceph = shared(newCeph)
+var Ceph = shared(NewCeph)
 
 const cephConf = `[global]
 fsid = %[2]s
@@ -90,7 +90,8 @@ bluestore compression algorithm = lz4
 osd memory target = 1073741824
 `
 
-func newCeph(t testing.TB) *CephCluster { return newCephAt(t, freeAddress(t), freeAddress(t)) }
+// NewCeph starts a further cluster, which stops at the end of the test.
+func NewCeph(t testing.TB) *CephCluster { return newCephAt(t, freeAddress(t), freeAddress(t)) }
 
 // newCephAt starts a cluster whose monitor has these addresses for the two versions of Ceph's protocol.
 func newCephAt(t testing.TB, v2, v1 string) *CephCluster {

@@ -17,7 +17,7 @@ type CephMirror struct {
 func (c *CephCluster) Mirror(t testing.TB, pool string) *CephMirror {
 	t.Helper()
 	Need(t, "rbd-mirror")
-	m := &CephMirror{CephCluster: newCeph(t)}
+	m := &CephMirror{CephCluster: NewCeph(t)}
 	for site, cluster := range map[string]*CephCluster{"first": c, "second": m.CephCluster} {
 		cluster.NewPool(t, pool)
 		cluster.RBD(t, "mirror", "pool", "enable", pool, "image", "--site-name", site)

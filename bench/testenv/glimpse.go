@@ -158,6 +158,9 @@ func (n *Node) Args() []string {
 // SetBinary sets the binary for the next Start.
 func (n *Node) SetBinary(bin string) { n.bin = bin }
 
+// SetFile sets the configuration file for the next Start.
+func (n *Node) SetFile(file string) { n.file = file }
+
 // Binary returns the path of the binary.
 func (n *Node) Binary() string { return n.bin }
 

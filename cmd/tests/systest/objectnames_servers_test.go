@@ -57,7 +57,11 @@ func newCephOperator(t *testing.T, pool string) (storeOperator, *testenv.CephClu
 	c.NewUser(t, pool, testenv.GlanceRights(pool)...)
 	n := testenv.CephGlimpse(t, "default_store=tested", "audit.store_rate=0",
 		"stores.tested.type=rbd", "stores.tested.conf="+c.Conf, "stores.tested.pool="+pool, "stores.tested.user="+pool)
-	return newStoreOperator(t, n, storeTools{
+	return newStoreOperator(t, n, cephTools(t, c, pool)), c
+}
+
+func cephTools(t *testing.T, c *testenv.CephCluster, pool string) storeTools {
+	return storeTools{
 		put: func(name, file string) {
 			c.RBD(t, "import", "--no-progress", file, pool+"/"+name)
 			c.RBD(t, "snap", "create", "--no-progress", pool+"/"+name+"@snap")
@@ -69,7 +73,7 @@ func newCephOperator(t *testing.T, pool string) (storeOperator, *testenv.CephClu
 			return c.RBD(t, "export", "--no-progress", pool+"/"+name+"@snap", "-")
 		},
 		setAside: func(name, suffix string) { c.RBD(t, "rename", pool+"/"+name, pool+"/"+name+suffix) },
-	}), c
+	}
 }
 
 func TestCorrectDataGetsItsNameInCeph(t *testing.T) {
