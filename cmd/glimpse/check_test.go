@@ -60,6 +60,9 @@ func invalidSettings(t *testing.T) map[string][]string {
 		"cluster.tls":                {"cluster.label=x", "registry.url=mysql://u:p@127.0.0.1:1/d", "listen.peer=127.0.0.1:0", "listen.gossip=127.0.0.1:0", "cluster.tls.ca=" + none, "cluster.tls.cert=" + none, "cluster.tls.key=" + none},
 		"listen.ops: ":               {"listen.ops=unix:" + text + "/socket"},
 		"mountpoint":                 {"stores.main.metadata_file=" + text},
+		"notifications.ssl":          {"notifications.transport_url=rabbit://u:p@127.0.0.1:1/", "notifications.ssl=true", "notifications.ssl_ca_file=" + text},
+		"webhook_ca_file":            {"notifications.webhook_url=https://127.0.0.1:1/", "notifications.webhook_ca_file=" + none},
+		"registry.ca_file":           {"registry.url=https://127.0.0.1:1", "registry.ca_file=" + text},
 	}
 }
 

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -22,6 +23,7 @@ import (
 	"glimpse/proxy/importing/plugins"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
+	"glimpse/registry/pemfile"
 	"glimpse/registry/sqlstore"
 
 	"github.com/gofrs/flock"
@@ -90,6 +92,11 @@ func checkMachine(ctx context.Context, c config.Config) error {
 	}
 	add("", checkStores(ctx, c))
 	add("", checkAuth(ctx, c))
+	_, err = openTargets(c.Notifications) // they connect only for the first event
+	add("", err)
+	if c.Registry.Upstream != "" && c.Registry.CAFile != "" {
+		add("registry.ca_file", pemfile.ReadCertificates(x509.NewCertPool(), c.Registry.CAFile))
+	}
 	_, err = openImageSchema(c.API.ImageSchemaFile)
 	add("", err)
 	if t := c.Listen.TLS; t.Address != "" {
