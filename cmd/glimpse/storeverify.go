@@ -63,6 +63,11 @@ func (c storeVerify) Run(ctx context.Context, out io.Writer) error {
 					return err
 				}
 			}
+			if v.Restored {
+				if err := reportRestored(ctx, out, w, p.image.ID); err != nil {
+					return err
+				}
+			}
 			if v.Unproven {
 				unproven++
 			}
@@ -91,6 +96,16 @@ func (c storeVerify) Run(ctx context.Context, out io.Writer) error {
 		}
 		return nil
 	})
+}
+
+// reportRestored requests the audit that removes the mark of damage. The nodes don't notice a restored object that has its former
+// version, such as a file after cp -p.
+func reportRestored(ctx context.Context, out io.Writer, w *node.StoreAdmin, imageID string) error {
+	requested, err := w.RequestAudit(ctx, imageID)
+	if requested {
+		fmt.Fprintf(out, "%s: correct again. Within 10 minutes, the nodes serve this copy. To start now: glimpse service run store-auditor\n", imageID)
+	}
+	return err
 }
 
 // findCopies returns the copies to read, and the number of those that only other nodes can read.

@@ -263,7 +263,7 @@ func (e *examination) reportDamage(ctx context.Context, cause error) outcome {
 	case e.missing:
 		log.ErrorContext(ctx, "the data of an image is missing in its store. Check that the node reaches the right store, restore the object from a backup, or delete the image and upload it again")
 	default:
-		log.ErrorContext(ctx, "the data of an image is damaged in its store, and could not be repaired. Restore the object from a backup, or delete the image and upload it again. The node notices restored data")
+		log.ErrorContext(ctx, "the data of an image is damaged in its store, and could not be repaired. Restore the object from a backup and run glimpse store verify, or delete the image and upload it again")
 	}
 	return outcome{result: Damaged, err: cause}
 }

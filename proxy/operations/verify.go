@@ -22,6 +22,7 @@ type Verdict struct {
 	Bad         []int // chunks with a wrong digest
 	HashDiffers bool  // the data does not match the hash in the record
 	Unproven    bool  // there is neither a digest nor a hash to compare with
+	Restored    bool  // the data is correct, but the registry still has it marked as damaged
 	Bytes       int64 // bytes read
 }
 
@@ -56,7 +57,9 @@ func (s *Service) Verify(ctx context.Context, m image.Image, l image.Location, p
 	case err != nil: // the hash of incomplete data is useless
 		return Verdict{Bytes: n}, err
 	}
-	return p.conclude(ctx)
+	v, err := p.conclude(ctx)
+	v.Restored = known && v.Good() && !v.Unproven
+	return v, err
 }
 
 // progressWriter is a writer that only counts bytes.

@@ -86,3 +86,36 @@ func TestStoreAuditorRepairsFlippedBits(t *testing.T) {
 		a.checkDownload(id, file)
 	}
 }
+
+// cp -p gives the restored file the time of the damaged one, so the auditor sees no change.
+func TestVerifyEndsDamageOfFileThatWasRestoredWithItsTime(t *testing.T) {
+	t.Parallel()
+	n := testenv.Glimpse(t, "audit.store_period=720h")
+	a, file := on(t, n.API), filepath.Join(t.TempDir(), "data")
+	random(t, file, 1<<20)
+	id := a.create("restored", "raw")
+	a.upload(id, file)
+	stored := storedFile(t, filepath.Join(n.Dir, "images"), id)
+
+	n.Stop() // the memory cache has a correct copy
+	decay(t, stored, 1)
+	n.Start("audit.store_period=1ms")
+	finishService(t, n, "store-auditor")
+	n.Stop()
+	decay(t, stored, 1) // the same bit again
+	n.Start("audit.store_period=720h")
+	finishService(t, n, "store-auditor")
+	if code, body := a.text("GET", "/v2/images/"+id+"/file", ""); code != 503 {
+		t.Fatalf("the image is not marked as damaged: %d %.100s", code, body)
+	}
+
+	out := testenv.Run(t, nil, testenv.Binary(t), append([]string{"store", "verify", "main"}, n.Args()...)...)
+	if !strings.Contains(out, id+": correct again") {
+		t.Errorf("store verify: %s", out)
+	}
+	finishService(t, n, "store-auditor")
+	if damaged := readMetric(t, n, "glimpse_damaged_locations"); damaged != 0 {
+		t.Errorf("%v copies are damaged", damaged)
+	}
+	a.checkDownload(id, file)
+}
