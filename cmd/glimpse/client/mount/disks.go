@@ -60,9 +60,12 @@ func (f *fileSystem) lookupDisk(cancel <-chan struct{}, h *fuse.InHeader, sha1 s
 	if err == nil {
 		return f.setEntry(p, st, out)
 	}
-	if !errors.Is(err, hostdisk.ErrNoDisk) {
+	switch {
+	case !errors.Is(err, hostdisk.ErrNoDisk):
 		f.removeData(sha1)
 		f.log.Warn("Nova downloads an image itself, because its disk can't be offered", "disk", sha1, "error", err)
+	case err != hostdisk.ErrNoDisk: //nolint:errorlint // only a wrapped error has the answer of a node
+		f.log.Info("Nova downloads an image itself, because a node refuses its disk", "disk", sha1, "reason", err)
 	}
 	return unix.ENOENT
 }

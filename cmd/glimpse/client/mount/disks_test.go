@@ -1,11 +1,18 @@
 package mount
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
+	"glimpse/cmd/glimpse/client/hostdisk"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
 
@@ -44,5 +51,40 @@ func TestDeletedDiskIsForgotten(t *testing.T) {
 	disks.files.Forget(st.Ino, 1)
 	if len(disks.files.removed)+len(disks.files.dirEntries) > 0 {
 		t.Errorf("the deleted file is still known: %v", disks.files.dirEntries)
+	}
+}
+
+// refusingDisks answers each search with an error.
+type refusingDisks struct {
+	noDisks
+	err error
+}
+
+func (d refusingDisks) Find(context.Context, string) (Disk, error) { return nil, d.err }
+
+func TestLogNamesRefusalOfNode(t *testing.T) {
+	root, err := unix.Open(t.TempDir(), unix.O_DIRECTORY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(root)
+	lookUp := func(refusal error) string {
+		var log strings.Builder
+		files, err := newFileSystem(root, refusingDisks{err: refusal}, []uint32{testUser}, slog.New(slog.NewTextHandler(&log, nil)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var h fuse.InHeader
+		h.Uid = testUser
+		if err := files.lookupDisk(nil, &h, diskName("image"), new(fuse.EntryOut)); !errors.Is(err, unix.ENOENT) {
+			t.Errorf("the lookup ends with %v", err)
+		}
+		return log.String()
+	}
+	if log := lookUp(fmt.Errorf("%w: the role is missing", hostdisk.ErrNoDisk)); !strings.Contains(log, "the role is missing") {
+		t.Errorf("the log lacks the answer of the node: %q", log)
+	}
+	if log := lookUp(hostdisk.ErrNoDisk); log != "" {
+		t.Errorf("a name that is no image is logged: %s", log)
 	}
 }
