@@ -159,12 +159,13 @@ func (e *ending) finishImage(x *registry.Imports) error {
 }
 
 // revertImage removes the locations that only this import has added. Clients wait until each store is listed as done or as
-// failed. So if the task itself has failed, all stores that still miss the image count as failed.
+// failed. So if the task itself has failed, all stores that miss the image afterwards count as failed.
 func (e *ending) revertImage(x *registry.Imports) error {
 	m, p := x.Image, e.p
 	if !p.mustSucceed || !slices.ContainsFunc(p.stores, func(store string) bool { return isListed(*m, failedProperty, store) }) {
 		for _, store := range p.stores {
-			if isListed(*m, importingProperty, store) && !isWanted(x, store) {
+			missesImage := m.Status == image.Importing || isListed(*m, importingProperty, store)
+			if missesImage && !isWanted(x, store) {
 				addListed(m, failedProperty, store)
 			}
 		}

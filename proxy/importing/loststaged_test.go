@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -46,6 +47,9 @@ func TestLostStagedDataFailsTheImport(t *testing.T) {
 				m = s.get(m.ID)
 				if task.Status != registry.TaskFailure || m.Status != image.Queued || !strings.Contains(task.Message, "its store") {
 					t.Fatalf("the image is %s, and the task says %s: %s", m.Status, task.Status, task.Message)
+				}
+				if failed, want := listed(m, failedProperty), parametersOf(task).stores; !slices.Equal(failed, want) {
+					t.Errorf("the failed stores are %q, want %q", failed, want)
 				}
 				r.Image, err = n.stageData(m)
 				testkit.Must(t, err)
