@@ -24,6 +24,14 @@ var (
 // So the cause is no broken link.
 var ErrNoFolder = errors.New("the folder of the store is missing")
 
+// ErrNotWritable marks an ErrUnavailable of Create: the folder of the store exists, but its file system refuses new files.
+var ErrNotWritable = errors.New("the folder of the store is not writable")
+
+// IsFolderFault reports whether Create has reached the machine with the folder, and an operator must repair the folder.
+func IsFolderFault(err error) bool {
+	return errors.Is(err, ErrNoFolder) || errors.Is(err, ErrNotWritable)
+}
+
 // ErrVacant marks an ErrUnavailable that is no fault: the folder can't be used, but has no images, and nothing depends on it.
 var ErrVacant = errors.New("the folder has no images, and has lost its marker: it refuses uploads")
 

@@ -60,10 +60,13 @@ func (d *dir) isChecked() bool {
 	return o != nil && !errors.Is(o.err, errUnchecked)
 }
 
-// noFolderError adds backends.ErrNoFolder to an error, and keeps its text.
-type noFolderError struct{ error }
+// markedError adds a mark such as backends.ErrNoFolder to an error, and keeps its text.
+type markedError struct {
+	error
+	mark error
+}
 
-func (e noFolderError) Unwrap() []error { return []error{backends.ErrNoFolder, e.error} }
+func (e markedError) Unwrap() []error { return []error{e.mark, e.error} }
 
 func (d *dir) locatorFor(key string) backends.Locator {
 	return backends.NewLocator((&url.URL{Scheme: "file", Path: filepath.Join(d.path, key)}).String())

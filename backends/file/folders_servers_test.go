@@ -83,13 +83,9 @@ func TestUploadSkipsFolderWithoutEnoughSpace(t *testing.T) {
 func TestReadOnlyFolderIsReported(t *testing.T) {
 	s := open(t, Config{Folders: []Folder{{Path: mounted(t, unix.MS_RDONLY)}}})
 	defer s.Close()
-	w, err := s.Create(t.Context(), "k", 1)
-	testkit.Must(t, err)
-	if _, err := w.Write([]byte("x")); !errors.Is(err, unix.EROFS) || !errors.Is(err, backends.ErrUnavailable) {
+	_, err := s.Create(t.Context(), "k", 1)
+	if !errors.Is(err, unix.EROFS) || !errors.Is(err, backends.ErrUnavailable) || !errors.Is(err, backends.ErrNotWritable) {
 		t.Errorf("%v", err)
-	}
-	if err := w.Cancel(); err != nil {
-		t.Error(err)
 	}
 }
 

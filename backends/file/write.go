@@ -78,7 +78,7 @@ func (s *Store) Create(_ context.Context, key string, size int64) (backends.Writ
 		//mutate:true TestStoreWaitsForUnavailableRegistry
 		//mutate:false TestUnmountedFolderIsUnusedUntilMounted
 		if d.isChecked() {
-			err = noFolderError{err}
+			err = markedError{err, backends.ErrNoFolder}
 		}
 		return nil, err
 	}
@@ -89,7 +89,24 @@ func (s *Store) Create(_ context.Context, key string, size int64) (backends.Writ
 	if _, err := rand.Read(salt[:]); err != nil {
 		return nil, fmt.Errorf("file: %w", err)
 	}
-	return &writer{d: d, root: root, key: key, temp: tempPrefix + key + "-" + hex.EncodeToString(salt[:]), size: size, perm: s.perm, thin: s.thin}, nil
+	temp := tempPrefix + key + "-" + hex.EncodeToString(salt[:])
+	if err := d.checkWritable(root, temp); err != nil {
+		return nil, err
+	}
+	return &writer{d: d, root: root, key: key, temp: temp, size: size, perm: s.perm, thin: s.thin}, nil
+}
+
+// checkWritable returns ErrNotWritable if the file system refuses a new file. access(2) ignores the capabilities of a process, so
+// its refusal is confirmed with the temporary file.
+func (d *dir) checkWritable(root *os.Root, temp string) error {
+	if unix.Access(d.path, unix.W_OK) == nil {
+		return nil
+	}
+	probe := writer{d: d, root: root, temp: temp}
+	if err := probe.createTemp(); errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS) {
+		return markedError{err, backends.ErrNotWritable}
+	}
+	return probe.Cancel()
 }
 
 type writer struct {

@@ -77,7 +77,7 @@ var knownErrors = map[string]error{
 	"exists": backends.ErrExists, "full": backends.ErrFull, "in_use": backends.ErrInUse, "not_found": backends.ErrNotFound,
 	"changed": backends.ErrChanged, "unavailable": backends.ErrUnavailable, "circuit_open": backends.ErrCircuitOpen,
 	"unsupported": errors.ErrUnsupported, "short": io.ErrUnexpectedEOF, "upload_over": errUploadOver, "needs_token": errNeedsToken,
-	"no_folder": backends.ErrNoFolder, "vacant": backends.ErrVacant,
+	"no_folder": backends.ErrNoFolder, "not_writable": backends.ErrNotWritable, "vacant": backends.ErrVacant,
 }
 
 // failure is an error of a worker. The errors of stores and of the database contain neither credentials nor URLs.
@@ -102,9 +102,9 @@ func newFailure(err error) *failure {
 	return f
 }
 
-// asOutage removes backends.ErrNoFolder from the error of a node outside the zone of a store. That node may only lack the link.
+// asOutage removes the fault of a folder from the error of a node outside the zone of a store. That node may only lack the link.
 func asOutage(err error) error {
-	if !errors.Is(err, backends.ErrNoFolder) {
+	if !backends.IsFolderFault(err) {
 		return err
 	}
 	return &failure{Text: err.Error(), Kinds: []string{"circuit_open", "unavailable"}}

@@ -164,21 +164,26 @@ func TestUnconfirmedCancelIsAnError(t *testing.T) {
 	}
 }
 
-type storeWithoutFolder struct{ backends.Store }
+type storeWithoutFolder struct {
+	backends.Store
+	fault error
+}
 
-func (storeWithoutFolder) Create(context.Context, string, int64) (backends.Writer, error) {
-	return nil, errors.Join(backends.ErrNoFolder, backends.ErrUnavailable)
+func (s storeWithoutFolder) Create(context.Context, string, int64) (backends.Writer, error) {
+	return nil, errors.Join(s.fault, backends.ErrUnavailable)
 }
 
 func TestOnlyItsZoneFindsAFolderMissing(t *testing.T) {
 	for _, writer := range []string{"site", "third zone", "caller"} {
-		store := storeWithoutFolder{mem.New("far")}
-		s := newSites(t, sqltest.New(t, 0), origin.Store{Backend: store}, store)
-		s.worker.cfg.Zone, s.down = writer, writer == "caller"
-		up := s.beginUpload("far", "caller")
-		_, err := s.store.Create(t.Context(), up.ImageID+"-"+up.Token, 1)
-		if !errors.Is(err, backends.ErrUnavailable) || errors.Is(err, backends.ErrNoFolder) != (writer == "site") {
-			t.Errorf("%s: %#v", writer, err)
+		for _, fault := range []error{backends.ErrNoFolder, backends.ErrNotWritable} {
+			store := storeWithoutFolder{mem.New("far"), fault}
+			s := newSites(t, sqltest.New(t, 0), origin.Store{Backend: store}, store)
+			s.worker.cfg.Zone, s.down = writer, writer == "caller"
+			up := s.beginUpload("far", "caller")
+			_, err := s.store.Create(t.Context(), up.ImageID+"-"+up.Token, 1)
+			if !errors.Is(err, backends.ErrUnavailable) || errors.Is(err, fault) != (writer == "site") {
+				t.Errorf("%s, %v: %#v", writer, fault, err)
+			}
 		}
 	}
 }

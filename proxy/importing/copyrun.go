@@ -274,7 +274,7 @@ func (r *copyRun) isOutage(err error) bool {
 		return true
 	}
 	//mutate:false TestMissingFolderIsNoAbsentSite
-	if r.job.State == registry.CopyRequested && errors.Is(err, backends.ErrNoFolder) { // only a rule waits for the folder
+	if r.job.State == registry.CopyRequested && backends.IsFolderFault(err) { // only a rule waits for the folder
 		return false
 	}
 	return origin.IsOutage(err) && r.s.involvesZones(r.m, []string{r.job.Store})

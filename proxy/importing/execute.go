@@ -104,8 +104,8 @@ var errSiteAway = errors.New("a site is away")
 // isSiteAway reports whether an outage between zones has ended the work of a task, and the task can wait for its end.
 func (s *Service) isSiteAway(j *job, m image.Image, stores []string, cause error) bool {
 	mayWait := !j.NeedsToken && time.Since(j.CreatedAt) <= s.cfg.Patience
-	//mutate:replace TestMissingFolderIsNoAbsentSite && !errors.Is(cause, backends.ErrNoFolder) =>
-	isAway := errors.Is(cause, backends.ErrUnavailable) && !errors.Is(cause, backends.ErrNoFolder)
+	//mutate:replace TestMissingFolderIsNoAbsentSite && !backends.IsFolderFault(cause) =>
+	isAway := errors.Is(cause, backends.ErrUnavailable) && !backends.IsFolderFault(cause)
 	return mayWait && isAway && s.involvesZones(m, stores)
 }
 

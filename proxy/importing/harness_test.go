@@ -39,12 +39,12 @@ var geometry = chunk.Geometry{ChunkSize: 64 << 10, ChunksPerExtent: 2}
 type brokenStore struct {
 	*mem.Store
 	broken atomic.Bool
-	down   atomic.Bool  // the store does not answer
-	gone   atomic.Bool  // its folder is missing
-	held   atomic.Bool  // a new object waits
-	cloned atomic.Bool  // all objects are in use
-	begun  atomic.Int32 // objects
-	read   atomic.Int32 // requests for data
+	down   atomic.Bool           // the store does not answer
+	fault  atomic.Pointer[error] // of its folder
+	held   atomic.Bool           // a new object waits
+	cloned atomic.Bool           // all objects are in use
+	begun  atomic.Int32          // objects
+	read   atomic.Int32          // requests for data
 }
 
 func (s *brokenStore) Caps() backends.Caps {
@@ -76,8 +76,8 @@ func (s *brokenStore) Create(ctx context.Context, key string, size int64) (backe
 	if s.down.Load() {
 		return nil, backends.ErrUnavailable
 	}
-	if s.gone.Load() {
-		return nil, errors.Join(backends.ErrNoFolder, backends.ErrUnavailable)
+	if fault := s.fault.Load(); fault != nil {
+		return nil, errors.Join(*fault, backends.ErrUnavailable)
 	}
 	if s.broken.Load() {
 		return nil, backends.ErrFull

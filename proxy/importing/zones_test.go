@@ -150,14 +150,16 @@ func TestMissingFolderIsNoAbsentSite(t *testing.T) {
 		s.web.data = data
 		n := s.start("main")
 		s.start("second")
-		s.stores["second"].gone.Store(true)
-		for _, r := range []Request{{Image: n.active(), Method: CopyImage}, {Image: n.queue(), Method: WebDownload, URI: "http://a/b"}} {
-			r.Stores = []string{"second"}
-			id := n.start(r).ID
-			time.Sleep(time.Minute)
-			task, err := s.reg.Task(t.Context(), id)
-			if m := s.get(r.Image.ID); err != nil || task.Status != registry.TaskFailure || m.Properties[failedProperty] != "second" {
-				t.Errorf("%s: the task is %s, the image has %v: %v", r.Method, task.Status, m.Properties, err)
+		for _, fault := range []error{backends.ErrNoFolder, backends.ErrNotWritable} {
+			s.stores["second"].fault.Store(&fault)
+			for _, r := range []Request{{Image: n.active(), Method: CopyImage}, {Image: n.queue(), Method: WebDownload, URI: "http://a/b"}} {
+				r.Stores = []string{"second"}
+				id := n.start(r).ID
+				time.Sleep(time.Minute)
+				task, err := s.reg.Task(t.Context(), id)
+				if m := s.get(r.Image.ID); err != nil || task.Status != registry.TaskFailure || m.Properties[failedProperty] != "second" {
+					t.Errorf("%s, %v: the task is %s, the image has %v: %v", r.Method, fault, task.Status, m.Properties, err)
+				}
 			}
 		}
 	})
