@@ -101,7 +101,7 @@ func (c *Checker) Run(ctx context.Context) (Result, error) {
 	}
 	errs = append(errs, r.reportDamaged(ctx), r.reportUnused(ctx), r.checkLeftovers(ctx))
 	for _, id := range slices.Sorted(maps.Keys(r.silent)) {
-		errs = append(errs, fmt.Errorf("store %s: %w", id, r.silent[id]))
+		errs = append(errs, fmt.Errorf("the check is incomplete without the store %s: %w", id, r.silent[id]))
 	}
 	return r.result, errors.Join(errs...)
 }
