@@ -55,7 +55,7 @@
 //     disk is full, failing or stalled, chunks stay only in memory. So a broken disk doesn't
 //     stop downloads.
 //   - An error of a fetch reaches the readers that wait for it, and nobody later. The next
-//     reader starts a new fetch.
+//     reader starts a new fetch. Only a failed request for a manifest is remembered, for one second.
 //   - Images with equal data share a fetch, but each has its own stored object. A reader that has joined
 //     the fetch of another image sends only verified bytes, and tries again if that fetch fails. So a
 //     damaged or deleted image does not cut the downloads of the others.

@@ -215,6 +215,9 @@ func (w *system) checkRead(e *imageModel, off, n int64, step int, leave int64) {
 		if before == 0 || tries > 0 {
 			w.t.Fatalf("image %s (from Glance: %v), range %d+%d of %d: the download failed without a fault: %v", e.id, e.fromGlance, off, n, len(e.data), err)
 		}
+		if errors.Is(err, chunk.ErrUnresolved) {
+			time.Sleep(time.Second) // the cache remembers a failed request for a manifest this long
+		}
 	}
 }
 
