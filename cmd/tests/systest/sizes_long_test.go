@@ -59,9 +59,9 @@ func TestSparseImageOf10GiB(t *testing.T) {
 // An image of 50 GiB with unknown size is uploaded to a store of each driver. The node needs
 // no more memory than for a small image, and the hash is correct.
 func TestUploadOf50GiBUsesLittleMemory(t *testing.T) {
-	size := int64(1 << 30) // the short test run uses a smaller image
+	largest := int64(1 << 30) // the short test run uses a smaller image
 	if os.Getenv("GLIMPSE_LONG") != "" {
-		size = 50 << 30
+		largest = 50 << 30
 	}
 	stores, sets := largeStores(t)
 	start := testenv.Glimpse
@@ -70,11 +70,18 @@ func TestUploadOf50GiBUsesLittleMemory(t *testing.T) {
 	}
 	n := start(t, sets...)
 	a := on(t, n.API)
-	sum := sha512.New()
-	_, err := io.Copy(sum, &sparseReader{size: size})
-	testkit.Must(t, err)
-	want := hex.EncodeToString(sum.Sum(nil))
+	hashes := map[int64]string{}
 	for _, store := range stores {
+		size := largest
+		if store == "swift" { // Swift writes the zeros to the disk. The size is still more than twice its limit for one object.
+			size = min(size, 12<<30)
+		}
+		if hashes[size] == "" {
+			sum := sha512.New()
+			_, err := io.Copy(sum, &sparseReader{size: size})
+			testkit.Must(t, err)
+			hashes[size] = hex.EncodeToString(sum.Sum(nil))
+		}
 		id := a.create("large in "+store, "raw")
 		begin := time.Now()
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPut, n.URL("/v2/images/"+id+"/file"), io.MultiReader(&sparseReader{size: size}))
@@ -90,7 +97,7 @@ func TestUploadOf50GiBUsesLittleMemory(t *testing.T) {
 			t.Fatalf("%s: %s %s", store, resp.Status, text)
 		}
 		m := a.show(id)
-		if m["os_hash_value"] != want || fmt.Sprint(m["size"]) != fmt.Sprint(float64(size)) {
+		if m["os_hash_value"] != hashes[size] || fmt.Sprint(m["size"]) != fmt.Sprint(float64(size)) {
 			t.Errorf("%s: %v bytes with the hash %v", store, m["size"], m["os_hash_value"])
 		}
 		peak := peakMiB(t, n)
