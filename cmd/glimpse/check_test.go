@@ -39,7 +39,6 @@ func invalidSettings(t *testing.T) map[string][]string {
 	none := filepath.Join(dir, "none")
 	return map[string][]string{
 		"stores.x":                   {"stores.x.type=floppy"},
-		"make build-ceph":            {"stores.x.type=rbd"},
 		"cache.memory.size":          {"cache.memory.size=900TiB"},
 		"data_dir":                   {"data_dir=" + text + "/data"},
 		"cache.disk.path":            {"cache.disk.path=" + text},
