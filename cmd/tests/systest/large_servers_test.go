@@ -24,6 +24,7 @@ func largeStores(t *testing.T) (ids, sets []string) {
 		sets = append(
 			sets,
 			"stores.ceph.type=rbd", "stores.ceph.conf="+c.Conf, "stores.ceph.pool="+c.Pool, "stores.ceph.user="+c.User,
+			"stores.ceph.thin_provisioning=true",
 			"stores.s3.type=s3", "stores.s3.endpoint="+g.URL, "stores.s3.access_key="+g.AccessKey, "stores.s3.secret_key="+g.SecretKey,
 			"stores.s3.region=default", "stores.s3.bucket=large", "stores.s3.create_bucket=true",
 		)

@@ -73,7 +73,8 @@ func TestUploadOf50GiBUsesLittleMemory(t *testing.T) {
 	hashes := map[int64]string{}
 	for _, store := range stores {
 		size := largest
-		if store == "swift" { // Swift writes the zeros to the disk. The size is still more than twice its limit for one object.
+		// These servers write the zeros to the disk. The size is still more than twice their limit for one request.
+		if store == "swift" || store == "s3" {
 			size = min(size, 12<<30)
 		}
 		if hashes[size] == "" {
