@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"os"
 	"slices"
 	"strings"
@@ -18,8 +17,12 @@ func (r *testNode) diagnose() diagnosis.Result {
 	c, err := NewRemoteOpsClient(r.ops.ln.Addr().String(), OpsCredentials{})
 	testkit.Must(r.t, err)
 	defer c.Close()
-	result, err := c.Diagnose(context.Background())
-	testkit.Must(r.t, err)
+	var result diagnosis.Result
+	testkit.WaitUntil(r.t, "all nodes answer in time", func() bool {
+		result, err = c.Diagnose(r.t.Context())
+		testkit.Must(r.t, err)
+		return !slices.ContainsFunc(result.Problems, isSilence)
+	})
 	return result
 }
 
