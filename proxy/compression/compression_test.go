@@ -27,7 +27,11 @@ import (
 	"go.uber.org/goleak"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	// The shared encoder makes its channel at its first use. A channel from a synctest bubble works in no other bubble.
+	sampleEncoder().EncodeAll([]byte{0}, nil)
+	goleak.VerifyTestMain(m)
+}
 
 const chunkSize = 256 << 10
 
