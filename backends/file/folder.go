@@ -151,7 +151,7 @@ func (s *Store) reportChange(d *dir, old *folderState, err error) {
 	}
 }
 
-// checkPeriodically finds folders whose file system was mounted, until ctx ends.
+// checkPeriodically finds newly mounted folders, until ctx ends.
 func (s *Store) checkPeriodically(ctx context.Context, every time.Duration) {
 	t := time.NewTicker(every)
 	defer t.Stop()

@@ -35,7 +35,7 @@ func (s *Store) openShared(ctx context.Context, at backends.Locator, validator s
 	if src := s.findShared(at); src != nil {
 		check := src.checkSnapshot
 		// A renamed image or one in the trash keeps its snapshot, while a new image can have its name. Downloads
-		// continue with such an image, but an audit must see what the name has now.
+		// continue with such an image, but an audit must read the current image with this name.
 		if validator == "" || backends.PurposeOf(ctx) == backends.PurposeAudit {
 			check = src.checkByReopening
 		}

@@ -70,7 +70,6 @@ func TestCloud(t *testing.T) {
 	t.Run("with bad nodes", func(t *testing.T) { u.t = t; u.useBadNodes() }) // last, because the nodes log warnings
 }
 
-// user is somebody who uses the cloud.
 type user struct {
 	t      *testing.T
 	ctx    context.Context // of the step

@@ -56,7 +56,7 @@ func TestSparseImageOf10GiB(t *testing.T) {
 	testenv.Run(t, nil, "cmp", file, file+".back")
 }
 
-// An image of 50 GiB with unknown size is uploaded to a store of each driver. The node needs
+// An image of up to 50 GiB with unknown size is uploaded to a store of each driver. The node needs
 // no more memory than for a small image, and the hash is correct.
 func TestUploadOf50GiBUsesLittleMemory(t *testing.T) {
 	largest := int64(1 << 30) // the short test run uses a smaller image

@@ -59,7 +59,8 @@ func (s twoSites) checkRefusal(line, reason string) {
 	}
 }
 
-// checkRenameFromTheCentre follows an image whose name an unknown object had, and a repaired image whose object somebody has replaced.
+// checkRenameFromTheCentre renames two images. An unknown object had the name of the first one. The second one was repaired
+// after a replacement of its object.
 func (s twoSites) checkRenameFromTheCentre() {
 	east, other := s.atEast(), s.newFile()
 	files := map[string]string{}
