@@ -177,7 +177,14 @@ func TestDownloadReadsPreferredStore(t *testing.T) {
 		{ID: "heavy", Type: "mem", Weight: 10, Backend: backends.Observe(heavy, backends.Observer{Opened: func() { reads.Add(1) }})},
 		{ID: "attic", Type: "mem", ReadOnly: true, Backend: mem.New("attic")},
 	}, nil)
-	var id string
+	uncachedImage := func() string {
+		id := n.newImage(memberToken, "")
+		data := []byte(id) // unique, because the cache reads equal data only once
+		testkit.Must(t, n.setLocation(id, "mem://m/"+id, int64(len(data))))
+		n.store.Replace(id, data)
+		n.addCopy(id, "heavy", heavy, data)
+		return id
+	}
 	for query, c := range map[string]struct {
 		code  int
 		heavy int64
@@ -185,20 +192,14 @@ func TestDownloadReadsPreferredStore(t *testing.T) {
 		"": {200, 1}, "?prefer=": {200, 1}, "?prefer=main": {200, 0}, "?prefer=main,heavy": {200, 0}, "?prefer=heavy,main": {200, 1},
 		"?prefer=attic,main": {200, 0}, "?prefer=attic": {200, 1}, "?prefer=cellar": {400, 0}, "?prefer=main,cellar": {400, 0}, "?prefer=,+": {200, 1}, "?prefer=+main,": {200, 0},
 	} {
-		id = n.newImage(memberToken, "")
-		data := []byte(id) // unique, because the cache reads equal data only once
-		testkit.Must(t, n.setLocation(id, "mem://m/"+id, int64(len(data))))
-		n.store.Replace(id, data)
-		n.addCopy(id, "heavy", heavy, data)
+		id := uncachedImage()
 		reads.Store(0)
 		r := n.get(memberToken, "/v2/images/"+id+"/file"+query)
 		if r.code != c.code || c.code == 200 && string(r.body) != id || reads.Load() != c.heavy {
 			t.Errorf("%q: %d %s, %d reads of the heavy store", query, r.code, r.body, reads.Load())
 		}
 	}
-	for _, o := range n.cache.Objects() { // an unknown store is no error for a cached image
-		n.cache.Drop(o.Key)
-	}
+	id := uncachedImage() // an unknown store is no error for a cached image
 	if r := n.request(memberToken, "HEAD", "/v2/images/"+id+"/file?prefer=cellar", ""); r.code != 400 {
 		t.Errorf("HEAD: %d", r.code)
 	}
