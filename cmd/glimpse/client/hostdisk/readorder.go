@@ -24,9 +24,10 @@ const (
 	maxYield         = 10 * time.Millisecond
 	// maxReadAheadStep is the size of the last steps, so that a long order needs few requests.
 	maxReadAheadStep = 128
-	// maxReadAhead limits the blocks that a sequential read fetches ahead. Their number is a quarter of the blocks that
-	// guests have read directly before. In a recorded boot of Debian, reading 8 blocks ahead saves 30 % of the requests,
-	// and 3 % of the data is fetched in vain. Programs that copy the disk read ahead further.
+	// A sequential read fetches one block ahead for each readAheadShare blocks that guests have read directly before. In a
+	// recorded boot of Debian, this saves 28 % of the requests, and 3 % of the data is fetched in vain.
+	readAheadShare = 6
+	// maxReadAhead is the read-ahead for programs that copy the disk.
 	maxReadAhead = 64
 	// minCopy is the number of consecutive blocks after which the reader counts as a program that copies the disk. Such a reader
 	// gets read-ahead even if the read order of the boot is known.
@@ -131,7 +132,7 @@ func (d *Disk) predictReads(end uint32) (n uint32, isCopy bool) {
 	case d.history.followed && direct < minCopy:
 		return 0, false
 	}
-	return uint32(direct / 4), false
+	return uint32(direct / readAheadShare), false
 }
 
 // addNeighbours adds the missing blocks around a block to a request, those after it first. It does so only on a fast link,

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -160,4 +161,24 @@ func TestOpenImageWaitsForBusyNodes(t *testing.T) {
 		checkRead(t, d, content, 0, 100)
 		testkit.Must(t, s.Close())
 	})
+}
+
+// A guest reads a file block by block, and the data goes on after the file.
+func TestReadAheadWastesAtMostASixthOfAFile(t *testing.T) {
+	content := newContent(200)
+	for length := 30; length <= 90; length += 5 {
+		synctest.Test(t, func(t *testing.T) {
+			source := newSource(content)
+			s, d := openDisk(t, t.TempDir(), source)
+			for b := range length {
+				checkRead(t, d, content, b*block, block)
+				synctest.Wait()
+			}
+			testkit.Must(t, s.Close())
+			requests := source.Requests()
+			if blocks := len(slices.Concat(requests...)); len(requests) > length*2/3 || blocks > length+length/6 {
+				t.Errorf("a file of %d blocks: %d requests for %d blocks", length, len(requests), blocks)
+			}
+		})
+	}
 }
