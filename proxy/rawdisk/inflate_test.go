@@ -3,6 +3,7 @@ package rawdisk
 import (
 	"bytes"
 	"compress/flate"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"testing"
@@ -25,11 +26,28 @@ func deflated(t testing.TB, level int, data []byte) []byte {
 	return b.Bytes()
 }
 
+// inflateWithFlate fills p with package flate. This package reads some bits beyond a short code, so it can fail near the end of
+// cut input, although all bits for p are there. Then p is the same with any further input.
+func inflateWithFlate(p, from []byte) error {
+	read := func(p []byte, further ...byte) error {
+		_, err := io.ReadFull(flate.NewReader(io.MultiReader(bytes.NewReader(from), bytes.NewReader(further))), p)
+		return err
+	}
+	err := read(p)
+	if errors.Is(err, io.ErrUnexpectedEOF) && inflate(make([]byte, len(p)), from) == nil {
+		other := make([]byte, len(p))
+		if read(p, 0, 0) == nil && read(other, 0xff, 0xff) == nil && bytes.Equal(p, other) {
+			return nil
+		}
+	}
+	return err
+}
+
 // compareInflate checks that inflate returns the same as package flate.
 func compareInflate(t *testing.T, size int, from []byte) {
 	t.Helper()
 	want, got := make([]byte, size), make([]byte, size)
-	_, wantErr := io.ReadFull(flate.NewReader(bytes.NewReader(from)), want)
+	wantErr := inflateWithFlate(want, from)
 	err := inflate(got, from)
 	if (err == nil) != (wantErr == nil) || err == nil && !bytes.Equal(got, want) {
 		t.Fatalf("%d bytes: %v, want %v", size, err, wantErr)
