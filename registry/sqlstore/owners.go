@@ -33,6 +33,10 @@ const (
 	// ownerBeatsAfter selects the heartbeats of owners. A time completes the text.
 	ownerBeatsAfter = "FROM glimpse_nodes n JOIN glimpse_members o ON o.node = n.id WHERE o.confirmed = 1 AND n.beat > "
 
+	// seemsToRun selects the rows that keep a new node from becoming an owner. A node of 0.3.0 does not correct a row that
+	// says that it has stopped, so its later heartbeats count too.
+	seemsToRun = "(since > 0 OR node IN (SELECT n.id FROM glimpse_nodes n WHERE n.beat > -glimpse_members.since))"
+
 	// silenceTime is longer than two intervals between the heartbeats of a node, or between its calls of Attend.
 	silenceTime = 7 * time.Second
 	// stoppedAge is the time for which an owner that has stopped stays in the list.
@@ -176,7 +180,7 @@ func (db *DB) Leave(ctx context.Context) error {
 		if !db.config.Trial && w.standing(u.node).isOwner() {
 			w.listNodes("SELECT id FROM glimpse_nodes", now)
 			// A node without heartbeats still reports its cache. If it was only silent, Attend corrects the row.
-			w.exec("UPDATE glimpse_members SET since = ? WHERE since > 0 AND node NOT IN (SELECT id FROM glimpse_nodes WHERE beat > ?)"+
+			w.exec("UPDATE glimpse_members SET since = ? WHERE "+seemsToRun+" AND node NOT IN (SELECT id FROM glimpse_nodes WHERE beat > ?)"+
 				" AND node NOT IN (SELECT c.node FROM glimpse_caching_nodes c WHERE c.expires > ?"+
 				" AND c.node NOT IN (SELECT id FROM glimpse_nodes WHERE ttl >= 0))", -now, now-silenceTime.Microseconds(), now)
 			w.exec("DELETE FROM glimpse_members WHERE since < 0 AND since > ? AND NOT "+isSeal, stoppedAge.Microseconds()-now)

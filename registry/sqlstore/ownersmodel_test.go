@@ -19,6 +19,27 @@ import (
 // The test cloud never deletes. The original always deletes, except after a crash that leaves no owner.
 func TestRandomClouds(t *testing.T) { runRandomClouds(t, 4) }
 
+// A claim marks all owners as stopped, and a node of 0.3.0 does not correct its row. Only its heartbeats show that it runs.
+func TestCleanStopRecordsEndOfOldNodeAfterClaim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCloud(t, testkit.Rand(t), new([]string), "original", true)
+		c.start(true)
+		c.start(false)
+		_, err := c.db.Claim(t.Context())
+		testkit.Must(t, err)
+		c.settle()
+		c.kill(c.nodes[0])
+		time.Sleep(2 * time.Minute)
+		c.settle()
+		c.stop(c.nodes[1])
+		next := openDB(t, c.db.config)
+		testkit.Must(t, next.Join(t.Context(), "next"))
+		if err := next.Attend(t.Context()); err != nil {
+			t.Errorf("the node that replaces the cluster: %v", err)
+		}
+	})
+}
+
 func runRandomClouds(t *testing.T, runs int) {
 	r := testkit.Rand(t)
 	for run := range runs {
