@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -11,12 +12,14 @@ import (
 	"glimpse/bench/testkit"
 )
 
-// A node in front of a Glance returns the same answers as that Glance. The allowed differences are a part of those in
+// A node in front of a Glance returns the same answers as that Glance. The allowed differences are mostly a part of those in
 // testdata/differences.txt. Some answers of a Glance depend on earlier requests, such as the list of failed tasks. So
 // if the answers differ from the recorded ones, the test sends the same sequence to the Glance itself.
 func TestAnswersThroughNodeMatchGlance(t *testing.T) {
 	allowed, err := readDifferences("testdata/differences.txt")
 	testkit.Must(t, err)
+	// Glance sends no valid answer to some downloads of an image without data. A node can't pass that on.
+	allowed = append(allowed, &difference{pattern: regexp.MustCompile(`GET /v2/images/ID1/file.*: status: Glance 0, Glimpse 503$`)})
 	newest, _, err := readReferences()
 	testkit.Must(t, err)
 	known := newest.recordings
