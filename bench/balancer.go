@@ -21,8 +21,10 @@ func runBalancer(l *workload) error {
 		"4 nodes with direct downloads and compression. The load balancer and each server have a link of %d Mbit/s. "+
 		"The nodes begin with empty caches. New nodes have also never seen a client, so they don't know yet whether clients reach them.",
 		balancerMbit))
-	l.explainMisses("One node owns all data of so small an image. With its 3 copies for the others, the 4 links carry the image " +
-		"51 times, so the goal leaves room for 14 on the busiest one. Clients need processor time to decode zstd.")
+	l.explainMisses("The links are the limit: in a profile of six storms, the cores are idle for more than half of the time. One node owns " +
+		"all data of so small an image. With its 3 copies for the others, the 4 links carry the image 51 times. So the goal " +
+		"needs full links for 85 % of the time. They are full in the middle of a storm. In its first and last seconds, some " +
+		"nodes still wait for the owner or have no clients left.")
 	l.rounds = min(l.rounds, 3)
 	c := l.startBalancedCloud(4, balancerMbit, true)
 	introduction := &stormSide{id: l.uploadFile(c.nodes[0], l.newImageFile(1<<20)), port: glimpsePort} // clients reach each node once
@@ -42,10 +44,11 @@ func runEightNodes(l *workload) error {
 	const nodes, size = 8, 256 << 20
 	l.describe(fmt.Sprintf("The storm of [balancer](#balancer) with %d clients and a compressed image of 256 MiB, on %d new nodes. "+
 		"`make bench` leaves it out: run `go run ./bench -run eight-nodes -page docs`.", balancerClients, nodes))
-	l.explainMisses("The 8 links carry the image 55 times, so the goal needs all of them to be full for nine tenths of the time. " +
-		"But all clients begin with the first of 4 extents, whose owner sends 7 copies beside its own downloads. " +
-		"The links have no fair queue, so a connection that opens on a full link gets about a tenth of the rate of the older ones. " +
-		"The clients of a node then wait for such a connection.")
+	l.explainMisses("The 8 links carry the image 55 times, so the goal needs all of them to be full for nine tenths of the time. In a " +
+		"profile, they are all full for a third of the time, and the cores are mostly idle. All clients begin with the first of " +
+		"4 extents, whose owner sends 7 copies beside its own downloads. The links have no fair queue, so a connection that " +
+		"opens on a full link gets about a tenth of the rate of the older ones. The clients of a node then wait for such a " +
+		"connection. Clients can't change their node, so one node sends alone for the last 25 s.")
 	c := l.startBalancedCloud(nodes, balancerMbit, false)
 	s := &stormSide{id: l.uploadFile(c.nodes[0], l.newImageFile(size)), port: glimpsePort}
 	l.restartNewNodes(c, nodes)

@@ -46,7 +46,8 @@ func runWarm(l *workload) error {
 // Then the first touch takes up to 540 ms, and the first round is slower than the others.
 func runCold(l *workload) error {
 	l.describe("Several clients download the same image at the same time, and it is not cached.")
-	l.explainMisses("The node computes the digest of each chunk that it fetches. nginx does not check the data.")
+	l.explainMisses("The node checks the data that it fetches, and nginx does not. In a profile on a Xeon, the digests and checksums have a " +
+		"fifth of the node's CPU time. The rest is as much as nginx needs.")
 	image := l.newImageFile(l.size / 4)
 	n := l.nginx(image, "")
 	g := l.startNode("", "stores.main.cache=on")

@@ -14,7 +14,9 @@ import (
 // runUploadRBD measures how long it takes until guests can clone a qcow2 image in Ceph.
 func runUploadRBD(l *workload) error {
 	l.describe("A user has a compressed qcow2 image, and guests must be able to clone it in Ceph. A client uploads it to a node with store_as: raw, compared with qemu-img convert, which writes to Ceph directly, and with qemu-img convert to a file and rbd import. Half of the disk has programs and libraries, and the rest is empty. The CPU time is that of the node, or of the commands.")
-	l.explainMisses("The client, the node and Ceph share the cores. Most of the node's CPU time is for MD5 and SHA-512 of the disk and its holes, which the other programs don't compute. The node also stores the uploaded file until the disk is complete.")
+	l.explainMisses("The node, the client and Ceph share the cores, which are idle for a sixth of the time. In a profile on a Xeon, MD5 and " +
+		"SHA-512 of the disk and its holes have 46 % of the node's CPU time. The other programs compute no hash. With " +
+		"hash_after_upload, decompression has 41 %, the first use of memory 13 %, and the digests of the chunks 7 %.")
 	testenv.Need(l, "qemu-img", "rbd")
 	l.size, l.rounds = l.size/4, min(l.rounds, 3) // each variant needs seconds
 	disk, file, out := filepath.Join(l.TempDir(), "disk"), filepath.Join(l.TempDir(), "image"), filepath.Join(l.TempDir(), "out")
