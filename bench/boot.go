@@ -160,7 +160,7 @@ func (b *boots) measureLater(prefix, name, id string, open func(endpoint, id str
 	}
 }
 
-// measureDownload measures what hosts without Glimpse do before a guest starts.
+// measureDownload measures the download and conversion that a host without instant boot needs before a guest starts.
 func (b *boots) measureDownload(prefix, id string) {
 	for _, n := range b.networks {
 		dir := b.TempDir()
