@@ -114,6 +114,7 @@ func (s *site) newProcess(ctx context.Context, c command) *exec.Cmd {
 		}
 	}
 	cmd.Dir, cmd.Env = s.dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + s.dir, "TZ=UTC"}
+	cmd.Env = append(cmd.Env, "MUTATION="+os.Getenv("MUTATION")) // see cmd/dev/mutationtest
 	// Without these variables, a command that names no node would look for one at the default addresses of the machine.
 	cmd.Env = append(cmd.Env, "GLIMPSE_LISTEN_API="+s.nodes["SOLO"].API, "GLIMPSE_LISTEN_OPS="+s.nodes["SOLO"].Ops)
 	for _, v := range c.env {
