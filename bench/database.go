@@ -19,18 +19,13 @@ const formerSuffix = ", 0.3.0"
 // version is a binary, and the end of the names of its results.
 type version struct{ binary, suffix string }
 
-// versions returns 0.3.0 and the version that is measured.
-func (l *workload) versions() (former, current version) {
-	return version{testenv.BuildRelease(l, leanRelease).Binary, formerSuffix}, version{l.binary, ""}
-}
-
-// measuredVersions leaves out 0.3.0 if the whole run compares releases.
+// measuredVersions returns the version that is measured, and then 0.3.0 unless the whole run compares releases.
 func (l *workload) measuredVersions() []version {
-	former, current := l.versions()
+	current := version{l.binary, ""}
 	if l.beside != "" {
 		return []version{current}
 	}
-	return []version{current, former}
+	return []version{current, {testenv.BuildRelease(l, leanRelease).Binary, formerSuffix}}
 }
 
 // goal returns noGoal for 0.3.0.

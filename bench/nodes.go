@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,11 +16,11 @@ func runNodes(l *workload) error {
 	l.describe(fmt.Sprintf("%d nodes start at the same time, as after a power failure, and then one more joins. The rounds alternate "+
 		"with those of version 0.3.0. Their MariaDB allows 151 connections, its default, and both versions connect without TLS. "+
 		"At the end, the nodes are idle, a record changes, and a node is killed.", n))
-	former, current := l.versions()
+	versions := l.measuredVersions()
 	starts, joins := map[version][]float64{}, map[version][]float64{}
 	var c *databaseCluster
 	for range l.rounds {
-		for _, v := range []version{former, current} {
+		for _, v := range slices.Backward(versions) { // the cluster of the measured version remains
 			if c != nil {
 				c.killDownTo(0)
 			}
@@ -35,9 +36,12 @@ func runNodes(l *workload) error {
 		name    string
 		seconds map[version][]float64
 	}{{"start, until all know all", starts}, {"join, until all know it", joins}} {
-		l.printLine(fmt.Sprintf("%s: %.2f, 0.3.0: %.2f", r.name, r.seconds[current], r.seconds[former]))
-		l.reportValue(r.name+former.suffix, median(r.seconds[former]), "s", noGoal)
-		l.reportValue(r.name, median(r.seconds[current]), "s", median(r.seconds[former]))
+		goal := noGoal
+		for _, v := range slices.Backward(versions) { // the time of 0.3.0 is the goal
+			l.printLine(fmt.Sprintf("%s%s: %.2f", r.name, v.suffix, r.seconds[v]))
+			l.reportValue(r.name+v.suffix, median(r.seconds[v]), "s", goal)
+			goal = median(r.seconds[v])
+		}
 	}
 	c.measureIdleNodes()
 	c.measureWrites()
