@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -136,7 +138,7 @@ func (s *site) startWith(id string, reg registry.Registry, access func(backends.
 	t := s.t
 	t.Helper()
 	var list []origin.Store
-	for _, id := range []string{"main", "second", "third"} {
+	for _, id := range slices.Sorted(maps.Keys(s.stores)) {
 		list = append(list, origin.Store{ID: id, Type: "mem", Schemes: []string{"mem"}, Backend: access(s.stores[id]), StoreRaw: id == s.raw, Zone: s.zones[id]})
 	}
 	stores, err := origin.NewStores(list, "main", false)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"glimpse/backends/mem"
 	"glimpse/bench/testkit"
 	"glimpse/proxy/operations"
 	"glimpse/registry"
@@ -198,11 +199,16 @@ func (r *fakeRules) Wait(ctx context.Context, _ string, _ []byte) error {
 }
 
 func TestFailureRemovesNoCopyThatOthersWant(t *testing.T) {
-	for _, reason := range []string{"none", "request", "rule", "clone"} {
+	for _, reason := range []string{"none", "request", "failed request", "rule", "clone"} {
 		t.Run(reason, func(t *testing.T) {
 			s := newSite(t)
-			if reason == "rule" {
-				s.configure = func(c *Config) { c.Rules = &fakeRules{store: "second"} }
+			s.stores["unusable"] = &brokenStore{Store: mem.New("unusable")}
+			s.stores["unusable"].broken.Store(true)
+			s.configure = func(c *Config) {
+				c.MaxParallelStores = 3
+				if reason == "rule" {
+					c.Rules = &fakeRules{store: "second"}
+				}
 			}
 			n := s.start("n1")
 			m, second, third := n.active(), s.stores["second"], s.stores["third"]
@@ -210,7 +216,10 @@ func TestFailureRemovesNoCopyThatOthersWant(t *testing.T) {
 			third.held.Store(true)
 			id := n.copyTo(m, "second", "third")
 			s.waitForWrite("second")
-			if reason == "request" {
+			switch reason {
+			case "failed request":
+				s.checkStatus(registry.TaskFailure, n.copyTo(m, "second", "unusable"))
+			case "request":
 				other := n.copyTo(m, "second")
 				testkit.WaitUntil(t, "the request joins", func() (parked bool) {
 					s.change(m.ID, func(x *registry.Imports) { parked = x.Task(other).Lease == "" })

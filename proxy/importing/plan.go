@@ -236,6 +236,7 @@ func (pl planner) request(store string) registry.CopyState {
 			c.Due = x.Now
 		}
 	}
+	// The mark outlasts a failure of this task: its client may still use the copy as soon as the record lists it.
 	//mutate:false TestFailureRemovesNoCopyThatOthersWant
 	if c.Task != j.ID {
 		c.Task = registry.SeveralTasks
