@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"strconv"
 	"strings"
@@ -70,10 +71,26 @@ func diskName(image string) string {
 type testDisks struct{ folder string }
 
 func (d testDisks) Find(_ context.Context, sha1 string) (Disk, error) {
+	if os.Remove(filepath.Join(d.folder, "collect")) == nil {
+		closeUnusedFiles()
+		if _, err := unix.FcntlInt(firstDescriptor, unix.F_GETFD, 0); err != nil {
+			os.Exit(1) // the next worker answers, so the test does not hang
+		}
+	}
 	if _, err := os.Stat(filepath.Join(d.folder, sha1)); err != nil {
 		return nil, hostdisk.ErrNoDisk
 	}
 	return &testDisk{d.folder, sha1}, nil
+}
+
+// closeUnusedFiles runs the garbage collector, and waits for its finalizers. The second round begins after those of the first.
+func closeUnusedFiles() {
+	for range 2 {
+		done := make(chan struct{})
+		runtime.SetFinalizer(new(*byte), func(**byte) { close(done) })
+		runtime.GC()
+		<-done
+	}
 }
 
 func (d testDisks) Names() (names []string) {

@@ -55,6 +55,18 @@ func isOpen(done <-chan struct{}) bool {
 	}
 }
 
+func TestWorkerSurvivesGarbageCollection(t *testing.T) {
+	m := newTestMount(t)
+	name, first := diskName("image"), m.worker()
+	m.setState(t, name, true)
+	m.setState(t, "collect", true)
+	_, err := os.Stat(filepath.Join(m.dir, name))
+	testkit.Must(t, err)
+	if m.has("collect") || m.worker() != first {
+		t.Errorf("the collection is missing: %t; worker %d has answered, want %d", m.has("collect"), m.worker(), first)
+	}
+}
+
 func TestReadersDoNotNoticeThatWorkersAreKilled(t *testing.T) {
 	random := testkit.Rand(t)
 	m := newTestMount(t)
