@@ -164,7 +164,7 @@ func (m *Members) memberlistConfig() (*memberlist.Config, error) {
 		return nil, err
 	}
 	mc.Name, mc.Label = m.instanceName, c.Label
-	//mutate:false TestForeignNodesAreRejectedAndLoggedOnce/trial
+	//mutate:false TestForeignNodesAreRejectedAndLoggedOnce
 	if c.Trial {
 		mc.Label = cluster.TrialPrefix + c.Label
 	}
