@@ -80,7 +80,8 @@ func Environ() []string {
 func ClearSettings(keep ...string) {
 	for _, v := range os.Environ() {
 		name, _, _ := strings.Cut(v, "=")
-		if (strings.HasPrefix(name, "GLIMPSE_") || strings.HasPrefix(name, "OS_")) && !slices.Contains(keep, name) {
+		isSetting := strings.HasPrefix(name, "GLIMPSE_") || strings.HasPrefix(name, "OS_") || strings.HasSuffix(name, "_CA_BUNDLE")
+		if isSetting && !slices.Contains(keep, name) {
 			_ = os.Unsetenv(name) // never fails on Unix
 		}
 	}
