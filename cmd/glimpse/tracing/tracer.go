@@ -43,6 +43,7 @@ type Config struct {
 type Tracer struct {
 	provider *sdk.TracerProvider
 	tracer   trace.Tracer
+	giveUp   func() // ends the requests to the collector
 }
 
 // w3c reads and writes the header traceparent.
@@ -53,7 +54,8 @@ func New(ctx context.Context, c Config) (*Tracer, error) {
 	if c.Endpoint == "" {
 		return nil, nil
 	}
-	exporter, err := otlptrace.New(ctx, newCollector(c.Endpoint, c.Log))
+	collector := newCollector(c.Endpoint, c.Log)
+	exporter, err := otlptrace.New(ctx, collector)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +65,7 @@ func New(ctx context.Context, c Config) (*Tracer, error) {
 		sdk.WithBatcher(exporter), sdk.WithRawSpanLimits(limits), sdk.WithSampler(sdk.ParentBased(sdk.TraceIDRatioBased(c.Ratio))),
 		sdk.WithResource(resource.NewSchemaless(attribute.String("service.name", "glimpse"), attribute.String("service.instance.id", c.NodeID), attribute.String("host.name", c.NodeName))),
 	)
-	return &Tracer{provider: p, tracer: p.Tracer("glimpse")}, nil
+	return &Tracer{provider: p, tracer: p.Tracer("glimpse"), giveUp: collector.giveUp}, nil
 }
 
 // Close sends the waiting spans. It gives up after flushTime.
@@ -73,10 +75,9 @@ func (t *Tracer) Close(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, flushTime)
 	defer cancel()
-	if err := t.provider.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		return err
-	}
-	return nil // the collector is away, which is no reason for an error of the node
+	// After a deadline, Shutdown would return while its goroutine still sends. So the deadline ends the requests instead.
+	defer context.AfterFunc(ctx, t.giveUp)()
+	return t.provider.Shutdown(context.WithoutCancel(ctx))
 }
 
 // FetchContext returns a function that gives a fetch the trace of the reader that started it.
@@ -118,12 +119,17 @@ type collector struct {
 	http *http.Client
 	log  *slog.Logger
 	away bool // the last request has failed; only one request runs at a time
+
+	patience context.Context // all requests end with it
+	giveUp   func()
 }
 
 var _ otlptrace.Client = (*collector)(nil)
 
 func newCollector(endpoint string, log *slog.Logger) *collector {
+	patience, giveUp := context.WithCancel(context.Background())
 	return &collector{
+		patience: patience, giveUp: giveUp,
 		url: strings.TrimRight(endpoint, "/") + "/v1/traces", log: log,
 		http: &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment}, Timeout: 10 * time.Second},
 	}
@@ -157,6 +163,9 @@ func (c *collector) send(ctx context.Context, spans []*tracepb.ResourceSpans) er
 	if err != nil {
 		return err
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(c.patience, cancel)()
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.url, bytes.NewReader(b))
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"runtime/pprof"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -39,6 +40,10 @@ func TestRequestsDoNotWaitForCollector(t *testing.T) {
 	defer cancel()
 	if err := tracer.Close(ctx); err != nil {
 		t.Error(err)
+	}
+	var stacks strings.Builder
+	if err := pprof.Lookup("goroutine").WriteTo(&stacks, 1); err != nil || strings.Contains(stacks.String(), "UploadTraces") {
+		t.Errorf("the tracer still sends after Close: %v\n%s", err, &stacks)
 	}
 }
 
