@@ -140,7 +140,7 @@ func (c *virtualCluster) finish() {
 // Nodes join, crash, restart, lose their connection and get messages from foreign nodes, on
 // a network that loses packets. Each time, the live nodes must return to one placement.
 func TestClusterRecoversOnLossyNetwork(t *testing.T) {
-	for _, size := range []int{3, 8, 50} {
+	for _, size := range []int{3, 8, testkit.ManyNodes} {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newVirtualCluster(t, LAN, uint64(size))
@@ -151,7 +151,7 @@ func TestClusterRecoversOnLossyNetwork(t *testing.T) {
 				c.restartNodes(min(size/3, 2))
 				c.partitionAndHeal(2 * time.Minute)
 				c.waitForOnePlacement(healTimeout, "a partition")
-				if size < 50 { // 50 nodes take too long with the race detector
+				if size < testkit.ManyNodes { // these steps would take too long
 					c.flap(c.nodes[1])
 					c.waitForOnePlacement(healTimeout, "a node was disconnected repeatedly")
 					c.startForeignNodes()

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/clustertest"
@@ -44,7 +45,7 @@ func TestReadsSucceedWhileExtentsMove(t *testing.T) {
 	for name, c := range map[string]struct {
 		n     int
 		zones []string
-	}{"3": {3, []string{"a"}}, "8 in 2 zones": {8, []string{"a", "b"}}, "50 in 3 zones": {50, []string{"a", "b", "c"}}} {
+	}{"3": {3, []string{"a"}}, "8 in 2 zones": {8, []string{"a", "b"}}, "many in 3 zones": {testkit.ManyNodes, []string{"a", "b", "c"}}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				nodes := generateNodes(c.n, c.zones...)

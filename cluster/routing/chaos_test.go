@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cluster/placement"
 )
 
@@ -100,7 +101,7 @@ func TestClientsSucceedDuringCombinedFailures(t *testing.T) {
 		nodes int
 		zones []string
 	}
-	all := []setting{{100, 50, []string{"a", "b", "c"}}}
+	all := []setting{{100, testkit.ManyNodes, []string{"a", "b", "c"}}}
 	for seed := range uint64(4) {
 		all = append(all, setting{seed, 3, []string{"a"}}, setting{seed, 8, []string{"a", "b"}})
 	}

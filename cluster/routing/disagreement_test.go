@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
@@ -76,7 +77,7 @@ func TestSpreadingMemberListReadsOriginOnce(t *testing.T) {
 		nodes int
 		zones []string
 		seeds uint64
-	}{{3, []string{"a"}, 4 * long()}, {8, []string{"a", "b"}, 4 * long()}, {50, []string{"a", "b", "c"}, 1}} {
+	}{{3, []string{"a"}, 4 * long()}, {8, []string{"a", "b"}, 4 * long()}, {testkit.ManyNodes, []string{"a", "b", "c"}, 1}} {
 		for _, c := range changes {
 			t.Run(fmt.Sprintf("%d nodes, %s", size.nodes, c.name), func(t *testing.T) {
 				for seed := range size.seeds {

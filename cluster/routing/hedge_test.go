@@ -126,7 +126,7 @@ func TestBackupContinuesStalledAnswer(t *testing.T) {
 
 // A slow owner does not cause a second fetch. Readers wait for data that no other node has.
 func TestSlowOwnerCausesNoSecondFetch(t *testing.T) {
-	for name, nodes := range map[string][]placement.Node{"3 nodes": members(3, "a"), "8 nodes in 2 zones": members(8, "a", "b"), "50 nodes in 3 zones": members(50, "a", "b", "c")} {
+	for name, nodes := range clustersOfAllSizes() {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := settle(t, imageSize, nodes...)

@@ -428,10 +428,18 @@ func TestNodeWithFolderReadsForOthers(t *testing.T) {
 
 const imageSize = 40*64<<10 + 777
 
+func clustersOfAllSizes() map[string][]placement.Node {
+	return map[string][]placement.Node{
+		"3 nodes":               members(3, "a"),
+		"8 nodes in 2 zones":    members(8, "a", "b"),
+		"many nodes in 3 zones": members(testkit.ManyNodes, "a", "b", "c"),
+	}
+}
+
 func TestOriginSendsOneCopy(t *testing.T) {
-	for name, nodes := range map[string][]placement.Node{
-		"1 node": members(1, "a"), "3 nodes": members(3, "a"), "8 nodes in 2 zones": members(8, "a", "b"), "50 nodes in 3 zones": members(50, "a", "b", "c"),
-	} {
+	clusters := clustersOfAllSizes()
+	clusters["1 node"] = members(1, "a")
+	for name, nodes := range clusters {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := settle(t, imageSize, nodes...)

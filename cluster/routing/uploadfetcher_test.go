@@ -14,7 +14,6 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
-	"glimpse/cluster/placement"
 
 	"golang.org/x/time/rate"
 )
@@ -45,9 +44,9 @@ func (w *simulation) upload(id string, keep func(index int) bool) (kept int64) {
 // Downloads after an upload read from the origin only the chunks that the uploading node did
 // not keep.
 func TestNewUploadIsReadFromUploadingNode(t *testing.T) {
-	for name, nodes := range map[string][]placement.Node{"3 nodes": members(3, "a"), "8 nodes in 2 zones": members(8, "a", "b"), "50 nodes in 3 zones": members(50, "a", "b", "c")} {
+	for name, nodes := range clustersOfAllSizes() {
 		for what, keep := range map[string]func(int) bool{"all": func(int) bool { return true }, "some": func(i int) bool { return i%3 > 0 }} {
-			if len(nodes) == 50 && what == "all" {
+			if len(nodes) == testkit.ManyNodes && what == "all" {
 				continue // takes long and tests nothing new
 			}
 			t.Run(what+" chunks, "+name, func(t *testing.T) {

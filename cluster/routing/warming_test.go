@@ -4,6 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"glimpse/bench/testkit"
 	"glimpse/cluster/placement"
 )
 
@@ -112,7 +113,8 @@ func TestManyNewNodesReadNoOrigin(t *testing.T) {
 		nodes []placement.Node
 		more  int
 	}{
-		"3 to 8": {members(8, "a"), 5}, "8 to 20 in 2 zones": {members(20, "a", "b"), 12}, "20 to 50": {members(50, "a"), 30},
+		"3 to 8": {members(8, "a"), 5}, "8 to 20 in 2 zones": {members(20, "a", "b"), 12},
+		"three fifths of many": {members(testkit.ManyNodes, "a"), testkit.ManyNodes * 3 / 5},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
