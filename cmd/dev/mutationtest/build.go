@@ -148,6 +148,7 @@ func (b *build) test(ctx context.Context, m mutation, on bool, limit time.Durati
 	if cmd.ProcessState == nil {
 		return outcome{}, err
 	}
+	_ = cmd.Cancel() // ends the servers that the test has left behind, if there are any
 	return outcome{cmd.ProcessState.Success(), string(out), time.Since(start)}, nil
 }
 
