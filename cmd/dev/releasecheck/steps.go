@@ -43,7 +43,7 @@ func allSteps() []step {
 	return slices.Concat(steps,
 		inParts(6, "long", "make test-long TESTS='-part %s -except "+strings.Join(slowest, ",")+"'", servers, glance, guest),
 		inParts(4, "race", "make race TESTS='-part %s'", servers),
-		inParts(10, "mutations", "make mutation-test MUTATIONS='-part %s'", servers))
+		inParts(2, "mutations", "make mutation-test MUTATIONS='-part %s'", servers))
 }
 
 // inParts returns a step for each part. Package part guarantees that the parts together contain everything.
