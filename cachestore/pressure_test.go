@@ -7,6 +7,7 @@ import (
 	"io"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -171,7 +172,10 @@ func TestMinimumMemoryMakesProgress(t *testing.T) {
 	wg.Wait()
 }
 
-func TestBufferPoolEnforcesReservesAndQuota(t *testing.T) {
+// In virtual time, a request reaches its timeout only if it waits.
+func TestBufferPoolEnforcesReservesAndQuota(t *testing.T) { synctest.Test(t, checkReservesAndQuota) }
+
+func checkReservesAndQuota(t *testing.T) {
 	s := openStore(t, testConfig(16), nil)
 	p := s.pool
 	take := func(c class, n int) ([]*buffer, error) {
