@@ -96,8 +96,8 @@ func runBoot2GiB(l *workload) error {
 
 const firstBootMisses = "The guest reads one block after the other, so each request passes the guest, its host, the simulated link and the node in " +
 	"turn. In a profile of the raw image at 1 Gbit/s, the cores are idle for 30 % of the time. The host uses 37 %, mostly to " +
-	"store the blocks and to collect garbage. The node uses 18 %, mostly to compress and hash the blocks. So the time " +
-	"depends on the processor: on a Xeon with 2 GHz, a boot takes twice as long as on the EPYC of this profile."
+	"store the blocks and to collect garbage. The node uses 18 %, mostly to compress and hash the blocks. On two " +
+	"slower machines, a boot took twice as long as on the machine of this profile."
 
 // boots are the boots of the recorded guest from one node.
 type boots struct {
