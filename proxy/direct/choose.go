@@ -55,6 +55,7 @@ type search struct {
 	download Download
 	network  Network
 	question question
+	copyLoad float64 // see planSamples
 
 	begin        time.Time
 	patientUntil time.Time
@@ -70,6 +71,7 @@ func (s *Service) findTarget(ctx context.Context, d Download, network Network) (
 	q := question{Key: hex.EncodeToString(sum[:keyLength/2]), Network: network.Prefix, Client: d.Client, Data: d.Data, Link: d.Link}
 	now := time.Now()
 	one := search{Service: s, download: d, network: network, question: q, begin: now, patientUntil: now.Add(patience), supply: map[string]int{}}
+	one.question.Places, one.copyLoad = s.planSamples(d)
 	return one.run(ctx)
 }
 
@@ -86,7 +88,7 @@ func (s *search) run(ctx context.Context) (Target, tally.Reason) {
 		}
 		switch c := s.announce(ctx, targets); {
 		case c.supplies: // the choice counts as load meanwhile, so that the other targets get their share of the clients now
-			_ = pause.For(ctx, supplyInterval) // the next round notices the end of ctx
+			_ = pause.For(ctx, supplyInterval(time.Since(s.begin))) // the next round notices the end of ctx
 			s.endChoice(c)
 			s.patientUntil = time.Now().Add(patience)
 		case c.answer.Ticket == "":
@@ -142,13 +144,13 @@ func (s *search) collectAnswers(ctx context.Context, all []*candidate) {
 func (s *search) announce(ctx context.Context, targets []*candidate) *candidate {
 	for _, c := range targets {
 		//mutate:delete TestOwnerOfDataGetsFewerClients
-		s.supply[c.ID] = max(s.supply[c.ID], supplyLoad(c, targets))
+		s.supply[c.ID] = max(s.supply[c.ID], supplyLoad(c, targets, s.copyLoad))
 		c.supply = s.supply[c.ID]
 		//mutate:delete TestOwnerOfSmallImageSuppliesOtherTargetsFirst
 		c.supplies = time.Since(s.begin) < supplyTime && isSupplying(c, targets)
 	}
 	q := s.question
-	q.Announce, q.Data.Size = true, 0 // needs no further samples
+	q.Announce, q.Places = true, nil // needs no further samples
 	for try := 0; ; try++ {
 		c, declineFrom := s.takeBest(targets)
 		if c.supplies {

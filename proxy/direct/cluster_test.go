@@ -39,6 +39,7 @@ type testNode struct {
 type testCluster struct {
 	nodes  []*testNode
 	turn   atomic.Int64
+	asked  atomic.Int64     // questions between nodes
 	travel time.Duration    // from the redirect to the arrival
 	faults map[string]fault // of clients
 }
@@ -51,6 +52,7 @@ func newCluster(networks []Network, zones ...string) *testCluster {
 		n := &testNode{node: Node{ID: id, Zone: zone}, offer: Offer{Auth: "keystone", HTTP: id + ":80", HTTPS: id + ":443", Issuer: "ca"}}
 		n.Service = New(Config{
 			Rules: Rules{Networks: networks}, Self: id, Zone: zone, Auth: "keystone", Nodes: c.members, Ask: c.ask,
+			IsZero: func(Data, int64) bool { return false },
 			Offer: func() Offer {
 				o := n.offer
 				o.Load += int(n.running.Load())
@@ -78,6 +80,7 @@ func (c *testCluster) find(id string) *testNode {
 }
 
 func (c *testCluster) ask(ctx context.Context, id string, question []byte) ([]byte, error) {
+	c.asked.Add(1)
 	other := c.find(id)
 	if other.hangs {
 		<-ctx.Done()

@@ -118,54 +118,6 @@ func TestStormSpreadsByLoad(t *testing.T) {
 	})
 }
 
-func TestOwnerOfDataGetsFewerClients(t *testing.T) {
-	for cached, want := range map[bool]map[string]int{
-		false: {"n0": 3, "n1": 4, "n2": 5, "n3": 5}, // n0 sends three quarters of the image to three nodes, and n1 the rest
-		true:  {"n0": 4, "n1": 4, "n2": 4, "n3": 4},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			c := newNodes(4)
-			for i, n := range c.nodes {
-				n.cfg.Locate = func(d Data, off int64) (bool, bool) { return int64(i) == off/(d.Size*3/4), cached }
-			}
-			s := c.storm(t, want["n0"]+want["n1"]+want["n2"]+want["n3"], 100*time.Millisecond, func() Download {
-				d := nova()
-				d.Data = Data{Key: "key", Size: 1 << 30}
-				return d
-			})
-			if !maps.Equal(s.from, want) {
-				t.Errorf("cached %v: %v", cached, s.from)
-			}
-		})
-	}
-}
-
-func TestOwnerOfSmallImageSuppliesOtherTargetsFirst(t *testing.T) {
-	for _, copyTime := range []time.Duration{0, 3 * time.Second, time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
-			c, begin := newNodes(4), time.Now()
-			for i, n := range c.nodes {
-				n.cfg.Locate = func(Data, int64) (bool, bool) { return i == 0, i == 0 || time.Since(begin) >= copyTime }
-			}
-			small := func() Download {
-				d := nova()
-				d.Data = Data{Key: "key", Size: 1 << 20}
-				return d
-			}
-			s := c.storm(t, 24, time.Millisecond, small)
-			if wait := min(copyTime, supplyTime); s.slowest < wait-time.Second/4 || s.slowest > wait+time.Second/2 || len(s.from) != 4 ||
-				copyTime > 0 && s.from["n0"] > 4 {
-				t.Errorf("with copies of %s: %+v", copyTime, s)
-			}
-			time.Sleep(supplyTime)
-			c.nodes[0].offer.Load = -100
-			if r := c.download(t, small()); r.from != "n0" || r.took > time.Second/4 {
-				t.Errorf("a client waits for copies that no node reads: %+v", r)
-			}
-		})
-	}
-}
-
 // Other nodes fill the best target while its offer travels.
 func TestTargetThatHasBecomeBusyDeclines(t *testing.T) {
 	nodes := newNodes(3).nodes

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 )
@@ -31,6 +32,8 @@ type question struct {
 	Client  netip.Addr   `json:"client"`
 	Data    Data         `json:"data,omitzero"`
 	Link    bool         `json:"link,omitempty"` // see Download.Link
+	// Places are the offsets in Data for the samples of the answer.
+	Places []int64 `json:"places,omitempty"`
 	// Age is the time since the request has come.
 	Age time.Duration `json:"age,omitempty"`
 
@@ -42,6 +45,12 @@ type question struct {
 
 	// Retry is no question about a download: see Service.Retry.
 	Retry bool `json:"retry,omitempty"`
+}
+
+func (q question) isValid() bool {
+	isOutside := func(off int64) bool { return off < 0 || off >= q.Data.Size }
+	//mutate:replace TestQuestionWithWrongPlacesIsRefused ContainsFunc(q.Places, => ContainsFunc(q.Places[:0],
+	return len(q.Key) == keyLength && len(q.Places) <= sampleCount && !slices.ContainsFunc(q.Places, isOutside)
 }
 
 // answer is the answer to a question.
@@ -90,7 +99,7 @@ const (
 // Answer answers the question of another node.
 func (s *Service) Answer(_ context.Context, text []byte) ([]byte, error) {
 	var q question
-	if err := json.Unmarshal(text, &q); err != nil || len(q.Key) != keyLength {
+	if err := json.Unmarshal(text, &q); err != nil || !q.isValid() {
 		return nil, errors.New("direct: the question is invalid")
 	}
 	return json.Marshal(s.answer(q))
@@ -106,7 +115,7 @@ func (s *Service) answer(q question) answer {
 		return answer{}
 	}
 	a := s.target.answer(s.cfg.Offer(), q)
-	a.Samples = s.sample(q.Data)
+	a.Samples = s.sample(q.Data, q.Places)
 	return a
 }
 

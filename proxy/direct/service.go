@@ -35,6 +35,8 @@ type Config struct {
 	Offer func() Offer
 	// Locate reports whether this node owns the byte at off for its zone, and whether it has this byte in its cache.
 	Locate func(d Data, off int64) (owned, cached bool)
+	// IsZero reports whether this node knows that the chunk with the byte at off has only zeros.
+	IsZero func(d Data, off int64) bool
 	// Ask sends a question to Service.Answer of another node.
 	Ask func(ctx context.Context, id string, question []byte) ([]byte, error)
 	// File keeps the results of earlier redirects. Service.Run writes it.
@@ -84,6 +86,7 @@ type Download struct {
 	ProxyIsTrusted bool
 	NoProxies      bool   // the node trusts no proxy at all
 	Scheme         string // as a header names it: HTTP, HTTPS or ""
+	Compressed     bool   // the client may get the data in a content coding
 	// Link says that the client gets the target in a link. So it needs to follow no redirect, and comes later or never.
 	Link bool
 }

@@ -13,8 +13,31 @@ type Data struct {
 	Size int64  `json:"size"`
 }
 
-// sampleCount places in the data stand for all of it.
-const sampleCount = 32
+const (
+	// sampleCount places stand for all data that is not zeros. They are a selection of scanCount places.
+	sampleCount, scanCount = 32, 1024
+	// diskRatio is the factor by which the used part of a raw disk usually shrinks.
+	diskRatio = 3
+)
+
+// planSamples returns the places about which the targets are asked. It leaves out zeros, which no node sends to another one.
+// copyLoad is the size of one copy between nodes, relative to the bytes that the client gets.
+func (s *Service) planSamples(d Download) (places []int64, copyLoad float64) {
+	var used []int64
+	for i := int64(0); i < scanCount && d.Data.Size > 0; i++ {
+		if off := d.Data.Size / (2 * scanCount) * (2*i + 1); !s.cfg.IsZero(d.Data, off) {
+			used = append(used, off)
+		}
+	}
+	for i := 0; i < sampleCount && len(used) > 0; i++ {
+		places = append(places, used[len(used)*(2*i+1)/(2*sampleCount)])
+	}
+	//mutate:false TestCopiesOfRawDiskCountByTheirBytes
+	if d.Compressed && len(used) < scanCount { // zeros show that the image is not compressed already
+		return places, diskRatio
+	}
+	return places, float64(len(used)) / scanCount
+}
 
 // samples has one bit for each place.
 type samples struct {
@@ -22,9 +45,9 @@ type samples struct {
 	Cached uint32 `json:"cached,omitempty"`
 }
 
-func (s *Service) sample(d Data) (all samples) {
-	for i := int64(0); i < sampleCount && d.Size > 0; i++ {
-		owned, cached := s.cfg.Locate(d, d.Size/(2*sampleCount)*(2*i+1))
+func (s *Service) sample(d Data, places []int64) (all samples) {
+	for i, off := range places {
+		owned, cached := s.cfg.Locate(d, off)
 		if owned {
 			all.Owned |= 1 << i
 		}
@@ -35,24 +58,32 @@ func (s *Service) sample(d Data) (all samples) {
 	return all
 }
 
-// supplyLoad returns how many copies of the data a node must still send to the other targets. They use the same link as its
+// supplyLoad returns the copies that a node must still send to the other targets, counted in downloads. They use the same link as its
 // clients, and the clients of the other targets wait for them. The owner of a small image would otherwise end a storm last.
-func supplyLoad(owner *candidate, targets []*candidate) int {
+func supplyLoad(owner *candidate, targets []*candidate, copyLoad float64) int {
 	missing := 0
 	for _, other := range targets {
 		if other != owner && other.Zone == owner.Zone {
 			missing += bits.OnesCount32(owner.answer.Samples.Owned &^ other.answer.Samples.Cached)
 		}
 	}
-	return int(math.Round(float64(missing) / sampleCount))
+	return int(math.Round(copyLoad * float64(missing) / sampleCount))
 }
 
 const (
-	// supplyTime limits the wait for copies, and supplyInterval is the time between two questions meanwhile.
-	supplyTime, supplyInterval = 5 * time.Second, 200 * time.Millisecond
+	// supplyTime limits the wait for copies.
+	supplyTime = 5 * time.Second
+	// The time between two questions doubles during this wait, because each waiting request asks all targets.
+	firstSupplyInterval, maxSupplyInterval = 100 * time.Millisecond, 800 * time.Millisecond
 	// maxArrivals limits the data that a target remembers for supplyTime.
 	maxArrivals = 1024
 )
+
+// supplyInterval returns the time until the next questions of a request that has waited for age.
+func supplyInterval(age time.Duration) time.Duration {
+	//mutate:replace TestWaitForCopiesEndsSoonAndNeedsFewQuestions max(age, => max(0,
+	return min(max(age, firstSupplyInterval), maxSupplyInterval, supplyTime-age)
+}
 
 // isSupplying reports whether a node owns all of the data, and other targets are just reading it from there. A client of this
 // node would take a share of the link from these copies, for which several clients each are waiting. The copies of so little data

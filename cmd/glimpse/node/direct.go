@@ -36,7 +36,7 @@ func (n *Node) openDirect() *direct.Service {
 	n.directTally = direct.NewTally()
 	n.direct = direct.New(direct.Config{
 		Rules: c.API.Rules, Self: n.id, Zone: c.Node.Zone, Auth: directAuth(c), Nodes: n.directTargets, Offer: n.offerDownloads,
-		File: filepath.Join(c.DataDir, directFile), Locate: n.locateData, Tally: n.directTally, Log: n.log,
+		File: filepath.Join(c.DataDir, directFile), Locate: n.locateData, IsZero: n.isZeroData, Tally: n.directTally, Log: n.log,
 		Ask: func(ctx context.Context, id string, question []byte) ([]byte, error) {
 			other, err := n.cluster.node(id)
 			if err != nil {
@@ -152,6 +152,11 @@ func (n *Node) locateData(d direct.Data, off int64) (owned, cached bool) {
 	g, o := n.settings.geometry, chunk.Object{Key: chunk.Key(d.Key), Size: d.Size}
 	owner, _ := n.cluster.members.Placement().Owner(n.config.Node.Zone, o.Key, g.ExtentOf(g.ChunkIndex(off)))
 	return owner.ID == n.id, n.cache.IsResident(o, g.ChunkIndex(off))
+}
+
+func (n *Node) isZeroData(d direct.Data, off int64) bool {
+	digest, known := n.cache.Digest(chunk.Object{Key: chunk.Key(d.Key), Size: d.Size}, n.settings.geometry.ChunkIndex(off))
+	return known && digest == chunk.Digest{}
 }
 
 // gossipHost returns the address under which the other nodes know this machine, or "".
