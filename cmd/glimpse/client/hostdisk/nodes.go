@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -194,7 +195,7 @@ func (n *Nodes) connect(ctx context.Context) (*imageapi.Session, *node, error) {
 	now := time.Now()
 	if !n.listing && now.Sub(n.listed) > n.searchInterval() {
 		n.listing = true
-		n.startLocked(listTimeout, func(ctx context.Context) { n.list(ctx, s) })
+		n.startLocked(listTimeout+avoidTime, func(ctx context.Context) { n.list(ctx, s) })
 	}
 	// A guest can't wait for the end of a delay, so a node that is not ready is better than none.
 	best, _ := imageapi.Choice[*node]{IsSilent: func(n *node) bool { return n.isSilent(now) }}.Among(n.nodes, now)
@@ -252,7 +253,13 @@ func (n *Nodes) finishLogin(ctx context.Context, l *login) {
 
 // list searches for the nodes of the service. Requests use the known ones meanwhile.
 func (n *Nodes) list(ctx context.Context, s *imageapi.Session) {
-	found, err := s.ListNodes(ctx, n.Zone)
+	listing, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	found, err := s.ListNodes(listing, n.Zone)
+	//mutate:false TestHostFindsLateNodeWithoutItsEndpoint
+	if err != nil {
+		found = s.FindLateNodes(ctx, avoidTime)
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.listing, n.listed = false, time.Now()
@@ -260,20 +267,17 @@ func (n *Nodes) list(ctx context.Context, s *imageapi.Session) {
 	if len(found) > 1 {
 		n.alone = 0
 	}
-	if err != nil {
-		return
-	}
 	known := map[string]*node{}
 	for _, old := range n.nodes {
 		known[old.URL] = old
 	}
-	n.nodes = nil
+	if err == nil { // only a whole list shows that a node has left
+		n.nodes = nil
+	}
 	for _, f := range found {
-		next := known[f.URL]
-		if next == nil {
-			next = newNode(f.URL)
+		if next := cmp.Or(known[f.URL], newNode(f.URL)); !slices.Contains(n.nodes, next) {
+			n.nodes = append(n.nodes, next)
 		}
-		n.nodes = append(n.nodes, next)
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/registry/pause"
 )
 
 func TestMain(m *testing.M) { testenv.Main(m) }
@@ -65,19 +66,20 @@ func TestListNodesSkipsNodesWithWrongID(t *testing.T) {
 				if r.Header.Get("X-Auth-Token") != "" {
 					t.Error("a health check contained a token")
 				}
-				time.Sleep(wait)
+				_ = pause.For(r.Context(), wait)
 				w.Header().Set("X-Glimpse-Node", id)
 			}
 		}
 		s := openVirtualSession(t, map[string]http.HandlerFunc{
 			"good:1": health("good", time.Millisecond), "stranger:1": health("else", time.Millisecond), "slow:1": health("slow", 300*time.Millisecond),
+			"late:1": health("late", 2*measureTimeout),
 			"front:1": func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Path == "/healthcheck" {
 					time.Sleep(5 * time.Millisecond)
 					return
 				}
 				w.Header().Set("Content-Type", "application/json; charset=UTF-8")
-				fmt.Fprint(w, `{"self": {"id": "front", "zone": "z"}, "nodes": [
+				fmt.Fprint(w, `{"self": {"id": "front", "zone": "z"}, "nodes": [{"id": "late", "zone": "z", "api": "late:1"},
 					{"id": "slow", "zone": "z", "api": "slow:1"}, {"id": "good", "zone": "z", "api": "good:1"}, {"id": "stranger", "zone": "z", "api": "stranger:1"},
 					{"id": "dead", "zone": "z", "api": "dead:1"}, {"id": "front", "zone": "z", "api": "other:1"}, {"id": "none", "zone": "z", "api": ""}, {"zone": "z", "api": "stranger:1"}]}`)
 			},
@@ -94,6 +96,9 @@ func TestListNodesSkipsNodesWithWrongID(t *testing.T) {
 		}
 		if want := "http://good:1 http://front:1 http://slow:1"; strings.Join(bases, " ") != want {
 			t.Errorf("%v, want %v", bases, want)
+		}
+		if late := s.FindLateNodes(t.Context(), time.Minute); len(late) != 1 || late[0].URL != "http://late:1" {
+			t.Errorf("the late nodes are %+v", late)
 		}
 		if nodes, err = s.ListNodes(t.Context(), "elsewhere"); err != nil || nodes[0].SameZone {
 			t.Errorf("for another zone: %+v, %v", nodes, err)

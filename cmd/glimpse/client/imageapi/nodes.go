@@ -50,14 +50,35 @@ func (s *Session) ListNodes(ctx context.Context, zone string) ([]Node, error) {
 		s.measureRTTs(ctx, list, timeout)
 		list[0].RTT = cmp.Or(list[0].RTT, timeout) // the endpoint works even if it did not answer the health check
 	}
-	var nodes []Node
-	for i, n := range list {
-		if i == 0 || n.RTT > 0 {
+	nodes, omitted := splitCandidates(list)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.omitted = omitted
+	return nodes, ctx.Err()
+}
+
+// FindLateNodes returns the nodes that the last ListNodes has left out and that answer now, the nearest first. In a boot storm,
+// working nodes can miss their health check. The search needs no endpoint, so it also helps after the endpoint has died.
+func (s *Session) FindLateNodes(ctx context.Context, timeout time.Duration) []Node {
+	s.mu.Lock()
+	list := slices.Clone(s.omitted)
+	s.mu.Unlock()
+	s.measureRTTs(ctx, list, timeout)
+	nodes, _ := splitCandidates(list)
+	return nodes
+}
+
+// splitCandidates returns the endpoint and the nodes that have passed the health check, the nearest first.
+func splitCandidates(list []candidate) (nodes []Node, omitted []candidate) {
+	for _, n := range list {
+		if n.wantID == "" || n.RTT > 0 {
 			nodes = append(nodes, n.Node)
+		} else {
+			omitted = append(omitted, n)
 		}
 	}
 	slices.SortStableFunc(nodes, func(a, b Node) int { return cmp.Or(compareZone(a, b), cmp.Compare(a.RTT, b.RTT)) })
-	return nodes, ctx.Err()
+	return nodes, omitted
 }
 
 func compareZone(a, b Node) int {
@@ -107,7 +128,7 @@ func isLoopback(host string) bool {
 	return host == "localhost" || err == nil && (ip.Unmap().IsLoopback() || ip.Unmap().IsUnspecified())
 }
 
-// candidate is a node with the id that it must identify itself with; "" accepts any id.
+// candidate is a node with the id that it must identify itself with. Only the endpoint has "", which accepts any id.
 type candidate struct {
 	Node
 	wantID string

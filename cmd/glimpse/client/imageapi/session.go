@@ -35,6 +35,8 @@ type Session struct {
 	mu    sync.Mutex
 	token string // "" to send none
 	renew func(ctx context.Context, old string) (string, error)
+	// omitted has the nodes that the last ListNodes has left out, because they failed the health check.
+	omitted []candidate
 
 	slowNodes sync.Map // has the addresses for which isSlow is true
 }

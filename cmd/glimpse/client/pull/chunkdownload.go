@@ -87,7 +87,10 @@ func countTrue(list []bool) (n int) {
 
 // newChunkDownload returns a download of the wanted chunks. The caller sets fetch.
 func (c Config) newChunkDownload(p *partFile, want []bool, wanted int) *chunkDownload {
-	return &chunkDownload{heads: map[int][]byte{}, Config: c, part: p, nodes: newNodePool(c.Nodes, c.MaxNodes), scheduler: newScheduler(want, chunksPerRequest(wanted, max(c.Streams, 1)))}
+	return &chunkDownload{
+		heads: map[int][]byte{}, Config: c, part: p, nodes: newNodePool(c.Session, c.Nodes, c.MaxNodes),
+		scheduler: newScheduler(want, chunksPerRequest(wanted, max(c.Streams, 1))),
+	}
 }
 
 // startWorkers starts the connections. They end after the last chunk, or with an error.

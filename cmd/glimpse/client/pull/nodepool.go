@@ -21,8 +21,10 @@ type node struct {
 }
 
 type nodePool struct {
+	session *imageapi.Session
+
 	mu       sync.Mutex
-	nodes    []*node // nearest first
+	nodes    []*node // nearest first, and then the late ones
 	maxNodes int
 	lastErr  error // last failure of any node
 }
@@ -36,8 +38,8 @@ const (
 // maxAwaitedFailures limits the wait for a failing node, if all others have sent corrupt data.
 const maxAwaitedFailures = 5
 
-func newNodePool(list []imageapi.Node, use int) *nodePool {
-	p := &nodePool{maxNodes: max(use, 1)}
+func newNodePool(s *imageapi.Session, list []imageapi.Node, use int) *nodePool {
+	p := &nodePool{session: s, maxNodes: max(use, 1)}
 	for _, n := range list {
 		p.nodes = append(p.nodes, &node{NodeUse: imageapi.NodeUse{Node: n}})
 	}
@@ -53,10 +55,28 @@ func (p *nodePool) acquire(ctx context.Context, avoid avoidList) (*node, error) 
 		if n != nil || err != nil {
 			return n, err
 		}
-		if err := pause.For(ctx, wait); err != nil {
+		retryAt := time.Now().Add(wait)
+		//mutate:replace TestDownloadContinuesOnNodeThatMissedItsHealthCheck (ctx, wait) => (ctx, 0)
+		if p.addLateNodes(ctx, wait) {
+			continue
+		}
+		if err := pause.For(ctx, time.Until(retryAt)); err != nil {
 			return nil, err
 		}
 	}
+}
+
+// addLateNodes reports whether it has found a node that the pool did not have.
+func (p *nodePool) addLateNodes(ctx context.Context, timeout time.Duration) (added bool) {
+	late := p.session.FindLateNodes(ctx, timeout)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, found := range late {
+		if !slices.ContainsFunc(p.nodes, func(n *node) bool { return n.URL == found.URL }) {
+			p.nodes, added = append(p.nodes, &node{NodeUse: imageapi.NodeUse{Node: found}}), true
+		}
+	}
+	return added
 }
 
 // acquireWithin calls acquire with a timeout, after which it returns the last failure of a node, if any.

@@ -2,10 +2,15 @@ package pull
 
 import (
 	"errors"
+	"fmt"
+	"net/http"
+	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
 )
 
@@ -38,7 +43,7 @@ func TestDownloadUsesNearestNodes(t *testing.T) {
 		"only nodes in other zones":     {here[3:], 4, "", "", "", "xyxyxyxy"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newNodePool(c.list, c.use)
+			p := newNodePool(new(imageapi.Session), c.list, c.use)
 			avoid := avoidList{}
 			now := time.Now()
 			for _, n := range p.nodes {
@@ -68,7 +73,7 @@ func TestDownloadUsesNearestNodes(t *testing.T) {
 }
 
 func TestNodeIsExcludedAfterPermanentError(t *testing.T) {
-	p := newNodePool([]imageapi.Node{{URL: "a", SameZone: true}, {URL: "b", SameZone: true}}, 2)
+	p := newNodePool(new(imageapi.Session), []imageapi.Node{{URL: "a", SameZone: true}, {URL: "b", SameZone: true}}, 2)
 	gone := imageapi.Errorf(imageapi.NotFound, "it is deleted")
 	for range 2 {
 		n, err := p.acquire(t.Context(), avoidList{})
@@ -85,7 +90,7 @@ func TestNodeIsExcludedAfterPermanentError(t *testing.T) {
 // The pool waits for a good node in its retry delay instead of returning a node with corrupt
 // data. After many failures of the good node, it returns the other one.
 func TestPoolWaitsForNodeWithCorrectData(t *testing.T) {
-	p := newNodePool([]imageapi.Node{{URL: "bad", SameZone: true}, {URL: "good"}}, 2)
+	p := newNodePool(new(imageapi.Session), []imageapi.Node{{URL: "bad", SameZone: true}, {URL: "good"}}, 2)
 	bad, good := p.nodes[0], p.nodes[1]
 	now := time.Now()
 	good.RetryAt, good.failures = now.Add(time.Second), 1
@@ -104,12 +109,47 @@ func TestPoolWaitsForNodeWithCorrectData(t *testing.T) {
 
 // Connections that fail at the same time count as one failure.
 func TestSimultaneousFailuresCountOnce(t *testing.T) {
-	p := newNodePool([]imageapi.Node{{URL: "a"}}, 1)
+	p := newNodePool(new(imageapi.Session), []imageapi.Node{{URL: "a"}}, 1)
 	n := p.nodes[0]
 	for range 8 {
 		p.releaseFailed(n, errNoData)
 	}
 	if wait := time.Until(n.RetryAt); wait > minRetryDelay {
 		t.Errorf("the retry delay is %v, want at most %v", wait, minRetryDelay)
+	}
+}
+
+func TestDownloadContinuesOnNodeThatMissedItsHealthCheck(t *testing.T) {
+	for _, withManifest := range []bool{true, false} {
+		o := newTestImage(t, imageSize, 1)
+		var healthy atomic.Bool
+		late := o.serve(func(_ *server, w http.ResponseWriter, r *http.Request, _ []byte) bool {
+			w.Header().Set("X-Glimpse-Node", "late")
+			if !healthy.Load() {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+			return r.URL.Path == "/healthcheck"
+		})
+		endpoint := o.serve(func(_ *server, w http.ResponseWriter, _ *http.Request, _ []byte) bool {
+			if healthy.Load() {
+				panic(http.ErrAbortHandler)
+			}
+			w.Header().Set("Content-Type", "application/json")
+			fmt.Fprintf(w, `{"nodes": [{"id": "late", "api": %q}]}`, late.Listener.Addr())
+			return true
+		})
+		c, _ := o.config(endpoint)
+		if !withManifest {
+			c.Manifest = nil
+		}
+		var err error
+		if c.Nodes, err = c.Session.ListNodes(t.Context(), ""); err != nil || len(c.Nodes) != 1 {
+			t.Fatalf("the nodes are %+v: %v", c.Nodes, err)
+		}
+		healthy.Store(true)
+		out := filepath.Join(t.TempDir(), "out")
+		_, err = c.DownloadToFile(t.Context(), out)
+		testkit.Must(t, err)
+		o.checkFile(out)
 	}
 }

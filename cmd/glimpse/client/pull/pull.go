@@ -89,7 +89,10 @@ type orderedDownload struct {
 }
 
 func (c Config) newOrderedDownload() orderedDownload {
-	return orderedDownload{Config: c, nodes: newNodePool(c.Nodes, 1), lastProgress: time.Now(), maxCorrupt: max(3, len(c.Nodes)) + 1, report: Report{Size: c.Size()}}
+	return orderedDownload{
+		Config: c, nodes: newNodePool(c.Session, c.Nodes, 1), lastProgress: time.Now(), maxCorrupt: max(3, len(c.Nodes)) + 1,
+		report: Report{Size: c.Size()},
+	}
 }
 
 // DownloadToWriter writes the image in order. Without a manifest, only the error at the end reports corrupt data.
