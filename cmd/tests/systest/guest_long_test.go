@@ -55,6 +55,11 @@ func TestGuestBootsDespiteKills(t *testing.T) {
 	begun, done := time.Now(), make(chan struct{})
 	go func() { defer close(done); _ = guest.Wait() }()
 	t.Cleanup(func() { _ = guest.Process.Kill(); <-done })
+	t.Cleanup(func() {
+		if b, _ := os.ReadFile(console); t.Failed() { // shows whether the guest waits for its disk or has given up by itself
+			t.Logf("the console ends with: %s", b[max(0, len(b)-8<<10):])
+		}
+	})
 	wait := func(text string) {
 		t.Helper()
 		testkit.WaitUntil(t, text, func() bool {
