@@ -35,3 +35,10 @@ func (l *Log) Count(texts ...string) (n int) {
 	}
 	return n
 }
+
+// WaitFor waits for a line that contains all of the texts. A goroutine usually logs an event after other goroutines
+// can see its effect, so a wait for the effect is not enough.
+func (l *Log) WaitFor(t T, texts ...string) {
+	t.Helper()
+	WaitUntil(t, "the log contains "+strings.Join(texts, " and "), func() bool { return l.Count(texts...) > 0 })
+}

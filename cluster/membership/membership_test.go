@@ -130,7 +130,7 @@ func TestLaterStartWinsWhenTwoNodesShareAnID(t *testing.T) {
 	// With the same epoch, the first node stays.
 	c.Self.Weight = 78
 	same := startNode(t, c)
-	testkit.WaitUntil(t, "a copied epoch is detected", func() bool { return same.logs.Count("level=ERROR", "two nodes run with one id") > 0 })
+	same.logs.WaitFor(t, "level=ERROR", "two nodes run with one id")
 	if n, _ := a.Placement().Node(c.Self.ID); n.Weight != 77 {
 		t.Errorf("weight %d", n.Weight)
 	}
@@ -173,6 +173,7 @@ func TestForeignNodesAreRejectedAndLoggedOnce(t *testing.T) {
 		})
 	}
 	for _, why := range []rejectReason{reasonWrongLabel, reasonNoLabel, reasonWrongKey} {
+		a.logs.WaitFor(t, "rejected gossip message", why.String())
 		if n := a.logs.Count("rejected gossip message", why.String()); n != 1 {
 			t.Errorf("%d lines with %q", n, why)
 		}
@@ -273,6 +274,7 @@ func TestNodeWithInvalidMetaIsExcluded(t *testing.T) {
 	testkit.Must(t, x.SetState(t.Context(), placement.Ready))
 	waitForMembers(t, nodes...)
 	for _, n := range nodes {
+		n.logs.WaitFor(t, "ignored a node")
 		if n.Stats().InvalidMeta != 1 || n.logs.Count("ignored a node") != 1 {
 			t.Errorf("%d counted, %d lines logged", n.Stats().InvalidMeta, n.logs.Count("ignored a node"))
 		}

@@ -254,7 +254,7 @@ func TestSlowHeadersAreCut(t *testing.T) {
 	for _, c := range []net.Conn{slow, silent} {
 		_, _ = io.Copy(io.Discard, c) // until the server closes the connection
 	}
-	testkit.WaitUntil(t, "it is counted", func() bool { return s.Stats().IncompleteConns > 0 })
+	s.log.WaitFor(t, "before a complete request")
 	p := newClient(t, transport.ClientConfig{Identity: a.node(label, clientID)})
 	if err := p.Ping(t.Context(), s.at); err != nil {
 		t.Error(err)
@@ -312,7 +312,8 @@ func TestLimitsOfRequestsAndConnections(t *testing.T) {
 	testkit.WaitUntil(t, "five connections exceed the limit", func() bool { return s.Stats().ExcessConns == 5 })
 	// A reached limit is logged once.
 	for _, line := range []string{"too many requests", "too many connections"} {
-		if n := strings.Count(s.log.String(), line); n != 1 {
+		s.log.WaitFor(t, line)
+		if n := s.log.Count(line); n != 1 {
 			t.Errorf("%d lines that %s:\n%s", n, line, s.log)
 		}
 	}
