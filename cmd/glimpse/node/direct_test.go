@@ -1,9 +1,12 @@
 package node
 
 import (
+	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/proxy/direct"
 )
 
 func TestClientsGetAddressesOfListeners(t *testing.T) {
@@ -20,5 +23,26 @@ func TestClientsGetAddressesOfListeners(t *testing.T) {
 		if plain, tls := directAddresses(conf, "10.0.0.1"); plain != c.wantPlain || tls != c.wantTLS {
 			t.Errorf("%+v gives %q and %q", c, plain, tls)
 		}
+	}
+}
+
+func TestRedirectsKnowZerosOfImage(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, discardLog(), "stores.main.cache=on")
+	size := n.settings.geometry.ChunkSize
+	data := strings.Repeat("x", int(size)) + strings.Repeat("\x00", int(size))
+	n.user().expect(200, "GET", n.user().upload("", data)+"/file", "")
+	var image direct.Data
+	testkit.WaitUntil(t, "the second chunk counts as zeros", func() bool {
+		for _, o := range n.cache.Objects() {
+			image = direct.Data{Key: string(o.Key), Size: o.Size}
+		}
+		return n.isZeroData(image, size)
+	})
+	if n.isZeroData(image, size-1) {
+		t.Error("data counts as zeros")
+	}
+	if n.isZeroData(direct.Data{Key: "unknown", Size: image.Size}, size) {
+		t.Error("a chunk without a known digest counts as zeros")
 	}
 }
