@@ -43,7 +43,11 @@ func runHypervisors(l *workload) error {
 			return err
 		}
 	}
-	for _, g := range c.nodes { // they have read a part of the images for the order
+	// The nodes have read a part of the images for the order. In a rolling restart, they could pass this data to each other.
+	for _, g := range c.nodes {
+		g.stop()
+	}
+	for _, g := range c.nodes {
 		if err := g.restart(l.ctx); err != nil {
 			return err
 		}
