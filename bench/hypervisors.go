@@ -19,7 +19,7 @@ const hypervisorCount = 1000
 // hypervisors share the processors, and each would have its own in production.
 func hypervisorRate() float64 { return min(1.25e6, 62_500*float64(runtime.NumCPU())) }
 
-// runHypervisors measures how long 1,000 hosts wait for a new image, and what that costs the nodes and the image store.
+// runHypervisors measures how long 1,000 hosts wait for a new image, and the load on the nodes and the image store.
 func runHypervisors(l *workload) error {
 	size := l.size * 3 / 256 / bootBlock * bootBlock
 	l.describe(fmt.Sprintf("Within a second, 1,000 hypervisors with links of %s Mbit/s ask 3 nodes for a new image of %d MB. A third boots a "+

@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// Log keeps what is written to it. A test may read it while other goroutines write.
+// Log collects log output in memory. A test may read the output while other goroutines write.
 type Log struct {
 	mu   sync.Mutex
 	text strings.Builder
