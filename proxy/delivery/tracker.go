@@ -56,8 +56,9 @@ func (t *Tracker) LiftLimit() {
 // resets all that still lack bytes. It returns the number of resets during the call. One goroutine may call it at a time.
 func (t *Tracker) Wait(ctx context.Context) (resets int) {
 	defer t.cut() // nobody would wait for a connection that is closed later
-	defer context.AfterFunc(ctx, t.cut)()
+	// The count comes first, because the resets begin at once if ctx has already ended.
 	kept, before := t.counts()
+	defer context.AfterFunc(ctx, t.cut)()
 	for resets = before; kept > 0; kept, resets = t.counts() {
 		<-t.empty
 	}
