@@ -47,8 +47,9 @@ func (p *Client) OpenConn(ctx context.Context, n placement.Node, path string, m 
 	if err != nil {
 		return nil, at.unreachable("%v", err)
 	}
-	end := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
+	// The timeout comes first, so that it never replaces the deadline of a cancelled call.
 	_ = c.SetDeadline(time.Now().Add(p.cfg.ConnectTimeout))
+	end := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
 	r, err := upgradeConn(ctx, c, path, body)
 	if !end() && err == nil {
 		err = context.Cause(ctx)
