@@ -105,7 +105,7 @@ func (a *lingeringResponse) Close() error {
 
 func (a *lingeringResponse) discardInput(conn net.Conn, end time.Time) {
 	buf := make([]byte, 64<<10)
-	for got := 0; got < lingerBytes && a.s.ctx.Err() == nil; {
+	for got := 0; got < lingerBytes; {
 		if a.s.accepting.Err() != nil && time.Until(end) > lingerShort {
 			end = time.Now().Add(lingerShort)
 		}
@@ -113,7 +113,8 @@ func (a *lingeringResponse) discardInput(conn net.Conn, end time.Time) {
 		if idle.After(end) {
 			idle = end
 		}
-		if conn.SetReadDeadline(idle) != nil {
+		// The context is checked last, because the new deadline may have replaced the deadline of a stop.
+		if conn.SetReadDeadline(idle) != nil || a.s.ctx.Err() != nil {
 			return
 		}
 		n, err := conn.Read(buf)

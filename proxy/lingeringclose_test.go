@@ -3,6 +3,7 @@ package proxy
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -153,4 +155,34 @@ func TestRefusedBodyIsDiscardedForBoundedTime(t *testing.T) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("the server reads on")
 	}
+}
+
+// stoppingConn stops the server just before a timeout is set.
+type stoppingConn struct {
+	net.Conn
+	stop func()
+}
+
+func (stoppingConn) CloseWrite() error { return nil }
+
+func (c stoppingConn) SetReadDeadline(at time.Time) error {
+	if at.After(time.Now()) {
+		c.stop()
+		synctest.Wait()
+	}
+	return c.Conn.SetReadDeadline(at)
+}
+
+func TestStoppedServerDoesNotLingerForSilentClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, stop := context.WithCancel(t.Context())
+		conn, silent := net.Pipe()
+		defer silent.Close()
+		response := &lingeringResponse{s: &Server{ctx: ctx, accepting: ctx}, conn: stoppingConn{conn, stop}}
+		begin := time.Now()
+		testkit.Must(t, response.Close())
+		if took := time.Since(begin); ctx.Err() == nil || took > 0 {
+			t.Errorf("Close took %v, and the state of the server is %v", took, ctx.Err())
+		}
+	})
 }
