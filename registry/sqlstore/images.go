@@ -149,13 +149,21 @@ func (w *writer) lockRow(id string) (string, error) {
 }
 
 // lockAnyImage locks the row of an image, which may be deleted. A deletion locks it, too.
+//
+// The lock includes the version, because each change writes this row. In a cluster, the change of another server rolls this
+// transaction back only if it writes a locked row. The row in images may stay the same: updated_at has only seconds.
 func (w *writer) lockAnyImage(id string) (stored string, status image.Status, deleted bool, err error) {
 	if registry.CheckText("id", id, idLength) != nil {
 		return "", "", false, notFound(id)
 	}
-	c := w.row("SELECT id, status, deleted FROM images WHERE id = ?"+w.db.dialect.forUpdate(), id)
+	c := w.row("SELECT i.id, i.status, i.deleted, v.version FROM images i LEFT JOIN glimpse_image_version v ON v.image_id = ?"+
+		" WHERE i.id = ?"+w.db.dialect.forUpdate(), id, id)
 	if c == nil {
 		return "", "", false, cmp.Or(w.err, notFound(id))
+	}
+	//mutate:false TestChangeOfOtherServerIsNotLostOnGalera
+	if !c[3].Valid && !c[2].bool() { // an image of Glance has no version yet, and a missing row can't be locked
+		w.touchVersion(c[0].String)
 	}
 	w.time = time.Time{} // of the changes of an earlier image
 	return c[0].String, image.Status(c[1].String), c[2].bool(), nil

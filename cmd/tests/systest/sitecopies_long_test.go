@@ -64,7 +64,7 @@ func TestRequestsAndRulesShareCopiesOnGalera(t *testing.T) {
 		stores := slices.Sorted(strings.SplitSeq(fmt.Sprint(m["stores"]), ","))
 		if !slices.Equal(stores, []string{"centre", "east", "west"}) || !slices.Equal(slices.Compact(states), []string{"success"}) ||
 			m["os_glance_importing_to_stores"] != "" || m["os_glance_failed_import"] != "" {
-			t.Errorf("the tasks are %v, and the image is %v", states, m)
+			t.Errorf("the tasks are %s, and the image is %v", a.expect(200, "GET", "/v2/images/"+id+"/tasks", ""), m)
 		}
 	}
 	if got := files(east)(t); len(got) != len(ids) {
