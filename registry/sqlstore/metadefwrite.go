@@ -50,6 +50,7 @@ func (db *DB) UpdateNamespace(ctx context.Context, name string, parts registry.M
 		if err := checkNamespace(changed); err != nil {
 			return err
 		}
+		w.touchNamespace(old)
 		if values := namespaceValues(changed); !reflect.DeepEqual(values, namespaceValues(old)) {
 			w.execUnique(alreadyExists("namespace", changed.Name), "UPDATE metadef_namespaces SET namespace = ?, display_name = ?, description = ?, visibility = ?, protected = ?, owner = ?, updated_at = ? WHERE id = ?",
 				append(values, w.timeText(), old.ID)...)
@@ -61,6 +62,15 @@ func (db *DB) UpdateNamespace(ctx context.Context, name string, parts registry.M
 		return err
 	})
 	return stored, err
+}
+
+// touchNamespace writes the row of a locked namespace, and leaves its values as they were. In a cluster, only a write of this row
+// rolls back a transaction that has locked the namespace on another server. A change of a definition would pass that lock.
+func (w *writer) touchNamespace(n metadef.Namespace) {
+	// A statement without a change would not reach the other servers.
+	for _, displayName := range []any{newToken(), orNil(n.DisplayName)} {
+		w.exec("UPDATE metadef_namespaces SET display_name = ? WHERE id = ?", displayName, n.ID)
+	}
 }
 
 func checkNamespace(n metadef.Namespace) error {
