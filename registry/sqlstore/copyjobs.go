@@ -100,10 +100,6 @@ func (db *DB) UpdateImports(ctx context.Context, imageID string, fn func(*regist
 
 // changeImports calls fn and writes the differences. old is the locked record, or nil if the image is deleted.
 func (w *writer) changeImports(imageID string, old *record, fn func(*registry.Imports) error) (stored image.Image, err error) {
-	if old != nil {
-		//mutate:delete TestImportsChangeOneAfterTheOtherOnGalera
-		w.touchVersion(old.ID)
-	}
 	x := &registry.Imports{Now: w.now()}
 	x.LeaseEnd = x.Now.Add(w.db.config.UploadLease)
 	tasks, err := w.loadImportTasks(imageID)
@@ -137,14 +133,6 @@ func (w *writer) changeImports(imageID string, old *record, fn func(*registry.Im
 	}
 	// The record comes last, because its change may add jobs of rules.
 	return w.changeImage(old, func(m *image.Image) error { *m = changed; return nil })
-}
-
-// touchVersion writes the version of a locked image, and leaves its value as it was. The servers of a Galera cluster don't share
-// locks. They order two transactions only if both write the same row before they read.
-func (w *writer) touchVersion(imageID string) {
-	// Two changes cancel each other out. A statement without a change would not reach the other servers.
-	w.exec("INSERT INTO glimpse_image_version (image_id, version) VALUES (?, -1), (?, -1)"+
-		w.db.dialect.onDuplicateKey("image_id", "version = -1 - glimpse_image_version.version"), imageID, imageID)
 }
 
 func (w *writer) loadImportTasks(imageID string) ([]registry.ImportTask, error) {

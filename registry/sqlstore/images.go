@@ -127,48 +127,6 @@ func (db *DB) update(ctx context.Context, op, id string, onlyTag *string, fn fun
 	return stored, err
 }
 
-// lockImage locks the row of the image and loads the record. It must be the first lock of the transaction.
-func (w *writer) lockImage(id string) (*record, error) { return w.lockRecord(id, nil) }
-
-// lockRecord is lockImage, with only one of the tags unless onlyTag is nil.
-func (w *writer) lockRecord(id string, onlyTag *string) (*record, error) {
-	id, err := w.lockRow(id)
-	if err != nil {
-		return nil, err
-	}
-	return w.db.loadOne(w.ctx, w, id, onlyTag)
-}
-
-// lockRow locks the row of the image and returns its id as the row has it.
-func (w *writer) lockRow(id string) (string, error) {
-	stored, _, deleted, err := w.lockAnyImage(id)
-	if err == nil && deleted {
-		err = notFound(id)
-	}
-	return stored, err
-}
-
-// lockAnyImage locks the row of an image, which may be deleted. A deletion locks it, too.
-//
-// The lock includes the version, because each change writes this row. In a cluster, the change of another server rolls this
-// transaction back only if it writes a locked row. The row in images may stay the same: updated_at has only seconds.
-func (w *writer) lockAnyImage(id string) (stored string, status image.Status, deleted bool, err error) {
-	if registry.CheckText("id", id, idLength) != nil {
-		return "", "", false, notFound(id)
-	}
-	c := w.row("SELECT i.id, i.status, i.deleted, v.version FROM images i LEFT JOIN glimpse_image_version v ON v.image_id = ?"+
-		" WHERE i.id = ?"+w.db.dialect.forUpdate(), id, id)
-	if c == nil {
-		return "", "", false, cmp.Or(w.err, notFound(id))
-	}
-	//mutate:false TestChangeOfOtherServerIsNotLostOnGalera
-	if !c[3].Valid && !c[2].bool() { // an image of Glance has no version yet, and a missing row can't be locked
-		w.touchVersion(c[0].String)
-	}
-	w.time = time.Time{} // of the changes of an earlier image
-	return c[0].String, image.Status(c[1].String), c[2].bool(), nil
-}
-
 // changeImage calls fn with a copy of the locked record and writes the differences.
 func (w *writer) changeImage(old *record, fn func(*image.Image) error) (image.Image, error) {
 	m := old.Clone()
@@ -212,15 +170,6 @@ func (w *writer) updateImage(old *record, m image.Image) {
 }
 
 var errChanged = image.Errorf(image.Conflict, "The image changed meanwhile.")
-
-// incrementVersion increments the version of the record. The caller adds at most one tag or member.
-func (w *writer) incrementVersion(id string) { w.addToVersion(id, 1) }
-
-// addToVersion increments the version of the record by the number of new tags, but at least by 1; see quotaRoom.
-func (w *writer) addToVersion(id string, n int) {
-	w.exec("INSERT INTO glimpse_image_version (image_id, version) VALUES (?, ?)"+
-		w.db.dialect.onDuplicateKey("image_id", "version = glimpse_image_version.version + ?"), id, n, n)
-}
 
 // softDelete marks the image and all that belongs to it, as Glance does. If a host holds the image, its data must
 // stay, so the returned record has no locations.

@@ -3,7 +3,9 @@
 package sqlstore
 
 import (
+	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"glimpse/bench/testenv"
@@ -83,5 +85,39 @@ func testDefinitionOfOtherServerIsNotLost(t *testing.T, dsns []string) {
 	}
 	if got.DisplayName != nil || !got.UpdatedAt.Equal(created.UpdatedAt.Time) {
 		t.Errorf("the namespace itself has changed from %+v to %+v", created, got)
+	}
+}
+
+func TestOnlyOneUploadGetsNameOnGalera(t *testing.T) {
+	testOnlyOneUploadGetsName(t, testenv.Galera(t).Database(t))
+}
+
+// Each claim reads the row of the other upload, and writes its own. The record of the image does not change.
+func testOnlyOneUploadGetsName(t *testing.T, dsns []string) {
+	servers := []*DB{openSyncedDB(t, Config{URL: dsns[0]}), openDB(t, Config{URL: dsns[1]})}
+	for range 30 {
+		id := activeImage(t, servers[0], "file:///first/"+newToken()).ID
+		name := registry.PublicName{URL: image.Secret("file:///second/" + id)}
+		var tokens []string
+		for _, db := range servers {
+			up, err := db.BeginCopy(t.Context(), id, "second", "node")
+			testkit.Must(t, err)
+			tokens = append(tokens, up.Token)
+		}
+		var granted atomic.Int32
+		var claims sync.WaitGroup
+		for i, db := range servers {
+			claims.Go(func() {
+				if err := db.ClaimName(t.Context(), tokens[i], name); err == nil {
+					granted.Add(1)
+				} else if !errors.Is(err, registry.ErrNameInUse) {
+					t.Error(err)
+				}
+			})
+		}
+		claims.Wait()
+		if n := granted.Load(); n != 1 {
+			t.Errorf("%d uploads got the name, want 1", n)
+		}
 	}
 }

@@ -24,6 +24,7 @@ func TestSeveralPrimaries(t *testing.T) {
 	t.Run("imports", func(t *testing.T) { testImportsChangeOneAfterTheOther(t, group.Database(t)) })
 	t.Run("a change on another server", func(t *testing.T) { testChangeOfOtherServerIsNotLost(t, group.Database(t)) })
 	t.Run("a definition on another server", func(t *testing.T) { testDefinitionOfOtherServerIsNotLost(t, group.Database(t)) })
+	t.Run("names", func(t *testing.T) { testOnlyOneUploadGetsName(t, group.Database(t)) })
 	t.Run("a stronger level stays", func(t *testing.T) {
 		dsn := group.Database(t)[2]
 		group.Servers[2].Exec(t, "SET GLOBAL group_replication_consistency = 'AFTER'")

@@ -142,9 +142,6 @@ func (db *DB) StartTask(ctx context.Context, r registry.TaskRun, hold bool, fn f
 		if err != nil {
 			return err
 		}
-		if stored.Version == old.Version { // the task joins others
-			w.touchVersion(old.ID)
-		}
 		//mutate:delete proxy/importing.TestTaskOfGlanceFailsWithItsExpiredLock
 		w.failPreempted(r.Preempted)
 		w.exec("INSERT INTO tasks (id, type, status, owner, expires_at, created_at, updated_at, image_id, request_id, user_id, deleted) VALUES ("+placeholders(len(row.task))+", 0)", row.task...)

@@ -54,6 +54,9 @@ func (db *DB) tryWrite(ctx context.Context, fn func(w *writer) error) error {
 	if err = w.checkServiceLease(); err == nil {
 		err = fn(w)
 	}
+	if err == nil {
+		w.publishLocks()
+	}
 	if err = cmp.Or(w.err, err); err != nil {
 		_ = tx.Rollback()
 		return err
@@ -96,6 +99,9 @@ type writer struct {
 	time time.Time // of the rows that the transaction changes for the last locked image; zero before the first one
 	// place is the row that the next new location gets; see findPlace. 0: a new row.
 	place int64
+	// unpublished are the locked images whose version has not changed; see publishLocks.
+	unpublished []string
+	hasWritten  bool
 }
 
 // fail ends the transaction with an error. It does nothing if err is nil.
@@ -111,6 +117,12 @@ func (w *writer) exec(query string, args ...any) int64 {
 	n, err := w.tryExec(query, args...)
 	w.fail(err)
 	return n
+}
+
+// ExecContext notes that the transaction writes.
+func (w *writer) ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error) {
+	w.hasWritten = true
+	return w.Tx.ExecContext(ctx, query, args...)
 }
 
 func (w *writer) tryExec(query string, args ...any) (int64, error) {
