@@ -284,10 +284,12 @@ func (w *writer) hasOwners() bool {
 	return w.row("SELECT 1 FROM glimpse_members WHERE confirmed = 1 LIMIT 1") != nil
 }
 
-// isAbandoned reports whether no node waits, and no node runs as far as the database knows.
+// isAbandoned reports whether no node waits, and no node runs as far as the database knows. A stop of 0.3.0 has no time.
+// It came after a row that is notLive, because only later versions write such rows, and their start replaces the stop.
 func (w *writer) isAbandoned() bool {
 	return w.row("SELECT 1 FROM glimpse_members WHERE confirmed = 0 OR since > 0 LIMIT 1") == nil &&
-		w.row("SELECT 1 FROM glimpse_nodes n LEFT JOIN glimpse_members m ON m.node = n.id WHERE n.beat > -COALESCE(m.since, 0) LIMIT 1") == nil
+		w.row("SELECT 1 FROM glimpse_nodes n LEFT JOIN glimpse_members m ON m.node = n.id WHERE n.beat > -COALESCE(m.since, 0)"+
+			" AND (n.ttl >= 0 OR m.since IS NULL OR m.since <> 0) LIMIT 1") == nil
 }
 
 func (w *writer) hasOwnerBeatAfter(since int64) bool {

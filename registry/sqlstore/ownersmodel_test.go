@@ -40,6 +40,23 @@ func TestCleanStopRecordsEndOfOldNodeAfterClaim(t *testing.T) {
 	})
 }
 
+// A single node of 0.3.0 does not remove the row in glimpse_nodes that its crash with a later version has left.
+func TestCleanStopOfOldNodeCountsAfterCrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCloud(t, testkit.Rand(t), new([]string), "original", false)
+		c.start(false)
+		downgraded := &modelNode{id: c.nodes[0].id, db: openDB(t, c.db.config), old: true}
+		c.kill(c.nodes[0])
+		c.joinOld(downgraded)
+		c.stop(downgraded)
+		next := openDB(t, c.db.config)
+		testkit.Must(t, next.Join(t.Context(), "next"))
+		if err := next.Attend(t.Context()); err != nil {
+			t.Errorf("the node that replaces it: %v", err)
+		}
+	})
+}
+
 func runRandomClouds(t *testing.T, runs int) {
 	r := testkit.Rand(t)
 	for run := range runs {
