@@ -44,13 +44,13 @@ func TestFlippedBitsInCacheAreRepaired(t *testing.T) {
 			bad = f.flipBits()
 			f.readAll() // reads chunks that are not in memory
 		case 1:
-			f.n.Stop()
+			f.end(f.n.Stop)
 			bad = f.flipBits()
 			f.n.Start()
 			end = f.n.Kill
 			f.readAll()
 		case 2:
-			f.n.Kill()
+			f.end(f.n.Kill)
 			bad = f.flipBits()
 			f.n.Start()
 			f.readAll()

@@ -30,9 +30,15 @@ type flippedCache struct {
 // restart restarts the node, which clears the memory cache.
 func (f *flippedCache) restart(end func()) {
 	f.Helper()
-	f.found += f.failures()
-	end()
+	f.end(end)
 	f.n.Start()
+}
+
+// end ends the node, and keeps the number of flips that it has found.
+func (f *flippedCache) end(stop func()) {
+	f.Helper()
+	f.found += f.failures()
+	stop()
 }
 
 func (f *flippedCache) failures() int { return int(readMetric(f.T, f.n, diskFailures)) }
