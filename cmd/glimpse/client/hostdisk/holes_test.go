@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -36,7 +37,12 @@ func awaitFile(t *testing.T, name, want string) {
 	}
 }
 
+// The wait for the holes has a limit. The clock of the test stands still while a slow disk stores them.
 func TestHolesAreNeitherRequestedNorStored(t *testing.T) {
+	synctest.Test(t, testHolesAreNeitherRequestedNorStored)
+}
+
+func testHolesAreNeitherRequestedNorStored(t *testing.T) {
 	source, content := newThinSource()
 	folder := t.TempDir()
 	s, err := hostdisk.Open(newConfig(folder, source))
