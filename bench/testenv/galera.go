@@ -30,6 +30,9 @@ var Galera = shared(newGalera)
 // deleted at the end of the test.
 func (c *GaleraCluster) Database(t testing.TB) (dsns []string) {
 	t.Helper()
+	for _, n := range c.nodes { // on a busy machine, the servers can lose each other for a moment
+		n.waitUntilSynced(t)
+	}
 	name := c.nodes[0].newDatabase(t)
 	for _, n := range c.nodes {
 		for end := time.Now().Add(10 * time.Second); n.exec("USE "+name) != nil; time.Sleep(5 * time.Millisecond) {
