@@ -99,7 +99,7 @@ type writer struct {
 	time time.Time // of the rows that the transaction changes for the last locked image; zero before the first one
 	// place is the row that the next new location gets; see findPlace. 0: a new row.
 	place int64
-	// unpublished are the locked images whose version has not changed; see publishLocks.
+	// unpublished lists the locked images with an unchanged version; see publishLocks.
 	unpublished []string
 	hasWritten  bool
 }
