@@ -14,6 +14,7 @@ import (
 )
 
 // newThinSource returns a source that knows the holes of its disk: all blocks except for 3 and 900 to 909 of 1,000.
+// The wait for the holes has a limit. So tests that need them use synctest, whose clock stands still during a slow write.
 func newThinSource() (*disktest.Source, []byte) {
 	content := make([]byte, 1000*block-100)
 	copy(content[3*block:4*block], newContent(2))
@@ -37,7 +38,6 @@ func awaitFile(t *testing.T, name, want string) {
 	}
 }
 
-// The wait for the holes has a limit. The clock of the test stands still while a slow disk stores them.
 func TestHolesAreNeitherRequestedNorStored(t *testing.T) {
 	synctest.Test(t, testHolesAreNeitherRequestedNorStored)
 }
@@ -96,6 +96,10 @@ func TestStoredZerosAreHoles(t *testing.T) {
 
 // Without the file, the blocks in holes are missing.
 func TestDamagedHolesAreFetchedAgain(t *testing.T) {
+	synctest.Test(t, testDamagedHolesAreFetchedAgain)
+}
+
+func testDamagedHolesAreFetchedAgain(t *testing.T) {
 	source, content := newThinSource()
 	folder := t.TempDir()
 	s, err := hostdisk.Open(newConfig(folder, source))
@@ -115,6 +119,10 @@ func TestDamagedHolesAreFetchedAgain(t *testing.T) {
 }
 
 func TestCopyNeedsFewRequests(t *testing.T) {
+	synctest.Test(t, testCopyNeedsFewRequests)
+}
+
+func testCopyNeedsFewRequests(t *testing.T) {
 	for _, thin := range []bool{false, true} {
 		content := newContent(1000)
 		if thin { // a hole after each 4 blocks
