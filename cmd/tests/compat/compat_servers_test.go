@@ -97,7 +97,7 @@ func (c comparison) checkSequence(t *testing.T, q sequence, theirs, old, ours []
 		}
 		switch {
 		case len(lines) > 0:
-			t.Errorf("%s  differs: %s\n%s  run only this: go test -tags servers ./cmd/tests/compat -v -run %s -sequences '%.80s'",
+			t.Errorf("%s  differs: %s\n%s  run only this: go test -tags servers,long ./cmd/tests/compat -v -run %s -sequences '%.80s'",
 				request, strings.Join(lines, "\n  differs: "), answers, t.Name(), strings.ReplaceAll(q.name, "'", "?"))
 		case *only != "":
 			t.Logf("%s%s", request, answers)
