@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -262,6 +263,12 @@ func (b *jsonBuffer) Write(p []byte) (int, error) {
 	}
 	b.size += len(p)
 	return len(p), nil
+}
+
+// isDocument reports whether the buffer begins with a complete JSON value.
+func (b *jsonBuffer) isDocument() bool {
+	segments := slices.Clone(b.segments) // reading empties the list
+	return jsontext.NewDecoder(&segments).SkipValue() == nil
 }
 
 // Read releases each segment to the garbage collector after it was read.

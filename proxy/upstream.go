@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -22,10 +21,6 @@ import (
 const (
 	// forwardedRoute is the route of forwarded requests in metrics.
 	forwardedRoute = "forwarded"
-	// smallResponse is the size in bytes up to which a response is read before it is sent. Lists of versions are small.
-	smallResponse = 64 << 10
-	// maxShortResponse limits the response to a request with a body.
-	maxShortResponse = 8 << 20
 	// bodyEndTimeout is the time for the end of a request body after its response has arrived.
 	bodyEndTimeout = time.Second
 )
@@ -169,19 +164,6 @@ func readFromUpstream(r *request) error {
 	return nil
 }
 
-// copyHeaders adds the headers of the upstream service to the response.
-func (r *request) copyHeaders(h http.Header) {
-	for name, values := range h {
-		if name == "Content-Length" {
-			continue
-		}
-		r.http.Response.Header.Del(name)
-		for _, v := range values {
-			r.http.Response.Header.Add(name, v)
-		}
-	}
-}
-
 // headers returns a copy of the request's headers, without the headers of the connection. It also omits names with an underscore:
 // a Glance treats Transfer_Encoding as Transfer-Encoding, and takes the next request for a body.
 func (r *request) headers() http.Header {
@@ -225,77 +207,6 @@ func (r *request) forwardDownload(file *upstream.File) error {
 		return failed // the client is the cause
 	}
 	return err
-}
-
-// respondUpstream sends a response of the upstream service. short: the whole response is read before the return.
-func (r *request) respondUpstream(resp *http.Response, short bool, detach func() bool, cancel context.CancelFunc) error {
-	out, endpoint, path := &r.http.Response, r.publicEndpoint(), string(r.http.Path())
-	out.SetStatusCode(r.statusForUpload(resp.StatusCode, nil))
-	upstream.RemoveHopHeaders(resp.Header)
-	r.copyHeaders(resp.Header)
-	if to := resp.Header.Get("Location"); to != "" {
-		out.Header.Set("Location", string(r.server.cfg.Upstream.ReplaceLinks([]byte(to), endpoint)))
-	}
-	listsVersions := !strings.HasPrefix(path, "/v2/") || path == "/v2/"
-	// A Glance under uWSGI sends no Content-Length. Its links must be replaced too, and clients of HTTP/1.0 need a length.
-	short = short || resp.ContentLength < 0 && (!r.http.Request.Header.IsHTTP11() || listsVersions && strings.Contains(resp.Header.Get("Content-Type"), "json"))
-	switch {
-	case r.http.IsHead():
-		out.SkipBody = true
-		if resp.ContentLength >= 0 {
-			out.Header.SetContentLength(int(resp.ContentLength))
-		}
-	case short || resp.ContentLength >= 0 && resp.ContentLength <= smallResponse:
-		b := r.newJSONBuffer()
-		// A change does not end when its client disconnects.
-		//mutate:delete TestStalledResponseEnds
-		defer time.AfterFunc(r.server.cfg.StallTimeout, cancel).Stop()
-		n, err := io.Copy(b, io.LimitReader(resp.Body, maxShortResponse+1))
-		if n > maxShortResponse {
-			err = fmt.Errorf("the response is larger than %d bytes", maxShortResponse)
-		}
-		switch {
-		// A server that refuses an upload may end the connection early. A part of the reason is better than nothing.
-		case err != nil && resp.StatusCode < http.StatusBadRequest:
-			b.Close()
-			resp.Body.Close()
-			cancel()
-			return image.Wrap(image.Unavailable, err, "The response of the Image service behind this node is incomplete.")
-		case len(b.segments) > 1:
-			out.SetBodyStream(b, b.size)
-		case n > 0 && listsVersions:
-			out.SetBodyRaw(r.server.cfg.Upstream.ReplaceLinks(b.segments[0], endpoint))
-		case n > 0:
-			out.SetBodyRaw(b.segments[0])
-		}
-	case detach():
-		r.respondStream(upstreamBody{resp.Body, resp.ContentLength < 0}, resp.ContentLength, cancel)
-		return nil
-	}
-	resp.Body.Close()
-	cancel()
-	return r.ctx.Err()
-}
-
-// upstreamBody is the body of a response.
-type upstreamBody struct {
-	io.ReadCloser
-	chunked bool // its length is unknown
-}
-
-func (b upstreamBody) WriteTo(w io.Writer) (int64, error) {
-	if b.chunked {
-		w = httpChunks{w}
-	}
-	return io.Copy(w, struct{ io.Reader }{b.ReadCloser})
-}
-
-// httpChunks writes an HTTP chunk for each Write. fasthttp adds the last chunk if there is no error.
-type httpChunks struct{ to io.Writer }
-
-func (c httpChunks) Write(b []byte) (int, error) {
-	_, err := fmt.Fprintf(c.to, "%x\r\n%s\r\n", len(b), b)
-	return len(b), err
 }
 
 // forwardedBody is the body of a forwarded request. net/http can read it after it has returned the

@@ -149,6 +149,44 @@ func TestRefusedUploadGetsResponseOfUWSGI(t *testing.T) {
 	}
 }
 
+// uWSGI resets the connection if a Glance has not read the body of the request. A response without a length then has no proper end.
+func TestResponseCanEndWithReset(t *testing.T) {
+	for name, c := range map[string]struct {
+		status            int
+		contentType, body string
+		passes            bool
+	}{
+		"a redirect":               {302, "text/plain", "", true},
+		"a part of an error":       {409, "application/json", `{"message": "n`, true},
+		"a document":               {200, "application/json", `{"versions": []}`, true},
+		"all choices":              {300, "application/json", `{"versions": []}`, true},
+		"a part of a document":     {200, "application/json", `{"versions": [`, false},
+		"a part of the choices":    {300, "application/json", `{"versions": [`, false},
+		"nothing of a document":    {200, "application/json", "", false},
+		"data that resembles JSON": {200, "application/octet-stream", "{}", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newForwardingNode(t, t.TempDir(), func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body) // so that the node always meets the reset while it reads
+				conn, _, err := http.NewResponseController(w).Hijack()
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				_, _ = fmt.Fprintf(conn, "HTTP/1.1 %d Text\r\nContent-Type: %s\r\nLocation: /v2/\r\n\r\n%s", c.status, c.contentType, c.body)
+				_ = conn.(*net.TCPConn).SetLinger(0)
+				conn.Close()
+			})
+			resp, body := send(t, n, "GET", "/v2", strings.NewReader("a body"))
+			passed := resp.StatusCode == c.status && body == c.body && resp.Header.Get("Location") == "/v2/"
+			refused := resp.StatusCode == 503 && resp.Header.Get("Location") == ""
+			if c.passes && !passed || !c.passes && !refused {
+				t.Errorf("%s %v %s", resp.Status, resp.Header, body)
+			}
+		})
+	}
+}
+
 func TestStalledResponseEnds(t *testing.T) {
 	stall := func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(w, "part")
