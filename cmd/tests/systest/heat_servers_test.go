@@ -34,7 +34,7 @@ func TestPopularExtentsHaveCopies(t *testing.T) {
 		return readMetric(t, nodes[0], metric) - before
 	}
 	first := fetch()
-	if first == 0 { // by chance, this node owns the whole image
+	if first < 64<<20 { // by chance, the other nodes own no full extent
 		nodes[0], nodes[1] = nodes[1], nodes[0]
 		first = fetch()
 	}
@@ -51,17 +51,18 @@ func TestPopularExtentsHaveCopies(t *testing.T) {
 	won := func() float64 {
 		return readMetric(t, reader, `glimpse_peer_hedged_requests_won_total{reason="slow"}`) + readMetric(t, reader, `glimpse_peer_hedged_requests_won_total{reason="stalled"}`)
 	}
-	quiet, every, victims := 1500*time.Millisecond, time.Second, nodes[1:]
+	quiet, every, pauses := 1500*time.Millisecond, time.Second, 2
 	if os.Getenv("GLIMPSE_LONG") != "" { // one node is paused with the documented probability
-		quiet, every, victims = 15*time.Second, 2*time.Second, slices.Repeat(nodes[1:2], 15)
+		quiet, every, pauses = 15*time.Second, 2*time.Second, 15
 	}
 	before := w.measureReads(reader, quiet)
 	had, times := won(), 0
 	var during []time.Duration
 	for tries := 0; won() == had && tries < 8; tries++ {
+		n := nodes[1+tries%2] // in turn, because no reader waits for a node that by chance owns no extent
 		var wg sync.WaitGroup
 		wg.Go(func() {
-			for _, n := range victims {
+			for range pauses {
 				time.Sleep(every - 100*time.Millisecond)
 				n.Signal(syscall.SIGSTOP)
 				time.Sleep(100 * time.Millisecond)
@@ -69,7 +70,7 @@ func TestPopularExtentsHaveCopies(t *testing.T) {
 				times++
 			}
 		})
-		during = append(during, w.measureReads(reader, every*time.Duration(len(victims))+200*time.Millisecond)...)
+		during = append(during, w.measureReads(reader, every*time.Duration(pauses)+200*time.Millisecond)...)
 		wg.Wait()
 	}
 	t.Logf("wait for a chunk: %s; while nodes stopped %d times: %s; taken over %.0f times", describeDurations(before), times, describeDurations(during), won()-had)
