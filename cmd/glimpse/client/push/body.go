@@ -28,6 +28,7 @@ type uploadBody struct {
 	reader   io.Reader
 	expected int64 // size of the file; -1 if unknown
 	timer    *time.Timer
+	reports  sync.WaitGroup // reads that are counted, but have not reported their progress yet
 
 	mu       sync.Mutex
 	hash     hash.Hash
@@ -81,6 +82,7 @@ func (b *uploadBody) Read(p []byte) (int, error) {
 	if err = b.add(p[:n], err); errors.Is(err, errBodyClosed) {
 		return 0, err
 	}
+	defer b.reports.Done()
 	b.config.Progress(int64(n))
 	return n, err
 }
@@ -92,6 +94,7 @@ func (b *uploadBody) add(p []byte, err error) error {
 	if b.closed {
 		return errBodyClosed
 	}
+	b.reports.Add(1)
 	b.hash.Write(p)
 	b.count += int64(len(p))
 	b.complete = b.count == b.expected || b.expected < 0 && errors.Is(err, io.EOF)
@@ -109,8 +112,9 @@ func (b *uploadBody) add(p []byte, err error) error {
 	return err
 }
 
-// close prevents further reads, so that the fields don't change any more. It reports whether a read had begun.
+// close prevents further reads, so that the fields and the progress don't change any more. It reports whether a read had begun.
 func (b *uploadBody) close() (begun bool) {
+	defer b.reports.Wait() // without the lock, because a report writes to the terminal
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.timer.Stop()
