@@ -80,6 +80,7 @@ var allowed = map[string][]string{
 	"cachestore/vfs":            {"cachestore/vfs/direct"},
 	"cachestore/vfs/direct":     {},
 	"cachestore/vfs/faultfs":    {"cachestore/vfs"},
+	"cachestore/vfs/gate":       {},
 	"cachestore/vfs/memfs":      {"cachestore/vfs"},
 	"cluster":                   {"cachestore/chunk", "cluster/placement"},
 	"cluster/placement":         {"cachestore/chunk"},
@@ -97,7 +98,7 @@ var allowed = map[string][]string{
 }
 
 // everywhere lists the packages that every package may import.
-var everywhere = []string{"registry/pause", "registry/pemfile", "registry/configparser", "cachestore/lossy", "registry/settings"}
+var everywhere = []string{"registry/pause", "registry/pemfile", "registry/configparser", "cachestore/lossy", "registry/settings", "cachestore/vfs/gate"}
 
 // standard lists packages that may import only the standard library.
 var standard = []string{"registry/secret", "registry/pause", "registry/pemfile", "registry/configparser", "registry/image", "cachestore/chunk", "cachestore/evict", "cluster/ca", "proxy/policy", "proxy/jsonpatch", "proxy/operations/inspect", "proxy/view"}
