@@ -46,6 +46,7 @@ type Node struct {
 	p        *process
 	stopping bool                     // the node has received the signal of Stop
 	runIn    func(func() error) error // calls the function that starts the process
+	folders  []*FaultyFolder          // see Mount
 }
 
 // Glimpse starts a node on free ports. sets contains settings such as
@@ -170,7 +171,10 @@ func (n *Node) Start(sets ...string) {
 	n.sets = append(n.sets, sets...)
 	n.stopping = false
 	check(n.t, n.runIn(func() error {
-		n.p = launch(n.t, n.Dir+".log", nil, n.bin, append([]string{"serve"}, n.Args()...)...)
+		cmd := exec.Command(program(n.t, n.bin), append([]string{"serve"}, n.Args()...)...)
+		cmd.Env = Environ()
+		ShowFolders(cmd, n.folders...)
+		n.p = launchCommand(n.t, n.Dir+".log", cmd)
 		return nil
 	}))
 	check(n.t, n.p.waitUntilReady("http://"+n.Ops+"/readyz"))

@@ -1,0 +1,150 @@
+// Package faultfs is a FUSE file system that shows a folder with faults. The kernel caches nothing, so each
+// system call meets the current fault. Tests use it through testenv.FaultyFolder.
+package faultfs
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/hanwen/go-fuse/v2/fs"
+	"github.com/hanwen/go-fuse/v2/fuse"
+)
+
+// Fault describes the state of a folder. The zero value is a healthy folder.
+type Fault struct {
+	Errno      syscall.Errno // each call fails with this error
+	Silent     bool          // each call waits, as on a hard NFS mount, and takes effect after the fault
+	SilentData bool          // only read, write and fsync wait, as on a disk that hangs
+	Full       bool          // calls that need space fail with ENOSPC
+	ReadOnly   bool          // calls that change something fail with EROFS
+	NotMounted bool          // the folder is empty, and refuses changes
+
+	Delay               time.Duration // for each call
+	ReadRate, WriteRate int64         // bytes per second for all callers together; 0 for no limit
+}
+
+// Counts describes the use of a folder.
+type Counts struct {
+	Read, Written int64 // bytes since the start
+	Waiting       int64 // calls that the fault delays now
+}
+
+// Serve mounts dir at mountPoint until orders ends. Each order is a Fault in JSON, or null for no change. Each answer
+// is a Counts. The process must end after Serve, because only its end fails the calls that still wait.
+func Serve(dir, mountPoint string, orders io.Reader, answers io.Writer) error {
+	root, err := fs.NewLoopbackRoot(dir)
+	if err != nil {
+		return err
+	}
+	syscall.Umask(0) // the kernel applies the umask of the caller
+	f := &fileSystem{RawFileSystem: fs.NewNodeFS(root, &fs.Options{NullPermissions: true})}
+	f.fault.Store(&Fault{})
+	server, err := fuse.NewServer(f, mountPoint, &fuse.MountOptions{
+		Name: "faultfs", DirectMountStrict: true, AllowOther: true, DisableXAttrs: true, DisableReadDirPlus: true, DisableSplice: true,
+		DisabledCapabilities: fuse.CAP_PASSTHROUGH,
+		ExtraCapabilities:    fuse.CAP_DIRECT_IO_ALLOW_MMAP, // for SQLite
+	})
+	if err != nil {
+		return err
+	}
+	defer syscall.Unmount(mountPoint, syscall.MNT_DETACH)
+	go server.Serve()
+	if err := server.WaitMount(); err != nil {
+		return err
+	}
+	for decoder := json.NewDecoder(orders); err == nil; {
+		var next *Fault
+		if err = decoder.Decode(&next); err != nil {
+			break
+		}
+		if next != nil {
+			f.fault.Store(next)
+		}
+		err = json.NewEncoder(answers).Encode(Counts{f.read.Load(), f.written.Load(), f.waiting.Load()})
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+type fileSystem struct {
+	fuse.RawFileSystem
+	fault                  atomic.Pointer[Fault]
+	read, written, waiting atomic.Int64
+	head                   sync.Mutex // a slow disk transfers data for one call at a time
+}
+
+// effect says what a call does, and so which faults apply.
+type effect int
+
+const (
+	looks effect = 1 << iota
+	changes
+	needsSpace
+	movesData
+	adds = changes | needsSpace
+)
+
+// admit applies the fault to a call. The call may continue if the result is fuse.OK.
+func (f *fileSystem) admit(cancel <-chan struct{}, thread uint32, e effect) fuse.Status {
+	began := time.Now()
+	fault := f.fault.Load()
+	mustWait := func() bool {
+		return fault.Silent || fault.SilentData && e&movesData != 0 || time.Since(began) < fault.Delay
+	}
+	if mustWait() {
+		f.waiting.Add(1)
+		defer f.waiting.Add(-1)
+	}
+	for ; mustWait(); fault = f.fault.Load() {
+		if isKilled(cancel, thread) {
+			return fuse.EINTR
+		}
+		time.Sleep(min(time.Since(began)/4+time.Millisecond, 200*time.Millisecond))
+	}
+	switch {
+	case fault.NotMounted && e&changes != 0:
+		return fuse.EACCES
+	case fault.ReadOnly && e&changes != 0:
+		return fuse.EROFS
+	case fault.Full && e&needsSpace != 0:
+		return fuse.Status(syscall.ENOSPC)
+	}
+	return fuse.Status(fault.Errno)
+}
+
+// pendingKill matches a mask of signals that contains SIGKILL, which is 0x100.
+var pendingKill = regexp.MustCompile(`(?m)^(SigPnd|ShdPnd):\s*\w*[13579bdf]\w\w$`)
+
+// isKilled reports whether the process of a waiting thread is ending. NFS releases such a thread, and ignores other
+// signals. FUSE leaves this decision to the file system.
+func isKilled(cancel <-chan struct{}, thread uint32) bool {
+	select {
+	case <-cancel:
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
+		return err != nil || pendingKill.Match(status)
+	default:
+		return false
+	}
+}
+
+// pace waits as long as the transfer of size bytes takes.
+func (f *fileSystem) pace(size int, rate func(*Fault) int64) {
+	if rate(f.fault.Load()) == 0 {
+		return
+	}
+	f.head.Lock()
+	defer f.head.Unlock()
+	if r := rate(f.fault.Load()); r > 0 {
+		time.Sleep(time.Duration(size) * time.Second / time.Duration(r))
+	}
+}
