@@ -3,6 +3,7 @@ package backends
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 
@@ -24,10 +25,13 @@ var (
 // So the cause is no broken link.
 var ErrNoFolder = errors.New("the folder of the store is missing")
 
-// ErrNotWritable marks an ErrUnavailable of Create: the folder of the store exists, but its file system refuses new files.
-var ErrNotWritable = errors.New("the folder of the store is not writable")
+// ErrNotWritable marks an error of Create or of a Writer: the store answers, but permits no new objects.
+var ErrNotWritable = errors.New("the store is read-only")
 
-// IsFolderFault reports whether Create has reached the machine with the folder, and an operator must repair the folder.
+// ErrOverLimit is an ErrFull that concerns only one upload: its object is too large, or its user's account has reached a quota.
+var ErrOverLimit = fmt.Errorf("%w for this upload", ErrFull)
+
+// IsFolderFault reports whether an upload has reached the machine with the store, and an operator must repair the store.
 func IsFolderFault(err error) bool {
 	return errors.Is(err, ErrNoFolder) || errors.Is(err, ErrNotWritable)
 }
@@ -120,6 +124,7 @@ type Writer interface {
 	// Commit makes the object durable and visible. It fails if the size is not the announced one, or if ctx has ended.
 	// It never replaces an object: it returns ErrExists.
 	Commit(ctx context.Context) (Locator, error)
-	// Cancel removes the data of this upload only. It does nothing after Commit.
+	// Cancel removes the data of this upload only. It does nothing after Commit. Cancel has its own time limit, and
+	// returns an error unless the data is gone.
 	Cancel() error
 }
