@@ -10,7 +10,14 @@
 //     users can't read other files of the node.
 //   - With a Registry, the store does not use a folder whose file system is not mounted. So
 //     images are not reported as missing, and uploads do not disappear below a later mount.
+//   - No call waits for a silent folder longer than its context and the timeout allow. Each folder has its own gate, so
+//     the other folders keep working. Every fault of this node's access is backends.ErrUnavailable.
 //
-// A crash can leave temporary files behind, which Pending lists. If a network file system
-// hangs, so do the goroutines that read from it; backends.Limit limits their number.
+// A system call that the store has abandoned can still take effect:
+//   - A read fills a buffer of the store, never that of the caller.
+//   - A write can copy whatever the caller's buffer holds by then, but only into a temporary file that never gets a name.
+//   - A link fails after Abort, and replaces nothing. Cancel returns an error until the call has returned.
+//   - An unlink removes whichever file has the name. Delete then fails without a retry, and LateDeletions lists the name.
+//
+// A crash can leave temporary files behind, which Pending lists.
 package file

@@ -12,17 +12,20 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
 	"glimpse/backends"
+	"glimpse/cachestore/vfs/gate"
 )
 
 // Config configures the store.
 type Config struct {
-	Folders []Folder    // at least one
-	Perm    fs.FileMode // permissions of new files; 0: the umask decides
-	Thin    bool        // leave holes for blocks of zeros
+	Folders []Folder      // at least one
+	Perm    fs.FileMode   // permissions of new files; 0: the umask decides
+	Thin    bool          // leave holes for blocks of zeros
+	Timeout time.Duration // longest wait for a folder without progress; 0: 30 s
 
 	// Registry knows the markers of the folders. Without it, the store uses every folder as it is.
 	Registry      Registry
@@ -52,7 +55,8 @@ type Store struct {
 	log           *slog.Logger
 	onUnavailable func(int)
 	stop          context.CancelFunc
-	stopped       chan struct{}
+	watchers      sync.WaitGroup
+	unlinks       sync.Map // its keys are the *string with the name of each unlink that has not returned
 }
 
 var _ backends.Store = (*Store)(nil)
@@ -63,65 +67,51 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	if len(c.Folders) == 0 {
 		return nil, errors.New("file: the store has no folder")
 	}
-	s := &Store{perm: c.Perm, thin: c.Thin, registry: c.Registry, readOnly: c.ReadOnly, optional: c.Optional, log: c.Log, onUnavailable: c.OnUnavailable, stop: func() {}, stopped: make(chan struct{})}
+	s := &Store{perm: c.Perm, thin: c.Thin, registry: c.Registry, readOnly: c.ReadOnly, optional: c.Optional, log: c.Log, onUnavailable: c.OnUnavailable}
 	s.log = cmp.Or(s.log, slog.New(slog.DiscardHandler))
 	for _, p := range c.Folders {
 		path, err := filepath.Abs(p.Path)
 		if err != nil {
 			return nil, fmt.Errorf("file: %w", err)
 		}
-		s.dirs = append(s.dirs, &dir{path: path, priority: p.Priority})
+		d := &dir{path: path, priority: p.Priority, timeout: cmp.Or(c.Timeout, defaultTimeout)}
+		d.reset()
+		s.dirs = append(s.dirs, d)
 	}
 	slices.SortStableFunc(s.dirs, func(a, b *dir) int { return b.priority - a.priority })
-	if s.registry == nil {
-		close(s.stopped)
-		for _, d := range s.dirs {
-			if err := s.ensureOpen(ctx, d); err != nil {
-				return nil, errors.Join(err, s.Close())
-			}
+	s.startWatchers(ctx, cmp.Or(c.CheckInterval, checkInterval), cmp.Or(c.StartTimeout, startTimeout))
+	for _, d := range s.dirs {
+		if o := d.state.Load(); s.registry == nil && o.isChecked() && o.err != nil {
+			return nil, errors.Join(o.err, s.Close())
 		}
-		return s, nil
-	}
-	watched, stop := context.WithCancel(context.WithoutCancel(ctx))
-	s.stop = stop
-	first, began, wait := make(chan struct{}), time.Now(), cmp.Or(c.StartTimeout, startTimeout)
-	go func() {
-		defer close(s.stopped)
-		s.checkFolders(watched)
-		if close(first); time.Since(began) > wait {
-			s.log.Info("the folders of a store respond again")
-		}
-		s.checkPeriodically(watched, cmp.Or(c.CheckInterval, checkInterval))
-	}()
-	select {
-	case <-first:
-	case <-ctx.Done():
-	case <-time.After(wait):
-		s.log.Error("a folder of a store does not respond: requests for its images get the status 503 until it responds")
 	}
 	return s, nil
 }
 
+const defaultTimeout = 30 * time.Second
+
 // startTimeout is the longest delay of a start by a folder that does not respond.
 const startTimeout = 10 * time.Second
 
-// closeTimeout limits the wait for a check, which hangs in the kernel if a network file system is down.
+// closeTimeout is the longest delay of Close by folders that do not respond.
 const closeTimeout = time.Second
 
-// Close stops the checks and closes the folders.
+// Close stops the checks and closes the folders. A silent folder is closed when it responds again.
 func (s *Store) Close() error {
 	s.stop()
+	closed := make(chan struct{})
+	go func() {
+		defer close(closed)
+		s.watchers.Wait()
+		for _, d := range s.dirs {
+			d.state.Load().close()
+		}
+	}()
 	select {
-	case <-s.stopped:
+	case <-closed:
 	case <-time.After(closeTimeout):
 	}
-	var errs []error
-	for _, d := range s.dirs {
-		if o := d.state.Load(); o != nil && o.root != nil {
-			errs = append(errs, o.root.Close())
-		}
-	}
-	return errors.Join(errs...)
+	return nil
 }
 
 // Caps returns the abilities of the store.
@@ -131,8 +121,7 @@ func (s *Store) Caps() backends.Caps {
 
 // fileRef is a file in an open folder.
 type fileRef struct {
-	*dir
-	root *os.Root
+	*folderState
 	name string
 }
 
@@ -144,22 +133,26 @@ func (s *Store) resolveLocation(at backends.Locator) (fileRef, error) {
 	}
 	for _, d := range s.dirs {
 		if rel, err := filepath.Rel(d.path, path); err == nil && filepath.IsLocal(rel) && rel != "." {
-			root, err := d.openedRoot()
-			return fileRef{d, root, rel}, err
+			o, err := d.opened()
+			return fileRef{o, rel}, err
 		}
 	}
 	return fileRef{}, fmt.Errorf("file: the location is outside the store's folders: %w", backends.ErrNotFound)
 }
 
 // Stat returns a validator from the time, the size and the inode.
-func (s *Store) Stat(_ context.Context, at backends.Locator) (backends.Info, error) {
+func (s *Store) Stat(ctx context.Context, at backends.Locator) (backends.Info, error) {
 	p, err := s.resolveLocation(at)
 	if err != nil {
 		return backends.Info{}, err
 	}
-	st, err := p.root.Stat(p.name)
+	var st fs.FileInfo
+	err = p.call(ctx, func() (err error) {
+		st, err = p.root.Stat(p.name)
+		return err
+	}, nil)
 	if err != nil {
-		return backends.Info{}, p.translateError(err)
+		return backends.Info{}, err
 	}
 	if !st.Mode().IsRegular() {
 		return backends.Info{}, fmt.Errorf("file: the location is not a regular file: %w", backends.ErrNotFound)
@@ -176,89 +169,6 @@ func fileVersion(st fs.FileInfo) string {
 	return fmt.Sprintf("%d-%d-%d", st.ModTime().UnixNano(), st.Size(), ino)
 }
 
-// Delete removes the file and syncs its folder.
-func (s *Store) Delete(_ context.Context, at backends.Locator) error {
-	p, err := s.resolveLocation(at)
-	if err != nil {
-		return err
-	}
-	if err := p.root.Remove(p.name); err != nil {
-		return p.translateError(err)
-	}
-	return syncFolder(p.root)
-}
-
-// syncFolder makes changes of the folder's entries durable.
-func syncFolder(root *os.Root) error {
-	f, err := root.Open(".")
-	if err != nil {
-		return translateError(err)
-	}
-	defer f.Close()
-	return translateError(f.Sync())
-}
-
-// Pending lists the temporary files of unfinished uploads.
-func (s *Store) Pending(ctx context.Context, fn func(backends.Locator, time.Time) error) error {
-	for _, d := range s.dirs {
-		root, err := d.openedRoot()
-		if errors.Is(err, backends.ErrVacant) {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		entries, err := fs.ReadDir(root.FS(), ".")
-		if err != nil {
-			return translateError(err)
-		}
-		for _, e := range entries {
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-			key, ok := parseTempName(e.Name())
-			if !ok {
-				continue
-			}
-			st, err := e.Info()
-			if errors.Is(err, fs.ErrNotExist) {
-				continue // the upload has ended since ReadDir
-			}
-			if err != nil {
-				return translateError(err)
-			}
-			if err := fn(d.locatorFor(key), st.ModTime()); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// Abort removes the temporary files of a key. Without them, their writers can't commit.
-func (s *Store) Abort(ctx context.Context, at backends.Locator) error {
-	p, err := s.resolveLocation(at)
-	if err != nil {
-		return err
-	}
-	entries, err := fs.ReadDir(p.root.FS(), ".")
-	if err != nil {
-		return translateError(err)
-	}
-	for _, e := range entries {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		if k, ok := parseTempName(e.Name()); !ok || k != p.name {
-			continue
-		}
-		if err := p.root.Remove(e.Name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return translateError(err)
-		}
-	}
-	return nil
-}
-
 // translateError converts an error of the file system, without its path, which is part of a location.
 func translateError(err error) error {
 	var pe *fs.PathError
@@ -273,6 +183,11 @@ func translateError(err error) error {
 	switch {
 	case err == nil:
 		return nil
+	//mutate:false TestSilentFolderEndsEachCall
+	case errors.Is(err, gate.ErrSilent): // a retry would multiply the timeout
+		return newFolderError("file: %w", err)
+	case errors.Is(err, syscall.EROFS):
+		return markedError{fmt.Errorf("file: %w: %w", backends.ErrUnavailable, cause), backends.ErrNotWritable}
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("file: %w", backends.ErrNotFound)
 	case errors.Is(err, fs.ErrExist):
@@ -300,47 +215,4 @@ func Owns(folders ...string) func(backends.Locator) bool {
 		path, ok := parsePath(at)
 		return ok && slices.Contains(folders, filepath.Dir(path))
 	}
-}
-
-// listBatch is the number of names in memory at once.
-const listBatch = 1000
-
-// List lists the image files in all folders.
-func (s *Store) List(ctx context.Context, fn func(string, backends.Locator) error) error {
-	for _, d := range s.dirs {
-		if err := d.list(ctx, fn); err != nil && !errors.Is(err, backends.ErrVacant) {
-			return err
-		}
-	}
-	return nil
-}
-
-func (d *dir) list(ctx context.Context, fn func(string, backends.Locator) error) error {
-	root, err := d.openedRoot()
-	if err != nil {
-		return err
-	}
-	f, err := root.Open(".")
-	if err != nil {
-		return d.translateError(err)
-	}
-	defer f.Close()
-	for ctx.Err() == nil {
-		entries, err := f.ReadDir(listBatch)
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return d.translateError(err)
-		}
-		for _, e := range entries {
-			if _, _, ok := backends.ParseImageKey(e.Name()); !ok || !e.Type().IsRegular() {
-				continue
-			}
-			if err := fn(e.Name(), d.locatorFor(e.Name())); err != nil {
-				return err
-			}
-		}
-	}
-	return ctx.Err()
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/cachestore/vfs/gate"
 )
 
 // A folder can be empty or wrong because its file system is not mounted. Then images seem to be lost, and new uploads
@@ -51,36 +52,36 @@ func (e *folderError) Unwrap() []error {
 	return []error{backends.ErrUnavailable, backends.ErrCircuitOpen, e.error}
 }
 
-// openRoot opens a folder if it is the correct one. It adds a missing marker to folders with known images, and to new
-// ones.
-func (s *Store) openRoot(ctx context.Context, d *dir) (*os.Root, error) {
-	path := d.path
+// openRoot sets o.root, and returns an error unless the folder is the correct one. It adds a missing marker to folders with known
+// images, and to new ones.
+func (s *Store) openRoot(ctx context.Context, o *folderState) error {
+	openWith := func(open func(string) (*os.Root, error)) (err error) {
+		o.root, err = gate.Get(ctx, o.gate, func() (*os.Root, error) { return open(o.path) }, func(late *os.Root) { _ = late.Close() })
+		return err
+	}
 	if s.registry == nil {
-		return createRoot(path)
+		return openWith(createRoot)
 	}
-	known, err := s.registry.Marker(ctx, path)
+	known, err := s.registry.Marker(ctx, o.path)
 	if err != nil {
-		return nil, newFolderError("%w: %w", errUnchecked, err)
+		return newFolderError("%w: %w", errUnchecked, err)
 	}
-	root, err := os.OpenRoot(path)
+	err = openWith(os.OpenRoot)
 	if errors.Is(err, fs.ErrNotExist) && known == "" {
 		var names []string
-		if names, err = s.knownFiles(ctx, d); err == nil && len(names) == 0 {
-			root, err = createRoot(path)
+		if names, err = s.knownFiles(ctx, o.dir); err == nil && len(names) == 0 {
+			err = openWith(createRoot)
 		} else if err == nil {
 			err = fs.ErrNotExist
 		}
 	}
-	if errors.Is(err, fs.ErrNotExist) && known != "" && s.isVacant(ctx, d) {
-		return nil, newVacantError(known)
+	if errors.Is(err, fs.ErrNotExist) && known != "" && s.isVacant(ctx, o.dir) {
+		return newVacantError(known)
 	}
 	if err != nil {
-		return nil, newFolderError("the folder can't be opened; is its file system mounted? %w", removePath(err))
+		return newFolderError("the folder can't be opened; is its file system mounted? %w", removePath(err))
 	}
-	if err := s.checkMarker(ctx, root, d, known); err != nil {
-		return nil, errors.Join(err, root.Close())
-	}
-	return root, nil
+	return s.checkMarker(ctx, o, known)
 }
 
 func createRoot(path string) (*os.Root, error) {
@@ -90,25 +91,26 @@ func createRoot(path string) (*os.Root, error) {
 	return os.OpenRoot(path)
 }
 
-func (s *Store) checkMarker(ctx context.Context, root *os.Root, d *dir, known string) error {
-	text, err := readMarker(root)
+func (s *Store) checkMarker(ctx context.Context, o *folderState, known string) error {
+	text, err := gate.Get(ctx, o.gate, func() (string, error) { return readMarker(o.root) }, nil)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err := s.checkImages(ctx, root, d, known); err != nil {
+		if err := s.checkImages(ctx, o, known); err != nil {
 			return err
 		}
 		if s.readOnly {
 			return nil
 		}
-		if text, err = writeMarker(root, known); err != nil {
+		text, err = gate.Get(ctx, o.gate, func() (string, error) { return writeMarker(o.root, known) }, nil)
+		if err != nil && !gate.HasLeft(err) {
 			s.log.Warn("the node can't write to the folder of a store: uploads to it fail, and the next start can't tell whether the folder is mounted. See \"File permissions\" in docs/adopting.md",
-				"folder", d.path, "error", err)
+				"folder", o.path, "error", err)
 			return nil
 		}
 	}
 	if err != nil {
 		return newFolderError("the marker %s can't be read: %w", MarkerName, removePath(err))
 	}
-	if known, err = s.registry.SetMarker(ctx, d.path, text); err != nil {
+	if known, err = s.registry.SetMarker(ctx, o.path, text); err != nil {
 		return newFolderError("%w: %w", errUnchecked, err)
 	}
 	//mutate:false TestFolderWithForeignMarkerIsUnused
@@ -116,25 +118,27 @@ func (s *Store) checkMarker(ctx context.Context, root *os.Root, d *dir, known st
 		return newFolderError("this is another folder than the one that held the store's images: its marker %s holds %q instead of %q. "+
 			"Mount the right file system. If this folder is the right one, write %q into the marker", MarkerName, text, known, known)
 	}
+	o.marked = true
 	return nil
 }
 
 // checkImages decides whether a folder without a marker is the correct one.
-func (s *Store) checkImages(ctx context.Context, root *os.Root, d *dir, known string) error {
-	names, err := s.knownFiles(ctx, d)
+func (s *Store) checkImages(ctx context.Context, o *folderState, known string) error {
+	names, err := s.knownFiles(ctx, o.dir)
 	if err != nil {
 		return newFolderError("%w: %w", errUnchecked, err)
 	}
 	for _, name := range names {
-		if _, err := root.Lstat(name); err == nil {
-			return nil
+		_, err := gate.Get(ctx, o.gate, func() (fs.FileInfo, error) { return o.root.Lstat(name) }, nil)
+		if err == nil || gate.HasLeft(err) {
+			return err
 		}
 	}
 	//mutate:replace TestFolderWithoutMarkerIsUsedOnlyWithKnownImages && => ||
 	if known == "" && len(names) == 0 {
 		return nil
 	}
-	if s.isVacant(ctx, d) {
+	if s.isVacant(ctx, o.dir) {
 		return newVacantError(known)
 	}
 	return newFolderError("the folder held the store's images, and now it has neither one of them nor its marker. Mount its file system. "+

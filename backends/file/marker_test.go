@@ -86,7 +86,7 @@ func guarded(t *testing.T, r *records, change func(*Config), folders ...string) 
 
 // isUsed reports whether the first folder of the store is usable.
 func isUsed(s *Store) bool {
-	_, err := s.dirs[0].openedRoot()
+	_, err := s.dirs[0].opened()
 	return err == nil
 }
 
@@ -182,7 +182,7 @@ func TestFolderWithoutMarkerIsUsedOnlyWithKnownImages(t *testing.T) {
 			}
 			s, _ := guarded(t, r, nil, folder)
 			if isUsed(s) != c.used {
-				_, err := s.dirs[0].openedRoot()
+				_, err := s.dirs[0].opened()
 				t.Errorf("used: %v, %v", isUsed(s), err)
 			}
 			if marked := slices.Contains(names(t, folder), MarkerName); marked != c.used {

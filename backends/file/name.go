@@ -3,13 +3,13 @@ package file
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"strings"
 	"syscall"
 
 	"glimpse/backends"
+	"glimpse/cachestore/vfs/gate"
 )
 
 var (
@@ -18,20 +18,22 @@ var (
 )
 
 // checkFreeName returns an error unless a new file can have this name.
-func checkFreeName(root *os.Root, name string) error {
+func (o *folderState) checkFreeName(ctx context.Context, name string) error {
 	if name == "" || strings.ContainsAny(name, "/\x00") || strings.HasPrefix(name, ".") || len(name) > 200 {
 		return errors.New("file: the key is not a valid file name")
 	}
-	if _, err := root.Lstat(name); err == nil {
-		return fmt.Errorf("file: %w", backends.ErrExists)
-	}
-	return nil
+	return o.call(ctx, func() error {
+		if _, err := o.root.Lstat(name); err == nil {
+			return fs.ErrExist
+		}
+		return nil
+	}, nil)
 }
 
 // PublicName implements backends.PublicWriter.
-func (w *writer) PublicName(_ context.Context, imageID string) (backends.PublicName, error) {
+func (w *writer) PublicName(ctx context.Context, imageID string) (backends.PublicName, error) {
 	w.public = imageID
-	return backends.PublicName{At: w.d.locatorFor(imageID)}, checkFreeName(w.root, imageID)
+	return backends.PublicName{At: w.in.locatorFor(imageID)}, w.in.checkFreeName(ctx, imageID)
 }
 
 // Publish implements backends.PublicWriter.
@@ -49,17 +51,17 @@ func (s *Store) AbortPublic(ctx context.Context, name backends.PublicName) (comp
 
 // giveName moves the closed temporary file to its public or its private name.
 func (w *writer) giveName(ctx context.Context) (backends.Locator, error) {
-	st, err := w.root.Stat(w.temp)
+	st, err := gate.Get(ctx, w.in.gate, func() (fs.FileInfo, error) { return w.in.root.Stat(w.temp) }, nil)
 	if err != nil {
 		return backends.Locator{}, translateError(err)
 	}
-	public := backends.PublicName{At: w.d.locatorFor(w.public), Identity: fileVersion(st)}
+	public := backends.PublicName{At: w.in.locatorFor(w.public), Identity: fileVersion(st)}
 	return backends.CommitPublic(ctx, w.claim, public, w.Locator(), func(at backends.Locator) error {
 		name := w.key
 		if at == public.At {
 			name = w.public
 		}
-		return translateError(moveFile(w.root, w.temp, name))
+		return w.change(ctx, w.in.call, func() error { return moveFile(w.in.root, w.temp, name) })
 	})
 }
 

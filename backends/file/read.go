@@ -2,11 +2,14 @@ package file
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"sync"
 
 	"glimpse/backends"
+	"glimpse/cachestore/vfs/gate"
 )
 
 // Open reads from a file. It compares the version with the validator before and after the read.
@@ -15,20 +18,20 @@ func (s *Store) Open(ctx context.Context, at backends.Locator, want string, off,
 	if err != nil {
 		return nil, err
 	}
-	f, err := p.root.Open(p.name)
+	f, err := p.openFile(ctx, p.name)
 	if err != nil {
-		return nil, p.translateError(err)
+		return nil, err
 	}
-	r, err := newReader(ctx, f, want, off, n)
+	r, err := newReader(ctx, p.folderState, f, want, off, n)
 	if err != nil {
-		f.Close()
+		p.closeLater(f)
 		return nil, err
 	}
 	return r, nil
 }
 
-func newReader(ctx context.Context, f *os.File, want string, off, n int64) (*reader, error) {
-	st, err := f.Stat()
+func newReader(ctx context.Context, in *folderState, f *os.File, want string, off, n int64) (*reader, error) {
+	st, err := gate.Get(ctx, in.gate, f.Stat, nil)
 	if err != nil {
 		return nil, translateError(err)
 	}
@@ -41,12 +44,13 @@ func newReader(ctx context.Context, f *os.File, want string, off, n int64) (*rea
 	if n < 0 {
 		n = max(0, st.Size()-off)
 	}
-	return &reader{ctx: ctx, f: f, validator: want, off: off, remaining: n}, nil
+	return &reader{ctx: ctx, in: in, f: f, validator: want, off: off, remaining: n}, nil
 }
 
-// reader reads a range. It checks its context before each read, because a read in the kernel can't be cancelled.
+// reader reads a range.
 type reader struct {
 	ctx       context.Context
+	in        *folderState
 	f         *os.File
 	validator string
 	off       int64
@@ -60,21 +64,45 @@ func (r *reader) Read(p []byte) (int, error) {
 	if r.remaining == 0 {
 		return 0, io.EOF
 	}
-	k, err := r.f.ReadAt(p[:min(int64(len(p)), r.remaining)], r.off)
+	want := int(min(int64(len(p)), r.remaining, maxRead))
+	k, err := r.readPiece(p[:want])
+	if err == nil && (int64(k) == r.remaining || k < want) {
+		err = r.checkVersion()
+	}
+	if err != nil {
+		return 0, err
+	}
 	r.off += int64(k)
 	r.remaining -= int64(k)
-	if r.remaining == 0 || err != nil {
-		if cerr := r.checkVersion(); cerr != nil {
-			return 0, cerr
-		}
-	}
-	if err == io.EOF && r.remaining > 0 {
+	if k < want {
 		return k, io.ErrUnexpectedEOF
 	}
-	if err == io.EOF {
-		err = nil
+	return k, nil
+}
+
+// maxRead is small enough for the processor's cache, which makes the copy cheap.
+const maxRead = 256 << 10
+
+var readBuffers = sync.Pool{New: func() any { return new([maxRead]byte) }}
+
+// readPiece fills p, unless the file ends before. The kernel never gets p, because an abandoned read writes to its buffer later.
+func (r *reader) readPiece(p []byte) (int, error) {
+	var buffer *[maxRead]byte
+	var n int
+	off := r.off
+	err := r.in.call(r.ctx, func() (err error) {
+		buffer = readBuffers.Get().(*[maxRead]byte) // so callers in the queue need no memory
+		//mutate:replace TestAbandonedReadLeavesBufferAlone buffer[:len(p)] => p
+		if n, err = r.f.ReadAt(buffer[:len(p)], off); errors.Is(err, io.EOF) {
+			return nil
+		}
+		return err
+	}, nil)
+	if err != nil {
+		return 0, err
 	}
-	return k, translateError(err)
+	defer readBuffers.Put(buffer)
+	return copy(p, buffer[:n]), nil
 }
 
 // checkVersion returns an error if the file has changed. It must come before the last bytes.
@@ -82,7 +110,7 @@ func (r *reader) checkVersion() error {
 	if r.validator == "" {
 		return nil
 	}
-	st, err := r.f.Stat()
+	st, err := gate.Get(r.ctx, r.in.gate, r.f.Stat, nil)
 	if err != nil {
 		return translateError(err)
 	}
@@ -93,4 +121,7 @@ func (r *reader) checkVersion() error {
 	return nil
 }
 
-func (r *reader) Close() error { return r.f.Close() }
+func (r *reader) Close() error {
+	r.in.closeLater(r.f)
+	return nil
+}

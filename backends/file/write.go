@@ -10,11 +10,13 @@ import (
 	"io/fs"
 	"os"
 	"strings"
-	"syscall"
+	"sync"
+	"time"
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/vfs/direct"
+	"glimpse/cachestore/vfs/gate"
 
 	"golang.org/x/sys/unix"
 )
@@ -38,51 +40,21 @@ func parseTempName(temp string) (key string, ok bool) {
 // holeBlock is the smallest hole in a thin file. It is the usual block size of file systems.
 const holeBlock = 4096
 
-// chooseFolder returns the folder for a new file: the one with the highest priority that has enough space, then the
-// one with the most. Read-only and missing folders have none. If none fits, the upload to the first one fails with
-// the reason.
-func (s *Store) chooseFolder(size int64) *dir {
-	var best *dir
-	most := int64(0)
-	for _, d := range s.dirs {
-		if best != nil && d.priority < best.priority {
-			break
-		}
-		if free := d.freeSpace(); free >= size && free > most {
-			best, most = d, free
-		}
-	}
-	if best == nil {
-		return s.dirs[0]
-	}
-	return best
-}
-
-// freeSpace returns the number of bytes that can be written to the folder.
-func (d *dir) freeSpace() int64 {
-	var st unix.Statfs_t
-	if !d.isMounted() || unix.Statfs(d.path, &st) != nil || st.Flags&unix.ST_RDONLY != 0 {
-		return 0
-	}
-	return int64(st.Bavail) * st.Bsize
-}
-
 // Create prepares an upload. The first Write creates the temporary file.
-func (s *Store) Create(_ context.Context, key string, size int64) (backends.Writer, error) {
-	d := s.chooseFolder(max(size, 0))
-	root, err := d.openedRoot()
-	if err == nil && !d.isMounted() { // otherwise the upload would go to the wrong file system
-		err = fmt.Errorf("file: the folder of the store is missing; is its file system mounted? %w", backends.ErrUnavailable)
+func (s *Store) Create(ctx context.Context, key string, size int64) (backends.Writer, error) {
+	o, err := s.chooseFolder(ctx, max(size, 0)).opened()
+	if err == nil {
+		err = o.call(ctx, o.checkMounted, nil) // otherwise the upload could go to the wrong file system
 	}
 	if err != nil {
 		//mutate:true TestStoreWaitsForUnavailableRegistry
 		//mutate:false TestUnmountedFolderIsUnusedUntilMounted
-		if d.isChecked() {
+		if o.isChecked() && !gate.HasLeft(err) {
 			err = markedError{err, backends.ErrNoFolder}
 		}
 		return nil, err
 	}
-	if err := checkFreeName(root, key); err != nil {
+	if err := o.checkFreeName(ctx, key); err != nil {
 		return nil, err
 	}
 	var salt [saltSize / 2]byte
@@ -90,28 +62,27 @@ func (s *Store) Create(_ context.Context, key string, size int64) (backends.Writ
 		return nil, fmt.Errorf("file: %w", err)
 	}
 	temp := tempPrefix + key + "-" + hex.EncodeToString(salt[:])
-	if err := d.checkWritable(root, temp); err != nil {
+	if err := o.checkWritable(ctx, temp); err != nil {
 		return nil, err
 	}
-	return &writer{d: d, root: root, key: key, temp: temp, size: size, perm: s.perm, thin: s.thin}, nil
+	return &writer{ctx: ctx, in: o, key: key, temp: temp, size: size, perm: s.perm, thin: s.thin}, nil
 }
 
 // checkWritable returns ErrNotWritable if the file system refuses a new file. access(2) ignores the capabilities of a process, so
 // its refusal is confirmed with the temporary file.
-func (d *dir) checkWritable(root *os.Root, temp string) error {
-	if unix.Access(d.path, unix.W_OK) == nil {
-		return nil
+func (o *folderState) checkWritable(ctx context.Context, temp string) error {
+	if err := o.call(ctx, func() error { return unix.Access(o.path, unix.W_OK) }, nil); err == nil || gate.HasLeft(err) {
+		return err
 	}
-	probe := writer{d: d, root: root, temp: temp}
-	if err := probe.createTemp(); errors.Is(err, fs.ErrPermission) || errors.Is(err, unix.EROFS) {
-		return markedError{err, backends.ErrNotWritable}
-	}
-	return probe.Cancel()
+	probe := writer{in: o, temp: temp}
+	return cmp.Or(probe.createTemp(ctx), probe.Cancel())
 }
 
+// writer is an upload. An abandoned call may still use f and out, so only Cancel touches them after a failure.
 type writer struct {
-	d         *dir
-	root      *os.Root
+	ctx       context.Context // of Create
+	in        *folderState
+	changes   sync.WaitGroup // calls of change that have not returned from the kernel
 	key, temp string
 	public    string         // Glance's name
 	claim     backends.Claim // nil: the file gets the key as its name
@@ -127,42 +98,50 @@ type writer struct {
 	failed    error
 }
 
+// change runs a system call that changes the file, with call or callLong. Cancel removes the file only after fn has returned.
+func (w *writer) change(ctx context.Context, call func(context.Context, func() error, func()) error, fn func() error) error {
+	w.changes.Add(1)
+	err := call(ctx, fn, w.changes.Done)
+	//mutate:true TestCancelIsNotCleanWhileACallMayHappen
+	if !errors.Is(err, gate.ErrAbandoned) {
+		w.changes.Done()
+	}
+	return err
+}
+
 // createTemp creates the temporary file. A full disk fails before the client sends data, if the size is known.
-func (w *writer) createTemp() error {
-	if w.f != nil || w.failed != nil {
+func (w *writer) createTemp(ctx context.Context) error {
+	if w.failed != nil || w.f != nil {
 		return w.failed
 	}
-	perm := w.perm
-	perm = cmp.Or(perm, 0o640)
-	f, err := w.root.OpenFile(w.temp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, perm)
-	if err != nil {
-		w.failed = w.d.translateError(err)
-		return w.failed
+	w.failed = w.change(ctx, w.in.call, func() (err error) {
+		if w.f, err = w.in.root.OpenFile(w.temp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, cmp.Or(w.perm, 0o640)); err != nil {
+			return err
+		}
+		w.out = direct.New(w.f)
+		if w.perm != 0 { // independent of the umask
+			return w.f.Chmod(w.perm)
+		}
+		return nil
+	})
+	switch {
+	case errors.Is(w.failed, fs.ErrPermission):
+		w.failed = markedError{w.failed, backends.ErrNotWritable}
+	case w.failed == nil && w.size > 0 && !w.thin:
+		w.failed = w.reserveFirst()
 	}
-	w.f, w.out = f, direct.New(f)
-	w.failed = w.prepareFile(w.perm)
 	return w.failed
 }
 
-func (w *writer) prepareFile(perm fs.FileMode) error {
-	if perm != 0 { // independent of the umask
-		if err := w.f.Chmod(perm); err != nil {
-			return translateError(err)
-		}
+func (w *writer) reserveFirst() error {
+	has, err := w.in.measure(w.ctx) // before the reservation, which can cover the whole file
+	if err != nil {
+		return err
 	}
-	if w.size <= 0 || w.thin {
-		return nil
-	}
-	var st unix.Statfs_t
-	if err := unix.Fstatfs(int(w.f.Fd()), &st); err != nil {
-		return translateError(err)
-	}
-	// This must happen before the reservation, which can cover the whole file.
-	free := int64(st.Bavail) * st.Bsize
 	if err := w.reserveSpace(firstWindow); err != nil {
 		return err
 	}
-	if w.reserved > 0 && w.size > free {
+	if w.reserved > 0 && w.size > has.free {
 		return translateError(unix.ENOSPC)
 	}
 	return nil
@@ -178,12 +157,14 @@ const (
 // reserveSpace reserves the next n bytes at most. Where that is not supported, a later write finds the disk full.
 func (w *writer) reserveSpace(n int64) error {
 	n = min(n, w.size-w.reserved)
-	err := unix.Fallocate(int(w.f.Fd()), unix.FALLOC_FL_KEEP_SIZE, w.reserved, n)
+	err := w.change(w.ctx, w.in.callLong, func() error { // NFS first sends the unwritten data
+		return unix.Fallocate(int(w.f.Fd()), unix.FALLOC_FL_KEEP_SIZE, w.reserved, n)
+	})
 	switch {
 	case err == nil:
 		w.reserved += n
-	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-		return translateError(err)
+	case errors.Is(err, backends.ErrFull), gate.HasLeft(err):
+		return err
 	}
 	return nil
 }
@@ -203,7 +184,7 @@ func (w *writer) reserveAhead(end int64) error {
 }
 
 func (w *writer) Write(p []byte) (int, error) {
-	if err := w.createTemp(); err != nil {
+	if err := w.createTemp(w.ctx); err != nil {
 		return 0, err
 	}
 	if w.size >= 0 && w.written+int64(len(p)) > w.size {
@@ -216,16 +197,16 @@ func (w *writer) Write(p []byte) (int, error) {
 	k, err := w.writeData(p)
 	w.written += int64(k)
 	if err == nil {
-		err = w.syncs.wrote(k, w.f.Sync)
+		err = w.syncs.wrote(k, func() error { return w.change(w.ctx, w.in.callLong, w.f.Sync) })
 	}
-	w.failed = translateError(err)
+	w.failed = err
 	return k, w.failed
 }
 
 // writeData appends p to the file. In a thin file it leaves holes for blocks of zeros.
 func (w *writer) writeData(p []byte) (n int, err error) {
 	if !w.thin {
-		return w.out.WriteAt(p, w.written)
+		return w.writeAt(p, w.written)
 	}
 	for n < len(p) {
 		hole := chunk.IsZero(p[n:min(len(p), n+holeBlock)])
@@ -234,11 +215,32 @@ func (w *writer) writeData(p []byte) (n int, err error) {
 			end = min(len(p), end+holeBlock)
 		}
 		if !hole {
-			if _, err := w.out.WriteAt(p[n:end], w.written+int64(n)); err != nil {
+			if _, err := w.writeAt(p[n:end], w.written+int64(n)); err != nil {
 				return n, err
 			}
 		}
 		n = end
+	}
+	return n, nil
+}
+
+// maxWrite lets the timeout see the progress of a slow file system. Direct writes to a local disk are faster in one piece.
+const maxWrite = 1 << 20
+
+func (w *writer) writeAt(p []byte, off int64) (n int, err error) {
+	for n < len(p) {
+		piece, at := p[n:], off+int64(n)
+		if !w.out.IsDirect() {
+			piece = piece[:min(len(piece), maxWrite)]
+		}
+		err := w.change(w.ctx, w.in.call, func() error {
+			_, err := w.out.WriteAt(piece, at)
+			return err
+		})
+		if err != nil {
+			return n, err
+		}
+		n += len(piece)
 	}
 	return n, nil
 }
@@ -265,7 +267,7 @@ func (w *writer) tooMuchData() error {
 	return fmt.Errorf("file: the data exceed the announced size of %d bytes", w.size)
 }
 
-func (w *writer) Locator() backends.Locator { return w.d.locatorFor(w.key) }
+func (w *writer) Locator() backends.Locator { return w.in.locatorFor(w.key) }
 
 // Commit syncs the data, then gives the file its name, then syncs the folder.
 func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
@@ -279,25 +281,7 @@ func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
 	case w.size >= 0 && w.written != w.size:
 		return backends.Locator{}, fmt.Errorf("file: received %d bytes, but the announced size is %d", w.written, w.size)
 	}
-	if err := w.createTemp(); err != nil {
-		return backends.Locator{}, err
-	}
-	if w.thin {
-		if err := w.f.Truncate(w.written); err != nil {
-			return backends.Locator{}, translateError(err)
-		}
-	}
-	//mutate:false TestCommitFailsAfterFailedEarlySync
-	if w.failed = translateError(w.syncs.wait()); w.failed != nil {
-		return backends.Locator{}, w.failed
-	}
-	//mutate:replace cmd/tests/systest.TestUploadIsSyncedBeforeItIsAcknowledged w.f.Sync() => error(nil)
-	if err := w.f.Sync(); err != nil {
-		w.failed = translateError(err) // after a failed sync, the data on the disk are unknown
-		return backends.Locator{}, w.failed
-	}
-	// SMB can't rename an open file, and NFS may change its time when it is closed.
-	if w.failed = translateError(w.f.Close()); w.failed != nil {
+	if w.failed = w.finishFile(ctx); w.failed != nil { // after a failed sync, the data on the disk are unknown
 		return backends.Locator{}, w.failed
 	}
 	at, err := w.giveName(ctx)
@@ -305,24 +289,65 @@ func (w *writer) Commit(ctx context.Context) (backends.Locator, error) {
 		return backends.Locator{}, err
 	}
 	w.done = true
-	//mutate:replace cmd/tests/systest.TestUploadIsSyncedBeforeItIsAcknowledged syncFolder(w.root) => nil
-	return at, syncFolder(w.root)
+	//mutate:replace cmd/tests/systest.TestUploadIsSyncedBeforeItIsAcknowledged w.in.syncEntries(ctx) => nil
+	return at, w.in.syncEntries(ctx)
 }
 
-// Cancel removes the temporary file.
+// finishFile makes the temporary file durable, and closes it.
+func (w *writer) finishFile(ctx context.Context) error {
+	if err := w.createTemp(ctx); err != nil {
+		return err
+	}
+	//mutate:false TestCommitFailsAfterFailedEarlySync
+	if err := w.syncs.wait(); err != nil {
+		return err
+	}
+	return w.change(ctx, w.in.callLong, func() error {
+		if w.thin {
+			if err := w.f.Truncate(w.written); err != nil {
+				return err
+			}
+		}
+		//mutate:replace cmd/tests/systest.TestUploadIsSyncedBeforeItIsAcknowledged w.f.Sync() => error(nil)
+		if err := w.f.Sync(); err != nil {
+			return err
+		}
+		return w.f.Close() // SMB can't rename an open file, and NFS may change its time when it is closed
+	})
+}
+
+// cancelTimeout is the longest delay of an answer, or of the end of the node, by the removal of a temporary file.
+const cancelTimeout = 10 * time.Second
+
+// Cancel removes the temporary file. If the folder is silent or slow, Cancel fails, and the removal happens later.
 func (w *writer) Cancel() error {
 	if w.done {
 		return nil
 	}
 	w.done = true
-	if w.f == nil {
-		return nil
+	removed := make(chan error, 1)
+	go w.discard(removed)
+	if errors.Is(w.failed, gate.ErrSilent) {
+		return w.failed // the upload has waited for its timeout already
 	}
+	select {
+	case err := <-removed:
+		return translateError(err)
+	case <-time.After(cancelTimeout):
+		return translateError(gate.ErrSilent)
+	}
+}
+
+// discard waits without a thread until the kernel has returned all calls of the upload, and then removes the file.
+func (w *writer) discard(removed chan<- error) {
 	_ = w.syncs.wait() // nobody needs the data
-	_ = w.f.Close()    // Commit may have closed the file
-	err := w.root.Remove(w.temp)
-	if errors.Is(err, syscall.ENOENT) {
-		return nil
+	w.changes.Wait()
+	if w.f == nil {
+		removed <- nil
+		return
 	}
-	return translateError(err)
+	w.in.gate.Go(func() {
+		_ = w.f.Close() // Commit may have closed the file
+		removed <- w.in.removeTemp(w.temp)
+	})
 }

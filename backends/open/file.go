@@ -105,7 +105,7 @@ func (f *File) Resolve(d Dirs) error {
 // Open opens the store.
 func (f *File) Open(ctx context.Context, _ string, common CommonConfig) (backends.Store, error) {
 	c := file.Config{
-		Perm: fs.FileMode(f.FilePerm), Thin: f.ThinProvisioning,
+		Perm: fs.FileMode(f.FilePerm), Thin: f.ThinProvisioning, Timeout: common.Timeout,
 		Registry: f.Registry, ReadOnly: common.ReadOnly, Optional: f.Optional, Log: f.Log, OnUnavailable: f.OnUnavailable,
 	}
 	for _, p := range f.Paths {

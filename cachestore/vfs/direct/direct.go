@@ -40,6 +40,9 @@ func New(f *os.File) *File {
 	return &File{file: f, supported: err == nil && (st.Type == unix.EXT4_SUPER_MAGIC || st.Type == unix.XFS_SUPER_MAGIC)}
 }
 
+// IsDirect reports whether long writes bypass the page cache.
+func (w *File) IsDirect() bool { return w.supported }
+
 // WriteAt writes all of p or returns an error.
 func (w *File) WriteAt(p []byte, off int64) (n int, err error) {
 	if w.supported && len(p) >= minDirectWrite && off%alignment == 0 && uintptr(unsafe.Pointer(unsafe.SliceData(p)))%alignment == 0 {

@@ -18,6 +18,9 @@ var (
 	ErrAbandoned = errors.New("the call may still take effect")
 )
 
+// HasLeft reports whether err comes from the gate, and so says nothing about the result of the call.
+func HasLeft(err error) bool { return errors.Is(err, ErrNotBegun) || errors.Is(err, ErrAbandoned) }
+
 // Config configures a Gate.
 type Config struct {
 	Calls     int           // number of short calls that run at once, and also of long ones; 0: 64
@@ -26,13 +29,15 @@ type Config struct {
 	// Probe makes a call that no cache answers, such as statfs on NFS. One probe runs at a time. Without Probe, long calls
 	// end at Timeout.
 	Probe func()
+	// FailFast makes all callers leave while a probe has been running for Timeout. So repeated calls don't multiply the timeout.
+	FailFast bool
 }
 
 // Gate runs the calls of one folder. Several goroutines may use it at once. An idle Gate has no goroutines.
 type Gate struct {
 	config      Config
-	short, long lane // separate, so that slow syncs don't delay reads
-	probing     atomic.Bool
+	short, long lane                      // separate, so that slow syncs don't delay reads
+	probing     atomic.Pointer[time.Time] // start of the running probe
 
 	mu         sync.Mutex
 	unanswered list.List // start times of the running short calls and of the probe, oldest first
@@ -108,11 +113,11 @@ func (g *Gate) Silence() time.Duration {
 
 // Probe starts a probe unless one runs, and does not wait. With regular probes, Silence also covers an idle folder.
 func (g *Gate) Probe() {
-	if g.config.Probe == nil || !g.probing.CompareAndSwap(false, true) {
+	if g.config.Probe == nil || !g.probing.CompareAndSwap(nil, new(time.Now())) {
 		return
 	}
 	go func() {
-		defer g.probing.Store(false)
+		defer g.probing.Store(nil)
 		defer g.noteAnswer(g.noteStart())
 		g.config.Probe()
 		g.mu.Lock()
@@ -148,6 +153,9 @@ func (g *Gate) run(ctx context.Context, l *lane, call func() error, late func())
 func (g *Gate) acquire(ctx context.Context, l *lane) error {
 	if err := ctx.Err(); err != nil {
 		return err
+	}
+	if g.isShut() {
+		return g.silentError()
 	}
 	select {
 	case l.slots <- struct{}{}:
@@ -192,8 +200,8 @@ func (g *Gate) wait(ctx context.Context, l *lane, queued bool, done <-chan struc
 		case <-timer.C:
 		}
 		left := g.config.Timeout - time.Since(g.lastProgress(l, queued, began))
-		if left <= 0 {
-			return fmt.Errorf("%w within %s", ErrSilent, g.config.Timeout)
+		if left <= 0 || g.isShut() {
+			return g.silentError()
 		}
 		if l == &g.long {
 			g.Probe()
@@ -201,6 +209,13 @@ func (g *Gate) wait(ctx context.Context, l *lane, queued bool, done <-chan struc
 		timer.Reset(min(step, left))
 	}
 }
+
+func (g *Gate) isShut() bool {
+	began := g.probing.Load()
+	return g.config.FailFast && began != nil && time.Since(*began) >= g.config.Timeout
+}
+
+func (g *Gate) silentError() error { return fmt.Errorf("%w within %s", ErrSilent, g.config.Timeout) }
 
 func (g *Gate) lastProgress(l *lane, queued bool, began time.Time) time.Time {
 	g.mu.Lock()

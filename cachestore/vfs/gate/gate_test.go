@@ -95,6 +95,21 @@ func TestLongCallContinuesWhileProbesGetAnswers(t *testing.T) {
 	}
 }
 
+func TestRepeatedCallsShareOneTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := New(Config{FailFast: true, Probe: func() { time.Sleep(time.Hour) }})
+		g.Probe()
+		time.Sleep(30 * time.Second)
+		wantErrors(t, g.Do(t.Context(), takes(time.Hour), nil), ErrSilent, ErrAbandoned)
+		wantErrors(t, g.Do(t.Context(), takes(time.Hour), nil), ErrSilent, ErrNotBegun)
+		if got := g.Silence(); got != time.Minute {
+			t.Errorf("the callers have left after %s", got)
+		}
+		time.Sleep(time.Hour)
+		wantErrors(t, g.Do(t.Context(), takes(0), nil), nil)
+	})
+}
+
 func BenchmarkDo(b *testing.B) {
 	g := New(Config{})
 	for b.Loop() {

@@ -1,0 +1,194 @@
+package file
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"glimpse/backends"
+	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/pause"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	checkInterval        = 2 * time.Second  // default time between two checks of a folder
+	checkTimeout         = 20 * time.Second // limit for one check
+	maxUnreportedSilence = 30 * time.Second // the operator learns about a silent folder also if the timeout is longer
+)
+
+// startWatchers starts the checks of each folder, and waits for the first results.
+func (s *Store) startWatchers(ctx context.Context, every, wait time.Duration) {
+	watched, stop := context.WithCancel(context.WithoutCancel(ctx))
+	s.stop = stop
+	checked := make(chan struct{}, len(s.dirs))
+	for _, d := range s.dirs {
+		s.watchers.Go(func() {
+			began := time.Now()
+			s.check(watched, d)
+			checked <- struct{}{}
+			if time.Since(began) > wait && d.fault() == nil {
+				s.log.Info("a folder of a store responds again", "folder", d.path)
+			}
+			// Without a Registry, a further check would accept the empty folder below a mount.
+			for (s.registry != nil || !d.state.Load().isChecked()) && pause.For(watched, every) == nil {
+				s.check(watched, d)
+			}
+		})
+	}
+	limit := time.After(wait)
+	for range s.dirs {
+		select {
+		case <-checked:
+		case <-ctx.Done():
+			return
+		case <-limit:
+			s.log.Error("a folder of a store does not respond: requests for its images get the status 503 until it responds")
+			return
+		}
+	}
+}
+
+func (s *Store) check(ctx context.Context, d *dir) {
+	//mutate:false TestNewMountReplacesSilentOne
+	if d.isSilent() && mountsAbove(d.path) != d.mounts {
+		d.reset()
+	}
+	d.state.Load().gate.Probe()
+	s.ensureOpen(ctx, d)
+	if ctx.Err() == nil {
+		s.reportChange(d, d.fault())
+	}
+}
+
+// reset gives the folder a new gate. Calls to a file system that the operator has unmounted may fill the former gate for ever.
+func (d *dir) reset() {
+	d.mounts = mountsAbove(d.path)
+	probe := func() { _ = unix.Statfs(d.path, new(unix.Statfs_t)) } // an error is an answer too
+	g := gate.New(gate.Config{Timeout: d.timeout, Probe: probe, FailFast: true})
+	d.setState(&folderState{dir: d, gate: g, err: errNoAnswer})
+}
+
+func (d *dir) setState(o *folderState) {
+	if old := d.state.Swap(o); old != nil && old.root != nil {
+		old.gate.Go(old.close)
+	}
+}
+
+// mountsAbove returns the ids of the mounts that contain a path, without a call to their file systems.
+func mountsAbove(path string) string {
+	table, _ := os.ReadFile("/proc/self/mountinfo") // without the table, a folder keeps its gate
+	path = strings.ReplaceAll(path, " ", `\040`) + "/"
+	var ids []string
+	for line := range strings.Lines(string(table)) {
+		if fields := strings.Fields(line); len(fields) > 4 && strings.HasPrefix(path, fields[4]+"/") {
+			ids = append(ids, fields[0])
+		}
+	}
+	return strings.Join(ids, " ")
+}
+
+// ensureOpen opens a closed folder, or notes the reason why it is unusable.
+func (s *Store) ensureOpen(ctx context.Context, d *dir) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	old := d.state.Load()
+	if !old.needsOpening(ctx) {
+		return
+	}
+	if old.root != nil {
+		d.filesAt = time.Time{} // the open folder may have received images
+	}
+	o := &folderState{dir: d, gate: old.gate}
+	if err := s.openRoot(ctx, o); err != nil {
+		if o.root != nil {
+			o.gate.Go(o.close)
+		}
+		if gate.HasLeft(err) || ctx.Err() != nil && old.isChecked() {
+			return // the state of the folder is unknown
+		}
+		o = &folderState{dir: d, gate: old.gate, err: fmt.Errorf("file: %w", err)}
+	}
+	d.setState(o)
+}
+
+func (o *folderState) needsOpening(ctx context.Context) bool {
+	switch {
+	case o.err == nil:
+		return errors.Is(o.gate.Do(ctx, o.checkMounted, nil), errUnmounted)
+	case errors.Is(o.err, backends.ErrVacant) && time.Since(o.filesAt) < fileListLifetime:
+		// A folder can stay vacant for ever, which must not cost the registry a query every few seconds.
+		_, err := gate.Get(ctx, o.gate, func() (fs.FileInfo, error) { return os.Lstat(filepath.Join(o.path, MarkerName)) }, nil)
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	return true
+}
+
+func (d *dir) isSilent() bool {
+	return d.state.Load().gate.Silence() >= min(d.timeout, maxUnreportedSilence)
+}
+
+// fault returns the reason why the folder is unusable, or nil. It makes no system call.
+func (d *dir) fault() error {
+	if d.isSilent() {
+		return errNoAnswer
+	}
+	return d.state.Load().err
+}
+
+// CountUnusable returns the number of unusable folders, without the vacant ones.
+func (s *Store) CountUnusable() (n int) {
+	for _, d := range s.dirs {
+		if isFault(d.fault()) {
+			n++
+		}
+	}
+	return n
+}
+
+// DescribeFault says in a few words why a folder is unusable, without its path and its marker. "": only the log can tell.
+func (s *Store) DescribeFault() string {
+	for _, d := range s.dirs {
+		err := d.fault()
+		errno, hasErrno := errors.AsType[syscall.Errno](err)
+		switch {
+		case !isFault(err), errors.Is(err, errUnchecked):
+		case errors.Is(err, errNoAnswer):
+			return "its file system does not respond"
+		case hasErrno && errno != syscall.ENOENT:
+			return errno.Error()
+		default:
+			return "its file system is not mounted, or its marker is missing or wrong"
+		}
+	}
+	return ""
+}
+
+// reportChange logs each change of a folder between usable and unusable once.
+func (s *Store) reportChange(d *dir, err error) {
+	before := d.reported
+	d.reported = err
+	switch {
+	case fmt.Sprint(before) == fmt.Sprint(err):
+	case isFault(err):
+		s.log.Error("a folder of a store is unusable: requests for its images get the status 503", "folder", d.path, "error", err)
+	case err != nil:
+		s.log.Info("a folder of a store is not used", "folder", d.path, "reason", err)
+	default:
+		s.log.Info("a folder of a store is usable again", "folder", d.path)
+	}
+	if s.onUnavailable != nil && isFault(before) != isFault(err) {
+		change := 1
+		if isFault(before) {
+			change = -1
+		}
+		s.onUnavailable(change)
+	}
+}
