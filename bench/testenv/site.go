@@ -43,16 +43,32 @@ func (s *Site) Traffic() (in, out int64) {
 func (s *Site) NewGlimpse(t testing.TB, sets ...string) *Node {
 	t.Helper()
 	n := NewGlimpse(t, sets...)
-	n.runIn = s.net.Do
-	s.forwardInto(t, n.API)
-	s.forwardInto(t, n.Ops)
+	n.moveTo(s.net)
 	return n
 }
 
-// forwardInto forwards a free address of the test's loopback interface to the same address in the site.
-func (s *Site) forwardInto(t testing.TB, addr string) {
+// Isolate gives a node that has not started its own network, with only a loopback interface. The test still reaches API and Ops.
+func (n *Node) Isolate() *Namespace {
+	n.t.Helper()
+	needServers(n.t, "network namespaces")
+	if os.Geteuid() != 0 {
+		skipWithout(n.t, "network namespaces need root")
+	}
+	ns := newTestNamespace(n.t)
+	n.moveTo(ns)
+	return ns
+}
+
+func (n *Node) moveTo(ns *Namespace) {
+	n.runIn = ns.Do
+	ns.forwardInto(n.t, n.API)
+	ns.forwardInto(n.t, n.Ops)
+}
+
+// forwardInto forwards a free address of the test's loopback interface to the same address in the namespace.
+func (n *Namespace) forwardInto(t testing.TB, addr string) {
 	t.Helper()
-	Forward(t, listen(t, addr), func(ctx context.Context) (net.Conn, error) { return s.Dial(ctx, addr) }, copyAll)
+	Forward(t, listen(t, addr), func(ctx context.Context) (net.Conn, error) { return n.Dial(ctx, addr) }, copyAll)
 }
 
 // Do calls fn in the site. The programs that fn starts run there.
@@ -82,7 +98,7 @@ func (s *Site) StartGlance(t testing.TB, dsn string, further ...string) (g *Glan
 		g = NewestGlance.launch(t, dsn, t.TempDir(), further,
 			"--http-socket", addr, "--processes", strconv.Itoa(runtime.NumCPU()), "--threads", "16", "--socket-timeout", "600")
 	})
-	s.forwardInto(t, g.Addr)
+	s.net.forwardInto(t, g.Addr)
 	check(t, g.p.waitUntilReady(g.URL("/versions")))
 	return g, "http://" + addr
 }

@@ -4,11 +4,15 @@ package systest
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net"
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"golang.org/x/time/rate"
 
 	"glimpse/bench/testkit"
 )
@@ -16,7 +20,8 @@ import (
 // faultyProxy is a proxy for a server. It can close connections, or hang without closing
 // them.
 type faultyProxy struct {
-	ln net.Listener
+	ln   net.Listener
+	dial func(ctx context.Context, addr string) (net.Conn, error)
 
 	mu    sync.Mutex
 	to    string
@@ -24,6 +29,9 @@ type faultyProxy struct {
 	dead  chan struct{} // not nil: no data passes until the channel is closed
 	conns map[net.Conn]bool
 	cuts  int // number of connections that were closed, rejected or blocked
+
+	limit   *rate.Limiter     // see slowDown
+	changes *strings.Replacer // see falsify
 
 	trap   string        // see hangAt
 	skip   int           // number of messages with this text that still pass
@@ -34,7 +42,16 @@ func newFaultyProxy(t *testing.T, to string) *faultyProxy {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
-	w := &faultyProxy{ln: ln, to: to, conns: map[net.Conn]bool{}}
+	return serveFaultyProxy(t, ln, to, dialTCP)
+}
+
+func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", addr)
+}
+
+// serveFaultyProxy starts a proxy whose two sides can be in different network namespaces.
+func serveFaultyProxy(t *testing.T, ln net.Listener, to string, dial func(context.Context, string) (net.Conn, error)) *faultyProxy {
+	w := &faultyProxy{ln: ln, dial: dial, to: to, conns: map[net.Conn]bool{}}
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for {
@@ -69,14 +86,14 @@ func (w *faultyProxy) carry(c net.Conn) {
 	w.mu.Lock()
 	to := w.to
 	w.mu.Unlock()
-	s, err := net.Dial("tcp", to)
+	s, err := w.dial(context.Background(), to)
 	if err != nil || !w.hold(c, s) {
 		return
 	}
 	defer s.Close()
 	var wg sync.WaitGroup
-	wg.Go(func() { io.Copy(gatedWriter{s, w}, c); s.Close() })
-	io.Copy(gatedWriter{c, w}, s)
+	wg.Go(func() { io.Copy(gatedWriter{s, w, true}, c); s.Close() })
+	io.Copy(gatedWriter{c, w, false}, s)
 	c.Close()
 	wg.Wait()
 }
@@ -84,7 +101,8 @@ func (w *faultyProxy) carry(c net.Conn) {
 // gatedWriter forwards data while the proxy does not hang.
 type gatedWriter struct {
 	net.Conn
-	w *faultyProxy
+	w        *faultyProxy
+	toServer bool
 }
 
 func (g gatedWriter) Write(p []byte) (int, error) {
@@ -95,13 +113,19 @@ func (g gatedWriter) Write(p []byte) (int, error) {
 			g.w.sprung, g.w.dead = nil, make(chan struct{})
 		}
 	}
-	dead := g.w.dead
+	dead, limit, changes := g.w.dead, g.w.limit, g.w.changes
 	if dead != nil {
 		g.w.cuts++
 	}
 	g.w.mu.Unlock()
 	if dead != nil {
 		<-dead
+	}
+	if limit != nil {
+		time.Sleep(limit.ReserveN(time.Now(), len(p)).Delay())
+	}
+	if changes != nil && g.toServer {
+		p = []byte(changes.Replace(string(p)))
 	}
 	return g.Conn.Write(p)
 }
@@ -139,6 +163,33 @@ func (w *faultyProxy) setCut(cut bool) {
 		}
 		clear(w.conns)
 	}
+}
+
+// slowDown limits all connections together to a number of bytes per second, until repair.
+func (w *faultyProxy) slowDown(bytes int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.limit = rate.NewLimiter(rate.Limit(bytes), 32<<10) // the buffer of io.Copy
+	w.limit.AllowN(time.Now(), w.limit.Burst())
+}
+
+// falsify changes the last byte of these texts in all requests, until repair. So a real server refuses a key.
+func (w *faultyProxy) falsify(texts ...string) {
+	var pairs []string
+	for _, text := range texts {
+		pairs = append(pairs, text, text[:len(text)-1]+"X")
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.changes = strings.NewReplacer(pairs...)
+}
+
+// repair ends all faults.
+func (w *faultyProxy) repair() {
+	w.setCut(false)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.limit, w.changes = nil, nil
 }
 
 // redirect sends new connections to another server.
