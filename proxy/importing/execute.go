@@ -255,8 +255,11 @@ func (s *Service) addStore(ctx context.Context, j *job, p parameters, store stri
 		return err
 	}
 	if len(m.Locations) == 0 || isRaw(m) {
-		j.copied.Store(0)
-		err := s.importData(ctx, j, p, m, store)
+		err := s.importData(ctx, j, p, m, store, false)
+		//mutate:false TestRootFileSystemIsImportedUnlessCut
+		if errors.Is(err, plugins.ErrOtherFile) {
+			err = s.importData(ctx, j, p, m, store, true)
+		}
 		j.sizes.Store(store, j.copied.Load())
 		return err
 	}
@@ -289,12 +292,13 @@ func (s *Service) noteFailure(ctx context.Context, j *job, store string, cause e
 }
 
 // importData reads the data from the source of the import and stores it as the first location.
-func (s *Service) importData(ctx context.Context, j *job, p parameters, m image.Image, store string) error {
+func (s *Service) importData(ctx context.Context, j *job, p parameters, m image.Image, store string, isOtherFile bool) error {
+	j.copied.Store(0)
 	expected, err := m.ExpectedHash()
 	if err != nil {
 		return sourceError{err}
 	}
-	d, err := s.open(ctx, j, p, plugins.Data{Image: m, Name: fileName(p, m), Size: -1, Expected: expected})
+	d, err := s.open(ctx, j, p, plugins.Data{Image: m, Name: fileName(p, m), Size: -1, Expected: expected, IsOtherFile: isOtherFile})
 	if err != nil {
 		return sourceError{err}
 	}

@@ -10,6 +10,10 @@ import (
 // nodeLimits allow xz -9 and zstd -19. Usual disks stay far below the ratio, even if most of them is empty.
 var nodeLimits = unpack.Limits{Window: 64 << 20, Free: 10 << 30, Ratio: 500}
 
+// ErrOtherFile is the cause of an error if the plugins need the file a second time, with Data.IsOtherFile. Only the end of an
+// archive may show that the archive has no disk.
+var ErrOtherFile = unpack.ErrOtherFile
+
 // decompress replaces an archive by its content. Images in the container compressed stay as they are.
 func (p *Pipeline) decompress(_ context.Context, d Data, _ []string) (Data, error) {
 	if textOf(d.Image.ContainerFormat) == "compressed" {
@@ -27,7 +31,7 @@ func (p *Pipeline) decompress(_ context.Context, d Data, _ []string) (Data, erro
 	} else if checked, ok := source.(*checkedBody); ok { // the upload may compute this hash anyway
 		checked.isOff, d.Expected = true, expected
 	}
-	d.Body = unpackedBody{content, source}
+	d.Body = unpackedBody{content.Reader, source}
 	return d, nil
 }
 
@@ -35,15 +39,30 @@ func (p *Pipeline) decompress(_ context.Context, d Data, _ []string) (Data, erro
 func (p *Pipeline) unpack(source io.Reader, d Data) (unpack.Disk, error) {
 	o := unpack.Options{Name: d.Name, Size: d.Size, Format: textOf(d.Image.DiskFormat), Limits: nodeLimits}
 	o.DiskSize = p.config.SizeLimit
+	if d.IsOtherFile {
+		return keepOtherFile(source, o)
+	}
 	//mutate:true TestKernelsRamdisksAndContainersLoseOnlyOneCompression
 	if unpack.IsDisk(o.Format, textOf(d.Image.ContainerFormat)) {
-		disk, err := unpack.Open(source, o)
+		disk, again, err := unpack.OpenOrRewind(source, o)
+		if again != nil {
+			return keepOtherFile(again, o)
+		}
 		if err != nil || disk.IsArchive || !disk.IsBootFile {
 			return disk, err
 		}
 		source = disk
 	}
 	return unpack.Decompress(source, o)
+}
+
+// keepOtherFile removes one compression from an archive without a disk, as Glance does.
+func keepOtherFile(source io.Reader, o unpack.Options) (unpack.Disk, error) {
+	content, err := unpack.Decompress(source, o)
+	if err == nil {
+		content.Reader = checkArchive(content.Reader, o.Limits)
+	}
+	return content, err
 }
 
 func textOf(s *string) string {
@@ -59,7 +78,12 @@ type unpackedBody struct {
 	source  io.ReadCloser
 }
 
-func (b unpackedBody) Close() error { return b.source.Close() }
+func (b unpackedBody) Close() error {
+	if a, ok := b.content.(*checkedArchive); ok {
+		a.stop()
+	}
+	return b.source.Close()
+}
 
 func (b unpackedBody) Read(p []byte) (int, error) {
 	n, err := b.content.Read(p)

@@ -46,6 +46,8 @@ type Data struct {
 	Image image.Image // plugins may change DiskFormat, ContainerFormat and Properties
 	// Expected is the hash that Body must have; "": any. A plugin that changes the data compares it, and clears this field.
 	Expected image.FileHash
+	// IsOtherFile is true if an earlier pass over the same file has ended with ErrOtherFile.
+	IsOtherFile bool
 }
 
 // Pipeline runs the plugins. Several goroutines may use it.

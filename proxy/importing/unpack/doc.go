@@ -9,6 +9,8 @@
 //   - A Disk ends with io.EOF only if its source did, if all archives are complete and have correct checksums, and if they
 //     contain no second disk. So a refusal can come after the last byte of the disk.
 //   - Kernels and ramdisks stay as they are. Boot loaders and kernels unpack these files themselves.
+//   - Other files, such as scripts, are refused only if they are sure mistakes (mistakes.go). For a root file system, see
+//     ErrOtherFile.
 //   - Limits bounds the memory and the work. A size that an archive announces is compared before the data is read.
 //   - Errors of the source are returned unchanged. Other errors are of the type image.Error: Invalid for a damaged or a wrong
 //     file, Unsupported for an archive that the user must unpack, and TooLarge.

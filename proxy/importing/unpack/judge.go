@@ -67,30 +67,33 @@ func DetectFormat(head []byte) (string, error) {
 }
 
 // judge decides about a file that is not unpacked any further.
-func (o Options) judge(f file, k kind, isBootFile, isUnpacked bool) (Verdict, error) {
+func (u *unpacker) judge(f file, k kind, isBootFile, isUnpacked bool) (Verdict, error) {
 	format, err := DetectFormat(f.head)
 	v := Verdict{Format: format, IsArchive: isUnpacked, IsBootFile: isBootFile}
-	if err != nil && o.Format != "" { // the checks of the upload decide
+	if err != nil && u.Format != "" { // the checks of the upload decide
 		return v, nil
 	} else if err != nil {
 		return v, err
 	}
 	ending := endingOf(f.name)
-	promisesDisk := o.Format != "" || isUnpacked || isBootFile || slices.Contains(diskEndings, ending) || IsArchiveName(f.name)
+	suggestsDisk := u.Format != "" || isUnpacked || isBootFile || slices.Contains(diskEndings, ending) || IsArchiveName(f.name)
 	found := ""
 	switch {
-	case k.hasNoDisk:
+	case k.hasNoDisk, k.isPackage && !isBootFile:
 		found = k.name
 	case len(f.head) == 0:
 		found = "empty"
 	case format == "raw":
-		found = describeText(f, promisesDisk)
+		found = describeText(f, suggestsDisk)
 	}
 	//mutate:false TestFilesWithoutDiskAreRefused
-	if found != "" {
+	if found != "" && u.isSureMistake(f, isBootFile) {
 		return v, image.Errorf(image.Invalid, "%s is no disk: the content is %s.", quoteName(f.name), found)
 	}
-	return v, o.checkFormat(f.name, v)
+	if found != "" && isUnpacked && u.keepsOtherFiles() {
+		return v, image.Wrap(image.Unsupported, ErrOtherFile, "The archive has no disk.")
+	}
+	return v, u.checkFormat(f.name, v)
 }
 
 // checkFormat returns an error if the content contradicts the declared format, or else the name. Endings such as img promise no format.

@@ -46,17 +46,17 @@ func TestFilesWithoutDiskAreRefused(t *testing.T) {
 		for _, e := range encodings {
 			file, _ := e.NewEncoder().Bytes([]byte(text))
 			expect(t, "a.raw", file, nil, want)
-			expect(t, "a.gz", gz(t, file), nil, want)
-			if want != "a text" {
+			expect(t, "a.img.gz", gz(t, file), nil, want)
+			if want != "a text" && want != "JSON" {
 				expect(t, "download", file, nil, want)
 			}
 		}
 	}
 	disk := compressible(1000)
 	expect(t, "a.iso", []byte("d8:announce3:url4:infod6:pieces1:\x00ee"), nil, "torrent")
-	expect(t, "download", nil, nil, "is empty")
+	expect(t, "a.img", nil, nil, "is empty")
 	expect(t, "a.raw", []byte("404 page not found\x00\n"), nil, "error message")
-	expect(t, "a.gz", gz(t, nil), nil, "is empty")
+	expect(t, "a.raw.gz", gz(t, nil), nil, "is empty")
 	expect(t, "a.qcow2", disk, nil, "has the format raw")
 	expect(t, "a.QCOW2.gz", gz(t, disk), nil, "has the format raw")
 	expect(t, "a.gz", disk, nil, "is no archive")

@@ -18,6 +18,7 @@ type kind struct {
 
 	hasFiles  bool // the format can contain a kernel, but is none
 	hasNoDisk bool // unpacking would not help
+	isPackage bool // installers read the format, so users store it as it is
 	isCommon  bool // Decompress removes it
 }
 
@@ -46,11 +47,11 @@ var kinds = []kind{
 	{name: "split zip", matches: startsWith("PK\x07\x08PK", "PK00PK"), hasFiles: true},
 	{name: "7z", matches: startsWith("7z\xbc\xaf\x27\x1c"), hasFiles: true},
 	{name: "rar", matches: startsWith("Rar!\x1a\x07"), hasFiles: true},
-	{name: "cab", matches: startsWith("MSCF\x00\x00\x00\x00"), hasFiles: true},
-	{name: "WIM", matches: startsWith("MSWIM\x00\x00\x00"), hasFiles: true},
-	{name: "xar", matches: startsWith("xar!\x00\x1c"), hasFiles: true},
-	{name: "deb or ar", matches: startsWith("!<arch>\n"), hasFiles: true},
-	{name: "RPM", matches: startsWith("\xed\xab\xee\xdb"), hasFiles: true},
+	{name: "cab", matches: startsWith("MSCF\x00\x00\x00\x00"), hasFiles: true, isPackage: true},
+	{name: "WIM", matches: startsWith("MSWIM\x00\x00\x00"), hasFiles: true, isPackage: true},
+	{name: "xar", matches: startsWith("xar!\x00\x1c"), hasFiles: true, isPackage: true},
+	{name: "deb or ar", matches: startsWith("!<arch>\n"), hasFiles: true, isPackage: true},
+	{name: "RPM", matches: startsWith("\xed\xab\xee\xdb"), hasFiles: true, isPackage: true},
 	{name: "LHA", matches: func(h []byte) bool { return hasMagic(h, 2, "-lh") && hasMagic(h, 6, "-") }, hasFiles: true},
 
 	{name: "an empty zip archive", matches: startsWith("PK\x05\x06\x00\x00"), hasNoDisk: true},

@@ -199,7 +199,7 @@ func (l *listing) choose() (member, error) {
 	}
 	disks := with(namedDisk, unnamedDisk)
 	switch {
-	case len(l.members) == 1 && (l.takesAny || l.members[0].role != notes):
+	case len(l.members) == 1 && (l.takesAny || l.members[0].role != notes), l.isOneDocument() && !l.keepsOtherFiles():
 		return l.members[0], nil
 	case l.takesAny && len(l.members) > 1:
 		return member{}, l.refuse("more than one file")
@@ -222,7 +222,11 @@ func needsKernel(head []byte) bool {
 }
 
 func (l *listing) refuse(found string) error {
-	return image.Errorf(image.Unsupported, "The %s archive has %s. Its files: %s.", l.kind.name, found, l.names())
+	err := image.Errorf(image.Unsupported, "The %s archive has %s. Its files: %s.", l.kind.name, found, l.names())
+	if l.keepsOtherFiles() && (l.isOneDocument() || l.isFileTree()) {
+		err.Err = ErrOtherFile
+	}
+	return err
 }
 
 func (l *listing) names() string {

@@ -80,7 +80,7 @@ func Look(r io.Reader, o Options) (Verdict, error) {
 		return Verdict{}, f.err
 	}
 	k := kindOf(f.head)
-	if _, isBootFile := u.lookInside(&f, k); isBootFile || !k.isArchive() {
+	if _, isBootFile := u.lookInside(&f, k); isBootFile || !u.mustUnpack(f, k) {
 		return u.judge(f, k, isBootFile, false)
 	}
 	return Verdict{IsArchive: true}, nil
@@ -99,7 +99,7 @@ func (u *unpacker) open(f file, depth int) (Disk, error) {
 	k := kindOf(f.head)
 	content, isBootFile := u.lookInside(&f, k)
 	//mutate:replace TestKernelsAndRamdisksStayUnchanged isBootFile || =>
-	if isBootFile || !k.isArchive() {
+	if isBootFile || !u.mustUnpack(f, k) {
 		v, err := u.judge(f, k, isBootFile, depth > 0)
 		if err != nil || depth == 0 {
 			return Disk{f.reader(), v}, err
@@ -115,6 +115,11 @@ func (u *unpacker) open(f file, depth int) (Disk, error) {
 		return Disk{}, unsupportedArchive(f, k)
 	}
 	return u.open(content, depth+1)
+}
+
+// mustUnpack reports whether a file is an archive that is of no use as an image.
+func (o Options) mustUnpack(f file, k kind) bool {
+	return k.isArchive() && (!k.isPackage || o.isSureMistake(f, false))
 }
 
 // lookInside begins to decompress a file, and reports whether it is a kernel or a ramdisk. If so, f can still be read from its

@@ -25,9 +25,9 @@ const (
 	maxSample = 16
 )
 
-// describeText describes a text that servers send instead of a disk, such as an error page. Other texts count only if a disk was
-// promised, because users also store scripts and test data as images. The result is "" for all other files.
-func describeText(f file, promisesDisk bool) string {
+// describeText describes a text that servers send instead of a disk, such as an error page. Other texts count only if a disk is
+// likely, because users also store scripts and test data as images. The result is "" for all other files.
+func describeText(f file, suggestsDisk bool) string {
 	text := decodeText(f.head)
 	if len(text) < sector && bytes.Count(text, []byte{0}) == 1 { // programs in C may send the end of their string
 		text = bytes.ReplaceAll(text, []byte{0}, nil)
@@ -43,7 +43,7 @@ func describeText(f file, promisesDisk bool) string {
 		return "a pointer of Git LFS"
 	case len(text) < sector && errorMessage.Match(text):
 		return "a text that looks like an error message"
-	case promisesDisk && f.isSmall() && len(f.head)%sector != 0 && bytes.ContainsAny(text, " \r\n"):
+	case suggestsDisk && f.isSmall() && len(f.head)%sector != 0 && bytes.ContainsAny(text, " \r\n"):
 		if len(text) > maxSample || len(bytes.TrimSpace(text)) == 0 {
 			return "a text"
 		}
