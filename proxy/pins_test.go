@@ -77,3 +77,26 @@ func TestPinnedImagesKeepSecondCopies(t *testing.T) {
 		t.Errorf("second copies %v, retained %v", c.Extents, cache.retained())
 	}
 }
+
+// No periodic service runs, so the queue does not bring the data back. Start carries out the removals.
+func TestRemovalKeepsDataOfPinnedImageWithSameContent(t *testing.T) {
+	for pinned := range 2 { // the cache knows the data under the id of only one image
+		n := newNode(t, nil)
+		service := n.newCaching(caching.Config{Registry: n.registry, Cache: n.cache})
+		data := backendtest.MakeData(300 << 10)
+		ids := []string{n.newActiveImage(memberToken, "", data), n.newActiveImage(memberToken, "", data)}
+		n.request(memberToken, "GET", "/v2/images/"+ids[0]+"/file", "")
+		n.waitUntilCached(ids[pinned])
+		testkit.Must(t, n.registry.PinImage(t.Context(), ids[pinned]))
+		for _, removed := range []int{1 - pinned, pinned} {
+			if r := n.request(adminToken, "DELETE", "/v2/cache/"+ids[removed], ""); r.code != 204 {
+				t.Fatal(r.code)
+			}
+			before := n.cacheState().has(ids[pinned])
+			testkit.Must(t, service.Start(t.Context()))
+			if after, want := n.cacheState().has(ids[pinned]), removed != pinned; before != want || after != want {
+				t.Errorf("image %d is pinned, %d is removed: listed at once: %v, later: %v", pinned, removed, before, after)
+			}
+		}
+	}
+}

@@ -66,6 +66,8 @@ type CacheRemovals struct {
 	All    bool  // remove all images
 	Images []string
 	Keys   []string // cache keys of the content of these images
+	// Kept are those Keys that stay in the caches, because another image has the same content and is pinned.
+	Kept []string
 	// Reports changes when all nodes should report now: the pinned images have changed, or somebody needs the lists.
 	Reports int64
 }

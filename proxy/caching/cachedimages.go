@@ -43,7 +43,7 @@ func (p cacheParts) refs() map[string][]string {
 
 // CachedImages returns one image, or all images if imageID is "", the last read ones first. The nodes that answer have
 // all data of these images together. After RemoveCachedImages has returned, a removed image is missing until a node has
-// cached it again.
+// cached it again, unless a pinned image has the same content.
 func (c Caches) CachedImages(ctx context.Context, imageID string) ([]registry.CachedImage, error) {
 	parts, err := c.collectParts(ctx, imageID)
 	if err != nil {
@@ -197,7 +197,7 @@ func (c Caches) collectParts(ctx context.Context, imageID string) (parts cachePa
 // findRemoved returns a function that reports whether a node has yet to remove an object.
 func (c Caches) findRemoved(ctx context.Context, nodes []answer) (isRemoved func(*answer, *registry.CachedObject) bool, err error) {
 	last := slices.MinFunc(nodes, func(a, b answer) int { return cmp.Compare(a.Removals, b.Removals) }).Removals
-	all, names := false, map[string]bool{}
+	all, names, kept := false, map[string]bool{}, map[string]bool{}
 	for {
 		r, err := c.registry.CacheRemovals(ctx, last)
 		if err != nil {
@@ -205,12 +205,17 @@ func (c Caches) findRemoved(ctx context.Context, nodes []answer) (isRemoved func
 		}
 		if r.Last == last {
 			return func(n *answer, o *registry.CachedObject) bool {
-				return n.Removals < last && (all || names[o.Key] || slices.ContainsFunc(o.Images, func(id string) bool { return names[id] }))
+				isOfImage := slices.ContainsFunc(o.Images, func(id string) bool { return names[id] })
+				return n.Removals < last && (all || names[o.Key] || isOfImage && !kept[o.Key])
 			}, nil
 		}
 		last, all = r.Last, all || r.All
 		for _, name := range slices.Concat(r.Images, r.Keys) {
-			names[name] = true
+			if slices.Contains(r.Kept, name) {
+				kept[name] = true
+			} else {
+				names[name] = true
+			}
 		}
 	}
 }

@@ -14,6 +14,8 @@
 //     the requests of other nodes. The list of cached images doesn't contain a removed image
 //     in the meantime.
 //
+//   - Images with the same content share their data. If one of them is pinned, the removal of an unpinned one changes nothing.
+//
 //   - An image stays in the queue until its data is in the list of cached images, or until
 //     several attempts have failed.
 //

@@ -2,6 +2,7 @@ package caching
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"glimpse/cachestore/chunk"
@@ -30,7 +31,13 @@ func (s *Service) remove(r registry.CacheRemovals) {
 	for _, name := range append(r.Images, r.Keys...) {
 		removed[name] = true
 	}
-	isRemoved := func(o chunk.Object) bool { return r.All || removed[o.ImageID()] || removed[string(o.Key)] }
+	for _, key := range r.Kept {
+		delete(removed, key)
+	}
+	isRemoved := func(o chunk.Object) bool {
+		//mutate:replace proxy.TestRemovalKeepsDataOfPinnedImageWithSameContent && !slices.Contains(r.Kept, string(o.Key)) =>
+		return r.All || removed[string(o.Key)] || removed[o.ImageID()] && !slices.Contains(r.Kept, string(o.Key))
+	}
 	objects := s.cfg.Cache.Objects()
 	until := time.Now().Add(refusalTime)
 	s.mu.Lock()

@@ -71,7 +71,9 @@ func (db *DB) cacheRemovals(ctx context.Context, after int64) (r registry.CacheR
 		r.All, r.Images = true, nil
 		return r, nil
 	}
-	r.Keys, err = db.contentKeys(ctx, r.Images)
+	if r.Keys, err = db.contentKeys(ctx, r.Images); err == nil && len(r.Keys) > 0 {
+		r.Kept, err = db.keysOfOtherPins(ctx, r)
+	}
 	return r, err
 }
 

@@ -41,6 +41,14 @@ func (db *DB) UnpinImage(ctx context.Context, imageID string) (found bool, err e
 	return found && err == nil, err
 }
 
+// keysOfOtherPins returns the keys of removals that pinned images use, unless one of these images is itself removed.
+func (db *DB) keysOfOtherPins(ctx context.Context, r registry.CacheRemovals) ([]string, error) {
+	return queryStrings(ctx, db.pool, "SELECT c.content_key FROM glimpse_content c JOIN image_locations l ON l.id = c.location_id"+
+		" JOIN glimpse_pinned_images p ON p.image_id = l.image_id JOIN images i ON i.id = l.image_id"+
+		" WHERE +l.deleted = 0 AND +i.deleted = 0 AND c.content_key"+inList(r.Keys)+
+		" GROUP BY c.content_key HAVING MAX(i.id"+inList(r.Images)+") = 0", appendStrings(appendStrings(nil, r.Keys), r.Images)...)
+}
+
 // PinnedImages returns the ids of the pinned images.
 func (db *DB) PinnedImages(ctx context.Context) ([]string, error) {
 	defer db.observe("pinned images")()
