@@ -10,9 +10,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"glimpse/cluster"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/registry/pause"
 )
 
 // The questions between nodes.
@@ -63,12 +65,41 @@ type Cluster struct {
 func (c Cluster) ask(ctx context.Context, id, topic string, question, answer any) error {
 	text, err := json.Marshal(question)
 	if err == nil {
-		text, err = c.Ask(ctx, id, topic, text)
+		text, err = c.askPatiently(ctx, id, topic, text)
 	}
 	if err != nil {
 		return err
 	}
 	return json.Unmarshal(text, answer)
+}
+
+// A silent node is asked again at this interval, until repeatTime after its first silence.
+const repeatInterval, repeatTime = 500 * time.Millisecond, 8 * time.Second
+
+// askPatiently outlasts a pause of the node. A call between nodes gives up after about a second of silence.
+func (c Cluster) askPatiently(ctx context.Context, id, topic string, question []byte) ([]byte, error) {
+	answer, err := c.Ask(ctx, id, topic, question)
+	//mutate:replace TestNodeThatPausesIsAskedAgain Add(repeatTime) => Add(0)
+	for end := time.Now().Add(repeatTime); isSilence(err) && time.Now().Before(end) && pause.For(ctx, repeatInterval) == nil; {
+		answer, err = c.Ask(ctx, id, topic, question)
+	}
+	return answer, err
+}
+
+func isSilence(err error) bool {
+	return errors.Is(err, cluster.ErrUnreachable) && !errors.Is(err, cluster.ErrUnsupported) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// findSilence reports a node that has left a question unanswered, unless the silence has a known reason.
+func findSilence(m Member, r *Report) {
+	p := diagnosis.Problem{
+		Kind: diagnosis.NodeSilent, Nodes: []string{m.Name}, Cause: "the node does not answer, so its tests are incomplete",
+		Remedy: "check that it runs, and that the other nodes reach its listen.peer. Then run glimpse doctor again",
+	}
+	//mutate:false TestSilentNodeIsFindingAndEarlierNodeIsNotTested
+	if !m.Stopping && !slices.ContainsFunc(r.Findings, func(f diagnosis.Problem) bool { return explainsSilence(f, p) }) {
+		r.Add(p)
+	}
 }
 
 // each returns the results of fn for all items, which it calls at the same time.
@@ -101,6 +132,11 @@ func (c Cluster) Examine(ctx context.Context) (all Report) {
 			key := WorkingStore{ID: st.ID, Unshared: st.Unshared}
 			groups[key] = cmp.Or(groups[key], &storeGroup{WorkingStore: key})
 			groups[key].add(m, st.Writable)
+		}
+	}
+	for i, e := range results {
+		if !e.answered {
+			findSilence(c.Members[i], &all)
 		}
 	}
 	c.findSameNames(results, &all)
@@ -154,12 +190,19 @@ func (c Cluster) checkSharing(ctx context.Context, g *storeGroup) (r Report) {
 	defer cancel()
 	var sightings []Sighting
 	err := c.ask(ctx, g.writer.ID, ShareTopic, ShareRequest{g.ID, g.readers}, &sightings)
+	if isSilence(err) {
+		findSilence(g.writer, &r)
+	}
 	if err != nil || len(sightings) != len(g.readers) {
 		r.Skip(fmt.Sprintf("%s (%v)", what, err), g.writer.Name)
 		return r
 	}
 	names := map[Sighting][]string{}
 	for i, s := range sightings {
+		if s == Silent {
+			findSilence(g.readers[i], &r)
+			s = Unknown
+		}
 		names[s] = append(names[s], g.readers[i].Name)
 	}
 	switch seen, unseen := names[Seen], names[Unseen]; {

@@ -8,7 +8,7 @@
 //
 // Guarantees:
 //   - Run returns in time, also if a check hangs. A check that hangs is a finding, and hides no other check.
-//   - A check that can't run is listed as not tested, and is no finding.
+//   - A check that can't run is listed as not tested, and is no finding. But a silent node is asked again, and is then a finding.
 //   - All texts pass secret.Redact.
 //   - No probe confirms or withdraws a target of direct downloads.
 package doctor

@@ -35,10 +35,11 @@ func TestCheckThatHangsHidesNoOtherOne(t *testing.T) {
 	})
 }
 
-func TestSilentAndEarlierNodesAreNotTested(t *testing.T) {
+func TestSilentNodeIsFindingAndEarlierNodeIsNotTested(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := Cluster{Members: []Member{
 			{ID: "a", Name: "a"}, {ID: "b", Name: "b"}, {ID: "old", Name: "old"}, {ID: "silent", Name: "silent"},
+			{ID: "silent", Name: "stopping", Stopping: true},
 		}}
 		c.Ask = func(ctx context.Context, id, topic string, _ []byte) ([]byte, error) {
 			switch {
@@ -52,8 +53,35 @@ func TestSilentAndEarlierNodesAreNotTested(t *testing.T) {
 		}
 		begin := time.Now()
 		r := c.Examine(t.Context())
-		if len(r.Findings) > 0 || len(r.NotTested) != 3 || time.Since(begin) >= ClusterTime || ContactTime+ClusterTime >= time.Minute {
+		if len(r.Findings) != 1 || fmt.Sprint(r.Findings[0].Nodes) != "[a silent]" {
+			t.Errorf("findings: %+v", r.Findings)
+		}
+		if len(r.NotTested) != 3 || time.Since(begin) >= ClusterTime || ContactTime+ClusterTime >= time.Minute {
 			t.Errorf("after %s: %+v", time.Since(begin), r)
+		}
+	})
+}
+
+func TestNodeThatPausesIsAskedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, during := range []string{ExamineTopic, ShareTopic, LookTopic} {
+			for length, findings := range map[time.Duration]int{3 * time.Second: 0, time.Hour: 1} {
+				c, begin := Cluster{Members: []Member{{ID: "a", Name: "a"}, {ID: "b", Name: "b"}}}, time.Now()
+				c.Ask = func(ctx context.Context, _, topic string, _ []byte) ([]byte, error) {
+					switch {
+					case topic == during && time.Since(begin) < length:
+						return nil, cluster.ErrUnreachable
+					case topic == ShareTopic:
+						return json.Marshal(c.askReaders(ctx, c.Members[1:], Probe{}))
+					case topic == LookTopic:
+						return json.Marshal(Seen)
+					}
+					return json.Marshal(Examination{Stores: []WorkingStore{{ID: "main", Writable: true}}})
+				}
+				if r := c.Examine(t.Context()); len(r.Findings) != findings || len(r.Tested) != 1-findings {
+					t.Errorf("a pause of %s during %s: %+v", length, during, r)
+				}
+			}
 		}
 	})
 }

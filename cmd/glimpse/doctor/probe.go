@@ -34,6 +34,7 @@ const (
 	Seen    Sighting = "seen"
 	Unseen  Sighting = "unseen"
 	Unknown Sighting = "unknown"
+	Silent  Sighting = "silent" // the node has not answered
 )
 
 // askReaders returns the sighting of each reader.
@@ -41,7 +42,10 @@ func (c Cluster) askReaders(ctx context.Context, readers []Member, p Probe) []Si
 	ctx, cancel := context.WithTimeout(ctx, lookTime+graceTime)
 	defer cancel()
 	return each(readers, func(m Member) (s Sighting) {
-		if c.ask(ctx, m.ID, LookTopic, p, &s) != nil {
+		switch err := c.ask(ctx, m.ID, LookTopic, p, &s); {
+		case isSilence(err):
+			return Silent
+		case err != nil:
 			return Unknown
 		}
 		return s

@@ -113,6 +113,13 @@ func (r *Report) Merge(other Report, nodes ...string) {
 
 // AddDiagnosis adds the problems of the status. A finding about the same subject replaces one, because it has the exact error.
 func (r *Report) AddDiagnosis(d diagnosis.Result) {
+	// The status knows more about a silent node than a check that got no answer.
+	r.Findings = slices.DeleteFunc(r.Findings, func(f diagnosis.Problem) bool {
+		return f.Kind == diagnosis.NodeSilent && slices.ContainsFunc(d.Problems, func(p diagnosis.Problem) bool {
+			return (p.Kind == diagnosis.NodeSilent || p.Kind == diagnosis.NodeMissed) && isSubset(f.Nodes, p.Nodes) ||
+				p.Kind == diagnosis.PathBlocked && slices.Equal(f.Nodes, []string{p.Subject})
+		})
+	})
 	own := slices.Clone(r.Findings)
 	for _, p := range d.Problems {
 		isKnown := func(f diagnosis.Problem) bool {
