@@ -8,9 +8,11 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
@@ -83,7 +85,7 @@ func (h *hypervisor) examine(ctx context.Context) Report {
 	return h.report
 }
 
-// download reads the first byte of the image, or else the list of images.
+// download reads the start of the image, or else the list of images.
 func (h *hypervisor) download(ctx context.Context, base string, r *Report) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTime)
 	defer cancel()
@@ -91,7 +93,7 @@ func (h *hypervisor) download(ctx context.Context, base string, r *Report) error
 	if h.image == "" {
 		_, err = h.FindAnyImage(ctx, base)
 	} else {
-		err = h.ReadFirstByte(ctx, base, h.image)
+		err = h.BeginDownload(ctx, base, h.image)
 	}
 	if imageapi.StatusOf(err) == http.StatusForbidden {
 		r.Skip("the data of a download, because the policy refuses it to Nova's service user")
@@ -180,8 +182,16 @@ func (h *hypervisor) tryTarget(ctx context.Context, t direct.PreviewTarget) (r R
 		return find("unencrypted", "Nova uses TLS, but a redirect would send its tokens unencrypted to the node",
 			"let the load balancer set X-Forwarded-Proto: https, and remove scheme: http from api.direct_downloads")
 	}
-	id, err := step(ctx, func(ctx context.Context) (string, error) { return h.Identify(ctx, t.Endpoint) })
+	findLoss := func(what string) Report {
+		return find("packets_lost", fmt.Sprintf("this machine connects to the node at %s, but %s does not arrive, "+
+			"probably because large packets get lost", t.Endpoint, what), direct.LossRemedy)
+	}
+	var connected atomic.Bool
+	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{TLSHandshakeStart: func() { connected.Store(true) }})
+	id, err := step(traced, func(ctx context.Context) (string, error) { return h.Identify(ctx, t.Endpoint) })
 	switch {
+	case connected.Load() && errors.Is(err, context.DeadlineExceeded):
+		return findLoss("its certificate")
 	//mutate:false TestTokenOfNovaReachesOnlyIdentifiedNodes
 	case errors.Is(err, imageapi.ErrUntrusted):
 		return find("certificate_refused", fmt.Sprintf("Nova would refuse the node at %s, because %v", t.Endpoint, err),
@@ -194,9 +204,14 @@ func (h *hypervisor) tryTarget(ctx context.Context, t direct.PreviewTarget) (r R
 		return find("other_server", "another server than the node answers at "+t.Endpoint,
 			"write the node's own address into cluster.advertise.api")
 	}
+	_, err = step(ctx, func(ctx context.Context) (any, error) { return nil, h.ReadSchema(ctx, t.Endpoint) })
+	//mutate:false TestHypervisorFindsLostLargePackets
+	if errors.Is(err, context.DeadlineExceeded) { // the download shows all other errors
+		return findLoss("a large answer")
+	}
 	if err := h.download(ctx, t.Endpoint, &r); err != nil {
 		return find("download_fails", fmt.Sprintf("a download from the node at %s fails (%v)", t.Endpoint, err),
-			"run glimpse doctor on a node")
+			"run glimpse doctor on a node. Without a finding there, "+direct.LossRemedy)
 	}
 	if t.Paused {
 		return find("paused", "this machine reaches the node, but gets no direct downloads from it after earlier failures",

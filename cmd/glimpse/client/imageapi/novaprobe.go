@@ -68,22 +68,36 @@ func (s *Session) PreviewRedirects(ctx context.Context, into any) error {
 	return s.callJSON(ctx, q, http.StatusOK, into)
 }
 
-// FindAnyImage returns the id of an image with data from the first page of the list at base, or "".
+// FindAnyImage returns the id of the largest image with data from the first page of the list at base, or "".
 func (s *Session) FindAnyImage(ctx context.Context, base string) (id string, err error) {
 	var page struct{ Images []Record }
 	err = s.callJSON(ctx, request{method: http.MethodGet, base: base, path: "/v2/images?status=active&limit=10"}, http.StatusOK, &page)
+	var largest int64
 	for _, m := range page.Images {
-		if m.Size() > 0 {
-			return m.Text("id"), err
+		if m.Size() > largest {
+			id, largest = m.Text("id"), m.Size()
 		}
 	}
-	return "", err
+	return id, err
 }
 
-// ReadFirstByte begins a download. Its ticket is unknown to all nodes, so none redirects the request, or learns from it.
-func (s *Session) ReadFirstByte(ctx context.Context, base, id string) error {
+// ReadSchema reads a document that needs large packets, but neither an image nor a store.
+func (s *Session) ReadSchema(ctx context.Context, base string) error {
+	return s.readStart(ctx, request{method: http.MethodGet, base: base, path: "/v2/schemas/images"})
+}
+
+// probeBytes fill several packets of any size.
+const probeBytes = 128 << 10
+
+// BeginDownload reads the start of an image. Its ticket is unknown to all nodes, so none redirects the request, or learns from it.
+func (s *Session) BeginDownload(ctx context.Context, base, id string) error {
 	path := "/v2/images/" + id + "/file?glimpse_direct=probe"
-	resp, err := s.send(ctx, request{method: http.MethodGet, base: base, path: path, header: http.Header{"Range": {"bytes=0-0"}}})
+	header := http.Header{"Range": {fmt.Sprint("bytes=0-", probeBytes-1)}}
+	return s.readStart(ctx, request{method: http.MethodGet, base: base, path: path, header: header})
+}
+
+func (s *Session) readStart(ctx context.Context, q request) error {
+	resp, err := s.send(ctx, q)
 	if err != nil {
 		return err
 	}
@@ -91,6 +105,6 @@ func (s *Session) ReadFirstByte(ctx context.Context, base, id string) error {
 		return responseError(resp)
 	}
 	defer resp.Body.Close()
-	_, err = io.ReadFull(resp.Body, make([]byte, 1))
+	_, err = io.Copy(io.Discard, io.LimitReader(resp.Body, probeBytes))
 	return err
 }
