@@ -5,10 +5,13 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
+	"glimpse/proxy/delivery"
 	"glimpse/proxy/direct"
 	"glimpse/proxy/upstream"
 	"glimpse/registry/image"
@@ -119,17 +122,55 @@ func (s *Server) noteArrivals(next fasthttp.RequestHandler) fasthttp.RequestHand
 	return func(http *fasthttp.RequestCtx) {
 		if bytes.Contains(http.Request.Header.RequestURI(), []byte(ticketParameter)) {
 			answered := s.cfg.Direct.Arrive(string(http.QueryArgs().Peek(ticketParameter)))
-			defer func() { answered(http.Response.StatusCode() < fasthttp.StatusBadRequest) }()
+			defer func() {
+				if delivered := answered(http.Response.StatusCode() < fasthttp.StatusBadRequest); delivered != nil {
+					watchResponse(http, delivered)
+				}
+			}()
 		}
 		next(http)
 	}
 }
 
+// padding makes the header of a response need a large packet. Nova repeats a request whose header has not arrived, but never a
+// request with a cut body. So a network that loses large packets fails no boot.
+var padding = strings.Repeat("0", direct.ProofBytes)
+
+// watchResponse reports whether the response reaches a redirected client. Call it before the first byte is written.
+func watchResponse(http *fasthttp.RequestCtx, delivered direct.Delivery) {
+	repeats := direct.Repeats(string(http.UserAgent()))
+	//mutate:false cmd/glimpse/node.TestLostLargePacketsFailNoDownloadOfNova
+	if repeats {
+		http.Response.Header.Set("X-Glimpse-Padding", padding)
+	}
+	delivery.Watch(http.Conn(), func(r delivery.Result) (reset bool) {
+		delivered(r.Acknowledged, r.Lost)
+		return repeats && r.Acknowledged < direct.ProofBytes // a body is never cut, because TCP may still recover
+	})
+}
+
+// tlsClient returns the address of a client with TLS, if this server can be a target of redirects.
+func (s *Server) tlsClient(conn net.Conn) (_ *tls.Conn, from netip.Addr, ok bool) {
+	secure, isTLS := conn.(*tls.Conn)
+	remote, isTCP := conn.RemoteAddr().(*net.TCPAddr)
+	if s.cfg.Direct == nil || !isTLS || !isTCP {
+		return nil, netip.Addr{}, false
+	}
+	return secure, remote.AddrPort().Addr().Unmap().WithZone(""), true
+}
+
+// watchHandshake tells the service for direct downloads if the certificate does not reach the client of a new connection.
+func (s *Server) watchHandshake(conn net.Conn) {
+	if _, from, ok := s.tlsClient(conn); ok {
+		connected := time.Now()
+		delivery.Watch(conn, func(r delivery.Result) (reset bool) { return r.Lost && s.cfg.Direct.HandshakeLost(from, connected) })
+	}
+}
+
 // noteFailedHandshake tells the service for direct downloads if a closed connection has ended within its TLS handshake.
 func (s *Server) noteFailedHandshake(conn net.Conn) {
-	secure, isTLS := conn.(*tls.Conn)
-	from, isTCP := conn.RemoteAddr().(*net.TCPAddr)
-	if s.cfg.Direct == nil || !isTLS || !isTCP {
+	secure, from, ok := s.tlsClient(conn)
+	if !ok || delivery.HasLostData(conn) { // a client can't refuse a certificate that it has not got
 		return
 	}
 	err := secure.HandshakeContext(s.ctx) // returns the result of the handshake that has taken place
@@ -138,7 +179,7 @@ func (s *Server) noteFailedHandshake(conn net.Conn) {
 	alert := e != nil && (e.Op == "remote error" || e.Op == "local error")
 	timedOut := e != nil && e.Timeout()
 	if alert || err != nil && !timedOut && secure.ConnectionState().Version != 0 {
-		s.cfg.Direct.HandshakeFailed(from.AddrPort().Addr().Unmap().WithZone(""), alert)
+		s.cfg.Direct.HandshakeFailed(from, alert)
 	}
 }
 

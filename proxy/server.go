@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"glimpse/proxy/compression"
+	"glimpse/proxy/delivery"
 	"glimpse/proxy/direct"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/imageschema"
@@ -237,8 +238,14 @@ func New(c Config) (*Server, error) {
 
 func (s *Server) trackConnection(conn net.Conn, state fasthttp.ConnState) {
 	s.connections.trackState(conn, state)
-	//mutate:false cmd/glimpse/node.TestUntrustedCertificateFailsOneDownload
-	if state == fasthttp.StateClosed {
+	switch state {
+	case fasthttp.StateNew:
+		//mutate:delete cmd/glimpse/node.TestLostLargePacketsFailNoDownloadOfNova
+		s.watchHandshake(conn)
+	case fasthttp.StateActive, fasthttp.StateIdle: // the handshake or the response has ended
+		delivery.EndWatch(conn)
+	case fasthttp.StateClosed:
+		//mutate:delete cmd/glimpse/node.TestUntrustedCertificateFailsOneDownload
 		s.noteFailedHandshake(conn)
 	}
 }

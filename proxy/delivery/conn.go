@@ -32,7 +32,8 @@ func (l *listener) Accept() (net.Conn, error) {
 type conn struct {
 	*net.TCPConn
 	listener  *listener
-	lastWrite atomic.Int64 // bytes
+	lastWrite atomic.Int64          // bytes
+	watch     atomic.Pointer[watch] // the latest one
 }
 
 func (c *conn) Write(b []byte) (int, error) {
@@ -49,18 +50,21 @@ func (c *conn) Close() error {
 	if c.listener.withTLS {
 		alert = int(c.lastWrite.Load())
 	}
-	kept := -1
+	kept, w := -1, c.watch.Load()
 	control(c, func(fd int) {
 		//mutate:false TestWaitEndsWhenClientHasAllBytes
 		if unacknowledged(fd) > alert {
 			// Without a free descriptor, the result is -1 and the kernel sends the rest.
 			kept, _ = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
 		}
+		if kept < 0 && w.check(fd, true) == resetClient {
+			resetAtClose(fd)
+		}
 	})
 	err := c.TCPConn.Close()
 	if kept >= 0 {
 		_ = unix.Shutdown(kept, unix.SHUT_WR) // fails if the client has reset the connection
-		c.listener.tracker.keep(&socket{fd: kept, trailer: alert + finLength})
+		c.listener.tracker.keep(&socket{fd: kept, trailer: alert + finLength, watch: w})
 	}
 	return err
 }
@@ -68,10 +72,9 @@ func (c *conn) Close() error {
 // Abort closes a connection at once, also below TLS. A client that lacks bytes gets a reset, because the end of the stream
 // would wait behind these bytes.
 func Abort(c net.Conn) {
-	if t, ok := c.(*tls.Conn); ok {
-		c = t.NetConn()
-	}
+	c = belowTLS(c)
 	if tracked, ok := c.(*conn); ok {
+		control(tracked, func(fd int) { tracked.watch.Load().check(fd, true) })
 		c = tracked.TCPConn
 	}
 	if tcp, ok := c.(*net.TCPConn); ok {
@@ -84,6 +87,13 @@ func Abort(c net.Conn) {
 		})
 	}
 	_ = c.Close() // it may be closed already
+}
+
+func belowTLS(c net.Conn) net.Conn {
+	if t, ok := c.(*tls.Conn); ok {
+		return t.NetConn()
+	}
+	return c
 }
 
 // control calls fn with the descriptor of a connection, unless the connection is closed.

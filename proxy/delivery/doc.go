@@ -7,10 +7,14 @@
 // So the connections of a Tracker keep their socket after Close, until the client's kernel has acknowledged the last byte.
 // A process calls Tracker.Wait before it ends.
 //
+// Watch tells whether the first bytes of a response reach the client (watch.go).
+//
 // Guarantees:
 //   - Close does not wait for the client, and the client sees the end of the stream as after an ordinary close.
-//   - Only a client that lacks bytes gets a reset: after a pause of Config.MaxPause, or when the context of Wait ends.
+//   - Only a client that lacks bytes gets a reset: after a pause of Config.MaxPause, when the context of Wait ends, or
+//     if the caller of Watch asks for it.
+//   - A client that does not read, and a server that does not write, cause no loss in a Watch.
 //   - A client that has all bytes does not delay Wait, also if its machine is gone.
 //
-// The lock of a Tracker is not held during system calls.
+// The lock of a Tracker is not held during system calls. A watch holds its lock while it reports.
 package delivery

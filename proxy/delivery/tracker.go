@@ -74,13 +74,19 @@ func (t *Tracker) counts() (kept, resets int) {
 // socket is a connection that is closed for sending.
 type socket struct {
 	fd      int
-	trailer int // the last bytes, which only end the stream
+	trailer int    // the last bytes, which only end the stream
+	watch   *watch // may be nil
+}
+
+func (s *socket) close() {
+	s.watch.check(s.fd, true)
+	_ = unix.Close(s.fd)
 }
 
 // keep takes over the descriptor of s.
 func (t *Tracker) keep(s *socket) {
 	if !t.reserve() {
-		_ = unix.Close(s.fd)
+		s.close()
 		return
 	}
 	go func() {
@@ -89,7 +95,7 @@ func (t *Tracker) keep(s *socket) {
 		if lacksBytes {
 			resetAtClose(s.fd)
 		}
-		_ = unix.Close(s.fd)
+		s.close()
 		t.release(lacksBytes)
 	}()
 }
@@ -125,7 +131,7 @@ func (t *Tracker) awaitClient(s *socket) (left int) {
 		if left <= s.trailer {
 			maxPause = trailerTime
 		}
-		if time.Since(progress) > maxPause {
+		if time.Since(progress) > maxPause || s.watch.check(s.fd, false) == resetClient {
 			return left
 		}
 		err := pause.For(t.ctx, interval)

@@ -23,6 +23,8 @@ const (
 	dropsPackets
 	untrusted
 	answersWithError
+	losesData
+	losesHandshake
 )
 
 // testNode is a service whose offer and faults a test can change between two downloads.
@@ -151,13 +153,21 @@ func (c *testCluster) download(t *testing.T, d Download) (r result) {
 		case none:
 			answered := n.Arrive(target.Ticket)
 			n.running.Add(1)
-			answered(true)
+			answered(true)(ProofBytes, false)
 			return result{from: id, attempts: r.attempts}
 		case untrusted:
 			n.HandshakeFailed(netip.MustParseAddr("192.0.2.1"), true) // not the address that the load balancer has named
 			return result{from: failed, attempts: r.attempts}
 		case answersWithError:
 			n.Arrive(target.Ticket)(false)
+		case losesData:
+			delivered := n.Arrive(target.Ticket)(true)
+			time.Sleep(5 * time.Second)
+			delivered(0, true)
+		case losesHandshake:
+			connected := time.Now()
+			time.Sleep(5 * time.Second)
+			n.HandshakeLost(netip.MustParseAddr("192.0.2.1"), connected)
 		case dropsPackets:
 			time.Sleep(127 * time.Second)
 		case closedPort:

@@ -3,7 +3,7 @@
 // The node that gets a download request asks the nodes of the client's zone for an offer (choose.go). It leaves out the nodes that
 // the client may not reach or trust (selection.go). It announces the download to the least busy node, and redirects the client there
 // with a ticket. The target notes whether the client arrives (target.go). So the target learns which networks reach it (path.go).
-// A file keeps these results (memory.go).
+// It also learns to which clients its large packets get lost (losses.go). A file keeps these results (memory.go).
 //
 // Guarantees:
 //   - A target has answered during this request, over the authenticated connection between nodes. So a node that has

@@ -31,6 +31,8 @@ type path struct {
 	Paused   map[netip.Addr]backoff `json:"paused,omitempty"`   // clients that did not arrive
 	Refusers map[netip.Addr]bool    `json:"refusers,omitempty"` // clients that have refused the certificate
 
+	Losses losses `json:"losses,omitzero"`
+
 	lastArrival time.Time
 }
 
@@ -147,6 +149,13 @@ func (p *path) fail(a *announcement) {
 	if !a.refused || p.Refusals == 0 {
 		p.Pause = p.Pause.after(a.at)
 	}
+}
+
+// takeBackMiss notes that the client of a missed announcement has connected after all.
+func (p *path) takeBackMiss(a *announcement) {
+	p.Missers = slices.DeleteFunc(p.Missers, func(client netip.Addr) bool { return client == a.client })
+	p.Pause = backoff{}
+	delete(p.Paused, a.client)
 }
 
 // noteRepetition notes how long the client of a missed announcement has waited.

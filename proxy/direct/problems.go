@@ -65,7 +65,7 @@ func (s *Service) Withdrawals() (all []Withdrawal) {
 		if p.doubts() > 0 {
 			w.Cause = "certificate"
 		}
-		if p.reach() < untried && !slices.Contains(all, w) {
+		if (p.reach() < untried || p.Losses.All.isRecent()) && !slices.Contains(all, w) {
 			all = append(all, w)
 		}
 	})
@@ -82,10 +82,9 @@ func (s *Service) Problems() (all []string) {
 	}
 	s.mu.Unlock()
 	s.eachCurrentPath(func(p *path) {
-		if problem := p.problem(); problem != "" {
-			all = append(all, problem)
-		}
+		all = append(all, p.problem(), p.Losses.problem(p.Network))
 	})
+	all = slices.DeleteFunc(all, func(problem string) bool { return problem == "" })
 	slices.Sort(all)
 	return slices.Compact(all)
 }

@@ -82,8 +82,8 @@ var (
 var (
 	notArrived = tally.Reason{
 		Name: "not_arrived",
-		Remedy: "redirected clients did not arrive, or got errors: open the ports of the nodes for them in the firewall, " +
-			"or correct cluster.advertise.api; the status names the nodes",
+		Remedy: "redirected clients did not arrive, lost data, or got errors: open the ports of the nodes for them in the firewall, " +
+			"or correct cluster.advertise.api or the MTU; the status names the nodes",
 	}
 	certificateRefused = tally.Reason{
 		Name:   "certificate_refused",

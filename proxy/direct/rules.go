@@ -43,7 +43,8 @@ func (r Rules) follows(userAgent string) bool {
 	return namesProgram(userAgent, glanceclient, openstacksdk) || namesProgram(userAgent, r.Clients...)
 }
 
-func repeats(userAgent string) bool {
+// Repeats reports whether a client repeats a request that fails before the end of the response's header.
+func Repeats(userAgent string) bool {
 	return namesProgram(userAgent, glanceclient) && !namesProgram(userAgent, openstacksdk)
 }
 

@@ -23,7 +23,7 @@ func (s *Service) selectTargets(all []*candidate, d Download, network Network, m
 	targets := slices.DeleteFunc(slices.Clone(all), (*candidate).isExcluded)
 	e := collectEvidence(targets)
 	for _, c := range targets {
-		c.needs = e.needs(c, repeats(d.UserAgent) && !d.Link)
+		c.needs = e.needs(c, Repeats(d.UserAgent) && !d.Link)
 		switch st := c.standing(); {
 		//mutate:replace TestBrokenHypervisorFailsOnceAndWithdrawsNoTarget e.issuers[c.issuer()].refused => st.Refuses
 		case e.issuers[c.issuer()].refused, st.Reach < c.needs && e.issuers[c.issuer()].doubts > 0:

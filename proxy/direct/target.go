@@ -140,7 +140,7 @@ func (t *target) standing(p *path, q question) standing {
 			s.Missed = s.Missed || a.missed && !a.refused && a.key == q.Key && time.Since(a.at) < avoidTime
 		}
 	}
-	return s
+	return p.Losses.restrict(s, q.Client)
 }
 
 // takeRepetition reports whether a download with the key has failed. Each failure counts once, so that other clients with the
@@ -160,6 +160,8 @@ func (t *target) takeRepetition(key string) bool {
 
 func (t *target) announce(p *path, q question) (ticket string) {
 	p.Used = time.Now()
+	//mutate:delete TestLostDataWithdrawsTargetUntilDataArrives
+	p.Losses.noteTry(q.Client)
 	if !slices.Contains(t.paths, p) {
 		slices.SortFunc(t.paths, func(a, b *path) int { return b.Used.Compare(a.Used) })
 		t.paths = append(t.paths[:min(len(t.paths), maxPaths-1)], p)
@@ -169,28 +171,37 @@ func (t *target) announce(p *path, q question) (ticket string) {
 	a := &announcement{
 		ticket: hex.EncodeToString(random[:]), key: q.Key, data: q.Data.Key, client: q.Client, path: p, at: p.Used, link: q.Link,
 	}
-	t.announced = append(t.announced[max(0, len(t.announced)+1-maxAnnouncements):], a)
+	t.add(a)
 	return a.ticket
 }
 
+func (t *target) add(a *announcement) {
+	t.announced = append(t.announced[max(0, len(t.announced)+1-maxAnnouncements):], a)
+}
+
+func (t *target) remove(a *announcement) {
+	t.announced = slices.DeleteFunc(t.announced, func(other *announcement) bool { return other == a })
+}
+
 // Arrive notes that a redirected client has reached this node. Call it before any check that can wait, and call answered with the
-// result. The download counts as load until then.
-func (s *Service) Arrive(ticket string) (answered func(ok bool)) {
+// result. The download counts as load until then. answered returns nil after an error, and for an unknown ticket.
+func (s *Service) Arrive(ticket string) (answered func(ok bool) Delivery) {
 	t := &s.target
 	t.lock()
 	defer t.mu.Unlock()
 	i := slices.IndexFunc(t.announced, func(a *announcement) bool { return a.ticket == ticket && !a.arrived })
 	if i < 0 {
-		return func(bool) {}
+		return func(bool) Delivery { return nil }
 	}
 	a := t.announced[i]
 	a.arrived, a.missed, a.refused, a.path.lastArrival = true, false, false, time.Now()
 	t.arrivals.Add(a.data, time.Now())
-	return func(ok bool) {
-		if ok {
-			s.cfg.Tally.Use()
-		}
+	return func(ok bool) Delivery {
 		t.end(a, ok)
+		if !ok {
+			return nil
+		}
+		return s.deliveryOf(a)
 	}
 }
 
@@ -202,7 +213,7 @@ func (t *target) end(a *announcement, ok bool) {
 		t.miss(a)
 		return
 	}
-	t.announced = slices.DeleteFunc(t.announced, func(other *announcement) bool { return other == a })
+	t.remove(a)
 	if a.path.succeed(a.client) {
 		t.markChanged()
 	}

@@ -1,0 +1,50 @@
+package delivery
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"glimpse/bench/testkit"
+)
+
+func TestPausedClientAndIdleServerLoseNoData(t *testing.T) {
+	for _, data := range [][]byte{response, []byte("header")} {
+		server, _ := connect(t, newTracker(), false, data)
+		testkit.WaitUntil(t, "no bytes are in transit", func() bool {
+			var s sample
+			control(server.(*conn), func(fd int) { s = sampleSocket(fd) })
+			return s.acknowledged > 0 && !s.inTransit
+		})
+		Abort(server)
+	}
+}
+
+func TestOnlyDataWithoutProgressIsLost(t *testing.T) {
+	waiting := func(seconds int, acknowledged int64) []sample {
+		return slices.Repeat([]sample{{acknowledged: acknowledged, inTransit: true}}, seconds)
+	}
+	for name, c := range map[string]struct {
+		samples []sample // one for each second, until the connection ends
+		want    []Result
+	}{
+		"loss":             {waiting(60, 300), []Result{{300, true}}},
+		"impatient client": {waiting(3, 300), []Result{{300, true}}},
+		"recovery":         {slices.Concat(waiting(7, 0), waiting(9, watchedBytes)), []Result{{0, true}, {watchedBytes, false}}},
+		"slow link":        {slices.Concat(waiting(4, 1), waiting(4, 2), waiting(1, 3)), []Result{{3, false}}},
+		"slow store":       {slices.Concat(make([]sample, 60), waiting(1, 0)), []Result{{0, false}}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var got []Result
+			w := watch{report: func(r Result) bool { got = append(got, r); return false }}
+			for i, s := range c.samples {
+				time.Sleep(time.Second)
+				w.judge(s, i == len(c.samples)-1)
+			}
+			if !slices.Equal(got, c.want) {
+				t.Errorf("%s: %v", name, got)
+			}
+		})
+	}
+}
