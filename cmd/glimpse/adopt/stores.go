@@ -194,7 +194,27 @@ func (s store) convertFile() {
 	}
 	s.copy("filesystem_thin_provisioning", "thin_provisioning", toFlag)
 	s.copyPath("filesystem_store_metadata_file", "metadata_file")
-	s.skip("filesystem_store_chunk_size filesystem_store_timeout filesystem_store_thread_pool_size filesystem_store_threadpool_threshold", "Glimpse chooses the size of its reads and writes itself")
+	s.convertFolderTimeout()
+	s.skip("filesystem_store_chunk_size", "Glimpse chooses the size of its reads and writes itself")
+	s.skip("filesystem_store_thread_pool_size filesystem_store_threadpool_threshold", "Glimpse limits the threads of each folder itself, and its status names a folder that does not respond")
+}
+
+// maxStoreTimeout is the limit of the key timeout, in seconds.
+const maxStoreTimeout = 3600
+
+func (s store) convertFolderTimeout() {
+	v, ok := s.get("filesystem_store_timeout")
+	if !ok {
+		return
+	}
+	switch seconds, err := v.Int(); {
+	case err != nil || seconds < 0:
+		s.Report.add(Action, v.Name, "the value is not a number of seconds: set stores."+s.id+".timeout")
+	case seconds == 0:
+		s.Report.add(NoEffect, v.Name, "Glimpse never waits for a folder without a limit, see stores."+s.id+".timeout")
+	default:
+		s.set("timeout", fmt.Sprint(min(seconds, maxStoreTimeout), "s"), v)
+	}
 }
 
 func (s store) convertHTTP() {
