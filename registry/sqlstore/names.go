@@ -190,6 +190,15 @@ func (w *writer) endName(token string) {
 	}
 }
 
+// ExtendNameRest blocks the names of an image's deleted objects for another nameRest. A node calls it regularly while its
+// deletion hangs in the kernel.
+func (db *DB) ExtendNameRest(ctx context.Context, imageID string) error {
+	_, err := db.runStatement(ctx, "extend name rest", "UPDATE glimpse_names SET blocked_until = "+db.dialect.currentTime()+" + ?"+
+		" WHERE state IN ('deleting', 'resting') AND token IN (SELECT token FROM glimpse_uploads WHERE image_id = ?)",
+		nameRest.Microseconds(), imageID)
+	return err
+}
+
 // guardName restricts the permission for an upload that has to do with a public name, and records it.
 func (w *writer) guardName(a lockedUpload, name nameRow, may registry.Disposal) (registry.Disposal, error) {
 	switch {

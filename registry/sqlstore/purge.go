@@ -24,6 +24,12 @@ type leftover struct {
 	owner      owner
 }
 
+// conditionOf returns l.where with the time of the database in place of $now.
+func (db *DB) conditionOf(l leftover) string {
+	//mutate:replace proxy/operations.TestNameStaysBlockedForLateDeletion db.dialect.currentTime() => "9e18"
+	return strings.ReplaceAll(l.where, "$now", db.dialect.currentTime())
+}
+
 // owner is the table that the rows belong to.
 type owner struct{ table, key string }
 
@@ -50,7 +56,8 @@ var leftovers = []leftover{
 	{tablePrefix + "keep_copies", "image_id", "", ofImages},
 	{tablePrefix + "read_orders", "image_id", "", ofImages},
 	{tablePrefix + "tasks", "task_id", "", ofTasks},
-	{tablePrefix + "uploads", "image_id", "r.state = 'clean'", ofImages}, // the reaper needs the others to find data in the stores
+	// The reaper needs the other uploads to find data in the stores. A new image can get the id of a purged one, and so its names.
+	{tablePrefix + "uploads", "image_id", "r.state = 'clean' AND r.token NOT IN (SELECT token FROM glimpse_names WHERE blocked_until > $now)", ofImages},
 	{tablePrefix + "location", "location_id", "", ofLocations},
 	{tablePrefix + "location_node", "location_id", "", ofLocations},
 	{tablePrefix + "content", "location_id", "", ofLocations},
@@ -112,7 +119,7 @@ func (db *DB) forEachLeftover(ctx context.Context, l leftover, before time.Time,
 		args = append(args, db.dialect.formatTime(before))
 	}
 	if l.where != "" {
-		gone += " AND " + l.where
+		gone += " AND " + db.conditionOf(l)
 	}
 	after := ""
 	for {
@@ -194,7 +201,7 @@ func (db *DB) removeLeftovers(ctx context.Context, l leftover, keys []string) (r
 	args := appendStrings(nil, keys)
 	where := ""
 	if l.where != "" {
-		where = " AND " + strings.ReplaceAll(l.where, "r.", "") // DELETE has no alias in SQLite and old MySQL
+		where = " AND " + strings.ReplaceAll(db.conditionOf(l), "r.", "") // DELETE has no alias in SQLite and old MySQL
 	}
 	live := ""
 	if l.owner.isGlance() {

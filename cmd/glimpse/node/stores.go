@@ -57,6 +57,7 @@ func (n *Node) openStore(ctx context.Context, id string) (origin.Store, error) {
 		return origin.Store{}, err
 	}
 	n.onClose(func(context.Context) error { return b.Close() })
+	n.guardLateDeletions(id, b)
 	b = n.withProbe(id, b)
 	if oc.Zone != "" {
 		if n.storePlaces == nil {
