@@ -51,7 +51,7 @@ type CommonConfig struct {
 	// bytes per second for the copies of keep, for all nodes and all stores of a zone together; 0: no limit
 	KeepRate Size `yaml:"keep_rate" rare:"true"`
 
-	// how long the node waits for an answer of an http, s3 or swift store, and for further data in it; 0s means 30s
+	// how long the node waits for an answer of a file, http, s3 or swift store, and for further data in it; 0s means 30s
 	Timeout time.Duration `yaml:"timeout" min:"1ms" max:"1h" rare:"true"`
 	Retries int           `yaml:"retries" default:"3" min:"0" max:"100" rare:"true"` // how often the node repeats a failed request
 	// bytes per second that this node reads from the store; 0: no limit

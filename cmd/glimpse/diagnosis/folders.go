@@ -30,7 +30,7 @@ type sharedFolder struct {
 	paths []string
 }
 
-// observer looks at the shared folders in its own goroutine, because no context ends a call to a hanging mount.
+// observer looks at the shared folders in its own goroutine, so that a slow mount delays no other facts.
 type observer struct {
 	folders  []sharedFolder
 	database Database
@@ -115,10 +115,8 @@ func (o *observer) look(ctx context.Context) map[string]FolderFacts {
 	for _, f := range o.folders {
 		facts := FolderFacts{Markers: map[string]FileID{}}
 		for _, path := range f.paths {
-			var st unix.Stat_t
-			if unix.Stat(filepath.Join(path, file.MarkerName), &st) == nil {
-				changed, _ := st.Ctim.Unix()
-				facts.Markers[path] = FileID{st.Ino, changed}
+			if id, _ := file.Inspect(ctx, path, func() *FileID { return findMarker(path) }); id != nil {
+				facts.Markers[path] = *id
 			}
 		}
 		for _, l := range newest {
@@ -135,4 +133,13 @@ func (o *observer) look(ctx context.Context) map[string]FolderFacts {
 		all[f.store.ID] = facts
 	}
 	return all
+}
+
+func findMarker(folder string) *FileID {
+	var st unix.Stat_t
+	if unix.Stat(filepath.Join(folder, file.MarkerName), &st) != nil {
+		return nil
+	}
+	changed, _ := st.Ctim.Unix()
+	return &FileID{st.Ino, changed}
 }

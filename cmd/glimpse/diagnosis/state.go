@@ -13,14 +13,15 @@ import (
 
 // Health is the result of the health checks of a node. Its problems contain no addresses.
 type Health struct {
-	OutOfService    string    // Glance's text for the reason; "": the node is in service
-	Registry        string    // its name in sentences; "": the database
-	RegistryOutage  time.Time // its start; zero: the registry answers
-	NoQuorum        bool      // the cause of the outage
-	ReadOnly        bool      // the database answers, and refuses writes
-	Keystone        string    // the sentence of identity.KeystoneAuth.Ready
-	KeystoneRefuses bool      // Keystone answers, and refuses the node
-	UnusableFolders []string  // ids of stores
+	OutOfService    string            // Glance's text for the reason; "": the node is in service
+	Registry        string            // its name in sentences; "": the database
+	RegistryOutage  time.Time         // its start; zero: the registry answers
+	NoQuorum        bool              // the cause of the outage
+	ReadOnly        bool              // the database answers, and refuses writes
+	Keystone        string            // the sentence of identity.KeystoneAuth.Ready
+	KeystoneRefuses bool              // Keystone answers, and refuses the node
+	UnusableFolders []string          // ids of stores
+	FolderFaults    map[string]string // their causes, if known
 }
 
 // DisabledByFile is a value of Health.OutOfService.
@@ -60,8 +61,12 @@ func (h Health) Problems() (all []Problem) {
 		all = append(all, ReadOnlyDatabase)
 	}
 	for _, id := range h.UnusableFolders {
+		cause := "a folder of the store " + id + " can't be used, and requests that need it get 503"
+		if fault := h.FolderFaults[id]; fault != "" {
+			cause += " (" + fault + ")"
+		}
 		all = append(all, Problem{
-			Kind: StoreUnavailable, Subject: id, Cause: "a folder of the store " + id + " can't be used, and requests that need it get 503",
+			Kind: StoreUnavailable, Subject: id, Cause: cause,
 			Remedy: "mount or repair the folder; the log has the reason",
 		})
 	}

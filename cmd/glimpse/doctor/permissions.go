@@ -11,6 +11,7 @@ import (
 	"slices"
 	"syscall"
 
+	"glimpse/backends/file"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
 )
@@ -29,6 +30,18 @@ const (
 	openedFiles = 50
 )
 
+// tryOpen opens and closes a path in the folder of a store.
+func tryOpen(ctx context.Context, folder, path string) error {
+	refusal, err := file.Inspect(ctx, folder, func() error {
+		f, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		return f.Close()
+	})
+	return errors.Join(refusal, err)
+}
+
 // findUnreadableFiles opens a sample of the image files in the folders of a store. The node's own test object proves nothing
 // about files that another user has written.
 func (n Node) findUnreadableFiles(ctx context.Context, store string, folders []string, r *Report) {
@@ -42,11 +55,7 @@ func (n Node) findUnreadableFiles(ctx context.Context, store string, folders []s
 		}
 		for i := 0; i < len(names) && ctx.Err() == nil; i += 1 + (len(names)-1)/openedFiles {
 			path := filepath.Join(folder, names[i])
-			f, err := os.Open(path)
-			if err == nil {
-				_ = f.Close() // nothing was written
-			}
-			if errors.Is(err, fs.ErrPermission) {
+			if errors.Is(tryOpen(ctx, folder, path), fs.ErrPermission) {
 				r.Find(FilesUnreadable, store,
 					fmt.Sprintf("the node's user (id %d) may not read image files of the store %s, such as %s", os.Geteuid(), store, path),
 					"add the user to the group of these files and restart the node, or correct their owner and mode")

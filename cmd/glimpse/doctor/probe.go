@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"errors"
-	"os"
 	"slices"
 	"time"
 
@@ -83,11 +82,4 @@ var localFileSystems = []uint32{
 func hidesNewFiles(folder string) bool {
 	var st unix.Statfs_t
 	return unix.Statfs(folder, &st) != nil || !slices.Contains(localFileSystems, uint32(st.Type))
-}
-
-// refresh makes an NFS client compare its cache of a folder with the server. Without that, it may wait for a minute.
-func refresh(folder string) {
-	if f, err := os.Open(folder); err == nil { // the next use of the folder has the same error
-		_ = f.Close()
-	}
 }

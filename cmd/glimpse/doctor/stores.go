@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/backends/file"
 	"glimpse/backends/open"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
@@ -152,8 +153,13 @@ func (n Node) Look(ctx context.Context, p Probe) (Sighting, error) {
 			return Unseen, nil
 		}
 		at := backends.NewLocator((&url.URL{Scheme: "file", Path: path.Join(p.Folder, p.Key)}).String())
-		return awaitObject(ctx, !st.Unshared && hidesNewFiles(p.Folder), func(ctx context.Context) error {
-			refresh(p.Folder)
+		hides, err := file.Inspect(ctx, p.Folder, func() bool { return hidesNewFiles(p.Folder) })
+		if err != nil {
+			return "", err
+		}
+		return awaitObject(ctx, !st.Unshared && hides, func(ctx context.Context) error {
+			// An open makes an NFS client compare its cache of the folder with the server. Stat reports the errors.
+			_ = tryOpen(ctx, p.Folder, p.Folder)
 			_, err := st.Backend.Stat(ctx, at)
 			return err
 		}), nil

@@ -168,16 +168,21 @@ func (h *health) check() (ready bool, s diagnosis.Health) {
 		can, reason := h.keystone.Ready()
 		ready, s.Keystone, s.KeystoneRefuses = ready && can, reason, h.keystone.IsRefused()
 	}
+	s.FolderFaults = map[string]string{}
 	for _, st := range h.stores { // other and cached images are still served
 		if f, ok := backends.As[folderStore](st.Backend); ok && f.CountUnusable() > 0 {
 			s.UnusableFolders = append(s.UnusableFolders, st.ID)
+			s.FolderFaults[st.ID] = f.DescribeFault()
 		}
 	}
 	return ready, s
 }
 
 // folderStore is a file store.
-type folderStore interface{ CountUnusable() int }
+type folderStore interface {
+	CountUnusable() int
+	DescribeFault() string
+}
 
 // handle adds the health checks to the operator API. /healthz is the former name of /livez.
 func (h *health) handle(mux *http.ServeMux) {
