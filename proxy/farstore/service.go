@@ -106,6 +106,8 @@ const (
 	maxTries = 3
 	// lookupTimeout limits the search for workers. Without the database, a node can still use its own configuration.
 	lookupTimeout = 3 * time.Second
+	// A read that fails within nextWorkerTime goes to the next worker. So a store that is silent for all costs only one timeout.
+	nextWorkerTime = 10 * time.Second
 )
 
 // errNoWorker says that no other node has taken a call. Like an open circuit breaker, it says nothing about a location.
@@ -121,6 +123,8 @@ func (s *Store) begin(ctx context.Context, q message) (*link, message, error) {
 		lists = append(lists, s.service.nodesOfOtherZones)
 	}
 	last := errors.New("the zone of the store has no running node of this version")
+	var unreadable error // the answer of the last worker that could not read the store
+	start := time.Now()
 	for _, list := range lists {
 		limited, cancel := context.WithTimeout(ctx, lookupTimeout)
 		nodes, err := list(limited, s.id)
@@ -131,10 +135,18 @@ func (s *Store) begin(ctx context.Context, q message) (*link, message, error) {
 		}
 		for _, n := range chooseNodes(nodes) {
 			l, answer, err := s.service.callNode(ctx, n, q)
-			if err == nil {
+			switch isRead := q.Op == opStat || q.Op == opOpen; {
+			case err != nil:
+				last = fmt.Errorf("node %s: %w", n.Name, err)
+			//mutate:false TestReadGoesToNextWorker
+			case isRead && errors.Is(answer.err(), backends.ErrUnavailable) && time.Since(start) < nextWorkerTime:
+				_, unreadable = finish(l, answer, nil)
+			default:
 				return l, answer, nil
 			}
-			last = fmt.Errorf("node %s: %w", n.Name, err)
+		}
+		if unreadable != nil {
+			return nil, message{}, unreadable
 		}
 	}
 	if ctx.Err() != nil {

@@ -67,6 +67,10 @@ func (c *call) write(ctx context.Context, st origin.Store, q message) error {
 		//mutate:delete TestWorkerWritesOnlyForRunningUploadOfCaller
 		err = checkRunning(u.registry.SaveLocator(ctx, up.Token, image.Secret(out.Locator().Reveal())))
 	}
+	//mutate:false TestWorkerWithReadOnlyDatabaseDeclines
+	if registry.IsReadOnly(err) { // another worker may reach the primary server
+		return err
+	}
 	c.reply(a, err)
 	for err == nil {
 		if q, err = c.link.receive(ctx); err != nil {
