@@ -79,6 +79,7 @@ type Heartbeat struct {
 	mu          sync.Mutex
 	confirmedAt time.Time // start of the last successful heartbeat
 	left        bool
+	timeouts    int // heartbeats in a row
 }
 
 // NewHeartbeat returns a heartbeat for Run. row returns the state of the node. Its id, epoch and lease must not
@@ -133,7 +134,20 @@ func (h *Heartbeat) sendAndLog(ctx context.Context, last string) string {
 func (h *Heartbeat) send(ctx context.Context, n NodeRow) error {
 	ctx, cancel := context.WithTimeout(ctx, heartbeatTimeout)
 	defer cancel()
-	return h.nodes.SaveHeartbeat(ctx, n)
+	err := h.nodes.SaveHeartbeat(ctx, n)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.timeouts++; err == nil || ctx.Err() == nil {
+		h.timeouts = 0
+	}
+	return err
+}
+
+// Hangs reports whether the last three heartbeats have got no answer. A server with a full disk can let all writes wait.
+func (h *Heartbeat) Hangs() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.timeouts >= 3
 }
 
 func (h *Heartbeat) setConfirmed(last time.Time) {

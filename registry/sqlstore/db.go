@@ -78,6 +78,7 @@ type DB struct {
 	urlCipher    urlCipher
 	monitor      *serverMonitor // nil for SQLite, which has no server
 	opened       time.Time
+	foundFull    atomic.Pointer[time.Time] // see IsFull
 	knownIndexes knownIndexes
 	limits       searchLimits
 	pauses       schemaPauses

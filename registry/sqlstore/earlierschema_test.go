@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// releasedSchemas are those of 0.1.0 to 0.4.0.
-var releasedSchemas = []int64{3, 15, 17, 18}
+// releasedSchemas are those of 0.1.0 to 0.5.0.
+var releasedSchemas = []int64{3, 15, 17, 18, 21}
 
 // resetSchema replaces Glimpse's tables by the empty ones of a version.
 func resetSchema(t *testing.T, db *DB, version int64) {

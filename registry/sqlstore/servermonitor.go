@@ -52,8 +52,9 @@ type serverMonitor struct {
 	pool     *sql.DB // for requests
 	probe    *sql.DB // has one connection, which is open only if all others are busy
 	received atomic.Int64
-	inGroup  atomic.Bool // the latest connection has reached a member of a replication group
-	failed   atomic.Bool // a statement has failed since the last probe, perhaps because of an outage
+	inGroup  atomic.Bool  // the latest connection has reached a member of a replication group
+	failed   atomic.Bool  // a statement has failed since the last probe, perhaps because of an outage
+	slow     atomic.Int64 // probes in a row; see noteDuration
 	writes   writeWatch
 	stop     context.CancelFunc
 	done     chan struct{}
@@ -121,9 +122,11 @@ func (w *serverMonitor) checkServer(ctx context.Context) error {
 	if errors.Is(w.cause(), errServerSilent) && w.waitsForGroup(ctx) {
 		return errGroupSilent
 	}
+	start := time.Now()
 	err := w.probeServer(ctx)
 	switch hangs := errors.Is(err, errProbeHangs); {
 	case err == nil:
+		w.noteDuration(time.Since(start))
 		w.writes.confirm(ctx, w.pool)
 	case (hangs || errors.Is(err, errServerSilent)) && w.waitsForGroup(ctx):
 		return errGroupSilent

@@ -209,6 +209,7 @@ func (db *DB) wrap(ctx context.Context, op string, err error) error {
 		return image.Wrap(image.Unavailable, &registry.DatabaseOutage{Err: err, ReadOnly: true},
 			"The image registry is not available for changes, because its database server is read-only.")
 	case diskFull:
+		db.foundFull.Store(new(time.Now()))
 		return image.Wrap(image.Unavailable, &registry.DatabaseOutage{Err: err}, "The disk of the image registry is full. Ask an administrator to free space.")
 	case duplicateKey:
 		return image.Wrap(image.Conflict, err, "Another record has this name already.")

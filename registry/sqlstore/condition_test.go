@@ -1,0 +1,30 @@
+package sqlstore
+
+import (
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+)
+
+func TestFullDiskIsRememberedForSomeTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := &DB{dialect: mysqlDialect{}}
+		_ = db.wrap(t.Context(), "create", &mysql.MySQLError{Number: 1114})
+		atOnce := db.IsFull()
+		if time.Sleep(fullTime); !atOnce || db.IsFull() {
+			t.Errorf("full at once: %v, later: %v", atOnce, db.IsFull())
+		}
+	})
+}
+
+func TestOnlySlowProbesInARowMakeServerSlow(t *testing.T) {
+	db := &DB{monitor: newServerMonitor(slog.New(slog.DiscardHandler))}
+	for i, seconds := range []time.Duration{2, 2, 0, 2, 2, 2, 0} {
+		if db.monitor.noteDuration(seconds * time.Second); db.IsSlow() != (i == 5) {
+			t.Errorf("after probe %d: slow is %v", i, db.IsSlow())
+		}
+	}
+}
