@@ -6,6 +6,7 @@ type denyReason uint8
 const (
 	admitted          denyReason = iota
 	quotaExhausted               // uploads use all the buffers that they may use
+	shareExhausted               // the lane must leave the other buffers to other stores
 	dirtyLimitReached            // too many buffers wait for the disk
 	noFreeBuffers                // too few buffers are free or evictable
 )
@@ -15,7 +16,11 @@ func (p *bufferPool) denyReason(q bufferRequest) denyReason {
 	//mutate:false TestBufferPoolEnforcesReservesAndQuota
 	case q.class == classUpload && p.usedBy[classUpload]+q.count > p.uploadQuota():
 		return quotaExhausted
-	case q.dirty && !p.diskDown && p.dirtyCount+q.count > dirtyLimit(p.size()):
+	//mutate:false cluster/routing.TestSilentStoreLeavesBuffersAndSlotsToOtherStores
+	case q.lane.store != "" && p.usedByLane[q.lane] >= p.laneLimit():
+		return shareExhausted
+	// The fetches of other lanes don't count: they may wait for this request, or for a silent store.
+	case q.dirty && !p.diskDown && p.dirtyCount+p.usedByLane[q.lane]+q.count > dirtyLimit(p.size()):
 		return dirtyLimitReached
 	case p.availableLocked()-q.count < p.reservedForOthers(q.class):
 		return noFreeBuffers
@@ -23,8 +28,18 @@ func (p *bufferPool) denyReason(q bufferRequest) denyReason {
 	return admitted
 }
 
+// laneLimit is half of the buffers that clients can still get. So each lane leaves buffers to those that come later. One buffer
+// is always allowed, because other lanes may wait for this one.
+func (p *bufferPool) laneLimit() int {
+	left := p.size() - p.reservedForOthers(classClient)
+	for _, used := range p.usedBy {
+		left -= used
+	}
+	return max(1, left/2)
+}
+
 // admitLocked serves the waiting requests in order. A request that must wait also blocks
-// later requests that need the same thing: quota, disk or buffers. If it needs buffers,
+// later requests that need the same thing: quota or buffers. If it needs buffers,
 // only levels nearer to the origin may overtake it, and only with the buffers that are
 // reserved for them. All other released buffers accumulate for the oldest request, so
 // that a request for many buffers is served at last.
@@ -35,10 +50,11 @@ func (p *bufferPool) admitLocked() {
 	if p.shrinkBlocked && p.removeBufferLocked() {
 		p.shrinkBlocked = false
 	}
+	p.contended = false
 	if p.closed || len(p.queue) == 0 {
 		return
 	}
-	quotaBlocked, diskBlocked := false, false
+	quotaBlocked := false
 	blockedReserve := -1 // the largest reserve of a request that waits for buffers
 	waiting := p.queue[:0]
 	for _, w := range p.queue {
@@ -47,15 +63,12 @@ func (p *bufferPool) admitLocked() {
 		case reason != admitted:
 		case quotaBlocked && w.class == classUpload:
 			reason = quotaExhausted
-		case diskBlocked && w.dirty:
-			reason = dirtyLimitReached
 		//mutate:false TestLaterFetchesDoNotOvertakeWaitingUpload
 		case blockedReserve >= 0 && !p.mayOvertake(w.bufferRequest, blockedReserve):
 			reason = noFreeBuffers
 		}
 		if reason == admitted {
 			if w.buffers = p.takeBuffersLocked(w.bufferRequest); w.buffers != nil {
-				w.charged = p.chargeDirtyLocked(w.bufferRequest)
 				p.waiterCount.Add(-1)
 				close(w.ready)
 				continue
@@ -65,11 +78,10 @@ func (p *bufferPool) admitLocked() {
 		switch reason {
 		case quotaExhausted:
 			quotaBlocked = true
-		case dirtyLimitReached:
-			diskBlocked = true
-		default:
+		case noFreeBuffers:
 			blockedReserve = max(blockedReserve, p.reservedForOthers(w.class))
 		}
+		p.contended = p.contended || reason != shareExhausted
 		waiting = append(waiting, w)
 	}
 	clear(p.queue[len(waiting):])
@@ -78,10 +90,14 @@ func (p *bufferPool) admitLocked() {
 
 // mayOvertake reports whether a request may be served before an older one that waits for
 // buffers. The older one must leave reserve buffers to the levels nearer to the origin;
-// those levels may use that many.
+// those levels may use that many. Each level has its own part of them, because the other level may wait for it.
 func (p *bufferPool) mayOvertake(q bufferRequest, reserve int) bool {
 	if p.reservedForOthers(q.class) >= reserve {
 		return false
+	}
+	//mutate:false TestHomeLevelOvertakesWhileZoneLevelWaitsForIt
+	if q.lane.level == q.class && p.usedByLane[q.lane] < p.reservedForOthers(classZone) {
+		return true
 	}
 	used := q.count
 	for c := classHome; c < classClient; c++ {

@@ -12,7 +12,8 @@ import (
 // buffer holds one chunk outside Go's heap.
 type buffer struct {
 	data       []byte
-	class      class       // the purpose that it is in use for
+	class      class // the purpose that it is in use for
+	lane       lane
 	detachable bool        // see lentPages
 	sent       atomic.Bool // a client has got a copy of its chunk
 	lent       atomic.Bool // the kernel may still send its pages

@@ -25,16 +25,22 @@ const (
 	classCount
 )
 
+// lane identifies the fetches of one level from one store. They all wait for the same thing, and never for each other.
+type lane struct {
+	level class
+	store string // see chunk.Object.OriginStore
+}
+
 type bufferRequest struct {
 	class class
 	count int
-	dirty bool // the chunks will be written to disk, and count against the dirty limit
+	lane  lane // zero unless the buffer is for a fetch
+	dirty bool // the chunk will be written to disk
 }
 
 type waiter struct {
 	bufferRequest
 	buffers []*buffer
-	charged bool          // the buffers count against the dirty limit
 	ready   chan struct{} // closed when buffers is set, or when the pool closes
 }
 
@@ -50,7 +56,9 @@ type bufferPool struct {
 	free       []*buffer
 	queue      []*waiter
 	usedBy     [classCount]int // buffers of fetches and uploads
-	dirtyCount int
+	usedByLane map[lane]int
+	contended  bool // a request waits for more than the end of a fetch in its own lane
+	dirtyCount int  // complete chunks that wait for the disk
 	diskDown   bool // the disk takes no chunks, so the dirty limit doesn't apply
 	closed     bool
 
@@ -61,7 +69,7 @@ type bufferPool struct {
 }
 
 func newBufferPool(buffers []*buffer, cache *memoryTier) *bufferPool {
-	p := &bufferPool{cache: cache, target: len(buffers), free: buffers}
+	p := &bufferPool{cache: cache, target: len(buffers), free: buffers, usedByLane: map[lane]int{}}
 	p.count.Store(int32(len(buffers)))
 	return p
 }
@@ -79,18 +87,17 @@ func UploadQuota(memory int64, g chunk.Geometry) int64 {
 	return int64(uploadQuota(int(memory/g.ChunkSize))) * g.ChunkSize
 }
 
-// acquire waits until the pool can grant all buffers of the request at once. charged means
-// that they count against the dirty limit until removeDirty.
-func (p *bufferPool) acquire(ctx context.Context, q bufferRequest) (buffers []*buffer, charged bool, err error) {
+// acquire waits until the pool can grant all buffers of the request at once.
+func (p *bufferPool) acquire(ctx context.Context, q bufferRequest) ([]*buffer, error) {
 	w := &waiter{bufferRequest: q, ready: make(chan struct{})}
 	p.mu.Lock()
 	if quota := p.uploadQuota(); q.class == classUpload && q.count > quota {
 		p.mu.Unlock()
-		return nil, false, fmt.Errorf("cachestore: an upload requests %d buffers at once; all uploads together may use %d", q.count, quota)
+		return nil, fmt.Errorf("cachestore: an upload requests %d buffers at once; all uploads together may use %d", q.count, quota)
 	}
 	if p.closed {
 		p.mu.Unlock()
-		return nil, false, errClosed
+		return nil, errClosed
 	}
 	p.queue = append(p.queue, w)
 	p.waiterCount.Add(1)
@@ -98,12 +105,12 @@ func (p *bufferPool) acquire(ctx context.Context, q bufferRequest) (buffers []*b
 	p.mu.Unlock()
 	if err := wait(ctx, w.ready); err != nil {
 		p.cancelWait(w)
-		return nil, false, err
+		return nil, err
 	}
 	if w.buffers == nil {
-		return nil, false, errClosed
+		return nil, errClosed
 	}
-	return w.buffers, w.charged, nil
+	return w.buffers, nil
 }
 
 // cancelWait removes a waiter after the end of its context. If it was admitted at the same
@@ -115,28 +122,33 @@ func (p *bufferPool) cancelWait(w *waiter) {
 		p.queue = slices.Delete(p.queue, i, i+1)
 		p.waiterCount.Add(-1)
 	}
-	if w.buffers != nil {
-		p.releaseLocked(w.buffers)
-		if w.charged {
-			p.dirtyCount -= w.count
-		}
-	}
+	p.releaseLocked(w.buffers)
 	p.admitLocked()
 }
 
 // tryAcquire is acquire for one buffer without waiting. It returns nil if none is available.
 // Read-ahead gets no buffer while other requests wait.
-func (p *bufferPool) tryAcquire(q bufferRequest) (buf *buffer, charged bool) {
+func (p *bufferPool) tryAcquire(q bufferRequest) *buffer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed || q.class == classReadAhead && len(p.queue) > 0 || p.denyReason(q) != admitted {
-		return nil, false
+	if p.closed || q.class == classReadAhead && p.contended || p.denyReason(q) != admitted {
+		return nil
 	}
 	buffers := p.takeBuffersLocked(q)
 	if buffers == nil {
-		return nil, false
+		return nil
 	}
-	return buffers[0], p.chargeDirtyLocked(q)
+	return buffers[0]
+}
+
+// addFetchedDirty counts a fetched chunk as dirty, unless the disk takes no chunks. The limit was checked before the fetch.
+func (p *bufferPool) addFetchedDirty() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.diskDown {
+		p.dirtyCount++
+	}
+	return !p.diskDown
 }
 
 // tryAddDirty counts a buffer against the dirty limit, unless the limit is reached.
@@ -169,9 +181,16 @@ func (p *bufferPool) release(buf *buffer) {
 func (p *bufferPool) markCached(buf *buffer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.usedBy[buf.class]--
-	buf.class = classNone
+	p.endUseLocked(buf)
 	p.admitLocked()
+}
+
+func (p *bufferPool) endUseLocked(buf *buffer) {
+	if buf.class != classNone {
+		p.usedBy[buf.class]--
+		p.usedByLane[buf.lane]--
+	}
+	buf.class = classNone
 }
 
 // wakeWaiters admits waiting requests after a cached chunk has become evictable.
@@ -224,8 +243,7 @@ func (p *bufferPool) availableLocked() int {
 
 func (p *bufferPool) releaseLocked(buffers []*buffer) {
 	for _, buf := range buffers {
-		p.usedBy[buf.class]--
-		buf.class = classNone
+		p.endUseLocked(buf)
 		p.free = append(p.free, buf)
 	}
 }
@@ -246,17 +264,10 @@ func (p *bufferPool) takeBuffersLocked(q bufferRequest) []*buffer {
 		buffers = append(buffers, buf)
 	}
 	for _, buf := range buffers {
-		buf.class = q.class
+		buf.class, buf.lane = q.class, q.lane
 		buf.detach()
 	}
 	p.usedBy[q.class] += q.count
+	p.usedByLane[q.lane] += q.count
 	return buffers
-}
-
-func (p *bufferPool) chargeDirtyLocked(q bufferRequest) bool {
-	if !q.dirty || p.diskDown {
-		return false
-	}
-	p.dirtyCount += q.count
-	return true
 }

@@ -163,9 +163,9 @@ func TestFetchesWaitForSlowDisk(t *testing.T) {
 	done := make(chan struct{})
 	o := &origin{data: data}
 	go func() { defer close(done); expectRange(t, s.NewLevel("home", o), testObject(data), 0, -1, data) }()
-	testkit.WaitUntil(t, "half of the buffers are dirty", func() bool { n, _ := o.stats(); return n == 4*64*kib })
-	if st := s.Stats(); st.BuffersDirty != 4 {
-		t.Fatalf("unexpected statistics: %+v", st)
+	testkit.WaitUntil(t, "half of the buffers are dirty", func() bool { return s.Stats().BuffersDirty >= 4 && s.pool.waiterCount.Load() > 0 })
+	if n, _ := o.stats(); n != 4*64*kib {
+		t.Fatalf("the origin has sent %d bytes, want 4 chunks", n)
 	}
 	close(d.blockWrites)
 	<-done

@@ -70,7 +70,7 @@ func (s *Store) beginCopy(ctx context.Context, id chunkID) (e *entry, end func()
 // copyToMemory copies a chunk from disk, where it has the given key, to memory, if a buffer is free.
 // It returns nil if it has not copied the chunk, and an error if the chunk is unreadable or corrupt.
 func (s *Store) copyToMemory(o chunk.Object, id chunkID, key chunk.Key, c diskChunk) (*entry, error) {
-	buf, _ := s.pool.tryAcquire(bufferRequest{class: classReadAhead, count: 1})
+	buf := s.pool.tryAcquire(bufferRequest{class: classReadAhead, count: 1})
 	if buf == nil {
 		return nil, nil
 	}

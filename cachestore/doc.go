@@ -47,11 +47,12 @@
 //     because of that.
 //   - Requests for buffers are served in order, and each level leaves some buffers to the levels
 //     that it waits for (admission.go). So no request starves, and no two wait for each other.
+//   - The fetches from one of several stores get only a share of the buffers. So a silent store blocks no other one.
 //   - A reader keeps no buffer while it waits for its client, except for at most a quarter of
 //     all buffers. So slow clients can't block others.
 //   - Chunks that a reader has requested and not yet passed are evicted last (reservations.go).
 //     So a slow reader doesn't fetch its read-ahead twice.
-//   - At most half of the buffers wait for the disk. Then fetches wait for a slow disk. If the
+//   - If half of the buffers wait for the disk, new fetches wait too. If the
 //     disk is full, failing or stalled, chunks stay only in memory. So a broken disk doesn't
 //     stop downloads.
 //   - An error of a fetch reaches the readers that wait for it, and nobody later. The next

@@ -70,24 +70,29 @@ func (b *fetchBatch) endOffset() int64 {
 	return last.offset + last.length
 }
 
+// bufferRequest returns the request for one chunk of the batch.
+func (b *fetchBatch) bufferRequest(c class) bufferRequest {
+	return bufferRequest{class: c, count: 1, lane: lane{b.level.class, b.object.OriginStore}, dirty: b.toDisk}
+}
+
 // acquireFirstBuffer waits for the buffer of the first chunk if it has none.
 func (b *fetchBatch) acquireFirstBuffer() error {
 	f := b.fetches[0]
 	if f.entry != nil {
 		return nil
 	}
-	buffers, dirty, err := b.level.store.pool.acquire(b.ctx, bufferRequest{class: b.level.class, count: 1, dirty: b.toDisk})
+	buffers, err := b.level.store.pool.acquire(b.ctx, b.bufferRequest(b.level.class))
 	if err != nil {
 		return err
 	}
 	b.mu.Lock()
-	f.entry = newEntry(f, buffers[0], dirty)
+	f.entry = newEntry(f, buffers[0])
 	b.mu.Unlock()
 	return nil
 }
 
-func newEntry(f *chunkFetch, buf *buffer, dirty bool) *entry {
-	return &entry{buffer: buf, length: int(f.length), id: f.id, info: f.batch.object, pins: 1, dirty: dirty, reservation: f.reservation}
+func newEntry(f *chunkFetch, buf *buffer) *entry {
+	return &entry{buffer: buf, length: int(f.length), id: f.id, info: f.batch.object, pins: 1, reservation: f.reservation}
 }
 
 // fetchResult describes a verified chunk.
@@ -183,17 +188,17 @@ func (d *fetchDigest) sum(data []byte) chunk.Digest {
 // digest that came with the first attempt.
 func (b *fetchBatch) refetchChunk(f *chunkFetch, claimed chunk.Digest, badNodes []string) (fetchResult, error) {
 	s := b.level.store
-	buf, _ := s.pool.tryAcquire(bufferRequest{class: b.level.class, count: 1})
+	buf := s.pool.tryAcquire(bufferRequest{class: b.level.class, count: 1})
 	if buf == nil {
 		return fetchResult{}, fmt.Errorf("chunk %d: %w", f.id.index, chunk.ErrCorrupt)
 	}
-	fresh := newEntry(f, buf, false)
+	fresh := newEntry(f, buf)
 	b.mu.Lock()
 	wrong, received := f.entry, f.received
 	f.entry, f.refetching, f.received = fresh, true, 0
 	f.notifyLocked()
 	b.mu.Unlock()
-	defer s.discardEntry(wrong)
+	defer s.memory.unpin(wrong)
 	source := retrySource(b.chunkSource(), badNodes)
 	for range maxRefetches {
 		in := &sourceReader{batch: b, pos: f.offset, end: f.offset + f.length, source: source}
@@ -263,7 +268,7 @@ func (b *fetchBatch) finishWithError(f *chunkFetch, err error) {
 	f.notifyLocked()
 	b.mu.Unlock()
 	if e != nil {
-		b.level.store.discardEntry(e)
+		b.level.store.memory.unpin(e)
 	}
 }
 
@@ -281,8 +286,8 @@ func (b *fetchBatch) finish(f *chunkFetch, res fetchResult) {
 	if keep {
 		s.observed.add(id, res.digest, s.geometry.ChunkCount(b.object.Size))
 	}
-	dirty := false // from now on a reader may make the entry dirty, too
-	s.memory.updateEntry(e, func() { e.id, e.digest, dirty = id, res.digest, e.dirty })
+	dirty := b.toDisk && !zero && s.pool.addFetchedDirty()
+	s.memory.updateEntry(e, func() { e.id, e.digest, e.dirty = id, res.digest, dirty })
 	inserted := keep && !zero && s.memory.insert(e)
 	var endChange func()
 	if keep && zero && b.toDisk {
@@ -303,7 +308,7 @@ func (b *fetchBatch) finish(f *chunkFetch, res fetchResult) {
 	switch {
 	case zero:
 		s.memory.reservations.release(f.reservation)
-		s.discardEntry(e)
+		s.memory.unpin(e)
 		if endChange != nil {
 			s.disk.markZero(b.object, id)
 			endChange()

@@ -114,7 +114,7 @@ func (l *Level) joinOrStartFetchFrom(ctx context.Context, o chunk.Object, index 
 	}
 	b := l.newBatch(ctx, o, index)
 	b.source = source
-	b.addChunk(id, nil, false, new(reservation)) // reserved when a reader joins
+	b.addChunk(id, nil, new(reservation)) // reserved when a reader joins
 	fetches, err := l.startBatchLocked(b)
 	if err != nil {
 		return nil, false, err

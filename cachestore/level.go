@@ -213,10 +213,10 @@ func (l *Level) joinOrStartFetch(ctx context.Context, o chunk.Object, index, max
 		return nil, nil
 	}
 	b := l.newBatch(ctx, o, index)
-	buf, dirty := s.pool.tryAcquire(bufferRequest{class: classReadAhead, count: 1, dirty: b.toDisk})
+	buf := s.pool.tryAcquire(b.bufferRequest(classReadAhead))
 	r := new(reservation)
 	s.memory.reservations.reserve(r)
-	b.addChunk(id, buf, dirty, r)
+	b.addChunk(id, buf, r)
 	if buf != nil { // else the batch waits for its first buffer, and must hold no other
 		l.extendBatchLocked(b, index+1, maxChunks-1)
 	}
@@ -257,11 +257,11 @@ func (l *Level) newBatch(ctx context.Context, o chunk.Object, index int) *fetchB
 
 // addChunk adds a chunk to the end of a batch. The caller is its first reader. buf may be
 // nil for the first chunk.
-func (b *fetchBatch) addChunk(id chunkID, buf *buffer, dirty bool, r *reservation) {
+func (b *fetchBatch) addChunk(id chunkID, buf *buffer, r *reservation) {
 	g := b.level.store.geometry
 	f := &chunkFetch{batch: b, id: id, offset: g.ChunkOffset(id.index), length: g.ChunkLen(id.index, b.object.Size), reservation: r, readers: 1}
 	if buf != nil {
-		f.entry = newEntry(f, buf, dirty)
+		f.entry = newEntry(f, buf)
 	}
 	b.fetches = append(b.fetches, f)
 }
@@ -284,12 +284,12 @@ func (l *Level) extendBatchLocked(b *fetchBatch, index, n int) {
 		if !s.memory.reservations.tryReserve(r) {
 			return
 		}
-		buf, dirty := s.pool.tryAcquire(bufferRequest{class: classReadAhead, count: 1, dirty: b.toDisk})
+		buf := s.pool.tryAcquire(b.bufferRequest(classReadAhead))
 		if buf == nil {
 			s.memory.reservations.release(r)
 			return
 		}
-		b.addChunk(id, buf, dirty, r)
+		b.addChunk(id, buf, r)
 	}
 }
 
@@ -299,7 +299,7 @@ func (l *Level) startBatchLocked(b *fetchBatch) ([]*chunkFetch, error) {
 		b.cancel()
 		for _, f := range b.fetches {
 			if f.entry != nil {
-				l.store.discardEntry(f.entry)
+				l.store.memory.unpin(f.entry)
 			}
 		}
 		return nil, errClosed

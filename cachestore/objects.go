@@ -105,7 +105,7 @@ func (s *Store) Peek(ctx context.Context, o chunk.Object, index int, fn func([]b
 	case at.entry != nil:
 		return true, fn(at.entry.data())
 	}
-	buffers, _, err := s.pool.acquire(ctx, bufferRequest{class: classClient, count: 1})
+	buffers, err := s.pool.acquire(ctx, bufferRequest{class: classClient, count: 1})
 	if err != nil {
 		return true, err
 	}

@@ -181,7 +181,7 @@ func checkReservesAndQuota(t *testing.T) {
 	take := func(c class, n int) ([]*buffer, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 		defer cancel()
-		got, _, err := p.acquire(ctx, bufferRequest{class: c, count: n})
+		got, err := p.acquire(ctx, bufferRequest{class: c, count: n})
 		return got, err
 	}
 	var out []*buffer
@@ -191,7 +191,7 @@ func checkReservesAndQuota(t *testing.T) {
 		testkit.Must(t, err)
 		out = append(out, got...)
 	}
-	if _, _, err := p.acquire(t.Context(), bufferRequest{class: classUpload, count: 9}); err == nil {
+	if _, err := p.acquire(t.Context(), bufferRequest{class: classUpload, count: 9}); err == nil {
 		t.Fatal("an upload got more than half of the buffers")
 	}
 	grab(classUpload, 8)
@@ -202,7 +202,7 @@ func checkReservesAndQuota(t *testing.T) {
 	if _, err := take(classClient, 1); err == nil {
 		t.Fatal("the client level got a buffer of the last quarter")
 	}
-	if sl, _ := p.tryAcquire(bufferRequest{class: classReadAhead, count: 1}); sl != nil {
+	if sl := p.tryAcquire(bufferRequest{class: classReadAhead, count: 1}); sl != nil {
 		t.Fatal("read-ahead got a buffer of the last quarter")
 	}
 	grab(classZone, 2)
@@ -221,13 +221,36 @@ func checkReservesAndQuota(t *testing.T) {
 	}
 }
 
+func TestHomeLevelOvertakesWhileZoneLevelWaitsForIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := openStore(t, testConfig(16), nil).pool
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		held, err := p.acquire(ctx, bufferRequest{class: classZone, count: 14, lane: lane{level: classZone}})
+		testkit.Must(t, err)
+		go p.acquire(ctx, bufferRequest{class: classClient, count: 1})
+		synctest.Wait()
+		soon, stop := context.WithTimeout(ctx, time.Millisecond)
+		defer stop()
+		home, err := p.acquire(soon, bufferRequest{class: classHome, count: 1, lane: lane{level: classHome}})
+		if err != nil {
+			t.Errorf("the home level got none of its reserved buffers: %v", err)
+		}
+		cancel()
+		synctest.Wait()
+		for _, buf := range append(held, home...) {
+			p.release(buf)
+		}
+	})
+}
+
 // An upload waits for four buffers at once. Later fetches wait until it has them.
 func TestLaterFetchesDoNotOvertakeWaitingUpload(t *testing.T) {
 	s := openStore(t, testConfig(16), nil)
 	p := s.pool
 	var held []*buffer
 	for range 16 {
-		sl, _, err := p.acquire(t.Context(), bufferRequest{class: classHome, count: 1})
+		sl, err := p.acquire(t.Context(), bufferRequest{class: classHome, count: 1})
 		testkit.Must(t, err)
 		held = append(held, sl...)
 	}
@@ -245,7 +268,7 @@ func TestLaterFetchesDoNotOvertakeWaitingUpload(t *testing.T) {
 	testkit.WaitUntil(t, "the upload waits", func() bool { return p.waiterCount.Load() == 1 })
 	for range 12 { // long fetches that begin after the upload
 		wg.Go(func() {
-			next, _, err := p.acquire(t.Context(), bufferRequest{class: classHome, count: 1})
+			next, err := p.acquire(t.Context(), bufferRequest{class: classHome, count: 1})
 			if err != nil {
 				t.Error(err)
 				return

@@ -62,7 +62,7 @@ func fillBuffersWithUploads(t *testing.T, s *Store) {
 	defer w.Cancel()
 	var all []*buffer
 	for {
-		sl, _ := s.pool.tryAcquire(bufferRequest{class: classUpload, count: 1})
+		sl := s.pool.tryAcquire(bufferRequest{class: classUpload, count: 1})
 		if sl == nil {
 			break
 		}
@@ -201,7 +201,7 @@ func TestReservationsDoNotPinBuffers(t *testing.T) {
 		t.Helper()
 		got := 0
 		for {
-			sl, _ := s.pool.tryAcquire(bufferRequest{class: c, count: 1})
+			sl := s.pool.tryAcquire(bufferRequest{class: c, count: 1})
 			if sl == nil {
 				break
 			}

@@ -113,7 +113,7 @@ func TestShrinkingMemoryKeepsReserves(t *testing.T) {
 	var held []*buffer
 	take := func(c class, n int) {
 		for range n {
-			b, _, err := s.pool.acquire(t.Context(), bufferRequest{class: c, count: 1})
+			b, err := s.pool.acquire(t.Context(), bufferRequest{class: c, count: 1})
 			testkit.Must(t, err)
 			held = append(held, b...)
 		}
@@ -162,7 +162,7 @@ func TestTooSmallMemoryIsRefused(t *testing.T) {
 func TestShrinkingMemoryServesWaitingUpload(t *testing.T) {
 	s := openStore(t, testConfig(32), nil)
 	q := bufferRequest{class: classUpload, count: 12}
-	held, _, err := s.pool.acquire(t.Context(), q)
+	held, err := s.pool.acquire(t.Context(), q)
 	testkit.Must(t, err)
 	type result struct {
 		buffers []*buffer
@@ -170,7 +170,7 @@ func TestShrinkingMemoryServesWaitingUpload(t *testing.T) {
 	}
 	served := make(chan result, 1)
 	go func() {
-		b, _, err := s.pool.acquire(t.Context(), q)
+		b, err := s.pool.acquire(t.Context(), q)
 		served <- result{b, err}
 	}()
 	testkit.WaitUntil(t, "the second upload waits", func() bool { return s.Stats().BufferWaiters == 1 })

@@ -235,14 +235,6 @@ func (s *Store) forEachLevel(fn func(*Level)) {
 
 func (s *Store) usesDisk(o chunk.Object) bool { return s.disk != nil && !o.MemoryOnly }
 
-// discardEntry releases an entry that has not entered the cache.
-func (s *Store) discardEntry(e *entry) {
-	if e.dirty {
-		s.memory.markClean(e)
-	}
-	s.memory.unpin(e)
-}
-
 // isExpectedDigest compares the digest of a fetched chunk with the known one: from the
 // manifest, or else from an earlier fetch. Without either, it compares with the digest
 // that the source claims, if any.

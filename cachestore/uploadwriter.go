@@ -32,7 +32,7 @@ func (s *Store) UploadQuota() int { return s.pool.uploadQuota() }
 
 // AcquireBuffers implements chunk.Writer. It fails if n exceeds the quota.
 func (w *uploadWriter) AcquireBuffers(ctx context.Context, n int) ([]chunk.Buffer, error) {
-	buffers, _, err := w.store.pool.acquire(ctx, bufferRequest{class: classUpload, count: n})
+	buffers, err := w.store.pool.acquire(ctx, bufferRequest{class: classUpload, count: n})
 	if err != nil {
 		return nil, err
 	}

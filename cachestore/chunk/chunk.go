@@ -56,6 +56,9 @@ type Object struct {
 	// OriginNode is the only node that can read the origin, because it is a directory of that
 	// node; "": all nodes of OriginZone. It comes from the registry.
 	OriginNode string
+	// OriginStore names the store of the origin. Each store gets only a share of the buffers and connections, so that a silent
+	// one blocks no other. "": the node has only one. It comes from the configuration of the local node.
+	OriginStore string
 	// FormerKey is the key that the object had before its hash was known; "" if it had none.
 	// Other nodes may still have chunks under that key.
 	FormerKey Key

@@ -15,6 +15,9 @@ import (
 // Network connects real peer clients and servers by connections in memory. It works in a
 // bubble of testing/synctest, because it uses neither sockets nor other clocks.
 type Network struct {
+	// MaxRequests limits each kind of request for data from a new client to one node. 0: the defaults.
+	MaxRequests int
+
 	geometry chunk.Geometry
 
 	mu      sync.Mutex
@@ -45,6 +48,7 @@ func NewNetwork(g chunk.Geometry) *Network {
 func (n *Network) Client(id string) *transport.Client {
 	c := transport.NewClient(transport.ClientConfig{
 		Self: id, Log: slog.New(slog.DiscardHandler),
+		MaxZoneRequests: n.MaxRequests, MaxHomeRequests: n.MaxRequests, MaxResidentRequests: n.MaxRequests,
 		Dial: func(ctx context.Context, _, address string) (net.Conn, error) { return n.dial(ctx, route{id, address}) },
 	})
 	n.mu.Lock()

@@ -31,7 +31,7 @@ type ClientConfig struct {
 	Identity *ca.Identity // nil: plain text, to loopback only
 	Log      *slog.Logger // nil: slog.Default
 
-	MaxZoneRequests, MaxHomeRequests, MaxResidentRequests int // concurrent requests to one peer, by kind of owner; requests for resident data count separately
+	MaxZoneRequests, MaxHomeRequests, MaxResidentRequests int // concurrent requests to one peer, by kind of owner and by store; requests for resident data count separately
 	MaxStats                                              int // concurrent Stat calls to one peer; each may wait for an origin
 	MaxCalls                                              int // other concurrent calls to one peer
 	StallTimeout                                          time.Duration
@@ -133,7 +133,31 @@ type peer struct {
 	breaker   *gobreaker.TwoStepCircuitBreaker[any]
 	logLimits [faultCount]*rate.Limiter
 
-	zone, home, reader, resident, stats, calls chan struct{}
+	calls chan struct{}
+	lanes sync.Map // slots (chan struct{}) by lane
+}
+
+// lane identifies the requests that share slots. With common slots, a silent store would block the requests for others.
+type lane struct {
+	owner    cluster.OwnerKind // 0 for Stat, and for resident data
+	resident bool
+	store    string
+}
+
+// slotsOf returns the slots of a lane.
+func (at *peer) slotsOf(l lane) chan struct{} {
+	c := &at.client.cfg
+	limit := c.MaxHomeRequests
+	switch {
+	case l.resident:
+		l.owner, limit = 0, c.MaxResidentRequests
+	case l.owner == cluster.ZoneOwner:
+		limit = c.MaxZoneRequests
+	case l.owner == 0:
+		limit = c.MaxStats
+	}
+	slots, _ := at.lanes.LoadOrStore(l, make(chan struct{}, limit))
+	return slots.(chan struct{})
 }
 
 // peerFor returns the peer for a node. If the node has moved to another address, the peer is
@@ -159,8 +183,7 @@ func (p *Client) newPeer(n placement.Node) *peer {
 	c := &p.cfg
 	at := &peer{
 		client: p, id: n.ID, addr: n.Peer, node: n, logLimits: newFaultLogLimits(),
-		zone: make(chan struct{}, c.MaxZoneRequests), home: make(chan struct{}, c.MaxHomeRequests), reader: make(chan struct{}, c.MaxHomeRequests), resident: make(chan struct{}, c.MaxResidentRequests),
-		stats: make(chan struct{}, c.MaxStats), calls: make(chan struct{}, c.MaxCalls),
+		calls: make(chan struct{}, c.MaxCalls),
 	}
 	at.breaker = gobreaker.NewTwoStepCircuitBreaker[any](gobreaker.Settings{
 		Timeout:     c.Cooldown,
@@ -336,7 +359,7 @@ func (p *Client) call(ctx context.Context, n placement.Node, path string, m Mess
 	at := p.peerFor(n)
 	semaphore := at.calls
 	if path == PathStat {
-		semaphore = at.stats
+		semaphore = at.slotsOf(lane{store: m.Object.OriginStore})
 	}
 	return at.exchange(ctx, semaphore, func(x *exchange) ([]byte, error) {
 		b, err := x.call(path, m)

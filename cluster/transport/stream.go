@@ -34,16 +34,8 @@ type stream struct {
 // OpenRange requests a range of an object.
 func (p *Client) OpenRange(ctx context.Context, n placement.Node, q cluster.Request, off, length int64) (chunk.Stream, error) {
 	at := p.peerFor(n)
-	semaphore := at.zone
-	switch {
-	case q.ResidentOnly:
-		semaphore = at.resident
-	case q.Owner == cluster.HomeOwner:
-		semaphore = at.home
-	case q.Owner == cluster.Reader:
-		semaphore = at.reader
-	}
-	x, err := at.beginExchange(ctx, semaphore)
+	//mutate:replace cluster/routing.TestSilentStoreLeavesBuffersAndSlotsToOtherStores q.Object.OriginStore => ""
+	x, err := at.beginExchange(ctx, at.slotsOf(lane{q.Owner, q.ResidentOnly, q.Object.OriginStore}))
 	if err != nil {
 		return nil, err
 	}
