@@ -22,7 +22,7 @@ const (
 // Result says what has become of the data of a Watch.
 type Result struct {
 	Acknowledged int64 // bytes
-	Lost         bool  // the client has room for further bytes, and does not acknowledge them
+	Lost         bool  // the network does not deliver further bytes, although their receiver has room
 }
 
 // Watch observes the next bytes that are written to a connection of a Tracker, also after its Close. It calls report as soon as
@@ -87,7 +87,7 @@ func (c *conn) checkAfter(w *watch, interval time.Duration) {
 // sample is the state of a socket at one moment.
 type sample struct {
 	acknowledged, pending int64 // bytes
-	inTransit             bool  // the pending bytes wait for the network, and not for the client's program
+	inTransit             bool  // bytes wait for the network, and not for the client's program
 	closed                bool  // by a reset
 }
 
@@ -99,9 +99,12 @@ func sampleSocket(fd int) sample {
 	}
 	//mutate:replace TestPausedClientAndIdleServerLoseNoData info.Snd_wnd >= info.Snd_mss => true
 	hasRoom := info.Snd_wnd >= info.Snd_mss || info.Retransmits >= maxRetransmits
+	// The first message of TLS can need two packets. If only the small one arrives, the server has nothing to answer.
+	//mutate:replace TestLostStartOfFirstMessageIsInTransit info.Rcv_ooopack > 0 => false
+	lacksStart := info.Bytes_received == 0 && info.Rcv_ooopack > 0
 	return sample{
 		acknowledged: int64(info.Bytes_acked), pending: int64(pending),
-		inTransit: pending > finLength && hasRoom, closed: info.State == tcpClose,
+		inTransit: pending > finLength && hasRoom || lacksStart, closed: info.State == tcpClose,
 	}
 }
 

@@ -1,6 +1,7 @@
 package delivery
 
 import (
+	"net"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -19,6 +20,26 @@ func TestPausedClientAndIdleServerLoseNoData(t *testing.T) {
 		})
 		Abort(server)
 	}
+}
+
+func TestLostStartOfFirstMessageIsInTransit(t *testing.T) {
+	config := net.ListenConfig{Control: testkit.LoseLargePackets}
+	config.SetMultipathTCP(false) // such sockets take no filter
+	ln, err := config.Listen(t.Context(), "tcp", "127.0.0.1:0")
+	testkit.Must(t, err)
+	defer ln.Close()
+	client, err := net.Dial("tcp", ln.Addr().String())
+	testkit.Must(t, err)
+	defer Abort(client)
+	server, err := ln.Accept()
+	testkit.Must(t, err)
+	defer server.Close()
+	client.Write(make([]byte, 1448))
+	client.Write(make([]byte, 100))
+	testkit.WaitUntil(t, "the server misses the first packet", func() (inTransit bool) {
+		control(server.(*net.TCPConn), func(fd int) { inTransit = sampleSocket(fd).inTransit })
+		return inTransit
+	})
 }
 
 func TestOnlyDataWithoutProgressIsLost(t *testing.T) {

@@ -108,7 +108,7 @@ func (l *losses) problem(network netip.Prefix) string {
 	} else if len(l.Clients) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("direct downloads to %s pause, because large packets of the node get lost: %s. The node tries again by itself",
+	return fmt.Sprintf("direct downloads to %s pause, because large packets get lost: %s. The node tries again by itself",
 		who, LossRemedy)
 }
 
@@ -142,7 +142,7 @@ func (t *target) lose(a *announcement) {
 	t.markChanged()
 }
 
-// HandshakeLost notes that the certificate has not reached a TLS client that connected at this time. It reports whether a node
+// HandshakeLost notes lost packets in the handshake of a client that connected at this time. It reports whether a node
 // has redirected this client.
 func (s *Service) HandshakeLost(from netip.Addr, connected time.Time) (redirected bool) {
 	t := &s.target
