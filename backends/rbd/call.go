@@ -5,6 +5,8 @@ package rbd
 import (
 	"context"
 	"errors"
+	"fmt"
+	"time"
 
 	"glimpse/backends"
 )
@@ -22,6 +24,23 @@ func (s *Store) startCall() error {
 	return nil
 }
 
+// maxBlockedCalls limits the threads that wait in librbd. In a silent cluster, each call that its caller gives up keeps one.
+const maxBlockedCalls = 512
+
+var errSilent = fmt.Errorf("rbd: %w: earlier requests still wait for the cluster", backends.ErrUnavailable)
+
+// takeSlot puts a token into slots. It waits without a thread, and no longer than a request would.
+func (s *Store) takeSlot(ctx context.Context, slots chan<- struct{}) error {
+	select {
+	case slots <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-time.After(s.cfg.OpTimeout):
+		return errSilent
+	}
+}
+
 // callBlocking runs fn in a goroutine, because calls of librbd can't be cancelled. It
 // returns when fn or ctx ends. If ctx ends first and fn succeeds later, the function late
 // receives the result and releases it.
@@ -34,12 +53,17 @@ func callBlocking[T any](ctx context.Context, s *Store, fn func() (T, error), la
 	if err := ctx.Err(); err != nil {
 		return none, context.Cause(ctx)
 	}
+	if err := s.takeSlot(ctx, s.blocked); err != nil {
+		return none, err
+	}
 	if err := s.startCall(); err != nil {
+		<-s.blocked
 		return none, err
 	}
 	done := make(chan result)
 	go func() {
 		defer s.calls.Done()
+		defer func() { <-s.blocked }()
 		v, err := fn()
 		select {
 		case done <- result{v, translateError(err)}:

@@ -87,10 +87,8 @@ func (s *Store) acquire(ctx context.Context) (*cluster, error) {
 		return c, nil
 	}
 	// One goroutine connects, and the others wait for it.
-	select {
-	case s.connecting <- struct{}{}:
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	if err := s.takeSlot(ctx, s.connecting); err != nil {
+		return nil, err
 	}
 	if err := s.startCall(); err != nil {
 		<-s.connecting
@@ -194,6 +192,11 @@ func (s *Store) openPool(c *cluster, conn *rados.Conn, name string) (*poolHandle
 		if errnoOf(err) == syscall.ENOENT { // callers must not take this error for a missing image
 			err = fmt.Errorf("rbd: %w: the pool %q does not exist", backends.ErrUnavailable, name)
 		}
+		return nil, err
+	}
+	// Otherwise all changes wait while the pool is full, also those that free space.
+	if err := p.SetPoolFullTry(); err != nil {
+		p.Destroy()
 		return nil, err
 	}
 	c.refs.Add(1)

@@ -15,12 +15,13 @@
 //     bytes of a read.
 //   - Each request to the cluster ends after op_timeout. A call of librbd can't be
 //     cancelled. If the caller gives up, the call continues in a goroutine with its own
-//     memory, and Close waits for it.
+//     memory. The number of such calls is limited, and Close waits only some seconds for them.
 //
 // Committed images are as safe as the pool. A crash leaves an unfinished upload behind.
 // Abort can remove it after half a minute, when Ceph has noticed that its writer is gone. A
-// crash during the rename can leave a name without an image, which Delete removes. If the
-// cluster is full, writes wait, so the cluster appears to be unavailable.
+// crash during the rename can leave a name without an image, which Delete removes.
+//
+// In a full cluster, and in a pool at its quota, uploads fail with ErrFull. Reads work, and so do the removals that Ceph permits.
 //
 // Delete removes the same images as Glance. Only clones of version 1 and clients that have opened
 // the image for writing prevent it; the daemon rbd-mirror is no such client. An image with

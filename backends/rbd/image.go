@@ -10,8 +10,11 @@ import (
 
 	"glimpse/backends"
 
+	"github.com/ceph/go-ceph/rados"
 	ceph "github.com/ceph/go-ceph/rbd"
 )
+
+const trashObject = "rbd_trash"
 
 // createImage creates an image with the features from the Ceph configuration. Without any,
 // it enables layering, which clones need, as Glance does.
@@ -29,6 +32,10 @@ func (h *poolHandle) createImage(name string, size, order uint64) error {
 		if err := o.SetUint64(ceph.ImageOptionFeatures, ceph.FeatureLayering); err != nil {
 			return err
 		}
+	}
+	// Each removal needs the list of the trash, and a full pool can't create that object. "rbd pool init" of Ceph 16 omits it.
+	if _, err := h.pool.Stat(trashObject); errnoOf(err) == syscall.ENOENT {
+		_ = h.pool.Create(trashObject, rados.CreateIdempotent) // the upload does not need the object
 	}
 	return ceph.CreateImage(h.pool, name, size, o)
 }
@@ -95,7 +102,15 @@ func (h *poolHandle) removeImage(p imageRef) error {
 	}
 	err = ceph.RemoveImage(r.pool, p.image)
 	if errnoOf(err) == syscall.ENOTEMPTY { // the image has other snapshots
-		return ceph.GetImage(r.pool, p.image).Trash(0)
+		err = ceph.GetImage(r.pool, p.image).Trash(0)
+	}
+	if errnoOf(err) != syscall.ENOENT {
+		return err
+	}
+	// librbd also reports a missing image if a full pool has refused the entry in the trash.
+	//mutate:false TestFullClusterRefusesUploadsAndServesReads
+	if _, err = h.imageID(p.image); err == nil {
+		return fmt.Errorf("rbd: %w: Ceph has no room to remove the image", backends.ErrFull)
 	}
 	return err
 }

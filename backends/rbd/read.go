@@ -52,7 +52,7 @@ func (src *sharedImage) sendBlocks(r *reader, off, end int64) {
 	defer src.release()
 	defer close(r.blocks)
 	for off < end {
-		p := src.readBlock(off, end)
+		p := src.readBlock(r.ctx, off, end)
 		off += int64(len(p.data))
 		select {
 		case r.blocks <- p:
@@ -79,11 +79,15 @@ func (src *sharedImage) sendBlocks(r *reader, off, end int64) {
 }
 
 // readBlock reads one block.
-func (src *sharedImage) readBlock(off, end int64) block {
+func (src *sharedImage) readBlock(ctx context.Context, off, end int64) block {
 	end = min(end, src.version.size)
 	if off >= end {
 		return block{err: io.ErrUnexpectedEOF}
 	}
+	if err := src.s.takeSlot(ctx, src.s.blocked); err != nil {
+		return block{err: err}
+	}
+	defer func() { <-src.s.blocked }()
 	want := min(end-off, blockSize-off%blockSize) // ends at the boundary of a RADOS object
 	buf := blockPool.Get().(*[blockSize]byte)
 	n, err := src.handle.image.ReadAt(buf[:want], off)

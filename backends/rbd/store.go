@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 	"syscall"
+	"time"
 
 	"glimpse/backends"
 
@@ -21,6 +22,7 @@ type Store struct {
 	cfg        Config
 	calls      sync.WaitGroup // running calls of librbd
 	connecting chan struct{}  // contains one token while a goroutine connects
+	blocked    chan struct{}  // contains a token for each call that waits in librbd
 
 	mu           sync.Mutex
 	closed       bool
@@ -43,7 +45,9 @@ func Open(c Config) (*Store, error) {
 	if _, err := newConnection(c, oneThread); err != nil {
 		return nil, err
 	}
-	return &Store{cfg: c, connecting: make(chan struct{}, 1), writers: map[string]*writer{}}, nil
+	return &Store{
+		cfg: c, connecting: make(chan struct{}, 1), blocked: make(chan struct{}, maxBlockedCalls), writers: map[string]*writer{},
+	}, nil
 }
 
 // Reconnect makes all later calls use a new connection, which reads the Ceph configuration
@@ -52,6 +56,12 @@ func (s *Store) Reconnect() error {
 	if _, err := newConnection(s.cfg, oneThread); err != nil {
 		return err
 	}
+	s.dropCluster()
+	return nil
+}
+
+// dropCluster releases the connection of the store.
+func (s *Store) dropCluster() {
 	s.mu.Lock()
 	former := s.cluster
 	s.cluster = nil
@@ -59,7 +69,6 @@ func (s *Store) Reconnect() error {
 	if former != nil {
 		former.release()
 	}
-	return nil
 }
 
 // Caps returns the abilities of the store.
@@ -67,8 +76,11 @@ func (s *Store) Caps() backends.Caps {
 	return backends.Caps{Ranged: true, UnknownSize: true, Validators: true, NoReplace: true, Pending: true, InUse: true}
 }
 
-// Close waits for running calls, which end after Config.OpTimeout at the latest. It leaves
-// unfinished uploads in the pool; Abort removes them.
+// closeTimeout limits Close. One call of librbd can make many requests, and each one waits for a silent cluster.
+const closeTimeout = 5 * time.Second
+
+// Close leaves unfinished uploads in the pool; Abort removes them. If calls still run after closeTimeout, Close returns, and the
+// connection ends after the last call.
 func (s *Store) Close() error {
 	s.mu.Lock()
 	if s.closed {
@@ -77,6 +89,20 @@ func (s *Store) Close() error {
 	}
 	s.closed = true
 	s.mu.Unlock()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.disconnect()
+	}()
+	select {
+	case <-done:
+	case <-time.After(closeTimeout):
+	}
+	return nil
+}
+
+// disconnect waits for all calls, and then closes the images and the connection.
+func (s *Store) disconnect() {
 	s.calls.Wait()
 	var uploads errgroup.Group
 	uploads.SetLimit(maxCloses)
@@ -85,11 +111,7 @@ func (s *Store) Close() error {
 	}
 	_ = uploads.Wait() // Abort removes the images
 	s.closeSharedImages()
-	if s.cluster != nil {
-		s.cluster.release()
-		s.cluster = nil
-	}
-	return nil
+	s.dropCluster()
 }
 
 // version identifies one state of an image.

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"math/bits"
 	"sync"
+	"syscall"
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
@@ -87,6 +88,9 @@ func (w *writer) startUpload() error {
 		w.s.mu.Unlock()
 		return w.createImage(w.ctx)
 	})
+	if errnoOf(w.failed) == syscall.EPERM { // Create has read from the pool
+		w.failed = fmt.Errorf("%w: %w", backends.ErrNotWritable, w.failed)
+	}
 	return w.failed
 }
 
@@ -216,9 +220,13 @@ func (w *writer) Cancel() error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), w.s.cfg.OpTimeout)
 	defer cancel()
-	err := w.runTask(ctx, w.discard)
+	end := w.discard
+	if errors.Is(w.failed, backends.ErrNotWritable) { // there is no image, and Ceph would refuse the removal
+		end = w.abandon
+	}
+	err := w.runTask(ctx, end)
 	switch {
-	case errors.Is(err, errEnded), errors.Is(err, errClosed):
+	case errors.Is(err, errEnded):
 		return nil
 	case errors.Is(err, context.DeadlineExceeded):
 		return fmt.Errorf("rbd: %w: the image of the unfinished upload could not be removed", backends.ErrUnavailable)
@@ -353,7 +361,7 @@ func (w *writer) abandon() error {
 
 // discard ends the upload and removes the image.
 func (w *writer) discard() error {
-	if err := w.abandon(); err != nil {
+	if err := w.abandon(); err != nil && !errors.Is(translateError(err), backends.ErrFull) {
 		return err
 	}
 	h, _, err := w.s.openPoolOf(context.Background(), w.at.locator())

@@ -86,7 +86,10 @@ func statusError(status int, code string, h http.Header) error {
 		return errNotImplemented
 	case "RequestTimeTooSkewed":
 		return errClockSkew
-	case "QuotaExceeded", "EntityTooLarge", "InsufficientStorage", "XMinioStorageFull", "ServiceQuotaExceeded":
+	case "EntityTooLarge":
+		return fmt.Errorf("s3: %w: %s", backends.ErrOverLimit, code)
+	case "QuotaExceeded", "ServiceQuotaExceeded", "InsufficientStorage", "InsufficientCapacity",
+		"XMinioStorageFull", "XMinioAdminBucketQuotaExceeded":
 		return fmt.Errorf("s3: %w: %s", backends.ErrFull, code)
 	case "SlowDown", "RequestTimeout", "OperationAborted", "ConditionalRequestConflict", "InternalError", "ServiceUnavailable":
 		return busyError(status, code, h)

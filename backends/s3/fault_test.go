@@ -72,6 +72,7 @@ func TestFaultyServerWhileReading(t *testing.T) {
 	}{
 		"no key":       {answerStatus(404, "NoSuchKey"), backends.ErrNotFound, ""},
 		"no bucket":    {answerStatus(404, "NoSuchBucket"), errNoBucket, "bucket does not exist"},
+		"not S3":       {answerStatus(404, ""), errNoBucket, ""},
 		"500":          {answerStatus(500, "InternalError"), backends.ErrUnavailable, ""},
 		"503":          {answerStatus(503, "SlowDown", "Retry-After", "7"), backends.ErrUnavailable, ""},
 		"429":          {answerStatus(429, "", "Retry-After", "7"), backends.ErrUnavailable, ""},
@@ -206,10 +207,11 @@ func TestFaultyServerWhileWriting(t *testing.T) {
 		want error
 	}{
 		"quota":     {answerStatus(403, "QuotaExceeded"), backends.ErrFull},
-		"too large": {answerStatus(400, "EntityTooLarge"), backends.ErrFull},
+		"too large": {answerStatus(400, "EntityTooLarge"), backends.ErrOverLimit},
+		"MinIO":     {answerStatus(400, "XMinioAdminBucketQuotaExceeded"), backends.ErrFull},
 		"507":       {answerStatus(507, ""), backends.ErrFull},
 		"no bucket": {answerStatus(404, "NoSuchBucket"), errNoBucket},
-		"denied":    {answerStatus(403, "AccessDenied"), nil},
+		"denied":    {answerStatus(403, "AccessDenied"), backends.ErrNotWritable},
 		"busy":      {answerStatus(503, "SlowDown", "Retry-After", "3600"), backends.ErrUnavailable},
 		"clocks":    {answerStatus(403, "RequestTimeTooSkewed"), errClockSkew},
 		"not XML":   {answerObject(200, []byte("hush")), nil},

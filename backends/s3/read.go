@@ -81,8 +81,12 @@ func (s *Store) getObject(ctx context.Context, cancel context.CancelCauseFunc, i
 	silent := time.AfterFunc(s.config.Timeout, func() { cancel(httpread.ErrStalled) })
 	defer silent.Stop()
 	out, err := o.client.GetObject(withObjectBody(ctx), in)
-	if err = translateError(ctx, err); errors.Is(err, errPrecondition) {
+	code := errorCode(err)
+	switch err = translateError(ctx, err); {
+	case errors.Is(err, errPrecondition):
 		err = fmt.Errorf("s3: %w", backends.ErrChanged)
+	case errors.Is(err, backends.ErrNotFound) && code != "NoSuchKey": // a wrong route can lead to a server that is no S3
+		err = s.checkBucket(ctx, o, err)
 	}
 	return out, err
 }

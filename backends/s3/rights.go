@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 
+	"glimpse/backends"
+
 	"github.com/aws/smithy-go"
 )
 
@@ -36,6 +38,11 @@ func (e deniedError) Error() string {
 		return "s3: AccessDenied: the account needs the right " + e.right
 	}
 	return "s3: the server refuses the credentials (status 403), or the account lacks the right " + e.right
+}
+
+// Is makes the lack of the right to write an ErrNotWritable.
+func (e deniedError) Is(target error) bool {
+	return target == backends.ErrNotWritable && e.right == rightsByOperation["PutObject"]
 }
 
 // asDenied returns a deniedError if the response refuses the operation, and not the credentials. Otherwise it returns nil.

@@ -218,7 +218,7 @@ func (s *Store) checkBucket(ctx context.Context, o objectRef, notFound error) er
 	if errors.Is(err, backends.ErrNotFound) {
 		return errNoBucket
 	}
-	if errors.Is(err, backends.ErrUnavailable) {
+	if errors.Is(err, backends.ErrUnavailable) || err != nil && ctx.Err() != nil {
 		return err
 	}
 	return notFound

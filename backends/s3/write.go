@@ -164,7 +164,7 @@ func (w *writer) checkPart(ctx context.Context, bufs [][]byte) (n int64, err err
 	case n > size:
 		err = fmt.Errorf("s3: the part has %d bytes, but the limit is %d", n, size)
 	case len(w.upload.parts) == maxParts:
-		err = fmt.Errorf("s3: %w: an object has at most %d parts: set a larger part_size", backends.ErrFull, maxParts)
+		err = fmt.Errorf("s3: %w: an object has at most %d parts: set a larger part_size", backends.ErrOverLimit, maxParts)
 	}
 	return n, w.err.set(err)
 }

@@ -1,6 +1,7 @@
 package swift
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ const userAgent = "glimpse"
 var (
 	errNoAnswer  = fmt.Errorf("swift: the server does not respond: %w", backends.ErrUnavailable)
 	errConflict  = errors.New("swift: status 409")
+	errForbidden = errors.New("swift: the user lacks the rights for this request, which a role in Swift's operator_roles gives")
 	errCorrupted = fmt.Errorf("swift: the data were damaged during the transfer: %w", backends.ErrUnavailable)
 )
 
@@ -122,6 +124,9 @@ func (s *Store) requestHeader(ctx context.Context, p objectRef, c request) (http
 	}
 	defer discardBody(resp)
 	if resp.StatusCode/100 != 2 {
+		if c.method == http.MethodPut {
+			return resp.Header, putError(resp, p.token != "")
+		}
 		return resp.Header, statusError(resp)
 	}
 	if c.method == http.MethodHead && resp.ContentLength >= 0 { // the header is missing with HTTP/2 and some proxies
@@ -168,10 +173,28 @@ func statusError(resp *http.Response) error {
 	case http.StatusUnprocessableEntity:
 		return errCorrupted
 	case http.StatusUnauthorized, http.StatusForbidden:
-		return fmt.Errorf("swift: the user lacks the rights for this request, which a role in Swift's operator_roles gives: status %d", code)
+		return fmt.Errorf("%w: status %d", errForbidden, code)
 	case http.StatusServiceUnavailable, http.StatusTooManyRequests, statusRateLimit:
 		return backends.NewBusyError(httpread.ParseRetryAfter(resp.Header), fmt.Errorf("swift: status %d", code))
 	default:
 		return httpread.StatusError("swift", code, nil)
 	}
+}
+
+// putError separates the condition of the store from the limits of one object, or of a tenant's account.
+func putError(resp *http.Response, asTenant bool) error {
+	switch code := resp.StatusCode; {
+	case code == http.StatusRequestEntityTooLarge && (asTenant || saysTooLarge(resp)):
+		return fmt.Errorf("swift: %w: status %d", backends.ErrOverLimit, code)
+	case code == http.StatusMethodNotAllowed, code == http.StatusForbidden && !asTenant: // 405: Swift's middleware read_only
+		return fmt.Errorf("%w: %w", backends.ErrNotWritable, statusError(resp))
+	}
+	return statusError(resp)
+}
+
+// saysTooLarge reads the body, because a quota and an oversized object have the same status.
+func saysTooLarge(resp *http.Response) bool {
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 4<<10)) // without the body, the status decides
+	text = bytes.ToLower(text)
+	return bytes.Contains(text, []byte("large")) && !bytes.Contains(text, []byte("quota"))
 }

@@ -1,0 +1,168 @@
+package backends
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"glimpse/registry/pause"
+)
+
+// Refusal is the reason why a store that answers reads takes no data. It is a label in metrics.
+type Refusal string
+
+// Values of Refusal. A store that takes data has "".
+const (
+	RefusalFull     Refusal = "full"
+	RefusalReadOnly Refusal = "read_only"
+	RefusalUnknown  Refusal = "unknown" // for example, Swift answers 503 if its disks are full
+)
+
+// RefusalOf returns the reason that the error of a write names.
+func RefusalOf(err error) Refusal {
+	switch {
+	//mutate:replace TestLimitOfOneUploadIsNoRefusal , errors.Is(err, ErrOverLimit) =>
+	case err == nil, errors.Is(err, ErrOverLimit):
+		return ""
+	case errors.Is(err, ErrFull):
+		return RefusalFull
+	case errors.Is(err, ErrNotWritable):
+		return RefusalReadOnly
+	}
+	return RefusalUnknown
+}
+
+// WriteHealth says whether a store takes data.
+type WriteHealth struct {
+	Refusal     Refusal
+	HasSpace    bool  // the store has told Free and Total
+	Free, Total int64 // bytes
+}
+
+// A store is nearly full below both limits.
+const (
+	lowFreePercent = 10
+	lowFreeBytes   = 5 << 30
+)
+
+// IsNearlyFull reports whether the next few images may fill the store.
+func (h WriteHealth) IsNearlyFull() bool {
+	return h.HasSpace && h.Free < min(h.Total/100*lowFreePercent, lowFreeBytes)
+}
+
+const (
+	writeWatchInterval = 10 * time.Second
+	questionTimeout    = 10 * time.Second // for a request without data
+	// Keystone can lock an account after some logins with a wrong password.
+	refusedQuestionPause = 10 * time.Minute
+
+	// A store is full if a test object does not fit. The object is larger if the store can't warn before.
+	testSizeWithSpace = 4 << 20
+	maxTestSize       = 16 << 20
+)
+
+// WriteWatch finds out whether a store takes data. It never blocks an upload. A nil WriteWatch finds nothing.
+//
+// A failed upload is only a suspicion, because a user can announce any size. The watch then writes a test object, and repeats
+// the test until the store takes the object. A store with free space and without failed uploads gets no test objects.
+type WriteWatch struct {
+	store  Store
+	log    *slog.Logger
+	health atomic.Pointer[WriteHealth]
+	failed atomic.Int64 // size of the last failed upload since the last round; 0: none
+
+	// Only Run uses these fields.
+	testSize     int64     // 0: no test is needed
+	nextQuestion time.Time // for the free space
+}
+
+// NewWriteWatch returns the watch for a store that should take uploads.
+func NewWriteWatch(s Store, log *slog.Logger) *WriteWatch {
+	w := &WriteWatch{store: WithoutRetries(s), log: log}
+	w.health.Store(&WriteHealth{})
+	return w
+}
+
+// Note receives the result of Create or of a Writer's call, for an upload of size bytes (-1: unknown).
+func (w *WriteWatch) Note(err error, size int64) {
+	if w == nil || RefusalOf(err) == "" || errors.Is(err, context.Canceled) || errors.Is(err, ErrExists) {
+		return
+	}
+	if size <= 0 {
+		size = maxTestSize
+	}
+	w.failed.Store(size)
+}
+
+// Health returns the result of the last round.
+func (w *WriteWatch) Health() WriteHealth {
+	if w == nil {
+		return WriteHealth{}
+	}
+	return *w.health.Load()
+}
+
+// Run watches the store until ctx ends. Without asksForSpace, the store gets requests only after a failed upload.
+func (w *WriteWatch) Run(ctx context.Context, asksForSpace bool) {
+	for {
+		var h WriteHealth
+		if asksForSpace && !time.Now().Before(w.nextQuestion) {
+			h = w.readSpace(ctx)
+		}
+		var cause error
+		h.Refusal, cause = w.findRefusal(ctx, h)
+		if ctx.Err() == nil {
+			w.logChange(*w.health.Swap(&h), h, cause)
+		}
+		if pause.For(ctx, writeWatchInterval) != nil {
+			return
+		}
+	}
+}
+
+func (w *WriteWatch) readSpace(ctx context.Context) WriteHealth {
+	ctx, cancel := context.WithTimeout(ctx, questionTimeout)
+	defer cancel()
+	free, total, err := Space(ctx, w.store)
+	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrUnavailable) && !errors.Is(err, errors.ErrUnsupported) {
+		w.nextQuestion = time.Now().Add(refusedQuestionPause)
+	}
+	return WriteHealth{HasSpace: err == nil, Free: free, Total: total}
+}
+
+// findRefusal tests the store if there is a reason.
+func (w *WriteWatch) findRefusal(ctx context.Context, space WriteHealth) (Refusal, error) {
+	size := min(max(w.testSize, w.failed.Swap(0)), maxTestSize)
+	if space.HasSpace && size > testSizeWithSpace || space.IsNearlyFull() && space.Free < testSizeWithSpace {
+		size = testSizeWithSpace
+	}
+	if size == 0 {
+		return "", nil
+	}
+	answers, err := writeTestObject(ctx, w.store, size, w.log)
+	refusal := RefusalOf(err)
+	//mutate:false TestOutageIsNoRefusal
+	if refusal == RefusalUnknown && !answers { // an outage is a problem of its own, and says nothing about writes
+		refusal = w.Health().Refusal
+	}
+	w.testSize = 0
+	if refusal != "" {
+		w.testSize = size
+	}
+	return refusal, err
+}
+
+func (w *WriteWatch) logChange(before, now WriteHealth, cause error) {
+	switch now.Refusal {
+	case before.Refusal:
+	case "":
+		w.log.Info("the store takes data again")
+	default:
+		w.log.Error("the store takes no data, so uploads fail", "reason", string(now.Refusal), "error", cause)
+	}
+	if now.Refusal == "" && now.IsNearlyFull() && !before.IsNearlyFull() {
+		w.log.Warn("the store is nearly full", "free_bytes", now.Free, "size_bytes", now.Total)
+	}
+}
