@@ -8,7 +8,7 @@ import (
 // SpaceReporter is an additional interface of stores that tell their free space.
 type SpaceReporter interface {
 	// Space returns the bytes that uploads can still use, and the size of the store. The error is errors.ErrUnsupported if
-	// the server names no limit.
+	// the server names no limit. A total of 0 means the same.
 	Space(ctx context.Context) (free, total int64, err error)
 }
 

@@ -129,7 +129,7 @@ func (w *WriteWatch) readSpace(ctx context.Context) WriteHealth {
 	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrUnavailable) && !errors.Is(err, errors.ErrUnsupported) {
 		w.nextQuestion = time.Now().Add(refusedQuestionPause)
 	}
-	return WriteHealth{HasSpace: err == nil, Free: free, Total: total}
+	return WriteHealth{HasSpace: err == nil && total > 0, Free: free, Total: total}
 }
 
 // findRefusal tests the store if there is a reason.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"glimpse/proxy/operations"
 	"glimpse/registry/image"
 
 	"github.com/valyala/fasthttp"
@@ -44,6 +45,10 @@ func (r *request) respondError(err error) {
 	switch kind {
 	case image.Internal:
 		r.logLevel = slog.LevelError
+	case image.TooLarge:
+		if operations.IsStoreFull(err) {
+			r.logLevel = slog.LevelWarn
+		}
 	case image.Unavailable:
 		r.logLevel = slog.LevelWarn
 		r.http.Response.Header.Set("Retry-After", "5")

@@ -1,6 +1,7 @@
 package farstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,6 +55,8 @@ func (c *call) write(ctx context.Context, st origin.Store, q message) error {
 	if st.Zone != c.cfg.Zone {
 		err = asOutage(err)
 	}
+	size := q.Size
+	st.Writes.Note(err, size)
 	if err != nil {
 		c.reply(message{Op: opCreate}, err)
 		return nil
@@ -61,6 +64,7 @@ func (c *call) write(ctx context.Context, st origin.Store, q message) error {
 	//mutate:delete TestLostConnectionLeavesNoData
 	defer func() { _ = out.Cancel() }() // if Cancel fails, the reaper removes the data
 	u := &upload{registry: c.cfg.Registry, Upload: up, out: out}
+	defer func() { st.Writes.Note(u.failed, size) }()
 	a := message{Op: opCreate}
 	if a.At, err = toPlace(out.Locator().AsOwn()); err == nil {
 		// This fails unless the upload runs. The store has no data yet, so the reaper can find all data after a crash.
@@ -108,7 +112,7 @@ func (u *upload) answer(ctx context.Context, q message) (a message, err error) {
 	a.Op = q.Op
 	switch {
 	case q.Op == opCancel:
-		u.failed = errors.New("the upload was cancelled")
+		u.failed = cmp.Or(u.failed, fmt.Errorf("the upload has ended: %w", context.Canceled))
 		return a, u.out.Cancel()
 	//mutate:false TestUploadIsNotCommittedAfterAnError
 	case u.failed != nil:

@@ -67,6 +67,9 @@ var (
 
 func (w *writer) Locator() backends.Locator { return w.at }
 
+// HasWorker marks a writer whose store is watched by the worker.
+func (*writer) HasWorker() {}
+
 // Publish ignores the claim, because the worker asks the database for the name itself.
 func (w *writer) Publish(backends.Claim) { w.publish = true }
 

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"glimpse/backends"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
@@ -186,6 +187,9 @@ func userMessage(err error) string {
 	var known *image.Error
 	if errors.As(err, &known) && known.Kind != image.Internal {
 		text = known.Msg
+	}
+	if errors.Is(err, backends.ErrNotWritable) {
+		text += " The store is read-only."
 	}
 	return strings.Map(func(r rune) rune {
 		if r == 0 || r > 0xFFFF {

@@ -2,6 +2,7 @@ package importing
 
 import (
 	"context"
+	"errors"
 	"io"
 	"strings"
 	"sync"
@@ -159,6 +160,9 @@ func TestMissingFolderIsNoAbsentSite(t *testing.T) {
 				task, err := s.reg.Task(t.Context(), id)
 				if m := s.get(r.Image.ID); err != nil || task.Status != registry.TaskFailure || m.Properties[failedProperty] != "second" {
 					t.Errorf("%s, %v: the task is %s, the image has %v: %v", r.Method, fault, task.Status, m.Properties, err)
+				}
+				if strings.Contains(task.Message, "read-only") != errors.Is(fault, backends.ErrNotWritable) {
+					t.Errorf("%s, %v: the task says %q", r.Method, fault, task.Message)
 				}
 			}
 		}

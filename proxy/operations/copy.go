@@ -141,7 +141,7 @@ func (a *attempt) transfer(ctx context.Context, t *copySource, o CopyOptions) (b
 		return backends.Locator{}, err
 	}
 	p := s.newProof(m, t.Resolved)
-	if err := t.writeTo(ctx, io.MultiWriter(waitingWriter(o.Wait), p, refusing{a.out}, progressWriter(o.Progress))); err != nil {
+	if err := t.writeTo(ctx, io.MultiWriter(waitingWriter(o.Wait), p, refusing{a}, progressWriter(o.Progress))); err != nil {
 		return backends.Locator{}, err
 	}
 	if err := p.requireGood(ctx); err != nil {
@@ -171,11 +171,11 @@ func (p *verifier) requireGood(ctx context.Context) error {
 }
 
 // refusing marks the errors of the writer: reading and writing happen in one loop, and either store can fail.
-type refusing struct{ backends.Writer }
+type refusing struct{ a *attempt }
 
 func (r refusing) Write(b []byte) (int, error) {
-	n, err := r.Writer.Write(b)
-	return n, writeError(err)
+	n, err := r.a.out.Write(b)
+	return n, r.a.writeError(err)
 }
 
 // recordCopy adds the location to the record.
@@ -279,7 +279,7 @@ func (a *attempt) writeWith(ctx context.Context, t origin.Audited, fill func(con
 	if err := a.create(ctx); err != nil {
 		return at, "", err
 	}
-	if err := fill(ctx, refusing{a.out}); err != nil {
+	if err := fill(ctx, refusing{a}); err != nil {
 		return at, "", err
 	}
 	if at, err = a.commit(ctx); err != nil {

@@ -24,6 +24,13 @@ func asFarStore(st *origin.Store) (farStore, bool) {
 	return backends.As[farStore](st.Backend)
 }
 
+// writesItself reports whether the upload uses this node's own access to the store. Otherwise a node of the store's zone writes.
+func (a *attempt) writesItself() bool {
+	_, isFar := asFarStore(a.st)
+	_, hasWorker := a.out.(interface{ HasWorker() })
+	return !isFar || a.out != nil && !hasWorker
+}
+
 // canRemove reports whether this node removes the data of a location, itself or through a node of the store's zone.
 func (s *Service) canRemove(ctx context.Context, l image.Location) (bool, error) {
 	if _, ok := asFarStore(s.stores.Of(l)); ok {

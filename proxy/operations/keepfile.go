@@ -93,7 +93,7 @@ func (u secondUpload) copyFile(ctx context.Context, o stored) (at backends.Locat
 			return err
 		}
 		file := u.s.setUploaded(u.s.newStoredFile(ctx, o.size), u.st, o)
-		if err := file.copyTo(refusing{u.out}); err != nil {
+		if err := file.copyTo(refusing{u.attempt}); err != nil {
 			return err
 		}
 		if at, err = u.commit(ctx); err != nil {

@@ -72,7 +72,7 @@ func (a *attempt) storeError(err error) error {
 	if a.nameErr != nil {
 		return a.nameErr
 	}
-	return writeError(err)
+	return a.writeError(err)
 }
 
 // commit completes the object in the store.

@@ -29,7 +29,8 @@ type partSender struct {
 	p       *pipeline
 	start   func(bufs ...[]byte) (wait func() error)
 	w       backends.PartWriter
-	size    int64 // of the current part
+	explain func(error) error // converts the errors of w
+	size    int64             // of the current part
 	next    chan int64
 	held    []*block
 	n       int64
@@ -48,8 +49,8 @@ type heldPart struct {
 	inUse sync.WaitGroup // blocks that consumers still use
 }
 
-func newPartSender(p *pipeline, w backends.PartWriter) *partSender {
-	s := &partSender{p: p, w: w, size: w.PartSize(), next: make(chan int64, 1), most: 1}
+func newPartSender(p *pipeline, w backends.PartWriter, explain func(error) error) *partSender {
+	s := &partSender{p: p, w: w, explain: explain, size: w.PartSize(), next: make(chan int64, 1), most: 1}
 	s.start = func(bufs ...[]byte) func() error {
 		err := s.check(w.WritePart(bufs...))
 		return func() error { return err }
@@ -67,7 +68,7 @@ func newPartSender(p *pipeline, w backends.PartWriter) *partSender {
 
 // check ends the upload if a part has failed.
 func (s *partSender) check(err error) error {
-	if err = writeError(err); err != nil {
+	if err = s.explain(err); err != nil {
 		s.failed.Store(true)
 		s.p.fail(err)
 	}

@@ -86,10 +86,10 @@ func newPipeline(a *attempt, fail context.CancelCauseFunc) *pipeline {
 		p.consumers = append(p.consumers, p.each(func(b *block) error { a.file.receive(b.data, b.last); return nil }))
 	}
 	if w, ok := a.out.(backends.PartWriter); ok && a.st.Backend.Caps().PartSize > 0 {
-		p.parts = newPartSender(p, w)
+		p.parts = newPartSender(p, w, a.writeError)
 		p.consumers = append(p.consumers, p.parts.run)
 	} else {
-		p.consumers = append(p.consumers, p.each(func(b *block) error { return writeError(writeBlock(a.out, b)) }))
+		p.consumers = append(p.consumers, p.each(func(b *block) error { return a.writeError(writeBlock(a.out, b)) }))
 	}
 	for range p.consumers {
 		p.in = append(p.in, make(chan *block, ahead))

@@ -3,7 +3,6 @@ package operations
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"time"
@@ -304,7 +303,7 @@ func (a *attempt) create(ctx context.Context) (err error) {
 	}
 	token := backends.Secret(a.u.Token.Reveal())
 	if a.out, err = backends.CreateAsUser(ctx, a.st.Backend, token, a.up.ImageID+"-"+a.up.Token, a.u.Announced); err != nil {
-		return writeError(err)
+		return a.writeError(err)
 	}
 	if err := outlast(func() error {
 		return a.s.cfg.Registry.SaveLocator(ctx, a.up.Token, image.Secret(a.out.Locator().Reveal()))
@@ -318,7 +317,7 @@ func (a *attempt) create(ctx context.Context) (err error) {
 		w.LeaveHoles()
 	}
 	if _, err := a.out.Write(nil); err != nil {
-		return writeError(err)
+		return a.writeError(err)
 	}
 	return nil
 }
@@ -411,30 +410,16 @@ func (a *attempt) abandon(parent context.Context) {
 	if a.out != nil {
 		left = a.out.Cancel()
 	}
+	//mutate:replace TestImageIsQueuedAfterCancelHasTimedOut && left == nil =>
 	clean := !a.committed && left == nil
-	err := a.s.cfg.Registry.AbortUpload(ctx, a.up.Token, clean)
+	// A silent store has used up ctx. The image must be queued anyway.
+	record, cancel := context.WithTimeout(context.WithoutCancel(parent), cleanupTime)
+	defer cancel()
+	err := a.s.cfg.Registry.AbortUpload(record, a.up.Token, clean)
 	if err == nil && !clean {
 		err = a.s.dispose(ctx, a.up)
 	}
 	if err != nil {
 		a.s.cfg.Log.Log(ctx, registry.LogLevel(err), "the data of a failed upload could not be removed: the reaper tries again", "image", a.up.ImageID, "store", a.st.ID, "error", errors.Join(left, err))
 	}
-}
-
-// writeError returns the API error for an error of a store.
-func writeError(err error) error {
-	switch {
-	case err == nil:
-		return nil
-	case image.KindOf(err) == image.Gone, image.KindOf(err) == image.Invalid: // the refusal of a node in another zone
-		return err
-	case errors.Is(err, backends.ErrFull):
-		return image.Wrap(image.TooLarge, err, "The store is full.")
-	case errors.Is(err, backends.ErrExists):
-		return image.Wrap(image.Conflict, err, "The store has data for this image already.")
-	case errors.Is(err, backends.ErrUnavailable): // the timeouts of a driver look like those of a context
-	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return image.Wrap(image.Invalid, err, "The upload was cancelled.")
-	}
-	return image.Wrap(image.Unavailable, fmt.Errorf("origin write: %w", err), "The store refused the data.")
 }

@@ -37,6 +37,8 @@ type Store struct {
 	// Recorded is true if the configuration of this node lacks the store, and other nodes have described it in the database.
 	Recorded  bool
 	PerTenant bool // the store writes with the token of the user
+
+	Writes *backends.WriteWatch // receives the errors of uploads; may be nil
 }
 
 // Stores are the configured and the recorded image stores. Stores finds the store of a location.
