@@ -37,6 +37,9 @@ func translateError(ctx context.Context, err error) error {
 	if cause != nil {
 		return cause
 	}
+	if reason := findLackOfSpace(err); reason != "" {
+		return fmt.Errorf("s3: %w: %s", backends.ErrFull, reason)
+	}
 	var resp *smithyhttp.ResponseError
 	if errors.As(err, &resp) && resp.Response != nil && resp.Response.StatusCode >= http.StatusMultipleChoices {
 		status := resp.Response.StatusCode
@@ -50,6 +53,22 @@ func translateError(ctx context.Context, err error) error {
 		return errors.New("s3: the response is too long")
 	}
 	return fmt.Errorf("s3: %w: %w", backends.ErrUnavailable, httpread.SanitizeError(err, "the S3 protocol"))
+}
+
+// findLackOfSpace searches the message of a refused write, because the code may not name the cause. MinIO answers InternalError
+// if its disk fills up during a part, and Garage answers AccessDenied at a quota.
+func findLackOfSpace(err error) string {
+	op, isOperation := errors.AsType[*smithy.OperationError](err)
+	answer, isAnswer := errors.AsType[smithy.APIError](err)
+	if !isOperation || !isAnswer || rightsByOperation[op.Operation()] != rightsByOperation["PutObject"] {
+		return ""
+	}
+	for _, reason := range []string{"no space left", "drive path full", "quota is reached"} {
+		if strings.Contains(strings.ToLower(answer.ErrorMessage()), reason) {
+			return reason
+		}
+	}
+	return ""
 }
 
 // translateBodyError is translateError for the body of an object.

@@ -215,6 +215,7 @@ func TestFaultyServerWhileWriting(t *testing.T) {
 		"busy":      {answerStatus(503, "SlowDown", "Retry-After", "3600"), backends.ErrUnavailable},
 		"clocks":    {answerStatus(403, "RequestTimeTooSkewed"), errClockSkew},
 		"not XML":   {answerObject(200, []byte("hush")), nil},
+		"disk":      {answerObject(500, []byte("<Error><Code>InternalError</Code><Message>hush: no space left</Message></Error>")), backends.ErrFull},
 		"no name":   {answerObject(200, []byte("<InitiateMultipartUploadResult/>")), nil},
 	} {
 		t.Run(name, func(t *testing.T) {
