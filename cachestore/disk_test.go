@@ -122,28 +122,6 @@ func TestResponseIsCutAfterCorruptDiskBytesWereSent(t *testing.T) {
 	}
 }
 
-// Chunks that are not written are counted. The store uses the disk again when it works.
-func TestFailingDiskDoesNotAffectReaders(t *testing.T) {
-	data := randomImage(12 * 64 * kib)
-	d := newFakeDisk()
-	d.writeErr = errors.New("input/output error")
-	s := openStore(t, testConfig(4), d)
-	l := s.NewLevel("home", &origin{data: data})
-	expectRange(t, l, testObject(data), 0, -1, data)
-	testkit.WaitUntil(t, "the disk has refused all chunks", func() bool { return s.Stats().BytesNotOnDisk >= int64(len(data)) })
-	if !s.Stats().DiskFailing {
-		t.Fatal("the store does not report a failing disk")
-	}
-	d.mu.Lock()
-	d.writeErr = nil
-	d.mu.Unlock()
-	s.disk.health.mu.Lock()
-	s.disk.health.nextProbe = s.disk.health.nextProbe.Add(-2 * probeInterval) // simulates that the interval has passed
-	s.disk.health.mu.Unlock()
-	expectRange(t, l, testObject(data), 0, -1, data)
-	testkit.WaitUntil(t, "the disk is in use again", func() bool { return !s.Stats().DiskFailing && d.count() > 0 })
-}
-
 func TestFullDiskDoesNotAffectReaders(t *testing.T) {
 	data := randomImage(12 * 64 * kib)
 	d := newFakeDisk()
@@ -173,27 +151,6 @@ func TestFetchesWaitForSlowDisk(t *testing.T) {
 	if d.count() != 12 {
 		t.Fatalf("%d chunks are on disk, want 12", d.count())
 	}
-}
-
-// When a write takes too long, the dirty limit no longer applies.
-func TestStalledDiskDoesNotBlockReaders(t *testing.T) {
-	data := randomImage(12 * 64 * kib)
-	d := newFakeDisk()
-	d.blockWrites = make(chan struct{})
-	s := openStore(t, testConfig(8), d)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		expectRange(t, s.NewLevel("home", &origin{data: data}), testObject(data), 0, -1, data)
-	}()
-	testkit.WaitUntil(t, "half of the buffers are dirty", func() bool { return s.Stats().BuffersDirty == 4 })
-	s.disk.health.recordResult(errStalled) // what the timer of a stalled write does
-	<-done
-	if s.Stats().BytesNotOnDisk == 0 {
-		t.Fatal("no chunk is counted as missing on disk")
-	}
-	close(d.blockWrites)
-	testkit.WaitUntil(t, "nothing waits for the disk", nothingDirty(s))
 }
 
 func TestPopularDiskChunkIsCopiedToMemory(t *testing.T) {

@@ -115,22 +115,3 @@ func TestDiskFaultsDoNotAffectReaders(t *testing.T) {
 		})
 	}
 }
-
-func TestFailureOfIdleDiskEndsAfterRepair(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fs, cfg := faultfs.New(memfs.New(0)), testConfig(16)
-		cfg.Disk = disk.Config{Path: "/cache", Size: 64 << 20, FS: fs}
-		s := openStoreOnDisk(t, cfg)
-		fs.SetRule(func(op faultfs.Op, _ string) error { return map[faultfs.Op]error{faultfs.Write: syscall.EIO}[op] })
-		data := randomImage(64 * kib)
-		expectRange(t, s.NewLevel("client", s.NewLevel("home", &origin{data: data})), testObject(data), 0, -1, data)
-		for _, want := range []bool{true, false} {
-			time.Sleep(2 * failureMemory)
-			_, err := s.Prune(t.Context())
-			if got := s.Stats().DiskFailing; err != nil || got != want {
-				t.Errorf("the disk fails: %t, want %t; %v", got, want, err)
-			}
-			fs.SetRule(nil)
-		}
-	})
-}

@@ -1,80 +1,68 @@
 package cachestore
 
 import (
-	"errors"
-	"log/slog"
+	"context"
 	"sync"
-	"time"
+	"sync/atomic"
+
+	"glimpse/cachestore/disk"
+	"glimpse/registry/pause"
 )
 
-// failureMemory is long enough that a disk which accepts only small files stays failing between the writes of a busy node.
-const failureMemory = time.Minute
-
-var errStalled = errors.New("the write takes too long")
-
-// diskHealth decides whether chunks are written to disk. After an error it allows one write
-// in each probeInterval until a write succeeds. The disk tier logs its own errors; diskHealth
-// logs only that the disk is too slow.
+// diskHealth is what a Store keeps about a sick disk. The disk tier decides whether the disk is sick.
 type diskHealth struct {
-	log      *slog.Logger
-	onChange func(down bool) // called without the lock
+	down atomic.Bool // the disk takes no chunks
 
-	mu        sync.Mutex
-	down      bool
-	slow      bool // logged as too slow
-	nextProbe time.Time
+	mu        sync.Mutex // also keeps the changes of down in order
+	abandoned []*entry   // the kernel may still read their buffers; at most one for each worker
 }
 
-// canTry reports whether a write is allowed now.
-func (h *diskHealth) canTry() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return !h.down || !time.Now().Before(h.nextProbe)
-}
-
-// beginTry is canTry for a write that follows. On a failing disk it delays the next probe.
-func (h *diskHealth) beginTry() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if !h.down {
-		return true
+// followFault lets fetches pass a sick disk.
+func (q *writeBackQueue) followFault() {
+	q.health.mu.Lock()
+	down := q.tier.Stats().Degraded
+	q.health.down.Store(down)
+	q.store.pool.setDiskDown(down)
+	q.health.mu.Unlock()
+	if down {
+		q.discardQueue()
 	}
-	now := time.Now()
-	if now.Before(h.nextProbe) {
+}
+
+// watchDisk checks the disk until ctx ends.
+func (q *writeBackQueue) watchDisk(ctx context.Context) {
+	for pause.For(ctx, disk.CheckInterval) == nil {
+		q.tier.Check(ctx)
+		q.releaseAbandoned()
+	}
+}
+
+// keepAbandoned leaves an entry dirty, so that its buffer gets no other data.
+func (q *writeBackQueue) keepAbandoned(e *entry) {
+	q.health.mu.Lock()
+	defer q.health.mu.Unlock()
+	q.health.abandoned = append(q.health.abandoned, e)
+}
+
+// releaseAbandoned releases the buffers of abandoned writes after the end of these writes. It reports whether all are released.
+func (q *writeBackQueue) releaseAbandoned() bool {
+	q.health.mu.Lock()
+	defer q.health.mu.Unlock()
+	//mutate:false TestAbandonedWritesKeepFewBuffers
+	if len(q.health.abandoned) > 0 && q.tier.Stats().Abandoned > 0 {
 		return false
 	}
-	h.nextProbe = now.Add(probeInterval)
+	for _, e := range q.health.abandoned {
+		q.store.memory.markClean(e)
+	}
+	q.health.abandoned = nil
 	return true
 }
 
-// forgetOldFailure ends a failure that no write has repeated for failureMemory, because an idle node writes nothing. The
-// caller knows that the disk accepts a small file.
-func (h *diskHealth) forgetOldFailure() {
-	h.mu.Lock()
-	old := h.down && !h.slow && time.Since(h.nextProbe) > failureMemory
-	h.mu.Unlock()
-	if old {
-		h.recordResult(nil)
+// DiskSpace returns the free bytes and the size of the file system of the disk tier.
+func (s *Store) DiskSpace() (free, total int64, err error) {
+	if s.disk == nil {
+		return 0, 0, disk.ErrClosed
 	}
-}
-
-// recordResult records the result of a write.
-func (h *diskHealth) recordResult(err error) {
-	h.mu.Lock()
-	wasDown, wasSlow := h.down, h.slow
-	h.down = err != nil
-	h.slow = h.down && (wasSlow || errors.Is(err, errStalled))
-	if h.down {
-		h.nextProbe = time.Now().Add(probeInterval)
-	}
-	h.mu.Unlock()
-	switch {
-	case !wasSlow && errors.Is(err, errStalled):
-		h.log.Warn("the cache disk is too slow: new chunks are not written to it until it recovers")
-	case err == nil && wasSlow:
-		h.log.Info("the cache disk is fast enough again")
-	}
-	if down := err != nil; down != wasDown {
-		h.onChange(down)
-	}
+	return s.disk.tier.FreeSpace()
 }

@@ -30,6 +30,9 @@ type diskTier interface {
 	RetainedBytes() int64
 	RetainLimit() int64
 	Stats() disk.Stats
+	FreeSpace() (free, total int64, err error)
+	Check(ctx context.Context)
+	OnFaultChange(fn func())
 	SetLimits(l disk.Limits)
 	PruneRequests() <-chan struct{}
 	Prune(ctx context.Context) (evicted int, err error)
@@ -41,7 +44,7 @@ type diskChunk interface {
 	Len() int
 	Digest() chunk.Digest
 	ReadBlocks(buf []byte, off int) ([]byte, error)
-	File() (*os.File, bool)
+	File(off, end int64) (*os.File, bool)
 	Verify() error
 	ComputeDigest() (chunk.Digest, error)
 	Close() error

@@ -55,6 +55,8 @@
 //   - If half of the buffers wait for the disk, new fetches wait too. If the
 //     disk is full, failing or stalled, chunks stay only in memory. So a broken disk doesn't
 //     stop downloads.
+//   - Each wait for the disk ends (package disk). A reader then fetches the rest of its chunk. Abandoned
+//     writes keep at most four buffers (diskhealth.go), and abandoned reads keep none.
 //   - An error of a fetch reaches the readers that wait for it, and nobody later. The next
 //     reader starts a new fetch. Only a failed request for a manifest is remembered, for one second.
 //   - Images with equal data share a fetch, but each has its own stored object. A reader that has joined
@@ -69,8 +71,8 @@
 //
 // Lock order, outer locks first. No I/O happens under a lock.
 //
-//	Store.namesMu, Level.mu, Store.mu, fetchBatch.mu, bufferPool.mu, memoryTier.policyMu, shard.mu, entry.mu
+//	diskHealth.mu, Store.namesMu, Level.mu, Store.mu, fetchBatch.mu, bufferPool.mu, memoryTier.policyMu, shard.mu, entry.mu
 //
-// No other lock is taken under these: reservations.mu, observedDigests.mu, manifestCache.mu, diskHealth.mu,
+// No other lock is taken under these: reservations.mu, observedDigests.mu, manifestCache.mu,
 // diskChanges.mu, uploadWriter.mu, reader.mu, heapForms.mu, addedForms.mu, storms.mu.
 package cachestore

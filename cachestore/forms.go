@@ -106,10 +106,7 @@ func (s *Store) AddForm(ctx context.Context, o chunk.Object, index, kind int, so
 }
 
 func (s *Store) writeForm(ctx context.Context, id chunkID, record []byte) (written bool) {
-	s.pool.mu.Lock()
-	failing := s.pool.diskDown
-	s.pool.mu.Unlock()
-	if failing || !s.disk.tier.Reserve(len(record)) {
+	if !s.disk.tier.Reserve(len(record)) {
 		return false
 	}
 	var h blake3.Hasher

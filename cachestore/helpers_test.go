@@ -181,7 +181,6 @@ type fakeDisk struct {
 	chunks      map[chunkID]*fakeDiskChunk
 	zeros       map[chunkID]bool
 	objects     map[chunk.Key]chunk.Object
-	writeErr    error
 	full        bool
 	limit       int64
 	blockWrites chan struct{} // writes wait until it is closed; nil: they don't wait
@@ -240,9 +239,6 @@ func (t *fakeDisk) WriteChunk(ctx context.Context, key chunk.Key, i int, data []
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.writeErr != nil {
-		return t.writeErr
-	}
 	t.writes++
 	t.chunks[chunkID{key, i}] = &fakeDiskChunk{data: bytes.Clone(data), digest: d}
 	return nil
@@ -251,10 +247,8 @@ func (t *fakeDisk) WriteChunk(ctx context.Context, key chunk.Key, i int, data []
 func (t *fakeDisk) MarkZero(key chunk.Key, i int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.writeErr == nil {
-		t.zeros[chunkID{key, i}] = true
-	}
-	return t.writeErr
+	t.zeros[chunkID{key, i}] = true
+	return nil
 }
 
 func (t *fakeDisk) Admit(chunk.Key, int) bool   { return true }
@@ -316,6 +310,9 @@ func (t *fakeDisk) Objects() (all []chunk.Object) {
 }
 
 func (t *fakeDisk) Stats() disk.Stats                  { return disk.Stats{Limit: t.limit} }
+func (t *fakeDisk) FreeSpace() (int64, int64, error)   { return 0, 0, nil }
+func (t *fakeDisk) Check(context.Context)              {}
+func (t *fakeDisk) OnFaultChange(func())               {}
 func (t *fakeDisk) SetLimits(disk.Limits)              {}
 func (t *fakeDisk) PruneRequests() <-chan struct{}     { return nil }
 func (t *fakeDisk) Prune(context.Context) (int, error) { return 0, nil }
@@ -335,7 +332,7 @@ func (c *fakeDiskChunk) ReadBlocks(buf []byte, off int) ([]byte, error) {
 	}
 	return nil, errBadChecksum
 }
-func (c *fakeDiskChunk) File() (*os.File, bool) { return nil, false }
+func (c *fakeDiskChunk) File(_, _ int64) (*os.File, bool) { return nil, false }
 func (c *fakeDiskChunk) ComputeDigest() (chunk.Digest, error) {
 	if c.badFrom != 0 {
 		return chunk.Digest{}, errBadChecksum

@@ -206,7 +206,7 @@ func (s *Store) removeFromMemory(o chunk.Object, id chunkID) {
 // removeCorrupt removes an unusable chunk from the disk, and reports it.
 func (s *Store) removeCorrupt(o chunk.Object, id chunkID, err error) {
 	if isNotOnDisk(err) {
-		return // evicted meanwhile
+		return // evicted meanwhile, or the disk is out of use
 	}
 	s.disk.tier.RemoveCorrupt(id.key, id.index)
 	s.stats.addVerifyFailure(sourceDisk)

@@ -88,9 +88,5 @@ func (s *Store) Prune(ctx context.Context) (evicted int, err error) {
 	if s.disk == nil {
 		return 0, nil
 	}
-	evicted, err = s.disk.tier.Prune(ctx) // it also probes a failing disk
-	if !s.disk.tier.Stats().Degraded {
-		s.disk.health.forgetOldFailure()
-	}
-	return evicted, err
+	return s.disk.tier.Prune(ctx)
 }

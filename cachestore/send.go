@@ -2,6 +2,7 @@ package cachestore
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -140,7 +141,7 @@ func (r *reader) sendDisk(w io.Writer, v view) error {
 			return r.replaceDiskChunk(v, err)
 		}
 		if to, ok := w.(io.ReaderFrom); ok {
-			if f, ok := v.disk.File(); ok {
+			if f, ok := v.disk.File(v.wanted.pos, v.wanted.end); ok {
 				return r.sendFile(to, f, v)
 			}
 		}
@@ -174,8 +175,8 @@ func (r *reader) sendFile(w io.ReaderFrom, f *os.File, v view) error {
 	return err
 }
 
-// replaceDiskChunk removes a corrupt chunk from the disk. The reader then fetches the chunk
-// again. If the client already has a part of the corrupt copy, the copy stays open for
+// replaceDiskChunk leaves a chunk that the disk can't return, and removes a corrupt one. The reader then fetches
+// the chunk again. If the client already has a part of the corrupt copy, the copy stays open for
 // checkReplacement.
 func (r *reader) replaceDiskChunk(v view, err error) error {
 	if r.ctx.Err() != nil {
@@ -204,6 +205,11 @@ func (r *reader) checkReplacement(v view) error {
 	sentBuf, newBuf := make([]byte, diskBlockBytes), make([]byte, diskBlockBytes)
 	for off := v.wanted.start; off < v.wanted.pos; {
 		sent, err := bad.ReadBlocks(sentBuf, int(off))
+		// The sent bytes had correct checksums, and belong to a chunk with the same digest.
+		//mutate:false TestDownloadContinuesWhenDiskFailsInsideChunk
+		if err != nil && !errors.Is(err, chunk.ErrCorrupt) && r.digest(v) == bad.Digest() {
+			break
+		}
 		if err != nil {
 			return fmt.Errorf("chunk %d: %w", r.current.index, chunk.ErrCorrupt)
 		}

@@ -1,6 +1,10 @@
 package cachestore
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"glimpse/cachestore/disk"
+)
 
 // byteSource is the place that sent bytes came from.
 type byteSource uint8
@@ -38,6 +42,7 @@ type Stats struct {
 	BuffersDirty   int // buffers that wait for the disk
 	BufferWaiters  int // requests that wait for a buffer
 	DiskFailing    bool
+	DiskFault      disk.Fault // the reason for DiskFailing
 }
 
 type counters struct {
@@ -63,11 +68,12 @@ func (s *Store) Stats() Stats {
 		st.VerifyFailures[source.String()] = s.stats.verifyFailures[source].Load()
 	}
 	s.pool.mu.Lock()
-	st.BuffersDirty, st.DiskFailing = s.pool.dirtyCount, s.pool.diskDown
+	st.BuffersDirty = s.pool.dirtyCount
 	s.pool.mu.Unlock()
 	if s.disk != nil {
 		d := s.disk.tier.Stats()
 		st.DiskBytes, st.EvictedDisk, st.DiskLimit, st.DiskChunks = d.Bytes, d.Evicted, d.Limit, d.Chunks
+		st.DiskFailing, st.DiskFault = d.Degraded, d.Fault
 		st.RetainedBytes = s.disk.tier.RetainedBytes()
 	}
 	return st

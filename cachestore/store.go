@@ -184,6 +184,9 @@ func (s *Store) Close(ctx context.Context) error {
 	if err := wait(ctx, s.drained); err != nil {
 		return errors.Join(append(errs, fmt.Errorf("cachestore: some responses are still open: %w", err))...)
 	}
+	if s.disk != nil && !s.disk.releaseAbandoned() {
+		return errors.Join(errs...) // the buffers stay mapped
+	}
 	if n := s.pool.size() - s.pool.availableCount(); n > 0 {
 		errs = append(errs, fmt.Errorf("cachestore: uploads have not released %d buffers", n))
 	} else {

@@ -2,17 +2,15 @@ package cachestore
 
 import (
 	"context"
+	"errors"
 	"sync"
-	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/disk"
 )
 
-const (
-	writeBackWorkers = 4                // concurrent writes to disk
-	stallTimeout     = 10 * time.Second // a write that takes longer marks the disk as failing
-	probeInterval    = 5 * time.Second  // time between two writes to a failing disk
-)
+// writeBackWorkers returns the number of concurrent writes to disk. A silent disk keeps the buffer of each one.
+func writeBackWorkers(buffers int) int { return min(4, max(1, buffers/8)) }
 
 // writeBackQueue writes cached chunks to the disk tier in the background. All queued chunks
 // count against the dirty limit of the buffer pool, which bounds the queue.
@@ -31,14 +29,11 @@ type writeBackQueue struct {
 
 func newWriteBackQueue(s *Store, tier diskTier) *writeBackQueue {
 	q := &writeBackQueue{store: s, tier: tier, queue: make(chan *entry, maxDirtyChunks), quit: make(chan struct{}), changes: diskChanges{running: map[chan struct{}]chunk.Key{}}}
-	q.health = diskHealth{log: s.log, onChange: func(down bool) {
-		s.pool.setDiskDown(down)
-		if down {
-			q.discardQueue()
-		}
-	}}
+	tier.OnFaultChange(q.followFault)
+	q.followFault()
+	q.wg.Go(func() { q.watchDisk(s.ctx) })
 	q.ctx, q.cancel = context.WithCancel(context.Background())
-	for range min(writeBackWorkers, max(1, dirtyLimit(s.pool.size())/2)) {
+	for range writeBackWorkers(s.pool.size()) {
 		q.wg.Go(q.runWorker)
 	}
 	return q
@@ -53,7 +48,7 @@ func (q *writeBackQueue) enqueue(e *entry) {
 	if queued {
 		return
 	}
-	if !q.health.canTry() || !q.store.pool.tryAddDirty() {
+	if q.health.down.Load() || !q.store.pool.tryAddDirty() {
 		q.countNotOnDisk(e)
 		return
 	}
@@ -126,7 +121,14 @@ func (q *writeBackQueue) discardQueue() {
 // writeEntry writes a chunk to disk. If its object is renamed meanwhile, it writes the chunk
 // again under the new key.
 func (q *writeBackQueue) writeEntry(e *entry) {
-	defer q.store.memory.markClean(e)
+	var err error
+	defer func() {
+		if errors.Is(err, disk.ErrAbandoned) {
+			q.keepAbandoned(e)
+		} else {
+			q.store.memory.markClean(e)
+		}
+	}()
 	for {
 		id, _ := e.currentID()
 		//mutate:replace TestDroppedChunksStayDropped/written q.changes.begin(id.key) => func() {}
@@ -135,9 +137,9 @@ func (q *writeBackQueue) writeEntry(e *entry) {
 			endChange()
 			return
 		}
-		written := q.tryWrite(id, e)
+		err = q.tryWrite(id, e)
 		endChange()
-		if !written {
+		if err != nil {
 			q.countNotOnDisk(e)
 			return
 		}
@@ -148,33 +150,26 @@ func (q *writeBackQueue) writeEntry(e *entry) {
 	}
 }
 
-// tryWrite reports whether it has written the chunk.
-func (q *writeBackQueue) tryWrite(id chunkID, e *entry) bool {
-	if !q.health.beginTry() || !q.tier.Admit(id.key, id.index) || !q.tier.Reserve(e.length) {
-		return false
+var errNotAdmitted = errors.New("cachestore: the disk does not take the chunk")
+
+func (q *writeBackQueue) tryWrite(id chunkID, e *entry) error {
+	if q.health.down.Load() || !q.tier.Admit(id.key, id.index) || !q.tier.Reserve(e.length) {
+		return errNotAdmitted
 	}
-	stalled := time.AfterFunc(stallTimeout, func() { q.health.recordResult(errStalled) })
 	err := q.tier.WriteChunk(q.ctx, id.key, id.index, e.data(), e.digest)
-	stalled.Stop()
-	if q.ctx.Err() != nil {
-		return err == nil
-	}
-	q.health.recordResult(err)
-	if err == nil {
+	if err == nil && q.ctx.Err() == nil {
 		//mutate:delete TestObjectsAreListedAfterRestart
 		q.tier.RecordObject(e.object())
 		q.store.memory.reservations.release(e.reservation)
 	}
-	return err == nil
+	return err
 }
 
 // markZero records a chunk of zeros on disk. The caller has begun a change of the object.
 func (q *writeBackQueue) markZero(o chunk.Object, id chunkID) {
-	if !q.health.beginTry() {
-		return
+	if q.tier.MarkZero(id.key, id.index) == nil { // the tier reports its faults
+		q.tier.RecordObject(withKey(o, id.key))
 	}
-	q.health.recordResult(q.tier.MarkZero(id.key, id.index))
-	q.tier.RecordObject(withKey(o, id.key))
 }
 
 // renameObject renames the chunks of an object on disk, or removes them if that fails.

@@ -11,7 +11,6 @@ import (
 
 	"glimpse/cachestore/blake3"
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs"
 )
 
 // Chunk is an open chunk. It is not evicted until Close. Only one goroutine at a time may use
@@ -25,8 +24,7 @@ type Chunk struct {
 	length     int
 	digest     chunk.Digest
 	pin        *pin
-	file       vfs.File
-	size       int64   // of the file
+	file       *readFile
 	trailer    trailer // its length is 0 until readTrailer
 	verified   bool
 	closed     bool
@@ -72,6 +70,8 @@ func (t *Tier) OpenChunk(ctx context.Context, key chunk.Key, index int) (*Chunk,
 		return nil, fmt.Errorf("read chunk %d of %s: %w", index, key, err)
 	case errors.Is(err, syscall.EIO):
 		t.removeCorrupt(h, uint32(index), info.generation)
+	case blamesDisk(err): // else readers would try this file again and again
+		t.removeGeneration(h, uint32(index), info.generation)
 	}
 	return nil, fmt.Errorf("%w: %w", ErrMiss, err)
 }
@@ -99,16 +99,13 @@ func (t *Tier) pinChunk(h keyHash, index int) (*Chunk, chunkEntry, bool) {
 
 // openFile opens the file, and checks its size.
 func (c *Chunk) openFile() error {
-	f, err := c.tier.fs.Open(c.object.dir(c.tier.dir) + string(os.PathSeparator) + fileName(c.index, uint32(c.length), c.generation))
+	f, err := c.tier.fs().openForReading(c.object.dir(c.tier.dir) + string(os.PathSeparator) + fileName(c.index, uint32(c.length), c.generation))
 	if err != nil {
 		return err
 	}
 	c.file = f
-	if c.size, err = f.Size(); err != nil {
-		return err
-	}
-	if n := c.size - int64(c.length); n <= 0 || n > int64(4*blockCount(c.length)+maxKey+footerSize) {
-		return fmt.Errorf("the file has a wrong size of %d bytes: %w", c.size, chunk.ErrCorrupt)
+	if n := c.file.size - int64(c.length); n <= 0 || n > int64(4*blockCount(c.length)+maxKey+footerSize) {
+		return fmt.Errorf("the file has a wrong size of %d bytes: %w", c.file.size, chunk.ErrCorrupt)
 	}
 	return nil
 }
@@ -119,7 +116,7 @@ func (c *Chunk) readTrailer() error {
 	if c.trailer.length != 0 {
 		return nil
 	}
-	b := make([]byte, c.size-int64(c.length))
+	b := make([]byte, c.file.size-int64(c.length))
 	if err := c.readFull(b, int64(c.length)); err != nil {
 		return err
 	}
@@ -129,6 +126,9 @@ func (c *Chunk) readTrailer() error {
 	}
 	//mutate:false TestRenamedObjectIsReadableUnderNewKeyOnly
 	if t.index != int(c.index) || t.key != c.key && !c.tier.hasAlias(c.key, t.key) {
+		if c.file.fs.stopped() { // the aliases are unknown
+			return errOutOfUse
+		}
 		return fmt.Errorf("the trailer belongs to another chunk: %w", chunk.ErrCorrupt)
 	}
 	c.trailer, c.digest = t, t.digest
@@ -169,9 +169,9 @@ func (c *Chunk) Len() int { return c.length }
 // Digest returns the digest from the trailer.
 func (c *Chunk) Digest() chunk.Digest { return c.digest }
 
-// File returns the open file for sendfile. Its first Len bytes are the data. The file offset
-// belongs to this Chunk alone.
-func (c *Chunk) File() (*os.File, bool) { return c.file.OSFile() }
+// File returns the open file for sendfile. Nobody can abandon that call, so File first loads the bytes from off to end into the
+// page cache, and returns false if it can't. The file offset belongs to this Chunk alone.
+func (c *Chunk) File(off, end int64) (*os.File, bool) { return c.file.inPageCache(off, end) }
 
 // ReadBlocks returns verified data from off on. It reads whole blocks, as many as fit into
 // buf, and returns the part of buf that begins at off. If buf is smaller than a block,

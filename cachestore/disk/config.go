@@ -7,6 +7,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/vfs"
+	"glimpse/cachestore/vfs/gate"
 )
 
 // Errors in addition to those of package chunk.
@@ -15,6 +16,8 @@ var (
 	ErrMiss = errors.New("not on disk")
 	// ErrClosed: the tier is closed.
 	ErrClosed = errors.New("disk tier is closed")
+	// ErrAbandoned: the kernel may read the data of this write until Stats.Abandoned is 0.
+	ErrAbandoned = gate.ErrAbandoned
 )
 
 // Config configures a Tier.

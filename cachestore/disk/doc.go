@@ -33,6 +33,11 @@
 //   - An open chunk is not evicted. If it is removed explicitly, its file is deleted at once,
 //     but its bytes count as used until it is closed.
 //
+// A sick disk (health.go): all calls pass a guardedFS, so each wait ends. After a failed write, the tier
+// only reads. A disk that is silent, slow (meter.go) or unreadable is out of use: its chunks are misses,
+// but stay in the index. Check takes the disk into use again after all abandoned calls have returned and a
+// probe has succeeded. Check first deletes the files of chunks that have left the index meanwhile.
+//
 // Data that may be lost: any chunk or zero mark, at any time. Nothing is synced when it is
 // written.
 //
@@ -46,7 +51,7 @@
 // Memory: the index and the eviction policy need about 125 bytes for each chunk, and contain no pointers per chunk. See
 // MemoryPerChunk.
 //
-// Lock order: Tier.policyMu, shard.mu, diskUsage.mu. Tier.policyMu also guards the retained
+// Lock order: leftovers.mu, Tier.policyMu, shard.mu, diskUsage.mu. Tier.policyMu also guards the retained
 // chunks. No I/O happens under a lock. While the directory of an object is removed, the object
 // is marked, and calls that need it wait.
 package disk

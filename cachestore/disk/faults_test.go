@@ -199,7 +199,8 @@ func TestTierRecoversFromEachFault(t *testing.T) {
 				}
 				t.Logf("%d calls failed", fs.FailedCalls())
 				fs.SetRule(nil)
-				time.Sleep(2 * probeInterval)
+				time.Sleep(CheckInterval)
+				d.Check(t.Context())
 				b = chunkContent("p:a", 2)
 				if !d.Reserve(len(b)) {
 					t.Fatal("the tier did not recover")
@@ -250,13 +251,15 @@ func TestTierRecoversFromRemovedDirectory(t *testing.T) {
 		testkit.Must(t, d.WriteChunk(t.Context(), "p:a", 0, b, blake3.Sum256(b)))
 		removeAll(t, fs, "/cache")
 		expectCorrectChunks(t, d, "without a directory")
-		time.Sleep(2 * probeInterval)
+		time.Sleep(CheckInterval)
+		d.Check(t.Context())
 		b = chunkContent("p:b", 1)
 		for range 3 { // the first write may fail because the directory is missing
 			if d.Reserve(len(b)) && d.WriteChunk(t.Context(), "p:b", 1, b, blake3.Sum256(b)) == nil {
 				break
 			}
-			time.Sleep(2 * probeInterval)
+			time.Sleep(CheckInterval)
+			d.Check(t.Context())
 		}
 		if expectCorrectChunks(t, d, "with a new directory") == 0 {
 			t.Error("no chunk is cached")

@@ -89,7 +89,7 @@ func (t *Tier) releaseObject(o *object) {
 	o.shard.mu.Unlock()
 	dir := o.hash.dir(t.dir)
 	for _, name := range []string{zeroLogFile, metadataFile, keyFile, ""} {
-		_ = t.fs.Remove(filepath.Join(dir, name)) // the next Open removes the rest
+		_ = t.fs().Remove(filepath.Join(dir, name)) // the next Open removes the rest
 	}
 	o.shard.mu.Lock()
 	delete(o.shard.objects, o.hash)
@@ -132,7 +132,8 @@ func (o *object) nextGeneration() uint32 {
 
 // Lookup returns the entry of a chunk in the index, without I/O. While RenameObject moves a
 // chunk, the old key has it until the new one has it. A chunk of zeros has no file and no
-// length. The digest of a chunk from before Open is unknown until OpenChunk reads it.
+// length. The digest of a chunk from before Open is unknown until OpenChunk reads it. Lookup finds
+// no file while the disk is out of use.
 func (t *Tier) Lookup(key chunk.Key, index int) (d chunk.Digest, length int, zero, ok bool) {
 	o, mu := t.lockObject(hashKey(key))
 	defer mu.Unlock()
@@ -146,13 +147,14 @@ func (t *Tier) Lookup(key chunk.Key, index int) (d chunk.Digest, length int, zer
 	if m := o.moving; e == nil && m != nil && m.index == uint32(index) {
 		e = &m.chunkEntry
 	}
-	if e == nil {
+	if e == nil || t.fs().stopped() {
 		return d, 0, false, false
 	}
 	return e.digest, int(e.length), false, true
 }
 
-// MarkPresent sets have[i] for each chunk i that Lookup finds. It is much faster than a Lookup of each one.
+// MarkPresent sets have[i] for each chunk i that Lookup finds. It is much faster than a Lookup of each one. It also marks the
+// chunks of a disk that is out of use: nobody should copy them again in advance.
 func (t *Tier) MarkPresent(key chunk.Key, have []bool) {
 	o, mu := t.lockObject(hashKey(key))
 	defer mu.Unlock()

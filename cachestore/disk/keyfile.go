@@ -62,7 +62,7 @@ func (t *Tier) hasAlias(key, alias chunk.Key) bool {
 	if known {
 		return true
 	}
-	keys, err := readKeys(t.fs, h.dir(t.dir))
+	keys, err := readKeys(t.fs(), h.dir(t.dir))
 	if err != nil || len(keys) == 0 || keys[0] != key || !slices.Contains(keys, alias) {
 		return false
 	}
@@ -78,11 +78,11 @@ func (t *Tier) hasAlias(key, alias chunk.Key) bool {
 // aliases of alias.
 func (t *Tier) addAlias(key, alias chunk.Key) error {
 	dir := hashKey(key).dir(t.dir)
-	keys, err := readKeys(t.fs, dir)
+	keys, err := readKeys(t.fs(), dir)
 	if err != nil || len(keys) == 0 || keys[0] != key {
 		keys = []chunk.Key{key}
 	}
-	aliases, err := readKeys(t.fs, hashKey(alias).dir(t.dir))
+	aliases, err := readKeys(t.fs(), hashKey(alias).dir(t.dir))
 	if err != nil {
 		aliases = nil
 	}

@@ -39,7 +39,7 @@ func parseMetadata(b []byte) (o chunk.Object, err error) {
 // have them. It has no effect if the tier has no chunks of the object, or if the object is
 // already recorded. The record is not synced, so it may be lost in a crash.
 func (t *Tier) RecordObject(metadata chunk.Object) {
-	if t.closed.Load() || metadata.Key.IsUpload() || metadata.Size < 0 || !t.needsMetadata(metadata.Key) {
+	if metadata.Key.IsUpload() || metadata.Size < 0 || !t.needsMetadata(metadata.Key) || t.checkWritable() != nil {
 		return
 	}
 	h := hashKey(metadata.Key)
@@ -89,7 +89,7 @@ func (t *Tier) Objects() (all []chunk.Object) {
 }
 
 func (t *Tier) recoverMetadata(o *object, dir string) {
-	b, err := vfs.ReadFile(t.fs, filepath.Join(dir, metadataFile), maxMetadataBytes)
+	b, err := vfs.ReadFile(t.fs(), filepath.Join(dir, metadataFile), maxMetadataBytes)
 	if err != nil {
 		return
 	}

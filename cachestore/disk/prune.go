@@ -46,7 +46,7 @@ func (t *Tier) PruneRequests() <-chan struct{} { return t.pruneRequests }
 // mark. So writes find free space, and Reserve evicts nothing. It returns the number of evicted
 // chunks.
 func (t *Tier) Prune(ctx context.Context) (evicted int, err error) {
-	if t.closed.Load() || !t.isWritable() {
+	if t.closed.Load() || !t.canRemove() {
 		return 0, nil
 	}
 	t.updateLimit()
@@ -58,12 +58,18 @@ func (t *Tier) Prune(ctx context.Context) (evicted int, err error) {
 		if ctx.Err() != nil {
 			return evicted, context.Cause(ctx)
 		}
-		if !t.evictChunk() {
+		if !t.canRemove() || !t.evictChunk() {
 			break
 		}
 		evicted++
 	}
 	return evicted, nil
+}
+
+// canRemove reports whether an eviction frees space.
+func (t *Tier) canRemove() bool {
+	fault := t.fault()
+	return fault == Healthy || fault == Full
 }
 
 // isAbove reports whether the tier uses more than a mark allows.

@@ -1,8 +1,6 @@
 package disk
 
 import (
-	"path/filepath"
-
 	"glimpse/cachestore/chunk"
 )
 
@@ -60,6 +58,9 @@ func (t *Tier) takeChunk(o *object, index, generation uint32) (info chunkInfo, o
 // can continue.
 func (t *Tier) RemoveObject(key chunk.Key) {
 	h := hashKey(key)
+	if !t.loaded.Load() {
+		t.leftovers.add(h)
+	}
 	o := t.holdObject(h, false)
 	if o == nil {
 		return
@@ -77,5 +78,5 @@ func (t *Tier) removeZeros(o *object) {
 	o.zeros = nil
 	o.shard.mu.Unlock()
 	t.counters.changes.Add(1)
-	_ = t.fs.Remove(filepath.Join(o.hash.dir(t.dir), zeroLogFile)) // most objects have none
+	t.removeFile(o, zeroLogFile) // most objects have none
 }

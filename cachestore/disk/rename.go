@@ -23,9 +23,13 @@ func (t *Tier) RenameObject(from, to chunk.Key) error {
 		return nil
 	}
 	defer t.releaseObject(source)
+	if fault := t.fault(); fault != Healthy {
+		return fmt.Errorf("the cache disk %s", fault)
+	}
 	target := t.holdObject(hashKey(to), true)
 	defer t.releaseObject(target)
 	if err := t.moveChunks(source, target, from, to); err != nil {
+		t.leftovers.add(target.hash)
 		t.recordFailure(err)
 		return fmt.Errorf("rename %s to %s: %w", from, to, err)
 	}
@@ -77,7 +81,7 @@ func (t *Tier) moveChunk(source, target *object, index uint32, canMove bool) err
 	}
 	moved := info
 	moved.generation = target.nextGeneration()
-	err := t.fs.Rename(
+	err := t.fs().Rename(
 		filepath.Join(source.hash.dir(t.dir), fileName(index, info.length, info.generation)),
 		filepath.Join(target.hash.dir(t.dir), fileName(index, info.length, moved.generation)),
 	)

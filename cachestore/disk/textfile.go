@@ -36,20 +36,20 @@ func parseLines(b []byte, header string) ([]string, error) {
 // With sync the file is durable when replaceFile returns.
 func (t *Tier) replaceFile(dir, name string, sync bool, parts ...[]byte) error {
 	temp := filepath.Join(dir, t.tempName())
-	f, err := t.fs.Create(temp)
+	f, err := t.fs().Create(temp)
 	if err != nil {
 		return err
 	}
 	err = writeAndClose(f, sync, parts...)
 	if err == nil {
-		err = t.fs.Rename(temp, filepath.Join(dir, name))
+		err = t.fs().Rename(temp, filepath.Join(dir, name))
 	}
 	if err != nil {
-		_ = t.fs.Remove(temp) // if this fails, the next Open removes the file
+		_ = t.fs().Remove(temp) // if this fails, the next Open removes the file
 		return err
 	}
 	if sync {
-		return t.fs.SyncDir(dir)
+		return t.fs().SyncDir(dir)
 	}
 	return nil
 }

@@ -10,21 +10,29 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"glimpse/cachestore/evict"
 	"glimpse/cachestore/vfs"
+	"glimpse/cachestore/vfs/gate"
 )
 
 // Tier is the disk tier of the cache. Any goroutine may call its methods.
 type Tier struct {
 	config    Config
-	fs        vfs.FS
 	dir       string
 	log       *slog.Logger
-	lock      io.Closer
+	lock      io.Closer   // nil until the disk has worked
+	loaded    atomic.Bool // the index has the chunks of the directory
 	closed    atomic.Bool
 	tempCount atomic.Int64
 	shards    [shardCount]shard
+
+	gate      *gate.Gate
+	current   atomic.Pointer[guardedFS] // see fs
+	abandoned atomic.Int64
+	health    health
+	leftovers leftovers
 
 	policyMu sync.Mutex
 	policy   *evict.S3FIFO[chunkID] // all chunks; it holds the retained ones
@@ -40,28 +48,69 @@ type counters struct {
 }
 
 // Open locks the cache directory, and builds the index of its chunks. It removes temporary
-// files and old generations of chunks.
+// files and old generations of chunks. With a sick disk, the tier stays empty until Check finds that
+// the disk works. Open fails only if another process has the lock, or if the path names a file.
 func Open(ctx context.Context, c Config) (*Tier, error) {
-	c = c.withDefaults()
-	t := &Tier{config: c, fs: c.FS, dir: c.Path, log: c.Log, policy: evict.NewS3FIFO[chunkID](0), pruneRequests: make(chan struct{}, 1)}
+	t := newTier(c.withDefaults())
+	t.gate = gate.New(gate.Config{Timeout: callTimeout, Probe: func() { _, _, _ = t.config.FS.FreeSpace(t.dir) }, LongLimit: maxSyncTime})
+	g := t.newGuardedFS()
+	t.current.Store(g)
+	keep := context.AfterFunc(ctx, g.stop)
+	err := t.lockDirectory(g)
+	if err == nil {
+		err = t.load(g)
+	}
+	switch {
+	case !keep():
+		return nil, errors.Join(fmt.Errorf("open disk tier %s: %w", t.dir, context.Cause(ctx)), t.unlock())
+	case errors.Is(err, vfs.ErrLocked), errors.Is(err, syscall.ENOTDIR):
+		return nil, errors.Join(fmt.Errorf("open disk tier: %w", err), t.unlock())
+	case err == nil:
+		t.updateLimit()
+	case !g.stopped():
+		g.stop()
+		t.setFault(faultOf(err), err)
+	}
+	return t, nil
+}
+
+func newTier(c Config) *Tier {
+	t := &Tier{config: c, dir: c.Path, log: c.Log, policy: evict.NewS3FIFO[chunkID](0), pruneRequests: make(chan struct{}, 1)}
 	t.usage.limits = Limits{Size: c.Size, MinFree: c.MinFree, HighMark: c.HighMark, LowMark: c.LowMark}.withDefaults()
+	t.leftovers.objects = map[keyHash]bool{}
 	for i := range t.shards {
 		t.shards[i].objects = map[keyHash]*object{}
 	}
-	if err := t.fs.MkdirAll(t.dir); err != nil {
-		return nil, fmt.Errorf("open disk tier: %w", err)
-	}
-	lock, err := t.fs.Lock(filepath.Join(t.dir, lockFile))
-	if err != nil {
-		return nil, fmt.Errorf("open disk tier: %w", err)
-	}
-	t.lock = lock
-	if err := t.recover(ctx); err != nil {
-		return nil, errors.Join(fmt.Errorf("open disk tier %s: %w", t.dir, err), lock.Close())
-	}
-	t.updateLimit()
-	return t, nil
+	return t
 }
+
+// fs returns the only way to the disk.
+func (t *Tier) fs() *guardedFS { return t.current.Load() }
+
+func (t *Tier) lockDirectory(g *guardedFS) (err error) {
+	if t.lock != nil {
+		return nil
+	}
+	if err := g.MkdirAll(t.dir); err != nil {
+		return err
+	}
+	t.lock, err = g.Lock(filepath.Join(t.dir, lockFile))
+	return err
+}
+
+// unlock leaves the lock on a silent disk to the end of the process.
+func (t *Tier) unlock() error {
+	if t.lock == nil {
+		return nil
+	}
+	if err := t.newGuardedFS().close(t.lock); t.fault() == Healthy {
+		return err
+	}
+	return nil
+}
+
+// FreeSpace returns the free bytes and the size of the file system.
+func (t *Tier) FreeSpace() (free, total int64, err error) { return t.fs().FreeSpace(t.dir) }
 
 // Stats are the gauges of the tier, and its counters since Open.
 type Stats struct {
@@ -70,19 +119,22 @@ type Stats struct {
 	Chunks                 int64
 	Corrupt                int64 // corrupt chunks that were removed
 	WriteErrors            int64
-	Degraded               bool // the disk fails, and nothing is written
-	FoundUnclean           bool // the last stop was not clean
+	Degraded               bool  // the disk fails, and nothing is written
+	Fault                  Fault // the reason for Degraded
+	Abandoned              int64 // calls that the disk has not answered, and for which nobody waits
+	FoundUnclean           bool  // the last stop was not clean
 }
 
 // Stats returns the current gauges and counters.
 func (t *Tier) Stats() Stats {
+	fault := t.fault()
 	t.usage.mu.Lock()
 	defer t.usage.mu.Unlock()
 	return Stats{
 		Bytes: t.usage.bytes, Reserved: t.usage.reserved, Limit: t.usage.limit,
 		Evicted: t.counters.evicted.Load(), Chunks: t.counters.chunks.Load(),
 		Corrupt: t.counters.corrupt.Load(), WriteErrors: t.counters.writeErrors.Load(),
-		Degraded: t.usage.degraded, FoundUnclean: t.usage.unclean,
+		Degraded: fault != Healthy, Fault: fault, Abandoned: t.abandoned.Load(), FoundUnclean: t.usage.unclean,
 	}
 }
 
@@ -96,6 +148,7 @@ func (t *Tier) Close(ctx context.Context) error {
 	if t.closed.Swap(true) {
 		return nil
 	}
+	defer context.AfterFunc(ctx, t.fs().stop)()
 	var err error
 	switch {
 	case ctx.Err() != nil:
@@ -110,21 +163,25 @@ func (t *Tier) Close(ctx context.Context) error {
 	if err != nil {
 		err = fmt.Errorf("disk tier not marked clean: %w", err)
 	}
-	return errors.Join(err, t.lock.Close())
+	return errors.Join(err, t.unlock())
 }
 
 // markClean makes all chunks durable before it writes the marker.
 func (t *Tier) markClean() error {
-	//mutate:delete TestCleanStopSurvivesPowerLoss
-	if err := t.fs.SyncFS(t.dir); err != nil {
+	// A sync may take long, so a probe first shows whether the disk answers.
+	if err := t.probe(t.fs(), smallProbe, false); err != nil {
 		return err
 	}
-	f, err := t.fs.Create(filepath.Join(t.dir, cleanMarkerFile))
+	//mutate:delete TestCleanStopSurvivesPowerLoss
+	if err := t.fs().SyncFS(t.dir); err != nil {
+		return err
+	}
+	f, err := t.fs().Create(filepath.Join(t.dir, cleanMarkerFile))
 	if err != nil {
 		return err
 	}
 	if err := writeAndClose(f, true, []byte(magic)); err != nil {
 		return err
 	}
-	return t.fs.SyncDir(t.dir)
+	return t.fs().SyncDir(t.dir)
 }

@@ -293,7 +293,7 @@ func TestRenameRemovesChunksWhenKeyFileIsFull(t *testing.T) {
 					}
 				}
 			}
-			keys, err := readKeys(d.fs, hashKey("c:1").dir(dir))
+			keys, err := readKeys(d.fs(), hashKey("c:1").dir(dir))
 			if most := map[bool]int{false: 2, true: maxKeys}[gone]; err != nil || len(keys) != most {
 				t.Errorf("%d keys, %v", len(keys), err)
 			}

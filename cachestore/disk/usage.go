@@ -1,8 +1,6 @@
 package disk
 
 import (
-	"errors"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -13,8 +11,7 @@ const (
 	// limitInterval is the time between two checks of the free space. In that time a disk
 	// writes a few GB, which is less than the share that stays free.
 	limitInterval = time.Second
-	probeInterval = 5 * time.Second // time between two attempts to use a failing disk
-	maxEvictions  = 64              // for one reservation
+	maxEvictions  = 64 // for one reservation
 
 	fileOverhead = 256     // bytes of a key and a footer, approximately
 	pageSize     = 4 << 10 // unit in which file systems allocate space
@@ -33,9 +30,7 @@ type diskUsage struct {
 	limits          Limits
 	limit           int64 // bytes that the tier may use now
 	limitUpdated    time.Time
-	degraded        bool      // the disk fails, and nothing is written
-	nextProbe       time.Time // of a failing disk
-	unclean         bool      // the last stop was not clean
+	unclean         bool // the last stop was not clean
 }
 
 // pin counts the open Chunks of a file. It is guarded by diskUsage.mu.
@@ -50,7 +45,7 @@ type pin struct {
 // returns false if that is not enough or if the disk fails. The caller then calls WriteChunk or
 // CancelReservation.
 func (t *Tier) Reserve(n int) bool {
-	if t.closed.Load() || !t.isWritable() {
+	if t.checkWritable() != nil {
 		return false
 	}
 	t.updateLimit()
@@ -59,7 +54,7 @@ func (t *Tier) Reserve(n int) bool {
 		if t.tryReserve(cost) {
 			return true
 		}
-		if !t.evictChunk() {
+		if t.checkWritable() != nil || !t.evictChunk() {
 			return false
 		}
 	}
@@ -92,13 +87,13 @@ func (t *Tier) adjustUsage(bytes, reserved int64) {
 // limitInterval.
 func (t *Tier) updateLimit() {
 	t.usage.mu.Lock()
-	if time.Since(t.usage.limitUpdated) < limitInterval {
+	if time.Since(t.usage.limitUpdated) < limitInterval || t.fs().stopped() {
 		t.usage.mu.Unlock()
 		return
 	}
 	t.usage.limitUpdated = time.Now()
 	t.usage.mu.Unlock()
-	free, total, err := t.fs.FreeSpace(t.dir)
+	free, total, err := t.fs().FreeSpace(t.dir)
 	if err != nil {
 		t.recordFailure(err)
 		return
@@ -108,56 +103,6 @@ func (t *Tier) updateLimit() {
 	keepFree := int64(t.usage.limits.MinFree * float64(total))
 	t.usage.limit = max(0, min(t.usage.limits.Size, t.usage.bytes+free-keepFree))
 	t.requestPruneLocked()
-}
-
-// recordFailure stops all writes until the disk works again. It logs only the first failure.
-func (t *Tier) recordFailure(err error) {
-	t.counters.writeErrors.Add(1)
-	t.usage.mu.Lock()
-	wasDegraded := t.usage.degraded
-	t.usage.degraded, t.usage.nextProbe = true, time.Now().Add(probeInterval)
-	t.usage.mu.Unlock()
-	if !wasDegraded {
-		t.log.Error("the cache disk fails: nothing is written to it until it recovers", "path", t.dir, "error", err)
-	}
-}
-
-// isWritable reports whether the disk works. It probes a failing disk once in each
-// probeInterval.
-func (t *Tier) isWritable() bool {
-	t.usage.mu.Lock()
-	if !t.usage.degraded {
-		t.usage.mu.Unlock()
-		return true
-	}
-	if time.Now().Before(t.usage.nextProbe) {
-		t.usage.mu.Unlock()
-		return false
-	}
-	t.usage.nextProbe = time.Now().Add(probeInterval)
-	t.usage.mu.Unlock()
-	if t.probeDisk() != nil {
-		return false
-	}
-	t.usage.mu.Lock()
-	t.usage.degraded, t.usage.limitUpdated = false, time.Time{}
-	t.usage.mu.Unlock()
-	t.log.Info("the cache disk works again", "path", t.dir)
-	return true
-}
-
-// probeDisk writes and deletes a small file. It creates the cache directory if that was
-// deleted.
-func (t *Tier) probeDisk() error {
-	if err := t.fs.MkdirAll(t.dir); err != nil {
-		return err
-	}
-	name := filepath.Join(t.dir, t.tempName())
-	f, err := t.fs.Create(name)
-	if err != nil {
-		return err
-	}
-	return errors.Join(writeAndClose(f, true, make([]byte, pageSize)), t.fs.Remove(name))
 }
 
 // Admit reports whether a chunk should be written. Below the low mark, each chunk is admitted.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 
 	"glimpse/cachestore/chunk"
 )
@@ -17,8 +16,8 @@ func (t *Tier) WriteChunk(ctx context.Context, key chunk.Key, index int, data []
 	if err := ctx.Err(); err != nil {
 		return context.Cause(ctx)
 	}
-	if t.closed.Load() {
-		return ErrClosed
+	if err := t.checkWritable(); err != nil {
+		return err
 	}
 	if len(data) == 0 || int64(len(data)) > t.config.Geometry.ChunkSize || len(key) > maxKey || index < 0 {
 		return fmt.Errorf("write chunk %d of %d bytes: %w", index, len(data), chunk.ErrRange)
@@ -31,10 +30,22 @@ func (t *Tier) WriteChunk(ctx context.Context, key chunk.Key, index int, data []
 		return t.replaceFile(dir, fileName(uint32(index), info.length, info.generation), false, data, end)
 	})
 	if err != nil {
+		t.leftovers.add(o.hash)
 		t.recordFailure(err)
 		return fmt.Errorf("write chunk %d of %s: %w", index, key, err)
 	}
 	t.addChunk(o, chunkInfo{chunkEntry: info})
+	return nil
+}
+
+// checkWritable returns an error if the tier is closed or the disk is sick.
+func (t *Tier) checkWritable() error {
+	if t.closed.Load() {
+		return ErrClosed
+	}
+	if fault := t.fault(); fault != Healthy {
+		return fmt.Errorf("the cache disk %s", fault)
+	}
 	return nil
 }
 
@@ -50,10 +61,10 @@ func (t *Tier) inDirectory(o *object, key chunk.Key, fn func(dir string) error) 
 			return err
 		}
 	}
-	if err := t.fs.MkdirAll(dir); err != nil {
+	if err := t.fs().MkdirAll(dir); err != nil {
 		return err
 	}
-	if keys, err := readKeys(t.fs, dir); err != nil || keys[0] != key {
+	if keys, err := readKeys(t.fs(), dir); err != nil || keys[0] != key {
 		if err := t.replaceFile(dir, keyFile, false, encodeKeys([]chunk.Key{key})); err != nil {
 			return err
 		}
@@ -83,10 +94,7 @@ func (t *Tier) addChunk(o *object, info chunkInfo) {
 // deleteFile deletes the file of a chunk that has left the index. Its space is released when
 // no reader has the file open. The caller holds the object.
 func (t *Tier) deleteFile(o *object, info chunkInfo) {
-	name := filepath.Join(o.hash.dir(t.dir), fileName(info.index, info.length, info.generation))
-	if err := t.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		t.recordFailure(err)
-	}
+	t.removeFile(o, fileName(info.index, info.length, info.generation))
 	t.counters.chunks.Add(-1)
 	t.counters.changes.Add(1)
 	t.usage.mu.Lock()

@@ -40,8 +40,8 @@ func parseZeroLog(h keyHash, b []byte) (indexes []uint32) {
 
 // MarkZero records that a chunk has only zeros. It needs no reservation.
 func (t *Tier) MarkZero(key chunk.Key, index int) error {
-	if t.closed.Load() {
-		return ErrClosed
+	if err := t.checkWritable(); err != nil {
+		return err
 	}
 	h, i := hashKey(key), uint32(index)
 	o := t.holdObject(h, true)
@@ -50,13 +50,14 @@ func (t *Tier) MarkZero(key chunk.Key, index int) error {
 		return nil
 	}
 	err := t.inDirectory(o, key, func(dir string) error {
-		f, err := t.fs.OpenForAppend(filepath.Join(dir, zeroLogFile))
+		f, err := t.fs().OpenForAppend(filepath.Join(dir, zeroLogFile))
 		if err != nil {
 			return err
 		}
 		return writeAndClose(f, false, encodeZeroRecord(h, i))
 	})
 	if err != nil {
+		t.leftovers.add(o.hash)
 		t.recordFailure(err)
 		return err
 	}

@@ -1,0 +1,113 @@
+package disk
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"glimpse/cachestore/vfs"
+)
+
+const (
+	readPiece  = 256 << 10
+	largePiece = 1 << 20 // small enough that the meter sees the progress of a slow disk
+)
+
+var readBuffers = sync.Pool{New: func() any { return new([readPiece]byte) }}
+
+// readFile is a file of a guardedFS that is open for reading. Only one goroutine at a time may use it.
+type readFile struct {
+	vfs.File
+	fs    *guardedFS
+	size  int64
+	pages vfs.PageCache
+	next  int64 // a read from this offset needs no seek
+}
+
+func (f *readFile) Size() (int64, error) { return f.size, nil }
+
+// ReadAt never changes p after its return.
+func (f *readFile) ReadAt(p []byte, off int64) (n int, err error) {
+	if !f.fs.stopped() && f.pages.ReadAt(p, off) {
+		return len(p), nil
+	}
+	for piece := range slices.Chunk(p, readPiece) {
+		k, err := f.readFromDisk(piece, off+int64(n))
+		if n += k; err != nil {
+			return n, err
+		}
+	}
+	return n, nil
+}
+
+// readFromDisk reads into a buffer of its own, which an abandoned call keeps.
+func (f *readFile) readFromDisk(p []byte, off int64) (int, error) {
+	var seek time.Duration
+	if off != f.next {
+		seek = seekTime
+	}
+	f.next = off + int64(len(p))
+	var buf *[readPiece]byte
+	var n int
+	err := f.fs.measure(readCall, transferTime(len(p)), seek, func() (err error) {
+		buf = readBuffers.Get().(*[readPiece]byte)
+		n, err = f.File.ReadAt(buf[:len(p)], off)
+		return err
+	}, nil)
+	if errors.Is(err, errOutOfUse) {
+		return 0, err
+	}
+	defer readBuffers.Put(buf)
+	return copy(p, buf[:n]), err
+}
+
+// inPageCache returns the file after the page cache has got the bytes from off to end.
+func (f *readFile) inPageCache(off, end int64) (*os.File, bool) {
+	file, ok := f.OSFile()
+	if !ok || !f.pages.CanLoad() || f.fs.stopped() {
+		return nil, false
+	}
+	if f.pages.Has(end) {
+		return file, true
+	}
+	for from := off; from < end; from += largePiece {
+		to := min(from+largePiece, end)
+		if f.fs.measure(readCall, transferTime(int(to-from)), seekTime, func() error { return vfs.LoadPages(file, from, to) }, nil) != nil {
+			return nil, false
+		}
+	}
+	return file, true
+}
+
+// Close does not wait: the last close of a deleted file needs the disk.
+func (f *readFile) Close() error {
+	f.pages = vfs.PageCache{}
+	f.fs.gate.Go(func() { _ = f.File.Close() })
+	return nil
+}
+
+// writtenFile is a file of a guardedFS that is open for writing.
+type writtenFile struct {
+	vfs.File
+	fs *guardedFS
+}
+
+// Write may still read p after it has returned ErrAbandoned.
+func (f writtenFile) Write(p []byte) (n int, err error) {
+	for piece := range slices.Chunk(p, largePiece) {
+		err := f.fs.measure(writeCall, transferTime(len(piece)), seekTime, func() error {
+			_, err := f.File.Write(piece)
+			return err
+		}, nil)
+		if err != nil {
+			return n, err
+		}
+		n += len(piece)
+	}
+	return n, nil
+}
+
+func (f writtenFile) Sync() error  { return f.fs.sync(f.File.Sync) }
+func (f writtenFile) Close() error { return f.fs.close(f.File) }

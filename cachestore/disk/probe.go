@@ -1,0 +1,76 @@
+package disk
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"time"
+
+	"glimpse/cachestore/vfs"
+)
+
+const (
+	smallProbe = 64 << 10 // the shortest write that bypasses the page cache
+	largeProbe = 4 << 20
+	// maxProbeTime is for writing a large probe, and again for reading it.
+	maxProbeTime = largeProbe*time.Second/minRate + 4*nameCallTime
+	maxProbeSync = time.Second
+)
+
+var (
+	errUnreadable = errors.New("reading fails")
+	errTooSlow    = fmt.Errorf("less than %d MiB/s", minRate>>20)
+)
+
+// probe writes, reads and removes a file. It creates the cache directory if that was deleted. timed also tests the speed.
+func (t *Tier) probe(g *guardedFS, size int64, timed bool) (err error) {
+	name := filepath.Join(t.dir, tempPrefix+"probe")
+	defer func() {
+		if removal := g.Remove(name); err == nil && !errors.Is(removal, fs.ErrNotExist) {
+			err = removal
+		}
+	}()
+	if err := t.writeProbe(g, name, size, timed); err != nil {
+		if _, listing := g.ReadDir(t.dir); listing != nil && !errors.Is(listing, fs.ErrNotExist) {
+			return fmt.Errorf("%w: %w", errUnreadable, listing)
+		}
+		return err
+	}
+	began := time.Now()
+	if _, err := vfs.ReadFile(g, name, size); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: %w", errUnreadable, err)
+	}
+	if timed && time.Since(began) > maxProbeTime {
+		return errTooSlow
+	}
+	return nil
+}
+
+func (t *Tier) writeProbe(g *guardedFS, name string, size int64, timed bool) error {
+	if err := g.MkdirAll(t.dir); err != nil {
+		return err
+	}
+	free, _, err := g.FreeSpace(t.dir)
+	if err != nil {
+		return err
+	}
+	data := make([]byte, min(size, max(free/2, pageSize))) // the chunks may fill a healthy disk
+	if timed {
+		_, _ = rand.Read(data) // never fails. Some file systems don't write zeros
+	}
+	began := time.Now()
+	f, err := g.Create(name)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	if written := time.Now(); err == nil && size == largeProbe {
+		err = f.Sync()
+		if err == nil && timed && (written.Sub(began) > maxProbeTime || time.Since(written) > maxProbeSync) {
+			err = errTooSlow
+		}
+	}
+	return errors.Join(err, f.Close())
+}

@@ -1,0 +1,82 @@
+package vfs
+
+import (
+	"errors"
+	"io"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// PageCache reads the parts of an open file that the kernel has in memory. Such reads don't wait for a disk.
+type PageCache struct {
+	fd       int
+	local    bool // the file system reads through the page cache, and asks no server
+	complete bool // all pages were there or on their way, or the kernel can't tell
+	counted  bool // the kernel has counted the pages
+}
+
+// PageCacheOf examines a file of the given size, and may wait for its disk. The result is valid until the file is closed.
+func PageCacheOf(f File, size int64) PageCache {
+	file, ok := f.OSFile()
+	if !ok {
+		return PageCache{}
+	}
+	c := PageCache{fd: int(file.Fd())}
+	var st unix.Statfs_t
+	if unix.Fstatfs(c.fd, &st) != nil {
+		return c
+	}
+	switch st.Type {
+	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC, unix.TMPFS_MAGIC, unix.OVERLAYFS_SUPER_MAGIC:
+		c.local = true
+	default:
+		return c
+	}
+	// A new access time would wait for the journal. Only the owner of the file may set this flag.
+	if _, err := unix.FcntlInt(uintptr(c.fd), unix.F_SETFL, unix.O_NOATIME); err != nil {
+		return c
+	}
+	// A read of a missing page may start the read-ahead despite RWF_NOWAIT, and then wait for the queue of the disk.
+	var pages unix.Cachestat_t
+	c.counted = unix.Cachestat(uint(c.fd), &unix.CachestatRange{}, &pages, 0) == nil
+	c.complete = !c.counted || int64(pages.Cache)*int64(os.Getpagesize()) >= size
+	return c
+}
+
+// ReadAt reports whether it has filled p without the disk.
+func (c PageCache) ReadAt(p []byte, off int64) bool {
+	if !c.complete {
+		return false
+	}
+	n, err := unix.Preadv2(c.fd, [][]byte{p}, off, unix.RWF_NOWAIT)
+	return err == nil && n == len(p)
+}
+
+// Has reports whether the page cache is known to have all bytes before end.
+func (c PageCache) Has(end int64) bool { return c.counted && c.ReadAt(make([]byte, 1), end-1) }
+
+// CanLoad reports whether reads after LoadPages need no disk.
+func (c PageCache) CanLoad() bool { return c.local }
+
+// LoadPages waits until the page cache has the bytes from off to end. It copies no data.
+func LoadPages(f *os.File, off, end int64) error {
+	raw, err := f.SyscallConn()
+	if err != nil {
+		return err
+	}
+	null, err := unix.Open(os.DevNull, unix.O_WRONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(null)
+	closed := raw.Control(func(fd uintptr) {
+		for off < end && (err == nil || errors.Is(err, unix.EINTR)) {
+			var n int
+			if n, err = unix.Sendfile(null, int(fd), &off, int(end-off)); n == 0 {
+				err = io.ErrUnexpectedEOF
+			}
+		}
+	})
+	return errors.Join(closed, err)
+}
