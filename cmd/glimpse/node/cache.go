@@ -3,7 +3,9 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
+	"syscall"
 	"time"
 
 	"glimpse/cachestore"
@@ -55,6 +57,9 @@ func (n *Node) openCache(ctx context.Context, images imageData) (err error) {
 		VerifyOnce: c.Verify == "once", ReadAhead: c.ReadAhead, FetchStreams: c.FillStreams,
 		Manifests: images.Manifests, OnFetched: images.OnFetched, OnWrongChunk: images.OnWrongChunk, FetchContext: n.tracer.FetchContext(), Log: n.log,
 	})
+	if errors.Is(err, syscall.ENOTDIR) {
+		return fmt.Errorf("cache.disk.path: %s is not a folder", c.Disk.Path)
+	}
 	if err != nil {
 		return err
 	}

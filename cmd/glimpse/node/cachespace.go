@@ -5,7 +5,6 @@ import (
 	"math"
 	"sync/atomic"
 
-	"glimpse/cachestore/vfs"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
 )
@@ -62,7 +61,7 @@ func (n *Node) checkCacheSpace(ctx context.Context) {
 	if n.config.Cache.Disk.Size == 0 {
 		return
 	}
-	free, total, err := vfs.OS{}.FreeSpace(n.config.Cache.Disk.Path)
+	free, total, err := n.cache.DiskSpace()
 	if err != nil {
 		return // the cache reports a failing disk
 	}

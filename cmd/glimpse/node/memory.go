@@ -14,7 +14,6 @@ import (
 
 	"glimpse/cachestore"
 	"glimpse/cachestore/disk"
-	"glimpse/cachestore/vfs"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/operations"
 )
@@ -94,7 +93,7 @@ func (n *Node) indexMemory(c config.DiskCache) int64 {
 		return 0
 	}
 	size := int64(c.Size)
-	if _, total, err := (vfs.OS{}).FreeSpace(n.config.Cache.Disk.Path); err == nil {
+	if _, total, err := n.cache.DiskSpace(); err == nil {
 		size = min(size, total)
 	}
 	chunks := max(size/n.settings.geometry.ChunkSize, n.cache.Stats().DiskChunks) // small images have small chunks

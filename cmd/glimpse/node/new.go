@@ -67,7 +67,9 @@ type step func(context.Context) error
 // openFolder checks the machine and reserves the data folder for this node.
 func (n *Node) openFolder(ctx context.Context) error {
 	c := n.config
-	if err := checkMachine(ctx, c); err != nil {
+	needed := c
+	needed.Cache.Disk.Size = 0 // a node starts with a sick cache disk
+	if err := checkMachine(ctx, needed); err != nil {
 		return err
 	}
 	heap, err := heapLimit(c.Cache.Memory.Size)
