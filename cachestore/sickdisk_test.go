@@ -266,6 +266,17 @@ func TestSickDiskCostsOnlyItsHits(t *testing.T) {
 	})
 }
 
+func TestDiskThatIsLittleTooSlowLeavesSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newSickDisk(t)
+		l := openDiskLab(t, d)
+		d.set(diskFault{rate: 6 * mib})
+		expectQuick(t, "the download", func() { l.download("p:a", 120) })
+		time.Sleep(time.Minute)
+		l.expectFault(disk.Slow)
+	})
+}
+
 func TestDownloadContinuesWhenDiskFailsInsideChunk(t *testing.T) {
 	forEachDiskFault(t, func(t *testing.T, d *sickDisk, f diskFault) {
 		l, client := openDiskLab(t, d), &labClient{}

@@ -43,6 +43,7 @@ type meter struct {
 	kinds    [callKinds]struct {
 		running int
 		lag     time.Duration
+		behind  time.Duration // time with running calls since the lag was 0
 	}
 }
 
@@ -90,8 +91,13 @@ func (m *meter) addLag(limit time.Duration) (reached bool) {
 			continue
 		}
 		m.stepping = true
+		if k.lag == 0 {
+			k.behind = 0
+		}
 		k.lag += meterStep
-		if k.lag >= limit {
+		k.behind += meterStep
+		// The lag of a disk that is only a little too slow would need minutes to reach the limit.
+		if k.lag >= limit || k.lag >= limit/4 && k.behind >= limit*3/2 {
 			return true
 		}
 	}

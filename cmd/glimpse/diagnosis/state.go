@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"glimpse/cachestore/disk"
 	"glimpse/registry"
 	"glimpse/registry/periodic"
 )
@@ -80,15 +81,17 @@ type State struct {
 	DatabaseDown  bool
 	DatabaseSince time.Time // of the last change of DatabaseDown or ReadOnly
 
-	DiskFull, DiskFails bool     // of the cache
-	SilentStores        []string // ids of the stores with a server that does not answer
-	ConflictingStores   []string // ids of the stores with a zone that other nodes describe differently
-	HasDamagedImages    bool
-	DeletionPause       error    // a registry.ErrPaused; nil: the node may delete
-	OnlyCopies, Direct  []string // sentences
-	Certificates        []Expiry
-	Services            []periodic.Status
-	Compared            []Problem // see Comparison.Problems
+	DiskFull           bool       // other files leave the cache little space
+	DiskFault          disk.Fault // of the cache
+	DataFault          disk.Fault // of data_dir
+	SilentStores       []string   // ids of the stores with a server that does not answer
+	ConflictingStores  []string   // ids of the stores with a zone that other nodes describe differently
+	HasDamagedImages   bool
+	DeletionPause      error    // a registry.ErrPaused; nil: the node may delete
+	OnlyCopies, Direct []string // sentences
+	Certificates       []Expiry
+	Services           []periodic.Status
+	Compared           []Problem // see Comparison.Problems
 }
 
 // DiskFullText has no numbers, so that the status page shows it once for all nodes.
@@ -101,16 +104,7 @@ func (s State) Problems() []Problem {
 	if s.OutOfService == DisabledByFile {
 		all[0].Remedy = "remove the file that api.disable_by_file_path names"
 	}
-	switch {
-	case s.DiskFull:
-		all = append(all, FromSentence(CacheDiskFull, DiskFullText))
-	case s.DiskFails:
-		all = append(all, Problem{
-			Kind: CacheDiskFails, Cause: "writing to the disk cache fails, and downloads continue without it",
-			Remedy: "check the disk of cache.disk.path; the log has the error",
-		})
-	}
-	all = slices.Concat(all, s.storeProblems(), s.pauseProblems(), fromSentences(OnlyCopyAbsent, s.OnlyCopies))
+	all = slices.Concat(all, s.diskProblems(), s.storeProblems(), s.pauseProblems(), fromSentences(OnlyCopyAbsent, s.OnlyCopies))
 	for _, e := range DueExpiries(s.Certificates) {
 		p, _ := e.Problem()
 		all = append(all, p)

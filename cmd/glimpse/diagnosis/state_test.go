@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
+	"glimpse/cachestore/disk"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry"
 	"glimpse/registry/periodic"
@@ -59,8 +60,8 @@ func TestStateNamesKindAndRemedy(t *testing.T) {
 		kind   Kind
 		remedy string
 	}{
-		{State{DiskFails: true}, CacheDiskFails, "check the disk of cache.disk.path"},
-		{State{DiskFails: true, DiskFull: true}, CacheDiskFull, "free space"},
+		{State{DiskFault: disk.Silent}, CacheDiskFails, "check the disk of cache.disk.path"},
+		{State{DiskFault: disk.Full, DiskFull: true}, CacheDiskFull, "free space"},
 		{State{HasDamagedImages: true}, ImagesDamaged, "glimpse db check"},
 		{State{OnlyCopies: []string{"node a does not run: start this node"}}, OnlyCopyAbsent, "start this node"},
 		{State{DeletionPause: registry.ErrCopiedDatabase}, DeletionPaused, "registry.url"},

@@ -14,7 +14,7 @@ import (
 // in /... applies to all packages below it.
 var allowed = map[string][]string{
 	"cmd/...":               {"..."},
-	"cmd/glimpse/diagnosis": {"cmd/glimpse/config", "proxy/...", "cluster", "registry/...", "backends/..."},
+	"cmd/glimpse/diagnosis": {"cmd/glimpse/config", "proxy/...", "cluster", "cachestore/disk", "registry/...", "backends/..."},
 	"cmd/glimpse/doctor": {
 		"cmd/glimpse/diagnosis", "cmd/glimpse/config", "cmd/glimpse/client/imageapi", "proxy/...", "cluster", "cluster/membership",
 		"registry/...", "backends/...",

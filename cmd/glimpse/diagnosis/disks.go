@@ -1,0 +1,17 @@
+package diagnosis
+
+import "glimpse/cachestore/disk"
+
+// diskProblems returns the problems of the node's own disks.
+func (s State) diskProblems() (all []Problem) {
+	if s.DiskFull {
+		all = append(all, FromSentence(CacheDiskFull, DiskFullText))
+	}
+	if s.DiskFault != disk.Healthy && (!s.DiskFull || s.DiskFault != disk.Full) {
+		all = append(all, Problem{
+			Kind: CacheDiskFails, Cause: "the disk cache " + string(s.DiskFault) + ", and downloads continue without it",
+			Remedy: "check the disk of cache.disk.path; the node uses it again when it works",
+		})
+	}
+	return all
+}
