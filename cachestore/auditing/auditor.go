@@ -36,6 +36,7 @@ import (
 	"github.com/google/renameio/v2"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/vfs/gate"
 	"glimpse/registry/pause"
 )
 
@@ -69,6 +70,7 @@ type Auditor struct {
 	config          Config
 	bytes, repaired atomic.Int64
 	full            fullAudit
+	folder          *gate.Gate // of Config.File
 }
 
 // Result counts chunks.
@@ -79,7 +81,7 @@ type Result struct {
 }
 
 // New returns an Auditor.
-func New(c Config) *Auditor { return &Auditor{config: c} }
+func New(c Config) *Auditor { return &Auditor{config: c, folder: gate.NewSerial()} }
 
 // Bytes returns the size of all chunks that were read.
 func (a *Auditor) Bytes() int64 { return a.bytes.Load() }
@@ -181,7 +183,7 @@ func mix(x uint64) uint64 {
 // loadLast returns the time until which all turns are done. The first audit begins now. Turns
 // that were missed for more than a period are done once.
 func (a *Auditor) loadLast(now time.Time) (time.Time, error) {
-	b, err := os.ReadFile(a.config.File)
+	b, err := gate.Get(context.Background(), a.folder, func() ([]byte, error) { return os.ReadFile(a.config.File) }, nil)
 	if errors.Is(err, fs.ErrNotExist) {
 		return now, a.saveLast(now)
 	}
@@ -197,7 +199,8 @@ func (a *Auditor) loadLast(now time.Time) (time.Time, error) {
 }
 
 func (a *Auditor) saveLast(t time.Time) error {
-	if err := renameio.WriteFile(a.config.File, fmt.Appendln(nil, t.UnixNano()), 0o640); err != nil {
+	write := func() error { return renameio.WriteFile(a.config.File, fmt.Appendln(nil, t.UnixNano()), 0o640) }
+	if err := a.folder.Do(context.Background(), write, nil); err != nil {
 		return fmt.Errorf("the progress of the audit is not stored: %w", err)
 	}
 	return nil

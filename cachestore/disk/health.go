@@ -107,12 +107,15 @@ func blamesDisk(err error) bool {
 func (t *Tier) recordFailure(err error) {
 	t.counters.writeErrors.Add(1)
 	if blamesDisk(err) && t.fault() == Healthy {
-		t.setFault(faultOf(err), err)
+		t.setFault(FaultOf(err), err)
 	}
 }
 
-func faultOf(err error) Fault {
+// FaultOf returns the fault that the result of a write shows.
+func FaultOf(err error) Fault {
 	switch {
+	case err == nil, !blamesDisk(err):
+		return Healthy
 	case errors.Is(err, errUnreadable):
 		return Unreadable
 	case errors.Is(err, errTooSlow):
@@ -163,7 +166,7 @@ func (t *Tier) Check(ctx context.Context) {
 		err = t.tryAgain(ctx, fault)
 	}
 	if err != nil && blamesDisk(err) && ctx.Err() == nil {
-		t.setFault(faultOf(err), err)
+		t.setFault(FaultOf(err), err)
 	}
 }
 
@@ -178,7 +181,7 @@ func (t *Tier) tryAgain(ctx context.Context, fault Fault) error {
 		return err
 	}
 	err := t.probe(g, largeProbe, fault.delays())
-	if err != nil && (!t.loaded.Load() || !blamesDisk(err) || !faultOf(err).AllowsReads()) {
+	if err != nil && (!t.loaded.Load() || !blamesDisk(err) || !FaultOf(err).AllowsReads()) {
 		return err
 	}
 	if err := t.load(g); err != nil {

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,7 +70,7 @@ func Open(ctx context.Context, c Config) (*Tier, error) {
 		t.updateLimit()
 	case !g.stopped():
 		g.stop()
-		t.setFault(faultOf(err), err)
+		t.setFault(cmp.Or(FaultOf(err), Unreadable), err)
 	}
 	return t, nil
 }

@@ -2,6 +2,7 @@ package roster
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -40,7 +41,10 @@ func (r *Roster) save() {
 	// A client that is gone after a restart of this node may have stopped cleanly, so the file omits running clients.
 	b, err := json.Marshal(fileContent{r.config.Label, r.list(func(e Entry) bool { return !e.Client || e.Fate != Running })})
 	if err == nil && !bytes.Equal(b, r.saved) {
-		err = renameio.WriteFile(r.config.File, b, 0o640, renameio.WithTempDir(filepath.Dir(r.config.File)))
+		r.saved = nil // an abandoned write may still replace the file
+		err = r.folder.Do(context.Background(), func() error {
+			return renameio.WriteFile(r.config.File, b, 0o640, renameio.WithTempDir(filepath.Dir(r.config.File)))
+		}, nil)
 	}
 	if err == nil {
 		r.saved = b

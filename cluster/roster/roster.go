@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"glimpse/cachestore/vfs/gate"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/registry/pause"
@@ -38,6 +39,7 @@ type Roster struct {
 	config    Config
 	changed   chan struct{}
 	stopWatch func()
+	folder    *gate.Gate // of the file
 
 	saving    chan struct{} // holds a value while save runs, and guards the next two fields
 	saved     []byte
@@ -52,7 +54,7 @@ type Roster struct {
 func Open(c Config) *Roster {
 	r := &Roster{
 		config: c, changed: make(chan struct{}, 1), saving: make(chan struct{}, 1),
-		entries: map[string]Entry{}, live: placement.New(nil, nil),
+		entries: map[string]Entry{}, live: placement.New(nil, nil), folder: gate.NewSerial(),
 	}
 	r.merge(r.load())
 	var one sync.Mutex // the first call may overlap with a change; each call reads the latest placement

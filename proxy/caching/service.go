@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/vfs/gate"
 	"glimpse/proxy/operations"
 	"glimpse/registry"
 	"glimpse/registry/pause"
@@ -69,6 +70,7 @@ const (
 type Service struct {
 	Caches
 	cfg      Config
+	folder   *gate.Gate   // of Config.StatisticsFile
 	removals atomic.Int64 // number of the last removal that this node has carried out
 	reads    sync.Map     // chunk.Key to *readCounter, for the objects that report has found in the cache
 	reports  reports      // used by the goroutine of report only
@@ -95,7 +97,7 @@ func New(c Config) *Service {
 	c.Interval = cmp.Or(c.Interval, defaultInterval)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	queued, _ := simplelru.NewLRU[string, chunk.Object](maxQueuedObjects, nil) // fails only for a size of 0
-	s := &Service{cfg: c, queued: queued, recent: map[string]time.Time{}, isTurn: pause.IsTurn}
+	s := &Service{cfg: c, folder: gate.NewSerial(), queued: queued, recent: map[string]time.Time{}, isTurn: pause.IsTurn}
 	s.Caches = Caches{c.Registry, s.askAll}
 	s.reports = reports{saved: map[string]registry.CachedObject{}, lastPurge: time.Now()}
 	s.pinsDue.Store(true)

@@ -115,7 +115,7 @@ func (s *Service) saveStatistics() error {
 	slices.SortFunc(all, func(a, b savedObject) int { return cmp.Compare(a.Key, b.Key) })
 	b, err := json.Marshal(all)
 	if err == nil {
-		err = renameio.WriteFile(s.cfg.StatisticsFile, b, 0o640)
+		err = s.folder.Do(context.Background(), func() error { return renameio.WriteFile(s.cfg.StatisticsFile, b, 0o640) }, nil)
 	}
 	if err != nil {
 		s.statisticsDue.Store(true)

@@ -1,6 +1,7 @@
 package spool
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"glimpse/cachestore/vfs"
+	"glimpse/cachestore/vfs/gate"
 )
 
 // ErrFull says that the entries have reached the limit.
@@ -20,6 +22,7 @@ var ErrFull = errors.New("too much data waits already")
 // Spool is a folder with entries.
 type Spool struct {
 	fs    vfs.FS
+	gate  *gate.Gate
 	dir   string
 	limit int64
 	last  atomic.Uint64 // number of the newest entry
@@ -34,7 +37,7 @@ type Entry struct {
 
 // New returns a Spool. The folder need not exist. limit is the size of all entries in bytes.
 func New(fs vfs.FS, dir string, limit int64) *Spool {
-	return &Spool{fs: fs, dir: dir, limit: limit}
+	return &Spool{fs: fs, gate: gate.NewSerial(), dir: dir, limit: limit}
 }
 
 // Size returns the size of all entries in bytes.
@@ -47,14 +50,15 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 const checksumSize = 4
 
-// Add stores an entry.
+// Add stores an entry. The caller must not change data afterwards: a silent disk may still read it.
 func (s *Spool) Add(data []byte) (Entry, error) {
 	e := Entry{s.last.Add(1), int64(len(data) + checksumSize)}
 	if s.size.Add(e.size) > s.limit {
 		s.size.Add(-e.size)
 		return Entry{}, ErrFull
 	}
-	if err := s.write(e, data); err != nil {
+	removeLate := func() { _ = s.fs.Remove(s.path(e)) }
+	if err := s.gate.Do(context.Background(), func() error { return s.write(e, data) }, removeLate); err != nil {
 		return Entry{}, errors.Join(err, s.Remove(e))
 	}
 	return e, nil
@@ -81,7 +85,8 @@ func (s *Spool) write(e Entry, data []byte) error {
 // Remove removes an entry.
 func (s *Spool) Remove(e Entry) error {
 	s.size.Add(-e.size)
-	if err := s.fs.Remove(s.path(e)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err := s.gate.Do(context.Background(), func() error { return s.fs.Remove(s.path(e)) }, nil)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/vfs/gate"
 	"glimpse/registry"
 	"glimpse/registry/pause"
 
@@ -257,15 +258,6 @@ func (s *Service) checkIdleCopy(c *fileCopy, free, total int64) {
 	}
 }
 
-// freeSpace returns the free bytes of the file system for copies, and its size. Both are 0 if they are unknown.
-func (s *Service) freeSpace() (free, total int64) {
-	var fs unix.Statfs_t
-	if unix.Statfs(s.cfg.Folder, &fs) != nil {
-		return 0, 0
-	}
-	return int64(fs.Bavail) * fs.Bsize, int64(fs.Blocks) * fs.Bsize
-}
-
 func (s *Service) removeCopy(c *fileCopy) {
 	s.copies.mu.Lock()
 	held := c.replaces
@@ -295,7 +287,7 @@ func (s *Service) runCopy(ctx context.Context, c *fileCopy) {
 	}
 	c.update(func() { c.err, c.failed = err, time.Now() })
 	if err != nil && c.file != nil {
-		_ = c.file.Truncate(0) // the space is free at once; the last user can stay for a long time
+		s.emptyFile(c.file) // the space is free at once; the last user can stay for a long time
 	}
 	s.keepFile(ctx, c)
 }
@@ -329,16 +321,11 @@ func (c *fileCopy) update(fn func()) {
 
 // readFile reads the whole file. After a broken connection it continues.
 func (s *Service) readFile(ctx context.Context, c *fileCopy) error {
-	folder, err := os.MkdirTemp(s.cfg.Folder, "copy-")
+	file, err := s.createCopyFile(ctx)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errNoCopy, err)
+		return err
 	}
-	c.update(func() { c.folder = folder })
-	file, err := os.OpenFile(filepath.Join(folder, dataFile), os.O_CREATE|os.O_RDWR, 0o600)
-	if err != nil {
-		return fmt.Errorf("%w: %w", errNoCopy, err)
-	}
-	c.update(func() { c.file = file })
+	c.update(func() { c.folder, c.file = filepath.Dir(file.Name()), file })
 	if err := s.reserveSpace(ctx, file, c.record.Size); err != nil {
 		return fmt.Errorf("%w of %d bytes: %w", errNoCopy, c.record.Size, err)
 	}
@@ -405,7 +392,7 @@ func (s *Service) removeIdleCopies(since time.Duration) {
 		}
 		s.removeCopy(c)
 		if file != nil {
-			_ = file.Truncate(0) // the task of the copy closes the file later
+			s.emptyFile(file) // the task of the copy closes the file later
 		}
 	}
 }
@@ -435,7 +422,8 @@ func (s *Service) reserveSpace(ctx context.Context, file *os.File, size int64) e
 			return unix.ENOSPC
 		}
 	}
-	if err := unix.Fallocate(int(file.Fd()), 0, 0, size); errors.Is(err, unix.ENOSPC) {
+	err := s.folder.DoLong(ctx, func() error { return allocate(file, size) }, nil)
+	if errors.Is(err, unix.ENOSPC) || errors.Is(err, gate.ErrSilent) {
 		return err
 	}
 	return nil // some file systems can't reserve space
@@ -452,7 +440,7 @@ func (s *Service) receive(ctx context.Context, c *fileCopy, whole fileHash, chun
 	for c.written < c.record.Size {
 		k, err := body.Read(buf[:min(int64(len(buf)), c.record.Size-c.written)])
 		if k > 0 {
-			if _, err := c.file.WriteAt(buf[:k], c.written); err != nil {
+			if err := s.folder.WriteAt(ctx, c.file, buf[:k], c.written); err != nil {
 				return fmt.Errorf("%w: %w", errNoCopy, err)
 			}
 			whole.add(buf[:k])

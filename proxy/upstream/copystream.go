@@ -71,16 +71,18 @@ type copyReader struct {
 }
 
 func (c *copyReader) Read(p []byte) (int, error) {
-	available, data, err := c.wait()
+	available, err := c.wait()
 	if err != nil {
 		return 0, err
 	}
-	n, err := data.ReadAt(p[:min(int64(len(p)), available-c.pos)], c.pos)
-	if err != nil {
-		return 0, unreadable(err)
+	p = p[:min(int64(len(p)), available-c.pos)]
+	if c.digests {
+		copy(p, c.copy.digests[c.pos:])
+	} else if err := c.s.readCopy(c.ctx, c.copy.file, p, c.pos); err != nil {
+		return 0, err
 	}
-	c.pos += int64(n)
-	return n, nil
+	c.pos += int64(len(p))
+	return len(p), nil
 }
 
 // check finds damage of a copy that has been on the disk for a long time. The chunk is not sent to the end.
@@ -105,27 +107,27 @@ func (c *copyReader) check(index int, d chunk.Digest) error {
 	return fmt.Errorf("chunk %d is damaged: %w", index, chunk.ErrUnavailable)
 }
 
-// wait waits until the next byte is available.
-func (c *copyReader) wait() (available int64, data io.ReaderAt, err error) {
+// wait waits until the next byte is available. The file or the digests of the copy don't change afterwards.
+func (c *copyReader) wait() (available int64, err error) {
 	f := c.copy
 	for {
 		f.mu.Lock()
 		changed, err, digests := f.changed, f.err, f.digests
-		available, data = f.available, f.file
+		available = f.available
 		f.mu.Unlock()
 		if c.digests {
-			available, data = int64(len(digests)), bytes.NewReader(digests)
+			available = int64(len(digests))
 		}
 		switch {
 		case err != nil:
-			return 0, nil, err
+			return 0, err
 		case c.pos < available:
-			return available, data, nil
+			return available, nil
 		}
 		select {
 		case <-changed:
 		case <-c.ctx.Done():
-			return 0, nil, context.Cause(c.ctx)
+			return 0, context.Cause(c.ctx)
 		}
 	}
 }

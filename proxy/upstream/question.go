@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/vfs/gate"
 	"glimpse/registry"
 )
 
@@ -76,7 +77,11 @@ func (s *Service) answer(ctx context.Context, q question) ([]byte, error) {
 		node, err := s.chooseReader(ctx, q)
 		return []byte(node), err
 	case askReadState:
-		answer := []byte{byte(s.readState(q.Image, q.Key))}
+		state := s.readState(q.Image, q.Key)
+		if s.isFolderSick() {
+			state = min(state, hasFailed)
+		}
+		answer := []byte{byte(state)}
 		if q.Key != "" {
 			answer = append(answer, 1)
 		}
@@ -101,17 +106,17 @@ func (s *Service) answer(ctx context.Context, q question) ([]byte, error) {
 	case askFormerFile:
 		return c.formerRecord(q.Converted)
 	case askReadOrder:
-		return c.readOrder()
+		return gate.Get(ctx, s.folder, c.readOrder, nil)
 	case askHold:
-		return nil, s.hold(c, q.Host, q.IsHeld)
+		return nil, s.folder.DoLong(s.ctx, func() error { return s.hold(c, q.Host, q.IsHeld) }, nil)
 	case askEndOfHold:
-		err := c.endHold(q.Host)
+		err := s.folder.DoLong(s.ctx, func() error { return c.endHold(q.Host) }, nil)
 		if errors.Is(err, registry.ErrForeignHold) {
 			return []byte(isForeign), nil // errors lose their type on the way to another node
 		}
 		return nil, err
 	case askSaveReadOrder:
-		return nil, c.saveReadOrder(q.Order)
+		return nil, s.folder.DoLong(s.ctx, func() error { return c.saveReadOrder(q.Order) }, nil)
 	}
 	return nil, fmt.Errorf("an unknown question %q: %w", q.Kind, chunk.ErrNotFound)
 }

@@ -49,7 +49,7 @@ func (s *Service) openWithoutCopy(ctx context.Context, part string, o chunk.Obje
 	if part == digestsPart && digests != nil {
 		return &pieceStream{geometry: g, data: io.NopCloser(bytes.NewReader(digests[off : off+n])), pos: off, end: off + n}, nil
 	}
-	if !direct || s.copies.newest(r.slot()).has(off+n) {
+	if !direct || s.copies.newest(r.slot()).has(off+n) && !s.isFolderSick() {
 		return nil, nil
 	}
 	st, err := s.openRange(ctx, r, off, n)

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/vfs/gate"
 	"glimpse/registry/pause"
 
 	lru "github.com/hashicorp/golang-lru/v2"
@@ -48,6 +49,7 @@ type Config struct {
 	Folder                    string // for copies of files; only this Service uses it. Without it, there are none
 	// ReleaseSpace removes cached data if Folder needs so many more free bytes. It may do nothing. May be nil.
 	ReleaseSpace func(ctx context.Context, bytes int64)
+	IsFolderSick func() bool     // reads from Folder would probably wait or fail. It must not block, and may be nil
 	Peers        Peers           // nil: the node has no cluster
 	OnRead       func(bytes int) // called for image data from the upstream service
 	Log          *slog.Logger
@@ -62,6 +64,7 @@ type Service struct {
 	links   *regexp.Regexp    // absolute links to the upstream service
 	changes http.RoundTripper // for requests with a body or an effect; opens a new connection for each
 	cache   Cache
+	folder  *gate.Gate // for all calls to Config.Folder for which a request waits
 
 	checkTimeout time.Duration // the constant, except in tests
 
@@ -122,6 +125,7 @@ func New(c Config) (*Service, error) {
 	s := &Service{
 		cfg: c, name: "glimpse-" + hex.EncodeToString(id), base: u, changes: changes, checkTimeout: checkTimeout,
 		links:     regexp.MustCompile(`(?i)https?://` + regexp.QuoteMeta(u.Host) + `(?:` + regexp.QuoteMeta(u.Path) + `)?(/|"|$)`),
+		folder:    newFolderGate(c),
 		images:    newImageTable(),
 		copies:    copyTable{byImage: map[string]*fileCopy{}},
 		responses: responseTable{byRequest: newLRU[string, *Response](maxSharedResponses)},

@@ -63,6 +63,7 @@ func (n *Node) openCache(ctx context.Context, images imageData) (err error) {
 	if err != nil {
 		return err
 	}
+	n.compareDisks()
 	n.applyMemoryPlan(ctx, c)
 	n.reads = clientCache{Store: n.cache, images: images}
 	if n.cluster == nil {

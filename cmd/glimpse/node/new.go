@@ -87,6 +87,8 @@ func (n *Node) openFolder(ctx context.Context) error {
 	if err := markTrial(c); err != nil {
 		return fmt.Errorf("data_dir: %w", err)
 	}
+	n.dataFolder = newDataFolder(c.DataDir)
+	n.background = append(n.background, n.watchDataFolder)
 	n.metrics = newMetrics(prometheus.NewRegistry())
 	if n.tracer, err = tracing.New(ctx, tracing.Config{Endpoint: c.Tracing.Endpoint, Ratio: float64(c.Tracing.SamplingRatio), NodeID: n.id, NodeName: nodeName(c), Log: n.log}); err != nil {
 		return err

@@ -97,6 +97,9 @@ type Node struct {
 	recentLog    *RecentLog
 	latestConfig atomic.Pointer[config.Config] // with the changes of reloads
 
+	dataFolder      *dataFolder // nil in commands
+	cacheSharesDisk bool        // with the data folder
+
 	deletionPause deletionPause
 	storeAuditor  storeAuditor
 	cacheAuditor  *auditing.Auditor // nil: disabled
@@ -118,7 +121,7 @@ func (n *Node) close(ctx context.Context) error {
 	defer cancel()
 	var errs []error
 	for _, fn := range slices.Backward(n.closers) {
-		errs = append(errs, fn(ctx))
+		errs = append(errs, n.stopStep(func() error { return fn(ctx) }))
 	}
 	n.closers = nil
 	return errors.Join(errs...)
@@ -238,13 +241,13 @@ func (n *Node) Run(drain, cut context.Context) error {
 	defer cancel()
 	context.AfterFunc(grace, stopImports) // other nodes continue the imports
 	n.toClients.LiftLimit()
-	if derr := n.proxy.Drain(grace); derr != nil {
+	if derr := n.drainRequests(grace); derr != nil {
 		n.log.Warn("running transfers were canceled after limits.shutdown_grace", "error", derr)
 	}
-	<-importsStopped
+	n.awaitStop(func() { <-importsStopped })
 	if n.cluster != nil {
 		stopHeartbeat()
-		<-heartbeatStopped // from now on, other nodes do not report writes to this node
+		n.awaitStop(func() { <-heartbeatStopped }) // from now on, other nodes do not report writes to this node
 		if lerr := errors.Join(n.cluster.members.Leave(grace), n.cluster.server.Shutdown(grace)); lerr != nil {
 			n.log.Warn("other nodes may not know yet that this node has stopped", "error", lerr)
 		}
@@ -256,8 +259,8 @@ func (n *Node) Run(drain, cut context.Context) error {
 			"their connections were reset", "clients", resets)
 	}
 	stopServices()
-	background.Wait()
-	err = errors.Join(err, n.close(cut), g.Wait())
+	n.awaitStop(background.Wait)
+	err = errors.Join(err, n.close(cut), n.stopStep(g.Wait))
 	n.log.Info("stopped")
 	return err
 }

@@ -64,6 +64,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	if _, changed := n.db.ReadOnly(); changed.After(since) {
 		s.DatabaseSince = changed
 	}
+	s.DataFault = n.dataFault()
 	s.DiskFull, s.DiskFault = n.cacheSpace.current().full, n.cache.Stats().DiskFault
 	for _, st := range n.stores {
 		if _, isFolder := backends.As[folderStore](st.Backend); !isFolder && n.outages.has(st.ID) { // health reports folders

@@ -62,6 +62,9 @@ func openUpstream(n *Node, copies string) (*upstream.Service, error) {
 		URL: c.Registry.Upstream, Transport: transport, NodeID: n.id, MaxStaleness: c.Registry.MaxStaleness, OutageGrace: c.Registry.OutageGrace,
 		Geometry: n.settings.geometry, Folder: copies, ReleaseSpace: n.releaseSpace, OnRead: n.metrics.countUpstreamBytes, Log: n.log,
 	}
+	if n.dataFolder != nil {
+		u.IsFolderSick = n.isDataFolderSick
+	}
 	if n.cluster != nil {
 		u.Peers = upstreamPeers{n.cluster}
 	}
@@ -196,7 +199,7 @@ func (p upstreamPeers) Forget(ctx context.Context, imageID string) {
 // releaseSpace makes the disk cache smaller, by at most half, while a temporary copy of an image needs the space.
 func (n *Node) releaseSpace(ctx context.Context, bytes int64) {
 	used := n.cache.Stats().DiskBytes
-	if bytes > used/2 || !onSameFileSystem(n.config.DataDir, n.config.Cache.Disk.Path) {
+	if bytes > used/2 || !n.cacheSharesDisk {
 		return
 	}
 	n.releasing.Lock()

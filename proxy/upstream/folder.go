@@ -1,0 +1,114 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"glimpse/cachestore/vfs"
+	"glimpse/cachestore/vfs/gate"
+
+	"golang.org/x/sys/unix"
+)
+
+// The limits for one call to Config.Folder. A copy never skips a write: it fails with errNoCopy.
+const (
+	// newCopyTimeout is short, because a download without its first byte can still be forwarded.
+	newCopyTimeout = 6 * time.Second
+	// Later, only another node can continue the download.
+	clusterFolderTimeout = 12 * time.Second
+	folderTimeout        = time.Minute
+)
+
+func newFolderGate(c Config) *gate.Gate {
+	timeout := folderTimeout
+	if c.Peers != nil {
+		timeout = clusterFolderTimeout
+	}
+	return gate.New(gate.Config{Timeout: timeout, Probe: func() { _, _, _ = vfs.OS{}.FreeSpace(c.Folder) }})
+}
+
+// checkFolder returns an error while a call hangs, so that only the first downloads wait for a silent folder.
+func (s *Service) checkFolder() error {
+	if s.folder.Silence() >= newCopyTimeout {
+		return fmt.Errorf("%w: %w", errNoCopy, gate.ErrSilent)
+	}
+	return nil
+}
+
+// isFolderSick reports whether other nodes are better readers.
+func (s *Service) isFolderSick() bool {
+	return s.checkFolder() != nil || s.cfg.IsFolderSick != nil && s.cfg.IsFolderSick()
+}
+
+// freeSpace returns the free bytes of the file system for copies, and its size. Both are 0 if they are unknown.
+func (s *Service) freeSpace() (free, total int64) {
+	space, _ := gate.Get(s.ctx, s.folder, func() (space [2]int64, err error) {
+		space[0], space[1], err = vfs.OS{}.FreeSpace(s.cfg.Folder)
+		return space, err
+	}, nil)
+	return space[0], space[1]
+}
+
+// createCopyFile creates the folder of a copy with its file.
+func (s *Service) createCopyFile(ctx context.Context) (*os.File, error) {
+	if err := s.checkFolder(); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, newCopyTimeout)
+	defer cancel()
+	file, err := gate.Get(ctx, s.folder, func() (*os.File, error) {
+		folder, err := os.MkdirTemp(s.cfg.Folder, "copy-")
+		if err != nil {
+			return nil, err
+		}
+		file, err := os.OpenFile(filepath.Join(folder, dataFile), os.O_CREATE|os.O_RDWR, 0o600)
+		if err != nil {
+			_ = os.Remove(folder) // else the next start removes it
+		}
+		return file, err
+	}, func(late *os.File) {
+		late.Close()
+		_ = os.RemoveAll(filepath.Dir(late.Name()))
+	})
+	if err != nil && ctx.Err() != nil {
+		err = gate.ErrSilent // the context of the readers has not ended
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errNoCopy, err)
+	}
+	return file, nil
+}
+
+// readCopy fills p from the file of a copy.
+func (s *Service) readCopy(ctx context.Context, file *os.File, p []byte, off int64) error {
+	if s.cfg.Peers != nil && s.folder.Silence() >= clusterFolderTimeout {
+		return fmt.Errorf("%w: %w", errNoCopy, gate.ErrSilent)
+	}
+	err := s.folder.ReadAt(ctx, file, p, off)
+	if err == nil {
+		return nil
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return fmt.Errorf("%w: %s", errNoCopy, err.Error()) // an io.EOF would mean success
+}
+
+// allocate reserves space. It keeps the descriptor open, because the caller may abandon the call and close the file.
+func allocate(file *os.File, size int64) error {
+	raw, err := file.SyscallConn()
+	if err != nil {
+		return err
+	}
+	closed := raw.Control(func(fd uintptr) { err = unix.Fallocate(int(fd), 0, 0, size) })
+	return errors.Join(closed, err)
+}
+
+// emptyFile frees the space of a copy that is still open.
+func (s *Service) emptyFile(file *os.File) {
+	_ = s.folder.DoLong(s.ctx, func() error { return file.Truncate(0) }, nil) // else its removal frees the space
+}
