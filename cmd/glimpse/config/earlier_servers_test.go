@@ -30,6 +30,7 @@ func TestExamplesOfEarlierVersionsKeepTheirMeaning(t *testing.T) {
 	}
 	defaults := describe("")
 	for commit, changed := range map[string][]string{
+		"1be9a3f3": {"        shared: false"},
 		"f6c6250a": {"        shared: false"},
 		"5a96a975": {"        shared: false"},
 		"6a90564":  {"        shared: false"},

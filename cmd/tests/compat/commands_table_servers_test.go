@@ -26,6 +26,8 @@ var operatorFiles = map[string]string{
 	"rules.yaml": `"get_image": "role:admin"`,
 	"member.yaml": "cluster: {label: other, keyring_file: SITE/keys/gossip.keys,\n" +
 		"  tls: {ca: SITE/tls/ca.pem, cert: SITE/tls/node.pem, key: SITE/tls/key.pem}}",
+	"inviter.yaml": "registry: {url: 'DB_URL'}\nstores: {main: {type: file, path: SITE/shared, shared: true}}\n" +
+		"listen: {api: '127.0.0.1:0', ops: '127.0.0.1:0', peer: '127.0.0.1:0', gossip: '127.0.0.1:0'}",
 	"gossip.keys": "YWJjZGVmZ2hpamtsbW5vcHFyc3R1dnd4eXphYmNkZWY=\n",
 	"second.key":  "MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=\n",
 }
@@ -101,6 +103,12 @@ const setupCommands = `
 	2 adopt --no-connect -o adopted.yaml glance-api.conf
 	7 adopt --no-connect -o adopted.yaml --force --config-dir elsewhere --set trial=true glance-api.conf
 	0 adopt --unattended --json -o adopted.yaml glance-api.conf
+	7 adopt --no-connect --beside -o beside.yaml glance-api.conf
+	! read beside.yaml
+	2 adopt --no-connect --trial copy --grant-access -o trial.yaml glance-api.conf
+
+	0 config cache.disk SOLO
+	0 config cache.disk --changed --next --json SOLO
 
 	0 policy list SOLO
 	0 policy list --changed --set auth.policy_file=SITE/rules.yaml SOLO
@@ -114,6 +122,11 @@ const setupCommands = `
 	1 cluster cert --ca keys/ca.pem --ca-key keys/ca-key.pem SOLO
 	! list keys/*
 	! list tls/*
+	~ 0 cluster invite n3 --config inviter.yaml --dir keys --folder elsewhere --id ID3
+	! list elsewhere/*
+	0 cluster join elsewhere/n3.invitation --config n3/glimpse.yaml --set data_dir=SITE/n3/data --user none --address 127.0.0.1 --no-connect
+	! read n3/glimpse.yaml
+	! list n3/data/*
 	0 cluster key new >new.key
 	1 top --at NODE_OPS --cacert CA_FILE --server-name n1 --client-cert tls/node.pem --client-key tls/key.pem`
 
@@ -154,9 +167,10 @@ const databaseCommands = `
 	1 db restore FILES/data NODE
 	1 db restore early NODE
 	~ 0 db restore early --replace NODE
-	0 db check NODE
-	0 db check --json NODE
-	0 db check --delete-unused NODE
+	1 db check NODE
+	1 db check --json NODE
+	1 db check --delete-unused NODE
+	0 db check --accept-unknown NODE
 	! list shared/0*
 	~ 0 db restore - --replace NODE <late
 	0 db check NODE
@@ -175,6 +189,13 @@ const storeCommands = `
 	0 push FILES/data --id ID3 --name three --to main,spare --endpoint SOLO_URL
 	0 store list SOLO
 	0 store list --json SOLO
+	0 store list --images spare SOLO
+	0 store keep spare --rule {"name":"one"} SOLO
+	0 store keep spare --rule {"name":"one"} --json SOLO
+	1 store forget spare SOLO
+	~ 0 doctor SOLO
+	~ 0 doctor --json SOLO
+	1 doctor --nova-config missing.conf
 	0 store check SOLO
 	~ 0 store check --json SOLO
 	1 store check unknown SOLO
@@ -273,6 +294,7 @@ const clusterCommands = `
 	~ 0 cluster status --json NODE
 	0 push FILES/data --id ID2 --name two --endpoint PEER_URL
 	0 cache queue one --zones east,west NODE
+	0 cluster retry-direct NODE
 	1 cluster forget n2 NODE
 	1 cluster drain n2 NODE
 	1 cluster drain PEER
@@ -295,6 +317,11 @@ const clusterCommands = `
 	0 cluster forget --zone west NODE
 	~ 0 cluster status --check NODE
 	2 cluster forget NODE
+
+	! start REMOTE
+	1 store forget far NODE
+	! stop REMOTE
+	~ 0 store forget far NODE
 
 	! stop NODE
 	1 top --once NODE

@@ -80,12 +80,9 @@ func (v versions) releasedFiles(t *testing.T) map[string]string {
 // documentedStoreKeys returns the rows of the manual for a type of store. The groups are a key and its default.
 func documentedStoreKeys(t *testing.T, manual, kind string) [][]string {
 	t.Helper()
-	prefix := kind + ": " // up to 0.4.0, one table has the keys of all types
-	if _, table, ok := strings.Cut(manual, "\n### Type "+kind+"\n"); ok {
-		prefix = `stores\.ID\.`
-		manual, _, _ = strings.Cut(table, "\n#")
-	}
-	rows := regexp.MustCompile("(?m)^\\| `"+prefix+"(\\w+)` \\| `([^`]*)` \\|").FindAllStringSubmatch(manual, -1)
+	_, table, _ := strings.Cut(manual, "\n### Type "+kind+"\n")
+	table, _, _ = strings.Cut(table, "\n#")
+	rows := regexp.MustCompile("(?m)^\\| `stores\\.ID\\.(\\w+)` \\| `([^`]*)` \\|").FindAllStringSubmatch(table, -1)
 	if len(rows) == 0 {
 		t.Errorf("the manual of the release has no keys of the store type %s", kind)
 	}

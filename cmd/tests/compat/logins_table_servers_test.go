@@ -131,7 +131,7 @@ const logins = `
 	0 OPENRC OS_CLOUD=staging OS_TOKEN=given OS_IMAGE_ENDPOINT=PRODUCTION/own/endpoint pull -q ID1 -
 	0 OPENRC OS_CLOUD=production OS_REGION_NAME=two OS_INTERFACE=internal pull -q ID1 -
 	0 OPENRC OS_CLOUD=horizon pull -q ID1 -
-	0 OPENRC OS_CLOUD=colleague pull -q ID1 -
+	2 OPENRC OS_CLOUD=colleague pull -q ID1 -
 
 	# Certificates.
 	6 pull -q ID1 - --os-cloud untrusted

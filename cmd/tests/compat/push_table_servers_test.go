@@ -46,9 +46,9 @@ const pushes = `
 	1 push FILES/ironic-python-agent.kernel --endpoint SOLO_URL
 	0 push FILES/vmlinuz --endpoint SOLO_URL
 	0 push FILES/Image.gz --endpoint SOLO_URL
-	2 push FILES/ironic-python-agent.initramfs --endpoint SOLO_URL
-	2 push FILES/initrd.img --endpoint SOLO_URL
-	2 push FILES/initrd.cpio --endpoint SOLO_URL
+	0 push FILES/ironic-python-agent.initramfs --endpoint SOLO_URL
+	0 push FILES/initrd.img --endpoint SOLO_URL
+	0 push FILES/initrd.cpio --endpoint SOLO_URL
 	0 push FILES/vmlinuz --disk-format aki --container-format aki --endpoint SOLO_URL
 	0 push FILES/initrd.img --disk-format ari --container-format ari --endpoint SOLO_URL
 

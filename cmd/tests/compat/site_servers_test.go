@@ -33,6 +33,7 @@ import (
 //	FRONT  a node in front of SOLO
 //	NODE   a member of a cluster with MariaDB
 //	PEER   a second member. Its default store is a folder of its own
+//	REMOTE a third member, with a store of its zone
 type site struct {
 	t       *testing.T
 	program string
@@ -52,6 +53,9 @@ func newSite(t *testing.T, program, files string) *site {
 	keys := "cluster.keyring_file=" + s.dir + "/gossip.keys"
 	s.addNode("NODE", append(first, "node.zone=east", keys)...)
 	s.addNode("PEER", append(second, "node.zone=west", keys, "stores.own.type=file", "stores.own.path=own", "default_store=own")...)
+	third := testenv.MemberSettings(t, "n3", s.dsn, strings.TrimPrefix(first[1], "listen.gossip="), s.dir+"/shared")
+	s.addNode("REMOTE", append(third, "node.zone=far", keys,
+		"stores.far.type=file", "stores.far.path="+s.dir+"/spare", "stores.far.shared=true", "stores.far.zone=far")...)
 	s.addNode("OTHER", "node.name=other", "api.delayed_delete=true")
 	s.addNode("SOLO", "node.name=solo", "stores.main.path="+s.dir+"/main", "default_store=main",
 		"stores.spare.type=file", "stores.spare.path="+s.dir+"/spare", "links.keys=["+strings.Repeat("k", 32)+"]",
@@ -258,7 +262,8 @@ func (s *site) act(action, object string) facts {
 
 // waitForMembers waits until the running members of the cluster see each other as ready.
 func (s *site) waitForMembers() {
-	members := slices.DeleteFunc([]*testenv.Node{s.nodes["NODE"], s.nodes["PEER"]}, func(n *testenv.Node) bool { return !n.IsRunning() })
+	members := slices.DeleteFunc([]*testenv.Node{s.nodes["NODE"], s.nodes["PEER"], s.nodes["REMOTE"]},
+		func(n *testenv.Node) bool { return !n.IsRunning() })
 	for _, n := range members {
 		testkit.WaitUntil(s.t, "all members are ready", func() bool {
 			return strings.Count(getText(s.t, "http://"+n.Ops+"/cluster"), `"state":"ready"`) == len(members)
