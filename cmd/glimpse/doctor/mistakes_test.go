@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -18,6 +17,7 @@ import (
 	"glimpse/registry/sqlstore"
 
 	"golang.org/x/sys/unix"
+	"kernel.org/pub/linux/libs/security/libcap/psx"
 )
 
 // expectOnly requires one finding with the text, or none for "".
@@ -110,10 +110,9 @@ func TestUnreadableImageFileIsNamed(t *testing.T) {
 	for name, mode := range map[string]os.FileMode{"open": 0o644, "closed": 0} {
 		testkit.Must(t, errors.Join(os.WriteFile(filepath.Join(dir, name), nil, mode), os.Chmod(filepath.Join(dir, name), mode)))
 	}
-	runtime.LockOSThread() // root reads every file, so this thread gets another user
-	defer runtime.UnlockOSThread()
-	defer unix.Setfsuid(os.Geteuid())
-	unix.Setfsuid(65534)
+	// Root reads every file, so all threads get another user.
+	defer psx.Syscall3(unix.SYS_SETFSUID, uintptr(os.Geteuid()), 0, 0)
+	psx.Syscall3(unix.SYS_SETFSUID, 65534, 0, 0)
 	for names, want := range map[string]string{"open deleted": "", "open closed": dir + "/closed"} {
 		var n Node
 		n.FilesIn = func(context.Context, *sqlstore.DB, string, int) ([]string, error) { return strings.Fields(names), nil }
