@@ -32,12 +32,14 @@ func (r *Report) findProblems(reports map[string]NodeReport) {
 		}
 	}
 	r.Problems, r.Works, r.Summary = []Problem{}, broken == 0, summarize(broken, len(r.Nodes))
-	limited := countLimited(reports)
-	if r.Limited = limited > 0; r.Limited && r.Works {
-		r.Summary = fmt.Sprintf("%d of %d nodes can't change images", limited, len(r.Nodes))
-		if len(r.Nodes) == 1 {
-			r.Summary = "The node can't change images"
-		}
+	limited := countNodesWith(reports, diagnosis.DatabaseRefuses, diagnosis.RegistryUnavailable)
+	impaired := countNodesWith(reports, diagnosis.StoreUnavailable)
+	r.Limited = limited+impaired > 0
+	switch {
+	case r.Works && limited > 0:
+		r.Summary = nameShare(limited, len(r.Nodes)) + " can't change images"
+	case r.Works && impaired > 0:
+		r.Summary = nameShare(impaired, len(r.Nodes)) + " can't use a store"
 	}
 	all := r.listProblems(reports)
 	for _, p := range all[:min(len(all), maxProblems)] {
@@ -45,12 +47,17 @@ func (r *Report) findProblems(reports map[string]NodeReport) {
 	}
 }
 
-// countLimited returns the number of nodes whose registry is read-only or does not answer.
-func countLimited(reports map[string]NodeReport) (n int) {
+func nameShare(some, all int) string {
+	if all == 1 {
+		return "The node"
+	}
+	return fmt.Sprintf("%d of %d nodes", some, all)
+}
+
+// countNodesWith returns the number of nodes that have a problem of one of these kinds.
+func countNodesWith(reports map[string]NodeReport, kinds ...diagnosis.Kind) (n int) {
 	for _, report := range reports {
-		if slices.ContainsFunc(report.problems(), func(p diagnosis.Problem) bool {
-			return p.Kind == diagnosis.DatabaseRefuses || p.Kind == diagnosis.RegistryUnavailable
-		}) {
+		if slices.ContainsFunc(report.problems(), func(p diagnosis.Problem) bool { return slices.Contains(kinds, p.Kind) }) {
 			n++
 		}
 	}

@@ -110,3 +110,14 @@ func TestFormerAdviceToClaimCopyIsReplaced(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 }
+
+func TestSummaryNamesUnusableStore(t *testing.T) {
+	sick := diagnosis.Health{UnusableFolders: []string{"nfs"}, FolderFaults: map[string]string{"nfs": "stale file handle"}}.Problems()
+	r := merge("c", "a", members("a", "b"), map[string]NodeReport{
+		"a": {Details: Details{Ready: true}},
+		"b": {Details: Details{Ready: true}, Problems: sick},
+	})
+	if !r.Works || !r.Limited || r.Summary != "1 of 2 nodes can't use a store" || !strings.Contains(r.Problems[0].Text, "stale") {
+		t.Errorf("%q, %+v", r.Summary, r.Problems)
+	}
+}

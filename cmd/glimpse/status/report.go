@@ -13,7 +13,7 @@ type Report struct {
 	Self     string    `json:"self"`              // name of the node that made the report
 	Summary  string    `json:"summary"`           // whether the nodes work
 	Works    bool      `json:"works"`             // false: at least one problem is severe
-	Limited  bool      `json:"limited,omitempty"` // the registry does not let some nodes change images
+	Limited  bool      `json:"limited,omitempty"` // some nodes can't change images, or can't use a store
 	Problems []Problem `json:"problems"`
 	Refresh  int64     `json:"refresh_seconds"` // time after which another report is useful
 
