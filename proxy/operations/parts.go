@@ -2,6 +2,7 @@ package operations
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"sync"
@@ -10,6 +11,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/vfs/gate"
 	"glimpse/registry/image"
 
 	"golang.org/x/sync/errgroup"
@@ -210,7 +212,7 @@ type partBuffer struct {
 // receive reads the part and passes its chunks to the consumers. It takes over bufs. end: the body has ended.
 func (p *pipeline) receive(ctx context.Context, a *attempt, first int, size int64, bufs []chunk.Buffer) (end bool, err error) {
 	g := &partBuffer{p: p, a: a, first: first, size: size, bufs: bufs}
-	timer := time.AfterFunc(maxBufferTime, g.spill)
+	timer := time.AfterFunc(maxBufferTime, func() { g.spill(ctx) })
 	defer timer.Stop()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -223,7 +225,7 @@ func (p *pipeline) receive(ctx context.Context, a *attempt, first int, size int6
 		n, end, err = p.fill(ctx, a, piece)
 		g.mu.Lock()
 		if err == nil {
-			err = g.write(piece[:n])
+			err = g.write(ctx, piece[:n])
 		}
 		if err == nil && !end && ctx.Err() != nil {
 			err = bodyError(ctx, ctx.Err())
@@ -241,9 +243,9 @@ func (p *pipeline) receive(ctx context.Context, a *attempt, first int, size int6
 	return end, nil
 }
 
-func (g *partBuffer) write(b []byte) error {
+func (g *partBuffer) write(ctx context.Context, b []byte) error {
 	if g.bufs == nil {
-		_, err := g.file.WriteAt(b, g.n)
+		err := g.a.s.temp.WriteAt(ctx, g.file, b, g.n)
 		g.n += int64(len(b))
 		return fileError(err)
 	}
@@ -273,13 +275,13 @@ func (g *partBuffer) chunk(i int, end int64) []byte {
 }
 
 // spill moves the data to a file and releases the buffers, unless the part is complete.
-func (g *partBuffer) spill() {
+func (g *partBuffer) spill(ctx context.Context) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.over {
 		return
 	}
-	if err := g.save(); err != nil {
+	if err := g.save(ctx); err != nil {
 		g.a.s.cfg.Log.Warn("a slow upload keeps its cache buffers, because its data could not be moved to a temporary file", "image", g.a.up.ImageID, "error", err)
 		return
 	}
@@ -291,17 +293,27 @@ func (g *partBuffer) spill() {
 	g.bufs = nil
 }
 
-func (g *partBuffer) save() error {
-	f, err := os.CreateTemp(g.a.s.cfg.TempDir, "glimpse-upload-")
+func (g *partBuffer) save(ctx context.Context) error {
+	s := g.a.s
+	if s.temp.Silence() > maxBufferTime { // else each part would wait for the timeout
+		return gate.ErrSilent
+	}
+	f, err := gate.Get(ctx, s.temp, func() (*os.File, error) {
+		f, err := os.CreateTemp(s.cfg.TempDir, "glimpse-upload-")
+		if err != nil {
+			return nil, err
+		}
+		if err := os.Remove(f.Name()); err != nil { // the open file disappears with the process
+			return nil, errors.Join(err, f.Close())
+		}
+		return f, nil
+	}, func(late *os.File) { late.Close() })
 	if err != nil {
 		return err
 	}
 	g.file = f
-	if err := os.Remove(f.Name()); err != nil { // the open file disappears with the process
-		return err
-	}
 	for i := 0; int64(i)*g.p.chunk < g.n; i++ {
-		if _, err := f.WriteAt(g.chunk(i, g.n), int64(i)*g.p.chunk); err != nil {
+		if err := s.temp.WriteAt(ctx, f, g.chunk(i, g.n), int64(i)*g.p.chunk); err != nil {
 			return err
 		}
 	}
@@ -316,7 +328,7 @@ func (g *partBuffer) reload(ctx context.Context) error {
 	}
 	g.bufs = bufs
 	for i := range bufs {
-		if _, err := g.file.ReadAt(g.chunk(i, g.n), int64(i)*g.p.chunk); err != nil {
+		if err := g.a.s.temp.ReadAt(ctx, g.file, g.chunk(i, g.n), int64(i)*g.p.chunk); err != nil {
 			release(bufs)
 			g.bufs = nil
 			return fileError(err)
@@ -334,7 +346,7 @@ func (g *partBuffer) close() {
 		release(g.bufs[len(g.sent):])
 	}
 	if g.file != nil {
-		_ = g.file.Close() // its data is no longer needed
+		g.a.s.temp.Go(func() { _ = g.file.Close() }) // its data is no longer needed
 	}
 }
 

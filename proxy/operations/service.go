@@ -9,6 +9,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/vfs/gate"
 	"glimpse/proxy/hashing"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/quota"
@@ -64,6 +65,7 @@ type Service struct {
 	cfg    Config
 	origin *origin.Source
 	stores *origin.Stores
+	temp   *gate.Gate // for the parts in Config.TempDir
 
 	conversions, earlyConversions *pause.Slots // see maxConversions
 }
@@ -77,7 +79,7 @@ func New(c Config) (*Service, error) {
 		return nil, fmt.Errorf("api.hashing_algorithm: %q is not sha256 or sha512", c.HashAlgo)
 	}
 	return &Service{
-		cfg: c, origin: c.Origin, stores: c.Stores,
+		cfg: c, origin: c.Origin, stores: c.Stores, temp: gate.New(gate.Config{}),
 		conversions: pause.NewSlots(maxConversions, 1), earlyConversions: pause.NewSlots(maxConversions, 1),
 	}, nil
 }

@@ -144,7 +144,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	})
 	n.cluster = newCluster(c, n.db)
 	n.health.server = n.db
-	n.health.database, n.health.grace, n.health.disableFile = n.db.Reachable, c.Registry.OutageGrace, c.API.DisableByFilePath
+	n.health.database, n.health.grace, n.health.disableFile = n.db.Reachable, c.Registry.OutageGrace, newDisableFile(c.API.DisableByFilePath)
 	return nil
 }
 

@@ -124,7 +124,7 @@ func metricsHandler(reg *prometheus.Registry) http.Handler {
 
 // health answers health checks. They have short timeouts, so it never waits for other services.
 type health struct {
-	disableFile string // the node is out of service while this file exists; "": disabled
+	disableFile *disableFile // the node is out of service while this file exists
 	draining    atomic.Bool
 	database    func() (reachable bool, since time.Time)
 	server      *sqlstore.DB           // names the causes of its problems; may be nil
@@ -139,10 +139,8 @@ func (h *health) outOfService() string {
 	if h.draining.Load() {
 		return "DRAINING"
 	}
-	if h.disableFile != "" {
-		if _, err := os.Stat(h.disableFile); err == nil {
-			return diagnosis.DisabledByFile
-		}
+	if h.disableFile.exists() {
+		return diagnosis.DisabledByFile
 	}
 	return ""
 }
