@@ -17,7 +17,6 @@ const (
 	SettingDoubtful   diagnosis.Kind = "setting_doubtful"
 	NotInCluster      diagnosis.Kind = "not_in_cluster"
 	StoreMissing      diagnosis.Kind = "store_missing"
-	StoreFull         diagnosis.Kind = "store_full"
 	FolderShared      diagnosis.Kind = "folder_shared"
 	NotificationsFail diagnosis.Kind = "notifications_fail"
 	NovaFails         diagnosis.Kind = "nova_fails"

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -16,8 +15,6 @@ import (
 	"glimpse/backends"
 	"glimpse/proxy/farstore"
 	"glimpse/proxy/origin"
-
-	"github.com/google/uuid"
 )
 
 // StoreReport describes a store apart from its errors.
@@ -85,19 +82,10 @@ func readAnyImage(ctx context.Context, st origin.Store, find FindImage) error {
 	return err
 }
 
-// newProbeKey returns the key of a test object. With the key of an image, the sweeper and glimpse db check find the object of
-// a killed check.
-func newProbeKey() (key, token string) {
-	random := make([]byte, 16)
-	_, _ = rand.Read(random) // never fails
-	token = hex.EncodeToString(random)
-	return uuid.NewString() + "-" + token, token
-}
-
 // checkUnfinished counts the unfinished uploads. In a writable store, it begins and cancels an upload meanwhile, because
 // the description and the removal of an upload can need rights of their own.
 func checkUnfinished(ctx context.Context, st origin.Store, r *StoreReport) (err error) {
-	key, token := newProbeKey()
+	key, token := backends.NewTestKey()
 	if IsWritable(st) {
 		w, cerr := st.Backend.Create(ctx, key, probeSize)
 		if cerr != nil {
@@ -158,7 +146,7 @@ func readPart(ctx context.Context, s backends.Store, at backends.Locator, off in
 func roundTrip(ctx context.Context, s backends.Store) error {
 	data := make([]byte, probeSize)
 	_, _ = rand.Read(data) // never fails
-	key, _ := newProbeKey()
+	key, _ := backends.NewTestKey()
 	return withObject(ctx, s, key, data, func(at backends.Locator) error { return readBack(ctx, s, at, data) })
 }
 

@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"path"
 	"slices"
-	"syscall"
 	"time"
 
 	"glimpse/backends"
@@ -22,7 +21,8 @@ import (
 
 func storeCheck(id string, run func(context.Context, *Report) error) Check {
 	return Check{
-		Name: "the store " + id, Kind: diagnosis.StoreUnavailable, Subject: id, Run: run,
+		Name: "the store " + id, Kind: diagnosis.StoreUnavailable, Subject: id,
+		Run:    func(ctx context.Context, r *Report) error { return findRefusal(id, run(ctx, r), r) },
 		Remedy: "correct stores." + id + ", or repair the store, its permissions and the way to it",
 	}
 }
@@ -48,7 +48,7 @@ func (n Node) checkStore(ctx context.Context, st origin.Store, r *Report) (works
 		return false, nil
 	}
 	if f, ok := oc.Driver.(*open.File); ok {
-		if err := f.CheckFolders(!IsWritable(st)); err != nil {
+		if err := checkFolderAccess(f, IsWritable(st)); err != nil {
 			return false, err
 		}
 		n.findUnreadableFiles(ctx, st.ID, oc.Place().Folders, r)
@@ -66,26 +66,9 @@ func (n Node) checkStore(ctx context.Context, st origin.Store, r *Report) (works
 		r.Note("the store " + st.ID + ": " + text)
 	}
 	if err == nil && IsWritable(st) {
-		findFullFolders(st.ID, oc, r)
+		findLowSpace(ctx, st, r)
 	}
 	return err == nil && own && st.Type != "rbd" && st.Type != "http", err // the fsid identifies a Ceph
-}
-
-// A store is nearly full if each of its folders has less free space than both limits.
-const (
-	minFreePercent = 3
-	minFreeBytes   = 5 << 30
-)
-
-func findFullFolders(id string, oc open.Config, r *Report) {
-	folders := oc.Place().Folders
-	hasSpace := func(folder string) bool {
-		var fs syscall.Statfs_t
-		return syscall.Statfs(folder, &fs) != nil || fs.Bavail*100 >= fs.Blocks*minFreePercent || fs.Bavail*uint64(fs.Bsize) >= minFreeBytes
-	}
-	if len(folders) > 0 && !slices.ContainsFunc(folders, hasSpace) {
-		r.Find(StoreFull, id, "the file system of the store "+id+" is nearly full", "enlarge it, or delete images")
-	}
 }
 
 // connectTime leaves a store time for its test if the database hangs.
@@ -130,7 +113,7 @@ func (n Node) Share(ctx context.Context, q ShareRequest) (sightings []Sighting, 
 	if !IsWritable(st) {
 		return nil, errors.New("the node may not write and delete an object")
 	}
-	key, _ := newProbeKey()
+	key, _ := backends.NewTestKey()
 	err = withObject(ctx, st.Backend, key, []byte(key), func(at backends.Locator) error {
 		p := Probe{Store: st.ID, Key: key}
 		if u, err := url.Parse(at.Reveal()); err == nil && st.Type == "file" {

@@ -59,6 +59,7 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 	if s.stores, err = s.Node.openStores(ctx); err != nil {
 		return err
 	}
+	s.watchWrites()
 	s.openFarStores(s.stores)
 	s.health.stores = s.stores
 	for _, st := range s.stores {

@@ -12,7 +12,7 @@ import (
 var (
 	metricName = regexp.MustCompile(`(?m)^# TYPE (\S+)`)
 	// needsStoreOrRun matches metrics that a node has after it has got or used a store, or after the first run of a service.
-	needsStoreOrRun = regexp.MustCompile(`^glimpse_(store_away|store_unavailable|origin_reads_total|origin_read_bytes_total|service_.*)$`)
+	needsStoreOrRun = regexp.MustCompile(`^glimpse_(store_.*|origin_reads_total|origin_read_bytes_total|service_.*)$`)
 )
 
 // Dashboards show both kinds of node.

@@ -78,6 +78,20 @@ or sum by (job) (increase(glimpse_registry_stale_total[2m])) > 0`,
 			"location of a single image may be the reason.",
 	},
 	{
+		name: "GlimpseStoreFullOrReadOnly", severity: warning, wait: "2m",
+		expr:    `max by (job, store, reason) (glimpse_store_refuses_writes) > 0`,
+		summary: "The image store {{ $labels.store }} of {{ $labels.job }} is full or read-only (reason: {{ $labels.reason }})",
+		description: "Uploads, snapshots, imports and copies to this store fail. Downloads work. Run `glimpse store check`, which names " +
+			"the error. Free space, or repair the mount or the permissions. The nodes notice the repair within a minute.",
+	},
+	{
+		name: "GlimpseStoreNearlyFull", severity: warning, wait: "10m",
+		expr: `min by (job, store) (glimpse_store_free_bytes / glimpse_store_capacity_bytes) < 0.1
+unless on (job, store) glimpse_store_refuses_writes > 0`,
+		summary:     "The image store {{ $labels.store }} of {{ $labels.job }} is nearly full: {{ $value | humanizePercentage }} are free",
+		description: "Uploads will fail when the store is full. Enlarge the store or its quota, or delete images.",
+	},
+	{
 		// A cluster knows which nodes it misses. A target that does not answer counts only if it may be a running node, or if
 		// the nodes have no such knowledge. So a drained node and a hypervisor that was shut down raise no alert.
 		name: "GlimpseNodeDown", severity: warning, wait: "10m",

@@ -117,6 +117,7 @@ var dashboardRows = []row{
 			description: "Everything here should be 0.",
 			queries: []query{
 				{`max by (store) (glimpse_store_unavailable)`, "store {{store}} unavailable"},
+				{`max by (store) (glimpse_store_refuses_writes)`, "store {{store}} full or read-only"},
 				{`max by (instance) (glimpse_cache_disk_failing)`, "cache disk of {{instance}} failing"},
 				{`max by (instance) (glimpse_cache_disk_full)`, "cache disk of {{instance}} full"},
 				{`max(glimpse_missed_nodes)`, "missed nodes"},

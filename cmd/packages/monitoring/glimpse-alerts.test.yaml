@@ -78,6 +78,21 @@ tests:
         eval_time: 17m
         exp_samples: [{labels: 'ALERTS{alertname="GlimpseStoreUnavailable", alertstate="firing", job="glimpse", store="s3", severity="warning"}', value: 1}]
 
+  - name: an image store fills up
+    interval: 1m
+    input_series:
+      - {series: 'glimpse_store_free_bytes{job="glimpse", instance="a", store="ceph"}', values: '50x5 8x15 0x10'}
+      - {series: 'glimpse_store_capacity_bytes{job="glimpse", instance="a", store="ceph"}', values: '100x32'}
+      - {series: 'glimpse_store_refuses_writes{job="glimpse", instance="a", store="ceph", reason="full"}', values: '0x21 1x10'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 14m}
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 18m
+        exp_samples: [{labels: 'ALERTS{alertname="GlimpseStoreNearlyFull", alertstate="firing", job="glimpse", store="ceph", severity="warning"}', value: 1}]
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 26m
+        exp_samples: [{labels: 'ALERTS{alertname="GlimpseStoreFullOrReadOnly", alertstate="firing", job="glimpse", store="ceph", reason="full", severity="warning"}', value: 1}]
+
   - name: downloads begin late
     interval: 1m
     input_series:

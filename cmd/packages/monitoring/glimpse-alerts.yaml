@@ -55,6 +55,26 @@ groups:
           description: Images that are neither cached nor in another store can't be read, and uploads to this store fail. Run `glimpse store check`, which names the error, and repair the store, its network or its mount. In a store of the type http, the location of a single image may be the reason.
           runbook_url: docs/runbook.md#glimpsestoreunavailable
           summary: The image store {{ $labels.store }} of {{ $labels.job }} does not answer
+      - alert: GlimpseStoreFullOrReadOnly
+        expr: max by (job, store, reason) (glimpse_store_refuses_writes) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          description: Uploads, snapshots, imports and copies to this store fail. Downloads work. Run `glimpse store check`, which names the error. Free space, or repair the mount or the permissions. The nodes notice the repair within a minute.
+          runbook_url: docs/runbook.md#glimpsestorefullorreadonly
+          summary: 'The image store {{ $labels.store }} of {{ $labels.job }} is full or read-only (reason: {{ $labels.reason }})'
+      - alert: GlimpseStoreNearlyFull
+        expr: |-
+          min by (job, store) (glimpse_store_free_bytes / glimpse_store_capacity_bytes) < 0.1
+          unless on (job, store) glimpse_store_refuses_writes > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          description: Uploads will fail when the store is full. Enlarge the store or its quota, or delete images.
+          runbook_url: docs/runbook.md#glimpsestorenearlyfull
+          summary: 'The image store {{ $labels.store }} of {{ $labels.job }} is nearly full: {{ $value | humanizePercentage }} are free'
       - alert: GlimpseNodeDown
         expr: |-
           max by (job, name, zone) (glimpse_missed_node_seconds)
