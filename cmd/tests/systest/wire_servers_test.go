@@ -30,8 +30,9 @@ type faultyProxy struct {
 	conns map[net.Conn]bool
 	cuts  int // number of connections that were closed, rejected or blocked
 
-	limit   *rate.Limiter     // see slowDown
-	changes *strings.Replacer // see falsify
+	limit     *rate.Limiter     // see slowDown
+	changes   *strings.Replacer // see falsify
+	dialsLate bool              // no connection reaches the server while the proxy hangs
 
 	trap   string        // see hangAt
 	skip   int           // number of messages with this text that still pass
@@ -84,8 +85,11 @@ func proxyURL(t *testing.T, url string) (w *faultyProxy, by string) {
 func (w *faultyProxy) carry(c net.Conn) {
 	defer c.Close()
 	w.mu.Lock()
-	to := w.to
+	to, dead, dialsLate := w.to, w.dead, w.dialsLate
 	w.mu.Unlock()
+	if dead != nil && dialsLate {
+		<-dead
+	}
 	s, err := w.dial(context.Background(), to)
 	if err != nil || !w.hold(c, s) {
 		return
@@ -173,12 +177,9 @@ func (w *faultyProxy) slowDown(bytes int) {
 	w.limit.AllowN(time.Now(), w.limit.Burst())
 }
 
-// falsify changes the last byte of these texts in all requests, until repair. So a real server refuses a key.
-func (w *faultyProxy) falsify(texts ...string) {
-	var pairs []string
-	for _, text := range texts {
-		pairs = append(pairs, text, text[:len(text)-1]+"X")
-	}
+// falsify replaces texts in all requests, until repair. So a real server refuses a key. The old and the new text of a pair
+// have the same length.
+func (w *faultyProxy) falsify(pairs ...string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.changes = strings.NewReplacer(pairs...)
