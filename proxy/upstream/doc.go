@@ -29,6 +29,7 @@
 //   - An image that a compute host holds stays readable for compute hosts after its deletion. One node keeps a complete copy
 //     of its file (held.go), also after a restart.
 //   - Downloads and guests continue when a Glimpse converts their image to a raw disk (converted.go).
+//   - If only the reader loses the upstream service, another node with a token for the image takes over (stalled.go).
 //   - A request that has already passed this node is refused, so that every loop ends.
 //   - An upload that may contain only the rest of an image is refused (uploads.go).
 //

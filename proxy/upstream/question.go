@@ -40,7 +40,8 @@ type question struct {
 	Order  []byte          `json:"order,omitempty"`
 	Upload *forwarded      `json:"upload,omitempty"`
 
-	Converted *record `json:"converted,omitempty"` // of an image after its conversion
+	IsStalled bool    `json:"is_stalled,omitempty"` // a range waits for its reader; see stalled.go
+	Converted *record `json:"converted,omitempty"`  // of an image after its conversion
 }
 
 // The kinds of questions. The answer to the others is empty.
@@ -77,7 +78,7 @@ func (s *Service) answer(ctx context.Context, q question) ([]byte, error) {
 		node, err := s.chooseReader(ctx, q)
 		return []byte(node), err
 	case askReadState:
-		state := s.readState(q.Image, q.Key)
+		state := s.checkedReadState(ctx, q)
 		if s.isFolderSick() {
 			state = min(state, hasFailed)
 		}

@@ -133,7 +133,7 @@ func (s *Service) getFile(ctx context.Context, r record, credentials http.Header
 	if err != nil {
 		return nil, unreadable(err)
 	}
-	resp.Body = observedBody{resp.Body, s.cfg.OnRead}
+	resp.Body = observedBody{resp.Body, s.noteData}
 	return resp, nil
 }
 

@@ -66,7 +66,7 @@ type Service struct {
 	cache   Cache
 	folder  *gate.Gate // for all calls to Config.Folder for which a request waits
 
-	checkTimeout time.Duration // the constant, except in tests
+	checkTimeout, stallInterval time.Duration // the constants, except in tests
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -80,6 +80,7 @@ type Service struct {
 	responses   responseTable
 	uploads     uploadTable
 
+	lastData     atomic.Int64 // Unix nanoseconds at which image data has last arrived
 	wrongAddress sync.Once    // a wrong address is reported
 	needs        atomic.Int32 // the Need in the last answer to a request without a token; 0: unknown
 
@@ -123,7 +124,7 @@ func New(c Config) (*Service, error) {
 	id := make([]byte, 8)
 	_, _ = rand.Read(id) // never fails
 	s := &Service{
-		cfg: c, name: "glimpse-" + hex.EncodeToString(id), base: u, changes: changes, checkTimeout: checkTimeout,
+		cfg: c, name: "glimpse-" + hex.EncodeToString(id), base: u, changes: changes, checkTimeout: checkTimeout, stallInterval: stallInterval,
 		links:     regexp.MustCompile(`(?i)https?://` + regexp.QuoteMeta(u.Host) + `(?:` + regexp.QuoteMeta(u.Path) + `)?(/|"|$)`),
 		folder:    newFolderGate(c),
 		images:    newImageTable(),

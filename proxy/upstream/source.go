@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,13 +37,16 @@ func (s *Service) OpenRange(ctx context.Context, o chunk.Object, off, n int64) (
 
 // readerStream reads from the reader of an image.
 type readerStream struct {
-	s        *Service
-	ctx      context.Context
-	cancel   context.CancelFunc
-	object   chunk.Object
-	pos, end int64
-	tries    int
-	node     string // the current reader
+	s           *Service
+	ctx         context.Context
+	cancel      context.CancelFunc
+	object      chunk.Object
+	pos, end    int64
+	tries       int
+	node        string             // the current reader
+	leaveReader context.CancelFunc // ends the calls to it
+	isReplaced  bool               // see await
+	ownErr      error              // why this node itself could not read the upstream service
 
 	mu      sync.Mutex
 	current chunk.Stream
@@ -54,16 +58,13 @@ func (r *readerStream) open(failed string) error {
 	for {
 		node, err := r.s.findReader(r.ctx, question{Image: r.object.ImageID(), Key: r.object.Key, Failed: failed})
 		if err != nil {
-			return notReadable(err)
+			return cmp.Or(r.ownErr, notReadable(err))
 		}
-		var st chunk.Stream
-		if node == r.s.cfg.NodeID {
-			st, err = r.s.OpenCopy(r.ctx, r.object, r.pos, r.end-r.pos)
-		} else {
-			st, err = r.s.cfg.Peers.OpenCopy(r.ctx, node, r.object, r.pos, r.end-r.pos)
+		if node == r.s.cfg.NodeID && r.ownErr != nil {
+			return r.ownErr
 		}
+		st, err := r.openAt(node)
 		if err == nil {
-			r.node = node
 			return r.replace(st)
 		}
 		if !r.mayRetry(node, err) {
@@ -71,6 +72,21 @@ func (r *readerStream) open(failed string) error {
 		}
 		failed = node
 	}
+}
+
+func (r *readerStream) openAt(node string) (st chunk.Stream, err error) {
+	var ctx context.Context
+	ctx, r.leaveReader = context.WithCancel(r.ctx)
+	r.node, r.isReplaced = node, false
+	err = r.await(func() (err error) {
+		if node == r.s.cfg.NodeID {
+			st, err = r.s.OpenCopy(ctx, r.object, r.pos, r.end-r.pos)
+		} else {
+			st, err = r.s.cfg.Peers.OpenCopy(ctx, node, r.object, r.pos, r.end-r.pos)
+		}
+		return err
+	})
+	return st, err
 }
 
 func (r *readerStream) replace(st chunk.Stream) error {
@@ -90,8 +106,11 @@ func (r *readerStream) replace(st chunk.Stream) error {
 // mayRetry reports whether another node may have more success.
 func (r *readerStream) mayRetry(node string, err error) bool {
 	r.tries++
-	return r.s.cfg.Peers != nil && r.ctx.Err() == nil && r.tries < maxReaders &&
-		(errors.Is(err, chunk.ErrUnresolved) || errors.Is(err, errNoCopy) || node != r.s.cfg.NodeID && errors.Is(err, chunk.ErrUnavailable))
+	isUnresolved, isUnavailable := errors.Is(err, chunk.ErrUnresolved), errors.Is(err, chunk.ErrUnavailable)
+	if node == r.s.cfg.NodeID && isUnavailable && !isUnresolved && !errors.Is(err, errNoCopy) {
+		r.ownErr = err
+	}
+	return r.s.cfg.Peers != nil && r.ctx.Err() == nil && r.tries < maxReaders && (isUnresolved || isUnavailable)
 }
 
 // notReadable hides chunk.ErrUnresolved: all nodes that could read the file were asked.
@@ -107,7 +126,11 @@ func (r *readerStream) Next() (chunk.Piece, error) { return r.NextInto(nil) }
 // NextInto implements chunk.DirectStream.
 func (r *readerStream) NextInto(buf []byte) (chunk.Piece, error) {
 	for {
-		p, err := chunk.NextInto(r.current, buf)
+		var p chunk.Piece
+		err := r.await(func() (err error) {
+			p, err = chunk.NextInto(r.current, buf)
+			return err
+		})
 		switch {
 		case err == nil:
 			r.pos += p.Len
@@ -181,7 +204,7 @@ func (s *Service) findReader(ctx context.Context, q question) (string, error) {
 // chooses one if there is none, or if that node has failed. So each file is read once for the whole
 // cluster. The error is chunk.ErrNotFound if no node has valid credentials for the image.
 func (s *Service) chooseReader(ctx context.Context, q question) (string, error) {
-	name := fmt.Sprintf("reader %s %s %s", q.Image, q.Key, q.Failed)
+	name := fmt.Sprintf("reader %s %s %s %t", q.Image, q.Key, q.Failed, q.IsStalled)
 	node, _, err := runShared(ctx, s, name, electionTimeout, func(ctx context.Context) (string, error) { return s.electReader(ctx, q) })
 	return node, err
 }
@@ -200,14 +223,14 @@ func (s *Service) electReader(ctx context.Context, q question) (string, error) {
 	var asked sync.WaitGroup
 	for i, node := range nodes {
 		asked.Go(func() {
-			answer, err := s.askNode(ctx, node, question{Kind: askReadState, Image: q.Image, Key: q.Key})
+			answer, err := s.askNode(ctx, node, question{Kind: askReadState, Image: q.Image, Key: q.Key, IsStalled: q.IsStalled})
 			if err == nil && len(answer) > 0 {
 				states[i] = readerState(answer[0])
 			}
 			// A node of an earlier version does not compare the key. After a failure, it is the last choice.
 			isUnsure := len(answer) == 1 && q.Key != ""
 			//mutate:replace TestNodesOfEarlierVersionAreLastChoice isUnsure && => isUnsure && false &&
-			if isUnsure && q.Failed != "" || node == q.Failed {
+			if isUnsure && q.Failed != "" || node == q.Failed && !q.IsStalled {
 				states[i] = min(states[i], hasFailed)
 			}
 		})

@@ -1,0 +1,63 @@
+package upstream
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"glimpse/bench/testkit"
+)
+
+// twoWays returns two nodes with credentials. The first one is the reader, and has its own way to the Glance.
+func twoWays(t *testing.T) (reader, other *node, readersWay, othersWay *glance) {
+	nodes := new(sync.Map)
+	join := func(id string) (*node, *glance) {
+		way := newGlance(t, 1<<20)
+		n := newTestNode(t, way, id, testPeers{id, nodes})
+		n.stallInterval = 10 * time.Millisecond
+		nodes.Store(id, n)
+		_, _, err := n.file("good")
+		testkit.Must(t, err)
+		return n, way
+	}
+	reader, readersWay = join("n1")
+	var r record
+	reader.images.ifKnown(imageID, func(m *imageState) { r = m.record })
+	_, err := reader.findReader(t.Context(), question{Image: imageID, Key: r.object(dataPart, geometry).Key})
+	testkit.Must(t, err)
+	other, othersWay = join("n2")
+	return reader, other, readersWay, othersWay
+}
+
+func TestOtherNodeReplacesReaderWithoutUpstream(t *testing.T) {
+	for _, fault := range []string{"silent", "refuses"} {
+		for _, client := range []string{"of the reader", "of the other node"} {
+			t.Run(fault+", client "+client, func(t *testing.T) {
+				t.Parallel()
+				reader, n, way, _ := twoWays(t)
+				way.hanging.Store(fault == "silent")
+				way.away.Store(fault == "refuses")
+				if client == "of the reader" {
+					n = reader
+				}
+				began := time.Now()
+				if got, err := n.read("good", 0, -1); err != nil || got != way.data || time.Since(began) > readTimeout {
+					t.Errorf("%d bytes after %s: %v", len(got), time.Since(began), err)
+				}
+			})
+		}
+	}
+}
+
+func TestReaderStaysWhileUpstreamPrepares(t *testing.T) {
+	_, other, way, othersWay := twoWays(t)
+	hold, done := make(chan struct{}), make(chan error)
+	way.hold.Store(&hold)
+	way.small.Store(0)
+	go func() { _, err := other.read("good", 0, -1); done <- err }()
+	testkit.WaitUntil(t, "the reader has checked its way several times", func() bool { return way.small.Load() > 5 || othersWay.sent.Load() > 0 })
+	close(hold)
+	if err := <-done; err != nil || othersWay.sent.Load() > 0 {
+		t.Errorf("the other node has read %d bytes: %v", othersWay.sent.Load(), err)
+	}
+}
