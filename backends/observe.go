@@ -36,6 +36,21 @@ func PurposeOf(ctx context.Context) Purpose {
 	return PurposeFetch
 }
 
+type skippedKey struct{}
+
+// WithSkippedData shows the progress of a long Open: w gets the data before the offset, if the server can't omit it.
+func WithSkippedData(ctx context.Context, w io.Writer) context.Context {
+	return context.WithValue(ctx, skippedKey{}, w)
+}
+
+// SkippedData returns the writer of WithSkippedData, or io.Discard.
+func SkippedData(ctx context.Context) io.Writer {
+	if w, ok := ctx.Value(skippedKey{}).(io.Writer); ok {
+		return w
+	}
+	return io.Discard
+}
+
 // Observe reports the reads from s to an observer.
 func Observe(s Store, o Observer) Store { return observedStore{s, o} }
 

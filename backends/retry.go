@@ -148,7 +148,7 @@ func (r *resumingReader) Read(p []byte) (int, error) {
 	if r.remaining >= 0 {
 		r.remaining -= int64(n)
 	}
-	if err == nil || !errors.Is(err, ErrUnavailable) && !errors.Is(err, io.ErrUnexpectedEOF) {
+	if err == nil || errors.Is(err, ErrCircuitOpen) || !errors.Is(err, ErrUnavailable) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return n, err
 	}
 	if r.received > 0 {

@@ -24,7 +24,8 @@ type Members interface {
 type OwnerKind uint8
 
 // The owner in a zone reads from the home owner. The home owner reads the origin. If the origin is
-// another Image service, the reader of the image reads it for all home owners.
+// another Image service, the reader of the image reads it for all home owners. In a node with stores, a reader reads them
+// for a home owner that can't.
 const (
 	ZoneOwner OwnerKind = iota + 1
 	HomeOwner
@@ -42,7 +43,9 @@ type Request struct {
 	// SuspectCopy says that the chunk from this node had a wrong digest, so the node checks
 	// its own copy. It is used with ResidentOnly.
 	SuspectCopy bool
-	From        string // id of the requesting node
+	// Optional says that the requesting node works well, and can get the data without this node.
+	Optional bool
+	From     string // id of the requesting node
 	// PeerAddress is the host:port of the requesting node's peer listener, or "". A node
 	// that does not know the requesting node yet can use it to connect back.
 	PeerAddress string

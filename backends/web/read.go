@@ -32,7 +32,7 @@ func (s *Store) Open(ctx context.Context, at backends.Locator, validator string,
 		return nil, err
 	}
 	body := httpread.WatchBody(ctx, cancel, resp.Body, s.timeout, translateError)
-	if err := checkResponse(resp, body, validator, off); err != nil {
+	if err := checkResponse(resp, io.TeeReader(body, backends.SkippedData(ctx)), validator, off); err != nil {
 		return nil, errors.Join(err, body.Close())
 	}
 	return httpread.CheckBody("http", body, n, validator, func() error { return s.checkVersion(ctx, at, validator) }), nil

@@ -23,8 +23,8 @@ import (
 	"glimpse/registry/pause"
 )
 
-// scarceCluster has the real transport, and very few buffers and slots.
-type scarceCluster struct {
+// wiredCluster has the real transport.
+type wiredCluster struct {
 	*simulation
 	members []placement.Node
 	network *clustertest.Network
@@ -46,31 +46,42 @@ func (p pausingStores) OpenRange(ctx context.Context, o chunk.Object, off, n int
 // servedNode answers requests from the network. The validator of an object names its store.
 type servedNode struct {
 	transport.LocalCache
-	r *Router
+	n *node
 }
 
 func (s servedNode) OpenRange(ctx context.Context, q cluster.Request, off, n int64) (chunk.Stream, error) {
-	q.Object.OriginStore = q.Object.Validator
-	return s.r.Serve(ctx, q, off, n)
+	if s.n.r.Declines(q) {
+		return nil, cluster.ErrUnresolved
+	}
+	q.Object.OriginStore, q.Object.OriginNode = q.Object.Validator, s.n.w.alone
+	return s.n.r.Serve(ctx, q, off, n)
 }
 
-func newScarceCluster(t *testing.T, random *rand.Rand, minBuffers int, pausedUntil map[string]time.Time) *scarceCluster {
-	c := &scarceCluster{network: clustertest.NewNetwork(small)}
-	c.members = members(2+random.IntN(3), []string{"a", "b", "c"}[:1+random.IntN(3)]...)
-	c.network.MaxRequests = 1 << random.IntN(6)
-	buffers, hasDisk := minBuffers+random.IntN(8), random.IntN(2) == 0
-	t.Logf("%d nodes, %d buffers, %d slots, disk: %v", len(c.members), buffers, c.network.MaxRequests, hasDisk)
-	c.simulation = settleOn(t, (1+random.IntN(6))*int(small.ChunkSize), func() cachestore.Config {
+func newScarceCluster(t *testing.T, random *rand.Rand, minBuffers int, pausedUntil map[string]time.Time) *wiredCluster {
+	nodes := members(2+random.IntN(3), []string{"a", "b", "c"}[:1+random.IntN(3)]...)
+	slots, buffers, hasDisk := 1<<random.IntN(6), minBuffers+random.IntN(8), random.IntN(2) == 0
+	t.Logf("%d nodes, %d buffers, %d slots, disk: %v", len(nodes), buffers, slots, hasDisk)
+	w := settleOn(t, (1+random.IntN(6))*int(small.ChunkSize), func() cachestore.Config {
 		cache := withDisk(nil)()
 		cache.Memory = int64(buffers) * small.ChunkSize
 		if !hasDisk {
 			cache.Disk.Size = 0
 		}
 		return cache
-	}, c.members...)
+	}, nodes...)
+	for _, n := range w.nodes {
+		n.r.cfg.Origin = pausingStores{n.r.cfg.Origin, pausedUntil}
+	}
+	return connect(w, nodes, slots)
+}
+
+// connect gives the nodes of a simulation the real transport.
+func connect(w *simulation, nodes []placement.Node, slots int) *wiredCluster {
+	c := &wiredCluster{w, nodes, clustertest.NewNetwork(small)}
+	c.network.MaxRequests = slots
 	for id, n := range c.nodes {
-		n.r.cfg.Peers, n.r.cfg.Origin = c.network.Client(id), pausingStores{n.r.cfg.Origin, pausedUntil}
-		c.network.Serve(id, servedNode{r: n.r}, nil)
+		n.r.cfg.Peers = c.network.Client(id)
+		c.network.Serve(id, servedNode{n: n}, nil)
 	}
 	for i := range c.members {
 		c.members[i].Peer = c.members[i].ID
@@ -82,13 +93,13 @@ func newScarceCluster(t *testing.T, random *rand.Rand, minBuffers int, pausedUnt
 	return c
 }
 
-func (c *scarceCluster) close() {
+func (c *wiredCluster) close() {
 	c.network.Close()
 	c.simulation.close()
 }
 
 // download reads an image, or fails at the limit.
-func (c *scarceCluster) download(n *node, store string, image int, limit time.Duration) error {
+func (c *wiredCluster) download(n *node, store string, image int, limit time.Duration) error {
 	ctx, cancel := context.WithTimeout(c.t.Context(), limit)
 	defer cancel()
 	o := c.object()
@@ -106,7 +117,7 @@ func (c *scarceCluster) download(n *node, store string, image int, limit time.Du
 }
 
 // crowd starts clients of different images within a second. Some of them leave early.
-func (c *scarceCluster) crowd(random *rand.Rand, store string, perNode int, limit time.Duration) (wait func()) {
+func (c *wiredCluster) crowd(random *rand.Rand, store string, perNode int, limit time.Duration) (wait func()) {
 	var clients sync.WaitGroup
 	errs := make([]error, perNode*len(c.members))
 	for i := range errs {
@@ -130,7 +141,7 @@ func (c *scarceCluster) crowd(random *rand.Rand, store string, perNode int, limi
 }
 
 // upload takes as many buffers as uploads may have.
-func (c *scarceCluster) upload(n *node, limit time.Duration) {
+func (c *wiredCluster) upload(n *node, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), limit)
 	defer cancel()
 	w := n.store.NewWriter("token", true)

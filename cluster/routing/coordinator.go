@@ -20,9 +20,7 @@ import (
 func (r *Router) StatByCoordinator(ctx context.Context, o chunk.Object) (found chunk.Object, ok bool, err error) {
 	self := r.cfg.Members.Self()
 	lastErr, unreachable, current := cluster.ErrUnresolved, 0, r.cfg.Members.Placement()
-	unnamed := o
-	unnamed.Key = chunk.Key("ref:" + o.Ref)
-	for _, n := range current.HomeCandidatesOf(unnamed, 0, len(current.Nodes())) {
+	for _, n := range coordinators(current, o) {
 		if n.ID == self.ID {
 			return o, false, nil
 		}
@@ -48,6 +46,12 @@ func (r *Router) StatByCoordinator(ctx context.Context, o chunk.Object) (found c
 		return o, false, fmt.Errorf("%w: %w", chunk.ErrUnavailable, lastErr)
 	}
 	return o, false, nil
+}
+
+// coordinators returns the home candidates of an object whose key is not known yet.
+func coordinators(current *placement.Map, o chunk.Object) []placement.Node {
+	o.Key = chunk.Key("ref:" + o.Ref)
+	return current.HomeCandidatesOf(o, 0, len(current.Nodes()))
 }
 
 // mayReadAsLastResort reports whether a node turns to its own origin after all home candidates have failed. For a store with a

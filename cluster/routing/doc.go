@@ -29,6 +29,8 @@
 //     middle, it always does so, up to 32 times at once. A backup never starts a second
 //     fetch from the origin.
 //   - If an owner fails during an answer, the next candidate continues at the same byte.
+//   - An owner that can't reach the next level sends its readers to the next candidate. So does an owner with a slow database, if
+//     the reader has another way. An owner that can't read its store stays the owner, and reads through another node (readers.go).
 //   - If a chunk has a wrong digest, the nodes that sent it check their copies. The chunk is
 //     then fetched again, from those nodes last.
 //   - A warming owner has not received its extents yet. Readers ask the previous owners

@@ -35,6 +35,8 @@ type Config struct {
 	Uploader func(ctx context.Context, o chunk.Object) (string, error)
 	// DescribeNode returns a name of a node for errors, also after the node has left. nil: its id.
 	DescribeNode func(ctx context.Context, id string) string
+	// IsSlow reports whether each cold read of this node would wait for seconds, as with a slow database. It must not block. nil: never.
+	IsSlow       func() bool
 	QueryTimeout time.Duration // limit for a peer query; 0: 200 ms
 	// A backup request is sent if the first byte takes longer than HedgeAfter (0: 20 ms) and
 	// longer than usual, or if an answer pauses for StallAfter (0: 50 ms).
@@ -254,7 +256,18 @@ func (r *Router) ownerStep(n placement.Node, kind cluster.OwnerKind) step {
 
 func (r *Router) newRequest(o chunk.Object, kind cluster.OwnerKind, residentOnly bool) cluster.Request {
 	self := r.cfg.Members.Self()
-	return cluster.Request{Object: o, Geometry: r.cfg.Geometry, Owner: kind, ResidentOnly: residentOnly, From: self.ID, PeerAddress: self.Peer}
+	q := cluster.Request{Object: o, Geometry: r.cfg.Geometry, Owner: kind, ResidentOnly: residentOnly, From: self.ID, PeerAddress: self.Peer}
+	readsOrigin := mayReadAsLastResort(self, o) && (o.OriginZone == "" || o.OriginZone == self.Zone)
+	q.Optional = !r.isSlow() && (kind == cluster.ZoneOwner || kind == cluster.HomeOwner && readsOrigin)
+	return q
+}
+
+func (r *Router) isSlow() bool { return r.cfg.IsSlow != nil && r.cfg.IsSlow() }
+
+// Declines reports whether a request must get cluster.ErrUnresolved, because the next candidate answers it sooner.
+func (r *Router) Declines(q cluster.Request) bool {
+	//mutate:replace TestSlowNodeServesOnlyNodesThatNeedIt q.Optional && =>
+	return q.Optional && r.isSlow()
 }
 
 // NewReaderRequest returns a request to the reader of an image.

@@ -46,7 +46,7 @@ func (s *Server) produceRange(m Message) producer {
 	return func(ctx context.Context, give func(answerItem) bool, used <-chan struct{}) {
 		st, err := s.cfg.Local.OpenRange(ctx, m.Request, m.Off, m.N)
 		if err != nil {
-			give(answerItem{err: maskEOF(err)})
+			give(answerItem{err: asRangeError(maskEOF(err))})
 			return
 		}
 		defer st.Close()
@@ -56,12 +56,22 @@ func (s *Server) produceRange(m Message) producer {
 				<-used
 			}
 			g = answerItem{t: FramePiece}
-			g.p, g.err = st.Next()
+			g.p, err = st.Next()
+			//mutate:replace cluster/routing.TestOwnerThatCannotReachOnlyCopySendsReadersOn asRangeError(err) => err
+			g.err = asRangeError(err)
 			if p := g.p; g.err == nil && (p.Len <= 0 || !p.Zero && p.Len != int64(len(p.Data))) {
 				g.err = fmt.Errorf("a piece with length %d and %d bytes of data: %w", p.Len, len(p.Data), chunk.ErrUnavailable)
 			}
 		}
 	}
+}
+
+// asRangeError sends the client to another node if this node can't reach a third one. Only this node's link may be broken.
+func asRangeError(err error) error {
+	if errors.Is(err, cluster.ErrUnreachable) {
+		return fmt.Errorf("%w: %w", cluster.ErrUnresolved, err)
+	}
+	return err
 }
 
 // maskEOF prevents that an unexpected io.EOF looks like the successful end of an answer.

@@ -104,6 +104,7 @@ type messageJSON struct {
 	Level    cluster.OwnerKind `json:"level,omitempty"`
 	Resident bool              `json:"resident_only,omitempty"`
 	Doubt    bool              `json:"doubt,omitempty"`
+	Optional bool              `json:"optional,omitempty"`
 	Off      int64             `json:"off,omitempty"`
 	N        int64             `json:"n,omitempty"`
 	Image    string            `json:"image,omitempty"`
@@ -126,7 +127,7 @@ func (m Message) Encode() ([]byte, error) {
 		Level: m.Owner, Resident: m.ResidentOnly, Doubt: m.SuspectCopy, Off: m.Off, N: m.N, Image: m.Image, Uploaded: m.Uploaded,
 		After: []byte(m.After.Key), Index: m.After.Index,
 		Packed: m.AcceptsCompressed, Zstd: m.AcceptsZstd, Long: m.AcceptsLong,
-		Through: m.RelayTo, Book: m.MemberList, Trace: m.Trace, Question: m.Question,
+		Through: m.RelayTo, Book: m.MemberList, Trace: m.Trace, Question: m.Question, Optional: m.Optional,
 	})
 	if err == nil && (len(b) > MaxMessage+len(m.MemberList)+len(m.Question) || len(m.MemberList) > MaxMemberList || len(m.Question) > MaxQuestion) {
 		err = fmt.Errorf("a message of %d bytes is larger than %d", len(b), MaxMessage)
@@ -143,7 +144,7 @@ func DecodeMessage(b []byte) (Message, error) {
 	return Message{
 		Request: cluster.Request{
 			Object: a.Object.decode(), Geometry: chunk.Geometry{ChunkSize: a.Chunk, ChunksPerExtent: a.Extent},
-			Owner: a.Level, ResidentOnly: a.Resident, SuspectCopy: a.Doubt, From: a.From, PeerAddress: a.Peer, Trace: a.Trace,
+			Owner: a.Level, ResidentOnly: a.Resident, SuspectCopy: a.Doubt, From: a.From, PeerAddress: a.Peer, Trace: a.Trace, Optional: a.Optional,
 		},
 		To: a.To, Off: a.Off, N: a.N, Image: a.Image, Uploaded: a.Uploaded, After: cluster.Cursor{Key: chunk.Key(a.After), Index: a.Index},
 		AcceptsCompressed: a.Packed, AcceptsZstd: a.Zstd, AcceptsLong: a.Long, RelayTo: a.Through, MemberList: a.Book, Question: a.Question,

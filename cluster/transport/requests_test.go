@@ -233,7 +233,11 @@ func (k *requestTest) testErrors(t *testing.T) {
 		if errors.Is(want, cluster.ErrUnreachable) || errors.Is(want, io.EOF) {
 			received = chunk.ErrUnavailable // the server is reachable
 		}
-		if _, err := peers.OpenRange(t.Context(), at, newRequest(objectSize), 0, 1<<20); !isSameKind(err, received) {
+		ofRange := received
+		if errors.Is(want, cluster.ErrUnreachable) {
+			ofRange = cluster.ErrUnresolved // the client may reach the third node
+		}
+		if _, err := peers.OpenRange(t.Context(), at, newRequest(objectSize), 0, 1<<20); !isSameKind(err, ofRange) {
 			t.Errorf("%s from OpenRange: %v", name, err)
 		}
 		if _, err := peers.Stat(t.Context(), at, newRequest(-1).Object); !isSameKind(err, received) {
@@ -248,7 +252,7 @@ func (k *requestTest) testErrors(t *testing.T) {
 		first, later = nil, want
 		st, err := peers.OpenRange(t.Context(), at, newRequest(objectSize), 0, 1<<20)
 		testkit.Must(t, err)
-		if n, err := readAndCheck(st, b, 0); n != b.pieceSize || !isSameKind(err, received) {
+		if n, err := readAndCheck(st, b, 0); n != b.pieceSize || !isSameKind(err, ofRange) {
 			t.Errorf("%s within the stream: after %d bytes %v", name, n, err)
 		}
 	}

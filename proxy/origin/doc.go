@@ -15,6 +15,10 @@
 //   - If a location can't be opened, the next one is tried. A read that has begun continues from another location only if a
 //     manifest proves every chunk: nothing else shows that both locations hold the same data.
 //   - A store that does not answer gets one request while there are other locations, and its retries after all have failed.
+//   - If a read fails on this node, up to two other nodes read the store for it, from the same byte (detour.go). This node stays the
+//     owner of the data, so the store still sends each byte once.
+//   - A silent read ends early only after another node or location has answered (attempt.go).
+//   - Later reads avoid a server or folder that fails only for this node, or is much slower for it, until a probe succeeds (access.go).
 //   - Location URLs, which may hold passwords, reach neither logs nor errors.
 //
 // An unshared file store is a separate folder on each node of a cluster. The registry notes the node that has written a file.
@@ -24,5 +28,5 @@
 // A store with a zone is read by the nodes of this zone. A node takes the copies of its own zone first, and those of a zone
 // without running nodes last (order.go). It also knows the stores that only other nodes have in their configuration (recorded.go).
 //
-// Locks: each type has its own. No lock is held during I/O or while another one is taken.
+// Locks: each type has its own. No lock is held during I/O. Only access.mu is held while another one is taken: tasks.mu.
 package origin

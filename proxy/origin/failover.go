@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"glimpse/backends"
@@ -16,11 +17,12 @@ import (
 
 // failover holds the locations of one stream, and the order in which its goroutine tries them.
 type failover struct {
-	s      *Source
-	ctx    context.Context // of the stream
-	m      image.Image
-	o      chunk.Object
-	off, n int64 // the range of the stream
+	s       *Source
+	ctx     context.Context // of the stream
+	m       image.Image
+	o       chunk.Object
+	off, n  int64 // the range of the stream
+	forPeer bool  // see OpenForPeer
 
 	current     candidate
 	queue       []candidate // not tried yet
@@ -30,11 +32,16 @@ type failover struct {
 	loaded      bool        // verifier was loaded, or there is no manifest
 	verifier    *verifier   // nil: no manifest proves the chunks
 	last        error
+
+	detour   detour
+	detoured []int64    // locations for which other nodes were asked
+	better   *candidate // has answered while the current one was silent
 }
 
 // candidate is one location, and how it is read.
 type candidate struct {
 	Resolved
+	node            string // another node that reads the store; "": this one
 	validator       string
 	ignoreValidator bool // the data may be another version; only a manifest shows that
 	accepted        bool // the data with this validator is correct
@@ -42,13 +49,13 @@ type candidate struct {
 	lastChance      bool // all locations have failed once
 }
 
-func (s *Source) newFailover(ctx context.Context, m image.Image, r Resolved, o chunk.Object, off, n int64) *failover {
-	f := &failover{s: s, ctx: ctx, m: m, o: o, off: off, n: n}
+func (s *Source) newFailover(ctx context.Context, m image.Image, r Resolved, o chunk.Object, off, n int64, forPeer bool) *failover {
+	f := &failover{s: s, ctx: ctx, m: m, o: o, off: off, n: n, forPeer: forPeer, othersAdded: forPeer}
 	first := candidate{Resolved: r, validator: r.Object.Validator}
 	if r.Object.Ref == o.Ref {
 		first.validator = o.Validator
 	}
-	if s.hasJustFailed(r.LocationID) || s.isLastResort(r.Store) {
+	if !forPeer && (s.hasJustFailed(r.LocationID) || s.isLastResort(r.Store) || s.isSilent(r.Store, r.Locator)) {
 		f.addOthers(r.LocationID)
 	}
 	f.queue = append(f.queue, first)
@@ -57,22 +64,30 @@ func (s *Source) newFailover(ctx context.Context, m image.Image, r Resolved, o c
 
 // addOthers adds the other locations with the same size if a manifest proves their data, except those with bad data.
 func (f *failover) addOthers(except int64) {
-	f.othersAdded = true
+	others, errs := f.findOthers(f.ctx, except)
+	f.queue, f.othersAdded = append(f.queue, others...), true
+	for _, err := range errs {
+		f.noteError(err)
+	}
+}
+
+func (f *failover) findOthers(ctx context.Context, except int64) (others []candidate, errs []error) {
 	if !f.hasManifest() {
-		return
+		return nil, nil
 	}
 	for _, l := range f.s.sortLocations(f.m) {
 		if l.ID == except {
 			continue
 		}
-		r, err := f.s.ResolveLocation(f.ctx, f.m, l)
+		r, err := f.s.ResolveLocation(ctx, f.m, l)
 		switch {
 		case err != nil:
-			f.noteError(err)
+			errs = append(errs, err)
 		case r.Object.Size == f.o.Size:
-			f.queue = append(f.queue, candidate{Resolved: r, validator: r.Object.Validator})
+			others = append(others, candidate{Resolved: r, validator: r.Object.Validator})
 		}
 	}
+	return others, errs
 }
 
 // hasManifest reports whether a manifest proves the chunks. Only an image with several locations needs it.
@@ -93,12 +108,15 @@ func (f *failover) hasOthers() bool {
 func (f *failover) open(off, n int64) (io.ReadCloser, error) {
 	for {
 		if len(f.queue) == 0 && !f.addCandidates() {
-			return nil, f.last
+			return nil, f.finalError()
+		}
+		if f.queue[0].LocationID != f.current.LocationID {
+			f.detour = detour{}
 		}
 		f.current, f.queue = f.queue[0], f.queue[1:]
 		//mutate:false TestOtherLocationsAreReadBeforeRetries
 		f.current.noRetries = !f.current.lastChance && f.hasOthers()
-		r, err := f.s.openHere(f.ctx, f.current, f.o, off, n)
+		r, err := f.openAttempt(f.current, off, n)
 		if err == nil {
 			return r, nil
 		}
@@ -106,6 +124,15 @@ func (f *failover) open(off, n int64) (io.ReadCloser, error) {
 			return nil, f.last
 		}
 	}
+}
+
+// finalError sends the reader to the next home candidate if other nodes can read the store only as its owner.
+func (f *failover) finalError() error {
+	//mutate:false TestNodeOfEarlierVersionReadsAsOwner
+	if f.detour.unresolved && f.detour.failed == 0 {
+		return unresolved(f.last)
+	}
+	return f.last
 }
 
 // next continues at off after the current location has failed with err.
@@ -154,9 +181,39 @@ func (f *failover) noteError(err error) {
 // noteFailure notes why the current location gives no more data, and whether to try it again later.
 func (f *failover) noteFailure(err error) {
 	err = fmt.Errorf("origin %s: %w", f.current.Store.ID, err)
-	f.noteError(err)
-	if f.ctx.Err() != nil {
+	switch {
+	case f.ctx.Err() != nil:
+		f.noteError(err)
+	case f.current.node != "":
+		f.noteDetourFailure(err)
+	case errors.Is(err, errOtherWay):
+		f.addDetours()
+		f.tryAgain()
+	default:
+		f.noteLocationFailure(err)
+	}
+	if b := f.better; b != nil {
+		isBetter := func(c candidate) bool { return c.LocationID == b.LocationID && c.node == b.node }
+		f.queue, f.better = append([]candidate{*b}, slices.DeleteFunc(f.queue, isBetter)...), nil
+	}
+}
+
+// tryAgain gives the current location, which has not failed, one more attempt after all others.
+func (f *failover) tryAgain() {
+	if f.current.lastChance {
+		f.noteError(backends.ErrUnavailable)
 		return
+	}
+	f.unavailable = append(f.unavailable, f.current)
+}
+
+// noteLocationFailure notes an error of this node's own read.
+func (f *failover) noteLocationFailure(err error) {
+	f.noteError(err)
+	//mutate:false TestOtherNodeReadsForSickNode/refuses
+	if !isAboutData(err) {
+		f.detour.isLate = f.detour.cause == Silent
+		f.addDetours()
 	}
 	switch {
 	case errors.Is(err, backends.ErrChanged) && !f.current.ignoreValidator && !f.current.accepted:

@@ -20,6 +20,9 @@ func (s *Source) placement(ctx context.Context, st *Store, l image.Location) (ch
 // file of another node is worth room on the disk of this one.
 func (s *Source) placementOn(st *Store, node string) chunk.Object {
 	o := chunk.Object{MemoryOnly: st.MemoryOnly, OriginZone: st.Zone}
+	if len(*s.stores.known.Load()) > 1 {
+		o.OriginStore = st.ID
+	}
 	if node != "" && s.cfg.Clustered {
 		o.OriginNode = node
 		o.MemoryOnly = st.NoDiskCache || st.MemoryOnly && node == s.cfg.NodeID
@@ -110,6 +113,7 @@ func (s *Source) ToLocalObject(ctx context.Context, o chunk.Object) chunk.Object
 
 func withPlacement(o, placement chunk.Object) chunk.Object {
 	o.MemoryOnly, o.OriginZone, o.OriginNode = placement.MemoryOnly, placement.OriginZone, placement.OriginNode
+	o.OriginStore = placement.OriginStore
 	return o
 }
 

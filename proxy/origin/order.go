@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"glimpse/backends"
 	"glimpse/registry/image"
 )
 
@@ -27,13 +28,22 @@ func (s *Source) sortLocations(m image.Image, prefer ...string) []image.Location
 	slices.SortStableFunc(list, func(a, b image.Location) int { return cmp.Compare(rank(a), rank(b)) })
 	var failed []image.Location
 	list = slices.DeleteFunc(list, func(l image.Location) bool {
-		if s.hasJustFailed(l.ID) {
+		if s.hasJustFailed(l.ID) || len(m.Locations) > 1 && s.isSilent(s.stores.Of(l), Locator(m.ID, l)) {
 			failed = append(failed, l)
 			return true
 		}
 		return false
 	})
 	return append(list, failed...)
+}
+
+// isSilent reports whether a location would make a read wait, because its store answers neither this node nor another one. st may be nil.
+func (s *Source) isSilent(st *Store, at backends.Locator) bool {
+	if st == nil {
+		return false
+	}
+	f := s.accessOf(st, at).current()
+	return f.cause == Silent && !s.isDetoured(f)
 }
 
 // The distances of stores.

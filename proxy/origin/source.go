@@ -59,10 +59,12 @@ type Source struct {
 	stores           *Stores
 	resolved         *lru.Cache[int64, resolvedEntry] // by the row ids of locations
 	failures         *lru.Cache[int64, time.Time]     // when locations that have failed are read first again
-	stats            statCalls
+	accesses         *lru.Cache[accessKey, *access]
+	tasks            tasks
 	damagedManifests sync.Map // keys of manifests
 	unsaved          unsavedHashes
 	loadManifest     LoadManifest // nil: see SetLoadManifest
+	peers            Peers        // nil: see SetPeers
 	checkChanged     CheckChanged // nil: see SetCheckChanged
 }
 
@@ -71,7 +73,8 @@ func New(c Config) *Source {
 	c.Geometry = cmp.Or(c.Geometry, chunk.DefaultGeometry)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	s := &Source{cfg: c, stores: c.Stores, resolved: newLRU[resolvedEntry](), failures: newLRU[time.Time]()}
-	s.stats.ctx, s.stats.cancel = context.WithCancel(context.Background())
+	s.accesses, _ = lru.New[accessKey, *access](maxAccesses) // fails only for a size of 0
+	s.tasks.ctx, s.tasks.cancel = context.WithCancel(context.Background())
 	return s
 }
 
@@ -84,8 +87,11 @@ func newLRU[V any]() *lru.Cache[int64, V] {
 	return c
 }
 
-// Close cancels the first requests to stores that are still running, and waits for them.
-func (s *Source) Close(ctx context.Context) error { return s.stats.close(ctx) }
+// SetPeers comes before the first read on a node of a cluster.
+func (s *Source) SetPeers(p Peers) { s.peers = p }
+
+// Close cancels the first requests to stores and the probes that are still running, and waits for them.
+func (s *Source) Close(ctx context.Context) error { return s.tasks.close(ctx) }
 
 // Forget removes a location from the memory of this node.
 func (s *Source) Forget(locationID int64) { s.resolved.Remove(locationID) }

@@ -31,17 +31,49 @@ func (s *Source) statFirst(ctx context.Context, m image.Image, l image.Location,
 	return s.shareCall(ctx, "by the coordinator: "+ref, statTimeout, func(ctx context.Context) (registry.Pin, error) {
 		unknown := placement
 		unknown.Size, unknown.Ref = -1, ref
-		o, ok, err := s.cfg.StatByCoordinator(ctx, unknown)
-		switch {
-		case errors.Is(err, chunk.ErrNotFound):
-			return registry.Pin{}, backends.ErrNotFound
-		case err != nil:
-			return registry.Pin{}, UserError(err)
-		case ok:
-			return s.savePin(ctx, registry.Pin{LocationID: l.ID, Size: o.Size, Validator: o.Validator, Identity: l.Identity(m.ID)})
+		ask := func(stat StatByCoordinator) func(context.Context) (registry.Pin, error) {
+			return func(ctx context.Context) (registry.Pin, error) {
+				o, ok, err := stat(ctx, unknown)
+				switch {
+				case errors.Is(err, chunk.ErrNotFound):
+					return registry.Pin{}, backends.ErrNotFound
+				case err != nil:
+					return registry.Pin{}, UserError(err)
+				case ok:
+					return s.savePin(ctx, registry.Pin{LocationID: l.ID, Size: o.Size, Validator: o.Validator, Identity: l.Identity(m.ID)})
+				}
+				return s.statHere(ctx, m.ID, l, st, b)
+			}
 		}
-		return s.statHere(ctx, m.ID, l, st, b)
+		questions := []func(context.Context) (registry.Pin, error){ask(s.cfg.StatByCoordinator)}
+		for _, stat := range s.nextCoordinators(unknown) {
+			//mutate:replace TestOtherNodeFindsSizeForSickCoordinator append(questions, ask(stat)) => append(questions, ask(stat))[:1]
+			questions = append(questions, ask(stat))
+		}
+		interval := patience
+		if s.isDetoured(s.accessOf(st, Locator(m.ID, l)).current()) {
+			interval = 0
+		}
+		return firstAnswer(ctx, interval, questions, isAboutData)
 	})
+}
+
+// nextCoordinators returns the nodes that send the first request if the store refuses the coordinator, or does not answer it.
+func (s *Source) nextCoordinators(o chunk.Object) (next []StatByCoordinator) {
+	if s.peers == nil {
+		return nil
+	}
+	nodes := s.peers.Readers(o, 0, 1+maxOtherReaders)
+	for _, node := range nodes[min(1, len(nodes)):] {
+		next = append(next, func(ctx context.Context, o chunk.Object) (chunk.Object, bool, error) {
+			if node == s.cfg.NodeID {
+				return o, false, nil
+			}
+			found, err := s.peers.StatThrough(ctx, node, o)
+			return found, true, err
+		})
+	}
+	return next
 }
 
 // statHere sends the request from this node and pins the answer.
@@ -74,28 +106,28 @@ func (s *Source) savePin(ctx context.Context, p registry.Pin) (registry.Pin, err
 
 // shareCall runs fn once for all callers with a key, until limit or Close, even if the first caller leaves.
 func (s *Source) shareCall(ctx context.Context, key string, limit time.Duration, fn func(context.Context) (registry.Pin, error)) (registry.Pin, error) {
-	if !s.stats.begin() {
+	if !s.tasks.begin() {
 		return registry.Pin{}, Unavailable(errClosed)
 	}
-	c := s.stats.DoChan(key, func() (any, error) {
+	c := s.tasks.DoChan(key, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 		defer cancel()
-		defer context.AfterFunc(s.stats.ctx, cancel)()
+		defer context.AfterFunc(s.tasks.ctx, cancel)()
 		return fn(ctx)
 	})
 	select {
 	case <-ctx.Done():
-		go func() { <-c; s.stats.running.Done() }()
+		go func() { <-c; s.tasks.running.Done() }()
 		return registry.Pin{}, context.Cause(ctx)
 	case r := <-c:
-		s.stats.running.Done()
+		s.tasks.running.Done()
 		p, _ := r.Val.(registry.Pin)
 		return p, r.Err
 	}
 }
 
-// statCalls are the first requests under way, sent by this node or by coordinators.
-type statCalls struct {
+// tasks are the first requests under way, sent by this node or by coordinators, and the probes.
+type tasks struct {
 	singleflight.Group
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -106,7 +138,7 @@ type statCalls struct {
 }
 
 // begin adds a caller for which close waits. It returns false after close.
-func (c *statCalls) begin() bool {
+func (c *tasks) begin() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.closed {
@@ -115,7 +147,7 @@ func (c *statCalls) begin() bool {
 	return !c.closed
 }
 
-func (c *statCalls) close(ctx context.Context) error {
+func (c *tasks) close(ctx context.Context) error {
 	c.mu.Lock()
 	c.closed = true
 	c.mu.Unlock()
@@ -163,8 +195,8 @@ func (s *Source) statObject(ctx context.Context, o chunk.Object) (registry.Pin, 
 		return registry.Pin{}, chunk.ErrUnresolved // another node may know the location
 	}
 	st := s.stores.Of(l)
-	if st == nil || st.Recorded {
-		return registry.Pin{}, chunk.ErrUnresolved // another node may have the store
+	if st == nil || st.Recorded || s.isDetoured(s.accessOf(st, Locator(m.ID, l)).current()) {
+		return registry.Pin{}, chunk.ErrUnresolved // another node may have the store, or reach it
 	}
 	return s.statHere(ctx, m.ID, l, st, st.Backend)
 }

@@ -36,6 +36,7 @@ type Store struct {
 
 	// Recorded is true if the configuration of this node lacks the store, and other nodes have described it in the database.
 	Recorded  bool
+	Limited   bool // reads can wait for rate_limit or max_streams
 	PerTenant bool // the store writes with the token of the user
 
 	Writes *backends.WriteWatch // receives the errors of uploads; may be nil

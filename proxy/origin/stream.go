@@ -27,6 +27,10 @@ func (s *Source) OpenRange(ctx context.Context, o chunk.Object, off, n int64) (c
 		}
 		return nil, unresolved(err)
 	}
+	return s.openStream(ctx, m, r, o, off, n, false)
+}
+
+func (s *Source) openStream(ctx context.Context, m image.Image, r Resolved, o chunk.Object, off, n int64, forPeer bool) (chunk.Stream, error) {
 	if n < 0 {
 		n = o.Size - off
 	}
@@ -34,7 +38,7 @@ func (s *Source) OpenRange(ctx context.Context, o chunk.Object, off, n int64) (c
 		return nil, chunk.ErrRange
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	f := s.newFailover(ctx, m, r, o, off, n)
+	f := s.newFailover(ctx, m, r, o, off, n, forPeer)
 	reader, err := f.open(off, n)
 	if err != nil {
 		cancel()
@@ -229,9 +233,15 @@ func (s *Source) ReadRange(ctx context.Context, r Resolved, off, n int64, w io.W
 		return 0, fmt.Errorf("origin %s: %w", r.Store.ID, err)
 	}
 	defer reader.Close()
+	// Other reads may wait for this one because of max_streams. The store is not silent then.
+	return copyPieces(w, io.TeeReader(reader, s.accessOf(r.Store, r.Locator)), n)
+}
+
+// copyPieces copies exactly n bytes.
+func copyPieces(w io.Writer, reader io.Reader, n int64) (int64, error) {
 	buf := pieceBuffers.Get().(*[]byte)
 	defer pieceBuffers.Put(buf)
-	got, err := io.CopyBuffer(w, struct{ io.Reader }{io.LimitReader(reader, n)}, *buf)
+	got, err := io.CopyBuffer(struct{ io.Writer }{w}, struct{ io.Reader }{io.LimitReader(reader, n)}, *buf)
 	if err == nil && got != n {
 		err = io.ErrUnexpectedEOF
 	}

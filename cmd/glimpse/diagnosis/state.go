@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/disk"
+	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/periodic"
 )
@@ -86,6 +87,7 @@ type State struct {
 	DataFault          disk.Fault // of data_dir
 	SilentStores       []string   // ids of the stores with a server that does not answer
 	ConflictingStores  []string   // ids of the stores with a zone that other nodes describe differently
+	ReadFaults         []origin.Fault
 	HasDamagedImages   bool
 	DeletionPause      error    // a registry.ErrPaused; nil: the node may delete
 	OnlyCopies, Direct []string // sentences
@@ -126,6 +128,19 @@ func (s State) storeProblems() (all []Problem) {
 			Kind: StoreUnavailable, Subject: id, Cause: "a server of the store " + id + " does not answer",
 			Remedy: "repair it; glimpse store check shows the error",
 		})
+	}
+	for _, f := range s.ReadFaults {
+		if slices.Contains(s.SilentStores, f.Store) || slices.Contains(s.UnusableFolders, f.Store) {
+			continue
+		}
+		p := Problem{
+			Kind: StoreUnavailable, Subject: f.Store, Cause: "reads of the store " + f.Store + " " + string(f.Cause),
+			Remedy: "check the store, and this node's mount, route and credentials; the log has the error",
+		}
+		if f.Detoured {
+			p.Cause += ", so other nodes read the store for this one"
+		}
+		all = append(all, p)
 	}
 	for _, id := range s.ConflictingStores {
 		all = append(all, Problem{

@@ -191,7 +191,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 	cl.peerCounter = &countingPeers{Peers: n.tracer.Peers(cl.peers), zone: c.Node.Zone}
 	cl.router = routing.New(routing.Config{
 		Members: lazyMembers{cl}, Peers: cl.peerCounter, Geometry: g, Origin: images.Source, QueryTimeout: pace.query, HedgeAfter: pace.hedge, StallAfter: pace.hedgeStalled, HedgeInZoneOnly: pace.hedgeInZoneOnly,
-		HedgeBudget: float64(c.Cluster.HedgeBudget), Uploader: images.Uploader,
+		HedgeBudget: float64(c.Cluster.HedgeBudget), Uploader: images.Uploader, IsSlow: n.db.IsSlow,
 		DescribeNode: func(ctx context.Context, id string) string { return describeNode(ctx, n.db, id) },
 	})
 	cl.images = images

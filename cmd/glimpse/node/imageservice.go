@@ -104,6 +104,10 @@ func (s *imageService) openCache(ctx context.Context) error {
 		return err
 	}
 	s.origin.SetLoadManifest(s.cache.LoadManifest)
+	if s.cluster != nil {
+		s.origin.SetPeers(s.cluster.router)
+	}
+	s.outages.reads = s.origin
 	s.onClose(s.origin.Close)
 	// The node may have cached data before it got the database.
 	s.background = append(s.background, func(ctx context.Context) {
@@ -222,7 +226,10 @@ func (s *imageService) addServices(context.Context) error {
 // OpenRange answers another node.
 func (s *imageService) OpenRange(ctx context.Context, q cluster.Request, off, n int64) (chunk.Stream, error) {
 	if q.Owner == cluster.Reader {
-		return nil, chunk.ErrUnresolved // only nodes in front of another Image service have readers
+		return s.origin.OpenForPeer(ctx, q.Object, off, n)
+	}
+	if s.cluster.router.Declines(q) {
+		return nil, chunk.ErrUnresolved
 	}
 	q.Object = s.origin.ToLocalObject(ctx, q.Object)
 	return s.cluster.router.Serve(ctx, q, off, n)

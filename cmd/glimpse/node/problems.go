@@ -66,6 +66,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	}
 	s.DataFault = n.dataFault()
 	s.DiskFull, s.DiskFault = n.cacheSpace.current().full, n.cache.Stats().DiskFault
+	s.ReadFaults = n.outages.readFaults()
 	for _, st := range n.stores {
 		if _, isFolder := backends.As[folderStore](st.Backend); !isFolder && n.outages.has(st.ID) { // health reports folders
 			s.SilentStores = append(s.SilentStores, st.ID)

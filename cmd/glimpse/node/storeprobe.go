@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/proxy/origin"
 	"glimpse/registry/pause"
 )
 
@@ -78,7 +79,17 @@ func (n *Node) withProbe(id string, store backends.Store) backends.Store {
 }
 
 // storeOutages counts the unavailable servers and folders of each store.
-type storeOutages struct{ counts sync.Map } // *atomic.Int64 by id
+type storeOutages struct {
+	counts sync.Map       // *atomic.Int64 by id
+	reads  *origin.Source // nil on a node without stores
+}
+
+func (o *storeOutages) readFaults() []origin.Fault {
+	if o.reads == nil {
+		return nil
+	}
+	return o.reads.Faults()
+}
 
 func (o *storeOutages) count(id string) *atomic.Int64 {
 	count, _ := o.counts.LoadOrStore(id, new(atomic.Int64))

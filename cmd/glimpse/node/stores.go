@@ -73,7 +73,7 @@ func (n *Node) openStore(ctx context.Context, id string) (origin.Store, error) {
 		//mutate:replace TestLocationsReachNoDataOfConfiguredStores open.UserSchemes => open.Schemes
 		Schemes: open.Schemes(oc.Type), UserSchemes: open.UserSchemes(oc.Type), Credentials: open.HoldsCredentials(oc.Type), Properties: oc.Driver.Properties(), Backend: n.tracer.Store(id, backends.Observe(b, n.metrics.observeStore(id))),
 		//mutate:replace TestLocationsReachNoDataOfConfiguredStores Owns: oc.Owns(), =>
-		Owns: oc.Owns(), Metadata: oc.Metadata(), StoreRaw: oc.StoreAs == "raw", PerTenant: perTenant,
+		Owns: oc.Owns(), Metadata: oc.Metadata(), StoreRaw: oc.StoreAs == "raw", PerTenant: perTenant, Limited: oc.RateLimit > 0 || oc.MaxStreams > 0,
 		//mutate:replace TestOnlySelectedImagesBecomeRawDisks MaxSize: int64(oc.RawMaxSize), =>
 		//mutate:replace TestOnlySelectedImagesBecomeRawDisks Owners: oc.RawOwners, =>
 		//mutate:replace TestOnlySelectedImagesBecomeRawDisks Visibilities: oc.RawVisibilities, =>

@@ -1,0 +1,63 @@
+package routing
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"glimpse/bench/testkit"
+	"glimpse/cluster/clustertest"
+)
+
+func TestOwnerThatCannotReachOnlyCopySendsReadersOn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := connect(settle(t, imageSize, members(3, "a")...), members(3, "a"), 0)
+		defer c.close()
+		c.alone = c.members[0].ID
+		c.network.SetFaults(c.members[2].ID, c.alone, clustertest.Faults{Down: true})
+		testkit.Must(t, c.download(c.nodes[c.members[1].ID], "", 0, time.Minute))
+		c.once()
+	})
+}
+
+func TestSlowNodeServesOnlyNodesThatNeedIt(t *testing.T) {
+	for name, test := range map[string]struct {
+		slow           int
+		hasOnlyCopy    bool
+		firstNodeReads bool
+	}{"one is slow": {1, false, false}, "all are slow": {3, false, true}, "it has the only copy": {1, true, true}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := connect(settle(t, imageSize, members(3, "a")...), members(3, "a"), 0)
+				defer c.close()
+				for _, n := range c.members[:test.slow] {
+					c.nodes[n.ID].r.cfg.IsSlow = func() bool { return true }
+				}
+				if test.hasOnlyCopy {
+					c.alone = c.members[0].ID
+				}
+				for _, n := range c.members[1:] {
+					testkit.Must(t, c.download(c.nodes[n.ID], "", 0, time.Minute))
+				}
+				c.once()
+				if read := c.readBy[c.members[0].ID]; read > 0 != test.firstNodeReads {
+					t.Errorf("the first slow node has read %d bytes", read)
+				}
+			})
+		})
+	}
+}
+
+func TestReadersBeginInOwnZoneAndMayReadTheStore(t *testing.T) {
+	nodes := members(6, "a", "b", "edge")
+	nodes[2].Edge, nodes[5].Edge = true, true
+	w := settle(t, imageSize, nodes...)
+	defer w.close()
+	for extent := range 8 {
+		got := w.nodes[nodes[0].ID].r.Readers(w.object(), extent, len(nodes))
+		if len(got) != 4 || got[0] != nodes[3].ID || slices.Contains(got, nodes[2].ID) {
+			t.Errorf("extent %d: %v", extent, got)
+		}
+	}
+}

@@ -1,0 +1,217 @@
+package origin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"time"
+
+	"glimpse/backends"
+	"glimpse/registry/pause"
+)
+
+const (
+	// patience is the time without any data of an access after which a read looks for another way.
+	patience = 3 * time.Second
+	// stuckAfter replaces it while other reads of the access get data.
+	stuckAfter = 10 * time.Second
+	// askInterval is the time between the questions to two other ways.
+	askInterval = time.Second
+)
+
+// errOtherWay ends an attempt that has not failed, because another node or location is better now.
+var errOtherWay = errors.New("the read continues in another way")
+
+// attempt reads one candidate. While it waits, it asks other ways for one byte, and ends if one of them answers much sooner.
+// Otherwise only the timeout of the store ends it. So a store that is slow or pauses for all nodes sends no data twice.
+type attempt struct {
+	io.ReadCloser
+	f      *failover
+	c      candidate
+	access *access // nil unless this node itself reads the store
+	own    meter   // of this read alone
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	off, n int64 // the rest of the range
+}
+
+func (f *failover) openAttempt(c candidate, off, n int64) (io.ReadCloser, error) {
+	a := &attempt{f: f, c: c, off: off, n: n}
+	if c.node == "" && f.s.isNearStore(c.Store) {
+		a.access = f.s.accessOf(c.Store, c.Locator)
+	}
+	if a.access != nil && f.startsComparison(c, a.access) {
+		return nil, errOtherWay
+	}
+	//mutate:replace TestServerWithoutRangesIsNotSilent WithSkippedData(f.ctx, a) => WithSkippedData(f.ctx, io.Discard)
+	a.ctx, a.cancel = context.WithCancelCause(backends.WithSkippedData(f.ctx, a))
+	d := f.detour
+	_, err := a.await(func() (_ int, err error) {
+		if c.node != "" {
+			a.ReadCloser, err = f.s.openThrough(a.ctx, c, d, off, n)
+		} else {
+			a.ReadCloser, err = f.s.openHere(a.ctx, c, f.o, off, n)
+		}
+		return 0, err
+	})
+	if err != nil {
+		a.cancel(nil)
+		return nil, err
+	}
+	return a, nil
+}
+
+// Read fills b, unless the read fails.
+func (a *attempt) Read(b []byte) (int, error) {
+	return a.await(func() (int, error) { return io.ReadFull(io.TeeReader(a.ReadCloser, a), b) })
+}
+
+// Write notes that data has arrived.
+func (a *attempt) Write(b []byte) (int, error) {
+	if a.access != nil {
+		_, _ = a.access.Write(b) // never fails
+	}
+	return a.own.Write(b)
+}
+
+// Close ends a waiting Read.
+func (a *attempt) Close() error {
+	defer a.cancel(nil)
+	return a.ReadCloser.Close()
+}
+
+// await runs a call, which must not change the failover: watch uses it meanwhile.
+func (a *attempt) await(call func() (int, error)) (n int, err error) {
+	if a.access != nil {
+		//mutate:false TestOtherNodeReadsForSickNode/silent
+		if a.f.s.isDetoured(a.access.current()) && len(a.f.detoursOf(a.c)) > 0 {
+			return 0, errOtherWay
+		}
+		a.access.addWaiting(1, 0)
+		defer func() { a.noteResult(n, err) }()
+	}
+	ctx, stop := context.WithCancel(a.ctx)
+	watched := make(chan struct{})
+	timer := time.AfterFunc(patience, func() {
+		defer close(watched)
+		a.watch(ctx)
+	})
+	n, err = call()
+	if stop(); !timer.Stop() {
+		<-watched
+	}
+	a.off, a.n = a.off+int64(n), a.n-int64(n)
+	if err != nil && errors.Is(context.Cause(a.ctx), errOtherWay) {
+		err = errOtherWay
+	}
+	return n, err
+}
+
+func (a *attempt) sample() sample {
+	return sample{store: a.c.Store, at: a.c.Locator, off: a.off, n: a.n}
+}
+
+// noteResult tells the access about a call.
+func (a *attempt) noteResult(n int, err error) {
+	a.access.addWaiting(-1, n)
+	isShort := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) // the object may be damaged
+	switch {
+	case err == nil && n > 0:
+		a.f.detour.cause = ""
+		a.access.noteData()
+	case err != nil && a.ctx.Err() == nil && !isAboutData(err) && !errors.Is(err, errOnOtherNode):
+		a.f.detour.cause = cmp.Or(a.f.detour.cause, Fails)
+		if !isShort || IsOutage(err) {
+			a.f.s.noteFault(a.access, a.f.detour.cause, a.sample())
+		}
+	}
+}
+
+// watch runs while a call is late.
+func (a *attempt) watch(ctx context.Context) {
+	if !a.awaitSilence(ctx) {
+		return
+	}
+	type answer struct {
+		way  candidate
+		took time.Duration
+	}
+	var questions []func(context.Context) (answer, error)
+	for _, way := range a.f.otherWays(ctx, a.c) {
+		questions = append(questions, func(ctx context.Context) (answer, error) {
+			began := time.Now()
+			err := a.f.readByte(ctx, way, a.off)
+			return answer{way, time.Since(began)}, err
+		})
+	}
+	best, err := firstAnswer(ctx, askInterval, questions, func(error) bool { return false })
+	// After a pause of the whole store, this read gets its data at about the same time.
+	//mutate:replace TestStoreThatIsSlowForAllSendsDataOnce askInterval+2*best.took => 0
+	if err == nil && pause.For(ctx, askInterval+2*best.took) == nil {
+		a.f.better = &best.way
+		a.cancel(errOtherWay)
+	}
+}
+
+// awaitSilence returns false if the call ends before. A read that waits for the limits of its store is not stuck.
+func (a *attempt) awaitSilence(ctx context.Context) bool {
+	for waited := patience; ; waited += askInterval {
+		quiet := min(waited, a.own.quietFor())
+		switch {
+		case a.access != nil && a.access.quietFor() >= patience:
+			a.f.detour.cause = Silent
+			a.f.s.noteFault(a.access, Silent, a.sample())
+			return true
+		case a.access == nil && quiet >= patience, quiet >= stuckAfter && !a.c.Store.Limited:
+			return true
+		case pause.For(ctx, askInterval) != nil:
+			return false
+		}
+	}
+}
+
+// firstAnswer asks the questions in order: the next one after an error, or after the interval. It returns the first answer or final
+// error, and else the first error. All questions have ended by then.
+func firstAnswer[T any](
+	ctx context.Context, interval time.Duration, questions []func(context.Context) (T, error), isFinal func(error) bool,
+) (none T, first error) {
+	if len(questions) == 0 {
+		return none, errors.ErrUnsupported
+	}
+	type result struct {
+		answer T
+		err    error
+	}
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan result, len(questions))
+	for open := len(questions); open > 0; {
+		var next <-chan time.Time
+		if len(questions) > 0 {
+			ask := questions[0]
+			questions, next = questions[1:], time.After(interval)
+			running.Go(func() {
+				r := result{err: context.Cause(ctx)}
+				if r.err == nil {
+					r.answer, r.err = ask(ctx)
+				}
+				results <- r
+			})
+		}
+		select {
+		case <-next:
+		case r := <-results:
+			if r.err == nil || isFinal(r.err) {
+				return r.answer, r.err
+			}
+			if open--; first == nil {
+				first = r.err
+			}
+		}
+	}
+	return none, first
+}

@@ -1,0 +1,357 @@
+package origin
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"glimpse/backends"
+	"glimpse/backends/backendtest"
+	"glimpse/backends/mem"
+	"glimpse/bench/testkit"
+	"glimpse/cachestore/chunk"
+	"glimpse/proxy/origin/origintest"
+	"glimpse/registry/image"
+	"glimpse/registry/pause"
+)
+
+const storeTimeout = 30 * time.Second
+
+// trouble runs before each call of a store.
+type trouble func(ctx context.Context, off int64) error
+
+func refusal(context.Context, int64) error { return errors.New("the server refuses the credentials") }
+
+func delay(d time.Duration) trouble {
+	return func(ctx context.Context, _ int64) error { return pause.For(ctx, d) }
+}
+
+func silence(ctx context.Context, _ int64) error {
+	if err := pause.For(ctx, storeTimeout); err != nil {
+		return err
+	}
+	return backends.ErrUnavailable
+}
+
+func inTheMiddle(t trouble) trouble {
+	return func(ctx context.Context, off int64) error {
+		if off < 333 {
+			return nil
+		}
+		return t(ctx, off)
+	}
+}
+
+// storeView is a shared store as one node reaches it.
+type storeView struct {
+	backends.Store
+	trouble     atomic.Pointer[trouble]
+	opens, sent atomic.Int64 // without probes
+}
+
+func (v *storeView) set(t trouble) { v.trouble.Store(&t) }
+
+func (v *storeView) meet(ctx context.Context, off int64) error {
+	if t := v.trouble.Load(); t != nil && *t != nil {
+		return (*t)(ctx, off)
+	}
+	return nil
+}
+
+func (v *storeView) Stat(ctx context.Context, at backends.Locator) (backends.Info, error) {
+	if err := v.meet(ctx, 0); err != nil {
+		return backends.Info{}, err
+	}
+	return v.Store.Stat(ctx, at)
+}
+
+func (v *storeView) Open(ctx context.Context, at backends.Locator, validator string, off, n int64) (io.ReadCloser, error) {
+	if backends.PurposeOf(ctx) == backends.PurposeFetch {
+		v.opens.Add(1)
+	}
+	r, err := v.Store.Open(ctx, at, validator, off, n)
+	return &viewReader{r, ctx, v, off}, err
+}
+
+type viewReader struct {
+	io.ReadCloser
+	ctx  context.Context
+	view *storeView
+	off  int64
+}
+
+func (r *viewReader) Read(p []byte) (int, error) {
+	if err := r.view.meet(r.ctx, r.off); err != nil {
+		return 0, err
+	}
+	n, err := r.ReadCloser.Read(p[:min(len(p), 37)])
+	if r.off += int64(n); backends.PurposeOf(r.ctx) == backends.PurposeFetch {
+		r.view.sent.Add(int64(n))
+	}
+	return n, err
+}
+
+// group has five nodes with one registry, and an image in their main store. The first node reads.
+type group struct {
+	*bench
+	ids     []string
+	sources []*Source
+	views   []*storeView
+	second  *mem.Store
+	image   image.Image
+	data    []byte
+	answer  error // replaces the answers of the other nodes
+}
+
+func newGroup(t *testing.T, change func(*Store)) *group {
+	g := &group{bench: newBench(t, nil), second: mem.New("second"), data: backendtest.MakeData(1000)}
+	g.image = g.foreign(g.data, nil)
+	g.hash(g.image, g.data)
+	for i := range 5 {
+		view := &storeView{Store: g.store}
+		main := Store{ID: "main", Weight: 1, Backend: view, Owns: func(backends.Locator) bool { return true }}
+		if change != nil {
+			change(&main)
+		}
+		stores, err := NewStores([]Store{main, {ID: "second", Backend: g.second}}, "main", false)
+		testkit.Must(t, err)
+		c := g.cfg
+		c.NodeID, c.Stores = fmt.Sprint("n", i), stores
+		c.StatByCoordinator = func(_ context.Context, o chunk.Object) (chunk.Object, bool, error) { return o, false, nil }
+		s := New(c)
+		s.SetPeers(g)
+		t.Cleanup(func() { testkit.Must(t, s.Close(context.Background())) })
+		g.ids, g.sources, g.views = append(g.ids, c.NodeID), append(g.sources, s), append(g.views, view)
+	}
+	g.Source = g.sources[0]
+	return g
+}
+
+func (g *group) Readers(_ chunk.Object, _, n int) []string { return g.ids[:min(n, len(g.ids))] }
+
+func (g *group) ReadThrough(ctx context.Context, node string, o chunk.Object, off, n int64) (chunk.Stream, error) {
+	if g.answer != nil {
+		return nil, g.answer
+	}
+	return g.sources[slices.Index(g.ids, node)].OpenForPeer(ctx, o, off, n)
+}
+
+func (g *group) StatThrough(ctx context.Context, node string, o chunk.Object) (chunk.Object, error) {
+	return g.sources[slices.Index(g.ids, node)].Stat(ctx, o)
+}
+
+func (g *group) setAll(t trouble) {
+	for _, v := range g.views {
+		v.set(t)
+	}
+}
+
+// expectData reads the image. The main store may send single bytes twice.
+func (g *group) expectData(within time.Duration) {
+	g.t.Helper()
+	began := time.Now()
+	got, err := g.read(g.image)
+	if took := time.Since(began); err != nil || !bytes.Equal(got, g.data) || took > within {
+		g.t.Fatalf("%d bytes after %s, want all within %s: %v", len(got), took, within, err)
+	}
+	var sent int64
+	for _, v := range g.views {
+		sent += v.sent.Swap(0)
+	}
+	if sent > int64(len(g.data))+maxOtherReaders {
+		g.t.Errorf("the store has sent %d bytes of %d", sent, len(g.data))
+	}
+}
+
+func (g *group) expectFaultsWithinAMinute(want ...Fault) {
+	g.t.Helper()
+	time.Sleep(time.Minute)
+	if got := g.Faults(); !slices.Equal(got, want) {
+		g.t.Fatalf("the faults are %v, want %v", got, want)
+	}
+}
+
+func TestOtherNodeReadsForSickNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		trouble trouble
+		cause   Cause
+		sick    int
+	}{
+		"refuses": {refusal, Fails, 1}, "breaks": {inTheMiddle(refusal), Fails, 1}, "two break": {inTheMiddle(refusal), Fails, 2},
+		"silent": {silence, Silent, 1}, "stalls": {inTheMiddle(silence), Silent, 1}, "two stall": {inTheMiddle(silence), Silent, 2},
+		"slow": {delay(200 * time.Millisecond), Slow, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g := newGroup(t, nil)
+				for _, v := range g.views[:c.sick] {
+					v.set(c.trouble)
+				}
+				g.expectData(10 * time.Second)
+				g.views[1].set(nil)
+				g.expectData(0)
+				g.expectFaultsWithinAMinute(Fault{"main", c.cause, true})
+				g.expectData(0)
+
+				g.views[0].set(nil)
+				g.expectFaultsWithinAMinute()
+				g.answer = chunk.ErrNotFound
+				g.expectData(0)
+			})
+		})
+	}
+}
+
+func TestSlowNodeReadsItselfWithoutOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, nil)
+		g.views[0].set(delay(200 * time.Millisecond))
+		g.expectData(time.Minute)
+		g.expectData(0)
+		g.expectFaultsWithinAMinute(Fault{"main", Slow, true})
+		g.answer = chunk.ErrNotResident
+		g.expectData(time.Minute)
+	})
+}
+
+func TestStoreThatIsSlowForAllSendsDataOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, nil)
+		expectNoDetour := func() {
+			t.Helper()
+			for _, a := range g.accesses.Values() {
+				if f := a.current(); f.cause != "" {
+					t.Fatalf("the node suspects that its reads %s", f.cause)
+				}
+			}
+		}
+		// The pause ends a moment earlier for the other nodes.
+		until := func(end time.Time) trouble {
+			return func(ctx context.Context, _ int64) error { return pause.For(ctx, time.Until(end)) }
+		}
+		g.setAll(until(time.Now().Add(24 * time.Second)))
+		g.views[0].set(until(time.Now().Add(25 * time.Second)))
+		g.expectData(25 * time.Second)
+		expectNoDetour()
+
+		g = newGroup(t, nil)
+		g.setAll(delay(time.Second))
+		for range 4 {
+			g.expectData(time.Minute)
+			expectNoDetour()
+		}
+		if g.views[1].opens.Load() == 0 {
+			t.Error("the node has never compared its speed")
+		}
+	})
+}
+
+func TestServerWithoutRangesIsNotSilent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, nil)
+		g.setAll(func(ctx context.Context, off int64) error {
+			for i := 0; i < 20 && off == 0 && pause.For(ctx, time.Second) == nil; i++ {
+				backends.SkippedData(ctx).Write([]byte{0})
+			}
+			return nil
+		})
+		g.expectData(time.Minute)
+		if g.views[1].opens.Load() > 0 {
+			t.Error("another node has read from the start too")
+		}
+	})
+}
+
+func TestLimitedNodeIsNotSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, func(st *Store) { st.Limited = true })
+		g.views[0].set(delay(time.Second))
+		g.expectData(time.Minute)
+		g.expectData(time.Minute)
+		g.expectFaultsWithinAMinute()
+	})
+}
+
+func TestStoreThatIsDownForAllGetsFewAttempts(t *testing.T) {
+	for cause, c := range map[Cause]struct {
+		trouble          trouble
+		earliest, latest time.Duration
+	}{Fails: {refusal, 0, 0}, Silent: {silence, storeTimeout, storeTimeout + maxOtherReaders*patience}} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup(t, nil)
+			g.setAll(c.trouble)
+			began := time.Now()
+			_, err := g.read(g.image)
+			if took := time.Since(began); image.KindOf(err) != image.Unavailable || errors.Is(err, chunk.ErrUnresolved) || took < c.earliest || took > c.latest {
+				t.Errorf("reads %s: after %s: %v", cause, took, err)
+			}
+			if g.views[2].opens.Load() == 0 || g.views[3].opens.Load() > 0 {
+				t.Errorf("reads %s: not exactly two other nodes have tried", cause)
+			}
+			g.expectFaultsWithinAMinute(Fault{"main", cause, false})
+			g.setAll(nil)
+			g.expectFaultsWithinAMinute()
+		})
+	}
+}
+
+func TestOtherLocationReplacesSilentStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, nil)
+		g.image = origintest.AddLocation(t, g.reg, g.image, "second", g.second, g.data)
+		g.setAll(inTheMiddle(silence))
+		g.expectData(10 * time.Second)
+		g.expectFaultsWithinAMinute(Fault{"main", Silent, false})
+		g.expectData(0)
+	})
+}
+
+func TestDeadURLOfUserIsNoFault(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, func(st *Store) { st.Owns = nil })
+		g.setAll(refusal)
+		if _, err := g.read(g.image); err == nil {
+			t.Error("the read has succeeded")
+		}
+		g.expectFaultsWithinAMinute()
+	})
+}
+
+func TestNodeOfEarlierVersionReadsAsOwner(t *testing.T) {
+	g := newGroup(t, nil)
+	g.views[0].set(refusal)
+	g.answer = chunk.ErrUnresolved
+	if _, err := g.read(g.image); !errors.Is(err, chunk.ErrUnresolved) {
+		t.Errorf("the error does not lead to the next home candidate: %v", err)
+	}
+}
+
+func TestNodeReadsOnlyItsOwnStoresForOthers(t *testing.T) {
+	g := newGroup(t, func(st *Store) { st.Zone = "east" })
+	o, err := g.FindObject(t.Context(), g.image.ID)
+	testkit.Must(t, err)
+	g.cfg.Near = func(zone string) bool { return zone == "west" }
+	if _, err := g.OpenForPeer(t.Context(), o, 0, 1); !errors.Is(err, chunk.ErrUnresolved) {
+		t.Errorf("a read in the store of another zone: %v", err)
+	}
+}
+
+func TestOtherNodeFindsSizeForSickCoordinator(t *testing.T) {
+	for _, trouble := range []trouble{refusal, silence} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup(t, nil)
+			g.views[0].set(trouble)
+			for _, within := range []time.Duration{10 * time.Second, 0} {
+				g.image = g.foreign(g.data, nil)
+				g.expectData(within)
+			}
+		})
+	}
+}

@@ -1,0 +1,70 @@
+package origin
+
+import (
+	"sync"
+	"time"
+)
+
+// A slow store is healthy. So a node is slow only by a comparison: it sends one of its reads through another node, which costs the
+// store no further byte. If that read is much faster, probes repeat it on this node.
+const (
+	meterWindow     = 3 * time.Second // of waiting for the store
+	compareBelow    = 16 << 20        // bytes per second
+	compareInterval = 10 * time.Second
+	compareBytes    = 4 << 20
+	slowFactor      = 4
+	minSlowTime     = time.Second * compareBytes / compareBelow
+)
+
+// meter measures all reads of an access together, while at least one of them waits.
+type meter struct {
+	mu       sync.Mutex
+	lastData time.Time
+	waiting  int
+	changed  time.Time     // of waiting
+	busy     time.Duration // in the current window
+	bytes    int64         // in the current window
+	rate     float64       // of the last window, in bytes per second; 0: unknown, or already compared
+	compared time.Time
+}
+
+// addWaiting counts a read that begins (1) or ends (-1).
+func (m *meter) addWaiting(change, bytes int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := time.Now()
+	if m.waiting > 0 {
+		m.busy += now.Sub(m.changed)
+	}
+	m.waiting, m.changed = m.waiting+change, now
+	m.bytes += int64(bytes)
+	if m.busy >= meterWindow {
+		m.rate = float64(m.bytes) / m.busy.Seconds()
+		m.busy, m.bytes = 0, 0
+	}
+}
+
+// Write notes that data has arrived.
+func (m *meter) Write(p []byte) (int, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.lastData = time.Now()
+	return len(p), nil
+}
+
+// quietFor returns the time since the last data.
+func (m *meter) quietFor() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return time.Since(m.lastData)
+}
+
+// rateToCompare returns the rate of this node if the caller should compare it with another node, and else 0.
+func (m *meter) rateToCompare() (rate float64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.rate > 0 && m.rate < compareBelow && time.Since(m.compared) >= compareInterval {
+		rate, m.rate, m.compared = m.rate, 0, time.Now()
+	}
+	return rate
+}
