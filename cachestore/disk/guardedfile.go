@@ -20,21 +20,30 @@ var readBuffers = sync.Pool{New: func() any { return new([readPiece]byte) }}
 // readFile is a file of a guardedFS that is open for reading. Only one goroutine at a time may use it.
 type readFile struct {
 	vfs.File
-	fs    *guardedFS
-	size  int64
-	pages vfs.PageCache
-	next  int64 // a read from this offset needs no seek
+	fs     *guardedFS
+	size   int64
+	pages  vfs.PageCache
+	next   int64 // a read from this offset needs no seek
+	run    int64 // bytes that were read in sequence before next
+	copies bool  // readAhead does not work for this file
 }
 
 func (f *readFile) Size() (int64, error) { return f.size, nil }
 
 // ReadAt never changes p after its return.
 func (f *readFile) ReadAt(p []byte, off int64) (n int, err error) {
-	if !f.fs.stopped() && f.pages.ReadAt(p, off) {
+	var seek time.Duration
+	if off != f.next {
+		seek, f.run = seekTime, 0
+	}
+	done := !f.fs.stopped() && (f.pages.ReadAt(p, off) || f.readAhead(p, off))
+	f.next = off + int64(len(p))
+	f.run += int64(len(p))
+	if done {
 		return len(p), nil
 	}
 	for piece := range slices.Chunk(p, readPiece) {
-		k, err := f.readFromDisk(piece, off+int64(n))
+		k, err := f.readFromDisk(piece, off+int64(n), seek)
 		if n += k; err != nil {
 			return n, err
 		}
@@ -42,13 +51,28 @@ func (f *readFile) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, nil
 }
 
-// readFromDisk reads into a buffer of its own, which an abandoned call keeps.
-func (f *readFile) readFromDisk(p []byte, off int64) (int, error) {
-	var seek time.Duration
-	if off != f.next {
-		seek = seekTime
+// readAhead reports whether it has filled p. For a sequential reader, one call loads the pages of several reads. A goroutine
+// and a copy for each read would need a quarter more CPU time.
+func (f *readFile) readAhead(p []byte, off int64) bool {
+	ahead := min(4*f.run, largePiece)
+	file, ok := f.OSFile()
+	if !ok || !f.pages.CanLoad() || f.copies || ahead <= int64(len(p)) {
+		return false
 	}
-	f.next = off + int64(len(p))
+	f.copies = !f.loadPages(file, off, min(off+ahead, f.size)) || !f.pages.ReadAt(p, off)
+	return !f.copies
+}
+
+func (f *readFile) loadPages(file *os.File, from, to int64) bool {
+	err := f.fs.measure(readCall, transferTime(int(to-from)), seekTime, func() error { return vfs.LoadPages(file, from, to) }, nil)
+	if err == nil {
+		f.pages = f.pages.WithLoaded(from, to)
+	}
+	return err == nil
+}
+
+// readFromDisk reads into a buffer of its own, which an abandoned call keeps.
+func (f *readFile) readFromDisk(p []byte, off int64, seek time.Duration) (int, error) {
 	var buf *[readPiece]byte
 	var n int
 	err := f.fs.measure(readCall, transferTime(len(p)), seek, func() (err error) {
@@ -73,8 +97,7 @@ func (f *readFile) inPageCache(off, end int64) (*os.File, bool) {
 		return file, true
 	}
 	for from := off; from < end; from += largePiece {
-		to := min(from+largePiece, end)
-		if f.fs.measure(readCall, transferTime(int(to-from)), seekTime, func() error { return vfs.LoadPages(file, from, to) }, nil) != nil {
+		if !f.loadPages(file, from, min(from+largePiece, end)) {
 			return nil, false
 		}
 	}

@@ -11,9 +11,10 @@ import (
 // PageCache reads the parts of an open file that the kernel has in memory. Such reads don't wait for a disk.
 type PageCache struct {
 	fd       int
-	local    bool // the file system reads through the page cache, and asks no server
-	complete bool // all pages were there or on their way, or the kernel can't tell
-	counted  bool // the kernel has counted the pages
+	local    bool  // the file system reads through the page cache, and asks no server
+	noWait   bool  // a read of present pages needs no disk
+	from, to int64 // the pages of this range were there or on their way, or the kernel can't tell
+	counted  bool  // the kernel has counted the pages
 }
 
 // PageCacheOf examines a file of the given size, and may wait for its disk. The result is valid until the file is closed.
@@ -40,13 +41,22 @@ func PageCacheOf(f File, size int64) PageCache {
 	// A read of a missing page may start the read-ahead despite RWF_NOWAIT, and then wait for the queue of the disk.
 	var pages unix.Cachestat_t
 	c.counted = unix.Cachestat(uint(c.fd), &unix.CachestatRange{}, &pages, 0) == nil
-	c.complete = !c.counted || int64(pages.Cache)*int64(os.Getpagesize()) >= size
+	c.noWait = true
+	if !c.counted || int64(pages.Cache)*int64(os.Getpagesize()) >= size {
+		c.to = size
+	}
+	return c
+}
+
+// WithLoaded returns the PageCache after LoadPages for a range.
+func (c PageCache) WithLoaded(from, to int64) PageCache {
+	c.from, c.to = from, to
 	return c
 }
 
 // ReadAt reports whether it has filled p without the disk.
 func (c PageCache) ReadAt(p []byte, off int64) bool {
-	if !c.complete {
+	if !c.noWait || off < c.from || off+int64(len(p)) > c.to {
 		return false
 	}
 	n, err := unix.Preadv2(c.fd, [][]byte{p}, off, unix.RWF_NOWAIT)
@@ -54,7 +64,9 @@ func (c PageCache) ReadAt(p []byte, off int64) bool {
 }
 
 // Has reports whether the page cache is known to have all bytes before end.
-func (c PageCache) Has(end int64) bool { return c.counted && c.ReadAt(make([]byte, 1), end-1) }
+func (c PageCache) Has(end int64) bool {
+	return c.counted && c.from == 0 && c.ReadAt(make([]byte, 1), end-1)
+}
 
 // CanLoad reports whether reads after LoadPages need no disk.
 func (c PageCache) CanLoad() bool { return c.local }
