@@ -4,6 +4,12 @@ import "glimpse/cachestore/disk"
 
 // diskProblems returns the problems of the node's own disks.
 func (s State) diskProblems() (all []Problem) {
+	if s.DataFault != disk.Healthy {
+		all = append(all, Problem{
+			Kind: DataFolderFails, Cause: "data_dir " + string(s.DataFault),
+			Remedy: "check the disk of data_dir; the node uses it again when it works",
+		})
+	}
 	if s.DiskFull {
 		all = append(all, FromSentence(CacheDiskFull, DiskFullText))
 	}

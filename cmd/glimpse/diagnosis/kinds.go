@@ -16,6 +16,7 @@ const (
 	StoreReadOnly       Kind = "store_read_only"   // Subject: the id of the store
 	CacheDiskFull       Kind = "cache_disk_full"
 	CacheDiskFails      Kind = "cache_disk_fails"
+	DataFolderFails     Kind = "data_folder_fails"
 	ImagesDamaged       Kind = "images_damaged"
 	OnlyCopyAbsent      Kind = "only_copy_absent"
 	DeletionPaused      Kind = "deletion_paused"
@@ -49,7 +50,7 @@ const (
 var (
 	ownKinds = []Kind{
 		OutOfService, RegistryUnavailable, DatabaseRefuses, KeystoneUnavailable, StoreUnavailable, CacheDiskFull, CacheDiskFails, ImagesDamaged,
-		OnlyCopyAbsent, DeletionPaused, Trial, CertificateExpires, DirectDownloadsFail, ServiceFails, PeersFail, StoreFull, StoreReadOnly,
+		OnlyCopyAbsent, DeletionPaused, Trial, CertificateExpires, DirectDownloadsFail, ServiceFails, PeersFail, DataFolderFails, StoreFull, StoreReadOnly,
 	}
 	// ComparedKinds are the kinds that a Comparison finds.
 	ComparedKinds = []Kind{

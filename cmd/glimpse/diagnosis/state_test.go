@@ -62,6 +62,7 @@ func TestStateNamesKindAndRemedy(t *testing.T) {
 	}{
 		{State{DiskFault: disk.Silent}, CacheDiskFails, "check the disk of cache.disk.path"},
 		{State{DiskFault: disk.Full, DiskFull: true}, CacheDiskFull, "free space"},
+		{State{DataFault: disk.Full}, DataFolderFails, "data_dir"},
 		{State{HasDamagedImages: true}, ImagesDamaged, "glimpse db check"},
 		{State{OnlyCopies: []string{"node a does not run: start this node"}}, OnlyCopyAbsent, "start this node"},
 		{State{DeletionPause: registry.ErrCopiedDatabase}, DeletionPaused, "registry.url"},
