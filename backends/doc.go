@@ -13,5 +13,7 @@
 //
 // An upload has a key that nobody else uses. In a Publisher, its object can get Glance's name instead.
 //
+// A WriteWatch finds out whether a store is full or read-only. It deletes only its own test objects.
+//
 // A crash can leave unfinished uploads behind. Pending lists them, and Abort removes them.
 package backends

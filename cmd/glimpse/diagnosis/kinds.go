@@ -12,7 +12,8 @@ const (
 	DatabaseRefuses     Kind = "database_refuses" // Subject: what the server refuses
 	KeystoneUnavailable Kind = "keystone_unavailable"
 	StoreUnavailable    Kind = "store_unavailable" // Subject: the id of the store
-	StoreFull           Kind = "store_full"        // or nearly full. Subject: the id of the store
+	StoreFull           Kind = "store_full"        // Subject: the id of the store
+	StoreNearlyFull     Kind = "store_nearly_full" // Subject: the id of the store
 	StoreReadOnly       Kind = "store_read_only"   // Subject: the id of the store
 	CacheDiskFull       Kind = "cache_disk_full"
 	CacheDiskFails      Kind = "cache_disk_fails"
@@ -50,7 +51,8 @@ const (
 var (
 	ownKinds = []Kind{
 		OutOfService, RegistryUnavailable, DatabaseRefuses, KeystoneUnavailable, StoreUnavailable, CacheDiskFull, CacheDiskFails, ImagesDamaged,
-		OnlyCopyAbsent, DeletionPaused, Trial, CertificateExpires, DirectDownloadsFail, ServiceFails, PeersFail, DataFolderFails, StoreFull, StoreReadOnly,
+		OnlyCopyAbsent, DeletionPaused, Trial, CertificateExpires, DirectDownloadsFail, ServiceFails, PeersFail, DataFolderFails,
+		StoreFull, StoreNearlyFull, StoreReadOnly,
 	}
 	// ComparedKinds are the kinds that a Comparison finds.
 	ComparedKinds = []Kind{

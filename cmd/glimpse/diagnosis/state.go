@@ -88,6 +88,7 @@ type State struct {
 	SilentStores       []string   // ids of the stores with a server that does not answer
 	ConflictingStores  []string   // ids of the stores with a zone that other nodes describe differently
 	ReadFaults         []origin.Fault
+	StoreWrites        []Problem // see WriteProblems
 	HasDamagedImages   bool
 	DeletionPause      error    // a registry.ErrPaused; nil: the node may delete
 	OnlyCopies, Direct []string // sentences
@@ -106,7 +107,7 @@ func (s State) Problems() []Problem {
 	if s.OutOfService == DisabledByFile {
 		all[0].Remedy = "remove the file that api.disable_by_file_path names"
 	}
-	all = slices.Concat(all, s.diskProblems(), s.storeProblems(), s.pauseProblems(), fromSentences(OnlyCopyAbsent, s.OnlyCopies))
+	all = slices.Concat(all, s.diskProblems(), s.storeProblems(), s.StoreWrites, s.pauseProblems(), fromSentences(OnlyCopyAbsent, s.OnlyCopies))
 	for _, e := range DueExpiries(s.Certificates) {
 		p, _ := e.Problem()
 		all = append(all, p)

@@ -16,7 +16,7 @@ func WriteProblems(id string, h backends.WriteHealth) []Problem {
 		p.Kind, p.Cause = StoreUnavailable, "the store "+id+" answers reads but takes no data, so it may be full or read-only"
 		p.Remedy = "repair it; glimpse store check shows the error"
 	case h.IsNearlyFull():
-		p.Cause = "the store " + id + " is nearly full"
+		p.Kind, p.Cause = StoreNearlyFull, "the store "+id+" is nearly full"
 	default:
 		return nil
 	}

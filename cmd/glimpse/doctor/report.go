@@ -121,6 +121,9 @@ func (r *Report) AddDiagnosis(d diagnosis.Result) {
 	})
 	own := slices.Clone(r.Findings)
 	for _, p := range d.Problems {
+		if p.Kind == diagnosis.StoreNearlyFull { // see findLowSpace
+			p.Kind = diagnosis.StoreFull
+		}
 		isKnown := func(f diagnosis.Problem) bool {
 			return explainsSilence(f, p) ||
 				f.Kind == p.Kind && f.Subject == p.Subject && (p.Kind == diagnosis.FolderNotShared || isSubset(p.Nodes, f.Nodes))

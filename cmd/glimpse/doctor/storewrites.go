@@ -28,6 +28,7 @@ func findRefusal(id string, err error, r *Report) error {
 func findLowSpace(ctx context.Context, st origin.Store, r *Report) {
 	free, total, err := backends.Space(ctx, st.Backend)
 	for _, p := range diagnosis.WriteProblems(st.ID, backends.WriteHealth{HasSpace: err == nil, Free: free, Total: total}) {
+		p.Kind = diagnosis.StoreFull // scripts know this finding by this kind
 		r.Add(p)
 	}
 }

@@ -79,6 +79,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 		s.OnlyCopies, s.ConflictingStores = n.cluster.files.reasons(), n.directory.conflictingStores()
 	}
 	s.DeletionPause, s.Direct, s.Services = n.deletionPause.reason(), n.direct.Problems(), n.runner.LocalStatus()
+	s.StoreWrites = n.writeProblems()
 	s.Certificates, s.Compared = p.certificates.expiries(), p.comparison.Problems()
 	return ready, s
 }

@@ -34,12 +34,15 @@ func (r *Report) findProblems(reports map[string]NodeReport) {
 	r.Problems, r.Works, r.Summary = []Problem{}, broken == 0, summarize(broken, len(r.Nodes))
 	limited := countNodesWith(reports, diagnosis.DatabaseRefuses, diagnosis.RegistryUnavailable)
 	impaired := countNodesWith(reports, diagnosis.StoreUnavailable)
-	r.Limited = limited+impaired > 0
+	refused := countNodesWith(reports, diagnosis.StoreFull, diagnosis.StoreReadOnly)
+	r.Limited = limited+impaired+refused > 0
 	switch {
 	case r.Works && limited > 0:
 		r.Summary = nameShare(limited, len(r.Nodes)) + " can't change images"
 	case r.Works && impaired > 0:
 		r.Summary = nameShare(impaired, len(r.Nodes)) + " can't use a store"
+	case r.Works && refused > 0:
+		r.Summary = nameShare(refused, len(r.Nodes)) + " can't write to a store"
 	}
 	all := r.listProblems(reports)
 	for _, p := range all[:min(len(all), maxProblems)] {
