@@ -3,7 +3,7 @@
 //
 // KeystoneAuth.Authenticate looks for the token in the cache of its validator. If it is not there, the validator starts a
 // validation, for which all requests with the same token wait. WatchLogin checks the login of the service user in the
-// background, and Ready reports the result to the health checks.
+// background, and Ready reports the result to the health checks. Condition also shows a Keystone that is late or slow.
 //
 // Guarantees:
 //   - Identity headers count only in the mode trusted-headers and only from trusted proxies.

@@ -60,6 +60,10 @@ func (k *KeystoneAuth) IsRefused() bool {
 func (v *validator) ready(now time.Time) (ok bool, reason string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	return v.readyLocked(now)
+}
+
+func (v *validator) readyLocked(now time.Time) (ok bool, reason string) {
 	var r *rejection
 	switch {
 	case v.outageErr == nil && v.hasAnswered:
@@ -93,6 +97,15 @@ func (k *KeystoneAuth) CheckConnection(ctx context.Context) error {
 	return nil
 }
 
+// checkAnswer is CheckConnection, but accepts a proxy that lets only the requests about tokens pass.
+func (k *KeystoneAuth) checkAnswer(ctx context.Context) error {
+	err := k.CheckConnection(ctx)
+	if status, ok := errors.AsType[statusError](err); ok && status < http.StatusInternalServerError {
+		return nil
+	}
+	return err
+}
+
 // ServiceUser returns the identity of the node itself. Call it after CheckLogin.
 func (k *KeystoneAuth) ServiceUser(ctx context.Context) (Identity, error) {
 	v, err := k.client.requestValidation(ctx, k.client.provider.Token(), "")
@@ -103,13 +116,21 @@ func (k *KeystoneAuth) ServiceUser(ctx context.Context) (Identity, error) {
 func (k *KeystoneAuth) CheckLogin(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, validationTimeout)
 	defer cancel()
-	err := k.client.checkLogin(ctx)
+	check := k.client.checkLogin
+	if k.client.config.Load().OwnTokens { // the node has no login
+		check = k.checkAnswer
+	}
+	v, start := k.validator, time.Now()
+	v.mu.Lock()
+	v.pace.begin()
+	v.mu.Unlock()
+	err := check(ctx)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.pace.end(start)
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return err // the caller has stopped the check, so it says nothing about Keystone
 	}
-	v := k.validator
-	v.mu.Lock()
-	defer v.mu.Unlock()
 	// Every user may validate their own token, so a success says nothing about the tokens of others.
 	if err != nil || !isValidationRejection(v.outageErr) {
 		v.recordResultLocked(err)
@@ -119,19 +140,23 @@ func (k *KeystoneAuth) CheckLogin(ctx context.Context) error {
 
 // WatchLogin checks the login at once, and again while Keystone is unavailable or refuses the login, until ctx ends.
 // A node that is not ready gets no requests, and would otherwise never notice that the problem is solved.
-func (k *KeystoneAuth) WatchLogin(ctx context.Context) {
+// WatchLogin also checks after the time idle without a validation, so that the node notices an outage before its clients do.
+func (k *KeystoneAuth) WatchLogin(ctx context.Context, idle time.Duration) {
 	t := time.NewTicker(loginCheckInterval)
 	defer t.Stop()
-	for ctx.Err() == nil {
-		if k.CheckLogin(ctx) == nil {
-			select {
-			case <-k.validator.loginCheck:
-			case <-ctx.Done():
-			}
+	for isDue := true; ctx.Err() == nil; {
+		//mutate:replace TestIdleNodeNoticesSilentAndSlowKeystone || k.validator.isCheckDue(idle) =>
+		if isDue || k.validator.isCheckDue(idle) {
+			isDue = k.CheckLogin(ctx) != nil
 		}
 		select {
 		case <-t.C:
 		case <-ctx.Done():
+		}
+		select {
+		case <-k.validator.loginCheck:
+			isDue = true
+		default:
 		}
 	}
 }

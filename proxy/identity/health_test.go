@@ -21,7 +21,7 @@ func startWatchLogin(t *testing.T, k *KeystoneAuth) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		k.WatchLogin(ctx)
+		k.WatchLogin(ctx, 30*time.Second)
 	}()
 	t.Cleanup(func() { cancel(); <-done })
 }

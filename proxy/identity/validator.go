@@ -44,6 +44,7 @@ type validator struct {
 	outageStart   time.Time     // time of the first failure of this outage
 	loginCheck    chan struct{} // wakes WatchLogin
 	hasAnswered   bool          // true: Keystone has answered at least once since the start
+	pace          pace
 	validTokens   *tokenCache
 	invalidTokens *tokenCache
 	validations   map[tokenKey]*validation
@@ -165,6 +166,7 @@ func (v *validator) startValidation(key tokenKey, token, service string, now tim
 	}
 	pending := &validation{done: make(chan struct{})}
 	v.validations[key] = pending
+	v.pace.begin()
 	v.tasks.Go(func() { v.runValidation(key, token, service, pending) })
 	return tokenInfo{}, pending, nil
 }
@@ -181,6 +183,7 @@ func (v *validator) finishValidation(key tokenKey, start time.Time, pending *val
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	delete(v.validations, key)
+	v.pace.end(start)
 	switch {
 	case errors.Is(pending.err, errUnknownToken):
 		v.validTokens.Delete(key)

@@ -25,6 +25,7 @@ const (
 	CertificateExpires  Kind = "certificate_expires" // Subject: the key of the file
 	DirectDownloadsFail Kind = "direct_downloads_fail"
 	ServiceFails        Kind = "service_fails"
+	SlowAnswers         Kind = "slow_answers" // Subject: the key that names the server
 	PeersFail           Kind = "peers_fail"
 )
 
@@ -51,7 +52,7 @@ const (
 var (
 	ownKinds = []Kind{
 		OutOfService, RegistryUnavailable, DatabaseRefuses, KeystoneUnavailable, StoreUnavailable, CacheDiskFull, CacheDiskFails, ImagesDamaged,
-		OnlyCopyAbsent, DeletionPaused, Trial, CertificateExpires, DirectDownloadsFail, ServiceFails, PeersFail, DataFolderFails,
+		OnlyCopyAbsent, DeletionPaused, Trial, CertificateExpires, DirectDownloadsFail, ServiceFails, SlowAnswers, PeersFail, DataFolderFails,
 		StoreFull, StoreNearlyFull, StoreReadOnly,
 	}
 	// ComparedKinds are the kinds that a Comparison finds.

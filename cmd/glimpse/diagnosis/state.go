@@ -78,6 +78,7 @@ func (h Health) Problems() (all []Problem) {
 // State is the condition of one node, as its components report it.
 type State struct {
 	Health
+	Dependencies
 	// The database of a node in front of another Image service is a file of the node, and not its registry.
 	DatabaseDown  bool
 	DatabaseSince time.Time // of the last change of DatabaseDown or ReadOnly
@@ -103,7 +104,7 @@ const DiskFullText = "other files leave the disk cache less than half of its siz
 
 // Problems returns all problems of the node. The first one is the reason if the node serves no requests.
 func (s State) Problems() []Problem {
-	all := s.Health.Problems()
+	all := append(s.Health.Problems(), s.Dependencies.problems()...)
 	if s.OutOfService == DisabledByFile {
 		all[0].Remedy = "remove the file that api.disable_by_file_path names"
 	}

@@ -129,7 +129,7 @@ func (n *Node) offerDownloads() direct.Offer {
 	c := n.config
 	//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate !ready || => !ready && false ||
 	//mutate:replace TestNodeOnHypervisorIsNoTarget c.Node.Role == "client" => false
-	if ready, _ := n.health.ready(); !ready || directAuth(c) == "" || c.Node.Role == "client" {
+	if ready, _ := n.health.ready(); !ready || !n.servesNewCallers() || directAuth(c) == "" || c.Node.Role == "client" {
 		return direct.Offer{}
 	}
 	o := direct.Offer{Auth: directAuth(c), Load: n.proxy.ActiveDownloads()}

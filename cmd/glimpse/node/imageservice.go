@@ -173,7 +173,7 @@ func (s *imageService) openAPI(ctx context.Context) error {
 	}
 	if k, ok := auth.(*identity.KeystoneAuth); ok {
 		s.health.keystone = k
-		s.background = append(s.background, k.WatchLogin)
+		s.watchKeystone(k)
 	}
 	api, err := s.newAPIConfig(ctx, auth)
 	if err != nil {

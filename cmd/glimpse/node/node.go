@@ -22,6 +22,7 @@ import (
 	"glimpse/proxy/compression"
 	"glimpse/proxy/delivery"
 	"glimpse/proxy/direct"
+	"glimpse/proxy/identity"
 	"glimpse/proxy/imageschema"
 	"glimpse/proxy/importing"
 	"glimpse/proxy/keeping"
@@ -51,6 +52,7 @@ type Node struct {
 	log     *slog.Logger
 	closers []func(context.Context) error
 	health  health
+	auth    identity.Authenticator
 	tracer  *tracing.Tracer // nil: tracing is off
 	metrics *metrics
 	id      string

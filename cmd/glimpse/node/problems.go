@@ -81,6 +81,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	s.DeletionPause, s.Direct, s.Services = n.deletionPause.reason(), n.direct.Problems(), n.runner.LocalStatus()
 	s.StoreWrites = n.writeProblems()
 	s.Certificates, s.Compared = p.certificates.expiries(), p.comparison.Problems()
+	n.describeDependencies(&s)
 	return ready, s
 }
 

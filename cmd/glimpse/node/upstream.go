@@ -99,6 +99,7 @@ func (u *upstreamCache) openAPI(ctx context.Context) error {
 		k.CAFile = cmp.Or(k.CAFile, c.Registry.CAFile)
 		auth = u.service.Authenticator(k)
 	}
+	u.watchKeystone(auth)
 	api, err := u.newAPIConfig(ctx, auth)
 	if err != nil {
 		return err

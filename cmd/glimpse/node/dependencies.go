@@ -1,0 +1,60 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/proxy/identity"
+	"glimpse/proxy/upstream"
+	"glimpse/registry/pause"
+)
+
+// A node without requests asks Keystone after these times. With direct downloads, the clients of other nodes depend on the result.
+const keystoneIdleTime, keystoneIdleTimeOfTarget = 30 * time.Second, 4 * time.Second
+
+// watchKeystone lets the node notice without a request that the Keystone behind an authenticator fails or returns.
+func (n *Node) watchKeystone(auth identity.Authenticator) {
+	n.auth = auth
+	idle := keystoneIdleTime
+	if len(n.config.API.Rules.Networks) > 0 && n.config.Node.Role != "client" {
+		idle = keystoneIdleTimeOfTarget
+	}
+	n.background = append(n.background, func(ctx context.Context) {
+		for upstream.KeystoneOf(auth) == nil {
+			if pause.For(ctx, watchInterval) != nil {
+				return
+			}
+		}
+		upstream.KeystoneOf(auth).WatchLogin(ctx, idle)
+	})
+}
+
+func (n *Node) keystoneCondition() identity.Condition {
+	if k := upstream.KeystoneOf(n.auth); k != nil {
+		return k.Condition()
+	}
+	return identity.Condition{}
+}
+
+// servesNewCallers reports whether the node can soon check an unknown token, and read an unknown record. Readiness says less:
+// during the outage grace, a ready node serves only the tokens and records that it knows.
+func (n *Node) servesNewCallers() bool {
+	reachable, _ := n.health.database()
+	k := n.keystoneCondition()
+	//mutate:replace TestNodeWithoutDatabaseIsNoTarget reachable && => (reachable || true) &&
+	//mutate:replace TestNodeWithoutKeystoneIsNoTarget k.Failure == "" => true
+	return reachable && !n.db.IsSlow() && k.Failure == "" && !k.IsOverdue
+}
+
+// describeDependencies adds the faults of the database and of Keystone that the health checks leave out.
+func (n *Node) describeDependencies(s *diagnosis.State) {
+	k := n.keystoneCondition()
+	if s.Keystone == "" { // in front of another Image service
+		s.Keystone = k.Failure
+	}
+	s.Dependencies = diagnosis.Dependencies{
+		DatabaseFull: n.db.IsFull(), DatabaseSlow: n.db.IsSlow(), KeystoneSlow: k.IsSlow,
+		WritesHang: !s.DatabaseDown && n.cluster != nil && n.cluster.heartbeat.Hangs(),
+	}
+}
