@@ -78,3 +78,20 @@ func TestUserOfNodeReadsWhatRootHasJoined(t *testing.T) {
 		}
 	}
 }
+
+// A new machine often has another version than the node that invites it. Both versions know that an invitation is used.
+func TestInvitationsWorkBetweenVersions(t *testing.T) {
+	programs := []string{testenv.BuildRelease(t, testenv.LastRelease(t)).Binary, testenv.Binary(t)}
+	prepareInviter(t, testenv.MariaDB(t))
+	for i, inviter := range programs {
+		name := fmt.Sprint("n", i)
+		testenv.Run(t, nil, inviter, "cluster", "invite", name, "--config", "source.yaml")
+		testkit.Must(t, os.Link(name+".invitation", name+".copy"))
+		testenv.Run(t, nil, programs[1-i], strings.Fields(joinLine(name+".invitation", name))...)
+		testenv.Run(t, nil, inviter, "serve", "--check", "--config", name+"/glimpse.yaml")
+		_, err := testenv.TryRun(t, nil, inviter, strings.Fields(joinLine(name+".copy", name+"-second"))...)
+		if err == nil || !strings.Contains(err.Error(), "another machine has already joined") {
+			t.Errorf("the second use of %s: %v", name, err)
+		}
+	}
+}

@@ -4,6 +4,7 @@ package systest
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -106,4 +107,41 @@ func TestKnownNodesSurviveUpgradeAndWayBack(t *testing.T) {
 	n2.SetBinary(current)
 	n2.Start() // its own list still has n3
 	waitForStates(t, "n1 ready, n2 ready", n1, n2)
+}
+
+// Each version knows which networks have reached the node, and which have not. Otherwise an upgrade could fail a boot again.
+func TestReachedNetworksSurviveUpgradeAndWayBack(t *testing.T) {
+	t.Parallel()
+	last, current := testenv.BuildRelease(t, testenv.LastRelease(t)).Binary, testenv.Binary(t)
+	n := testenv.NewGlimpse(t, "log.trusted_proxies=[127.0.0.1/32]", "api.direct_downloads=[{network: 127.1.0.0/24}, "+
+		"{network: 127.1.1.0/24}, {network: 127.1.2.0/24}, {network: 127.2.0.0/24}, {network: 127.2.1.0/24}]")
+	countWithdrawn := func() int {
+		_, metrics := on(t, n.Ops).text("GET", "/metrics", "")
+		return strings.Count(metrics, "\nglimpse_direct_withdrawn{")
+	}
+	for i, program := range []string{last, current, last} {
+		n.SetBinary(program)
+		n.Start()
+		if got := countWithdrawn(); got != i {
+			t.Errorf("start %d: %d networks are withdrawn", i, got)
+		}
+		id, _ := uploadBytes(t, on(t, n.API), "disk", testkit.Bytes(1000))
+		redirect := func(client string) string {
+			code, location := askThroughProxy(t, "GET", n.URL("/v2/images/"+id+"/file"), "X-Forwarded-For", client)
+			if code != 307 {
+				t.Fatalf("start %d: %s gets %d", i, client, code)
+			}
+			return location
+		}
+		askThroughProxy(t, "GET", redirect(fmt.Sprintf("127.1.%d.9", i)))
+		if i < 2 {
+			redirect(fmt.Sprintf("127.2.%d.9", i)) // this client does not arrive
+			testkit.WaitUntil(t, "the network is withdrawn", func() bool { return countWithdrawn() == i+1 })
+		}
+		n.Stop()
+		saved, err := os.ReadFile(filepath.Join(n.Dir, "direct-downloads.json"))
+		if err != nil || bytes.Count(saved, []byte(`"reached":true`)) != i+1 {
+			t.Errorf("start %d: the node has saved %s, %v", i, saved, err)
+		}
+	}
 }

@@ -19,6 +19,7 @@ func TestTrialStaysOutOfProduction(t *testing.T) {
 	t.Parallel()
 	for name, binary := range map[string]func(*testing.T) string{
 		"this version": func(t *testing.T) string { return testenv.Binary(t) },
+		"last release": func(t *testing.T) string { return testenv.BuildRelease(t, testenv.LastRelease(t)).Binary },
 		"0.4.0":        func(t *testing.T) string { return testenv.BuildRelease(t, firstReleaseWithTrials).Binary },
 	} {
 		t.Run(name, func(t *testing.T) {
