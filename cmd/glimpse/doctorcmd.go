@@ -118,7 +118,7 @@ func (c doctorCmd) examineNode(ctx context.Context, awaitOthers func()) (r docto
 	if err := dropRoot(conf); err != nil {
 		return r, err
 	}
-	return r, asNodeUser(conf, func() error { r.Merge(node.ExamineAlone(ctx, conf)); return nil })
+	return r, finishAsNodeUser(conf, func() error { r.Merge(node.ExamineAlone(ctx, conf)); return nil })
 }
 
 // askForSettings returns an error if another node than that of the configuration answers.

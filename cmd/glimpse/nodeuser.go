@@ -26,6 +26,15 @@ func asNodeUser(c config.Config, fn func() error) error {
 	return createFilesAs(findNodeUser(c), fn)
 }
 
+// finishAsNodeUser is asNodeUser for the last step of a command. It keeps the ids afterwards: a change of ids waits for all
+// threads, and fn can leave a thread behind in a silent folder.
+func finishAsNodeUser(c config.Config, fn func() error) error {
+	if u := findNodeUser(c); u != nil {
+		tryFileUser(u)
+	}
+	return fn()
+}
+
 // dropRoot ends the rights of root for good, if data_dir belongs to the node's user. So the commands for stores meet the same
 // permissions as the node.
 func dropRoot(c config.Config) error {
@@ -98,12 +107,20 @@ func createFilesAs(u *syscall.Credential, fn func() error) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := setFileUser(int(u.Uid), int(u.Gid), groupsOf(u)); err != nil { // a container can forbid it, and its node may run as root
-		fmt.Fprintf(os.Stderr, "glimpse: warning: new files belong to root, and not to the user %d: %v\n", u.Uid, err)
+	if !tryFileUser(u) {
 		return fn()
 	}
 	defer func() { err = errors.Join(err, setFileUser(0, os.Getegid(), groups)) }()
 	return fn()
+}
+
+// tryFileUser only warns after an error: a container can forbid the change, and its node may run as root.
+func tryFileUser(u *syscall.Credential) bool {
+	err := setFileUser(int(u.Uid), int(u.Gid), groupsOf(u))
+	if err != nil {
+		fmt.Fprintf(os.Stderr, "glimpse: warning: new files belong to root, and not to the user %d: %v\n", u.Uid, err)
+	}
+	return err == nil
 }
 
 // setFileUser sets the ids with which all threads use files. The kernel then drops the capabilities for files, so the function

@@ -57,7 +57,7 @@ func (s serveCmd) Run(ctx context.Context, out io.Writer) error {
 	for _, text := range c.Warnings {
 		log.Warn("a setting may not mean what you expect", "reason", text)
 	}
-	return asNodeUser(c, func() error {
+	return finishAsNodeUser(c, func() error {
 		if onlyChecks {
 			return s.check(ctx, out, c, log)
 		}

@@ -53,7 +53,7 @@ func (f configFlags) withStoresFor(parent context.Context, use node.Use, fn func
 		return err
 	}
 	log := newLog(c.Log, c.Log.ParseLevel(), os.Stderr)
-	return asNodeUser(c, func() error {
+	return finishAsNodeUser(c, func() error {
 		w, err := node.OpenStores(ctx, c, use, log)
 		if err != nil {
 			return err
