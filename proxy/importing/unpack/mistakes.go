@@ -38,7 +38,7 @@ func (o Options) promisesDisk() bool {
 func (o Options) isSureMistake(f file, hasBootName bool) bool {
 	text := decodeText(f.head)
 	switch {
-	//mutate:false TestSureMistakesStayRefused
+	//mutate:replace TestSureMistakesStayRefused o.promisesDisk(), isDiskName(f.name), =>
 	case o.promisesDisk(), isDiskName(f.name), IsArchiveName(f.name):
 		return true
 	case lfsPointer.Match(text), torrent.Match(f.head): // these files stand for another file
