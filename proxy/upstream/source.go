@@ -183,12 +183,20 @@ func (s *Service) findReader(ctx context.Context, q question) (string, error) {
 	}
 	q.Kind = askReader
 	err := fmt.Errorf("the cluster has no node that reads images: %w", chunk.ErrUnavailable)
-	for _, coordinator := range s.cfg.Peers.Coordinators(q.Image) {
+	var unanswered error // lets the reader of a range ask another owner, whose links may work
+	coordinators := s.cfg.Peers.Coordinators(q.Image)
+	for i, coordinator := range slices.Concat(coordinators, []string{s.cfg.NodeID}) {
+		if i == len(coordinators) && (unanswered == nil || slices.Contains(coordinators, coordinator)) {
+			break // this node only replaces coordinators that it can't reach
+		}
 		var answer []byte
 		answer, err = s.askNode(ctx, coordinator, q)
 		if node = string(answer); err == nil {
 			s.images.update(q.Image, func(m *imageState) { m.readers.set(q.Key, node) })
 			return node, nil
+		}
+		if errors.Is(err, chunk.ErrUnavailable) {
+			unanswered = err
 		}
 		// After chunk.ErrNotFound, the next coordinator may know a reader: this one may have another version or a
 		// database.
@@ -197,7 +205,7 @@ func (s *Service) findReader(ctx context.Context, q question) (string, error) {
 			break
 		}
 	}
-	return "", err
+	return "", errors.Join(err, unanswered)
 }
 
 // chooseReader is called on the coordinator of an image. It returns the node that reads the file, and
@@ -219,12 +227,12 @@ func (s *Service) electReader(ctx context.Context, q question) (string, error) {
 	}
 	nodes := append(others, s.cfg.NodeID)
 	slices.Sort(nodes)
-	states := make([]readerState, len(nodes))
+	states, errs := make([]readerState, len(nodes)), make([]error, len(nodes))
 	var asked sync.WaitGroup
 	for i, node := range nodes {
 		asked.Go(func() {
 			answer, err := s.askNode(ctx, node, question{Kind: askReadState, Image: q.Image, Key: q.Key, IsStalled: q.IsStalled})
-			if err == nil && len(answer) > 0 {
+			if errs[i] = err; err == nil && len(answer) > 0 {
 				states[i] = readerState(answer[0])
 			}
 			// A node of an earlier version does not compare the key. After a failure, it is the last choice.
@@ -246,7 +254,8 @@ func (s *Service) electReader(ctx context.Context, q question) (string, error) {
 		}
 	}
 	if best < 0 {
-		return "", fmt.Errorf("no node has a valid token for the image: %w", chunk.ErrNotFound)
+		// A node that has not answered may have one.
+		return "", errors.Join(fmt.Errorf("no node has a valid token for the image: %w", chunk.ErrNotFound), cmp.Or(errs...))
 	}
 	s.images.update(q.Image, func(m *imageState) { m.elected.set(q.Key, nodes[best]) })
 	return nodes[best], nil

@@ -1,11 +1,14 @@
 package upstream
 
 import (
+	"context"
+	"errors"
 	"sync"
 	"testing"
 	"time"
 
 	"glimpse/bench/testkit"
+	"glimpse/cachestore/chunk"
 )
 
 // twoWays returns two nodes with credentials. The first one is the reader, and has its own way to the Glance.
@@ -59,5 +62,27 @@ func TestReaderStaysWhileUpstreamPrepares(t *testing.T) {
 	close(hold)
 	if err := <-done; err != nil || othersWay.sent.Load() > 0 {
 		t.Errorf("the other node has read %d bytes: %v", othersWay.sent.Load(), err)
+	}
+}
+
+// cutPeers reaches no other node.
+type cutPeers struct{ testPeers }
+
+func (cutPeers) Others() []string { return []string{"n1", "n2"} }
+
+func (cutPeers) Ask(context.Context, string, []byte) ([]byte, error) {
+	return nil, chunk.ErrUnavailable
+}
+
+func TestNodeWithoutLinksReadsItselfOrBlamesItsLinks(t *testing.T) {
+	g := newGlance(t, 1<<20)
+	for _, id := range []string{"n2", "n3"} { // a coordinator, and another node
+		n := newTestNode(t, g, id, cutPeers{})
+		if _, err := n.findReader(t.Context(), question{Image: imageID}); !errors.Is(err, chunk.ErrUnavailable) {
+			t.Errorf("%s without a token: %v", id, err)
+		}
+		if got, err := n.read("good", 0, -1); err != nil || got != g.data {
+			t.Errorf("%s with a token: %d bytes, %v", id, len(got), err)
+		}
 	}
 }
