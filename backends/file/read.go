@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"glimpse/backends"
+	"glimpse/cachestore/vfs"
 	"glimpse/cachestore/vfs/gate"
 )
 
@@ -31,7 +32,13 @@ func (s *Store) Open(ctx context.Context, at backends.Locator, want string, off,
 }
 
 func newReader(ctx context.Context, in *folderState, f *os.File, want string, off, n int64) (*reader, error) {
-	st, err := gate.Get(ctx, in.gate, f.Stat, nil)
+	var pages vfs.PageCache
+	st, err := gate.Get(ctx, in.gate, func() (os.FileInfo, error) {
+		if n > 0 {
+			whileOpen(f, func(fd uintptr) { pages = vfs.PageCacheOfRange(fd, off, n) })
+		}
+		return f.Stat()
+	}, nil)
 	if err != nil {
 		return nil, translateError(err)
 	}
@@ -44,7 +51,14 @@ func newReader(ctx context.Context, in *folderState, f *os.File, want string, of
 	if n < 0 {
 		n = max(0, st.Size()-off)
 	}
-	return &reader{ctx: ctx, in: in, f: f, validator: want, off: off, remaining: n}, nil
+	return &reader{ctx: ctx, in: in, f: f, pages: pages, validator: want, off: off, remaining: n}, nil
+}
+
+// whileOpen calls fn unless the file is closed. No other file gets the descriptor meanwhile.
+func whileOpen(f *os.File, fn func(fd uintptr)) {
+	if raw, err := f.SyscallConn(); err == nil {
+		_ = raw.Control(fn) // the next call reports a closed file
+	}
 }
 
 // reader reads a range.
@@ -52,6 +66,7 @@ type reader struct {
 	ctx       context.Context
 	in        *folderState
 	f         *os.File
+	pages     vfs.PageCache
 	validator string
 	off       int64
 	remaining int64
@@ -85,8 +100,14 @@ const maxRead = 256 << 10
 
 var readBuffers = sync.Pool{New: func() any { return new([maxRead]byte) }}
 
-// readPiece fills p, unless the file ends before. The kernel never gets p, because an abandoned read writes to its buffer later.
+// readPiece fills p, unless the file ends before. A read that may wait never gets p, because it writes to its buffer also
+// after it was abandoned.
 func (r *reader) readPiece(p []byte) (int, error) {
+	inMemory := false
+	whileOpen(r.f, func(uintptr) { inMemory = r.pages.ReadAt(p, r.off) })
+	if inMemory {
+		return len(p), nil
+	}
 	var buffer *[maxRead]byte
 	var n int
 	off := r.off

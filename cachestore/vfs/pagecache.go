@@ -23,7 +23,12 @@ func PageCacheOf(f File, size int64) PageCache {
 	if !ok {
 		return PageCache{}
 	}
-	c := PageCache{fd: int(file.Fd())}
+	return PageCacheOfRange(file.Fd(), 0, size)
+}
+
+// PageCacheOfRange is PageCacheOf for size bytes from off.
+func PageCacheOfRange(fd uintptr, off, size int64) PageCache {
+	c := PageCache{fd: int(fd)}
 	var st unix.Statfs_t
 	if unix.Fstatfs(c.fd, &st) != nil {
 		return c
@@ -40,10 +45,10 @@ func PageCacheOf(f File, size int64) PageCache {
 	}
 	// A read of a missing page may start the read-ahead despite RWF_NOWAIT, and then wait for the queue of the disk.
 	var pages unix.Cachestat_t
-	c.counted = unix.Cachestat(uint(c.fd), &unix.CachestatRange{}, &pages, 0) == nil
+	c.counted = unix.Cachestat(uint(c.fd), &unix.CachestatRange{Off: uint64(off), Len: uint64(size)}, &pages, 0) == nil
 	c.noWait = true
 	if !c.counted || int64(pages.Cache)*int64(os.Getpagesize()) >= size {
-		c.to = size
+		c.from, c.to = off, off+size
 	}
 	return c
 }

@@ -94,7 +94,7 @@ var allowed = map[string][]string{
 	"backends":                  {"cachestore/chunk", "registry/secret"},
 	"backends/backendtest":      {"backends", "backends/httpread", "cachestore/chunk", "bench/testkit"},
 	"backends/open":             {"registry/image", "backends", "backends/httpread", "backends/file", "backends/rbd", "backends/s3", "backends/swift", "backends/web"},
-	"backends/file":             {"backends", "cachestore/chunk", "cachestore/vfs/direct"},
+	"backends/file":             {"backends", "cachestore/chunk", "cachestore/vfs", "cachestore/vfs/direct"},
 	"backends/...":              {"backends", "backends/httpread", "cachestore/chunk"},
 }
 
