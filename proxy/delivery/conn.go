@@ -19,11 +19,21 @@ type listener struct {
 	net.Listener
 	tracker *Tracker
 	withTLS bool
+	closed  atomic.Bool
+}
+
+func (l *listener) Close() error {
+	l.closed.Store(true)
+	return l.Listener.Close()
 }
 
 func (l *listener) Accept() (net.Conn, error) {
+	if err := l.awaitRoom(); err != nil {
+		return nil, err
+	}
 	c, err := l.Listener.Accept()
 	if tcp, ok := c.(*net.TCPConn); ok {
+		l.tracker.open.Add(1)
 		return &conn{TCPConn: tcp, listener: l}, nil
 	}
 	return c, err
@@ -34,6 +44,14 @@ type conn struct {
 	listener  *listener
 	lastWrite atomic.Int64          // bytes
 	watch     atomic.Pointer[watch] // the latest one
+	closed    atomic.Bool
+}
+
+// release makes room for another connection.
+func (c *conn) release() {
+	if !c.closed.Swap(true) {
+		c.listener.tracker.open.Add(-1)
+	}
 }
 
 func (c *conn) Write(b []byte) (int, error) {
@@ -44,6 +62,7 @@ func (c *conn) Write(b []byte) (int, error) {
 
 // Close hands a copy of the socket to the Tracker if the client lacks bytes.
 func (c *conn) Close() error {
+	defer c.release()
 	// TLS writes an alert when it closes. A client that lacks only this alert has all responses.
 	alert := 0
 	//mutate:false TestClientWithAllBytesDoesNotDelayWait

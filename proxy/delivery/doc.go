@@ -7,7 +7,8 @@
 // So the connections of a Tracker keep their socket after Close, until the client's kernel has acknowledged the last byte.
 // A process calls Tracker.Wait before it ends.
 //
-// Watch tells whether the first bytes of a response reach the client (watch.go).
+// Watch tells whether the first bytes of a response reach the client (watch.go). The listeners can stop before the limit of
+// open files, so that the process can still serve the accepted clients (openfiles.go).
 //
 // Guarantees:
 //   - Close does not wait for the client, and the client sees the end of the stream as after an ordinary close.

@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"glimpse/registry/pause"
@@ -23,6 +24,8 @@ type Config struct {
 	MaxPause time.Duration // a client that receives no byte for this time gets a reset
 	// MaxKept limits the sockets until LiftLimit. The kernel sends the rest of further ones, as after an ordinary close.
 	MaxKept int
+	// SpareFiles makes the listeners accept only as many connections as FileLimit allows.
+	SpareFiles bool
 }
 
 // Tracker keeps the sockets of closed connections. Its owner must call Wait.
@@ -31,6 +34,9 @@ type Tracker struct {
 	ctx    context.Context // its end resets the clients that still lack bytes
 	cut    context.CancelFunc
 	empty  chan struct{} // receives a signal when the last socket has gone
+
+	open     atomic.Int64              // connections before their Close
+	lastLack atomic.Pointer[time.Time] // see LacksFiles
 
 	mu        sync.Mutex
 	kept      int

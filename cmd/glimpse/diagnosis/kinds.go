@@ -27,6 +27,7 @@ const (
 	ServiceFails        Kind = "service_fails"
 	SlowAnswers         Kind = "slow_answers" // Subject: the key that names the server
 	PeersFail           Kind = "peers_fail"
+	OpenFiles           Kind = "open_files"
 )
 
 // Problems that nodes find by a comparison with others.
@@ -52,7 +53,7 @@ const (
 var (
 	ownKinds = []Kind{
 		OutOfService, RegistryUnavailable, DatabaseRefuses, KeystoneUnavailable, StoreUnavailable, CacheDiskFull, CacheDiskFails, ImagesDamaged,
-		OnlyCopyAbsent, DeletionPaused, Trial, CertificateExpires, DirectDownloadsFail, ServiceFails, SlowAnswers, PeersFail, DataFolderFails,
+		OnlyCopyAbsent, DeletionPaused, Trial, CertificateExpires, DirectDownloadsFail, ServiceFails, SlowAnswers, PeersFail, OpenFiles, DataFolderFails,
 		StoreFull, StoreNearlyFull, StoreReadOnly,
 	}
 	// ComparedKinds are the kinds that a Comparison finds.

@@ -90,6 +90,7 @@ type State struct {
 	ConflictingStores  []string   // ids of the stores with a zone that other nodes describe differently
 	ReadFaults         []origin.Fault
 	StoreWrites        []Problem // see WriteProblems
+	LacksFiles         bool      // the limit of open files stops new clients
 	HasDamagedImages   bool
 	DeletionPause      error    // a registry.ErrPaused; nil: the node may delete
 	OnlyCopies, Direct []string // sentences
@@ -102,6 +103,12 @@ type State struct {
 const DiskFullText = "other files leave the disk cache less than half of its size: " +
 	"free space in the file system of cache.disk.path, or set a smaller cache.disk.size"
 
+// The problem of a node at its limit of open files.
+const (
+	OpenFilesRemedy = "raise the limit (LimitNOFILE in systemd) well above three times limits.max_connections"
+	OpenFilesText   = "too many open files make new connections of clients wait: " + OpenFilesRemedy
+)
+
 // Problems returns all problems of the node. The first one is the reason if the node serves no requests.
 func (s State) Problems() []Problem {
 	all := append(s.Health.Problems(), s.Dependencies.problems()...)
@@ -109,6 +116,9 @@ func (s State) Problems() []Problem {
 		all[0].Remedy = "remove the file that api.disable_by_file_path names"
 	}
 	all = slices.Concat(all, s.diskProblems(), s.storeProblems(), s.StoreWrites, s.pauseProblems(), fromSentences(OnlyCopyAbsent, s.OnlyCopies))
+	if s.LacksFiles {
+		all = append(all, FromSentence(OpenFiles, OpenFilesText))
+	}
 	for _, e := range DueExpiries(s.Certificates) {
 		p, _ := e.Problem()
 		all = append(all, p)

@@ -13,6 +13,7 @@ import (
 
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/proxy/delivery"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/notifications"
 	"glimpse/registry"
@@ -139,10 +140,8 @@ func (p Parts) findDoubtfulSettings(ctx context.Context, c config.Config, r *Rep
 		r.Add(diagnosis.FromSentence(SettingDoubtful, text))
 	}
 	findOpenKeys(c, isInContainer(), r)
-	var files syscall.Rlimit
-	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil && files.Cur <= lowFileLimit && int(files.Cur) < c.Limits.MaxConnections {
-		r.Find(SettingDoubtful, "limits.max_connections", fmt.Sprintf("the node may open only %d files", files.Cur),
-			"raise the limit (LimitNOFILE in systemd) above limits.max_connections")
+	if files, clients := delivery.FileLimit(); files <= lowFileLimit && clients < c.Limits.MaxConnections {
+		r.Find(SettingDoubtful, "limits.max_connections", fmt.Sprintf("the node may open only %d files", files), diagnosis.OpenFilesRemedy)
 	}
 	if why := p.DirectObstacle(c); why != "" {
 		r.Find(diagnosis.DirectDownloadsFail, "api.direct_downloads", "api.direct_downloads has no effect, because "+why,

@@ -132,6 +132,10 @@ func (n *Node) offerDownloads() direct.Offer {
 	if ready, _ := n.health.ready(); !ready || !n.servesNewCallers() || directAuth(c) == "" || c.Node.Role == "client" {
 		return direct.Offer{}
 	}
+	//mutate:false cmd/tests/systest.TestAcceptedClientsGetDataAtLimitOfOpenFiles
+	if n.toClients.LacksFiles(time.Second) { // a redirected client would wait for its connection
+		return direct.Offer{}
+	}
 	o := direct.Offer{Auth: directAuth(c), Load: n.proxy.ActiveDownloads()}
 	var tls string
 	o.HTTP, tls = directAddresses(c, n.gossipHost())

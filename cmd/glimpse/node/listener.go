@@ -33,7 +33,7 @@ func (l *retryingListener) Accept() (net.Conn, error) {
 		}
 		if time.Since(l.lastWarning) > acceptWarningPeriod {
 			l.lastWarning = time.Now()
-			l.log.Warn("can't accept connections: the node tries again. If it has too many open files, raise their limit (LimitNOFILE in systemd) above limits.max_connections", "error", err)
+			l.log.Warn("can't accept connections: the node tries again. If it has too many open files, raise their limit (LimitNOFILE in systemd)", "error", err)
 		}
 		time.Sleep(acceptRetryDelay)
 	}

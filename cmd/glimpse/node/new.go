@@ -12,7 +12,6 @@ import (
 
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/tracing"
-	"glimpse/proxy/delivery"
 	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
 
@@ -40,6 +39,7 @@ func New(ctx context.Context, o Options) (*Node, error) {
 	n.log = slog.New(n.warnings.Attach(o.Log.Handler()))
 	n.latestConfig.Store(&o.Config)
 	n.questions = questions{}
+	n.toClients = n.trackClients()
 	n.reloader = reloader{Reload: o.Reload, node: n}
 
 	first := []step{n.openFolder, n.openRegistry}
@@ -177,7 +177,6 @@ func (n *Node) openOperatorAPI(ctx context.Context) (err error) {
 
 // listen opens the listeners of the Image API.
 func (n *Node) listen(ctx context.Context) error {
-	n.toClients = delivery.New(delivery.Config{MaxPause: n.config.Limits.PauseTimeout, MaxKept: n.config.Limits.MaxPaused})
 	ln, err := listenTCP(ctx, n.config.Listen.API)
 	if err != nil {
 		return fmt.Errorf("listen.api: %w", err)

@@ -82,6 +82,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	s.StoreWrites = n.writeProblems()
 	s.Certificates, s.Compared = p.certificates.expiries(), p.comparison.Problems()
 	n.describeDependencies(&s)
+	s.LacksFiles = n.toClients.LacksFiles(fileProblemTime)
 	return ready, s
 }
 

@@ -1,0 +1,31 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/proxy/delivery"
+	"glimpse/registry/pause"
+
+	"golang.org/x/time/rate"
+)
+
+// fileProblemTime keeps the problem in the status while clients come and go at the limit of open files.
+const fileProblemTime = 15 * time.Second
+
+// trackClients returns the tracker for the listeners of the Image API. The other listeners use the files that it spares.
+func (n *Node) trackClients() *delivery.Tracker {
+	limits := n.config.Limits
+	clients := delivery.New(delivery.Config{MaxPause: limits.PauseTimeout, MaxKept: limits.MaxPaused, SpareFiles: true})
+	n.background = append(n.background, func(ctx context.Context) {
+		warnings := rate.Sometimes{Interval: acceptWarningPeriod}
+		for pause.For(ctx, time.Second) == nil {
+			if clients.LacksFiles(fileProblemTime) {
+				files, most := delivery.FileLimit()
+				warnings.Do(func() { n.log.WarnContext(ctx, diagnosis.OpenFilesText, "limit", files, "clients", most) })
+			}
+		}
+	})
+	return clients
+}
