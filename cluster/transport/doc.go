@@ -33,7 +33,8 @@
 //   - Requests have separate slots for each kind of owner, on both sides. A zone owner
 //     waits for home owners, and a home owner waits only for the origin. With common slots,
 //     nodes that use up each other's slots would wait in a circle. A server without a free
-//     slot answers 503, and the client tries again. The client also has separate slots for each store.
+//     slot answers 503, and the client tries again. The client also has separate slots for each store, and the server
+//     gives no store all of its slots.
 //   - After three failures in a row, the client skips a peer for Cooldown.
 //   - With certificates, each connection belongs to a node of this cluster (package ca),
 //     and a message must come from the node that its certificate names. Without

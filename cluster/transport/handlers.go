@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"log/slog"
 	"net/http"
@@ -87,10 +88,24 @@ func (s *Server) acquireSlot(w http.ResponseWriter, r *http.Request, p slots) bo
 		s.counts.asks.Add(1)
 		return true
 	}
+	s.answerBusy(w, r, p)
+	return false
+}
+
+func (s *Server) answerBusy(w http.ResponseWriter, r *http.Request, p slots) {
 	s.counts.busy.Add(1)
 	s.logLimited(s.busyLog, "too many requests", fmt.Sprintf("%d requests of this kind are running: %s", cap(p), r.URL.Path), r.RemoteAddr)
 	http.Error(w, "the node is busy, try again", http.StatusServiceUnavailable)
-	return false
+}
+
+// storeShare returns the part of some slots that the requests for one store may use. The hash bounds the number of shares.
+func (s *Server) storeShare(of slots, store string) slots {
+	type key struct {
+		of    slots
+		store uint8
+	}
+	share, _ := s.shares.LoadOrStore(key{of, uint8(crc32.ChecksumIEEE([]byte(store)))}, make(slots, max(1, cap(of)*3/4)))
+	return share.(slots)
 }
 
 func (s *Server) slotsFor(q cluster.Request) slots {
@@ -117,6 +132,15 @@ func (s *Server) handleOpen(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	p := s.slotsFor(m.Request)
+	//mutate:false TestOneStoreLeavesSlotsToOthers
+	if m.Store != "" {
+		share := s.storeShare(p, m.Store)
+		if !share.tryAcquire() {
+			s.answerBusy(w, r, share)
+			return
+		}
+		defer share.release()
+	}
 	if !s.acquireSlot(w, r, p) {
 		return
 	}

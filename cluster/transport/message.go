@@ -77,6 +77,7 @@ type Message struct {
 	To     string
 	Off, N int64  // a range within one extent; N is -1 for an object of unknown size
 	Image  string // id of the image that the receiver must forget
+	Store  string // the sender's Object.OriginStore, which only selects slots
 	// the dropped image has just received its data
 	Uploaded bool
 	After    cluster.Cursor // position of an inventory request
@@ -104,6 +105,7 @@ type messageJSON struct {
 	Level    cluster.OwnerKind `json:"level,omitempty"`
 	Resident bool              `json:"resident_only,omitempty"`
 	Doubt    bool              `json:"doubt,omitempty"`
+	Store    string            `json:"store,omitempty"`
 	Optional bool              `json:"optional,omitempty"`
 	Off      int64             `json:"off,omitempty"`
 	N        int64             `json:"n,omitempty"`
@@ -127,7 +129,7 @@ func (m Message) Encode() ([]byte, error) {
 		Level: m.Owner, Resident: m.ResidentOnly, Doubt: m.SuspectCopy, Off: m.Off, N: m.N, Image: m.Image, Uploaded: m.Uploaded,
 		After: []byte(m.After.Key), Index: m.After.Index,
 		Packed: m.AcceptsCompressed, Zstd: m.AcceptsZstd, Long: m.AcceptsLong,
-		Through: m.RelayTo, Book: m.MemberList, Trace: m.Trace, Question: m.Question, Optional: m.Optional,
+		Through: m.RelayTo, Book: m.MemberList, Trace: m.Trace, Question: m.Question, Optional: m.Optional, Store: m.Store,
 	})
 	if err == nil && (len(b) > MaxMessage+len(m.MemberList)+len(m.Question) || len(m.MemberList) > MaxMemberList || len(m.Question) > MaxQuestion) {
 		err = fmt.Errorf("a message of %d bytes is larger than %d", len(b), MaxMessage)
@@ -147,7 +149,7 @@ func DecodeMessage(b []byte) (Message, error) {
 			Owner: a.Level, ResidentOnly: a.Resident, SuspectCopy: a.Doubt, From: a.From, PeerAddress: a.Peer, Trace: a.Trace, Optional: a.Optional,
 		},
 		To: a.To, Off: a.Off, N: a.N, Image: a.Image, Uploaded: a.Uploaded, After: cluster.Cursor{Key: chunk.Key(a.After), Index: a.Index},
-		AcceptsCompressed: a.Packed, AcceptsZstd: a.Zstd, AcceptsLong: a.Long, RelayTo: a.Through, MemberList: a.Book, Question: a.Question,
+		AcceptsCompressed: a.Packed, AcceptsZstd: a.Zstd, AcceptsLong: a.Long, RelayTo: a.Through, MemberList: a.Book, Question: a.Question, Store: a.Store,
 	}, nil
 }
 

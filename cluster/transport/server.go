@@ -120,6 +120,7 @@ var limitLogRate = rate.Every(time.Minute)
 
 // Server answers the requests of other nodes.
 type Server struct {
+	shares        sync.Map // see storeShare
 	cfg           ServerConfig
 	http          http.Server
 	base          context.Context    // context of all answers

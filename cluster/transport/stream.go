@@ -39,7 +39,7 @@ func (p *Client) OpenRange(ctx context.Context, n placement.Node, q cluster.Requ
 	if err != nil {
 		return nil, err
 	}
-	m := Message{Request: q, Off: off, N: length, AcceptsCompressed: p.cfg.Compress != nil && p.cfg.Compress(n)}
+	m := Message{Request: q, Store: q.Object.OriginStore, Off: off, N: length, AcceptsCompressed: p.cfg.Compress != nil && p.cfg.Compress(n)}
 	m.AcceptsZstd = m.AcceptsCompressed && (p.cfg.OverWAN || n.Edge)
 	// The cache verifies the chunks of an object with a known size. Other data needs checksums.
 	m.AcceptsLong = q.Object.Size >= 0

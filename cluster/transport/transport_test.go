@@ -214,6 +214,29 @@ func TestZoneRequestsDoNotBlockOtherRequests(t *testing.T) {
 	}
 }
 
+func TestOneStoreLeavesSlotsToOthers(t *testing.T) {
+	h := &blockingCache{free: make(chan struct{})}
+	s := listen(t, transport.ServerConfig{Local: &fakeCache{open: h.Open}, MaxHomeRequests: 4})
+	p := newClient(t, transport.ClientConfig{})
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer close(h.free)
+	request := func(store string) {
+		q := newRangeRequest()
+		q.Object.OriginStore = store
+		wg.Go(func() { p.OpenRange(t.Context(), s.at, q, 0, 10) })
+	}
+	for range 4 {
+		request("silent")
+	}
+	testkit.WaitUntil(t, "all requests have arrived", func() bool { return h.n.Load() == 4 || h.n.Load() == 3 && s.Stats().Busy > 0 })
+	if h.n.Load() == 4 {
+		t.Fatal("one store has all slots")
+	}
+	request("healthy")
+	testkit.WaitUntil(t, "the other store has a slot", func() bool { return h.n.Load() == 4 })
+}
+
 // Stat calls may wait for an origin. They must not block the invalidation of records,
 // because writes wait for it.
 func TestStatRequestsDoNotBlockInvalidation(t *testing.T) {
