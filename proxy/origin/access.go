@@ -23,6 +23,8 @@ const (
 	probeBytes    = 64 << 10
 	// probeTimeout applies while no other node has shown how fast the store can answer.
 	probeTimeout = 15 * time.Second
+	// After sampleLife, a newer read replaces the sample, whose object may be gone.
+	sampleLife = time.Minute
 	// reportAfter is the number of failed probes after which operators learn of a fault. Most single errors don't last.
 	reportAfter = 2
 )
@@ -56,6 +58,7 @@ type access struct {
 type fault struct {
 	cause        Cause
 	sample       sample
+	sampled      time.Time
 	failedProbes int
 }
 
@@ -71,9 +74,15 @@ type sample struct {
 // accessOf returns the access of a location. Locations with credentials of users have their own.
 func (s *Source) accessOf(st *Store, at backends.Locator) *access {
 	_, rest, _ := strings.Cut(at.Reveal(), "://")
-	key := accessKey{st.ID, path.Dir(rest), isOperators(st, at)}
-	if !path.IsAbs(rest) {
+	key := accessKey{store: st.ID, isOperators: isOperators(st, at)}
+	switch {
+	case st.Limited: // all its reads wait in one queue
+	case path.IsAbs(rest):
+		key.place = path.Dir(rest)
+	case st.Credentials: // a secret key can contain a slash
 		key.place, _, _ = strings.Cut(rest[strings.IndexByte(rest, '@')+1:], "/")
+	default:
+		key.place, _, _ = strings.Cut(rest, "/")
 	}
 	if a, ok := s.accesses.Get(key); ok {
 		return a
@@ -124,14 +133,14 @@ func (s *Source) noteFault(a *access, cause Cause, read sample) {
 	defer a.mu.Unlock()
 	switch {
 	case a.fault == nil && s.tasks.begin():
-		f := &fault{cause: cause, sample: read}
+		f := &fault{cause: cause, sample: read, sampled: time.Now()}
 		a.fault = f
 		go func() {
 			defer s.tasks.running.Done()
 			s.probeUntilHealthy(s.tasks.ctx, a, f)
 		}()
 	case a.fault != nil && read.node != "":
-		a.fault.cause, a.fault.sample = cause, read
+		a.fault.cause, a.fault.sample, a.fault.sampled = cause, read, time.Now()
 	}
 }
 
@@ -151,7 +160,8 @@ func (s *Source) probeUntilHealthy(ctx context.Context, a *access, f *fault) {
 		before, lasts := *f, a.fault == f
 		a.mu.Unlock()
 		var err error
-		if lasts {
+		// The server of a user gets probes only while clients read from it.
+		if lasts && (isOperators(before.sample.store, before.sample.at) || time.Since(before.sampled) < 3*sampleLife) {
 			err = before.probe(ctx)
 		}
 		a.mu.Lock()

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"glimpse/backends"
+	"glimpse/cachestore/chunk"
 	"glimpse/registry/pause"
 )
 
@@ -28,13 +30,14 @@ var errOtherWay = errors.New("the read continues in another way")
 // Otherwise only the timeout of the store ends it. So a store that is slow or pauses for all nodes sends no data twice.
 type attempt struct {
 	io.ReadCloser
-	f      *failover
-	c      candidate
-	access *access // nil unless this node itself reads the store
-	own    meter   // of this read alone
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	off, n int64 // the rest of the range
+	f       *failover
+	c       candidate
+	access  *access // nil unless this node itself reads the store
+	own     meter   // of this read alone
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	off, n  int64 // the rest of the range
+	closing sync.Once
 }
 
 func (f *failover) openAttempt(c candidate, off, n int64) (io.ReadCloser, error) {
@@ -42,7 +45,7 @@ func (f *failover) openAttempt(c candidate, off, n int64) (io.ReadCloser, error)
 	if c.node == "" && f.s.isNearStore(c.Store) {
 		a.access = f.s.accessOf(c.Store, c.Locator)
 	}
-	if a.access != nil && f.startsComparison(c, a.access) {
+	if a.access != nil && f.startsComparison(c, a.access, compareBelow) {
 		return nil, errOtherWay
 	}
 	//mutate:replace TestServerWithoutRangesIsNotSilent WithSkippedData(f.ctx, a) => WithSkippedData(f.ctx, io.Discard)
@@ -65,6 +68,10 @@ func (f *failover) openAttempt(c candidate, off, n int64) (io.ReadCloser, error)
 
 // Read fills b, unless the read fails.
 func (a *attempt) Read(b []byte) (int, error) {
+	//mutate:false TestTricklingReadMovesToOtherNode
+	if a.access != nil && a.f.startsComparison(a.c, a.access, min(trickleBelow, float64(a.n)/compareInterval.Seconds())) {
+		return 0, errOtherWay
+	}
 	return a.await(func() (int, error) { return io.ReadFull(io.TeeReader(a.ReadCloser, a), b) })
 }
 
@@ -76,10 +83,11 @@ func (a *attempt) Write(b []byte) (int, error) {
 	return a.own.Write(b)
 }
 
-// Close ends a waiting Read.
-func (a *attempt) Close() error {
+// Close ends a waiting Read. It may be called more than once.
+func (a *attempt) Close() (err error) {
 	defer a.cancel(nil)
-	return a.ReadCloser.Close()
+	a.closing.Do(func() { err = a.ReadCloser.Close() })
+	return err
 }
 
 // await runs a call, which must not change the failover: watch uses it meanwhile.
@@ -98,6 +106,7 @@ func (a *attempt) await(call func() (int, error)) (n int, err error) {
 		defer close(watched)
 		a.watch(ctx)
 	})
+	began := time.Now()
 	n, err = call()
 	if stop(); !timer.Stop() {
 		<-watched
@@ -105,6 +114,8 @@ func (a *attempt) await(call func() (int, error)) (n int, err error) {
 	a.off, a.n = a.off+int64(n), a.n-int64(n)
 	if err != nil && errors.Is(context.Cause(a.ctx), errOtherWay) {
 		err = errOtherWay
+	} else if err != nil && min(time.Since(began), a.own.quietFor()) >= stuckAfter {
+		a.f.detour.isLate = true
 	}
 	return n, err
 }
@@ -134,25 +145,44 @@ func (a *attempt) watch(ctx context.Context) {
 	if !a.awaitSilence(ctx) {
 		return
 	}
-	type answer struct {
-		way  candidate
-		took time.Duration
+	best, err := a.askOtherWays(ctx)
+	for wait := patience; err != nil && pause.For(ctx, wait) == nil; wait *= 2 {
+		best, err = a.askOtherWays(ctx)
 	}
-	var questions []func(context.Context) (answer, error)
-	for _, way := range a.f.otherWays(ctx, a.c) {
-		questions = append(questions, func(ctx context.Context) (answer, error) {
-			began := time.Now()
-			err := a.f.readByte(ctx, way, a.off)
-			return answer{way, time.Since(began)}, err
-		})
-	}
-	best, err := firstAnswer(ctx, askInterval, questions, func(error) bool { return false })
 	// After a pause of the whole store, this read gets its data at about the same time.
 	//mutate:replace TestStoreThatIsSlowForAllSendsDataOnce askInterval+2*best.took => 0
 	if err == nil && pause.For(ctx, askInterval+2*best.took) == nil {
 		a.f.better = &best.way
 		a.cancel(errOtherWay)
 	}
+}
+
+// answeringWay is a way that has delivered a byte.
+type answeringWay struct {
+	way  candidate
+	took time.Duration
+}
+
+// askOtherWays returns the first way that answers.
+func (a *attempt) askOtherWays(ctx context.Context) (answeringWay, error) {
+	var readers atomic.Int64 // other nodes that try the store, or have tried it
+	if readers.Store(int64(a.f.detour.failed)); a.c.node != "" {
+		readers.Add(1)
+	}
+	var questions []func(context.Context) (answeringWay, error)
+	for _, way := range a.f.otherWays(ctx, a.c) {
+		questions = append(questions, func(ctx context.Context) (answeringWay, error) {
+			began, err := time.Now(), chunk.ErrNotResident
+			if way.node == "" || readers.Add(1) <= maxOtherReaders {
+				err = a.f.readByte(ctx, way, a.off)
+			}
+			if way.node != "" && (errors.Is(err, chunk.ErrNotResident) || errors.Is(err, chunk.ErrUnresolved)) {
+				readers.Add(-1)
+			}
+			return answeringWay{way, time.Since(began)}, err
+		})
+	}
+	return firstAnswer(ctx, askInterval, questions, func(error) bool { return false })
 }
 
 // awaitSilence returns false if the call ends before. A read that waits for the limits of its store is not stuck.
@@ -164,54 +194,13 @@ func (a *attempt) awaitSilence(ctx context.Context) bool {
 			a.f.detour.cause = Silent
 			a.f.s.noteFault(a.access, Silent, a.sample())
 			return true
-		case a.access == nil && quiet >= patience, quiet >= stuckAfter && !a.c.Store.Limited:
+		case a.access == nil && quiet >= patience:
+			return true
+		case quiet >= stuckAfter && !a.c.Store.Limited:
+			a.f.detour.cause = Silent
 			return true
 		case pause.For(ctx, askInterval) != nil:
 			return false
 		}
 	}
-}
-
-// firstAnswer asks the questions in order: the next one after an error, or after the interval. It returns the first answer or final
-// error, and else the first error. All questions have ended by then.
-func firstAnswer[T any](
-	ctx context.Context, interval time.Duration, questions []func(context.Context) (T, error), isFinal func(error) bool,
-) (none T, first error) {
-	if len(questions) == 0 {
-		return none, errors.ErrUnsupported
-	}
-	type result struct {
-		answer T
-		err    error
-	}
-	var running sync.WaitGroup
-	defer running.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	results := make(chan result, len(questions))
-	for open := len(questions); open > 0; {
-		var next <-chan time.Time
-		if len(questions) > 0 {
-			ask := questions[0]
-			questions, next = questions[1:], time.After(interval)
-			running.Go(func() {
-				r := result{err: context.Cause(ctx)}
-				if r.err == nil {
-					r.answer, r.err = ask(ctx)
-				}
-				results <- r
-			})
-		}
-		select {
-		case <-next:
-		case r := <-results:
-			if r.err == nil || isFinal(r.err) {
-				return r.answer, r.err
-			}
-			if open--; first == nil {
-				first = r.err
-			}
-		}
-	}
-	return none, first
 }

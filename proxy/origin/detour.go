@@ -33,11 +33,10 @@ var errNotThroughMe = fmt.Errorf("this node reads the store through other nodes:
 
 // detour describes why a stream reads its current location through other nodes.
 type detour struct {
-	cause      Cause   // "": the stream has met no fault itself
-	ownRate    float64 // of a comparison; see meter
-	isLate     bool    // the timeout of the store is used up
-	failed     int     // nodes that have tried the store
-	unresolved bool    // a node can't read for others, for example because it runs 0.5.0
+	cause   Cause   // "": the stream has met no fault itself
+	ownRate float64 // of a comparison; see meter
+	isLate  bool    // a way has used up the timeout of the store, so the next nodes get little time
+	failed  int     // nodes that have tried the store
 }
 
 // OpenForPeer reads one location for another node. The data passes no cache, and no third node. So the read waits for nothing that the
@@ -87,7 +86,7 @@ func (f *failover) noteDetourFailure(err error) {
 	isSame := func(c candidate) bool { return c.LocationID == f.current.LocationID }
 	switch {
 	case errors.Is(err, chunk.ErrUnresolved):
-		f.detour.unresolved = true
+		f.needsOwner = true
 	case errors.Is(err, chunk.ErrNotResident), errors.Is(err, errOtherWay):
 	case isAboutData(err) && f.detour.ownRate == 0:
 		f.noteError(err)
@@ -103,11 +102,11 @@ func (f *failover) noteDetourFailure(err error) {
 }
 
 // startsComparison reports whether this read goes through another node to compare their speed.
-func (f *failover) startsComparison(c candidate, a *access) bool {
+func (f *failover) startsComparison(c candidate, a *access, below float64) bool {
 	if f.forPeer || c.Store.Limited || a.current().cause != "" {
 		return false
 	}
-	f.detour.ownRate = a.rateToCompare()
+	f.detour.ownRate = a.rateToCompare(below)
 	return f.detour.ownRate > 0 && len(f.detoursOf(c)) > 0
 }
 
@@ -120,16 +119,13 @@ func (f *failover) otherWays(ctx context.Context, silent candidate) []candidate 
 			f.queue, f.othersAdded = append(f.queue, others...), true
 		}
 	}
-	nodes := f.detour.failed
-	if silent.node != "" {
-		nodes++
+	ways := slices.Concat(f.detoursOf(silent), f.queue)
+	for _, c := range f.unavailable {
+		c.lastChance = true
+		//mutate:delete TestComparisonWithSilentNodeCostsSeconds
+		ways = append(ways, c)
 	}
-	return slices.DeleteFunc(slices.Concat(f.detoursOf(silent), f.queue), func(c candidate) bool {
-		if c.node != "" {
-			nodes++
-		}
-		return c.node != "" && nodes > maxOtherReaders
-	})
+	return ways
 }
 
 // readByte returns nil if a way leads to the data now.
@@ -164,12 +160,15 @@ func (s *Source) openThrough(ctx context.Context, c candidate, d detour, off, n 
 	read := sample{store: c.Store, at: c.Locator, off: off, n: min(n, compareBytes), node: c.node}
 	r.sampleLeft, r.onSample = read.n, func() {
 		read.took = time.Since(began)
-		switch a := s.accessOf(c.Store, c.Locator); {
+		a := s.accessOf(c.Store, c.Locator)
+		switch known := a.current(); {
 		case d.cause != "":
 			s.noteFault(a, d.cause, read)
 		//mutate:replace TestStoreThatIsSlowForAllSendsDataOnce slowFactor*d.ownRate => 0
-		case a.current().cause == Slow, d.ownRate > 0 && float64(read.n)/read.took.Seconds() > slowFactor*d.ownRate:
+		case known.cause == Slow, d.ownRate > 0 && float64(read.n)/read.took.Seconds() > slowFactor*d.ownRate:
 			s.noteFault(a, Slow, read)
+		case known.cause != "" && time.Since(known.sampled) > sampleLife:
+			s.noteFault(a, known.cause, read)
 		}
 	}
 	return r, nil

@@ -107,6 +107,7 @@ type group struct {
 	second  *mem.Store
 	image   image.Image
 	data    []byte
+	stopped []string
 	answer  error // replaces the answers of the other nodes
 }
 
@@ -137,6 +138,9 @@ func newGroup(t *testing.T, change func(*Store)) *group {
 func (g *group) Readers(_ chunk.Object, _, n int) []string { return g.ids[:min(n, len(g.ids))] }
 
 func (g *group) ReadThrough(ctx context.Context, node string, o chunk.Object, off, n int64) (chunk.Stream, error) {
+	if slices.Contains(g.stopped, node) {
+		return nil, chunk.ErrNotResident
+	}
 	if g.answer != nil {
 		return nil, g.answer
 	}
@@ -186,7 +190,7 @@ func TestOtherNodeReadsForSickNode(t *testing.T) {
 	}{
 		"refuses": {refusal, Fails, 1}, "breaks": {inTheMiddle(refusal), Fails, 1}, "two break": {inTheMiddle(refusal), Fails, 2},
 		"silent": {silence, Silent, 1}, "stalls": {inTheMiddle(silence), Silent, 1}, "two stall": {inTheMiddle(silence), Silent, 2},
-		"slow": {delay(200 * time.Millisecond), Slow, 1},
+		"slow": {delay(280 * time.Millisecond), Slow, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -212,7 +216,7 @@ func TestOtherNodeReadsForSickNode(t *testing.T) {
 func TestSlowNodeReadsItselfWithoutOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil)
-		g.views[0].set(delay(200 * time.Millisecond))
+		g.views[0].set(delay(280 * time.Millisecond))
 		g.expectData(time.Minute)
 		g.expectData(0)
 		g.expectFaultsWithinAMinute(Fault{"main", Slow, true})
@@ -269,6 +273,51 @@ func TestServerWithoutRangesIsNotSilent(t *testing.T) {
 	})
 }
 
+func TestTricklingReadMovesToOtherNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, nil)
+		g.views[0].set(delay(2 * time.Second))
+		g.expectData(15 * time.Second)
+	})
+}
+
+func TestComparisonWithSilentNodeCostsSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, nil)
+		g.setAll(silence)
+		g.views[0].set(delay(280 * time.Millisecond))
+		g.expectData(10 * time.Second)
+		g.expectData(15 * time.Second)
+		if g.views[1].opens.Load() == 0 {
+			t.Error("the node has never compared its speed")
+		}
+	})
+}
+
+func TestSilentNodeLooksPastStoppedNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, nil)
+		g.views[0].set(silence)
+		g.stopped = g.ids[1:4]
+		g.expectData(5 * time.Second)
+	})
+}
+
+func TestReadReturnsItsStreamBeforeItOpensAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, func(st *Store) { st.Backend = backends.Limit(st.Backend, backends.Limits{Streams: 1}) })
+		g.views[0].set(delay(2 * time.Second))
+		g.stopped = g.ids[1:]
+		o, err := g.FindObject(t.Context(), g.image.ID)
+		testkit.Must(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		if _, err := origintest.ReadObject(ctx, g.Source, o, 0, o.Size); err != nil || g.views[0].opens.Load() != 2 {
+			t.Errorf("after %d opens: %v", g.views[0].opens.Load(), err)
+		}
+	})
+}
+
 func TestLimitedNodeIsNotSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, func(st *Store) { st.Limited = true })
@@ -320,6 +369,13 @@ func TestDeadURLOfUserIsNoFault(t *testing.T) {
 		if _, err := g.read(g.image); err == nil {
 			t.Error("the read has succeeded")
 		}
+		g.expectFaultsWithinAMinute()
+
+		// A server that refuses only this node counts while it is in use.
+		g.views[1].set(nil)
+		g.expectData(0)
+		g.expectFaultsWithinAMinute(Fault{"main", Fails, true})
+		time.Sleep(2 * sampleLife)
 		g.expectFaultsWithinAMinute()
 	})
 }

@@ -33,9 +33,10 @@ type failover struct {
 	verifier    *verifier   // nil: no manifest proves the chunks
 	last        error
 
-	detour   detour
-	detoured []int64    // locations for which other nodes were asked
-	better   *candidate // has answered while the current one was silent
+	detour     detour
+	detoured   []int64    // locations for which other nodes were asked
+	needsOwner bool       // a node can't read for others, for example because it runs 0.5.0
+	better     *candidate // has answered while the current one was silent
 }
 
 // candidate is one location, and how it is read.
@@ -129,7 +130,7 @@ func (f *failover) open(off, n int64) (io.ReadCloser, error) {
 // finalError sends the reader to the next home candidate if other nodes can read the store only as its owner.
 func (f *failover) finalError() error {
 	//mutate:false TestNodeOfEarlierVersionReadsAsOwner
-	if f.detour.unresolved && f.detour.failed == 0 {
+	if f.needsOwner && f.detour.failed == 0 {
 		return unresolved(f.last)
 	}
 	return f.last
@@ -195,6 +196,7 @@ func (f *failover) noteFailure(err error) {
 	if b := f.better; b != nil {
 		isBetter := func(c candidate) bool { return c.LocationID == b.LocationID && c.node == b.node }
 		f.queue, f.better = append([]candidate{*b}, slices.DeleteFunc(f.queue, isBetter)...), nil
+		f.unavailable = slices.DeleteFunc(f.unavailable, isBetter)
 	}
 }
 
@@ -212,7 +214,6 @@ func (f *failover) noteLocationFailure(err error) {
 	f.noteError(err)
 	//mutate:false TestOtherNodeReadsForSickNode/refuses
 	if !isAboutData(err) {
-		f.detour.isLate = f.detour.cause == Silent
 		f.addDetours()
 	}
 	switch {

@@ -10,6 +10,7 @@ import (
 const (
 	meterWindow     = 3 * time.Second // of waiting for the store
 	compareBelow    = 16 << 20        // bytes per second
+	trickleBelow    = 512 << 10       // a running read then moves too, although the data on its way is lost
 	compareInterval = 10 * time.Second
 	compareBytes    = 4 << 20
 	slowFactor      = 4
@@ -24,7 +25,7 @@ type meter struct {
 	changed  time.Time     // of waiting
 	busy     time.Duration // in the current window
 	bytes    int64         // in the current window
-	rate     float64       // of the last window, in bytes per second; 0: unknown, or already compared
+	rates    [2]float64    // of the last windows, in bytes per second; 0: unknown, or already compared
 	compared time.Time
 }
 
@@ -38,8 +39,8 @@ func (m *meter) addWaiting(change, bytes int) {
 	}
 	m.waiting, m.changed = m.waiting+change, now
 	m.bytes += int64(bytes)
-	if m.busy >= meterWindow {
-		m.rate = float64(m.bytes) / m.busy.Seconds()
+	if m.busy >= meterWindow && bytes > 0 { // so a pause of any length spoils only one window
+		m.rates = [2]float64{m.rates[1], float64(m.bytes) / m.busy.Seconds()}
 		m.busy, m.bytes = 0, 0
 	}
 }
@@ -60,11 +61,13 @@ func (m *meter) quietFor() time.Duration {
 }
 
 // rateToCompare returns the rate of this node if the caller should compare it with another node, and else 0.
-func (m *meter) rateToCompare() (rate float64) {
+func (m *meter) rateToCompare(below float64) (rate float64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.rate > 0 && m.rate < compareBelow && time.Since(m.compared) >= compareInterval {
-		rate, m.rate, m.compared = m.rate, 0, time.Now()
+	rate = max(m.rates[0], m.rates[1])
+	if m.rates[0] == 0 || rate >= below || time.Since(m.compared) < compareInterval {
+		return 0
 	}
+	m.rates, m.compared = [2]float64{}, time.Now()
 	return rate
 }

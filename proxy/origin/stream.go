@@ -154,6 +154,8 @@ func (s *stream) read(b []byte) error {
 		if errors.Is(err, io.EOF) {
 			err = io.ErrUnexpectedEOF
 		}
+		//mutate:delete TestReadReturnsItsStreamBeforeItOpensAnother
+		_ = s.reader.Close() // the next reader may need its place in max_streams
 		r, err := s.failover.next(err, s.off+int64(got), s.left-int64(got))
 		if err != nil {
 			return err
@@ -167,7 +169,7 @@ func (s *stream) read(b []byte) error {
 // replaceReader returns false if the stream was closed in the meantime.
 func (s *stream) replaceReader(r io.ReadCloser) bool {
 	s.mu.Lock()
-	old, closed := s.reader, s.mu.closed
+	closed := s.mu.closed
 	if !closed {
 		s.reader = r
 	}
@@ -176,7 +178,6 @@ func (s *stream) replaceReader(r io.ReadCloser) bool {
 		_ = r.Close() // nothing was read from it
 		return false
 	}
-	_ = old.Close() // it has failed already
 	return true
 }
 
