@@ -49,7 +49,9 @@ func TestAllTransfersMakeProgressUnderLoad(t *testing.T) {
 	scan := s.NewLevel("client", s.NewLevel("zone", s.NewLevel("home", coldOrigin)))
 	expectRange(t, l, testObject(hot), 0, -1, hot)
 	testkit.WaitUntil(t, "the popular image is on disk", nothingDirty(s))
-	expectRange(t, l, testObject(hot), 0, -1, hot)
+	for range 2 { // the disk protects a chunk from a scan after two hits
+		expectRange(t, l, testObject(hot), 0, -1, hot)
+	}
 
 	var crowd []*transfer
 	join := func(name string) *transfer {
