@@ -78,7 +78,7 @@ func (c *copyReader) Read(p []byte) (int, error) {
 	p = p[:min(int64(len(p)), available-c.pos)]
 	if c.digests {
 		copy(p, c.copy.digests[c.pos:])
-	} else if err := c.s.readCopy(c.ctx, c.copy.file, p, c.pos); err != nil {
+	} else if err := c.s.readCopy(c.ctx, c.copy, p, c.pos); err != nil {
 		return 0, err
 	}
 	c.pos += int64(len(p))

@@ -30,6 +30,7 @@
 //     of its file (held.go), also after a restart.
 //   - Downloads and guests continue when a Glimpse converts their image to a raw disk (converted.go).
 //   - If only the reader loses the upstream service, another node with a token for the image takes over (stalled.go).
+//   - Each wait of a request for the folder of the copies ends (folder.go). Nodes with a sick folder are the last choice as readers.
 //   - A request that has already passed this node is refused, so that every loop ends.
 //   - An upload that may contain only the rest of an image is refused (uploads.go).
 //

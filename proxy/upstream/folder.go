@@ -83,17 +83,34 @@ func (s *Service) createCopyFile(ctx context.Context) (*os.File, error) {
 	return file, nil
 }
 
-// readCopy fills p from the file of a copy.
-func (s *Service) readCopy(ctx context.Context, file *os.File, p []byte, off int64) error {
-	if s.cfg.Peers != nil && s.folder.Silence() >= clusterFolderTimeout {
-		return fmt.Errorf("%w: %w", errNoCopy, gate.ErrSilent)
+// errCopyHangs means that a second attempt on this node may get the data without the copy.
+var errCopyHangs = fmt.Errorf("%w: %w", errNoCopy, gate.ErrSilent)
+
+// readCopy fills p from the file of a copy. It leaves a silent folder early if the download has another way: a range from the
+// upstream service, or forwarding before the first byte.
+func (s *Service) readCopy(ctx context.Context, c *fileCopy, p []byte, off int64) error {
+	hasOtherWay := false
+	s.images.ifKnown(c.record.ID, func(m *imageState) {
+		hasOtherWay = m.credentials.header != nil && off == 0 || s.mayReadDirectly(m, dataPart, off)
+	})
+	if hasOtherWay && s.checkFolder() != nil || s.cfg.Peers != nil && s.folder.Silence() >= clusterFolderTimeout {
+		return errCopyHangs
 	}
-	err := s.folder.ReadAt(ctx, file, p, off)
+	wait := ctx
+	if hasOtherWay {
+		var cancel context.CancelFunc
+		wait, cancel = context.WithTimeout(ctx, newCopyTimeout+time.Second) // so checkFolder knows the silence afterwards
+		defer cancel()
+	}
+	err := s.folder.ReadAt(wait, c.file, p, off)
 	if err == nil {
 		return nil
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
+	}
+	if wait.Err() != nil {
+		return errCopyHangs
 	}
 	return fmt.Errorf("%w: %s", errNoCopy, err.Error()) // an io.EOF would mean success
 }

@@ -110,7 +110,7 @@ func (r *readerStream) mayRetry(node string, err error) bool {
 	if node == r.s.cfg.NodeID && isUnavailable && !isUnresolved && !errors.Is(err, errNoCopy) {
 		r.ownErr = err
 	}
-	return r.s.cfg.Peers != nil && r.ctx.Err() == nil && r.tries < maxReaders && (isUnresolved || isUnavailable)
+	return (r.s.cfg.Peers != nil || errors.Is(err, errCopyHangs)) && r.ctx.Err() == nil && r.tries < maxReaders && (isUnresolved || isUnavailable)
 }
 
 // notReadable hides chunk.ErrUnresolved: all nodes that could read the file were asked.
