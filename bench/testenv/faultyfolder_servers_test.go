@@ -59,3 +59,17 @@ func TestSilentFolderHoldsCallsUntilHealedOrKilled(t *testing.T) {
 		t.Errorf("the programs have read %d bytes, want 8", read)
 	}
 }
+
+func TestProgramWithMappedFileEndsInSilentFolder(t *testing.T) {
+	f := NewFaultyFolder(t, t.TempDir())
+	cmd := exec.Command(program(t, "sqlite3"), "-cmd", "PRAGMA journal_mode=WAL; CREATE TABLE t (a)", "-cmd", ".once "+f.Dir+"/ready", f.Path+"/db")
+	_, err := cmd.StdinPipe()
+	check(t, errors.Join(err, cmd.Start()))
+	testkit.WaitUntil(t, "the table exists", func() bool {
+		_, err := os.Stat(f.Dir + "/ready")
+		return err == nil
+	})
+	f.Set(FolderFault{Silent: true})
+	check(t, cmd.Process.Kill())
+	cmd.Wait()
+}

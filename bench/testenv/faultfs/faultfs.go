@@ -3,6 +3,7 @@
 package faultfs
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -95,7 +96,11 @@ const (
 )
 
 // admit applies the fault to a call. The call may continue if the result is fuse.OK.
-func (f *fileSystem) admit(cancel <-chan struct{}, thread uint32, e effect) fuse.Status {
+func (f *fileSystem) admit(thread uint32, e effect) fuse.Status {
+	// The kernel itself writes the pages of mapped files. Only with FUSE does the end of a process wait for these writes.
+	if thread == 0 {
+		return fuse.OK
+	}
 	began := time.Now()
 	fault := f.fault.Load()
 	mustWait := func() bool {
@@ -106,7 +111,7 @@ func (f *fileSystem) admit(cancel <-chan struct{}, thread uint32, e effect) fuse
 		defer f.waiting.Add(-1)
 	}
 	for ; mustWait(); fault = f.fault.Load() {
-		if isKilled(cancel, thread) {
+		if time.Since(began) > 100*time.Millisecond && isEnding(thread) {
 			return fuse.EINTR
 		}
 		time.Sleep(min(time.Since(began)/4+time.Millisecond, 200*time.Millisecond))
@@ -125,16 +130,12 @@ func (f *fileSystem) admit(cancel <-chan struct{}, thread uint32, e effect) fuse
 // pendingKill matches a mask of signals that contains SIGKILL, which is 0x100.
 var pendingKill = regexp.MustCompile(`(?m)^(SigPnd|ShdPnd):\s*\w*[13579bdf]\w\w$`)
 
-// isKilled reports whether the process of a waiting thread is ending. NFS releases such a thread, and ignores other
+// isEnding reports whether the process of a waiting thread is ending. NFS releases such a thread, and ignores other
 // signals. FUSE leaves this decision to the file system.
-func isKilled(cancel <-chan struct{}, thread uint32) bool {
-	select {
-	case <-cancel:
-		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
-		return err != nil || pendingKill.Match(status)
-	default:
-		return false
-	}
+func isEnding(thread uint32) bool {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread)) // a thread without a status has no memory either
+	hasMemory := bytes.Contains(status, []byte("VmSize:"))
+	return !hasMemory || pendingKill.Match(status)
 }
 
 // pace waits as long as the transfer of size bytes takes.
