@@ -82,12 +82,21 @@ func (o *folderState) forEachName(ctx context.Context, fn func(string) error) er
 	if err != nil {
 		return err
 	}
-	defer o.closeLater(f)
+	isAbandoned := false
+	defer func() {
+		// Readdirnames panics if its file is closed meanwhile. So an abandoned call closes the file itself.
+		//mutate:replace TestAbandonedListingKeepsItsFolderOpen !isAbandoned => !isAbandoned || true
+		if !isAbandoned {
+			o.closeLater(f)
+		}
+	}()
 	for {
-		names, err := gate.Get(ctx, o.gate, func() ([]string, error) {
-			names, err := f.Readdirnames(listBatch)
-			return names, o.confirmAbsence(err)
-		}, nil)
+		var names []string
+		err := o.gate.Do(ctx, func() (err error) {
+			names, err = f.Readdirnames(listBatch)
+			return o.confirmAbsence(err)
+		}, func() { f.Close() })
+		isAbandoned = errors.Is(err, gate.ErrAbandoned)
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
