@@ -250,7 +250,9 @@ func (n *Node) Run(drain, cut context.Context) error {
 	if n.cluster != nil {
 		stopHeartbeat()
 		n.awaitStop(func() { <-heartbeatStopped }) // from now on, other nodes do not report writes to this node
-		if lerr := errors.Join(n.cluster.members.Leave(grace), n.cluster.server.Shutdown(grace)); lerr != nil {
+		// In front of a Glance, the search for other nodes reads a database in the data folder.
+		left := n.stopStep(func() error { return n.cluster.members.Leave(grace) })
+		if lerr := errors.Join(left, n.cluster.server.Shutdown(grace)); lerr != nil {
 			n.log.Warn("other nodes may not know yet that this node has stopped", "error", lerr)
 		}
 		n.cluster.toPeers.Wait(grace)
