@@ -124,6 +124,10 @@ func (s *Service) openRange(ctx context.Context, r record, off, n int64) (chunk.
 
 // getFile requests the file of an image. The request ends if the upstream service sends nothing for readTimeout.
 func (s *Service) getFile(ctx context.Context, r record, credentials http.Header, byteRange string) (*http.Response, error) {
+	//mutate:false TestLongOutageEndsReadsAtOnce
+	if s.isLongAway() {
+		return nil, unreadable(errAway)
+	}
 	header := credentials.Clone()
 	//mutate:replace TestFormerFileIsReadAgain r.Size, => 0,
 	header.Set(image.FileSizeHeader, strconv.FormatInt(r.Size, 10))

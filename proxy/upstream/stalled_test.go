@@ -86,3 +86,17 @@ func TestNodeWithoutLinksReadsItselfOrBlamesItsLinks(t *testing.T) {
 		}
 	}
 }
+
+func TestLongOutageEndsReadsAtOnce(t *testing.T) {
+	n, _, way, _ := twoWays(t)
+	way.hanging.Store(true)
+	n.Service.mu.Lock()
+	n.unavailable = time.Now().Add(-readTimeout)
+	n.Service.mu.Unlock()
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	_, err := n.getFile(ctx, record{ID: imageID}, n.credentialsFor(imageID), "")
+	if err == nil || err.Error() != unreadable(errAway).Error() {
+		t.Errorf("got %v", err)
+	}
+}
