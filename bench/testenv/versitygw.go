@@ -19,25 +19,31 @@ type S3Server struct {
 }
 
 // Versitygw returns the S3 server of the test process.
-var Versitygw = shared(func(t testing.TB) *S3Server { return newVersitygw(t) })
+var Versitygw = shared(func(t testing.TB) *S3Server { return newVersitygw(t, t.TempDir()) })
 
 // NewVersitygw starts a server for a single test.
 func NewVersitygw(t testing.TB) *S3Server {
 	t.Helper()
-	return newVersitygw(t)
+	return newVersitygw(t, t.TempDir())
+}
+
+// VersitygwIn starts a server for a single test, with its files in a folder.
+func VersitygwIn(t testing.TB, dir string) *S3Server {
+	t.Helper()
+	return newVersitygw(t, dir)
 }
 
 // VersitygwTLS starts a server with TLS for a single test. cert and key are PEM files for 127.0.0.1.
 func VersitygwTLS(t testing.TB, cert, key string) *S3Server {
 	t.Helper()
-	s := newVersitygw(t, "--cert", cert, "--key", key)
+	s := newVersitygw(t, t.TempDir(), "--cert", cert, "--key", key)
 	s.URL = strings.Replace(s.URL, "http", "https", 1)
 	return s
 }
 
-func newVersitygw(t testing.TB, flags ...string) *S3Server {
+func newVersitygw(t testing.TB, dir string, flags ...string) *S3Server {
 	t.Helper()
-	dir, addr := t.TempDir(), freeAddress(t)
+	addr := freeAddress(t)
 	s := &S3Server{URL: "http://" + addr, Access: "IMGACCESS", Secret: "IMGSECRET/with/slashes", Data: filepath.Join(dir, "data")}
 	for _, d := range []string{s.Data, filepath.Join(dir, "iam")} {
 		check(t, os.Mkdir(d, 0o700))

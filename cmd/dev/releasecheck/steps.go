@@ -33,6 +33,7 @@ func allSteps() []step {
 	var slowest []string
 	for _, s := range [][2]string{
 		{"long-model", "TestRandomOperationsPreserveImages"},
+		{"long-sick", "TestEachSickPartKeepsContract"},
 		{"long-stores", "TestEachStoreOfGlanceSendsImageOnce"},
 		{"long-upload", "TestUploadOf50GiBUsesLittleMemory"},
 		{"long-zones", "TestZonesOverWAN"},

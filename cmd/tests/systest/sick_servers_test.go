@@ -1,0 +1,477 @@
+//go:build servers
+
+package systest
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"glimpse/bench/testkit"
+)
+
+// A sick node is never worse than a dead one. One contract holds for each part that a node depends on:
+//
+//   - each wait ends, with the right bytes or a clear error;
+//   - a read that fails on one node goes to the next node;
+//   - healthy parts keep working;
+//   - the status names the node and the part;
+//   - the part returns without a restart, and SIGTERM ends the node.
+//
+// sickParts has the table of parts and faults. This test runs some cells, and TestEachSickPartKeepsContract runs all.
+func TestSickPartsKeepContract(t *testing.T) {
+	t.Parallel()
+	core := []string{
+		"database/file_silent_one", "database/file_full_all", "database/s3_refused-key_one", "database/cache_data-hangs_one",
+		"database/database_refuses_one", "glimpse/upstream_refuses_one",
+	}
+	cells := slices.DeleteFunc(allSickCells(), func(c sickCell) bool { return !slices.Contains(core, c.String()) })
+	if len(cells) != len(core) {
+		t.Fatalf("the table has only the cells %v", cells)
+	}
+	runSickCells(t, cells)
+}
+
+func TestManualListsSickParts(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../../docs/operations.md")
+	testkit.Must(t, err)
+	_, table, _ := strings.Cut(string(page), "| Sick part |")
+	table, _, _ = strings.Cut(table, "\n\n")
+	var listed, tested []string
+	for _, row := range regexp.MustCompile(`\n\| (.+?) \|`).FindAllStringSubmatch(table, -1) {
+		listed = append(listed, row[1])
+	}
+	for _, part := range sickParts {
+		tested = append(tested, part.manual)
+	}
+	if tested = slices.Compact(tested); !slices.Equal(listed, tested) {
+		t.Errorf("docs/operations.md lists the parts %q, but the test has %q", listed, tested)
+	}
+}
+
+// sickCell is one cell of the table.
+type sickCell struct {
+	part  sickPart
+	fault sickFault
+	onAll bool // all three nodes have the fault, and not only one
+	mode  sickMode
+}
+
+func (c sickCell) String() string {
+	nodes := "one"
+	if c.onAll {
+		nodes = "all"
+	}
+	return fmt.Sprintf("%s/%s_%s_%s", c.mode, c.part.name, c.fault.name, nodes)
+}
+
+func allSickCells() (all []sickCell) {
+	for _, part := range sickParts {
+		for _, fault := range part.faults {
+			for _, mode := range part.modes {
+				if fault.only != "" && fault.only != mode {
+					continue
+				}
+				if !fault.onlyAll {
+					all = append(all, sickCell{part, fault, false, mode})
+				}
+				all = append(all, sickCell{part, fault, true, mode})
+			}
+		}
+	}
+	return all
+}
+
+var sickCellsAtOnce = flag.Int("sick-cells", 10, "the tests of sick parts run so many cells at the same time")
+
+// runSickCells runs more cells at once than t.Parallel would, because cells mostly wait.
+func runSickCells(t *testing.T, cells []sickCell) {
+	// Neighbours in the table would all use the same server.
+	testkit.Rand(t).Shuffle(len(cells), func(i, j int) { cells[i], cells[j] = cells[j], cells[i] })
+	byMode := map[sickMode][]sickCell{}
+	for _, cell := range cells {
+		byMode[cell.mode] = append(byMode[cell.mode], cell)
+	}
+	var modes sync.WaitGroup
+	slots := make(chan struct{}, *sickCellsAtOnce)
+	for mode, cells := range byMode {
+		modes.Go(func() { t.Run(string(mode), func(t *testing.T) { runCellsOfMode(t, mode, cells, slots) }) })
+	}
+	modes.Wait()
+}
+
+func runCellsOfMode(t *testing.T, mode sickMode, cells []sickCell, slots chan struct{}) {
+	upstream := newSickUpstream(t, mode)
+	var running errgroup.Group
+	running.SetLimit(cap(slots))
+	if mode == withGlance {
+		running.SetLimit(2)
+	}
+	for _, cell := range cells {
+		running.Go(func() error {
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			t.Run(path.Base(cell.String()), func(t *testing.T) { newSickCluster(t, cell, upstream).checkContract() })
+			return nil
+		})
+	}
+	running.Wait()
+}
+
+func (c *sickCluster) checkContract() {
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	repair := c.startAndFallSick(&requests)
+	c.logStep("the fault begins")
+	token := c.newToken()
+	c.checkDownloads(&requests, "first download", token, c.images.first)
+	c.checkHealthyParts(&requests)
+	for _, n := range c.nodes {
+		requests.Go(func() { c.checkWrites(n, token) })
+	}
+	c.checkStatus(&requests)
+	c.logStep("later downloads begin")
+	c.checkDownloads(&requests, "later download", token, c.images.later)
+	for _, n := range slices.Compact([]*sickNode{c.healthiestNode(), c.sick[0]}) {
+		requests.Go(func() { c.judgeDownload("large download", n, n.download(c.t.Context(), token, c.images.large)) })
+	}
+	requests.Wait()
+	c.checkProbes()
+
+	repair()
+	c.logStep("the fault ends")
+	c.checkReturn()
+	c.logStep("the fault begins again")
+	c.checkShutdown()
+}
+
+// logStep helps to compare a failure with the logs of the nodes.
+func (c *sickCluster) logStep(step string) {
+	c.t.Logf("%s %s; sick: %v", time.Now().Format(time.TimeOnly), step, sickNames(c.sick))
+}
+
+func sickNames(nodes []*sickNode) (names []string) {
+	for _, n := range nodes {
+		names = append(names, n.name)
+	}
+	return names
+}
+
+// startAndFallSick begins the fault while each node sends a large image. The node that reads this image for all becomes sick.
+func (c *sickCluster) startAndFallSick(requests *sync.WaitGroup) (repair func()) {
+	if c.fault.atStart {
+		c.chooseSick(c.nodes[2])
+		repair = c.beginFault()
+		c.start()
+		return repair
+	}
+	c.start()
+	for _, n := range c.nodes {
+		testkit.Must(c.t, n.download(c.t.Context(), c.token, c.images.inUse))
+	}
+	if c.part.isStore || c.part.name == "upstream" {
+		setFault(slow, c.nodes...) // the fault then meets a running read
+	}
+	var paused sync.WaitGroup
+	resume := make(chan struct{})
+	defer close(resume)
+	for _, n := range c.nodes {
+		paused.Add(1)
+		pause := sync.OnceFunc(func() {
+			paused.Done()
+			<-resume
+		})
+		requests.Go(func() {
+			err := n.downloadWithPause(c.t.Context(), c.token, c.images.running, pause)
+			pause()
+			c.judgeDownload("running download", n, err)
+		})
+	}
+	paused.Wait()
+	c.chooseSick(slices.MaxFunc(c.nodes, func(a, b *sickNode) int { return cmp.Compare(a.bytesFromStores(), b.bytesFromStores()) }))
+	setFault(sickFault{}, c.nodes...)
+	return c.beginFault()
+}
+
+func (c *sickCluster) chooseSick(one *sickNode) {
+	if c.sick = c.nodes; !c.onAll {
+		c.sick = []*sickNode{one}
+	}
+}
+
+func (c *sickCluster) isSick(n *sickNode) bool { return slices.Contains(c.sick, n) }
+
+// mayFailToRead reports whether the contract lets a node fail the download of a cold image.
+func (c *sickCluster) mayFailToRead(n *sickNode) bool {
+	stopsReads := c.fault.effect == stopsAll || c.fault.effect == stopsSometimes
+	return stopsReads && c.isSick(n) && (c.part.authorizes || c.part.isStore && c.onAll)
+}
+
+// mayFailToWrite does the same for uploads and deletions, which never move to another node.
+func (c *sickCluster) mayFailToWrite(n *sickNode) bool {
+	return c.fault.effect != slowsDown && c.isSick(n) && (c.part.authorizes || c.uploadStore() == "tested")
+}
+
+func (c *sickCluster) judgeDownload(what string, n *sickNode, err error) {
+	// A running download from an upstream service needs the temporary copy in the data folder of some node.
+	hasLostCopy := c.part.name == "data" && c.mode != withDatabase && c.onAll && c.fault.effect != slowsDown
+	if hasLostCopy && errors.Is(err, errCutBody) && (what == "running download" || c.fault.effect == stopsSometimes) {
+		return
+	}
+	isClear := hasStatus(err, 503) || errors.Is(err, errCutBody)
+	if !isClear || !c.mayFailToRead(n) {
+		c.expectSuccess(what, n, err)
+	}
+}
+
+func (c *sickCluster) expectSuccess(what string, n *sickNode, err error) {
+	if err != nil {
+		c.t.Errorf("%s through %s (sick: %t): %v", what, n.name, c.isSick(n), err)
+	}
+}
+
+// checkDownloads starts the download of each image through one of the nodes.
+func (c *sickCluster) checkDownloads(requests *sync.WaitGroup, what, token string, images []sickImage) {
+	for i, image := range images {
+		n := c.nodes[i%len(c.nodes)]
+		requests.Go(func() { c.judgeDownload(what, n, n.download(c.t.Context(), token, image)) })
+	}
+}
+
+// checkHealthyParts starts requests that don't need the sick part.
+func (c *sickCluster) checkHealthyParts(requests *sync.WaitGroup) {
+	ctx := c.t.Context()
+	for _, n := range c.nodes {
+		requests.Go(func() {
+			if !c.fault.atStart {
+				c.expectSuccess("image in use", n, n.download(ctx, c.token, c.images.inUse))
+			}
+			for _, image := range c.images.otherStore {
+				c.expectSuccess("download from the other store", n, n.download(ctx, c.token, image))
+			}
+			if c.part.isStore {
+				_, err := n.upload(ctx, c.token, "main", testkit.Bytes(smallImageSize))
+				c.expectSuccess("upload to the other store", n, err)
+			}
+		})
+	}
+}
+
+// checkWrites uploads and deletes an image.
+func (c *sickCluster) checkWrites(n *sickNode, token string) {
+	ctx := c.t.Context()
+	image, err := n.upload(ctx, token, c.uploadStore(), testkit.Bytes(smallImageSize))
+	switch {
+	case !c.mayFailToWrite(n):
+		c.expectSuccess("upload", n, err)
+	case c.part.isStore && c.fault.name == "full":
+		if !hasStatus(err, 413) {
+			c.t.Errorf("upload through %s to a full store: %v, want status 413", n.name, err)
+		}
+	case !hasStatus(err, 502, 503):
+		c.expectSuccess("upload", n, err)
+	}
+	if image.id == "" {
+		return
+	}
+	path := "/v2/images/" + image.id
+	if err == nil {
+		c.judgeDownload("download of a new image", n, n.download(ctx, token, image))
+	} else if c.part.isStore {
+		c.eventually("the image of a failed upload is queued", func() error {
+			record, err := n.call(ctx, token, "GET", path, nil)
+			if err == nil && !strings.Contains(string(record), `"queued"`) {
+				return errors.New(string(record))
+			}
+			return err
+		})
+	}
+	if _, err = n.call(ctx, token, "DELETE", path, nil); !hasStatus(err, 502, 503) || !c.mayFailToWrite(n) {
+		c.expectSuccess("deletion", n, err)
+	}
+}
+
+// eventually repeats a check until it passes. After a failure, the cell continues, so that one run shows all failures.
+func (c *sickCluster) eventually(what string, check func() error) {
+	for start := time.Now(); ; time.Sleep(time.Second) {
+		err := check()
+		if err == nil {
+			return
+		}
+		if time.Since(start) > sickPatience {
+			c.t.Errorf("%s: not within %s: %v", what, sickPatience, err)
+			return
+		}
+	}
+}
+
+// healthiestNode returns a healthy node, if there is one.
+func (c *sickCluster) healthiestNode() *sickNode {
+	return c.nodes[max(0, slices.IndexFunc(c.nodes, func(n *sickNode) bool { return !c.isSick(n) }))]
+}
+
+func (c *sickCluster) readStatus() (r statusReport, err error) {
+	text, err := c.healthiestNode().askOps("/status.json")
+	if err == nil {
+		err = json.Unmarshal(text, &r)
+	}
+	return r, err
+}
+
+func (c *sickCluster) checkStatus(requests *sync.WaitGroup) {
+	switch {
+	case c.fault.effect == stopsAll || c.fault.effect == stopsWrites:
+		c.eventually("the status names the node and the part", c.statusNamesFault)
+	case c.fault.effect == slowsDown && c.part.isStore && c.onAll:
+		requests.Wait()
+		if named, status, err := c.namedNodes(); len(named) > 0 || err != nil {
+			c.t.Errorf("a store that is slow for all is healthy, but the problems are %+v: %v", status.Problems, err)
+		}
+	default:
+		requests.Wait()
+	}
+}
+
+// namedNodes returns the nodes for which the status has a problem with the part.
+func (c *sickCluster) namedNodes() (named []string, status statusReport, err error) {
+	status, err = c.readStatus()
+	for _, p := range status.Problems {
+		lacksCause := c.fault.effect == stopsWrites && c.part.isStore && !strings.Contains(p.Text, c.fault.name)
+		if regexp.MustCompile(c.part.status).MatchString(p.Text) && !lacksCause {
+			named = append(named, p.Nodes...)
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(named))), status, err
+}
+
+func (c *sickCluster) statusNamesFault() error {
+	named, status, err := c.namedNodes()
+	if err != nil {
+		return err
+	}
+	// If all nodes have the fault, some of them may not have needed the part yet.
+	if c.onAll && len(named) > 0 || slices.Equal(named, sickNames(c.sick)) {
+		return nil
+	}
+	return fmt.Errorf("the problems are %+v", status.Problems)
+}
+
+func (c *sickCluster) statusIsClean() error {
+	status, err := c.readStatus()
+	if len(status.Problems) > 0 {
+		return fmt.Errorf("the problems are %+v", status.Problems)
+	}
+	return err
+}
+
+// checkProbes sends the requests of platforms, load balancers and Prometheus.
+func (c *sickCluster) checkProbes() {
+	for _, n := range c.nodes {
+		for _, path := range []string{"/livez", "/readyz", "/metrics"} {
+			_, err := n.askOps(path)
+			if mayLeave := path == "/readyz" && c.part.authorizes && c.isSick(n); !mayLeave || !hasStatus(err, 503) {
+				c.expectSuccess(path, n, err)
+			}
+		}
+	}
+}
+
+// checkReturn waits until the nodes use the repaired part.
+func (c *sickCluster) checkReturn() {
+	ctx, token := c.t.Context(), c.newToken()
+	for _, n := range c.sick {
+		c.eventually("an upload through "+n.name+" succeeds again", func() error {
+			_, err := n.upload(ctx, token, c.uploadStore(), testkit.Bytes(smallImageSize))
+			return err
+		})
+	}
+	c.eventually("the status has no problem", c.statusIsClean)
+	c.eventually("the nodes use the part again", func() error {
+		images, err := c.evictSmallImages()
+		if err != nil {
+			return err
+		}
+		before := c.measureUse()
+		for i, image := range images {
+			if err := c.nodes[i%len(c.nodes)].download(ctx, token, image); err != nil {
+				return err
+			}
+		}
+		for i, use := range c.measureUse() {
+			if use <= before[i] {
+				return fmt.Errorf("%s does not use it", c.sick[i].name)
+			}
+		}
+		return nil
+	})
+	// The interrupted reads must not have left wrong data in the caches.
+	c.expectSuccess("download after the fault", c.sick[0], c.sick[0].download(ctx, token, c.images.running))
+}
+
+func (c *sickCluster) measureUse() (use []float64) {
+	for _, n := range c.sick {
+		if c.part.use != nil {
+			use = append(use, c.part.use(n))
+		}
+	}
+	return use
+}
+
+func (c *sickCluster) evictSmallImages() ([]sickImage, error) {
+	images, command := slices.Concat(c.images.first, c.images.later), "cache remove"
+	for _, image := range images {
+		command += " " + image.id
+	}
+	for _, n := range c.nodes {
+		if out, ok := runOnNode(c.t, n.Node, command); !ok {
+			return nil, errors.New(out)
+		}
+		if c.mode == withDatabase { // the command reaches all nodes
+			break
+		}
+	}
+	return images, nil
+}
+
+// checkShutdown stops the sick nodes after clients have given up, while calls to the part may still hang.
+func (c *sickCluster) checkShutdown() {
+	images, err := c.evictSmallImages()
+	testkit.Must(c.t, err)
+	token := c.newToken()
+	defer c.beginFault()()
+	ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Second)
+	defer cancel()
+	var requests sync.WaitGroup
+	for i, image := range images {
+		n := c.nodes[i%len(c.nodes)]
+		requests.Go(func() { n.download(ctx, token, image) })
+	}
+	for _, n := range c.sick {
+		requests.Go(func() { n.upload(ctx, token, c.uploadStore(), testkit.Bytes(smallImageSize)) })
+		requests.Go(func() {
+			<-ctx.Done()
+			n.Signal(syscall.SIGTERM)
+			select {
+			case <-n.Done():
+			case <-time.After(sickPatience):
+				c.t.Errorf("SIGTERM has not ended %s", n.name)
+			}
+		})
+	}
+	requests.Wait()
+}
