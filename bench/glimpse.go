@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -23,6 +24,8 @@ type glimpse struct {
 	api, ops    int
 	token       string
 	base        string // URL of another server's Image API; "" for the node itself
+
+	folders []*testenv.FaultyFolder // the node sees these views in place of their folders
 }
 
 // startNode starts a node with a new data folder. sets contains settings.
@@ -72,7 +75,9 @@ func (g *glimpse) launch() (err error) {
 	if err := os.MkdirAll(g.dir, 0o750); err != nil {
 		return err
 	}
-	g.process, err = start(g.dir, g.binary, g.arguments("serve")...)
+	cmd := exec.Command(g.binary, g.arguments("serve")...)
+	testenv.ShowFolders(cmd, g.folders...)
+	g.process, err = startCommand(g.dir, cmd)
 	return err
 }
 

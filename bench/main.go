@@ -43,6 +43,7 @@ var workloads = []workloadKind{
 	{"glance", runGlance},
 	{"balancer", runBalancer},
 	{"firewall", runFirewall},
+	{"sick", runSick},
 	{"eight-nodes", runEightNodes},
 	{"sites", runSites},
 	{"site-rules", runSiteRules},
