@@ -38,7 +38,10 @@ func TestCheckThatHangsHidesNoOtherOne(t *testing.T) {
 func TestSilentNodeIsFindingAndEarlierNodeIsNotTested(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := Cluster{Members: []Member{
-			{ID: "a", Name: "a"}, {ID: "b", Name: "b"}, {ID: "old", Name: "old"}, {ID: "silent", Name: "silent"},
+			{ID: "a", Name: "a"},
+			{ID: "b", Name: "b"},
+			{ID: "old", Name: "old"},
+			{ID: "silent", Name: "silent"},
 			{ID: "silent", Name: "stopping", Stopping: true},
 		}}
 		c.Ask = func(ctx context.Context, id, topic string, _ []byte) ([]byte, error) {
