@@ -51,7 +51,7 @@ func TestDoctorNamesMistakesWithCeph(t *testing.T) {
 	examineMistakes(t, testenv.CephGlimpse, sound,
 		mistake{"pool", []string{"stores.ceph.pool=missing"}},
 		mistake{"the test of the store ceph fails", []string{"stores.ceph.user=unknown"}},
-		mistake{"the test of the store ceph fails", []string{"stores.ceph.user=doctor-reader"}})
+		mistake{"the store ceph is read-only", []string{"stores.ceph.user=doctor-reader"}})
 }
 
 func TestDoctorNamesMistakesWithRabbitMQ(t *testing.T) {
