@@ -23,7 +23,8 @@ func (n *Node) trackClients() *delivery.Tracker {
 		for pause.For(ctx, time.Second) == nil {
 			if clients.LacksFiles(fileProblemTime) {
 				files, most := delivery.FileLimit()
-				warnings.Do(func() { n.log.WarnContext(ctx, diagnosis.OpenFilesText, "limit", files, "clients", most) })
+				const text = diagnosis.OpenFilesText
+				warnings.Do(func() { n.log.WarnContext(ctx, text, "limit", files, "clients", most) })
 			}
 		}
 	})

@@ -28,7 +28,7 @@ func checkArchive(file io.Reader, l unpack.Limits) *checkedArchive {
 
 func (a *checkedArchive) Read(p []byte) (int, error) {
 	n, err := a.file.Read(p)
-	if err == io.EOF { //nolint:errorlint // an error that wraps it is no end
+	if err == io.EOF { // an error that wraps it is no end
 		a.stop()
 		//mutate:false proxy/importing.TestRootFileSystemIsImportedUnlessCut
 		if a.result != nil {
