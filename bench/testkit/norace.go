@@ -2,5 +2,7 @@
 
 package testkit
 
+const hasRaceDetector = false
+
 // ManyNodes is the size of a large simulated cluster.
 const ManyNodes = 50

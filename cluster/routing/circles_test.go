@@ -10,7 +10,6 @@ import (
 	"os"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -162,7 +161,7 @@ func forEachSeed(t *testing.T, rounds int, test func(*testing.T, *rand.Rand)) {
 	for round := range rounds {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(testkit.Seed(t), uint64(round)))
-			synctest.Test(t, func(t *testing.T) { test(t, random) })
+			testkit.Simulate(t, func(t *testing.T) { test(t, random) })
 		})
 	}
 }

@@ -182,7 +182,7 @@ func (a *attempt) askOtherWays(ctx context.Context) (answeringWay, error) {
 			return answeringWay{way, time.Since(began)}, err
 		})
 	}
-	return firstAnswer(ctx, askInterval, questions, func(error) bool { return false })
+	return pause.FirstAnswer(ctx, askInterval, questions, func(error) bool { return false })
 }
 
 // awaitSilence returns false if the call ends before. A read that waits for the limits of its store is not stuck.

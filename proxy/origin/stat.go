@@ -10,6 +10,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 
 	"golang.org/x/sync/singleflight"
 )
@@ -54,7 +55,7 @@ func (s *Source) statFirst(ctx context.Context, m image.Image, l image.Location,
 		if s.isDetoured(s.accessOf(st, Locator(m.ID, l)).current()) {
 			interval = 0
 		}
-		return firstAnswer(ctx, interval, questions, isAboutData)
+		return pause.FirstAnswer(ctx, interval, questions, isAboutData)
 	})
 }
 

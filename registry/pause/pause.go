@@ -1,5 +1,5 @@
-// Package pause delays a goroutine for a time, or until a background service may continue. All packages may import
-// it.
+// Package pause delays a goroutine for a time, until the first of several answers, or until a background service may continue.
+// All packages may import it.
 package pause
 
 import (
@@ -33,6 +33,9 @@ func Every(ctx context.Context, interval time.Duration, fn func(context.Context)
 
 // For returns nil after the duration, or the cause of the end of ctx if that comes first.
 func For(ctx context.Context, d time.Duration) error {
+	if d <= 0 {
+		return context.Cause(ctx)
+	}
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

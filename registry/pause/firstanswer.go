@@ -1,4 +1,4 @@
-package origin
+package pause
 
 import (
 	"context"
@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// firstAnswer asks the questions in order: the next one after an error, or after the interval. It returns the first answer or final
+// FirstAnswer asks the questions in order: the next one after an error, or after the interval. It returns the first answer or final
 // error, and else the first error. All questions have ended by then.
-func firstAnswer[T any](
+func FirstAnswer[T any](
 	ctx context.Context, interval time.Duration, questions []func(context.Context) (T, error), isFinal func(error) bool,
 ) (none T, first error) {
 	if len(questions) == 0 {
