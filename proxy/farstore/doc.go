@@ -6,7 +6,7 @@
 //
 // A call tries the nodes of the store's zone first. If none takes the call, this node uses its own configuration of the
 // store. Without one, a node of a third zone does that. Otherwise the error is backends.ErrUnavailable.
-// If a worker can't reach the store, a read goes to the next worker.
+// If the store refuses a worker or does not answer it, a read begins on the next worker.
 //
 // Guarantees:
 //   - No peer can order a deletion. Delete and Abort never travel. A peer names an upload, and the worker asks the database

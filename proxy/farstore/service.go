@@ -2,9 +2,6 @@ package farstore
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"time"
@@ -99,109 +96,4 @@ func (s *Service) Unattended(ctx context.Context) (stores []string, err error) {
 		}
 	}
 	return stores, nil
-}
-
-const (
-	// maxTries limits the nodes of a list that one call tries, because each node of an absent site costs a timeout.
-	maxTries = 3
-	// lookupTimeout limits the search for workers. Without the database, a node can still use its own configuration.
-	lookupTimeout = 3 * time.Second
-	// A read that fails within nextWorkerTime goes to the next worker. So a store that is silent for all costs only one timeout.
-	nextWorkerTime = 10 * time.Second
-)
-
-// errNoWorker says that no other node has taken a call. Like an open circuit breaker, it says nothing about a location.
-var errNoWorker error = &failure{
-	Text: "no node that reaches the store has taken the request", Kinds: []string{"circuit_open", "unavailable"},
-}
-
-// begin sends a call to one worker after the other, and returns the first answer. The caller closes the link.
-func (s *Store) begin(ctx context.Context, q message) (*link, message, error) {
-	q.Store, q.NoRetries, q.Proposed, q.Purpose = s.id, s.noRetries, backends.IsProposedLocation(ctx), backends.PurposeOf(ctx)
-	lists := []func(context.Context, string) ([]registry.NodeRow, error){s.service.cfg.Registry.StoreWorkers}
-	if s.recorded {
-		lists = append(lists, s.service.nodesOfOtherZones)
-	}
-	last := errors.New("the zone of the store has no running node of this version")
-	var unreadable error // the answer of the last worker that could not read the store
-	start := time.Now()
-	for _, list := range lists {
-		limited, cancel := context.WithTimeout(ctx, lookupTimeout)
-		nodes, err := list(limited, s.id)
-		cancel()
-		if err != nil {
-			last = err
-			break
-		}
-		for _, n := range chooseNodes(nodes) {
-			l, answer, err := s.service.callNode(ctx, n, q)
-			switch isRead := q.Op == opStat || q.Op == opOpen; {
-			case err != nil:
-				last = fmt.Errorf("node %s: %w", n.Name, err)
-			//mutate:false TestReadGoesToNextWorker
-			case isRead && errors.Is(answer.err(), backends.ErrUnavailable) && time.Since(start) < nextWorkerTime:
-				_, unreadable = finish(l, answer, nil)
-			default:
-				return l, answer, nil
-			}
-		}
-		if unreadable != nil {
-			return nil, message{}, unreadable
-		}
-	}
-	if ctx.Err() != nil {
-		return nil, message{}, context.Cause(ctx)
-	}
-	return nil, message{}, fmt.Errorf("store %s: %w: %s", s.id, errNoWorker, last.Error())
-}
-
-// chooseNodes spreads the calls over the nodes. Draining nodes come last.
-func chooseNodes(nodes []registry.NodeRow) []registry.NodeRow {
-	var ready, draining []registry.NodeRow
-	for _, i := range rand.Perm(len(nodes)) {
-		if nodes[i].State == "draining" {
-			draining = append(draining, nodes[i])
-		} else {
-			ready = append(ready, nodes[i])
-		}
-	}
-	return append(ready, draining...)[:min(len(nodes), maxTries)]
-}
-
-// nodesOfOtherZones returns the running nodes outside the zone of a store that have the store in their configuration.
-func (s *Service) nodesOfOtherZones(ctx context.Context, store string) ([]registry.NodeRow, error) {
-	records, err := s.cfg.Registry.StoreRecords(ctx)
-	if err != nil {
-		return nil, err
-	}
-	nodes, err := s.cfg.Registry.LiveNodes(ctx)
-	return slices.DeleteFunc(nodes, func(n registry.NodeRow) bool {
-		return !slices.ContainsFunc(records, func(r registry.StoreRecord) bool {
-			return r.Store == store && r.Node == n.ID && r.Live && !r.InZone
-		})
-	}), err
-}
-
-// callNode returns an error unless the node has taken the call. A lost answer does no harm: each first call can be repeated.
-func (s *Service) callNode(ctx context.Context, n registry.NodeRow, q message) (*link, message, error) {
-	conn, err := s.cfg.Dial(ctx, n)
-	if err != nil {
-		return nil, message{}, err
-	}
-	// A writer can still be cancelled after the end of ctx.
-	l := newLink(context.WithoutCancel(ctx), conn, callSilence)
-	var answer message
-	if err = l.send(ctx, q, nil); err == nil {
-		answer, err = l.receive(ctx)
-	}
-	//mutate:false TestDeclinedCallIsNoAnswer
-	if err == nil && answer.Declined != "" {
-		err = errors.New(answer.Declined)
-	}
-	if err != nil {
-		l.close()
-		return nil, message{}, err
-	}
-	l.silence.Store(int64(transferSilence))
-	return l, answer, nil
 }

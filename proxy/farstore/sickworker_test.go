@@ -1,16 +1,20 @@
 package farstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"glimpse/backends"
 	"glimpse/backends/mem"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore/sqltest"
 )
 
@@ -22,19 +26,56 @@ func (twoWorkers) StoreWorkers(context.Context, string) ([]registry.NodeRow, err
 }
 
 func TestReadGoesToNextWorker(t *testing.T) {
-	for first, want := range map[error]error{backends.ErrUnavailable: nil, backends.ErrNotFound: backends.ErrNotFound} {
-		var calls atomic.Int32
-		s := newSites(t, nil, origin.Store{Backend: scriptedStore{stat: func(context.Context, backends.Locator) (backends.Info, error) {
-			if calls.Add(1) == 1 {
-				return backends.Info{}, first
-			}
-			return backends.Info{}, nil
-		}}}, nil)
-		s.store.(*Store).service.cfg.Registry = twoWorkers{}
-		if _, err := s.store.Stat(t.Context(), anywhere); !errors.Is(err, want) {
-			t.Errorf("after %v: %v", first, err)
-		}
+	const timeout = 30 * time.Second
+	for name, c := range map[string]struct {
+		sick          int32
+		delay, within time.Duration
+		fault, want   error
+	}{
+		"refuses":        {sick: 1, fault: backends.ErrUnavailable},
+		"wrong key":      {sick: 1, fault: errors.New("access denied")},
+		"silent":         {sick: 1, delay: timeout, within: readPatience, fault: backends.ErrUnavailable},
+		"missing object": {sick: 1, fault: backends.ErrNotFound, want: backends.ErrNotFound},
+		"down for all":   {sick: 2, delay: timeout, within: timeout + readPatience, fault: backends.ErrUnavailable, want: backends.ErrUnavailable},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var calls atomic.Int32
+				s := newSites(t, nil, origin.Store{Backend: scriptedStore{stat: func(ctx context.Context, _ backends.Locator) (backends.Info, error) {
+					if calls.Add(1) <= c.sick {
+						return backends.Info{}, cmp.Or(pause.For(ctx, c.delay), c.fault)
+					}
+					return backends.Info{}, nil
+				}}}, nil)
+				s.store.(*Store).service.cfg.Registry = twoWorkers{}
+				began := time.Now()
+				_, err := s.store.Stat(t.Context(), anywhere)
+				s.serving.Wait() // no worker keeps its call
+				if !errors.Is(err, c.want) || errors.Is(err, errNoWorker) || time.Since(began) > c.within {
+					t.Errorf("after %s: %v", time.Since(began), err)
+				}
+			})
+		})
 	}
+}
+
+// slowCheck fails after a minute.
+type slowCheck struct{ Tasks }
+
+func (slowCheck) CheckHere(context.Context, origin.Store) (CheckReport, error) {
+	time.Sleep(time.Minute)
+	return CheckReport{}, backends.ErrUnavailable
+}
+
+func TestOtherCallsStayWithTheirWorker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSites(t, nil, origin.Store{Backend: mem.New("far")}, nil)
+		far := s.store.(*Store)
+		far.service.cfg.Registry, s.worker.cfg.Tasks = twoWorkers{}, slowCheck{}
+		if _, err := far.Check(t.Context()); !errors.Is(err, backends.ErrUnavailable) || len(s.conns) != 1 {
+			t.Errorf("after %d calls: %v", len(s.conns), err)
+		}
+	})
 }
 
 type readOnlyDatabase struct{ Registry }
