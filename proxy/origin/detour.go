@@ -47,10 +47,25 @@ func (s *Source) OpenForPeer(ctx context.Context, o chunk.Object, off, n int64) 
 	//mutate:replace TestNodeReadsOnlyItsOwnStoresForOthers !s.isShared(r.Store) => false
 	case err != nil, r.Object.Ref != o.Ref, !s.isShared(r.Store):
 		return nil, chunk.ErrUnresolved
-	case s.isDetoured(s.accessOf(r.Store, r.Locator).current()):
+	case s.ReadsThroughOthers(r):
 		return nil, errNotThroughMe
 	}
-	return s.openStream(ctx, m, r, o, off, n, true)
+	st, err := s.openStream(ctx, m, r, o, off, n, true)
+	//mutate:false TestManySickNodesFailNoRead
+	if errors.Is(err, backends.ErrCircuitOpen) { // the store has got no request
+		return nil, errNotThroughMe
+	}
+	return st, err
+}
+
+// ReadsThroughOthers reports whether other nodes read a location for this one now.
+func (s *Source) ReadsThroughOthers(r Resolved) bool {
+	return s.isDetoured(s.accessOf(r.Store, r.Locator).current())
+}
+
+// OthersMayRead reports whether other nodes may be able to read a location that has failed here with err.
+func (s *Source) OthersMayRead(r Resolved, err error) bool {
+	return s.isShared(r.Store) && !isAboutData(err)
 }
 
 // isShared reports whether this node reads a store itself, and other nodes may too.
@@ -71,6 +86,13 @@ func (f *failover) detoursOf(c candidate) (ways []candidate) {
 		if c.node != f.s.cfg.NodeID {
 			ways = append(ways, c)
 		}
+	}
+	// The first node differs between extents, which spreads the load. The second one is known to work.
+	c.node = f.s.accessOf(c.Store, c.Locator).current().sample.node
+	isProven := func(way candidate) bool { return way.node == c.node }
+	//mutate:false TestManySickNodesFailNoRead
+	if c.node != "" && len(ways) > 0 && !isProven(ways[0]) {
+		ways = slices.Insert(slices.DeleteFunc(ways, isProven), 1, c)
 	}
 	return ways
 }

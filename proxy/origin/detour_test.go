@@ -53,6 +53,7 @@ func inTheMiddle(t trouble) trouble {
 type storeView struct {
 	backends.Store
 	trouble     atomic.Pointer[trouble]
+	unmounted   atomic.Bool
 	opens, sent atomic.Int64 // without probes
 }
 
@@ -75,6 +76,9 @@ func (v *storeView) Stat(ctx context.Context, at backends.Locator) (backends.Inf
 func (v *storeView) Open(ctx context.Context, at backends.Locator, validator string, off, n int64) (io.ReadCloser, error) {
 	if backends.PurposeOf(ctx) == backends.PurposeFetch {
 		v.opens.Add(1)
+	}
+	if v.unmounted.Load() {
+		return nil, backends.ErrCircuitOpen
 	}
 	r, err := v.Store.Open(ctx, at, validator, off, n)
 	return &viewReader{r, ctx, v, off}, err
@@ -211,6 +215,23 @@ func TestOtherNodeReadsForSickNode(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestManySickNodesFailNoRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newGroup(t, nil)
+		for _, v := range g.views[:4] {
+			v.unmounted.Store(true)
+		}
+		g.expectData(0)
+
+		// These nodes use up the attempts of a read, unless the node that has helped before gets one.
+		for _, v := range g.views[1:4] {
+			v.unmounted.Store(false)
+			v.set(refusal)
+		}
+		g.expectData(0)
+	})
 }
 
 func TestSlowNodeReadsItselfWithoutOthers(t *testing.T) {
