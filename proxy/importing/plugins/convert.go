@@ -8,37 +8,13 @@ import (
 	"os"
 	"syscall"
 
+	"glimpse/cachestore/vfs/gate"
 	"glimpse/proxy/operations/inspect"
 	"glimpse/registry/image"
 )
 
 // qemuFormats maps the disk formats that can be converted to the names of qemu-img.
 var qemuFormats = map[string]string{"raw": "raw", "qcow2": "qcow2", "vmdk": "vmdk", "vhd": "vpc", "vhdx": "vhdx", "vdi": "vdi"}
-
-// prepareConversion creates the folder for the files.
-func prepareConversion(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	f, err := newFile(dir)
-	if err != nil {
-		return err
-	}
-	return f.Close()
-}
-
-// newFile returns a file without a name. The kernel removes it when it is closed, also after a crash.
-func newFile(dir string) (*os.File, error) {
-	f, err := os.CreateTemp(dir, "convert-")
-	if err != nil {
-		return nil, err
-	}
-	if err := os.Remove(f.Name()); err != nil {
-		f.Close()
-		return nil, err
-	}
-	return f, nil
-}
 
 // convert converts the disk format, except that of CD images, which would no longer boot.
 func (p *Pipeline) convert(ctx context.Context, d Data, _ []string) (Data, error) {
@@ -58,32 +34,32 @@ func (p *Pipeline) convert(ctx context.Context, d Data, _ []string) (Data, error
 	if qemuFormats[format] == "" {
 		return Data{}, image.Errorf(image.Invalid, "This service converts all images to %s, and can't convert the disk format %.20q. Import a disk format such as qcow2, vmdk or raw.", p.config.ConvertTo, format)
 	}
-	ctx, stop := p.watchSpace(ctx)
+	watched, stop := p.watchSpace(ctx)
 	defer stop()
-	in, err := newFile(p.config.WorkDir)
+	in, err := p.newWorkFile(watched)
 	if err != nil {
-		return Data{}, p.fileError(err)
+		return Data{}, err
 	}
 	defer in.Close()
-	found, err := p.spool(ctx, in, d.Body)
+	found, err := p.spool(watched, in.file, d.Body)
 	if err != nil {
 		return Data{}, err
 	}
 	if err := p.checkContent(found, format); err != nil {
 		return Data{}, err
 	}
-	out, err := newFile(p.config.WorkDir)
+	out, err := p.newWorkFile(ctx)
 	if err != nil {
-		return Data{}, p.fileError(err)
+		return Data{}, err
 	}
-	size, err := p.runConversion(ctx, in, out, format, found.VirtualSize)
+	out.size, err = p.runConversion(watched, in.file, out.file, format, found.VirtualSize)
 	if err != nil {
 		out.Close()
 		return Data{}, err
 	}
 	target, container := p.config.ConvertTo, "bare"
 	d.Image.DiskFormat, d.Image.ContainerFormat = &target, &container
-	d = Data{Body: out, Size: size, Image: d.Image}
+	d = Data{Body: out, Size: out.size, Image: d.Image}
 	if target == "raw" {
 		d.Body = newRawBody(out) // an image can contain another one
 	}
@@ -130,8 +106,8 @@ func (p *Pipeline) spool(ctx context.Context, f *os.File, body io.Reader) (inspe
 			if bytes.Equal(part, zeros[:len(part)]) {
 				continue
 			}
-			if _, err := f.WriteAt(part, size+int64(at)); err != nil {
-				return inspect.Result{}, p.fileError(err)
+			if err := p.folder.WriteAt(ctx, f, part, size+int64(at)); err != nil {
+				return inspect.Result{}, p.fileError(ctx, err)
 			}
 		}
 		size += int64(n)
@@ -147,8 +123,8 @@ func (p *Pipeline) spool(ctx context.Context, f *os.File, body io.Reader) (inspe
 		case err != io.EOF: //nolint:errorlint // an error that wraps it is no end
 			return inspect.Result{}, err
 		}
-		if err := f.Truncate(size); err != nil {
-			return inspect.Result{}, p.fileError(err)
+		if err := p.folder.DoLong(ctx, func() error { return f.Truncate(size) }, nil); err != nil {
+			return inspect.Result{}, p.fileError(ctx, err)
 		}
 		return found.Finish(), nil
 	}
@@ -164,7 +140,10 @@ func fill(r io.Reader, buffer []byte) (n int, err error) {
 	return n, err
 }
 
-func (p *Pipeline) fileError(err error) error {
+func (p *Pipeline) fileError(ctx context.Context, err error) error {
+	if gate.HasLeft(err) && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
 	var pe *os.PathError
 	if errors.As(err, &pe) {
 		err = pe.Err

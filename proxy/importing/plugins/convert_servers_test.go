@@ -10,9 +10,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/cachestore/vfs/gate"
 	"glimpse/registry/image"
 )
 
@@ -198,3 +200,22 @@ func TestConversionLeavesSpaceOnDisk(t *testing.T) {
 type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(b []byte) (int, error) { return f(b) }
+
+func TestSilentFolderEndsConversion(t *testing.T) {
+	testenv.Need(t, "qemu-img", "prlimit")
+	source := disk(t, sparseDisk(), "qcow2")
+	for _, fault := range []testenv.FolderFault{{Silent: true}, {SilentData: true}} {
+		folder := testenv.NewFaultyFolder(t, t.TempDir())
+		p := newPipeline(t, Config{Plugins: []string{Conversion}, ConvertTo: "raw", WorkDir: folder.Path})
+		p.folder = newWorkGate(folder.Path, 200*time.Millisecond)
+		folder.Set(fault)
+		if _, _, err := apply(t, p, bytes.NewReader(source), "qcow2", "bare"); !errors.Is(err, gate.ErrSilent) {
+			t.Errorf("%+v: %v", fault, err)
+		}
+		folder.Heal()
+		p.folder = newWorkGate(folder.Path, workTimeout)
+		if _, _, err := apply(t, p, bytes.NewReader(source), "qcow2", "bare"); err != nil {
+			t.Errorf("after %+v: %v", fault, err)
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 // Both files end before qemu-img is needed.
 func TestIncompleteSourceIsNotConverted(t *testing.T) {
 	p := &Pipeline{config: Config{WorkDir: t.TempDir(), ConvertTo: "qcow2", Log: slog.Default()}, hasSpace: func(string) bool { return true }}
+	p.folder = newWorkGate(p.config.WorkDir, workTimeout)
 	cut := image.Wrap(image.Invalid, io.ErrUnexpectedEOF, "The archive is incomplete.")
 	other, _ := image.ParseFileHash(strings.Repeat("a", 64))
 	format := "raw"

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 
+	"glimpse/cachestore/vfs/gate"
 	"glimpse/registry/image"
 )
 
@@ -55,6 +56,7 @@ type Pipeline struct {
 	config   Config
 	plugins  []plugin
 	hasSpace func(dir string) bool
+	folder   *gate.Gate // of WorkDir
 }
 
 // plugin changes the data. It takes ownership of d.Body, also on errors.
@@ -85,7 +87,7 @@ func New(c Config) (*Pipeline, error) {
 		return nil, err
 	}
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	p := &Pipeline{config: c, hasSpace: hasSpace}
+	p := &Pipeline{config: c, hasSpace: hasSpace, folder: newWorkGate(c.WorkDir, workTimeout)}
 	for _, name := range c.Plugins {
 		switch name {
 		case injectMetadata:

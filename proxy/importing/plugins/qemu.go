@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"glimpse/cachestore/vfs/gate"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
 
@@ -62,16 +63,38 @@ func (p *Pipeline) runConversion(ctx context.Context, in, out *os.File, format s
 	cmd.WaitDelay = time.Second
 	var text shortText
 	cmd.Stderr = &text
-	runtime.LockOSThread() // the signal comes when the thread that started the child ends
-	defer runtime.UnlockOSThread()
-	if err := cmd.Run(); err != nil {
+	if err := p.runProgram(ctx, cmd); gate.HasLeft(err) {
+		return 0, p.fileError(ctx, err)
+	} else if err != nil {
 		return 0, p.conversionError(ctx, err, string(text))
 	}
-	info, err := out.Stat()
+	var info os.FileInfo
+	err := p.folder.DoLong(ctx, func() (err error) { // NFS first sends the unwritten data
+		info, err = out.Stat()
+		return err
+	}, nil)
 	if err != nil {
-		return 0, p.fileError(err)
+		return 0, p.fileError(ctx, err)
 	}
 	return info.Size(), p.checkSize(info.Size())
+}
+
+// killTime limits the wait for a killed program. No signal ends one that waits for a silent disk.
+const killTime = 10 * time.Second
+
+// runProgram runs a command that the end of ctx kills.
+func (p *Pipeline) runProgram(ctx context.Context, cmd *exec.Cmd) error {
+	wait, leave := context.WithCancel(context.WithoutCancel(ctx))
+	defer leave()
+	defer context.AfterFunc(ctx, func() {
+		_ = pause.For(wait, killTime) // leave ends the pause
+		leave()
+	})()
+	return p.folder.DoLong(wait, func() error {
+		runtime.LockOSThread() // the signal comes when the thread that started the child ends
+		defer runtime.UnlockOSThread()
+		return cmd.Run()
+	}, nil)
 }
 
 // conversionError returns the error for the user. Only the log has the output of qemu-img, which may quote the image.
@@ -82,7 +105,7 @@ func (p *Pipeline) conversionError(ctx context.Context, err error, text string) 
 	}
 	p.config.Log.Warn("qemu-img could not convert an image", "error", err, "output", text)
 	if strings.Contains(strings.ToLower(text), syscall.ENOSPC.Error()) {
-		return p.fileError(syscall.ENOSPC)
+		return p.fileError(ctx, syscall.ENOSPC)
 	}
 	var exit *exec.ExitError
 	errors.As(err, &exit)
@@ -128,15 +151,18 @@ func hasSpace(dir string) bool {
 	return st.Bavail*size >= min(st.Blocks*size/20, 10<<30)
 }
 
-// watchSpace returns a context that ends when the disk is almost full. stop waits for the end of the checks.
+// watchSpace returns a context that ends when the disk is almost full or silent. stop waits for the end of the checks.
 func (p *Pipeline) watchSpace(parent context.Context) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	check := func(context.Context) {
-		//mutate:true TestConversionLeavesSpaceOnDisk
-		if p.hasSpace(p.config.WorkDir) {
-			return
+		fits, err := gate.Get(ctx, p.folder, func() (bool, error) { return p.hasSpace(p.config.WorkDir), nil }, nil)
+		switch {
+		case err != nil:
+			cancel(p.fileError(ctx, err))
+		//mutate:false TestConversionLeavesSpaceOnDisk
+		case !fits:
+			cancel(errNoSpace)
 		}
-		cancel(errNoSpace)
 	}
 	check(ctx)
 	end := pause.Every(ctx, spaceInterval, check)
