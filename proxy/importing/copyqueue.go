@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -98,6 +99,11 @@ func (s *Service) claimCopies(ctx, running context.Context, imageID string) (r r
 			if takes[c.Store], err = s.takesJobs(ctx, running, c.Store); err != nil {
 				break
 			}
+		}
+		canWait := c.State == registry.CopyByRule || c.Node != s.cfg.NodeID && time.Since(c.Due) < sickDelay
+		//mutate:false TestSickNodeLeavesWorkToOthers
+		if canWait && s.cfg.LeavesToOthers(c.Store) {
+			continue
 		}
 		if !takes[c.Store] || !s.admit(c) {
 			continue

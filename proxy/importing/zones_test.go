@@ -169,6 +169,30 @@ func TestMissingFolderIsNoAbsentSite(t *testing.T) {
 	})
 }
 
+func TestSickNodeLeavesWorkToOthers(t *testing.T) {
+	realStart := time.Now()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(realStart)) // the database has the real time
+		s := newZonedSite(t)
+		s.configure = func(c *Config) {
+			c.Poll, c.LeaseRenew, c.StandInDelay = 5*time.Second, 20*time.Second, time.Hour
+			c.LeavesToOthers = func(store string) bool { return store == "second" }
+		}
+		s.web.data = data
+		n := s.start("main")
+		s.start("second")
+		tasks := []string{
+			n.copyTo(n.active(), "second"),
+			n.start(Request{Image: n.queue(), Method: WebDownload, URI: "http://a/b", Stores: []string{"second"}}).ID,
+		}
+		if time.Sleep(sickDelay / 2); s.stores["second"].begun.Load() > 0 {
+			t.Error("the sick node has taken work at once")
+		}
+		time.Sleep(sickDelay)
+		s.checkStatus(registry.TaskSuccess, tasks...)
+	})
+}
+
 func TestOutagesAreNoAttempts(t *testing.T) {
 	s := newZonedSite(t)
 	n, store := s.start("main"), s.stores["second"]

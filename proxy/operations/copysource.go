@@ -40,11 +40,12 @@ func (s *Service) openCopySource(ctx context.Context, m image.Image, to *origin.
 	c := &copySource{Resolved: t, s: s, m: m}
 	i := slices.IndexFunc(m.Locations, func(l image.Location) bool { return l.ID == t.LocationID })
 	near, err := s.origin.IsNear(ctx, m.Locations[i])
+	near = near && !s.origin.ReadsThroughOthers(t)
+	c.m.Status = image.Active // the data of an import is complete before its image is active
 	//mutate:replace proxy/importing.TestCopyBetweenZonesReadsThroughTheCache s.cfg.Cache == nil => true
 	if err != nil || s.cfg.Cache == nil || t.Object.Size == 0 || near && (t.Store.Zone != "" || to.Zone == "") {
 		return c, err
 	}
-	c.m.Status = image.Active // the data of an import is complete before its image is active
 	c.Resolved, c.body, err = c.openAt(ctx, 0)
 	return c, err
 }
@@ -64,11 +65,10 @@ func (c *copySource) openAt(ctx context.Context, off int64) (origin.Resolved, ch
 
 // writeTo writes all data.
 func (c *copySource) writeTo(ctx context.Context, w io.Writer) error {
-	if c.body == nil {
-		_, err := c.s.origin.Transfer(ctx, c.Resolved, w)
-		return err
-	}
 	out := &copyOutput{to: w, lastWrite: time.Now()}
+	if c.body == nil {
+		return c.readStore(ctx, out)
+	}
 	_, err := c.body.WriteTo(out)
 	for err != nil && out.err == nil {
 		err = origin.UserError(markInterruption(err))
@@ -76,6 +76,19 @@ func (c *copySource) writeTo(ctx context.Context, w io.Writer) error {
 			return err
 		}
 		err = c.resume(ctx, out)
+	}
+	return err
+}
+
+// readStore continues through the cache if the store fails on this node, because other nodes then read it.
+func (c *copySource) readStore(ctx context.Context, out *copyOutput) error {
+	_, err := c.s.origin.Transfer(ctx, c.Resolved, out)
+	//mutate:true cmd/tests/systest.TestSickNodeFailsNoCopy
+	if err == nil || out.err != nil || ctx.Err() != nil || c.s.cfg.Cache == nil || !c.s.origin.OthersMayRead(c.Resolved, err) {
+		return err
+	}
+	if rest := c.resume(ctx, out); rest == nil || out.err != nil {
+		return rest
 	}
 	return err
 }

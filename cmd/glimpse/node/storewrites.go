@@ -2,9 +2,12 @@ package node
 
 import (
 	"context"
+	"slices"
 
 	"glimpse/backends"
+	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/proxy/origin"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -22,6 +25,21 @@ func (n *Node) watchWrites() {
 		n.background = append(n.background, func(ctx context.Context) { w.Run(ctx, usesItself) })
 	}
 	n.metrics.reg.MustRegister(collector(n.sendWriteMetrics))
+}
+
+// leavesStoreToOthers reports whether a store fails on this node, and another node of its zone runs. A full store is full for all.
+func (n *Node) leavesStoreToOthers(id string) bool {
+	i := slices.IndexFunc(n.stores, func(st origin.Store) bool { return st.ID == id })
+	if i < 0 || n.cluster == nil {
+		return false
+	}
+	st := n.stores[i]
+	refusal := st.Writes.Health().Refusal
+	fails := n.outages.has(id) || refusal != "" && refusal != backends.RefusalFull ||
+		slices.ContainsFunc(n.outages.readFaults(), func(f origin.Fault) bool { return f.Store == id })
+	return fails && slices.ContainsFunc(n.cluster.members.Placement().Nodes(), func(other placement.Node) bool {
+		return other.ID != n.id && other.Role == placement.Member && (st.Zone == "" || other.Zone == st.Zone)
+	})
 }
 
 func (n *Node) writeProblems() (all []diagnosis.Problem) {

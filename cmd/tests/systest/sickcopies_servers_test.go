@@ -1,0 +1,50 @@
+//go:build servers
+
+package systest
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testkit"
+)
+
+// A node that has lost a store copies from it through other nodes, and leaves the copies to it to them.
+func TestSickNodeFailsNoCopy(t *testing.T) {
+	t.Parallel()
+	c := newSickCluster(t, sickCell{part: sickStore("file", connectFileStore), fault: notMounted, mode: withDatabase}, nil)
+	c.addStore("keep=[{tag: kept}]")
+	c.startAndFallSick(nil)
+	c.eventually("the status names the node", c.statusNamesFault)
+	sick, ctx := c.sick[0], t.Context()
+	for _, image := range c.images.first[:3] {
+		body := []byte(`{"method": {"name": "copy-image"}, "stores": ["main"]}`)
+		_, err := sick.call(ctx, "", "POST", "/v2/images/"+image.id+"/import", body, "Content-Type", "application/json")
+		testkit.Must(t, err)
+		c.awaitCopy(image)
+	}
+	for _, image := range c.images.otherStore {
+		_, err := sick.call(ctx, "", "PUT", "/v2/images/"+image.id+"/tags/kept", nil)
+		testkit.Must(t, err)
+	}
+	for _, image := range c.images.otherStore {
+		c.awaitCopy(image)
+	}
+}
+
+// awaitCopy waits until both stores have an image.
+func (c *sickCluster) awaitCopy(image sickImage) {
+	c.eventually("the copy exists", func() error {
+		if strings.Contains(c.sick[0].Log(), "a store could not get an image") {
+			c.t.Fatal("the sick node has failed a copy")
+		}
+		var record struct{ Stores string }
+		text, err := c.nodes[0].call(c.t.Context(), "", "GET", "/v2/images/"+image.id, nil)
+		if err != nil || json.Unmarshal(text, &record) != nil || !strings.Contains(record.Stores, ",") {
+			return fmt.Errorf("%s: %w", text, err)
+		}
+		return nil
+	})
+}
