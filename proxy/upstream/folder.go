@@ -18,17 +18,12 @@ import (
 const (
 	// newCopyTimeout is short, because a download without its first byte can still be forwarded.
 	newCopyTimeout = 6 * time.Second
-	// Later, only another node can continue the download.
-	clusterFolderTimeout = 12 * time.Second
-	folderTimeout        = time.Minute
+	// Later, a download leaves earlier only if another node takes over; see stalled.go.
+	folderTimeout = time.Minute
 )
 
 func newFolderGate(c Config) *gate.Gate {
-	timeout := folderTimeout
-	if c.Peers != nil {
-		timeout = clusterFolderTimeout
-	}
-	return gate.New(gate.Config{Timeout: timeout, Probe: func() { _, _, _ = vfs.OS{}.FreeSpace(c.Folder) }})
+	return gate.New(gate.Config{Timeout: folderTimeout, Probe: func() { _, _, _ = vfs.OS{}.FreeSpace(c.Folder) }})
 }
 
 // checkFolder returns an error while a call hangs, so that only the first downloads wait for a silent folder.
@@ -93,7 +88,7 @@ func (s *Service) readCopy(ctx context.Context, c *fileCopy, p []byte, off int64
 	s.images.ifKnown(c.record.ID, func(m *imageState) {
 		hasOtherWay = m.credentials.header != nil && off == 0 || s.mayReadDirectly(m, dataPart, off)
 	})
-	if hasOtherWay && s.checkFolder() != nil || s.cfg.Peers != nil && s.folder.Silence() >= clusterFolderTimeout {
+	if hasOtherWay && s.checkFolder() != nil || s.folder.Silence() >= folderTimeout {
 		return errCopyHangs
 	}
 	wait := ctx

@@ -3,6 +3,7 @@ package upstream
 import (
 	"context"
 	"testing"
+	"time"
 
 	"glimpse/cachestore/vfs/gate"
 )
@@ -16,18 +17,36 @@ func TestRangesReplaceCopyInSilentFolder(t *testing.T) {
 	if _, err := n.read("good", 0, -1); err != nil {
 		t.Fatal(err)
 	}
+	silenceFolder(t, n)
+	if got, err := n.read("good", 0, -1); err != nil || got != g.data {
+		t.Errorf("%d bytes: %v", len(got), err)
+	}
+}
+
+// silenceFolder empties the cache, and blocks a gate that runs one call at a time.
+func silenceFolder(t *testing.T, n *node) {
 	for _, o := range n.Service.cache.Objects() {
 		n.Service.cache.Drop(o.Key)
 	}
-	hangs, repaired := make(chan struct{}), make(chan struct{})
-	defer close(repaired)
+	hangs := make(chan struct{})
 	go n.folder.Do(context.Background(), func() error {
 		close(hangs)
-		<-repaired
+		<-t.Context().Done()
 		return nil
 	}, nil)
 	<-hangs
-	if got, err := n.read("good", 0, -1); err != nil || got != g.data {
+}
+
+func TestOtherNodeReplacesReaderWithSilentFolder(t *testing.T) {
+	t.Parallel()
+	reader, other, way, _ := twoWays(t)
+	reader.folder = gate.New(gate.Config{Calls: 1, Timeout: time.Hour})
+	if _, err := reader.read("good", 0, -1); err != nil {
+		t.Fatal(err)
+	}
+	silenceFolder(t, reader)
+	off := geometry.ChunkSize // a download without its first byte has other ways
+	if got, err := other.read("good", off, -1); err != nil || got != way.data[off:] {
 		t.Errorf("%d bytes: %v", len(got), err)
 	}
 }

@@ -9,7 +9,8 @@ import (
 )
 
 // A range can wait for long while its reader reads the file from the start, or while the upstream service pauses. Neither is a
-// reason to read the file twice. So another node takes over only if the upstream service answers that node, and not the reader.
+// reason to read the file twice. So another node takes over only if the upstream service answers that node, and not the reader, or
+// if the reader's folder is silent.
 const (
 	stallInterval = 3 * time.Second // between two questions to the reader
 	answerTimeout = 2 * time.Second // of the upstream service; shorter than electionTimeout
@@ -55,8 +56,12 @@ func (r *readerStream) replaceStalledReader(ctx context.Context) bool {
 	return err == nil && node != r.node
 }
 
-// checkedReadState is readState, with regard to this node's way to the upstream service.
+// checkedReadState is readState, with regard to this node's folder and its way to the upstream service.
 func (s *Service) checkedReadState(ctx context.Context, q question) readerState {
+	//mutate:false TestOtherNodeReplacesReaderWithSilentFolder
+	if q.IsStalled && s.checkFolder() != nil {
+		return cantRead
+	}
 	state := s.readState(q.Image, q.Key)
 	if works, _ := s.Reachable(); state == cantRead || works && !q.IsStalled {
 		return state
