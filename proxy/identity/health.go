@@ -116,8 +116,8 @@ func (k *KeystoneAuth) ServiceUser(ctx context.Context) (Identity, error) {
 func (k *KeystoneAuth) CheckLogin(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, validationTimeout)
 	defer cancel()
-	check := k.client.checkLogin
-	if k.client.config.Load().OwnTokens { // the node has no login
+	check, hasLogin := k.client.checkLogin, !k.client.config.Load().OwnTokens
+	if !hasLogin {
 		check = k.checkAnswer
 	}
 	v, start := k.validator, time.Now()
@@ -127,6 +127,13 @@ func (k *KeystoneAuth) CheckLogin(ctx context.Context) error {
 	err := check(ctx)
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	// Without its database, Keystone still answers a request that has no token.
+	//mutate:false TestAnswerWithoutTokenHidesNoFailedValidation
+	if !hasLogin && !isTrouble(start, err) && time.Since(v.lastTrouble) < validationTrialDelay {
+		v.pace.leave()
+		return nil
+	}
+	v.lastTrouble = time.Time{}
 	v.pace.end(start)
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return err // the caller has stopped the check, so it says nothing about Keystone

@@ -1,6 +1,9 @@
 package identity
 
-import "time"
+import (
+	"errors"
+	"time"
+)
 
 const (
 	// overdueTime without any answer makes Keystone count as silent, long before a request fails.
@@ -22,12 +25,22 @@ func (p *pace) begin() {
 	}
 }
 
-func (p *pace) end(start time.Time) {
+// leave ends a request whose duration says nothing.
+func (p *pace) leave() {
 	p.running--
 	p.lastEvent = time.Now()
+}
+
+func (p *pace) end(start time.Time) {
+	p.leave()
 	if p.slow++; time.Since(start) < cachedTokenTimeout {
 		p.slow = 0
 	}
+}
+
+// isTrouble reports whether a request has failed or was slow.
+func isTrouble(start time.Time, err error) bool {
+	return err != nil && !errors.Is(err, errUnknownToken) || time.Since(start) >= cachedTokenTimeout
 }
 
 // Condition says how well Keystone works for this node.

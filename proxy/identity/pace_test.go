@@ -50,3 +50,28 @@ func TestIdleNodeNoticesSilentAndSlowKeystone(t *testing.T) {
 		}
 	})
 }
+
+func TestAnswerWithoutTokenHidesNoFailedValidation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := newAuth(t, KeystoneConfig{AuthURL: "http://keystone.invalid/v3", OwnTokens: true, OutageGrace: time.Hour})
+		k.client.http.Transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
+			status := http.StatusOK
+			if strings.Contains(r.URL.Path, "tokens") {
+				status = http.StatusInternalServerError
+			}
+			return &http.Response{StatusCode: status, Body: io.NopCloser(strings.NewReader("{}")), Request: r}, nil
+		})
+		startWatchLogin(t, k)
+		for range 5 {
+			_, err := k.validator.validate(t.Context(), "token", "")
+			time.Sleep(20 * time.Second)
+			if c := k.Condition(); c.Failure == "" {
+				t.Fatalf("%+v after %v", c, err)
+			}
+		}
+		time.Sleep(40 * time.Second)
+		if c := k.Condition(); c != (Condition{}) {
+			t.Errorf("a minute after the last failure: %+v", c)
+		}
+	})
+}

@@ -42,6 +42,7 @@ type validator struct {
 	lastFailure   time.Time     // time of the last failure or timeout; zero: Keystone has answered since
 	outageErr     error         // reason why Keystone can't validate tokens; nil: the last validation succeeded, or there was none yet
 	outageStart   time.Time     // time of the first failure of this outage
+	lastTrouble   time.Time     // end of the last failed or slow validation; zero: CheckLogin has seen the same since
 	loginCheck    chan struct{} // wakes WatchLogin
 	hasAnswered   bool          // true: Keystone has answered at least once since the start
 	pace          pace
@@ -184,6 +185,9 @@ func (v *validator) finishValidation(key tokenKey, start time.Time, pending *val
 	defer v.mu.Unlock()
 	delete(v.validations, key)
 	v.pace.end(start)
+	if isTrouble(start, pending.err) {
+		v.lastTrouble = time.Now()
+	}
 	switch {
 	case errors.Is(pending.err, errUnknownToken):
 		v.validTokens.Delete(key)
