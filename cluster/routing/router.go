@@ -37,6 +37,7 @@ type Config struct {
 	DescribeNode func(ctx context.Context, id string) string
 	// IsSlow reports whether each cold read of this node would wait for seconds, as with a slow database. It must not block. nil: never.
 	IsSlow       func() bool
+	HasOwnFiles  bool          // this node has a folder that no other node reads
 	QueryTimeout time.Duration // limit for a peer query; 0: 200 ms
 	// A backup request is sent if the first byte takes longer than HedgeAfter (0: 20 ms) and
 	// longer than usual, or if an answer pauses for StallAfter (0: 50 ms).
@@ -266,6 +267,10 @@ func (r *Router) isSlow() bool { return r.cfg.IsSlow != nil && r.cfg.IsSlow() }
 
 // Declines reports whether a request must get cluster.ErrUnresolved, because the next candidate answers it sooner.
 func (r *Router) Declines(q cluster.Request) bool {
+	//mutate:false TestSlowNodeServesOnlyNodesThatNeedIt
+	if r.cfg.HasOwnFiles && q.Owner == cluster.HomeOwner { // no record says which node has the files that a Glance has written
+		return false
+	}
 	//mutate:replace TestSlowNodeServesOnlyNodesThatNeedIt q.Optional && =>
 	return q.Optional && r.isSlow()
 }

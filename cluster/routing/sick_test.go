@@ -25,14 +25,21 @@ func TestSlowNodeServesOnlyNodesThatNeedIt(t *testing.T) {
 	for name, test := range map[string]struct {
 		slow           int
 		hasOnlyCopy    bool
+		hasOwnFiles    bool
 		firstNodeReads bool
-	}{"one is slow": {1, false, false}, "all are slow": {3, false, true}, "it has the only copy": {1, true, true}} {
+	}{
+		"one is slow":               {slow: 1},
+		"all are slow":              {slow: 3, firstNodeReads: true},
+		"it has the only copy":      {slow: 1, hasOnlyCopy: true, firstNodeReads: true},
+		"it may have the only copy": {slow: 1, hasOwnFiles: true, firstNodeReads: true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := connect(settle(t, imageSize, members(3, "a")...), members(3, "a"), 0)
 				defer c.close()
 				for _, n := range c.members[:test.slow] {
 					c.nodes[n.ID].r.cfg.IsSlow = func() bool { return true }
+					c.nodes[n.ID].r.cfg.HasOwnFiles = test.hasOwnFiles
 				}
 				if test.hasOnlyCopy {
 					c.alone = c.members[0].ID
