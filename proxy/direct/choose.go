@@ -69,6 +69,7 @@ type search struct {
 func (s *Service) findTarget(ctx context.Context, d Download, network Network) (Target, tally.Reason) {
 	sum := sha256.Sum256([]byte(d.Client.String() + " " + d.ImageID))
 	q := question{Key: hex.EncodeToString(sum[:keyLength/2]), Network: network.Prefix, Client: d.Client, Data: d.Data, Link: d.Link}
+	q.Repeats = Repeats(d.UserAgent) && !d.Link
 	now := time.Now()
 	one := search{Service: s, download: d, network: network, question: q, begin: now, patientUntil: now.Add(patience), supply: map[string]int{}}
 	one.question.Places, one.copyLoad = s.planSamples(d)

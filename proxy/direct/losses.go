@@ -142,9 +142,9 @@ func (t *target) lose(a *announcement) {
 	t.markChanged()
 }
 
-// HandshakeLost notes lost packets in the handshake of a client that connected at this time. It reports whether a node
-// has redirected this client.
-func (s *Service) HandshakeLost(from netip.Addr, connected time.Time) (redirected bool) {
+// HandshakeLost notes lost packets in the handshake of a client that connected at this time. It reports whether a reset
+// makes this client repeat its request. All other clients keep their connection, because TCP may still recover.
+func (s *Service) HandshakeLost(from netip.Addr, connected time.Time) (repeats bool) {
 	t := &s.target
 	t.lock()
 	defer t.mu.Unlock()
@@ -162,5 +162,6 @@ func (s *Service) HandshakeLost(from netip.Addr, connected time.Time) (redirecte
 	//mutate:delete TestLostDataWithdrawsTargetUntilDataArrives
 	a.path.takeBackMiss(a)
 	t.lose(a)
-	return true
+	//mutate:true TestLostHandshakeResetsOnlyClientsThatRepeat
+	return a.repeats
 }

@@ -76,3 +76,15 @@ func TestSmallResponseEndsNoLoss(t *testing.T) {
 		}
 	})
 }
+
+func TestLostHandshakeResetsOnlyClientsThatRepeat(t *testing.T) {
+	for want, d := range map[bool]Download{true: nova(), false: sdk()} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNodes(1).nodes[0]
+			n.Choose(t.Context(), d)
+			if got := n.HandshakeLost(d.Client, time.Now()); got != want || len(n.Problems()) != 1 {
+				t.Errorf("%s: reset %t, problems %q", d.UserAgent, got, n.Problems())
+			}
+		})
+	}
+}

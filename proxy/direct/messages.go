@@ -31,7 +31,8 @@ type question struct {
 	Network netip.Prefix `json:"network"`
 	Client  netip.Addr   `json:"client"`
 	Data    Data         `json:"data,omitzero"`
-	Link    bool         `json:"link,omitempty"` // see Download.Link
+	Link    bool         `json:"link,omitempty"`    // see Download.Link
+	Repeats bool         `json:"repeats,omitempty"` // see the function Repeats
 	// Places are the offsets in Data for the samples of the answer.
 	Places []int64 `json:"places,omitempty"`
 	// Age is the time since the request has come.

@@ -43,6 +43,7 @@ type announcement struct {
 	path        *path
 	at          time.Time
 	link        bool // the client may come at any time, or never
+	repeats     bool // the client asks again after a reset
 
 	arrived bool
 	missed  bool // also after an error of this node
@@ -170,6 +171,7 @@ func (t *target) announce(p *path, q question) (ticket string) {
 	rand.Read(random[:]) // only the client knows the ticket, so nobody else can arrive or fail in its name
 	a := &announcement{
 		ticket: hex.EncodeToString(random[:]), key: q.Key, data: q.Data.Key, client: q.Client, path: p, at: p.Used, link: q.Link,
+		repeats: q.Repeats,
 	}
 	t.add(a)
 	return a.ticket
