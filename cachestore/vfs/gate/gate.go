@@ -182,8 +182,12 @@ func (g *Gate) release(l *lane) {
 	<-l.slots
 }
 
-// looksPerTimeout says how often a waiting caller looks for progress.
-const looksPerTimeout = 8
+const (
+	// looksPerTimeout says how often a waiting caller looks for progress.
+	looksPerTimeout = 8
+	// A look that comes later than maxLateness shows that the whole process has paused.
+	maxLateness = time.Second
+)
 
 // wait returns nil when done is closed, or else the reason to leave.
 func (g *Gate) wait(ctx context.Context, l *lane, queued bool, done <-chan struct{}) error {
@@ -192,12 +196,18 @@ func (g *Gate) wait(ctx context.Context, l *lane, queued bool, done <-chan struc
 	timer := time.NewTimer(step)
 	defer timer.Stop()
 	for {
+		looked := time.Now()
 		select {
 		case <-done:
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-timer.C:
+		}
+		//mutate:false TestPausedProcessBlamesNoFolder
+		if time.Since(looked) > step+maxLateness { // the call has had no chance to return
+			timer.Reset(step)
+			continue
 		}
 		left := g.config.Timeout - time.Since(g.lastProgress(l, queued, began))
 		if left <= 0 || g.isShut() {

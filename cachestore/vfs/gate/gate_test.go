@@ -110,6 +110,25 @@ func TestRepeatedCallsShareOneTimeout(t *testing.T) {
 	})
 }
 
+// pausingContext stops the caller of a gate while it waits.
+type pausingContext struct {
+	context.Context
+	pause func()
+}
+
+func (c pausingContext) Done() <-chan struct{} {
+	c.pause()
+	return nil
+}
+
+func TestPausedProcessBlamesNoFolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := pausingContext{t.Context(), sync.OnceFunc(func() { time.Sleep(time.Hour) })}
+		wantErrors(t, New(Config{}).Do(ctx, takes(time.Hour+time.Second), nil), nil)
+		time.Sleep(time.Second)
+	})
+}
+
 func BenchmarkDo(b *testing.B) {
 	g := New(Config{})
 	for b.Loop() {
