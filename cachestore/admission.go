@@ -13,12 +13,13 @@ const (
 
 func (p *bufferPool) denyReason(q bufferRequest) denyReason {
 	switch {
+	//mutate:false cluster/routing.TestSilentStoreLeavesBuffersAndSlotsToOtherStores
+	//mutate:false TestUploadsToSilentStoreLeaveBuffersToOtherStores
+	case q.lane.store != "" && p.usedByLane[q.lane] > 0 && p.usedByLane[q.lane]+q.count > p.laneLimit(q.lane):
+		return shareExhausted
 	//mutate:false TestBufferPoolEnforcesReservesAndQuota
 	case q.class == classUpload && p.usedBy[classUpload]+q.count > p.uploadQuota():
 		return quotaExhausted
-	//mutate:false cluster/routing.TestSilentStoreLeavesBuffersAndSlotsToOtherStores
-	case q.lane.store != "" && p.usedByLane[q.lane] >= p.laneLimit():
-		return shareExhausted
 	// The fetches of other lanes don't count: they may wait for this request, or for a silent store.
 	case q.dirty && !p.diskDown && p.dirtyCount+p.usedByLane[q.lane]+q.count > dirtyLimit(p.size()):
 		return dirtyLimitReached
@@ -28,18 +29,21 @@ func (p *bufferPool) denyReason(q bufferRequest) denyReason {
 	return admitted
 }
 
-// laneLimit is half of the buffers that clients can still get. So each lane leaves buffers to those that come later. One buffer
-// is always allowed, because other lanes may wait for this one.
-func (p *bufferPool) laneLimit() int {
+// laneLimit is half of the buffers that clients can still get. So each lane leaves buffers to those that come later. The first request
+// of a lane is always allowed, because other lanes may wait for this one. Uploads to one store leave a quarter of their quota.
+func (p *bufferPool) laneLimit(l lane) int {
+	if l.level == classUpload {
+		return p.uploadQuota() * 3 / 4
+	}
 	left := p.size() - p.reservedForOthers(classClient)
 	for _, used := range p.usedBy {
 		left -= used
 	}
-	return max(1, left/2)
+	return left / 2
 }
 
 // admitLocked serves the waiting requests in order. A request that must wait also blocks
-// later requests that need the same thing: quota or buffers. If it needs buffers,
+// later requests that need the same thing: share, quota or buffers. If it needs buffers,
 // only levels nearer to the origin may overtake it, and only with the buffers that are
 // reserved for them. All other released buffers accumulate for the oldest request, so
 // that a request for many buffers is served at last.
@@ -54,12 +58,14 @@ func (p *bufferPool) admitLocked() {
 	if p.closed || len(p.queue) == 0 {
 		return
 	}
-	quotaBlocked := false
+	quotaBlocked, blockedLanes := false, map[lane]bool{}
 	blockedReserve := -1 // the largest reserve of a request that waits for buffers
 	waiting := p.queue[:0]
 	for _, w := range p.queue {
 		reason := p.denyReason(w.bufferRequest)
 		switch {
+		case blockedLanes[w.lane]:
+			reason = shareExhausted
 		case reason != admitted:
 		case quotaBlocked && w.class == classUpload:
 			reason = quotaExhausted
@@ -76,6 +82,8 @@ func (p *bufferPool) admitLocked() {
 			reason = noFreeBuffers
 		}
 		switch reason {
+		case shareExhausted:
+			blockedLanes[w.lane] = true
 		case quotaExhausted:
 			quotaBlocked = true
 		case noFreeBuffers:

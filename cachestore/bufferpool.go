@@ -25,7 +25,8 @@ const (
 	classCount
 )
 
-// lane identifies the fetches of one level from one store. They all wait for the same thing, and never for each other.
+// lane identifies the fetches of one level from one store, or the uploads to it. They all wait for the same thing, and never for
+// each other.
 type lane struct {
 	level class
 	store string // see chunk.Object.OriginStore
@@ -34,7 +35,7 @@ type lane struct {
 type bufferRequest struct {
 	class class
 	count int
-	lane  lane // zero unless the buffer is for a fetch
+	lane  lane
 	dirty bool // the chunk will be written to disk
 }
 

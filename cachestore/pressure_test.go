@@ -353,3 +353,31 @@ func TestBodyCloseEndsWriteTo(t *testing.T) {
 	}
 	close(gate)
 }
+
+func TestUploadsToSilentStoreLeaveBuffersToOtherStores(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := openStore(t, testConfig(32), nil)
+		upload := func(store string, takes time.Duration) {
+			w := s.NewWriter(store, true).(chunk.SharingWriter)
+			w.SetStore(store)
+			buffers, err := w.AcquireBuffers(t.Context(), 4)
+			if err != nil {
+				t.Error(err)
+			}
+			time.Sleep(takes)
+			for _, b := range buffers {
+				b.Release()
+			}
+		}
+		var silent sync.WaitGroup
+		defer silent.Wait()
+		for range 10 {
+			silent.Go(func() { upload("silent", time.Minute) })
+		}
+		synctest.Wait()
+		began := time.Now()
+		if upload("healthy", 0); time.Since(began) > 0 {
+			t.Errorf("the upload to the healthy store has waited for %s", time.Since(began))
+		}
+	})
+}

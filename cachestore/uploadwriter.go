@@ -13,13 +13,14 @@ type uploadWriter struct {
 	store  *Store
 	key    chunk.Key
 	toDisk bool
+	lane   lane
 
 	mu      sync.Mutex
 	ended   bool
 	digests map[int]chunk.Digest // by chunk index; zero for a chunk of zeros
 }
 
-var _ chunk.Writer = (*uploadWriter)(nil)
+var _ chunk.SharingWriter = (*uploadWriter)(nil)
 
 // NewWriter returns a writer for the chunks of the upload with the given token. memoryOnly
 // keeps them off the disk. The caller ends the writer with Publish or Cancel.
@@ -30,9 +31,12 @@ func (s *Store) NewWriter(token string, memoryOnly bool) chunk.Writer {
 // UploadQuota returns the number of buffers that all uploads together may use.
 func (s *Store) UploadQuota() int { return s.pool.uploadQuota() }
 
+// SetStore implements chunk.SharingWriter.
+func (w *uploadWriter) SetStore(id string) { w.lane = lane{classUpload, id} }
+
 // AcquireBuffers implements chunk.Writer. It fails if n exceeds the quota.
 func (w *uploadWriter) AcquireBuffers(ctx context.Context, n int) ([]chunk.Buffer, error) {
-	buffers, err := w.store.pool.acquire(ctx, bufferRequest{class: classUpload, count: n})
+	buffers, err := w.store.pool.acquire(ctx, bufferRequest{class: classUpload, count: n, lane: w.lane})
 	if err != nil {
 		return nil, err
 	}

@@ -163,6 +163,13 @@ type Writer interface {
 	Cancel()
 }
 
+// SharingWriter is a Writer whose buffers also serve the uploads to other stores.
+type SharingWriter interface {
+	Writer
+	// SetStore limits the upload to the share of its store, so that a silent store blocks no other. It precedes all other calls.
+	SetStore(id string)
+}
+
 // IsZero reports whether all bytes of b are zero.
 func IsZero(b []byte) bool {
 	if len(b) == 0 {

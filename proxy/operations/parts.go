@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/vfs/gate"
+	"glimpse/proxy/origin"
 	"glimpse/registry/image"
 
 	"golang.org/x/sync/errgroup"
@@ -360,11 +362,16 @@ func fileError(err error) error {
 // commandBuffers is the number of chunks that an upload of a command holds at the same time. A command has no cache.
 const commandBuffers = 32
 
-func (s *Service) newWriter(token string, memoryOnly bool) chunk.Writer {
+func (s *Service) newWriter(token, store string, memoryOnly bool) chunk.Writer {
 	if s.cfg.Cache == nil {
 		return memoryWriter{s.cfg.Geometry.ChunkSize, semaphore.NewWeighted(commandBuffers)}
 	}
-	return s.cfg.Cache.NewWriter(token, memoryOnly)
+	w := s.cfg.Cache.NewWriter(token, memoryOnly)
+	isOther := func(other origin.Store) bool { return other.ID != store && !other.ReadOnly }
+	if shared, ok := w.(chunk.SharingWriter); ok && slices.ContainsFunc(s.stores.All(), isOther) {
+		shared.SetStore(store)
+	}
+	return w
 }
 
 // uploadQuota returns the number of buffers that all uploads may use together.

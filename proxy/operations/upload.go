@@ -247,7 +247,7 @@ func (a *attempt) store(ctx context.Context) (stored, error) {
 	if err := a.create(ctx); err != nil {
 		return stored{}, err
 	}
-	a.keep = a.s.newWriter(a.up.Token, a.st.MemoryOnly || a.hasDisk)
+	a.keep = a.s.newWriter(a.up.Token, a.st.ID, a.st.MemoryOnly || a.hasDisk)
 	got, err := a.receive(ctx)
 	if err != nil {
 		return stored{}, err
