@@ -25,7 +25,8 @@ type dir struct {
 	// Only the checks use these fields, and only one check runs at a time.
 	files    []string // names from the registry
 	filesAt  time.Time
-	mounts   string // result of mountsAbove when the gate was made
+	target   string // the path without symbolic links, when the folder was last opened
+	mounts   string // result of currentMounts when the gate was made, or the folder was opened
 	reported error  // the last state in the log
 }
 

@@ -211,7 +211,9 @@ func TestNewMountReplacesSilentOne(t *testing.T) {
 	folder, point := testenv.NewFaultyFolder(t, t.TempDir()), t.TempDir()
 	testkit.Must(t, unix.Mount(folder.Path, point, "", unix.MS_BIND, ""))
 	t.Cleanup(func() { _ = unix.Unmount(point, unix.MNT_DETACH) })
-	s, _ := guarded(t, &records{}, func(c *Config) { c.Timeout = 300 * time.Millisecond }, point)
+	link := t.TempDir() + "/images"
+	testkit.Must(t, unix.Symlink(point, link))
+	s, _ := guarded(t, &records{}, func(c *Config) { c.Timeout = 300 * time.Millisecond }, link)
 	testkit.WaitUntil(t, "the folder is used", func() bool { return isUsed(s) })
 	folder.Set(testenv.FolderFault{Silent: true})
 	testkit.WaitUntil(t, "the folder is silent", func() bool { return s.CountUnusable() == 1 })

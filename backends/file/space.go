@@ -33,10 +33,11 @@ func (d *dir) measure(ctx context.Context) (space, error) {
 	return space{folder.Dev, int64(st.Bavail) * unit, int64(st.Blocks) * unit, st.Flags&unix.ST_RDONLY != 0}, nil
 }
 
-// Space returns the free and the total bytes of the folders. Each file system counts once. An unusable folder is an error,
-// because the rest of the store could look nearly full. A total of 0 means that the size is unknown.
+// Space returns the free and the total bytes of the folders. Each file system counts once, and has no free bytes if it is
+// read-only. An unusable folder is an error, because the rest of the store could look nearly full.
+// A total of 0 means that the size is unknown.
 func (s *Store) Space(ctx context.Context) (free, total int64, err error) {
-	counted := map[uint64]bool{}
+	counted, writable := map[uint64]bool{}, map[uint64]bool{}
 	for _, d := range s.dirs {
 		has, err := d.measure(ctx)
 		if errors.Is(err, backends.ErrVacant) {
@@ -47,8 +48,11 @@ func (s *Store) Space(ctx context.Context) (free, total int64, err error) {
 		}
 		if !counted[has.device] {
 			counted[has.device] = true
-			free += has.free
 			total += has.total
+		}
+		if !has.readOnly && !writable[has.device] {
+			writable[has.device] = true
+			free += has.free
 		}
 	}
 	return free, total, nil

@@ -1,6 +1,7 @@
 package file
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ func (s *Store) startWatchers(ctx context.Context, every, wait time.Duration) {
 		case <-ctx.Done():
 			return
 		case <-limit:
-			s.log.Error("a folder of a store does not respond: requests for its images get the status 503 until it responds")
+			s.log.Error("a folder of a store does not respond: until it does, requests for its images get the status 503 unless another node reads them")
 			return
 		}
 	}
@@ -58,7 +59,7 @@ func (s *Store) startWatchers(ctx context.Context, every, wait time.Duration) {
 
 func (s *Store) check(ctx context.Context, d *dir) {
 	//mutate:false TestNewMountReplacesSilentOne
-	if d.isSilent() && mountsAbove(d.path) != d.mounts {
+	if d.isSilent() && d.currentMounts() != d.mounts {
 		d.reset()
 	}
 	d.state.Load().gate.Probe()
@@ -70,7 +71,7 @@ func (s *Store) check(ctx context.Context, d *dir) {
 
 // reset gives the folder a new gate. Calls to a file system that the operator has unmounted may fill the former gate for ever.
 func (d *dir) reset() {
-	d.mounts = mountsAbove(d.path)
+	d.mounts = d.currentMounts()
 	probe := func() { _ = unix.Statfs(d.path, new(unix.Statfs_t)) } // an error is an answer too
 	g := gate.New(gate.Config{Timeout: d.timeout, Probe: probe, FailFast: true})
 	d.setState(&folderState{dir: d, gate: g, err: errNoAnswer})
@@ -79,6 +80,16 @@ func (d *dir) reset() {
 func (d *dir) setState(o *folderState) {
 	if old := d.state.Swap(o); old != nil && old.root != nil {
 		old.gate.Go(old.close)
+	}
+}
+
+func (d *dir) currentMounts() string { return mountsAbove(cmp.Or(d.target, d.path)) }
+
+// noteTarget follows the symbolic links of the path, which is impossible once the folder is silent.
+func (o *folderState) noteTarget(ctx context.Context) {
+	if target, err := gate.Get(ctx, o.gate, func() (string, error) { return filepath.EvalSymlinks(o.path) }, nil); err == nil {
+		o.target = target
+		o.mounts = o.currentMounts()
 	}
 }
 
@@ -115,6 +126,9 @@ func (s *Store) ensureOpen(ctx context.Context, d *dir) {
 			return // the state of the folder is unknown
 		}
 		o = &folderState{dir: d, gate: old.gate, err: fmt.Errorf("file: %w", err)}
+	} else {
+		//mutate:delete TestNewMountReplacesSilentOne
+		o.noteTarget(ctx)
 	}
 	d.setState(o)
 }
@@ -178,7 +192,7 @@ func (s *Store) reportChange(d *dir, err error) {
 	switch {
 	case fmt.Sprint(before) == fmt.Sprint(err):
 	case isFault(err):
-		s.log.Error("a folder of a store is unusable: requests for its images get the status 503", "folder", d.path, "error", err)
+		s.log.Error("a folder of a store is unusable: requests for its images get the status 503 unless another node reads them", "folder", d.path, "error", err)
 	case err != nil:
 		s.log.Info("a folder of a store is not used", "folder", d.path, "reason", err)
 	default:

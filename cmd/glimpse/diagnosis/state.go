@@ -63,7 +63,7 @@ func (h Health) Problems() (all []Problem) {
 		all = append(all, ReadOnlyDatabase)
 	}
 	for _, id := range h.UnusableFolders {
-		cause := "a folder of the store " + id + " can't be used, and requests that need it get 503"
+		cause := "a folder of the store " + id + " can't be used, and requests that need it get 503 unless another node reads it"
 		if fault := h.FolderFaults[id]; fault != "" {
 			cause += " (" + fault + ")"
 		}

@@ -31,6 +31,10 @@ func TestStatusNamesFullAndReadOnlyStores(t *testing.T) {
 		_ = os.WriteFile(dirs[id]+"/other", make([]byte, 8<<20), 0o600) // ends when the folder is full
 	}
 	testkit.Must(t, unix.Mount("", dirs["frozen"], "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
+	reasons := func() string { return strings.Join(n.status.NodeReport().Reasons, "\n") }
+	testkit.WaitUntil(t, "the status names both stores before an upload fails", func() bool {
+		return strings.Contains(reasons(), "filled is full") && strings.Contains(reasons(), "frozen is read-only")
+	})
 	u := n.user()
 	for id, code := range map[string]int{"filled": 413, "frozen": 502, "small": 413} {
 		path := u.create("")
@@ -40,10 +44,6 @@ func TestStatusNamesFullAndReadOnlyStores(t *testing.T) {
 		}
 	}
 	log.WaitFor(t, "WARN", "msg=request", "full")
-	reasons := func() string { return strings.Join(n.status.NodeReport().Reasons, "\n") }
-	testkit.WaitUntil(t, "the status names both stores", func() bool {
-		return strings.Contains(reasons(), "filled is full") && strings.Contains(reasons(), "frozen is read-only")
-	})
 	_, metrics := n.get("ops/metrics")
 	for _, want := range []string{`refuses_writes{reason="full",store="filled"} 1`, `free_bytes{store="filled"} 0`, `{kind="store_read_only"} 1`} {
 		if !strings.Contains(metrics, want) {
