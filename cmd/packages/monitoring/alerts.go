@@ -113,8 +113,9 @@ or min by (job, instance) (up{job=~"glimpse.*"}) == 0 and on (job) sum by (job) 
 	{
 		name: "GlimpseCacheDiskFailing", severity: warning, wait: "10m",
 		expr: `max by (job, instance) (glimpse_cache_disk_failing) > 0
-or max by (job, instance) (glimpse_cache_disk_full) > 0`,
-		summary: "The cache disk of {{ $labels.instance }} is full or can't be written",
+or max by (job, instance) (glimpse_cache_disk_full) > 0
+or max by (job, instance) (glimpse_problems{kind="data_folder_fails"}) > 0`,
+		summary: "The cache disk or data_dir of {{ $labels.instance }} is full, slow or broken",
 		description: "Downloads continue without the disk cache, and load the image stores more. The log of the node has the error. " +
 			"Free space or replace the disk. The node uses the disk again when it works.",
 	},

@@ -100,13 +100,14 @@ groups:
         expr: |-
           max by (job, instance) (glimpse_cache_disk_failing) > 0
           or max by (job, instance) (glimpse_cache_disk_full) > 0
+          or max by (job, instance) (glimpse_problems{kind="data_folder_fails"}) > 0
         for: 10m
         labels:
           severity: warning
         annotations:
           description: Downloads continue without the disk cache, and load the image stores more. The log of the node has the error. Free space or replace the disk. The node uses the disk again when it works.
           runbook_url: docs/runbook.md#glimpsecachediskfailing
-          summary: The cache disk of {{ $labels.instance }} is full or can't be written
+          summary: The cache disk or data_dir of {{ $labels.instance }} is full, slow or broken
       - alert: GlimpseImagesDamaged
         expr: max by (job) (glimpse_damaged_locations) > 0
         for: 10m
