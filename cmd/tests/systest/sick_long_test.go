@@ -2,9 +2,24 @@
 
 package systest
 
-import "testing"
+import (
+	"flag"
+	"testing"
+)
 
-// The whole table. -run 'TestEachSickPart/database/^s3_silent' selects cells.
+var sickCellsAtOnce = flag.Int("sick-cells", 10, "TestEachSickPartKeepsContract runs so many cells at the same time")
+
+// See TestSickPartsKeepContract. -run 'EachSickPart/./database/s3_silent' chooses cells.
 func TestEachSickPartKeepsContract(t *testing.T) {
-	runSickCells(t, allSickCells())
+	var openStack, others []sickCell
+	for _, cell := range allSickCells() {
+		if cell.mode == withGlance || cell.part.name == "keystone" {
+			openStack = append(openStack, cell)
+		} else {
+			others = append(others, cell)
+		}
+	}
+	t.Run("others", func(t *testing.T) { runSickCells(t, others, *sickCellsAtOnce) })
+	// Beside 30 busy nodes, a healthy Keystone or Glance needs more than the timeout of a node.
+	t.Run("openstack", func(t *testing.T) { runSickCells(t, openStack, min(3, *sickCellsAtOnce)) })
 }

@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"path"
@@ -43,7 +42,7 @@ func TestSickPartsKeepContract(t *testing.T) {
 	if len(cells) != len(core) {
 		t.Fatalf("the table has only the cells %v", cells)
 	}
-	runSickCells(t, cells)
+	runSickCells(t, cells, len(cells))
 }
 
 func TestManualListsSickParts(t *testing.T) {
@@ -97,10 +96,8 @@ func allSickCells() (all []sickCell) {
 	return all
 }
 
-var sickCellsAtOnce = flag.Int("sick-cells", 10, "the tests of sick parts run so many cells at the same time")
-
 // runSickCells runs more cells at once than t.Parallel would, because cells mostly wait.
-func runSickCells(t *testing.T, cells []sickCell) {
+func runSickCells(t *testing.T, cells []sickCell, atOnce int) {
 	// Neighbours in the table would all use the same server.
 	testkit.Rand(t).Shuffle(len(cells), func(i, j int) { cells[i], cells[j] = cells[j], cells[i] })
 	byMode := map[sickMode][]sickCell{}
@@ -108,7 +105,7 @@ func runSickCells(t *testing.T, cells []sickCell) {
 		byMode[cell.mode] = append(byMode[cell.mode], cell)
 	}
 	var modes sync.WaitGroup
-	slots := make(chan struct{}, *sickCellsAtOnce)
+	slots := make(chan struct{}, atOnce)
 	for mode, cells := range byMode {
 		modes.Go(func() { t.Run(string(mode), func(t *testing.T) { runCellsOfMode(t, mode, cells, slots) }) })
 	}
