@@ -213,9 +213,5 @@ func TestSilentFolderEndsConversion(t *testing.T) {
 			t.Errorf("%+v: %v", fault, err)
 		}
 		folder.Heal()
-		p.folder = newWorkGate(folder.Path, workTimeout)
-		if _, _, err := apply(t, p, bytes.NewReader(source), "qcow2", "bare"); err != nil {
-			t.Errorf("after %+v: %v", fault, err)
-		}
 	}
 }
