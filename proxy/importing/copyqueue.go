@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -87,7 +86,7 @@ func (s *Service) jobStores() (ids []string) {
 
 // claimCopies starts the due jobs for which this node is the right one. With an imageID, it takes only those of its requests.
 // ctx is that of the claims, and running that of the jobs.
-func (s *Service) claimCopies(ctx, running context.Context, imageID string) (r registry.Report, err error) {
+func (s *Service) claimCopies(ctx, running context.Context, imageID string, sick []string) (r registry.Report, err error) {
 	q := registry.CopyQuery{Node: s.cfg.NodeID, ImageID: imageID, Stores: s.jobStores()}
 	if imageID == "" && s.cfg.Rules != nil {
 		q.RuleStores = q.Stores
@@ -100,12 +99,8 @@ func (s *Service) claimCopies(ctx, running context.Context, imageID string) (r r
 				break
 			}
 		}
-		canWait := c.State == registry.CopyByRule || c.Node != s.cfg.NodeID && time.Since(c.Due) < sickDelay
-		//mutate:false TestSickNodeLeavesWorkToOthers
-		if canWait && s.cfg.LeavesToOthers(c.Store) {
-			continue
-		}
-		if !takes[c.Store] || !s.admit(c) {
+		//mutate:replace TestSickNodeLeavesWorkToOthers (sick, => (nil,
+		if !takes[c.Store] || s.leavesToOthers(sick, c.Due, c.Store) || !s.admit(c) {
 			continue
 		}
 		var run *copyRun

@@ -66,8 +66,8 @@ type Config struct {
 	// StandInDelay is the time for which the work on a store is left to the nodes of its zone; 0: 15 s.
 	StandInDelay time.Duration
 	Rules        Rules // nil: no store has any
-	// LeavesToOthers reports whether a store fails on this node while other nodes could write it. It must not block. nil: never.
-	LeavesToOthers func(store string) bool
+	// SickStores returns the stores that fail on this node while they work on another one. nil: none.
+	SickStores func(context.Context) []string
 	TaskOptions
 	// OwnTasks says that the node runs only tasks that it has started.
 	OwnTasks bool
@@ -111,9 +111,6 @@ func New(c Config) *Service {
 	c.StandInDelay = cmp.Or(c.StandInDelay, 15*time.Second)
 	if c.Observe == nil {
 		c.Observe = func(Method, bool, time.Duration) {}
-	}
-	if c.LeavesToOthers == nil {
-		c.LeavesToOthers = func(string) bool { return false }
 	}
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	return &Service{
@@ -212,16 +209,14 @@ func (s *Service) canRun(t registry.TaskRun, urgent bool) bool {
 // accepts reports whether this node can run a task that no node runs.
 func (s *Service) accepts(t registry.TaskRun) bool {
 	waited := time.Since(t.UpdatedAt)
-	//mutate:false TestSickNodeLeavesWorkToOthers
-	if !isLight(t) && waited < sickDelay && slices.ContainsFunc(parametersOf(t.Task).stores, s.cfg.LeavesToOthers) {
-		return false
-	}
 	return (isLight(t) || s.slots.CanTake(t.Owner)) && (s.canRun(t, waited > s.cfg.StandInDelay) || waited > unclaimedLimit)
 }
 
-// A node on which a store fails would fail its work for good, and soon empty the queue. So it takes the requests of other nodes only
-// after sickDelay. They then end with the reason if the store fails on all nodes.
-const sickDelay = time.Minute
+// leavesToOthers reports whether work needs a sick store. This node would fail such work for good, and soon empty the queue. It
+// still takes what no other node has taken for a long time, so that the work ends with the reason.
+func (s *Service) leavesToOthers(sick []string, due time.Time, stores ...string) bool {
+	return time.Since(due) < s.cfg.Patience && slices.ContainsFunc(stores, func(id string) bool { return slices.Contains(sick, id) })
+}
 
 // claim starts the tasks and jobs that no node runs, as long as there are free slots. imageID limits them to one image.
 // ctx is that of the claims, and running that of the work.
@@ -230,8 +225,16 @@ func (s *Service) claim(ctx, running context.Context, imageID string) (registry.
 	if due, err := s.cfg.Registry.HasDueImports(ctx, s.jobStores(), nodes); !due {
 		return registry.Report{}, err
 	}
-	r, err := s.claimCopies(ctx, running, imageID)
+	var sick []string
+	if s.cfg.SickStores != nil {
+		sick = s.cfg.SickStores(ctx)
+	}
+	r, err := s.claimCopies(ctx, running, imageID, sick)
 	accepts := func(t registry.TaskRun) bool {
+		//mutate:false TestSickNodeLeavesWorkToOthers
+		if !isLight(t) && t.Node != s.cfg.NodeID && s.leavesToOthers(sick, t.UpdatedAt, parametersOf(t.Task).stores...) {
+			return false
+		}
 		return (imageID == "" || t.ImageID == imageID && t.Resumed) && s.accepts(t)
 	}
 	for err == nil {

@@ -170,13 +170,12 @@ func TestMissingFolderIsNoAbsentSite(t *testing.T) {
 }
 
 func TestSickNodeLeavesWorkToOthers(t *testing.T) {
-	realStart := time.Now()
+	const patience = 10 * time.Minute
 	synctest.Test(t, func(t *testing.T) {
-		time.Sleep(time.Until(realStart)) // the database has the real time
 		s := newZonedSite(t)
 		s.configure = func(c *Config) {
 			c.Poll, c.LeaseRenew, c.StandInDelay = 5*time.Second, 20*time.Second, time.Hour
-			c.LeavesToOthers = func(store string) bool { return store == "second" }
+			c.SickStores, c.Patience = func(context.Context) []string { return []string{"second"} }, patience
 		}
 		s.web.data = data
 		n := s.start("main")
@@ -185,10 +184,10 @@ func TestSickNodeLeavesWorkToOthers(t *testing.T) {
 			n.copyTo(n.active(), "second"),
 			n.start(Request{Image: n.queue(), Method: WebDownload, URI: "http://a/b", Stores: []string{"second"}}).ID,
 		}
-		if time.Sleep(sickDelay / 2); s.stores["second"].begun.Load() > 0 {
+		if time.Sleep(patience / 2); s.stores["second"].begun.Load() > 0 {
 			t.Error("the sick node has taken work at once")
 		}
-		time.Sleep(sickDelay)
+		time.Sleep(patience)
 		s.checkStatus(registry.TaskSuccess, tasks...)
 	})
 }

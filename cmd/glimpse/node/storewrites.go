@@ -2,12 +2,9 @@ package node
 
 import (
 	"context"
-	"slices"
 
 	"glimpse/backends"
-	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/proxy/origin"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -27,19 +24,16 @@ func (n *Node) watchWrites() {
 	n.metrics.reg.MustRegister(collector(n.sendWriteMetrics))
 }
 
-// leavesStoreToOthers reports whether a store fails on this node, and another node of its zone runs. A full store is full for all.
-func (n *Node) leavesStoreToOthers(id string) bool {
-	i := slices.IndexFunc(n.stores, func(st origin.Store) bool { return st.ID == id })
-	if i < 0 || n.cluster == nil {
-		return false
+// sickStores returns the stores that fail on this node, and work on another one.
+func (n *Node) sickStores(ctx context.Context) []string {
+	if n.cluster == nil {
+		return nil
 	}
-	st := n.stores[i]
-	refusal := st.Writes.Health().Refusal
-	fails := n.outages.has(id) || refusal != "" && refusal != backends.RefusalFull ||
-		slices.ContainsFunc(n.outages.readFaults(), func(f origin.Fault) bool { return f.Store == id })
-	return fails && slices.ContainsFunc(n.cluster.members.Placement().Nodes(), func(other placement.Node) bool {
-		return other.ID != n.id && other.Role == placement.Member && (st.Zone == "" || other.Zone == st.Zone)
-	})
+	zones := map[string]string{}
+	for _, st := range n.stores {
+		zones[st.ID] = st.Zone
+	}
+	return n.status.SickStores(ctx, zones)
 }
 
 func (n *Node) writeProblems() (all []diagnosis.Problem) {
