@@ -37,6 +37,7 @@ func RefusalOf(err error) Refusal {
 // WriteHealth says whether a store takes data.
 type WriteHealth struct {
 	Refusal     Refusal
+	Fails       bool  // the test object meets another error, such as a refused key or an outage
 	HasSpace    bool  // the store has told Free and Total
 	Free, Total int64 // bytes
 }
@@ -104,15 +105,21 @@ func (w *WriteWatch) Health() WriteHealth {
 	return *w.health.Load()
 }
 
-// Run watches the store until ctx ends. Without asksForSpace, the store gets requests only after a failed upload.
-func (w *WriteWatch) Run(ctx context.Context, asksForSpace bool) {
+// Run watches the store until ctx ends. Unless the store is near, it gets requests only after a failed upload, and may be out of reach.
+func (w *WriteWatch) Run(ctx context.Context, isNear bool) {
+	_, needsToken := AsTenantStore(w.store)
 	for {
 		var h WriteHealth
-		if asksForSpace && !time.Now().Before(w.nextQuestion) {
+		if isNear && !time.Now().Before(w.nextQuestion) {
 			h = w.readSpace(ctx)
 		}
 		var cause error
 		h.Refusal, cause = w.findRefusal(ctx, h)
+		//mutate:false TestOutageIsNoRefusal
+		h.Fails = isNear && !needsToken && h.Refusal == "" && RefusalOf(cause) != "" && !errors.Is(cause, ErrVacant)
+		if h.Refusal == "" && !h.Fails {
+			w.testSize = 0
+		}
 		if ctx.Err() == nil {
 			w.logChange(*w.health.Swap(&h), h, cause)
 		}
@@ -147,10 +154,7 @@ func (w *WriteWatch) findRefusal(ctx context.Context, space WriteHealth) (Refusa
 	if refusal == RefusalUnknown && !answers { // an outage is a problem of its own, and says nothing about writes
 		refusal = w.Health().Refusal
 	}
-	w.testSize = 0
-	if refusal != "" {
-		w.testSize = size
-	}
+	w.testSize = size
 	return refusal, err
 }
 

@@ -127,6 +127,10 @@ func TestOutageIsNoRefusal(t *testing.T) {
 	withWriteWatch(t, false, func(w *watchedWrites) {
 		w.Note(backends.ErrUnavailable, 100)
 		w.expect(condition{write: backends.ErrUnavailable, read: backends.ErrUnavailable}, "")
+		during := w.Health()
+		if w.expect(condition{}, ""); !during.Fails || w.Health().Fails {
+			t.Errorf("during the outage %+v, and afterwards %+v", during, w.Health())
+		}
 	})
 }
 

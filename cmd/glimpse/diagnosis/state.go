@@ -115,7 +115,13 @@ func (s State) Problems() []Problem {
 	if s.OutOfService == DisabledByFile {
 		all[0].Remedy = "remove the file that api.disable_by_file_path names"
 	}
-	all = slices.Concat(all, s.diskProblems(), s.storeProblems(), s.StoreWrites, s.pauseProblems(), fromSentences(OnlyCopyAbsent, s.OnlyCopies))
+	all = slices.Concat(all, s.diskProblems(), s.storeProblems())
+	for _, p := range s.StoreWrites { // an outage is one problem, although it also stops uploads
+		if !slices.ContainsFunc(all, func(known Problem) bool { return known.Kind == p.Kind && known.Subject == p.Subject }) {
+			all = append(all, p)
+		}
+	}
+	all = slices.Concat(all, s.pauseProblems(), fromSentences(OnlyCopyAbsent, s.OnlyCopies))
 	if s.LacksFiles {
 		all = append(all, FromSentence(OpenFiles, OpenFilesText))
 	}

@@ -15,6 +15,9 @@ func WriteProblems(id string, h backends.WriteHealth) []Problem {
 	case h.Refusal == backends.RefusalUnknown:
 		p.Kind, p.Cause = StoreUnavailable, "the store "+id+" answers reads but takes no data, so it may be full or read-only"
 		p.Remedy = "repair it; glimpse store check shows the error"
+	case h.Fails:
+		p.Kind, p.Cause = StoreUnavailable, "uploads to the store "+id+" fail"
+		p.Remedy = "check the store, and this node's mount, route and credentials; glimpse store check shows the error"
 	case h.IsNearlyFull():
 		p.Kind, p.Cause = StoreNearlyFull, "the store "+id+" is nearly full"
 	default:
