@@ -199,12 +199,19 @@ func (p *pass) auditListed(ctx context.Context, d registry.LocationAudit, wanted
 	if o.result == Repaired || o.result == Correct && p.config.Operations.NeedsRename(m, l) {
 		p.config.Operations.WarnAboutName(ctx, m.ID, store)
 	}
-	if errors.Is(o.err, backends.ErrUnavailable) {
+	//mutate:replace TestNodeWithRefusedKeyLeavesAuditsToOthers o.result == Unreadable => false
+	if errors.Is(o.err, backends.ErrUnavailable) || o.result == Unreadable && p.failsOnlyHere(ctx, m, l, o.err) {
 		p.failing[store]++
 	}
 	p.seen[d.LocationID] = true
 	p.count(o.result)
 	return nil
+}
+
+// failsOnlyHere finds faults such as a refused key. Each audit of this node would then keep other nodes from that location.
+func (p *pass) failsOnlyHere(ctx context.Context, m image.Image, l image.Location, cause error) bool {
+	r, err := p.config.Origin.ResolveLocation(ctx, m, l)
+	return err == nil && p.config.Origin.FailsOnlyHere(ctx, r, cause)
 }
 
 func (p *pass) count(r Result) {

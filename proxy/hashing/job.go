@@ -159,6 +159,8 @@ func needsHash(m image.Image) bool {
 	return m.Status == image.Active || m.Status == image.Deactivated || m.Status == image.Importing && !locked
 }
 
+var errSickStore = errors.New("only other nodes can read the store now")
+
 // hashLocation reads all data once, through the cache. The first download then finds it there.
 func (s *Service) hashLocation(ctx context.Context, m image.Image, l image.Location, r origin.Resolved) error {
 	if r.Hashed && m.Status != image.Importing && m.Checksum != nil && m.HashValue != nil {
@@ -183,6 +185,10 @@ func (s *Service) hashLocation(ctx context.Context, m image.Image, l image.Locat
 	//mutate:false TestCachedDataAloneActivatesNoImage
 	if m.Status == image.Importing { // it becomes active now, and all data may have come from the cache
 		info, err := s.cfg.Origin.StatObject(ctx, r)
+		//mutate:false TestSickNodeLosesNoLocation
+		if err != nil && s.cfg.Origin.FailsOnlyHere(ctx, r, err) {
+			return errSickStore
+		}
 		if err != nil {
 			return err
 		}

@@ -74,7 +74,7 @@ func (s *Service) hashEntry(ctx context.Context, h registry.Job) (done bool) {
 	defer cancel()
 	var outage *registry.DatabaseOutage // says nothing about the data, so it counts as no try
 	//mutate:replace TestOutageOfDatabaseIsNoTry errors.As(err, &outage) => outage != nil
-	if unreachable || errors.Is(err, errUnsaved) || errors.As(err, &outage) {
+	if unreachable || errors.Is(err, errUnsaved) || errors.Is(err, errSickStore) || errors.As(err, &outage) {
 		s.postpone(after, h, otherNodesDelay)
 		return false
 	}

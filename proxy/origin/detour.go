@@ -68,6 +68,21 @@ func (s *Source) OthersMayRead(r Resolved, err error) bool {
 	return s.isShared(r.Store) && !isAboutData(err)
 }
 
+// FailsOnlyHere reports whether another node reads the last byte of a location that has failed here with err.
+func (s *Source) FailsOnlyHere(ctx context.Context, r Resolved, err error) bool {
+	if !s.OthersMayRead(r, err) {
+		return false
+	}
+	st, err := s.OpenRange(ctx, r.Object, r.Object.Size-1, 1)
+	if err != nil {
+		return false
+	}
+	defer st.Close()
+	_, err = st.Next()
+	//mutate:true TestNodeFindsOutWhetherOnlyItFails
+	return err == nil && s.ReadsThroughOthers(r)
+}
+
 // isShared reports whether this node reads a store itself, and other nodes may too.
 func (s *Source) isShared(st *Store) bool {
 	return s.peers != nil && !st.Unshared && s.isNearStore(st)

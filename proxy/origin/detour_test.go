@@ -234,6 +234,22 @@ func TestManySickNodesFailNoRead(t *testing.T) {
 	})
 }
 
+func TestNodeFindsOutWhetherOnlyItFails(t *testing.T) {
+	for sick, want := range map[int]bool{0: false, 1: true, 5: false} {
+		synctest.Test(t, func(t *testing.T) {
+			g := newGroup(t, nil)
+			r, err := g.Resolve(t.Context(), g.image)
+			testkit.Must(t, err)
+			for _, v := range g.views[:sick] {
+				v.set(refusal)
+			}
+			if g.FailsOnlyHere(t.Context(), r, backends.ErrUnavailable) != want || g.FailsOnlyHere(t.Context(), r, backends.ErrNotFound) {
+				t.Errorf("a wrong answer with %d sick nodes", sick)
+			}
+		})
+	}
+}
+
 func TestSlowNodeReadsItselfWithoutOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil)
