@@ -124,6 +124,13 @@ func (p *nodePool) release(n *node) {
 	n.failures = 0
 }
 
+// prefer treats a node as the nearest one.
+func (p *nodePool) prefer(n *node) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.nodes = slices.Insert(slices.DeleteFunc(p.nodes, func(other *node) bool { return other == n }), 0, n)
+}
+
 // releaseFailed returns a node after a failure. A node that denies access or lacks the image is excluded.
 func (p *nodePool) releaseFailed(n *node, err error) {
 	p.mu.Lock()

@@ -124,6 +124,8 @@ func (d *orderedDownload) fetch(ctx context.Context, do func(*node) error) error
 		switch {
 		case err == nil:
 			d.nodes.release(n)
+			//mutate:delete TestOrderedDownloadStaysWithNodeThatDelivers
+			d.nodes.prefer(n) // a silent node would cost its timeout again for each range
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
