@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"syscall"
 )
 
 // ports contains the ports that this process has received, with the sockets that reserve them. The
@@ -35,6 +36,9 @@ func FreePort() (int, error) {
 }
 
 func checkFree(address string) error {
+	// A child that starts meanwhile would keep the port until it has executed its program.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return err
