@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -18,9 +19,11 @@ import (
 func shortSleep() { time.Sleep(time.Millisecond) }
 
 // The origin sends each byte once, for any number of readers on any level.
-func TestConcurrentReadersShareOneFetch(t *testing.T) {
+func TestConcurrentReadersShareOneFetch(t *testing.T) { synctest.Test(t, checkReadersShareOneFetch) }
+
+func checkReadersShareOneFetch(t *testing.T) {
 	data := randomImage(20*64*kib + 777)
-	o := &origin{data: data}
+	o := &origin{data: data, beforePiece: func(int64) { time.Sleep(time.Millisecond) }} // all readers arrive during the first fetch
 	s := openStore(t, testConfig(64), nil)
 	home := s.NewLevel("home", o)
 	client := s.NewLevel("client", s.NewLevel("zone", home))

@@ -34,7 +34,7 @@ type stream struct {
 // OpenRange requests a range of an object.
 func (p *Client) OpenRange(ctx context.Context, n placement.Node, q cluster.Request, off, length int64) (chunk.Stream, error) {
 	at := p.peerFor(n)
-	//mutate:replace cluster/routing.TestSilentStoreLeavesBuffersAndSlotsToOtherStores q.Object.OriginStore => ""
+	//mutate:replace TestOneStoreLeavesSlotsToOthers q.Object.OriginStore => ""
 	x, err := at.beginExchange(ctx, at.slotsOf(lane{q.Owner, q.ResidentOnly, q.Object.OriginStore}))
 	if err != nil {
 		return nil, err

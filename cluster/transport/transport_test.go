@@ -217,7 +217,7 @@ func TestZoneRequestsDoNotBlockOtherRequests(t *testing.T) {
 func TestOneStoreLeavesSlotsToOthers(t *testing.T) {
 	h := &blockingCache{free: make(chan struct{})}
 	s := listen(t, transport.ServerConfig{Local: &fakeCache{open: h.Open}, MaxHomeRequests: 4})
-	p := newClient(t, transport.ClientConfig{})
+	p := newClient(t, transport.ClientConfig{MaxHomeRequests: 4})
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer close(h.free)

@@ -44,6 +44,7 @@ func TestOtherNodeReplacesReaderWithSilentFolder(t *testing.T) {
 	if _, err := reader.read("good", 0, -1); err != nil {
 		t.Fatal(err)
 	}
+	reader.images.update(imageID, func(m *imageState) { m.noRanges = true })
 	silenceFolder(t, reader)
 	off := geometry.ChunkSize // a download without its first byte has other ways
 	if got, err := other.read("good", off, -1); err != nil || got != way.data[off:] {
