@@ -110,7 +110,7 @@ func (o *folderState) checkMounted() error {
 	return nil
 }
 
-// openFile opens a file for reading. The caller closes the file with closeLater.
+// openFile opens a file for reading. The caller closes the file with closeFile.
 func (o *folderState) openFile(ctx context.Context, name string) (*os.File, error) {
 	f, err := gate.Get(ctx, o.gate, func() (*os.File, error) {
 		f, err := o.root.Open(name)
@@ -119,7 +119,18 @@ func (o *folderState) openFile(ctx context.Context, name string) (*os.File, erro
 	return f, translateError(err)
 }
 
-func (o *folderState) closeLater(f *os.File) { o.gate.Go(func() { f.Close() }) }
+// closeWait limits the wait of closeFile, together with the silence of the folder so far.
+const closeWait = time.Second
+
+// closeFile waits for a healthy folder, because the deletion of an open file frees no space, and leaves a hidden file on NFS.
+func (o *folderState) closeFile(f *os.File) {
+	closed := make(chan error, 1)
+	o.gate.Go(func() { closed <- f.Close() })
+	select {
+	case <-closed:
+	case <-time.After(closeWait - o.gate.Silence()):
+	}
+}
 
 // close blocks.
 func (o *folderState) close() {

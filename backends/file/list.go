@@ -87,7 +87,7 @@ func (o *folderState) forEachName(ctx context.Context, fn func(string) error) er
 		// Readdirnames panics if its file is closed meanwhile. So an abandoned call closes the file itself.
 		//mutate:replace TestAbandonedListingKeepsItsFolderOpen !isAbandoned => !isAbandoned || true
 		if !isAbandoned {
-			o.closeLater(f)
+			o.closeFile(f)
 		}
 	}()
 	for {

@@ -25,7 +25,7 @@ func (s *Store) Open(ctx context.Context, at backends.Locator, want string, off,
 	}
 	r, err := newReader(ctx, p.folderState, f, want, off, n)
 	if err != nil {
-		p.closeLater(f)
+		p.closeFile(f)
 		return nil, err
 	}
 	return r, nil
@@ -143,6 +143,6 @@ func (r *reader) checkVersion() error {
 }
 
 func (r *reader) Close() error {
-	r.in.closeLater(r.f)
+	r.in.closeFile(r.f)
 	return nil
 }
