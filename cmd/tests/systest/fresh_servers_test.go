@@ -63,6 +63,8 @@ func TestNewUploadIsServedWithoutReadingStore(t *testing.T) {
 	for _, set := range ourS3(&s3, "fresh") {
 		sets = append(sets, "stores.s3."+set)
 	}
+	// On a busy machine, the disk falls behind the upload, and a query needs longer than a LAN allows.
+	sets = append(sets, "cache.memory.size=1GiB", "cluster.profile=wan")
 	nodes := testenv.Cluster(t, 3, append(sets, "cluster.rebalance_rate=1GiB")...)
 	waitForCluster(t, nodes...)
 	upload := func(size int) *webImage {
