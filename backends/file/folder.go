@@ -124,8 +124,11 @@ const closeWait = time.Second
 
 // closeFile waits for a healthy folder, because the deletion of an open file frees no space, and leaves a hidden file on NFS.
 func (o *folderState) closeFile(f *os.File) {
-	closed := make(chan error, 1)
-	o.gate.Go(func() { closed <- f.Close() })
+	closed := make(chan struct{})
+	o.gate.Go(func() {
+		f.Close()
+		close(closed)
+	})
 	select {
 	case <-closed:
 	case <-time.After(closeWait - o.gate.Silence()):
