@@ -369,6 +369,7 @@ func (s *Service) newWriter(token, store string, memoryOnly bool) chunk.Writer {
 	w := s.cfg.Cache.NewWriter(token, memoryOnly)
 	isOther := func(other origin.Store) bool { return other.ID != store && !other.ReadOnly }
 	if shared, ok := w.(chunk.SharingWriter); ok && slices.ContainsFunc(s.stores.All(), isOther) {
+		//mutate:delete TestUploadHasShareOnlyBesideAnotherWritableStore
 		shared.SetStore(store)
 	}
 	return w

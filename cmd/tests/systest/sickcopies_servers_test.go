@@ -19,12 +19,23 @@ func TestSickNodeFailsNoCopy(t *testing.T) {
 	c.startAndFallSick(nil)
 	c.eventually("the status names the node", c.statusNamesFault)
 	sick, ctx := c.sick[0], t.Context()
-	for _, image := range c.images.first[:3] {
-		body := []byte(`{"method": {"name": "copy-image"}, "stores": ["main"]}`)
+	copyTo := func(store string, image sickImage) {
+		body := []byte(`{"method": {"name": "copy-image"}, "stores": ["` + store + `"]}`)
 		_, err := sick.call(ctx, "", "POST", "/v2/images/"+image.id+"/import", body, "Content-Type", "application/json")
 		testkit.Must(t, err)
 		c.awaitCopy(image)
 	}
+	for _, image := range c.images.first[:3] {
+		copyTo("main", image)
+	}
+	c.eventually("the sick node has the reports of the others", func() error {
+		text, err := sick.askOps("/status.json")
+		if err == nil && !strings.Contains(string(text), "can't use a store") {
+			return fmt.Errorf("its status is %.300s", text)
+		}
+		return err
+	})
+	copyTo("tested", c.images.otherStore[0]) // the node that accepts a request has the first right to its job
 	for _, image := range c.images.otherStore {
 		_, err := sick.call(ctx, "", "PUT", "/v2/images/"+image.id+"/tags/kept", nil)
 		testkit.Must(t, err)
