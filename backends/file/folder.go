@@ -73,7 +73,7 @@ func (d *dir) locatorFor(key string) backends.Locator {
 	return backends.NewLocator((&url.URL{Scheme: "file", Path: filepath.Join(d.path, key)}).String())
 }
 
-// call runs system calls through the gate, and translates their error. After an error, the caller must not touch what fn writes.
+// call runs system calls through the gate, and translates their error. After an error, the caller must not touch the variables of fn.
 func (o *folderState) call(ctx context.Context, fn func() error, late func()) error {
 	return translateError(o.gate.Do(ctx, func() error { return o.confirmAbsence(fn()) }, late))
 }

@@ -163,7 +163,7 @@ type Writer interface {
 	Cancel()
 }
 
-// SharingWriter is a Writer whose buffers also serve the uploads to other stores.
+// SharingWriter is a Writer that shares its quota with the uploads to other stores.
 type SharingWriter interface {
 	Writer
 	// SetStore limits the upload to the share of its store, so that a silent store blocks no other. It precedes all other calls.

@@ -166,7 +166,7 @@ func forEachSeed(t *testing.T, rounds int, test func(*testing.T, *rand.Rand)) {
 	}
 }
 
-// While the stores pause, requests of all levels take what they can get. All must end afterwards.
+// While the stores pause, requests of all levels take all free buffers and slots. All must end afterwards.
 func TestNoCircleOfWaits(t *testing.T) {
 	forEachSeed(t, 12, func(t *testing.T, random *rand.Rand) {
 		end := time.Now().Add(2 * time.Second)

@@ -122,7 +122,7 @@ func (k *KeystoneAuth) CheckLogin(ctx context.Context) error {
 	}
 	v, start := k.validator, time.Now()
 	v.mu.Lock()
-	v.pace.begin()
+	v.latency.begin()
 	v.mu.Unlock()
 	err := check(ctx)
 	v.mu.Lock()
@@ -130,11 +130,11 @@ func (k *KeystoneAuth) CheckLogin(ctx context.Context) error {
 	// Without its database, Keystone still answers a request that has no token.
 	//mutate:false TestAnswerWithoutTokenHidesNoFailedValidation
 	if !hasLogin && !isTrouble(start, err) && time.Since(v.lastTrouble) < validationTrialDelay {
-		v.pace.leave()
+		v.latency.leave()
 		return nil
 	}
 	v.lastTrouble = time.Time{}
-	v.pace.end(start)
+	v.latency.end(start)
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return err // the caller has stopped the check, so it says nothing about Keystone
 	}

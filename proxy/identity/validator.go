@@ -45,7 +45,7 @@ type validator struct {
 	lastTrouble   time.Time     // end of the last failed or slow validation; zero: CheckLogin has seen the same since
 	loginCheck    chan struct{} // wakes WatchLogin
 	hasAnswered   bool          // true: Keystone has answered at least once since the start
-	pace          pace
+	latency       latencyTracker
 	validTokens   *tokenCache
 	invalidTokens *tokenCache
 	validations   map[tokenKey]*validation
@@ -167,7 +167,7 @@ func (v *validator) startValidation(key tokenKey, token, service string, now tim
 	}
 	pending := &validation{done: make(chan struct{})}
 	v.validations[key] = pending
-	v.pace.begin()
+	v.latency.begin()
 	v.tasks.Go(func() { v.runValidation(key, token, service, pending) })
 	return tokenInfo{}, pending, nil
 }
@@ -184,7 +184,7 @@ func (v *validator) finishValidation(key tokenKey, start time.Time, pending *val
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	delete(v.validations, key)
-	v.pace.end(start)
+	v.latency.end(start)
 	if isTrouble(start, pending.err) {
 		v.lastTrouble = time.Now()
 	}

@@ -131,7 +131,7 @@ func (g *Gate) run(ctx context.Context, l *lane, call func() error, late func())
 		return fmt.Errorf("%w (%w)", err, ErrNotBegun)
 	}
 	var result error
-	var settled atomic.Bool // who sets it first decides whether the call has returned or is abandoned
+	var settled atomic.Bool // the first swap decides whether the call has returned or is abandoned
 	returned := make(chan struct{})
 	go func() {
 		defer close(returned)

@@ -12,29 +12,29 @@ const (
 	slowAnswers = 3
 )
 
-// pace knows how fast Keystone answers this node. validator.mu guards it.
-type pace struct {
+// latencyTracker knows how fast Keystone answers this node. validator.mu guards it.
+type latencyTracker struct {
 	running   int       // requests
 	lastEvent time.Time // the last end of a request, or the start of the only one
 	slow      int       // answers in a row
 }
 
-func (p *pace) begin() {
-	if p.running++; p.running == 1 {
-		p.lastEvent = time.Now()
+func (l *latencyTracker) begin() {
+	if l.running++; l.running == 1 {
+		l.lastEvent = time.Now()
 	}
 }
 
 // leave ends a request whose duration says nothing.
-func (p *pace) leave() {
-	p.running--
-	p.lastEvent = time.Now()
+func (l *latencyTracker) leave() {
+	l.running--
+	l.lastEvent = time.Now()
 }
 
-func (p *pace) end(start time.Time) {
-	p.leave()
-	if p.slow++; time.Since(start) < cachedTokenTimeout {
-		p.slow = 0
+func (l *latencyTracker) end(start time.Time) {
+	l.leave()
+	if l.slow++; time.Since(start) < cachedTokenTimeout {
+		l.slow = 0
 	}
 }
 
@@ -58,8 +58,8 @@ func (k *KeystoneAuth) Condition() (c Condition) {
 	if v.outageErr != nil {
 		_, c.Failure = v.readyLocked(time.Now())
 	}
-	c.IsOverdue = v.pace.running > 0 && time.Since(v.pace.lastEvent) >= overdueTime
-	c.IsSlow = v.outageErr == nil && v.pace.slow >= slowAnswers
+	c.IsOverdue = v.latency.running > 0 && time.Since(v.latency.lastEvent) >= overdueTime
+	c.IsSlow = v.outageErr == nil && v.latency.slow >= slowAnswers
 	return c
 }
 
@@ -67,5 +67,5 @@ func (k *KeystoneAuth) Condition() (c Condition) {
 func (v *validator) isCheckDue(idle time.Duration) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.pace.running == 0 && (time.Since(v.pace.lastEvent) >= idle || v.pace.slow > 0 && v.pace.slow < slowAnswers)
+	return v.latency.running == 0 && (time.Since(v.latency.lastEvent) >= idle || v.latency.slow > 0 && v.latency.slow < slowAnswers)
 }
