@@ -81,9 +81,10 @@ func main() {
 		fmt.Sprintf(`-exec="%s" -exec -suite=%s -tags=%s %s`, self, *suite, strings.Join(planTags, ","), f),
 	}
 	if *race {
-		// SQLite is translated C. The detector would make each statement many times slower, and can't check its memory. All other
-		// packages need the detector: the linker may take their copy of generic code such as sync.Map, for the whole program.
-		args = append(args, "-gcflags=modernc.org/...=-d=checkptr=0", "-gcflags=modernc.org/sqlite/lib=-race=false -d=checkptr=0")
+		args = append(args, raceBuildFlags...)
+		if err := keepShadowMemory(); err != nil {
+			exit(err)
+		}
 	}
 	args = slices.Concat(args, packages, strings.Fields(*testArgs))
 	fmt.Fprintf(os.Stdout, "building and running %d tests in %d packages; the first build takes some minutes\n", len(tests), len(packages))
