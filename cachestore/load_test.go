@@ -1,7 +1,6 @@
 package cachestore
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +24,7 @@ type transfer struct {
 // slowClient pauses after each write.
 type slowClient struct {
 	*transfer
-	received bytes.Buffer
+	received testkit.Comparison
 }
 
 func (w *slowClient) Write(p []byte) (int, error) {
@@ -66,14 +65,14 @@ func TestAllTransfersMakeProgressUnderLoad(t *testing.T) {
 		off := random.Int64N(int64(len(hot) / 2))
 		wg.Go(func() {
 			defer m.done.Store(true)
-			w := &slowClient{transfer: m}
+			w := &slowClient{transfer: m, received: testkit.Comparison{Want: hot[off:]}}
 			b, err := l.Open(context.Background(), testObject(hot), off, -1)
 			if err == nil {
 				_, err = b.WriteTo(w)
-				err = errors.Join(err, b.Close())
+				err = errors.Join(err, b.Close(), w.received.CheckComplete())
 			}
-			if err != nil || !bytes.Equal(w.received.Bytes(), hot[off:]) {
-				t.Errorf("%s received %d of %d bytes: %v", m.name, w.received.Len(), int64(len(hot))-off, err)
+			if err != nil {
+				t.Errorf("%s: %v", m.name, err)
 			}
 		})
 	}

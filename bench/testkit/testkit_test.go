@@ -76,3 +76,15 @@ func TestLogCountsLinesWithAllTexts(t *testing.T) {
 		t.Errorf("the counts are %v", got)
 	}
 }
+
+func TestComparisonAcceptsOnlyAllWantedBytes(t *testing.T) {
+	for rest, want := range map[string]bool{"cd": true, "c": false, "cx": false, "cde": false, "ab": false} {
+		c := Comparison{Want: []byte("abcd")}
+		_, err := c.Write([]byte("ab"))
+		Must(t, err)
+		_, err = c.Write([]byte(rest))
+		if got := err == nil && c.CheckComplete() == nil; got != want {
+			t.Errorf("ab%s is accepted: %v", rest, got)
+		}
+	}
+}

@@ -308,14 +308,11 @@ func (w *simulation) fetch(id string) error {
 		return err
 	}
 	defer b.Close()
-	var got bytes.Buffer
-	if _, err := b.WriteTo(&got); err != nil {
+	got := &testkit.Comparison{Want: w.data}
+	if _, err := b.WriteTo(got); err != nil {
 		return err
 	}
-	if !bytes.Equal(got.Bytes(), w.data) {
-		return fmt.Errorf("received %d bytes that differ from the %d bytes of the image", got.Len(), len(w.data))
-	}
-	return nil
+	return got.CheckComplete()
 }
 
 // storm starts many clients at the same time and returns the number of failures.
