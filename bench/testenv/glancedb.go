@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"net/url"
-	"strings"
 	"testing"
 )
 
@@ -69,18 +68,15 @@ func readTables(ctx context.Context, dsn string) ([]string, error) {
 		return nil, err
 	}
 	defer db.Close()
-	var names, version string
-	if err := db.QueryRowContext(ctx, "SELECT GROUP_CONCAT(table_name) FROM information_schema.tables WHERE table_schema = DATABASE()").Scan(&names); err != nil {
+	tables, err := readTableStates(ctx, dsn)
+	if err != nil {
 		return nil, err
 	}
 	statements := []string{"SET foreign_key_checks = 0"} // the order of the tables does not matter then
-	for name := range strings.SplitSeq(names, ",") {
-		var create string
-		if err := db.QueryRowContext(ctx, "SHOW CREATE TABLE `"+name+"`").Scan(&name, &create); err != nil {
-			return nil, err
-		}
-		statements = append(statements, create)
+	for _, table := range tables {
+		statements = append(statements, table.create)
 	}
+	var version string
 	if err := db.QueryRowContext(ctx, "SELECT version_num FROM alembic_version").Scan(&version); err != nil {
 		return nil, err
 	}

@@ -82,8 +82,7 @@ func TestBackupsMoveBetweenEngines(t *testing.T) {
 		return openDB(t, Config{URL: url, EncryptionKey: key, EventTargets: eventTargets})
 	}
 	for _, from := range engineNames() {
-		old := open(t, engines[from](t))
-		testkit.Must(t, old.Sync(t.Context()))
+		old := open(t, newSyncedURL(t, from))
 		fillTables(t, old)
 		file := backUp(t, old)
 		want := listRows(t, file)

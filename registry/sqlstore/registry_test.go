@@ -32,7 +32,7 @@ func TestConformance(t *testing.T) {
 	for _, name := range engineNames() {
 		t.Run(name, func(t *testing.T) {
 			testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
-				return openSyncedDB(t, Config{URL: engines[name](t), UploadLease: lease, EventTargets: eventTargets})
+				return openSyncedDB(t, Config{URL: newSyncedURL(t, name), UploadLease: lease, EventTargets: eventTargets})
 			})
 		})
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 func TestConcurrentSyncOfEmptyDatabase(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	runWithoutTables(t, func(t *testing.T, url string) {
 		var wg sync.WaitGroup
 		for range 3 {
 			db := openDB(t, Config{URL: url})

@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -41,7 +42,34 @@ func memoryDir(t *testing.T) string {
 	return dir
 }
 
+// syncedCopies are much faster than the migrations on these servers.
+var syncedCopies = map[string]func(testing.TB) string{"mariadb": testenv.MariaDBCopies(syncURL), "mysql": testenv.MySQLCopies(syncURL)}
+
+func syncURL(t testing.TB, url string) {
+	db, err := Open(t.Context(), Config{URL: url})
+	testkit.Must(t, err)
+	testkit.Must(t, errors.Join(db.Sync(t.Context()), db.Close()))
+}
+
+// newSyncedURL returns a database with all tables, and without records.
+func newSyncedURL(t *testing.T, engine string) string {
+	if newCopy := syncedCopies[engine]; newCopy != nil {
+		return newCopy(t)
+	}
+	url := engines[engine](t)
+	syncURL(t, url)
+	return url
+}
+
+// runOnEngines gives the test a database of newSyncedURL.
 func runOnEngines(t *testing.T, test func(t *testing.T, url string)) {
+	for _, name := range engineNames() {
+		t.Run(name, func(t *testing.T) { test(t, newSyncedURL(t, name)) })
+	}
+}
+
+// runWithoutTables is runOnEngines for the tests of the first Sync.
+func runWithoutTables(t *testing.T, test func(t *testing.T, url string)) {
 	for _, name := range engineNames() {
 		t.Run(name, func(t *testing.T) { test(t, engines[name](t)) })
 	}
