@@ -176,7 +176,7 @@ func TryRun(t testing.TB, env []string, name string, args ...string) (string, er
 	needProgram(t, name)
 	ctx, cancel := context.WithTimeout(t.Context(), Limit)
 	defer cancel()
-	if name == "/usr/bin/openstack" || name == "/usr/bin/glance" {
+	if name == "/usr/bin/openstack" || name == "/usr/bin/glance" || name == "swift" {
 		out, text, err := runPythonClient(ctx, filepath.Base(name), append(Environ(), env...), args)
 		if err != nil {
 			err = fmt.Errorf("%s %v: %w: %s%s", name, args, err, out, text)

@@ -25,7 +25,7 @@ var pythonClients struct {
 	running map[string]*PythonClient
 }
 
-// PythonClient is a process of pythonclient.py, which runs commands of /usr/bin/openstack or /usr/bin/glance.
+// PythonClient is a process of pythonclient.py, which runs commands of /usr/bin/openstack, /usr/bin/glance or swift.
 type PythonClient struct {
 	program string
 	folder  string // for its files

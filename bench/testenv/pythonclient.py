@@ -5,6 +5,7 @@ the client once and forks for each command. It reads one request per line from s
 input: a folder that holds request.json, and that receives stdout, stderr and code.
 """
 import contextlib
+import gc
 import importlib
 import io
 import json
@@ -16,15 +17,17 @@ import tempfile
 program = sys.argv[1]
 home = tempfile.TemporaryDirectory()
 os.environ["HOME"] = home.name  # the import of glanceclient reads schemas that it has cached there
-main = importlib.import_module({"openstack": "openstackclient.shell", "glance": "glanceclient.shell"}[program]).main
-for module in ["openstack.image.v2._proxy", "openstackclient.image.client", "keystoneauth1.identity.generic", "glanceclient.v2.client", "glanceclient.v2.shell"]:
-    with contextlib.suppress(ImportError):
-        importlib.import_module(module)
-# Printing a help text loads the plugins.
-sys.argv = ["/usr/bin/" + program] + {"openstack": ["image", "list", "--help"], "glance": ["help"]}[program]
+main = importlib.import_module(program + "client.shell").main
+if program != "swift":
+    for module in ["openstack.image.v2._proxy", "openstackclient.image.client", "keystoneauth1.identity.generic", "glanceclient.v2.client", "glanceclient.v2.shell"]:
+        with contextlib.suppress(ImportError):
+            importlib.import_module(module)
+# Printing a help text loads the plugins. swift has kept the list sys.argv, so only its content changes.
+sys.argv[:] = ["/usr/bin/" + program] + {"openstack": ["image", "list", "--help"], "glance": ["help"], "swift": ["--help"]}[program]
 with contextlib.redirect_stdout(io.StringIO()), contextlib.suppress(SystemExit):
     main()
 home.cleanup()
+gc.freeze()  # otherwise the garbage collector of each child would visit, and so copy, all imported objects
 
 signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # the kernel removes ended children
 for line in sys.stdin:
@@ -46,5 +49,5 @@ for line in sys.stdin:
     os.environ.clear()
     os.environ.update(request["env"])
     os.chdir(request["dir"])
-    sys.argv = ["/usr/bin/" + program] + request["args"]
+    sys.argv[:] = ["/usr/bin/" + program] + request["args"]
     sys.exit(main())
