@@ -19,6 +19,10 @@ var (
 	record = flag.String("record", "", "store the answers of a real Glance in testdata: \"all\", or only those to \"new\" sequences")
 )
 
+// currentAnswers has the answers of this version to the sequences of each setup. The comparison with the last release takes them,
+// and so sends thousands of requests less.
+var currentAnswers = map[string][][]answer{}
+
 // Glimpse returns the same answers as a Glance, except for the differences in
 // testdata/differences.txt. A sequence without recorded answers is sent to a real Glance.
 func TestAnswersMatchGlance(t *testing.T) {
@@ -46,12 +50,15 @@ func TestAnswersMatchGlance(t *testing.T) {
 			if *record != "" {
 				testkit.Must(t, e.ask(t, s, old, all, false))
 			}
+			var received [][]answer
 			if err := e.startGlimpse(t, testenv.Binary(t), s).runAll(all, func(q sequence, answers []answer) {
 				c.checkSequence(t, q, newest.recordings[s.key(q)], old.recordings[s.key(q)], answers)
+				received = append(received, answers)
 				requests += len(q.steps)
 			}); err != nil {
 				t.Fatal(err)
 			}
+			currentAnswers[s.name] = received
 		})
 		total += len(all)
 	}

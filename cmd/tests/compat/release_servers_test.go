@@ -63,28 +63,35 @@ func TestBehaviourMatchesLastRelease(t *testing.T) {
 // randomPart matches the end of an object's name that differs in each upload.
 var randomPart = regexp.MustCompile(`(ID\d[-.])[0-9a-f]{32}`)
 
-// compareSetup sends the sequences of a setup to both versions at the same time.
+// compareSetup sends the sequences of a setup to both versions at the same time, or only to the release if this version has answered.
 func (v versions) compareSetup(t *testing.T, e *environment, s setup) {
-	var answers [2][][]answer
+	answers := [2][][]answer{1: currentAnswers[s.name]}
+	delete(currentAnswers, s.name)
 	var errs [2]error
 	var running sync.WaitGroup
-	nodes := []service{e.startGlimpse(t, v.programs[0], s), e.startGlimpse(t, v.programs[1], s)}
-	for i, node := range nodes {
+	defer running.Wait() // a node that does not start ends the test
+	for i, program := range v.programs {
+		if answers[i] != nil {
+			continue
+		}
+		node := e.startGlimpse(t, program, s)
 		running.Go(func() {
-			errs[i] = node.runAll(s.sequences, func(_ sequence, all []answer) {
-				for k := range all {
-					all[k].Body = randomPart.ReplaceAllString(all[k].Body, "${1}RANDOM")
-				}
-				answers[i] = append(answers[i], all)
-			})
+			errs[i] = node.runAll(s.sequences, func(_ sequence, all []answer) { answers[i] = append(answers[i], all) })
 		})
 	}
 	running.Wait()
 	testkit.Must(t, errs[0])
 	testkit.Must(t, errs[1])
 	for k, q := range s.sequences {
-		v.checkSequence(t, q, answers[0][k], nil, answers[1][k])
+		v.checkSequence(t, q, hideRandomParts(answers[0][k]), nil, hideRandomParts(answers[1][k]))
 	}
+}
+
+func hideRandomParts(all []answer) []answer {
+	for k := range all {
+		all[k].Body = randomPart.ReplaceAllString(all[k].Body, "${1}RANDOM")
+	}
+	return all
 }
 
 // facts are what a version shows, by name.
