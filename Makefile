@@ -26,8 +26,11 @@ LAST_RELEASE = $(shell sed -nE 's/^\#\# [^ ]+ \(commit ([0-9a-f]+)\)$$/\1/p' CHA
 # The packages of the product that start goroutines or timers, or guard data against them.
 CONCURRENT = $(shell grep -rlE --include='*.go' --exclude='*_test.go' '^\s*go [a-z]|\.(Go|AfterFunc|Every)\b|"sync(/atomic)?"' \
 	./cachestore ./cluster ./registry ./proxy ./backends ./cmd/glimpse | xargs dirname | sort -u)
-# These tests repeat the code of others, and need minutes under the race detector. make race includes them.
-SLOW_WITH_RACE := TestNodeCrashesAtEachStep,TestUnreachableNodeIsRetriedUntilWarmUpTimeout,TestEncryptedAndCachedRegistryConforms
+# These tests repeat the code of others with many inputs, which is slow under the race detector. make race includes them.
+SLOW_WITH_RACE := TestNodeCrashesAtEachStep TestUnreachableNodeIsRetriedUntilWarmUpTimeout TestEncryptedAndCachedRegistryConforms \
+	TestAnyRangeReturnsExactBytes TestAccess TestHalfLoadedDatabaseDeletesNothing TestPowerLossAtAnyCallLeavesNoWrongChunk \
+	TestInflateReturnsTheSameAsPackageFlate TestNewTokensAreCachedAfterManyOldOnes TestPushFromURLGivesResultOfLocalFile \
+	TestRootFileSystemIsImportedUnlessCut TestDoctorNamesOrdinaryMistakes
 
 .PHONY: help run build build-ceph servers servers-stop cluster cloud packages package-ceph release release-sign release-verify release-check test test-servers test-ceph test-deps test-long test-cloud compat tempest mutation-test test-changed-guards soak test-race race fuzz bench check vulncheck fmt lint clean go
 
@@ -129,7 +132,7 @@ soak: go ## 30 minutes of mixed load and faults on one node, and 10 minutes with
 	@GLIMPSE_SOAK=30m go test -tags $(TAGS),servers,long ./cmd/tests/systest -run '^(TestSoak|TestOverloadedNodesAreNotMarkedDead)$$' -count=1 -v -timeout 60m
 
 test-race: go ## the tests of make test in the packages with goroutines, under the race detector; needs a C compiler
-	@CGO_ENABLED=1 $(REPORT) -race -suite quick -tags $(TAGS) -except $(SLOW_WITH_RACE) $(CONCURRENT)
+	@CGO_ENABLED=1 $(REPORT) -race -suite quick -tags $(TAGS) $(addprefix -except=,$(SLOW_WITH_RACE)) $(CONCURRENT)
 
 race: go ## the tests of make test and make test-servers under the race detector; with TESTS as for test-long
 	@$(WITH_CEPH) CGO_ENABLED=1 $(REPORT) -race -tags $(TAGS),servers$${ceph:+,$$ceph} $(TESTS) ./cmd/tests/systest ./...

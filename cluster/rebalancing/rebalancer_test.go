@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster/placement"
 )
@@ -113,20 +114,26 @@ func nodeIDs(nodes []placement.Node) (all []string) {
 	return all
 }
 
-var clusterSizes = map[string]struct {
+type clusterSize struct {
 	before, now int
 	zones       []string
-}{
-	"3 to 4":              {3, 4, []string{"a"}},
-	"8 to 11":             {8, 11, []string{"a"}},
-	"8 to 10 in 2 zones":  {8, 10, []string{"a", "b"}},
-	"17 to 20":            {17, 20, []string{"a"}},
-	"30 to 33 in 5 zones": {30, 33, []string{"a", "b", "c", "d", "e"}},
+}
+
+func clusterSizes() map[string]clusterSize {
+	all := map[string]clusterSize{
+		"3 to 4":              {3, 4, []string{"a"}},
+		"8 to 11":             {8, 11, []string{"a"}},
+		"8 to 10 in 2 zones":  {8, 10, []string{"a", "b"}},
+		"17 to 20":            {17, 20, []string{"a"}},
+		"30 to 33 in 5 zones": {30, 33, []string{"a", "b", "c", "d", "e"}},
+	}
+	maps.DeleteFunc(all, func(_ string, c clusterSize) bool { return c.now > testkit.ManyNodes })
+	return all
 }
 
 // New nodes must copy each byte of their extents once, from the previous owners.
 func TestNewNodesReceiveOnlyTheirExtents(t *testing.T) {
-	for name, c := range clusterSizes {
+	for name, c := range clusterSizes() {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cl := newTestCluster(t, imageSizes...)
@@ -158,7 +165,7 @@ func TestNewNodesReceiveOnlyTheirExtents(t *testing.T) {
 
 // The other nodes copy the extents of draining nodes, and HandOver returns when they have.
 func TestDrainingNodesHandOverTheirExtents(t *testing.T) {
-	for name, c := range clusterSizes {
+	for name, c := range clusterSizes() {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cl := newTestCluster(t, imageSizes...)

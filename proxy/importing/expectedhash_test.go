@@ -124,10 +124,11 @@ func TestNoDownloadFromBadMirrorBecomesActive(t *testing.T) {
 	random, disk, other := testkit.Rand(t), testkit.Bytes(100_000), testkit.Bytes(100_000)
 	type download struct{ wanted, sent []byte }
 	var downloads []download
+	packedDisk, packedOther := pack(disk), pack(other)
 	for i := range 102 {
 		d, swapped := download{disk, disk}, other
 		if i%2 == 0 {
-			d.wanted, swapped = pack(disk), pack(other)
+			d.wanted, swapped = packedDisk, packedOther
 		}
 		d.sent = slices.Clone(d.wanted)
 		switch at := random.IntN(len(d.sent)); {
