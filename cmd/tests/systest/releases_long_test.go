@@ -87,3 +87,8 @@ func TestThinDisksWorkWithRelease(t *testing.T) {
 		stop()
 	}
 }
+
+func TestEdgeZoneBesideOlderRelease(t *testing.T) {
+	t.Parallel()
+	newUpgrade(t, testenv.Releases(t)[recentClusters]).addEdgeZone()
+}

@@ -25,7 +25,7 @@ const (
 // The numbers of releases that each run upgrades. The long tests upgrade the others.
 const (
 	recentReleases = 3 // a single node with its data
-	recentClusters = 2 // a cluster, node by node
+	recentClusters = 1 // a cluster, node by node
 )
 
 func TestDataOfRecentReleasesIsUpgraded(t *testing.T) {

@@ -32,15 +32,18 @@ func TestRollingUpgrade(t *testing.T) {
 		})
 		t.Run("an edge zone beside "+commit, func(t *testing.T) {
 			t.Parallel()
-			r := newUpgrade(t, commit)
-			r.start(r.old, "node.zone=a")
-			r.start(r.new, "node.zone=a")
-			r.start(r.new, "node.zone=b", "cluster.edge=true", "cluster.join=[]")
-			waitUntilReady(t, r.nodes...)
-			r.checkMixedCluster()
-			r.checkLogs()
+			newUpgrade(t, commit).addEdgeZone()
 		})
 	}
+}
+
+func (r *upgrade) addEdgeZone() {
+	r.start(r.old, "node.zone=a")
+	r.start(r.new, "node.zone=a")
+	r.start(r.new, "node.zone=b", "cluster.edge=true", "cluster.join=[]")
+	waitUntilReady(r.t, r.nodes...)
+	r.checkMixedCluster()
+	r.checkLogs()
 }
 
 // upgrade is a cluster of three nodes in two zones.
