@@ -158,7 +158,7 @@ func TestLaterDamageOfDiskCacheReachesNoClient(t *testing.T) {
 	u.expect(200, "GET", file, "")
 	damaged := 0
 	testkit.Must(t, filepath.WalkDir(filepath.Join(dir, "cache"), func(name string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
+		if err != nil || d.IsDir() || strings.HasPrefix(d.Name(), ".tmp-") { // the node may remove its probe now
 			return err
 		}
 		f, err := os.OpenFile(name, os.O_RDWR, 0)

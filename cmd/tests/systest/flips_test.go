@@ -58,7 +58,7 @@ func (f *flippedCache) readAll() {
 func (f *flippedCache) flipBits() (chunks int) {
 	f.Helper()
 	testkit.Must(f.T, filepath.WalkDir(filepath.Join(f.n.Dir, "cache"), func(path string, d os.DirEntry, err error) error {
-		if err != nil || d.IsDir() || strings.Contains(d.Name(), "lock") || d.Name() == "clean" {
+		if err != nil || d.IsDir() || strings.Contains(d.Name(), "lock") || d.Name() == "clean" || isProbeFile(path) {
 			return err
 		}
 		info, err := d.Info()

@@ -168,10 +168,16 @@ func listFiles(t *testing.T, dir string) string {
 	var all []string
 	testkit.Must(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		path = strings.TrimPrefix(path, dir)
-		if !cacheFolder.MatchString(path) && !strings.HasSuffix(path, "-wal") && !strings.HasSuffix(path, "-shm") {
+		if !cacheFolder.MatchString(path) && !isProbeFile(path) && !strings.HasSuffix(path, "-wal") && !strings.HasSuffix(path, "-shm") {
 			all = append(all, path)
 		}
 		return err
 	}))
 	return strings.Join(all, "\n")
+}
+
+// isProbeFile recognizes the files that a running node writes and removes every few seconds, to test its folders.
+func isProbeFile(path string) bool {
+	name := filepath.Base(path)
+	return name == ".probe" || name == ".tmp-probe"
 }

@@ -362,6 +362,10 @@ func TestHangingCephOSD(t *testing.T) {
 	user.upload(fresh, file)
 	for _, id := range []string{cold, large, fresh} {
 		user.expect(204, "DELETE", "/v2/images/"+id, "")
+		if left := h.c.RBD(t, "ls", h.c.Pool); strings.Contains(left, id) {
+			t.Errorf("the data of %s remains: %s", id, left)
+		}
 	}
-	h.empty(h.c.Pool)
+	// After the failed upload, the node tries the store with an object of its own.
+	testkit.WaitUntil(t, "the pool is empty", func() bool { return len(h.list(h.c.Pool)) == 0 })
 }
