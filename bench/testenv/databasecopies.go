@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// MariaDBCopies returns a function like MariaDB, whose databases have the tables and rows that one call of prepare has made.
+// MariaDBCopies returns a function like MariaDB. Each database is a copy of a template, and prepare fills this template once.
 func MariaDBCopies(prepare func(t testing.TB, dsn string)) func(testing.TB) string {
 	return databaseCopies(mariaDB, prepare)
 }
