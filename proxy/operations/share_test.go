@@ -1,40 +1,73 @@
 package operations
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
+	"glimpse/backends"
 	"glimpse/backends/mem"
-	"glimpse/cachestore/chunk"
-	"glimpse/proxy/origin"
+	"glimpse/bench/testkit"
+	"glimpse/registry/image"
 )
 
-// sharingCache notes the store that an upload names.
-type sharingCache struct {
-	Cache
-	store *string
+// accounts is a store with accounts for users, which records its calls.
+type accounts struct {
+	*mem.Store
+	tokens []string
+	lists  []string
+	err    error
 }
 
-func (c sharingCache) NewWriter(token string, memoryOnly bool) chunk.Writer {
-	return sharingWriter{c.Cache.NewWriter(token, memoryOnly), c.store}
+func (a *accounts) CreateAsUser(ctx context.Context, token backends.Secret, key string, size int64) (backends.Writer, error) {
+	a.tokens = append(a.tokens, token.Reveal())
+	return a.Store.Create(ctx, key, size)
 }
 
-type sharingWriter struct {
-	chunk.Writer
-	store *string
+func (a *accounts) SetReaders(_ context.Context, _ backends.Locator, everybody bool, projects []string) error {
+	a.lists = append(a.lists, fmt.Sprint(everybody, projects))
+	return a.err
 }
 
-func (w sharingWriter) SetStore(id string) { *w.store = id }
-
-func TestUploadHasShareOnlyBesideAnotherWritableStore(t *testing.T) {
-	for readOnly, want := range map[bool]string{false: "main", true: ""} {
-		var got string
-		b := newBench(t, func(c *settings) {
-			c.Cache = sharingCache{c.Cache, &got}
-			c.Stores = append(c.Stores, origin.Store{ID: "other", Type: "mem", Backend: mem.New("other"), ReadOnly: readOnly})
-		})
-		if _, err := b.upload(b.queued(nil), strings.NewReader("data"), 4); err != nil || got != want {
-			t.Errorf("the other store is read-only: %t; the share is %q: %v", readOnly, got, err)
+// An upload goes to the account of its user, with the access rights of the image.
+func TestUploadUsesAccountOfUser(t *testing.T) {
+	a := &accounts{Store: mem.New("m")}
+	b := newBench(t, func(c *settings) {
+		c.Stores[0].Backend = backends.Observe(backends.Limit(backends.Retry(backends.WithBreaker(a, backends.BreakerConfig{}), backends.Retries{Max: 1}), backends.Limits{Streams: 1}), backends.Observer{})
+	})
+	up := func(token image.Secret, v image.Visibility) image.Image {
+		t.Helper()
+		m := b.queued(func(m *image.Image) { m.Visibility = v })
+		if v == image.Shared {
+			if _, err := b.reg.AddMember(t.Context(), m.ID, "p2", -1); err != nil {
+				t.Fatal(err)
+			}
 		}
+		m, err := b.Upload(t.Context(), Upload{Image: m, Body: strings.NewReader("x"), Announced: 1, Token: token})
+		testkit.Must(t, err)
+		return m
+	}
+	up("one", image.Private)
+	up("two", image.Shared)
+	up("three", image.Public)
+	m := up("four", image.Community)
+	if want := []string{"one", "two", "three", "four"}; !slices.Equal(a.tokens, want) {
+		t.Errorf("the tokens are %v", a.tokens)
+	}
+	if want := []string{"false []", "false [p2]", "true []", "true []"}; !slices.Equal(a.lists, want) {
+		t.Errorf("the access rights are %v", a.lists)
+	}
+	a.err = errors.New("refused")
+	m.Visibility = image.Private
+	b.Share(t.Context(), m) // the error is only logged
+	if len(a.lists) != 5 {
+		t.Error("the store was not called")
+	}
+	up("", image.Private)
+	if len(a.tokens) != 4 {
+		t.Error("an upload without a token used CreateAsUser")
 	}
 }
