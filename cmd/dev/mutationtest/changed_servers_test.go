@@ -9,6 +9,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/cmd/dev/change"
 )
 
 func TestMutationsOfLatestChangeComeFirst(t *testing.T) {
@@ -30,7 +31,7 @@ func TestMutationsOfLatestChangeComeFirst(t *testing.T) {
 		echo 1 >reverted
 		commit
 		echo 2 | tee edited new`, "bash", dir)
-	files, err := changedFiles(t.Context(), dir, "release")
+	files, err := change.Files(t.Context(), dir, "release")
 	testkit.Must(t, err)
 	var all []mutation
 	for _, file := range []string{"early", "edited", "late", "new", "reverted", "unchanged"} {
@@ -39,7 +40,7 @@ func TestMutationsOfLatestChangeComeFirst(t *testing.T) {
 	if got, want := inOrderOf(files, all), []mutation{all[3], all[1], all[2], all[0]}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
-	if _, err := changedFiles(t.Context(), dir, "unknown"); err == nil {
+	if _, err := change.Files(t.Context(), dir, "unknown"); err == nil {
 		t.Error("an unknown commit has no changes")
 	}
 }

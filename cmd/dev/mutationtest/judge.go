@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// errHangs counts as a detection, because many mutations make a test wait for ever.
+// errHangs is weak evidence: the test may wait for ever because of the mutation, or the machine may be busy.
 var errHangs = errors.New("the test hangs")
 
 // unchangedLimit ends a test that also hangs without its mutation.

@@ -7,7 +7,7 @@
 //	//mutate:delete TestName               the next statement is not executed
 //	//mutate:replace TestName OLD => NEW   the text OLD in the next line becomes NEW
 //
-// The named test must fail with the change, and pass without it.
+// The named test must fail with the change, and pass without it. A test that only hangs is listed apart, and does not fail the run.
 // For a test in another package, its folder precedes the name: proxy/operations.TestName. The
 // name can have subtests, as for go test -run.
 //
@@ -35,6 +35,7 @@ import (
 	"syscall"
 	"time"
 
+	"glimpse/cmd/dev/change"
 	"glimpse/cmd/dev/part"
 )
 
@@ -106,7 +107,7 @@ func run(ctx context.Context, out io.Writer, patterns []string, o options) error
 func (o options) choose(ctx context.Context, all []mutation) ([]mutation, error) {
 	switch {
 	case o.since != "":
-		files, err := changedFiles(ctx, ".", o.since)
+		files, err := change.Files(ctx, ".", o.since)
 		if err != nil {
 			return nil, err
 		}
@@ -116,6 +117,18 @@ func (o options) choose(ctx context.Context, all []mutation) ([]mutation, error)
 	}
 	// Without the number of the line, a mutation stays in its part when the file changes.
 	return slices.DeleteFunc(all, func(m mutation) bool { return !o.part.Contains(m.file + " " + m.test) }), nil
+}
+
+// inOrderOf returns the mutations of these files.
+func inOrderOf(files []string, all []mutation) (some []mutation) {
+	for _, file := range files {
+		for _, m := range all {
+			if m.file == file {
+				some = append(some, m)
+			}
+		}
+	}
+	return some
 }
 
 // tryAll prints the result of each mutation. A mutation that the time limit interrupts has no result.
@@ -151,6 +164,7 @@ func (o options) tryAll(ctx context.Context, out io.Writer, j *judge, all []muta
 		})
 	}
 	count, failures := 0, 0
+	var hanging []string
 	for range all {
 		r := <-results
 		if r == nil {
@@ -159,12 +173,17 @@ func (o options) tryAll(ctx context.Context, out io.Writer, j *judge, all []muta
 		count++
 		text := "ok, the test fails"
 		if errors.Is(r.err, errHangs) {
-			text = "ok, " + r.err.Error()
+			text = "UNCLEAR: " + r.err.Error()
+			hanging = append(hanging, r.mutation.String())
 		} else if r.err != nil {
 			text = "ERROR: " + r.err.Error()
 			failures++
 		}
 		fmt.Fprintf(out, "%s: %s (%.1f s)\n", r.mutation, text, r.took.Seconds())
+	}
+	if len(hanging) > 0 {
+		slices.Sort(hanging)
+		fmt.Fprintf(out, "%d mutations only hang their test, and don't count as detected:\n  %s\n", len(hanging), strings.Join(hanging, "\n  "))
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -174,6 +193,6 @@ func (o options) tryAll(ctx context.Context, out io.Writer, j *judge, all []muta
 	case count < len(all):
 		fmt.Fprintf(out, "the time limit of %s ends the run\n", o.within)
 	}
-	fmt.Fprintf(out, "the tests detected %d mutations of %d\n", count, len(all))
+	fmt.Fprintf(out, "the tests detected %d mutations of %d\n", count-len(hanging), len(all))
 	return nil
 }
