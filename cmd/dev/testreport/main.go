@@ -7,6 +7,9 @@
 // package is off, because a package with many tests reaches it on a busy machine.
 // Instead, a package fails if it neither starts nor finishes a test for the time of
 // GLIMPSE_TEST_LIMIT (default 15m).
+//
+// The suite change checks a change: effects.go finds the tests, and stages.go runs them. No failed test is ever retried, because
+// a rare failure may be a race in the product.
 package main
 
 import (
@@ -15,82 +18,119 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
-	"runtime"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
+
+	"glimpse/cmd/dev/change"
 )
 
-const (
-	defaultLimit     = "15m"
-	progressInterval = 10 * time.Second
-)
+const defaultLimit = "15m"
 
-func main() {
-	suite := flag.String("suite", all, "quick: the tests that need only Go; servers: those that the tags add; "+
-		"long: those that the tag long adds or GLIMPSE_LONG changes; all: all with these tags")
-	tags := flag.String("tags", "", "build tags, separated by commas")
-	race := flag.Bool("race", false, "use the race detector")
-	inner := flag.Bool("exec", false, "run the test binary in the arguments; go test uses this form")
-	list := flag.Bool("list", false, "print the names of the tests and run none")
-	verbose := flag.Bool("v", false, "print the output of all tests")
-	testArgs := flag.String("args", "", "flags for the tests, separated by spaces")
-	var f filter
-	f.addFlags(flag.CommandLine)
-	flag.Parse()
-	if *inner {
-		exit(execTests(*suite, strings.Split(*tags, ","), flag.Args(), f))
-	}
-	if !slices.Contains([]string{quick, servers, long, all}, *suite) {
-		exit(fmt.Errorf("unknown suite %q: use quick, servers, long or all", *suite))
-	}
-	limit, err := time.ParseDuration(cmp.Or(os.Getenv("GLIMPSE_TEST_LIMIT"), defaultLimit))
-	if err != nil || limit <= 0 {
-		exit(errors.New("GLIMPSE_TEST_LIMIT is not a positive duration such as 15m"))
-	}
-	_ = os.Unsetenv("GLIMPSE_TEST_LIMIT") // nodes refuse unknown variables that begin with GLIMPSE_
-	planTags := strings.Split(*tags, ",")
-	if *race {
-		planTags = append(planTags, "race") // the go command sets this tag, and some tests exclude it
-	}
-	packages, tests, err := plan(*suite, planTags, flag.Args(), f)
-	if err != nil {
-		exit(err)
-	}
-	if *list {
-		fmt.Fprintln(os.Stdout, strings.Join(tests, "\n"))
-		return
-	}
-	self, err := os.Executable()
-	if err != nil {
-		exit(err)
-	}
-	// Go's cache of results does not notice changes in the programs that tests start. make check runs go vet.
-	// One package more than processors, because many tests wait for timers and servers.
-	args := []string{
-		"test", "-json", "-timeout=0", "-count=1", "-vet=off", "-tags=" + *tags, fmt.Sprint("-race=", *race),
-		fmt.Sprint("-p=", runtime.GOMAXPROCS(0)+1),
-		fmt.Sprintf(`-exec="%s" -exec -suite=%s -tags=%s %s`, self, *suite, strings.Join(planTags, ","), f),
-	}
-	if *race {
-		args = append(args, raceBuildFlags...)
-		if err := keepShadowMemory(); err != nil {
-			exit(err)
-		}
-	}
-	args = slices.Concat(args, packages, strings.Fields(*testArgs))
-	fmt.Fprintf(os.Stdout, "building and running %d tests in %d packages; the first build takes some minutes\n", len(tests), len(packages))
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	r := newReport(os.Stdout, time.Now())
-	r.planned, r.verbose = tests, *verbose
-	os.Exit(r.run(ctx, args, limit, os.Getenv("CI") == "true"))
+type options struct {
+	suite    string
+	tags     []string
+	filter   filter
+	since    string
+	within   time.Duration // 0 is no limit; below 0, the time is already over
+	repeat   int
+	race     bool
+	list     bool
+	folders  bool
+	verbose  bool
+	testArgs string
+	limit    time.Duration // for a package without progress
+	out      io.Writer
 }
 
-func exit(err error) {
-	fmt.Fprintln(os.Stderr, "testreport:", err)
-	os.Exit(2)
+func (o options) runs() int { return max(o.repeat, 1) }
+
+func main() {
+	o := options{out: os.Stdout}
+	flag.StringVar(&o.suite, "suite", all, "quick: the tests that need only Go; servers: those that the tags add; "+
+		"long: those that the tag long adds or GLIMPSE_LONG changes; all: all with these tags; change: those that a change affects")
+	tags := flag.String("tags", "", "build tags, separated by commas")
+	flag.StringVar(&o.since, "since", "", "the commit before the change; the packages with the latest changes run first")
+	flag.DurationVar(&o.within, "within", 0, "start no further tests after this time; 0 runs all")
+	flag.IntVar(&o.repeat, "repeat", 0, "run each test this many times, beside a busy loop on each processor; all runs must pass")
+	flag.BoolVar(&o.race, "race", false, "use the race detector")
+	flag.BoolVar(&o.list, "list", false, "print the names of the tests and run none")
+	flag.BoolVar(&o.folders, "folders", false, "with the suite change: print the folders of the changed packages, and run no test")
+	flag.BoolVar(&o.verbose, "v", false, "print the output of all tests")
+	flag.StringVar(&o.testArgs, "args", "", "flags for the tests, separated by spaces")
+	batchFile := flag.String("exec", "", "run the test binary in the arguments as this file says; go test uses this form")
+	o.filter.addFlags(flag.CommandLine)
+	flag.Parse()
+	if *batchFile != "" {
+		exit(0, execTests(*batchFile, flag.Args()))
+	}
+	o.tags = strings.Split(*tags, ",")
+	if o.race {
+		o.tags = append(o.tags, "race") // the go command sets this tag, and some tests exclude it
+	}
+	exit(o.start(flag.Args()))
+}
+
+func (o options) start(patterns []string) (code int, err error) {
+	if !slices.Contains([]string{quick, servers, long, all, affected}, o.suite) {
+		return 0, fmt.Errorf("unknown suite %q: use quick, servers, long, all or change", o.suite)
+	}
+	o.limit, err = time.ParseDuration(cmp.Or(os.Getenv("GLIMPSE_TEST_LIMIT"), defaultLimit))
+	if err != nil || o.limit <= 0 {
+		return 0, errors.New("GLIMPSE_TEST_LIMIT is not a positive duration such as 15m")
+	}
+	_ = os.Unsetenv("GLIMPSE_TEST_LIMIT") // nodes refuse unknown variables that begin with GLIMPSE_
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if o.suite == affected {
+		return o.runAffected(ctx)
+	}
+	return o.runSuite(ctx, patterns)
+}
+
+func (o options) runAffected(ctx context.Context) (code int, err error) {
+	if o.since == "" {
+		if o.since, err = change.Base(ctx, "."); err != nil {
+			return 0, err
+		}
+	}
+	e, err := findEffects(ctx, o.since, o.tags)
+	if err != nil {
+		return 0, err
+	}
+	if o.folders {
+		for _, path := range e.touched {
+			fmt.Fprint(o.out, " ./", strings.TrimPrefix(path, module))
+		}
+		return 0, nil
+	}
+	fmt.Fprintln(o.out, "testing the change since", o.since)
+	return o.checkChange(ctx, e)
+}
+
+func (o options) runSuite(ctx context.Context, patterns []string) (code int, err error) {
+	var files []string
+	if o.since != "" {
+		if files, err = change.Files(ctx, ".", o.since); err != nil {
+			return 0, err
+		}
+	}
+	p, err := planSuite(o.suite, o.tags, patterns, files, o.filter)
+	if err != nil {
+		return 0, err
+	}
+	code, _, err = o.runPlan(ctx, p)
+	return code, err
+}
+
+func exit(code int, err error) {
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "testreport:", err)
+		code = 2
+	}
+	os.Exit(code)
 }

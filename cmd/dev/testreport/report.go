@@ -54,6 +54,7 @@ type report struct {
 	slow           []testTime
 	buildFailed    bool
 	stuck          bool
+	outOfTime      bool // no further batch of tests starts
 	failedPackage  map[string]bool
 }
 
@@ -102,7 +103,7 @@ func (r *report) add(e event, now time.Time) {
 
 func isTopLevel(test string) bool { return !strings.Contains(test, "/") }
 
-func testName(e event) string { return strings.TrimPrefix(e.Package, "glimpse/") + "." + e.Test }
+func testName(e event) string { return strings.TrimPrefix(e.Package, module) + "." + e.Test }
 
 // endTest counts a test. Subtests do not count, but they are printed if they fail, and listed if they are skipped.
 func (r *report) endTest(e event) {
@@ -135,6 +136,9 @@ func (r *report) endPackage(e event) {
 	maps.DeleteFunc(r.waiting, func(name string, _ bool) bool { return strings.HasPrefix(name, prefix) })
 	switch e.Action {
 	case "pass":
+		if r.outOfTime && !slices.ContainsFunc(r.slow, func(t testTime) bool { return strings.HasPrefix(t.name, prefix) }) {
+			return // none of its tests has run
+		}
 		fmt.Fprintf(r.out, "ok  \t%s\t%.1fs\n", e.Package, e.Elapsed)
 	case "skip":
 		// no test files
@@ -194,10 +198,28 @@ func (r *report) matchesPlan() bool {
 			matches = false
 		}
 	}
+	if len(missing) > 0 && r.outOfTime {
+		r.printLeftOut(missing)
+		return matches
+	}
 	if len(missing) > 0 {
 		fmt.Fprintln(r.out, "FAIL: did not run:", strings.Join(missing, ", "))
 	}
 	return matches && len(missing) == 0
+}
+
+// printLeftOut prints the number of these tests in each package.
+func (r *report) printLeftOut(tests []string) {
+	counts := map[string]int{}
+	for _, name := range tests {
+		folder, _, _ := strings.Cut(name, ".")
+		counts[folder]++
+	}
+	fmt.Fprint(r.out, "left out by the time limit:")
+	for _, folder := range slices.Sorted(maps.Keys(counts)) {
+		fmt.Fprintf(r.out, " %s (%d)", folder, counts[folder])
+	}
+	fmt.Fprintln(r.out)
 }
 
 func (r *report) close(ci bool, waitErr error) int {

@@ -122,7 +122,7 @@ func TestHang(t *testing.T) {
 	ctx, cancel := contextUntilFile(t, pid)
 	defer cancel()
 	var out strings.Builder
-	if code := newReport(&out, time.Now()).run(ctx, []string{"test", "-json", "."}, time.Hour, false); code == 0 {
+	if code := newReport(&out, time.Now()).run(ctx, []string{"test", "-json", "."}, limits{progress: time.Hour}, false); code == 0 {
 		t.Errorf("an interrupted run succeeds:\n%s", &out)
 	}
 	b, err := os.ReadFile(pid)

@@ -6,32 +6,34 @@ import (
 	"go/build"
 	"go/parser"
 	"go/token"
+	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 )
 
-// testPackage describes the source of the tests of a package.
+const module = "glimpse/"
+
+// testPackage describes the source of the tests of a package. Names are compared without their types, so a test may seem to use
+// more than it does.
 type testPackage struct {
-	tests     []string
-	uses      map[string][]string // the names in each function of the test files
-	needsCeph bool                // the tag ceph changes the code that is tested
+	tests        []string
+	declarations []declaration       // of the test files
+	uses         map[string][]string // the names and strings in each declaration
+	needsCeph    bool                // the tag ceph changes the code that is tested
 }
+
+// A declaration is a function, a type, a variable or a constant at the top level of a file.
+type declaration struct{ file, name, text string }
 
 var testFunction = regexp.MustCompile(`^(Test|Fuzz|Example)([^a-z]|$)`)
 
-const enginesFunction = "testenv.Engines"
-
-const longVariable = `"GLIMPSE_LONG"`
-
-// changedByLong is the code that depends on GLIMPSE_LONG. testkit.Bytes is missing, because other random bytes test nothing new.
-var changedByLong = []string{longVariable, "testkit.Seed", "testkit.Rand", "testkit.Property"}
-
+// readPackage reads the test files in a folder, and their packages of fixtures, whose names end in "test".
 func readPackage(dir string, tags []string) (p testPackage, err error) {
-	context := build.Default
-	context.BuildTags, context.CgoEnabled = tags, true
-	files, err := context.ImportDir(dir, 0)
-	if none := (*build.NoGoError)(nil); err != nil && !errors.As(err, &none) {
+	files, err := listFiles(dir, tags)
+	if err != nil {
 		return p, err
 	}
 	p.uses = map[string][]string{}
@@ -41,50 +43,121 @@ func readPackage(dir string, tags []string) (p testPackage, err error) {
 			return p, err
 		}
 	}
-	return p, nil
+	for _, imported := range slices.Concat(files.TestImports, files.XTestImports) {
+		if folder, own := strings.CutPrefix(imported, module); own && strings.HasSuffix(folder, "test") {
+			err = errors.Join(err, p.readFixtures(folder, tags))
+		}
+	}
+	return p, err
 }
 
-func (p *testPackage) readFile(path string) error {
-	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+func listFiles(dir string, tags []string) (*build.Package, error) {
+	context := build.Default
+	context.BuildTags, context.CgoEnabled = tags, true
+	files, err := context.ImportDir(dir, 0)
+	if none := (*build.NoGoError)(nil); errors.As(err, &none) {
+		err = nil
+	}
+	return files, err
+}
+
+// readFixtures adds the declarations of another package, as PACKAGE.NAME.
+func (p *testPackage) readFixtures(dir string, tags []string) error {
+	files, err := listFiles(dir, tags)
+	fixtures := testPackage{uses: map[string][]string{}}
+	for _, name := range files.GoFiles {
+		err = errors.Join(err, fixtures.readFile(filepath.Join(dir, name)))
+	}
+	prefix := files.Name + "."
+	for name, uses := range fixtures.uses {
+		for _, used := range uses {
+			if token.IsIdentifier(used) {
+				used = prefix + used
+			}
+			p.uses[prefix+name] = append(p.uses[prefix+name], used)
+		}
+	}
+	return err
+}
+
+func (p *testPackage) readFile(name string) error {
+	text, err := os.ReadFile(name)
 	if err != nil {
 		return err
 	}
-	for _, d := range file.Decls {
-		if f, ok := d.(*ast.FuncDecl); ok {
-			p.add(f)
-		}
+	file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
+	if err != nil {
+		return err
 	}
+	ast.Inspect(file, func(n ast.Node) bool {
+		var declared []*ast.Ident
+		switch n := n.(type) {
+		case *ast.FuncDecl:
+			declared = append(declared, n.Name)
+			if n.Recv == nil && testFunction.MatchString(n.Name.Name) && n.Name.Name != "TestMain" {
+				p.tests = append(p.tests, n.Name.Name)
+			}
+		case *ast.TypeSpec:
+			declared = append(declared, n.Name)
+		case *ast.ValueSpec:
+			declared = n.Names
+		}
+		for _, id := range declared {
+			// The next byte belongs to the text, so that "n = 1" differs from the start of "n = 10".
+			end := min(int(n.End()-file.FileStart)+1, len(text))
+			p.declarations = append(p.declarations, declaration{name, id.Name, string(text[n.Pos()-file.FileStart : end])})
+			p.uses[id.Name] = append(p.uses[id.Name], namesIn(n)...)
+		}
+		return declared == nil
+	})
 	return nil
 }
 
-func (p *testPackage) add(f *ast.FuncDecl) {
-	name := f.Name.Name
-	if f.Recv == nil && testFunction.MatchString(name) && name != "TestMain" {
-		p.tests = append(p.tests, name)
-	}
-	ast.Inspect(f, func(n ast.Node) bool {
+func namesIn(code ast.Node) (names []string) {
+	ast.Inspect(code, func(n ast.Node) bool {
 		switch n := n.(type) {
 		case *ast.Ident:
-			p.uses[name] = append(p.uses[name], n.Name)
+			if n.Name != "_" {
+				names = append(names, n.Name)
+			}
 		case *ast.BasicLit:
-			if n.Value == longVariable {
-				p.uses[name] = append(p.uses[name], n.Value)
+			if n.Kind == token.STRING {
+				names = append(names, quoted(n.Value[1:len(n.Value)-1]))
 			}
 		case *ast.SelectorExpr:
 			if x, ok := n.X.(*ast.Ident); ok {
-				p.uses[name] = append(p.uses[name], x.Name+"."+n.Sel.Name)
+				names = append(names, x.Name+"."+n.Sel.Name)
 			}
 		}
 		return true
 	})
+	return names
 }
 
-// reaches reports whether a function uses one of the targets, also through other functions of the test files.
-func (p *testPackage) reaches(function string, targets []string, seen map[string]bool) bool {
-	if seen[function] {
-		return false
+// quoted returns the form of a string in testPackage.uses. Tests reach a file by various paths, so only the last element counts.
+func quoted(text string) string { return `"` + path.Base(text) + `"` }
+
+// testsUsing returns the tests that are or use one of the names, also through other declarations.
+func (p *testPackage) testsUsing(names ...string) []string {
+	users := map[string][]string{}
+	for user, uses := range p.uses {
+		for _, used := range uses {
+			users[used] = append(users[used], user)
+		}
 	}
-	seen[function] = true
-	return slices.Contains(targets, function) ||
-		slices.ContainsFunc(p.uses[function], func(name string) bool { return p.reaches(name, targets, seen) })
+	reached := reach(names, users)
+	return slices.DeleteFunc(slices.Clone(p.tests), func(test string) bool { return !slices.Contains(reached, test) })
+}
+
+// reach returns the start, and all names to which the edges lead from there, the nearest first. Each name appears once.
+func reach(start []string, edges map[string][]string) (reached []string) {
+	seen := map[string]bool{}
+	for queue := slices.Clone(start); len(queue) > 0; queue = queue[1:] {
+		if name := queue[0]; !seen[name] {
+			seen[name] = true
+			reached = append(reached, name)
+			queue = append(queue, edges[name]...)
+		}
+	}
+	return reached
 }

@@ -3,22 +3,25 @@ package main
 import (
 	"flag"
 	"fmt"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
-	"syscall"
 
 	"glimpse/cmd/dev/part"
 )
 
 // The suites. Together, quick and servers contain all tests that don't have the build tag long.
 const (
-	quick   = "quick"   // the tests that need only Go
-	servers = "servers" // the tests that the build tags add
-	long    = "long"    // the tests with the tag long, and those that GLIMPSE_LONG makes longer or gives a new seed
-	all     = "all"     // all tests that exist with the build tags
+	quick    = "quick"   // the tests that need only Go
+	servers  = "servers" // the tests that the build tags add
+	long     = "long"    // the tests with the tag long, and those that GLIMPSE_LONG makes longer or gives a new seed
+	all      = "all"     // all tests that exist with the build tags
+	affected = "change"  // the tests that a change affects
 )
+
+const enginesFunction = "testenv.Engines"
+
+// changedByLong is the code that depends on GLIMPSE_LONG. testkit.Bytes is missing, because other random bytes test nothing new.
+var changedByLong = []string{quoted("GLIMPSE_LONG"), "testkit.Seed", "testkit.Rand", "testkit.Property"}
 
 // filter reduces a suite. The zero value keeps all tests.
 type filter struct {
@@ -33,10 +36,6 @@ func (f *filter) addFlags(flags *flag.FlagSet) {
 		return nil
 	})
 	flags.Var(&f.part, "part", "run only a part of the tests, such as 2/5")
-}
-
-func (f filter) String() string {
-	return fmt.Sprintf("-only=%s -except=%s -part=%s", f.only, f.except, f.part)
 }
 
 func (f filter) removes(test string) bool {
@@ -59,17 +58,19 @@ func selectTests(suite, dir string, tags []string, f filter) (s selection, err e
 	}
 	if suite == long {
 		short, err := readPackage(dir, slices.DeleteFunc(slices.Clone(tags), func(tag string) bool { return tag == long }))
+		longer := tagged.testsUsing(changedByLong...)
 		s.tests = slices.DeleteFunc(tagged.tests, func(name string) bool {
-			return slices.Contains(short.tests, name) && !tagged.reaches(name, changedByLong, map[string]bool{})
+			return slices.Contains(short.tests, name) && !slices.Contains(longer, name)
 		})
 		return s, err
 	}
 	plain, err := readPackage(dir, nil)
+	onEngines := plain.testsUsing(enginesFunction)
 	for _, name := range tagged.tests {
 		switch {
 		case !slices.Contains(plain.tests, name), tagged.needsCeph:
 			s.tests = append(s.tests, name)
-		case plain.reaches(name, []string{enginesFunction}, map[string]bool{}):
+		case slices.Contains(onEngines, name):
 			s.tests = append(s.tests, name)
 			s.withoutSQLite = append(s.withoutSQLite, name)
 		}
@@ -87,53 +88,51 @@ func (s selection) flags() []string {
 	return flags
 }
 
-// plan returns the packages that have tests of the suite, in the order of the patterns, and the names of these tests.
-func plan(suite string, tags, patterns []string, f filter) (packages, tests []string, err error) {
-	args := append([]string{"list", "-find", "-tags", strings.Join(tags, ","), "-f", "{{.ImportPath}} {{.Dir}}"}, patterns...)
-	list := exec.Command("go", args...) //nolint:noctx // it only reads the source
-	list.Stderr = os.Stderr
-	out, err := list.Output()
-	if err != nil {
-		return nil, nil, fmt.Errorf("go list: %w", err)
-	}
-	for line := range strings.Lines(string(out)) {
-		path, dir, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
-		s, err := selectTests(suite, dir, tags, f)
-		if err != nil {
-			return nil, nil, err
-		}
-		if len(s.tests) > 0 {
-			packages = append(packages, path)
-		}
-		for _, name := range s.tests {
-			tests = append(tests, testName(event{Package: path, Test: name}))
-		}
-	}
-	for name := range strings.SplitSeq(f.only, ",") {
-		if name != "" && !slices.ContainsFunc(tests, func(test string) bool { return strings.HasSuffix(test, "."+name) }) {
-			return nil, nil, fmt.Errorf("the suite %s has no test %s, or another flag leaves it out", suite, name)
-		}
-	}
-	if len(tests) == 0 {
-		return nil, nil, fmt.Errorf("the suite %s has no tests in %s", suite, strings.Join(patterns, " "))
-	}
-	return packages, tests, nil
+// A plan lists the tests of a run. The packages start in this order.
+type plan []plannedPackage
+
+type plannedPackage struct {
+	goPackage
+	selection
 }
 
-// execTests replaces this process with a test binary, which go test starts in the folder of its package. The flag -run
-// of go test can't do this job, because it applies to all packages, and their tests may have equal names.
-func execTests(suite string, tags, command []string, f filter) error {
-	s, err := selectTests(suite, ".", tags, f)
-	if err != nil {
-		return err
+func (p *plan) add(pkg goPackage, s selection) {
+	if len(s.tests) > 0 {
+		*p = append(*p, plannedPackage{pkg, s})
 	}
-	command = append(command, s.flags()...)
-	if suite == quick {
-		// go test puts the folder with Go's own programs first. The tests find no other program, on any machine.
-		onlyGo, _, _ := strings.Cut(os.Getenv("PATH"), ":")
-		if err := os.Setenv("PATH", onlyGo); err != nil {
-			return err
+}
+
+// names returns the tests as FOLDER.NAME.
+func (p plan) names() (names []string) {
+	for _, pkg := range p {
+		for _, test := range pkg.tests {
+			names = append(names, pkg.folder()+"."+test)
 		}
 	}
-	return syscall.Exec(command[0], command, os.Environ())
+	return names
+}
+
+// planSuite orders the packages by the changed files, and otherwise by the patterns.
+func planSuite(suite string, tags, patterns, changedFiles []string, f filter) (p plan, err error) {
+	packages, err := listPackages(tags, patterns)
+	if err != nil {
+		return nil, err
+	}
+	latestFirst(packages, changedFiles)
+	for _, pkg := range packages {
+		s, err := selectTests(suite, pkg.Dir, tags, f)
+		if err != nil {
+			return nil, err
+		}
+		p.add(pkg, s)
+	}
+	for name := range strings.SplitSeq(f.only, ",") {
+		if name != "" && !slices.ContainsFunc(p, func(pkg plannedPackage) bool { return slices.Contains(pkg.tests, name) }) {
+			return nil, fmt.Errorf("the suite %s has no test %s, or another flag leaves it out", suite, name)
+		}
+	}
+	if len(p) == 0 {
+		return nil, fmt.Errorf("the suite %s has no tests in %s", suite, strings.Join(patterns, " "))
+	}
+	return p, nil
 }

@@ -8,15 +8,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 func writeFiles(t *testing.T, files map[string]string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	for name, text := range files {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testkit.Must(t, os.MkdirAll(filepath.Join(dir, filepath.Dir(name)), 0o700))
+		testkit.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	return dir
 }
@@ -34,6 +35,16 @@ func TestSuitesDivideTheTestsOfAPackage(t *testing.T) {
 	s, err = selectTests(servers, dir, []string{"servers"}, filter{})
 	if want := []string{"-test.run=^(TestBoth|TestServer)$", "-test.skip=^(TestBoth)$/^sqlite$"}; err != nil || !slices.Equal(s.flags(), want) {
 		t.Errorf("servers: %v, %v", s.flags(), err)
+	}
+}
+
+func TestEnginesAreFoundThroughPackageOfFixtures(t *testing.T) {
+	t.Chdir(writeFiles(t, map[string]string{
+		"a/a_test.go": `package a; import "glimpse/dbtest"; var each = dbtest.Each; func TestBoth() { each() }; func TestPlain() { dbtest.One(engines) }`,
+		"dbtest/a.go": "package dbtest; func Each() { engines() }; func One() { each() }; func engines() { testenv.Engines() }",
+	}))
+	if s, err := selectTests(servers, "a", []string{"servers"}, filter{}); err != nil || !slices.Equal(s.tests, []string{"TestBoth"}) {
+		t.Error(s, err)
 	}
 }
 
@@ -61,11 +72,11 @@ func TestFiltersReduceThePlan(t *testing.T) {
 		return f
 	}
 	planned := func(args string) string {
-		_, tests, err := plan(all, nil, []string{"."}, parse(parse(args).String())) // as the flags reach execTests
+		p, err := planSuite(all, nil, []string{"."}, nil, parse(args))
 		if err != nil {
 			return err.Error()
 		}
-		return strings.ReplaceAll(strings.Join(tests, " "), "a.Test", "")
+		return strings.ReplaceAll(strings.Join(p.names(), " "), "a.Test", "")
 	}
 	for args, want := range map[string]string{
 		"":                                  "A AB C D",
@@ -108,11 +119,11 @@ func TestEveryTestBelongsToACommand(t *testing.T) {
 	t.Chdir("../../..")
 	covered := map[string]bool{}
 	for suite, tags := range map[string][]string{quick: nil, servers: {"servers", "ceph"}, long: {"servers", "long"}} {
-		_, tests, err := plan(suite, tags, []string{"./..."}, filter{})
+		p, err := planSuite(suite, tags, []string{"./..."}, nil, filter{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, name := range tests {
+		for _, name := range p.names() {
 			covered[suite+" "+name] = true
 		}
 	}
