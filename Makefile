@@ -10,6 +10,8 @@ REPORT := go run ./cmd/dev/testreport
 # For tests that can be busy for a long time with one subtest.
 SLOW_REPORT := GLIMPSE_TEST_LIMIT=$${GLIMPSE_TEST_LIMIT:-40m} $(REPORT)
 RESULTS ?= bin/release-check
+PACKAGES := ./...
+WITHIN := 200s
 VULNDB ?= https://vuln.go.dev
 
 # Prints the Go files of the project, also those that are not committed yet.
@@ -32,7 +34,7 @@ SLOW_WITH_RACE := TestNodeCrashesAtEachStep TestUnreachableNodeIsRetriedUntilWar
 	TestInflateReturnsTheSameAsPackageFlate TestNewTokensAreCachedAfterManyOldOnes TestPushFromURLGivesResultOfLocalFile \
 	TestRootFileSystemIsImportedUnlessCut TestDoctorNamesOrdinaryMistakes
 
-.PHONY: help run build build-ceph servers servers-stop cluster cloud packages package-ceph release release-sign release-verify release-check test test-servers test-ceph test-deps test-long test-cloud compat tempest mutation-test test-changed-guards soak test-race race fuzz bench check vulncheck fmt lint clean go
+.PHONY: help run build build-ceph servers servers-stop cluster cloud packages package-ceph release release-sign release-verify release-check test test-servers test-ceph test-deps test-long test-cloud compat tempest mutation-test test-changed-guards soak test-race race fuzz bench check check-change vulncheck fmt lint clean go
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -132,7 +134,7 @@ soak: go ## 30 minutes of mixed load and faults on one node, and 10 minutes with
 	@GLIMPSE_SOAK=30m go test -tags $(TAGS),servers,long ./cmd/tests/systest -run '^(TestSoak|TestOverloadedNodesAreNotMarkedDead)$$' -count=1 -v -timeout 60m
 
 test-race: go ## the tests of make test in the packages with goroutines, under the race detector; needs a C compiler
-	@CGO_ENABLED=1 $(REPORT) -race -suite quick -tags $(TAGS) $(addprefix -except=,$(SLOW_WITH_RACE)) $(CONCURRENT)
+	@CGO_ENABLED=1 $(REPORT) -race -suite quick -tags $(TAGS) $(TESTS) $(addprefix -except=,$(SLOW_WITH_RACE)) $(CONCURRENT)
 
 race: go ## the tests of make test and make test-servers under the race detector; with TESTS as for test-long
 	@$(WITH_CEPH) CGO_ENABLED=1 $(REPORT) -race -tags $(TAGS),servers$${ceph:+,$$ceph} $(TESTS) ./cmd/tests/systest ./...
@@ -143,13 +145,21 @@ fuzz: go ## all fuzz targets, 10 minutes in total
 bench: build ## compare Glimpse with other servers and clients, and write its figures to the manual (1 hour)
 	@go run ./bench -binary bin/glimpse -page docs $(BENCH)
 
+# A running test is never interrupted, so the one test that takes several minutes stays out.
+check-change: go ## lint and test what your change affects, in about 5 minutes. SINCE=COMMIT names its base; WITHIN=0 lifts the time limit
+	@changed=$$($(REPORT) -suite change -since "$(SINCE)" -tags $(TAGS),servers,long -folders) && \
+		$(MAKE) --no-print-directory check PACKAGES="./cmd/tests/archtest$$changed"
+	@go build ./...
+	@$(REPORT) -suite change -since "$(SINCE)" -tags $(TAGS),servers -within $(WITHIN) -except TestBehaviourMatchesLastRelease $(TESTS)
+
 check: go ## format, modules, vet, lint, architecture, no test left out, known vulnerabilities
 	@echo "check: the first run builds the linter, which takes some minutes"
 	@bad=$$($(TOOLS) gofumpt -l $$($(GO_FILES))); if [ -n "$$bad" ]; then echo "not formatted: $$bad (run make fmt)"; exit 1; fi
 	@go mod tidy -diff
-	@go vet -tags $(TAGS),servers,long ./...
+	@go vet -tags $(TAGS),servers,long $(PACKAGES)
 	@go vet -modfile=.ci/tools/go.mod cmd/packages/image/main.go
-	@go test -count=1 ./cmd/tests/archtest ./cmd/dev/testreport
+	@go test -count=1 ./cmd/tests/archtest
+	@go test -count=1 -run TestEveryTestBelongsToACommand ./cmd/dev/testreport
 	@$(MAKE) --no-print-directory lint
 	@$(MAKE) --no-print-directory vulncheck
 
@@ -163,7 +173,7 @@ fmt: go ## format all Go files
 	@$(TOOLS) gofumpt -w $$($(GO_FILES))
 
 lint: go ## golangci-lint with the linters of .golangci.yml
-	@$(TOOLS) golangci-lint run ./...
+	@$(TOOLS) golangci-lint run $(PACKAGES)
 	@[ -z "$(CEPH_TAGS)" ] || CGO_ENABLED=1 "$$($(TOOLS) -n golangci-lint)" run --build-tags "$(CEPH_TAGS) servers" ./backends/rbd ./backends/open
 
 clean: ## remove what was built
