@@ -423,29 +423,3 @@ func (p *Client) listPage(ctx context.Context, n placement.Node, path string, q 
 func (p *Client) RequestTakeOver(ctx context.Context, n placement.Node) (cluster.TransferStats, error) {
 	return callFor(ctx, p, n, PathTakeOver, Message{}, DecodeTransferStats)
 }
-
-// Report returns the answer of a node to a question about itself; see ServerConfig.Report.
-// cluster.ErrUnsupported: the node runs an earlier version. Others ignore the question.
-func (p *Client) Report(ctx context.Context, n placement.Node, question []byte) ([]byte, error) {
-	return p.call(ctx, n, PathReport, Message{Question: question})
-}
-
-// AskDirect sends a question to the direct.Service of another node, and returns its answer.
-func (p *Client) AskDirect(ctx context.Context, n placement.Node, question []byte) ([]byte, error) {
-	return p.call(ctx, n, PathDirect, Message{Question: question})
-}
-
-// AskDiagnosis sends a question to ServerConfig.Diagnosis of another node, and returns its answer.
-func (p *Client) AskDiagnosis(ctx context.Context, n placement.Node, question []byte) ([]byte, error) {
-	return p.call(ctx, n, PathDiagnosis, Message{Question: question})
-}
-
-// AskRoster sends a question to the roster.Roster of another node, and returns its answer.
-func (p *Client) AskRoster(ctx context.Context, n placement.Node, question []byte) ([]byte, error) {
-	return p.call(ctx, n, PathRoster, Message{Question: question})
-}
-
-// AskUpstream sends a question to the upstream.Service of another node, and returns its answer.
-func (p *Client) AskUpstream(ctx context.Context, n placement.Node, question []byte) ([]byte, error) {
-	return p.call(ctx, n, PathUpstream, Message{Question: question})
-}

@@ -18,6 +18,9 @@
 //	error    the reason why the answer ends early
 //	answer   the complete answer to a call such as Stat or ListObjects
 //
+// The table in calls.go has all requests besides those for ranges, with their sizes and slots. Other packages send
+// their questions with Client.Ask, and answer them through Server.Handle.
+//
 // # Guarantees
 //
 //   - The client returns only the next byte of the requested range. Otherwise the call fails

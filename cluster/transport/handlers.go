@@ -1,7 +1,6 @@
 package transport
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -148,108 +147,43 @@ func (s *Server) handleOpen(w http.ResponseWriter, r *http.Request) {
 	s.writeAnswer(w, r, m, s.produceRange(m))
 }
 
-// call is a request with a single answer.
-type call struct {
-	path   string
-	slots  slots               // nil: those of most calls
-	limit  int64               // of the message in bytes; 0: MaxMessage
-	check  func(Message) error // nil: all messages are valid
-	answer func(context.Context, Message) ([]byte, error)
-}
-
-// handleCall answers the requests of a call.
-func (s *Server) handleCall(mux *http.ServeMux, c call) {
-	free := s.calls
-	if c.slots != nil {
-		free = c.slots
-	}
-	mux.HandleFunc(c.path, func(w http.ResponseWriter, r *http.Request) {
-		m, ok := s.readMessage(w, r, cmp.Or(c.limit, MaxMessage))
-		if !ok {
-			return
-		}
-		if c.check != nil {
-			if err := c.check(m); err != nil {
-				s.rejectInvalid(w, r, m, err)
-				return
-			}
-		}
-		if !s.acquireSlot(w, r, free) {
-			return
-		}
-		defer free.release()
-		s.writeAnswer(w, r, m, func(ctx context.Context, give func(answerItem) bool, _ <-chan struct{}) {
-			b, err := c.answer(ctx, m)
-			give(answerItem{t: FrameAnswer, data: b, err: maskEOF(err)})
-		})
-	})
-}
-
-// handleCalls registers the calls that this node supports.
-func (s *Server) handleCalls(mux *http.ServeMux) {
+// handleCacheCalls registers the calls that LocalCache and Inventory answer.
+func (s *Server) handleCacheCalls() {
 	local, inventory := s.cfg.Local, s.cfg.Inventory
-	s.handleCall(mux, call{path: PathPing, answer: func(context.Context, Message) ([]byte, error) { return []byte(s.cfg.Node), nil }})
-	s.handleCall(mux, call{
-		path: PathStat, slots: s.stat, check: func(m Message) error { return ValidateObject(m.Object) },
-		answer: func(ctx context.Context, m Message) ([]byte, error) {
-			o, err := local.Stat(ctx, m.Object)
-			return encodeAnswer(encodeObject(o), err)
-		},
+	checkObject := func(m Message) error { return ValidateObject(m.Object) }
+	s.handleCall(callStat, checkObject, func(ctx context.Context, m Message) ([]byte, error) {
+		o, err := local.Stat(ctx, m.Object)
+		return encodeAnswer(encodeObject(o), err)
 	})
-	s.handleCall(mux, call{
-		path: PathDrop, check: func(m Message) error {
-			if m.Image == "" || len(m.Image) > 64 {
-				return errors.New("the image id is missing")
-			}
-			return nil
-		},
-		answer: func(ctx context.Context, m Message) ([]byte, error) { return nil, local.Drop(ctx, m.Image, m.Uploaded) },
+	s.handleCall(callDrop, checkImageID, func(ctx context.Context, m Message) ([]byte, error) {
+		return nil, local.Drop(ctx, m.Image, m.Uploaded)
 	})
 	if inventory != nil {
-		s.handleInventory(mux, PathInventory, inventory.ListObjects)
-		s.handleInventory(mux, PathPopular, inventory.ListPopular)
-		s.handleCall(mux, call{path: PathTakeOver, answer: func(ctx context.Context, m Message) ([]byte, error) {
+		s.handleInventory(callInventory, inventory.ListObjects)
+		s.handleInventory(callPopular, inventory.ListPopular)
+		s.handleCall(callTakeOver, nil, func(ctx context.Context, m Message) ([]byte, error) {
 			done, err := inventory.TakeOver(ctx, m.From)
 			return encodeAnswer(done, err)
-		}})
-	}
-	if s.cfg.Report != nil {
-		s.handleCall(mux, call{path: PathReport, answer: func(ctx context.Context, m Message) ([]byte, error) { return s.cfg.Report(ctx, m.Question) }})
-	}
-	if s.cfg.Direct != nil {
-		s.handleCall(mux, call{path: PathDirect, answer: func(ctx context.Context, m Message) ([]byte, error) { return s.cfg.Direct(ctx, m.Question) }})
-	}
-	if s.cfg.Roster != nil {
-		s.handleCall(mux, call{path: PathRoster, limit: MaxMessage + MaxQuestion, answer: func(_ context.Context, m Message) ([]byte, error) {
-			return s.cfg.Roster(m.Question)
-		}})
-	}
-	if s.cfg.Diagnosis != nil {
-		answer := func(ctx context.Context, m Message) ([]byte, error) { return s.cfg.Diagnosis(ctx, m.Question) }
-		// A check may wait for a store. With its own slots, it delays no invalidation of a record.
-		s.handleCall(mux, call{path: PathDiagnosis, slots: make(slots, cap(s.calls)), limit: MaxMessage + MaxQuestion, answer: answer})
-	}
-	if s.cfg.FormerStats != nil {
-		s.handleCall(mux, call{path: PathFormerStats, answer: func(context.Context, Message) ([]byte, error) { return s.cfg.FormerStats() }})
-	}
-	if s.cfg.Upstream != nil {
-		s.handleCall(mux, call{path: PathUpstream, limit: MaxMessage + MaxQuestion, answer: func(ctx context.Context, m Message) ([]byte, error) {
-			return s.cfg.Upstream(ctx, m.Question)
-		}})
+		})
 	}
 }
 
-func (s *Server) handleInventory(mux *http.ServeMux, path string, list func(context.Context, cluster.InventoryRequest) (cluster.InventoryPage, error)) {
-	s.handleCall(mux, call{
-		path: path, check: func(m Message) error { _, err := m.InventoryRequest(s.cfg.Geometry); return err },
-		answer: func(ctx context.Context, m Message) ([]byte, error) {
-			q, _ := m.InventoryRequest(s.cfg.Geometry) // checked above
-			p, err := list(ctx, q)
-			if err != nil {
-				return nil, err
-			}
-			return EncodePage(p)
-		},
+func checkImageID(m Message) error {
+	if m.Image == "" || len(m.Image) > 64 {
+		return errors.New("the image id is missing")
+	}
+	return nil
+}
+
+func (s *Server) handleInventory(c *Call, list func(context.Context, cluster.InventoryRequest) (cluster.InventoryPage, error)) {
+	check := func(m Message) error { _, err := m.InventoryRequest(s.cfg.Geometry); return err }
+	s.handleCall(c, check, func(ctx context.Context, m Message) ([]byte, error) {
+		q, _ := m.InventoryRequest(s.cfg.Geometry) // checked above
+		p, err := list(ctx, q)
+		if err != nil {
+			return nil, err
+		}
+		return EncodePage(p)
 	})
 }
 

@@ -24,6 +24,8 @@ const (
 	PathDiagnosis = "/glimpse/peer/v1/diagnosis"
 	// PathUpstream is a question of one upstream.Service to another.
 	PathUpstream = "/glimpse/peer/v1/upstream"
+	// PathSupport requests a support report. Nodes of earlier versions don't know it.
+	PathSupport = "/glimpse/peer/v1/support"
 	// PathMembers exchanges lists of nodes. PathLink turns the connection into a link on
 	// which the node sends requests to the client. PathRelay turns it into a connection to
 	// another node.
@@ -49,7 +51,7 @@ func addressee(node, path string, isTrial bool) string {
 // MaxMemberList is the largest size of a list of nodes in bytes.
 const MaxMemberList = 1 << 20
 
-// MaxQuestion is the largest size of a question of an upstream.Service in bytes.
+// MaxQuestion is the largest size of a question of Client.Ask in bytes.
 const MaxQuestion = 128 << 10
 
 // MaxMessage is the largest size of a message in bytes, without a member list and a question.
@@ -91,7 +93,7 @@ type Message struct {
 	// as JSON.
 	RelayTo    string
 	MemberList json.RawMessage
-	// Question is a question of an upstream.Service as JSON.
+	// Question is a question of Client.Ask as JSON.
 	Question json.RawMessage
 }
 

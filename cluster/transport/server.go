@@ -68,22 +68,12 @@ type ServerConfig struct {
 	Log       *slog.Logger // nil: slog.Default
 	EdgeRelay EdgeRelay    // nil: there are no edge nodes
 	StoreWork StoreWork    // nil: requests for work on stores get 404
-	// SupportReport describes this node for a bug report. nil: requests for it get 404.
-	SupportReport func(context.Context) ([]byte, error)
-	// Report answers a question about this node, with up to MaxAnswer bytes: without one, about its status. nil: requests
-	// for it get 404.
-	Report func(ctx context.Context, question []byte) ([]byte, error)
-	// FormerStats returns what nodes of 6a90564 show about this node, as JSON. nil: requests for it get 404.
-	FormerStats func() ([]byte, error)
-	// Upstream answers a question of another node's upstream.Service, with up to MaxAnswer bytes. nil: such requests get
-	// 404.
-	Upstream func(ctx context.Context, question []byte) ([]byte, error)
-	// Roster answers the questions of Client.AskRoster. nil: they get 404.
-	Roster func(question []byte) ([]byte, error)
-	// Diagnosis answers the questions of Client.AskDiagnosis. nil: they get 404.
-	Diagnosis func(ctx context.Context, question []byte) ([]byte, error)
-	// Direct answers the questions of Client.AskDirect. nil: they get 404.
-	Direct func(ctx context.Context, question []byte) ([]byte, error)
+
+	// Each of these fields is the same as Server.Handle with the call of its name. New calls get no field.
+	Report, Upstream, Diagnosis, Direct func(ctx context.Context, question []byte) ([]byte, error)
+	Roster                              func(question []byte) ([]byte, error)
+	SupportReport                       func(context.Context) ([]byte, error)
+	FormerStats                         func() ([]byte, error)
 
 	MaxZoneRequests, MaxHomeRequests, MaxResidentRequests int // concurrent requests, by kind of owner; requests for resident data count separately. Requests to readers have the limit of home owners
 	MaxStats                                              int // concurrent Stat calls; each may wait for an origin
@@ -123,6 +113,7 @@ type Server struct {
 	shares        sync.Map // see storeShare
 	cfg           ServerConfig
 	http          http.Server
+	mux           http.ServeMux
 	base          context.Context    // context of all answers
 	stop          context.CancelFunc // ends base
 	conns         sync.WaitGroup
@@ -132,10 +123,11 @@ type Server struct {
 	inbox         *connListener
 	hijackedConns sync.WaitGroup // connections that links and relays use
 
-	zone, home, reader, resident, stat, calls, links, relays, storeWork, zstdAnswers slots
-	counts                                                                           serverCounters
-	refuseLog                                                                        *rate.Limiter // prevents that other hosts fill the log
-	busyLog, connLog                                                                 *rate.Limiter // for limits that normal load can reach, too
+	zone, home, reader, resident, zstdAnswers slots
+	callSlots                                 map[*Call]slots
+	counts                                    serverCounters
+	refuseLog                                 *rate.Limiter // prevents that other hosts fill the log
+	busyLog, connLog                          *rate.Limiter // for limits that normal load can reach, too
 }
 
 // NewServer returns a server that does not listen yet.
@@ -143,35 +135,32 @@ func NewServer(c ServerConfig) *Server {
 	c.defaults()
 	s := &Server{
 		cfg: c, zone: make(slots, c.MaxZoneRequests), home: make(slots, c.MaxHomeRequests), reader: make(slots, c.MaxHomeRequests), resident: make(slots, c.MaxResidentRequests),
-		stat: make(slots, c.MaxStats), calls: make(slots, c.MaxCalls), links: make(slots, c.MaxLinks), relays: make(slots, c.MaxRelays),
-		inbox: newConnListener(), storeWork: make(slots, maxStoreWork), zstdAnswers: make(slots, maxZstdAnswers),
+		callSlots: newCallSlots(c), inbox: newConnListener(), zstdAnswers: make(slots, maxZstdAnswers),
 		refuseLog: rate.NewLimiter(1, 20), busyLog: rate.NewLimiter(limitLogRate, 1), connLog: rate.NewLimiter(limitLogRate, 1),
 	}
 	base, stop := context.WithCancel(context.Background())
 	s.base, s.stop = base, stop
-	mux := http.NewServeMux()
-	mux.HandleFunc(PathOpen, s.handleOpen)
-	s.handleCalls(mux)
-	if c.SupportReport != nil {
-		mux.HandleFunc(PathSupport, s.handleSupport)
-	}
+	s.mux.HandleFunc(PathOpen, s.handleOpen)
+	s.Handle(callPing, func(context.Context, []byte) ([]byte, error) { return []byte(c.Node), nil })
+	s.handleCacheCalls()
+	s.handleFields()
 	if c.StoreWork != nil {
-		mux.HandleFunc(PathStoreWork, s.handleStoreWork)
+		s.route(callStoreWork, nil, s.handleStoreWork)
 	}
 	if c.EdgeRelay != nil {
-		mux.HandleFunc(PathMembers, s.handleMembers)
-		mux.HandleFunc(PathLink, s.handleLink)
-		mux.HandleFunc(PathRelay, s.handleRelay)
+		s.route(callMembers, nil, s.handleMembers)
+		s.route(callLink, nil, s.handleLink)
+		s.route(callRelay, nil, s.handleRelay)
 	}
 	//mutate:delete TestRequestOfLaterVersionGets404WithoutWarning
-	mux.HandleFunc(PathPrefix, s.handleUnknownPath)
-	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+	s.mux.HandleFunc(PathPrefix, s.handleUnknownPath)
+	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		s.rejectRequest(w, r, http.StatusNotFound, errors.New("this node speaks version 1 of the peer protocol"))
 	})
 	var only http.Protocols
 	only.SetHTTP1(true)
 	s.http = http.Server{
-		Handler: markCompleteRequests(mux), Protocols: &only, MaxHeaderBytes: maxHeaderSize,
+		Handler: markCompleteRequests(&s.mux), Protocols: &only, MaxHeaderBytes: maxHeaderSize,
 		// A ReadTimeout would end the context of a long answer.
 		ReadHeaderTimeout: requestTimeout, IdleTimeout: idleTimeout,
 		BaseContext: func(net.Listener) context.Context { return base },

@@ -10,12 +10,7 @@ import (
 	"time"
 )
 
-func (s *Server) handleMembers(w http.ResponseWriter, r *http.Request) {
-	m, ok := s.readMessage(w, r, MaxMessage+MaxMemberList)
-	if !ok || !s.acquireSlot(w, r, s.calls) {
-		return
-	}
-	defer s.calls.release()
+func (s *Server) handleMembers(w http.ResponseWriter, r *http.Request, m Message) {
 	b, err := s.cfg.EdgeRelay.ExchangeMembers(m.From, m.MemberList)
 	if err != nil {
 		s.rejectRequest(w, r, http.StatusBadRequest, err)
@@ -27,22 +22,12 @@ func (s *Server) handleMembers(w http.ResponseWriter, r *http.Request) {
 }
 
 // handleLink turns the connection into a link to an edge node.
-func (s *Server) handleLink(w http.ResponseWriter, r *http.Request) {
-	m, ok := s.readMessage(w, r, MaxMessage)
-	if !ok || !s.acquireSlot(w, r, s.links) {
-		return
-	}
-	defer s.links.release()
+func (s *Server) handleLink(w http.ResponseWriter, _ *http.Request, m Message) {
 	s.hijackConn(w, func(c net.Conn) { s.cfg.EdgeRelay.ServeLink(m.From, c) })
 }
 
 // handleRelay turns the connection into one to an edge node that has a link to this node.
-func (s *Server) handleRelay(w http.ResponseWriter, r *http.Request) {
-	m, ok := s.readMessage(w, r, MaxMessage)
-	if !ok || !s.acquireSlot(w, r, s.relays) {
-		return
-	}
-	defer s.relays.release()
+func (s *Server) handleRelay(w http.ResponseWriter, r *http.Request, m Message) {
 	to, err := s.cfg.EdgeRelay.DialNode(m.RelayTo)
 	if err != nil {
 		s.rejectRequest(w, r, http.StatusNotFound, errors.New("this node has no link to the requested node"))

@@ -29,12 +29,7 @@ func (p *Client) OpenStoreWork(ctx context.Context, n placement.Node, relayTo st
 	return p.OpenConn(ctx, n, PathStoreWork, Message{RelayTo: relayTo})
 }
 
-func (s *Server) handleStoreWork(w http.ResponseWriter, r *http.Request) {
-	m, ok := s.readMessage(w, r, MaxMessage)
-	if !ok || !s.acquireSlot(w, r, s.storeWork) {
-		return
-	}
-	defer s.storeWork.release()
+func (s *Server) handleStoreWork(w http.ResponseWriter, r *http.Request, m Message) {
 	if m.RelayTo == "" {
 		s.hijackConn(w, func(c net.Conn) { s.cfg.StoreWork.Serve(s.base, m.From, c) })
 		return
@@ -57,10 +52,11 @@ func (s *Server) handleStoreWork(w http.ResponseWriter, r *http.Request) {
 
 // awaitStoreWork waits until all work on stores has ended, or until ctx ends. net/http does not wait for such connections.
 func (s *Server) awaitStoreWork(ctx context.Context) {
-	for range cap(s.storeWork) {
+	work := s.callSlots[callStoreWork]
+	for range cap(work) {
 		select {
-		case s.storeWork <- struct{}{}:
-			defer s.storeWork.release()
+		case work <- struct{}{}:
+			defer work.release()
 		case <-ctx.Done():
 			return
 		}
