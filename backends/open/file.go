@@ -209,3 +209,13 @@ func (f *File) Metadata(l backends.Locator) map[string]string {
 	}
 	return maps.Clone(findMount(f.mounts, u.Path))
 }
+
+// Place returns the folders.
+func (f *File) Place() Place {
+	return Place{Folders: f.absoluteFolders(), Mounts: f.mounts}
+}
+
+// OwnsAt recognizes the files in the folders of a place.
+func (*File) OwnsAt(p Place) func(backends.Locator) bool {
+	return file.Owns(p.Folders...)
+}

@@ -5,9 +5,6 @@ package open
 import (
 	"context"
 	"fmt"
-	"maps"
-	"reflect"
-	"slices"
 	"strings"
 	"time"
 
@@ -95,6 +92,11 @@ type Driver interface {
 	Open(ctx context.Context, id string, c CommonConfig) (backends.Store, error)
 	// Properties returns the store's properties for admins of the Image API, with Glance's names.
 	Properties() map[string]any
+	// Place returns where the store keeps its objects.
+	Place() Place
+	// OwnsAt returns a function that recognizes the locations of a store at a place, or nil. It must not read the keys of the
+	// driver: nodes without the store's configuration call it too.
+	OwnsAt(p Place) func(backends.Locator) bool
 }
 
 // Dirs are the base folders of relative paths.
@@ -103,50 +105,18 @@ type Dirs struct {
 	Config string // files that the configuration mentions
 }
 
-// storeType describes a type of store.
-type storeType struct {
-	schemes []string // schemes of its location URLs
-	// userSchemes are the schemes that users may add as locations. A new type has none until
-	// its driver is safe for URLs from users: see TestUserLocationsReachNoLocalServer.
-	userSchemes []string
-	// credentials is true if the location URLs contain credentials.
-	credentials bool
-	newDriver   func() Driver
-	// oneServer gives the store a circuit breaker: all objects are on one server.
-	oneServer bool
-}
+// Traits returns the traits of the store's type.
+func (c Config) Traits() backends.Traits { return Traits(c.Type) }
 
-// storeTypes maps the names of the types to their drivers.
-var storeTypes = map[string]storeType{
-	"file":  {schemes: []string{"file", "filesystem"}, newDriver: func() Driver { return &File{} }},
-	"http":  {schemes: []string{"http", "https"}, userSchemes: []string{"http", "https"}, newDriver: func() Driver { return &Web{} }},
-	"s3":    {schemes: []string{"s3", "s3+http", "s3+https"}, userSchemes: []string{"s3", "s3+http", "s3+https"}, credentials: true, newDriver: func() Driver { return &S3{} }, oneServer: true},
-	"rbd":   {schemes: []string{"rbd"}, userSchemes: []string{"rbd"}, newDriver: func() Driver { return &RBD{} }, oneServer: true},
-	"swift": {schemes: []string{"swift", "swift+http", "swift+https", "swift+config"}, userSchemes: []string{"swift", "swift+http", "swift+https"}, credentials: true, newDriver: func() Driver { return &Swift{} }, oneServer: true},
-}
-
-// Types returns the names of all types.
-func Types() []string { return slices.Sorted(maps.Keys(storeTypes)) }
-
-// Schemes returns the schemes of a type's location URLs.
-func Schemes(kind string) []string { return storeTypes[kind].schemes }
-
-// IsSecret reports whether the value of a key is confidential. It is true for all keys of an unknown type.
-func IsSecret(kind, key string) bool {
-	k, known := storeTypes[kind]
-	if !known {
-		return true
+// CAFile returns the file with the CAs that the store trusts, and the name of its key. Both may be "".
+func (c Config) CAFile() (key, file string) {
+	for _, k := range settings.Keys(c.Driver) {
+		if k.Path == c.Traits().CAKey {
+			return k.Path, k.Value.String()
+		}
 	}
-	return slices.ContainsFunc(settings.Keys(k.newDriver()), func(k settings.Key) bool {
-		return k.Path == key && k.Value.Type() == reflect.TypeFor[backends.Secret]()
-	})
+	return "", ""
 }
-
-// HoldsCredentials reports whether the location URLs of a type contain credentials.
-func HoldsCredentials(kind string) bool { return storeTypes[kind].credentials }
-
-// UserSchemes returns the schemes of a type that users may add as locations.
-func UserSchemes(kind string) []string { return storeTypes[kind].userSchemes }
 
 // IsNodeLocal reports whether only this node can read the images of the store.
 func (c Config) IsNodeLocal() bool {
@@ -195,7 +165,7 @@ func (c Config) Owns() func(backends.Locator) bool {
 	}); ok {
 		return d.Owns()
 	}
-	return nil
+	return c.Place().Owns(c.Type)
 }
 
 // Open opens a store with its decorators.

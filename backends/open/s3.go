@@ -55,3 +55,13 @@ func (c *S3) Properties() map[string]any {
 		"s3_store_large_object_size": int64(c.PartSize), "s3_store_large_object_chunk_size": int64(c.PartSize), "s3_store_thread_pools": 1,
 	}
 }
+
+// Place returns the endpoint and the bucket.
+func (c *S3) Place() Place {
+	return Place{Server: publicPart(c.Endpoint), Container: c.Bucket}
+}
+
+// OwnsAt recognizes the objects in the bucket of a place.
+func (*S3) OwnsAt(p Place) func(backends.Locator) bool {
+	return s3.Config{Endpoint: p.Server, Bucket: p.Container}.Owns()
+}

@@ -169,3 +169,22 @@ func (s *Swift) readAccounts() (map[string]swift.Credentials, error) {
 func (s *Swift) Properties() map[string]any {
 	return map[string]any{"container": s.Container, "large_object_size": int64(s.LargeObjectSize), "large_object_chunk_size": int64(s.LargeObjectChunkSize)}
 }
+
+// Place returns the containers and the servers of the logins.
+func (s *Swift) Place() Place {
+	p := Place{Container: s.Container, Seed: s.Seed, PerTenant: s.MultiTenant, Accounts: map[string]string{}}
+	accounts, _ := s.readAccounts() // Open returns the same error
+	for reference, a := range accounts {
+		p.Accounts[reference] = publicPart(a.AuthURL)
+	}
+	return p
+}
+
+// OwnsAt recognizes the objects in the containers of a place.
+func (*Swift) OwnsAt(p Place) func(backends.Locator) bool {
+	c := swift.Config{Container: p.Container, Seed: p.Seed, MultiTenant: p.PerTenant, Accounts: map[string]swift.Credentials{}}
+	for reference, server := range p.Accounts {
+		c.Accounts[reference] = swift.Credentials{AuthURL: server}
+	}
+	return c.Owns
+}

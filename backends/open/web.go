@@ -24,3 +24,13 @@ func (w *Web) Open(_ context.Context, _ string, c CommonConfig) (backends.Store,
 
 // Properties returns nil: Glance shows no properties of an HTTP store.
 func (w *Web) Properties() map[string]any { return nil }
+
+// Place returns no place: each location names its own server.
+func (w *Web) Place() Place {
+	return Place{}
+}
+
+// OwnsAt returns nil: no location belongs to one store.
+func (*Web) OwnsAt(Place) func(backends.Locator) bool {
+	return nil
+}
