@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/backends"
+	"glimpse/backends/driver"
 	"glimpse/registry/settings"
 
 	"go.yaml.in/yaml/v3"
@@ -90,7 +91,7 @@ func TestNewLocationsHaveNoCredentials(t *testing.T) {
 func TestEverySecretKeyCanChangeAtRunTime(t *testing.T) {
 	for name, k := range storeTypes {
 		d := k.newDriver()
-		_, updates := d.(credentialUpdater)
+		_, updates := d.(driver.CredentialUpdater)
 		for _, key := range settings.Keys(d) {
 			if key.Value.Type() != reflect.TypeFor[backends.Secret]() {
 				continue

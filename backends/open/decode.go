@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"glimpse/backends"
+	"glimpse/backends/driver"
 	"glimpse/registry/settings"
 
 	"go.yaml.in/yaml/v3"
@@ -76,14 +77,6 @@ func prefixErrors(section string, err error) error {
 	return named
 }
 
-// credentialUpdater is a Driver with running stores that accept new credentials.
-type credentialUpdater interface {
-	// updateCredentials passes the credentials of this configuration to a running store: the keys with the tag reload.
-	updateCredentials(running backends.Store) error
-}
-
-var errOtherStore = errors.New("the running store is of another type")
-
 // UpdateCredentials passes the credentials of a new configuration to a running store.
 // Running uploads and downloads continue with them. Files with credentials, such as the
 // config_file of Swift, are read again. If the new configuration is invalid, the store keeps
@@ -95,7 +88,7 @@ func UpdateCredentials(id string, running backends.Store, old, next map[string]a
 	if err != nil {
 		return nil, err
 	}
-	r, ok := c.Driver.(credentialUpdater)
+	r, ok := c.Driver.(driver.CredentialUpdater)
 	var renewed []string
 	if ok && reflect.DeepEqual(old["type"], next["type"]) {
 		for _, k := range settings.Keys(c.Driver) {
@@ -103,7 +96,7 @@ func UpdateCredentials(id string, running backends.Store, old, next map[string]a
 				renewed = append(renewed, k.Path)
 			}
 		}
-		if err := r.updateCredentials(running); err != nil {
+		if err := r.UpdateCredentials(running); err != nil {
 			return nil, fmt.Errorf("stores.%s: %w", id, err)
 		}
 	}

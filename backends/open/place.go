@@ -1,38 +1,20 @@
 package open
 
 import (
-	"net/url"
-
 	"glimpse/backends"
+	"glimpse/backends/driver"
+	"glimpse/backends/file"
 )
 
-// Place says where a store keeps its objects, so that nodes without the store's configuration recognize its locations.
-// Databases keep it as JSON. It contains no credentials.
-type Place struct {
-	Server    string            `json:"server,omitempty"`    // endpoint of S3, or fsid of Ceph
-	Container string            `json:"container,omitempty"` // bucket, pool or container
-	Folders   []string          `json:"folders,omitempty"`
-	Mounts    []mount           `json:"mounts,omitempty"`
-	Accounts  map[string]string `json:"accounts,omitempty"` // servers of Swift's logins, by reference
-	Seed      int               `json:"seed,omitempty"`
-	PerTenant bool              `json:"per_tenant,omitempty"` // the store writes with the token of the user
-}
+// Place is a driver.Place, with the methods that need the table of types.
+type Place driver.Place
 
 // Place returns the place of the store. A web server has none.
 func (c Config) Place() Place {
 	if c.Driver == nil {
 		return Place{}
 	}
-	return c.Driver.Place()
-}
-
-// publicPart returns a URL without credentials and query.
-func publicPart(address string) string {
-	u, err := url.Parse(address)
-	if err != nil {
-		return ""
-	}
-	return (&url.URL{Scheme: u.Scheme, Host: u.Host, Path: u.Path}).String()
+	return Place(c.Driver.Place())
 }
 
 // Owns is Config.Owns for a store of this type at this place.
@@ -41,7 +23,7 @@ func (p Place) Owns(kind string) func(backends.Locator) bool {
 	if !known {
 		return nil
 	}
-	return k.newDriver().OwnsAt(p)
+	return k.newDriver().OwnsAt(driver.Place(p))
 }
 
 // Metadata is Config.Metadata for a store at this place.
@@ -49,7 +31,7 @@ func (p Place) Metadata() func(backends.Locator) map[string]string {
 	if len(p.Mounts) == 0 {
 		return nil
 	}
-	return (&File{mounts: p.Mounts}).Metadata
+	return file.MetadataAt(driver.Place(p))
 }
 
 // MayEqual reports whether two nodes can mean the same store of this type. Sites can reach one server under different addresses, but

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"glimpse/backends"
+	"glimpse/backends/driver"
 	"glimpse/bench/testkit"
 )
 
@@ -35,7 +36,7 @@ func TestPlaceRecognizesLocationsWithoutSecrets(t *testing.T) {
 			t.Errorf("%s: %s", config.Type, text)
 		}
 	}
-	if got := publicPart("https://user:sesame@host:1/v3?key=sesame"); got != "https://host:1/v3" {
+	if got := driver.PublicPart("https://user:sesame@host:1/v3?key=sesame"); got != "https://host:1/v3" {
 		t.Error(got)
 	}
 	owns := Place{Server: "az1", Container: "images"}.Owns("rbd")

@@ -6,6 +6,11 @@ import (
 	"slices"
 
 	"glimpse/backends"
+	"glimpse/backends/file"
+	"glimpse/backends/rbd"
+	"glimpse/backends/s3"
+	"glimpse/backends/swift"
+	"glimpse/backends/web"
 	"glimpse/registry/settings"
 )
 
@@ -26,18 +31,18 @@ type storeType struct {
 // storeTypes maps the names of the types to their drivers.
 var storeTypes = map[string]storeType{
 	"file": {
-		newDriver: func() Driver { return &File{} },
+		newDriver: func() Driver { return &file.Driver{} },
 		schemes:   []string{"file", "filesystem"},
 		traits:    backends.Traits{Folder: true, PublicNames: true},
 	},
 	"http": {
-		newDriver:   func() Driver { return &Web{} },
+		newDriver:   func() Driver { return &web.Driver{} },
 		schemes:     []string{"http", "https"},
 		userSchemes: []string{"http", "https"},
 		traits:      backends.Traits{ReadOnly: true, Anonymous: true, CAKey: "ca_file"},
 	},
 	"s3": {
-		newDriver:   func() Driver { return &S3{} },
+		newDriver:   func() Driver { return &s3.Driver{} },
 		schemes:     []string{"s3", "s3+http", "s3+https"},
 		userSchemes: []string{"s3", "s3+http", "s3+https"},
 		credentials: true,
@@ -45,14 +50,14 @@ var storeTypes = map[string]storeType{
 		traits:      backends.Traits{FormerCredentials: true, ContainerKey: "bucket", CAKey: "cacert"},
 	},
 	"rbd": {
-		newDriver:   func() Driver { return &RBD{} },
+		newDriver:   func() Driver { return &rbd.Driver{} },
 		schemes:     []string{"rbd"},
 		userSchemes: []string{"rbd"},
 		oneServer:   true,
 		traits:      backends.Traits{PublicNames: true, Clones: true, ContainerKey: "pool", FSIDKey: "conf"},
 	},
 	"swift": {
-		newDriver:   func() Driver { return &Swift{} },
+		newDriver:   func() Driver { return &swift.Driver{} },
 		schemes:     []string{"swift", "swift+http", "swift+https", "swift+config"},
 		userSchemes: []string{"swift", "swift+http", "swift+https"},
 		credentials: true,

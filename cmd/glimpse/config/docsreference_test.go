@@ -114,7 +114,7 @@ func (r *reference) addKey(prefix string, f field) {
 // typeNames describes the types of values. A type with its own text form must be listed.
 var typeNames = map[string]string{
 	"bool": "`true`, `false`", "int": "number", "int64": "number", "string": "text", "map[string]string": "names with values",
-	"time.Duration": "duration", "netip.Prefix": "network", "settings.Size": "size", "open.megabytes": "size", "open.Mode": "octal mode",
+	"time.Duration": "duration", "netip.Prefix": "network", "settings.Size": "size", "swift.megabytes": "size", "file.Mode": "octal mode",
 	"config.Percent": "percentage", "config.Weight": "percentage or number", "httpread.Proxy": "text",
 	reflect.TypeFor[Secret]().String(): "secret", reflect.TypeFor[backends.Secret]().String(): "secret",
 }

@@ -93,9 +93,10 @@ var allowed = map[string][]string{
 	"cluster/clustertest":       {"cachestore/chunk", "cluster", "cluster/placement", "cluster/transport"},
 	"backends":                  {"cachestore/chunk", "registry/secret"},
 	"backends/backendtest":      {"backends", "backends/httpread", "cachestore/chunk", "bench/testkit"},
-	"backends/open":             {"registry/image", "backends", "backends/httpread", "backends/file", "backends/rbd", "backends/s3", "backends/swift", "backends/web"},
-	"backends/file":             {"backends", "cachestore/chunk", "cachestore/vfs", "cachestore/vfs/direct"},
-	"backends/...":              {"backends", "backends/httpread", "cachestore/chunk"},
+	"backends/open":             {"backends/..."},
+	"backends/driver":           {"backends", "registry/image"},
+	"backends/file":             {"backends", "backends/driver", "cachestore/chunk", "cachestore/vfs", "cachestore/vfs/direct"},
+	"backends/...":              {"backends", "backends/driver", "backends/httpread", "cachestore/chunk"},
 }
 
 // everywhere lists the packages that every package may import.

@@ -1,4 +1,4 @@
-package open
+package swift
 
 import (
 	"context"
@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/backends/driver"
 	"glimpse/backends/httpread"
-	"glimpse/backends/swift"
+	"glimpse/registry/settings"
 )
 
-// Swift contains Glance's options without the prefix swift_store_.
-type Swift struct {
+// Driver contains Glance's options without the prefix swift_store_.
+type Driver struct {
 	// address of Keystone, or of Swift's own authentication
 	AuthURL     string          `yaml:"auth_url" former:"auth_address" example:"https://keystone:5000/v3"`
 	AuthVersion int             `yaml:"auth_version" default:"3"`                    // 1 (tempauth), 2 or 3 (Keystone)
@@ -81,14 +82,14 @@ func (m *megabytes) UnmarshalText(text []byte) error {
 		*m = megabytes(n * 1000 * 1024)
 		return nil
 	}
-	return (*Size)(m).UnmarshalText(text)
+	return (*settings.Size)(m).UnmarshalText(text)
 }
 
 // Form describes valid values.
 func (megabytes) Form() string { return "a size such as 64MiB" }
 
 // Resolve refuses unsupported combinations.
-func (s *Swift) Resolve(Dirs) error {
+func (s *Driver) Resolve(driver.Dirs) error {
 	switch {
 	case s.RetryGetCount != "":
 		return errors.New("retry_get_count is not supported: use the key retries instead")
@@ -105,7 +106,7 @@ func (s *Swift) Resolve(Dirs) error {
 }
 
 // Open opens the store.
-func (s *Swift) Open(_ context.Context, _ string, c CommonConfig) (backends.Store, error) {
+func (s *Driver) Open(_ context.Context, _ string, c driver.CommonConfig) (backends.Store, error) {
 	if s.MultiTenant && !c.ReadOnly && (s.AuthVersion != 3 || !s.CreateContainer) {
 		return nil, errors.New("multi_tenant: set auth_version: 3, because Keystone's catalog has the accounts of the users, and create_container_on_put: true, because each image has its own container; or set read_only: true")
 	}
@@ -113,25 +114,26 @@ func (s *Swift) Open(_ context.Context, _ string, c CommonConfig) (backends.Stor
 	if err != nil {
 		return nil, err
 	}
-	cfg := swift.Config{
+	cfg := Config{
 		Accounts: accounts, Reference: s.Reference, HideCredentials: s.ConfigFile != "" || !s.LocationCredentials, OtherAuthURLs: s.OtherAuthURLs,
 		Container: s.Container, Seed: s.Seed, CreateContainer: s.CreateContainer, AdminTenants: s.AdminTenants,
 		Region: s.Region, Endpoint: s.Endpoint, EndpointType: strings.TrimSuffix(s.EndpointType, "URL"), CAFile: s.CACert, Insecure: s.AuthInsecure,
-		PartSize: c.roundPartSize(Size(s.LargeObjectChunkSize), 1), Small: int64(s.LargeObjectSize), NoReplace: s.ConditionalPut,
+		PartSize: c.RoundPartSize(settings.Size(s.LargeObjectChunkSize), 1), Small: int64(s.LargeObjectSize), NoReplace: s.ConditionalPut,
 		ExpireSoon: time.Duration(s.ExpireSoonInterval) * time.Second, Timeout: c.Timeout, Retries: c.Retries, Proxy: s.Proxy,
 	}
 	if s.MultiTenant {
-		return swift.OpenTenantStore(cfg)
+		return OpenTenantStore(cfg)
 	}
-	return swift.Open(cfg)
+	return Open(cfg)
 }
 
-func (s *Swift) updateCredentials(running backends.Store) error {
+// UpdateCredentials implements driver.CredentialUpdater.
+func (s *Driver) UpdateCredentials(running backends.Store) error {
 	st, ok := backends.As[interface {
-		SetAccounts(map[string]swift.Credentials) error
+		SetAccounts(map[string]Credentials) error
 	}](running)
 	if !ok {
-		return errOtherStore
+		return driver.ErrOtherStore
 	}
 	accounts, err := s.readAccounts()
 	if err != nil {
@@ -141,50 +143,50 @@ func (s *Swift) updateCredentials(running backends.Store) error {
 }
 
 // Owns recognizes the objects in the store's containers.
-func (s *Swift) Owns() func(backends.Locator) bool {
+func (s *Driver) Owns() func(backends.Locator) bool {
 	accounts, err := s.readAccounts()
 	if err != nil {
 		return nil // Open returns the same error
 	}
-	return swift.Config{Accounts: accounts, Container: s.Container, Seed: s.Seed, MultiTenant: s.MultiTenant}.Owns
+	return Config{Accounts: accounts, Container: s.Container, Seed: s.Seed, MultiTenant: s.MultiTenant}.Owns
 }
 
-func (s *Swift) readAccounts() (map[string]swift.Credentials, error) {
+func (s *Driver) readAccounts() (map[string]Credentials, error) {
 	if s.ConfigFile != "" {
-		all, err := swift.ReadAccounts(s.ConfigFile, s.AuthVersion)
+		all, err := ReadAccounts(s.ConfigFile, s.AuthVersion)
 		if err != nil {
 			return nil, fmt.Errorf("config_file: %w", err)
 		}
 		return all, nil
 	}
-	c := swift.Credentials{
+	c := Credentials{
 		AuthURL: s.AuthURL, Version: s.AuthVersion, User: s.User, Key: s.Key, AppID: s.AppID, AppSecret: s.AppSecret,
 		UserDomainID: s.UserDomainID, UserDomainName: s.UserDomainName, ProjectDomainID: s.ProjectDomainID, ProjectDomainName: s.ProjectDomainName,
 	}
 	c.SetDefaults()
-	return map[string]swift.Credentials{s.Reference: c}, nil
+	return map[string]Credentials{s.Reference: c}, nil
 }
 
 // Properties returns the same properties as Glance for a Swift store.
-func (s *Swift) Properties() map[string]any {
+func (s *Driver) Properties() map[string]any {
 	return map[string]any{"container": s.Container, "large_object_size": int64(s.LargeObjectSize), "large_object_chunk_size": int64(s.LargeObjectChunkSize)}
 }
 
 // Place returns the containers and the servers of the logins.
-func (s *Swift) Place() Place {
-	p := Place{Container: s.Container, Seed: s.Seed, PerTenant: s.MultiTenant, Accounts: map[string]string{}}
+func (s *Driver) Place() driver.Place {
+	p := driver.Place{Container: s.Container, Seed: s.Seed, PerTenant: s.MultiTenant, Accounts: map[string]string{}}
 	accounts, _ := s.readAccounts() // Open returns the same error
 	for reference, a := range accounts {
-		p.Accounts[reference] = publicPart(a.AuthURL)
+		p.Accounts[reference] = driver.PublicPart(a.AuthURL)
 	}
 	return p
 }
 
 // OwnsAt recognizes the objects in the containers of a place.
-func (*Swift) OwnsAt(p Place) func(backends.Locator) bool {
-	c := swift.Config{Container: p.Container, Seed: p.Seed, MultiTenant: p.PerTenant, Accounts: map[string]swift.Credentials{}}
+func (*Driver) OwnsAt(p driver.Place) func(backends.Locator) bool {
+	c := Config{Container: p.Container, Seed: p.Seed, MultiTenant: p.PerTenant, Accounts: map[string]Credentials{}}
 	for reference, server := range p.Accounts {
-		c.Accounts[reference] = swift.Credentials{AuthURL: server}
+		c.Accounts[reference] = Credentials{AuthURL: server}
 	}
 	return c.Owns
 }

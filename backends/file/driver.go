@@ -1,4 +1,4 @@
-package open
+package file
 
 import (
 	"context"
@@ -17,14 +17,14 @@ import (
 	"strings"
 
 	"glimpse/backends"
-	"glimpse/backends/file"
+	"glimpse/backends/driver"
 	"glimpse/registry/settings"
 
 	"go.yaml.in/yaml/v3"
 )
 
-// File contains the keys of the type file.
-type File struct {
+// Driver contains the keys of the type file.
+type Driver struct {
 	Path string `yaml:"path" example:"images"` // folder for the images; a relative path begins at data_dir
 	// several folders instead of path, such as [{path: /a, priority: 200}, {path: /b, priority: 100}]
 	Paths            []Path `yaml:"paths" rare:"true"`
@@ -36,12 +36,12 @@ type File struct {
 	MetadataFile string `yaml:"metadata_file" is:"file" rare:"true"`
 
 	// Registry stores the markers of the folders; nil: the folders are not checked.
-	Registry      file.Registry `yaml:"-"`
-	Log           *slog.Logger  `yaml:"-"`
-	Optional      bool          `yaml:"-"` // see file.Config
-	OnUnavailable func(int)     `yaml:"-"` // see file.Config
+	Registry      Registry     `yaml:"-"`
+	Log           *slog.Logger `yaml:"-"`
+	Optional      bool         `yaml:"-"` // see Config
+	OnUnavailable func(int)    `yaml:"-"` // see Config
 
-	mounts []mount
+	mounts []driver.Mount
 }
 
 // Path is one of several folders.
@@ -70,7 +70,7 @@ func (m *Mode) UnmarshalYAML(n *yaml.Node) error {
 func (Mode) Form() string { return "a mode such as 0640" }
 
 // Resolve makes the folders absolute and reads the metadata file.
-func (f *File) Resolve(d Dirs) error {
+func (f *Driver) Resolve(d driver.Dirs) error {
 	if f.Path != "" && len(f.Paths) > 0 {
 		return errors.New("path and paths: only one of them can be set")
 	}
@@ -103,34 +103,34 @@ func (f *File) Resolve(d Dirs) error {
 }
 
 // Open opens the store.
-func (f *File) Open(ctx context.Context, _ string, common CommonConfig) (backends.Store, error) {
-	c := file.Config{
+func (f *Driver) Open(ctx context.Context, _ string, common driver.CommonConfig) (backends.Store, error) {
+	c := Config{
 		Perm: fs.FileMode(f.FilePerm), Thin: f.ThinProvisioning, Timeout: common.Timeout,
 		Registry: f.Registry, ReadOnly: common.ReadOnly, Optional: f.Optional, Log: f.Log, OnUnavailable: f.OnUnavailable,
 	}
 	for _, p := range f.Paths {
-		c.Folders = append(c.Folders, file.Folder{Path: p.Path, Priority: p.Priority})
+		c.Folders = append(c.Folders, Folder{Path: p.Path, Priority: p.Priority})
 	}
-	return file.Open(ctx, c)
+	return Open(ctx, c)
 }
 
 // Check returns nil: a store opens even if its folders are unusable, and waits for them.
-func (f *File) Check(CommonConfig) error { return nil }
+func (f *Driver) Check(driver.CommonConfig) error { return nil }
 
 // CheckFolders returns an error if this process can't use the folders now.
-func (f *File) CheckFolders(readOnly bool) error {
+func (f *Driver) CheckFolders(readOnly bool) error {
 	var errs []error
 	for _, p := range f.Paths {
-		errs = append(errs, file.CheckFolderAccess(p.Path, !readOnly))
+		errs = append(errs, CheckFolderAccess(p.Path, !readOnly))
 	}
 	return errors.Join(errs...)
 }
 
 // IsNodeLocal reports whether each node has its own folders.
-func (f *File) IsNodeLocal() bool { return !f.Shared }
+func (f *Driver) IsNodeLocal() bool { return !f.Shared }
 
 // Properties returns the same properties as Glance for a file store.
-func (f *File) Properties() map[string]any {
+func (f *Driver) Properties() map[string]any {
 	p := map[string]any{"chunk_size": 65536, "thin_provisioning": f.ThinProvisioning}
 	if len(f.Paths) > 0 {
 		p["data_dir"] = f.Paths[0].Path
@@ -139,9 +139,9 @@ func (f *File) Properties() map[string]any {
 }
 
 // Owns recognizes the files in the store's folders.
-func (f *File) Owns() func(backends.Locator) bool { return file.Owns(f.absoluteFolders()...) }
+func (f *Driver) Owns() func(backends.Locator) bool { return Owns(f.absoluteFolders()...) }
 
-func (f *File) absoluteFolders() (folders []string) {
+func (f *Driver) absoluteFolders() (folders []string) {
 	for _, p := range f.Paths {
 		if abs, err := filepath.Abs(p.Path); err == nil {
 			folders = append(folders, abs)
@@ -150,15 +150,12 @@ func (f *File) absoluteFolders() (folders []string) {
 	return folders
 }
 
-// mount is an entry of Glance's filesystem_store_metadata_file, for clients that mount the same folder.
-type mount map[string]string
-
 // maxMounts limits the size of the file.
 const maxMounts = 1 << 20
 
 // readMounts reads one object with the keys id and mountpoint, or a list of them. Each folder of the store must be in
 // a mount point. Glance would silently omit the metadata of others.
-func readMounts(name string, folders []Path) ([]mount, error) {
+func readMounts(name string, folders []Path) ([]driver.Mount, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, fmt.Errorf("metadata_file: %w", err)
@@ -168,13 +165,13 @@ func readMounts(name string, folders []Path) ([]mount, error) {
 	if err != nil {
 		return nil, fmt.Errorf("metadata_file: %w", err)
 	}
-	var list []mount
+	var list []driver.Mount
 	if err := json.Unmarshal(b, &list); err != nil {
-		var one mount
+		var one driver.Mount
 		if json.Unmarshal(b, &one) != nil {
 			return nil, fmt.Errorf("metadata_file %s: it must be a JSON object with the texts id and mountpoint, or a list of such objects", name)
 		}
-		list = []mount{one}
+		list = []driver.Mount{one}
 	}
 	for _, m := range list {
 		if m["id"] == "" || m["mountpoint"] == "" {
@@ -190,8 +187,8 @@ func readMounts(name string, folders []Path) ([]mount, error) {
 }
 
 // findMount returns the first mount that contains the path. Unlike in Glance, /mnt/a does not contain /mnt/ab.
-func findMount(list []mount, path string) mount {
-	i := slices.IndexFunc(list, func(m mount) bool {
+func findMount(list []driver.Mount, path string) driver.Mount {
+	i := slices.IndexFunc(list, func(m driver.Mount) bool {
 		rel, err := filepath.Rel(m["mountpoint"], path)
 		return err == nil && filepath.IsLocal(rel)
 	})
@@ -202,7 +199,7 @@ func findMount(list []mount, path string) mount {
 }
 
 // Metadata returns the entry of the metadata file for a location.
-func (f *File) Metadata(l backends.Locator) map[string]string {
+func (f *Driver) Metadata(l backends.Locator) map[string]string {
 	u, err := url.Parse(l.Reveal())
 	if err != nil {
 		return nil
@@ -211,11 +208,16 @@ func (f *File) Metadata(l backends.Locator) map[string]string {
 }
 
 // Place returns the folders.
-func (f *File) Place() Place {
-	return Place{Folders: f.absoluteFolders(), Mounts: f.mounts}
+func (f *Driver) Place() driver.Place {
+	return driver.Place{Folders: f.absoluteFolders(), Mounts: f.mounts}
 }
 
 // OwnsAt recognizes the files in the folders of a place.
-func (*File) OwnsAt(p Place) func(backends.Locator) bool {
-	return file.Owns(p.Folders...)
+func (*Driver) OwnsAt(p driver.Place) func(backends.Locator) bool {
+	return Owns(p.Folders...)
+}
+
+// MetadataAt returns Driver.Metadata for the store at a place.
+func MetadataAt(p driver.Place) func(backends.Locator) map[string]string {
+	return (&Driver{mounts: p.Mounts}).Metadata
 }

@@ -1,0 +1,71 @@
+package s3
+
+import (
+	"context"
+
+	"glimpse/backends"
+	"glimpse/backends/driver"
+	"glimpse/registry/settings"
+)
+
+// Driver contains the keys of the type s3.
+type Driver struct {
+	Config
+}
+
+// Resolve adds the region and checks the other keys.
+func (c *Driver) Resolve(driver.Dirs) error {
+	k := c.driverConfig(driver.CommonConfig{})
+	k.CAFile = "" // the file may not exist yet
+	s, err := Open(k)
+	if err != nil {
+		return err
+	}
+	c.Region = s.Region()
+	return s.Close()
+}
+
+// Open opens the store.
+func (c *Driver) Open(_ context.Context, _ string, common driver.CommonConfig) (backends.Store, error) {
+	return Open(c.driverConfig(common))
+}
+
+func (c *Driver) driverConfig(common driver.CommonConfig) Config {
+	k := c.Config
+	k.PartSize = settings.Size(common.RoundPartSize(c.PartSize, MinPart))
+	k.Timeout, k.Retries = common.Timeout, common.Retries
+	return k
+}
+
+// UpdateCredentials implements driver.CredentialUpdater.
+func (c *Driver) UpdateCredentials(running backends.Store) error {
+	s, ok := backends.As[interface {
+		SetKeys(access, secret backends.Secret) error
+	}](running)
+	if !ok {
+		return driver.ErrOtherStore
+	}
+	return s.SetKeys(c.AccessKey, c.SecretKey)
+}
+
+// Owns recognizes the objects in the store's bucket.
+func (c *Driver) Owns() func(backends.Locator) bool {
+	return c.driverConfig(driver.CommonConfig{}).Owns()
+}
+
+// Properties returns those of Glance for an S3 store. Glimpse sends the parts one after another.
+func (c *Driver) Properties() map[string]any {
+	return map[string]any{
+		"s3_store_large_object_size": int64(c.PartSize), "s3_store_large_object_chunk_size": int64(c.PartSize), "s3_store_thread_pools": 1,
+	}
+}
+
+// Place returns the endpoint and the bucket.
+func (c *Driver) Place() driver.Place {
+	return driver.Place{Server: driver.PublicPart(c.Endpoint), Container: c.Bucket}
+}
+
+// OwnsAt recognizes the objects in the bucket of a place.
+func (*Driver) OwnsAt(p driver.Place) func(backends.Locator) bool {
+	return Config{Endpoint: p.Server, Bucket: p.Container}.Owns()
+}
