@@ -39,6 +39,7 @@ type Store struct {
 	Limited   bool // reads can wait for rate_limit or max_streams
 	PerTenant bool // the store writes with the token of the user
 
+	Traits backends.Traits      // of its type
 	Writes *backends.WriteWatch // receives the errors of uploads; may be nil
 }
 
@@ -210,7 +211,7 @@ var uploadToken = regexp.MustCompile(`^[0-9a-f]{32}$`)
 // neither, so no location opens an object of another image.
 func Locator(imageID string, l image.Location) backends.Locator {
 	at := backends.NewLocator(l.URL.Reveal())
-	if IsWrittenFor(imageID, l) || lacksCredentials(l.URL) {
+	if IsWrittenFor(imageID, l) || image.LacksCredentials(l.URL) {
 		return at.AsOwn()
 	}
 	return at
@@ -222,11 +223,6 @@ func IsWrittenFor(imageID string, l image.Location) bool {
 	rest, ok := strings.CutPrefix(ObjectKey(l.URL), imageID)
 	//mutate:true TestStoreOwnsOnlyObjectsNamedAfterImage
 	return ok && imageID != "" && (rest == "" || rest[0] == '-' && uploadToken.MatchString(rest[1:]))
-}
-
-func lacksCredentials(url image.Secret) bool {
-	scheme, rest, _ := strings.Cut(url.Reveal(), "://")
-	return (scheme == "s3" || strings.HasPrefix(scheme, "s3+") || scheme == "swift+config") && !strings.Contains(rest, "@")
 }
 
 // ObjectKey returns the key of the object at a URL.

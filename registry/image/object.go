@@ -121,6 +121,12 @@ func WithoutCredentials(at Secret) Secret {
 	return at
 }
 
+// LacksCredentials reports whether a URL works only with the credentials in the configuration of its store.
+func LacksCredentials(url Secret) bool {
+	scheme, rest, _ := strings.Cut(url.Reveal(), "://")
+	return (scheme == "s3" || strings.HasPrefix(scheme, "s3+") || scheme == "swift+config") && !strings.Contains(rest, "@")
+}
+
 // cutLast cuts a path before its last part.
 func cutLast(s string) (before, last string) {
 	i := strings.LastIndexByte(s, '/')

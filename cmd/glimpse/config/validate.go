@@ -155,7 +155,7 @@ func (c *Config) validateStores(bad func(key, format string, args ...any)) (errs
 			errs = append(errs, err)
 			continue
 		}
-		readOnly[id] = s.ReadOnly || s.Type == "http"
+		readOnly[id] = s.ReadOnly || s.Traits().ReadOnly
 		for _, err := range image.CheckRules(s.Keep) {
 			bad("stores."+id+".keep", "%w", err)
 		}

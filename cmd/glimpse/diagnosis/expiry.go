@@ -104,23 +104,11 @@ func certificateFilesOf(c config.Config) map[string]string {
 	files["registry.url.ssl_cert"], files["registry.url.ssl_ca"] = args.Get("ssl_cert"), args.Get("ssl_ca")
 	for id, keys := range c.Stores {
 		if oc, err := open.Decode(id, keys, open.Dirs{Data: c.DataDir, Config: c.FilesDir()}); err == nil {
-			key, file := storeCAFile(oc.Driver)
+			key, file := oc.CAFile()
 			files["stores."+id+"."+key] = file
 		}
 	}
 	return files
-}
-
-func storeCAFile(driver open.Driver) (key, file string) {
-	switch d := driver.(type) {
-	case *open.S3:
-		return "cacert", d.CAFile
-	case *open.Swift:
-		return "cacert", d.CACert
-	case *open.Web:
-		return "ca_file", d.CAFile
-	}
-	return "", ""
 }
 
 // ReadExpiries reads the certificate files of a configuration.

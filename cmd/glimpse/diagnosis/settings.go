@@ -216,7 +216,7 @@ func (l *settingList) addStores() (all []StoreFacts) {
 	self, zone := Member{Zone: c.Node.Zone, Edge: c.Cluster.Edge}, "zone "+c.Node.Zone
 	for _, id := range slices.Sorted(maps.Keys(stores)) {
 		oc, key := stores[id], "stores."+id+"."
-		place := oc.Place()
+		place, traits := oc.Place(), oc.Traits()
 		if oc.IsNodeLocal() {
 			place.Folders = nil
 		}
@@ -227,14 +227,14 @@ func (l *settingList) addStores() (all []StoreFacts) {
 		}
 		if oc.Zone == "" { // the records of the stores with a zone show these differences at once
 			l.add(key+"type", "", oc.Type)
-			if name := map[string]string{"s3": "bucket", "swift": "container", "rbd": "pool"}[oc.Type]; name != "" {
-				l.add(key+name, "", place.Container)
+			if traits.ContainerKey != "" {
+				l.add(key+traits.ContainerKey, "", place.Container)
 			}
-			if oc.Type == "rbd" && place.Server != "" {
-				l.add(key+"conf", "", "the fsid "+place.Server)
+			if traits.FSIDKey != "" && place.Server != "" {
+				l.add(key+traits.FSIDKey, "", "the fsid "+place.Server)
 			}
 		}
-		if oc.Type == "file" {
+		if traits.Folder {
 			l.add(key+"shared", "", !oc.IsNodeLocal())
 		}
 		if len(place.Folders) > 0 { // locations contain the path

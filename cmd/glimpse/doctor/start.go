@@ -119,10 +119,10 @@ func warnOfUnsharedStores(ctx context.Context, c config.Config, log *slog.Logger
 func WarnOfZonedStores(ctx context.Context, c config.Config, log *slog.Logger) {
 	var cloned []string
 	for id, oc := range diagnosis.DecodeStores(c) {
-		if oc.Zone != "" || oc.Type == "rbd" {
+		if oc.Zone != "" || oc.Traits().Clones {
 			cloned = append(cloned, id)
 		}
-		if oc.Zone != "" && oc.Type == "rbd" && oc.Place().Server == "" {
+		if oc.Zone != "" && oc.Traits().FSIDKey != "" && oc.Place().Server == "" {
 			log.WarnContext(ctx, "the Ceph configuration of a store with a zone has no fsid, so the nodes can't tell its snapshots "+
 				"from those of other sites: add the fsid to the file", "store", id)
 		}

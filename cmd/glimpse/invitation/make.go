@@ -246,7 +246,7 @@ func (m *maker) selectStores(c config.Config) (map[string]open.Config, error) {
 				"add --set stores.%[1]s.shared=true. If each node has its own folder, add --set stores.%[1]s.shared=false", id)
 		}
 		kept[id] = s
-		if !s.ReadOnly && s.Type != "http" {
+		if !s.ReadOnly && !s.Traits().ReadOnly {
 			writable = append(writable, id)
 		}
 	}
