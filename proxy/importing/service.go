@@ -18,6 +18,15 @@ import (
 	"glimpse/registry/periodic"
 )
 
+// Registry contains the tasks and the copy jobs, with the images and the stores that they name.
+type Registry interface {
+	registry.Tasks
+	registry.CopyJobs
+	Get(ctx context.Context, id string) (image.Image, error)
+	StagedUpload(ctx context.Context, imageID string) (registry.StagedUpload, error)
+	StoreWorkers(ctx context.Context, store string) ([]registry.NodeRow, error)
+}
+
 // Fetcher downloads data from URLs of users. *fetch.Client implements it.
 type Fetcher interface {
 	// Check returns an Invalid error for a URL that must not be opened.
@@ -49,7 +58,7 @@ type TaskOptions struct {
 
 // Config configures a Service.
 type Config struct {
-	Registry   registry.Registry
+	Registry   Registry
 	Operations *operations.Service
 	Methods    []Method     // enabled methods
 	Fetcher    Fetcher      // for WebDownload

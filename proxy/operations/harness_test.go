@@ -43,7 +43,8 @@ type bench struct {
 // settings are the configurations of a Service, of its origin.Source and of the stores.
 type settings struct {
 	Config
-	Images       origin.Images // nil: Registry
+	Registry     registry.Registry // for all parts
+	Images       origin.Images     // nil: Registry
 	Stores       []origin.Store
 	DefaultStore string
 	SingleStore  bool
@@ -56,8 +57,9 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	t.Helper()
 	b := &bench{t: t, reg: &faulty{Registry: sqltest.New(t, time.Minute)}, store: mem.New("m"), cache: newFakeCache()}
 	c := settings{
+		Registry: b.reg,
 		Config: Config{
-			Registry: b.reg, Cache: b.cache, Geometry: geometry, Limits: image.DefaultLimits(), HashAlgo: "sha512",
+			Cache: b.cache, Geometry: geometry, Limits: image.DefaultLimits(), HashAlgo: "sha512",
 			RequireFormatMatch: true, NodeID: "n1", LeaseRenew: 5 * time.Millisecond,
 		},
 		Stores: []origin.Store{{ID: "main", Type: "mem", Backend: b.store}}, DefaultStore: "main", Share: "verified",
@@ -65,6 +67,7 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	if change != nil {
 		change(&c)
 	}
+	c.Config.Registry = c.Registry
 	if c.Images == nil {
 		c.Images = c.Registry
 	}

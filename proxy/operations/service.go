@@ -31,9 +31,22 @@ type Cache interface {
 	Drop(key chunk.Key)
 }
 
+// Registry records which data belongs to an image, and when this data may be deleted.
+type Registry interface {
+	registry.Uploads
+	registry.Staging
+	registry.Manifests
+	registry.DelayedDeletes
+	quota.Updater
+	Get(ctx context.Context, id string) (image.Image, error)
+	Members(ctx context.Context, imageID string) ([]image.Member, error)
+	UnheldImages(ctx context.Context, n int) (ids []string, held int, err error)
+	RemoveHolds(ctx context.Context, imageID string) (image.Image, error)
+}
+
 // Config configures a Service. Commands that only copy, check or clean up need neither Cache nor Hashing.
 type Config struct {
-	Registry  registry.Registry
+	Registry  Registry
 	Origin    *origin.Source
 	Stores    *origin.Stores
 	Cache     Cache

@@ -136,9 +136,15 @@ func (s *Service) Usage(ctx context.Context, project string) (map[Resource]Use, 
 	return all, nil
 }
 
-// Update does the same as Images.Update of r. It refuses a change that makes the owner of
+// Updater changes image records; see registry.Images and registry.Quotas.
+type Updater interface {
+	Update(ctx context.Context, id string, fn func(*image.Image) error) (image.Image, error)
+	UpdateWithinQuota(ctx context.Context, id string, quota int64, fn func(*image.Image) error) (image.Image, error)
+}
+
+// Update does the same as Update of r. It refuses a change that makes the owner of
 // the image exceed the storage quota, such as an additional location.
-func (s *Service) Update(ctx context.Context, r registry.Registry, id string, fn func(*image.Image) error) (image.Image, error) {
+func (s *Service) Update(ctx context.Context, r Updater, id string, fn func(*image.Image) error) (image.Image, error) {
 	if s == nil || s.cfg.Keystone != nil {
 		return r.Update(ctx, id, fn)
 	}

@@ -35,8 +35,14 @@ const (
 	MaxMetadataTexts = 100
 )
 
+// StoreRegistry knows the stores that images use, and those that other nodes have described.
+type StoreRegistry interface {
+	registry.Locations
+	StoreRecords(ctx context.Context) ([]registry.StoreRecord, error)
+}
+
 // LogMissingStores logs the stores that images use and the configuration lacks. The search can take long.
-func LogMissingStores(ctx context.Context, c config.Config, r registry.Registry, log *slog.Logger) {
+func LogMissingStores(ctx context.Context, c config.Config, r StoreRegistry, log *slog.Logger) {
 	if c.API.SingleStore { // locations contain no store ids
 		return
 	}
@@ -54,7 +60,7 @@ func LogMissingStores(ctx context.Context, c config.Config, r registry.Registry,
 }
 
 // FindMissingStores omits the stores that this node can use through the nodes of their zones.
-func FindMissingStores(ctx context.Context, c config.Config, r registry.Registry) ([]string, error) {
+func FindMissingStores(ctx context.Context, c config.Config, r StoreRegistry) ([]string, error) {
 	used, err := FindUnconfiguredStores(ctx, c, r)
 	if err != nil || len(used) == 0 || !c.IsClustered() {
 		return used, err
