@@ -140,7 +140,7 @@ func (w *writer) leaseObject(up registry.Upload, at image.Location, age time.Dur
 	if err != nil {
 		return err
 	}
-	w.exec("UPDATE glimpse_uploads SET state = 'live', lease_until = "+w.db.dialect.currentTime()+" + ? WHERE token = ?", age.Microseconds(), replaced.Token)
+	w.Exec("UPDATE glimpse_uploads SET state = 'live', lease_until = "+w.db.dialect.CurrentTime()+" + ? WHERE token = ?", age.Microseconds(), replaced.Token)
 	// The end of this lease is the reason to delete the object, so no further time must pass.
 	w.saveKept(keptObject{token: replaced.Token, expired: true, completeSince: 1})
 	return nil
@@ -272,6 +272,6 @@ func (w *writer) insertLocationData(location int64, a registry.Activation) {
 func (w *writer) insertHolder(location int64, node string) {
 	if node != "" {
 		w.bindLocation(location, "")
-		w.exec(w.db.dialect.insertIgnore()+" glimpse_location_node (location_id, node) VALUES (?, ?)", location, node)
+		w.Exec(w.db.dialect.InsertIgnore()+" glimpse_location_node (location_id, node) VALUES (?, ?)", location, node)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // lookupBatch is the number of names in a query.
@@ -20,10 +22,10 @@ func (db *DB) ImagesWithData(ctx context.Context, refs map[string][]string) (ima
 			keys[id] = append(keys[id], key)
 		}
 	}
-	err = db.runReadTransaction(ctx, "images with data", func(tx *sql.Tx) error {
+	err = db.pool.RunReadTransaction(ctx, "images with data", func(tx *sql.Tx) error {
 		images = map[string][]string{}
 		err := forEachBatch(slices.Sorted(maps.Keys(keys)), func(batch []string) error {
-			ids, err := queryStrings(ctx, tx, existingImages+inList(batch), appendStrings(nil, batch)...)
+			ids, err := engine.QueryStrings(ctx, tx, existingImages+engine.InList(batch), engine.AppendStrings(nil, batch)...)
 			for _, id := range ids {
 				for _, key := range keys[id] {
 					images[key] = append(images[key], id)
@@ -43,7 +45,7 @@ func (db *DB) ImagesWithData(ctx context.Context, refs map[string][]string) (ima
 				}
 				return err
 			}, "SELECT c.content_key, i.id FROM glimpse_content c JOIN image_locations l ON l.id = c.location_id JOIN images i ON i.id = l.image_id"+
-				" WHERE +l.deleted = 0 AND +i.deleted = 0 AND c.content_key"+inList(batch), appendStrings(nil, batch)...)
+				" WHERE +l.deleted = 0 AND +i.deleted = 0 AND c.content_key"+engine.InList(batch), engine.AppendStrings(nil, batch)...)
 		})
 	})
 	return images, err
@@ -51,11 +53,11 @@ func (db *DB) ImagesWithData(ctx context.Context, refs map[string][]string) (ima
 
 // UnusedImages returns the ids of images that nobody needs.
 func (db *DB) UnusedImages(ctx context.Context, ids []string, age time.Duration) (unused []string, err error) {
-	err = db.runReadTransaction(ctx, "unused images", func(tx *sql.Tx) error {
+	err = db.pool.RunReadTransaction(ctx, "unused images", func(tx *sql.Tx) error {
 		unused = nil
 		return forEachBatch(ids, func(batch []string) error {
-			args := append(appendStrings(nil, batch), db.dialect.formatTime(time.Now().Add(-age)))
-			used, err := queryStrings(ctx, tx, "SELECT id FROM images WHERE id"+inList(batch)+" AND (deleted = 0 OR deleted_at > ?) UNION SELECT image_id FROM glimpse_holds WHERE image_id"+inList(batch), appendStrings(args, batch)...)
+			args := append(engine.AppendStrings(nil, batch), db.dialect.FormatTime(time.Now().Add(-age)))
+			used, err := engine.QueryStrings(ctx, tx, "SELECT id FROM images WHERE id"+engine.InList(batch)+" AND (deleted = 0 OR deleted_at > ?) UNION SELECT image_id FROM glimpse_holds WHERE image_id"+engine.InList(batch), engine.AppendStrings(args, batch)...)
 			for _, id := range batch {
 				if !slices.Contains(used, id) {
 					unused = append(unused, id)
@@ -79,7 +81,7 @@ func forEachBatch(all []string, fn func([]string) error) error {
 // ImageNames returns the names of images by their ids. Images without a name are missing.
 func (db *DB) ImageNames(ctx context.Context, ids []string) (map[string]string, error) {
 	names := map[string]string{}
-	err := db.runReadTransaction(ctx, "image names", func(tx *sql.Tx) error {
+	err := db.pool.RunReadTransaction(ctx, "image names", func(tx *sql.Tx) error {
 		clear(names)
 		return forEachBatch(ids, func(batch []string) error {
 			return forEachRow(ctx, tx, func(rows *sql.Rows) error {
@@ -87,14 +89,14 @@ func (db *DB) ImageNames(ctx context.Context, ids []string) (map[string]string, 
 				err := rows.Scan(&id, &name)
 				names[id] = name
 				return err
-			}, "SELECT id, name FROM images WHERE name IS NOT NULL AND id"+inList(batch), appendStrings(nil, batch)...)
+			}, "SELECT id, name FROM images WHERE name IS NOT NULL AND id"+engine.InList(batch), engine.AppendStrings(nil, batch)...)
 		})
 	})
 	return names, err
 }
 
 // forEachRow calls fn for each row of a query.
-func forEachRow(ctx context.Context, q querier, fn func(*sql.Rows) error, query string, args ...any) error {
+func forEachRow(ctx context.Context, q engine.Querier, fn func(*sql.Rows) error, query string, args ...any) error {
 	rows, err := q.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err

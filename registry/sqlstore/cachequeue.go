@@ -9,18 +9,19 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // The queue has two tables. Nodes of earlier versions know only the first one, so they never take a
 // job for another zone.
 const (
-	anyZoneQueue = tablePrefix + "cache_queue"
-	zoneQueue    = tablePrefix + "cache_zone_queue"
+	anyZoneQueue = engine.TablePrefix + "cache_queue"
+	zoneQueue    = engine.TablePrefix + "cache_zone_queue"
 )
 
 // QueueImage adds an image to the queue.
 func (db *DB) QueueImage(ctx context.Context, imageID string, wait time.Duration, zones ...string) error {
-	errs := []error{registry.CheckText("id", imageID, idLength)}
+	errs := []error{registry.CheckText("id", imageID, engine.IDLength)}
 	for _, zone := range zones {
 		errs = append(errs, registry.CheckText("zone", zone, maxZone))
 	}
@@ -43,12 +44,12 @@ const maxZone = 255
 func (w *writer) addCacheJobs(imageID string, wait time.Duration, zones ...string) {
 	d := w.db.dialect
 	for _, zone := range zones {
-		queue, column, args := anyZoneQueue, "", []any{imageID, newToken()}
+		queue, column, args := anyZoneQueue, "", []any{imageID, engine.NewToken()}
 		if zone != "" {
 			queue, column, args = zoneQueue, ", zone", append(args, zone)
 		}
-		w.exec(d.insertIgnore()+" "+queue+" (image_id, token"+column+", tries, due, added) VALUES ("+placeholders(len(args))+", 0, "+
-			d.currentTime()+" + ?, "+d.currentTime()+")", append(args, wait.Microseconds())...)
+		w.Exec(d.InsertIgnore()+" "+queue+" (image_id, token"+column+", tries, due, added) VALUES ("+engine.Placeholders(len(args))+", 0, "+
+			d.CurrentTime()+" + ?, "+d.CurrentTime()+")", append(args, wait.Microseconds())...)
 	}
 }
 
@@ -76,17 +77,17 @@ func (w *writer) recordChange(before, after image.Image) {
 
 // QueuedImages returns the ids in the queue.
 func (db *DB) QueuedImages(ctx context.Context) ([]string, error) {
-	defer db.observe("queued images")()
-	ids, err := queryStrings(ctx, db.pool, "SELECT image_id FROM (SELECT image_id, added FROM "+anyZoneQueue+" UNION ALL SELECT image_id, added FROM "+zoneQueue+
+	defer db.pool.Observe("queued images")()
+	ids, err := engine.QueryStrings(ctx, db.pool, "SELECT image_id FROM (SELECT image_id, added FROM "+anyZoneQueue+" UNION ALL SELECT image_id, added FROM "+zoneQueue+
 		") jobs GROUP BY image_id ORDER BY MIN(added), image_id")
-	return ids, db.wrap(ctx, "queued images", err)
+	return ids, db.pool.Wrap(ctx, "queued images", err)
 }
 
 // QueuedZones returns the zones in which the images of the queue will be read, by the ids of the images.
 // The zone "" stands for any zone.
 func (db *DB) QueuedZones(ctx context.Context) (map[string][]string, error) {
 	zones := map[string][]string{}
-	err := db.runReadTransaction(ctx, "queued zones", func(tx *sql.Tx) error {
+	err := db.pool.RunReadTransaction(ctx, "queued zones", func(tx *sql.Tx) error {
 		clear(zones)
 		return forEachRow(ctx, tx, func(rows *sql.Rows) error {
 			var id, zone string
@@ -105,9 +106,9 @@ func (db *DB) UnqueueImages(ctx context.Context, imageID string) (removed int, e
 		where, args = " WHERE image_id = ?", []any{imageID}
 	}
 	err = db.write(ctx, "unqueue images", func(w *writer) error {
-		removed = int(w.value("SELECT COUNT(*) FROM (SELECT image_id FROM "+anyZoneQueue+where+" UNION SELECT image_id FROM "+zoneQueue+where+") jobs", append(args, args...)...).int())
-		w.exec("DELETE FROM "+anyZoneQueue+where, args...)
-		w.exec("DELETE FROM "+zoneQueue+where, args...)
+		removed = int(w.Value("SELECT COUNT(*) FROM (SELECT image_id FROM "+anyZoneQueue+where+" UNION SELECT image_id FROM "+zoneQueue+where+") jobs", append(args, args...)...).Int())
+		w.Exec("DELETE FROM "+anyZoneQueue+where, args...)
+		w.Exec("DELETE FROM "+zoneQueue+where, args...)
 		return nil
 	})
 	return removed, err
@@ -115,13 +116,13 @@ func (db *DB) UnqueueImages(ctx context.Context, imageID string) (removed int, e
 
 // ClaimCacheJob returns the oldest job for a zone that is due. Jobs for any zone come first.
 func (db *DB) ClaimCacheJob(ctx context.Context, zone string, hold time.Duration) (j registry.Job, ok bool, err error) {
-	if due, err := db.isTrue(ctx, "claim cache job", db.hasDueJob(anyZoneQueue, "")+" OR "+db.hasDueJob(zoneQueue, " AND zone = ?"), zone); !due {
+	if due, err := db.pool.IsTrue(ctx, "claim cache job", db.hasDueJob(anyZoneQueue, "")+" OR "+db.hasDueJob(zoneQueue, " AND zone = ?"), zone); !due {
 		return j, false, err
 	}
 	// The job waits until all live nodes have carried out earlier removals of the image. Otherwise a late removal would drop the
 	// newly cached data.
 	removed := " AND NOT EXISTS (SELECT 1 FROM glimpse_cache_removals r WHERE r.image_id IN ('', q.image_id) AND r.id >" +
-		" (SELECT MIN(n.removals) FROM glimpse_caching_nodes n WHERE n.expires > " + db.dialect.currentTime() + "))"
+		" (SELECT MIN(n.removals) FROM glimpse_caching_nodes n WHERE n.expires > " + db.dialect.CurrentTime() + "))"
 	err = db.write(ctx, "claim cache job", func(w *writer) error {
 		if j, ok = w.claimJob(anyZoneQueue, hold, removed); !ok && zone != "" {
 			j, ok = w.claimJob(zoneQueue, hold, removed+" AND zone = ?", zone)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 // checkQueue compares the cache queue with the wanted images, and empties it.
@@ -20,14 +21,14 @@ func checkQueue(t *testing.T, db *DB, after string, want ...string) {
 }
 
 func TestImageIsQueuedWhenItBeginsToMatchRule(t *testing.T) {
-	db := openSyncedDB(t, Config{URL: engines["sqlite"](t), WarmCache: func(m image.Image) []string {
+	db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t), WarmCache: func(m image.Image) []string {
 		if m.ID == "a" || slices.Contains(m.Tags, "golden") {
 			return []string{"", "west"}
 		}
 		return nil
 	}})
-	upload(t, db, "a", "k1")
-	upload(t, db, "b", "k2")
+	dbtest.Upload(t, db, "a", "k1")
+	dbtest.Upload(t, db, "b", "k2")
 	checkQueue(t, db, "two uploads", "a")
 
 	refused := errors.New("refused")

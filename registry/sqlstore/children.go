@@ -41,8 +41,8 @@ func (w *writer) updateChildren(old *record, m image.Image) {
 func (w *writer) updateProperties(old *record, m image.Image) {
 	for _, name := range sortedNames(old.Properties) {
 		if _, keep := m.Properties[name]; !keep {
-			w.exec("UPDATE image_properties SET deleted = 1, deleted_at = ?, updated_at = ? WHERE image_id = ? AND name = ? AND deleted = 0",
-				w.timeText(), w.timeText(), m.ID, name)
+			w.Exec("UPDATE image_properties SET deleted = 1, deleted_at = ?, updated_at = ? WHERE image_id = ? AND name = ? AND deleted = 0",
+				w.TimeText(), w.TimeText(), m.ID, name)
 		}
 	}
 	for _, name := range sortedNames(m.Properties) {
@@ -51,7 +51,7 @@ func (w *writer) updateProperties(old *record, m image.Image) {
 		case !had:
 			w.addProperty(m.ID, name, value, len(old.Properties) > 0 || old.Status != "")
 		case before != value:
-			w.exec("UPDATE image_properties SET value = ?, updated_at = ? WHERE image_id = ? AND name = ? AND deleted = 0", propertyValue(name, value), w.timeText(), m.ID, name)
+			w.Exec("UPDATE image_properties SET value = ?, updated_at = ? WHERE image_id = ? AND name = ? AND deleted = 0", propertyValue(name, value), w.TimeText(), m.ID, name)
 		}
 	}
 }
@@ -66,24 +66,24 @@ func propertyValue(name, value string) any {
 
 // addProperty inserts a property. With revive, it reuses a deleted row, because names are unique also among these.
 func (w *writer) addProperty(id, name, value string, revive bool) {
-	if revive && w.exec("UPDATE image_properties SET name = ?, value = ?, deleted = 0, deleted_at = NULL, updated_at = ? WHERE image_id = ? AND name = ? AND deleted = 1",
-		name, propertyValue(name, value), w.timeText(), id, name) > 0 {
+	if revive && w.Exec("UPDATE image_properties SET name = ?, value = ?, deleted = 0, deleted_at = NULL, updated_at = ? WHERE image_id = ? AND name = ? AND deleted = 1",
+		name, propertyValue(name, value), w.TimeText(), id, name) > 0 {
 		return
 	}
-	w.execUnique("The image has a property whose name differs from "+name+" in letter case only.",
-		"INSERT INTO image_properties (image_id, name, value, created_at, updated_at, deleted) VALUES (?, ?, ?, ?, ?, 0)", id, name, propertyValue(name, value), w.timeText(), w.timeText())
+	w.ExecUnique("The image has a property whose name differs from "+name+" in letter case only.",
+		"INSERT INTO image_properties (image_id, name, value, created_at, updated_at, deleted) VALUES (?, ?, ?, ?, ?, 0)", id, name, propertyValue(name, value), w.TimeText(), w.TimeText())
 }
 
 func (w *writer) updateTags(old *record, m image.Image) {
 	keep, have := toSet(m.Tags), toSet(old.Tags)
 	for _, row := range old.tagRows {
 		if !keep[row.value] {
-			w.exec("UPDATE image_tags SET deleted = 1, deleted_at = ?, updated_at = ? WHERE id = ?", w.timeText(), w.timeText(), row.id)
+			w.Exec("UPDATE image_tags SET deleted = 1, deleted_at = ?, updated_at = ? WHERE id = ?", w.TimeText(), w.TimeText(), row.id)
 		}
 	}
 	for _, tag := range m.Tags {
 		if !have[tag] {
-			w.exec("INSERT INTO image_tags (image_id, value, created_at, updated_at, deleted) VALUES (?, ?, ?, ?, 0)", m.ID, tag, w.timeText(), w.timeText())
+			w.Exec("INSERT INTO image_tags (image_id, value, created_at, updated_at, deleted) VALUES (?, ?, ?, ?, 0)", m.ID, tag, w.TimeText(), w.TimeText())
 			have[tag] = true
 		}
 	}
@@ -112,7 +112,7 @@ func (w *writer) updateLocations(old *record, m image.Image) {
 		case l.ID == 0:
 			w.insertLocation(m.ID, l)
 		case i < 0:
-			w.fail(image.Errorf(image.NotFound, "No location found with ID %d from image %s", l.ID, m.ID))
+			w.Fail(image.Errorf(image.NotFound, "No location found with ID %d from image %s", l.ID, m.ID))
 		case !sameLocation(old.Locations[i], l):
 			w.updateLocation(m.ID, l)
 		}
@@ -124,23 +124,23 @@ func (w *writer) insertLocation(id string, l image.Location) {
 		w.deleteLocationData(row)
 		return
 	}
-	res, err := w.ExecContext(w.ctx, "INSERT INTO image_locations (image_id, value, meta_data, status, created_at, updated_at, deleted) VALUES (?, ?, ?, ?, ?, ?, 0)",
-		id, w.encrypt(l.URL), encodeMetadata(l.Metadata), cmp.Or(l.Status, string(image.Active)), w.timeText(), w.timeText())
+	res, err := w.ExecContext(w.Ctx, "INSERT INTO image_locations (image_id, value, meta_data, status, created_at, updated_at, deleted) VALUES (?, ?, ?, ?, ?, ?, 0)",
+		id, w.encrypt(l.URL), encodeMetadata(l.Metadata), cmp.Or(l.Status, string(image.Active)), w.TimeText(), w.TimeText())
 	if err != nil {
-		w.fail(err)
+		w.Fail(err)
 		return
 	}
 	row, err := res.LastInsertId()
-	w.fail(err)
+	w.Fail(err)
 	//mutate:delete TestReusedLocationIDHasNoHistory/sqlite
 	w.deleteLocationData(row)
 }
 
 // updateLocation writes the row of a location. The status decides whether the row is deleted.
 func (w *writer) updateLocation(id string, l image.Location) {
-	set, args := "value = ?, meta_data = ?, status = ?, updated_at = ?", []any{w.encrypt(l.URL), encodeMetadata(l.Metadata), l.Status, w.timeText()}
+	set, args := "value = ?, meta_data = ?, status = ?, updated_at = ?", []any{w.encrypt(l.URL), encodeMetadata(l.Metadata), l.Status, w.TimeText()}
 	if l.Status == string(image.Deleted) || l.Status == string(image.PendingDelete) {
-		set, args = set+", deleted = 1, deleted_at = ?", append(args, w.timeText())
+		set, args = set+", deleted = 1, deleted_at = ?", append(args, w.TimeText())
 	}
-	w.exec("UPDATE image_locations SET "+set+" WHERE id = ? AND image_id = ?", append(args, l.ID, id)...)
+	w.Exec("UPDATE image_locations SET "+set+" WHERE id = ? AND image_id = ?", append(args, l.ID, id)...)
 }

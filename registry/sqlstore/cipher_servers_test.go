@@ -12,6 +12,7 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 var someURLs = []image.Secret{
@@ -42,7 +43,7 @@ for line in sys.stdin:
 
 // Glance and Glimpse must decrypt each other's URLs, with keys of every length.
 func TestURLCipherIsCompatibleWithGlance(t *testing.T) {
-	for _, k := range []string{key[:16], key[:24], key, strings.Repeat("ß", 8)} {
+	for _, k := range []string{dbtest.Key[:16], dbtest.Key[:24], dbtest.Key, strings.Repeat("ß", 8)} {
 		u, err := newURLCipher(k)
 		testkit.Must(t, err)
 		var plain, ours []string

@@ -5,14 +5,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/uuid"
-
 	"glimpse/bench/testkit"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
+	"glimpse/registry/sqlstore/internal/engine"
+
+	"github.com/google/uuid"
 )
 
 func TestUndecryptableTextIsReturnedUnchanged(t *testing.T) {
-	u, err := newURLCipher(key)
+	u, err := newURLCipher(dbtest.Key)
 	testkit.Must(t, err)
 	other, err := newURLCipher(strings.Repeat("k", 32))
 	testkit.Must(t, err)
@@ -26,7 +28,7 @@ func TestUndecryptableTextIsReturnedUnchanged(t *testing.T) {
 	if _, err := u.encrypt(image.Secret(strings.Repeat("x", 60000))); image.KindOf(err) != image.Invalid {
 		t.Errorf("a URL that is too long after encryption: %v", err)
 	}
-	for _, k := range []string{"short", key + "0"} {
+	for _, k := range []string{"short", dbtest.Key + "0"} {
 		if _, err := Open(t.Context(), Config{URL: "sqlite:" + filepath.Join(t.TempDir(), "x.db"), EncryptionKey: k}); err == nil || strings.Contains(err.Error(), k) {
 			t.Errorf("a key of %d bytes: %v", len(k), err)
 		}
@@ -35,11 +37,11 @@ func TestUndecryptableTextIsReturnedUnchanged(t *testing.T) {
 
 // With a key, no table contains a readable URL. URLs from before the key are still found.
 func TestURLsAreStoredEncrypted(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		before := openSyncedDB(t, Config{URL: url})
 		old, err := before.Create(t.Context(), newImageAt("file:///older"))
 		testkit.Must(t, err)
-		db := openSyncedDB(t, Config{URL: url, EncryptionKey: key})
+		db := openSyncedDB(t, Config{URL: url, EncryptionKey: dbtest.Key})
 		for at, want := range map[image.Secret]bool{"file:///older": true, "file:///oldes": false} {
 			if is, err := db.IsReferenced(t.Context(), image.Location{URL: at}); err != nil || is != want {
 				t.Errorf("%s: named %v %v", at.Reveal(), is, err)
@@ -62,7 +64,7 @@ func TestURLsAreStoredEncrypted(t *testing.T) {
 				t.Errorf("%v %v", got, err)
 			}
 		}
-		texts, err := queryStrings(t.Context(), db.pool, "SELECT value FROM image_locations UNION ALL SELECT locator FROM glimpse_uploads")
+		texts, err := engine.QueryStrings(t.Context(), db.pool, "SELECT value FROM image_locations UNION ALL SELECT locator FROM glimpse_uploads")
 		if err != nil || len(texts) != 3 {
 			t.Fatal(texts, err)
 		}
@@ -82,7 +84,7 @@ func TestURLsAreStoredEncrypted(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		if texts, err = queryStrings(t.Context(), db.pool, "SELECT value FROM image_locations WHERE value LIKE '%file%'"); err != nil || len(texts) > 0 {
+		if texts, err = engine.QueryStrings(t.Context(), db.pool, "SELECT value FROM image_locations WHERE value LIKE '%file%'"); err != nil || len(texts) > 0 {
 			t.Error(texts, err)
 		}
 		if is, err := db.IsReferenced(t.Context(), image.Location{URL: "file:///older"}); err != nil || !is {

@@ -9,6 +9,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // usedLocations selects the locations l that need an object.
@@ -20,50 +21,50 @@ const existingImages = "SELECT id FROM images WHERE +deleted = 0 AND id"
 
 // LocationsAfter returns one page of all locations.
 func (db *DB) LocationsAfter(ctx context.Context, after int64, n int) ([]registry.ImageLocation, error) {
-	defer db.observe("locations after")()
+	defer db.pool.Observe("locations after")()
 	all, err := db.queryLocations(ctx, "l.id > ? AND "+usedLocations+" ORDER BY l.id LIMIT ?", after, n)
-	return all, db.wrap(ctx, "locations after", err)
+	return all, db.pool.Wrap(ctx, "locations after", err)
 }
 
 func (db *DB) queryLocations(ctx context.Context, where string, args ...any) (all []registry.ImageLocation, err error) {
-	return queryRows(ctx, db.pool, func(c []cell) (registry.ImageLocation, error) {
+	return engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.ImageLocation, error) {
 		return registry.ImageLocation{ImageID: c[4].String, Location: db.parseLocation(c)}, nil
 	}, "SELECT l.id, l.value, l.meta_data, l.status, l.image_id FROM image_locations l WHERE "+where, args...)
 }
 
 // ObjectOwners returns the known facts about the objects of these images.
 func (db *DB) ObjectOwners(ctx context.Context, imageIDs []string) (o registry.ObjectOwners, err error) {
-	defer db.observe("object owners")()
-	in, args := inList(imageIDs), appendStrings(nil, imageIDs)
+	defer db.pool.Observe("object owners")()
+	in, args := engine.InList(imageIDs), engine.AppendStrings(nil, imageIDs)
 	// The uploads are read first. If one completes in between, its location is found.
 	if o.Uploads, err = db.queryObjectUploads(ctx, in, args); err == nil {
 		o.Locations, err = db.queryLocations(ctx, "l.image_id"+in+" AND "+usedLocations, args...)
 	}
 	if err == nil {
-		o.Existing, err = queryStrings(ctx, db.pool, existingImages+in, args...)
+		o.Existing, err = engine.QueryStrings(ctx, db.pool, existingImages+in, args...)
 	}
-	return o, db.wrap(ctx, "object owners", err)
+	return o, db.pool.Wrap(ctx, "object owners", err)
 }
 
 func (db *DB) queryObjectUploads(ctx context.Context, in string, args []any) (all []registry.ObjectUpload, err error) {
-	return queryRows(ctx, db.pool, func(c []cell) (registry.ObjectUpload, error) {
-		return registry.ObjectUpload{Upload: db.parseUpload(c), Pending: c[8].bool()}, nil
+	return engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.ObjectUpload, error) {
+		return registry.ObjectUpload{Upload: db.parseUpload(c), Pending: c[8].Bool()}, nil
 	}, "SELECT "+uploadColumns+", u.state <> 'clean' AND (u.state <> 'done' OR i.id IS NULL OR i.deleted = 1)"+
 		" FROM glimpse_uploads u LEFT JOIN images i ON i.id = u.image_id WHERE u.image_id"+in, args...)
 }
 
 // CountLeftovers counts the rows that PurgeLeftovers removes.
 func (db *DB) CountLeftovers(ctx context.Context, age time.Duration) (all []registry.TableCount, err error) {
-	defer db.observe("count leftovers")()
-	now, err := db.now(ctx, db.pool)
+	defer db.pool.Observe("count leftovers")()
+	now, err := db.pool.Now(ctx, db.pool)
 	if err != nil {
-		return nil, db.wrap(ctx, "count leftovers", err)
+		return nil, db.pool.Wrap(ctx, "count leftovers", err)
 	}
 	for _, l := range leftovers {
 		n := 0
 		err := db.forEachLeftover(ctx, l, now.Add(-age), func(keys []string) error { n += len(keys); return nil })
 		if err != nil {
-			return all, db.wrap(ctx, "count leftovers", err)
+			return all, db.pool.Wrap(ctx, "count leftovers", err)
 		}
 		if n > 0 {
 			all = append(all, registry.TableCount{Table: l.table, Count: n})
@@ -75,23 +76,23 @@ func (db *DB) CountLeftovers(ctx context.Context, age time.Duration) (all []regi
 // LocationURLs returns the newest URLs with one of the prefixes. The database can't compare encrypted ones, so all
 // are read.
 func (db *DB) LocationURLs(ctx context.Context, prefixes []string, holder string, n int) (found []image.Secret, err error) {
-	defer db.observe("location urls")()
-	where := conditions{{sql: "l.deleted = 0"}}
+	defer db.pool.Observe("location urls")()
+	where := engine.Conditions{{SQL: "l.deleted = 0"}}
 	if db.urlCipher.block == nil {
-		begins := clause{}
+		begins := engine.Clause{}
 		for _, p := range prefixes {
-			begins.sql += " OR SUBSTR(l.value, 1, ?) = ?"
-			begins.args = append(begins.args, utf8.RuneCountInString(p), p)
+			begins.SQL += " OR SUBSTR(l.value, 1, ?) = ?"
+			begins.Args = append(begins.Args, utf8.RuneCountInString(p), p)
 		}
-		where = append(where, clause{"(1 = 0" + begins.sql + ")", begins.args})
+		where = append(where, engine.Clause{SQL: "(1 = 0" + begins.SQL + ")", Args: begins.Args})
 	}
 	if holder != "" {
-		where = append(where, clause{"l.id IN (SELECT location_id FROM glimpse_location_node WHERE node = ?)", []any{holder}})
+		where = append(where, engine.Clause{SQL: "l.id IN (SELECT location_id FROM glimpse_location_node WHERE node = ?)", Args: []any{holder}})
 	}
-	all := where.join()
-	for c, err := range readRows(ctx, db.pool, "SELECT l.value FROM image_locations l WHERE "+all.sql+" ORDER BY l.id DESC", all.args...) {
+	all := where.Join()
+	for c, err := range engine.ReadRows(ctx, db.pool, "SELECT l.value FROM image_locations l WHERE "+all.SQL+" ORDER BY l.id DESC", all.Args...) {
 		if err != nil {
-			return nil, db.wrap(ctx, "location urls", err)
+			return nil, db.pool.Wrap(ctx, "location urls", err)
 		}
 		url := db.urlCipher.decrypt(c[0].String)
 		if slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(url.Reveal(), p) }) {
@@ -107,7 +108,7 @@ func (db *DB) LocationURLs(ctx context.Context, prefixes []string, holder string
 // LocationStores returns the store ids in metadata. Nearly all locations of a store have the same, so each query
 // finds the first new text, in less than half the time of DISTINCT.
 func (db *DB) LocationStores(ctx context.Context, n int) ([]string, error) {
-	defer db.observe("location stores")()
+	defer db.pool.Observe("location stores")()
 	const text = "COALESCE(meta_data, '')"
 	query := "SELECT " + text + " FROM image_locations WHERE deleted = 0"
 	var seen []any
@@ -115,11 +116,11 @@ func (db *DB) LocationStores(ctx context.Context, n int) ([]string, error) {
 	for len(seen) < n {
 		q := query
 		if len(seen) > 0 {
-			q += " AND " + text + " NOT IN (" + placeholders(len(seen)) + ")"
+			q += " AND " + text + " NOT IN (" + engine.Placeholders(len(seen)) + ")"
 		}
-		texts, err := queryStrings(ctx, db.pool, q+" LIMIT 1", seen...)
+		texts, err := engine.QueryStrings(ctx, db.pool, q+" LIMIT 1", seen...)
 		if err != nil {
-			return nil, db.wrap(ctx, "location stores", err)
+			return nil, db.pool.Wrap(ctx, "location stores", err)
 		}
 		if len(texts) == 0 {
 			break

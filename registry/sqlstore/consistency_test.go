@@ -9,13 +9,14 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 func TestObjectsAndTheirImages(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url, EncryptionKey: "0123456789abcdef"})
 		for id, status := range map[string]image.Status{"active": "", "deleted": image.Deleted, "pending": image.PendingDelete} {
-			upload(t, db, id, id)
+			dbtest.Upload(t, db, id, id)
 			if status == "" {
 				continue
 			}

@@ -7,6 +7,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // CancelConversion ends the upload of converted data, so that the original upload can be completed again.
@@ -21,13 +22,13 @@ func (db *DB) CancelConversion(ctx context.Context, original, converted string) 
 		}
 		w.setUploadState(c, registry.UploadFailed)
 		// The upload with the greatest id decides about the image. Other tables refer to the token.
-		row := w.row("SELECT locator, lease_until FROM glimpse_uploads WHERE token = ?", original)
+		row := w.Row("SELECT locator, lease_until FROM glimpse_uploads WHERE token = ?", original)
 		if row == nil {
-			return cmp.Or(w.err, errUploadOver())
+			return cmp.Or(w.Err(), errUploadOver())
 		}
-		w.exec("DELETE FROM glimpse_uploads WHERE token = ?", original)
-		w.exec("INSERT INTO glimpse_uploads (token, image_id, store, node, first, locator, state, lease_until) VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
-			original, a.ImageID, a.Store, a.Node, a.First, row[0].String, string(registry.UploadLive), row[1].int())
+		w.Exec("DELETE FROM glimpse_uploads WHERE token = ?", original)
+		w.Exec("INSERT INTO glimpse_uploads (token, image_id, store, node, first, locator, state, lease_until) VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
+			original, a.ImageID, a.Store, a.Node, a.First, row[0].String, string(registry.UploadLive), row[1].Int())
 		return nil
 	})
 }
@@ -37,14 +38,14 @@ const isReplacedObject = "u.state = 'live' AND EXISTS (SELECT 1 FROM glimpse_kep
 
 // ReplacedLocations returns the former locations of an image whose objects the stores still keep.
 func (db *DB) ReplacedLocations(ctx context.Context, imageID string) ([]image.Location, error) {
-	defer db.observe("replaced locations")()
+	defer db.pool.Observe("replaced locations")()
 	kept, err := db.queryUploads(ctx, db.pool, "SELECT "+uploadColumns+" FROM glimpse_uploads u WHERE u.image_id = ? AND "+isReplacedObject, imageID)
 	if err != nil || len(kept) == 0 {
-		return nil, db.wrap(ctx, "replaced locations", err)
+		return nil, db.pool.Wrap(ctx, "replaced locations", err)
 	}
-	all, err := queryRows(ctx, db.pool, func(c []cell) (image.Location, error) { return db.parseLocation(c), nil },
+	all, err := engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (image.Location, error) { return db.parseLocation(c), nil },
 		"SELECT id, value, meta_data, 'active' FROM image_locations WHERE image_id = ? AND deleted = 1 ORDER BY id", imageID)
 	return slices.DeleteFunc(all, func(l image.Location) bool {
 		return !slices.ContainsFunc(kept, func(up registry.Upload) bool { return up.Location().MayShareObject(l) })
-	}), db.wrap(ctx, "replaced locations", err)
+	}), db.pool.Wrap(ctx, "replaced locations", err)
 }

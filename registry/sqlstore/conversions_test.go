@@ -6,6 +6,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -18,7 +19,7 @@ var conversionTests = testGroup{
 }
 
 func testConversion(t *testing.T, r registry.Registry) {
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	original := beginUpload(t, r, m.ID)
 	testkit.Must(t, r.SaveLocator(t.Context(), original.Token, "file:///original"))
 	_, err := r.BeginConversion(t.Context(), original) // its answer is lost
@@ -46,22 +47,22 @@ func testConversion(t *testing.T, r registry.Registry) {
 }
 
 func testFailedConversion(t *testing.T, r registry.Registry) {
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	original := beginUpload(t, r, m.ID)
 	up, err := r.BeginConversion(t.Context(), original)
 	testkit.Must(t, err)
 	testkit.Must(t, r.AbortUpload(t.Context(), original.Token, false))
-	if got := getImage(t, r, m.ID); got.Status != image.Saving {
+	if got := dbtest.GetImage(t, r, m.ID); got.Status != image.Saving {
 		t.Errorf("the image is %s during its conversion", got.Status)
 	}
 	testkit.Must(t, r.AbortUpload(t.Context(), up.Token, false))
-	if got := getImage(t, r, m.ID); got.Status != image.Queued {
+	if got := dbtest.GetImage(t, r, m.ID); got.Status != image.Queued {
 		t.Errorf("the image is %s after its conversion has failed", got.Status)
 	}
 }
 
 func testCancelConversion(t *testing.T, r registry.Registry) {
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	original := beginUpload(t, r, m.ID)
 	testkit.Must(t, r.SaveLocator(t.Context(), original.Token, "file:///kept"))
 	for range 20 {
@@ -91,7 +92,7 @@ func testCancelConversion(t *testing.T, r registry.Registry) {
 }
 
 func testReplaceData(t *testing.T, r registry.Registry) {
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	first := beginUpload(t, r, m.ID)
 	testkit.Must(t, r.SaveLocator(t.Context(), first.Token, "file:///replaced-0"))
 	_, err := r.CompleteUpload(t.Context(), first.Token, activation("file:///replaced-0"))

@@ -9,10 +9,11 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 const (
-	copyJobTable   = tablePrefix + "copy_jobs"
+	copyJobTable   = engine.TablePrefix + "copy_jobs"
 	copyJobColumns = "image_id, store, state, task_id, project, node, lease, due, attempts, copied, stalled, failure"
 
 	// headStart is the time for which only the node that a job names may claim it.
@@ -21,11 +22,11 @@ const (
 	dueRequests, dueRules = 1000, 10
 )
 
-func parseCopyJob(c []cell) (j registry.CopyJob, _ error) {
+func parseCopyJob(c []engine.Cell) (j registry.CopyJob, _ error) {
 	j = registry.CopyJob{
 		ImageID: c[0].String, Store: c[1].String, State: registry.CopyState(c[2].String), Task: c[3].String, Project: c[4].String,
-		Node: c[5].String, Lease: c[6].String, Due: fromMicros(c[7].int()), Attempts: int(c[8].int()), Copied: c[9].int(),
-		Stalled: fromMicros(c[10].int()), Failure: c[11].String,
+		Node: c[5].String, Lease: c[6].String, Due: fromMicros(c[7].Int()), Attempts: int(c[8].Int()), Copied: c[9].Int(),
+		Stalled: fromMicros(c[10].Int()), Failure: c[11].String,
 	}
 	return j, nil
 }
@@ -47,19 +48,19 @@ func toMicros(t time.Time) int64 {
 
 // DueCopies returns jobs that a node may claim.
 func (db *DB) DueCopies(ctx context.Context, q registry.CopyQuery) ([]registry.CopyJob, error) {
-	defer db.observe("due copies")()
-	now := db.dialect.currentTime()
+	defer db.pool.Observe("due copies")()
+	now := db.dialect.CurrentTime()
 	var parts []string
 	var args []any
 	add := func(state registry.CopyState, stores []string, limit int) {
-		where := conditions{{"state = ?", []any{string(state)}}, {"store" + inList(stores), appendStrings(nil, stores)}}
-		where.add("due <= "+now+" AND (node IN ('', ?) OR due <= "+now+" - ?)", q.Node, headStart.Microseconds())
+		where := engine.Conditions{{SQL: "state = ?", Args: []any{string(state)}}, {SQL: "store" + engine.InList(stores), Args: engine.AppendStrings(nil, stores)}}
+		where.Add("due <= "+now+" AND (node IN ('', ?) OR due <= "+now+" - ?)", q.Node, headStart.Microseconds())
 		if q.ImageID != "" {
-			where.add("image_id = ?", q.ImageID)
+			where.Add("image_id = ?", q.ImageID)
 		}
-		all := where.join()
-		parts = append(parts, "SELECT * FROM (SELECT "+copyJobColumns+" FROM "+copyJobTable+" WHERE "+all.sql+" ORDER BY due LIMIT ?) j")
-		args = append(append(args, all.args...), limit)
+		all := where.Join()
+		parts = append(parts, "SELECT * FROM (SELECT "+copyJobColumns+" FROM "+copyJobTable+" WHERE "+all.SQL+" ORDER BY due LIMIT ?) j")
+		args = append(append(args, all.Args...), limit)
 	}
 	if len(q.Stores) > 0 {
 		add(registry.CopyRequested, q.Stores, dueRequests)
@@ -70,17 +71,17 @@ func (db *DB) DueCopies(ctx context.Context, q registry.CopyQuery) ([]registry.C
 	if len(parts) == 0 {
 		return nil, nil
 	}
-	jobs, err := queryRows(ctx, db.pool, parseCopyJob, strings.Join(parts, " UNION ALL ")+" ORDER BY state, due", args...)
-	return jobs, db.wrap(ctx, "due copies", err)
+	jobs, err := engine.QueryRows(ctx, db.pool, parseCopyJob, strings.Join(parts, " UNION ALL ")+" ORDER BY state, due", args...)
+	return jobs, db.pool.Wrap(ctx, "due copies", err)
 }
 
 // addRuleJobs adds a job for each store that has none for the image, or only one that has ended.
 func (w *writer) addRuleJobs(imageID string, stores []string) {
 	for _, store := range stores {
-		w.exec("DELETE FROM "+copyJobTable+" WHERE image_id = ? AND store = ? AND state IN (?, ?)",
+		w.Exec("DELETE FROM "+copyJobTable+" WHERE image_id = ? AND store = ? AND state IN (?, ?)",
 			imageID, store, string(registry.CopyDone), string(registry.CopyFailed))
-		w.exec(w.db.dialect.insertIgnore()+" "+copyJobTable+" ("+copyJobColumns+", location_id)"+
-			" VALUES (?, ?, ?, '', '', '', '', "+w.db.dialect.currentTime()+", 0, 0, 0, '', 0)", imageID, store, string(registry.CopyByRule))
+		w.Exec(w.db.dialect.InsertIgnore()+" "+copyJobTable+" ("+copyJobColumns+", location_id)"+
+			" VALUES (?, ?, ?, '', '', '', '', "+w.db.dialect.CurrentTime()+", 0, 0, 0, '', 0)", imageID, store, string(registry.CopyByRule))
 	}
 }
 
@@ -100,13 +101,13 @@ func (db *DB) UpdateImports(ctx context.Context, imageID string, fn func(*regist
 
 // changeImports calls fn and writes the differences. old is the locked record, or nil if the image is deleted.
 func (w *writer) changeImports(imageID string, old *record, fn func(*registry.Imports) error) (stored image.Image, err error) {
-	x := &registry.Imports{Now: w.now()}
+	x := &registry.Imports{Now: w.Now()}
 	x.LeaseEnd = x.Now.Add(w.db.config.UploadLease)
 	tasks, err := w.loadImportTasks(imageID)
 	if err != nil {
 		return stored, err
 	}
-	jobs, err := queryRows(w.ctx, w, parseCopyJob, "SELECT "+copyJobColumns+" FROM "+copyJobTable+" WHERE image_id = ?", imageID)
+	jobs, err := engine.QueryRows(w.Ctx, w, parseCopyJob, "SELECT "+copyJobColumns+" FROM "+copyJobTable+" WHERE image_id = ?", imageID)
 	if err != nil {
 		return stored, err
 	}
@@ -122,7 +123,7 @@ func (w *writer) changeImports(imageID string, old *record, fn func(*registry.Im
 		x.Image = &changed
 	}
 	if err := fn(x); err != nil {
-		return stored, callbackError{err}
+		return stored, engine.CallbackError{Err: err}
 	}
 	for _, t := range tasks {
 		w.saveImportTask(t, *x.Task(t.ID))
@@ -136,10 +137,10 @@ func (w *writer) changeImports(imageID string, old *record, fn func(*registry.Im
 }
 
 func (w *writer) loadImportTasks(imageID string) ([]registry.ImportTask, error) {
-	return queryRows(w.ctx, w, func(c []cell) (registry.ImportTask, error) {
+	return engine.QueryRows(w.Ctx, w, func(c []engine.Cell) (registry.ImportTask, error) {
 		run, err := parseTaskRun(c)
-		return registry.ImportTask{TaskRun: run, Due: fromMicros(c[len(c)-1].int())}, err
-	}, "SELECT "+w.db.dialect.keepOrder()+taskRunColumns+", g.lease_until FROM glimpse_tasks g CROSS JOIN tasks t ON t.id = g.task_id"+
+		return registry.ImportTask{TaskRun: run, Due: fromMicros(c[len(c)-1].Int())}, err
+	}, "SELECT "+w.db.dialect.KeepOrder()+taskRunColumns+", g.lease_until FROM glimpse_tasks g CROSS JOIN tasks t ON t.id = g.task_id"+
 		" LEFT JOIN task_info i ON i.task_id = g.task_id WHERE t.image_id = ? AND t.deleted = 0 AND t.status IN ('pending', 'processing')"+
 		" ORDER BY t.created_at, t.id", imageID)
 }
@@ -147,14 +148,14 @@ func (w *writer) loadImportTasks(imageID string) ([]registry.ImportTask, error) 
 // saveImportTask writes the changes of a task. Claims and renewals don't lock the image, so their values stay.
 func (w *writer) saveImportTask(old, t registry.ImportTask) {
 	if t.Node != old.Node {
-		w.exec("UPDATE glimpse_tasks SET node = ? WHERE task_id = ?", t.Node, t.ID)
+		w.Exec("UPDATE glimpse_tasks SET node = ? WHERE task_id = ?", t.Node, t.ID)
 	}
 	if t.Lease != old.Lease || !t.Due.Equal(old.Due) {
-		w.exec("UPDATE glimpse_tasks SET lease = ?, lease_until = ?, attempts = ?, needs_token = ? WHERE task_id = ? AND lease = ?",
+		w.Exec("UPDATE glimpse_tasks SET lease = ?, lease_until = ?, attempts = ?, needs_token = ? WHERE task_id = ? AND lease = ?",
 			t.Lease, toMicros(t.Due), t.Attempts, t.NeedsToken, t.ID, old.Lease)
 	}
 	if t.Message != old.Message {
-		w.exec("UPDATE task_info SET message = ? WHERE task_id = ?", t.Message, t.ID)
+		w.Exec("UPDATE task_info SET message = ? WHERE task_id = ?", t.Message, t.ID)
 	}
 }
 
@@ -163,7 +164,7 @@ func (w *writer) saveCopyJobs(imageID string, before []registry.CopyJob, x *regi
 	for _, old := range before {
 		if x.Job(old.Store) == nil {
 			w.freePlace(imageID, old.Store)
-			w.exec("DELETE FROM "+copyJobTable+ofJob, imageID, old.Store)
+			w.Exec("DELETE FROM "+copyJobTable+ofJob, imageID, old.Store)
 		}
 	}
 	for _, j := range x.Jobs {
@@ -174,10 +175,10 @@ func (w *writer) saveCopyJobs(imageID string, before []registry.CopyJob, x *regi
 		if *j == old {
 			continue
 		}
-		w.fail(cmp.Or(registry.CheckText("Store", j.Store, 255), registry.CheckText("Failure", j.Failure, 65535)))
+		w.Fail(cmp.Or(registry.CheckText("Store", j.Store, 255), registry.CheckText("Failure", j.Failure, 65535)))
 		values := []any{string(j.State), j.Task, j.Project, j.Node, j.Lease, toMicros(j.Due), j.Attempts, j.Copied, toMicros(j.Stalled), j.Failure}
-		w.exec("INSERT INTO "+copyJobTable+" ("+copyJobColumns+", location_id) VALUES (?, ?, "+placeholders(len(values))+", 0)"+
-			w.db.dialect.onDuplicateKey("image_id, store",
+		w.Exec("INSERT INTO "+copyJobTable+" ("+copyJobColumns+", location_id) VALUES (?, ?, "+engine.Placeholders(len(values))+", 0)"+
+			w.db.dialect.OnDuplicateKey("image_id, store",
 				"state = ?, task_id = ?, project = ?, node = ?, lease = ?, due = ?, attempts = ?, copied = ?, stalled = ?, failure = ?"),
 			slices.Concat([]any{imageID, j.Store}, values, values)...)
 		switch {
@@ -200,35 +201,35 @@ func needsPlace(s registry.CopyState) bool {
 }
 
 func (w *writer) reservePlace(imageID, store string) {
-	res, err := w.ExecContext(w.ctx, "INSERT INTO image_locations (image_id, value, meta_data, status, created_at, updated_at, deleted_at, deleted)"+
-		" VALUES (?, ?, ?, 'deleted', ?, ?, ?, 1)", imageID, reservedURL, encodeMetadata(nil), w.timeText(), w.timeText(), w.timeText())
+	res, err := w.ExecContext(w.Ctx, "INSERT INTO image_locations (image_id, value, meta_data, status, created_at, updated_at, deleted_at, deleted)"+
+		" VALUES (?, ?, ?, 'deleted', ?, ?, ?, 1)", imageID, reservedURL, encodeMetadata(nil), w.TimeText(), w.TimeText(), w.TimeText())
 	if err != nil {
-		w.fail(err)
+		w.Fail(err)
 		return
 	}
 	row, err := res.LastInsertId()
-	w.fail(err)
-	w.exec("UPDATE "+copyJobTable+" SET location_id = ? WHERE image_id = ? AND store = ?", row, imageID, store)
+	w.Fail(err)
+	w.Exec("UPDATE "+copyJobTable+" SET location_id = ? WHERE image_id = ? AND store = ?", row, imageID, store)
 }
 
 // findPlace returns the row that the job for a store has reserved, or 0. A purge may have removed the row.
 func (w *writer) findPlace(imageID, store string) int64 {
 	//mutate:replace TestConformance/sqlite/copy_jobs AND l.value = ? => AND ? <> ''
-	return w.value("SELECT l.id FROM "+copyJobTable+" j JOIN image_locations l ON l.id = j.location_id AND l.image_id = j.image_id AND l.value = ?"+
-		" WHERE j.image_id = ? AND j.store = ?", reservedURL, imageID, store).int()
+	return w.Value("SELECT l.id FROM "+copyJobTable+" j JOIN image_locations l ON l.id = j.location_id AND l.image_id = j.image_id AND l.value = ?"+
+		" WHERE j.image_id = ? AND j.store = ?", reservedURL, imageID, store).Int()
 }
 
 func (w *writer) freePlace(imageID, store string) {
 	if row := w.findPlace(imageID, store); row != 0 {
-		w.exec("DELETE FROM image_locations WHERE id = ?", row)
+		w.Exec("DELETE FROM image_locations WHERE id = ?", row)
 	}
 }
 
 // movePlacesToEnd keeps the waiting copies behind the locations of an image that has got new rows for all of them.
 func (w *writer) movePlacesToEnd(imageID string) {
-	stores, err := queryStrings(w.ctx, w, "SELECT store FROM "+copyJobTable+" WHERE image_id = ? AND state IN (?, ?) ORDER BY location_id",
+	stores, err := engine.QueryStrings(w.Ctx, w, "SELECT store FROM "+copyJobTable+" WHERE image_id = ? AND state IN (?, ?) ORDER BY location_id",
 		imageID, string(registry.CopyPlanned), string(registry.CopyRequested))
-	w.fail(err)
+	w.Fail(err)
 	for _, store := range stores {
 		w.freePlace(imageID, store)
 		w.reservePlace(imageID, store)
@@ -239,9 +240,9 @@ func (w *writer) movePlacesToEnd(imageID string) {
 func (w *writer) takePlace(l image.Location) int64 {
 	row := w.place
 	w.place = 0
-	if row == 0 || w.exec("UPDATE image_locations SET value = ?, meta_data = ?, status = ?, created_at = ?, updated_at = ?,"+
+	if row == 0 || w.Exec("UPDATE image_locations SET value = ?, meta_data = ?, status = ?, created_at = ?, updated_at = ?,"+
 		" deleted_at = NULL, deleted = 0 WHERE id = ?",
-		w.encrypt(l.URL), encodeMetadata(l.Metadata), cmp.Or(l.Status, string(image.Active)), w.timeText(), w.timeText(), row) == 0 {
+		w.encrypt(l.URL), encodeMetadata(l.Metadata), cmp.Or(l.Status, string(image.Active)), w.TimeText(), w.TimeText(), row) == 0 {
 		return 0
 	}
 	return row

@@ -9,6 +9,7 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 // Two transactions on different servers read the same jobs, and write different rows. One of them must see the result of the
@@ -20,7 +21,7 @@ func TestImportsChangeOneAfterTheOtherOnGalera(t *testing.T) {
 func testImportsChangeOneAfterTheOther(t *testing.T, dsns []string) {
 	servers := map[string]*DB{"a": openSyncedDB(t, Config{URL: dsns[0]}), "b": openDB(t, Config{URL: dsns[1]})}
 	for range 20 {
-		m := createImage(t, servers["a"], newQueuedImage())
+		m := dbtest.CreateImage(t, servers["a"], dbtest.NewQueuedImage())
 		updateImports(t, servers["a"], m.ID, func(x *registry.Imports) {
 			x.Jobs = []*registry.CopyJob{{Store: "a", State: registry.CopyRequested}, {Store: "b", State: registry.CopyRequested}}
 		})

@@ -8,11 +8,12 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 var copyJobTests = testGroup{
 	"jobs keep the order of the locations": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.Update(t.Context(), m.ID, func(m *image.Image) error { m.Status = image.Active; return nil })
 		testkit.Must(t, err)
 		updateImports(t, r, m.ID, func(x *registry.Imports) {
@@ -20,7 +21,7 @@ var copyJobTests = testGroup{
 				x.Jobs = append(x.Jobs, &registry.CopyJob{Store: store, State: registry.CopyRequested})
 			}
 		})
-		if got := getImage(t, r, m.ID).Locations; len(got) != 0 {
+		if got := dbtest.GetImage(t, r, m.ID).Locations; len(got) != 0 {
 			t.Errorf("the reserved places are visible: %v", got)
 		}
 		for _, store := range []string{"other", "a", "z"} {
@@ -34,7 +35,7 @@ var copyJobTests = testGroup{
 		}
 		updateImports(t, r, m.ID, func(x *registry.Imports) { x.Jobs = nil })
 		var got []string
-		for _, l := range getImage(t, r, m.ID).Locations {
+		for _, l := range dbtest.GetImage(t, r, m.ID).Locations {
 			got = append(got, l.Metadata[image.StoreKey])
 		}
 		if want := []string{"z", "a", "other"}; !slices.Equal(got, want) {
@@ -42,7 +43,7 @@ var copyJobTests = testGroup{
 		}
 	},
 	"only due jobs are found": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		updateImports(t, r, m.ID, func(x *registry.Imports) {
 			old := x.Now.Add(-time.Hour)
 			x.Jobs = []*registry.CopyJob{
@@ -67,7 +68,7 @@ var copyJobTests = testGroup{
 		}
 	},
 	"parked task is claimed when it is due": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := startTask(t, r, newRun(m.ID), true)
 		updateImports(t, r, m.ID, func(x *registry.Imports) { x.Task(run.ID).Lease, x.Task(run.ID).Due = "", x.Now.Add(time.Hour) })
 		checkKind(t, r.RenewTask(t.Context(), run, ""), image.Gone)

@@ -3,15 +3,16 @@ package sqlstore
 import (
 	"cmp"
 	"context"
-	"database/sql"
-	"errors"
-	"io"
 	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/backup"
+	"glimpse/registry/sqlstore/internal/engine"
+	"glimpse/registry/sqlstore/internal/schema"
+	"glimpse/registry/sqlstore/internal/search"
 )
 
 // Config configures the connection to the database.
@@ -56,37 +57,23 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// configurePool sets the limits of a connection pool.
-func (c Config) configurePool(pool *sql.DB) {
-	pool.SetMaxOpenConns(c.MaxOpenConns)
-	pool.SetMaxIdleConns(c.MaxOpenConns)
-	pool.SetConnMaxLifetime(connLife)
-}
-
-// connLife is shorter than the idle timeout of usual proxies and firewalls.
-const connLife = 3 * time.Minute
-
-// connIdle ends connections that only a burst of requests has needed. The server has a limit for all nodes together.
-const connIdle = 5 * time.Second
-
 // DB is a registry in an SQL database. Several goroutines may use it at the same time.
 type DB struct {
-	config       Config
-	address      address
-	dialect      dialect
-	pool         *sql.DB
-	urlCipher    urlCipher
-	monitor      *serverMonitor // nil for SQLite, which has no server
-	opened       time.Time
-	foundFull    atomic.Pointer[time.Time] // see IsFull
-	knownIndexes knownIndexes
-	limits       searchLimits
-	pauses       schemaPauses
-	diskNames    *diskNames
-	holds        holdQueue
-	quotaRoom    quotaRoom
-	scans        sharedScans
-	waits        io.Writer // see ReportWaitsTo
+	// Packages below internal provide these methods; see parts.go.
+	engine.Server
+	schema.Admin
+	backup.Backups
+	registry.Metadefs
+
+	config    Config
+	pool      *engine.Pool
+	dialect   engine.Dialect // of pool
+	finder    *search.Finder
+	urlCipher urlCipher
+	diskNames *diskNames
+	holds     holdQueue
+	quotaRoom quotaRoom
+	scans     sharedScans
 
 	user              atomic.Pointer[user]
 	apart             atomic.Bool                        // see SetApart
@@ -100,112 +87,23 @@ var _ registry.Registry = (*DB)(nil)
 
 // Open connects to the database without changing it; see Sync. It returns Unavailable if there is no answer.
 func Open(ctx context.Context, cfg Config) (*DB, error) {
-	d, at, err := parseURL(cfg.URL)
-	if err != nil {
+	if err := CheckURL(cfg.URL); err != nil {
 		return nil, err
 	}
 	urls, err := newURLCipher(cfg.EncryptionKey)
 	if err != nil {
 		return nil, err
 	}
-	db := &DB{config: cfg.withDefaults(), address: at, dialect: d, urlCipher: urls, opened: time.Now(), limits: defaultLimits, diskNames: newDiskNames()}
-	db.pauses, db.scans.turn = defaultPauses, make(chan struct{}, 1)
-	if err := db.connect(); err != nil {
+	cfg = cfg.withDefaults()
+	pool, err := engine.Open(ctx, engine.Config{URL: cfg.URL, MaxOpenConns: cfg.MaxOpenConns, Log: cfg.Log, Observe: cfg.Observe})
+	if err != nil {
 		return nil, err
 	}
-	if err := db.Ping(ctx); err != nil {
-		return nil, errors.Join(err, db.Close())
-	}
-	db.warnIfPlain(ctx)
+	db := &DB{config: cfg, pool: pool, dialect: pool.Dialect, urlCipher: urls, diskNames: newDiskNames()}
+	db.scans.turn = make(chan struct{}, 1)
+	addParts(db)
 	return db, nil
 }
 
-// warnIfPlain logs a warning if the URL asks for TLS when possible, and the server has none.
-func (db *DB) warnIfPlain(ctx context.Context) {
-	if !db.address.prefersTLS() {
-		return
-	}
-	var name, cipher string
-	if err := db.pool.QueryRowContext(ctx, "SHOW STATUS LIKE 'Ssl_cipher'").Scan(&name, &cipher); err == nil && cipher == "" {
-		db.config.Log.Warn("the database server offers no TLS: the connection is not encrypted. Turn on TLS in the server, or set ssl_mode=DISABLED in registry.url to accept this.")
-	}
-}
-
-// connect opens the connection pool and starts the monitor of the server.
-func (db *DB) connect() (err error) {
-	if db.address.path != "" {
-		if db.pool, err = db.dialect.open(db.address, nil, false); err == nil {
-			db.config.configurePool(db.pool)
-		}
-		return err
-	}
-	m := newServerMonitor(db.config.Log)
-	at := db.address
-	at.monitor = m
-	probe, err := db.dialect.open(at, m.dialProbe, false)
-	if err != nil {
-		return err
-	}
-	if db.pool, err = db.dialect.open(at, m.dial, false); err != nil {
-		return errors.Join(err, probe.Close())
-	}
-	db.config.configurePool(db.pool)
-	db.pool.SetConnMaxIdleTime(connIdle)
-	db.pool.SetMaxIdleConns(1) // see sharingConnector
-	db.monitor = m
-	m.start(probe, db.pool)
-	return nil
-}
-
-// Reachable reports whether the database answers, and since when. A background task checks the server every second,
-// and notices a hanging one after a few. SQLite is always reachable.
-func (db *DB) Reachable() (reachable bool, since time.Time) {
-	if db.monitor == nil {
-		return true, db.opened
-	}
-	return db.monitor.state()
-}
-
-// ReadOnly reports whether the server refuses writes because it is read-only, and since when.
-func (db *DB) ReadOnly() (readOnly bool, since time.Time) {
-	if db.monitor == nil {
-		return false, db.opened
-	}
-	return db.monitor.writes.state()
-}
-
-// LacksQuorum reports whether the database is unreachable because the server can't work with the other servers of its group.
-func (db *DB) LacksQuorum() bool {
-	return db.monitor != nil && errors.Is(db.monitor.cause(), errNoQuorum)
-}
-
-// Ping returns an error if the database does not answer.
-func (db *DB) Ping(ctx context.Context) error {
-	defer db.observe("ping")()
-	var one int
-	return db.wrap(ctx, "ping", db.pool.QueryRowContext(ctx, "SELECT 1").Scan(&one))
-}
-
 // Close closes the connections.
-func (db *DB) Close() error {
-	if db.monitor == nil {
-		return db.pool.Close()
-	}
-	return errors.Join(db.monitor.close(), db.pool.Close())
-}
-
-// observe starts the measurement of an operation. The returned function ends it.
-func (db *DB) observe(op string) func() {
-	start := time.Now()
-	return func() { db.config.Observe(op, time.Since(start)) }
-}
-
-// openSlowPool opens a pool without time limits, for statements such as CREATE INDEX.
-func (db *DB) openSlowPool(at address) (*sql.DB, error) {
-	pool, err := db.dialect.open(at, dial, true)
-	if err != nil {
-		return nil, err
-	}
-	pool.SetMaxOpenConns(4)
-	return pool, nil
-}
+func (db *DB) Close() error { return db.pool.Close() }

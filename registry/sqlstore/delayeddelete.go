@@ -5,29 +5,30 @@ import (
 	"time"
 
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // PendingDeletes returns images that may be deleted for good.
 func (db *DB) PendingDeletes(ctx context.Context, age time.Duration, n int) ([]string, error) {
-	defer db.observe("pending deletes")()
-	now, err := db.now(ctx, db.pool)
+	defer db.pool.Observe("pending deletes")()
+	now, err := db.pool.Now(ctx, db.pool)
 	if err != nil {
-		return nil, db.wrap(ctx, "pending deletes", err)
+		return nil, db.pool.Wrap(ctx, "pending deletes", err)
 	}
-	ids, err := queryStrings(ctx, db.pool, "SELECT id FROM images WHERE deleted = 1 AND status = 'pending_delete' AND deleted_at <= ? ORDER BY deleted_at, id LIMIT ?",
-		db.dialect.formatTime(now.Add(-age)), n)
-	return ids, db.wrap(ctx, "pending deletes", err)
+	ids, err := engine.QueryStrings(ctx, db.pool, "SELECT id FROM images WHERE deleted = 1 AND status = 'pending_delete' AND deleted_at <= ? ORDER BY deleted_at, id LIMIT ?",
+		db.dialect.FormatTime(now.Add(-age)), n)
+	return ids, db.pool.Wrap(ctx, "pending deletes", err)
 }
 
 // FinishDelete ends the delay of a delete.
 func (db *DB) FinishDelete(ctx context.Context, id string, age time.Duration) (image.Image, error) {
 	return db.changePendingDelete(ctx, "finish delete", id, func(w *writer, old *record) (image.Image, error) {
-		due := w.value("SELECT COUNT(*) FROM images WHERE id = ? AND deleted_at <= ?", old.ID, db.dialect.formatTime(w.time.Add(-age))).bool()
+		due := w.Value("SELECT COUNT(*) FROM images WHERE id = ? AND deleted_at <= ?", old.ID, db.dialect.FormatTime(w.Time.Add(-age))).Bool()
 		//mutate:false TestConformance/sqlite/delayed_deletes
 		if !due { // it may have been restored and deleted again
 			return image.Image{}, image.Errorf(image.NotFound, "Image %s waits for its deletion.", old.ID)
 		}
-		w.exec("UPDATE images SET status = 'deleted', updated_at = ? WHERE id = ?", w.timeText(), old.ID)
+		w.Exec("UPDATE images SET status = 'deleted', updated_at = ? WHERE id = ?", w.TimeText(), old.ID)
 		if w.removeEndedHolds(old.ID) {
 			return image.Image{ID: old.ID, Status: image.Deleted}, nil // RemoveHolds returns the locations later
 		}
@@ -40,7 +41,7 @@ func (db *DB) FinishDelete(ctx context.Context, id string, age time.Duration) (i
 
 // releaseLocations ends the use of the data that a deleted image has kept.
 func (w *writer) releaseLocations(id string) {
-	w.exec("UPDATE image_locations SET status = 'deleted', updated_at = ? WHERE image_id = ? AND status = 'pending_delete'", w.timeText(), id)
+	w.Exec("UPDATE image_locations SET status = 'deleted', updated_at = ? WHERE image_id = ? AND status = 'pending_delete'", w.TimeText(), id)
 	//mutate:delete TestNodeFindsDeletedImagesAmongMany
 	w.markUploadsDue(id)
 }
@@ -53,11 +54,11 @@ func (db *DB) RestoreImage(ctx context.Context, id string) (image.Image, error) 
 		}
 		// Properties, tags and members that users had removed before the deletion stay removed.
 		for _, table := range []string{"image_properties", "image_tags", "image_members"} {
-			w.exec("UPDATE "+table+" SET deleted = 0, deleted_at = NULL, updated_at = ? WHERE image_id = ? AND deleted = 1"+
-				" AND deleted_at >= (SELECT i.deleted_at FROM images i WHERE i.id = ?)", w.timeText(), old.ID, old.ID)
+			w.Exec("UPDATE "+table+" SET deleted = 0, deleted_at = NULL, updated_at = ? WHERE image_id = ? AND deleted = 1"+
+				" AND deleted_at >= (SELECT i.deleted_at FROM images i WHERE i.id = ?)", w.TimeText(), old.ID, old.ID)
 		}
-		w.exec("UPDATE image_locations SET status = 'active', deleted = 0, deleted_at = NULL, updated_at = ? WHERE image_id = ? AND status = 'pending_delete'", w.timeText(), old.ID)
-		w.exec("UPDATE images SET status = 'active', deleted = 0, deleted_at = NULL, updated_at = ? WHERE id = ?", w.timeText(), old.ID)
+		w.Exec("UPDATE image_locations SET status = 'active', deleted = 0, deleted_at = NULL, updated_at = ? WHERE image_id = ? AND status = 'pending_delete'", w.TimeText(), old.ID)
+		w.Exec("UPDATE images SET status = 'active', deleted = 0, deleted_at = NULL, updated_at = ? WHERE id = ?", w.TimeText(), old.ID)
 		restored, err := db.loadOne(ctx, w, old.ID, nil)
 		if err != nil {
 			return image.Image{}, err
@@ -91,11 +92,11 @@ func (db *DB) changePendingDelete(ctx context.Context, op, id string, fn func(*w
 }
 
 // pendingLocations returns the locations that wait for their deletion.
-func (db *DB) pendingLocations(ctx context.Context, q querier, id string) ([]image.Location, error) {
-	return queryRows(ctx, q, func(c []cell) (image.Location, error) { return db.parseLocation(c), nil },
+func (db *DB) pendingLocations(ctx context.Context, q engine.Querier, id string) ([]image.Location, error) {
+	return engine.QueryRows(ctx, q, func(c []engine.Cell) (image.Location, error) { return db.parseLocation(c), nil },
 		"SELECT id, value, meta_data, status FROM image_locations WHERE image_id = ? AND status = 'pending_delete' ORDER BY id", id)
 }
 
-func (db *DB) parseLocation(c []cell) image.Location {
-	return image.Location{ID: c[0].int(), URL: db.urlCipher.decrypt(c[1].String), Metadata: decodeMetadata(c[2].String), Status: c[3].String}
+func (db *DB) parseLocation(c []engine.Cell) image.Location {
+	return image.Location{ID: c[0].Int(), URL: db.urlCipher.decrypt(c[1].String), Metadata: decodeMetadata(c[2].String), Status: c[3].String}
 }

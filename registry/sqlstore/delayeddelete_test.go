@@ -8,6 +8,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 var delayedDeleteTests = testGroup{
@@ -17,7 +18,7 @@ var delayedDeleteTests = testGroup{
 		checkKind(t, err, image.NotFound)
 		_, err = r.RestoreImage(t.Context(), before.ID)
 		testkit.Must(t, err)
-		m := getImage(t, r, before.ID)
+		m := dbtest.GetImage(t, r, before.ID)
 		if m.Status != image.Active || m.Properties["kept"] != "x" || !slices.Equal(m.Tags, before.Tags) || len(m.Locations) != 1 || m.Locations[0].URL != before.Locations[0].URL || m.Locations[0].Status != "active" {
 			t.Errorf("got %+v, before %+v", m, before)
 		}
@@ -48,14 +49,14 @@ var delayedDeleteTests = testGroup{
 		checkKind(t, err, image.NotFound)
 	},
 	"only images in this status can change": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		for _, id := range []string{m.ID, "unknown"} {
 			_, err := r.FinishDelete(t.Context(), id, 0)
 			checkKind(t, err, image.NotFound)
 			_, err = r.RestoreImage(t.Context(), id)
 			checkKind(t, err, image.NotFound)
 		}
-		if getImage(t, r, m.ID).Status != image.Queued {
+		if dbtest.GetImage(t, r, m.ID).Status != image.Queued {
 			t.Error("the image has changed")
 		}
 	},

@@ -11,6 +11,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 
 	"github.com/google/uuid"
 )
@@ -76,9 +77,9 @@ func (n *diskNames) isLoaded() bool {
 
 // ImageBySHA1 returns the id of the image whose id has this SHA-1.
 func (db *DB) ImageBySHA1(ctx context.Context, sum [sha1.Size]byte) (id string, err error) {
-	defer db.observe("image by sha1")()
+	defer db.pool.Observe("image by sha1")()
 	if err := db.loadDiskNames(ctx); err != nil {
-		return "", db.wrap(ctx, "image by sha1", err)
+		return "", db.pool.Wrap(ctx, "image by sha1", err)
 	}
 	if id, ok := db.diskNames.find(sum); ok {
 		return id, nil
@@ -88,9 +89,9 @@ func (db *DB) ImageBySHA1(ctx context.Context, sum [sha1.Size]byte) (id string, 
 	since := db.diskNames.newest.Add(-clockMargin)
 	db.diskNames.mu.Unlock()
 	//mutate:replace TestConformance/sqlite/disks created_at >= ? => created_at < ?
-	ids, err := queryStrings(ctx, db.pool, "SELECT id FROM images WHERE created_at >= ?", db.dialect.formatTime(since))
+	ids, err := engine.QueryStrings(ctx, db.pool, "SELECT id FROM images WHERE created_at >= ?", db.dialect.FormatTime(since))
 	if err != nil {
-		return "", db.wrap(ctx, "image by sha1", err)
+		return "", db.pool.Wrap(ctx, "image by sha1", err)
 	}
 	db.diskNames.add(ids, now)
 	if id, ok := db.diskNames.find(sum); ok {
@@ -119,7 +120,7 @@ func (db *DB) loadDiskNames(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namesLoadTime)
 	defer cancel()
 	ids := map[uint64]uuid.UUID{}
-	for c, err := range readRows(ctx, db.pool, "SELECT id FROM images WHERE deleted = 0 UNION ALL SELECT image_id FROM glimpse_holds") {
+	for c, err := range engine.ReadRows(ctx, db.pool, "SELECT id FROM images WHERE deleted = 0 UNION ALL SELECT image_id FROM glimpse_holds") {
 		if err != nil {
 			return err
 		}
@@ -135,12 +136,12 @@ func (db *DB) loadDiskNames(ctx context.Context) error {
 
 // ReadOrder returns the blocks that a boot reads.
 func (db *DB) ReadOrder(ctx context.Context, imageID string) ([]uint32, error) {
-	defer db.observe("read order")()
+	defer db.pool.Observe("read order")()
 	blocks, err := loadReadOrder(ctx, db.pool, imageID)
-	return blocks, db.wrap(ctx, "read order", err)
+	return blocks, db.pool.Wrap(ctx, "read order", err)
 }
 
-func loadReadOrder(ctx context.Context, q querier, imageID string) (blocks []uint32, err error) {
+func loadReadOrder(ctx context.Context, q engine.Querier, imageID string) (blocks []uint32, err error) {
 	var b []byte
 	err = q.QueryRowContext(ctx, "SELECT blocks FROM glimpse_read_orders WHERE image_id = ?", imageID).Scan(&b)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -157,6 +158,6 @@ func (db *DB) SaveReadOrder(ctx context.Context, imageID string, blocks []uint32
 		return err
 	}
 	b := registry.EncodeReadOrder(blocks)
-	_, err = db.runStatement(ctx, "save read order", "INSERT INTO glimpse_read_orders (image_id, blocks) VALUES (?, ?)"+db.dialect.onDuplicateKey("image_id", "blocks = ?"), imageID, b, b)
+	_, err = db.runStatement(ctx, "save read order", "INSERT INTO glimpse_read_orders (image_id, blocks) VALUES (?, ?)"+db.dialect.OnDuplicateKey("image_id", "blocks = ?"), imageID, b, b)
 	return err
 }

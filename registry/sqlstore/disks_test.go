@@ -9,15 +9,16 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 var diskTests = testGroup{
 	"a new image is found by its SHA-1 at once": func(t *testing.T, r registry.Registry) {
-		before := createImage(t, r, newQueuedImage())
-		m := newQueuedImage()
+		before := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
+		m := dbtest.NewQueuedImage()
 		for _, exists := range []bool{false, true} { // the unknown name must not be remembered as such
 			if exists {
-				createImage(t, r, m)
+				dbtest.CreateImage(t, r, m)
 			}
 			id, err := r.ImageBySHA1(t.Context(), sha1.Sum([]byte(m.ID)))
 			if exists && (id != m.ID || err != nil) {
@@ -109,11 +110,11 @@ var diskTests = testGroup{
 		if left, err := r.RemoveHolds(t.Context(), m.ID); err != nil || len(left.Locations) > 0 {
 			t.Errorf("the caller would delete the data of %+v, %v", left, err)
 		}
-		if now := getImage(t, r, m.ID); len(now.Locations) != 1 || now.Locations[0].Status != "active" {
+		if now := dbtest.GetImage(t, r, m.ID); len(now.Locations) != 1 || now.Locations[0].Status != "active" {
 			t.Errorf("the image has changed: %+v", now)
 		}
 		checkKind(t, r.HoldImage(t.Context(), m.ID, "a", true), image.NotFound)
-		checkKind(t, r.HoldImage(t.Context(), createImage(t, r, newQueuedImage()).ID, "a", false), image.Conflict)
+		checkKind(t, r.HoldImage(t.Context(), dbtest.CreateImage(t, r, dbtest.NewQueuedImage()).ID, "a", false), image.Conflict)
 		checkKind(t, r.HoldImage(t.Context(), "unknown", "a", false), image.NotFound)
 		for _, status := range []image.Status{image.Deactivated, image.Active} {
 			testkit.Must(t, r.HoldImage(t.Context(), m.ID, "a", false))
@@ -148,7 +149,7 @@ var diskTests = testGroup{
 		}
 	},
 	"the read order is that of the last boot that was different": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		check := func(report, want []uint32) {
 			t.Helper()
 			if report != nil {

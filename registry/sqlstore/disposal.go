@@ -10,6 +10,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // This file decides whether stored data may be deleted, by the clock of the database; see docs/deletion.md.
@@ -147,7 +148,7 @@ func (w *writer) decide(a lockedUpload, k keptObject, name nameRow) (registry.Di
 	if k.completeSince == 0 {
 		return registry.AbortObject, nil
 	}
-	if w.now().Sub(time.UnixMicro(k.completeSince)) < completeAge {
+	if w.Now().Sub(time.UnixMicro(k.completeSince)) < completeAge {
 		return registry.KeepObject, nil
 	}
 	return registry.DeleteObject, nil
@@ -161,14 +162,14 @@ func (a lockedUpload) hasGlanceName() bool {
 // wasRemoved reports whether an image certainly no longer needs the object at this URL.
 func (w *writer) wasRemoved(at image.Secret) (bool, error) {
 	where := w.possibleRows(at)
-	texts, err := queryStrings(w.ctx, w, "SELECT l.value FROM image_locations l WHERE NOT "+usedLocations+" AND "+where.sql, where.args...)
+	texts, err := engine.QueryStrings(w.Ctx, w, "SELECT l.value FROM image_locations l WHERE NOT "+usedLocations+" AND "+where.SQL, where.Args...)
 	return slices.ContainsFunc(texts, func(text string) bool { return w.db.urlCipher.decrypt(text) == at }), err
 }
 
 // isBeingWritten reports whether a Glance may be writing data of the image.
 func (w *writer) isBeingWritten(imageID string) bool {
-	busy := w.value("SELECT COUNT(*) FROM images WHERE id = ? AND status IN ('saving', 'uploading', 'importing')", imageID).bool()
-	return busy && !w.hasImportTask(imageID) || w.isImportedByGlance(imageID) || w.err != nil
+	busy := w.Value("SELECT COUNT(*) FROM images WHERE id = ? AND status IN ('saving', 'uploading', 'importing')", imageID).Bool()
+	return busy && !w.hasImportTask(imageID) || w.isImportedByGlance(imageID) || w.Err() != nil
 }
 
 // keptObject says why the object of an upload stays for some time. Its times are in microseconds since 1970; 0: none.
@@ -181,23 +182,23 @@ type keptObject struct {
 }
 
 func (w *writer) loadKept(token string) keptObject {
-	c := w.row("SELECT expired, complete_since, unused_since, unused_seen FROM glimpse_kept_objects WHERE token = ?", token)
+	c := w.Row("SELECT expired, complete_since, unused_since, unused_seen FROM glimpse_kept_objects WHERE token = ?", token)
 	if c == nil {
 		return keptObject{token: token}
 	}
-	return keptObject{token, c[0].bool(), c[1].int(), c[2].int(), c[3].int()}
+	return keptObject{token, c[0].Bool(), c[1].Int(), c[2].Int(), c[3].Int()}
 }
 
 func (w *writer) saveKept(k keptObject) {
 	values := []any{k.expired, k.completeSince, k.unusedSince, k.unusedSeen}
-	w.exec("INSERT INTO glimpse_kept_objects (token, expired, complete_since, unused_since, unused_seen) VALUES (?, ?, ?, ?, ?)"+
-		w.db.dialect.onDuplicateKey("token", "expired = ?, complete_since = ?, unused_since = ?, unused_seen = ?"), append(append([]any{k.token}, values...), values...)...)
-	w.exec("UPDATE glimpse_uploads SET lease_until = ? WHERE token = ? AND state = 'failed'", keptLease, k.token)
+	w.Exec("INSERT INTO glimpse_kept_objects (token, expired, complete_since, unused_since, unused_seen) VALUES (?, ?, ?, ?, ?)"+
+		w.db.dialect.OnDuplicateKey("token", "expired = ?, complete_since = ?, unused_since = ?, unused_seen = ?"), append(append([]any{k.token}, values...), values...)...)
+	w.Exec("UPDATE glimpse_uploads SET lease_until = ? WHERE token = ? AND state = 'failed'", keptLease, k.token)
 }
 
 func (w *writer) forgetKept(token string) {
-	w.exec("DELETE FROM glimpse_kept_objects WHERE token = ?", token)
-	w.exec("UPDATE glimpse_uploads SET lease_until = 0 WHERE token = ? AND lease_until = ?", token, keptLease)
+	w.Exec("DELETE FROM glimpse_kept_objects WHERE token = ?", token)
+	w.Exec("UPDATE glimpse_uploads SET lease_until = 0 WHERE token = ? AND lease_until = ?", token, keptLease)
 }
 
 // noteUse records that an image uses the object. If that image's rows are missing later, the object stays for a day.
@@ -210,7 +211,7 @@ func (w *writer) noteUse(k keptObject) {
 
 // isLongAbsent observes that rows are missing. It returns true if they have been missing for a day.
 func (w *writer) isLongAbsent(k keptObject) bool {
-	now := w.now()
+	now := w.Now()
 	seen := now.Sub(time.UnixMicro(k.unusedSeen))
 	switch {
 	//mutate:false registry.TestMissingRowsKeepData
@@ -218,7 +219,7 @@ func (w *writer) isLongAbsent(k keptObject) bool {
 		k.unusedSince, k.unusedSeen = now.UnixMicro(), now.UnixMicro()
 	//mutate:replace registry.TestMissingRowsKeepData >= absenceAge => >= 0
 	case now.Sub(time.UnixMicro(k.unusedSince)) >= absenceAge:
-		return w.err == nil
+		return w.Err() == nil
 	case seen > absenceCheck:
 		k.unusedSeen = now.UnixMicro()
 	default:
@@ -232,7 +233,7 @@ func (w *writer) isLongAbsent(k keptObject) bool {
 // kept.
 func (db *DB) notWaiting() string {
 	before := func(age time.Duration) string {
-		return fmt.Sprintf("%s - %d", db.dialect.currentTime(), age.Microseconds())
+		return fmt.Sprintf("%s - %d", db.dialect.CurrentTime(), age.Microseconds())
 	}
 	return " AND NOT EXISTS (SELECT 1 FROM glimpse_kept_objects k WHERE k.token = u.token AND (k.complete_since > " + before(completeAge) + " AND i.deleted = 0" +
 		" OR k.unused_since > " + before(absenceAge) + " AND k.unused_seen > " + before(absenceCheck) + "))"
@@ -240,13 +241,6 @@ func (db *DB) notWaiting() string {
 
 // KeepComplete records that the object of an expired upload is complete.
 func (db *DB) KeepComplete(ctx context.Context, token string) error {
-	_, err := db.runStatement(ctx, "keep complete", "UPDATE glimpse_kept_objects SET complete_since = "+db.dialect.currentTime()+" WHERE token = ? AND complete_since = 0", token)
+	_, err := db.runStatement(ctx, "keep complete", "UPDATE glimpse_kept_objects SET complete_since = "+db.dialect.CurrentTime()+" WHERE token = ? AND complete_since = 0", token)
 	return err
-}
-
-// now returns the time of the database. A wrong clock of a node must never make data look old.
-func (db *DB) now(ctx context.Context, q querier) (time.Time, error) {
-	var us int64
-	err := q.QueryRowContext(ctx, "SELECT "+db.dialect.currentTime()).Scan(&us)
-	return time.UnixMicro(us).UTC(), err
 }

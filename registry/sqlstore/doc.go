@@ -1,8 +1,16 @@
 // Package sqlstore stores the registry in MySQL, MariaDB, Galera or SQLite. It uses Glance's
 // own tables, so a Glance can run on the same database at the same time, or later. Glimpse
 // adds tables with the prefix glimpse_. They have no foreign keys to Glance's tables, so
-// Glance can purge its rows. RemoveSchema removes them. The differences between the engines
-// are in mysql*.go and sqlite.go.
+// Glance can purge its rows. RemoveSchema removes them.
+//
+// This package has the records that share transactions and one lock order: images, uploads, jobs and deletions. The other parts
+// are below internal, and parts.go connects them:
+//
+//	engine    connections, transactions, and the differences between MySQL and SQLite
+//	schema    migrations and indexes
+//	backup    backups and restores
+//	search    the ids of a page of an image list
+//	metadefs  metadata definitions
 //
 // A write locks the row of the image, reads the record, calls the caller's function, and
 // writes only the differences. A record is read with one statement, so its parts always fit
@@ -27,21 +35,6 @@
 // The usage of a project is always calculated from the images. A transaction that needs storage
 // locks the row of the project in glimpse_quota first, and then counts. Events are inserted in
 // the transaction of their change, and so are the jobs that read images into the cache by a rule.
-//
-// # Schema
-//
-// In an empty database, Sync creates the schema of Glance 25 (Zed) with its revision
-// wallaby_contract01. Later releases only add tables that Glimpse does not use. Their
-// "glance-manage db sync" can upgrade this schema, but not one that claims a later revision.
-//
-// A migration only adds tables and indexes. So earlier versions work with a later schema, and commands can read an
-// earlier one; see ReadEarlierSchema.
-//
-// # Backups
-//
-// Backup reads all tables in one transaction, except temporaryTables. Restore inserts rows by
-// the names of tables and columns, and never runs migrations on them. Encrypted URLs stay
-// encrypted in a backup. Only a database without records may get them in several transactions; see restoreparts.go.
 //
 // # Encrypted URLs
 //
@@ -68,10 +61,4 @@
 // lock only the row of the upload, EndHold only those of the holds, and hash jobs only their own row. PurgeLeftovers uses the
 // reverse order; a transaction that fails with a deadlock is repeated. The schema lock is never
 // taken inside a transaction.
-//
-// # Why there is no query builder
-//
-// Only the list needs a dynamic statement, and it consists of conditions that are joined by
-// AND. Query builders such as bun insert arguments into the SQL text, where they change
-// backslashes and NUL. Glimpse passes them to the driver.
 package sqlstore

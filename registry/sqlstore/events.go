@@ -9,6 +9,7 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/metadef"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // noEvents is used if the configuration has no targets.
@@ -25,14 +26,14 @@ const eventBatch = 10
 
 // addEvents stores the events of a change.
 func (w *writer) addEvents(events []registry.Event) {
-	row := "(" + placeholders(7) + ")"
+	row := "(" + engine.Placeholders(7) + ")"
 	for _, target := range w.db.config.EventTargets {
 		for batch := range slices.Chunk(events, eventBatch) {
 			var args []any
 			for _, e := range batch {
 				args = append(args, target, e.ID, e.Type, e.Priority, e.Subject, e.Time.UnixMicro(), e.Payload)
 			}
-			w.exec("INSERT INTO glimpse_events (target, event_id, event_type, priority, subject, occurred, payload) VALUES "+row+strings.Repeat(", "+row, len(batch)-1), args...)
+			w.Exec("INSERT INTO glimpse_events (target, event_id, event_type, priority, subject, occurred, payload) VALUES "+row+strings.Repeat(", "+row, len(batch)-1), args...)
 		}
 	}
 }
@@ -47,14 +48,14 @@ func (db *DB) AddEvents(ctx context.Context, events []registry.Event) error {
 
 // ClaimTarget makes a node the only one that delivers to the target.
 func (db *DB) ClaimTarget(ctx context.Context, target, node string, hold time.Duration) (ok bool, err error) {
-	isTaken := "EXISTS (SELECT 1 FROM glimpse_event_target WHERE target = ? AND node <> ? AND claimed_until >= " + db.dialect.currentTime() + ")"
-	if taken, err := db.isTrue(ctx, "claim event target", isTaken, target, node); taken || err != nil {
+	isTaken := "EXISTS (SELECT 1 FROM glimpse_event_target WHERE target = ? AND node <> ? AND claimed_until >= " + db.dialect.CurrentTime() + ")"
+	if taken, err := db.pool.IsTrue(ctx, "claim event target", isTaken, target, node); taken || err != nil {
 		return false, err
 	}
 	err = db.write(ctx, "claim event target", func(w *writer) error {
-		w.exec(db.dialect.insertIgnore()+" glimpse_event_target (target, node, claimed_until) VALUES (?, '', 0)", target)
-		ok = w.exec("UPDATE glimpse_event_target SET node = ?, claimed_until = "+db.dialect.currentTime()+" + ? WHERE target = ?"+
-			" AND (node = ? OR claimed_until < "+db.dialect.currentTime()+")", node, hold.Microseconds(), target, node) > 0
+		w.Exec(db.dialect.InsertIgnore()+" glimpse_event_target (target, node, claimed_until) VALUES (?, '', 0)", target)
+		ok = w.Exec("UPDATE glimpse_event_target SET node = ?, claimed_until = "+db.dialect.CurrentTime()+" + ? WHERE target = ?"+
+			" AND (node = ? OR claimed_until < "+db.dialect.CurrentTime()+")", node, hold.Microseconds(), target, node) > 0
 		return nil
 	})
 	return ok && err == nil, err
@@ -62,14 +63,14 @@ func (db *DB) ClaimTarget(ctx context.Context, target, node string, hold time.Du
 
 // NextEvents returns the oldest events for the target.
 func (db *DB) NextEvents(ctx context.Context, target string, n, maxBytes int) (all []registry.Event, err error) {
-	defer db.observe("next events")()
+	defer db.pool.Observe("next events")()
 	size := 0
-	for c, err := range readRows(ctx, db.pool, "SELECT id, event_id, event_type, priority, subject, occurred, payload FROM glimpse_events WHERE target = ? ORDER BY id LIMIT ?", target, n) {
+	for c, err := range engine.ReadRows(ctx, db.pool, "SELECT id, event_id, event_type, priority, subject, occurred, payload FROM glimpse_events WHERE target = ? ORDER BY id LIMIT ?", target, n) {
 		if err != nil {
-			return nil, db.wrap(ctx, "next events", err)
+			return nil, db.pool.Wrap(ctx, "next events", err)
 		}
 		all = append(all, registry.Event{
-			Row: c[0].int(), ID: c[1].String, Type: c[2].String, Priority: c[3].String, Subject: c[4].String, Time: time.UnixMicro(c[5].int()).UTC(), Payload: []byte(c[6].String),
+			Row: c[0].Int(), ID: c[1].String, Type: c[2].String, Priority: c[3].String, Subject: c[4].String, Time: time.UnixMicro(c[5].Int()).UTC(), Payload: []byte(c[6].String),
 		})
 		if size += len(c[6].String); size >= maxBytes {
 			break
@@ -93,13 +94,13 @@ func (db *DB) RemoveEvents(ctx context.Context, target string, events []registry
 
 // TrimEvents drops the oldest events if the queue is too long.
 func (db *DB) TrimEvents(ctx context.Context, target string, most int64) (queued, dropped int64, err error) {
-	defer db.observe("trim events")()
+	defer db.pool.Observe("trim events")()
 	if err := db.pool.QueryRowContext(ctx, "SELECT COUNT(*) FROM glimpse_events WHERE target = ?", target).Scan(&queued); err != nil || queued <= most {
-		return queued, 0, db.wrap(ctx, "trim events", err)
+		return queued, 0, db.pool.Wrap(ctx, "trim events", err)
 	}
 	err = db.write(ctx, "trim events", func(w *writer) error {
-		last := w.value("SELECT id FROM glimpse_events WHERE target = ? ORDER BY id LIMIT 1 OFFSET ?", target, queued-most-1).int() // 0: others have removed them
-		dropped = w.exec("DELETE FROM glimpse_events WHERE target = ? AND id <= ?", target, last)
+		last := w.Value("SELECT id FROM glimpse_events WHERE target = ? ORDER BY id LIMIT 1 OFFSET ?", target, queued-most-1).Int() // 0: others have removed them
+		dropped = w.Exec("DELETE FROM glimpse_events WHERE target = ? AND id <= ?", target, last)
 		return nil
 	})
 	return queued - dropped, dropped, err

@@ -10,6 +10,7 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/metadef"
+	"glimpse/registry/sqlstore/internal/dbtest"
 
 	"github.com/google/uuid"
 )
@@ -100,8 +101,8 @@ func (recorder) MemberChanged(change string, m image.Member) []registry.Event {
 }
 
 func TestEventsAreStoredWithTheirChanges(t *testing.T) {
-	db := openSyncedDB(t, Config{URL: engines["sqlite"](t), Events: recorder{}, EventTargets: []string{"t"}})
-	m := upload(t, db, "i", "key")
+	db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t), Events: recorder{}, EventTargets: []string{"t"}})
+	m := dbtest.Upload(t, db, "i", "key")
 	failure := errors.New("refused")
 	if _, err := db.Update(t.Context(), m.ID, func(m *image.Image) error { m.Status = image.Deactivated; return failure }); !errors.Is(err, failure) {
 		t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 var lapseTests = testGroup{
@@ -25,7 +26,7 @@ var lapseTests = testGroup{
 		up := beginExpiredUpload(t, r, "file:///toolate")
 		_, err := r.CompleteUpload(t.Context(), up.Token, activation("file:///toolate"))
 		checkKind(t, err, image.Gone)
-		if got := getImage(t, r, up.ImageID); got.Status != image.Saving || len(got.Locations) != 0 {
+		if got := dbtest.GetImage(t, r, up.ImageID); got.Status != image.Saving || len(got.Locations) != 0 {
 			t.Errorf("got %#v", got)
 		}
 	},
@@ -37,7 +38,7 @@ var lapseTests = testGroup{
 		waitForExpiry(t, r, up.Token)
 		_, err = r.CompleteCopy(t.Context(), up.Token, "", addLocation("file:///lapsedcopy"))
 		checkKind(t, err, image.Gone)
-		if got := getImage(t, r, m.ID); len(got.Locations) != 1 {
+		if got := dbtest.GetImage(t, r, m.ID); len(got.Locations) != 1 {
 			t.Errorf("got %#v", got)
 		}
 	},
@@ -103,7 +104,7 @@ var lapseTests = testGroup{
 // beginExpiredUpload begins an upload and waits until its lease has expired.
 func beginExpiredUpload(t *testing.T, r registry.Registry, locator image.Secret) registry.Upload {
 	t.Helper()
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	up := beginUpload(t, r, m.ID)
 	if locator != "" {
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, locator))

@@ -15,6 +15,8 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/dbtest"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // Each operation uses another server of a Galera cluster than the one before. Every write
@@ -29,7 +31,7 @@ func TestConformanceOnSeveralPrimaries(t *testing.T) {
 
 func testConformanceOnServers(t *testing.T, newDatabase func(testing.TB) []string) {
 	testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
-		db := openSyncedDB(t, Config{URL: startRotatingProxy(t, newDatabase(t)), UploadLease: lease, EventTargets: eventTargets})
+		db := openSyncedDB(t, Config{URL: startRotatingProxy(t, newDatabase(t)), UploadLease: lease, EventTargets: dbtest.EventTargets})
 		db.pool.SetMaxIdleConns(-1) // a new connection for each operation
 		return db
 	})
@@ -81,14 +83,14 @@ func proxyConnection(c net.Conn, to string) {
 func TestGaleraWithoutQuorumIsNamed(t *testing.T) {
 	cluster := testenv.Galera(t)
 	db := openSyncedDB(t, Config{URL: cluster.Database(t)[0]})
-	m := createImage(t, db, newQueuedImage())
+	m := dbtest.CreateImage(t, db, dbtest.NewQueuedImage())
 	resume := func() { cluster.Resume(1); cluster.Resume(2) }
 	defer resume()
 	cluster.Pause(1)
 	cluster.Pause(2)
 	testkit.WaitUntil(t, "an idle node misses the quorum", db.LacksQuorum)
 	get := func() error { _, err := db.Get(t.Context(), m.ID); return err }
-	if err := get(); !errors.Is(err, errNoQuorum) {
+	if err := get(); !errors.Is(err, engine.ErrNoQuorum) {
 		t.Errorf("a read: %v", err)
 	}
 	resume()

@@ -46,14 +46,14 @@ func (w *writer) lacksRows(a lockedUpload) bool {
 	}
 	//mutate:false proxy/operations.TestHalfLoadedDatabaseDeletesNothing
 	if a.State == registry.UploadFailed && a.LeaseUntil.UnixMicro() == keptLease &&
-		w.row("SELECT 1 FROM glimpse_kept_objects WHERE token = ?", a.Token) == nil {
+		w.Row("SELECT 1 FROM glimpse_kept_objects WHERE token = ?", a.Token) == nil {
 		return true
 	}
 	if a.State == registry.UploadDone || a.State == registry.UploadForeign {
-		return w.row("SELECT 1 FROM image_locations WHERE image_id = ? LIMIT 1", a.ImageID) == nil
+		return w.Row("SELECT 1 FROM image_locations WHERE image_id = ? LIMIT 1", a.ImageID) == nil
 	}
-	return a.imageDeleted && w.row("SELECT 1 FROM image_locations LIMIT 1") == nil &&
-		w.row("SELECT 1 FROM images WHERE id = ? AND checksum IS NOT NULL", a.ImageID) != nil
+	return a.imageDeleted && w.Row("SELECT 1 FROM image_locations LIMIT 1") == nil &&
+		w.Row("SELECT 1 FROM images WHERE id = ? AND checksum IS NOT NULL", a.ImageID) != nil
 }
 
 // seemsLoaded returns false if a table may be empty only because a dump is being loaded. The purger then removes no rows that
@@ -65,25 +65,25 @@ func (db *DB) seemsLoaded(ctx context.Context, table string) (loaded bool, err e
 }
 
 func (w *writer) lacksHolds() bool {
-	return w.value("SELECT " + lacksHolds).bool()
+	return w.Value("SELECT " + lacksHolds).Bool()
 }
 
 // lacksSettings reports whether the secret is missing, without which no node starts.
 func (w *writer) lacksSettings() bool {
-	return w.db.user.Load() != nil && w.row("SELECT 1 FROM glimpse_setting WHERE name = 'secret'") == nil
+	return w.db.user.Load() != nil && w.Row("SELECT 1 FROM glimpse_setting WHERE name = 'secret'") == nil
 }
 
 // markHolds records once that hosts hold images in this database.
 func (w *writer) markHolds() {
-	if w.row("SELECT 1 FROM glimpse_setting WHERE name = ?", holdsSetting) == nil {
-		w.exec(w.db.dialect.insertIgnore()+" glimpse_setting (name, value) VALUES (?, '')", holdsSetting)
-		w.exec(w.db.dialect.insertIgnore()+" glimpse_holds (image_id, host, expires) VALUES (?, '', ?)", holdsMark, int64(1)<<62)
+	if w.Row("SELECT 1 FROM glimpse_setting WHERE name = ?", holdsSetting) == nil {
+		w.Exec(w.db.dialect.InsertIgnore()+" glimpse_setting (name, value) VALUES (?, '')", holdsSetting)
+		w.Exec(w.db.dialect.InsertIgnore()+" glimpse_holds (image_id, host, expires) VALUES (?, '', ?)", holdsMark, int64(1)<<62)
 	}
 }
 
 // acceptHolds accepts that the holds are lost, if they are missing.
 func (w *writer) acceptHolds() {
 	if w.lacksHolds() {
-		w.exec("DELETE FROM glimpse_setting WHERE name = ?", holdsSetting)
+		w.Exec("DELETE FROM glimpse_setting WHERE name = ?", holdsSetting)
 	}
 }

@@ -8,13 +8,14 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
-const hashQueue = tablePrefix + "hashing"
+const hashQueue = engine.TablePrefix + "hashing"
 
 // AddHashJob adds a job.
 func (db *DB) AddHashJob(ctx context.Context, imageID string, wait time.Duration) (j registry.Job, err error) {
-	if err := registry.CheckText("id", imageID, idLength); err != nil {
+	if err := registry.CheckText("id", imageID, engine.IDLength); err != nil {
 		return j, err
 	}
 	err = db.write(ctx, "add hash job", func(w *writer) error {
@@ -25,16 +26,16 @@ func (db *DB) AddHashJob(ctx context.Context, imageID string, wait time.Duration
 }
 
 func (w *writer) addHashJob(imageID string, wait time.Duration) registry.Job {
-	j := registry.Job{Queue: hashQueue, ImageID: imageID, Token: newToken()}
-	now, us := w.db.dialect.currentTime(), wait.Microseconds()
-	w.exec("INSERT INTO "+hashQueue+" (image_id, token, tries, due) VALUES (?, ?, 0, "+now+" + ?)"+
-		w.db.dialect.onDuplicateKey("image_id", "token = ?, tries = 0, due = "+now+" + ?"), imageID, j.Token, us, j.Token, us)
+	j := registry.Job{Queue: hashQueue, ImageID: imageID, Token: engine.NewToken()}
+	now, us := w.db.dialect.CurrentTime(), wait.Microseconds()
+	w.Exec("INSERT INTO "+hashQueue+" (image_id, token, tries, due) VALUES (?, ?, 0, "+now+" + ?)"+
+		w.db.dialect.OnDuplicateKey("image_id", "token = ?, tries = 0, due = "+now+" + ?"), imageID, j.Token, us, j.Token, us)
 	return j
 }
 
 // ClaimHashJob returns the oldest job that is due.
 func (db *DB) ClaimHashJob(ctx context.Context, hold time.Duration) (j registry.Job, ok bool, err error) {
-	if due, err := db.isTrue(ctx, "claim hash job", db.hasDueJob(hashQueue, "")); !due {
+	if due, err := db.pool.IsTrue(ctx, "claim hash job", db.hasDueJob(hashQueue, "")); !due {
 		return j, false, err
 	}
 	err = db.write(ctx, "claim hash job", func(w *writer) error {
@@ -76,7 +77,7 @@ func (w *writer) saveHashedData(h registry.HashedData) (refused, err error) {
 	hasLocation := func(m image.Image) bool {
 		return slices.ContainsFunc(m.Locations, func(l image.Location) bool { return l.ID == c.LocationID })
 	}
-	p, pinned, err := w.db.queryPin(w.ctx, w, c.LocationID)
+	p, pinned, err := w.db.queryPin(w.Ctx, w, c.LocationID)
 	if err != nil {
 		return nil, err
 	}
@@ -86,14 +87,14 @@ func (w *writer) saveHashedData(h registry.HashedData) (refused, err error) {
 		return errReplaced, nil
 	}
 	m, err := w.changeImage(old, h.Update)
-	var own callbackError
+	var own engine.CallbackError
 	switch {
 	case errors.As(err, &own): // changeImage has written nothing
-		return own.error, nil
+		return own.Err, nil
 	case err != nil || !hasLocation(m):
 		return nil, err
 	case h.Corrupt:
-		w.exec("UPDATE glimpse_location SET bad = ? WHERE location_id = ?", true, c.LocationID)
+		w.Exec("UPDATE glimpse_location SET bad = ? WHERE location_id = ?", true, c.LocationID)
 	default:
 		w.insertContent(c, h.Segments)
 	}

@@ -7,6 +7,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 
 	"github.com/google/uuid"
 )
@@ -81,10 +82,10 @@ func testHashing(t *testing.T, r registry.Registry) {
 
 // testNamedByOthers belongs to uploadTests, because they use the same URLs.
 func testNamedByOthers(t *testing.T, r registry.Registry) {
-	m := newQueuedImage()
+	m := dbtest.NewQueuedImage()
 	m.Status = image.Active
 	m.Locations = []image.Location{{URL: "file:///theirs", Status: "active"}}
-	createImage(t, r, m)
+	dbtest.CreateImage(t, r, m)
 	for owner, want := range map[string]bool{"p1": false, "p2": true, "": true} {
 		if got, err := r.IsReferencedByOthers(t.Context(), image.Location{URL: "file:///theirs"}, owner); err != nil || got != want {
 			t.Errorf("%q: %v %v, want %v", owner, got, err, want)

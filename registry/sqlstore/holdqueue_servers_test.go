@@ -11,10 +11,12 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // Many hosts place holds while another transaction has locked the image. Two transactions are enough for them.
-func TestHostsPlaceHoldsTogether(t *testing.T) { runOnServers(t, testHostsPlaceHoldsTogether) }
+func TestHostsPlaceHoldsTogether(t *testing.T) { dbtest.RunOnServers(t, testHostsPlaceHoldsTogether) }
 
 func testHostsPlaceHoldsTogether(t *testing.T, url string) {
 	const hosts = 100
@@ -24,9 +26,9 @@ func testHostsPlaceHoldsTogether(t *testing.T, url string) {
 			transactions.Add(1)
 		}
 	}})
-	m := newQueuedImage()
+	m := dbtest.NewQueuedImage()
 	m.Status = image.Active
-	m = createImage(t, db, m)
+	m = dbtest.CreateImage(t, db, m)
 	var calls sync.WaitGroup
 	testkit.Must(t, db.write(t.Context(), "test", func(w *writer) error {
 		if _, err := w.lockRow(m.ID); err != nil {
@@ -52,7 +54,7 @@ func testHostsPlaceHoldsTogether(t *testing.T, url string) {
 	if n := transactions.Load(); n > 2 {
 		t.Errorf("%d transactions", n)
 	}
-	held, err := queryStrings(t.Context(), db.pool, "SELECT host FROM glimpse_holds WHERE image_id = ?", m.ID)
+	held, err := engine.QueryStrings(t.Context(), db.pool, "SELECT host FROM glimpse_holds WHERE image_id = ?", m.ID)
 	testkit.Must(t, err)
 	if len(held) != hosts {
 		t.Errorf("%d hosts hold the image", len(held))

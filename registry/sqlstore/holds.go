@@ -9,6 +9,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // A deleted image is held as long as glimpse_holds has a row for it. Its status is deleted, so users and quotas
@@ -35,7 +36,7 @@ func (db *DB) holdImage(ctx context.Context, imageID string, hosts []string, wit
 		}
 		var added []int
 		for i, host := range hosts {
-			if w.exec("UPDATE glimpse_holds SET expires = "+db.dialect.currentTime()+" + ? WHERE image_id = ? AND host = ?", registry.HoldLife.Microseconds(), id, host) == 0 {
+			if w.Exec("UPDATE glimpse_holds SET expires = "+db.dialect.CurrentTime()+" + ? WHERE image_id = ? AND host = ?", registry.HoldLife.Microseconds(), id, host) == 0 {
 				added = append(added, i)
 			}
 		}
@@ -58,10 +59,10 @@ func (db *DB) holdImage(ctx context.Context, imageID string, hosts []string, wit
 // addHolds adds the holds of the hosts with the indexes in added, or stores refusals in errs. On a withdrawn image,
 // they need an earlier one: guests move between hosts.
 func (w *writer) addHolds(id string, hosts []string, added []int, errs []error, status image.Status, withdrawn bool) {
-	now := w.db.dialect.currentTime()
+	now := w.db.dialect.CurrentTime()
 	var refusal error
 	if withdrawn {
-		if w.value("SELECT COUNT(*) FROM glimpse_holds WHERE image_id = ? AND expires > "+now, id).int() == 0 {
+		if w.Value("SELECT COUNT(*) FROM glimpse_holds WHERE image_id = ? AND expires > "+now, id).Int() == 0 {
 			refusal = notFound(id)
 		}
 	} else if status != image.Active && status != image.Deactivated {
@@ -69,16 +70,16 @@ func (w *writer) addHolds(id string, hosts []string, added []int, errs []error, 
 	}
 	count := int64(0)
 	if refusal == nil {
-		w.exec("DELETE FROM glimpse_holds WHERE image_id = ? AND expires <= "+now, id)
-		count = w.value("SELECT COUNT(*) FROM glimpse_holds WHERE image_id = ?", id).int()
+		w.Exec("DELETE FROM glimpse_holds WHERE image_id = ? AND expires <= "+now, id)
+		count = w.Value("SELECT COUNT(*) FROM glimpse_holds WHERE image_id = ?", id).Int()
 	}
 	for _, i := range added {
 		if refusal == nil && count >= registry.MaxHolds {
 			refusal = image.Errorf(image.TooLarge, "%d hosts hold the image, which is the maximum.", count)
 		}
 		if errs[i] = refusal; refusal == nil {
-			w.exec("INSERT INTO glimpse_holds (image_id, host, expires) VALUES (?, ?, "+now+" + ?)"+
-				w.db.dialect.onDuplicateKey("image_id, host", "expires = glimpse_holds.expires"), id, hosts[i], registry.HoldLife.Microseconds())
+			w.Exec("INSERT INTO glimpse_holds (image_id, host, expires) VALUES (?, ?, "+now+" + ?)"+
+				w.db.dialect.OnDuplicateKey("image_id, host", "expires = glimpse_holds.expires"), id, hosts[i], registry.HoldLife.Microseconds())
 			count++
 		}
 	}
@@ -92,25 +93,25 @@ func (w *writer) addHolds(id string, hosts []string, added []int, errs []error, 
 
 // keepDeleted makes an image look deleted just now, because "glance-manage db purge" removes old rows.
 func (w *writer) keepDeleted(id string) {
-	if w.exec("UPDATE image_locations SET deleted_at = ? WHERE image_id = ? AND status = 'pending_delete'", w.timeText(), id) == 0 {
-		w.fail(notFound(id)) // a Glance has deleted the image, with its data
+	if w.Exec("UPDATE image_locations SET deleted_at = ? WHERE image_id = ? AND status = 'pending_delete'", w.TimeText(), id) == 0 {
+		w.Fail(notFound(id)) // a Glance has deleted the image, with its data
 	}
-	w.exec("UPDATE images SET deleted_at = ? WHERE id = ? AND status = 'deleted'", w.timeText(), id)
+	w.Exec("UPDATE images SET deleted_at = ? WHERE id = ? AND status = 'deleted'", w.TimeText(), id)
 }
 
 // EndHold makes the hold of a host expire.
 func (db *DB) EndHold(ctx context.Context, imageID, host string) error {
-	if registry.CheckText("id", imageID, idLength) != nil || registry.CheckText("host", host, 255) != nil {
+	if registry.CheckText("id", imageID, engine.IDLength) != nil || registry.CheckText("host", host, 255) != nil {
 		return nil
 	}
 	return db.write(ctx, "end hold", func(w *writer) error {
-		all, err := queryStrings(ctx, w, "SELECT host FROM glimpse_holds WHERE image_id = ?", imageID)
+		all, err := engine.QueryStrings(ctx, w, "SELECT host FROM glimpse_holds WHERE image_id = ?", imageID)
 		if err != nil {
 			return err
 		}
 		ended, err := registry.EndedHolds(host, all)
 		for _, name := range ended {
-			w.exec("UPDATE glimpse_holds SET expires = 0 WHERE image_id = ? AND host = ?", imageID, name)
+			w.Exec("UPDATE glimpse_holds SET expires = 0 WHERE image_id = ? AND host = ?", imageID, name)
 		}
 		return err
 	})
@@ -118,16 +119,16 @@ func (db *DB) EndHold(ctx context.Context, imageID, host string) error {
 
 // HeldImage returns a deleted or deactivated image on which a host has a hold.
 func (db *DB) HeldImage(ctx context.Context, imageID string) (image.Image, error) {
-	defer db.observe("held image")()
-	if registry.CheckText("id", imageID, idLength) != nil {
+	defer db.pool.Observe("held image")()
+	if registry.CheckText("id", imageID, engine.IDLength) != nil {
 		return image.Image{}, notFound(imageID)
 	}
 	m, err := db.queryHeldImage(ctx, imageID)
-	return m, db.wrap(ctx, "held image", err)
+	return m, db.pool.Wrap(ctx, "held image", err)
 }
 
 func (db *DB) queryHeldImage(ctx context.Context, imageID string) (m image.Image, err error) {
-	held, err := queryRow(ctx, db.pool, "SELECT image_id FROM glimpse_holds WHERE image_id = ? LIMIT 1", imageID)
+	held, err := engine.QueryRow(ctx, db.pool, "SELECT image_id FROM glimpse_holds WHERE image_id = ? LIMIT 1", imageID)
 	if err != nil || held == nil {
 		return m, cmp.Or(err, notFound(imageID))
 	}
@@ -149,7 +150,7 @@ func (db *DB) queryHeldImage(ctx context.Context, imageID string) (m image.Image
 		m.Locations[i].Status = string(image.Active)
 	}
 	// The properties say whether the image is signed or encrypted.
-	for c, err := range readRows(ctx, db.pool, "SELECT name, value FROM image_properties WHERE image_id = ?", imageID) {
+	for c, err := range engine.ReadRows(ctx, db.pool, "SELECT name, value FROM image_properties WHERE image_id = ?", imageID) {
 		if err != nil {
 			return m, err
 		}
@@ -160,23 +161,23 @@ func (db *DB) queryHeldImage(ctx context.Context, imageID string) (m image.Image
 
 // IsHolder reports whether a user has placed a hold on an image.
 func (db *DB) IsHolder(ctx context.Context, imageID, user string) (bool, error) {
-	defer db.observe("holder of an image")()
-	if registry.CheckText("id", imageID, idLength) != nil {
+	defer db.pool.Observe("holder of an image")()
+	if registry.CheckText("id", imageID, engine.IDLength) != nil {
 		return false, nil
 	}
-	all, err := queryStrings(ctx, db.pool, "SELECT host FROM glimpse_holds WHERE image_id = ?", imageID)
-	return registry.IsHolder(user, all), db.wrap(ctx, "holder of an image", err)
+	all, err := engine.QueryStrings(ctx, db.pool, "SELECT host FROM glimpse_holds WHERE image_id = ?", imageID)
+	return registry.IsHolder(user, all), db.pool.Wrap(ctx, "holder of an image", err)
 }
 
 // UnheldImages returns images whose holds have all ended.
 func (db *DB) UnheldImages(ctx context.Context, n int) (ids []string, held int, err error) {
-	defer db.observe("unheld images")()
-	ids, err = queryStrings(ctx, db.pool, "SELECT image_id FROM glimpse_holds GROUP BY image_id HAVING MAX(expires) <= "+db.dialect.currentTime()+" LIMIT ?", n)
+	defer db.pool.Observe("unheld images")()
+	ids, err = engine.QueryStrings(ctx, db.pool, "SELECT image_id FROM glimpse_holds GROUP BY image_id HAVING MAX(expires) <= "+db.dialect.CurrentTime()+" LIMIT ?", n)
 	if err == nil {
 		err = db.pool.QueryRowContext(ctx, "SELECT COUNT(DISTINCT h.image_id) FROM glimpse_holds h JOIN images i ON i.id = h.image_id"+
-			" WHERE i.deleted = 1 AND h.expires > "+db.dialect.currentTime()).Scan(&held)
+			" WHERE i.deleted = 1 AND h.expires > "+db.dialect.CurrentTime()).Scan(&held)
 	}
-	return ids, held, db.wrap(ctx, "unheld images", err)
+	return ids, held, db.pool.Wrap(ctx, "unheld images", err)
 }
 
 // RemoveHolds removes the ended holds of an image, and returns the locations that its deletion has left.
@@ -211,15 +212,15 @@ func (db *DB) RemoveHolds(ctx context.Context, imageID string) (m image.Image, e
 func (w *writer) removeEndedHolds(id string) (held bool) {
 	//mutate:false proxy/operations.TestHalfLoadedDatabaseDeletesNothing
 	if w.lacksHolds() || w.lacksSettings() { // with this ended hold, the scrubber decides after the load
-		w.exec(w.db.dialect.insertIgnore()+" glimpse_holds (image_id, host, expires) VALUES (?, '', 0)", id)
+		w.Exec(w.db.dialect.InsertIgnore()+" glimpse_holds (image_id, host, expires) VALUES (?, '', 0)", id)
 		return true
 	}
-	held = w.value("SELECT COALESCE(MAX(expires), 0) > "+w.db.dialect.currentTime()+" FROM glimpse_holds WHERE image_id = ?"+w.db.dialect.forUpdate(), id).bool()
+	held = w.Value("SELECT COALESCE(MAX(expires), 0) > "+w.db.dialect.CurrentTime()+" FROM glimpse_holds WHERE image_id = ?"+w.db.dialect.ForUpdate(), id).Bool()
 	//mutate:replace TestConformance/sqlite/disks held => false
-	if held || w.err != nil {
+	if held || w.Err() != nil {
 		return true
 	}
-	w.exec("DELETE FROM glimpse_holds WHERE image_id = ?", id)
+	w.Exec("DELETE FROM glimpse_holds WHERE image_id = ?", id)
 	return false
 }
 

@@ -11,6 +11,8 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // holdAndDelete makes a deleted image that the host a holds.
@@ -32,7 +34,7 @@ func holdAndDelete(t *testing.T, db *DB, id string) {
 }
 
 func TestHeldImageOutlivesPurgesAndRestores(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
 		holdAndDelete(t, db, "i")
 		check := func() {
@@ -54,7 +56,7 @@ func TestHeldImageOutlivesPurgesAndRestores(t *testing.T) {
 			t.Fatal(err)
 		}
 		testkit.Must(t, db.HoldImage(t.Context(), "i", "a", true))
-		old, err := queryStrings(t.Context(), db.pool, "SELECT id FROM images WHERE deleted_at < '2021-01-01'")
+		old, err := engine.QueryStrings(t.Context(), db.pool, "SELECT id FROM images WHERE deleted_at < '2021-01-01'")
 		if err != nil || len(old) > 0 {
 			t.Errorf("a renewed hold does not protect the rows from a Glance: %v", err)
 		}
@@ -83,7 +85,7 @@ func TestHeldImageOutlivesPurgesAndRestores(t *testing.T) {
 }
 
 func TestHoldsOfAnImageAreLimited(t *testing.T) {
-	db := openSyncedDB(t, Config{URL: engines["sqlite"](t)})
+	db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)})
 	if _, err := db.Create(t.Context(), image.Image{ID: "i", Status: image.Active, Visibility: image.Private}); err != nil {
 		t.Fatal(err)
 	}

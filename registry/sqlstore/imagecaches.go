@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // removalBatch is the number of removals that a node reads at once.
@@ -14,17 +15,17 @@ const removalBatch = 500
 // so that removals are committed in the order of their numbers, and no node misses one.
 func (db *DB) RemoveCachedImages(ctx context.Context, imageIDs ...string) error {
 	for _, id := range imageIDs {
-		if err := registry.CheckText("id", id, idLength); err != nil {
+		if err := registry.CheckText("id", id, engine.IDLength); err != nil {
 			return err
 		}
 	}
 	return db.write(ctx, "remove cached images", func(w *writer) error {
 		for _, id := range imageIDs {
-			w.exec("UPDATE glimpse_cache_counters SET value = value + 1 WHERE name = 'removals'")
+			w.Exec("UPDATE glimpse_cache_counters SET value = value + 1 WHERE name = 'removals'")
 			if id == "" { // it includes the earlier ones
-				w.exec("DELETE FROM glimpse_cache_removals")
+				w.Exec("DELETE FROM glimpse_cache_removals")
 			}
-			w.exec("INSERT INTO glimpse_cache_removals (id, image_id, requested) SELECT value, ?, "+db.dialect.currentTime()+" FROM glimpse_cache_counters WHERE name = 'removals'", id)
+			w.Exec("INSERT INTO glimpse_cache_removals (id, image_id, requested) SELECT value, ?, "+db.dialect.CurrentTime()+" FROM glimpse_cache_counters WHERE name = 'removals'", id)
 		}
 		return nil
 	})
@@ -32,14 +33,14 @@ func (db *DB) RemoveCachedImages(ctx context.Context, imageIDs ...string) error 
 
 // requestReports changes the number that all nodes read.
 func (w *writer) requestReports() {
-	w.exec("UPDATE glimpse_cache_counters SET value = value + 1 WHERE name = 'reports'")
+	w.Exec("UPDATE glimpse_cache_counters SET value = value + 1 WHERE name = 'reports'")
 }
 
 // CacheRemovals returns the removals after a number.
 func (db *DB) CacheRemovals(ctx context.Context, after int64) (registry.CacheRemovals, error) {
-	defer db.observe("cache removals")()
+	defer db.pool.Observe("cache removals")()
 	r, err := db.cacheRemovals(ctx, after)
-	return r, db.wrap(ctx, "cache removals", err)
+	return r, db.pool.Wrap(ctx, "cache removals", err)
 }
 
 func (db *DB) cacheRemovals(ctx context.Context, after int64) (r registry.CacheRemovals, err error) {
@@ -79,22 +80,22 @@ func (db *DB) cacheRemovals(ctx context.Context, after int64) (r registry.CacheR
 
 // ContentKeys returns the cache keys of the content of images.
 func (db *DB) ContentKeys(ctx context.Context, imageIDs ...string) ([]string, error) {
-	defer db.observe("content keys")()
+	defer db.pool.Observe("content keys")()
 	keys, err := db.contentKeys(ctx, imageIDs)
-	return keys, db.wrap(ctx, "content keys", err)
+	return keys, db.pool.Wrap(ctx, "content keys", err)
 }
 
 func (db *DB) contentKeys(ctx context.Context, imageIDs []string) ([]string, error) {
-	return queryStrings(ctx, db.pool, "SELECT DISTINCT c.content_key FROM glimpse_content c JOIN image_locations l ON l.id = c.location_id WHERE l.image_id"+inList(imageIDs), appendStrings(nil, imageIDs)...)
+	return engine.QueryStrings(ctx, db.pool, "SELECT DISTINCT c.content_key FROM glimpse_content c JOIN image_locations l ON l.id = c.location_id WHERE l.image_id"+engine.InList(imageIDs), engine.AppendStrings(nil, imageIDs)...)
 }
 
 // StartCaching removes the saved list of a node.
 func (db *DB) StartCaching(ctx context.Context, node string) (removals int64, err error) {
 	err = db.write(ctx, "start caching", func(w *writer) error {
-		w.exec("DELETE FROM glimpse_cached_objects WHERE node = ?", node)
-		w.exec("UPDATE glimpse_caching_nodes SET api = '' WHERE node = ?", node)
-		w.exec(db.dialect.insertIgnore()+" glimpse_caching_nodes (node, api, removals, expires) VALUES (?, '', 0, "+db.dialect.currentTime()+")", node)
-		removals = w.value("SELECT removals FROM glimpse_caching_nodes WHERE node = ?", node).int()
+		w.Exec("DELETE FROM glimpse_cached_objects WHERE node = ?", node)
+		w.Exec("UPDATE glimpse_caching_nodes SET api = '' WHERE node = ?", node)
+		w.Exec(db.dialect.InsertIgnore()+" glimpse_caching_nodes (node, api, removals, expires) VALUES (?, '', 0, "+db.dialect.CurrentTime()+")", node)
+		removals = w.Value("SELECT removals FROM glimpse_caching_nodes WHERE node = ?", node).Int()
 		return nil
 	})
 	return removals, err
@@ -102,14 +103,14 @@ func (db *DB) StartCaching(ctx context.Context, node string) (removals int64, er
 
 // PurgeCachingNodes removes the rows of nodes that are away, and old removals.
 func (db *DB) PurgeCachingNodes(ctx context.Context, age time.Duration) (purged int, err error) {
-	before := db.dialect.currentTime() + " - ?"
+	before := db.dialect.CurrentTime() + " - ?"
 	err = db.write(ctx, "purge caching nodes", func(w *writer) error {
-		w.exec("DELETE FROM glimpse_cache_counters WHERE name IN (SELECT "+counterOfNode+" FROM glimpse_caching_nodes n WHERE n.expires <= "+before+")", age.Microseconds())
-		purged = int(w.exec("DELETE FROM glimpse_cached_objects WHERE node IN (SELECT node FROM glimpse_caching_nodes WHERE expires <= "+before+")", age.Microseconds()) +
-			w.exec("DELETE FROM glimpse_caching_nodes WHERE expires <= "+before, age.Microseconds()) +
-			w.exec("DELETE FROM glimpse_cache_removals WHERE requested <= "+before, age.Microseconds()) +
+		w.Exec("DELETE FROM glimpse_cache_counters WHERE name IN (SELECT "+counterOfNode+" FROM glimpse_caching_nodes n WHERE n.expires <= "+before+")", age.Microseconds())
+		purged = int(w.Exec("DELETE FROM glimpse_cached_objects WHERE node IN (SELECT node FROM glimpse_caching_nodes WHERE expires <= "+before+")", age.Microseconds()) +
+			w.Exec("DELETE FROM glimpse_caching_nodes WHERE expires <= "+before, age.Microseconds()) +
+			w.Exec("DELETE FROM glimpse_cache_removals WHERE requested <= "+before, age.Microseconds()) +
 			// A new node has carried out none. Its cache is empty.
-			w.exec("DELETE FROM glimpse_cache_removals WHERE id <= (SELECT MIN(removals) FROM glimpse_caching_nodes)"))
+			w.Exec("DELETE FROM glimpse_cache_removals WHERE id <= (SELECT MIN(removals) FROM glimpse_caching_nodes)"))
 		return nil
 	})
 	return purged, err

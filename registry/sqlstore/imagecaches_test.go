@@ -9,6 +9,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 // testImageCaches needs a registry without other caches, because one removal affects all.
@@ -27,7 +28,7 @@ func reportNode(t *testing.T, r registry.Registry, node string, removals int64, 
 }
 
 func testCacheRemoval(t *testing.T, r registry.Registry) {
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	begin, err := r.CacheRemovals(t.Context(), 0)
 	testkit.Must(t, err)
 	reportNode(t, r, "n1", begin.Last, time.Hour)
@@ -212,7 +213,7 @@ func testCacheQueueOfZones(t *testing.T, r registry.Registry) {
 }
 
 func testPinnedImages(t *testing.T, r registry.Registry) {
-	m, other := createImage(t, r, newQueuedImage()), createImage(t, r, newQueuedImage())
+	m, other := dbtest.CreateImage(t, r, dbtest.NewQueuedImage()), dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	before, err := r.CacheRemovals(t.Context(), 0)
 	testkit.Must(t, err)
 	for _, id := range []string{m.ID, other.ID, m.ID} {

@@ -7,6 +7,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // The servers of a database cluster don't share locks. A transaction is rolled back only if another server writes a row that
@@ -22,7 +23,7 @@ func (w *writer) lockRecord(id string, onlyTag *string) (*record, error) {
 	if err != nil {
 		return nil, err
 	}
-	return w.db.loadOne(w.ctx, w, id, onlyTag)
+	return w.db.loadOne(w.Ctx, w, id, onlyTag)
 }
 
 // lockRow locks the row of the image and returns its id as the row has it.
@@ -38,26 +39,26 @@ func (w *writer) lockRow(id string) (string, error) {
 // lockAnyImage locks the row of an image, which may be deleted. A deletion locks it, too.
 // The caller decides whether to write the version, so that hosts renew their holds on all servers without conflicts.
 func (w *writer) lockAnyImage(id string) (stored string, status image.Status, deleted bool, err error) {
-	if registry.CheckText("id", id, idLength) != nil {
+	if registry.CheckText("id", id, engine.IDLength) != nil {
 		return "", "", false, notFound(id)
 	}
-	c := w.row("SELECT i.id, i.status, i.deleted, v.version FROM images i LEFT JOIN glimpse_image_version v ON v.image_id = ?"+
-		" WHERE i.id = ?"+w.db.dialect.forUpdate(), id, id)
+	c := w.Row("SELECT i.id, i.status, i.deleted, v.version FROM images i LEFT JOIN glimpse_image_version v ON v.image_id = ?"+
+		" WHERE i.id = ?"+w.db.dialect.ForUpdate(), id, id)
 	if c == nil {
-		return "", "", false, cmp.Or(w.err, notFound(id))
+		return "", "", false, cmp.Or(w.Err(), notFound(id))
 	}
 	//mutate:false TestChangeOfOtherServerIsNotLostOnGalera
-	if !c[3].Valid && !c[2].bool() { // an image of Glance has no version yet, and a missing row can't be locked
+	if !c[3].Valid && !c[2].Bool() { // an image of Glance has no version yet, and a missing row can't be locked
 		w.touchVersion(c[0].String)
 	}
-	w.time = time.Time{} // of the changes of an earlier image
-	return c[0].String, image.Status(c[1].String), c[2].bool(), nil
+	w.Time = time.Time{} // of the changes of an earlier image
+	return c[0].String, image.Status(c[1].String), c[2].Bool(), nil
 }
 
 // publishLocks runs before the commit, and makes the locks of lockRow count on the other servers.
 func (w *writer) publishLocks() {
 	//mutate:true TestImportsChangeOneAfterTheOtherOnGalera
-	if !w.hasWritten { // a reader disturbs nobody, and its commit needs no sync
+	if !w.HasWritten() { // a reader disturbs nobody, and its commit needs no sync
 		return
 	}
 	for _, id := range w.unpublished {
@@ -68,8 +69,8 @@ func (w *writer) publishLocks() {
 // touchVersion writes the version of a locked image, and leaves its value as it was.
 func (w *writer) touchVersion(imageID string) {
 	// Two changes cancel each other out. A statement without a change would not reach the other servers.
-	w.exec("INSERT INTO glimpse_image_version (image_id, version) VALUES (?, -1), (?, -1)"+
-		w.db.dialect.onDuplicateKey("image_id", "version = -1 - glimpse_image_version.version"), imageID, imageID)
+	w.Exec("INSERT INTO glimpse_image_version (image_id, version) VALUES (?, -1), (?, -1)"+
+		w.db.dialect.OnDuplicateKey("image_id", "version = -1 - glimpse_image_version.version"), imageID, imageID)
 }
 
 // incrementVersion increments the version of the record. The caller adds at most one tag or member.
@@ -77,7 +78,7 @@ func (w *writer) incrementVersion(id string) { w.addToVersion(id, 1) }
 
 // addToVersion increments the version of the record by the number of new tags, but at least by 1; see quotaRoom.
 func (w *writer) addToVersion(id string, n int) {
-	w.exec("INSERT INTO glimpse_image_version (image_id, version) VALUES (?, ?)"+
-		w.db.dialect.onDuplicateKey("image_id", "version = glimpse_image_version.version + ?"), id, n, n)
+	w.Exec("INSERT INTO glimpse_image_version (image_id, version) VALUES (?, ?)"+
+		w.db.dialect.OnDuplicateKey("image_id", "version = glimpse_image_version.version + ?"), id, n, n)
 	w.unpublished = slices.DeleteFunc(w.unpublished, func(locked string) bool { return locked == id })
 }

@@ -8,10 +8,8 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
-
-// idLength is the length of the id column.
-const idLength = 36
 
 // Get returns an image that is not deleted.
 func (db *DB) Get(ctx context.Context, id string) (image.Image, error) {
@@ -24,10 +22,10 @@ func (db *DB) GetWithoutTags(ctx context.Context, id string) (image.Image, error
 }
 
 func (db *DB) get(ctx context.Context, id string, onlyTag *string) (image.Image, error) {
-	defer db.observe("get")()
+	defer db.pool.Observe("get")()
 	found, err := db.loadOne(ctx, db.pool, id, onlyTag)
 	if err != nil {
-		return image.Image{}, db.wrap(ctx, "get", err)
+		return image.Image{}, db.pool.Wrap(ctx, "get", err)
 	}
 	if found.deleted {
 		return image.Image{}, notFound(id)
@@ -36,8 +34,8 @@ func (db *DB) get(ctx context.Context, id string, onlyTag *string) (image.Image,
 }
 
 // loadOne returns an image that may be deleted, or NotFound.
-func (db *DB) loadOne(ctx context.Context, q querier, id string, onlyTag *string) (*record, error) {
-	if registry.CheckText("id", id, idLength) != nil {
+func (db *DB) loadOne(ctx context.Context, q engine.Querier, id string, onlyTag *string) (*record, error) {
+	if registry.CheckText("id", id, engine.IDLength) != nil {
 		return nil, notFound(id)
 	}
 	found, _, err := db.loadWithin(ctx, q, recordQuery{ids: []string{id}, onlyTag: onlyTag})
@@ -57,9 +55,9 @@ func (db *DB) Create(ctx context.Context, m image.Image) (image.Image, error) {
 	}
 	var stored image.Image
 	err := db.write(ctx, "create", func(w *writer) error {
-		args := append(append([]any{m.ID}, columnValues(m)...), w.timeText(), w.timeText())
-		w.execUnique("Image ID "+m.ID+" already exists!",
-			"INSERT INTO images (id, "+strings.Join(imageColumns, ", ")+", created_at, updated_at, deleted) VALUES ("+placeholders(len(args))+", 0)", args...)
+		args := append(append([]any{m.ID}, columnValues(m)...), w.TimeText(), w.TimeText())
+		w.ExecUnique("Image ID "+m.ID+" already exists!",
+			"INSERT INTO images (id, "+strings.Join(imageColumns, ", ")+", created_at, updated_at, deleted) VALUES ("+engine.Placeholders(len(args))+", 0)", args...)
 		w.updateChildren(&record{Image: image.Image{ID: m.ID}}, m)
 		w.incrementVersion(m.ID)
 		found, err := db.loadOne(ctx, w, m.ID, nil)
@@ -131,7 +129,7 @@ func (db *DB) update(ctx context.Context, op, id string, onlyTag *string, fn fun
 func (w *writer) changeImage(old *record, fn func(*image.Image) error) (image.Image, error) {
 	m := old.Clone()
 	if err := fn(&m); err != nil {
-		return image.Image{}, callbackError{err}
+		return image.Image{}, engine.CallbackError{Err: err}
 	}
 	m.ID, m.CreatedAt, m.UpdatedAt, m.DeletedAt, m.Version = old.ID, old.CreatedAt, old.UpdatedAt, nil, old.Version
 	if sameRecord(old.Image, m) {
@@ -147,9 +145,9 @@ func (w *writer) changeImage(old *record, fn func(*image.Image) error) (image.Im
 	w.updateImage(old, m)
 	w.updateChildren(old, m)
 	w.addToVersion(m.ID, max(1, len(m.Tags)-len(old.Tags)))
-	now, err := w.db.loadOne(w.ctx, w, m.ID, old.onlyTag)
+	now, err := w.db.loadOne(w.Ctx, w, m.ID, old.onlyTag)
 	if err != nil {
-		return image.Image{}, cmp.Or(w.err, err)
+		return image.Image{}, cmp.Or(w.Err(), err)
 	}
 	w.recordChange(old.Image, now.Image)
 	return now.Image, nil
@@ -157,15 +155,15 @@ func (w *writer) changeImage(old *record, fn func(*image.Image) error) (image.Im
 
 // updateImage writes the changed columns. It fails if another program has changed the status.
 func (w *writer) updateImage(old *record, m image.Image) {
-	set, args := "updated_at = ?", []any{w.timeText()}
+	set, args := "updated_at = ?", []any{w.TimeText()}
 	before, after := columnValues(old.Image), columnValues(m)
 	for i, column := range imageColumns {
 		if !equalValues(before[i], after[i]) {
 			set, args = set+", "+column+" = ?", append(args, after[i])
 		}
 	}
-	if w.exec("UPDATE images SET "+set+" WHERE id = ? AND deleted = 0 AND status = ?", append(args, m.ID, string(old.Status))...) != 1 {
-		w.fail(errChanged)
+	if w.Exec("UPDATE images SET "+set+" WHERE id = ? AND deleted = 0 AND status = ?", append(args, m.ID, string(old.Status))...) != 1 {
+		w.Fail(errChanged)
 	}
 }
 
@@ -175,12 +173,12 @@ var errChanged = image.Errorf(image.Conflict, "The image changed meanwhile.")
 // stay, so the returned record has no locations.
 func (w *writer) softDelete(old *record, m image.Image) (image.Image, error) {
 	w.useDatabaseTime()
-	at := w.timeText()
-	if w.exec("UPDATE images SET status = ?, updated_at = ?, deleted_at = ?, deleted = 1 WHERE id = ? AND deleted = 0 AND status = ?", string(m.Status), at, at, m.ID, string(old.Status)) != 1 {
-		w.fail(errChanged)
+	at := w.TimeText()
+	if w.Exec("UPDATE images SET status = ?, updated_at = ?, deleted_at = ?, deleted = 1 WHERE id = ? AND deleted = 0 AND status = ?", string(m.Status), at, at, m.ID, string(old.Status)) != 1 {
+		w.Fail(errChanged)
 	}
 	for _, table := range []string{"image_properties", "image_tags", "image_members"} {
-		w.exec("UPDATE "+table+" SET deleted = 1, deleted_at = ?, updated_at = ? WHERE image_id = ? AND deleted = 0", at, at, m.ID)
+		w.Exec("UPDATE "+table+" SET deleted = 1, deleted_at = ?, updated_at = ? WHERE image_id = ? AND deleted = 0", at, at, m.ID)
 	}
 	w.incrementVersion(m.ID)
 	held := m.Status == image.Deleted && w.removeEndedHolds(m.ID)
@@ -192,15 +190,15 @@ func (w *writer) softDelete(old *record, m image.Image) (image.Image, error) {
 		//mutate:delete TestNodeFindsDeletedImagesAmongMany
 		w.markUploadsDue(m.ID)
 	}
-	w.exec("UPDATE image_locations SET deleted = 1, deleted_at = ?, updated_at = ?, status = ? WHERE image_id = ? AND deleted = 0", at, at, string(data), m.ID)
-	deleted, now := old.Clone(), w.time
+	w.Exec("UPDATE image_locations SET deleted = 1, deleted_at = ?, updated_at = ?, status = ? WHERE image_id = ? AND deleted = 0", at, at, string(data), m.ID)
+	deleted, now := old.Clone(), w.Time
 	deleted.Status, deleted.UpdatedAt, deleted.DeletedAt, deleted.Version = m.Status, now, &now, old.Version+1
 	w.addEvents(w.db.config.Events.ImageChanged(&old.Image, deleted))
 	if held {
 		deleted.Locations = nil
 	}
-	return deleted, w.err
+	return deleted, w.Err()
 }
 
 // useDatabaseTime gives changed rows the time of the database. The time of a deletion decides when data goes.
-func (w *writer) useDatabaseTime() { w.time = w.now().Truncate(time.Second) }
+func (w *writer) useDatabaseTime() { w.Time = w.Now().Truncate(time.Second) }

@@ -14,6 +14,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -24,7 +25,7 @@ var imageTests = testGroup{
 	"all fields are stored": func(t *testing.T, r registry.Registry) {
 		m := newCompleteImage()
 		before := time.Now().UTC().Truncate(time.Second)
-		stored := createImage(t, r, m)
+		stored := dbtest.CreateImage(t, r, m)
 		if d := cmp.Diff(m, stored, assigned); d != "" {
 			t.Error(d)
 		}
@@ -34,13 +35,13 @@ var imageTests = testGroup{
 		if stored.Version != 1 || stored.Locations[0].ID == 0 || stored.Locations[0].ID == stored.Locations[1].ID {
 			t.Errorf("version %d, locations %v", stored.Version, stored.Locations)
 		}
-		if d := cmp.Diff(stored, getImage(t, r, m.ID)); d != "" {
+		if d := cmp.Diff(stored, dbtest.GetImage(t, r, m.ID)); d != "" {
 			t.Error(d)
 		}
 	},
 	"a record without optional fields is stored": func(t *testing.T, r registry.Registry) {
 		m := image.Image{ID: uuid.NewString(), Status: image.Queued, Visibility: image.Private}
-		if d := cmp.Diff(m, createImage(t, r, m), assigned); d != "" {
+		if d := cmp.Diff(m, dbtest.CreateImage(t, r, m), assigned); d != "" {
 			t.Error(d)
 		}
 	},
@@ -55,7 +56,7 @@ var imageTests = testGroup{
 		}
 	},
 	"the id of a deleted image can't be used again": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.Create(t.Context(), m)
 		checkKind(t, err, image.Conflict)
 		deleteImage(t, r, m.ID)
@@ -63,7 +64,7 @@ var imageTests = testGroup{
 		checkKind(t, err, image.Conflict)
 	},
 	"an update stores all changes": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newCompleteImage())
+		m := dbtest.CreateImage(t, r, newCompleteImage())
 		change := func(m *image.Image) {
 			m.Name, m.Owner, m.Size, m.Checksum = nil, ptr("p2"), nil, ptr("c")
 			m.Hidden, m.MinDisk, m.Visibility, m.Status = false, 7, image.Private, image.Deactivated
@@ -79,46 +80,46 @@ var imageTests = testGroup{
 		if stored.Version != m.Version+1 {
 			t.Errorf("version %d after %d", stored.Version, m.Version)
 		}
-		if d := cmp.Diff(stored, getImage(t, r, m.ID)); d != "" {
+		if d := cmp.Diff(stored, dbtest.GetImage(t, r, m.ID)); d != "" {
 			t.Error(d)
 		}
 	},
 	"an update without a change keeps the version": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newCompleteImage())
+		m := dbtest.CreateImage(t, r, newCompleteImage())
 		if d := cmp.Diff(m, updateImage(t, r, m.ID, func(*image.Image) {})); d != "" {
 			t.Error(d)
 		}
 	},
 	"an error of the callback cancels the update": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newCompleteImage())
+		m := dbtest.CreateImage(t, r, newCompleteImage())
 		own := errors.New("own")
 		_, err := r.Update(t.Context(), m.ID, func(m *image.Image) error { m.Name = nil; m.Tags = nil; return own })
 		if !errors.Is(err, own) {
 			t.Errorf("got %v", err)
 		}
-		if d := cmp.Diff(m, getImage(t, r, m.ID)); d != "" {
+		if d := cmp.Diff(m, dbtest.GetImage(t, r, m.ID)); d != "" {
 			t.Error(d)
 		}
 	},
 	"a deleted property can be added again": func(t *testing.T, r registry.Registry) {
-		m := newQueuedImage()
+		m := dbtest.NewQueuedImage()
 		m.Properties = map[string]string{"a": "1", "b": "2"}
-		createImage(t, r, m)
+		dbtest.CreateImage(t, r, m)
 		for i := range 3 {
 			updateImage(t, r, m.ID, func(m *image.Image) { delete(m.Properties, "a") })
-			if got := getImage(t, r, m.ID).Properties; !maps.Equal(got, map[string]string{"b": "2"}) {
+			if got := dbtest.GetImage(t, r, m.ID).Properties; !maps.Equal(got, map[string]string{"b": "2"}) {
 				t.Fatalf("got %v", got)
 			}
 			updateImage(t, r, m.ID, func(m *image.Image) { m.Properties["a"] = fmt.Sprint(i) })
-			if got := getImage(t, r, m.ID).Properties; !maps.Equal(got, map[string]string{"a": fmt.Sprint(i), "b": "2"}) {
+			if got := dbtest.GetImage(t, r, m.ID).Properties; !maps.Equal(got, map[string]string{"a": fmt.Sprint(i), "b": "2"}) {
 				t.Fatalf("got %v", got)
 			}
 		}
 	},
 	"tags keep their order": func(t *testing.T, r registry.Registry) {
-		m := newQueuedImage()
+		m := dbtest.NewQueuedImage()
 		m.Tags = []string{"c", "a", "b"}
-		createImage(t, r, m)
+		dbtest.CreateImage(t, r, m)
 		got := updateImage(t, r, m.ID, func(m *image.Image) { m.Tags = []string{"b", "0", "c"} }).Tags
 		if want := []string{"c", "b", "0"}; !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
@@ -132,7 +133,7 @@ var imageTests = testGroup{
 		}
 	},
 	"locations can be added and deleted": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newCompleteImage())
+		m := dbtest.CreateImage(t, r, newCompleteImage())
 		first, second := m.Locations[0], m.Locations[1]
 		m = updateImage(t, r, m.ID, func(m *image.Image) {
 			m.Locations = append(m.Locations[1:], image.Location{URL: "file:///c", Metadata: map[string]string{"store": "x"}, Status: "active"})
@@ -143,16 +144,16 @@ var imageTests = testGroup{
 		}
 	},
 	"the locations of another image are refused": func(t *testing.T, r registry.Registry) {
-		other, m := createImage(t, r, newCompleteImage()), createImage(t, r, newQueuedImage())
+		other, m := dbtest.CreateImage(t, r, newCompleteImage()), dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.Update(t.Context(), m.ID, func(m *image.Image) error { m.Locations = other.Locations; return nil })
 		checkKind(t, err, image.NotFound)
-		if d := cmp.Diff(other, getImage(t, r, other.ID)); d != "" {
+		if d := cmp.Diff(other, dbtest.GetImage(t, r, other.ID)); d != "" {
 			t.Error(d)
 		}
 	},
 	"a deletion returns what was deleted": func(t *testing.T, r registry.Registry) {
 		for _, status := range []image.Status{image.Deleted, image.PendingDelete} {
-			m := createImage(t, r, newCompleteImage())
+			m := dbtest.CreateImage(t, r, newCompleteImage())
 			got := updateImage(t, r, m.ID, func(m *image.Image) { m.Status = status })
 			if got.Status != status || got.DeletedAt == nil || !slices.Equal(got.Tags, m.Tags) || len(got.Locations) != 2 || got.Version != m.Version+1 {
 				t.Errorf("got %#v", got)
@@ -165,9 +166,9 @@ var imageTests = testGroup{
 	},
 	// Each writer adds ten properties and increments a common counter.
 	"concurrent updates lose no change": func(t *testing.T, r registry.Registry) {
-		m := newQueuedImage()
+		m := dbtest.NewQueuedImage()
 		m.Properties = map[string]string{"n": "0"}
-		createImage(t, r, m)
+		dbtest.CreateImage(t, r, m)
 		var wg sync.WaitGroup
 		for w := range 6 {
 			wg.Go(func() {
@@ -189,13 +190,13 @@ var imageTests = testGroup{
 			})
 		}
 		wg.Wait()
-		got := getImage(t, r, m.ID)
+		got := dbtest.GetImage(t, r, m.ID)
 		if got.Properties["n"] != "60" || len(got.Properties) != 61 || got.MinDisk != 60 || got.Version != 61 {
 			t.Errorf("n %s, %d properties, min_disk %d, version %d", got.Properties["n"], len(got.Properties), got.MinDisk, got.Version)
 		}
 	},
 	"text that the tables can't store is refused": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newCompleteImage())
+		m := dbtest.CreateImage(t, r, newCompleteImage())
 		for name, spoil := range map[string]func(*image.Image){
 			"4-byte name":        func(m *image.Image) { m.Name = ptr("🚀") },
 			"NUL in name":        func(m *image.Image) { m.Name = ptr("a\x00b") },
@@ -210,7 +211,7 @@ var imageTests = testGroup{
 			"min_disk too big":   func(m *image.Image) { m.MinDisk = 1 << 31 },
 			"unknown visibility": func(m *image.Image) { m.Visibility = "secret" },
 		} {
-			bad := newQueuedImage()
+			bad := dbtest.NewQueuedImage()
 			spoil(&bad)
 			_, err := r.Create(t.Context(), bad)
 			if image.KindOf(err) != image.Invalid {
@@ -221,15 +222,15 @@ var imageTests = testGroup{
 				t.Errorf("update, %s: %v", name, err)
 			}
 		}
-		if d := cmp.Diff(m, getImage(t, r, m.ID)); d != "" {
+		if d := cmp.Diff(m, dbtest.GetImage(t, r, m.ID)); d != "" {
 			t.Error(d)
 		}
-		ok := newQueuedImage()
+		ok := dbtest.NewQueuedImage()
 		ok.Name = ptr(strings.Repeat("☂", 255))
-		createImage(t, r, ok)
+		dbtest.CreateImage(t, r, ok)
 	},
 	"a cancelled context ends each call": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		_, err := r.Get(ctx, m.ID)
@@ -241,12 +242,12 @@ var imageTests = testGroup{
 		checkKind(t, err, image.Unavailable)
 		_, err = r.List(ctx, registry.Query{Admin: true, Limit: 1})
 		checkKind(t, err, image.Unavailable)
-		if getImage(t, r, m.ID).Name == nil {
+		if dbtest.GetImage(t, r, m.ID).Name == nil {
 			t.Error("the update was stored although the context was cancelled")
 		}
 	},
 	"an update can't change the id and the times": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		got := updateImage(t, r, m.ID, func(m *image.Image) {
 			m.ID, m.CreatedAt, m.UpdatedAt, m.DeletedAt, m.Version = "other", time.Time{}, time.Time{}, ptr(time.Now()), 77
 			m.Name = ptr("n")
@@ -256,10 +257,10 @@ var imageTests = testGroup{
 		}
 	},
 	"returned records are copies": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newCompleteImage())
-		got := getImage(t, r, m.ID)
+		m := dbtest.CreateImage(t, r, newCompleteImage())
+		got := dbtest.GetImage(t, r, m.ID)
 		got.Properties["os"], got.Tags[0], got.Locations[0].Metadata["store"] = "spoilt", "spoilt", "spoilt"
-		if d := cmp.Diff(m, getImage(t, r, m.ID)); d != "" {
+		if d := cmp.Diff(m, dbtest.GetImage(t, r, m.ID)); d != "" {
 			t.Error(d)
 		}
 	},
@@ -268,7 +269,7 @@ var imageTests = testGroup{
 
 // newCompleteImage sets every field.
 func newCompleteImage() image.Image {
-	m := newQueuedImage()
+	m := dbtest.NewQueuedImage()
 	m.Status, m.Visibility = image.Active, image.Public
 	m.Size, m.VirtualSize = ptr(int64(1)<<41), ptr(int64(1)<<42)
 	m.Checksum, m.HashAlgo, m.HashValue = ptr(strings.Repeat("a", 32)), ptr("sha512"), ptr(strings.Repeat("b", 128))

@@ -8,6 +8,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // This file decides which copies the rules of stores still owe. A rule never brings back a copy that somebody has removed.
@@ -40,12 +41,12 @@ type keepWork struct {
 
 // PlanCopies returns the copies that the rules want of each image.
 func (db *DB) PlanCopies(ctx context.Context, rules registry.KeepRules, images []image.Image) (plans []registry.RulePlan, err error) {
-	defer db.observe("plan copies")()
+	defer db.pool.Observe("plan copies")()
 	work, err := db.planCopies(ctx, db.pool, rules, images)
 	for _, k := range work {
 		plans = append(plans, registry.RulePlan{Copies: k.copies, Outdated: len(k.note)+len(k.addJobs)+len(k.removeJobs) > 0})
 	}
-	return plans, db.wrap(ctx, "plan copies", err)
+	return plans, db.pool.Wrap(ctx, "plan copies", err)
 }
 
 // ApplyKeepRules carries out the plan of one image. A deleted image needs nothing.
@@ -90,15 +91,15 @@ func (w *writer) noteRemovedCopies(before, after image.Image) {
 
 // noteCopy stores that a store has had an image. The time of creation tells the image from a later one with the same id.
 func (w *writer) noteCopy(m image.Image, store string) {
-	w.exec("INSERT INTO glimpse_keep_copies (image_id, store, image_created) VALUES (?, ?, ?)"+
-		w.db.dialect.onDuplicateKey("image_id, store", "image_created = ?"), m.ID, store, m.CreatedAt.Unix(), m.CreatedAt.Unix())
+	w.Exec("INSERT INTO glimpse_keep_copies (image_id, store, image_created) VALUES (?, ?, ?)"+
+		w.db.dialect.OnDuplicateKey("image_id, store", "image_created = ?"), m.ID, store, m.CreatedAt.Unix(), m.CreatedAt.Unix())
 }
 
 // applyKeepRules needs the lock of the image.
 func (w *writer) applyKeepRules(rules registry.KeepRules, m image.Image) {
-	work, err := w.db.planCopies(w.ctx, w, rules, []image.Image{m})
+	work, err := w.db.planCopies(w.Ctx, w, rules, []image.Image{m})
 	if err != nil {
-		w.fail(err)
+		w.Fail(err)
 		return
 	}
 	for _, store := range work[0].note {
@@ -116,7 +117,7 @@ func hasCopy(rules registry.KeepRules, m image.Image, store string) bool {
 type copyKey struct{ imageID, store string }
 
 func (db *DB) copyKey(imageID, store string) copyKey {
-	return copyKey{db.dialect.normalizeID(imageID), store}
+	return copyKey{db.dialect.NormalizeID(imageID), store}
 }
 
 // keepFacts are the rows that decide about the copies of some images.
@@ -126,7 +127,7 @@ type keepFacts struct {
 	removed map[copyKey]bool              // by the deleted rows of locations
 }
 
-func (db *DB) planCopies(ctx context.Context, q querier, rules registry.KeepRules, images []image.Image) (work []keepWork, err error) {
+func (db *DB) planCopies(ctx context.Context, q engine.Querier, rules registry.KeepRules, images []image.Image) (work []keepWork, err error) {
 	f, err := db.loadKeepFacts(ctx, q, rules, images)
 	if err != nil {
 		return nil, err
@@ -140,7 +141,7 @@ func (db *DB) planCopies(ctx context.Context, q querier, rules registry.KeepRule
 func (db *DB) planImage(rules registry.KeepRules, m image.Image, f keepFacts) (k keepWork) {
 	isFinal := m.Properties[importLockProperty] == "" // a running import may still remove its copy
 	// The ended jobs of requests stay if a node of 0.4.0 has ended the last task.
-	jobs := slices.DeleteFunc(slices.Clone(f.jobs[db.dialect.normalizeID(m.ID)]), func(j registry.CopyJob) bool {
+	jobs := slices.DeleteFunc(slices.Clone(f.jobs[db.dialect.NormalizeID(m.ID)]), func(j registry.CopyJob) bool {
 		return isFinal && (j.State == registry.CopyDone || j.State == registry.CopyFailed)
 	})
 	for _, store := range rules.WantedStores(m) {
@@ -173,7 +174,7 @@ func (db *DB) planImage(rules registry.KeepRules, m image.Image, f keepFacts) (k
 	return k
 }
 
-func (db *DB) loadKeepFacts(ctx context.Context, q querier, rules registry.KeepRules, images []image.Image) (f keepFacts, err error) {
+func (db *DB) loadKeepFacts(ctx context.Context, q engine.Querier, rules registry.KeepRules, images []image.Image) (f keepFacts, err error) {
 	var all, wanted, lacking []string
 	for _, m := range images {
 		all = append(all, m.ID)
@@ -189,12 +190,12 @@ func (db *DB) loadKeepFacts(ctx context.Context, q querier, rules registry.KeepR
 		return f, err
 	}
 	f.noted = map[copyKey]int64{}
-	query := "SELECT image_id, store, image_created FROM glimpse_keep_copies WHERE image_id" + inList(wanted)
-	for c, err := range readRows(ctx, q, query, appendStrings(nil, wanted)...) {
+	query := "SELECT image_id, store, image_created FROM glimpse_keep_copies WHERE image_id" + engine.InList(wanted)
+	for c, err := range engine.ReadRows(ctx, q, query, engine.AppendStrings(nil, wanted)...) {
 		if err != nil {
 			return f, err
 		}
-		f.noted[db.copyKey(c[0].String, c[1].String)] = c[2].int()
+		f.noted[db.copyKey(c[0].String, c[1].String)] = c[2].Int()
 	}
 	if len(lacking) > 0 {
 		f.removed, err = db.findRemovedCopies(ctx, q, rules, lacking)
@@ -203,19 +204,19 @@ func (db *DB) loadKeepFacts(ctx context.Context, q querier, rules registry.KeepR
 }
 
 // findRemovedCopies returns the copies with a deleted row that no import explains.
-func (db *DB) findRemovedCopies(ctx context.Context, q querier, rules registry.KeepRules, ids []string) (map[copyKey]bool, error) {
+func (db *DB) findRemovedCopies(ctx context.Context, q engine.Querier, rules registry.KeepRules, ids []string) (map[copyKey]bool, error) {
 	copies, explained := map[int64]copyKey{}, map[int64]bool{}
 	query := "SELECT l.id, l.value, l.meta_data, l.status, l.image_id, l.deleted_at, t.status, t.created_at, t.updated_at, i.input" +
 		" FROM image_locations l LEFT JOIN tasks t ON t.image_id = l.image_id LEFT JOIN task_info i ON i.task_id = t.id" +
-		" WHERE COALESCE(l.deleted, 0) = 1 AND l.image_id" + inList(ids)
-	for c, err := range readRows(ctx, q, query, appendStrings(nil, ids)...) {
+		" WHERE COALESCE(l.deleted, 0) = 1 AND l.image_id" + engine.InList(ids)
+	for c, err := range engine.ReadRows(ctx, q, query, engine.AppendStrings(nil, ids)...) {
 		if err != nil {
 			return nil, err
 		}
 		l := db.parseLocation(c)
 		copies[l.ID] = db.copyKey(c[4].String, rules.StoreOf(l))
 		// A time that can't be read explains nothing.
-		deleted, _ := c[5].time()
+		deleted, _ := c[5].Time()
 		began, ended, err := rowTimes(c[7], c[8])
 		status := registry.TaskStatus(c[6].String)
 		during := err == nil && c[6].Valid && !deleted.Before(began) && (!status.Ended() || deleted.Before(ended.Add(taskEndSlack)))

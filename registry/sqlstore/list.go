@@ -5,42 +5,12 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
-
-// clause is a part of an SQL statement with its arguments.
-type clause struct {
-	sql  string
-	args []any
-}
-
-// conditions are clauses that are joined by AND.
-type conditions []clause
-
-func (c *conditions) add(sql string, args ...any) { *c = append(*c, clause{sql, args}) }
-
-func (c conditions) join() clause { return joinClauses(c, " AND ") }
-
-// joinOr returns a condition that is true if one of the clauses is.
-func joinOr(all []clause) clause {
-	c := joinClauses(all, ") OR (")
-	c.sql = "((" + c.sql + "))"
-	return c
-}
-
-func joinClauses(all []clause, separator string) (c clause) {
-	for i, one := range all {
-		if i > 0 {
-			c.sql += separator
-		}
-		c.sql += one.sql
-		c.args = append(c.args, one.args...)
-	}
-	return c
-}
 
 // List queries the ids of a page, then the records. If they are too large, it loads only some, by their sizes.
 func (db *DB) List(ctx context.Context, q registry.Query) ([]image.Image, error) {
-	defer db.observe("list")()
+	defer db.pool.Observe("list")()
 	if err := q.Validate(); err != nil {
 		return nil, err
 	}
@@ -48,15 +18,11 @@ func (db *DB) List(ctx context.Context, q registry.Query) ([]image.Image, error)
 		return []image.Image{}, nil
 	}
 	page, err := db.loadPage(ctx, q)
-	if isMissingIndex(err) { // dropped, or not yet created on this server of a cluster
-		db.knownIndexes.setMissing()
-		page, err = db.loadPage(ctx, q)
-	}
-	return page, db.wrap(ctx, "list", err)
+	return page, db.pool.Wrap(ctx, "list", err)
 }
 
 func (db *DB) loadPage(ctx context.Context, q registry.Query) ([]image.Image, error) {
-	ids, err := db.findPage(ctx, q)
+	ids, err := db.finder.FindPage(ctx, q)
 	if err != nil {
 		return nil, err
 	}
@@ -97,13 +63,13 @@ var walkPage = registry.Query{Limit: 200, MaxBytes: 4 << 20}
 func (db *DB) ForEachImage(ctx context.Context, fn func(image.Image) error) error {
 	const query = "SELECT id FROM images WHERE id > ? AND " + live + " AND COALESCE(status, '') <> 'killed' ORDER BY id LIMIT ?"
 	for after := ""; ; {
-		ids, err := queryStrings(ctx, db.pool, query, after, walkPage.Limit)
+		ids, err := engine.QueryStrings(ctx, db.pool, query, after, walkPage.Limit)
 		if err != nil || len(ids) == 0 {
-			return db.wrap(ctx, "list", err)
+			return db.pool.Wrap(ctx, "list", err)
 		}
 		page, err := db.loadListed(ctx, ids, walkPage)
 		if err != nil {
-			return db.wrap(ctx, "list", err)
+			return db.pool.Wrap(ctx, "list", err)
 		}
 		for _, m := range page {
 			if err := fn(m); err != nil {
@@ -131,22 +97,18 @@ func (db *DB) countFitting(ctx context.Context, ids []string, limit int64) (int,
 	} {
 		query += ", (SELECT SUM(64 + " + part.size + ") FROM " + part.table + " c WHERE c.image_id = i.id AND " + live + ")"
 	}
-	query += " FROM images i WHERE i.id IN (" + placeholders(len(ids)) + ")"
+	query += " FROM images i WHERE i.id IN (" + engine.Placeholders(len(ids)) + ")"
 	sizes := make(map[string]int64, len(ids))
-	for c, err := range readRows(ctx, db.pool, query, appendStrings(nil, ids)...) {
+	for c, err := range engine.ReadRows(ctx, db.pool, query, engine.AppendStrings(nil, ids)...) {
 		if err != nil {
 			return 0, err
 		}
-		sizes[db.dialect.normalizeID(c[0].String)] = c[1].int() + c[2].int() + c[3].int()
+		sizes[db.dialect.NormalizeID(c[0].String)] = c[1].Int() + c[2].Int() + c[3].Int()
 	}
 	for i, id := range ids {
-		if limit -= sizes[db.dialect.normalizeID(id)]; limit <= 0 {
+		if limit -= sizes[db.dialect.NormalizeID(id)]; limit <= 0 {
 			return i + 1, nil
 		}
 	}
 	return len(ids), nil
-}
-
-func (db *DB) queryIDs(ctx context.Context, query clause) ([]string, error) {
-	return queryStrings(ctx, db.pool, query.sql, query.args...)
 }

@@ -11,6 +11,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 func testList(t *testing.T, open openRegistry) {
@@ -57,9 +58,9 @@ func testVisibility(t *testing.T, r registry.Registry) {
 	ids := map[string]string{}
 	for _, owner := range []string{"p1", "p2", "p3", "p4"} {
 		for _, v := range []image.Visibility{image.Private, image.Public, image.Shared, image.Community} {
-			m := newQueuedImage()
+			m := dbtest.NewQueuedImage()
 			m.Owner, m.Visibility, m.Name = &owner, v, ptr(owner+string(v[:2]))
-			ids[*m.Name] = createImage(t, r, m).ID
+			ids[*m.Name] = dbtest.CreateImage(t, r, m).ID
 		}
 	}
 	for project, status := range map[string]image.MemberStatus{"p2": image.MemberAccepted, "p3": image.MemberPending, "p4": image.MemberRejected} {
@@ -145,14 +146,14 @@ func createImages(t *testing.T, r registry.Registry) {
 		func(m *image.Image) { m.Status = image.Killed },
 		func(m *image.Image) { m.Owner, m.Name = ptr("p2"), nil },
 	} {
-		m := newQueuedImage()
+		m := dbtest.NewQueuedImage()
 		m.Name = ptr(string(rune('a' + i)))
 		spoil(&m)
-		createImage(t, r, m)
+		dbtest.CreateImage(t, r, m)
 	}
-	gone := newQueuedImage()
+	gone := dbtest.NewQueuedImage()
 	gone.Properties, gone.Tags = map[string]string{"os": "linux"}, []string{"x"}
-	deleteImage(t, r, createImage(t, r, gone).ID)
+	deleteImage(t, r, dbtest.CreateImage(t, r, gone).ID)
 }
 
 func testFilters(t *testing.T, r registry.Registry) {
@@ -307,12 +308,12 @@ func testWalk(t *testing.T, r registry.Registry, q registry.Query, step int) {
 func testPageBytes(t *testing.T, r registry.Registry) {
 	owner, text := "large", strings.Repeat("x", 50_000)
 	for i := range 12 {
-		m := newQueuedImage()
+		m := dbtest.NewQueuedImage()
 		m.Owner = &owner
 		if i%3 == 0 {
 			m.Properties = map[string]string{"a": text, "b": text}
 		}
-		createImage(t, r, m)
+		dbtest.CreateImage(t, r, m)
 	}
 	q := registry.Query{Project: owner, Owner: &owner, Limit: 1000}
 	whole, err := r.List(t.Context(), q)
@@ -409,12 +410,12 @@ func testNoLimit(t *testing.T, r registry.Registry) {
 }
 
 func testMarker(t *testing.T, r registry.Registry) {
-	secret, public, hidden := newQueuedImage(), newQueuedImage(), newQueuedImage()
+	secret, public, hidden := dbtest.NewQueuedImage(), dbtest.NewQueuedImage(), dbtest.NewQueuedImage()
 	secret.Owner, secret.Visibility = ptr("p9"), image.Private
 	hidden.Owner, hidden.Hidden, hidden.Visibility = ptr("p8"), true, image.Private
 	public.Owner, public.Visibility = ptr("p9"), image.Public
 	for _, m := range []image.Image{secret, public, hidden} {
-		createImage(t, r, m)
+		dbtest.CreateImage(t, r, m)
 		t.Cleanup(func() {
 			_, _ = r.Update(context.WithoutCancel(t.Context()), m.ID, func(m *image.Image) error { m.Status = image.Deleted; return nil })
 		})
@@ -428,12 +429,12 @@ func testMarker(t *testing.T, r registry.Registry) {
 	testkit.Must(t, list("p9", secret.ID))
 	testkit.Must(t, list("p8", public.ID))
 	testkit.Must(t, list("p8", hidden.ID)) // hidden from lists only
-	gone := createImage(t, r, newQueuedImage())
+	gone := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	deleteImage(t, r, gone.ID)
 	checkKind(t, list("p1", gone.ID), image.Invalid)
-	shared := newQueuedImage()
+	shared := dbtest.NewQueuedImage()
 	shared.Owner = ptr("p9")
-	createImage(t, r, shared)
+	dbtest.CreateImage(t, r, shared)
 	checkKind(t, list("p8", shared.ID), image.Invalid)
 	_, err := r.AddMember(t.Context(), shared.ID, "p8", -1)
 	testkit.Must(t, err)
@@ -445,7 +446,7 @@ func testWhole(t *testing.T, r registry.Registry) {
 	page, err := r.List(t.Context(), registry.Query{Admin: true, Limit: 99})
 	testkit.Must(t, err)
 	for _, m := range page {
-		want := getImage(t, r, m.ID)
+		want := dbtest.GetImage(t, r, m.ID)
 		if fmt.Sprintf("%+v", m) != fmt.Sprintf("%+v", want) && !sameShown(m, want) {
 			t.Errorf("list %+v, get %+v", m, want)
 		}

@@ -3,15 +3,14 @@ package sqlstore
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"unicode/utf16"
+	"time"
 
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // One statement loads the whole record, so that its parts fit together without a transaction. They are joined by
@@ -49,12 +48,6 @@ type tagRow struct {
 	value string
 }
 
-// querier is a pool or a transaction.
-type querier interface {
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
-}
-
 // live selects rows that are not deleted. COALESCE hides the index of the column. SQLite would use it instead of that
 // of image_id, and read almost the whole table.
 const live = "COALESCE(deleted, 1) = 0"
@@ -68,7 +61,7 @@ type recordQuery struct {
 
 // sql returns the statement and its arguments.
 func (q recordQuery) sql() (string, []any) {
-	in := "IN (" + placeholders(len(q.ids)) + ")"
+	in := "IN (" + engine.Placeholders(len(q.ids)) + ")"
 	var args []any
 	tags := ""
 	for part := range partVersion + 1 {
@@ -88,32 +81,32 @@ func (q recordQuery) sql() (string, []any) {
 }
 
 // imageRows contains the rows of one image by part.
-type imageRows [partVersion + 1][][]cell
+type imageRows [partVersion + 1][][]engine.Cell
 
 // loadWithin returns the existing images in the order of their ids, including deleted ones. fit is false if their size reaches
 // the limit of the query.
-func (db *DB) loadWithin(ctx context.Context, q querier, what recordQuery) (records []*record, fit bool, err error) {
+func (db *DB) loadWithin(ctx context.Context, q engine.Querier, what recordQuery) (records []*record, fit bool, err error) {
 	if len(what.ids) == 0 {
 		return nil, true, nil
 	}
 	found := make(map[string]*imageRows, len(what.ids))
 	size := int64(0)
 	query, args := what.sql()
-	for c, err := range readRows(ctx, q, query, args...) {
+	for c, err := range engine.ReadRows(ctx, q, query, args...) {
 		if err != nil {
 			return nil, false, err
 		}
 		if size += childSize(c); what.limit > 0 && size >= what.limit && len(what.ids) > 1 {
 			return nil, false, nil
 		}
-		id, part := db.dialect.normalizeID(c[1].String), c[0].int()
+		id, part := db.dialect.NormalizeID(c[1].String), c[0].Int()
 		if found[id] == nil {
 			found[id] = &imageRows{}
 		}
 		found[id][part] = append(found[id][part], slices.Clone(c[:partWidths[part]]))
 	}
 	for _, id := range what.ids {
-		p := found[db.dialect.normalizeID(id)]
+		p := found[db.dialect.NormalizeID(id)]
 		if p == nil || len(p[partImage]) == 0 {
 			continue
 		}
@@ -128,8 +121,8 @@ func (db *DB) loadWithin(ctx context.Context, q querier, what recordQuery) (reco
 }
 
 // childSize returns the size of a property, tag or location, as countFitting calculates it.
-func childSize(c []cell) int64 {
-	switch c[0].int() {
+func childSize(c []engine.Cell) int64 {
+	switch c[0].Int() {
 	case partProperty:
 		return int64(64 + len(c[4].String))
 	case partTag:
@@ -146,14 +139,14 @@ func (p *imageRows) buildRecord(u urlCipher) (*record, error) {
 		return nil, err
 	}
 	for _, rows := range p[partProperty : partLocation+1] {
-		slices.SortFunc(rows, func(a, b []cell) int { return cmp.Compare(a[2].int(), b[2].int()) })
+		slices.SortFunc(rows, func(a, b []engine.Cell) int { return cmp.Compare(a[2].Int(), b[2].Int()) })
 	}
 	for _, c := range p[partProperty] {
 		r.Properties[c[3].String] = c[4].String // "" for NULL
 	}
 	known := make(map[string]bool, len(p[partTag]))
 	for _, c := range p[partTag] {
-		r.tagRows = append(r.tagRows, tagRow{c[2].int(), c[3].String})
+		r.tagRows = append(r.tagRows, tagRow{c[2].Int(), c[3].String})
 		if !known[c[3].String] {
 			known[c[3].String] = true
 			r.Tags = append(r.Tags, c[3].String)
@@ -161,27 +154,27 @@ func (p *imageRows) buildRecord(u urlCipher) (*record, error) {
 	}
 	for _, c := range p[partLocation] {
 		r.Locations = append(r.Locations, image.Location{
-			ID: c[2].int(), URL: u.decrypt(c[3].String), Metadata: decodeMetadata(c[4].String), Status: c[5].String,
+			ID: c[2].Int(), URL: u.decrypt(c[3].String), Metadata: decodeMetadata(c[4].String), Status: c[5].String,
 		})
 	}
 	for _, c := range p[partVersion] {
-		r.Version = c[2].int()
+		r.Version = c[2].Int()
 	}
 	return r, nil
 }
 
-func parseImageRow(c []cell) (*record, error) {
+func parseImageRow(c []engine.Cell) (*record, error) {
 	v := c[2:]
 	r := &record{Image: image.Image{
-		ID: c[1].String, Name: v[0].stringPtr(), Status: image.Status(v[1].String), Visibility: image.Visibility(v[2].String),
-		Owner: v[3].stringPtr(), Size: v[4].intPtr(), VirtualSize: v[5].intPtr(), DiskFormat: v[6].stringPtr(), ContainerFormat: v[7].stringPtr(),
-		Checksum: v[8].stringPtr(), HashAlgo: v[9].stringPtr(), HashValue: v[10].stringPtr(), MinDisk: v[11].int(), MinRAM: v[12].int(),
-		Protected: v[13].bool(), Hidden: v[14].bool(), Properties: map[string]string{},
+		ID: c[1].String, Name: v[0].StringPtr(), Status: image.Status(v[1].String), Visibility: image.Visibility(v[2].String),
+		Owner: v[3].StringPtr(), Size: v[4].IntPtr(), VirtualSize: v[5].IntPtr(), DiskFormat: v[6].StringPtr(), ContainerFormat: v[7].StringPtr(),
+		Checksum: v[8].StringPtr(), HashAlgo: v[9].StringPtr(), HashValue: v[10].StringPtr(), MinDisk: v[11].Int(), MinRAM: v[12].Int(),
+		Protected: v[13].Bool(), Hidden: v[14].Bool(), Properties: map[string]string{},
 	}}
 	var err, deletedErr error
 	r.CreatedAt, r.UpdatedAt, err = rowTimes(v[15], v[16])
-	r.DeletedAt, deletedErr = v[17].timePtr()
-	r.deleted = v[18].bool()
+	r.DeletedAt, deletedErr = v[17].TimePtr()
+	r.deleted = v[18].Bool()
 	return r, cmp.Or(err, deletedErr)
 }
 
@@ -240,14 +233,18 @@ func writeJSONString(b *strings.Builder, s string) {
 		case r >= 0x20 && r < 0x7f:
 			b.WriteRune(r)
 		default:
-			writeEscaped(b, r)
+			engine.WriteEscaped(b, r)
 		}
 	}
 	b.WriteByte('"')
 }
 
-func writeEscaped(b *strings.Builder, r rune) {
-	for _, u := range utf16.Encode([]rune{r}) {
-		fmt.Fprintf(b, `\u%04x`, u)
+// rowTimes returns the times of a row's creation and last change, in whole seconds.
+func rowTimes(created, updated engine.Cell) (first, last time.Time, err error) {
+	first, err = created.Time()
+	last, lastErr := updated.Time()
+	if last.IsZero() {
+		last = first
 	}
+	return first.Truncate(time.Second), last.Truncate(time.Second), cmp.Or(err, lastErr)
 }

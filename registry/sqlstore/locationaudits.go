@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 const (
@@ -27,19 +28,19 @@ const (
 // ScheduleAudits usually reads only the newest locations, because their ids count up, and only one if none is new. Once a
 // day it reads all: an administrator may have restored a deleted image.
 func (db *DB) ScheduleAudits(ctx context.Context, period time.Duration) error {
-	newest, err := queryRow(ctx, db.pool, "SELECT id, created_at < ? FROM image_locations ORDER BY id DESC LIMIT 1",
-		db.dialect.formatTime(time.Now().Add(-settledLocation)))
+	newest, err := engine.QueryRow(ctx, db.pool, "SELECT id, created_at < ? FROM image_locations ORDER BY id DESC LIMIT 1",
+		db.dialect.FormatTime(time.Now().Add(-settledLocation)))
 	if err != nil || newest == nil {
-		return db.wrap(ctx, "schedule audits", err)
+		return db.pool.Wrap(ctx, "schedule audits", err)
 	}
-	from, settled := int64(0), newest[1].bool()
+	from, settled := int64(0), newest[1].Bool()
 	full := time.Now().Unix() >= db.nextFullSchedule.Load()
-	if !full && settled && newest[0].int() == db.scheduledLocation.Load() {
+	if !full && settled && newest[0].Int() == db.scheduledLocation.Load() {
 		return nil
 	}
 	if !full {
 		if err := db.pool.QueryRowContext(ctx, "SELECT COALESCE(MAX(location_id), 0) FROM glimpse_location_audits").Scan(&from); err != nil {
-			return db.wrap(ctx, "schedule audits", err)
+			return db.pool.Wrap(ctx, "schedule audits", err)
 		}
 		from = max(0, from-unseenLocations)
 	}
@@ -60,27 +61,27 @@ func (db *DB) ScheduleAudits(ctx context.Context, period time.Duration) error {
 		db.nextFullSchedule.Store(time.Now().Add(fullSchedulePause).Unix())
 	}
 	if settled {
-		db.scheduledLocation.Store(newest[0].int())
+		db.scheduledLocation.Store(newest[0].Int())
 	}
 	return nil
 }
 
 // endOfBatch returns the id of the first location after a batch, or the largest number.
 func (db *DB) endOfBatch(ctx context.Context, from int64) (to int64, err error) {
-	defer db.observe("schedule audits")()
+	defer db.pool.Observe("schedule audits")()
 	err = db.pool.QueryRowContext(ctx, "SELECT id FROM image_locations WHERE id >= ? ORDER BY id LIMIT 1 OFFSET ?", from, scheduleBatch).Scan(&to)
 	if errors.Is(err, sql.ErrNoRows) {
 		return math.MaxInt64, nil
 	}
-	return to, db.wrap(ctx, "schedule audits", err)
+	return to, db.pool.Wrap(ctx, "schedule audits", err)
 }
 
 // scheduleBetween adds ids in [from, to). Multiples of the golden ratio, without their whole part, spread their times
 // evenly.
 func (db *DB) scheduleBetween(ctx context.Context, period time.Duration, from, to int64) error {
-	now := db.dialect.currentTime()
-	recent := db.dialect.formatTime(time.Now().Add(-min(period, recentLocation)))
-	_, err := db.runStatement(ctx, "schedule audits", db.dialect.insertIgnore()+" glimpse_location_audits (location_id, audited)"+
+	now := db.dialect.CurrentTime()
+	recent := db.dialect.FormatTime(time.Now().Add(-min(period, recentLocation)))
+	_, err := db.runStatement(ctx, "schedule audits", db.dialect.InsertIgnore()+" glimpse_location_audits (location_id, audited)"+
 		" SELECT l.id, CASE WHEN l.created_at >= ? THEN "+now+" ELSE "+now+" - (l.id * 618034) % 1000000 * ? END"+
 		" FROM image_locations l LEFT JOIN glimpse_location_audits a ON a.location_id = l.id WHERE a.location_id IS NULL AND l.deleted = 0 AND l.id >= ? AND l.id < ?",
 		recent, int64(period.Seconds()), from, to) // microseconds per millionth of the period
@@ -90,8 +91,8 @@ func (db *DB) scheduleBetween(ctx context.Context, period time.Duration, from, t
 // RequestAudits makes locations of an image due. An UPDATE with a subquery reads the whole table in MariaDB.
 func (db *DB) RequestAudits(ctx context.Context, imageID string, locationID int64) error {
 	return db.write(ctx, "request audits", func(w *writer) error {
-		ids, err := queryStrings(ctx, w, "SELECT id FROM image_locations WHERE image_id = ? AND ? IN (0, id) AND "+live, imageID, locationID)
-		w.exec("UPDATE glimpse_location_audits SET audited = 0 WHERE claimed_until <= "+db.dialect.currentTime()+" AND location_id"+inList(ids), appendStrings(nil, ids)...)
+		ids, err := engine.QueryStrings(ctx, w, "SELECT id FROM image_locations WHERE image_id = ? AND ? IN (0, id) AND "+live, imageID, locationID)
+		w.Exec("UPDATE glimpse_location_audits SET audited = 0 WHERE claimed_until <= "+db.dialect.CurrentTime()+" AND location_id"+engine.InList(ids), engine.AppendStrings(nil, ids)...)
 		return err
 	})
 }
@@ -100,7 +101,7 @@ const auditColumns = "SELECT l.image_id, a.location_id, a.audited, a.damaged FRO
 
 // DueAudits returns the locations whose last audit was more than a period ago.
 func (db *DB) DueAudits(ctx context.Context, node string, period time.Duration, after registry.LocationAudit, n int) ([]registry.LocationAudit, error) {
-	now := db.dialect.currentTime()
+	now := db.dialect.CurrentTime()
 	last := int64(0)
 	if !after.Last.IsZero() {
 		last = after.Last.UnixMicro()
@@ -117,12 +118,12 @@ func (db *DB) DueAudits(ctx context.Context, node string, period time.Duration, 
 // DamagedLocations first reads the marks in two tables, through ownIndexes. In a single query, the database would
 // join all locations.
 func (db *DB) DamagedLocations(ctx context.Context, n int) (all []registry.LocationAudit, err error) {
-	ids, err := queryStrings(ctx, db.pool, "SELECT location_id FROM glimpse_location_audits WHERE damaged = 1 UNION SELECT location_id FROM glimpse_location WHERE bad = 1 ORDER BY location_id LIMIT ?", n)
+	ids, err := engine.QueryStrings(ctx, db.pool, "SELECT location_id FROM glimpse_location_audits WHERE damaged = 1 UNION SELECT location_id FROM glimpse_location WHERE bad = 1 ORDER BY location_id LIMIT ?", n)
 	if err != nil {
-		return nil, db.wrap(ctx, "damaged locations", err)
+		return nil, db.pool.Wrap(ctx, "damaged locations", err)
 	}
 	for batch := range slices.Chunk(ids, lookupBatch) {
-		some, err := db.queryAudits(ctx, "damaged locations", auditColumns+" WHERE a.location_id"+inList(batch)+" ORDER BY a.location_id", appendStrings(nil, batch)...)
+		some, err := db.queryAudits(ctx, "damaged locations", auditColumns+" WHERE a.location_id"+engine.InList(batch)+" ORDER BY a.location_id", engine.AppendStrings(nil, batch)...)
 		if err != nil {
 			return nil, err
 		}
@@ -132,16 +133,16 @@ func (db *DB) DamagedLocations(ctx context.Context, n int) (all []registry.Locat
 }
 
 func (db *DB) queryAudits(ctx context.Context, op, query string, args ...any) (all []registry.LocationAudit, err error) {
-	defer db.observe(op)()
-	all, err = queryRows(ctx, db.pool, func(c []cell) (registry.LocationAudit, error) {
-		return registry.LocationAudit{ImageID: c[0].String, LocationID: c[1].int(), Last: time.UnixMicro(c[2].int()).UTC(), Damaged: c[3].bool()}, nil
+	defer db.pool.Observe(op)()
+	all, err = engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.LocationAudit, error) {
+		return registry.LocationAudit{ImageID: c[0].String, LocationID: c[1].Int(), Last: time.UnixMicro(c[2].Int()).UTC(), Damaged: c[3].Bool()}, nil
 	}, query, args...)
-	return all, db.wrap(ctx, op, err)
+	return all, db.pool.Wrap(ctx, op, err)
 }
 
 // ClaimAudit reserves the audit of a location.
 func (db *DB) ClaimAudit(ctx context.Context, a registry.LocationAudit, token string, hold time.Duration) (bool, error) {
-	now := db.dialect.currentTime()
+	now := db.dialect.CurrentTime()
 	//mutate:replace TestConformance/sqlite/location_audits (claimed_until <= => (1 = 1 OR claimed_until <=
 	n, err := db.runStatement(ctx, "claim audit", "UPDATE glimpse_location_audits SET token = ?, claimed_until = "+now+" + ? WHERE location_id = ? AND audited = ? AND (claimed_until <= "+now+" OR token = ?)",
 		token, hold.Microseconds(), a.LocationID, a.Last.UnixMicro(), token)
@@ -150,7 +151,7 @@ func (db *DB) ClaimAudit(ctx context.Context, a registry.LocationAudit, token st
 
 // FinishAudit stores the result of the audit.
 func (db *DB) FinishAudit(ctx context.Context, locationID int64, token string, damaged bool) error {
-	_, err := db.runStatement(ctx, "finish audit", "UPDATE glimpse_location_audits SET audited = "+db.dialect.currentTime()+", damaged = ?, token = '', claimed_until = 0 WHERE location_id = ? AND token = ?",
+	_, err := db.runStatement(ctx, "finish audit", "UPDATE glimpse_location_audits SET audited = "+db.dialect.CurrentTime()+", damaged = ?, token = '', claimed_until = 0 WHERE location_id = ? AND token = ?",
 		damaged, locationID, token)
 	return err
 }

@@ -7,15 +7,16 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 func TestScheduleOfAuditsReadsOnlyNewLocations(t *testing.T) {
-	runOnServers(t, testScheduleOfAuditsReadsOnlyNewLocations)
+	dbtest.RunOnServers(t, testScheduleOfAuditsReadsOnlyNewLocations)
 }
 
 func testScheduleOfAuditsReadsOnlyNewLocations(t *testing.T, url string) {
 	db := openSyncedDB(t, Config{URL: url})
-	addImages(t, db, 2000)
+	dbtest.AddImages(t, db.pool, 2000)
 	addLocations := func(images string) {
 		t.Helper()
 		if _, err := db.pool.Exec("INSERT INTO image_locations (image_id, value, created_at, deleted) SELECT id, 'file:///x', created_at, 0 FROM images WHERE " + images); err != nil {
@@ -34,10 +35,10 @@ func testScheduleOfAuditsReadsOnlyNewLocations(t *testing.T, url string) {
 		t.Errorf("%d locations are scheduled, want all", n)
 	}
 	addLocations("id = 'public-1-0'")
-	before := countReads(t, db)
+	before := dbtest.CountReads(t, db.pool)
 	testkit.Must(t, db.ScheduleAudits(t.Context(), time.Hour))
 	// The server reads each of the newest 1,000 locations three or five times, depending on the plan that its statistics suggest.
-	if n := countReads(t, db) - before; n >= 8000 {
+	if n := dbtest.CountReads(t, db.pool) - before; n >= 8000 {
 		t.Errorf("%d rows read, want fewer than in one scan of the locations", n)
 	}
 	if n := schedule(); n != 8001 {

@@ -8,6 +8,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 // createLocation returns the id of the location of a new image.
@@ -132,7 +133,7 @@ func testReplaceLocation(t *testing.T, r registry.Registry) {
 		old := image.Secret("file:///damaged-" + name)
 		var m image.Image
 		if uploaded {
-			m = createImage(t, r, newQueuedImage())
+			m = dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 			up := beginUpload(t, r, m.ID)
 			testkit.Must(t, r.SaveLocator(t.Context(), up.Token, old))
 			var err error

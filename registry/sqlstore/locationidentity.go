@@ -6,6 +6,7 @@ import (
 
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // Glimpse keeps facts about a location under the id of its row: pins, hashes, audits, and the node that has
@@ -19,13 +20,13 @@ import (
 const bindingColumns = "l.image_id, l.value, b.identity"
 
 // currentIdentity returns "" if the location is unknown. The cells are bindingColumns.
-func (db *DB) currentIdentity(c []cell) string {
+func (db *DB) currentIdentity(c []engine.Cell) string {
 	return image.Location{URL: db.urlCipher.decrypt(c[1].String)}.Identity(c[0].String)
 }
 
 // queryFacts returns columns of a table f with facts about a location, or nil if it has none of its own.
-func (db *DB) queryFacts(ctx context.Context, q querier, columns, table string, locationID int64) ([]cell, error) {
-	c, err := queryRow(ctx, q, "SELECT "+bindingColumns+", "+columns+" FROM "+table+" f LEFT JOIN image_locations l ON l.id = f.location_id"+
+func (db *DB) queryFacts(ctx context.Context, q engine.Querier, columns, table string, locationID int64) ([]engine.Cell, error) {
+	c, err := engine.QueryRow(ctx, q, "SELECT "+bindingColumns+", "+columns+" FROM "+table+" f LEFT JOIN image_locations l ON l.id = f.location_id"+
 		" LEFT JOIN glimpse_location_identity b ON b.location_id = f.location_id WHERE f.location_id = ?", locationID)
 	if err != nil || c == nil {
 		return nil, err
@@ -41,14 +42,14 @@ func (db *DB) queryFacts(ctx context.Context, q querier, columns, table string, 
 // bindLocation prepares a write of facts. It removes those of another location with the same id. If the caller's are
 // of another identity than the present one, the transaction ends with NotFound; "" accepts all.
 func (w *writer) bindLocation(id int64, identity string) {
-	c := w.row("SELECT "+bindingColumns+" FROM image_locations l LEFT JOIN glimpse_location_identity b ON b.location_id = l.id WHERE l.id = ?", id)
+	c := w.Row("SELECT "+bindingColumns+" FROM image_locations l LEFT JOIN glimpse_location_identity b ON b.location_id = l.id WHERE l.id = ?", id)
 	if c == nil {
 		return // purged
 	}
 	now, bound := w.db.currentIdentity(c), c[2].String
 	//mutate:false TestFactsBelongToOneLocation
 	if identity != "" && now != "" && identity != now {
-		w.fail(image.Errorf(image.NotFound, "Location %d names another object now.", id))
+		w.Fail(image.Errorf(image.NotFound, "Location %d names another object now.", id))
 	}
 	if now == "" || bound == now {
 		return
@@ -56,7 +57,7 @@ func (w *writer) bindLocation(id int64, identity string) {
 	if bound != "" {
 		w.deleteLocationData(id)
 	}
-	w.exec("INSERT INTO glimpse_location_identity (location_id, identity) VALUES (?, ?)"+w.db.dialect.onDuplicateKey("location_id", "identity = ?"), id, now, now)
+	w.Exec("INSERT INTO glimpse_location_identity (location_id, identity) VALUES (?, ?)"+w.db.dialect.OnDuplicateKey("location_id", "identity = ?"), id, now, now)
 }
 
 // bindLocations binds all facts. It removes those of other locations, or that contradict the image.
@@ -75,7 +76,7 @@ func (db *DB) bindLocations(ctx context.Context) (removed int, err error) {
 		}
 		err = db.write(ctx, "bind locations", func(w *writer) error {
 			if len(unbound) > 0 {
-				w.exec(db.dialect.insertIgnore()+" glimpse_location_identity (location_id, identity) VALUES (?, ?)"+strings.Repeat(", (?, ?)", len(unbound)/2-1), unbound...)
+				w.Exec(db.dialect.InsertIgnore()+" glimpse_location_identity (location_id, identity) VALUES (?, ?)"+strings.Repeat(", (?, ?)", len(unbound)/2-1), unbound...)
 			}
 			for _, id := range wrong {
 				w.deleteLocationData(id)
@@ -93,17 +94,17 @@ func (db *DB) bindLocations(ctx context.Context) (removed int, err error) {
 // findUnbound reads a batch of locations: the last id, the ids and identities of new ones, and the ids with wrong
 // facts.
 func (db *DB) findUnbound(ctx context.Context, after int64) (last int64, unbound []any, wrong []int64, err error) {
-	defer db.observe("unbound locations")()
+	defer db.pool.Observe("unbound locations")()
 	last = after
-	for c, err := range readRows(ctx, db.pool, "SELECT "+bindingColumns+", l.id,"+
+	for c, err := range engine.ReadRows(ctx, db.pool, "SELECT "+bindingColumns+", l.id,"+
 		" COALESCE(i.size <> c.size OR i.os_hash_algo = c.algo AND i.os_hash_value <> '' AND LOWER(i.os_hash_value) <> LOWER(c.hash), 0)"+
 		" FROM image_locations l JOIN images i ON i.id = l.image_id LEFT JOIN glimpse_content c ON c.location_id = l.id"+
 		" LEFT JOIN glimpse_location_identity b ON b.location_id = l.id WHERE l.id > ? AND l.deleted = 0 ORDER BY l.id LIMIT ?", after, purgeBatch) {
 		if err != nil {
-			return after, nil, nil, db.wrap(ctx, "unbound locations", err)
+			return after, nil, nil, db.pool.Wrap(ctx, "unbound locations", err)
 		}
-		last = c[3].int()
-		switch now, contradicts := db.currentIdentity(c), c[4].bool(); {
+		last = c[3].Int()
+		switch now, contradicts := db.currentIdentity(c), c[4].Bool(); {
 		case now == "" || now == c[2].String:
 		case !c[2].Valid && !contradicts:
 			unbound = append(unbound, last, now)

@@ -7,6 +7,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 // reuseLocation replaces the rows of all images by those of an image that a Glance adds. Its location gets the id of an old
@@ -49,9 +50,9 @@ func facts(t *testing.T, db *DB, id int64) string {
 }
 
 func TestFactsBelongToOneLocation(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		old := upload(t, db, "old", "key")
+		old := dbtest.Upload(t, db, "old", "key")
 		id := old.Locations[0].ID
 		if got := facts(t, db, id); len(strings.Fields(got)) != 3 {
 			t.Fatalf("known about the old location: %s", got)
@@ -76,7 +77,7 @@ func TestFactsBelongToOneLocation(t *testing.T) {
 // A Glance can change the credentials in a URL, and the name of the server.
 func TestFactsStayAfterChangeOfCredentials(t *testing.T) {
 	db := openSyncedDB(t, Config{URL: "sqlite:" + t.TempDir() + "/db", EncryptionKey: "0123456789abcdef"})
-	m := upload(t, db, "old", "key")
+	m := dbtest.Upload(t, db, "old", "key")
 	m, err := db.Update(t.Context(), m.ID, func(m *image.Image) error { m.Locations[0].URL = "s3://A:B@former/images/old"; return nil })
 	testkit.Must(t, err)
 	if _, err := db.SavePin(t.Context(), registry.Pin{LocationID: m.Locations[0].ID, Size: 1}); err != nil {
@@ -92,13 +93,13 @@ func TestFactsStayAfterChangeOfCredentials(t *testing.T) {
 
 // Earlier versions store facts without an identity.
 func TestFactsOfEarlierVersionsStay(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		for name, c := range map[string]struct {
 			hash string // in the record of an image that has got the id of the location; "": the id was not reused
 			want int    // facts
 		}{"upgraded": {want: 3}, "reused id": {hash: "other", want: 0}} {
 			db := openSyncedDB(t, Config{URL: url})
-			m := upload(t, db, strings.ReplaceAll(name, " ", "-"), "key")
+			m := dbtest.Upload(t, db, strings.ReplaceAll(name, " ", "-"), "key")
 			if _, err := db.pool.Exec("DELETE FROM glimpse_location_identity"); err != nil {
 				t.Fatal(err)
 			}

@@ -7,6 +7,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 var locationTests = testGroup{
@@ -30,7 +31,7 @@ var locationTests = testGroup{
 			t.Errorf("a node without images: %d URLs, %v", len(got), err)
 		}
 
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up, err := r.BeginUpload(t.Context(), m.ID, "main", "some-node")
 		testkit.Must(t, err)
 		a := activation("file:///b%c/d_e/held")
@@ -68,7 +69,7 @@ var locationTests = testGroup{
 // createImageAt makes an active image with one location for each URL.
 func createImageAt(t *testing.T, r registry.Registry, metadata map[string]string, urls ...image.Secret) image.Image {
 	t.Helper()
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	return updateImage(t, r, m.ID, func(m *image.Image) {
 		m.Status = image.Active
 		for _, url := range urls {

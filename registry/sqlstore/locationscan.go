@@ -13,6 +13,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // Before each deletion of an object, a search reads all locations, because their URLs have no index. Services that delete many
@@ -85,7 +86,7 @@ func (db *DB) prepareScan(ctx context.Context) error {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
 	case <-ctx.Done():
-		return db.wrap(ctx, "scan locations", ctx.Err())
+		return db.pool.Wrap(ctx, "scan locations", ctx.Err())
 	}
 	if !isDue() {
 		return nil
@@ -95,12 +96,12 @@ func (db *DB) prepareScan(ctx context.Context) error {
 		s.current.Store(scan)
 		s.own.Store(0)
 	}
-	return db.wrap(ctx, "scan locations", err)
+	return db.pool.Wrap(ctx, "scan locations", err)
 }
 
 // scanLocations also reads the rows that are not committed yet: they have their ids already.
 func (db *DB) scanLocations(ctx context.Context) (*locationScan, error) {
-	defer db.observe("scan locations")()
+	defer db.pool.Observe("scan locations")()
 	//mutate:replace TestSharedScanSeesUncommittedLocation LevelReadUncommitted => LevelReadCommitted
 	tx, err := db.pool.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadUncommitted, ReadOnly: true})
 	if err != nil {
@@ -109,25 +110,25 @@ func (db *DB) scanLocations(ctx context.Context) (*locationScan, error) {
 	defer func() { _ = tx.Rollback() }() // it has written nothing
 	scan := &locationScan{seed: maphash.MakeSeed()}
 	//mutate:replace TestSharedScanFindsLaterLocations newestRows => 0
-	anchor, err := queryRow(ctx, tx, "SELECT id, image_id FROM image_locations ORDER BY id DESC LIMIT 1 OFFSET ?", newestRows)
+	anchor, err := engine.QueryRow(ctx, tx, "SELECT id, image_id FROM image_locations ORDER BY id DESC LIMIT 1 OFFSET ?", newestRows)
 	if err != nil {
 		return nil, err
 	}
 	if anchor != nil {
-		scan.anchor, scan.anchorImage = anchor[0].int(), anchor[1].String
+		scan.anchor, scan.anchorImage = anchor[0].Int(), anchor[1].String
 	}
-	for c, err := range readRows(ctx, tx, "SELECT l.id, l.value, "+usedLocations+" FROM image_locations l WHERE l.id <= ?", scan.anchor) {
+	for c, err := range engine.ReadRows(ctx, tx, "SELECT l.id, l.value, "+usedLocations+" FROM image_locations l WHERE l.id <= ?", scan.anchor) {
 		if err != nil {
 			return nil, err
 		}
 		url := db.urlCipher.decrypt(c[1].String)
 		//mutate:replace TestSharedScanFindsLaterLocations url == reservedURL || =>
 		//mutate:replace TestSharedScanKeepsDataOfUndecryptableLocation isEncrypted(url) => false
-		if url == reservedURL || isEncrypted(url) && c[2].bool() {
-			scan.open = append(scan.open, c[0].int())
+		if url == reservedURL || isEncrypted(url) && c[2].Bool() {
+			scan.open = append(scan.open, c[0].Int())
 			continue
 		}
-		scan.keys = append(scan.keys, rowKey{scan.hash(url), c[0].int()})
+		scan.keys = append(scan.keys, rowKey{scan.hash(url), c[0].Int()})
 	}
 	slices.SortFunc(scan.keys, func(a, b rowKey) int { return cmp.Compare(a.hash, b.hash) })
 	scan.ended = time.Now()
@@ -150,15 +151,15 @@ func (s *locationScan) rowsOf(url image.Secret) []int64 {
 }
 
 // scannedRows returns a condition on the locations l that includes all rows of the object. Without a usable scan, that is all rows.
-func (w *writer) scannedRows(url image.Secret) clause {
-	all, shared := clause{sql: "1 = 1"}, &w.db.scans
+func (w *writer) scannedRows(url image.Secret) engine.Clause {
+	all, shared := engine.Clause{SQL: "1 = 1"}, &w.db.scans
 	//mutate:false TestSingleDeletionReadsAllLocations
-	if !registry.IsBulkDeletion(w.ctx) {
+	if !registry.IsBulkDeletion(w.Ctx) {
 		return all
 	}
 	scan := shared.valid()
 	//mutate:false TestSharedScanEndsWithItsTable
-	if scan != nil && w.value("SELECT image_id FROM image_locations WHERE id = ?", scan.anchor).String != scan.anchorImage {
+	if scan != nil && w.Value("SELECT image_id FROM image_locations WHERE id = ?", scan.anchor).String != scan.anchorImage {
 		shared.current.CompareAndSwap(scan, nil)
 		scan = nil
 	}
@@ -175,5 +176,5 @@ func (w *writer) scannedRows(url image.Secret) clause {
 		ids = append(ids, strconv.FormatInt(row, 10))
 	}
 	//mutate:replace TestSharedScanFindsLaterLocations l.id > ? => 0 > ?
-	return clause{"(l.id IN (" + strings.Join(ids, ", ") + ") OR l.id > ?)", []any{scan.anchor}}
+	return engine.Clause{SQL: "(l.id IN (" + strings.Join(ids, ", ") + ") OR l.id > ?)", Args: []any{scan.anchor}}
 }

@@ -9,11 +9,12 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 func TestSharedScanSeesUncommittedLocation(t *testing.T) {
 	db := openWithLocations(t, testenv.MariaDB(t))
-	execAll(t, db, "DELETE FROM image_locations WHERE id = 5")
+	dbtest.ExecAll(t, db.pool, "DELETE FROM image_locations WHERE id = 5")
 	slow, err := db.pool.BeginTx(t.Context(), nil)
 	testkit.Must(t, err)
 	_, err = slow.ExecContext(t.Context(), insertLocationRow(5, scannedObject))
@@ -27,7 +28,7 @@ func TestManyDeletionsShareOneScan(t *testing.T) {
 	const images, deleted = 5000, 30
 	db := openSyncedDB(t, Config{URL: testenv.MariaDB(t)})
 	addUploadedImages(t, db, images)
-	execAll(t, db, fmt.Sprint("UPDATE image_locations SET deleted = 1, status = 'deleted' WHERE id <= ", deleted),
+	dbtest.ExecAll(t, db.pool, fmt.Sprint("UPDATE image_locations SET deleted = 1, status = 'deleted' WHERE id <= ", deleted),
 		"UPDATE images SET deleted = 1, status = 'deleted' WHERE id IN (SELECT image_id FROM image_locations WHERE deleted = 1)")
 	ctx := registry.WithBulkDeletion(t.Context())
 	rows := countRowsRead(t, db, func() {

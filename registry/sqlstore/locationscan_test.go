@@ -10,6 +10,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 const scannedObject = "file:///store/object"
@@ -44,7 +45,7 @@ func openWithLocations(t *testing.T, url string) *DB {
 }
 
 func openSQLiteWithLocations(t *testing.T) *DB {
-	return openWithLocations(t, "sqlite:"+filepath.Join(memoryDir(t), "x.db"))
+	return openWithLocations(t, "sqlite:"+filepath.Join(dbtest.MemoryDir(t), "x.db"))
 }
 
 func insertLocationRow(row int, url string) string {
@@ -55,10 +56,10 @@ func insertLocationRow(row int, url string) string {
 const renameFirstObject = "UPDATE image_locations SET value = '" + scannedObject + "' WHERE id = 1"
 
 func TestSharedScanFindsLaterLocations(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openWithLocations(t, url)
 		const gap = 2*newestRows - 10 // another server has given this id to a row, and has not committed yet
-		execAll(t, db, fmt.Sprint("DELETE FROM image_locations WHERE id = ", gap),
+		dbtest.ExecAll(t, db.pool, fmt.Sprint("DELETE FROM image_locations WHERE id = ", gap),
 			"UPDATE image_locations SET value = '"+reservedURL+"', deleted = 1, status = 'deleted' WHERE id = 5")
 		ctx := shareScan(t, db)
 		checkReferenced(ctx, t, db, "file:///store/i1.", true)
@@ -69,10 +70,10 @@ func TestSharedScanFindsLaterLocations(t *testing.T) {
 			"file:///store/reserved": "UPDATE image_locations SET value = 'file:///store/reserved', deleted = 0, status = 'active' WHERE id = 5",
 		} {
 			checkReferenced(ctx, t, db, url, false)
-			execAll(t, db, change)
+			dbtest.ExecAll(t, db.pool, change)
 			checkReferenced(ctx, t, db, url, true)
 		}
-		execAll(t, db, "UPDATE image_locations SET deleted = 1, status = 'deleted' WHERE image_id = 'i1'")
+		dbtest.ExecAll(t, db.pool, "UPDATE image_locations SET deleted = 1, status = 'deleted' WHERE image_id = 'i1'")
 		checkReferenced(ctx, t, db, "file:///store/i1.", false)
 	})
 }
@@ -80,14 +81,14 @@ func TestSharedScanFindsLaterLocations(t *testing.T) {
 func TestSingleDeletionReadsAllLocations(t *testing.T) {
 	db := openSQLiteWithLocations(t)
 	shareScan(t, db)
-	execAll(t, db, renameFirstObject)
+	dbtest.ExecAll(t, db.pool, renameFirstObject)
 	checkReferenced(t.Context(), t, db, scannedObject, true)
 }
 
 func TestSharedScanExpires(t *testing.T) {
 	db := openSQLiteWithLocations(t)
 	ctx := shareScan(t, db)
-	execAll(t, db, renameFirstObject)
+	dbtest.ExecAll(t, db.pool, renameFirstObject)
 	db.scans.current.Load().ended = time.Now().Add(-scanLifetime)
 	checkReferenced(ctx, t, db, scannedObject, true)
 }
@@ -95,13 +96,13 @@ func TestSharedScanExpires(t *testing.T) {
 func TestSharedScanEndsWithItsTable(t *testing.T) {
 	db := openSQLiteWithLocations(t)
 	ctx := shareScan(t, db)
-	execAll(t, db, "DELETE FROM image_locations", insertLocationRow(1, scannedObject))
+	dbtest.ExecAll(t, db.pool, "DELETE FROM image_locations", insertLocationRow(1, scannedObject))
 	checkReferenced(ctx, t, db, scannedObject, true)
 }
 
 func TestSharedScanKeepsDataOfUndecryptableLocation(t *testing.T) {
-	url := "sqlite:" + filepath.Join(memoryDir(t), "x.db")
-	_, err := openSyncedDB(t, Config{URL: url, EncryptionKey: key}).Create(t.Context(), newImageAt("rbd://f/images/x/snap"))
+	url := "sqlite:" + filepath.Join(dbtest.MemoryDir(t), "x.db")
+	_, err := openSyncedDB(t, Config{URL: url, EncryptionKey: dbtest.Key}).Create(t.Context(), newImageAt("rbd://f/images/x/snap"))
 	testkit.Must(t, err)
 	db := openWithLocations(t, url)
 	checkReferenced(shareScan(t, db), t, db, scannedObject, true)

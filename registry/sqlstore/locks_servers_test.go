@@ -13,6 +13,8 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/metadef"
+	"glimpse/registry/sqlstore/internal/dbtest"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // The change of another server arrives after a transaction has read the record, and before its first write.
@@ -24,9 +26,9 @@ func testChangeOfOtherServerIsNotLost(t *testing.T, dsns []string) {
 	a, b := openSyncedDB(t, Config{URL: dsns[0]}), openDB(t, Config{URL: dsns[1]})
 	// Only a change within the second of the creation leaves the row in images as it was. Most rounds are fast enough.
 	for round := range 10 {
-		m := newQueuedImage()
+		m := dbtest.NewQueuedImage()
 		m.Properties = map[string]string{"writers": ""}
-		id := createImage(t, a, m).ID
+		id := dbtest.CreateImage(t, a, m).ID
 		hasVersion := round%2 == 0
 		if !hasVersion { // like an image of Glance
 			_, err := a.runStatement(t.Context(), "test", "DELETE FROM glimpse_image_version WHERE image_id = ?", id)
@@ -35,7 +37,7 @@ func testChangeOfOtherServerIsNotLost(t *testing.T, dsns []string) {
 		changeOnOtherServer := sync.OnceFunc(func() {
 			_, err := b.Update(t.Context(), id, func(m *image.Image) error { m.Properties["writers"] += "b"; return nil })
 			testkit.Must(t, err)
-			testkit.WaitUntil(t, "the change has arrived", func() bool { return getImage(t, a, id).Properties["writers"] == "b" })
+			testkit.WaitUntil(t, "the change has arrived", func() bool { return dbtest.GetImage(t, a, id).Properties["writers"] == "b" })
 		})
 		got, err := a.Update(t.Context(), id, func(m *image.Image) error {
 			changeOnOtherServer()
@@ -96,7 +98,7 @@ func TestOnlyOneUploadGetsNameOnGalera(t *testing.T) {
 func testOnlyOneUploadGetsName(t *testing.T, dsns []string) {
 	servers := []*DB{openSyncedDB(t, Config{URL: dsns[0]}), openDB(t, Config{URL: dsns[1]})}
 	for range 30 {
-		id := activeImage(t, servers[0], "file:///first/"+newToken()).ID
+		id := activeImage(t, servers[0], "file:///first/"+engine.NewToken()).ID
 		name := registry.PublicName{URL: image.Secret("file:///second/" + id)}
 		var tokens []string
 		for _, db := range servers {

@@ -7,16 +7,17 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // VerifiedContent returns the hash of a location's data if Glimpse has calculated it.
 func (db *DB) VerifiedContent(ctx context.Context, locationID int64) (v registry.VerifiedContent, ok bool, err error) {
-	defer db.observe("content")()
+	defer db.pool.Observe("content")()
 	c, err := db.queryFacts(ctx, db.pool, "f.algo, f.hash, f.size, f.content_key", "glimpse_content", locationID)
 	if err != nil || c == nil {
-		return v, false, db.wrap(ctx, "content", err)
+		return v, false, db.pool.Wrap(ctx, "content", err)
 	}
-	return registry.VerifiedContent{LocationID: locationID, Algo: c[0].String, Hash: c[1].String, Size: c[2].int(), Key: c[3].String}, true, nil
+	return registry.VerifiedContent{LocationID: locationID, Algo: c[0].String, Hash: c[1].String, Size: c[2].Int(), Key: c[3].String}, true, nil
 }
 
 // SaveContent stores the hash and the manifest of a location's data.
@@ -34,51 +35,51 @@ func (db *DB) SaveContent(ctx context.Context, c registry.VerifiedContent, segme
 // changes.
 func (w *writer) insertContent(c registry.VerifiedContent, segments [][]byte) {
 	w.bindLocation(c.LocationID, "")
-	w.exec("INSERT INTO glimpse_content (location_id, algo, hash, size, content_key) VALUES (?, ?, ?, ?, ?)"+
-		w.db.dialect.onDuplicateKey("location_id", "algo = ?, hash = ?, size = ?, content_key = ?"),
+	w.Exec("INSERT INTO glimpse_content (location_id, algo, hash, size, content_key) VALUES (?, ?, ?, ?, ?)"+
+		w.db.dialect.OnDuplicateKey("location_id", "algo = ?, hash = ?, size = ?, content_key = ?"),
 		c.LocationID, c.Algo, c.Hash, c.Size, c.Key, c.Algo, c.Hash, c.Size, c.Key)
 	w.insertManifest(c.Key, segments)
 }
 
 func (w *writer) insertManifest(key string, segments [][]byte) {
 	for i, b := range segments {
-		w.exec("INSERT INTO glimpse_manifest (content_key, segment, data) VALUES (?, ?, ?)"+w.db.dialect.onDuplicateKey("content_key, segment", "data = ?"), key, i, b, b)
+		w.Exec("INSERT INTO glimpse_manifest (content_key, segment, data) VALUES (?, ?, ?)"+w.db.dialect.OnDuplicateKey("content_key, segment", "data = ?"), key, i, b, b)
 	}
 }
 
 // ManifestSegment returns one part of a manifest.
 func (db *DB) ManifestSegment(ctx context.Context, key string, seg int) (b []byte, ok bool, err error) {
-	defer db.observe("segment")()
+	defer db.pool.Observe("segment")()
 	err = db.pool.QueryRowContext(ctx, "SELECT data FROM glimpse_manifest WHERE content_key = ? AND segment = ?", key, seg).Scan(&b)
 	if err != nil {
-		return nil, false, db.ignoreNoRows(ctx, "segment", err)
+		return nil, false, db.pool.IgnoreNoRows(ctx, "segment", err)
 	}
 	return b, true, nil
 }
 
 // Holder returns the only node that can read the object of a location.
 func (db *DB) Holder(ctx context.Context, locationID int64) (node string, err error) {
-	defer db.observe("holder")()
+	defer db.pool.Observe("holder")()
 	c, err := db.queryFacts(ctx, db.pool, "f.node", "glimpse_location_node", locationID)
 	if err != nil || c == nil {
-		return "", db.wrap(ctx, "holder", err)
+		return "", db.pool.Wrap(ctx, "holder", err)
 	}
 	return c[0].String, nil
 }
 
 // LoadPin returns the pinned version of a location's object.
 func (db *DB) LoadPin(ctx context.Context, locationID int64) (p registry.Pin, ok bool, err error) {
-	defer db.observe("pinned")()
+	defer db.pool.Observe("pinned")()
 	p, ok, err = db.queryPin(ctx, db.pool, locationID)
-	return p, ok, db.wrap(ctx, "pinned", err)
+	return p, ok, db.pool.Wrap(ctx, "pinned", err)
 }
 
-func (db *DB) queryPin(ctx context.Context, q querier, locationID int64) (p registry.Pin, ok bool, err error) {
+func (db *DB) queryPin(ctx context.Context, q engine.Querier, locationID int64) (p registry.Pin, ok bool, err error) {
 	c, err := db.queryFacts(ctx, q, "f.size, f.validator, f.bad", "glimpse_location", locationID)
 	if err != nil || c == nil {
 		return p, false, err
 	}
-	return registry.Pin{LocationID: locationID, Size: c[0].int(), Validator: c[1].String, Corrupt: c[2].bool()}, true, nil
+	return registry.Pin{LocationID: locationID, Size: c[0].Int(), Validator: c[1].String, Corrupt: c[2].Bool()}, true, nil
 }
 
 // SavePin stores p unless the location already has a pin.
@@ -99,14 +100,14 @@ func (db *DB) SavePin(ctx context.Context, p registry.Pin) (stored registry.Pin,
 
 func (w *writer) insertPin(p registry.Pin) {
 	w.bindLocation(p.LocationID, p.Identity)
-	w.exec(w.db.dialect.insertIgnore()+" glimpse_location (location_id, size, validator, bad) VALUES (?, ?, ?, ?)", p.LocationID, p.Size, p.Validator, p.Corrupt)
+	w.Exec(w.db.dialect.InsertIgnore()+" glimpse_location (location_id, size, validator, bad) VALUES (?, ?, ?, ?)", p.LocationID, p.Size, p.Validator, p.Corrupt)
 }
 
 // MarkCorrupt sets Corrupt. It returns NotFound if the location has no pin.
 func (db *DB) MarkCorrupt(ctx context.Context, locationID int64) error {
 	return db.write(ctx, "mark bad", func(w *writer) error {
 		w.bindLocation(locationID, "")
-		if w.exec("UPDATE glimpse_location SET bad = ? WHERE location_id = ?", true, locationID) == 0 {
+		if w.Exec("UPDATE glimpse_location SET bad = ? WHERE location_id = ?", true, locationID) == 0 {
 			return image.Errorf(image.NotFound, "Location %d is not pinned.", locationID)
 		}
 		return nil
@@ -120,8 +121,8 @@ func (db *DB) ReplacePin(ctx context.Context, p registry.Pin) error {
 	}
 	return db.write(ctx, "replace pin", func(w *writer) error {
 		w.bindLocation(p.LocationID, p.Identity)
-		w.exec("INSERT INTO glimpse_location (location_id, size, validator, bad) VALUES (?, ?, ?, ?)"+
-			db.dialect.onDuplicateKey("location_id", "size = ?, validator = ?, bad = ?"), p.LocationID, p.Size, p.Validator, p.Corrupt, p.Size, p.Validator, p.Corrupt)
+		w.Exec("INSERT INTO glimpse_location (location_id, size, validator, bad) VALUES (?, ?, ?, ?)"+
+			db.dialect.OnDuplicateKey("location_id", "size = ?, validator = ?, bad = ?"), p.LocationID, p.Size, p.Validator, p.Corrupt, p.Size, p.Validator, p.Corrupt)
 		return nil
 	})
 }
@@ -136,8 +137,8 @@ func (db *DB) InitSetting(ctx context.Context, name, value string) (stored strin
 		return stored, nil
 	}
 	err = db.write(ctx, "setting", func(w *writer) error {
-		w.exec(db.dialect.insertIgnore()+" glimpse_setting (name, value) VALUES (?, ?)", name, value)
-		stored = w.value("SELECT value FROM glimpse_setting WHERE name = ?", name).String
+		w.Exec(db.dialect.InsertIgnore()+" glimpse_setting (name, value) VALUES (?, ?)", name, value)
+		stored = w.Value("SELECT value FROM glimpse_setting WHERE name = ?", name).String
 		return nil
 	})
 	return stored, err
@@ -145,7 +146,7 @@ func (db *DB) InitSetting(ctx context.Context, name, value string) (stored strin
 
 // GetSetting returns the stored value, or "".
 func (db *DB) GetSetting(ctx context.Context, name string) (value string, err error) {
-	defer db.observe("known setting")()
+	defer db.pool.Observe("known setting")()
 	err = db.pool.QueryRowContext(ctx, "SELECT value FROM glimpse_setting WHERE name = ?", name).Scan(&value)
-	return value, db.ignoreNoRows(ctx, "known setting", err)
+	return value, db.pool.IgnoreNoRows(ctx, "known setting", err)
 }

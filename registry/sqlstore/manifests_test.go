@@ -10,6 +10,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 var manifestTests = testGroup{
@@ -77,7 +78,7 @@ var manifestTests = testGroup{
 		if c, ok, err := r.VerifiedContent(t.Context(), a.Locations[0].ID); err != nil || !ok || c.Hash != "h" || c.Size != 7 {
 			t.Error(c, ok, err)
 		}
-		if m := getImage(t, r, a.ID); m.Checksum == nil || *m.Checksum != "sum" || m.Version != a.Version+1 {
+		if m := dbtest.GetImage(t, r, a.ID); m.Checksum == nil || *m.Checksum != "sum" || m.Version != a.Version+1 {
 			t.Errorf("got %v", m)
 		}
 		p, _, err := r.LoadPin(t.Context(), b.Locations[0].ID)
@@ -89,7 +90,7 @@ var manifestTests = testGroup{
 			h.Update = func(m *image.Image) error { m.Locations = nil; return nil }
 		})})
 		testkit.Must(t, errors.Join(append(refused, err)...))
-		if _, ok, err := r.VerifiedContent(t.Context(), b.Locations[0].ID); ok || err != nil || len(getImage(t, r, b.ID).Locations) != 0 {
+		if _, ok, err := r.VerifiedContent(t.Context(), b.Locations[0].ID); ok || err != nil || len(dbtest.GetImage(t, r, b.ID).Locations) != 0 {
 			t.Error(ok, err)
 		}
 	},

@@ -8,11 +8,12 @@ import (
 	"testing"
 
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 // An image can have thousands of tags and members. Another one costs the database as many reads as the first ones.
 func TestCostOfTagsAndMembersDoesNotGrow(t *testing.T) {
-	runOnServers(t, testCostOfTagsAndMembersDoesNotGrow)
+	dbtest.RunOnServers(t, testCostOfTagsAndMembersDoesNotGrow)
 }
 
 func testCostOfTagsAndMembersDoesNotGrow(t *testing.T, url string) {
@@ -41,11 +42,11 @@ func testCostOfTagsAndMembersDoesNotGrow(t *testing.T, url string) {
 	} {
 		var reads []int
 		for i := range 200 {
-			before := sumStatus(t, db, byIndex)
+			before := dbtest.SumStatus(t, db.pool, byIndex)
 			if err := add(fmt.Sprint("name ", i)); err != nil {
 				t.Fatal(err)
 			}
-			reads = append(reads, sumStatus(t, db, byIndex)-before)
+			reads = append(reads, dbtest.SumStatus(t, db.pool, byIndex)-before)
 		}
 		if first, last := slices.Max(reads[:5]), slices.Max(reads[195:]); last > first {
 			t.Errorf("%s: the database reads %d rows for one of the first, and %d for one of the last", kind, first, last)

@@ -5,30 +5,31 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 const memberQuery = "SELECT id, image_id, member, can_share, status, created_at, updated_at FROM image_members WHERE image_id = ? AND " + live
 
 // Members returns the members of an image, the oldest first.
 func (db *DB) Members(ctx context.Context, imageID string) ([]image.Member, error) {
-	defer db.observe("members")()
-	if registry.CheckText("id", imageID, idLength) != nil {
+	defer db.pool.Observe("members")()
+	if registry.CheckText("id", imageID, engine.IDLength) != nil {
 		return nil, nil
 	}
 	all, err := queryMembers(ctx, db.pool, memberQuery+" ORDER BY id", imageID)
-	return all, db.wrap(ctx, "members", err)
+	return all, db.pool.Wrap(ctx, "members", err)
 }
 
 // Member returns one member.
 func (db *DB) Member(ctx context.Context, imageID, project string) (image.Member, error) {
-	defer db.observe("member")()
+	defer db.pool.Observe("member")()
 	m, err := queryMember(ctx, db.pool, imageID, project)
-	return m, db.wrap(ctx, "member", err)
+	return m, db.pool.Wrap(ctx, "member", err)
 }
 
-func queryMember(ctx context.Context, q querier, imageID, project string) (image.Member, error) {
+func queryMember(ctx context.Context, q engine.Querier, imageID, project string) (image.Member, error) {
 	none := image.Errorf(image.NotFound, "%s not found in the member list of the image %s.", project, imageID)
-	if registry.CheckText("Member", project, 255) != nil || registry.CheckText("id", imageID, idLength) != nil {
+	if registry.CheckText("Member", project, 255) != nil || registry.CheckText("id", imageID, engine.IDLength) != nil {
 		return image.Member{}, none
 	}
 	found, err := queryMembers(ctx, q, memberQuery+" AND member = ? ORDER BY id", imageID, project)
@@ -41,9 +42,9 @@ func queryMember(ctx context.Context, q querier, imageID, project string) (image
 	return found[0], nil
 }
 
-func queryMembers(ctx context.Context, q querier, query string, args ...any) ([]image.Member, error) {
-	return queryRows(ctx, q, func(c []cell) (m image.Member, err error) {
-		m = image.Member{ID: c[0].int(), ImageID: c[1].String, MemberID: c[2].String, CanShare: c[3].bool(), Status: image.MemberStatus(c[4].String)}
+func queryMembers(ctx context.Context, q engine.Querier, query string, args ...any) ([]image.Member, error) {
+	return engine.QueryRows(ctx, q, func(c []engine.Cell) (m image.Member, err error) {
+		m = image.Member{ID: c[0].Int(), ImageID: c[1].String, MemberID: c[2].String, CanShare: c[3].Bool(), Status: image.MemberStatus(c[4].String)}
 		m.CreatedAt, m.UpdatedAt, err = rowTimes(c[5], c[6])
 		return m, err
 	}, query, args...)
@@ -65,10 +66,10 @@ func (db *DB) AddMember(ctx context.Context, imageID, project string, limit int)
 			return none, err
 		}
 		// As a subquery of the UPDATE, this query would make MariaDB read the whole table.
-		if former := w.value("SELECT MAX(id) FROM image_members WHERE image_id = ? AND member = ? AND deleted = 1", id, project); former.Valid {
-			w.exec("UPDATE image_members SET deleted = 0, deleted_at = NULL, status = 'pending', can_share = 0, updated_at = ? WHERE id = ?", w.timeText(), former.int())
+		if former := w.Value("SELECT MAX(id) FROM image_members WHERE image_id = ? AND member = ? AND deleted = 1", id, project); former.Valid {
+			w.Exec("UPDATE image_members SET deleted = 0, deleted_at = NULL, status = 'pending', can_share = 0, updated_at = ? WHERE id = ?", w.TimeText(), former.Int())
 		} else {
-			w.exec("INSERT INTO image_members (image_id, member, can_share, status, created_at, updated_at, deleted) VALUES (?, ?, 0, 'pending', ?, ?, 0)", id, project, w.timeText(), w.timeText())
+			w.Exec("INSERT INTO image_members (image_id, member, can_share, status, created_at, updated_at, deleted) VALUES (?, ?, 0, 'pending', ?, ?, 0)", id, project, w.TimeText(), w.TimeText())
 		}
 		return queryMember(ctx, w, id, project)
 	})
@@ -80,7 +81,7 @@ func (db *DB) SetMemberStatus(ctx context.Context, imageID, project string, s im
 		return image.Member{}, image.Errorf(image.Invalid, "%q is not a status of a member.", s)
 	}
 	return db.changeMember(ctx, "set member", "update", imageID, func(w *writer, id string) (image.Member, error) {
-		w.exec("UPDATE image_members SET status = ?, updated_at = ? WHERE image_id = ? AND member = ? AND deleted = 0", string(s), w.timeText(), id, project)
+		w.Exec("UPDATE image_members SET status = ?, updated_at = ? WHERE image_id = ? AND member = ? AND deleted = 0", string(s), w.TimeText(), id, project)
 		return queryMember(ctx, w, id, project)
 	})
 }
@@ -90,7 +91,7 @@ func (db *DB) RemoveMember(ctx context.Context, imageID, project string) error {
 	_, err := db.changeMember(ctx, "remove member", "delete", imageID, func(w *writer, id string) (image.Member, error) {
 		m, err := queryMember(ctx, w, id, project)
 		if err == nil {
-			w.exec("UPDATE image_members SET deleted = 1, deleted_at = ?, updated_at = ? WHERE image_id = ? AND member = ? AND deleted = 0", w.timeText(), w.timeText(), id, project)
+			w.Exec("UPDATE image_members SET deleted = 1, deleted_at = ?, updated_at = ? WHERE image_id = ? AND member = ? AND deleted = 0", w.TimeText(), w.TimeText(), id, project)
 		}
 		return m, err
 	})

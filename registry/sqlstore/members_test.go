@@ -7,13 +7,14 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 
 	"github.com/google/uuid"
 )
 
 var memberTests = testGroup{
 	"a member can accept and reject": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		got, err := r.AddMember(t.Context(), m.ID, "p2", 128)
 		testkit.Must(t, err)
 		if got.ID == 0 || got.ImageID != m.ID || got.MemberID != "p2" || got.Status != image.MemberPending || got.CanShare || got.CreatedAt.IsZero() || got.UpdatedAt.IsZero() {
@@ -37,7 +38,7 @@ var memberTests = testGroup{
 		checkKind(t, err, image.NotFound)
 	},
 	"members are listed oldest first": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		for _, p := range []string{"z", "a", "m"} {
 			_, err := r.AddMember(t.Context(), m.ID, p, -1)
 			testkit.Must(t, err)
@@ -50,7 +51,7 @@ var memberTests = testGroup{
 		}
 	},
 	"the quota limits the members": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.AddMember(t.Context(), m.ID, "p2", 0)
 		checkKind(t, err, image.TooLarge)
 		_, err = r.AddMember(t.Context(), m.ID, "p2", 1)
@@ -64,7 +65,7 @@ var memberTests = testGroup{
 		testkit.Must(t, err)
 	},
 	"the quota limits concurrent calls": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		var wg sync.WaitGroup
 		for range 6 {
 			wg.Go(func() {
@@ -82,7 +83,7 @@ var memberTests = testGroup{
 		}
 	},
 	"a removed member can be added again": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		for range 4 {
 			_, err := r.AddMember(t.Context(), m.ID, "p2", -1)
 			testkit.Must(t, err)
@@ -111,7 +112,7 @@ var memberTests = testGroup{
 		}
 	},
 	"members are deleted with their image": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.AddMember(t.Context(), m.ID, "p2", -1)
 		testkit.Must(t, err)
 		deleteImage(t, r, m.ID)
@@ -123,23 +124,23 @@ var memberTests = testGroup{
 		checkKind(t, err, image.NotFound)
 	},
 	"an unknown status is refused": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.AddMember(t.Context(), m.ID, "p2", -1)
 		testkit.Must(t, err)
 		_, err = r.SetMemberStatus(t.Context(), m.ID, "p2", "maybe")
 		checkKind(t, err, image.Invalid)
 	},
 	"a change of members increases the version": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.AddMember(t.Context(), m.ID, "p2", -1)
 		testkit.Must(t, err)
 		testkit.Must(t, r.RemoveMember(t.Context(), m.ID, "p2"))
-		if got := getImage(t, r, m.ID).Version; got != m.Version+2 {
+		if got := dbtest.GetImage(t, r, m.ID).Version; got != m.Version+2 {
 			t.Errorf("version %d after %d", got, m.Version)
 		}
 	},
 	"text that the table can't store is refused": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		_, err := r.AddMember(t.Context(), m.ID, "🚀", -1)
 		checkKind(t, err, image.Invalid)
 	},

@@ -12,6 +12,8 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // A group takes long to start, so the subtests share one.
@@ -29,7 +31,7 @@ func TestSeveralPrimaries(t *testing.T) {
 		dsn := group.Database(t)[2]
 		group.Servers[2].Exec(t, "SET GLOBAL group_replication_consistency = 'AFTER'")
 		defer group.Servers[2].Exec(t, "SET GLOBAL group_replication_consistency = DEFAULT")
-		level, err := queryStrings(t.Context(), openDB(t, Config{URL: dsn}).pool, "SELECT @@group_replication_consistency")
+		level, err := engine.QueryStrings(t.Context(), openDB(t, Config{URL: dsn}).pool, "SELECT @@group_replication_consistency")
 		if err != nil || level[0] != "BEFORE_AND_AFTER" {
 			t.Errorf("%v, %v", level, err)
 		}
@@ -41,15 +43,15 @@ func TestSeveralPrimaries(t *testing.T) {
 func testFreshReads(t *testing.T, dsns []string) {
 	one := openSyncedDB(t, Config{URL: dsns[0]})
 	two := openDB(t, Config{URL: dsns[1]})
-	execAll(t, one, "CREATE TABLE late (id int PRIMARY KEY)")
-	m := createImage(t, one, newQueuedImage())
+	dbtest.ExecAll(t, one.pool, "CREATE TABLE late (id int PRIMARY KEY)")
+	m := dbtest.CreateImage(t, one, dbtest.NewQueuedImage())
 	testkit.WaitUntil(t, "the second server has the image", func() bool { _, err := two.Get(t.Context(), m.ID); return err == nil })
-	pool, err := two.openSlowPool(two.address)
+	pool, err := two.pool.OpenSlowPool("")
 	testkit.Must(t, err)
 	defer pool.Close()
 	pool.SetMaxOpenConns(1)
-	testkit.Must(t, runStatements(t.Context(), pool, []string{"LOCK TABLES late READ"}))
-	execAll(t, one, "INSERT INTO late VALUES (1)")
+	testkit.Must(t, engine.RunStatements(t.Context(), pool, []string{"LOCK TABLES late READ"}))
+	dbtest.ExecAll(t, one.pool, "INSERT INTO late VALUES (1)")
 	deleteImage(t, one, m.ID)
 
 	if _, err := two.Get(t.Context(), m.ID); image.KindOf(err) != image.Unavailable {
@@ -61,11 +63,11 @@ func testFreshReads(t *testing.T, dsns []string) {
 
 func testGroupWithoutQuorum(t *testing.T, group *testenv.MySQLGroup) {
 	var log testkit.Log
-	db := openSyncedDB(t, Config{URL: ordinaryUser(t, group.Database(t)[0]), Log: slog.New(slog.NewTextHandler(&log, nil))})
-	m := createImage(t, db, newQueuedImage())
+	db := openSyncedDB(t, Config{URL: dbtest.OrdinaryUser(t, group.Database(t)[0]), Log: slog.New(slog.NewTextHandler(&log, nil))})
+	m := dbtest.CreateImage(t, db, dbtest.NewQueuedImage())
 	resume1, resume2 := group.Servers[1].Pause(t), group.Servers[2].Pause(t)
 	testkit.WaitUntil(t, "an idle node misses the quorum", db.LacksQuorum)
-	if _, err := db.Get(t.Context(), m.ID); image.KindOf(err) != image.Unavailable || !errors.Is(err, errNoQuorum) {
+	if _, err := db.Get(t.Context(), m.ID); image.KindOf(err) != image.Unavailable || !errors.Is(err, engine.ErrNoQuorum) {
 		t.Errorf("a read: %v", err)
 	}
 	if reachable, _ := db.Reachable(); reachable {
@@ -77,7 +79,7 @@ func testGroupWithoutQuorum(t *testing.T, group *testenv.MySQLGroup) {
 	const waiting = "SELECT COUNT(*) FROM information_schema.processlist WHERE state LIKE 'Executing hook%'"
 	before := group.Servers[0].Number(t, waiting)
 	for range 4 {
-		if err := db.monitor.checkServer(t.Context()); !errors.Is(err, errNoQuorum) {
+		if err := db.pool.Probe(t.Context()); !errors.Is(err, engine.ErrNoQuorum) {
 			t.Errorf("a probe: %v", err)
 		}
 	}

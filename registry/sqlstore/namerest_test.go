@@ -5,17 +5,19 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry/sqlstore/internal/dbtest"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 func TestOnlyNamesOfOneImageRestLonger(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		upload(t, db, "late", "a")
-		upload(t, db, "other", "b")
+		dbtest.Upload(t, db, "late", "a")
+		dbtest.Upload(t, db, "other", "b")
 		_, err := db.pool.Exec("INSERT INTO glimpse_names SELECT token, image_id, '', 'resting', 1 FROM glimpse_uploads")
 		testkit.Must(t, err)
 		testkit.Must(t, db.ExtendNameRest(t.Context(), "late"))
-		blocked, err := queryStrings(t.Context(), db.pool, "SELECT locator FROM glimpse_names WHERE blocked_until > "+db.dialect.currentTime())
+		blocked, err := engine.QueryStrings(t.Context(), db.pool, "SELECT locator FROM glimpse_names WHERE blocked_until > "+db.dialect.CurrentTime())
 		if err != nil || !slices.Equal(blocked, []string{"late"}) {
 			t.Errorf("%q, %v", blocked, err)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // A public name can be used again and again, and stores can't check a lease. So an upload gets the name only if no
@@ -47,16 +48,16 @@ type namedUpload struct {
 }
 
 // queryNames returns the uploads u that match a condition.
-func (db *DB) queryNames(ctx context.Context, q querier, where string, args ...any) ([]namedUpload, error) {
-	return queryRows(ctx, q, func(c []cell) (namedUpload, error) {
+func (db *DB) queryNames(ctx context.Context, q engine.Querier, where string, args ...any) ([]namedUpload, error) {
+	return engine.QueryRows(ctx, q, func(c []engine.Cell) (namedUpload, error) {
 		name := registry.PublicName{URL: db.urlCipher.decrypt(c[8].String), Identity: c[9].String}
-		return namedUpload{db.parseUpload(c), nameRow{name, nameState(c[10].String), c[11].bool()}}, nil
-	}, "SELECT "+uploadColumns+", n.locator, n.identity, n.state, COALESCE(n.blocked_until, 0) > "+db.dialect.currentTime()+
+		return namedUpload{db.parseUpload(c), nameRow{name, nameState(c[10].String), c[11].Bool()}}, nil
+	}, "SELECT "+uploadColumns+", n.locator, n.identity, n.state, COALESCE(n.blocked_until, 0) > "+db.dialect.CurrentTime()+
 		" FROM glimpse_uploads u LEFT JOIN glimpse_names n ON n.token = u.token WHERE "+where, args...)
 }
 
 func (w *writer) loadName(token string) nameRow {
-	c := w.row("SELECT locator, identity, state FROM glimpse_names WHERE token = ?", token)
+	c := w.Row("SELECT locator, identity, state FROM glimpse_names WHERE token = ?", token)
 	if c == nil {
 		return nameRow{}
 	}
@@ -68,20 +69,20 @@ func (w *writer) loadName(token string) nameRow {
 func (w *writer) saveName(token string, name registry.PublicName, state nameState, block time.Duration) {
 	until := int64(0)
 	if block > 0 {
-		until = w.now().Add(block).UnixMicro()
+		until = w.Now().Add(block).UnixMicro()
 	}
 	values := []any{w.encrypt(name.URL), name.Identity, string(state), until}
-	w.exec("INSERT INTO glimpse_names (token, locator, identity, state, blocked_until) VALUES (?, ?, ?, ?, ?)"+
-		w.db.dialect.onDuplicateKey("token", "locator = ?, identity = ?, state = ?, blocked_until = ?"),
+	w.Exec("INSERT INTO glimpse_names (token, locator, identity, state, blocked_until) VALUES (?, ?, ?, ?, ?)"+
+		w.db.dialect.OnDuplicateKey("token", "locator = ?, identity = ?, state = ?, blocked_until = ?"),
 		slices.Concat([]any{token}, values, values)...)
 }
 
 // LoadUpload returns an upload and its unsettled name.
 func (db *DB) LoadUpload(ctx context.Context, token string) (up registry.Upload, name registry.PublicName, err error) {
-	defer db.observe("load upload")()
+	defer db.pool.Observe("load upload")()
 	all, err := db.queryNames(ctx, db.pool, "u.token = ?", token)
 	if err != nil || len(all) == 0 {
-		return up, name, cmp.Or(db.wrap(ctx, "load upload", err), errUploadOver())
+		return up, name, cmp.Or(db.pool.Wrap(ctx, "load upload", err), errUploadOver())
 	}
 	if all[0].name.isUnsettled() {
 		name = all[0].name.PublicName
@@ -91,10 +92,10 @@ func (db *DB) LoadUpload(ctx context.Context, token string) (up registry.Upload,
 
 // MayHaveData reports whether an upload of the image is not clean.
 func (db *DB) MayHaveData(ctx context.Context, imageID string) (bool, error) {
-	defer db.observe("uploads with data")()
+	defer db.pool.Observe("uploads with data")()
 	all, err := db.uploadsOf(ctx, db.pool, imageID,
 		registry.UploadLive, registry.UploadStaged, registry.UploadDone, registry.UploadFailed)
-	return len(all) > 0, db.wrap(ctx, "uploads with data", err)
+	return len(all) > 0, db.pool.Wrap(ctx, "uploads with data", err)
 }
 
 // ReserveName records that an upload writes unfinished data under a name.
@@ -127,14 +128,14 @@ func (db *DB) takeName(ctx context.Context, token string, name registry.PublicNa
 			return registry.ErrNameInUse
 		}
 		w.saveName(token, name, state, 0)
-		w.exec("UPDATE glimpse_uploads SET lease_until = "+db.dialect.currentTime()+" + ? WHERE token = ?",
+		w.Exec("UPDATE glimpse_uploads SET lease_until = "+db.dialect.CurrentTime()+" + ? WHERE token = ?",
 			db.config.UploadLease.Microseconds(), token)
 		return nil
 	})
 }
 
 func (w *writer) otherUploads(up registry.Upload) ([]namedUpload, error) {
-	return w.db.queryNames(w.ctx, w, "u.image_id = ? AND u.token <> ?", up.ImageID, up.Token)
+	return w.db.queryNames(w.Ctx, w, "u.image_id = ? AND u.token <> ?", up.ImageID, up.Token)
 }
 
 // hasName reports whether the row in glimpse_names may be about the object at a location.
@@ -156,14 +157,14 @@ func (o namedUpload) blocks(at image.Location, store string) bool {
 // isImportedByGlance reports whether an import runs that is no task of Glimpse.
 func (w *writer) isImportedByGlance(imageID string) bool {
 	const property = "SELECT value FROM image_properties WHERE image_id = ? AND deleted = 0 AND name = "
-	return w.value("SELECT EXISTS ("+property+"'os_glance_importing_to_stores' AND value <> '')", imageID).bool() &&
+	return w.Value("SELECT EXISTS ("+property+"'os_glance_importing_to_stores' AND value <> '')", imageID).Bool() &&
 		!w.hasImportTask(imageID)
 }
 
 // hasImportTask reports whether a task of Glimpse has locked the image. A Glance then writes no data for it.
 func (w *writer) hasImportTask(imageID string) bool {
-	task := w.value("SELECT value FROM image_properties WHERE image_id = ? AND deleted = 0 AND name = 'os_glance_import_task'", imageID)
-	return task.Valid && w.value("SELECT COUNT(*) FROM glimpse_tasks WHERE task_id = ?", task.String).bool()
+	task := w.Value("SELECT value FROM image_properties WHERE image_id = ? AND deleted = 0 AND name = 'os_glance_import_task'", imageID)
+	return task.Valid && w.Value("SELECT COUNT(*) FROM glimpse_tasks WHERE task_id = ?", task.String).Bool()
 }
 
 // settleName is called before an upload becomes complete. If its object is at one of the locations under the claimed
@@ -173,10 +174,10 @@ func (w *writer) settleName(a *lockedUpload, locations ...image.Location) {
 	switch {
 	case name.state == nameClaimed && slices.ContainsFunc(locations, func(l image.Location) bool { return l.URL == name.URL }):
 		a.Locator = name.URL
-		w.exec("UPDATE glimpse_uploads SET locator = ? WHERE token = ?", w.encrypt(name.URL), a.Token)
-		w.exec("UPDATE glimpse_names SET state = ? WHERE token = ?", string(nameOwned), a.Token)
+		w.Exec("UPDATE glimpse_uploads SET locator = ? WHERE token = ?", w.encrypt(name.URL), a.Token)
+		w.Exec("UPDATE glimpse_names SET state = ? WHERE token = ?", string(nameOwned), a.Token)
 	case name.state != "":
-		w.exec("DELETE FROM glimpse_names WHERE token = ?", a.Token)
+		w.Exec("DELETE FROM glimpse_names WHERE token = ?", a.Token)
 	}
 }
 
@@ -186,14 +187,14 @@ func (w *writer) endName(token string) {
 	case nameClaimed:
 		w.saveName(token, name.PublicName, nameResting, nameRest)
 	case nameReserved, nameOwned, nameDeleting:
-		w.exec("DELETE FROM glimpse_names WHERE token = ?", token)
+		w.Exec("DELETE FROM glimpse_names WHERE token = ?", token)
 	}
 }
 
 // ExtendNameRest blocks the names of an image's deleted objects for another nameRest. A node calls it regularly while its
 // deletion hangs in the kernel.
 func (db *DB) ExtendNameRest(ctx context.Context, imageID string) error {
-	_, err := db.runStatement(ctx, "extend name rest", "UPDATE glimpse_names SET blocked_until = "+db.dialect.currentTime()+" + ?"+
+	_, err := db.runStatement(ctx, "extend name rest", "UPDATE glimpse_names SET blocked_until = "+db.dialect.CurrentTime()+" + ?"+
 		" WHERE state IN ('deleting', 'resting') AND token IN (SELECT token FROM glimpse_uploads WHERE image_id = ?)",
 		nameRest.Microseconds(), imageID)
 	return err

@@ -13,8 +13,8 @@ import (
 // NameUse explains the decisions of takeName and of the reaper. It locks nothing, and permits nothing.
 func (db *DB) NameUse(ctx context.Context, imageID string, at image.Location) (use registry.NameUse, err error) {
 	store := at.Metadata[image.StoreKey]
-	err = db.runReadTransaction(ctx, "name use", func(tx *sql.Tx) error {
-		w := &writer{Tx: tx, db: db, ctx: ctx}
+	err = db.pool.RunReadTransaction(ctx, "name use", func(tx *sql.Tx) error {
+		w := &writer{Tx: db.pool.NewTx(ctx, tx), db: db}
 		uploads, err := db.queryNames(ctx, w, "u.image_id = ? ORDER BY u.id", imageID)
 		use = registry.NameUse{}
 		for _, o := range uploads {
@@ -30,7 +30,7 @@ func (db *DB) NameUse(ctx context.Context, imageID string, at image.Location) (u
 		if err != nil {
 			return err
 		}
-		return w.err
+		return w.Err()
 	})
 	if err != nil {
 		return use, err
@@ -42,7 +42,7 @@ func (db *DB) NameUse(ctx context.Context, imageID string, at image.Location) (u
 	if slices.ContainsFunc(locations, mayName) {
 		use.User = registry.NameOfLocation
 	}
-	return use, db.wrap(ctx, "name use", err)
+	return use, db.pool.Wrap(ctx, "name use", err)
 }
 
 // describeUse returns the way in which an upload blocks a name, and the end if it is known.
@@ -52,7 +52,7 @@ func (w *writer) describeUse(o namedUpload, at image.Location, store string) (us
 	}
 	switch {
 	case o.State == registry.UploadLive && w.loadKept(o.Token).expired: // see leaseObject and UploadsToClean
-		if until = o.LeaseUntil.Add(w.db.config.UploadLease); until.After(w.now()) {
+		if until = o.LeaseUntil.Add(w.db.config.UploadLease); until.After(w.Now()) {
 			return registry.NameOfReplaced, until
 		}
 		return registry.NameOfReleased, time.Time{}
@@ -61,7 +61,7 @@ func (w *writer) describeUse(o namedUpload, at image.Location, store string) (us
 	case o.name.state == nameClaimed:
 		return registry.NameOfUnacknowledged, until
 	case o.State == registry.UploadClean || o.State == registry.UploadDone:
-		return registry.NameResting, time.UnixMicro(w.value("SELECT blocked_until FROM glimpse_names WHERE token = ?", o.Token).int())
+		return registry.NameResting, time.UnixMicro(w.Value("SELECT blocked_until FROM glimpse_names WHERE token = ?", o.Token).Int())
 	}
 	return registry.NameOfReleased, until
 }

@@ -4,10 +4,11 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 func TestNameOfStoppedNodeStaysWhileItHasFiles(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
 		_, err := db.pool.ExecContext(t.Context(), "INSERT INTO glimpse_location_node (location_id, node) VALUES (1, 'files')")
 		testkit.Must(t, err)

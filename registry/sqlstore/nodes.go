@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // storeSep separates the store ids of a node.
@@ -25,35 +26,35 @@ func (db *DB) SaveHeartbeat(ctx context.Context, n registry.NodeRow) error {
 		n.Lease.Microseconds(), n.TTL.Microseconds(), n.ID,
 	}
 	update := "UPDATE glimpse_nodes SET name = ?, zone = ?, gossip = ?, peer = ?, api = ?, epoch = ?, role = ?, state = ?, stores = ?," +
-		" lease = ?, ttl = ?, beat = " + db.dialect.currentTime() + " WHERE id = ?"
+		" lease = ?, ttl = ?, beat = " + db.dialect.CurrentTime() + " WHERE id = ?"
 
 	// Nearly all heartbeats only renew the row of this process.
-	usual := conditions{{update, values}}
+	usual := engine.Conditions{{SQL: update, Args: values}}
 	//mutate:replace TestConformance/sqlite/nodes "epoch = ? AND peer = ?" => "? <> 0 AND ? <> ''"
-	usual.add("epoch = ? AND peer = ?", n.Epoch, n.Peer)
+	usual.Add("epoch = ? AND peer = ?", n.Epoch, n.Peer)
 	// Nodes of 0.3.0 trust the heartbeat of every node that the list of members lacks.
 	//mutate:false TestHeartbeatAfterLoadedDumpListsNodeFirst
 	if u := db.user.Load(); u != nil {
-		usual.add("EXISTS (SELECT 1 FROM glimpse_members WHERE node = ? AND since > 0)", u.node)
+		usual.Add("EXISTS (SELECT 1 FROM glimpse_members WHERE node = ? AND since > 0)", u.node)
 	}
-	renewal := usual.join()
-	if done, err := db.tryUpdate(ctx, "node beat", renewal.sql, renewal.args...); done || err != nil {
+	renewal := usual.Join()
+	if done, err := db.pool.TryUpdate(ctx, "node beat", renewal.SQL, renewal.Args...); done || err != nil {
 		return err
 	}
 
 	_ = db.Attend(ctx) // the services report the result
 	return db.write(ctx, "node beat", func(w *writer) error {
 		query := "INSERT INTO glimpse_nodes (name, zone, gossip, peer, api, epoch, role, state, stores, lease, ttl, beat, id) VALUES (" +
-			placeholders(11) + ", " + db.dialect.currentTime() + ", ?)"
-		if c := w.row("SELECT epoch, peer FROM glimpse_nodes WHERE id = ?"+db.dialect.forUpdate(), n.ID); c != nil {
-			if err := registry.CheckHeartbeat(uint32(c[0].int()), c[1].String, n); err != nil {
+			engine.Placeholders(11) + ", " + db.dialect.CurrentTime() + ", ?)"
+		if c := w.Row("SELECT epoch, peer FROM glimpse_nodes WHERE id = ?"+db.dialect.ForUpdate(), n.ID); c != nil {
+			if err := registry.CheckHeartbeat(uint32(c[0].Int()), c[1].String, n); err != nil {
 				return err
 			}
 			query = update
 		} else {
 			w.waitAgain(n.ID)
 		}
-		w.exec(query, values...)
+		w.Exec(query, values...)
 		return nil
 	})
 }
@@ -61,22 +62,22 @@ func (db *DB) SaveHeartbeat(ctx context.Context, n registry.NodeRow) error {
 // insertIdleNode adds a row for a node without heartbeats, and reports whether there was none. A load of the table removes
 // the row, so the node notices the load. Nodes of 0.3.0 also remove all members without such a row.
 func (w *writer) insertIdleNode(id string) (wasMissing bool) {
-	if w.row("SELECT 1 FROM glimpse_nodes WHERE id = ?", id) != nil {
+	if w.Row("SELECT 1 FROM glimpse_nodes WHERE id = ?", id) != nil {
 		return false
 	}
-	w.exec(w.db.dialect.insertIgnore()+" glimpse_nodes (id, name, zone, gossip, peer, api, epoch, role, state, stores, lease, ttl, beat)"+
-		" VALUES (?, '', '', '', '', '', 0, '', '', '', 0, ?, "+w.db.dialect.currentTime()+")", id, notLive.Microseconds())
+	w.Exec(w.db.dialect.InsertIgnore()+" glimpse_nodes (id, name, zone, gossip, peer, api, epoch, role, state, stores, lease, ttl, beat)"+
+		" VALUES (?, '', '', '', '', '', 0, '', '', '', 0, ?, "+w.db.dialect.CurrentTime()+")", id, notLive.Microseconds())
 	return true
 }
 
 // nodeColumns are the columns of the table n that parseNode needs.
 const nodeColumns = "n.id, n.name, n.zone, n.gossip, n.peer, n.api, n.epoch, n.role, n.state, n.stores, n.lease, n.ttl"
 
-func parseNode(c []cell) (registry.NodeRow, error) {
+func parseNode(c []engine.Cell) (registry.NodeRow, error) {
 	n := registry.NodeRow{
 		ID: c[0].String, Name: c[1].String, Zone: c[2].String, Gossip: c[3].String, Peer: c[4].String, API: c[5].String,
-		Epoch: uint32(c[6].int()), Role: c[7].String, State: c[8].String,
-		Lease: time.Duration(c[10].int()) * time.Microsecond, TTL: time.Duration(c[11].int()) * time.Microsecond,
+		Epoch: uint32(c[6].Int()), Role: c[7].String, State: c[8].String,
+		Lease: time.Duration(c[10].Int()) * time.Microsecond, TTL: time.Duration(c[11].Int()) * time.Microsecond,
 	}
 	if stores := c[9].String; stores != "" {
 		n.Stores = strings.Split(stores, storeSep)
@@ -86,10 +87,10 @@ func parseNode(c []cell) (registry.NodeRow, error) {
 
 // LiveNodes returns the live rows.
 func (db *DB) LiveNodes(ctx context.Context) ([]registry.NodeRow, error) {
-	defer db.observe("live nodes")()
-	all, err := queryRows(ctx, db.pool, parseNode,
-		"SELECT "+nodeColumns+" FROM glimpse_nodes n WHERE beat + ttl > "+db.dialect.currentTime()+" ORDER BY id")
-	return all, db.wrap(ctx, "live nodes", err)
+	defer db.pool.Observe("live nodes")()
+	all, err := engine.QueryRows(ctx, db.pool, parseNode,
+		"SELECT "+nodeColumns+" FROM glimpse_nodes n WHERE beat + ttl > "+db.dialect.CurrentTime()+" ORDER BY id")
+	return all, db.pool.Wrap(ctx, "live nodes", err)
 }
 
 // RemoveNode removes the row. That of this node only stops being live, and stays until Leave.
@@ -104,5 +105,5 @@ func (db *DB) RemoveNode(ctx context.Context, id string, epoch uint32) error {
 
 // PurgeNodes removes the rows of nodes that failed long ago.
 func (db *DB) PurgeNodes(ctx context.Context, age time.Duration) (int, error) {
-	return db.runStatement(ctx, "purge nodes", "DELETE FROM glimpse_nodes WHERE beat + ttl <= "+db.dialect.currentTime()+" AND beat <= "+db.dialect.currentTime()+" - ?", age.Microseconds())
+	return db.runStatement(ctx, "purge nodes", "DELETE FROM glimpse_nodes WHERE beat + ttl <= "+db.dialect.CurrentTime()+" AND beat <= "+db.dialect.CurrentTime()+" - ?", age.Microseconds())
 }

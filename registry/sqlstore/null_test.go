@@ -6,6 +6,8 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
+	"glimpse/registry/sqlstore/internal/engine"
 
 	"github.com/google/uuid"
 )
@@ -13,10 +15,10 @@ import (
 // Glance returns the column unchanged, and its clients refuse an image with an empty
 // kernel_id.
 func TestNullPropertiesAreStoredAsNull(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
 		nulls := func(id string) (names []string) {
-			names, err := queryStrings(t.Context(), db.pool, "SELECT name FROM image_properties WHERE image_id = ? AND deleted = 0 AND value IS NULL ORDER BY name", id)
+			names, err := engine.QueryStrings(t.Context(), db.pool, "SELECT name FROM image_properties WHERE image_id = ? AND deleted = 0 AND value IS NULL ORDER BY name", id)
 			testkit.Must(t, err)
 			return names
 		}

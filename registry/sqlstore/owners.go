@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // A copy of the database refers to the data of the original. No database can know that it is a copy, so this rule is a guess:
@@ -59,13 +60,13 @@ func (db *DB) Join(ctx context.Context, node string) error {
 		w.openList()
 		// A trial must not become the owner of the images in a dump: its deletions would follow as soon as the setting is gone.
 		//mutate:replace TestTrialDoesNotBecomeOwner !db.config.Trial => true
-		isOwner := w.isAbandoned() && (!db.config.Trial || w.row("SELECT 1 FROM images LIMIT 1") == nil)
+		isOwner := w.isAbandoned() && (!db.config.Trial || w.Row("SELECT 1 FROM images LIMIT 1") == nil)
 		w.saveRunning(node, isOwner)
 		w.insertIdleNode(node)
 		return nil
 	})
 	var known bool
-	if err != nil && db.dialect.classifyError(err) == diskFull &&
+	if err != nil && db.pool.IsDiskFull(err) &&
 		db.pool.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM glimpse_members WHERE node = ?)", node).Scan(&known) == nil && known {
 		return nil
 	}
@@ -93,11 +94,11 @@ func (db *DB) Attend(ctx context.Context) error {
 	if u == nil {
 		return nil
 	}
-	done := db.observe("attend")
+	done := db.pool.Observe("attend")
 	s, err := db.readStanding(ctx, db.pool, u.node)
 	done()
 	if err != nil {
-		return db.wrap(ctx, "attend", err)
+		return db.pool.Wrap(ctx, "attend", err)
 	}
 	if s.isUpToDate(db.config.Trial) {
 		return db.refuseDeletion(u, s)
@@ -136,7 +137,7 @@ func (w *writer) checkDeleter() error {
 	if u != nil && u.command && !s.confirmed {
 		s.confirmed = w.isAbandoned() || w.hasOwnerBeatAfter(u.since)
 	}
-	return cmp.Or(w.err, w.db.refuseDeletion(u, s))
+	return cmp.Or(w.Err(), w.db.refuseDeletion(u, s))
 }
 
 // attend writes only if something has changed; see standing.isUpToDate.
@@ -180,13 +181,13 @@ func (db *DB) Leave(ctx context.Context) error {
 		if !db.config.Trial && w.standing(u.node).isOwner() {
 			w.listNodes("SELECT id FROM glimpse_nodes", now)
 			// A node without heartbeats still reports its cache. If it was only silent, Attend corrects the row.
-			w.exec("UPDATE glimpse_members SET since = ? WHERE "+seemsToRun+" AND node NOT IN (SELECT id FROM glimpse_nodes WHERE beat > ?)"+
+			w.Exec("UPDATE glimpse_members SET since = ? WHERE "+seemsToRun+" AND node NOT IN (SELECT id FROM glimpse_nodes WHERE beat > ?)"+
 				" AND node NOT IN (SELECT c.node FROM glimpse_caching_nodes c WHERE c.expires > ?"+
 				" AND c.node NOT IN (SELECT id FROM glimpse_nodes WHERE ttl >= 0))", -now, now-silenceTime.Microseconds(), now)
-			w.exec("DELETE FROM glimpse_members WHERE since < 0 AND since > ? AND NOT "+isSeal, stoppedAge.Microseconds()-now)
+			w.Exec("DELETE FROM glimpse_members WHERE since < 0 AND since > ? AND NOT "+isSeal, stoppedAge.Microseconds()-now)
 		}
-		w.exec("UPDATE glimpse_members SET since = ? WHERE node = ?", -now, u.node)
-		w.exec("DELETE FROM glimpse_nodes WHERE id = ? AND ttl < 0", u.node)
+		w.Exec("UPDATE glimpse_members SET since = ? WHERE node = ?", -now, u.node)
+		w.Exec("DELETE FROM glimpse_nodes WHERE id = ? AND ttl < 0", u.node)
 		return nil
 	})
 }
@@ -194,12 +195,12 @@ func (db *DB) Leave(ctx context.Context) error {
 // Claim makes all nodes of this database owners, and declares its tables complete. It returns the number of nodes that waited.
 func (db *DB) Claim(ctx context.Context) (nodes int, err error) {
 	err = db.write(ctx, "claim", func(w *writer) error {
-		w.exec("DELETE FROM glimpse_members WHERE " + isSeal)
+		w.Exec("DELETE FROM glimpse_members WHERE " + isSeal)
 		w.openList()
 		now := w.listTime()
 		w.listNodes("SELECT id FROM glimpse_nodes", now)
 		// The nodes that run will correct their rows, except a single node of 0.3.0.
-		w.exec("UPDATE glimpse_members SET since = ? WHERE confirmed = 1 OR node IN (SELECT id FROM glimpse_nodes)"+
+		w.Exec("UPDATE glimpse_members SET since = ? WHERE confirmed = 1 OR node IN (SELECT id FROM glimpse_nodes)"+
 			" OR node NOT IN (SELECT node FROM glimpse_caching_nodes WHERE expires > ?)", -now, now)
 		nodes = w.admitWaiting()
 		w.acceptHolds()
@@ -216,8 +217,8 @@ func (db *DB) CheckOwners(ctx context.Context) (reason, err error) {
 			return nil
 		}
 		reason = nil
-		since := w.value("SELECT MAX(ABS(since)) FROM glimpse_members WHERE confirmed = 0")
-		if w.standing("").foreignSeal || since.Valid && !w.hasOwnerBeatAfter(since.int()) {
+		since := w.Value("SELECT MAX(ABS(since)) FROM glimpse_members WHERE confirmed = 0")
+		if w.standing("").foreignSeal || since.Valid && !w.hasOwnerBeatAfter(since.Int()) {
 			reason = registry.ErrCopiedDatabase
 		}
 		return nil
@@ -229,7 +230,7 @@ func (db *DB) CheckOwners(ctx context.Context) (reason, err error) {
 // node can't begin to wait for an owner that stops at the same moment.
 func (w *writer) openList() {
 	now := w.listTime()
-	if w.exec("UPDATE glimpse_members SET since = ? WHERE "+isSeal, -now) > 0 {
+	if w.Exec("UPDATE glimpse_members SET since = ? WHERE "+isSeal, -now) > 0 {
 		return
 	}
 	// Earlier versions had no list, so their heartbeats and uploads name the owners.
@@ -237,61 +238,61 @@ func (w *writer) openList() {
 		w.listNodes("SELECT id FROM glimpse_nodes WHERE ttl >= 0", now)
 		w.listNodes("SELECT DISTINCT node FROM glimpse_uploads WHERE LENGTH(node) <= 64", now)
 	}
-	seal := sealOf(w.value("SELECT value FROM glimpse_setting WHERE name = 'secret'").String)
-	w.exec(w.db.dialect.insertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 1, ?)", seal, -now)
+	seal := sealOf(w.Value("SELECT value FROM glimpse_setting WHERE name = 'secret'").String)
+	w.Exec(w.db.dialect.InsertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 1, ?)", seal, -now)
 }
 
 // hasStoppedCluster reports whether all nodes of a 0.3.0 cluster have stopped together. Each has removed the others from the list,
 // and itself from the table of nodes, but its last report remains.
 func (w *writer) hasStoppedCluster() bool {
-	return w.value("SELECT NOT EXISTS (SELECT 1 FROM glimpse_nodes) AND EXISTS (SELECT 1 FROM glimpse_caching_nodes n" +
-		" JOIN glimpse_cache_counters c ON c.value = n.expires AND c.name = " + counterOfNode + ")").bool()
+	return w.Value("SELECT NOT EXISTS (SELECT 1 FROM glimpse_nodes) AND EXISTS (SELECT 1 FROM glimpse_caching_nodes n" +
+		" JOIN glimpse_cache_counters c ON c.value = n.expires AND c.name = " + counterOfNode + ")").Bool()
 }
 
 // listNodes adds the nodes that a query returns as running owners, unless the list has them.
 func (w *writer) listNodes(query string, now int64) {
-	ids, _ := queryStrings(w.ctx, w, query) // an error has ended the transaction
+	ids, _ := engine.QueryStrings(w.Ctx, w, query) // an error has ended the transaction
 	for _, id := range ids {
-		w.exec(w.db.dialect.insertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 1, ?)", id, now)
+		w.Exec(w.db.dialect.InsertIgnore()+" glimpse_members (node, confirmed, since) VALUES (?, 1, ?)", id, now)
 	}
 }
 
 // saveRunning records that a node runs. An owner stays one.
 func (w *writer) saveRunning(node string, isOwner bool) {
 	now := w.listTime()
-	w.exec("INSERT INTO glimpse_members (node, confirmed, since) VALUES (?, ?, ?)"+
-		w.db.dialect.onDuplicateKey("node", "confirmed = (confirmed OR ?), since = ?"), node, isOwner, now, isOwner, now)
+	w.Exec("INSERT INTO glimpse_members (node, confirmed, since) VALUES (?, ?, ?)"+
+		w.db.dialect.OnDuplicateKey("node", "confirmed = (confirmed OR ?), since = ?"), node, isOwner, now, isOwner, now)
 }
 
 // waitAgain is called after a load of the table of nodes. Its heartbeats were sent to another database.
 func (w *writer) waitAgain(node string) {
-	w.exec("UPDATE glimpse_members SET since = ? WHERE node = ? AND confirmed = 0", w.listTime(), node)
+	w.Exec("UPDATE glimpse_members SET since = ? WHERE node = ? AND confirmed = 0", w.listTime(), node)
 }
 
 func (w *writer) admitWaiting() (nodes int) {
-	w.exec("DELETE FROM glimpse_members WHERE node = ?", restoredMember)
-	return int(w.exec("UPDATE glimpse_members SET confirmed = 1 WHERE confirmed = 0"))
+	w.Exec("DELETE FROM glimpse_members WHERE node = ?", restoredMember)
+	return int(w.Exec("UPDATE glimpse_members SET confirmed = 1 WHERE confirmed = 0"))
 }
 
 // listTime returns the time for the list. The clock of a copy may be behind that of the original, so all heartbeats in the table
 // count as earlier.
 func (w *writer) listTime() int64 {
 	//mutate:replace TestCopyWithSlowClockIsNoticed UNION ALL SELECT beat => UNION ALL SELECT 0
-	return w.value("SELECT MAX(t) FROM (SELECT " + w.db.dialect.currentTime() + " AS t UNION ALL SELECT beat FROM glimpse_nodes) s").int()
+	return w.Value("SELECT MAX(t) FROM (SELECT " + w.db.dialect.CurrentTime() + " AS t UNION ALL SELECT beat FROM glimpse_nodes) s").Int()
 }
 
 func (w *writer) hasOwners() bool {
-	return w.row("SELECT 1 FROM glimpse_members WHERE confirmed = 1 LIMIT 1") != nil
+	return w.Row("SELECT 1 FROM glimpse_members WHERE confirmed = 1 LIMIT 1") != nil
 }
 
 // isAbandoned reports whether no node waits, and no node runs as far as the database knows. A stop of 0.3.0 has no time.
 // It came after a row that is notLive, because only later versions write such rows, and their start replaces the stop.
 func (w *writer) isAbandoned() bool {
-	return w.row("SELECT 1 FROM glimpse_members WHERE confirmed = 0 OR since > 0 LIMIT 1") == nil &&
-		w.row("SELECT 1 FROM glimpse_nodes n LEFT JOIN glimpse_members m ON m.node = n.id WHERE n.beat > -COALESCE(m.since, 0)"+
+	return w.Row("SELECT 1 FROM glimpse_members WHERE confirmed = 0 OR since > 0 LIMIT 1") == nil &&
+		w.Row("SELECT 1 FROM glimpse_nodes n LEFT JOIN glimpse_members m ON m.node = n.id WHERE n.beat > -COALESCE(m.since, 0)"+
 			" AND (n.ttl >= 0 OR m.since IS NULL OR m.since <> 0) LIMIT 1") == nil
 }
 
 func (w *writer) hasOwnerBeatAfter(since int64) bool {
-	return w.row("SELECT 1 "+ownerBeatsAfter+"? LIMIT 1", since) != nil
+	return w.Row("SELECT 1 "+ownerBeatsAfter+"? LIMIT 1", since) != nil
 }

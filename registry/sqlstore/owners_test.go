@@ -8,6 +8,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 // startNode returns the database as a node sees it that has just started.
@@ -30,14 +31,9 @@ func checkRefusal(t *testing.T, who string, db *DB, want error) {
 	}
 }
 
-func execAll(t *testing.T, db *DB, statements ...string) {
-	t.Helper()
-	testkit.Must(t, runStatements(t.Context(), db.pool, statements))
-}
-
 // Nodes of 0.2.0 have no row in the list.
 func TestNewNodeMustMeetKnownNode(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		released := openSyncedDB(t, Config{URL: url})
 		sendBeat(t, released, "released")
 		db := startNode(t, Config{URL: url}, "new")
@@ -50,8 +46,8 @@ func TestNewNodeMustMeetKnownNode(t *testing.T) {
 
 // A single node sends no heartbeats.
 func TestCopyOfSingleNodeIsNoticed(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
-		upload(t, openSyncedDB(t, Config{URL: url}), "a", "key") // by n1, which has 0.2.0
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
+		dbtest.Upload(t, openSyncedDB(t, Config{URL: url}), "a", "key") // by n1, which has 0.2.0
 		run := func(node string, want error) *DB {
 			t.Helper()
 			db := startNode(t, Config{URL: url}, node)
@@ -71,7 +67,7 @@ func TestCopyOfSingleNodeIsNoticed(t *testing.T) {
 
 // The successor of a node may start at any moment of its stop.
 func TestSuccessorOfStoppingNodesIsOwner(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		openSyncedDB(t, Config{URL: url})
 		c := Config{URL: url}
 		old := []*DB{startNode(t, c, "a"), startNode(t, c, "b")}
@@ -99,22 +95,22 @@ func TestSuccessorOfStoppingNodesIsOwner(t *testing.T) {
 }
 
 func TestCopyWithSlowClockIsNoticed(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
 		sendBeat(t, db, "original")
-		execAll(t, db, "UPDATE glimpse_nodes SET beat = beat + 3600000000")
+		dbtest.ExecAll(t, db.pool, "UPDATE glimpse_nodes SET beat = beat + 3600000000")
 		checkRefusal(t, "copy", startNode(t, Config{URL: url}, "copy"), registry.ErrCopiedDatabase)
 	})
 }
 
 // A dump of 0.2.0 replaces the settings, but not the list.
 func TestListOfOtherDatabaseDoesNotCount(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		admin := openSyncedDB(t, Config{URL: url})
-		execAll(t, admin, "INSERT INTO glimpse_setting (name, value) VALUES ('secret', 'of the empty database')")
+		dbtest.ExecAll(t, admin.pool, "INSERT INTO glimpse_setting (name, value) VALUES ('secret', 'of the empty database')")
 		db := startNode(t, Config{URL: url}, "first")
 		checkRefusal(t, "before the load", db, nil)
-		execAll(t, admin, "UPDATE glimpse_setting SET value = 'of the original'")
+		dbtest.ExecAll(t, admin.pool, "UPDATE glimpse_setting SET value = 'of the original'")
 		checkRefusal(t, "after the load", db, registry.ErrCopiedDatabase)
 		testkit.Must(t, db.Leave(t.Context()))
 		db = startNode(t, Config{URL: url}, "first")
@@ -127,14 +123,14 @@ func TestListOfOtherDatabaseDoesNotCount(t *testing.T) {
 
 // The list names only a node that has stopped, or an owner with a new heartbeat. But it belongs to another database.
 func TestCommandDoesNotTrustListOfOtherDatabase(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		command := openSyncedDB(t, Config{URL: url})
-		execAll(t, command, "INSERT INTO glimpse_setting (name, value) VALUES ('secret', 'of the empty database')")
+		dbtest.ExecAll(t, command.pool, "INSERT INTO glimpse_setting (name, value) VALUES ('secret', 'of the empty database')")
 		db := startNode(t, Config{URL: url}, "first")
 		testkit.Must(t, db.Leave(t.Context()))
 		testkit.Must(t, command.Visit(t.Context(), "elsewhere", true))
 		checkRefusal(t, "before the load", command, nil)
-		execAll(t, command, "UPDATE glimpse_setting SET value = 'of the original'")
+		dbtest.ExecAll(t, command.pool, "UPDATE glimpse_setting SET value = 'of the original'")
 		checkRefusal(t, "after the load", command, registry.ErrCopiedDatabase)
 		sendBeat(t, db, "first")
 		checkRefusal(t, "after a heartbeat", command, registry.ErrCopiedDatabase)
@@ -142,14 +138,14 @@ func TestCommandDoesNotTrustListOfOtherDatabase(t *testing.T) {
 }
 
 func TestCommandsAreNoMembers(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		visit := func(node string) *DB {
 			db := openSyncedDB(t, Config{URL: url})
 			testkit.Must(t, db.Visit(t.Context(), node, true))
 			return db
 		}
 		first := visit("n1")
-		upload(t, first, "a", "key") // by n1, as glimpse store copy does
+		dbtest.Upload(t, first, "a", "key") // by n1, as glimpse store copy does
 		checkRefusal(t, "a command before the first node", first, nil)
 		db := startNode(t, Config{URL: url}, "node")
 		checkRefusal(t, "the first node", db, nil)
@@ -163,10 +159,10 @@ func TestCommandsAreNoMembers(t *testing.T) {
 
 // The deletions of a trial are recorded. They must not follow when somebody starts a node without the setting.
 func TestTrialDoesNotBecomeOwner(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		glance := openSyncedDB(t, Config{URL: url})
-		upload(t, glance, "a", "key")
-		execAll(t, glance, "DELETE FROM glimpse_uploads")
+		dbtest.Upload(t, glance, "a", "key")
+		dbtest.ExecAll(t, glance.pool, "DELETE FROM glimpse_uploads")
 		trial := startNode(t, Config{URL: url, Trial: true}, "trial")
 		checkRefusal(t, "trial", trial, registry.ErrTrial)
 		testkit.Must(t, trial.Leave(t.Context()))

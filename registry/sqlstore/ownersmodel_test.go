@@ -13,6 +13,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 // Nodes of this version and of 0.3.0 start, stop and fail at random, in an original and in a test cloud that gets dumps of it.
@@ -70,7 +71,7 @@ func runRandomClouds(t *testing.T, runs int) {
 			original := newCloud(t, r, &history, "original", run%4 != 0)
 			test := newCloud(t, r, &history, "test", run%3 != 0)
 			original.start(false)
-			upload(t, original.db, "image", "key")
+			dbtest.Upload(t, original.db, "image", "key")
 			if run%2 == 0 {
 				test.start(false) // on its empty database
 			}
@@ -111,7 +112,7 @@ type modelNode struct {
 }
 
 func newCloud(t *testing.T, r *rand.Rand, history *[]string, name string, clustered bool) *modelCloud {
-	c := &modelCloud{t: t, r: r, history: history, name: name, clustered: clustered, path: filepath.Join(memoryDir(t), "db")}
+	c := &modelCloud{t: t, r: r, history: history, name: name, clustered: clustered, path: filepath.Join(dbtest.MemoryDir(t), "db")}
 	c.db = openSyncedDB(t, Config{URL: "sqlite:" + c.path})
 	_, err := c.db.InitSetting(t.Context(), "secret", name)
 	testkit.Must(t, err)
@@ -244,7 +245,7 @@ func (c *modelCloud) load(original *modelCloud) {
 	c.r.Shuffle(len(tables), func(i, j int) { tables[i], tables[j] = tables[j], tables[i] })
 	c.note("a dump is loaded: %v", tables)
 	for _, table := range tables {
-		execAll(c.t, c.db, fmt.Sprintf("ATTACH '%s' AS dump; DELETE FROM main.%s; INSERT INTO main.%[2]s SELECT * FROM dump.%[2]s; DETACH dump",
+		dbtest.ExecAll(c.t, c.db.pool, fmt.Sprintf("ATTACH '%s' AS dump; DELETE FROM main.%s; INSERT INTO main.%[2]s SELECT * FROM dump.%[2]s; DETACH dump",
 			original.path, table))
 		c.isCopy = c.isCopy || table == "glimpse_members"
 		if c.r.IntN(2) == 0 {
@@ -314,15 +315,15 @@ func (c *modelCloud) write(n *modelNode, fn func(w *writer)) {
 func (c *modelCloud) joinOld(n *modelNode) {
 	c.write(n, func(w *writer) {
 		now := w.listTime()
-		if w.exec("UPDATE glimpse_members SET since = ? WHERE node = ?", now, n.id) > 0 {
+		if w.Exec("UPDATE glimpse_members SET since = ? WHERE node = ?", now, n.id) > 0 {
 			return
 		}
-		known := w.value("SELECT EXISTS (SELECT 1 FROM glimpse_nodes WHERE id = ?1)"+
-			" OR EXISTS (SELECT 1 FROM glimpse_uploads WHERE node = ?1)", n.id).bool()
-		others := w.value("SELECT EXISTS (SELECT 1 FROM glimpse_nodes WHERE id <> ?1)"+
+		known := w.Value("SELECT EXISTS (SELECT 1 FROM glimpse_nodes WHERE id = ?1)"+
+			" OR EXISTS (SELECT 1 FROM glimpse_uploads WHERE node = ?1)", n.id).Bool()
+		others := w.Value("SELECT EXISTS (SELECT 1 FROM glimpse_nodes WHERE id <> ?1)"+
 			" OR EXISTS (SELECT 1 FROM glimpse_members WHERE confirmed = 0 OR since > 0)"+
-			" OR NOT EXISTS (SELECT 1 FROM glimpse_members) AND EXISTS (SELECT 1 FROM glimpse_uploads WHERE node <> ?1)", n.id).bool()
-		w.exec("INSERT INTO glimpse_members (node, confirmed, since) VALUES (?, ?, ?)", n.id, known || !others, now)
+			" OR NOT EXISTS (SELECT 1 FROM glimpse_members) AND EXISTS (SELECT 1 FROM glimpse_uploads WHERE node <> ?1)", n.id).Bool()
+		w.Exec("INSERT INTO glimpse_members (node, confirmed, since) VALUES (?, ?, ?)", n.id, known || !others, now)
 	})
 }
 
@@ -331,9 +332,9 @@ func (c *modelCloud) checkOld(n *modelNode) {
 		return
 	}
 	c.write(n, func(w *writer) {
-		w.exec("UPDATE glimpse_members SET confirmed = 1 WHERE node = ?1 AND EXISTS (SELECT 1 FROM glimpse_nodes n WHERE n.id <> ?1"+
+		w.Exec("UPDATE glimpse_members SET confirmed = 1 WHERE node = ?1 AND EXISTS (SELECT 1 FROM glimpse_nodes n WHERE n.id <> ?1"+
 			" AND n.beat > since AND n.id NOT IN (SELECT node FROM glimpse_members WHERE confirmed = 0))", n.id)
-		n.deletes = w.value("SELECT confirmed FROM glimpse_members WHERE node = ?", n.id).bool()
+		n.deletes = w.Value("SELECT confirmed FROM glimpse_members WHERE node = ?", n.id).Bool()
 	})
 }
 
@@ -342,7 +343,7 @@ func (c *modelCloud) leaveOld(n *modelNode) {
 		return
 	}
 	c.write(n, func(w *writer) {
-		w.exec("DELETE FROM glimpse_members WHERE node <> ? AND node NOT IN (SELECT id FROM glimpse_nodes)", n.id)
-		w.exec("UPDATE glimpse_members SET confirmed = 1, since = CASE WHEN node = ? THEN 0 ELSE since END", n.id)
+		w.Exec("DELETE FROM glimpse_members WHERE node <> ? AND node NOT IN (SELECT id FROM glimpse_nodes)", n.id)
+		w.Exec("UPDATE glimpse_members SET confirmed = 1, since = CASE WHEN node = ? THEN 0 ELSE since END", n.id)
 	})
 }

@@ -7,11 +7,12 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 // The reaper has listed the upload earlier, so the transaction must check again what the search has checked.
 func TestReaperGetsNoPermissionForNeededData(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
 		expectKept := func(name, token string, state registry.UploadState) {
 			may, err := db.ReapUpload(ctx, token)
@@ -43,28 +44,28 @@ func TestReaperGetsNoPermissionForNeededData(t *testing.T) {
 }
 
 func TestEmptyTablePausesDeletions(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		upload(t, db, "a", "key")
+		dbtest.Upload(t, db, "a", "key")
 		testkit.Must(t, db.HoldImage(t.Context(), "a", "host", false))
 		for table, key := range map[string]string{"image_locations": "(PRIMARY KEY (id))", "glimpse_holds": "(PRIMARY KEY (image_id, host))"} {
-			if db.address.path != "" { // only MySQL demands a key, and SQLite does not know this form
+			if !db.pool.HasServer() { // only MySQL demands a key, and SQLite does not know this form
 				key = ""
 			}
 			checkRefusal(t, "with "+table, db, nil)
-			execAll(t, db, "CREATE TABLE later "+key+" AS SELECT * FROM "+table, "DELETE FROM "+table)
+			dbtest.ExecAll(t, db.pool, "CREATE TABLE later "+key+" AS SELECT * FROM "+table, "DELETE FROM "+table)
 			checkRefusal(t, "without "+table, db, registry.ErrHalfLoaded)
-			execAll(t, db, "INSERT INTO "+table+" SELECT * FROM later", "DROP TABLE later")
+			dbtest.ExecAll(t, db.pool, "INSERT INTO "+table+" SELECT * FROM later", "DROP TABLE later")
 		}
 	})
 }
 
 // A backup has no table of nodes, and the images of a Glance have no uploads. So no other row names an owner.
 func TestRestoredDatabaseHasNoOwner(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		upload(t, db, "a", "key")
-		execAll(t, db, "DELETE FROM glimpse_uploads")
+		dbtest.Upload(t, db, "a", "key")
+		dbtest.ExecAll(t, db.pool, "DELETE FROM glimpse_uploads")
 		var backup bytes.Buffer
 		_, err := db.Backup(t.Context(), &backup)
 		testkit.Must(t, err)

@@ -6,11 +6,12 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 // A service's lease makes every transaction fail after the lease is lost. So a poll that succeeds has begun none.
 func TestPollsWithoutWorkBeginNoTransaction(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		openSyncedDB(t, Config{URL: url})
 		db := startNode(t, Config{URL: url}, "node")
 		sendBeat(t, db, "node")
@@ -36,34 +37,13 @@ func TestPollsWithoutWorkBeginNoTransaction(t *testing.T) {
 	})
 }
 
-func TestAnswersReplaceSomeProbes(t *testing.T) {
-	var p probeTurns
-	for i, turn := range []struct{ answered, inDoubt, want bool }{
-		{false, false, true},
-		{true, true, true},
-		{true, false, false},
-		{true, false, false},
-		{true, false, true},
-		{true, false, false},
-		{false, false, true},
-	} {
-		received := p.received
-		if turn.answered {
-			received++
-		}
-		if got := p.isDue(received, turn.inDoubt); got != turn.want {
-			t.Errorf("turn %d: probe %t", i, got)
-		}
-	}
-}
-
 // Nodes of 0.3.0 would take a node with a heartbeat and without a row in the list for an owner.
 func TestHeartbeatAfterLoadedDumpListsNodeFirst(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		openSyncedDB(t, Config{URL: url})
 		db := startNode(t, Config{URL: url}, "node")
 		sendBeat(t, db, "node")
-		execAll(t, db, "DELETE FROM glimpse_members WHERE node = 'node'")
+		dbtest.ExecAll(t, db.pool, "DELETE FROM glimpse_members WHERE node = 'node'")
 		sendBeat(t, db, "node")
 		if s, err := db.readStanding(t.Context(), db.pool, "node"); err != nil || !s.runs || s.confirmed {
 			t.Errorf("%+v, %v", s, err)

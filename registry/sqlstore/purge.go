@@ -9,6 +9,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/pause"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // purgeBatch is the number of keys per transaction.
@@ -26,58 +27,58 @@ type leftover struct {
 
 // conditionOf returns l.where with the time of the database in place of $now.
 func (db *DB) conditionOf(l leftover) string {
-	//mutate:replace proxy/operations.TestNameStaysBlockedForLateDeletion db.dialect.currentTime() => "9e18"
-	return strings.ReplaceAll(l.where, "$now", db.dialect.currentTime())
+	//mutate:replace proxy/operations.TestNameStaysBlockedForLateDeletion db.dialect.CurrentTime() => "9e18"
+	return strings.ReplaceAll(l.where, "$now", db.dialect.CurrentTime())
 }
 
 // owner is the table that the rows belong to.
 type owner struct{ table, key string }
 
 // isGlance reports whether rows are marked as deleted before they go.
-func (o owner) isGlance() bool { return !strings.HasPrefix(o.table, tablePrefix) }
+func (o owner) isGlance() bool { return !strings.HasPrefix(o.table, engine.TablePrefix) }
 
 var (
 	ofImages    = owner{"images", "id"}
 	ofLocations = owner{"image_locations", "id"}
-	ofContents  = owner{tablePrefix + "content", "content_key"}
-	ofUploads   = owner{tablePrefix + "uploads", "token"}
+	ofContents  = owner{engine.TablePrefix + "content", "content_key"}
+	ofUploads   = owner{engine.TablePrefix + "uploads", "token"}
 	ofTasks     = owner{"tasks", "id"}
 )
 
 // leftovers are in the order of their removal: manifests after contents. TestEachTableIsCleaned knows the other
 // tables.
 var leftovers = []leftover{
-	{tablePrefix + "image_version", "image_id", "", ofImages},
-	{tablePrefix + "hashing", "image_id", "", ofImages},
+	{engine.TablePrefix + "image_version", "image_id", "", ofImages},
+	{engine.TablePrefix + "hashing", "image_id", "", ofImages},
 	{copyJobTable, "image_id", "", ofImages},
-	{tablePrefix + "pinned_images", "image_id", "", ofImages},
-	{tablePrefix + "cache_queue", "image_id", "", ofImages},
-	{tablePrefix + "cache_zone_queue", "image_id", "", ofImages},
-	{tablePrefix + "keep_copies", "image_id", "", ofImages},
-	{tablePrefix + "read_orders", "image_id", "", ofImages},
-	{tablePrefix + "tasks", "task_id", "", ofTasks},
+	{engine.TablePrefix + "pinned_images", "image_id", "", ofImages},
+	{engine.TablePrefix + "cache_queue", "image_id", "", ofImages},
+	{engine.TablePrefix + "cache_zone_queue", "image_id", "", ofImages},
+	{engine.TablePrefix + "keep_copies", "image_id", "", ofImages},
+	{engine.TablePrefix + "read_orders", "image_id", "", ofImages},
+	{engine.TablePrefix + "tasks", "task_id", "", ofTasks},
 	// The reaper needs the other uploads to find data in the stores. A new image can get the id of a purged one, and so its names.
-	{tablePrefix + "uploads", "image_id", "r.state = 'clean' AND r.token NOT IN (SELECT token FROM glimpse_names WHERE blocked_until > $now)", ofImages},
-	{tablePrefix + "location", "location_id", "", ofLocations},
-	{tablePrefix + "location_node", "location_id", "", ofLocations},
-	{tablePrefix + "content", "location_id", "", ofLocations},
-	{tablePrefix + "location_audits", "location_id", "", ofLocations},
-	{tablePrefix + "location_identity", "location_id", "", ofLocations},
-	{tablePrefix + "staged", "token", "", ofUploads},
-	{tablePrefix + "manifest", "content_key", "r.content_key NOT IN (SELECT content_key FROM glimpse_staged)", ofContents},
-	{tablePrefix + "reservation", "token", "", ofUploads},
-	{tablePrefix + "kept_objects", "token", "", ofUploads},
-	{tablePrefix + "names", "token", "", ofUploads},
+	{engine.TablePrefix + "uploads", "image_id", "r.state = 'clean' AND r.token NOT IN (SELECT token FROM glimpse_names WHERE blocked_until > $now)", ofImages},
+	{engine.TablePrefix + "location", "location_id", "", ofLocations},
+	{engine.TablePrefix + "location_node", "location_id", "", ofLocations},
+	{engine.TablePrefix + "content", "location_id", "", ofLocations},
+	{engine.TablePrefix + "location_audits", "location_id", "", ofLocations},
+	{engine.TablePrefix + "location_identity", "location_id", "", ofLocations},
+	{engine.TablePrefix + "staged", "token", "", ofUploads},
+	{engine.TablePrefix + "manifest", "content_key", "r.content_key NOT IN (SELECT content_key FROM glimpse_staged)", ofContents},
+	{engine.TablePrefix + "reservation", "token", "", ofUploads},
+	{engine.TablePrefix + "kept_objects", "token", "", ofUploads},
+	{engine.TablePrefix + "names", "token", "", ofUploads},
 }
 
 // PurgeLeftovers removes Glimpse's rows whose owners no longer exist, or were deleted longer than age ago. It also
 // soft-deletes expired tasks, as Glance does when it lists tasks.
 func (db *DB) PurgeLeftovers(ctx context.Context, age time.Duration) (registry.Report, error) {
-	defer db.observe("purge leftovers")()
+	defer db.pool.Observe("purge leftovers")()
 	var r registry.Report
-	now, err := db.now(ctx, db.pool)
+	now, err := db.pool.Now(ctx, db.pool)
 	if err != nil {
-		return r, db.wrap(ctx, "purge leftovers", err)
+		return r, db.pool.Wrap(ctx, "purge leftovers", err)
 	}
 	var errs []error
 	for n := expiryBatch; n == expiryBatch; {
@@ -95,13 +96,13 @@ func (db *DB) PurgeLeftovers(ctx context.Context, age time.Duration) (registry.R
 			r.Seen, r.Done = r.Seen+len(keys), r.Done+int(removed)
 			return err
 		})
-		errs = append(errs, db.wrap(ctx, "purge leftovers", err))
+		errs = append(errs, db.pool.Wrap(ctx, "purge leftovers", err))
 	}
 	purgeNodes := func(ctx context.Context) (int, error) { return db.PurgeNodes(ctx, deadNodeAge) }
 	for _, purge := range []func(context.Context) (int, error){db.purgeUndeliverable, db.purgeQuotas, db.bindLocations, purgeNodes} {
 		n, err := purge(ctx)
 		r.Seen, r.Done = r.Seen+n, r.Done+n
-		errs = append(errs, db.wrap(ctx, "purge leftovers", err))
+		errs = append(errs, db.pool.Wrap(ctx, "purge leftovers", err))
 	}
 	return r, errors.Join(errs...)
 }
@@ -116,14 +117,14 @@ func (db *DB) forEachLeftover(ctx context.Context, l leftover, before time.Time,
 	gone, args := "o."+l.owner.key+" IS NULL", []any(nil)
 	if l.owner.isGlance() {
 		gone = "(" + gone + " OR o.deleted = 1 AND o.status <> 'pending_delete' AND o.deleted_at <= ?)"
-		args = append(args, db.dialect.formatTime(before))
+		args = append(args, db.dialect.FormatTime(before))
 	}
 	if l.where != "" {
 		gone += " AND " + db.conditionOf(l)
 	}
 	after := ""
 	for {
-		keys, err := queryStrings(ctx, db.pool, "SELECT r."+l.key+" FROM "+l.table+" r LEFT JOIN "+l.owner.table+" o ON o."+l.owner.key+" = r."+l.key+
+		keys, err := engine.QueryStrings(ctx, db.pool, "SELECT r."+l.key+" FROM "+l.table+" r LEFT JOIN "+l.owner.table+" o ON o."+l.owner.key+" = r."+l.key+
 			" WHERE "+gone+after+" ORDER BY r."+l.key+" LIMIT ?", append(args, purgeBatch)...)
 		if err != nil || len(keys) == 0 {
 			return err
@@ -145,12 +146,12 @@ const deadTargetAge = 7 * 24 * time.Hour
 
 // purgeUndeliverable removes the events for targets that are no longer configured.
 func (db *DB) purgeUndeliverable(ctx context.Context) (purged int, err error) {
-	now, err := db.now(ctx, db.pool)
+	now, err := db.pool.Now(ctx, db.pool)
 	if err != nil {
 		return 0, err
 	}
 	old := now.Add(-deadTargetAge).UnixMicro()
-	targets, err := queryStrings(ctx, db.pool, "SELECT target FROM glimpse_event_target WHERE claimed_until <= ? UNION SELECT DISTINCT target FROM glimpse_events"+
+	targets, err := engine.QueryStrings(ctx, db.pool, "SELECT target FROM glimpse_event_target WHERE claimed_until <= ? UNION SELECT DISTINCT target FROM glimpse_events"+
 		" WHERE target NOT IN (SELECT target FROM glimpse_event_target) AND occurred <= ?", old, old)
 	if err != nil {
 		return 0, err
@@ -160,11 +161,11 @@ func (db *DB) purgeUndeliverable(ctx context.Context) (purged int, err error) {
 			continue
 		}
 		for {
-			ids, err := queryStrings(ctx, db.pool, "SELECT id FROM glimpse_events WHERE target = ? ORDER BY id LIMIT ?", target, purgeBatch)
+			ids, err := engine.QueryStrings(ctx, db.pool, "SELECT id FROM glimpse_events WHERE target = ? ORDER BY id LIMIT ?", target, purgeBatch)
 			if err != nil {
 				return purged, err
 			}
-			query, args := "DELETE FROM glimpse_events WHERE id"+inList(ids), appendStrings(nil, ids)
+			query, args := "DELETE FROM glimpse_events WHERE id"+engine.InList(ids), engine.AppendStrings(nil, ids)
 			if len(ids) == 0 {
 				query, args = "DELETE FROM glimpse_event_target WHERE target = ?", []any{target}
 			}
@@ -198,7 +199,7 @@ var errOwned = errors.New("a row is in use again")
 // It locks the owners last. A transaction that adds an owner also writes the leftover row, so one transaction waits for the
 // other.
 func (db *DB) removeLeftovers(ctx context.Context, l leftover, keys []string) (removed int64, err error) {
-	args := appendStrings(nil, keys)
+	args := engine.AppendStrings(nil, keys)
 	where := ""
 	if l.where != "" {
 		where = " AND " + strings.ReplaceAll(db.conditionOf(l), "r.", "") // DELETE has no alias in SQLite and old MySQL
@@ -208,9 +209,9 @@ func (db *DB) removeLeftovers(ctx context.Context, l leftover, keys []string) (r
 		live = " AND deleted = 0"
 	}
 	err = db.write(ctx, "purge leftovers", func(w *writer) error {
-		removed = w.exec("DELETE FROM "+l.table+" WHERE "+l.key+inList(keys)+where, args...)
-		if w.row("SELECT 1 FROM "+l.owner.table+" WHERE "+l.owner.key+inList(keys)+live+" LIMIT 1"+db.dialect.forUpdate(), args...) != nil {
-			return callbackError{errOwned}
+		removed = w.Exec("DELETE FROM "+l.table+" WHERE "+l.key+engine.InList(keys)+where, args...)
+		if w.Row("SELECT 1 FROM "+l.owner.table+" WHERE "+l.owner.key+engine.InList(keys)+live+" LIMIT 1"+db.dialect.ForUpdate(), args...) != nil {
+			return engine.CallbackError{Err: errOwned}
 		}
 		return nil
 	})
@@ -225,7 +226,7 @@ func (db *DB) removeLeftovers(ctx context.Context, l leftover, keys []string) (r
 func (w *writer) deleteLocationData(id int64) {
 	for _, l := range leftovers {
 		if l.owner == ofLocations {
-			w.exec("DELETE FROM "+l.table+" WHERE "+l.key+" = ?", id)
+			w.Exec("DELETE FROM "+l.table+" WHERE "+l.key+" = ?", id)
 		}
 	}
 }
@@ -265,23 +266,23 @@ var softDeletedImages = softDeleted{table: "images", where: " AND r.status <> 'p
 // PurgeDeleted removes rows from Glance's tables that were deleted longer than age ago, like glance-manage db purge.
 // With images, it is also like purge_images_table: new images can then have the same ids.
 func (db *DB) PurgeDeleted(ctx context.Context, age time.Duration, images bool) (removed int, err error) {
-	defer db.observe("purge deleted")()
+	defer db.pool.Observe("purge deleted")()
 	tables := softDeletedTables
 	if images {
 		tables = append(tables[:len(tables):len(tables)], softDeletedImages)
 	}
-	now, err := db.now(ctx, db.pool)
+	now, err := db.pool.Now(ctx, db.pool)
 	if err != nil {
-		return 0, db.wrap(ctx, "purge deleted", err)
+		return 0, db.pool.Wrap(ctx, "purge deleted", err)
 	}
-	before := db.dialect.formatTime(now.Add(-age))
+	before := db.dialect.FormatTime(now.Add(-age))
 	for _, s := range tables {
 		// Each batch begins behind the last one, so the rows that stay are read once. COALESCE selects the primary key.
 		query := "SELECT r.id FROM " + s.table + " r WHERE COALESCE(r.deleted, 0) = 1 AND r.deleted_at <= ?" + s.where
 		for after, args := "", []any{before, purgeBatch}; ; {
-			ids, err := queryStrings(ctx, db.pool, query+after+" ORDER BY r.id LIMIT ?", args...)
+			ids, err := engine.QueryStrings(ctx, db.pool, query+after+" ORDER BY r.id LIMIT ?", args...)
 			if err != nil {
-				return removed, db.wrap(ctx, "purge deleted", err)
+				return removed, db.pool.Wrap(ctx, "purge deleted", err)
 			}
 			if len(ids) == 0 {
 				break
@@ -299,11 +300,11 @@ func (db *DB) PurgeDeleted(ctx context.Context, age time.Duration, images bool) 
 
 func (db *DB) purgeRows(ctx context.Context, s softDeleted, ids []string) (removed int, err error) {
 	err = db.write(ctx, "purge deleted", func(w *writer) error {
-		args := appendStrings(nil, ids)
+		args := engine.AppendStrings(nil, ids)
 		if s.info != "" {
-			w.exec("DELETE FROM "+s.info+" WHERE task_id"+inList(ids), args...)
+			w.Exec("DELETE FROM "+s.info+" WHERE task_id"+engine.InList(ids), args...)
 		}
-		removed = int(w.exec("DELETE FROM "+s.table+" WHERE +deleted = 1 AND id"+inList(ids), args...))
+		removed = int(w.Exec("DELETE FROM "+s.table+" WHERE +deleted = 1 AND id"+engine.InList(ids), args...))
 		return nil
 	})
 	return removed, err

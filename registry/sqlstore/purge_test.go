@@ -7,38 +7,21 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
-)
+	"glimpse/registry/sqlstore/internal/dbtest"
+	"glimpse/registry/sqlstore/internal/engine"
 
-// upload makes an active image with a row in each of Glimpse's tables.
-func upload(t *testing.T, db *DB, id, key string) image.Image {
-	t.Helper()
-	disk, container := "raw", "bare"
-	m, err := db.Create(t.Context(), image.Image{ID: id, Status: image.Queued, Visibility: image.Private, DiskFormat: &disk, ContainerFormat: &container})
-	testkit.Must(t, err)
-	up, err := db.BeginUpload(t.Context(), m.ID, "main", "n1")
-	testkit.Must(t, err)
-	if m, err = db.CompleteUpload(t.Context(), up.Token, registry.Activation{
-		Size: 1, HashAlgo: "sha512", HashValue: "h", URL: image.Secret("file:///" + id), Node: "n1", Key: key, Segments: [][]byte{{1}, {2}},
-	}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := db.AddHashJob(t.Context(), m.ID, time.Hour); err != nil {
-		t.Fatal(err)
-	}
-	return m
-}
+	"github.com/google/go-cmp/cmp"
+)
 
 // counts returns the number of rows in the tables that PurgeLeftovers cleans.
 func counts(t *testing.T, db *DB) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	for _, l := range leftovers {
-		n, err := queryStrings(t.Context(), db.pool, "SELECT COUNT(*) FROM "+l.table)
+		n, err := engine.QueryStrings(t.Context(), db.pool, "SELECT COUNT(*) FROM "+l.table)
 		testkit.Must(t, err)
 		all[l.table] = n[0]
 	}
@@ -46,13 +29,13 @@ func counts(t *testing.T, db *DB) map[string]string {
 }
 
 func TestPurgeRemovesRowsOfDeletedImages(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		upload(t, db, "kept", "shared key")
+		dbtest.Upload(t, db, "kept", "shared key")
 		want := counts(t, db)
 		for i := range 3 {
-			upload(t, db, fmt.Sprint("deleted", i), "shared key")
-			upload(t, db, fmt.Sprint("purged", i), fmt.Sprint("key ", i))
+			dbtest.Upload(t, db, fmt.Sprint("deleted", i), "shared key")
+			dbtest.Upload(t, db, fmt.Sprint("purged", i), fmt.Sprint("key ", i))
 			for _, name := range []string{"deleted", "purged"} {
 				testkit.Must(t, db.PinImage(t.Context(), fmt.Sprint(name, i)))
 			}
@@ -87,7 +70,7 @@ func TestPurgeRemovesRowsOfDeletedImages(t *testing.T) {
 		if _, err := db.PurgeLeftovers(t.Context(), time.Hour); err != nil {
 			t.Fatal(err)
 		}
-		if n := counts(t, db)[tablePrefix+"uploads"]; n != "4" {
+		if n := counts(t, db)[engine.TablePrefix+"uploads"]; n != "4" {
 			t.Errorf("%s uploads, want those of the kept image and of the ones deleted less than an hour ago", n)
 		}
 		r, err := db.PurgeLeftovers(t.Context(), 0)
@@ -128,17 +111,17 @@ func TestEachTableIsCleaned(t *testing.T) {
 	for _, l := range leftovers {
 		cleaned[l.table] = "PurgeLeftovers"
 	}
-	tables, err := queryStrings(t.Context(), db.pool, db.dialect.tablesQuery())
+	tables, err := db.pool.ListTables(t.Context(), db.pool)
 	testkit.Must(t, err)
 	for _, table := range tables {
-		if strings.HasPrefix(table, tablePrefix) && cleaned[table] == "" {
+		if strings.HasPrefix(table, engine.TablePrefix) && cleaned[table] == "" {
 			t.Errorf("nothing removes the rows of %s for deleted images: add the table to leftovers", table)
 		}
 	}
 }
 
 func TestPurgeRemovesRowsWithoutUse(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url, EventTargets: []string{"idle"}})
 		insert := func(query string, args ...any) {
 			t.Helper()
@@ -165,7 +148,7 @@ func TestPurgeRemovesRowsWithoutUse(t *testing.T) {
 		insert("UPDATE glimpse_uploads SET token = 't'")
 		// Expired tasks are soft-deleted first, and their rows stay until age has passed.
 		for i := range 3 {
-			insert("INSERT INTO tasks (id, type, status, owner, expires_at, created_at, deleted) VALUES (?, '', 'success', '', ?, ?, 0)", fmt.Sprint(i), db.dialect.formatTime(time.Now()), db.dialect.formatTime(time.Now()))
+			insert("INSERT INTO tasks (id, type, status, owner, expires_at, created_at, deleted) VALUES (?, '', 'success', '', ?, ?, 0)", fmt.Sprint(i), db.dialect.FormatTime(time.Now()), db.dialect.FormatTime(time.Now()))
 			insert("INSERT INTO task_info (task_id) VALUES (?)", fmt.Sprint(i))
 		}
 		if _, err := db.PurgeLeftovers(t.Context(), time.Hour); err != nil {
@@ -178,7 +161,7 @@ func TestPurgeRemovesRowsWithoutUse(t *testing.T) {
 			"SELECT id FROM tasks WHERE deleted = 1 ORDER BY id":         {"0", "1", "2"},
 			"SELECT COUNT(*) FROM task_info":                             {"3"},
 		} {
-			if got, err := queryStrings(t.Context(), db.pool, query); err != nil || !slices.Equal(got, want) {
+			if got, err := engine.QueryStrings(t.Context(), db.pool, query); err != nil || !slices.Equal(got, want) {
 				t.Errorf("%s: %v %v, want %v", query, got, err, want)
 			}
 		}
@@ -192,10 +175,10 @@ func TestPurgeRemovesRowsWithoutUse(t *testing.T) {
 }
 
 func TestPurgeOfGlancesTablesKeepsRowsInUse(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
 		for id, status := range map[string]image.Status{"active": "", "deleted": image.Deleted, "pending": image.PendingDelete, "has data": image.Deleted} {
-			upload(t, db, id, id)
+			dbtest.Upload(t, db, id, id)
 			if _, err := db.Update(t.Context(), id, func(m *image.Image) error {
 				m.Tags, m.Properties = []string{"a"}, map[string]string{"b": "c"}
 				return nil
@@ -216,7 +199,7 @@ func TestPurgeOfGlancesTablesKeepsRowsInUse(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, table := range []string{"image_tags", "image_properties", "image_locations"} {
-				if got, err := queryStrings(t.Context(), db.pool, "SELECT image_id FROM "+table+" ORDER BY image_id"); err != nil || !slices.Equal(got, []string{"active", "pending"}) {
+				if got, err := engine.QueryStrings(t.Context(), db.pool, "SELECT image_id FROM "+table+" ORDER BY image_id"); err != nil || !slices.Equal(got, []string{"active", "pending"}) {
 					t.Errorf("%s: %v %v", table, got, err)
 				}
 			}
@@ -224,7 +207,7 @@ func TestPurgeOfGlancesTablesKeepsRowsInUse(t *testing.T) {
 			if images {
 				want = slices.Delete(want, 1, 2)
 			}
-			if got, err := queryStrings(t.Context(), db.pool, "SELECT id FROM images ORDER BY id"); err != nil || !slices.Equal(got, want) {
+			if got, err := engine.QueryStrings(t.Context(), db.pool, "SELECT id FROM images ORDER BY id"); err != nil || !slices.Equal(got, want) {
 				t.Errorf("images: %v %v, want %v", got, err, want)
 			}
 		}
@@ -237,9 +220,9 @@ func TestPurgeOfGlancesTablesKeepsRowsInUse(t *testing.T) {
 // Databases can use the id of the last row again after a purge: SQLite always, MySQL and
 // older MariaDBs after a restart.
 func TestReusedLocationIDHasNoHistory(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
-		old := upload(t, db, "old", "old key").Locations[0].ID
+		old := dbtest.Upload(t, db, "old", "old key").Locations[0].ID
 		for _, table := range []string{"image_locations", "glimpse_location_identity"} { // earlier versions store no identity
 			if _, err := db.pool.Exec("DELETE FROM " + table); err != nil {
 				t.Fatal(err)

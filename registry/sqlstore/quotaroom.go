@@ -47,13 +47,13 @@ func (w *writer) countForQuota(table, imageID string, limit int) int {
 	}
 	k, version := quotaKey{table, imageID, limit}, int64(0)
 	if limit > 256 {
-		version = w.value("SELECT version FROM glimpse_image_version WHERE image_id = ?", imageID).int()
+		version = w.Value("SELECT version FROM glimpse_image_version WHERE image_id = ?", imageID).Int()
 		if w.db.quotaRoom.has(k, version) {
 			return 0
 		}
 	}
-	n := int(w.value("SELECT COUNT(*) FROM "+table+" WHERE image_id = ? AND "+live, imageID).int())
-	if left := (limit - n) / 256; left > 0 && w.err == nil {
+	n := int(w.Value("SELECT COUNT(*) FROM "+table+" WHERE image_id = ? AND "+live, imageID).Int())
+	if left := (limit - n) / 256; left > 0 && w.Err() == nil {
 		w.db.quotaRoom.set(k, quotaCount{version, int64(left)})
 	}
 	return n

@@ -9,6 +9,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 
 	"github.com/google/uuid"
 )
@@ -84,9 +85,9 @@ var quotaTests = testGroup{
 		updateImage(t, r, m.ID, func(m *image.Image) {
 			m.Locations = append(m.Locations, image.Location{URL: "file:///second", Status: "active"})
 		})
-		staged := newQueuedImage()
+		staged := dbtest.NewQueuedImage()
 		staged.Owner, staged.Status, staged.Size = &project, image.Uploading, ptr(int64(7))
-		createImage(t, r, staged)
+		dbtest.CreateImage(t, r, staged)
 		copied := activate(t, r, beginProjectUpload(t, r, project), 5)
 		updateImage(t, r, copied.ID, func(m *image.Image) { m.Properties = map[string]string{"os_glance_importing_to_stores": "b"} })
 		beginProjectUpload(t, r, project)
@@ -107,7 +108,7 @@ var quotaTests = testGroup{
 		}
 		_, err := r.UpdateWithinQuota(t.Context(), m.ID, 19, add)
 		checkKind(t, err, image.TooLarge)
-		if n := len(getImage(t, r, m.ID).Locations); n != 1 {
+		if n := len(dbtest.GetImage(t, r, m.ID).Locations); n != 1 {
 			t.Errorf("the refused change left %d locations", n)
 		}
 		if got, err := r.UpdateWithinQuota(t.Context(), m.ID, 20, add); err != nil || len(got.Locations) != 2 {
@@ -144,12 +145,12 @@ var quotaTests = testGroup{
 // beginProjectUpload begins an upload of a new image of the project.
 func beginProjectUpload(t *testing.T, r registry.Registry, project string) registry.Upload {
 	t.Helper()
-	m := newQueuedImage()
+	m := dbtest.NewQueuedImage()
 	m.Owner = &project
 	if project == "" {
 		m.Owner = nil
 	}
-	up, err := r.BeginUpload(t.Context(), createImage(t, r, m).ID, "main", "n1")
+	up, err := r.BeginUpload(t.Context(), dbtest.CreateImage(t, r, m).ID, "main", "n1")
 	testkit.Must(t, err)
 	return up
 }

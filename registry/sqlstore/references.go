@@ -6,6 +6,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // ReleaseObject records that an image does not need an object any more.
@@ -18,7 +19,7 @@ func (db *DB) ReleaseObject(ctx context.Context, imageID, store, node string, at
 }
 
 func (w *writer) releaseObject(imageID, store, node string, at image.Secret) (registry.Upload, error) {
-	all, err := w.db.uploadsOf(w.ctx, w, imageID, registry.UploadDone, registry.UploadFailed)
+	all, err := w.db.uploadsOf(w.Ctx, w, imageID, registry.UploadDone, registry.UploadFailed)
 	if err != nil {
 		return registry.Upload{}, err
 	}
@@ -63,7 +64,7 @@ func (db *DB) AddOrphan(ctx context.Context, imageID, store, node string, at ima
 func (db *DB) AdoptObject(ctx context.Context, imageID, store, node string, at image.Secret) error {
 	known, err := db.uploadsOf(ctx, db.pool, imageID, registry.UploadDone)
 	if err != nil {
-		return db.wrap(ctx, "adopt object", err)
+		return db.pool.Wrap(ctx, "adopt object", err)
 	}
 	if slices.ContainsFunc(known, func(up registry.Upload) bool { return up.Location().MayShareObject(image.LocationIn(store, at)) }) {
 		return nil
@@ -75,8 +76,8 @@ func (db *DB) AdoptObject(ctx context.Context, imageID, store, node string, at i
 }
 
 func (w *writer) insertEndedUpload(state registry.UploadState, imageID, store, node string, at image.Secret) registry.Upload {
-	token := newToken()
-	w.exec("INSERT INTO glimpse_uploads (token, image_id, store, node, first, locator, state, lease_until) VALUES (?, ?, ?, ?, ?, ?, ?, "+w.db.dialect.currentTime()+")",
+	token := engine.NewToken()
+	w.Exec("INSERT INTO glimpse_uploads (token, image_id, store, node, first, locator, state, lease_until) VALUES (?, ?, ?, ?, ?, ?, ?, "+w.db.dialect.CurrentTime()+")",
 		token, imageID, store, node, false, w.encrypt(at), string(state))
 	return registry.Upload{ImageID: imageID, Token: token, Store: store, Node: node, Locator: at, State: state}
 }
@@ -93,9 +94,9 @@ func (db *DB) UploadExists(ctx context.Context, token string) (is bool, err erro
 
 // UploadNode returns the node that uploaded the data of the image.
 func (db *DB) UploadNode(ctx context.Context, imageID string) (node string, err error) {
-	defer db.observe("uploader")()
+	defer db.pool.Observe("uploader")()
 	err = db.pool.QueryRowContext(ctx, "SELECT node FROM glimpse_uploads WHERE image_id = ? AND state = ? ORDER BY id LIMIT 1", imageID, string(registry.UploadDone)).Scan(&node)
-	return node, db.ignoreNoRows(ctx, "uploader", err)
+	return node, db.pool.IgnoreNoRows(ctx, "uploader", err)
 }
 
 // IsReferenced reports whether any image may need the object at this location.
@@ -113,7 +114,7 @@ func (db *DB) IsReferenced(ctx context.Context, at image.Location) (is bool, err
 // IsReferencedByOthers also counts deleted images if their data still exists.
 func (db *DB) IsReferencedByOthers(ctx context.Context, at image.Location, owner string) (is bool, err error) {
 	err = db.write(ctx, "location named by others", func(w *writer) (err error) {
-		is, err = w.hasLocation(at, clause{usedLocations + " AND (i.owner IS NULL OR i.owner <> ?)", []any{owner}})
+		is, err = w.hasLocation(at, engine.Clause{SQL: usedLocations + " AND (i.owner IS NULL OR i.owner <> ?)", Args: []any{owner}})
 		return err
 	})
 	return is, err
@@ -121,13 +122,13 @@ func (db *DB) IsReferencedByOthers(ctx context.Context, at image.Location, owner
 
 // isReferenced reports whether a location needs the object. An image that is pending_delete may be restored.
 func (w *writer) isReferenced(at image.Location) (bool, error) {
-	return w.hasLocation(at, clause{sql: usedLocations})
+	return w.hasLocation(at, engine.Clause{SQL: usedLocations})
 }
 
 // hasLocation reports whether a location that may have the same object matches the condition.
-func (w *writer) hasLocation(at image.Location, which clause) (bool, error) {
-	where := conditions{which, w.possibleRows(at.URL)}.join() // most rows can be of deleted images
-	for c, err := range readRows(w.ctx, w, "SELECT l.value, l.meta_data, l.image_id FROM image_locations l LEFT JOIN images i ON i.id = l.image_id WHERE "+where.sql, where.args...) {
+func (w *writer) hasLocation(at image.Location, which engine.Clause) (bool, error) {
+	where := engine.Conditions{which, w.possibleRows(at.URL)}.Join() // most rows can be of deleted images
+	for c, err := range engine.ReadRows(w.Ctx, w, "SELECT l.value, l.meta_data, l.image_id FROM image_locations l LEFT JOIN images i ON i.id = l.image_id WHERE "+where.SQL, where.Args...) {
 		if err != nil {
 			return false, err
 		}
@@ -146,10 +147,10 @@ func (w *writer) hasLocation(at image.Location, which clause) (bool, error) {
 
 // possibleRows selects all locations l that may have a URL of the object, for the caller to decrypt and compare. Most contain
 // the key as it is. The search may read all locations, so it compares bytes, not characters.
-func (w *writer) possibleRows(url image.Secret) clause {
-	text := w.db.dialect.textBytes("l.value")
-	return conditions{w.scannedRows(url), {
-		"(INSTR(" + text + ", ?) > 0 OR INSTR(" + text + ", '://') = 0 OR INSTR(" + text + ", '%') > 0 AND SUBSTR(" + text + ", 1, 4) IN ('file', 'rbd:'))",
-		[]any{image.ParseObject(url).Key},
-	}}.join()
+func (w *writer) possibleRows(url image.Secret) engine.Clause {
+	text := w.db.dialect.TextBytes("l.value")
+	return engine.Conditions{w.scannedRows(url), {
+		SQL:  "(INSTR(" + text + ", ?) > 0 OR INSTR(" + text + ", '://') = 0 OR INSTR(" + text + ", '%') > 0 AND SUBSTR(" + text + ", 1, 4) IN ('file', 'rbd:'))",
+		Args: []any{image.ParseObject(url).Key},
+	}}.Join()
 }

@@ -6,13 +6,14 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 // A Glance rewrites the URLs of S3 images, and paths can be escaped. The data must stay as long as any row may name
 // it, also if the database contains encrypted URLs.
 func TestObjectIsReferencedUnderOtherURLs(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
-		for _, encryptionKey := range []string{"", key} {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
+		for _, encryptionKey := range []string{"", dbtest.Key} {
 			db := openSyncedDB(t, Config{URL: url, EncryptionKey: encryptionKey})
 			id := "0b3f0c1e-1d2b-4c5d-8e9f-" + strings.Repeat("a", 11) + string(rune('0'+min(1, len(encryptionKey))))
 			for _, c := range []struct {
@@ -50,7 +51,7 @@ func TestObjectIsReferencedUnderOtherURLs(t *testing.T) {
 // Without the right key, nothing shows which objects the locations name.
 func TestUndecryptableLocationsKeepAllData(t *testing.T) {
 	url := "sqlite:" + t.TempDir() + "/x.db"
-	encrypted := openSyncedDB(t, Config{URL: url, EncryptionKey: key})
+	encrypted := openSyncedDB(t, Config{URL: url, EncryptionKey: dbtest.Key})
 	m, err := encrypted.Create(t.Context(), newImageAt("rbd://f/images/x/snap"))
 	testkit.Must(t, err)
 	for _, other := range []string{"", strings.Repeat("k", 32)} {

@@ -9,12 +9,10 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
+	"glimpse/registry/sqlstore/internal/dbtest"
+	"glimpse/registry/sqlstore/internal/engine"
+	"glimpse/registry/sqlstore/internal/schema"
 )
-
-// eventTargets are the targets for events in the tests.
-var eventTargets = []string{"one", "two"}
 
 // Upload leases: one that lasts longer than any test, and one that expires immediately.
 const (
@@ -29,10 +27,10 @@ type testGroup map[string]func(t *testing.T, r registry.Registry)
 type openRegistry func(t *testing.T, lease time.Duration) registry.Registry
 
 func TestConformance(t *testing.T) {
-	for _, name := range engineNames() {
+	for _, name := range dbtest.EngineNames() {
 		t.Run(name, func(t *testing.T) {
 			testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
-				return openSyncedDB(t, Config{URL: newSyncedURL(t, name), UploadLease: lease, EventTargets: eventTargets})
+				return openSyncedDB(t, Config{URL: dbtest.NewSyncedURL(t, name), UploadLease: lease, EventTargets: dbtest.EventTargets})
 			})
 		})
 	}
@@ -42,7 +40,7 @@ func TestConformance(t *testing.T) {
 // lease of a cached record.
 func TestEncryptedAndCachedRegistryConforms(t *testing.T) {
 	testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
-		db := openSyncedDB(t, Config{URL: engines["sqlite"](t), UploadLease: lease, EventTargets: eventTargets, EncryptionKey: key})
+		db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t), UploadLease: lease, EventTargets: dbtest.EventTargets, EncryptionKey: dbtest.Key})
 		addLaterSchema(t, db)
 		records := registry.NewRecordCache(db, registry.RecordCacheConfig{MaxStaleness: time.Hour, OutageGrace: time.Hour})
 		t.Cleanup(records.Close)
@@ -53,15 +51,15 @@ func TestEncryptedAndCachedRegistryConforms(t *testing.T) {
 // addLaterSchema does what a later version may do: it adds a migration, a table, and a column to each table of Glimpse.
 func addLaterSchema(t *testing.T, db *DB) {
 	t.Helper()
-	tables, err := db.listTables(t.Context(), db.pool)
+	tables, err := db.pool.ListTables(t.Context(), db.pool)
 	testkit.Must(t, err)
-	steps := []string{"CREATE TABLE glimpse_later (id int PRIMARY KEY)", "INSERT INTO " + versionTable + " (version_id, is_applied) VALUES (10000, 1)"}
+	steps := []string{"CREATE TABLE glimpse_later (id int PRIMARY KEY)", "INSERT INTO " + schema.VersionTable + " (version_id, is_applied) VALUES (10000, 1)"}
 	for _, table := range tables {
-		if strings.HasPrefix(table, tablePrefix) {
+		if strings.HasPrefix(table, engine.TablePrefix) {
 			steps = append(steps, "ALTER TABLE "+table+" ADD COLUMN later int")
 		}
 	}
-	testkit.Must(t, runStatements(t.Context(), db.pool, steps))
+	testkit.Must(t, engine.RunStatements(t.Context(), db.pool.DB, steps))
 	testkit.Must(t, db.Sync(t.Context()))
 }
 
@@ -116,31 +114,9 @@ func testConformance(t *testing.T, open openRegistry) {
 
 func ptr[T any](v T) *T { return &v }
 
-// newQueuedImage returns a queued image with both formats.
-func newQueuedImage() image.Image {
-	return image.Image{
-		ID: uuid.NewString(), Name: ptr("img"), Status: image.Queued, Visibility: image.Shared, Owner: ptr("p1"),
-		DiskFormat: ptr("raw"), ContainerFormat: ptr("bare"),
-	}
-}
-
-func createImage(t *testing.T, r registry.Registry, m image.Image) image.Image {
-	t.Helper()
-	stored, err := r.Create(t.Context(), m)
-	testkit.Must(t, err)
-	return stored
-}
-
-func getImage(t *testing.T, r registry.Registry, id string) image.Image {
-	t.Helper()
-	m, err := r.Get(t.Context(), id)
-	testkit.Must(t, err)
-	return m
-}
-
 func checkStatus(t *testing.T, r registry.Registry, id string, want image.Status) {
 	t.Helper()
-	if got := getImage(t, r, id).Status; got != want {
+	if got := dbtest.GetImage(t, r, id).Status; got != want {
 		t.Errorf("the status is %s, want %s", got, want)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // maxServiceError is the length of the column error.
@@ -14,16 +15,16 @@ const maxServiceError = 1000
 // checkServiceLease returns registry.ErrLeaseLost if there is a newer lease than that of the context. It changes the row,
 // because Galera detects only conflicts between writes.
 func (w *writer) checkServiceLease() error {
-	l, ok := registry.ServiceLeaseOf(w.ctx)
+	l, ok := registry.ServiceLeaseOf(w.Ctx)
 	if !ok {
 		return nil
 	}
-	n := w.exec("UPDATE glimpse_services SET used = used + 1 WHERE name = ? AND fence = ?", l.Service, l.Fence)
+	n := w.Exec("UPDATE glimpse_services SET used = used + 1 WHERE name = ? AND fence = ?", l.Service, l.Fence)
 	//mutate:replace TestConformance/sqlite/services n == 0 => n < 0
-	if w.err == nil && n == 0 {
-		return callbackError{registry.ErrLeaseLost}
+	if w.Err() == nil && n == 0 {
+		return engine.CallbackError{Err: registry.ErrLeaseLost}
 	}
-	return w.err
+	return w.Err()
 }
 
 // ClaimService returns a lease if the service is due.
@@ -33,15 +34,15 @@ func (db *DB) ClaimService(ctx context.Context, name, node string, hold time.Dur
 	if err != nil || s.Paused || s.Running || !now && time.Until(s.NextRun) > 0 {
 		return l, false, err
 	}
-	due := " AND due <= " + db.dialect.currentTime()
+	due := " AND due <= " + db.dialect.CurrentTime()
 	if now {
 		due = ""
 	}
 	err = db.write(ctx, "claim service", func(w *writer) error {
-		w.exec(db.dialect.insertIgnore()+" glimpse_services (name) VALUES (?)", name)
-		ok = w.exec("UPDATE glimpse_services SET fence = fence + 1, node = ?, lease_until = "+db.dialect.currentTime()+" + ?"+
-			" WHERE name = ? AND paused = 0 AND lease_until <= "+db.dialect.currentTime()+due, node, hold.Microseconds(), name) > 0
-		l = registry.ServiceLease{Service: name, Fence: w.value("SELECT fence FROM glimpse_services WHERE name = ?", name).int()}
+		w.Exec(db.dialect.InsertIgnore()+" glimpse_services (name) VALUES (?)", name)
+		ok = w.Exec("UPDATE glimpse_services SET fence = fence + 1, node = ?, lease_until = "+db.dialect.CurrentTime()+" + ?"+
+			" WHERE name = ? AND paused = 0 AND lease_until <= "+db.dialect.CurrentTime()+due, node, hold.Microseconds(), name) > 0
+		l = registry.ServiceLease{Service: name, Fence: w.Value("SELECT fence FROM glimpse_services WHERE name = ?", name).Int()}
 		return nil
 	})
 	return l, ok && err == nil, err
@@ -49,13 +50,13 @@ func (db *DB) ClaimService(ctx context.Context, name, node string, hold time.Dur
 
 // RenewService extends the lease.
 func (db *DB) RenewService(ctx context.Context, l registry.ServiceLease, hold time.Duration) (held bool, err error) {
-	n, err := db.runStatement(ctx, "renew service", "UPDATE glimpse_services SET lease_until = "+db.dialect.currentTime()+" + ? WHERE name = ? AND fence = ? AND paused = 0", hold.Microseconds(), l.Service, l.Fence)
+	n, err := db.runStatement(ctx, "renew service", "UPDATE glimpse_services SET lease_until = "+db.dialect.CurrentTime()+" + ? WHERE name = ? AND fence = ? AND paused = 0", hold.Microseconds(), l.Service, l.Fence)
 	return n > 0, err
 }
 
 // FinishService ends the lease and stores the result.
 func (db *DB) FinishService(ctx context.Context, l registry.ServiceLease, r registry.ServiceResult, wait time.Duration) error {
-	now := db.dialect.currentTime()
+	now := db.dialect.CurrentTime()
 	_, err := db.runStatement(ctx, "finish service", "UPDATE glimpse_services SET lease_until = 0, ended = "+now+", due = "+now+" + ?, took = ?, seen = ?, done = ?, kept = ?, error = ? WHERE name = ? AND fence = ?",
 		wait.Microseconds(), r.Took.Microseconds(), r.Report.Seen, r.Report.Done, r.Report.Kept, storableText(r.Error, maxServiceError), l.Service, l.Fence)
 	return err
@@ -64,25 +65,25 @@ func (db *DB) FinishService(ctx context.Context, l registry.ServiceLease, r regi
 // PauseService pauses or resumes the service on all nodes.
 func (db *DB) PauseService(ctx context.Context, name string, paused bool) error {
 	return db.write(ctx, "pause service", func(w *writer) error {
-		w.exec(db.dialect.insertIgnore()+" glimpse_services (name) VALUES (?)", name)
-		w.exec("UPDATE glimpse_services SET paused = ? WHERE name = ?", paused, name)
+		w.Exec(db.dialect.InsertIgnore()+" glimpse_services (name) VALUES (?)", name)
+		w.Exec("UPDATE glimpse_services SET paused = ? WHERE name = ?", paused, name)
 		return nil
 	})
 }
 
 // ServiceState returns the state of the service.
 func (db *DB) ServiceState(ctx context.Context, name string) (s registry.ServiceState, err error) {
-	defer db.observe("service state")()
-	now := db.dialect.currentTime()
-	c, err := queryRow(ctx, db.pool, "SELECT node, paused, lease_until > "+now+", due - "+now+", ended, "+now+" - ended, took, seen, done, kept, error FROM glimpse_services WHERE name = ?", name)
+	defer db.pool.Observe("service state")()
+	now := db.dialect.CurrentTime()
+	c, err := engine.QueryRow(ctx, db.pool, "SELECT node, paused, lease_until > "+now+", due - "+now+", ended, "+now+" - ended, took, seen, done, kept, error FROM glimpse_services WHERE name = ?", name)
 	if err != nil || c == nil {
-		return s, db.wrap(ctx, "service state", err)
+		return s, db.pool.Wrap(ctx, "service state", err)
 	}
-	micros := func(i int) time.Duration { return time.Duration(c[i].int()) * time.Microsecond }
-	s = registry.ServiceState{Node: c[0].String, Paused: c[1].bool(), Running: c[2].bool(), NextRun: time.Now().Add(micros(3)), ServiceResult: registry.ServiceResult{
-		Took: micros(6), Report: registry.Report{Seen: int(c[7].int()), Done: int(c[8].int()), Kept: int(c[9].int())}, Error: c[10].String,
+	micros := func(i int) time.Duration { return time.Duration(c[i].Int()) * time.Microsecond }
+	s = registry.ServiceState{Node: c[0].String, Paused: c[1].Bool(), Running: c[2].Bool(), NextRun: time.Now().Add(micros(3)), ServiceResult: registry.ServiceResult{
+		Took: micros(6), Report: registry.Report{Seen: int(c[7].Int()), Done: int(c[8].Int()), Kept: int(c[9].Int())}, Error: c[10].String,
 	}}
-	if c[4].int() > 0 {
+	if c[4].Int() > 0 {
 		s.LastRun = time.Now().Add(-micros(5))
 	}
 	return s, nil

@@ -9,6 +9,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 var serviceLeaseTests = testGroup{
@@ -59,13 +60,13 @@ var serviceLeaseTests = testGroup{
 		for range 3 {
 			old := claimService(t, r, "f", "n1", time.Microsecond, true)
 			work := registry.WithServiceLease(t.Context(), old)
-			testkit.Must(t, r.QueueImage(work, newQueuedImage().ID, time.Hour))
+			testkit.Must(t, r.QueueImage(work, dbtest.NewQueuedImage().ID, time.Hour))
 			var writing sync.WaitGroup
 			var last error
 			writing.Go(func() {
 				for end := time.Now().Add(testkit.WaitLimit); last == nil && time.Now().Before(end); {
 					time.Sleep(time.Millisecond) // SQLite has one writer at a time, and n2 needs a turn
-					last = r.QueueImage(work, newQueuedImage().ID, time.Hour)
+					last = r.QueueImage(work, dbtest.NewQueuedImage().ID, time.Hour)
 				}
 			})
 			claimService(t, r, "f", "n2", time.Microsecond, true)

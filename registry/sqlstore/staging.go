@@ -9,6 +9,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // BeginStaging changes the image from queued to uploading and creates an upload.
@@ -16,7 +17,7 @@ func (db *DB) BeginStaging(ctx context.Context, imageID, store, node string) (re
 	return db.insertUpload(ctx, "begin staging", imageID, store, node, func(w *writer, old *record, token string) error {
 		_, err := w.changeImage(old, func(m *image.Image) error { return m.SetStatus(image.Uploading) })
 		// The row shows that the image waits for this upload; see requeueAbandoned.
-		w.exec("INSERT INTO glimpse_staged (token, content_key, info) VALUES (?, '', '{}')", token)
+		w.Exec("INSERT INTO glimpse_staged (token, content_key, info) VALUES (?, '', '{}')", token)
 		return err
 	})
 }
@@ -64,10 +65,10 @@ func (db *DB) CompleteStaging(ctx context.Context, token string, a registry.Acti
 		})
 		w.settleName(&at, newLocation(a, ""))
 		w.setUploadState(at, registry.UploadStaged)
-		w.exec("UPDATE glimpse_staged SET content_key = ?, info = ? WHERE token = ?", a.Key, info, token)
+		w.Exec("UPDATE glimpse_staged SET content_key = ?, info = ? WHERE token = ?", a.Key, info, token)
 		// The upload may have reserved more storage than the data needs.
 		//mutate:delete proxy/operations.TestStagedDataCountsForQuota
-		w.exec("UPDATE glimpse_reservation SET bytes = ? WHERE token = ?", a.Size, token)
+		w.Exec("UPDATE glimpse_reservation SET bytes = ? WHERE token = ?", a.Size, token)
 		w.insertManifest(a.Key, a.Segments)
 		return err
 	})
@@ -76,21 +77,21 @@ func (db *DB) CompleteStaging(ctx context.Context, token string, a registry.Acti
 
 // StagedUpload returns the staged data of an image.
 func (db *DB) StagedUpload(ctx context.Context, imageID string) (registry.StagedUpload, error) {
-	defer db.observe("staged upload")()
+	defer db.pool.Observe("staged upload")()
 	none := image.Errorf(image.NotFound, "Image %s has no staged data.", imageID)
-	if registry.CheckText("id", imageID, idLength) != nil {
+	if registry.CheckText("id", imageID, engine.IDLength) != nil {
 		return registry.StagedUpload{}, none
 	}
 	up, err := db.loadStaged(ctx, db.pool, "u.image_id = ?", imageID)
 	if errors.Is(err, sql.ErrNoRows) {
 		return up, none
 	}
-	return up, db.wrap(ctx, "staged upload", err)
+	return up, db.pool.Wrap(ctx, "staged upload", err)
 }
 
 // loadStaged returns the newest staged upload that matches the condition, or sql.ErrNoRows.
-func (db *DB) loadStaged(ctx context.Context, q querier, where string, arg any) (up registry.StagedUpload, err error) {
-	c, err := queryRow(ctx, q, "SELECT "+uploadColumns+", s.content_key, s.info FROM glimpse_uploads u JOIN glimpse_staged s ON s.token = u.token"+
+func (db *DB) loadStaged(ctx context.Context, q engine.Querier, where string, arg any) (up registry.StagedUpload, err error) {
+	c, err := engine.QueryRow(ctx, q, "SELECT "+uploadColumns+", s.content_key, s.info FROM glimpse_uploads u JOIN glimpse_staged s ON s.token = u.token"+
 		" WHERE u.state = 'staged' AND "+where+" ORDER BY u.id DESC LIMIT 1", arg)
 	if err != nil || c == nil {
 		return up, cmp.Or(err, sql.ErrNoRows)
@@ -113,7 +114,7 @@ func (w *writer) adoptStaged(old *record, token string, fn func(*image.Image, re
 	if err != nil || at.State != registry.UploadStaged || at.ImageID != old.ID {
 		return image.Image{}, image.Errorf(image.Conflict, "The staged data of image %s is not available any more.", old.ID)
 	}
-	up, err := w.db.loadStaged(w.ctx, w, "u.token = ?", token)
+	up, err := w.db.loadStaged(w.Ctx, w, "u.token = ?", token)
 	if err != nil {
 		return image.Image{}, err
 	}
@@ -124,9 +125,9 @@ func (w *writer) adoptStaged(old *record, token string, fn func(*image.Image, re
 
 // DiscardStaged ends staged uploads and returns their images to the status queued.
 func (db *DB) DiscardStaged(ctx context.Context, n int) (ended int, err error) {
-	tokens, err := queryStrings(ctx, db.pool, "SELECT token FROM glimpse_uploads WHERE state = 'staged' ORDER BY id LIMIT ?", n)
+	tokens, err := engine.QueryStrings(ctx, db.pool, "SELECT token FROM glimpse_uploads WHERE state = 'staged' ORDER BY id LIMIT ?", n)
 	if err != nil {
-		return 0, db.wrap(ctx, "discard staged", err)
+		return 0, db.pool.Wrap(ctx, "discard staged", err)
 	}
 	for _, token := range tokens {
 		err := db.withLockedUpload(ctx, "discard staged", token, func(w *writer, a lockedUpload, old *record) error {

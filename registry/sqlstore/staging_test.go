@@ -7,6 +7,8 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
+	"glimpse/registry/sqlstore/internal/engine"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -14,7 +16,7 @@ import (
 // stage stores staged data for a new image.
 func stage(t *testing.T, r registry.Registry, url string) registry.StagedUpload {
 	t.Helper()
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	up, err := r.BeginStaging(t.Context(), m.ID, "main", "n1")
 	testkit.Must(t, err)
 	checkStatus(t, r, m.ID, image.Uploading)
@@ -88,14 +90,14 @@ func testDiscardStaged(t *testing.T, r registry.Registry) {
 			break
 		}
 	}
-	if got := getImage(t, r, s.ImageID); got.Status != image.Queued || got.Size != nil || len(got.Properties) != 0 {
+	if got := dbtest.GetImage(t, r, s.ImageID); got.Status != image.Queued || got.Size != nil || len(got.Properties) != 0 {
 		t.Errorf("got %#v", got)
 	}
 	checkToClean(t, r, s.Token, true)
 }
 
 func testAbortedStaging(t *testing.T, r registry.Registry) {
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	up, err := r.BeginStaging(t.Context(), m.ID, "main", "n1")
 	testkit.Must(t, err)
 	_, err = r.BeginStaging(t.Context(), m.ID, "main", "n1")
@@ -107,7 +109,7 @@ func testAbortedStaging(t *testing.T, r registry.Registry) {
 }
 
 func testCompleteImport(t *testing.T, r registry.Registry) {
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	startTask(t, r, newRun(m.ID), true)
 	up, err := r.BeginImport(t.Context(), m.ID, "main", "n1")
 	testkit.Must(t, err)
@@ -123,13 +125,13 @@ func testCompleteImport(t *testing.T, r registry.Registry) {
 }
 
 func testImportRefused(t *testing.T, r registry.Registry) {
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	_, err := r.BeginImport(t.Context(), m.ID, "main", "n1")
 	checkKind(t, err, image.Conflict)
 }
 
 func testLateStaging(t *testing.T, r registry.Registry) {
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	up, err := r.BeginStaging(t.Context(), m.ID, "main", "n1")
 	testkit.Must(t, err)
 	waitForExpiry(t, r, up.Token)
@@ -142,7 +144,7 @@ func testLateStaging(t *testing.T, r registry.Registry) {
 
 // The import task decides about an importing image, not the reaper.
 func testLateImport(t *testing.T, r registry.Registry) {
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	startTask(t, r, newRun(m.ID), true)
 	up, err := r.BeginImport(t.Context(), m.ID, "main", "n1")
 	testkit.Must(t, err)
@@ -157,7 +159,7 @@ func testLateImport(t *testing.T, r registry.Registry) {
 // A node of an earlier version ends the staging of a failed node, but leaves its image in the
 // status uploading. The same status without such a staging belongs to a Glance.
 func TestImageIsQueuedAfterEarlierVersionHasEndedStaging(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
 		want := map[string]image.Status{}
 		for _, state := range []registry.UploadState{registry.UploadFailed, registry.UploadClean} {
@@ -191,7 +193,7 @@ func TestImageIsQueuedAfterEarlierVersionHasEndedStaging(t *testing.T) {
 				t.Errorf("%s: %s, %v, want %s", id, m.Status, err, status)
 			}
 		}
-		if left, err := queryStrings(t.Context(), db.pool, "SELECT token FROM glimpse_staged"); err != nil || len(left) > 0 {
+		if left, err := engine.QueryStrings(t.Context(), db.pool, "SELECT token FROM glimpse_staged"); err != nil || len(left) > 0 {
 			t.Errorf("rows are left: %v, %v", left, err)
 		}
 	})
@@ -199,7 +201,7 @@ func TestImageIsQueuedAfterEarlierVersionHasEndedStaging(t *testing.T) {
 
 // "glimpse db remove" runs directly after the nodes were killed. Their uploads would never end.
 func TestUploadsOfKilledNodesEndWhenGlimpseIsRemoved(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
 		disk, container := "raw", "bare"
 		m, err := db.Create(t.Context(), image.Image{ID: "a", Status: image.Queued, Visibility: image.Private, DiskFormat: &disk, ContainerFormat: &container})

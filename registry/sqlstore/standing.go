@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // standing is what the rules of owners.go and halfloaded.go need to know about one node. Every node reads its standing every few
@@ -23,8 +24,8 @@ type standing struct {
 	halfLoaded  bool
 }
 
-func (db *DB) readStanding(ctx context.Context, q querier, node string) (standing, error) {
-	c, err := queryRow(ctx, q, "SELECT EXISTS (SELECT 1 FROM glimpse_nodes WHERE id = ?), m.since > 0, m.confirmed,"+
+func (db *DB) readStanding(ctx context.Context, q engine.Querier, node string) (standing, error) {
+	c, err := engine.QueryRow(ctx, q, "SELECT EXISTS (SELECT 1 FROM glimpse_nodes WHERE id = ?), m.since > 0, m.confirmed,"+
 		" CASE WHEN m.confirmed = 0 THEN EXISTS (SELECT 1 "+ownerBeatsAfter+"m.since) END,"+
 		" EXISTS (SELECT 1 FROM glimpse_members WHERE confirmed = 0),"+
 		" seals.lowest, seals.highest, (SELECT value FROM glimpse_setting WHERE name = 'secret'),"+
@@ -38,13 +39,13 @@ func (db *DB) readStanding(ctx context.Context, q querier, node string) (standin
 	//mutate:replace TestListOfOtherDatabaseDoesNotCount lowest.Valid && => false &&
 	foreignSeal := lowest.Valid && (lowest.String != own || highest.String != own)
 	return standing{
-		hasNodeRow: c[0].bool(), runs: c[1].bool(), confirmed: c[2].bool(), metOwner: c[3].bool(), othersWait: c[4].bool(),
-		hasSeal: lowest.Valid, foreignSeal: foreignSeal, needsMark: c[8].bool(), halfLoaded: c[9].bool(),
+		hasNodeRow: c[0].Bool(), runs: c[1].Bool(), confirmed: c[2].Bool(), metOwner: c[3].Bool(), othersWait: c[4].Bool(),
+		hasSeal: lowest.Valid, foreignSeal: foreignSeal, needsMark: c[8].Bool(), halfLoaded: c[9].Bool(),
 	}, nil
 }
 
 func (w *writer) standing(node string) standing {
-	s, _ := w.db.readStanding(w.ctx, w, node) // an error has ended the transaction
+	s, _ := w.db.readStanding(w.Ctx, w, node) // an error has ended the transaction
 	return s
 }
 

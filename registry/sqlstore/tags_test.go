@@ -8,6 +8,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 var tagTests = testGroup{
@@ -32,10 +33,10 @@ func changeTag(t *testing.T, r registry.Registry, id, tag string, limit int, add
 func testSingleTags(t *testing.T, r registry.Registry) {
 	m := newCompleteImage()
 	m.Tags = []string{"z", "a"}
-	m = createImage(t, r, m)
+	m = dbtest.CreateImage(t, r, m)
 	testkit.Must(t, changeTag(t, r, m.ID, "ö'", -1, true))
 	testkit.Must(t, changeTag(t, r, m.ID, "z", -1, false))
-	got := getImage(t, r, m.ID)
+	got := dbtest.GetImage(t, r, m.ID)
 	if !slices.Equal(got.Tags, []string{"a", "ö'"}) || got.Version != m.Version+2 {
 		t.Errorf("the tags are %q, the version is %d after %d", got.Tags, got.Version, m.Version)
 	}
@@ -47,23 +48,23 @@ func testSingleTags(t *testing.T, r registry.Registry) {
 }
 
 func testTagLimit(t *testing.T, r registry.Registry) {
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	testkit.Must(t, changeTag(t, r, m.ID, "a", 2, true))
 	testkit.Must(t, changeTag(t, r, m.ID, "b", 2, true))
 	checkKind(t, changeTag(t, r, m.ID, "c", 2, true), image.TooLarge)
 	testkit.Must(t, changeTag(t, r, m.ID, "a", 2, true)) // the image has it
 	testkit.Must(t, changeTag(t, r, m.ID, "a", 0, false))
-	if got := getImage(t, r, m.ID); !slices.Equal(got.Tags, []string{"b"}) {
+	if got := dbtest.GetImage(t, r, m.ID); !slices.Equal(got.Tags, []string{"b"}) {
 		t.Errorf("the tags are %q", got.Tags)
 	}
 }
 
 // A node that has counted the tags doesn't see those that another one adds.
 func TestLargeTagLimitCountsChangesOfAllNodes(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		const limit = 600
 		r, other := openSyncedDB(t, Config{URL: url}), openDB(t, Config{URL: url})
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		testkit.Must(t, changeTag(t, r, m.ID, "a", limit, true))
 		_, err := other.Update(t.Context(), m.ID, func(m *image.Image) error {
 			for i := range limit - 1 {
@@ -77,7 +78,7 @@ func TestLargeTagLimitCountsChangesOfAllNodes(t *testing.T) {
 }
 
 func testTagNoImage(t *testing.T, r registry.Registry) {
-	m := createImage(t, r, newQueuedImage())
+	m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 	deleteImage(t, r, m.ID)
 	checkKind(t, changeTag(t, r, m.ID, "a", -1, true), image.NotFound)
 	_, err := r.GetWithoutTags(t.Context(), m.ID)

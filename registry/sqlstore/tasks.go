@@ -10,6 +10,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 const taskColumns = "t.id, t.type, t.status, t.owner, t.image_id, t.user_id, t.request_id, t.created_at, t.updated_at, t.expires_at, i.input, i.result, i.message"
@@ -29,20 +30,20 @@ func errTaskOver() error {
 
 // Task returns one task.
 func (db *DB) Task(ctx context.Context, id string) (registry.Task, error) {
-	defer db.observe("task")()
-	if registry.CheckText("id", id, idLength) != nil {
+	defer db.pool.Observe("task")()
+	if registry.CheckText("id", id, engine.IDLength) != nil {
 		return registry.Task{}, errNoTask(id)
 	}
-	all, err := db.queryTasks(ctx, db.pool, " WHERE t.id = ? AND t.deleted = 0 AND (t.expires_at IS NULL OR t.expires_at > ?)", id, db.dialect.formatTime(time.Now()))
+	all, err := db.queryTasks(ctx, db.pool, " WHERE t.id = ? AND t.deleted = 0 AND (t.expires_at IS NULL OR t.expires_at > ?)", id, db.dialect.FormatTime(time.Now()))
 	if err != nil || len(all) == 0 {
-		return registry.Task{}, db.wrap(ctx, "task", cmp.Or(err, errNoTask(id)))
+		return registry.Task{}, db.pool.Wrap(ctx, "task", cmp.Or(err, errNoTask(id)))
 	}
 	return all[0], nil
 }
 
 // Tasks returns one page of tasks.
 func (db *DB) Tasks(ctx context.Context, q registry.TaskQuery) ([]registry.Task, error) {
-	defer db.observe("tasks")()
+	defer db.pool.Observe("tasks")()
 	if _, err := db.deleteExpiredTasks(ctx); err != nil {
 		return nil, err
 	}
@@ -53,23 +54,23 @@ func (db *DB) Tasks(ctx context.Context, q registry.TaskQuery) ([]registry.Task,
 	if q.Ascending {
 		order, after = " ASC", " > "
 	}
-	where := conditions{{sql: "t.deleted = 0"}, {"(t.expires_at IS NULL OR t.expires_at > ?)", []any{db.dialect.formatTime(time.Now())}}}
+	where := engine.Conditions{{SQL: "t.deleted = 0"}, {SQL: "(t.expires_at IS NULL OR t.expires_at > ?)", Args: []any{db.dialect.FormatTime(time.Now())}}}
 	for column, value := range map[string]string{"owner": q.Owner, "type": q.Type, "status": string(q.Status), "image_id": q.ImageID} {
 		if value != "" {
-			where = append(where, equalsAny("t."+column, value))
+			where = append(where, engine.EqualsAny("t."+column, value))
 		}
 	}
 	sortBy := "COALESCE(t." + key + ", '')"
 	if q.Marker != "" {
-		marker, err := queryRow(ctx, db.pool, "SELECT "+sortBy+" FROM tasks t WHERE t.id = ? AND t.deleted = 0", q.Marker)
+		marker, err := engine.QueryRow(ctx, db.pool, "SELECT "+sortBy+" FROM tasks t WHERE t.id = ? AND t.deleted = 0", q.Marker)
 		if err != nil || marker == nil {
-			return nil, db.wrap(ctx, "tasks", cmp.Or(err, errNoTask(q.Marker)))
+			return nil, db.pool.Wrap(ctx, "tasks", cmp.Or(err, errNoTask(q.Marker)))
 		}
-		where.add("("+sortBy+after+"? OR "+sortBy+" = ? AND t.id"+after+"?)", marker[0].String, marker[0].String, q.Marker)
+		where.Add("("+sortBy+after+"? OR "+sortBy+" = ? AND t.id"+after+"?)", marker[0].String, marker[0].String, q.Marker)
 	}
-	all := where.join()
-	tasks, err := db.queryTasks(ctx, db.pool, " WHERE "+all.sql+" ORDER BY "+sortBy+order+", t.id"+order+" LIMIT ?", append(all.args, max(q.Limit, 0))...)
-	return tasks, db.wrap(ctx, "tasks", err)
+	all := where.Join()
+	tasks, err := db.queryTasks(ctx, db.pool, " WHERE "+all.SQL+" ORDER BY "+sortBy+order+", t.id"+order+" LIMIT ?", append(all.Args, max(q.Limit, 0))...)
+	return tasks, db.pool.Wrap(ctx, "tasks", err)
 }
 
 // expiryBatch is the number of expired tasks per transaction.
@@ -77,24 +78,24 @@ const expiryBatch = 1000
 
 // deleteExpiredTasks soft-deletes at most expiryBatch tasks, as Glance does.
 func (db *DB) deleteExpiredTasks(ctx context.Context) (int, error) {
-	at, err := db.now(ctx, db.pool)
+	at, err := db.pool.Now(ctx, db.pool)
 	if err != nil {
-		return 0, db.wrap(ctx, "expire tasks", err)
+		return 0, db.pool.Wrap(ctx, "expire tasks", err)
 	}
-	now := db.dialect.formatTime(at)
-	expired, err := queryStrings(ctx, db.pool, "SELECT id FROM tasks WHERE deleted = 0 AND expires_at <= ? LIMIT ?", now, expiryBatch)
+	now := db.dialect.FormatTime(at)
+	expired, err := engine.QueryStrings(ctx, db.pool, "SELECT id FROM tasks WHERE deleted = 0 AND expires_at <= ? LIMIT ?", now, expiryBatch)
 	if err != nil || len(expired) == 0 {
-		return 0, db.wrap(ctx, "expire tasks", err)
+		return 0, db.pool.Wrap(ctx, "expire tasks", err)
 	}
-	_, err = db.runStatement(ctx, "expire tasks", "UPDATE tasks SET deleted = 1, deleted_at = ? WHERE +deleted = 0 AND id"+inList(expired), appendStrings([]any{now}, expired)...)
+	_, err = db.runStatement(ctx, "expire tasks", "UPDATE tasks SET deleted = 1, deleted_at = ? WHERE +deleted = 0 AND id"+engine.InList(expired), engine.AppendStrings([]any{now}, expired)...)
 	return len(expired), err
 }
 
-func (db *DB) queryTasks(ctx context.Context, q querier, where string, args ...any) ([]registry.Task, error) {
-	return queryRows(ctx, q, parseTask, "SELECT "+taskColumns+taskTables+where, args...)
+func (db *DB) queryTasks(ctx context.Context, q engine.Querier, where string, args ...any) ([]registry.Task, error) {
+	return engine.QueryRows(ctx, q, parseTask, "SELECT "+taskColumns+taskTables+where, args...)
 }
 
-func parseTask(c []cell) (t registry.Task, err error) {
+func parseTask(c []engine.Cell) (t registry.Task, err error) {
 	t = registry.Task{
 		ID: c[0].String, Type: c[1].String, Status: registry.TaskStatus(c[2].String), Owner: c[3].String,
 		ImageID: c[4].String, UserID: c[5].String, RequestID: c[6].String, Message: c[12].String,
@@ -102,14 +103,14 @@ func parseTask(c []cell) (t registry.Task, err error) {
 	}
 	var expiryErr error
 	t.CreatedAt, t.UpdatedAt, err = rowTimes(c[7], c[8])
-	t.ExpiresAt, expiryErr = c[9].timePtr()
+	t.ExpiresAt, expiryErr = c[9].TimePtr()
 	return t, cmp.Or(err, expiryErr)
 }
 
 // parseTaskRun parses taskRunColumns.
-func parseTaskRun(c []cell) (registry.TaskRun, error) {
+func parseTaskRun(c []engine.Cell) (registry.TaskRun, error) {
 	t, err := parseTask(c)
-	r := registry.TaskRun{Task: t, Lease: c[14].String, Node: c[15].String, Staged: c[16].String, NeedsToken: c[18].bool(), Attempts: int(c[19].int())}
+	r := registry.TaskRun{Task: t, Lease: c[14].String, Node: c[15].String, Staged: c[16].String, NeedsToken: c[18].Bool(), Attempts: int(c[19].Int())}
 	if r.Resumed = r.Lease == ""; c[17].String != "" {
 		r.Roles = strings.Split(c[17].String, ",")
 	}
@@ -144,8 +145,8 @@ func (db *DB) StartTask(ctx context.Context, r registry.TaskRun, hold bool, fn f
 		}
 		//mutate:delete proxy/importing.TestTaskOfGlanceFailsWithItsExpiredLock
 		w.failPreempted(r.Preempted)
-		w.exec("INSERT INTO tasks (id, type, status, owner, expires_at, created_at, updated_at, image_id, request_id, user_id, deleted) VALUES ("+placeholders(len(row.task))+", 0)", row.task...)
-		w.exec("INSERT INTO task_info (task_id, input, result, message) VALUES (?, ?, ?, ?)", row.info...)
+		w.Exec("INSERT INTO tasks (id, type, status, owner, expires_at, created_at, updated_at, image_id, request_id, user_id, deleted) VALUES ("+engine.Placeholders(len(row.task))+", 0)", row.task...)
+		w.Exec("INSERT INTO task_info (task_id, input, result, message) VALUES (?, ?, ?, ?)", row.info...)
 		// The task is due at once, and the first node that runs it usually created it.
 		for _, status := range []registry.TaskStatus{registry.TaskPending, registry.TaskProcessing} {
 			w.addEvents(db.config.Events.TaskChanged(r.Task, status))
@@ -158,8 +159,8 @@ func (db *DB) StartTask(ctx context.Context, r registry.TaskRun, hold bool, fn f
 		if hold {
 			held = db.config.UploadLease.Microseconds()
 		}
-		r.Lease = newToken()
-		w.exec("INSERT INTO glimpse_tasks (task_id, lease, lease_until, node, staged, roles, needs_token, attempts) VALUES (?, ?, "+db.dialect.currentTime()+" + ?, ?, ?, ?, ?, ?)",
+		r.Lease = engine.NewToken()
+		w.Exec("INSERT INTO glimpse_tasks (task_id, lease, lease_until, node, staged, roles, needs_token, attempts) VALUES (?, ?, "+db.dialect.CurrentTime()+" + ?, ?, ?, ?, ?, ?)",
 			r.ID, r.Lease, held, r.Node, r.Staged, strings.Join(r.Roles, ","), r.NeedsToken, hold)
 		return nil
 	})
@@ -168,10 +169,10 @@ func (db *DB) StartTask(ctx context.Context, r registry.TaskRun, hold bool, fn f
 
 // failPreempted ends the task of a Glance that has lost its lock. A task of Glimpse notices the loss and ends itself.
 func (w *writer) failPreempted(t *registry.Task) {
-	if t != nil && w.exec("UPDATE tasks SET status = 'failure', updated_at = ?, expires_at = ? WHERE id = ? AND deleted = 0"+
+	if t != nil && w.Exec("UPDATE tasks SET status = 'failure', updated_at = ?, expires_at = ? WHERE id = ? AND deleted = 0"+
 		" AND status IN ('pending', 'processing') AND id NOT IN (SELECT task_id FROM glimpse_tasks)",
-		w.timeText(), w.db.formatOptionalTime(t.ExpiresAt), t.ID) > 0 {
-		w.exec("UPDATE task_info SET message = ? WHERE task_id = ?", t.Message, t.ID)
+		w.TimeText(), w.db.formatOptionalTime(t.ExpiresAt), t.ID) > 0 {
+		w.Exec("UPDATE task_info SET message = ? WHERE task_id = ?", t.Message, t.ID)
 	}
 }
 
@@ -179,7 +180,7 @@ func (w *writer) failPreempted(t *registry.Task) {
 type taskRow struct{ task, info []any }
 
 func (db *DB) newTaskRow(r *registry.TaskRun) (row taskRow, err error) {
-	now := currentSecond()
+	now := engine.CurrentSecond()
 	r.CreatedAt, r.UpdatedAt = now, now
 	var stored any = r.Input
 	if r.Status.Ended() {
@@ -187,7 +188,7 @@ func (db *DB) newTaskRow(r *registry.TaskRun) (row taskRow, err error) {
 	}
 	input, inputErr := encodeJSON("Input", stored)
 	result, resultErr := encodeObject(r.Result)
-	at := db.dialect.formatTime(now)
+	at := db.dialect.FormatTime(now)
 	row.task = []any{r.ID, r.Type, string(r.Status), r.Owner, db.formatOptionalTime(r.ExpiresAt), at, at, r.ImageID, r.RequestID, r.UserID}
 	row.info = []any{r.ID, input, result, r.Message}
 	return row, cmp.Or(
@@ -201,7 +202,7 @@ func (db *DB) formatOptionalTime(t *time.Time) any {
 	if t == nil {
 		return nil
 	}
-	return db.dialect.formatTime(*t)
+	return db.dialect.FormatTime(*t)
 }
 
 // encodeObject returns NULL for nil.
@@ -214,29 +215,29 @@ func encodeObject(v map[string]any) (any, error) {
 
 // ClaimTask claims the task with the oldest expired lease. It removes the leases of those that a Glance has ended.
 func (db *DB) ClaimTask(ctx context.Context, nodes []string, accept func(registry.TaskRun) bool) (r registry.TaskRun, ok bool, err error) {
-	lease := newToken()
+	lease := engine.NewToken()
 	for !ok {
 		id, err := db.findClaimable(ctx, nodes, accept)
 		if err != nil || id == "" {
-			return r, false, db.wrap(ctx, "claim task", err)
+			return r, false, db.pool.Wrap(ctx, "claim task", err)
 		}
 		err = db.write(ctx, "claim task", func(w *writer) error {
 			ok = false
-			if w.row("SELECT 1 FROM glimpse_tasks WHERE task_id = ? AND lease_until <= "+db.dialect.currentTime()+db.dialect.forUpdate(), id) == nil {
+			if w.Row("SELECT 1 FROM glimpse_tasks WHERE task_id = ? AND lease_until <= "+db.dialect.CurrentTime()+db.dialect.ForUpdate(), id) == nil {
 				return nil // another node was faster
 			}
-			runs, err := queryRows(ctx, w, parseTaskRun, "SELECT "+taskRunColumns+taskTables+" JOIN glimpse_tasks g ON g.task_id = t.id"+
+			runs, err := engine.QueryRows(ctx, w, parseTaskRun, "SELECT "+taskRunColumns+taskTables+" JOIN glimpse_tasks g ON g.task_id = t.id"+
 				" WHERE t.id = ? AND t.deleted = 0 AND t.status IN ('pending', 'processing')", id)
 			if err != nil {
 				return err
 			}
 			if len(runs) == 0 {
-				w.exec("DELETE FROM glimpse_tasks WHERE task_id = ?", id)
+				w.Exec("DELETE FROM glimpse_tasks WHERE task_id = ?", id)
 				return w.removeQueries(id)
 			}
 			r, ok = runs[0], true
 			r.Lease, r.Attempts = lease, r.Attempts+1
-			w.exec("UPDATE glimpse_tasks SET lease = ?, attempts = ?, lease_until = "+db.dialect.currentTime()+" + ? WHERE task_id = ?",
+			w.Exec("UPDATE glimpse_tasks SET lease = ?, attempts = ?, lease_until = "+db.dialect.CurrentTime()+" + ? WHERE task_id = ?",
 				lease, r.Attempts, db.config.UploadLease.Microseconds(), id)
 			return nil
 		})
@@ -251,7 +252,7 @@ func (db *DB) ClaimTask(ctx context.Context, nodes []string, accept func(registr
 // none, so it takes no lock.
 func (db *DB) findClaimable(ctx context.Context, nodes []string, accept func(registry.TaskRun) bool) (id string, err error) {
 	nodes = append([]string{""}, nodes...)
-	_, err = queryRows(ctx, db.pool, func(c []cell) (registry.TaskRun, error) {
+	_, err = engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.TaskRun, error) {
 		t, err := parseTaskRun(c)
 		if err == nil && id == "" && (t.ID == "" || t.Status.Ended() || accept(t)) { // without an id, it is deleted
 			id = c[13].String
@@ -259,7 +260,7 @@ func (db *DB) findClaimable(ctx context.Context, nodes []string, accept func(reg
 		return t, err
 	}, "SELECT "+taskRunColumns+" FROM glimpse_tasks g"+
 		" LEFT JOIN tasks t ON t.id = g.task_id AND t.deleted = 0 LEFT JOIN task_info i ON i.task_id = g.task_id"+
-		" WHERE g.lease_until <= "+db.dialect.currentTime()+" AND g.node"+inList(nodes)+" ORDER BY g.lease_until, g.task_id", appendStrings(nil, nodes)...)
+		" WHERE g.lease_until <= "+db.dialect.CurrentTime()+" AND g.node"+engine.InList(nodes)+" ORDER BY g.lease_until, g.task_id", engine.AppendStrings(nil, nodes)...)
 	return id, err
 }
 
@@ -269,14 +270,14 @@ func (db *DB) RenewTask(ctx context.Context, r registry.TaskRun, message string)
 		return err
 	}
 	return db.write(ctx, "renew task", func(w *writer) error {
-		if w.exec("UPDATE glimpse_tasks SET lease_until = "+db.dialect.currentTime()+" + ? WHERE task_id = ? AND lease = ?", db.config.UploadLease.Microseconds(), r.ID, r.Lease) == 0 {
+		if w.Exec("UPDATE glimpse_tasks SET lease_until = "+db.dialect.CurrentTime()+" + ? WHERE task_id = ? AND lease = ?", db.config.UploadLease.Microseconds(), r.ID, r.Lease) == 0 {
 			return errTaskOver()
 		}
-		w.exec("UPDATE task_info SET message = ? WHERE task_id = ?", message, r.ID)
-		if w.exec("UPDATE tasks SET status = 'processing', updated_at = ? WHERE id = ? AND deleted = 0 AND status IN ('pending', 'processing')", w.timeText(), r.ID) == 0 {
+		w.Exec("UPDATE task_info SET message = ? WHERE task_id = ?", message, r.ID)
+		if w.Exec("UPDATE tasks SET status = 'processing', updated_at = ? WHERE id = ? AND deleted = 0 AND status IN ('pending', 'processing')", w.TimeText(), r.ID) == 0 {
 			return errTaskOver() // a Glance has ended it
 		}
-		if w.value("SELECT COUNT(*) FROM images WHERE id = ? AND deleted = 1", r.ImageID).int() > 0 {
+		if w.Value("SELECT COUNT(*) FROM images WHERE id = ? AND deleted = 1", r.ImageID).Int() > 0 {
 			return notFound(r.ImageID)
 		}
 		return nil
@@ -306,7 +307,7 @@ func (db *DB) EndTask(ctx context.Context, r registry.TaskRun, fn func(*registry
 			return err
 		}
 		//mutate:false TestConformance/sqlite/tasks
-		if w.exec("DELETE FROM glimpse_tasks WHERE task_id = ? AND lease = ?", r.ID, r.Lease) == 0 {
+		if w.Exec("DELETE FROM glimpse_tasks WHERE task_id = ? AND lease = ?", r.ID, r.Lease) == 0 {
 			return errTaskOver()
 		}
 		if stored, err = w.changeImports(r.ImageID, old, fn); err != nil {
@@ -318,8 +319,8 @@ func (db *DB) EndTask(ctx context.Context, r registry.TaskRun, fn func(*registry
 				return err
 			}
 		}
-		w.exec("UPDATE tasks SET status = ?, updated_at = ?, expires_at = ? WHERE id = ?", string(r.Status), w.timeText(), db.formatOptionalTime(r.ExpiresAt), r.ID)
-		w.exec("UPDATE task_info SET result = ?, message = ? WHERE task_id = ?", result, r.Message, r.ID)
+		w.Exec("UPDATE tasks SET status = ?, updated_at = ?, expires_at = ? WHERE id = ?", string(r.Status), w.TimeText(), db.formatOptionalTime(r.ExpiresAt), r.ID)
+		w.Exec("UPDATE task_info SET result = ?, message = ? WHERE task_id = ?", result, r.Message, r.ID)
 		w.addEvents(db.config.Events.TaskChanged(r.Task, r.Status))
 		return w.removeQueries(r.ID)
 	})
@@ -328,24 +329,24 @@ func (db *DB) EndTask(ctx context.Context, r registry.TaskRun, fn func(*registry
 
 // removeQueries removes the queries of URLs from an ended task, which Glance keeps for weeks.
 func (w *writer) removeQueries(taskID string) error {
-	text := w.value("SELECT input FROM task_info WHERE task_id = ?", taskID).String
+	text := w.Value("SELECT input FROM task_info WHERE task_id = ?", taskID).String
 	input := decodeObject(text)
 	//mutate:true TestConformance/sqlite/tasks
 	if input == nil || !strings.Contains(text, "?") {
 		return nil
 	}
 	safe, err := encodeJSON("Input", registry.HideQueries(input))
-	w.exec("UPDATE task_info SET input = ? WHERE task_id = ?", safe, taskID)
+	w.Exec("UPDATE task_info SET input = ? WHERE task_id = ?", safe, taskID)
 	return err
 }
 
 // abandonTasks ends all tasks of Glimpse, and releases their images.
 func (db *DB) abandonTasks(ctx context.Context, message string) error {
-	runs, err := queryRows(ctx, db.pool, func(c []cell) (registry.TaskRun, error) {
+	runs, err := engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.TaskRun, error) {
 		return registry.TaskRun{Lease: c[1].String, Task: registry.Task{ID: c[0].String, ImageID: c[2].String, Status: registry.TaskFailure, Message: message}}, nil
 	}, "SELECT g.task_id, g.lease, t.image_id FROM glimpse_tasks g JOIN tasks t ON t.id = g.task_id")
 	if err != nil {
-		return db.wrap(ctx, "abandon tasks", err)
+		return db.pool.Wrap(ctx, "abandon tasks", err)
 	}
 	for _, r := range runs {
 		_, err := db.EndTask(ctx, r, func(x *registry.Imports) error {

@@ -8,6 +8,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/uuid"
@@ -15,9 +16,9 @@ import (
 
 var taskTests = testGroup{
 	"task is stored with its image": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := startTask(t, r, newRun(m.ID), true)
-		if got := getImage(t, r, m.ID); got.Status != image.Importing || got.Properties[lockProperty] != run.ID {
+		if got := dbtest.GetImage(t, r, m.ID); got.Status != image.Importing || got.Properties[lockProperty] != run.ID {
 			t.Errorf("got %#v", got)
 		}
 		got, err := r.Task(t.Context(), run.ID)
@@ -51,7 +52,7 @@ var taskTests = testGroup{
 		checkKind(t, err, image.Gone)
 	},
 	"ended task has no lease": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := newRun(m.ID)
 		run.Status, run.ExpiresAt = registry.TaskSuccess, ptr(time.Now().Add(time.Hour))
 		startTask(t, r, run, false)
@@ -70,7 +71,7 @@ var taskTests = testGroup{
 			}
 		}
 		const signed, hidden = "https://host/path?Signature=secret&Expires=1", "https://host/path?***"
-		run := newRun(createImage(t, r, newQueuedImage()).ID)
+		run := newRun(dbtest.CreateImage(t, r, dbtest.NewQueuedImage()).ID)
 		run.Input = input(signed)
 		run = startTask(t, r, run, true)
 		check(run.ID, signed) // another node may have to continue it
@@ -79,12 +80,12 @@ var taskTests = testGroup{
 		testkit.Must(t, err)
 		check(run.ID, hidden)
 
-		ended := newRun(createImage(t, r, newQueuedImage()).ID)
+		ended := newRun(dbtest.CreateImage(t, r, dbtest.NewQueuedImage()).ID)
 		ended.Input, ended.Status = input(signed), registry.TaskSuccess
 		check(startTask(t, r, ended, false).ID, hidden)
 	},
 	"refused task leaves the image": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := newRun(m.ID)
 		_, _, err := r.StartTask(t.Context(), run, true, func(m *image.Image, _ registry.StagedUpload) error {
 			m.Status = image.Importing
@@ -99,7 +100,7 @@ var taskTests = testGroup{
 		checkKind(t, err, image.Conflict)
 	},
 	"released task is claimed": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := startTask(t, r, newRun(m.ID), true)
 		checkNotClaimable(t, r, run.ID)
 		testkit.Must(t, r.ReleaseTask(t.Context(), run))
@@ -108,7 +109,7 @@ var taskTests = testGroup{
 		}
 	},
 	"task of one node": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := newRun(m.ID)
 		run.Node = "n7"
 		startTask(t, r, run, false)
@@ -121,7 +122,7 @@ var taskTests = testGroup{
 		}
 	},
 	"one of four nodes claims a task": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := startTask(t, r, newRun(m.ID), false)
 		claims := make(chan bool, 4)
 		for range 4 {
@@ -144,7 +145,7 @@ var taskTests = testGroup{
 		}
 	},
 	"task of a deleted image ends": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := startTask(t, r, newRun(m.ID), true)
 		deleteImage(t, r, m.ID)
 		run.Status, run.Message = registry.TaskFailure, "The image was deleted."
@@ -160,7 +161,7 @@ var taskTests = testGroup{
 		}
 	},
 	"pages of tasks": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		var ids []string
 		for range 5 {
 			run := newRun(m.ID)
@@ -197,7 +198,7 @@ var taskTests = testGroup{
 		}
 	},
 	"expired tasks disappear": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := newRun(m.ID)
 		run.Status, run.ExpiresAt = registry.TaskSuccess, ptr(time.Now().Add(-time.Minute))
 		startTask(t, r, run, false)
@@ -227,7 +228,7 @@ var taskTests = testGroup{
 
 var expiredTaskTests = testGroup{
 	"another node claims the task": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		old := startTask(t, r, newRun(m.ID), true)
 		run, ok := registry.TaskRun{}, false
 		for !ok { // the lease lasts a millisecond

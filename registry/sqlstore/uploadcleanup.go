@@ -3,10 +3,10 @@ package sqlstore
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // AbortUpload ends the upload.
@@ -54,7 +54,7 @@ func (w *writer) requeueImage(a lockedUpload, old *record) error {
 // requeueAbandoned sets an image to queued after a node of an earlier version has ended its staging. Such a node does not know
 // the table glimpse_staged, so the row is still there.
 func (w *writer) requeueAbandoned(a lockedUpload, old *record) error {
-	if w.exec("DELETE FROM glimpse_staged WHERE token = ?", a.Token) == 0 {
+	if w.Exec("DELETE FROM glimpse_staged WHERE token = ?", a.Token) == 0 {
 		return nil
 	}
 	return w.requeueImage(a, old)
@@ -65,9 +65,9 @@ func (w *writer) requeueAbandoned(a lockedUpload, old *record) error {
 func (w *writer) setUploadState(a lockedUpload, next registry.UploadState) {
 	failed := next == registry.UploadFailed || next == registry.UploadClean
 	if a.State == registry.UploadStaged || a.State == registry.UploadLive && failed {
-		w.exec("DELETE FROM glimpse_staged WHERE token = ?", a.Token)
+		w.Exec("DELETE FROM glimpse_staged WHERE token = ?", a.Token)
 	}
-	w.exec("UPDATE glimpse_uploads SET state = ? WHERE token = ? AND state = ?", string(next), a.Token, string(a.State))
+	w.Exec("UPDATE glimpse_uploads SET state = ? WHERE token = ? AND state = ?", string(next), a.Token, string(a.State))
 	if next == registry.UploadClean {
 		w.forgetKept(a.Token)
 	}
@@ -89,7 +89,7 @@ func (db *DB) MarkForDeletion(ctx context.Context, imageID string, at image.Loca
 }
 
 func (w *writer) markForDeletion(imageID string, removed ...image.Location) (found bool, err error) {
-	all, err := w.db.uploadsOf(w.ctx, w, imageID, registry.UploadDone)
+	all, err := w.db.uploadsOf(w.Ctx, w, imageID, registry.UploadDone)
 	for _, up := range all {
 		if slices.ContainsFunc(removed, up.Location().MayShareObject) {
 			w.setUploadState(lockedUpload{Upload: up}, registry.UploadFailed)
@@ -110,29 +110,14 @@ func (w *writer) markRemoved(old *record, m image.Image) error {
 }
 
 // uploadsOf returns the uploads of an image in these states.
-func (db *DB) uploadsOf(ctx context.Context, q querier, imageID string, states ...registry.UploadState) ([]registry.Upload, error) {
+func (db *DB) uploadsOf(ctx context.Context, q engine.Querier, imageID string, states ...registry.UploadState) ([]registry.Upload, error) {
 	args := []any{imageID}
 	for _, s := range states {
 		args = append(args, string(s))
 	}
-	return db.queryUploads(ctx, q, "SELECT "+uploadColumns+" FROM glimpse_uploads u WHERE u.image_id = ? AND u.state IN ("+placeholders(len(states))+")", args...)
+	return db.queryUploads(ctx, q, "SELECT "+uploadColumns+" FROM glimpse_uploads u WHERE u.image_id = ? AND u.state IN ("+engine.Placeholders(len(states))+")", args...)
 }
 
-// inList matches any of the values, which appendStrings adds to the arguments.
-func inList(values []string) string {
-	if len(values) == 0 {
-		return " IN (NULL)" // matches nothing
-	}
-	return " IN (?" + strings.Repeat(", ?", len(values)-1) + ")"
-}
-
-func appendStrings(args []any, values []string) []any {
-	for _, v := range values {
-		args = append(args, v)
-	}
-	return args
-}
-
-func (db *DB) queryUploads(ctx context.Context, q querier, query string, args ...any) ([]registry.Upload, error) {
-	return queryRows(ctx, q, func(c []cell) (registry.Upload, error) { return db.parseUpload(c), nil }, query, args...)
+func (db *DB) queryUploads(ctx context.Context, q engine.Querier, query string, args ...any) ([]registry.Upload, error) {
+	return engine.QueryRows(ctx, q, func(c []engine.Cell) (registry.Upload, error) { return db.parseUpload(c), nil }, query, args...)
 }

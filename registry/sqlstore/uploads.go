@@ -3,7 +3,6 @@ package sqlstore
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"slices"
@@ -13,6 +12,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 const uploadColumns = "u.token, u.image_id, u.store, u.node, u.first, u.locator, u.state, u.lease_until"
@@ -36,7 +36,7 @@ func (db *DB) BeginUpload(ctx context.Context, imageID, store, node string) (reg
 func (db *DB) BeginConversion(ctx context.Context, original registry.Upload) (registry.Upload, error) {
 	return db.insertUpload(ctx, "begin conversion", original.ImageID, original.Store, original.Node, func(w *writer, _ *record, _ string) error {
 		// The answer to an earlier call was lost if its upload has no locator.
-		w.exec("DELETE FROM glimpse_uploads WHERE image_id = ? AND node = ? AND store = ? AND token <> ? AND state = ? AND locator = ''",
+		w.Exec("DELETE FROM glimpse_uploads WHERE image_id = ? AND node = ? AND store = ? AND token <> ? AND state = ? AND locator = ''",
 			original.ImageID, original.Node, original.Store, original.Token, string(registry.UploadLive))
 		a, err := w.loadUpload(original.Token, true)
 		if err != nil || !a.isLive() || !a.newest {
@@ -73,12 +73,12 @@ func (db *DB) insertUpload(ctx context.Context, op, imageID, store, node string,
 			return err
 		}
 		// The lock on the image prevents other uploads in the meantime.
-		earlier, err := queryStrings(ctx, w, "SELECT token FROM glimpse_uploads WHERE image_id = ?", old.ID)
+		earlier, err := engine.QueryStrings(ctx, w, "SELECT token FROM glimpse_uploads WHERE image_id = ?", old.ID)
 		if err = cmp.Or(err, checkRepetition(request, token, earlier)); err != nil {
 			return err
 		}
-		w.exec("INSERT INTO glimpse_uploads (token, image_id, store, node, first, locator, state, lease_until) VALUES (?, ?, ?, ?, ?, '', ?, "+
-			db.dialect.currentTime()+" + ?)", token, old.ID, store, node, len(earlier) == 0, string(registry.UploadLive), db.config.UploadLease.Microseconds())
+		w.Exec("INSERT INTO glimpse_uploads (token, image_id, store, node, first, locator, state, lease_until) VALUES (?, ?, ?, ?, ?, '', ?, "+
+			db.dialect.CurrentTime()+" + ?)", token, old.ID, store, node, len(earlier) == 0, string(registry.UploadLive), db.config.UploadLease.Microseconds())
 		a, err := w.loadUpload(token, false)
 		up = a.Upload
 		return err
@@ -97,13 +97,13 @@ func (db *DB) SaveLocator(ctx context.Context, token string, at image.Secret) er
 
 // RenewUpload extends the lease to its full length.
 func (db *DB) RenewUpload(ctx context.Context, token string) error {
-	return db.updateLiveUpload(ctx, "renew upload", token, "lease_until = "+db.dialect.currentTime()+" + ?", db.config.UploadLease.Microseconds())
+	return db.updateLiveUpload(ctx, "renew upload", token, "lease_until = "+db.dialect.CurrentTime()+" + ?", db.config.UploadLease.Microseconds())
 }
 
 // updateLiveUpload changes a live upload of an existing image. It locks only its row.
 func (db *DB) updateLiveUpload(ctx context.Context, op, token, set string, arg any) error {
 	return db.write(ctx, op, func(w *writer) error {
-		if w.exec("UPDATE glimpse_uploads SET "+set+" WHERE token = ? AND state = ?", arg, token, string(registry.UploadLive)) == 0 {
+		if w.Exec("UPDATE glimpse_uploads SET "+set+" WHERE token = ? AND state = ?", arg, token, string(registry.UploadLive)) == 0 {
 			return errUploadOver()
 		}
 		a, err := w.loadUpload(token, false)
@@ -132,31 +132,31 @@ func (w *writer) loadUpload(token string, lock bool) (lockedUpload, error) {
 		return lockedUpload{}, errUploadOver()
 	}
 	if lock { // before reading the values that the row protects
-		w.row("SELECT id FROM glimpse_uploads WHERE token = ?"+w.db.dialect.forUpdate(), token)
+		w.Row("SELECT id FROM glimpse_uploads WHERE token = ?"+w.db.dialect.ForUpdate(), token)
 	}
-	c := w.row("SELECT "+uploadColumns+", u.lease_until < "+w.db.dialect.currentTime()+
+	c := w.Row("SELECT "+uploadColumns+", u.lease_until < "+w.db.dialect.CurrentTime()+
 		", (SELECT COUNT(*) FROM images i WHERE i.id = u.image_id AND i.deleted = 0)"+
 		", (SELECT COUNT(*) FROM images i WHERE i.id = u.image_id AND i.status = 'pending_delete') + (SELECT COUNT(*) FROM glimpse_holds h WHERE h.image_id = u.image_id)"+
 		", (SELECT COUNT(*) FROM glimpse_uploads n WHERE n.image_id = u.image_id AND n.id > u.id)"+
 		", (SELECT COUNT(*) FROM images i WHERE i.id = u.image_id)"+
 		" FROM glimpse_uploads u WHERE u.token = ?", token)
 	if c == nil {
-		return lockedUpload{}, cmp.Or(w.err, errUploadOver())
+		return lockedUpload{}, cmp.Or(w.Err(), errUploadOver())
 	}
-	return lockedUpload{Upload: w.db.parseUpload(c), expired: c[8].bool(), imageDeleted: c[9].int() == 0, keepsData: c[10].int() > 0, newest: c[11].int() == 0, imageMissing: c[12].int() == 0}, nil
+	return lockedUpload{Upload: w.db.parseUpload(c), expired: c[8].Bool(), imageDeleted: c[9].Int() == 0, keepsData: c[10].Int() > 0, newest: c[11].Int() == 0, imageMissing: c[12].Int() == 0}, nil
 }
 
-func (db *DB) parseUpload(c []cell) registry.Upload {
+func (db *DB) parseUpload(c []engine.Cell) registry.Upload {
 	return registry.Upload{
-		Token: c[0].String, ImageID: c[1].String, Store: c[2].String, Node: c[3].String, First: c[4].bool(),
-		Locator: db.urlCipher.decrypt(c[5].String), State: registry.UploadState(c[6].String), LeaseUntil: time.UnixMicro(c[7].int()).UTC(),
+		Token: c[0].String, ImageID: c[1].String, Store: c[2].String, Node: c[3].String, First: c[4].Bool(),
+		Locator: db.urlCipher.decrypt(c[5].String), State: registry.UploadState(c[6].String), LeaseUntil: time.UnixMicro(c[7].Int()).UTC(),
 	}
 }
 
 // withLockedUpload locks the image and then the upload, and calls fn. old is nil if the image is deleted.
 func (db *DB) withLockedUpload(ctx context.Context, op, token string, fn func(w *writer, a lockedUpload, old *record) error) error {
 	return db.write(ctx, op, func(w *writer) error {
-		imageID := w.value("SELECT image_id FROM glimpse_uploads WHERE token = ?", token)
+		imageID := w.Value("SELECT image_id FROM glimpse_uploads WHERE token = ?", token)
 		if !imageID.Valid {
 			return errUploadOver()
 		}
@@ -179,14 +179,8 @@ const (
 	sizeDigits    = 8
 )
 
-func newToken() string {
-	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails
-	return hex.EncodeToString(b[:])
-}
-
 func newUploadToken(imageID string, q registry.UploadRequest) string {
-	token := newToken()
+	token := engine.NewToken()
 	if q.ID == "" {
 		return token
 	}

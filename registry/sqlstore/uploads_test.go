@@ -12,6 +12,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/uuid"
@@ -19,12 +20,12 @@ import (
 
 var uploadTests = testGroup{
 	"a completed upload makes the image active": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		if up.ImageID != m.ID || len(up.Token) != 32 || up.Store != "main" || up.Node != "n1" || !up.First || up.State != registry.UploadLive || time.Until(up.LeaseUntil) < time.Minute {
 			t.Errorf("got %#v", up)
 		}
-		if got := getImage(t, r, m.ID); got.Status != image.Saving || got.Version != m.Version+1 {
+		if got := dbtest.GetImage(t, r, m.ID); got.Status != image.Saving || got.Version != m.Version+1 {
 			t.Errorf("got %s, version %d", got.Status, got.Version)
 		}
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///x"))
@@ -44,7 +45,7 @@ var uploadTests = testGroup{
 			len(got.Locations) != 1 || got.Locations[0].URL != "file:///x" || got.Locations[0].Status != "active" || got.Locations[0].Metadata["store"] != "main" {
 			t.Errorf("got %#v", got)
 		}
-		if d := cmp.Diff(got, getImage(t, r, m.ID)); d != "" {
+		if d := cmp.Diff(got, dbtest.GetImage(t, r, m.ID)); d != "" {
 			t.Error(d)
 		}
 		checkBytes(t, r, got.Locations[0].ID)
@@ -56,7 +57,7 @@ var uploadTests = testGroup{
 		checkStatus(t, r, m.ID, image.Active)
 	},
 	"only one of several concurrent uploads begins": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		var won atomic.Int32
 		var wg sync.WaitGroup
 		for range 6 {
@@ -76,22 +77,22 @@ var uploadTests = testGroup{
 	},
 	"only a queued image accepts an upload": func(t *testing.T, r registry.Registry) {
 		for _, status := range []image.Status{image.Saving, image.Active, image.Deactivated, image.Importing, image.Uploading, image.Killed} {
-			m := newQueuedImage()
+			m := dbtest.NewQueuedImage()
 			m.Status = status
-			createImage(t, r, m)
+			dbtest.CreateImage(t, r, m)
 			_, err := r.BeginUpload(t.Context(), m.ID, "main", "n1")
 			checkKind(t, err, image.Conflict)
 			checkStatus(t, r, m.ID, status)
 		}
 		_, err := r.BeginUpload(t.Context(), uuid.NewString(), "main", "n1")
 		checkKind(t, err, image.NotFound)
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		deleteImage(t, r, m.ID)
 		_, err = r.BeginUpload(t.Context(), m.ID, "main", "n1")
 		checkKind(t, err, image.NotFound)
 	},
 	"a second upload can follow a failed one": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		one := beginUpload(t, r, m.ID)
 		testkit.Must(t, r.SaveLocator(t.Context(), one.Token, "file:///one"))
 		testkit.Must(t, r.AbortUpload(t.Context(), one.Token, false))
@@ -113,7 +114,7 @@ var uploadTests = testGroup{
 		testkit.Must(t, err)
 	},
 	"AbortUpload can be repeated": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		for _, clean := range []bool{true, true, false} {
 			testkit.Must(t, r.AbortUpload(t.Context(), up.Token, clean))
@@ -122,18 +123,18 @@ var uploadTests = testGroup{
 		reap(t, r, up.Token, false)
 	},
 	"an image without formats does not become active": func(t *testing.T, r registry.Registry) {
-		m := newQueuedImage()
+		m := dbtest.NewQueuedImage()
 		m.DiskFormat = nil
-		createImage(t, r, m)
+		dbtest.CreateImage(t, r, m)
 		up := beginUpload(t, r, m.ID)
 		_, err := r.CompleteUpload(t.Context(), up.Token, activation("file:///f"))
 		checkKind(t, err, image.Invalid)
-		if got := getImage(t, r, m.ID); got.Status != image.Saving || len(got.Locations) != 0 {
+		if got := dbtest.GetImage(t, r, m.ID); got.Status != image.Saving || len(got.Locations) != 0 {
 			t.Errorf("got %#v", got)
 		}
 	},
 	"an upload ends when its image is deleted": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///d"))
 		deleteImage(t, r, m.ID)
@@ -145,7 +146,7 @@ var uploadTests = testGroup{
 		reap(t, r, up.Token, true)
 	},
 	"data of a deleted image is cleaned up": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///dd"))
 		_, err := r.CompleteUpload(t.Context(), up.Token, activation("file:///dd"))
@@ -162,7 +163,7 @@ var uploadTests = testGroup{
 		checkToClean(t, r, up.Token, false)
 	},
 	"data of an image in pending_delete is kept": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///dp"))
 		_, err := r.CompleteUpload(t.Context(), up.Token, activation("file:///dp"))
@@ -172,11 +173,11 @@ var uploadTests = testGroup{
 		reap(t, r, up.Token, false)
 	},
 	"data that another image uses is kept": func(t *testing.T, r registry.Registry) {
-		other := newQueuedImage()
+		other := dbtest.NewQueuedImage()
 		other.Status = image.Active
 		other.Locations = []image.Location{{URL: "file:///named", Status: "active"}}
-		createImage(t, r, other)
-		m := createImage(t, r, newQueuedImage())
+		dbtest.CreateImage(t, r, other)
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///named"))
 		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, false))
@@ -186,7 +187,7 @@ var uploadTests = testGroup{
 	},
 	"URLs of other projects' images are found": testNamedByOthers,
 	"an upload without data needs no cleanup": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, false))
 		reap(t, r, up.Token, false)
@@ -205,7 +206,7 @@ var uploadTests = testGroup{
 		}
 	},
 	"a running upload is not cleaned up": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID)
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///live"))
 		reap(t, r, up.Token, false)
@@ -214,7 +215,7 @@ var uploadTests = testGroup{
 		testkit.Must(t, err)
 	},
 	"a completed copy adds a location": func(t *testing.T, r registry.Registry) {
-		_, err := r.BeginCopy(t.Context(), createImage(t, r, newQueuedImage()).ID, "main", "n1")
+		_, err := r.BeginCopy(t.Context(), dbtest.CreateImage(t, r, dbtest.NewQueuedImage()).ID, "main", "n1")
 		checkKind(t, err, image.Conflict)
 		m := activeImage(t, r, "file:///first")
 		up, err := r.BeginCopy(t.Context(), m.ID, "other", "n1")
@@ -222,7 +223,7 @@ var uploadTests = testGroup{
 		if up.ImageID != m.ID || up.Store != "other" || up.State != registry.UploadLive {
 			t.Errorf("got %#v", up)
 		}
-		if got := getImage(t, r, m.ID); got.Status != image.Active || got.Version != m.Version {
+		if got := dbtest.GetImage(t, r, m.ID); got.Status != image.Active || got.Version != m.Version {
 			t.Errorf("got %s, version %d", got.Status, got.Version)
 		}
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///copy"))
@@ -249,13 +250,13 @@ var uploadTests = testGroup{
 		reap(t, r, up.Token, true)
 		_, err = r.CompleteCopy(t.Context(), up.Token, "", addLocation("file:///latecopy"))
 		checkKind(t, err, image.Gone)
-		if got := getImage(t, r, m.ID); got.Status != image.Active || len(got.Locations) != 1 {
+		if got := dbtest.GetImage(t, r, m.ID); got.Status != image.Active || len(got.Locations) != 1 {
 			t.Errorf("got %#v", got)
 		}
 	},
 	// Only the node with the local folder can delete the data of a deleted image in it.
 	"only the node with the folder deletes its data": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		up := beginUpload(t, r, m.ID) // by node n1, to the store main
 		testkit.Must(t, r.SaveLocator(t.Context(), up.Token, "file:///doneelsewhere"))
 		got, err := r.CompleteUpload(t.Context(), up.Token, activation("file:///doneelsewhere"))
@@ -305,7 +306,7 @@ var uploadTests = testGroup{
 	// Objects that stay in a store are listed until they are deleted, also those of images that
 	// a Glance has uploaded.
 	"data that a store refused to delete is listed": func(t *testing.T, r registry.Registry) {
-		m := createImage(t, r, newQueuedImage())
+		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		const at = "s3://AK:SK@host/bucket/orphan"
 		_, err := r.ReleaseObject(t.Context(), m.ID, "main", "n1", at)
 		testkit.Must(t, err)
@@ -365,14 +366,14 @@ var uploadTests = testGroup{
 				{request("", -1), request("", -1), false},
 				{request("req-1", -1), request("", -1), false},
 			} {
-				m := createImage(t, r, newQueuedImage())
+				m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 				up, err := begin(registry.WithUploadRequest(t.Context(), c.first), m.ID, "main", "n1")
 				testkit.Must(t, err)
 				testkit.Must(t, r.AbortUpload(t.Context(), up.Token, true))
 				again, err := begin(registry.WithUploadRequest(t.Context(), c.second), m.ID, "main", "n2")
 				if c.refused {
 					checkKind(t, err, image.Conflict)
-					if got := getImage(t, r, m.ID).Status; got != image.Queued {
+					if got := dbtest.GetImage(t, r, m.ID).Status; got != image.Queued {
 						t.Errorf("%s, %+v: the image is %s", name, c, got)
 					}
 					continue
@@ -437,10 +438,10 @@ func addLocation(url string) func(*image.Image) error {
 
 func activeImage(t *testing.T, r registry.Registry, url string) image.Image {
 	t.Helper()
-	m := newQueuedImage()
+	m := dbtest.NewQueuedImage()
 	m.Status = image.Active
 	m.Locations = []image.Location{{URL: image.Secret(url), Status: string(image.Active)}}
-	return createImage(t, r, m)
+	return dbtest.CreateImage(t, r, m)
 }
 
 func isToClean(t *testing.T, r registry.Registry, token string) bool {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // Each node looks for uploads to clean twice a minute. Nearly all uploads are complete and in use, so a node reads only:
@@ -24,20 +25,20 @@ const (
 
 // markUploadsDue makes all nodes look at the complete uploads of an image, until these uploads are clean.
 func (w *writer) markUploadsDue(imageID string) {
-	w.exec("UPDATE glimpse_uploads SET lease_until = ? WHERE image_id = ? AND state = 'done'", dueLease, imageID)
+	w.Exec("UPDATE glimpse_uploads SET lease_until = ? WHERE image_id = ? AND state = 'done'", dueLease, imageID)
 }
 
 // UploadsToClean returns expired uploads only after another lease.
 func (db *DB) UploadsToClean(ctx context.Context, n int, within registry.StoreAccess) ([]registry.Upload, error) {
-	defer db.observe("lapsed uploads")()
+	defer db.pool.Observe("lapsed uploads")()
 	candidates, err := db.candidateUploads(ctx)
 	if err != nil {
-		return nil, db.wrap(ctx, "lapsed uploads", err)
+		return nil, db.pool.Wrap(ctx, "lapsed uploads", err)
 	}
 	where := db.needsCleaning(within)
-	all, err := db.queryUploads(ctx, db.pool, "SELECT "+db.dialect.keepOrder()+uploadColumns+" FROM "+candidates+
-		" LEFT JOIN images i ON i.id = u.image_id WHERE "+where.sql+" ORDER BY u.id LIMIT ?", append(where.args, max(n, 0))...)
-	return all, db.wrap(ctx, "lapsed uploads", err)
+	all, err := db.queryUploads(ctx, db.pool, "SELECT "+db.dialect.KeepOrder()+uploadColumns+" FROM "+candidates+
+		" LEFT JOIN images i ON i.id = u.image_id WHERE "+where.SQL+" ORDER BY u.id LIMIT ?", append(where.Args, max(n, 0))...)
+	return all, db.pool.Wrap(ctx, "lapsed uploads", err)
 }
 
 // candidateUploads returns the table u of the uploads to read. A command runs once, so it reads all uploads.
@@ -73,11 +74,11 @@ func (db *DB) walkUploads(ctx context.Context) (ids []string, err error) {
 	start := after
 	for _, side := range []string{"id > ?", "id <= ?"} {
 		query := "SELECT id FROM glimpse_uploads WHERE " + side + " ORDER BY id LIMIT ?"
-		for c, err := range readRows(ctx, db.pool, query, start, walkedUploads-len(ids)) {
+		for c, err := range engine.ReadRows(ctx, db.pool, query, start, walkedUploads-len(ids)) {
 			if err != nil {
 				return nil, err
 			}
-			after = c[0].int()
+			after = c[0].Int()
 			ids = append(ids, strconv.FormatInt(after, 10))
 		}
 		if len(ids) == walkedUploads {
@@ -89,19 +90,19 @@ func (db *DB) walkUploads(ctx context.Context) (ids []string, err error) {
 }
 
 // needsCleaning selects the uploads u of images i for the reaper of a node.
-func (db *DB) needsCleaning(within registry.StoreAccess) clause {
+func (db *DB) needsCleaning(within registry.StoreAccess) engine.Clause {
 	var args []any
 	here := ""
 	if within.Stores != nil {
-		here, args = " AND u.store"+inList(within.Stores), appendStrings(args, within.Stores)
+		here, args = " AND u.store"+engine.InList(within.Stores), engine.AppendStrings(args, within.Stores)
 	}
 	if len(within.LocalStores) > 0 {
-		here += " AND (u.node = ? OR NOT u.store" + inList(within.LocalStores) + ")"
-		args = appendStrings(append(args, within.Node), within.LocalStores)
+		here += " AND (u.node = ? OR NOT u.store" + engine.InList(within.LocalStores) + ")"
+		args = engine.AppendStrings(append(args, within.Node), within.LocalStores)
 	}
 	// Every node ends expired uploads, because their images wait. A replaced object is left to the nodes that can delete it:
 	// the unused permission of another node would block the name of the object for a day.
-	expired := fmt.Sprintf("u.state = 'live' AND u.lease_until < %s - %d", db.dialect.currentTime(), db.config.UploadLease.Microseconds())
+	expired := fmt.Sprintf("u.state = 'live' AND u.lease_until < %s - %d", db.dialect.CurrentTime(), db.config.UploadLease.Microseconds())
 	//mutate:replace proxy/operations.TestReaperOfAnotherNodeDoesNotBlockTheName " AND NOT (" + isReplacedObject => " AND NOT (1 = 0"
 	onEveryNode := expired + " AND NOT (" + isReplacedObject + ")"
 	// The data of an image with the status pending_delete must stay, and that of an image that hosts hold.
@@ -112,5 +113,5 @@ func (db *DB) needsCleaning(within registry.StoreAccess) clause {
 	const halfClean = "u.state = 'clean' AND (SELECT COUNT(*) FROM glimpse_staged s WHERE s.token = u.token)" +
 		" + (SELECT COUNT(*) FROM glimpse_names n WHERE n.token = u.token AND " + isUnsettledName + ") > 0"
 	ended := strings.Join([]string{expired, "u.state IN ('failed', 'foreign')", ofDeletedImage, abandoned, halfClean}, " OR ")
-	return clause{"(" + onEveryNode + " OR (" + ended + ")" + here + ")" + db.notWaiting(), args}
+	return engine.Clause{SQL: "(" + onEveryNode + " OR (" + ended + ")" + here + ")" + db.notWaiting(), Args: args}
 }

@@ -8,6 +8,7 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 func TestIdleReaperReadsNoRowForEachImage(t *testing.T) {
@@ -15,7 +16,7 @@ func TestIdleReaperReadsNoRowForEachImage(t *testing.T) {
 	ctx, db := t.Context(), openSyncedDB(t, Config{URL: testenv.MariaDB(t)})
 	testkit.Must(t, db.Join(ctx, "node"))
 	addUploadedImages(t, db, images)
-	execAll(t, db, "INSERT INTO glimpse_names SELECT token, locator, '', 'published', 0 FROM glimpse_uploads")
+	dbtest.ExecAll(t, db.pool, "INSERT INTO glimpse_names SELECT token, locator, '', 'published', 0 FROM glimpse_uploads")
 	rows := countRowsRead(t, db, func() {
 		if all, err := db.UploadsToClean(ctx, 100, registry.StoreAccess{Stores: []string{"main"}}); err != nil || len(all) > 0 {
 			t.Errorf("the search has found %d uploads: %v", len(all), err)

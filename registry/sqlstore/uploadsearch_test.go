@@ -8,6 +8,8 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
+	"glimpse/registry/sqlstore/internal/engine"
 )
 
 // addUploadedImages adds n active images, each with a location and a complete upload. Their ids and tokens are i0, i1 and so on.
@@ -15,10 +17,10 @@ func addUploadedImages(t *testing.T, db *DB, n int) {
 	testkit.Must(t, db.write(t.Context(), "fill", func(w *writer) error {
 		for i := range n {
 			id, at := fmt.Sprint("i", i), fmt.Sprintf("file:///store/i%d.", i)
-			w.exec("INSERT INTO images (id, status, size, created_at, deleted, min_disk, min_ram) VALUES (?, 'active', 1, ?, 0, 0, 0)",
-				id, w.timeText())
-			w.exec("INSERT INTO image_locations (image_id, value, created_at, deleted, meta_data) VALUES (?, ?, ?, 0, '{}')", id, at, w.timeText())
-			w.exec("INSERT INTO glimpse_uploads (token, image_id, store, node, first, locator, state, lease_until)"+
+			w.Exec("INSERT INTO images (id, status, size, created_at, deleted, min_disk, min_ram) VALUES (?, 'active', 1, ?, 0, 0, 0)",
+				id, w.TimeText())
+			w.Exec("INSERT INTO image_locations (image_id, value, created_at, deleted, meta_data) VALUES (?, ?, ?, 0, '{}')", id, at, w.TimeText())
+			w.Exec("INSERT INTO glimpse_uploads (token, image_id, store, node, first, locator, state, lease_until)"+
 				" VALUES (?, ?, 'main', 'node', 1, ?, 'done', 0)", id, id, at)
 		}
 		return nil
@@ -27,10 +29,10 @@ func addUploadedImages(t *testing.T, db *DB, n int) {
 
 // A node reads a few uploads in each search. It still finds its own deletions at once, and those of other programs after some searches.
 func TestNodeFindsDeletedImagesAmongMany(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		const walks = 4
 		ctx, db := t.Context(), openSyncedDB(t, Config{URL: url})
-		testkit.Must(t, runStatements(ctx, db.pool, []string{"INSERT INTO glimpse_setting (name, value) VALUES ('secret', 's')"}))
+		testkit.Must(t, engine.RunStatements(ctx, db.pool.DB, []string{"INSERT INTO glimpse_setting (name, value) VALUES ('secret', 's')"}))
 		testkit.Must(t, db.Join(ctx, "node"))
 		addUploadedImages(t, db, walks*walkedUploads)
 		search := func(db *DB) (ids []string) {
@@ -58,7 +60,7 @@ func TestNodeFindsDeletedImagesAmongMany(t *testing.T) {
 		testkit.Must(t, err)
 		eachSearchFinds("i1", "i2")
 
-		testkit.Must(t, runStatements(ctx, db.pool, []string{"UPDATE images SET deleted = 1, status = 'deleted' WHERE id = 'i250'"}))
+		testkit.Must(t, engine.RunStatements(ctx, db.pool.DB, []string{"UPDATE images SET deleted = 1, status = 'deleted' WHERE id = 'i250'"}))
 		if got := search(openSyncedDB(t, Config{URL: url})); !slices.Contains(got, "i250") {
 			t.Errorf("a command finds only %v", got)
 		}

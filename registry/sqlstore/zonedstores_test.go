@@ -8,10 +8,11 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/dbtest"
 )
 
 func TestStoreWorkersAreLiveNodesOfZone(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
 		for _, n := range []registry.NodeRow{
 			{ID: "a-draining", Zone: "site", Role: "member", State: "draining", Epoch: 1, TTL: time.Hour},
@@ -43,13 +44,13 @@ func TestStoreWorkersAreLiveNodesOfZone(t *testing.T) {
 }
 
 func TestStoreIsForgottenOnlyWithoutRunningNodes(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
 		testkit.Must(t, db.SaveHeartbeat(ctx, registry.NodeRow{ID: "n", Epoch: 1, TTL: time.Hour}))
 		testkit.Must(t, db.RecordStores(ctx, "n", []registry.StoreRecord{{Store: "a", Epoch: 1}, {Store: "b", Epoch: 1}}))
 		rules := []registry.RuleRecord{{Store: "a", Node: "n", Rules: "{}"}, {Store: "b", Node: "n", Rules: "{}"}}
 		testkit.Must(t, db.RecordRules(ctx, rules, nil))
-		updateImports(t, db, createImage(t, db, newQueuedImage()).ID, func(x *registry.Imports) {
+		updateImports(t, db, dbtest.CreateImage(t, db, dbtest.NewQueuedImage()).ID, func(x *registry.Imports) {
 			x.Jobs = []*registry.CopyJob{{Store: "a", State: registry.CopyByRule}, {Store: "b", State: registry.CopyByRule}}
 		})
 		if err := db.ForgetStore(ctx, "a"); image.KindOf(err) != image.Conflict {
@@ -74,11 +75,11 @@ func TestStoreIsForgottenOnlyWithoutRunningNodes(t *testing.T) {
 }
 
 func TestRecordsOfReplacedNodesAreRemoved(t *testing.T) {
-	runOnEngines(t, func(t *testing.T, url string) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
 		record := func(node string, inZone bool) (nodes []string) {
 			testkit.Must(t, db.RecordStores(ctx, node, []registry.StoreRecord{{Store: "ceph", InZone: inZone}}))
-			execAll(t, db, "UPDATE glimpse_zoned_stores SET recorded = 0")
+			dbtest.ExecAll(t, db.pool, "UPDATE glimpse_zoned_stores SET recorded = 0")
 			all, err := db.StoreRecords(ctx)
 			testkit.Must(t, err)
 			for _, r := range all {

@@ -97,6 +97,14 @@ var allowed = map[string][]string{
 	"backends/driver":           {"backends", "registry/image"},
 	"backends/file":             {"backends", "backends/driver", "cachestore/chunk", "cachestore/vfs", "cachestore/vfs/direct"},
 	"backends/...":              {"backends", "backends/driver", "backends/httpread", "cachestore/chunk"},
+
+	// No part of sqlstore imports sqlstore.
+	"registry/sqlstore/internal/engine":   {"registry", "registry/image"},
+	"registry/sqlstore/internal/schema":   {"registry", "registry/image", "registry/sqlstore/internal/engine"},
+	"registry/sqlstore/internal/backup":   {"registry", "registry/image", "registry/sqlstore/internal/engine", "registry/sqlstore/internal/schema"},
+	"registry/sqlstore/internal/search":   {"registry", "registry/image", "registry/sqlstore/internal/engine", "registry/sqlstore/internal/schema"},
+	"registry/sqlstore/internal/metadefs": {"registry", "registry/image", "registry/metadef", "registry/sqlstore/internal/engine"},
+	"registry/sqlstore/internal/dbtest":   {"registry", "registry/image", "registry/sqlstore/internal/engine", "registry/sqlstore/internal/schema", "bench/testenv", "bench/testkit"},
 }
 
 // everywhere lists the packages that every package may import.

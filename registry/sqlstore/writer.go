@@ -1,0 +1,56 @@
+package sqlstore
+
+import (
+	"context"
+
+	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
+)
+
+// writer is a transaction that can lock images. engine.Tx says how it handles errors.
+type writer struct {
+	*engine.Tx
+	db *DB
+	// place is the row that the next new location gets; see findPlace. 0: a new row.
+	place int64
+	// unpublished lists the locked images with an unchanged version; see publishLocks.
+	unpublished []string
+}
+
+// write is engine.Pool.Write for records. Each attempt first checks the lease of a service, and publishes its locks last.
+func (db *DB) write(ctx context.Context, op string, fn func(w *writer) error) error {
+	return db.pool.Write(ctx, op, func(tx *engine.Tx) error {
+		w := &writer{Tx: tx, db: db}
+		if err := w.checkServiceLease(); err != nil {
+			return err
+		}
+		if err := fn(w); err != nil {
+			return err
+		}
+		w.publishLocks()
+		return nil
+	})
+}
+
+// runStatement executes a single statement in a transaction, and returns the number of matched rows.
+func (db *DB) runStatement(ctx context.Context, op, query string, args ...any) (n int, err error) {
+	err = db.write(ctx, op, func(w *writer) error {
+		n = int(w.Exec(query, args...))
+		return nil
+	})
+	if err != nil {
+		return 0, err // n may come from a transaction that was rolled back
+	}
+	return n, nil
+}
+
+// encrypt returns the text of a URL for the database.
+func (w *writer) encrypt(url image.Secret) string {
+	text, err := w.db.urlCipher.encrypt(url)
+	w.Fail(err)
+	return text
+}
+
+func notFound(id string) error {
+	return image.Errorf(image.NotFound, "No image found with ID %s", id)
+}
