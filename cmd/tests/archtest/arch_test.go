@@ -107,6 +107,9 @@ var allowed = map[string][]string{
 	"registry/sqlstore/internal/dbtest":   {"registry", "registry/image", "registry/sqlstore/internal/engine", "registry/sqlstore/internal/schema", "bench/testenv", "bench/testkit"},
 }
 
+// fileFormats lists the lowest layer of proxy. Clients use it too, so it imports nothing from the other layers.
+var fileFormats = []string{"proxy/operations/inspect", "proxy/importing/unpack", "proxy/rawdisk", "proxy/rawdisk/holes"}
+
 // everywhere lists the packages that every package may import.
 var everywhere = []string{"registry/pause", "registry/pemfile", "registry/configparser", "cachestore/lossy", "registry/settings", "cachestore/vfs/gate"}
 
@@ -162,6 +165,10 @@ func broken(p pkg) (found []string) {
 		own, isOwn := strings.CutPrefix(imp, module)
 		switch {
 		case slices.Contains(everywhere, own):
+		case own == "cmd/glimpse/node" && path != "cmd/glimpse":
+			found = append(found, path+" imports "+own+", which only the command line may do. Move the shared code out of node")
+		case slices.Contains(fileFormats, path) && matches("proxy/...", own) && !slices.Contains(fileFormats, own):
+			found = append(found, path+" is a file format, and may not import "+own)
 		case isOwn && !slices.ContainsFunc(rules, func(r string) bool { return matches(r, own) }):
 			found = append(found, path+" may not import "+own+". If it should, add the import to the table allowed in cmd/tests/archtest/arch_test.go")
 		case !isOwn && strings.Contains(strings.Split(imp, "/")[0], ".") && slices.Contains(standard, path):
@@ -222,6 +229,8 @@ func TestBrokenRulesAreDetected(t *testing.T) {
 	for name, p := range map[string]pkg{
 		"upwards":         {"glimpse/registry", "x", []string{"glimpse/proxy"}},
 		"into the wiring": {"glimpse/cmd/glimpse/doctor", "x", []string{"glimpse/cmd/glimpse/node"}},
+		"from a client":   {"glimpse/cmd/glimpse/client/pull", "x", []string{"glimpse/cmd/glimpse/node"}},
+		"from a format":   {"glimpse/proxy/rawdisk", "x", []string{"glimpse/proxy/origin"}},
 		"sideways":        {"glimpse/backends/file", "x", []string{"glimpse/backends/mem"}},
 		"across planes":   {"glimpse/cachestore", "x", []string{"glimpse/registry"}},
 		"a library":       {"glimpse/registry/image", "x", []string{"github.com/google/uuid"}},
