@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/node"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
@@ -30,22 +31,22 @@ type cacheCmd struct {
 }
 
 // withCaches is like withSchema for commands that read the caches of all nodes.
-func (f configFlags) withCaches(ctx context.Context, use node.Use, fn func(*sqlstore.DB, node.AllCaches) error) error {
+func (f configFlags) withCaches(ctx context.Context, use node.Use, fn func(*sqlstore.DB, opsapi.AllCaches) error) error {
 	c, err := f.load()
 	if err != nil {
 		return err
 	}
-	return f.withSchema(ctx, use, func(db *sqlstore.DB) error { return fn(db, node.AllCaches{Config: c, DB: db}) })
+	return f.withSchema(ctx, use, func(db *sqlstore.DB) error { return fn(db, opsapi.AllCaches{Config: c, DB: db}) })
 }
 
 // withUpstreamNode calls fn if the node is in front of another Image service. Then only the running node knows its cache.
-func (f opsFlags) withUpstreamNode(ctx context.Context, fn func(*node.OpsClient) error) (found bool, err error) {
+func (f opsFlags) withUpstreamNode(ctx context.Context, fn func(*opsapi.Client) error) (found bool, err error) {
 	c, err := f.load()
 	if err != nil || c.Registry.Upstream == "" && c.File != "" && f.At == "" {
 		return false, err
 	}
 	found = c.Registry.Upstream != ""
-	err = f.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+	err = f.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		if !found { // the node may have been started with --upstream
 			if _, err := n.CachedImages(ctx); err != nil {
 				return err
@@ -54,7 +55,7 @@ func (f opsFlags) withUpstreamNode(ctx context.Context, fn func(*node.OpsClient)
 		found = true
 		return fn(n)
 	})
-	if !found && (f.At == "" || errors.Is(err, node.ErrUnknownCommand)) {
+	if !found && (f.At == "" || errors.Is(err, opsapi.ErrUnknownCommand)) {
 		return false, nil
 	}
 	return found, err
@@ -176,7 +177,7 @@ func (c cacheRemove) Run(ctx context.Context, out io.Writer) error {
 	if c.All {
 		c.Images = []string{""}
 	}
-	if found, err := c.withUpstreamNode(ctx, func(n *node.OpsClient) error {
+	if found, err := c.withUpstreamNode(ctx, func(n *opsapi.Client) error {
 		missing, err := n.RemoveCachedImages(ctx, c.Images)
 		if len(missing) > 0 {
 			fmt.Fprintln(out, "not in the cache of this node:", printable(strings.Join(missing, ", ")))
@@ -220,7 +221,7 @@ func (c cacheRemove) Run(ctx context.Context, out io.Writer) error {
 type cachePrune struct{ configFlags }
 
 func (c cachePrune) Run(ctx context.Context, out io.Writer) error {
-	return c.withCaches(ctx, node.Writing, func(_ *sqlstore.DB, caches node.AllCaches) error {
+	return c.withCaches(ctx, node.Writing, func(_ *sqlstore.DB, caches opsapi.AllCaches) error {
 		p, err := caches.Prune(ctx)
 		if err == nil {
 			_, err = fmt.Fprintf(out, "removed the data of %d deleted images, %s\n", p.Count, humanize.IBytes(uint64(p.Bytes)))
@@ -233,7 +234,7 @@ type cacheVerify struct{ opsFlags }
 
 // Run shows the progress of the verification. The node continues if this command is interrupted.
 func (c cacheVerify) Run(ctx context.Context, out io.Writer) error {
-	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+	return c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		v, err := n.VerifyCache(ctx)
 		b := newProgressBar(1, "verifying")
 		for wait := 50 * time.Millisecond; err == nil && v.Pending; wait = min(2*wait, time.Second) {
@@ -249,7 +250,7 @@ func (c cacheVerify) Run(ctx context.Context, out io.Writer) error {
 		switch {
 		case err != nil:
 			return err
-		case v == node.CacheVerification{}:
+		case v == opsapi.CacheVerification{}:
 			return errors.New("the node was restarted. It continues the verification; see glimpse service list")
 		}
 		r := v.Result

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/node"
 	"glimpse/registry/sqlstore"
 
@@ -32,11 +33,11 @@ type cacheRow struct {
 }
 
 func (c cacheList) Run(ctx context.Context, out io.Writer) error {
-	found, err := c.withUpstreamNode(ctx, func(n *node.OpsClient) error { return c.printUpstreamCache(ctx, out, n) })
+	found, err := c.withUpstreamNode(ctx, func(n *opsapi.Client) error { return c.printUpstreamCache(ctx, out, n) })
 	if found || err != nil {
 		return err
 	}
-	return c.withCaches(ctx, node.Reading, func(db *sqlstore.DB, caches node.AllCaches) error {
+	return c.withCaches(ctx, node.Reading, func(db *sqlstore.DB, caches opsapi.AllCaches) error {
 		rows, err := loadCacheRows(ctx, db, caches)
 		if err != nil {
 			return err
@@ -58,7 +59,7 @@ func (c cacheList) Run(ctx context.Context, out io.Writer) error {
 }
 
 // loadCacheRows reads the queue first, because an image leaves it after its data is cached.
-func loadCacheRows(ctx context.Context, db *sqlstore.DB, caches node.AllCaches) (rows []cacheRow, err error) {
+func loadCacheRows(ctx context.Context, db *sqlstore.DB, caches opsapi.AllCaches) (rows []cacheRow, err error) {
 	queued, err := db.QueuedImages(ctx)
 	if err != nil {
 		return nil, err
@@ -113,7 +114,7 @@ func (r cacheRow) describeState() string {
 }
 
 // printUpstreamCache prints the images in the cache of one node. Their names are not known there.
-func (c cacheList) printUpstreamCache(ctx context.Context, out io.Writer, n *node.OpsClient) error {
+func (c cacheList) printUpstreamCache(ctx context.Context, out io.Writer, n *opsapi.Client) error {
 	list, err := n.CachedImages(ctx)
 	if err != nil {
 		return err

@@ -15,7 +15,8 @@ import (
 	"glimpse/cluster/ca"
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/opsapi"
 
 	"github.com/google/renameio/v2"
 )
@@ -128,7 +129,7 @@ func issueCertificate(out io.Writer, cfg config.Config, signer ca.KeyPair) error
 	if err != nil {
 		return err
 	}
-	id, err := node.EnsureID(cfg.DataDir)
+	id, err := datadir.EnsureID(cfg.DataDir)
 	if err != nil {
 		return err
 	}
@@ -144,7 +145,7 @@ func issueCertificate(out io.Writer, cfg config.Config, signer ca.KeyPair) error
 	// During a change of the CA, this file contains both. Only the operator can change it.
 	switch now, err := os.ReadFile(t.CA); {
 	case errors.Is(err, fs.ErrNotExist):
-		if err := node.WriteNodeFile(t.CA, cert, 0o644); err != nil {
+		if err := datadir.WriteNodeFile(t.CA, cert, 0o644); err != nil {
 			return err
 		}
 	case err != nil:
@@ -154,7 +155,7 @@ func issueCertificate(out io.Writer, cfg config.Config, signer ca.KeyPair) error
 	}
 	// The key is written first. Until the certificate matches it, a node keeps the previous pair.
 	//mutate:replace TestOnlyTheOwnerReadsSecretsOfNewCluster 0o600 => 0o644
-	if err := errors.Join(node.WriteNodeFile(t.Key, pair.Key, 0o600), node.WriteNodeFile(t.Cert, pair.Cert, 0o644)); err != nil {
+	if err := errors.Join(datadir.WriteNodeFile(t.Key, pair.Key, 0o600), datadir.WriteNodeFile(t.Cert, pair.Cert, 0o644)); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(out, "created %[3]s and %[4]s for node %[1]s of cluster %[2]s, valid for %[5]d days\n", id, cfg.Cluster.Label, t.Cert, t.Key, int(certLife.Hours()/24))
@@ -182,7 +183,7 @@ func (c clusterKeyCmd) Run(ctx context.Context, in *os.File, out io.Writer) erro
 		}
 		key = strings.TrimSpace(string(b))
 	}
-	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+	return c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		keys, err := n.ChangeKeys(ctx, c.Do, key)
 		for i, k := range keys {
 			if i == 0 {
@@ -205,7 +206,7 @@ type clusterDrainCmd struct {
 
 // Run starts the drain and does not wait for its end.
 func (c clusterDrainCmd) Run(ctx context.Context, out io.Writer) error {
-	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+	return c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		//mutate:replace cmd/tests/compat.TestBehaviourMatchesLastRelease/cluster c.Force => true
 		r, err := n.Drain(ctx, c.Node, c.Within, c.Force)
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/status"
 )
 
@@ -44,19 +44,19 @@ type clusterView struct {
 }
 
 type nodeView struct {
-	node.MemberStatus
+	opsapi.MemberStatus
 	MissedFor int64 `json:"missed_seconds,omitzero"`
 }
 
 // Run takes states and problems from the data of the status page, so that both always agree.
 func (c clusterStatusCmd) Run(ctx context.Context, out io.Writer) error {
-	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+	return c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		s, err := n.Status(ctx)
 		if err != nil {
 			return err
 		}
 		r, err := n.Report(ctx)
-		if errors.Is(err, node.ErrUnknownCommand) { // 0.2.0 has no status page
+		if errors.Is(err, opsapi.ErrUnknownCommand) { // 0.2.0 has no status page
 			r, err = reportOfMembers(s), nil
 		}
 		if err != nil {
@@ -70,7 +70,7 @@ func (c clusterStatusCmd) Run(ctx context.Context, out io.Writer) error {
 	})
 }
 
-func reportOfMembers(s node.ClusterStatus) status.Report {
+func reportOfMembers(s opsapi.ClusterStatus) status.Report {
 	r := status.Report{Works: true, Problems: []status.Problem{}}
 	for _, m := range s.Nodes {
 		r.Nodes = append(r.Nodes, status.Node{Member: m.Member})
@@ -78,9 +78,9 @@ func reportOfMembers(s node.ClusterStatus) status.Report {
 	return r
 }
 
-func newClusterView(s node.ClusterStatus, r status.Report) clusterView {
+func newClusterView(s opsapi.ClusterStatus, r status.Report) clusterView {
 	v := clusterView{Label: s.Label, Self: s.Self, Summary: r.Summary, Works: r.Works, Problems: r.Problems}
-	members := map[string]node.MemberStatus{}
+	members := map[string]opsapi.MemberStatus{}
 	for _, m := range s.Nodes {
 		members[m.ID] = m
 	}
@@ -141,7 +141,7 @@ func (c clusterForgetCmd) Validate() error {
 
 // Run only ends the alarm. A forgotten node that runs again is a member as before.
 func (c clusterForgetCmd) Run(ctx context.Context, out io.Writer) error {
-	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+	return c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		forgotten, err := n.ForgetNodes(ctx, c.Nodes, c.Zone)
 		for _, m := range forgotten {
 			fmt.Fprintln(out, printable("forgot node "+m.Name+" ("+m.ID+")"))

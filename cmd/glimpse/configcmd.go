@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/opsapi"
 )
 
 type configCmd struct {
@@ -46,14 +46,14 @@ func (c configCmd) Run(ctx context.Context, out io.Writer) error {
 }
 
 // findSettings prefers the running node, because its variables and flags can differ from those of this command.
-func (c configCmd) findSettings(ctx context.Context) (s node.Settings, err error) {
+func (c configCmd) findSettings(ctx context.Context) (s opsapi.Settings, err error) {
 	var conf config.Config
 	if c.At == "" {
 		if conf, err = c.load(); err != nil {
 			return s, err
 		}
 		if c.Next || len(c.Set) > 0 {
-			return node.NextSettings(conf), nil
+			return opsapi.NextSettings(conf), nil
 		}
 	}
 	client, err := c.newClient()
@@ -62,7 +62,7 @@ func (c configCmd) findSettings(ctx context.Context) (s node.Settings, err error
 		s, err = c.askForSettings(ctx, client, conf)
 	}
 	if err != nil && c.At == "" {
-		return node.NextSettings(conf), nil
+		return opsapi.NextSettings(conf), nil
 	}
 	return s, err
 }

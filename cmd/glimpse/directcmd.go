@@ -6,13 +6,13 @@ import (
 	"io"
 	"strings"
 
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/opsapi"
 )
 
 type directRetryCmd struct{ opsFlags }
 
 func (c directRetryCmd) Run(ctx context.Context, out io.Writer) error {
-	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+	return c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		silent, err := n.RetryDirect(ctx)
 		if err != nil {
 			return err

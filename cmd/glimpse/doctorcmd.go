@@ -13,6 +13,8 @@ import (
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/doctor"
+	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/node"
 	"glimpse/cmd/glimpse/status"
 )
@@ -68,7 +70,7 @@ func (c doctorCmd) selectParts() (novaConfig string, withNode bool) {
 	}
 	conf, err := c.load()
 	switch {
-	case err == nil && !exists(node.LockFile(conf.DataDir)):
+	case err == nil && !exists(datadir.LockFile(conf.DataDir)):
 		return defaultNovaConfig, false
 	case err == nil && conf.Node.Role == "client":
 		return defaultNovaConfig, true
@@ -107,7 +109,7 @@ func (c doctorCmd) examineNode(ctx context.Context, awaitOthers func()) (r docto
 		return r, nil
 	case c.At != "":
 		return r, err
-	case errors.Is(err, node.ErrUnknownCommand):
+	case errors.Is(err, opsapi.ErrUnknownCommand):
 		addFormerStatus(ctx, client, &r)
 	default:
 		r.Find(doctor.NodeStopped, "", fmt.Sprintf("the node of %s does not answer at %s (%v)",
@@ -122,7 +124,7 @@ func (c doctorCmd) examineNode(ctx context.Context, awaitOthers func()) (r docto
 }
 
 // askForSettings returns an error if another node than that of the configuration answers.
-func (f opsFlags) askForSettings(ctx context.Context, client *node.OpsClient, conf config.Config) (node.Settings, error) {
+func (f opsFlags) askForSettings(ctx context.Context, client *opsapi.Client, conf config.Config) (opsapi.Settings, error) {
 	s, err := client.Settings(ctx)
 	if err == nil && f.At == "" && !s.BelongTo(conf) {
 		err = errors.New("another node answers there")
@@ -131,7 +133,7 @@ func (f opsFlags) askForSettings(ctx context.Context, client *node.OpsClient, co
 }
 
 // addFormerStatus adds the problems that a node of an earlier version knows.
-func addFormerStatus(ctx context.Context, client *node.OpsClient, r *doctor.Report) {
+func addFormerStatus(ctx context.Context, client *opsapi.Client, r *doctor.Report) {
 	r.Skip("the running node, which has an earlier version")
 	ctx, cancel := context.WithTimeout(ctx, doctor.ContactTime)
 	defer cancel()

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/cmd/glimpse/invitation"
-	"glimpse/cmd/glimpse/node"
 )
 
 // maxInvitationLife limits the time in which a forgotten file can become a node.
@@ -67,14 +67,14 @@ func (c clusterInviteCmd) Run(out io.Writer) error {
 		}
 	}
 	//mutate:false TestInviteNoticesTrialOutsideOfTheFile
-	if !v.Trial && node.RanAsTrial(source) {
+	if !v.Trial && datadir.RanAsTrial(source) {
 		return fmt.Errorf("the node in %s last ran as a trial with this database: add --set trial=true. "+
 			"If the trial is over and this is the real database, restart the node without the setting first", source.DataDir)
 	}
 	for i, name := range c.Names {
 		file := filepath.Join(c.Folder, name+".invitation")
 		//mutate:replace TestInvitedNodeGetsPrivateFiles 0o600 => 0o644
-		if err := node.WriteNodeFile(file, files[i], 0o600); err != nil {
+		if err := datadir.WriteNodeFile(file, files[i], 0o600); err != nil {
 			return err
 		}
 		fmt.Fprintln(out, "wrote", file)

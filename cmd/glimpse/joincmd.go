@@ -22,6 +22,7 @@ import (
 	"glimpse/cmd/glimpse/adopt"
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/cmd/glimpse/invitation"
 	"glimpse/cmd/glimpse/node"
 )
@@ -196,16 +197,16 @@ func (j clusterJoinCmd) writeFiles(folder string, files map[string]string) error
 // checkFormerNode protects the id of a member, and of a node that has used this database: the images in its own folders
 // belong to that id. The node that the package starts has neither.
 func (j clusterJoinCmd) checkFormerNode(c config.Config, invited string) error {
-	id, err := node.ReadID(c.DataDir)
+	id, err := datadir.ReadID(c.DataDir)
 	if err != nil || id == "" || id == invited {
 		return err
 	}
 	former, err := config.Load(j.Config, environ(), nil)
-	isInUse := err == nil && former.DataDir == c.DataDir && (former.IsClustered() || node.NameDatabase(former) == node.NameDatabase(c))
+	isInUse := err == nil && former.DataDir == c.DataDir && (former.IsClustered() || datadir.NameDatabase(former) == datadir.NameDatabase(c))
 	//mutate:false TestJoinKeepsWhatTheMachineHas
 	if isInUse || exists(c.Cluster.TLS.Cert) {
 		return fmt.Errorf("%[1]s belongs to the node %[2]s. To keep this node, invite it with --id %[2]s. "+
-			"To replace it, stop it and delete %[3]s", c.DataDir, id, node.IDFile(c.DataDir))
+			"To replace it, stop it and delete %[3]s", c.DataDir, id, datadir.IDFile(c.DataDir))
 	}
 	return nil
 }
@@ -216,7 +217,7 @@ func useInvitation(ctx context.Context, c config.Config, v *invitation.Invitatio
 	mark, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		mark = []byte(rand.Text())
-		err = node.WriteNodeFile(file, mark, 0o640)
+		err = datadir.WriteNodeFile(file, mark, 0o640)
 	}
 	if err != nil {
 		return err
@@ -239,7 +240,7 @@ func writeCredentials(c config.Config, v *invitation.Invitation) error {
 		path, content string
 		mode          fs.FileMode
 	}{
-		{node.IDFile(c.DataDir), v.ID + "\n", 0o640},
+		{datadir.IDFile(c.DataDir), v.ID + "\n", 0o640},
 		{t.CA, v.CA, 0o644},
 		//mutate:replace TestInvitedNodeGetsPrivateFiles 0o600 => 0o644
 		{t.Key, v.Key, 0o600},
@@ -247,7 +248,7 @@ func writeCredentials(c config.Config, v *invitation.Invitation) error {
 		//mutate:replace TestInvitedNodeGetsPrivateFiles 0o600 => 0o644
 		{c.Cluster.KeyringFile, v.GossipKeys, 0o600},
 	} {
-		if err := node.WriteNodeFile(f.path, []byte(f.content), f.mode); err != nil {
+		if err := datadir.WriteNodeFile(f.path, []byte(f.content), f.mode); err != nil {
 			return err
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/adopt"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/datadir"
 )
 
 func TestInvitationServesOneNode(t *testing.T) {
@@ -70,7 +70,7 @@ func TestUserOfNodeReadsWhatRootHasJoined(t *testing.T) {
 	wantCommand(t, joinLine("n1.invitation", machine)+" --no-connect --user nobody", 0, "")
 	c, err := config.Load(machine+"/glimpse.yaml", nil, nil)
 	testkit.Must(t, err)
-	for _, file := range []string{c.File, c.Auth.PolicyFile, c.Cluster.TLS.Key, c.Cluster.KeyringFile, node.IDFile(c.DataDir)} {
+	for _, file := range []string{c.File, c.Auth.PolicyFile, c.Cluster.TLS.Key, c.Cluster.KeyringFile, datadir.IDFile(c.DataDir)} {
 		info, err := os.Stat(file)
 		testkit.Must(t, err)
 		if !canUse(t.Context(), nobody, adopt.Path{Path: file}) || info.Mode().Perm()&0o007 != 0 {

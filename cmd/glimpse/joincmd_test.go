@@ -11,6 +11,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/cmd/glimpse/node"
 )
 
@@ -95,7 +96,7 @@ func TestJoinKeepsWhatTheMachineHas(t *testing.T) {
 	wantCommand(t, "cluster invite n1 n2 --config source.yaml", 0, "")
 	data, err := filepath.Abs("one/data")
 	testkit.Must(t, err)
-	id, err := node.EnsureID(data)
+	id, err := datadir.EnsureID(data)
 	testkit.Must(t, err)
 	setFormer := func(url string) {
 		testkit.Must(t, os.WriteFile("one/glimpse.yaml", []byte("data_dir: "+data+"\nregistry: {url: '"+url+"'}\n"), 0o600))
@@ -147,7 +148,7 @@ func TestInviteNoticesTrialOutsideOfTheFile(t *testing.T) {
 
 func TestNameOfDatabaseHasNoLogin(t *testing.T) {
 	c := config.Config{Registry: config.Registry{URL: unreachableDatabase + "?ssl_ca=a.pem"}}
-	if got := node.NameDatabase(c); got != "127.0.0.1:1/glance" {
+	if got := datadir.NameDatabase(c); got != "127.0.0.1:1/glance" {
 		t.Errorf("got %s", got)
 	}
 }
@@ -174,7 +175,7 @@ func TestAdoptForTrialUsesOnlyTheCopy(t *testing.T) {
 		return c
 	}
 	c := load("--trial copy")
-	if !c.Trial || node.NameDatabase(c) != "127.0.0.1:1/copy" || c.Notifications.TransportURL != "" ||
+	if !c.Trial || datadir.NameDatabase(c) != "127.0.0.1:1/copy" || c.Notifications.TransportURL != "" ||
 		c.Listen.API != "127.0.0.1:9392" || c.DataDir != "/var/lib/glimpse/trial" {
 		t.Errorf("the trial has:\n%s", c.Describe())
 	}

@@ -13,10 +13,10 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
-	_ "time/tzdata" // TZ also works in containers without time zone files
+	_ "time/tzdata"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/usertext"
 
 	"github.com/alecthomas/kong"
@@ -136,7 +136,7 @@ type opsFlags struct {
 }
 
 // withNode calls fn with a client for the operator API of the node.
-func (f opsFlags) withNode(ctx context.Context, fn func(context.Context, *node.OpsClient) error) error {
+func (f opsFlags) withNode(ctx context.Context, fn func(context.Context, *opsapi.Client) error) error {
 	c, err := f.newClient()
 	if err != nil {
 		return err
@@ -145,16 +145,16 @@ func (f opsFlags) withNode(ctx context.Context, fn func(context.Context, *node.O
 	return fn(ctx, c)
 }
 
-func (f opsFlags) newClient() (*node.OpsClient, error) {
-	files := node.OpsCredentials{CA: f.CACert, Cert: f.ClientCert, Key: f.ClientKey, ServerName: f.ServerName}
+func (f opsFlags) newClient() (*opsapi.Client, error) {
+	files := opsapi.Credentials{CA: f.CACert, Cert: f.ClientCert, Key: f.ClientKey, ServerName: f.ServerName}
 	if f.At != "" {
-		return node.NewRemoteOpsClient(f.At, files)
+		return opsapi.NewRemoteClient(f.At, files)
 	}
 	c, err := f.load()
 	if err != nil {
 		return nil, err
 	}
-	return node.NewOpsClient(c, files)
+	return opsapi.NewClient(c, files)
 }
 
 var (

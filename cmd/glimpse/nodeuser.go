@@ -12,7 +12,7 @@ import (
 	"unsafe"
 
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/registry/sqlstore"
 
 	"golang.org/x/sys/unix"
@@ -49,7 +49,7 @@ func dropRoot(c config.Config) error {
 // of the first start. Before that start, only the folders that were prepared for the node show its user.
 func findNodeUser(c config.Config) *syscall.Credential {
 	//mutate:false TestCommandsForNodeOfRootStayRoot
-	if lock := node.LockFile(c.DataDir); exists(lock) {
+	if lock := datadir.LockFile(c.DataDir); exists(lock) {
 		return findOwner(lock)
 	}
 	folders := []string{c.DataDir}

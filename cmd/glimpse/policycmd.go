@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/internal/policyfiles"
 	"glimpse/cmd/glimpse/node"
 	"glimpse/cmd/glimpse/usertext"
 	"glimpse/proxy"
@@ -33,7 +34,7 @@ func (f configFlags) loadPolicy(errs io.Writer) (*policy.Engine, error) {
 	if c.Registry.Upstream != "" {
 		return nil, errors.New("registry.url is the address of an Image service, and that service has its own policy")
 	}
-	e, err := node.LoadPolicy(c)
+	e, err := policyfiles.Load(c)
 	if e == nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/registry"
 	"glimpse/registry/periodic"
 
@@ -39,7 +39,7 @@ type serviceFlags struct {
 type serviceList struct{ serviceFlags }
 
 func (c serviceList) Run(ctx context.Context, out io.Writer) error {
-	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+	return c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		all, err := c.selectServices(ctx, n)
 		if err != nil {
 			return err
@@ -80,7 +80,7 @@ func (c serviceLimit) Run(ctx context.Context, out io.Writer) error {
 	if err := config.CheckServiceLimits(c.Name, c.Bytes != nil, c.Requests != nil); err != nil {
 		return err
 	}
-	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+	return c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		if err := n.LimitService(ctx, c.Name, (*int64)(c.Bytes), c.Requests); err != nil {
 			return err
 		}
@@ -94,7 +94,7 @@ func (c serviceLimit) Run(ctx context.Context, out io.Writer) error {
 
 // change sends the action for each service, and prints the services after that.
 func (c serviceFlags) change(ctx context.Context, out io.Writer, action string) error {
-	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+	return c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		names := []string{c.Name}
 		if c.Name == "" {
 			all, err := n.Services(ctx)
@@ -120,15 +120,15 @@ func (c serviceFlags) change(ctx context.Context, out io.Writer, action string) 
 	})
 }
 
-func (c serviceFlags) selectServices(ctx context.Context, n *node.OpsClient) ([]node.ServiceStatus, error) {
+func (c serviceFlags) selectServices(ctx context.Context, n *opsapi.Client) ([]opsapi.ServiceStatus, error) {
 	all, err := n.Services(ctx)
 	if c.Name == "" || err != nil {
 		return all, err
 	}
-	return slices.DeleteFunc(all, func(s node.ServiceStatus) bool { return s.Name != c.Name }), nil
+	return slices.DeleteFunc(all, func(s opsapi.ServiceStatus) bool { return s.Name != c.Name }), nil
 }
 
-func (f jsonFlag) printServices(out io.Writer, all []node.ServiceStatus) error {
+func (f jsonFlag) printServices(out io.Writer, all []opsapi.ServiceStatus) error {
 	if f.JSON {
 		return printJSON(out, all)
 	}

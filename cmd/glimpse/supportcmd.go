@@ -16,7 +16,7 @@ import (
 	"slices"
 	"time"
 
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/status"
 	"glimpse/registry/secret"
 )
@@ -29,7 +29,7 @@ type supportCmd struct {
 func (c supportCmd) Run(ctx context.Context, out io.Writer) error {
 	folder := "glimpse-support-" + time.Now().Format("20060102-150405")
 	var archive bytes.Buffer
-	err := c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+	err := c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		zip := gzip.NewWriter(&archive)
 		files := tar.NewWriter(zip)
 		return errors.Join(c.addReports(ctx, n, files, folder), files.Close(), zip.Close())
@@ -50,8 +50,8 @@ func (c supportCmd) Run(ctx context.Context, out io.Writer) error {
 }
 
 // addReports adds the reports of all nodes that the node n knows.
-func (c supportCmd) addReports(ctx context.Context, n *node.OpsClient, files *tar.Writer, folder string) error {
-	nodes := []node.MemberStatus{{Member: status.Member{Name: "node"}}}
+func (c supportCmd) addReports(ctx context.Context, n *opsapi.Client, files *tar.Writer, folder string) error {
+	nodes := []opsapi.MemberStatus{{Member: status.Member{Name: "node"}}}
 	if s, err := n.Status(ctx); err == nil { // otherwise the node has no cluster, or does not answer
 		nodes = s.Nodes
 	}

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/status"
 
 	"github.com/jedib0t/go-pretty/v6/text"
@@ -33,7 +33,7 @@ const reportTimeout = 5 * time.Second
 
 // Run shows the status until the user presses q or Ctrl-C.
 func (c topCmd) Run(ctx context.Context, in *os.File, out io.Writer) error {
-	return c.withNode(ctx, func(ctx context.Context, n *node.OpsClient) error {
+	return c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		r, err := n.Report(ctx)
 		if err != nil {
 			return err
@@ -53,7 +53,7 @@ func (c topCmd) Run(ctx context.Context, in *os.File, out io.Writer) error {
 }
 
 // watchStatus updates the alternate screen of the terminal. At the end, the previous content returns.
-func watchStatus(ctx context.Context, n *node.OpsClient, in, out *os.File, r status.Report) error {
+func watchStatus(ctx context.Context, n *opsapi.Client, in, out *os.File, r status.Report) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGHUP, os.Interrupt)
 	defer stop()
 	before, err := term.MakeRaw(int(in.Fd()))

@@ -7,7 +7,7 @@ import (
 	"glimpse/bench/testkit"
 )
 
-// The tests of the package cmd/glimpse/node compare the protections with Glance itself.
+// The tests of the package cmd/glimpse/internal/policyfiles compare the protections with Glance itself.
 func TestPropertyRulesApplyInOrder(t *testing.T) {
 	everybody := map[PropertyAction]string{CreateProperty: "@", ReadProperty: "@", UpdateProperty: "@", DeleteProperty: "@"}
 	e, err := Configure(Config{Properties: []PropertyRule{

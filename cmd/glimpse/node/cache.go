@@ -17,6 +17,8 @@ import (
 	"glimpse/cluster/rebalancing"
 	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/memlimit"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/registry"
 	"glimpse/registry/periodic"
 )
@@ -131,7 +133,7 @@ func prunerServices(cache *cachestore.Store) []periodic.Service {
 
 // prepareCacheSize checks the cache sizes of a configuration. The returned function applies them.
 func (n *Node) prepareCacheSize(ctx context.Context, next config.Config) (func(), error) {
-	_, err := heapLimit(next.Cache.Memory.Size)
+	_, err := memlimit.HeapLimit(next.Cache.Memory.Size)
 	if err := errors.Join(err, n.checkParts(int64(next.Cache.Memory.Size))); err != nil {
 		return nil, err
 	}
@@ -142,11 +144,6 @@ func (n *Node) prepareCacheSize(ctx context.Context, next config.Config) (func()
 	}, nil
 }
 
-// CacheVerification is the progress of a verification of the whole cache.
-type CacheVerification = auditing.Progress
-
-const verificationPath = "/cache/verification"
-
 // cacheVerification lets operators verify the whole cache. The auditor does it, within its limits.
 type cacheVerification struct {
 	auditor *auditing.Auditor // nil: disabled
@@ -155,10 +152,10 @@ type cacheVerification struct {
 
 // registerHandlers adds the requests of glimpse cache verify to the operator API.
 func (v cacheVerification) registerHandlers(mux *http.ServeMux) {
-	handleCommand(mux, verificationPath, func(ctx context.Context, _ struct{}) (any, error) { return v.start(ctx) })
-	mux.HandleFunc("GET "+verificationPath, func(w http.ResponseWriter, _ *http.Request) {
+	handleCommand(mux, opsapi.VerificationPath, func(ctx context.Context, _ struct{}) (any, error) { return v.start(ctx) })
+	mux.HandleFunc("GET "+opsapi.VerificationPath, func(w http.ResponseWriter, _ *http.Request) {
 		if v.auditor == nil {
-			writeJSON(w, CacheVerification{}, nil)
+			writeJSON(w, opsapi.CacheVerification{}, nil)
 			return
 		}
 		writeJSON(w, v.auditor.FullAudit(), nil)
@@ -166,16 +163,16 @@ func (v cacheVerification) registerHandlers(mux *http.ServeMux) {
 }
 
 // start does not wait for the end.
-func (v cacheVerification) start(ctx context.Context) (CacheVerification, error) {
+func (v cacheVerification) start(ctx context.Context) (opsapi.CacheVerification, error) {
 	if v.auditor == nil {
-		return CacheVerification{}, errors.New("the configuration of the node disables the auditor; set audit.cache_period")
+		return opsapi.CacheVerification{}, errors.New("the configuration of the node disables the auditor; set audit.cache_period")
 	}
 	v.auditor.RequestFullAudit()
 	ended, cancel := context.WithCancel(ctx)
 	cancel()
 	if err := v.runner.RunNow(ended, "auditor"); err != nil {
 		v.auditor.CancelFullAudit()
-		return CacheVerification{}, err
+		return opsapi.CacheVerification{}, err
 	}
 	return v.auditor.FullAudit(), nil
 }

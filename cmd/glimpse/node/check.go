@@ -9,7 +9,6 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"syscall"
 
 	"glimpse/backends"
 	"glimpse/backends/file"
@@ -20,18 +19,21 @@ import (
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/doctor"
+	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/listen"
+	"glimpse/cmd/glimpse/internal/memlimit"
+	"glimpse/cmd/glimpse/internal/policyfiles"
 	"glimpse/proxy/importing/plugins"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
 	"glimpse/registry/pemfile"
 	"glimpse/registry/sqlstore"
 
-	"github.com/gofrs/flock"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
 var parts = doctor.Parts{
-	CheckMachine: checkMachine, Warn: warnOfSettings, DirectObstacle: directObstacle, IsRunning: isLocked,
+	CheckMachine: checkMachine, Warn: warnOfSettings, DirectObstacle: directObstacle, IsRunning: datadir.IsLocked,
 	OpenAuth: openAuth, OpenTargets: openTargets, CheckUpstream: checkUpstream, ConnectStores: connectStores,
 	OpenDatabase: func(ctx context.Context, c config.Config, log *slog.Logger) (*sqlstore.DB, error) {
 		if err := requireDatabase(c); err != nil {
@@ -60,11 +62,11 @@ func ExamineAlone(ctx context.Context, c config.Config) doctor.Report {
 }
 
 func warnOfSettings(ctx context.Context, c config.Config, mistakes, choices *slog.Logger) {
-	_, _ = openPolicy(c, mistakes) // logs rules without effect; checkMachine returns the errors
+	_, _ = policyfiles.Open(c, mistakes) // logs rules without effect; checkMachine returns the errors
 	warnOfOpenRules(ctx, c, choices)
-	if heap, err := heapLimit(c.Cache.Memory.Size); err == nil { // checkMachine has returned the error
+	if heap, err := memlimit.HeapLimit(c.Cache.Memory.Size); err == nil { // checkMachine has returned the error
 		isEnough := func(buffers int64) bool { return buffers >= cachestore.MinBuffers*chunk.DefaultGeometry.ChunkSize }
-		fitIntoOwnCgroup(ctx, memoryPlan{int64(c.Cache.Memory.Size), heap}, isEnough, mistakes)
+		memlimit.FitIntoOwnCgroup(ctx, memlimit.Plan{Buffers: int64(c.Cache.Memory.Size), Heap: heap}, isEnough, mistakes)
 	}
 }
 
@@ -77,7 +79,7 @@ func checkMachine(ctx context.Context, c config.Config) error {
 		}
 		errs = append(errs, err)
 	}
-	_, err := heapLimit(c.Cache.Memory.Size)
+	_, err := memlimit.HeapLimit(c.Cache.Memory.Size)
 	add("", err)
 	add("data_dir", file.CheckFolderAccess(c.DataDir, true))
 	if c.Cache.Disk.Size > 0 {
@@ -100,14 +102,14 @@ func checkMachine(ctx context.Context, c config.Config) error {
 	_, err = openImageSchema(c.API.ImageSchemaFile)
 	add("", err)
 	if t := c.Listen.TLS; t.Address != "" {
-		_, err := openCertificate("listen.tls", certificateFiles{t.Cert, t.Key, t.ClientCA})
+		_, err := listen.OpenCertificate("listen.tls", listen.CertificateFiles{Cert: t.Cert, Key: t.Key, ClientCA: t.ClientCA})
 		add("", err)
 	}
 	if t := c.Listen.OpsTLS; t.ClientCA != "" {
-		_, err := openCertificate("listen.ops_tls", certificateFiles{t.Cert, t.Key, t.ClientCA})
+		_, err := listen.OpenCertificate("listen.ops_tls", listen.CertificateFiles{Cert: t.Cert, Key: t.Key, ClientCA: t.ClientCA})
 		add("", err)
 	}
-	id, err := readNodeID(c.DataDir)
+	id, err := datadir.ReadID(c.DataDir)
 	add("", err)
 	if t := c.Cluster.TLS; c.IsClustered() && t.CA != "" {
 		_, err := ca.OpenIdentity(ca.Config{CA: t.CA, Cert: t.Cert, Key: t.Key, Label: c.Cluster.Label, Node: id})
@@ -139,7 +141,7 @@ func checkStores(ctx context.Context, c config.Config) error {
 
 // checkAuth checks the policy, the Keystone settings and the certificates of signed images.
 func checkAuth(ctx context.Context, c config.Config) error {
-	_, perr := openPolicy(c, slog.New(slog.DiscardHandler))
+	_, perr := policyfiles.Open(c, slog.New(slog.DiscardHandler))
 	auth, err := openAuth(ctx, c, slog.New(slog.DiscardHandler))
 	if err == nil {
 		err = auth.Close()
@@ -147,14 +149,6 @@ func checkAuth(ctx context.Context, c config.Config) error {
 	n := &Node{config: c, log: slog.New(slog.DiscardHandler)}
 	_, cerr := openCertificates(n)
 	return errors.Join(perr, err, cerr, n.close(ctx))
-}
-
-// isLocked reports whether a node runs with this data folder.
-func isLocked(dataDir string) bool {
-	l := flock.New(LockFile(dataDir), flock.SetFlag(syscall.O_RDONLY))
-	defer l.Close()
-	free, err := l.TryLock() // an error means that no node has created the file
-	return err == nil && !free
 }
 
 // newCheckNode returns a node that only opens parts for a check.
@@ -179,7 +173,7 @@ func connectStores(ctx context.Context, c config.Config, db *sqlstore.DB, log *s
 	n := newCheckNode(c, log)
 	n.db = db
 	defer func() { err = errors.Join(err, n.close(ctx)) }()
-	if n.id, err = readNodeID(n.config.DataDir); err != nil {
+	if n.id, err = datadir.ReadID(n.config.DataDir); err != nil {
 		return nil //nolint:nilerr // checkMachine reports it
 	}
 	if n.db != nil {

@@ -3,19 +3,13 @@ package node
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
-	"math"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"glimpse/cachestore"
@@ -30,11 +24,12 @@ import (
 	"glimpse/cluster/routing"
 	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/proxy/delivery"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 
-	"github.com/google/renameio/v2"
 	"golang.org/x/time/rate"
 )
 
@@ -163,7 +158,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 			return err
 		}
 	}
-	ln, err := listenTCP(ctx, c.Listen.Peer)
+	ln, err := listen.TCP(ctx, c.Listen.Peer)
 	if err != nil {
 		return fmt.Errorf("listen.peer: %w", err)
 	}
@@ -241,7 +236,7 @@ func (n *Node) joinCluster(ctx context.Context) error {
 	}
 	cl, c, id := n.cluster, n.config, n.id
 	cl.uploadFetcher = cl.newUploadFetcher(c, n.log)
-	epoch, err := incrementEpoch(c.DataDir)
+	epoch, err := datadir.IncrementEpoch(c.DataDir)
 	if err != nil {
 		return err
 	}
@@ -319,41 +314,6 @@ func advertisedAddress(listen string) string {
 		return ":" + port
 	}
 	return listen
-}
-
-// incrementEpoch returns a greater number at each start, so that other nodes know which description of this node is
-// newer. It is at least the time in seconds: it also grows if its file is lost or comes from an old backup.
-func incrementEpoch(dataDir string) (uint32, error) {
-	file := filepath.Join(dataDir, "node-epoch")
-	var n uint64
-	b, err := os.ReadFile(file)
-	if err == nil {
-		n, err = strconv.ParseUint(strings.TrimSpace(string(b)), 10, 32)
-	}
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return 0, fmt.Errorf("%s: %w", file, err)
-	}
-	n++
-	//mutate:false TestEpochGrowsWithoutItsFile
-	if now := uint64(time.Now().Unix()); now < math.MaxUint32 { // a wrong clock must not end the range
-		n = max(n, now)
-	}
-	text := fmt.Appendln(nil, n)
-	err = renameio.WriteFile(file, text, 0o640)
-	if errors.Is(err, syscall.ENOSPC) {
-		err = overwriteFile(file, text)
-	}
-	return uint32(n), err
-}
-
-// overwriteFile replaces the start of a file. It needs no free space, so that a node can start with a full disk.
-func overwriteFile(file string, text []byte) error {
-	f, err := os.OpenFile(file, os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteAt(text, 0)
-	return errors.Join(err, f.Sync(), f.Close())
 }
 
 // newLevels creates the three levels of the cache, and the parts that copy extents between nodes.

@@ -5,6 +5,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"glimpse/cmd/glimpse/internal/opsapi"
 )
 
 func TestOperatorCommandsRefuseInvalidRequests(t *testing.T) {
@@ -19,8 +21,8 @@ func TestOperatorCommandsRefuseInvalidRequests(t *testing.T) {
 		{"/cluster/drain", `{"within": "soon"}`, 400},
 		{"/cluster/drain", `{"within": "-1s"}`, 400},
 		{"/cluster/drain", "", 400},
-		{verificationPath, "", 409}, // the configuration disables it
-		{cachedImagesPath, "{}", 409},
+		{opsapi.VerificationPath, "", 409}, // the configuration disables it
+		{opsapi.CachedImagesPath, "{}", 409},
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), "POST", c.path, strings.NewReader(c.body))
 		r.Header.Set("Content-Type", "application/json")

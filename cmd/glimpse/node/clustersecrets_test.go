@@ -13,11 +13,12 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cluster/ca"
 	"glimpse/cluster/membership"
+	"glimpse/cmd/glimpse/internal/datadir"
 )
 
 func TestConfiguredSecretsProtectConnectionsBetweenNodes(t *testing.T) {
 	dir := t.TempDir()
-	id, err := EnsureID(dir)
+	id, err := datadir.EnsureID(dir)
 	testkit.Must(t, err)
 	root, err := ca.CreateAuthority("test", time.Now(), 24*time.Hour)
 	testkit.Must(t, err)

@@ -11,12 +11,11 @@ import (
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/status"
 )
 
 const (
-	diagnosisPath = "/diagnosis"
-
 	factsTopic = "facts"
 	checkTopic = "check"
 )
@@ -83,7 +82,7 @@ func (s statusSource) registerDiagnosis() {
 		return json.Marshal(status.Check{Ready: ready, Problems: state.Problems(), NotTested: notTested})
 	}
 	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) {
-		handleCommand(mux, diagnosisPath, func(ctx context.Context, _ struct{}) (any, error) { return n.status.Diagnose(ctx), nil })
+		handleCommand(mux, opsapi.DiagnosisPath, func(ctx context.Context, _ struct{}) (any, error) { return n.status.Diagnose(ctx), nil })
 	})
 }
 
@@ -99,15 +98,9 @@ func (s statusSource) check(ctx context.Context, id string) (c status.Check, err
 	return c, json.Unmarshal(b, &c)
 }
 
-// Diagnose makes all nodes check themselves now, and returns their problems. ErrUnknownCommand: the node has 0.4.0 or an
-// earlier version.
-func (c *OpsClient) Diagnose(ctx context.Context) (r diagnosis.Result, err error) {
-	return r, c.call(ctx, http.MethodPost, diagnosisPath, struct{}{}, &r)
-}
-
 // IsOnOtherDatabase reports whether the running node of this configuration knows that the nodes use different databases.
 func (a *StoreAdmin) IsOnOtherDatabase(ctx context.Context) bool {
-	c, err := NewOpsClient(a.node.config, OpsCredentials{})
+	c, err := opsapi.NewClient(a.node.config, opsapi.Credentials{})
 	if err != nil || !a.node.config.IsClustered() {
 		return false
 	}

@@ -10,18 +10,19 @@ import (
 	"glimpse/backends/file"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/internal/opsapi"
 )
 
 func (r *testNode) diagnose() diagnosis.Result {
 	r.t.Helper()
-	c, err := NewRemoteOpsClient(r.ops.ln.Addr().String(), OpsCredentials{})
+	c, err := opsapi.NewRemoteClient(r.ops.ln.Addr().String(), opsapi.Credentials{})
 	testkit.Must(r.t, err)
 	defer c.Close()
 	var result diagnosis.Result
 	testkit.WaitUntil(r.t, "all nodes answer in time", func() bool {
 		result, err = c.Diagnose(r.t.Context())
 		testkit.Must(r.t, err)
-		return !slices.ContainsFunc(result.Problems, isSilence)
+		return !slices.ContainsFunc(result.Problems, opsapi.IsSilence)
 	})
 	return result
 }

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"context"
-	"crypto/x509"
 	"net"
 	"net/http"
 	"path/filepath"
@@ -13,14 +12,11 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/proxy/direct"
 
 	"github.com/prometheus/client_golang/prometheus"
-)
-
-const (
-	directFile      = "direct-downloads.json" // in data_dir
-	directRetryPath = "/direct/retry"
 )
 
 var withdrawnDesc = prometheus.NewDesc("glimpse_direct_withdrawn",
@@ -32,11 +28,11 @@ func (n *Node) openDirect() *direct.Service {
 	if why := directObstacle(c); why != "" {
 		n.log.Warn("api.direct_downloads has no effect on this node", "reason", why)
 	}
-	n.cloudTrust.load(c.Auth.Keystone.CAFile)
+	n.cloudTrust.Load(c.Auth.Keystone.CAFile)
 	n.directTally = direct.NewTally()
 	n.direct = direct.New(direct.Config{
 		Rules: c.API.Rules, Self: n.id, Zone: c.Node.Zone, Auth: directAuth(c), Nodes: n.directTargets, Offer: n.offerDownloads,
-		File: filepath.Join(c.DataDir, directFile), Locate: n.locateData, IsZero: n.isZeroData, Tally: n.directTally, Log: n.log,
+		File: filepath.Join(c.DataDir, datadir.DirectFile), Locate: n.locateData, IsZero: n.isZeroData, Tally: n.directTally, Log: n.log,
 		Ask: func(ctx context.Context, id string, question []byte) ([]byte, error) {
 			other, err := n.cluster.node(id)
 			if err != nil {
@@ -47,7 +43,7 @@ func (n *Node) openDirect() *direct.Service {
 	})
 	//mutate:delete TestUntrustedCertificateFailsOneDownload
 	n.background = append(n.background, n.direct.Run)
-	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) { handleCommand(mux, directRetryPath, n.retryDirect) })
+	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) { handleCommand(mux, opsapi.DirectRetryPath, n.retryDirect) })
 	n.metrics.reg.MustRegister(collector(func(to samples) {
 		for _, w := range n.direct.Withdrawals() {
 			to.gauge(withdrawnDesc, 1, w.Network.String(), w.Cause)
@@ -82,7 +78,7 @@ func directObstacle(c config.Config) string {
 	return ""
 }
 
-// retryDirect answers OpsClient.RetryDirect.
+// retryDirect answers opsapi.Client.RetryDirect.
 func (n *Node) retryDirect(ctx context.Context, _ struct{}) (any, error) {
 	n.log.InfoContext(ctx, "an operator lets all clients try direct downloads again")
 	silent := n.direct.Retry(ctx)
@@ -92,11 +88,6 @@ func (n *Node) retryDirect(ctx context.Context, _ struct{}) (any, error) {
 		}
 	}
 	return silent, nil
-}
-
-// RetryDirect makes all nodes forget which clients did not reach them. It returns the names of the nodes that did not answer.
-func (c *OpsClient) RetryDirect(ctx context.Context) (silent []string, err error) {
-	return silent, c.call(ctx, http.MethodPost, directRetryPath, struct{}{}, &silent)
 }
 
 // directAuth returns how the node checks callers, or "" if only its proxy may send requests.
@@ -140,10 +131,10 @@ func (n *Node) offerDownloads() direct.Offer {
 	var tls string
 	o.HTTP, tls = directAddresses(c, n.gossipHost())
 	if n.tlsCert != nil {
-		cert := n.tlsCert.current.Load()
-		o.Issuer = cert.issuer()
-		if cert.servesAnyClientAt(tls, time.Now()) {
-			o.HTTPS, o.Trusted = tls, n.cloudTrust.trusts(cert)
+		cert := n.tlsCert.Current()
+		o.Issuer = cert.Issuer()
+		if cert.ServesAnyClientAt(tls, time.Now()) {
+			o.HTTPS, o.Trusted = tls, n.cloudTrust.Trusts(cert)
 		}
 	}
 	return o
@@ -188,22 +179,4 @@ func directAddresses(c config.Config, anyHost string) (plain, tls string) {
 		plain = c.Cluster.Advertise.API
 	}
 	return plain, tls
-}
-
-// servesAnyClientAt reports whether a client that trusts the CA can connect to the address. Nova does not repeat a
-// request after an error of TLS, and the load balancer may be the only one with a client certificate.
-func (c *loadedCertificate) servesAnyClientAt(address string, now time.Time) bool {
-	conf := c.conf
-	leaf := conf.Certificates[0].Leaf
-	host, _, err := net.SplitHostPort(address)
-	//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate conf.ClientCAs == nil => true
-	//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate leaf.VerifyHostname(host) == nil => host != ""
-	return err == nil && conf.ClientCAs == nil && isForServers(leaf) && leaf.VerifyHostname(host) == nil &&
-		//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate now.Before(leaf.NotAfter) => true
-		//mutate:replace TestClientsOfTLSGetOnlyTargetsWithUsableCertificate !now.Before(leaf.NotBefore) => true
-		!now.Before(leaf.NotBefore) && now.Before(leaf.NotAfter)
-}
-
-func isForServers(leaf *x509.Certificate) bool {
-	return leaf != nil && (len(leaf.ExtKeyUsage) == 0 || slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth))
 }

@@ -1,11 +1,6 @@
 package node
 
 import (
-	"crypto/ed25519"
-	"crypto/rand"
-	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -15,10 +10,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/status"
 	"glimpse/registry/pemfile"
 )
@@ -54,7 +50,7 @@ func (u apiUser) boot(file, ca string) string {
 
 func (r *testNode) retryDirectDownloads() {
 	r.t.Helper()
-	apiUser{t: r.t, url: "http://" + r.ops.ln.Addr().String()}.expect(200, "POST", directRetryPath, "{}")
+	apiUser{t: r.t, url: "http://" + r.ops.ln.Addr().String()}.expect(200, "POST", opsapi.DirectRetryPath, "{}")
 }
 
 func TestUnreachableNodeFailsNoDownload(t *testing.T) {
@@ -92,7 +88,7 @@ func TestUntrustedCertificateFailsOneDownload(t *testing.T) {
 	n.waitFor("ops/status.json", 200, "did not trust its certificate")
 	n.drain()
 	<-n.stopped
-	if _, err := os.Stat(filepath.Join(dir, directFile)); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, datadir.DirectFile)); err != nil {
 		t.Fatal(err)
 	}
 
@@ -165,22 +161,4 @@ func TestSchemeOfEntryReplacesOnlyAMissingHeader(t *testing.T) {
 	file := n.user().upload("", "data") + "/file"
 	n.user().throughProxy("https").expect(200, "GET", file, "")
 	n.user().throughProxy("").expect(307, "GET", file, "")
-}
-
-func TestIssuerSurvivesOnlyRenewal(t *testing.T) {
-	issue := func(caKey ed25519.PrivateKey, chain ...[]byte) string {
-		public, _, err := ed25519.GenerateKey(rand.Reader)
-		testkit.Must(t, err)
-		ca := &x509.Certificate{Subject: pkix.Name{CommonName: "KollaTestCA"}, SubjectKeyId: caKey[32:]}
-		der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{NotAfter: time.Now()}, ca, public, caKey)
-		testkit.Must(t, err)
-		leaf, err := x509.ParseCertificate(der)
-		testkit.Must(t, err)
-		pair := tls.Certificate{Certificate: append([][]byte{der}, chain...), Leaf: leaf}
-		return (&loadedCertificate{conf: &tls.Config{Certificates: []tls.Certificate{pair}}}).issuer()
-	}
-	ca, namesake := ed25519.NewKeyFromSeed(make([]byte, 32)), ed25519.NewKeyFromSeed(slices.Repeat([]byte{1}, 32))
-	if first := issue(ca); first != issue(ca) || first == issue(namesake) || first == issue(ca, []byte("intermediate")) {
-		t.Errorf("first %s, renewed %s, other CA %s, with chain %s", first, issue(ca), issue(namesake), issue(ca, []byte("intermediate")))
-	}
 }

@@ -6,7 +6,7 @@
 // stands in front of another Image service (upstream.go). New shows the steps of both. All other code
 // works for both kinds.
 //
-// The commands also use StoreAdmin for the image stores, and OpsClient for the operator API of a running
+// The commands also use StoreAdmin for the image stores, and opsapi.Client for the operator API of a running
 // node. The packages diagnosis and doctor judge a node: problems.go, diagnose.go, check.go and doctor.go connect them.
 //
 // Guarantees:

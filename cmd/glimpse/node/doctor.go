@@ -10,69 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/doctor"
-
-	"golang.org/x/sync/errgroup"
+	"glimpse/cmd/glimpse/internal/opsapi"
 )
-
-const (
-	doctorPath   = "/doctor"
-	settingsPath = "/settings"
-)
-
-// Settings is the effective configuration of a node.
-type Settings struct {
-	Running  bool             `json:"running"` // false: these would be the settings of the next start
-	NodeID   string           `json:"node_id"`
-	DataDir  string           `json:"data_dir"`
-	File     string           `json:"file"`
-	Settings []config.Setting `json:"settings"`
-}
-
-// NextSettings returns the settings with which a node would start.
-func NextSettings(c config.Config) Settings {
-	id, _ := readNodeID(c.DataDir) // the user of the command may lack the right
-	return Settings{NodeID: id, DataDir: c.DataDir, File: c.File, Settings: c.Effective(c)}
-}
-
-// BelongTo reports whether the node with these settings is that of a configuration, and not another one on the same port.
-func (s Settings) BelongTo(c config.Config) bool {
-	if id, _ := readNodeID(c.DataDir); id != "" {
-		return id == s.NodeID
-	}
-	return c.File == "" || c.File == s.File || c.DataDir == s.DataDir
-}
-
-// Settings returns the configuration that is in effect on the node.
-func (c *OpsClient) Settings(ctx context.Context) (s Settings, err error) {
-	ctx, cancel := context.WithTimeout(ctx, doctor.ContactTime)
-	defer cancel()
-	return s, c.call(ctx, http.MethodPost, settingsPath, struct{}{}, &s)
-}
-
-// Examine lets all nodes run the checks of glimpse doctor, and compare themselves. An error leaves the report incomplete.
-func (c *OpsClient) Examine(ctx context.Context) (r doctor.Report, err error) {
-	ctx, cancel := context.WithTimeout(ctx, doctor.ClusterTime)
-	defer cancel()
-	var compared diagnosis.Result
-	var comparing errgroup.Group
-	comparing.Go(func() (err error) { compared, err = c.Diagnose(ctx); return err })
-	err = c.callWithin(ctx, doctor.ClusterTime, http.MethodPost, doctorPath, struct{}{}, &r)
-	err = cmp.Or(err, comparing.Wait())
-	if slices.ContainsFunc(compared.Problems, isSilence) { // the checks themselves can make a busy node answer late
-		if again, err := c.Diagnose(ctx); err == nil {
-			compared = again
-		}
-	}
-	r.AddDiagnosis(compared)
-	return r, err
-}
-
-func isSilence(p diagnosis.Problem) bool {
-	return p.Kind == diagnosis.NodeSilent || p.Kind == diagnosis.PathBlocked
-}
 
 func (s *imageService) openDoctor(context.Context) error {
 	s.registerDoctor(&StoreAdmin{s.operations, s.origin, s.db, s.Node})
@@ -96,9 +36,10 @@ func (n *Node) registerDoctor(admin *StoreAdmin) {
 		return n.forDoctor(admin).Look(ctx, p)
 	})
 	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) {
-		handleCommand(mux, doctorPath, func(ctx context.Context, _ struct{}) (any, error) { return n.allNodes().Examine(ctx), nil })
-		handleCommand(mux, settingsPath, func(context.Context, struct{}) (any, error) {
-			return Settings{true, n.id, n.config.DataDir, n.config.File, n.config.Effective(*n.latestConfig.Load())}, nil
+		handleCommand(mux, opsapi.DoctorPath, func(ctx context.Context, _ struct{}) (any, error) { return n.allNodes().Examine(ctx), nil })
+		handleCommand(mux, opsapi.SettingsPath, func(context.Context, struct{}) (any, error) {
+			c := n.config
+			return opsapi.Settings{Running: true, NodeID: n.id, DataDir: c.DataDir, File: c.File, Settings: c.Effective(*n.latestConfig.Load())}, nil
 		})
 	})
 }

@@ -18,6 +18,7 @@ import (
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/doctor"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/registry/sqlstore/sqltest"
 
 	"github.com/google/uuid"
@@ -101,14 +102,14 @@ func (c *clinic) alone(name string, sets ...string) doctor.Report {
 }
 
 func (r *testNode) examine() doctor.Report {
-	client, err := NewRemoteOpsClient(r.ops.ln.Addr().String(), OpsCredentials{})
+	client, err := opsapi.NewRemoteClient(r.ops.ln.Addr().String(), opsapi.Credentials{})
 	testkit.Must(r.t, err)
 	defer client.Close()
 	var report doctor.Report
 	testkit.WaitUntil(r.t, "all nodes answer in time", func() bool {
 		report, err = client.Examine(r.t.Context())
 		testkit.Must(r.t, err)
-		return !slices.ContainsFunc(report.Findings, isSilence) && !strings.Contains(fmt.Sprint(report.NotTested), "did not answer")
+		return !slices.ContainsFunc(report.Findings, opsapi.IsSilence) && !strings.Contains(fmt.Sprint(report.NotTested), "did not answer")
 	})
 	return report
 }

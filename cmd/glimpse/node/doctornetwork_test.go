@@ -11,6 +11,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/doctor"
+	"glimpse/cmd/glimpse/internal/opsapi"
 )
 
 // forwardTCP returns an address that passes on only TCP, like a published port of a container.
@@ -60,13 +61,13 @@ func TestDoctorNamesMistakesOfTheNetwork(t *testing.T) {
 		a := c.start("a", "cluster.label=two")
 		c.start("b", "cluster.label=two", "cluster.join=["+a.cluster.members.Address()+"]", "cluster.advertise.peer="+a.config.Listen.Peer)
 		testkit.WaitUntil(t, "the nodes know each other", func() bool { return len(a.cluster.Others()) == 1 })
-		client, err := NewRemoteOpsClient(a.ops.ln.Addr().String(), OpsCredentials{})
+		client, err := opsapi.NewRemoteClient(a.ops.ln.Addr().String(), opsapi.Credentials{})
 		testkit.Must(t, err)
 		defer client.Close()
 		r, err := client.Examine(t.Context())
 		testkit.Must(t, err)
 		expectFinding(t, r, doctor.LoopbackAddress, "[b] node b announces the loopback address")
-		if slices.ContainsFunc(r.Findings, isSilence) {
+		if slices.ContainsFunc(r.Findings, opsapi.IsSilence) {
 			t.Errorf("the cause does not replace the silence: %+v", r.Findings)
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/internal/listen"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -23,10 +24,10 @@ func newCertificateWatch(n *Node) *certificateWatch {
 
 func (w *certificateWatch) expiries() []diagnosis.Expiry {
 	n, all, find := w.node, w.atStart, diagnosis.FindExpiry
-	for _, c := range []*certificate{n.tlsCert, n.ops.cert} {
+	for _, c := range []*listen.Certificate{n.tlsCert, n.ops.cert} {
 		if c != nil {
-			files := c.current.Load().files
-			all = slices.Concat(all, find(c.section+".cert", files[0]), find(c.section+".client_ca", files[2]))
+			section, cert, clientCA := c.PublicFiles()
+			all = slices.Concat(all, find(section+".cert", cert), find(section+".client_ca", clientCA))
 		}
 	}
 	if n.cluster != nil && n.cluster.identity != nil {

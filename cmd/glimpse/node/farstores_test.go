@@ -18,6 +18,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cluster/ca"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/proxy/farstore"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
@@ -45,7 +46,7 @@ func newFarCloud(t *testing.T) *farCloud {
 // newIdentity returns the settings for a data folder and the certificate of its node.
 func (c *farCloud) newIdentity() []string {
 	t, dir := c.t, c.t.TempDir()
-	id, err := EnsureID(dir)
+	id, err := datadir.EnsureID(dir)
 	testkit.Must(t, err)
 	authority, err := ca.LoadAuthority(c.root)
 	testkit.Must(t, err)

@@ -8,6 +8,7 @@ import (
 
 	"glimpse/backends/open"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/policyfiles"
 	"glimpse/proxy/keeping"
 	"glimpse/proxy/policy"
 	"glimpse/registry"
@@ -84,7 +85,7 @@ func (m *metrics) registerKeeping(s *keeping.Service) {
 
 // warnOfOpenRules names the rules with which any member of any project can fill a store and the link to its site.
 func warnOfOpenRules(ctx context.Context, c config.Config, log *slog.Logger) {
-	e, _ := LoadPolicy(c) // checkMachine returns the errors
+	e, _ := policyfiles.Load(c) // checkMachine returns the errors
 	if e == nil {
 		return
 	}

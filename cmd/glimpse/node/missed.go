@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"path/filepath"
 	"slices"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"glimpse/cluster/membership"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/roster"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/status"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -91,16 +91,8 @@ func (cl *clusterNode) sendMissedMetrics(to samples) {
 	}
 }
 
-const forgetPath = "/cluster/forget"
-
-// forgetRequest is the body of POST /cluster/forget.
-type forgetRequest struct {
-	Nodes []string `json:"nodes"` // names or ids
-	Zone  string   `json:"zone"`  // all missed nodes of this zone; "": none
-}
-
 // forgetNodes ends the alarm for missed nodes on all nodes, and returns them. After an error, it has forgotten none.
-func (n *Node) forgetNodes(ctx context.Context, q forgetRequest) (any, error) {
+func (n *Node) forgetNodes(ctx context.Context, q opsapi.ForgetRequest) (any, error) {
 	cl := n.cluster
 	missed := cl.missedNodes()
 	selected := map[string]bool{}
@@ -145,17 +137,4 @@ func (cl *clusterNode) explainNotMissed(name string) error {
 			"If it has just failed, try again in a minute")
 	}
 	return errors.New("no node " + name + " is missed; glimpse cluster status lists the nodes")
-}
-
-// ForgetNodes makes the cluster no longer expect the missed nodes with these names or ids, and those of a zone.
-func (c *OpsClient) ForgetNodes(ctx context.Context, nodes []string, zone string) (forgotten []status.Member, err error) {
-	// The answer of an earlier version to the command would say that the node has no cluster.
-	s, err := c.Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if !s.CanForget {
-		return nil, ErrUnknownCommand
-	}
-	return forgotten, c.call(ctx, http.MethodPost, forgetPath, forgetRequest{nodes, zone}, &forgotten)
 }

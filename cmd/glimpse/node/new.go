@@ -6,16 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/listen"
+	"glimpse/cmd/glimpse/internal/memlimit"
 	"glimpse/cmd/glimpse/tracing"
 	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
 
-	"github.com/gofrs/flock"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -72,46 +73,34 @@ func (n *Node) openFolder(ctx context.Context) error {
 	if err := checkMachine(ctx, needed); err != nil {
 		return err
 	}
-	heap, err := heapLimit(c.Cache.Memory.Size)
+	heap, err := memlimit.HeapLimit(c.Cache.Memory.Size)
 	if err != nil {
 		return err
 	}
-	limitHeap(heap)
-	if n.id, err = EnsureID(c.DataDir); err != nil {
+	memlimit.LimitHeap(heap)
+	if n.id, err = datadir.EnsureID(c.DataDir); err != nil {
 		return err
 	}
-	if err := n.lock(); err != nil {
+	unlock, err := datadir.Lock(c.DataDir)
+	if err != nil {
 		return err
 	}
-	//mutate:replace cmd/glimpse.TestInviteNoticesTrialOutsideOfTheFile markTrial(c) => error(nil)
-	if err := markTrial(c); err != nil {
+	n.onClose(func(context.Context) error { return unlock() })
+	if err := datadir.RemoveTempFiles(c.DataDir); err != nil {
+		return err
+	}
+	//mutate:replace cmd/glimpse.TestInviteNoticesTrialOutsideOfTheFile datadir.MarkTrial(c) => error(nil)
+	if err := datadir.MarkTrial(c); err != nil {
 		return fmt.Errorf("data_dir: %w", err)
 	}
-	n.dataFolder = newDataFolder(c.DataDir)
-	n.background = append(n.background, n.watchDataFolder)
+	n.dataFolder = datadir.NewHealth(c.DataDir)
+	n.background = append(n.background, func(ctx context.Context) { n.dataFolder.Watch(ctx, n.log) })
 	n.metrics = newMetrics(prometheus.NewRegistry())
 	if n.tracer, err = tracing.New(ctx, tracing.Config{Endpoint: c.Tracing.Endpoint, Ratio: float64(c.Tracing.SamplingRatio), NodeID: n.id, NodeName: nodeName(c), Log: n.log}); err != nil {
 		return err
 	}
 	n.onClose(n.tracer.Close)
 	return nil
-}
-
-// LockFile returns the file that a running node locks. The first start creates it.
-func LockFile(dataDir string) string { return filepath.Join(dataDir, "lock") }
-
-// lock prevents a second node from using the same data folder.
-func (n *Node) lock() error {
-	l := flock.New(LockFile(n.config.DataDir))
-	ok, err := l.TryLock()
-	if err != nil {
-		return fmt.Errorf("data_dir: %w", err)
-	}
-	if !ok {
-		return fmt.Errorf("data_dir %s: another node is running on it", n.config.DataDir)
-	}
-	n.onClose(func(context.Context) error { return l.Unlock() })
-	return removeTempFiles(n.config.DataDir)
 }
 
 // indexDelay keeps the search for missing indexes out of the start: the server opens all tables for it.
@@ -177,7 +166,7 @@ func (n *Node) openOperatorAPI(ctx context.Context) (err error) {
 
 // listen opens the listeners of the Image API.
 func (n *Node) listen(ctx context.Context) error {
-	ln, err := listenTCP(ctx, n.config.Listen.API)
+	ln, err := listen.TCP(ctx, n.config.Listen.API)
 	if err != nil {
 		return fmt.Errorf("listen.api: %w", err)
 	}
@@ -186,14 +175,14 @@ func (n *Node) listen(ctx context.Context) error {
 	n.onClose(func(context.Context) error { return ignoreClosed(n.api.Close()) })
 	if t := n.config.Listen.TLS; t.Address != "" {
 		//mutate:replace TestTLSListenerRequiresClientCertificate t.ClientCA => ""
-		if n.tlsCert, err = openCertificate("listen.tls", certificateFiles{t.Cert, t.Key, t.ClientCA}); err != nil {
+		if n.tlsCert, err = listen.OpenCertificate("listen.tls", listen.CertificateFiles{Cert: t.Cert, Key: t.Key, ClientCA: t.ClientCA}); err != nil {
 			return err
 		}
-		if ln, err = listenTCP(ctx, t.Address); err != nil {
+		if ln, err = listen.TCP(ctx, t.Address); err != nil {
 			return fmt.Errorf("listen.tls: %w", err)
 		}
 		//mutate:replace TestStopWaitsUntilClientsHaveAllBytes n.toClients.Track(ln, true) => ln
-		n.tls = n.tlsCert.secure(n.toClients.Track(ln, true))
+		n.tls = n.tlsCert.Secure(n.toClients.Track(ln, true))
 		n.onClose(func(context.Context) error { return ignoreClosed(n.tls.Close()) })
 	}
 	return nil

@@ -16,6 +16,9 @@ import (
 	"glimpse/cachestore/auditing"
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/listen"
+	"glimpse/cmd/glimpse/internal/policyfiles"
 	"glimpse/cmd/glimpse/status"
 	"glimpse/cmd/glimpse/tracing"
 	"glimpse/proxy"
@@ -70,9 +73,9 @@ type Node struct {
 	directory   *storeDirectory // nil: no cluster
 	proxy       *proxy.Server
 	direct      *direct.Service
-	cloudTrust  cloudTrust
+	cloudTrust  listen.CloudTrust
 	compression *compression.Service // nil: downloads are not compressed
-	policy      *policyRules
+	policy      *policyfiles.Rules
 	imageSchema *imageschema.Properties // nil: the node has no database
 	outages     storeOutages
 	limits      *quota.Keystone // nil: Keystone's limits are not used
@@ -84,8 +87,8 @@ type Node struct {
 	importer    *importing.Service // nil: the node imports no images
 	keeping     *keeping.Service   // nil: the node has no stores
 	api, tls    net.Listener
-	toClients   *delivery.Tracker // of api and tls
-	tlsCert     *certificate      // certificate of the listener tls
+	toClients   *delivery.Tracker   // of api and tls
+	tlsCert     *listen.Certificate // certificate of the listener tls
 	cache       *cachestore.Store
 	reads       clientCache // the same cache as clients see it
 	releasing   sync.Mutex  // held while the disk cache has another size; see releaseSpace
@@ -99,8 +102,8 @@ type Node struct {
 	recentLog    *RecentLog
 	latestConfig atomic.Pointer[config.Config] // with the changes of reloads
 
-	dataFolder      *dataFolder // nil in commands
-	cacheSharesDisk bool        // with the data folder
+	dataFolder      *datadir.Health // nil in commands
+	cacheSharesDisk bool            // with the data folder
 
 	deletionPause deletionPause
 	storeAuditor  storeAuditor
@@ -220,15 +223,15 @@ func (n *Node) Run(drain, cut context.Context) error {
 		})
 	}
 	if cl := n.cluster; cl != nil {
-		serve(func() error { return cl.server.Serve(&retryingListener{Listener: cl.listener, log: n.log}) })
+		serve(func() error { return cl.server.Serve(listen.Retrying(cl.listener, n.log)) })
 	}
 	serve(n.ops.serve)
 	if n.monitoring != nil {
 		serve(n.monitoring.serve)
 	}
-	serve(func() error { return n.proxy.Serve(&retryingListener{Listener: n.api, log: n.log}) })
+	serve(func() error { return n.proxy.Serve(listen.Retrying(n.api, n.log)) })
 	if n.tls != nil {
-		serve(func() error { return n.proxy.Serve(&retryingListener{Listener: n.tls, log: n.log}) })
+		serve(func() error { return n.proxy.Serve(listen.Retrying(n.tls, n.log)) })
 	}
 
 	err := n.awaitShutdown(drain, cut, failed, func() {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/proxy/delivery"
 	"glimpse/registry/pause"
 
@@ -19,7 +20,7 @@ func (n *Node) trackClients() *delivery.Tracker {
 	limits := n.config.Limits
 	clients := delivery.New(delivery.Config{MaxPause: limits.PauseTimeout, MaxKept: limits.MaxPaused, SpareFiles: true})
 	n.background = append(n.background, func(ctx context.Context) {
-		warnings := rate.Sometimes{Interval: acceptWarningPeriod}
+		warnings := rate.Sometimes{Interval: listen.WarningPeriod}
 		for pause.For(ctx, time.Second) == nil {
 			if clients.LacksFiles(fileProblemTime) {
 				files, most := delivery.FileLimit()

@@ -17,6 +17,7 @@ import (
 	"glimpse/backends"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/cmd/glimpse/unixsocket"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/origin"
@@ -33,7 +34,7 @@ import (
 type opsServer struct {
 	http *http.Server
 	ln   net.Listener
-	cert *certificate // nil: no TLS
+	cert *listen.Certificate // nil: no TLS
 }
 
 // newOpsServer opens the listener. serve answers requests. Each function in more adds requests.
@@ -56,7 +57,7 @@ func newOpsServer(ctx context.Context, c config.Config, reg *prometheus.Registry
 	if err != nil {
 		return nil, fmt.Errorf("listen.ops: %w", err)
 	}
-	return &opsServer{ln: &retryingListener{Listener: ln, log: log}, cert: cert, http: newOpsHTTPServer(withoutWebPages(newHostGuard(c), mux), log)}, nil
+	return &opsServer{ln: listen.Retrying(ln, log), cert: cert, http: newOpsHTTPServer(withoutWebPages(newHostGuard(c), mux), log)}, nil
 }
 
 func newOpsHTTPServer(h http.Handler, log *slog.Logger) *http.Server {
@@ -64,7 +65,7 @@ func newOpsHTTPServer(h http.Handler, log *slog.Logger) *http.Server {
 }
 
 // listenOps opens the listener of the configuration.
-func listenOps(ctx context.Context, c config.Config) (ln net.Listener, cert *certificate, err error) {
+func listenOps(ctx context.Context, c config.Config) (ln net.Listener, cert *listen.Certificate, err error) {
 	if path, ok := c.OpsSocket(); ok {
 		//mutate:replace TestOpsSocketReplacesStaleSocket 0o660 => 0o666
 		ln, err = unixsocket.Listen(ctx, path, 0o660, -1)
@@ -75,13 +76,13 @@ func listenOps(ctx context.Context, c config.Config) (ln net.Listener, cert *cer
 		ln, err = new(net.ListenConfig).Listen(ctx, "tcp", c.Listen.Ops)
 		return ln, nil, err
 	}
-	if cert, err = openCertificate("listen.ops_tls", certificateFiles{t.Cert, t.Key, t.ClientCA}); err != nil {
+	if cert, err = listen.OpenCertificate("listen.ops_tls", listen.CertificateFiles{Cert: t.Cert, Key: t.Key, ClientCA: t.ClientCA}); err != nil {
 		return nil, nil, err
 	}
-	if ln, err = listenTCP(ctx, c.Listen.Ops); err != nil {
+	if ln, err = listen.TCP(ctx, c.Listen.Ops); err != nil {
 		return nil, nil, err
 	}
-	return cert.secure(ln), cert, nil
+	return cert.Secure(ln), cert, nil
 }
 
 // serve answers requests until close is called.
@@ -115,7 +116,7 @@ func newMonitoringServer(ctx context.Context, address string, reg *prometheus.Re
 	}
 	s := newOpsHTTPServer(mux, log)
 	s.WriteTimeout = time.Minute // unknown clients must not keep connections by reading slowly
-	return &opsServer{ln: &retryingListener{Listener: netutil.LimitListener(ln, maxMonitoringConnections), log: log}, http: s}, nil
+	return &opsServer{ln: listen.Retrying(netutil.LimitListener(ln, maxMonitoringConnections), log), http: s}, nil
 }
 
 func metricsHandler(reg *prometheus.Registry) http.Handler {

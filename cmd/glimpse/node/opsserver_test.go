@@ -13,6 +13,7 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/opsapi"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -42,7 +43,7 @@ func startOpsServer(t *testing.T, c config.Config) *opsServer {
 }
 
 // requestDrain sends a request to drain and returns its error.
-func requestDrain(c *OpsClient, err error) error {
+func requestDrain(c *opsapi.Client, err error) error {
 	if err != nil {
 		return err
 	}
@@ -65,7 +66,7 @@ func TestOpsSocketReplacesStaleSocket(t *testing.T) {
 	if st, err := os.Stat(path); err != nil || st.Mode().Perm() != 0o660 {
 		t.Errorf("%v %v", st.Mode(), err)
 	}
-	if err := requestDrain(NewOpsClient(c, OpsCredentials{})); err != nil {
+	if err := requestDrain(opsapi.NewClient(c, opsapi.Credentials{})); err != nil {
 		t.Error(err)
 	}
 	if _, err := newOpsServer(t.Context(), c, prometheus.NewRegistry(), &health{}, nil, discardLog()); err == nil || !strings.Contains(err.Error(), "another process") {
@@ -95,20 +96,20 @@ func TestOpsServerRequiresClientCertificate(t *testing.T) {
 	c.Listen.Ops, c.Listen.OpsTLS = "127.0.0.1:0", config.OpsTLS{Cert: cert, Key: key, ClientCA: operator}
 	o := startOpsServer(t, c)
 	at := o.ln.Addr().String()
-	if err := requestDrain(NewRemoteOpsClient(at, OpsCredentials{CA: cert, Cert: operator, Key: operatorKey})); err != nil {
+	if err := requestDrain(opsapi.NewRemoteClient(at, opsapi.Credentials{CA: cert, Cert: operator, Key: operatorKey})); err != nil {
 		t.Error(err)
 	}
-	for name, files := range map[string]OpsCredentials{
+	for name, files := range map[string]opsapi.Credentials{
 		"no certificate":            {CA: cert},
 		"certificate of another CA": {CA: cert, Cert: other, Key: otherKey},
 		"server with an unknown CA": {CA: other, Cert: operator, Key: operatorKey},
 	} {
-		if err := requestDrain(NewRemoteOpsClient(at, files)); err == nil {
+		if err := requestDrain(opsapi.NewRemoteClient(at, files)); err == nil {
 			t.Errorf("%s: the request was accepted", name)
 		}
 	}
 	c.Listen.Ops, c.Listen.OpsTLS = at, config.OpsTLS{}
-	if err := requestDrain(NewOpsClient(c, OpsCredentials{})); err == nil {
+	if err := requestDrain(opsapi.NewClient(c, opsapi.Credentials{})); err == nil {
 		t.Error("plain text: the request was accepted")
 	}
 }

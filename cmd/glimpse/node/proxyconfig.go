@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/policyfiles"
 	"glimpse/cmd/glimpse/yamlfile"
 	"glimpse/proxy"
 	"glimpse/proxy/identity"
@@ -30,7 +31,7 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (p
 	n.onClose(func(context.Context) error { return auth.Close() })
 	c := n.config
 	var err error
-	if n.policy, err = openPolicy(c, n.log); n.policy == nil {
+	if n.policy, err = policyfiles.Open(c, n.log); n.policy == nil {
 		return proxy.Config{}, err
 	}
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/registry/image"
 
 	"github.com/google/uuid"
@@ -51,7 +52,7 @@ func TestClientsOfTLSGetOnlyTargetsWithUsableCertificate(t *testing.T) {
 	}, redirectLocalClients...)...)
 	file, client := n.user().upload("", "data")+"/file", n.user().throughProxy("https")
 	useCertificate := func(cert, clientCA string) {
-		use, err := n.tlsCert.prepare(certificateFiles{cert, cert, clientCA})
+		use, err := n.tlsCert.Prepare(listen.CertificateFiles{Cert: cert, Key: cert, ClientCA: clientCA})
 		testkit.Must(t, err)
 		if use != nil {
 			use()

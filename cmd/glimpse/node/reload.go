@@ -10,6 +10,7 @@ import (
 	"glimpse/backends/open"
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/listen"
 )
 
 // certificateInterval is the time between two checks of the certificate files.
@@ -149,10 +150,14 @@ type renewableCertificate struct {
 // certificates returns the certificates of the node, with the files of a configuration.
 func (n *Node) certificates(c config.Config) (all []renewableCertificate) {
 	if t := c.Listen.TLS; n.tlsCert != nil && t.Address != "" {
-		all = append(all, renewableCertificate{"listen.tls", func() (func(), error) { return n.tlsCert.prepare(certificateFiles{t.Cert, t.Key, t.ClientCA}) }})
+		all = append(all, renewableCertificate{"listen.tls", func() (func(), error) {
+			return n.tlsCert.Prepare(listen.CertificateFiles{Cert: t.Cert, Key: t.Key, ClientCA: t.ClientCA})
+		}})
 	}
 	if t := c.Listen.OpsTLS; n.ops.cert != nil && t.ClientCA != "" {
-		all = append(all, renewableCertificate{"listen.ops_tls", func() (func(), error) { return n.ops.cert.prepare(certificateFiles{t.Cert, t.Key, t.ClientCA}) }})
+		all = append(all, renewableCertificate{"listen.ops_tls", func() (func(), error) {
+			return n.ops.cert.Prepare(listen.CertificateFiles{Cert: t.Cert, Key: t.Key, ClientCA: t.ClientCA})
+		}})
 	}
 	if n.cluster != nil && n.cluster.identity != nil {
 		all = append(all, renewableCertificate{"cluster.tls", n.cluster.identity.Prepare})

@@ -11,6 +11,7 @@ import (
 
 	"glimpse/cachestore/auditing"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/proxy/hashing"
 	"glimpse/proxy/operations"
 	"glimpse/registry"
@@ -33,7 +34,7 @@ const (
 	PurgeAge = 24 * time.Hour
 )
 
-// serviceRunTimeout limits the wait for the end of a run. It is shorter than opsCallTime.
+// serviceRunTimeout limits the wait for the end of a run. It is shorter than the limit of opsapi.Client.
 const serviceRunTimeout = 20 * time.Second
 
 // serviceLimits returns the configured limits of the periodic services.
@@ -118,24 +119,12 @@ func (n *Node) auditServices() []periodic.Service {
 	}}}
 }
 
-// ServiceStatus describes a periodic service.
-type ServiceStatus = periodic.Status
-
-// serviceRequest is the body of POST /services.
-type serviceRequest struct {
-	Do   string `json:"do"`   // run, pause, resume or limit
-	Name string `json:"name"` // of the service
-	// With limit: the new limits per second. 0 means no limit, and nil keeps the limit.
-	Bytes    *int64 `json:"bytes,omitempty"`
-	Requests *int64 `json:"requests,omitempty"`
-}
-
 // registerServiceHandlers adds the requests of glimpse service to the operator API.
 func registerServiceHandlers(mux *http.ServeMux, r *periodic.Runner) {
 	mux.HandleFunc("GET /services", func(w http.ResponseWriter, q *http.Request) {
 		writeJSON(w, r.Status(q.Context()), nil)
 	})
-	handleCommand(mux, "/services", func(ctx context.Context, s serviceRequest) (_ any, err error) {
+	handleCommand(mux, "/services", func(ctx context.Context, s opsapi.ServiceRequest) (_ any, err error) {
 		ctx, cancel := context.WithTimeout(ctx, serviceRunTimeout)
 		defer cancel()
 		switch s.Do {

@@ -12,6 +12,8 @@ import (
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/doctor"
+	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/proxy/consistency"
 	"glimpse/proxy/hashing"
 	"glimpse/proxy/operations"
@@ -67,7 +69,7 @@ func OpenStores(ctx context.Context, c config.Config, use Use, log *slog.Logger)
 	if err := use.Prepare(ctx, n.db); err != nil {
 		return nil, err
 	}
-	if n.id, err = EnsureID(c.DataDir); err != nil { // the folders of unshared file stores belong to this node
+	if n.id, err = datadir.EnsureID(c.DataDir); err != nil { // the folders of unshared file stores belong to this node
 		return nil, err
 	}
 	if n.settings, err = loadClusterSettings(ctx, n.db); err != nil {
@@ -142,7 +144,7 @@ func (a *StoreAdmin) CheckConsistency(ctx context.Context, deleteUnused bool, fo
 	}
 	c := consistency.Checker{
 		Registry: a.DB, Stores: a.Stores(), NodeID: a.Origin.Reach().Node, IsElsewhere: a.Origin.IsOnOtherNode, DeleteUnused: deleteUnused, Found: found,
-		CountUnusedCached: AllCaches{a.node.config, a.DB}.countUnused, Restored: restored, CheckName: a.findNameProblem, IsFar: a.Origin.IsFar,
+		CountUnusedCached: opsapi.AllCaches{Config: a.node.config, DB: a.DB}.CountUnused, Restored: restored, CheckName: a.findNameProblem, IsFar: a.Origin.IsFar,
 		Clustered: a.node.config.IsClustered(),
 	}
 	result, err := c.Run(ctx)

@@ -16,6 +16,7 @@ import (
 	"glimpse/cachestore/disk"
 	"glimpse/cluster"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/proxy"
 	"glimpse/proxy/auditing"
 	"glimpse/proxy/hashing"
@@ -218,14 +219,12 @@ func onSameFileSystem(a, b string) bool {
 	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
 }
 
-const cachedImagesPath = "/cache/images"
-
 // registerCachedImages adds the requests of glimpse cache list and remove to the operator API. They apply to this node only.
 func (u *upstreamCache) registerCachedImages(mux *http.ServeMux) {
-	mux.HandleFunc("GET "+cachedImagesPath, func(w http.ResponseWriter, _ *http.Request) {
+	mux.HandleFunc("GET "+opsapi.CachedImagesPath, func(w http.ResponseWriter, _ *http.Request) {
 		writeJSON(w, u.service.CachedImages(), nil)
 	})
-	mux.HandleFunc("POST "+cachedImagesPath, func(w http.ResponseWriter, r *http.Request) {
+	mux.HandleFunc("POST "+opsapi.CachedImagesPath, func(w http.ResponseWriter, r *http.Request) {
 		if rejectForeignRequest(w, r) {
 			return
 		}
@@ -238,14 +237,4 @@ func (u *upstreamCache) registerCachedImages(mux *http.ServeMux) {
 		}
 		writeJSON(w, missing, err)
 	})
-}
-
-// CachedImages returns the images of which a node without a database has data.
-func (c *OpsClient) CachedImages(ctx context.Context) (list []upstream.CachedImage, err error) {
-	return list, c.call(ctx, http.MethodGet, cachedImagesPath, nil, &list)
-}
-
-// RemoveCachedImages removes images from the cache of a node without a database ("": all), and returns those not there.
-func (c *OpsClient) RemoveCachedImages(ctx context.Context, ids []string) (missing []string, err error) {
-	return missing, c.call(ctx, http.MethodPost, cachedImagesPath, ids, &missing)
 }

@@ -1,4 +1,4 @@
-package node
+package memlimit
 
 import (
 	"math"
@@ -50,9 +50,9 @@ func TestMemoryCacheShrinksToFitALimit(t *testing.T) {
 		"uploads need all":  {400, 5000, 4000, 64},
 		"tiny":              {10, 16, 16, 64},
 	} {
-		got := fitMemory(memoryPlan{4000 * mib, 8000 * mib}, c.limit*mib, func(buffers int64) bool { return buffers >= c.leastBuffers*mib })
-		if got != (memoryPlan{c.buffers * mib, c.heap * mib}) {
-			t.Errorf("%s: %d MiB of buffers and %d MiB of heap", name, got.buffers/mib, got.heap/mib)
+		got := fitMemory(Plan{4000 * mib, 8000 * mib}, c.limit*mib, func(buffers int64) bool { return buffers >= c.leastBuffers*mib })
+		if got != (Plan{c.buffers * mib, c.heap * mib}) {
+			t.Errorf("%s: %d MiB of buffers and %d MiB of heap", name, got.Buffers/mib, got.Heap/mib)
 		}
 	}
 }

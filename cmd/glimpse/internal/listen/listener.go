@@ -1,4 +1,6 @@
-package node
+// Package listen opens the TCP listeners of a node, and holds their certificates. A listener survives errors of accept, and
+// a certificate can change while the node runs. The package also judges whether redirected clients can trust a certificate.
+package listen
 
 import (
 	"context"
@@ -13,8 +15,9 @@ import (
 )
 
 const (
-	acceptRetryDelay    = 100 * time.Millisecond
-	acceptWarningPeriod = time.Minute
+	acceptRetryDelay = 100 * time.Millisecond
+	// WarningPeriod is the shortest time between two warnings about connections that the node can't accept.
+	WarningPeriod = time.Minute
 )
 
 // retryingListener continues after errors, which would end fasthttp and the node. One goroutine may call Accept at a time.
@@ -24,14 +27,19 @@ type retryingListener struct {
 	lastWarning time.Time
 }
 
+// Retrying returns a listener whose Accept fails only after Close.
+func Retrying(ln net.Listener, log *slog.Logger) net.Listener {
+	return &retryingListener{Listener: ln, log: log}
+}
+
 func (l *retryingListener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.Listener.Accept()
-		//mutate:true TestNodeContinuesAfterAcceptErrors
+		//mutate:true cmd/glimpse/node.TestNodeContinuesAfterAcceptErrors
 		if err == nil || errors.Is(err, net.ErrClosed) {
 			return conn, err
 		}
-		if time.Since(l.lastWarning) > acceptWarningPeriod {
+		if time.Since(l.lastWarning) > WarningPeriod {
 			l.lastWarning = time.Now()
 			l.log.Warn("can't accept connections: the node tries again. If it has too many open files, raise their limit (LimitNOFILE in systemd)", "error", err)
 		}
@@ -42,13 +50,13 @@ func (l *retryingListener) Accept() (net.Conn, error) {
 // unpacedAlgorithm is a TCP congestion control without pacing that every kernel has and every user may select.
 const unpacedAlgorithm = "reno"
 
-// listenTCP opens a TCP listener whose connections within the machine are not paced.
+// TCP opens a TCP listener whose connections within the machine are not paced.
 //
 // BBR, the default of many hosts, measures such a connection like a network and sends at the measured rate.
 // That takes several times the CPU time and the duration (see the warm downloads in bench). The kernel never
 // stops pacing a connection that has begun with BBR. So all connections begin with the algorithm of the
 // listener, and those from other machines get the default before the first response.
-func listenTCP(ctx context.Context, addr string) (net.Listener, error) {
+func TCP(ctx context.Context, addr string) (net.Listener, error) {
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-package node
+package datadir
 
 import (
 	"os"
@@ -17,7 +17,7 @@ func TestEpochGrowsWithoutItsFile(t *testing.T) {
 		var last uint32
 		next := func() {
 			t.Helper()
-			e, err := incrementEpoch(dir)
+			e, err := IncrementEpoch(dir)
 			if err != nil || e <= last {
 				t.Fatalf("%d after %d: %v", e, last, err)
 			}

@@ -1,4 +1,4 @@
-package node
+package memlimit
 
 import (
 	"os"
@@ -32,17 +32,17 @@ func TestMemoryLimitIsLowerOfCgroupAndMachine(t *testing.T) {
 }
 
 func TestIndexOfDiskCacheTakesMemoryFromBuffers(t *testing.T) {
-	configured := memoryPlan{buffers: 2048, heap: 256}
+	configured := Plan{Buffers: 2048, Heap: 256}
 	for name, c := range map[string]struct {
 		needed, leastBuffers int64
-		want                 memoryPlan
+		want                 Plan
 	}{
 		"enough":            {256, 0, configured},
-		"large disk":        {448, 0, memoryPlan{1856, 448}},
-		"at most half":      {5000, 0, memoryPlan{1024, 1280}},
+		"large disk":        {448, 0, Plan{1856, 448}},
+		"at most half":      {5000, 0, Plan{1024, 1280}},
 		"uploads need them": {448, 2000, configured},
 	} {
-		if got := planMemory(configured, c.needed, func(buffers int64) bool { return buffers >= c.leastBuffers }); got != c.want {
+		if got := GrowHeap(configured, c.needed, func(buffers int64) bool { return buffers >= c.leastBuffers }); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
@@ -54,7 +54,7 @@ func TestLimitOfOperatorStays(t *testing.T) {
 	for variable, want := range map[string]int64{"7GiB": own, "off": own, "": computed} {
 		t.Setenv("GOMEMLIMIT", variable)
 		debug.SetMemoryLimit(own) // as the runtime does at its start
-		limitHeap(computed)
+		LimitHeap(computed)
 		if got := debug.SetMemoryLimit(-1); got != want {
 			t.Errorf("GOMEMLIMIT=%s: the limit is %d, want %d", variable, got, want)
 		}

@@ -1,4 +1,4 @@
-package node
+package datadir
 
 import (
 	"errors"
@@ -7,8 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-
-	"glimpse/cmd/glimpse/unixsocket"
 
 	"github.com/google/renameio/v2"
 	"github.com/google/uuid"
@@ -19,7 +17,7 @@ func EnsureID(dataDir string) (string, error) {
 	if err := os.MkdirAll(dataDir, 0o750); err != nil {
 		return "", fmt.Errorf("data_dir: %w", err)
 	}
-	id, err := readNodeID(dataDir)
+	id, err := ReadID(dataDir)
 	if err != nil || id != "" {
 		return id, err
 	}
@@ -40,8 +38,8 @@ func WriteNodeFile(file string, data []byte, mode fs.FileMode) error {
 	return f.CloseAtomicallyReplace()
 }
 
-// readNodeID returns the id of the node, or "" before its first start.
-func readNodeID(dataDir string) (string, error) {
+// ReadID returns the id of the node, or "" before its first start.
+func ReadID(dataDir string) (string, error) {
 	file := IDFile(dataDir)
 	b, err := os.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -57,18 +55,5 @@ func readNodeID(dataDir string) (string, error) {
 	return id.String(), nil
 }
 
-// tempFiles match the temporary files in the data folder. Only a crash leaves them: a node removes their names at once.
-var tempFiles = []string{"glimpse-upload-*", "import/convert-*", ".ops-*", "." + directFile + "*", unixsocket.TempPattern}
-
-// removeTempFiles removes files of a crashed node. The caller has locked the folder.
-func removeTempFiles(dataDir string) error {
-	var errs []error
-	for _, pattern := range tempFiles {
-		left, err := fs.Glob(os.DirFS(dataDir), pattern)
-		errs = append(errs, err)
-		for _, name := range left {
-			errs = append(errs, os.RemoveAll(filepath.Join(dataDir, name)))
-		}
-	}
-	return errors.Join(errs...)
-}
+// IDFile returns the file with the id of the node.
+func IDFile(dataDir string) string { return filepath.Join(dataDir, "node-id") }

@@ -1,4 +1,6 @@
-package node
+// Package policyfiles reads the policy files and the property protections for package policy. A running node follows
+// changes of the files. An invalid, missing or half-written file never replaces the rules in force.
+package policyfiles
 
 import (
 	"context"
@@ -27,8 +29,8 @@ const policyCheckInterval = 500 * time.Millisecond
 // policyText is the content of one file.
 type policyText struct{ path, text string }
 
-// policyRules contains the rules of a running node. If changed files are invalid, the previous rules stay in force.
-type policyRules struct {
+// Rules contains the rules of a running node. If changed files are invalid, the previous rules stay in force.
+type Rules struct {
 	auth     config.Auth
 	defaults []string // default paths, which may be missing at the start
 	log      *slog.Logger
@@ -39,9 +41,9 @@ type policyRules struct {
 	inUse []policyText // texts of the current rules
 }
 
-// openPolicy reads the policy files. After mistakes in rules, it returns an error and rules that refuse these requests.
-func openPolicy(c config.Config, log *slog.Logger) (*policyRules, error) {
-	p := &policyRules{auth: c.Auth, defaults: c.DefaultPolicyPaths(), log: log}
+// Open reads the policy files. After mistakes in rules, it returns an error and rules that refuse these requests.
+func Open(c config.Config, log *slog.Logger) (*Rules, error) {
+	p := &Rules{auth: c.Auth, defaults: c.DefaultPolicyPaths(), log: log}
 	p.findFormerFile()
 	texts, err := p.read()
 	if err != nil {
@@ -56,7 +58,7 @@ func openPolicy(c config.Config, log *slog.Logger) (*policyRules, error) {
 }
 
 // findFormerFile selects policy.json if there is no policy.yaml. Like oslo.policy, it must not lose restrictions.
-func (p *policyRules) findFormerFile() {
+func (p *Rules) findFormerFile() {
 	former := filepath.Join(filepath.Dir(p.auth.PolicyFile), "policy.json")
 	if _, err := os.Stat(p.auth.PolicyFile); err == nil || !p.mayLack(p.auth.PolicyFile, err) {
 		return
@@ -66,9 +68,9 @@ func (p *policyRules) findFormerFile() {
 	}
 }
 
-// LoadPolicy returns the policy rules for commands. If rules have mistakes, it returns the rules and an error.
-func LoadPolicy(c config.Config) (*policy.Engine, error) {
-	p, err := openPolicy(c, slog.New(slog.DiscardHandler))
+// Load returns the policy rules for commands. If rules have mistakes, it returns the rules and an error.
+func Load(c config.Config) (*policy.Engine, error) {
+	p, err := Open(c, slog.New(slog.DiscardHandler))
 	if p == nil {
 		return nil, err
 	}
@@ -76,10 +78,10 @@ func LoadPolicy(c config.Config) (*policy.Engine, error) {
 }
 
 // Engine returns the current rules.
-func (p *policyRules) Engine() *policy.Engine { return p.engine.Load() }
+func (p *Rules) Engine() *policy.Engine { return p.engine.Load() }
 
 // Prepare checks the policy files. The returned function puts their rules into force.
-func (p *policyRules) Prepare() (use func(), err error) {
+func (p *Rules) Prepare() (use func(), err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	texts, err := p.read()
@@ -98,7 +100,7 @@ func (p *policyRules) Prepare() (use func(), err error) {
 }
 
 // use puts rules into force.
-func (p *policyRules) use(e *policy.Engine, texts []policyText) {
+func (p *Rules) use(e *policy.Engine, texts []policyText) {
 	p.engine.Store(e)
 	p.inUse = texts
 	for _, t := range texts {
@@ -116,7 +118,7 @@ func (p *policyRules) use(e *policy.Engine, texts []policyText) {
 }
 
 // Watch applies changes of the policy files until ctx ends.
-func (p *policyRules) Watch(ctx context.Context) {
+func (p *Rules) Watch(ctx context.Context) {
 	tick := time.NewTicker(policyCheckInterval)
 	defer tick.Stop()
 	var last policyState
@@ -138,7 +140,7 @@ type policyState struct {
 }
 
 // check reads the files once. It applies and logs a change that the previous check has found, too.
-func (p *policyRules) check(last policyState) policyState {
+func (p *Rules) check(last policyState) policyState {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	texts, err := p.read()
@@ -158,7 +160,7 @@ func (p *policyRules) check(last policyState) policyState {
 	}
 	var e *policy.Engine
 	if err == nil {
-		//mutate:replace TestPolicyFilesDecideAboutRequests err == nil { => e != nil {
+		//mutate:replace cmd/glimpse/node.TestPolicyFilesDecideAboutRequests err == nil { => e != nil {
 		if e, err = p.parse(texts); err == nil {
 			p.use(e, texts)
 		}
@@ -178,17 +180,17 @@ func (p *policyRules) check(last policyState) policyState {
 }
 
 // parse returns an error and rules if only single rules have mistakes.
-func (p *policyRules) parse(texts []policyText) (*policy.Engine, error) {
+func (p *Rules) parse(texts []policyText) (*policy.Engine, error) {
 	c := policy.Config{
-		//mutate:replace TestPolicyFilesDecideAboutRequests !p.auth.EnforceNewDefaults => true
-		//mutate:replace TestPolicyFilesDecideAboutRequests !p.auth.EnforceScope => true
+		//mutate:replace cmd/glimpse/node.TestPolicyFilesDecideAboutRequests !p.auth.EnforceNewDefaults => true
+		//mutate:replace cmd/glimpse/node.TestPolicyFilesDecideAboutRequests !p.auth.EnforceScope => true
 		Overrides: map[string]string{}, OldDefaults: !p.auth.EnforceNewDefaults, AnyScope: !p.auth.EnforceScope,
 		PropertiesByPolicy: p.auth.PropertyProtectionRuleFormat == "policies",
 	}
 	for _, t := range texts {
 		var err error
 		if t.path == p.auth.PropertyProtectionFile {
-			//mutate:replace TestPolicyFilesDecideAboutRequests c.Properties, err => _, err
+			//mutate:replace cmd/glimpse/node.TestPolicyFilesDecideAboutRequests c.Properties, err => _, err
 			c.Properties, err = decodePropertyProtections(t.text)
 		} else {
 			var rules map[string]string
@@ -206,7 +208,7 @@ func (p *policyRules) parse(texts []policyText) (*policy.Engine, error) {
 	return e, nil
 }
 
-func (p *policyRules) sources(texts []policyText) string {
+func (p *Rules) sources(texts []policyText) string {
 	var paths []string
 	for _, t := range texts {
 		paths = append(paths, t.path)
@@ -215,9 +217,9 @@ func (p *policyRules) sources(texts []policyText) string {
 }
 
 // read returns the policy file, then the files of each directory, then the property protections. Later rules win.
-func (p *policyRules) read() ([]policyText, error) {
+func (p *Rules) read() ([]policyText, error) {
 	paths := []string{p.auth.PolicyFile}
-	//mutate:replace TestPolicyFilesDecideAboutRequests p.auth.PolicyDirs => p.auth.PolicyDirs[:0]
+	//mutate:replace cmd/glimpse/node.TestPolicyFilesDecideAboutRequests p.auth.PolicyDirs => p.auth.PolicyDirs[:0]
 	for _, dir := range p.auth.PolicyDirs {
 		files, err := policyFiles(dir)
 		if err != nil && !p.mayLack(dir, err) {
@@ -244,12 +246,12 @@ func (p *policyRules) read() ([]policyText, error) {
 
 // mayLack reports whether an error only means that a default path does not exist. Other missing paths are probably
 // misspelt. A path with current rules must exist, because an unmounted volume must not remove restrictions.
-func (p *policyRules) mayLack(path string, err error) bool {
+func (p *Rules) mayLack(path string, err error) bool {
 	return errors.Is(err, fs.ErrNotExist) && slices.Contains(p.defaults, path) && !p.uses(path)
 }
 
 // uses reports whether current rules come from this file or directory.
-func (p *policyRules) uses(path string) bool {
+func (p *Rules) uses(path string) bool {
 	return slices.ContainsFunc(p.inUse, func(t policyText) bool { return t.path == path || filepath.Dir(t.path) == filepath.Clean(path) })
 }
 

@@ -1,4 +1,4 @@
-package node
+package opsapi
 
 import (
 	"encoding/json"
@@ -24,11 +24,11 @@ func TestCacheListOfLargeClusterIsComplete(t *testing.T) {
 	defer s.Close()
 	c := config.Default()
 	c.Listen.Ops = strings.TrimPrefix(s.URL, "http://")
-	n, err := NewOpsClient(c, OpsCredentials{})
+	n, err := NewClient(c, Credentials{})
 	testkit.Must(t, err)
 	defer n.Close()
 	var got []registry.CachedImage
-	if err := n.call(t.Context(), http.MethodGet, allCachesPath, nil, &got); err != nil || len(got) != len(all) {
+	if err := n.call(t.Context(), http.MethodGet, AllCachesPath, nil, &got); err != nil || len(got) != len(all) {
 		t.Errorf("%d images in %d bytes, %v", len(got), len(b), err)
 	}
 }

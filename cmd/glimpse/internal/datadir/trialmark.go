@@ -1,4 +1,4 @@
-package node
+package datadir
 
 import (
 	"errors"
@@ -25,8 +25,8 @@ func NameDatabase(c config.Config) string {
 	return address
 }
 
-// markTrial records in data_dir whether this start is a trial.
-func markTrial(c config.Config) error {
+// MarkTrial records in data_dir whether this start is a trial.
+func MarkTrial(c config.Config) error {
 	file := filepath.Join(c.DataDir, trialFile)
 	if c.Trial && !RanAsTrial(c) {
 		return WriteNodeFile(file, []byte(NameDatabase(c)), 0o640)

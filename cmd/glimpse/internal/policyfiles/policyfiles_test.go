@@ -1,4 +1,4 @@
-package node
+package policyfiles
 
 import (
 	"bytes"
@@ -34,16 +34,16 @@ func (f policyFolder) remove(name string) {
 	testkit.Must(f.t, os.RemoveAll(f.path(name)))
 }
 
-func (f policyFolder) open(sets ...string) (*policyRules, error) {
+func (f policyFolder) open(sets ...string) (*Rules, error) {
 	f.t.Helper()
 	c, err := config.Load("", nil, append(sets, "data_dir="+f.dir))
 	testkit.Must(f.t, err)
-	return openPolicy(c, slog.New(slog.DiscardHandler))
+	return Open(c, slog.New(slog.DiscardHandler))
 }
 
 // allowsPublishing says whether a publisher may publish images, which the defaults allow
 // to admins only.
-func allowsPublishing(p *policyRules) bool {
+func allowsPublishing(p *Rules) bool {
 	return p.Engine().Allows("publicize_image", policy.Credentials{ProjectID: "p", Roles: []string{"publisher"}}, nil)
 }
 
@@ -270,7 +270,7 @@ func TestChangedPolicyFileIsAppliedWhenComplete(t *testing.T) {
 }
 
 // Reload puts the rules of changed files into force.
-func (p *policyRules) Reload() error {
+func (p *Rules) Reload() error {
 	use, err := p.Prepare()
 	if err == nil {
 		use()

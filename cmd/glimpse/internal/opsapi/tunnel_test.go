@@ -1,4 +1,4 @@
-package node
+package opsapi
 
 import (
 	"net/http"
@@ -12,7 +12,7 @@ import (
 func TestEndOfTunnelNeedsNoCertificate(t *testing.T) {
 	answer := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("[]")) })
 	ask := func(address string) error {
-		c, err := NewRemoteOpsClient(address, OpsCredentials{})
+		c, err := NewRemoteClient(address, Credentials{})
 		if err == nil {
 			defer c.Close()
 			_, err = c.Services(t.Context())
@@ -30,7 +30,7 @@ func TestEndOfTunnelNeedsNoCertificate(t *testing.T) {
 			t.Errorf("%s: %v", at, err)
 		}
 	}
-	if _, err := NewRemoteOpsClient("192.0.2.1:9295", OpsCredentials{}); err == nil {
+	if _, err := NewRemoteClient("192.0.2.1:9295", Credentials{}); err == nil {
 		t.Error("a client without a certificate would connect to another machine")
 	}
 }

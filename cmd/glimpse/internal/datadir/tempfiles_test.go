@@ -1,4 +1,4 @@
-package node
+package datadir
 
 import (
 	"os"
@@ -16,7 +16,7 @@ func TestTemporaryFilesOfCrashedNodeAreRemoved(t *testing.T) {
 		testkit.Must(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		testkit.Must(t, os.WriteFile(path, nil, 0o600))
 	}
-	testkit.Must(t, removeTempFiles(dir))
+	testkit.Must(t, RemoveTempFiles(dir))
 	var left []string
 	for _, pattern := range []string{"*", "*/*"} {
 		found, err := filepath.Glob(filepath.Join(dir, pattern))

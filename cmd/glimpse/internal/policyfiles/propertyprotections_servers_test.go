@@ -1,6 +1,6 @@
 //go:build servers
 
-package node
+package policyfiles
 
 import (
 	"bytes"
