@@ -12,7 +12,7 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore"
@@ -31,7 +31,7 @@ type cacheCmd struct {
 }
 
 // withCaches is like withSchema for commands that read the caches of all nodes.
-func (f configFlags) withCaches(ctx context.Context, use node.Use, fn func(*sqlstore.DB, opsapi.AllCaches) error) error {
+func (f configFlags) withCaches(ctx context.Context, use storage.Use, fn func(*sqlstore.DB, opsapi.AllCaches) error) error {
 	c, err := f.load()
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ type cacheQueue struct {
 }
 
 func (c cacheQueue) Run(ctx context.Context, out io.Writer) error {
-	return c.withSchema(ctx, node.Writing, func(db *sqlstore.DB) error {
+	return c.withSchema(ctx, storage.Writing, func(db *sqlstore.DB) error {
 		if err := checkZones(ctx, db, c.Zones); err != nil {
 			return err
 		}
@@ -126,7 +126,7 @@ type cachePin struct {
 }
 
 func (c cachePin) Run(ctx context.Context, out io.Writer) error {
-	return c.withSchema(ctx, node.Writing, func(db *sqlstore.DB) error {
+	return c.withSchema(ctx, storage.Writing, func(db *sqlstore.DB) error {
 		return forEachActiveImage(ctx, out, db, "pinned", c.Images, db.PinImage)
 	})
 }
@@ -137,7 +137,7 @@ type cacheUnpin struct {
 }
 
 func (c cacheUnpin) Run(ctx context.Context, out io.Writer) error {
-	return c.withSchema(ctx, node.Writing, func(db *sqlstore.DB) error {
+	return c.withSchema(ctx, storage.Writing, func(db *sqlstore.DB) error {
 		var errs []error
 		for _, what := range c.Images {
 			id, err := findIDToRemove(ctx, db, what)
@@ -192,7 +192,7 @@ func (c cacheRemove) Run(ctx context.Context, out io.Writer) error {
 	}); found || err != nil {
 		return err
 	}
-	return c.withSchema(ctx, node.Writing, func(db *sqlstore.DB) error {
+	return c.withSchema(ctx, storage.Writing, func(db *sqlstore.DB) error {
 		var errs []error
 		for _, id := range c.Images {
 			var err error
@@ -221,7 +221,7 @@ func (c cacheRemove) Run(ctx context.Context, out io.Writer) error {
 type cachePrune struct{ configFlags }
 
 func (c cachePrune) Run(ctx context.Context, out io.Writer) error {
-	return c.withCaches(ctx, node.Writing, func(_ *sqlstore.DB, caches opsapi.AllCaches) error {
+	return c.withCaches(ctx, storage.Writing, func(_ *sqlstore.DB, caches opsapi.AllCaches) error {
 		p, err := caches.Prune(ctx)
 		if err == nil {
 			_, err = fmt.Fprintf(out, "removed the data of %d deleted images, %s\n", p.Count, humanize.IBytes(uint64(p.Bytes)))

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/registry/sqlstore"
 
 	"github.com/dustin/go-humanize"
@@ -37,7 +37,7 @@ func (c cacheList) Run(ctx context.Context, out io.Writer) error {
 	if found || err != nil {
 		return err
 	}
-	return c.withCaches(ctx, node.Reading, func(db *sqlstore.DB, caches opsapi.AllCaches) error {
+	return c.withCaches(ctx, storage.Reading, func(db *sqlstore.DB, caches opsapi.AllCaches) error {
 		rows, err := loadCacheRows(ctx, db, caches)
 		if err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/cmd/glimpse/node"
 	"glimpse/registry"
 	"glimpse/registry/sqlstore"
@@ -43,27 +44,29 @@ type (
 
 // withDB opens the database of the configuration and calls fn. Some of Glimpse's tables may be missing.
 func (f configFlags) withDB(ctx context.Context, fn func(*sqlstore.DB) error) error {
-	return f.callWithDB(func(c config.Config) (*sqlstore.DB, error) { return node.OpenDatabase(ctx, c) }, fn)
+	return f.callWithDB(func(c config.Config) (*sqlstore.DB, error) { return storage.OpenDatabase(ctx, c) }, fn)
 }
 
 // withNewDB is like withDB for commands that create the database.
 func (f configFlags) withNewDB(ctx context.Context, fn func(*sqlstore.DB) error) error {
-	return f.callWithDB(func(c config.Config) (*sqlstore.DB, error) { return node.OpenNewDatabase(ctx, c) }, fn)
+	return f.callWithDB(func(c config.Config) (*sqlstore.DB, error) { return storage.OpenNewDatabase(ctx, c) }, fn)
 }
 
 // withSchema is like withDB for commands that use Glimpse's tables.
-func (f configFlags) withSchema(ctx context.Context, use node.Use, fn func(*sqlstore.DB) error) error {
+func (f configFlags) withSchema(ctx context.Context, use storage.Use, fn func(*sqlstore.DB) error) error {
 	return f.withDB(ctx, prepared(ctx, use, fn))
 }
 
 // withEvents is like withSchema for commands that change images, about which other services receive events.
 func (f configFlags) withEvents(ctx context.Context, fn func(*sqlstore.DB) error) error {
-	open := func(c config.Config) (*sqlstore.DB, error) { return node.OpenDatabase(ctx, c, node.EventTargets(c)...) }
-	return f.callWithDB(open, prepared(ctx, node.Writing, fn))
+	open := func(c config.Config) (*sqlstore.DB, error) {
+		return storage.OpenDatabase(ctx, c, storage.EventTargets(c)...)
+	}
+	return f.callWithDB(open, prepared(ctx, storage.Writing, fn))
 }
 
 // prepared returns fn for a database that may have the schema of an earlier version.
-func prepared(ctx context.Context, use node.Use, fn func(*sqlstore.DB) error) func(*sqlstore.DB) error {
+func prepared(ctx context.Context, use storage.Use, fn func(*sqlstore.DB) error) func(*sqlstore.DB) error {
 	return func(db *sqlstore.DB) error {
 		if err := use.Prepare(ctx, db); err != nil {
 			return err
@@ -95,7 +98,7 @@ func (f configFlags) exportFromDB(ctx context.Context, fn func(*sqlstore.DB) err
 		return err
 	}
 	var db *sqlstore.DB
-	if err := asNodeUser(c, func() (err error) { db, err = node.OpenDatabase(ctx, c); return err }); err != nil {
+	if err := asNodeUser(c, func() (err error) { db, err = storage.OpenDatabase(ctx, c); return err }); err != nil {
 		return err
 	}
 	defer db.Close()
@@ -115,7 +118,7 @@ func (c dbSync) Run(ctx context.Context, out io.Writer) error {
 }
 
 func (c dbClaim) Run(ctx context.Context, out io.Writer) error {
-	return c.withSchema(ctx, node.Writing, func(db *sqlstore.DB) error {
+	return c.withSchema(ctx, storage.Writing, func(db *sqlstore.DB) error {
 		nodes, err := db.Claim(ctx)
 		if err == nil {
 			fmt.Fprintf(out, "all nodes of this database may delete stored data now; %d could not before\n", nodes)
@@ -199,7 +202,7 @@ func (c dbRemove) cleanUp(ctx context.Context, out io.Writer, db *sqlstore.DB) e
 	if err != nil {
 		return err
 	}
-	if err := node.CleanUploads(ctx, cfg); err != nil {
+	if err := storage.CleanUploads(ctx, cfg); err != nil {
 		fmt.Fprintln(out, "some data of unfinished uploads could not be removed from its store:", err)
 	}
 	return nil

@@ -7,7 +7,7 @@ import (
 	"io"
 	"strings"
 
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/consistency"
 	"glimpse/registry"
 
@@ -90,11 +90,11 @@ func (l problemList) print(out io.Writer, title string) {
 
 // Run prints the problems. It returns an error if there are any.
 func (c dbCheck) Run(ctx context.Context, out io.Writer) error {
-	use := node.Reading
+	use := storage.Reading
 	if c.DeleteUnused || c.AcceptUnknown {
-		use = node.Writing
+		use = storage.Writing
 	}
-	return c.withStoresFor(ctx, use, func(ctx context.Context, w *node.StoreAdmin) error {
+	return c.withStoresFor(ctx, use, func(ctx context.Context, w *storage.Admin) error {
 		if c.AcceptUnknown {
 			if err := w.DB.ForgetRestore(ctx); err != nil {
 				return err
@@ -114,7 +114,7 @@ func (c dbCheck) Run(ctx context.Context, out io.Writer) error {
 }
 
 // check also returns a report with an error.
-func (c dbCheck) check(ctx context.Context, w *node.StoreAdmin) (checkReport, error) {
+func (c dbCheck) check(ctx context.Context, w *storage.Admin) (checkReport, error) {
 	var r checkReport
 	result, err := w.CheckConsistency(ctx, c.DeleteUnused, func(p consistency.Problem) {
 		if row := (problemRow{p.What, p.Where, p.ImageID, p.Action}); p.IsWarning {

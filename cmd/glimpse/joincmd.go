@@ -23,6 +23,7 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/cmd/glimpse/invitation"
 	"glimpse/cmd/glimpse/node"
 )
@@ -222,7 +223,7 @@ func useInvitation(ctx context.Context, c config.Config, v *invitation.Invitatio
 	if err != nil {
 		return err
 	}
-	first, err := node.RecordInvitation(ctx, c, v.Serial, string(mark))
+	first, err := storage.RecordInvitation(ctx, c, v.Serial, string(mark))
 	if err != nil {
 		return imageapi.Errorf(imageapi.Unreachable, "registry.url: %v. Repeat the command when this machine can use the database", err)
 	}

@@ -12,7 +12,7 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/internal/policyfiles"
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/cmd/glimpse/usertext"
 	"glimpse/proxy"
 	"glimpse/proxy/policy"
@@ -115,7 +115,7 @@ func (c policyCheck) loadImage(ctx context.Context) (s policySubject, err error)
 		}
 		return s, nil
 	}
-	err = c.withSchema(ctx, node.Reading, func(db *sqlstore.DB) error {
+	err = c.withSchema(ctx, storage.Reading, func(db *sqlstore.DB) error {
 		if s.image, err = findImage(ctx, db, c.Image); err != nil {
 			return err
 		}

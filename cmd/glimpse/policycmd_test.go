@@ -8,7 +8,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/registry/image"
 
 	"github.com/google/uuid"
@@ -48,7 +48,7 @@ func TestPolicyCheckReadsImageFromDatabase(t *testing.T) {
 	}
 	c, err := config.Load("", nil, []string{set})
 	testkit.Must(t, err)
-	db, err := node.OpenDatabase(t.Context(), c)
+	db, err := storage.OpenDatabase(t.Context(), c)
 	testkit.Must(t, err)
 	defer db.Close()
 	ids, owner := map[image.Visibility]string{}, "q"

@@ -21,7 +21,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/links"
 	"glimpse/proxy/origin/origintest"
 	"glimpse/registry/image"
@@ -228,7 +228,7 @@ func TestStoreCommandsChangeOnlySelectedData(t *testing.T) {
 
 	// The database does not know this copy, but its writer is still at work.
 	flags := configFlags{Set: slices.DeleteFunc(slices.Clone(s.sets), func(arg string) bool { return arg == "--set" })}
-	testkit.Must(t, flags.withStores(t.Context(), func(ctx context.Context, stores *node.StoreAdmin) error {
+	testkit.Must(t, flags.withStores(t.Context(), func(ctx context.Context, stores *storage.Admin) error {
 		w, err := stores.Stores().ByID("main").Backend.Create(ctx, uuid.NewString()+"-"+strings.Repeat("a", 32), 4)
 		testkit.Must(t, err)
 		defer w.Cancel()

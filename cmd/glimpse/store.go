@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/doctor"
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -37,12 +37,12 @@ type storeCmd struct {
 }
 
 // withStores is withStoresFor for commands that change images or their data.
-func (f configFlags) withStores(ctx context.Context, fn func(context.Context, *node.StoreAdmin) error) error {
-	return f.withStoresFor(ctx, node.Writing, fn)
+func (f configFlags) withStores(ctx context.Context, fn func(context.Context, *storage.Admin) error) error {
+	return f.withStoresFor(ctx, storage.Writing, fn)
 }
 
 // withStoresFor calls fn with the database and the stores. SIGINT and SIGTERM cancel the context.
-func (f configFlags) withStoresFor(parent context.Context, use node.Use, fn func(context.Context, *node.StoreAdmin) error) error {
+func (f configFlags) withStoresFor(parent context.Context, use storage.Use, fn func(context.Context, *storage.Admin) error) error {
 	ctx, stop := signal.NotifyContext(parent, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	c, err := f.load()
@@ -54,7 +54,7 @@ func (f configFlags) withStoresFor(parent context.Context, use node.Use, fn func
 	}
 	log := newLog(c.Log, c.Log.ParseLevel(), os.Stderr)
 	return finishAsNodeUser(c, func() error {
-		w, err := node.OpenStores(ctx, c, use, log)
+		w, err := storage.OpenAdmin(ctx, c, use, log)
 		if err != nil {
 			return err
 		}
@@ -63,7 +63,7 @@ func (f configFlags) withStoresFor(parent context.Context, use node.Use, fn func
 }
 
 // findStores returns the stores with these ids, or all stores if there are no ids.
-func findStores(w *node.StoreAdmin, ids []string) ([]origin.Store, error) {
+func findStores(w *storage.Admin, ids []string) ([]origin.Store, error) {
 	if len(ids) == 0 {
 		return w.Stores().All(), nil
 	}
@@ -113,7 +113,7 @@ type storeRow struct {
 }
 
 func (c storeList) Run(ctx context.Context, out io.Writer) error {
-	return c.withStoresFor(ctx, node.Reading, func(ctx context.Context, w *node.StoreAdmin) error {
+	return c.withStoresFor(ctx, storage.Reading, func(ctx context.Context, w *storage.Admin) error {
 		if c.Images != "" {
 			return c.printImages(ctx, out, w)
 		}
@@ -151,7 +151,7 @@ func (c storeList) Run(ctx context.Context, out io.Writer) error {
 }
 
 // printImages also prints hidden images and those of all projects. The API has no filter for a store.
-func (c storeList) printImages(ctx context.Context, out io.Writer, w *node.StoreAdmin) error {
+func (c storeList) printImages(ctx context.Context, out io.Writer, w *storage.Admin) error {
 	if _, err := w.FindStore(c.Images); err != nil {
 		return err
 	}
@@ -205,7 +205,7 @@ type storeCheckRow struct {
 }
 
 func (c storeCheck) Run(ctx context.Context, out io.Writer) error {
-	return c.withStoresFor(ctx, node.Reading, func(ctx context.Context, w *node.StoreAdmin) error {
+	return c.withStoresFor(ctx, storage.Reading, func(ctx context.Context, w *storage.Admin) error {
 		list, err := findStores(w, c.Stores)
 		if err != nil {
 			return err
@@ -263,7 +263,7 @@ type storeClean struct {
 // Run deletes the data of uploads and copies whose lease has expired, and unfinished data of no known upload. Nodes do the
 // same at regular intervals.
 func (c storeClean) Run(ctx context.Context, out io.Writer) error {
-	return c.withStores(ctx, func(ctx context.Context, w *node.StoreAdmin) error {
+	return c.withStores(ctx, func(ctx context.Context, w *storage.Admin) error {
 		for try := 0; errors.Is(w.DB.CheckMember(ctx), registry.ErrUnconfirmed) && try < 5; try++ { // the heartbeat of a node shows that the database is no copy
 			if err := pause.For(ctx, time.Second); err != nil {
 				return err

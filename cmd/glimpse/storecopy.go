@@ -8,7 +8,7 @@ import (
 	"io"
 	"slices"
 
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
 	"glimpse/registry/image"
@@ -28,7 +28,7 @@ func (c storeCopy) Run(ctx context.Context, out io.Writer) error {
 	if c.All == (len(c.Images) > 0) {
 		return errors.New("name at least one image, or use --all")
 	}
-	return c.withStores(ctx, func(ctx context.Context, w *node.StoreAdmin) error {
+	return c.withStores(ctx, func(ctx context.Context, w *storage.Admin) error {
 		if _, err := w.FindStore(c.To); err != nil {
 			return err
 		}
@@ -65,7 +65,7 @@ func (c storeCopy) Run(ctx context.Context, out io.Writer) error {
 	})
 }
 
-func (c storeCopy) selectImages(ctx context.Context, w *node.StoreAdmin) (list []image.Image, err error) {
+func (c storeCopy) selectImages(ctx context.Context, w *storage.Admin) (list []image.Image, err error) {
 	if c.From != "" {
 		if _, err := w.FindStore(c.From); err != nil {
 			return nil, err
@@ -97,7 +97,7 @@ func (c storeCopy) selectImages(ctx context.Context, w *node.StoreAdmin) (list [
 }
 
 // isReadableHere reports whether a location is outside the private folders of other nodes, which only they can copy.
-func isReadableHere(ctx context.Context, w *node.StoreAdmin, places []image.Location) (bool, error) {
+func isReadableHere(ctx context.Context, w *storage.Admin, places []image.Location) (bool, error) {
 	for _, l := range places {
 		if other, err := w.Origin.IsOnOtherNode(ctx, l); err != nil || !other {
 			return err == nil, err
@@ -126,7 +126,7 @@ and raw_max_size of the store select images.
 
 // Run converts one image after the other. A repeated call continues with the images that are left.
 func (c storeConvert) Run(ctx context.Context, k *kong.Context, out io.Writer) error {
-	return c.withStores(ctx, func(ctx context.Context, w *node.StoreAdmin) error {
+	return c.withStores(ctx, func(ctx context.Context, w *storage.Admin) error {
 		if _, err := w.FindStore(c.Store); err != nil {
 			return err
 		}
@@ -208,7 +208,7 @@ func printSkipped(stderr io.Writer, m image.Image, reason error) {
 }
 
 // selectImages returns the images in the store that its rule selects, or those that the user names.
-func (c storeConvert) selectImages(ctx context.Context, w *node.StoreAdmin, stderr io.Writer) (list []image.Image, err error) {
+func (c storeConvert) selectImages(ctx context.Context, w *storage.Admin, stderr io.Writer) (list []image.Image, err error) {
 	if c.Images, err = findImageIDs(ctx, w.DB, c.Images); err != nil {
 		return nil, err
 	}

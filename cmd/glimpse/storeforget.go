@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/storage"
 )
 
 type storeForget struct {
@@ -15,7 +15,7 @@ type storeForget struct {
 }
 
 func (c storeForget) Run(ctx context.Context, out io.Writer) error {
-	return c.withStores(ctx, func(ctx context.Context, w *node.StoreAdmin) error {
+	return c.withStores(ctx, func(ctx context.Context, w *storage.Admin) error {
 		if err := w.ForgetStore(ctx, c.Store, c.Force); err != nil {
 			return err
 		}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/cmd/glimpse/yamlfile"
 	"glimpse/proxy/keeping"
 	"glimpse/registry/image"
@@ -29,7 +29,7 @@ func (c storeKeep) Run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	return c.withStoresFor(ctx, node.Reading, func(ctx context.Context, w *node.StoreAdmin) error {
+	return c.withStoresFor(ctx, storage.Reading, func(ctx context.Context, w *storage.Admin) error {
 		rules, err := c.selectRules(ctx, w, tried)
 		if err != nil {
 			return err
@@ -72,7 +72,7 @@ func (c storeKeep) parseRules() ([]image.Rule, error) {
 }
 
 // selectRules returns the rules that are tried, or else those of the cluster.
-func (c storeKeep) selectRules(ctx context.Context, w *node.StoreAdmin, tried []image.Rule) (*keeping.RuleSet, error) {
+func (c storeKeep) selectRules(ctx context.Context, w *storage.Admin, tried []image.Rule) (*keeping.RuleSet, error) {
 	own := map[string]keeping.StoreRules{}
 	for _, id := range c.Stores {
 		if _, err := w.FindStore(id); err != nil {

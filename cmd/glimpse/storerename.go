@@ -7,7 +7,7 @@ import (
 	"os"
 	"slices"
 
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/operations"
 	"glimpse/registry/image"
 )
@@ -21,7 +21,7 @@ type storeRename struct {
 
 // Run renames one image after the other. A repeated call continues with the images that are left.
 func (c storeRename) Run(ctx context.Context, out io.Writer) error {
-	return c.withStores(ctx, func(ctx context.Context, w *node.StoreAdmin) error {
+	return c.withStores(ctx, func(ctx context.Context, w *storage.Admin) error {
 		list, err := c.selectImages(ctx, w)
 		if err != nil {
 			return err
@@ -57,7 +57,7 @@ func (c storeRename) Run(ctx context.Context, out io.Writer) error {
 }
 
 // printNameWarning prints a line if Ironic would not get the correct data of an image.
-func printNameWarning(ctx context.Context, out io.Writer, w *node.StoreAdmin, imageID, store string) {
+func printNameWarning(ctx context.Context, out io.Writer, w *storage.Admin, imageID, store string) {
 	switch r, err := w.FindNameWarning(ctx, imageID, store); {
 	case err != nil:
 		fmt.Fprintf(out, "%s: the name of its data in store %s could not be checked: %v\n", imageID, store, err)
@@ -67,7 +67,7 @@ func printNameWarning(ctx context.Context, out io.Writer, w *node.StoreAdmin, im
 }
 
 // selectImages returns the images that need a new name. It omits those in the private folders of other nodes.
-func (c storeRename) selectImages(ctx context.Context, w *node.StoreAdmin) (list []image.Image, err error) {
+func (c storeRename) selectImages(ctx context.Context, w *storage.Admin) (list []image.Image, err error) {
 	st, err := w.FindStore(c.Store)
 	if err != nil {
 		return nil, err

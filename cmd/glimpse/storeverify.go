@@ -6,7 +6,7 @@ import (
 	"io"
 	"strings"
 
-	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/operations"
 	"glimpse/registry/image"
 )
@@ -23,7 +23,7 @@ type imageCopy struct {
 }
 
 func (c storeVerify) Run(ctx context.Context, out io.Writer) error {
-	return c.withStoresFor(ctx, node.Reading, func(ctx context.Context, w *node.StoreAdmin) error {
+	return c.withStoresFor(ctx, storage.Reading, func(ctx context.Context, w *storage.Admin) error {
 		if _, err := w.FindStore(c.Store); err != nil {
 			return err
 		}
@@ -100,7 +100,7 @@ func (c storeVerify) Run(ctx context.Context, out io.Writer) error {
 
 // reportRestored requests the audit that removes the mark of damage. The nodes don't notice a restored object that has its former
 // version, such as a file after cp -p.
-func reportRestored(ctx context.Context, out io.Writer, w *node.StoreAdmin, imageID string) error {
+func reportRestored(ctx context.Context, out io.Writer, w *storage.Admin, imageID string) error {
 	requested, err := w.RequestAudit(ctx, imageID)
 	if requested {
 		fmt.Fprintf(out, "%s: correct again. Within 10 minutes, the nodes serve this copy. To start now: glimpse service run store-auditor\n", imageID)
@@ -109,7 +109,7 @@ func reportRestored(ctx context.Context, out io.Writer, w *node.StoreAdmin, imag
 }
 
 // findCopies returns the copies to read, and the number of those that only other nodes can read.
-func (c storeVerify) findCopies(ctx context.Context, w *node.StoreAdmin) (places []imageCopy, others int, err error) {
+func (c storeVerify) findCopies(ctx context.Context, w *storage.Admin) (places []imageCopy, others int, err error) {
 	add := func(m image.Image) error {
 		for _, l := range w.Stores().In(m, c.Store) {
 			other, err := w.Origin.IsOnOtherNode(ctx, l)

@@ -48,7 +48,7 @@ type imageData struct {
 
 // openCache opens the cache, and connects its levels with each other, with other nodes and with the source.
 func (n *Node) openCache(ctx context.Context, images imageData) (err error) {
-	c, g, limits := n.config.Cache, n.settings.geometry, diskLimits(n.config.Cache.Disk)
+	c, g, limits := n.config.Cache, n.settings.Geometry, diskLimits(n.config.Cache.Disk)
 	n.cache, err = cachestore.Open(ctx, cachestore.Config{
 		Geometry: g, Memory: int64(c.Memory.Size),
 		Disk: disk.Config{

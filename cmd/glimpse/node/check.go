@@ -6,13 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"path/filepath"
 	"slices"
 
-	"glimpse/backends"
 	"glimpse/backends/file"
-	"glimpse/backends/open"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster/ca"
@@ -23,27 +20,23 @@ import (
 	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/cmd/glimpse/internal/memlimit"
 	"glimpse/cmd/glimpse/internal/policyfiles"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/importing/plugins"
-	"glimpse/proxy/operations"
-	"glimpse/proxy/origin"
+	"glimpse/proxy/upstream"
 	"glimpse/registry/pemfile"
 	"glimpse/registry/sqlstore"
-
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 var parts = doctor.Parts{
 	CheckMachine: checkMachine, Warn: warnOfSettings, DirectObstacle: directObstacle, IsRunning: datadir.IsLocked,
-	OpenAuth: openAuth, OpenTargets: openTargets, CheckUpstream: checkUpstream, ConnectStores: connectStores,
+	OpenAuth: openAuth, OpenTargets: openTargets, CheckUpstream: checkUpstream, ConnectStores: storage.ConnectStores,
 	OpenDatabase: func(ctx context.Context, c config.Config, log *slog.Logger) (*sqlstore.DB, error) {
-		if err := requireDatabase(c); err != nil {
+		if err := storage.RequireDatabase(c); err != nil {
 			return nil, err
 		}
-		return openDB(ctx, c, log, nil)
+		return storage.OpenDB(ctx, c, log, nil)
 	},
-	FilesIn: func(ctx context.Context, db *sqlstore.DB, folder string, n int) ([]string, error) {
-		return folderRegistry{registry: db}.Files(ctx, folder, n)
-	},
+	FilesIn: storage.FilesIn,
 }
 
 // Check finds errors without starting a node; see doctor.Parts.Check.
@@ -58,7 +51,7 @@ func CheckGlance(ctx context.Context, c config.Config, log *slog.Logger) doctor.
 
 // ExamineAlone runs the checks of glimpse doctor that need no running node.
 func ExamineAlone(ctx context.Context, c config.Config) doctor.Report {
-	return parts.ExamineAlone(ctx, c, nodeName(c))
+	return parts.ExamineAlone(ctx, c, c.NodeName())
 }
 
 func warnOfSettings(ctx context.Context, c config.Config, mistakes, choices *slog.Logger) {
@@ -92,7 +85,7 @@ func checkMachine(ctx context.Context, c config.Config) error {
 	if slices.Contains(c.Import.Plugins, plugins.Conversion) {
 		add("import.work_dir", file.CheckFolderAccess(c.Import.WorkDir, true))
 	}
-	add("", checkStores(ctx, c))
+	add("", storage.CheckStores(ctx, c))
 	add("", checkAuth(ctx, c))
 	_, err = openTargets(c.Notifications) // they connect only for the first event
 	add("", err)
@@ -121,24 +114,6 @@ func checkMachine(ctx context.Context, c config.Config) error {
 	return errors.Join(errs...)
 }
 
-// checkStores opens all stores that can be opened without a connection.
-func checkStores(ctx context.Context, c config.Config) error {
-	var errs []error
-	quota := cachestore.UploadQuota(int64(c.Cache.Memory.Size), chunk.DefaultGeometry)
-	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
-		oc, err := open.Decode(id, c.Stores[id], open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
-		if err == nil {
-			oc.ChunkSize = chunk.DefaultGeometry.ChunkSize
-			var part int64
-			if part, err = open.Check(ctx, id, oc); err == nil {
-				err = operations.CheckPart(id, part, quota, chunk.DefaultGeometry)
-			}
-		}
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
-}
-
 // checkAuth checks the policy, the Keystone settings and the certificates of signed images.
 func checkAuth(ctx context.Context, c config.Config) error {
 	_, perr := policyfiles.Open(c, slog.New(slog.DiscardHandler))
@@ -146,75 +121,19 @@ func checkAuth(ctx context.Context, c config.Config) error {
 	if err == nil {
 		err = auth.Close()
 	}
-	n := &Node{config: c, log: slog.New(slog.DiscardHandler)}
-	_, cerr := openCertificates(n)
-	return errors.Join(perr, err, cerr, n.close(ctx))
-}
-
-// newCheckNode returns a node that only opens parts for a check.
-func newCheckNode(c config.Config, log *slog.Logger) *Node {
-	settings := clusterSettings{geometry: chunk.DefaultGeometry}
-	return &Node{config: c, log: log, id: "check", metrics: newMetrics(prometheus.NewRegistry()), settings: settings}
+	keys, cerr := openKeyManager(c, slog.New(slog.DiscardHandler)) // opens no connection
+	if cerr == nil {
+		_, cerr = openCertificates(c, keys)
+	}
+	return errors.Join(perr, err, cerr)
 }
 
 func checkUpstream(ctx context.Context, c config.Config, log *slog.Logger) error {
-	n := newCheckNode(c, log)
 	//mutate:replace cmd/glimpse.TestCheckLeavesDataFolderAsItIs "" => filepath.Join(c.DataDir, "upstream-images")
-	u, err := openUpstream(n, "")
-	if err == nil {
-		err = u.Check(ctx)
+	u, err := openUpstream(c, upstream.Config{NodeID: "check", Geometry: chunk.DefaultGeometry, Folder: "", Log: log})
+	if err != nil {
+		return err
 	}
-	return errors.Join(err, n.close(ctx))
-}
-
-// connectStores runs the test of "glimpse store check" on each store. Before the first start of a node, it skips file stores: the
-// database does not know their folders yet, and checkMachine checks them.
-func connectStores(ctx context.Context, c config.Config, db *sqlstore.DB, log *slog.Logger, tests *doctor.ServiceTests) (err error) {
-	n := newCheckNode(c, log)
-	n.db = db
-	defer func() { err = errors.Join(err, n.close(ctx)) }()
-	if n.id, err = datadir.ReadID(n.config.DataDir); err != nil {
-		return nil //nolint:nilerr // checkMachine reports it
-	}
-	if n.db != nil {
-		if n.settings, err = loadClusterSettings(ctx, n.db); err != nil {
-			return err
-		}
-	}
-	var errs []error
-	var stores []origin.Store
-	for _, store := range slices.Sorted(maps.Keys(n.config.Stores)) {
-		if n.config.Stores[store]["type"] == "file" && (n.db == nil || n.id == "") {
-			tests.Skip("store " + store + ": a folder is tested only with the database, after the first start of the node")
-			continue
-		}
-		st, err := n.openStore(ctx, store)
-		if err != nil {
-			errs = append(errs, tests.Record("store "+store, "", err))
-			continue
-		}
-		stores = append(stores, st)
-	}
-	w := &StoreAdmin{}
-	if n.db != nil {
-		if w, err = n.newStoreAdmin(stores); err != nil {
-			return errors.Join(append(errs, err)...)
-		}
-	}
-	for _, st := range stores {
-		if n.db == nil && !doctor.IsWritable(st) {
-			tests.Skip("store " + st.ID + ": it is read-only, and no image is known without the database")
-			continue
-		}
-		done := "wrote, read and deleted an object"
-		if !doctor.IsWritable(st) {
-			done = "read an image, if the store has one"
-		}
-		if _, err := w.CheckStore(ctx, st); errors.Is(err, backends.ErrVacant) {
-			tests.Skip("store " + st.ID + ": " + backends.ErrVacant.Error())
-		} else if tests.Record("store "+st.ID, done, err) != nil {
-			errs = append(errs, fmt.Errorf("stores.%s: %w", st.ID, err))
-		}
-	}
-	return errors.Join(errs...)
+	defer u.Close()
+	return u.Check(ctx)
 }

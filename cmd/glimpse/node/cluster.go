@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"maps"
 	"net"
-	"os"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -26,6 +25,7 @@ import (
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/cmd/glimpse/internal/listen"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/delivery"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
@@ -83,7 +83,7 @@ func (cl *clusterNode) leaseConfig(id string, c config.Config, log *slog.Logger)
 
 // Invalidate makes another node remove an image record from its cache.
 func (cl *clusterNode) Invalidate(ctx context.Context, n registry.NodeRow, imageID string, uploaded bool) error {
-	return cl.peers.Drop(ctx, toNode(n), imageID, uploaded)
+	return cl.peers.Drop(ctx, storage.ToNode(n), imageID, uploaded)
 }
 
 // Others returns the ids of the other nodes.
@@ -152,7 +152,7 @@ const peerPause = 10 * time.Second
 
 // openTransport creates the server and the client for other nodes, which do not know this node yet.
 func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageData) (err error) {
-	c, id, g := n.config, n.id, n.settings.geometry
+	c, id, g := n.config, n.id, n.settings.Geometry
 	if t := c.Cluster.TLS; t.CA != "" {
 		if cl.identity, err = ca.OpenIdentity(ca.Config{CA: t.CA, Cert: t.Cert, Key: t.Key, Label: c.Cluster.Label, Node: id}); err != nil {
 			return err
@@ -187,8 +187,8 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 	cl.router = routing.New(routing.Config{
 		Members: lazyMembers{cl}, Peers: cl.peerCounter, Geometry: g, Origin: images.Source, QueryTimeout: pace.query, HedgeAfter: pace.hedge, StallAfter: pace.hedgeStalled, HedgeInZoneOnly: pace.hedgeInZoneOnly,
 		HedgeBudget: float64(c.Cluster.HedgeBudget), Uploader: images.Uploader, IsSlow: n.db.IsSlow,
-		HasOwnFiles:  slices.ContainsFunc(n.stores, func(st origin.Store) bool { return st.Unshared }),
-		DescribeNode: func(ctx context.Context, id string) string { return describeNode(ctx, n.db, id) },
+		HasOwnFiles:  slices.ContainsFunc(n.stores.All(), func(st origin.Store) bool { return st.Unshared }),
+		DescribeNode: func(ctx context.Context, id string) string { return storage.DescribeNode(ctx, n.db, id) },
 	})
 	cl.images = images
 	cl.server = transport.NewServer(transport.ServerConfig{
@@ -196,7 +196,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 		Trial: c.Trial,
 		//mutate:replace TestConfiguredSecretsProtectConnectionsBetweenNodes Identity: cl.identity, =>
 		Node: id, Geometry: g, Local: n.tracer.LocalCache(images.Peers), Inventory: cl.handover, Identity: cl.identity, Log: n.log, EdgeRelay: cl.edges, Report: n.report, FormerStats: n.formerStats, SupportReport: n.supportReport, Upstream: images.Answer,
-		StoreWork: n.far.storeWork(),
+		StoreWork: n.stores.StoreWork(),
 		Diagnosis: n.questions.answer,
 		Roster:    func(question []byte) ([]byte, error) { return cl.roster.Answer(question) },
 		Direct:    func(ctx context.Context, question []byte) ([]byte, error) { return n.direct.Answer(ctx, question) },
@@ -240,7 +240,7 @@ func (n *Node) joinCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := n.directory.announce(ctx, epoch); err != nil {
+	if err := n.stores.Announce(ctx, epoch); err != nil {
 		return err
 	}
 	cl.members, err = membership.New(membership.Config{
@@ -284,7 +284,7 @@ func (cl *clusterNode) nodeRow(c config.Config) registry.NodeRow {
 		r.Lease = 0
 	}
 	if n.Edge {
-		r.Role = edgeRole
+		r.Role = storage.EdgeRole
 	}
 	return r
 }
@@ -292,19 +292,13 @@ func (cl *clusterNode) nodeRow(c config.Config) registry.NodeRow {
 // describeSelf returns the description of this node for other nodes.
 func describeSelf(c config.Config, id string, epoch uint32) placement.Node {
 	n := placement.Node{
-		ID: id, Name: nodeName(c), Zone: c.Node.Zone, Weight: c.Node.Weight.Of(c.Cache.Disk.Size + c.Cache.Memory.Size), Epoch: epoch, Edge: c.Cluster.Edge,
+		ID: id, Name: c.NodeName(), Zone: c.Node.Zone, Weight: c.Node.Weight.Of(c.Cache.Disk.Size + c.Cache.Memory.Size), Epoch: epoch, Edge: c.Cluster.Edge,
 		Peer: cmp.Or(c.Cluster.Advertise.Peer, advertisedAddress(c.Listen.Peer)), API: cmp.Or(c.Cluster.Advertise.API, advertisedAddress(c.Listen.API)),
 	}
 	if c.Node.Role == "client" {
 		n.Role = placement.Client
 	}
 	return n
-}
-
-// nodeName returns the name that operators see, or "" without a name and a host name.
-func nodeName(c config.Config) string {
-	host, _ := os.Hostname()
-	return cmp.Or(c.Node.Name, host)
 }
 
 // advertisedAddress returns an address without a host if the node listens on all: others know the host from the gossip.

@@ -26,7 +26,7 @@ func (n *Node) openCompression() (err error) {
 	}
 	n.compressionTally = tally.New(compression.Reasons...)
 	n.compression, err = compression.New(compression.Config{
-		Settings: settings, Cache: n.reads, Geometry: n.settings.geometry, Tally: n.compressionTally,
+		Settings: settings, Cache: n.reads, Geometry: n.settings.Geometry, Tally: n.compressionTally,
 		Downloads: func() int { return n.proxy.ActiveDownloads() },
 	})
 	if err == nil {

@@ -29,7 +29,7 @@ func (n *Node) isDataFolderSick() bool {
 // stopStep leaves the step to the end of the process if the folder is silent. All files survive that, as they survive a crash.
 func (n *Node) stopStep(step func() error) error {
 	d := n.dataFolder
-	if d == nil { // a command, which serves nobody
+	if d == nil { // the start has failed in its first step
 		return step()
 	}
 	done := make(chan error, 1)

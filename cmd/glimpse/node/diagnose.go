@@ -24,16 +24,16 @@ const (
 func newComparison(n *Node) *diagnosis.Comparison {
 	c, cl := n.config, n.cluster
 	self := diagnosis.MemberOf(c)
-	self.ID, self.Name = n.id, cmp.Or(nodeName(c), n.id)
+	self.ID, self.Name = n.id, cmp.Or(c.NodeName(), n.id)
 	node := diagnosis.Node{
-		Self: self, Stores: n.stores, Log: n.log, Members: cl.comparedMembers, Knows: cl.knows,
+		Self: self, Stores: n.stores.All(), Log: n.log, Members: cl.comparedMembers, Knows: cl.knows,
 		Ask: func(ctx context.Context, id string, question []byte) ([]byte, error) {
 			return n.askNode(ctx, id, factsTopic, question)
 		},
 		Setup: func() diagnosis.Setup {
 			inForce := c
 			inForce.Links = n.latestConfig.Load().Links
-			return diagnosis.Setup{Config: inForce, Policy: n.policy.Engine(), Schema: n.imageSchema, Secret: n.settings.secret}
+			return diagnosis.Setup{Config: inForce, Policy: n.policy.Engine(), Schema: n.imageSchema, Secret: n.settings.Secret}
 		},
 	}
 	if c.Registry.Upstream == "" {
@@ -96,15 +96,4 @@ func (s statusSource) check(ctx context.Context, id string) (c status.Check, err
 		return c, err
 	}
 	return c, json.Unmarshal(b, &c)
-}
-
-// IsOnOtherDatabase reports whether the running node of this configuration knows that the nodes use different databases.
-func (a *StoreAdmin) IsOnOtherDatabase(ctx context.Context) bool {
-	c, err := opsapi.NewClient(a.node.config, opsapi.Credentials{})
-	if err != nil || !a.node.config.IsClustered() {
-		return false
-	}
-	defer c.Close()
-	r, _ := c.Report(ctx) // a stopped node knows nothing
-	return slices.ContainsFunc(r.Problems, func(p status.Problem) bool { return p.Kind == diagnosis.OtherDatabase })
 }

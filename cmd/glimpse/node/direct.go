@@ -102,7 +102,7 @@ func directAuth(c config.Config) string {
 // directTargets returns the nodes that may get clients. Nodes with the role client run on hypervisors.
 func (n *Node) directTargets() (all []direct.Node) {
 	if n.cluster == nil {
-		return []direct.Node{{ID: n.id, Name: nodeName(n.config), Zone: n.config.Node.Zone, Local: true}}
+		return []direct.Node{{ID: n.id, Name: n.config.NodeName(), Zone: n.config.Node.Zone, Local: true}}
 	}
 	for _, m := range n.cluster.members.Placement().Nodes() {
 		if m.Role == placement.Member {
@@ -144,13 +144,13 @@ func (n *Node) locateData(d direct.Data, off int64) (owned, cached bool) {
 	if n.cluster == nil {
 		return false, false
 	}
-	g, o := n.settings.geometry, chunk.Object{Key: chunk.Key(d.Key), Size: d.Size}
+	g, o := n.settings.Geometry, chunk.Object{Key: chunk.Key(d.Key), Size: d.Size}
 	owner, _ := n.cluster.members.Placement().Owner(n.config.Node.Zone, o.Key, g.ExtentOf(g.ChunkIndex(off)))
 	return owner.ID == n.id, n.cache.IsResident(o, g.ChunkIndex(off))
 }
 
 func (n *Node) isZeroData(d direct.Data, off int64) bool {
-	digest, known := n.cache.Digest(chunk.Object{Key: chunk.Key(d.Key), Size: d.Size}, n.settings.geometry.ChunkIndex(off))
+	digest, known := n.cache.Digest(chunk.Object{Key: chunk.Key(d.Key), Size: d.Size}, n.settings.Geometry.ChunkIndex(off))
 	return known && digest == chunk.Digest{}
 }
 

@@ -29,7 +29,7 @@ func TestClientsGetAddressesOfListeners(t *testing.T) {
 func TestRedirectsKnowZerosOfImage(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, discardLog(), "stores.main.cache=on")
-	size := n.settings.geometry.ChunkSize
+	size := n.settings.Geometry.ChunkSize
 	data := strings.Repeat("x", int(size)) + strings.Repeat("\x00", int(size))
 	n.user().expect(200, "GET", n.user().upload("", data)+"/file", "")
 	var image direct.Data

@@ -12,10 +12,11 @@ import (
 
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/internal/opsapi"
+	"glimpse/cmd/glimpse/internal/storage"
 )
 
 func (s *imageService) openDoctor(context.Context) error {
-	s.registerDoctor(&StoreAdmin{s.operations, s.origin, s.db, s.Node})
+	s.registerDoctor(s.admin)
 	return nil
 }
 
@@ -25,7 +26,7 @@ func (u *upstreamCache) openDoctor(context.Context) error {
 }
 
 // registerDoctor answers the questions of glimpse doctor. admin is nil in front of another Image service.
-func (n *Node) registerDoctor(admin *StoreAdmin) {
+func (n *Node) registerDoctor(admin *storage.Admin) {
 	addQuestion(n, doctor.ExamineTopic, func(ctx context.Context, _ struct{}) (doctor.Examination, error) {
 		return n.forDoctor(admin).Examine(ctx), nil
 	})
@@ -44,10 +45,10 @@ func (n *Node) registerDoctor(admin *StoreAdmin) {
 	})
 }
 
-func (n *Node) forDoctor(admin *StoreAdmin) doctor.Node {
+func (n *Node) forDoctor(admin *storage.Admin) doctor.Node {
 	d := doctor.Node{
 		Parts: parts, ID: n.id, Config: n.config, Latest: *n.latestConfig.Load(), Load: n.reloader.Load, Cluster: n.allNodes(),
-		Targets: n.directTargets(), Offer: n.offerDownloads, Stores: n.stores, HasNodes: n.hasNodes, Network: n.doctorNetwork(),
+		Targets: n.directTargets(), Offer: n.offerDownloads, Stores: n.stores.All(), HasNodes: n.hasNodes, Network: n.doctorNetwork(),
 	}
 	_, d.TLSAddress = directAddresses(n.config, n.gossipHost())
 	d.CheckWeight = func(log *slog.Logger) {
@@ -56,7 +57,7 @@ func (n *Node) forDoctor(admin *StoreAdmin) doctor.Node {
 		}
 	}
 	if admin != nil {
-		d.DB, d.FindImage = n.db, admin.findImageIn
+		d.DB, d.FindImage = n.db, admin.FindImageIn
 	}
 	return d
 }
@@ -76,7 +77,7 @@ func addQuestion[Q, A any](n *Node, topic string, answer func(context.Context, Q
 }
 
 func (n *Node) allNodes() doctor.Cluster {
-	c := doctor.Cluster{Ask: n.askNode, Members: []doctor.Member{{ID: n.id, Name: cmp.Or(nodeName(n.config), n.id)}}}
+	c := doctor.Cluster{Ask: n.askNode, Members: []doctor.Member{{ID: n.id, Name: cmp.Or(n.config.NodeName(), n.id)}}}
 	if n.cluster != nil {
 		for _, m := range n.cluster.members.Placement().Nodes() {
 			if m.ID != n.id {

@@ -19,6 +19,7 @@ import (
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/internal/opsapi"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/registry/sqlstore/sqltest"
 
 	"github.com/google/uuid"
@@ -88,7 +89,7 @@ func (c *clinic) start(name string, sets ...string) *testNode {
 	c.nodes = append(c.nodes, node)
 	for _, other := range c.nodes {
 		testkit.WaitUntil(t, "the nodes reach each other", func() bool {
-			return len(other.cluster.Others()) == len(c.nodes)-1 && other.cluster.peers.Ping(t.Context(), toNode(n.cluster.nodeRow(conf))) == nil
+			return len(other.cluster.Others()) == len(c.nodes)-1 && other.cluster.peers.Ping(t.Context(), storage.ToNode(n.cluster.nodeRow(conf))) == nil
 		})
 	}
 	return node

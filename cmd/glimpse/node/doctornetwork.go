@@ -9,6 +9,7 @@ import (
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/doctor"
+	"glimpse/cmd/glimpse/internal/storage"
 )
 
 func doctorMember(m placement.Node) doctor.Member {
@@ -51,7 +52,7 @@ func (n *Node) gossipPeers(ctx context.Context) (self doctor.Peer, others []doct
 		defer cancel()
 		rows, _ := n.db.LiveNodes(ctx) // the check of the database reports the error
 		for _, row := range rows {
-			m := toNode(row)
+			m := storage.ToNode(row)
 			isKnown := m.ID == n.id || slices.ContainsFunc(others, func(p doctor.Peer) bool { return p.ID == m.ID })
 			if !isKnown && m.Edge == own.Edge && (!own.Edge || m.Zone == own.Zone) {
 				p := describe(m, row.Gossip, false)

@@ -19,6 +19,7 @@ import (
 	"glimpse/cluster/ca"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/farstore"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
@@ -106,9 +107,9 @@ func (c *farCloud) start(zone string, stores []string, sets ...string) *testNode
 	for _, other := range c.nodes {
 		testkit.WaitUntil(t, "the nodes know each other", func() bool { return len(other.cluster.Others()) == len(c.nodes)-1 })
 		testkit.WaitUntil(t, "an edge node has its link", func() bool {
-			return other.cluster.peers.Ping(t.Context(), toNode(n.cluster.nodeRow(conf))) == nil
+			return other.cluster.peers.Ping(t.Context(), storage.ToNode(n.cluster.nodeRow(conf))) == nil
 		})
-		testkit.Must(t, other.directory.exchange(t.Context(), 0))
+		testkit.Must(t, other.stores.Refresh(t.Context()))
 	}
 	return node
 }
@@ -133,8 +134,8 @@ func (c *farCloud) expectFiles(store string, want ...string) {
 	}
 }
 
-func (c *farCloud) openCommand(n *testNode) *StoreAdmin {
-	a, err := OpenStores(c.t.Context(), n.config, Writing, discardLog())
+func (c *farCloud) openCommand(n *testNode) *storage.Admin {
+	a, err := storage.OpenAdmin(c.t.Context(), n.config, storage.Writing, discardLog())
 	testkit.Must(c.t, err)
 	c.t.Cleanup(func() { a.Close(context.Background()) })
 	return a
@@ -225,7 +226,7 @@ func TestZoneWithoutNodeIsServedByNodesWithCredentials(t *testing.T) {
 	img := centre.user().with("X-Image-Meta-Store", "site").upload("", "data")
 	_, err := centre.db.Update(t.Context(), path.Base(img), func(m *image.Image) error { return m.SetStatus(image.Deleted) })
 	testkit.Must(t, err)
-	_, err = centre.far.reap(centre.reaper)(t.Context())
+	_, err = centre.stores.ReaperPass(centre.reaper)(t.Context())
 	testkit.Must(t, err)
 	c.expectFiles("site")
 
@@ -240,10 +241,10 @@ func TestZoneWithoutNodeIsServedByNodesWithCredentials(t *testing.T) {
 func statFrom(t *testing.T, caller, worker *testNode) error {
 	service := farstore.New(farstore.Config{
 		Registry: caller.db, Dial: func(ctx context.Context, n registry.NodeRow) (net.Conn, error) {
-			return caller.cluster.peers.OpenStoreWork(ctx, toNode(n), "")
+			return caller.cluster.peers.OpenStoreWork(ctx, storage.ToNode(n), "")
 		},
 	})
-	st := worker.stores[0]
+	st := worker.stores.All()[0]
 	store := service.Wrap(origin.Store{ID: st.ID, Zone: st.Zone, Recorded: true, Backend: backends.Absent(backends.Caps{})})
 	_, err := store.Stat(t.Context(), backends.NewLocator("file://"+worker.config.Stores[st.ID]["path"].(string)+"/missing"))
 	return err

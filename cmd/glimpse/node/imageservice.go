@@ -2,14 +2,18 @@ package node
 
 import (
 	"context"
+	"net"
 	"path/filepath"
 	"runtime"
 	"slices"
 
+	"glimpse/backends"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/vfs"
 	"glimpse/cluster"
+	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy"
 	"glimpse/proxy/auditing"
 	"glimpse/proxy/caching"
@@ -20,7 +24,10 @@ import (
 	"glimpse/proxy/spool"
 	"glimpse/proxy/upstream"
 	"glimpse/registry"
+	"glimpse/registry/image"
 	"glimpse/registry/periodic"
+
+	"github.com/google/uuid"
 )
 
 // imageService is a node with a database: a complete Image service. New opens its parts in this order.
@@ -36,7 +43,9 @@ type imageService struct {
 	hashLimit  *hashing.Limit
 	hasher     *hashing.Service
 	operations *operations.Service
+	admin      *storage.Admin // the same operations, for glimpse doctor
 	caching    *caching.Service
+	deleteKey  func(context.Context, uuid.UUID, image.Secret) error // see proxy.Config
 }
 
 func (s *imageService) openRecords(context.Context) error {
@@ -56,31 +65,36 @@ func (s *imageService) openRecords(context.Context) error {
 }
 
 func (s *imageService) openStores(ctx context.Context) (err error) {
-	if s.stores, err = s.Node.openStores(ctx); err != nil {
+	p := storage.Process{
+		Config: s.config, Log: s.log, DB: s.db, NodeID: s.id, Settings: s.settings, OnClose: s.onClose,
+		Background: func(run func(context.Context)) { s.background = append(s.background, run) },
+		Observe: func(id string, store backends.Store) backends.Store {
+			return s.tracer.Store(id, backends.Observe(store, s.metrics.observeStore(id)))
+		},
+		ObserveOutages: func(id string) func(float64) { return s.metrics.unavailable.WithLabelValues(id).Add },
+	}
+	if cl := s.cluster; cl != nil {
+		p.Members = lazyMembers{cl}
+		p.DialWorker = func(ctx context.Context, n placement.Node) (net.Conn, error) {
+			return cl.peers.OpenStoreWork(ctx, n, "")
+		}
+	}
+	if s.stores, err = storage.Open(ctx, p); err != nil {
 		return err
 	}
-	s.watchWrites()
-	s.openFarStores(s.stores)
-	s.health.stores = s.stores
-	for _, st := range s.stores {
+	s.metrics.reg.MustRegister(collector(s.sendWriteMetrics))
+	s.health.stores, s.imageStores = s.stores.All(), s.stores.Index()
+	for _, st := range s.stores.All() {
 		s.countedStores = append(s.countedStores, st.ID)
-	}
-	if s.imageStores, err = origin.NewStores(s.stores, s.config.DefaultStore, s.config.API.SingleStore); err != nil {
-		return err
-	}
-	if err := s.openDirectory(ctx, s.imageStores); err != nil {
-		return err
 	}
 	if s.cluster != nil {
 		s.cluster.files = newOwnFiles(s.Node, s.imageStores)
 	}
-	s.origin = origin.New(origin.Config{
+	s.origin = s.stores.OpenOrigin(origin.Config{
 		//mutate:replace TestServicesDeleteOnlyDataWithoutAUse registry.WithHeldImages(s.records, s.disks) => s.records
-		Registry: s.registry, Images: registry.WithHeldImages(s.records, s.disks), Stores: s.imageStores, StatByCoordinator: s.cluster.statByCoordinator(),
-		//mutate:replace TestCacheShareSelectsImagesWithCommonData s.config.Cache.Share => "verified"
-		Near: zoneFilter(s.config), Clustered: s.config.IsClustered(), NodeID: s.id, Secret: s.settings.secret, Share: s.config.Cache.Share,
+		Registry: s.registry, Images: registry.WithHeldImages(s.records, s.disks), StatByCoordinator: s.cluster.statByCoordinator(),
 		//mutate:replace TestDamageThatAClientFindsIsRepairedAtOnce OnMissing: s.storeAuditor.reportMissing, =>
-		Geometry: s.settings.geometry, IsRunning: s.cluster.isRunning, OnMissing: s.storeAuditor.reportMissing, Log: s.log,
+		IsRunning: s.cluster.isRunning, OnMissing: s.storeAuditor.reportMissing, Log: s.log,
 		//mutate:replace TestNodeNoticesZoneThatLeaves HasNodes: s.hasNodes, =>
 		IsZoneRunning: s.cluster.isZoneRunning, HasNodes: s.hasNodes,
 	})
@@ -107,11 +121,10 @@ func (s *imageService) openCache(ctx context.Context) error {
 	if s.cluster != nil {
 		s.origin.SetPeers(s.cluster.router)
 	}
-	s.outages.reads = s.origin
 	s.onClose(s.origin.Close)
 	// The node may have cached data before it got the database.
 	s.background = append(s.background, func(ctx context.Context) {
-		if n := upstream.Adopt(ctx, s.reads, s.settings.geometry, s.db, s.origin); n > 0 {
+		if n := upstream.Adopt(ctx, s.reads, s.settings.Geometry, s.db, s.origin); n > 0 {
 			s.log.InfoContext(ctx, "images that were cached without the database stay in the cache", "images", n)
 		}
 	})
@@ -119,7 +132,7 @@ func (s *imageService) openCache(ctx context.Context) error {
 }
 
 func (s *imageService) openOperations(ctx context.Context) error {
-	c, g := s.config, s.settings.geometry
+	c, g := s.config, s.settings.Geometry
 	s.hashLimit = hashing.NewLimit(runtime.GOMAXPROCS(0))
 	s.hasher = hashing.New(hashing.Config{
 		Registry: s.registry, Origin: s.origin, Stores: s.imageStores, Cache: s.reads, Limit: s.hashLimit, Geometry: g,
@@ -127,7 +140,16 @@ func (s *imageService) openOperations(ctx context.Context) error {
 	})
 	s.onClose(s.hasher.Close)
 	s.metrics.registerCache(s.cache, s.hasher)
-	certificates, err := openCertificates(s.Node)
+	keys, err := openKeyManager(c, s.log)
+	if err != nil {
+		return err
+	}
+	if keys != nil {
+		s.onClose(func(context.Context) error { keys.HTTP.CloseIdleConnections(); return nil })
+		//mutate:delete TestKeyOfImageIsDeletedWithTokenOfUser
+		s.deleteKey = keys.DeleteKey
+	}
+	certificates, err := openCertificates(c, keys)
 	if err != nil {
 		return err
 	}
@@ -135,25 +157,21 @@ func (s *imageService) openOperations(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.operations, err = operations.New(operations.Config{
-		Registry: s.registry, Origin: s.origin, Stores: s.imageStores, Cache: s.reads, Hashing: s.hasher, HashLimit: s.hashLimit, Geometry: g,
-		//mutate:replace TestConfiguredChecksApplyToUploads c.API.RequireImageFormatMatch => false
-		//mutate:replace TestConfiguredChecksApplyToUploads c.API.HashingAlgorithm => "sha512"
-		Limits: c.API.ImageLimits(), HashAlgo: c.API.HashingAlgorithm, HashAfterUpload: c.API.HashAfterUpload, RequireFormatMatch: c.API.RequireImageFormatMatch,
+	s.admin, err = s.stores.OpenOperations(operations.Config{
+		Registry: s.registry, Cache: s.reads, Hashing: s.hasher, HashLimit: s.hashLimit, HashAfterUpload: c.API.HashAfterUpload,
 		//mutate:replace TestDataOfDeletedImageStaysAsConfigured c.API.DelayedDelete => false
-		IgnoredGPTChecks: c.API.GPTSafetyChecksNonfatal, Certificates: certificates, Quotas: quotas, DelayedDelete: c.API.DelayedDelete,
-		NodeID: s.id, TempDir: c.DataDir, Log: s.log,
+		Certificates: certificates, Quotas: quotas, DelayedDelete: c.API.DelayedDelete, TempDir: c.DataDir, Log: s.log,
 	})
 	if err != nil {
 		return err
 	}
-	s.far.setOperations(s.operations, s.origin)
+	s.operations = s.admin.Service
 	var peers caching.Peers
 	if s.cluster != nil {
 		peers = s.cluster
 	}
 	s.caching = caching.New(caching.Config{
-		Registry: s.registry, Operations: s.operations, Cache: s.cache, Geometry: g, NodeID: s.id, NodeName: nodeName(c), Zone: c.Node.Zone, Peers: peers,
+		Registry: s.registry, Operations: s.operations, Cache: s.cache, Geometry: g, NodeID: s.id, NodeName: c.NodeName(), Zone: c.Node.Zone, Peers: peers,
 		Owns: s.cluster.ownsExtent(), KeepsCopy: s.cluster.keepsCopy(), API: apiAddress(s.cluster, c), StatisticsFile: filepath.Join(c.DataDir, "cache-statistics"), Log: s.log,
 	})
 	if err := s.caching.Start(ctx); err != nil {
@@ -210,10 +228,10 @@ type allCaches struct {
 func (s *imageService) addServices(context.Context) error {
 	s.reaper = &registry.Reaper{Uploads: s.registry, Deleter: s.operations, Log: s.log, Access: s.origin.Reach()}
 	s.repeated = slices.Concat(
-		maintenanceServices(s.config, s.db, s.far.reap(s.reaper), s.operations), s.auditServices(), hashingServices(s.config, s.hasher),
+		maintenanceServices(s.config, s.db, s.stores.ReaperPass(s.reaper), s.operations), s.auditServices(), hashingServices(s.config, s.hasher),
 		s.storeAuditor.services(s.config, auditing.Config{
 			Registry: s.registry, Origin: s.origin, Stores: s.imageStores, Operations: s.operations, Hashing: s.hasher, HashLimit: s.hashLimit,
-			Cache: s.reads.client, Geometry: s.settings.geometry, NodeID: s.id, Log: s.log,
+			Cache: s.reads.client, Geometry: s.settings.Geometry, NodeID: s.id, Log: s.log,
 		}, s.metrics),
 		prunerServices(s.cache),
 	)

@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 
-	"glimpse/backends/open"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/policyfiles"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/keeping"
 	"glimpse/proxy/policy"
 	"glimpse/registry"
@@ -17,22 +17,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// keepRules returns the keys keep and keep_rate of the stores that set them.
-func keepRules(c config.Config) map[string]keeping.StoreRules {
-	all := map[string]keeping.StoreRules{}
-	for id, keys := range c.Stores {
-		oc, err := open.Decode(id, keys, open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
-		if err == nil && (len(oc.Keep) > 0 || oc.KeepRate > 0) { // config.Load has returned the errors
-			all[id] = keeping.StoreRules{Rules: oc.Keep, Rate: int64(oc.KeepRate), Zone: oc.Zone}
-		}
-	}
-	return all
-}
-
 // openKeeping lets each change of a record apply the rules of stores. A trial has none, because its stores belong to the original.
 func (s *imageService) openKeeping(context.Context) error {
 	c := keeping.Config{
-		Registry: s.db, Stores: s.imageStores, Rules: keepRules(s.config), NodeID: s.id, Zone: s.config.Node.Zone,
+		Registry: s.db, Stores: s.imageStores, Rules: storage.KeepRules(s.config), NodeID: s.id, Zone: s.config.Node.Zone,
 		Passive: s.config.Node.Role == "client", Log: s.log,
 	}
 	//mutate:false TestTrialFollowsNoRules
@@ -89,7 +77,7 @@ func warnOfOpenRules(ctx context.Context, c config.Config, log *slog.Logger) {
 	if e == nil {
 		return
 	}
-	all := keepRules(c)
+	all := storage.KeepRules(c)
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		for i, r := range all[id].Rules {
 			if anyMemberMatches(e, r) {
@@ -114,21 +102,4 @@ func anyMemberMatches(e *policy.Engine, r image.Rule) bool {
 		}
 	}
 	return true
-}
-
-// KeepRules returns the rules of the configuration together with those of the other nodes.
-func (a *StoreAdmin) KeepRules(ctx context.Context) (*keeping.RuleSet, error) {
-	records, err := a.DB.RuleRecords(ctx)
-	others := slices.DeleteFunc(records, func(r registry.RuleRecord) bool { return r.Node == a.node.id })
-	return keeping.NewRuleSet(a.Stores(), keepRules(a.node.config), others), err
-}
-
-// CopyLimits returns the limits that the configuration sets for further copies.
-func (a *StoreAdmin) CopyLimits() keeping.Limits {
-	api := a.node.config.API
-	l := keeping.Limits{Locations: api.ImageLocationQuota, Storage: int64(api.UserStorageQuota)}
-	if api.UseKeystoneLimits {
-		l.Storage = 0
-	}
-	return l
 }

@@ -17,7 +17,7 @@ import (
 func (n *Node) applyMemoryPlan(ctx context.Context, c config.Cache) {
 	heap, _ := memlimit.HeapLimit(c.Memory.Size)
 	isEnough := func(buffers int64) bool {
-		return buffers >= cachestore.MinBuffers*n.settings.geometry.ChunkSize && n.checkParts(buffers) == nil
+		return buffers >= cachestore.MinBuffers*n.settings.Geometry.ChunkSize && n.checkParts(buffers) == nil
 	}
 	fitting, index := memlimit.FitIntoOwnCgroup(ctx, memlimit.Plan{Buffers: int64(c.Memory.Size), Heap: heap}, isEnough, n.log), n.indexMemory(c.Disk)
 	plan := memlimit.GrowHeap(fitting, memlimit.MinHeap+index, isEnough)
@@ -46,15 +46,15 @@ func (n *Node) indexMemory(c config.DiskCache) int64 {
 	if _, total, err := n.cache.DiskSpace(); err == nil {
 		size = min(size, total)
 	}
-	chunks := max(size/n.settings.geometry.ChunkSize, n.cache.Stats().DiskChunks) // small images have small chunks
+	chunks := max(size/n.settings.Geometry.ChunkSize, n.cache.Stats().DiskChunks) // small images have small chunks
 	return chunks * disk.MemoryPerChunk >> 20 << 20
 }
 
 // checkParts returns an error if the parts of uploads to a store don't fit into a memory cache of this size.
 func (n *Node) checkParts(buffers int64) error {
 	var errs []error
-	g := n.settings.geometry
-	for _, st := range n.stores {
+	g := n.settings.Geometry
+	for _, st := range n.stores.All() {
 		errs = append(errs, operations.CheckPart(st.ID, st.Backend.Caps().PartSize, cachestore.UploadQuota(buffers, g), g))
 	}
 	return errors.Join(errs...)

@@ -13,6 +13,7 @@ import (
 	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/cmd/glimpse/internal/memlimit"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/cmd/glimpse/tracing"
 	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
@@ -39,7 +40,7 @@ func New(ctx context.Context, o Options) (*Node, error) {
 	n := &Node{config: o.Config, version: o.Version, recentLog: cmp.Or(o.RecentLog, &RecentLog{}), indexDelay: indexDelay}
 	n.log = slog.New(n.warnings.Attach(o.Log.Handler()))
 	n.latestConfig.Store(&o.Config)
-	n.questions = questions{}
+	n.questions, n.stores = questions{}, &storage.Stores{}
 	n.toClients = n.trackClients()
 	n.reloader = reloader{Reload: o.Reload, node: n}
 
@@ -96,7 +97,7 @@ func (n *Node) openFolder(ctx context.Context) error {
 	n.dataFolder = datadir.NewHealth(c.DataDir)
 	n.background = append(n.background, func(ctx context.Context) { n.dataFolder.Watch(ctx, n.log) })
 	n.metrics = newMetrics(prometheus.NewRegistry())
-	if n.tracer, err = tracing.New(ctx, tracing.Config{Endpoint: c.Tracing.Endpoint, Ratio: float64(c.Tracing.SamplingRatio), NodeID: n.id, NodeName: nodeName(c), Log: n.log}); err != nil {
+	if n.tracer, err = tracing.New(ctx, tracing.Config{Endpoint: c.Tracing.Endpoint, Ratio: float64(c.Tracing.SamplingRatio), NodeID: n.id, NodeName: c.NodeName(), Log: n.log}); err != nil {
 		return err
 	}
 	n.onClose(n.tracer.Close)
@@ -112,14 +113,14 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	if n.eventTargets, err = openTargets(c.Notifications); err != nil {
 		return err
 	}
-	if n.db, err = openDB(ctx, c, n.log, n.metrics.observeQuery, EventTargets(c)...); err != nil {
+	if n.db, err = storage.OpenDB(ctx, c, n.log, n.metrics.observeQuery, storage.EventTargets(c)...); err != nil {
 		return err
 	}
 	n.onClose(func(context.Context) error { return n.db.Close() })
 	if err := n.db.Sync(ctx); err != nil {
 		return err
 	}
-	if n.settings, err = loadClusterSettings(ctx, n.db); err != nil {
+	if n.settings, err = storage.LoadClusterSettings(ctx, n.db); err != nil {
 		return err
 	}
 	//mutate:replace cmd/glimpse.TestRestoredCopyDeletesNothingBeforeClaim n.joinOwners(ctx) => error(nil)
@@ -140,7 +141,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 // openOperatorAPI opens the operator API and the sources of its reports: the periodic services and the status of the node.
 func (n *Node) openOperatorAPI(ctx context.Context) (err error) {
 	c := n.config
-	n.runner = periodic.New(periodic.Config{Leases: n.db, Node: cmp.Or(nodeName(c), n.id), Log: n.log, Limits: serviceLimits(c), ClientBytes: n.clientBytes})
+	n.runner = periodic.New(periodic.Config{Leases: n.db, Node: cmp.Or(c.NodeName(), n.id), Log: n.log, Limits: serviceLimits(c), ClientBytes: n.clientBytes})
 	n.metrics.registerServices(n.runner)
 	n.metrics.registerFeature(directDescs, n.directCounts)
 	n.metrics.registerFeature(compressionDescs, n.compressionCounts)

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"glimpse/backends/open"
 	"glimpse/cachestore"
 	"glimpse/cachestore/auditing"
 	"glimpse/cluster/placement"
@@ -19,6 +18,7 @@ import (
 	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/cmd/glimpse/internal/policyfiles"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/cmd/glimpse/status"
 	"glimpse/cmd/glimpse/tracing"
 	"glimpse/proxy"
@@ -30,16 +30,13 @@ import (
 	"glimpse/proxy/importing"
 	"glimpse/proxy/keeping"
 	"glimpse/proxy/notifications"
-	"glimpse/proxy/origin"
 	"glimpse/proxy/quota"
 	"glimpse/proxy/tally"
 	"glimpse/registry"
-	"glimpse/registry/image"
 	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore"
 
-	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -61,26 +58,21 @@ type Node struct {
 	id      string
 
 	db           *sqlstore.DB
-	settings     clusterSettings
+	settings     storage.ClusterSettings
 	eventTargets []notifications.Target
 
 	// Why downloads were not redirected, and not compressed. nil: the node has no such service.
 	directTally, compressionTally *tally.Tally
 
-	stores      []origin.Store        // renewStores updates their credentials
-	storePlaces map[string]open.Place // of the stores with a zone
-	far         *farStores
-	directory   *storeDirectory // nil: no cluster
+	stores      *storage.Stores
 	proxy       *proxy.Server
 	direct      *direct.Service
 	cloudTrust  listen.CloudTrust
 	compression *compression.Service // nil: downloads are not compressed
 	policy      *policyfiles.Rules
 	imageSchema *imageschema.Properties // nil: the node has no database
-	outages     storeOutages
-	limits      *quota.Keystone // nil: Keystone's limits are not used
+	limits      *quota.Keystone         // nil: Keystone's limits are not used
 	notifier    notifier
-	deleteKey   func(context.Context, uuid.UUID, image.Secret) error // see proxy.Config
 	ops         *opsServer
 	status      *status.Collector
 	monitoring  *opsServer         // nil: no such listener
@@ -102,8 +94,8 @@ type Node struct {
 	recentLog    *RecentLog
 	latestConfig atomic.Pointer[config.Config] // with the changes of reloads
 
-	dataFolder      *datadir.Health // nil in commands
-	cacheSharesDisk bool            // with the data folder
+	dataFolder      *datadir.Health
+	cacheSharesDisk bool // with the data folder
 
 	deletionPause deletionPause
 	storeAuditor  storeAuditor

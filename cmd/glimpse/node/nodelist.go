@@ -10,8 +10,8 @@ import (
 
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy"
-	"glimpse/registry"
 )
 
 // nodeLister returns a function that describes this node and the other nodes that serve images.
@@ -55,9 +55,6 @@ func apiAddress(cl *clusterNode, c config.Config) func() string {
 	}
 }
 
-// edgeRole marks nodes of edge zones in the node table. Nodes of other zones can't connect to them.
-const edgeRole = "edge"
-
 // gossipLabel returns the label for gossip messages. An edge zone has its own, because it gossips only within the zone.
 func gossipLabel(c config.Config) string {
 	if c.Cluster.Edge {
@@ -70,7 +67,7 @@ func gossipLabel(c config.Config) string {
 func (cl *clusterNode) listGossipAddresses(ctx context.Context, self string) (all []string, err error) {
 	rows, err := cl.nodeTable.LiveNodes(ctx)
 	for _, r := range rows {
-		edge := r.Role == edgeRole
+		edge := r.Role == storage.EdgeRole
 		if r.ID != self && edge == cl.isEdge && (!edge || r.Zone == cl.zone) {
 			all = append(all, r.Gossip)
 		}
@@ -83,15 +80,10 @@ func (cl *clusterNode) listDialableNodes(ctx context.Context) (all []placement.N
 	rows, err := cl.nodeTable.LiveNodes(ctx)
 	for _, r := range rows {
 		if r.Role == placement.Member.String() {
-			all = append(all, toNode(r))
+			all = append(all, storage.ToNode(r))
 		}
 	}
 	return all, err
-}
-
-// toNode converts a row of the node table for requests to the node.
-func toNode(r registry.NodeRow) placement.Node {
-	return placement.Node{ID: r.ID, Name: r.Name, Zone: r.Zone, Peer: r.Peer, Edge: r.Role == edgeRole}
 }
 
 // smallestCache is less than the size of any cache. Smaller weights are numbers from a configuration.

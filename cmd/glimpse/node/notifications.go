@@ -11,28 +11,13 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/notifications"
 	"glimpse/registry"
 	"glimpse/registry/pemfile"
 	"glimpse/registry/periodic"
 )
-
-// eventSource returns the source of events for the configuration.
-func eventSource(c config.Config) notifications.Source {
-	return notifications.Source{Disabled: c.Notifications.DisabledNotifications}
-}
-
-// EventTargets returns the names of the configured receivers of events.
-func EventTargets(c config.Config) (names []string) {
-	if c.Notifications.TransportURL != "" {
-		names = append(names, (*notifications.RabbitMQ)(nil).Name())
-	}
-	if c.Notifications.WebhookURL != "" {
-		names = append(names, (*notifications.Webhook)(nil).Name())
-	}
-	return names
-}
 
 // openTargets returns the configured receivers of events. It sends nothing.
 func openTargets(c config.Notifications) (all []notifications.Target, err error) {
@@ -76,7 +61,7 @@ func newNotifier(c config.Config, targets []notifications.Target, events registr
 	// Many audited requests must not displace the events of downloads. The counters exist from the start, so
 	// that Prometheus notices their first increase.
 	queue := func(name string) *notifications.Queue {
-		return notifications.NewQueue(eventSource(c), events, m.eventsDropped.WithLabelValues(name).Inc, log)
+		return notifications.NewQueue(storage.EventSource(c), events, m.eventsDropped.WithLabelValues(name).Inc, log)
 	}
 	n := notifier{downloads: queue("downloads"), audited: queue("audit")}
 	for _, t := range targets {

@@ -12,17 +12,15 @@ import (
 
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/consistency"
 	"glimpse/proxy/origin"
 	"glimpse/registry/pause"
-	"glimpse/registry/sqlstore"
 )
 
 const (
 	// onlyCopiesInterval is the longest time between two searches for images on nodes that don't run.
 	onlyCopiesInterval = 30 * time.Second
-	// nodeNameTimeout limits the query for a name, which only improves a message.
-	nodeNameTimeout = time.Second
 	// maxNamedImages limits the ids in a message.
 	maxNamedImages = 100
 )
@@ -92,7 +90,7 @@ func (f *ownFiles) watch(ctx context.Context) {
 	next, changes := time.After(discoveryTimeout), (<-chan struct{})(nil)
 	for {
 		// Other parts report an outage of the database. The last result stays, and the next round tries again.
-		_ = n.db.SaveNodeName(ctx, n.id, nodeName(n.config))
+		_ = n.db.SaveNodeName(ctx, n.id, n.config.NodeName())
 		select {
 		case <-ctx.Done():
 			return
@@ -120,7 +118,7 @@ func (f *ownFiles) findMissing(ctx context.Context) error {
 	var texts []string
 	for _, id := range slices.Sorted(maps.Keys(counts)) {
 		text := fmt.Sprintf("node %s does not run, and has the only copy of %s: start this node; glimpse db check lists the images",
-			describeNode(ctx, n.db, id), countImages(counts[id]))
+			storage.DescribeNode(ctx, n.db, id), countImages(counts[id]))
 		if texts = append(texts, text); !slices.Contains(f.reasons(), text) {
 			n.log.WarnContext(ctx, "images are unavailable", "reason", text)
 		}
@@ -144,41 +142,4 @@ func (cl *clusterNode) isRunning(id string) bool {
 	}
 	_, ok := cl.members.Placement().Node(id)
 	return ok
-}
-
-// describeNode returns the name and the id of a node that may have stopped, or only the id.
-func describeNode(ctx context.Context, db *sqlstore.DB, id string) string {
-	ctx, cancel := context.WithTimeout(ctx, nodeNameTimeout)
-	defer cancel()
-	if name, err := db.NodeName(ctx, id); err == nil && name != "" {
-		return name + " (" + id + ")"
-	}
-	return id
-}
-
-// reportOnlyCopies reports the images on nodes that don't run. If no node runs, the operator has stopped the cluster.
-func (a *StoreAdmin) reportOnlyCopies(ctx context.Context, found func(consistency.Problem)) error {
-	if !a.node.config.IsClustered() {
-		return nil
-	}
-	live, err := a.DB.LiveNodes(ctx)
-	if err != nil || len(live) == 0 {
-		return err
-	}
-	search := consistency.OnlyCopies{Registry: a.DB, Stores: a.Stores()}
-	for _, n := range live {
-		search.Running = append(search.Running, n.ID)
-	}
-	only, err := search.OnAbsentNodes(ctx)
-	names := map[string]string{}
-	for _, o := range only {
-		if names[o.Node] == "" {
-			names[o.Node] = describeNode(ctx, a.DB, o.Node)
-		}
-		found(consistency.Problem{
-			What: "the only copy of an image is on node " + names[o.Node] + ", which does not run", Where: o.Store, ImageID: o.ImageID,
-			Action: "start this node, or run on its machine: glimpse store copy --all --from " + o.Store + " --to STORE",
-		})
-	}
-	return err
 }

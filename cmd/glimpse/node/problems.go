@@ -66,9 +66,9 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	}
 	s.DataFault = n.dataFault()
 	s.DiskFull, s.DiskFault = n.cacheSpace.current().full, n.cache.Stats().DiskFault
-	s.ReadFaults = n.outages.readFaults()
-	for _, st := range n.stores {
-		if _, isFolder := backends.As[folderStore](st.Backend); !isFolder && n.outages.has(st.ID) { // health reports folders
+	s.ReadFaults = n.stores.ReadFaults()
+	for _, st := range n.stores.All() {
+		if _, isFolder := backends.As[folderStore](st.Backend); !isFolder && n.stores.HasOutage(st.ID) { // health reports folders
 			s.SilentStores = append(s.SilentStores, st.ID)
 		}
 	}
@@ -76,7 +76,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 		s.HasDamagedImages = a.Damaged() > 0
 	}
 	if n.cluster != nil {
-		s.OnlyCopies, s.ConflictingStores = n.cluster.files.reasons(), n.directory.conflictingStores()
+		s.OnlyCopies, s.ConflictingStores = n.cluster.files.reasons(), n.stores.Conflicts()
 	}
 	s.DeletionPause, s.Direct, s.Services = n.deletionPause.reason(), n.direct.Problems(), n.runner.LocalStatus()
 	s.StoreWrites = n.writeProblems()

@@ -1,17 +1,12 @@
 package node
 
 import (
-	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
-	"time"
 
-	"glimpse/backends"
 	"glimpse/bench/testkit"
 )
 
@@ -78,36 +73,4 @@ func TestRoomOfDiskCacheChangesInLargeSteps(t *testing.T) {
 	if r = r.next(diskMeasurement{memory: 100, size: 1000, possible: 300, available: 290}); r != (diskRoom{limited: true, bytes: 290}) {
 		t.Errorf("in a small file system: %+v", r)
 	}
-}
-
-// awayStore has a server that answers only if up is set.
-type awayStore struct {
-	backends.Store
-	up atomic.Bool
-}
-
-func (s *awayStore) Stat(context.Context, backends.Locator) (backends.Info, error) {
-	if s.up.Load() {
-		return backends.Info{}, nil
-	}
-	return backends.Info{}, backends.ErrUnavailable
-}
-
-func TestOutageOfStoreEndsWithoutClients(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var open atomic.Int64
-		server := &awayStore{}
-		s := &probedStore{failed: new(atomic.Pointer[backends.Locator]), Store: backends.WithBreaker(server, backends.BreakerConfig{
-			MaxFailures: 1, OnUnavailable: func(change int) { open.Add(int64(change)) },
-		})}
-		go s.probe(t.Context(), func() bool { return open.Load() > 0 })
-		_, _ = s.Stat(t.Context(), backends.NewLocator("s3://host/bucket/a"))
-		for _, want := range []int64{1, 0} {
-			time.Sleep(time.Minute)
-			if open.Load() != want {
-				t.Errorf("%d servers are unavailable, want %d", open.Load(), want)
-			}
-			server.up.Store(true)
-		}
-	})
 }

@@ -129,12 +129,8 @@ func openImageSchema(file string) (*imageschema.Properties, error) {
 }
 
 // openCertificates returns the source of the certificates of signed images, or nil if there is none.
-func openCertificates(n *Node) (signature.Certificates, error) {
-	keys, err := openKeyManager(n)
-	if err != nil {
-		return nil, err
-	}
-	if dir := n.config.Signatures.Certificates; dir != "" {
+func openCertificates(c config.Config, keys *signature.Barbican) (signature.Certificates, error) {
+	if dir := c.Signatures.Certificates; dir != "" {
 		if info, err := os.Stat(dir); err != nil {
 			return nil, fmt.Errorf("signatures.certificates: %w", err)
 		} else if !info.IsDir() {
@@ -149,28 +145,26 @@ func openCertificates(n *Node) (signature.Certificates, error) {
 }
 
 // openKeyManager opens the key manager of OpenStack. It returns nil if the configuration has none.
-func openKeyManager(n *Node) (*signature.Barbican, error) {
-	c, k := n.config, n.config.Auth.Keystone
-	b := &signature.Barbican{Endpoint: c.Signatures.BarbicanEndpoint, Interface: cmp.Or(k.Interface, "public"), Region: k.RegionName, Log: n.log}
+func openKeyManager(c config.Config, log *slog.Logger) (*signature.Barbican, error) {
+	k := c.Auth.Keystone
+	b := &signature.Barbican{Endpoint: c.Signatures.BarbicanEndpoint, Interface: cmp.Or(k.Interface, "public"), Region: k.RegionName, Log: log}
 	if c.Auth.Mode == "keystone" {
 		b.Catalog.AuthURL = k.AuthURL
 	}
 	if b.Endpoint == "" && b.Catalog.AuthURL == "" {
 		return nil, nil
 	}
-	client, err := n.newHTTPClient()
+	client, err := identity.NewHTTPClient(keystoneConfig(k, log))
 	if err != nil {
 		return nil, err
 	}
 	b.HTTP, b.Catalog.HTTP = client, client
-	//mutate:delete TestKeyOfImageIsDeletedWithTokenOfUser
-	n.deleteKey = b.DeleteKey
 	return b, nil
 }
 
 // newHostGuard knows all names of this node in the configuration.
 func newHostGuard(c config.Config) proxy.HostGuard {
-	names := append([]string{nodeName(c)}, c.Listen.AllowedHosts...)
+	names := append([]string{c.NodeName()}, c.Listen.AllowedHosts...)
 	if host, err := os.Hostname(); err == nil {
 		names = append(names, host)
 	}

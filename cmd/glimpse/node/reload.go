@@ -58,9 +58,9 @@ func (r *reloader) reload(ctx context.Context) {
 		use, err = r.prepare(ctx, next)
 	}
 	if err == nil {
-		if restart, err = n.renewStores(next); err != nil {
+		if restart, err = n.stores.Renew(next); err != nil {
 			// Only the store with the error has kept its credentials.
-			_, _ = n.renewStores(r.config)
+			_, _ = n.stores.Renew(r.config)
 		}
 	}
 	if err != nil {

@@ -84,7 +84,7 @@ func (r *reloadableNode) activeSettings(t *testing.T) (s activeSettings) {
 	defer c.Close()
 	s.level, s.cert = r.level.Level(), string(c.ConnectionState().PeerCertificates[0].Raw)
 	s.publish = r.policy.Engine().Allows("publicize_image", policy.Credentials{ProjectID: "p", Roles: []string{"publisher"}}, nil)
-	for _, st := range r.stores {
+	for _, st := range r.stores.All() {
 		if st.ID == "s3" {
 			w, err := st.Backend.Create(t.Context(), "k", 1)
 			testkit.Must(t, err)

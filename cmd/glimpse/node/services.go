@@ -111,7 +111,7 @@ func (n *Node) auditServices() []periodic.Service {
 	if period == 0 {
 		return nil
 	}
-	n.cacheAuditor = auditing.New(auditing.Config{Cache: n.reads, Geometry: n.settings.geometry, Period: period, File: filepath.Join(n.config.DataDir, "cache-audit")})
+	n.cacheAuditor = auditing.New(auditing.Config{Cache: n.reads, Geometry: n.settings.Geometry, Period: period, File: filepath.Join(n.config.DataDir, "cache-audit")})
 	n.metrics.registerAuditor(n.cacheAuditor)
 	return []periodic.Service{{Name: "auditor", Interval: max(min(auditInterval, period/10), time.Second), Pass: func(ctx context.Context) (registry.Report, error) {
 		r, err := n.cacheAuditor.RunOnce(ctx)

@@ -52,7 +52,7 @@ func describeMembers(current *placement.Map) (all []status.Member) {
 func (s statusSource) members() []status.Member {
 	cl := s.node.cluster
 	if cl == nil {
-		m := status.Member{ID: s.node.id, Name: nodeName(s.node.config), Zone: s.node.config.Node.Zone, Role: placement.Member.String(), State: placement.Ready.String(), Share: 1}
+		m := status.Member{ID: s.node.id, Name: s.node.config.NodeName(), Zone: s.node.config.Node.Zone, Role: placement.Member.String(), State: placement.Ready.String(), Share: 1}
 		if s.node.health.draining.Load() {
 			m.State = placement.Draining.String()
 		}
@@ -115,7 +115,7 @@ func (s statusSource) report() status.NodeReport {
 	n, st := s.node, s.node.cache.Stats()
 	r := status.NodeReport{Details: status.Details{
 		Version: s.node.version, Uptime: int64(time.Since(s.started).Seconds()),
-		Cache:   status.Cache{Memory: st.MemoryBytes, MemoryLimit: int64(st.Buffers) * n.settings.geometry.ChunkSize, Disk: st.DiskBytes, DiskLimit: st.DiskLimit},
+		Cache:   status.Cache{Memory: st.MemoryBytes, MemoryLimit: int64(st.Buffers) * n.settings.Geometry.ChunkSize, Disk: st.DiskBytes, DiskLimit: st.DiskLimit},
 		Traffic: s.traffic(),
 	}}
 	if n.config.Cache.Disk.Size > 0 {

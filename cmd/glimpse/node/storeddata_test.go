@@ -80,7 +80,7 @@ func TestServicesDeleteOnlyDataWithoutAUse(t *testing.T) {
 	n.expectFile("in a read-only store", oldFile, true)
 
 	// The database does not know this upload, but its writer is still at work.
-	w, err := n.stores[1].Backend.Create(t.Context(), uuid.NewString()+"-"+strings.Repeat("a", 32), 4)
+	w, err := n.stores.All()[1].Backend.Create(t.Context(), uuid.NewString()+"-"+strings.Repeat("a", 32), 4)
 	testkit.Must(t, err)
 	_, err = w.Write([]byte("data"))
 	testkit.Must(t, err)

@@ -4,9 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"glimpse/backends/open"
 	"glimpse/cluster/placement"
-	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -31,9 +29,4 @@ func (s *imageService) mayFetchUpload(m image.Image, zone string) bool {
 		st := s.imageStores.Of(l)
 		return st == nil || st.Zone == "" || st.Zone == zone
 	})
-}
-
-// isInOtherZone reports whether a store belongs to another zone than this node.
-func isInOtherZone(c config.Config, oc open.Config) bool {
-	return c.IsClustered() && oc.Zone != "" && oc.Zone != c.Node.Zone
 }

@@ -24,7 +24,7 @@ func TestNodeNoticesZoneThatLeaves(t *testing.T) {
 	source := centre.cluster.images.Source.(*origin.Source)
 	expect := func(wantFirst string, wantDuty origin.Duty) {
 		t.Helper()
-		first := centre.directory.stores.NameOf(source.InReadOrder(m)[0])
+		first := centre.stores.Index().NameOf(source.InReadOrder(m)[0])
 		if duty, err := source.DutyFor(t.Context(), m.Locations[0]); err != nil || duty != wantDuty || first != wantFirst {
 			t.Errorf("the centre reads %s first, and has the duty %d for the east: %v", first, duty, err)
 		}

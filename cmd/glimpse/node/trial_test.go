@@ -38,7 +38,7 @@ func TestStoresOfTrialKeepData(t *testing.T) {
 	for _, name := range []string{"reaper", "scrubber", "sweeper"} {
 		testkit.Must(t, n.runner.RunNow(t.Context(), name))
 	}
-	if err := n.stores[0].Backend.Delete(t.Context(), backends.NewLocator("file://"+file)); !errors.Is(err, backends.ErrKept) {
+	if err := n.stores.All()[0].Backend.Delete(t.Context(), backends.NewLocator("file://"+file)); !errors.Is(err, backends.ErrKept) {
 		t.Errorf("a caller that does not ask the database: %v", err)
 	}
 	if _, err := os.Stat(file); err != nil {

@@ -43,37 +43,37 @@ func (u *upstreamCache) openUpstream(context.Context) (err error) {
 	if err := os.MkdirAll(copies, 0o750); err != nil {
 		return err
 	}
-	u.service, err = openUpstream(u.Node, copies)
-	return err
+	own := upstream.Config{
+		NodeID: u.id, Geometry: u.settings.Geometry, Folder: copies, IsFolderSick: u.isDataFolderSick, ReleaseSpace: u.releaseSpace,
+		OnRead: u.metrics.countUpstreamBytes, Log: u.log,
+	}
+	if u.cluster != nil {
+		own.Peers = upstreamPeers{u.cluster}
+	}
+	if u.service, err = openUpstream(u.config, own); err != nil {
+		return err
+	}
+	u.onClose(func(context.Context) error { u.service.Close(); return nil })
+	return nil
 }
 
-// openUpstream deletes the copies of images in a folder, unless hosts hold them. So only the node may name its folder, and a
+// openUpstream deletes the copies of images in u.Folder, unless hosts hold them. So only the node may name its folder, and a
 // check passes "".
-func openUpstream(n *Node, copies string) (*upstream.Service, error) {
-	c := n.config
+func openUpstream(c config.Config, u upstream.Config) (*upstream.Service, error) {
 	//mutate:replace TestNodeInFrontAsksAsOftenAsConfigured CAFile: c.Registry.CAFile => Insecure: true
 	transport, err := identity.NewTransport(identity.KeystoneConfig{CAFile: c.Registry.CAFile})
 	if err != nil {
 		return nil, fmt.Errorf("registry.ca_file: %w", err)
 	}
 	transport.MaxConnsPerHost, transport.DisableCompression, transport.ForceAttemptHTTP2 = 0, true, false
-	u := upstream.Config{
-		//mutate:replace TestNodeInFrontAsksAsOftenAsConfigured c.Registry.MaxStaleness => time.Hour
-		//mutate:replace TestNodeInFrontAsksAsOftenAsConfigured c.Registry.OutageGrace => time.Hour
-		URL: c.Registry.Upstream, Transport: transport, NodeID: n.id, MaxStaleness: c.Registry.MaxStaleness, OutageGrace: c.Registry.OutageGrace,
-		Geometry: n.settings.geometry, Folder: copies, ReleaseSpace: n.releaseSpace, OnRead: n.metrics.countUpstreamBytes, Log: n.log,
-	}
-	if n.dataFolder != nil {
-		u.IsFolderSick = n.isDataFolderSick
-	}
-	if n.cluster != nil {
-		u.Peers = upstreamPeers{n.cluster}
-	}
+	u.URL, u.Transport = c.Registry.Upstream, transport
+	//mutate:replace TestNodeInFrontAsksAsOftenAsConfigured c.Registry.MaxStaleness => time.Hour
+	//mutate:replace TestNodeInFrontAsksAsOftenAsConfigured c.Registry.OutageGrace => time.Hour
+	u.MaxStaleness, u.OutageGrace = c.Registry.MaxStaleness, c.Registry.OutageGrace
 	s, err := upstream.New(u)
 	if err != nil {
 		return nil, fmt.Errorf("registry.url: %w", err)
 	}
-	n.onClose(func(context.Context) error { s.Close(); return nil })
 	return s, nil
 }
 

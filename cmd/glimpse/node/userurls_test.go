@@ -141,7 +141,7 @@ func TestLocationsReachNoDataOfConfiguredStores(t *testing.T) {
 	if n := s3.requests.Load(); n > 0 {
 		t.Errorf("the store got %d requests", n)
 	}
-	w, err := n.stores[1].Backend.Create(t.Context(), "key", 1)
+	w, err := n.stores.All()[1].Backend.Create(t.Context(), "key", 1)
 	testkit.Must(t, err)
 	defer w.Cancel()
 	if at := w.Locator().Reveal(); strings.Contains(at, "SK") {

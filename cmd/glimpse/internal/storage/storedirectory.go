@@ -1,4 +1,4 @@
-package node
+package storage
 
 import (
 	"context"
@@ -25,7 +25,7 @@ const (
 
 // storeDirectory writes the zoned stores of this node to the database, and reads those of the other nodes.
 type storeDirectory struct {
-	node      *Node
+	owner     *Stores
 	stores    *origin.Stores
 	own       atomic.Pointer[[]registry.StoreRecord] // nil: this process records nothing
 	wake      chan struct{}
@@ -43,34 +43,37 @@ type builtKey struct {
 }
 
 // openDirectory adds the recorded stores to the configured ones. Without a cluster, no other node could do work for this one.
-func (n *Node) openDirectory(ctx context.Context, stores *origin.Stores) error {
-	if !n.config.IsClustered() {
+func (s *Stores) openDirectory(ctx context.Context) error {
+	if !s.Config.IsClustered() {
 		return nil
 	}
-	n.directory = &storeDirectory{node: n, stores: stores, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
-	stores.SetRefresh(func(ctx context.Context) { _ = n.directory.exchange(ctx, directoryPause) }) // run logs lasting errors
-	n.background = append(n.background, n.directory.run)
-	return n.directory.exchange(ctx, 0)
+	s.directory = &storeDirectory{owner: s, stores: s.index, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
+	s.index.SetRefresh(func(ctx context.Context) { _ = s.directory.exchange(ctx, directoryPause) }) // run logs lasting errors
+	s.Background(s.directory.run)
+	return s.Refresh(ctx)
 }
 
-// announce records the zoned stores of this node. Nodes on hypervisors work for no other node, so they record nothing.
-func (d *storeDirectory) announce(ctx context.Context, epoch uint32) error {
-	if d == nil || d.node.config.Node.Role == "client" {
+// Refresh reads the records of the other nodes now. The process must belong to a cluster.
+func (s *Stores) Refresh(ctx context.Context) error { return s.directory.exchange(ctx, 0) }
+
+// Announce records the zoned stores of this node. Nodes on hypervisors work for no other node, so they record nothing.
+func (s *Stores) Announce(ctx context.Context, epoch uint32) error {
+	d := s.directory
+	if d == nil || s.Config.Node.Role == "client" {
 		return nil
 	}
-	n := d.node
 	var own []registry.StoreRecord
 	for _, st := range d.stores.All() {
 		if st.Zone == "" {
 			continue
 		}
-		text, err := json.Marshal(describeStore(st, n.storePlaces[st.ID]))
+		text, err := json.Marshal(describeStore(st, s.places[st.ID]))
 		if err != nil {
 			return err
 		}
 		own = append(own, registry.StoreRecord{
-			Store: st.ID, Zone: st.Zone, Node: n.id, NodeName: nodeName(n.config), Epoch: epoch,
-			InZone: st.Zone == n.config.Node.Zone, Description: string(text),
+			Store: st.ID, Zone: st.Zone, Node: s.NodeID, NodeName: s.Config.NodeName(), Epoch: epoch,
+			InZone: st.Zone == s.Config.Node.Zone, Description: string(text),
 		})
 	}
 	d.own.Store(&own)
@@ -87,7 +90,7 @@ const promptNodes = 10
 // run reads the records again when a node has started, and after each interval.
 func (d *storeDirectory) run(ctx context.Context) {
 	var isLarge atomic.Bool
-	defer d.node.cluster.members.Watch(func(old, now *placement.Map) {
+	defer d.owner.Members.Watch(func(old, now *placement.Map) {
 		isLarge.Store(len(now.Nodes()) > promptNodes)
 		for _, n := range now.Nodes() {
 			if former, ok := old.Node(n.ID); n.Role != placement.Client && (!ok || former.Epoch != n.Epoch) {
@@ -98,7 +101,7 @@ func (d *storeDirectory) run(ctx context.Context) {
 	for failed := false; ; {
 		err := d.exchange(ctx, 0)
 		if err != nil && !failed && ctx.Err() == nil {
-			d.node.log.WarnContext(ctx, "could not exchange the list of zoned stores with the database", "error", err)
+			d.owner.Log.WarnContext(ctx, "could not exchange the list of zoned stores with the database", "error", err)
 		}
 		next := directoryInterval
 		if failed = err != nil; failed {
@@ -131,13 +134,13 @@ func (d *storeDirectory) exchange(ctx context.Context, age time.Duration) error 
 		return nil
 	}
 	defer func() { d.readAt = time.Now() }()
-	records, err := d.node.db.StoreRecords(ctx)
+	records, err := d.owner.DB.StoreRecords(ctx)
 	if err != nil {
 		return err
 	}
 	d.apply(records)
-	if own := d.own.Load(); own != nil && !slices.Equal(*own, recordsOf(d.node.id, records)) {
-		return d.node.db.RecordStores(ctx, d.node.id, *own)
+	if own := d.own.Load(); own != nil && !slices.Equal(*own, recordsOf(d.owner.NodeID, records)) {
+		return d.owner.DB.RecordStores(ctx, d.owner.NodeID, *own)
 	}
 	return nil
 }
@@ -159,8 +162,8 @@ func (d *storeDirectory) apply(records []registry.StoreRecord) {
 	for _, r := range records {
 		parsed := describedRecord{StoreRecord: r}
 		if err := json.Unmarshal([]byte(r.Description), &parsed.storeDescription); err != nil {
-			d.node.log.Warn("the record of a store is damaged", "store", r.Store, "node", r.NodeName, "error", err)
-		} else if r.Node != d.node.id { // a store of this node is configured, or its record is outdated
+			d.owner.Log.Warn("the record of a store is damaged", "store", r.Store, "node", r.NodeName, "error", err)
+		} else if r.Node != d.owner.NodeID { // a store of this node is configured, or its record is outdated
 			byStore[r.Store] = append(byStore[r.Store], parsed)
 		}
 	}
@@ -172,7 +175,7 @@ func (d *storeDirectory) apply(records []registry.StoreRecord) {
 		r.Weight = d.sharedWeight(byStore[id])
 		key := builtKey{id, r.Zone, r.Description, r.Weight}
 		if built[key] = d.built[key]; built[key] == nil {
-			built[key] = d.node.recordedStore(r)
+			built[key] = d.owner.recordedStore(r)
 		}
 		list = append(list, built[key])
 	}
@@ -199,29 +202,30 @@ func (d *storeDirectory) reportConflicts(byStore map[string][]describedRecord) {
 	known := d.conflicts.Load()
 	for _, st := range d.stores.All() {
 		i := slices.IndexFunc(byStore[st.ID], func(r describedRecord) bool {
-			return r.Live && (r.Zone != st.Zone || r.Type != st.Type || !r.Place.MayEqual(d.node.storePlaces[st.ID], st.Type))
+			return r.Live && (r.Zone != st.Zone || r.Type != st.Type || !r.Place.MayEqual(d.owner.places[st.ID], st.Type))
 		})
 		if i < 0 {
 			continue
 		}
 		if ids = append(ids, st.ID); known == nil || !slices.Contains(*known, st.ID) {
 			r := byStore[st.ID][i]
-			d.node.log.Warn("another node has a store with the same id, but with another zone, type or place",
+			d.owner.Log.Warn("another node has a store with the same id, but with another zone, type or place",
 				"store", st.ID, "zone", st.Zone, "other_node", r.NodeName, "other_zone", r.Zone)
 		}
 	}
 	d.conflicts.Store(&ids)
 }
 
-func (d *storeDirectory) conflictingStores() []string {
-	if d == nil {
+// Conflicts returns the ids of the stores that running nodes describe differently.
+func (s *Stores) Conflicts() []string {
+	if s.directory == nil {
 		return nil
 	}
-	return *d.conflicts.Load()
+	return *s.directory.conflicts.Load()
 }
 
 // ForgetStore removes the records of a store whose nodes have stopped. Without force, no image may need data there.
-func (a *StoreAdmin) ForgetStore(ctx context.Context, id string, force bool) error {
+func (a *Admin) ForgetStore(ctx context.Context, id string, force bool) error {
 	if !force {
 		if err := a.checkUnneeded(ctx, id); err != nil {
 			return err
@@ -231,7 +235,7 @@ func (a *StoreAdmin) ForgetStore(ctx context.Context, id string, force bool) err
 }
 
 // checkUnneeded reads all locations, because some name no store in their metadata.
-func (a *StoreAdmin) checkUnneeded(ctx context.Context, store string) (refusal error) {
+func (a *Admin) checkUnneeded(ctx context.Context, store string) (refusal error) {
 	const batch = 500
 	for after := int64(0); ; {
 		page, err := a.DB.LocationsAfter(ctx, after, batch)

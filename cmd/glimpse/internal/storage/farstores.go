@@ -1,4 +1,4 @@
-package node
+package storage
 
 import (
 	"context"
@@ -13,7 +13,6 @@ import (
 	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/proxy/farstore"
-	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 )
@@ -22,11 +21,11 @@ import (
 type farStores struct {
 	*farstore.Service
 	*storeTasks
-	node *Node
+	owner *Stores
 }
 
-// storeTasks is the work that other nodes ask for. It has no operations until New has opened them.
-type storeTasks struct{ admin StoreAdmin }
+// storeTasks is the work that other nodes ask for. It has no operations before OpenOperations.
+type storeTasks struct{ admin *Admin }
 
 func (t *storeTasks) DisposeHere(ctx context.Context, up registry.Upload) error {
 	return t.admin.DisposeHere(ctx, up)
@@ -41,20 +40,20 @@ func (t *storeTasks) CheckHere(ctx context.Context, st origin.Store) (doctor.Sto
 }
 
 // openFarStores decorates the stores of other zones. Hypervisors and trials neither ask for work nor do any.
-func (n *Node) openFarStores(stores []origin.Store) {
-	c := n.config
-	//mutate:replace TestTrialDoesNoWorkForOtherNodes || c.Trial =>
+func (s *Stores) openFarStores() {
+	c := s.Config
+	//mutate:replace cmd/glimpse/node.TestTrialDoesNoWorkForOtherNodes || c.Trial =>
 	if !c.IsClustered() || c.Node.Role == "client" || c.Trial {
 		return
 	}
-	f := &farStores{storeTasks: &storeTasks{}, node: n}
+	f := &farStores{storeTasks: &storeTasks{}, owner: s}
 	f.Service = farstore.New(farstore.Config{
-		Registry: n.db, NodeID: n.id, Zone: c.Node.Zone, Dial: f.dial, IsMember: f.isMember, Tasks: f.storeTasks,
+		Registry: s.DB, NodeID: s.NodeID, Zone: c.Node.Zone, Dial: f.dial, IsMember: f.isMember, Tasks: f.storeTasks,
 	})
-	for i := range stores {
-		f.wrap(&stores[i])
+	for i := range s.list {
+		f.wrap(&s.list[i])
 	}
-	n.far = f
+	s.far = f
 }
 
 func (f *farStores) wrap(st *origin.Store) *origin.Store {
@@ -64,23 +63,17 @@ func (f *farStores) wrap(st *origin.Store) *origin.Store {
 	return st
 }
 
-func (f *farStores) setOperations(s *operations.Service, source *origin.Source) {
-	if f != nil {
-		f.admin = StoreAdmin{s, source, f.node.db, f.node}
-	}
-}
-
-// storeWork returns the handler for the calls of other nodes. Without one, the peer server answers 404.
-func (f *farStores) storeWork() transport.StoreWork {
-	if f == nil {
+// StoreWork returns the handler for the calls of other nodes. Without one, the peer server answers 404.
+func (s *Stores) StoreWork() transport.StoreWork {
+	if s.far == nil {
 		return nil
 	}
-	return f
+	return s.far
 }
 
 // findNode asks the database, because the gossip may not know a new node yet.
 func (f *farStores) findNode(ctx context.Context, id string) (registry.NodeRow, error) {
-	rows, err := f.node.db.LiveNodes(ctx)
+	rows, err := f.owner.DB.LiveNodes(ctx)
 	if err != nil {
 		return registry.NodeRow{}, err
 	}
@@ -92,8 +85,8 @@ func (f *farStores) findNode(ctx context.Context, id string) (registry.NodeRow, 
 }
 
 func (f *farStores) isMember(ctx context.Context, id string) bool {
-	if n, ok := f.node.cluster.members.Placement().Node(id); ok {
-		//mutate:true TestHypervisorMayNotUseStoresOfOtherNodes
+	if n, ok := f.owner.Members.Placement().Node(id); ok {
+		//mutate:true cmd/glimpse/node.TestHypervisorMayNotUseStoresOfOtherNodes
 		return n.Role != placement.Client
 	}
 	row, err := f.findNode(ctx, id)
@@ -110,8 +103,8 @@ func (f *farStores) DialWorker(ctx context.Context, id string) (net.Conn, error)
 }
 
 func (f *farStores) dial(ctx context.Context, worker registry.NodeRow) (net.Conn, error) {
-	if cl := f.node.cluster; cl != nil {
-		return cl.peers.OpenStoreWork(ctx, toNode(worker), "")
+	if dial := f.owner.DialWorker; dial != nil {
+		return dial(ctx, ToNode(worker))
 	}
 	return f.dialThroughNode(ctx, worker)
 }
@@ -121,30 +114,30 @@ const relayTimeout = 12 * time.Second
 
 // dialThroughNode connects a command to a worker through the running node with the same configuration.
 func (f *farStores) dialThroughNode(ctx context.Context, worker registry.NodeRow) (net.Conn, error) {
-	n := f.node
-	self, err := f.findNode(ctx, n.id)
+	s := f.owner
+	self, err := f.findNode(ctx, s.NodeID)
 	if err != nil {
 		return nil, fmt.Errorf("a command reaches other zones only while the node of its configuration runs: %w", err)
 	}
 	var identity *ca.Identity
-	if t := n.config.Cluster.TLS; t.CA != "" {
-		identity, err = ca.OpenIdentity(ca.Config{CA: t.CA, Cert: t.Cert, Key: t.Key, Label: n.config.Cluster.Label, Node: n.id})
+	if t := s.Config.Cluster.TLS; t.CA != "" {
+		identity, err = ca.OpenIdentity(ca.Config{CA: t.CA, Cert: t.Cert, Key: t.Key, Label: s.Config.Cluster.Label, Node: s.NodeID})
 		if err != nil {
 			return nil, err
 		}
 	}
-	peers := transport.NewClient(transport.ClientConfig{Self: n.id, Identity: identity, Log: n.log, ConnectTimeout: relayTimeout})
+	peers := transport.NewClient(transport.ClientConfig{Self: s.NodeID, Identity: identity, Log: s.Log, ConnectTimeout: relayTimeout})
 	defer peers.Close() // the connection stays open
-	return peers.OpenStoreWork(ctx, toNode(self), worker.ID)
+	return peers.OpenStoreWork(ctx, ToNode(self), worker.ID)
 }
 
 // unattendedPause follows a failure to clean up in stores whose zones have no node. Such a store is often out of reach, and
 // its timeouts delay the other work of the reaper.
 const unattendedPause = 10 * time.Minute
 
-// reap returns the pass of a reaper that also cleans up in the stores whose zones have no node.
-func (f *farStores) reap(r *registry.Reaper) func(context.Context) (registry.Report, error) {
-	if f == nil {
+// ReaperPass returns the pass of a reaper that also cleans up in the stores whose zones have no node.
+func (s *Stores) ReaperPass(r *registry.Reaper) func(context.Context) (registry.Report, error) {
+	if s.far == nil {
 		return r.RunOnce
 	}
 	var next time.Time
@@ -152,7 +145,7 @@ func (f *farStores) reap(r *registry.Reaper) func(context.Context) (registry.Rep
 		if time.Now().Before(next) {
 			return r.RunOnce(ctx)
 		}
-		stores, lookupErr := f.Unattended(ctx)
+		stores, lookupErr := s.far.Unattended(ctx)
 		wider := *r
 		wider.Access.Stores = append(slices.Clip(r.Access.Stores), stores...)
 		report, err := wider.RunOnce(ctx)

@@ -1,4 +1,4 @@
-package node
+package storage
 
 import (
 	"glimpse/backends"
@@ -35,8 +35,8 @@ type describedRecord struct {
 }
 
 // recordedStore returns the store that another node has described.
-func (n *Node) recordedStore(d describedRecord) *origin.Store {
-	return n.far.wrap(&origin.Store{
+func (s *Stores) recordedStore(d describedRecord) *origin.Store {
+	return s.far.wrap(&origin.Store{
 		ID: d.Store, Zone: d.Zone, Recorded: true, Type: d.Type, Weight: d.Weight, ReadOnly: d.ReadOnly,
 		StoreRaw: d.StoreRaw, RawRule: d.RawRule, MemoryOnly: d.NoDiskCache, Unshared: d.Unshared, NoDiskCache: d.NoDiskCache,
 		Schemes: open.Schemes(d.Type), UserSchemes: open.UserSchemes(d.Type), Credentials: open.HoldsCredentials(d.Type),

@@ -1,4 +1,4 @@
-package node
+package storage
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"glimpse/backends"
-	"glimpse/proxy/origin"
 	"glimpse/registry/pause"
 )
 
@@ -72,23 +71,15 @@ func (s *probedStore) probe(ctx context.Context, isUnavailable func() bool) {
 }
 
 // withProbe returns a store whose outage ends without requests of clients.
-func (n *Node) withProbe(id string, store backends.Store) backends.Store {
-	s := &probedStore{store, new(atomic.Pointer[backends.Locator])}
-	n.background = append(n.background, func(ctx context.Context) { s.probe(ctx, func() bool { return n.outages.has(id) }) })
-	return s
+func (s *Stores) withProbe(id string, store backends.Store) backends.Store {
+	p := &probedStore{store, new(atomic.Pointer[backends.Locator])}
+	s.Background(func(ctx context.Context) { p.probe(ctx, func() bool { return s.outages.has(id) }) })
+	return p
 }
 
 // storeOutages counts the unavailable servers and folders of each store.
 type storeOutages struct {
-	counts sync.Map       // *atomic.Int64 by id
-	reads  *origin.Source // nil on a node without stores
-}
-
-func (o *storeOutages) readFaults() []origin.Fault {
-	if o.reads == nil {
-		return nil
-	}
-	return o.reads.Faults()
+	counts sync.Map // *atomic.Int64 by id
 }
 
 func (o *storeOutages) count(id string) *atomic.Int64 {
@@ -99,23 +90,23 @@ func (o *storeOutages) count(id string) *atomic.Int64 {
 func (o *storeOutages) has(id string) bool { return o.count(id).Load() > 0 }
 
 // countUnavailable returns a function that counts unavailable servers and folders.
-func (n *Node) countUnavailable(id string) func(change int) {
-	gauge := n.metrics.unavailable.WithLabelValues(id)
+func (s *Stores) countUnavailable(id string) func(change int) {
+	observe := s.ObserveOutages(id)
 	return func(change int) {
-		n.outages.count(id).Add(int64(change))
-		gauge.Add(float64(change))
+		s.outages.count(id).Add(int64(change))
+		observe(float64(change))
 	}
 }
 
 // reportUnavailable returns a function that counts and logs unavailable servers.
-func (n *Node) reportUnavailable(id string) func(change int) {
-	count := n.countUnavailable(id)
+func (s *Stores) reportUnavailable(id string) func(change int) {
+	count := s.countUnavailable(id)
 	return func(change int) {
 		count(change)
 		if change > 0 {
-			n.log.Error("a server of the store is skipped for a while after repeated errors", "store", id)
+			s.Log.Error("a server of the store is skipped for a while after repeated errors", "store", id)
 			return
 		}
-		n.log.Info("a server of the store works again", "store", id)
+		s.Log.Info("a server of the store works again", "store", id)
 	}
 }

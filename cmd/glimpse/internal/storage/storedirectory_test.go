@@ -1,4 +1,4 @@
-package node
+package storage
 
 import (
 	"bytes"
@@ -14,14 +14,11 @@ import (
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/doctor"
-	"glimpse/proxy/origin"
 	"glimpse/proxy/origin/origintest"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/sqltest"
-
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 func openSitesDatabase(t *testing.T) *sqlstore.DB {
@@ -42,19 +39,18 @@ func zonedBucket(zone string, weight int) config.Store {
 }
 
 // announceSite opens the stores of a node whose id is its zone, and records them.
-func announceSite(t *testing.T, db *sqlstore.DB, zone string, stores map[string]config.Store) *Node {
+func announceSite(t *testing.T, db *sqlstore.DB, zone string, stores map[string]config.Store) *Stores {
 	t.Helper()
-	n := &Node{config: config.Default(), log: discardLog(), db: db, id: zone, metrics: newMetrics(prometheus.NewRegistry())}
-	n.config.Node.Zone, n.config.Stores, n.config.Cluster.Label = zone, stores, "test"
-	t.Cleanup(func() { testkit.Must(t, n.close(context.Background())) })
-	list, err := n.openStores(t.Context())
+	var parts closers
+	t.Cleanup(func() { testkit.Must(t, parts.close(context.Background())) })
+	p := newCommand(config.Default(), slog.New(slog.DiscardHandler), &parts)
+	p.DB, p.NodeID = db, zone
+	p.Config.Node.Zone, p.Config.Stores, p.Config.Cluster.Label = zone, stores, "test"
+	s, err := Open(t.Context(), p)
 	testkit.Must(t, err)
-	all, err := origin.NewStores(list, "", false)
-	testkit.Must(t, err)
-	testkit.Must(t, n.openDirectory(t.Context(), all))
-	testkit.Must(t, n.directory.announce(t.Context(), 1))
+	testkit.Must(t, s.Announce(t.Context(), 1))
 	testkit.Must(t, db.SaveHeartbeat(t.Context(), registry.NodeRow{ID: zone, Zone: zone, Epoch: 1, TTL: time.Hour}))
-	return n
+	return s
 }
 
 func TestNodeFindsStoresThatOthersRecord(t *testing.T) {
@@ -92,8 +88,8 @@ func TestWeightOfOneSiteDoesNotWinAtOthers(t *testing.T) {
 func TestConflictingStoresAreProblems(t *testing.T) {
 	db := openSitesDatabase(t)
 	announceSite(t, db, "az1", map[string]config.Store{"ceph": zonedBucket("az1", 0), "az0": zonedBucket("az0", 0)})
-	n := announceSite(t, db, "az2", map[string]config.Store{"ceph": zonedBucket("az2", 0), "az0": zonedBucket("az0", 9)})
-	if got := n.directory.conflictingStores(); len(got) != 1 || got[0] != "ceph" {
+	s := announceSite(t, db, "az2", map[string]config.Store{"ceph": zonedBucket("az2", 0), "az0": zonedBucket("az0", 9)})
+	if got := s.Conflicts(); len(got) != 1 || got[0] != "ceph" {
 		t.Error(got)
 	}
 }
@@ -101,18 +97,17 @@ func TestConflictingStoresAreProblems(t *testing.T) {
 func TestStoreWithCopiesIsForgottenOnlyByForce(t *testing.T) {
 	db := openSitesDatabase(t)
 	announceSite(t, db, "az1", map[string]config.Store{"az1": zonedBucket("az1", 0)})
-	n := announceSite(t, db, "az0", nil)
+	s := announceSite(t, db, "az0", nil)
 	testkit.Must(t, db.RemoveNode(t.Context(), "az1", 1))
 	m := origintest.Queue(t, db, func(m *image.Image) { m.Locations = []image.Location{origintest.Location("az1", m.ID)} })
-	if missing, err := diagnosis.FindMissingStores(t.Context(), n.config, db); err != nil || len(missing) > 0 {
+	if missing, err := diagnosis.FindMissingStores(t.Context(), s.Config, db); err != nil || len(missing) > 0 {
 		t.Errorf("missing: %v, %v", missing, err)
 	}
 	var err error
-	n.settings, err = loadClusterSettings(t.Context(), db)
+	s.Settings, err = LoadClusterSettings(t.Context(), db)
 	testkit.Must(t, err)
-	admin, err := n.newStoreAdmin(nil)
+	admin, err := s.openForCommand()
 	testkit.Must(t, err)
-	testkit.Must(t, n.openDirectory(t.Context(), admin.Stores()))
 	refuses := func(reason string, change func(*image.Image)) {
 		t.Helper()
 		_, err := db.Update(t.Context(), m.ID, func(m *image.Image) error { change(m); return nil })
@@ -126,7 +121,7 @@ func TestStoreWithCopiesIsForgottenOnlyByForce(t *testing.T) {
 	refuses("Images have copies", func(m *image.Image) { m.Locations = []image.Location{{URL: "s3://127.0.0.1:1/bucket-az1/x"}} })
 	refuses("The deleted image "+m.ID, func(m *image.Image) { m.Status = image.PendingDelete })
 	testkit.Must(t, admin.ForgetStore(t.Context(), "az1", true))
-	if testkit.Must(t, n.directory.exchange(t.Context(), 0)); n.directory.stores.ByID("az1") != nil {
+	if testkit.Must(t, s.directory.exchange(t.Context(), 0)); s.directory.stores.ByID("az1") != nil {
 		t.Error("the node still knows the store")
 	}
 }

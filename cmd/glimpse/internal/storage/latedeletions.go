@@ -1,4 +1,4 @@
-package node
+package storage
 
 import (
 	"context"
@@ -14,21 +14,21 @@ const lateDeletionInterval = 10 * time.Minute
 
 // guardLateDeletions keeps a name blocked while an unlink of this node hangs in a silent folder. Otherwise, another node could
 // delete the file and use the name again, and the unlink would remove the new file. The block outlasts this process by a day.
-func (n *Node) guardLateDeletions(id string, store backends.Store) {
+func (s *Stores) guardLateDeletions(id string, store backends.Store) {
 	folders, ok := backends.As[*file.Store](store)
 	if !ok {
 		return
 	}
-	n.background = append(n.background, func(ctx context.Context) {
+	s.Background(func(ctx context.Context) {
 		for pause.For(ctx, lateDeletionInterval) == nil {
-			if err := n.extendNameRests(ctx, folders.LateDeletions()); err != nil && ctx.Err() == nil {
-				n.log.Warn("the name of a file whose deletion hangs could not be blocked: the node tries again", "store", id, "error", err)
+			if err := s.extendNameRests(ctx, folders.LateDeletions()); err != nil && ctx.Err() == nil {
+				s.Log.Warn("the name of a file whose deletion hangs could not be blocked: the node tries again", "store", id, "error", err)
 			}
 		}
 	})
 }
 
-func (n *Node) extendNameRests(ctx context.Context, names []string) error {
+func (s *Stores) extendNameRests(ctx context.Context, names []string) error {
 	ctx, cancel := context.WithTimeout(ctx, lateDeletionInterval)
 	defer cancel()
 	for _, name := range names {
@@ -36,7 +36,7 @@ func (n *Node) extendNameRests(ctx context.Context, names []string) error {
 		if !ok || token != "" { // only Glance's names are used again
 			continue
 		}
-		if err := n.db.ExtendNameRest(ctx, imageID); err != nil {
+		if err := s.DB.ExtendNameRest(ctx, imageID); err != nil {
 			return err
 		}
 	}

@@ -1,4 +1,4 @@
-package node
+package storage
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/caching"
+	"glimpse/proxy/notifications"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
@@ -23,10 +24,10 @@ import (
 
 // OpenDatabase opens the existing database of a configuration. Changes create events for the targets; see EventTargets.
 func OpenDatabase(ctx context.Context, c config.Config, targets ...string) (*sqlstore.DB, error) {
-	if err := requireDatabase(c); err != nil {
+	if err := RequireDatabase(c); err != nil {
 		return nil, err
 	}
-	return openDB(ctx, c, slog.New(slog.DiscardHandler), nil, targets...)
+	return OpenDB(ctx, c, slog.New(slog.DiscardHandler), nil, targets...)
 }
 
 // OpenNewDatabase is like OpenDatabase, but creates the file of an SQLite database.
@@ -34,14 +35,14 @@ func OpenNewDatabase(ctx context.Context, c config.Config) (*sqlstore.DB, error)
 	if c.Registry.Upstream != "" {
 		return nil, errNoDatabase
 	}
-	return openDB(ctx, c, slog.New(slog.DiscardHandler), nil)
+	return OpenDB(ctx, c, slog.New(slog.DiscardHandler), nil)
 }
 
 // errNoDatabase is the result of commands that need the records of the images.
 var errNoDatabase = errors.New("registry.url is the address of an Image service, so this node has no database; use the commands of that service")
 
-// requireDatabase returns an error if the node of this configuration has no database, or has not created it yet.
-func requireDatabase(c config.Config) error {
+// RequireDatabase returns an error if the node of this configuration has no database, or has not created it yet.
+func RequireDatabase(c config.Config) error {
 	if c.Registry.Upstream != "" {
 		return errNoDatabase
 	}
@@ -53,8 +54,8 @@ func requireDatabase(c config.Config) error {
 	return nil
 }
 
-// openDB opens the database, and creates the file of an SQLite database. Changes create events for the targets.
-func openDB(ctx context.Context, c config.Config, log *slog.Logger, observe func(string, time.Duration), targets ...string) (*sqlstore.DB, error) {
+// OpenDB opens the database, and creates the file of an SQLite database. Changes create events for the targets.
+func OpenDB(ctx context.Context, c config.Config, log *slog.Logger, observe func(string, time.Duration), targets ...string) (*sqlstore.DB, error) {
 	if path, ok := sqlstore.SQLitePath(c.Registry.URL.Reveal()); ok {
 		if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
 			return nil, fmt.Errorf("registry: %w", err)
@@ -62,37 +63,37 @@ func openDB(ctx context.Context, c config.Config, log *slog.Logger, observe func
 	}
 	return sqlstore.Open(ctx, sqlstore.Config{
 		URL: c.Registry.URL.Reveal(), MaxOpenConns: c.Registry.MaxOpenConns, AcceptSchema: c.Registry.AcceptSchema, Trial: c.Trial,
-		//mutate:replace TestEncryptionKeyHidesLocationsInDatabase c.API.MetadataEncryptionKey.Reveal() => ""
-		EncryptionKey: c.API.MetadataEncryptionKey.Reveal(), Events: eventSource(c), EventTargets: targets, WarmCache: warmRules(c), Log: log, Observe: observe,
+		//mutate:replace cmd/glimpse/node.TestEncryptionKeyHidesLocationsInDatabase c.API.MetadataEncryptionKey.Reveal() => ""
+		EncryptionKey: c.API.MetadataEncryptionKey.Reveal(), Events: EventSource(c), EventTargets: targets, WarmCache: warmRules(c), Log: log, Observe: observe,
 	})
 }
 
-// clusterSettings are the same on all nodes of a cluster and never change.
-type clusterSettings struct {
-	secret   []byte
-	geometry chunk.Geometry
+// ClusterSettings are the same on all nodes of a cluster and never change.
+type ClusterSettings struct {
+	Secret   []byte
+	Geometry chunk.Geometry
 }
 
-// loadClusterSettings reads the settings from the database. The first node creates them.
-func loadClusterSettings(ctx context.Context, s registry.Settings) (clusterSettings, error) {
+// LoadClusterSettings reads the settings from the database. The first node creates them.
+func LoadClusterSettings(ctx context.Context, s registry.Settings) (ClusterSettings, error) {
 	made := make([]byte, 32)
 	if _, err := rand.Read(made); err != nil {
-		return clusterSettings{}, err
+		return ClusterSettings{}, err
 	}
 	text, err := s.InitSetting(ctx, "secret", hex.EncodeToString(made))
 	if err != nil {
-		return clusterSettings{}, err
+		return ClusterSettings{}, err
 	}
 	secret, err := hex.DecodeString(text)
 	if err != nil {
-		return clusterSettings{}, errors.New("registry: the cluster secret is damaged")
+		return ClusterSettings{}, errors.New("registry: the cluster secret is damaged")
 	}
 	size, err := loadNumber(ctx, s, "chunk_size", chunk.DefaultGeometry.ChunkSize)
 	if err != nil {
-		return clusterSettings{}, err
+		return ClusterSettings{}, err
 	}
 	extent, err := loadNumber(ctx, s, "extent_chunks", int64(chunk.DefaultGeometry.ChunksPerExtent))
-	return clusterSettings{secret, chunk.Geometry{ChunkSize: size, ChunksPerExtent: int(extent)}}, err
+	return ClusterSettings{secret, chunk.Geometry{ChunkSize: size, ChunksPerExtent: int(extent)}}, err
 }
 
 func loadNumber(ctx context.Context, s registry.Settings, name string, first int64) (int64, error) {
@@ -117,4 +118,20 @@ func warmRules(c config.Config) func(image.Image) []string {
 		rules = append(rules, caching.Rule(r))
 	}
 	return func(m image.Image) []string { return caching.WarmZones(rules, m) }
+}
+
+// EventSource returns the source of events for the configuration.
+func EventSource(c config.Config) notifications.Source {
+	return notifications.Source{Disabled: c.Notifications.DisabledNotifications}
+}
+
+// EventTargets returns the names of the configured receivers of events.
+func EventTargets(c config.Config) (names []string) {
+	if c.Notifications.TransportURL != "" {
+		names = append(names, (*notifications.RabbitMQ)(nil).Name())
+	}
+	if c.Notifications.WebhookURL != "" {
+		names = append(names, (*notifications.Webhook)(nil).Name())
+	}
+	return names
 }

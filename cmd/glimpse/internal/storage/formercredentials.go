@@ -1,4 +1,4 @@
-package node
+package storage
 
 import (
 	"context"
@@ -9,17 +9,17 @@ const credentialsKey = "location_credentials"
 
 // storeKeys returns the configuration of a store. In a database of 0.2.0 or earlier, new locations keep their credentials
 // unless the operator decides otherwise: nodes of these versions, or a Glance beside them, may need the credentials.
-func (n *Node) storeKeys(ctx context.Context, id string) (map[string]any, error) {
-	keys := n.config.Stores[id]
-	if kind := keys["type"]; kind != "s3" && kind != "swift" || keys[credentialsKey] != nil || n.db == nil {
+func (s *Stores) storeKeys(ctx context.Context, id string) (map[string]any, error) {
+	keys := s.Config.Stores[id]
+	if kind := keys["type"]; kind != "s3" && kind != "swift" || keys[credentialsKey] != nil || s.DB == nil {
 		return keys, nil
 	}
-	keeps, err := n.db.KeepsCredentials(ctx)
-	//mutate:replace TestLocationsReachNoDataOfConfiguredStores !keeps => !keeps && false
+	keeps, err := s.DB.KeepsCredentials(ctx)
+	//mutate:replace cmd/glimpse/node.TestLocationsReachNoDataOfConfiguredStores !keeps => !keeps && false
 	if err != nil || !keeps {
 		return keys, err
 	}
-	n.log.Info("new locations contain credentials, as in the version that this database has used before: "+
+	s.Log.Info("new locations contain credentials, as in the version that this database has used before: "+
 		"set location_credentials to false when no such node and no Glance needs them", "store", id)
 	keys = maps.Clone(keys)
 	keys[credentialsKey] = true

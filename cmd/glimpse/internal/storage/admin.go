@@ -1,0 +1,80 @@
+package storage
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+
+	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/proxy/operations"
+	"glimpse/proxy/origin"
+	"glimpse/registry"
+	"glimpse/registry/image"
+	"glimpse/registry/sqlstore"
+)
+
+// Admin contains the database and the stores, for commands that work beside running nodes.
+type Admin struct {
+	*operations.Service
+	Origin *origin.Source
+	DB     *sqlstore.DB
+	owner  *Stores
+	parts  closers // a node closes its parts itself
+}
+
+// Reap runs the reaper once.
+func (a *Admin) Reap(ctx context.Context) (registry.Report, error) {
+	return a.owner.ReaperPass(&registry.Reaper{Uploads: a.DB, Deleter: a, Access: a.Origin.Reach(), Log: slog.New(slog.DiscardHandler)})(ctx)
+}
+
+// MissingStores returns the ids of the stores that images use and the configuration lacks.
+func (a *Admin) MissingStores(ctx context.Context) ([]string, error) {
+	if a.owner.Config.API.SingleStore { // locations contain no store ids
+		return nil, nil
+	}
+	return diagnosis.FindMissingStores(ctx, a.owner.Config, a.DB)
+}
+
+// RequestAudit lets the nodes audit all copies of an image soon, unless the configuration disables audits or the database is
+// read-only.
+func (a *Admin) RequestAudit(ctx context.Context, imageID string) (bool, error) {
+	period := a.owner.Config.Audit.StorePeriod
+	if period == 0 {
+		return false, nil
+	}
+	err := a.DB.ScheduleAudits(ctx, period) // new locations are not in the list yet
+	if err == nil {
+		err = a.DB.RequestAudits(ctx, imageID, 0)
+	}
+	if registry.IsReadOnly(err) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// ExplainOtherNode returns the error for an image whose data in a store is in the folder of another node.
+func (a *Admin) ExplainOtherNode(ctx context.Context, m image.Image, store string) error {
+	holder, err := a.DB.Holder(ctx, a.Stores().In(m, store)[0].ID)
+	if err != nil {
+		return err
+	}
+	return fmt.Errorf("store %s has the image %s on the node %s: run this command there", store, m.ID, DescribeNode(ctx, a.DB, holder))
+}
+
+// FindStore returns the store with this id.
+func (a *Admin) FindStore(id string) (origin.Store, error) {
+	if st := a.Stores().ByID(id); st != nil {
+		return *st, nil
+	}
+	return origin.Store{}, fmt.Errorf("the configuration has no store %q", id)
+}
+
+// ForEachImage calls fn for every image with data, also hidden ones, in the order of their ids.
+func (a *Admin) ForEachImage(ctx context.Context, fn func(image.Image) error) error {
+	return a.DB.ForEachImage(ctx, func(m image.Image) error {
+		if len(m.Locations) == 0 {
+			return nil
+		}
+		return fn(m)
+	})
+}

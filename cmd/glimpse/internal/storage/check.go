@@ -1,0 +1,122 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+
+	"glimpse/backends"
+	"glimpse/backends/open"
+	"glimpse/cachestore"
+	"glimpse/cachestore/chunk"
+	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/doctor"
+	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/proxy/operations"
+	"glimpse/proxy/origin"
+	"glimpse/registry/image"
+	"glimpse/registry/sqlstore"
+)
+
+// CheckStores opens all stores that can be opened without a connection.
+func CheckStores(ctx context.Context, c config.Config) error {
+	var errs []error
+	quota := cachestore.UploadQuota(int64(c.Cache.Memory.Size), chunk.DefaultGeometry)
+	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
+		oc, err := open.Decode(id, c.Stores[id], open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
+		if err == nil {
+			oc.ChunkSize = chunk.DefaultGeometry.ChunkSize
+			var part int64
+			if part, err = open.Check(ctx, id, oc); err == nil {
+				err = operations.CheckPart(id, part, quota, chunk.DefaultGeometry)
+			}
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// ConnectStores runs the test of "glimpse store check" on each store. Before the first start of a node, it skips file stores: the
+// database does not know their folders yet, and checkMachine checks them.
+func ConnectStores(ctx context.Context, c config.Config, db *sqlstore.DB, log *slog.Logger, tests *doctor.ServiceTests) (err error) {
+	var parts closers
+	s := newStores(newCommand(c, log, &parts))
+	s.DB = db
+	defer func() { err = errors.Join(err, parts.close(ctx)) }()
+	if s.NodeID, err = datadir.ReadID(s.Config.DataDir); err != nil {
+		return nil //nolint:nilerr // checkMachine reports it
+	}
+	if s.DB != nil {
+		if s.Settings, err = LoadClusterSettings(ctx, s.DB); err != nil {
+			return err
+		}
+	}
+	var errs []error
+	for _, store := range slices.Sorted(maps.Keys(s.Config.Stores)) {
+		if s.Config.Stores[store]["type"] == "file" && (s.DB == nil || s.NodeID == "") {
+			tests.Skip("store " + store + ": a folder is tested only with the database, after the first start of the node")
+			continue
+		}
+		st, err := s.openStore(ctx, store)
+		if err != nil {
+			errs = append(errs, tests.Record("store "+store, "", err))
+			continue
+		}
+		s.list = append(s.list, st)
+	}
+	w := &Admin{}
+	if s.DB != nil {
+		if err = s.buildIndex(); err == nil {
+			w, err = s.openForCommand()
+		}
+		if err != nil {
+			return errors.Join(append(errs, err)...)
+		}
+	}
+	for _, st := range s.list {
+		if s.DB == nil && !doctor.IsWritable(st) {
+			tests.Skip("store " + st.ID + ": it is read-only, and no image is known without the database")
+			continue
+		}
+		done := "wrote, read and deleted an object"
+		if !doctor.IsWritable(st) {
+			done = "read an image, if the store has one"
+		}
+		if _, err := w.CheckStore(ctx, st); errors.Is(err, backends.ErrVacant) {
+			tests.Skip("store " + st.ID + ": " + backends.ErrVacant.Error())
+		} else if tests.Record("store "+st.ID, done, err) != nil {
+			errs = append(errs, fmt.Errorf("stores.%s: %w", st.ID, err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// CheckStore tests a store; see doctor.CheckStore.
+func (a *Admin) CheckStore(ctx context.Context, st origin.Store) (doctor.StoreReport, error) {
+	return doctor.CheckStore(ctx, st, a.FindImageIn)
+}
+
+// errFound ends a search.
+var errFound = errors.New("found")
+
+// FindImageIn is a doctor.FindImage.
+func (a *Admin) FindImageIn(ctx context.Context, store string) (at backends.Locator, found bool, err error) {
+	err = a.ForEachImage(ctx, func(m image.Image) error {
+		places := a.Stores().In(m, store)
+		if len(places) == 0 || m.Size == nil || *m.Size == 0 {
+			return nil
+		}
+		if elsewhere, err := a.Origin.IsOnOtherNode(ctx, places[0]); err != nil || elsewhere {
+			return err
+		}
+		at = origin.Locator(m.ID, places[0])
+		return errFound
+	})
+	if errors.Is(err, errFound) {
+		return at, true, nil
+	}
+	return at, false, err
+}

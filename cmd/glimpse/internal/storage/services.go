@@ -1,0 +1,51 @@
+package storage
+
+import (
+	"runtime"
+
+	"glimpse/proxy/hashing"
+	"glimpse/proxy/operations"
+	"glimpse/proxy/origin"
+)
+
+// OpenOrigin returns the reader of the stores, which the caller closes. OpenOrigin sets the fields that are the same for nodes
+// and commands, so c contains only the differences:
+//
+//   - A node reads records through its cache, asks its cluster, reports missing data to its auditor, and has a log.
+//   - A command reads the database itself.
+func (s *Stores) OpenOrigin(c origin.Config) *origin.Source {
+	c.Stores, c.NodeID = s.index, s.NodeID
+	c.Near, c.Clustered = zoneFilter(s.Config), s.Config.IsClustered()
+	c.Secret, c.Geometry = s.Settings.Secret, s.Settings.Geometry
+	//mutate:replace cmd/glimpse/node.TestCacheShareSelectsImagesWithCommonData s.Config.Cache.Share => "verified"
+	c.Share = s.Config.Cache.Share
+	s.source = origin.New(c)
+	return s.source
+}
+
+// OpenOperations follows OpenOrigin, and completes c in the same way. Only a node has a cache, hashing in the background,
+// quotas, certificates of signed images, delayed deletion, TempDir and a log.
+func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
+	api := s.Config.API
+	c.Origin, c.Stores, c.NodeID, c.Geometry = s.source, s.index, s.NodeID, s.Settings.Geometry
+	//mutate:replace cmd/glimpse/node.TestConfiguredChecksApplyToUploads api.HashingAlgorithm => "sha512"
+	c.Limits, c.HashAlgo = api.ImageLimits(), api.HashingAlgorithm
+	//mutate:replace cmd/glimpse/node.TestConfiguredChecksApplyToUploads api.RequireImageFormatMatch => false
+	c.RequireFormatMatch, c.IgnoredGPTChecks = api.RequireImageFormatMatch, api.GPTSafetyChecksNonfatal
+	service, err := operations.New(c)
+	if err != nil {
+		return nil, err
+	}
+	a := &Admin{Service: service, Origin: s.source, DB: s.DB, owner: s}
+	if s.far != nil {
+		s.far.admin = a
+	}
+	return a, nil
+}
+
+// openForCommand opens both services without the parts of a node.
+func (s *Stores) openForCommand() (*Admin, error) {
+	source := s.OpenOrigin(origin.Config{Registry: s.DB, Images: s.DB})
+	s.OnClose(source.Close)
+	return s.OpenOperations(operations.Config{Registry: s.DB, HashLimit: hashing.NewLimit(runtime.GOMAXPROCS(0))})
+}

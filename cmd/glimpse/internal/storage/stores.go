@@ -1,0 +1,105 @@
+package storage
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+
+	"glimpse/backends"
+	"glimpse/backends/open"
+	"glimpse/cluster/placement"
+	"glimpse/cmd/glimpse/config"
+	"glimpse/proxy/origin"
+	"glimpse/registry/sqlstore"
+)
+
+// Process is the node or the command that uses the stores.
+type Process struct {
+	Config   config.Config
+	Log      *slog.Logger
+	DB       *sqlstore.DB
+	NodeID   string // a command has the id of the node with the same data_dir
+	Settings ClusterSettings
+	// OnClose receives each part when the part has opened. The process closes its parts in reverse order, also after an error.
+	OnClose func(func(context.Context) error)
+
+	// Background receives work that runs until the node stops. A command drops this work.
+	Background func(func(context.Context))
+	// Observe and ObserveOutages add the metrics and traces of a node.
+	Observe        func(id string, store backends.Store) backends.Store
+	ObserveOutages func(id string) func(change float64)
+
+	// Only a node of a cluster sets Members and DialWorker. Open calls neither, because the node joins its cluster later.
+	Members    Members
+	DialWorker func(context.Context, placement.Node) (net.Conn, error)
+
+	isCommand bool
+}
+
+// Members are the nodes that the gossip knows.
+type Members interface {
+	Placement() *placement.Map
+	Watch(func(old, now *placement.Map)) (stop func())
+}
+
+// Stores are the open image stores of a process. A node in front of another Image service has the zero value: no stores.
+type Stores struct {
+	Process
+	list      []origin.Store        // the configured stores
+	index     *origin.Stores        // also has the stores that other nodes have recorded
+	places    map[string]open.Place // of the stores with a zone
+	far       *farStores
+	directory *storeDirectory // nil: no cluster
+	outages   storeOutages
+	source    *origin.Source // nil before OpenOrigin
+}
+
+func newStores(p Process) *Stores { return &Stores{Process: p, places: map[string]open.Place{}} }
+
+// Open opens the configured stores, and adds those of other zones. OpenOrigin and OpenOperations follow.
+func Open(ctx context.Context, p Process) (*Stores, error) {
+	s := newStores(p)
+	for _, id := range slices.Sorted(maps.Keys(p.Config.Stores)) {
+		st, err := s.openStore(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		s.list = append(s.list, st)
+	}
+	if !p.isCommand {
+		s.watchWrites()
+	}
+	s.openFarStores()
+	if err := s.buildIndex(); err != nil {
+		return nil, err
+	}
+	return s, s.openDirectory(ctx)
+}
+
+func (s *Stores) buildIndex() (err error) {
+	defaultID, single := s.Config.DefaultStore, s.Config.API.SingleStore && !s.isCommand
+	if s.isCommand && !slices.ContainsFunc(s.list, func(st origin.Store) bool { return st.ID == defaultID }) {
+		defaultID = "" // this store could not be opened
+	}
+	s.index, err = origin.NewStores(s.list, defaultID, single)
+	return err
+}
+
+// All returns the configured stores in the order of their ids.
+func (s *Stores) All() []origin.Store { return s.list }
+
+// Index finds the store of a location, also among the stores that other nodes have recorded.
+func (s *Stores) Index() *origin.Stores { return s.index }
+
+// HasOutage reports whether a server or a folder of the store is unavailable.
+func (s *Stores) HasOutage(id string) bool { return s.outages.has(id) }
+
+// ReadFaults returns the faults that reads from the stores have met.
+func (s *Stores) ReadFaults() []origin.Fault {
+	if s.source == nil {
+		return nil
+	}
+	return s.source.Faults()
+}
