@@ -32,6 +32,8 @@ type imageData struct {
 	ToLocalObject func(ctx context.Context, o chunk.Object) (_ chunk.Object, inUse bool)
 	OnRead        func(o chunk.Object) // called for each read by a client; may be nil
 
+	CountedStores []string // stores whose bytes the status page shows
+
 	// For new uploads, which their owners fetch from the nodes that received them.
 	Uploader   func(ctx context.Context, o chunk.Object) (node string, err error)
 	FindObject func(ctx context.Context, imageID string) (chunk.Object, error)

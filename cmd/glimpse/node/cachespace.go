@@ -57,7 +57,7 @@ func (s *cacheSpace) current() diskRoom {
 // checkCacheSpace reports a full file system, and adapts the share of this node. A change needs two measurements in a row, so
 // that a temporary file changes nothing.
 func (n *Node) checkCacheSpace(ctx context.Context) {
-	c, s := n.latestConfig.Load().Cache, &n.cacheSpace
+	c, s := n.reloader.latest.Load().Cache, &n.cacheSpace
 	if n.config.Cache.Disk.Size == 0 {
 		return
 	}

@@ -10,6 +10,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
+// compressedDownloads is empty if downloads are not compressed.
+type compressedDownloads struct {
+	*compression.Service
+	tally *tally.Tally // why downloads were not compressed
+}
+
 // openCompression creates the service for compressed downloads. It stays nil without api.compress_downloads.
 func (n *Node) openCompression() (err error) {
 	count := func(name, help string, value func() int64) {
@@ -24,9 +30,9 @@ func (n *Node) openCompression() (err error) {
 	if len(settings.Codings) == 0 {
 		return nil
 	}
-	n.compressionTally = tally.New(compression.Reasons...)
-	n.compression, err = compression.New(compression.Config{
-		Settings: settings, Cache: n.reads, Geometry: n.settings.Geometry, Tally: n.compressionTally,
+	n.compression.tally = tally.New(compression.Reasons...)
+	n.compression.Service, err = compression.New(compression.Config{
+		Settings: settings, Cache: n.reads, Geometry: n.settings.Geometry, Tally: n.compression.tally,
 		Downloads: func() int { return n.proxy.ActiveDownloads() },
 	})
 	if err == nil {

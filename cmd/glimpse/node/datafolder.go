@@ -6,14 +6,21 @@ import (
 	"time"
 
 	"glimpse/cachestore/disk"
+	"glimpse/cmd/glimpse/internal/datadir"
 )
 
 const stopPatience = 2 * time.Second // for each step of the stop, while the data folder is silent
 
+// dataFolder is the condition of data_dir.
+type dataFolder struct {
+	*datadir.Health
+	cacheSharesDisk bool
+}
+
 // dataFault adds what a cache in the data folder knows: only its traffic shows the speed of the disk.
 func (n *Node) dataFault() disk.Fault {
 	fault := n.dataFolder.Fault()
-	if fault == disk.Healthy && n.cacheSharesDisk && n.cache.Stats().DiskFault == disk.Slow {
+	if fault == disk.Healthy && n.dataFolder.cacheSharesDisk && n.cache.Stats().DiskFault == disk.Slow {
 		return disk.Slow
 	}
 	return fault
@@ -22,13 +29,13 @@ func (n *Node) dataFault() disk.Fault {
 // isDataFolderSick reports whether a read from the data folder would probably wait or fail. The cache notices a silence first.
 func (n *Node) isDataFolderSick() bool {
 	fault := n.dataFolder.Fault()
-	return fault == disk.Silent || fault == disk.Unwritable || n.cacheSharesDisk && !n.cache.Stats().DiskFault.AllowsReads()
+	return fault == disk.Silent || fault == disk.Unwritable || n.dataFolder.cacheSharesDisk && !n.cache.Stats().DiskFault.AllowsReads()
 }
 
 // stopStep runs a step of the stop. Many parts use the data folder, and some, such as SQLite, can't leave a call that hangs. So
 // stopStep leaves the step to the end of the process if the folder is silent. All files survive that, as they survive a crash.
 func (n *Node) stopStep(step func() error) error {
-	d := n.dataFolder
+	d := n.dataFolder.Health
 	if d == nil { // the start has failed in its first step
 		return step()
 	}
@@ -77,8 +84,8 @@ func (n *Node) drainRequests(grace context.Context) error {
 func (n *Node) compareDisks() {
 	c := n.config
 	if n.cache.Stats().DiskFailing || c.Cache.Disk.Size == 0 {
-		n.cacheSharesDisk = strings.HasPrefix(c.Cache.Disk.Path, c.DataDir+"/")
+		n.dataFolder.cacheSharesDisk = strings.HasPrefix(c.Cache.Disk.Path, c.DataDir+"/")
 		return
 	}
-	n.cacheSharesDisk = onSameFileSystem(c.DataDir, c.Cache.Disk.Path)
+	n.dataFolder.cacheSharesDisk = onSameFileSystem(c.DataDir, c.Cache.Disk.Path)
 }

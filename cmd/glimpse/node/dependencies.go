@@ -15,12 +15,12 @@ const keystoneIdleTime, keystoneIdleTimeOfTarget = 30 * time.Second, 4 * time.Se
 
 // watchKeystone lets the node notice without a request that the Keystone behind an authenticator fails or returns.
 func (n *Node) watchKeystone(auth identity.Authenticator) {
-	n.auth = auth
+	n.health.auth = auth
 	idle := keystoneIdleTime
 	if len(n.config.API.Rules.Networks) > 0 && n.config.Node.Role != "client" {
 		idle = keystoneIdleTimeOfTarget
 	}
-	n.background = append(n.background, func(ctx context.Context) {
+	n.inBackground(func(ctx context.Context) {
 		for upstream.KeystoneOf(auth) == nil {
 			if pause.For(ctx, watchInterval) != nil {
 				return
@@ -31,7 +31,7 @@ func (n *Node) watchKeystone(auth identity.Authenticator) {
 }
 
 func (n *Node) keystoneCondition() identity.Condition {
-	if k := upstream.KeystoneOf(n.auth); k != nil {
+	if k := upstream.KeystoneOf(n.health.auth); k != nil {
 		return k.Condition()
 	}
 	return identity.Condition{}

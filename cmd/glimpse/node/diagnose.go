@@ -32,7 +32,7 @@ func newComparison(n *Node) *diagnosis.Comparison {
 		},
 		Setup: func() diagnosis.Setup {
 			inForce := c
-			inForce.Links = n.latestConfig.Load().Links
+			inForce.Links = n.reloader.latest.Load().Links
 			return diagnosis.Setup{Config: inForce, Policy: n.policy.Engine(), Schema: n.imageSchema, Secret: n.settings.Secret}
 		},
 	}
@@ -44,7 +44,7 @@ func newComparison(n *Node) *diagnosis.Comparison {
 	}
 	comparison := diagnosis.NewComparison(node)
 	n.questions[factsTopic] = comparison.Answer
-	n.background = append(n.background, func(ctx context.Context) {
+	n.inBackground(func(ctx context.Context) {
 		if cl != nil {
 			defer cl.members.Watch(func(_, _ *placement.Map) { comparison.MembersChanged() })()
 		}

@@ -13,8 +13,10 @@ import (
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/proxy/direct"
+	"glimpse/proxy/tally"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -22,17 +24,24 @@ import (
 var withdrawnDesc = prometheus.NewDesc("glimpse_direct_withdrawn",
 	"1 for each network whose clients are not redirected to this node, because they did not reach it.", []string{"network", "cause"}, nil)
 
+// directDownloads redirects clients past the load balancer.
+type directDownloads struct {
+	*direct.Service
+	tally *tally.Tally // why downloads were not redirected
+	trust listen.CloudTrust
+}
+
 // openDirect creates the service for direct downloads. A node without api.direct_downloads needs it too, as a target.
 func (n *Node) openDirect() *direct.Service {
 	c := n.config
 	if why := directObstacle(c); why != "" {
 		n.log.Warn("api.direct_downloads has no effect on this node", "reason", why)
 	}
-	n.cloudTrust.Load(c.Auth.Keystone.CAFile)
-	n.directTally = direct.NewTally()
-	n.direct = direct.New(direct.Config{
+	n.direct.trust.Load(c.Auth.Keystone.CAFile)
+	n.direct.tally = direct.NewTally()
+	n.direct.Service = direct.New(direct.Config{
 		Rules: c.API.Rules, Self: n.id, Zone: c.Node.Zone, Auth: directAuth(c), Nodes: n.directTargets, Offer: n.offerDownloads,
-		File: filepath.Join(c.DataDir, datadir.DirectFile), Locate: n.locateData, IsZero: n.isZeroData, Tally: n.directTally, Log: n.log,
+		File: filepath.Join(c.DataDir, datadir.DirectFile), Locate: n.locateData, IsZero: n.isZeroData, Tally: n.direct.tally, Log: n.log,
 		Ask: func(ctx context.Context, id string, question []byte) ([]byte, error) {
 			other, err := n.cluster.node(id)
 			if err != nil {
@@ -42,7 +51,7 @@ func (n *Node) openDirect() *direct.Service {
 		},
 	})
 	//mutate:delete TestUntrustedCertificateFailsOneDownload
-	n.background = append(n.background, n.direct.Run)
+	n.inBackground(n.direct.Run)
 	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) { handleCommand(mux, opsapi.DirectRetryPath, n.retryDirect) })
 	n.metrics.reg.MustRegister(collector(func(to samples) {
 		for _, w := range n.direct.Withdrawals() {
@@ -57,7 +66,7 @@ func (n *Node) openDirect() *direct.Service {
 	const help = "Downloads for which this node has searched a target."
 	count("glimpse_direct_downloads_total", help, prometheus.Labels{"result": "redirected"}, func() int64 { return n.direct.Stats().Redirects })
 	count("glimpse_direct_downloads_total", help, prometheus.Labels{"result": "no_target"}, func() int64 { return n.direct.Stats().WithoutTarget })
-	return n.direct
+	return n.direct.Service
 }
 
 // directObstacle returns the mistake that the configuration alone shows, or "".
@@ -134,7 +143,7 @@ func (n *Node) offerDownloads() direct.Offer {
 		cert := n.tlsCert.Current()
 		o.Issuer = cert.Issuer()
 		if cert.ServesAnyClientAt(tls, time.Now()) {
-			o.HTTPS, o.Trusted = tls, n.cloudTrust.Trusts(cert)
+			o.HTTPS, o.Trusted = tls, n.direct.trust.Trusts(cert)
 		}
 	}
 	return o

@@ -40,14 +40,14 @@ func (n *Node) registerDoctor(admin *storage.Admin) {
 		handleCommand(mux, opsapi.DoctorPath, func(ctx context.Context, _ struct{}) (any, error) { return n.allNodes().Examine(ctx), nil })
 		handleCommand(mux, opsapi.SettingsPath, func(context.Context, struct{}) (any, error) {
 			c := n.config
-			return opsapi.Settings{Running: true, NodeID: n.id, DataDir: c.DataDir, File: c.File, Settings: c.Effective(*n.latestConfig.Load())}, nil
+			return opsapi.Settings{Running: true, NodeID: n.id, DataDir: c.DataDir, File: c.File, Settings: c.Effective(*n.reloader.latest.Load())}, nil
 		})
 	})
 }
 
 func (n *Node) forDoctor(admin *storage.Admin) doctor.Node {
 	d := doctor.Node{
-		Parts: parts, ID: n.id, Config: n.config, Latest: *n.latestConfig.Load(), Load: n.reloader.Load, Cluster: n.allNodes(),
+		Parts: parts, ID: n.id, Config: n.config, Latest: *n.reloader.latest.Load(), Load: n.reloader.Load, Cluster: n.allNodes(),
 		Targets: n.directTargets(), Offer: n.offerDownloads, Stores: n.stores.All(), HasNodes: n.hasNodes, Network: n.doctorNetwork(),
 	}
 	_, d.TLSAddress = directAddresses(n.config, n.gossipHost())

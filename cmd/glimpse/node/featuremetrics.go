@@ -32,10 +32,10 @@ var compressionDescs = featureDescs{
 
 // directCounts is a status.CountSource. A node without api.direct_downloads skips nothing, but other nodes may send it clients.
 func (n *Node) directCounts() (tally.Counts, bool) {
-	if n.directTally == nil {
+	if n.direct.tally == nil {
 		return tally.Counts{}, false
 	}
-	counts := n.directTally.Counts()
+	counts := n.direct.tally.Counts()
 	if len(n.config.API.Rules.Networks) == 0 {
 		return tally.Counts{Used: counts.Used}, counts.Used > 0
 	}
@@ -44,10 +44,10 @@ func (n *Node) directCounts() (tally.Counts, bool) {
 
 // compressionCounts is a status.CountSource.
 func (n *Node) compressionCounts() (tally.Counts, bool) {
-	if n.compressionTally == nil || len(n.config.API.Settings.Codings) == 0 {
+	if n.compression.tally == nil || len(n.config.API.Settings.Codings) == 0 {
 		return tally.Counts{}, false
 	}
-	return n.compressionTally.Counts(), true
+	return n.compression.tally.Counts(), true
 }
 
 // registerFeature exports the counts of a feature while the node uses it.

@@ -12,7 +12,7 @@ import (
 
 // featureSeries starts a node with given counts, and returns it with the series of these counts.
 func featureSeries(t *testing.T, counts *tally.Tally, sets ...string) (n *testNode, series []string) {
-	n = startChanged(t, discardLog(), "", sets, Reload{}, func(n *Node) { n.directTally, n.compressionTally = counts, counts })
+	n = startChanged(t, discardLog(), "", sets, Reload{}, func(n *Node) { n.direct.tally, n.compression.tally = counts, counts })
 	families, err := n.metrics.reg.Gather()
 	testkit.Must(t, err)
 	for _, f := range families {

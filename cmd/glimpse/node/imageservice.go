@@ -60,14 +60,14 @@ func (s *imageService) openRecords(context.Context) error {
 	s.records = registry.NewRecordCache(s.db, c)
 	s.registry = s.records.WithInvalidation(s.db)
 	s.onClose(func(context.Context) error { s.disks.Close(); s.records.Close(); return nil })
-	s.background = append(s.background, func(ctx context.Context) { diagnosis.LogMissingStores(ctx, s.config, s.db, s.log) })
+	s.inBackground(func(ctx context.Context) { diagnosis.LogMissingStores(ctx, s.config, s.db, s.log) })
 	return nil
 }
 
 func (s *imageService) openStores(ctx context.Context) (err error) {
 	p := storage.Process{
 		Config: s.config, Log: s.log, DB: s.db, NodeID: s.id, Settings: s.settings, OnClose: s.onClose,
-		Background: func(run func(context.Context)) { s.background = append(s.background, run) },
+		Background: s.inBackground,
 		Observe: func(id string, store backends.Store) backends.Store {
 			return s.tracer.Store(id, backends.Observe(store, s.metrics.observeStore(id)))
 		},
@@ -84,9 +84,6 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 	}
 	s.metrics.reg.MustRegister(collector(s.sendWriteMetrics))
 	s.health.stores, s.imageStores = s.stores.All(), s.stores.Index()
-	for _, st := range s.stores.All() {
-		s.countedStores = append(s.countedStores, st.ID)
-	}
 	if s.cluster != nil {
 		s.cluster.files = newOwnFiles(s.Node, s.imageStores)
 	}
@@ -102,9 +99,13 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 }
 
 func (s *imageService) openCache(ctx context.Context) error {
+	var ids []string
+	for _, st := range s.stores.All() {
+		ids = append(ids, st.ID)
+	}
 	err := s.Node.openCache(ctx, imageData{
 		//mutate:replace TestDamageThatAClientFindsIsRepairedAtOnce Manifests: s.origin, =>
-		Source: s.origin, Peers: s, Manifests: s.origin, LocalStores: s.origin.Reach().LocalStores,
+		Source: s.origin, Peers: s, Manifests: s.origin, LocalStores: s.origin.Reach().LocalStores, CountedStores: ids,
 		ToLocalObject: s.toLocalObject, Pinned: s.pinnedCopies, Uploader: s.origin.Uploader, FindObject: s.origin.FindObject,
 		// These functions are called only after New has opened the other parts.
 		Report:     func(ctx context.Context, question []byte) ([]byte, error) { return s.caching.Answer(ctx, question) },
@@ -123,7 +124,7 @@ func (s *imageService) openCache(ctx context.Context) error {
 	}
 	s.onClose(s.origin.Close)
 	// The node may have cached data before it got the database.
-	s.background = append(s.background, func(ctx context.Context) {
+	s.inBackground(func(ctx context.Context) {
 		if n := upstream.Adopt(ctx, s.reads, s.settings.Geometry, s.db, s.origin); n > 0 {
 			s.log.InfoContext(ctx, "images that were cached without the database stay in the cache", "images", n)
 		}
@@ -178,7 +179,7 @@ func (s *imageService) openOperations(ctx context.Context) error {
 		return err
 	}
 	s.opsRoutes = append(s.opsRoutes, cacheCommands{s.caching}.registerHandlers)
-	s.registered = append(s.registered, func(ctx context.Context, r *periodic.Runner) func() {
+	s.work.registered = append(s.work.registered, func(ctx context.Context, r *periodic.Runner) func() {
 		return s.caching.Register(ctx, r, c.Node.Role != "client")
 	})
 	return s.operations.CheckParts()
@@ -227,7 +228,7 @@ type allCaches struct {
 
 func (s *imageService) addServices(context.Context) error {
 	s.reaper = &registry.Reaper{Uploads: s.registry, Deleter: s.operations, Log: s.log, Access: s.origin.Reach()}
-	s.repeated = slices.Concat(
+	s.work.repeated = slices.Concat(
 		maintenanceServices(s.config, s.db, s.stores.ReaperPass(s.reaper), s.operations), s.auditServices(), hashingServices(s.config, s.hasher),
 		s.storeAuditor.services(s.config, auditing.Config{
 			Registry: s.registry, Origin: s.origin, Stores: s.imageStores, Operations: s.operations, Hashing: s.hasher, HashLimit: s.hashLimit,
@@ -236,7 +237,7 @@ func (s *imageService) addServices(context.Context) error {
 		prunerServices(s.cache),
 	)
 	if s.config.Node.Role != "client" {
-		s.repeated = append(s.repeated, s.keeping.Keeper())
+		s.work.repeated = append(s.work.repeated, s.keeping.Keeper())
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ func TestRunningNodeAddsMissingIndex(t *testing.T) {
 	startChanged(t, discardLog(), "", []string{"registry.url=sqlite:" + file}, Reload{}, func(n *Node) {
 		_, err := db.Exec("DROP INDEX " + index)
 		testkit.Must(t, err)
-		n.indexDelay = 0
+		n.work.indexDelay = 0
 	})
 	testkit.WaitUntil(t, "the index exists", func() (exists bool) {
 		testkit.Must(t, db.QueryRow("SELECT COUNT(*) FROM sqlite_master WHERE name = ?", index).Scan(&exists))

@@ -35,7 +35,7 @@ func (s *imageService) openKeeping(context.Context) error {
 	}
 	s.keeping = keeping.New(c)
 	s.db.SetKeepRules(s.keeping)
-	s.background = append(s.background, s.keeping.Run)
+	s.inBackground(s.keeping.Run)
 	s.metrics.registerKeeping(s.keeping)
 	return nil
 }

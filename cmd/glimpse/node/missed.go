@@ -28,7 +28,7 @@ func (n *Node) openRoster() {
 	})
 	cl.handover.roster = cl.roster
 	n.onClose(func(context.Context) error { cl.roster.Close(); return nil })
-	n.background = append(n.background, cl.roster.Run)
+	n.inBackground(cl.roster.Run)
 	n.metrics.reg.MustRegister(collector(cl.sendMissedMetrics))
 }
 

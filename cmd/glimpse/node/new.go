@@ -37,12 +37,13 @@ type Options struct {
 // There are two kinds of node. Both have a cache, a cluster and an operator API. An imageService also has a database, and
 // is a complete Image service. An upstreamCache stands in front of another one.
 func New(ctx context.Context, o Options) (*Node, error) {
-	n := &Node{config: o.Config, version: o.Version, recentLog: cmp.Or(o.RecentLog, &RecentLog{}), indexDelay: indexDelay}
-	n.log = slog.New(n.warnings.Attach(o.Log.Handler()))
-	n.latestConfig.Store(&o.Config)
+	n := &Node{config: o.Config, work: work{indexDelay: indexDelay}}
+	n.program.version, n.program.recentLog = o.Version, cmp.Or(o.RecentLog, &RecentLog{})
+	n.log = slog.New(n.program.warnings.Attach(o.Log.Handler()))
 	n.questions, n.stores = questions{}, &storage.Stores{}
 	n.toClients = n.trackClients()
 	n.reloader = reloader{Reload: o.Reload, node: n}
+	n.reloader.latest.Store(&o.Config)
 
 	first := []step{n.openFolder, n.openRegistry}
 	var images []step
@@ -94,8 +95,8 @@ func (n *Node) openFolder(ctx context.Context) error {
 	if err := datadir.MarkTrial(c); err != nil {
 		return fmt.Errorf("data_dir: %w", err)
 	}
-	n.dataFolder = datadir.NewHealth(c.DataDir)
-	n.background = append(n.background, func(ctx context.Context) { n.dataFolder.Watch(ctx, n.log) })
+	n.dataFolder.Health = datadir.NewHealth(c.DataDir)
+	n.inBackground(func(ctx context.Context) { n.dataFolder.Watch(ctx, n.log) })
 	n.metrics = newMetrics(prometheus.NewRegistry())
 	if n.tracer, err = tracing.New(ctx, tracing.Config{Endpoint: c.Tracing.Endpoint, Ratio: float64(c.Tracing.SamplingRatio), NodeID: n.id, NodeName: c.NodeName(), Log: n.log}); err != nil {
 		return err
@@ -110,7 +111,7 @@ const indexDelay = 10 * time.Second
 // openRegistry opens the database. In front of another Image service, it is a file of this node, and has no images.
 func (n *Node) openRegistry(ctx context.Context) (err error) {
 	c := n.config
-	if n.eventTargets, err = openTargets(c.Notifications); err != nil {
+	if n.notifier.targets, err = openTargets(c.Notifications); err != nil {
 		return err
 	}
 	if n.db, err = storage.OpenDB(ctx, c, n.log, n.metrics.observeQuery, storage.EventTargets(c)...); err != nil {
@@ -127,8 +128,8 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	if err := n.joinOwners(ctx); err != nil {
 		return err
 	}
-	n.background = append(n.background, func(ctx context.Context) {
-		if pause.For(ctx, n.indexDelay) == nil {
+	n.inBackground(func(ctx context.Context) {
+		if pause.For(ctx, n.work.indexDelay) == nil {
 			n.db.AddOwnIndexes(ctx, n.id)
 		}
 	})

@@ -8,30 +8,22 @@ import (
 	"net/http"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"glimpse/cachestore"
 	"glimpse/cachestore/auditing"
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/cmd/glimpse/internal/policyfiles"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/cmd/glimpse/status"
 	"glimpse/cmd/glimpse/tracing"
 	"glimpse/proxy"
-	"glimpse/proxy/compression"
 	"glimpse/proxy/delivery"
-	"glimpse/proxy/direct"
-	"glimpse/proxy/identity"
 	"glimpse/proxy/imageschema"
 	"glimpse/proxy/importing"
 	"glimpse/proxy/keeping"
-	"glimpse/proxy/notifications"
-	"glimpse/proxy/quota"
-	"glimpse/proxy/tally"
 	"glimpse/registry"
 	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
@@ -48,67 +40,66 @@ const leaveTimeout = 5 * time.Second
 
 // Node is a running node. It closes its parts in reverse order: listeners first and the database last.
 type Node struct {
-	config  config.Config
-	log     *slog.Logger
-	closers []func(context.Context) error
-	health  health
-	auth    identity.Authenticator
-	tracer  *tracing.Tracer // nil: tracing is off
-	metrics *metrics
-	id      string
+	id       string
+	config   config.Config
+	log      *slog.Logger
+	tracer   *tracing.Tracer // nil: tracing is off
+	metrics  *metrics
+	reloader reloader
+	closers  []func(context.Context) error
 
-	db           *sqlstore.DB
-	settings     storage.ClusterSettings
-	eventTargets []notifications.Target
+	// Records and data of images.
+	dataFolder dataFolder
+	db         *sqlstore.DB
+	settings   storage.ClusterSettings
+	stores     *storage.Stores
+	cache      *cachestore.Store
+	reads      clientCache // the same cache as clients see it
+	cacheSpace cacheSpace
 
-	// Why downloads were not redirected, and not compressed. nil: the node has no such service.
-	directTally, compressionTally *tally.Tally
+	cluster   *clusterNode // nil: the node does not belong to a cluster
+	questions questions
 
-	stores      *storage.Stores
-	proxy       *proxy.Server
-	direct      *direct.Service
-	cloudTrust  listen.CloudTrust
-	compression *compression.Service // nil: downloads are not compressed
-	policy      *policyfiles.Rules
-	imageSchema *imageschema.Properties // nil: the node has no database
-	limits      *quota.Keystone         // nil: Keystone's limits are not used
-	notifier    notifier
-	ops         *opsServer
-	status      *status.Collector
-	monitoring  *opsServer         // nil: no such listener
-	importer    *importing.Service // nil: the node imports no images
-	keeping     *keeping.Service   // nil: the node has no stores
+	// The Image API.
 	api, tls    net.Listener
 	toClients   *delivery.Tracker   // of api and tls
 	tlsCert     *listen.Certificate // certificate of the listener tls
-	cache       *cachestore.Store
-	reads       clientCache // the same cache as clients see it
-	releasing   sync.Mutex  // held while the disk cache has another size; see releaseSpace
-	cacheSpace  cacheSpace
-	cluster     *clusterNode // nil: the node does not belong to a cluster
-	reloader    reloader
-	questions   questions
+	proxy       *proxy.Server
+	policy      *policyfiles.Rules
+	imageSchema *imageschema.Properties // nil: the node has no database
+	direct      directDownloads
+	compression compressedDownloads
+	notifier    notifier
 
-	warnings     status.Warnings
-	version      string
-	recentLog    *RecentLog
-	latestConfig atomic.Pointer[config.Config] // with the changes of reloads
+	// The operator API.
+	ops        *opsServer
+	opsRoutes  []func(*http.ServeMux) // further requests of ops
+	monitoring *opsServer             // nil: no such listener
+	health     health
+	status     *status.Collector
+	program    programInfo
 
-	dataFolder      *datadir.Health
-	cacheSharesDisk bool // with the data folder
+	// Work without a request.
+	work         work
+	runner       *periodic.Runner
+	importer     *importing.Service // nil: the node imports no images
+	keeping      *keeping.Service   // nil: the node has no stores
+	reaper       *registry.Reaper
+	storeAuditor storeAuditor
+	cacheAuditor *auditing.Auditor // nil: disabled
+}
 
-	deletionPause deletionPause
-	storeAuditor  storeAuditor
-	cacheAuditor  *auditing.Auditor // nil: disabled
-	countedStores []string          // stores whose bytes the status page shows
-
-	reaper     *registry.Reaper
-	runner     *periodic.Runner
-	repeated   []periodic.Service                                     // services for runner
-	registered []func(context.Context, *periodic.Runner) (run func()) // parts that add services to runner themselves
+// work is what the steps of New leave for Run.
+type work struct {
+	repeated   []periodic.Service                                     // services for the runner
+	registered []func(context.Context, *periodic.Runner) (run func()) // parts that add services to the runner themselves
 	background []func(context.Context)                                // run until the node stops
-	opsRoutes  []func(*http.ServeMux)                                 // further requests of the operator API
 	indexDelay time.Duration                                          // tests shorten it
+}
+
+// inBackground adds a function that runs from the start of Run until the node stops.
+func (n *Node) inBackground(run func(context.Context)) {
+	n.work.background = append(n.work.background, run)
 }
 
 func (n *Node) onClose(fn func(context.Context) error) { n.closers = append(n.closers, fn) }
@@ -181,7 +172,7 @@ func (n *Node) Run(drain, cut context.Context) error {
 		}
 		background.Go(func() { cl.edges.Run(services) })
 	}
-	for _, run := range n.background {
+	for _, run := range n.work.background {
 		background.Go(func() { run(services) })
 	}
 	//mutate:delete TestPolicyFilesDecideAboutRequests
@@ -198,10 +189,10 @@ func (n *Node) Run(drain, cut context.Context) error {
 	background.Go(func() { defer close(importsStopped); runImports() })
 	background.Go(func() { n.reloader.run(services) })
 	background.Go(n.notifier.register(services, n.runner))
-	for _, register := range n.registered {
+	for _, register := range n.work.registered {
 		background.Go(register(services, n.runner))
 	}
-	background.Go(n.runner.Register(services, n.repeated...))
+	background.Go(n.runner.Register(services, n.work.repeated...))
 	// The listeners are last, so that the first request finds all services.
 	var g errgroup.Group
 	failed := make(chan error, 5)

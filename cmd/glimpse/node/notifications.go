@@ -49,6 +49,7 @@ func openTargets(c config.Notifications) (all []notifications.Target, err error)
 
 // notifier delivers events in the background. Its zero value does nothing.
 type notifier struct {
+	targets   []notifications.Target // opened before the database, so that a mistake changes nothing
 	relays    []*notifications.Relay
 	downloads *notifications.Queue // nil: no receiver is configured
 	audited   *notifications.Queue
@@ -63,7 +64,7 @@ func newNotifier(c config.Config, targets []notifications.Target, events registr
 	queue := func(name string) *notifications.Queue {
 		return notifications.NewQueue(storage.EventSource(c), events, m.eventsDropped.WithLabelValues(name).Inc, log)
 	}
-	n := notifier{downloads: queue("downloads"), audited: queue("audit")}
+	n := notifier{targets: targets, downloads: queue("downloads"), audited: queue("audit")}
 	for _, t := range targets {
 		n.relays = append(n.relays, &notifications.Relay{
 			Events: events, Target: t, Node: nodeID, Most: int64(c.Notifications.MaxQueued), Poll: time.Second, Log: log.With("target", t.Name()), Observe: m.observeEvents,

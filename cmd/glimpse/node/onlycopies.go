@@ -37,7 +37,7 @@ func newOwnFiles(n *Node, stores *origin.Stores) *ownFiles {
 		return nil
 	}
 	f := &ownFiles{node: n, stores: stores}
-	n.background = append(n.background, f.watch)
+	n.inBackground(f.watch)
 	return f
 }
 

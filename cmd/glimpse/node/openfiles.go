@@ -19,7 +19,7 @@ const fileProblemTime = 15 * time.Second
 func (n *Node) trackClients() *delivery.Tracker {
 	limits := n.config.Limits
 	clients := delivery.New(delivery.Config{MaxPause: limits.PauseTimeout, MaxKept: limits.MaxPaused, SpareFiles: true})
-	n.background = append(n.background, func(ctx context.Context) {
+	n.inBackground(func(ctx context.Context) {
 		warnings := rate.Sometimes{Interval: listen.WarningPeriod}
 		for pause.For(ctx, time.Second) == nil {
 			if clients.LacksFiles(fileProblemTime) {

@@ -133,6 +133,10 @@ type health struct {
 	grace       time.Duration          // how long the node serves cached records without the database
 	keystone    *identity.KeystoneAuth // nil: auth.mode is not keystone
 	stores      []origin.Store
+
+	// These fields explain problems, and never change readiness.
+	auth          identity.Authenticator
+	deletionPause deletionPause
 }
 
 // outOfService returns Glance's text for the reason why an operator has taken the node out of service, else "".

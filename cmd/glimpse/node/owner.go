@@ -51,7 +51,7 @@ func (n *Node) joinOwners(ctx context.Context) error {
 	if n.config.Trial {
 		n.notePause(ctx, registry.ErrTrial)
 	}
-	n.background = append(n.background, func(ctx context.Context) {
+	n.inBackground(func(ctx context.Context) {
 		for pause.For(ctx, registry.AttendInterval) == nil {
 			n.notePause(ctx, n.db.Attend(ctx))
 		}
@@ -60,7 +60,7 @@ func (n *Node) joinOwners(ctx context.Context) error {
 }
 
 func (n *Node) notePause(ctx context.Context, result error) {
-	if n.deletionPause.note(result) {
+	if n.health.deletionPause.note(result) {
 		n.log.WarnContext(ctx, "this node deletes no stored data", "reason", result)
 	}
 }

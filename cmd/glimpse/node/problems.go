@@ -30,7 +30,9 @@ type problems struct {
 
 func newProblems(n *Node) *problems {
 	p := &problems{node: n, certificates: newCertificateWatch(n), comparison: newComparison(n), retries: map[string]time.Duration{}}
-	n.background = append(n.background, p.watch, p.watchDamage, func(ctx context.Context) {
+	n.inBackground(p.watch)
+	n.inBackground(p.watchDamage)
+	n.inBackground(func(ctx context.Context) {
 		for p.certificates.logNew(ctx); pause.For(ctx, expiryInterval) == nil; {
 			p.certificates.logNew(ctx)
 		}
@@ -78,7 +80,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	if n.cluster != nil {
 		s.OnlyCopies, s.ConflictingStores = n.cluster.files.reasons(), n.stores.Conflicts()
 	}
-	s.DeletionPause, s.Direct, s.Services = n.deletionPause.reason(), n.direct.Problems(), n.runner.LocalStatus()
+	s.DeletionPause, s.Direct, s.Services = n.health.deletionPause.reason(), n.direct.Problems(), n.runner.LocalStatus()
 	s.StoreWrites = n.writeProblems()
 	s.Certificates, s.Compared = p.certificates.expiries(), p.comparison.Problems()
 	n.describeDependencies(&s)

@@ -40,19 +40,19 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (p
 	if err := n.openCompression(); err != nil {
 		return proxy.Config{}, err
 	}
-	n.notifier = newNotifier(c, n.eventTargets, n.db, n.id, n.metrics, n.log)
+	n.notifier = newNotifier(c, n.notifier.targets, n.db, n.id, n.metrics, n.log)
 	return proxy.Config{
 		Auth: n.tracer.Authenticator(auth), Policy: n.policy.Engine,
 		Options: c.API.Options, ClientLimits: c.Limits.ClientLimits, CORS: c.CORS,
 		MaxLists: min(max(1, c.Registry.MaxOpenConns/2), 8), // lists need much memory, and the other connections serve single records
 		//mutate:replace TestConfiguredLimitsRefuseRequests c.API.ImageLimits() => config.Default().API.ImageLimits()
 		Limits: c.API.ImageLimits(), HashAlgo: c.API.HashingAlgorithm, Log: n.log,
-		TrustedProxies: trustedProxies(c), Direct: n.openDirect(), Compression: n.compression,
+		TrustedProxies: trustedProxies(c), Direct: n.openDirect(), Compression: n.compression.Service,
 		Audit:        n.notifier.onRequest(c.Notifications.Audit, n.health.keystone, n.log),
 		OutOfService: n.health.outOfService, OnDownload: n.notifier.onDownload(),
 		NodeID: n.id, Nodes: nodeLister(n.cluster, c, n.id),
-		//mutate:replace TestLinksFollowReloadedKeys n.latestConfig.Load() => n.config
-		Links: func() links.Options { return n.latestConfig.Load().Links }, OnLink: n.notifier.onLink(),
+		//mutate:replace TestLinksFollowReloadedKeys n.reloader.latest.Load() => n.config
+		Links: func() links.Options { return n.reloader.latest.Load().Links }, OnLink: n.notifier.onLink(),
 		StartTrace: n.tracer.StartRequest(),
 		Observe: func(route string, code int, took time.Duration) {
 			n.metrics.http.WithLabelValues(route, strconv.Itoa(code)).Observe(took.Seconds())
@@ -96,7 +96,7 @@ func openAuth(ctx context.Context, c config.Config, log *slog.Logger) (identity.
 	return identity.None(), nil
 }
 
-// openQuotas returns the quotas of the configuration. A reload updates the credentials of n.limits.
+// openQuotas returns the quotas of the configuration. A reload updates the credentials of n.reloader.limits.
 func openQuotas(n *Node, r registry.Quotas) (*quota.Service, error) {
 	//mutate:replace TestConfiguredLimitsRefuseRequests int64(n.config.API.UserStorageQuota) => 0
 	c := quota.Config{Registry: r, Storage: int64(n.config.API.UserStorageQuota), OnRefuse: func(limit string) { n.metrics.overQuota.WithLabelValues(limit).Inc() }}
@@ -107,7 +107,7 @@ func openQuotas(n *Node, r registry.Quotas) (*quota.Service, error) {
 			return nil, err
 		}
 		n.onClose(func(context.Context) error { limits.Close(); return nil })
-		n.limits, c.Keystone = limits, limits
+		n.reloader.limits, c.Keystone = limits, limits
 	}
 	return quota.New(c), nil
 }

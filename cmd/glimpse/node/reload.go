@@ -5,12 +5,14 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"glimpse/backends/open"
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/listen"
+	"glimpse/proxy/quota"
 )
 
 // certificateInterval is the time between two checks of the certificate files.
@@ -29,6 +31,9 @@ type reloader struct {
 	node     *Node
 	config   config.Config     // current configuration
 	problems map[string]string // last logged error of each certificate
+	limits   *quota.Keystone   // gets new credentials; nil: Keystone's limits are not used
+
+	latest atomic.Pointer[config.Config] // config, for other goroutines
 }
 
 // run reloads the configuration on request, and replaces changed certificates.
@@ -71,7 +76,7 @@ func (r *reloader) reload(ctx context.Context) {
 		fn()
 	}
 	r.config = next
-	n.latestConfig.Store(&next)
+	r.latest.Store(&next)
 	restart = append(restart, n.config.NeedsRestart(next)...)
 	if n.cluster != nil {
 		err = n.cluster.members.ReloadKeys(ctx)
@@ -112,8 +117,8 @@ func (r *reloader) prepare(ctx context.Context, next config.Config) (use []func(
 	if k := n.health.keystone; k != nil && next.Auth.Mode == "keystone" {
 		add(func() { k.SetCredentials(keystoneConfig(next.Auth.Keystone, n.log)) }, nil)
 	}
-	if n.limits != nil {
-		add(func() { n.limits.SetCredentials(keystoneConfig(next.Auth.Keystone, nil)) }, nil)
+	if r.limits != nil {
+		add(func() { r.limits.SetCredentials(keystoneConfig(next.Auth.Keystone, nil)) }, nil)
 	}
 	for id, keys := range next.Stores {
 		_, err := open.Decode(id, keys, open.Dirs{Data: n.config.DataDir, Config: next.FilesDir()})

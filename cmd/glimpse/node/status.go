@@ -23,7 +23,7 @@ type statusSource struct {
 
 func newStatusCollector(n *Node) *status.Collector {
 	s := statusSource{n, time.Now(), newProblems(n)}
-	c := status.Config{Self: n.id, Members: s.members, Local: s.report, Traffic: s.traffic, Warnings: &n.warnings}
+	c := status.Config{Self: n.id, Members: s.members, Local: s.report, Traffic: s.traffic, Warnings: &n.program.warnings}
 	c.Direct, c.Compression, c.Copies, c.Check = n.directCounts, n.compressionCounts, n.missingCopies, s.check
 	s.registerDiagnosis()
 	if n.cluster != nil {
@@ -92,7 +92,7 @@ func (s statusSource) traffic() status.Traffic {
 	own := st.SentMemory + st.SentDisk
 	t := status.Traffic{Clients: own + st.SentPeer + st.SentOrigin, OwnCache: own, Direct: s.node.proxy.DirectBytes()}
 	t.Compression = s.node.compression.Stats().Saved
-	for _, store := range s.node.countedStores {
+	for _, store := range s.node.reads.images.CountedStores {
 		t.Stores += s.node.metrics.fetchedBytes(store)
 	}
 	if cl := s.node.cluster; cl != nil {
@@ -114,12 +114,12 @@ func (m *metrics) fetchedBytes(store string) int64 {
 func (s statusSource) report() status.NodeReport {
 	n, st := s.node, s.node.cache.Stats()
 	r := status.NodeReport{Details: status.Details{
-		Version: s.node.version, Uptime: int64(time.Since(s.started).Seconds()),
+		Version: s.node.program.version, Uptime: int64(time.Since(s.started).Seconds()),
 		Cache:   status.Cache{Memory: st.MemoryBytes, MemoryLimit: int64(st.Buffers) * n.settings.Geometry.ChunkSize, Disk: st.DiskBytes, DiskLimit: st.DiskLimit},
 		Traffic: s.traffic(),
 	}}
 	if n.config.Cache.Disk.Size > 0 {
-		r.Cache.DiskSize = int64(n.latestConfig.Load().Cache.Disk.Size)
+		r.Cache.DiskSize = int64(n.reloader.latest.Load().Cache.Disk.Size)
 	}
 	ready, state := s.problems.state()
 	r.Ready, r.Problems = ready, state.Problems()

@@ -12,8 +12,16 @@ import (
 	"sync"
 
 	"glimpse/cluster"
+	"glimpse/cmd/glimpse/status"
 	"glimpse/registry/secret"
 )
+
+// programInfo describes the running program on the status page and in support reports.
+type programInfo struct {
+	version   string
+	recentLog *RecentLog
+	warnings  status.Warnings
+}
 
 // supportFiles are the answers of the operator API that a support report contains, by the names of their files.
 var supportFiles = map[string]string{
@@ -29,9 +37,9 @@ var supportFiles = map[string]string{
 func (n *Node) supportReport(ctx context.Context) ([]byte, error) {
 	build, _ := debug.ReadBuildInfo()
 	files := map[string]string{
-		"config.txt":  n.latestConfig.Load().Describe(),
-		"log.txt":     n.recentLog.String(),
-		"version.txt": fmt.Sprintf("glimpse %s\n\n%s", n.version, build),
+		"config.txt":  n.reloader.latest.Load().Describe(),
+		"log.txt":     n.program.recentLog.String(),
+		"version.txt": fmt.Sprintf("glimpse %s\n\n%s", n.program.version, build),
 	}
 	for name, path := range supportFiles {
 		r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://127.0.0.1:0"+path, nil)

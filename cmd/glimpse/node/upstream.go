@@ -35,7 +35,8 @@ const forgetTimeout = 10 * time.Second
 // upstreamCache is a cache in front of another Image service, which has the images. New opens its parts in this order.
 type upstreamCache struct {
 	*Node
-	service *upstream.Service
+	service   *upstream.Service
+	releasing sync.Mutex // held while the disk cache has another size; see releaseSpace
 }
 
 func (u *upstreamCache) openUpstream(context.Context) (err error) {
@@ -78,8 +79,8 @@ func openUpstream(c config.Config, u upstream.Config) (*upstream.Service, error)
 }
 
 func (u *upstreamCache) openCache(ctx context.Context) error {
-	u.countedStores = []string{upstreamStore}
-	if err := u.Node.openCache(ctx, imageData{Source: u.service, Peers: u, Answer: u.service.Answer}); err != nil {
+	images := imageData{Source: u.service, Peers: u, Answer: u.service.Answer, CountedStores: []string{upstreamStore}}
+	if err := u.Node.openCache(ctx, images); err != nil {
 		return err
 	}
 	u.service.Bind(u.reads)
@@ -112,7 +113,7 @@ func (u *upstreamCache) openAPI(ctx context.Context) error {
 }
 
 func (u *upstreamCache) addServices(context.Context) error {
-	u.repeated = slices.Concat([]periodic.Service{purger(u.db)}, u.auditServices(), prunerServices(u.cache), idleServices(u.config))
+	u.work.repeated = slices.Concat([]periodic.Service{purger(u.db)}, u.auditServices(), prunerServices(u.cache), idleServices(u.config))
 	// Dashboards expect the metrics of the parts that this node lacks.
 	u.metrics.registerCache(u.cache, new(hashing.Service))
 	u.metrics.registerImporter(new(importing.Service))
@@ -199,18 +200,18 @@ func (p upstreamPeers) Forget(ctx context.Context, imageID string) {
 }
 
 // releaseSpace makes the disk cache smaller, by at most half, while a temporary copy of an image needs the space.
-func (n *Node) releaseSpace(ctx context.Context, bytes int64) {
-	used := n.cache.Stats().DiskBytes
-	if bytes > used/2 || !n.cacheSharesDisk {
+func (u *upstreamCache) releaseSpace(ctx context.Context, bytes int64) {
+	used := u.cache.Stats().DiskBytes
+	if bytes > used/2 || !u.dataFolder.cacheSharesDisk {
 		return
 	}
-	n.releasing.Lock()
-	defer n.releasing.Unlock()
-	n.cache.SetDiskLimits(disk.Limits{Size: used - bytes})
-	evicted, err := n.cache.Prune(ctx)
-	n.cache.SetDiskLimits(diskLimits(n.latestConfig.Load().Cache.Disk))
+	u.releasing.Lock()
+	defer u.releasing.Unlock()
+	u.cache.SetDiskLimits(disk.Limits{Size: used - bytes})
+	evicted, err := u.cache.Prune(ctx)
+	u.cache.SetDiskLimits(diskLimits(u.reloader.latest.Load().Cache.Disk))
 	if err == nil {
-		n.log.InfoContext(ctx, "the disk cache has released space for the temporary copy of an image", "chunks", evicted)
+		u.log.InfoContext(ctx, "the disk cache has released space for the temporary copy of an image", "chunks", evicted)
 	}
 }
 
