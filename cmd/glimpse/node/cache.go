@@ -44,7 +44,6 @@ type imageData struct {
 	OnWrongChunk func(o chunk.Object)
 	Pinned       func() []cluster.Extent
 	LocalStores  []string                                                   // only this node can read them
-	Answer       func(ctx context.Context, question []byte) ([]byte, error) // see transport.ServerConfig.Upstream
 	Report       func(ctx context.Context, question []byte) ([]byte, error) // answers questions about the cached images; nil: nobody asks
 }
 

@@ -105,13 +105,26 @@ func (cl *clusterNode) node(id string) (placement.Node, error) {
 	return n, nil
 }
 
-// Report sends a question to another node, which answers with its function report.
-func (cl *clusterNode) Report(ctx context.Context, id string, question []byte) ([]byte, error) {
+// ask sends a question to another node. cluster.ErrUnsupported: the node has no handler for the call.
+func (cl *clusterNode) ask(ctx context.Context, id string, c *transport.Call, question []byte) ([]byte, error) {
 	n, err := cl.node(id)
 	if err != nil {
 		return nil, err
 	}
-	return cl.peers.Report(ctx, n, question)
+	return cl.peers.Ask(ctx, n, c, question)
+}
+
+// handle makes this node answer a call, if the node is in a cluster. Each step of New after openCache may add handlers: the
+// first request is read after New.
+func (cl *clusterNode) handle(c *transport.Call, h transport.Handler) {
+	if cl != nil {
+		cl.server.Handle(c, h)
+	}
+}
+
+// Report sends a question to another node, which answers with its function report.
+func (cl *clusterNode) Report(ctx context.Context, id string, question []byte) ([]byte, error) {
+	return cl.ask(ctx, id, transport.CallReport, question)
 }
 
 // statByCoordinator returns a function that sends the first request for an object to the store through one node only.
@@ -195,12 +208,13 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 		//mutate:replace cmd/tests/systest.TestTrialStaysOutOfProduction/this_version c.Trial => false
 		Trial: c.Trial,
 		//mutate:replace TestConfiguredSecretsProtectConnectionsBetweenNodes Identity: cl.identity, =>
-		Node: id, Geometry: g, Local: n.tracer.LocalCache(images.Peers), Inventory: cl.handover, Identity: cl.identity, Log: n.log, EdgeRelay: cl.edges, Report: n.report, FormerStats: n.formerStats, SupportReport: n.supportReport, Upstream: images.Answer,
+		Node: id, Geometry: g, Local: n.tracer.LocalCache(images.Peers), Inventory: cl.handover, Identity: cl.identity, Log: n.log, EdgeRelay: cl.edges,
 		StoreWork: n.stores.StoreWork(),
-		Diagnosis: n.questions.answer,
-		Roster:    func(question []byte) ([]byte, error) { return cl.roster.Answer(question) },
-		Direct:    func(ctx context.Context, question []byte) ([]byte, error) { return n.direct.Answer(ctx, question) },
 	})
+	cl.handle(transport.CallReport, n.report)
+	cl.handle(transport.CallFormerStats, n.formerStats)
+	cl.handle(transport.CallSupport, n.supportReport)
+	cl.handle(transport.CallDiagnosis, n.questions.answer)
 	return nil
 }
 

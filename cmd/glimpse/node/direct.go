@@ -11,6 +11,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster/placement"
+	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/cmd/glimpse/internal/listen"
@@ -43,13 +44,10 @@ func (n *Node) openDirect() *direct.Service {
 		Rules: c.API.Rules, Self: n.id, Zone: c.Node.Zone, Auth: directAuth(c), Nodes: n.directTargets, Offer: n.offerDownloads,
 		File: filepath.Join(c.DataDir, datadir.DirectFile), Locate: n.locateData, IsZero: n.isZeroData, Tally: n.direct.tally, Log: n.log,
 		Ask: func(ctx context.Context, id string, question []byte) ([]byte, error) {
-			other, err := n.cluster.node(id)
-			if err != nil {
-				return nil, err
-			}
-			return n.cluster.peers.AskDirect(ctx, other, question)
+			return n.cluster.ask(ctx, id, transport.CallDirect, question)
 		},
 	})
+	n.cluster.handle(transport.CallDirect, n.direct.Answer)
 	//mutate:delete TestUntrustedCertificateFailsOneDownload
 	n.inBackground(n.direct.Run)
 	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) { handleCommand(mux, opsapi.DirectRetryPath, n.retryDirect) })

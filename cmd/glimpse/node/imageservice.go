@@ -12,6 +12,7 @@ import (
 	"glimpse/cachestore/vfs"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
+	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy"
@@ -109,7 +110,6 @@ func (s *imageService) openCache(ctx context.Context) error {
 		ToLocalObject: s.toLocalObject, Pinned: s.pinnedCopies, Uploader: s.origin.Uploader, FindObject: s.origin.FindObject,
 		// These functions are called only after New has opened the other parts.
 		Report:     func(ctx context.Context, question []byte) ([]byte, error) { return s.caching.Answer(ctx, question) },
-		Answer:     func(ctx context.Context, question []byte) ([]byte, error) { return s.proxy.Answer(ctx, question) },
 		WasRemoved: func(o chunk.Object) bool { return s.caching.WasRemoved(o) },
 		OnRead:     func(o chunk.Object) { s.caching.CountRead(o.Key) },
 		//mutate:replace TestDamageThatAClientFindsIsRepairedAtOnce OnWrongChunk: s.storeAuditor.report, =>
@@ -216,8 +216,11 @@ func (s *imageService) openAPI(ctx context.Context) error {
 		//mutate:delete cmd/tests/systest.TestOtherNodeRefusesRestOfRefusedUpload
 		api.Peers = upstreamPeers{s.cluster}
 	}
-	s.proxy, err = proxy.New(api)
-	return err
+	if s.proxy, err = proxy.New(api); err != nil {
+		return err
+	}
+	s.cluster.handle(transport.CallUpstream, s.proxy.Answer)
+	return nil
 }
 
 // allCaches are the caches of all nodes.

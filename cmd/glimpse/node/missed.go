@@ -12,6 +12,7 @@ import (
 	"glimpse/cluster/membership"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/roster"
+	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/status"
 
@@ -23,9 +24,13 @@ func (n *Node) openRoster() {
 	cl := n.cluster
 	cl.roster = roster.Open(roster.Config{
 		File: filepath.Join(n.config.DataDir, "known-nodes.json"), Label: n.config.Cluster.Label, Members: cl.members,
-		HasFailed: cl.hasFailed, Ask: cl.peers.AskRoster, AskFormer: cl.askForFailedNodes,
+		HasFailed: cl.hasFailed, AskFormer: cl.askForFailedNodes,
+		Ask: func(ctx context.Context, at placement.Node, question []byte) ([]byte, error) {
+			return cl.peers.Ask(ctx, at, transport.CallRoster, question)
+		},
 		ForgetAfter: n.config.Cluster.ForgetAfter, Log: n.log,
 	})
+	cl.handle(transport.CallRoster, func(_ context.Context, question []byte) ([]byte, error) { return cl.roster.Answer(question) })
 	cl.handover.roster = cl.roster
 	n.onClose(func(context.Context) error { cl.roster.Close(); return nil })
 	n.inBackground(cl.roster.Run)
@@ -48,7 +53,7 @@ func (cl *clusterNode) hasFailed(n placement.Node) bool {
 
 // askForFailedNodes returns the failures that a node of 0.3.0 has seen. It does not know which start of a node has failed.
 func (cl *clusterNode) askForFailedNodes(ctx context.Context, n placement.Node) (failed []roster.Entry, err error) {
-	b, err := cl.peers.Report(ctx, n, nil)
+	b, err := cl.peers.Ask(ctx, n, transport.CallReport, nil)
 	if err != nil {
 		return nil, err
 	}

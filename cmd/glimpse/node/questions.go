@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"glimpse/cluster"
+	"glimpse/cluster/transport"
 )
 
 // questions has the functions that answer other nodes, by topic. The steps of New fill it before the node joins the cluster.
@@ -48,7 +49,7 @@ func (n *Node) askNode(ctx context.Context, id, topic string, question []byte) (
 	if id == n.id || n.cluster == nil {
 		message, err = n.questions.answer(ctx, message)
 	} else {
-		message, err = n.cluster.diagnose(ctx, id, message)
+		message, err = n.cluster.ask(ctx, id, transport.CallDiagnosis, message)
 	}
 	var a topicAnswer
 	if err == nil {
@@ -63,12 +64,4 @@ func (n *Node) askNode(ctx context.Context, id, topic string, question []byte) (
 		return nil, errors.New(a.Error)
 	}
 	return a.Body, nil
-}
-
-func (cl *clusterNode) diagnose(ctx context.Context, id string, message []byte) ([]byte, error) {
-	at, err := cl.node(id)
-	if err != nil {
-		return nil, err
-	}
-	return cl.peers.AskDiagnosis(ctx, at, message)
 }

@@ -79,7 +79,7 @@ func (n *Node) report(ctx context.Context, question []byte) ([]byte, error) {
 }
 
 // formerStats answers nodes of 6a90564.
-func (n *Node) formerStats() ([]byte, error) {
+func (n *Node) formerStats(context.Context, []byte) ([]byte, error) {
 	r := n.status.NodeReport()
 	return json.Marshal(map[string]any{
 		"MemoryBytes": r.Cache.Memory, "DiskBytes": r.Cache.Disk, "SentMemory": r.Traffic.OwnCache, "SentOrigin": r.Traffic.Clients - r.Traffic.OwnCache,

@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"glimpse/cluster"
+	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/status"
 	"glimpse/registry/secret"
 )
@@ -34,7 +35,7 @@ var supportFiles = map[string]string{
 }
 
 // supportReport describes this node without secrets, as a JSON object of files by their names, compressed with gzip.
-func (n *Node) supportReport(ctx context.Context) ([]byte, error) {
+func (n *Node) supportReport(ctx context.Context, _ []byte) ([]byte, error) {
 	build, _ := debug.ReadBuildInfo()
 	files := map[string]string{
 		"config.txt":  n.reloader.latest.Load().Describe(),
@@ -86,13 +87,13 @@ func (n *Node) registerSupport(mux *http.ServeMux) {
 // fetchSupportReport returns the report of the node with this id. "" is this node.
 func (n *Node) fetchSupportReport(ctx context.Context, id string) ([]byte, error) {
 	if id == "" || n.cluster == nil || id == n.cluster.members.Self().ID {
-		return n.supportReport(ctx)
+		return n.supportReport(ctx, nil)
 	}
 	at, ok := n.cluster.members.Placement().Node(id)
 	if !ok {
 		return nil, errors.New("the node has left the cluster")
 	}
-	report, err := n.cluster.peers.SupportReport(ctx, at)
+	report, err := n.cluster.peers.Ask(ctx, at, transport.CallSupport, nil)
 	if errors.Is(err, cluster.ErrUnsupported) {
 		err = errors.New("the version of the node does not support reports")
 	}

@@ -15,6 +15,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
 	"glimpse/cluster"
+	"glimpse/cluster/transport"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/proxy"
@@ -79,11 +80,12 @@ func openUpstream(c config.Config, u upstream.Config) (*upstream.Service, error)
 }
 
 func (u *upstreamCache) openCache(ctx context.Context) error {
-	images := imageData{Source: u.service, Peers: u, Answer: u.service.Answer, CountedStores: []string{upstreamStore}}
+	images := imageData{Source: u.service, Peers: u, CountedStores: []string{upstreamStore}}
 	if err := u.Node.openCache(ctx, images); err != nil {
 		return err
 	}
 	u.service.Bind(u.reads)
+	u.cluster.handle(transport.CallUpstream, u.service.Answer)
 	u.opsRoutes = append(u.opsRoutes, u.registerCachedImages)
 	return nil
 }
@@ -170,11 +172,7 @@ func (p upstreamPeers) Coordinators(imageID string) (ids []string) {
 func (p upstreamPeers) Others() []string { return p.cl.Others() }
 
 func (p upstreamPeers) Ask(ctx context.Context, node string, question []byte) ([]byte, error) {
-	n, err := p.cl.node(node)
-	if err != nil {
-		return nil, err
-	}
-	return p.cl.peers.AskUpstream(ctx, n, question)
+	return p.cl.ask(ctx, node, transport.CallUpstream, question)
 }
 
 func (p upstreamPeers) OpenCopy(ctx context.Context, node string, o chunk.Object, off, length int64) (chunk.Stream, error) {
