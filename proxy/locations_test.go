@@ -59,7 +59,7 @@ func newWebNode(t *testing.T, change func(*Config), hosts ...string) *webNode {
 	testkit.Must(t, err)
 	t.Cleanup(func() { testkit.Must(t, b.Close()) })
 	s.node = newNodeWithStores(t, []origin.Store{
-		{ID: "web", Type: "http", ReadOnly: true, Schemes: []string{"http", "https"}, UserSchemes: []string{"http", "https"}, Backend: b},
+		{ID: "web", Type: "http", Traits: backends.Traits{Anonymous: true}, ReadOnly: true, Schemes: []string{"http", "https"}, UserSchemes: []string{"http", "https"}, Backend: b},
 		{ID: "files", Type: "file", Schemes: []string{"file", "filesystem", "swift+config"}, Backend: storeWithEverything{b}},
 	}, change)
 	return s

@@ -331,7 +331,7 @@ func (r *run) checkObject(ctx context.Context, st *origin.Store, l registry.Imag
 // restoreAdvice never advises a deletion where this node can't know that the data is lost.
 func (c *Checker) restoreAdvice(st *origin.Store) string {
 	//mutate:false TestImageInSharedFolderIsNotGivenUp
-	if c.Clustered && st.Type == "file" && !st.Unshared {
+	if c.Clustered && st.Traits.Folder && !st.Unshared {
 		return "run glimpse doctor: if the folder is not really shared, another node has the file. Else restore it from a backup"
 	}
 	return "restore the object from a backup, or delete the image"

@@ -227,7 +227,7 @@ func TestImageInSharedFolderIsNotGivenUp(t *testing.T) {
 	_, at, complete := h.upload("")
 	complete()
 	testkit.Must(t, h.store.Delete(t.Context(), at))
-	stores, err := origin.NewStores([]origin.Store{{ID: "main", Type: "file", Schemes: []string{"mem"}, Backend: h.store}}, "main", false)
+	stores, err := origin.NewStores([]origin.Store{{ID: "main", Traits: backends.Traits{Folder: true}, Schemes: []string{"mem"}, Backend: h.store}}, "main", false)
 	testkit.Must(t, err)
 	var actions []string
 	h.Stores, h.Clustered, h.Found = stores, true, func(p Problem) { actions = append(actions, p.Action) }

@@ -3,7 +3,6 @@ package farstore
 import (
 	"context"
 	"net"
-	"slices"
 	"time"
 
 	"glimpse/backends"
@@ -72,10 +71,10 @@ func (s *Service) Wrap(st origin.Store) backends.Store {
 	}
 	far := &Store{Store: st.Backend, service: s, id: st.ID, recorded: st.Recorded}
 	// The backend of a recorded store lacks the additional interfaces of its driver.
-	if st.Recorded && slices.Contains([]string{"file", "swift", "rbd"}, st.Type) {
+	if st.Recorded && st.Traits.PublicNames {
 		far.Store = absentPublisher{far.Store}
 	}
-	if st.Type == "rbd" {
+	if st.Traits.Clones {
 		return directStore{far}
 	}
 	return far

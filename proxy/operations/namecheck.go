@@ -270,7 +270,7 @@ func renameCommand(store, imageID string) string {
 // moveAside returns the advice for an object that Glimpse must not touch.
 func moveAside(st *origin.Store, name string) string {
 	how := "rename that object to " + name + ".aside"
-	if st.Type == "swift" { // it can't rename, and the sweeper would take the segments of a copied manifest for unfinished
+	if st.Traits.NoRename {
 		how = "download that object and delete it"
 	}
 	return "unless a Glance or another cluster uses it, " + how

@@ -46,7 +46,7 @@ func newObserver(c config.Config, stores []origin.Store, db Database) *observer 
 	o := &observer{database: db, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	configs := DecodeStores(c)
 	for _, st := range stores {
-		if st.Type == "file" && !st.Unshared && MemberOf(c).Reads(st.Zone) && c.IsClustered() {
+		if st.Traits.Folder && !st.Unshared && MemberOf(c).Reads(st.Zone) && c.IsClustered() {
 			o.folders = append(o.folders, sharedFolder{st, configs[st.ID].Place().Folders})
 		}
 	}

@@ -68,7 +68,7 @@ func (n Node) checkStore(ctx context.Context, st origin.Store, r *Report) (works
 	if err == nil && IsWritable(st) {
 		findLowSpace(ctx, st, r)
 	}
-	return err == nil && own && st.Type != "rbd" && st.Type != "http", err // the fsid identifies a Ceph
+	return err == nil && own && st.Traits.FSIDKey == "" && !st.Traits.ReadOnly, err // the fsid identifies a Ceph
 }
 
 // connectTime leaves a store time for its test if the database hangs.
@@ -116,7 +116,7 @@ func (n Node) Share(ctx context.Context, q ShareRequest) (sightings []Sighting, 
 	key, _ := backends.NewTestKey()
 	err = withObject(ctx, st.Backend, key, []byte(key), func(at backends.Locator) error {
 		p := Probe{Store: st.ID, Key: key}
-		if u, err := url.Parse(at.Reveal()); err == nil && st.Type == "file" {
+		if u, err := url.Parse(at.Reveal()); err == nil && st.Traits.Folder {
 			p.Folder = path.Dir(u.Path)
 		}
 		sightings = n.Cluster.askReaders(ctx, q.Readers, p)
@@ -131,7 +131,7 @@ func (n Node) Look(ctx context.Context, p Probe) (Sighting, error) {
 	if _, token, _ := backends.ParseImageKey(p.Key); err != nil || token == "" {
 		return "", errors.Join(errors.New("the probe is invalid"), err)
 	}
-	if st.Type == "file" {
+	if st.Traits.Folder {
 		if !slices.Contains(diagnosis.DecodeStores(n.Config)[st.ID].Place().Folders, p.Folder) {
 			return Unseen, nil
 		}

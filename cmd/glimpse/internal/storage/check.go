@@ -56,7 +56,8 @@ func ConnectStores(ctx context.Context, c config.Config, db *sqlstore.DB, log *s
 	}
 	var errs []error
 	for _, store := range slices.Sorted(maps.Keys(s.Config.Stores)) {
-		if s.Config.Stores[store]["type"] == "file" && (s.DB == nil || s.NodeID == "") {
+		kind, _ := s.Config.Stores[store]["type"].(string)
+		if open.Traits(kind).Folder && (s.DB == nil || s.NodeID == "") {
 			tests.Skip("store " + store + ": a folder is tested only with the database, after the first start of the node")
 			continue
 		}

@@ -14,18 +14,21 @@ import (
 	"glimpse/registry/sqlstore"
 )
 
+// folderRecords is the part of the database that describes folders.
+type folderRecords interface {
+	registry.Settings
+	registry.Locations
+}
+
 // folderRegistry stores the markers of folders and finds their images, so that a file store notices an unmounted folder.
 type folderRegistry struct {
-	registry interface {
-		registry.Settings
-		registry.Locations
-	}
-	node  string // id of this node if the folder is private, else ""
-	owner string // only files of this node count; "": files of all nodes
+	registry folderRecords
+	node     string // id of this node if the folder is private, else ""
+	owner    string // only files of this node count; "": files of all nodes
 }
 
 // verifyFolders makes a file store compare its folders with the database. Client nodes never read read-only folders.
-func verifyFolders(f *open.File, oc open.Config, c config.Config, node string, r registry.Registry) {
+func verifyFolders(f *open.File, oc open.Config, c config.Config, node string, r folderRecords) {
 	if oc.ReadOnly && c.Node.Role == "client" {
 		return
 	}

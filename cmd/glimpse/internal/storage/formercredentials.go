@@ -3,6 +3,8 @@ package storage
 import (
 	"context"
 	"maps"
+
+	"glimpse/backends/open"
 )
 
 const credentialsKey = "location_credentials"
@@ -11,7 +13,8 @@ const credentialsKey = "location_credentials"
 // unless the operator decides otherwise: nodes of these versions, or a Glance beside them, may need the credentials.
 func (s *Stores) storeKeys(ctx context.Context, id string) (map[string]any, error) {
 	keys := s.Config.Stores[id]
-	if kind := keys["type"]; kind != "s3" && kind != "swift" || keys[credentialsKey] != nil || s.DB == nil {
+	kind, _ := keys["type"].(string)
+	if !open.Traits(kind).FormerCredentials || keys[credentialsKey] != nil || s.DB == nil {
 		return keys, nil
 	}
 	keeps, err := s.DB.KeepsCredentials(ctx)

@@ -47,7 +47,7 @@ func (s *Stores) openStore(ctx context.Context, id string) (origin.Store, error)
 	_, perTenant := backends.AsTenantStore(b)
 	return origin.Store{
 		//mutate:replace cmd/glimpse/node.TestServicesDeleteOnlyDataWithoutAUse oc.ReadOnly || b.Caps().ReadOnly => false
-		ID: id, Type: oc.Type, Description: oc.Description, Weight: oc.Weight, ReadOnly: oc.ReadOnly || b.Caps().ReadOnly,
+		ID: id, Type: oc.Type, Traits: oc.Traits(), Description: oc.Description, Weight: oc.Weight, ReadOnly: oc.ReadOnly || b.Caps().ReadOnly,
 		MemoryOnly: oc.Cache == "off" || oc.Cache != "on" && skipsDiskCache(s.Config, oc), Unshared: oc.IsNodeLocal(), NoDiskCache: oc.Cache == "off", Zone: oc.Zone,
 		//mutate:replace cmd/glimpse/node.TestLocationsReachNoDataOfConfiguredStores open.UserSchemes => open.Schemes
 		Schemes: open.Schemes(oc.Type), UserSchemes: open.UserSchemes(oc.Type), Credentials: open.HoldsCredentials(oc.Type), Properties: oc.Driver.Properties(), Backend: s.Observe(id, b),
@@ -92,7 +92,7 @@ func zoneFilter(c config.Config) func(zone string) bool {
 // skipsDiskCache reports whether the data is already on a local disk, or Ceph clones the images without Glimpse.
 // The Ceph of another zone is behind a WAN, so its data is worth the space.
 func skipsDiskCache(c config.Config, oc open.Config) bool {
-	return oc.IsNodeLocal() || oc.Type == "rbd" && c.API.ShowImageDirectURL && !isInOtherZone(c, oc)
+	return oc.IsNodeLocal() || oc.Traits().Clones && c.API.ShowImageDirectURL && !isInOtherZone(c, oc)
 }
 
 // isInOtherZone reports whether a store belongs to another zone than this node.
