@@ -47,6 +47,7 @@ func (s *Stores) openStore(ctx context.Context, id string) (origin.Store, error)
 	_, perTenant := backends.AsTenantStore(b)
 	return origin.Store{
 		//mutate:replace cmd/glimpse/node.TestServicesDeleteOnlyDataWithoutAUse oc.ReadOnly || b.Caps().ReadOnly => false
+		//mutate:replace TestStoresHaveTraitsOfTheirTypes Traits: oc.Traits(), =>
 		ID: id, Type: oc.Type, Traits: oc.Traits(), Description: oc.Description, Weight: oc.Weight, ReadOnly: oc.ReadOnly || b.Caps().ReadOnly,
 		MemoryOnly: oc.Cache == "off" || oc.Cache != "on" && skipsDiskCache(s.Config, oc), Unshared: oc.IsNodeLocal(), NoDiskCache: oc.Cache == "off", Zone: oc.Zone,
 		//mutate:replace cmd/glimpse/node.TestLocationsReachNoDataOfConfiguredStores open.UserSchemes => open.Schemes

@@ -37,6 +37,7 @@ type describedRecord struct {
 // recordedStore returns the store that another node has described.
 func (s *Stores) recordedStore(d describedRecord) *origin.Store {
 	return s.far.wrap(&origin.Store{
+		//mutate:replace TestStoresHaveTraitsOfTheirTypes Traits: open.Traits(d.Type), =>
 		ID: d.Store, Zone: d.Zone, Recorded: true, Type: d.Type, Traits: open.Traits(d.Type), Weight: d.Weight, ReadOnly: d.ReadOnly,
 		StoreRaw: d.StoreRaw, RawRule: d.RawRule, MemoryOnly: d.NoDiskCache, Unshared: d.Unshared, NoDiskCache: d.NoDiskCache,
 		Schemes: open.Schemes(d.Type), UserSchemes: open.UserSchemes(d.Type), Credentials: open.HoldsCredentials(d.Type),
