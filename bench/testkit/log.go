@@ -1,6 +1,7 @@
 package testkit
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -27,8 +28,17 @@ func (l *Log) String() string {
 }
 
 // Count returns the number of lines that contain all of the texts.
-func (l *Log) Count(texts ...string) (n int) {
-	for line := range strings.Lines(l.String()) {
+func (l *Log) Count(texts ...string) int { return CountLines(l.String(), texts...) }
+
+// WaitFor is WaitForLines for this log.
+func (l *Log) WaitFor(t T, texts ...string) int {
+	t.Helper()
+	return WaitForLines(t, l.String, texts...)
+}
+
+// CountLines returns the number of lines of a log that contain all of the texts.
+func CountLines(log string, texts ...string) (n int) {
+	for line := range strings.Lines(log) {
 		if !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(line, text) }) {
 			n++
 		}
@@ -36,9 +46,14 @@ func (l *Log) Count(texts ...string) (n int) {
 	return n
 }
 
-// WaitFor waits for a line that contains all of the texts. A goroutine usually logs an event after other goroutines
-// can see its effect, so a wait for the effect is not enough.
-func (l *Log) WaitFor(t T, texts ...string) {
+// WaitForLines waits for a line that contains all of the texts, and returns the number of such lines. A goroutine usually
+// logs an event after other goroutines can see its effect, so a wait for the effect is not enough.
+func WaitForLines(t T, readLog func() string, texts ...string) (n int) {
 	t.Helper()
-	WaitUntil(t, "the log contains "+strings.Join(texts, " and "), func() bool { return l.Count(texts...) > 0 })
+	Eventually(t, func() (bool, string) {
+		log := readLog()
+		n = CountLines(log, texts...)
+		return n > 0, fmt.Sprintf("%s\na line with %q in this log", log, texts)
+	})
+	return n
 }

@@ -1,9 +1,11 @@
 package testkit
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"flag"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"strconv"
@@ -11,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/google/uuid"
 	"pgregory.net/rapid"
 )
 
@@ -60,7 +63,7 @@ func (s *lockedSource) Uint64() uint64 {
 var callsOfBytes atomic.Uint64
 
 // Bytes returns n bytes that can't be compressed. Each call returns other bytes, because images
-// with the same content share their cached data.
+// with the same content share their cached data. The bytes depend on the tests that ran before; those of Data do not.
 func Bytes(n int) []byte {
 	var key [32]byte
 	binary.LittleEndian.PutUint64(key[:], seed)
@@ -69,6 +72,26 @@ func Bytes(n int) []byte {
 	_, _ = rand.NewChaCha8(key).Read(b) // never fails
 	return b
 }
+
+// callsOfData has an *atomic.Uint64 for each name of a test.
+var callsOfData sync.Map
+
+// Data returns endless bytes that can't be compressed. They depend only on the seed, the name of the test, and the number of
+// earlier calls under this name. The content of an image decides which nodes own its extents, so tests of clusters need Data.
+func Data(t testing.TB) io.Reader {
+	calls, _ := callsOfData.LoadOrStore(t.Name(), new(atomic.Uint64))
+	return rand.NewChaCha8(sha256.Sum256(fmt.Appendln(nil, seed, t.Name(), calls.(*atomic.Uint64).Add(1))))
+}
+
+// DataBytes returns n bytes of Data.
+func DataBytes(t testing.TB, n int) []byte {
+	b := make([]byte, n)
+	_, _ = Data(t).Read(b) // never fails
+	return b
+}
+
+// ID returns a UUID that is made of Data.
+func ID(t testing.TB) string { return uuid.Must(uuid.NewRandomFromReader(Data(t))).String() }
 
 // seedRapid gives rapid the seed of this run, unless the command line has one.
 var seedRapid = sync.OnceValue(func() error {

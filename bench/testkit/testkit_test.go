@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -33,7 +32,7 @@ func (t *innerTest) Fatalf(format string, args ...any) {
 }
 
 func TestWaitEndsWithItsConditionOrItsLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	Simulate(t, func(t *testing.T) {
 		for after, want := range map[time.Duration]string{time.Minute: "", time.Hour: "the end: not within 5m0s"} {
 			end := time.Now().Add(after)
 			got := failure(t, func(t T) { WaitUntil(t, "the end", func() bool { return time.Now().After(end) }) })
@@ -86,5 +85,16 @@ func TestComparisonAcceptsOnlyAllWantedBytes(t *testing.T) {
 		if got := err == nil && c.CheckComplete() == nil; got != want {
 			t.Errorf("ab%s is accepted: %v", rest, got)
 		}
+	}
+}
+
+func TestIDsDoNotDependOnOtherTests(t *testing.T) {
+	callsOfData.Clear()
+	first, second := ID(t), ID(t)
+	callsOfData.Clear()
+	var other string
+	t.Run("other", func(t *testing.T) { other = ID(t) })
+	if again := ID(t); again != first || first == second || first == other {
+		t.Errorf("first %s, second %s, of another test %s, first of the next run %s", first, second, other, again)
 	}
 }
