@@ -38,7 +38,7 @@ policy_dirs = %[1]s/policy.d
 `
 
 func newBarbican(t testing.TB) *BarbicanServer {
-	k, dir, addr := Keystone(t), t.TempDir(), freeAddress(t)
+	k, dir, addr := Keystone(t), t.TempDir(), FreeAddress(t)
 	Need(t, "barbican-wsgi-api")
 	b := &BarbicanServer{URL: "http://" + addr}
 	// Barbican reads its configuration from this folder first.

@@ -91,7 +91,7 @@ osd memory target = 1073741824
 `
 
 // NewCeph starts a further cluster, which stops at the end of the test.
-func NewCeph(t testing.TB) *CephCluster { return newCephAt(t, freeAddress(t), freeAddress(t)) }
+func NewCeph(t testing.TB) *CephCluster { return newCephAt(t, FreeAddress(t), FreeAddress(t)) }
 
 // newCephAt starts a cluster whose monitor has these addresses for the two versions of Ceph's protocol.
 func newCephAt(t testing.TB, v2, v1 string) *CephCluster {

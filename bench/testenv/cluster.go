@@ -1,12 +1,22 @@
 package testenv
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
+
+	"github.com/google/uuid"
 )
 
-// Cluster starts the nodes of a cluster with a common MariaDB database on loopback. more
-// contains settings for all nodes.
+// Cluster starts the nodes of a cluster with a common MariaDB database on loopback, and waits until the cluster is
+// complete. more contains settings for all nodes.
 func Cluster(t testing.TB, nodes int, more ...string) []*Node {
 	t.Helper()
 	return startCluster(t, Binary(t), nodes, more)
@@ -40,7 +50,54 @@ func startCluster(t testing.TB, bin string, nodes int, more []string) []*Node {
 		}
 		all = append(all, startNode(t, bin, sets))
 	}
+	check(t, all[0].p.waitFor(func() error { return CheckCluster(all...) }))
 	return all
+}
+
+// CheckCluster returns an error unless each node sees as many ready nodes as there are arguments.
+func CheckCluster(nodes ...*Node) error {
+	for _, n := range nodes {
+		resp, err := http.Get("http://" + n.Ops + "/cluster")
+		if err != nil {
+			return err
+		}
+		var view struct {
+			Nodes []struct{ Name, State string }
+		}
+		err = json.NewDecoder(resp.Body).Decode(&view)
+		resp.Body.Close()
+		if err != nil {
+			return err
+		}
+		ready := 0
+		for _, m := range view.Nodes {
+			if m.State == "ready" {
+				ready++
+			}
+		}
+		if ready != len(nodes) {
+			return fmt.Errorf("%s sees %v, want %d ready nodes", n.Ops, view.Nodes, len(nodes))
+		}
+	}
+	return nil
+}
+
+// isLongRun is set before TestMain, which removes the variables that begin with GLIMPSE_.
+var isLongRun = os.Getenv("GLIMPSE_LONG") != ""
+
+// fixID gives a new node of a cluster the same id in each run of the test, because the ids decide which node owns an extent.
+// In long runs, the nodes draw their ids.
+func (n *Node) fixID() {
+	test, isTest := n.t.(*testing.T)
+	hasPeers := slices.ContainsFunc(n.sets, func(set string) bool { return strings.HasPrefix(set, "listen.peer=") })
+	if !isTest || !hasPeers || isLongRun {
+		return
+	}
+	file := filepath.Join(n.Dir, "node-id")
+	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		id := uuid.NewSHA1(uuid.Nil, fmt.Appendln(nil, os.Getenv("TEST_SEED"), test.Name(), n.number))
+		writeFile(test, file, id.String()+"\n")
+	}
 }
 
 // MemberSettings returns the settings for a node of a cluster. join is the gossip address of
@@ -48,7 +105,7 @@ func startCluster(t testing.TB, bin string, nodes int, more []string) []*Node {
 func MemberSettings(t testing.TB, name, dsn, join, images string) []string {
 	t.Helper()
 	sets := []string{
-		"listen.peer=" + freeAddress(t), "listen.gossip=" + freeAddress(t), "node.name=" + name, "cluster.label=test", "registry.url=" + dsn,
+		"listen.peer=" + FreeAddress(t), "listen.gossip=" + FreeAddress(t), "node.name=" + name, "cluster.label=test", "registry.url=" + dsn,
 		"stores.main.path=" + images, "stores.main.shared=true",
 	}
 	if join != "" {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 )
 
 // wsrepProvider is the Galera library from Debian's package galera-4.
@@ -35,11 +34,7 @@ func (c *GaleraCluster) Database(t testing.TB) (dsns []string) {
 	}
 	name := c.nodes[0].newDatabase(t)
 	for _, n := range c.nodes {
-		for end := time.Now().Add(10 * time.Second); n.exec("USE "+name) != nil; time.Sleep(5 * time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatal("a server does not have the database that another one made")
-			}
-		}
+		check(t, n.p.waitFor(func() error { return n.exec("USE " + name) }))
 		dsns = append(dsns, n.url(name))
 	}
 	return dsns
@@ -66,7 +61,7 @@ func newGalera(t testing.TB) *GaleraCluster {
 	NeedFile(t, wsrepProvider)
 	c := &GaleraCluster{}
 	for range 3 {
-		c.nodes = append(c.nodes, &galeraNode{newMariaDBServer(t), freeAddress(t), freeAddress(t), freeAddress(t)})
+		c.nodes = append(c.nodes, &galeraNode{newMariaDBServer(t), FreeAddress(t), FreeAddress(t), FreeAddress(t)})
 	}
 	c.nodes[0].install(t)
 	c.start(t, 0, "gcomm://")

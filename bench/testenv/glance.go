@@ -78,7 +78,7 @@ func glanceConfig(t testing.TB, dsn, folder string, further ...string) (conf, ad
 		check(t, os.Mkdir(filepath.Join(dir, d), 0o755))
 	}
 	writeFile(t, filepath.Join(dir, "policy.yaml"), glanceRules)
-	addr = freeAddress(t)
+	addr = FreeAddress(t)
 	conf = filepath.Join(dir, "glance-api.conf")
 	writeFile(t, conf, fmt.Sprintf(glanceConf, dir, addr[strings.LastIndex(addr, ":")+1:], folder, "mysql+pymysql"+strings.TrimPrefix(dsn, "mysql"))+strings.Join(further, "\n"))
 	return conf, addr, dir

@@ -36,17 +36,19 @@ func buildNode(env []string, args ...string) (string, error) {
 
 // Node is a Glimpse node with its own data folder.
 type Node struct {
-	t        testing.TB
-	bin      string
-	Dir      string // data_dir
-	API, Ops string // host:port
-	file     string // configuration file, or ""
-	fileOnly bool   // all settings are in the file
-	sets     []string
-	p        *process
-	stopping bool                     // the node has received the signal of Stop
-	runIn    func(func() error) error // calls the function that starts the process
-	folders  []*FaultyFolder          // see Mount
+	t          testing.TB
+	bin        string
+	Dir        string // data_dir
+	API, Ops   string // host:port
+	file       string // configuration file, or ""
+	fileOnly   bool   // all settings are in the file
+	sets       []string
+	number     int // among the nodes of the test
+	firstStart sync.Once
+	p          *process
+	stopping   bool                     // the node has received the signal of Stop
+	runIn      func(func() error) error // calls the function that starts the process
+	folders    []*FaultyFolder          // see Mount
 }
 
 // Glimpse starts a node on free ports. sets contains settings such as
@@ -72,7 +74,7 @@ func NewGlimpse(t testing.TB, sets ...string) *Node {
 
 func newNode(t testing.TB, bin string, sets []string) *Node {
 	t.Helper()
-	n := &Node{t: t, bin: bin, Dir: t.TempDir(), API: freeAddress(t), Ops: freeAddress(t), sets: sets}
+	n := &Node{t: t, bin: bin, Dir: t.TempDir(), API: FreeAddress(t), Ops: FreeAddress(t), sets: sets}
 	n.stopAtEnd()
 	return n
 }
@@ -92,6 +94,7 @@ func (n *Node) stopAtEnd() {
 	if testNodes.byTest == nil {
 		testNodes.byTest = map[testing.TB][]*Node{}
 	}
+	n.number = len(testNodes.byTest[n.t])
 	testNodes.byTest[n.t] = append(testNodes.byTest[n.t], n)
 	n.t.Cleanup(func() {
 		testNodes.Lock()
@@ -108,13 +111,6 @@ func (n *Node) stopAtEnd() {
 			n.Stop()
 		}
 	})
-}
-
-func freeAddress(t testing.TB) string {
-	t.Helper()
-	port, err := FreePort()
-	check(t, err)
-	return fmt.Sprintf("127.0.0.1:%d", port)
 }
 
 // GlimpseFromFile starts a node with a configuration file. sets overrides the file.
@@ -170,6 +166,7 @@ func (n *Node) Start(sets ...string) {
 	n.t.Helper()
 	n.sets = append(n.sets, sets...)
 	n.stopping = false
+	n.firstStart.Do(n.fixID)
 	check(n.t, n.runIn(func() error {
 		cmd := exec.Command(program(n.t, n.bin), append([]string{"serve"}, n.Args()...)...)
 		cmd.Env = Environ()

@@ -28,12 +28,12 @@ func HAProxyWithTLS(t testing.TB, cert, key string, nodes ...*Node) (plain, secu
 	for i, n := range nodes {
 		text += fmt.Sprintf("  server n%d %s\n", i+1, n.API)
 	}
-	addr, conf := freeAddress(t), filepath.Join(dir, "haproxy.cfg")
+	addr, conf := FreeAddress(t), filepath.Join(dir, "haproxy.cfg")
 	bind := addr
 	if cert != "" {
 		both := filepath.Join(dir, "cert.pem")
 		check(t, errors.Join(os.Symlink(cert, both), os.Symlink(key, both+".key")))
-		secure = freeAddress(t)
+		secure = FreeAddress(t)
 		bind += "\n  bind " + secure + " ssl crt " + both
 	}
 	writeFile(t, conf, strings.Replace(text, "10.0.0.10:9292", bind, 1))

@@ -74,7 +74,7 @@ for command in (["db_sync"], ["bootstrap", "--bootstrap-password", "secret", "--
 
 func newKeystone(t testing.TB) *KeystoneServer {
 	Need(t, "keystone-manage", "uwsgi_python3", "sqlite3")
-	k := &KeystoneServer{t: t, dir: t.TempDir(), addr: freeAddress(t)}
+	k := &KeystoneServer{t: t, dir: t.TempDir(), addr: FreeAddress(t)}
 	k.URL = "http://" + k.addr + "/v3"
 	check(t, os.Mkdir(filepath.Join(k.dir, "logs"), 0o755))
 	writeFile(t, k.conf(), fmt.Sprintf(keystoneConf, k.dir))
@@ -181,7 +181,7 @@ func send(token, method, url string, in any) (http.Header, object, error) {
 }
 
 func do(r *http.Request) (http.Header, object, error) {
-	client := &http.Client{Timeout: 30 * time.Second}
+	client := &http.Client{Timeout: Limit}
 	defer client.CloseIdleConnections()
 	resp, err := client.Do(r)
 	if err != nil {

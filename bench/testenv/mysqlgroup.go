@@ -26,7 +26,7 @@ const joinGroup = "START GROUP_REPLICATION USER = 'glimpse', PASSWORD = 'glimpse
 // StartMySQLGroup starts a group for one test. args are further options of mysqld.
 func StartMySQLGroup(t testing.TB, mode GroupMode, args ...string) *MySQLGroup {
 	t.Helper()
-	addresses := []string{freeAddress(t), freeAddress(t), freeAddress(t)}
+	addresses := []string{FreeAddress(t), FreeAddress(t), FreeAddress(t)}
 	if mode == SeveralPrimaries {
 		args = append(slices.Clone(args), "--group-replication-single-primary-mode=OFF", "--group-replication-enforce-update-everywhere-checks=ON")
 	}

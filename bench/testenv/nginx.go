@@ -41,7 +41,7 @@ type Web struct {
 // and before comes in front of that section. The server stops at the end of the test.
 func Nginx(t testing.TB, lines string, before ...string) *Web {
 	t.Helper()
-	addr := freeAddress(t)
+	addr := FreeAddress(t)
 	w := &Web{URL: "http://" + addr, Root: t.TempDir(), Logs: t.TempDir()}
 	conf := filepath.Join(w.Logs, "nginx.conf")
 	text := fmt.Sprintf(nginxConfig, w.Logs, addr[strings.LastIndex(addr, ":")+1:], w.Root, lines, strings.Join(before, "\n"))

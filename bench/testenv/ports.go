@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 	"syscall"
+	"testing"
 )
 
 // ports contains the ports that this process has received, with the sockets that reserve them. The
@@ -33,6 +34,15 @@ func FreePort() (int, error) {
 		return port, nil
 	}
 	return 0, fmt.Errorf("no free port: %w", last)
+}
+
+// FreeAddress returns a loopback address with a FreePort. Until the test starts a server there, the address refuses connections.
+// The address of a closed server does not: another process can get that port.
+func FreeAddress(t testing.TB) string {
+	t.Helper()
+	port, err := FreePort()
+	check(t, err)
+	return fmt.Sprintf("127.0.0.1:%d", port)
 }
 
 func checkFree(address string) error {

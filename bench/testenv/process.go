@@ -18,9 +18,10 @@ import (
 
 // process is a server that this package has started.
 type process struct {
-	cmd  *exec.Cmd
-	log  string // log file
-	done chan struct{}
+	cmd      *exec.Cmd
+	log      string // log file
+	done     chan struct{}
+	lifeline *os.File
 }
 
 // serve starts a server, and waits until it answers at a URL. It ends with sig at the end of the test.
@@ -46,12 +47,7 @@ func launchCommand(t testing.TB, log string, cmd *exec.Cmd) *process {
 	check(t, err)
 	defer out.Close()
 	cmd.Stdout, cmd.Stderr = out, out
-	if cmd.SysProcAttr == nil {
-		cmd.SysProcAttr = &syscall.SysProcAttr{}
-	}
-	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
-	check(t, cmd.Start())
-	p := &process{cmd: cmd, log: log, done: make(chan struct{})}
+	p := &process{cmd: cmd, lifeline: startWithLifeline(t, cmd), log: log, done: make(chan struct{})}
 	go p.wait()
 	return p
 }
@@ -61,6 +57,7 @@ func launchCommand(t testing.TB, log string, cmd *exec.Cmd) *process {
 func (p *process) wait() {
 	defer close(p.done)
 	_ = p.cmd.Wait()
+	p.lifeline.Close()
 }
 
 // TestVariables change the system tests. Nodes refuse unknown variables that begin with GLIMPSE_.

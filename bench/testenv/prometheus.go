@@ -21,7 +21,7 @@ func Prometheus(t testing.TB, rules []string, nodes ...*Node) (addr string) {
 	text := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [%s]\nscrape_configs: [{job_name: glimpse, static_configs: [{targets: [%s]}]}]\n",
 		strings.Join(rules, ", "), `"`+strings.Join(targets, `", "`)+`"`)
 	writeFile(t, conf, text)
-	addr = freeAddress(t)
+	addr = FreeAddress(t)
 	serve(t, syscall.SIGTERM, "http://"+addr+"/-/ready", filepath.Join(dir, "log"), nil, "prometheus",
 		"--config.file="+conf, "--storage.tsdb.path="+filepath.Join(dir, "data"), "--web.listen-address="+addr)
 	return addr

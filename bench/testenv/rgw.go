@@ -46,7 +46,7 @@ rgw relaxed s3 bucket names = true
 
 func newRGW(t testing.TB) *RGWServer {
 	Need(t, "radosgw", "radosgw-admin")
-	c, addr, tls := Ceph(t), freeAddress(t), freeAddress(t)
+	c, addr, tls := Ceph(t), FreeAddress(t), FreeAddress(t)
 	r := &RGWServer{
 		URL: "http://" + addr, TLSURL: "https://" + tls,
 		AccessKey: "IMGACCESS", SecretKey: "IMGSECRET", SwiftUser: "img:swift", SwiftKey: "swiftsecret",

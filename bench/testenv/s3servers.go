@@ -18,7 +18,7 @@ const GarageRegion = "garage"
 // newS3Server returns a server that does not run yet. Garage accepts only keys of this form.
 func newS3Server(t testing.TB) (s *S3Server, addr, dir string) {
 	t.Helper()
-	addr = freeAddress(t)
+	addr = FreeAddress(t)
 	return &S3Server{URL: "http://" + addr, Access: "GK" + strings.Repeat("ac", 12), Secret: strings.Repeat("5e", 32)}, addr, t.TempDir()
 }
 
@@ -61,14 +61,14 @@ func SeaweedFS(t testing.TB) *S3Server {
 		})
 		return port
 	}
-	master := freeAddress(t)
+	master := FreeAddress(t)
 	args := []string{
 		"server", "-dir", dir, "-ip", "127.0.0.1", "-ip.bind", "127.0.0.1", "-master.telemetry=false", "-s3", "-s3.port", port(addr),
 		"-s3.port.iceberg", "0", "-volume.max", "1000", "-master.volumeSizeLimitMB", "64", // each bucket takes several volumes
 		"-master.port", port(master), "-master.peers", "none",
 	}
 	for _, flag := range []string{"master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc"} {
-		args = append(args, "-"+flag, port(freeAddress(t)))
+		args = append(args, "-"+flag, port(FreeAddress(t)))
 	}
 	s.run(t, "/", []string{"AWS_ACCESS_KEY_ID=" + s.Access, "AWS_SECRET_ACCESS_KEY=" + s.Secret}, "weed", args...)
 	check(t, s.p.waitFor(func() error { // S3 answers before the master has a volume for writes
@@ -94,7 +94,7 @@ func Garage(t testing.TB) *S3Server {
 	t.Helper()
 	s, addr, dir := newS3Server(t)
 	config := filepath.Join(dir, "garage.toml")
-	writeFile(t, config, fmt.Sprintf(garageConfig, dir, freeAddress(t), s.Secret, addr, GarageRegion))
+	writeFile(t, config, fmt.Sprintf(garageConfig, dir, FreeAddress(t), s.Secret, addr, GarageRegion))
 	env := []string{"GARAGE_CONFIG_FILE=" + config}
 	s.run(t, "/", env, "garage", "server")
 	garage := func(args ...string) string { return Run(t, env, CachedFile(t, "s3/bin/garage"), args...) }

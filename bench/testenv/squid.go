@@ -36,7 +36,7 @@ http_access deny all
 // mirror.example.test, which is this machine. For paths with /stubborn/, it ignores no-cache. It stops at the end of the test.
 func Squid(t testing.TB) (addr string) {
 	t.Helper()
-	squid, addr := program(t, "squid"), freeAddress(t)
+	squid, addr := program(t, "squid"), FreeAddress(t)
 	dir, err := os.MkdirTemp("", "glimpse-squid-") // another user can't enter the folders of t.TempDir
 	check(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })

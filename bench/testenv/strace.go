@@ -31,7 +31,7 @@ func Strace(t testing.TB, pid int, calls string) *Trace {
 	tr.cmd = exec.Command("strace", "-f", "-y", "-qq", "-e", "trace="+calls, "-o", tr.file, "-p", strconv.Itoa(pid))
 	check(t, tr.cmd.Start())
 	t.Cleanup(tr.end)
-	for deadline := time.Now().Add(10 * time.Second); !traced(pid); time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(Limit); !traced(pid); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("strace does not attach")
 		}

@@ -150,7 +150,7 @@ func newSwiftNodes(t testing.TB) *swiftNodes {
 	if os.Getuid() != 0 {
 		skipWithout(t, "Swift needs root, for a mount namespace of its own")
 	}
-	n := &swiftNodes{t: t, dir: t.TempDir(), memcached: freeAddress(t)}
+	n := &swiftNodes{t: t, dir: t.TempDir(), memcached: FreeAddress(t)}
 	check(t, os.MkdirAll(filepath.Join(n.dir, "node/d1"), 0o755))
 	n.write("swift.conf", swiftConf)
 	n.launch("memcached", "memcached", "-u", "root", "-l", n.memcached, "-m", "32")
@@ -212,7 +212,7 @@ func (n *swiftNodes) serve(kind, conf, addr string) (wait func()) {
 // Keystone's URL.
 func newSwift(t testing.TB, conf, auth, keystone string) *SwiftServer {
 	t.Helper()
-	n, addr := swiftStorage(t), freeAddress(t)
+	n, addr := swiftStorage(t), FreeAddress(t)
 	n.write(conf, fmt.Sprintf(swiftProxy, addr[strings.LastIndex(addr, ":")+1:], auth, n.memcached, keystone))
 	n.serve("proxy", conf, addr)()
 	return &SwiftServer{proxy: addr, memcached: n.memcached}
@@ -248,7 +248,7 @@ func (s *SwiftServer) Env() []string {
 // InvalidateTokens invalidates all tokens.
 func (s *SwiftServer) InvalidateTokens(t testing.TB) {
 	t.Helper()
-	c, err := net.DialTimeout("tcp", s.memcached, 5*time.Second)
+	c, err := net.DialTimeout("tcp", s.memcached, Limit)
 	check(t, err)
 	defer c.Close()
 	if _, err = c.Write([]byte("flush_all\r\n")); err != nil {

@@ -43,7 +43,7 @@ func VersitygwTLS(t testing.TB, cert, key string) *S3Server {
 
 func newVersitygw(t testing.TB, dir string, flags ...string) *S3Server {
 	t.Helper()
-	addr := freeAddress(t)
+	addr := FreeAddress(t)
 	s := &S3Server{URL: "http://" + addr, Access: "IMGACCESS", Secret: "IMGSECRET/with/slashes", Data: filepath.Join(dir, "data")}
 	for _, d := range []string{s.Data, filepath.Join(dir, "iam")} {
 		check(t, os.Mkdir(d, 0o700))
