@@ -47,7 +47,7 @@ func TestAdoptedConfigurationStartsNode(t *testing.T) {
 	theirs.upload(first, file)
 
 	conf, output := filepath.Join(dir, "glance-api.conf"), filepath.Join(dir, "glimpse.yaml")
-	api, ops := newAddress(t), newAddress(t)
+	api, ops := testenv.FreeAddress(t), testenv.FreeAddress(t)
 	convert := func(password string, more ...string) error {
 		testkit.Must(t, os.WriteFile(conf, fmt.Appendf(nil, glanceWithKeystone, strings.TrimPrefix(dsn, "mysql"), k.URL, password, folder), 0o600))
 		_, err := testenv.TryRun(t, nil, testenv.Binary(t), append([]string{
@@ -96,11 +96,4 @@ func TestAdoptedConfigurationStartsNode(t *testing.T) {
 	if code, _ := on(t, n.API).text("GET", "/v2/images", ""); code != 401 {
 		t.Errorf("without a token: %d", code)
 	}
-}
-
-func newAddress(t *testing.T) string {
-	t.Helper()
-	port, err := testenv.FreePort()
-	testkit.Must(t, err)
-	return fmt.Sprint("127.0.0.1:", port)
 }

@@ -26,7 +26,7 @@ var outageKinds = map[string]func(*faultyProxy){
 func TestUploadDuringDatabaseOutage(t *testing.T) {
 	t.Parallel()
 	const size = 9 << 20
-	data := testkit.Bytes(size)
+	data := testkit.DataBytes(t, size)
 	var running sync.WaitGroup // the cases run together, because each waits for 30 seconds
 	defer running.Wait()
 	for way, leave := range outageKinds {

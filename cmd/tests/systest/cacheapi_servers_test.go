@@ -43,7 +43,7 @@ func TestCacheAPIAppliesToAllNodes(t *testing.T) {
 		return strings.Contains(body, fmt.Sprintf(`"image_id":%q`, id))
 	}
 
-	data := testkit.Bytes(24<<20 + 5)
+	data := testkit.DataBytes(t, 24<<20+5)
 	file := filepath.Join(t.TempDir(), "image")
 	testkit.Must(t, os.WriteFile(file, data, 0o600))
 	id := on(t, n1.API).create("x", "raw")

@@ -22,7 +22,7 @@ import (
 func TestDownloadNeverMixesVersionsOfOverwrittenFile(t *testing.T) {
 	t.Parallel()
 	const size = 24 << 20
-	old, fresh := testkit.Bytes(size), testkit.Bytes(size)
+	old, fresh := testkit.DataBytes(t, size), testkit.DataBytes(t, size)
 	for name, manifest := range map[string]bool{"with a manifest": true, "without": false} {
 		t.Run(name, func(t *testing.T) {
 			n := testenv.Glimpse(t, "stores.main.rate_limit=40MiB", "cache.memory.size=64MiB")

@@ -10,6 +10,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"io/fs"
 	"net"
 	"net/http"
 	"os"
@@ -95,10 +96,11 @@ func (a api) text(method, path, body string, headers ...string) (int, string) {
 	return resp.StatusCode, string(b)
 }
 
-// create creates an image with a disk format.
+// create creates an image with a disk format. The image has the same id in each run.
 func (a api) create(name, format string) string {
 	a.t.Helper()
-	code, body := a.text("POST", "/v2/images", fmt.Sprintf(`{"name": %q, "disk_format": %q, "container_format": "bare"}`, name, format), "Content-Type", "application/json")
+	record := fmt.Sprintf(`{"id": %q, "name": %q, "disk_format": %q, "container_format": "bare"}`, testkit.ID(a.t), name, format)
+	code, body := a.text("POST", "/v2/images", record, "Content-Type", "application/json")
 	if code != 201 {
 		a.t.Fatalf("create: %d %s", code, body)
 	}
@@ -211,6 +213,44 @@ func readMetric(t *testing.T, n *testenv.Node, line string) (v float64) {
 	}
 	t.Fatalf("no metric %s", line)
 	return 0
+}
+
+// waitForMetric returns the value of a metric as soon as it has reached least. A node may count a transfer after the client
+// has received the last byte.
+func waitForMetric(t *testing.T, n *testenv.Node, line string, least float64) (v float64) {
+	t.Helper()
+	testkit.Eventually(t, func() (bool, string) {
+		v = readMetric(t, n, line)
+		return v >= least, fmt.Sprintf("%s is %v, want at least %v", line, v, least)
+	})
+	return v
+}
+
+// walkFolder visits the entries of a folder that a running node uses. It omits the probes, which the node writes and removes
+// every few seconds, and tolerates entries that disappear.
+func walkFolder(t *testing.T, folder string, visit func(path string, d fs.DirEntry) error) {
+	t.Helper()
+	testkit.Must(t, filepath.WalkDir(folder, func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.Name() != ".probe" && d.Name() != ".tmp-probe" {
+			err = visit(path, d)
+		}
+		if path != folder && errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	}))
+}
+
+// findFiles returns the files of walkFolder whose names match.
+func findFiles(t *testing.T, folder string, matches func(name string) bool) (paths []string) {
+	t.Helper()
+	walkFolder(t, folder, func(path string, d fs.DirEntry) error {
+		if !d.IsDir() && matches(d.Name()) {
+			paths = append(paths, path)
+		}
+		return nil
+	})
+	return paths
 }
 
 func rangeHeader(off, n int64) string { return fmt.Sprintf("bytes=%d-%d", off, off+n-1) }

@@ -91,7 +91,7 @@ func TestZonesOverWAN(t *testing.T) {
 		t.Error("other nodes can connect to the edge zone")
 	}
 
-	w := s.image(testkit.Bytes(repetitions(5, 25)*4<<20 + 777)) // each chunk has its own owner
+	w := s.image(testkit.DataBytes(t, repetitions(5, 25)*4<<20+777)) // each chunk has its own owner
 	t.Run("storm", func(t *testing.T) { s.checkConcurrentDownloads(w) })
 	t.Run("packed", func(t *testing.T) { s.checkCompression() })
 	t.Run("writes", func(t *testing.T) { s.writes(w) })

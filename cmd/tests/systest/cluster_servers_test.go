@@ -27,7 +27,7 @@ import (
 
 // createWebImage creates such an image through a node.
 func createWebImage(t *testing.T, n *testenv.Node, web *testenv.Web, size int) *webImage {
-	return createWebImageWithToken(t, n, web, testkit.Bytes(size), "")
+	return createWebImageWithToken(t, n, web, testkit.DataBytes(t, size), "")
 }
 
 // createWebImageWithToken creates an image with this data. Each image must have a different
@@ -141,7 +141,6 @@ func TestOnlyCoordinatorSendsFirstRequestToStore(t *testing.T) {
 	t.Parallel()
 	web := testenv.Nginx(t, "")
 	nodes := testenv.Cluster(t, 3, webStore...)
-	waitForCluster(t, nodes...)
 	w := createWebImage(t, nodes[0], web, 5<<20+99)
 	before := w.countSizeRequests()
 	if before == 0 {
@@ -179,7 +178,6 @@ func tables(t *testing.T, n *testenv.Node) *sql.DB {
 func TestConcurrentDownloadsFromClusterReadStoreOnce(t *testing.T) {
 	web := testenv.Nginx(t, "")
 	nodes := testenv.Cluster(t, 3, webStore...)
-	waitForCluster(t, nodes...)
 	w := createWebImage(t, nodes[0], web, 130<<20+777)
 	for _, err := range w.downloadConcurrently(32, nodes...) {
 		t.Error(err)
@@ -211,7 +209,6 @@ func TestDownloadsContinueAfterOwnerIsKilled(t *testing.T) {
 	const clients = 32
 	web := testenv.Nginx(t, "limit_rate 20m;") // per connection; there are several connections
 	nodes := testenv.Cluster(t, 3, webStore...)
-	waitForCluster(t, nodes...)
 	w := createWebImage(t, nodes[0], web, 500<<20+333) // eight extents; the killed node loses up to 32 MiB that it has read ahead
 	var storm sync.WaitGroup
 	var errs [clients]error
@@ -273,7 +270,6 @@ func (w *webImage) read(n *testenv.Node) (bytes float64) {
 func TestWriteIsVisibleOnAllNodesImmediately(t *testing.T) {
 	t.Parallel()
 	nodes := testenv.Cluster(t, 3, append([]string{"registry.max_staleness=20s"}, webStore...)...)
-	waitForCluster(t, nodes...)
 	w := createWebImage(t, nodes[0], testenv.Nginx(t, ""), 1<<20)
 	name := func(n *testenv.Node) string {
 		s, _ := on(t, n.API).show(w.id)["name"].(string)

@@ -2,9 +2,7 @@ package systest
 
 import (
 	"database/sql"
-	"encoding/json"
 	"fmt"
-	"net/http"
 	"net/url"
 	"strings"
 	"testing"
@@ -26,30 +24,10 @@ type webImage struct {
 // waitForCluster waits until each node sees all nodes as ready.
 func waitForCluster(t *testing.T, nodes ...*testenv.Node) {
 	t.Helper()
-	testkit.WaitUntil(t, "one cluster", func() bool { return isComplete(nodes...) })
-}
-
-// isComplete reports whether each node sees all nodes as ready.
-func isComplete(nodes ...*testenv.Node) bool {
-	for _, n := range nodes {
-		resp, err := http.Get("http://" + n.Ops + "/cluster")
-		if err != nil {
-			return false
-		}
-		var s struct{ Nodes []struct{ State string } }
-		err = json.NewDecoder(resp.Body).Decode(&s)
-		resp.Body.Close()
-		ready := 0
-		for _, m := range s.Nodes {
-			if m.State == "ready" {
-				ready++
-			}
-		}
-		if err != nil || ready != len(nodes) {
-			return false
-		}
-	}
-	return true
+	testkit.Eventually(t, func() (bool, string) {
+		err := testenv.CheckCluster(nodes...)
+		return err == nil, fmt.Sprint(err)
+	})
 }
 
 // database opens a MariaDB database by its URL.

@@ -4,13 +4,11 @@ package systest
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"testing"
 
 	"glimpse/bench/testenv"
-	"glimpse/bench/testkit"
 )
 
 // startTwoZones starts three nodes, two of them in the same zone.
@@ -30,13 +28,7 @@ func startTwoZones(t *testing.T, dsn string, sets ...string) (nodes []*testenv.N
 var chunkFile = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{8}-[0-9a-f]{8}$`)
 
 // listChunkFiles returns the chunk files in the disk cache of a stopped node.
-func listChunkFiles(t *testing.T, n *testenv.Node) (files []string) {
+func listChunkFiles(t *testing.T, n *testenv.Node) []string {
 	t.Helper()
-	testkit.Must(t, filepath.WalkDir(filepath.Join(n.Dir, "cache"), func(path string, d os.DirEntry, err error) error {
-		if err == nil && chunkFile.MatchString(d.Name()) {
-			files = append(files, path)
-		}
-		return err
-	}))
-	return files
+	return findFiles(t, filepath.Join(n.Dir, "cache"), chunkFile.MatchString)
 }

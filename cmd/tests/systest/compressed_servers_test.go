@@ -35,7 +35,7 @@ func TestStockClientsDecodeDownloadsThroughHAProxy(t *testing.T) {
 		for _, name := range c.files {
 			checkEqualFiles(t, file, filepath.Join(dir, name))
 		}
-		if got := readMetric(t, n, "glimpse_compression_downloads_total"); got != c.compressed {
+		if got := waitForMetric(t, n, "glimpse_compression_downloads_total", c.compressed); got != c.compressed {
 			t.Errorf("with the clients %s, %v downloads were compressed", c.named, got)
 		}
 	}

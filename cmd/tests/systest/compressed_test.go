@@ -124,12 +124,10 @@ func TestOnlyWholeDownloadsOfKnownClientsAreCompressed(t *testing.T) {
 		if resp := askWithHTTP10(t, n.API, path); resp.ContentLength != int64(len(disk)) {
 			t.Errorf("HTTP/1.0 gets the headers %v", resp.Header)
 		}
-		if saved := readMetric(t, n, savedMetric); saved < 4<<20 {
-			t.Errorf("compression has saved %v bytes", saved)
-		}
+		waitForMetric(t, n, savedMetric, 4<<20)
 	}
 	for reason, want := range map[string]float64{"other_program": 1, "range": 3, "http_1_0": 1, "no_coding": 2, "does_not_shrink": 1} {
-		if got := readMetric(t, front, `glimpse_compression_skipped_total{reason="`+reason+`"}`); got != want {
+		if got := waitForMetric(t, front, `glimpse_compression_skipped_total{reason="`+reason+`"}`, want); got != want {
 			t.Errorf("%v downloads have the reason %s, want %v", got, reason, want)
 		}
 	}
@@ -141,7 +139,7 @@ func askWithHTTP10(t *testing.T, address, path string) *http.Response {
 	c, err := new(net.Dialer).DialContext(t.Context(), "tcp", address)
 	testkit.Must(t, err)
 	defer c.Close()
-	testkit.Must(t, c.SetDeadline(time.Now().Add(time.Minute)))
+	testkit.Must(t, c.SetDeadline(time.Now().Add(testkit.WaitLimit)))
 	_, err = fmt.Fprintf(c, "GET %s HTTP/1.0\r\nHost: %s\r\nUser-Agent: python-glanceclient\r\nAccept-Encoding: zstd\r\n\r\n", path, address)
 	testkit.Must(t, err)
 	resp, err := http.ReadResponse(bufio.NewReader(c), nil)

@@ -84,7 +84,7 @@ func TestUnfinishedCopyIsDeletedAfterKill(t *testing.T) {
 }
 
 func killCopy(t *testing.T, keys map[string]any) {
-	data := testkit.Bytes(24 << 20)
+	data := testkit.DataBytes(t, 24<<20)
 	sets := []string{"stores.web.type=http", "stores.web.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]"}
 	for k, v := range keys {
 		if b, ok := v.(bool); ok {

@@ -28,7 +28,6 @@ func TestStockClientsDownloadPastHAProxy(t *testing.T) {
 	nodes := testenv.Cluster(t, 2, append([]string{
 		"auth.mode=keystone", "auth.keystone.auth_url=" + k.URL, "auth.keystone.username=glance", "auth.keystone.password=glancepw",
 	}, directSettings...)...)
-	waitForCluster(t, nodes...)
 	balancer, file := testenv.HAProxy(t, nodes...), filepath.Join(dir, "image")
 	owner := on(t, balancer).withToken(k.Token(t, "demo", "demopw", "demo"))
 	random(t, file, size)

@@ -115,9 +115,7 @@ func TestOnlyNodesWithFittingCertificateGetClientsOfTLS(t *testing.T) {
 		"client certificate": {[]string{"listen.tls.client_ca=" + cert}, 200},
 	} {
 		t.Run(name, func(t *testing.T) {
-			port, err := testenv.FreePort()
-			testkit.Must(t, err)
-			address := fmt.Sprint("127.0.0.1:", port)
+			address := testenv.FreeAddress(t)
 			sets := append([]string{"listen.tls.address=" + address, "listen.tls.cert=" + cert, "listen.tls.key=" + key}, directSettings...)
 			n := testenv.Glimpse(t, append(sets, c.more...)...)
 			id := on(t, n.API).create("direct", "raw")

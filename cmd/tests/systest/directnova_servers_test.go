@@ -67,9 +67,7 @@ func TestNovaBootsBehindHAProxyWithTLSDespiteBadNodes(t *testing.T) {
 		waitForCluster(t, nodes...)
 	}
 	for range nodes {
-		port, err := testenv.FreePort()
-		testkit.Must(t, err)
-		listen = append(listen, fmt.Sprint("127.0.0.1:", port))
+		listen = append(listen, testenv.FreeAddress(t))
 	}
 	restart(0, cert, key)
 	restart(1, foreignCert, foreignKey)

@@ -68,7 +68,7 @@ func TestDamagedChunkIsReadFromSecondStore(t *testing.T) {
 func TestHangingStoreIsTriedOnce(t *testing.T) {
 	t.Parallel()
 	const size = 3 << 20 // one chunk needs one read
-	data := testkit.Bytes(size)
+	data := testkit.DataBytes(t, size)
 	var silent atomic.Bool
 	var asked atomic.Int32
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

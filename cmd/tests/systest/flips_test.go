@@ -57,9 +57,9 @@ func (f *flippedCache) readAll() {
 // the number of damaged chunks.
 func (f *flippedCache) flipBits() (chunks int) {
 	f.Helper()
-	testkit.Must(f.T, filepath.WalkDir(filepath.Join(f.n.Dir, "cache"), func(path string, d os.DirEntry, err error) error {
-		if err != nil || d.IsDir() || strings.Contains(d.Name(), "lock") || d.Name() == "clean" || isProbeFile(path) {
-			return err
+	walkFolder(f.T, filepath.Join(f.n.Dir, "cache"), func(path string, d os.DirEntry) error {
+		if d.IsDir() || strings.Contains(d.Name(), "lock") || d.Name() == "clean" {
+			return nil
 		}
 		info, err := d.Info()
 		if err != nil || info.Size() == 0 {
@@ -73,7 +73,7 @@ func (f *flippedCache) flipBits() (chunks int) {
 			}
 		}
 		return flip(path, at, 1<<f.r.IntN(8))
-	}))
+	})
 	return chunks
 }
 
@@ -126,15 +126,11 @@ func TestFlippedBitInStoreIsReportedAndNotServed(t *testing.T) {
 		if chunkEnd := min(size, (at>>22+1)<<22); resp.StatusCode == 200 && err == nil || got > chunkEnd-64<<10 {
 			t.Errorf("flipped bit at %d: %s, %d bytes, %v", at, resp.Status, got, err)
 		}
-		if readMetric(t, n, `glimpse_chunk_verify_failures_total{source="origin"}`) == 0 {
-			t.Errorf("the flipped bit at %d was not counted", at)
-		}
+		waitForMetric(t, n, `glimpse_chunk_verify_failures_total{source="origin"}`, 1)
 		testkit.Must(t, flip(stored, at, 16))
 		a.checkDownload(id, file)
 	}
-	if !strings.Contains(n.Log(), "wrong digest") {
-		t.Error("the log does not say so")
-	}
+	testkit.WaitForLines(t, n.Log, "wrong digest")
 	t.Logf("%d flips at the origin", fired)
 }
 
@@ -171,9 +167,7 @@ func TestFlippedBitInManifestIsRepaired(t *testing.T) {
 		a.checkDownload(id, file)
 		testkit.WaitUntil(t, "the manifest is right again", func() bool { a.checkDownload(id, file); return bytes.Equal(manifest(), good) })
 	}
-	if !strings.Contains(n.Log(), "manifest in the registry is damaged") {
-		t.Error("the log does not say so")
-	}
+	testkit.WaitForLines(t, n.Log, "manifest in the registry is damaged")
 	t.Logf("%d flips", fired)
 }
 

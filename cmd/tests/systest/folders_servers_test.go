@@ -35,12 +35,7 @@ func TestNodesWithPrivateFolders(t *testing.T) {
 	waitForCluster(t, nodes...)
 	files := func() (counts [3]int) {
 		for i, dir := range dirs {
-			testkit.Must(t, filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
-				if err == nil && d.Type().IsRegular() && !strings.HasPrefix(d.Name(), ".") {
-					counts[i]++
-				}
-				return err
-			}))
+			counts[i] = len(findFiles(t, dir, func(name string) bool { return !strings.HasPrefix(name, ".") }))
 		}
 		return counts
 	}
@@ -51,7 +46,7 @@ func TestNodesWithPrivateFolders(t *testing.T) {
 	var images []*webImage
 	for i, n := range nodes {
 		a, file := on(t, n.API), filepath.Join(t.TempDir(), "image")
-		w := &webImage{t: t, data: testkit.Bytes(24<<20 + i), id: a.create("own", "raw")}
+		w := &webImage{t: t, data: testkit.DataBytes(t, 24<<20+i), id: a.create("own", "raw")}
 		testkit.Must(t, os.WriteFile(file, w.data, 0o600))
 		a.upload(w.id, file)
 		images = append(images, w)

@@ -66,10 +66,9 @@ func TestNewUploadIsServedWithoutReadingStore(t *testing.T) {
 	// On a busy machine, the disk falls behind the upload, and a query needs longer than a LAN allows.
 	sets = append(sets, "cache.memory.size=1GiB", "cluster.profile=wan")
 	nodes := testenv.Cluster(t, 3, append(sets, "cluster.rebalance_rate=1GiB")...)
-	waitForCluster(t, nodes...)
 	upload := func(size int) *webImage {
 		a := on(t, nodes[0].API)
-		w := &webImage{t: t, data: testkit.Bytes(size)}
+		w := &webImage{t: t, data: testkit.DataBytes(t, size)}
 		w.id = a.create("fresh", "raw")
 		resp := a.do("PUT", "/v2/images/"+w.id+"/file", bytes.NewReader(w.data), "Content-Type", "application/octet-stream")
 		resp.Body.Close()

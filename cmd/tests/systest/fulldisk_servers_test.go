@@ -22,7 +22,7 @@ func mountSmallDisk(t *testing.T, size string) string {
 	if os.Getuid() != 0 {
 		t.Skip("needs root for a small file system")
 	}
-	dir := t.TempDir()
+	dir := testenv.MountPoint(t)
 	testkit.Must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size))
 	t.Cleanup(func() {
 		if err := unix.Unmount(dir, 0); err != nil {
@@ -92,7 +92,16 @@ func checkFullDisk(t *testing.T, want int, sets ...string) {
 	for range 2 { // from the store, and from memory
 		downloadAll()
 	}
-	fillDisk(t, ballast) // the node may have freed space
+	// The node may have freed space. A probe or a temporary file would free more space later.
+	testkit.WaitUntil(t, "the disk stays full", func() bool {
+		fillDisk(t, ballast)
+		_, dataProbe := os.Stat(dir + "/.probe")
+		_, cacheProbe := os.Stat(dir + "/cache/.tmp-probe")
+		temporary := findFiles(t, dir, func(name string) bool { return strings.HasPrefix(name, ".tmp-") })
+		var disk unix.Statfs_t
+		testkit.Must(t, unix.Statfs(dir, &disk))
+		return dataProbe != nil && cacheProbe != nil && len(temporary) == 0 && disk.Bfree == 0
+	})
 	code, body := a.text("POST", "/v2/images", `{"name": "`+strings.Repeat("x", 200)+`"}`, "Content-Type", "application/json")
 	if code != want || want == 503 && !strings.Contains(body, "disk of the image registry is full") {
 		t.Errorf("a new image: %d %s", code, body)

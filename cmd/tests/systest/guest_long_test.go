@@ -26,7 +26,6 @@ func TestGuestBootsDespiteKills(t *testing.T) {
 	testenv.NeedFile(t, "/dev/fuse")
 	image := testenv.GuestImage(t)
 	nodes := testenv.Cluster(t, 2)
-	waitForCluster(t, nodes...)
 	api, dir := on(t, nodes[0].API), t.TempDir()
 	id := api.create("debian", "qcow2")
 	api.upload(id, image)

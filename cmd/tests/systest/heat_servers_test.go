@@ -25,7 +25,6 @@ import (
 func TestPopularExtentsHaveCopies(t *testing.T) {
 	web := testenv.Nginx(t, "")
 	nodes := testenv.Cluster(t, 3, append([]string{"cache.memory.size=64MiB"}, webStore...)...)
-	waitForCluster(t, nodes...)
 	w := createWebImage(t, nodes[0], web, 330<<20+99) // six extents
 	fetch := func() float64 {
 		const metric = `glimpse_peer_read_bytes_total{zone="same"}`

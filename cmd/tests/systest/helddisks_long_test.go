@@ -27,7 +27,7 @@ func TestClusterServesDeletedImageThatHostUses(t *testing.T) {
 	nodes := []*testenv.Node{one, two}
 	waitForCluster(t, nodes...)
 
-	data := testkit.Bytes(66 << 20) // in two extents
+	data := testkit.DataBytes(t, 66<<20) // in two extents
 	file := filepath.Join(t.TempDir(), "image")
 	testkit.Must(t, os.WriteFile(file, data, 0o600))
 	id := on(t, one.API).create("x", "raw")

@@ -3,7 +3,6 @@ package systest
 import (
 	"bufio"
 	"bytes"
-	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -25,7 +24,7 @@ func dial(t *testing.T, n *testenv.Node, text string) (*net.TCPConn, *bufio.Read
 	c, err := net.Dial("tcp", n.API)
 	testkit.Must(t, err)
 	t.Cleanup(func() { c.Close() })
-	testkit.Must(t, c.SetDeadline(time.Now().Add(30*time.Second)))
+	testkit.Must(t, c.SetDeadline(time.Now().Add(testkit.WaitLimit)))
 	_, err = io.WriteString(c, text)
 	testkit.Must(t, err)
 	return c.(*net.TCPConn), bufio.NewReader(c)
@@ -96,8 +95,7 @@ func (c patientClient) hasStatus(id, status string) bool {
 func TestHostileClients(t *testing.T) {
 	n := testenv.Glimpse(t, "limits.header_timeout=1s", "limits.stall_timeout=1s", "limits.pause_timeout=1s", "cache.memory.size=64MiB")
 	normal := patientClient{on(t, n.API)}
-	data := make([]byte, 48<<20)
-	_, _ = rand.Read(data) // never fails
+	data := testkit.DataBytes(t, 48<<20)
 	id := normal.create()
 	file := "/v2/images/" + id + "/file"
 	testkit.WaitUntil(t, "an upload succeeds", func() bool {

@@ -55,7 +55,5 @@ func TestRealBrowserPassesOnlyWithProxyOrKnownName(t *testing.T) {
 		p.WaitFor(script + ", window.answers")
 		p.WaitFor(fmt.Sprintf("answers.every((a, i) => { if (%s.test(a)) return true; throw Error(`${location.host} ${i}: ${a}`) })", want))
 	}
-	if !strings.Contains(n.Log(), "add it to listen.allowed_hosts") || !strings.Contains(n.Log(), "rebound.example") {
-		t.Errorf("the log does not name the key and the host:\n%s", n.Log())
-	}
+	testkit.WaitForLines(t, n.Log, "add it to listen.allowed_hosts", "rebound.example")
 }

@@ -1,7 +1,6 @@
 package systest
 
 import (
-	"crypto/rand"
 	"io"
 	"os"
 	"testing"
@@ -21,7 +20,7 @@ func random(t *testing.T, file string, n int64) {
 	t.Helper()
 	f, err := os.Create(file)
 	testkit.Must(t, err)
-	_, err = io.CopyN(f, rand.Reader, n)
+	_, err = io.CopyN(f, testkit.Data(t), n)
 	testkit.Must(t, err)
 	testkit.Must(t, f.Close())
 }

@@ -30,7 +30,7 @@ func webDownload(url string) string {
 // message of the first in the list.
 func (a api) waitForTasks(id string) (status, message string) {
 	a.t.Helper()
-	for {
+	testkit.Eventually(a.t, func() (bool, string) {
 		code, body := a.text("GET", "/v2/images/"+id+"/tasks", "")
 		var list struct {
 			Tasks []struct{ Status, Message string }
@@ -44,11 +44,10 @@ func (a api) waitForTasks(id string) (status, message string) {
 				ended++
 			}
 		}
-		if ended == len(list.Tasks) {
-			return list.Tasks[0].Status, list.Tasks[0].Message
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+		status, message = list.Tasks[0].Status, list.Tasks[0].Message
+		return ended == len(list.Tasks), "the end of the tasks " + body
+	})
+	return status, message
 }
 
 func (a api) checkImport(id string) {

@@ -40,11 +40,10 @@ func expireImports(t *testing.T, db *sql.DB) {
 // download, and the other node repeats the download.
 func TestImportContinuesOnAnotherNode(t *testing.T) {
 	t.Parallel()
-	data := testkit.Bytes(9<<20 + 5)
+	data := testkit.DataBytes(t, 9<<20+5)
 	slow := newGate(t, data)
 	spare := t.TempDir()
 	nodes := testenv.Cluster(t, 2, "import.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]", "stores.spare.type=file", "stores.spare.shared=true", "stores.spare.path="+spare)
-	waitForCluster(t, nodes...)
 	one, two := on(t, nodes[0].API), on(t, nodes[1].API)
 
 	staged := one.create("staged", "raw")

@@ -64,12 +64,12 @@ func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
 	}
 	testkit.Must(t, os.Symlink(testenv.Binary(t), filepath.Join(files, "glimpse")))
 	testenv.Run(t, nil, testenv.Binary(t), "cluster", "init", "--label", "kolla", "--dir", filepath.Join(files, "cluster"))
-	address, conf := newAddress(t), filepath.Join(dir, "glance-api.conf")
+	address, conf := testenv.FreeAddress(t), filepath.Join(dir, "glance-api.conf")
 	_, port, _ := strings.Cut(address, ":")
 	cluster, err := os.ReadFile("../../packages/kolla/cluster.conf")
 	testkit.Must(t, err)
-	text := fmt.Sprintf(kollaConfig, address, port, strings.TrimPrefix(dsn, "mysql"), dir, newAddress(t)) + string(cluster)
-	for key, value := range map[string]string{"/opt/glimpse": files, "{{ api_interface_address }}:9296": newAddress(t), "{{ api_interface_address }}:7946": newAddress(t)} {
+	text := fmt.Sprintf(kollaConfig, address, port, strings.TrimPrefix(dsn, "mysql"), dir, testenv.FreeAddress(t)) + string(cluster)
+	for key, value := range map[string]string{"/opt/glimpse": files, "{{ api_interface_address }}:9296": testenv.FreeAddress(t), "{{ api_interface_address }}:7946": testenv.FreeAddress(t)} {
 		text = strings.ReplaceAll(text, key, value)
 	}
 	testkit.Must(t, os.WriteFile(conf, []byte(text), 0o600))
@@ -78,7 +78,7 @@ func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "data/ca.pem"), []byte("of a former cluster"), 0o600))
 
 	cert, key := testenv.Certificate(t)
-	tlsAddress, plainAddress := newAddress(t), newAddress(t)
+	tlsAddress, plainAddress := testenv.FreeAddress(t), testenv.FreeAddress(t)
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "uwsgi.ini"), []byte("[uwsgi]\nhttp-auto-chunked = true\nhttps = "+tlsAddress+","+cert+","+key+"\n"), 0o600))
 	paths := strings.NewReplacer("/opt/glimpse/", files+"/", "127.0.0.1:9295", plainAddress,
 		"/var/log/kolla", dir, "/usr/local/bin/kolla_glance_extend_start", "/dev/null")

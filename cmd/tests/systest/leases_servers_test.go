@@ -114,7 +114,6 @@ func lifecycleSteps(id, name string, data []byte) []lifecycleStep {
 // startTrustingCluster starts a cluster that reads the identity of clients from headers.
 func startTrustingCluster(t *testing.T, staleness string) []*testenv.Node {
 	nodes := testenv.Cluster(t, 3, "registry.max_staleness="+staleness, "auth.mode=trusted-headers")
-	waitForCluster(t, nodes...)
 	return nodes
 }
 
@@ -136,7 +135,7 @@ func TestImageLifecycleBehindLoadBalancer(t *testing.T) {
 		}
 		turn += round // each round sends the writes to other nodes
 		id := fmt.Sprintf("00000000-0000-4000-8000-%012d", round)
-		for i, step := range lifecycleSteps(id, fmt.Sprint("name-", round), testkit.Bytes(1<<20+round)) {
+		for i, step := range lifecycleSteps(id, fmt.Sprint("name-", round), testkit.DataBytes(t, 1<<20+round)) {
 			for range nodes { // fill the record caches
 				for _, who := range [][]string{owner, neighbor} {
 					f.ask(who, "GET", "/v2/images/"+id, "")
@@ -168,7 +167,7 @@ func TestPausedNodeServesNoStaleRecords(t *testing.T) {
 	node := func(i int) loadBalancer { return loadBalancer{t: t, addr: func() string { return nodes[i].API }} }
 	id := "00000000-0000-4000-8000-000000000001"
 	at := "/v2/images/" + id
-	for _, step := range lifecycleSteps(id, "first", testkit.Bytes(1<<20))[:3] {
+	for _, step := range lifecycleSteps(id, "first", testkit.DataBytes(t, 1<<20))[:3] {
 		if code, body := step.write(node(0)); code != step.want {
 			t.Fatal(code, body)
 		}
@@ -235,7 +234,7 @@ func sendRequest(t *testing.T, addr, path string, who []string) io.Reader {
 	c, err := net.Dial("tcp", addr)
 	testkit.Must(t, err)
 	t.Cleanup(func() { c.Close() })
-	testkit.Must(t, c.SetDeadline(time.Now().Add(time.Minute)))
+	testkit.Must(t, c.SetDeadline(time.Now().Add(testkit.WaitLimit)))
 	r, err := http.NewRequest("GET", "http://"+addr+path, nil)
 	testkit.Must(t, err)
 	for i := 0; i < len(who); i += 2 {

@@ -44,10 +44,18 @@ func checkNothingLeft(t *testing.T, images int) {
 		clean()
 	}
 	db := openRegistry(t, n)
+	defer db.Close()
 	_, err := db.ExecContext(t.Context(), "UPDATE tasks SET expires_at = created_at") // as if days had passed
 	testkit.Must(t, err)
-	testkit.Must(t, db.Close())
 	for pass := 1; ; pass++ {
+		// A name rests for a day if the deletion has met a running import or the reaper.
+		aged, err := db.ExecContext(t.Context(), "UPDATE glimpse_names SET blocked_until = 1 WHERE state = 'resting'")
+		testkit.Must(t, err)
+		if resting, err := aged.RowsAffected(); err != nil || resting > int64(images/8) {
+			t.Errorf("%d names rest, but only each eighth image had an import: %v", resting, err)
+		} else {
+			t.Logf("%d names rest", resting)
+		}
 		run("db", "purge", "--age", "0s", "--images")
 		more := cmp.Diff(rows, countRows(t, n)) + cmp.Diff(files, listFiles(t, n.Dir))
 		if more == "" {
@@ -166,18 +174,12 @@ var cacheFolder = regexp.MustCompile(`^/cache/[0-9a-f]{2}$`)
 func listFiles(t *testing.T, dir string) string {
 	t.Helper()
 	var all []string
-	testkit.Must(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+	walkFolder(t, dir, func(path string, _ fs.DirEntry) error {
 		path = strings.TrimPrefix(path, dir)
-		if !cacheFolder.MatchString(path) && !isProbeFile(path) && !strings.HasSuffix(path, "-wal") && !strings.HasSuffix(path, "-shm") {
+		if !cacheFolder.MatchString(path) && !strings.HasSuffix(path, "-wal") && !strings.HasSuffix(path, "-shm") {
 			all = append(all, path)
 		}
-		return err
-	}))
+		return nil
+	})
 	return strings.Join(all, "\n")
-}
-
-// isProbeFile recognizes the files that a running node writes and removes every few seconds, to test its folders.
-func isProbeFile(path string) bool {
-	name := filepath.Base(path)
-	return name == ".probe" || name == ".tmp-probe"
 }

@@ -41,7 +41,7 @@ func TestAddedLocationIsHashed(t *testing.T) {
 	web := testenv.Nginx(t, "")
 	n := startWithLocations(t, "api.show_multiple_locations=false")
 	a := on(t, n.API)
-	data := testkit.Bytes(9<<20 + 5)
+	data := testkit.DataBytes(t, 9<<20+5)
 	hash := publish(t, web, "image", data)
 	add := func(id, more string) {
 		t.Helper()
@@ -75,7 +75,8 @@ func TestAddedLocationIsHashed(t *testing.T) {
 	if want := fmt.Sprintf(`[{"metadata":{"store":"web"},"url":"%s/image?sig=hush"}]`, web.URL); code != 200 || body != want {
 		t.Errorf("%d %s, want %s", code, body, want)
 	}
-	if out := n.Log(); strings.Contains(out, "hush") || !strings.Contains(out, "does not have the announced hash") {
+	testkit.WaitForLines(t, n.Log, "does not have the announced hash")
+	if out := n.Log(); strings.Contains(out, "hush") {
 		t.Errorf("the log tells too much, or too little:\n%s", out)
 	}
 }
@@ -86,7 +87,7 @@ func TestHashingContinuesAfterCrash(t *testing.T) {
 	web := testenv.Nginx(t, "limit_rate 1m;")
 	n := startWithLocations(t)
 	a := on(t, n.API)
-	hash := publish(t, web, "image", testkit.Bytes(6<<20))
+	hash := publish(t, web, "image", testkit.DataBytes(t, 6<<20))
 	id := a.create("x", "raw")
 	code, body := a.text("POST", "/v2/images/"+id+"/locations", fmt.Sprintf(`{"url": "%s/image", "validation_data": {"os_hash_algo": "sha512", "os_hash_value": %q}}`, web.URL, hash), "Content-Type", "application/json")
 	if code != http.StatusAccepted {
@@ -118,7 +119,7 @@ func TestGlanceClientAddsLocation(t *testing.T) {
 	n := startWithLocations(t, "auth.mode=keystone", "auth.keystone.auth_url="+k.URL, "auth.keystone.username=glance", "auth.keystone.password=glancepw")
 	k.SetImageEndpoint(t, n.URL(""))
 	env := k.Env("demo", "demopw", "demo")
-	data := testkit.Bytes(1 << 20)
+	data := testkit.DataBytes(t, 1<<20)
 	hash := publish(t, web, "one", data)
 	publish(t, web, "two", data)
 	a := on(t, n.API)

@@ -49,9 +49,7 @@ func TestVerifyOnceUsesSendfile(t *testing.T) {
 	if !bytes.Equal(rangeOf(a, id, 3<<20+77, 5<<20), want) {
 		t.Error("a range has wrong data")
 	}
-	if sent := readMetric(t, n, `glimpse_sent_bytes_total{tier="disk"}`); sent == 0 {
-		t.Error("nothing came from disk")
-	}
+	waitForMetric(t, n, `glimpse_sent_bytes_total{tier="disk"}`, 1)
 }
 
 func TestTLSListenerServesImages(t *testing.T) {
@@ -61,9 +59,7 @@ func TestTLSListenerServesImages(t *testing.T) {
 	testkit.Must(t, err)
 	pool := x509.NewCertPool()
 	pool.AppendCertsFromPEM(certPEM)
-	port, err := testenv.FreePort()
-	testkit.Must(t, err)
-	addr := fmt.Sprint("127.0.0.1:", port)
+	addr := testenv.FreeAddress(t)
 	n := testenv.Glimpse(t, "listen.tls.address="+addr, "listen.tls.cert="+cert, "listen.tls.key="+key)
 	file := filepath.Join(t.TempDir(), "in")
 	random(t, file, 20<<20)

@@ -28,7 +28,6 @@ func TestDashboardShowsClusterInUse(t *testing.T) {
 	t.Parallel()
 	const folder = "../../packages/monitoring/"
 	nodes := testenv.Cluster(t, 2)
-	waitForCluster(t, nodes...)
 	rules, err := filepath.Abs(folder + "glimpse-alerts.yaml")
 	testkit.Must(t, err)
 	p := on(t, testenv.Prometheus(t, []string{rules}, nodes...))

@@ -61,9 +61,7 @@ func TestNodeServesOtherStoresWhileFolderIsUnmounted(t *testing.T) {
 	if left := files(images)(t); len(left) > 0 {
 		t.Errorf("written below the missing file system: %v", left)
 	}
-	if log := n.Log(); !strings.Contains(log, "Mount its file system") || !strings.Contains(log, "store=main") {
-		t.Errorf("the log does not say why: %s", log)
-	}
+	testkit.WaitForLines(t, n.Log, "Mount its file system", "store=main")
 
 	testkit.Must(t, os.Remove(images))
 	testkit.Must(t, os.Rename(images+".disk", images))

@@ -139,7 +139,7 @@ func TestUploadToSwiftGetsItsNameAfterAKillBesideEarlierRelease(t *testing.T) {
 			resp.Body.Close()
 		}
 	}()
-	_, err = w.Write(testkit.Bytes(9 << 20))
+	_, err = w.Write(testkit.DataBytes(t, 9<<20))
 	testkit.Must(t, err)
 	testkit.WaitUntil(t, "a segment exists", func() bool { return len(i.objectsOf(id)) >= 2 })
 	n.Kill()

@@ -195,12 +195,7 @@ func (o storeOperator) checkNamesAfterRestore() {
 // checkLog looks for a line with the text and the command for an image.
 func (o storeOperator) checkLog(id, text string) {
 	o.t.Helper()
-	hasBoth := func(line string) bool {
-		return strings.Contains(line, text) && strings.Contains(line, "glimpse store rename tested "+id)
-	}
-	if !slices.ContainsFunc(strings.Split(o.n.Log(), "\n"), hasBoth) {
-		o.t.Errorf("the log does not say %q:\n%s", text, o.n.Log())
-	}
+	testkit.WaitForLines(o.t, o.n.Log, text, "glimpse store rename tested "+id)
 }
 
 // checkReplacedName tests an image that has a new object, while the replaced object still has the image's id as its name. The

@@ -24,7 +24,7 @@ func TestAcceptedClientsGetDataAtLimitOfOpenFiles(t *testing.T) {
 	const files = 256
 	n := testenv.Glimpse(t, "cache.memory.size=64MiB", "limits.header_timeout=1h",
 		"log.trusted_proxies=[127.0.0.1/32]", "api.direct_downloads=[{network: 127.0.0.0/8, scheme: http}]")
-	a, file, data := on(t, n.API), filepath.Join(t.TempDir(), "in"), testkit.Bytes(256<<10)
+	a, file, data := on(t, n.API), filepath.Join(t.TempDir(), "in"), testkit.DataBytes(t, 256<<10)
 	testkit.Must(t, os.WriteFile(file, data, 0o600))
 	id := a.create("image", "raw")
 	a.upload(id, file)
@@ -40,7 +40,7 @@ func TestAcceptedClientsGetDataAtLimitOfOpenFiles(t *testing.T) {
 	}
 	testkit.WaitUntil(t, "the log names the limit", func() bool { return strings.Contains(n.Log(), "open files") })
 	download := func(c net.Conn, program string) {
-		c.SetDeadline(time.Now().Add(time.Minute))
+		c.SetDeadline(time.Now().Add(testkit.WaitLimit))
 		fmt.Fprintf(c, "GET /v2/images/%s/file HTTP/1.1\r\nHost: %s\r\nX-Forwarded-For: 127.0.0.9\r\nUser-Agent: %s\r\n\r\n", id, n.API, program)
 		resp, err := http.ReadResponse(bufio.NewReader(c), nil)
 		testkit.Must(t, err)

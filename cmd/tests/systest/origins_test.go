@@ -3,7 +3,6 @@ package systest
 import (
 	"crypto/tls"
 	"fmt"
-	"io/fs"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
@@ -63,15 +62,9 @@ func overTLS(t *testing.T, login, cert, key string) string {
 
 // files lists all files in a folder, except for the marker of a file store.
 func files(folder string) func(*testing.T) []string {
-	return func(t *testing.T) (names []string) {
+	return func(t *testing.T) []string {
 		t.Helper()
-		testkit.Must(t, filepath.WalkDir(folder, func(path string, d fs.DirEntry, err error) error {
-			if err == nil && !d.IsDir() && d.Name() != folderMarker {
-				names = append(names, path)
-			}
-			return err
-		}))
-		return names
+		return findFiles(t, folder, func(name string) bool { return name != folderMarker })
 	}
 }
 

@@ -59,7 +59,7 @@ func TestDatabaseOutage(t *testing.T) {
 	if w.takeFaultCount() == 0 {
 		t.Error("nothing was cut")
 	}
-	if n := strings.Count(n.Log(), "serving image records that may be out of date"); n != 1 {
+	if n := testkit.WaitForLines(t, n.Log, "serving image records that may be out of date"); n != 1 {
 		t.Errorf("the log has %d lines about old records", n)
 	}
 

@@ -20,7 +20,7 @@ func TestPinnedImageIsNotEvicted(t *testing.T) {
 	n := testenv.Glimpse(t, "stores.main.cache=on", "cache.memory.size=32MiB", "cache.disk.size=128MiB")
 	file := filepath.Join(t.TempDir(), "image")
 	upload := func() (string, []byte) {
-		data := testkit.Bytes(size)
+		data := testkit.DataBytes(t, size)
 		testkit.Must(t, os.WriteFile(file, data, 0o600))
 		id := on(t, n.API).create("x", "raw")
 		on(t, n.API).upload(id, file)

@@ -74,14 +74,12 @@ func TestNodeWithFullCacheDiskOwnsLess(t *testing.T) {
 	fillDisk(t, ballast)
 	waitForProblem(t, n1, "free space in the file system of cache.disk.path")
 	waitForShare(0.24, 0.26) // only its memory counts
-	if readMetric(t, n2, "glimpse_cache_disk_full") != 1 {
-		t.Error("the metric does not show the full disk")
-	}
+	waitForMetric(t, n2, "glimpse_cache_disk_full", 1)
 
 	testkit.Must(t, os.Remove(ballast))
 	waitForProblem(t, n1, "")
 	waitForShare(0.48, 0.5)
-	if count := strings.Count(n2.Log(), "other files leave the disk cache"); count != 1 {
+	if count := testkit.WaitForLines(t, n2.Log, "other files leave the disk cache"); count != 1 {
 		t.Errorf("the log reports the full disk %d times", count)
 	}
 }

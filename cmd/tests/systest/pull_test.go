@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"os"
 	"os/exec"
@@ -77,7 +76,7 @@ func sparse(t *testing.T, file string, size int64) (data int64) {
 	b := make([]byte, 5<<20)
 	for off := int64(0); off < size; off += 15 << 20 {
 		b := b[:min(int64(len(b)), size-off)]
-		_, err := rand.Read(b)
+		_, err := testkit.Data(t).Read(b)
 		testkit.Must(t, err)
 		_, err = f.WriteAt(b, off)
 		testkit.Must(t, err)

@@ -16,7 +16,6 @@ import (
 func TestClusterHasNoDataRace(t *testing.T) {
 	web := testenv.Nginx(t, "")
 	nodes := testenv.RaceCluster(t, 3, webStore...)
-	waitForCluster(t, nodes...)
 	w := createWebImage(t, nodes[0], web, 70<<20+777)
 	var writing sync.WaitGroup
 	writing.Go(func() {

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -165,15 +164,9 @@ func (a api) stream(id, file string) {
 }
 
 // chunksOf lists the chunk files on the disk of a node.
-func chunksOf(t *testing.T, n *testenv.Node) (names []string) {
+func chunksOf(t *testing.T, n *testenv.Node) []string {
 	t.Helper()
-	testkit.Must(t, filepath.WalkDir(filepath.Join(n.Dir, "cache"), func(path string, d fs.DirEntry, err error) error {
-		if err == nil && !d.IsDir() && strings.Count(d.Name(), "-") == 2 {
-			names = append(names, path)
-		}
-		return err
-	}))
-	return names
+	return findFiles(t, filepath.Join(n.Dir, "cache"), func(name string) bool { return strings.Count(name, "-") == 2 })
 }
 
 // lockedServer is a web server that sends an image only after it is released.
@@ -201,7 +194,7 @@ func newDoorkeeper(t *testing.T, data []byte) *lockedServer {
 func TestNovaDirectSnapshot(t *testing.T) {
 	h := newHost(t)
 	// Background hashes wait for this image.
-	g := newDoorkeeper(t, testkit.Bytes(1<<20))
+	g := newDoorkeeper(t, testkit.DataBytes(t, 1<<20))
 	n := startWithCeph(t, h.c, "api.show_multiple_locations=true", "stores.web.type=http", "stores.web.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]")
 	user, service := userAndService(t, n)
 	file := filepath.Join(t.TempDir(), "in")

@@ -20,9 +20,7 @@ func TestDocumentedRecoveryWorks(t *testing.T) {
 	etc, backups, dir, images := t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()
 	var addresses []string
 	for range 2 {
-		port, err := testenv.FreePort()
-		testkit.Must(t, err)
-		addresses = append(addresses, fmt.Sprint("127.0.0.1:", port))
+		addresses = append(addresses, testenv.FreeAddress(t))
 	}
 	config := filepath.Join(etc, "glimpse.yaml")
 	testkit.Must(t, os.WriteFile(config, fmt.Appendf(nil, "data_dir: %s\nlisten: {api: %q, ops: %q}\nstores: {main: {type: file, path: %s}}\napi: {metadata_encryption_key: 0123456789abcdef}\n",

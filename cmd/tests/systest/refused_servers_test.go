@@ -30,7 +30,6 @@ func (invalidMember) MergeRemoteState([]byte, bool)   {}
 func TestRejectedPeersAreCountedAndLogged(t *testing.T) {
 	t.Parallel()
 	nodes := testenv.Cluster(t, 2)
-	waitForCluster(t, nodes...)
 	refused := func(n *testenv.Node, reason, line string) {
 		t.Helper()
 		testkit.WaitUntil(t, reason+" is counted", func() bool { return readMetric(t, n, `glimpse_peer_rejected_total{reason="`+reason+`"}`) > 0 })

@@ -59,7 +59,7 @@ func TestCompressedChunksSurviveUpgradeAndWayBack(t *testing.T) {
 			if again := readMetric(t, n, "glimpse_compression_input_bytes_total"); again > 0 {
 				t.Errorf("start %d: the node has compressed %.0f bytes again", i, again)
 			}
-			disk := bytes.Repeat(testkit.Bytes(1024+i), 8000)
+			disk := bytes.Repeat(testkit.DataBytes(t, 1024+i), 8000)
 			id, _ := uploadBytes(t, on(t, n.API), "disk", disk)
 			disks[id] = disk
 			askAsGlanceclient(t, "GET", n.URL("/v2/images/"+id+"/file"), "Accept-Encoding", "identity") // fills the cache
@@ -125,7 +125,7 @@ func TestReachedNetworksSurviveUpgradeAndWayBack(t *testing.T) {
 		if got := countWithdrawn(); got != i {
 			t.Errorf("start %d: %d networks are withdrawn", i, got)
 		}
-		id, _ := uploadBytes(t, on(t, n.API), "disk", testkit.Bytes(1000))
+		id, _ := uploadBytes(t, on(t, n.API), "disk", testkit.DataBytes(t, 1000))
 		redirect := func(client string) string {
 			code, location := askThroughProxy(t, "GET", n.URL("/v2/images/"+id+"/file"), "X-Forwarded-For", client)
 			if code != 307 {

@@ -16,7 +16,6 @@ import (
 func TestOtherNodeRefusesRestOfRefusedUpload(t *testing.T) {
 	t.Parallel()
 	nodes := testenv.Cluster(t, 2, "registry.max_staleness=0s")
-	waitForCluster(t, nodes...)
 	first, second := on(t, nodes[0].API), on(t, nodes[1].API)
 	id := first.create("repeated", "raw")
 	file := "/v2/images/" + id + "/file"

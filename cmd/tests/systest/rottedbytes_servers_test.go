@@ -50,7 +50,7 @@ type rottedTwins struct {
 // newRottedTwins starts the node with the binary, or with the current one for "".
 func newRottedTwins(t *testing.T, binary string) *rottedTwins {
 	t.Helper()
-	r := &rottedTwins{dsn: testenv.MariaDB(t), data: testkit.Bytes(6 << 20)}
+	r := &rottedTwins{dsn: testenv.MariaDB(t), data: testkit.DataBytes(t, 6<<20)}
 	var url string
 	r.database, url = proxyURL(t, r.dsn)
 	store, cache := t.TempDir(), filepath.Join(t.TempDir(), "cache")

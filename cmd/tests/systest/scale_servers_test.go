@@ -74,7 +74,7 @@ func newScaled(t *testing.T, sizes ...int) (*scalingCluster, []storedImage) {
 	a := on(t, first.API)
 	var all []storedImage
 	for i, size := range sizes {
-		k := storedImage{data: testkit.Bytes(size)}
+		k := storedImage{data: testkit.DataBytes(t, size)}
 		file := filepath.Join(t.TempDir(), "image")
 		testkit.Must(t, os.WriteFile(file, k.data, 0o600))
 		k.id = a.create(fmt.Sprint("image-", i), "raw")
@@ -238,7 +238,7 @@ func TestScaleOutAndDrain(t *testing.T) {
 	if extents == 0 {
 		t.Fatal("the fourth node owns nothing: the test proves nothing")
 	}
-	if got := int64(readMetric(t, fourth, in)); got != want {
+	if got := int64(waitForMetric(t, fourth, in, float64(want))); got != want {
 		t.Errorf("%d bytes moved, and the %d extents with another owner have %d", got, extents, want)
 	}
 	if got := int64(readMetric(t, fourth, `glimpse_peer_read_bytes_total{zone="same"}`)); got != 0 {

@@ -27,20 +27,6 @@ func waitForServices(t *testing.T, n *testenv.Node) (names []string) {
 	return names
 }
 
-// countLines returns the number of log lines that contain all texts.
-func countLines(n *testenv.Node, texts ...string) (count int) {
-	for line := range strings.Lines(n.Log()) {
-		has := true
-		for _, s := range texts {
-			has = has && strings.Contains(line, s)
-		}
-		if has {
-			count++
-		}
-	}
-	return count
-}
-
 // The database does not answer for a while. Downloads of cached images continue. Each service
 // reports the error once, and does its work afterwards.
 func TestServicesContinueAfterDatabaseOutage(t *testing.T) {
@@ -80,7 +66,7 @@ func TestServicesContinueAfterDatabaseOutage(t *testing.T) {
 		t.Errorf("only these services need the database: %v", failed)
 	}
 	for name, runs := range failed {
-		if lines := countLines(n, `msg="a run failed"`, "service="+name+" "); lines != 1 {
+		if lines := testkit.WaitForLines(t, n.Log, `msg="a run failed"`, "service="+name+" "); lines != 1 {
 			t.Errorf("the log has %d lines about %d failed runs of %s", lines, runs, name)
 		}
 	}
@@ -91,7 +77,7 @@ func TestServicesContinueAfterDatabaseOutage(t *testing.T) {
 		if err := runService(t, n, name); err != nil {
 			t.Errorf("%s after the outage: %v", name, err)
 		}
-		if failed[name] > 0 && countLines(n, `msg="works again"`, "service="+name+" ") != 1 {
+		if failed[name] > 0 && testkit.WaitForLines(t, n.Log, `msg="works again"`, "service="+name+" ") != 1 {
 			t.Errorf("the log does not say that %s works again", name)
 		}
 	}

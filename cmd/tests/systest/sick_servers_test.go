@@ -262,7 +262,7 @@ func (c *sickCluster) checkHealthyParts(requests *sync.WaitGroup) {
 				c.expectSuccess("download from the other store", n, n.download(ctx, c.token, image))
 			}
 			if c.part.isStore {
-				_, err := n.upload(ctx, c.token, "main", testkit.Bytes(smallImageSize))
+				_, err := n.upload(ctx, c.token, "main", testkit.DataBytes(c.t, smallImageSize))
 				c.expectSuccess("upload to the other store", n, err)
 			}
 		})
@@ -272,7 +272,7 @@ func (c *sickCluster) checkHealthyParts(requests *sync.WaitGroup) {
 // checkWrites uploads and deletes an image.
 func (c *sickCluster) checkWrites(n *sickNode, token string) {
 	ctx := c.t.Context()
-	image, err := n.upload(ctx, token, c.uploadStore(), testkit.Bytes(smallImageSize))
+	image, err := n.upload(ctx, token, c.uploadStore(), testkit.DataBytes(c.t, smallImageSize))
 	switch {
 	case !c.mayFailToWrite(n):
 		c.expectSuccess("upload", n, err)
@@ -393,7 +393,7 @@ func (c *sickCluster) checkReturn() {
 	ctx, token := c.t.Context(), c.newToken()
 	for _, n := range c.sick {
 		c.eventually("an upload through "+n.name+" succeeds again", func() error {
-			_, err := n.upload(ctx, token, c.uploadStore(), testkit.Bytes(smallImageSize))
+			_, err := n.upload(ctx, token, c.uploadStore(), testkit.DataBytes(c.t, smallImageSize))
 			return err
 		})
 	}
@@ -459,7 +459,7 @@ func (c *sickCluster) checkShutdown() {
 		requests.Go(func() { n.download(ctx, token, image) })
 	}
 	for _, n := range c.sick {
-		requests.Go(func() { n.upload(ctx, token, c.uploadStore(), testkit.Bytes(smallImageSize)) })
+		requests.Go(func() { n.upload(ctx, token, c.uploadStore(), testkit.DataBytes(c.t, smallImageSize)) })
 		requests.Go(func() {
 			<-ctx.Done()
 			n.Signal(syscall.SIGTERM)

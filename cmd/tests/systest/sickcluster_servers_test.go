@@ -130,7 +130,7 @@ func (c *sickCluster) fillStores() {
 	})
 	if c.part.isStore {
 		for range 6 {
-			image, err := n.upload(c.t.Context(), c.token, "main", testkit.Bytes(smallImageSize))
+			image, err := n.upload(c.t.Context(), c.token, "main", testkit.DataBytes(c.t, smallImageSize))
 			testkit.Must(c.t, err)
 			c.images.otherStore = append(c.images.otherStore, image)
 		}

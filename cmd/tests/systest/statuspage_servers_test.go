@@ -5,7 +5,6 @@ package systest
 import (
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,27 +18,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// randomFile creates a file with random data.
-func randomFile(t *testing.T, size int64) string {
-	t.Helper()
-	f, err := os.Create(filepath.Join(t.TempDir(), "image"))
-	testkit.Must(t, err)
-	defer f.Close()
-	_, err = io.CopyN(f, rand.NewChaCha8([32]byte{1}), size)
-	testkit.Must(t, err)
-	return f.Name()
-}
-
 // The page of one node shows all nodes, follows a download on another node, and reports nodes that
 // fail.
 func TestStatusPageFollowsCluster(t *testing.T) {
 	t.Parallel()
 	nodes := testenv.Cluster(t, 2, "node.zone=east")
-	testkit.WaitUntil(t, "one cluster", func() bool { return isComplete(nodes...) })
 	p := browser.Open(t, "http://"+nodes[0].Ops, 1280)
 	p.WaitForText("summary", "All 2 nodes work")
 
-	file := randomFile(t, 64<<20)
+	file := filepath.Join(t.TempDir(), "image")
+	random(t, file, 64<<20)
 	id := on(t, nodes[0].API).create("ubuntu <b>24.04</b>", "raw")
 	on(t, nodes[0].API).upload(id, file)
 	resp := on(t, nodes[1].API).do("GET", "/v2/images/"+id+"/file", nil)

@@ -93,7 +93,6 @@ func TestTraceFollowsDownloadToImageStore(t *testing.T) {
 	t.Parallel()
 	c, web := newTraceCollector(t), testenv.Nginx(t, "")
 	nodes := testenv.Cluster(t, 2, append([]string{"tracing.endpoint=" + c.URL, "tracing.sampling_ratio=0%"}, webStore...)...)
-	waitForCluster(t, nodes...)
 	// The other node owns half of the images.
 	const images = 24
 	for i := range images {

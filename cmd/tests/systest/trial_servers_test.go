@@ -34,7 +34,7 @@ func TestTrialStaysOutOfProduction(t *testing.T) {
 				"trial=true", "cluster.edge=true", "node.zone=far")...)
 
 			checkAlone := func() {
-				if _, list := on(t, production.API).text("GET", "/glimpse/v1/nodes", ""); !isComplete(production) {
+				if _, list := on(t, production.API).text("GET", "/glimpse/v1/nodes", ""); testenv.CheckCluster(production) != nil {
 					t.Fatalf("production offers these nodes to its clients: %s", list)
 				}
 			}

@@ -188,7 +188,7 @@ func (r *upgrade) checkSingleRead() {
 	t := r.t
 	t.Helper()
 	r.images++
-	data := testkit.Bytes(24<<20 + r.images)
+	data := testkit.DataBytes(r.t, 24<<20+r.images)
 	for at := 0; at+128<<10 < len(data); at += 128 << 10 { // every second block is compressible
 		clear(data[at+1 : at+64<<10])
 	}
@@ -221,7 +221,7 @@ func (r *upgrade) checkWriteVisibility() {
 	for i := range r.nodes {
 		turn := i
 		next := func() string { turn++; return r.nodes[(turn-1)%3].API }
-		if err := runLifecycle(next, len(r.nodes), fmt.Sprint("crossed-", i), testkit.Bytes(1<<20+i)); err != nil {
+		if err := runLifecycle(next, len(r.nodes), fmt.Sprint("crossed-", i), testkit.DataBytes(r.t, 1<<20+i)); err != nil {
 			t.Errorf("%s, from node %d on: %v", r.mix(), i+1, err)
 		}
 	}
@@ -233,7 +233,7 @@ func (r *upgrade) lives(clients int, balancer string) (stop func() int64) {
 	var wg sync.WaitGroup
 	var n atomic.Int64
 	done := make(chan struct{})
-	data := testkit.Bytes(5<<20 + 1)
+	data := testkit.DataBytes(r.t, 5<<20+1)
 	for c := range clients {
 		wg.Go(func() {
 			for {

@@ -25,7 +25,7 @@ func TestImageOnWebServer(t *testing.T) {
 	t.Parallel()
 	web := testenv.Nginx(t, "")
 	n := testenv.Glimpse(t, "stores.web.type=http", "stores.web.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]")
-	data := testkit.Bytes(9 << 20)
+	data := testkit.DataBytes(t, 9<<20)
 	testkit.Must(t, os.WriteFile(filepath.Join(web.Root, "image"), data, 0o600))
 	a := on(t, n.API)
 	id := a.create("remote", "raw")

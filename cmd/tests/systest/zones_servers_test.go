@@ -98,7 +98,7 @@ func startThreeZones(t *testing.T, more ...string) *threeZones {
 	for i, site := range []int{0, 0, 1, 2, 2} {
 		s.nodes = append(s.nodes, z.StartMember(t, z.Site(site), fmt.Sprint("n", i+1), "", slices.Concat(keys, more, []string{fmt.Sprint("cluster.edge=", site == 2)})...))
 	}
-	testkit.WaitUntil(t, "one cluster", func() bool { return isComplete(s.nodes...) })
+	waitForCluster(t, s.nodes...)
 	z.Set(wan)
 	return s
 }
@@ -173,8 +173,8 @@ func (s *threeZones) checkCompression() {
 // cutOff disconnects two zones from the WAN, for about 10 seconds or for 15 minutes.
 func (s *threeZones) cutOff(w *webImage) {
 	t := s.t
-	known := s.image(testkit.Bytes(1<<20 + 1))
-	never := s.image(testkit.Bytes(1<<20 + 2))
+	known := s.image(testkit.DataBytes(t, 1<<20+1))
+	never := s.image(testkit.DataBytes(t, 1<<20+2))
 	alone := append(s.away(), s.edge()...)
 	for _, n := range alone {
 		s.on(n).show(known.id)
@@ -235,7 +235,7 @@ func (s *threeZones) cutOff(w *webImage) {
 	s.Reconnect(s.Site(1))
 	s.Reconnect(s.Site(2))
 	begun = time.Now()
-	testkit.WaitUntil(t, "one cluster", func() bool { return isComplete(s.nodes...) })
+	waitForCluster(t, s.nodes...)
 	t.Logf("one cluster %.1f s after the cut", time.Since(begun).Seconds())
 	for i, n := range s.nodes {
 		testkit.WaitUntil(t, "the write is seen", func() bool {
