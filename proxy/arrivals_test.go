@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"glimpse/proxy/identity"
 	"glimpse/registry/image"
@@ -80,7 +81,7 @@ func TestRepetitionDoesNotOvertakeItsUpload(t *testing.T) {
 				}
 				id := first.newImage(memberToken, "")
 				if c.firstEnds != nil {
-					first.server.cfg.StallTimeout /= 4
+					first.server.cfg.StallTimeout = 500 * time.Millisecond
 				}
 				whole := first.putChunked(memberToken, id, part, "req-1", "the whole file", "Test-Wait: yes")
 				<-auth.waiting

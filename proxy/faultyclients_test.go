@@ -208,30 +208,18 @@ func TestPipelinedRequestsAreAnsweredInOrder(t *testing.T) {
 }
 
 func TestDownloadToStalledClientTimesOut(t *testing.T) {
-	log := make(logChannel, 16)
+	log := &testkit.Log{}
 	n := newNode(t, func(c *Config) {
 		c.StallTimeout, c.Log = 300*time.Millisecond, slog.New(slog.NewTextHandler(log, nil))
 	})
-	id := n.newActiveImage(memberToken, "", backendtest.MakeData(16<<20))
+	id := n.newImage(memberToken, "")
+	n.store.Replace(id, backendtest.MakeData(16<<20)) // an upload could reach the timeout too
+	testkit.Must(t, n.setLocation(id, "mem://m/"+id, 16<<20))
 	resp := n.beginDownload(memberToken, id)
-	for line := ""; !strings.Contains(line, "method=GET"); {
-		select {
-		case line = <-log:
-		case <-time.After(time.Minute):
-			t.Fatal("the download never ends")
-		}
-	}
+	log.WaitFor(t, "method=GET")
 	if _, err := io.Copy(io.Discard, resp.Body); err == nil {
 		t.Error("the body ended cleanly")
 	}
-}
-
-// logChannel sends each log entry to the channel.
-type logChannel chan string
-
-func (s logChannel) Write(p []byte) (int, error) {
-	s <- string(p)
-	return len(p), nil
 }
 
 // While the server waits for the origin, only a regular check detects that the client has
@@ -324,8 +312,7 @@ func TestDrainWaitsForDownloadsUntilDeadline(t *testing.T) {
 			n.origin.blocked = make(chan struct{})
 			c, r := n.sendRaw(formatRequest("GET", "/v2/images/"+id+"/file", memberToken))
 			defer c.Close()
-			testkit.WaitUntil(t, "the download begins", func() bool { return n.server.http.GetCurrentConcurrency() > 0 })
-			time.Sleep(50 * time.Millisecond)
+			testkit.WaitUntil(t, "the download begins", func() bool { return n.origin.blockedReads.Load() > 0 })
 			ctx, cancel := context.WithTimeout(t.Context(), grace)
 			defer cancel()
 			drained := make(chan error, 1)

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -76,11 +77,13 @@ func (tokenAuth) Authenticate(_ context.Context, r identity.Request) (identity.I
 // reads don't block.
 type blockableSource struct {
 	chunk.Source
-	blocked chan struct{}
+	blocked      chan struct{}
+	blockedReads atomic.Int64
 }
 
 func (g *blockableSource) OpenRange(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
 	if g.blocked != nil {
+		g.blockedReads.Add(1)
 		select {
 		case <-g.blocked:
 		case <-ctx.Done():
@@ -145,7 +148,7 @@ func buildNode(t *testing.T, more []origin.Store, quotas quota.Config, change fu
 	f.Store, f.client = cache, cache.NewLevel("client", cache.NewLevel("zone", cache.NewLevel("home", n.origin)))
 	c := Config{
 		Images: n.registry, Tags: n.registry, Members: n.registry, Operations: svc, Import: n.newImporter(), Tasks: n.registry, Auth: tokenAuth{}, Policy: policyWith(t, nil), Options: Options{LimitParamDefault: 25, APILimitMax: 1000}, Limits: image.DefaultLimits(), HashAlgo: "sha512",
-		ClientLimits: ClientLimits{MaxConnections: 1000, HeaderTimeout: 2 * time.Second, StallTimeout: 2 * time.Second, MinRate: 1024},
+		ClientLimits: ClientLimits{MaxConnections: 1000, HeaderTimeout: testkit.WaitLimit, StallTimeout: testkit.WaitLimit, MinRate: 1024},
 		Metadefs:     n.registry, Caches: n.caches, Disks: n.registry,
 	}
 	if change != nil {

@@ -258,7 +258,7 @@ func (n *node) sendRaw(text string) (net.Conn, *bufio.Reader) {
 	c, err := net.Dial("tcp", n.addr)
 	testkit.Must(n.t, err)
 	n.t.Cleanup(func() { c.Close() })
-	testkit.Must(n.t, c.SetDeadline(time.Now().Add(10*time.Minute)))
+	testkit.Must(n.t, c.SetDeadline(time.Now().Add(testkit.WaitLimit)))
 	_, err = io.WriteString(c, text)
 	testkit.Must(n.t, err)
 	return c, bufio.NewReader(c)

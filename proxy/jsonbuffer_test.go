@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"fmt"
 	"net"
 	"strconv"
 	"strings"
@@ -32,17 +33,12 @@ func (n *node) createLargeImages(count int, project string) map[string]bool {
 // the client has read the response.
 func (n *node) waitForFreeMemory() {
 	n.t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
+	testkit.Eventually(n.t, func() (bool, string) {
 		n.server.jsonMemory.mu.Lock()
+		defer n.server.jsonMemory.mu.Unlock()
 		used, projects := n.server.jsonMemory.used, len(n.server.jsonMemory.projects)
-		n.server.jsonMemory.mu.Unlock()
-		if used == 0 && projects == 0 {
-			return
-		}
-		if time.Now().After(end) {
-			n.t.Fatalf("%d bytes of %d projects are never released", used, projects)
-		}
-	}
+		return used == 0 && projects == 0, fmt.Sprintf("%d bytes of %d projects are released", used, projects)
+	})
 }
 
 func TestListPageEndsAtMaximumSize(t *testing.T) {

@@ -23,6 +23,7 @@ import (
 // receive the error, on all routes and with all status codes.
 func TestRefusedRequestIsAnsweredBeforeClientSentItsBody(t *testing.T) {
 	n := newNode(t, func(c *Config) { c.Limits.SizeCap = 1 << 20 })
+	impatient := newNode(t, func(c *Config) { c.StallTimeout = 2 * time.Second }) // an upload waits this long for Keystone
 	done, queued := n.newActiveImage(memberToken, "", []byte("x")), n.newImage(memberToken, "")
 	const octets = "application/octet-stream"
 	for name, c := range map[string]struct {
@@ -52,6 +53,10 @@ func TestRefusedRequestIsAnsweredBeforeClientSentItsBody(t *testing.T) {
 			}
 			t.Run(fmt.Sprintf("%s, chunked %v", name, chunked), func(t *testing.T) {
 				t.Parallel()
+				n := n
+				if c.token == "away" {
+					n = impatient
+				}
 				r := n.sendBeforeReading(c.method, c.path, c.token, c.kind, 5<<20, chunked)
 				if r.code != c.want || r.code != 204 && len(r.body) == 0 {
 					t.Errorf("%d %q, want %d", r.code, r.body, c.want)
@@ -148,7 +153,7 @@ func TestRefusedBodyIsDiscardedForBoundedTime(t *testing.T) {
 	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	testkit.Must(t, err)
 	resp.Body.Close()
-	testkit.Must(t, conn.SetWriteDeadline(time.Now().Add(10*time.Minute)))
+	testkit.Must(t, conn.SetWriteDeadline(time.Now().Add(testkit.WaitLimit)))
 	for err == nil {
 		_, err = conn.Write(make([]byte, 64<<10))
 	}

@@ -93,7 +93,7 @@ func TestExpectContinueUsesNormalizedPath(t *testing.T) {
 	testkit.Must(t, err)
 	defer conn.Close()
 	fmt.Fprintf(conn, "PUT //v2.9//images/%s//file HTTP/1.1\r\nHost: x\r\nX-Auth-Token: %s\r\nContent-Type: application/octet-stream\r\nContent-Length: 9\r\nExpect: 100-continue\r\n\r\n", id, memberToken)
-	testkit.Must(t, conn.SetReadDeadline(time.Now().Add(10*time.Minute)))
+	testkit.Must(t, conn.SetReadDeadline(time.Now().Add(testkit.WaitLimit)))
 	line := make([]byte, len("HTTP/1.1 409"))
 	if _, err := io.ReadFull(conn, line); err != nil || string(line) != "HTTP/1.1 409" {
 		t.Errorf("%q %v", line, err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/backends"
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 
 	"golang.org/x/sys/unix"
@@ -20,9 +21,8 @@ func mounted(t *testing.T, flags uintptr) string {
 	if os.Getuid() != 0 {
 		t.Skip("needs root for a small file system")
 	}
-	dir := t.TempDir()
+	dir := testenv.MountPoint(t)
 	testkit.Must(t, unix.Mount("tmpfs", dir, "tmpfs", flags, "size=1m"))
-	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 	return dir
 }
 

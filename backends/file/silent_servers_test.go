@@ -208,9 +208,8 @@ func TestStoreStartsAndWorksBesideSilentFolder(t *testing.T) {
 }
 
 func TestNewMountReplacesSilentOne(t *testing.T) {
-	folder, point := testenv.NewFaultyFolder(t, t.TempDir()), t.TempDir()
+	folder, point := testenv.NewFaultyFolder(t, t.TempDir()), testenv.MountPoint(t)
 	testkit.Must(t, unix.Mount(folder.Path, point, "", unix.MS_BIND, ""))
-	t.Cleanup(func() { _ = unix.Unmount(point, unix.MNT_DETACH) })
 	link := t.TempDir() + "/images"
 	testkit.Must(t, unix.Symlink(point, link))
 	s, _ := guarded(t, &records{}, func(c *Config) { c.Timeout = 300 * time.Millisecond }, link)

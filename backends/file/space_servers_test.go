@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"glimpse/backends"
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 
 	"golang.org/x/sys/unix"
@@ -19,7 +20,7 @@ func smallDisk(t *testing.T, size string) string {
 	if os.Getuid() != 0 {
 		t.Skip("needs root for a small file system")
 	}
-	dir := t.TempDir()
+	dir := testenv.MountPoint(t)
 	testkit.Must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size="+size))
 	t.Cleanup(func() {
 		if err := unix.Unmount(dir, 0); err != nil {

@@ -27,7 +27,7 @@ func startFaultyServer(t *testing.T, handler http.HandlerFunc) (*Store, *atomic.
 	}))
 	t.Cleanup(srv.Close)
 	c := config(srv.URL, "AKHUSH", "hush")
-	c.Timeout = 5 * time.Second
+	c.Timeout = testkit.WaitLimit
 	s := openStore(t, c)
 	return s, fired
 }

@@ -24,7 +24,7 @@ const (
 func config(c Credentials) Config {
 	return Config{
 		Accounts: map[string]Credentials{"ref1": c}, Reference: "ref1", Container: "glance-" + strings.ToLower(rand.Text()[:8]), CreateContainer: true,
-		EndpointType: "public", PartSize: part, Small: small, NoReplace: true, ExpireSoon: time.Minute, Timeout: 20 * time.Second, Retries: 3,
+		EndpointType: "public", PartSize: part, Small: small, NoReplace: true, ExpireSoon: time.Minute, Timeout: testkit.WaitLimit, Retries: 3,
 	}
 }
 

@@ -253,12 +253,11 @@ func TestReadResumesAfterBrokenConnections(t *testing.T) {
 
 // A redirect to a failed server must not block other images of the redirecting server.
 func TestBreakerOpensOnlyForFailingServer(t *testing.T) {
-	dead := httptest.NewServer(http.NotFoundHandler())
-	dead.Close()
+	dead := "http://" + testenv.FreeAddress(t)
 	front := startFaultyServer(t, func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/dead":
-			http.Redirect(w, r, dead.URL+"/", http.StatusFound)
+			http.Redirect(w, r, dead+"/", http.StatusFound)
 		case "/broken":
 			w.WriteHeader(http.StatusInternalServerError)
 		default:

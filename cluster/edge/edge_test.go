@@ -87,7 +87,7 @@ func (cl *testCluster) startEpoch(id, zone string, isEdge bool, epoch uint32) *t
 	n.self = placement.Node{ID: id, Name: "name of " + id, Zone: zone, Weight: int64(len(id)) << 30, Peer: l.Addr().String(), Epoch: epoch, State: placement.Ready, Edge: isEdge}
 	identity := cl.newIdentity(id)
 	n.peers = transport.NewClient(transport.ClientConfig{
-		Self: id, Identity: identity, StallTimeout: 30 * time.Second,
+		Self: id, Identity: identity, StallTimeout: testkit.WaitLimit, ConnectTimeout: 30 * time.Second,
 		DialEdge: func(ctx context.Context, at placement.Node) (net.Conn, bool, error) {
 			c, ok, err := n.connector.DialEdge(ctx, at)
 			if !ok && at.Edge && at.Zone != zone {

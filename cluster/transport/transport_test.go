@@ -95,10 +95,10 @@ func newClient(t testing.TB, c transport.ClientConfig) *transport.Client {
 	}
 	// A machine under load must not look like a silent peer.
 	if c.StallTimeout == 0 {
-		c.StallTimeout = 30 * time.Second
+		c.StallTimeout = testkit.WaitLimit
 	}
 	if c.ConnectTimeout == 0 {
-		c.ConnectTimeout = 30 * time.Second
+		c.ConnectTimeout = testkit.WaitLimit
 	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)

@@ -132,7 +132,7 @@ func TestContainerImageServesAsNormalUser(t *testing.T) {
 		checkLog.Reset()
 		return start(&checkLog, c.Healthcheck.Test[1:]...).Wait()
 	}
-	for deadline := time.Now().Add(time.Minute); checkHealth() != nil; time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(testkit.WaitLimit); checkHealth() != nil; time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			_ = server.Process.Kill()
 			_ = server.Wait()

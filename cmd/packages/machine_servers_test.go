@@ -83,7 +83,7 @@ func (m *machine) boot(t *testing.T) {
 		removeGroups(filepath.Base(m.root))
 	})
 	m.init = cmd.Process.Pid
-	for deadline := time.Now().Add(time.Minute); ; {
+	for deadline := time.Now().Add(testkit.WaitLimit); ; {
 		out, err := m.try(t.Context(), "systemctl is-active basic.target")
 		if err == nil {
 			return
@@ -132,7 +132,7 @@ func (m *machine) run(t *testing.T, script string) string {
 // wait repeats a command until it succeeds.
 func (m *machine) wait(t *testing.T, script string) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
+	for deadline := time.Now().Add(testkit.WaitLimit); ; time.Sleep(200 * time.Millisecond) {
 		out, err := m.try(t.Context(), script)
 		if err == nil {
 			return

@@ -2,6 +2,7 @@ package identity
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -28,15 +29,10 @@ func startWatchLogin(t *testing.T, k *KeystoneAuth) {
 
 func waitForReady(t *testing.T, k *KeystoneAuth, want bool, text string) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+	testkit.Eventually(t, func() (bool, string) {
 		ok, reason := k.Ready()
-		if ok == want && strings.Contains(reason, text) {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("ready is %v because of %q, want %v because of %q", ok, reason, want, text)
-		}
-	}
+		return ok == want && strings.Contains(reason, text), fmt.Sprintf("ready is %v because of %q, want %v because of %q", ok, reason, want, text)
+	})
 }
 
 // Operators often create the account of the service user after the first start of the node.
@@ -51,14 +47,13 @@ func TestWrongPasswordIsReportedUntilKeystoneAcceptsIt(t *testing.T) {
 	}
 	startWatchLogin(t, k)
 	waitForReady(t, k, false, "check auth.keystone.username, password")
-	if !strings.Contains(log.String(), "level=ERROR") || !strings.Contains(log.String(), "auth.keystone.username, password") {
-		t.Errorf("the log does not name the keys: %s", log.String())
-	}
+	log.WaitFor(t, "level=ERROR", "auth.keystone.username, password")
 	f.mu.Lock()
 	f.password = "created later"
 	f.mu.Unlock()
 	waitForReady(t, k, true, "")
-	if n := strings.Count(log.String(), "\n"); n != 2 {
+	log.WaitFor(t, "level=INFO")
+	if n := log.Count(); n != 2 {
 		t.Errorf("%d lines for two changes:\n%s", n, log.String())
 	}
 }

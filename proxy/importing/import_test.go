@@ -581,10 +581,7 @@ func TestProjectLeavesSlotsToOthers(t *testing.T) {
 		t.Errorf("%d downloads of one project run", got)
 	}
 	begin("other", "http://a/b")
-	for s.web.opened.Load() < 2 {
-		testkit.Must(t, t.Context().Err())
-		time.Sleep(time.Millisecond)
-	}
+	testkit.WaitUntil(t, "the second download begins", func() bool { return s.web.opened.Load() >= 2 })
 	close(s.web.blocked)
 	for _, id := range ids {
 		if task := s.wait(id); task.Status != registry.TaskSuccess {
@@ -627,10 +624,7 @@ func TestProjectLeavesWaitingPlacesToOthers(t *testing.T) {
 	for _, id := range ids {
 		s.wait(id)
 	}
-	for n.Running() > 0 {
-		testkit.Must(t, t.Context().Err())
-		time.Sleep(time.Millisecond)
-	}
+	testkit.WaitUntil(t, "no import runs", func() bool { return n.Running() == 0 })
 	if _, err := begin("greedy"); err != nil {
 		t.Errorf("after the end of the others: %v", err)
 	}

@@ -24,9 +24,6 @@ import (
 	"github.com/google/uuid"
 )
 
-// operationTimeout limits one operation. It is long enough to show that an operation hangs.
-const operationTimeout = 10 * time.Second
-
 // imageModel is the expected state of an image.
 type imageModel struct {
 	id         string
@@ -64,7 +61,7 @@ func randomContent(seed uint8, size, step int64, zeros uint64) []byte {
 }
 
 func (w *system) newContext() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.Background(), operationTimeout)
+	return context.WithTimeout(context.Background(), testkit.WaitLimit)
 }
 
 func ptr[T any](v T) *T { return &v }

@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 // clusterNodesOnFreePorts returns the nodes with free ports.
@@ -60,15 +60,10 @@ func TestDocumentedCommandsAddAndDrainANode(t *testing.T) {
 				status = l
 			}
 		}
-		for end := time.Now().Add(testenv.Limit); ; time.Sleep(50 * time.Millisecond) {
+		testkit.Eventually(t, func() (bool, string) {
 			now := testenv.RunShell(t, project, status)
-			if !strings.Contains(now, " n4 ") && strings.Count(now, " ready ") == startedNodes {
-				break
-			}
-			if time.Now().After(end) {
-				t.Fatalf("the status is not that of three nodes without n4:\n%s", now)
-			}
-		}
+			return !strings.Contains(now, " n4 ") && strings.Count(now, " ready ") == startedNodes, now + "want three nodes without n4"
+		})
 		// A second cluster in the same folder is refused, and the first one continues.
 		if err := runCluster(t.Context(), &out, dir, all, func() { t.Error("a second cluster runs in the same folder") }); err == nil || !strings.Contains(err.Error(), dir) {
 			t.Error(err)

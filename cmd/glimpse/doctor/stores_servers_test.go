@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/backends/open"
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
@@ -22,7 +23,7 @@ func TestNearlyFullStoreIsNamed(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root for a small file system")
 	}
-	dir := t.TempDir()
+	dir := testenv.MountPoint(t)
 	testkit.Must(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size=100m"))
 	t.Cleanup(func() { testkit.Must(t, unix.Unmount(dir, 0)) })
 	c, err := config.Load("", nil, []string{"data_dir=" + t.TempDir(), "stores.main.path=" + dir})

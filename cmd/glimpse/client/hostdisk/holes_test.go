@@ -1,12 +1,12 @@
 package hostdisk_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
@@ -27,15 +27,10 @@ func newThinSource() (*disktest.Source, []byte) {
 
 func awaitFile(t *testing.T, name, want string) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
+	testkit.Eventually(t, func() (bool, string) {
 		b, _ := os.ReadFile(name)
-		if string(b) == want {
-			return
-		}
-		if time.Now().After(end) {
-			t.Fatalf("%s contains %q, want %q", name, b, want)
-		}
-	}
+		return string(b) == want, fmt.Sprintf("%s contains %q, want %q", name, b, want)
+	})
 }
 
 func TestHolesAreNeitherRequestedNorStored(t *testing.T) {

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -136,7 +138,7 @@ func TestDeletedDiskStaysReadableUntilItIsClosed(t *testing.T) {
 		t.Fatal("the data was removed while the disk was open")
 	}
 	f.Close()
-	m.waitFor(t, "the removal of the data", func() bool { return m.has(name + ".removed") })
+	testkit.WaitUntil(t, "the removal of the data", func() bool { return m.has(name + ".removed") })
 	checkContent(t, path, 0, 4096) // Nova starts another guest
 }
 
@@ -165,7 +167,7 @@ func TestNextWorkerDeletesDataOfDisk(t *testing.T) {
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	m.waitFor(t, "the removal of the data", func() bool { return m.has(name + ".removed") })
+	testkit.WaitUntil(t, "the removal of the data", func() bool { return m.has(name + ".removed") })
 }
 
 // A guest can use a disk that Nova has deleted, while Nova offers the image to other guests and deletes it again.
@@ -191,12 +193,12 @@ func TestDataStaysForGuestsOfDeletedDisk(t *testing.T) {
 		}
 		return len(list)
 	}
-	m.waitFor(t, "the end of the second file", func() bool { return countDeleted() == 1 })
+	testkit.WaitUntil(t, "the end of the second file", func() bool { return countDeleted() == 1 })
 	if m.has(name + ".removed") {
 		t.Error("the data was removed while the disk was open")
 	}
 	f.Close()
-	m.waitFor(t, "the removal of the data", func() bool { return m.has(name + ".removed") })
+	testkit.WaitUntil(t, "the removal of the data", func() bool { return m.has(name + ".removed") })
 }
 
 // Nova puts its own copy in the place of a disk, for example after the mount was not available.
@@ -285,7 +287,7 @@ func TestReadWaitsDuringOutage(t *testing.T) {
 
 	// A killed process does not wait. The kernel does not report that it has killed the first one.
 	direct, killed := startRead(t, path, "iflag=direct"), startRead(t, path)
-	m.waitFor(t, "the read", func() bool {
+	testkit.WaitUntil(t, "the read", func() bool {
 		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", direct.Process.Pid))
 		return bytes.Contains(stat, []byte("(dd) D "))
 	})

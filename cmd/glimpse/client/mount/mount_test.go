@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
 
 	"github.com/zeebo/xxh3"
@@ -176,7 +177,7 @@ type testMount struct {
 func (m *testMount) start(t *testing.T) {
 	t.Helper()
 	m.launch(t)
-	m.waitFor(t, "the mount", func() bool {
+	testkit.WaitUntil(t, "the mount", func() bool {
 		var fs unix.Statfs_t
 		return unix.Statfs(m.dir, &fs) == nil && fs.Type == unix.FUSE_SUPER_MAGIC
 	})
@@ -208,15 +209,6 @@ func (m *testMount) launch(t *testing.T) {
 	t.Cleanup(func() { limit.Stop(); end() })
 }
 
-func (m *testMount) waitFor(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s did not happen", what)
-		}
-	}
-}
-
 func (m *testMount) worker() int {
 	pid, _ := os.ReadFile(filepath.Join(m.state, "worker"))
 	n, _ := strconv.Atoi(string(pid))
@@ -230,7 +222,7 @@ func (m *testMount) killWorker(t *testing.T) {
 	if err := syscall.Kill(old, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	m.waitFor(t, "a new worker", func() bool { return m.worker() != old && m.worker() != 0 })
+	testkit.WaitUntil(t, "a new worker", func() bool { return m.worker() != old && m.worker() != 0 })
 }
 
 // setState creates or removes a file that the worker sees.

@@ -310,7 +310,7 @@ func TestLostMountIsReplaced(t *testing.T) {
 	if err := errors.Join(os.WriteFile(filepath.Join(m.dir, "file"), []byte("text"), 0o600), m.keeper.Process.Kill()); err != nil {
 		t.Fatal(err)
 	}
-	m.waitFor(t, "the end of the mount", func() bool {
+	testkit.WaitUntil(t, "the end of the mount", func() bool {
 		_, err := os.Stat(m.dir)
 		return errors.Is(err, unix.ENOTCONN)
 	})
@@ -337,7 +337,7 @@ func TestNextProcessTakesOverFolder(t *testing.T) {
 	old := m.worker()
 	readContent(t, f, make([]byte, 4096), 1<<30)
 	m.launch(t)
-	m.waitFor(t, "a new worker", func() bool { return m.worker() != old && m.worker() != 0 })
+	testkit.WaitUntil(t, "a new worker", func() bool { return m.worker() != old && m.worker() != 0 })
 	readContent(t, f, make([]byte, 4096), 2<<30)
 	m.killWorker(t)
 	readContent(t, f, make([]byte, 4096), 3<<30)
@@ -347,7 +347,7 @@ func TestSignalBeforeMountEndsProcess(t *testing.T) {
 	m := newUnmountedFolder(t)
 	m.setState(t, "slow", true)
 	m.launch(t)
-	m.waitFor(t, "the first worker", func() bool { return m.has("opening") })
+	testkit.WaitUntil(t, "the first worker", func() bool { return m.has("opening") })
 	if err := m.keeper.Process.Signal(unix.SIGTERM); err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func TestMain(m *testing.M) { testenv.Main(m) }
@@ -110,7 +111,7 @@ func connect(t *testing.T, socket string) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	if err := conn.SetDeadline(time.Now().Add(time.Minute)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(testkit.WaitLimit)); err != nil {
 		t.Fatal(err)
 	}
 	if err := send(conn, uint32(fixedNewstyle|noZeroes), uint64(optionMagic), uint32(optExportName), uint32(0)); err != nil {
