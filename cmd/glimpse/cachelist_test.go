@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -20,7 +21,7 @@ func TestCacheListHasAllQueuedImages(t *testing.T) {
 	_, err = db.ExecContext(t.Context(), `WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?)
 		INSERT INTO glimpse_cache_queue (image_id, token, tries, due, added) SELECT i, i, 0, 0, i FROM n`, count)
 	testkit.Must(t, err)
-	s := testService{t: t, sets: []string{"--set", "registry.url=sqlite:" + file, "--set", "data_dir=" + t.TempDir(), "--set", "listen.ops=" + freeAddress(t)}}
+	s := testService{t: t, sets: []string{"--set", "registry.url=sqlite:" + file, "--set", "data_dir=" + t.TempDir(), "--set", "listen.ops=" + testenv.FreeAddress(t)}}
 	if rows := decode[[]cacheRow](t, s.operator("cache list --json", 0)); len(rows) != count {
 		t.Errorf("%d rows", len(rows))
 	}

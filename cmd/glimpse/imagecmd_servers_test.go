@@ -22,7 +22,7 @@ func TestImageCommandsWorkWithGlance(t *testing.T) {
 	s.user("image delete DEBIAN", 3)
 
 	// The commands on the database find the same images.
-	s.sets = []string{"--set", "registry.url=" + dsn, "--set", "data_dir=" + t.TempDir(), "--set", "listen.ops=" + freeAddress(t)}
+	s.sets = []string{"--set", "registry.url=" + dsn, "--set", "data_dir=" + t.TempDir(), "--set", "listen.ops=" + testenv.FreeAddress(t)}
 	s.operator("db sync", 0)
 	upper := s.create(imageapi.Record{"name": "DEBIAN"})
 	s.operator("policy check --as admin get_image DEBIAN", 0, upper)

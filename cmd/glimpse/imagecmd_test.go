@@ -29,16 +29,10 @@ type testService struct {
 	sets []string // flags of the commands that work on a node
 }
 
-func freeAddress(t *testing.T) string {
-	port, err := testenv.FreePort()
-	testkit.Must(t, err)
-	return fmt.Sprint("127.0.0.1:", port)
-}
-
 // startTestNode runs a node in this process.
 func startTestNode(t *testing.T, sets ...string) testService {
-	api := freeAddress(t)
-	sets = append(sets, "data_dir="+t.TempDir(), "listen.api="+api, "listen.ops="+freeAddress(t), "cache.memory.size=32MiB")
+	api := testenv.FreeAddress(t)
+	sets = append(sets, "data_dir="+t.TempDir(), "listen.api="+api, "listen.ops="+testenv.FreeAddress(t), "cache.memory.size=32MiB")
 	c, err := config.Load("", nil, sets)
 	testkit.Must(t, err)
 	n, err := node.New(t.Context(), node.Options{Config: c, Log: slog.New(slog.DiscardHandler), RecentLog: &node.RecentLog{}})
@@ -277,7 +271,7 @@ func TestCommandsWithoutLoginUseOnlyAnOpenLocalNode(t *testing.T) {
 	}
 	glance := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusMultipleChoices) }))
 	defer glance.Close()
-	for _, other := range []string{freeAddress(t), glance.Listener.Addr().String(), strings.Replace(address, "127.0.0.1", "0.0.0.0", 1)} {
+	for _, other := range []string{testenv.FreeAddress(t), glance.Listener.Addr().String(), strings.Replace(address, "127.0.0.1", "0.0.0.0", 1)} {
 		t.Setenv("GLIMPSE_LISTEN_API", other)
 		s.check(list, 2, "no Image API is configured")
 	}

@@ -2,7 +2,6 @@ package node
 
 import (
 	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -18,13 +17,6 @@ import (
 	"glimpse/cmd/glimpse/status"
 	"glimpse/registry/pemfile"
 )
-
-func freeLoopbackAddress(t *testing.T) string {
-	t.Helper()
-	port, err := testenv.FreePort()
-	testkit.Must(t, err)
-	return fmt.Sprint("127.0.0.1:", port)
-}
 
 // boot downloads a file through the load balancer, as a hypervisor with this CA. It returns who has sent the data, or "nobody".
 func (u apiUser) boot(file, ca string) string {
@@ -55,7 +47,7 @@ func (r *testNode) retryDirectDownloads() {
 
 func TestUnreachableNodeFailsNoDownload(t *testing.T) {
 	t.Parallel()
-	closed := startNode(t, discardLog(), append(slices.Clone(redirectLocalClients), "cluster.advertise.api="+freeLoopbackAddress(t))...)
+	closed := startNode(t, discardLog(), append(slices.Clone(redirectLocalClients), "cluster.advertise.api="+testenv.FreeAddress(t))...)
 	file, nova := closed.user().upload("", "data")+"/file", closed.user().throughProxy("http")
 	if first, second := nova.boot(file, ""), nova.boot(file, ""); first != "nobody" || second != "balancer" {
 		t.Errorf("the first attempt gets data from %s, its repetition from %s", first, second)
@@ -63,7 +55,7 @@ func TestUnreachableNodeFailsNoDownload(t *testing.T) {
 	closed.waitFor("ops/status.json", 200, "the client 127.0.0.9 did not arrive")
 	closed.waitFor("ops/metrics", 200, `glimpse_direct_withdrawn{cause="unreachable",network="127.0.0.0/8"} 1`)
 
-	open := startNode(t, discardLog(), append(slices.Clone(redirectLocalClients), "listen.api="+freeLoopbackAddress(t))...)
+	open := startNode(t, discardLog(), append(slices.Clone(redirectLocalClients), "listen.api="+testenv.FreeAddress(t))...)
 	file, nova = open.user().upload("", "data")+"/file", open.user().throughProxy("http")
 	for range 3 {
 		if got := nova.boot(file, ""); got != "node" {
@@ -79,7 +71,7 @@ func TestUntrustedCertificateFailsOneDownload(t *testing.T) {
 	otherCA, _ := testenv.Certificate(t)
 	dir := t.TempDir()
 	sets := append(slices.Clone(redirectLocalClients),
-		"data_dir="+dir, "listen.tls.address="+freeLoopbackAddress(t), "listen.tls.cert="+cert, "listen.tls.key="+key)
+		"data_dir="+dir, "listen.tls.address="+testenv.FreeAddress(t), "listen.tls.cert="+cert, "listen.tls.key="+key)
 	n := startNode(t, discardLog(), sets...)
 	file := n.user().upload("", "data") + "/file"
 	if got := n.user().throughProxy("https").boot(file, otherCA); got != "nobody" {
@@ -114,7 +106,7 @@ func TestPlainClientsGetTLSOnlyWithReasonForTrust(t *testing.T) {
 		"api.direct_downloads=[{network: 127.0.0.0/8, scheme: https}]": "node",
 	} {
 		n := startNode(t, discardLog(), append(slices.Clone(redirectLocalClients),
-			"listen.tls.address="+freeLoopbackAddress(t), "listen.tls.cert="+cert, "listen.tls.key="+key, set)...)
+			"listen.tls.address="+testenv.FreeAddress(t), "listen.tls.cert="+cert, "listen.tls.key="+key, set)...)
 		if got := n.user().throughProxy("").boot(n.user().upload("", "data")+"/file", cert); got != want {
 			t.Errorf("with %s, %s sends the data", set, got)
 		}

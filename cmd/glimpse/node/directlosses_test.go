@@ -33,8 +33,8 @@ func TestLostLargePacketsFailNoDownloadOfNova(t *testing.T) {
 		"small handshake":                {scheme: "https", size: 4000, curve: tls.X25519},
 		"large handshake":                {scheme: "https", size: 4000, curve: tls.X25519MLKEM768},
 	} {
-		n := startNode(t, discardLog(), append(slices.Clone(redirectLocalClients), "listen.api="+freeLoopbackAddress(t),
-			"listen.tls.address="+freeLoopbackAddress(t), "listen.tls.cert="+cert, "listen.tls.key="+key)...)
+		n := startNode(t, discardLog(), append(slices.Clone(redirectLocalClients), "listen.api="+testenv.FreeAddress(t),
+			"listen.tls.address="+testenv.FreeAddress(t), "listen.tls.cert="+cert, "listen.tls.key="+key)...)
 		file := n.user().upload("", strings.Repeat("x", c.size)) + "/file"
 		nova := n.user().throughProxy(c.scheme).with("X-Forwarded-For", "127.0.0.1")
 		trust, err := pemfile.ClientTLS(cert, "", "")

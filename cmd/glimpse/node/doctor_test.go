@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
@@ -50,7 +51,7 @@ func (c *clinic) settings(name string, sets ...string) func() (config.Config, er
 	all := []string{
 		"node.name=" + name, "data_dir=DIR/" + name + "/data", "cache.memory.size=64MiB", "cache.disk.size=0",
 		"registry.url=mysql://127.0.0.1:1/unused", "listen.ops=127.0.0.1:0", "listen.gossip=127.0.0.1:0",
-		"listen.api=" + freeLoopbackAddress(c.t), "listen.peer=" + freeLoopbackAddress(c.t),
+		"listen.api=" + testenv.FreeAddress(c.t), "listen.peer=" + testenv.FreeAddress(c.t),
 	}
 	if len(c.nodes) > 0 && slices.Contains(sets, inCluster) && !slices.Contains(sets, "cluster.edge=true") {
 		all = append(all, "cluster.join=["+c.nodes[0].cluster.members.Address()+"]")
@@ -150,7 +151,7 @@ func withS3(endpoint string) []string {
 
 func withCertificate(t *testing.T, address string, until time.Duration) []string {
 	file := writeServerCertificate(t, address, -time.Hour, until)
-	return []string{"listen.tls.address=" + freeLoopbackAddress(t), "listen.tls.cert=" + file, "listen.tls.key=" + file}
+	return []string{"listen.tls.address=" + testenv.FreeAddress(t), "listen.tls.cert=" + file, "listen.tls.key=" + file}
 }
 
 var oldLinkKey, newLinkKey = strings.Repeat("s3cret", 7), strings.Repeat("s3cret", 8)
@@ -164,7 +165,7 @@ var ordinaryMistakes = []struct {
 	make func(*clinic) doctor.Report
 }{
 	{"database does not listen", diagnosis.RegistryUnavailable, "registry.url", func(c *clinic) doctor.Report {
-		return c.alone("a", "registry.url=mysql://glance:s3cret@"+freeLoopbackAddress(c.t)+"/glance")
+		return c.alone("a", "registry.url=mysql://glance:s3cret@"+testenv.FreeAddress(c.t)+"/glance")
 	}},
 	{"port is in use", doctor.StartFails, "listen.api", func(c *clinic) doctor.Report {
 		return c.alone("a", "listen.api="+strings.TrimPrefix(c.answerWith(200), "http://"))
@@ -186,7 +187,7 @@ var ordinaryMistakes = []struct {
 		return c.start("a", withKeystone(c.answerWith(401))...).examine()
 	}},
 	{"Keystone does not listen", diagnosis.KeystoneUnavailable, "connection refused", func(c *clinic) doctor.Report {
-		return c.alone("a", withKeystone("http://"+freeLoopbackAddress(c.t))...)
+		return c.alone("a", withKeystone("http://"+testenv.FreeAddress(c.t))...)
 	}},
 	{"CA of Keystone is missing", diagnosis.KeystoneUnavailable, "certificate", func(c *clinic) doctor.Report {
 		s := httptest.NewTLSServer(http.NotFoundHandler())
@@ -197,7 +198,7 @@ var ordinaryMistakes = []struct {
 		return c.start("a", "registry.url="+c.answerWith(404)).examine()
 	}},
 	{"RabbitMQ does not listen", doctor.NotificationsFail, "transport_url", func(c *clinic) doctor.Report {
-		return c.alone("a", "notifications.transport_url=rabbit://u:s3cret@"+freeLoopbackAddress(c.t)+"/")
+		return c.alone("a", "notifications.transport_url=rabbit://u:s3cret@"+testenv.FreeAddress(c.t)+"/")
 	}},
 	{"one node has a wrong key for S3", diagnosis.StoreUnavailable, "[b] the test of the store s3", func(c *clinic) doctor.Report {
 		a := c.start("a", inCluster)
@@ -205,7 +206,7 @@ var ordinaryMistakes = []struct {
 		return a.examine()
 	}},
 	{"S3 of stopped node does not listen", diagnosis.StoreUnavailable, "stores.s3", func(c *clinic) doctor.Report {
-		return c.alone("a", withS3("http://"+freeLoopbackAddress(c.t))...)
+		return c.alone("a", withS3("http://"+testenv.FreeAddress(c.t))...)
 	}},
 	{"folder is not mounted", diagnosis.StoreUnavailable, "the test of the store main fails", func(c *clinic) doctor.Report {
 		a := c.start("a", inCluster, commonFolder, isShared)
@@ -300,7 +301,7 @@ var ordinaryMistakes = []struct {
 		return a.examine()
 	}},
 	{"advertised port is wrong", diagnosis.DirectDownloadsFail, "nothing listens", func(c *clinic) doctor.Report {
-		return c.start("a", append([]string{"cluster.advertise.api=" + freeLoopbackAddress(c.t)}, redirectLocalClients...)...).examine()
+		return c.start("a", append([]string{"cluster.advertise.api=" + testenv.FreeAddress(c.t)}, redirectLocalClients...)...).examine()
 	}},
 	{"node was left out of service", diagnosis.OutOfService, "api.disable_by_file_path", func(c *clinic) doctor.Report {
 		c.write("off", "")

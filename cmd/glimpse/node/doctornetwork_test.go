@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/internal/opsapi"
@@ -45,7 +46,7 @@ func TestDoctorNamesMistakesOfTheNetwork(t *testing.T) {
 		expectFinding(t, a.examine(), doctor.SameName, "have the same name a")
 	})
 	runBeside(t, &all, "UDP is blocked", func(t *testing.T) {
-		c, gossip := newClinic(t), freeLoopbackAddress(t)
+		c, gossip := newClinic(t), testenv.FreeAddress(t)
 		announced := forwardTCP(t, gossip)
 		a := c.start("a", inCluster)
 		c.start("b", inCluster)

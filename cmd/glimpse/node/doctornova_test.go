@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"glimpse/bench/testenv"
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/proxy/direct"
@@ -58,10 +59,10 @@ func TestDoctorOnHypervisorNamesMistakes(t *testing.T) {
 	} {
 		expectFinding(t, c.asNova(c.balance(headers, a)), diagnosis.DirectDownloadsFail, text)
 	}
-	expectFinding(t, c.asNova("http://"+freeLoopbackAddress(t)), doctor.NovaFails, "connection refused")
+	expectFinding(t, c.asNova("http://"+testenv.FreeAddress(t)), doctor.NovaFails, "connection refused")
 	expectFinding(t, c.asNova(a.user().url, "cafile = "+c.dir+"/none"), doctor.NovaFails, "/none")
 
-	c.start("closed", directMember("cluster.advertise.api="+freeLoopbackAddress(t))...)
+	c.start("closed", directMember("cluster.advertise.api="+testenv.FreeAddress(t))...)
 	c.start("copied", directMember("cluster.advertise.api="+a.api.Addr().String())...)
 	suspicious := c.start("suspicious", directMember("log.trusted_proxies=[192.0.2.2/32]")...)
 	r := c.asNova(c.balance(forwardedAs("http"), a, suspicious))

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cluster/ca"
 	"glimpse/cmd/glimpse/config"
@@ -81,7 +82,7 @@ func (c *farCloud) start(zone string, stores []string, sets ...string) *testNode
 	conf, err := config.Load(file, nil, sets)
 	testkit.Must(t, err)
 	conf.Registry.URL = config.Secret("sqlite:" + filepath.Join(c.dir, "registry.db"))
-	conf.Listen.Peer = freeLoopbackAddress(t)
+	conf.Listen.Peer = testenv.FreeAddress(t)
 	ctx, stop := context.WithCancel(context.Background())
 	log := &testkit.Log{}
 	t.Cleanup(func() {

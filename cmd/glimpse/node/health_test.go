@@ -3,8 +3,10 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -38,11 +40,13 @@ func startReloadable(t *testing.T, log *slog.Logger, file string, sets []string,
 	return startChanged(t, log, file, sets, r, func(*Node) {})
 }
 
-// startChanged starts a node after a change by the test.
+// startChanged starts a node after a change by the test. It returns when the node has registered its services and serves.
 func startChanged(t *testing.T, log *slog.Logger, file string, sets []string, r Reload, change func(*Node)) *testNode {
 	t.Helper()
+	dir := t.TempDir()
+	writeTestFile(t, dir, "node-id", testkit.ID(t))
 	sets = append([]string{
-		"data_dir=" + t.TempDir(), "listen.api=127.0.0.1:0", "listen.ops=127.0.0.1:0", "cache.memory.size=64MiB", "cache.disk.size=0",
+		"data_dir=" + dir, "listen.api=127.0.0.1:0", "listen.ops=127.0.0.1:0", "cache.memory.size=64MiB", "cache.disk.size=0",
 	}, sets...)
 	r.Load = func() (config.Config, error) { return config.Load(file, nil, sets) }
 	c, err := r.Load()
@@ -52,7 +56,11 @@ func startChanged(t *testing.T, log *slog.Logger, file string, sets []string, r 
 	n, err := New(drain, Options{Config: c, Log: log, Reload: r})
 	testkit.Must(t, err)
 	change(n)
-	stopped := make(chan struct{})
+	serving, stopped := make(chan struct{}), make(chan struct{})
+	n.ops.http.BaseContext = func(net.Listener) context.Context {
+		close(serving)
+		return context.Background()
+	}
 	go func() {
 		defer close(stopped)
 		if err := n.Run(drain, cut); err != nil {
@@ -64,6 +72,7 @@ func startChanged(t *testing.T, log *slog.Logger, file string, sets []string, r 
 		endCut()
 		<-stopped
 	})
+	<-serving
 	return &testNode{n, t, endDrain, stopped}
 }
 
@@ -108,15 +117,10 @@ func (r *testNode) upload(data string) (id string) {
 
 func (r *testNode) waitFor(path string, code int, text string) {
 	r.t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
+	testkit.Eventually(r.t, func() (bool, string) {
 		got, body := r.get(path)
-		if got == code && strings.Contains(body, text) {
-			return
-		}
-		if time.Now().After(end) {
-			r.t.Fatalf("%s: %d %s, want %d %s", path, got, body, code, text)
-		}
-	}
+		return got == code && strings.Contains(body, text), fmt.Sprintf("%s: %d %s, want %d %s", path, got, body, code, text)
+	})
 }
 
 func discardLog() *slog.Logger { return slog.New(slog.DiscardHandler) }

@@ -126,7 +126,6 @@ func TestLinksAreNeverCompressed(t *testing.T) {
 func TestImageWithoutHashIsNotCompressed(t *testing.T) {
 	dir, id, disk := t.TempDir(), uuid.NewString(), strings.Repeat("disk", 1<<18)
 	n := startNode(t, discardLog(), "api.compress_downloads=[zstd]", "stores.main.path="+dir)
-	n.waitFor("/livez", 200, "")                               // the services are registered by then
 	testkit.Must(t, n.runner.Pause(t.Context(), "hash-queue")) // it could add the hash before the download
 	at := image.LocationIn("main", image.Secret("file://"+writeTestFile(t, dir, id, disk)))
 	at.Status = "active"

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
@@ -59,14 +58,12 @@ func (r *reloadableNode) reload(t *testing.T) string {
 	before := len(r.log.String())
 	r.requests <- struct{}{}
 	r.requests <- struct{}{} // accepted after the first reload
-	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
-		if log := r.log.String()[before:]; strings.Count(log, "configuration was ") == 2 {
-			return log
-		}
-		if time.Now().After(end) {
-			t.Fatalf("the node does not reload: %s", r.log)
-		}
-	}
+	var log string
+	testkit.Eventually(t, func() (bool, string) {
+		log = r.log.String()[before:]
+		return strings.Count(log, "configuration was ") == 2, log + "two reloads in this log"
+	})
+	return log
 }
 
 // activeSettings are the current values of reloadable settings.
@@ -138,11 +135,7 @@ func TestReloadChangesCacheSizes(t *testing.T) {
 	if log := r.reload(t); strings.Contains(log, "restart") || r.cache.Stats().DiskLimit != 50<<20 {
 		t.Errorf("the disk cache has %d bytes; the log: %s", r.cache.Stats().DiskLimit, log)
 	}
-	for end := time.Now().Add(time.Minute); r.cache.Stats().Buffers != 12; time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%d buffers", r.cache.Stats().Buffers)
-		}
-	}
+	testkit.WaitUntil(t, "the cache has 12 buffers", func() bool { return r.cache.Stats().Buffers == 12 })
 }
 
 // Other nodes would send it the share of a node with a large disk, but it has only memory.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 
 	"golang.org/x/sys/unix"
@@ -20,9 +21,8 @@ func TestStatusNamesFullAndReadOnlyStores(t *testing.T) {
 	t.Parallel()
 	dirs, sets := map[string]string{}, []string{"default_store=filled", "stores.archive.read_only=true"}
 	for _, id := range []string{"filled", "frozen", "small", "archive"} {
-		dirs[id] = t.TempDir()
+		dirs[id] = testenv.MountPoint(t)
 		testkit.Must(t, unix.Mount("tmpfs", dirs[id], "tmpfs", 0, "size=8m"))
-		t.Cleanup(func() { testkit.Must(t, unix.Unmount(dirs[id], unix.MNT_DETACH)) })
 		sets = append(sets, "stores."+id+".type=file", "stores."+id+".path="+dirs[id])
 	}
 	var log testkit.Log

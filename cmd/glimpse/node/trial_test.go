@@ -64,7 +64,6 @@ func TestTrialRepairsNothing(t *testing.T) {
 		testkit.Must(t, err)
 		return files[0]
 	}
-	n.waitFor("/livez", 200, "") // the services are registered by then
 	testkit.Must(t, n.runner.Pause(t.Context(), "store-auditor"))
 	deleted, damaged := fileOf("the original deletes this image"), fileOf("a disk damages this image")
 	info, err := os.Stat(damaged)
