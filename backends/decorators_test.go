@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -44,7 +43,7 @@ type broken struct{}
 func (broken) Read([]byte) (int, error) { return 0, backends.ErrUnavailable }
 
 func TestBrokenReadResumesAtSameByte(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		data := backendtest.MakeData(10_000)
 		f := &cutStore{Store: mem.New("m")}
 		at := backendtest.PutObject(t, f, "k", data, -1)
@@ -67,7 +66,7 @@ func TestBrokenReadResumesAtSameByte(t *testing.T) {
 
 // The number of retries is the number of failures in a row. Every byte resets it.
 func TestReadResumesWhileItMakesProgress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		data := backendtest.MakeData(10_000)
 		f := &cutStore{Store: mem.New("m")}
 		at := backendtest.PutObject(t, f, "k", data, -1)
@@ -102,7 +101,7 @@ func TestBrokenReadWithoutValidatorDoesNotResume(t *testing.T) {
 }
 
 func TestRetriesAreLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		f := &cutStore{Store: mem.New("m"), refuse: 100}
 		at := backendtest.PutObject(t, f, "k", nil, 0)
 		if _, err := backends.Retry(f, backends.Retries{Max: 2}).Open(t.Context(), at, "", 0, -1); !errors.Is(err, backends.ErrUnavailable) || f.fired != 3 {
@@ -112,7 +111,7 @@ func TestRetriesAreLimited(t *testing.T) {
 }
 
 func TestReadsKeepRateLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		m := mem.New("m")
 		at := backendtest.PutObject(t, m, "k", make([]byte, 10<<20), -1)
 		r, err := backends.Limit(m, backends.Limits{Rate: 1 << 20}).Open(t.Context(), at, "", 0, -1)
@@ -167,7 +166,7 @@ func (b *busyStore) Stat(ctx context.Context, at backends.Locator) (backends.Inf
 
 func TestRetryWaitsAsLongAsStoreRequests(t *testing.T) {
 	for after, ok := range map[time.Duration]bool{7 * time.Second: true, time.Hour: false} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			b := &busyStore{Store: mem.New("m"), after: after}
 			at := backendtest.PutObject(t, b, "k", nil, 0)
 			start := time.Now()
@@ -184,7 +183,7 @@ func TestRetryWaitsAsLongAsStoreRequests(t *testing.T) {
 }
 
 func TestRetriesEndBeforeDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		f := &busyStore{Store: mem.New("m"), after: 25 * time.Second, times: 100}
 		start := time.Now()
 		_, err := backends.Retry(f, backends.Retries{Max: 50}).Stat(t.Context(), backends.NewLocator("mem://m/k"))

@@ -65,7 +65,7 @@ type watchedWrites struct {
 
 // withWriteWatch runs test in virtual time, and checks that no test object stays.
 func withWriteWatch(t *testing.T, trial bool, test func(*watchedWrites)) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		w := &watchedWrites{t: t, store: &refusingStore{Store: mem.New("m")}}
 		w.store.condition.Store(&condition{})
 		var s backends.Store = w.store

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -19,7 +18,7 @@ import (
 func shortSleep() { time.Sleep(time.Millisecond) }
 
 // The origin sends each byte once, for any number of readers on any level.
-func TestConcurrentReadersShareOneFetch(t *testing.T) { synctest.Test(t, checkReadersShareOneFetch) }
+func TestConcurrentReadersShareOneFetch(t *testing.T) { testkit.Simulate(t, checkReadersShareOneFetch) }
 
 func checkReadersShareOneFetch(t *testing.T) {
 	data := randomImage(20*64*kib + 777)

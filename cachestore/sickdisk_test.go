@@ -217,7 +217,7 @@ func (l *diskLab) expectFault(want disk.Fault) {
 func forEachDiskFault(t *testing.T, test func(*testing.T, *sickDisk, diskFault)) {
 	for name, f := range diskFaults {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { test(t, newSickDisk(t), f) })
+			testkit.Simulate(t, func(t *testing.T) { test(t, newSickDisk(t), f) })
 		})
 	}
 }
@@ -267,7 +267,7 @@ func TestSickDiskCostsOnlyItsHits(t *testing.T) {
 }
 
 func TestDiskThatIsLittleTooSlowLeavesSoon(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		d := newSickDisk(t)
 		l := openDiskLab(t, d)
 		d.set(diskFault{rate: 6 * mib})
@@ -328,7 +328,7 @@ func TestStoreStartsWithSickDisk(t *testing.T) {
 }
 
 func TestLateCallsBringNoDroppedDataBack(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		d := newSickDisk(t)
 		l := openDiskLab(t, d)
 		l.putOnDisk("p:a", 1)
@@ -347,7 +347,7 @@ func TestLateCallsBringNoDroppedDataBack(t *testing.T) {
 }
 
 func TestAbandonedWritesKeepFewBuffers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		d := newSickDisk(t)
 		l := openDiskLab(t, d)
 		d.set(diskFault{ops: writes, hang: true})
@@ -364,7 +364,7 @@ func TestAbandonedWritesKeepFewBuffers(t *testing.T) {
 
 // The disk passes each probe, and hangs at the next download.
 func TestDiskThatComesAndGoesCostsLittleTime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		d := newSickDisk(t)
 		l := openDiskLab(t, d)
 		l.putOnDisk("p:a", 1)
@@ -385,7 +385,7 @@ func TestDiskThatComesAndGoesCostsLittleTime(t *testing.T) {
 }
 
 func TestBusyDiskIsNotSickAndKeepsEveryChunk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		d := newSickDisk(t)
 		l := openDiskLab(t, d)
 		const images = 100

@@ -54,7 +54,7 @@ func (n *stormNode) extentsAhead() (count int) {
 }
 
 func TestStormReadsFromSeveralOwnersAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		n := newStormNode(t, 1<<30)
 		clients := n.open(t, 2, -1)
 		if got := n.extentsAhead(); got != maxExtentsAhead {
@@ -80,7 +80,7 @@ func TestStormCopiesOnlyDataThatItNeedsAndCanKeep(t *testing.T) {
 		"only in memory": {3, -1, 1 << 30, true, 0},
 		"small disk":     {3, -1, 3 * stormDiskShare * extentBytes, false, 3},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			n := newStormNode(t, c.disk)
 			n.object.MemoryOnly = c.memoryOnly
 			if n.open(t, c.clients, c.length); n.extentsAhead() != c.want {
@@ -91,7 +91,7 @@ func TestStormCopiesOnlyDataThatItNeedsAndCanKeep(t *testing.T) {
 }
 
 func TestCopiesEndWithTheirStorm(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		n, slow := newStormNode(t, 1<<30), make(chan struct{})
 		n.peers.beforePiece = func(off int64) {
 			if off >= 2*extentBytes {

@@ -179,7 +179,7 @@ func (c stoppingConn) SetReadDeadline(at time.Time) error {
 }
 
 func TestStoppedServerDoesNotLingerForSilentClient(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		conn, silent := net.Pipe()
 		defer silent.Close()

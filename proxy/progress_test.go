@@ -47,7 +47,7 @@ func TestTransferEndsAfterMaximumPause(t *testing.T) {
 		"dripping with long waits":      {repeat(10, wait{2 * time.Minute, 100}), true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
 				p := newTestTransfers(10).newProgress("p", ignoreInterrupt)
 				defer p.stop()
 				var err error
@@ -69,7 +69,7 @@ func TestTransferEndsAfterMaximumPause(t *testing.T) {
 }
 
 func TestSlowSteadyUploadSucceeds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		server, client := net.Pipe()
 		defer server.Close()
 		defer client.Close() // not earlier: reads from a pipe then fail, also at the end of the body
@@ -92,7 +92,7 @@ func TestSlowSteadyUploadSucceeds(t *testing.T) {
 }
 
 func TestExcessPausedTransfersOfLargestProjectAreCut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		all := newTestTransfers(4)
 		var mu sync.Mutex // each transfer is cut by its own goroutine
 		var cut []string
@@ -110,7 +110,7 @@ func TestExcessPausedTransfersOfLargestProjectAreCut(t *testing.T) {
 }
 
 func TestResumedTransferIsNotCountedAsPaused(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		all := newTestTransfers(4)
 		p := all.newProgress("p", ignoreInterrupt)
 		count := func() int { all.mu.Lock(); defer all.mu.Unlock(); return len(all.mu.since) }
@@ -150,7 +150,7 @@ func TestUploadContinuesAfterPauses(t *testing.T) {
 		"chunked":       {"Transfer-Encoding: chunked", "186a0\r\n", "\r\n0\r\n\r\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
 				s, err := New(n.server.cfg)
 				testkit.Must(t, err)
 				defer s.disks.Close()

@@ -190,7 +190,7 @@ func measure(fn func()) time.Duration {
 }
 
 func TestAcknowledgedWriteIsVisibleOnEveryNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.create(t, image.Queued)
 		var up registry.Upload
@@ -264,7 +264,7 @@ func TestAcknowledgedWriteIsVisibleOnEveryNode(t *testing.T) {
 }
 
 func TestClusterNodeReadsRecordOncePerLease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		c.create(t, image.Active)
 		for range 3 {
@@ -279,7 +279,7 @@ func TestClusterNodeReadsRecordOncePerLease(t *testing.T) {
 // Other nodes receive no invalidation for images that are missing or not active. So a read
 // after the write must not use the result of an earlier read.
 func TestReadAfterWriteDoesNotJoinEarlierReadOfUncachedImage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		a, b := c.nodes[0], c.nodes[1]
 		held := make(chan struct{})
@@ -322,7 +322,7 @@ func TestReadAfterWriteDoesNotJoinEarlierReadOfUncachedImage(t *testing.T) {
 }
 
 func TestWriteWaitsForLeaseOfSilentNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.create(t, image.Active)
 		w, silent := c.nodes[0], c.nodes[2]
@@ -362,7 +362,7 @@ func TestWriteWaitsForLeaseOfSilentNode(t *testing.T) {
 }
 
 func TestWriteWaitsForLongestLeaseWithoutNodeTable(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		c.create(t, image.Active)
 		getImage(t, c.nodes[1].cache)
@@ -381,7 +381,7 @@ func TestWriteWaitsForLongestLeaseWithoutNodeTable(t *testing.T) {
 }
 
 func TestNodeWithoutHeartbeatStopsCaching(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		c.create(t, image.Active)
 		w, lost := c.nodes[0], c.nodes[1]
@@ -420,7 +420,7 @@ func TestNodeWithoutHeartbeatStopsCaching(t *testing.T) {
 
 // Before the first heartbeat of a node, no writer knows the node.
 func TestReadBeforeFirstHeartbeatIsNotCached(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		c.create(t, image.Active)
 		beat := make(chan struct{})
@@ -454,7 +454,7 @@ func TestReadBeforeFirstHeartbeatIsNotCached(t *testing.T) {
 }
 
 func TestLeavingNodeStopsCaching(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		c.create(t, image.Active)
 		getImage(t, c.nodes[1].cache)
@@ -478,7 +478,7 @@ func TestLeavingNodeStopsCaching(t *testing.T) {
 // The earlier read began while the node was in the table. The later one must not use its
 // result.
 func TestLeavingNodeDoesNotJoinEarlierRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		c.create(t, image.Active)
 		leaver := c.nodes[1]
@@ -503,7 +503,7 @@ func TestLeavingNodeDoesNotJoinEarlierRead(t *testing.T) {
 }
 
 func TestHeartbeatIsValidFromItsStart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := &testCluster{store: sqltest.New(t, 0)}
 		beat := make(chan struct{})
 		p := c.join(t, func(k *faultyDB) { k.holdHeartbeat = beat })
@@ -524,7 +524,7 @@ func TestHeartbeatIsValidFromItsStart(t *testing.T) {
 }
 
 func TestDuplicateNodeIDIsLoggedOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		a := c.nodes[0]
 		twin := a.row
@@ -546,7 +546,7 @@ func TestDuplicateNodeIDIsLoggedOnce(t *testing.T) {
 }
 
 func TestTriggerSendsHeartbeatImmediately(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		before := c.nodes[0].db.heartbeats.Load()
 		c.nodes[0].heartbeat.Trigger()
@@ -563,7 +563,7 @@ func TestTriggerSendsHeartbeatImmediately(t *testing.T) {
 func TestRandomFaultsNeverCauseStaleReads(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { runRandomCluster(t, seed) })
+			testkit.Simulate(t, func(t *testing.T) { runRandomCluster(t, seed) })
 		})
 	}
 }

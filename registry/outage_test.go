@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
@@ -16,7 +17,7 @@ import (
 // An outage has one log line at its start and one at its end, even if the database answers
 // from time to time.
 func TestOutageIsLoggedOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		var log bytes.Buffer
 		d := newDB(t, image.Active)
 		l := newCache(t, d, registry.RecordCacheConfig{MaxStaleness: time.Second, OutageGrace: time.Hour, Log: slog.New(slog.NewTextHandler(&log, nil))})
@@ -59,7 +60,7 @@ func TestOutageIsLoggedOnce(t *testing.T) {
 
 // The data of a deleted image must not be logged as a failed upload.
 func TestReaperLogsRemovedUploads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		var log bytes.Buffer
 		s := sqltest.New(t, time.Minute)
 		r := newReaper(s, &recordingDeleter{})

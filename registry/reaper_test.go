@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -68,7 +67,7 @@ func newReaper(s *sqltest.Store, b *recordingDeleter) *registry.Reaper {
 }
 
 func TestReaperRemovesExpiredUpload(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &recordingDeleter{}
 		beginUpload(t, s, "a", "main")
 		r := newReaper(s, b)
@@ -93,7 +92,7 @@ func TestReaperRemovesExpiredUpload(t *testing.T) {
 }
 
 func TestReaperKeepsDataOfOtherImages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &recordingDeleter{}
 		beginUpload(t, s, "a", "main")
 		if _, err := s.Create(t.Context(), image.Image{
@@ -113,7 +112,7 @@ func TestReaperKeepsDataOfOtherImages(t *testing.T) {
 // Uploads to an unavailable store must not prevent the cleanup of other stores, even if they
 // come first. The next run must try them again.
 func TestUnavailableStoreDoesNotBlockReaper(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &recordingDeleter{failingStore: "bad"}
 		for i := range 250 {
 			beginUpload(t, s, fmt.Sprint("bad", i), "bad")
@@ -138,7 +137,7 @@ func TestUnavailableStoreDoesNotBlockReaper(t *testing.T) {
 // Objects that a store never deletes, for example because of a retention rule, must not
 // keep the reaper from the others in the store.
 func TestReaperSkipsObjectsThatCannotBeDeleted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &recordingDeleter{}
 		for i := range 10 {
 			beginUpload(t, s, fmt.Sprint("locked", i), "main")
@@ -153,7 +152,7 @@ func TestReaperSkipsObjectsThatCannotBeDeleted(t *testing.T) {
 }
 
 func TestObjectInUseIsNoFailure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &recordingDeleter{}
 		beginUpload(t, s, "cloned", "main")
 		time.Sleep(3 * time.Minute)
@@ -164,7 +163,7 @@ func TestObjectInUseIsNoFailure(t *testing.T) {
 }
 
 func TestCancelledReaperStops(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &recordingDeleter{}
 		beginUpload(t, s, "a", "main")
 		time.Sleep(3 * time.Minute)
@@ -177,7 +176,7 @@ func TestCancelledReaperStops(t *testing.T) {
 }
 
 func TestPurgerRemovesDeadNodesAfterADay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		s := sqltest.New(t, 0)
 		n := registry.NodeRow{ID: "n", Epoch: 2, TTL: time.Minute}
 		testkit.Must(t, s.SaveHeartbeat(t.Context(), n))
@@ -213,7 +212,7 @@ func (w *bulkWitness) ReapUpload(ctx context.Context, token string) (registry.Di
 }
 
 func TestDeletionsOfReaperMayShareAScan(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		s := sqltest.New(t, time.Minute)
 		beginUpload(t, s, "a", "main")
 		time.Sleep(3 * time.Minute)

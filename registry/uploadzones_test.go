@@ -2,7 +2,6 @@ package registry_test
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
@@ -10,7 +9,7 @@ import (
 )
 
 func TestAbsentZoneDelaysNoUploadElsewhere(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		c.create(t, image.Queued)
 		w := c.nodes[0]

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -240,7 +239,7 @@ func TestFolderWithoutImagesRaisesNoAlarm(t *testing.T) {
 // Another node, or a Glance, can store the first image in a shared folder.
 func TestVacantFolderRaisesAlarmWithItsFirstImage(t *testing.T) {
 	folder := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		r := &records{markers: map[string]string{folder: "m"}}
 		s, _ := guarded(t, r, func(c *Config) { c.Optional, c.CheckInterval = true, checkInterval }, folder)
 		r.mu.Lock()

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -90,7 +89,7 @@ func TestUserWithoutRightToWriteFindsStoreReadOnly(t *testing.T) {
 }
 
 func TestBlockedCallsAreLimitedAndDoNotBlockClose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		s := &Store{cfg: Config{OpTimeout: time.Minute}, blocked: make(chan struct{}, 1)}
 		answer := make(chan int)
 		defer close(answer)

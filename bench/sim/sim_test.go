@@ -4,18 +4,17 @@ import (
 	"math"
 	"strings"
 	"testing"
-	"testing/synctest"
-
-	"go.uber.org/goleak"
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/disk"
+
+	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func replayStore(t *testing.T, trace Trace, memory, onDisk int) (r Result) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		var err error
 		r, err = ReplayStore(t.Context(), trace, memory, onDisk)
 		testkit.Must(t, err)

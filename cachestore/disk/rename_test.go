@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/vfs"
 	"glimpse/cachestore/vfs/faultfs"
 	"glimpse/cachestore/vfs/memfs"
@@ -29,7 +30,7 @@ func (f pausingFS) Rename(from, to string) error {
 // has found the chunk before the rename, and one comes later. Both wait until the chunk is under
 // the new key.
 func TestReadersWaitForMovingChunk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		const from, to = "p:a", "c:sha512:a"
 		renamed, opened := make(chan struct{}), make(chan struct{})
 		fs := faultfs.New(pausingFS{memfs.New(0), func(name string) {

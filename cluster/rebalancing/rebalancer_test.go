@@ -6,14 +6,13 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
-
-	"go.uber.org/goleak"
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster/placement"
+
+	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -135,7 +134,7 @@ func clusterSizes() map[string]clusterSize {
 func TestNewNodesReceiveOnlyTheirExtents(t *testing.T) {
 	for name, c := range clusterSizes() {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
 				cl := newTestCluster(t, imageSizes...)
 				nodes := generateNodes(c.now, c.zones...)
 				before := cl.setMembers(nodes[:c.before]...)
@@ -167,7 +166,7 @@ func TestNewNodesReceiveOnlyTheirExtents(t *testing.T) {
 func TestDrainingNodesHandOverTheirExtents(t *testing.T) {
 	for name, c := range clusterSizes() {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
 				cl := newTestCluster(t, imageSizes...)
 				nodes := generateNodes(c.now, c.zones...)
 				before := cl.setMembers(nodes...)
@@ -202,7 +201,7 @@ func TestDrainingNodesHandOverTheirExtents(t *testing.T) {
 }
 
 func TestHigherWeightMovesOnlyNewExtents(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		cl := newTestCluster(t, imageSizes...)
 		nodes := generateNodes(4, "a")
 		before := cl.setMembers(nodes...)

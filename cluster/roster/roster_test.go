@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -60,7 +59,7 @@ func (n *testNode) Watch(fn func(old, now *placement.Map)) func() {
 }
 
 func withCluster(t *testing.T, test func(c *testCluster)) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		c := &testCluster{t: t, dir: t.TempDir(), nodes: map[string]*testNode{}, failed: map[string]bool{}}
 		defer func() {
 			for _, n := range c.nodes {

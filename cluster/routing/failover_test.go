@@ -5,9 +5,9 @@ import (
 	"errors"
 	"io"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 )
@@ -43,7 +43,7 @@ func (*parted) Close() error { return nil }
 // If a node has only a part of a range, the other nodes are queried again before the next
 // level is read.
 func TestPartialCopyIsContinuedByAnotherNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		w := settle(t, 1, members(1, "a")...)
 		r := w.nodes["node-00"].r
 		var looks, origins int
@@ -87,7 +87,7 @@ func (*trickle) Close() error { return nil }
 
 // An owner that waits for a slow origin does not cause a backup request for every piece.
 func TestSlowOriginCausesFewBackups(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		nodes := members(3, "a")
 		w := settle(t, 1, nodes...)
 		r := w.nodes[nodes[0].ID].r
@@ -109,7 +109,7 @@ func TestSlowOriginCausesFewBackups(t *testing.T) {
 
 // If no owner in the zone is reachable, the node reads from the home owners.
 func TestHomeOwnersReplaceUnreachableZoneOwners(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		nodes := members(6, "a")
 		w := settle(t, imageSize, nodes...)
 		owners := w.nodes[nodes[0].ID].Placement().Candidates("a", "p:test", 0, 1+standbyNodes)

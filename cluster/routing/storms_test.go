@@ -5,7 +5,6 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -49,7 +48,7 @@ func (w *simulation) beginStorm(nodes []placement.Node) (end func()) {
 
 func TestCopiesAheadSurviveTheirOwner(t *testing.T) {
 	first, last := aheadExtent*small.ChunksPerExtent, (aheadExtent+1)*small.ChunksPerExtent-1
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		nodes := members(6, "a")
 		w := settleOn(t, imageSize, withDisk(nil), nodes...)
 		owner, _ := placement.New(nodes, nil).Owner("a", w.object().Key, aheadExtent)
@@ -76,7 +75,7 @@ func TestCopiesAheadSurviveTheirOwner(t *testing.T) {
 
 // Another program has filled the disks, so only a failed write shows that. Copies ahead would then evict each other from memory.
 func TestCopiesAheadEndAtFullDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		var full atomic.Bool
 		nodes := members(6, "a")
 		w := settleOn(t, imageSize, withDisk(func(op faultfs.Op, _ string) error {

@@ -4,17 +4,17 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/clustertest"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
 	"glimpse/registry/pause"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 // fakeInventory implements transport.Inventory by functions.
@@ -207,7 +207,7 @@ func TestInventoryRequestsToEarlierVersion(t *testing.T) {
 
 // A node may copy extents for hours. Its heartbeats must keep the request alive.
 func TestTakeOverOutlastsStallTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		network := clustertest.NewNetwork(testGeometry)
 		defer network.Close()
 		network.Serve(serverID, &fakeCache{}, &fakeInventory{takeOver: func(ctx context.Context, _ string) (cluster.TransferStats, error) {

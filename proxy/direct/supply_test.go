@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"maps"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -15,7 +14,7 @@ func TestOwnerOfDataGetsFewerClients(t *testing.T) {
 		false: {"n0": 3, "n1": 4, "n2": 5, "n3": 5}, // n0 sends three quarters of the image to three nodes, and n1 the rest
 		true:  {"n0": 4, "n1": 4, "n2": 4, "n3": 4},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			c := newNodes(4)
 			for i, n := range c.nodes {
 				n.cfg.Locate = func(d Data, off int64) (bool, bool) { return int64(i) == off/(d.Size*3/4), cached }
@@ -34,7 +33,7 @@ func TestOwnerOfDataGetsFewerClients(t *testing.T) {
 
 func TestOwnerOfSmallImageSuppliesOtherTargetsFirst(t *testing.T) {
 	for _, copyTime := range []time.Duration{0, 3 * time.Second, time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			c, begin := newNodes(4), time.Now()
 			for i, n := range c.nodes {
 				n.cfg.Locate = func(Data, int64) (bool, bool) { return i == 0, i == 0 || time.Since(begin) >= copyTime }
@@ -60,7 +59,7 @@ func TestOwnerOfSmallImageSuppliesOtherTargetsFirst(t *testing.T) {
 
 func TestWaitForCopiesEndsSoonAndNeedsFewQuestions(t *testing.T) {
 	for _, copyTime := range []time.Duration{80 * time.Millisecond, time.Hour} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			c, begin, d := newNodes(2), time.Now(), nova()
 			for i, n := range c.nodes {
 				n.cfg.Locate = func(Data, int64) (bool, bool) { return i == 0, i == 0 || time.Since(begin) >= copyTime }
@@ -90,7 +89,7 @@ func TestCopiesOfRawDiskCountByTheirBytes(t *testing.T) {
 		"all nodes own a part of the little data":          {8 * extent, 4, true, 10},
 		"an empty disk needs no copy":                      {0, 1, true, 10},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			c := newNodes(4)
 			for i, n := range c.nodes {
 				n.cfg.IsZero = func(_ Data, off int64) bool { return off >= disk.used }

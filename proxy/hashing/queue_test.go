@@ -8,11 +8,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/origin/origintest"
@@ -73,7 +73,7 @@ func TestQueueGivesUpOnUnreadableImage(t *testing.T) {
 		"gone":        {fmt.Errorf("mem: %w", backends.ErrNotFound), 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
 				f := &flaky{err: c.err}
 				b := newBench(t, func(cfg *settings) { f.Store, cfg.Stores[0].Backend = cfg.Stores[0].Backend, f })
 				data := []byte("some bytes")
@@ -101,7 +101,7 @@ func TestQueueGivesUpOnUnreadableImage(t *testing.T) {
 
 // A short failure of the store does not fail the job.
 func TestQueueRetriesAfterStoreFailure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		f := &flaky{err: backends.ErrUnavailable}
 		b := newBench(t, func(cfg *settings) { f.Store, cfg.Stores[0].Backend = cfg.Stores[0].Backend, f })
 		data := []byte("some bytes")
@@ -241,7 +241,7 @@ func TestImageIsLeftToNodesThatCanReadIt(t *testing.T) {
 		"a folder":      func(c *settings) { c.Stores[0].Unshared, c.Registry = true, held{c.Registry} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
 				n1 := newBench(t, func(c *settings) { c.Clustered = true })
 				n2 := newBench(t, func(c *settings) {
 					c.Clustered, c.NodeID, c.Registry = true, "n2", n1.reg

@@ -127,7 +127,7 @@ func (o *outage) hasManifest(m image.Image, size int64) bool {
 }
 
 func TestHashIsStoredAfterOutageAndRestart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		o := newOutage(t)
 		data := backendtest.MakeData(300)
 		m := o.foreign(data, nil)
@@ -171,7 +171,7 @@ func TestHashIsStoredAfterOutageAndRestart(t *testing.T) {
 
 // The database can give the row id of a purged location to another image.
 func TestUnsavedHashIsNotUsedForAnotherLocation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		o := newOutage(t)
 		data := backendtest.MakeData(300)
 		m := o.foreign(data, nil)
@@ -199,7 +199,7 @@ func TestLateHashOfChangedImageIsDropped(t *testing.T) {
 		"other address": func(m *image.Image) error { m.Locations[0].URL = "mem://m/other"; return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
 				o := newOutage(t)
 				data := backendtest.MakeData(300)
 				m, same := o.foreign(data, nil), o.foreign(data, nil)
@@ -225,7 +225,7 @@ func TestLateHashOfChangedImageIsDropped(t *testing.T) {
 }
 
 func TestLateHashIsStoredIfAnotherNodeHasAddedIt(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		o := newOutage(t)
 		data := backendtest.MakeData(300)
 		m := o.foreign(data, nil)
@@ -243,7 +243,7 @@ func TestLateHashIsStoredIfAnotherNodeHasAddedIt(t *testing.T) {
 }
 
 func TestDamagedDataIsNotServedDuringAndAfterOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		o := newOutage(t)
 		data := backendtest.MakeData(300)
 		m := o.foreign(data, func(m *image.Image) { m.Checksum = ptr(md5Of([]byte("other data"))) })
@@ -266,7 +266,7 @@ func TestDamagedDataIsNotServedDuringAndAfterOutage(t *testing.T) {
 
 // The image waits for its hash. The database fails after all data was read.
 func TestLateHashActivatesImageWithoutSecondRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		o := newOutage(t)
 		data := backendtest.MakeData(300)
 		good, bad := o.importing(data, sha512Of(data)), o.importing(data, sha512Of([]byte("other data")))
@@ -300,7 +300,7 @@ func TestLateHashActivatesImageWithoutSecondRead(t *testing.T) {
 }
 
 func TestFullDiskLosesOnlyLateHash(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		o := newOutage(t)
 		data := backendtest.MakeData(300)
 		m := o.foreign(data, nil)
@@ -327,7 +327,7 @@ func TestFullDiskLosesOnlyLateHash(t *testing.T) {
 }
 
 func TestUnstorableHashDoesNotStopOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		o := newOutage(t)
 		o.reg.away.Store(true)
 		data := backendtest.MakeData(300)

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -85,7 +84,7 @@ func TestNewCredentialsAreUsedImmediately(t *testing.T) {
 
 // Some clouds lock an account after many attempts with a wrong password.
 func TestRefusedLoginsBackOff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		logins := 0
 		c := KeystoneConfig{AuthURL: "http://keystone/v3", Username: "glance", Password: "x", UserDomainName: "Default", ProjectName: "service", ProjectDomainName: "Default"}
 		k := newClient(c, &http.Client{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {

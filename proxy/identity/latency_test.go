@@ -9,11 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/pause"
 )
 
 func TestIdleNodeNoticesSilentAndSlowKeystone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		var delay, requests atomic.Int64
 		k := newAuth(t, KeystoneConfig{AuthURL: "http://keystone.invalid/v3", OwnTokens: true, OutageGrace: time.Hour})
 		k.client.http.Transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
@@ -52,7 +53,7 @@ func TestIdleNodeNoticesSilentAndSlowKeystone(t *testing.T) {
 }
 
 func TestAnswerWithoutTokenHidesNoFailedValidation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		k := newAuth(t, KeystoneConfig{AuthURL: "http://keystone.invalid/v3", OwnTokens: true, OutageGrace: time.Hour})
 		k.client.http.Transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
 			status := http.StatusOK

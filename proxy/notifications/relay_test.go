@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testenv"
@@ -79,7 +78,7 @@ func addEvents(t *testing.T, events registry.Events, from, to int) (ids []string
 // Two nodes share the work: each event is delivered once and in order, also when the target
 // fails and when the delivering node stops.
 func TestEventsArriveOnceAndInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		events, target := openEvents(t), &memoryTarget{}
 		var wg sync.WaitGroup
 		var stop []context.CancelFunc
@@ -108,7 +107,7 @@ func TestEventsArriveOnceAndInOrder(t *testing.T) {
 }
 
 func TestOldestEventsAreDroppedWhileTheTargetIsAway(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		events, target := openEvents(t), &memoryTarget{err: errors.New("away")}
 		addEvents(t, events, 0, 30)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -132,7 +131,7 @@ func TestOldestEventsAreDroppedWhileTheTargetIsAway(t *testing.T) {
 }
 
 func TestDownloadsAreStoredInTheBackground(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		events := openEvents(t)
 		d := NewQueue(Source{}, events, func() { t.Error("an event was dropped") }, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
@@ -170,7 +169,7 @@ func (r *hangingRegistry) AddEvents(ctx context.Context, _ []registry.Event) err
 }
 
 func TestNodeEndsWithinSecondsWhileTheDatabaseHangs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		events, dropped := &hangingRegistry{}, 0
 		d := NewQueue(Source{}, events, func() { dropped++ }, slog.New(slog.DiscardHandler))
 		for range 1000 {

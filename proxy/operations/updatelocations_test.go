@@ -82,7 +82,7 @@ func TestBackgroundDigestsMatchUpload(t *testing.T) {
 }
 
 func TestHashingContinuesAfterCrash(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		one := newBench(t, nil)
 		data := []byte(strings.Repeat("bytes", 100))
 		m := one.importing(data, sha512Of(data))
@@ -110,7 +110,7 @@ func TestHashingContinuesAfterCrash(t *testing.T) {
 
 // An upload counts only while it has bytes to hash.
 func TestIdleUploadTakesNoProcessorFromOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		body := &slowBody{bytes.NewReader(backendtest.MakeData(1000)), make(chan struct{})}
 		done := make(chan error)

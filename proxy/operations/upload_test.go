@@ -285,7 +285,7 @@ func TestAcknowledgedUploadIsPublished(t *testing.T) {
 		"the registry fails":           func(b *bench, _ context.CancelFunc) { b.reg.Registry = withoutPins{b.reg.Registry} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
 				b := newBench(t, nil)
 				ctx, leave := context.WithCancel(t.Context())
 				defer leave()
@@ -345,7 +345,7 @@ func (r *thenEOF) Read(p []byte) (int, error) {
 
 // The end of the upload's context must not interrupt the connection.
 func TestFinishedUploadDoesNotInterruptConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		interrupted := false
 		_, err := b.Upload(t.Context(), Upload{Image: b.queued(nil), Body: bytes.NewReader([]byte("x")), Announced: 1, Interrupt: func() { interrupted = true }})
@@ -362,7 +362,7 @@ func TestFinishedUploadDoesNotInterruptConnection(t *testing.T) {
 func TestUploadSucceedsWithoutCacheBuffers(t *testing.T) {
 	for _, size := range []int{0, 1, 64, 65, 128, 192, 1000} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
 				var c *scarce
 				b := newBench(t, func(cfg *settings) {
 					c = &scarce{fakeCache: cfg.Cache.(*fakeCache)}

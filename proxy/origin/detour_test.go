@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -197,7 +196,7 @@ func TestOtherNodeReadsForSickNode(t *testing.T) {
 		"slow": {delay(280 * time.Millisecond), Slow, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
 				g := newGroup(t, nil)
 				for _, v := range g.views[:c.sick] {
 					v.set(c.trouble)
@@ -218,7 +217,7 @@ func TestOtherNodeReadsForSickNode(t *testing.T) {
 }
 
 func TestManySickNodesFailNoRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		for _, v := range g.views[:4] {
 			v.unmounted.Store(true)
@@ -236,7 +235,7 @@ func TestManySickNodesFailNoRead(t *testing.T) {
 
 func TestNodeFindsOutWhetherOnlyItFails(t *testing.T) {
 	for sick, want := range map[int]bool{0: false, 1: true, 5: false} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			g := newGroup(t, nil)
 			r, err := g.Resolve(t.Context(), g.image)
 			testkit.Must(t, err)
@@ -251,7 +250,7 @@ func TestNodeFindsOutWhetherOnlyItFails(t *testing.T) {
 }
 
 func TestSlowNodeReadsItselfWithoutOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		g.views[0].set(delay(280 * time.Millisecond))
 		g.expectData(time.Minute)
@@ -263,7 +262,7 @@ func TestSlowNodeReadsItselfWithoutOthers(t *testing.T) {
 }
 
 func TestStoreThatIsSlowForAllSendsDataOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		expectNoDetour := func() {
 			t.Helper()
@@ -295,7 +294,7 @@ func TestStoreThatIsSlowForAllSendsDataOnce(t *testing.T) {
 }
 
 func TestServerWithoutRangesIsNotSilent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		g.setAll(func(ctx context.Context, off int64) error {
 			for i := 0; i < 20 && off == 0 && pause.For(ctx, time.Second) == nil; i++ {
@@ -311,7 +310,7 @@ func TestServerWithoutRangesIsNotSilent(t *testing.T) {
 }
 
 func TestTricklingReadMovesToOtherNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		g.views[0].set(delay(2 * time.Second))
 		g.expectData(15 * time.Second)
@@ -319,7 +318,7 @@ func TestTricklingReadMovesToOtherNode(t *testing.T) {
 }
 
 func TestComparisonWithSilentNodeCostsSeconds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		g.setAll(silence)
 		g.views[0].set(delay(280 * time.Millisecond))
@@ -332,7 +331,7 @@ func TestComparisonWithSilentNodeCostsSeconds(t *testing.T) {
 }
 
 func TestSilentNodeLooksPastStoppedNodes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		g.views[0].set(silence)
 		g.stopped = g.ids[1:4]
@@ -341,7 +340,7 @@ func TestSilentNodeLooksPastStoppedNodes(t *testing.T) {
 }
 
 func TestReadReturnsItsStreamBeforeItOpensAnother(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		g := newGroup(t, func(st *Store) { st.Backend = backends.Limit(st.Backend, backends.Limits{Streams: 1}) })
 		g.views[0].set(delay(2 * time.Second))
 		g.stopped = g.ids[1:]
@@ -356,7 +355,7 @@ func TestReadReturnsItsStreamBeforeItOpensAnother(t *testing.T) {
 }
 
 func TestLimitedNodeIsNotSlow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		g := newGroup(t, func(st *Store) { st.Limited = true })
 		g.views[0].set(delay(time.Second))
 		g.expectData(time.Minute)
@@ -370,7 +369,7 @@ func TestStoreThatIsDownForAllGetsFewAttempts(t *testing.T) {
 		trouble          trouble
 		earliest, latest time.Duration
 	}{Fails: {refusal, 0, 0}, Silent: {silence, storeTimeout, storeTimeout + maxOtherReaders*patience}} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			g := newGroup(t, nil)
 			g.setAll(c.trouble)
 			began := time.Now()
@@ -389,7 +388,7 @@ func TestStoreThatIsDownForAllGetsFewAttempts(t *testing.T) {
 }
 
 func TestOtherLocationReplacesSilentStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		g.image = origintest.AddLocation(t, g.reg, g.image, "second", g.second, g.data)
 		g.setAll(inTheMiddle(silence))
@@ -400,7 +399,7 @@ func TestOtherLocationReplacesSilentStore(t *testing.T) {
 }
 
 func TestDeadURLOfUserIsNoFault(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		g := newGroup(t, func(st *Store) { st.Owns = nil })
 		g.setAll(refusal)
 		if _, err := g.read(g.image); err == nil {
@@ -438,7 +437,7 @@ func TestNodeReadsOnlyItsOwnStoresForOthers(t *testing.T) {
 
 func TestOtherNodeFindsSizeForSickCoordinator(t *testing.T) {
 	for _, trouble := range []trouble{refusal, silence} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			g := newGroup(t, nil)
 			g.views[0].set(trouble)
 			for _, within := range []time.Duration{10 * time.Second, 0} {

@@ -8,7 +8,6 @@ import (
 	"io"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -210,7 +209,7 @@ func (a *away) LoadPin(ctx context.Context, location int64) (registry.Pin, bool,
 
 // A cached record is useless without the location of its data.
 func TestKnownLocationIsReadDuringRegistryOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		a := &away{}
 		b := newBench(t, func(c *settings) { a.Registry = c.Registry; c.Registry = a })
 		m := b.foreign([]byte("x"), nil)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry/image"
 )
@@ -38,7 +39,9 @@ func (c *contacted) Stat(ctx context.Context, at backends.Locator) (backends.Inf
 }
 
 // The coordinator sends one request, also if many nodes ask.
-func TestCoordinatorSendsOneRequest(t *testing.T) { synctest.Test(t, testCoordinatorSendsOneRequest) }
+func TestCoordinatorSendsOneRequest(t *testing.T) {
+	testkit.Simulate(t, testCoordinatorSendsOneRequest)
+}
 
 func testCoordinatorSendsOneRequest(t *testing.T) {
 	b := newBench(t, nil)
@@ -138,7 +141,7 @@ func TestNodeUsesAnswerOfCoordinator(t *testing.T) {
 // Many clients cause one request to the coordinator. A client that leaves does not cancel it
 // for the others.
 func TestConcurrentClientsShareCoordinatorRequest(t *testing.T) {
-	synctest.Test(t, testConcurrentClients)
+	testkit.Simulate(t, testConcurrentClients)
 }
 
 func testConcurrentClients(t *testing.T) {
@@ -208,7 +211,7 @@ func (h *unanswering) Stat(ctx context.Context, _ backends.Locator) (backends.In
 }
 
 // Close ends a request that no client waits for, because the store is closed next.
-func TestCloseEndsFirstRequest(t *testing.T) { synctest.Test(t, testCloseEndsFirstRequest) }
+func TestCloseEndsFirstRequest(t *testing.T) { testkit.Simulate(t, testCloseEndsFirstRequest) }
 
 func testCloseEndsFirstRequest(t *testing.T) {
 	b := newBench(t, nil)

@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -41,7 +40,7 @@ func (w slowWriter) Write(p []byte) (int, error) {
 func TestTransferContinuesOnSlowLine(t *testing.T) {
 	g := newGlance(t, 1<<20)
 	g.cutAt.Store(3 << 18)
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		dial := func(context.Context, string, string) (net.Conn, error) {
 			client, server := net.Pipe()
 			go func() {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+
+	"glimpse/bench/testkit"
 )
 
 func TestSlotsPreferProjectWithFewestTasks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		s := NewSlots(3, 2)
 		ctx, cancel := context.WithCancel(t.Context())
 		running := map[string]int{}

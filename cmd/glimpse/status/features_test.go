@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -61,7 +60,7 @@ func TestCountsAndTextsOfOtherNodesAreBounded(t *testing.T) {
 }
 
 func TestRepairedMistakeLeavesTheReport(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		counts := tally.New(sampleMistake)
 		c := newTestCollector(nil)
 		defer c.Close()
@@ -119,7 +118,7 @@ func TestTerminalShowsWholeRemedyOrNone(t *testing.T) {
 // The browser sees only those parts of the page for which the sample has data. So each new field needs a value there.
 func TestSampleFillsEveryFieldOfTheReport(t *testing.T) {
 	var r Report
-	synctest.Test(t, func(t *testing.T) { r = sampleCluster(t, &sample{}).Report(t.Context()) })
+	testkit.Simulate(t, func(t *testing.T) { r = sampleCluster(t, &sample{}).Report(t.Context()) })
 	filled := map[string]bool{}
 	var visit func(v reflect.Value)
 	visit = func(v reflect.Value) {

@@ -3,14 +3,15 @@ package status
 import (
 	"strings"
 	"testing"
-	"testing/synctest"
+
+	"glimpse/bench/testkit"
 
 	"github.com/jedib0t/go-pretty/v6/text"
 )
 
 func TestReportFitsTerminal(t *testing.T) {
 	var r Report
-	synctest.Test(t, func(t *testing.T) { // on a busy machine, some nodes would answer too late
+	testkit.Simulate(t, func(t *testing.T) { // on a busy machine, some nodes would answer too late
 		r = sampleCluster(t, &sample{}).Report(t.Context())
 	})
 	r.Transfers[0].Name = "evil\x1b[2J\u202e名前"

@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -237,7 +236,7 @@ func TestSlowServerEndsDownload(t *testing.T) {
 		"just fast enough":        {slowServer{20 << 10, time.Second}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
 				body, _, err := NewTrusted(c.server, Limits{}).Open(t.Context(), "http://server", nil)
 				testkit.Must(t, err)
 				defer body.Close()
@@ -256,7 +255,7 @@ func TestSlowServerEndsDownload(t *testing.T) {
 }
 
 func TestDownloadEndsAfterOneDay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		body, _, err := NewTrusted(slowServer{600 << 10, 29 * time.Second}, Limits{}).Open(t.Context(), "http://server", nil)
 		testkit.Must(t, err)
 		defer body.Close()
@@ -270,7 +269,7 @@ func TestDownloadEndsAfterOneDay(t *testing.T) {
 
 // The pauses of the reader don't count.
 func TestSlowReaderIsNoSlowServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		body, _, err := NewTrusted(slowServer{100, time.Millisecond}, Limits{}).Open(t.Context(), "http://server", nil)
 		testkit.Must(t, err)
 		defer body.Close()

@@ -3,7 +3,6 @@ package hostdisk_test
 import (
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -23,7 +22,7 @@ func TestNeighboursAreFetchedOnlyForFirstBootOnFastLink(t *testing.T) {
 		"known read order": {isFast: true, hasOrder: true, requests: len(order), blocks: len(order)},
 		"full file system": {isFast: true, isFull: true, requests: len(order), blocks: len(order)},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		testkit.Simulate(t, func(t *testing.T) {
 			source := newSource(content)
 			source.IsFast, source.Delay = c.isFast, 300*time.Microsecond
 			source.Each = func(uint32) error { time.Sleep(250 * time.Microsecond); return nil }

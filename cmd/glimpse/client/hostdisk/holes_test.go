@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"testing/synctest"
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
@@ -34,7 +33,7 @@ func awaitFile(t *testing.T, name, want string) {
 }
 
 func TestHolesAreNeitherRequestedNorStored(t *testing.T) {
-	synctest.Test(t, testHolesAreNeitherRequestedNorStored)
+	testkit.Simulate(t, testHolesAreNeitherRequestedNorStored)
 }
 
 func testHolesAreNeitherRequestedNorStored(t *testing.T) {
@@ -91,7 +90,7 @@ func TestStoredZerosAreHoles(t *testing.T) {
 
 // Without the file, the blocks in holes are missing.
 func TestDamagedHolesAreFetchedAgain(t *testing.T) {
-	synctest.Test(t, testDamagedHolesAreFetchedAgain)
+	testkit.Simulate(t, testDamagedHolesAreFetchedAgain)
 }
 
 func testDamagedHolesAreFetchedAgain(t *testing.T) {
@@ -114,7 +113,7 @@ func testDamagedHolesAreFetchedAgain(t *testing.T) {
 }
 
 func TestCopyNeedsFewRequests(t *testing.T) {
-	synctest.Test(t, testCopyNeedsFewRequests)
+	testkit.Simulate(t, testCopyNeedsFewRequests)
 }
 
 func testCopyNeedsFewRequests(t *testing.T) {

@@ -4,14 +4,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
 )
 
 func TestEpochGrowsWithoutItsFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		dir := t.TempDir()
 		file := filepath.Join(dir, "node-epoch")
 		var last uint32

@@ -4,10 +4,10 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
+	"glimpse/bench/testkit"
 )
 
 // awayStore has a server that answers only if up is set.
@@ -24,7 +24,7 @@ func (s *awayStore) Stat(context.Context, backends.Locator) (backends.Info, erro
 }
 
 func TestOutageOfStoreEndsWithoutClients(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
 		var open atomic.Int64
 		server := &awayStore{}
 		s := &probedStore{failed: new(atomic.Pointer[backends.Locator]), Store: backends.WithBreaker(server, backends.BreakerConfig{
