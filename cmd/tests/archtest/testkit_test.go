@@ -11,11 +11,17 @@ import (
 	"glimpse/bench/testkit"
 )
 
+// shortLimit finds a duration that a busy machine can reach. A limit that is part of an assertion needs a named constant.
+const shortLimit = `([\d* ]*time\.Second|time\.Minute)`
+
 // inTestkit finds what a test takes from package testkit instead of writing it again.
 var inTestkit = map[string]*regexp.Regexp{
-	"testkit.Must":      regexp.MustCompile(`(?m)^func must\(`),
-	"testkit.WaitUntil": regexp.MustCompile(`(?m)^func (waitUntil|waitFor|eventually)\(t \S+ what string`),
-	"testkit.Property":  regexp.MustCompile(`\brapid\.(Check|MakeCheck)\(`),
+	"testkit.Must":       regexp.MustCompile(`(?m)^func must\(`),
+	"testkit.WaitUntil":  regexp.MustCompile(`(?m)^func (waitUntil|waitFor|eventually)\(t \S+ what string`),
+	"testkit.Simulate":   regexp.MustCompile(`\bsynctest\.Test\(`),
+	"testkit.Eventually": regexp.MustCompile(`for \w+ := time\.Now\(\)\.Add\(` + shortLimit + `\); [;!]`),
+	"testkit.WaitLimit":  regexp.MustCompile(`Deadline\(time\.Now\(\)\.Add\(` + shortLimit),
+	"testkit.Property":   regexp.MustCompile(`\brapid\.(Check|MakeCheck)\(`),
 }
 
 // freshSeed finds the functions of math/rand that draw a new seed in each run.

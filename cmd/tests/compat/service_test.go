@@ -65,7 +65,8 @@ func (s service) run(client *http.Client, q sequence) (answers []answer, err err
 // send sends a request, and repeats it if the sequence waits for a background task. A broken
 // connection is an answer, too, and so is an object that never becomes ready.
 func (s service) send(client *http.Client, r request, out, in *strings.Replacer) (a answer, body []byte, location string, err error) {
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+	const neverReady = time.Minute
+	for deadline := time.Now().Add(neverReady); ; time.Sleep(20 * time.Millisecond) {
 		h, err := r.http(s.base, out)
 		if err != nil {
 			return a, nil, "", err

@@ -102,7 +102,8 @@ func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 					t.Errorf("seed %d: zone %d: %v", seed, zone, err)
 				}
 			}
-			for end := time.Now().Add(time.Second); !kept(zone) && time.Now().Before(end); {
+			const patience = time.Second
+			for end := time.Now().Add(patience); !kept(zone) && time.Now().Before(end); {
 				time.Sleep(20 * time.Millisecond)
 			}
 			return kept(zone)

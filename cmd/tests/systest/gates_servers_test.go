@@ -179,8 +179,10 @@ func TestNodeServesDuringFloodOfInvalidRequests(t *testing.T) {
 		}
 		return seen > 100 // the kernel drops some packets
 	})
+	const maxSilence = 20 * time.Second
+
 	for _, c := range held { // closed by the node
-		testkit.Must(t, c.SetReadDeadline(time.Now().Add(20*time.Second)))
+		testkit.Must(t, c.SetReadDeadline(time.Now().Add(maxSilence)))
 		if _, err := c.Read(make([]byte, 1)); err == nil || os.IsTimeout(err) {
 			t.Errorf("a silent client keeps its connection: %v", err)
 		}

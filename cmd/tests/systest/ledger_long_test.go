@@ -201,7 +201,8 @@ func (l *ledger) readImage(r *rand.Rand) {
 	}
 	defer l.settle(v, "active", true)
 	server := l.servers[r.IntN(len(l.servers))]
-	for end := time.Now().Add(30 * time.Second); ; time.Sleep(100 * time.Millisecond) { // nodes notice the changes of a Glance later
+	const maxLag = 30 * time.Second // nodes notice the changes of a Glance later
+	for end := time.Now().Add(maxLag); ; time.Sleep(100 * time.Millisecond) {
 		err := l.compareData(server, v)
 		if err == nil {
 			l.download.Add(1)
