@@ -68,9 +68,18 @@ func (s *Service) checkObject(ctx context.Context, imageID string, l image.Locat
 
 // CheckUnused returns an error unless the store has confirmed that the image's copy has no clones there.
 func (s *Service) CheckUnused(ctx context.Context, m image.Image, store string) error {
+	st := s.stores.ByID(store)
+	if st == nil {
+		return origin.ErrUnknownStore
+	}
 	for _, l := range s.stores.In(m, store) {
-		if err := s.checkNotInUse(ctx, m, l); err != nil {
-			return err
+		switch used, err := backends.InUse(ctx, st.Backend, origin.Locator(m.ID, l)); {
+		//mutate:false TestCopyIsUnusedOnlyIfItsStoreSaysSo
+		case used:
+			return image.Wrap(image.Conflict, backends.ErrInUse, "The image's data is in use.")
+		//mutate:false TestCopyIsUnusedOnlyIfItsStoreSaysSo
+		case err != nil && !errors.Is(err, backends.ErrNotFound):
+			return origin.Unavailable(err)
 		}
 	}
 	return nil
