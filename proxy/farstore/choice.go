@@ -128,6 +128,7 @@ func (s *Service) nodesOfOtherZones(ctx context.Context, store string) ([]regist
 	nodes, err := s.cfg.Registry.LiveNodes(ctx)
 	return slices.DeleteFunc(nodes, func(n registry.NodeRow) bool {
 		return !slices.ContainsFunc(records, func(r registry.StoreRecord) bool {
+			//mutate:replace TestCallGoesOnlyToNodesWithTheStore r.Live => true
 			return r.Store == store && r.Node == n.ID && r.Live && !r.InZone
 		})
 	}), err

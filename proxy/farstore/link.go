@@ -78,6 +78,7 @@ func (l *link) readMessages() error {
 			return err
 		}
 		textSize, dataSize := binary.BigEndian.Uint32(header[:]), binary.BigEndian.Uint32(header[4:])
+		//mutate:replace TestDamagedFrameEndsRead dataSize > maxData => false
 		if textSize > maxMessage || dataSize > maxData {
 			return errors.New("a frame is too long")
 		}

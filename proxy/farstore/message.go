@@ -158,6 +158,8 @@ func dataMessage(off int64, block []byte) message {
 // block returns the data of a message that must begin at the offset off. It uses the memory of buffer. Zeros are not included.
 func (m message) block(off int64, buffer []byte) ([]byte, error) {
 	block, err := decoder().DecodeAll(m.data, buffer[:0])
+	//mutate:replace TestWorkerCommitsOnlyCompleteData m.Off != off => false
+	//mutate:replace TestWorkerCommitsOnlyCompleteData m.Zeros < 0 => false
 	if err != nil || m.Off != off || m.Zeros < 0 {
 		return nil, fmt.Errorf("%w: the data from the other node is damaged", backends.ErrUnavailable)
 	}

@@ -45,12 +45,15 @@ func (p place) locator(known ...image.Secret) (at backends.Locator, err error) {
 		url = ""
 		for _, full := range known {
 			stripped := image.WithoutCredentials(full)
+			//mutate:replace TestPlaceGetsOnlyCredentialsOfItsBucket f == folder => (true || f == folder)
+			//mutate:replace TestPlaceGetsOnlyCredentialsOfItsBucket k == key => false && k == key
 			if f, k := cutKey(stripped.Reveal()); stripped != full && f == folder && (url == "" || k == key) {
 				withCredentials, _ := cutKey(full.Reveal())
 				url = withCredentials + key
 			}
 		}
 	}
+	//mutate:false TestPlaceGetsOnlyCredentialsOfItsBucket
 	if url == "" {
 		return at, errors.New("the database lacks the credentials of the location")
 	}

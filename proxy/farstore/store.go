@@ -102,6 +102,7 @@ func (s *Store) Open(ctx context.Context, at backends.Locator, validator string,
 	if s.fallsBack(err) {
 		return s.Store.Open(ctx, at, validator, off, n)
 	}
+	//mutate:replace TestEachCallReportsErrorOfWorkerOrOfStandIn a.Failure != nil => false
 	if err != nil || a.Failure != nil {
 		_, err = finish(l, a, err)
 		return nil, err
@@ -149,6 +150,7 @@ func (r *reader) next() error {
 	case m.Op == opEnd:
 		return io.EOF
 	}
+	//mutate:false TestDamagedFrameEndsRead
 	if r.buffer, err = m.block(r.received, r.buffer); err != nil {
 		return err
 	}
@@ -190,5 +192,6 @@ func directLocation(ctx context.Context, s backends.Store, imageID string) (back
 type absentPublisher struct{ backends.Store }
 
 func (absentPublisher) AbortPublic(context.Context, backends.PublicName) (bool, error) {
+	//mutate:replace TestRecordedStoreAbortsNoName backends.ErrNoCredentials => nil
 	return false, backends.ErrNoCredentials
 }

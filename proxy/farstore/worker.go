@@ -77,6 +77,7 @@ func (c *call) answer(ctx context.Context, q message) error {
 	case opDispose:
 		err = c.dispose(ctx, st, q.Upload)
 	case opSweep:
+		//mutate:replace TestEachCallReportsErrorOfWorkerOrOfStandIn q.Idle => 0
 		a.Swept, err = c.cfg.Tasks.SweepHere(ctx, st.ID, q.Idle)
 	case opCheck:
 		a.Checked, err = c.cfg.Tasks.CheckHere(ctx, st)
@@ -90,6 +91,7 @@ func (c *call) answer(ctx context.Context, q message) error {
 // answerAt is answer for the calls about a location.
 func (c *call) answerAt(ctx context.Context, store backends.Store, q message) error {
 	at, err := c.findLocator(ctx, q.At)
+	//mutate:false TestWorkerDoesNothingWithoutRecord
 	if err != nil {
 		return err
 	}
@@ -106,6 +108,7 @@ func (c *call) answerAt(ctx context.Context, store backends.Store, q message) er
 			ctx = backends.WithPurpose(ctx, q.Purpose)
 		}
 		var r io.ReadCloser
+		//mutate:replace TestFarReadNoticesChangedObject string(q.Validator) => ""
 		if r, err = store.Open(ctx, at, string(q.Validator), q.Off, q.Size); err == nil {
 			defer r.Close()
 			c.reply(a, nil)
@@ -155,12 +158,14 @@ func (s *Service) dispose(ctx context.Context, st origin.Store, token string) er
 	if st.Zone != s.cfg.Zone {
 		limit = distantDisposeTimeout
 	}
+	//mutate:replace TestDisposalOutlastsItsCaller context.WithoutCancel(ctx) => ctx
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
 	up, _, err := s.cfg.Registry.LoadUpload(ctx, token)
 	switch {
 	case image.KindOf(err) == image.Gone: // purged together with its image
 		return nil
+	//mutate:false TestEachCallReportsErrorOfWorkerOrOfStandIn
 	case err != nil:
 		return err
 	//mutate:false TestWorkerDisposesOnlyInItsWritableStore

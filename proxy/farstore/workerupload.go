@@ -33,6 +33,7 @@ func (c *call) write(ctx context.Context, st origin.Store, q message) error {
 	}
 	up, _, err := c.cfg.Registry.LoadUpload(ctx, q.Upload)
 	switch {
+	//mutate:false TestEachFailedStepFailsUpload
 	case err != nil:
 		return err
 	// The row of a replaced object is live, too. Another locator would hide that object from the reaper.
@@ -169,6 +170,7 @@ func (u *upload) claim(ctx context.Context, name backends.PublicName) error {
 }
 
 func (u *upload) write(ctx context.Context, q message) (err error) {
+	//mutate:false TestWorkerCommitsOnlyCompleteData
 	if u.buffer, err = q.block(u.written, u.buffer); err != nil {
 		return err
 	}
@@ -179,6 +181,7 @@ func (u *upload) write(ctx context.Context, q message) (err error) {
 	case u.sparse != nil:
 		err = u.sparse.WriteHole(q.Zeros)
 	default:
+		//mutate:replace TestEachFailedStepFailsUpload err == nil => true
 		for left := q.Zeros; left > 0 && err == nil; left -= blockSize {
 			if err = ctx.Err(); err == nil {
 				_, err = u.out.Write(zeroBlock[:min(left, blockSize)])
@@ -189,6 +192,7 @@ func (u *upload) write(ctx context.Context, q message) (err error) {
 }
 
 func (u *upload) commit(ctx context.Context, size int64) (place, error) {
+	//mutate:false TestWorkerCommitsOnlyCompleteData
 	if size != u.written {
 		return place{}, fmt.Errorf("%w: the other node has sent %d bytes, but %d have arrived", backends.ErrUnavailable, size, u.written)
 	}
@@ -198,6 +202,7 @@ func (u *upload) commit(ctx context.Context, size int64) (place, error) {
 		return place{}, checkRunning(err)
 	}
 	at, err := u.out.Commit(ctx)
+	//mutate:false TestEachFailedStepFailsUpload
 	if err != nil {
 		return place{}, err
 	}

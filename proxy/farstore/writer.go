@@ -123,6 +123,7 @@ func (w *writer) Write(b []byte) (n int, err error) {
 
 func (w *writer) WriteHole(n int64) error {
 	if w.start() == nil {
+		//mutate:delete TestZerosKeepTheirPlace
 		w.flush(w.ctx)
 		w.sendData(w.ctx, message{Op: opData, Off: w.sent, Zeros: n}, n)
 	}
