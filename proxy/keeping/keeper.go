@@ -87,6 +87,7 @@ func (s *Service) RunOnce(ctx context.Context) (r registry.Report, err error) {
 		r.Done++
 		return db.ApplyKeepRules(ctx, rules, m.ID)
 	})
+	//mutate:false TestErrorOfDatabaseEndsTheWork
 	if err != nil {
 		return r, err
 	}
@@ -112,6 +113,7 @@ func ForEachPlan(
 			return err
 		}
 		plans, err := db.PlanCopies(ctx, rules, batch)
+		//mutate:replace TestErrorOfDatabaseEndsTheWork err == nil => true
 		for i := 0; i < len(plans) && err == nil; i++ {
 			err = fn(batch[i], plans[i])
 		}

@@ -29,6 +29,7 @@ func (s *Service) Wait(ctx context.Context, store string, data []byte) error {
 	}
 	for need = s.pay(site, need, 0); need > 0; need = s.pay(site, need, rate) {
 		wait, err := s.config.Registry.BookTransfer(ctx, site, bookedTime, bookedTime)
+		//mutate:false TestRateAppliesWithoutDatabase
 		if err != nil { // without the database, each copy keeps the rate on its own
 			wait = bookedTime
 		}

@@ -61,6 +61,7 @@ type Service struct {
 
 // New returns a Service that knows only the rules of this node. It starts no goroutine.
 func New(c Config) *Service {
+	//mutate:false TestHypervisorChangesNoRules
 	if c.Passive {
 		c.Rules = nil
 	}
@@ -82,6 +83,7 @@ func (s *Service) HasRules() bool { return s.rules.Load().HasRules() }
 
 // Wants reports whether a rule wants the copy of an image in a store. For a copy that m has, Wants does no I/O.
 func (s *Service) Wants(ctx context.Context, m image.Image, store string) (bool, error) {
+	//mutate:false TestRuleWantsOnlyItsOwnCopies
 	if len(s.config.Stores.In(m, store)) > 0 {
 		return slices.Contains(s.WantedStores(m), store), nil
 	}
@@ -94,6 +96,7 @@ func (s *Service) Wants(ctx context.Context, m image.Image, store string) (bool,
 	if err != nil {
 		return false, err
 	}
+	//mutate:replace TestRuleWantsOnlyItsOwnCopies c.Store == store => true
 	isMissing := func(c registry.RuleCopy) bool { return c.Store == store && c.State == registry.RuleCopyMissing }
 	return slices.ContainsFunc(plans[0].Copies, isMissing), nil
 }
@@ -123,6 +126,7 @@ func (s *Service) Exchange(ctx context.Context) error {
 	}
 	defer end()
 	records, err := s.config.Registry.RuleRecords(ctx)
+	//mutate:false TestErrorOfDatabaseEndsTheWork
 	if err != nil {
 		return err
 	}
@@ -161,6 +165,7 @@ func (s *Service) Exchange(ctx context.Context) error {
 // isOutdated reports whether the record of another node no longer counts. That node writes it again if it returns.
 func (s *Service) isOutdated(r registry.RuleRecord) bool {
 	replaced := r.NodeZone == s.config.Zone || s.config.Stores.ByID(r.Store) == nil // the operator has forgotten the store
+	//mutate:replace TestHypervisorChangesNoRules !s.config.Passive => true
 	return !s.config.Passive && (r.Age > forgetAge || r.Age > goneAge && replaced)
 }
 
