@@ -38,6 +38,7 @@ func (s *Service) admit(c registry.CopyJob) bool {
 	r := &s.copies
 	r.Lock()
 	defer r.Unlock()
+	//mutate:false TestNodeLimitsItsCopies
 	if slices.ContainsFunc(r.jobs, func(o registry.CopyJob) bool { return o.ImageID == c.ImageID && o.Store == c.Store }) {
 		return false // its lease has expired during an outage
 	}
@@ -76,6 +77,7 @@ func (r *runningCopies) groupLocked(c registry.CopyJob) []registry.CopyJob {
 func (s *Service) jobStores() (ids []string) {
 	for _, st := range s.cfg.Operations.Stores().All() {
 		reaches := s.cfg.Operations.CanWrite([]string{st.ID})
+		//mutate:replace TestNodeTakesOnlyJobsThatItMayWrite s.isTenantStore(st.ID) => false
 		if st.ReadOnly || s.isTenantStore(st.ID) || !reaches && (st.Zone == "" || s.cfg.OwnTasks) {
 			continue
 		}

@@ -48,6 +48,8 @@ func (s *Service) claimCopy(ctx context.Context, due registry.CopyJob) (run *cop
 		run = nil
 		c := x.Job(due.Store)
 		//mutate:replace TestOneNodeRunsAJob || c.Due.After(x.Now) =>
+		//mutate:replace TestNodeClaimsOnlyDueAndWantedJob c.State != due.State => false
+		//mutate:replace TestNodeClaimsOnlyDueAndWantedJob dropOrphan(x, c) => false
 		if c == nil || c.State != due.State || c.Due.After(x.Now) || dropOrphan(x, c) {
 			return nil
 		}
@@ -58,6 +60,7 @@ func (s *Service) claimCopy(ctx context.Context, due registry.CopyJob) (run *cop
 		case c.Attempts >= maxAttempts:
 			c.Attempts = 0
 			failJob(x, c, errAttempts.Msg)
+		//mutate:false TestNodeClaimsOnlyDueAndWantedJob
 		case c.State == registry.CopyByRule && isListed(*x.Image, importingProperty, c.Store): // a Glance writes the store
 			c.Lease, c.Due, c.Failure = "", x.LeaseEnd, "The image names the store in "+importingProperty+": another import writes it."
 		default:
@@ -156,12 +159,15 @@ func (r *copyRun) copy(ctx, limited context.Context) error {
 	}
 	if r.job.State == registry.CopyByRule {
 		wanted, err := s.rulesWant(ctx, r.m, store)
+		//mutate:false TestCopyOfRuleNeedsItsRule
 		if err != nil {
 			return err
 		}
+		//mutate:false TestCopyOfRuleNeedsItsRule
 		if !wanted {
 			return errUnwanted
 		}
+		//mutate:delete TestCopyOfRuleExceedsNoLimit
 		o.Optional = true
 		o.Wait = func(data []byte) error {
 			if limited.Err() != nil {
@@ -192,6 +198,7 @@ func (r *copyRun) renew(ctx context.Context, cancel context.CancelCauseFunc) {
 	var state registry.CopyState
 	_, _, err := r.s.cfg.Registry.UpdateImports(ctx, r.job.ImageID, func(x *registry.Imports) error {
 		state = ""
+		//mutate:replace TestCopyStopsWithoutItsJob c.Lease == r.job.Lease => true
 		if c := x.Job(r.job.Store); c != nil && c.Lease == r.job.Lease && !dropOrphan(x, c) {
 			state, c.Due = c.State, x.LeaseEnd
 			r.noteProgress(x, c)
@@ -237,6 +244,7 @@ func (r *copyRun) settle(x *registry.Imports, err error) (failed bool) {
 	if c == nil || dropOrphan(x, c) {
 		return false
 	}
+	//mutate:false TestResultOfCopyChangesOnlyItsOwnJob
 	if c.Lease != r.job.Lease {
 		//mutate:delete TestOutagesAreNoAttempts
 		c.Attempts = max(0, c.Attempts-1) // the node that has claimed the job took this one for dead

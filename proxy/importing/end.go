@@ -78,6 +78,7 @@ func (e *ending) findNeededCopies(parent context.Context) {
 	m.Status = image.Active
 	isWanted := func(store string) bool {
 		wanted, err := e.rulesWant(ctx, m, store)
+		//mutate:replace TestEndOfTaskRemovesOnlyUnneededCopies err != nil => false && err != nil
 		return wanted || err != nil
 	}
 	for _, store := range e.p.stores {
@@ -107,6 +108,7 @@ func (e *ending) change(x *registry.Imports) (err error) {
 		m.Properties[lockProperty] = x.Tasks[0].ID
 	case holder == e.j.ID:
 		delete(m.Properties, lockProperty)
+	//mutate:false TestEndOfTaskRemovesOnlyUnneededCopies
 	case x.Task(holder) == nil: // a Glance has taken the lock
 		return nil
 	}
@@ -149,6 +151,7 @@ func (e *ending) finishImage(x *registry.Imports) error {
 		return nil
 	}
 	m.Locations = e.locationsWithout(m, func(store string) bool { return x.Job(store) == nil })
+	//mutate:false TestEndOfTaskRemovesOnlyUnneededCopies
 	if len(m.Locations) == 0 {
 		return image.Errorf(image.Conflict, "The image has no data.")
 	}
@@ -174,8 +177,11 @@ func (e *ending) revertImage(x *registry.Imports) error {
 	case p.method == CopyImage:
 		others := e.locationsWithout(m, func(store string) bool {
 			c := x.Job(store)
+			//mutate:replace TestEndOfTaskRemovesOnlyUnneededCopies !isWanted(x, store) => true
 			return c != nil && c.Task == e.j.ID && !isWanted(x, store)
 		})
+		//mutate:replace TestEndOfTaskRemovesOnlyUnneededCopies p.mustSucceed => true
+		//mutate:replace TestEndOfTaskRemovesOnlyUnneededCopies len(others) > 0 => true
 		if p.mustSucceed && len(others) > 0 {
 			m.Locations = others
 		}

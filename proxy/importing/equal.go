@@ -16,6 +16,7 @@ import (
 
 // sharesTask reports whether another caller's task can do the work of a request. No task works with the token of another user.
 func (s *Service) sharesTask(r Request) bool {
+	//mutate:replace TestTokenServesOnlyItsOwnRequest s.isTenantStore(st.ID) => false
 	needsToken := func(st origin.Store) bool { return s.isTenantStore(st.ID) }
 	return r.Method == CopyImage && r.IgnoresTask && !slices.ContainsFunc(s.cfg.Operations.Stores().Known(), needsToken)
 }
@@ -51,6 +52,7 @@ type requestLine struct {
 
 // run returns the result of a call of fn that has begun after the arrival of this request. So the answer is never outdated.
 func (e *equalRequests) run(ctx context.Context, r Request, fn func() error) error {
+	//mutate:replace TestDifferentRequestsShareNoAnswer r.Image.ID => ""
 	key := fmt.Sprintf("%s %#v %t %t", r.Image.ID, r.Stores, r.AllStores, r.MustSucceed)
 	e.Lock()
 	l := e.lines[key]

@@ -103,6 +103,7 @@ var errSiteAway = errors.New("a site is away")
 
 // isSiteAway reports whether an outage between zones has ended the work of a task, and the task can wait for its end.
 func (s *Service) isSiteAway(j *job, m image.Image, stores []string, cause error) bool {
+	//mutate:replace TestTokenServesOnlyItsOwnRequest !j.NeedsToken => true
 	mayWait := !j.NeedsToken && time.Since(j.CreatedAt) <= s.cfg.Patience
 	//mutate:replace TestMissingFolderIsNoAbsentSite && !backends.IsFolderFault(cause) =>
 	isAway := errors.Is(cause, backends.ErrUnavailable) && !backends.IsFolderFault(cause)
@@ -132,6 +133,7 @@ func (s *Service) copyAsDisk(ctx context.Context, j *job, stores []string) error
 	obstacle := s.cfg.Operations.CopyAsDisk(ctx, operations.Upload{Image: m, Token: j.token}, stores, operations.CopyOptions{
 		Progress: j.progress,
 		Change: func(m *image.Image) error {
+			//mutate:false TestConversionNeedsLockAndWaitsForSite
 			if m.Properties[lockProperty] != j.ID {
 				return errTakenOver
 			}
@@ -157,6 +159,7 @@ func (s *Service) copyAsDisk(ctx context.Context, j *job, stores []string) error
 
 // writeAsUser copies the image to stores with accounts of users, at the same time. No other node has the token.
 func (s *Service) writeAsUser(ctx context.Context, j *job, p parameters, stores []string) error {
+	//mutate:false TestTokenServesOnlyItsOwnRequest
 	if j.Resumed {
 		return errNoToken
 	}

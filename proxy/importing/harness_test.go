@@ -24,6 +24,7 @@ import (
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/origin/origintest"
+	"glimpse/proxy/quota"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
@@ -95,8 +96,9 @@ type site struct {
 	web     *fakeWeb
 	plugins *fakePlugins
 	signer  signer
-	remote  string // id of a node that can't reach the stores
-	raw     string // id of a store that keeps raw disks
+	quotas  *quota.Service // may be nil
+	remote  string         // id of a node that can't reach the stores
+	raw     string         // id of a store that keeps raw disks
 	// zones has the zone of some stores. A node belongs to the zone with its id.
 	zones map[string]string
 
@@ -149,7 +151,7 @@ func (s *site) startWith(id string, reg registry.Registry, access func(backends.
 	testkit.Must(t, err)
 	ops, err := operations.New(operations.Config{
 		Registry: reg, Origin: source, Stores: stores, Cache: clientCache{cache, cache.NewLevel("client", source)}, HashLimit: hashing.NewLimit(2), Geometry: geometry,
-		Limits: image.DefaultLimits(), HashAlgo: "sha512", RequireFormatMatch: true, Certificates: &s.signer, NodeID: id,
+		Limits: image.DefaultLimits(), HashAlgo: "sha512", RequireFormatMatch: true, Certificates: &s.signer, Quotas: s.quotas, NodeID: id,
 	})
 	testkit.Must(t, err)
 	c := Config{

@@ -87,6 +87,7 @@ func (pl planner) shareLock() error {
 	if x.Image == nil {
 		return errDeleted
 	}
+	//mutate:replace TestTaskPlansOnlyWithLeaseAndLock t.Lease != pl.j.Lease => false
 	if t := x.Task(pl.j.ID); t == nil || t.Lease != pl.j.Lease {
 		return errLeaseLost
 	}
@@ -136,6 +137,8 @@ func (pl planner) decide() (next step, err error) {
 	}
 	// A site can be away for an hour, and the image needs only one store.
 	onlySites := !slices.ContainsFunc(missing, func(store string) bool { return !pl.hasZone(store) })
+	//mutate:replace TestPlanFollowsRecordAndJobs !p.mustSucceed => true
+	//mutate:replace TestPlanFollowsRecordAndJobs failed+len(missing) < len(p.stores) => true
 	if m.Status == image.Importing && !p.mustSucceed && failed+len(missing) < len(p.stores) && onlySites {
 		err = m.SetStatus(image.Active)
 	}
@@ -165,6 +168,7 @@ func (pl planner) inspect(store string) (has bool, failure string) {
 		removeImporting(x.Image, store)
 		return true, ""
 	case c == nil:
+	//mutate:false TestPlanFollowsRecordAndJobs
 	case c.State == registry.CopyDone && !waits: // somebody has removed the copy since
 		return true, ""
 	case c.State == registry.CopyFailed && !waits: // a new request for the store would have added it to the list
@@ -267,6 +271,7 @@ func (pl planner) park(wait time.Duration) step {
 
 // parkTask ends the lease of a task. The wait does not count as an attempt.
 func parkTask(x *registry.Imports, j *job, wait time.Duration) {
+	//mutate:replace TestTaskPlansOnlyWithLeaseAndLock t.Lease == j.Lease => true
 	if t := x.Task(j.ID); t != nil && t.Lease == j.Lease {
 		t.Lease, t.Due, t.Attempts = "", x.Now.Add(wait), t.Attempts-1
 	}

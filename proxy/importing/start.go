@@ -91,6 +91,7 @@ func (s *Service) tryImport(ctx context.Context, r Request) (registry.Task, erro
 		j.Preempted = &registry.Task{ID: found.holder, Message: "Expired lock preempted", ExpiresAt: s.taskExpiry()} // Glance's text
 	}
 	lock := func(m *image.Image) error {
+		//mutate:false TestRequestKeepsLockAndLimitsOfRunningCopy
 		if err := CheckImage(*m, r.Method); err != nil {
 			return err
 		}
