@@ -26,6 +26,7 @@ func (s *Service) Copy(ctx context.Context, m image.Image, store string, progres
 	}
 	u, o := Upload{Image: m, Store: store}, CopyOptions{Progress: progress}
 	// A deactivated image may be under investigation, so it keeps its file.
+	//mutate:replace TestCopyKeepsFileAndReadersOfDeactivatedImage m.Status == image.Deactivated => false
 	if m.Status == image.Deactivated || !s.StoresDisk(m, []string{store}) {
 		return s.CopyImport(ctx, u, o)
 	}
@@ -122,6 +123,7 @@ func (a *attempt) copy(parent context.Context, t *copySource, o CopyOptions) err
 	if err != nil {
 		return err
 	}
+	//mutate:delete TestCopyKeepsFileAndReadersOfDeactivatedImage
 	a.s.Share(after, m)
 	if err := a.s.recordVerifiedCopy(after, m, t.Resolved, at); err != nil {
 		a.s.cfg.Log.Warn("the stored information about a copy was not saved; it is determined again later", "image", m.ID, "error", err)
@@ -133,6 +135,7 @@ func (a *attempt) copy(parent context.Context, t *copySource, o CopyOptions) err
 func (a *attempt) transfer(ctx context.Context, t *copySource, o CopyOptions) (backends.Locator, error) {
 	s, m := a.s, a.u.Image
 	if a.replaces = o.Optional; o.Optional {
+		//mutate:false TestCopyReservesItsStorage
 		if err := s.cfg.Quotas.ReserveAll(ctx, a.up.Token, m.OwnerID(), a.u.Announced); err != nil {
 			return backends.Locator{}, err
 		}
@@ -183,6 +186,7 @@ func (a *attempt) recordCopy(ctx context.Context, at backends.Locator, fn func(*
 	s, st := a.s, a.st
 	add := func(m *image.Image) error {
 		switch limit := s.cfg.Limits.Locations; {
+		//mutate:false TestRefusedCopyLeavesNothing
 		case m.Status != a.u.Image.Status:
 			return image.Errorf(image.Conflict, "Image %s is in status '%s', not %s.", m.ID, m.Status, a.u.Image.Status)
 		//mutate:false TestCopyDuringConversionHasTheNewData
@@ -190,6 +194,7 @@ func (a *attempt) recordCopy(ctx context.Context, at backends.Locator, fn func(*
 			return image.Wrap(image.Conflict, errConverted, "The image was converted during the copy.")
 		case len(s.stores.In(*m, st.ID)) > 0: // another copy was faster
 			return image.Wrap(image.Conflict, ErrHasIt, "Another copy was faster.")
+		//mutate:false TestRefusedCopyLeavesNothing
 		case limit >= 0 && len(m.Locations) >= limit:
 			return errTooManyLocations(*m)
 		}

@@ -70,6 +70,7 @@ func (c *copySource) writeTo(ctx context.Context, w io.Writer) error {
 		return c.readStore(ctx, out)
 	}
 	_, err := c.body.WriteTo(out)
+	//mutate:replace TestCopyBetweenZonesContinuesOnlyWithTheSameData out.err == nil => true
 	for err != nil && out.err == nil {
 		err = origin.UserError(markInterruption(err))
 		if !origin.IsOutage(err) || time.Since(out.lastWrite) > maxInterruption || pause.For(ctx, interruptionPause) != nil {
@@ -84,6 +85,7 @@ func (c *copySource) writeTo(ctx context.Context, w io.Writer) error {
 func (c *copySource) readStore(ctx context.Context, out *copyOutput) error {
 	_, err := c.s.origin.Transfer(ctx, c.Resolved, out)
 	//mutate:true cmd/tests/systest.TestSickNodeFailsNoCopy
+	//mutate:replace TestCopyContinuesThroughCacheOnlyAfterFaultOfThisNode out.err != nil => false
 	if err == nil || out.err != nil || ctx.Err() != nil || c.s.cfg.Cache == nil || !c.s.origin.OthersMayRead(c.Resolved, err) {
 		return err
 	}
@@ -102,6 +104,7 @@ func (c *copySource) resume(ctx context.Context, out *copyOutput) error {
 	}
 	c.body = body
 	// Without a hash, nothing would show that the two parts belong to different data.
+	//mutate:false TestCopyBetweenZonesContinuesOnlyWithTheSameData
 	if key := c.Object.Key; next.Object.Key != key && next.Object.FormerKey != key {
 		out.err = origin.Unavailable(fmt.Errorf("the location of the copy's first part does not answer: %w", backends.ErrUnavailable))
 		return out.err

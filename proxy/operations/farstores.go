@@ -18,6 +18,7 @@ type farStore interface {
 }
 
 func asFarStore(st *origin.Store) (farStore, bool) {
+	//mutate:replace TestWorkerDeletesOnlyDataOfDeletedImage st.ReadOnly => false
 	if st == nil || st.ReadOnly {
 		return nil, false
 	}
@@ -63,6 +64,7 @@ func (s *Service) SweepHere(ctx context.Context, store string, idle time.Duratio
 	if err := s.cfg.Registry.CheckMember(ctx); err != nil {
 		return r, err
 	}
+	//mutate:replace TestWorkerSweepsOnlyIdleObjectsOfWritableStore !st.ReadOnly => true
 	if st := s.stores.ByID(store); st != nil && !st.ReadOnly {
 		return s.sweepLocally(ctx, st, idle)
 	}

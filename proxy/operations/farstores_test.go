@@ -39,3 +39,28 @@ func TestSnapshotGoesToTheClusterWithItsFSID(t *testing.T) {
 		t.Errorf("%v with %d bytes: %v", p.Metadata, p.Size, err)
 	}
 }
+
+// namedCluster is a Ceph that gives all snapshots one URL.
+type namedCluster struct {
+	backends.Store
+	url string
+}
+
+func (c namedCluster) DirectLocation(context.Context, string) (backends.Locator, error) {
+	return backends.NewLocator(c.url), nil
+}
+
+func TestSnapshotGoesToNoOtherCluster(t *testing.T) {
+	b := newBench(t, func(c *settings) {
+		for _, id := range []string{"east", "west", "other pool"} {
+			owns := func(backends.Locator) bool { return id != "other pool" }
+			c.Stores = append(c.Stores, origin.Store{ID: id, Zone: id, Backend: namedCluster{mem.New(id), id}, Owns: owns})
+		}
+	})
+	for url, found := range map[string]bool{"east": true, "west": true, "other pool": false, "unknown": false} {
+		st := b.findCluster(t.Context(), NewLocation{Location: image.Location{URL: image.Secret(url)}, Direct: true}, "id")
+		if (st != nil) != found || found && st.ID != url {
+			t.Errorf("%s: %+v", url, st)
+		}
+	}
+}

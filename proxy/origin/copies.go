@@ -97,6 +97,7 @@ func (s *Source) FindObject(ctx context.Context, imageID string) (chunk.Object, 
 // FindOtherCopy returns a location other than l with all data now, or 0. The error says that a store could not tell.
 func (s *Source) FindOtherCopy(ctx context.Context, m image.Image, l image.Location) (locationID int64, err error) {
 	for _, o := range s.sortLocations(m) {
+		//mutate:replace TestOnlyCompleteObjectIsAnotherCopy o.MayShareObject(l) => false
 		if o.ID == l.ID || o.MayShareObject(l) { // the same object is no other copy
 			continue
 		}

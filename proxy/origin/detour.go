@@ -85,6 +85,7 @@ func (s *Source) FailsOnlyHere(ctx context.Context, r Resolved, err error) bool 
 
 // isShared reports whether this node reads a store itself, and other nodes may too.
 func (s *Source) isShared(st *Store) bool {
+	//mutate:replace TestOthersReadOnlyAfterFaultOfSharedStore !st.Unshared => true
 	return s.peers != nil && !st.Unshared && s.isNearStore(st)
 }
 

@@ -25,9 +25,11 @@ func (s *Source) DutyFor(ctx context.Context, l image.Location) (Duty, error) {
 		return OwnDuty, nil
 	}
 	st := s.stores.Of(l)
+	//mutate:replace TestNodeWorksOnlyOnStoresThatItReaches st.Recorded => false
 	if st == nil || st.Recorded || st.Unshared || st.Zone == "" || s.cfg.HasNodes == nil || !s.cfg.Near("") {
 		return NoDuty, nil
 	}
+	//mutate:replace TestNodeWorksOnlyOnStoresThatItReaches err != nil => false
 	if has, err := s.cfg.HasNodes(ctx, st); has || err != nil {
 		return NoDuty, err
 	}

@@ -59,6 +59,7 @@ func (s *Source) IsNear(ctx context.Context, l image.Location) (bool, error) {
 }
 
 func (s *Source) isNearStore(st *Store) bool {
+	//mutate:replace TestNodeWorksOnlyOnStoresThatItReaches !st.Recorded => true
 	return !st.Recorded && (st.Unshared || s.cfg.Near == nil || s.cfg.Near(st.Zone))
 }
 

@@ -15,6 +15,7 @@ func (s *Stores) SetRecorded(recorded []*Store) {
 		known = append(known, &s.list[i])
 	}
 	for _, st := range recorded {
+		//mutate:true TestRecordedStoreReplacesNoConfiguredOne
 		if !slices.ContainsFunc(s.list, func(c Store) bool { return c.ID == st.ID }) {
 			known = append(known, st)
 		}

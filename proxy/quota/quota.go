@@ -203,6 +203,7 @@ func (s *Service) CheckRoom(ctx context.Context, project string, size int64) err
 		return s.check(ctx, project, Limits{SizeTotal: size / mib})
 	}
 	u, err := s.cfg.Registry.Usage(ctx, project)
+	//mutate:false TestRoomEndsAtTheLimit
 	if free := s.cfg.Storage - u.Stored; err == nil && size > free {
 		return s.refuseStorage(max(free, 0))
 	}
