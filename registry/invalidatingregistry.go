@@ -174,6 +174,7 @@ func (w *invalidatingRegistry) EndTask(ctx context.Context, r TaskRun, fn func(*
 
 func (w *invalidatingRegistry) UpdateImports(ctx context.Context, imageID string, fn func(*Imports) error) (image.Image, bool, error) {
 	m, changed, err := w.Registry.UpdateImports(ctx, imageID, fn)
+	//mutate:false TestChangeOfCopiesReachesOtherNodes
 	if changed {
 		w.invalidateTaskImage(ctx, imageID, m, err)
 	}

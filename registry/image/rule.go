@@ -19,6 +19,7 @@ type Rule struct {
 // CheckRules returns the mistakes in a list of rules.
 func CheckRules(rules []Rule) (errs []error) {
 	for i, r := range rules {
+		//mutate:false TestRuleNeedsAValidCondition
 		if r.Tag == "" && len(r.Property) == 0 && r.Visibility == "" && r.Owner == "" && r.Name == "" {
 			errs = append(errs, fmt.Errorf(`rule %d has no condition, so it would match every image; set name: "*" if you want that`, i+1))
 		}

@@ -39,3 +39,13 @@ func TestRuleRequiresAllItsConditions(t *testing.T) {
 		t.Error("an image without name and owner matches")
 	}
 }
+
+func TestRuleNeedsAValidCondition(t *testing.T) {
+	valid := []Rule{{Tag: "a"}, {Property: map[string]string{"a": ""}}, {Visibility: "private"}, {Owner: "p1"}, {Name: "*"}}
+	if errs := CheckRules(valid); len(errs) > 0 {
+		t.Error(errs)
+	}
+	if errs := CheckRules([]Rule{{}, {Visibility: "all"}}); len(errs) != 2 {
+		t.Errorf("two wrong rules: %v", errs)
+	}
+}
