@@ -40,6 +40,11 @@ func (a *Archiver) planRestore(ctx context.Context, backup TransactionSize, repl
 	if p.limits, err = a.readTransactionLimits(ctx); err != nil || len(p.limits.list) == 0 {
 		return p, err
 	}
+	return a.fitIntoLimits(ctx, p, backup)
+}
+
+// fitIntoLimits completes the plan for a server that limits transactions.
+func (a *Archiver) fitIntoLimits(ctx context.Context, p restorePlan, backup TransactionSize) (restorePlan, error) {
 	filled, isHalfRestored, err := a.findRecords(ctx, a.pool)
 	if err != nil {
 		return p, err

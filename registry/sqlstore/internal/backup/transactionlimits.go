@@ -72,10 +72,15 @@ type transactionLimits struct {
 	isCompressed bool
 }
 
-func (a *Archiver) readTransactionLimits(ctx context.Context) (l transactionLimits, err error) {
+func (a *Archiver) readTransactionLimits(ctx context.Context) (transactionLimits, error) {
 	v, err := a.pool.ReadVariables(ctx, a.pool, groupBytesLimit, galeraBytesLimit, galeraRowsLimit, logBytesLimit,
 		"group_replication_group_name", "wsrep_on", "wsrep_trx_fragment_size", "log_bin", "binlog_row_image",
 		"binlog_transaction_compression", "log_bin_compress")
+	return parseTransactionLimits(v), err
+}
+
+// parseTransactionLimits returns the limits that a server with these variables applies.
+func parseTransactionLimits(v map[string]string) (l transactionLimits) {
 	add := func(variable string, applies bool) {
 		// 0 and numbers beyond 63 bits mean "no limit".
 		if n, err := strconv.ParseInt(v[variable], 10, 64); applies && err == nil && n > 0 {
@@ -90,7 +95,7 @@ func (a *Archiver) readTransactionLimits(ctx context.Context) (l transactionLimi
 	add(logBytesLimit, isGalera || v["log_bin"] == "ON")
 	l.logsDeletedRows = v["binlog_row_image"] == "FULL"
 	l.isCompressed = v["binlog_transaction_compression"] == "ON" || v["log_bin_compress"] == "ON"
-	return l, err
+	return l
 }
 
 // findExceeded returns a limit that certainly refuses a transaction.
