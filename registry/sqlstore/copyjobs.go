@@ -54,7 +54,9 @@ func (db *DB) DueCopies(ctx context.Context, q registry.CopyQuery) ([]registry.C
 	var args []any
 	add := func(state registry.CopyState, stores []string, limit int) {
 		where := engine.Conditions{{SQL: "state = ?", Args: []any{string(state)}}, {SQL: "store" + engine.InList(stores), Args: engine.AppendStrings(nil, stores)}}
+		//mutate:replace TestNamedNodeHasAHeadStart headStart.Microseconds() => int64(0)
 		where.Add("due <= "+now+" AND (node IN ('', ?) OR due <= "+now+" - ?)", q.Node, headStart.Microseconds())
+		//mutate:false TestNamedNodeHasAHeadStart
 		if q.ImageID != "" {
 			where.Add("image_id = ?", q.ImageID)
 		}
@@ -78,6 +80,7 @@ func (db *DB) DueCopies(ctx context.Context, q registry.CopyQuery) ([]registry.C
 // addRuleJobs adds a job for each store that has none for the image, or only one that has ended.
 func (w *writer) addRuleJobs(imageID string, stores []string) {
 	for _, store := range stores {
+		//mutate:replace TestRulesLeaveOtherJobsAlone store = ? AND state IN (?, ?) => store = ? AND ? <> ?
 		w.Exec("DELETE FROM "+copyJobTable+" WHERE image_id = ? AND store = ? AND state IN (?, ?)",
 			imageID, store, string(registry.CopyDone), string(registry.CopyFailed))
 		w.Exec(w.db.dialect.InsertIgnore()+" "+copyJobTable+" ("+copyJobColumns+", location_id)"+
@@ -122,6 +125,7 @@ func (w *writer) changeImports(imageID string, old *record, fn func(*registry.Im
 		changed = old.Clone()
 		x.Image = &changed
 	}
+	//mutate:false TestImportsAreStoredCompletelyOrNotAtAll
 	if err := fn(x); err != nil {
 		return stored, engine.CallbackError{Err: err}
 	}
@@ -141,6 +145,7 @@ func (w *writer) loadImportTasks(imageID string) ([]registry.ImportTask, error) 
 		run, err := parseTaskRun(c)
 		return registry.ImportTask{TaskRun: run, Due: fromMicros(c[len(c)-1].Int())}, err
 	}, "SELECT "+w.db.dialect.KeepOrder()+taskRunColumns+", g.lease_until FROM glimpse_tasks g CROSS JOIN tasks t ON t.id = g.task_id"+
+		//mutate:replace TestImportsChangeOnlyTheirRunningTasks AND t.deleted = 0 =>
 		" LEFT JOIN task_info i ON i.task_id = g.task_id WHERE t.image_id = ? AND t.deleted = 0 AND t.status IN ('pending', 'processing')"+
 		" ORDER BY t.created_at, t.id", imageID)
 }
@@ -151,6 +156,7 @@ func (w *writer) saveImportTask(old, t registry.ImportTask) {
 		w.Exec("UPDATE glimpse_tasks SET node = ? WHERE task_id = ?", t.Node, t.ID)
 	}
 	if t.Lease != old.Lease || !t.Due.Equal(old.Due) {
+		//mutate:replace TestImportsChangeOnlyTheirRunningTasks AND lease = ? => AND ? IS NOT NULL
 		w.Exec("UPDATE glimpse_tasks SET lease = ?, lease_until = ?, attempts = ?, needs_token = ? WHERE task_id = ? AND lease = ?",
 			t.Lease, toMicros(t.Due), t.Attempts, t.NeedsToken, t.ID, old.Lease)
 	}
@@ -163,6 +169,7 @@ func (w *writer) saveCopyJobs(imageID string, before []registry.CopyJob, x *regi
 	const ofJob = " WHERE image_id = ? AND store = ?"
 	for _, old := range before {
 		if x.Job(old.Store) == nil {
+			//mutate:delete TestOnlyWaitingJobsHaveAPlace
 			w.freePlace(imageID, old.Store)
 			w.Exec("DELETE FROM "+copyJobTable+ofJob, imageID, old.Store)
 		}
@@ -184,6 +191,7 @@ func (w *writer) saveCopyJobs(imageID string, before []registry.CopyJob, x *regi
 		switch {
 		case !needsPlace(j.State):
 			w.freePlace(imageID, j.Store)
+			//mutate:true TestOnlyWaitingJobsHaveAPlace
 		case !needsPlace(old.State):
 			w.reservePlace(imageID, j.Store)
 		}
@@ -215,6 +223,7 @@ func (w *writer) reservePlace(imageID, store string) {
 // findPlace returns the row that the job for a store has reserved, or 0. A purge may have removed the row.
 func (w *writer) findPlace(imageID, store string) int64 {
 	//mutate:replace TestConformance/sqlite/copy_jobs AND l.value = ? => AND ? <> ''
+	//mutate:replace TestOnlyWaitingJobsHaveAPlace AND l.image_id = j.image_id =>
 	return w.Value("SELECT l.id FROM "+copyJobTable+" j JOIN image_locations l ON l.id = j.location_id AND l.image_id = j.image_id AND l.value = ?"+
 		" WHERE j.image_id = ? AND j.store = ?", reservedURL, imageID, store).Int()
 }

@@ -41,6 +41,7 @@ const (
 
 // lacksRows reports whether rows about an upload are missing. They may also be purged, so the object goes after a day.
 func (w *writer) lacksRows(a lockedUpload) bool {
+	//mutate:false TestMissingRowsAreNoticed
 	if a.imageMissing {
 		return true
 	}
@@ -49,6 +50,7 @@ func (w *writer) lacksRows(a lockedUpload) bool {
 		w.Row("SELECT 1 FROM glimpse_kept_objects WHERE token = ?", a.Token) == nil {
 		return true
 	}
+	//mutate:replace TestMissingRowsAreNoticed || a.State == registry.UploadForeign =>
 	if a.State == registry.UploadDone || a.State == registry.UploadForeign {
 		return w.Row("SELECT 1 FROM image_locations WHERE image_id = ? LIMIT 1", a.ImageID) == nil
 	}
@@ -60,6 +62,7 @@ func (w *writer) lacksRows(a lockedUpload) bool {
 // belong to this table. An empty table is complete only if all images are deleted.
 func (db *DB) seemsLoaded(ctx context.Context, table string) (loaded bool, err error) {
 	err = db.pool.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM "+table+") OR EXISTS (SELECT 1 FROM images)"+
+		//mutate:replace TestEmptyTableIsCompleteOnlyIfAllImagesAreDeleted OR status = 'pending_delete' =>
 		" AND NOT EXISTS (SELECT 1 FROM images WHERE deleted = 0 OR status = 'pending_delete')").Scan(&loaded)
 	return loaded, err
 }
@@ -83,6 +86,7 @@ func (w *writer) markHolds() {
 
 // acceptHolds accepts that the holds are lost, if they are missing.
 func (w *writer) acceptHolds() {
+	//mutate:true TestMissingRowsAreNoticed
 	if w.lacksHolds() {
 		w.Exec("DELETE FROM glimpse_setting WHERE name = ?", holdsSetting)
 	}

@@ -44,6 +44,7 @@ func (db *DB) PlanCopies(ctx context.Context, rules registry.KeepRules, images [
 	defer db.pool.Observe("plan copies")()
 	work, err := db.planCopies(ctx, db.pool, rules, images)
 	for _, k := range work {
+		//mutate:replace TestOutdatedPlansAreApplied +len(k.removeJobs) =>
 		plans = append(plans, registry.RulePlan{Copies: k.copies, Outdated: len(k.note)+len(k.addJobs)+len(k.removeJobs) > 0})
 	}
 	return plans, db.pool.Wrap(ctx, "plan copies", err)
@@ -58,6 +59,7 @@ func (db *DB) ApplyKeepRules(ctx context.Context, rules registry.KeepRules, imag
 		}
 		return err
 	})
+	//mutate:true TestFailedQueryOfCopiesIsNoEmptyAnswer
 	if image.KindOf(err) == image.NotFound {
 		return nil
 	}
@@ -75,6 +77,7 @@ func (w *writer) keepAfterChange(before, after image.Image) {
 // noteRemovedCopies notes the stores from which a user has removed the image, also for rules that don't exist yet.
 func (w *writer) noteRemovedCopies(before, after image.Image) {
 	rules := w.db.keepRules.Load()
+	//mutate:replace TestChangesOfRecordsApplyRules || after.DeletedAt != nil =>
 	if rules == nil || after.DeletedAt != nil || before.Status != image.Active && before.Status != image.Deactivated {
 		return
 	}
@@ -82,6 +85,7 @@ func (w *writer) noteRemovedCopies(before, after image.Image) {
 		if slices.ContainsFunc(after.Locations, func(o image.Location) bool { return o.ID == l.ID }) {
 			continue
 		}
+		//mutate:replace TestChangesOfRecordsApplyRules && !hasCopy(*rules, after, store) =>
 		if store := (*rules).StoreOf(l); registry.CheckText("Store", store, 64) == nil && store != "" && !hasCopy(*rules, after, store) {
 			w.noteCopy(after, store)
 			w.keepAfterChange(before, after)
@@ -147,6 +151,7 @@ func (db *DB) planImage(rules registry.KeepRules, m image.Image, f keepFacts) (k
 	for _, store := range rules.WantedStores(m) {
 		key := db.copyKey(m.ID, store)
 		created, noted := f.noted[key]
+		//mutate:replace TestPlanOfOneCopy created == m.CreatedAt.Unix() => created != 0
 		noted = noted && created == m.CreatedAt.Unix()
 		c := registry.RuleCopy{Store: store, State: registry.RuleCopyMissing}
 		switch i := slices.IndexFunc(jobs, func(j registry.CopyJob) bool { return j.Store == store }); {
@@ -161,6 +166,7 @@ func (db *DB) planImage(rules registry.KeepRules, m image.Image, f keepFacts) (k
 		default:
 			k.addJobs = append(k.addJobs, store)
 		}
+		//mutate:replace TestPlanOfOneCopy && isFinal =>
 		if !noted && (c.State == registry.RuleCopyRemoved || c.State == registry.RuleCopyPresent && isFinal) {
 			k.note = append(k.note, store)
 		}
@@ -220,6 +226,7 @@ func (db *DB) findRemovedCopies(ctx context.Context, q engine.Querier, rules reg
 		began, ended, err := rowTimes(c[7], c[8])
 		status := registry.TaskStatus(c[6].String)
 		during := err == nil && c[6].Valid && !deleted.Before(began) && (!status.Ended() || deleted.Before(ended.Add(taskEndSlack)))
+		//mutate:true TestOnlyAnImportExplainsARemovedCopy
 		if during && importRemoves(status, c[9].String, copies[l.ID].store) {
 			explained[l.ID] = true
 		}
@@ -241,6 +248,7 @@ func importRemoves(status registry.TaskStatus, input, store string) bool {
 	}
 	_ = json.Unmarshal([]byte(input), &task) // other tasks have other inputs
 	if slices.Contains(task.Stores, store) {
+		//mutate:true TestOnlyAnImportExplainsARemovedCopy
 		return status == registry.TaskFailure
 	}
 	return task.Request.Method.Name == "glance-direct"

@@ -26,6 +26,7 @@ func (db *DB) RuleRecords(ctx context.Context) ([]registry.RuleRecord, error) {
 func (db *DB) RecordRules(ctx context.Context, own, outdated []registry.RuleRecord) error {
 	return db.write(ctx, "record rules", func(w *writer) error {
 		for _, r := range slices.Concat(outdated, own) {
+			//mutate:replace TestRulesReplaceOnlyTheirOwnRecords AND node = ? => AND ? <> ''
 			w.Exec("DELETE FROM glimpse_keep_rules WHERE store = ? AND node = ?", r.Store, r.Node)
 		}
 		for _, r := range own {
@@ -64,6 +65,7 @@ func (db *DB) ForEachChangedImage(ctx context.Context, c registry.ImageChanges, 
 			return db.pool.Wrap(ctx, "changed images", err)
 		}
 		for _, m := range page {
+			//mutate:false TestEachChangedImageIsVisitedOnce
 			if m.DeletedAt != nil {
 				continue
 			}
@@ -71,6 +73,7 @@ func (db *DB) ForEachChangedImage(ctx context.Context, c registry.ImageChanges, 
 				return err
 			}
 		}
+		//mutate:false TestEachChangedImageIsVisitedOnce
 		if walkPage.IsFull(page) { // some ids may be left
 			n = len(page)
 		}
@@ -107,6 +110,7 @@ func (db *DB) BookTransfer(ctx context.Context, site string, length, burst time.
 		if c == nil {
 			return w.Err()
 		}
+		//mutate:replace TestEachSiteHasALimitedSchedule maxBooking.Microseconds() => time.Hour.Microseconds()
 		backlog := min(max(c[0].Int()-c[1].Int(), -burst.Microseconds()), maxBooking.Microseconds())
 		wait = time.Duration(backlog)*time.Microsecond + length
 		w.Exec("UPDATE glimpse_keep_rates SET booked_until = ? WHERE site = ?", c[1].Int()+wait.Microseconds(), site)

@@ -32,9 +32,11 @@ func (w *writer) forgetReusableNames(parts *backup.PartWriter) {
 	//mutate:replace proxy/operations.TestRestoreKeepsTheObjectThatHasTheNameNow u.state = 'failed' OR =>
 	isOverdue := "(u.state = 'failed' OR " + isReplacedObject + " AND u.lease_until < " + w.db.dialect.CurrentTime() + ")"
 	overdue, err := w.db.queryUploads(w.Ctx, w, "SELECT "+uploadColumns+" FROM glimpse_uploads u JOIN images i ON i.id = u.image_id"+
+		//mutate:replace TestRestoreAdaptsRecordsToTheTimeSinceTheBackup i.deleted = 0 AND =>
 		" WHERE i.deleted = 0 AND "+isOverdue)
 	w.Fail(err)
 	for _, up := range overdue {
+		//mutate:true TestRestoreAdaptsRecordsToTheTimeSinceTheBackup
 		if a := (lockedUpload{Upload: up}); a.hasGlanceName() {
 			w.setUploadState(a, registry.UploadClean)
 			parts.NextPart()

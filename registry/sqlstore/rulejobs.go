@@ -22,6 +22,7 @@ func (db *DB) loadCopyJobs(ctx context.Context, q engine.Querier, ids []string) 
 // removeRuleJobs removes jobs that no request wants. A node that runs one of them stops when it renews its lease.
 func (w *writer) removeRuleJobs(imageID string, stores []string) {
 	for _, store := range stores {
+		//mutate:replace TestRulesLeaveOtherJobsAlone AND state = ? => AND ? <> ''
 		w.Exec("DELETE FROM "+copyJobTable+" WHERE image_id = ? AND store = ? AND state = ?", imageID, store, string(registry.CopyByRule))
 	}
 }
@@ -31,6 +32,7 @@ func (db *DB) CountRuleJobs(ctx context.Context) ([]registry.RuleJobCount, error
 	defer db.pool.Observe("count rule jobs")()
 	query := "SELECT " + db.dialect.KeepOrder() + "j.store, j.lease <> '' AND j.due > " + db.dialect.CurrentTime() + " AS running," +
 		" SUBSTR(j.failure, 1, 300) AS reason, COUNT(*), COALESCE(SUM(i.size), 0), MIN(j.image_id)" +
+		//mutate:replace TestOnlyJobsOfRulesAreCounted AND +i.deleted = 0 =>
 		" FROM " + copyJobTable + " j CROSS JOIN images i ON i.id = j.image_id WHERE j.state = ? AND +i.deleted = 0" +
 		" GROUP BY j.store, running, reason ORDER BY j.store, running, reason"
 	all, err := engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.RuleJobCount, error) {

@@ -32,6 +32,7 @@ func (db *DB) RecordStores(ctx context.Context, node string, records []registry.
 		w.Exec("DELETE FROM glimpse_zoned_stores WHERE node = ?", node)
 		for _, r := range records {
 			// Nodes that get a new id at each start would fill the table. A node that returns writes its records again.
+			//mutate:replace TestStoresAndNodesKeepRecordsOfOthers store = ? AND in_zone => ? <> '' AND in_zone
 			w.Exec("DELETE FROM glimpse_zoned_stores WHERE store = ? AND in_zone <= ? AND recorded < "+db.dialect.CurrentTime()+" - ?"+
 				" AND node NOT IN (SELECT id FROM glimpse_nodes)", r.Store, r.InZone, replacedRecordAge.Microseconds())
 			w.Exec("INSERT INTO glimpse_zoned_stores (node, store, node_name, epoch, zone, in_zone, description, recorded) VALUES ("+
@@ -58,6 +59,7 @@ func (db *DB) StoreRecords(ctx context.Context) ([]registry.StoreRecord, error) 
 func (db *DB) StoreWorkers(ctx context.Context, store string) ([]registry.NodeRow, error) {
 	defer db.pool.Observe("store workers")()
 	all, err := engine.QueryRows(ctx, db.pool, parseNode, "SELECT "+nodeColumns+" FROM glimpse_zoned_stores s JOIN glimpse_nodes n ON "+
+		//mutate:replace TestStoresAndNodesKeepRecordsOfOthers s.store = ? AND => ? <> '' AND
 		db.isLiveRecord()+" WHERE s.store = ? AND s.in_zone = 1 AND n.role <> 'client' ORDER BY n.state = 'draining', n.id", store)
 	return all, db.pool.Wrap(ctx, "store workers", err)
 }
@@ -76,6 +78,7 @@ func (db *DB) ForgetStore(ctx context.Context, store string) error {
 		w.Exec("DELETE FROM glimpse_keep_rules WHERE store = ?", store)
 		// No node is left that would claim these jobs and find them unwanted.
 		//mutate:delete TestStoreIsForgottenOnlyWithoutRunningNodes
+		//mutate:replace TestStoresAndNodesKeepRecordsOfOthers state = ? AND => ? <> '' AND
 		w.Exec("DELETE FROM "+copyJobTable+" WHERE state = ? AND store = ?", string(registry.CopyByRule), store)
 		return nil
 	})

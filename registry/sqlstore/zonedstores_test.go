@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -95,5 +96,44 @@ func TestRecordsOfReplacedNodesAreRemoved(t *testing.T) {
 		if got := record("new", true); !slices.Equal(got, []string{"new", "centre"}) {
 			t.Errorf("with a new node at the site: %v", got)
 		}
+	})
+}
+
+func TestStoresAndNodesKeepRecordsOfOthers(t *testing.T) {
+	runWithVirtualClock(t, func(t *testing.T, db *DB) {
+		ctx := t.Context()
+		record := func(node, store, want string) {
+			t.Helper()
+			testkit.Must(t, db.RecordStores(ctx, node, []registry.StoreRecord{{Store: store, InZone: true, Epoch: 1}}))
+			all, err := db.StoreRecords(ctx)
+			var got []string
+			for _, r := range all {
+				got = append(got, r.Store+"/"+r.Node)
+				if r.Live {
+					t.Errorf("%s is live without a heartbeat", r.Node)
+				}
+			}
+			if err != nil || strings.Join(got, " ") != want {
+				t.Errorf("got %q, want %q: %v", got, want, err)
+			}
+		}
+		record("1", "a", "a/1")
+		time.Sleep(replacedRecordAge)
+		record("2", "a", "a/2 a/1")
+		time.Sleep(time.Second)
+		record("2", "b", "a/1 b/2")
+		long := strings.Repeat("x", 256)
+		for _, r := range []registry.StoreRecord{{Store: long}, {Zone: long}, {NodeName: long}} {
+			checkKind(t, db.RecordStores(ctx, "2", []registry.StoreRecord{r}), image.Invalid)
+		}
+		sendBeat(t, db, "2")
+		if workers, err := db.StoreWorkers(ctx, "a"); err != nil || len(workers) > 0 {
+			t.Errorf("the node of another store is a worker: %v, %v", workers, err)
+		}
+		updateImports(t, db, dbtest.CreateImage(t, db, imageInStores("i")).ID, func(x *registry.Imports) {
+			x.Jobs = []*registry.CopyJob{{Store: "a", State: registry.CopyRequested}}
+		})
+		testkit.Must(t, db.ForgetStore(ctx, "a"))
+		dbtest.CheckRows(t, db.pool, listJobs, "i/a/requested")
 	})
 }

@@ -106,9 +106,11 @@ func (a *Archiver) Backup(ctx context.Context, w io.Writer) (rows int64, err err
 		if err != nil {
 			return err
 		}
+		//mutate:false TestIncompleteBackupIsAnError
 		if len(heads) == 0 {
 			return image.Errorf(image.Invalid, "the database has no image tables: check registry.url in the configuration")
 		}
+		//mutate:false TestOnlyRestoreAcceptsHalfRestoredDatabase
 		if err := schema.RefuseHalfRestored(heads); err != nil { // the backup would replace the complete one
 			return err
 		}
@@ -159,6 +161,7 @@ func backUpTable(ctx context.Context, tx *sql.Tx, name string, out *backupWriter
 			return n, err
 		}
 	}
+	//mutate:replace TestIncompleteBackupIsAnError rows.Err() => error(nil)
 	return n, rows.Err()
 }
 

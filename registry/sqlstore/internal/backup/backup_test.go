@@ -195,19 +195,6 @@ func TestRestoreNeedsStoppedNodes(t *testing.T) {
 	}
 }
 
-// writeBackup returns a backup with a correct checksum.
-func writeBackup(t *testing.T, lines ...backup.Line) []byte {
-	t.Helper()
-	var file bytes.Buffer
-	w, err := backup.NewWriter(&file)
-	testkit.Must(t, err)
-	for _, l := range lines {
-		err = errors.Join(err, w.Write(l))
-	}
-	testkit.Must(t, errors.Join(err, w.Close()))
-	return file.Bytes()
-}
-
 // checkUnchanged restores a file that must be refused with this text.
 func checkUnchanged(t *testing.T, db *sqltest.Parts, file []byte, text string) {
 	t.Helper()
@@ -249,7 +236,7 @@ func TestDamagedBackupChangesNothing(t *testing.T) {
 		"a changed text":        repack(func(s string) string { return strings.Replace(s, "file:///i1", "file:///i2", 1) }),
 		"without its last line": repack(func(s string) string { return s[:strings.LastIndex(s, `{"sha256"`)] }),
 		"a further line":        repack(func(s string) string { return s + "{}\n" }),
-		"without a header":      writeBackup(t),
+		"without a header":      backup.WriteBackup(t),
 	} {
 		t.Run(name, func(t *testing.T) { checkUnchanged(t, db, damaged, "the file is damaged") })
 	}
@@ -263,7 +250,7 @@ func TestFailedRestoreChangesNothing(t *testing.T) {
 		for i := range backup.LoadRows + 1 {
 			lines = append(lines, backup.Line{Row: []any{fmt.Sprint(i % backup.LoadRows), "v"}})
 		}
-		checkUnchanged(t, db, writeBackup(t, lines...), "two records of the table glimpse_setting equal")
+		checkUnchanged(t, db, backup.WriteBackup(t, lines...), "two records of the table glimpse_setting equal")
 	})
 }
 
@@ -275,10 +262,10 @@ func TestBackupOfUnknownTableIsRefused(t *testing.T) {
 		return backup.Line{Table: &backup.Table{Name: name, Columns: []string{column}}}
 	}
 	row := backup.Line{Row: []any{"x"}}
-	checkUnchanged(t, db, writeBackup(t, header, table("tasks` (id) VALUES (1); --", "id"), row), "the database lacks the table tasks`")
-	checkUnchanged(t, db, writeBackup(t, header, table("images", "color"), row), "the database lacks the column color")
-	checkUnchanged(t, db, writeBackup(t, backup.Line{Header: &backup.Header{Format: 1, GlimpseSchema: 10_000}}), "newer version")
-	if _, err := db.Restore(t.Context(), bytes.NewReader(writeBackup(t, header, table("unused", "id"))), true); err != nil {
+	checkUnchanged(t, db, backup.WriteBackup(t, header, table("tasks` (id) VALUES (1); --", "id"), row), "the database lacks the table tasks`")
+	checkUnchanged(t, db, backup.WriteBackup(t, header, table("images", "color"), row), "the database lacks the column color")
+	checkUnchanged(t, db, backup.WriteBackup(t, backup.Line{Header: &backup.Header{Format: 1, GlimpseSchema: 10_000}}), "newer version")
+	if _, err := db.Restore(t.Context(), bytes.NewReader(backup.WriteBackup(t, header, table("unused", "id"))), true); err != nil {
 		t.Errorf("a missing table without rows: %v", err)
 	}
 }
@@ -299,7 +286,7 @@ func TestBackupOfHalfRestoredDatabaseIsRefused(t *testing.T) {
 	db := sqltest.OpenSynced(t, sqlstore.Config{URL: dbtest.Engines["sqlite"](t)})
 	dbtest.Upload(t, db, "i1", "key")
 	header := &backup.Header{Format: 1, GlanceSchema: []string{backup.IncompleteMark, "wallaby_contract01"}}
-	checkUnchanged(t, db, writeBackup(t, backup.Line{Header: header}), "half-restored")
+	checkUnchanged(t, db, backup.WriteBackup(t, backup.Line{Header: header}), "half-restored")
 }
 
 // After the way back from an upgrade, the database still has the tables of the later version.
@@ -338,63 +325,7 @@ func TestBackupOfLaterVersionsDatabaseKeepsTablesOfGlance(t *testing.T) {
 	db := sqltest.OpenSynced(t, sqlstore.Config{URL: dbtest.Engines["sqlite"](t)})
 	header := backup.Line{Header: &backup.Header{Format: 1, GlimpseSchema: 9999, WriterSchema: 17}}
 	table := backup.Line{Table: &backup.Table{Name: "new_in_glance", Columns: []string{"id"}}}
-	checkUnchanged(t, db, writeBackup(t, header, table, backup.Line{Row: []any{"1"}}), "the database lacks the table new_in_glance")
+	checkUnchanged(t, db, backup.WriteBackup(t, header, table, backup.Line{Row: []any{"1"}}), "the database lacks the table new_in_glance")
 	header.Header.WriterSchema = 9999
-	checkUnchanged(t, db, writeBackup(t, header), "newer version")
-}
-
-func TestDatabaseOfSecondReleaseKeepsCredentials(t *testing.T) {
-	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
-		db := sqltest.OpenSynced(t, sqlstore.Config{URL: url})
-		for _, c := range []struct {
-			version    int64
-			used, want bool
-		}{{15, true, true}, {17, true, false}, {15, false, false}} {
-			dbtest.ResetSchema(t, db.Pool, c.version)
-			if c.used {
-				_, err := db.InitSetting(t.Context(), "secret", "s")
-				testkit.Must(t, err)
-			}
-			restored := sqltest.Open(t, sqlstore.Config{URL: dbtest.Engines["sqlite"](t)})
-			_, err := restored.Restore(t.Context(), bytes.NewReader(backUp(t, db)), false)
-			testkit.Must(t, err)
-			testkit.Must(t, db.Sync(t.Context()))
-			for name, db := range map[string]*sqltest.Parts{"upgraded": db, "restored": restored} {
-				if got, err := db.KeepsCredentials(t.Context()); got != c.want || err != nil {
-					t.Errorf("%+v, %s: %v, %v", c, name, got, err)
-				}
-			}
-		}
-	})
-}
-
-// hookedFile calls halfway in the middle of the second reading, which inserts the rows.
-type hookedFile struct {
-	*bytes.Reader
-	halfway   func() error
-	isRewound bool
-}
-
-func (f *hookedFile) Seek(offset int64, whence int) (int64, error) {
-	f.isRewound = true
-	return f.Reader.Seek(offset, whence)
-}
-
-func (f *hookedFile) Read(b []byte) (int, error) {
-	if f.isRewound && int64(f.Len()) < f.Size()/2 {
-		f.isRewound = false
-		if err := f.halfway(); err != nil {
-			return 0, err
-		}
-	}
-	return f.Reader.Read(b)
-}
-
-func checkError(t *testing.T, what string, err error, texts ...string) {
-	t.Helper()
-	for _, text := range texts {
-		if err == nil || !strings.Contains(err.Error(), text) {
-			t.Errorf("%s: got %v, want %q", what, err, text)
-		}
-	}
+	checkUnchanged(t, db, backup.WriteBackup(t, header), "newer version")
 }

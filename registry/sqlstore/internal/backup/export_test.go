@@ -1,6 +1,9 @@
 package backup
 
 import (
+	"bytes"
+	"errors"
+	"strings"
 	"testing"
 
 	"glimpse/bench/testenv"
@@ -45,4 +48,26 @@ func PauseRestore(t *testing.T, b Backups) (undo func() error) {
 	paused.mark()
 	testkit.Must(t, paused.Rollback())
 	return paused.undo
+}
+
+// WriteBackup returns a backup with a correct checksum.
+func WriteBackup(t *testing.T, lines ...Line) []byte {
+	t.Helper()
+	var file bytes.Buffer
+	w, err := NewWriter(&file)
+	testkit.Must(t, err)
+	for _, l := range lines {
+		err = errors.Join(err, w.Write(l))
+	}
+	testkit.Must(t, errors.Join(err, w.Close()))
+	return file.Bytes()
+}
+
+func CheckError(t *testing.T, what string, err error, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if err == nil || !strings.Contains(err.Error(), text) {
+			t.Errorf("%s: got %v, want %q", what, err, text)
+		}
+	}
 }

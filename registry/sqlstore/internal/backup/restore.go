@@ -74,17 +74,21 @@ func (a *Archiver) restoreRecords(ctx context.Context, file io.Reader, plan rest
 	if err := w.begin(ctx); err != nil {
 		return err
 	}
+	//mutate:delete TestRestoreChecksBeforeSchemaAndInTransaction
 	w.Fail(a.checkRestorable(ctx, &w.Tx, plan.replace))
 	wasHalfRestored := w.unmark()
+	//mutate:false TestMarksStayUntilTheLastPart
 	if plan.inParts {
 		w.mark()
 	}
+	//mutate:replace TestOnlyRestoreAcceptsHalfRestoredDatabase || wasHalfRestored => || wasHalfRestored && false
 	if plan.replace || wasHalfRestored {
 		w.deleteRecords()
 	}
 	if w.Err() == nil {
 		w.Fail(w.loadBackup(file, r))
 	}
+	//mutate:replace TestOnlyOldBackupsKeepCredentials r.keepsCredentials => false
 	a.config.AdaptRecords(w, r.keepsCredentials)
 	if w.finish() == nil {
 		return nil
@@ -128,6 +132,7 @@ func (a *Archiver) checkBackup(ctx context.Context, file io.Reader) (r RestoreRe
 	if err != nil {
 		return r, err
 	}
+	//mutate:replace TestReplacementKeepsRecordsAfterAnyError first.Header.Format > backupFormat || =>
 	if first.Header.Format > backupFormat || first.Header.neededSchema() > known {
 		return r, image.Errorf(image.Invalid, "the backup is from a newer version of Glimpse: restore it with that version")
 	}
@@ -196,6 +201,7 @@ func (a *Archiver) checkRestorable(ctx context.Context, q engine.Querier, replac
 // findRecords returns a table with records, or "". The rows of a half-restored database don't count.
 func (a *Archiver) findRecords(ctx context.Context, q engine.Querier) (filled string, isHalfRestored bool, err error) {
 	heads, err := a.schema.ListHeads(ctx, q)
+	//mutate:replace TestFailedQueryIsNoEmptyDatabase err != nil || slices => slices
 	if err != nil || slices.ContainsFunc(heads, schema.IsRestoreMark) {
 		return "", err == nil, err
 	}

@@ -33,6 +33,7 @@ const largeReplaceAdvice = "Restore into an empty database, which takes several 
 
 // planRestore returns Conflict if the database can't take the backup, and changes nothing.
 func (a *Archiver) planRestore(ctx context.Context, backup TransactionSize, replace bool) (p restorePlan, err error) {
+	//mutate:false TestRestoreChecksBeforeSchemaAndInTransaction
 	if err := a.checkRestorable(ctx, a.pool, replace); err != nil {
 		return p, err
 	}
@@ -49,6 +50,7 @@ func (a *Archiver) fitIntoLimits(ctx context.Context, p restorePlan, backup Tran
 	if err != nil {
 		return p, err
 	}
+	//mutate:false TestOnlyDatabaseWithoutRecordsIsRestoredInParts
 	if filled != "" {
 		return p, a.checkReplaceable(ctx, p.limits, backup)
 	}
@@ -67,6 +69,7 @@ func (a *Archiver) checkReplaceable(ctx context.Context, limits transactionLimit
 		if err != nil {
 			return err
 		}
+		//mutate:false TestOnlyDatabaseWithoutRecordsIsRestoredInParts
 		if !limits.logsDeletedRows {
 			existing.Bytes = 0
 		}
@@ -134,6 +137,7 @@ func (p *PartWriter) resume() error {
 		return err
 	}
 	//mutate:false TestOvertakenRestoreStops
+	//mutate:replace TestRestoreWritesOnlyWithItsOwnMark version_num = ? => version_num <> ?
 	if p.Exec("DELETE FROM alembic_version WHERE version_num = ?", p.run) == 0 {
 		p.Fail(image.Errorf(image.Conflict, "another restore has taken over the database"))
 	}
@@ -142,6 +146,7 @@ func (p *PartWriter) resume() error {
 
 // reserve counts a row. If the row needs a new part, reserve first calls flush for the rows that wait.
 func (p *PartWriter) reserve(row TransactionSize, flush func() error) error {
+	//mutate:false TestMarksStayUntilTheLastPart
 	if p.run != "" && p.used.Rows > 0 && p.limits.countInPart(p.used.plus(row)) == 0 {
 		p.Fail(flush())
 		p.NextPart()

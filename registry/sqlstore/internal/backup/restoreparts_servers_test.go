@@ -80,13 +80,35 @@ func checkRestored(t *testing.T, db *sqltest.Parts, file []byte) {
 	testkit.Must(t, db.Sync(t.Context()))
 }
 
+// hookedFile calls halfway in the middle of the second reading, which inserts the rows.
+type hookedFile struct {
+	*bytes.Reader
+	halfway   func() error
+	isRewound bool
+}
+
+func (f *hookedFile) Seek(offset int64, whence int) (int64, error) {
+	f.isRewound = true
+	return f.Reader.Seek(offset, whence)
+}
+
+func (f *hookedFile) Read(b []byte) (int, error) {
+	if f.isRewound && int64(f.Len()) < f.Size()/2 {
+		f.isRewound = false
+		if err := f.halfway(); err != nil {
+			return 0, err
+		}
+	}
+	return f.Reader.Read(b)
+}
+
 // interruptRestore leaves what a killed process leaves: without a context, Restore sends no further statement.
 func interruptRestore(t *testing.T, db *sqltest.Parts, file []byte) {
 	t.Helper()
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	_, err := db.Restore(ctx, &hookedFile{Reader: bytes.NewReader(file), halfway: func() error { interrupt(); return nil }}, false)
-	checkError(t, "the restore", err, "interrupted", "half restored")
+	backup.CheckError(t, "the restore", err, "interrupted", "half restored")
 }
 
 func TestLargeReplacementIsRefused(t *testing.T) {
@@ -101,7 +123,7 @@ func TestLargeReplacementIsRefused(t *testing.T) {
 			checkRestored(t, db, file)
 			refusal := fmt.Sprint("the server has the limit ", c.variable, " = ", c.value)
 			checkUnchanged(t, db, file, refusal)
-			checkUnchanged(t, db, writeBackup(t, backup.Line{Header: &backup.Header{Format: 1}}), refusal) // deleted rows count too
+			checkUnchanged(t, db, backup.WriteBackup(t, backup.Line{Header: &backup.Header{Format: 1}}), refusal) // deleted rows count too
 		})
 	}
 }
@@ -139,7 +161,7 @@ func TestLargeBackupIsRestoredIntoGroup(t *testing.T) {
 	for i := range 64 {
 		lines = append(lines, backup.Line{Row: []any{fmt.Sprint(i), strings.Repeat("x", smallLimit/32)}})
 	}
-	_, err = db.Restore(t.Context(), bytes.NewReader(writeBackup(t, lines...)), true)
+	_, err = db.Restore(t.Context(), bytes.NewReader(backup.WriteBackup(t, lines...)), true)
 	testkit.Must(t, err)
 }
 
@@ -148,12 +170,12 @@ func TestInterruptedRestoreIsRefusedAndRepeated(t *testing.T) {
 	interruptRestore(t, db, file)
 
 	_, err := db.Backup(t.Context(), io.Discard)
-	checkError(t, "backup", err, "half restored")
+	backup.CheckError(t, "backup", err, "half restored")
 	_, err = db.CheckSchema(t.Context())
-	checkError(t, "check", err, "half restored")
-	checkError(t, "a node", sqltest.Open(t, sqlstore.Config{URL: db.URL, AcceptSchema: backup.IncompleteMark}).Sync(t.Context()), "half restored")
-	checkError(t, "a reading command", db.ReadEarlierSchema(t.Context()), "half restored")
-	checkError(t, "a writing command", db.UpgradeEarlierSchema(t.Context()), "half restored")
+	backup.CheckError(t, "check", err, "half restored")
+	backup.CheckError(t, "a node", sqltest.Open(t, sqlstore.Config{URL: db.URL, AcceptSchema: backup.IncompleteMark}).Sync(t.Context()), "half restored")
+	backup.CheckError(t, "a reading command", db.ReadEarlierSchema(t.Context()), "half restored")
+	backup.CheckError(t, "a writing command", db.UpgradeEarlierSchema(t.Context()), "half restored")
 	for _, commit := range []string{"5a96a975", "f6c6250a"} { // 0.3.0 and 0.4.0
 		release := testenv.BuildRelease(t, commit)
 		// The error of a release advises to accept the revision.
@@ -191,6 +213,6 @@ func TestOvertakenRestoreStops(t *testing.T) {
 	undo := backup.PauseRestore(t, db.Backups)
 	_, err := db.Restore(t.Context(), bytes.NewReader(file), false)
 	testkit.Must(t, err)
-	checkError(t, "the paused restore", undo(), "another restore")
+	backup.CheckError(t, "the paused restore", undo(), "another restore")
 	checkRestored(t, db, file)
 }

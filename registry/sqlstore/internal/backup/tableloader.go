@@ -37,6 +37,7 @@ func (w *PartWriter) newTableLoader(t backupTable, existing []string, r *Restore
 	l := &tableLoader{to: w, report: r, table: t.Name, urls: -1}
 	//mutate:false TestBackupOfUnknownTableIsRefused
 	if !slices.Contains(existing, t.Name) {
+		//mutate:replace TestReplacementKeepsRecordsAfterAnyError r.hasLaterTables && =>
 		l.missing, l.isLater = "table "+t.Name, r.hasLaterTables && strings.HasPrefix(t.Name, engine.TablePrefix)
 		return l, nil
 	}
@@ -91,6 +92,7 @@ func (l *tableLoader) add(values []any) error {
 		l.bytes += len(c.String)
 	}
 	l.report.Rows++
+	//mutate:replace TestStatementsOfRestoreAreLimited || l.bytes >= loadBytes =>
 	if l.rows++; l.rows == loadRows || l.bytes >= loadBytes {
 		return l.flush()
 	}

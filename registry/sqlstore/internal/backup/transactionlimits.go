@@ -26,6 +26,7 @@ func measureRow(row []engine.Cell) TransactionSize {
 	for _, c := range row {
 		switch text := c.String; {
 		case text == "":
+			//mutate:false TestRowsAreNeverMeasuredTooLarge
 		case len(text) <= len(backupTime) && strings.IndexByte("-0123456789", text[0]) >= 0: // perhaps a number or a time
 			s.Bytes++
 		default:
@@ -90,8 +91,10 @@ func parseTransactionLimits(v map[string]string) (l transactionLimits) {
 	isGalera := v["wsrep_on"] == "ON"
 	sendsFragments := strings.Trim(v["wsrep_trx_fragment_size"], "0") != ""
 	add(groupBytesLimit, v["group_replication_group_name"] != "")
+	//mutate:replace TestOnlyLimitsThatApplyCount !sendsFragments => (sendsFragments || true)
 	add(galeraBytesLimit, isGalera && !sendsFragments)
 	add(galeraRowsLimit, isGalera)
+	//mutate:replace TestOnlyLimitsThatApplyCount isGalera || =>
 	add(logBytesLimit, isGalera || v["log_bin"] == "ON")
 	l.logsDeletedRows = v["binlog_row_image"] == "FULL"
 	l.isCompressed = v["binlog_transaction_compression"] == "ON" || v["log_bin_compress"] == "ON"
@@ -100,6 +103,7 @@ func parseTransactionLimits(v map[string]string) (l transactionLimits) {
 
 // findExceeded returns a limit that certainly refuses a transaction.
 func (l transactionLimits) findExceeded(s TransactionSize) (_ transactionLimit, ok bool) {
+	//mutate:false TestSizesAreComparedWithTheirOwnLimit
 	if l.isCompressed {
 		s.Bytes = 0
 	}
@@ -147,6 +151,7 @@ func (l transactionLimits) String() string {
 // causes too.
 func (l transactionLimits) mayHaveCaused(err error) bool {
 	e, ok := errors.AsType[*mysql.MySQLError](err)
+	//mutate:replace TestErrorNamesLimitOnlyIfItMayBeTheCause && len(l.list) > 0 =>
 	return ok && len(l.list) > 0 && slices.Contains([]uint16{
 		1105, 1180, // Galera
 		1197,       // the binary log

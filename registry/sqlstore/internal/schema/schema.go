@@ -230,6 +230,7 @@ var knownHeads = []string{
 // checkHeads warns of unknown expand revisions, which only add columns or tables. A contract revision may have
 // removed some, so an unknown one is an error unless it is accept.
 func checkHeads(heads []string, accept string) (warnings []string, err error) {
+	//mutate:false TestHalfRestoredSchemaIsRefused
 	if err := RefuseHalfRestored(heads); err != nil {
 		return nil, err
 	}
