@@ -230,6 +230,7 @@ func TestNodeTakesOnlyJobsThatItMayWrite(t *testing.T) {
 		"own zone":          {given{ownTasks}, true},
 		"read-only":         {given{func(s *scene) { s.store("second").ReadOnly = true }, storeFar, answered(time.Hour, 0)}, false},
 		"accounts of users": {given{storePerTenant}, false},
+		"driver for users":  {given{func(s *scene) { s.store("second").Backend = tenantStore{} }}, false},
 		"stand-in":          {given{storeFar, answered(time.Hour, 0)}, true},
 		"only own tasks":    {given{storeFar, answered(time.Hour, 0), ownTasks}, false},
 		"unknown workers":   {given{storeFar, answered(time.Hour, 0), readsFail}, false},

@@ -117,3 +117,12 @@ func TestConversionNeedsLockAndWaitsForSite(t *testing.T) {
 		}
 	}
 }
+
+func TestDownloadTakesNoLockThatHasJustAppeared(t *testing.T) {
+	s := newScenes(t)(given{lockOf("")})
+	s.x.Image.Status, s.db.beforeStart = image.Queued, func() { lockOf("glance")(s) }
+	s.expect(t, "download", "refused lock=glance", func() string {
+		_, err := s.accept(t.Context(), Request{Method: WebDownload})
+		return wordIf(errors.Is(err, errLockChanged), "refused")
+	})
+}
