@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -161,7 +160,7 @@ func TestCopyBetweenZonesContinuesOnlyWithTheSameData(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
 				p := newPair(t, nil)
 				cache := &cutCache{fakeCache: p.cache, cut: func() error {
 					if c.then != nil {
