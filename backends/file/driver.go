@@ -109,7 +109,7 @@ func (f *Driver) Open(ctx context.Context, _ string, common driver.CommonConfig)
 		Registry: f.Registry, ReadOnly: common.ReadOnly, Optional: f.Optional, Log: f.Log, OnUnavailable: f.OnUnavailable,
 	}
 	for _, p := range f.Paths {
-		c.Folders = append(c.Folders, Folder{Path: p.Path, Priority: p.Priority})
+		c.Folders = append(c.Folders, Folder(p))
 	}
 	return Open(ctx, c)
 }
