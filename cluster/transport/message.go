@@ -51,7 +51,8 @@ func addressee(node, path string, isTrial bool) string {
 // MaxMemberList is the largest size of a list of nodes in bytes.
 const MaxMemberList = 1 << 20
 
-// MaxQuestion is the largest size of a question of Client.Ask in bytes.
+// MaxQuestion is the largest size of a question of Client.Ask in bytes, if its call has extraBytes. Otherwise the whole
+// message must fit into MaxMessage.
 const MaxQuestion = 128 << 10
 
 // MaxMessage is the largest size of a message in bytes, without a member list and a question.

@@ -13,7 +13,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strings"
-	_ "time/tzdata"
+	_ "time/tzdata" // TZ also works in containers without time zone files
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/internal/opsapi"

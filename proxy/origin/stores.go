@@ -39,7 +39,7 @@ type Store struct {
 	Limited   bool // reads can wait for rate_limit or max_streams
 	PerTenant bool // the store writes with the token of the user
 
-	Traits backends.Traits      // of its type
+	Traits backends.Traits      // must be open.Traits(Type): the name of the type alone has no effect
 	Writes *backends.WriteWatch // receives the errors of uploads; may be nil
 }
 
