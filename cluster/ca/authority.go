@@ -77,7 +77,9 @@ func (a *Authority) Label() string {
 // IsKeyIn reports whether a text contains the CA's key in PEM.
 func (a *Authority) IsKeyIn(text []byte) bool {
 	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: a.cert.Raw})
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+	blocks, _ := pemfile.Blocks(text) // a damaged part must not hide the key
+	for _, block := range blocks {
+		//mutate:false TestKeyAndCertificatesAreFoundInJoinedFiles
 		if _, err := pemfile.KeyPair(cert, pem.EncodeToMemory(block)); err == nil {
 			return true
 		}
@@ -88,9 +90,11 @@ func (a *Authority) IsKeyIn(text []byte) bool {
 // OnlyCertificates returns the certificates in a PEM file, which can also contain keys.
 func OnlyCertificates(text []byte) string {
 	var all []byte
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
+	blocks, _ := pemfile.Blocks(text) // a skipped part only reduces the trust
+	for _, block := range blocks {
 		//mutate:true cmd/glimpse/invitation.TestKeyOfCADoesNotTravel
-		if block.Type == "CERTIFICATE" {
+		//mutate:true TestKeyAndCertificatesAreFoundInJoinedFiles
+		if strings.HasSuffix(block.Type, "CERTIFICATE") { // as in pemfile.Certificates
 			all = append(all, pem.EncodeToMemory(block)...)
 		}
 	}

@@ -28,8 +28,8 @@ var (
 	errNoCertificate = errors.New("the file contains no certificate in PEM form")
 )
 
-// blocks returns all parts of a file.
-func blocks(text []byte) (all []*pem.Block, err error) {
+// Blocks returns all readable parts of a file, also with an error. The error names the first damaged part.
+func Blocks(text []byte) (all []*pem.Block, err error) {
 	found := beginLine.FindAllSubmatchIndex(text, -1)
 	for i, at := range found {
 		part := text[at[2]:]
@@ -40,17 +40,18 @@ func blocks(text []byte) (all []*pem.Block, err error) {
 		end := []byte("-----END " + kind + "-----")
 		before, _, closed := bytes.Cut(part, end)
 		block, _ := pem.Decode(append(indent.ReplaceAll(before, nil), end...))
-		if !closed || block == nil {
-			return nil, fmt.Errorf("line %d: the %s is damaged or incomplete", 1+bytes.Count(text[:at[2]], []byte("\n")), strings.ToLower(kind))
+		if closed && block != nil {
+			all = append(all, block)
+		} else if err == nil {
+			err = fmt.Errorf("line %d: the %s is damaged or incomplete", 1+bytes.Count(text[:at[2]], []byte("\n")), strings.ToLower(kind))
 		}
-		all = append(all, block)
 	}
-	return all, nil
+	return all, err
 }
 
 // Certificates returns all certificates of a PEM file in DER form. The result has at least one.
 func Certificates(text []byte) (all [][]byte, err error) {
-	parts, err := blocks(text)
+	parts, err := Blocks(text)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +129,7 @@ func KeyPair(cert, key []byte) (tls.Certificate, error) {
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("the certificate: %w", err)
 	}
-	parts, err := blocks(key)
+	parts, err := Blocks(key)
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("the key: %w", err)
 	}
