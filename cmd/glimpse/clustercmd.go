@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -124,7 +123,8 @@ func (c clusterCertCmd) Run(out io.Writer) error {
 
 // issueCertificate writes a new certificate for the node, which the CA signs.
 func issueCertificate(out io.Writer, cfg config.Config, signer ca.KeyPair) error {
-	t, cert := cfg.Cluster.TLS, signer.Cert
+	// The file of the CA can also contain its key, and all users can read the copy.
+	t, cert := cfg.Cluster.TLS, ca.OnlyCertificates(signer.Cert)
 	authority, err := ca.LoadAuthority(signer)
 	if err != nil {
 		return err
@@ -145,12 +145,14 @@ func issueCertificate(out io.Writer, cfg config.Config, signer ca.KeyPair) error
 	// During a change of the CA, this file contains both. Only the operator can change it.
 	switch now, err := os.ReadFile(t.CA); {
 	case errors.Is(err, fs.ErrNotExist):
-		if err := datadir.WriteNodeFile(t.CA, cert, 0o644); err != nil {
+		//mutate:replace TestClusterCertCopiesNoKeyAndAddsNoCA []byte(cert) => signer.Cert
+		if err := datadir.WriteNodeFile(t.CA, []byte(cert), 0o644); err != nil {
 			return err
 		}
 	case err != nil:
 		return err
-	case !bytes.Contains(now, bytes.TrimSpace(cert)):
+	//mutate:false TestClusterCertCopiesNoKeyAndAddsNoCA
+	case !strings.Contains(ca.OnlyCertificates(now), cert):
 		return fmt.Errorf("%s does not contain this CA; add it to this file on all nodes first", t.CA)
 	}
 	// The key is written first. Until the certificate matches it, a node keeps the previous pair.
