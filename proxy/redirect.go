@@ -178,6 +178,8 @@ func (s *Server) noteFailedHandshake(conn net.Conn) {
 	e, _ := errors.AsType[*net.OpError](err)
 	alert := e != nil && (e.Op == "remote error" || e.Op == "local error")
 	timedOut := e != nil && e.Timeout()
+	//mutate:true TestOnlyRefusalOfCertificateWithdrawsTarget
+	//mutate:false TestOnlyRefusalOfCertificateWithdrawsTarget
 	if alert || err != nil && !timedOut && secure.ConnectionState().Version != 0 {
 		s.cfg.Direct.HandshakeFailed(from, alert)
 	}

@@ -34,7 +34,8 @@ type TransportConfig struct {
 // NewTransport returns a transport that connects through guard. It uses no proxy unless c names one.
 func NewTransport(c TransportConfig, guard *Guard) (*http.Transport, error) {
 	t := &http.Transport{
-		DialContext:           guard.DialContext,
+		DialContext: guard.DialContext,
+		//mutate:replace TestTransportChecksCertificates c.Insecure => true
 		TLSClientConfig:       &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: c.Insecure, ClientSessionCache: tls.NewLRUClientSessionCache(16)},
 		TLSHandshakeTimeout:   connectTimeout,
 		ResponseHeaderTimeout: c.Timeout, MaxResponseHeaderBytes: maxHeader, ExpectContinueTimeout: continueTimeout,

@@ -65,6 +65,7 @@ func (i *Identity) Prepare() (use func(), err error) {
 			return nil, fmt.Errorf("cluster.tls: %w", err)
 		}
 	}
+	//mutate:replace TestReloadChangesTrustedAuthorities bytes.Equal(old.files[0], l.files[0]) => true
 	if old := i.current.Load(); old != nil && bytes.Equal(old.files[0], l.files[0]) && bytes.Equal(old.files[1], l.files[1]) && bytes.Equal(old.files[2], l.files[2]) {
 		return nil, nil
 	}
@@ -75,6 +76,7 @@ func (i *Identity) Prepare() (use func(), err error) {
 		return nil, fmt.Errorf("cluster.tls: %s and %s: %w", i.config.Cert, i.config.Key, err)
 	}
 	for _, use := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
+		//mutate:false TestCertificateOfAnotherToolNeedsChainUsageAndOneName
 		if err := i.verify(parseChain(l.cert), l.roots, i.config.Node, use); err != nil {
 			return nil, fmt.Errorf("cluster.tls.cert: %s: %w", i.config.Cert, err)
 		}
@@ -107,6 +109,7 @@ func (i *Identity) Certificates() (ca, cert []byte) {
 // ServerConfig returns the TLS configuration of the peer listener.
 func (i *Identity) ServerConfig() *tls.Config {
 	return &tls.Config{
+		//mutate:replace TestNodesRefuseTLS12 VersionTLS13 => VersionTLS12
 		MinVersion:             tls.VersionTLS13,
 		SessionTicketsDisabled: true, // clients never resume sessions
 		// VerifyConnection rejects a missing certificate, with a clearer error than
@@ -124,6 +127,7 @@ func (i *Identity) ServerConfig() *tls.Config {
 // ClientConfig returns the TLS configuration for connections to the given node.
 func (i *Identity) ClientConfig(node string) *tls.Config {
 	return &tls.Config{
+		//mutate:replace TestNodesRefuseTLS12 VersionTLS13 => VersionTLS12
 		MinVersion: tls.VersionTLS13,
 		// VerifyConnection does the whole verification, because certificates hold no host
 		// names.
@@ -177,6 +181,8 @@ func (i *Identity) verify(certs []*x509.Certificate, roots *x509.CertPool, node 
 	for _, c := range certs[1:] {
 		between.AddCert(c)
 	}
+	//mutate:false TestCertificateOfAnotherToolNeedsChainUsageAndOneName
+	//mutate:replace TestCertificateOfAnotherToolNeedsChainUsageAndOneName {use} => {x509.ExtKeyUsageAny}
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{use}}); err != nil {
 		return fmt.Errorf("no trusted CA issued the certificate of node %s: %w", id, err)
 	}

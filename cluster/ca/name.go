@@ -33,12 +33,14 @@ func parseNodeURI(c *x509.Certificate) (label, node string, err error) {
 			continue
 		}
 		id, ok := strings.CutPrefix(u.Path, "/node/")
+		//mutate:false TestCertificateOfAnotherToolNeedsChainUsageAndOneName
 		if !ok || u.User != nil || u.RawQuery != "" || u.Fragment != "" {
 			return "", "", fmt.Errorf("the certificate's URI is not %s://LABEL/node/ID", uriScheme)
 		}
 		label, node = u.Host, id
 		found++
 	}
+	//mutate:false TestCertificateOfAnotherToolNeedsChainUsageAndOneName
 	if found != 1 {
 		return "", "", fmt.Errorf("the certificate has %d URIs of the form %s://LABEL/node/ID, but needs exactly one", found, uriScheme)
 	}

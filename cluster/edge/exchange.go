@@ -183,6 +183,7 @@ func (c *Connector) ExchangeMembers(from string, b []byte) ([]byte, error) {
 	self := c.config.Members.Self()
 	list.Core = nil // only answers may contain core nodes
 	sender := slices.IndexFunc(list.Edge, func(n listedNode) bool { return n.ID == from })
+	//mutate:false TestEdgeNodeDescribesOnlyItself
 	if sender >= 0 { // an edge node describes only itself
 		list.Edge = list.Edge[sender : sender+1]
 	}

@@ -90,6 +90,7 @@ func (c *Connector) linkCandidates(ctx context.Context) []placement.Node {
 		if err != nil && len(all) == 0 {
 			c.config.Log.WarnContext(ctx, "this edge node finds no node for a link: it can't read the nodes from the database", "error", err)
 		}
+		//mutate:delete TestLinksLeadOnlyToMembersOfCentre
 		rows = slices.DeleteFunc(rows, func(n placement.Node) bool { return !usable(n) })
 		if len(rows) > 0 {
 			all = rows

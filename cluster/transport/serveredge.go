@@ -109,6 +109,7 @@ func (s *Server) ServeConn(c net.Conn) {
 }
 
 func (s *Server) serveAcceptedConns() {
+	//mutate:false TestRequestsThroughLinkNeedCertificate
 	if s.cfg.Identity != nil {
 		_ = s.http.ServeTLS(s.inbox, "", "") // Serve returns when the server stops
 		return

@@ -149,6 +149,7 @@ func (s *Service) HandshakeLost(from netip.Addr, connected time.Time) (repeats b
 	t.lock()
 	defer t.mu.Unlock()
 	isAwaited := func(a *announcement, within time.Duration) bool {
+		//mutate:true TestHandshakeCountsOnlyForAwaitedClient
 		return a.path.Issuer != "" && !a.arrived && !a.refused && !a.at.After(connected) && connected.Sub(a.at) < within
 	}
 	i := slices.IndexFunc(t.announced, func(a *announcement) bool { return a.client == from && isAwaited(a, handshakeTime) })

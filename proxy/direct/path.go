@@ -87,6 +87,7 @@ func (p *path) isFresh() bool { return time.Since(p.lastArrival) < freshTime }
 
 // doubts returns the number of refusals that keep the path withdrawn. They never expire, because each try could fail a boot.
 func (p *path) doubts() int {
+	//mutate:false TestRefusalSparesOtherClients
 	if p.Reached {
 		return 0
 	}
@@ -116,6 +117,7 @@ func (p *path) succeed(client netip.Addr) (changed bool) {
 	changed = !p.Reached || len(p.Missers) > 0 || paused || p.Refusers[client]
 	p.Reached, p.Missers, p.Refusals, p.Pause = true, nil, 0, backoff{}
 	delete(p.Paused, client)
+	//mutate:delete TestOnlyTicketTakesRefusalBack
 	delete(p.Refusers, client)
 	return changed
 }
@@ -168,6 +170,8 @@ func (p *path) noteRepetition(a *announcement) {
 
 // moveTo forgets the results that depend on the former address of the listener.
 func (p *path) moveTo(address string) {
+	//mutate:replace TestNewAddressKeepsRefusals p.doubts() => 0
+	//mutate:replace TestNewAddressKeepsRefusals p.Refusers => nil
 	*p = path{Network: p.Network, Issuer: p.Issuer, Address: address, Used: p.Used, Refusals: p.doubts(), Refusers: p.Refusers}
 }
 

@@ -55,6 +55,7 @@ func (s *Service) Preview(ctx context.Context, d Download) Preview {
 	}
 	d.UserAgent = glanceclient
 	network, why := s.findNetwork(d)
+	//mutate:false TestOnlyTrustedProxyNamesClient
 	if why != (tally.Reason{}) {
 		p.Obstacle = newObstacle(why)
 		return p
@@ -87,6 +88,8 @@ func (s *Service) previewTarget(ctx context.Context, n Node, d Download, network
 		t.Endpoint = "http://" + c.answer.HTTP
 	}
 	st := c.standing()
+	//mutate:replace TestPreviewShowsTrustOfEachTarget st.Reach <= doubted => false
+	//mutate:replace TestPreviewShowsTrustOfEachTarget st.Refuses => false
 	t.Paused = st.Reach <= doubted || st.Missed || st.Refuses
 	return t
 }

@@ -127,6 +127,7 @@ func (s *Service) findNetwork(d Download) (Network, tally.Reason) {
 	case s.cfg.Auth == "":
 		return Network{}, trustedHeaders
 	//mutate:replace cmd/glimpse/node.TestTokensAreNotRedirectedToUnsafeTargets d.ProxyIsTrusted && =>
+	//mutate:replace TestOnlyTrustedProxyNamesClient d.ProxyIsTrusted && =>
 	case d.ProxyIsTrusted && known:
 		return network, tally.Reason{}
 	case d.ProxyIsTrusted:

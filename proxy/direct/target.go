@@ -111,6 +111,9 @@ func (t *target) answer(o Offer, q question) answer {
 	case q.DeclineFrom > 0 && r.Load >= q.DeclineFrom:
 		r.Declined = true
 	//mutate:replace TestRefusedCertificateCostsOneDownload s.Busy && !q.Link => false
+	//mutate:replace TestTargetChecksAnnouncementAgain p.Address == "", =>
+	//mutate:replace TestTargetChecksAnnouncementAgain s.Reach < q.Needs, =>
+	//mutate:replace TestTargetChecksAnnouncementAgain , s.Refuses =>
 	case p.Address == "", s.Busy && !q.Link, s.Reach < q.Needs, s.Missed, s.Refuses: // the offer is no longer true
 	default:
 		r.Ticket = t.announce(p, q)
@@ -126,6 +129,7 @@ func (t *target) findPath(network netip.Prefix, issuer, address string) *path {
 		return &path{Network: network, Issuer: issuer, Address: address}
 	}
 	if t.paths[i].Address != address {
+		//mutate:delete TestNewAddressKeepsRefusals
 		t.paths[i].moveTo(address)
 		t.markChanged()
 	}
@@ -191,6 +195,7 @@ func (s *Service) Arrive(ticket string) (answered func(ok bool) Delivery) {
 	t := &s.target
 	t.lock()
 	defer t.mu.Unlock()
+	//mutate:replace TestOnlyTicketTakesRefusalBack a.ticket == ticket => true
 	i := slices.IndexFunc(t.announced, func(a *announcement) bool { return a.ticket == ticket && !a.arrived })
 	if i < 0 {
 		return func(bool) Delivery { return nil }
@@ -229,6 +234,10 @@ func (s *Service) HandshakeFailed(from netip.Addr, alert bool) {
 	defer t.mu.Unlock()
 	var own, all []*announcement
 	for _, a := range t.announced {
+		//mutate:replace TestHandshakeCountsOnlyForAwaitedClient a.path.Issuer != "" => true
+		//mutate:replace TestHandshakeCountsOnlyForAwaitedClient !a.arrived => true
+		//mutate:replace TestHandshakeCountsOnlyForAwaitedClient time.Since(a.at) < handshakeTime => true
+		//mutate:replace TestRefusalCountsAtOnceAndOnlyOnce !a.refused => true
 		if a.path.Issuer != "" && !a.arrived && !a.refused && time.Since(a.at) < handshakeTime {
 			if a.client == from {
 				own = append(own, a)
@@ -239,14 +248,17 @@ func (s *Service) HandshakeFailed(from netip.Addr, alert bool) {
 	}
 	//mutate:replace TestHealthCheckIsNoRefusal && alert =>
 	//mutate:false TestRefusedCertificateCostsOneDownload
+	//mutate:replace TestRefusalSparesOtherClients len(own) == 0 => true
 	if len(own) == 0 && alert { // a client can have another address here than at the load balancer
 		own = all
 	}
+	//mutate:false TestRefusalSparesOtherClients
 	if slices.ContainsFunc(own, (*announcement).isOnItsWay) { // the others have missed for another reason
 		own = slices.DeleteFunc(own, func(a *announcement) bool { return !a.isOnItsWay() })
 	}
 	for _, a := range own {
 		a.refused = true
+		//mutate:false TestRefusalCountsAtOnceAndOnlyOnce
 		if len(own) == 1 || !a.isOnItsWay() { // among several, those that arrive in time were not meant
 			t.miss(a)
 		}

@@ -57,6 +57,7 @@ func NewHTTPClient(c KeystoneConfig) (*http.Client, error) {
 
 // NewTransport returns a transport for large responses, with the same TLS settings.
 func NewTransport(c KeystoneConfig) (*http.Transport, error) {
+	//mutate:replace TestTransportChecksCertificates c.Insecure => true
 	conf := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: c.Insecure} //nolint:gosec // the operator's word
 	if c.CAFile != "" {
 		var err error

@@ -97,6 +97,7 @@ func NewVerifier(ctx context.Context, properties map[string]string, from Certifi
 
 // Verify returns an error if the signature is not that of the written bytes.
 func (v *Verifier) Verify() error {
+	//mutate:false TestOnlyKeyOfCertificateSignsData
 	if !v.key.verify(v.method, v.Sum(nil), v.signature) {
 		return errors.New("the signature does not match the data")
 	}
@@ -182,12 +183,14 @@ type rsaKey struct{ *rsa.PublicKey }
 // verify expects the longest salt that fits, and MGF1 with the same hash method.
 func (k rsaKey) verify(method crypto.Hash, digest, signature []byte) bool {
 	salt := (k.N.BitLen()+6)/8 - method.Size() - 2
+	//mutate:true TestOnlyKeyOfCertificateSignsData
 	return salt >= 0 && rsa.VerifyPSS(k.PublicKey, method, digest, signature, &rsa.PSSOptions{SaltLength: salt}) == nil
 }
 
 type ecdsaKey struct{ *ecdsa.PublicKey }
 
 func (k ecdsaKey) verify(_ crypto.Hash, digest, signature []byte) bool {
+	//mutate:true TestOnlyKeyOfCertificateSignsData
 	return ecdsa.VerifyASN1(k.PublicKey, digest, signature)
 }
 

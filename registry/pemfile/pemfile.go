@@ -189,8 +189,10 @@ func ReadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 // ClientTLS returns the settings of a client with its authorities, certificate and key. "": no file.
 func ClientTLS(ca, cert, key string) (*tls.Config, error) {
 	c := &tls.Config{MinVersion: tls.VersionTLS12}
+	//mutate:false TestClientTrustsOnlyItsAuthorities
 	if ca != "" {
 		c.RootCAs = x509.NewCertPool()
+		//mutate:false TestClientUsesEachFileOrFails
 		if err := ReadCertificates(c.RootCAs, ca); err != nil {
 			return nil, err
 		}

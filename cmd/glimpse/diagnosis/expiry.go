@@ -60,6 +60,7 @@ func (e Expiry) IsReloaded() bool {
 func (e Expiry) Problem() (Problem, bool) {
 	verb, remedy := "expires", "replace the file, and restart the node"
 	switch left := time.Until(e.At); {
+	//mutate:true TestExpiryIsReportedInTimeWithItsRemedy
 	case left > expiryWarning:
 		return Problem{}, false
 	case left <= 0:

@@ -53,6 +53,7 @@ func (n Node) checkOffer(ctx context.Context, offer direct.Offer, r *Report) {
 	case needsTLS && c.Listen.TLS.Address == "":
 		r.Find(diagnosis.DirectDownloadsFail, "listen.tls", "the clients in api.direct_downloads use TLS, and the node has no such listener",
 			"set listen.tls")
+	//mutate:false TestCertificateIsNamedOnlyIfRedirectedClientsNeedIt
 	case c.Listen.TLS.Address != "" && offer.HTTPS == "" && (needsTLS || slices.Contains(schemes, "") && c.Listen.TLS.ClientCA == ""):
 		r.Find(diagnosis.DirectDownloadsFail, "listen.tls", "redirected clients can't use the certificate of listen.tls at "+n.TLSAddress,
 			"use no client_ca, and a server certificate that is valid now and for this address, or write its name into cluster.advertise.api")
@@ -66,6 +67,7 @@ func (n Node) checkOffer(ctx context.Context, offer direct.Offer, r *Report) {
 		r.Note("the node can't resolve the name in cluster.advertise.api")
 	}
 	switch {
+	//mutate:false TestAdvertisedAddressMustLeadToTheNode
 	case err == nil && id != n.ID:
 		r.Find(diagnosis.DirectDownloadsFail, "cluster.advertise.api", "another server than the node answers at "+offer.HTTP, advertiseRemedy)
 	case errors.Is(err, syscall.ECONNREFUSED) && offer.HTTPS == "":

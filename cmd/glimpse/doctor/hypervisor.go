@@ -193,6 +193,7 @@ func (h *hypervisor) tryTarget(ctx context.Context, t direct.PreviewTarget) (r R
 	case connected.Load() && errors.Is(err, context.DeadlineExceeded):
 		return findLoss("its certificate")
 	//mutate:false TestTokenOfNovaReachesOnlyIdentifiedNodes
+	//mutate:false TestHypervisorPassesOnlyUsableTargets
 	case errors.Is(err, imageapi.ErrUntrusted):
 		return find("certificate_refused", fmt.Sprintf("Nova would refuse the node at %s, because %v", t.Endpoint, err),
 			"add the CA to cafile in [glance] of Nova, or give listen.tls a certificate of a trusted CA, with its intermediate certificates")

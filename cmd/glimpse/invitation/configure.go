@@ -39,6 +39,7 @@ func (v *Invitation) Configure(m Machine) (text []byte, c config.Config, err err
 	}
 	zone := d.Text("node.zone")
 	//mutate:false TestInvitationHasOnlyStoresOfItsZone
+	//mutate:false TestStoreTravelsWithItsCAAndStaysInItsZone
 	if zone != invited && (slices.Contains(v.StoreZones, zone) || slices.Contains(v.StoreZones, invited)) {
 		return nil, c, fmt.Errorf("the invitation has the stores for the zone %q: run glimpse cluster invite with --zone %q", invited, zone)
 	}
@@ -63,6 +64,7 @@ func (v *Invitation) Configure(m Machine) (text []byte, c config.Config, err err
 	if v.Trial && !c.Trial {
 		return nil, c, errTrial
 	}
+	//mutate:false TestInvitedNodeHasCertificateOnlyForItsCluster
 	if c.Cluster.Label != v.Cluster {
 		return nil, c, fmt.Errorf("cluster.label: the certificate of the invitation is for the cluster %s", v.Cluster)
 	}

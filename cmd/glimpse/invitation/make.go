@@ -105,6 +105,7 @@ func isSet(sets []string, key string) bool {
 // they contain the changes of keys and CAs since the cluster was created.
 func (m *maker) addCredentials() error {
 	cluster, v := m.Source.Cluster, m.result
+	//mutate:false TestInvitationNeedsUsableCredentials
 	if m.Source.IsClustered() && (cluster.TLS.CA == "" || cluster.KeyringFile == "") {
 		return errors.New("the cluster lacks cluster.tls or cluster.keyring_file, so its nodes can't talk to an invited node")
 	}

@@ -61,6 +61,7 @@ func (t trust) load() (*tls.Config, error) {
 	if err != nil {
 		return nil, invalidLogin(err)
 	}
+	//mutate:true TestProbeJudgesCertificateAsNovaAfterHandshake
 	c.InsecureSkipVerify = t.insecure
 	if t.ca == "" {
 		c.RootCAs = authoritiesOfPython()

@@ -44,6 +44,7 @@ func (s *Session) Identify(ctx context.Context, base string) (node string, err e
 		return "", err
 	}
 	defer resp.Body.Close()
+	//mutate:false TestProbeJudgesCertificateAsNovaAfterHandshake
 	if resp.TLS != nil && !trust.InsecureSkipVerify {
 		err = verifyServer(resp.TLS, resp.Request.URL.Hostname(), trust.RootCAs)
 	}
@@ -51,6 +52,7 @@ func (s *Session) Identify(ctx context.Context, base string) (node string, err e
 }
 
 func verifyServer(state *tls.ConnectionState, host string, authorities *x509.CertPool) error {
+	//mutate:replace TestProbeJudgesCertificateAsNovaAfterHandshake DNSName: host, =>
 	o := x509.VerifyOptions{DNSName: host, Roots: authorities, Intermediates: x509.NewCertPool()}
 	for _, c := range state.PeerCertificates[1:] {
 		o.Intermediates.AddCert(c)

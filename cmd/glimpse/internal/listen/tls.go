@@ -52,6 +52,7 @@ func (c *Certificate) Prepare(f CertificateFiles) (use func(), err error) {
 			return nil, fmt.Errorf("%s: %w", c.section, err)
 		}
 	}
+	//mutate:replace TestListenerAdmitsOnlyClientsOfCurrentCA bytes.Equal(old.files[2], l.files[2]) => true
 	if old := c.current.Load(); old != nil && bytes.Equal(old.files[0], l.files[0]) && bytes.Equal(old.files[1], l.files[1]) && bytes.Equal(old.files[2], l.files[2]) {
 		return nil, nil
 	}
@@ -60,9 +61,12 @@ func (c *Certificate) Prepare(f CertificateFiles) (use func(), err error) {
 		return nil, fmt.Errorf("%s: %s and %s: %w", c.section, f.Cert, f.Key, err)
 	}
 	l.conf = &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, NextProtos: []string{"http/1.1"}}
+	//mutate:false TestListenerAdmitsOnlyClientsOfCurrentCA
 	if f.ClientCA != "" {
 		//mutate:replace cmd/glimpse/node.TestTLSListenerRequiresClientCertificate RequireAndVerifyClientCert => RequireAnyClientCert
+		//mutate:replace TestListenerAdmitsOnlyClientsOfCurrentCA RequireAndVerifyClientCert => RequireAnyClientCert
 		l.conf.ClientCAs, l.conf.ClientAuth = x509.NewCertPool(), tls.RequireAndVerifyClientCert
+		//mutate:false TestWrongFilesReplaceNoCertificate
 		if err := pemfile.AddCertificates(l.conf.ClientCAs, l.files[2]); err != nil {
 			return nil, fmt.Errorf("%s: client_ca %s: %w", c.section, f.ClientCA, err)
 		}

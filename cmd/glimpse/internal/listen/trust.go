@@ -18,14 +18,17 @@ import (
 func (c *LoadedCertificate) Issuer() string {
 	pair, sum := c.conf.Certificates[0], sha256.New()
 	if leaf := pair.Leaf; leaf != nil {
+		//mutate:delete TestIssuerDiffersWithoutKeyIdentifiers
 		sum.Write(leaf.RawIssuer)
 		//mutate:delete TestIssuerSurvivesOnlyRenewal
 		sum.Write(leaf.AuthorityKeyId)
 		if bytes.Equal(leaf.RawIssuer, leaf.RawSubject) {
+			//mutate:delete TestIssuerDiffersWithoutKeyIdentifiers
 			sum.Write(leaf.RawSubjectPublicKeyInfo)
 		}
 	}
 	for _, intermediate := range pair.Certificate[1:] {
+		//mutate:delete TestIssuerSurvivesOnlyRenewal
 		sum.Write(intermediate)
 	}
 	return hex.EncodeToString(sum.Sum(nil)[:8])
@@ -52,20 +55,24 @@ func (t *CloudTrust) Load(caFile string) {
 
 // Trusts reports whether the certificate leads to one of the CAs.
 func (t *CloudTrust) Trusts(c *LoadedCertificate) bool {
+	//mutate:replace TestCloudTrustsOnlyChainsToItsFile last.cert == c => true
 	if last := t.last.Load(); last != nil && last.cert == c {
 		return last.trusted
 	}
+	//mutate:false TestCloudTrustsOnlyChainsToItsFile
 	if t.authorities == nil {
 		return false
 	}
 	pair, intermediates := c.conf.Certificates[0], x509.NewCertPool()
 	for _, der := range pair.Certificate[1:] {
 		if intermediate, err := x509.ParseCertificate(der); err == nil {
+			//mutate:delete TestCloudTrustsOnlyChainsToItsFile
 			intermediates.AddCert(intermediate)
 		}
 	}
 	_, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: t.authorities, Intermediates: intermediates})
 	//mutate:replace cmd/glimpse/node.TestPlainClientsGetTLSOnlyWithReasonForTrust err == nil => true || err == nil
+	//mutate:replace TestCloudTrustsOnlyChainsToItsFile err == nil => true || err == nil
 	result := &trustResult{c, err == nil}
 	t.last.Store(result)
 	return result.trusted
@@ -79,12 +86,17 @@ func (c *LoadedCertificate) ServesAnyClientAt(address string, now time.Time) boo
 	host, _, err := net.SplitHostPort(address)
 	//mutate:replace cmd/glimpse/node.TestClientsOfTLSGetOnlyTargetsWithUsableCertificate conf.ClientCAs == nil => true
 	//mutate:replace cmd/glimpse/node.TestClientsOfTLSGetOnlyTargetsWithUsableCertificate leaf.VerifyHostname(host) == nil => host != ""
+	//mutate:replace TestOnlyValidServerCertificateServesAnyClient conf.ClientCAs == nil => true
+	//mutate:replace TestOnlyValidServerCertificateServesAnyClient leaf.VerifyHostname(host) == nil => host != ""
 	return err == nil && conf.ClientCAs == nil && isForServers(leaf) && leaf.VerifyHostname(host) == nil &&
 		//mutate:replace cmd/glimpse/node.TestClientsOfTLSGetOnlyTargetsWithUsableCertificate now.Before(leaf.NotAfter) => true
 		//mutate:replace cmd/glimpse/node.TestClientsOfTLSGetOnlyTargetsWithUsableCertificate !now.Before(leaf.NotBefore) => true
+		//mutate:replace TestOnlyValidServerCertificateServesAnyClient now.Before(leaf.NotAfter) => true
+		//mutate:replace TestOnlyValidServerCertificateServesAnyClient !now.Before(leaf.NotBefore) => true
 		!now.Before(leaf.NotBefore) && now.Before(leaf.NotAfter)
 }
 
 func isForServers(leaf *x509.Certificate) bool {
+	//mutate:true TestOnlyValidServerCertificateServesAnyClient
 	return leaf != nil && (len(leaf.ExtKeyUsage) == 0 || slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageServerAuth))
 }
