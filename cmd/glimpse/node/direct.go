@@ -38,6 +38,7 @@ func (n *Node) openDirect() *direct.Service {
 	if why := directObstacle(c); why != "" {
 		n.log.Warn("api.direct_downloads has no effect on this node", "reason", why)
 	}
+	//mutate:delete TestPlainClientsGetTLSOnlyWithReasonForTrust
 	n.direct.trust.Load(c.Auth.Keystone.CAFile)
 	n.direct.tally = direct.NewTally()
 	n.direct.Service = direct.New(direct.Config{
@@ -140,7 +141,9 @@ func (n *Node) offerDownloads() direct.Offer {
 	if n.tlsCert != nil {
 		cert := n.tlsCert.Current()
 		o.Issuer = cert.Issuer()
+		//mutate:true TestClientsOfTLSGetOnlyTargetsWithUsableCertificate
 		if cert.ServesAnyClientAt(tls, time.Now()) {
+			//mutate:replace TestPlainClientsGetTLSOnlyWithReasonForTrust n.direct.trust.Trusts(cert) => true
 			o.HTTPS, o.Trusted = tls, n.direct.trust.Trusts(cert)
 		}
 	}
