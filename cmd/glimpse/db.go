@@ -202,7 +202,7 @@ func (c dbRemove) cleanUp(ctx context.Context, out io.Writer, db *sqlstore.DB) e
 	if err != nil {
 		return err
 	}
-	if err := storage.CleanUploads(ctx, cfg); err != nil {
+	if err := storage.CleanUploads(ctx, cfg, newLog(cfg.Log, cfg.Log.ParseLevel(), os.Stderr)); err != nil {
 		fmt.Fprintln(out, "some data of unfinished uploads could not be removed from its store:", err)
 	}
 	return nil

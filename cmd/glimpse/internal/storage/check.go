@@ -71,7 +71,7 @@ func ConnectStores(ctx context.Context, c config.Config, db *sqlstore.DB, log *s
 	w := &Admin{}
 	if s.DB != nil {
 		if err = s.buildIndex(); err == nil {
-			w, err = s.openForCommand()
+			w, err = s.openForCommand(s.Log)
 		}
 		if err != nil {
 			return errors.Join(append(errs, err)...)

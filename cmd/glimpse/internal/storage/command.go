@@ -64,7 +64,11 @@ func newCommand(c config.Config, log *slog.Logger, parts *closers) Process {
 }
 
 // OpenAdmin opens the database and the stores. The database must have Glimpse's tables.
-func OpenAdmin(ctx context.Context, c config.Config, use Use, log *slog.Logger) (_ *Admin, err error) {
+func OpenAdmin(ctx context.Context, c config.Config, use Use, log *slog.Logger) (*Admin, error) {
+	return openAdmin(ctx, c, use, log, log)
+}
+
+func openAdmin(ctx context.Context, c config.Config, use Use, log, leftData *slog.Logger) (_ *Admin, err error) {
 	if err := RequireDatabase(c); err != nil {
 		return nil, err
 	}
@@ -98,7 +102,7 @@ func OpenAdmin(ctx context.Context, c config.Config, use Use, log *slog.Logger) 
 	if err != nil {
 		return nil, err
 	}
-	a, err := s.openForCommand()
+	a, err := s.openForCommand(leftData)
 	if err != nil {
 		return nil, err
 	}
@@ -110,8 +114,9 @@ func OpenAdmin(ctx context.Context, c config.Config, use Use, log *slog.Logger) 
 func (a *Admin) Close(ctx context.Context) error { return a.parts.close(ctx) }
 
 // CleanUploads removes the data of failed uploads. The error names the last upload that could not be cleaned.
-func CleanUploads(ctx context.Context, c config.Config) error {
-	a, err := OpenAdmin(ctx, c, Writing, slog.New(slog.DiscardHandler))
+// leftData receives only the messages about data that stays in its store for good.
+func CleanUploads(ctx context.Context, c config.Config, leftData *slog.Logger) error {
+	a, err := openAdmin(ctx, c, Writing, slog.New(slog.DiscardHandler), leftData)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"context"
+	"log/slog"
 	"runtime"
 
 	"glimpse/proxy/hashing"
@@ -24,7 +26,7 @@ func (s *Stores) OpenOrigin(c origin.Config) *origin.Source {
 }
 
 // OpenOperations follows OpenOrigin, and completes c in the same way. Only a node has a cache, hashing in the background,
-// quotas, certificates of signed images, delayed deletion, TempDir and a log.
+// quotas, certificates of signed images, delayed deletion and TempDir.
 func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
 	api := s.Config.API
 	c.Origin, c.Stores, c.NodeID, c.Geometry = s.source, s.index, s.NodeID, s.Settings.Geometry
@@ -43,9 +45,26 @@ func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
 	return a, nil
 }
 
-// openForCommand opens both services without the parts of a node.
-func (s *Stores) openForCommand() (*Admin, error) {
+// openForCommand opens both services without the parts of a node. leftData receives only the errors that the operations
+// log. These errors name data that stays in its store, and no result of a command shows such data.
+func (s *Stores) openForCommand(leftData *slog.Logger) (*Admin, error) {
 	source := s.OpenOrigin(origin.Config{Registry: s.DB, Images: s.DB})
 	s.OnClose(source.Close)
-	return s.OpenOperations(operations.Config{Registry: s.DB, HashLimit: hashing.NewLimit(runtime.GOMAXPROCS(0))})
+	//mutate:replace cmd/glimpse.TestCommandsWarnOfDataThatStaysInItsStore leftData.Handler() => slog.DiscardHandler
+	log := slog.New(onlyErrors{leftData.Handler()})
+	return s.OpenOperations(operations.Config{Registry: s.DB, HashLimit: hashing.NewLimit(runtime.GOMAXPROCS(0)), Log: log})
 }
+
+// onlyErrors drops the records below the level Error.
+type onlyErrors struct{ slog.Handler }
+
+func (h onlyErrors) Enabled(ctx context.Context, level slog.Level) bool {
+	//mutate:true TestOperationsOfCommandsLogOnlyErrors
+	return level >= slog.LevelError && h.Handler.Enabled(ctx, level)
+}
+
+func (h onlyErrors) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return onlyErrors{h.Handler.WithAttrs(attrs)}
+}
+
+func (h onlyErrors) WithGroup(name string) slog.Handler { return onlyErrors{h.Handler.WithGroup(name)} }

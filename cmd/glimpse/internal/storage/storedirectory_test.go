@@ -106,7 +106,7 @@ func TestStoreWithCopiesIsForgottenOnlyByForce(t *testing.T) {
 	var err error
 	s.Settings, err = LoadClusterSettings(t.Context(), db)
 	testkit.Must(t, err)
-	admin, err := s.openForCommand()
+	admin, err := s.openForCommand(s.Log)
 	testkit.Must(t, err)
 	refuses := func(reason string, change func(*image.Image)) {
 		t.Helper()
