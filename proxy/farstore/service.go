@@ -60,11 +60,15 @@ func New(c Config) *Service {
 
 // Wrap returns the backend that this node uses for a store. Wrap all configured stores before the first call of Serve.
 func (s *Service) Wrap(st origin.Store) backends.Store {
+	//mutate:replace TestZoneDecidesWhoWorksOnStore st.Zone == "" => false
+	//mutate:replace TestZoneDecidesWhoWorksOnStore st.Unshared => false
 	if st.Zone == "" || st.Unshared { // each node has its own folder
 		return st.Backend
 	}
+	//mutate:true TestZoneDecidesWhoWorksOnStore
 	if !st.Recorded {
 		s.configured[st.ID] = st
+		//mutate:false TestZoneDecidesWhoWorksOnStore
 		if st.Zone == s.cfg.Zone {
 			return st.Backend
 		}
@@ -83,13 +87,17 @@ func (s *Service) Wrap(st origin.Store) backends.Store {
 // Unattended returns the writable stores of other zones that this node has in its configuration, and that have no worker.
 func (s *Service) Unattended(ctx context.Context) (stores []string, err error) {
 	for id, st := range s.configured {
+		//mutate:replace TestZoneDecidesWhoWorksOnStore st.Zone == s.cfg.Zone => false
+		//mutate:replace TestZoneDecidesWhoWorksOnStore st.ReadOnly => false
 		if st.Zone == s.cfg.Zone || st.ReadOnly {
 			continue
 		}
 		workers, err := s.cfg.Registry.StoreWorkers(ctx, id)
+		//mutate:false TestZoneDecidesWhoWorksOnStore
 		if err != nil {
 			return nil, err
 		}
+		//mutate:true TestZoneDecidesWhoWorksOnStore
 		if len(workers) == 0 {
 			stores = append(stores, id)
 		}

@@ -29,6 +29,9 @@ func asFarStore(st *origin.Store) (farStore, bool) {
 func (a *attempt) writesItself() bool {
 	_, isFar := asFarStore(a.st)
 	_, hasWorker := a.out.(interface{ HasWorker() })
+	//mutate:replace TestUploadKnowsWhoseAccessItUses !isFar => (!isFar && false)
+	//mutate:replace TestUploadKnowsWhoseAccessItUses a.out != nil => true
+	//mutate:replace TestUploadKnowsWhoseAccessItUses !hasWorker => hasWorker
 	return !isFar || a.out != nil && !hasWorker
 }
 

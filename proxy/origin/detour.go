@@ -91,6 +91,7 @@ func (s *Source) isShared(st *Store) bool {
 
 // detoursOf returns the location of c through each other node, unless the stream has had these ways already.
 func (f *failover) detoursOf(c candidate) (ways []candidate) {
+	//mutate:replace TestReadForPeerPassesNoThirdNode f.forPeer => false
 	if f.forPeer || c.node != "" || !f.s.isShared(c.Store) || slices.Contains(f.detoured, c.LocationID) {
 		return nil
 	}

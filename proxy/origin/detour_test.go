@@ -447,3 +447,21 @@ func TestOtherNodeFindsSizeForSickCoordinator(t *testing.T) {
 		})
 	}
 }
+
+func TestReadForPeerPassesNoThirdNode(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		g := newGroup(t, nil)
+		o, err := g.FindObject(t.Context(), g.image.ID)
+		testkit.Must(t, err)
+		g.views[0].unmounted.Store(true)
+		if st, err := g.OpenForPeer(t.Context(), o, 0, 1); err == nil {
+			st.Close()
+			t.Error("the node has opened the data without its store")
+		}
+		for i, v := range g.views[1:] {
+			if v.opens.Load() > 0 {
+				t.Errorf("node %d has read the store", i+1)
+			}
+		}
+	})
+}

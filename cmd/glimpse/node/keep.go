@@ -21,6 +21,7 @@ import (
 func (s *imageService) openKeeping(context.Context) error {
 	c := keeping.Config{
 		Registry: s.db, Stores: s.imageStores, Rules: storage.KeepRules(s.config), NodeID: s.id, Zone: s.config.Node.Zone,
+		//mutate:replace TestOnlyMembersRecordRulesAndWaitForZones s.config.Node.Role == "client" => false
 		Passive: s.config.Node.Role == "client", Log: s.log,
 	}
 	//mutate:false TestTrialFollowsNoRules
@@ -30,6 +31,7 @@ func (s *imageService) openKeeping(context.Context) error {
 	if s.cluster != nil {
 		c.HasWorkers = func(ctx context.Context, store string) (bool, error) {
 			workers, err := s.db.StoreWorkers(ctx, store)
+			//mutate:replace TestOnlyMembersRecordRulesAndWaitForZones > 0 => >= 0
 			return len(workers) > 0, err
 		}
 	}
@@ -61,6 +63,7 @@ func (m *metrics) registerKeeping(s *keeping.Service) {
 		for _, st := range s.Status() {
 			blocked := 0
 			for _, r := range st.Reasons {
+				//mutate:false TestCopyBeyondAQuotaIsSkippedAndShown
 				if r.Blocked {
 					blocked += r.Images
 				}
@@ -93,10 +96,14 @@ func anyMemberMatches(e *policy.Engine, r image.Rule) bool {
 	member := policy.Credentials{UserID: "any", ProjectID: "any", Roles: []string{"member", "reader"}}
 	own := policy.Attributes{"project_id": "any", "owner": "any", "visibility": r.Visibility}
 	action := map[string]string{"public": "publicize_image", "community": "communitize_image"}[r.Visibility]
+	//mutate:replace TestCheckWarnsOfRulesThatAnyMemberMatches r.Owner != "" => false
+	//mutate:replace TestCheckWarnsOfRulesThatAnyMemberMatches action != "" => false
 	if r.Owner != "" || !e.Allows("add_image", member, own) || action != "" && !e.Allows(action, member, own) {
 		return false
 	}
 	for name := range r.Property {
+		//mutate:false TestCheckWarnsOfRulesThatAnyMemberMatches
+		//mutate:true TestCheckWarnsOfRulesThatAnyMemberMatches
 		if !e.AllowsProperty(name, policy.CreateProperty, member) && !e.AllowsProperty(name, policy.UpdateProperty, member) {
 			return false
 		}

@@ -120,3 +120,22 @@ func TestCheckWarnsOfRulesThatAnyMemberMatches(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyMembersRecordRulesAndWaitForZones(t *testing.T) {
+	t.Parallel() // the nodes wait for their gossip
+	stores, rule := []string{"centre", "site"}, "stores.site.keep=[{tag: golden}]"
+	hypervisor := newFarCloud(t).start("centre", stores, rule, "node.role=client")
+	if err := hypervisor.keeping.Refresh(t.Context()); err != nil || hypervisor.keeping.HasRules() {
+		t.Fatalf("the hypervisor has its own rules: %v", err)
+	}
+	n := newFarCloud(t).start("centre", stores, rule)
+	n.user().upload(`"tags": ["golden"]`, "data")
+	var status string
+	n.copyUntil("the copy waits", func() bool {
+		status = fmt.Sprint(n.missingCopies())
+		return strings.Contains(status, "waiting for")
+	})
+	if !strings.Contains(status, "a node of zone site") {
+		t.Error(status)
+	}
+}

@@ -33,6 +33,7 @@ type ownFiles struct {
 }
 
 func newOwnFiles(n *Node, stores *origin.Stores) *ownFiles {
+	//mutate:true TestOnlyCopyPreventsDrainAndIsMissed
 	if len(diagnosis.UnsharedStores(n.config)) == 0 {
 		return nil
 	}
@@ -48,15 +49,18 @@ func (f *ownFiles) checkDrain(ctx context.Context) error {
 	}
 	search := consistency.OnlyCopies{Registry: f.node.db, Stores: f.stores}
 	for _, other := range f.node.cluster.members.Placement().Nodes() {
+		//mutate:true TestOnlyCopyPreventsDrainAndIsMissed
 		if other.ID != f.node.id && other.State != placement.Draining {
 			search.Running = append(search.Running, other.ID)
 		}
 	}
 	only, err := search.OnThisNode(ctx, f.node.id)
+	//mutate:false TestOnlyCopyPreventsDrainAndIsMissed
 	if err != nil {
 		return fmt.Errorf("the node was not drained, because it may have the only copy of images; --force skips this check: %w", err)
 	}
 	//mutate:true cmd/tests/systest.TestDrainKeepsTheOnlyCopy
+	//mutate:true TestOnlyCopyPreventsDrainAndIsMissed
 	if len(only) == 0 {
 		return nil
 	}
@@ -106,8 +110,11 @@ func (f *ownFiles) watch(ctx context.Context) {
 
 func (f *ownFiles) findMissing(ctx context.Context) error {
 	n := f.node
+	//mutate:replace TestOnlyCopyPreventsDrainAndIsMissed n.cluster.Others() => []string{}
+	//mutate:replace TestOnlyCopyPreventsDrainAndIsMissed n.id => ""
 	search := consistency.OnlyCopies{Registry: n.db, Stores: f.stores, Running: append(n.cluster.Others(), n.id)}
 	only, err := search.OnAbsentNodes(ctx)
+	//mutate:false TestOnlyCopyPreventsDrainAndIsMissed
 	if err != nil {
 		return err
 	}
@@ -141,5 +148,6 @@ func (cl *clusterNode) isRunning(id string) bool {
 		return true
 	}
 	_, ok := cl.members.Placement().Node(id)
+	//mutate:true TestOnlyCopyPreventsDrainAndIsMissed
 	return ok
 }

@@ -12,6 +12,7 @@ import (
 
 // isZoneRunning reports whether the gossip knows a node of the zone that reads stores.
 func (cl *clusterNode) isZoneRunning(zone string) bool {
+	//mutate:true TestNodeNoticesZoneThatLeaves
 	return cl == nil || cl.members == nil || slices.Contains(cl.members.Placement().Zones(), zone)
 }
 
@@ -19,6 +20,9 @@ func (cl *clusterNode) isZoneRunning(zone string) bool {
 func (n *Node) hasNodes(ctx context.Context, st *origin.Store) (bool, error) {
 	rows, err := n.db.LiveNodes(ctx)
 	return slices.ContainsFunc(rows, func(r registry.NodeRow) bool {
+		//mutate:replace TestStoreIsLeftToMembersOfItsZone r.Zone == st.Zone => true
+		//mutate:replace TestStoreIsLeftToMembersOfItsZone placement.Client.String() => "none"
+		//mutate:replace TestStoreIsLeftToMembersOfItsZone slices.Contains(r.Stores, st.ID) => true
 		return r.Zone == st.Zone && r.Role != placement.Client.String() && slices.Contains(r.Stores, st.ID)
 	}), err
 }
@@ -27,6 +31,9 @@ func (n *Node) hasNodes(ctx context.Context, st *origin.Store) (bool, error) {
 func (s *imageService) mayFetchUpload(m image.Image, zone string) bool {
 	return slices.ContainsFunc(m.Locations, func(l image.Location) bool {
 		st := s.imageStores.Of(l)
+		//mutate:true TestStoreIsLeftToMembersOfItsZone
+		//mutate:replace TestStoreIsLeftToMembersOfItsZone st.Zone == "" => false
+		//mutate:replace TestStoreIsLeftToMembersOfItsZone st.Zone == zone => false
 		return st == nil || st.Zone == "" || st.Zone == zone
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
+	"glimpse/registry/image"
 )
 
 func TestNodeNoticesZoneThatLeaves(t *testing.T) {
@@ -41,5 +42,27 @@ func TestUploadWaitsForNoNodeOfAnotherZone(t *testing.T) {
 	testkit.Must(t, n.db.SaveHeartbeat(t.Context(), absent))
 	if n.user().upload("", "data"); n.cluster.silentNodes.Load() > 0 {
 		t.Error("the upload has waited for the lease of the absent node")
+	}
+}
+
+func TestStoreIsLeftToMembersOfItsZone(t *testing.T) {
+	n := newFarCloud(t).start("centre", []string{"centre", "east"}, "stores.plain.type=file", "stores.plain.shared=true", "stores.plain.path="+t.TempDir())
+	for _, row := range []registry.NodeRow{
+		{ID: "other-zone", Zone: "west", Stores: []string{"east"}},
+		{ID: "hypervisor", Zone: "east", Stores: []string{"east"}, Role: "client"},
+		{ID: "other-store", Zone: "east", Stores: []string{"centre"}},
+		{ID: "member", Zone: "east", Stores: []string{"east"}},
+	} {
+		row.Epoch, row.TTL = 1, time.Hour
+		testkit.Must(t, n.db.SaveHeartbeat(t.Context(), row))
+		if has, err := n.hasNodes(t.Context(), n.stores.Index().ByID("east")); err != nil || has != (row.ID == "member") {
+			t.Errorf("%s: %t, %v", row.ID, has, err)
+		}
+	}
+	s := &imageService{imageStores: n.stores.Index()}
+	for store, want := range map[string]bool{"east": true, "plain": true, "unknown": true, "centre": false} {
+		if got := s.mayFetchUpload(image.Image{Locations: []image.Location{image.LocationIn(store, "x")}}, "east"); got != want {
+			t.Errorf("the east fetches from %s: %t", store, got)
+		}
 	}
 }

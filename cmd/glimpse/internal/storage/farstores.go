@@ -43,6 +43,9 @@ func (t *storeTasks) CheckHere(ctx context.Context, st origin.Store) (doctor.Sto
 func (s *Stores) openFarStores() {
 	c := s.Config
 	//mutate:replace cmd/glimpse/node.TestTrialDoesNoWorkForOtherNodes || c.Trial =>
+	//mutate:replace TestOnlyMembersOfAClusterOfferStoreWork !c.IsClustered() => false
+	//mutate:replace TestOnlyMembersOfAClusterOfferStoreWork c.Node.Role == "client" => false
+	//mutate:replace TestOnlyMembersOfAClusterOfferStoreWork c.Trial => false
 	if !c.IsClustered() || c.Node.Role == "client" || c.Trial {
 		return
 	}
@@ -65,6 +68,7 @@ func (f *farStores) wrap(st *origin.Store) *origin.Store {
 
 // StoreWork returns the handler for the calls of other nodes. Without one, the peer server answers 404.
 func (s *Stores) StoreWork() transport.StoreWork {
+	//mutate:false TestOnlyMembersOfAClusterOfferStoreWork
 	if s.far == nil {
 		return nil
 	}
@@ -77,6 +81,7 @@ func (f *farStores) findNode(ctx context.Context, id string) (registry.NodeRow, 
 	if err != nil {
 		return registry.NodeRow{}, err
 	}
+	//mutate:replace TestStoreWorkTravelsOnlyBetweenRunningNodes r.ID == id => true
 	i := slices.IndexFunc(rows, func(r registry.NodeRow) bool { return r.ID == id })
 	if i < 0 {
 		return registry.NodeRow{}, fmt.Errorf("the node %s does not run", id)
@@ -87,15 +92,19 @@ func (f *farStores) findNode(ctx context.Context, id string) (registry.NodeRow, 
 func (f *farStores) isMember(ctx context.Context, id string) bool {
 	if n, ok := f.owner.Members.Placement().Node(id); ok {
 		//mutate:true cmd/glimpse/node.TestHypervisorMayNotUseStoresOfOtherNodes
+		//mutate:true TestOnlyRunningMembersMayAskForStoreWork
 		return n.Role != placement.Client
 	}
 	row, err := f.findNode(ctx, id)
+	//mutate:replace TestOnlyRunningMembersMayAskForStoreWork err == nil => (err == nil || true)
+	//mutate:replace TestOnlyRunningMembersMayAskForStoreWork placement.Client.String() => "none"
 	return err == nil && row.Role != placement.Client.String()
 }
 
 // DialWorker implements transport.StoreWork.
 func (f *farStores) DialWorker(ctx context.Context, id string) (net.Conn, error) {
 	row, err := f.findNode(ctx, id)
+	//mutate:false TestStoreWorkTravelsOnlyBetweenRunningNodes
 	if err != nil {
 		return nil, err
 	}
@@ -142,13 +151,17 @@ func (s *Stores) ReaperPass(r *registry.Reaper) func(context.Context) (registry.
 	}
 	var next time.Time
 	return func(ctx context.Context) (registry.Report, error) {
+		//mutate:false TestReaperStandsInForZoneWithoutNodesUntilItFails
 		if time.Now().Before(next) {
 			return r.RunOnce(ctx)
 		}
 		stores, lookupErr := s.far.Unattended(ctx)
 		wider := *r
+		//mutate:delete TestReaperStandsInForZoneWithoutNodesUntilItFails
 		wider.Access.Stores = append(slices.Clip(r.Access.Stores), stores...)
 		report, err := wider.RunOnce(ctx)
+		//mutate:replace TestReaperStandsInForZoneWithoutNodesUntilItFails err != nil => true
+		//mutate:replace TestReaperStandsInForZoneWithoutNodesUntilItFails len(stores) > 0 => true
 		if err != nil && len(stores) > 0 {
 			next = time.Now().Add(unattendedPause)
 		}

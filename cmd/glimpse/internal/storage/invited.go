@@ -13,8 +13,11 @@ func RecordInvitation(ctx context.Context, c config.Config, serial, user string)
 		return "", err
 	}
 	defer db.Close()
+	//mutate:delete TestEachInvitationKeepsItsFirstUser
 	if err := db.Sync(ctx); err != nil {
 		return "", err
 	}
+	//mutate:replace TestEachInvitationKeepsItsFirstUser +serial =>
+	//mutate:replace TestEachInvitationKeepsItsFirstUser +serial => +serial+user
 	return db.InitSetting(ctx, "invitation:"+serial, user)
 }

@@ -33,9 +33,12 @@ func (s *Stores) extendNameRests(ctx context.Context, names []string) error {
 	defer cancel()
 	for _, name := range names {
 		imageID, token, ok := backends.ParseImageKey(name)
+		//mutate:true TestLateDeletionsBlockOnlyNamesOfGlance
+		//mutate:replace TestLateDeletionsBlockOnlyNamesOfGlance || => &&
 		if !ok || token != "" { // only Glance's names are used again
 			continue
 		}
+		//mutate:false TestLateDeletionsBlockOnlyNamesOfGlance
 		if err := s.DB.ExtendNameRest(ctx, imageID); err != nil {
 			return err
 		}

@@ -59,11 +59,13 @@ func (s *Stores) Refresh(ctx context.Context) error { return s.directory.exchang
 // Announce records the zoned stores of this node. Nodes on hypervisors work for no other node, so they record nothing.
 func (s *Stores) Announce(ctx context.Context, epoch uint32) error {
 	d := s.directory
+	//mutate:false TestMembersKeepTheirZonedStoresRecorded
 	if d == nil || s.Config.Node.Role == "client" {
 		return nil
 	}
 	var own []registry.StoreRecord
 	for _, st := range d.stores.All() {
+		//mutate:false TestMembersKeepTheirZonedStoresRecorded
 		if st.Zone == "" {
 			continue
 		}
@@ -73,6 +75,7 @@ func (s *Stores) Announce(ctx context.Context, epoch uint32) error {
 		}
 		own = append(own, registry.StoreRecord{
 			Store: st.ID, Zone: st.Zone, Node: s.NodeID, NodeName: s.Config.NodeName(), Epoch: epoch,
+			//mutate:replace TestMembersKeepTheirZonedStoresRecorded st.Zone == s.Config.Node.Zone => true
 			InZone: st.Zone == s.Config.Node.Zone, Description: string(text),
 		})
 	}
@@ -139,6 +142,7 @@ func (d *storeDirectory) exchange(ctx context.Context, age time.Duration) error 
 		return err
 	}
 	d.apply(records)
+	//mutate:false TestMembersKeepTheirZonedStoresRecorded
 	if own := d.own.Load(); own != nil && !slices.Equal(*own, recordsOf(d.owner.NodeID, records)) {
 		return d.owner.DB.RecordStores(ctx, d.owner.NodeID, *own)
 	}
@@ -161,8 +165,10 @@ func (d *storeDirectory) apply(records []registry.StoreRecord) {
 	byStore := map[string][]describedRecord{}
 	for _, r := range records {
 		parsed := describedRecord{StoreRecord: r}
+		//mutate:false TestDamagedAndOutdatedRecordsAddNoStore
 		if err := json.Unmarshal([]byte(r.Description), &parsed.storeDescription); err != nil {
 			d.owner.Log.Warn("the record of a store is damaged", "store", r.Store, "node", r.NodeName, "error", err)
+			//mutate:replace TestDamagedAndOutdatedRecordsAddNoStore r.Node != d.owner.NodeID => true
 		} else if r.Node != d.owner.NodeID { // a store of this node is configured, or its record is outdated
 			byStore[r.Store] = append(byStore[r.Store], parsed)
 		}
@@ -186,9 +192,11 @@ func (d *storeDirectory) apply(records []registry.StoreRecord) {
 // sharedWeight returns the weight of a store on nodes that lack it. A site with its own endpoint gives its store the highest
 // weight, so that direct_url names this store. Such a weight must not win at other sites.
 func (d *storeDirectory) sharedWeight(records []describedRecord) int {
+	//mutate:replace TestWeightOfOneSiteDoesNotWinAtOthers MinFunc => MaxFunc
 	weight := slices.MinFunc(records, func(a, b describedRecord) int { return a.Weight - b.Weight }).Weight
 	onlyItsZone := !slices.ContainsFunc(records, func(r describedRecord) bool { return !r.InZone })
 	ties := slices.ContainsFunc(d.stores.All(), func(st origin.Store) bool { return st.Weight == weight })
+	//mutate:false TestWeightOfOneSiteDoesNotWinAtOthers
 	if onlyItsZone && ties {
 		return max(weight-1, 0)
 	}
@@ -202,6 +210,10 @@ func (d *storeDirectory) reportConflicts(byStore map[string][]describedRecord) {
 	known := d.conflicts.Load()
 	for _, st := range d.stores.All() {
 		i := slices.IndexFunc(byStore[st.ID], func(r describedRecord) bool {
+			//mutate:replace TestEachDifferenceOfARunningNodeIsAConflict r.Live => true
+			//mutate:replace TestEachDifferenceOfARunningNodeIsAConflict r.Zone != st.Zone => false
+			//mutate:replace TestEachDifferenceOfARunningNodeIsAConflict r.Type != st.Type => false
+			//mutate:replace TestEachDifferenceOfARunningNodeIsAConflict d.owner.places[st.ID] => r.Place
 			return r.Live && (r.Zone != st.Zone || r.Type != st.Type || !r.Place.MayEqual(d.owner.places[st.ID], st.Type))
 		})
 		if i < 0 {
@@ -226,6 +238,8 @@ func (s *Stores) Conflicts() []string {
 
 // ForgetStore removes the records of a store whose nodes have stopped. Without force, no image may need data there.
 func (a *Admin) ForgetStore(ctx context.Context, id string, force bool) error {
+	//mutate:false TestStoreWithCopiesIsForgottenOnlyByForce
+	//mutate:true TestStoreWithCopiesIsForgottenOnlyByForce
 	if !force {
 		if err := a.checkUnneeded(ctx, id); err != nil {
 			return err

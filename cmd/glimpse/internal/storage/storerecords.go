@@ -23,7 +23,10 @@ type storeDescription struct {
 
 func describeStore(st origin.Store, place open.Place) storeDescription {
 	return storeDescription{
+		//mutate:replace TestRecordedStoreKeepsItsRestrictions st.ReadOnly => false
 		Type: st.Type, Place: place, Weight: st.Weight, ReadOnly: st.ReadOnly, StoreRaw: st.StoreRaw, RawRule: st.RawRule,
+		//mutate:replace TestRecordedStoreKeepsItsRestrictions st.Unshared => false
+		//mutate:replace TestRecordedStoreKeepsItsRestrictions st.NoDiskCache => false
 		Unshared: st.Unshared, NoDiskCache: st.NoDiskCache, Caps: st.Backend.Caps(),
 	}
 }
@@ -38,9 +41,13 @@ type describedRecord struct {
 func (s *Stores) recordedStore(d describedRecord) *origin.Store {
 	return s.far.wrap(&origin.Store{
 		//mutate:replace TestStoresHaveTraitsOfTheirTypes Traits: open.Traits(d.Type), =>
+		//mutate:replace TestRecordedStoreKeepsItsRestrictions d.ReadOnly => false
 		ID: d.Store, Zone: d.Zone, Recorded: true, Type: d.Type, Traits: open.Traits(d.Type), Weight: d.Weight, ReadOnly: d.ReadOnly,
+		//mutate:replace TestRecordedStoreKeepsItsRestrictions RawRule: d.RawRule, =>
 		StoreRaw: d.StoreRaw, RawRule: d.RawRule, MemoryOnly: d.NoDiskCache, Unshared: d.Unshared, NoDiskCache: d.NoDiskCache,
+		//mutate:replace TestRecordedStoreKeepsItsRestrictions open.HoldsCredentials(d.Type) => false
 		Schemes: open.Schemes(d.Type), UserSchemes: open.UserSchemes(d.Type), Credentials: open.HoldsCredentials(d.Type),
+		//mutate:replace TestRecordedStoreKeepsItsRestrictions Owns: d.Place.Owns(d.Type), =>
 		Owns: d.Place.Owns(d.Type), Metadata: d.Place.Metadata(), PerTenant: d.Place.PerTenant, Backend: backends.Absent(d.Caps),
 	})
 }
