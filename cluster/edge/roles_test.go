@@ -17,7 +17,7 @@ import (
 // lonelyNode is a gossip without other nodes.
 type lonelyNode placement.Node
 
-func (n lonelyNode) Self() placement.Node { return placement.Node(n) }
+func (n lonelyNode) Self() placement.Node            { return placement.Node(n) }
 func (n lonelyNode) GossipMembers() []placement.Node { return []placement.Node{n.Self()} }
 
 func (n lonelyNode) Placement() *placement.Map                       { return placement.New(n.GossipMembers(), nil) }
