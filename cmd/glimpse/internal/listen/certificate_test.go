@@ -38,7 +38,8 @@ func TestCloudTrustsOnlyChainsToItsFile(t *testing.T) {
 			"CA of the system":     {public.Issue("node").With(public), false},
 			"only for clients":     {root.Issue("node", testkit.OnlyFor(x509.ExtKeyUsageClientAuth)), false},
 		} {
-			if cert := openWith(t, c.cert, "").Current(); cloud.Trusts(cert) != c.want || cloud.Trusts(cert) != c.want {
+			cert := openWith(t, c.cert, "").Current()
+			if first, remembered := cloud.Trusts(cert), cloud.Trusts(cert); first != c.want || remembered != c.want {
 				t.Errorf("%s, file %q: want trust %v, twice", name, file, c.want)
 			}
 		}
