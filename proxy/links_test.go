@@ -302,6 +302,7 @@ func TestTempURLNamesNodeOfCallersZone(t *testing.T) {
 			Rules: direct.Rules{Networks: []direct.Network{{Prefix: netip.MustParsePrefix("192.0.2.0/24")}}, Clients: []string{"agent"}},
 			Self:  "n1", Auth: "keystone",
 			Nodes: func() []direct.Node { return []direct.Node{{ID: "n1"}} },
+			Sends: func(string) bool { return false },
 			Offer: func() direct.Offer { return direct.Offer{Auth: "keystone", HTTPS: "n1.example.org:443", Issuer: "ca"} },
 		})
 	})

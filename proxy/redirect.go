@@ -27,12 +27,12 @@ func (r *request) wasRedirected() bool { return r.http.QueryArgs().Has(ticketPar
 
 // redirectDownload sends the client to a node that it reaches without the load balancer, if there is one for it. Call
 // it only for a permitted download that would begin now, so that errors never take a detour.
-func (r *request) redirectDownload(m image.Image, compressed bool) (redirected bool) {
+func (r *request) redirectDownload(m image.Image, _ bool) (redirected bool) {
 	//mutate:false cmd/tests/systest.TestDownloadsGoPastLoadBalancer
 	if r.wasRedirected() { // at most one redirect, also if the address of this node leads through a proxy
 		return false
 	}
-	d := direct.Download{ImageID: m.ID, Compressed: compressed}
+	d := direct.Download{ImageID: m.ID}
 	if o := r.compressible; o != nil { // the response has the bytes of this object
 		d.Data = direct.Data{Key: string(o.Key), Size: o.Size}
 	}
@@ -187,6 +187,18 @@ func (s *Server) noteFailedHandshake(conn net.Conn) {
 
 // DirectBytes returns the bytes of the ended downloads that a node had redirected to this one.
 func (s *Server) DirectBytes() int64 { return s.directBytes.Load() }
+
+// SendsImage reports whether a download of the image runs.
+func (s *Server) SendsImage(id string) bool {
+	s.transfers.mu.Lock()
+	defer s.transfers.mu.Unlock()
+	for t := range s.transfers.all {
+		if !t.Upload && t.ImageID == id {
+			return true
+		}
+	}
+	return false
+}
 
 // ActiveDownloads returns the number of downloads that don't pause. It includes those that wait for their first byte:
 // else a node with a cold cache would look idle, and get most clients of a storm.

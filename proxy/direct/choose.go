@@ -16,21 +16,23 @@ import (
 )
 
 const (
-	// maxAsked limits the nodes that are asked for a download.
-	maxAsked = 24
-	// maxRounds limits how often they are asked, and maxDeclines how often an announcement is declined in each round.
-	maxRounds, maxDeclines = 16, 12
+	// maxAsked limits the nodes that are asked for a download. Up to this size, a zone spreads a storm exactly.
+	maxAsked = 64
+	// maxRounds limits how often they are asked. After maxDeclines, a new round is faster than further tries with old offers.
+	maxRounds, maxDeclines = 24, 4
 	// patience is the time for which a request waits until earlier clients have arrived or missed. Without waiting, the first
 	// target that a client has reached would get the whole storm. The intervals are those of the questions meanwhile.
 	patience, firstInterval, maxInterval = travelTime * 3 / 2, 5 * time.Millisecond, 50 * time.Millisecond
+	// measureTime is the age up to which a request waits for a target that measures its link.
+	measureTime = 2500 * time.Millisecond
 	// A silent node is not asked for silenceTime, so that it delays few clients.
 	silenceTime = 5 * time.Second
 )
 
 // nodeState records how often this node has chosen a target, and whether the target was silent. Service.mu guards it.
 type nodeState struct {
-	// A storm asks for many offers at once, and all would choose the same node. So a choice counts as load until the
-	// node has confirmed it.
+	// A storm asks for many offers at once, and all would choose the same node. So among equal offers, the node with
+	// the fewest choices since its offer wins.
 	chosen, confirmed int
 	silentUntil       time.Time
 }
@@ -42,11 +44,10 @@ type candidate struct {
 	confirmed int // state.confirmed before the question
 	answer    answer
 
-	supplies bool         // see isSupplying
-	supply   int          // see supplyLoad
-	tls      bool         // which listener the client would get
-	needs    reach        // see question.Needs
-	why      tally.Reason // why the node is no target, if it is none
+	hasData bool         // see samples.hasMost
+	tls     bool         // which listener the client would get
+	needs   reach        // see question.Needs
+	why     tally.Reason // why the node is no target, if it is none
 }
 
 // search is the search for the target of one download.
@@ -55,14 +56,10 @@ type search struct {
 	download Download
 	network  Network
 	question question
-	copyLoad float64 // see planSamples
 
 	begin        time.Time
 	patientUntil time.Time
 	awaited      string // the id of the best target, if it was busy
-	// supply has the highest supplyLoad of each node. When the copies end, the clients that have caused them still count as load of
-	// the other nodes, although they end too.
-	supply map[string]int
 }
 
 // findTarget returns a target that expects the client, or the reason why there is none.
@@ -70,30 +67,29 @@ func (s *Service) findTarget(ctx context.Context, d Download, network Network) (
 	sum := sha256.Sum256([]byte(d.Client.String() + " " + d.ImageID))
 	q := question{Key: hex.EncodeToString(sum[:keyLength/2]), Network: network.Prefix, Client: d.Client, Data: d.Data, Link: d.Link}
 	q.Repeats = Repeats(d.UserAgent) && !d.Link
+	q.Image, q.Places = d.ImageID, s.planSamples(d)
 	now := time.Now()
-	one := search{Service: s, download: d, network: network, question: q, begin: now, patientUntil: now.Add(patience), supply: map[string]int{}}
-	one.question.Places, one.copyLoad = s.planSamples(d)
+	one := search{Service: s, download: d, network: network, question: q, begin: now, patientUntil: now.Add(patience)}
 	return one.run(ctx)
 }
 
 func (s *search) run(ctx context.Context) (Target, tally.Reason) {
-	for round := 0; round < maxRounds; {
+	for round := range maxRounds {
 		all, zoneExists := s.candidates(s.network.Zone, s.question.Key)
 		if !zoneExists {
 			return Target{}, unknownZone
 		}
 		s.collectAnswers(ctx, all)
-		targets, why := s.selectTargets(all, s.download, s.network, s.isPatient() && round < maxRounds/2)
+		mayWait := round < maxRounds*2/3
+		targets, why := s.selectTargets(all, s.download, s.network, s.isPatient() && mayWait)
 		if len(targets) == 0 || ctx.Err() != nil {
 			return Target{}, why
 		}
-		switch c := s.announce(ctx, targets); {
-		case c.supplies: // the choice counts as load meanwhile, so that the other targets get their share of the clients now
-			_ = pause.For(ctx, supplyInterval(time.Since(s.begin))) // the next round notices the end of ctx
-			s.endChoice(c)
-			s.patientUntil = time.Now().Add(patience)
+		switch c := s.announce(ctx, targets, mayWait); {
+		case c.answer.Declined:
+			s.awaited = ""
 		case c.answer.Ticket == "":
-			s.awaited, round = c.ID, round+1
+			s.awaited = c.ID
 		case c.tls:
 			return Target{"https://" + c.answer.HTTPS, c.answer.Ticket}, tally.Reason{}
 		default:
@@ -113,16 +109,20 @@ func (s *search) isPatient() bool {
 // because calls between nodes are limited.
 func (s *search) collectAnswers(ctx context.Context, all []*candidate) {
 	isFinal := func(c *candidate) bool {
-		return !c.answer.Pending && (c.ID != s.awaited || !c.answer.Plain.Busy && !c.answer.TLS.Busy)
+		return !c.answer.Pending && (c.ID != s.awaited || !c.answer.Plain.Busy && !c.answer.TLS.Busy && !c.answer.Measures)
 	}
 	for asked, interval := all, firstInterval; ; {
 		s.question.Age = time.Since(s.begin)
+		s.question.Waits = s.question.Age < measureTime
 		var asking sync.WaitGroup
 		for _, c := range asked {
 			asking.Go(func() { s.askCandidate(ctx, c, s.question) })
 		}
 		asking.Wait()
 		pending := slices.DeleteFunc(slices.Clone(asked), isFinal)
+		if s.question.Waits && slices.ContainsFunc(pending, func(c *candidate) bool { return c.answer.Measures }) {
+			s.patientUntil = time.Now().Add(patience)
+		}
 		switch {
 		case isRepetition(asked):
 			return
@@ -139,31 +139,26 @@ func (s *search) collectAnswers(ctx context.Context, all []*candidate) {
 	}
 }
 
-// announce announces a download to the best target, and returns the last one that it has chosen. A target that supplies the others
-// is not asked, and stays chosen. In a storm, the offers are out of date when they arrive, and all nodes choose the same target. So
-// a target declines if it has become busier than the next one.
-func (s *search) announce(ctx context.Context, targets []*candidate) *candidate {
+// announce announces a download to the best target, and returns the last one that it has chosen. In a storm, the offers are out of
+// date when they arrive. So a target declines if it is no longer the best one. Without mayWait, the last target can't decline.
+func (s *search) announce(ctx context.Context, targets []*candidate, mayWait bool) *candidate {
 	for _, c := range targets {
-		//mutate:delete TestOwnerOfDataGetsFewerClients
-		s.supply[c.ID] = max(s.supply[c.ID], supplyLoad(c, targets, s.copyLoad))
-		c.supply = s.supply[c.ID]
-		//mutate:delete TestOwnerOfSmallImageSuppliesOtherTargetsFirst
-		c.supplies = time.Since(s.begin) < supplyTime && isSupplying(c, targets)
+		c.hasData = c.answer.Samples.hasMost()
 	}
 	q := s.question
 	q.Announce, q.Places = true, nil // needs no further samples
-	for try := 0; ; try++ {
-		c, declineFrom := s.takeBest(targets)
-		if c.supplies {
-			return c
+	q.Waits = q.Waits && mayWait && len(targets) > 1
+	for try := 1; ; try++ {
+		var c *candidate
+		c, q.terms = s.takeBest(targets)
+		//mutate:replace TestSimultaneousStormSpreadsExactly && !mayWait =>
+		if try == maxDeclines && !mayWait {
+			q.terms = terms{}
 		}
-		if try == maxDeclines {
-			declineFrom = 0
-		}
-		q.TLS, q.Needs, q.DeclineFrom = c.tls, c.needs, declineFrom
+		q.TLS, q.Needs = c.tls, c.needs
 		s.askCandidate(ctx, c, q)
 		s.endChoice(c)
-		if !c.answer.Declined || declineFrom == 0 {
+		if !c.answer.Declined || try == maxDeclines {
 			return c
 		}
 	}
@@ -219,30 +214,5 @@ func (s *Service) askCandidate(ctx context.Context, c *candidate, q question) {
 		s.mu.Lock()
 		c.state.silentUntil = time.Now().Add(silenceTime)
 		s.mu.Unlock()
-	}
-}
-
-// takeBest returns the least busy target, for which the caller calls endChoice. From a load of declineFrom, another target is
-// better; 0: there is no other one.
-func (s *Service) takeBest(targets []*candidate) (best *candidate, declineFrom int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	load := func(c *candidate) int { return c.answer.Load + c.supply + c.state.chosen - c.confirmed }
-	targets = slices.SortedStableFunc(slices.Values(targets), func(a, b *candidate) int { return load(a) - load(b) })
-	best = targets[0]
-	best.state.chosen++
-	if len(targets) > 1 {
-		declineFrom = load(targets[1]) - best.supply + 1
-	}
-	return best, declineFrom
-}
-
-func (s *Service) endChoice(c *candidate) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if c.answer.Ticket != "" {
-		c.state.confirmed++
-	} else {
-		c.state.chosen--
 	}
 }

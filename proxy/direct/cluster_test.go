@@ -35,15 +35,18 @@ type testNode struct {
 	hangs   bool
 	fault   fault
 	running atomic.Int64 // downloads never end
+	images  sync.Map     // of these downloads
 }
 
 // testCluster has nodes behind a load balancer that takes them in turn.
 type testCluster struct {
-	nodes  []*testNode
-	turn   atomic.Int64
-	asked  atomic.Int64     // questions between nodes
-	travel time.Duration    // from the redirect to the arrival
-	faults map[string]fault // of clients
+	nodes   []*testNode
+	turn    atomic.Int64
+	asked   atomic.Int64     // questions between nodes
+	travel  time.Duration    // from the redirect to the arrival
+	jitter  time.Duration    // the longest further delay of a question
+	entries int              // nodes that the load balancer uses; 0: all
+	faults  map[string]fault // of clients
 }
 
 // newCluster returns nodes n0, n1, ... with these zones, and certificates of one issuer. A question takes a millisecond.
@@ -55,6 +58,11 @@ func newCluster(networks []Network, zones ...string) *testCluster {
 		n.Service = New(Config{
 			Rules: Rules{Networks: networks}, Self: id, Zone: zone, Auth: "keystone", Nodes: c.members, Ask: c.ask,
 			IsZero: func(Data, int64) bool { return false },
+			Locate: func(Data, int64) (bool, bool) { return false, false },
+			Sends: func(image string) bool {
+				_, ok := n.images.Load(image)
+				return ok
+			},
 			Offer: func() Offer {
 				o := n.offer
 				o.Load += int(n.running.Load())
@@ -82,13 +90,13 @@ func (c *testCluster) find(id string) *testNode {
 }
 
 func (c *testCluster) ask(ctx context.Context, id string, question []byte) ([]byte, error) {
-	c.asked.Add(1)
+	number := c.asked.Add(1)
 	other := c.find(id)
 	if other.hangs {
 		<-ctx.Done()
 		return nil, errors.New("no answer")
 	}
-	time.Sleep(time.Millisecond)
+	time.Sleep(time.Millisecond + c.jitter*time.Duration(number*7919%1009)/1009)
 	return other.Answer(ctx, question)
 }
 
@@ -141,7 +149,7 @@ func (c *testCluster) download(t *testing.T, d Download) (r result) {
 	begin := time.Now()
 	defer func() { r.took = time.Since(begin) }()
 	for r.attempts = 1; ; r.attempts++ {
-		target, ok := c.nodes[int(c.turn.Add(1))%len(c.nodes)].Choose(t.Context(), d)
+		target, ok := c.nodes[int(c.turn.Add(1))%cmp.Or(c.entries, len(c.nodes))].Choose(t.Context(), d)
 		if !ok {
 			return result{from: viaBalancer, attempts: r.attempts}
 		}
@@ -153,6 +161,7 @@ func (c *testCluster) download(t *testing.T, d Download) (r result) {
 		case none:
 			answered := n.Arrive(target.Ticket)
 			n.running.Add(1)
+			n.images.Store(d.ImageID, true)
 			answered(true)(ProofBytes, false)
 			return result{from: id, attempts: r.attempts}
 		case untrusted:

@@ -1,9 +1,10 @@
 // Package direct chooses the node from which a client downloads an image, past the load balancer.
 //
 // The node that gets a download request asks the nodes of the client's zone for an offer (choose.go). It leaves out the nodes that
-// the client may not reach or trust (selection.go). It announces the download to the least busy node, and redirects the client there
-// with a ticket. The target notes whether the client arrives (target.go). So the target learns which networks reach it (path.go).
-// It also learns to which clients its large packets get lost (losses.go). A file keeps these results (memory.go).
+// the client may not reach or trust (selection.go). It announces the download to the node that would end it first (balance.go),
+// and redirects the client there with a ticket. The target notes whether the client arrives (target.go). So the target learns which
+// networks reach it (path.go). It also learns to which clients its large packets get lost (losses.go). A file keeps these results
+// (memory.go).
 //
 // Guarantees:
 //   - A target has answered during this request, over the authenticated connection between nodes. So a node that has
@@ -14,6 +15,8 @@
 //     another one can take that turn. Then the fourth attempt is served at the latest.
 //   - A target takes one download at a time from a network, unless a client has just arrived from there. So a target that a
 //     network does not reach costs one download, also in a storm.
+//   - In a storm of one image, the clients of up to 64 equal targets differ by at most one, unless a request runs out of rounds.
+//     A slower target gets fewer clients. The only client of an image prefers a target with the data (samples.go).
 //   - Nodes of 0.4.0 learn nothing from their clients. They and this version are no targets for each other.
 //
 // A ticket is no permission. All state is bounded. After its loss, each target is tried again with one download.

@@ -42,9 +42,9 @@ func TestRepetitionIsServed(t *testing.T) {
 
 func TestRepetitionIsServedInLargeCluster(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		c := newNodes(3 * maxAsked)
+		c := newNodes(2 * maxAsked)
 		c.breakAll(closedPort)
-		for range 20 {
+		for range 12 {
 			if r := c.download(t, nova()); r.from != viaBalancer || r.attempts != 2 {
 				t.Fatalf("%+v", r)
 			}

@@ -30,6 +30,7 @@ type question struct {
 	Key     string       `json:"ticket"`
 	Network netip.Prefix `json:"network"`
 	Client  netip.Addr   `json:"client"`
+	Image   string       `json:"image,omitempty"`
 	Data    Data         `json:"data,omitzero"`
 	Link    bool         `json:"link,omitempty"`    // see Download.Link
 	Repeats bool         `json:"repeats,omitempty"` // see the function Repeats
@@ -37,12 +38,13 @@ type question struct {
 	Places []int64 `json:"places,omitempty"`
 	// Age is the time since the request has come.
 	Age time.Duration `json:"age,omitempty"`
+	// Waits says that the request can wait while the node measures its link.
+	Waits bool `json:"waits,omitempty"`
 
 	Announce bool  `json:"announce,omitempty"` // the client will be redirected to the node, if the answer has a ticket
 	TLS      bool  `json:"tls,omitempty"`
 	Needs    reach `json:"needs,omitempty"` // the lowest reach that is good enough for this client
-	// DeclineFrom is the load from which the node declines the announcement. 0: it never does.
-	DeclineFrom int `json:"decline_from,omitempty"`
+	terms
 
 	// Retry is no question about a download: see Service.Retry.
 	Retry bool `json:"retry,omitempty"`
@@ -61,14 +63,19 @@ type answer struct {
 	Plain   standing `json:"plain"`
 	TLS     standing `json:"tls"`
 	Samples samples  `json:"samples,omitzero"`
-	Reads   bool     `json:"reads,omitempty"` // a client for the data has just arrived
+	Reads   bool     `json:"reads,omitempty"` // a client for the data has just arrived; for nodes of 0.5.0
+	First   bool     `json:"first,omitempty"` // the node has no other client for the image
+	// Slowdown is the factor by which the node is slower than the usual one. Nodes of 0.5.0 have none.
+	Slowdown float64 `json:"slowdown,omitempty"`
+	// Measures says that the node takes no second client before it has measured its link.
+	Measures bool `json:"measures,omitempty"`
 	// Repetition is above 0 if a download with this key has not arrived, so that this request may be its repetition.
 	Repetition int `json:"missed,omitempty"`
 	// Pending says that an earlier download with this key is still on its way.
 	Pending bool `json:"pending,omitempty"`
 
 	Ticket   string `json:"arrival,omitempty"`  // the node has taken the announcement
-	Declined bool   `json:"declined,omitempty"` // the node has not taken it, because of its load
+	Declined bool   `json:"declined,omitempty"` // the node has not taken it, because of the terms
 }
 
 // standing describes one listener of a node, for the client of a question.
@@ -115,7 +122,16 @@ func (s *Service) answer(q question) answer {
 	case !q.Network.IsValid() || !q.Client.IsValid():
 		return answer{}
 	}
-	a := s.target.answer(s.cfg.Offer(), q)
+	a := answer{Offer: s.cfg.Offer(), Learns: true, First: !s.cfg.Sends(q.Image)}
+	if s.cfg.Link != nil {
+		a.Measures = q.Waits && !q.Link && q.Data.Size >= minMeasuredSize && s.cfg.Link.IsUncertain()
+		a.Slowdown = s.cfg.Link.Slowdown(s.cfg.Self)
+	}
+	a = s.target.answer(a, q)
+	// A slow node gets few announcements, so each question lets it look for its recovery.
+	if a.Measures && q.Announce && !a.Declined || a.Slowdown > 1 {
+		s.cfg.Link.Measure()
+	}
 	a.Samples = s.sample(q.Data, q.Places)
 	return a
 }

@@ -23,6 +23,16 @@ type Node struct {
 	Unready  bool // the node warms up or drains
 }
 
+// Link knows what the network link of this node can deliver. No method waits.
+type Link interface {
+	// Slowdown returns the factor by which a node is slower than the usual one.
+	Slowdown(id string) float64
+	// IsUncertain reports whether a storm should wait for Measure.
+	IsUncertain() bool
+	// Measure starts a measurement, unless there is a recent one.
+	Measure()
+}
+
 // Config configures a Service.
 type Config struct {
 	Rules
@@ -33,6 +43,9 @@ type Config struct {
 	Nodes func() []Node
 	// Offer returns the offer of this node, with its running downloads as the load.
 	Offer func() Offer
+	// Sends reports whether a download of the image runs on this node.
+	Sends func(imageID string) bool
+	Link  Link // nil without a cluster
 	// Locate reports whether this node owns the byte at off for its zone, and whether it has this byte in its cache.
 	Locate func(d Data, off int64) (owned, cached bool)
 	// IsZero reports whether this node knows that the chunk with the byte at off has only zeros.
@@ -86,7 +99,6 @@ type Download struct {
 	ProxyIsTrusted bool
 	NoProxies      bool   // the node trusts no proxy at all
 	Scheme         string // as a header names it: HTTP, HTTPS or ""
-	Compressed     bool   // the client may get the data in a content coding
 	// Link says that the client gets the target in a link. So it needs to follow no redirect, and comes later or never.
 	Link bool
 }

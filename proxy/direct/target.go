@@ -38,6 +38,7 @@ type target struct {
 // announcement is a download that was redirected to this node. target.mu guards the fields that change.
 type announcement struct {
 	ticket, key string
+	image       string
 	data        string // Data.Key
 	client      netip.Addr
 	path        *path
@@ -80,14 +81,15 @@ func (t *target) miss(a *announcement) {
 }
 
 // answer adds the results of earlier redirects to the offer of this node, and takes an announcement if it can.
-func (t *target) answer(o Offer, q question) answer {
+func (t *target) answer(r answer, q question) answer {
 	t.lock()
 	defer t.mu.Unlock()
-	plain, tls := t.findPath(q.Network, "", o.HTTP), t.findPath(q.Network, o.Issuer, o.HTTPS)
-	r := answer{Offer: o, Learns: true, Plain: t.standing(plain, q), TLS: t.standing(tls, q)}
+	plain, tls := t.findPath(q.Network, "", r.HTTP), t.findPath(q.Network, r.Issuer, r.HTTPS)
+	r.Plain, r.TLS = t.standing(plain, q), t.standing(tls, q)
 	for _, a := range t.announced {
 		if !a.missed && (a.arrived || time.Since(a.at) < travelTime) {
 			r.Load++
+			r.First = r.First && a.image != q.Image
 		}
 		// An earlier announcement with this key belongs to another client with this address if it arrives, and else to this one.
 		//mutate:false TestRepetitionIsServed
@@ -95,9 +97,11 @@ func (t *target) answer(o Offer, q question) answer {
 			r.Pending = true
 		}
 	}
+	//mutate:delete TestSlowNodeGetsItsShareOfFirstStorm
+	r.Measures = r.Measures && r.Load > 0
 	if !q.Announce {
 		last, _ := t.arrivals.Peek(q.Data.Key)
-		r.Reads = time.Since(last) < supplyTime
+		r.Reads = time.Since(last) < readTime
 		if !q.Link && t.takeRepetition(q.Key) {
 			r.Repetition = 1
 		}
@@ -108,8 +112,10 @@ func (t *target) answer(o Offer, q question) answer {
 		p, s = tls, r.TLS
 	}
 	switch {
-	case q.DeclineFrom > 0 && r.Load >= q.DeclineFrom:
+	case !q.areMetBy(r):
 		r.Declined = true
+	//mutate:false TestSlowNodeGetsItsShareOfFirstStorm
+	case r.Measures: // a redirected client can't leave a slow node
 	//mutate:replace TestRefusedCertificateCostsOneDownload s.Busy && !q.Link => false
 	//mutate:replace TestTargetChecksAnnouncementAgain p.Address == "", =>
 	//mutate:replace TestTargetChecksAnnouncementAgain s.Reach < q.Needs, =>
@@ -175,7 +181,7 @@ func (t *target) announce(p *path, q question) (ticket string) {
 	rand.Read(random[:]) // only the client knows the ticket, so nobody else can arrive or fail in its name
 	a := &announcement{
 		ticket: hex.EncodeToString(random[:]), key: q.Key, data: q.Data.Key, client: q.Client, path: p, at: p.Used, link: q.Link,
-		repeats: q.Repeats,
+		repeats: q.Repeats, image: q.Image,
 	}
 	t.add(a)
 	return a.ticket
