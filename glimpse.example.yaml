@@ -42,6 +42,8 @@ listen:                         # the addresses at which the node accepts connec
     client_ca: ""               # PEM file; clients need a certificate of this CA. "": they need none
 
 limits:                         # limits for slow clients, and the times of a shutdown
+  send_rate: 0                  # bytes per second of image data that the node sends, to clients and to other nodes
+                                # together; at least 64KiB. 0: no limit
   shutdown_delay: 0s            # after SIGTERM, the node still accepts connections for this time, while /readyz
                                 # answers 503. Set it to the time that your load balancer needs to notice that
   shutdown_grace: 30m           # after shutdown_delay, running uploads and downloads have this time to finish

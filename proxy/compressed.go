@@ -81,13 +81,13 @@ func codedETag(etag string, coding compression.Coding) string {
 // compressBody returns a body with the data of plain in a coding, and sets its headers. It counts the download, and
 // returns nil if the download is not compressed.
 func (r *request) compressBody(
-	ctx context.Context, m image.Image, d content, part byteRange, coding compression.Coding, plain chunk.Body,
+	ctx context.Context, m image.Image, d content, part byteRange, coding compression.Coding, plain chunk.Body, p *pacer,
 ) *compression.Body {
 	c, h := r.server.cfg.Compression, &r.http.Response.Header
 	if c == nil {
 		return nil
 	}
-	client := compression.Client{Coding: coding, Address: r.server.clientAddress(r.http), Meter: deliveryMeter(r.http.Conn())}
+	client := compression.Client{Coding: coding, Address: r.server.clientAddress(r.http), Meter: p.addWaits(deliveryMeter(r.http.Conn()))}
 	if coding == "" {
 		_, why := r.codingFor(d)
 		c.Skip(why, client.Address)

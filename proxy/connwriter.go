@@ -22,12 +22,13 @@ type tcpConn interface {
 }
 
 // connWriter writes a response body to a connection. pausedTransfers limits the pauses of the client: the time of
-// writing, not the time in which the body waits for data.
+// writing, not the time in which the body waits for data or for the pacer.
 type connWriter struct {
 	conn         net.Conn
 	tcp          tcpConn   // conn itself, unless it uses TLS
 	pipes        *pipePool // for SendPages
 	progress     *clientProgress
+	pacer        *pacer
 	sent         atomic.Int64
 	interrupted  atomic.Bool // true: all writes fail
 	clientFailed bool        // true: the connection to the client is broken
@@ -55,7 +56,11 @@ func (w *connWriter) interrupt() {
 
 func (w *connWriter) Write(p []byte) (n int, err error) {
 	for n < len(p) {
-		b := p[n:]
+		allowed, err := w.pacer.allow(int64(len(p) - n))
+		if err != nil {
+			return n, err
+		}
+		b := p[n:][:allowed]
 		if w.tcp == nil {
 			b = b[:min(len(b), maxTLSWrite)]
 		}
@@ -68,8 +73,8 @@ func (w *connWriter) Write(p []byte) (n int, err error) {
 	return n, nil
 }
 
-// CanWriteBuffers is false with TLS, which would make a record of each buffer.
-func (w *connWriter) CanWriteBuffers() bool { return w.tcp != nil }
+// CanWriteBuffers is false with TLS, which would make a record of each buffer, and with a limit on the rate.
+func (w *connWriter) CanWriteBuffers() bool { return w.tcp != nil && !w.pacer.hasLimit() }
 
 // WriteBuffers sends several buffers with few system calls (writev). It changes the list, but not the data.
 func (w *connWriter) WriteBuffers(b net.Buffers) (n int64, err error) {
@@ -104,6 +109,7 @@ func (w *connWriter) tryWrite(atMost time.Duration, write func() (int64, error))
 	}
 	n, err = write()
 	w.sent.Add(n)
+	w.pacer.countSent(n)
 	slow := w.progress.endWait(n)
 	if passed = errors.Is(err, os.ErrDeadlineExceeded); passed && w.tcp != nil && !w.interrupted.Load() {
 		err = nil
@@ -128,7 +134,11 @@ func (w *connWriter) ReadFrom(r io.Reader) (n int64, err error) {
 		return io.CopyBuffer(writeOnly{w}, r, make([]byte, 64<<10))
 	}
 	for l.N > 0 {
-		piece := &io.LimitedReader{R: l.R, N: min(l.N, maxFileWrite)}
+		allowed, err := w.pacer.allow(min(l.N, maxFileWrite))
+		if err != nil {
+			return n, err
+		}
+		piece := &io.LimitedReader{R: l.R, N: allowed}
 		k, err := w.writeOnce(func() (int64, error) { return w.tcp.ReadFrom(piece) })
 		n += k
 		l.N -= k
@@ -183,9 +193,10 @@ const (
 
 // SendPages is Write without a copy of the data: the kernel sends the pages of b. It may do so long after the
 // return, so the caller must never change these pages; see lentPages in package cachestore. SendPages copies the
-// data if the connection uses TLS, the client is slow, no pipe is free, or the system doesn't allow this.
+// data if the connection uses TLS, the rate has a limit, the client is slow, no pipe is free, or the system doesn't allow this.
 func (w *connWriter) SendPages(b []byte) (n int, err error) {
-	if w.tcp != nil {
+	//mutate:replace TestEachWayOfSendingKeepsRate && !w.pacer.hasLimit() =>
+	if w.tcp != nil && !w.pacer.hasLimit() {
 		if p := w.pipes.take(); p != nil {
 			n, err = w.sendThroughPipe(p, b)
 			w.pipes.release(p)

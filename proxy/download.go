@@ -163,11 +163,12 @@ func (r *request) streamRange(m image.Image, d content, part byteRange, coding c
 		cancel()
 		return err
 	}
-	if compressed := r.compressBody(ctx, m, d, part, coding, b); compressed != nil {
-		r.respondStream(compressed, -1, cancel)
+	pacer := r.server.newPacer(ctx)
+	if compressed := r.compressBody(ctx, m, d, part, coding, b, pacer); compressed != nil {
+		r.respondStream(compressed, -1, pacer, cancel)
 		r.responseStream.delivered = &compressed.Passed
 	} else {
-		r.respondStream(b, part.n, cancel)
+		r.respondStream(b, part.n, pacer, cancel)
 	}
 	paused := &r.responseStream.out.progress.paused
 	r.responseStream.transfer = r.server.transfers.add(m, false, part.n != d.Size, part.n, r.responseStream.delivered, paused)
@@ -206,7 +207,7 @@ func getManifest(r *request) error {
 	if hash := d.ImageHash(); hash != "" {
 		r.http.Response.Header.Set(imageHashHeader, hash)
 	}
-	r.respondStream(b, n, cancel)
+	r.respondStream(b, n, nil, cancel)
 	return nil
 }
 

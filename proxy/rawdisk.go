@@ -140,16 +140,24 @@ func getBlocks(r *request) error {
 	blocks := d.OpenBlocks(ctx, list, encoding)
 	first, err := blocks.Next()
 	r.http.Response.Header.SetContentType(blocksMediaType)
-	if err == nil && len(first) < len(list) {
-		r.respondStream(&blockBody{blocks, first}, -1, cancel)
+	pacer := r.server.newPacer(ctx)
+	if err == nil && (len(first) < len(list) || pacer.hasLimit() && len(list) > maxBlocksInTurn) {
+		r.respondStream(&blockBody{blocks, first}, -1, pacer, cancel)
 		return nil
 	}
 	// A guest waits for a few blocks. They arrive sooner without the cost of a stream.
-	r.http.Response.SetBodyRaw(bytes.Join(first, nil))
+	body := bytes.Join(first, nil)
 	blocks.Close()
 	cancel()
-	return err
+	if err != nil {
+		return err
+	}
+	r.http.Response.SetBodyRaw(body)
+	return r.server.cfg.SendRate.Wait(r.ctx, int64(len(body)))
 }
+
+// maxBlocksInTurn need only one turn of Config.SendRate, so that many downloads hardly delay a guest.
+const maxBlocksInTurn = 4
 
 // isReplaced reports whether an image had other data when its disk had this entity tag. The tag alone doesn't tell: it
 // also changes when an image with a checksum gets a hash.

@@ -36,11 +36,12 @@ type responseStream struct {
 }
 
 // respondStream makes b the response body. cancel ends the context of b, and can be called several times.
-func (r *request) respondStream(b chunk.Body, size int64, cancel context.CancelFunc) {
+func (r *request) respondStream(b chunk.Body, size int64, p *pacer, cancel context.CancelFunc) {
 	d := &responseStream{
 		server: r.server, body: b, size: size, cancel: cancel, err: errNotBegun,
 		out: newConnWriter(r.http.Conn(), &r.server.pipes, r.server.pausedTransfers, r.caller.ProjectID),
 	}
+	d.out.pacer = p
 	d.delivered = &d.out.sent
 	r.server.running.Add(1)
 	d.watchConnection(r.traceCtx)
@@ -107,7 +108,7 @@ func (d *responseStream) watchConnection(ctx context.Context) {
 	before := int64(-1)
 	d.stopWatch = pause.Every(ctx, transferCheckInterval, func(context.Context) {
 		now := d.out.sent.Load()
-		if hasDisconnected(d.out.conn, now == before) {
+		if hasDisconnected(d.out.conn, now == before && !d.out.pacer.isWaiting()) {
 			d.disconnected.Store(true)
 			d.cancel()
 			d.out.interrupt()

@@ -86,6 +86,8 @@ type Config struct {
 	HashAlgo     string                  // algorithm of os_hash_value
 	IdleTimeout  time.Duration           // a connection without a request is closed after this time; 0: 75 s
 
+	SendRate *pause.Rate // limits all responses with image data; may be nil
+
 	// DeleteKey deletes an encryption key with the token of the caller; nil: there is no key manager.
 	DeleteKey func(ctx context.Context, id uuid.UUID, token image.Secret) error
 

@@ -199,7 +199,7 @@ func (r *request) forwardDownload(file *upstream.File) error {
 	detach := context.AfterFunc(r.ctx, cancel)
 	resp, err := r.server.cfg.Upstream.Forward(ctx, q)
 	if err == nil {
-		err = r.respondUpstream(resp, body != nil, detach, cancel)
+		err = r.respondUpstream(ctx, resp, body != nil, detach, cancel)
 	} else {
 		cancel()
 	}

@@ -20,7 +20,7 @@ const (
 )
 
 // respondUpstream sends a response of the upstream service. short: the whole response is read before the return.
-func (r *request) respondUpstream(resp *http.Response, short bool, detach func() bool, cancel context.CancelFunc) error {
+func (r *request) respondUpstream(ctx context.Context, resp *http.Response, short bool, detach func() bool, cancel context.CancelFunc) error {
 	out, path := &r.http.Response, string(r.http.Path())
 	listsVersions := !strings.HasPrefix(path, "/v2/") || path == "/v2/"
 	// A Glance under uWSGI sends no Content-Length. Its links must be replaced too, and clients of HTTP/1.0 need a length.
@@ -37,6 +37,11 @@ func (r *request) respondUpstream(resp *http.Response, short bool, detach func()
 		//mutate:delete TestStalledResponseEnds
 		defer time.AfterFunc(r.server.cfg.StallTimeout, cancel).Stop()
 		b, err := r.readShortResponse(resp)
+		if err == nil {
+			if err = r.pacerFor(r.ctx, resp).allowAll(int64(b.size)); err != nil {
+				b.Close()
+			}
+		}
 		if err != nil {
 			resp.Body.Close()
 			cancel()
@@ -53,12 +58,21 @@ func (r *request) respondUpstream(resp *http.Response, short bool, detach func()
 		}
 	case detach():
 		r.copyHead(resp)
-		r.respondStream(upstreamBody{resp.Body, resp.ContentLength < 0}, resp.ContentLength, cancel)
+		r.respondStream(upstreamBody{resp.Body, resp.ContentLength < 0}, resp.ContentLength, r.pacerFor(ctx, resp), cancel)
 		return nil
 	}
 	resp.Body.Close()
 	cancel()
 	return r.ctx.Err()
+}
+
+// pacerFor returns nil unless a response of the upstream service has image data.
+func (r *request) pacerFor(ctx context.Context, resp *http.Response) *pacer {
+	mediaType := resp.Header.Get("Content-Type")
+	if !strings.HasPrefix(mediaType, "application/octet-stream") && mediaType != blocksMediaType {
+		return nil
+	}
+	return r.server.newPacer(ctx)
 }
 
 // copyHead takes the status and the headers from a response of the upstream service. An error of this node must not

@@ -138,6 +138,9 @@ func (s *Server) sendItems(ctx context.Context, f *frameWriter, m Message, out <
 		case v.t == FrameAnswer:
 			f.add(FrameAnswer, nil, v.data)
 			return f.flush()
+		case v.t == FramePiece && !v.p.Zero && s.cfg.SendRate.Limit() > 0:
+			f.addLimitedPiece(ctx, v.p)
+			v.release(used)
 		case v.t == FramePiece:
 			f.addPiece(v.p)
 			v.release(used)
@@ -216,19 +219,25 @@ func (f *frameWriter) addPiece(p chunk.Piece) {
 	}
 	for p.Len > 0 {
 		f.makeRoom()
-		if f.zstd != nil && !p.Zero {
-			var err error
-			f.buf, p, err = f.zstd.append(f.buf, p)
-			f.err = cmp.Or(f.err, err)
-			continue
-		}
-		if f.long && !p.Zero && p.Len >= minLongPiece && f.encoder.skips(p) {
+		if f.zstd == nil && f.long && !p.Zero && p.Len >= minLongPiece && f.encoder.skips(p) {
 			f.writeLongPiece(p)
 			return
 		}
-		f.buf, p = f.encoder.Append(f.buf, p)
+		p = f.encode(p)
 	}
 	f.write()
+}
+
+// encode adds one frame with the beginning of p to the buffer.
+func (f *frameWriter) encode(p chunk.Piece) (rest chunk.Piece) {
+	if f.zstd == nil || p.Zero {
+		f.buf, rest = f.encoder.Append(f.buf, p)
+		return rest
+	}
+	var err error
+	f.buf, rest, err = f.zstd.append(f.buf, p)
+	f.err = cmp.Or(f.err, err)
+	return rest
 }
 
 func (f *frameWriter) writeLongPiece(p chunk.Piece) {

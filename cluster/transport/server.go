@@ -19,6 +19,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/ca"
+	"glimpse/registry/pause"
 )
 
 // LocalCache answers requests with the data of this node.
@@ -68,6 +69,7 @@ type ServerConfig struct {
 	Log       *slog.Logger // nil: slog.Default
 	EdgeRelay EdgeRelay    // nil: there are no edge nodes
 	StoreWork StoreWork    // nil: requests for work on stores get 404
+	SendRate  *pause.Rate  // limits the data of ranges; may be nil
 
 	// Each of these fields is the same as Server.Handle with the call of its name. New calls get no field.
 	Report, Upstream, Diagnosis, Direct func(ctx context.Context, question []byte) ([]byte, error)

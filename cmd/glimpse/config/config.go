@@ -115,6 +115,8 @@ type ListenTLS struct {
 // Limits protect the node from slow clients and too many connections, and control its shutdown.
 type Limits struct {
 	proxy.ClientLimits `yaml:",inline"`
+	// bytes per second of image data that the node sends, to clients and to other nodes together; at least 64KiB. 0: no limit
+	SendRate Bytes `yaml:"send_rate" reload:"true"`
 	// after SIGTERM, the node still accepts connections for this time, while /readyz answers 503. Set it to the time that your
 	// load balancer needs to notice that
 	ShutdownDelay time.Duration `yaml:"shutdown_delay" min:"0s" max:"24h"`

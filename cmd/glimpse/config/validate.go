@@ -22,6 +22,9 @@ import (
 
 var storeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`)
 
+// minSendRate catches a rate without its unit, which would stop all downloads.
+const minSendRate Bytes = 64 << 10
+
 // validate returns all errors of the configuration.
 func (c *Config) validate() error {
 	var errs []error
@@ -42,6 +45,9 @@ func (c *Config) validate() error {
 	c.validateDiskCache(bad)
 	c.validateWarm(bad)
 	c.validateNotifications(bad)
+	if r := c.Limits.SendRate; r > 0 && r < minSendRate {
+		bad("limits.send_rate", "%d bytes per second are too few: use at least %v, or 0 for no limit", r, minSendRate)
+	}
 	//mutate:delete cmd/glimpse/node.TestUnsafeAccessPreventsStart
 	//mutate:replace cmd/glimpse/node.TestUnsafeAccessPreventsStart c.Registry.Upstream != "" => false
 	c.Links.Validate(c.Registry.Upstream != "", bad)

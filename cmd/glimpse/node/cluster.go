@@ -209,7 +209,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 		Trial: c.Trial,
 		//mutate:replace TestConfiguredSecretsProtectConnectionsBetweenNodes Identity: cl.identity, =>
 		Node: id, Geometry: g, Local: n.tracer.LocalCache(images.Peers), Inventory: cl.handover, Identity: cl.identity, Log: n.log, EdgeRelay: cl.edges,
-		StoreWork: n.stores.StoreWork(),
+		StoreWork: n.stores.StoreWork(), SendRate: &n.sendRate,
 	})
 	cl.handle(transport.CallReport, n.report)
 	cl.handle(transport.CallFormerStats, n.formerStats)

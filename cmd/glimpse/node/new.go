@@ -44,6 +44,7 @@ func New(ctx context.Context, o Options) (*Node, error) {
 	n.toClients = n.trackClients()
 	n.reloader = reloader{Reload: o.Reload, node: n}
 	n.reloader.latest.Store(&o.Config)
+	n.sendRate.SetLimit(int64(o.Config.Limits.SendRate))
 
 	first := []step{n.openFolder, n.openRegistry}
 	var images []step

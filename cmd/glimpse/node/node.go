@@ -56,6 +56,7 @@ type Node struct {
 	cache      *cachestore.Store
 	reads      clientCache // the same cache as clients see it
 	cacheSpace cacheSpace
+	sendRate   pause.Rate // of the data for clients and for other nodes together
 
 	cluster   *clusterNode // nil: the node does not belong to a cluster
 	questions questions

@@ -43,7 +43,7 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (p
 	n.notifier = newNotifier(c, n.notifier.targets, n.db, n.id, n.metrics, n.log)
 	return proxy.Config{
 		Auth: n.tracer.Authenticator(auth), Policy: n.policy.Engine,
-		Options: c.API.Options, ClientLimits: c.Limits.ClientLimits, CORS: c.CORS,
+		Options: c.API.Options, ClientLimits: c.Limits.ClientLimits, SendRate: &n.sendRate, CORS: c.CORS,
 		MaxLists: min(max(1, c.Registry.MaxOpenConns/2), 8), // lists need much memory, and the other connections serve single records
 		//mutate:replace TestConfiguredLimitsRefuseRequests c.API.ImageLimits() => config.Default().API.ImageLimits()
 		Limits: c.API.ImageLimits(), HashAlgo: c.API.HashingAlgorithm, Log: n.log,

@@ -103,6 +103,7 @@ func (r *reloader) prepare(ctx context.Context, next config.Config) (use []func(
 	}
 	add(n.policy.Prepare())
 	add(n.prepareCacheSize(ctx, next))
+	add(func() { n.sendRate.SetLimit(int64(next.Limits.SendRate)) }, nil)
 	for _, c := range n.certificates(next) {
 		add(c.prepare())
 	}
