@@ -25,7 +25,7 @@
 //
 // Uploads add their chunks through NewWriter. They become readable with Publish. FetchFrom copies
 // a chunk from another node when this node becomes its owner. AddForm keeps the compressed
-// form of a chunk beside it (forms.go). Several readers of one object fetch the next extents in advance (storms.go).
+// form of a chunk beside it (forms.go).
 //
 // Guarantees, and the failure that each one prevents:
 //
@@ -74,5 +74,5 @@
 //	diskHealth.mu, Store.namesMu, Level.mu, Store.mu, fetchBatch.mu, bufferPool.mu, memoryTier.policyMu, shard.mu, entry.mu
 //
 // No other lock is taken under these: reservations.mu, observedDigests.mu, manifestCache.mu,
-// diskChanges.mu, uploadWriter.mu, reader.mu, heapForms.mu, addedForms.mu, storms.mu.
+// diskChanges.mu, uploadWriter.mu, reader.mu, heapForms.mu, addedForms.mu, wholeReaders.mu.
 package cachestore

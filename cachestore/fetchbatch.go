@@ -315,7 +315,9 @@ func (b *fetchBatch) finish(f *chunkFetch, res fetchResult) {
 		}
 	case inserted && dirty:
 		s.disk.enqueueDirty(e)
-	case inserted && b.toDisk:
+	// The extent may have become popular during the fetch.
+	//mutate:replace cluster/routing.TestStormLeavesCopiesOnDisk b.level.keepsOnDisk(b.object, f.id.index) => false
+	case inserted && (b.toDisk || b.level.keepsOnDisk(b.object, f.id.index)):
 		s.disk.enqueue(e)
 	case dirty:
 		s.memory.markClean(e)

@@ -21,7 +21,7 @@ type Level struct {
 	owns       func(o chunk.Object, extent int) bool // extents that inner fetches; nil: all
 	keepOnDisk func(o chunk.Object, extent int) bool // extents from next that the disk keeps; nil: all
 	onRead     func(o chunk.Object, extent int)      // see Remote; may be nil
-	storms     *storms                               // nil: see Remote.Storms
+	whole      *wholeReaders                         // nil: see Remote.Storms
 
 	mu      sync.Mutex
 	fetches map[chunkID]*chunkFetch
@@ -56,7 +56,7 @@ func (l *Level) byteSource() byteSource {
 
 // keepsOnDisk reports whether a chunk that this level fetches is also written to disk.
 func (l *Level) keepsOnDisk(o chunk.Object, index int) bool {
-	return l.store.usesDisk(o) && (l.keepOnDisk == nil || l.storms.has(o.Key) || l.keepOnDisk(o, l.store.geometry.ExtentOf(index)))
+	return l.store.usesDisk(o) && (l.keepOnDisk == nil || l.whole.areSeveral(o.Key) || l.keepOnDisk(o, l.store.geometry.ExtentOf(index)))
 }
 
 // Open returns a range of an object for a client. n is -1 for all bytes from off. Open
@@ -70,9 +70,16 @@ func (l *Level) Open(ctx context.Context, o chunk.Object, off, n int64) (chunk.B
 		}
 		return &streamBody{stream: stream, sent: l.store.stats.sentFrom(l.fetchingLevel(o, 0).byteSource())}, nil
 	}
+	if n < 0 || n >= min(o.Size, l.store.geometry.ChunkSize) {
+		ctx = chunk.WithBulk(ctx, true)
+	}
 	r, err := l.newReader(ctx, o, off, n)
 	if err != nil {
 		return nil, err
+	}
+	if r.end-r.start == o.Size {
+		r.counted = l.whole
+		r.counted.add(o.Key, 1)
 	}
 	if err := r.waitForFirstByte(); err != nil {
 		_ = r.Close()
@@ -247,7 +254,7 @@ func (l *Level) prefetch(ctx context.Context, o chunk.Object, index, maxChunks i
 // newBatch returns a batch without chunks. ctx is the context of its first reader.
 func (l *Level) newBatch(ctx context.Context, o chunk.Object, index int) *fetchBatch {
 	b := &fetchBatch{level: l, object: o, toDisk: l.keepsOnDisk(o, index)}
-	fetch := l.store.ctx
+	fetch := chunk.WithBulk(l.store.ctx, chunk.IsBulk(ctx))
 	if l.store.fetchContext != nil {
 		fetch = l.store.fetchContext(fetch, ctx)
 	}

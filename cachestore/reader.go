@@ -39,7 +39,7 @@ type reader struct {
 	window          readAheadWindow
 	internal        bool                 // serves another level or node: not counted as sent to a client
 	reportedExtents int                  // Remote.OnRead was called for all extents below
-	inStorm         bool                 // counts as a reader in Level.storms
+	counted         *wholeReaders        // may be nil
 	mayJoinFetch    func(index int) bool // set by OpenResident: the reader starts no fetch
 
 	slow       bool   // the last write was slow: send the next one from the private buffer
@@ -175,7 +175,7 @@ func (r *reader) releaseIfUnused() {
 	r.returnPages()
 	r.leaveChunk()
 	r.window.release()
-	r.leaveStorm()
+	r.counted.add(r.object.Key, -1)
 	r.unread = nil
 	if r.privateBuf != nil {
 		r.store.copyBuffers.Put(r.privateBuf)
@@ -236,14 +236,13 @@ func (r *reader) enterChunk() error {
 	return nil
 }
 
-// reportRead calls Remote.OnRead and copyAhead at the first chunk of each extent that a client reads.
+// reportRead calls Remote.OnRead at the first chunk of each extent that a client reads.
 func (r *reader) reportRead(index int) {
 	if extent := r.store.geometry.ExtentOf(index); !r.internal && extent >= r.reportedExtents {
 		r.reportedExtents = extent + 1
 		if r.level.onRead != nil {
 			r.level.onRead(r.object, extent)
 		}
-		r.copyAhead(extent)
 	}
 }
 

@@ -144,7 +144,7 @@ type Remote struct {
 	// OnRead is called once for each extent that a response to a client reaches, before
 	// KeepOnDisk. It may be nil.
 	OnRead func(o chunk.Object, extent int)
-	// Storms lets several readers of an object fetch from several owners at once; see storms.go.
+	// Storms writes an object to disk while several clients read all of it, however far apart they are.
 	Storms bool
 }
 
@@ -154,7 +154,7 @@ func (s *Store) NewLevelWithRemote(name string, inner *Level, remote Remote) *Le
 	l := s.NewLevel(name, inner)
 	l.next, l.owns, l.keepOnDisk, l.onRead = remote.Source, remote.Owns, remote.KeepOnDisk, remote.OnRead
 	if remote.Storms {
-		l.storms = newStorms(s.pool.size())
+		l.whole = &wholeReaders{byKey: map[chunk.Key]int{}}
 	}
 	return l
 }

@@ -52,6 +52,9 @@ type Request struct {
 	// Trace is the traceparent (W3C Trace Context) of the request that needs the data; "": it is
 	// not traced.
 	Trace string
+	Chain Chain
+	// Follow asks a relay for the data of its fetch with this id; see OtherOwnerError. It is used with ResidentOnly.
+	Follow uint64
 }
 
 // Peers sends requests to other nodes.
@@ -79,8 +82,3 @@ var (
 	// request.
 	ErrUnsupported = fmt.Errorf("it does not support this request: %w", ErrUnreachable)
 )
-
-// OtherOwnerError names the node that owns the data. Only an owner may return it.
-type OtherOwnerError struct{ NodeID string }
-
-func (e *OtherOwnerError) Error() string { return "node " + e.NodeID + " has it" }

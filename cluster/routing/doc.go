@@ -22,6 +22,13 @@
 // the data, and the other one follows its fetch. A node that misses three queries in a row
 // is skipped for five seconds.
 //
+// # Chains
+//
+// An owner records which fetches have asked for each chunk (chainorder.go). It sends the chunk to the first one, and tells each
+// further one to follow an earlier one, its relay (chain.go, relay.go). The order is new for each chunk. So a node with many
+// clients asks later, comes last, and passes on less. A follower that leaves a dead or slow relay (relaywatch.go) gets the source
+// of that relay, and its own followers notice nothing. Only downloads join chains; see chunk.WithBulk.
+//
 // # Slow and failing owners
 //
 //   - If the first byte of an owner is late, the router sends a backup request to nodes that
@@ -33,6 +40,7 @@
 //     the reader has another way. An owner that can't read its store stays the owner, and reads through another node (readers.go).
 //   - If a chunk has a wrong digest, the nodes that sent it check their copies. The chunk is
 //     then fetched again, from those nodes last.
+//   - The next candidate works for an owner with a much slower link (slownodes.go).
 //   - A warming owner has not received its extents yet. Readers ask the previous owners
 //     first.
 //
@@ -48,6 +56,9 @@
 //   - A request never waits for itself: a node answers as the kind of owner that the request
 //     names, whatever its own list of nodes says, and each level waits only for the next
 //     one.
+//   - A follower waits only for a fetch that has its buffer and is earlier in the same chain. It waits for no slot. So chains add
+//     no circle of waits, also across images.
+//   - A relay sends the end of a chunk after its own check. So only the first node behind a wrong sender blames a node.
 //   - A node that is not a home candidate reads the origin only if no candidate can. Clients
 //     never read it for others, and nodes of edge zones only if its store has a zone.
 //
@@ -57,6 +68,6 @@
 //
 // # Locks
 //
-// hedgedStream.mu, then latencyTracker.mu. Router.mu and popularity.mu are innermost. No
-// lock is held during a call out of the package.
+// hedgedStream.mu, then latencyTracker.mu. All other locks are innermost. No lock is held during a call out of the
+// package, except for Config.Slowdown.
 package routing

@@ -11,14 +11,18 @@ import (
 	"glimpse/cluster/placement"
 )
 
+type openFunc func(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error)
+
 // step is one way to read a range.
 type step struct {
-	open          func(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error)
+	open          openFunc
 	residentOnly  bool // asks for data that the node already has
 	oneChunk      bool // reads only one chunk and then begins again, while the uploading node may still help
 	ifUnreachable bool // used only if the steps before it found their nodes unreachable, or without the origin or the manifest
 	lastResort    bool // used only if all other steps failed
-	// the node and the kind of owner that the step asks, if it asks another node
+	relay         bool // reads the rest of one chunk; the next step continues
+	postponed     bool // see leavesSlowSender
+	// the kind of owner that the step asks, and the node if it is another one
 	node    placement.Node
 	owner   cluster.OwnerKind
 	exclude []string // nodes that must not send a backup, because they sent wrong data
@@ -63,6 +67,10 @@ type failoverStream struct {
 	current     step
 	stepStart   int64 // position at which the current step began
 	lastError   error // last error that says more than "not resident"
+
+	fetch       *chainFetch // nil: the stream is in no chain
+	unchained   bool        // the stream reads only from owners
+	relaysTried int         // since the last complete answer of a relay
 }
 
 func openFailoverStream(ctx context.Context, router *Router, kind cluster.OwnerKind, o chunk.Object, off, n int64, steps []step) (chunk.Stream, error) {
@@ -94,7 +102,7 @@ func (r *failoverStream) openNextStep() error {
 		}
 		n := int64(-1)
 		if r.stepEnd = r.end; r.end >= 0 {
-			if s.oneChunk && r.r.uploaderMayHelp(r.object.Key) {
+			if s.relay || s.oneChunk && r.r.uploaderMayHelp(r.object.Key) {
 				g := r.r.cfg.Geometry
 				r.stepEnd = min(r.end, g.ChunkOffset(g.ChunkIndex(r.pos)+1))
 			}
@@ -119,8 +127,11 @@ func (r *failoverStream) openNextStep() error {
 		if r.ctx.Err() != nil {
 			return context.Cause(r.ctx)
 		}
+		if r.followRelay(s, err) {
+			continue
+		}
 		if !isRetryable(err) {
-			return err
+			return r.finalError(err)
 		}
 		if a := (*noCopyError)(nil); errors.As(err, &a) && a.owner == r.owner {
 			r.noCopy = a
@@ -181,15 +192,11 @@ func (r *failoverStream) NextInto(buf []byte) (chunk.Piece, error) {
 	if r.pos == r.end {
 		return chunk.Piece{}, r.readEnd()
 	}
-	if r.pos == r.stepEnd { // the next chunk is not marked as being fetched yet
-		if err := r.readEnd(); !errors.Is(err, io.EOF) {
-			return chunk.Piece{}, err
-		}
-		r.endFetch()
-		r.steps = r.allSteps
-		if err := r.openNextStep(); err != nil {
-			return chunk.Piece{}, err
-		}
+	if r.fetch != nil {
+		r.fetch.pos.Store(r.pos)
+	}
+	if err := r.replaceEndedStep(); err != nil {
+		return chunk.Piece{}, err
 	}
 	for {
 		p, err := chunk.NextInto(r.stream, buf)
@@ -211,11 +218,12 @@ func (r *failoverStream) NextInto(buf []byte) (chunk.Piece, error) {
 		switch {
 		case x != nil && x.backup != nil:
 			r.steps = append([]step{x.step}, r.steps...) // the backup has no more data, but the owner still works
+		case r.followRelay(r.current, err):
 		//mutate:false TestPartialCopyIsContinuedByAnotherNode
 		case r.current.residentOnly && r.pos > r.stepStart && isRetryable(err):
 			r.steps = r.allSteps // another node may have the rest
 		case r.end < 0 || !isRetryable(err):
-			return chunk.Piece{}, err
+			return chunk.Piece{}, r.finalError(err)
 		default:
 			r.lastError = err
 		}
@@ -225,6 +233,27 @@ func (r *failoverStream) NextInto(buf []byte) (chunk.Piece, error) {
 			return chunk.Piece{}, err
 		}
 	}
+}
+
+// replaceEndedStep opens the next step if the current one has sent its part, or is too slow.
+func (r *failoverStream) replaceEndedStep() error {
+	switch {
+	case r.pos == r.stepEnd:
+		if err := r.readEnd(); !errors.Is(err, io.EOF) {
+			return err
+		}
+		if r.relaysTried = 0; !r.current.relay { // the next chunk is not marked as being fetched yet
+			r.endFetch()
+			r.steps = r.allSteps
+		}
+	//mutate:false TestReadersLeaveOwnerThatBecomesTooSlow
+	case r.leavesSlowSender():
+		_ = r.stream.Close() // another node sends the rest
+		r.stream = closedStream{}
+	default:
+		return nil
+	}
+	return r.openNextStep()
 }
 
 // readEnd reads the end of the stream, so that its connection can be reused. All data has
@@ -243,6 +272,7 @@ func (r *failoverStream) readEnd() error {
 // Next, cancel the context.
 func (r *failoverStream) Close() error {
 	r.endFetch()
+	r.leaveChain()
 	return r.stream.Close()
 }
 

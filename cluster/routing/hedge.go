@@ -71,6 +71,14 @@ func (r *failoverStream) openHedged(s step, n int64) (chunk.Stream, error) {
 	ctx, cancel := context.WithCancel(r.ctx)
 	x.cancelOwner = cancel
 	began, limit := time.Now(), r.r.latency.beginRequest(s.node.ID, s.owner)
+	//mutate:false TestEachNodeSendsOneCopy
+	if chain := r.chainFor(s); chain.Fetch != 0 {
+		s.open = r.r.askOwner(s.node, s.owner, chain)
+		// In a storm, all nodes are late, and none has the data yet. Backups would only add connections.
+		if r.r.relays.isInUse() {
+			limit, x.stallAfter = answerTimeout, answerTimeout
+		}
+	}
 	p, err := x.nextPiece(limit, true, func() (chunk.Piece, error) {
 		var err error
 		if x.ownerStream, err = s.open(ctx, r.object, r.pos, n); err != nil {
@@ -78,7 +86,7 @@ func (r *failoverStream) openHedged(s step, n int64) (chunk.Stream, error) {
 		}
 		return x.ownerStream.Next()
 	})
-	if err == nil {
+	if err == nil || errors.As(err, new(*cluster.OtherOwnerError)) {
 		r.r.latency.recordFirstByte(s.node.ID, s.owner, time.Since(began))
 	}
 	if err != nil {

@@ -53,6 +53,8 @@ type Stats struct {
 	SkippedNodes int64 // nodes not asked, because they missed the last queries
 	DeniedHedges int64 // backups not sent, because too many were running
 	WrongChunks  int64 // chunks with a wrong digest
+	RelayedBytes int64 // received from relays
+	RelaysLeft   int64 // because they were unreachable or slow
 }
 
 func newLatencyTracker(share float64) *latencyTracker {
@@ -67,7 +69,9 @@ func newLatencyTracker(share float64) *latencyTracker {
 func (r *Router) Stats() Stats {
 	r.latency.mu.Lock()
 	defer r.latency.mu.Unlock()
-	return r.latency.stats
+	s := r.latency.stats
+	s.RelayedBytes, s.RelaysLeft = r.relays.bytes.Load(), r.relays.left.Load()
+	return s
 }
 
 // beginRequest counts a request, and returns the time after which its first byte is late.

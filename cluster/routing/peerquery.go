@@ -116,13 +116,16 @@ func (r *Router) queryInOrder(ctx context.Context, p extentKey, near []placement
 // that has begun. While this node is still asking others, only nodes with larger ids may
 // follow. Otherwise two nodes could wait for each other.
 func (r *Router) Serve(ctx context.Context, q cluster.Request, off, n int64) (chunk.Stream, error) {
+	if q.Follow != 0 {
+		return r.serveAsRelay(ctx, q, off, n)
+	}
 	l := r.ownerLevel(q.Owner)
 	g := r.cfg.Geometry
 	p := extentKey{q.Owner, q.Object.Key, g.ExtentOf(g.ChunkIndex(off))}
 	if !q.ResidentOnly {
 		//mutate:false TestOwnerReportsPopularData
 		popular := r.popularity.recordRequest(p, q.Object, q.From)
-		st, err := l.OpenRange(ctx, q.Object, off, n)
+		st, err := r.serveAsOwner(ctx, q, off, n)
 		if err == nil && popular {
 			st = cluster.PopularStream{Stream: st}
 		}

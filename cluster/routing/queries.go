@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,7 +22,7 @@ const answerTimeout = time.Second
 // id of a node that certainly has the data, or "". That node gets more time, also if it is
 // busy.
 func (r *Router) queryPeers(ctx context.Context, p extentKey, nodes []placement.Node, known string, o chunk.Object, off, n int64) *queryStream {
-	nodes = r.latency.responsiveNodes(nodes, known)
+	nodes = slices.DeleteFunc(r.latency.responsiveNodes(nodes, known), r.isTooSlow)
 	q := &peerQueries{answers: make(chan peerAnswer, len(nodes)), pending: len(nodes), cancels: make([]context.CancelFunc, len(nodes))}
 	answered, began := make([]bool, len(nodes)), time.Now()
 	for i, node := range nodes {

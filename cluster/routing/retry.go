@@ -17,6 +17,9 @@ func (t ownerSource) ForRetry(bad []string) chunk.Source {
 	t.retry = true
 	t.badNodes = append(slices.Clip(t.badNodes), bad...)
 	t.r.latency.recordWrongChunks(len(bad))
+	for _, id := range bad {
+		t.r.relays.avoid(id)
+	}
 	return t
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"testing"
+	"time"
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
@@ -41,6 +42,7 @@ func TestDamagedChunkIsReplaced(t *testing.T) {
 				w.once()
 				owner, _ := w.nodes["reader"].Placement().Owner("a", "p:test", small.ExtentOf(index))
 				w.spoil(owner.ID, index)
+				time.Sleep(chainTime)
 				for range 2 {
 					if err := w.fetch("reader"); err != nil {
 						t.Error(err)

@@ -42,12 +42,14 @@ type Config struct {
 	// A backup request is sent if the first byte takes longer than HedgeAfter (0: 20 ms) and
 	// longer than usual, or if an answer pauses for StallAfter (0: 50 ms).
 	HedgeAfter, StallAfter time.Duration
-	// HedgeInZoneOnly sends backup requests only within the zone, because data from another
+	// HedgeInZoneOnly keeps backup requests and chains within the zone, because data from another
 	// zone should cross the WAN once.
 	HedgeInZoneOnly bool
 	// HedgeBudget is the largest share (0 to 1) of requests that get a backup because of a
 	// late first byte.
 	HedgeBudget float64
+	// Slowdown returns the factor by which a node delivers less than comparable nodes. It must not block. nil: all are equal.
+	Slowdown func(id string) float64
 }
 
 // standbyNodes is the number of candidates after the owner that get peer queries.
@@ -58,9 +60,12 @@ const standbyNodes = 2
 type Router struct {
 	cfg        Config
 	zone, home Level
+	client     Level // nil: see RelayFrom
 
 	popularity popularity
 	latency    *latencyTracker
+	order      chainOrder
+	relays     relayMemory
 
 	mu           sync.Mutex
 	fetching     map[chunkKey]int                             // number of running fetches from the next level
@@ -68,6 +73,7 @@ type Router struct {
 	requestCount uint64                                       // total number of such requests
 	unresolved   *simplelru.LRU[chunk.Key, time.Time]         // objects without a known origin on this node, and the time
 	uploaders    *simplelru.LRU[chunk.Key, uploaderEntry]
+	chainFetches map[uint64]*chainFetch // by id
 }
 
 type extentKey struct {
@@ -87,10 +93,14 @@ func New(c Config) *Router {
 	c.QueryTimeout = cmp.Or(c.QueryTimeout, 200*time.Millisecond)
 	//mutate:replace TestLostPacketsCauseNoBackupOnSlowNetwork Or(c.HedgeAfter => Or(0
 	c.HedgeAfter, c.StallAfter = cmp.Or(c.HedgeAfter, minHedgeDelay), cmp.Or(c.StallAfter, defaultStallAfter)
+	if c.Slowdown == nil {
+		c.Slowdown = func(string) float64 { return 1 }
+	}
 	r := &Router{
 		cfg: c, popularity: newPopularity(), latency: newLatencyTracker(c.HedgeBudget), fetching: map[chunkKey]int{},
 		requesters: newLRU[extentKey, []recentRequester](maxTrackedExtents), unresolved: newLRU[chunk.Key, time.Time](maxUnresolved),
-		uploaders: newLRU[chunk.Key, uploaderEntry](maxUploaders),
+		uploaders: newLRU[chunk.Key, uploaderEntry](maxUploaders), chainFetches: map[uint64]*chainFetch{},
+		order: chainOrder{chains: newLRU[chunkKey, *chain](maxChains)},
 	}
 	r.latency.minDelay = c.HedgeAfter
 	return r
@@ -99,11 +109,11 @@ func New(c Config) *Router {
 // Bind sets the levels that answer other nodes.
 func (r *Router) Bind(zone, home Level) { r.zone, r.home = zone, home }
 
-// OwnsZone reports whether this node owns an extent in its zone. It does not block.
+// OwnsZone reports whether this node owns an extent in its zone, or works for a slow owner. It does not block.
 func (r *Router) OwnsZone(o chunk.Object, extent int) bool {
-	self := r.cfg.Members.Self()
-	n, ok := r.cfg.Members.Placement().Owner(self.Zone, o.Key, extent)
-	return ok && n.ID == self.ID
+	current := r.cfg.Members.Placement()
+	n, ok := current.Owner(r.cfg.Members.Self().Zone, o.Key, extent)
+	return ok && r.actsFor(current, n, cluster.ZoneOwner, o, extent)
 }
 
 // OwnsHome reports whether this node is the home owner of an extent. After this node failed
@@ -112,8 +122,9 @@ func (r *Router) OwnsHome(o chunk.Object, extent int) bool {
 	if r.isUnresolved(o.Key) {
 		return false
 	}
-	h := r.cfg.Members.Placement().HomeCandidatesOf(o, extent, 1)
-	return len(h) == 1 && h[0].ID == r.cfg.Members.Self().ID
+	current := r.cfg.Members.Placement()
+	h := current.HomeCandidatesOf(o, extent, 1)
+	return len(h) == 1 && r.actsFor(current, h[0], cluster.HomeOwner, o, extent)
 }
 
 // ToZone returns the source of the client level: the owners in this zone.
@@ -143,6 +154,7 @@ func (t ownerSource) OpenRange(ctx context.Context, o chunk.Object, off, n int64
 	g := t.r.cfg.Geometry
 	steps := t.steps(o, g.ExtentOf(g.ChunkIndex(off)))
 	if t.retry {
+		ctx = chunk.WithBulk(ctx, false) // a relay might wait for this attempt
 		steps = t.retrySteps(steps)
 		t.r.reportSuspectCopies(ctx, t.badNodes, o, off)
 	}
@@ -153,7 +165,7 @@ func (t ownerSource) OpenRange(ctx context.Context, o chunk.Object, off, n int64
 // owner that is reachable and can check the data, it asks the home owners.
 func (r *Router) zoneSteps(o chunk.Object, extent int) []step {
 	current := r.cfg.Members.Placement()
-	nodes := current.Candidates(r.cfg.Members.Self().Zone, o.Key, extent, 1+standbyNodes)
+	nodes := r.askedOwners(current, cluster.ZoneOwner, o, extent)
 	if len(nodes) == 0 {
 		return r.homeOwnerSteps(o, extent)
 	}
@@ -196,7 +208,7 @@ func (r *Router) homeOwnerSteps(o chunk.Object, extent int) []step {
 		return steps
 	}
 	var steps []step
-	first := current.HomeCandidatesOf(o, extent, 1+standbyNodes)
+	first := r.askedOwners(current, cluster.HomeOwner, o, extent)
 	if len(first) > 0 {
 		steps = r.warmingSteps(current, cluster.HomeOwner, first[0], o, extent)
 	}
@@ -244,15 +256,21 @@ func currentNodes(current *placement.Map, former []placement.Node) (nodes []plac
 // changed, it uses the local level.
 func (r *Router) ownerStep(n placement.Node, kind cluster.OwnerKind) step {
 	if n.ID == r.cfg.Members.Self().ID {
-		return step{open: r.ownerLevel(kind).OpenRange}
+		return step{owner: kind, open: r.ownerLevel(kind).OpenRange}
 	}
-	return step{node: n, owner: kind, open: func(ctx context.Context, o chunk.Object, off, k int64) (chunk.Stream, error) {
-		st, err := r.cfg.Peers.OpenRange(ctx, n, r.newRequest(o, kind, false), off, k)
+	return step{node: n, owner: kind, open: r.askOwner(n, kind, cluster.Chain{})}
+}
+
+func (r *Router) askOwner(owner placement.Node, kind cluster.OwnerKind, chain cluster.Chain) openFunc {
+	return func(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
+		q := r.newRequest(o, kind, false)
+		q.Chain = chain
+		st, err := r.cfg.Peers.OpenRange(ctx, owner, q, off, n)
 		if err == nil {
 			r.recordPopularityHint(o, off, st)
 		}
 		return st, err
-	}}
+	}
 }
 
 func (r *Router) newRequest(o chunk.Object, kind cluster.OwnerKind, residentOnly bool) cluster.Request {
@@ -268,7 +286,7 @@ func (r *Router) isSlow() bool { return r.cfg.IsSlow != nil && r.cfg.IsSlow() }
 // Declines reports whether a request must get cluster.ErrUnresolved, because the next candidate answers it sooner.
 func (r *Router) Declines(q cluster.Request) bool {
 	//mutate:false TestSlowNodeServesOnlyNodesThatNeedIt
-	if r.cfg.HasOwnFiles && q.Owner == cluster.HomeOwner { // no record says which node has the files that a Glance has written
+	if !r.mayReplace(q.Owner) {
 		return false
 	}
 	//mutate:replace TestSlowNodeServesOnlyNodesThatNeedIt q.Optional && =>

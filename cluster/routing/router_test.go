@@ -275,6 +275,7 @@ func settleOn(t *testing.T, size int, store func() cachestore.Config, descriptio
 			Source: n.r.ToZone(), Owns: n.r.OwnsZone, KeepOnDisk: n.r.IsPopular, OnRead: n.r.RecordRead, Storms: true,
 		})
 		n.r.Bind(zone, home)
+		n.r.RelayFrom(n.client)
 		n.fresh = s.NewLevel("fresh", n.r.ToUploader())
 		w.nodes[d.ID] = n
 	}
@@ -289,8 +290,8 @@ func (w *simulation) close() {
 	}
 	for _, n := range w.nodes {
 		n.r.mu.Lock()
-		if len(n.r.fetching) > 0 {
-			w.t.Errorf("node %s still waits for %v", n.self.ID, n.r.fetching)
+		if len(n.r.fetching)+len(n.r.chainFetches) > 0 {
+			w.t.Errorf("node %s still waits for %v and %v", n.self.ID, n.r.fetching, n.r.chainFetches)
 		}
 		n.r.mu.Unlock()
 	}

@@ -118,6 +118,5 @@ func isPeerAnswer(err error) bool {
 			return true
 		}
 	}
-	var other *cluster.OtherOwnerError
-	return errors.As(err, &other)
+	return false
 }

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -14,7 +15,7 @@ const (
 	errorUnavailable = iota + 1
 	errorUnresolved
 	errorNotResident
-	errorOtherOwner // followed by the id of the other node; a later version may add data after a 0 byte
+	errorOtherOwner // followed by the id of the other node, a 0 byte, and the other fields as JSON
 	errorChanged
 	errorNotFound
 	errorCorrupt
@@ -45,7 +46,8 @@ const maxNodeID = 64
 func EncodeError(err error) []byte {
 	var other *cluster.OtherOwnerError
 	if errors.As(err, &other) && other.NodeID != "" && len(other.NodeID) <= maxNodeID {
-		return append([]byte{errorOtherOwner}, other.NodeID...)
+		fields, _ := json.Marshal(other) // numbers and strings
+		return fmt.Appendf(nil, "%c%s\x00%s", errorOtherOwner, other.NodeID, fields)
 	}
 	for _, k := range errorKinds {
 		if errors.Is(err, k.err) {
@@ -64,11 +66,13 @@ func DecodeError(b []byte) error {
 		return protocolError("an error frame without a number")
 	}
 	if b[0] == errorOtherOwner {
-		id, _, _ := bytes.Cut(b[1:], []byte{0})
+		id, fields, _ := bytes.Cut(b[1:], []byte{0})
 		if len(id) == 0 || len(id) > maxNodeID {
 			return protocolError("a node id of %d bytes", len(id))
 		}
-		return &cluster.OtherOwnerError{NodeID: string(id)}
+		other := &cluster.OtherOwnerError{NodeID: string(id)}
+		_ = json.Unmarshal(fields, other) // without them, the node is asked for resident data
+		return other
 	}
 	for _, k := range errorKinds {
 		if k.kind == b[0] {

@@ -109,6 +109,8 @@ func (s *Server) storeShare(of slots, store string) slots {
 
 func (s *Server) slotsFor(q cluster.Request) slots {
 	switch {
+	case q.Follow != 0: // a refused peer query would cost a second read of the origin
+		return s.followers
 	case q.ResidentOnly:
 		return s.resident
 	//mutate:false TestZoneRequestsDoNotBlockOtherRequests

@@ -123,6 +123,8 @@ type messageJSON struct {
 	Book     json.RawMessage   `json:"book,omitempty"`
 	Trace    string            `json:"trace,omitempty"`
 	Question json.RawMessage   `json:"question,omitempty"`
+	Chain    cluster.Chain     `json:"chain,omitzero"`
+	Follow   uint64            `json:"follow,omitempty"`
 }
 
 // Encode returns the message as the body of a request.
@@ -133,6 +135,7 @@ func (m Message) Encode() ([]byte, error) {
 		After: []byte(m.After.Key), Index: m.After.Index,
 		Packed: m.AcceptsCompressed, Zstd: m.AcceptsZstd, Long: m.AcceptsLong,
 		Through: m.RelayTo, Book: m.MemberList, Trace: m.Trace, Question: m.Question, Optional: m.Optional, Store: m.Store,
+		Chain: m.Chain, Follow: m.Follow,
 	})
 	if err == nil && (len(b) > MaxMessage+len(m.MemberList)+len(m.Question) || len(m.MemberList) > MaxMemberList || len(m.Question) > MaxQuestion) {
 		err = fmt.Errorf("a message of %d bytes is larger than %d", len(b), MaxMessage)
@@ -150,6 +153,7 @@ func DecodeMessage(b []byte) (Message, error) {
 		Request: cluster.Request{
 			Object: a.Object.decode(), Geometry: chunk.Geometry{ChunkSize: a.Chunk, ChunksPerExtent: a.Extent},
 			Owner: a.Level, ResidentOnly: a.Resident, SuspectCopy: a.Doubt, From: a.From, PeerAddress: a.Peer, Trace: a.Trace, Optional: a.Optional,
+			Chain: a.Chain, Follow: a.Follow,
 		},
 		To: a.To, Off: a.Off, N: a.N, Image: a.Image, Uploaded: a.Uploaded, After: cluster.Cursor{Key: chunk.Key(a.After), Index: a.Index},
 		AcceptsCompressed: a.Packed, AcceptsZstd: a.Zstd, AcceptsLong: a.Long, RelayTo: a.Through, MemberList: a.Book, Question: a.Question, Store: a.Store,

@@ -125,11 +125,11 @@ type Server struct {
 	inbox         *connListener
 	hijackedConns sync.WaitGroup // connections that links and relays use
 
-	zone, home, reader, resident, zstdAnswers slots
-	callSlots                                 map[*Call]slots
-	counts                                    serverCounters
-	refuseLog                                 *rate.Limiter // prevents that other hosts fill the log
-	busyLog, connLog                          *rate.Limiter // for limits that normal load can reach, too
+	zone, home, reader, resident, followers, zstdAnswers slots
+	callSlots                                            map[*Call]slots
+	counts                                               serverCounters
+	refuseLog                                            *rate.Limiter // prevents that other hosts fill the log
+	busyLog, connLog                                     *rate.Limiter // for limits that normal load can reach, too
 }
 
 // NewServer returns a server that does not listen yet.
@@ -137,7 +137,7 @@ func NewServer(c ServerConfig) *Server {
 	c.defaults()
 	s := &Server{
 		cfg: c, zone: make(slots, c.MaxZoneRequests), home: make(slots, c.MaxHomeRequests), reader: make(slots, c.MaxHomeRequests), resident: make(slots, c.MaxResidentRequests),
-		callSlots: newCallSlots(c), inbox: newConnListener(), zstdAnswers: make(slots, maxZstdAnswers),
+		callSlots: newCallSlots(c), inbox: newConnListener(), zstdAnswers: make(slots, maxZstdAnswers), followers: make(slots, c.MaxZoneRequests),
 		refuseLog: rate.NewLimiter(1, 20), busyLog: rate.NewLimiter(limitLogRate, 1), connLog: rate.NewLimiter(limitLogRate, 1),
 	}
 	base, stop := context.WithCancel(context.Background())

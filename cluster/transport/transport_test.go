@@ -403,3 +403,26 @@ func TestReadingPieceDoesNotAllocate(t *testing.T) {
 		t.Errorf("%v allocations a piece", n)
 	}
 }
+
+// A follower that waited for a slot could be part of a circle. Followers also leave the slots of peer queries free.
+func TestFollowersWaitForNoSlot(t *testing.T) {
+	h := &blockingCache{free: make(chan struct{})}
+	s := listen(t, transport.ServerConfig{Local: &fakeCache{open: h.Open}, MaxZoneRequests: 2, MaxResidentRequests: 1})
+	p := newClient(t, transport.ClientConfig{MaxResidentRequests: 1})
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer close(h.free)
+	request := func(follow uint64) error {
+		q := newRangeRequest()
+		q.ResidentOnly, q.Follow = true, follow
+		_, err := p.OpenRange(t.Context(), s.at, q, 0, 10)
+		return err
+	}
+	for follow := range uint64(3) {
+		wg.Go(func() { request(follow) })
+	}
+	testkit.WaitUntil(t, "two followers and a query have arrived", func() bool { return h.n.Load() == 3 })
+	if err := request(3); !errors.Is(err, cluster.ErrBusy) {
+		t.Errorf("a third follower gets %v", err)
+	}
+}

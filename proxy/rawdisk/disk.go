@@ -225,6 +225,7 @@ func (d *Disk) OpenRange(ctx context.Context, off, n int64) (chunk.Body, error) 
 	if d.qcow2 == nil {
 		return d.file.Open(ctx, off, n)
 	}
+	ctx = chunk.WithBulk(ctx, n >= chunk.DefaultGeometry.ChunkSize) // the cache sees only the short reads of clusters
 	first, end := off/pieceSize, off+n
 	b := &body{pipeline{cache: d.cache, count: (end+pieceSize-1)/pieceSize - first}, nil}
 	b.parts.ctx, b.parts.cancel = context.WithCancel(ctx)

@@ -76,8 +76,7 @@ func (n *Node) openCache(ctx context.Context, images imageData) (err error) {
 		if err := n.cluster.openTransport(ctx, n, images); err != nil {
 			return errors.Join(err, n.cache.Close(ctx))
 		}
-		storms := n.config.Registry.Upstream == "" // most stores of a Glance send only whole files, from their start
-		n.reads.client = n.cluster.newLevels(n.cache, storms, rebalancing.Config{
+		n.reads.client = n.cluster.newLevels(n.cache, rebalancing.Config{
 			Geometry: g, ToLocalObject: images.ToLocalObject, Pinned: images.Pinned, RoomForCopies: n.cacheSpace.roomForCopies, Log: n.log,
 		})
 	}

@@ -325,15 +325,16 @@ func advertisedAddress(listen string) string {
 }
 
 // newLevels creates the three levels of the cache, and the parts that copy extents between nodes.
-func (cl *clusterNode) newLevels(s *cachestore.Store, storms bool, c rebalancing.Config) (client *cachestore.Level) {
+func (cl *clusterNode) newLevels(s *cachestore.Store, c rebalancing.Config) (client *cachestore.Level) {
 	home := s.NewLevel("home", cl.router.ToOrigin())
 	zone := s.NewLevelWithRemote("zone", home, cachestore.Remote{Source: cl.router.ToHome(), Owns: cl.router.OwnsHome})
 	client = s.NewLevelWithRemote("client", zone, cachestore.Remote{
 		Source: cl.router.ToZone(), Owns: cl.router.OwnsZone,
 		// Extents of other nodes stay in memory, and are written to disk only if they are popular.
-		KeepOnDisk: cl.router.IsPopular, OnRead: cl.router.RecordRead, Storms: storms,
+		KeepOnDisk: cl.router.IsPopular, OnRead: cl.router.RecordRead, Storms: true,
 	})
 	cl.router.Bind(zone, home)
+	cl.router.RelayFrom(client)
 	cl.cache, cl.uploadLevel = s, s.NewLevel("fresh", uploadSource{cl})
 	c.Members, c.Peers, c.Cache, c.Popular = lazyMembers{cl}, copyPeers{cl.peers, cl}, rebalancingCache{s, zone}, cl.router.PopularExtents
 	cl.handover.Rebalancer, cl.handover.Replicator, cl.handover.cache = rebalancing.New(c), rebalancing.NewReplicator(c), s
