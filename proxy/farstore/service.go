@@ -8,6 +8,7 @@ import (
 	"glimpse/backends"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
+	"glimpse/registry/pause"
 )
 
 // Registry is the part of the database that this package uses.
@@ -44,6 +45,7 @@ type Config struct {
 	// IsMember reports whether a node may call this one. Nodes on hypervisors may not.
 	IsMember func(ctx context.Context, node string) bool
 	Tasks    Tasks
+	SendRate *pause.Rate // limits the data that other nodes read; may be nil
 }
 
 // Service sends calls to workers, and answers those of other nodes.

@@ -120,8 +120,9 @@ func (c *call) answerAt(ctx context.Context, store backends.Store, q message) er
 }
 
 func (c *call) sendObject(ctx context.Context, r io.Reader) error {
-	block := make([]byte, blockSize)
+	buffer := make([]byte, blockSize)
 	for off := int64(0); ; {
+		block := buffer[:c.cfg.SendRate.Portion(blockSize)]
 		// io.ReadFull would report a short last block like an object that ends too early.
 		var n int
 		var err error
@@ -131,7 +132,12 @@ func (c *call) sendObject(ctx context.Context, r io.Reader) error {
 			n += k
 		}
 		if n > 0 {
-			if err := c.link.send(ctx, dataMessage(off, block[:n]), nil); err != nil {
+			m := dataMessage(off, block[:n])
+			//mutate:replace TestReadsKeepSendRateOfWorker len(m.data) => 0
+			if err := c.cfg.SendRate.Wait(ctx, int64(len(m.data))); err != nil {
+				return err
+			}
+			if err := c.link.send(ctx, m, nil); err != nil {
 				return err
 			}
 			off += int64(n)

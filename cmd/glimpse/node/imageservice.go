@@ -76,6 +76,7 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 	}
 	if cl := s.cluster; cl != nil {
 		p.Members = lazyMembers{cl}
+		p.SendRate = &s.sendRate
 		p.DialWorker = func(ctx context.Context, n placement.Node) (net.Conn, error) {
 			return cl.peers.OpenStoreWork(ctx, n, "")
 		}

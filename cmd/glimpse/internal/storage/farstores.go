@@ -52,6 +52,7 @@ func (s *Stores) openFarStores() {
 	f := &farStores{storeTasks: &storeTasks{}, owner: s}
 	f.Service = farstore.New(farstore.Config{
 		Registry: s.DB, NodeID: s.NodeID, Zone: c.Node.Zone, Dial: f.dial, IsMember: f.isMember, Tasks: f.storeTasks,
+		SendRate: s.SendRate,
 	})
 	for i := range s.list {
 		f.wrap(&s.list[i])

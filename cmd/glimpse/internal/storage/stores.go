@@ -12,6 +12,7 @@ import (
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/origin"
+	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore"
 )
 
@@ -34,6 +35,7 @@ type Process struct {
 	// Only a node of a cluster sets Members and DialWorker. Open calls neither, because the node joins its cluster later.
 	Members    Members
 	DialWorker func(context.Context, placement.Node) (net.Conn, error)
+	SendRate   *pause.Rate // limits the data that other nodes read; may be nil
 
 	isCommand bool
 }
