@@ -126,7 +126,7 @@ func TestChainSurvivesFaultOfRelay(t *testing.T) {
 					defer faults.Wait()
 					faults.Go(func() { time.Sleep(1500 * time.Millisecond); fault(c, victim) })
 					more := c.timeStorm(2, victim) - 3*20*chunkTime
-					if t.Logf("%v more", more); more > 10*time.Second {
+					if t.Logf("%v more", more); more > 15*time.Second {
 						t.Errorf("place %d: the storm took %v more", place, more)
 					}
 					c.read -= c.readBy[victim] // a dead node of the simulation still reaches the origin

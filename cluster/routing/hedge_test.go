@@ -60,6 +60,7 @@ func TestReadersDoNotWaitForPausingNode(t *testing.T) {
 			slices.Sort(waits)
 			return waits
 		}
+		time.Sleep(chainTime)
 		before := measure(1000)
 		ctx, stop := context.WithCancel(t.Context())
 		times := 0

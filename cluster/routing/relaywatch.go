@@ -19,7 +19,8 @@ const (
 	// watchInterval is the time over which a follower measures its relay.
 	watchInterval = 2 * time.Second
 	// A relay is suspect if the rest of a chunk would take lateFactor times as long as a usual chunk, or longer than maxRestTime.
-	lateFactor, maxRestTime = 4, 12 * time.Second
+	// firstRestTime applies while no usual time is known.
+	lateFactor, maxRestTime, firstRestTime = 4, 12 * time.Second, 7 * time.Second
 	// After silentTime without a byte, the follower compares the relay with the owner. After maxSilence it leaves in any case.
 	silentTime, maxSilence = 6 * time.Second, time.Minute
 	// relayMemoryTime is the time for which failed relays and the time of a chunk count.
@@ -189,7 +190,7 @@ func (m *relayMemory) restTime() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if time.Since(m.measured) >= relayMemoryTime {
-		return maxRestTime
+		return firstRestTime
 	}
 	return min(lateFactor*m.chunkTime, maxRestTime)
 }

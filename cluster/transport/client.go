@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 	"time"
 
@@ -73,6 +74,7 @@ type Client struct {
 	end    context.CancelFunc
 	dials  sync.WaitGroup
 	counts clientCounters
+	delays recentDelays
 
 	mu struct {
 		sync.Mutex
@@ -86,7 +88,7 @@ var _ cluster.Peers = (*Client)(nil)
 // NewClient returns a client without connections.
 func NewClient(c ClientConfig) *Client {
 	c.defaults()
-	p := &Client{cfg: c}
+	p := &Client{cfg: c, delays: recentDelays{stallTimeout: c.StallTimeout}}
 	p.base, p.end = context.WithCancel(context.Background())
 	p.mu.peers = map[string]*peer{}
 	return p
@@ -222,14 +224,28 @@ func (at *peer) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		return nil, errCallerLeft
 	}
 	defer p.dials.Done()
-	ctx, cancel := context.WithTimeout(ctx, p.cfg.ConnectTimeout)
-	defer cancel()
-	defer context.AfterFunc(p.base, cancel)()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(p.base, func() { cancel(errCallerLeft) })()
+	wait := p.newStallTimer(p.cfg.ConnectTimeout, cancel)
+	defer wait.stop()
+	wait.reset()
+	conn, err := at.connectSecurely(ctx)
+	switch {
+	case err == nil:
+		wait.heard()
+	case errors.Is(context.Cause(ctx), errStalled):
+		err = connectError{fmt.Errorf("connecting: %w", os.ErrDeadlineExceeded)}
+	}
+	return conn, err
+}
+
+func (at *peer) connectSecurely(ctx context.Context) (net.Conn, error) {
 	conn, err := at.connect(ctx)
 	if err != nil {
 		return nil, connectError{err}
 	}
-	if p.cfg.Identity == nil {
+	if at.client.cfg.Identity == nil {
 		if a, ok := conn.RemoteAddr().(*net.TCPAddr); ok && !a.IP.IsLoopback() {
 			conn.Close()
 			return nil, handshakeError{errors.New("without certificates (cluster.tls), only loopback addresses are allowed")}

@@ -32,7 +32,7 @@
 //     the memory of the caller.
 //   - A waiting node sends a frame every Heartbeat. So the client can distinguish a node
 //     that waits from one that is gone: it gives up after one second of silence, or if a
-//     frame takes longer than FrameTimeout.
+//     frame takes longer than FrameTimeout. While other answers are late, it waits up to four times as long (stall.go).
 //   - Requests have separate slots for each kind of owner, on both sides. A zone owner
 //     waits for home owners, and a home owner waits only for the origin. With common slots,
 //     nodes that use up each other's slots would wait in a circle. A server without a free

@@ -42,7 +42,7 @@ func (at *peer) beginExchange(ctx context.Context, semaphore chan struct{}) (*ex
 	x := &exchange{peer: at, ctx: ctx, releaseSlot: release, reportResult: report, buf: frameBuffers.Get().(*[MaxFrameSize]byte)}
 	x.exchangeCtx, x.cancel = context.WithCancelCause(ctx)
 	x.detachBase = context.AfterFunc(at.client.base, func() { x.cancel(errCallerLeft) })
-	x.stall = newStallTimer(at.client.cfg.StallTimeout, x.cancel)
+	x.stall = at.client.newStallTimer(at.client.cfg.StallTimeout, x.cancel)
 	return x, nil
 }
 
@@ -169,7 +169,7 @@ type progressReader exchange
 func (x *progressReader) Read(b []byte) (int, error) {
 	n, err := x.body.Read(b)
 	if n > 0 {
-		x.stall.reset()
+		x.stall.heard()
 		if time.Since(x.frameStart) > x.peer.client.cfg.FrameTimeout {
 			return n, errSlow
 		}
