@@ -103,7 +103,7 @@ func (r *request) sendData(m image.Image, d content) error {
 		h.Set("Content-Range", fmt.Sprintf("bytes */%d", d.Size))
 		return err
 	}
-	if !r.http.IsHead() && part.n > 0 && r.redirectDownload(m, coding != "") {
+	if !r.http.IsHead() && part.n > 0 && r.redirectDownload(m) {
 		h.Del("Accept-Ranges")
 		h.Del("ETag")
 		return nil

@@ -31,6 +31,9 @@ var (
 	CallUpstream    = declare(Call{path: PathUpstream, extraBytes: MaxQuestion})
 	CallDiagnosis   = declare(Call{path: PathDiagnosis, extraBytes: MaxQuestion, ownSlots: func(c ServerConfig) int { return c.MaxCalls }})
 	CallSupport     = declare(Call{path: PathSupport, longAnswer: true})
+	// A question about the capacity waits for a call for filler, so they share no slots.
+	CallCapacity = declare(Call{path: PathPrefix + "capacity", ownSlots: func(c ServerConfig) int { return c.MaxCalls }})
+	CallFiller   = declare(Call{path: PathPrefix + "filler", longAnswer: true})
 
 	// Calls whose messages this package writes and checks.
 
@@ -61,7 +64,11 @@ func declare(c Call) *Call {
 // for example because it runs an earlier version.
 func (p *Client) Ask(ctx context.Context, n placement.Node, c *Call, question []byte) ([]byte, error) {
 	if c.longAnswer {
-		return p.callLong(ctx, n, c.path, Message{Question: question})
+		var answer []byte
+		if err := p.AskInPieces(ctx, n, c, question, func(piece []byte) { answer = append(answer, piece...) }); err != nil {
+			return nil, err
+		}
+		return answer, nil
 	}
 	return p.call(ctx, n, c.path, Message{Question: question})
 }

@@ -20,14 +20,17 @@ func giveLongAnswer(give func(answerItem) bool, used <-chan struct{}, b []byte, 
 	give(answerItem{err: cmp.Or(maskEOF(err), io.EOF)})
 }
 
-// callLong sends a request, and joins the pieces of its answer.
-func (p *Client) callLong(ctx context.Context, n placement.Node, path string, m Message) ([]byte, error) {
+// AskInPieces is Ask for a call with a long answer. Each piece is valid until use returns.
+func (p *Client) AskInPieces(ctx context.Context, n placement.Node, c *Call, question []byte, use func(piece []byte)) error {
 	at := p.peerFor(n)
-	return at.exchange(ctx, at.calls, func(x *exchange) (answer []byte, err error) {
-		f, err := x.readFirstFrame(path, m, FramePiece)
-		for x.stall.reset(); err == nil && f.Type == FramePiece && len(answer) < maxLongAnswer; f, err = x.readFrame() {
-			answer = append(answer, f.Data()...)
+	_, err := at.exchange(ctx, at.calls, func(x *exchange) ([]byte, error) {
+		f, err := x.readFirstFrame(c.path, Message{Question: question}, FramePiece)
+		x.stall.reset()
+		for size := 0; err == nil && f.Type == FramePiece && size < maxLongAnswer; f, err = x.readFrame() {
+			use(f.Data())
+			size += len(f.Data())
 		}
-		return answer, err
+		return nil, err
 	})
+	return err
 }

@@ -40,6 +40,7 @@ type clusterView struct {
 	Summary  string           `json:"summary"`
 	Works    bool             `json:"works"`
 	Problems []status.Problem `json:"problems"`
+	Notes    []status.Note    `json:"notes,omitempty"`
 	Nodes    []nodeView       `json:"nodes"`
 }
 
@@ -79,7 +80,7 @@ func reportOfMembers(s opsapi.ClusterStatus) status.Report {
 }
 
 func newClusterView(s opsapi.ClusterStatus, r status.Report) clusterView {
-	v := clusterView{Label: s.Label, Self: s.Self, Summary: r.Summary, Works: r.Works, Problems: r.Problems}
+	v := clusterView{Label: s.Label, Self: s.Self, Summary: r.Summary, Works: r.Works, Problems: r.Problems, Notes: r.Notes}
 	members := map[string]opsapi.MemberStatus{}
 	for _, m := range s.Nodes {
 		members[m.ID] = m
@@ -121,6 +122,9 @@ func printStatus(out io.Writer, v clusterView) error {
 	fmt.Fprintf(w, "cluster %s, as seen by node %s\n", v.Label, v.Self)
 	for _, p := range v.Problems {
 		fmt.Fprintln(w, printable("problem on "+strings.Join(p.Nodes, ", ")+": "+p.Text))
+	}
+	for _, n := range v.Notes {
+		fmt.Fprintln(w, printable("note on "+strings.Join(n.Nodes, ", ")+": "+n.Text))
 	}
 	return w.Flush()
 }

@@ -34,7 +34,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if tcp, ok := c.(*net.TCPConn); ok {
 		l.tracker.open.Add(1)
-		return &conn{TCPConn: tcp, listener: l}, nil
+		return &conn{TCPConn: tcp, listener: l, flow: l.tracker.addFlow(tcp)}, nil
 	}
 	return c, err
 }
@@ -42,6 +42,7 @@ func (l *listener) Accept() (net.Conn, error) {
 type conn struct {
 	*net.TCPConn
 	listener  *listener
+	flow      *flow
 	lastWrite atomic.Int64          // bytes
 	watch     atomic.Pointer[watch] // the latest one
 	closed    atomic.Bool
@@ -76,6 +77,7 @@ func (c *conn) Close() error {
 			// Without a free descriptor, the result is -1 and the kernel sends the rest.
 			kept, _ = unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
 		}
+		c.flow.moveTo(kept)
 		if kept < 0 && w.check(fd, true) == resetClient {
 			resetAtClose(fd)
 		}
@@ -83,7 +85,7 @@ func (c *conn) Close() error {
 	err := c.TCPConn.Close()
 	if kept >= 0 {
 		_ = unix.Shutdown(kept, unix.SHUT_WR) // fails if the client has reset the connection
-		c.listener.tracker.keep(&socket{fd: kept, trailer: alert + finLength, watch: w})
+		c.listener.tracker.keep(&socket{fd: kept, trailer: alert + finLength, watch: w, flow: c.flow})
 	}
 	return err
 }
@@ -94,6 +96,7 @@ func Abort(c net.Conn) {
 	c = belowTLS(c)
 	if tracked, ok := c.(*conn); ok {
 		control(tracked, func(fd int) { tracked.watch.Load().check(fd, true) })
+		tracked.flow.moveTo(-1)
 		c = tracked.TCPConn
 	}
 	if tcp, ok := c.(*net.TCPConn); ok {

@@ -8,7 +8,8 @@
 // A process calls Tracker.Wait before it ends.
 //
 // Watch tells whether the first bytes of a response reach the client (watch.go). The listeners can stop before the limit of
-// open files, so that the process can still serve the accepted clients (openfiles.go).
+// open files, so that the process can still serve the accepted clients (openfiles.go). Tracker.Traffic tells what the
+// network delivers (traffic.go).
 //
 // Guarantees:
 //   - Close does not wait for the client, and the client sees the end of the stream as after an ordinary close.

@@ -35,10 +35,12 @@ type Tracker struct {
 	cut    context.CancelFunc
 	empty  chan struct{} // receives a signal when the last socket has gone
 
-	open     atomic.Int64              // connections before their Close
-	lastLack atomic.Pointer[time.Time] // see LacksFiles
+	open      atomic.Int64              // connections before their Close
+	delivered atomic.Int64              // see Traffic
+	lastLack  atomic.Pointer[time.Time] // see LacksFiles
 
 	mu        sync.Mutex
+	flows     map[*flow]struct{}
 	kept      int
 	unlimited bool
 	resets    int
@@ -46,7 +48,7 @@ type Tracker struct {
 
 // New returns a Tracker.
 func New(c Config) *Tracker {
-	t := &Tracker{config: c, empty: make(chan struct{}, 1)}
+	t := &Tracker{config: c, empty: make(chan struct{}, 1), flows: map[*flow]struct{}{}}
 	t.ctx, t.cut = context.WithCancel(context.Background())
 	return t
 }
@@ -82,10 +84,12 @@ type socket struct {
 	fd      int
 	trailer int    // the last bytes, which only end the stream
 	watch   *watch // may be nil
+	flow    *flow
 }
 
 func (s *socket) close() {
 	s.watch.check(s.fd, true)
+	s.flow.moveTo(-1)
 	_ = unix.Close(s.fd)
 }
 

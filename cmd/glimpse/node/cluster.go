@@ -15,6 +15,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/ca"
+	"glimpse/cluster/capacity"
 	"glimpse/cluster/edge"
 	"glimpse/cluster/membership"
 	"glimpse/cluster/placement"
@@ -42,6 +43,7 @@ type clusterNode struct {
 	zone          string
 	peers         *transport.Client
 	peerCounter   *countingPeers
+	capacity      *capacity.Monitor
 	router        *routing.Router
 	uploadFetcher *routing.UploadFetcher
 	images        imageData
@@ -196,10 +198,11 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 	}
 	cl.edges = edge.New(edge.Config{Members: lazyMembers{cl}, Peers: cl.peers, ServeConn: func(c net.Conn) { cl.server.ServeConn(c) }, ListNodes: cl.listDialableNodes, Log: n.log})
 	n.onClose(func(context.Context) error { cl.edges.Close(); return nil })
+	cl.openCapacity(n)
 	cl.peerCounter = &countingPeers{Peers: n.tracer.Peers(cl.peers), zone: c.Node.Zone}
 	cl.router = routing.New(routing.Config{
 		Members: lazyMembers{cl}, Peers: cl.peerCounter, Geometry: g, Origin: images.Source, QueryTimeout: pace.query, HedgeAfter: pace.hedge, StallAfter: pace.hedgeStalled, HedgeInZoneOnly: pace.hedgeInZoneOnly,
-		HedgeBudget: float64(c.Cluster.HedgeBudget), Uploader: images.Uploader, IsSlow: n.db.IsSlow,
+		HedgeBudget: float64(c.Cluster.HedgeBudget), Uploader: images.Uploader, IsSlow: n.db.IsSlow, Slowdown: cl.capacity.Slowdown,
 		HasOwnFiles:  slices.ContainsFunc(n.stores.All(), func(st origin.Store) bool { return st.Unshared }),
 		DescribeNode: func(ctx context.Context, id string) string { return storage.DescribeNode(ctx, n.db, id) },
 	})
@@ -211,6 +214,8 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 		Node: id, Geometry: g, Local: n.tracer.LocalCache(images.Peers), Inventory: cl.handover, Identity: cl.identity, Log: n.log, EdgeRelay: cl.edges,
 		StoreWork: n.stores.StoreWork(), SendRate: &n.sendRate,
 	})
+	cl.handle(transport.CallCapacity, cl.capacity.Answer)
+	cl.handle(transport.CallFiller, capacity.Filler)
 	cl.handle(transport.CallReport, n.report)
 	cl.handle(transport.CallFormerStats, n.formerStats)
 	cl.handle(transport.CallSupport, n.supportReport)

@@ -127,6 +127,7 @@ func (s statusSource) report() status.NodeReport {
 	if n.cluster != nil {
 		h := n.cluster.handover
 		r.Activity, r.Received, r.HandedOver = h.Status(), h.ReceivedBytes(), h.HandedOverBytes()
+		r.Slowdown = n.cluster.capacity.Slowdown(n.id)
 	}
 	s.addTransfers(&r)
 	addServices(&r, state)

@@ -15,6 +15,7 @@ type Report struct {
 	Works    bool      `json:"works"`             // false: at least one problem is severe
 	Limited  bool      `json:"limited,omitempty"` // some nodes can't change images, or can't use a store
 	Problems []Problem `json:"problems"`
+	Notes    []Note    `json:"notes,omitempty"`
 	Refresh  int64     `json:"refresh_seconds"` // time after which another report is useful
 
 	Total   Savings `json:"total"`  // since the start of each node
@@ -141,6 +142,8 @@ type NodeReport struct {
 	Warnings      []Warning    `json:"warnings,omitempty"`
 	Failed        []FailedNode `json:"failed,omitempty"`   // the missed nodes; only nodes of 0.3.0 show those of others
 	Features      *Features    `json:"features,omitempty"` // nil: the node has 0.4.0 or an earlier version
+	// Slowdown is the factor by which the node sends more slowly than the usual one. Nodes of 0.5.0 and earlier have none.
+	Slowdown float64 `json:"slowdown,omitempty"`
 	// Problems are the Reasons with their types. Nodes of 0.4.0 and earlier have none.
 	Problems []diagnosis.Problem `json:"problems,omitempty"`
 	// ReasonsCoverServices is set if Reasons also explain the errors of Services. Nodes of 0.3.0 don't set it.

@@ -119,6 +119,9 @@ func (s Screen) formatHead(r Report) []string {
 	if more := len(r.Problems) - len(problems); more > 0 {
 		lines = append(lines, fmt.Sprintf("    and %d more", more))
 	}
+	for _, n := range r.Notes {
+		lines = append(lines, "    note on "+strings.Join(n.Nodes, ", ")+": "+n.Text)
+	}
 	top := float64(1)
 	for _, list := range [][]int64{r.History.Clients, r.History.Stores, r.History.Peers} {
 		for _, v := range list {

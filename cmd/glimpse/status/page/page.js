@@ -78,9 +78,10 @@ const bar = (value, max) => max > 0 && el("progress", { max, value: Math.min(val
 function showHealth(r) {
 	find("health").classList.toggle("broken", !r.works)
 	draw(find("summary"), !r.works ? "✖ " : r.limited ? "⚠ " : "✔ ", r.summary)
-	find("problems").hidden = r.problems.length === 0
-	draw(find("problems"), r.problems.map(p => el("li", null,
-		el("span", { class: p.severe ? "mark bad" : "mark" }, p.severe ? "✖" : "⚠"),
+	const entries = r.problems.concat((r.notes || []).map(n => ({ ...n, isNote: true })))
+	find("problems").hidden = entries.length === 0
+	draw(find("problems"), entries.map(p => el("li", null,
+		el("span", { class: p.severe ? "mark bad" : "mark" }, p.severe ? "✖" : p.isNote ? "ℹ" : "⚠"),
 		el("strong", null, p.nodes.slice(0, 5).join(", "), p.nodes.length > 5 && ` and ${p.nodes.length - 5} more`), ": ", p.text)))
 }
 

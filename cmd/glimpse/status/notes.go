@@ -1,0 +1,32 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// Note is a fact that may be intended. It is no problem, and changes no exit code.
+type Note struct {
+	Nodes []string `json:"nodes"` // names
+	Text  string   `json:"text"`
+	Kind  string   `json:"kind"` // for scripts
+}
+
+// notedSlowdown is the factor from which a node is much slower than the others.
+const notedSlowdown = 2
+
+// noteSlowNodes adds one note for all slow nodes, so that the status of a large cluster stays short.
+func (r *Report) noteSlowNodes(reports map[string]NodeReport) {
+	var names []string
+	var factors []float64
+	for _, n := range r.Nodes {
+		if factor := reports[n.ID].Slowdown; factor >= notedSlowdown {
+			names, factors = append(names, cmp.Or(n.Name, n.ID)), append(factors, factor)
+		}
+	}
+	if len(names) > 0 {
+		const text = "other nodes send about %.0f times as fast, and take over work: check the network link and limits.send_rate"
+		r.Notes = append(r.Notes, Note{Nodes: names, Text: fmt.Sprintf(text, slices.Min(factors)), Kind: "slow_node"})
+	}
+}
