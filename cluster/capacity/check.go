@@ -28,7 +28,7 @@ func (m *Monitor) findSlowdown(ctx context.Context, seen float64) float64 {
 	former, own := m.ownSlowdown(), measurement{rate: seen}
 	var probing sync.WaitGroup
 	if seen == 0 {
-		probing.Go(func() { own = m.measure(ctx, 0, watchInterval) })
+		probing.Go(func() { own = m.measure(ctx, question{MaxAge: watchInterval}) })
 	}
 	usual, highest := m.askReferences(ctx, question{MaxAge: oldAge})
 	probing.Wait()
@@ -36,7 +36,7 @@ func (m *Monitor) findSlowdown(ctx context.Context, seen float64) float64 {
 		usual = highest
 	}
 	if !own.full && own.isFarBelow(usual) {
-		own = m.measure(ctx, own.rate, 0)
+		own = m.measure(ctx, question{Rate: own.rate})
 	}
 	switch change := usual / max(own.rate, 1) / former; {
 	case usual == 0, own.failed:
@@ -49,15 +49,15 @@ func (m *Monitor) findSlowdown(ctx context.Context, seen float64) float64 {
 	return m.confirm(ctx, own)
 }
 
-// confirm returns the slowdown from new probes, because all links may have changed. The probes of the references come first: their
-// filler would disturb the probe of this node.
+// confirm returns the slowdown from new probes, because all links may have changed. The probes of the references come first, so
+// that a short disturbance of this node can end meanwhile.
 func (m *Monitor) confirm(ctx context.Context, first measurement) float64 {
 	//mutate:replace TestEqualNodesAreNeverSlow Rate: first.rate => MaxAge: oldAge
 	usual, _ := m.askReferences(ctx, question{Rate: first.rate})
 	if usual > 0 && !first.isFarBelow(usual) {
 		return 1
 	}
-	second := m.measure(ctx, first.rate, 0)
+	second := m.measure(ctx, question{Rate: first.rate})
 	switch {
 	case usual == 0, second.failed:
 		return m.withoutResult()
@@ -65,8 +65,8 @@ func (m *Monitor) confirm(ctx context.Context, first measurement) float64 {
 	case !second.full, !second.isFarBelow(usual):
 		return 1
 	}
-	mean := max((first.rate+second.rate)/2, 1)
-	return min(math.Round(10*usual/mean)/10, maxSlowdown)
+	best := max(first.rate, second.rate, 1) // lost packets can make one probe much too slow
+	return min(math.Round(10*usual/best)/10, maxSlowdown)
 }
 
 func (m measurement) isFarBelow(rate float64) bool { return m.rate*minSlowdown < rate }
@@ -84,7 +84,7 @@ func (m *Monitor) askReferences(ctx context.Context, q question) (usual, highest
 	var mu sync.Mutex
 	var rates []float64
 	q.Kind = askRate
-	m.withNodes(references, func(id string) bool {
+	m.withNodes(references, "", func(id string) bool {
 		rate, err := m.ask(ctx, id, q)
 		mu.Lock()
 		defer mu.Unlock()
@@ -100,9 +100,12 @@ func (m *Monitor) askReferences(ctx context.Context, q question) (usual, highest
 	return rates[(len(rates)-1)/2], rates[len(rates)-1]
 }
 
-// withNodes calls use for count comparable nodes at once. After false, the next node takes the place.
-func (m *Monitor) withNodes(count int, use func(id string) bool) {
+// withNodes calls use for count comparable nodes at once. After false, the next node takes the place. The spared node comes last.
+func (m *Monitor) withNodes(count int, spared string, use func(id string) bool) {
 	nodes := m.comparableNodes()
+	if i := slices.IndexFunc(nodes, func(n placement.Node) bool { return n.ID == spared }); i >= 0 {
+		nodes = slices.Concat(nodes[:i], nodes[i+1:], nodes[i:i+1])
+	}
 	forEach(nodes[:min(len(nodes), maxTried)], count, use)
 }
 

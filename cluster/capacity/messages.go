@@ -61,7 +61,7 @@ func (m *Monitor) Answer(ctx context.Context, text []byte) ([]byte, error) {
 	rate := 0.0
 	switch q.Kind {
 	case askRate:
-		rate = m.measure(ctx, q.Rate, q.MaxAge).rate
+		rate = m.measure(ctx, q).rate
 		if m.reachesLimit(rate) {
 			rate = min(rate, float64(m.cfg.Limit()))
 		}

@@ -43,9 +43,10 @@ func (m *Monitor) reachesLimit(rate float64) bool {
 	return limit > 0 && rate >= limitShare*float64(limit)
 }
 
-// measure returns a measurement of at most maxAge. A new probe is large enough to fill a link with the expected rate.
-func (m *Monitor) measure(ctx context.Context, expected float64, maxAge time.Duration) measurement {
-	oldest := time.Now().Add(-maxAge)
+// measure returns a measurement of at most q.MaxAge. A new probe is large enough to fill a link with q.Rate. It spares q.From, whose
+// own probe would suffer.
+func (m *Monitor) measure(ctx context.Context, q question) measurement {
+	oldest := time.Now().Add(-q.MaxAge)
 	select {
 	case m.probing <- struct{}{}:
 		defer func() { <-m.probing }()
@@ -55,7 +56,7 @@ func (m *Monitor) measure(ctx context.Context, expected float64, maxAge time.Dur
 	if last, _ := m.state(); last.at.After(oldest) {
 		return last
 	}
-	result := m.probe(ctx, expected)
+	result := m.probe(ctx, q)
 	m.cfg.Log.DebugContext(ctx, "probe of the link", "rate", int64(result.rate), "full", result.full, "failed", result.failed)
 	if !result.failed {
 		result.at = time.Now()
@@ -66,7 +67,7 @@ func (m *Monitor) measure(ctx context.Context, expected float64, maxAge time.Dur
 	return result
 }
 
-func (m *Monitor) probe(ctx context.Context, expected float64) measurement {
+func (m *Monitor) probe(ctx context.Context, q question) measurement {
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	begin, completed := m.sample(), make(chan struct{}, readers)
 	var reading sync.WaitGroup
@@ -74,8 +75,8 @@ func (m *Monitor) probe(ctx context.Context, expected float64) measurement {
 	defer cancel()
 	reading.Go(func() {
 		defer cancel()
-		m.withNodes(readers, func(id string) bool {
-			if _, err := m.ask(ctx, id, question{Kind: readFiller, Rate: expected}); err != nil {
+		m.withNodes(readers, q.From, func(id string) bool {
+			if _, err := m.ask(ctx, id, question{Kind: readFiller, Rate: q.Rate}); err != nil {
 				return ctx.Err() != nil
 			}
 			completed <- struct{}{}

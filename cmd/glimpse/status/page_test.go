@@ -128,6 +128,7 @@ func sampleCluster(t *testing.T, s *sample) *Collector {
 					{Time: time.Now().Add(-26 * time.Hour), Level: "warn", Message: "could not write to the node table; until that works, this node does not cache image records", Details: `error="dial tcp 10.0.0.5:3306: connect: connection refused"`, Count: 1},
 				}
 			case "id-ctl4":
+				r.Slowdown = 4
 				r.Activity, r.Received, r.HandedOver, r.Cache.DiskSize = "fetching 41 of 120 GiB from ctl5", 41<<30, 1<<30, 600<<30
 			case "id-compute07":
 				return r, errors.New("no answer")

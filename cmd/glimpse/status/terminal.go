@@ -120,7 +120,9 @@ func (s Screen) formatHead(r Report) []string {
 		lines = append(lines, fmt.Sprintf("    and %d more", more))
 	}
 	for _, n := range r.Notes {
-		lines = append(lines, "    note on "+strings.Join(n.Nodes, ", ")+": "+n.Text)
+		if s.Height == 0 || len(problems) < s.Height/7 { // on a small screen, the problems come first
+			lines = append(lines, "    note on "+strings.Join(n.Nodes, ", ")+": "+n.Text)
+		}
 	}
 	top := float64(1)
 	for _, list := range [][]int64{r.History.Clients, r.History.Stores, r.History.Peers} {
