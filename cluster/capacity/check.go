@@ -62,7 +62,7 @@ func (m *Monitor) confirm(ctx context.Context, first measurement) float64 {
 	case usual == 0, second.failed:
 		return m.withoutResult()
 	//mutate:false TestEqualNodesAreNeverSlow
-	case !second.full, !second.isFarBelow(usual):
+	case !second.full || !second.isFarBelow(usual):
 		return 1
 	}
 	best := max(first.rate, second.rate, 1) // lost packets can make one probe much too slow

@@ -12,7 +12,7 @@ const (
 	// The bytes for each reader.
 	minFiller, maxFiller = 2 << 20, 16 << 20
 	// A probe ends after the link was full for fullTime and has delivered minBytes meanwhile, or after probeTime.
-	fullTime, probeTime, minBytes = 200 * time.Millisecond, 1200 * time.Millisecond, 256 << 10
+	fullTime, probeTime, minBytes = 200 * time.Millisecond, 1200 * time.Millisecond, 128 << 10
 	// If a sample is later than maxInterval, the link may have waited for this process.
 	sampleInterval, maxInterval = 20 * time.Millisecond, 100 * time.Millisecond
 	// limitShare of the limit shows that the limit, and not the link, decides.
