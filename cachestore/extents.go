@@ -25,6 +25,18 @@ func (s *Store) CompleteExtents(o chunk.Object) []bool {
 	return complete
 }
 
+// IsFetching reports whether the level is fetching a chunk of an extent from another node.
+func (l *Level) IsFetching(o chunk.Object, extent int) bool {
+	defer l.lock()()
+	per := l.store.geometry.ChunksPerExtent
+	for i := range per {
+		if l.fetches[l.store.resolveID(chunkID{o.Key, extent*per + i})] != nil {
+			return true
+		}
+	}
+	return false
+}
+
 // Changes returns a number that grows when chunks enter or leave the cache, or get another key. While it stays the same, a caller
 // need not read Objects and CompleteExtents again.
 func (s *Store) Changes() int64 {

@@ -51,6 +51,8 @@ type Config struct {
 	Popular, Pinned func() []cluster.Extent
 	// RoomForCopies returns the bytes that second copies may use now. nil: the eviction of the cache decides.
 	RoomForCopies func() int64
+	// IsArriving reports whether the node is fetching an extent for its clients. nil: never.
+	IsArriving func(o chunk.Object, extent int) bool
 	// SettleTime is the time without changes of the placement before a pass begins. A node
 	// that only restarts is back by then. 0: 3 s.
 	SettleTime    time.Duration

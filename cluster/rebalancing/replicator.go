@@ -202,6 +202,11 @@ func (p *Replicator) copyExtent(ctx context.Context, current *placement.Map, d *
 		if p.config.Cache.IsResident(o, i) {
 			continue
 		}
+		// In a storm, the extent comes through a chain. A further copy would take the link of the owner.
+		//mutate:false TestArrivingExtentIsNotCopiedTwice
+		if p.config.IsArriving != nil && p.config.IsArriving(o, d.Index) {
+			return copied
+		}
 		size := p.config.Geometry.ChunkLen(i, o.Size)
 		switch _, _, err := p.copyChunk(ctx, owner, cluster.ZoneOwner, o, i); {
 		case ctx.Err() != nil:

@@ -373,3 +373,22 @@ func TestFullDiskGetsNoSecondCopies(t *testing.T) {
 		cl.closeNodes()
 	})
 }
+
+func TestArrivingExtentIsNotCopiedTwice(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		cl, m, _ := newFilledCluster(t, generateNodes(3, "a"))
+		arriving := true
+		for _, n := range cl.nodes {
+			n.replicator.config.IsArriving = func(chunk.Object, int) bool { return arriving }
+		}
+		cl.readOnOwners(m, popularKey)
+		cl.runServices(time.Minute)
+		if got := cl.copiedBytes(); got != 0 {
+			t.Errorf("%d bytes were copied beside a download", got)
+		}
+		arriving = false
+		cl.runServices(time.Minute)
+		cl.checkSecondCopies(m, popularKey)
+		cl.closeNodes()
+	})
+}

@@ -235,6 +235,9 @@ func TestRelayWaitsOnlyForNamedFetch(t *testing.T) {
 		body, err := relay.client.Open(t.Context(), c.object(), 0, -1)
 		testkit.Must(t, err)
 		defer body.Close()
+		if !relay.client.IsFetching(c.object(), 0) || relay.client.IsFetching(c.object(), 1) {
+			t.Fatal("the relay must fetch exactly the first extent")
+		}
 		q := follower.r.newRequest(c.object(), cluster.ZoneOwner, true)
 		q.Follow = noFetch
 		if st, err := relay.r.Serve(t.Context(), q, 0, 1); err == nil {
