@@ -49,7 +49,8 @@ func TestEqualNodesAreNeverSlow(t *testing.T) {
 		"slow clients": func(w *testNetwork) { w.nodes["n1"].with(func(n *testNode) { n.clients = usualLink / 50 }) },
 		"late filler": func(w *testNetwork) {
 			w.withAll(func(n *testNode) { n.link *= 100 })
-			w.nodes["n1"].with(func(n *testNode) { n.clients, n.delay = usualLink/50, time.Second/2 })
+			w.withAll(storm)
+			w.nodes["n1"].with(func(n *testNode) { n.clients, n.delay = usualLink/10, time.Second/2 })
 		},
 		"all links change": func(w *testNetwork) {
 			w.withAll(quarter)
@@ -59,7 +60,7 @@ func TestEqualNodesAreNeverSlow(t *testing.T) {
 			w.nodes["n1"].with(quarter)
 			w.nodes["n1"].Measure()
 			time.Sleep(2 * fullTime)
-			w.nodes["n1"].with(func(n *testNode) { n.link = usualLink })
+			w.nodes["n1"].with(func(n *testNode) { n.link = usualLink * 3 / 4 })
 		},
 		"one faster node": func(w *testNetwork) {
 			w.nodes["n1"].with(func(n *testNode) { n.link *= 10 })
@@ -120,6 +121,20 @@ func TestStormWaitsOnlyOnceForFastLink(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestBackgroundWorkWaitsOnlyForStartOfStorm(t *testing.T) {
+	simulate(t, 1, nil, func(t *testing.T, w *testNetwork) {
+		n := w.nodes["n0"]
+		for _, clients := range []float64{usualLink, 0, usualLink} {
+			n.with(func(n *testNode) { n.clients = clients })
+			for begin := time.Now(); time.Since(begin) < 2*yieldTime; time.Sleep(10 * time.Second) {
+				if want := clients > 0 && time.Since(begin) < yieldTime; n.ClientsNeedLink() != want {
+					t.Fatalf("after %s with %.0f bytes per second, want %v", time.Since(begin), clients, want)
+				}
+			}
+		}
+	})
 }
 
 func TestVerdictEndsWithoutItsNode(t *testing.T) {

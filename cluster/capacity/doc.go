@@ -3,7 +3,7 @@
 // Each node judges only itself, and tells the others if it is slow (messages.go). So all nodes agree. A node checks itself when a
 // storm begins, and when its data waits for the network (monitor.go). It compares its rate with that of five other nodes
 // (check.go). Slow receivers cause a low rate too. So the node makes three other nodes read filler, and counts the bytes of all its
-// connections while the link is full (probe.go).
+// connections while the link is full (probe.go). Work in the background can leave a full link to the clients (storm.go).
 //
 // Guarantees:
 //   - A node becomes slow only after two probes have filled its link or reached its limit, and other nodes have just delivered more.

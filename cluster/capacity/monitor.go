@@ -56,6 +56,8 @@ type Monitor struct {
 	mu      sync.Mutex
 	last    measurement
 	checked time.Time
+
+	stormBegin, stormSeen time.Time // see ClientsNeedLink
 }
 
 // New returns a monitor, whose owner calls Run.

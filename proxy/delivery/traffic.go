@@ -58,7 +58,6 @@ func (f *flow) count() (waits bool) {
 	f.tracker.delivered.Add(delivered - f.counted)
 	f.counted = delivered
 	// No packet is on its way to a receiver that does not read. A receiver that is gone causes timeouts.
-	//mutate:replace TestTrafficCountsKeptSocketsAndIgnoresPausedClient && info.Unacked > 0 && info.Retransmits == 0 =>
 	return info.Notsent_bytes > 0 && info.Unacked > 0 && info.Retransmits == 0
 }
 

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"glimpse/cluster"
 	"glimpse/cluster/capacity"
 	"glimpse/cluster/transport"
 	"glimpse/proxy/direct"
@@ -41,4 +42,14 @@ func (cl *clusterNode) link() direct.Link {
 		return nil
 	}
 	return cl.capacity
+}
+
+// extentsToCopy returns the popular extents, of which other nodes make second copies. A storm of many images makes all of them
+// popular, and their copies would take half of the link from the clients.
+func (cl *clusterNode) extentsToCopy() []cluster.Extent {
+	popular := cl.router.PopularExtents()
+	if len(popular) > 0 && cl.capacity.ClientsNeedLink() {
+		return nil
+	}
+	return popular
 }

@@ -341,7 +341,7 @@ func (cl *clusterNode) newLevels(s *cachestore.Store, c rebalancing.Config) (cli
 	cl.router.Bind(zone, home)
 	cl.router.RelayFrom(client)
 	cl.cache, cl.uploadLevel = s, s.NewLevel("fresh", uploadSource{cl})
-	c.Members, c.Peers, c.Cache, c.Popular = lazyMembers{cl}, copyPeers{cl.peers, cl}, rebalancingCache{s, zone}, cl.router.PopularExtents
+	c.Members, c.Peers, c.Cache, c.Popular = lazyMembers{cl}, copyPeers{cl.peers, cl}, rebalancingCache{s, zone}, cl.extentsToCopy
 	c.IsArriving = client.IsFetching
 	cl.handover.Rebalancer, cl.handover.Replicator, cl.handover.cache = rebalancing.New(c), rebalancing.NewReplicator(c), s
 	return client
