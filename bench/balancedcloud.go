@@ -49,12 +49,13 @@ const glimpseBackend = `listen glimpse
   http-request set-header X-Forwarded-Proto http
 `
 
-func (l *workload) startBalancedCloud(nodes, mbit int, withGlance bool) *balancedCloud {
+// startBalancedCloud starts no Glance if glance is nil.
+func (l *workload) startBalancedCloud(nodes, mbit int, glance *testenv.GlanceRelease) *balancedCloud {
 	c := &balancedCloud{stormCluster: &stormCluster{}, lan: testenv.NewLAN(l, mbit)}
 	c.balancer = c.lan.AddMachine()
 	config := haproxyDefaults
-	if withGlance {
-		config += fmt.Sprintf(glanceBackend, glancePort, l.addGlance(c))
+	if glance != nil {
+		config += fmt.Sprintf(glanceBackend, glancePort, l.addGlance(c, glance))
 	}
 	config += fmt.Sprintf(glimpseBackend, glimpsePort)
 	dsn, store, secrets := testenv.MariaDB(l), l.TempDir(), l.TempDir()
@@ -93,11 +94,11 @@ func inNamespace(n *testenv.Namespace, f func() error) error {
 	return n.Do(f)
 }
 
-// addGlance starts the newest Glance with its cache, and returns its address in the LAN.
-func (l *workload) addGlance(c *balancedCloud) string {
+// addGlance starts a Glance with its cache, and returns its address in the LAN.
+func (l *workload) addGlance(c *balancedCloud, glance *testenv.GlanceRelease) string {
 	dsn, m := testenv.MariaDB(l), c.lan.AddMachine()
-	testenv.NewestGlance.CreateTables(l, dsn)
-	server := testenv.NewestGlance.Start(l, dsn, l.TempDir(), "[DEFAULT]", "image_cache_dir = "+l.TempDir(),
+	glance.CreateTables(l, dsn)
+	server := glance.Start(l, dsn, l.TempDir(), "[DEFAULT]", "image_cache_dir = "+l.TempDir(),
 		"image_cache_driver = sqlite", "[paste_deploy]", "flavor = caching")
 	running, err := os.FindProcess(server.PID())
 	l.check(err)

@@ -26,7 +26,7 @@ func runBalancer(l *workload) error {
 		"needs full links for 85 % of the time. They are full in the middle of a storm. In its first and last seconds, some " +
 		"nodes still wait for the owner or have no clients left.")
 	l.rounds = min(l.rounds, 3)
-	c := l.startBalancedCloud(4, balancerMbit, true)
+	c := l.startBalancedCloud(4, balancerMbit, testenv.NewestGlance)
 	introduction := &stormSide{id: l.uploadFile(c.nodes[0], l.newImageFile(1<<20)), port: glimpsePort} // clients reach each node once
 	l.prepareStorm(c, introduction, balancerClients)
 	l.check(introduction.download())
@@ -36,31 +36,6 @@ func runBalancer(l *workload) error {
 	})
 	l.compareStorms(c, storm{name: "12 clients, raw disk", file: l.newRawDisk(128 << 20), clients: 12, goal: "wall 0.0833", fewerBytes: 12})
 	l.killNodeInStorm(c, compressed)
-	return nil
-}
-
-// runEightNodes measures whether more nodes make a storm faster. A Glance would need 18 minutes for this storm.
-func runEightNodes(l *workload) error {
-	const nodes, size = 8, 256 << 20
-	l.describe(fmt.Sprintf("The storm of [balancer](#balancer) with %d clients and a compressed image of 256 MiB, on %d new nodes. "+
-		"`make bench` leaves it out: run `go run ./bench -run eight-nodes -page docs`.", balancerClients, nodes))
-	l.explainMisses("The 8 links carry the image 55 times, so the goal needs all of them to be full for nine tenths of the time. In a " +
-		"profile, they are all full for a third of the time, and the cores are mostly idle. All clients begin with the first of " +
-		"4 extents, whose owner sends 7 copies beside its own downloads. The links have no fair queue, so a connection that " +
-		"opens on a full link gets about a tenth of the rate of the older ones. The clients of a node then wait for such a " +
-		"connection. Clients can't change their node, so one node sends alone for the last 25 s.")
-	c := l.startBalancedCloud(nodes, balancerMbit, false)
-	s := &stormSide{id: l.uploadFile(c.nodes[0], l.newImageFile(size)), port: glimpsePort}
-	l.restartNewNodes(c, nodes)
-	l.prepareStorm(c, s, balancerClients)
-	m, err := measureServer(c.servers, func() error { return l.downloadFromNodes(c, s) })
-	if err != nil {
-		return err
-	}
-	l.reportValue("duration", m.wall, "s", noGoal)
-	l.reportRate("the clients receive", balancerClients*size*8/m.wall/(balancerMbit*1e6), "times the rate of one link", 6)
-	l.reportValue("the busiest node sends", s.fromBusiest[0]/size, "times the image", noGoal)
-	l.reportValue("the store sends", s.fromStore[0]/size, "times the image", 1)
 	return nil
 }
 

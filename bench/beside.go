@@ -25,7 +25,7 @@ type requirement struct{ since, feature string }
 var requirements = map[string]requirement{
 	"balancer":    {"0.4.0", "direct and compressed downloads"},
 	"firewall":    {"0.4.0", "direct downloads"},
-	"eight-nodes": {"0.4.0", "direct downloads"},
+	"scale":       {"0.4.0", "direct downloads"},
 	"compression": {"0.4.0", "compressed downloads"},
 	"rows":        {"0.4.0", "the command store rename"},
 	"sites":       {"0.5.0", "copies to a store that only other nodes reach"},
@@ -47,7 +47,7 @@ func (r release) isBefore(name string) bool {
 
 // obstacle says why the release can't run a workload, or is "".
 func (r release) obstacle(workload string) string {
-	if need, ok := requirements[workload]; ok && r.isBefore(need.since) {
+	if need, ok := requirements[groupOf(workload)]; ok && r.isBefore(need.since) {
 		return "the release lacks " + need.feature
 	}
 	return ""
@@ -123,7 +123,7 @@ func compareReleases(ctx context.Context, name string, releases []release, round
 // measureOnce runs one round of compareReleases in a child. It prints the child's output only after a failure.
 func measureOnce(ctx context.Context, out io.Writer, o options, args []string, name string, r release) (*workloadResult, error) {
 	inner := min(o.rounds, 3)
-	if slices.Contains(withLongRounds, name) {
+	if slices.Contains(withLongRounds, groupOf(name)) {
 		inner = 1
 	}
 	o.release = r.commit

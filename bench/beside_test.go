@@ -109,7 +109,7 @@ func TestReleaseWithoutResultsHasAReason(t *testing.T) {
 
 func TestRequirementsNameWorkloads(t *testing.T) {
 	for name := range requirements {
-		if orderOf(name) < 0 {
+		if !slices.ContainsFunc(workloads, func(w workloadKind) bool { return groupOf(w.name) == name }) {
 			t.Errorf("there is no workload %s", name)
 		}
 	}

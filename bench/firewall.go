@@ -15,7 +15,7 @@ func runFirewall(l *workload) error {
 	l.describe(fmt.Sprintf("The storm of [balancer](#balancer) on 4 new nodes, with a firewall between the clients and one node (16 MiB) "+
 		"or all nodes (4 MiB). The load balancer and the other nodes still reach these nodes. The 48 clients share one address, and try "+
 		"4 times, like Nova. Their `tcp_syn_retries` is %d, so a dropped connection costs seconds, and not two minutes.", synRetries))
-	c := l.startBalancedCloud(4, balancerMbit, false)
+	c := l.startBalancedCloud(4, balancerMbit, nil)
 	c.lan.SetSYNRetries(synRetries)
 	large, small := l.uploadFile(c.nodes[0], l.newImageFile(16<<20)), l.uploadFile(c.nodes[0], l.newImageFile(4<<20))
 

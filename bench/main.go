@@ -39,12 +39,11 @@ type workloadKind struct {
 }
 
 // workloads lists the workloads in the order of the page.
-var workloads = []workloadKind{
+var workloads = append([]workloadKind{
 	{"glance", runGlance},
 	{"balancer", runBalancer},
 	{"firewall", runFirewall},
 	{"sick", runSick},
-	{"eight-nodes", runEightNodes},
 	{"sites", runSites},
 	{"site-rules", runSiteRules},
 	{"compression", runCompression},
@@ -68,16 +67,21 @@ var workloads = []workloadKind{
 	{"rows", runRows},
 	{"memory", runMemory},
 	{"large-cache", runLargeCache},
-}
+}, scaleWorkloads()...)
 
-// onRequest lists the slow workloads that run only if -run selects them.
-var onRequest = []string{"eight-nodes"}
+// groupOf returns "scale" for the rows of this workload, and otherwise the name itself.
+func groupOf(workload string) string {
+	if strings.HasPrefix(workload, scalePrefix) {
+		return "scale"
+	}
+	return workload
+}
 
 // withWAN lists the workloads in which this process forwards the packets of the servers. It needs their CPU priority for that.
 var withWAN = []string{"sites", "site-rules"}
 
 // withLongRounds lists the workloads whose own rounds take minutes. Beside releases, each of their runs has one round.
-var withLongRounds = []string{"balancer", "nodes"}
+var withLongRounds = []string{"balancer", "nodes", "scale"}
 
 const defaultSize = 512 << 20
 
@@ -95,7 +99,7 @@ func main() {
 	flag.IntVar(&o.images, "images", 200_000, "number of images in the lists")
 	flag.IntVar(&o.nodes, "nodes", 50, "size of the cluster in the workloads nodes and database")
 	flag.DurationVar(&o.limit, "limit", 20*time.Minute, "time after which a workload counts as failed")
-	only := flag.String("run", "", "regular expression for the workloads to run (default: all but "+strings.Join(onRequest, ", ")+")")
+	only := flag.String("run", "", "regular expression for the workloads to run (default: all but scale)")
 	kinds := flag.String("kinds", "", "regular expression for the formats of images to measure (default: all)")
 	flag.StringVar(&o.page, "page", "", "folder of the manual; the results replace the former ones of the same workloads (default: none)")
 	flag.StringVar(&o.beside, "beside", "", "releases to compare this version with, such as 0.4.0,0.5.0; -rounds is the highest number of turns")
@@ -124,12 +128,13 @@ func main() {
 
 // selectWorkloads returns the names of the workloads that match the pattern of -run.
 func selectWorkloads(pattern string) (names []string, err error) {
-	only, err := regexp.Compile(pattern)
+	only, err := regexp.Compile(strings.ReplaceAll(pattern, "eight-nodes", "scale-reno")) // its name in 0.5.0
 	if err != nil {
 		return nil, fmt.Errorf("-run: %w", err)
 	}
 	for _, w := range workloads {
-		if only.MatchString(w.name) && (pattern != "" || !slices.Contains(onRequest, w.name)) {
+		group := groupOf(w.name)
+		if (only.MatchString(w.name) || only.MatchString(group)) && (pattern != "" || group != "scale") {
 			names = append(names, w.name)
 		}
 	}

@@ -7,12 +7,17 @@ import (
 
 func TestWorkloadsAreSelectedByName(t *testing.T) {
 	all, err := selectWorkloads("")
-	if err != nil || len(all) != len(workloads)-len(onRequest) {
+	if err != nil || len(all) != len(workloads)-len(scaleRows) {
 		t.Errorf("%q, %v", all, err)
 	}
-	for _, rest := range [][]string{{"boot", "nodes"}, {"eight-nodes"}, nil} {
+	for _, rest := range [][]string{{"boot", "nodes"}, {"scale-racks"}, nil} {
 		if got, err := selectWorkloads(patternOf(rest)); err != nil || !slices.Equal(got, rest) {
 			t.Errorf("%q, %v; want %q", got, err, rest)
+		}
+	}
+	for pattern, want := range map[string]int{"eight-nodes": 1, "^scale$": len(scaleRows)} {
+		if got, err := selectWorkloads(pattern); err != nil || len(got) != want {
+			t.Errorf("%s selects %q, %v", pattern, got, err)
 		}
 	}
 	for _, pattern := range []string{"wram", "("} {
