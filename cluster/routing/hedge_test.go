@@ -130,6 +130,9 @@ func TestSlowOwnerCausesNoSecondFetch(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
 				w := settle(t, imageSize, nodes...)
+				for _, n := range w.nodes {
+					n.r.RelayFrom(nil) // nodes in chains send almost no backup requests
+				}
 				ctx, stop := context.WithCancel(t.Context())
 				var times atomic.Int64
 				var wg sync.WaitGroup
