@@ -85,8 +85,11 @@ func (r *failoverStream) followRelay(owner step, err error) bool {
 }
 
 // finalError passes an error about the data to the followers too. Otherwise they would try a failing store one after the other.
-func (r *failoverStream) finalError(err error) error {
-	if r.fetch != nil {
+// The error of a step outside the chain may apply only to this node. So may the error of the attempt that follows ErrCorrected.
+func (r *failoverStream) finalError(s step, err error) error {
+	//mutate:replace TestErrorOfRelayStaysWithRelay s.node.ID == r.fetch.owner => true
+	//mutate:replace TestErrorOfRelayStaysWithRelay && !errors.Is(err, chunk.ErrCorrected) =>
+	if r.fetch != nil && (s.relay || s.node.ID == r.fetch.owner) && !errors.Is(err, chunk.ErrCorrected) {
 		//mutate:delete TestErrorOfStoreReachesWholeChainAtOnce
 		r.fetch.failed.Store(true)
 	}

@@ -148,22 +148,27 @@ func TestPauseOfStoreKeepsChains(t *testing.T) {
 	})
 }
 
-type failingStore struct{ attempts atomic.Int64 }
+type failingStore struct {
+	err      error
+	attempts atomic.Int64
+}
 
 func (s *failingStore) OpenRange(context.Context, chunk.Object, int64, int64) (chunk.Stream, error) {
 	s.attempts.Add(1)
 	time.Sleep(5 * time.Second)
-	return nil, chunk.ErrUnavailable
+	return nil, s.err
 }
 
 func TestErrorOfStoreReachesWholeChainAtOnce(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
-		c, store := newLinkedCluster(t, 1, members(8, "a")), &failingStore{}
-		c.nodes[c.owner()].r.cfg.Origin = store
-		if failed := c.storm(8, ids(c.members)...); failed != 8 || store.attempts.Load() != 1 {
-			t.Errorf("%d clients have failed after %d attempts", failed, store.attempts.Load())
-		}
-	})
+	for _, err := range []error{chunk.ErrUnavailable, chunk.ErrCorrupt} {
+		testkit.Simulate(t, func(t *testing.T) {
+			c, store := newLinkedCluster(t, 1, members(8, "a")), &failingStore{err: err}
+			c.nodes[c.owner()].r.cfg.Origin = store
+			if failed := c.storm(8, ids(c.members)...); failed != 8 || store.attempts.Load() != 1 {
+				t.Errorf("%v: %d clients have failed after %d attempts", err, failed, store.attempts.Load())
+			}
+		})
+	}
 }
 
 // There is no manifest, so the owner's digest counts.

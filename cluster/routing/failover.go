@@ -131,7 +131,7 @@ func (r *failoverStream) openNextStep() error {
 			continue
 		}
 		if !isRetryable(err) {
-			return r.finalError(err)
+			return r.finalError(s, err)
 		}
 		if a := (*noCopyError)(nil); errors.As(err, &a) && a.owner == r.owner {
 			r.noCopy = a
@@ -223,7 +223,7 @@ func (r *failoverStream) NextInto(buf []byte) (chunk.Piece, error) {
 		case r.current.residentOnly && r.pos > r.stepStart && isRetryable(err):
 			r.steps = r.allSteps // another node may have the rest
 		case r.end < 0 || !isRetryable(err):
-			return chunk.Piece{}, r.finalError(err)
+			return chunk.Piece{}, r.finalError(r.current, err)
 		default:
 			r.lastError = err
 		}

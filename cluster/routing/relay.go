@@ -58,13 +58,13 @@ func (s *followedStream) Next() (chunk.Piece, error) {
 	switch {
 	case err == nil, errors.Is(err, io.EOF):
 		return p, err
+	//mutate:true TestChainSurvivesFaultOfRelay/stops
+	case s.fetch != nil && s.fetch.failed.Load():
+		return p, err
 	// The follower may have wrong bytes of an earlier node. It fetches the chunk again, and does not blame this node.
 	//mutate:false TestWrongChunkBlamesOnlyItsSender
 	case errors.Is(err, chunk.ErrCorrupt):
 		return p, chunk.ErrCorrected
-	//mutate:true TestChainSurvivesFaultOfRelay/stops
-	case s.fetch != nil && s.fetch.failed.Load():
-		return p, err
 	}
 	return p, cluster.ErrNotResident
 }
