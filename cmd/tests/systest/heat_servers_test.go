@@ -105,6 +105,7 @@ func (w *webImage) measureReads(n *testenv.Node, d time.Duration) (all []time.Du
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	const chunk = 4 << 20
+	const length = chunk - 1 // a whole chunk would join a chain, which sends no early backup requests
 	end := time.Now().Add(d)
 	for range 4 {
 		wg.Go(func() {
@@ -116,7 +117,7 @@ func (w *webImage) measureReads(n *testenv.Node, d time.Duration) (all []time.Du
 					w.t.Error(err)
 					return
 				}
-				r.Header.Set("Range", rangeHeader(off, chunk))
+				r.Header.Set("Range", rangeHeader(off, length))
 				resp, err := http.DefaultClient.Do(r)
 				if err != nil {
 					w.t.Error(err)
@@ -124,7 +125,7 @@ func (w *webImage) measureReads(n *testenv.Node, d time.Duration) (all []time.Du
 				}
 				got, err := io.ReadAll(resp.Body)
 				resp.Body.Close()
-				if err != nil || string(got) != string(w.data[off:off+chunk]) {
+				if err != nil || string(got) != string(w.data[off:off+length]) {
 					w.t.Errorf("%d bytes at %d, %v", len(got), off, err)
 					return
 				}

@@ -222,19 +222,22 @@ func testClusterInFrontOfGlance(t *testing.T, u *upstreamGlance) {
 	const size = 24<<20 + 7
 	random(t, file, size)
 	a := on(t, nodes[0].API).withToken(token)
-	id := a.create("first", "raw")
-	a.upload(id, file)
 	var clients sync.WaitGroup
-	for i := range 12 {
-		clients.Go(func() { on(t, nodes[i%3].API).withToken(token).checkDownload(id, file) })
-	}
-	clients.Wait()
-	if sent := u.sent.Load(); sent < size || sent > size*101/100 {
-		t.Errorf("the Glance has sent %d bytes of an image of %d bytes", sent, size)
-	}
+	repeatUntilRelayed(t, "a download", nodes, func() {
+		id := a.create("first", "raw")
+		a.upload(id, file)
+		before := u.sent.Load()
+		for i := range 12 {
+			clients.Go(func() { on(t, nodes[i%3].API).withToken(token).checkDownload(id, file) })
+		}
+		clients.Wait()
+		if sent := u.sent.Load() - before; sent < size || sent > size*101/100 {
+			t.Errorf("the Glance has sent %d bytes of an image of %d bytes", sent, size)
+		}
+	})
 
 	// The node that reads the file dies in the middle. Clients of other nodes notice nothing.
-	id = a.create("second", "raw")
+	id := a.create("second", "raw")
 	a.upload(id, file)
 	held := u.sent.Load() + size/3
 	u.hold.Store(held)

@@ -1,0 +1,86 @@
+//go:build servers
+
+package systest
+
+import (
+	"bytes"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+// repeatUntilRelayed calls download, which must read a new image, until a node has read from a relay. On a busy machine, a chain
+// can end before the next download, or a backup request can win.
+func repeatUntilRelayed(t *testing.T, what string, nodes []*testenv.Node, download func()) {
+	t.Helper()
+	relayed := func() (sum float64) {
+		for _, n := range nodes {
+			sum += readMetric(t, n, "glimpse_relay_read_bytes_total")
+		}
+		return sum
+	}
+	before := relayed()
+	testkit.WaitUntil(t, what+" uses a relay", func() bool {
+		download()
+		more := relayed() - before
+		t.Logf("%s: %.0f bytes from relays", what, more)
+		return more > 0
+	})
+}
+
+// Each chunk has its own owner, so the node of the last release is both an owner and a reader.
+func TestDownloadsJoinChainsBesideLastRelease(t *testing.T) {
+	t.Parallel()
+	r := newUpgrade(t, testenv.Releases(t)[0])
+	for _, program := range []string{r.old, r.new, r.new, r.new} {
+		r.bin = program
+		r.scalingCluster.start(append([]string{compressBoth}, webStore...)...)
+	}
+	waitUntilReady(t, r.nodes...)
+	fromStore := func() (sum float64) {
+		for _, n := range r.nodes {
+			sum += readMetric(t, n, `glimpse_origin_read_bytes_total{for="fill",store="main"}`)
+		}
+		return sum
+	}
+	for what, download := range map[string]func(*testenv.Node, string) []byte{
+		"a compressed download": func(n *testenv.Node, id string) []byte {
+			resp, data := askAsGlanceclient(t, "GET", n.URL("/v2/images/"+id+"/file"))
+			if resp.Header.Get("Content-Encoding") == "" {
+				t.Error("the download is not compressed")
+			}
+			return data
+		},
+		"pull": func(n *testenv.Node, id string) []byte {
+			out, _ := commandRunner{t: t, endpoint: n.URL("")}.mustRun("pull", "-q", "--nodes", "1", id, "-")
+			return []byte(out)
+		},
+	} {
+		repeatUntilRelayed(t, what, r.nodes[1:], func() {
+			r.images++
+			// Nodes compress the first download of an image that is mostly empty.
+			data := append(bytes.Repeat(testkit.Bytes(1000+r.images), 12_000), make([]byte, 21<<20)...)
+			before := fromStore()
+			id, _ := uploadBytes(t, on(t, r.nodes[0].API), "disk", data)
+			for i, n := range r.nodes[1:] {
+				if !bytes.Equal(download(n, id), data) {
+					t.Errorf("%s from node %d has wrong bytes", what, i+2)
+				}
+			}
+			if sent := fromStore() - before; sent > float64(len(data)) {
+				t.Errorf("%s: the store has sent %.0f bytes of %d", what, sent, len(data))
+			}
+		})
+	}
+	repeatUntilRelayed(t, "a download of an image that no node has", r.nodes[1:], func() {
+		r.images++
+		w := createWebImage(t, r.nodes[1], r.web, 16<<20+r.images)
+		for _, i := range []int{1, 2, 0, 3} {
+			testkit.Must(t, w.fetch(r.nodes[i]))
+		}
+		if copies := w.bytesServed(); copies > 1.01 {
+			t.Errorf("the store has sent %.2f copies", copies)
+		}
+	})
+}
