@@ -57,7 +57,7 @@
 //     names, whatever its own list of nodes says, and each level waits only for the next
 //     one.
 //   - A follower waits only for a fetch that has its buffer and is earlier in the same chain. It waits for no slot. So chains add
-//     no circle of waits, also across images.
+//     no circle of waits, also across images. Only Store.Drop can replace a fetch under its id; relaywatch.go then ends the wait.
 //   - A relay sends the end of a chunk after its own check. So only the first node behind a wrong sender blames a node.
 //   - A node that is not a home candidate reads the origin only if no candidate can. Clients
 //     never read it for others, and nodes of edge zones only if its store has a zone.
