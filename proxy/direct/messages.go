@@ -122,7 +122,7 @@ func (s *Service) answer(q question) answer {
 	case !q.Network.IsValid() || !q.Client.IsValid():
 		return answer{}
 	}
-	a := answer{Offer: s.cfg.Offer(), Learns: true, First: !s.cfg.Sends(q.Image)}
+	a := answer{Offer: s.cfg.Offer(), Learns: true, First: s.cfg.Sends != nil && !s.cfg.Sends(q.Image)}
 	if s.cfg.Link != nil {
 		a.Measures = q.Waits && !q.Link && q.Data.Size >= minMeasuredSize && s.cfg.Link.IsUncertain()
 		a.Slowdown = s.cfg.Link.Slowdown(s.cfg.Self)

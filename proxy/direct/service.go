@@ -43,7 +43,7 @@ type Config struct {
 	Nodes func() []Node
 	// Offer returns the offer of this node, with its running downloads as the load.
 	Offer func() Offer
-	// Sends reports whether a download of the image runs on this node.
+	// Sends reports whether a download of the image runs on this node. nil: unknown.
 	Sends func(imageID string) bool
 	Link  Link // nil without a cluster
 	// Locate reports whether this node owns the byte at off for its zone, and whether it has this byte in its cache.
