@@ -171,12 +171,12 @@ func (r *copyRun) copy(ctx, limited context.Context) error {
 		o.Optional = true
 		o.Wait = func(data []byte) error {
 			if limited.Err() != nil {
-				return nil
+				return ctx.Err() // a cancelled copy must not continue without its limit
 			}
 			if err := s.cfg.Rules.Wait(limited, store, data); limited.Err() == nil {
 				return err
 			}
-			return nil
+			return ctx.Err()
 		}
 	}
 	err := s.cfg.Operations.CopyImport(ctx, operations.Upload{Image: r.m, Store: store}, o)
