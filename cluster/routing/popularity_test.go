@@ -91,6 +91,7 @@ func TestOwnerReportsPopularData(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		nodes := members(3, "a")
 		w := settle(t, imageSize, nodes...)
+		w.nodes[nodes[0].ID].r.RelayFrom(nil) // the name of a relay would be a report too
 		popular := func(n placement.Node) (extents int) {
 			for e := range small.ExtentOf(small.ChunkCount(imageSize)-1) + 1 {
 				if owner, _ := w.nodes[n.ID].Placement().Owner("a", "p:test", e); owner.ID == nodes[2].ID && w.nodes[n.ID].r.IsPopular(w.object(), e) {
