@@ -21,7 +21,7 @@ const (
 
 // Kinds of questions. Each answer is a number.
 const (
-	askRate     = "rate"    // what can the node deliver?
+	askRate     = "rate"    // the bytes per second that the node can deliver
 	readFiller  = "read"    // the node reads filler from the sender
 	noteVerdict = "verdict" // about the sender
 )

@@ -23,7 +23,7 @@ const (
 	maxChains, maxLinks = 1024, 256
 )
 
-// chainOrder is the owner's record of who reads each chunk from whom.
+// chainOrder is the owner's record of the chain of each chunk.
 type chainOrder struct {
 	mu     sync.Mutex
 	chains *simplelru.LRU[chunkKey, *chain]
