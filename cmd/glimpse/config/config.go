@@ -186,8 +186,8 @@ type Registry struct {
 	MaxStaleness time.Duration `yaml:"max_staleness" default:"1s" min:"0s" max:"24h" rare:"true"`
 	// while the database does not answer, the images in use stay available for this time; 0s: not at all
 	OutageGrace time.Duration `yaml:"outage_grace" default:"5m" min:"0s" max:"168h" rare:"true"`
-	// the most connections of this node to the database; an idle node keeps 1. Lists of images use at most half of them, and at
-	// most 8
+	// the most connections of this node to the database; an idle node keeps 1, or about 4 if the database is far away. Lists of
+	// images use at most half of them, and at most 8
 	MaxOpenConns int `yaml:"max_open_conns" default:"8" min:"1" max:"10000" rare:"true"`
 	// the node refuses to start with a version of Glance's tables that it does not know, unless this key names the version
 	AcceptSchema string `yaml:"accept_schema" rare:"true"`

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"glimpse/bench/testkit"
 )
@@ -19,6 +20,7 @@ type DatabaseProxy struct {
 	net.Listener
 	server string
 	Away   atomic.Uint32 // number of the error; 0: the server is there
+	Delay  atomic.Int64  // nanoseconds before each packet of a client
 	work   sync.WaitGroup
 }
 
@@ -73,6 +75,7 @@ func (p *DatabaseProxy) serve(client net.Conn) {
 		if _, err := io.ReadFull(client, packet[4:]); err != nil {
 			return
 		}
+		time.Sleep(time.Duration(p.Delay.Load()))
 		statement := packet[3] == 0 && packet[4] != 1 // the login has later numbers; 1 ends the connection
 		if number := p.Away.Load(); statement && number > 0 && lost.CompareAndSwap(0, number) {
 			_ = server.Close()

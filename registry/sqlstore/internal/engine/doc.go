@@ -1,7 +1,7 @@
 // Package engine connects to MySQL, MariaDB, Galera or SQLite, and runs statements and transactions.
 //
 // A Pool watches its server, repeats the transactions that the server rolls back, and gives each error of a driver an image.Kind.
-// Other packages keep the Pool, and never its sql.DB, which Reconnect replaces.
+// Other packages keep the Pool, and never its sql.DB, which Reconnect replaces. spares.go decides which idle connections stay open.
 //
 // A Dialect has the differences between the engines; see mysql*.go and sqlite.go. The folders glance and migrations have the
 // tables for each dialect. The package schema creates these tables.

@@ -20,8 +20,6 @@ func OpenSQLite(path string) (*sql.DB, error) { return sqlite{}.open(address{pat
 
 func (p *Pool) CloseIdle() { p.closeIdle() }
 
-func (p *Pool) CountReceived() int64 { return p.monitor.received.Load() }
-
 func (p *Pool) StopProbes() {
 	p.monitor.stop()
 	<-p.monitor.done

@@ -18,8 +18,6 @@ func isServerFull(err error) bool { return hasNumber(err, tooManyConnections...)
 // sharingConnector adapts the pool to a server with too few connections for all nodes. Requests then wait for those
 // of their node. Each new connection that the server accepts allows another one. A node without any waits until others
 // have closed their idle ones.
-//
-// An idle node keeps one connection. It keeps more after it has opened busyConnects within a second.
 type sharingConnector struct {
 	driver.Connector
 	pool *sql.DB
@@ -27,17 +25,11 @@ type sharingConnector struct {
 	mu   sync.Mutex
 	full bool
 	most int // configured size of the pool
-
-	opened int // connections since a time
-	since  time.Time
 }
 
-const (
-	busyConnects = 10
-	// firstTimeout limits the wait for the first connection. When many nodes start together, those that came first close
-	// their spare connections only after their start and the idle time.
-	firstTimeout = 2 * time.Minute
-)
+// firstTimeout limits the wait for the first connection. When many nodes start together, those that came first close
+// their spare connections only after their start.
+const firstTimeout = 2 * time.Minute
 
 func (c *sharingConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	conn, err := c.Connector.Connect(ctx)
@@ -53,12 +45,6 @@ func (c *sharingConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if now := time.Now(); now.Sub(c.since) > time.Second {
-		c.opened, c.since = 0, now
-	}
-	if c.opened++; c.opened == busyConnects {
-		c.pool.SetMaxIdleConns(c.pool.Stats().MaxOpenConnections)
-	}
 	switch s := c.pool.Stats(); {
 	case isServerFull(err) && s.OpenConnections > 1: // the count includes the refused connection
 		if !c.full {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/internal/dbtest"
@@ -54,12 +55,7 @@ func testIdleNodeNeedsOneConnection(t *testing.T, url string) {
 		})
 	}
 	requests.Wait()
-	for before := db.Pool.CountReceived(); db.Pool.CountReceived() == before; { // until the next probe
-		time.Sleep(10 * time.Millisecond)
-	}
-	if n := count(); n != 1 {
-		t.Errorf("%d connections", n)
-	}
+	testkit.WaitUntil(t, "the node has one connection", func() bool { return db.Pool.Stats().OpenConnections == 1 && count() == 1 })
 }
 
 func TestNodeWaitsForFirstConnection(t *testing.T) {

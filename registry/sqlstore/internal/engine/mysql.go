@@ -27,7 +27,7 @@ var mysqlGlance string
 type mysqlDialect struct{}
 
 // silenceSeconds is the time after which the server ends a silent connection. Otherwise a node that is cut off within a
-// transaction would block its rows for hours. The pool closes idle connections earlier (connIdle), and a transaction that
+// transaction would block its rows for hours. The pool closes or uses idle connections earlier, and a transaction that
 // waits for such a row succeeds within maxRetryTime. MariaDB's limit for transactions alone is unknown to MySQL and to ProxySQL.
 const silenceSeconds = "12"
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 )
@@ -64,7 +65,11 @@ func (s session) ExecContext(ctx context.Context, query string, args []driver.Na
 }
 
 func (s session) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
+	start := time.Now()
 	rows, err := s.driverConn.QueryContext(ctx, query, args)
+	if err == nil && s.monitor != nil {
+		s.monitor.roundTrip.note(time.Since(start))
+	}
 	return rows, s.endAfter(err)
 }
 

@@ -23,6 +23,7 @@ type Server interface {
 	Reachable() (reachable bool, since time.Time)
 	ReadOnly() (readOnly bool, since time.Time)
 	LacksQuorum() bool
+	RoundTrip() time.Duration
 	IsSlow() bool
 	IsFull() bool
 	CheckAccess(ctx context.Context, tryWrites bool) (Access, error)
@@ -37,6 +38,7 @@ type Pool struct {
 	address   address
 	monitor   *serverMonitor // nil for SQLite, which has no server
 	opened    time.Time
+	roundTrip roundTripMeter
 	foundFull atomic.Pointer[time.Time] // see IsFull
 }
 
@@ -50,7 +52,11 @@ func Open(ctx context.Context, cfg Config) (*Pool, error) {
 	if err := p.connect(); err != nil {
 		return nil, err
 	}
-	if err := p.Ping(ctx); err != nil {
+	err = p.Ping(ctx)
+	for i := 0; i < rechecks && err == nil && p.roundTrip.isFar() && p.RoundTrip() < slowProbeTime; i++ {
+		err = p.Ping(ctx)
+	}
+	if err != nil {
 		return nil, errors.Join(err, p.Close())
 	}
 	p.warnIfPlain(ctx)
@@ -67,7 +73,7 @@ func (c Config) configurePool(pool *sql.DB) {
 // connLife is shorter than the idle timeout of usual proxies and firewalls.
 const connLife = 3 * time.Minute
 
-// connIdle ends connections that only a burst of requests has needed. The server has a limit for all nodes together.
+// connIdle ends connections that only a burst of requests has needed. The server has a limit for all nodes; see spares.
 const connIdle = 5 * time.Second
 
 // warnIfPlain logs a warning if the URL asks for TLS when possible, and the server has none.
@@ -90,6 +96,7 @@ func (p *Pool) connect() (err error) {
 		return err
 	}
 	m := newServerMonitor(p.config.Log)
+	m.roundTrip = &p.roundTrip
 	at := p.address
 	at.monitor = m
 	probe, err := p.Dialect.open(at, m.dialProbe, false)
@@ -101,7 +108,6 @@ func (p *Pool) connect() (err error) {
 	}
 	p.config.configurePool(p.DB)
 	p.DB.SetConnMaxIdleTime(connIdle)
-	p.DB.SetMaxIdleConns(1) // see sharingConnector
 	p.monitor = m
 	m.start(probe, p.DB)
 	return nil

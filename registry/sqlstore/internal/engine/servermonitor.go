@@ -48,16 +48,18 @@ const probeQuery = "SELECT @@read_only FROM (SELECT 1) one"
 // refuses new ones until a probe succeeds. Requests then fail immediately, and the
 // recovering server does not receive many waiting requests at once.
 type serverMonitor struct {
-	log      *slog.Logger
-	pool     *sql.DB // for requests
-	probe    *sql.DB // has one connection, which is open only if all others are busy
-	received atomic.Int64
-	inGroup  atomic.Bool  // the latest connection has reached a member of a replication group
-	failed   atomic.Bool  // a statement has failed since the last probe, perhaps because of an outage
-	slow     atomic.Int64 // probes in a row; see noteDuration
-	writes   writeWatch
-	stop     context.CancelFunc
-	done     chan struct{}
+	log       *slog.Logger
+	pool      *sql.DB // for requests
+	probe     *sql.DB // has one connection, which is open only if all others are busy
+	received  atomic.Int64
+	inGroup   atomic.Bool  // the latest connection has reached a member of a replication group
+	failed    atomic.Bool  // a statement has failed since the last probe, perhaps because of an outage
+	slow      atomic.Int64 // probes in a row; see noteDuration
+	writes    writeWatch
+	spares    spares
+	roundTrip *roundTripMeter
+	stop      context.CancelFunc
+	done      chan struct{}
 
 	mu     sync.Mutex
 	reason error     // why the server can't be used; nil: it works
@@ -66,13 +68,16 @@ type serverMonitor struct {
 }
 
 func newServerMonitor(log *slog.Logger) *serverMonitor {
-	return &serverMonitor{log: log, writes: writeWatch{log: log}, since: time.Now(), conns: map[*monitoredConn]struct{}{}, done: make(chan struct{})}
+	return &serverMonitor{
+		log: log, writes: writeWatch{log: log}, spares: spares{allowed: maxSpares}, since: time.Now(),
+		conns: map[*monitoredConn]struct{}{}, done: make(chan struct{}),
+	}
 }
 
 // start sends probes until close is called.
 func (w *serverMonitor) start(probe, pool *sql.DB) {
 	probe.SetMaxOpenConns(1)
-	probe.SetConnMaxLifetime(connIdle) // behind a load balancer, the next connection may reach a server that works
+	probe.SetConnMaxIdleTime(connIdle)
 	w.probe, w.pool = probe, pool
 	ctx, stop := context.WithCancel(context.Background())
 	w.stop = stop
@@ -80,15 +85,19 @@ func (w *serverMonitor) start(probe, pool *sql.DB) {
 		defer close(w.done)
 		var turns probeTurns
 		for wait := probeEvery; pause.For(ctx, wait) == nil; {
-			if turns.isDue(w.received.Load(), w.failed.Swap(false) || w.cause() != nil) {
+			inDoubt := w.failed.Swap(false) || w.cause() != nil
+			life := connLife
+			if inDoubt {
+				life = connIdle // behind a load balancer, the next connection may reach a server that works
+			}
+			probe.SetConnMaxLifetime(life)
+			if turns.isDue(w.received.Load(), inDoubt || w.roundTrip.isFar() || w.roundTrip.isRising()) {
 				if err := w.checkServer(ctx); ctx.Err() == nil {
 					w.setState(err)
 				}
 			}
 			turns.received = w.received.Load()
-			if pool.Stats().OpenConnections <= 2 { // the node is not busy any more; see sharingConnector
-				pool.SetMaxIdleConns(1)
-			}
+			w.roundTrip.endTurn()
 			wait = probeEvery
 			if reachable, _ := w.state(); !reachable {
 				wait = probeTick
@@ -103,8 +112,8 @@ type probeTurns struct {
 	skipped  int
 }
 
-func (p *probeTurns) isDue(received int64, inDoubt bool) bool {
-	if p.skipped++; inDoubt || received == p.received || p.skipped > maxSkipped {
+func (p *probeTurns) isDue(received int64, isNeeded bool) bool {
+	if p.skipped++; isNeeded || received == p.received || p.skipped > maxSkipped {
 		p.skipped = 0
 	}
 	return p.skipped == 0
@@ -122,11 +131,9 @@ func (w *serverMonitor) checkServer(ctx context.Context) error {
 	if errors.Is(w.cause(), errServerSilent) && w.waitsForGroup(ctx) {
 		return errGroupSilent
 	}
-	start := time.Now()
 	err := w.probeServer(ctx)
 	switch hangs := errors.Is(err, errProbeHangs); {
 	case err == nil:
-		w.noteDuration(time.Since(start))
 		w.writes.confirm(ctx, w.pool)
 	case (hangs || errors.Is(err, errServerSilent)) && w.waitsForGroup(ctx):
 		return errGroupSilent
@@ -154,23 +161,49 @@ func (w *serverMonitor) probeServer(ctx context.Context) error {
 	return err
 }
 
-// askPool sends a query over an idle connection of the pool, if there is one. An idle node then needs only one connection:
+// askPool sends a query over a connection of the pool, unless all of them stay busy. An idle node then needs only one connection:
 // the server has a limit for all nodes together.
 func (w *serverMonitor) askPool(ctx context.Context) error {
-	if reachable, _ := w.state(); !reachable || w.pool.Stats().Idle == 0 {
+	isSlow := w.roundTrip.get() >= slowProbeTime/2 // after a wait for the pool, the answer would come too late
+	if reachable, _ := w.state(); !reachable || isSlow && w.pool.Stats().Idle == 0 {
 		return w.ask(ctx)
 	}
-	soon, cancel := context.WithTimeout(ctx, probeTick) // a request can take the connection first
+	kept := 1
+	//mutate:false TestProbesOfFarNodeKeepSparesOpen
+	if w.roundTrip.isFar() {
+		kept = w.spares.limit()
+	}
+	// The time suffices for a new connection, and ends before the server counts as silent.
+	soon, cancel := context.WithTimeout(ctx, min(probeTick+10*w.roundTrip.get(), silentTicks*probeTick*2/3))
 	defer cancel()
-	c, err := w.pool.Conn(soon)
+	c, err := takeOldest(soon, w.pool, kept)
 	if err != nil {
 		return w.ask(ctx)
 	}
-	return errors.Join(w.writes.readVariable(c.QueryRowContext(ctx, probeQuery)), c.Close())
+	defer c.Close()
+	if err := w.measure(ctx, c); err != nil {
+		return err
+	}
+	if w.slow.Load() == 0 { // further questions would delay the next probes
+		w.spares.shareServer(ctx, w.pool, c)
+	}
+	return nil
 }
 
-func (w *serverMonitor) ask(ctx context.Context) error {
-	return w.writes.readVariable(w.probe.QueryRowContext(ctx, probeQuery))
+func (w *serverMonitor) ask(ctx context.Context) error { return w.measure(ctx, w.probe) }
+
+// measure sends the query of a probe, and repeats the query if the server seems further away than before.
+func (w *serverMonitor) measure(ctx context.Context, q Querier) error {
+	for i := 0; ; i++ {
+		start := time.Now()
+		if err := w.writes.readVariable(q.QueryRowContext(ctx, probeQuery)); err != nil {
+			return err
+		}
+		if took := time.Since(start); i == rechecks || took >= slowProbeTime || !w.roundTrip.isRising() {
+			w.noteDuration(took)
+			return nil
+		}
+	}
 }
 
 // sendProbe waits for its answer as long as the server sends anything.
