@@ -8,6 +8,7 @@ import (
 	"glimpse/backends"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
+	"glimpse/registry/image"
 	"glimpse/registry/pause"
 )
 
@@ -17,6 +18,7 @@ type Registry interface {
 	registry.ZonedStores
 	LiveNodes(ctx context.Context) ([]registry.NodeRow, error)
 	ObjectOwners(ctx context.Context, imageIDs []string) (registry.ObjectOwners, error)
+	IsReferenced(ctx context.Context, at image.Location) (bool, error)
 }
 
 // Tasks are the calls that need more than a driver. They use the configuration of this node, and ask the database before
@@ -40,9 +42,10 @@ type CheckReport struct {
 type Config struct {
 	Registry     Registry
 	NodeID, Zone string // of this node
+	IsClient     bool   // this node runs on a hypervisor
 	// Dial returns a connection that the other node passes to Serve.
 	Dial func(context.Context, registry.NodeRow) (net.Conn, error)
-	// IsMember reports whether a node may call this one. Nodes on hypervisors may not.
+	// IsMember reports whether a node may send all calls to this one. Nodes on hypervisors may not.
 	IsMember func(ctx context.Context, node string) bool
 	Tasks    Tasks
 	SendRate *pause.Rate // limits the data that other nodes read; may be nil
@@ -66,6 +69,9 @@ func (s *Service) Wrap(st origin.Store) backends.Store {
 	//mutate:replace TestZoneDecidesWhoWorksOnStore st.Unshared => false
 	if st.Zone == "" || st.Unshared { // each node has its own folder
 		return st.Backend
+	}
+	if s.cfg.IsClient {
+		return s.wrapForClient(st)
 	}
 	//mutate:true TestZoneDecidesWhoWorksOnStore
 	if !st.Recorded {

@@ -49,7 +49,9 @@ func (c *call) reply(a message, err error) {
 func (c *call) answer(ctx context.Context, q message) error {
 	//mutate:false TestHypervisorsAreRefused
 	if !c.cfg.IsMember(ctx, c.from) {
-		return errors.New("only members of the cluster may use the stores of other nodes")
+		if err := c.checkClientCall(ctx, q); err != nil {
+			return err
+		}
 	}
 	st, ok := c.configured[q.Store]
 	if !ok {

@@ -40,7 +40,7 @@ func (s *Service) openCopySource(ctx context.Context, m image.Image, to *origin.
 	c := &copySource{Resolved: t, s: s, m: m}
 	i := slices.IndexFunc(m.Locations, func(l image.Location) bool { return l.ID == t.LocationID })
 	near, err := s.origin.IsNear(ctx, m.Locations[i])
-	near = near && !s.origin.ReadsThroughOthers(t)
+	near = near && !s.origin.ReadsThroughOthers(t) && !s.cfg.CopyThroughCache
 	c.m.Status = image.Active // the data of an import is complete before its image is active
 	//mutate:replace proxy/importing.TestCopyBetweenZonesReadsThroughTheCache s.cfg.Cache == nil => true
 	if err != nil || s.cfg.Cache == nil || t.Object.Size == 0 || near && (t.Store.Zone != "" || to.Zone == "") {

@@ -264,19 +264,23 @@ func (s *Service) openStored(ctx context.Context, m image.Image) (file *storedFi
 	if err != nil {
 		return nil, "", origin.UserError(err)
 	}
-	if !t.Hashed {
-		return s.openUnhashed(ctx, m, t)
+	file = s.newStoredFile(ctx, t.Object.Size)
+	if s.cfg.CopyThroughCache && m.Status == image.Active {
+		file.source = s.readCached
 	}
-	return s.newStoredFile(ctx, t.Object.Size).setStored(t, func(ctx context.Context, i int) (chunk.Segment, error) {
+	if !t.Hashed {
+		return s.openUnhashed(ctx, m, t, file)
+	}
+	return file.setStored(t, func(ctx context.Context, i int) (chunk.Segment, error) {
 		return s.origin.Segment(ctx, t.Object.Key, i, s.cfg.Geometry.ChunkCount(t.Object.Size))
 	}), t.ImageHash, nil
 }
 
 // openUnhashed reads all data, and compares it with the hash in the record. Later reads are compared with the digests
 // of this first one.
-func (s *Service) openUnhashed(ctx context.Context, m image.Image, t origin.Resolved) (file *storedFile, hash string, err error) {
+func (s *Service) openUnhashed(ctx context.Context, m image.Image, t origin.Resolved, file *storedFile) (_ *storedFile, hash string, err error) {
 	p := s.newProof(m, t)
-	if _, err := s.origin.ReadAll(ctx, t, p); err != nil {
+	if _, err := file.source(ctx, t, 0, t.Object.Size, p); err != nil {
 		return nil, "", origin.UserError(err)
 	}
 	v, err := p.conclude(ctx)
@@ -291,7 +295,7 @@ func (s *Service) openUnhashed(ctx context.Context, m image.Image, t origin.Reso
 		hash = p.algo + ":" + p.want
 	}
 	manifest := p.Manifest()
-	return s.newStoredFile(ctx, t.Object.Size).setStored(t, func(_ context.Context, i int) (chunk.Segment, error) { return manifest[i], nil }), hash, nil
+	return file.setStored(t, func(_ context.Context, i int) (chunk.Segment, error) { return manifest[i], nil }), hash, nil
 }
 
 // inspectedBytes is the begin of a disk that shows its format. The descriptor of a CD comes last, at 32 KiB.

@@ -65,6 +65,8 @@ type Config struct {
 	// Certificates are those of signed images; nil: signed images can't be uploaded.
 	Certificates signature.Certificates
 	Quotas       *quota.Service // nil: no quotas
+	// CopyThroughCache makes copies and conversions of active images read through Cache, also from a store of this zone.
+	CopyThroughCache bool
 	// DelayedDelete keeps the data of deleted images until Scrub deletes it.
 	DelayedDelete bool
 	NodeID        string

@@ -21,7 +21,7 @@ const (
 	sumBlock = 64 << 10
 )
 
-// storedFile reads an object in any order, without the cache of the node. It compares each chunk with its digest. The clusters of a
+// storedFile reads an object in any order, usually without the cache. It compares each chunk with its digest. The clusters of a
 // qcow2 file can be in any order. So later reads of a chunk get only the blocks that they need, and compare them with checksums
 // from that time. Several goroutines may use it.
 //
@@ -30,7 +30,7 @@ const (
 type storedFile struct {
 	early  bool            // the reads begin before the store has the object
 	ctx    context.Context // of all reads
-	origin *origin.Source
+	source rangeReader
 	size   int64
 	chunk  int64
 
@@ -50,6 +50,20 @@ type storedFile struct {
 	partial  []byte        // begin of this chunk
 }
 
+// rangeReader writes a part of an object to w.
+type rangeReader func(ctx context.Context, at origin.Resolved, off, n int64, w io.Writer) (int64, error)
+
+// readCached is the rangeReader for Config.CopyThroughCache.
+func (s *Service) readCached(ctx context.Context, at origin.Resolved, off, n int64, w io.Writer) (int64, error) {
+	body, err := s.cfg.Cache.Open(ctx, at.Object, off, n)
+	if err != nil {
+		return 0, markInterruption(err)
+	}
+	defer body.Close()
+	sent, err := body.WriteTo(w)
+	return sent, markInterruption(err)
+}
+
 type loadedChunk struct {
 	index int64
 	ready chan struct{} // closed when data and err are set
@@ -59,7 +73,7 @@ type loadedChunk struct {
 
 // newStoredFile returns a file with size bytes. The caller calls setStored when the store has it.
 func (s *Service) newStoredFile(ctx context.Context, size int64) *storedFile {
-	return &storedFile{ctx: ctx, origin: s.origin, size: size, chunk: s.cfg.Geometry.ChunkSize, stored: make(chan struct{}), sums: map[int64][]uint64{}, seed: maphash.MakeSeed(), more: make(chan struct{})}
+	return &storedFile{ctx: ctx, source: s.origin.ReadRange, size: size, chunk: s.cfg.Geometry.ChunkSize, stored: make(chan struct{}), sums: map[int64][]uint64{}, seed: maphash.MakeSeed(), more: make(chan struct{})}
 }
 
 func (f *storedFile) setStored(at origin.Resolved, segment func(ctx context.Context, i int) (chunk.Segment, error)) *storedFile {
@@ -298,7 +312,7 @@ func (f *storedFile) readChunk(index int64) ([]byte, error) {
 
 func (f *storedFile) read(ctx context.Context, off, n int64) ([]byte, error) {
 	w := fixedBuffer{make([]byte, 0, n)}
-	_, err := f.origin.ReadRange(ctx, f.at, off, n, &w)
+	_, err := f.source(ctx, f.at, off, n, &w)
 	return w.data, err
 }
 

@@ -39,20 +39,19 @@ func (t *storeTasks) CheckHere(ctx context.Context, st origin.Store) (doctor.Sto
 	return t.admin.CheckStore(ctx, st)
 }
 
-// openFarStores decorates the stores of other zones. Hypervisors and trials neither ask for work nor do any.
+// openFarStores decorates the stores of other zones. Trials neither ask for work nor do any.
 func (s *Stores) openFarStores() {
 	c := s.Config
 	//mutate:replace cmd/glimpse/node.TestTrialDoesNoWorkForOtherNodes || c.Trial =>
 	//mutate:replace TestOnlyMembersOfAClusterOfferStoreWork !c.IsClustered() => false
-	//mutate:replace TestOnlyMembersOfAClusterOfferStoreWork c.Node.Role == "client" => false
 	//mutate:replace TestOnlyMembersOfAClusterOfferStoreWork c.Trial => false
-	if !c.IsClustered() || c.Node.Role == "client" || c.Trial {
+	if !c.IsClustered() || c.Trial {
 		return
 	}
 	f := &farStores{storeTasks: &storeTasks{}, owner: s}
 	f.Service = farstore.New(farstore.Config{
 		Registry: s.DB, NodeID: s.NodeID, Zone: c.Node.Zone, Dial: f.dial, IsMember: f.isMember, Tasks: f.storeTasks,
-		SendRate: s.SendRate,
+		SendRate: s.SendRate, IsClient: c.Node.Role == "client",
 	})
 	for i := range s.list {
 		f.wrap(&s.list[i])
@@ -70,7 +69,8 @@ func (f *farStores) wrap(st *origin.Store) *origin.Store {
 // StoreWork returns the handler for the calls of other nodes. Without one, the peer server answers 404.
 func (s *Stores) StoreWork() transport.StoreWork {
 	//mutate:false TestOnlyMembersOfAClusterOfferStoreWork
-	if s.far == nil {
+	//mutate:replace TestOnlyMembersOfAClusterOfferStoreWork s.Config.Node.Role == "client" => false
+	if s.far == nil || s.Config.Node.Role == "client" {
 		return nil
 	}
 	return s.far

@@ -34,6 +34,8 @@ func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
 	c.Limits, c.HashAlgo = api.ImageLimits(), api.HashingAlgorithm
 	//mutate:replace cmd/glimpse/node.TestConfiguredChecksApplyToUploads api.RequireImageFormatMatch => false
 	c.RequireFormatMatch, c.IgnoredGPTChecks = api.RequireImageFormatMatch, api.GPTSafetyChecksNonfatal
+	//mutate:delete cmd/glimpse/node.TestHypervisorCopiesWithoutReadingAStore
+	c.CopyThroughCache = s.Config.Node.Role == "client" && !s.isCommand
 	service, err := operations.New(c)
 	if err != nil {
 		return nil, err
