@@ -19,6 +19,8 @@ const (
 
 	databaseRemedy = "set the same registry.url on all nodes, and restart the changed nodes; " +
 		"the right database lacks the changes that were made through them"
+	// edgeRemedy follows the advice to open a firewall between zones.
+	edgeRemedy = "; if sites may reach only the centre, set cluster.edge: true on all nodes of these sites instead, and restart them"
 )
 
 // question asks a node for its Facts.
@@ -148,7 +150,11 @@ func blockedPath(from []string, to string) Problem {
 
 func (r *round) pathProblems() (all []Problem) {
 	for _, m := range r.blocked {
-		all = append(all, blockedPath([]string{r.self.Name}, m.Name))
+		p := blockedPath([]string{r.self.Name}, m.Name)
+		if m.Zone != r.self.Zone && !m.Edge {
+			p.Remedy += edgeRemedy
+		}
+		all = append(all, p)
 	}
 	return all
 }

@@ -258,7 +258,7 @@ func (n Node) checkRecords(ctx context.Context, r *Report) error {
 // searchTime limits the search in the locations of all images, which can be slow in a sound database.
 const searchTime = 8 * time.Second
 
-// checkLocations finds images whose data this node can't find.
+// checkLocations finds images whose data this node can't find, and a quota that allows too few locations.
 func checkLocations(ctx context.Context, c config.Config, db *sqlstore.DB, r *Report) error {
 	urls, err := db.LocationURLs(ctx, []string{""}, "", sampledFiles)
 	if err != nil {
@@ -268,6 +268,7 @@ func checkLocations(ctx context.Context, c config.Config, db *sqlstore.DB, r *Re
 		r.Find(SettingDoubtful, "api.metadata_encryption_key", "the node can't decrypt the locations of some of the newest images",
 			"set api.metadata_encryption_key to the key with which Glance or the other nodes have written them")
 	}
+	checkLocationQuota(ctx, c, db, r.FindingsLog(SettingDoubtful), func(text string) { r.Skip(text) })
 	if c.API.SingleStore || c.Node.Role == "client" || c.Cluster.Edge { // such nodes read through others
 		return nil
 	}

@@ -59,6 +59,7 @@ func (p Parts) checkServices(ctx context.Context, c config.Config, log *slog.Log
 		if dbErr != nil {
 			dbErr = fmt.Errorf("registry.url: %w", dbErr)
 		}
+		checkLocationQuota(ctx, c, db, log, tests.Skip)
 		errs := []error{dbErr, p.checkKeystone(ctx, c, log, tests)}
 		if c.API.UseKeystoneLimits {
 			errs = append(errs, tests.Record("Keystone's limits", "read them", checkKeystoneLimits(ctx, c)))

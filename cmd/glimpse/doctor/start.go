@@ -59,6 +59,7 @@ func (p Parts) Check(ctx context.Context, c config.Config, log *slog.Logger, con
 		tests.Skip("the upstream service; add --connect")
 	} else {
 		tests.Skip("the database, Keystone and the stores; add --connect")
+		checkLocationQuota(ctx, c, nil, log, tests.Skip)
 	}
 	return tests, errors.Join(errs...)
 }
