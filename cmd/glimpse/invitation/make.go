@@ -50,6 +50,7 @@ type maker struct {
 	authority *ca.Authority
 	result    *Invitation
 	notes     []string
+	leftOut   []open.Config // the stores of other zones
 }
 
 // Make returns an invitation, and notes for the operator, which contain no secrets.
@@ -85,6 +86,9 @@ func Make(r Request) (_ *Invitation, notes []string, err error) {
 		return nil, nil, err
 	}
 	if err := m.addFiles(c, stores); err != nil {
+		return nil, nil, err
+	}
+	if err := m.selectAccounts(stores); err != nil {
 		return nil, nil, err
 	}
 	text, err = m.YAML()
@@ -238,6 +242,7 @@ func (m *maker) selectStores(c config.Config) (map[string]open.Config, error) {
 		//mutate:false TestInvitationHasOnlyStoresOfItsZone
 		if s.Zone != c.Node.Zone && (s.Zone != "" || c.Cluster.Edge) {
 			m.Delete("stores." + id)
+			m.leftOut = append(m.leftOut, s)
 			m.note("the store %s is left out, because the nodes of another zone use it", id)
 			continue
 		}
