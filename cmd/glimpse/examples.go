@@ -58,6 +58,7 @@ var examples = map[string][]string{
 	"store rename":       {"glimpse store rename swift --dry-run"},
 	"store clean":        {"glimpse store clean --idle 6h"},
 	"store forget":       {"glimpse store forget az3"},
+	"store abandon":      {"glimpse store abandon az3 --dry-run"},
 	"store verify":       {"glimpse store verify ceph debian-13"},
 	"policy check":       {"glimpse policy check --as member delete_image debian-13"},
 	"policy list":        {"glimpse policy list --changed"},

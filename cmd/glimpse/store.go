@@ -33,6 +33,7 @@ type storeCmd struct {
 	Rename  storeRename  `cmd:"" help:"Give data with a random name the id of its image as the name, as Glance does. Ironic needs that."`
 	Clean   storeClean   `cmd:"" help:"Delete unfinished data of interrupted uploads and copies. Each node does this by itself after a day."`
 	Forget  storeForget  `cmd:"" help:"Forget the store of a zone whose nodes have left for good."`
+	Abandon storeAbandon `cmd:"" help:"Remove the locations in a destroyed store from the images that have another copy. Deletes no data."`
 	Verify  storeVerify  `cmd:"" help:"Read the images in a store and compare them with their digests. The nodes then replace damaged data by correct copies."`
 }
 
