@@ -71,6 +71,7 @@ func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Dispos
 		if may, err = w.decide(a, k, name); err == nil {
 			may, err = w.guardName(a, name, may)
 		}
+		w.recordDisposal(may)
 		return err
 	})
 	switch {

@@ -130,6 +130,10 @@ func (db *DB) checkAfter(ctx context.Context, op string, fn func(*writer)) (refu
 // checkDeleter is the condition for every deletion of stored data.
 func (w *writer) checkDeleter() error {
 	u, node := w.db.user.Load(), ""
+	//mutate:replace registry/delegate.TestCallerReadsItsOwnPermissionToDelete isCall && => isCall && false &&
+	if c, isCall := registry.CallOf(w.Ctx); isCall && u != nil {
+		u = &user{node: c.Node}
+	}
 	if u != nil {
 		node = u.node
 	}

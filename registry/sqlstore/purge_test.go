@@ -105,6 +105,7 @@ func TestEachTableIsCleaned(t *testing.T) {
 		"glimpse_cache_removals": "PurgeCachingNodes",
 		"glimpse_events":         "purgeUndeliverable",
 		"glimpse_event_target":   "purgeUndeliverable",
+		"glimpse_calls":          "purgeCalls",
 		"glimpse_quota":          "purgeQuotas",
 		"glimpse_holds":          "RemoveHolds",
 	}

@@ -17,11 +17,14 @@ type writer struct {
 	unpublished []string
 }
 
-// write is engine.Pool.Write for records. Each attempt first checks the lease of a service, and publishes its locks last.
+// write is engine.Pool.Write for records. Each attempt first checks the lease of a service and its call, and publishes its locks last.
 func (db *DB) write(ctx context.Context, op string, fn func(w *writer) error) error {
 	return db.pool.Write(ctx, op, func(tx *engine.Tx) error {
 		w := &writer{Tx: tx, db: db}
 		if err := w.checkServiceLease(); err != nil {
+			return err
+		}
+		if err := w.takeCall(); err != nil {
 			return err
 		}
 		if err := fn(w); err != nil {

@@ -58,7 +58,7 @@ var parentTables = []string{"images", "tasks", "metadef_namespaces", "metadef_re
 var temporaryTables = []string{
 	engine.LockTable, schema.VersionTable, schema.CreatingTable, "alembic_version", "migrate_version",
 	engine.TablePrefix + "nodes", engine.TablePrefix + "caching_nodes", engine.TablePrefix + "cached_objects", engine.TablePrefix + "cache_removals", engine.TablePrefix + "cache_counters",
-	engine.TablePrefix + "keep_rules", engine.TablePrefix + "keep_rates",
+	engine.TablePrefix + "keep_rules", engine.TablePrefix + "keep_rates", engine.TablePrefix + "calls",
 	"cached_images", "node_reference",
 }
 
