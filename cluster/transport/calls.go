@@ -34,6 +34,8 @@ var (
 	// A question about the capacity waits for a call for filler, so they share no slots.
 	CallCapacity = declare(Call{path: PathPrefix + "capacity", ownSlots: func(c ServerConfig) int { return c.MaxCalls }})
 	CallFiller   = declare(Call{path: PathPrefix + "filler", longAnswer: true})
+	// A transaction may wait for locks.
+	CallDelegate = declare(Call{path: PathPrefix + "delegate", extraBytes: MaxQuestion, longAnswer: true, ownSlots: func(c ServerConfig) int { return c.MaxCalls }})
 
 	// Calls whose messages this package writes and checks.
 
@@ -81,6 +83,11 @@ func (s *Server) Handle(c *Call, h Handler) {
 	if h != nil {
 		s.handleCall(c, nil, func(ctx context.Context, m Message) ([]byte, error) { return h(ctx, m.Question) })
 	}
+}
+
+// HandleWithSender is Handle for a handler that needs the id of the other node, which its certificate has proved.
+func (s *Server) HandleWithSender(c *Call, h func(ctx context.Context, sender string, question []byte) ([]byte, error)) {
+	s.handleCall(c, nil, func(ctx context.Context, m Message) ([]byte, error) { return h(ctx, m.From, m.Question) })
 }
 
 // handleCall is route for a call that answers in frames.

@@ -30,6 +30,9 @@ func (p *Client) AskInPieces(ctx context.Context, n placement.Node, c *Call, que
 			use(f.Data())
 			size += len(f.Data())
 		}
+		if err == nil && f.Type != FramePiece {
+			err = x.readEnd(nil)
+		}
 		return nil, err
 	})
 	return err
