@@ -8,6 +8,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/delegate/delegatetest"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 	"glimpse/registry/sqlstore/internal/engine"
@@ -45,6 +46,15 @@ func TestEncryptedAndCachedRegistryConforms(t *testing.T) {
 		records := registry.NewRecordCache(db, registry.RecordCacheConfig{MaxStaleness: time.Hour, OutageGrace: time.Hour})
 		t.Cleanup(records.Close)
 		return cachedRegistry{records.WithInvalidation(db), records}
+	})
+}
+
+func TestRegistryOfFarNodeConforms(t *testing.T) {
+	testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
+		db := openSyncedDB(t, Config{URL: dbtest.NewSyncedURL(t, "sqlite"), UploadLease: lease, EventTargets: dbtest.EventTargets})
+		var c delegatetest.Cluster
+		c.Start(t, "near", db, 0).Wrap(db)
+		return c.Start(t, "far", db, delegatetest.Far).Wrap(db)
 	})
 }
 

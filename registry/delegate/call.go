@@ -1,0 +1,161 @@
+package delegate
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"glimpse/registry"
+	"glimpse/registry/image"
+)
+
+// callTime is longer than the wait of a transaction for its locks.
+const callTime = time.Minute
+
+// Operation is a function that a delegate can run. Q and A contain only exported fields with data.
+type Operation[Q, A any] struct {
+	Name string
+	// Run runs on the delegate or on the caller. After an Internal or Unavailable error of the delegate, the caller runs it again.
+	Run func(context.Context, Q) (A, error)
+	// Errors are the values that callers look for with errors.Is. Other errors keep only their kind and their message.
+	Errors []error
+	// Repeatable says that a second or a late run does no harm. The database then needs no row for the call.
+	Repeatable bool
+
+	// confirm replaces the answer of a delegate. May be nil.
+	confirm func(ctx context.Context, callID string, a A) (A, error)
+}
+
+// Define returns a function that runs the operation on the delegate if there is one, and else on this node. In the answer of
+// a delegate, URLs that may have credentials are empty; see Complete.
+func Define[Q, A any](s *Service, op Operation[Q, A]) func(context.Context, Q) (A, error) {
+	if s == nil {
+		return op.Run
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.handlers[op.Name] = op.answer
+	return func(ctx context.Context, q Q) (A, error) {
+		if n := s.find(ctx); n != nil {
+			if a, err := op.call(ctx, s, n, q); !errors.Is(err, errNotRun) {
+				return a, err
+			}
+		}
+		return op.Run(ctx, q)
+	}
+}
+
+// errNotRun says that the caller may run the operation itself.
+var errNotRun = errors.New("the delegate has not run the operation")
+
+// question is a call, or without an Operation the proposal to become the delegate.
+type question struct {
+	Version, Settings  string
+	FromEpoch, ToEpoch uint32
+	RoundTrip          time.Duration `json:",omitzero"` // of the node that proposes
+
+	Operation, ID string  `json:",omitzero"`
+	Arguments     payload `json:",omitzero"` // of the type arguments
+}
+
+// arguments adds the values that the registry reads from a context.
+type arguments[Q any] struct {
+	Value  Q
+	Lease  registry.ServiceLease
+	Upload registry.UploadRequest
+	Bulk   bool
+}
+
+func (op Operation[Q, A]) call(ctx context.Context, s *Service, n *registry.NodeRow, value Q) (result A, err error) {
+	args := arguments[Q]{Value: value, Upload: registry.UploadRequestOf(ctx), Bulk: registry.IsBulkDeletion(ctx)}
+	args.Lease, _ = registry.ServiceLeaseOf(ctx)
+	q, isComplete := question{Operation: op.Name}, false
+	if !op.Repeatable {
+		q.ID = rand.Text()
+	}
+	q.Arguments, isComplete = pack(args)
+	text, err := s.encodeQuestion(*n, q)
+	//mutate:replace TestCredentialsStayOnTheirNode !isComplete => !isComplete && false
+	if err != nil || !isComplete || len(text) > s.cfg.MaxQuestion {
+		return result, errNotRun
+	}
+	a, err := s.send(ctx, n, text)
+	if err == nil && a.Refusal != nil {
+		return result, a.Refusal.toError(op.Errors)
+	}
+	if err == nil {
+		err = a.Result.unpack(&result)
+	}
+	switch {
+	case err != nil:
+		return *new(A), s.cancel(ctx, q, err)
+	//mutate:false TestCallerReadsItsOwnPermissionToDelete
+	case op.confirm != nil:
+		return op.confirm(ctx, q.ID, result)
+	}
+	return result, nil
+}
+
+// send sends a call, and dismisses a delegate that does not take it.
+func (s *Service) send(ctx context.Context, n *registry.NodeRow, text []byte) (answer, error) {
+	select {
+	case s.calls <- struct{}{}:
+		defer func() { <-s.calls }()
+	case <-ctx.Done():
+		return answer{}, ctx.Err()
+	}
+	limited, cancel := context.WithTimeout(ctx, callTime)
+	defer cancel()
+	a, err := s.ask(limited, *n, text)
+	//mutate:false TestNextDelegateReplacesFailedOne
+	if err != nil && ctx.Err() == nil {
+		s.dismiss(n)
+	}
+	if err == nil && a.Failed {
+		err = errors.New("the operation has failed on the delegate")
+	}
+	return a, err
+}
+
+// cancel returns errNotRun if a call without a result has no effect. Otherwise its outcome is unknown.
+func (s *Service) cancel(ctx context.Context, q question, cause error) error {
+	s.cfg.Log.DebugContext(ctx, "a delegated operation has no result", "operation", q.Operation, "error", cause)
+	if q.ID == "" {
+		return errNotRun
+	}
+	cancelled, err := s.cfg.Database.CancelCall(ctx, q.ID)
+	switch {
+	//mutate:true TestCallWritesOnce
+	case cancelled:
+		return errNotRun
+	case err != nil:
+		return err
+	}
+	lost := fmt.Errorf("%s: the delegate has committed, and its answer is lost: %w", q.Operation, cause)
+	return image.Wrap(image.Unavailable, &registry.DatabaseOutage{Err: lost}, "The image registry is not available.")
+}
+
+func (s *Service) encodeQuestion(to registry.NodeRow, q question) ([]byte, error) {
+	q.Version, q.Settings, q.FromEpoch, q.ToEpoch = s.cfg.Version, s.cfg.Settings, s.cfg.Epoch(), to.Epoch
+	return json.Marshal(q)
+}
+
+// ask returns an error unless the node has accepted the question.
+func (s *Service) ask(ctx context.Context, n registry.NodeRow, question []byte) (a answer, err error) {
+	text, err := s.cfg.Ask(ctx, n, question)
+	if err == nil {
+		err = json.Unmarshal(text, &a)
+	}
+	switch {
+	case err != nil:
+		return a, err
+	case a.OtherSettings:
+		return a, errOtherSettings
+	case !a.Accepted:
+		return a, errNoDelegate
+	}
+	return a, nil
+}

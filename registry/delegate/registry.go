@@ -1,0 +1,116 @@
+package delegate
+
+import (
+	"context"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+
+	"glimpse/registry"
+	"glimpse/registry/image"
+)
+
+// Registry is a registry whose delegate runs the transactions of records, members, uploads, deletions and holds. It belongs below
+// the record cache, so that the caller informs the other nodes as after its own transaction.
+type Registry struct {
+	registry.Registry
+	service *Service
+	seen    *lru.Cache[string, image.Image]
+
+	create                     func(context.Context, image.Image) (image.Image, error)
+	change                     func(context.Context, change) (image.Image, error)
+	addMember, setMemberStatus func(context.Context, member) (image.Member, error)
+	removeMember               func(context.Context, member) error
+	holdImage                  func(context.Context, hold) error
+	saveContent                func(context.Context, content) error
+	uploadOperations
+}
+
+type member struct {
+	ImageID, Project string
+	Limit            int
+	Status           image.MemberStatus
+}
+
+type hold struct {
+	ImageID, Host string
+	Withdrawn     bool
+}
+
+type content struct {
+	Content  registry.VerifiedContent
+	Segments [][]byte
+}
+
+// Wrap defines the operations of a registry.
+func (s *Service) Wrap(db registry.Registry) registry.Registry {
+	if s == nil {
+		return db
+	}
+	r := &Registry{Registry: db, service: s, uploadOperations: s.defineUploads(db)}
+	r.seen, _ = lru.New[string, image.Image](maxSeen) // the size is positive
+	r.create = define(s, "create", db.Create)
+	r.change = define(s, "change", r.storeChange, errOutdated)
+	r.addMember = define(s, "add member", func(ctx context.Context, m member) (image.Member, error) {
+		return db.AddMember(ctx, m.ImageID, m.Project, m.Limit)
+	})
+	r.setMemberStatus = define(s, "set member status", func(ctx context.Context, m member) (image.Member, error) {
+		return db.SetMemberStatus(ctx, m.ImageID, m.Project, m.Status)
+	})
+	r.removeMember = defineAction(s, action[member]{Name: "remove member"}, func(ctx context.Context, m member) error {
+		return db.RemoveMember(ctx, m.ImageID, m.Project)
+	})
+	// The holds of several calls share one transaction, so it can't belong to one of them. A late hold only keeps data longer.
+	r.holdImage = defineAction(s, action[hold]{Name: "hold image", Repeatable: true}, func(ctx context.Context, h hold) error {
+		return db.HoldImage(ctx, h.ImageID, h.Host, h.Withdrawn)
+	})
+	r.saveContent = defineAction(s, action[content]{Name: "save content"}, func(ctx context.Context, c content) error {
+		return db.SaveContent(ctx, c.Content, c.Segments)
+	})
+	return r
+}
+
+func define[Q, A any](s *Service, name string, run func(context.Context, Q) (A, error), known ...error) func(context.Context, Q) (A, error) {
+	return Define(s, Operation[Q, A]{Name: name, Run: run, Errors: known})
+}
+
+// action is an operation without a result.
+type action[Q any] = Operation[Q, struct{}]
+
+func defineAction[Q any](s *Service, op action[Q], run func(context.Context, Q) error) func(context.Context, Q) error {
+	op.Run = func(ctx context.Context, q Q) (struct{}, error) { return struct{}{}, run(ctx, q) }
+	call := Define(s, op)
+	return func(ctx context.Context, q Q) error {
+		_, err := call(ctx, q)
+		return err
+	}
+}
+
+// Create implements registry.Images.
+func (r *Registry) Create(ctx context.Context, m image.Image) (image.Image, error) {
+	return r.create(ctx, m)
+}
+
+// AddMember implements registry.Members.
+func (r *Registry) AddMember(ctx context.Context, imageID, project string, limit int) (image.Member, error) {
+	return r.addMember(ctx, member{ImageID: imageID, Project: project, Limit: limit})
+}
+
+// SetMemberStatus implements registry.Members.
+func (r *Registry) SetMemberStatus(ctx context.Context, imageID, project string, s image.MemberStatus) (image.Member, error) {
+	return r.setMemberStatus(ctx, member{ImageID: imageID, Project: project, Status: s})
+}
+
+// RemoveMember implements registry.Members.
+func (r *Registry) RemoveMember(ctx context.Context, imageID, project string) error {
+	return r.removeMember(ctx, member{ImageID: imageID, Project: project})
+}
+
+// HoldImage implements registry.Disks.
+func (r *Registry) HoldImage(ctx context.Context, imageID, host string, withdrawn bool) error {
+	return r.holdImage(ctx, hold{imageID, host, withdrawn})
+}
+
+// SaveContent implements registry.Manifests.
+func (r *Registry) SaveContent(ctx context.Context, c registry.VerifiedContent, segments [][]byte) error {
+	return r.saveContent(ctx, content{c, segments})
+}
