@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	"glimpse/backends"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 )
 
 // ErrHasIt says that the store already has the image.
@@ -64,6 +66,10 @@ type CopyOptions struct {
 	Wait func(data []byte) error
 	// Optional says that no user has asked for the copy. It must then fit into the quota completely.
 	Optional bool
+	// Record replaces Change. It must call RecordCopy, on any node. May be nil.
+	Record func(context.Context, CopyResult) (image.Image, error)
+	// Patience is the time for which transferred data waits for the database, if that is longer than for an upload.
+	Patience time.Duration
 }
 
 // CopyImport is Copy for an import. The image may have the status importing if it has a location. The status must not
@@ -92,7 +98,7 @@ func (s *Service) CopyImport(ctx context.Context, u Upload, o CopyOptions) error
 		return err
 	}
 	u.Announced = t.Object.Size
-	a := &attempt{uploadKind: uploadKind{naming: publicIfFree}, s: s, u: u, st: st, up: up}
+	a := &attempt{uploadKind: uploadKind{naming: publicIfFree}, s: s, u: u, st: st, up: up, patience: o.Patience}
 	if err = a.copy(ctx, t, o); err == nil {
 		return nil
 	}
@@ -117,9 +123,12 @@ func (a *attempt) copy(parent context.Context, t *copySource, o CopyOptions) err
 		return err
 	}
 	// A complete copy is kept, even if the caller has left.
-	after, stop := context.WithTimeout(context.WithoutCancel(parent), cleanupTime)
+	after, release := pause.Outlive(parent, cleanupTime)
+	defer release()
+	//mutate:replace TestCopyWaitsForDatabase a.patience => 0
+	after, stop := context.WithTimeout(after, max(cleanupTime, a.patience))
 	defer stop()
-	m, err := a.recordCopy(after, at, o.Change)
+	m, err := a.recordCopy(after, at, o)
 	if err != nil {
 		return err
 	}
@@ -182,31 +191,62 @@ func (r refusing) Write(b []byte) (int, error) {
 }
 
 // recordCopy adds the location to the record.
-func (a *attempt) recordCopy(ctx context.Context, at backends.Locator, fn func(*image.Image) error) (image.Image, error) {
-	s, st := a.s, a.st
-	add := func(m *image.Image) error {
-		switch limit := s.cfg.Limits.Locations; {
+func (a *attempt) recordCopy(ctx context.Context, at backends.Locator, o CopyOptions) (image.Image, error) {
+	s, m := a.s, a.u.Image
+	c := CopyResult{
+		Token: a.up.Token, Holder: a.holder(), Store: a.st.ID, Status: m.Status, DiskFormat: m.DiskFormat, MaxLocations: s.cfg.Limits.Locations,
+		Location: image.Location{URL: image.Secret(at.Reveal()), Metadata: s.stores.Metadata(a.st, at, nil), Status: string(image.Active)},
+	}
+	tries := 0
+	return a.completeRecord(ctx, func() (image.Image, error) {
+		//mutate:false TestCopyWaitsForDatabase
+		if tries++; tries > 1 { // the lease may have expired meanwhile
+			if err := s.cfg.Registry.RenewUpload(ctx, c.Token); err != nil {
+				return image.Image{}, err
+			}
+		}
+		if o.Record != nil {
+			return o.Record(ctx, c)
+		}
+		return s.RecordCopy(ctx, c, o.Change)
+	})
+}
+
+// CopyResult describes a copy that its store has committed.
+type CopyResult struct {
+	Token, Holder, Store string // see registry.Uploads.CompleteCopy
+	Location             image.Location
+	MaxLocations         int
+	// The image must still have these values.
+	Status     image.Status
+	DiskFormat *string
+}
+
+// CopyRefusals returns the errors of RecordCopy that CopyImport and its callers must recognize.
+func CopyRefusals() []error { return []error{ErrHasIt, errConverted} }
+
+// RecordCopy adds the location of a copy to the record. fn makes further changes, and may be nil.
+func (s *Service) RecordCopy(ctx context.Context, c CopyResult, fn func(*image.Image) error) (image.Image, error) {
+	return s.cfg.Registry.CompleteCopy(ctx, c.Token, c.Holder, func(m *image.Image) error {
+		switch {
 		//mutate:false TestRefusedCopyLeavesNothing
-		case m.Status != a.u.Image.Status:
-			return image.Errorf(image.Conflict, "Image %s is in status '%s', not %s.", m.ID, m.Status, a.u.Image.Status)
+		case m.Status != c.Status:
+			return image.Errorf(image.Conflict, "Image %s is in status '%s', not %s.", m.ID, m.Status, c.Status)
 		//mutate:false TestCopyDuringConversionHasTheNewData
-		case m.DiskFormat != nil && a.u.Image.DiskFormat != nil && *m.DiskFormat != *a.u.Image.DiskFormat:
+		case m.DiskFormat != nil && c.DiskFormat != nil && *m.DiskFormat != *c.DiskFormat:
 			return image.Wrap(image.Conflict, errConverted, "The image was converted during the copy.")
-		case len(s.stores.In(*m, st.ID)) > 0: // another copy was faster
+		case len(s.stores.In(*m, c.Store)) > 0: // another copy was faster
 			return image.Wrap(image.Conflict, ErrHasIt, "Another copy was faster.")
 		//mutate:false TestRefusedCopyLeavesNothing
-		case limit >= 0 && len(m.Locations) >= limit:
+		case c.MaxLocations >= 0 && len(m.Locations) >= c.MaxLocations:
 			return errTooManyLocations(*m)
 		}
-		m.Locations = append(m.Locations, image.Location{
-			URL: image.Secret(at.Reveal()), Metadata: s.stores.Metadata(st, at, nil), Status: string(image.Active),
-		})
+		m.Locations = append(m.Locations, c.Location)
 		if fn != nil {
 			return fn(m)
 		}
 		return nil
-	}
-	return a.completeRecord(ctx, func() (image.Image, error) { return s.cfg.Registry.CompleteCopy(ctx, a.up.Token, a.holder(), add) })
+	})
 }
 
 // recordVerifiedCopy records that the new location's data is verified. Else it is hashed again when it is read.

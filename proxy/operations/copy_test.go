@@ -20,6 +20,7 @@ import (
 	"glimpse/proxy/quota"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/sqltest"
 )
 
 func TestRefusedCopyLeavesNothing(t *testing.T) {
@@ -54,6 +55,25 @@ func TestRefusedCopyLeavesNothing(t *testing.T) {
 			t.Fatalf("%s: %d objects, %v", name, p.light.Len(), err)
 		}
 	}
+}
+
+func TestCopyWaitsForDatabase(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		p := newPair(t, func(c *settings) { c.LeaseRenew = time.Hour })
+		m, end := p.filled([]byte("data")), time.Now().Add(2*cleanupTime)
+		o := CopyOptions{Patience: time.Hour, Record: func(ctx context.Context, c CopyResult) (image.Image, error) {
+			if time.Now().After(end) {
+				return p.RecordCopy(ctx, c, nil)
+			}
+			time.Sleep(cleanupTime / 2)
+			p.reg.Registry.(*sqltest.Store).ExpireUploadLeases()
+			return m, image.Wrap(image.Unavailable, &registry.DatabaseOutage{Err: errors.New("the image is locked")}, "away")
+		}}
+		testkit.Must(t, p.CopyImport(t.Context(), Upload{Image: m, Store: "light"}, o))
+		if len(p.stores.In(p.record(m.ID), "light")) != 1 || p.light.Len() != 1 {
+			t.Errorf("the store has %d objects", p.light.Len())
+		}
+	})
 }
 
 // lateUsage hides the stored data from the first check, as if that data arrived a moment later.

@@ -55,7 +55,7 @@ func (a *attempt) prepareName(ctx context.Context) error {
 func (a *attempt) askForName(
 	parent context.Context, call func(context.Context, string, registry.PublicName) error, name backends.PublicName,
 ) error {
-	ctx, cancel := context.WithTimeout(parent, cleanupTime)
+	ctx, cancel := context.WithTimeout(parent, max(cleanupTime, a.patience))
 	defer cancel()
 	err := registry.OutlastOutage(ctx, func() error {
 		return call(ctx, a.up.Token, registry.PublicName{URL: image.Secret(name.At.Reveal()), Identity: name.Identity})

@@ -150,6 +150,7 @@ type attempt struct {
 	converted *registry.Conversion // nil unless the store wants a raw disk
 	source    *storedFile          // of this disk
 	replaces  bool                 // the object takes the place of another one, so that it needs no quota
+	patience  time.Duration        // see CopyOptions
 	space     *quota.Space         // storage that the quota allows
 	out       backends.Writer
 	keep      chunk.Writer

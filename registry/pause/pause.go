@@ -102,3 +102,16 @@ func (l limitedWriter) Write(b []byte) (int, error) {
 	}
 	return l.w.Write(b)
 }
+
+// Outlive returns a context that ends some time after its parent, or with release.
+func Outlive(parent context.Context, d time.Duration) (_ context.Context, release func()) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
+	stop := context.AfterFunc(parent, func() {
+		_ = For(ctx, d) // release ends the wait
+		cancel()
+	})
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
