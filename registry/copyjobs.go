@@ -37,6 +37,7 @@ type CopyJob struct {
 	Copied         int64     // the most bytes that an attempt has written
 	Stalled        time.Time // start of an outage that has prevented progress since; zero: none
 	Failure        string    // the last reason why the copy is missing, for users; "": none
+	Size           int64     // of the image; only DueCopies sets it
 }
 
 // ImportTask is a task of Glimpse that has not ended.

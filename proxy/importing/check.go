@@ -4,18 +4,13 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"glimpse/proxy/quota"
 	"glimpse/proxy/signature"
-	"glimpse/registry"
 	"glimpse/registry/image"
 
 	"github.com/google/uuid"
 )
-
-// staleLock is the time after which a Glance ignores another import's lock; twice that if its task has not begun.
-const staleLock = time.Hour
 
 // checkMethod checks the method and its parameters.
 func (s *Service) checkMethod(r *Request) error {
@@ -55,68 +50,6 @@ func CheckImage(m image.Image, method Method) error {
 		return image.Errorf(image.Conflict, "'container_format' needs to be set before import")
 	case m.DiskFormat == nil:
 		return image.Errorf(image.Conflict, "'disk_format' needs to be set before import")
-	}
-	return nil
-}
-
-// maxJoined limits the tasks of an image. A further request that adds no store gets no task of its own.
-const maxJoined = 100
-
-// lockState describes the lock of an image before a request.
-type lockState struct {
-	holder string // id of its task; "": none
-	shared bool   // the request may join this task; otherwise the lock is outdated
-	tasks  int    // that share it
-
-	copies []parameters // the requests that an equal one can rely on
-}
-
-// checkLock returns a Conflict if the image has a valid lock that the request can't share. A copy shares the lock with the
-// tasks of Glimpse that expect this. The caller relies on the copies that these tasks have finished, so those stay from now on.
-func (s *Service) checkLock(ctx context.Context, r Request) (l lockState, err error) {
-	if l.holder = r.Image.Properties[lockProperty]; l.holder == "" {
-		return l, nil
-	}
-	if r.Method == CopyImage {
-		_, _, err := s.cfg.Registry.UpdateImports(ctx, r.Image.ID, func(x *registry.Imports) error {
-			if x.Image == nil {
-				return nil
-			}
-			for _, c := range x.Jobs {
-				hasCopy := len(s.cfg.Operations.Stores().In(*x.Image, c.Store)) > 0
-				//mutate:false TestFailureRemovesNoCopyThatALaterRequestHasFound
-				if hasCopy && (r.AllStores || slices.Contains(r.Stores, c.Store)) {
-					c.Task = registry.SeveralTasks
-				}
-			}
-			l = lockState{holder: x.Image.Properties[lockProperty], tasks: len(x.Tasks), copies: openCopies(x)}
-			t := x.Task(l.holder)
-			//mutate:replace TestLockOfGlanceIsRespected l.shared = t != nil && ( => l.shared = t == nil || (
-			l.shared = t != nil && (parametersOf(t.Task).method == CopyImage || t.Resumed || t.Node == sinceCopyJobs)
-			return nil
-		})
-		if err != nil || l.shared || l.holder == "" {
-			return l, err
-		}
-	}
-	return l, s.checkOutdated(ctx, l.holder)
-}
-
-// checkOutdated returns a Conflict unless a Glance would ignore the lock of a task.
-func (s *Service) checkOutdated(ctx context.Context, lock string) error {
-	t, err := s.cfg.Registry.Task(ctx, lock)
-	if image.KindOf(err) == image.NotFound {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	limit := staleLock
-	if t.Status == registry.TaskPending {
-		limit *= 2
-	}
-	if time.Since(t.UpdatedAt) < limit {
-		return image.Errorf(image.Conflict, "Image has active task")
 	}
 	return nil
 }

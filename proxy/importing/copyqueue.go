@@ -2,8 +2,6 @@ package importing
 
 import (
 	"context"
-	"slices"
-	"sync"
 
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -22,55 +20,6 @@ func (s *Service) rulesWant(ctx context.Context, m image.Image, store string) (b
 		return false, nil
 	}
 	return s.cfg.Rules.Wants(ctx, m, store)
-}
-
-// maxRuleCopies limits the copies of rules that a node writes to one store at the same time. They take no slots of requests.
-const maxRuleCopies = 2
-
-// runningCopies are the jobs that this node runs. The requested copies of an image share one slot.
-type runningCopies struct {
-	sync.Mutex
-	jobs []registry.CopyJob // as they were before their claim
-}
-
-// admit reports whether this node has room for a job. The caller must call dismiss then.
-func (s *Service) admit(c registry.CopyJob) bool {
-	r := &s.copies
-	r.Lock()
-	defer r.Unlock()
-	//mutate:false TestNodeLimitsItsCopies
-	if slices.ContainsFunc(r.jobs, func(o registry.CopyJob) bool { return o.ImageID == c.ImageID && o.Store == c.Store }) {
-		return false // its lease has expired during an outage
-	}
-	switch group := r.groupLocked(c); {
-	case c.State == registry.CopyByRule && len(group) >= maxRuleCopies, c.State != registry.CopyByRule && len(group) >= s.cfg.MaxParallelStores:
-		return false
-	case c.State == registry.CopyByRule:
-	case len(group) > 0:
-		c.Project = group[0].Project // it has the slot
-	case !s.slots.Take(c.Project):
-		return false
-	}
-	r.jobs = append(r.jobs, c)
-	return true
-}
-
-func (s *Service) dismiss(c registry.CopyJob) {
-	r := &s.copies
-	r.Lock()
-	defer r.Unlock()
-	i := slices.IndexFunc(r.jobs, func(o registry.CopyJob) bool { return o.ImageID == c.ImageID && o.Store == c.Store })
-	c, r.jobs = r.jobs[i], slices.Delete(slices.Clone(r.jobs), i, i+1)
-	if c.State != registry.CopyByRule && len(r.groupLocked(c)) == 0 {
-		s.slots.Release(c.Project)
-	}
-}
-
-// groupLocked returns the running jobs that share a limit with c: those of rules for its store, or those of requests for its image.
-func (r *runningCopies) groupLocked(c registry.CopyJob) []registry.CopyJob {
-	return slices.DeleteFunc(slices.Clone(r.jobs), func(o registry.CopyJob) bool {
-		return o.State != c.State || c.State == registry.CopyByRule && o.Store != c.Store || c.State != registry.CopyByRule && o.ImageID != c.ImageID
-	})
 }
 
 // jobStores returns the stores whose jobs this node may take.
@@ -114,6 +63,7 @@ func (s *Service) claimCopies(ctx, running context.Context, imageID string, sick
 			continue
 		}
 		r.Count(true)
+		s.watch(c, run)
 		s.spawn(func() {
 			run.run(running)
 			s.dismiss(c)

@@ -18,6 +18,12 @@ import (
 
 func TestNodeClaimsOnlyDueAndWantedJob(t *testing.T) {
 	newScene := newScenes(t)
+	rival := func(limit int, lease time.Duration) func(*scene) {
+		return func(s *scene) {
+			s.cfg.Limits.Locations = limit
+			s.x.Jobs = append(s.x.Jobs, &registry.CopyJob{Store: "third", Lease: "other", Due: s.x.Now.Add(lease)})
+		}
+	}
 	lastAttempt := func(s *scene) { s.job.Attempts = maxAttempts - 1 }
 	for name, c := range map[string]struct {
 		given
@@ -27,6 +33,11 @@ func TestNodeClaimsOnlyDueAndWantedJob(t *testing.T) {
 		"expired lease":        {nil, "runs due=1m0s attempts=1"},
 		"valid lease":          {given{jobDueIn(time.Second)}, ""},
 		"site has returned":    {given{jobUnclaimed, jobStalledLong}, "runs leased=true due=1m0s stalled=false"},
+		"last location taken":  {given{jobUnclaimed, rival(2, time.Second)}, "due=5s"},
+		"room for both":        {given{jobUnclaimed, rival(3, time.Second)}, "runs leased=true due=1m0s"},
+		"rival is complete":    {given{jobUnclaimed, rival(3, time.Second), copyIn("third")}, "runs leased=true due=1m0s"},
+		"rival has died":       {given{jobUnclaimed, rival(2, 0)}, "runs leased=true due=1m0s"},
+		"no limit":             {given{jobUnclaimed, rival(-1, time.Second)}, "runs leased=true due=1m0s"},
 		"removed":              {given{noJob}, ""},
 		"done meanwhile":       {given{jobIs(registry.CopyDone)}, ""},
 		"deleted image":        {given{imageDeleted, taskParked}, "job=none a.due=0s"},
@@ -116,14 +127,14 @@ func TestResultOfCopyChangesOnlyItsOwnJob(t *testing.T) {
 		"rule: no folder":       {given{onlyRule, storeFar}, noFolder, waits},
 	} {
 		s := newScene(c.given)
-		s.expect(t, name, c.want, func() string { return wordIf(s.run.settle(s.x, c.err), "fails") })
+		s.expect(t, name, c.want, func() string { return wordIf(s.settle(s.x, s.run.lastReport(c.err)), "fails") })
 	}
 }
 
 func TestOnlyCopyOfEarlierRequestYieldsToConversion(t *testing.T) {
 	newScene := newScenes(t)
 	for i, g := range []given{{storeConverts, lockOf("b")}, {storeConverts}, {lockOf("b")}, {storeConverts, lockOf("b"), onlyRule}} {
-		if s := newScene(g); s.run.precedesConversion(*s.x.Image) != (i == 0) {
+		if s := newScene(g); s.precedesConversion(s.run.report(), *s.x.Image) != (i == 0) {
 			t.Errorf("case %d has the wrong answer", i)
 		}
 	}
@@ -193,6 +204,8 @@ func TestNodeLimitsItsCopies(t *testing.T) {
 		{request, "b", "1", ""}, // no slot
 		{rule, "b", "1", "runs"},
 		{rule, "c", "1", "runs"},
+		{rule, "f", "1", "runs"},
+		{rule, "g", "1", "runs"},
 		{rule, "d", "1", ""},
 		{rule, "d", "5", "runs"},
 		{rule, "d", "5", "ends"},
@@ -210,6 +223,42 @@ func TestNodeLimitsItsCopies(t *testing.T) {
 			s.dismiss(c)
 		} else if got := wordIf(s.admit(c), "runs"); got != step.want {
 			t.Fatalf("step %d, %v: got %q", i, step, got)
+		}
+	}
+}
+
+func TestRequestOvertakesStalledAndLargeCopies(t *testing.T) {
+	s := newScenes(t)(given{storeFar}) // with one slot
+	for i, step := range []struct {
+		image, store string
+		size         int64
+		want         string
+	}{
+		{"near", "third", 100, "stalls"},
+		{"a", "second", 1, ""},
+		{"near", "third", 100, "ends"},
+		{"large", "second", 100, "runs"},
+		{"a", "second", 50, ""},
+		{"a", "second", 10, "runs"},
+		{"b", "second", 10, ""},
+		{"a", "second", 10, "ends"},
+		{"b", "second", 50, ""},
+		{"b", "second", 10, "stalls"},
+		{"c", "second", 10, "stalls"},
+		{"d", "second", 10, "stalls"},
+		{"e", "second", 10, "stalls"},
+		{"f", "second", 10, ""},
+	} {
+		c := registry.CopyJob{State: registry.CopyRequested, ImageID: step.image, Store: step.store, Project: "p", Size: step.size}
+		switch {
+		case step.want == "ends":
+			s.dismiss(c)
+		case s.admit(c) != (step.want != ""):
+			t.Fatalf("step %d, %v: wrong answer", i, step)
+		case step.want != "":
+			run := &copyRun{job: c}
+			run.progress.Store(new(time.Now().Add(map[string]time.Duration{"runs": time.Hour, "stalls": -time.Minute}[step.want])))
+			s.watch(c, run)
 		}
 	}
 }

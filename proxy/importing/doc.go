@@ -12,6 +12,8 @@
 //     same jobs, without a task. Only a conversion, and a copy with the token of the user, are work of the task itself.
 //  3. end the task: one transaction removes the lock and makes the image active (end.go).
 //
+// On a far node, a node near the database runs the transactions of copies (delegated.go).
+//
 // Guarantees:
 //
 //   - An image is active only if its data is complete and verified in at least one store; with MustSucceed, in all stores.

@@ -10,9 +10,8 @@ import (
 	"glimpse/registry"
 )
 
-// All hypervisors of a site send the same request at the same time. Each step of a task locks the image for several round
-// trips, which take long from a site. The copy itself would wait behind these steps. So equal requests share one task, and on
-// one node also one transaction.
+// All hypervisors of a site send the same request at the same time. Each step of a task locks the image, and the copy itself
+// would wait behind these steps. So equal requests share one task, and on one node also one transaction.
 
 // sharesTask reports whether another caller's task can do the work of a request. No task works with the token of another user.
 func (s *Service) sharesTask(r Request) bool {
@@ -21,14 +20,20 @@ func (s *Service) sharesTask(r Request) bool {
 	return r.Method == CopyImage && r.IgnoresTask && !slices.ContainsFunc(s.cfg.Operations.Stores().Known(), needsToken)
 }
 
+// openCopy is the request of a running task.
+type openCopy struct {
+	Stores      []string
+	MustSucceed bool
+}
+
 // openCopies returns the requests of the tasks that still wait for all their stores. The task of a node of 0.4.0 doesn't
 // count, because such a node can't write to other zones.
-func openCopies(x *registry.Imports) (all []parameters) {
+func openCopies(x *registry.Imports) (all []openCopy) {
 	for _, t := range x.Tasks {
 		p := parametersOf(t.Task)
 		hasEnded := func(store string) bool { return !isListed(*x.Image, importingProperty, store) }
 		if p.method == CopyImage && (t.Resumed || t.Node == sinceCopyJobs) && !slices.ContainsFunc(p.stores, hasEnded) {
-			all = append(all, p)
+			all = append(all, openCopy{p.stores, p.mustSucceed})
 		}
 	}
 	return all

@@ -168,7 +168,7 @@ func TestRequestAfterRemovalOfAFreshCopy(t *testing.T) {
 	}
 	x.Tasks[0].Input = map[string]any{"backend": []string{"second"}}
 	run := copyRun{s: newSite(t).start("n1").Service, job: *x.Jobs[0]}
-	if run.settle(x, nil); x.Jobs[0].State != registry.CopyRequested || !isListed(*x.Image, importingProperty, "second") {
+	if run.s.settle(x, run.lastReport(nil)); x.Jobs[0].State != registry.CopyRequested || !isListed(*x.Image, importingProperty, "second") {
 		t.Errorf("the request ends without a copy: %+v", x.Jobs[0])
 	}
 }

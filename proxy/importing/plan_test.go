@@ -181,7 +181,7 @@ func TestRequestJoinsOnlyTasksThatExpectIt(t *testing.T) {
 			if err != nil {
 				return "refused"
 			}
-			return wordIf(l.shared, "joins") + wordIf(len(l.copies) > 0, " relies")
+			return wordIf(l.Shared, "joins") + wordIf(len(l.Copies) > 0, " relies")
 		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"glimpse/proxy/importing/remote"
 	"glimpse/proxy/operations"
 	"glimpse/registry"
+	"glimpse/registry/delegate"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
@@ -59,6 +60,7 @@ type TaskOptions struct {
 // Config configures a Service.
 type Config struct {
 	Registry   Registry
+	Delegate   *delegate.Service // may be nil
 	Operations *operations.Service
 	Methods    []Method     // enabled methods
 	Fetcher    Fetcher      // for WebDownload
@@ -91,7 +93,8 @@ const maxHeldJobs = 1000
 
 // Service imports images. Several goroutines may use it.
 type Service struct {
-	cfg Config
+	cfg       Config
+	delegated delegatedSteps
 	// A download from a slow server can take a day, so a project gets at most half of the slots.
 	slots *pause.Slots // for running tasks
 	held  *pause.Slots // for jobs that need the token of their user
@@ -122,11 +125,13 @@ func New(c Config) *Service {
 		c.Observe = func(Method, bool, time.Duration) {}
 	}
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	return &Service{
+	s := &Service{
 		cfg: c, slots: pause.NewSlots(c.MaxParallel, (c.MaxParallel+1)/2), held: pause.NewSlots(maxHeldJobs, maxHeldJobs/2),
 		woken: make(chan struct{}, 1), standIns: standIns{stores: map[string]standIn{}},
 		equal: equalRequests{lines: map[string]*requestLine{}},
 	}
+	s.delegated = s.defineSteps()
+	return s
 }
 
 // Methods returns the enabled methods.
@@ -239,7 +244,11 @@ func (s *Service) claim(ctx, running context.Context, imageID string) (registry.
 		sick = s.cfg.SickStores(ctx)
 	}
 	r, err := s.claimCopies(ctx, running, imageID, sick)
+	hasDelegate := s.cfg.Delegate.HasDelegate(ctx)
 	accepts := func(t registry.TaskRun) bool {
+		if hasDelegate && s.runsAnywhere(t) {
+			return false
+		}
 		//mutate:false TestSickNodeLeavesWorkToOthers
 		if !isLight(t) && t.Node != s.cfg.NodeID && s.leavesToOthers(sick, t.UpdatedAt, parametersOf(t.Task).stores...) {
 			return false

@@ -67,53 +67,32 @@ func (s *Service) tryImport(ctx context.Context, r Request) (registry.Task, erro
 	if err != nil || len(stores) == 0 {
 		return registry.Task{}, err
 	}
-	isEqual := func(p parameters) bool { return p.mustSucceed == r.MustSucceed && slices.Equal(p.stores, stores) }
-	if found.shared && len(refused) == 0 && s.sharesTask(r) && slices.ContainsFunc(found.copies, isEqual) {
+	isEqual := func(c openCopy) bool { return c.MustSucceed == r.MustSucceed && slices.Equal(c.Stores, stores) }
+	if found.Shared && len(refused) == 0 && s.sharesTask(r) && slices.ContainsFunc(found.Copies, isEqual) {
 		return registry.Task{}, nil
 	}
 	var running []string // the stores of the tasks that the request joins
-	if found.shared {
+	if found.Shared {
 		running = listed(m, importingProperty)
 	}
 	added := slices.DeleteFunc(slices.Clone(stores), func(id string) bool { return slices.Contains(running, id) })
-	if len(added) == 0 && found.tasks >= maxJoined {
+	if len(added) == 0 && found.Tasks >= maxJoined {
 		return registry.Task{}, nil
 	}
 	if err := s.checkRoom(ctx, m, r.Method, len(running), len(added)); err != nil {
 		return registry.Task{}, err
 	}
 	j := s.newJob(r, stores)
-	//mutate:replace TestEarlierVersionsClaimNoWorkOfZones found.shared || s.involvesZones(m, stores) => false
-	if found.shared || s.involvesZones(m, stores) {
+	//mutate:replace TestEarlierVersionsClaimNoWorkOfZones found.Shared || s.involvesZones(m, stores) => false
+	if found.Shared || s.involvesZones(m, stores) {
 		j.Node = sinceCopyJobs
 	}
-	if found.holder != "" && !found.shared {
-		j.Preempted = &registry.Task{ID: found.holder, Message: "Expired lock preempted", ExpiresAt: s.taskExpiry()} // Glance's text
+	if found.Holder != "" && !found.Shared {
+		j.Preempted = &registry.Task{ID: found.Holder, Message: "Expired lock preempted", ExpiresAt: s.taskExpiry()} // Glance's text
 	}
-	lock := func(m *image.Image) error {
-		//mutate:false TestRequestKeepsLockAndLimitsOfRunningCopy
-		if err := CheckImage(*m, r.Method); err != nil {
-			return err
-		}
-		holder := m.Properties[lockProperty]
-		switch {
-		case holder != "" && holder != found.holder:
-			return image.Wrap(image.Conflict, errLockChanged,
-				"New operation on image '"+m.ID+"' is not permitted as prior operation is still in progress")
-		case holder != "" && found.shared:
-			addListed(m, importingProperty, stores...)
-			removeListed(m, failedProperty, stores...)
-			addListed(m, failedProperty, refused...)
-		default:
-			m.Properties[lockProperty] = j.ID
-			setListed(m, importingProperty, stores)
-			setListed(m, failedProperty, refused)
-		}
-		delete(m.Properties, registry.StageHostProperty)
-		return nil
-	}
+	lock := lockRequest{Task: j.ID, Method: r.Method, Found: found, Stores: stores, Refused: refused}
 	if r.Method == GlanceDirect {
-		return s.importStaged(ctx, j, m, lock)
+		return s.importStaged(ctx, j, m, lock.apply)
 	}
 	if r.Method == CopyImage && (j.Node == "" || s.cfg.Operations.StoresDisk(m, stores)) { // only jobs read through the cache
 		reader, err := s.cfg.Operations.FindReader(ctx, m)
@@ -122,8 +101,15 @@ func (s *Service) tryImport(ctx context.Context, r Request) (registry.Task, erro
 		}
 		j.Node = cmp.Or(reader, j.Node)
 	}
+	if s.runsAnywhere(j.TaskRun) && s.cfg.Delegate.HasDelegate(ctx) {
+		return s.startOnDelegate(ctx, copyStart{j.TaskRun, lock})
+	}
+	return s.startWithLock(ctx, j, lock)
+}
+
+func (s *Service) startWithLock(ctx context.Context, j *job, lock lockRequest) (registry.Task, error) {
 	return s.startTask(ctx, j, func(m *image.Image, _ registry.StagedUpload) error {
-		if err := lock(m); err != nil || r.Method == CopyImage {
+		if err := lock.apply(m); err != nil || lock.Method == CopyImage {
 			return err
 		}
 		return m.SetStatus(image.Importing)
@@ -330,12 +316,17 @@ func (s *Service) startTask(ctx context.Context, j *job, fn func(*image.Image, r
 // storeTask stores the task. If the answer of the registry is lost, it looks for the task.
 func (s *Service) storeTask(ctx context.Context, j *job, hold bool, fn func(*image.Image, registry.StagedUpload) error) (registry.TaskRun, image.Image, error) {
 	run, m, err := s.cfg.Registry.StartTask(ctx, j.TaskRun, hold, fn)
+	return run, m, s.unlessStored(ctx, j.ID, err)
+}
+
+// unlessStored returns the error of a task's start, or nil if the task exists anyway.
+func (s *Service) unlessStored(ctx context.Context, task string, err error) error {
 	if k := image.KindOf(err); err != nil && (k == image.Unavailable || k == image.Internal) {
-		if _, missing := s.cfg.Registry.Task(ctx, j.ID); missing == nil {
-			return run, m, nil
+		if _, missing := s.cfg.Registry.Task(ctx, task); missing == nil {
+			return nil
 		}
 	}
-	return run, m, err
+	return err
 }
 
 func sameFormats(a, b image.Image) bool {

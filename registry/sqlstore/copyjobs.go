@@ -28,6 +28,9 @@ func parseCopyJob(c []engine.Cell) (j registry.CopyJob, _ error) {
 		Node: c[5].String, Lease: c[6].String, Due: fromMicros(c[7].Int()), Attempts: int(c[8].Int()), Copied: c[9].Int(),
 		Stalled: fromMicros(c[10].Int()), Failure: c[11].String,
 	}
+	if len(c) > 12 {
+		j.Size = c[12].Int()
+	}
 	return j, nil
 }
 
@@ -61,7 +64,7 @@ func (db *DB) DueCopies(ctx context.Context, q registry.CopyQuery) ([]registry.C
 			where.Add("image_id = ?", q.ImageID)
 		}
 		all := where.Join()
-		parts = append(parts, "SELECT * FROM (SELECT "+copyJobColumns+" FROM "+copyJobTable+" WHERE "+all.SQL+" ORDER BY due LIMIT ?) j")
+		parts = append(parts, "SELECT j.*, (SELECT size FROM images WHERE id = j.image_id) FROM (SELECT "+copyJobColumns+" FROM "+copyJobTable+" WHERE "+all.SQL+" ORDER BY due LIMIT ?) j")
 		args = append(append(args, all.Args...), limit)
 	}
 	if len(q.Stores) > 0 {
