@@ -79,6 +79,7 @@ func (l *RecordCache) updateAndInvalidate(ctx context.Context, id string, fn fun
 	})
 	l.invalidateBothIDs(id, m, err)
 	if cachedID != "" && mayBeCommitted(err) {
+		l.invalidateSaved(ctx, cachedID, err)
 		l.invalidateRemote(ctx, cachedID, false)
 	}
 	return m, err
@@ -87,6 +88,7 @@ func (l *RecordCache) updateAndInvalidate(ctx context.Context, id string, fn fun
 // invalidateEverywhere is called after a write with the result err.
 func (l *RecordCache) invalidateEverywhere(ctx context.Context, imageID string, err error) {
 	l.Invalidate(imageID)
+	l.invalidateSaved(ctx, imageID, err)
 	if mayBeCommitted(err) {
 		l.invalidateRemote(ctx, imageID, false)
 	}
@@ -120,6 +122,9 @@ func (l *RecordCache) invalidateZones(ctx context.Context, imageID string, uploa
 		return
 	}
 	committed := time.Now()
+	if uploaded {
+		l.invalidateSaved(ctx, imageID, nil) // the image may be new in a store of this zone
+	}
 	ctx = context.WithoutCancel(ctx)
 	var wg sync.WaitGroup
 	for _, n := range l.liveNodes(ctx, committed) {

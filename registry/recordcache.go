@@ -28,6 +28,7 @@ type RecordCacheConfig struct {
 	// OnStale is called for each outdated record, with its age, also by several goroutines. It may be nil.
 	OnStale func(id string, age time.Duration)
 	Cluster *Cluster     // nil: there are no other nodes
+	Saved   SavedRecords // further outdated records; may be nil
 	Log     *slog.Logger // logs the start and end of an outage; nil: no log
 }
 
@@ -132,11 +133,13 @@ var errNoAnswer = image.Errorf(image.Unavailable, "The image registry does not a
 
 // maxWait is longer than any read takes, unless the last one failed and there is an outdated record.
 func (l *RecordCache) maxWait(id string) time.Duration {
-	_, _, ok := l.outdatedRecord(id, time.Now())
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if ok && l.unavailable {
-		return outageWait
+	unavailable := l.unavailable
+	l.mu.Unlock()
+	if unavailable {
+		if _, _, ok := l.outdatedRecord(id, time.Now()); ok {
+			return outageWait
+		}
 	}
 	return 2 * readTimeout
 }
@@ -193,6 +196,9 @@ func (l *RecordCache) readRecord(id string, f *pendingRead) {
 	if f.err != nil && ctx.Err() != nil && image.KindOf(f.err) == image.Internal {
 		f.err = image.Wrap(image.Unavailable, f.err, errNoAnswer.Msg)
 	}
+	if l.config.Saved != nil && (f.err == nil || image.KindOf(f.err) == image.NotFound) {
+		l.config.Saved.Compare(id, f.record)
+	}
 	l.finishRead(id, f)
 	if image.KindOf(f.err) != image.Unavailable {
 		l.outage.noteCurrent()
@@ -200,8 +206,19 @@ func (l *RecordCache) readRecord(id string, f *pendingRead) {
 	close(f.done)
 }
 
-// outdatedRecord returns the cached record if it is younger than MaxStaleness + OutageGrace.
+// outdatedRecord returns the cached or the saved record, whichever the database has confirmed last.
 func (l *RecordCache) outdatedRecord(id string, now time.Time) (image.Image, time.Duration, bool) {
+	m, age, ok := l.cachedWithinGrace(id, now)
+	if l.config.Saved != nil {
+		if saved, savedAge, found := l.config.Saved.Record(id); found && (!ok || savedAge < age) {
+			return saved, savedAge, true
+		}
+	}
+	return m, age, ok
+}
+
+// cachedWithinGrace returns the cached record if it is younger than MaxStaleness + OutageGrace.
+func (l *RecordCache) cachedWithinGrace(id string, now time.Time) (image.Image, time.Duration, bool) {
 	k, ok := l.records.Get(id)
 	if !ok || l.config.OutageGrace <= 0 {
 		return image.Image{}, 0, false

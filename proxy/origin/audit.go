@@ -20,6 +20,7 @@ type Audited struct {
 
 // ResolveForAudit also resolves wrong data. This node does not remember it, because downloads must not use it.
 func (s *Source) ResolveForAudit(ctx context.Context, m image.Image, l image.Location) (a Audited, err error) {
+	ctx = registry.WithCurrentFacts(ctx)
 	st := s.stores.Of(l)
 	if st == nil {
 		return a, ErrUnknownStore

@@ -105,7 +105,7 @@ func (s *Source) ResolveLocation(ctx context.Context, m image.Image, l image.Loc
 
 // ResolveUncached is ResolveLocation without the memory of this node.
 func (s *Source) ResolveUncached(ctx context.Context, m image.Image, l image.Location) (Resolved, error) {
-	return s.lookUp(ctx, m, l, withRetries)
+	return s.lookUp(registry.WithCurrentFacts(ctx), m, l, withRetries)
 }
 
 // resolveWith is ResolveLocation for a store that wrap has changed.

@@ -40,6 +40,9 @@ type Config struct {
 	// Trial refuses every deletion of stored data with registry.ErrTrial.
 	Trial bool
 
+	// Held lets Open succeed without the server. Every operation fails as in an outage until Admit. SQLite can't be held.
+	Held bool
+
 	Log     *slog.Logger                        // nil: no log
 	Observe func(op string, took time.Duration) // called after every operation; may be nil
 }
@@ -95,7 +98,7 @@ func Open(ctx context.Context, cfg Config) (*DB, error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	pool, err := engine.Open(ctx, engine.Config{URL: cfg.URL, MaxOpenConns: cfg.MaxOpenConns, Log: cfg.Log, Observe: cfg.Observe})
+	pool, err := engine.Open(ctx, engine.Config{URL: cfg.URL, MaxOpenConns: cfg.MaxOpenConns, Log: cfg.Log, Observe: cfg.Observe, Held: cfg.Held})
 	if err != nil {
 		return nil, err
 	}

@@ -24,6 +24,12 @@ func (db *DB) currentIdentity(c []engine.Cell) string {
 	return image.Location{URL: db.urlCipher.decrypt(c[1].String)}.Identity(c[0].String)
 }
 
+// isOfOtherLocation reports whether the facts belong to a former location with the same id. The cells are bindingColumns.
+func (db *DB) isOfOtherLocation(c []engine.Cell) bool {
+	now, bound := db.currentIdentity(c), c[2].String
+	return now != "" && bound != "" && bound != now
+}
+
 // queryFacts returns columns of a table f with facts about a location, or nil if it has none of its own.
 func (db *DB) queryFacts(ctx context.Context, q engine.Querier, columns, table string, locationID int64) ([]engine.Cell, error) {
 	c, err := engine.QueryRow(ctx, q, "SELECT "+bindingColumns+", "+columns+" FROM "+table+" f LEFT JOIN image_locations l ON l.id = f.location_id"+
@@ -31,9 +37,8 @@ func (db *DB) queryFacts(ctx context.Context, q engine.Querier, columns, table s
 	if err != nil || c == nil {
 		return nil, err
 	}
-	now, bound := db.currentIdentity(c), c[2].String
 	//mutate:false TestFactsBelongToOneLocation
-	if now != "" && bound != "" && bound != now {
+	if db.isOfOtherLocation(c) {
 		return nil, nil
 	}
 	return c[3:], nil

@@ -8,7 +8,10 @@ import (
 	"glimpse/registry/sqlstore/internal/engine"
 )
 
-const memberQuery = "SELECT id, image_id, member, can_share, status, created_at, updated_at FROM image_members WHERE image_id = ? AND " + live
+const (
+	memberColumns = "SELECT id, image_id, member, can_share, status, created_at, updated_at FROM image_members"
+	memberQuery   = memberColumns + " WHERE image_id = ? AND " + live
+)
 
 // Members returns the members of an image, the oldest first.
 func (db *DB) Members(ctx context.Context, imageID string) ([]image.Member, error) {

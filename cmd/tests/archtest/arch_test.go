@@ -80,6 +80,7 @@ var allowed = map[string][]string{
 	"registry/pause":            {},
 	"registry/pemfile":          {},
 	"registry/configparser":     {},
+	"registry/offline":          {"registry", "registry/image", "cachestore/vfs"},
 	"registry/periodic":         {"registry"},
 	"registry/settings":         {},
 	"registry/sqlstore/...":     {"registry", "registry/image", "registry/metadef", "registry/sqlstore/..."},

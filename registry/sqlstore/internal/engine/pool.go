@@ -9,12 +9,13 @@ import (
 	"time"
 )
 
-// Config configures a Pool. All fields are required.
+// Config configures a Pool. All fields except Held are required.
 type Config struct {
 	URL          string // see CheckURL
 	MaxOpenConns int
 	Log          *slog.Logger
 	Observe      func(op string, took time.Duration) // called after every operation
+	Held         bool                                // the server counts as silent until Admit
 }
 
 // Server is the part of a Pool that describes the database server to a node.
@@ -51,6 +52,9 @@ func Open(ctx context.Context, cfg Config) (*Pool, error) {
 	p := &Pool{Dialect: d, config: cfg, address: at, opened: time.Now()}
 	if err := p.connect(); err != nil {
 		return nil, err
+	}
+	if cfg.Held {
+		return p, nil
 	}
 	err = p.Ping(ctx)
 	for i := 0; i < rechecks && err == nil && p.roundTrip.isFar() && p.RoundTrip() < slowProbeTime; i++ {
@@ -97,6 +101,9 @@ func (p *Pool) connect() (err error) {
 	}
 	m := newServerMonitor(p.config.Log)
 	m.roundTrip = &p.roundTrip
+	if p.config.Held {
+		m.hold()
+	}
 	at := p.address
 	at.monitor = m
 	probe, err := p.Dialect.open(at, m.dialProbe, false)

@@ -55,6 +55,7 @@ type serverMonitor struct {
 	inGroup   atomic.Bool  // the latest connection has reached a member of a replication group
 	failed    atomic.Bool  // a statement has failed since the last probe, perhaps because of an outage
 	slow      atomic.Int64 // probes in a row; see noteDuration
+	held      atomic.Bool  // see Config.Held
 	writes    writeWatch
 	spares    spares
 	roundTrip *roundTripMeter
@@ -127,6 +128,10 @@ func (w *serverMonitor) close() error {
 
 // checkServer returns nil if the server can be used.
 func (w *serverMonitor) checkServer(ctx context.Context) error {
+	//mutate:false TestHeldPoolSendsNothingUntilItIsAdmitted
+	if w.held.Load() {
+		return errServerSilent
+	}
 	//mutate:false registry/sqlstore.TestSeveralPrimaries/no_quorum
 	if errors.Is(w.cause(), errServerSilent) && w.waitsForGroup(ctx) {
 		return errGroupSilent
