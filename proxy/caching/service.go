@@ -113,17 +113,25 @@ func (s *Service) Start(ctx context.Context) error {
 	if err := s.loadStatistics(); err != nil {
 		s.cfg.Log.WarnContext(ctx, "the statistics of the cache are lost", "error", err)
 	}
-	last, err := s.cfg.Registry.StartCaching(ctx, s.cfg.NodeID)
-	if err != nil {
+	if err := s.Enroll(ctx, s.cfg.Registry); err != nil {
 		return err
 	}
-	s.removals.Store(last)
-	_, err = s.applyRemovals(ctx)
+	_, err := s.applyRemovals(ctx)
 	// A new node also removes everything if the registry has forgotten earlier removals. All other
 	// nodes have carried those out, so this node can copy its extents from them at once.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.allUntil = time.Time{}
+	return err
+}
+
+// Enroll asks r which removals this node has carried out. If an outage has ended Start, the node calls Enroll before
+// Config.Registry works again.
+func (s *Service) Enroll(ctx context.Context, r registry.ImageCaches) error {
+	last, err := r.StartCaching(ctx, s.cfg.NodeID)
+	if err == nil {
+		s.removals.Store(last)
+	}
 	return err
 }
 

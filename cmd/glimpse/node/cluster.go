@@ -30,6 +30,7 @@ import (
 	"glimpse/proxy/delivery"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
+	"glimpse/registry/offline"
 
 	"golang.org/x/time/rate"
 )
@@ -259,6 +260,13 @@ func (n *Node) joinCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if n.saved != nil {
+		//mutate:delete TestSiteStartsWithoutItsDatabase
+		n.saved.SetEpoch(ctx, epoch)
+	}
+	listAddresses := func(ctx context.Context) ([]string, error) {
+		return offline.Remember(n.saved, "gossip addresses", func() ([]string, error) { return cl.listGossipAddresses(ctx, id) })
+	}
 	if err := n.stores.Announce(ctx, epoch); err != nil {
 		return err
 	}
@@ -267,7 +275,7 @@ func (n *Node) joinCluster(ctx context.Context) error {
 		Trial: c.Trial,
 		Self:  describeSelf(c, id, epoch), Bind: c.Listen.Gossip, Advertise: c.Cluster.Advertise.Gossip, Label: gossipLabel(c),
 		//mutate:replace TestConfiguredSecretsProtectConnectionsBetweenNodes Keyring: c.Cluster.KeyringFile, =>
-		Keyring: c.Cluster.KeyringFile, Join: c.Cluster.Join, ListAddresses: func(ctx context.Context) ([]string, error) { return cl.listGossipAddresses(ctx, id) }, Profile: c.Cluster.Profile, Log: n.log,
+		Keyring: c.Cluster.KeyringFile, Join: c.Cluster.Join, ListAddresses: listAddresses, Profile: c.Cluster.Profile, Log: n.log,
 	})
 	if err != nil {
 		return fmt.Errorf("cluster: %w", err)

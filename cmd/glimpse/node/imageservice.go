@@ -58,6 +58,9 @@ func (s *imageService) openRecords(context.Context) error {
 		//mutate:delete TestUploadWaitsForNoNodeOfAnotherZone
 		c.Cluster.MayFetchUpload = s.mayFetchUpload
 	}
+	if s.saved != nil {
+		c.Saved = s.saved
+	}
 	s.records = registry.NewRecordCache(s.db, c)
 	s.registry = s.records.WithInvalidation(s.db)
 	s.onClose(func(context.Context) error { s.disks.Close(); s.records.Close(); return nil })
@@ -68,7 +71,7 @@ func (s *imageService) openRecords(context.Context) error {
 func (s *imageService) openStores(ctx context.Context) (err error) {
 	p := storage.Process{
 		Config: s.config, Log: s.log, DB: s.db, NodeID: s.id, Settings: s.settings, OnClose: s.onClose,
-		Background: s.inBackground,
+		Background: s.inBackground, Saved: s.saved,
 		Observe: func(id string, store backends.Store) backends.Store {
 			return s.tracer.Store(id, backends.Observe(store, s.metrics.observeStore(id)))
 		},
@@ -91,7 +94,7 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 	}
 	s.origin = s.stores.OpenOrigin(origin.Config{
 		//mutate:replace TestServicesDeleteOnlyDataWithoutAUse registry.WithHeldImages(s.records, s.disks) => s.records
-		Registry: s.registry, Images: registry.WithHeldImages(s.records, s.disks), StatByCoordinator: s.cluster.statByCoordinator(),
+		Registry: s.forDownloads(), Images: registry.WithHeldImages(s.records, s.disks), StatByCoordinator: s.cluster.statByCoordinator(),
 		//mutate:replace TestDamageThatAClientFindsIsRepairedAtOnce OnMissing: s.storeAuditor.reportMissing, =>
 		IsRunning: s.cluster.isRunning, OnMissing: s.storeAuditor.reportMissing, Log: s.log,
 		//mutate:replace TestNodeNoticesZoneThatLeaves HasNodes: s.hasNodes, =>
@@ -176,7 +179,7 @@ func (s *imageService) openOperations(ctx context.Context) error {
 		Registry: s.registry, Operations: s.operations, Cache: s.cache, Geometry: g, NodeID: s.id, NodeName: c.NodeName(), Zone: c.Node.Zone, Peers: peers,
 		Owns: s.cluster.ownsExtent(), KeepsCopy: s.cluster.keepsCopy(), API: apiAddress(s.cluster, c), StatisticsFile: filepath.Join(c.DataDir, "cache-statistics"), Log: s.log,
 	})
-	if err := s.caching.Start(ctx); err != nil {
+	if err := s.caching.Start(ctx); err != nil && s.offline == nil { // see completeStart
 		return err
 	}
 	s.opsRoutes = append(s.opsRoutes, cacheCommands{s.caching}.registerHandlers)
@@ -202,7 +205,7 @@ func (s *imageService) openAPI(ctx context.Context) error {
 	if s.importer, err = openImporter(s); err != nil {
 		return err
 	}
-	api.Images, api.Tags, api.Members, api.Metadefs, api.Caches, api.Disks = s.tracer.Images(s.records), s.registry, s.registry, s.registry, allCaches{s.registry, s.caching}, s.disks
+	api.Images, api.Tags, api.Members, api.Metadefs, api.Caches, api.Disks = s.tracer.Images(s.records), s.registry, s.forDownloads(), s.registry, allCaches{s.registry, s.caching}, s.disks
 	api.Operations, api.Import, api.Tasks, api.DeleteKey = s.operations, s.importer, s.registry, s.deleteKey
 	//mutate:replace TestTokenOfUserReachesOnlyConfiguredGlance s.config.Import.GlanceURLs => nil
 	api.HostGuard, api.GlanceURLs = apiHostGuard(s.config), s.config.Import.GlanceURLs
@@ -264,12 +267,16 @@ func (s *imageService) Stat(ctx context.Context, o chunk.Object) (chunk.Object, 
 }
 
 // Drop forgets a record that another node has changed.
-func (s *imageService) Drop(_ context.Context, imageID string, uploaded bool) error {
+func (s *imageService) Drop(ctx context.Context, imageID string, uploaded bool) error {
 	s.records.Invalidate(imageID)
 	if uploaded {
 		s.cluster.uploadFetcher.Add(imageID)
 	}
-	return nil
+	//mutate:true TestSiteStartsWithoutItsDatabase
+	if s.saved == nil {
+		return nil
+	}
+	return s.saved.Invalidate(ctx, imageID)
 }
 
 // toLocalObject converts objects of other nodes. Those that the cache API has removed are no longer in use.

@@ -46,11 +46,11 @@ func New(ctx context.Context, o Options) (*Node, error) {
 	n.reloader.latest.Store(&o.Config)
 	n.sendRate.SetLimit(int64(o.Config.Limits.SendRate))
 
-	first := []step{n.openFolder, n.openRegistry}
+	first := []step{n.openFolder, n.openSaved, n.openRegistry}
 	var images []step
 	if n.config.Registry.Upstream == "" {
 		s := &imageService{Node: n}
-		images = []step{s.openRecords, s.openStores, s.openKeeping, s.openCache, s.openOperations, s.openAPI, s.addServices, s.openDoctor}
+		images = []step{s.openRecords, s.openStores, s.openKeeping, s.openCache, s.openOperations, s.openAPI, s.addServices, s.followDatabase, s.openDoctor}
 	} else {
 		u := &upstreamCache{Node: n}
 		images = []step{u.openUpstream, u.openCache, u.openAPI, u.addServices, u.openDoctor}
@@ -115,14 +115,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	if n.notifier.targets, err = openTargets(c.Notifications); err != nil {
 		return err
 	}
-	if n.db, err = storage.OpenDB(ctx, c, n.log, n.metrics.observeQuery, storage.EventTargets(c)...); err != nil {
-		return err
-	}
-	n.onClose(func(context.Context) error { return n.db.Close() })
-	if err := n.db.Sync(ctx); err != nil {
-		return err
-	}
-	if n.settings, err = storage.LoadClusterSettings(ctx, n.db); err != nil {
+	if err := n.openDatabase(ctx); err != nil {
 		return err
 	}
 	//mutate:replace cmd/glimpse.TestRestoredCopyDeletesNothingBeforeClaim n.joinOwners(ctx) => error(nil)
@@ -136,7 +129,7 @@ func (n *Node) openRegistry(ctx context.Context) (err error) {
 	})
 	n.cluster = newCluster(c, n.db)
 	n.health.server = n.db
-	n.health.database, n.health.grace, n.health.disableFile = n.db.Reachable, c.Registry.OutageGrace, newDisableFile(c.API.DisableByFilePath)
+	n.health.database, n.health.grace, n.health.disableFile = n.databaseState, c.Registry.OutageGrace, newDisableFile(c.API.DisableByFilePath)
 	return nil
 }
 

@@ -25,6 +25,7 @@ import (
 	"glimpse/proxy/importing"
 	"glimpse/proxy/keeping"
 	"glimpse/registry"
+	"glimpse/registry/offline"
 	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore"
@@ -51,6 +52,8 @@ type Node struct {
 	// Records and data of images.
 	dataFolder dataFolder
 	db         *sqlstore.DB
+	saved      *offline.Records // nil: the node saves no records for an outage
+	offline    *offlineStart    // nil: the node has started with its database
 	settings   storage.ClusterSettings
 	stores     *storage.Stores
 	cache      *cachestore.Store
@@ -127,6 +130,7 @@ func (n *Node) awaitShutdown(drain, cut context.Context, failed <-chan error, le
 	case <-drainRequested:
 		n.log.Info("draining: moving cached data to other nodes", "within", n.cluster.handover.drainTimeout)
 	case <-drain.Done():
+	case err = <-n.offline.refusal():
 	case err = <-failed:
 	}
 	//mutate:delete TestConnectionsEndDuringShutdownDelay

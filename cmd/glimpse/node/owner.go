@@ -37,7 +37,7 @@ func (n *Node) joinOwners(ctx context.Context) error {
 	if n.config.Registry.Upstream != "" {
 		return nil // the database has no images
 	}
-	if err := n.db.Join(ctx, n.id); err != nil {
+	if err := n.db.Join(ctx, n.id); err != nil && n.offline == nil { // see completeStart
 		return err
 	}
 	n.onClose(func(ctx context.Context) error {

@@ -14,10 +14,11 @@ import (
 	"github.com/google/renameio/v2"
 )
 
-// IncrementEpoch returns a greater number at each start, so that other nodes know which description of this node is
-// newer. It is at least the time in seconds: it also grows if its file is lost or comes from an old backup.
-func IncrementEpoch(dataDir string) (uint32, error) {
-	file := filepath.Join(dataDir, "node-epoch")
+const epochFile = "node-epoch"
+
+// LastEpoch returns the last result of IncrementEpoch, or 0.
+func LastEpoch(dataDir string) (uint32, error) {
+	file := filepath.Join(dataDir, epochFile)
 	var n uint64
 	b, err := os.ReadFile(file)
 	if err == nil {
@@ -26,7 +27,17 @@ func IncrementEpoch(dataDir string) (uint32, error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return 0, fmt.Errorf("%s: %w", file, err)
 	}
-	n++
+	return uint32(n), nil
+}
+
+// IncrementEpoch returns a greater number at each start, so that other nodes know which description of this node is
+// newer. It is at least the time in seconds: it also grows if its file is lost or comes from an old backup.
+func IncrementEpoch(dataDir string) (uint32, error) {
+	last, err := LastEpoch(dataDir)
+	if err != nil {
+		return 0, err
+	}
+	file, n := filepath.Join(dataDir, epochFile), uint64(last)+1
 	//mutate:false TestEpochGrowsWithoutItsFile
 	if now := uint64(time.Now().Unix()); now < math.MaxUint32 { // a wrong clock must not end the range
 		n = max(n, now)

@@ -61,11 +61,22 @@ func OpenDB(ctx context.Context, c config.Config, log *slog.Logger, observe func
 			return nil, fmt.Errorf("registry: %w", err)
 		}
 	}
-	return sqlstore.Open(ctx, sqlstore.Config{
+	return sqlstore.Open(ctx, databaseConfig(c, log, observe, targets))
+}
+
+// OpenHeldDB is OpenDB for a node that starts without its database server; see sqlstore.Config.Held.
+func OpenHeldDB(ctx context.Context, c config.Config, log *slog.Logger, observe func(string, time.Duration)) (*sqlstore.DB, error) {
+	held := databaseConfig(c, log, observe, EventTargets(c))
+	held.Held = true
+	return sqlstore.Open(ctx, held)
+}
+
+func databaseConfig(c config.Config, log *slog.Logger, observe func(string, time.Duration), targets []string) sqlstore.Config {
+	return sqlstore.Config{
 		URL: c.Registry.URL.Reveal(), MaxOpenConns: c.Registry.MaxOpenConns, AcceptSchema: c.Registry.AcceptSchema, Trial: c.Trial,
 		//mutate:replace cmd/glimpse/node.TestEncryptionKeyHidesLocationsInDatabase c.API.MetadataEncryptionKey.Reveal() => ""
 		EncryptionKey: c.API.MetadataEncryptionKey.Reveal(), Events: EventSource(c), EventTargets: targets, WarmCache: warmRules(c), Log: log, Observe: observe,
-	})
+	}
 }
 
 // ClusterSettings are the same on all nodes of a cluster and never change.

@@ -11,6 +11,7 @@ import (
 	"glimpse/backends/open"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry"
+	"glimpse/registry/offline"
 	"glimpse/registry/sqlstore"
 )
 
@@ -18,6 +19,20 @@ import (
 type folderRecords interface {
 	registry.Settings
 	registry.Locations
+}
+
+// savedMarkers lets a node check its folders after a start without the database.
+type savedMarkers struct {
+	folderRecords
+	saved *offline.Records
+}
+
+func (m savedMarkers) GetSetting(ctx context.Context, name string) (string, error) {
+	return offline.Remember(m.saved, name, func() (string, error) { return m.folderRecords.GetSetting(ctx, name) })
+}
+
+func (m savedMarkers) InitSetting(ctx context.Context, name, value string) (string, error) {
+	return offline.Remember(m.saved, name, func() (string, error) { return m.folderRecords.InitSetting(ctx, name, value) })
 }
 
 // folderRegistry stores the markers of folders and finds their images, so that a file store notices an unmounted folder.

@@ -24,7 +24,7 @@ func (s *Stores) openStore(ctx context.Context, id string) (origin.Store, error)
 	oc.OnUnavailable, oc.ChunkSize = s.reportUnavailable(id), s.Settings.Geometry.ChunkSize
 	oc.KeepData = s.Config.Trial
 	if f, ok := oc.Driver.(*open.File); ok {
-		verifyFolders(f, oc, s.Config, s.NodeID, s.DB)
+		verifyFolders(f, oc, s.Config, s.NodeID, savedMarkers{s.DB, s.Saved})
 		//mutate:replace cmd/tests/systest.TestFolderWithoutImagesIsMissedOnlyIfUploadsNeedIt && => ||
 		f.Optional = id != s.Config.DefaultStore && len(oc.Keep) == 0 // otherwise, uploads or copies need the folder
 		f.Log, f.OnUnavailable = s.Log.With("store", id), s.countUnavailable(id)

@@ -12,6 +12,7 @@ import (
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/origin"
+	"glimpse/registry/offline"
 	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore"
 )
@@ -23,6 +24,7 @@ type Process struct {
 	DB       *sqlstore.DB
 	NodeID   string // a command has the id of the node with the same data_dir
 	Settings ClusterSettings
+	Saved    *offline.Records // keeps what Open reads from the database; may be nil
 	// OnClose receives each part when the part has opened. The process closes its parts in reverse order, also after an error.
 	OnClose func(func(context.Context) error)
 
