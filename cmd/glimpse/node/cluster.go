@@ -221,6 +221,9 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 	cl.handle(transport.CallFormerStats, n.formerStats)
 	cl.handle(transport.CallSupport, n.supportReport)
 	cl.handle(transport.CallDiagnosis, n.questions.answer)
+	if n.delegate != nil {
+		cl.server.HandleWithSender(transport.CallDelegate, n.delegate.Answer)
+	}
 	return nil
 }
 

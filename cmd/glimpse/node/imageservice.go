@@ -52,7 +52,8 @@ type imageService struct {
 func (s *imageService) openRecords(context.Context) error {
 	//mutate:replace TestChangeByGlanceEndsAccessAfterMaxStaleness s.config.Registry.MaxStaleness => 1 << 40
 	c := registry.RecordCacheConfig{MaxStaleness: s.config.Registry.MaxStaleness, OutageGrace: s.config.Registry.OutageGrace, OnStale: s.metrics.observeStale}
-	s.disks = registry.NewCachedDisks(s.db, c)
+	db := s.delegate.Wrap(s.db)
+	s.disks = registry.NewCachedDisks(db, c)
 	c.Cluster, c.Log = s.cluster.leaseConfig(s.id, s.config, s.log), s.log
 	if c.Cluster != nil {
 		//mutate:delete TestUploadWaitsForNoNodeOfAnotherZone
@@ -61,8 +62,8 @@ func (s *imageService) openRecords(context.Context) error {
 	if s.saved != nil {
 		c.Saved = s.saved
 	}
-	s.records = registry.NewRecordCache(s.db, c)
-	s.registry = s.records.WithInvalidation(s.db)
+	s.records = registry.NewRecordCache(db, c)
+	s.registry = s.records.WithInvalidation(db)
 	s.onClose(func(context.Context) error { s.disks.Close(); s.records.Close(); return nil })
 	s.inBackground(func(ctx context.Context) { diagnosis.LogMissingStores(ctx, s.config, s.db, s.log) })
 	return nil

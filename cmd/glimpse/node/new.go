@@ -50,7 +50,10 @@ func New(ctx context.Context, o Options) (*Node, error) {
 	var images []step
 	if n.config.Registry.Upstream == "" {
 		s := &imageService{Node: n}
-		images = []step{s.openRecords, s.openStores, s.openKeeping, s.openCache, s.openOperations, s.openAPI, s.addServices, s.followDatabase, s.openDoctor}
+		images = []step{
+			s.openDelegate, s.openRecords, s.openStores, s.openKeeping, s.openCache, s.openOperations, s.openAPI,
+			s.addServices, s.followDatabase, s.openDoctor,
+		}
 	} else {
 		u := &upstreamCache{Node: n}
 		images = []step{u.openUpstream, u.openCache, u.openAPI, u.addServices, u.openDoctor}

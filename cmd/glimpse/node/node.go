@@ -25,6 +25,7 @@ import (
 	"glimpse/proxy/importing"
 	"glimpse/proxy/keeping"
 	"glimpse/registry"
+	"glimpse/registry/delegate"
 	"glimpse/registry/offline"
 	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
@@ -61,7 +62,8 @@ type Node struct {
 	cacheSpace cacheSpace
 	sendRate   pause.Rate // of the data for clients and for other nodes together
 
-	cluster   *clusterNode // nil: the node does not belong to a cluster
+	cluster   *clusterNode      // nil: the node does not belong to a cluster
+	delegate  *delegate.Service // nil: the node is no member of a cluster with a database
 	questions questions
 
 	// The Image API.

@@ -129,6 +129,9 @@ func (s statusSource) report() status.NodeReport {
 		r.Activity, r.Received, r.HandedOver = h.Status(), h.ReceivedBytes(), h.HandedOverBytes()
 		r.Slowdown = n.cluster.capacity.Slowdown(n.id)
 	}
+	if err := n.delegate.Obstacle(); err != nil {
+		r.NoDelegate = err.Error()
+	}
 	s.addTransfers(&r)
 	addServices(&r, state)
 	return r

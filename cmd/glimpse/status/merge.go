@@ -67,6 +67,7 @@ func merge(cluster, self string, members []Member, reports map[string]NodeReport
 	slices.SortFunc(r.Nodes, compareNodes)
 	r.findProblems(reports)
 	r.noteSlowNodes(reports)
+	r.noteFarNodes(reports)
 	return r
 }
 

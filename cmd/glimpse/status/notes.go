@@ -3,6 +3,7 @@ package status
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -28,5 +29,18 @@ func (r *Report) noteSlowNodes(reports map[string]NodeReport) {
 	if len(names) > 0 {
 		const text = "other nodes send about %.0f times as fast, and take over work: check the network link and limits.send_rate"
 		r.Notes = append(r.Notes, Note{Nodes: names, Text: fmt.Sprintf(text, slices.Min(factors)), Kind: "slow_node"})
+	}
+}
+
+// noteFarNodes adds one note for each reason why far nodes have no delegate.
+func (r *Report) noteFarNodes(reports map[string]NodeReport) {
+	names := map[string][]string{}
+	for _, n := range r.Nodes {
+		if reason := reports[n.ID].NoDelegate; reason != "" {
+			names[reason] = append(names[reason], cmp.Or(n.Name, n.ID))
+		}
+	}
+	for _, reason := range slices.Sorted(maps.Keys(names)) {
+		r.Notes = append(r.Notes, Note{Nodes: names[reason], Text: "changes of images are slow: " + reason, Kind: "far_database"})
 	}
 }

@@ -144,6 +144,8 @@ type NodeReport struct {
 	Features      *Features    `json:"features,omitempty"` // nil: the node has 0.4.0 or an earlier version
 	// Slowdown is the factor by which the node sends more slowly than the usual one. Nodes of 0.5.0 and earlier have none.
 	Slowdown float64 `json:"slowdown,omitempty"`
+	// NoDelegate says why a node that is far from the database runs its transactions itself.
+	NoDelegate string `json:"no_delegate,omitempty"`
 	// Problems are the Reasons with their types. Nodes of 0.4.0 and earlier have none.
 	Problems []diagnosis.Problem `json:"problems,omitempty"`
 	// ReasonsCoverServices is set if Reasons also explain the errors of Services. Nodes of 0.3.0 don't set it.
