@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -25,9 +26,9 @@ const factTables = "image_locations l LEFT JOIN glimpse_location p ON p.location
 // stampColumn returns a digest of all rows of the image i. Times would not do: they have whole seconds, and a Glance changes
 // members without the time of the image. SQLite has no digests, and no network that needs them.
 func (b bulkReads) stampColumn() string {
-	digest, sum, checksum := "MD5", "SUM", "CRC32"
+	digest, sum, checksum := "LEFT(SHA2(%s, 256), 24)", "SUM", "CRC32"
 	if !b.db.pool.HasServer() {
-		digest, sum, checksum = "", "GROUP_CONCAT", ""
+		digest, sum, checksum = "%s", "GROUP_CONCAT", ""
 	}
 	rows := func(columns, tables string) string {
 		return "(SELECT " + sum + "(" + checksum + "(CONCAT_WS('|', " + columns + "))) FROM " + tables + " WHERE image_id = i.id AND " + live + ")"
@@ -41,7 +42,7 @@ func (b bulkReads) stampColumn() string {
 		rows("id, member, status", "image_members"),
 		rows("l.id, l.value, l.meta_data, l.status, p.size, p.bad, HEX(p.validator), HEX(c.content_key), HEX(c.hash), HEX(n.node)", factTables),
 	})
-	return digest + "(CONCAT_WS('|', " + strings.Join(parts, ", ") + "))"
+	return fmt.Sprintf(digest, "CONCAT_WS('|', "+strings.Join(parts, ", ")+")")
 }
 
 func (b bulkReads) ImageStamps(ctx context.Context, stores, ids []string, limit int) ([]registry.ImageStamp, error) {
