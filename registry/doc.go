@@ -13,7 +13,7 @@
 //   - A record that another program has changed, for example a Glance on the same database,
 //     is outdated for at most one lease.
 //   - While the database does not answer, RecordCache returns outdated records for at most
-//     OutageGrace, so that downloads continue.
+//     OutageGrace, so that downloads continue. SavedRecords adds records that no client has asked for.
 //   - The data of a deleted image stays as long as a compute host uses it; see Disks.
 //   - Reaper removes the data of interrupted uploads, so that no data stays in the stores
 //     forever.
