@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"glimpse/cachestore/vfs"
 )
@@ -22,6 +23,9 @@ const (
 	tempFile       = "new"
 	imagePrefix    = "image-"
 	manifestPrefix = "manifest-"
+
+	// startReaders read at once, so that a start does not wait for the disk thousands of times in a row.
+	startReaders = 16
 
 	// format is part of the key, so a version with another format ignores the files.
 	format = "glimpse offline records 1 "
@@ -73,22 +77,35 @@ func (r *Records) readFolder() error {
 	}
 	r.state = saved
 	r.state.Confirmed = saved.Confirmed.advance(r.now())
-	for _, name := range names {
-		if name == stateFile || strings.HasPrefix(name, manifestPrefix) || r.readImage(name) {
-			delete(r.obsolete, name)
-			r.files[name] = true
-		}
+	var readers sync.WaitGroup
+	for part := range slices.Chunk(names, len(names)/startReaders+1) {
+		readers.Go(func() {
+			for _, name := range part {
+				r.adoptFile(name)
+			}
+		})
 	}
+	readers.Wait()
 	return nil
 }
 
-func (r *Records) readImage(name string) (ok bool) {
+// adoptFile leaves a file obsolete if the file is damaged or unknown. Manifests are checked at their use.
+func (r *Records) adoptFile(name string) {
 	var f imageFile
-	if r.readFile(name, &f) != nil || name != r.nameLocked(imagePrefix, f.Record.ID) {
-		return false
+	isImage := name != stateFile && !strings.HasPrefix(name, manifestPrefix)
+	if isImage && r.readFile(name, &f) != nil {
+		return
 	}
-	r.addLocked(f.entry())
-	return true
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if isImage {
+		if name != r.nameLocked(imagePrefix, f.Record.ID) { // of another generation
+			return
+		}
+		r.addLocked(f.entry())
+	}
+	delete(r.obsolete, name)
+	r.files[name] = true
 }
 
 var errDamaged = errors.New("a file is damaged, or belongs to another registry.url")
