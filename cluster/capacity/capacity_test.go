@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cluster/placement"
 )
 
@@ -161,4 +162,17 @@ func TestWrongQuestionsDoNoHarm(t *testing.T) {
 			t.Errorf("%s gets %d bytes: %v", text, len(filler), err)
 		}
 	}
+}
+
+func TestBackgroundWorkWaitsForLastClient(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		var now Traffic
+		m := New(Config{Traffic: func() Traffic { return now }})
+		for i, clients := range []int{1, 3, 0, 1, 1, 1, 0, 0, 1} {
+			now.WaitingClients = clients
+			if time.Sleep(2 * time.Second); m.ClientsNeedLink() != (i > 0 && i < 8) {
+				t.Errorf("step %d has the wrong answer", i)
+			}
+		}
+	})
 }

@@ -8,7 +8,7 @@ import (
 const (
 	// copyLoad is the load that is added to a target without the data, for the only client of an image. The owner must send this
 	// image in any case, so another target just uses a second link. The copy pays off only if further clients follow.
-	copyLoad = 4
+	copyLoad = 3
 	// minMeasuredSize is the smallest download that is worth the wait for a measurement of the link.
 	minMeasuredSize = 16 << 20
 )
