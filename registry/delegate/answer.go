@@ -63,6 +63,9 @@ func (s *Service) answer(ctx context.Context, sender string, q question) answer 
 	//mutate:false TestOnlyFarMembersOfOneDatabaseDelegate
 	case !s.mayCall(ctx, sender, q):
 		return answer{}
+	//mutate:false TestDelegateResignsAfterDatabaseHasMoved
+	case s.cfg.Database.RoundTrip() >= max(nearTrip, q.RoundTrip/3): // the database has moved; a busy moment ends no delegation
+		return answer{}
 	//mutate:false TestOnlyFarMembersOfOneDatabaseDelegate
 	case q.Settings != s.cfg.Settings:
 		return answer{OtherSettings: true}

@@ -55,7 +55,7 @@ var errNotRun = errors.New("the delegate has not run the operation")
 type question struct {
 	Version, Settings  string
 	FromEpoch, ToEpoch uint32
-	RoundTrip          time.Duration `json:",omitzero"` // of the node that proposes
+	RoundTrip          time.Duration // of the sender
 
 	Operation, ID string  `json:",omitzero"`
 	Arguments     payload `json:",omitzero"` // of the type arguments
@@ -140,6 +140,7 @@ func (s *Service) cancel(ctx context.Context, q question, cause error) error {
 
 func (s *Service) encodeQuestion(to registry.NodeRow, q question) ([]byte, error) {
 	q.Version, q.Settings, q.FromEpoch, q.ToEpoch = s.cfg.Version, s.cfg.Settings, s.cfg.Epoch(), to.Epoch
+	q.RoundTrip = s.cfg.Database.RoundTrip()
 	return json.Marshal(q)
 }
 

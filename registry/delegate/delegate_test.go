@@ -133,6 +133,26 @@ func TestNextDelegateReplacesFailedOne(t *testing.T) {
 	}
 }
 
+type movingDatabase struct {
+	delegate.Database
+	trip atomic.Int64
+}
+
+func (d *movingDatabase) RoundTrip() time.Duration { return time.Duration(d.trip.Load()) }
+
+func TestDelegateResignsAfterDatabaseHasMoved(t *testing.T) {
+	db, moving := sqltest.New(t, time.Minute), &movingDatabase{}
+	var cluster delegatetest.Cluster
+	place(cluster.Start(t, "other", db, 0, func(c *delegate.Config) { moving.Database, c.Database = c.Database, moving }), "other")
+	call := place(cluster.Start(t, "caller", db, delegatetest.Far), "caller")
+	for _, want := range []string{"other", "caller"} {
+		if got, err := call(t.Context(), ""); got != want || err != nil {
+			t.Errorf("runs on %s instead of %s, %v", got, want, err)
+		}
+		moving.trip.Store(int64(delegatetest.Far))
+	}
+}
+
 func TestCallWritesOnce(t *testing.T) {
 	p, ctx := newPair(t), t.Context()
 	id := p.create()

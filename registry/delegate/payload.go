@@ -6,7 +6,6 @@ import (
 	"errors"
 	"reflect"
 	"slices"
-	"strings"
 	"unicode/utf8"
 
 	"glimpse/registry/image"
@@ -20,13 +19,6 @@ type payload struct {
 
 var secretType = reflect.TypeFor[image.Secret]()
 
-// isHarmless reports whether a secret is a URL without credentials. Any part of a web address can be a credential.
-func isHarmless(text string) bool {
-	scheme, rest, isURL := strings.Cut(text, "://")
-	//mutate:true TestCredentialsStayOnTheirNode
-	return isURL && !strings.ContainsAny(rest, "@?") && !strings.HasPrefix(strings.ToLower(scheme), "http")
-}
-
 // pack encodes a value. isComplete is false if the receiver would get another value.
 func pack(value any) (p payload, isComplete bool) {
 	var err error
@@ -35,7 +27,8 @@ func pack(value any) (p payload, isComplete bool) {
 	forEachText(reflect.ValueOf(value), func(v reflect.Value) {
 		text := v.String()
 		if v.Type() == secretType {
-			if !isHarmless(text) {
+			//mutate:false TestCredentialsStayOnTheirNode
+			if !image.IsWithoutSecret(image.Secret(text)) {
 				text = ""
 			}
 			p.URLs = append(p.URLs, text)

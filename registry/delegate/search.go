@@ -160,7 +160,7 @@ func (s *Service) search(ctx context.Context, former *registry.NodeRow) (*regist
 func (s *Service) propose(ctx context.Context, n registry.NodeRow) error {
 	ctx, cancel := context.WithTimeout(ctx, searchTime)
 	defer cancel()
-	text, err := s.encodeQuestion(n, question{RoundTrip: s.cfg.Database.RoundTrip()})
+	text, err := s.encodeQuestion(n, question{})
 	if err == nil {
 		_, err = s.ask(ctx, n, text)
 	}

@@ -121,6 +121,18 @@ func WithoutCredentials(at Secret) Secret {
 	return at
 }
 
+// IsWithoutSecret reports whether a URL may reach other nodes and files. Any part of a web server's URL can be a secret.
+func IsWithoutSecret(url Secret) bool {
+	scheme, rest, _ := strings.Cut(url.Reveal(), "://")
+	switch kind, _, _ := strings.Cut(scheme, "+"); kind {
+	case "file", "filesystem", "rbd", "mem":
+		return true
+	case "s3", "swift":
+		return !strings.ContainsAny(rest, "@?")
+	}
+	return false
+}
+
 // LacksCredentials reports whether a URL works only with the credentials in the configuration of its store.
 func LacksCredentials(url Secret) bool {
 	scheme, rest, _ := strings.Cut(url.Reveal(), "://")

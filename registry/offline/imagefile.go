@@ -2,7 +2,6 @@ package offline
 
 import (
 	"slices"
-	"strings"
 
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -27,7 +26,7 @@ func newImageFile(e *entry, stores []string, isOwn func(string, image.Location) 
 			url = bare
 		}
 		//mutate:true TestFilesHaveNoCredentials
-		if hasNoSecret(url) {
+		if image.IsWithoutSecret(url) {
 			f.Record.Locations = append(f.Record.Locations, l)
 			f.URLs[l.ID] = url.Reveal()
 		}
@@ -36,18 +35,6 @@ func newImageFile(e *entry, stores []string, isOwn func(string, image.Location) 
 		}
 	}
 	return f, isInStores(f.Record, stores)
-}
-
-// hasNoSecret is false for web servers, because any part of their URLs can be a secret.
-func hasNoSecret(url image.Secret) bool {
-	scheme, rest, _ := strings.Cut(url.Reveal(), "://")
-	switch kind, _, _ := strings.Cut(scheme, "+"); kind {
-	case "file", "filesystem", "rbd":
-		return true
-	case "s3", "swift":
-		return !strings.ContainsAny(rest, "@?")
-	}
-	return false
 }
 
 func isInStores(m image.Image, stores []string) bool {
