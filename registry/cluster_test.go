@@ -321,6 +321,32 @@ func TestReadAfterWriteDoesNotJoinEarlierReadOfUncachedImage(t *testing.T) {
 	})
 }
 
+func TestFarNodeInvalidatesWhileItReadsNodeTable(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		const trip = 100 * time.Millisecond
+		c := newTestCluster(t, 2)
+		c.create(t, image.Active)
+		c.lag = func() { time.Sleep(trip / 2) }
+		far := c.join(t, nil)
+		write := func(want time.Duration) {
+			t.Helper()
+			time.Sleep(time.Minute)
+			if d := measure(func() { _, err := far.writes.Update(t.Context(), id, rename("far")); testkit.Must(t, err) }); d != want {
+				t.Errorf("the write took %s, want %s", d, want)
+			}
+		}
+		write(3 * trip)
+		write(2 * trip)
+		c.nodes[0].leave()
+		c.nodes[0].hangs.Store(true)
+		added := c.join(t, nil)
+		write(3 * trip)
+		if added.invalidations.Load() != 1 || c.nodes[1].invalidations.Load() != 3 || far.silentNodes.Load() != 0 {
+			t.Error("the node table must decide which nodes count")
+		}
+	})
+}
+
 func TestWriteWaitsForLeaseOfSilentNode(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)

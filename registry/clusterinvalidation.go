@@ -12,6 +12,9 @@ import (
 // minRemoteLease is the lease of other nodes before the node table was read.
 const minRemoteLease = time.Second
 
+// farTable is the time for a read of the node table from which the database counts as far.
+const farTable = 20 * time.Millisecond
+
 // RemoteCaches invalidates records on other nodes.
 type RemoteCaches interface {
 	// Invalidate calls RecordCache.Invalidate on the node, and waits for it until ctx ends. uploaded reports that the
@@ -125,24 +128,58 @@ func (l *RecordCache) invalidateZones(ctx context.Context, imageID string, uploa
 	if uploaded {
 		l.invalidateSaved(ctx, imageID, nil) // the image may be new in a store of this zone
 	}
-	ctx = context.WithoutCancel(ctx)
-	var wg sync.WaitGroup
-	for _, n := range l.liveNodes(ctx, committed) {
-		//mutate:false cmd/tests/systest.TestLinearizabilityWithMariaDB
-		//mutate:false cmd/tests/systest.TestImageLifecycleBehindLoadBalancer
-		if n.ID != c.Self && n.Lease > 0 && includes(n.Zone) {
-			wg.Go(func() { l.invalidateNode(ctx, n, imageID, uploaded, committed.Add(n.Lease)) })
+	var sending, waiting sync.WaitGroup
+	defer sending.Wait()
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	needsMessage := func(n NodeRow) bool { return n.ID != c.Self && n.Lease > 0 && includes(n.Zone) }
+	send := func(n NodeRow) error {
+		ctx, cancel := context.WithDeadline(ctx, committed.Add(n.Lease))
+		defer cancel()
+		//mutate:replace TestAcknowledgedWriteIsVisibleOnEveryNode c.RemoteCaches.Invalidate(ctx, n, imageID, uploaded) => ctx.Err()
+		return c.RemoteCaches.Invalidate(ctx, n, imageID, uploaded)
+	}
+	early := map[nodeRun]func() error{}
+	for _, n := range l.likelyNodes() {
+		//mutate:false TestFarNodeInvalidatesWhileItReadsNodeTable
+		if needsMessage(n) {
+			result := sync.OnceValue(func() error { return send(n) })
+			early[nodeRun{n.ID, n.Epoch}] = result
+			sending.Go(func() { _ = result() })
 		}
 	}
-	wg.Wait()
+	for _, n := range l.liveNodes(ctx, committed) {
+		result := early[nodeRun{n.ID, n.Epoch}]
+		if result == nil {
+			result = func() error { return send(n) }
+		}
+		//mutate:false cmd/tests/systest.TestLinearizabilityWithMariaDB
+		//mutate:false cmd/tests/systest.TestImageLifecycleBehindLoadBalancer
+		if needsMessage(n) {
+			waiting.Go(func() { l.awaitLeases(ctx, n, result(), committed.Add(n.Lease)) })
+		}
+	}
+	waiting.Wait()
 }
 
-// invalidateNode returns after the invalidation, or when all earlier leases of the node have expired.
-func (l *RecordCache) invalidateNode(ctx context.Context, n NodeRow, imageID string, uploaded bool, until time.Time) {
+// nodeRun is a node between a start and a stop.
+type nodeRun struct {
+	id    string
+	epoch uint32
+}
+
+// likelyNodes returns the nodes of the last write if the database is far. They get their messages while the node table is read,
+// which saves a round trip. Only the table decides for which nodes a write waits.
+func (l *RecordCache) likelyNodes() []NodeRow {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lastNodes
+}
+
+// awaitLeases gets the result of an invalidation. After an error, it waits until all earlier leases of the node have expired.
+func (l *RecordCache) awaitLeases(ctx context.Context, n NodeRow, err error, until time.Time) {
 	ctx, cancel := context.WithDeadline(ctx, until)
 	defer cancel()
-	//mutate:replace TestAcknowledgedWriteIsVisibleOnEveryNode l.config.Cluster.RemoteCaches.Invalidate(ctx, n, imageID, uploaded) => error(nil)
-	err := l.config.Cluster.RemoteCaches.Invalidate(ctx, n, imageID, uploaded)
 	if err == nil {
 		return
 	}
@@ -167,6 +204,9 @@ func (l *RecordCache) liveNodes(ctx context.Context, committed time.Time) []Node
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.lastNodes = nil; time.Since(committed) >= farTable {
+		l.lastNodes = all
+	}
 	for _, n := range all {
 		l.longestLease = max(l.longestLease, n.Lease)
 	}

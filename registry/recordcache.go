@@ -49,6 +49,7 @@ type RecordCache struct {
 	unavailable  bool                      // the last read found the database unavailable
 	pending      map[string][]*pendingRead // by image id, the newest last; without discarded reads
 	longestLease time.Duration             // longest lease of another node that was seen in the node table
+	lastNodes    []NodeRow                 // see likelyNodes
 	loggedAt     map[string]time.Time      // last log line about a silent node, by node id
 }
 
