@@ -84,3 +84,22 @@ func TestDownloadsJoinChainsBesideLastRelease(t *testing.T) {
 		}
 	})
 }
+
+func TestOthersReadStoreForNodeWithLowSendRate(t *testing.T) {
+	t.Parallel()
+	r := newUpgrade(t, testenv.Releases(t)[0])
+	r.bin = r.new
+	fast := r.scalingCluster.start(webStore...)
+	r.scalingCluster.start(webStore...)
+	slow := r.scalingCluster.start(append([]string{"limits.send_rate=256KiB"}, webStore...)...)
+	waitUntilReady(t, r.nodes...)
+	// The others learn of its rate some time after the node itself.
+	testkit.WaitUntil(t, "the node finds its limit", func() bool { return readMetric(t, slow, "glimpse_node_slowdown") >= 3 })
+	testkit.WaitUntil(t, "a download needs no byte of the slow node", func() bool {
+		const fromStore = `glimpse_origin_read_bytes_total{for="fill",store="web"}`
+		r.images++
+		before, w := readMetric(t, slow, fromStore), createWebImage(t, fast, r.web, 64<<20+r.images)
+		testkit.Must(t, w.fetch(fast))
+		return readMetric(t, slow, fromStore) == before && w.bytesServed() <= 1.01
+	})
+}

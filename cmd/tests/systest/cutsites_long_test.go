@@ -53,7 +53,8 @@ func newCloudOfSites(t *testing.T) *cloudOfSites {
 	}
 	c.servers = append(c.servers, g.Addr)
 	waitForCluster(t, c.nodes...)
-	z.Set(testenv.Link{Delay: 2 * time.Millisecond, Rate: 200e6 / 8}) // copies take so long that events hit them
+	// Copies take so long that events hit them, and the centre runs the transactions of the sites.
+	z.Set(testenv.Link{Delay: 4 * time.Millisecond, Rate: 200e6 / 8})
 	return c
 }
 

@@ -32,6 +32,7 @@ type faultyProxy struct {
 
 	limit     *rate.Limiter     // see slowDown
 	changes   *strings.Replacer // see falsify
+	inspect   func([]byte)      // see onRequest
 	dialsLate bool              // no connection reaches the server while the proxy hangs
 
 	trap   string        // see hangAt
@@ -117,7 +118,7 @@ func (g gatedWriter) Write(p []byte) (int, error) {
 			g.w.sprung, g.w.dead = nil, make(chan struct{})
 		}
 	}
-	dead, limit, changes := g.w.dead, g.w.limit, g.w.changes
+	dead, limit, changes, inspect := g.w.dead, g.w.limit, g.w.changes, g.w.inspect
 	if dead != nil {
 		g.w.cuts++
 	}
@@ -127,6 +128,9 @@ func (g gatedWriter) Write(p []byte) (int, error) {
 	}
 	if limit != nil {
 		time.Sleep(limit.ReserveN(time.Now(), len(p)).Delay())
+	}
+	if inspect != nil && g.toServer {
+		inspect(p)
 	}
 	if changes != nil && g.toServer {
 		p = []byte(changes.Replace(string(p)))
@@ -183,6 +187,13 @@ func (w *faultyProxy) falsify(pairs ...string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.changes = strings.NewReplacer(pairs...)
+}
+
+// onRequest calls inspect before each message to the server.
+func (w *faultyProxy) onRequest(inspect func([]byte)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.inspect = inspect
 }
 
 // repair ends all faults.
