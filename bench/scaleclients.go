@@ -68,7 +68,8 @@ func (s *stormClient) download(ctx context.Context, lan *testenv.LAN, from strin
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return errors.New(resp.Status)
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, 500))
+		return fmt.Errorf("%s: %q", resp.Status, text)
 	}
 	if _, err = io.CopyBuffer(s, resp.Body, make([]byte, 256<<10)); err == nil && s.sum != image.sum {
 		return errors.New("the data is wrong")
