@@ -54,12 +54,14 @@ type session struct {
 }
 
 func (s session) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
+	start := time.Now()
 	result, err := s.driverConn.ExecContext(ctx, query, args)
 	if err != nil {
 		return nil, s.endAfter(err)
 	}
 	if n, _ := result.RowsAffected(); n > 0 && s.monitor != nil { // the driver has no error here
 		s.monitor.writes.noteAccepted()
+		s.monitor.roundTrip.note(time.Since(start)) // a proxy may answer other statements itself
 	}
 	return result, nil
 }

@@ -11,10 +11,13 @@ const (
 	farRoundTrip = 2 * time.Millisecond
 	// rechecks is the number of further queries after a surprisingly slow one. A busy processor rarely delays all of them.
 	rechecks = 2
+	// evenAnswers statements, one after the other and with nearly the same time, show a new distance. Load causes uneven times.
+	evenAnswers = 4
 )
 
-// RoundTrip returns the time of the fastest query in the last two to three seconds, without I/O. During an outage, the last value
-// stays. The result is 0 for SQLite. A server that is slow for each query looks like a distant one; see IsSlow.
+// RoundTrip returns the time of the fastest query in the last two to three seconds, without I/O. A longer distance shows
+// earlier, after evenAnswers statements. During an outage, the last value stays. The result is 0 for SQLite.
+// A server that is slow for each query looks like a distant one; see IsSlow.
 func (p *Pool) RoundTrip() time.Duration { return p.roundTrip.get() }
 
 // roundTripMeter has the fastest query of the monitor's current turn, and of the two turns before.
@@ -23,6 +26,11 @@ type roundTripMeter struct {
 
 	mu    sync.Mutex
 	turns [2]time.Duration // the current and the previous turn; 0: no query
+	even  struct {
+		count int
+		least time.Duration
+		end   time.Time // of the last statement that counts
+	}
 }
 
 func (m *roundTripMeter) get() time.Duration { return time.Duration(m.least.Load()) }
@@ -34,6 +42,16 @@ func (m *roundTripMeter) note(took time.Duration) {
 	defer m.mu.Unlock()
 	m.turns[0] = shorter(m.turns[0], took)
 	m.least.Store(int64(shorter(m.get(), took)))
+	switch e, now := &m.even, time.Now(); {
+	case (took - e.least).Abs() > e.least/4:
+		e.count, e.least, e.end = 1, took, now
+	case now.Sub(e.end) >= took/2: // one pause delays all parallel statements equally
+		e.count, e.least, e.end = e.count+1, min(e.least, took), now
+		if e.count == evenAnswers && e.least > 2*m.get()+5*farRoundTrip {
+			m.turns = [2]time.Duration{e.least}
+			m.least.Store(int64(e.least))
+		}
+	}
 }
 
 // isRising reports whether all queries of the current turn were slow. Only a probe can tell distance from hard work.

@@ -35,6 +35,22 @@ func TestRoundTripFollowsFastestRecentQuery(t *testing.T) {
 	}
 }
 
+func TestFourEvenAnswersShowLongerDistance(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		var m roundTripMeter
+		m.note(time.Millisecond)
+		for range 8 { // in parallel
+			m.note(time.Second)
+		}
+		for i, ms := range []time.Duration{30, 80, 20, 50, 160, 150, 170, 155} {
+			time.Sleep(ms * time.Millisecond)
+			if m.note(ms * time.Millisecond); m.isFar() != (i == 7) {
+				t.Errorf("after answer %d: %v", i, m.get())
+			}
+		}
+	})
+}
+
 func TestSparesFollowRoomOfServer(t *testing.T) {
 	s := spares{allowed: maxSpares}
 	for i, c := range []struct {
