@@ -44,6 +44,12 @@
 //   - A warming owner has not received its extents yet. Readers ask the previous owners
 //     first.
 //
+// # Stores of other zones
+//
+// A node measures what each store of another zone delivers (deliveries.go). If a manifest proves the data, a stream continues from
+// a store that delivers much more (sourcechoice.go). A node learns an unknown rate in a trial: it reads needed data from that
+// store. Only a crawling or long transfer causes a trial. The store that a stream leaves may have read the rest of its range in vain.
+//
 // # Copies
 //
 // A node keeps a copy of a popular extent that it does not own: after two reads by its

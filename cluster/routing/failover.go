@@ -26,7 +26,8 @@ type step struct {
 	node    placement.Node
 	owner   cluster.OwnerKind
 	exclude []string // nodes that must not send a backup, because they sent wrong data
-	// others returns steps that replace this one, which has no other fields except ifUnreachable.
+	// others returns steps that replace this one, which has no other fields except ifUnreachable. A step that also
+	// has open is replaced only in a second attempt.
 	others func() []step
 }
 
@@ -38,6 +39,13 @@ func (s step) expand() []step {
 	steps := s.others()
 	for i := range steps {
 		steps[i].ifUnreachable = s.ifUnreachable
+	}
+	return steps
+}
+
+func expandAll(all []step) (steps []step) {
+	for _, s := range all {
+		steps = append(steps, s.expand()...)
 	}
 	return steps
 }
@@ -96,7 +104,7 @@ func (r *failoverStream) openNextStep() error {
 		if s.ifUnreachable && !errors.Is(r.lastError, cluster.ErrUnreachable) && !errors.Is(r.lastError, cluster.ErrUnresolved) {
 			continue
 		}
-		if s.others != nil {
+		if s.open == nil {
 			r.steps = append(s.expand(), r.steps...)
 			continue
 		}

@@ -25,10 +25,7 @@ func (t ownerSource) ForRetry(bad []string) chunk.Source {
 
 // retrySteps returns the steps of a second attempt.
 func (t ownerSource) retrySteps(all []step) (steps []step) {
-	for _, s := range all {
-		steps = append(steps, s.expand()...)
-	}
-	steps = slices.DeleteFunc(steps, func(s step) bool { return s.residentOnly })
+	steps = slices.DeleteFunc(expandAll(all), func(s step) bool { return s.residentOnly })
 	if len(t.badNodes) == 0 {
 		return steps
 	}

@@ -66,6 +66,8 @@ type Router struct {
 	latency    *latencyTracker
 	order      chainOrder
 	relays     relayMemory
+	deliveries *deliveries
+	copyFinder chunk.CopyFinder // Config.Origin, or nil
 
 	mu           sync.Mutex
 	fetching     map[chunkKey]int                             // number of running fetches from the next level
@@ -100,8 +102,9 @@ func New(c Config) *Router {
 		cfg: c, popularity: newPopularity(), latency: newLatencyTracker(c.HedgeBudget), fetching: map[chunkKey]int{},
 		requesters: newLRU[extentKey, []recentRequester](maxTrackedExtents), unresolved: newLRU[chunk.Key, time.Time](maxUnresolved),
 		uploaders: newLRU[chunk.Key, uploaderEntry](maxUploaders), chainFetches: map[uint64]*chainFetch{},
-		order: chainOrder{chains: newLRU[chunkKey, *chain](maxChains)},
+		order: chainOrder{chains: newLRU[chunkKey, *chain](maxChains)}, deliveries: newDeliveries(),
 	}
+	r.copyFinder, _ = c.Origin.(chunk.CopyFinder)
 	r.latency.minDelay = c.HedgeAfter
 	return r
 }
@@ -167,7 +170,7 @@ func (r *Router) zoneSteps(o chunk.Object, extent int) []step {
 	current := r.cfg.Members.Placement()
 	nodes := r.askedOwners(current, cluster.ZoneOwner, o, extent)
 	if len(nodes) == 0 {
-		return r.homeOwnerSteps(o, extent)
+		return r.sourceSteps(0, o, extent)
 	}
 	//mutate:replace TestPreviousOwnersAnswerForWarmingNode extent) => extent)[:0]
 	steps := r.warmingSteps(current, cluster.ZoneOwner, nodes[0], o, extent)
@@ -191,7 +194,7 @@ func (r *Router) homeSteps(o chunk.Object, extent int) []step {
 	if o.FormerKey != "" {
 		steps = append(steps, r.formerOwnerStep(cluster.ZoneOwner, current.Candidates(self.Zone, o.FormerKey, extent, 1)))
 	}
-	return append(steps, r.homeOwnerSteps(o, extent)...)
+	return append(steps, r.sourceSteps(cluster.ZoneOwner, o, extent)...)
 }
 
 // homeOwnerSteps asks all home candidates in order, because one of them may find an origin

@@ -27,6 +27,7 @@
 //
 // A store with a zone is read by the nodes of this zone. A node takes the copies of its own zone first, and those of a zone
 // without running nodes last (order.go). It also knows the stores that only other nodes have in their configuration (recorded.go).
+// Among the copies of other zones, cluster/routing may choose a faster one (othercopies.go).
 //
 // Locks: each type has its own. No lock is held during I/O. Only access.mu is held while another one is taken: tasks.mu.
 package origin
