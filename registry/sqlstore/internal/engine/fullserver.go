@@ -55,7 +55,7 @@ func (c *sharingConnector) Connect(ctx context.Context) (driver.Conn, error) {
 		return nil, driver.ErrBadConn // the pool tries again, and waits for an open connection
 	case err == nil && c.full:
 		c.full = s.MaxOpenConnections+1 < c.most
-		c.pool.SetMaxOpenConns(s.MaxOpenConnections + 1)
+		c.pool.SetMaxOpenConns(min(s.MaxOpenConnections+1, c.most))
 		c.pool.SetMaxIdleConns(s.MaxOpenConnections + 1) // the smaller pool has reduced it
 	}
 	return conn, err

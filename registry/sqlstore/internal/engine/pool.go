@@ -100,7 +100,7 @@ func (p *Pool) connect() (err error) {
 		return err
 	}
 	m := newServerMonitor(p.config.Log)
-	m.roundTrip = &p.roundTrip
+	m.roundTrip, m.spares.poolSize = &p.roundTrip, p.config.MaxOpenConns
 	if p.config.Held {
 		m.hold()
 	}

@@ -20,6 +20,8 @@ const (
 // spares decides which idle connections stay open. Each one stays for connIdle. A far node sends its probes over a few of them
 // in turn, so these stay until connLife. All nodes share the server's limit, so they give connections back to a crowded server.
 type spares struct {
+	poolSize int // as configured
+
 	mu      sync.Mutex
 	allowed int       // from 1 to maxSpares
 	asked   time.Time // for the server's free connections
@@ -61,8 +63,10 @@ func (s *spares) shareServer(ctx context.Context, pool *sql.DB, c *sql.Conn) {
 	//mutate:false TestCrowdedServerGetsConnectionsBack
 	if s.adapt(used, limit, err) {
 		pool.SetMaxIdleConns(s.limit() - 1) // c stays too
-		pool.SetMaxIdleConns(pool.Stats().MaxOpenConnections)
+	} else if size := pool.Stats().MaxOpenConnections; size < s.poolSize {
+		pool.SetMaxOpenConns(size + 1) // sharingConnector enlarges the pool only after a new connection
 	}
+	pool.SetMaxIdleConns(s.poolSize)
 }
 
 func (s *spares) isDue(open int) bool {

@@ -79,6 +79,18 @@ func TestProbesOfFarNodeKeepSparesOpen(t *testing.T) {
 	})
 }
 
+func TestReducedPoolGrowsWhenServerHasRoom(t *testing.T) {
+	dbtest.RunOnServers(t, func(t *testing.T, url string) {
+		pool := openWithoutTimers(t, url)
+		pool.SetMaxOpenConns(3)
+		useConnections(t, pool, 3)
+		testkit.Must(t, pool.Probe(t.Context()))
+		if size := pool.Stats().MaxOpenConnections; size != 4 {
+			t.Errorf("the pool may have %d connections", size)
+		}
+	})
+}
+
 func TestCrowdedServerGetsConnectionsBack(t *testing.T) {
 	dbtest.RunOnServers(t, func(t *testing.T, url string) {
 		dsn, _ := dbtest.LimitedServer(t, url, 9)
