@@ -209,5 +209,5 @@ func (d *deliveries) avoid(store string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	s := d.of(store)
-	s.rate, s.validUntil, s.avoidUntil = 0, time.Time{}, time.Now().Add(minValidity)
+	s.rate, s.validUntil, s.avoidUntil = 0, time.Time{}, time.Now().Add(startTime)
 }

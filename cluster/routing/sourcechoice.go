@@ -104,7 +104,6 @@ func (s *choosingStream) continueAfter(err error) error {
 	//mutate:false TestFailingSourceFailsNoRead
 	case p.object != s.first:
 		s.r.deliveries.avoid(p.object.OriginStore)
-		s.copies = s.copies[:1]
 		return s.open(s.first)
 	}
 	return err
@@ -123,7 +122,9 @@ func (s *choosingStream) watch(ctx context.Context, p *sourcePart) {
 			p.cancel()
 			return
 		}
-		s.prepareTrial(ctx, store)
+		if s.copies != nil {
+			s.prepareTrial(ctx, store)
+		}
 	}
 }
 
@@ -139,7 +140,10 @@ func (s *choosingStream) measure(p *sourcePart, bytes int, begin bool) {
 // findBetter returns nil if the stream should read from the given store.
 func (s *choosingStream) findBetter(ctx context.Context, store string, isRunning bool) *chunk.Object {
 	if s.copies == nil {
-		others, _ := s.r.copyFinder.OtherCopies(ctx, s.first) // the first copy works without them, and the next stream asks again
+		others, err := s.r.copyFinder.OtherCopies(ctx, s.first)
+		if err != nil {
+			return nil // the first copy works without the others
+		}
 		first := chunk.StoredCopy{Store: s.first.OriginStore, Resolve: func(context.Context) (chunk.Object, error) { return s.first, nil }}
 		s.copies = append([]chunk.StoredCopy{first}, others...)
 	}
@@ -157,7 +161,7 @@ func (s *choosingStream) findBetter(ctx context.Context, store string, isRunning
 	return nil
 }
 
-// prepareTrial asks the owner of an untried copy for the size, which needs no store. So no stream waits for a site behind a firewall.
+// prepareTrial checks that the owner of an untried copy answers. So no stream waits for a site behind a firewall.
 func (s *choosingStream) prepareTrial(ctx context.Context, store string) {
 	c, ok := s.r.deliveries.beginTrial(s.copies, store)
 	if !ok {
@@ -168,7 +172,10 @@ func (s *choosingStream) prepareTrial(ctx context.Context, store string) {
 		owners := s.r.askedOwners(s.r.cfg.Members.Placement(), cluster.HomeOwner, o, s.extent)
 		//mutate:false TestUnreachableSourceDelaysNoRead
 		if len(owners) > 0 && owners[0].ID != s.r.cfg.Members.Self().ID {
-			_, err = s.r.cfg.Peers.Stat(ctx, owners[0], o)
+			o.Ref = "" // the owner then asks neither its store nor the database
+			if _, err = s.r.cfg.Peers.Stat(ctx, owners[0], o); errors.Is(err, cluster.ErrUnresolved) {
+				err = nil
+			}
 		}
 	}
 	if err != nil && ctx.Err() == nil {

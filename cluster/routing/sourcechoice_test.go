@@ -78,6 +78,9 @@ func (s *farSites) Stat(ctx context.Context, n placement.Node, o chunk.Object) (
 		pause.For(ctx, 5*time.Second)
 		return o, cluster.ErrUnreachable
 	}
+	if o.Ref == "" {
+		return o, cluster.ErrUnresolved
+	}
 	return o, pause.For(ctx, 150*time.Millisecond)
 }
 
@@ -118,7 +121,8 @@ func (s *farSites) read(mib int64, within time.Duration) {
 		l.sent.Store(0)
 	}
 	s.images++
-	o := chunk.Object{Key: chunk.ContentKey("sha512", fmt.Sprint(s.images), mib<<20, ""), Size: mib << 20, OriginZone: "a", OriginStore: "a"}
+	o := chunk.Object{Key: chunk.ContentKey("sha512", fmt.Sprint(s.images), mib<<20, ""), Size: mib << 20, Ref: "image/1"}
+	o.OriginZone, o.OriginStore = "a", "a"
 	fetch := func(off int64) error {
 		st, err := s.r.ToHome().OpenRange(s.t.Context(), o, off, batch)
 		if err != nil {

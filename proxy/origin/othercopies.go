@@ -5,31 +5,66 @@ import (
 	"fmt"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/registry/image"
 )
 
 var _ chunk.CopyFinder = (*Source)(nil)
 
 // OtherCopies returns the copies from which the cache may read an object if its own store delivers too little, in read order.
 // A copy in this zone is not among them: readers have taken that copy first, unless it fails or the client prefers another one.
+// The usual case needs no database, because the database may be behind the link that the slow transfer fills.
 func (s *Source) OtherCopies(ctx context.Context, o chunk.Object) (copies []chunk.StoredCopy, err error) {
-	m, first, err := s.FindLocation(ctx, o)
-	if err != nil {
+	//mutate:false TestOnlyProvenCopiesOfOtherZonesReplaceSource
+	if !o.Key.IsContent() {
+		return nil, nil
+	}
+	m, first, err := s.recallLocations(ctx, o)
+	if err != nil || first == nil {
 		return nil, err
 	}
 	for _, l := range s.sortLocations(m) {
-		st := s.stores.Of(l)
-		if st == nil || st == s.stores.Of(first) || s.distance(st) != otherZone {
-			continue
-		}
-		resolve := func(ctx context.Context) (chunk.Object, error) {
-			r, err := s.ResolveLocation(ctx, m, l)
-			//mutate:false TestOnlyProvenCopiesOfOtherZonesReplaceSource
-			if err == nil && (!r.Hashed || manifestKey(r.Object.Key) != manifestKey(o.Key)) {
-				return chunk.Object{}, fmt.Errorf("origin: store %s may have other data: %w", st.ID, chunk.ErrChanged)
+		if st := s.stores.Of(l); st != nil && st.ID != first.ID && s.distance(st) == otherZone {
+			resolve := func(ctx context.Context) (chunk.Object, error) {
+				return s.sameDataAt(ctx, o, st, objectRef(m.ID, l.ID))
 			}
-			return r.Object, err
+			copies = append(copies, chunk.StoredCopy{Store: st.ID, IsLighter: st.Weight < first.Weight, Resolve: resolve})
 		}
-		copies = append(copies, chunk.StoredCopy{Store: st.ID, IsLighter: st.Weight < s.stores.weight(first), Resolve: resolve})
 	}
 	return copies, nil
+}
+
+// recallLocations returns at least the id and the locations of an object's image, and the object's store.
+func (s *Source) recallLocations(ctx context.Context, o chunk.Object) (image.Image, *Store, error) {
+	imageID, locationID, _ := parseRef(o.Ref) // FindLocation reports the error
+	r, fresh, known := s.recall(imageID, locationID)
+	if known = known && r.siblings != nil; known {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, registryTimeout)
+		defer cancel()
+	}
+	if !known || !fresh {
+		if m, l, err := s.FindLocation(ctx, o); err == nil || !known {
+			return m, s.stores.Of(l), err
+		}
+	}
+	return image.Image{ID: imageID, Locations: *r.siblings}, r.Store, nil
+}
+
+// sameDataAt returns an object for another location. The node that reads the store refuses the object if the location has
+// another key, and the manifest replaces the validator.
+func (s *Source) sameDataAt(ctx context.Context, o chunk.Object, st *Store, ref string) (chunk.Object, error) {
+	other := s.placementOn(st, "")
+	other.Key, other.Size, other.Ref = o.Key, o.Size, ref
+	if !st.Unshared && s.cfg.Share != "off" { // otherwise only the database knows the node or the key
+		return other, nil
+	}
+	m, l, err := s.FindLocation(ctx, other)
+	if err != nil {
+		return chunk.Object{}, err
+	}
+	r, err := s.ResolveLocation(ctx, m, l)
+	if err == nil && manifestKey(r.Object.Key) != manifestKey(o.Key) {
+		return chunk.Object{}, fmt.Errorf("origin: store %s may have other data: %w", st.ID, chunk.ErrChanged)
+	}
+	return r.Object, err
 }

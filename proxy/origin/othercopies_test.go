@@ -1,9 +1,11 @@
 package origin
 
 import (
+	"context"
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry/image"
 )
 
 func TestOnlyProvenCopiesOfOtherZonesReplaceSource(t *testing.T) {
@@ -34,6 +36,32 @@ func TestOnlyProvenCopiesOfOtherZonesReplaceSource(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%+v: the node may read %q", c, got)
+		}
+	}
+}
+
+type absentImages struct{}
+
+func (absentImages) Get(context.Context, string) (image.Image, error) {
+	return image.Image{}, image.Errorf(image.Unavailable, "no answer")
+}
+
+func TestOtherCopyIsFoundWithoutDatabase(t *testing.T) {
+	for _, share := range []string{"verified", "off"} {
+		p := newPair(t, func(c *settings) { c.Share = share })
+		first, err := p.Resolve(t.Context(), p.twice([]byte("data"), true))
+		testkit.Must(t, err)
+		images := p.Source.cfg.Images
+		p.Source.cfg.Images = absentImages{}
+		copies, err := p.OtherCopies(t.Context(), first.Object)
+		if testkit.Must(t, err); share == "off" { // each location has its own key
+			p.Source.cfg.Images = images
+		}
+		other, err := copies[0].Resolve(t.Context())
+		testkit.Must(t, err)
+		p.Source.cfg.Images = images
+		if data, err := p.stream(other, 0, -1); string(data) != "data" || p.heavy.Opens > 0 {
+			t.Errorf("%s: %q, %v after %d reads of the first store", share, data, err, p.heavy.Opens)
 		}
 	}
 }

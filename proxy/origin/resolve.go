@@ -28,6 +28,8 @@ type Resolved struct {
 
 	identity string    // of the location
 	lostKey  chunk.Key // the content key, if its manifest is damaged or lost
+
+	siblings *[]image.Location // all locations of the image; nil: it has only this one
 }
 
 // FindLocation returns the image and the location to which an object refers. If the image has no
@@ -185,6 +187,9 @@ func (s *Source) combine(m image.Image, l image.Location, st *Store, placement c
 	r := Resolved{LocationID: l.ID, Store: st, Locator: Locator(m.ID, l), Object: placement, Hashed: c != nil, identity: l.Identity(m.ID)}
 	r.Object.Size, r.Object.Validator, r.Object.Ref = pin.Size, pin.Validator, objectRef(m.ID, l.ID)
 	r.Object.Key = s.privateKey(m, l, pin.Size, pin.Validator)
+	if len(m.Locations) > 1 {
+		r.siblings = new(slices.Clone(m.Locations))
+	}
 	if c != nil {
 		r.Object.FormerKey = r.Object.Key
 		r.Object.Size = c.Size
