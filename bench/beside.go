@@ -30,6 +30,7 @@ var requirements = map[string]requirement{
 	"rows":        {"0.4.0", "the command store rename"},
 	"sites":       {"0.5.0", "copies to a store that only other nodes reach"},
 	"site-rules":  {"0.5.0", "rules that copy images to stores"},
+	"far-sites":   {"0.5.0", "rules that copy images to stores"},
 	"sick":        {"0.6.0", "reads that go around a sick node"},
 }
 

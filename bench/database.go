@@ -112,9 +112,11 @@ func (c *databaseCluster) rowsRead() (n float64) {
 	return n
 }
 
-func (c *databaseCluster) status(name string) (n float64) {
+func (c *databaseCluster) status(name string) float64 { return c.serverStatus(c.db, name) }
+
+func (l *workload) serverStatus(db registry, name string) (n float64) {
 	const query = "SELECT variable_value FROM information_schema.global_status WHERE variable_name = ?"
-	c.check(c.db.QueryRowContext(c.ctx, query, name).Scan(&n))
+	l.check(db.QueryRowContext(l.ctx, query, name).Scan(&n))
 	return n
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -140,6 +141,9 @@ func (g *glimpse) send(ctx context.Context, method, url string, body any) ([]byt
 		return nil, err
 	}
 	r.Header.Set("Content-Type", "application/json")
+	if method == http.MethodPatch {
+		r.Header.Set("Content-Type", "application/openstack-images-v2.1-json-patch")
+	}
 	if g.token != "" {
 		r.Header.Set("X-Auth-Token", g.token)
 	}
@@ -153,6 +157,13 @@ func (g *glimpse) send(ctx context.Context, method, url string, body any) ([]byt
 		err = fmt.Errorf("%s %s: %s: %.1000s", method, url, resp.Status, b)
 	}
 	return b, err
+}
+
+// rename gives an image a new name.
+func (g *glimpse) rename(ctx context.Context, id string) error {
+	change := []map[string]string{{"op": "replace", "path": "/name", "value": rand.Text()}}
+	_, err := g.send(ctx, http.MethodPatch, g.url("/v2/images/"+id), change)
+	return err
 }
 
 // remove deletes an image.

@@ -46,6 +46,7 @@ var workloads = append([]workloadKind{
 	{"sick", runSick},
 	{"sites", runSites},
 	{"site-rules", runSiteRules},
+	{"far-sites", runFarSites},
 	{"compression", runCompression},
 	{"boot", runBoot},
 	{"boot-2gib", runBoot2GiB},
@@ -78,7 +79,7 @@ func groupOf(workload string) string {
 }
 
 // withWAN lists the workloads in which this process forwards the packets of the servers. It needs their CPU priority for that.
-var withWAN = []string{"sites", "site-rules"}
+var withWAN = []string{"sites", "site-rules", "far-sites"}
 
 // withLongRounds lists the workloads whose own rounds take minutes. Beside releases, each of their runs has one round.
 var withLongRounds = []string{"balancer", "nodes", "scale"}
