@@ -12,7 +12,7 @@ const (
 	// rechecks is the number of further queries after a surprisingly slow one. A busy processor rarely delays all of them.
 	rechecks = 2
 	// evenAnswers statements, one after the other and with nearly the same time, show a new distance. Load causes uneven times.
-	evenAnswers = 4
+	evenAnswers = 2
 )
 
 // RoundTrip returns the time of the fastest query in the last two to three seconds, without I/O. A longer distance shows

@@ -35,7 +35,7 @@ func TestRoundTripFollowsFastestRecentQuery(t *testing.T) {
 	}
 }
 
-func TestFourEvenAnswersShowLongerDistance(t *testing.T) {
+func TestEvenAnswersShowLongerDistance(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		var m roundTripMeter
 		m.note(time.Millisecond)
@@ -44,7 +44,7 @@ func TestFourEvenAnswersShowLongerDistance(t *testing.T) {
 		}
 		for i, ms := range []time.Duration{30, 80, 20, 50, 160, 150, 170, 155} {
 			time.Sleep(ms * time.Millisecond)
-			if m.note(ms * time.Millisecond); m.isFar() != (i == 7) {
+			if m.note(ms * time.Millisecond); m.isFar() != (i >= 5) {
 				t.Errorf("after answer %d: %v", i, m.get())
 			}
 		}
