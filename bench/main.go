@@ -78,8 +78,8 @@ func groupOf(workload string) string {
 	return workload
 }
 
-// withWAN lists the workloads in which this process forwards the packets of the servers. It needs their CPU priority for that.
-var withWAN = []string{"sites", "site-rules", "far-sites"}
+// withForwarding lists the workloads in which this process forwards the traffic of busy servers. It needs their CPU priority for that.
+var withForwarding = []string{"sites", "site-rules", "far-sites", "scale"}
 
 // withLongRounds lists the workloads whose own rounds take minutes. Beside releases, each of their runs has one round.
 var withLongRounds = []string{"balancer", "nodes", "scale"}
