@@ -133,30 +133,33 @@ func (l *RecordCache) invalidateZones(ctx context.Context, imageID string, uploa
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	needsMessage := func(n NodeRow) bool { return n.ID != c.Self && n.Lease > 0 && includes(n.Zone) }
-	send := func(n NodeRow) error {
-		ctx, cancel := context.WithDeadline(ctx, committed.Add(n.Lease))
-		defer cancel()
-		//mutate:replace TestAcknowledgedWriteIsVisibleOnEveryNode c.RemoteCaches.Invalidate(ctx, n, imageID, uploaded) => ctx.Err()
-		return c.RemoteCaches.Invalidate(ctx, n, imageID, uploaded)
+	results := map[nodeRun]chan error{}
+	sendOnce := func(n NodeRow) <-chan error {
+		run := nodeRun{n.ID, n.Epoch}
+		if results[run] == nil {
+			result := make(chan error, 1)
+			results[run] = result
+			sending.Go(func() {
+				ctx, cancel := context.WithDeadline(ctx, committed.Add(n.Lease))
+				defer cancel()
+				//mutate:replace TestAcknowledgedWriteIsVisibleOnEveryNode c.RemoteCaches.Invalidate(ctx, n, imageID, uploaded) => ctx.Err()
+				result <- c.RemoteCaches.Invalidate(ctx, n, imageID, uploaded)
+			})
+		}
+		return results[run]
 	}
-	early := map[nodeRun]func() error{}
 	for _, n := range l.likelyNodes() {
 		//mutate:false TestFarNodeInvalidatesWhileItReadsNodeTable
 		if needsMessage(n) {
-			result := sync.OnceValue(func() error { return send(n) })
-			early[nodeRun{n.ID, n.Epoch}] = result
-			sending.Go(func() { _ = result() })
+			sendOnce(n)
 		}
 	}
 	for _, n := range l.liveNodes(ctx, committed) {
-		result := early[nodeRun{n.ID, n.Epoch}]
-		if result == nil {
-			result = func() error { return send(n) }
-		}
 		//mutate:false cmd/tests/systest.TestLinearizabilityWithMariaDB
 		//mutate:false cmd/tests/systest.TestImageLifecycleBehindLoadBalancer
 		if needsMessage(n) {
-			waiting.Go(func() { l.awaitLeases(ctx, n, result(), committed.Add(n.Lease)) })
+			result := sendOnce(n)
+			waiting.Go(func() { l.awaitLeases(ctx, n, <-result, committed.Add(n.Lease)) })
 		}
 	}
 	waiting.Wait()
