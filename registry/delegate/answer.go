@@ -53,7 +53,10 @@ func (s *Service) answer(ctx context.Context, sender string, q question) answer 
 	s.mu.Lock()
 	handle := s.handlers[q.Operation]
 	s.mu.Unlock()
-	switch {
+	switch isReadOnly, _ := s.cfg.Database.ReadOnly(); {
+	//mutate:replace TestOnlyFarMembersOfOneDatabaseDelegate isReadOnly => isReadOnly && false
+	case isReadOnly: // another node may reach the primary
+		return answer{}
 	//mutate:false TestOnlyFarMembersOfOneDatabaseDelegate
 	case q.Version != s.cfg.Version || q.Operation != "" && handle == nil:
 		return answer{}

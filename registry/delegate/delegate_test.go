@@ -71,6 +71,10 @@ func place(s *delegate.Service, id string) func(context.Context, string) (string
 	return delegate.Define(s, delegate.Operation[string, string]{Name: "place", Run: func(context.Context, string) (string, error) { return id, nil }})
 }
 
+type formerPrimary struct{ delegate.Database }
+
+func (formerPrimary) ReadOnly() (bool, time.Time) { return true, time.Time{} }
+
 func TestOnlyFarMembersOfOneDatabaseDelegate(t *testing.T) {
 	const far, none = delegatetest.Far, "no node of the same version"
 	db := sqltest.New(t, time.Minute)
@@ -92,6 +96,7 @@ func TestOnlyFarMembersOfOneDatabaseDelegate(t *testing.T) {
 		"other settings":     {0, far, func(c *delegate.Config) { c.Settings = "events" }, same, "", "caller", "other values"},
 		"caller on a copy":   {0, far, same, restarted, "", "caller", none},
 		"delegate on a copy": {0, far, restarted, same, "", "caller", none},
+		"read-only server":   {0, far, func(c *delegate.Config) { c.Database = formerPrimary{c.Database} }, same, "", "caller", none},
 		"client calls":       {0, far, otherIsClient, same, "", "caller", none},
 		"client is near":     {0, far, same, otherIsClient, "", "caller", none},
 	} {

@@ -15,6 +15,7 @@ type Database interface {
 	LiveNodes(ctx context.Context) ([]registry.NodeRow, error)
 	RoundTrip() time.Duration
 	Reachable() (reachable bool, since time.Time)
+	ReadOnly() (readOnly bool, since time.Time)
 }
 
 // Config configures a Service. All fields are required.

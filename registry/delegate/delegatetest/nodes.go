@@ -31,6 +31,7 @@ type database struct {
 
 func (d database) RoundTrip() time.Duration   { return d.trip }
 func (database) Reachable() (bool, time.Time) { return true, time.Time{} }
+func (database) ReadOnly() (bool, time.Time)  { return false, time.Time{} }
 
 func (d database) LiveNodes(context.Context) ([]registry.NodeRow, error) {
 	d.cluster.mu.Lock()
