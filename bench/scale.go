@@ -77,6 +77,9 @@ func (r scaleRow) run(l *workload) error {
 		meaning += " " + r.note
 	}
 	l.describe(meaning)
+	if r.nodes > 8 {
+		l.explainMisses("The nodes, their links and the clients share the cores of one machine. With two cores, no CPU time is left.")
+	}
 	l.rounds = min(l.rounds, 3)
 	alone := l.beside != "" // a comparison with releases needs no other programs
 	if alone {
