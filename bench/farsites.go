@@ -30,7 +30,7 @@ type farCloud struct {
 	apis  []*glimpse
 }
 
-// runFarSites measures what the distance to the database costs.
+// runFarSites measures requests and copies at sites that are far from the database.
 func runFarSites(l *workload) error {
 	l.describe(fmt.Sprintf("A centre with the database, and first one site, then %d. Each place has one node, and a folder as its store. "+
 		"The links have 100 Mbit/s, and each row names their round trip. The round trips of a request are its median time through the site's "+
