@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 )
@@ -289,11 +287,11 @@ func hasTemporaryCopy(n *testenv.Node) bool {
 // node has restarted.
 func testDiskInFrontOfGlance(t *testing.T, u *upstreamGlance) {
 	testenv.Need(t, "qemu-img", "qemu-io")
-	var disks unix.Statfs_t
-	if err := unix.Statfs(t.TempDir(), &disks); err != nil || disks.Bavail < disks.Blocks/10 {
-		t.Fatalf("nodes copy an image only if a tenth of the disk is free: %d of %d blocks are, %v", disks.Bavail, disks.Blocks, err)
-	}
-	n := testenv.Glimpse(t, "registry.url=http://"+u.Addr, "registry.max_staleness=100ms")
+	// A node copies an image only if a tenth of its file system is free, which the machine's disk may not be.
+	data := mountSmallDisk(t, "1g")
+	n := testenv.NewGlimpse(t, "registry.url=http://"+u.Addr, "registry.max_staleness=100ms")
+	n.Dir = data
+	n.Start()
 	token := u.keystone.Token(t, "admin", "secret", "admin")
 	api, dir := on(t, n.API).withToken(token), t.TempDir()
 	disk, image := filepath.Join(dir, "disk"), filepath.Join(dir, "image")
