@@ -18,6 +18,8 @@ func isServerFull(err error) bool { return hasNumber(err, tooManyConnections...)
 // sharingConnector adapts the pool to a server with too few connections for all nodes. Requests then wait for those
 // of their node. Each new connection that the server accepts allows another one. A node without any waits until others
 // have closed their idle ones.
+//
+// A node that opens busyConnects within a second keeps its idle connections until spares limits them again.
 type sharingConnector struct {
 	driver.Connector
 	pool *sql.DB
@@ -25,7 +27,12 @@ type sharingConnector struct {
 	mu   sync.Mutex
 	full bool
 	most int // configured size of the pool
+
+	opened int // connections since a time
+	since  time.Time
 }
+
+const busyConnects = 10
 
 // firstTimeout limits the wait for the first connection. When many nodes start together, those that came first close
 // their spare connections only after their start.
@@ -45,6 +52,12 @@ func (c *sharingConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if now := time.Now(); now.Sub(c.since) > time.Second {
+		c.opened, c.since = 0, now
+	}
+	if c.opened++; c.opened == busyConnects {
+		c.pool.SetMaxIdleConns(c.pool.Stats().MaxOpenConnections)
+	}
 	switch s := c.pool.Stats(); {
 	case isServerFull(err) && s.OpenConnections > 1: // the count includes the refused connection
 		if !c.full {

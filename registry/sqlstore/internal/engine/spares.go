@@ -54,7 +54,7 @@ func takeOldest(ctx context.Context, pool *sql.DB, n int) (*sql.Conn, error) {
 	return oldest, nil
 }
 
-// shareServer closes idle connections if the server is crowded. c is a connection of the pool.
+// shareServer limits the idle connections from the time when the server is crowded until it has room again. c is a connection of the pool.
 func (s *spares) shareServer(ctx context.Context, pool *sql.DB, c *sql.Conn) {
 	if !s.isDue(pool.Stats().OpenConnections) {
 		return
@@ -66,13 +66,19 @@ func (s *spares) shareServer(ctx context.Context, pool *sql.DB, c *sql.Conn) {
 	} else if size := pool.Stats().MaxOpenConnections; size < s.poolSize {
 		pool.SetMaxOpenConns(size + 1) // sharingConnector enlarges the pool only after a new connection
 	}
-	pool.SetMaxIdleConns(s.poolSize)
+	idle := s.poolSize
+	// Otherwise the background work of idle nodes would fill the server again within seconds.
+	//mutate:false TestCrowdedServerGetsConnectionsBack
+	if err == nil && s.limit() < maxSpares {
+		idle = s.limit()
+	}
+	pool.SetMaxIdleConns(idle)
 }
 
 func (s *spares) isDue(open int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	due := open > max(s.open, 2) || open > 1 && time.Since(s.asked) >= roomEvery
+	due := open > max(s.open, 2) || (open > 1 || s.allowed < maxSpares) && time.Since(s.asked) >= roomEvery
 	if s.open = open; due {
 		s.asked = time.Now()
 	}

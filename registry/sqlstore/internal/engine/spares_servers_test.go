@@ -102,5 +102,9 @@ func TestCrowdedServerGetsConnectionsBack(t *testing.T) {
 				t.Errorf("the node keeps %d of %d connections", open, step.used)
 			}
 		}
+		useConnections(t, pool, 3)
+		if open := pool.Stats().OpenConnections; open != 2 {
+			t.Errorf("before its next probe, the node keeps %d connections again", open)
+		}
 	})
 }
