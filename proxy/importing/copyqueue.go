@@ -63,6 +63,7 @@ func (s *Service) claimCopies(ctx, running context.Context, imageID string, sick
 			continue
 		}
 		r.Count(true)
+		//mutate:delete TestSmallCopyEndsBeforeLargeOne
 		s.watch(c, run)
 		s.spawn(func() {
 			run.run(running)

@@ -45,6 +45,7 @@ func (s *imageService) openDelegate(context.Context) error {
 // transactionSettings returns a digest of the keys that storage.OpenDB gives to transactions.
 func transactionSettings(c config.Config, secret []byte) (string, error) {
 	h := hmac.New(sha256.New, secret)
+	//mutate:replace TestDelegateNeedsSameSettingsOfTransactions c.API.MetadataEncryptionKey.Reveal() => ""
 	values := []any{storage.EventTargets(c), slices.Sorted(slices.Values(c.Notifications.DisabledNotifications)), c.API.MetadataEncryptionKey.Reveal()}
 	for _, rule := range c.Cache.Warm {
 		values = append(values, rule)
