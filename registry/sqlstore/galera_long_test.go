@@ -15,6 +15,7 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/delegate/delegatetest"
 	"glimpse/registry/sqlstore/internal/dbtest"
 	"glimpse/registry/sqlstore/internal/engine"
 )
@@ -23,6 +24,19 @@ import (
 // must be visible immediately, and conflicting transactions must be repeated.
 func TestConformanceOnGalera(t *testing.T) {
 	testConformanceOnServers(t, testenv.Galera(t).Database)
+}
+
+// The far node and its delegate use different servers.
+func TestFarNodeConformsOnGalera(t *testing.T) {
+	galera := testenv.Galera(t)
+	testConformance(t, func(t *testing.T, lease time.Duration) registry.Registry {
+		dsns := galera.Database(t)
+		near := openSyncedDB(t, Config{URL: dsns[0], UploadLease: lease, EventTargets: dbtest.EventTargets})
+		far := openSyncedDB(t, Config{URL: dsns[1], UploadLease: lease, EventTargets: dbtest.EventTargets})
+		var c delegatetest.Cluster
+		c.Start(t, "near", near, 0).Wrap(near)
+		return c.Start(t, "far", far, delegatetest.Far).Wrap(far)
+	})
 }
 
 func TestConformanceOnSeveralPrimaries(t *testing.T) {

@@ -48,6 +48,28 @@ func testFormerLeaseCannotCommit(t *testing.T, dsns []string) {
 	}
 }
 
+// A far node cancels its call on another server, while the delegate's transaction is open.
+func TestCancelledCallCannotCommitOnGalera(t *testing.T) {
+	dsns := testenv.Galera(t).Database(t)
+	near, far := openSyncedDB(t, Config{URL: dsns[0]}), openDB(t, Config{URL: dsns[1]})
+	if _, err := near.Create(t.Context(), image.Image{ID: "i", Status: image.Queued, Visibility: image.Private}); err != nil {
+		t.Fatal(err)
+	}
+	_, err := near.Update(registry.WithCall(t.Context(), registry.Call{ID: "call", Run: "run"}), "i", func(m *image.Image) error {
+		if cancelled, err := far.CancelCall(t.Context(), "call"); !cancelled {
+			t.Errorf("the call is not cancelled: %v", err)
+		}
+		m.Tags = []string{"late"}
+		return nil
+	})
+	if !errors.Is(err, errCallTaken) {
+		t.Errorf("the call ends with %v", err)
+	}
+	if m, err := far.Get(t.Context(), "i"); err != nil || len(m.Tags) > 0 {
+		t.Errorf("the cancelled call has changed the image: %+v %v", m.Tags, err)
+	}
+}
+
 // deletionHook calls fn before the commit of a deletion.
 type deletionHook struct {
 	noEvents
