@@ -89,9 +89,9 @@ func TestOthersReadStoreForNodeWithLowSendRate(t *testing.T) {
 	t.Parallel()
 	r := newUpgrade(t, testenv.Releases(t)[0])
 	r.bin = r.new
-	fast := r.scalingCluster.start(webStore...)
-	r.scalingCluster.start(webStore...)
-	slow := r.scalingCluster.start(append([]string{"limits.send_rate=256KiB"}, webStore...)...)
+	start := func(sets ...string) *testenv.Node { return r.scalingCluster.start(append(sets, webStore...)...) }
+	fast, _ := start("node.weight=1"), start("node.weight=1")
+	slow := start("node.weight=1000", "limits.send_rate=256KiB") // so it owns almost every extent
 	waitUntilReady(t, r.nodes...)
 	// The others learn of its rate some time after the node itself.
 	testkit.WaitUntil(t, "the node finds its limit", func() bool { return readMetric(t, slow, "glimpse_node_slowdown") >= 3 })
