@@ -102,6 +102,7 @@ func (r *request) parseImport(body map[string]any) (q importing.Request, err err
 	}
 	for field, to := range map[string]*string{
 		"uri": &q.URI, "glance_region": &q.Remote.Region, "glance_image_id": &q.Remote.ImageID, "glance_service_interface": &q.Remote.Interface,
+		image.CheckFileField: &q.CheckedName,
 	} {
 		if v, ok := method[field]; ok {
 			if *to, err = asString(field, v); err != nil {

@@ -3,8 +3,12 @@ package main
 import (
 	"bytes"
 	"compress/gzip"
+	"encoding/json"
+	"errors"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -80,5 +84,40 @@ func TestPushFromURLGivesResultOfLocalFile(t *testing.T) {
 	}
 	if left := len(strings.Fields(s.user("image list --ids", 0))); left != images {
 		t.Errorf("%d images after %d successful pushes", left, images)
+	}
+}
+
+// A push that can't delete its image leaves the same as a push that is killed.
+func TestPushFromURLNeverOffersWrongFile(t *testing.T) {
+	files := map[string]string{"/page.raw": "<html>", "/cut.raw": "\x1f\x8b\x08\x00"}
+	mirror := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, _ = w.Write([]byte(files[r.URL.Path]))
+	}))
+	defer mirror.Close()
+	s := startTestNode(t, "import.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]")
+	node, err := url.Parse(s.url)
+	testkit.Must(t, err)
+	forward := httputil.NewSingleHostReverseProxy(node)
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodDelete {
+			w.WriteHeader(http.StatusForbidden)
+		} else {
+			forward.ServeHTTP(w, r)
+		}
+	}))
+	defer front.Close()
+	for path := range files {
+		if code, _, _ := runCommand("push", "-q", "--endpoint", front.URL, "--visibility", "public", "--from", mirror.URL+path); code == 0 {
+			t.Errorf("%s was accepted", path)
+		}
+	}
+	for _, query := range []string{"status=active", "visibility=public&status=active&os_hidden=true"} {
+		answer, err := front.Client().Get(front.URL + "/v2/images?" + query)
+		testkit.Must(t, err)
+		var list struct{ Images []struct{ Name string } }
+		testkit.Must(t, errors.Join(json.NewDecoder(answer.Body).Decode(&list), answer.Body.Close()))
+		if len(list.Images) > 0 || answer.StatusCode != http.StatusOK {
+			t.Errorf("%s: %s with %v", query, answer.Status, list.Images)
+		}
 	}
 }

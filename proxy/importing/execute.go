@@ -321,6 +321,10 @@ func (s *Service) importData(ctx context.Context, j *job, p parameters, m image.
 			return image.Errorf(image.Conflict, "The disk_format or container_format has changed during the import.")
 		}
 		applyChanges(stored, m, d.Image)
+		//mutate:false TestCheckedFileIsJudgedBeforeImageIsActive
+		if d.IsMisnamed {
+			withhold(stored)
+		}
 		setData(stored, a)
 		stored.SetVerifiedHash(expected)
 		stored.Locations = []image.Location{{URL: a.URL, Metadata: a.Metadata, Status: string(image.Active)}}
@@ -384,6 +388,10 @@ func (s *Service) open(ctx context.Context, j *job, p parameters, d plugins.Data
 	}
 	if err != nil {
 		return d, err
+	}
+	//mutate:false TestCheckedFileIsJudgedBeforeImageIsActive
+	if p.method == WebDownload && p.checkedName != "" {
+		return s.applyPluginsAndJudge(ctx, d, p.checkedName, j.Roles)
 	}
 	return s.applyPlugins(ctx, m, d, j.Roles)
 }

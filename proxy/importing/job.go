@@ -65,6 +65,7 @@ func (s *Service) releaseSlot(j *job) {
 type parameters struct {
 	method      Method
 	uri         string
+	checkedName string
 	remote      RemoteImage
 	stores      []string
 	mustSucceed bool
@@ -81,7 +82,7 @@ func parametersOf(t registry.Task) (p parameters) {
 	req, _ := t.Input["import_req"].(map[string]any)
 	method, _ := req["method"].(map[string]any)
 	text := func(name string) string { v, _ := method[name].(string); return v }
-	p.method, p.uri = Method(text("name")), text("uri")
+	p.method, p.uri, p.checkedName = Method(text("name")), text("uri"), text(image.CheckFileField)
 	p.remote = RemoteImage{Region: text("glance_region"), ImageID: text("glance_image_id"), Interface: text("glance_service_interface")}
 	p.mustSucceed = req["all_stores_must_succeed"] != false
 	switch stores := t.Input["backend"].(type) {

@@ -147,6 +147,9 @@ func (s *Service) newJob(r Request, stores []string) *job {
 	switch r.Method {
 	case WebDownload:
 		method["uri"] = withoutCredentials(r.URI)
+		if r.CheckedName != "" { // in the task, so that every node that runs it finds the name
+			method[image.CheckFileField] = r.CheckedName
+		}
 	case GlanceDownload:
 		method["glance_region"], method["glance_image_id"], method["glance_service_interface"] = r.Remote.Region, r.Remote.ImageID, r.Remote.Interface
 	}
@@ -377,6 +380,8 @@ type Request struct {
 	URI    string      // for WebDownload
 	Remote RemoteImage // for GlanceDownload
 	Stores []string    // destinations; empty: the default store, unless AllStores. CopyImage then needs nil
+	// CheckedName makes WebDownload judge the file by this name before the image is active; "": every file is accepted.
+	CheckedName string
 	// AllStores selects all stores that accept images.
 	AllStores bool
 	// MustSucceed makes one failed store end the import. Otherwise the image is active after the first success.

@@ -49,6 +49,8 @@ type Data struct {
 	Expected image.FileHash
 	// IsOtherFile is true if an earlier pass over the same file has ended with ErrOtherFile.
 	IsOtherFile bool
+	// IsMisnamed is true if Judge has found an archive, or a disk of another format.
+	IsMisnamed bool
 }
 
 // Pipeline runs the plugins. Several goroutines may use it.

@@ -15,6 +15,7 @@ import (
 	"github.com/go-json-experiment/json"
 
 	"glimpse/backends/httpread"
+	"glimpse/registry/image"
 )
 
 // Image contains the fields of an image record that the client needs.
@@ -29,6 +30,8 @@ type Image struct {
 	HashValue  *string `json:"os_hash_value"`
 	// UploadedHash is set if the store keeps other data than was uploaded. It has the form algorithm:hex.
 	UploadedHash string `json:"os_glance_uploaded_hash"`
+	// Misnamed is set if a node has withheld the image; see image.MisnamedProperty.
+	Misnamed string `json:"os_glance_misnamed_file,omitempty"`
 }
 
 // IsConverted reports whether a service has stored the raw disk in an image with this disk_format instead of the image.
@@ -133,6 +136,8 @@ type Import struct {
 	Method string   // glance-direct or web-download
 	URL    string   // for web-download
 	Stores []string // empty: the default store
+	// CheckedName asks a node to judge the file at URL by this name, before the image is active.
+	CheckedName string
 }
 
 // ImportImage starts a task that imports the data of an image.
@@ -140,6 +145,9 @@ func (s *Session) ImportImage(ctx context.Context, id string, i Import) error {
 	method := map[string]any{"name": i.Method}
 	if i.URL != "" {
 		method["uri"] = i.URL
+	}
+	if i.CheckedName != "" {
+		method[image.CheckFileField] = i.CheckedName
 	}
 	body := map[string]any{"method": method}
 	if len(i.Stores) > 0 {

@@ -123,3 +123,18 @@ func TestImportSurvivesLostAnswers(t *testing.T) {
 		t.Errorf("%v, %d imports", err, len(s.imports))
 	}
 }
+
+func TestWithheldImageIsNoResult(t *testing.T) {
+	s := newImportService(t, "success")
+	r := Request{Config: s.newPush(t, nil, true), FileName: "a.raw"}
+	r.URL = s.URL + "/v2/images/missing/file"
+	m, err := r.createImage(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.Size, m.DiskFormat, m.Misnamed = new(int64(1)), new("qcow2"), "true" // converted, so only the URL has the file
+	_, err = r.confirmContent(t.Context(), Result{Image: m}, "raw")
+	if imageapi.CodeOf(err) != imageapi.WrongData || len(s.remainingImages()) != 0 {
+		t.Errorf("%v, left %v", err, s.remainingImages())
+	}
+}

@@ -29,6 +29,8 @@ type Config struct {
 	File   io.ReaderAt
 	Size   int64 // of File
 	Stream io.Reader
+
+	checkedName string // by which the service judges the file at URL; "": no judgement
 }
 
 const (
@@ -143,7 +145,7 @@ func (c Config) storeData(ctx context.Context, id string, n imageapi.Node) (m im
 	if c.URL == "" {
 		return c.uploadOnce(ctx, id, n)
 	}
-	m, err = c.importData(ctx, id, imageapi.Import{Method: "web-download", URL: c.URL, Stores: c.Stores})
+	m, err = c.importData(ctx, id, imageapi.Import{Method: "web-download", URL: c.URL, Stores: c.Stores, CheckedName: c.checkedName})
 	return m, "", err
 }
 

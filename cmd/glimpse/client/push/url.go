@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"strings"
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
@@ -84,8 +85,9 @@ func (r *Request) importURL(ctx context.Context, format string) (Result, error) 
 
 // importByName imports a file whose name promises a disk format, with the result that a local file would have.
 //
-// The judgement reads the new image, and not the URL: this machine may not reach the URL or may get another answer, and a link
-// may work only once. If the name was wrong, another image replaces the first one.
+// A node judges the file before the image is active. Glance and older nodes don't, so this machine judges it again. It reads the
+// new image, and not the URL: this machine may not reach the URL or may get another answer, and a link may work only once. If the
+// name was wrong, another image replaces the first one.
 func (r *Request) importByName(ctx context.Context, format string) (Result, error) {
 	isFinal := r.Attributes["id"] != nil // no second image can replace the first one
 	if isFinal {
@@ -93,9 +95,14 @@ func (r *Request) importByName(ctx context.Context, format string) (Result, erro
 			return r.downloadAndPush(ctx)
 		}
 	}
+	//mutate:delete cmd/glimpse.TestPushFromURLNeverOffersWrongFile
+	r.checkedName = r.FileName
 	result, err := r.importURL(ctx, format)
 	if err == nil {
 		return r.confirmContent(ctx, result, format)
+	}
+	if _, reason, isRefused := strings.Cut(err.Error(), image.RefusedFilePrefix); isRefused {
+		return Result{}, refusalError(image.Errorf(image.Invalid, "%s", reason))
 	}
 	if isFinal || imageapi.CodeOf(err) != imageapi.Failed || !refusedContent.MatchString(err.Error()) {
 		return result, err
@@ -134,22 +141,26 @@ func (r *Request) isDiskOf(head []byte, format string) bool {
 func (r *Request) confirmContent(ctx context.Context, result Result, format string) (Result, error) {
 	m := result.Image
 	head, err := r.readHeadOfImage(ctx, m, format)
-	isInImage := err == nil
+	isInImage, isWithheld := err == nil, m.Misnamed != ""
+	var urlErr error
 	if !isInImage {
-		var other error
-		if head, other = r.readHeadOfURL(ctx); other != nil && ctx.Err() == nil {
+		//mutate:replace TestWithheldImageIsNoResult && !isWithheld =>
+		if head, urlErr = r.readHeadOfURL(ctx); urlErr != nil && ctx.Err() == nil && !isWithheld {
 			result.Warning = fmt.Sprintf("nothing has checked that the file is a disk, because this machine can't read the URL, and %v", err)
 			return result, nil
 		}
 	}
 	//mutate:true cmd/glimpse.TestPushFromURLGivesResultOfLocalFile
-	if ctx.Err() == nil && r.isDiskOf(head, format) {
+	if ctx.Err() == nil && !isWithheld && r.isDiskOf(head, format) {
 		return result, nil
 	}
 	var f localFile
 	switch _, refusal := r.look(head); {
 	case ctx.Err() != nil:
 		err = ctx.Err()
+	case urlErr != nil:
+		err = imageapi.Errorf(imageapi.WrongData, "%q is an archive or has another format than its name says; "+
+			"run the command on a machine that reaches the URL", r.FileName)
 	case refusal != nil:
 		err = refusalError(refusal)
 	case r.Attributes["id"] != nil:
