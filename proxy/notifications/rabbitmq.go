@@ -10,6 +10,7 @@ import (
 	"net"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"glimpse/registry"
@@ -32,8 +33,36 @@ type RabbitMQConfig struct {
 	// true: queues that the node creates are durable. Use the value of your other services
 	AMQPDurableQueues bool `yaml:"amqp_durable_queues" rare:"true"`
 	// true: these queues are quorum queues. Use the value of your other services
-	RabbitQuorumQueue bool        `yaml:"rabbit_quorum_queue" rare:"true"`
-	TLS               *tls.Config `yaml:"-"` // nil: no encryption
+	RabbitQuorumQueue bool `yaml:"rabbit_quorum_queue" rare:"true"`
+	// how often a quorum queue delivers an event. 0: RabbitMQ decides. Use the value of your other services
+	RabbitQuorumDeliveryLimit int64 `yaml:"rabbit_quorum_delivery_limit" min:"0" rare:"true"`
+	// the most events of a quorum queue in memory. 0: RabbitMQ decides. Use the value of your other services
+	RabbitQuorumMaxMemoryLength int64 `yaml:"rabbit_quorum_max_memory_length" min:"0" rare:"true"`
+	// the most bytes of a quorum queue in memory. 0: RabbitMQ decides. Use the value of your other services
+	RabbitQuorumMaxMemoryBytes int64 `yaml:"rabbit_quorum_max_memory_bytes" min:"0" rare:"true"`
+	// true: RabbitMQ deletes the exchange and the queues after their last use. Use the value of your other services
+	AMQPAutoDelete bool `yaml:"amqp_auto_delete" rare:"true"`
+
+	TLS *tls.Config `yaml:"-"` // nil: no encryption
+}
+
+// queueArguments returns the arguments of oslo.messaging. RabbitMQ refuses a service that declares an existing queue with
+// other ones. It does not compare x-ha-policy, so rabbit_ha_queues needs no key.
+func (c RabbitMQConfig) queueArguments() amqp.Table {
+	if !c.RabbitQuorumQueue {
+		return nil
+	}
+	args := amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum}
+	for name, limit := range map[string]int64{
+		"x-delivery-limit":       c.RabbitQuorumDeliveryLimit,
+		"x-max-in-memory-length": c.RabbitQuorumMaxMemoryLength,
+		"x-max-in-memory-bytes":  c.RabbitQuorumMaxMemoryBytes,
+	} {
+		if limit > 0 {
+			args[name] = limit
+		}
+	}
+	return args
 }
 
 // RabbitMQ sends events to a broker, in the format 2.0 of oslo.messaging.
@@ -90,8 +119,26 @@ func (r *RabbitMQ) Deliver(ctx context.Context, events []registry.Event) (done, 
 	return done / len(r.config.Topics), 0, err
 }
 
-// CheckConnection logs in, and sends no event.
-func (r *RabbitMQ) CheckConnection(ctx context.Context) error { return r.connect(ctx) }
+// CheckConnection logs in to all brokers at the same time, and sends no event. The error names each one that fails.
+func (r *RabbitMQ) CheckConnection(ctx context.Context) (all error) {
+	errs := make([]error, len(r.brokers))
+	var logins sync.WaitGroup
+	for i, b := range r.brokers {
+		logins.Go(func() {
+			one := RabbitMQ{config: r.config, brokers: []broker{b}, vhost: r.vhost}
+			errs[i] = one.connect(ctx)
+			one.Close()
+		})
+	}
+	logins.Wait()
+	for _, err := range errs {
+		if all != nil && err != nil {
+			all = fmt.Errorf("%w; %w", all, err) // a finding has one line
+		}
+		all = cmp.Or(all, err)
+	}
+	return all
+}
 
 // closeAfter closes the connection when ctx ends before stop: the library's calls end only with the connection.
 func (r *RabbitMQ) closeAfter(ctx context.Context) (stop func() bool) {
@@ -150,8 +197,9 @@ func (r *RabbitMQ) connect(ctx context.Context) (err error) {
 		scheme = "amqps"
 	}
 	r.conn, err = amqp.DialConfig(scheme+"://"+b.address, amqp.Config{
-		SASL: []amqp.Authentication{&amqp.PlainAuth{Username: b.user, Password: b.password}}, Vhost: r.vhost, TLSClientConfig: r.config.TLS,
-		Heartbeat: 30 * time.Second, Properties: amqp.Table{"connection_name": "glimpse " + r.config.DefaultPublisherID},
+		SASL: []amqp.Authentication{&amqp.PlainAuth{Username: b.user, Password: b.password}}, Vhost: r.vhost,
+		TLSClientConfig: r.config.TLS.Clone(), // the library writes the name of the broker into it
+		Heartbeat:       30 * time.Second, Properties: amqp.Table{"connection_name": "glimpse " + r.config.DefaultPublisherID},
 		Dial: func(network, address string) (net.Conn, error) {
 			conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, network, address)
 			if err == nil { // the library removes this deadline after the handshake
@@ -183,15 +231,12 @@ func (r *RabbitMQ) bindQueue(key string) error {
 	if r.bound[key] {
 		return nil
 	}
-	args, durable := amqp.Table(nil), r.config.AMQPDurableQueues || r.config.RabbitQuorumQueue
-	if r.config.RabbitQuorumQueue {
-		args = amqp.Table{amqp.QueueTypeArg: amqp.QueueTypeQuorum}
-	}
+	args, durable := r.config.queueArguments(), r.config.AMQPDurableQueues || r.config.RabbitQuorumQueue
 	err := r.declare(func(passive bool) error {
 		if passive {
 			return r.ch.ExchangeDeclarePassive(r.config.ControlExchange, "topic", durable, false, false, false, nil)
 		}
-		return r.ch.ExchangeDeclare(r.config.ControlExchange, "topic", durable, false, false, false, nil)
+		return r.ch.ExchangeDeclare(r.config.ControlExchange, "topic", durable, r.config.AMQPAutoDelete, false, false, nil)
 	})
 	if err != nil {
 		return err
@@ -200,7 +245,8 @@ func (r *RabbitMQ) bindQueue(key string) error {
 		if passive {
 			_, err = r.ch.QueueDeclarePassive(key, durable, false, false, false, args)
 		} else {
-			_, err = r.ch.QueueDeclare(key, durable, false, false, false, args)
+			autoDelete := r.config.AMQPAutoDelete && !r.config.RabbitQuorumQueue // RabbitMQ refuses both together
+			_, err = r.ch.QueueDeclare(key, durable, autoDelete, false, false, args)
 		}
 		return err
 	})

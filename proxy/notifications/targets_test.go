@@ -3,6 +3,8 @@ package notifications
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -78,11 +80,14 @@ func TestEventHasNoLargeProperties(t *testing.T) {
 }
 
 // hangingBroker accepts a connection, but answers nothing else. It calls reached when a client
-// opens a channel.
-func hangingBroker(t *testing.T, reached func()) (address string) {
+// opens a channel. secure can be nil.
+func hangingBroker(t *testing.T, secure *tls.Config, reached func()) (address string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
+	if secure != nil {
+		ln = tls.NewListener(ln, secure)
+	}
 	var server sync.WaitGroup
 	server.Go(func() {
 		conn, err := ln.Accept()
@@ -114,7 +119,7 @@ func hangingBroker(t *testing.T, reached func()) (address string) {
 
 func TestDeliveryEndsWithItsContextIfTheBrokerHangs(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	r, err := NewRabbitMQ(RabbitMQConfig{TransportURL: image.Secret("rabbit://" + hangingBroker(t, cancel)), Topics: []string{"n"}})
+	r, err := NewRabbitMQ(RabbitMQConfig{TransportURL: image.Secret("rabbit://" + hangingBroker(t, nil, cancel)), Topics: []string{"n"}})
 	testkit.Must(t, err)
 	ended := make(chan error, 1)
 	go func() {
@@ -128,6 +133,32 @@ func TestDeliveryEndsWithItsContextIfTheBrokerHangs(t *testing.T) {
 		}
 	case <-time.After(20 * time.Second):
 		t.Fatal("the delivery does not end")
+	}
+}
+
+func TestEachBrokerIsVerifiedUnderItsOwnName(t *testing.T) {
+	ca, trusted := testkit.SelfSigned(t, "ca", testkit.AsCA), x509.NewCertPool()
+	trusted.AppendCertsFromPEM(ca.Cert)
+	first, reachFirst := context.WithCancel(t.Context())
+	second, reachSecond := context.WithCancel(t.Context())
+	byName := ca.Issue("second", func(c *x509.Certificate) { c.IPAddresses, c.DNSNames = nil, []string{"localhost"} })
+	url := "rabbit://" + hangingBroker(t, ca.Issue("first").TLS(), reachFirst) + "," +
+		strings.Replace(hangingBroker(t, byName.TLS(), reachSecond), "127.0.0.1", "localhost", 1)
+	r, err := NewRabbitMQ(RabbitMQConfig{TransportURL: image.Secret(url), Topics: []string{"n"}, TLS: &tls.Config{RootCAs: trusted}})
+	testkit.Must(t, err)
+	for i, ctx := range []context.Context{first, second} {
+		if _, _, err := r.Deliver(ctx, newEvents(0, 1)); ctx.Err() == nil {
+			t.Errorf("no login at broker %d: %v", i+1, err)
+		}
+	}
+}
+
+func TestCheckNamesEachBrokerThatFails(t *testing.T) {
+	r, err := NewRabbitMQ(RabbitMQConfig{TransportURL: "rabbit://127.0.0.1:1,127.0.0.1:2/"})
+	testkit.Must(t, err)
+	if text := fmt.Sprint(r.CheckConnection(t.Context())); !strings.HasPrefix(text, "127.0.0.1:1: ") ||
+		!strings.Contains(text, "; 127.0.0.1:2: ") {
+		t.Error(text)
 	}
 }
 

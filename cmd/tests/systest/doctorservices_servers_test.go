@@ -59,6 +59,7 @@ func TestDoctorNamesMistakesWithRabbitMQ(t *testing.T) {
 	address := testenv.RabbitMQ(t).Addr
 	examineMistakes(t, testenv.Glimpse, []string{key + "guest@" + address + "/"},
 		mistake{"password", []string{key + "s3cret@" + address + "/"}},
+		mistake{"127.0.0.1:1", []string{key + "guest@" + address + ",guest:guest@127.0.0.1:1/"}},
 		mistake{"vhost", []string{key + "guest@" + address + "/missing"}})
 }
 
