@@ -129,13 +129,13 @@ func (c *converter) set(key string, value any, from osloconfig.Value) {
 	}
 }
 
-// get returns a setting that has a value.
+// get returns a setting that has a value, or whose empty value has a meaning.
 func (c *converter) get(section, option string, former ...osloconfig.Name) (osloconfig.Value, bool) {
 	v, ok := c.Get(section, option, former...)
 	if strings.Contains(v.Text, " #") {
 		c.Report.add(Check, v.Name, "the value contains the text after #, because Glance knows no comments behind a value")
 	}
-	return v, ok && v.Text != ""
+	return v, ok && (v.Text != "" || c.keepsEmpty(option, v))
 }
 
 // text returns the value of a setting, or "".

@@ -100,6 +100,7 @@ var storeOptions = map[string]string{
 
 // reportIgnored reports all settings that the conversion has not read.
 func (c *converter) reportIgnored() {
+	c.reportDifferences(differences)
 	for _, v := range c.Unread() {
 		c.Report.add(classify(v.Name))
 	}

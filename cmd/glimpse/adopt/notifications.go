@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"cmp"
 	"net/url"
 	"slices"
 	"strings"
@@ -25,18 +26,24 @@ func (c *converter) convertNotifications() {
 			c.Report.add(Action, v.Name, "Glimpse sends notifications only to RabbitMQ and to a webhook: see docs/notifications.md")
 		}
 	}
+	topics, hasTopics := c.get(messaging, "topics", parseNames("rpc_notifier2/topics DEFAULT/notification_topics")...)
+	reason := "Glance sends no notifications, because driver selects none"
+	if sends && hasTopics && len(topics.List()) == 0 {
+		sends, reason = false, "Glance sends no notifications, because topics is empty"
+	}
 	if !sends {
 		if len(drivers) > 0 {
 			c.Report.add(NoEffect, drivers[0].Name, "Glimpse sends notifications if notifications.transport_url is set")
 		}
-		const reason = "Glance sends no notifications, because driver selects none"
 		if ok {
 			c.Report.add(NoEffect, transport.Name, reason)
 		}
 		if hasRPC {
 			c.Report.add(NoEffect, rpc.Name, reason)
 		}
-		c.ignore(messaging, "topics", reason)
+		if hasTopics {
+			c.Report.add(NoEffect, topics.Name, reason)
+		}
 		return
 	}
 	if !ok {
@@ -58,16 +65,21 @@ func (c *converter) convertNotifications() {
 	}
 	address, query, _ := strings.Cut(transport.Text, "?")
 	c.set("notifications.transport_url", address, transport)
-	if topics, ok := c.get(messaging, "topics", osloconfig.Name{Section: "rpc_notifier2", Option: "topics"}, former("notification_topics")); ok {
+	if hasTopics {
 		c.set("notifications.topics", topics.List(), topics)
 	}
 	c.convertRabbit(transport, query)
+	c.reportDifferences(rabbitDifferences)
 }
 
 // rabbitOptions contains the options for RabbitMQ that Glimpse has, with their former names.
 var rabbitOptions = []struct{ option, former string }{
 	{"amqp_durable_queues", ""},
 	{"rabbit_quorum_queue", ""},
+	{"rabbit_quorum_delivery_limit", ""},
+	{"rabbit_quorum_max_memory_length", "rabbit_quroum_max_memory_length"},
+	{"rabbit_quorum_max_memory_bytes", "rabbit_quroum_max_memory_bytes"},
+	{"amqp_auto_delete", "amqp_auto_delete"},
 	{"ssl", "rabbit_use_ssl"},
 	{"ssl_ca_file", "kombu_ssl_ca_certs"},
 	{"ssl_cert_file", "kombu_ssl_certfile"},
@@ -83,7 +95,10 @@ func (c *converter) convertRabbit(transport osloconfig.Value, query string) {
 	values := map[string]osloconfig.Value{}
 	for _, o := range rabbitOptions {
 		v, ok := c.get(rabbit, o.option, osloconfig.Name{Section: rabbit, Option: o.former})
-		if text := parameters.Get(o.option); text != "" {
+		if o.former == o.option && !ok { // only the section has changed
+			v, ok = c.get("DEFAULT", o.former)
+		}
+		if text := cmp.Or(parameters.Get(o.option), parameters.Get(o.former)); text != "" {
 			v, ok = transport, true
 			v.Text = text
 		}
@@ -91,11 +106,16 @@ func (c *converter) convertRabbit(transport osloconfig.Value, query string) {
 			values[o.option] = v
 		}
 		parameters.Del(o.option)
+		parameters.Del(o.former)
 	}
 	usesTLS, err := values["ssl"].Bool()
 	if v, given := values["ssl"]; given && err != nil { // only a valid "false" sends the password without TLS
 		usesTLS = true
 		c.set("notifications.ssl", true, v)
+	}
+	if _, hasCA := values["ssl_ca_file"]; usesTLS && !hasCA {
+		c.Report.add(Check, values["ssl"].Name, "without ssl_ca_file, Glance accepts any certificate of RabbitMQ. "+
+			"Glimpse needs one that this machine trusts, or notifications.ssl_ca_file")
 	}
 	for _, o := range rabbitOptions {
 		v, ok := values[o.option]
@@ -103,7 +123,12 @@ func (c *converter) convertRabbit(transport osloconfig.Value, query string) {
 			continue
 		}
 		isFile := strings.HasSuffix(o.option, "_file")
+		isLimit := strings.HasPrefix(o.option, "rabbit_quorum_") && o.option != "rabbit_quorum_queue"
 		switch is, err := v.Bool(); {
+		case isLimit && v.Text == "0":
+			c.Report.add(NoEffect, v.Name, ownMessaging)
+		case isLimit:
+			c.copy("notifications."+o.option, v, toCount)
 		case isFile && !usesTLS:
 			c.Report.add(NoEffect, v.Name, "the connection to RabbitMQ has no TLS")
 		case isFile:

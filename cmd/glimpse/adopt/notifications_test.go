@@ -11,3 +11,23 @@ func TestOnlyValidFalseEndsTLSToRabbitMQ(t *testing.T) {
 		}
 	}
 }
+
+const sending = "[oslo_messaging_notifications]\ndriver = messagingv2\ntransport_url = rabbit://u:p@127.0.0.1/"
+
+func TestOptionsOfQueuesBecomeKeys(t *testing.T) {
+	const quorum = "\n[oslo_messaging_rabbit]\nrabbit_quorum_queue = true\n"
+	for _, c := range []struct{ text, key, want string }{
+		{quorum + "rabbit_quorum_delivery_limit = 5", "rabbit_quorum_delivery_limit", "5"},
+		{quorum + "rabbit_quorum_delivery_limit = 0", "rabbit_quorum_delivery_limit", ""},
+		{quorum + "rabbit_quorum_max_memory_length = 6", "rabbit_quorum_max_memory_length", "6"},
+		{quorum + "rabbit_quroum_max_memory_bytes = 7", "rabbit_quorum_max_memory_bytes", "7"},
+		{"?rabbit_quroum_max_memory_bytes=8" + quorum + "rabbit_quorum_max_memory_bytes = 7", "rabbit_quorum_max_memory_bytes", "8"},
+		{"\n[DEFAULT]\namqp_auto_delete = true", "amqp_auto_delete", "true"},
+		{"\ntopics =", "transport_url", ""},
+	} {
+		r, _ := convert(t, login+sending+c.text)
+		if got := r.value("notifications." + c.key); got != c.want {
+			t.Errorf("%q: %s is %q", c.text, c.key, got)
+		}
+	}
+}

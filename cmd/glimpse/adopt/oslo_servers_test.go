@@ -27,6 +27,7 @@ type osloOption struct {
 	Section, Option string
 	Former          [][2]string
 	Multi, Set      bool
+	HasDefault      bool // it is not empty, 0 or false
 	Value           any
 }
 
@@ -158,6 +159,25 @@ func TestEveryOptionOfGlanceIsKnown(t *testing.T) {
 	for _, e := range r.Report.entries {
 		if strings.Contains(e.text, "neither Glance nor") {
 			t.Errorf("[%s] %v are unknown", e.section, e.options)
+		}
+	}
+}
+
+// In oslo.config, an empty value does not select the default.
+func TestNoEmptyValueSilentlyBecomesADefault(t *testing.T) {
+	_, plain := convert(t, login)
+	for _, o := range readWithOslo(t)[0] {
+		isOfStore := isStoreOption(o.Option)    // an empty number of a store does select the default
+		isUnused := o.Option == "transport_url" // this Glance sends no notifications
+		if !o.HasDefault || o.Multi || isOfStore || isUnused {
+			continue
+		}
+		r, _ := convert(t, fmt.Sprintf("%s[%s]\n%s =\n", login, o.Section, o.Option))
+		text, err := r.YAML()
+		testkit.Must(t, err)
+		isReported := slices.ContainsFunc(r.Report.entries, func(e *entry) bool { return slices.Contains(e.options, o.Option) })
+		if !isReported && bytes.Count(text, []byte("\n")) == strings.Count(plain, "\n") {
+			t.Errorf("[%s] %s", o.Section, o.Option)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -17,6 +18,9 @@ import (
 var filters = []string{
 	"oslo_middleware", "glance.api.middleware", "osprofiler.web", "keystonemiddleware.auth_token", "glance.api:", "oslo.middleware",
 }
+
+// lackedFilters matches the filters of oslo.middleware that Glimpse lacks. Glance's own paste file has none of them.
+var lackedFilters = regexp.MustCompile(`RequestBodySizeLimiter|BasicAuthMiddleware|SSLMiddleware`)
 
 // convertPipeline converts the selection of middleware, which decides about authentication.
 func (c *converter) convertPipeline() {
@@ -139,7 +143,8 @@ func (w *walk) examine(section *configparser.Section) {
 		w.mode = "none"
 	case strings.Contains(factory, "keystonemiddleware.audit"):
 		w.Report.add(Check, osloconfig.Name{Section: section.Name, Option: "paste.filter_factory"}, "Glance writes audit events for each request. If you need them, set notifications.audit.driver")
-	case !slices.ContainsFunc(filters, func(known string) bool { return strings.HasPrefix(factory, known) }):
+	case lackedFilters.MatchString(factory),
+		!slices.ContainsFunc(filters, func(known string) bool { return strings.HasPrefix(factory, known) }):
 		w.Report.add(Action, osloconfig.Name{Section: section.Name, Option: "paste.filter_factory"}, "Glimpse runs no middleware in Python: let a proxy in front do this work")
 	}
 	if path := w.value(section, "disable_by_file_path"); path != "" {

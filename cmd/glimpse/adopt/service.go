@@ -55,6 +55,10 @@ func (c *converter) convertPolicy() {
 	file, given := c.get("oslo_policy", "policy_file", osloconfig.Name{Section: "DEFAULT", Option: "policy_file"})
 	if !given {
 		file = osloconfig.Value{Name: osloconfig.Name{Section: "oslo_policy", Option: "policy_file"}, Text: "policy.yaml"}
+		//mutate:false TestFormerPolicyFileCountsWithoutASetting
+		if _, err := c.FindFile(file.Text); err != nil {
+			file.Text = "policy.json" // as in oslo.policy
+		}
 	}
 	if path, err := c.FindFile(file.Text); err == nil {
 		c.addPolicy("auth.policy_file", path, given, file)

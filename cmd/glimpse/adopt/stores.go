@@ -16,6 +16,8 @@ import (
 // glanceStore is the section for the stores of a Glance without enabled_backends.
 const glanceStore = "glance_store"
 
+const backendDefaults = "backend_defaults"
+
 type store struct {
 	*converter
 	id      string
@@ -123,10 +125,11 @@ func (c *converter) convertStore(id, kind, section string, from osloconfig.Value
 
 // get returns a setting of the store. The section backend_defaults contains values for all stores.
 func (s store) get(option string) (osloconfig.Value, bool) {
-	if v, ok := s.converter.get(s.section, option); ok || s.section == glanceStore {
-		return v, ok
+	own, isSet := s.Get(s.section, option)
+	if s.section == glanceStore || isSet && (own.Text != "" || !slices.Contains(storeNumbers, option)) {
+		return s.converter.get(s.section, option)
 	}
-	return s.converter.get("backend_defaults", option)
+	return s.converter.get(backendDefaults, option)
 }
 
 func (s store) set(key string, value any, from osloconfig.Value) {
@@ -157,7 +160,11 @@ func (s store) copyPath(option, key string) {
 func (s store) convertFile() {
 	var folders []string
 	all := s.GetAll(s.section, "filesystem_store_datadirs")
-	if single, ok := s.get("filesystem_store_datadir"); ok && len(all) == 0 {
+	single, hasSingle := s.get("filesystem_store_datadir")
+	if len(all) == 0 && !hasSingle && s.section != glanceStore {
+		all = s.GetAll(backendDefaults, "filesystem_store_datadirs")
+	}
+	if hasSingle && len(all) == 0 {
 		folders = []string{single.Text}
 		s.set("path", single.Text, single)
 	}

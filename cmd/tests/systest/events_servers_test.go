@@ -4,6 +4,7 @@ package systest
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +13,10 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/adopt"
+	"glimpse/cmd/glimpse/osloconfig"
+	"glimpse/proxy/notifications"
+	"glimpse/registry"
 
 	"github.com/google/go-cmp/cmp"
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -179,4 +184,52 @@ func TestEventsAreSentAfterTheirQueueHasDisappeared(t *testing.T) {
 	testkit.Must(t, err)
 	a.create("second", "raw")
 	readNotices(t, conn, "gone.info", "image.create")
+}
+
+// osloSender sends an event with the settings of each file in its arguments.
+const osloSender = `
+import sys
+import oslo_messaging
+from oslo_config import cfg
+for file in sys.argv[1:]:
+    conf = cfg.ConfigOpts()
+    conf(["--config-file", file], default_config_dirs=[])
+    transport = oslo_messaging.get_notification_transport(conf)
+    target = oslo_messaging.Target(topic=conf.control_exchange + ".info")
+    transport._send_notification(target, {}, {}, 2.0, retry=0)
+`
+
+// All services share the queues. RabbitMQ refuses a service that declares an existing queue with other arguments.
+func TestOtherServicesCanUseTheQueuesThatGlimpseCreates(t *testing.T) {
+	t.Parallel()
+	testenv.NeedFile(t, "/usr/lib/python3/dist-packages/oslo_messaging/transport.py")
+	broker := testenv.RabbitMQ(t)
+	args := []string{"-c", osloSender}
+	for i, options := range []string{
+		"amqp_durable_queues = true",
+		"amqp_auto_delete = true",
+		"rabbit_ha_queues = true", // RabbitMQ does not compare its argument
+		"rabbit_quorum_delivery_limit = 5",
+		"rabbit_quorum_queue = true\nrabbit_quorum_delivery_limit = 5\n" +
+			"rabbit_quroum_max_memory_length = 7\nrabbit_quroum_max_memory_bytes = 5000000000",
+	} {
+		file := testkit.TempFile(t, fmt.Appendf(nil, "[DEFAULT]\ncontrol_exchange = shared%d\ntransport_url = rabbit://guest:guest@%s/\n"+
+			"[database]\nconnection = sqlite:///glance.db\n[oslo_messaging_notifications]\ndriver = messagingv2\ntopics = shared%[1]d\n"+
+			"[oslo_messaging_rabbit]\n%[3]s\n", i, broker.Addr, options))
+		settings, err := osloconfig.Read([]string{file}, nil)
+		testkit.Must(t, err)
+		adopted, err := adopt.Convert(settings, nil)
+		testkit.Must(t, err)
+		c, err := adopted.Config("glimpse.yaml")
+		testkit.Must(t, err)
+		target, err := notifications.NewRabbitMQ(c.Notifications.RabbitMQConfig)
+		testkit.Must(t, err)
+		_, _, err = target.Deliver(t.Context(), []registry.Event{{ID: "1", Priority: "INFO", Payload: []byte("{}")}})
+		target.Close()
+		testkit.Must(t, err)
+		args = append(args, file)
+	}
+	if out, err := testenv.TryRun(t, nil, "/usr/bin/python3", args...); err != nil {
+		t.Errorf("%v: %s", err, out)
+	}
 }

@@ -1,7 +1,7 @@
 """Read configuration files with oslo.config and the options of Glance.
 
 Input: a JSON list of lists of files. Output: a JSON list with the options for each element. Each option
-has its former names and, if the files set it, its value.
+has its former names, whether it has a default and, if the files set it, its value.
 """
 import copy
 import json
@@ -51,7 +51,8 @@ def read(files):
     conf([arg for file in files for arg in ("--config-file", file)], project="glance", default_config_dirs=[])
     found = []
     for (group, dest), opt in sorted(OPTIONS.items()):
-        item = {"section": group, "option": dest, "former": names(group, opt), "multi": opt.multi}
+        item = {"section": group, "option": dest, "former": names(group, opt), "multi": opt.multi,
+                "hasDefault": bool(opt.default)}
         try:
             opt._get_from_namespace(conf._namespace, None if group == "DEFAULT" else group)
             item["set"] = True
