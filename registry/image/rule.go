@@ -2,6 +2,7 @@ package image
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -9,7 +10,7 @@ import (
 // Rule selects images, for the keys cache.warm and stores.ID.keep. An image must meet all conditions that are set.
 type Rule struct {
 	Tag string `yaml:"tag" json:"tag,omitempty"` // the image has this tag
-	// the image has these custom properties, such as {os_distro: ubuntu}
+	// the image has these custom properties, such as {os_distro: ubuntu}. disk_format and other attributes never match
 	Property   map[string]string `yaml:"property" json:"property,omitempty"`
 	Visibility string            `yaml:"visibility" json:"visibility,omitempty"` // the image is public, community, shared or private
 	Owner      string            `yaml:"owner" json:"owner,omitempty"`           // the project with this id owns the image
@@ -28,6 +29,25 @@ func CheckRules(rules []Rule) (errs []error) {
 		}
 	}
 	return errs
+}
+
+// DescribeUselessRules returns a warning for each attribute that the rules of a key take for a custom property. These are no
+// errors, because earlier versions start with such rules.
+func DescribeUselessRules(key string, rules []Rule) (warnings []string) {
+	for i, r := range rules {
+		for _, name := range slices.Sorted(maps.Keys(r.Property)) {
+			if !IsAttribute(name) {
+				continue
+			}
+			remedy := "give the images a tag, and use a rule such as {tag: golden}"
+			if condition := strings.TrimSuffix(name, "s"); slices.Contains([]string{"tag", "visibility", "owner", "name"}, condition) {
+				remedy = fmt.Sprintf("use the condition {%s: %.100s}", condition, r.Property[name])
+			}
+			cause := fmt.Sprintf("rule %d of %s matches no image, because %s is not a custom property", i+1, key, name)
+			warnings = append(warnings, cause+": "+remedy)
+		}
+	}
+	return warnings
 }
 
 // Matches reports whether an image meets the conditions, in any status.

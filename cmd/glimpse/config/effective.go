@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"glimpse/backends/open"
+	"glimpse/registry/image"
 	"glimpse/registry/secret"
 	"glimpse/registry/settings"
 
@@ -132,9 +133,29 @@ func describeValue(k settings.Key) string {
 		}
 	case open.Mode:
 		return fmt.Sprintf("%#o", uint32(v))
+	case []image.Rule, []WarmRule:
+		return secret.Redact(describeRules(v))
 	}
 	//mutate:replace TestEffectiveSettingsContainNoSecret secret.Redact( => secret.Redact("") + (
 	return secret.Redact(fmt.Sprint(reflect.Indirect(k.Value)))
+}
+
+// describeRules returns a list of rules as one line of YAML, with only the conditions that are set.
+func describeRules(rules any) string {
+	var list yaml.Node
+	_ = list.Encode(rules) // rules consist of texts
+	list.Style = yaml.FlowStyle
+	for _, rule := range list.Content {
+		var set []*yaml.Node
+		for pair := range slices.Chunk(rule.Content, 2) {
+			if pair[1].Value != "" || len(pair[1].Content) > 0 {
+				set = append(set, pair...)
+			}
+		}
+		rule.Content = set
+	}
+	text, _ := yaml.Marshal(&list)
+	return strings.TrimSpace(string(text))
 }
 
 // describeRegistry shows which database a node uses, unless a part of the password could be mistaken for that.

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"net/url"
@@ -25,7 +26,7 @@ var storeID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,63}$`)
 // minSendRate catches a rate without its unit, which would stop all downloads.
 const minSendRate Bytes = 64 << 10
 
-// validate returns all errors of the configuration.
+// validate returns all errors of the configuration, and adds the warnings about rules.
 func (c *Config) validate() error {
 	var errs []error
 	bad := func(key, format string, args ...any) {
@@ -151,12 +152,12 @@ func (c *Config) OpsSocket() (path string, ok bool) {
 // validateStores checks the keys of each store in the same way as its driver.
 func (c *Config) validateStores(bad func(key, format string, args ...any)) (errs []error) {
 	readOnly := map[string]bool{}
-	for id, keys := range c.Stores {
+	for _, id := range slices.Sorted(maps.Keys(c.Stores)) {
 		if !storeID.MatchString(id) || strings.HasPrefix(id, "os_glance_") {
 			bad("stores."+id, "invalid store id; use letters, digits, - and _, and do not begin with os_glance_")
 			continue
 		}
-		s, err := open.Decode(id, keys, open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
+		s, err := open.Decode(id, c.Stores[id], open.Dirs{Data: c.DataDir, Config: c.FilesDir()})
 		if err != nil {
 			errs = append(errs, err)
 			continue
@@ -165,6 +166,7 @@ func (c *Config) validateStores(bad func(key, format string, args ...any)) (errs
 		for _, err := range image.CheckRules(s.Keep) {
 			bad("stores."+id+".keep", "%w", err)
 		}
+		c.Warnings = append(c.Warnings, image.DescribeUselessRules("stores."+id+".keep", s.Keep)...)
 		if len(s.Keep) > 0 && readOnly[id] {
 			bad("stores."+id+".keep", "the store is read-only, so it can get no copies")
 		}
@@ -360,6 +362,7 @@ func (c *Config) validateWarm(bad func(key, format string, args ...any)) {
 	for _, err := range image.CheckRules(rules) {
 		bad("cache.warm", "%w", err)
 	}
+	c.Warnings = append(c.Warnings, image.DescribeUselessRules("cache.warm", rules)...)
 }
 
 // apiVersion matches the part of an address that a node adds itself.

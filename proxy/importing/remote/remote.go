@@ -129,17 +129,11 @@ func (s *Source) readRecord(ctx context.Context, token image.Secret, at string) 
 	return r, s.selectProperties(all), nil
 }
 
-// baseAttributes are the fields of an image record that begin like properties of users.
-var baseAttributes = []string{
-	"id", "name", "status", "visibility", "protected", "os_hidden", "checksum", "os_hash_algo", "os_hash_value", "owner", "size", "virtual_size", "container_format",
-	"disk_format", "created_at", "updated_at", "tags", "direct_url", "min_ram", "min_disk", "self", "file", "stores", "schema", "locations", "location", "deleted", "deleted_at",
-}
-
 func (s *Source) selectProperties(all map[string]any) map[string]string {
 	selected := map[string]string{}
 	for name, v := range all {
 		value, isText := v.(string)
-		if !isText || slices.Contains(baseAttributes, name) || strings.HasPrefix(name, "os_glance_") || name == image.ExpectedHashProperty {
+		if !isText || image.IsAttribute(name) || strings.HasPrefix(name, "os_glance_") || name == image.ExpectedHashProperty {
 			continue
 		}
 		if slices.ContainsFunc(s.Prefixes, func(p string) bool { return strings.HasPrefix(name, p) }) {
