@@ -153,6 +153,7 @@ func (k *KeystoneAuth) Authenticate(ctx context.Context, r Request) (Identity, e
 	}
 	// Access rules restrict the requests of the user, not those that a service makes for the user.
 	//mutate:false TestApplicationCredentialAccessRules
+	//mutate:replace TestApplicationCredentialAccessRules !hasServiceRole => service.identity.UserID == ""
 	if !hasServiceRole && !isPermitted(v.accessRules, r.Method, r.Path) {
 		return Identity{}, errUnauthenticated
 	}

@@ -219,7 +219,9 @@ func TestApplicationCredentialAccessRules(t *testing.T) {
 	f.addToken("none", time.Hour, rules(), "member")
 	f.addToken("free", time.Hour, map[string]any{"application_credential": map[string]any{"id": "x"}}, "member")
 	f.addToken("svc", time.Hour, nil, "service")
-	k := newAuth(t, f.config())
+	lenient := f.config()
+	lenient.ServiceTokenRolesRequired = false
+	strict, anyRole := newAuth(t, f.config()), newAuth(t, lenient)
 	for _, c := range []struct {
 		token, service, method, path string
 		want                         bool
@@ -229,11 +231,15 @@ func TestApplicationCredentialAccessRules(t *testing.T) {
 		{"one", "", "DELETE", "/v2/images/1", false},
 		{"one", "svc", "DELETE", "/v2/images/1", true},
 		{"one", "nonsense", "DELETE", "/v2/images/1", false},
+		{"one", "one", "DELETE", "/v2/images/1", false}, // keystonemiddleware accepts any text as the service token
 		{"none", "", "GET", "/v2/images", false},
 		{"free", "", "DELETE", "/v2/images/1", true},
 	} {
-		if _, err := authenticate(t, k, Request{Token: c.token, ServiceToken: c.service, Method: c.method, Path: c.path}); (err == nil) != c.want {
-			t.Errorf("%+v: %v", c, err)
+		for _, k := range []*KeystoneAuth{strict, anyRole} {
+			_, err := authenticate(t, k, Request{Token: c.token, ServiceToken: c.service, Method: c.method, Path: c.path})
+			if (err == nil) != c.want {
+				t.Errorf("%+v, roles required: %v: %v", c, k == strict, err)
+			}
 		}
 	}
 }
