@@ -1,6 +1,7 @@
 package adopt
 
 import (
+	"cmp"
 	"slices"
 
 	"glimpse/cmd/glimpse/osloconfig"
@@ -28,17 +29,24 @@ var differences = []difference{
 	{"healthcheck", "allowed_source_ranges", isOneOf(), Check, openHealthcheck},
 	{"healthcheck", "ignore_proxied_requests", isFlag(false), Check, openHealthcheck},
 	{"taskflow_executor", "conversion_format", isOneOf(), Check, "Glimpse converts images only with image_conversion in import.plugins"},
-	{
-		"key_manager", "backend", isOneOf("barbican", "castellan.key_manager.barbican_key_manager.BarbicanKeyManager"), Check,
-		"Glimpse reads certificates only from Barbican or from a folder: if users sign images, set signatures.certificates",
-	},
+	{"key_manager", "backend", isBarbican, Check, otherKeyManager},
+	{"key_manager", "api_class", isBarbican, Check, otherKeyManager}, // the former name of backend
 	{"profiler", "enabled", isFlag(false), Check, "Glimpse does not support OSProfiler: see tracing in glimpse.example.yaml"},
 	{
-		"barbican", "barbican_region_name", isOwnRegion, Check,
+		"barbican", "barbican_region_name", unlessSet(barbicanEndpoint, isOwnRegion), Check,
 		"Glimpse uses the Barbican in auth.keystone.region_name, unless you set signatures.barbican_endpoint",
 	},
 	{
-		"oslo_limit", "endpoint_region_name", isOwnRegion, Check,
+		"barbican", "barbican_endpoint_type", unlessSet(barbicanEndpoint, isOwnInterface), Check,
+		"Glimpse uses the Barbican with auth.keystone.interface, unless you set signatures.barbican_endpoint",
+	},
+	{"barbican", "send_service_user_token", isFlag(false), Check, "Glimpse sends only the token of the user: Barbican must accept this token alone"},
+	{
+		"oslo_limit", "endpoint_service_type", unlessSet(limitEndpoint, isOneOf("image")), Check,
+		"Glimpse uses the limits of the Image service, unless you set auth.keystone.limit_endpoint_id",
+	},
+	{
+		"oslo_limit", "endpoint_region_name", unlessSet(limitEndpoint, isOwnRegion), Check,
 		"Glimpse uses the limits in auth.keystone.region_name, unless you set auth.keystone.limit_endpoint_id",
 	},
 }
@@ -55,7 +63,31 @@ var rabbitDifferences = []difference{
 	},
 }
 
-const openHealthcheck = "Glimpse answers /healthcheck for every client: restrict this path in the load balancer"
+const (
+	openHealthcheck = "Glimpse answers /healthcheck for every client: restrict this path in the load balancer"
+	otherKeyManager = "Glimpse reads certificates only from Barbican or from a folder: if users sign images, set signatures.certificates"
+)
+
+// The keys that replace a search in Keystone's catalog.
+const (
+	barbicanEndpoint = "signatures.barbican_endpoint"
+	limitEndpoint    = "auth.keystone.limit_endpoint_id"
+)
+
+var isBarbican = isOneOf("barbican", "castellan.key_manager.barbican_key_manager.BarbicanKeyManager")
+
+// unlessSet makes all values harmless if the conversion has set a key.
+func unlessSet(key string, isHarmless func(*converter, osloconfig.Value) bool) func(*converter, osloconfig.Value) bool {
+	return func(c *converter, v osloconfig.Value) bool {
+		_, isSet := c.document.converted(key)
+		return isSet || isHarmless(c, v)
+	}
+}
+
+func isOwnInterface(c *converter, v osloconfig.Value) bool {
+	own, _ := c.document.converted("auth.keystone.interface")
+	return cmp.Or(own, "internal") == v.Text
+}
 
 func isFlag(want bool) func(*converter, osloconfig.Value) bool {
 	return func(_ *converter, v osloconfig.Value) bool {

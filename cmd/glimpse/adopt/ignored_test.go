@@ -26,6 +26,10 @@ func TestSettingThatChangesGlanceIsNotCalledWithoutEffect(t *testing.T) {
 		{"profiler", "enabled", "false", "true"},
 		{"barbican", "barbican_region_name", "one", "two"},
 		{"oslo_limit", "endpoint_region_name", "one", "two"},
+		{"oslo_limit", "endpoint_service_type", "image", "pictures"},
+		{"key_manager", "api_class", "castellan.key_manager.barbican_key_manager.BarbicanKeyManager", "vault"},
+		{"barbican", "barbican_endpoint_type", "internal", "public"},
+		{"barbican", "send_service_user_token", "false", "true"},
 		{rabbit, "rabbit_login_method", "AMQPLAIN", "EXTERNAL"},
 		{rabbit, "ssl_enforce_hostname_verification", "true", "false"},
 		{rabbit, "ssl", "false", "true"}, // without ssl_ca_file
@@ -35,6 +39,19 @@ func TestSettingThatChangesGlanceIsNotCalledWithoutEffect(t *testing.T) {
 			if r.needsAttention(c.option) != want {
 				t.Errorf("%s = %s:\n%s", c.option, value, printed(r))
 			}
+		}
+	}
+}
+
+func TestSearchInTheCatalogHasNoEffectWithAGivenEndpoint(t *testing.T) {
+	for option, given := range map[string]string{
+		"endpoint_region_name":   "[oslo_limit]\nendpoint_id = 1",
+		"endpoint_service_type":  "[oslo_limit]\nendpoint_id = 1",
+		"barbican_region_name":   "[barbican]\nbarbican_endpoint = https://barbican",
+		"barbican_endpoint_type": "[barbican]\nbarbican_endpoint = https://barbican",
+	} {
+		if r, _ := convert(t, login+given+"\n"+option+" = admin"); r.needsAttention(option) {
+			t.Errorf("%s:\n%s", option, printed(r))
 		}
 	}
 }
