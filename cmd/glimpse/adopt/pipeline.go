@@ -139,6 +139,7 @@ func (w *walk) examine(section *configparser.Section) {
 	case factory == "":
 	case strings.Contains(factory, "auth_token"):
 		w.mode = "keystone"
+		w.reportAuthtoken(section)
 	case strings.Contains(factory, "UnauthenticatedContextMiddleware"):
 		w.mode = "none"
 	case strings.Contains(factory, "keystonemiddleware.audit"):
@@ -147,6 +148,7 @@ func (w *walk) examine(section *configparser.Section) {
 		!slices.ContainsFunc(filters, func(known string) bool { return strings.HasPrefix(factory, known) }):
 		w.Report.add(Action, osloconfig.Name{Section: section.Name, Option: "paste.filter_factory"}, "Glimpse runs no middleware in Python: let a proxy in front do this work")
 	}
+	w.reportHealthcheck(section)
 	if path := w.value(section, "disable_by_file_path"); path != "" {
 		w.document.set("api.disable_by_file_path", path, "["+section.Name+"] disable_by_file_path in "+w.file)
 	}
