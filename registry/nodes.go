@@ -58,7 +58,8 @@ func CheckHeartbeat(epoch uint32, peer string, n NodeRow) error {
 		return nil
 	}
 	return image.Errorf(image.Conflict, "Two nodes have the id %s: one at %s of epoch %d, and this one at %s of epoch %d. "+
-		"Stop one of them and remove the file node-id from its data_dir.", n.ID, peer, epoch, n.Peer, n.Epoch)
+		"Stop the one with the copied data_dir, and restart the other one. The copy needs a new id and a new certificate.",
+		n.ID, peer, epoch, n.Peer, n.Epoch)
 }
 
 // Other nodes see a row for a lease longer than its own node relies on it, and for the difference of the clocks.

@@ -109,7 +109,8 @@ func (m *Members) updateMember(n *memberlist.Node) {
 // reportDuplicateID logs an error, because two nodes with one id own the same extents.
 func (m *Members) reportDuplicateID(name, address string) {
 	if m.gossipLog.countRejected(reasonDuplicateID, address) {
-		m.log.ErrorContext(context.Background(), "two nodes run with one id: the later start counts; stop the other one, and remove node-id from its data_dir if it was copied",
+		m.log.ErrorContext(context.Background(), "two nodes run with one id, and the later start counts: "+
+			"stop the one with the copied data_dir, and restart the other one; glimpse doctor has the remedy for the copy",
 			"node", name, "this", m.instanceName, "other", address)
 	}
 }
