@@ -19,6 +19,8 @@ var privateBridge = regexp.MustCompile(`^(br-[0-9a-f]{12}|docker_gwbridge|nodelo
 // candidate is an address of this machine, with the reasons for and against announcing it.
 type candidate struct {
 	ip      netip.Addr
+	network netip.Prefix
+	device  string
 	bridge  bool // see privateBridge
 	reaches bool // this machine sends to another node from this address
 	listed  bool // Config.Join or Config.ListAddresses has this address
@@ -91,6 +93,7 @@ func listCandidates(bind netip.Addr) (all []candidate, err error) {
 			if ip := network.Addr(); err == nil && ip.IsGlobalUnicast() && in.Flags&net.FlagUp != 0 {
 				all = append(all, candidate{
 					ip: ip, bridge: privateBridge.MatchString(in.Name), family: ip.Is4() == bind.Is4(), usual: ip.String() == usual,
+					network: network, device: in.Name,
 				})
 			}
 		}
