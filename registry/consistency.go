@@ -27,6 +27,9 @@ type ObjectOwners struct {
 	Uploads   []ObjectUpload
 }
 
+// StuckAge is the time after which nobody expects the end of an upload that no node works on.
+const StuckAge = 24 * time.Hour
+
 // TableCount is a number of keys in a table.
 type TableCount struct {
 	Table string

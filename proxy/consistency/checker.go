@@ -44,6 +44,8 @@ type Problem struct {
 type Registry interface {
 	registry.Consistency
 	DamagedLocations(ctx context.Context, n int) ([]registry.LocationAudit, error)
+	StuckImages(ctx context.Context, n int) ([]string, error)
+	ImageSizes(ctx context.Context, imageIDs []string) (map[string]int64, error)
 	NameUse(ctx context.Context, imageID string, at image.Location) (registry.NameUse, error)
 	AddOrphan(ctx context.Context, imageID, store, node string, at image.Secret) error
 }
@@ -99,7 +101,7 @@ func (c *Checker) Run(ctx context.Context) (Result, error) {
 	if err := r.checkLocations(ctx); err != nil {
 		return r.result, errors.Join(append(errs, err)...) // the unused objects are not certain
 	}
-	errs = append(errs, r.reportDamaged(ctx), r.reportUnused(ctx), r.checkLeftovers(ctx))
+	errs = append(errs, r.reportDamaged(ctx), r.reportWrongSizes(ctx), r.reportUnused(ctx), r.checkLeftovers(ctx), r.reportStuck(ctx))
 	for _, id := range slices.Sorted(maps.Keys(r.silent)) {
 		errs = append(errs, fmt.Errorf("the check is incomplete without the store %s: %w", id, r.silent[id]))
 	}
@@ -113,14 +115,16 @@ type run struct {
 	*Checker
 	result  Result
 	present locationSet // locations with an object in the store
+	damaged locationSet // locations that reportDamaged has reported
 	unused  map[objectID]unusedObject
 	// kept counts the unused objects by kind. Each kind has its own limit, so that leftovers of a Glance hide nothing.
 	kept   [objectKinds]int
 	names  map[objectID]string // images for checkNames, which adds the action for each problem
 	failed map[string]bool     // ids of stores that could not be listed
 
-	mu     sync.Mutex       // guards calls of Found, result.SinceRestore and silent
-	silent map[string]error // by id: far stores that did not answer
+	mu         sync.Mutex // guards calls of Found, result.SinceRestore, silent and wrongSizes
+	wrongSizes []wrongSize
+	silent     map[string]error // by id: far stores that did not answer
 }
 
 func (r *run) report(p Problem) {
@@ -247,6 +251,9 @@ func (r *run) checkLocations(ctx context.Context) error {
 	for after := int64(0); ; {
 		page, err := r.Registry.LocationsAfter(ctx, after, batch)
 		if err != nil {
+			return errors.Join(err, g.Wait())
+		}
+		if err := r.compareSizes(ctx, g, page); err != nil {
 			return errors.Join(err, g.Wait())
 		}
 		for _, l := range page {
@@ -383,6 +390,7 @@ func (r *run) reportDamaged(ctx context.Context) error {
 			if st := r.Stores.Of(l.Location); damaged[l.ID] && st != nil && r.mayExist(ctx, l) {
 				p := Problem{What: "the data of an image is damaged", Where: st.ID, ImageID: l.ImageID, Action: r.restoreAdvice(st)}
 				r.reportLocation(p, l)
+				r.damaged.add(l.ID)
 			}
 		}
 	}
@@ -401,6 +409,18 @@ func (r *run) checkLeftovers(ctx context.Context) error {
 		r.report(Problem{What: fmt.Sprintf("cached data of %d deleted images", n), Where: "cache", Action: "glimpse cache prune"})
 	}
 	return errors.Join(err, cerr)
+}
+
+// reportStuck only warns, because such images endanger no data.
+func (r *run) reportStuck(ctx context.Context) error {
+	ids, err := r.Registry.StuckImages(ctx, maxDamaged)
+	for _, id := range ids {
+		r.report(Problem{
+			What: "an image has been saving for more than a day", Where: "images", ImageID: id, IsWarning: true,
+			Action: "unless a Glance still receives its data, delete the image and upload it again",
+		})
+	}
+	return err
 }
 
 // locationSet is a set of location ids. Ids are nearly consecutive, so each needs little more than a bit.

@@ -129,3 +129,30 @@ func (db *DB) LocationStores(ctx context.Context, n int) ([]string, error) {
 	}
 	return registry.StoreIDs(metadata), nil
 }
+
+// StuckImages returns the ids of at most n images that have been saving for registry.StuckAge, and that no node receives. The
+// reaper knows only the uploads of Glimpse, so such an image stays if a Glance has crashed.
+func (db *DB) StuckImages(ctx context.Context, n int) ([]string, error) {
+	defer db.pool.Observe("stuck images")()
+	now, err := db.pool.Now(ctx, db.pool)
+	if err != nil {
+		return nil, db.pool.Wrap(ctx, "stuck images", err)
+	}
+	ids, err := engine.QueryStrings(ctx, db.pool, "SELECT i.id FROM images i WHERE i.deleted = 0 AND i.status = 'saving'"+
+		" AND COALESCE(i.updated_at, i.created_at) < ? AND NOT EXISTS (SELECT 1 FROM glimpse_uploads u WHERE u.image_id = i.id"+
+		" AND u.state = 'live' AND u.lease_until > "+db.dialect.CurrentTime()+") ORDER BY i.id LIMIT ?",
+		db.dialect.FormatTime(now.Add(-registry.StuckAge)), n)
+	return ids, db.pool.Wrap(ctx, "stuck images", err)
+}
+
+// ImageSizes returns the sizes by id. It omits images without complete data, and those without a size.
+func (db *DB) ImageSizes(ctx context.Context, imageIDs []string) (map[string]int64, error) {
+	defer db.pool.Observe("image sizes")()
+	sizes := map[string]int64{}
+	_, err := engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (struct{}, error) {
+		sizes[c[0].String] = c[1].Int()
+		return struct{}{}, nil
+	}, "SELECT id, size FROM images WHERE status IN ('active', 'deactivated') AND size > 0 AND id"+engine.InList(imageIDs),
+		engine.AppendStrings(nil, imageIDs)...)
+	return sizes, db.pool.Wrap(ctx, "image sizes", err)
+}
