@@ -115,6 +115,7 @@ func (c doctorCmd) examineNode(ctx context.Context, awaitOthers func()) (r docto
 		r.Find(doctor.NodeStopped, "", fmt.Sprintf("the node of %s does not answer at %s (%v)",
 			cmp.Or(conf.File, "the built-in settings"), conf.Listen.Ops, cmp.Or(errors.Unwrap(err), err)),
 			"start the node, or name its configuration with --config")
+		r.Merge(doctor.Report{Findings: diagnosis.CrashProblems(datadir.CrashesOfStoppedNode(conf.DataDir))})
 	}
 	awaitOthers()
 	if err := dropRoot(conf); err != nil {

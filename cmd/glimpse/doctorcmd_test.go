@@ -56,3 +56,32 @@ func TestDoctorFailsIfNodeDoesNotFinish(t *testing.T) {
 		t.Errorf("exit code %d\n%s%s", code, out, errs)
 	}
 }
+
+func TestDoctorNamesCrashesOfStoppedNode(t *testing.T) {
+	t.Setenv("CGO_ENABLED", "0")
+	n := testenv.NewGlimpse(t)
+	for range 3 {
+		n.Start()
+		n.Kill()
+	}
+	if _, out, errs := runCommand(append([]string{"doctor"}, n.Args()...)...); !strings.Contains(out, "killed at least 3 times") {
+		t.Error(out, errs)
+	}
+}
+
+func TestCheckNamesTruncatedFileUntilItIsRestored(t *testing.T) {
+	t.Setenv("CGO_ENABLED", "0")
+	n, file := testenv.Glimpse(t), filepath.Join(t.TempDir(), "disk")
+	data := []byte(strings.Repeat("data", 1024))
+	testkit.Must(t, os.WriteFile(file, data, 0o600))
+	wantCommand(t, "push "+file+" --name x --disk-format raw --endpoint http://"+n.API, 0, "")
+	stored, err := filepath.Glob(filepath.Join(n.Dir, "images", "[0-9a-f]*"))
+	if err != nil || len(stored) != 1 {
+		t.Fatal(stored, err)
+	}
+	check := "db check " + strings.Join(n.Args(), " ")
+	testkit.Must(t, os.Truncate(stored[0], 100))
+	wantCommand(t, check, 1, "the file of an image is truncated")
+	testkit.Must(t, os.WriteFile(stored[0], data, 0o600))
+	wantCommand(t, check, 0, "0 problems")
+}

@@ -55,6 +55,8 @@ type Node struct {
 	Knows func(id string) bool
 	// InDatabase reports whether the last heartbeats have succeeded. nil: the node has no cluster.
 	InDatabase func() bool
+	// FindTwins returns the ids that several running nodes use. nil: the node has no cluster.
+	FindTwins func(context.Context) []Twins
 	// Ask returns the result of Comparison.Answer on another node.
 	Ask func(ctx context.Context, id string, question []byte) ([]byte, error)
 }
@@ -196,7 +198,7 @@ func (c *Comparison) note(ctx context.Context, list *[]finding, found []Problem,
 		if i := slices.IndexFunc(*list, func(old finding) bool { return old.identity() == p.identity() }); i >= 0 {
 			f = (*list)[i]
 		}
-		if f.Problem = p; !f.lasted && time.Since(f.since) >= lasting {
+		if f.Problem = p; !f.lasted && (time.Since(f.since) >= lasting || p.Kind == SameID) { // no rollout causes twins
 			f.lasted, news = true, append(news, p.Text())
 		}
 		next = append(next, f)

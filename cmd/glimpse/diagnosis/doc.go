@@ -12,7 +12,8 @@
 //   - Settings are compared by their effect, and only between the nodes that need them equal. A node that lacks a setting or
 //     the whole question, because it has another version, causes no problem.
 //   - A secret leaves its node only as a digest with the cluster secret as its key, and only in Facts. No Problem has a digest.
-//   - A difference becomes a problem after ten minutes, so that a rollout causes none. Comparison.Check does not wait.
+//   - A difference becomes a problem after ten minutes, so that a rollout causes none. Comparison.Check does not wait,
+//     and neither do two nodes with one id.
 //   - The package writes nothing, and changes no readiness.
 //
 // Comparison.mu and observer.mu are never held together, or during I/O.

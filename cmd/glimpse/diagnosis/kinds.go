@@ -25,6 +25,7 @@ const (
 	CertificateExpires  Kind = "certificate_expires" // Subject: the key of the file
 	DirectDownloadsFail Kind = "direct_downloads_fail"
 	ServiceFails        Kind = "service_fails"
+	NodeCrashes         Kind = "node_crashes"
 	SlowAnswers         Kind = "slow_answers" // Subject: the key that names the server
 	PeersFail           Kind = "peers_fail"
 	OpenFiles           Kind = "open_files"
@@ -39,6 +40,7 @@ const (
 	PathBlocked     Kind = "path_blocked"      // Subject: the name of the node that is not reached
 	NotInGossip     Kind = "not_in_gossip"     // Subject: the name of the node
 	HeartbeatFails  Kind = "heartbeat_fails"
+	SameID          Kind = "same_id" // Subject: the id
 	NodeClock       Kind = "node_clock"
 	DatabaseClock   Kind = "database_clock"
 )
@@ -54,11 +56,12 @@ var (
 	ownKinds = []Kind{
 		OutOfService, RegistryUnavailable, DatabaseRefuses, KeystoneUnavailable, StoreUnavailable, CacheDiskFull, CacheDiskFails, ImagesDamaged,
 		OnlyCopyAbsent, DeletionPaused, Trial, CertificateExpires, DirectDownloadsFail, ServiceFails, SlowAnswers, PeersFail, OpenFiles, DataFolderFails,
-		StoreFull, StoreNearlyFull, StoreReadOnly,
+		StoreFull, StoreNearlyFull, StoreReadOnly, NodeCrashes,
 	}
 	// ComparedKinds are the kinds that a Comparison finds.
 	ComparedKinds = []Kind{
 		SettingDiffers, StoreDiffers, OtherDatabase, FolderNotShared, PathBlocked, NotInGossip, HeartbeatFails, NodeClock, DatabaseClock,
+		SameID,
 	}
 	// NodeKinds are the kinds that a running node reports.
 	NodeKinds = slices.Concat(ownKinds, ComparedKinds)

@@ -36,6 +36,7 @@ type round struct {
 	blocked   []Member
 	former    []Member // nodes of a version without facts
 	notTested []string
+	twins     []Twins
 
 	apart         []string // ids of the nodes that have no live row in this node's database
 	outside       []string // names of the nodes that have a live row, and are not in the gossip
@@ -68,6 +69,9 @@ func (c *Comparison) ask(ctx context.Context, q question) (r round) {
 			}
 			answers[i].Member, answers[i].offset = m, clockOffset(answers[i].Time, sent, time.Now())
 		})
+	}
+	if !q.PathOnly && c.node.FindTwins != nil {
+		asking.Go(func() { r.twins = c.node.FindTwins(ctx) })
 	}
 	r.self = sample{Member: c.node.Self, Facts: c.facts(ctx, q)}
 	asking.Wait()
@@ -162,6 +166,9 @@ func (r *round) pathProblems() (all []Problem) {
 // differences returns all problems except those of paths.
 func (r *round) differences() (all []Problem) {
 	slices.SortFunc(r.nodes, func(a, b sample) int { return strings.Compare(a.Name+a.ID, b.Name+b.ID) }) // the same sentences on all nodes
+	for _, t := range r.twins {
+		all = append(all, t.problem())
+	}
 	same, other := r.split()
 	if len(other) > 0 {
 		sides := [][]string{namesOf(same), namesOf(other)}
@@ -176,7 +183,8 @@ func (r *round) differences() (all []Problem) {
 	if r.heartbeatLost {
 		all = append(all, Problem{
 			Kind: HeartbeatFails, Cause: "the database answers, but refuses the heartbeat of the node",
-			Remedy: "use a database server that accepts writes; on a cloned machine, remove the file node-id from data_dir; the log has the error",
+			Remedy: "use a database server that accepts writes; if a cloned machine has taken the id of this node, stop the clone and " +
+				"restart this node; the log has the error",
 		})
 	}
 	for _, name := range r.outside {

@@ -95,6 +95,7 @@ type State struct {
 	DeletionPause      error    // a registry.ErrPaused; nil: the node may delete
 	OnlyCopies, Direct []string // sentences
 	Certificates       []Expiry
+	Crashes            []time.Time
 	Services           []periodic.Status
 	Compared           []Problem // see Comparison.Problems
 }
@@ -121,7 +122,7 @@ func (s State) Problems() []Problem {
 			all = append(all, p)
 		}
 	}
-	all = slices.Concat(all, s.pauseProblems(), fromSentences(OnlyCopyAbsent, s.OnlyCopies))
+	all = slices.Concat(all, s.pauseProblems(), fromSentences(OnlyCopyAbsent, s.OnlyCopies), CrashProblems(s.Crashes))
 	if s.LacksFiles {
 		all = append(all, FromSentence(OpenFiles, OpenFilesText))
 	}

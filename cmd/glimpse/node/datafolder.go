@@ -14,7 +14,16 @@ const stopPatience = 2 * time.Second // for each step of the stop, while the dat
 // dataFolder is the condition of data_dir.
 type dataFolder struct {
 	*datadir.Health
+	starts          *datadir.Starts
 	cacheSharesDisk bool
+}
+
+// recordStart lets the next start know whether this one has ended with a crash.
+func (n *Node) recordStart() {
+	starts := datadir.RecordStart(n.config.DataDir)
+	n.dataFolder.starts = starts
+	n.inBackground(func(context.Context) { starts.MarkServing() })
+	n.onClose(func(context.Context) error { starts.End(); return nil })
 }
 
 // dataFault adds what a cache in the data folder knows: only its traffic shows the speed of the disk.

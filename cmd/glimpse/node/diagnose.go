@@ -41,6 +41,7 @@ func newComparison(n *Node) *diagnosis.Comparison {
 	}
 	if cl != nil {
 		node.InDatabase = func() bool { return cl.heartbeat.IsLive() }
+		node.FindTwins = cl.findTwins
 	}
 	comparison := diagnosis.NewComparison(node)
 	n.questions[factsTopic] = comparison.Answer
@@ -63,6 +64,13 @@ func (cl *clusterNode) comparedMembers() (all []diagnosis.Member) {
 				ID: n.ID, Name: cmp.Or(n.Name, n.ID), Zone: n.Zone, Epoch: n.Epoch, Client: n.Role == placement.Client, Edge: n.Edge,
 			})
 		}
+	}
+	return all
+}
+
+func (cl *clusterNode) findTwins(ctx context.Context) (all []diagnosis.Twins) {
+	for _, t := range cl.members.FindTwins(ctx) {
+		all = append(all, diagnosis.Twins(t))
 	}
 	return all
 }

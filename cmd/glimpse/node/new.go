@@ -92,6 +92,7 @@ func (n *Node) openFolder(ctx context.Context) error {
 		return err
 	}
 	n.onClose(func(context.Context) error { return unlock() })
+	n.recordStart()
 	if err := datadir.RemoveTempFiles(c.DataDir); err != nil {
 		return err
 	}

@@ -66,7 +66,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	if _, changed := n.db.ReadOnly(); changed.After(since) {
 		s.DatabaseSince = changed
 	}
-	s.DataFault = n.dataFault()
+	s.DataFault, s.Crashes = n.dataFault(), n.dataFolder.starts.Crashes()
 	s.DiskFull, s.DiskFault = n.cacheSpace.current().full, n.cache.Stats().DiskFault
 	s.ReadFaults = n.stores.ReadFaults()
 	for _, st := range n.stores.All() {

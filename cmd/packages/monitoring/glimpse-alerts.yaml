@@ -167,7 +167,7 @@ groups:
           runbook_url: docs/runbook.md#glimpsepeersunreachable
           summary: '{{ $labels.instance }} can''t reach other nodes'
       - alert: GlimpseNodesDisagree
-        expr: max by (job, kind) (glimpse_problems{kind=~"setting_differs|store_differs|other_database|folder_not_shared|path_blocked|not_in_gossip|heartbeat_fails|node_clock|database_clock"}) > 0
+        expr: max by (job, kind) (glimpse_problems{kind=~"setting_differs|store_differs|other_database|folder_not_shared|path_blocked|not_in_gossip|heartbeat_fails|node_clock|database_clock|same_id"}) > 0
         for: 5m
         labels:
           severity: warning
