@@ -167,6 +167,9 @@ func (s *Store) CountUnusable() (n int) {
 	return n
 }
 
+// NotMounted is a result of DescribeFault.
+const NotMounted = "its file system is not mounted, or its marker is missing or wrong"
+
 // DescribeFault says in a few words why a folder is unusable, without its path and its marker. "": only the log can tell.
 func (s *Store) DescribeFault() string {
 	for _, d := range s.dirs {
@@ -179,7 +182,7 @@ func (s *Store) DescribeFault() string {
 		case hasErrno && errno != syscall.ENOENT:
 			return errno.Error()
 		default:
-			return "its file system is not mounted, or its marker is missing or wrong"
+			return NotMounted
 		}
 	}
 	return ""

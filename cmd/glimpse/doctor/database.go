@@ -42,6 +42,22 @@ func checkAccess(ctx context.Context, c config.Config, db *sqlstore.DB, tryWrite
 	return err
 }
 
+// findStuckImages leaves the search to the nodes near the database.
+func findStuckImages(ctx context.Context, c config.Config, db *sqlstore.DB, r *Report) {
+	if c.Node.Role == "client" || c.Cluster.Edge {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchTime/4)
+	defer cancel()
+	switch ids, err := db.StuckImages(ctx, 1); {
+	case err != nil:
+		r.Skip("whether images have been saving for days; glimpse db check lists them")
+	case len(ids) > 0:
+		r.Find(ImagesStuck, "", "images such as "+ids[0]+" have been saving for more than a day, and no node receives their data",
+			"unless a Glance still receives the data, delete these images and upload them again; glimpse db check lists them")
+	}
+}
+
 // With a limit of usualLimit, and of two connections for each node, the requests of a node only wait for each other in a burst.
 const usualLimit = 100
 

@@ -39,7 +39,7 @@ func ExamineHypervisor(ctx context.Context, novaConfig string) Report {
 			login, cancel := context.WithTimeout(ctx, stepTime)
 			defer cancel()
 			sessions, err := imageapi.OpenEachAsNova(login, novaConfig)
-			for _, one := range each(sessions, func(s *imageapi.Session) Report { return (&hypervisor{Session: s}).examine(ctx) }) {
+			for _, one := range each(sessions, func(s *imageapi.Session) Report { return examineEndpoint(ctx, s) }) {
 				r.Merge(one)
 			}
 			return err
@@ -60,8 +60,33 @@ func step[R any](ctx context.Context, fn func(context.Context) (R, error)) (R, e
 	return fn(ctx)
 }
 
+func examineEndpoint(ctx context.Context, s *imageapi.Session) (r Report) {
+	defer s.Close()
+	h := &hypervisor{Session: s}
+	for _, one := range each([]func(context.Context) Report{h.examine, h.checkCertificate}, func(try func(context.Context) Report) Report {
+		return try(ctx)
+	}) {
+		r.Merge(one)
+	}
+	return r
+}
+
+// checkCertificate looks at the certificate of the load balancer, which no node knows.
+func (h *hypervisor) checkCertificate(ctx context.Context) (r Report) {
+	if !strings.HasPrefix(h.Endpoint, "https:") {
+		return r
+	}
+	// examine reports a failed connection, also that with an expired certificate.
+	end, _ := step(ctx, func(ctx context.Context) (time.Time, error) { return h.CertificateEnd(ctx, h.Endpoint) })
+	if _, isDue := (diagnosis.Expiry{At: end}).Problem(); isDue && !end.IsZero() {
+		r.Find(diagnosis.CertificateExpires, h.Endpoint,
+			"the certificate of "+h.Endpoint+" or of its CA expires on "+end.UTC().Format(time.DateOnly)+", and Nova then gets no images",
+			"renew the certificate on the load balancer; a new CA also belongs into cafile in [glance] of Nova")
+	}
+	return r
+}
+
 func (h *hypervisor) examine(ctx context.Context) Report {
-	defer h.Close()
 	var err error
 	h.image, err = step(ctx, func(ctx context.Context) (string, error) { return h.FindAnyImage(ctx, h.Endpoint) })
 	switch {

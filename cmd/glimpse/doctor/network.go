@@ -21,6 +21,7 @@ type Peer struct {
 
 // Network gives access to the nodes with which a node should gossip.
 type Network struct {
+	Address string // that the node announces for the gossip
 	// Peers returns the node itself, and the others.
 	Peers         func(context.Context) (self Peer, others []Peer)
 	IsSilentByUDP func(ctx context.Context, id string) bool

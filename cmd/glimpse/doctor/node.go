@@ -51,6 +51,7 @@ func (n Node) Examine(ctx context.Context) Examination {
 		checks = append(checks, Check{
 			Name: "the addresses of the gossip", Kind: UDPBlocked, Remedy: "check the network between the nodes",
 			Run: func(ctx context.Context, r *Report) error {
+				checkOwnAddress(n.Config, n.Network.Address, r)
 				ids := n.Network.check(ctx, r)
 				mu.Lock()
 				defer mu.Unlock()

@@ -100,6 +100,9 @@ func findStartErrors(r *Report, err error) {
 	}
 	for line := range strings.Lines(err.Error()) {
 		remedy := "correct it before the next start; glimpse serve --check tests it again"
+		if strings.HasPrefix(line, "stores.") && strings.Contains(line, syscall.EACCES.Error()) {
+			remedy = "if the path is on a share, mount the share; else " + remedy
+		}
 		if strings.Contains(line, syscall.EROFS.Error()) {
 			remedy = remedyFor(err, remedy)
 		}
@@ -269,6 +272,7 @@ func checkLocations(ctx context.Context, c config.Config, db *sqlstore.DB, r *Re
 			"set api.metadata_encryption_key to the key with which Glance or the other nodes have written them")
 	}
 	checkLocationQuota(ctx, c, db, r.FindingsLog(SettingDoubtful), func(text string) { r.Skip(text) })
+	findStuckImages(ctx, c, db, r)
 	if c.API.SingleStore || c.Node.Role == "client" || c.Cluster.Edge { // such nodes read through others
 		return nil
 	}

@@ -23,6 +23,8 @@ const (
 	SameName          diagnosis.Kind = "same_name"
 	UDPBlocked        diagnosis.Kind = "udp_blocked"
 	LoopbackAddress   diagnosis.Kind = "loopback_address"
+	FloatingAddress   diagnosis.Kind = "floating_address"
+	ImagesStuck       diagnosis.Kind = "images_stuck"
 	FilesUnreadable   diagnosis.Kind = "files_unreadable"
 	KeyReadable       diagnosis.Kind = "key_readable"
 	Incomplete        diagnosis.Kind = "incomplete"

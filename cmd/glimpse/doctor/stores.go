@@ -48,6 +48,9 @@ func (n Node) checkStore(ctx context.Context, st origin.Store, r *Report) (works
 		return false, nil
 	}
 	if f, ok := oc.Driver.(*open.File); ok {
+		if n.findMissingMount(ctx, st, r) {
+			return false, nil
+		}
 		if err := checkFolderAccess(f, IsWritable(st)); err != nil {
 			return false, err
 		}
@@ -69,6 +72,20 @@ func (n Node) checkStore(ctx context.Context, st origin.Store, r *Report) (works
 		findLowSpace(ctx, st, r)
 	}
 	return err == nil && own && st.Traits.FSIDKey == "" && !st.Traits.ReadOnly, err // the fsid identifies a Ceph
+}
+
+// findMissingMount precedes the test of the permissions. A bare mount point usually belongs to root, and that is no mistake.
+func (n Node) findMissingMount(ctx context.Context, st origin.Store, r *Report) (found bool) {
+	folders, ok := backends.As[*file.Store](st.Backend)
+	if !ok || folders.DescribeFault() != file.NotMounted {
+		return false
+	}
+	cause := "the test of the store " + st.ID + " fails in a folder, because " + file.NotMounted
+	if _, err := CheckStore(ctx, st, n.FindImage); err != nil {
+		cause += " (" + err.Error() + ")"
+	}
+	r.Find(diagnosis.StoreUnavailable, st.ID, cause, "mount the file system of stores."+st.ID+".path, which the node then uses by itself")
+	return true
 }
 
 // connectTime leaves a store time for its test if the database hangs.

@@ -23,7 +23,7 @@ func (n *Node) doctorNetwork() *doctor.Network {
 		return nil
 	}
 	return &doctor.Network{
-		Peers: n.gossipPeers, IsSilentByUDP: cl.members.IsSilentByUDP,
+		Address: cl.members.Address(), Peers: n.gossipPeers, IsSilentByUDP: cl.members.IsSilentByUDP,
 		IsReachable: func(ctx context.Context, id string) bool {
 			at, err := cl.node(id)
 			if err != nil { // the node has just left

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
+	"time"
 )
 
 // ErrUntrusted means that the client would refuse the certificate of a server.
@@ -49,6 +51,26 @@ func (s *Session) Identify(ctx context.Context, base string) (node string, err e
 		err = verifyServer(resp.TLS, resp.Request.URL.Hostname(), trust.RootCAs)
 	}
 	return resp.Header.Get("X-Glimpse-Node"), err
+}
+
+// CertificateEnd returns the time from which this session refuses the present certificate of the server at base. It is zero if
+// the session verifies none. The request has no token.
+func (s *Session) CertificateEnd(ctx context.Context, base string) (end time.Time, err error) {
+	resp, err := s.sendOnce(ctx, request{method: http.MethodGet, base: base, path: "/healthcheck"}, "")
+	if err != nil {
+		return end, err
+	}
+	defer resp.Body.Close()
+	if resp.TLS == nil {
+		return end, nil
+	}
+	for _, chain := range resp.TLS.VerifiedChains { // one valid chain is enough
+		first := slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		if first.NotAfter.After(end) {
+			end = first.NotAfter
+		}
+	}
+	return end, nil
 }
 
 func verifyServer(state *tls.ConnectionState, host string, authorities *x509.CertPool) error {
