@@ -3,6 +3,8 @@ package backends
 import (
 	"context"
 	"io"
+
+	"glimpse/registry/meter"
 )
 
 // Observer receives the events of a store, also several at once. All fields may be nil.
@@ -61,7 +63,13 @@ type observedStore struct {
 
 func (s observedStore) Unwrap() Store { return s.Store }
 
+func (s observedStore) Stat(ctx context.Context, at Locator) (Info, error) {
+	defer meter.Begin(ctx, meter.Store).End()
+	return s.Store.Stat(ctx, at)
+}
+
 func (s observedStore) Open(ctx context.Context, at Locator, validator string, off, n int64) (io.ReadCloser, error) {
+	defer meter.Begin(ctx, meter.Store).End()
 	r, err := s.Store.Open(ctx, at, validator, off, n)
 	if err != nil {
 		s.reportError("open", err)
@@ -73,7 +81,7 @@ func (s observedStore) Open(ctx context.Context, at Locator, validator string, o
 	if s.o.Read == nil {
 		return r, nil
 	}
-	return countedReader{r, s.o.Read, PurposeOf(ctx)}, nil
+	return countedReader{r, s.o.Read, PurposeOf(ctx), meter.Of(ctx)}, nil
 }
 
 func (s observedStore) reportError(op string, err error) {
@@ -86,11 +94,15 @@ type countedReader struct {
 	io.ReadCloser
 	count   func(int, Purpose)
 	purpose Purpose
+	meter   *meter.Meter
 }
 
 func (r countedReader) Read(p []byte) (int, error) {
+	wait := r.meter.Begin(meter.Store)
 	n, err := r.ReadCloser.Read(p)
+	wait.End()
 	if n > 0 {
+		r.meter.AddBytes(meter.FromStore, int64(n))
 		r.count(n, r.purpose)
 	}
 	return n, err

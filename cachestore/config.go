@@ -8,6 +8,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
+	"glimpse/registry/meter"
 )
 
 // Manifests provides the chunk digests of objects.
@@ -34,6 +35,8 @@ type Config struct {
 	// OnWrongChunk is called when an image store has sent a wrong chunk. It must not block, and
 	// may be nil.
 	OnWrongChunk func(o chunk.Object)
+	// TrackFetch is called when a read from the origin begins. end gets the first error. Neither must block. May be nil.
+	TrackFetch func(o chunk.Object) (m *meter.Meter, end func(error))
 	// FetchContext returns the context of a fetch with values of the context of the reader that
 	// starts it, such as its trace. It must not use the cancellation of the reader, because other
 	// readers join the fetch. It is called under locks, so it must not block. nil: a fetch has no

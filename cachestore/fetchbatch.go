@@ -19,6 +19,12 @@ func (b *fetchBatch) run() {
 	err := b.acquireFirstBuffer()
 	in := &sourceReader{batch: b, pos: b.fetches[0].offset, end: b.endOffset()}
 	defer in.close()
+	var failure error
+	if track := b.level.store.trackFetch; track != nil && b.byteSource() == sourceOrigin {
+		var end func(error)
+		in.meter, end = track(b.object)
+		defer func() { end(failure) }()
+	}
 	for i, f := range b.fetches {
 		if err == nil && i > 0 && !b.cancelUnlessWanted() {
 			err = errNotStarted
@@ -29,6 +35,7 @@ func (b *fetchBatch) run() {
 		}
 		var res fetchResult
 		if res, err = b.fetchChunk(in, f, i == len(b.fetches)-1); err != nil {
+			failure = err
 			b.finishWithError(f, b.errorForReaders(err))
 			err = errNotStarted // the following chunks have had no attempt of their own
 			continue

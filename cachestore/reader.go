@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io"
 	"sync"
-	"sync/atomic"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/registry/meter"
 )
 
 const (
@@ -39,6 +39,7 @@ type reader struct {
 	window          readAheadWindow
 	internal        bool                 // serves another level or node: not counted as sent to a client
 	reportedExtents int                  // Remote.OnRead was called for all extents below
+	meter           *meter.Meter         // may be nil
 	counted         *wholeReaders        // may be nil
 	mayJoinFetch    func(index int) bool // set by OpenResident: the reader starts no fetch
 
@@ -79,7 +80,7 @@ func (l *Level) newReader(ctx context.Context, o chunk.Object, off, n int64) (*r
 	}
 	r := &reader{store: l.store, level: l, object: o, start: off, pos: off, end: off + n, current: currentChunk{index: -1}}
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
-	r.window.reader = r
+	r.window.reader, r.meter = r, meter.Of(ctx)
 	return r, nil
 }
 
@@ -101,7 +102,9 @@ func (r *reader) waitForFirstByte() error {
 			return nil
 		}
 		r.store.waitingOpens.Add(1)
+		wait := r.beginWait()
 		err = at.fetch.waitForFirstByte(r.ctx)
+		wait.End()
 		r.store.waitingOpens.Add(-1)
 		if !r.shouldRetry(err) {
 			return err
@@ -279,7 +282,9 @@ func (r *reader) nextView() (view, error) {
 		v := view{zero: at.zero, entry: at.entry, disk: at.disk, wanted: r.wantedRange()}
 		if at.fetch != nil {
 			r.current.fetched = true
+			wait := r.beginWait()
 			v.entry, v.wanted.end, err = at.fetch.waitForBytes(r.ctx, v.wanted, r.needsVerifiedChunk())
+			wait.End()
 			switch {
 			case r.shouldRetry(err):
 				r.leaveFetch()
@@ -367,13 +372,29 @@ func (r *reader) locateChunk() (foundChunk, error) {
 	return at, nil
 }
 
-// sentCounter returns the counter for the bytes of a view.
-func (r *reader) sentCounter(v view) *atomic.Int64 {
+// beginWait begins a wait for the fetch of the current chunk.
+func (r *reader) beginWait() meter.Wait {
+	if r.meter != nil && r.current.fetch.batch.byteSource() == sourceOrigin {
+		return r.meter.Begin(meter.Store)
+	}
+	return r.meter.Begin(meter.Peer)
+}
+
+// originalSourceOf is sourceOf, but data that was fetched ahead of this reader has the source of its fetch.
+func (r *reader) originalSourceOf(v view) byteSource {
+	if f := r.current.finishedFetch; f != nil {
+		return f.batch.byteSource()
+	}
+	return r.sourceOf(v)
+}
+
+// sourceOf returns the source of the bytes of a view.
+func (r *reader) sourceOf(v view) byteSource {
 	switch {
 	case r.current.fetched:
-		return r.store.stats.sentFrom(r.level.fetchingLevel(r.object, r.current.index).byteSource())
+		return r.level.fetchingLevel(r.object, r.current.index).byteSource()
 	case v.disk != nil:
-		return r.store.stats.sentFrom(sourceDisk)
+		return sourceDisk
 	}
-	return r.store.stats.sentFrom(sourceMemory)
+	return sourceMemory
 }

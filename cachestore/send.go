@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/registry/meter"
 )
 
 const (
@@ -68,7 +69,8 @@ func (r *reader) writeCounted(w io.Writer, b []byte, v view) error {
 func (r *reader) countSent(n int64, v view) {
 	r.pos += n
 	if !r.internal {
-		r.sentCounter(v).Add(n)
+		r.store.stats.sentFrom(r.sourceOf(v)).Add(n)
+		r.meter.AddBytes(meter.Source(r.originalSourceOf(v)), n)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/registry/meter"
 )
 
 // maxResumes is how often a batch opens a new stream after one broke.
@@ -41,6 +42,7 @@ type sourceReader struct {
 	batch         *fetchBatch
 	source        chunk.Source // nil: the batch's own
 	stream        chunk.Stream
+	meter         *meter.Meter // may be nil
 	pos, end      int64
 	resumed       int            // streams opened after one broke
 	digest        fetchDigest    // of the current chunk
@@ -84,6 +86,7 @@ func (r *sourceReader) readChunk(f *chunkFetch, received func(int64)) error {
 			return err
 		}
 		r.pos += p.Len
+		r.meter.AddBytes(meter.FromStore, p.Len)
 		received(p.Len)
 		r.digest.add(data[:r.pos-f.offset])
 		passed := r.pos%turnBytes < p.Len // a multiple of turnBytes
@@ -108,6 +111,7 @@ func (r *sourceReader) nextPiece(buf []byte) (chunk.Piece, error) {
 }
 
 func (r *sourceReader) readPiece(buf []byte) (chunk.Piece, error) {
+	defer r.meter.Begin(meter.Store).End()
 	if r.stream == nil {
 		if r.source == nil {
 			r.source = r.batch.chunkSource()

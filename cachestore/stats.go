@@ -6,7 +6,7 @@ import (
 	"glimpse/cachestore/disk"
 )
 
-// byteSource is the place that sent bytes came from.
+// byteSource is the place that sent bytes came from. The values are those of meter.Source.
 type byteSource uint8
 
 const (

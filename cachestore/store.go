@@ -14,6 +14,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
 	"glimpse/cachestore/evict"
+	"glimpse/registry/meter"
 )
 
 // Store is the chunk cache of one node: a memory tier, a disk tier, and the known digests
@@ -25,6 +26,7 @@ type Store struct {
 	fetchStreams int
 	onFetched    func(chunk.Object, int)
 	onWrongChunk func(chunk.Object)
+	trackFetch   func(chunk.Object) (*meter.Meter, func(error))
 	fetchContext func(fetch, reader context.Context) context.Context
 	log          *slog.Logger
 	logLimit     *rate.Limiter // for log lines that a faulty source causes
@@ -94,7 +96,8 @@ func newStore(c Config, tier diskTier) (*Store, error) {
 	}
 	s := &Store{
 		geometry: c.Geometry, verifyOnce: c.VerifyOnce, readAhead: c.ReadAhead, fetchStreams: c.FetchStreams,
-		onFetched: c.OnFetched, onWrongChunk: c.OnWrongChunk, fetchContext: c.FetchContext, log: c.Log, logLimit: rate.NewLimiter(1, 20),
+		onFetched: c.OnFetched, onWrongChunk: c.OnWrongChunk, fetchContext: c.FetchContext, trackFetch: c.TrackFetch,
+		log: c.Log, logLimit: rate.NewLimiter(1, 20),
 		arena: arena, manifests: newManifestCache(c.Manifests), observed: newObservedDigests(), popularity: new(popularity), stats: new(counters),
 		diskCopies: diskCopies{running: map[chunkID]chan struct{}{}}, aliases: newAliases(), dropping: map[chunk.Key]int{}, drained: make(chan struct{}),
 	}

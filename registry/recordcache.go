@@ -9,6 +9,7 @@ import (
 
 	"glimpse/cachestore/lossy"
 	"glimpse/registry/image"
+	"glimpse/registry/meter"
 )
 
 const (
@@ -112,6 +113,7 @@ func (l *RecordCache) Get(ctx context.Context, id string) (image.Image, error) {
 
 // waitForRead returns the result of a pending read.
 func (l *RecordCache) waitForRead(ctx context.Context, id string, f *pendingRead) (image.Image, error) {
+	defer meter.Begin(ctx, meter.Database).End()
 	patience := time.NewTimer(l.maxWait(id))
 	defer patience.Stop()
 	select {

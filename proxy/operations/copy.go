@@ -10,6 +10,7 @@ import (
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/meter"
 	"glimpse/registry/pause"
 )
 
@@ -186,6 +187,7 @@ func (p *verifier) requireGood(ctx context.Context) error {
 type refusing struct{ a *attempt }
 
 func (r refusing) Write(b []byte) (int, error) {
+	defer r.a.meter.Begin(meter.Store).End()
 	n, err := r.a.out.Write(b)
 	return n, r.a.writeError(err)
 }

@@ -10,6 +10,7 @@ import (
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/meter"
 )
 
 // Ironic, Cinder and scripts build the name of an object from the id of its image. So an upload begins under a private
@@ -77,7 +78,9 @@ func (a *attempt) storeError(err error) error {
 
 // commit completes the object in the store.
 func (a *attempt) commit(ctx context.Context) (backends.Locator, error) {
+	wait := meter.Begin(ctx, meter.Store)
 	at, err := a.out.Commit(ctx)
+	wait.End()
 	a.committed = !errors.Is(err, backends.ErrExists) && a.nameErr == nil // after any other error, the object may exist
 	if err != nil {
 		return at, a.storeError(err)

@@ -15,6 +15,7 @@ import (
 	"glimpse/cachestore/vfs/gate"
 	"glimpse/proxy/origin"
 	"glimpse/registry/image"
+	"glimpse/registry/meter"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
@@ -30,6 +31,7 @@ const (
 // partSender is the consumer for stores that receive parts. It keeps the buffers of a part until the store has
 // accepted it, because the driver may have to send it again.
 type partSender struct {
+	meter   *meter.Meter // may be nil
 	p       *pipeline
 	start   func(bufs ...[]byte) (wait func() error)
 	w       backends.PartWriter
@@ -56,6 +58,7 @@ type heldPart struct {
 func newPartSender(p *pipeline, w backends.PartWriter, explain func(error) error) *partSender {
 	s := &partSender{p: p, w: w, explain: explain, size: w.PartSize(), next: make(chan int64, 1), most: 1}
 	s.start = func(bufs ...[]byte) func() error {
+		defer s.meter.Begin(meter.Store).End()
 		err := s.check(w.WritePart(bufs...))
 		return func() error { return err }
 	}
@@ -63,7 +66,10 @@ func newPartSender(p *pipeline, w backends.PartWriter, explain func(error) error
 		s.most = maxParts
 		s.start = func(bufs ...[]byte) func() error {
 			wait := w.StartPart(bufs...)
-			return func() error { return s.check(wait()) }
+			return func() error {
+				defer s.meter.Begin(meter.Store).End()
+				return s.check(wait())
+			}
 		}
 	}
 	s.next <- s.size

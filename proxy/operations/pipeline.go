@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"glimpse/proxy/hashing"
+	"glimpse/registry/meter"
 
 	"glimpse/backends"
 	"glimpse/cachestore/blake3"
@@ -87,9 +88,13 @@ func newPipeline(a *attempt, fail context.CancelCauseFunc) *pipeline {
 	}
 	if w, ok := a.out.(backends.PartWriter); ok && a.st.Backend.Caps().PartSize > 0 {
 		p.parts = newPartSender(p, w, a.writeError)
+		p.parts.meter = a.meter
 		p.consumers = append(p.consumers, p.parts.run)
 	} else {
-		p.consumers = append(p.consumers, p.each(func(b *block) error { return a.writeError(writeBlock(a.out, b)) }))
+		p.consumers = append(p.consumers, p.each(func(b *block) error {
+			defer a.meter.Begin(meter.Store).End()
+			return a.writeError(writeBlock(a.out, b))
+		}))
 	}
 	for range p.consumers {
 		p.in = append(p.in, make(chan *block, ahead))

@@ -14,6 +14,7 @@ import (
 	"glimpse/proxy/signature"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/meter"
 	"glimpse/registry/pause"
 )
 
@@ -153,6 +154,7 @@ type attempt struct {
 	patience  time.Duration        // see CopyOptions
 	space     *quota.Space         // storage that the quota allows
 	out       backends.Writer
+	meter     *meter.Meter // of the transfer, for the writes to out; may be nil
 	keep      chunk.Writer
 	unknown   bool  // the answer of the registry was lost, so no data may be removed
 	committed bool  // the object has its final name, or may have it
@@ -302,8 +304,11 @@ func (a *attempt) create(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	token := backends.Secret(a.u.Token.Reveal())
-	if a.out, err = backends.CreateAsUser(ctx, a.st.Backend, token, a.up.ImageID+"-"+a.up.Token, a.u.Announced); err != nil {
+	a.meter = meter.Of(ctx)
+	token, wait := backends.Secret(a.u.Token.Reveal()), a.meter.Begin(meter.Store)
+	a.out, err = backends.CreateAsUser(ctx, a.st.Backend, token, a.up.ImageID+"-"+a.up.Token, a.u.Announced)
+	wait.End()
+	if err != nil {
 		return a.writeError(err)
 	}
 	if err := outlast(func() error {

@@ -33,6 +33,15 @@ func (s *Source) OtherCopies(ctx context.Context, o chunk.Object) (copies []chun
 	return copies, nil
 }
 
+// StoreOf returns the id of the store from which this node has lately read an object, or "". It does no I/O.
+func (s *Source) StoreOf(o chunk.Object) string {
+	imageID, locationID, _ := parseRef(o.Ref) // after an error, the memory has nothing
+	if r, _, known := s.recall(imageID, locationID); known && r.Store != nil {
+		return r.Store.ID
+	}
+	return o.OriginStore
+}
+
 // recallLocations returns at least the id and the locations of an object's image, and the object's store.
 func (s *Source) recallLocations(ctx context.Context, o chunk.Object) (image.Image, *Store, error) {
 	imageID, locationID, _ := parseRef(o.Ref) // FindLocation reports the error

@@ -10,6 +10,7 @@ import (
 
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/meter"
 )
 
 // callTime is longer than the wait of a transaction for its locks.
@@ -101,6 +102,7 @@ func (op Operation[Q, A]) call(ctx context.Context, s *Service, n *registry.Node
 
 // send sends a call, and dismisses a delegate that does not take it.
 func (s *Service) send(ctx context.Context, n *registry.NodeRow, text []byte) (answer, error) {
+	defer meter.Begin(ctx, meter.Database).End()
 	select {
 	case s.calls <- struct{}{}:
 		defer func() { <-s.calls }()

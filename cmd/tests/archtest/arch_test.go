@@ -20,12 +20,13 @@ var allowed = map[string][]string{
 		"registry/...", "backends/...",
 	},
 	"cmd/glimpse/internal/datadir":     {"cmd/glimpse/config", "cmd/glimpse/unixsocket", "cachestore/disk", "cachestore/vfs/...", "registry/pause"},
+	"cmd/glimpse/internal/activity":    {"proxy/history", "cluster", "registry", "registry/image", "registry/sqlstore"},
 	"cmd/glimpse/internal/listen":      {"registry/pemfile"},
 	"cmd/glimpse/internal/memlimit":    {"cmd/glimpse/config"},
 	"cmd/glimpse/internal/policyfiles": {"cmd/glimpse/config", "cmd/glimpse/yamlfile", "proxy/policy", "registry/configparser"},
 	"cmd/glimpse/internal/opsapi": {
 		"cmd/glimpse/config", "cmd/glimpse/diagnosis", "cmd/glimpse/doctor", "cmd/glimpse/status", "cmd/glimpse/internal/datadir",
-		"proxy/caching", "proxy/upstream", "cachestore/auditing", "registry", "registry/periodic", "registry/pemfile",
+		"cmd/glimpse/internal/activity", "cluster/ca", "proxy/history", "proxy/caching", "proxy/upstream", "cachestore/auditing", "registry", "registry/periodic", "registry/pemfile",
 	},
 	"cmd/glimpse/internal/storage": {
 		"cmd/glimpse/config", "cmd/glimpse/diagnosis", "cmd/glimpse/doctor", "cmd/glimpse/status", "cmd/glimpse/internal/datadir",
@@ -38,7 +39,7 @@ var allowed = map[string][]string{
 	"bench/testkit":             {},
 	"bench/testenv/browser":     {"bench/testenv"},
 	"bench/sim":                 {"cachestore", "cachestore/evict"},
-	"proxy":                     {"proxy/tally", "proxy/delivery", "proxy/direct", "proxy/links", "proxy/compression", "backends/httpread", "proxy/upstream", "proxy/notifications", "proxy/importing", "proxy/operations", "proxy/quota", "proxy/origin", "proxy/identity", "proxy/policy", "proxy/metadefs", "proxy/imageschema", "proxy/view", "proxy/jsonpatch", "proxy/rawdisk", "registry", "registry/image", "cachestore/chunk"},
+	"proxy":                     {"proxy/history", "proxy/tally", "proxy/delivery", "proxy/direct", "proxy/links", "proxy/compression", "backends/httpread", "proxy/upstream", "proxy/notifications", "proxy/importing", "proxy/operations", "proxy/quota", "proxy/origin", "proxy/identity", "proxy/policy", "proxy/metadefs", "proxy/imageschema", "proxy/view", "proxy/jsonpatch", "proxy/rawdisk", "registry", "registry/image", "cachestore/chunk"},
 	"proxy/notifications":       {"registry", "registry/image", "registry/metadef", "registry/periodic"},
 	"proxy/caching":             {"proxy/operations", "registry", "registry/image", "registry/periodic", "registry/pause", "cachestore/chunk"},
 	"proxy/auditing":            {"proxy/operations", "proxy/origin", "proxy/hashing", "registry", "registry/image", "registry/pause", "cachestore/chunk", "backends"},
@@ -51,7 +52,7 @@ var allowed = map[string][]string{
 	"proxy/importing/unpack":    {"proxy/operations/inspect", "registry/image"},
 	"proxy/importing/plugins":   {"proxy/importing/unpack", "proxy/operations/inspect", "registry/image"},
 	"proxy/importing/remote":    {"proxy/identity", "proxy/hashing", "proxy/importing/fetch", "registry/image", "backends/httpread"},
-	"proxy/importing":           {"proxy/importing/plugins", "proxy/signature", "proxy/importing/remote", "proxy/operations", "proxy/origin", "proxy/quota", "registry", "registry/delegate", "registry/image", "registry/periodic", "backends"},
+	"proxy/importing":           {"proxy/history", "proxy/importing/plugins", "proxy/signature", "proxy/importing/remote", "proxy/operations", "proxy/origin", "proxy/quota", "registry", "registry/delegate", "registry/image", "registry/periodic", "backends"},
 	"proxy/links":               {"registry/image"},
 	"proxy/delivery":            {},
 	"proxy/direct":              {"proxy/tally", "registry/pause"},
@@ -77,6 +78,8 @@ var allowed = map[string][]string{
 	"registry/metadef":          {"registry/image"},
 	"registry/image":            {"registry/secret"},
 	"registry/secret":           {},
+	"registry/meter":            {},
+	"proxy/history":             {"cachestore/vfs", "registry/secret"},
 	"registry/pause":            {},
 	"registry/pemfile":          {},
 	"registry/configparser":     {},
@@ -126,7 +129,7 @@ var allowed = map[string][]string{
 var fileFormats = []string{"proxy/operations/inspect", "proxy/importing/unpack", "proxy/rawdisk", "proxy/rawdisk/holes"}
 
 // everywhere lists the packages that every package may import.
-var everywhere = []string{"registry/pause", "registry/pemfile", "registry/configparser", "cachestore/lossy", "registry/settings", "cachestore/vfs/gate"}
+var everywhere = []string{"registry/meter", "registry/pause", "registry/pemfile", "registry/configparser", "cachestore/lossy", "registry/settings", "cachestore/vfs/gate"}
 
 // standard lists packages that may import only the standard library.
 var standard = []string{"registry/secret", "registry/pause", "registry/pemfile", "registry/configparser", "registry/image", "cachestore/chunk", "cachestore/evict", "cluster/ca", "proxy/policy", "proxy/jsonpatch", "proxy/operations/inspect", "proxy/view"}

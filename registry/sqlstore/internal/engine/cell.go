@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"glimpse/registry/meter"
 )
 
 // Cell is a value as text. The drivers return bytes, integers, booleans or times.
@@ -72,6 +74,7 @@ func (c Cell) TimePtr() (*time.Time, error) {
 // connection, instead of reading on.
 func ReadRows(ctx context.Context, q Querier, query string, args ...any) iter.Seq2[[]Cell, error] {
 	return func(yield func([]Cell, error) bool) {
+		defer meter.Begin(ctx, meter.Database).End()
 		var err error
 		if w, ok := q.(interface{ Fail(error) }); ok { // a Tx, or a type that embeds one
 			// The server may have ended the transaction, and would commit each later statement on its own.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"glimpse/registry/image"
+	"glimpse/registry/meter"
 	"glimpse/registry/pause"
 
 	"github.com/cenkalti/backoff/v5"
@@ -23,6 +24,7 @@ const (
 // COMMIT with an unknown outcome is Unavailable, and not repeated.
 func (p *Pool) Write(ctx context.Context, op string, fn func(w *Tx) error) error {
 	defer p.Observe(op)()
+	defer meter.Begin(ctx, meter.Database).End()
 	wait := backoff.NewExponentialBackOff()
 	wait.InitialInterval, wait.MaxInterval = 5*time.Millisecond, 500*time.Millisecond
 	start := time.Now()
