@@ -1,0 +1,73 @@
+package history
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// Transfers keep failing after minFailures within failureTime. That ends earlier if the same transfers have succeeded, and
+	// none has failed for calmTime.
+	minFailures, failureTime, calmTime = 3, 10 * time.Minute, 30 * time.Second
+	maxFailures                        = 32
+)
+
+// failures are the last failed transfers, the oldest first.
+type failures []failure
+
+type failure struct {
+	Transfer
+	isRepaired  bool // the same transfer has succeeded since
+	isExplained bool // see Log.Explain
+}
+
+func (all *failures) add(t Transfer) {
+	switch {
+	case t.isStep():
+	case t.Outcome == Failed:
+		*all = append((*all)[max(0, len(*all)-maxFailures+1):], failure{Transfer: t})
+	case t.Outcome == Complete:
+		for i, f := range *all {
+			// The repetition of an upload usually has another image.
+			if f.Kind == t.Kind && f.Target == t.Target && (f.Image == t.Image || !t.isDownload()) {
+				(*all)[i].isRepaired = true
+			}
+		}
+	}
+}
+
+// Failing reports whether transfers keep failing by the fault of the service.
+func (l *Log) Failing() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	recent, open, isCalm := 0, 0, true
+	for _, f := range l.failures {
+		if age := time.Since(f.End()); age < failureTime && !f.isExplained {
+			recent, isCalm = recent+1, isCalm && age >= calmTime
+			if !f.isRepaired {
+				open++
+			}
+		}
+	}
+	return open >= minFailures || recent >= minFailures && !isCalm
+}
+
+// Explain says that a known fault has just ended. The failures until now no longer count for Failing.
+func (l *Log) Explain() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i := range l.failures {
+		l.failures[i].isExplained = true
+	}
+}
+
+// LastFailures returns at most n failed transfers since the start of the node, the latest first.
+func (l *Log) LastFailures(n int) (all []Transfer) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, f := range slices.Backward(l.failures[max(0, len(l.failures)-n):]) {
+		f.Image = clean(f.Image, maxName)
+		all = append(all, f.Transfer)
+	}
+	return all
+}

@@ -1,0 +1,88 @@
+package history
+
+import (
+	"time"
+
+	"glimpse/registry/meter"
+)
+
+// Kinds of transfers.
+const (
+	Download = "download"
+	Blocks   = "blocks" // for instant boot
+	Upload   = "upload"
+	Import   = "import"
+	Copy     = "copy"     // to a further store
+	Redirect = "redirect" // of a download, to another node
+	Fetch    = "fetch"    // from a store into the cache, for the clients of any node
+)
+
+// Outcomes of transfers.
+const (
+	Running   = "running"
+	Complete  = "complete"
+	Abandoned = "abandoned" // the client has left, or nobody needs the data any more
+	Refused   = "refused"   // a mistake of the user
+	Failed    = "failed"    // a fault of the service
+)
+
+// Waits are the times by meter.Cause. Waits for different causes can overlap.
+type Waits [meter.Causes]time.Duration
+
+// Longest returns the cause with the longest wait.
+func (w Waits) Longest() (longest meter.Cause) {
+	for c := range meter.Causes {
+		if w[c] > w[longest] {
+			longest = c
+		}
+	}
+	return longest
+}
+
+// Add adds other waits.
+func (w *Waits) Add(other Waits) {
+	for c := range w {
+		w[c] += other[c]
+	}
+}
+
+// Transfer is one line of the history. Nodes exchange its JSON form.
+type Transfer struct {
+	Start         time.Time
+	Duration      time.Duration
+	Kind, Outcome string
+	Status        int `json:",omitzero"` // of HTTP
+	Parts         int // requests or reads
+	Bytes         int64
+	From          [meter.Sources]int64
+	Waited        Waits
+
+	Image, Project, User, Client, RequestID string `json:",omitzero"`
+	// Target is the store of an upload, a copy or a fetch, or the address of a redirect.
+	Target string `json:",omitzero"`
+	Error  string `json:",omitzero"`
+}
+
+// End returns the time of the last byte.
+func (t Transfer) End() time.Time { return t.Start.Add(t.Duration) }
+
+func (t Transfer) isDownload() bool { return t.Kind == Download || t.Kind == Blocks }
+
+// isStep reports whether the transfer only serves other transfers.
+func (t Transfer) isStep() bool { return t.Kind == Redirect || t.Kind == Fetch }
+
+// addPart merges a later part of the same transfer.
+func (t *Transfer) addPart(part Transfer) {
+	end := t.End()
+	if part.End().After(end) {
+		end = part.End()
+	}
+	if part.Start.Before(t.Start) {
+		t.Start = part.Start
+	}
+	t.Duration, t.Parts, t.Bytes = end.Sub(t.Start), t.Parts+1, t.Bytes+part.Bytes
+	t.Waited.Add(part.Waited)
+	for s := range t.From {
+		t.From[s] += part.From[s]
+	}
+}
