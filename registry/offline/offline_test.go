@@ -326,3 +326,14 @@ func TestDamagedFilesAreOutagesAndGetReplaced(t *testing.T) {
 		testkit.Must(t, download())
 	}
 }
+
+func TestNewLoginKeepsRecordsForNextStart(t *testing.T) {
+	s := newSite(t, "sqlite")
+	id, _ := s.upload()
+	s.compare()
+	s.next.Login += "2"
+	s.SetLogin(t.Context(), s.next.Login)
+	s.compare()
+	s.crash()
+	s.expect(id, true, "after a start with the new login")
+}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"glimpse/cachestore/vfs"
@@ -37,7 +38,7 @@ type Config struct {
 type Records struct {
 	config Config
 	gate   *gate.Gate
-	cipher func() (cipher.AEAD, error)
+	key    atomic.Pointer[func() (cipher.AEAD, error)]
 	now    func() moment
 
 	mu         sync.Mutex
@@ -78,11 +79,12 @@ func Open(c Config) *Records { return openWithClock(c, currentMoment) }
 
 func openWithClock(c Config, now func() moment) *Records {
 	r := &Records{
-		config: c, now: now, gate: gate.New(gate.Config{Calls: 1, Timeout: folderTimeout}), cipher: sync.OnceValues(c.newCipher),
+		config: c, now: now, gate: gate.New(gate.Config{Calls: 1, Timeout: folderTimeout}),
 		state:  state{Generation: rand.Text(), Values: map[string]json.RawMessage{}},
 		images: map[string]*entry{}, byLocation: map[int64]*entry{},
 		changed: map[string]bool{}, files: map[string]bool{}, obsolete: map[string]bool{},
 	}
+	r.key.Store(new(sync.OnceValues(c.newCipher)))
 	if err := r.readFolder(); err != nil {
 		c.Log.Info("the image records in data_dir are not used, and the node will save them again", "reason", err)
 	}
@@ -109,6 +111,22 @@ func (r *Records) SetDatabase(ctx context.Context, id []byte) {
 		r.discard(ctx)
 	}
 }
+
+// SetLogin replaces Config.Login. The node then saves all images again, so that a start with the new login can read them.
+func (r *Records) SetLogin(ctx context.Context, login image.Secret) {
+	c := r.config
+	c.Login = login
+	r.key.Store(new(sync.OnceValues(c.newCipher)))
+	r.mu.Lock()
+	for name := range r.files {
+		//mutate:delete TestNewLoginKeepsRecordsForNextStart
+		r.retireLocked(name)
+	}
+	r.mu.Unlock()
+	_ = r.gate.Do(ctx, r.writeState, nil) // Run tries again, and logs the error
+}
+
+func (r *Records) cipher() (cipher.AEAD, error) { return (*r.key.Load())() }
 
 // SetEpoch lets the next start trust the files. It comes before Run, and before the first invalidation.
 func (r *Records) SetEpoch(ctx context.Context, epoch uint32) {

@@ -17,6 +17,9 @@ type Access = engine.Access
 // RestoreReport describes the records that Restore has inserted.
 type RestoreReport = backup.RestoreReport
 
+// DiffersOnlyInLogin reports whether DB.SetLogin can change from one URL to the other.
+func DiffersOnlyInLogin(a, b string) bool { return engine.DiffersOnlyInLogin(a, b) }
+
 // CheckURL returns an error if Open does not accept the URL or its certificates.
 func CheckURL(raw string) error { return engine.CheckURL(raw) }
 

@@ -79,6 +79,8 @@ func databaseConfig(c config.Config, log *slog.Logger, observe func(string, time
 	}
 }
 
+const secretSetting = "secret"
+
 // ClusterSettings are the same on all nodes of a cluster and never change.
 type ClusterSettings struct {
 	Secret   []byte
@@ -91,7 +93,7 @@ func LoadClusterSettings(ctx context.Context, s registry.Settings) (ClusterSetti
 	if _, err := rand.Read(made); err != nil {
 		return ClusterSettings{}, err
 	}
-	text, err := s.InitSetting(ctx, "secret", hex.EncodeToString(made))
+	text, err := s.InitSetting(ctx, secretSetting, hex.EncodeToString(made))
 	if err != nil {
 		return ClusterSettings{}, err
 	}

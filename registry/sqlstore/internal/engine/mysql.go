@@ -52,7 +52,7 @@ func (mysqlDialect) open(a address, dial dialFunc, patient bool) (*sql.DB, error
 	if !patient {
 		cfg.ReadTimeout, cfg.WriteTimeout = 30*time.Second, 30*time.Second
 	}
-	if err := cfg.Apply(mysql.Charset("utf8mb4", "")); err != nil {
+	if err := cfg.Apply(mysql.Charset("utf8mb4", ""), mysql.BeforeConnect(a.applyLogin)); err != nil {
 		return nil, errURL
 	}
 	if cfg.Params == nil {

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"time"
+
+	"glimpse/registry/meter"
 )
 
 // Config configures a Pool. All fields except Held are required.
@@ -24,6 +26,8 @@ type Server interface {
 	Reachable() (reachable bool, since time.Time)
 	ReadOnly() (readOnly bool, since time.Time)
 	LacksQuorum() bool
+	RefusesLogin() bool
+	SetLogin(url string) error
 	RoundTrip() time.Duration
 	IsSlow() bool
 	IsFull() bool
@@ -49,6 +53,7 @@ func Open(ctx context.Context, cfg Config) (*Pool, error) {
 	if err != nil {
 		return nil, err
 	}
+	at.newLogin = new(atomic.Pointer[login])
 	p := &Pool{Dialect: d, config: cfg, address: at, opened: time.Now()}
 	if err := p.connect(); err != nil {
 		return nil, err
@@ -182,6 +187,12 @@ func (p *Pool) Close() error {
 func (p *Pool) Observe(op string) func() {
 	start := time.Now()
 	return func() { p.config.Observe(op, time.Since(start)) }
+}
+
+// QueryRowContext is that of sql.DB, and counts as a wait of the transfer in ctx.
+func (p *Pool) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
+	defer meter.Begin(ctx, meter.Database).End()
+	return p.DB.QueryRowContext(ctx, query, args...)
 }
 
 // OpenSlowPool opens a pool without time limits, for statements such as CREATE INDEX. Each connection first runs the script setup.

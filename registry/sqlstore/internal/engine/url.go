@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"glimpse/registry/image"
 	"glimpse/registry/pemfile"
@@ -24,10 +25,11 @@ type address struct {
 	path                           string // SQLite
 	network, addr                  string // MySQL
 	user, password, database, args string
-	tls                            *tls.Config    // nil: args decide
-	triesTLS                       bool           // the URL says nothing about TLS; see optionalTLS
-	monitor                        *serverMonitor // of the pool that opens the address; may be nil
-	setup                          string         // script for each new connection
+	tls                            *tls.Config            // nil: args decide
+	triesTLS                       bool                   // the URL says nothing about TLS; see optionalTLS
+	monitor                        *serverMonitor         // of the pool that opens the address; may be nil
+	newLogin                       *atomic.Pointer[login] // replaces user and password; nil, or without a value: they count
+	setup                          string                 // script for each new connection
 }
 
 // errURL contains no part of the URL, because any part may contain the password.
