@@ -14,6 +14,14 @@ type ImageLocation struct {
 	image.Location
 }
 
+// StoredCopy is a location with the facts about its image that explain the space in a store.
+type StoredCopy struct {
+	ImageLocation
+	Name, Owner, ImageStatus string
+	Size                     int64
+	Created                  time.Time
+}
+
 // ObjectUpload is an upload that has written an object.
 type ObjectUpload struct {
 	Upload

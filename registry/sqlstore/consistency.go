@@ -26,6 +26,20 @@ func (db *DB) LocationsAfter(ctx context.Context, after int64, n int) ([]registr
 	return all, db.pool.Wrap(ctx, "locations after", err)
 }
 
+// StoredCopies is LocationsAfter with the sizes and owners of the images.
+func (db *DB) StoredCopies(ctx context.Context, after int64, n int) ([]registry.StoredCopy, error) {
+	defer db.pool.Observe("stored copies")()
+	all, err := engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.StoredCopy, error) {
+		created, err := c[9].Time()
+		return registry.StoredCopy{
+			ImageLocation: registry.ImageLocation{ImageID: c[4].String, Location: db.parseLocation(c)},
+			Name:          c[5].String, Owner: c[6].String, ImageStatus: c[7].String, Size: c[8].Int(), Created: created,
+		}, err
+	}, "SELECT l.id, l.value, l.meta_data, l.status, l.image_id, i.name, i.owner, i.status, i.size, i.created_at"+
+		" FROM image_locations l JOIN images i ON i.id = l.image_id WHERE l.id > ? AND "+usedLocations+" ORDER BY l.id LIMIT ?", after, n)
+	return all, db.pool.Wrap(ctx, "stored copies", err)
+}
+
 func (db *DB) queryLocations(ctx context.Context, where string, args ...any) (all []registry.ImageLocation, err error) {
 	return engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.ImageLocation, error) {
 		return registry.ImageLocation{ImageID: c[4].String, Location: db.parseLocation(c)}, nil
