@@ -103,29 +103,36 @@ func OnlyCertificates(text []byte) string {
 
 // Issue creates a certificate for a node. It expires with the CA at the latest.
 func (a *Authority) Issue(label, node string, now time.Time, life time.Duration) (KeyPair, error) {
-	if err := errors.Join(checkName("label", label), checkName("node id", node)); err != nil {
+	t, err := a.nodeTemplate(label, node, now, life)
+	if err != nil {
 		return KeyPair{}, err
-	}
-	if !now.Before(a.cert.NotAfter) {
-		return KeyPair{}, fmt.Errorf("the cluster CA expired at %s: create a new one", a.cert.NotAfter.Format(time.RFC3339))
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return KeyPair{}, err
 	}
+	return signCertificate(t, a.cert, key, a.key)
+}
+
+func (a *Authority) nodeTemplate(label, node string, now time.Time, life time.Duration) (*x509.Certificate, error) {
+	if err := errors.Join(checkName("label", label), checkName("node id", node)); err != nil {
+		return nil, err
+	}
+	if !now.Before(a.cert.NotAfter) {
+		return nil, fmt.Errorf("the cluster CA expired at %s: create a new one", a.cert.NotAfter.Format(time.RFC3339))
+	}
 	end := now.Add(life)
 	if end.After(a.cert.NotAfter) {
 		end = a.cert.NotAfter
 	}
-	t := &x509.Certificate{
+	return &x509.Certificate{
 		Subject:     pkix.Name{CommonName: node},
 		URIs:        nodeURIs(label, node),
 		NotBefore:   now.Add(-clockTolerance),
 		NotAfter:    end,
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	}
-	return signCertificate(t, a.cert, key, a.key)
+	}, nil
 }
 
 func signCertificate(t, parent *x509.Certificate, key, by crypto.Signer) (KeyPair, error) {
