@@ -16,6 +16,7 @@ import (
 
 	"glimpse/backends/open"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/policyfiles"
 	"glimpse/registry/image"
 	"glimpse/registry/settings"
 )
@@ -26,6 +27,8 @@ const filesMark = "/FILES_OF_THE_INVITATION"
 // machineFiles matches the keys whose files belong to one machine. The paths travel, and the files don't. Ceph's tools
 // maintain the configuration of Ceph, with the keyring that it names.
 var machineFiles = regexp.MustCompile(`^(listen\.(tls|ops_tls)\.(cert|key)|stores\.[^.]+\.conf)$`)
+
+var policyKey = regexp.MustCompile(`^auth\.(policy_|property_protection_)`)
 
 // databaseFile matches a parameter of registry.url that names a file.
 var databaseFile = regexp.MustCompile(`([?&](ssl_ca|ssl_cert|ssl_key)=)([^&]+)`)
@@ -83,6 +86,9 @@ func (m *maker) addFilesOfKey(c config.Config, key string, files []string, isLis
 			return fmt.Errorf("%s: %w", key, err)
 		}
 		copies = append(copies, filesMark+"/"+name)
+		if original, err := filepath.Abs(file); err == nil && policyKey.MatchString(key) {
+			m.addSource(name, original)
+		}
 	}
 	switch {
 	case len(copies) == 0 && len(files) > 0:
@@ -94,6 +100,19 @@ func (m *maker) addFilesOfKey(c config.Config, key string, files []string, isLis
 		m.Put(key, copies[0])
 	}
 	return nil
+}
+
+// addSource records the original of a copy. The inviting node may use a copy itself.
+func (m *maker) addSource(name, file string) {
+	for _, c := range policyfiles.Copies(m.Source) {
+		if c.Path == file {
+			file = c.Source
+		}
+	}
+	if m.result.Sources == nil {
+		m.result.Sources = map[string]string{}
+	}
+	m.result.Sources[name] = file
 }
 
 // addFile adds a file, or the files of a folder. A node reads neither hidden files nor deeper folders.

@@ -38,7 +38,9 @@ type Invitation struct {
 	StoreZones []string `yaml:"store_zones"`
 	Config     string   `yaml:"config"`
 	// Files has the files that Config names below filesMark. The names of folders end with a slash.
-	Files      map[string]string `yaml:"files"`
+	Files map[string]string `yaml:"files"`
+	// Sources has the original path of each policy file or folder, by its name in Files. Invitations of 0.5.0 have none.
+	Sources    map[string]string `yaml:"sources,omitempty"`
 	CA         string            `yaml:"ca"`
 	Cert       string            `yaml:"cert"`
 	Key        string            `yaml:"key"`
@@ -68,27 +70,48 @@ func (v *Invitation) Encode() ([]byte, error) {
 
 var errTooLarge = fmt.Errorf("the files that the configuration names have more than %d MiB", MaxSize>>20)
 
+// ErrExpired comes with the invitation.
+var ErrExpired = errors.New("the invitation expired")
+
+// maxLastLines is the number of line feeds that may be missing at the end.
+const maxLastLines = 16
+
+// restoreBody undoes what editors and deployment tools do to the end of a file. It returns nil unless the checksum fits.
+func restoreBody(body []byte, sum string) []byte {
+	if checksum(body) == sum {
+		return body
+	}
+	body = bytes.Clone(bytes.TrimRight(body, " \t\n"))
+	for range maxLastLines {
+		//mutate:true TestChangedInvitationIsRefused
+		if body = append(body, '\n'); checksum(body) == sum {
+			return body
+		}
+	}
+	return nil
+}
+
 // Decode returns the invitation in a file, if it is complete and has not expired. Errors contain nothing of the file.
 func Decode(text []byte, now time.Time) (*Invitation, error) {
-	first, body, _ := bytes.Cut(text, []byte("\n"))
+	text = bytes.ReplaceAll(bytes.TrimLeft(text, "\ufeff \t\r\n"), []byte("\r\n"), []byte("\n")) // YAML escapes a CR in a value
+	first, body, _ := bytes.Cut(bytes.TrimSuffix(text, []byte("\r")), []byte("\n"))
 	sum, ok := bytes.CutPrefix(first, []byte(header))
 	if !ok {
 		return nil, errors.New("this is no invitation that this version can read; glimpse cluster invite writes one")
 	}
-	v := &Invitation{Serial: checksum(body)}
-	//mutate:replace TestChangedInvitationIsRefused string(sum) != v.Serial => len(sum) == 0
-	if string(sum) != v.Serial || yaml.Unmarshal(body, v) != nil {
+	v := &Invitation{Serial: string(sum)}
+	if body = restoreBody(body, v.Serial); body == nil || yaml.Unmarshal(body, v) != nil {
 		return nil, errors.New("the invitation is incomplete or was changed; copy it again, and change keys with --set")
-	}
-	//mutate:false TestExpiredInvitationIsRefused
-	if !now.Before(v.Expires) {
-		return nil, fmt.Errorf("the invitation expired at %s; delete it, and run glimpse cluster invite again", v.Expires.Format(time.RFC3339))
 	}
 	for name := range v.Files {
 		//mutate:false TestFilesOfInvitationStayInTheirFolder
 		if !filepath.IsLocal(name) {
 			return nil, errors.New("the invitation names a file outside of its folder")
 		}
+	}
+	//mutate:false TestExpiredInvitationIsRefused
+	if !now.Before(v.Expires) {
+		return v, fmt.Errorf("%w at %s; delete it, and run glimpse cluster invite again", ErrExpired, v.Expires.Format(time.RFC3339))
 	}
 	return v, nil
 }

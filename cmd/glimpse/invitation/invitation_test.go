@@ -299,3 +299,18 @@ func TestClusterInFrontOfGlanceNeedsAddresses(t *testing.T) {
 	_, err = m.try("stores: {main: {type: file, path: images, shared: true}}\n")
 	wantError(t, err, "requires MySQL")
 }
+
+func TestInvitationSurvivesEditorsAndDeploymentTools(t *testing.T) {
+	_, file := newInviter(t).invite(shared)
+	want, err := Decode(file, time.Now())
+	testkit.Must(t, err)
+	windows := bytes.ReplaceAll(file, []byte("\n"), []byte("\r\n"))
+	for name, text := range map[string][]byte{
+		"CRLF": windows, "no last line feed": bytes.TrimSpace(file), "both": bytes.TrimSuffix(windows, []byte("\n")),
+		"byte order mark": append([]byte("\ufeff"), windows...), "further lines": []byte("\n" + string(file) + "\n \n"),
+	} {
+		if got, err := Decode(text, time.Now()); err != nil || got.Serial != want.Serial || got.GossipKeys != want.GossipKeys {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

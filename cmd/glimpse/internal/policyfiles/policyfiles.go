@@ -36,6 +36,7 @@ type Rules struct {
 	log      *slog.Logger
 
 	engine atomic.Pointer[policy.Engine]
+	fault  atomic.Pointer[string] // see Fault
 
 	mu    sync.Mutex   // held while the files are read
 	inUse []policyText // texts of the current rules
@@ -80,6 +81,14 @@ func Load(c config.Config) (*policy.Engine, error) {
 // Engine returns the current rules.
 func (p *Rules) Engine() *policy.Engine { return p.engine.Load() }
 
+// Fault returns the reason why the rules in force are not those of the files, or "". Such files also make each reload fail.
+func (p *Rules) Fault() string {
+	if text := p.fault.Load(); text != nil {
+		return *text
+	}
+	return ""
+}
+
 // Prepare checks the policy files. The returned function puts their rules into force.
 func (p *Rules) Prepare() (use func(), err error) {
 	p.mu.Lock()
@@ -102,6 +111,7 @@ func (p *Rules) Prepare() (use func(), err error) {
 // use puts rules into force.
 func (p *Rules) use(e *policy.Engine, texts []policyText) {
 	p.engine.Store(e)
+	p.fault.Store(nil)
 	p.inUse = texts
 	for _, t := range texts {
 		if names := rulesWithoutValue(t.text); len(names) > 0 && t.path != p.auth.PropertyProtectionFile {
@@ -149,6 +159,7 @@ func (p *Rules) check(last policyState) policyState {
 		now.problem = err.Error()
 	}
 	if err == nil && slices.Equal(texts, p.inUse) {
+		p.fault.Store(nil)
 		now.handled = true
 		return now
 	}
@@ -164,6 +175,11 @@ func (p *Rules) check(last policyState) policyState {
 		if e, err = p.parse(texts); err == nil {
 			p.use(e, texts)
 		}
+	}
+	//mutate:false cmd/glimpse.TestRemovedPolicyFileIsAProblem
+	if err != nil {
+		text, _, _ := strings.Cut(err.Error(), "\n")
+		p.fault.Store(&text)
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
