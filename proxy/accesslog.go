@@ -23,6 +23,8 @@ type accessLogEntry struct {
 	level slog.Level
 	attrs []slog.Attr
 	end   func([]slog.Attr) // see Config.StartTrace; may be nil
+
+	transfer transferEnd
 }
 
 func (r *request) newAccessLogEntry() accessLogEntry {
@@ -49,6 +51,10 @@ func (a accessLogEntry) write(sent int64, err error) {
 	attrs := append(a.attrs, slog.Int64("sent", sent), slog.Duration("duration", time.Since(a.start)))
 	if err != nil {
 		attrs = append(attrs, slog.Any("error", err))
+	}
+	if a.transfer.entry != nil {
+		a.transfer.record()
+		attrs = append(attrs, slog.String("outcome", a.transfer.result.Outcome))
 	}
 	a.log.LogAttrs(context.Background(), a.level, "request", attrs...)
 	if a.end != nil {

@@ -21,6 +21,7 @@ type bodyReader struct {
 	tooManyPaused atomic.Bool // true: interrupted because too many transfers paused
 	complete      bool        // true: the whole body was read
 	failed        bool        // true: the connection can't be read any more
+	hasEndedEarly bool
 	received      int64
 }
 
@@ -60,6 +61,7 @@ func (b *bodyReader) Read(p []byte) (int, error) {
 
 func (b *bodyReader) checkEnd() error {
 	if b.size >= 0 && b.received != b.size {
+		b.hasEndedEarly = true
 		return image.Errorf(image.Invalid, "The body ended after %d of %d bytes.", b.received, b.size)
 	}
 	b.complete = true

@@ -107,22 +107,30 @@ func (r *request) compressBody(
 // deliveryMeter asks the kernel what the client has acknowledged. The time of writes would show nothing until the send buffer,
 // which has several MiB, is full.
 func deliveryMeter(conn net.Conn) compression.Meter {
-	if t, ok := conn.(*tls.Conn); ok {
-		conn = t.NetConn()
-	}
 	return func() (d compression.Delivery) {
-		tcp, ok := conn.(syscall.Conn)
-		if !ok {
-			return d
-		}
-		if raw, err := tcp.SyscallConn(); err == nil {
-			_ = raw.Control(func(fd uintptr) { // fails only for a closed connection
-				if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-					d.Bytes, d.Busy = int64(info.Bytes_acked), time.Duration(info.Busy_time)*time.Microsecond
-					d.Sending = info.Unacked > 0 || info.Notsent_bytes > 0
-				}
-			})
+		if info := tcpInfo(conn); info != nil {
+			d.Bytes, d.Busy = int64(info.Bytes_acked), time.Duration(info.Busy_time)*time.Microsecond
+			d.Sending = info.Unacked > 0 || info.Notsent_bytes > 0
 		}
 		return d
 	}
+}
+
+// tcpInfo returns nil for a closed connection, and for one without TCP.
+func tcpInfo(conn net.Conn) (info *unix.TCPInfo) {
+	if t, ok := conn.(*tls.Conn); ok {
+		conn = t.NetConn()
+	}
+	tcp, ok := conn.(syscall.Conn)
+	if !ok {
+		return nil
+	}
+	if raw, err := tcp.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			if got, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+				info = got
+			}
+		})
+	}
+	return info
 }

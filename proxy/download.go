@@ -157,6 +157,7 @@ func (r *request) streamRange(m image.Image, d content, part byteRange, coding c
 		r.server.opening.Add(1)
 		defer r.server.opening.Add(-1)
 	}
+	r.transfer.Update(r.nameCaller)
 	ctx, cancel := context.WithCancel(r.traceCtx)
 	b, err := d.Open(ctx, part.off, part.n)
 	if err != nil {

@@ -12,6 +12,13 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
+const (
+	linkPrefix     = "/glimpse/v1/links/"
+	linkRoute      = linkPrefix + "{id}/{name}"
+	shortLinkRoute = linkPrefix + "{id}/{name}/{file}" // name has the grant
+	swiftRoute     = "/v1/{account}/{container}/{id}"
+)
+
 // linkHandler wraps a handler for requests whose URL replaces the token. check runs before anything reads the database.
 func (s *Server) linkHandler(route string, check func(*request) (links.Grant, error)) fasthttp.RequestHandler {
 	return s.publicHandler(route, rejectBody(func(r *request) error {
@@ -42,6 +49,18 @@ func checkLink(r *request) (links.Grant, error) {
 	}
 	//mutate:replace TestNodeRefusesExpiredLinks time.Now() => time.Time{}
 	return r.server.cfg.Links().Check(id, string(r.http.QueryArgs().Peek(links.Parameter)), time.Now())
+}
+
+func checkShortLink(r *request) (links.Grant, error) {
+	id, err := r.pathParam("id")
+	if err != nil {
+		return links.Grant{}, err
+	}
+	segment, err := r.pathParam("name")
+	if err != nil {
+		return links.Grant{}, err
+	}
+	return r.server.cfg.Links().CheckShort(id, segment, time.Now())
 }
 
 // isSwiftDownload reports whether the node answers a request as a Swift would. The handler finds the object's name as id.

@@ -77,17 +77,39 @@ func getLink(r *request) error {
 	if err != nil {
 		return err
 	}
-	if query := r.http.QueryArgs(); query.Has("raw") {
-		if g.Raw, err = strconv.ParseBool(string(query.Peek("raw"))); err != nil {
-			return image.Errorf(image.Invalid, "The parameter raw must be true or false.")
-		}
+	if g.Raw, err = r.linkOption("raw"); err != nil {
+		return err
+	}
+	isShort, err := r.linkOption("short")
+	if err != nil {
+		return err
 	}
 	if g.Raw { // the maker can read the reason for a refusal, and a boot loader can't
 		if _, _, err := r.openDisk(m); err != nil {
 			return err
 		}
 	}
-	return r.respondLink(m, g, "", r.publicEndpoint()+linkTarget(options, m, g))
+	if !isShort {
+		return r.respondLink(m, g, "", r.publicEndpoint()+linkTarget(options, m, g))
+	}
+	link := r.publicEndpoint() + linkPrefix + m.ID + "/" + options.SignShort(g) + "/" + linkFileName(m, g)
+	if len(link) > links.MaxShortLength {
+		return image.Errorf(image.Conflict, "The link would have %d characters instead of at most %d. The service needs a shorter address.",
+			len(link), links.MaxShortLength)
+	}
+	return r.respondLink(m, g, "", link)
+}
+
+func (r *request) linkOption(name string) (bool, error) {
+	query := r.http.QueryArgs()
+	if !query.Has(name) {
+		return false, nil
+	}
+	value, err := strconv.ParseBool(string(query.Peek(name)))
+	if err != nil {
+		return false, image.Errorf(image.Invalid, "The parameter %s must be true or false.", name)
+	}
+	return value, nil
 }
 
 func (r *request) requestedLifetime(longest time.Duration) (time.Duration, error) {
@@ -148,15 +170,20 @@ func (r *request) newGrant(m image.Image, lifetime time.Duration) (links.Grant, 
 
 var fileExtension = regexp.MustCompile(`^[a-z0-9]{1,16}$`)
 
-// linkTarget returns the path and the query of a link. The file name is for programs that choose the format by it.
+// linkTarget returns the path and the query of a link.
 func linkTarget(options links.Options, m image.Image, g links.Grant) string {
+	return linkPrefix + m.ID + "/" + linkFileName(m, g) + "?" + links.Parameter + "=" + options.Sign(g)
+}
+
+// linkFileName is for programs that choose the format by the name.
+func linkFileName(m image.Image, g links.Grant) string {
 	name := "image"
 	if g.Raw {
 		name += ".raw"
 	} else if m.DiskFormat != nil && fileExtension.MatchString(*m.DiskFormat) {
 		name += "." + *m.DiskFormat
 	}
-	return "/glimpse/v1/links/" + m.ID + "/" + name + "?" + links.Parameter + "=" + options.Sign(g)
+	return name
 }
 
 func (r *request) respondLink(m image.Image, g links.Grant, store, link string) error {

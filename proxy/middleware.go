@@ -57,6 +57,7 @@ func (s *Server) serveRequest(http *fasthttp.RequestCtx, route string, fn handle
 	if s.cfg.StartTrace != nil {
 		r.traceCtx, r.endTrace = s.cfg.StartTrace(s.ctx, route, r.header)
 	}
+	r.beginTransfer()
 	ctx, cancel := context.WithCancel(r.traceCtx)
 	defer cancel()
 	r.ctx = registry.WithStaleCallback(ctx, func(time.Duration) {
@@ -91,6 +92,7 @@ func (r *request) recoverPanics(fn handlerFunc) (err error) {
 
 // recordRequest updates the metrics and writes the access log, after the body of a download was sent.
 func (r *request) recordRequest(size int64) {
+	end := r.prepareTransferEnd()
 	if r.continued {
 		if r.endTrace != nil {
 			r.endTrace(nil)
@@ -100,6 +102,7 @@ func (r *request) recordRequest(size int64) {
 	r.endAudit()
 	r.server.cfg.Observe(r.route, r.http.Response.StatusCode(), time.Since(r.start))
 	entry := r.newAccessLogEntry()
+	entry.transfer = end
 	if r.responseStream != nil {
 		r.responseStream.logEntry = entry
 		return

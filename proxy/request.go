@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/history"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/notifications"
 	"glimpse/proxy/policy"
 	"glimpse/registry/image"
+	"glimpse/registry/meter"
 
 	"github.com/valyala/fasthttp"
 )
@@ -42,6 +44,7 @@ type request struct {
 	cause          error                         // cause of an error, for the log
 	continued      bool                          // true: only "Expect: 100-continue" was handled, and the request itself follows
 	responseStream *responseStream               // response body of a download
+	transfer       *history.Entry                // nil: the request transfers no image data
 	compressible   *chunk.Object                 // see allowCompression
 	audited        *notifications.AuditedRequest // nil: the request is not audited, or not authenticated yet
 
@@ -105,6 +108,7 @@ func (r *request) authenticate() error {
 
 // identify returns the identity of the caller.
 func (r *request) identify() (identity.Identity, error) {
+	defer r.transfer.Meter().Begin(meter.Keystone).End()
 	remote, _ := remoteAddr(r.http)
 	return r.server.cfg.Auth.Authenticate(r.ctx, identity.Request{
 		Token: r.header("X-Auth-Token"), ServiceToken: r.header("X-Service-Token"), Remote: remote,

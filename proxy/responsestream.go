@@ -41,7 +41,7 @@ func (r *request) respondStream(b chunk.Body, size int64, p *pacer, cancel conte
 		server: r.server, body: b, size: size, cancel: cancel, err: errNotBegun,
 		out: newConnWriter(r.http.Conn(), &r.server.pipes, r.server.pausedTransfers, r.caller.ProjectID),
 	}
-	d.out.pacer = p
+	d.out.pacer, d.out.progress.meter = p, r.transfer.Meter()
 	d.delivered = &d.out.sent
 	r.server.running.Add(1)
 	d.watchConnection(r.traceCtx)
@@ -89,6 +89,7 @@ func (d *responseStream) Close() error {
 		if d.redirected {
 			d.server.directBytes.Add(d.out.sent.Load())
 		}
+		d.logEntry.transfer.afterBody(d, d.logEntry.level >= slog.LevelWarn)
 		d.logEntry.write(d.out.sent.Load(), d.err)
 		if report := d.server.cfg.OnDownload; report != nil && d.download.ImageID != "" {
 			d.download.Bytes, d.download.Complete = d.delivered.Load(), d.err == nil

@@ -19,7 +19,7 @@ func (s *Server) newHandler() fasthttp.RequestHandler {
 	known := s.publicHandler("/versions", listVersions(fasthttp.StatusOK))
 	health := s.publicHandler("/healthcheck", getHealth)
 	alive := s.publicHandler("/livez", getLiveness)
-	swift := s.linkHandler("GET /v1/{account}/{container}/{id}", checkSwiftURL)
+	swift := s.linkHandler("GET "+swiftRoute, checkSwiftURL)
 	bare := s.publicHandler("/v2", func(r *request) error {
 		r.http.Response.Header.Set("Location", r.publicEndpoint()+"/v2/")
 		return r.respondEmpty(fasthttp.StatusFound)
@@ -112,8 +112,8 @@ func (s *Server) newRouter() *router.Router {
 	add("PUT", "/glimpse/v1/images/{id}/parts/{part}", cancelOnDisconnect(uploadPart))
 	get("/glimpse/v1/images/{id}/link", getLink)
 	for _, method := range []string{"GET", "HEAD"} {
-		const path = "/glimpse/v1/links/{id}/{name}"
-		r.Handle(method, path, s.linkHandler(method+" "+path, checkLink))
+		r.Handle(method, linkRoute, s.linkHandler(method+" "+linkRoute, checkLink))
+		r.Handle(method, shortLinkRoute, s.linkHandler(method+" "+shortLinkRoute, checkShortLink))
 	}
 	return r
 }

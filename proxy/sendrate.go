@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"glimpse/proxy/compression"
+	"glimpse/registry/meter"
 	"glimpse/registry/pause"
 )
 
@@ -31,6 +32,7 @@ func (p *pacer) allow(n int64) (int64, error) {
 	}
 	if p.paid == 0 {
 		portion, began := p.rate.Portion(n), time.Now()
+		defer meter.Begin(p.ctx, meter.SendRate).End()
 		p.waiting.Store(true)
 		defer p.waiting.Store(false)
 		if err := p.rate.Wait(p.ctx, portion); err != nil {

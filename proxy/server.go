@@ -15,6 +15,7 @@ import (
 	"glimpse/proxy/compression"
 	"glimpse/proxy/delivery"
 	"glimpse/proxy/direct"
+	"glimpse/proxy/history"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/imageschema"
 	"glimpse/proxy/importing"
@@ -91,6 +92,7 @@ type Config struct {
 	// DeleteKey deletes an encryption key with the token of the caller; nil: there is no key manager.
 	DeleteKey func(ctx context.Context, id uuid.UUID, token image.Secret) error
 
+	History    *history.Log                 // may be nil
 	OnDownload func(notifications.Download) // called after each response with image data; may be nil
 	// Audit receives each request to the API twice: after its authentication, and before its
 	// response is sent. It must not block. nil: requests are not audited.

@@ -10,6 +10,7 @@ import (
 
 	"glimpse/proxy/operations"
 	"glimpse/registry/image"
+	"glimpse/registry/meter"
 	"glimpse/registry/settings"
 )
 
@@ -134,6 +135,8 @@ type clientProgress struct {
 	timer     *time.Timer // runs while the server waits, and reports a pause
 	paused    atomic.Bool // true while the transfer is in transfers.mu.since
 
+	meter       *meter.Meter // may be nil
+	wait        meter.Wait
 	waitStart   time.Time
 	slowTime    time.Duration // waiting time since the client last reached the minimum rate
 	windowTime  time.Duration // waiting time since the last check of the rate
@@ -152,7 +155,8 @@ func (t *pausedTransfers) newProgress(project string, interrupt func()) *clientP
 
 // startWait notes that the server begins to wait for the client. It returns the end of the wait.
 func (p *clientProgress) startWait() time.Time {
-	p.waitStart = time.Now()
+	p.wait.End() // after a failed deadline
+	p.waitStart, p.wait = time.Now(), p.meter.Begin(meter.Client)
 	p.timer.Reset(p.transfers.pauseAfter)
 	return p.waitStart.Add(p.transfers.maxPause - p.slowTime)
 }
@@ -160,6 +164,8 @@ func (p *clientProgress) startWait() time.Time {
 // endWait ends a wait for n bytes. It returns errClientTooSlow if the client has paused for too long.
 func (p *clientProgress) endWait(n int64) error {
 	p.timer.Stop()
+	p.wait.End()
+	p.wait = meter.Wait{}
 	waited := time.Since(p.waitStart)
 	p.slowTime += waited
 	p.windowTime += waited

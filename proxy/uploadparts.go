@@ -362,7 +362,7 @@ func uploadPart(r *request) error {
 	}
 	body := newBodyReader(r.http.Conn(), stream, length, r.server.pausedTransfers, r.caller.ProjectID)
 	defer body.progress.stop()
-	r.uploadBody = body
+	r.uploadBody, body.progress.meter = body, r.transfer.Meter()
 	b.addSender(n, body)
 	buf, err := b.beginPart(r.ctx, n, body)
 	if buf != nil {

@@ -13,6 +13,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/upstream"
 	"glimpse/registry/image"
+	"glimpse/registry/meter"
 
 	"github.com/fasthttp/router"
 	"github.com/valyala/fasthttp"
@@ -112,7 +113,9 @@ func downloadFromUpstream(r *request) error {
 	}
 	r.caller = caller
 	id, _ := r.http.UserValue("id").(string)
+	wait := meter.Begin(r.ctx, meter.Database)
 	f, ok, err := r.server.cfg.Upstream.File(r.ctx, upstream.Download{ImageID: id, Caller: caller, Header: r.headers()})
+	wait.End()
 	if err != nil {
 		return err
 	}
@@ -197,7 +200,9 @@ func (r *request) forwardDownload(file *upstream.File) error {
 	// The body of the response is sent after the handler has returned.
 	ctx, cancel := context.WithCancel(r.traceCtx)
 	detach := context.AfterFunc(r.ctx, cancel)
+	wait := meter.Begin(ctx, meter.Store)
 	resp, err := r.server.cfg.Upstream.Forward(ctx, q)
+	wait.End()
 	if err == nil {
 		err = r.respondUpstream(ctx, resp, body != nil, detach, cancel)
 	} else {
@@ -228,6 +233,7 @@ func (r *request) newForwardedBody() *forwardedBody {
 		return nil
 	}
 	r.uploadBody = newBodyReader(r.http.Conn(), stream, int64(r.http.Request.Header.ContentLength()), r.server.pausedTransfers, r.caller.ProjectID)
+	r.uploadBody.progress.meter = r.transfer.Meter()
 	return &forwardedBody{reader: r.uploadBody, closed: make(chan struct{})}
 }
 

@@ -14,6 +14,7 @@ type imageLinkCmd struct {
 	quietFlag
 	Image   string         `arg:"" help:"Id or name of the image."`
 	Raw     bool           `help:"Link to the disk that a guest sees instead of the file. The nodes decode qcow2 images."`
+	Short   bool           `help:"Make a link with at most 255 characters and without a query, as some BMCs need for virtual media."`
 	Expires *time.Duration `placeholder:"DURATION" help:"Time for which the link is valid (default: 1h, or less if the service allows less)."`
 }
 
@@ -30,9 +31,9 @@ func (c imageLinkCmd) Run(ctx context.Context, out io.Writer) error {
 		if err != nil {
 			return err
 		}
-		//mutate:replace TestLinkHasLifetimeAndContentOfItsFlags c.Raw, lifetime => c.Raw, 0
+		//mutate:replace TestLinkHasLifetimeAndContentOfItsFlags Lifetime: lifetime => Lifetime: lifetime * 0
 		//mutate:replace TestLinkHasLifetimeAndContentOfItsFlags c.Raw => false
-		link, err := s.MakeLink(ctx, m.ID, c.Raw, lifetime)
+		link, err := s.MakeLink(ctx, m.ID, imageapi.LinkOptions{Raw: c.Raw, Short: c.Short, Lifetime: lifetime})
 		if imageapi.CodeOf(err) == imageapi.NotFound { // the image was there a moment ago
 			return fmt.Errorf("links need Glimpse 0.4.0 or later, and an image with data: %w", err)
 		}

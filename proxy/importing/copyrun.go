@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/proxy/history"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
@@ -98,7 +99,9 @@ func (r *copyRun) run(parent context.Context) {
 			next = began.Add(min(lockedPart*time.Since(began), s.cfg.LeaseRenew/2))
 		}
 	})
-	err := r.copy(ctx, limited)
+	entry := s.cfg.History.Begin(history.Transfer{Kind: history.Copy, Image: r.m.ID, Project: r.m.OwnerID(), Target: r.job.Store})
+	err := r.copy(entry.Attach(ctx), limited)
+	entry.End(history.Result{Outcome: outcomeOf(ctx, err), Bytes: r.copied.Load(), Err: err})
 	stop()
 	if err != nil && ctx.Err() != nil {
 		err = errors.Join(errOtherWish, err)

@@ -118,7 +118,7 @@ func (s *Service) runJob(parent context.Context, j *job) {
 	_ = s.renewOnce(ctx, j, j.Message, cancel)
 	err := context.Cause(ctx)
 	if err == nil {
-		err = registry.OutlastOutage(ctx, func() error { return s.execute(ctx, j) })
+		err = s.executeForHistory(ctx, j)
 	}
 	cause := context.Cause(ctx)
 	stop()

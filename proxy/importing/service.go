@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"glimpse/proxy/history"
 	"glimpse/proxy/importing/plugins"
 	"glimpse/proxy/importing/remote"
 	"glimpse/proxy/operations"
@@ -61,6 +62,7 @@ type TaskOptions struct {
 type Config struct {
 	Registry   Registry
 	Delegate   *delegate.Service // may be nil
+	History    *history.Log      // may be nil
 	Operations *operations.Service
 	Methods    []Method     // enabled methods
 	Fetcher    Fetcher      // for WebDownload

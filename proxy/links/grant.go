@@ -57,8 +57,14 @@ func (o Options) Check(imageID, value string, now time.Time) (Grant, error) {
 	valid := macErr == nil && textErr == nil && isSigned(sha256.New, o.Keys, signedText(imageID, payload), mac)
 	//mutate:replace TestChangedLinkIsRefused !valid => !valid && false
 	if !valid || json.Unmarshal(text, &g) != nil {
-		return Grant{}, image.Errorf(image.Forbidden, "The link is incomplete or changed, or this node does not have its key.")
+		return Grant{}, errInvalid
 	}
+	return g.unlessExpired(now)
+}
+
+var errInvalid = image.Errorf(image.Forbidden, "The link is incomplete or changed, or this node does not have its key.")
+
+func (g Grant) unlessExpired(now time.Time) (Grant, error) {
 	//mutate:false TestLinkExpires
 	if now.Unix() > g.Expires {
 		return Grant{}, image.Errorf(image.Forbidden, "The link has expired.")

@@ -1,0 +1,48 @@
+package importing
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"glimpse/proxy/history"
+	"glimpse/proxy/operations"
+	"glimpse/registry"
+	"glimpse/registry/image"
+)
+
+// executeForHistory runs the steps of a job. A task that only waits for copies is no transfer: each copy has its own entry.
+func (s *Service) executeForHistory(ctx context.Context, j *job) error {
+	var entry *history.Entry
+	p := j.parameters()
+	if !isLight(j.TaskRun) {
+		entry = s.cfg.History.Begin(history.Transfer{
+			Kind: history.Import, Image: j.ImageID, Project: j.Owner, User: j.UserID, RequestID: j.RequestID, Target: strings.Join(p.stores, ","),
+		})
+	}
+	ctx = entry.Attach(ctx)
+	err := registry.OutlastOutage(ctx, func() error { return s.execute(ctx, j) })
+	result := history.Result{Outcome: history.Complete, Bytes: j.copied.Load()}
+	if !errors.Is(err, errParked) {
+		result.Outcome, result.Err = outcomeOf(ctx, err), err
+	}
+	//mutate:false cmd/glimpse.TestOnlyFaultsOfServiceTurnStatusFromGreen
+	if result.Outcome == history.Failed && p.method != GlanceDirect && errors.As(err, new(sourceError)) {
+		result.Outcome = history.Refused // the user has named this server
+	}
+	entry.End(result)
+	return err
+}
+
+// outcomeOf judges an import or a copy.
+func outcomeOf(ctx context.Context, err error) string {
+	switch kind := image.KindOf(err); {
+	case err == nil:
+		return history.Complete
+	case ctx.Err() != nil, errors.Is(err, errUnwanted), errors.Is(err, errOtherWish):
+		return history.Abandoned
+	case kind == image.Internal, kind == image.Unavailable, operations.IsStoreFull(err):
+		return history.Failed
+	}
+	return history.Refused
+}
