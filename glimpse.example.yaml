@@ -86,7 +86,8 @@ auth:                           # who the caller is, and what the caller may do
 registry:                       # the database
   url: sqlite:registry.db       # sqlite:PATH, mysql://user:password@host:3306/glance, or the value of connection from
                                 # a glance-api.conf. Or the address of a Glance, such as
-                                # https://images.example.org:9292, see docs/caching-glance.md
+                                # https://images.example.org:9292, see docs/caching-glance.md. A reload changes only
+                                # the user and the password
 
 default_store: main             # the store for uploads that name no store. "": this node accepts no uploads, because
                                 # all its stores are read-only

@@ -31,6 +31,7 @@ var (
 	CallUpstream    = declare(Call{path: PathUpstream, extraBytes: MaxQuestion})
 	CallDiagnosis   = declare(Call{path: PathDiagnosis, extraBytes: MaxQuestion, ownSlots: func(c ServerConfig) int { return c.MaxCalls }})
 	CallSupport     = declare(Call{path: PathSupport, longAnswer: true})
+	CallHistory     = declare(Call{path: PathPrefix + "history", extraBytes: MaxQuestion, longAnswer: true})
 	// A question about the capacity waits for a call for filler, so they share no slots.
 	CallCapacity = declare(Call{path: PathPrefix + "capacity", ownSlots: func(c ServerConfig) int { return c.MaxCalls }})
 	CallFiller   = declare(Call{path: PathPrefix + "filler", longAnswer: true})

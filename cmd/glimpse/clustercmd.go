@@ -25,6 +25,7 @@ type clusterCmd struct {
 	Invite clusterInviteCmd `cmd:"" help:"Write a file for each new node, with its configuration, its certificate and all other secrets."`
 	Join   clusterJoinCmd   `cmd:"" help:"Make this machine a node of a cluster, with a file of cluster invite."`
 	Cert   clusterCertCmd   `cmd:"" help:"Create or renew the certificate of this node."`
+	Renew  clusterRenewCmd  `cmd:"" help:"Renew the certificates of running nodes, from the machine with the key of the CA."`
 	Key    clusterKeyCmd    `cmd:"" help:"List or change the gossip keys of a running node."`
 	Status clusterStatusCmd `cmd:"" help:"Show running and missed nodes, their problems and cache statistics."`
 	Drain  clusterDrainCmd  `cmd:"" help:"Drain a node: move its cached data to other nodes, then stop it."`

@@ -15,11 +15,11 @@ var commandGroups = []struct {
 	commands []string
 }{
 	{"Use images", []string{"push", "pull", "image", "replicate", "mount", "attach"}},
-	{"Run a node", []string{"serve", "config", "adopt", "db", "store", "policy", "service"}},
-	{"Operate a cluster", []string{"doctor", "top", "cluster", "cache", "support"}},
+	{"Run a node", []string{"serve", "config", "adopt", "db", "store"}},
+	{"Operate a cluster", []string{"doctor", "top", "transfers", "usage", "cluster", "cache", "support"}},
 }
 
-const overviewFooter = "More: glimpse help COMMAND, glimpse help --all, glimpse completion, --version"
+const overviewFooter = "More: policy, service, completion; glimpse help COMMAND, help --all, --version"
 
 type helpCmd struct {
 	Command []string `arg:"" optional:"" help:"The command, such as: image list."`

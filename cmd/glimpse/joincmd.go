@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,7 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/internal/policyfiles"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/cmd/glimpse/invitation"
 	"glimpse/cmd/glimpse/node"
@@ -56,15 +58,25 @@ func isPackageExample(file string) bool {
 func (j clusterJoinCmd) Run(parent context.Context, in *os.File, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(parent, adoptTimeout)
 	defer cancel()
-	v, err := j.read(in)
-	if err != nil {
-		return err
+	v, readErr := j.read(in)
+	if readErr != nil && !errors.Is(readErr, invitation.ErrExpired) {
+		return readErr
 	}
+	var err error
 	if j.Config == "-" {
 		return imageapi.Errorf(imageapi.Usage, "--config can't be standard output, because the configuration contains passwords")
 	}
 	if j.Config, err = filepath.Abs(j.Config); err != nil {
 		return err
+	}
+	//mutate:false TestSameJoinAgainChangesNothing
+	if !j.Force && j.hasJoined(v) {
+		fmt.Fprintf(out, "this machine has already joined as %s with this invitation; nothing was changed\n", printable(v.Name))
+		j.removeInvitation(out)
+		return nil
+	}
+	if readErr != nil {
+		return readErr
 	}
 	j.Force = j.Force || isPackageExample(j.Config)
 	//mutate:false TestJoinKeepsWhatTheMachineHas
@@ -79,13 +91,42 @@ func (j clusterJoinCmd) Run(parent context.Context, in *os.File, out io.Writer) 
 	if c.Trial {
 		fmt.Fprintln(out, "the node is a trial: it never removes or replaces stored data")
 	}
-	//mutate:false TestInvitedNodeGetsPrivateFiles
-	if j.File != "-" {
-		if err := os.Remove(j.File); err != nil {
-			fmt.Fprintln(out, "warning: delete the invitation, because it contains secrets:", err)
-		}
+	for _, p := range policyfiles.Copies(c) {
+		fmt.Fprintf(out, "the node reads the rules of %s from the copy %s. Changes of %s have no effect on it\n", p.Key, p.Path, printable(p.Source))
 	}
+	//mutate:delete TestInvitedNodeGetsPrivateFiles
+	j.removeInvitation(out)
 	return j.check(ctx, c, out)
+}
+
+func (j clusterJoinCmd) removeInvitation(out io.Writer) {
+	if j.File == "-" {
+		return
+	}
+	if err := os.Remove(j.File); err != nil {
+		fmt.Fprintln(out, "warning: delete the invitation, because it contains secrets:", err)
+	}
+}
+
+// hasJoined reports whether the machine has the id, the key and the configuration that this command would write.
+func (j clusterJoinCmd) hasJoined(v *invitation.Invitation) bool {
+	m, err := j.machine()
+	if err != nil {
+		return false
+	}
+	text, c, err := v.Configure(m)
+	has := func(file, content string) bool {
+		got, err := os.ReadFile(file)
+		return err == nil && string(got) == content
+	}
+	//mutate:replace TestSameJoinAgainChangesNothing && has(j.Config, string(text)) => && text != nil
+	return err == nil && has(j.Config, string(text)) && has(datadir.IDFile(c.DataDir), v.ID+"\n") && has(c.Cluster.TLS.Key, v.Key)
+}
+
+func (j clusterJoinCmd) machine() (m invitation.Machine, err error) {
+	m = invitation.Machine{File: j.Config, Folder: j.Config + ".files", Address: j.Address, Sets: withZone(j.Zone, j.Set)}
+	m.Networks, err = listNetworks()
+	return m, err
 }
 
 func (j clusterJoinCmd) read(in *os.File) (*invitation.Invitation, error) {
@@ -110,9 +151,13 @@ func (j clusterJoinCmd) install(ctx context.Context, v *invitation.Invitation) (
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return c, err
 	}
-	m := invitation.Machine{File: j.Config, Address: j.Address, Sets: withZone(j.Zone, j.Set)}
-	if m.Networks, err = listNetworks(); err != nil {
+	m, err := j.machine()
+	if err != nil {
 		return c, err
+	}
+	if len(v.Sources) > 0 && len(v.Files) > 0 {
+		sources, _ := json.Marshal(v.Sources) // only texts
+		v.Files[policyfiles.SourcesFile] = string(sources)
 	}
 	staged, err := os.MkdirTemp(dir, ".join-")
 	if err != nil {

@@ -26,22 +26,24 @@ import (
 var defaultConfig string
 
 type cli struct {
-	Serve   serveCmd   `cmd:"" help:"Run a node, or check its configuration."`
-	DB      dbCmd      `cmd:"" name:"db" help:"Create, check, back up and restore the database."`
-	Image   imageCmd   `cmd:"" help:"List, show, delete and restore images, and make links to them."`
-	Store   storeCmd   `cmd:"" help:"List, check, copy and verify image stores."`
-	Top     topCmd     `cmd:"" help:"Show nodes, savings, transfers and warnings."`
-	Doctor  doctorCmd  `cmd:"" help:"Test whether the cluster, or this hypervisor, is set up right."`
-	Config  configCmd  `cmd:"" help:"Print the settings of a node, and the source of each value."`
-	Cluster clusterCmd `cmd:"" help:"Show and drain members; manage certificates and gossip keys."`
-	Cache   cacheCmd   `cmd:"" help:"List, fill and clear the caches of all nodes."`
-	Service serviceCmd `cmd:"" help:"List, run and pause the periodic services of a node."`
-	Support supportCmd `cmd:"" help:"Collect settings, metrics and logs of all nodes for a bug report."`
-	Policy  policyCmd  `cmd:"" help:"Explain the decisions of the policy, and list its rules."`
-	Pull    pullCmd    `cmd:"" help:"Download an image to a file from the nearest nodes."`
-	Push    pushCmd    `cmd:"" help:"Upload a file as a new image."`
-	Mount   mountCmd   `cmd:"" help:"Offer images in Nova's image cache before their data has arrived."`
-	Attach  attachCmd  `cmd:"" help:"Offer the disk in an image to qemu, before the image has arrived."`
+	Serve     serveCmd     `cmd:"" help:"Run a node, or check its configuration."`
+	DB        dbCmd        `cmd:"" name:"db" help:"Create, check, back up and restore the database."`
+	Image     imageCmd     `cmd:"" help:"List, show, delete and restore images, and make links to them."`
+	Store     storeCmd     `cmd:"" help:"List, check, copy and verify image stores."`
+	Top       topCmd       `cmd:"" help:"Show nodes, savings, transfers and warnings."`
+	Transfers transfersCmd `cmd:"" help:"List downloads, uploads and copies, and what they waited for."`
+	Usage     usageCmd     `cmd:"" help:"Show the space of projects and stores, and the last downloads."`
+	Doctor    doctorCmd    `cmd:"" help:"Test whether the cluster, or this hypervisor, is set up right."`
+	Config    configCmd    `cmd:"" help:"Print the settings of a node, and the source of each value."`
+	Cluster   clusterCmd   `cmd:"" help:"Show and drain members; manage certificates and gossip keys."`
+	Cache     cacheCmd     `cmd:"" help:"List, fill and clear the caches of all nodes."`
+	Service   serviceCmd   `cmd:"" help:"List, run and pause the periodic services of a node."`
+	Support   supportCmd   `cmd:"" help:"Collect settings, metrics and logs of all nodes for a bug report."`
+	Policy    policyCmd    `cmd:"" help:"Explain the decisions of the policy, and list its rules."`
+	Pull      pullCmd      `cmd:"" help:"Download an image to a file from the nearest nodes."`
+	Push      pushCmd      `cmd:"" help:"Upload a file as a new image."`
+	Mount     mountCmd     `cmd:"" help:"Offer images in Nova's image cache before their data has arrived."`
+	Attach    attachCmd    `cmd:"" help:"Offer the disk in an image to qemu, before the image has arrived."`
 
 	Adopt     adoptCmd     `cmd:"" help:"Convert the configuration of a Glance, and test its services."`
 	Replicate replicateCmd `cmd:"" help:"Compare the images of two clouds, and copy them."`

@@ -8,6 +8,7 @@ import (
 	"glimpse/proxy"
 	"glimpse/proxy/compression"
 	"glimpse/proxy/direct"
+	"glimpse/proxy/history"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/importing"
 	"glimpse/proxy/importing/fetch"
@@ -21,15 +22,16 @@ import (
 // Config is the configuration of a node. The package settings explains the tags. The comment of a field describes its
 // key to operators: `go test ./cmd/glimpse/config -update` writes it to docs/keys.md and glimpse.example.yaml.
 type Config struct {
-	DataDir  string   `yaml:"data_dir" default:"./glimpse-data"` // the node writes all its files here, except where another key names a path
-	Trial    bool     `yaml:"trial"`                             // true: the node never removes or replaces stored data, and joins only other trials. Set it for every test with a copy of a database, see docs/deletion.md
-	Node     Node     `yaml:"node"`                              // the place of this node in its cluster
-	Listen   Listen   `yaml:"listen"`                            // the addresses at which the node accepts connections, as host:port
-	Limits   Limits   `yaml:"limits"`                            // limits for slow clients, and the times of a shutdown
-	Log      Log      `yaml:"log"`
-	Tracing  Tracing  `yaml:"tracing"`
-	Auth     Auth     `yaml:"auth"`     // who the caller is, and what the caller may do
-	Registry Registry `yaml:"registry"` // the database
+	DataDir  string          `yaml:"data_dir" default:"./glimpse-data"` // the node writes all its files here, except where another key names a path
+	Trial    bool            `yaml:"trial"`                             // true: the node never removes or replaces stored data, and joins only other trials. Set it for every test with a copy of a database, see docs/deletion.md
+	Node     Node            `yaml:"node"`                              // the place of this node in its cluster
+	Listen   Listen          `yaml:"listen"`                            // the addresses at which the node accepts connections, as host:port
+	Limits   Limits          `yaml:"limits"`                            // limits for slow clients, and the times of a shutdown
+	Log      Log             `yaml:"log"`
+	History  history.Options `yaml:"history"` // the transfers of this node, see docs/transfers.md
+	Tracing  Tracing         `yaml:"tracing"`
+	Auth     Auth            `yaml:"auth"`     // who the caller is, and what the caller may do
+	Registry Registry        `yaml:"registry"` // the database
 	// the store for uploads that name no store. "": this node accepts no uploads, because all its stores are read-only
 	DefaultStore string `yaml:"default_store" default:"main"`
 	// image stores by id, see docs/stores.md
@@ -178,13 +180,13 @@ type TrustedHeaders struct {
 // Registry is the connection to the database.
 type Registry struct {
 	// sqlite:PATH, mysql://user:password@host:3306/glance, or the value of connection from a glance-api.conf. Or the address of
-	// a Glance, such as https://images.example.org:9292, see docs/caching-glance.md
-	URL Secret `yaml:"url" default:"sqlite:registry.db"`
+	// a Glance, such as https://images.example.org:9292, see docs/caching-glance.md. A reload changes only the user and the password
+	URL Secret `yaml:"url" default:"sqlite:registry.db" reload:"true"`
 	// only if url is the address of a Glance: PEM file with additional trusted CAs
 	CAFile string `yaml:"ca_file" is:"file" rare:"true"`
 	// a change that Glance makes in the same database is visible after at most this time
 	MaxStaleness time.Duration `yaml:"max_staleness" default:"1s" min:"0s" max:"24h" rare:"true"`
-	// while the database does not answer, the images in use stay available for this time; 0s: not at all
+	// while the database does not answer, the images in use and those of the node's zone stay available for this time; 0s: not at all
 	OutageGrace time.Duration `yaml:"outage_grace" default:"5m" min:"0s" max:"168h" rare:"true"`
 	// the most connections of this node to the database; an idle node keeps 1, or about 4 if the database is far away. Lists of
 	// images use at most half of them, and at most 8

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"glimpse/backends/open"
+	"glimpse/bench/testkit"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -156,5 +157,33 @@ func (c comments) readPackage(pkg string) {
 			}
 			return true
 		})
+	}
+}
+
+func TestPageAboutSecretsNamesEachSecretAndItsReload(t *testing.T) {
+	read := func(page string) string {
+		text, err := os.ReadFile("../../../docs/" + page)
+		testkit.Must(t, err)
+		return string(text)
+	}
+	page, found := read("secrets.md"), 0
+	for row := range strings.Lines(read("keys.md")) {
+		cells := strings.Split(row, "|")
+		if len(cells) < 5 || !strings.Contains(cells[3], "secret") {
+			continue
+		}
+		key, effect := strings.TrimSpace(cells[1]), "| restart |"
+		switch {
+		case key == "`api.metadata_encryption_key`":
+			effect = "| never |"
+		case strings.Contains(cells[4], "yes"):
+			effect = "| reload |"
+		}
+		if found++; testkit.CountLines(page, key, effect) != 1 {
+			t.Errorf("docs/secrets.md needs a row with %s and %q", key, effect)
+		}
+	}
+	if found < 13 {
+		t.Errorf("docs/keys.md has only %d secrets", found)
 	}
 }

@@ -85,8 +85,7 @@ func (c Config) keysInEffect(latest Config) []sourcedKey {
 	all, reloaded := c.allKeys(), latest.allKeys()
 	for i, k := range all {
 		j := slices.IndexFunc(reloaded, func(other sourcedKey) bool { return other.Path == k.Path })
-		opensDisk := k.Path == "cache.disk.size" && c.Cache.Disk.Size == 0
-		if j >= 0 && k.Tag.Get("reload") != "" && !opensDisk {
+		if j >= 0 && c.reloads(k.Key, latest) {
 			all[i] = reloaded[j]
 		}
 	}

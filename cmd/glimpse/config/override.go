@@ -14,6 +14,7 @@ import (
 	"glimpse/cmd/glimpse/yamlfile"
 	"glimpse/registry/secret"
 	"glimpse/registry/settings"
+	"glimpse/registry/sqlstore"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -155,12 +156,22 @@ func (c Config) NeedsRestart(next Config) (paths []string) {
 		if k.Path == "registry.url" {
 			changed = changed || c.Registry.Upstream != next.Registry.Upstream
 		}
-		opensDisk := k.Path == "cache.disk.size" && c.Cache.Disk.Size == 0
-		if changed && k.Path != "stores" && (k.Tag.Get("reload") == "" || opensDisk) {
+		if changed && k.Path != "stores" && !c.reloads(k, next) {
 			paths = append(paths, k.Path)
 		}
 	}
 	return paths
+}
+
+// reloads reports whether a node that has started with c takes the value of a key from next.
+func (c Config) reloads(k settings.Key, next Config) bool {
+	switch k.Path {
+	case "cache.disk.size":
+		return c.Cache.Disk.Size != 0
+	case "registry.url":
+		return sqlstore.DiffersOnlyInLogin(c.Registry.URL.Reveal(), next.Registry.URL.Reveal())
+	}
+	return k.Tag.Get("reload") != ""
 }
 
 // Keys returns the paths of all keys.

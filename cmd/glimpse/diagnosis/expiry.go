@@ -68,7 +68,7 @@ func (e Expiry) Problem() (Problem, bool) {
 	}
 	switch {
 	case e.Key == "cluster.tls.cert":
-		remedy = "run glimpse cluster cert renew on the node"
+		remedy = "run glimpse cluster cert renew on the node, or glimpse cluster renew on the machine with the CA"
 	case e.Key == "cluster.tls.ca":
 		remedy = "replace the CA of the cluster, as docs/clustering.md describes"
 	case e.IsReloaded():

@@ -29,6 +29,8 @@ const (
 	SlowAnswers         Kind = "slow_answers" // Subject: the key that names the server
 	PeersFail           Kind = "peers_fail"
 	OpenFiles           Kind = "open_files"
+	PolicyOutdated      Kind = "policy_outdated"
+	TransfersFail       Kind = "transfers_fail"
 )
 
 // Problems that nodes find by a comparison with others.
@@ -56,7 +58,7 @@ var (
 	ownKinds = []Kind{
 		OutOfService, RegistryUnavailable, DatabaseRefuses, KeystoneUnavailable, StoreUnavailable, CacheDiskFull, CacheDiskFails, ImagesDamaged,
 		OnlyCopyAbsent, DeletionPaused, Trial, CertificateExpires, DirectDownloadsFail, ServiceFails, SlowAnswers, PeersFail, OpenFiles, DataFolderFails,
-		StoreFull, StoreNearlyFull, StoreReadOnly, NodeCrashes,
+		StoreFull, StoreNearlyFull, StoreReadOnly, NodeCrashes, TransfersFail, PolicyOutdated,
 	}
 	// ComparedKinds are the kinds that a Comparison finds.
 	ComparedKinds = []Kind{

@@ -18,6 +18,7 @@ type Health struct {
 	OutOfService    string            // Glance's text for the reason; "": the node is in service
 	Registry        string            // its name in sentences; "": the database
 	RegistryOutage  time.Time         // its start; zero: the registry answers
+	RefusesLogin    bool              // the cause of the outage
 	NoQuorum        bool              // the cause of the outage
 	ReadOnly        bool              // the database answers, and refuses writes
 	Keystone        string            // the sentence of identity.KeystoneAuth.Ready
@@ -36,6 +37,14 @@ var ReadOnlyDatabase = Problem{
 }
 
 func (h Health) outageProblem() Problem {
+	//mutate:false cmd/glimpse/node.TestReloadAppliesNewLoginOfDatabase
+	if h.RefusesLogin {
+		return Problem{
+			Kind: RegistryUnavailable, Subject: "login",
+			Cause:  "login refused by the database since " + h.RegistryOutage.UTC().Format(time.RFC3339) + "; known images are served for registry.outage_grace",
+			Remedy: "correct the user and the password in registry.url and reload the node, or repair the account in the database",
+		}
+	}
 	cause, remedy := cmp.Or(h.Registry, "the database")+" has not answered since "+h.RegistryOutage.UTC().Format(time.RFC3339), "restore it or the network to it"
 	if h.NoQuorum {
 		cause += ", because its server has no quorum in its group or lags behind the other servers"
@@ -91,6 +100,8 @@ type State struct {
 	ReadFaults         []origin.Fault
 	StoreWrites        []Problem // see WriteProblems
 	LacksFiles         bool      // the limit of open files stops new clients
+	TransfersFail      bool      // see history.Log.Failing
+	PolicyFault        string    // see policyfiles.Rules.Fault
 	HasDamagedImages   bool
 	DeletionPause      error    // a registry.ErrPaused; nil: the node may delete
 	OnlyCopies, Direct []string // sentences
@@ -126,12 +137,30 @@ func (s State) Problems() []Problem {
 	if s.LacksFiles {
 		all = append(all, FromSentence(OpenFiles, OpenFilesText))
 	}
+	if s.PolicyFault != "" {
+		all = append(all, Problem{
+			Kind: PolicyOutdated, Cause: "a policy file is missing or invalid (" + s.PolicyFault + "), so the previous rules stay in force and reloads fail",
+			Remedy: "restore or correct the file. To drop its rules, leave an empty file",
+		})
+	}
+	if s.TransfersFail && !s.ExplainsFailures() {
+		all = append(all, Problem{
+			Kind: TransfersFail, Cause: "downloads, uploads or copies keep failing", Remedy: "glimpse transfers --outcome failed shows the causes",
+		})
+	}
 	for _, e := range DueExpiries(s.Certificates) {
 		p, _ := e.Problem()
 		all = append(all, p)
 	}
 	//mutate:replace cmd/glimpse/node.TestStatusNamesMistakesOfDirectDownloads fromSentences(DirectDownloadsFail, s.Direct), =>
 	return slices.Concat(all, fromSentences(DirectDownloadsFail, s.Direct), s.serviceProblems(), s.Compared)
+}
+
+// ExplainsFailures reports whether the node has a problem that makes transfers fail.
+func (s State) ExplainsFailures() bool {
+	return slices.ContainsFunc(slices.Concat(s.Health.Problems(), s.Dependencies.problems(), s.storeProblems(), s.StoreWrites), func(p Problem) bool {
+		return slices.Contains([]Kind{RegistryUnavailable, DatabaseRefuses, KeystoneUnavailable, StoreUnavailable, StoreFull, StoreReadOnly}, p.Kind)
+	})
 }
 
 func fromSentences(kind Kind, sentences []string) (all []Problem) {

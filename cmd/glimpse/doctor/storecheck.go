@@ -128,6 +128,8 @@ func checkList(ctx context.Context, s backends.Store, r *StoreReport) {
 
 // readPart reads up to readSize bytes of an object. It also returns the size of the object, or -1 if that is unknown.
 func readPart(ctx context.Context, s backends.Store, at backends.Locator, off int64) (data []byte, size int64, err error) {
+	//mutate:delete cmd/glimpse/node.TestDoctorsReadsCountNowhere
+	ctx = backends.WithPurpose(ctx, backends.PurposeAudit) // no client needs the data, so it must not lower the savings
 	info, err := s.Stat(ctx, at)
 	if err != nil {
 		return nil, -1, fmt.Errorf("stat: %w", err)

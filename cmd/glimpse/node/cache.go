@@ -42,6 +42,7 @@ type imageData struct {
 	Manifests    cachestore.Manifests
 	OnFetched    func(o chunk.Object, index int)
 	OnWrongChunk func(o chunk.Object)
+	StoreOf      func(o chunk.Object) string
 	Pinned       func() []cluster.Extent
 	LocalStores  []string                                                   // only this node can read them
 	Report       func(ctx context.Context, question []byte) ([]byte, error) // answers questions about the cached images; nil: nobody asks
@@ -59,6 +60,8 @@ func (n *Node) openCache(ctx context.Context, images imageData) (err error) {
 		//mutate:replace TestLaterDamageOfDiskCacheReachesNoClient c.Verify == "once" => true
 		VerifyOnce: c.Verify == "once", ReadAhead: c.ReadAhead, FetchStreams: c.FillStreams,
 		Manifests: images.Manifests, OnFetched: images.OnFetched, OnWrongChunk: images.OnWrongChunk, FetchContext: n.tracer.FetchContext(), Log: n.log,
+		//mutate:replace cmd/glimpse.TestTransfersExplainDownloadsAndUploads n.trackFetches(images.StoreOf) => nil
+		TrackFetch: n.trackFetches(images.StoreOf),
 	})
 	if errors.Is(err, syscall.ENOTDIR) {
 		return fmt.Errorf("cache.disk.path: %s is not a folder", c.Disk.Path)

@@ -56,6 +56,14 @@ func ExamineAlone(ctx context.Context, c config.Config) doctor.Report {
 
 func warnOfSettings(ctx context.Context, c config.Config, mistakes, choices *slog.Logger) {
 	_, _ = policyfiles.Open(c, mistakes) // logs rules without effect; checkMachine returns the errors
+	for _, p := range policyfiles.Copies(c) {
+		if differs, err := p.Differs(); err != nil {
+			choices.WarnContext(ctx, "the node reads a copy of the policy, and can't compare it with the original", "copy", p.Path, "error", err)
+		} else if differs {
+			mistakes.WarnContext(ctx, "the node reads a copy of the policy that differs from the original on this machine",
+				"copy", p.Path, "original", p.Source, "remedy", "update the copy, or name the original in "+p.Key)
+		}
+	}
 	warnOfOpenRules(ctx, c, choices)
 	if heap, err := memlimit.HeapLimit(c.Cache.Memory.Size); err == nil { // checkMachine has returned the error
 		isEnough := func(buffers int64) bool { return buffers >= cachestore.MinBuffers*chunk.DefaultGeometry.ChunkSize }

@@ -219,6 +219,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 	cl.handle(transport.CallFiller, capacity.Filler)
 	cl.handle(transport.CallReport, n.report)
 	cl.handle(transport.CallFormerStats, n.formerStats)
+	cl.handle(transport.CallHistory, n.activity.Answer)
 	cl.handle(transport.CallSupport, n.supportReport)
 	cl.handle(transport.CallDiagnosis, n.questions.answer)
 	if n.delegate != nil {

@@ -111,7 +111,7 @@ func (s *imageService) openCache(ctx context.Context) error {
 	}
 	err := s.Node.openCache(ctx, imageData{
 		//mutate:replace TestDamageThatAClientFindsIsRepairedAtOnce Manifests: s.origin, =>
-		Source: s.origin, Peers: s, Manifests: s.origin, LocalStores: s.origin.Reach().LocalStores, CountedStores: ids,
+		StoreOf: s.origin.StoreOf, Source: s.origin, Peers: s, Manifests: s.origin, LocalStores: s.origin.Reach().LocalStores, CountedStores: ids,
 		ToLocalObject: s.toLocalObject, Pinned: s.pinnedCopies, Uploader: s.origin.Uploader, FindObject: s.origin.FindObject,
 		// These functions are called only after New has opened the other parts.
 		Report:     func(ctx context.Context, question []byte) ([]byte, error) { return s.caching.Answer(ctx, question) },

@@ -47,7 +47,7 @@ func openImporter(n *imageService) (*importing.Service, error) {
 		Observe: func(method importing.Method, ok bool, took time.Duration) {
 			result := map[bool]string{true: "success", false: "failure"}[ok]
 			n.metrics.imports.WithLabelValues(string(method), result).Observe(took.Seconds())
-		}, SickStores: n.sickStores, Delegate: n.delegate, Log: n.log,
+		}, SickStores: n.sickStores, Delegate: n.delegate, History: n.activity.History, Log: n.log,
 	})
 	n.metrics.registerImporter(s)
 	return s, nil

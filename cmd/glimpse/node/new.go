@@ -46,19 +46,19 @@ func New(ctx context.Context, o Options) (*Node, error) {
 	n.reloader.latest.Store(&o.Config)
 	n.sendRate.SetLimit(int64(o.Config.Limits.SendRate))
 
-	first := []step{n.openFolder, n.openSaved, n.openRegistry}
+	first := []step{n.openFolder, n.openHistory, n.openSaved, n.openRegistry}
 	var images []step
 	if n.config.Registry.Upstream == "" {
 		s := &imageService{Node: n}
 		images = []step{
 			s.openDelegate, s.openRecords, s.openStores, s.openKeeping, s.openCache, s.openOperations, s.openAPI,
-			s.addServices, s.followDatabase, s.openDoctor,
+			s.addServices, s.followDatabase, s.describeImages, s.openDoctor,
 		}
 	} else {
 		u := &upstreamCache{Node: n}
 		images = []step{u.openUpstream, u.openCache, u.openAPI, u.addServices, u.openDoctor}
 	}
-	last := []step{n.openOperatorAPI, n.listen, n.joinCluster}
+	last := []step{n.openRenewal, n.openOperatorAPI, n.listen, n.joinCluster}
 
 	for _, open := range slices.Concat(first, images, last) {
 		if err := open(ctx); err != nil {

@@ -14,6 +14,7 @@ import (
 	"glimpse/cachestore/auditing"
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/activity"
 	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/cmd/glimpse/internal/policyfiles"
 	"glimpse/cmd/glimpse/internal/storage"
@@ -65,6 +66,7 @@ type Node struct {
 	cluster   *clusterNode      // nil: the node does not belong to a cluster
 	delegate  *delegate.Service // nil: the node is no member of a cluster with a database
 	questions questions
+	activity  *activity.Cluster // with the history of this node
 
 	// The Image API.
 	api, tls    net.Listener

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/vfs"
+	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/origin"
@@ -50,9 +51,13 @@ func (n *Node) openSaved(context.Context) error {
 	}
 	n.saved = offline.Open(offline.Config{
 		FS: vfs.OS{}, Dir: dir, NodeID: n.id, Epoch: epoch, Grace: c.Registry.MaxStaleness + c.Registry.OutageGrace, Log: n.log,
-		Login: c.Registry.URL + "\n" + c.API.MetadataEncryptionKey,
+		Login: savedLogin(c),
 	})
 	return nil
+}
+
+func savedLogin(c config.Config) image.Secret {
+	return c.Registry.URL + "\n" + c.API.MetadataEncryptionKey
 }
 
 // openDatabase opens the database and reads the settings of the cluster. Saved records within their grace replace a server that is away.
@@ -157,7 +162,7 @@ func (s *imageService) awaitDatabase(ctx context.Context) {
 
 // completeStart does what the start has left out, on connections of its own.
 func (s *imageService) completeStart(ctx context.Context) error {
-	db, err := storage.OpenDB(ctx, s.config, slog.New(slog.DiscardHandler), nil)
+	db, err := storage.OpenDB(ctx, s.withCurrentLogin(), slog.New(slog.DiscardHandler), nil)
 	if err != nil {
 		return err
 	}

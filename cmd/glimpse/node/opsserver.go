@@ -164,7 +164,7 @@ func (h *health) check() (ready bool, s diagnosis.Health) {
 		ready, s.RegistryOutage = ready && time.Since(since) < h.grace, since
 	}
 	if h.server != nil {
-		s.NoQuorum = h.server.LacksQuorum()
+		s.NoQuorum, s.RefusesLogin = h.server.LacksQuorum(), h.server.RefusesLogin()
 		s.ReadOnly, _ = h.server.ReadOnly()
 	}
 	if h.keystone != nil {

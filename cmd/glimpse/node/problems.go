@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"glimpse/backends"
@@ -25,6 +26,7 @@ type problems struct {
 	node         *Node
 	certificates *certificateWatch
 	comparison   *diagnosis.Comparison
+	hadFault     atomic.Bool              // see diagnosis.State.ExplainsFailures
 	retries      map[string]time.Duration // by service: the time between its failure and its next repetition. Only watch uses it
 }
 
@@ -45,6 +47,9 @@ func (p *problems) watch(ctx context.Context) {
 	for pause.For(ctx, watchInterval) == nil {
 		p.node.checkCacheSpace(ctx)
 		p.retryServices()
+		if p.hadFault.Load() || p.node.activity.History.Failing() {
+			p.state() // notices a fault that explains the failures, also if nobody looks
+		}
 	}
 }
 
@@ -81,10 +86,16 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 		s.OnlyCopies, s.ConflictingStores = n.cluster.files.reasons(), n.stores.Conflicts()
 	}
 	s.DeletionPause, s.Direct, s.Services = n.health.deletionPause.reason(), n.direct.Problems(), n.runner.LocalStatus()
-	s.StoreWrites = n.writeProblems()
+	s.StoreWrites, s.PolicyFault = n.writeProblems(), n.policy.Fault()
 	s.Certificates, s.Compared = p.certificates.expiries(), p.comparison.Problems()
 	n.describeDependencies(&s)
 	s.LacksFiles = n.toClients.LacksFiles(fileProblemTime)
+	// The failures of a fault end with that fault, although no client has tried again.
+	if isKnown := s.ExplainsFailures(); p.hadFault.Swap(isKnown) && !isKnown {
+		n.activity.History.Explain()
+	}
+	//mutate:delete cmd/glimpse.TestOnlyFaultsOfServiceTurnStatusFromGreen
+	s.TransfersFail = n.activity.History.Failing()
 	return ready, s
 }
 

@@ -12,7 +12,9 @@ import (
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/listen"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/quota"
+	"glimpse/registry/sqlstore"
 )
 
 // certificateInterval is the time between two checks of the certificate files.
@@ -33,7 +35,8 @@ type reloader struct {
 	problems map[string]string // last logged error of each certificate
 	limits   *quota.Keystone   // gets new credentials; nil: Keystone's limits are not used
 
-	latest atomic.Pointer[config.Config] // config, for other goroutines
+	databaseURL atomic.Pointer[config.Secret] // nil: that of the start
+	latest      atomic.Pointer[config.Config] // config, for other goroutines
 }
 
 // run reloads the configuration on request, and replaces changed certificates.
@@ -102,6 +105,8 @@ func (r *reloader) prepare(ctx context.Context, next config.Config) (use []func(
 		}
 	}
 	add(n.policy.Prepare())
+	//mutate:delete TestReloadAppliesNewLoginOfDatabase
+	add(r.prepareLogin(ctx, next))
 	add(n.prepareCacheSize(ctx, next))
 	add(func() { n.sendRate.SetLimit(int64(next.Limits.SendRate)) }, nil)
 	for _, c := range n.certificates(next) {
@@ -126,6 +131,34 @@ func (r *reloader) prepare(ctx context.Context, next config.Config) (use []func(
 		add(nil, err)
 	}
 	return use, errors.Join(errs...)
+}
+
+// prepareLogin tests a new user or password of the database. Any other change of registry.url waits for a restart.
+func (r *reloader) prepareLogin(ctx context.Context, next config.Config) (use func(), err error) {
+	n, c := r.node, r.node.withCurrentLogin()
+	if next.Registry.URL == c.Registry.URL || !sqlstore.DiffersOnlyInLogin(c.Registry.URL.Reveal(), next.Registry.URL.Reveal()) {
+		return nil, nil
+	}
+	c.Registry.URL = next.Registry.URL
+	if err := storage.CheckLogin(ctx, c, n.settings); err != nil {
+		return nil, err
+	}
+	return func() {
+		_ = n.db.SetLogin(c.Registry.URL.Reveal()) // only the login differs
+		r.databaseURL.Store(&c.Registry.URL)
+		if n.saved != nil {
+			n.saved.SetLogin(ctx, savedLogin(c))
+		}
+	}, nil
+}
+
+// withCurrentLogin returns the configuration of the start, with the registry.url that is in effect.
+func (n *Node) withCurrentLogin() config.Config {
+	c := n.config
+	if url := n.reloader.databaseURL.Load(); url != nil {
+		c.Registry.URL = *url
+	}
+	return c
 }
 
 // renewCertificates replaces certificates after a change of their files. It logs each error once.

@@ -25,6 +25,7 @@ func newStatusCollector(n *Node) *status.Collector {
 	s := statusSource{n, time.Now(), newProblems(n)}
 	c := status.Config{Self: n.id, Members: s.members, Local: s.report, Traffic: s.traffic, Warnings: &n.program.warnings}
 	c.Direct, c.Compression, c.Copies, c.Check = n.directCounts, n.compressionCounts, n.missingCopies, s.check
+	c.Week = n.activity.Week
 	s.registerDiagnosis()
 	if n.cluster != nil {
 		c.Cluster, c.Failed, c.Fetch = n.config.Cluster.Label, n.cluster.missedNodes, s.fetch
@@ -132,6 +133,7 @@ func (s statusSource) report() status.NodeReport {
 	if err := n.delegate.Obstacle(); err != nil {
 		r.NoDelegate = err.Error()
 	}
+	r.TransfersFail, r.Failures, r.Stores = state.TransfersFail, n.activity.History.LastFailures(status.MaxFailures), n.describeStores()
 	s.addTransfers(&r)
 	addServices(&r, state)
 	return r

@@ -5,6 +5,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/status"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -19,6 +20,17 @@ func (n *Node) sickStores(ctx context.Context) []string {
 		zones[st.ID] = st.Zone
 	}
 	return n.status.SickStores(ctx, zones)
+}
+
+func (n *Node) describeStores() (all []status.Store) {
+	for _, st := range n.stores.All() {
+		s := status.Store{ID: st.ID, Zone: st.Zone}
+		if h := st.Writes.Health(); h.HasSpace {
+			s.Free, s.Total = &h.Free, &h.Total
+		}
+		all = append(all, s)
+	}
+	return all
 }
 
 func (n *Node) writeProblems() (all []diagnosis.Problem) {

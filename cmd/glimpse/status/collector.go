@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"glimpse/cmd/glimpse/internal/activity"
 	"glimpse/proxy/keeping"
 	"glimpse/registry/pause"
 )
@@ -37,6 +38,7 @@ type Config struct {
 	Direct, Compression CountSource
 	// Copies returns the stores with rules. Each node has the numbers of the whole cluster. It may be nil.
 	Copies func() []keeping.StoreStatus
+	Week   func(context.Context) activity.Week
 	// Fetch requests the report of another node.
 	Fetch func(ctx context.Context, id string) (NodeReport, error)
 	// Check makes a node, also this one, check itself now. errors.ErrUnsupported: the node has an earlier version.
@@ -254,6 +256,10 @@ func (c *Collector) Register(mux *http.ServeMux) {
 	handle("GET /{$}", func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, files, "page/index.html") })
 	handle("GET /status/{file}", func(w http.ResponseWriter, r *http.Request) {
 		http.ServeFileFS(w, r, files, "page/"+r.PathValue("file"))
+	})
+	handle("GET /week.json", func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(c.config.Week(r.Context())) // as below
 	})
 	handle("GET /status.json", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")

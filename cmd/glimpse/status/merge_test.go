@@ -3,6 +3,8 @@ package status
 import (
 	"slices"
 	"testing"
+
+	"glimpse/cmd/glimpse/diagnosis"
 )
 
 func members(names ...string) (all []Member) {
@@ -81,5 +83,20 @@ func TestHistoryKeepsLastSteps(t *testing.T) {
 	h.Clients[0] = 99
 	if r.snapshot().Clients[0] != 10 {
 		t.Error("a snapshot shares memory with the recorder")
+	}
+}
+
+func TestStoreHasWorstStateAndLeastSpaceOfAllNodes(t *testing.T) {
+	report := func(free int64, kinds ...diagnosis.Kind) NodeReport {
+		r := NodeReport{Details: Details{Ready: true}, Stores: []Store{{ID: "main", Free: &free, Total: &free}, {ID: "web"}}}
+		for _, kind := range kinds {
+			r.Problems = append(r.Problems, diagnosis.Problem{Kind: kind, Subject: "main"})
+		}
+		return r
+	}
+	members := []Member{{ID: "a", Name: "a"}, {ID: "b", Name: "b"}, {ID: "c", Name: "c"}}
+	r := merge("test", "a", members, map[string]NodeReport{"a": report(9, diagnosis.StoreNearlyFull), "b": report(5, diagnosis.StoreFull), "c": report(7)})
+	if s := r.Stores; len(s) != 2 || s[0].State != "full" || *s[0].Free != 5 || len(s[0].Nodes) != 1 || s[0].Nodes[0] != "b" || s[1].State != storeWorks {
+		t.Errorf("the stores are %+v", s)
 	}
 }

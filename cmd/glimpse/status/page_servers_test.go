@@ -3,6 +3,7 @@
 package status
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -10,13 +11,20 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"glimpse/bench/testenv/browser"
+	"glimpse/cmd/glimpse/internal/activity"
 	"glimpse/proxy/tally"
 )
 
 // openPage shows the reports of a collector. After the test, the console must be empty.
 func openPage(t *testing.T, c *Collector) *browser.Page {
+	if c.config.Week == nil {
+		c.config.Week = func(context.Context) activity.Week {
+			return activity.Week{Step: 900, Periods: []activity.Period{}, Busiest: []activity.Period{}, Coverage: sampleWeek().Coverage}
+		}
+	}
 	mux := http.NewServeMux()
 	c.Register(mux)
 	s := httptest.NewServer(mux)
@@ -28,6 +36,18 @@ func openPage(t *testing.T, c *Collector) *browser.Page {
 		}
 	})
 	return p
+}
+
+func sampleWeek() activity.Week {
+	w := activity.Week{Now: time.Now(), Step: 900}
+	w.Nodes, w.Missing = []activity.KnownNode{{Name: "n1", Since: w.Now.AddDate(0, 0, -6)}}, []activity.MissingNode{{Name: "n7", Reason: "it does not run"}}
+	for hour := 140; hour > 0; hour-- {
+		w.Periods = append(w.Periods, activity.Period{Start: w.Now.Add(-time.Duration(hour) * time.Hour), Sent: int64(hour%12) << 30, Fetched: 1 << 28})
+	}
+	storm := &w.Periods[100]
+	storm.Sent, storm.Fetched, storm.Failures, storm.Longest, storm.Limit, storm.LimitShare = 900<<30, 200<<30, 2, 420, "network", 0.8
+	w.Busiest = []activity.Period{*storm}
+	return w
 }
 
 // scriptValue matches what JavaScript prints for a missing field, a division by 0, or a value of the wrong type.
@@ -44,10 +64,16 @@ func checkValues(t *testing.T, p *browser.Page) {
 func TestPageShowsLargeClusterOnAllScreens(t *testing.T) {
 	var shown sample
 	shown.uploaded.Store(9 << 30)
-	p := openPage(t, sampleCluster(t, &shown))
+	c := sampleCluster(t, &shown)
+	c.config.Week = func(context.Context) activity.Week { return sampleWeek() }
+	p := openPage(t, c)
 	p.WaitForText("summary", "3 of 46 nodes don't work")
 	p.WaitForText("transfers", "45 % of 20 GiB")
 	for id, texts := range map[string][]string{
+		"week":        {"Clients received 1.6 TiB", "2 transfers failed", "Node n7 is missing, because it does not run"},
+		"busiest":     {"900 GiB, longest transfer 7 min, 2 failed", "80 % of the waits were for the network to the clients"},
+		"stores":      {"3.0 TiB of 10 TiB free", "space unknown"},
+		"failures":    {"<b>damaged</b>", "10.1.4.17"},
 		"copies":      {"no copy is missing", "3 copies missing, 6.0 GiB", "2 images: being copied", "⚠ 1 image: Image exceeds"},
 		"direct":      {"93 %", "385 of 412 downloads in the last hour", sampleMistake.Remedy, "the address 10.1.4.17", "2.1 TiB went past"},
 		"compression": {"75 %", "in the last 24 hours", sampleCoding.Remedy, "1 node is not counted", "396 GiB stayed off the network"},

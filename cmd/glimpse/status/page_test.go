@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/proxy/history"
 	"glimpse/proxy/keeping"
 	"glimpse/proxy/tally"
 )
@@ -122,6 +123,7 @@ func sampleCluster(t *testing.T, s *sample) *Collector {
 			case "id-ctl3":
 				r.Ready, r.Reasons = false, []string{"the database has not answered since 2026-12-22T07:12:44Z; known images are served for registry.outage_grace"}
 				r.Problems = []diagnosis.Problem{{Kind: diagnosis.RegistryUnavailable, Subject: "registry.url", Cause: r.Reasons[0]}}
+				r.Problems = append(r.Problems, diagnosis.Problem{Kind: diagnosis.StoreNearlyFull, Subject: "ceph", Cause: "little space"})
 				r.Services = []Service{{Name: "reaper", State: "waiting", LastRun: 8, Error: "the database does not answer: dial tcp 10.0.0.5:3306: connect: connection refused"}}
 				r.Warnings = []Warning{
 					{Time: time.Now().Add(-2 * time.Minute), Level: "error", Message: "a server of the store is skipped for a while after repeated errors", Details: "store=swift", Count: 3},
@@ -137,5 +139,15 @@ func sampleCluster(t *testing.T, s *sample) *Collector {
 		},
 	})
 	t.Cleanup(c.Close)
+	local := c.config.Local
+	c.config.Local = func() NodeReport {
+		r := local()
+		r.Stores = []Store{{ID: "ceph", Zone: "east", Free: new(int64(3 << 40)), Total: new(int64(10 << 40))}, {ID: "swift"}}
+		r.Failures = []history.Transfer{{
+			Start: time.Now(), Duration: time.Second, Kind: history.Upload, Outcome: history.Failed, Status: 503, Parts: 1, Bytes: 1 << 20,
+			Image: "7c0d2a3e", Project: "web", User: "anna", Client: "10.1.4.17", RequestID: "req-1", Target: "swift", Error: "<b>damaged</b>",
+		}}
+		return r
+	}
 	return c
 }

@@ -35,7 +35,8 @@ func (r *Report) findProblems(reports map[string]NodeReport) {
 	limited := countNodesWith(reports, diagnosis.DatabaseRefuses, diagnosis.RegistryUnavailable)
 	impaired := countNodesWith(reports, diagnosis.StoreUnavailable)
 	refused := countNodesWith(reports, diagnosis.StoreFull, diagnosis.StoreReadOnly)
-	r.Limited = limited+impaired+refused > 0
+	failing := countFailingNodes(reports)
+	r.Limited = limited+impaired+refused+failing > 0
 	switch {
 	case r.Works && limited > 0:
 		r.Summary = nameShare(limited, len(r.Nodes)) + " can't change images"
@@ -43,6 +44,8 @@ func (r *Report) findProblems(reports map[string]NodeReport) {
 		r.Summary = nameShare(impaired, len(r.Nodes)) + " can't use a store"
 	case r.Works && refused > 0:
 		r.Summary = nameShare(refused, len(r.Nodes)) + " can't write to a store"
+	case r.Works && failing > 0:
+		r.Summary = nameShare(failing, len(r.Nodes)) + " can't complete some transfers"
 	}
 	all := r.listProblems(reports)
 	for _, p := range all[:min(len(all), maxProblems)] {

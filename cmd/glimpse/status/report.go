@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/internal/activity"
+	"glimpse/proxy/history"
 	"glimpse/proxy/keeping"
 )
 
@@ -13,7 +15,7 @@ type Report struct {
 	Self     string    `json:"self"`              // name of the node that made the report
 	Summary  string    `json:"summary"`           // whether the nodes work
 	Works    bool      `json:"works"`             // false: at least one problem is severe
-	Limited  bool      `json:"limited,omitempty"` // some nodes can't change images, or can't use a store
+	Limited  bool      `json:"limited,omitempty"` // some nodes can't change images or use a store, or their transfers fail
 	Problems []Problem `json:"problems"`
 	Notes    []Note    `json:"notes,omitempty"`
 	Refresh  int64     `json:"refresh_seconds"` // time after which another report is useful
@@ -30,11 +32,13 @@ type Report struct {
 	// Copies has an entry for each store with rules in stores.ID.keep.
 	Copies []keeping.StoreStatus `json:"kept_copies,omitempty"`
 
-	Nodes         []Node     `json:"nodes"` // in the order of their zones; within a zone, nodes with problems come first
-	Transfers     []Transfer `json:"transfers"`
-	MoreTransfers int        `json:"more_transfers,omitempty"` // that are not in Transfers
-	Services      []Service  `json:"services"`
-	Warnings      []Warning  `json:"warnings"` // the newest first
+	Nodes         []Node              `json:"nodes"` // in the order of their zones; within a zone, nodes with problems come first
+	Transfers     []Transfer          `json:"transfers"`
+	MoreTransfers int                 `json:"more_transfers,omitempty"` // that are not in Transfers
+	Failures      []activity.Transfer `json:"failed_transfers"`         // the last ones since the start of each node, the newest first
+	Stores        []Store             `json:"stores"`
+	Services      []Service           `json:"services"`
+	Warnings      []Warning           `json:"warnings"` // the newest first
 }
 
 // Problem is something that an operator should look at.
@@ -146,6 +150,10 @@ type NodeReport struct {
 	Slowdown float64 `json:"slowdown,omitempty"`
 	// NoDelegate says why a node that is far from the database runs its transactions itself.
 	NoDelegate string `json:"no_delegate,omitempty"`
+	// Nodes of 0.5.0 and earlier report none of the next three fields.
+	TransfersFail bool               `json:"transfers_fail,omitempty"`
+	Failures      []history.Transfer `json:"failures,omitempty"`
+	Stores        []Store            `json:"stores,omitempty"` // without their states
 	// Problems are the Reasons with their types. Nodes of 0.4.0 and earlier have none.
 	Problems []diagnosis.Problem `json:"problems,omitempty"`
 	// ReasonsCoverServices is set if Reasons also explain the errors of Services. Nodes of 0.3.0 don't set it.

@@ -166,8 +166,8 @@ func countRows(t *testing.T, n *testenv.Node) map[string]int {
 	return count
 }
 
-// cacheFolder is one of the 256 folders that hold the objects of the disk cache. They stay.
-var cacheFolder = regexp.MustCompile(`^/cache/[0-9a-f]{2}$`)
+// boundedPath is one of the 256 folders of the disk cache, or a file of the history. Their numbers have limits of their own.
+var boundedPath = regexp.MustCompile(`^/cache/[0-9a-f]{2}$|^/history/`)
 
 // listFiles returns the paths of all files and folders in dir, one a line. SQLite removes its own
 // temporary files when the last process closes the database.
@@ -176,7 +176,7 @@ func listFiles(t *testing.T, dir string) string {
 	var all []string
 	walkFolder(t, dir, func(path string, _ fs.DirEntry) error {
 		path = strings.TrimPrefix(path, dir)
-		if !cacheFolder.MatchString(path) && !strings.HasSuffix(path, "-wal") && !strings.HasSuffix(path, "-shm") {
+		if !boundedPath.MatchString(path) && !strings.HasSuffix(path, "-wal") && !strings.HasSuffix(path, "-shm") {
 			all = append(all, path)
 		}
 		return nil

@@ -3,6 +3,7 @@
 
 const timeout = 8000 // for one request, in ms
 const retry = 2000
+const weekInterval = 60000 // the week needs the history of each node
 const nodesPerZone = 8
 
 // --- drawing -------------------------------------------------------------------------------------
@@ -71,6 +72,7 @@ function percent(ratio) {
 
 const count = (n, one, many) => `${n} ${n === 1 ? one : many}`
 const clock = time => new Date(time).toLocaleTimeString([], { hourCycle: "h23" })
+const dayAndClock = time => new Date(time).toLocaleString([], { weekday: "short", hour: "2-digit", minute: "2-digit", hourCycle: "h23" })
 const bar = (value, max) => max > 0 && el("progress", { max, value: Math.min(value, max), "aria-hidden": "true" })
 
 // --- sections ------------------------------------------------------------------------------------
@@ -155,6 +157,51 @@ function showTraffic(r) {
 			s.label, " ", el("strong", { class: "number" }, rate(now(s)))))))
 }
 
+const limits = {
+	client: "the clients themselves. Further nodes would not help",
+	network: "the network to the clients. Further nodes help if the links of the nodes were full",
+	peer: "other nodes. Check the links between the nodes",
+	store: "the image stores. Further nodes would not help, but a warm cache would",
+	database: "the database",
+	keystone: "Keystone",
+	send_rate: "limits.send_rate. Raise it, or add nodes",
+}
+
+// weekBars returns the path of one bar for each period, in a box of 7 days × 100.
+function weekBars(w, height) {
+	const day = 86400, width = Math.max(w.step_seconds, 1800) / day
+	return w.periods.filter(p => height(p) > 0).map(p => {
+		const x = Math.min(7 - (new Date(w.now) - new Date(p.start)) / 1000 / day, 7 - width)
+		return `M${x.toFixed(4)} 100v${-Math.max(height(p), 1).toFixed(1)}h${width.toFixed(4)}V100Z`
+	}).join("")
+}
+
+function showWeek(w) {
+	const sum = field => w.periods.reduce((all, p) => all + p[field], 0)
+	const top = Math.max(...w.periods.map(p => Math.max(p.clients_bytes, p.stores_bytes)), 1024)
+	const series = [
+		["week-clients", `Clients received ${bytes(sum("clients_bytes"))}`, p => 96 * p.clients_bytes / top],
+		["week-stores", `Image stores sent ${bytes(sum("stores_bytes"))}`, p => 96 * p.stores_bytes / top],
+		["week-failures", count(sum("failures"), "transfer failed", "transfers failed"), p => p.failures && 8],
+	]
+	const since = w.nodes.map(n => new Date(n.since)).sort((a, b) => a - b)[0]
+	draw(find("week"),
+		el("div", { class: "plot" },
+			el("svg", { viewBox: "0 0 7 100", preserveAspectRatio: "none", role: "img", "aria-label": series.map(s => s[1]).join(", ") },
+				series.map(([name, , height]) => el("path", { class: name, d: weekBars(w, height) }))),
+			el("span", { class: "top small quiet" }, `${bytes(top)} in ${duration(w.step_seconds)}`)),
+		el("p", { class: "ends small quiet" }, el("span", null, "7 days ago"), el("span", null, "now")),
+		el("ul", { class: "legend" }, series.map(([name, text]) => el("li", null,
+			el("svg", { viewBox: "0 0 28 12", "aria-hidden": "true" }, el("path", { class: name, d: "M1 3H27V12H1Z" })), text))),
+		new Date(w.now) - since < 7 * 86400000 && el("p", { class: "small quiet" }, `The history begins on ${dayAndClock(since)}.`),
+		w.missing_nodes.map(n => el("p", { class: "small" }, `⚠ Node ${n.name} is missing, because ${n.reason}.`)))
+	draw(find("busiest"), w.busiest.length > 0 && [el("h3", null, "The busiest times"), el("ul", { class: "entries" }, w.busiest.map(p => el("li", null,
+		el("div", { class: "row" }, el("strong", null, dayAndClock(p.start)),
+			el("span", { class: "number" }, `${bytes(p.clients_bytes + p.uploaded_bytes)}, longest transfer ${duration(p.longest_seconds)}`,
+				p.failures > 0 && el("span", { class: "bad" }, `, ${p.failures} failed`))),
+		p.limit && el("div", { class: "small quiet" }, `${percent(p.limit_share)} of the waits were for ${limits[p.limit] ?? p.limit}.`))))])
+}
+
 const states = {
 	"ready": "✔ ready", "warming": "◔ warming up", "draining": "◑ draining",
 	"not ready": "✖ not ready", "no answer": "✖ no answer", "failed": "✖ failed", "stopped": "✖ stopped", "missing": "✖ missing",
@@ -209,6 +256,16 @@ document.addEventListener("click", e => {
 	showNodes(latest)
 })
 
+function showStores(r) {
+	find("image-stores").hidden = r.stores.length === 0
+	draw(find("stores"), el("ul", { class: "entries" }, r.stores.map(s => el("li", null,
+		el("div", { class: "row" },
+			el("span", null, el("strong", null, s.id), s.zone && el("span", { class: "quiet" }, ` in zone ${s.zone}`), " ",
+				s.state === "works" ? "✔ works" : el("span", { class: "bad" }, `⚠ ${s.state}`, r.cluster && ` on ${s.nodes.join(", ")}`)),
+			el("span", { class: "number" }, s.capacity_bytes ? `${bytes(s.free_bytes)} of ${bytes(s.capacity_bytes)} free` : "space unknown")),
+		bar(s.capacity_bytes - s.free_bytes, s.capacity_bytes)))))
+}
+
 function showCopies(r) {
 	const stores = r.kept_copies ?? []
 	find("kept").hidden = stores.length === 0
@@ -242,6 +299,17 @@ function showTransfers(r) {
 	}), r.more_transfers > 0 && el("li", { class: "quiet" }, `and ${r.more_transfers} more`)))
 }
 
+function showFailures(r) {
+	if (r.failed_transfers.length === 0) {
+		draw(find("failures"), el("p", { class: "quiet" }, "None since the nodes started."))
+		return
+	}
+	draw(find("failures"), el("ul", { class: "entries" }, r.failed_transfers.map(t => el("li", null,
+		el("div", null, el("span", { class: "bad" }, `✖ ${t.kind}`), " ", el("time", { datetime: t.start, class: "quiet number" }, dayAndClock(t.start)),
+			r.cluster && ` ${t.node}`, ` · ${t.image}`, t.client && ` · ${t.client}`),
+		el("div", { class: "small quiet" }, el("bdi", null, t.error ?? `Status ${t.status}`))))))
+}
+
 function showWarnings(r) {
 	if (r.warnings.length === 0) {
 		draw(find("warnings"), el("p", { class: "quiet" }, "None since the nodes started."))
@@ -270,7 +338,7 @@ function showServices(r) {
 
 // --- updates -------------------------------------------------------------------------------------
 
-let latest, received, timer
+let latest, received, timer, weekDue = 0
 
 function show(r) {
 	latest = r
@@ -282,15 +350,17 @@ function show(r) {
 	showTraffic(r)
 	showFeatures(r)
 	showNodes(r)
+	showStores(r)
 	showCopies(r)
 	showTransfers(r)
+	showFailures(r)
 	showWarnings(r)
 	showServices(r)
 	find("content").hidden = false
 }
 
-async function load() {
-	const response = await fetch("status.json", { signal: AbortSignal.timeout(timeout) })
+async function load(file, limit) {
+	const response = await fetch(file, { signal: AbortSignal.timeout(limit) })
 	if (!response.ok) throw new Error(await response.text())
 	return response.json()
 }
@@ -305,7 +375,7 @@ function showLost() {
 
 async function update() {
 	clearTimeout(timer)
-	const report = await load().catch(() => null)
+	const report = await load("status.json", timeout).catch(() => null)
 	clearTimeout(timer) // of another update that ran at the same time
 	if (!document.hidden) timer = setTimeout(update, report ? report.refresh_seconds * 1000 : retry)
 	if (!report) return showLost()
@@ -313,6 +383,10 @@ async function update() {
 	find("lost").hidden = true
 	draw(find("updated"), `Updated ${clock(received)}`)
 	show(report)
+	if (Date.now() < weekDue) return
+	weekDue = Date.now() + weekInterval
+	const week = await load("week.json", weekInterval / 2).catch(() => null)
+	week ? showWeek(week) : draw(find("week"), el("p", { class: "quiet" }, "The history did not arrive. The page tries again in a minute."))
 }
 
 // A page in the background sends no requests.

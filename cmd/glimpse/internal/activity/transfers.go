@@ -1,0 +1,198 @@
+package activity
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"glimpse/proxy/history"
+	"glimpse/registry/image"
+	"glimpse/registry/meter"
+)
+
+const (
+	// A wait for other nodes from minPeerWait is worth the search for its cause.
+	minPeerWait = 200 * time.Millisecond
+	// The answer has the names of at most maxImages, as far as the database tells them within nameTime.
+	maxImages, nameTime = 200, 2 * time.Second
+)
+
+// Transfer is a history.Transfer for operators.
+type Transfer struct {
+	Start     time.Time `json:"start"`
+	Seconds   float64   `json:"seconds"`
+	Node      string    `json:"node"`
+	Kind      string    `json:"kind"`
+	Outcome   string    `json:"outcome"`
+	Status    int       `json:"status,omitzero"`
+	Image     string    `json:"image"`
+	ImageName string    `json:"image_name,omitempty"`
+	Project   string    `json:"project,omitempty"`
+	User      string    `json:"user,omitempty"`
+	Client    string    `json:"client,omitempty"`
+	RequestID string    `json:"request_id,omitempty"`
+	Target    string    `json:"target,omitempty"`
+	Parts     int       `json:"parts"`
+	Bytes     int64     `json:"bytes"`
+	// From has the names of meter.Source, and "client". Waited has those of meter.Cause, and "node" for the rest of the time.
+	From   map[string]int64   `json:"from_bytes"`
+	Waited map[string]float64 `json:"waited_seconds"`
+	Error  string             `json:"error,omitempty"`
+}
+
+// Describe converts a transfer of a node.
+func Describe(t history.Transfer, node string) Transfer {
+	d := Transfer{
+		Start: t.Start.UTC(), Seconds: seconds(t.Duration), Node: node, Kind: t.Kind, Outcome: t.Outcome, Status: t.Status, Image: t.Image,
+		Project: t.Project, User: t.User, Client: t.Client, RequestID: t.RequestID, Target: t.Target, Parts: t.Parts, Bytes: t.Bytes,
+		From: map[string]int64{}, Waited: map[string]float64{}, Error: t.Error,
+	}
+	for s := range meter.Sources {
+		if t.From[s] > 0 {
+			d.From[s.String()] = t.From[s]
+		}
+	}
+	if t.Kind == history.Upload && t.Bytes > 0 {
+		d.From = map[string]int64{"client": t.Bytes}
+	}
+	rest := t.Duration
+	for c := range meter.Causes {
+		if rest -= t.Waited[c]; t.Waited[c] >= time.Millisecond {
+			d.Waited[c.String()] = seconds(t.Waited[c])
+		}
+	}
+	if rest >= time.Millisecond && t.Parts == 1 { // between parts, nobody waits
+		d.Waited["node"] = seconds(rest)
+	}
+	return d
+}
+
+func seconds(d time.Duration) float64 { return float64(d.Milliseconds()) / 1000 }
+
+// Transfers is the answer to a search.
+type Transfers struct {
+	Transfers []Transfer `json:"transfers"` // the oldest first
+	HasMore   bool       `json:"has_earlier"`
+	Coverage
+}
+
+type transferOf struct {
+	history.Transfer
+	node string
+}
+
+// Search returns the latest transfers of all nodes that match. An image in the query can also be a name.
+func (c *Cluster) Search(ctx context.Context, q history.Query) (result Transfers, err error) {
+	if q.Images, err = c.findImages(ctx, q.Images); err != nil {
+		return result, err
+	}
+	var all []transferOf
+	all, result.HasMore, result.Coverage = c.search(ctx, q)
+	c.findStoreWaits(ctx, all)
+	names := c.findNames(ctx, all)
+	result.Transfers = []Transfer{}
+	for _, t := range slices.Backward(all) {
+		d := Describe(t.Transfer, t.node)
+		d.ImageName = names[t.Image]
+		result.Transfers = append(result.Transfers, d)
+	}
+	return result, nil
+}
+
+func (c *Cluster) search(ctx context.Context, q history.Query) (all []transferOf, hasMore bool, known Coverage) {
+	answers, known := c.askAll(ctx, question{Transfers: &q})
+	for _, a := range answers {
+		hasMore = hasMore || a.HasMore
+		for _, t := range a.Transfers {
+			all = append(all, transferOf{t, a.node})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b transferOf) int { return b.Start.Compare(a.Start) })
+	limit := min(len(all), max(q.Limit, 1), history.MaxResults)
+	return all[:limit], hasMore || len(all) > limit, known
+}
+
+// findStoreWaits corrects the waits for other nodes. A node can't tell whether its peer was slow, or the store behind that peer.
+// But the peer has recorded its fetches.
+func (c *Cluster) findStoreWaits(ctx context.Context, all []transferOf) {
+	q := history.Query{Kind: history.Fetch, Limit: history.MaxResults}
+	for _, t := range all {
+		if t.Waited[meter.Peer] < minPeerWait {
+			continue
+		}
+		if q.Since = t.Start; t.End().After(q.Until) { // the list ends with the earliest start
+			q.Until = t.End()
+		}
+		if len(q.Images) < maxImages && !slices.Contains(q.Images, t.Image) {
+			q.Images = append(q.Images, t.Image)
+		}
+	}
+	if len(q.Images) == 0 {
+		return
+	}
+	fetches, _, _ := c.search(ctx, q)
+	for i, t := range all {
+		var behind time.Duration
+		for _, f := range fetches {
+			if f.Image == t.Image && f.node != t.node {
+				behind += storeWaitDuring(f.Transfer, t.Transfer)
+			}
+		}
+		behind = min(behind, t.Waited[meter.Peer])
+		//mutate:delete TestWaitForPeerThatWaitsForStoreCountsForStore
+		all[i].Waited[meter.Store] += behind
+		all[i].Waited[meter.Peer] -= behind
+	}
+}
+
+// storeWaitDuring assumes that a fetch has waited evenly.
+func storeWaitDuring(fetch, t history.Transfer) time.Duration {
+	overlap := min(fetch.End().Sub(t.Start), t.End().Sub(fetch.Start), fetch.Duration, t.Duration)
+	if overlap <= 0 {
+		return 0
+	}
+	return time.Duration(float64(overlap) * min(float64(fetch.Waited[meter.Store])/float64(fetch.Duration), 1))
+}
+
+// findImages replaces each name by the ids of all images with this name.
+func (c *Cluster) findImages(ctx context.Context, images []string) (ids []string, err error) {
+	for _, what := range images {
+		if uuid.Validate(what) == nil {
+			ids = append(ids, what)
+			continue
+		}
+		if c.Database == nil {
+			return nil, image.Errorf(image.Invalid, "a node in front of another Image service knows no names: use the id of the image")
+		}
+		named, err := c.Database.ImagesWithName(ctx, what, false)
+		if err != nil {
+			return nil, err
+		}
+		if len(named) == 0 {
+			return nil, image.Errorf(image.NotFound, "no image has the name %q; for a deleted image, use its id", what)
+		}
+		for _, m := range named {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids, nil
+}
+
+// findNames omits deleted images, and all images during an outage of the database.
+func (c *Cluster) findNames(ctx context.Context, all []transferOf) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, nameTime)
+	defer cancel()
+	names := map[string]string{"": ""}
+	for _, t := range all {
+		if _, isKnown := names[t.Image]; isKnown || c.Database == nil || len(names) > maxImages || ctx.Err() != nil {
+			continue
+		}
+		names[t.Image] = ""
+		if m, err := c.Database.Get(ctx, t.Image); err == nil && m.Name != nil {
+			names[t.Image] = *m.Name
+		}
+	}
+	return names
+}

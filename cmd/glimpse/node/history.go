@@ -1,0 +1,84 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/vfs"
+	"glimpse/cluster/transport"
+	"glimpse/cmd/glimpse/internal/activity"
+	"glimpse/cmd/glimpse/internal/opsapi"
+	"glimpse/proxy/history"
+	"glimpse/registry/image"
+	"glimpse/registry/meter"
+)
+
+// openHistory comes early, so that the history ends after the last transfer.
+func (n *Node) openHistory(ctx context.Context) error {
+	n.activity = &activity.Cluster{
+		Self: n.id, Nodes: n.expectedNodes,
+		History: history.New(history.Config{Options: n.config.History, FS: vfs.OS{}, Dir: filepath.Join(n.config.DataDir, "history"), Log: n.log}),
+		Ask: func(ctx context.Context, id string, question []byte) ([]byte, error) {
+			return n.cluster.ask(ctx, id, transport.CallHistory, question)
+		},
+	}
+	ctx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	var running sync.WaitGroup
+	running.Go(func() { n.activity.History.Run(ctx) })
+	n.onClose(func(context.Context) error { stop(); running.Wait(); return nil })
+	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) {
+		handleCommand(mux, opsapi.TransfersPath, func(ctx context.Context, q history.Query) (any, error) { return n.activity.Search(ctx, q) })
+		handleCommand(mux, opsapi.UsagePath, func(ctx context.Context, q activity.UsageQuery) (any, error) { return n.activity.Usage(ctx, q) })
+	})
+	return nil
+}
+
+// expectedNodes returns the running and the missed nodes.
+func (n *Node) expectedNodes() (all []activity.Node) {
+	for _, m := range n.allNodes().Members {
+		all = append(all, activity.Node{ID: m.ID, Name: m.Name})
+	}
+	if n.cluster != nil {
+		for _, m := range n.cluster.missedNodes() {
+			all = append(all, activity.Node{ID: m.ID, Name: cmp.Or(m.Name, m.ID), IsMissed: true})
+		}
+	}
+	return all
+}
+
+// describeImages lets the history name and measure images.
+func (s *imageService) describeImages(context.Context) error {
+	s.activity.Database = s.db
+	s.activity.StoreOf = func(l image.Location) string {
+		if st := s.imageStores.Of(l); st != nil {
+			return st.ID
+		}
+		return l.Metadata[image.StoreKey]
+	}
+	return nil
+}
+
+// trackFetches returns cachestore.Config.TrackFetch. storeOf is nil in front of another Image service.
+func (n *Node) trackFetches(storeOf func(chunk.Object) string) func(chunk.Object) (*meter.Meter, func(error)) {
+	return func(o chunk.Object) (*meter.Meter, func(error)) {
+		id, _, _ := strings.Cut(o.Ref, "/") // on both kinds of node
+		e := n.activity.History.Begin(history.Transfer{Kind: history.Fetch, Image: id})
+		return e.Meter(), func(err error) {
+			if storeOf != nil {
+				store := storeOf(o)
+				e.Update(func(t *history.Transfer) { t.Target = store })
+			}
+			r := history.Result{Outcome: history.Complete, IsPart: true}
+			if err != nil && !errors.Is(err, context.Canceled) {
+				r.Outcome, r.Err = history.Failed, err
+			}
+			e.End(r)
+		}
+	}
+}

@@ -1,0 +1,85 @@
+package status
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/internal/activity"
+)
+
+// MaxFailures limits the failed transfers of a report.
+const MaxFailures = 5
+
+// Store describes an image store. In a Report, the worst state and the least free space of all nodes count.
+type Store struct {
+	ID    string `json:"id"`
+	Zone  string `json:"zone,omitempty"`
+	State string `json:"state"`
+	// Free and Total are nil if the store does not tell its space.
+	Free  *int64 `json:"free_bytes,omitempty"`
+	Total *int64 `json:"capacity_bytes,omitempty"`
+	// Nodes have this state, unless the store works.
+	Nodes []string `json:"nodes,omitempty"`
+}
+
+const storeWorks = "works"
+
+// storeStates are the states by the kind of a problem, the worst first.
+var storeStates = []struct {
+	kind  diagnosis.Kind
+	state string
+}{
+	{diagnosis.StoreUnavailable, "unavailable"},
+	{diagnosis.StoreFull, "full"},
+	{diagnosis.StoreReadOnly, "read-only"},
+	{diagnosis.StoreNearlyFull, "nearly full"},
+}
+
+// addOutcomes sets Stores and Failures.
+func (r *Report) addOutcomes(names map[string]string, reports map[string]NodeReport) {
+	stores := map[string]Store{}
+	r.Stores, r.Failures = []Store{}, []activity.Transfer{}
+	for id, node := range reports {
+		for _, s := range node.Stores {
+			if known, ok := stores[s.ID]; !ok || s.Free != nil && (known.Free == nil || *s.Free < *known.Free) {
+				stores[s.ID] = s
+			}
+		}
+		for _, t := range node.Failures {
+			r.Failures = append(r.Failures, activity.Describe(t, names[id]))
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(stores)) {
+		s := stores[id]
+		s.State, s.Nodes = stateOfStore(id, names, reports)
+		r.Stores = append(r.Stores, s)
+	}
+	slices.SortFunc(r.Failures, func(a, b activity.Transfer) int { return cmp.Or(b.Start.Compare(a.Start), cmp.Compare(a.Node, b.Node)) })
+	r.Failures = r.Failures[:min(len(r.Failures), MaxFailures)]
+}
+
+func stateOfStore(store string, names map[string]string, reports map[string]NodeReport) (state string, nodes []string) {
+	for _, s := range storeStates {
+		for id, node := range reports {
+			if slices.ContainsFunc(node.problems(), func(p diagnosis.Problem) bool { return p.Kind == s.kind && p.Subject == store }) {
+				nodes = append(nodes, names[id])
+			}
+		}
+		if len(nodes) > 0 {
+			slices.Sort(nodes)
+			return s.state, nodes
+		}
+	}
+	return storeWorks, nil
+}
+
+func countFailingNodes(reports map[string]NodeReport) (n int) {
+	for _, report := range reports {
+		if report.TransfersFail {
+			n++
+		}
+	}
+	return n
+}

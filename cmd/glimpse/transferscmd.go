@@ -1,0 +1,165 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"glimpse/cmd/glimpse/internal/activity"
+	"glimpse/cmd/glimpse/internal/opsapi"
+	"glimpse/proxy/history"
+)
+
+type transfersCmd struct {
+	opsFlags
+	jsonFlag
+	Since   moment        `help:"Only transfers that ran at this time or later: 14:03, '2026-12-30 14:03', RFC 3339, or an age such as 2h or 7d." placeholder:"TIME"`
+	Until   moment        `help:"Only transfers that ran at this time or earlier." placeholder:"TIME"`
+	Image   []string      `help:"Only this image, by its id or name." sep:"none" placeholder:"IMAGE"`
+	Project string        `help:"Only this project." placeholder:"ID"`
+	Client  netip.Addr    `help:"Only the client with this address." placeholder:"ADDRESS"`
+	Request string        `aliases:"request-id" help:"Only this request id, such as Nova's req-..." placeholder:"ID"`
+	Outcome string        `help:"Only this outcome: running, complete, abandoned (by the client), refused (a mistake of the user) or failed (a fault of the service)." enum:",running,complete,abandoned,refused,failed" default:"" placeholder:"OUTCOME"`
+	Kind    string        `help:"Only this kind: download, blocks, upload, import, copy, redirect or fetch. Otherwise redirects appear only if they were slow, and fetches from stores only if they failed." enum:",download,blocks,upload,import,copy,redirect,fetch" default:"" placeholder:"KIND"`
+	Slower  time.Duration `help:"Only transfers that took at least this time." placeholder:"DURATION"`
+	Limit   int           `help:"Show the latest N transfers, at most 10000." default:"50" placeholder:"N"`
+}
+
+func (c transfersCmd) Validate() error {
+	switch {
+	case c.Limit < 1 || c.Limit > history.MaxResults:
+		return fmt.Errorf("--limit must be from 1 to %d", history.MaxResults)
+	case !c.Until.first.IsZero() && c.Until.last.Before(c.Since.first):
+		return fmt.Errorf("--until is before --since, which is %s", c.Since.first.Format(time.DateTime))
+	}
+	return nil
+}
+
+func (c transfersCmd) Run(ctx context.Context, out io.Writer) error {
+	q := history.Query{
+		Since: c.Since.first, Until: c.Until.last, Slower: c.Slower, Kind: c.Kind, Outcome: c.Outcome, Project: c.Project, RequestID: c.Request,
+		Images: c.Image, Limit: c.Limit,
+	}
+	if c.Client.IsValid() {
+		q.Client = c.Client.Unmap().String()
+	}
+	return c.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
+		found, err := n.Transfers(ctx, q)
+		if err != nil {
+			return err
+		}
+		if c.JSON {
+			return printJSON(out, found)
+		}
+		printTransfers(out, found.Transfers)
+		if found.HasMore {
+			fmt.Fprintln(out, "Earlier transfers match too: set --until, or raise --limit.")
+		}
+		printCoverage(out, "Transfers", found.Coverage)
+		return nil
+	})
+}
+
+func printTransfers(out io.Writer, all []activity.Transfer) {
+	if len(all) == 0 {
+		fmt.Fprintln(out, "No transfer matches.")
+		return
+	}
+	t := newTable(out, "Start", "Node", "Kind", "Outcome", "Image", "Client", "Data", "Time", "From", "Waited for")
+	var reasons []string
+	for _, x := range all {
+		outcome := x.Outcome
+		if reason := printable(x.Error); reason != "" {
+			if !slices.Contains(reasons, reason) {
+				reasons = append(reasons, reason)
+			}
+			outcome += fmt.Sprintf(" [%d]", slices.Index(reasons, reason)+1)
+		}
+		t.AppendRow([]any{
+			localTime(x.Start), printable(x.Node), printable(describeKind(x)), printable(outcome), printable(cmp.Or(x.ImageName, x.Image)),
+			printable(x.Client), formatBytes(x.Bytes), formatSeconds(x.Seconds), describeSources(x), describeWaits(x),
+		})
+	}
+	t.Render()
+	for i, reason := range reasons {
+		fmt.Fprintf(out, "[%d] %s\n", i+1, reason)
+	}
+}
+
+func describeKind(t activity.Transfer) string {
+	switch {
+	case t.Target == "":
+		return t.Kind
+	case t.Kind == history.Fetch:
+		return t.Kind + " from " + t.Target
+	}
+	return t.Kind + " to " + t.Target
+}
+
+func describeSources(t activity.Transfer) string {
+	var all int64
+	for _, n := range t.From {
+		all += n
+	}
+	return describeLargest(t.From, func(name string, n int64) string {
+		if n == all {
+			return name
+		}
+		return fmt.Sprintf("%s %.0f%%", name, 100*float64(n)/float64(all))
+	})
+}
+
+func describeWaits(t activity.Transfer) string {
+	return describeLargest(t.Waited, func(name string, seconds float64) string { return name + " " + formatSeconds(seconds) })
+}
+
+// describeLargest omits the values below a twentieth of the largest one.
+func describeLargest[T int64 | float64](values map[string]T, describe func(string, T) string) string {
+	names := slices.SortedFunc(maps.Keys(values), func(a, b string) int { return cmp.Or(cmp.Compare(values[b], values[a]), cmp.Compare(a, b)) })
+	var texts []string
+	for _, name := range names {
+		if 20*values[name] >= values[names[0]] {
+			texts = append(texts, describe(printable(name), values[name]))
+		}
+	}
+	return strings.Join(texts, ", ")
+}
+
+// printCoverage says since when the nodes know something, and which nodes are missing.
+func printCoverage(out io.Writer, what string, c activity.Coverage) {
+	if len(c.Nodes) > 0 {
+		first := slices.MinFunc(c.Nodes, func(a, b activity.KnownNode) int { return a.Since.Compare(b.Since) })
+		last := slices.MaxFunc(c.Nodes, func(a, b activity.KnownNode) int { return a.Since.Compare(b.Since) })
+		fmt.Fprintf(out, "%s are known since %s", what, first.Since.Local().Format(time.DateTime+" MST"))
+		if last.Since.Sub(first.Since) > time.Hour {
+			fmt.Fprintf(out, ", on %s only since %s", printable(last.Name), localTime(last.Since))
+		}
+		fmt.Fprintln(out, ".")
+	}
+	for _, n := range c.Missing {
+		fmt.Fprintln(out, printable("Missing: node "+n.Name+", because "+n.Reason+"."))
+	}
+}
+
+func localTime(t time.Time) string { return t.Local().Format(time.DateTime) }
+
+func formatBytes(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
+
+func formatSeconds(seconds float64) string {
+	d := time.Duration(seconds * float64(time.Second))
+	switch {
+	case d >= time.Minute:
+		return d.Round(time.Second).String()
+	case d >= time.Second:
+		return d.Round(100 * time.Millisecond).String()
+	}
+	return d.Round(time.Millisecond).String()
+}
