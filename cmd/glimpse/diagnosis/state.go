@@ -158,9 +158,9 @@ func (s State) Problems() []Problem {
 
 // ExplainsFailures reports whether the node has a problem that makes transfers fail.
 func (s State) ExplainsFailures() bool {
-	return slices.ContainsFunc(slices.Concat(s.Health.Problems(), s.Dependencies.problems(), s.storeProblems(), s.StoreWrites), func(p Problem) bool {
-		return slices.Contains([]Kind{RegistryUnavailable, DatabaseRefuses, KeystoneUnavailable, StoreUnavailable, StoreFull, StoreReadOnly}, p.Kind)
-	})
+	faults := []Kind{RegistryUnavailable, DatabaseRefuses, KeystoneUnavailable, StoreUnavailable, StoreFull, StoreReadOnly, OnlyCopyAbsent}
+	all := slices.Concat(s.Health.Problems(), s.Dependencies.problems(), s.storeProblems(), s.StoreWrites, fromSentences(OnlyCopyAbsent, s.OnlyCopies))
+	return slices.ContainsFunc(all, func(p Problem) bool { return slices.Contains(faults, p.Kind) })
 }
 
 func fromSentences(kind Kind, sentences []string) (all []Problem) {

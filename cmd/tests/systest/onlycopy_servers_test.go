@@ -76,12 +76,12 @@ func TestDrainKeepsTheOnlyCopy(t *testing.T) {
 	if ok || !strings.Contains(out, only) || !strings.Contains(out, "node lost") || strings.Contains(out, saved) {
 		t.Errorf("db check: %s", out)
 	}
-	reportsNode := func() bool {
+	hasProblem := func(text string) bool {
 		_, report := on(t, stays.Ops).text("GET", "/status.json", "")
-		problems, _, _ := strings.Cut(report, `"warnings"`)
-		return strings.Contains(problems, "node lost (")
+		problems, _, _ := strings.Cut(report, `"refresh_seconds"`)
+		return strings.Contains(problems, text)
 	}
-	testkit.WaitUntil(t, "the status page names the node", reportsNode)
+	testkit.WaitUntil(t, "the status page names the node", func() bool { return hasProblem("node lost (") })
 	testkit.WaitUntil(t, "the cache has dropped the image", func() bool {
 		command(stays, "cache remove --all")
 		code, _ := on(t, stays.API).text("GET", "/v2/images/"+only+"/file", "")
@@ -91,9 +91,12 @@ func TestDrainKeepsTheOnlyCopy(t *testing.T) {
 		return strings.Contains(stays.Log(), "the file is in the folder of node lost (")
 	})
 	on(t, stays.API).expect(http.StatusOK, "GET", "/v2/images/"+saved+"/file", "")
+	for range 3 {
+		on(t, stays.API).expect(http.StatusServiceUnavailable, "GET", "/v2/images/"+only+"/file", "")
+	}
 
 	lost.Start()
-	testkit.WaitUntil(t, "the status page has no problem", func() bool { return !reportsNode() })
+	testkit.WaitUntil(t, "the status page has no problem", func() bool { return !hasProblem("node lost (") && !hasProblem("transfers_fail") })
 
 	// The other copy is read at once, also before the gossip has noticed the failure.
 	if out, ok := command(lost, "store copy --to common "+only); !ok {
