@@ -148,11 +148,17 @@ func TestWrongContentIsNeverServedToTheEnd(t *testing.T) {
 	}
 }
 
-// forgetFailure lets the node read a wrong file again at once.
+// forgetFailure lets the node read a wrong file again at once. A client can get its error before all nodes have dropped
+// the data, and the copy fails only after that.
 func (n *node) forgetFailure() {
-	if c := n.copies.newest(imageID); c != nil {
-		c.update(func() { c.failed = time.Time{} })
+	c := n.copies.newest(imageID)
+	if c == nil {
+		return
 	}
+	testkit.WaitUntil(n.t, "the copy has ended", func() (hasEnded bool) {
+		c.update(func() { hasEnded, c.failed = c.err != nil || c.digests != nil, time.Time{} })
+		return hasEnded
+	})
 }
 
 // A node was away when the others dropped the data of a failed transfer.
