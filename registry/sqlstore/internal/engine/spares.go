@@ -60,14 +60,12 @@ func (s *spares) shareServer(ctx context.Context, pool *sql.DB, c *sql.Conn) {
 		return
 	}
 	used, limit, err := countConnections(ctx, c)
-	//mutate:false TestCrowdedServerGetsConnectionsBack
-	if s.adapt(used, limit, err) {
-		pool.SetMaxIdleConns(s.limit() - 1) // c stays too
-	} else if size := pool.Stats().MaxOpenConnections; size < s.poolSize {
+	isCrowded := s.adapt(used, limit, err)
+	if size := pool.Stats().MaxOpenConnections; !isCrowded && size < s.poolSize {
 		pool.SetMaxOpenConns(size + 1) // sharingConnector enlarges the pool only after a new connection
 	}
 	idle := s.poolSize
-	// Otherwise the background work of idle nodes would fill the server again within seconds.
+	// The limit stays, because the background work of idle nodes would fill the server again within seconds.
 	//mutate:false TestCrowdedServerGetsConnectionsBack
 	if err == nil && s.limit() < maxSpares {
 		idle = s.limit()
