@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"glimpse/proxy/delivery"
+
 	"golang.org/x/sys/unix"
 )
 
@@ -176,7 +178,7 @@ func hasDisconnected(conn net.Conn, idle bool) bool {
 	}
 	disconnected := false
 	err = raw.Control(func(fd uintptr) {
-		info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+		info, err := delivery.TCPInfo(int(fd))
 		disconnected = err != nil || info.State == tcpClose || idle && info.State == tcpCloseWait
 	})
 	return disconnected || err != nil

@@ -138,7 +138,7 @@ func unacknowledged(fd int) int {
 	}
 	// The kernel keeps its count after it has dropped the data.
 	//mutate:false TestClientThatHasLeftDoesNotDelayWait
-	if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err != nil || info.State == tcpClose {
+	if info, err := TCPInfo(fd); err != nil || info.State == tcpClose {
 		return 0
 	}
 	return n

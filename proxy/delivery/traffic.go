@@ -6,8 +6,6 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-
-	"golang.org/x/sys/unix"
 )
 
 // flow counts the bytes of one socket, also while the Tracker keeps the socket.
@@ -49,7 +47,7 @@ func (f *flow) moveTo(fd int) {
 func (f *flow) count() (waits bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	info, err := unix.GetsockoptTCPInfo(f.fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	info, err := TCPInfo(f.fd)
 	if err != nil {
 		return false
 	}

@@ -1,6 +1,8 @@
 package delivery
 
 import (
+	"maps"
+	"slices"
 	"testing"
 
 	"glimpse/bench/testkit"
@@ -20,5 +22,14 @@ func TestTrafficCountsKeptSocketsAndIgnoresPausedClient(t *testing.T) {
 	tracker.Wait(t.Context())
 	if got, _ := tracker.Traffic(); int(got) < len(response) || int(got) > len(response)+finLength || len(tracker.flows) > 0 {
 		t.Errorf("%d of %d bytes, and %d flows are left", got, len(response), len(tracker.flows))
+	}
+}
+
+func TestCountOfSocketLeavesNoGarbage(t *testing.T) {
+	tracker := newTracker()
+	connect(t, tracker, false, nil)
+	flows := slices.Collect(maps.Keys(tracker.flows))
+	if n := testing.AllocsPerRun(100, func() { flows[0].count() }); n > 0 {
+		t.Errorf("%.0f allocations for each count", n)
 	}
 }

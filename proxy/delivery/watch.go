@@ -93,7 +93,7 @@ type sample struct {
 
 func sampleSocket(fd int) sample {
 	pending, _ := unix.IoctlGetInt(fd, unix.SIOCOUTQ) // fails only together with the next call
-	info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+	info, err := TCPInfo(fd)
 	if err != nil {
 		return sample{closed: true}
 	}
