@@ -2,6 +2,10 @@ package main
 
 import (
 	"fmt"
+	"os"
+	"os/exec"
+
+	"golang.org/x/sync/errgroup"
 
 	"glimpse/bench/testenv"
 )
@@ -36,6 +40,63 @@ func runWarm(l *workload) error {
 		all = append(all, variant{name: v.name, goal: v.goal, server: g, do: func() error { return downloadConcurrently(l.ctx, from, l.clients, l.size) }})
 	}
 	return l.compareVariants("GiB", float64(l.size)*float64(l.clients)/(1<<30), all...)
+}
+
+// runSmallMemory is runWarm with an image that is 16 times as large as the memory cache.
+func runSmallMemory(l *workload) error {
+	const clients, repeats = 8, 2
+	size := 2 * l.size
+	l.describe(fmt.Sprintf("%d clients each download the same image of %d MiB twice, from the disk cache. The small memory cache has %d MiB, "+
+		"and the large one has room for the image. A client either lets the kernel discard the data, as in [warm](#warm), or is a curl "+
+		"that copies it.", clients, size>>20, size/16>>20))
+	image := l.newImageFile(size)
+	n := l.nginx(image, "")
+	type source struct {
+		name, url string
+		server    server
+	}
+	sources := []source{{"nginx", n.static, n}}
+	for _, v := range []struct {
+		name, verify string
+		memory       int64
+	}{{"small memory", "always", size / 16}, {"small memory, verify once", "once", size / 16}, {"large memory", "always", 2 * size}} {
+		g := l.startNode(v.name, "stores.main.cache=on", "cache.verify="+v.verify, fmt.Sprint("cache.memory.size=", v.memory))
+		from := g.file(l.uploadFile(g, image))
+		l.check(download(l.ctx, from, size))
+		l.check(g.restart(l.ctx))
+		l.check(download(l.ctx, from, size))
+		sources = append(sources, source{v.name, from, g})
+	}
+	for _, client := range []struct {
+		name     string
+		download func(url string) error
+	}{
+		{"discarding clients", func(url string) error { return download(l.ctx, url, size) }},
+		{"curl", func(url string) error { return exec.CommandContext(l.ctx, "curl", "-sf", "-o", os.DevNull, url).Run() }},
+	} {
+		var all []variant
+		for _, s := range sources {
+			all = append(all, variant{name: s.name + ", " + client.name, server: s.server, do: func() error {
+				return repeatConcurrently(clients, repeats, func() error { return client.download(s.url) })
+			}})
+		}
+		l.check(l.compareVariants("GiB", float64(size)*clients*repeats/(1<<30), all...))
+	}
+	return nil
+}
+
+// repeatConcurrently lets each client call do several times.
+func repeatConcurrently(clients, times int, do func() error) error {
+	var all errgroup.Group
+	for range clients {
+		all.Go(func() (err error) {
+			for i := 0; i < times && err == nil; i++ {
+				err = do()
+			}
+			return err
+		})
+	}
+	return all.Wait()
 }
 
 // runCold measures concurrent downloads of an image that is not cached, compared with nginx

@@ -52,6 +52,7 @@ var workloads = append([]workloadKind{
 	{"boot-2gib", runBoot2GiB},
 	{"default-node", runDefaultNode},
 	{"warm", runWarm},
+	{"small-memory", runSmallMemory},
 	{"tls", runTLS},
 	{"cold", runCold},
 	{"peers", runPeers},
