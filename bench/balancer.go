@@ -21,10 +21,9 @@ func runBalancer(l *workload) error {
 		"4 nodes with direct downloads and compression. The load balancer and each server have a link of %d Mbit/s. "+
 		"The nodes begin with empty caches. New nodes have also never seen a client, so they don't know yet whether clients reach them.",
 		balancerMbit))
-	l.explainMisses("The links are the limit: in a profile of six storms, the cores are idle for more than half of the time. One node owns " +
-		"all data of so small an image. With its 3 copies for the others, the 4 links carry the image 51 times. So the goal " +
-		"needs full links for 85 % of the time. They are full in the middle of a storm. In its first and last seconds, some " +
-		"nodes still wait for the owner or have no clients left.")
+	l.explainMisses("The links are the limit. With one copy for each further node, the 4 links carry the image 51 times. So the goal " +
+		"needs full links for 85 % of the time. In the first and last seconds of a storm, some nodes still wait for the data or have " +
+		"no clients left.")
 	l.rounds = min(l.rounds, 3)
 	c := l.startBalancedCloud(4, balancerMbit, testenv.NewestGlance)
 	introduction := &stormSide{id: l.uploadFile(c.nodes[0], l.newImageFile(1<<20)), port: glimpsePort} // clients reach each node once

@@ -72,8 +72,8 @@ func runHypervisors(l *workload) error {
 	l.reportValue("CPU time of all nodes", calm.cpu, "s/GiB", noGoal)
 	l.reportValue("use of the processors, by the nodes and the hypervisors", 100*calm.busy, "%", noGoal)
 	l.explainMisses("Memory: the goal is the limit for one connection, but a hypervisor has four on average, of which two are idle. In a heap " +
-		"profile of a node, half of the memory is the read buffer of 32 KiB that each connection keeps, and a fifth is for write " +
-		"buffers. The garbage collector lets the heap grow to twice this size.")
+		"profile, two fifths of the memory are the buffers of slow downloads, and three tenths are the read buffer of 32 KiB that each " +
+		"connection keeps. The garbage collector lets the heap grow beyond this size.")
 	if calm.busy > 0.95 {
 		l.printLine("the processors were the limit, and not the links")
 		l.explainMisses("The hypervisors and the nodes together use all processors of the machine.")

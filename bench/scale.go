@@ -23,7 +23,8 @@ type scaleRow struct {
 }
 
 var scaleRows = []scaleRow{
-	{name: "16mib", nodes: 8, mib: 16, mbit: 100, shares: []float64{noGoal}, glance: testenv.InstalledGlance, note: "The distribution's Glance also runs it."},
+	{name: "16mib", nodes: 8, mib: 16, mbit: 100, shares: []float64{noGoal}},
+	{name: "64mib-4", nodes: 4, mib: 64, mbit: 50, shares: []float64{noGoal}, glance: testenv.NewestGlance, note: "The newest Glance also runs it."},
 	{name: "64mib-8", nodes: 8, mib: 64, mbit: 50, shares: []float64{0.85}},
 	{name: "64mib-16", nodes: 16, mib: 64, mbit: 50, shares: []float64{0.8}},
 	{name: "64mib-32", nodes: 32, mib: 64, mbit: 50, shares: []float64{0.65}},

@@ -85,6 +85,9 @@ func (c *scaleCloud) beginRound() {
 		c.cloud.lan.SetLink(m, c.row.link(i))
 	}
 	c.restartNewNodes(c.cloud, c.row.nodes)
+	// After a start, each node connects to each other one, and compares its settings. On one machine, this work would take the cores
+	// from the storm.
+	c.check(pause.For(c.ctx, time.Duration(c.row.nodes)*time.Second/2))
 }
 
 // stormResults has one value for each round.
