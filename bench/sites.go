@@ -31,14 +31,18 @@ func runSites(l *workload) error {
 	c, disk := l.startSiteCloud(), l.newSiteDisk()
 	l.reportValue("the image, compressed by the program zstd", disk.zstdMiB, "MiB", noGoal)
 
-	stop := c.startGlance()
-	c.measureCopies(c.glance, disk)
-	withGlance := c.measureFirstBoots(c.glance, disk)
-	stop()
+	withGlance := 0.0
+	if l.beside == "" { // a comparison with releases needs no other programs
+		stop := c.startGlance()
+		c.measureCopies(c.glance, disk)
+		withGlance = c.measureFirstBoots(c.glance, disk)
+		stop()
+	}
 
 	c.startGlimpse("")
-	withGlimpse := c.measureFirstBoots(c.glimpse, disk)
-	l.reportRate("first boots: times sooner than with Glance", withGlance/withGlimpse, "", 3)
+	if withGlimpse := c.measureFirstBoots(c.glimpse, disk); withGlance > 0 {
+		l.reportRate("first boots: times sooner than with Glance", withGlance/withGlimpse, "", 3)
+	}
 	c.measureCachedCopy(disk)
 	c.measureCopies(c.glimpse, disk)
 	slices.SortStableFunc(l.result.Values, func(a, b value) int { return topicOf(a) - topicOf(b) })
