@@ -52,7 +52,7 @@ var proofAlgorithms = map[x509.PublicKeyAlgorithm]x509.SignatureAlgorithm{
 	x509.ECDSA: x509.ECDSAWithSHA256, x509.RSA: x509.SHA256WithRSA, x509.Ed25519: x509.PureEd25519,
 }
 
-// ProvedNode is a node whose Proof is valid. Only Authority.Check makes one.
+// ProvedNode is a node whose Proof is valid. Only Authority.Check returns such a node.
 type ProvedNode struct {
 	Name, ID string
 	Expires  time.Time

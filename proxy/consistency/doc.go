@@ -1,6 +1,10 @@
-// Package consistency compares the database with the image stores and the caches. A Checker reports locations without their
-// object in the store, locations with damaged data that no node could repair, objects that no image uses, and rows and cached
-// data that belong to no image. It also warns if the id of an image is no longer the name of its correct data.
+// Package consistency compares the database with the image stores and the caches. A Checker reports:
+//   - locations without their object in the store;
+//   - locations with damaged data that no node could repair;
+//   - objects that no image uses;
+//   - rows and cached data that belong to no image.
+//
+// It also warns if the id of an image is no longer the name of its correct data.
 // In folders, it compares the size of each file with its image. It warns of images whose upload never ends.
 //
 // It first lists the objects of the stores and looks for their images, some hundred at a time. It remembers one bit for each

@@ -13,7 +13,7 @@ const (
 	RenewalsPath = "/certificates/renewals"
 )
 
-// NodeProof is the answer of one node. Name and ID are what the asked node says, and Proof is what the CA can check.
+// NodeProof is the answer of one node. The node only claims its Name and ID. The CA can check the Proof.
 type NodeProof struct {
 	ID    string   `json:"id"`
 	Name  string   `json:"name"`
