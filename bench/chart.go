@@ -3,6 +3,7 @@ package main
 import (
 	_ "embed"
 	"fmt"
+	"slices"
 	"strings"
 	"text/template"
 )
@@ -25,42 +26,57 @@ type barGroup struct {
 }
 
 // bar shows a figure. figures.go describes the names.
-type bar struct{ Label, Figure string }
+type bar struct {
+	Label, Figure string
+	Limit         float64 // the best possible result, drawn as a mark; 0: none
+}
 
 // charts lists the pictures of the manual. A line of text has room for 80 characters, and a label for 26.
 var charts = []chart{
+	{"scale.svg", "Until 32 clients have a new image of 64 MiB", []barGroup{
+		{"Each server has 50 Mbit/s. A mark shows the limit of these links.", "s", []bar{
+			{Label: "one Glance", Figure: "scale-64mib-4/glance-last-client"},
+			stormBar("64mib-4"), stormBar("64mib-8"), stormBar("64mib-16"), stormBar("64mib-32"),
+		}},
+	}},
 	{"balancer.svg", "Until the last client has the image, with links of 100 Mbit/s", []barGroup{
 		{"48 clients, a compressed image of 16 MiB", "s", []bar{
-			{"one Glance", "balancer/glance-48-clients-compressed-image/seconds*0.75"},
-			{"4 Glimpse nodes", "balancer/4-nodes-48-clients-compressed-image/seconds*0.75"},
+			{Label: "one Glance", Figure: "balancer/glance-48-clients-compressed-image/seconds*0.75"},
+			{Label: "4 Glimpse nodes", Figure: "balancer/4-nodes-48-clients-compressed-image/seconds*0.75"},
 		}},
 		{"12 clients, a raw disk of 128 MiB, of which five sixths are zeros", "s", []bar{
-			{"one Glance", "balancer/glance-12-clients-raw-disk/seconds*1.5"},
-			{"4 Glimpse nodes", "balancer/4-nodes-12-clients-raw-disk/seconds*1.5"},
+			{Label: "one Glance", Figure: "balancer/glance-12-clients-raw-disk/seconds*1.5"},
+			{Label: "4 Glimpse nodes", Figure: "balancer/4-nodes-12-clients-raw-disk/seconds*1.5"},
 		}},
 	}},
 	{"sites.svg", "12 guests boot at two sites that lack the image, behind links of 100 Mbit/s", []barGroup{
 		{"Until the last guest has its disk", "s", []bar{
-			{"Glance", "sites/first-boots-until-the-last-disk-exists-glance"},
-			{"Glimpse", "sites/first-boots-until-the-last-disk-exists-glimpse"},
+			{Label: "Glance", Figure: "sites/first-boots-until-the-last-disk-exists-glance"},
+			{Label: "Glimpse", Figure: "sites/first-boots-until-the-last-disk-exists-glimpse"},
 		}},
 		{"Traffic of the busier site, for a disk of 512 MiB of which five sixths are zeros", "MiB", []bar{
-			{"Glance", "sites/first-boots-wan-of-the-busier-site-glance"},
-			{"Glimpse", "sites/first-boots-wan-of-the-busier-site-glimpse"},
+			{Label: "Glance", Figure: "sites/first-boots-wan-of-the-busier-site-glance"},
+			{Label: "Glimpse", Figure: "sites/first-boots-wan-of-the-busier-site-glimpse"},
 		}},
 	}},
 	{"boot.svg", "Time that a guest waits for a new image with 2 GiB of data", []barGroup{
 		{"Link of 1 Gbit/s", "s", []bar{
-			{"curl and qemu-img convert", "boot-2gib/1-gbit-s-download-and-conversion"},
-			{"instant boot, first guest", "boot-2gib/1-gbit-s-first-boot"},
-			{"instant boot, later guests", "boot-2gib/1-gbit-s-later-boot"},
+			{Label: "curl and qemu-img convert", Figure: "boot-2gib/1-gbit-s-download-and-conversion"},
+			{Label: "instant boot, first guest", Figure: "boot-2gib/1-gbit-s-first-boot"},
+			{Label: "instant boot, later guests", Figure: "boot-2gib/1-gbit-s-later-boot"},
 		}},
 		{"Link of 100 Mbit/s", "s", []bar{
-			{"curl and qemu-img convert", "boot-2gib/100-mbit-s-download-and-conversion"},
-			{"instant boot, first guest", "boot-2gib/100-mbit-s-first-boot"},
-			{"instant boot, later guests", "boot-2gib/100-mbit-s-later-boot"},
+			{Label: "curl and qemu-img convert", Figure: "boot-2gib/100-mbit-s-download-and-conversion"},
+			{Label: "instant boot, first guest", Figure: "boot-2gib/100-mbit-s-first-boot"},
+			{Label: "instant boot, later guests", Figure: "boot-2gib/100-mbit-s-later-boot"},
 		}},
 	}},
+}
+
+// stormBar shows the duration of the first storm of a scaleRow.
+func stormBar(name string) bar {
+	r := scaleRows[slices.IndexFunc(scaleRows, func(r scaleRow) bool { return r.name == name })]
+	return bar{fmt.Sprint(r.nodes, " Glimpse nodes"), scalePrefix + name + "/last-client", r.leastSeconds(true)}
 }
 
 // Sizes in a chart, in pixels.
@@ -75,6 +91,7 @@ type chartRow struct {
 	Y             int
 	Label, Result string
 	Width         int // 0 for a title
+	Mark          int // the position of the limit, or 0
 	Peer          bool
 }
 
@@ -95,7 +112,11 @@ func (c chart) draw(all figures) (svg string, missing []string, err error) {
 		}
 		for i, b := range g.Bars {
 			y += rowHeight
-			rows = append(rows, chartRow{y, b.Label, formatNumber(numbers[i]) + " " + g.Unit, max(1, int(numbers[i]/most*longestBar)), i == 0})
+			result := formatNumber(numbers[i]) + " " + g.Unit
+			if b.Limit > 0 {
+				result += fmt.Sprintf(" (limit: %s %s)", formatNumber(b.Limit), g.Unit)
+			}
+			rows = append(rows, chartRow{y, b.Label, result, max(1, int(numbers[i]/most*longestBar)), int(b.Limit / most * longestBar), i == 0})
 		}
 		y += rowHeight
 	}

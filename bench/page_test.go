@@ -63,7 +63,7 @@ func TestPageForDevelopersShowsGoals(t *testing.T) {
 func TestChartShowsGlimpseBesideItsPeer(t *testing.T) {
 	all := (&page{Results: newTestResults()}).figures()
 	c := chart{"warm.svg", "Downloads", []barGroup{{"8 GiB", "s", []bar{
-		{"nginx", "warm/nginx/seconds*8"}, {"<memory>", "warm/memory-tier/seconds*8"},
+		{"nginx", "warm/nginx/seconds*8", 0}, {"<memory>", "warm/memory-tier/seconds*8", 0.4},
 	}}}}
 	svg, _, err := c.draw(all)
 	testkit.Must(t, err)
@@ -77,8 +77,11 @@ func TestChartShowsGlimpseBesideItsPeer(t *testing.T) {
 	}
 	testkit.Must(t, xml.Unmarshal([]byte(svg), &got))
 	if !slices.Equal(got.Bars, []rect{{"peer", longestBar}, {"glimpse", longestBar / 2}}) ||
-		!slices.Equal(got.Texts, []string{"8 GiB", "nginx", "2 s", "<memory>", "1 s"}) {
+		!slices.Equal(got.Texts, []string{"8 GiB", "nginx", "2 s", "<memory>", "1 s (limit: 0.4 s)"}) {
 		t.Errorf("%+v", got)
+	}
+	if mark := `class="limit" transform="translate(78)"`; strings.Count(svg, `class="limit"`) != 1 || !strings.Contains(svg, mark) {
+		t.Errorf("the chart lacks %s:\n%s", mark, svg)
 	}
 	c.Groups[0].Bars[0].Figure = "warm/gone"
 	if svg, missing, _ := c.draw(all); svg != "" || !slices.Equal(missing, []string{"warm/gone"}) {

@@ -13,13 +13,13 @@ import (
 	"glimpse/bench/testkit"
 )
 
-// runbookCommand matches the lines of the runbook that work on any machine with a node.
-var runbookCommand = regexp.MustCompile(`(?m)^ *((?:glimpse|curl) .*)$`)
+// runbookCommand matches the commands of the runbook that work on any machine with a node: whole lines, and those after "run".
+var runbookCommand = regexp.MustCompile("(?m)^ *((?:glimpse|curl) .*)$|[Rr]un \\[?`(glimpse [^`]*)`")
 
 // Each command that the runbook gives an operator works on a healthy node.
 func TestRunbookCommandsWork(t *testing.T) {
 	t.Parallel()
-	dir, nodes, _ := startSecuredCluster(t, 1)
+	_, nodes, _ := startSecuredCluster(t, 1)
 	n := nodes[0]
 	a, data := on(t, n.API), filepath.Join(t.TempDir(), "data")
 	random(t, data, 1<<20)
@@ -30,14 +30,16 @@ func TestRunbookCommandsWork(t *testing.T) {
 	commands := map[string]bool{}
 	script := "glimpse() { bin/glimpse \"$@\" " + strings.Join(n.Args(), " ") + "; }\nset -x\n"
 	for _, m := range runbookCommand.FindAllStringSubmatch(string(page), -1) {
-		if !commands[m[1]] {
-			commands[m[1]] = true
-			script += m[1] + "\n"
+		if command := m[1] + m[2]; !commands[command] && !strings.Contains(command, "NODE") { // no node is missed
+			commands[command] = true
+			script += command + "\n"
 		}
 	}
 	if len(commands) < 15 {
 		t.Fatalf("only %d commands", len(commands))
 	}
-	script = strings.NewReplacer("127.0.0.1:9294", n.Ops, "3b72d9d5-fb48-4646-b385-dfbe4f6efa56", id, " ca.pem", " "+dir+"/ca.pem", " ca-key.pem", " "+dir+"/ca-key.pem").Replace(script)
+	script = strings.NewReplacer(
+		"127.0.0.1:9294", n.Ops, "3b72d9d5-fb48-4646-b385-dfbe4f6efa56", id, "IMAGE", id, "STORE", "main", "SERVICE", "reaper",
+	).Replace(script)
 	testenv.RunShell(t, testenv.NewProjectFolder(t), script)
 }
