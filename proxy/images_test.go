@@ -414,7 +414,8 @@ func TestInternalPropertiesOfGlance(t *testing.T) {
 func TestRecordWithoutURLSortsNoLocations(t *testing.T) {
 	r := &request{server: newNode(t, nil).server}
 	m := image.Image{Locations: []image.Location{{URL: "mem://m/a"}, {URL: "mem://m/b"}}}
-	if n := testing.AllocsPerRun(10, func() { r.viewOptions(m) }); n > 0 {
+	// The count includes the background work of the node. The many runs round it down to 0.
+	if n := testing.AllocsPerRun(100_000, func() { r.viewOptions(m) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

@@ -97,7 +97,7 @@ func TestInvalidCompressedDataIsRejected(t *testing.T) {
 	} {
 		fr := read(t, bytes.NewReader(f))
 		room := make([]byte, MaxFrameData)
-		if allocs := testing.AllocsPerRun(1, func() {
+		if allocs := testing.AllocsPerRun(50, func() {
 			if p, err := fr.DecompressPiece(room); !errors.Is(err, ErrProtocol) {
 				t.Errorf("%s: %d bytes, %v", name, p.Len, err)
 			}

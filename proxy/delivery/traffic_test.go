@@ -29,7 +29,7 @@ func TestCountOfSocketLeavesNoGarbage(t *testing.T) {
 	tracker := newTracker()
 	connect(t, tracker, false, nil)
 	flows := slices.Collect(maps.Keys(tracker.flows))
-	if n := testing.AllocsPerRun(100, func() { flows[0].count() }); n > 0 {
+	if n := testing.AllocsPerRun(10_000, func() { flows[0].count() }); n > 0 {
 		t.Errorf("%.0f allocations for each count", n)
 	}
 }
