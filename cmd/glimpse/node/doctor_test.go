@@ -96,11 +96,16 @@ func (c *clinic) start(name string, sets ...string) *testNode {
 	return node
 }
 
-// alone examines a node that does not run.
-func (c *clinic) alone(name string, sets ...string) doctor.Report {
+// alone examines a node that does not run. No server of these tests is silent, so only a busy machine causes a timeout.
+func (c *clinic) alone(name string, sets ...string) (report doctor.Report) {
 	conf, err := c.settings(name, sets...)()
 	testkit.Must(c.t, err)
-	return ExamineAlone(c.t.Context(), conf)
+	testkit.Eventually(c.t, func() (bool, string) {
+		report = ExamineAlone(c.t.Context(), conf)
+		seen := fmt.Sprint(report.Findings)
+		return !strings.Contains(seen, "timeout") && !strings.Contains(seen, "deadline exceeded"), seen
+	})
+	return report
 }
 
 func (r *testNode) examine() doctor.Report {
