@@ -397,7 +397,16 @@ func (c *sickCluster) checkReturn() {
 			return err
 		})
 	}
-	c.eventually("the status has no problem", c.statusIsClean)
+	c.eventually("the status has no problem", func() error {
+		// A short outage can end before the status names it. Its failures then count until the same downloads succeed.
+		if c.fault.effect == stopsSometimes {
+			var requests sync.WaitGroup
+			c.checkDownloads(&requests, "repeated download", token, c.images.first)
+			c.checkDownloads(&requests, "repeated download", token, c.images.later)
+			requests.Wait()
+		}
+		return c.statusIsClean()
+	})
 	c.eventually("the nodes use the part again", func() error {
 		images, err := c.evictSmallImages()
 		if err != nil {
