@@ -65,6 +65,9 @@ func WatchBody(ctx context.Context, cancel context.CancelCauseFunc, body io.Read
 	return w
 }
 
+// maxRead keeps a slow server from looking silent: inside a chunk of HTTP/1.1, a read returns only when its buffer is full.
+const maxRead = 256 << 10
+
 // Read returns io.EOF only if the body has the length from its header.
 func (w *WatchedBody) Read(p []byte) (int, error) {
 	// The HTTP client ends a cancelled request in the background. Until then, its body can give all data.
@@ -73,7 +76,8 @@ func (w *WatchedBody) Read(p []byte) (int, error) {
 	}
 	start := time.Now()
 	w.timer.Reset(w.left)
-	n, err := w.body.Read(p)
+	//mutate:replace proxy/importing/fetch.TestSlowChunkIsNoSilence maxRead => len(p)
+	n, err := w.body.Read(p[:min(len(p), maxRead)])
 	w.timer.Stop()
 	w.left -= time.Since(start)
 	if w.received += n; w.received >= w.watchdog.MinBytes {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httputil"
 	"strconv"
 	"strings"
 	"testing"
@@ -252,6 +253,30 @@ func TestSlowServerEndsDownload(t *testing.T) {
 			})
 		})
 	}
+}
+
+// chunkedServer sends the data of a slowServer as one chunk of HTTP/1.1.
+type chunkedServer struct{ slowServer }
+
+func (s chunkedServer) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := s.slowServer.RoundTrip(r)
+	if err != nil {
+		return nil, err
+	}
+	resp.ContentLength, resp.TransferEncoding = -1, []string{"chunked"}
+	// The end of the request closes the connection.
+	resp.Body = io.NopCloser(httputil.NewChunkedReader(io.MultiReader(strings.NewReader("fffffff\r\n"), resp.Body)))
+	return resp, nil
+}
+
+func TestSlowChunkIsNoSilence(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		body, _, err := NewTrusted(chunkedServer{slowServer{17 << 10, time.Second}}, Limits{}).Open(t.Context(), "http://server", nil)
+		testkit.Must(t, err)
+		defer body.Close()
+		_, err = io.ReadFull(body, make([]byte, 4*mib))
+		testkit.Must(t, err)
+	})
 }
 
 func TestDownloadEndsAfterOneDay(t *testing.T) {
