@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -103,6 +104,10 @@ func TestImportFromHostileServers(t *testing.T) {
 	t.Parallel()
 	n := testenv.Glimpse(t, append(importSettings, "api.image_size_cap=4MiB", "import.plugins=[image_decompression]")...)
 	a := on(t, n.API)
+	var packed bytes.Buffer // a server that compresses while it sends would be too slow on a busy machine
+	z := gzip.NewWriter(&packed)
+	_, err := z.Write(make([]byte, 1<<20))
+	testkit.Must(t, errors.Join(err, z.Close()))
 	behaviour := map[string]http.HandlerFunc{
 		"/gone": func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "hush", http.StatusNotFound) },
 		"/short": func(w http.ResponseWriter, _ *http.Request) {
@@ -117,13 +122,7 @@ func TestImportFromHostileServers(t *testing.T) {
 		"/inside": func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, "http://127.0.0.2/latest/hush", http.StatusFound)
 		},
-		"/bomb": func(w http.ResponseWriter, _ *http.Request) {
-			z := gzip.NewWriter(w)
-			for range 100 {
-				_, _ = z.Write(make([]byte, 1<<20))
-			}
-			_ = z.Close()
-		},
+		"/bomb": func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(bytes.Repeat(packed.Bytes(), 100)) },
 		"/good": func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("good")) },
 	}
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { behaviour[r.URL.Path](w, r) }))
