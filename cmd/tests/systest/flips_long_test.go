@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 	"time"
 
@@ -73,9 +74,11 @@ func TestFlippedBitsInCacheAreRepaired(t *testing.T) {
 	}
 }
 
+var removedChunk = regexp.MustCompile(`removed a corrupt chunk from the cache disk.*\bindex"?[=:](\d+)`)
+
 // Bits flip in all caches of one zone while its nodes are stopped. Reads detect all damaged
 // chunks and repair them from the other zone, without a read from the store. The store is
-// read only if a chunk is damaged in both zones.
+// read only if a chunk is damaged in both zones, or if a node answers a peer query too late.
 func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 	seed := testkit.Seed(t)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -109,9 +112,21 @@ func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 			return kept(zone)
 		})
 	}
+	// failures counts the chunks that were found since the damage. The metric counts a chunk twice if two readers have opened it.
+	logged := map[*testenv.Node]int{} // the length of the log at the damage
 	failures := func(zone int) (sum int) {
 		for _, n := range zones[zone] {
-			sum += int(readMetric(t, n, diskFailures))
+			chunks := map[string]bool{}
+			for _, m := range removedChunk.FindAllStringSubmatch(n.Log()[logged[n]:], -1) {
+				chunks[m[1]] = true
+			}
+			sum += len(chunks)
+		}
+		return sum
+	}
+	lateQueries := func(some []*testenv.Node) (sum float64) {
+		for _, n := range some {
+			sum += readMetric(t, n, "glimpse_peer_incomplete_queries_total")
 		}
 		return sum
 	}
@@ -139,6 +154,7 @@ func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 					testkit.Must(t, flip(file, at, 1<<r.IntN(8)))
 					flips++
 				}
+				logged[n] = len(n.Log())
 				n.Start()
 			}
 		}
@@ -165,20 +181,28 @@ func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 	if got := w.bytesServed() - once; got > 1.01 {
 		t.Errorf("the origin sent %.4f copies at first", got)
 	}
-	before, total := w.bytesServed(), 0
-	for round := range repetitions(2, 24) {
+	total := 0
+	for round := 0; round < 2 || total < repetitions(90, 1000); round++ {
+		if round == 100 {
+			t.Fatalf("%d flips in rounds without a late query are too few to say anything", total)
+		}
 		zone := round % 2
+		before, late := w.bytesServed(), lateQueries(zones[1-zone]) // the damaged nodes begin with 0
 		n := damage(zone)
 		read(zone)
 		if found := failures(zone); found != n {
 			t.Errorf("seed %d, round %d: %d of %d flips were found", seed, round, found, n)
 		}
+		if lateQueries(nodes) > late { // on a busy machine
+			continue
+		}
+		if got := w.bytesServed() - before; got != 0 {
+			t.Errorf("seed %d, round %d: the origin sent %.4f copies, although the other zone had the data", seed, round, got)
+		}
 		total += n
 	}
-	if got := w.bytesServed() - before; got != 0 {
-		t.Errorf("seed %d: the origin sent %.4f copies, although the other zone had the data", seed, got)
-	}
-	t.Logf("%d flips in one zone at a time were all found, and repaired from the other; the origin sent %.4f copies", total, w.bytesServed()-before)
+	t.Logf("%d flips in one zone at a time were all found, and repaired from the other", total)
+	before := w.bytesServed()
 	// Both zones are damaged.
 	n := damage(0, 1)
 	read(0)
@@ -191,7 +215,16 @@ func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 	if got == 0 || got > 1.01 { // data before the damaged block still comes from the other zone
 		t.Errorf("seed %d: the origin sent %.4f copies of the data that was damaged in all zones", seed, got)
 	}
-	if total < repetitions(90, 1000) {
-		t.Errorf("%d flips are too few to say anything", total)
+	for _, n := range nodes { // the memory must not hide the files
+		n.Stop()
+		n.Start()
+	}
+	waitForCluster(t, nodes...)
+	read(0)
+	read(1)
+	for i, n := range nodes {
+		if found := readMetric(t, n, diskFailures); found != 0 {
+			t.Errorf("seed %d: node %d has not repaired %v chunks", seed, i, found)
+		}
 	}
 }
