@@ -69,9 +69,9 @@ func TestUploadOf50GiBUsesLittleMemory(t *testing.T) {
 		start = testenv.CephGlimpse
 	}
 	n := start(t, sets...)
-	a := on(t, n.API)
 	hashes := map[int64]string{}
-	for _, store := range stores {
+	upload := func(t *testing.T, store string) {
+		a := on(t, n.API)
 		size := largest
 		// These servers write the zeros to the disk. The size is still more than twice their limit for one request.
 		if store == "swift" || store == "s3" {
@@ -109,5 +109,8 @@ func TestUploadOf50GiBUsesLittleMemory(t *testing.T) {
 		if code, body := a.text("DELETE", "/v2/images/"+id, ""); code != http.StatusNoContent {
 			t.Error(code, body)
 		}
+	}
+	for _, store := range stores { // each subtest has its own time limit
+		t.Run(store, func(t *testing.T) { upload(t, store) })
 	}
 }
