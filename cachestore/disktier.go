@@ -22,7 +22,7 @@ type diskTier interface {
 	Touch(key chunk.Key, index int)
 	Retain(extents map[chunk.Key][]bool)
 	RemoveChunk(key chunk.Key, index int)
-	RemoveCorrupt(key chunk.Key, index int)
+	RemoveCorrupt(key chunk.Key, index int) bool
 	RemoveObject(key chunk.Key)
 	RenameObject(from, to chunk.Key) error
 	RecordObject(o chunk.Object)
@@ -47,6 +47,7 @@ type diskChunk interface {
 	File(off, end int64) (*os.File, bool)
 	Verify() error
 	ComputeDigest() (chunk.Digest, error)
+	IsDeleted() bool
 	Close() error
 }
 

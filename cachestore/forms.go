@@ -142,48 +142,56 @@ func (s *Store) OpenForm(ctx context.Context, o chunk.Object, index, kind int) (
 	if _, _, _, ok := s.disk.tier.Lookup(id.key, id.index); !ok {
 		return nil, false
 	}
-	f, err := s.openDiskForm(ctx, o, id, source)
+	return s.openDiskForm(ctx, o, id, source)
+}
+
+// openDiskForm is OpenForm for a form on disk.
+func (s *Store) openDiskForm(ctx context.Context, o chunk.Object, id chunkID, source chunk.Digest) (_ chunk.Form, ok bool) {
+	c, err := s.openDiskChunk(ctx, o, id)
+	if errors.Is(err, chunk.ErrCorrupt) {
+		s.addedForms.remove(id)
+	}
+	if err != nil {
+		return nil, false
+	}
+	file := diskForm{c, func(cause error) {
+		s.removeCorrupt(o, id, c, cause)
+		s.addedForms.remove(id)
+	}}
+	f, err := s.loadForm(file, id, source)
 	switch {
 	case err == nil:
 		s.disk.tier.Touch(id.key, id.index)
+		return f, true
 	case errors.Is(err, errFormOfOtherBytes):
 		s.disk.tier.RemoveChunk(id.key, id.index)
 		s.addedForms.remove(id)
 	case ctx.Err() == nil && !isNotOnDisk(err): // a form that was evicted meanwhile counts as lost
-		s.removeDamagedForm(o, id, err)
+		file.remove(err)
 	}
-	return f, err == nil
+	_ = file.Close() // opened for reading only
+	return nil, false
 }
 
-func (s *Store) removeDamagedForm(o chunk.Object, id chunkID, cause error) {
-	s.removeCorrupt(o, id, cause)
-	s.addedForms.remove(id)
-}
-
-// openDiskForm copies a form to the heap, because a response can't continue after half a form. If open forms have filled
+// loadForm copies a form to the heap, because a response can't continue after half a form. If open forms have filled
 // the heap, the form stays on the disk. Only damage between this check and the write then cuts the response.
-func (s *Store) openDiskForm(ctx context.Context, o chunk.Object, id chunkID, source chunk.Digest) (chunk.Form, error) {
-	c, err := s.disk.tier.OpenChunk(ctx, id.key, id.index)
-	if err != nil {
-		return nil, err
-	}
-	f := diskForm{c, func(cause error) { s.removeDamagedForm(o, id, cause) }}
+// After an error, the caller must close f.
+func (s *Store) loadForm(f diskForm, id chunkID, source chunk.Digest) (chunk.Form, error) {
 	if err := f.checkSource(source); err != nil {
-		return nil, errors.Join(err, c.Close())
-	}
-	if !s.forms.reserve(c.Len()) {
-		//mutate:replace TestDamagedFormIsNeverOpened f.copyTo(io.Discard, 0) => f.copyTo(io.Discard, c.Len())
-		if _, err := f.copyTo(io.Discard, 0); err != nil {
-			return nil, errors.Join(err, c.Close())
-		}
-		return f, nil
-	}
-	defer c.Close()
-	record := bytes.NewBuffer(make([]byte, 0, c.Len()))
-	if _, err := f.copyTo(record, 0); err != nil {
-		s.forms.cancelReservation(c.Len())
 		return nil, err
 	}
+	size := f.diskChunk.Len()
+	if !s.forms.reserve(size) {
+		//mutate:replace TestDamagedFormIsNeverOpened f.copyTo(io.Discard, 0) => f.copyTo(io.Discard, size)
+		_, err := f.copyTo(io.Discard, 0)
+		return f, err
+	}
+	record := bytes.NewBuffer(make([]byte, 0, size))
+	if _, err := f.copyTo(record, 0); err != nil {
+		s.forms.cancelReservation(size)
+		return nil, err
+	}
+	_ = f.Close() // opened for reading only
 	return s.forms.share(id, record.Bytes()), nil
 }
 

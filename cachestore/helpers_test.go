@@ -263,7 +263,10 @@ func (t *fakeDisk) RemoveChunk(key chunk.Key, i int) {
 	delete(t.zeros, chunkID{key, i})
 }
 
-func (t *fakeDisk) RemoveCorrupt(key chunk.Key, i int) { t.RemoveChunk(key, i) }
+func (t *fakeDisk) RemoveCorrupt(key chunk.Key, i int) bool {
+	t.RemoveChunk(key, i)
+	return true
+}
 
 func (t *fakeDisk) RemoveObject(key chunk.Key) {
 	t.mu.Lock()
@@ -347,4 +350,5 @@ func (c *fakeDiskChunk) Verify() error {
 	c.verified = true
 	return nil
 }
-func (c *fakeDiskChunk) Close() error { return nil }
+func (c *fakeDiskChunk) IsDeleted() bool { return false }
+func (c *fakeDiskChunk) Close() error    { return nil }

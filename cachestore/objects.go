@@ -112,7 +112,7 @@ func (s *Store) Peek(ctx context.Context, o chunk.Object, index int, fn func([]b
 	defer s.pool.release(buffers[0])
 	data := buffers[0].data[:n]
 	if err := readWholeChunk(at.disk, data); err != nil {
-		s.removeCorrupt(o, s.currentID(o, index), err)
+		s.removeCorrupt(o, s.currentID(o, index), at.disk, err)
 		return false, nil
 	}
 	return true, fn(data)

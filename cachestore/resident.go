@@ -2,7 +2,6 @@ package cachestore
 
 import (
 	"context"
-	"errors"
 
 	"glimpse/cachestore/chunk"
 )
@@ -144,32 +143,26 @@ func (s *Store) openFromDisk(
 	if endCopy != nil {
 		defer endCopy()
 	}
-	c, err := s.disk.tier.OpenChunk(ctx, key, id.index)
+	c, err := s.openDiskChunk(ctx, o, chunkID{key, id.index})
 	if err != nil {
-		// The disk tier has already removed a corrupt chunk, so this is the only report of it.
-		//mutate:replace TestCorruptDiskChunkIsCountedAfterReaderLeft || => &&
-		if ctx.Err() == nil || errors.Is(err, chunk.ErrCorrupt) {
-			s.removeCorrupt(o, chunkID{key, id.index}, err)
-		}
 		return foundChunk{}, false
 	}
 	if !s.matchesExpected(o, id, c, want) {
+		s.removeCorrupt(o, chunkID{key, id.index}, c, chunk.ErrCorrupt)
 		_ = c.Close()
-		s.removeCorrupt(o, chunkID{key, id.index}, chunk.ErrCorrupt)
 		return foundChunk{}, false
 	}
 	s.disk.tier.Touch(key, id.index)
 	s.disk.tier.RecordObject(withKey(o, key))
 	if endCopy != nil {
 		e, err := s.copyToMemory(o, id, key, c)
-		if e != nil || err != nil {
-			_ = c.Close()
-		}
 		if err != nil {
-			s.removeCorrupt(o, chunkID{key, id.index}, err)
+			s.removeCorrupt(o, chunkID{key, id.index}, c, err)
+			_ = c.Close()
 			return foundChunk{}, false
 		}
 		if e != nil {
+			_ = c.Close()
 			return foundChunk{entry: e}, true
 		}
 	}
@@ -192,23 +185,6 @@ func (s *Store) verifyZeroMark(o chunk.Object, id chunkID, want chunk.Digest) bo
 		return true
 	}
 	s.disk.tier.RemoveObject(id.key)
-	s.removeCorrupt(o, id, chunk.ErrCorrupt)
+	s.reportCorrupt(o, id, chunk.ErrCorrupt)
 	return false
-}
-
-// removeFromMemory removes a corrupt chunk from memory, and reports it.
-func (s *Store) removeFromMemory(o chunk.Object, id chunkID) {
-	s.memory.remove(id)
-	s.stats.addVerifyFailure(sourceMemory)
-	s.log.Error("removed a corrupt chunk from memory", "image", o.ImageID(), "key", id.key, "index", id.index)
-}
-
-// removeCorrupt removes an unusable chunk from the disk, and reports it.
-func (s *Store) removeCorrupt(o chunk.Object, id chunkID, err error) {
-	if isNotOnDisk(err) {
-		return // evicted meanwhile, or the disk is out of use
-	}
-	s.disk.tier.RemoveCorrupt(id.key, id.index)
-	s.stats.addVerifyFailure(sourceDisk)
-	s.log.Error("removed a corrupt chunk from the cache disk", "image", o.ImageID(), "key", id.key, "index", id.index, "error", err)
 }

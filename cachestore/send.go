@@ -184,7 +184,7 @@ func (r *reader) replaceDiskChunk(v view, err error) error {
 	if r.ctx.Err() != nil {
 		return nil // nextView returns the reason
 	}
-	r.store.removeCorrupt(r.object, r.store.currentID(r.object, r.current.index), err)
+	r.store.removeCorrupt(r.object, r.store.currentID(r.object, r.current.index), v.disk, err)
 	if r.current.badDisk != nil {
 		return fmt.Errorf("chunk %d was corrupt on disk twice: %w", r.current.index, chunk.ErrCorrupt)
 	}

@@ -74,15 +74,16 @@ func (s *Store) verifyOnDisk(ctx context.Context, o chunk.Object, id chunkID, ke
 	if _, _, zero, ok := s.disk.tier.Lookup(key, id.index); !ok || zero {
 		return !ok || s.verifyZeroMark(o, chunkID{key, id.index}, want)
 	}
-	c, err := s.disk.tier.OpenChunk(ctx, key, id.index)
-	if err == nil {
-		err = s.verifyDiskChunk(o, id, c, want)
-		_ = c.Close() // opened for reading only
+	c, err := s.openDiskChunk(ctx, o, chunkID{key, id.index})
+	if err != nil {
+		return !errors.Is(err, chunk.ErrCorrupt)
 	}
+	defer c.Close()
+	err = s.verifyDiskChunk(o, id, c, want)
 	if err == nil || ctx.Err() != nil || isNotOnDisk(err) {
 		return true
 	}
-	s.removeCorrupt(o, chunkID{key, id.index}, err)
+	s.removeCorrupt(o, chunkID{key, id.index}, c, err)
 	return false
 }
 

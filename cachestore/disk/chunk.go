@@ -66,7 +66,10 @@ func (t *Tier) OpenChunk(ctx context.Context, key chunk.Key, index int) (*Chunk,
 		t.waitForMove(ctx, h, index)
 		return nil, ErrMiss
 	case errors.Is(err, chunk.ErrCorrupt):
-		t.removeCorrupt(h, uint32(index), info.generation)
+		//mutate:replace cachestore.TestSimultaneousReadersCountCorruptFileOnce info.generation) => info.generation) && false
+		if !t.removeCorrupt(h, uint32(index), info.generation) {
+			return nil, ErrMiss // another reader reports this file
+		}
 		return nil, fmt.Errorf("read chunk %d of %s: %w", index, key, err)
 	case errors.Is(err, syscall.EIO):
 		t.removeCorrupt(h, uint32(index), info.generation)
@@ -245,6 +248,13 @@ func (c *Chunk) Verify() error {
 	c.verified = true
 	c.tier.recordDigest(c)
 	return nil
+}
+
+// IsDeleted reports whether the file of this open chunk was deleted. The tier may then have a newer file for the chunk.
+func (c *Chunk) IsDeleted() bool {
+	c.tier.usage.mu.Lock()
+	defer c.tier.usage.mu.Unlock()
+	return c.pin.deleted
 }
 
 // Close closes the file, so that the chunk can be evicted. It may be called more than once.

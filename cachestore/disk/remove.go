@@ -13,15 +13,17 @@ func (t *Tier) RemoveChunk(key chunk.Key, index int) {
 }
 
 // RemoveCorrupt removes a chunk with wrong data, and counts it. It doesn't remove a zero mark;
-// RemoveObject does.
-func (t *Tier) RemoveCorrupt(key chunk.Key, index int) {
-	t.removeCorrupt(hashKey(key), uint32(index), anyGeneration)
+// RemoveObject does. The result is false if the chunk was already gone.
+func (t *Tier) RemoveCorrupt(key chunk.Key, index int) bool {
+	return t.removeCorrupt(hashKey(key), uint32(index), anyGeneration)
 }
 
-func (t *Tier) removeCorrupt(h keyHash, index, generation uint32) {
-	if t.removeGeneration(h, index, generation) {
+func (t *Tier) removeCorrupt(h keyHash, index, generation uint32) bool {
+	removed := t.removeGeneration(h, index, generation)
+	if removed {
 		t.counters.corrupt.Add(1)
 	}
+	return removed
 }
 
 // removeGeneration removes a chunk if it has the given generation. So it doesn't remove a

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"regexp"
 	"testing"
 	"time"
 
@@ -74,8 +73,6 @@ func TestFlippedBitsInCacheAreRepaired(t *testing.T) {
 	}
 }
 
-var removedChunk = regexp.MustCompile(`removed a corrupt chunk from the cache disk.*\bindex"?[=:](\d+)`)
-
 // Bits flip in all caches of one zone while its nodes are stopped. Reads detect all damaged
 // chunks and repair them from the other zone, without a read from the store. The store is
 // read only if a chunk is damaged in both zones, or if a node answers a peer query too late.
@@ -112,15 +109,9 @@ func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 			return kept(zone)
 		})
 	}
-	// failures counts the chunks that were found since the damage. The metric counts a chunk twice if two readers have opened it.
-	logged := map[*testenv.Node]int{} // the length of the log at the damage
 	failures := func(zone int) (sum int) {
 		for _, n := range zones[zone] {
-			chunks := map[string]bool{}
-			for _, m := range removedChunk.FindAllStringSubmatch(n.Log()[logged[n]:], -1) {
-				chunks[m[1]] = true
-			}
-			sum += len(chunks)
+			sum += int(readMetric(t, n, diskFailures))
 		}
 		return sum
 	}
@@ -154,7 +145,6 @@ func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 					testkit.Must(t, flip(file, at, 1<<r.IntN(8)))
 					flips++
 				}
-				logged[n] = len(n.Log())
 				n.Start()
 			}
 		}
