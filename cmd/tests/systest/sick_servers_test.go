@@ -20,7 +20,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/registry/periodic"
 )
 
 // A sick node is never worse than a dead one. One contract holds for each part that a node depends on:
@@ -405,6 +407,7 @@ func (c *sickCluster) checkReturn() {
 			c.checkDownloads(&requests, "repeated download", token, c.images.later)
 			requests.Wait()
 		}
+		c.repeatRareServices()
 		return c.statusIsClean()
 	})
 	c.eventually("the nodes use the part again", func() error {
@@ -427,6 +430,24 @@ func (c *sickCluster) checkReturn() {
 	})
 	// The interrupted reads must not have left wrong data in the caches.
 	c.expectSuccess("download after the fault", c.sick[0], c.sick[0].download(ctx, token, c.images.running))
+}
+
+// repeatRareServices follows the remedy of the status for a service whose run has met the fault by chance, and whose next run is
+// minutes away. The frequent services must recover by themselves.
+func (c *sickCluster) repeatRareServices() {
+	for _, n := range c.nodes {
+		var services []periodic.Status
+		body, err := n.askOps("/services")
+		if err != nil || json.Unmarshal(body, &services) != nil {
+			continue // the caller tries again
+		}
+		for _, s := range services {
+			if s.Error != "" && time.Until(s.NextRun) > time.Minute {
+				_, err := testenv.TryRun(c.t, nil, n.Binary(), append([]string{"service", "run", s.Name}, n.Args()...)...)
+				c.t.Logf("%s has repeated the service %s: %v", n.name, s.Name, err)
+			}
+		}
+	}
 }
 
 func (c *sickCluster) measureUse() (use []float64) {
