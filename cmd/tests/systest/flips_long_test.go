@@ -85,12 +85,20 @@ func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 	nodes := startTwoZones(t, dsn, append([]string{"stores.web.cache=on", "cache.memory.size=64MiB"}, webStore...)...)
 	zones := [][]*testenv.Node{nodes[:2], nodes[2:]}
 	w := createWebImage(t, nodes[0], web, 200<<20+4321)
+	const chunks = 51
+	// The size of the caches would hide a missing last chunk, which is smaller than the trailers of the other chunks.
 	kept := func(zone int) bool {
-		sum := 0.0
+		indexes := map[string]bool{}
 		for _, n := range zones[zone] {
-			sum += readMetric(t, n, `glimpse_cache_bytes{tier="disk"}`)
+			files, err := filepath.Glob(filepath.Join(n.Dir, "cache", "*", "*", "*"))
+			testkit.Must(t, err)
+			for _, file := range files {
+				if name := filepath.Base(file); chunkFile.MatchString(name) {
+					indexes[name[:8]] = true
+				}
+			}
 		}
-		return sum >= float64(len(w.data))
+		return len(indexes) == chunks
 	}
 	// read downloads the image through every node. Each node reads its own copies, so all
 	// copies are checked.
@@ -187,7 +195,7 @@ func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 			continue
 		}
 		if got := w.bytesServed() - before; got != 0 {
-			t.Errorf("seed %d, round %d: the origin sent %.4f copies, although the other zone had the data", seed, round, got)
+			t.Errorf("seed %d, round %d: the origin sent %.0f bytes, although the other zone had the data", seed, round, got*float64(len(w.data)))
 		}
 		total += n
 	}
