@@ -230,6 +230,10 @@ func (r *failoverStream) NextInto(buf []byte) (chunk.Piece, error) {
 		//mutate:false TestPartialCopyIsContinuedByAnotherNode
 		case r.current.residentOnly && r.pos > r.stepStart && isRetryable(err):
 			r.steps = r.allSteps // another node may have the rest
+		//mutate:false TestQueryIsRepeatedAfterAnswerWithoutData
+		case r.current.residentOnly && errors.Is(err, cluster.ErrNotResident) && r.queryRounds < maxQueryRounds:
+			r.queryRounds++
+			r.steps = r.allSteps // the node has just removed a damaged copy, and its answer has cancelled those of the others
 		case r.end < 0 || !isRetryable(err):
 			return chunk.Piece{}, r.finalError(r.current, err)
 		default:

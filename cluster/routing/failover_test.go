@@ -70,6 +70,30 @@ func TestPartialCopyIsContinuedByAnotherNode(t *testing.T) {
 	})
 }
 
+// A node finds damage in the first block of its copy only after it has won the peer query.
+func TestQueryIsRepeatedAfterAnswerWithoutData(t *testing.T) {
+	for damaged, wantOrigins := range map[int]int{1: 0, maxQueryRounds: 0, 1000: 1} {
+		testkit.Simulate(t, func(t *testing.T) {
+			w := settle(t, 1, members(1, "a")...)
+			defer w.close()
+			var queries, origins int
+			query := step{residentOnly: true, open: func(_ context.Context, _ chunk.Object, off, n int64) (chunk.Stream, error) {
+				if queries++; queries <= damaged {
+					return &parted{off: off, end: off + n, upTo: off}, nil
+				}
+				return &parted{off: off, end: off + n, upTo: off + n}, nil
+			}}
+			o := chunk.Object{Key: "p:test", Size: small.ChunkSize}
+			st, err := openFailoverStream(t.Context(), w.nodes["node-00"].r, cluster.HomeOwner, o, 0, -1, []step{query, {open: part(o.Size, &origins)}})
+			testkit.Must(t, err)
+			defer st.Close()
+			if p, err := st.Next(); err != nil || p.Len != o.Size || origins != wantOrigins {
+				t.Errorf("%d damaged copies: %d bytes and %v, after %d queries and %d reads of the origin", damaged, p.Len, err, queries, origins)
+			}
+		})
+	}
+}
+
 // trickle returns a little data at a time.
 type trickle struct{ off, end int64 }
 

@@ -13,7 +13,7 @@ const (
 	requesterTTL           = 10 * time.Second
 	maxTrackedExtents      = 4096
 	maxRequestersPerExtent = 16
-	maxQueryRounds         = 4 // limit for a fetch that other requests delay again and again
+	maxQueryRounds         = 4 // limit for a fetch that other requests or damaged copies delay again and again
 )
 
 // queryStep returns a step that asks the given nodes for a resident copy.

@@ -147,8 +147,11 @@ func TestFlippedBitsAreRepairedFromOtherZone(t *testing.T) {
 					info, err := os.Stat(file)
 					testkit.Must(t, err)
 					at := r.Int64N(info.Size())
-					if r.IntN(2) == 0 { // the trailer
+					switch r.IntN(3) {
+					case 0: // the trailer
 						at = info.Size() - 1 - r.Int64N(200)
+					case 1: // the node offers this copy to others, and then sends nothing
+						at = r.Int64N(200)
 					}
 					testkit.Must(t, flip(file, at, 1<<r.IntN(8)))
 					flips++
