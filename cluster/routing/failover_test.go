@@ -41,8 +41,9 @@ func (p *parted) Next() (chunk.Piece, error) {
 func (*parted) Close() error { return nil }
 
 // If a node has only a part of a range, the other nodes are queried again before the next
-// level is read.
+// level is read. A query that brings data does not count for the limit of rounds.
 func TestPartialCopyIsContinuedByAnotherNode(t *testing.T) {
+	const parts = 2 * maxQueryRounds
 	testkit.Simulate(t, func(t *testing.T) {
 		w := settle(t, 1, members(1, "a")...)
 		r := w.nodes["node-00"].r
@@ -50,11 +51,11 @@ func TestPartialCopyIsContinuedByAnotherNode(t *testing.T) {
 		upTo := small.ChunkOffset(1)
 		look := step{residentOnly: true, open: func(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
 			st, err := part(upTo, &looks)(ctx, o, off, n)
-			upTo += 2 * small.ChunkSize // more data arrives in the meantime
+			upTo += small.ChunkSize // more data arrives in the meantime
 			return st, err
 		}}
 		origin := step{open: part(1<<40, &origins)}
-		o := chunk.Object{Key: "p:test", Size: 3 * small.ChunkSize}
+		o := chunk.Object{Key: "p:test", Size: parts * small.ChunkSize}
 		st, err := openFailoverStream(t.Context(), r, cluster.HomeOwner, o, 0, -1, []step{look, origin})
 		var n int64
 		for err == nil {
@@ -62,7 +63,7 @@ func TestPartialCopyIsContinuedByAnotherNode(t *testing.T) {
 			p, err = st.Next()
 			n += p.Len
 		}
-		if !errors.Is(err, io.EOF) || n != o.Size || looks != 2 || origins != 0 {
+		if !errors.Is(err, io.EOF) || n != o.Size || looks != parts || origins != 0 {
 			t.Errorf("%d of %d bytes and %v; others were asked %d times, and the origin %d times", n, o.Size, err, looks, origins)
 		}
 		_ = st.Close()
