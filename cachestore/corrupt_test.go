@@ -34,7 +34,7 @@ func (d *sickDisk) flipBit(t *testing.T, dir string, off int) {
 	}
 }
 
-// openDamagedLab returns a store whose only chunk is damaged. No buffer is free for a shared copy until the caller calls release.
+// openDamagedLab returns a store with one damaged chunk. No buffer is free for a shared copy until the caller calls release.
 func openDamagedLab(t *testing.T, d *sickDisk, off int) (l *diskLab, release func()) {
 	l = openDiskLab(t, d)
 	l.putOnDisk("p:a", 1)

@@ -432,8 +432,8 @@ func (c *sickCluster) checkReturn() {
 	c.expectSuccess("download after the fault", c.sick[0], c.sick[0].download(ctx, token, c.images.running))
 }
 
-// repeatRareServices follows the remedy of the status for a service whose run has met the fault by chance, and whose next run is
-// minutes away. The frequent services must recover by themselves.
+// repeatRareServices follows the remedy of the status for a service that has met the fault by chance.
+// The next run of such a service is minutes away. The frequent services must recover by themselves.
 func (c *sickCluster) repeatRareServices() {
 	for _, n := range c.nodes {
 		var services []periodic.Status
