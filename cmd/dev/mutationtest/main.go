@@ -163,8 +163,8 @@ func (o options) tryAll(ctx context.Context, out io.Writer, j *judge, all []muta
 			}
 		})
 	}
-	count, failures := 0, 0
-	var hanging []string
+	count := 0
+	var hanging, undetected []string
 	for range all {
 		r := <-results
 		if r == nil {
@@ -177,7 +177,7 @@ func (o options) tryAll(ctx context.Context, out io.Writer, j *judge, all []muta
 			hanging = append(hanging, r.mutation.String())
 		} else if r.err != nil {
 			text = "ERROR: " + r.err.Error()
-			failures++
+			undetected = append(undetected, r.mutation.String())
 		}
 		fmt.Fprintf(out, "%s: %s (%.1f s)\n", r.mutation, text, r.took.Seconds())
 	}
@@ -188,8 +188,8 @@ func (o options) tryAll(ctx context.Context, out io.Writer, j *judge, all []muta
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case failures > 0:
-		return fmt.Errorf("%d of %d mutations are not detected by their test", failures, count)
+	case len(undetected) > 0:
+		return fmt.Errorf("%d of %d mutations are not detected by their test:\n  %s", len(undetected), count, strings.Join(undetected, "\n  "))
 	case count < len(all):
 		fmt.Fprintf(out, "the time limit of %s ends the run\n", o.within)
 	}

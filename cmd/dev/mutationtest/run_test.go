@@ -74,7 +74,7 @@ func TestMutationCountsOnlyIfItCausesTheFailure(t *testing.T) {
 	enterSample(t)
 	var out strings.Builder
 	err := run(t.Context(), &out, []string{"Test[^W]"}, options{patience: testkit.WaitLimit})
-	if err == nil || !strings.HasPrefix(err.Error(), "4 of 7 mutations") {
+	if err == nil || !strings.HasPrefix(err.Error(), "4 of 7 mutations") || !strings.Contains(err.Error(), "TestCareless") {
 		t.Error(err)
 	}
 	testkit.Must(t, run(t.Context(), &out, []string{"TestWaits"}, options{patience: time.Millisecond}))
