@@ -20,9 +20,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-	"glimpse/registry/periodic"
 )
 
 // A sick node is never worse than a dead one. One contract holds for each part that a node depends on:
@@ -146,9 +144,7 @@ func (c *sickCluster) checkContract() {
 	c.checkStatus(&requests)
 	c.logStep("later downloads begin")
 	c.checkDownloads(&requests, "later download", token, c.images.later)
-	for _, n := range slices.Compact([]*sickNode{c.healthiestNode(), c.sick[0]}) {
-		requests.Go(func() { c.judgeDownload("large download", n, n.download(c.t.Context(), token, c.images.large)) })
-	}
+	c.checkLargeDownloads(&requests, token)
 	requests.Wait()
 	c.checkProbes()
 
@@ -226,14 +222,16 @@ func (c *sickCluster) mayFailToWrite(n *sickNode) bool {
 	return c.fault.effect != slowsDown && c.isSick(n) && (c.part.authorizes || c.uploadStore() == "tested")
 }
 
+// losesCopies reports whether no node can keep the temporary copy that a running download from an upstream service needs.
+func (c *sickCluster) losesCopies() bool {
+	return c.part.name == "data" && c.mode != withDatabase && c.onAll && c.fault.effect != slowsDown
+}
+
 func (c *sickCluster) judgeDownload(what string, n *sickNode, err error) {
-	// A running download from an upstream service needs the temporary copy in the data folder of some node.
-	hasLostCopy := c.part.name == "data" && c.mode != withDatabase && c.onAll && c.fault.effect != slowsDown
-	if hasLostCopy && errors.Is(err, errCutBody) && (what == "running download" || c.fault.effect == stopsSometimes) {
+	if c.losesCopies() && errors.Is(err, errCutBody) && (what == "running download" || c.fault.effect == stopsSometimes) {
 		return
 	}
-	isClear := hasStatus(err, 503) || errors.Is(err, errCutBody)
-	if !isClear || !c.mayFailToRead(n) {
+	if !isClearFailure(err) || !c.mayFailToRead(n) {
 		c.expectSuccess(what, n, err)
 	}
 }
@@ -249,6 +247,12 @@ func (c *sickCluster) checkDownloads(requests *sync.WaitGroup, what, token strin
 	for i, image := range images {
 		n := c.nodes[i%len(c.nodes)]
 		requests.Go(func() { c.judgeDownload(what, n, n.download(c.t.Context(), token, image)) })
+	}
+}
+
+func (c *sickCluster) checkLargeDownloads(requests *sync.WaitGroup, token string) {
+	for _, n := range slices.Compact([]*sickNode{c.healthiestNode(), c.sick[0]}) {
+		requests.Go(func() { c.judgeDownload("large download", n, n.download(c.t.Context(), token, c.images.large)) })
 	}
 }
 
@@ -365,6 +369,7 @@ func (c *sickCluster) statusNamesFault() error {
 	}
 	// If all nodes have the fault, some of them may not have needed the part yet.
 	if c.onAll && len(named) > 0 || slices.Equal(named, sickNames(c.sick)) {
+		c.named = named
 		return nil
 	}
 	return fmt.Errorf("the problems are %+v", status.Problems)
@@ -388,75 +393,6 @@ func (c *sickCluster) checkProbes() {
 			}
 		}
 	}
-}
-
-// checkReturn waits until the nodes use the repaired part.
-func (c *sickCluster) checkReturn() {
-	ctx, token := c.t.Context(), c.newToken()
-	for _, n := range c.sick {
-		c.eventually("an upload through "+n.name+" succeeds again", func() error {
-			_, err := n.upload(ctx, token, c.uploadStore(), testkit.DataBytes(c.t, smallImageSize))
-			return err
-		})
-	}
-	c.eventually("the status has no problem", func() error {
-		// A short outage can end before the status names it. Its failures then count until the same downloads succeed.
-		if c.fault.effect == stopsSometimes {
-			var requests sync.WaitGroup
-			c.checkDownloads(&requests, "repeated download", token, c.images.first)
-			c.checkDownloads(&requests, "repeated download", token, c.images.later)
-			requests.Wait()
-		}
-		c.repeatRareServices()
-		return c.statusIsClean()
-	})
-	c.eventually("the nodes use the part again", func() error {
-		images, err := c.evictSmallImages()
-		if err != nil {
-			return err
-		}
-		before := c.measureUse()
-		for i, image := range images {
-			if err := c.nodes[i%len(c.nodes)].download(ctx, token, image); err != nil {
-				return err
-			}
-		}
-		for i, use := range c.measureUse() {
-			if use <= before[i] {
-				return fmt.Errorf("%s does not use it", c.sick[i].name)
-			}
-		}
-		return nil
-	})
-	// The interrupted reads must not have left wrong data in the caches.
-	c.expectSuccess("download after the fault", c.sick[0], c.sick[0].download(ctx, token, c.images.running))
-}
-
-// repeatRareServices follows the remedy of the status for a service that has met the fault by chance.
-// The next run of such a service is minutes away. The frequent services must recover by themselves.
-func (c *sickCluster) repeatRareServices() {
-	for _, n := range c.nodes {
-		var services []periodic.Status
-		body, err := n.askOps("/services")
-		if err != nil || json.Unmarshal(body, &services) != nil {
-			continue // the caller tries again
-		}
-		for _, s := range services {
-			if s.Error != "" && time.Until(s.NextRun) > time.Minute {
-				_, err := testenv.TryRun(c.t, nil, n.Binary(), append([]string{"service", "run", s.Name}, n.Args()...)...)
-				c.t.Logf("%s has repeated the service %s: %v", n.name, s.Name, err)
-			}
-		}
-	}
-}
-
-func (c *sickCluster) measureUse() (use []float64) {
-	for _, n := range c.sick {
-		if c.part.use != nil {
-			use = append(use, c.part.use(n))
-		}
-	}
-	return use
 }
 
 func (c *sickCluster) evictSmallImages() ([]sickImage, error) {

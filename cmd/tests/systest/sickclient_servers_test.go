@@ -105,6 +105,9 @@ func hasStatus(err error, codes ...int) bool {
 
 var errCutBody = errors.New("the node has cut the download")
 
+// isClearFailure reports whether a client knows that it must repeat the download.
+func isClearFailure(err error) bool { return hasStatus(err, 503) || errors.Is(err, errCutBody) }
+
 func (c sickClient) open(ctx context.Context, token, method, path string, body []byte, headers ...string) (io.ReadCloser, error) {
 	r, err := http.NewRequestWithContext(ctx, method, c.base+path, bytes.NewReader(body))
 	if err != nil {

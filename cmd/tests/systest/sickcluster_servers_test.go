@@ -33,6 +33,7 @@ type sickCluster struct {
 	id       string // differs between cells
 	nodes    []*sickNode
 	sick     []*sickNode
+	named    []string // the nodes for which the status has named the fault
 	sets     []string // for all nodes
 	registry string
 	images   sickImages
