@@ -157,6 +157,7 @@ func (s *sqlServer) start(t testing.TB, more ...string) {
 		"--no-defaults", "--datadir=" + filepath.Join(s.dir, "data"), s.makeTempFolder(t), "--socket=" + s.socket(),
 		"--pid-file=" + filepath.Join(s.dir, "data", "pid"), "--port=" + strconv.Itoa(s.port), "--bind-address=127.0.0.1", "--skip-name-resolve",
 		"--innodb-buffer-pool-size=64M", "--innodb-log-file-size=16M", "--performance-schema=0", "--max-connections=300",
+		"--back-log=1024", // tests of many nodes connect all at once, and a full listen queue loses connections
 		"--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0",
 	}, more...)...)
 	// If the server changed its account itself, the kernel would not end it with this process.
