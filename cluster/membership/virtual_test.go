@@ -225,7 +225,7 @@ func (c *virtualCluster) flap(n *testNode) {
 	}
 }
 
-// partitionAndHeal splits the cluster into two sides for at least d. Both sides must continue
+// partitionAndHeal splits the cluster into two sides for a time. Both sides must continue
 // without the other.
 func (c *virtualCluster) partitionAndHeal(d time.Duration) {
 	c.t.Helper()
@@ -243,10 +243,14 @@ func (c *virtualCluster) partitionAndHeal(d time.Duration) {
 		}
 	}
 	time.Sleep(d / 2)
-	// A node that has missed the news of a failure can suspect the failed node for longer than a short partition lasts.
-	c.waitUntil(max(failureTimeout-d, 0), "one placement on each side", func() bool {
-		return havePlacementOf(sides[0]) && havePlacementOf(sides[1])
-	})
+	for i, s := range sides {
+		if !havePlacementOf(s) {
+			for _, n := range s {
+				c.t.Logf("%s has%s", n.config.Self.Name, describeNodes(n.Placement()))
+			}
+			c.t.Fatalf("after %v, side %d still has other nodes, so the test proves nothing", d, i)
+		}
+	}
 	c.net.setPartition(nil)
 }
 
