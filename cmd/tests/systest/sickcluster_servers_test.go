@@ -271,13 +271,13 @@ func (n *sickNode) linkGossip(to *sickNode) {
 	})
 }
 
-// dial reaches the node without a proxy, whose buffers would take much of a paused download.
+// dial reaches the node directly. The buffers of a proxy would take much of a paused download.
 func (n *sickNode) dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
 	err = n.network.Do(func() error { conn, err = dialWithFixedBuffer(ctx, network, address); return err })
 	return conn, err
 }
 
-// sumMetrics adds the metrics whose lines begin with a text.
+// sumMetrics adds all metrics with a prefix.
 func (n *sickNode) sumMetrics(prefix string) (sum float64) {
 	text, err := n.askOps("/metrics")
 	testkit.Must(n.t, err)
