@@ -13,6 +13,9 @@ import (
 // extensionPrefix begins the routes that only Glimpse has.
 const extensionPrefix = "/glimpse/v1/"
 
+// plainPath is a small document of the plain Image API, which needs a valid token.
+const plainPath = "/v2/schemas/member"
+
 // MayLackExtension reports whether the plain Image API may work after this error of an extension. A Glance answers
 // 300, an access rule 401, and a proxy what its operator likes. With the other statuses, a node refuses the image.
 func MayLackExtension(err error) bool {
@@ -31,6 +34,17 @@ func refusesExtension(r *http.Response) bool {
 		(isFromProxy || isRedirect(r.StatusCode) || r.StatusCode == http.StatusUnauthorized)
 }
 
+// isPathRefused reports whether an extension has answered 401 to a valid token. Another login would only cost time.
+func (s *Session) isPathRefused(ctx context.Context, q request, token string) bool {
+	if !strings.HasPrefix(q.path, extensionPrefix) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	resp, err := s.sendOnce(ctx, request{method: "GET", base: q.base, path: plainPath}, token)
+	return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
+}
+
 func describeExtension(u *url.URL) string {
 	return "this command needs Glimpse's extension " + u.Path +
 		". A Glance lacks it; proxies and the access rules of a login must allow " + extensionPrefix + "**"
@@ -43,7 +57,7 @@ func (s *Session) fetchOptional(ctx context.Context, name string) (answer, error
 		return a, nil
 	}
 	if isDropped(err) { // some proxies refuse paths in this way
-		a, err = s.fetch(ctx, request{method: "GET", base: s.Endpoint, path: "/v2/schemas/member"}, http.StatusOK)
+		a, err = s.fetch(ctx, request{method: "GET", base: s.Endpoint, path: plainPath}, http.StatusOK)
 	}
 	if a.status != 0 {
 		err = nil

@@ -78,7 +78,7 @@ type request struct {
 func (s *Session) send(ctx context.Context, q request) (*http.Response, error) {
 	token := s.currentToken()
 	resp, err := s.sendOnce(ctx, q, token)
-	if err != nil || resp.StatusCode != http.StatusUnauthorized || s.renew == nil {
+	if err != nil || resp.StatusCode != http.StatusUnauthorized || s.renew == nil || s.isPathRefused(ctx, q, token) {
 		return resp, err
 	}
 	fresh, err := s.renew(ctx, token)
