@@ -31,7 +31,7 @@ func (r *Report) findProblems(reports map[string]NodeReport) {
 			Level: p.Level.Or(p.Kind), Alert: p.Kind.Entry().Alert,
 		})
 	}
-	r.judge()
+	r.setVerdict()
 	slices.SortStableFunc(r.Problems, func(a, b Problem) int {
 		return cmp.Or(compareBools(b.Severe, a.Severe), b.Level.Number()-a.Level.Number())
 	})

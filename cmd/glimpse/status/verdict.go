@@ -43,8 +43,8 @@ func (r *Report) level() diagnosis.Level {
 	return level
 }
 
-// judge sets Works, Limited, Level and Summary from the complete list of problems.
-func (r *Report) judge() {
+// setVerdict sets Works, Limited, Level and Summary from the complete list of problems.
+func (r *Report) setVerdict() {
 	working := slices.DeleteFunc(slices.Clone(r.Nodes), func(n Node) bool { return !n.Works() })
 	r.Works = len(working) == len(r.Nodes)
 	r.Limited = slices.ContainsFunc(r.Problems, func(p Problem) bool { return p.Kind.FailsUsers() })
