@@ -57,7 +57,8 @@ func TestImageIsImportedFromGlanceOfOtherRegion(t *testing.T) {
 	dsn := testenv.MariaDB(t)
 	testenv.GlanceDB(t, dsn)
 	glance := testenv.Glance(t, dsn, t.TempDir())
-	k.SetImageEndpointIn(t, "RegionTwo", glance.URL(""))
+	endpoint, ca := testenv.RenegotiatingApache(t, glance.URL(""))
+	k.SetImageEndpointIn(t, "RegionTwo", endpoint)
 	file := filepath.Join(t.TempDir(), "image")
 	random(t, file, 10<<20)
 	there := on(t, glance.Addr)
@@ -68,7 +69,8 @@ func TestImageIsImportedFromGlanceOfOtherRegion(t *testing.T) {
 		t.Fatal(code, body)
 	}
 
-	n := testenv.Glimpse(t, "auth.mode=keystone", "auth.keystone.auth_url="+k.URL, "auth.keystone.username=glance", "auth.keystone.password=glancepw", "import.methods=[glance-download]")
+	n := testenv.Glimpse(t, "auth.mode=keystone", "auth.keystone.auth_url="+k.URL, "auth.keystone.username=glance",
+		"auth.keystone.password=glancepw", "auth.keystone.cafile="+ca, "import.methods=[glance-download]")
 	a := on(t, n.API).withToken(k.Token(t, "demo", "demopw", "demo"))
 	id := a.create("copy", "qcow2")
 	a.importImage(id, fmt.Sprintf(`{"method": {"name": "glance-download", "glance_region": "RegionTwo", "glance_image_id": %q}}`, source))
