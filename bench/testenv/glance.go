@@ -95,3 +95,22 @@ func Glance(t testing.TB, dsn, folder string, further ...string) *GlanceServer {
 	t.Helper()
 	return InstalledGlance.Start(t, dsn, folder, further...)
 }
+
+// GlanceWithKeystone has the settings with which a Glance authenticates its callers. Format it with Keystone's URL.
+const GlanceWithKeystone = `[DEFAULT]
+enforce_secure_rbac = true
+[oslo_policy]
+enforce_new_defaults = true
+policy_file = /nonexistent
+[paste_deploy]
+flavor = keystone
+[keystone_authtoken]
+service_type = image
+auth_type = password
+auth_url = %[1]s
+www_authenticate_uri = %[1]s
+username = glance
+password = glancepw
+project_name = service
+user_domain_id = default
+project_domain_id = default`

@@ -21,7 +21,7 @@ func TestDownloadsShareOneAttachmentOfCinder(t *testing.T) {
 	testenv.Need(t, "glance-api", "mariadbd")
 	dsn, k := testenv.MariaDB(t), testenv.Keystone(t)
 	testenv.GlanceDB(t, dsn)
-	g, cinder := testenv.GlanceWithCinder(t, dsn, fmt.Sprintf(keystoneGlance, k.URL))
+	g, cinder := testenv.GlanceWithCinder(t, dsn, fmt.Sprintf(testenv.GlanceWithKeystone, k.URL))
 	n, token := testenv.Glimpse(t, "registry.url=http://"+g.Addr), k.Token(t, "demo", "demopw", "demo")
 	cached, direct := on(t, n.API).withToken(token), on(t, g.Addr).withToken(token)
 	file := filepath.Join(t.TempDir(), "image")

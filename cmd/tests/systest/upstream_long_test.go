@@ -28,7 +28,9 @@ func TestEachStoreOfGlanceSendsImageOnce(t *testing.T) {
 			groups = append(groups, "swift_store_large_object_chunk_size=200")
 		}
 	}
-	g := testenv.Glance(t, dsn, folder, append([]string{fmt.Sprintf(keystoneGlance, k.URL), "[DEFAULT]", "enabled_backends=" + strings.Join(enabled, ",")}, groups...)...)
+	settings := fmt.Sprintf(testenv.GlanceWithKeystone+"\n[DEFAULT]\nenabled_backends=%s",
+		k.URL, strings.Join(enabled, ","))
+	g := testenv.Glance(t, dsn, folder, append([]string{settings}, groups...)...)
 	u := newThrottlingProxy(t)
 	u.to.Store(&g.Addr)
 	cert, key := testenv.Certificate(t)

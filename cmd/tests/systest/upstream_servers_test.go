@@ -27,31 +27,13 @@ type upstreamGlance struct {
 	keystone *testenv.KeystoneServer
 }
 
-// keystoneGlance makes a Glance authenticate its callers with a Keystone.
-const keystoneGlance = `[DEFAULT]
-enforce_secure_rbac = true
-[oslo_policy]
-enforce_new_defaults = true
-policy_file = /nonexistent
-[paste_deploy]
-flavor = keystone
-[keystone_authtoken]
-auth_type = password
-auth_url = %[1]s
-www_authenticate_uri = %[1]s
-username = glance
-password = glancepw
-project_name = service
-user_domain_id = default
-project_domain_id = default`
-
 func newUpstreamGlance(t *testing.T) *upstreamGlance {
 	t.Helper()
 	testenv.Need(t, "glance-api", "mariadbd")
 	dsn, k := testenv.MariaDB(t), testenv.Keystone(t)
 	testenv.GlanceDB(t, dsn)
 	folder := t.TempDir()
-	g := testenv.Glance(t, dsn, folder, fmt.Sprintf(keystoneGlance, k.URL))
+	g := testenv.Glance(t, dsn, folder, fmt.Sprintf(testenv.GlanceWithKeystone, k.URL))
 	u := &upstreamGlance{throttlingProxy: newThrottlingProxy(t), glance: g.Addr, dsn: dsn, folder: folder, keystone: k}
 	u.to.Store(&u.glance)
 	return u

@@ -18,26 +18,10 @@ import (
 	"github.com/ProtonMail/go-crypto/openpgp/packet"
 )
 
-const glanceSettings = `[DEFAULT]
-enforce_secure_rbac = true
-[oslo_policy]
-enforce_new_defaults = true
-policy_file = /nonexistent
+const glanceSettings = testenv.GlanceWithKeystone + `
 [import_filtering_opts]
 allowed_hosts = [127.0.0.1]
-allowed_ports = []
-[paste_deploy]
-flavor = keystone
-[keystone_authtoken]
-service_type = image
-auth_type = password
-auth_url = %[1]s
-www_authenticate_uri = %[1]s
-username = glance
-password = glancepw
-project_name = service
-user_domain_id = default
-project_domain_id = default`
+allowed_ports = []`
 
 // startGlance returns the endpoint of a Glance that asks Keystone.
 func startGlance(t *testing.T, r *testenv.GlanceRelease) string {
