@@ -18,7 +18,7 @@ import (
 // quotas and the cleanup.
 
 const (
-	uploadPartSize = 4 << 20 // also in package imageapi and in docs/http-extensions.md
+	uploadPartSize = 4 << 20 // also in package imageapi and in proxy/PROTOCOLS.md
 	// maxPartBuffers limits the parts of all uploads that are in memory, to 64 MiB. This memory
 	// does not belong to the cache. docs/configuration.md names it.
 	maxPartBuffers = 16

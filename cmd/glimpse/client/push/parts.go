@@ -18,7 +18,7 @@ import (
 // endTimeout is the time in which the first request must end after a refused part. Tests shorten it.
 var endTimeout = 5 * time.Second
 
-// partsUpload sends a file over several connections to one node; see docs/http-extensions.md.
+// partsUpload sends a file over several connections to one node; see proxy/PROTOCOLS.md.
 type partsUpload struct {
 	Config
 	node    imageapi.Node
