@@ -135,3 +135,24 @@ func TestFaultyServers(t *testing.T) {
 		})
 	}
 }
+
+func TestUploadOfTenantRepeatsCatalogAndLogin(t *testing.T) {
+	var requests atomic.Int32
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if requests.Add(1)%2 == 1 {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		url := "http://" + r.Host + "/v1/AUTH_x"
+		w.Header().Set("X-Storage-Url", url)
+		w.Header().Set("X-Auth-Token", "token")
+		fmt.Fprintf(w, `{"catalog":[{"type":"object-store","endpoints":[{"interface":"public","url":%q}]}]}`, url)
+	}))
+	defer srv.Close()
+	s := TenantStore{openStore(t, config(Credentials{AuthURL: srv.URL, Version: 1, User: "u", Key: secretText}))}
+	defer s.Close()
+	s.config.MultiTenant = true
+	if _, err := s.CreateAsUser(t.Context(), "user", "id", 1); err != nil || requests.Load() != 4 {
+		t.Errorf("%d requests: %v", requests.Load(), err)
+	}
+}

@@ -137,8 +137,11 @@ func (s *Store) requestHeader(ctx context.Context, p objectRef, c request) (http
 
 // retryRequest repeats a request of an upload while the server is unavailable.
 func (s *Store) retryRequest(ctx context.Context, p objectRef, c request) (http.Header, error) {
-	r := backends.Retries{Max: s.config.Retries, Within: time.Hour, Patience: s.config.Timeout}
-	return backends.RetryCall(ctx, r, func() (http.Header, error) { return s.requestHeader(ctx, p, c) })
+	return backends.RetryCall(ctx, s.retries(), func() (http.Header, error) { return s.requestHeader(ctx, p, c) })
+}
+
+func (s *Store) retries() backends.Retries {
+	return backends.Retries{Max: s.config.Retries, Within: time.Hour, Patience: s.config.Timeout}
 }
 
 // discardBody reads a small rest of the body, so that the connection can be reused.
