@@ -112,6 +112,10 @@ operator_roles = admin, service, member
 reseller_admin_role = admin
 [filter:cache]
 use = egg:swift#memcache
+# On a busy machine, the default timeouts would fail logins with 503.
+connect_timeout = 60
+pool_timeout = 60
+io_timeout = 60
 memcache_servers = %[3]s
 [filter:catch_errors]
 use = egg:swift#catch_errors
