@@ -271,7 +271,8 @@ func (s chunkedServer) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func TestSlowChunkIsNoSilence(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
-		body, _, err := NewTrusted(chunkedServer{slowServer{17 << 10, time.Second}}, Limits{}).Open(t.Context(), "http://server", nil)
+		c := NewTrusted(chunkedServer{slowServer{17 << 10, time.Second}}, Limits{Patience: defaultSilence})
+		body, _, err := c.Open(t.Context(), "http://server", nil)
 		testkit.Must(t, err)
 		defer body.Close()
 		_, err = io.ReadFull(body, make([]byte, 4*mib))
