@@ -9,6 +9,7 @@ type Progress struct {
 	Total   int64  `json:"total"`   // size of all cached chunks at the beginning; 0: it has not begun yet
 	Result  Result `json:"result"`  // set at the end
 	Error   string `json:"error,omitempty"`
+	Ended   bool   `json:"ended,omitempty"` // tells the audit of an empty cache from none
 }
 
 // fullAudit is the last audit of all chunks.
@@ -70,7 +71,7 @@ func (f *fullAudit) addRead(n int64) {
 func (f *fullAudit) end(r Result, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.running, f.progress.Pending, f.progress.Result = false, false, r
+	f.running, f.progress.Pending, f.progress.Ended, f.progress.Result = false, false, true, r
 	if err != nil {
 		f.progress.Error = err.Error()
 	}

@@ -86,3 +86,7 @@ func TestCommandsReadCachesWithClientCertificate(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyCachePassesVerification(t *testing.T) {
+	startTestNode(t).operator("cache verify", 0, "0 B read, 0 chunks damaged")
+}
