@@ -22,10 +22,9 @@ type Period struct {
 	Failures int       `json:"failures"`
 	Longest  float64   `json:"longest_seconds"` // of a request
 	// Limit is the name of the meter.Cause for which clients have waited most, and LimitShare its part of all waits.
+	// It is "store_writes" if mainly uploads have waited for the stores, because no cache shortens these waits.
 	Limit      string  `json:"limit,omitempty"`
 	LimitShare float64 `json:"limit_share,omitzero"`
-	// LimitIsWrites says that mainly uploads have waited for the stores. No cache shortens these waits.
-	LimitIsWrites bool `json:"limit_is_writes,omitempty"`
 }
 
 // Advice answers whether the cluster needs more nodes. Waits alone don't decide that, so they give no advice.
@@ -119,7 +118,9 @@ func describePeriod(start int64, p history.Period) Period {
 	}
 	if limit := p.Waited.Longest(); all > 0 {
 		d.Limit, d.LimitShare = limit.String(), float64(p.Waited[limit])/float64(all)
-		d.LimitIsWrites = limit == meter.Store && p.Received > p.Fetched && forReads < p.Waited[limit]/2
+		if limit == meter.Store && p.Received > p.Fetched && forReads < p.Waited[limit]/2 {
+			d.Limit = "store_writes"
+		}
 	}
 	return d
 }

@@ -37,11 +37,11 @@ func TestAdviceNeedsMeasurement(t *testing.T) {
 }
 
 func TestLimitTellsWritesOfStoresFromReads(t *testing.T) {
-	for want, fetchWait := range map[bool]time.Duration{false: 50 * time.Second, true: time.Second} {
+	for want, fetchWait := range map[string]time.Duration{"store": 50 * time.Second, "store_writes": time.Second} {
 		p := history.Period{Sent: 1, Fetched: 1, Received: 2, FetchWait: fetchWait}
 		p.Waited[meter.Store] = time.Minute
-		if got := describePeriod(0, p); got.Limit != "store" || got.LimitIsWrites != want {
-			t.Errorf("got %+v, want writes: %t", got, want)
+		if got := describePeriod(0, p).Limit; got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -175,11 +175,10 @@ const limits = {
 	store: "the image stores",
 	database: "the database",
 	keystone: "Keystone",
+	store_writes: "writes to the image stores",
 	source: "the servers of imports",
 	send_rate: "limits.send_rate",
 }
-
-const limitOf = p => (p.limit_is_writes ? "writes to " : "") + (limits[p.limit] ?? p.limit)
 
 // weekBars returns the path of one bar for each period, in a box of 7 days × 100.
 function weekBars(w, height) {
@@ -216,7 +215,7 @@ function showWeek(w) {
 		el("div", { class: "row" }, el("strong", null, dayAndClock(p.start)),
 			el("span", { class: "number" }, `${bytes(p.clients_bytes + p.uploaded_bytes)}, longest transfer ${duration(p.longest_seconds)}`,
 				p.failures > 0 && el("span", { class: "bad" }, `, ${p.failures} failed`))),
-		p.limit && el("div", { class: "small quiet" }, `${percent(p.limit_share)} of the waits were for ${limitOf(p)}.`))))])
+		p.limit && el("div", { class: "small quiet" }, `${percent(p.limit_share)} of the waits were for ${limits[p.limit] ?? p.limit}.`))))])
 }
 
 const states = {
