@@ -105,7 +105,6 @@ policy_file = /nonexistent
 [paste_deploy]
 flavor = keystone
 [keystone_authtoken]
-service_type = image
 auth_type = password
 auth_url = %[1]s
 www_authenticate_uri = %[1]s

@@ -19,6 +19,7 @@ import (
 )
 
 const glanceSettings = testenv.GlanceWithKeystone + `
+service_type = image
 [import_filtering_opts]
 allowed_hosts = [127.0.0.1]
 allowed_ports = []`
