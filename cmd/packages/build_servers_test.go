@@ -50,7 +50,7 @@ func runBuild(t *testing.T, dir, setup, target string) error {
 
 func TestReleaseNotesAreTheSectionOfTheVersion(t *testing.T) {
 	out, err := exec.CommandContext(t.Context(), "./release-notes", "0.3.0~5.g1234567").CombinedOutput()
-	if err != nil || !strings.HasPrefix(string(out), "- ") || strings.Contains(string(out), "\n## ") {
+	if err != nil || !strings.HasPrefix(string(out), "Security:\n\n- ") || strings.Contains(string(out), "\n## ") {
 		t.Errorf("%v: %.200s", err, out)
 	}
 	if out, err := exec.CommandContext(t.Context(), "./release-notes", "999.0").CombinedOutput(); err == nil || !strings.Contains(string(out), `no section "## 999.0"`) {
