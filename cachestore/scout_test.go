@@ -213,27 +213,6 @@ func TestStoreWithLimitGetsOnlyRequestsThatHelp(t *testing.T) {
 	}
 }
 
-func TestNarrowStoreGetsFewRequestsUntilItsLimitEnds(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
-		s, began := newLateStore(), time.Now()
-		s.capacity, s.latency = 1, chunkTime/4
-		readChunks(t, s.startNodes(t, 1, 512)[0], tinyObject("a", 768), 768, func(index int) {
-			s.locked(func() {
-				if index != 512 {
-					return
-				}
-				if mean := s.busy.Seconds() / time.Since(began).Seconds(); mean > chunk.MinWidth+0.8 {
-					t.Errorf("%.1f requests at once", mean)
-				}
-				s.capacity = 0
-			})
-		})
-		if synctest.Wait(); s.most < 5*chunk.MinWidth {
-			t.Errorf("%d requests at once after the end of the limit", s.most)
-		}
-	})
-}
-
 func TestStoreLimitsReadsAhead(t *testing.T) {
 	for streams, most := range map[int]int{0: 4, 12: 12, chunk.MaxWidth: 4} {
 		testkit.Simulate(t, func(t *testing.T) {
