@@ -17,7 +17,7 @@ const extensionPrefix = "/glimpse/v1/"
 const plainPath = "/v2/schemas/member"
 
 // MayLackExtension reports whether the plain Image API may work after this error of an extension. A Glance answers
-// 300, an access rule 401, and a proxy what its operator likes. With the other statuses, a node refuses the image.
+// 300, an access rule 401, and a proxy any configured status. With the other statuses, a node refuses the image.
 func MayLackExtension(err error) bool {
 	status := StatusOf(err)
 	return status != 0 && CodeOf(err) != Failed || isDropped(err) ||
