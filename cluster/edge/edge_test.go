@@ -31,6 +31,7 @@ type testCluster struct {
 	t         *testing.T
 	ca        *ca.Authority
 	authority ca.KeyPair
+	linkDelay time.Duration // until a node takes over the link that it has accepted
 
 	mu    sync.Mutex
 	nodes map[string]*testNode
@@ -101,7 +102,10 @@ func (cl *testCluster) startEpoch(id, zone string, isEdge bool, epoch uint32) *t
 		ServeConn: func(c net.Conn) { n.server.ServeConn(c) },
 		ListNodes: func(context.Context) ([]placement.Node, error) { return cl.listDialableNodes(), nil },
 	})
-	n.server = transport.NewServer(transport.ServerConfig{Node: id, Geometry: chunk.Geometry{ChunkSize: 1 << 20, ChunksPerExtent: 4}, Local: cacheStub{n}, Identity: identity, EdgeRelay: n.connector, Log: slog.New(slog.DiscardHandler)})
+	n.server = transport.NewServer(transport.ServerConfig{
+		Node: id, Geometry: chunk.Geometry{ChunkSize: 1 << 20, ChunksPerExtent: 4}, Local: cacheStub{n},
+		Identity: identity, EdgeRelay: lateRelay{n.connector, cl.linkDelay}, Log: slog.New(slog.DiscardHandler),
+	})
 	ctx, stop := context.WithCancel(context.Background())
 	var all sync.WaitGroup
 	all.Go(func() {
@@ -219,6 +223,17 @@ func (n *testNode) hasDropped(image string) bool {
 	return n.dropped[image]
 }
 
+// lateRelay is the relay of a node with busy processors.
+type lateRelay struct {
+	*edge.Connector
+	delay time.Duration
+}
+
+func (r lateRelay) ServeLink(from string, conn net.Conn) {
+	time.Sleep(r.delay)
+	r.Connector.ServeLink(from, conn)
+}
+
 type cacheStub struct{ node *testNode }
 
 func (l cacheStub) OpenRange(context.Context, cluster.Request, int64, int64) (chunk.Stream, error) {
@@ -316,6 +331,15 @@ func TestEdgeZonesReachWholeCluster(t *testing.T) {
 	edges[2].stopped()
 	cl.startEpoch("edge-2", "y", true, 8)
 	cl.waitForAllMembers()
+}
+
+func TestEdgeNodeIsReachableWhenItBecomesKnown(t *testing.T) {
+	cl := newTestCluster(t)
+	cl.linkDelay = time.Second
+	cl.start("home", "a", false)
+	cl.start("edge", "x", true)
+	cl.waitForAllMembers()
+	cl.dropBetweenAll("first ")
 }
 
 // An edge node can only open a link in its own name, and a relay fails without a link.

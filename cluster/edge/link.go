@@ -181,6 +181,10 @@ func (c *Connector) runLink(l *link) error {
 	}
 	defer session.Close()
 	defer context.AfterFunc(c.linkContext, func() { session.Close() })()
+	// Nodes send requests as soon as they hear of this node, so the other end must know the link first.
+	if _, err := session.Ping(); err != nil {
+		return err
+	}
 	c.mu.Lock()
 	l.connected, c.warned = true, false
 	delete(c.failedAt, l.target.ID)
@@ -211,13 +215,14 @@ func (s servedStream) Read(b []byte) (int, error) {
 
 // ServeLink accepts the link of an edge node. It returns when the link ends.
 func (c *Connector) ServeLink(from string, conn net.Conn) {
+	c.mu.Lock() // no request may miss a link that has answered the ping
 	session, err := yamux.Client(conn, muxConfig())
 	if err != nil {
+		c.mu.Unlock()
 		conn.Close()
 		return
 	}
 	defer session.Close()
-	c.mu.Lock()
 	old := c.inbound[from]
 	if c.closed {
 		c.mu.Unlock()
