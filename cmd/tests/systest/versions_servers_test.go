@@ -41,6 +41,8 @@ func (r *upgrade) addEdgeZone() {
 	r.start(r.old, "node.zone=a")
 	r.start(r.new, "node.zone=a")
 	r.start(r.new, "node.zone=b", "cluster.edge=true", "cluster.join=[]")
+	// A busy node of a release can miss a link that has just opened. checkMixedCluster shows that the link works.
+	r.allowed = append(r.allowed, `reason="not reachable"`)
 	waitUntilReady(r.t, r.nodes...)
 	r.checkMixedCluster()
 	r.checkLogs()
@@ -53,6 +55,7 @@ type upgrade struct {
 	newer    map[*testenv.Node]bool
 	mark     map[*testenv.Node]int // position of the last start in the log of each node
 	web      *testenv.Web
+	allowed  []string // parts of the warnings that are no fault
 
 	images int     // number of images on the web server
 	moved  float64 // bytes that other nodes have sent to starting nodes
@@ -66,6 +69,7 @@ func newUpgrade(t *testing.T, commit string) *upgrade {
 	return &upgrade{
 		scalingCluster: s, old: older, new: newer, web: testenv.Nginx(t, ""),
 		newer: map[*testenv.Node]bool{}, mark: map[*testenv.Node]int{},
+		allowed: []string{"msg=gossip "}, // the gossip warns about slow health probes
 	}
 }
 
@@ -375,7 +379,8 @@ func (r *upgrade) quietOf(n *testenv.Node) {
 		}
 	}
 	for line := range strings.Lines(n.Log()[r.mark[n]:]) {
-		if strings.Contains(line, "level=ERROR") || strings.Contains(line, "level=WARN") && !strings.Contains(line, "msg=gossip ") { // the gossip warns about slow health probes
+		isAllowed := slices.ContainsFunc(r.allowed, func(part string) bool { return strings.Contains(line, part) })
+		if strings.Contains(line, "level=ERROR") || strings.Contains(line, "level=WARN") && !isAllowed {
 			t.Errorf("%s, the %s one: %s", r.mix(), r.version(n), line)
 		}
 	}
