@@ -119,14 +119,15 @@ func (c *incidentCloud) interruptDownloads() {
 	id := c.addColdImage(smallImageSize)
 	c.store.Set(testenv.FolderFault{SilentData: true, Path: id})
 	defer c.store.Heal()
-	asCrowd(func(int) {
+	clients := []stockClient{c.demo.at(c.nodes[0].API), c.behindImpatientBalancer()}
+	asCrowd(func(i int) {
 		ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
 		defer cancel()
-		if err := c.demo.at(c.nodes[0].API).boot(ctx, id); ctx.Err() == nil {
+		if err := clients[i%2].boot(ctx, id); ctx.Err() == nil {
 			c.t.Errorf("the download has not waited: %v", err)
 		}
 	})
-	time.Sleep(5 * time.Second)
+	time.Sleep(7 * time.Second) // a load balancer that hides the Ctrl-C reaches its timeout
 }
 
 // addRecordOfLab names a project, because the images of a cloud without Keystone belong to the operator.

@@ -184,7 +184,8 @@ var incidents = []incident{
 		linesAfterRepair: commandLines{"transfers": {"upload.*, abandoned", "download, abandoned"}},
 	},
 	{
-		name: "ctrl-c", cause: (*incidentCloud).interruptDownloads, level: "ok",
+		name: "ctrl-c", sets: []string{"api.direct_downloads=[]"},
+		cause: (*incidentCloud).interruptDownloads, level: "ok",
 		lines: commandLines{"transfers --kind download": {"download, abandoned", "!running", "!, failed"}},
 	},
 	{
