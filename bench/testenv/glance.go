@@ -102,7 +102,10 @@ enforce_secure_rbac = true
 [oslo_policy]
 enforce_new_defaults = true
 policy_file = /nonexistent
-[paste_deploy]
+` + GlanceChecksTokens
+
+// GlanceChecksTokens is GlanceWithKeystone with the default policy.
+const GlanceChecksTokens = `[paste_deploy]
 flavor = keystone
 [keystone_authtoken]
 auth_type = password

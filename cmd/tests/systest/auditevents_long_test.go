@@ -18,22 +18,13 @@ import (
 )
 
 // glanceWithAudit adds keystonemiddleware's filter audit to a Glance, as its documentation describes.
-const glanceWithAudit = `[paste_deploy]
-flavor = keystone
-config_file = %[1]s
+const glanceWithAudit = testenv.GlanceChecksTokens + `
+[paste_deploy]
+config_file = %[2]s
 [audit_middleware_notifications]
 driver = messagingv2
 topics = glance
-transport_url = %[2]s
-[keystone_authtoken]
-auth_type = password
-auth_url = %[3]s
-www_authenticate_uri = %[3]s
-username = glance
-password = glancepw
-project_name = service
-user_domain_id = default
-project_domain_id = default`
+transport_url = %[3]s`
 
 const auditFilter = `
 [filter:audit]
@@ -52,7 +43,7 @@ func TestAuditEventsAreThoseOfKeystonemiddleware(t *testing.T) {
 	testkit.Must(t, os.WriteFile(file, []byte(strings.ReplaceAll(string(paste), "authtoken context", "authtoken audit context")+auditFilter), 0o600))
 	dsn, folder := testenv.MariaDB(t), t.TempDir()
 	testenv.GlanceDB(t, dsn)
-	g := testenv.Glance(t, dsn, folder, fmt.Sprintf(glanceWithAudit, file, url, k.URL))
+	g := testenv.Glance(t, dsn, folder, fmt.Sprintf(glanceWithAudit, k.URL, file, url))
 	k.SetImageEndpoint(t, g.URL(""))
 	n := testenv.Glimpse(t, "registry.url="+dsn, "stores.main.path="+folder, "notifications.transport_url="+url, "notifications.topics=[glimpse]", "notifications.audit.driver=messagingv2",
 		"auth.mode=keystone", "auth.keystone.auth_url="+k.URL, "auth.keystone.username=glance", "auth.keystone.password=glancepw")

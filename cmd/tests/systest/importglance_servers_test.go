@@ -21,17 +21,7 @@ worker_self_reference_url = http://127.0.0.1:$bind_port
 [import_filtering_opts]
 allowed_hosts = [127.0.0.1]
 allowed_ports = [%[2]s]
-[paste_deploy]
-flavor = keystone
-[keystone_authtoken]
-auth_type = password
-auth_url = %[1]s
-www_authenticate_uri = %[1]s
-username = glance
-password = glancepw
-project_name = service
-user_domain_id = default
-project_domain_id = default`
+` + testenv.GlanceChecksTokens
 
 // A Glance and a Glimpse use the same database.
 func TestImportsBesideGlance(t *testing.T) {
