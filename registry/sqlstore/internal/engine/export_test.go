@@ -24,3 +24,5 @@ func (p *Pool) StopProbes() {
 	p.monitor.stop()
 	<-p.monitor.done
 }
+
+func (p *Pool) BreakConnections() { p.monitor.setState(errServerSilent) }

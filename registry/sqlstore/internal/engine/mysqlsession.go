@@ -80,6 +80,12 @@ func (s session) BeginTx(ctx context.Context, options driver.TxOptions) (driver.
 	return tx, s.endAfter(err)
 }
 
+// Close succeeds on a broken connection too, so that a node or a command does not fail after its work is done.
+func (s session) Close() error {
+	_ = s.driverConn.Close() // only the message QUIT can fail
+	return nil
+}
+
 // endAfter closes the connection if another server may do better, and returns the error for the caller.
 func (s session) endAfter(err error) error {
 	e, ok := errors.AsType[*mysql.MySQLError](err)

@@ -73,3 +73,11 @@ func TestRequestsFailImmediatelyWhileDatabaseHangs(t *testing.T) {
 		t.Errorf("reachable since %v, paused at %v", since, paused)
 	}
 }
+
+func TestPoolWithBrokenConnectionsCloses(t *testing.T) {
+	db := sqltest.Open(t, sqlstore.Config{URL: testenv.MariaDB(t)})
+	db.Pool.StopProbes()
+	testkit.Must(t, db.Ping(t.Context())) // leaves an idle connection
+	db.Pool.BreakConnections()
+	testkit.Must(t, db.Close())
+}
