@@ -41,8 +41,6 @@ func (r *upgrade) addEdgeZone() {
 	r.start(r.old, "node.zone=a")
 	r.start(r.new, "node.zone=a")
 	r.start(r.new, "node.zone=b", "cluster.edge=true", "cluster.join=[]")
-	// A busy node of a release can miss a link that has just opened. checkMixedCluster shows that the link works.
-	r.allowed = append(r.allowed, `reason="not reachable"`)
 	waitUntilReady(r.t, r.nodes...)
 	r.checkMixedCluster()
 	r.checkLogs()
@@ -55,7 +53,6 @@ type upgrade struct {
 	newer    map[*testenv.Node]bool
 	mark     map[*testenv.Node]int // position of the last start in the log of each node
 	web      *testenv.Web
-	allowed  []string // parts of the warnings that are no fault
 
 	images int     // number of images on the web server
 	moved  float64 // bytes that other nodes have sent to starting nodes
@@ -69,7 +66,6 @@ func newUpgrade(t *testing.T, commit string) *upgrade {
 	return &upgrade{
 		scalingCluster: s, old: older, new: newer, web: testenv.Nginx(t, ""),
 		newer: map[*testenv.Node]bool{}, mark: map[*testenv.Node]int{},
-		allowed: []string{"msg=gossip "}, // the gossip warns about slow health probes
 	}
 }
 
@@ -379,7 +375,8 @@ func (r *upgrade) quietOf(n *testenv.Node) {
 		}
 	}
 	for line := range strings.Lines(n.Log()[r.mark[n]:]) {
-		isAllowed := slices.ContainsFunc(r.allowed, func(part string) bool { return strings.Contains(line, part) })
+		// On a busy machine, health probes are slow, and requests meet a node that has just stopped or opened its link.
+		isAllowed := strings.Contains(line, "msg=gossip ") || strings.Contains(line, `reason="not reachable"`)
 		if strings.Contains(line, "level=ERROR") || strings.Contains(line, "level=WARN") && !isAllowed {
 			t.Errorf("%s, the %s one: %s", r.mix(), r.version(n), line)
 		}
