@@ -27,5 +27,5 @@
 // A stream may break at any byte. Nodes of versions without links reject them, so an upgrade
 // begins with the core zones.
 //
-// Lock: Connector.mu. It is not held during I/O or calls to other packages.
+// Lock: Connector.mu. It is not held during I/O or calls to other packages of Glimpse.
 package edge

@@ -87,8 +87,8 @@ func TestAuditEventsAreThoseOfKeystonemiddleware(t *testing.T) {
 	}
 }
 
-// readAuditEvents reads a queue until it has got the events of all responses. It replaces what is different
-// for each request.
+// readAuditEvents returns the events of all responses from a queue, with placeholders for the values that differ
+// between requests.
 func readAuditEvents(t *testing.T, conn *amqp.Connection, queue string, responses int, image string) (all []notice) {
 	t.Helper()
 	for range responses {

@@ -153,6 +153,7 @@ func (r *upgrade) checkMixedCluster() {
 			return strings.Contains(text, fmt.Sprintf(`"summary":"All %d nodes work`, len(r.nodes)))
 		})
 	}
+	unreached := r.countUnreached()
 	r.checkSingleRead()
 	r.checkWriteVisibility()
 	for i, n := range r.nodes {
@@ -161,7 +162,20 @@ func (r *upgrade) checkMixedCluster() {
 			t.Errorf("%s: cluster status of node %d:\n%s", r.mix(), i+1, out)
 		}
 	}
+	if more := r.countUnreached() - unreached; more > 0 {
+		t.Errorf("%s: %d warnings about unreachable peers while all nodes ran", r.mix(), more)
+	}
 	t.Logf("%s: all that holds was looked at in %v", r.mix(), time.Since(begun).Round(time.Millisecond))
+}
+
+// unreachedPeer is part of a warning that only the start or the stop of a node may cause.
+const unreachedPeer = `reason="not reachable"`
+
+func (r *upgrade) countUnreached() (sum int) {
+	for _, n := range r.nodes {
+		sum += strings.Count(n.Log(), unreachedPeer)
+	}
+	return sum
 }
 
 // checkCacheLists uploads images to a node of each version, until the other version lists one in the cache of that node. Other
@@ -376,7 +390,7 @@ func (r *upgrade) quietOf(n *testenv.Node) {
 	}
 	for line := range strings.Lines(n.Log()[r.mark[n]:]) {
 		// On a busy machine, health probes are slow, and requests meet a node that has just stopped or opened its link.
-		isAllowed := strings.Contains(line, "msg=gossip ") || strings.Contains(line, `reason="not reachable"`)
+		isAllowed := strings.Contains(line, "msg=gossip ") || strings.Contains(line, unreachedPeer)
 		if strings.Contains(line, "level=ERROR") || strings.Contains(line, "level=WARN") && !isAllowed {
 			t.Errorf("%s, the %s one: %s", r.mix(), r.version(n), line)
 		}
