@@ -41,6 +41,7 @@ type object struct {
 	created        bool          // the directory and its key file exist
 	stuck          bool          // see stuckObjects
 	removed        chan struct{} // set while the directory is being removed, closed afterwards
+	keyTurn        chan struct{} // has an element during recordKeys; needs no lock
 }
 
 func (t *Tier) shardFor(h keyHash) *shard { return &t.shards[h[0]%shardCount] }
@@ -66,7 +67,7 @@ func (t *Tier) holdObject(h keyHash, create bool) *object {
 			continue
 		}
 		if o == nil && create {
-			o = &object{shard: s, hash: h}
+			o = &object{shard: s, hash: h, keyTurn: make(chan struct{}, 1)}
 			s.objects[h] = o
 		}
 		if o != nil {

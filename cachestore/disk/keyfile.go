@@ -74,19 +74,20 @@ func (t *Tier) hasAlias(key, alias chunk.Key) bool {
 	return true
 }
 
-// addAlias records, durably, that the directory of key may have chunks of alias, and of all
-// aliases of alias.
-func (t *Tier) addAlias(key, alias chunk.Key) error {
-	dir := hashKey(key).dir(t.dir)
+// recordKeys creates the key file of an object if necessary, and durably adds aliases. The callers take turns, because
+// the chunks of an overwritten alias would count as corrupt. The guard of the file system limits each turn.
+func (t *Tier) recordKeys(o *object, key chunk.Key, aliases []chunk.Key) error {
+	o.keyTurn <- struct{}{}
+	defer func() { <-o.keyTurn }()
+	dir := o.hash.dir(t.dir)
 	keys, err := readKeys(t.fs(), dir)
-	if err != nil || len(keys) == 0 || keys[0] != key {
+	switch {
+	case err != nil || keys[0] != key:
 		keys = []chunk.Key{key}
+	case len(aliases) == 0:
+		return nil
 	}
-	aliases, err := readKeys(t.fs(), hashKey(alias).dir(t.dir))
-	if err != nil {
-		aliases = nil
-	}
-	for _, k := range append([]chunk.Key{alias}, aliases...) {
+	for _, k := range aliases {
 		if !slices.Contains(keys, k) {
 			keys = append(keys, k)
 		}
@@ -94,5 +95,5 @@ func (t *Tier) addAlias(key, alias chunk.Key) error {
 	if len(keys) > maxKeys {
 		return errTooManyKeys
 	}
-	return t.replaceFile(dir, keyFile, true, encodeKeys(keys))
+	return t.replaceFile(dir, keyFile, len(aliases) > 0, encodeKeys(keys))
 }

@@ -40,7 +40,9 @@ func (t *Tier) moveChunks(source, target *object, from, to chunk.Key) error {
 	chunks, zeros := source.chunkIndexes()
 	canMove := slices.ContainsFunc(chunks, func(i uint32) bool { return !target.hasChunk(i) })
 	if canMove {
-		err := t.inDirectory(target, to, func(string) error { return t.addAlias(to, from) })
+		aliases, _ := readKeys(t.fs(), source.hash.dir(t.dir)) // without them, older chunks are fetched again
+		aliases = append([]chunk.Key{from}, aliases...)
+		err := t.inDirectory(target, to, func(string) error { return t.recordKeys(target, to, aliases) })
 		switch {
 		case errors.Is(err, errTooManyKeys):
 			canMove = false

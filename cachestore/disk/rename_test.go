@@ -3,10 +3,14 @@ package disk
 import (
 	"errors"
 	"path/filepath"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"glimpse/bench/testkit"
+	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/vfs"
 	"glimpse/cachestore/vfs/faultfs"
 	"glimpse/cachestore/vfs/memfs"
@@ -91,4 +95,54 @@ func TestReadersWaitForMovingChunk(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+// The last chunks of an upload are written while the first ones move, and two uploads may have the same bytes. One
+// change pauses before each of its calls in turn, and a rename runs meanwhile.
+func TestConcurrentChangesKeepAliases(t *testing.T) {
+	const first, second, to = "p:a", "p:b", "c:sha512:a"
+	write := func(t *testing.T, d *Tier, key chunk.Key, index int) {
+		t.Helper()
+		b := chunkContent(to, index)
+		if !d.Reserve(len(b)) || d.WriteChunk(t.Context(), key, index, b, blake3.Sum256(b)) != nil {
+			t.Error("could not write the chunk")
+		}
+	}
+	rename := func(t *testing.T, d *Tier, from chunk.Key) {
+		t.Helper()
+		if err := d.RenameObject(from, to); err != nil {
+			t.Error(err)
+		}
+	}
+	for name, change := range map[string]func(*testing.T, *Tier){
+		"write":  func(t *testing.T, d *Tier) { t.Helper(); write(t, d, to, 1) },
+		"rename": func(t *testing.T, d *Tier) { t.Helper(); rename(t, d, second) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			for pauseAt, paused := int64(1), true; paused; pauseAt++ {
+				testkit.Simulate(t, func(t *testing.T) {
+					fs := faultfs.New(memfs.New(0))
+					d := openOnFS(t, fs, 10<<20)
+					defer d.Close(t.Context())
+					write(t, d, first, 0)
+					write(t, d, second, 1)
+					var calls atomic.Int64
+					fs.SetRule(func(faultfs.Op, string) error {
+						if calls.Add(1) == pauseAt {
+							time.Sleep(time.Second)
+						}
+						return nil
+					})
+					var wg sync.WaitGroup
+					wg.Go(func() { change(t, d) })
+					synctest.Wait()
+					paused = calls.Load() == pauseAt
+					rename(t, d, first)
+					wg.Wait()
+					expectChunk(t, d, to, 0, chunkContent(to, 0))
+					expectChunk(t, d, to, 1, chunkContent(to, 1))
+				})
+			}
+		})
+	}
 }

@@ -67,10 +67,8 @@ func (t *Tier) inDirectory(o *object, key chunk.Key, fn func(dir string) error) 
 	if err := t.fs().MkdirAll(dir); err != nil {
 		return err
 	}
-	if keys, err := readKeys(t.fs(), dir); err != nil || keys[0] != key {
-		if err := t.replaceFile(dir, keyFile, false, encodeKeys([]chunk.Key{key})); err != nil {
-			return err
-		}
+	if err := t.recordKeys(o, key, nil); err != nil {
+		return err
 	}
 	o.shard.mu.Lock()
 	o.created = true

@@ -116,6 +116,11 @@ func checkUpgrade(t *testing.T, commit string, hasHosts bool) {
 		a.upload(id, file)
 		a.checkDownload(id, file)
 		images[id] = file
+		if program != current { // up to 0.6.0, an upload can leave unusable chunks on disk, which a download replaces
+			n.Stop()
+			n.Start()
+			a.checkDownload(id, file)
+		}
 		if i == 0 {
 			checkReadingCommands(t, n, id)
 		}
