@@ -62,6 +62,7 @@ func TestCompressedChunksSurviveUpgradeAndWayBack(t *testing.T) {
 			disk := bytes.Repeat(testkit.DataBytes(t, 1024+i), 8000)
 			id, _ := uploadBytes(t, on(t, n.API), "disk", disk)
 			disks[id] = disk
+			restartRelease(t, n)
 			askAsGlanceclient(t, "GET", n.URL("/v2/images/"+id+"/file"), "Accept-Encoding", "identity") // fills the cache
 			compress(id)
 		}

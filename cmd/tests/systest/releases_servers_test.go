@@ -93,6 +93,16 @@ func checkChangelog(t *testing.T, n *testenv.Node, commit string) {
 	}
 }
 
+// restartRelease empties the memory of a released version. Up to 0.6.0, an upload can leave unusable chunks on disk.
+// The next download then replaces them.
+func restartRelease(t *testing.T, n *testenv.Node) {
+	t.Helper()
+	if n.Binary() != testenv.Binary(t) {
+		n.Stop()
+		n.Start()
+	}
+}
+
 // checkUpgrade starts a node with the configuration of a release, upgrades it, returns it to the release, and upgrades
 // it again. Each version uses the images and the cache of the other one. With hasHosts, also the backups of the
 // release and the data on a hypervisor.
@@ -114,13 +124,9 @@ func checkUpgrade(t *testing.T, commit string, hasHosts bool) {
 		random(t, file, 5<<20)
 		id := a.create("image", "raw")
 		a.upload(id, file)
+		restartRelease(t, n)
 		a.checkDownload(id, file)
 		images[id] = file
-		if program != current { // up to 0.6.0, an upload can leave unusable chunks on disk, which a download replaces
-			n.Stop()
-			n.Start()
-			a.checkDownload(id, file)
-		}
 		if i == 0 {
 			checkReadingCommands(t, n, id)
 		}
