@@ -90,9 +90,13 @@ func (r *run) reportObject(ctx context.Context, st *origin.Store, o unusedObject
 	//mutate:replace TestUncertainObjectsAreNotDeleted != ownObject => == uncertainObject
 	case o.kind != ownObject:
 		p.What += ", but another service may have written it"
-		p.Action = "delete the object, unless a Glance or another cluster uses it"
+		object := "the object"
+		if name := image.ParseObject(at).Key; name != o.imageID { // the id may be the name of the image's only copy
+			object += " " + name
+		}
+		p.Action = "delete " + object + ", unless a Glance or another cluster uses it"
 		if o.kind == unknownObject && o.imageExists { // a location may reach the object by another path, such as a symbolic link
-			p.Action = "move the object aside, unless a Glance or another cluster uses it"
+			p.Action = "move " + object + " aside, unless a Glance or another cluster uses it"
 		}
 		//mutate:false TestTrialAdvisesNoDeletion
 		if backends.KeepsData(st.Backend) {

@@ -73,6 +73,20 @@ func TestCheckAdvisesNoDeletionOfTheObjectOfAnExistingImage(t *testing.T) {
 	}
 }
 
+// An operator who knows only the id of the image would delete the image's own object.
+func TestAdviceNamesSecondObjectOfImage(t *testing.T) {
+	h := newHarness(t)
+	id, _, complete := h.upload("")
+	complete()
+	name := id + "-" + token
+	backendtest.PutObject(t, h.store, name, []byte("x"), 1)
+	var actions []string
+	h.Found = func(p Problem) { actions = append(actions, p.Action) }
+	if _, err := h.Run(t.Context()); err != nil || len(actions) != 1 || !strings.Contains(actions[0], " "+name+",") {
+		t.Errorf("%q, %v", actions, err)
+	}
+}
+
 func TestLeftoversOfGlanceHideNoProblem(t *testing.T) {
 	r := run{unused: map[objectID]unusedObject{}}
 	for range maxUnused + 1 {
