@@ -98,10 +98,11 @@ func compile(document any) (*jsonschema.Schema, error) {
 	c := jsonschema.NewCompiler()
 	c.DefaultDraft(jsonschema.Draft4)
 	c.UseLoader(refuseLoad{})
-	if err := c.AddResource("schema.json", document); err != nil {
+	const url = "file:///schema.json" // a relative URL would need the working directory
+	if err := c.AddResource(url, document); err != nil {
 		return nil, err
 	}
-	return c.Compile("schema.json")
+	return c.Compile(url)
 }
 
 // Documents returns the schemas for clients. The caller must not change them.

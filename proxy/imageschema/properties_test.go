@@ -2,6 +2,7 @@ package imageschema
 
 import (
 	"encoding/json"
+	"os"
 	"strings"
 	"testing"
 
@@ -49,6 +50,17 @@ func TestValuesMustMatchTheirSchema(t *testing.T) {
 	}
 	if d := p.Documents()["code"].(map[string]any); d["is_base"] != false || d["description"] != "A code." {
 		t.Errorf("%v", d)
+	}
+}
+
+func TestSchemasNeedNoWorkingDirectory(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	if err := os.Remove(dir); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := New(Default()); err != nil {
+		t.Error(err)
 	}
 }
 
