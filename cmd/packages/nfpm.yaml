@@ -37,6 +37,8 @@ contents:
   # The folders are those of the repository, so that the links between the pages work.
   - {src: LICENSE, dst: /usr/share/doc/glimpse/copyright, file_info: {mode: 0644}}
   - {src: "*.md", dst: /usr/share/doc/glimpse/, file_info: {mode: 0644}}
+  - {src: LICENSE, dst: /usr/share/doc/glimpse/LICENSE, file_info: {mode: 0644}}
+  - {src: bench/README.md, dst: /usr/share/doc/glimpse/bench/README.md, file_info: {mode: 0644}}
   - {src: proxy/PROTOCOLS.md, dst: /usr/share/doc/glimpse/proxy/PROTOCOLS.md, file_info: {mode: 0644}}
   - {src: glimpse.example.yaml, dst: /usr/share/doc/glimpse/glimpse.example.yaml, file_info: {mode: 0644}}
   - {src: "docs/*.{md,png,svg}", dst: /usr/share/doc/glimpse/docs/, file_info: {mode: 0644}}
