@@ -73,7 +73,7 @@ func TestCheckAdvisesNoDeletionOfTheObjectOfAnExistingImage(t *testing.T) {
 	}
 }
 
-// An operator who knows only the id of the image would delete the image's own object.
+// The image's id is the name of the object in use, so the advice needs the full name of the unused object.
 func TestAdviceNamesSecondObjectOfImage(t *testing.T) {
 	h := newHarness(t)
 	id, _, complete := h.upload("")
