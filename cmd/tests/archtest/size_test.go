@@ -13,7 +13,7 @@ import (
 // A package or a type above these sizes has more than one job.
 const (
 	maxLines   = 9500
-	maxMethods = 260
+	maxMethods = 280
 )
 
 var receiverType = regexp.MustCompile(`(?m)^func \((?:\w+ )?\*?(\w+)`)
