@@ -30,7 +30,7 @@ type accessLogEntry struct {
 func (r *request) newAccessLogEntry() accessLogEntry {
 	received := r.bodySize
 	if r.uploadBody != nil {
-		received = r.uploadBody.received.Load()
+		received = r.uploadBody.Received.Load()
 	}
 	//mutate:replace TestSignaturesReachNoLog links.HideSignatures =>
 	path := truncate(links.HideSignatures(string(r.http.URI().PathOriginal())))

@@ -2,19 +2,16 @@ package proxy
 
 import (
 	"context"
-	"crypto/tls"
 	"net"
 	"strings"
-	"syscall"
 	"time"
 
 	"glimpse/backends/httpread"
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/clientconn"
 	"glimpse/proxy/compression"
 	"glimpse/proxy/tally"
 	"glimpse/registry/image"
-
-	"golang.org/x/sys/unix"
 )
 
 // allowCompression lets sendData compress the data, which must be all bytes of o. Responses of other routes are never
@@ -81,13 +78,16 @@ func codedETag(etag string, coding compression.Coding) string {
 // compressBody returns a body with the data of plain in a coding, and sets its headers. It counts the download, and
 // returns nil if the download is not compressed.
 func (r *request) compressBody(
-	ctx context.Context, m image.Image, d content, part byteRange, coding compression.Coding, plain chunk.Body, p *pacer,
+	ctx context.Context, m image.Image, d content, part byteRange, coding compression.Coding, plain chunk.Body,
+	p *clientconn.Pacer,
 ) *compression.Body {
 	c, h := r.server.cfg.Compression, &r.http.Response.Header
 	if c == nil {
 		return nil
 	}
-	client := compression.Client{Coding: coding, Address: r.server.clientAddress(r.http), Meter: p.addWaits(deliveryMeter(r.http.Conn()))}
+	client := compression.Client{
+		Coding: coding, Address: r.server.clientAddress(r.http), Meter: deliveryMeter(r.http.Conn(), p),
+	}
 	if coding == "" {
 		_, why := r.codingFor(d)
 		c.Skip(why, client.Address)
@@ -106,31 +106,13 @@ func (r *request) compressBody(
 
 // deliveryMeter asks the kernel what the client has acknowledged. The time of writes would show nothing until the send buffer,
 // which has several MiB, is full.
-func deliveryMeter(conn net.Conn) compression.Meter {
+func deliveryMeter(conn net.Conn, p *clientconn.Pacer) compression.Meter {
 	return func() (d compression.Delivery) {
-		if info := tcpInfo(conn); info != nil {
+		if info := clientconn.TCPInfo(conn); info != nil {
 			d.Bytes, d.Busy = int64(info.Bytes_acked), time.Duration(info.Busy_time)*time.Microsecond
 			d.Sending = info.Unacked > 0 || info.Notsent_bytes > 0
 		}
+		d.Busy += p.Waited() // the limit counts as a slow connection, on which compression saves time
 		return d
 	}
-}
-
-// tcpInfo returns nil for a closed connection, and for one without TCP.
-func tcpInfo(conn net.Conn) (info *unix.TCPInfo) {
-	if t, ok := conn.(*tls.Conn); ok {
-		conn = t.NetConn()
-	}
-	tcp, ok := conn.(syscall.Conn)
-	if !ok {
-		return nil
-	}
-	if raw, err := tcp.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) {
-			if got, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-				info = got
-			}
-		})
-	}
-	return info
 }

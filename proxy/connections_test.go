@@ -3,6 +3,7 @@ package proxy
 import (
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"syscall"
 	"testing"
@@ -15,10 +16,7 @@ import (
 // A client that is sending an image must also see the 503. Connections below the limit
 // continue to work.
 func TestConnectionsBeyondLimitGet503(t *testing.T) {
-	n := newNode(t, func(c *Config) { c.MaxConnections = 2 })
-	n.server.connections.mu.Lock()
-	n.server.connections.minIdle = time.Hour
-	n.server.connections.mu.Unlock()
+	n := newNode(t, func(c *Config) { c.MaxConnections, c.quietTime = 2, time.Hour })
 	id := n.newImage(memberToken, "") // over a connection that the client keeps open
 	second, r := n.sendRaw(formatRequest("GET", "/v2/images", memberToken))
 	if a := readResponse(t, r); a.code != 200 {
@@ -44,14 +42,15 @@ func TestConnectionsBeyondLimitGet503(t *testing.T) {
 func (n *node) beginDrain() (result <-chan error) {
 	drained := make(chan error, 1)
 	go func() { drained <- n.server.Drain(n.t.Context()) }()
-	<-n.server.accepting.Done()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	testkit.Must(n.t, err)
+	testkit.Must(n.t, n.server.Serve(ln)) // Serve returns when Drain has begun
 	return drained
 }
 
 // A node that stops does not wait for clients that have only connected, or send no further request.
 func TestQuietConnectionsAreClosedAtStop(t *testing.T) {
-	n := newNode(t, func(c *Config) { c.HeaderTimeout, c.IdleTimeout = time.Hour, time.Hour })
-	n.server.quietTime = 0
+	n := newNode(t, func(c *Config) { c.HeaderTimeout, c.IdleTimeout, c.quietTime = time.Hour, time.Hour, 1 })
 	_, unused := n.sendRaw("")
 	_, used := n.sendRaw(formatRequest("GET", "/v2/images", memberToken)) // its answer proves that both are accepted
 	if a := readResponse(t, used); a.code != 200 {
@@ -67,21 +66,12 @@ func TestQuietConnectionsAreClosedAtStop(t *testing.T) {
 
 // The next request may be on its way when the node begins to stop.
 func TestBusyClientLosesNoRequestAtStop(t *testing.T) {
-	n := newNode(t, nil)
-	n.server.quietTime = time.Hour
+	n := newNode(t, func(c *Config) { c.quietTime = time.Hour })
 	request := formatRequest("GET", "/v2/images", memberToken)
 	c, r := n.sendRaw(request)
 	readResponse(t, r)
-	testkit.WaitUntil(t, "the connection is idle", func() bool {
-		n.server.connections.mu.Lock()
-		defer n.server.connections.mu.Unlock()
-		for _, s := range n.server.connections.open {
-			return !s.idleSince.IsZero()
-		}
-		return false
-	})
+	testkit.WaitUntil(t, "the connection is idle", n.server.MakeRoom)
 	drained := n.beginDrain()
-	n.server.connections.endIdle(n.server.quietTime) // as Drain does again and again
 	_, err := io.WriteString(c, request)
 	testkit.Must(t, err)
 	resp, err := http.ReadResponse(r, nil)

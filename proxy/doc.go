@@ -29,8 +29,7 @@
 //   - A patch that changes locations is first applied to a copy of the image. The node contacts the servers of new locations
 //     only if the patch is valid, and before it locks the record.
 //
-// A transfer fails if its client pauses for longer than Config.PauseTimeout, or while too many other transfers pause
-// (transfers.go).
+// Package clientconn handles the connections: their number, the pauses of clients, and the ways to send data.
 //
 // fasthttp reuses its requests. Data that is needed after the handler has returned must be copied.
 package proxy

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/clientconn"
 	"glimpse/proxy/compression"
 	"glimpse/proxy/notifications"
 	"glimpse/proxy/origin"
@@ -164,17 +165,19 @@ func (r *request) streamRange(m image.Image, d content, part byteRange, coding c
 		cancel()
 		return err
 	}
-	pacer := r.server.newPacer(ctx)
+	pacer := clientconn.NewPacer(ctx, r.server.cfg.SendRate)
 	if compressed := r.compressBody(ctx, m, d, part, coding, b, pacer); compressed != nil {
 		r.respondStream(compressed, -1, pacer, cancel)
 		r.responseStream.delivered = &compressed.Passed
 	} else {
 		r.respondStream(b, part.n, pacer, cancel)
 	}
-	paused := &r.responseStream.out.progress.paused
-	r.responseStream.transfer = r.server.transfers.add(m, false, part.n != d.Size, part.n, r.responseStream.delivered, paused)
-	r.responseStream.redirected = r.wasRedirected()
-	r.responseStream.download = notifications.Download{ImageID: m.ID, Owner: m.OwnerID(), ProjectID: r.caller.ProjectID, UserID: r.caller.UserID}
+	stream := r.responseStream
+	stream.transfer = r.server.transfers.add(m, false, part.n != d.Size, part.n, stream.delivered, stream.out)
+	stream.redirected = r.wasRedirected()
+	stream.download = notifications.Download{
+		ImageID: m.ID, Owner: m.OwnerID(), ProjectID: r.caller.ProjectID, UserID: r.caller.UserID,
+	}
 	return nil
 }
 

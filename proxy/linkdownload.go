@@ -22,7 +22,7 @@ const (
 // linkHandler wraps a handler for requests whose URL replaces the token. check runs before anything reads the database.
 func (s *Server) linkHandler(route string, check func(*request) (links.Grant, error)) fasthttp.RequestHandler {
 	return s.publicHandler(route, rejectBody(func(r *request) error {
-		if err := s.connections.checkLimit(r.http.Conn()); err != nil {
+		if err := s.connections.CheckLimit(r.http.Conn()); err != nil {
 			r.http.Response.SetConnectionClose()
 			return err
 		}

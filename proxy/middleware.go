@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -9,6 +10,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"glimpse/proxy/clientconn"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -38,7 +40,7 @@ func (s *Server) authenticatedHandler(route string, fn handlerFunc) fasthttp.Req
 	return s.publicHandler(route, func(r *request) (err error) {
 		r.noteArrival()
 		defer func() { r.order().end(r.ctx, err) }()
-		if err := s.connections.checkLimit(r.http.Conn()); err != nil {
+		if err := s.connections.CheckLimit(r.http.Conn()); err != nil {
 			r.http.Response.SetConnectionClose()
 			return err
 		}
@@ -144,6 +146,23 @@ func withTimeout(fn handlerFunc) handlerFunc {
 		defer cancel()
 		r.ctx = ctx
 		return fn(r)
+	}
+}
+
+// cancelOnDisconnect ends the request's context when the client disconnects, because
+// fasthttp does not do so. It is only for requests that change nothing, and for uploads in parts:
+// a client may send a DELETE and close the connection without waiting for the response.
+func cancelOnDisconnect(fn handlerFunc) handlerFunc {
+	return func(r *request) error {
+		ctx, cancel := context.WithCancelCause(r.ctx)
+		defer cancel(nil)
+		r.ctx = ctx
+		defer clientconn.CancelOnDisconnect(ctx, r.http.Conn(), cancel).Stop()
+		err := fn(r)
+		if err != nil && errors.Is(context.Cause(ctx), clientconn.ErrDisconnected) {
+			return clientconn.ErrDisconnected // for the log and the metrics
+		}
+		return err
 	}
 }
 

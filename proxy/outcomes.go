@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"strings"
 
+	"glimpse/proxy/clientconn"
 	"glimpse/proxy/clientwatch"
 	"glimpse/proxy/history"
 	"glimpse/registry"
@@ -63,7 +64,7 @@ func (r *request) beginTransfer() {
 	if r.transfer != nil && !strings.HasSuffix(r.route, "{part}") {
 		conn := r.http.Conn()
 		r.watch = &clientwatch.Watch{
-			Info: func() *unix.TCPInfo { return tcpInfo(conn) }, Meter: r.transfer.Meter(),
+			Info: func() *unix.TCPInfo { return clientconn.TCPInfo(conn) }, Meter: r.transfer.Meter(),
 			IsUpload: kind == history.Upload, HasParts: strings.HasSuffix(r.route, "/parts"),
 		}
 		r.watch.Start()
@@ -74,12 +75,6 @@ func (r *request) beginTransfer() {
 func (r *request) readsRecords() bool {
 	isBelow := func(prefix string) bool { return bytes.HasPrefix(r.http.URI().PathOriginal(), []byte(prefix)) }
 	return r.http.IsGet() && (isBelow("/v2/images") || isBelow("/v2/schemas/image"))
-}
-
-// meterUpload makes a body that of the request, and lets the history see its bytes and its waits.
-func (r *request) meterUpload(b *bodyReader) {
-	r.uploadBody, b.progress.meter = b, r.transfer.Meter()
-	r.transfer.CountWith(&b.received)
 }
 
 func (r *request) nameCaller(t *history.Transfer) {
@@ -142,7 +137,7 @@ func (r *request) outcome(code int) string {
 	case code < fasthttp.StatusBadRequest:
 		return history.Complete
 	//mutate:false cmd/glimpse.TestHistoryTellsWhoHasEndedATransfer
-	case r.uploadBody != nil && (r.uploadBody.failed || r.uploadBody.hasEndedEarly) || code == fasthttp.StatusRequestTimeout:
+	case r.uploadBody != nil && r.uploadBody.IsAbandoned() || code == fasthttp.StatusRequestTimeout:
 		return history.Abandoned
 	case errors.Is(r.cause, context.Canceled):
 		return history.Abandoned
@@ -157,7 +152,7 @@ func (e *transferEnd) afterBody(d *responseStream, isOwnFault bool) {
 	if e.entry == nil || e.result.Outcome != history.Complete {
 		return
 	}
-	if d.size >= 0 || d.delivered != &d.out.sent { // otherwise the body has more than image data
+	if d.size >= 0 || d.delivered != &d.out.Sent { // otherwise the body has more than image data
 		e.result.Bytes = d.delivered.Load()
 	}
 	switch e.result.Err = d.err; {

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/clientconn"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/rawdisk"
 	"glimpse/registry/image"
@@ -148,8 +149,8 @@ func getBlocks(r *request) error {
 	blocks := d.OpenBlocks(ctx, list, encoding)
 	first, err := blocks.Next()
 	r.http.Response.Header.SetContentType(blocksMediaType)
-	pacer := r.server.newPacer(ctx)
-	if err == nil && (len(first) < len(list) || pacer.hasLimit() && len(list) > maxBlocksInTurn) {
+	pacer := clientconn.NewPacer(ctx, r.server.cfg.SendRate)
+	if err == nil && (len(first) < len(list) || pacer.HasLimit() && len(list) > maxBlocksInTurn) {
 		r.respondStream(&blockBody{blocks, first}, -1, pacer, cancel)
 		return nil
 	}

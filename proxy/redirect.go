@@ -187,29 +187,3 @@ func (s *Server) noteFailedHandshake(conn net.Conn) {
 
 // DirectBytes returns the bytes of the ended downloads that a node had redirected to this one.
 func (s *Server) DirectBytes() int64 { return s.directBytes.Load() }
-
-// SendsImage reports whether a download of the image runs.
-func (s *Server) SendsImage(id string) bool {
-	s.transfers.mu.Lock()
-	defer s.transfers.mu.Unlock()
-	for t := range s.transfers.all {
-		if !t.Upload && t.ImageID == id {
-			return true
-		}
-	}
-	return false
-}
-
-// ActiveDownloads returns the number of downloads that don't pause. It includes those that wait for their first byte:
-// else a node with a cold cache would look idle, and get most clients of a storm.
-func (s *Server) ActiveDownloads() int {
-	n := int(s.opening.Load())
-	s.transfers.mu.Lock()
-	defer s.transfers.mu.Unlock()
-	for t := range s.transfers.all {
-		if !t.Upload && !t.paused.Load() {
-			n++
-		}
-	}
-	return n
-}

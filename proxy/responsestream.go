@@ -8,43 +8,39 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/proxy/delivery"
+	"glimpse/proxy/clientconn"
 	"glimpse/proxy/notifications"
-	"glimpse/registry/pause"
 )
 
 // responseStream is the response body of a download. After the header, fasthttp calls WriteTo, which writes directly
 // to the connection. Close ends the goroutine of the stream.
 type responseStream struct {
-	server       *Server
-	body         chunk.Body
-	out          *connWriter
-	delivered    *atomic.Int64 // bytes of the data that the client has got; more than out.sent in a compressed body
-	size         int64         // -1: unknown; then the body writes the chunked encoding of HTTP, except its end
-	cancel       context.CancelFunc
-	once         sync.Once
-	disconnected atomic.Bool // true: the client has disconnected
-	stopWatch    func()      // see watchConnection
-	logEntry     accessLogEntry
-	download     notifications.Download // for Config.OnDownload; empty for other documents
-	transfer     *transfer              // nil for other documents
-	redirected   bool                   // a node has redirected the client to this one
-	err          error                  // reason why the client did not get the whole body
+	server     *Server
+	body       chunk.Body
+	out        *clientconn.Writer
+	delivered  *atomic.Int64 // bytes of the data that the client has got; more than out.Sent in a compressed body
+	size       int64         // -1: unknown; then the body writes the chunked encoding of HTTP, except its end
+	cancel     context.CancelFunc
+	once       sync.Once
+	stopWatch  func() // ends the checks for a disconnect
+	logEntry   accessLogEntry
+	download   notifications.Download // for Config.OnDownload; empty for other documents
+	transfer   *transfer              // nil for other documents
+	redirected bool                   // a node has redirected the client to this one
+	err        error                  // reason why the client did not get the whole body
 }
 
 // respondStream makes b the response body. cancel ends the context of b, and can be called several times.
-func (r *request) respondStream(b chunk.Body, size int64, p *pacer, cancel context.CancelFunc) {
+func (r *request) respondStream(b chunk.Body, size int64, p *clientconn.Pacer, cancel context.CancelFunc) {
 	d := &responseStream{
 		server: r.server, body: b, size: size, cancel: cancel, err: errNotBegun,
-		out: newConnWriter(r.http.Conn(), &r.server.pipes, r.server.pausedTransfers, r.caller.ProjectID),
+		out: r.server.bodies.NewWriter(r.http.Conn(), r.caller.ProjectID, r.transfer.Meter(), p),
 	}
-	d.out.pacer, d.out.progress.meter = p, r.transfer.Meter()
-	d.delivered = &d.out.sent
+	d.delivered = &d.out.Sent
 	r.server.running.Add(1)
-	d.watchConnection(r.traceCtx)
+	d.stopWatch = d.out.CancelOnDisconnect(r.traceCtx, cancel)
 	r.responseStream = d
 	r.http.Response.ImmediateHeaderFlush = true
 	r.http.SetBodyStream(d, int(size))
@@ -63,16 +59,13 @@ func (d *responseStream) WriteTo(io.Writer) (int64, error) {
 		err = fmt.Errorf("the body ended at %d of %d bytes", n, d.size)
 	}
 	if err == nil && d.size < 0 { // fasthttp sends the last HTTP chunk, and the body may have ended long after its last byte
-		_ = d.out.conn.SetWriteDeadline(time.Now().Add(d.server.cfg.StallTimeout))
+		d.out.RenewDeadline()
 	}
 	if d.err = err; err != nil {
 		d.logEntry.transfer.watch.Check()
 	}
-	//mutate:false TestClientThatPausesTooLongIsReset
-	if d.out.clientFailed {
-		delivery.Abort(d.out.conn) // the client has had its time for the bytes in the buffer
-	}
-	if err != nil && !d.out.clientFailed && !d.disconnected.Load() {
+	d.out.ResetIfBroken()
+	if err != nil && !d.out.IsAbandoned() {
 		d.logEntry.level = slog.LevelWarn // the cause is on the server's side
 	}
 	return n, err
@@ -86,13 +79,13 @@ func (d *responseStream) Close() error {
 		d.cancel()
 		d.stopWatch()
 		d.body.Close()
-		d.out.progress.stop()
+		d.out.Stop()
 		d.server.transfers.remove(d.transfer)
 		if d.redirected {
-			d.server.directBytes.Add(d.out.sent.Load())
+			d.server.directBytes.Add(d.out.Sent.Load())
 		}
 		d.logEntry.transfer.afterBody(d, d.logEntry.level >= slog.LevelWarn)
-		d.logEntry.write(d.out.sent.Load(), d.err)
+		d.logEntry.write(d.out.Sent.Load(), d.err)
 		if report := d.server.cfg.OnDownload; report != nil && d.download.ImageID != "" {
 			d.download.Bytes, d.download.Complete = d.delivered.Load(), d.err == nil
 			report(d.download)
@@ -100,22 +93,4 @@ func (d *responseStream) Close() error {
 		d.server.running.Done()
 	})
 	return nil
-}
-
-// transferCheckInterval is the time between two checks that the client is still connected.
-// Nothing else detects a disconnect while the body waits for data.
-const transferCheckInterval = time.Second
-
-// watchConnection stops reading the body when the client disconnects.
-func (d *responseStream) watchConnection(ctx context.Context) {
-	before := int64(-1)
-	d.stopWatch = pause.Every(ctx, transferCheckInterval, func(context.Context) {
-		now := d.out.sent.Load()
-		if hasDisconnected(d.out.conn, now == before && !d.out.pacer.isWaiting()) {
-			d.disconnected.Store(true)
-			d.cancel()
-			d.out.interrupt()
-		}
-		before = now
-	})
 }

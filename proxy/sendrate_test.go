@@ -1,59 +1,15 @@
 package proxy
 
 import (
-	"bytes"
-	"io"
-	"net"
 	"net/http"
 	"strconv"
 	"testing"
 	"time"
 
 	"glimpse/bench/testkit"
+	"glimpse/proxy/clientconn"
 	"glimpse/registry/pause"
 )
-
-// memoryTCP lets a connection in memory take the ways for connections without TLS.
-type memoryTCP struct {
-	tcpConn
-	conn net.Conn
-}
-
-func (c memoryTCP) ReadFrom(r io.Reader) (int64, error) { return io.Copy(c.conn, r) }
-
-// The limit is far below the minimum rate, and each turn takes longer than a client may pause.
-func TestEachWayOfSendingKeepsRate(t *testing.T) {
-	data := testkit.Bytes(100_000)
-	for _, way := range []string{"TLS", "pages", "file"} {
-		testkit.Simulate(t, func(t *testing.T) {
-			server, client := net.Pipe()
-			w := newConnWriter(server, &pipePool{}, newTestTransfers(0), "p")
-			defer w.progress.stop()
-			w.pacer = &pacer{ctx: t.Context(), rate: &pause.Rate{}}
-			w.pacer.rate.SetLimit(1)
-			if way != "TLS" {
-				w.tcp = memoryTCP{conn: server}
-			}
-			began := time.Now()
-			go func() {
-				defer server.Close()
-				if way == "file" {
-					w.ReadFrom(io.LimitReader(bytes.NewReader(data), int64(len(data))))
-				} else {
-					w.SendPages(data)
-				}
-			}()
-			got, _ := io.ReadAll(client)
-			took := time.Since(began)
-			if !bytes.Equal(got, data) || took.Seconds() < 95_000 || took.Seconds() > 100_000 || w.CanWriteBuffers() {
-				t.Errorf("%s: %d bytes in %v; several buffers at once: %v", way, len(got), took, w.CanWriteBuffers())
-			}
-			if busy := w.pacer.addWaits(deliveryMeter(server))().Busy; busy != took {
-				t.Errorf("%s: compression sees %v of %v", way, busy, took)
-			}
-		})
-	}
-}
 
 func TestOnlyForwardedImageDataWaitsForSendRate(t *testing.T) {
 	var limit pause.Rate
@@ -72,4 +28,16 @@ func TestOnlyForwardedImageDataWaitsForSendRate(t *testing.T) {
 			t.Errorf("%d of %s bytes have arrived, with the limit %d", len(body), size, limit.Limit())
 		}
 	}
+}
+
+func TestCompressionSeesSendRateAsSlowConnection(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		var limit pause.Rate
+		limit.SetLimit(1)
+		p, began := clientconn.NewPacer(t.Context(), &limit), time.Now()
+		testkit.Must(t, p.AllowAll(100_000))
+		if busy := deliveryMeter(nil, p)().Busy; busy == 0 || busy != time.Since(began) {
+			t.Errorf("compression sees %v of %v", busy, time.Since(began))
+		}
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"glimpse/proxy/clientconn"
 	"glimpse/proxy/compression"
 	"glimpse/proxy/delivery"
 	"glimpse/proxy/direct"
@@ -28,6 +29,7 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
+	"glimpse/registry/settings"
 
 	"github.com/google/uuid"
 	"github.com/valyala/fasthttp"
@@ -50,6 +52,24 @@ type Options struct {
 	ShowImageDirectURL bool `yaml:"show_image_direct_url"`
 	// true: the API shows no store ids, as in Glance's deprecated mode. The node must have exactly one store
 	SingleStore bool `yaml:"single_store" rare:"true"`
+}
+
+// ClientLimits protect a node from slow clients and too many connections. They are keys in the section limits of the
+// configuration.
+type ClientLimits struct {
+	// the most connections of clients at the same time
+	MaxConnections int `yaml:"max_connections" default:"20000" min:"1" max:"1000000" rare:"true"`
+	// time for a client to send the header of a request
+	HeaderTimeout time.Duration `yaml:"header_timeout" default:"10s" min:"100ms" max:"1h" rare:"true"`
+	// an upload or download without progress for this time counts as paused; also the time limit for JSON bodies
+	StallTimeout time.Duration `yaml:"stall_timeout" default:"30s" min:"100ms" max:"24h" rare:"true"`
+	// an upload or download with fewer bytes per second counts as paused
+	MinRate settings.Size `yaml:"min_rate" default:"1KiB" max:"1GiB" rare:"true"`
+	// an upload or download that pauses for longer is cancelled
+	PauseTimeout time.Duration `yaml:"pause_timeout" default:"15m" min:"100ms" max:"24h" rare:"true"`
+	// uploads and downloads that may pause at the same time. If more pause, the node cancels the longest pause of the
+	// project with the most pauses
+	MaxPaused int `yaml:"max_paused" default:"1000" min:"1" max:"1000000" rare:"true"`
 }
 
 // Config configures a Server. The node sets most fields from its configuration file: the
@@ -86,6 +106,7 @@ type Config struct {
 	Properties   *imageschema.Properties // schemas of custom properties; nil: those of Glance
 	HashAlgo     string                  // algorithm of os_hash_value
 	IdleTimeout  time.Duration           // a connection without a request is closed after this time; 0: 75 s
+	quietTime    time.Duration           // only tests set it; 0: defaultQuietTime
 
 	SendRate *pause.Rate // limits all responses with image data; may be nil
 
@@ -132,37 +153,31 @@ type Config struct {
 
 // Server serves the Image API.
 type Server struct {
-	cfg             Config
-	http            *fasthttp.Server
-	documents       staticDocuments
-	stageHosts      stageHosts
-	lists           *pause.Slots
-	jsonMemory      memoryLimiter
-	pausedTransfers *pausedTransfers
-	pipes           pipePool
-	partedUploads   *partedUploads
-	arrivals        *arrivals
-	transfers       runningTransfers
-	disks           *rawdisk.Cache
-	images          imageSource
-	refusedPages    rate.Sometimes // limits the warnings, because any web page can cause them
+	cfg           Config
+	http          *fasthttp.Server
+	documents     staticDocuments
+	stageHosts    stageHosts
+	lists         *pause.Slots
+	jsonMemory    memoryLimiter
+	bodies        *clientconn.Bodies
+	partedUploads *partedUploads
+	arrivals      *arrivals
+	transfers     runningTransfers
+	disks         *rawdisk.Cache
+	images        imageSource
+	refusedPages  rate.Sometimes // limits the warnings, because any web page can cause them
 
 	ctx             context.Context // ends when the server cuts running requests
-	cancelTransfers context.CancelFunc
-	accepting       context.Context // ends when the server closes its listeners
-	stopAccepting   context.CancelFunc
-	endsConnections atomic.Bool   // see EndConnections
-	quietTime       time.Duration // defaultQuietTime, except in tests
+	endsConnections atomic.Bool     // see EndConnections
 	running         sync.WaitGroup
-	connections     *connectionLimiter
+	connections     *clientconn.Set
 
 	opening     atomic.Int64 // downloads that wait for their first byte
 	directBytes atomic.Int64 // see DirectBytes
-	lingering   atomic.Int64 // connections in a lingering close
 }
 
 // ReceivedBytes returns the bytes of all uploads since the start, also of those that have not ended.
-func (s *Server) ReceivedBytes() int64 { return s.pausedTransfers.received.Load() }
+func (s *Server) ReceivedBytes() int64 { return s.bodies.Received() }
 
 // maxHeaderSize limits the header of a request. Tokens often have several KiB.
 const maxHeaderSize = 32 << 10
@@ -196,16 +211,16 @@ func New(c Config) (*Server, error) {
 	}
 	lists := cmp.Or(c.MaxLists, 4)
 	s := &Server{cfg: c, lists: pause.NewSlots(lists, max(1, lists-1)), jsonMemory: memoryLimiter{projects: map[string]*projectMemory{}}, partedUploads: newPartedUploads(), disks: rawdisk.NewCache()}
-	s.pausedTransfers = &pausedTransfers{pauseAfter: c.StallTimeout, minRate: int64(c.MinRate), maxPause: cmp.Or(c.PauseTimeout, c.StallTimeout), maxPaused: cmp.Or(c.MaxPaused, 1000)}
-	s.ctx, s.cancelTransfers = context.WithCancel(context.Background())
-	s.accepting, s.stopAccepting = context.WithCancel(s.ctx)
-	s.quietTime = defaultQuietTime
+	s.bodies = clientconn.NewBodies(clientconn.PauseLimits{
+		PauseAfter: c.StallTimeout, MinRate: int64(c.MinRate),
+		MaxPause: cmp.Or(c.PauseTimeout, c.StallTimeout), MaxPaused: cmp.Or(c.MaxPaused, 1000),
+	})
+	s.connections = clientconn.NewSet(c.MaxConnections, cmp.Or(c.quietTime, defaultQuietTime), c.Log)
+	s.ctx = s.connections.Context()
 	s.stageHosts = stageHosts{urls: c.GlanceURLs, client: c.GlanceClient, running: map[string]bool{}}
 	s.arrivals = newArrivals()
 	s.documents = newStaticDocuments(c)
 	s.refusedPages.Interval = time.Minute
-	s.connections = &connectionLimiter{limit: c.MaxConnections, log: c.Log, open: map[net.Conn]connState{}}
-	s.connections.minIdle = defaultQuietTime
 	var handler fasthttp.RequestHandler
 	var expect func(*fasthttp.RequestCtx) int // nil: the client may send its body
 	if c.Upstream == nil {
@@ -219,7 +234,7 @@ func New(c Config) (*Server, error) {
 		ExpectHandler: expect,
 		ErrorHandler:  s.respondMalformed,
 		ConnState:     s.trackConnection,
-		Concurrency:   c.MaxConnections + extraConnections,
+		Concurrency:   c.MaxConnections + clientconn.ExtraConnections,
 
 		ReadBufferSize:  maxHeaderSize,
 		WriteBufferSize: 4 << 10,
@@ -246,14 +261,21 @@ func New(c Config) (*Server, error) {
 }
 
 func (s *Server) trackConnection(conn net.Conn, state fasthttp.ConnState) {
-	s.connections.trackState(conn, state)
 	switch state {
 	case fasthttp.StateNew:
+		s.connections.Add(conn)
 		//mutate:delete cmd/glimpse/node.TestLostLargePacketsFailNoDownloadOfNova
 		s.watchHandshake(conn)
-	case fasthttp.StateActive, fasthttp.StateIdle: // the handshake or the response has ended
-		delivery.EndWatch(conn)
+	case fasthttp.StateActive:
+		s.connections.SetActive(conn)
+		delivery.EndWatch(conn) // the handshake has ended
+	case fasthttp.StateIdle:
+		s.connections.SetIdle(conn)
+		delivery.EndWatch(conn) // the response has ended
+	case fasthttp.StateHijacked:
+		s.connections.Remove(conn)
 	case fasthttp.StateClosed:
+		s.connections.Remove(conn)
 		//mutate:delete cmd/glimpse/node.TestUntrustedCertificateFailsOneDownload
 		s.noteFailedHandshake(conn)
 	}
@@ -261,24 +283,11 @@ func (s *Server) trackConnection(conn net.Conn, state fasthttp.ConnState) {
 
 // Serve accepts connections until Drain, also on several listeners. The kernel can send files directly (sendfile)
 // only if the connections of ln have the methods of net.TCPConn.
-func (s *Server) Serve(ln net.Listener) error {
-	s.connections.addListeners(1)
-	defer s.connections.addListeners(-1)
-	if s.accepting.Err() != nil { // Drain may have returned already
-		_ = ln.Close()
-		return nil
-	}
-	defer context.AfterFunc(s.accepting, func() { _ = ln.Close() })()
-	err := s.http.Serve(ln)
-	if s.accepting.Err() != nil {
-		return nil
-	}
-	return err
-}
+func (s *Server) Serve(ln net.Listener) error { return s.connections.Serve(ln, s.http.Serve) }
 
 // MakeRoom ends some idle connections. It returns false if all connections have a request.
 func (s *Server) MakeRoom() bool {
-	_, hasIdle := s.connections.makeRoom()
+	_, hasIdle := s.connections.MakeRoom()
 	return hasIdle
 }
 
@@ -294,22 +303,12 @@ const defaultQuietTime = time.Second
 // The last bytes of responses may still be in the buffers of the kernel; see package delivery.
 func (s *Server) Drain(ctx context.Context) error {
 	s.EndConnections()
-	s.stopAccepting()
-	err := s.connections.awaitClosed(ctx, s.quietTime)
-	s.cancelTransfers()
-	if err != nil {
-		if !s.connections.abortAll() {
-			err = nil
-		}
-		// The requests end soon, because their connections and contexts are closed.
-		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
-		defer cancel()
-		if again := s.connections.awaitClosed(last, 0); again != nil {
-			return again
-		}
+	isEmpty, err := s.connections.Drain(ctx)
+	if !isEmpty {
+		return err
 	}
 	s.running.Wait()
-	s.pipes.close()
+	s.bodies.Close()
 	s.disks.Close()
 	return err
 }

@@ -2,11 +2,13 @@ package proxy
 
 import (
 	"context"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"glimpse/proxy/clientconn"
 	"glimpse/proxy/importing"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
@@ -86,17 +88,23 @@ func (r *request) declaredSize() (int64, error) {
 func (r *request) receiveBody(m image.Image, size int64, target string, store storeFunc) error {
 	u := operations.Upload{Image: m, Body: strings.NewReader(""), Announced: size, Request: r.uploadRequest(size), Store: target, Token: image.Secret(r.header("X-Auth-Token"))}
 	if stream := r.http.RequestBodyStream(); stream != nil {
-		b := newBodyReader(r.http.Conn(), stream, int64(r.http.Request.Header.ContentLength()), r.server.pausedTransfers, r.caller.ProjectID)
-		defer b.progress.stop()
-		r.meterUpload(b)
-		u.Body, u.Interrupt = b, b.interrupt
-		u.HasLeft = func() bool { return hasDisconnected(b.conn, true) }
+		b := r.openUploadBody(stream)
+		defer b.Stop()
+		u.Body, u.Interrupt, u.HasLeft = b, b.Interrupt, b.HasLeft
 	}
 	_, err := store(r.ctx, u)
 	if err != nil {
 		r.http.Response.SetConnectionClose()
 	}
 	return err
+}
+
+// openUploadBody returns the body of the request, and lets the history see its bytes and its waits.
+func (r *request) openUploadBody(stream io.Reader) *clientconn.Reader {
+	size := int64(r.http.Request.Header.ContentLength())
+	r.uploadBody = r.server.bodies.NewReader(r.http.Conn(), stream, size, r.caller.ProjectID, r.transfer.Meter())
+	r.transfer.CountWith(&r.uploadBody.Received)
+	return r.uploadBody
 }
 
 // handleExpect handles "Expect: 100-continue". An upload that would be refused is refused

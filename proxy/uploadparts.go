@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"glimpse/proxy/clientconn"
 	"glimpse/proxy/operations"
 	"glimpse/registry/image"
 )
@@ -107,28 +108,28 @@ type partsBody struct {
 	partSize      int64
 	size          int64 // of the image
 	window        int64 // number of parts from next on that may be in memory
-	progress      *clientProgress
+	progress      *clientconn.Progress
 	current       []byte // data that Read returns next
 
 	mu        sync.Mutex
-	next      int64                 // first part that Read has not returned completely
-	arrived   map[int64][]byte      // complete parts from next on
-	receiving map[int64]bool        // parts that a request writes to a buffer
-	senders   map[int64]*bodyReader // of the newest request for each part; they can be interrupted
-	free      [][]byte              // buffers for further parts
-	err       error                 // why the upload has ended
-	changed   chan struct{}         // closed and replaced at each change
+	next      int64                        // first part that Read has not returned completely
+	arrived   map[int64][]byte             // complete parts from next on
+	receiving map[int64]bool               // parts that a request writes to a buffer
+	senders   map[int64]*clientconn.Reader // of the newest request for each part; they can be interrupted
+	free      [][]byte                     // buffers for further parts
+	err       error                        // why the upload has ended
+	changed   chan struct{}                // closed and replaced at each change
 }
 
 func newPartsBody(r *request, size int64) *partsBody {
 	b := &partsBody{
 		user: r.caller.UserID, project: r.caller.ProjectID, key: r.header(uploadKeyHeader), partSize: r.server.partedUploads.partSize, size: size, next: 1,
-		arrived: map[int64][]byte{}, receiving: map[int64]bool{}, senders: map[int64]*bodyReader{}, changed: make(chan struct{}),
+		arrived: map[int64][]byte{}, receiving: map[int64]bool{}, senders: map[int64]*clientconn.Reader{},
+		changed: make(chan struct{}),
 	}
-	b.progress = r.server.pausedTransfers.newProgress(b.project, func() {
+	b.progress = r.server.bodies.NewProgress(b.project, r.transfer.Meter(), func() {
 		b.end(image.Errorf(image.Timeout, "The upload was cut, because too many transfers paused. Try again later."))
 	})
-	b.progress.meter = r.transfer.Meter()
 	return b
 }
 
@@ -154,23 +155,23 @@ func (b *partsBody) end(err error) {
 	}
 	b.err = err
 	for _, s := range b.senders {
-		s.interrupt()
+		s.Interrupt()
 	}
 	b.notifyLocked()
 }
 
 // addSender registers a request. It interrupts another one with the same part, which its client has given up.
-func (b *partsBody) addSender(n int64, s *bodyReader) {
+func (b *partsBody) addSender(n int64, s *clientconn.Reader) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if old := b.senders[n]; old != nil {
-		old.interrupt()
+		old.Interrupt()
 	}
 	b.senders[n] = s
 	b.notifyLocked()
 }
 
-func (b *partsBody) removeSender(n int64, s *bodyReader) {
+func (b *partsBody) removeSender(n int64, s *clientconn.Reader) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.senders[n] == s {
@@ -179,7 +180,7 @@ func (b *partsBody) removeSender(n int64, s *bodyReader) {
 }
 
 // senderErrorLocked returns an error if a request must not send its part any more.
-func (b *partsBody) senderErrorLocked(n int64, s *bodyReader) error {
+func (b *partsBody) senderErrorLocked(n int64, s *clientconn.Reader) error {
 	switch {
 	case b.err != nil:
 		return errNoPartedUpload // the first request returns the reason
@@ -190,7 +191,7 @@ func (b *partsBody) senderErrorLocked(n int64, s *bodyReader) error {
 }
 
 // beginPart waits until the part may be received. It returns its buffer, or nil if the part has arrived before.
-func (b *partsBody) beginPart(ctx context.Context, n int64, s *bodyReader) ([]byte, error) {
+func (b *partsBody) beginPart(ctx context.Context, n int64, s *clientconn.Reader) ([]byte, error) {
 	for {
 		b.mu.Lock()
 		err, changed := b.senderErrorLocked(n, s), b.changed
@@ -224,8 +225,8 @@ func (b *partsBody) takeBufferLocked() []byte {
 }
 
 // receivePart reads a part into its buffer. After an error, the client may send the part again.
-func (b *partsBody) receivePart(n int64, body *bodyReader, buf []byte) error {
-	_, err := io.ReadFull(body, buf[:body.size])
+func (b *partsBody) receivePart(n int64, body *clientconn.Reader, buf []byte) error {
+	_, err := io.ReadFull(body, buf[:b.partLength(n)])
 	if err == nil {
 		_, err = body.Read(make([]byte, 1)) // finds the end of the body
 	}
@@ -234,8 +235,8 @@ func (b *partsBody) receivePart(n int64, body *bodyReader, buf []byte) error {
 	delete(b.receiving, n)
 	b.notifyLocked()
 	ended := b.senderErrorLocked(n, body)
-	if body.complete && ended == nil {
-		b.arrived[n] = buf[:body.size]
+	if body.IsComplete() && ended == nil {
+		b.arrived[n] = buf[:b.partLength(n)]
 		return nil
 	}
 	b.free = append(b.free, buf)
@@ -269,7 +270,7 @@ func (b *partsBody) Read(p []byte) (int, error) {
 
 // awaitPart waits for the next part. The requests with parts measure the rate, so only a complete pause counts.
 func (b *partsBody) awaitPart() error {
-	end := time.NewTimer(time.Until(b.progress.startWait()))
+	end := time.NewTimer(time.Until(b.progress.StartWait()))
 	defer end.Stop()
 	for {
 		b.mu.Lock()
@@ -277,14 +278,14 @@ func (b *partsBody) awaitPart() error {
 		b.current = b.arrived[b.next]
 		b.mu.Unlock()
 		if err != nil || b.current != nil {
-			_ = b.progress.endWait(b.partSize)
+			_ = b.progress.EndWait(b.partSize)
 			return err
 		}
 		select {
 		case <-changed:
 		case <-end.C:
-			_ = b.progress.endWait(0)
-			return image.Errorf(image.Timeout, "The next part did not arrive within %s.", b.progress.transfers.maxPause)
+			_ = b.progress.EndWait(0)
+			return image.Errorf(image.Timeout, "The next part did not arrive within %s.", b.progress.MaxPause())
 		}
 	}
 }
@@ -306,7 +307,7 @@ func uploadFirstPart(r *request) error {
 		return image.Errorf(image.Invalid, "%s must be a random text with at most 100 bytes.", uploadKeyHeader)
 	}
 	b := newPartsBody(r, size)
-	defer b.progress.stop()
+	defer b.progress.Stop()
 	if length != b.partLength(0) {
 		return image.Errorf(image.Invalid, "Part 0 must have %d bytes.", b.partLength(0))
 	}
@@ -361,16 +362,15 @@ func uploadPart(r *request) error {
 	if err != nil || n < 1 || b.partLength(n) == 0 || length != b.partLength(n) || stream == nil {
 		return image.Errorf(image.Invalid, "The image has no such part, or the part has another size.")
 	}
-	body := newBodyReader(r.http.Conn(), stream, length, r.server.pausedTransfers, r.caller.ProjectID)
-	defer body.progress.stop()
-	r.meterUpload(body)
+	body := r.openUploadBody(stream)
+	defer body.Stop()
 	b.addSender(n, body)
 	buf, err := b.beginPart(r.ctx, n, body)
 	if buf != nil {
 		err = b.receivePart(n, body, buf)
 	}
 	b.removeSender(n, body)
-	if err != nil || body.interrupted.Load() {
+	if err != nil || body.IsInterrupted() {
 		r.http.Response.SetConnectionClose()
 	}
 	return r.respondNoContent(err)

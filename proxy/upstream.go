@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/clientconn"
 	"glimpse/proxy/upstream"
 	"glimpse/registry/image"
 	"glimpse/registry/meter"
@@ -87,7 +88,7 @@ func (s *Server) newUpstreamHandler() fasthttp.RequestHandler {
 // already passed this node.
 func (s *Server) limited(fn handlerFunc) handlerFunc {
 	return func(r *request) error {
-		if err := s.connections.checkLimit(r.http.Conn()); err != nil {
+		if err := s.connections.CheckLimit(r.http.Conn()); err != nil {
 			r.http.Response.SetConnectionClose()
 			return err
 		}
@@ -201,7 +202,7 @@ func (r *request) forwardDownload(file *upstream.File) error {
 	wait := meter.Begin(r.ctx, cause)
 	body := r.newForwardedBody(wait)
 	if body != nil {
-		defer body.reader.progress.stop()
+		defer body.reader.Stop()
 		q.Body, q.Size = body, max(-1, int64(r.http.Request.Header.ContentLength()))
 	}
 	// The body of the response is sent after the handler has returned.
@@ -226,7 +227,7 @@ func (r *request) forwardDownload(file *upstream.File) error {
 // forwardedBody is the body of a forwarded request. net/http can read it after it has returned the
 // response, but fasthttp reuses the request after the handler has returned.
 type forwardedBody struct {
-	reader *bodyReader
+	reader *clientconn.Reader
 	wait   meter.Wait // for the upstream service, except while the node waits for the client
 	once   sync.Once
 	closed chan struct{}
@@ -242,9 +243,7 @@ func (r *request) newForwardedBody(wait meter.Wait) *forwardedBody {
 	if n := r.http.Request.Header.ContentLength(); stream == nil || n == 0 || n < -1 {
 		return nil
 	}
-	size := int64(r.http.Request.Header.ContentLength())
-	r.meterUpload(newBodyReader(r.http.Conn(), stream, size, r.server.pausedTransfers, r.caller.ProjectID))
-	return &forwardedBody{reader: r.uploadBody, wait: wait, closed: make(chan struct{})}
+	return &forwardedBody{reader: r.openUploadBody(stream), wait: wait, closed: make(chan struct{})}
 }
 
 func (b *forwardedBody) Read(p []byte) (int, error) {
@@ -265,7 +264,7 @@ func (b *forwardedBody) Read(p []byte) (int, error) {
 func (b *forwardedBody) Close() error {
 	b.once.Do(func() {
 		if !b.mu.TryLock() {
-			b.reader.interrupt()
+			b.reader.Interrupt()
 			b.mu.Lock()
 		}
 		b.done = true
@@ -287,7 +286,7 @@ func (b *forwardedBody) end() error {
 		return b.err
 	case <-t.C:
 	}
-	b.reader.interrupt()
+	b.reader.Interrupt()
 	<-b.closed
 	return nil
 }

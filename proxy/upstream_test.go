@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"glimpse/bench/testkit"
+	"glimpse/proxy/clientconn"
 	"glimpse/proxy/upstream"
 )
 
@@ -228,8 +229,10 @@ func TestResponseWithoutLengthCanEndLate(t *testing.T) {
 		defer client.Close()
 		go func() { _, _ = io.Copy(io.Discard, client) }()
 		d := &responseStream{
-			server: &Server{cfg: Config{ClientLimits: ClientLimits{StallTimeout: time.Minute}}}, body: upstreamBody{io.NopCloser(lateEnd{strings.NewReader("x")}), true}, size: -1,
-			out: newConnWriter(server, nil, newTestTransfers(1), "p"),
+			body: upstreamBody{io.NopCloser(lateEnd{strings.NewReader("x")}), true}, size: -1,
+			out: clientconn.NewBodies(clientconn.PauseLimits{
+				PauseAfter: time.Minute, MinRate: 1024, MaxPause: 15 * time.Minute, MaxPaused: 1,
+			}).NewWriter(server, "p", nil, nil),
 		}
 		_, err := d.WriteTo(nil)
 		testkit.Must(t, err)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"glimpse/proxy/clientconn"
 	"glimpse/proxy/upstream"
 	"glimpse/registry/image"
 )
@@ -38,7 +39,7 @@ func (r *request) respondUpstream(ctx context.Context, resp *http.Response, shor
 		defer time.AfterFunc(r.server.cfg.StallTimeout, cancel).Stop()
 		b, err := r.readShortResponse(resp)
 		if err == nil {
-			if err = r.pacerFor(r.ctx, resp).allowAll(int64(b.size)); err != nil {
+			if err = r.pacerFor(r.ctx, resp).AllowAll(int64(b.size)); err != nil {
 				b.Close()
 			}
 		}
@@ -67,12 +68,12 @@ func (r *request) respondUpstream(ctx context.Context, resp *http.Response, shor
 }
 
 // pacerFor returns nil unless a response of the upstream service has image data.
-func (r *request) pacerFor(ctx context.Context, resp *http.Response) *pacer {
+func (r *request) pacerFor(ctx context.Context, resp *http.Response) *clientconn.Pacer {
 	mediaType := resp.Header.Get("Content-Type")
 	if !strings.HasPrefix(mediaType, "application/octet-stream") && mediaType != blocksMediaType {
 		return nil
 	}
-	return r.server.newPacer(ctx)
+	return clientconn.NewPacer(ctx, r.server.cfg.SendRate)
 }
 
 // copyHead takes the status and the headers from a response of the upstream service. An error of this node must not

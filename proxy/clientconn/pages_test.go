@@ -1,4 +1,4 @@
-package proxy
+package clientconn
 
 import (
 	"bytes"
@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testkit"
+
+	"golang.org/x/sys/unix"
 )
 
 func newTCPPair(t *testing.T) (server, client net.Conn) {
@@ -28,10 +28,10 @@ func newTCPPair(t *testing.T) (server, client net.Conn) {
 
 func TestPagesReachClientsThatPause(t *testing.T) {
 	conn, client := newTCPPair(t)
-	var pipes pipePool
-	defer pipes.close()
-	w := newConnWriter(conn, &pipes, newTestTransfers(10), "p")
-	defer w.progress.stop()
+	all := newTestBodies(10)
+	defer all.Close()
+	w := all.NewWriter(conn, "p", nil, nil)
+	defer w.Stop()
 
 	data := backendtest.MakeData(32<<20 + 5)
 	sent := make(chan error, 1)
@@ -60,24 +60,24 @@ func TestPagesReachClientsThatPause(t *testing.T) {
 	if !bytes.Equal(got, data) {
 		t.Error("the client has received wrong bytes")
 	}
-	if w.sent.Load() != int64(len(data)) {
-		t.Errorf("counted %d bytes of %d", w.sent.Load(), len(data))
+	if w.Sent.Load() != int64(len(data)) {
+		t.Errorf("counted %d bytes of %d", w.Sent.Load(), len(data))
 	}
 }
 
 // A security module or a sandbox may refuse splice.
 func TestPagesAreCopiedIfKernelRefusesToSendThem(t *testing.T) {
 	server, client := newTCPPair(t)
-	var pipes pipePool
-	defer pipes.close()
-	p := pipes.take()
+	all := newTestBodies(10)
+	defer all.Close()
+	p := all.pipes.take()
 	defer unix.Close(p.out) // until then the pipe accepts data
 	var err error
 	p.out, err = unix.Open("/dev/null", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	testkit.Must(t, err)
-	pipes.release(p)
-	w := newConnWriter(server, &pipes, newTestTransfers(10), "p")
-	defer w.progress.stop()
+	all.pipes.release(p)
+	w := all.NewWriter(server, "p", nil, nil)
+	defer w.Stop()
 
 	data := backendtest.MakeData(10_000)
 	if n, err := w.SendPages(data); n != len(data) || err != nil {

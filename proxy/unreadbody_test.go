@@ -3,7 +3,6 @@ package proxy
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,7 +11,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -143,8 +141,6 @@ func TestRefusedExpectContinueWithBodyIsAnswered(t *testing.T) {
 // The server discards the rest of a refused body only for a limited time.
 func TestRefusedBodyIsDiscardedForBoundedTime(t *testing.T) {
 	n := newNode(t, nil)
-	n.server.lingering.Add(maxLingering) // all connections with long limits are in use
-	defer n.server.lingering.Add(-maxLingering)
 	conn, err := net.Dial("tcp", n.addr)
 	testkit.Must(t, err)
 	defer conn.Close()
@@ -153,6 +149,7 @@ func TestRefusedBodyIsDiscardedForBoundedTime(t *testing.T) {
 	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	testkit.Must(t, err)
 	resp.Body.Close()
+	drained := n.beginDrain() // a server that stops has the short limit
 	testkit.Must(t, conn.SetWriteDeadline(time.Now().Add(testkit.WaitLimit)))
 	for err == nil {
 		_, err = conn.Write(make([]byte, 64<<10))
@@ -160,34 +157,5 @@ func TestRefusedBodyIsDiscardedForBoundedTime(t *testing.T) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Error("the server reads on")
 	}
-}
-
-// stoppingConn stops the server just before a timeout is set.
-type stoppingConn struct {
-	net.Conn
-	stop func()
-}
-
-func (stoppingConn) CloseWrite() error { return nil }
-
-func (c stoppingConn) SetReadDeadline(at time.Time) error {
-	if at.After(time.Now()) {
-		c.stop()
-		synctest.Wait()
-	}
-	return c.Conn.SetReadDeadline(at)
-}
-
-func TestStoppedServerDoesNotLingerForSilentClient(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
-		ctx, stop := context.WithCancel(t.Context())
-		conn, silent := net.Pipe()
-		defer silent.Close()
-		response := &lingeringResponse{s: &Server{ctx: ctx, accepting: ctx}, conn: stoppingConn{conn, stop}}
-		begin := time.Now()
-		testkit.Must(t, response.Close())
-		if took := time.Since(begin); ctx.Err() == nil || took > 0 {
-			t.Errorf("Close took %v, and the state of the server is %v", took, ctx.Err())
-		}
-	})
+	testkit.Must(t, <-drained)
 }

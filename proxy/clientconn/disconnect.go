@@ -1,0 +1,102 @@
+package clientconn
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"syscall"
+	"time"
+
+	"glimpse/proxy/delivery"
+	"glimpse/registry/image"
+	"glimpse/registry/pause"
+
+	"golang.org/x/sys/unix"
+)
+
+// TCP states of the Linux kernel (include/net/tcp_states.h).
+const (
+	tcpClose     = 7
+	tcpCloseWait = 8
+)
+
+// hasDisconnected reports whether the client has closed the connection. A half-closed one counts only while no data
+// moves: its client may still read.
+func hasDisconnected(conn net.Conn, idle bool) bool {
+	if t, ok := conn.(*tls.Conn); ok {
+		conn = t.NetConn()
+	}
+	tcp, ok := conn.(tcpConn)
+	if !ok {
+		return false
+	}
+	raw, err := tcp.SyscallConn()
+	if err != nil {
+		return true
+	}
+	disconnected := false
+	err = raw.Control(func(fd uintptr) {
+		info, err := delivery.TCPInfo(int(fd))
+		disconnected = err != nil || info.State == tcpClose || idle && info.State == tcpCloseWait
+	})
+	return disconnected || err != nil
+}
+
+// TCPInfo returns nil for a closed connection, and for one without TCP.
+func TCPInfo(conn net.Conn) (info *unix.TCPInfo) {
+	if t, ok := conn.(*tls.Conn); ok {
+		conn = t.NetConn()
+	}
+	tcp, ok := conn.(syscall.Conn)
+	if !ok {
+		return nil
+	}
+	if raw, err := tcp.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) {
+			if got, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+				info = got
+			}
+		})
+	}
+	return info
+}
+
+// disconnectCheckInterval is the time between two checks of the client's connection. Most requests end earlier.
+const disconnectCheckInterval = 250 * time.Millisecond
+
+// ErrDisconnected is the cause with which CancelOnDisconnect ends a context.
+var ErrDisconnected error = image.Errorf(image.Timeout, "The client disconnected before the response was ready.")
+
+// CancelOnDisconnect calls cancel when the client disconnects. To end the checks, stop the timer and end ctx.
+func CancelOnDisconnect(ctx context.Context, conn net.Conn, cancel context.CancelCauseFunc) *time.Timer {
+	return time.AfterFunc(disconnectCheckInterval, func() {
+		tick := time.NewTicker(disconnectCheckInterval)
+		defer tick.Stop()
+		for !hasDisconnected(conn, true) {
+			select {
+			case <-tick.C:
+			case <-ctx.Done():
+				return
+			}
+		}
+		cancel(ErrDisconnected)
+	})
+}
+
+// transferCheckInterval is the time between two checks that the client is still connected.
+// Nothing else detects a disconnect while the body waits for data.
+const transferCheckInterval = time.Second
+
+// CancelOnDisconnect calls cancel and ends all writes when the client disconnects. The checks end with stop or ctx.
+func (w *Writer) CancelOnDisconnect(ctx context.Context, cancel context.CancelFunc) (stop func()) {
+	before := int64(-1)
+	return pause.Every(ctx, transferCheckInterval, func(context.Context) {
+		now := w.Sent.Load()
+		if hasDisconnected(w.conn, now == before && !w.pacer.isWaiting()) {
+			w.disconnected.Store(true)
+			cancel()
+			w.interrupt()
+		}
+		before = now
+	})
+}
