@@ -31,7 +31,8 @@ CONCURRENT = $(shell grep -rlE --include='*.go' --exclude='*_test.go' '^\s*go [a
 SLOW_WITH_RACE := TestNodeCrashesAtEachStep TestUnreachableNodeIsRetriedUntilWarmUpTimeout TestEncryptedAndCachedRegistryConforms \
 	TestAnyRangeReturnsExactBytes TestAccess TestHalfLoadedDatabaseDeletesNothing TestPowerLossAtAnyCallLeavesNoWrongChunk \
 	TestInflateReturnsTheSameAsPackageFlate TestNewTokensAreCachedAfterManyOldOnes TestPushFromURLGivesResultOfLocalFile \
-	TestRootFileSystemIsImportedUnlessCut TestDoctorNamesOrdinaryMistakes TestChainsOf200Nodes TestRegistryOfFarNodeConforms
+	TestRootFileSystemIsImportedUnlessCut TestDoctorNamesOrdinaryMistakes TestChainsOf200Nodes TestRegistryOfFarNodeConforms \
+	TestMovesLoseNoData
 
 .PHONY: help run build build-ceph servers servers-stop cluster cloud packages package-ceph release release-sign release-verify release-check test test-servers test-ceph test-deps test-long test-cloud compat tempest mutation-test soak test-race race fuzz bench check check-change vulncheck fmt lint clean go
 

@@ -30,9 +30,20 @@ const (
 	DeleteObject
 )
 
+// Conditions that a permission can have in addition. The permission then counts only if Deleter.MayDelete agrees.
+const (
+	HasTwin          Disposal = 4 << iota // a used location is a twin of the object
+	HasTwinElsewhere                      // such a location belongs to another image
+)
+
+func (d Disposal) deletes() bool { return d&DeleteObject != 0 }
+
 // Deleter deletes objects. Its errors are Unavailable if the store does not answer, and Conflict while other data,
 // such as a cloned volume, depends on the object. They don't contain the URL.
 type Deleter interface {
+	// MayDelete asks the stores about the twins of an object; everywhere includes those of other images. With false
+	// and no error, the deletion is over. A *DoubtError says that the deletion must wait.
+	MayDelete(ctx context.Context, at ImageLocation, everywhere bool) (bool, error)
 	// DeleteLocator deletes an object, also an unfinished one. It returns no error if there is none.
 	DeleteLocator(ctx context.Context, store string, at image.Secret) error
 	// DeleteForeign deletes the object of an UploadForeign, with the rights in its URL.
@@ -62,7 +73,7 @@ type Disposer struct {
 	Access StoreAccess
 }
 
-// Dispose ends an expired upload, and deletes its object if permitted. It returns true if no data is left.
+// Dispose ends an expired upload, and deletes its object if permitted. It returns true if nothing is left to do.
 func (d Disposer) Dispose(ctx context.Context, up Upload) (gone bool, err error) {
 	may, err := d.Uploads.ReapUpload(ctx, up.Token)
 	//mutate:replace proxy/operations.TestOtherNodeEndsUploadOfFailedNode (may == KeepObject || !d.Access.CanDelete(up)) => may == KeepObject
@@ -77,7 +88,7 @@ func (d Disposer) Dispose(ctx context.Context, up Upload) (gone bool, err error)
 	complete, err := d.removeAtLocator(ctx, current, may)
 	if err == nil && name.Identity != "" {
 		var public bool
-		public, err = d.removePublic(ctx, current.Store, name, may)
+		public, err = d.removePublic(ctx, current, name, may)
 		complete = complete || public
 	}
 	switch {
@@ -92,23 +103,39 @@ func (d Disposer) Dispose(ctx context.Context, up Upload) (gone bool, err error)
 // removeAtLocator deletes the object at the locator of an upload. With AbortObject, it deletes only unfinished data, and kept
 // reports that a complete object stays.
 func (d Disposer) removeAtLocator(ctx context.Context, up Upload, may Disposal) (kept bool, err error) {
-	switch {
-	case up.Locator == "": // nothing was written
+	if up.Locator == "" { // nothing was written
 		return false, nil
-	case may == DeleteObject && up.State == UploadForeign:
+	}
+	switch proven, err := d.checkTwins(ctx, up, up.Locator, may); {
+	//mutate:replace proxy/operations.TestMovesLoseNoData !proven => !proven && false
+	case !proven:
+		return false, err
+	case may.deletes() && up.State == UploadForeign:
 		return false, d.Deleter.DeleteForeign(ctx, up)
-	case may == DeleteObject:
+	case may.deletes():
 		return false, d.Deleter.DeleteLocator(ctx, up.Store, up.Locator)
 	}
 	return d.Deleter.AbortLocator(ctx, up.Store, up.Locator)
 }
 
 // removePublic is removeAtLocator for a name that the object of somebody else can have.
-func (d Disposer) removePublic(ctx context.Context, store string, name PublicName, may Disposal) (kept bool, err error) {
-	own, err := d.Deleter.AbortPublicName(ctx, store, name)
+func (d Disposer) removePublic(ctx context.Context, up Upload, name PublicName, may Disposal) (kept bool, err error) {
+	own, err := d.Deleter.AbortPublicName(ctx, up.Store, name)
 	//mutate:replace proxy/operations.TestObjectOfAnotherWriterStays !own || =>
-	if err != nil || !own || may != DeleteObject {
+	if err != nil || !own || !may.deletes() {
 		return own, err
 	}
-	return false, d.Deleter.DeleteLocator(ctx, store, name.URL)
+	if proven, err := d.checkTwins(ctx, up, name.URL, may); !proven {
+		return false, err
+	}
+	return false, d.Deleter.DeleteLocator(ctx, up.Store, name.URL)
+}
+
+// checkTwins reports whether the conditions of a permission are met for an object of the upload.
+func (d Disposer) checkTwins(ctx context.Context, up Upload, url image.Secret, may Disposal) (bool, error) {
+	if may&HasTwin == 0 {
+		return true, nil
+	}
+	at := ImageLocation{up.ImageID, image.LocationIn(up.Store, url)}
+	return d.Deleter.MayDelete(ctx, at, may&HasTwinElsewhere != 0)
 }

@@ -17,7 +17,7 @@ import (
 // Limits of one run of the reaper.
 const (
 	reapBatch        = 100         // uploads per query
-	reapLimit        = 1000        // uploads per run
+	reapLimit        = 1000        // attempts per run
 	maxStoreFailures = 3           // failures after which the run skips a store
 	deleteTimeout    = time.Minute // for the data of one upload
 )
@@ -31,9 +31,8 @@ type Reaper struct {
 	Access StoreAccess
 	Log    *slog.Logger
 
-	// failures counts the failed attempts for each upload that the last run has kept. Such uploads come last, because
-	// otherwise the same few objects would make every run skip their store.
-	failures atomic.Pointer[map[string]int]
+	waiting   atomic.Pointer[map[string]waitingUpload] // the uploads that the last run has kept, by token
+	pausesEnd atomic.Bool
 }
 
 // RunOnce cleans up expired and failed uploads. After an error it continues, and returns it at the end.
@@ -45,18 +44,14 @@ func (r *Reaper) RunWith(ctx context.Context, access StoreAccess) (Report, error
 		return Report{}, fmt.Errorf("reaper: %w", err)
 	}
 	ctx = WithBulkDeletion(ctx)
-	p := reapPass{Reaper: r, access: access, seen: map[string]bool{}}
-	p.failing, p.failed = map[string]int{}, map[string]int{}
-	if last := r.failures.Load(); last != nil {
-		p.failed = maps.Clone(*last)
-	}
-	defer func() {
-		maps.DeleteFunc(p.failed, func(token string, _ int) bool { return !p.seen[token] })
-		r.failures.Store(&p.failed)
-	}()
-	for len(p.seen) < reapLimit {
-		// The query returns uploads that this run has kept again, before the others.
-		ups, err := r.Uploads.UploadsToClean(ctx, min(p.report.Kept+reapBatch, reapLimit), access)
+	p := reapPass{Reaper: r, access: access, seen: map[string]bool{}, failing: map[string]int{}}
+	p.kept, p.ignoresPauses = map[string]waitingUpload{}, r.pausesEnd.Swap(false)
+	maps.Copy(p.kept, r.lastWaiting())
+	defer r.waiting.Store(&p.kept)
+	for p.attempts < reapLimit {
+		// The query returns the kept uploads again, before the newer ones.
+		kept := min(len(p.kept), maxWaiting)
+		ups, err := r.Uploads.UploadsToClean(ctx, kept+min(kept+reapBatch, reapLimit), access)
 		if err != nil {
 			return p.report, fmt.Errorf("reaper: %w", errors.Join(p.err, err))
 		}
@@ -64,6 +59,7 @@ func (r *Reaper) RunWith(ctx context.Context, access StoreAccess) (Report, error
 			break
 		}
 	}
+	maps.DeleteFunc(p.kept, func(token string, _ waitingUpload) bool { return !p.seen[token] })
 	if err := errors.Join(p.err, ctx.Err()); err != nil {
 		return p.report, fmt.Errorf("reaper: %w", err)
 	}
@@ -76,42 +72,51 @@ type reapPass struct {
 	report  Report
 	seen    map[string]bool // by token
 	failing map[string]int  // failures by store
-	failed  map[string]int  // see Reaper.failures
 	err     error           // last error
+
+	kept          map[string]waitingUpload // see Reaper.waiting
+	ignoresPauses bool
+	attempts      int
+	spared        bool // MayDelete has ended the current deletion
 }
 
-// reapAll cleans up the uploads. It returns false if this run has seen all of them before.
+// reapAll cleans up the uploads. It returns false if none of them was due.
 func (p *reapPass) reapAll(ctx context.Context, ups []Upload) (fresh bool) {
-	slices.SortStableFunc(ups, func(a, b Upload) int { return p.failed[a.Token] - p.failed[b.Token] })
+	slices.SortStableFunc(ups, func(a, b Upload) int { return p.kept[a.Token].rank - p.kept[b.Token].rank })
 	for _, up := range ups {
 		if p.seen[up.Token] {
 			continue
 		}
-		if pause.ForRequest(ctx) != nil {
-			return false
-		}
-		fresh = true
 		p.seen[up.Token] = true
-		p.report.Count(p.reapUpload(ctx, up))
+		w, waits := p.kept[up.Token]
+		isDue := p.ignoresPauses || !time.Now().Before(w.next)
+		switch {
+		case isDue && p.attempts < reapLimit && pause.ForRequest(ctx) == nil:
+			fresh = true
+			p.attempts++
+			p.report.Count(p.reapUpload(ctx, up))
+		case waits:
+			p.report.Count(false)
+		}
+		if w = p.kept[up.Token]; w.hasFailed() { // a pause does not hide the failure
+			p.err = fmt.Errorf("image %s, store %s: %w", up.ImageID, up.Store, w.err)
+		}
 	}
 	return fresh
 }
 
-// reapUpload returns true if no data of the upload is left.
+// reapUpload returns true if nothing is left to do for the upload.
 func (p *reapPass) reapUpload(ctx context.Context, up Upload) bool {
+	p.spared = false
 	gone, err := Disposer{p.Uploads, p, p.access}.Dispose(ctx, up)
-	switch {
-	case image.KindOf(err) == image.Conflict, errors.Is(err, errSkipped): // the first can take months, and is no failure
-		return false
-	case err != nil:
-		p.failed[up.Token]++
-		p.err = fmt.Errorf("image %s, store %s: %w", up.ImageID, up.Store, err)
+	if !gone || err != nil {
+		p.kept[up.Token] = p.kept[up.Token].after(up, err)
 		return false
 	}
-	if gone {
+	if delete(p.kept, up.Token); !p.spared {
 		p.logRemoval(ctx, up)
 	}
-	return gone
+	return true
 }
 
 func (p *reapPass) logRemoval(ctx context.Context, up Upload) {
@@ -131,6 +136,16 @@ func (p *reapPass) logRemoval(ctx context.Context, up Upload) {
 
 // errSkipped is the result for a store that has failed several times in this run.
 var errSkipped = errors.New("the store does not answer")
+
+// MayDelete implements Deleter for one run. The store of a twin may be down while that of the object works.
+func (p *reapPass) MayDelete(ctx context.Context, at ImageLocation, everywhere bool) (may bool, err error) {
+	err = p.try(ctx, at.Metadata[image.StoreKey]+" twins", func(ctx context.Context) (err error) {
+		may, err = p.Deleter.MayDelete(ctx, at, everywhere)
+		return err
+	})
+	p.spared = !may
+	return may, err
+}
 
 // DeleteLocator implements Deleter for one run.
 func (p *reapPass) DeleteLocator(ctx context.Context, store string, at image.Secret) error {

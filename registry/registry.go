@@ -291,6 +291,7 @@ type Registry interface {
 	Tags
 	Members
 	Uploads
+	Twins
 	Staging
 	Tasks
 	CopyJobs

@@ -80,6 +80,7 @@ func RunSuite(t *testing.T, open func(t *testing.T) backends.Store, o Options) {
 		"a cancelled context ends a read":          testCancelledContext,
 		"a read fails if the object changes":       testReplacedObject,
 		"a locator is not printed":                 testLocatorIsHidden,
+		"an object has an identity":                testIdentity,
 		"an upload can take Glance's name":         testPublicNames,
 	} {
 		t.Run(name, func(t *testing.T) {

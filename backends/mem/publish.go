@@ -33,3 +33,9 @@ func (s *Store) AbortPublic(_ context.Context, name backends.PublicName) (comple
 	}
 	return o.validator == name.Identity, err
 }
+
+// Identify implements backends.Identifier.
+func (s *Store) Identify(_ context.Context, at backends.Locator) (backends.Identity, []backends.Container, error) {
+	o, err := s.findObject(at)
+	return backends.Identity{ID: o.validator}, nil, err
+}

@@ -57,6 +57,8 @@ type Checker struct {
 	NodeID   string
 	// IsElsewhere reports whether the file of a location is in the folder of another node.
 	IsElsewhere func(ctx context.Context, l image.Location) (bool, error)
+	// MayDelete decides about an object with a twin; see registry.Deleter.
+	MayDelete func(ctx context.Context, at registry.ImageLocation, everywhere bool) (bool, error)
 	// IsFar reports whether the nodes of another zone answer for a store. nil: no store is far.
 	IsFar func(st *origin.Store) bool
 	// Clustered says that other nodes may have the file of a shared folder, if this folder is only a copy of theirs.
@@ -223,14 +225,15 @@ func (r *run) matchObjects(ctx context.Context, st *origin.Store, objects []list
 		if used && (token != "" && replaced[imageID] || token == "" && r.isOnOtherNode(ctx, st, locations[o.key])) {
 			r.noteName(st.ID, imageID)
 		}
-		if used || pending[o.key] {
+		if used || pending[o.key] || token != "" && hasTwin(locations[o.key], o.at) {
 			continue
 		}
 		exists := slices.Contains(images.Existing, imageID)
 		if token == "" && exists {
 			r.noteName(st.ID, imageID)
 		}
-		r.noteUnused(objectID{st.ID, o.key}, unusedObject{o.at, imageID, exists, classifyObject(token != "", written[o.key], exists)})
+		kind := classifyObject(token != "", written[o.key], exists)
+		r.noteUnused(objectID{st.ID, o.key}, unusedObject{at: o.at, imageID: imageID, imageExists: exists, kind: kind})
 	}
 	return nil
 }
@@ -258,7 +261,7 @@ func (r *run) checkLocations(ctx context.Context) error {
 		}
 		for _, l := range page {
 			after = l.ID
-			r.markUsed(stores, l.Location)
+			r.markUsed(stores, l)
 			if !origin.IsReadable(l.Location) {
 				continue
 			}

@@ -319,3 +319,8 @@ func TestCheckSaysThatItsListIsIncomplete(t *testing.T) {
 		t.Errorf("%+v, %d problems", r, len(found))
 	}
 }
+
+func (h *harness) MayDelete(context.Context, registry.ImageLocation, bool) (bool, error) {
+	h.t.Error("no object of these tests has a twin")
+	return false, nil
+}

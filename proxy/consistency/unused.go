@@ -3,6 +3,7 @@ package consistency
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"glimpse/backends"
 	"glimpse/proxy/origin"
@@ -17,6 +18,8 @@ type unusedObject struct {
 	imageID     string
 	imageExists bool
 	kind        objectKind
+
+	hasTwin, hasTwinElsewhere bool // the second one: in another image
 }
 
 // objectKind names the writer of an unused object.
@@ -52,17 +55,27 @@ func (r *run) noteUnused(id objectID, o unusedObject) {
 }
 
 // markUsed removes the object of a location from the unused ones. It can belong to another image.
-func (r *run) markUsed(stores []origin.Store, l image.Location) {
+func (r *run) markUsed(stores []origin.Store, l registry.ImageLocation) {
 	if len(r.unused) == 0 {
 		return
 	}
 	key := origin.ObjectKey(l.URL)
 	for i := range stores {
 		id := objectID{stores[i].ID, key}
-		if o, ok := r.unused[id]; ok && l.MayShareObject(image.LocationIn(id.store, image.Secret(o.at.Reveal()))) {
+		o, ok := r.unused[id]
+		switch at := image.LocationIn(id.store, image.Secret(o.at.Reveal())); {
+		case ok && l.MayShareObject(at):
 			delete(r.unused, id)
+		case ok && l.IsTwin(at):
+			o.hasTwin, o.hasTwinElsewhere = true, o.hasTwinElsewhere || l.ImageID != o.imageID
+			r.unused[id] = o
 		}
 	}
+}
+
+func hasTwin(locations []registry.ImageLocation, at backends.Locator) bool {
+	object := image.Location{URL: image.Secret(at.Reveal())}
+	return slices.ContainsFunc(locations, func(l registry.ImageLocation) bool { return l.IsTwin(object) })
 }
 
 // reportUnused reports the unused objects that still exist.
@@ -84,6 +97,13 @@ func (r *run) reportObject(ctx context.Context, st *origin.Store, o unusedObject
 	}
 	if _, err := st.Backend.Stat(ctx, o.at.AsOwn()); errors.Is(err, backends.ErrNotFound) {
 		return nil
+	}
+	if o.hasTwin { // without a proof, no advice is safe; the check of the twin reports its own faults
+		object := registry.ImageLocation{ImageID: o.imageID, Location: image.LocationIn(st.ID, at)}
+		//mutate:replace proxy/operations.TestObjectUnderAnotherNameIsNotCalledUnused !may => !may && false
+		if may, _ := r.MayDelete(registry.WithBulkDeletion(ctx), object, o.hasTwinElsewhere); !may {
+			return ctx.Err()
+		}
 	}
 	p := Problem{What: "no image uses an object", Where: st.ID, ImageID: o.imageID, Action: "glimpse db check --delete-unused"}
 	switch {

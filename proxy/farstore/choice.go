@@ -134,6 +134,11 @@ func (s *Service) nodesOfOtherZones(ctx context.Context, store string) ([]regist
 	}), err
 }
 
+// declinedError is the reason why a running node has not taken a call.
+type declinedError string
+
+func (e declinedError) Error() string { return string(e) }
+
 // callNode returns an error unless the node has taken the call. A lost answer does no harm: each first call can be repeated.
 func (s *Service) callNode(ctx context.Context, n registry.NodeRow, q message) (*link, message, error) {
 	conn, err := s.cfg.Dial(ctx, n)
@@ -148,7 +153,7 @@ func (s *Service) callNode(ctx context.Context, n registry.NodeRow, q message) (
 	}
 	//mutate:false TestDeclinedCallIsNoAnswer
 	if err == nil && answer.Declined != "" {
-		err = errors.New(answer.Declined)
+		err = declinedError(answer.Declined)
 	}
 	if err != nil {
 		l.close()

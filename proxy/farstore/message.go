@@ -9,6 +9,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/twins"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -23,6 +24,7 @@ const (
 	opDispose = "dispose"
 	opSweep   = "sweep"
 	opCheck   = "check"
+	opCopy    = "copy"   // the answer is followed by opMark and opLook
 	opOpen    = "open"   // the answer is followed by opData and opEnd
 	opCreate  = "create" // the answer is followed by opData and the calls of a writer
 )
@@ -35,6 +37,8 @@ const (
 	opBegin  = "begin"
 	opCommit = "commit"
 	opCancel = "cancel"
+	opMark   = "mark"
+	opLook   = "look"
 )
 
 // message is a call, or the answer with the same Op. Each Op uses some of the fields.
@@ -63,6 +67,11 @@ type message struct {
 	Swept     registry.Report  `json:"swept,omitzero"`
 	Checked   CheckReport      `json:"checked,omitzero"`
 
+	Location int64       `json:"location,omitempty"` // the id of its row
+	Facts    twins.Facts `json:"facts,omitzero"`
+	Mark     string      `json:"mark,omitempty"` // the name of a test object
+	Absent   bool        `json:"absent,omitempty"`
+
 	data []byte // compressed
 }
 
@@ -78,7 +87,7 @@ var knownErrors = map[string]error{
 	"changed": backends.ErrChanged, "unavailable": backends.ErrUnavailable, "circuit_open": backends.ErrCircuitOpen,
 	"unsupported": errors.ErrUnsupported, "short": io.ErrUnexpectedEOF, "upload_over": errUploadOver, "needs_token": errNeedsToken,
 	"no_folder": backends.ErrNoFolder, "not_writable": backends.ErrNotWritable, "vacant": backends.ErrVacant,
-	"over_limit": backends.ErrOverLimit, "slow_down": backends.ErrSlowDown,
+	"over_limit": backends.ErrOverLimit, "slow_down": backends.ErrSlowDown, "no_node": twins.ErrNoNode,
 }
 
 // failure is an error of a worker. The errors of stores and of the database contain neither credentials nor URLs.

@@ -7,6 +7,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/proxy/origin"
+	"glimpse/proxy/twins"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
@@ -28,6 +29,8 @@ type Tasks interface {
 	DisposeHere(ctx context.Context, up registry.Upload) error
 	// SweepHere removes the unfinished objects of a store that no upload accounts for.
 	SweepHere(ctx context.Context, store string, idle time.Duration) (registry.Report, error)
+	// OpenCopyHere opens the object of a location for a comparison with its twin.
+	OpenCopyHere(ctx context.Context, l registry.ImageLocation) (twins.Copy, error)
 	// CheckHere writes, reads and deletes a test object.
 	CheckHere(ctx context.Context, st origin.Store) (CheckReport, error)
 }

@@ -47,8 +47,13 @@ func (c *call) reply(a message, err error) {
 
 // answer does the work, or returns the reason why this node declines it.
 func (c *call) answer(ctx context.Context, q message) error {
+	isMember := c.cfg.IsMember(ctx, c.from)
+	if q.Op == opCopy {
+		c.serveCopy(ctx, q, isMember)
+		return nil
+	}
 	//mutate:false TestHypervisorsAreRefused
-	if !c.cfg.IsMember(ctx, c.from) {
+	if !isMember {
 		if err := c.checkClientCall(ctx, q); err != nil {
 			return err
 		}

@@ -138,7 +138,8 @@ func (s *Service) wanted(ctx context.Context, st *origin.Store, id, token string
 		if may, err := s.cfg.Registry.MayHaveData(ctx, id); err != nil || may {
 			return may, err
 		}
-		return s.cfg.Registry.IsReferenced(ctx, image.LocationIn(st.ID, image.Secret(at.Reveal())))
+		twins, err := s.cfg.Registry.Twins(ctx, image.LocationIn(st.ID, image.Secret(at.Reveal())))
+		return len(twins) > 0, err // a manifest in another container can use these segments
 	}
 	//mutate:replace TestSweepRemovesOnlyAbandonedObjects || is =>
 	if is, err := s.cfg.Registry.UploadExists(ctx, token); err != nil || is {

@@ -289,6 +289,9 @@ func (s *Service) DeleteFromStore(ctx context.Context, m image.Image, store stri
 	if _, err := st.Backend.Stat(ctx, origin.Locator(m.ID, l)); err != nil && !errors.Is(err, backends.ErrNotFound) {
 		return origin.Unavailable(err)
 	}
+	if remaining, err = s.findProvenCopy(ctx, m, l, remaining); err != nil {
+		return err
+	}
 	known, err := s.loadLocationInfo(ctx, l)
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 	"glimpse/proxy/origin"
 	"glimpse/proxy/quota"
 	"glimpse/proxy/signature"
+	"glimpse/proxy/twins"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
@@ -34,6 +35,7 @@ type Cache interface {
 // Registry records which data belongs to an image, and when this data may be deleted.
 type Registry interface {
 	registry.Uploads
+	registry.Twins
 	registry.Staging
 	registry.Manifests
 	registry.DelayedDeletes
@@ -68,6 +70,8 @@ type Config struct {
 	Quotas       *quota.Service // nil: no quotas
 	// CopyThroughCache makes copies and conversions of active images read through Cache, also from a store of this zone.
 	CopyThroughCache bool
+	// OpenRemote reaches the twins that only other nodes can open. nil: there are no other nodes.
+	OpenRemote twins.OpenRemote
 	// DelayedDelete keeps the data of deleted images until Scrub deletes it.
 	DelayedDelete bool
 	NodeID        string
@@ -81,6 +85,7 @@ type Service struct {
 	cfg    Config
 	origin *origin.Source
 	stores *origin.Stores
+	twins  *twins.Guard
 	temp   *gate.Gate // for the parts in Config.TempDir
 
 	conversions, earlyConversions *pause.Slots // see maxConversions
@@ -94,8 +99,11 @@ func New(c Config) (*Service, error) {
 	if c.HashAlgo != "sha256" && c.HashAlgo != "sha512" {
 		return nil, fmt.Errorf("api.hashing_algorithm: %q is not sha256 or sha512", c.HashAlgo)
 	}
+	guard := twins.New(twins.Config{
+		Registry: c.Registry, Stores: c.Stores, Origin: c.Origin, Remote: c.OpenRemote, NodeID: c.NodeID, Log: c.Log,
+	})
 	return &Service{
-		cfg: c, origin: c.Origin, stores: c.Stores, temp: gate.New(gate.Config{}),
+		cfg: c, twins: guard, origin: c.Origin, stores: c.Stores, temp: gate.New(gate.Config{}),
 		conversions: pause.NewSlots(maxConversions, 1), earlyConversions: pause.NewSlots(maxConversions, 1),
 	}, nil
 }

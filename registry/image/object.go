@@ -26,9 +26,16 @@ type Object struct {
 	Key       string
 }
 
+// IsTwin reports whether two locations have the same type of store and the same key. Stores move and get new names, so
+// only the stores can tell whether twins are one object; see package proxy/twins.
+func (l Location) IsTwin(o Location) bool {
+	a, b := ParseObject(l.URL), ParseObject(o.URL)
+	return a.kind == b.kind && a.Key == b.Key
+}
+
 // MayShareObject reports whether two locations name the same object. It returns true also if that
 // can't be decided. Therefore data may be deleted only if the result is false for all other
-// locations.
+// locations. That is not enough for twins.
 //
 // A different server alone is no proof, because servers get new names and addresses. It needs the
 // metadata of both locations, which names different stores.

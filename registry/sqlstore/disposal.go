@@ -114,7 +114,7 @@ func (w *writer) endForReaper(a *lockedUpload, old *record, k *keptObject) (ende
 
 // decide is the only place that permits to delete an object. The upload has ended.
 func (w *writer) decide(a lockedUpload, k keptObject, name nameRow) (registry.Disposal, error) {
-	used, err := w.isReferenced(a.Location())
+	used, conditions, err := w.findUsers(a.ImageID, a.Location())
 	if err != nil {
 		return registry.KeepObject, err
 	}
@@ -144,15 +144,15 @@ func (w *writer) decide(a lockedUpload, k keptObject, name nameRow) (registry.Di
 		}
 	}
 	if !k.expired || a.imageDeleted {
-		return registry.DeleteObject, nil
+		return registry.DeleteObject | conditions, nil
 	}
 	if k.completeSince == 0 {
-		return registry.AbortObject, nil
+		return registry.AbortObject | conditions, nil
 	}
 	if w.Now().Sub(time.UnixMicro(k.completeSince)) < completeAge {
 		return registry.KeepObject, nil
 	}
-	return registry.DeleteObject, nil
+	return registry.DeleteObject | conditions, nil
 }
 
 // hasGlanceName reports whether a Glance would use the same name.

@@ -212,13 +212,15 @@ func (w *writer) guardName(a lockedUpload, name nameRow, may registry.Disposal) 
 	}
 	others, err := w.otherUploads(a.Upload)
 	isWriting := func(o namedUpload) bool {
-		return o.hasName(a.Location()) && o.name.state == nameClaimed && o.State == registry.UploadLive
+		mayHaveObject := o.name.state == nameClaimed && o.State == registry.UploadLive ||
+			o.name.state == nameOwned && o.State == registry.UploadStaged
+		return mayHaveObject && a.Location().IsTwin(image.Location{URL: o.name.URL})
 	}
 	//mutate:replace proxy/operations.TestLostObjectIsNotDeletedAfterItsNameWasClaimed others, => others[:0],
 	if err != nil || slices.ContainsFunc(others, isWriting) {
 		return registry.KeepObject, err
 	}
-	if may == registry.DeleteObject {
+	if may&registry.DeleteObject != 0 {
 		next := nameDeleting
 		if name.state == nameDeleting || name.state == nameResting { // the end of one deletion says nothing about the other
 			next = nameResting
@@ -235,9 +237,9 @@ func (w *writer) guardClaim(a lockedUpload, name nameRow, may registry.Disposal)
 	if !a.imageDeleted && w.isBeingWritten(a.ImageID) {
 		return registry.KeepObject, nil
 	}
-	used, err := w.isReferenced(image.LocationIn(a.Store, name.URL))
+	used, conditions, err := w.findUsers(a.ImageID, image.LocationIn(a.Store, name.URL))
 	if used {
-		may = registry.AbortObject
+		return may&^registry.DeleteObject | registry.AbortObject, err
 	}
-	return may, err
+	return may | conditions, err
 }

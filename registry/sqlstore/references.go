@@ -127,22 +127,8 @@ func (w *writer) isReferenced(at image.Location) (bool, error) {
 
 // hasLocation reports whether a location that may have the same object matches the condition.
 func (w *writer) hasLocation(at image.Location, which engine.Clause) (bool, error) {
-	where := engine.Conditions{which, w.possibleRows(at.URL)}.Join() // most rows can be of deleted images
-	for c, err := range engine.ReadRows(w.Ctx, w, "SELECT l.value, l.meta_data, l.image_id FROM image_locations l LEFT JOIN images i ON i.id = l.image_id WHERE "+where.SQL, where.Args...) {
-		if err != nil {
-			return false, err
-		}
-		url := w.db.urlCipher.decrypt(c[0].String)
-		if isEncrypted(url) {
-			w.db.config.Log.Warn("a location can't be decrypted, so the data of deleted images stays in the stores: check metadata_encryption_key, or delete this image", "image", c[2].String)
-			return true, nil
-		}
-		//mutate:false TestURLsAreStoredEncrypted
-		if at.MayShareObject(image.Location{URL: url, Metadata: decodeMetadata(c[1].String)}) {
-			return true, nil
-		}
-	}
-	return false, nil
+	twins, err := w.findTwins(at, which)
+	return sharesObject(twins, at), err
 }
 
 // possibleRows selects all locations l that may have a URL of the object, for the caller to decrypt and compare. Most contain

@@ -10,6 +10,7 @@ import (
 	"glimpse/proxy/direct"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/origin"
+	"glimpse/registry"
 	"glimpse/registry/sqlstore"
 )
 
@@ -32,6 +33,7 @@ type Node struct {
 	DB        *sqlstore.DB // nil: the node is in front of another Image service, and has no stores
 	Stores    []origin.Store
 	FindImage FindImage
+	Doubts    []registry.DoubtfulDeletion // of the reaper
 	// HasNodes reports whether a node of the store's zone runs with the store.
 	HasNodes func(context.Context, *origin.Store) (bool, error)
 }

@@ -266,6 +266,7 @@ func (n Node) checkRecords(ctx context.Context, r *Report) error {
 		r.Find(NotInCluster, "", "the node is in no cluster, but uses the database of the cluster with the node "+rows[i].Name,
 			"set cluster.label and the other keys of cluster as on that node")
 	}
+	findDoubts(n.Doubts, r)
 	return checkLocations(ctx, n.Config, n.DB, r)
 }
 
@@ -284,6 +285,7 @@ func checkLocations(ctx context.Context, c config.Config, db *sqlstore.DB, r *Re
 	}
 	checkLocationQuota(ctx, c, db, r.FindingsLog(SettingDoubtful), func(text string) { r.Skip(text) })
 	findStuckImages(ctx, c, db, r)
+	noteWaitingDeletions(ctx, c, db, r)
 	if c.API.SingleStore || c.Node.Role == "client" || c.Cluster.Edge { // such nodes read through others
 		return nil
 	}

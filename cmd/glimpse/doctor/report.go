@@ -24,6 +24,7 @@ const (
 	UDPBlocked        diagnosis.Kind = "udp_blocked"
 	LoopbackAddress   diagnosis.Kind = "loopback_address"
 	FloatingAddress   diagnosis.Kind = "floating_address"
+	DeletionsDoubtful diagnosis.Kind = "deletions_doubtful"
 	ImagesStuck       diagnosis.Kind = "images_stuck"
 	FilesUnreadable   diagnosis.Kind = "files_unreadable"
 	KeyReadable       diagnosis.Kind = "key_readable"

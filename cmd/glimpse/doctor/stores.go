@@ -70,6 +70,7 @@ func (n Node) checkStore(ctx context.Context, st origin.Store, r *Report) (works
 	}
 	if err == nil && IsWritable(st) {
 		findLowSpace(ctx, st, r)
+		n.noteAliases(ctx, st, r)
 	}
 	return err == nil && own && st.Traits.FSIDKey == "" && !st.Traits.ReadOnly, err // the fsid identifies a Ceph
 }
@@ -152,7 +153,7 @@ func (n Node) Look(ctx context.Context, p Probe) (Sighting, error) {
 		if !slices.Contains(diagnosis.DecodeStores(n.Config)[st.ID].Place().Folders, p.Folder) {
 			return Unseen, nil
 		}
-		at := backends.NewLocator((&url.URL{Scheme: "file", Path: path.Join(p.Folder, p.Key)}).String())
+		at := fileLocator(p.Folder, p.Key)
 		hides, err := file.Inspect(ctx, p.Folder, func() bool { return hidesNewFiles(p.Folder) })
 		if err != nil {
 			return "", err

@@ -20,7 +20,7 @@ func (a *Admin) CheckConsistency(ctx context.Context, deleteUnused bool, found f
 	c := consistency.Checker{
 		Registry: a.DB, Stores: a.Stores(), NodeID: a.Origin.Reach().Node, IsElsewhere: a.Origin.IsOnOtherNode, DeleteUnused: deleteUnused, Found: found,
 		CountUnusedCached: opsapi.AllCaches{Config: a.owner.Config, DB: a.DB}.CountUnused, Restored: restored, CheckName: a.findNameProblem, IsFar: a.Origin.IsFar,
-		Clustered: a.owner.Config.IsClustered(),
+		Clustered: a.owner.Config.IsClustered(), MayDelete: a.Twins().MayDelete,
 	}
 	result, err := c.Run(ctx)
 	return result, errors.Join(err, a.reportOnlyCopies(ctx, found))

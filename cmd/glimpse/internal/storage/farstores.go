@@ -14,7 +14,9 @@ import (
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/proxy/farstore"
 	"glimpse/proxy/origin"
+	"glimpse/proxy/twins"
 	"glimpse/registry"
+	"glimpse/registry/periodic"
 )
 
 // farStores connects package farstore with a node or a command. It is nil if the process uses only its own configuration.
@@ -33,6 +35,10 @@ func (t *storeTasks) DisposeHere(ctx context.Context, up registry.Upload) error 
 
 func (t *storeTasks) SweepHere(ctx context.Context, store string, idle time.Duration) (registry.Report, error) {
 	return t.admin.SweepHere(ctx, store, idle)
+}
+
+func (t *storeTasks) OpenCopyHere(ctx context.Context, l registry.ImageLocation) (twins.Copy, error) {
+	return t.admin.Twins().OpenHere(ctx, l)
 }
 
 func (t *storeTasks) CheckHere(ctx context.Context, st origin.Store) (doctor.StoreReport, error) {
@@ -147,13 +153,13 @@ const unattendedPause = 10 * time.Minute
 
 // ReaperPass returns the pass of a reaper that also cleans up in the stores whose zones have no node.
 func (s *Stores) ReaperPass(r *registry.Reaper) func(context.Context) (registry.Report, error) {
-	if s.far == nil {
-		return r.RunOnce
-	}
 	var next time.Time
 	return func(ctx context.Context) (registry.Report, error) {
+		if periodic.IsRequested(ctx) {
+			r.EndPauses()
+		}
 		//mutate:false TestReaperStandsInForZoneWithoutNodesUntilItFails
-		if time.Now().Before(next) {
+		if s.far == nil || time.Now().Before(next) {
 			return r.RunOnce(ctx)
 		}
 		stores, lookupErr := s.far.Unattended(ctx)

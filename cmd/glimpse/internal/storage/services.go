@@ -39,6 +39,9 @@ func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
 	c.RequireFormatMatch, c.IgnoredGPTChecks = api.RequireImageFormatMatch, api.GPTSafetyChecksNonfatal
 	//mutate:delete cmd/glimpse/node.TestHypervisorCopiesWithoutReadingAStore
 	c.CopyThroughCache = s.Config.Node.Role == "client" && !s.isCommand
+	if s.far != nil {
+		c.OpenRemote = s.far.OpenCopy
+	}
 	service, err := operations.New(c)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,198 @@
+package twins
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"glimpse/backends"
+	"glimpse/bench/testkit"
+	"glimpse/proxy/origin"
+	"glimpse/registry"
+	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/sqltest"
+)
+
+const imageID = "11111111-2222-3333-4444-555555555555"
+
+// view is a store with one object. Views of one place share their test objects.
+type view struct {
+	backends.Store
+	tests    *sync.Map // the time of each write
+	id       backends.Identity
+	size     int64
+	lag      time.Duration
+	err      error // of all reads
+	writeErr error
+	readOnly bool
+}
+
+func (v *view) Stat(context.Context, backends.Locator) (backends.Info, error) {
+	return backends.Info{Size: v.size}, v.err
+}
+
+func (v *view) Identify(context.Context, backends.Locator) (backends.Identity, []backends.Container, error) {
+	return v.id, []backends.Container{v.run}, v.err
+}
+
+func (v *view) run(_ context.Context, step backends.TestStep, name string) error {
+	switch written, ok := v.tests.Load(name); {
+	case step == backends.WriteTest && v.writeErr != nil:
+		return v.writeErr
+	case step == backends.WriteTest:
+		v.tests.Store(name, time.Now())
+	case step == backends.RemoveTest:
+		v.tests.Delete(name)
+	case !ok || time.Since(written.(time.Time)) < v.lag:
+		return backends.ErrNotFound
+	}
+	return nil
+}
+
+// cloud deletes an object in the store old.
+type cloud struct {
+	t                *testing.T
+	db               *sqltest.Store
+	old, twin, third *view
+	key              string
+	guard            *Guard
+}
+
+func newCloud(t *testing.T, key string, stores ...string) *cloud {
+	c := &cloud{t: t, db: sqltest.New(t, 0), key: key}
+	for _, v := range []**view{&c.old, &c.twin, &c.third} {
+		*v = &view{tests: &sync.Map{}, size: 5}
+	}
+	c.guard = New(Config{Registry: c.db, Log: slog.New(slog.DiscardHandler)})
+	c.addImage(imageID, stores...)
+	return c
+}
+
+func (c *cloud) location(store string) image.Location {
+	l := image.LocationIn(store, image.Secret("s3://a:b@"+store+"/images/"+c.key))
+	l.Status = string(image.Active)
+	return l
+}
+
+func (c *cloud) addImage(id string, stores ...string) {
+	m := image.Image{ID: id, Status: image.Active, Visibility: image.Private, Size: new(int64(5))}
+	for _, store := range stores {
+		m.Locations = append(m.Locations, c.location(store))
+	}
+	_, err := c.db.Create(c.t.Context(), m)
+	testkit.Must(c.t, err)
+}
+
+// expect returns the duration of the decision.
+func (c *cloud) expect(want string) time.Duration {
+	c.t.Helper()
+	var list []origin.Store
+	for id, v := range map[string]*view{"old": c.old, "twin": c.twin, "third": c.third} {
+		owns := func(at backends.Locator) bool { return strings.Contains(at.Reveal(), "@"+id+"/") }
+		list = append(list, origin.Store{ID: id, Backend: v, ReadOnly: v.readOnly, Owns: owns})
+	}
+	stores, err := origin.NewStores(list, "", false)
+	testkit.Must(c.t, err)
+	c.guard.Stores, c.guard.Origin = stores, origin.New(origin.Config{Stores: stores})
+	began := time.Now()
+	may, err := c.guard.MayDelete(c.t.Context(), registry.ImageLocation{ImageID: imageID, Location: c.location("old")}, true)
+	got := map[bool]string{true: "delete", false: "end"}[may]
+	if errors.As(err, new(*registry.DoubtError)) && !may {
+		got, err = "doubt", nil
+	}
+	if got != want || err != nil {
+		c.t.Errorf("got %s, want %s: %v", got, want, err)
+	}
+	for _, v := range []*view{c.old, c.twin, c.third} {
+		for name := range v.tests.Range {
+			c.t.Errorf("the test object %s is left", name)
+		}
+	}
+	return time.Since(began)
+}
+
+func TestEachDeletionHasItsOwnProof(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCloud(t, imageID, "twin")
+		c.twin.id.Lags = true
+		if first, second := c.expect("delete"), c.expect("delete"); first != lagTime || second != 0 {
+			t.Errorf("the proofs took %v and %v", first, second)
+		}
+		c.twin.tests = c.old.tests
+		c.expect("end")
+	})
+}
+
+func TestTestObjectHasTimeToAppear(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCloud(t, imageID, "twin")
+		c.twin.tests, c.twin.lag, c.twin.id.Lags = c.old.tests, 20*time.Second, true
+		c.expect("end")
+		c.old.lag, c.twin.lag = time.Hour, time.Hour
+		c.expect("doubt")
+	})
+}
+
+func TestIDsAndTimesNeedNoTestObject(t *testing.T) {
+	c := newCloud(t, imageID, "twin")
+	c.old.readOnly, c.twin.readOnly = true, true
+	c.old.id.Modified, c.twin.id.Modified = time.Unix(100, 0), time.Unix(101, 0)
+	c.expect("doubt")
+	c.twin.id.Modified = time.Unix(103, 0)
+	c.expect("delete")
+	c.old.id.ID, c.twin.id.ID = "1", "1"
+	c.expect("end")
+	c.twin.id.ID = "2"
+	c.expect("delete")
+}
+
+func TestReadOnlyStoresGetNoTestObject(t *testing.T) {
+	c := newCloud(t, imageID, "twin")
+	c.old.writeErr = backends.ErrFull
+	c.expect("delete")
+	c.twin.readOnly = true
+	c.expect("doubt")
+}
+
+func TestTwinThatAnswersNeedsAProof(t *testing.T) {
+	c := newCloud(t, imageID, "third", "twin")
+	c.old.writeErr, c.twin.writeErr = backends.ErrFull, backends.ErrFull
+	c.expect("doubt")
+}
+
+func TestUnreachableTwinNeedsAnotherCopy(t *testing.T) {
+	for _, fault := range []error{backends.ErrUnavailable, backends.ErrNotFound} {
+		c := newCloud(t, imageID, "twin", "third")
+		c.twin.err = fault
+		c.expect("delete")
+		c.third.size--
+		c.expect("doubt")
+		c.third.size++
+		c.addImage("another image", "twin")
+		c.expect("doubt")
+		c.old.err = backends.ErrNotFound // the operator has removed the object
+		c.expect("end")
+	}
+}
+
+func TestMirrorOfObjectWithTokenStays(t *testing.T) {
+	newCloud(t, imageID+"-"+strings.Repeat("a", 32), "twin").expect("end")
+}
+
+func TestURLOfAUserBlocksNoDeletion(t *testing.T) {
+	c := newCloud(t, imageID)
+	c.addImage("another image", "server-of-a-user")
+	c.expect("delete")
+}
+
+func TestNodeOfEarlierVersionMeansDoubt(t *testing.T) {
+	for want, answer := range map[string]error{"doubt": errors.ErrUnsupported, "delete": ErrNoNode} {
+		c := newCloud(t, imageID, "far", "third")
+		c.guard.Remote = func(context.Context, registry.ImageLocation, string, string) (Copy, error) { return nil, answer }
+		c.expect(want)
+	}
+}

@@ -1,0 +1,81 @@
+package sqlstore
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"glimpse/registry"
+	"glimpse/registry/image"
+	"glimpse/registry/sqlstore/internal/engine"
+)
+
+// Twins implements registry.Twins.
+func (db *DB) Twins(ctx context.Context, at image.Location) (all []registry.ImageLocation, err error) {
+	if err := db.prepareScan(ctx); err != nil {
+		return nil, err
+	}
+	err = db.write(ctx, "twins", func(w *writer) (err error) {
+		all, err = w.findTwins(at, engine.Clause{SQL: usedLocations})
+		return err
+	})
+	return all, err
+}
+
+// findTwins returns the twins that match the condition. The search ends with the first location that may share the
+// object. A location that can't be decrypted may name any object, so it gets the URL of at.
+func (w *writer) findTwins(at image.Location, which engine.Clause) (all []registry.ImageLocation, err error) {
+	where := engine.Conditions{which, w.possibleRows(at.URL)}.Join() // most rows can be of deleted images
+	const query = "SELECT l.id, l.value, l.meta_data, l.status, l.image_id FROM image_locations l" +
+		" LEFT JOIN images i ON i.id = l.image_id WHERE "
+	for c, err := range engine.ReadRows(w.Ctx, w, query+where.SQL, where.Args...) {
+		if err != nil {
+			return nil, err
+		}
+		l := registry.ImageLocation{ImageID: c[4].String, Location: w.db.parseLocation(c)}
+		if isEncrypted(l.URL) {
+			w.db.config.Log.Warn("a location can't be decrypted, so the data of deleted images stays in the stores: "+
+				"check metadata_encryption_key, or delete this image", "image", l.ImageID)
+			l.URL = at.URL
+		}
+		//mutate:false TestURLsAreStoredEncrypted
+		if at.IsTwin(l.Location) {
+			if all = append(all, l); at.MayShareObject(l.Location) {
+				break
+			}
+		}
+	}
+	return all, nil
+}
+
+func sharesObject(twins []registry.ImageLocation, at image.Location) bool {
+	return slices.ContainsFunc(twins, func(l registry.ImageLocation) bool { return at.MayShareObject(l.Location) })
+}
+
+// findUsers reports whether a location needs an object of an image. Otherwise it returns the conditions for a
+// permission to delete the object.
+func (w *writer) findUsers(imageID string, at image.Location) (used bool, conditions registry.Disposal, err error) {
+	twins, err := w.findTwins(at, engine.Clause{SQL: usedLocations})
+	for _, l := range twins {
+		conditions |= registry.HasTwin
+		if !strings.EqualFold(l.ImageID, imageID) {
+			conditions |= registry.HasTwinElsewhere
+		}
+	}
+	return sharesObject(twins, at), conditions, err
+}
+
+// WaitingDeletions counts the recorded deletions that have not happened yet, by the id of their store.
+func (db *DB) WaitingDeletions(ctx context.Context) (map[string]int64, error) {
+	defer db.pool.Observe("waiting deletions")()
+	const query = "SELECT store, COUNT(*) FROM glimpse_uploads WHERE locator <> ''" +
+		" AND (state IN ('failed', 'foreign') OR state = 'done' AND lease_until = ?) GROUP BY store"
+	counts := map[string]int64{}
+	for c, err := range engine.ReadRows(ctx, db.pool, query, dueLease) {
+		if err != nil {
+			return nil, db.pool.Wrap(ctx, "waiting deletions", err)
+		}
+		counts[c[0].String] = c[1].Int()
+	}
+	return counts, nil
+}
