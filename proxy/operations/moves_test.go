@@ -71,6 +71,7 @@ func (c *movingCloud) restart() {
 
 // change does one thing that operators do to the store x, and restarts the node.
 func (c *movingCloud) change(what, x, y string) {
+	c.t.Log(what, x, y)
 	st, other := c.config[x], c.config[y]
 	switch what {
 	case "rename":
@@ -214,20 +215,31 @@ func (c *movingCloud) run(r *rand.Rand, withChanges bool) {
 		testkit.Must(c.t, c.work("upload", "", id))
 		_ = c.work("copy", c.images[len(c.images)-1], pick(movingIDs)) // it can have this copy already
 	}
-	var steps []string
-	for range 40 {
-		if withChanges && r.IntN(4) == 0 {
-			what, x, y := pick(movingChanges), pick(movingIDs), pick(movingIDs)
-			steps = append(steps, fmt.Sprintln(what, x, y))
-			c.change(what, x, y)
-			continue
-		}
-		before, what, imageID, store := c.survey(), pick(movingWork), pick(c.images), pick(movingIDs)
-		steps = append(steps, fmt.Sprintln(what, imageID, store, c.work(what, imageID, store)))
-		for promise, holds := range c.survey() {
-			if held, known := before[promise]; !holds && (held || !known) {
-				c.t.Fatalf("no longer true: %s\n%s", promise, steps)
+	for range 30 {
+		switch x, y, chance := pick(movingIDs), pick(movingIDs), r.IntN(12); {
+		case !withChanges || chance > 3:
+			c.workAndCheck(pick(movingWork), pick(c.images), x)
+		case chance > 0:
+			c.change(pick(movingChanges), x, y)
+		default: // a whole move, whose deletions wait for the next change
+			c.change("protect", x, y)
+			for _, id := range c.images {
+				c.workAndCheck("copy", id, y)
+				c.workAndCheck("leave", id, x)
 			}
+			c.change(pick(movingChanges), x, y)
+			c.change("recover", x, y)
+			c.workAndCheck("days", "", "")
+		}
+	}
+}
+
+func (c *movingCloud) workAndCheck(what, imageID, store string) {
+	before := c.survey()
+	c.t.Log(what, imageID, store, c.work(what, imageID, store))
+	for promise, holds := range c.survey() {
+		if held, known := before[promise]; !holds && (held || !known) {
+			c.t.Fatal("no longer true:", promise)
 		}
 	}
 }
@@ -244,7 +256,7 @@ func forEachSequence(t *testing.T, n int, test func(*movingCloud, *rand.Rand)) {
 }
 
 func TestMovesLoseNoData(t *testing.T) {
-	forEachSequence(t, 48, func(c *movingCloud, r *rand.Rand) { c.run(r, true) })
+	forEachSequence(t, 30, func(c *movingCloud, r *rand.Rand) { c.run(r, true) })
 }
 
 func TestWithoutMovesAllDeletedDataGoes(t *testing.T) {
