@@ -16,10 +16,11 @@ import (
 
 // Limits of one run of the reaper.
 const (
-	reapBatch        = 100         // uploads per query
-	reapLimit        = 1000        // attempts per run
-	maxStoreFailures = 3           // failures after which the run skips a store
-	deleteTimeout    = time.Minute // for the data of one upload
+	reapBatch        = 100              // uploads per query
+	reapLimit        = 1000             // attempts per run
+	maxStoreFailures = 3                // failures after which the run skips a store
+	deleteTimeout    = time.Minute      // for the data of one upload
+	maxDoubtTime     = 30 * time.Second // spent on doubts, after which the run skips a store's objects with twins
 )
 
 // Reaper ends the uploads of failed nodes, and deletes the data of failed uploads and deleted images. Each step can
@@ -46,6 +47,7 @@ func (r *Reaper) RunWith(ctx context.Context, access StoreAccess) (Report, error
 	ctx = WithBulkDeletion(ctx)
 	p := reapPass{Reaper: r, access: access, seen: map[string]bool{}, failing: map[string]int{}}
 	p.kept, p.ignoresPauses = map[string]waitingUpload{}, r.pausesEnd.Swap(false)
+	p.doubtTimes = map[string]time.Duration{}
 	maps.Copy(p.kept, r.lastWaiting())
 	defer r.waiting.Store(&p.kept)
 	for p.attempts < reapLimit {
@@ -77,7 +79,8 @@ type reapPass struct {
 	kept          map[string]waitingUpload // see Reaper.waiting
 	ignoresPauses bool
 	attempts      int
-	spared        bool // MayDelete has ended the current deletion
+	doubtTimes    map[string]time.Duration // by store
+	spared        bool                     // MayDelete has ended the current deletion
 }
 
 // reapAll cleans up the uploads. It returns false if none of them was due.
@@ -177,13 +180,16 @@ func (p *reapPass) AbortPublicName(ctx context.Context, store string, name Publi
 
 // try calls fn unless the store has failed too often. A refused object is no failure of the store.
 func (p *reapPass) try(ctx context.Context, store string, fn func(context.Context) error) error {
-	if p.failing[store] >= maxStoreFailures {
+	if p.failing[store] >= maxStoreFailures || p.doubtTimes[store] >= maxDoubtTime {
 		return errSkipped
 	}
 	ctx, cancel := context.WithTimeout(ctx, deleteTimeout)
 	defer cancel()
+	began := time.Now()
 	err := fn(ctx)
-	if image.KindOf(err) == image.Unavailable {
+	if errors.As(err, new(*DoubtError)) { // the next object can have other twins
+		p.doubtTimes[store] += time.Since(began)
+	} else if image.KindOf(err) == image.Unavailable {
 		p.failing[store]++
 	}
 	return err

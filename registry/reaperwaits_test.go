@@ -68,3 +68,41 @@ func TestManyFailingDeletionsBlockNoNewOne(t *testing.T) {
 		}
 	}
 }
+
+// partlyDoubtingDeleter has a proof only for the image "last".
+type partlyDoubtingDeleter struct {
+	recordingDeleter
+	delay  time.Duration
+	reason error
+}
+
+func (d *partlyDoubtingDeleter) MayDelete(_ context.Context, at registry.ImageLocation, _ bool) (bool, error) {
+	if at.ImageID == "last" {
+		return true, nil
+	}
+	time.Sleep(d.delay)
+	return false, &registry.DoubtError{ImageID: "twin", Store: "new", Reason: d.reason}
+}
+
+func TestDoubtsBlockNoOtherDeletion(t *testing.T) {
+	for _, d := range []*partlyDoubtingDeleter{
+		{reason: image.Errorf(image.Unavailable, "No node has the store.")},
+		{reason: errors.New("no proof"), delay: 22 * time.Second},
+	} {
+		testkit.Simulate(t, func(t *testing.T) {
+			s, twin := sqltest.New(t, time.Minute), image.Image{ID: "twin", Status: image.Active, Visibility: image.Private}
+			for _, id := range []string{"a", "b", "c", "d", "e", "f", "last"} {
+				testkit.Must(t, s.AbortUpload(t.Context(), beginUpload(t, s, id, "main").Token, false))
+				twin.Locations = append(twin.Locations, image.Location{URL: image.Secret("file:///moved/" + id), Status: "active"})
+			}
+			_, err := s.Create(t.Context(), twin)
+			testkit.Must(t, err)
+			r, began := newReaper(s, nil), time.Now()
+			r.Deleter = d
+			rep, err := r.RunOnce(t.Context())
+			if err != nil || time.Since(began) > 3*d.delay || d.delay == 0 && (rep.Done != 1 || len(r.Doubts()) != 6) {
+				t.Errorf("%v: %+v with %d doubts after %v: %v", d.reason, rep, len(r.Doubts()), time.Since(began), err)
+			}
+		})
+	}
+}
