@@ -11,7 +11,7 @@
 //   - The package only adds refusals. It deletes nothing but its own test objects.
 //   - Each deletion has its own proof. An earlier proof only saves the wait for a store that shows new objects late.
 //   - Nothing is written to a read-only store.
-//   - A location that a user has named outside all stores blocks no deletion for another image.
+//   - A location that a user has named, and that no store owns or opens, blocks no deletion for another image.
 //
 // No proof shows that the replication of a store passes a deletion on. A crash can leave an empty test object behind.
 // The package has no locks.

@@ -77,7 +77,8 @@ func (g *Guard) MayDelete(ctx context.Context, at registry.ImageLocation, everyw
 	}
 	object, err := g.openIn(ctx, st, origin.Locator(at.ImageID, at.Location))
 	if errors.Is(err, backends.ErrNotFound) {
-		return false, nil
+		// Ceph must finish an interrupted removal. In Swift, a twin can use the segments of a missing object.
+		return st.Traits.FSIDKey != "", nil
 	} else if err != nil {
 		return false, err
 	}
@@ -150,11 +151,24 @@ func (g *Guard) findTwins(
 	} else {
 		all, err = g.locationsOf(ctx, at.ImageID)
 	}
-	return slices.DeleteFunc(all, func(l registry.ImageLocation) bool {
+	all = slices.DeleteFunc(all, func(l registry.ImageLocation) bool {
 		isStored := origin.Locator(l.ImageID, l.Location).IsOwn() || g.Stores.Owner(l.URL) != nil
 		counts := isStored || strings.EqualFold(l.ImageID, at.ImageID) || l.MayShareObject(at.Location)
-		return !counts || !l.IsTwin(at.Location)
-	}), err
+		return !l.IsTwin(at.Location) || !counts && !g.isServed(ctx, l)
+	})
+	return all, cmp.Or(err, ctx.Err())
+}
+
+// isServed reports whether a store opens a location that it does not own, such as one with a former fsid.
+func (g *Guard) isServed(ctx context.Context, l registry.ImageLocation) bool {
+	if !image.IsWithoutSecret(l.URL) { // the login of a user
+		return false
+	}
+	c, err := g.openInTime(ctx, l)
+	if err == nil {
+		c.Close()
+	}
+	return err == nil
 }
 
 func (g *Guard) locationsOf(ctx context.Context, imageID string) ([]registry.ImageLocation, error) {
@@ -235,7 +249,7 @@ func markOutage(err error) error {
 
 // hasCopy reports whether an image keeps complete data without the object, which has the given size.
 func (g *Guard) hasCopy(ctx context.Context, imageID string, size int64, twins []comparison) (bool, error) {
-	if slices.ContainsFunc(twins, func(c comparison) bool {
+	if size > 0 && slices.ContainsFunc(twins, func(c comparison) bool {
 		return c.ImageID == imageID && c.relation == different && c.size == size && origin.IsReadable(c.Location)
 	}) {
 		return true, nil

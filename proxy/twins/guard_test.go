@@ -196,3 +196,19 @@ func TestNodeOfEarlierVersionMeansDoubt(t *testing.T) {
 		c.expect(want)
 	}
 }
+
+// A node removes its test object when its link breaks.
+func TestLostTestObjectIsNoProof(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCloud(t, imageID, "twin")
+		c.twin.tests, c.twin.lag, c.twin.id.Lags = c.old.tests, 20*time.Second, true
+		time.AfterFunc(5*time.Second, c.old.tests.Clear)
+		c.expect("doubt")
+	})
+}
+
+func TestUnreadableTwinIsNoCopy(t *testing.T) {
+	c := newCloud(t, imageID, "twin")
+	c.old.size, c.twin.size = 0, 0
+	c.expect("doubt")
+}

@@ -1,6 +1,7 @@
 package twins
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,8 @@ const (
 	waitLifetime = 5 * time.Minute
 	maxPairs     = 1000
 )
+
+var errNotShown = errors.New("a store does not show its own test object")
 
 // isSame reports whether two copies share data. The error says why the stores prove neither.
 func (g *Guard) isSame(ctx context.Context, a, b Copy) (bool, error) {
@@ -60,11 +63,15 @@ func awaitMark(ctx context.Context, writer, reader Copy, name string, mustWait b
 		switch seen, err := reader.Sees(ctx, name); {
 		case seen || err != nil:
 			return seen, err
-		//mutate:replace TestTestObjectHasTimeToAppear written && =>
 		case written && (isLast || !mustWait):
+			// A node removes its test object when its link breaks.
+			//mutate:replace TestLostTestObjectIsNoProof !stays => !stays && false
+			if stays, err := writer.Sees(ctx, name); !stays || err != nil {
+				return false, cmp.Or(err, errNotShown)
+			}
 			return false, nil
 		case isLast:
-			return false, errors.New("a store does not show its own test object")
+			return false, errNotShown
 		}
 		if err := pause.For(ctx, lookInterval); err != nil {
 			return false, err
