@@ -24,7 +24,6 @@ import (
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/node"
-	"glimpse/cmd/glimpse/osloconfig"
 
 	"github.com/google/renameio/v2"
 )
@@ -60,14 +59,7 @@ func (a adoptCmd) Run(parent context.Context, out io.Writer) error {
 	if _, err := os.Lstat(a.Output); a.Output != "" && err == nil && !a.Force {
 		return errExists(a.Output)
 	}
-	files, dirs := a.Files, a.ConfigDir
-	if len(files) == 0 && len(dirs) == 0 {
-		files = []string{"/etc/glance/glance-api.conf"}
-	}
-	if len(files) == 1 && len(dirs) == 0 {
-		files, dirs = osloconfig.FindFiles(files[0])
-	}
-	settings, err := osloconfig.Read(files, dirs)
+	settings, err := adopt.Read(a.Files, a.ConfigDir, os.Environ())
 	if err != nil {
 		return err
 	}
@@ -190,6 +182,9 @@ func (r *adoptReport) check(ctx context.Context, path string, a adoptCmd) {
 	r.list("some images are not available:", found.Images)
 	if a.Connect || a.GrantAccess {
 		r.checkAccess(ctx, a.User, foldersOutside(c.DataDir, r.result.Paths))
+	}
+	for _, note := range found.Scrubbing {
+		fmt.Fprintln(r, "note:", note)
 	}
 	for _, address := range found.InUse {
 		fmt.Fprintf(r, "%s. If Glance uses it, stop Glance before you start Glimpse, or choose another address with --set\n", address)

@@ -20,6 +20,16 @@ func (db *DB) PendingDeletes(ctx context.Context, age time.Duration, n int) ([]s
 	return ids, db.pool.Wrap(ctx, "pending deletes", err)
 }
 
+// CountPendingDeletes counts the restorable images, and those among them that were deleted longer than age ago.
+func (db *DB) CountPendingDeletes(ctx context.Context, age time.Duration) (all, due int64, err error) {
+	now, err := db.pool.Now(ctx, db.pool)
+	if err == nil {
+		err = db.pool.QueryRowContext(ctx, "SELECT COUNT(*), COUNT(CASE WHEN deleted_at <= ? THEN 1 END) FROM images"+
+			" WHERE deleted = 1 AND status = 'pending_delete'", db.dialect.FormatTime(now.Add(-age))).Scan(&all, &due)
+	}
+	return all, due, db.pool.Wrap(ctx, "pending deletes", err)
+}
+
 // FinishDelete ends the delay of a delete.
 func (db *DB) FinishDelete(ctx context.Context, id string, age time.Duration) (image.Image, error) {
 	return db.changePendingDelete(ctx, "finish delete", id, func(w *writer, old *record) (image.Image, error) {

@@ -2,7 +2,6 @@ package adopt
 
 import (
 	"errors"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -28,7 +27,7 @@ type Path struct {
 }
 
 type converter struct {
-	*osloconfig.Settings
+	Sources
 	*Result
 	several bool   // there are several files, so comments name them
 	port    string // of Glance's API
@@ -44,8 +43,8 @@ const (
 )
 
 // Convert converts the settings of a Glance. The section glimpse, and then sets (key=value), replace converted keys.
-func Convert(s *osloconfig.Settings, sets []string) (*Result, error) {
-	c := &converter{Settings: s, Result: &Result{}, several: len(s.Files()) > 1}
+func Convert(s Sources, sets []string) (*Result, error) {
+	c := &converter{Sources: s, Result: &Result{}, several: len(s.Files()) > 1}
 	c.document.header = "Written by `glimpse adopt` from " + strings.Join(s.Files(), ", ") +
 		".\nThe comments name the settings of Glance. docs/configuration.md describes all keys."
 	c.document.set("data_dir", "/var/lib/glimpse", "")
@@ -64,6 +63,8 @@ func Convert(s *osloconfig.Settings, sets []string) (*Result, error) {
 		own = append(own, v.Name.Option+"="+v.Text)
 	}
 	c.reportIgnored()
+	c.reportStart()
+	converted := document{keys: slices.Clone(c.document.keys)}
 	for i, set := range append(own, sets...) {
 		comment := fromSection
 		if i >= len(own) {
@@ -75,6 +76,7 @@ func Convert(s *osloconfig.Settings, sets []string) (*Result, error) {
 		key, _, _ := strings.Cut(set, "=")
 		c.Paths = slices.DeleteFunc(c.Paths, func(p Path) bool { return overlap(p.Key, key) })
 	}
+	c.keepDeletedImages(converted)
 	c.suggestProxies()
 	c.suggestZones()
 	return c.Result, nil
@@ -113,8 +115,8 @@ func (c *converter) comment(from ...osloconfig.Value) string {
 	var texts []string
 	for _, v := range from {
 		text := v.Name.String()
-		if c.several && v.File != "" {
-			text += " in " + filepath.Base(v.File)
+		if c.several && v.File != "" || slices.Contains(c.variables, v.Name) {
+			text += " in " + placeOf(v)
 		}
 		texts = append(texts, text)
 	}

@@ -15,7 +15,7 @@ import (
 // convertFiles converts files. It returns the result and the text of the new configuration.
 func convertFiles(t *testing.T, files ...string) (*Result, string) {
 	t.Helper()
-	s, err := osloconfig.Read(files, nil)
+	s, err := Read(files, nil, nil)
 	testkit.Must(t, err)
 	r, err := Convert(s, nil)
 	testkit.Must(t, err)
@@ -279,7 +279,7 @@ func TestReleaseOfGlanceDecidesAboutDefaultRules(t *testing.T) {
 }
 
 func TestSetReplacesConvertedKeys(t *testing.T) {
-	s, err := osloconfig.Read([]string{"testdata/kolla-ansible.conf"}, nil)
+	s, err := Read([]string{"testdata/kolla-ansible.conf"}, nil, nil)
 	testkit.Must(t, err)
 	r, err := Convert(s, []string{"listen.api=0.0.0.0:1", "stores={a: {type: file, path: /a}}", "default_store=a", "cluster.label=x"})
 	testkit.Must(t, err)

@@ -48,6 +48,21 @@ func (d *document) index(path string) int {
 	return slices.IndexFunc(d.keys, func(k documentKey) bool { return k.path == path })
 }
 
+// find returns the value of section.key, also if the whole section is one value. nil: the document lacks the key.
+func (d *document) find(path string) *yaml.Node {
+	if i := d.index(path); i >= 0 {
+		return d.keys[i].value
+	}
+	section, key, _ := strings.Cut(path, ".")
+	var values map[string]yaml.Node
+	if i := d.index(section); i >= 0 && d.keys[i].value.Decode(&values) == nil {
+		if n, ok := values[key]; ok {
+			return &n
+		}
+	}
+	return nil
+}
+
 // override sets a key from key=value, in which the value is YAML. Errors lack the value, which may be a password.
 func (d *document) override(set, comment string) error {
 	path, text, ok := strings.Cut(set, "=")

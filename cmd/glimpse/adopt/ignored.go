@@ -81,6 +81,7 @@ var ignored = []struct{ section, options, reason string }{
 // rejected contains settings that need an action.
 var rejected = []struct{ section, options, action string }{
 	{authtoken, "identity_uri auth_host auth_port auth_protocol auth_admin_prefix admin_user admin_password admin_tenant_name admin_token", "Glimpse does not read this old form of the login: set auth.keystone"},
+	{"DEFAULT", "config_source", "this command reads no such source: add its settings as the first file"},
 	{"store_type_location_strategy", "store_type_preference", "give the preferred stores a higher weight: set stores.ID.weight"},
 	{"healthcheck", "disable_by_file_paths enable_by_file_paths", "Glimpse observes one file for all ports: set api.disable_by_file_path"},
 	{"image_format", "vmdk_allowed_types", "Glimpse accepts streamOptimized and monolithicSparse. Convert images of other types before the upload"},

@@ -394,3 +394,6 @@ func (a API) ImageLimits() image.Limits {
 		DiskFormats: a.DiskFormats, ContainerFormats: a.ContainerFormats,
 	}
 }
+
+// MaxScrubTime is the limit of api.scrub_time.
+const MaxScrubTime = 8784 * time.Hour

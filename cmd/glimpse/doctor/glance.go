@@ -26,6 +26,8 @@ type GlanceCheck struct {
 	Heads    []string // revisions of Glance's database schema
 	Images   []string // problems with the data of images, such as missing stores
 	InUse    []string // addresses of the node that are in use, probably by Glance
+
+	Scrubbing []string // notes about the restorable images that the first node deletes
 }
 
 // CheckGlance examines the services of a Glance that the configuration will replace. It changes nothing,
@@ -80,6 +82,7 @@ func (r *GlanceCheck) checkImages(ctx context.Context, parts Parts, c config.Con
 	if len(r.Heads) == 0 {
 		return errors.New("the database has no tables of Glance")
 	}
+	r.Scrubbing = describeScrubbing(ctx, c, db)
 	missing, err := diagnosis.FindUnconfiguredStores(ctx, c, db)
 	if err != nil {
 		return err

@@ -286,6 +286,7 @@ func checkLocations(ctx context.Context, c config.Config, db *sqlstore.DB, r *Re
 	checkLocationQuota(ctx, c, db, r.FindingsLog(SettingDoubtful), func(text string) { r.Skip(text) })
 	findStuckImages(ctx, c, db, r)
 	noteWaitingDeletions(ctx, c, db, r)
+	noteScrubbing(ctx, c, db, r)
 	if c.API.SingleStore || c.Node.Role == "client" || c.Cluster.Edge { // such nodes read through others
 		return nil
 	}

@@ -13,6 +13,6 @@
 //     password.
 //   - The files are only read.
 //
-// Two sources of oslo.config are missing: its command line and its environment variables
-// (OS_GROUP__OPTION). They belong to the running service.
+// Variables (OS_GROUP__OPTION) count only after UseEnvironment. Two sources of oslo.config are missing: its
+// command line, and the drivers of config_source.
 package osloconfig

@@ -30,11 +30,10 @@ func TestSyntaxErrorsNameTheLineWithoutItsText(t *testing.T) {
 	}
 }
 
-// The file in a folder wins over the main file. Glance also reads the files beside it.
+// The file in a folder wins over the main file.
 func TestFilesBesideTheMainFileAreRead(t *testing.T) {
 	dir := t.TempDir()
 	main := write(t, filepath.Join(dir, "glance-api.conf"), "\ufeff[DEFAULT]\r\na = main\r\nb = main\r\nc = main\r\n")
-	write(t, filepath.Join(dir, "glance-image-import.conf"), "[DEFAULT]\na = import\nd = import\n")
 	write(t, filepath.Join(dir, "glance-api.conf.d", "20.conf"), "[DEFAULT]\nb = 20\n")
 	write(t, filepath.Join(dir, "glance-api.conf.d", "10.conf"), "[DEFAULT]\nb = 10\nc = 10\n")
 	write(t, filepath.Join(dir, "glance-api.conf.d", "30.txt"), "nonsense")
@@ -42,7 +41,7 @@ func TestFilesBesideTheMainFileAreRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for option, want := range map[string]string{"a": "main", "b": "20", "c": "10", "d": "import"} {
+	for option, want := range map[string]string{"a": "main", "b": "20", "c": "10"} {
 		if v, _ := s.Get("DEFAULT", option); v.Text != want {
 			t.Errorf("%s = %s", option, v.Text)
 		}

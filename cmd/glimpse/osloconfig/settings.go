@@ -28,7 +28,7 @@ func (n Name) String() string { return "[" + n.Section + "] " + n.Option }
 type Value struct {
 	Name Name // the name in the file, which may be a former one
 	Text string
-	File string
+	File string // "" for an environment variable
 	Line int
 
 	// Unresolved contains the variables in Text that no file sets. The service uses defaults that are unknown here.
@@ -43,19 +43,12 @@ type Settings struct {
 	work  int // text of variables in the value that is being resolved
 }
 
-// FindFiles returns the files and folders that Glance reads together with a configuration file, in their order.
+// FindFiles returns a configuration file, and the folder of the same name if it exists: nova.conf and nova.conf.d.
 func FindFiles(path string) (files, dirs []string) {
-	dir, name := filepath.Split(path)
-	if more := filepath.Join(dir, "glance-image-import.conf"); name == "glance-api.conf" && exists(more) {
-		files = append(files, more)
+	if dir := strings.TrimSuffix(path, ".conf") + ".conf.d"; exists(dir) {
+		dirs = append(dirs, dir)
 	}
-	base := strings.TrimSuffix(name, ".conf")
-	for _, d := range slices.Compact([]string{"glance", base}) {
-		if d = filepath.Join(dir, d+".conf.d"); exists(d) {
-			dirs = append(dirs, d)
-		}
-	}
-	return append(files, path), dirs
+	return []string{path}, dirs
 }
 
 func exists(path string) bool {
@@ -63,9 +56,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// Read parses the files, and then all *.conf files in the folders. The last one with a setting wins.
-func Read(files, dirs []string) (*Settings, error) {
-	s := &Settings{read: map[Name]bool{}}
+// ListFiles returns the *.conf files in the folders, in the order in which a service reads them.
+func ListFiles(dirs []string) (files []string, err error) {
 	for _, dir := range dirs {
 		entries, err := os.ReadDir(dir) // sorted by name
 		if err != nil {
@@ -73,11 +65,21 @@ func Read(files, dirs []string) (*Settings, error) {
 		}
 		for _, e := range entries {
 			if strings.HasSuffix(e.Name(), ".conf") && !strings.HasPrefix(e.Name(), ".") {
-				files = append(slices.Clip(files), filepath.Join(dir, e.Name()))
+				files = append(files, filepath.Join(dir, e.Name()))
 			}
 		}
 	}
-	for _, path := range files {
+	return files, nil
+}
+
+// Read parses the files, and then all *.conf files in the folders. The last one with a setting wins.
+func Read(files, dirs []string) (*Settings, error) {
+	s := &Settings{read: map[Name]bool{}}
+	more, err := ListFiles(dirs)
+	if err != nil {
+		return nil, err
+	}
+	for _, path := range slices.Concat(files, more) {
 		path, err := filepath.Abs(path)
 		if err != nil {
 			return nil, err
@@ -99,7 +101,9 @@ func Read(files, dirs []string) (*Settings, error) {
 // Files returns the paths of all files that were read.
 func (s *Settings) Files() (paths []string) {
 	for _, f := range s.files {
-		paths = append(paths, f.path)
+		if !f.isEnvironment() {
+			paths = append(paths, f.path)
+		}
 	}
 	return paths
 }
@@ -141,7 +145,7 @@ func (s *Settings) Section(section string) (values []Value) {
 func (s *Settings) Get(section, option string, former ...Name) (Value, bool) {
 	names := s.markRead(section, option, former)
 	for _, f := range slices.Backward(s.files) {
-		for _, n := range names {
+		for _, n := range f.validNames(names) {
 			if all := f.values[n]; len(all) > 0 {
 				return s.resolve(f, n, all[len(all)-1], nil), true
 			}
@@ -154,15 +158,56 @@ func (s *Settings) Get(section, option string, former ...Name) (Value, bool) {
 func (s *Settings) GetAll(section, option string, former ...Name) (values []Value) {
 	names := s.markRead(section, option, former)
 	for _, f := range slices.Backward(s.files) {
-		for _, n := range names { // the library returns the values of former names first
+		for _, n := range f.validNames(names) { // the library returns the values of former names first
 			var here []Value
 			for _, a := range f.values[n] {
 				here = append(here, s.resolve(f, n, a, nil))
 			}
 			values = append(here, values...)
 		}
+		if f.isEnvironment() && len(values) > 0 {
+			break
+		}
 	}
 	return values
+}
+
+// InEachFile returns the value that each file, and the environment, has for a setting. The setting stays unread.
+func (s *Settings) InEachFile(section, option string) (values []Value) {
+	n := newName(section, option)
+	for _, f := range s.files {
+		if all := f.values[n]; len(all) > 0 {
+			values = append(values, s.resolve(f, n, all[len(all)-1], nil))
+		}
+	}
+	return values
+}
+
+// Difference is a setting with two values. A file is "" if no file has the setting.
+type Difference struct {
+	Name            Name
+	File, OtherFile string
+}
+
+// Compare returns the settings that have another value in other. The settings stay unread.
+func (s *Settings) Compare(other *Settings) (all []Difference) {
+	last := func(s *Settings, n Name) (Value, bool) {
+		if values := s.InEachFile(n.Section, n.Option); len(values) > 0 {
+			return values[len(values)-1], true
+		}
+		return Value{}, false
+	}
+	seen := map[Name]bool{}
+	for _, f := range slices.Concat(s.files, other.files) {
+		for _, n := range f.order {
+			a, hasA := last(s, n)
+			if b, hasB := last(other, n); !seen[n] && (hasA != hasB || a.Text != b.Text) {
+				all = append(all, Difference{n, a.File, b.File})
+			}
+			seen[n] = true
+		}
+	}
+	return all
 }
 
 func (s *Settings) markRead(section, option string, former []Name) []Name {

@@ -14,7 +14,6 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/adopt"
-	"glimpse/cmd/glimpse/osloconfig"
 	"glimpse/proxy/notifications"
 	"glimpse/registry"
 
@@ -216,7 +215,7 @@ func TestOtherServicesCanUseTheQueuesThatGlimpseCreates(t *testing.T) {
 		file := testkit.TempFile(t, fmt.Appendf(nil, "[DEFAULT]\ncontrol_exchange = shared%d\ntransport_url = rabbit://guest:guest@%s/\n"+
 			"[database]\nconnection = sqlite:///glance.db\n[oslo_messaging_notifications]\ndriver = messagingv2\ntopics = shared%[1]d\n"+
 			"[oslo_messaging_rabbit]\n%[3]s\n", i, broker.Addr, options))
-		settings, err := osloconfig.Read([]string{file}, nil)
+		settings, err := adopt.Read([]string{file}, nil, nil)
 		testkit.Must(t, err)
 		adopted, err := adopt.Convert(settings, nil)
 		testkit.Must(t, err)

@@ -19,7 +19,8 @@ config:
 envSecret: ""
 
 # An existing Secret with a glance-api.conf. `glimpse adopt` converts it at each start. Sections of config
-# replace those of the result; put no passwords there, because the pods show them.
+# replace those of the result; put no passwords there, because the pods show them. Only api.delayed_delete and
+# api.scrub_time stay, unless config has these keys.
 glanceSecret: ""
 
 # Further Secrets with settings of Glance, as sources of a projected volume: pod.etcSources.glance_api of OpenStack-Helm.
