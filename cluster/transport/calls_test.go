@@ -20,7 +20,7 @@ type callLimits struct {
 	longAnswer    bool
 }
 
-// releasedCalls has the limits of 0.6.0. A new call needs no line.
+// releasedCalls has the limits of 0.7.0. A new call needs no line.
 var releasedCalls = map[string]callLimits{
 	"ping": {kiB: 16}, "drop": {kiB: 16}, "list": {kiB: 16}, "popular": {kiB: 16}, "take": {kiB: 16},
 	"report": {kiB: 16}, "vitals": {kiB: 16}, "direct": {kiB: 16}, "support": {kiB: 16, longAnswer: true},
@@ -29,6 +29,7 @@ var releasedCalls = map[string]callLimits{
 	"link": {kiB: 16, ownSlots: 1024}, "via": {kiB: 16, ownSlots: 1024}, "store-work": {kiB: 16, ownSlots: 256},
 	"history": {kiB: 144, longAnswer: true}, "capacity": {kiB: 16, ownSlots: 128},
 	"filler": {kiB: 16, longAnswer: true}, "delegate": {kiB: 144, ownSlots: 128, longAnswer: true},
+	"ahead": {kiB: 16, ownSlots: 256},
 }
 
 // serveCalls starts the node b, and returns a client of the node a.

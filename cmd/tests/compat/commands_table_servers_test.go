@@ -206,6 +206,9 @@ const storeCommands = `
 	~ 0 transfers --image one --kind upload --outcome complete --since 1h --client 127.0.0.1 SOLO |Outcome|OUTCOME
 	~ 0 transfers --image one --kind upload --json SOLO
 	~ 0 transfers --until 1h --request req-1 --slower 1h SOLO
+	~ 0 transfers --by project --kind upload --json SOLO
+	~ 0 transfers --project nobody --kind record --until 1h SOLO
+	2 transfers --by unknown SOLO
 	2 transfers --outcome unknown SOLO
 	~ 0 doctor SOLO
 	~ 0 doctor --json SOLO

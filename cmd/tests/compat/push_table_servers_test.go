@@ -43,7 +43,7 @@ const pushes = `
 	0 push FILES/rootfs.tar --container-format docker --endpoint SOLO_URL
 
 	# Kernels and ramdisks.
-	1 push FILES/ironic-python-agent.kernel --endpoint SOLO_URL
+	0 push FILES/ironic-python-agent.kernel --endpoint SOLO_URL
 	0 push FILES/vmlinuz --endpoint SOLO_URL
 	0 push FILES/Image.gz --endpoint SOLO_URL
 	0 push FILES/ironic-python-agent.initramfs --endpoint SOLO_URL

@@ -4,9 +4,11 @@ package systest
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -147,12 +149,14 @@ func TestReachedNetworksSurviveUpgradeAndWayBack(t *testing.T) {
 	}
 }
 
-// Each version lists the transfers that the other one has recorded.
+// Each version lists the transfers and the events that the other one has recorded.
 func TestHistorySurvivesUpgradeAndWayBack(t *testing.T) {
 	t.Parallel()
 	last, current := testenv.BuildRelease(t, testenv.LastRelease(t)).Binary, testenv.Binary(t)
 	n := testenv.NewGlimpse(t)
 	var ids []string
+	type event struct{ Time, Kind, Text string }
+	var earlier []event
 	for i, program := range []string{last, current, last} {
 		n.SetBinary(program)
 		n.Start()
@@ -163,6 +167,15 @@ func TestHistorySurvivesUpgradeAndWayBack(t *testing.T) {
 					t.Errorf("start %d: the upload of %s is missing in %s", i, id, out)
 				}
 			}
+			var found struct{ Events []event }
+			testkit.WaitUntil(t, "each start is an event", func() bool {
+				testkit.Must(t, json.Unmarshal([]byte(runOn(t, n, command, "transfers --json --since 24h")), &found))
+				return len(found.Events) > i
+			})
+			if slices.ContainsFunc(earlier, func(e event) bool { return !slices.Contains(found.Events, e) }) {
+				t.Errorf("start %d: the events %v lack one of %v", i, found.Events, earlier)
+			}
+			earlier = found.Events
 		}
 		id, _ := uploadBytes(t, on(t, n.API), "disk", testkit.DataBytes(t, 1000))
 		ids = append(ids, id)
