@@ -28,7 +28,7 @@ type Query struct {
 	ExactNames bool
 
 	Sort   []SortKey // empty: created_at descending; the id is always the last key
-	Marker string    // id of the last image of the previous page; Invalid if the caller can't see it
+	Marker string    // id of the last image of the previous page; Invalid if the caller neither sees nor owned it
 	Limit  int       // 0: the page is empty
 
 	// MaxBytes ends the page with the image that brings the sum of all MemorySize values to it. 0: no limit.

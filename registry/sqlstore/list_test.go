@@ -429,9 +429,11 @@ func testMarker(t *testing.T, r registry.Registry) {
 	testkit.Must(t, list("p9", secret.ID))
 	testkit.Must(t, list("p8", public.ID))
 	testkit.Must(t, list("p8", hidden.ID)) // hidden from lists only
-	gone := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
-	deleteImage(t, r, gone.ID)
-	checkKind(t, list("p1", gone.ID), image.Invalid)
+	deleteImage(t, r, public.ID)
+	checkKind(t, list("p8", public.ID), image.Invalid)
+	checkKind(t, list("", public.ID), image.Invalid)
+	testkit.Must(t, list("p9", public.ID))
+	checkDeletionWhilePaging(t, r)
 	shared := dbtest.NewQueuedImage()
 	shared.Owner = ptr("p9")
 	dbtest.CreateImage(t, r, shared)
@@ -440,6 +442,33 @@ func testMarker(t *testing.T, r registry.Registry) {
 	testkit.Must(t, err)
 	testkit.Must(t, list("p8", shared.ID)) // pending is enough to see it
 	deleteImage(t, r, shared.ID)
+}
+
+func checkDeletionWhilePaging(t *testing.T, r registry.Registry) {
+	for i, key := range []registry.SortKey{
+		{Field: "created_at", Desc: true}, {Field: "name"}, {Field: "size"}, {Field: "id"},
+		{Field: "updated_at"}, {Field: "status", Desc: true},
+	} {
+		q := registry.Query{Project: "p7", Owner: ptr("p7"), Sort: []registry.SortKey{key}, Limit: 2}
+		if i%2 == 0 {
+			q.Project, q.Admin = "p6", true
+		}
+		for range 5 {
+			m := dbtest.NewQueuedImage()
+			m.Owner = q.Owner
+			dbtest.CreateImage(t, r, m)
+		}
+		for _, want := range []int{2, 2, 1, 0} {
+			page, err := r.List(t.Context(), q)
+			if err != nil || len(page) != want {
+				t.Fatalf("%+v: a page has %d images, want %d: %v", key, len(page), want, err)
+			}
+			for _, m := range page {
+				deleteImage(t, r, m.ID)
+				q.Marker = m.ID
+			}
+		}
+	}
 }
 
 func testWhole(t *testing.T, r registry.Registry) {
