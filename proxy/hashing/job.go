@@ -229,7 +229,15 @@ func (s *Service) checkChanged(ctx context.Context, m image.Image, l image.Locat
 		return fmt.Errorf("hashing: the object has %d bytes, not %d: %w", now.Size, a.Object.Size, chunk.ErrChanged)
 	}
 	p := registry.Pin{LocationID: l.ID, Size: a.Object.Size, Validator: now.Validator}
-	if now.Validator == a.Pin.Validator {
+	if a.Outdated {
+		// An old copy of the record must not mark the new data as wrong.
+		current, err := s.cfg.Registry.Get(ctx, m.ID)
+		//mutate:false proxy/operations.TestReplacedDataFollowsItsRecord
+		if err != nil || !equal(current.HashValue, m.HashValue) {
+			return cmp.Or(err, origin.ErrBadData)
+		}
+		a.Object.Key = s.cfg.Origin.LocationKey(m, l, p.Size, p.Validator) // the former key can have the former data
+	} else if now.Validator == a.Pin.Validator {
 		again, err := s.cfg.Origin.StatObject(ctx, a.Resolved)
 		if err != nil || again.Validator == now.Validator || again.Size != now.Size {
 			return cmp.Or(err, chunk.ErrChanged) // another reason than the validator
@@ -253,7 +261,7 @@ func (s *Service) checkChanged(ctx context.Context, m image.Image, l image.Locat
 		s.cfg.Log.ErrorContext(ctx, "the data of an image has changed, and does not have the hash in its record: it is not served any more", "image", m.ID, "location", l.ID)
 		return origin.ErrBadData
 	}
-	s.cfg.Log.InfoContext(ctx, "the object of an image has changed, but its data is the same", "image", m.ID, "location", l.ID)
+	s.cfg.Log.InfoContext(ctx, "the object of an image has changed, and matches its record", "image", m.ID, "location", l.ID)
 	a.Object.Validator = p.Validator
 	return s.SaveDigests(ctx, m, l, a.Object, d)
 }

@@ -9,6 +9,7 @@
 //   - A cache key contains a hash only if Glimpse has computed this hash itself. Otherwise the owner of an image could claim
 //     the hash of another image and read its data.
 //   - Data has a key that images share only while its manifest is complete (manifest.go).
+//   - A computed hash is not used once the record has another size, or another hash of this algorithm (outdated.go).
 //   - OpenRange computes the key of the object again and refuses a different one. An object that another node names can
 //     therefore not lead to the data of another image.
 //   - Each read sends the pinned validator, so that a reader never gets a mix of two versions.

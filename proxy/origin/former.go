@@ -50,7 +50,7 @@ func (s *Source) findReplaced(ctx context.Context, m image.Image, o chunk.Object
 		return r, true, nil
 	}
 	replaced, err := s.cfg.Registry.ReplacedLocations(ctx, m.ID)
-	m.Size = &o.Size
+	m.Size, m.HashValue = &o.Size, nil // the record describes the new object
 	for _, l := range replaced {
 		if l.ID == id {
 			r, err = s.ResolveLocation(ctx, m, l)

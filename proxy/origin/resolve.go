@@ -116,6 +116,8 @@ func (s *Source) resolveWith(ctx context.Context, m image.Image, l image.Locatio
 	old, fresh, known := s.recall(m.ID, l.ID)
 	//mutate:replace TestLocationWithReusedIDIsResolvedAgain known && old.identity == l.Identity(m.ID) => known
 	known = known && old.identity == l.Identity(m.ID)
+	//mutate:delete proxy/operations.TestReplacedDataFollowsItsRecord
+	known = known && !isOutdated(m, old.Object.Size, old.ImageHash)
 	if known && fresh {
 		return old, nil
 	}
@@ -159,6 +161,10 @@ func (s *Source) lookUp(ctx context.Context, m image.Image, l image.Location, wr
 	c, hashed, err := s.content(ctx, m, l, pin.Size)
 	if err != nil {
 		return Resolved{}, err
+	}
+	//mutate:false proxy/operations.TestReplacedDataFollowsItsRecord
+	if needsNewHash(c, hashed, pin.Size) {
+		return s.resolveAfterHashing(ctx, m, l)
 	}
 	r := s.combine(m, l, st, placement, pin, nil)
 	//mutate:replace TestUnverifiedHashGivesNoAccessToOtherData hashed { => hashed || m.HashValue != nil { c.Key = "c:sha512:" + *m.HashValue
@@ -234,20 +240,26 @@ func (s *Source) StagedObject(m image.Image, st *Store, c registry.VerifiedConte
 }
 
 // content returns the hash that Glimpse has computed for a location, or else for another one with the same size. Its
-// manifest then shows, chunk by chunk, whether both hold the same data.
+// manifest then shows, chunk by chunk, whether both hold the same data. An outdated hash comes with ok=false.
 func (s *Source) content(ctx context.Context, m image.Image, l image.Location, size int64) (c registry.VerifiedContent, ok bool, err error) {
 	if c, ok, err = s.cfg.Registry.VerifiedContent(ctx, l.ID); ok || err != nil {
-		return c, ok, err
+		return c, ok && !isOutdatedContent(m, c), err
 	}
 	for _, o := range m.Locations {
 		if o.ID == l.ID || !IsReadable(o) {
 			continue
 		}
-		if c, ok, err = s.cfg.Registry.VerifiedContent(ctx, o.ID); err != nil || ok && c.Size == size {
-			return c, ok, err
+		other, found, err := s.cfg.Registry.VerifiedContent(ctx, o.ID)
+		if err != nil {
+			return c, false, err
+		}
+		if found && other.Size == size {
+			if c = other; !isOutdatedContent(m, c) {
+				return c, true, nil
+			}
 		}
 	}
-	return registry.VerifiedContent{}, false, nil
+	return c, false, nil
 }
 
 // A resolved location changes only when its data has been hashed or found to be bad. This node forgets the location then. If

@@ -1,0 +1,44 @@
+package operations
+
+import (
+	"bytes"
+	"testing"
+
+	"glimpse/backends/backendtest"
+	"glimpse/bench/testkit"
+	"glimpse/registry/image"
+)
+
+// An operator replaces an object and the hashes in its record, in either order, while the cache has the former data.
+func TestReplacedDataFollowsItsRecord(t *testing.T) {
+	data := backendtest.MakeData(2000)
+	for _, size := range []int64{999, 1000, 1001} {
+		for _, isRecordFirst := range []bool{false, true} {
+			b, later := newBench(t, nil), data[1:][:size]
+			former, err := b.upload(b.queued(nil), bytes.NewReader(data[:1000]), 1000)
+			testkit.Must(t, err)
+			_, err = b.read(former)
+			testkit.Must(t, err)
+			m, err := b.reg.Update(t.Context(), former.ID, func(m *image.Image) error {
+				withHash(later)(m)
+				m.Size, m.Checksum = &size, ptr(md5Of(later))
+				return nil
+			})
+			testkit.Must(t, err)
+			if isRecordFirst {
+				if got, err := b.read(m); err == nil {
+					t.Errorf("size %d: %d bytes contradict the record", size, len(got))
+				}
+			}
+			b.store.Replace(object(m), later)
+			for range 2 {
+				if got, err := b.read(m); err != nil || !bytes.Equal(got, later) {
+					t.Errorf("size %d, record first: %t: got %d other bytes, %v", size, isRecordFirst, len(got), err)
+				}
+				if got, _ := b.read(former); bytes.Equal(got, later) {
+					t.Errorf("size %d: a request with the former record gets the new data", size)
+				}
+			}
+		}
+	}
+}
