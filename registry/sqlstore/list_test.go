@@ -446,8 +446,12 @@ func testMarker(t *testing.T, r registry.Registry) {
 
 func checkDeletionWhilePaging(t *testing.T, r registry.Registry) {
 	for i, key := range []registry.SortKey{
-		{Field: "created_at", Desc: true}, {Field: "name"}, {Field: "size"}, {Field: "id"},
-		{Field: "updated_at"}, {Field: "status", Desc: true},
+		{Field: "created_at", Desc: true},
+		{Field: "name"},
+		{Field: "size"},
+		{Field: "id"},
+		{Field: "updated_at"},
+		{Field: "status", Desc: true},
 	} {
 		q := registry.Query{Project: "p7", Owner: ptr("p7"), Sort: []registry.SortKey{key}, Limit: 2}
 		if i%2 == 0 {
