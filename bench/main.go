@@ -56,6 +56,7 @@ var workloads = append([]workloadKind{
 	{"tls", runTLS},
 	{"cold", runCold},
 	{"peers", runPeers},
+	{"weeks", runWeeks},
 	{"limited", runLimited},
 	{"slow-store-s3", runSlowS3},
 	{"slow-store-glance", runSlowGlance},
@@ -92,7 +93,7 @@ func groupOf(workload string) string {
 var withForwarding = []string{"sites", "site-rules", "far-sites", "scale", slowStoreGroup}
 
 // withLongRounds lists the workloads whose own rounds take minutes. Beside releases, each of their runs has one round.
-var withLongRounds = []string{"balancer", "nodes", "scale", slowStoreGroup}
+var withLongRounds = []string{"balancer", "nodes", "weeks", "scale", slowStoreGroup}
 
 const defaultSize = 512 << 20
 

@@ -17,6 +17,7 @@ type scaleRow struct {
 	racks     bool // each node is a zone with its own clients
 	unequal   bool // the last node has a quarter of the link
 	ownImages bool // each client needs another image
+	fullDisks bool // with snapshots that nobody has read
 	reno      bool // without fair queues, and compared with the last release
 	glance    *testenv.GlanceRelease
 	fault     relayFault
@@ -30,6 +31,10 @@ var scaleRows = []scaleRow{
 	{name: "64mib-32", nodes: 32, mib: 64, mbit: 50, shares: []float64{0.65}},
 	{name: "256mib-8", nodes: 8, mib: 256, mbit: 200, shares: []float64{0.85}},
 	{name: "256mib-16", nodes: 16, mib: 256, mbit: 200, shares: []float64{0.8}},
+	{
+		name: "full-disks", nodes: 16, mib: 256, mbit: 200, shares: []float64{0.8}, fullDisks: true,
+		note: "Unread snapshots fill the disk caches.",
+	},
 	{name: "1gib", nodes: 8, mib: 1024, mbit: 400, shares: []float64{0.85}},
 	{name: "racks", nodes: 8, mib: 256, mbit: 200, shares: []float64{0.8}, racks: true, note: "Each node is a zone with 4 of the clients."},
 	{name: "unequal", nodes: 8, mib: 64, mbit: 100, shares: []float64{0.7, 0.75}, unequal: true, note: "One node has a quarter of this rate."},

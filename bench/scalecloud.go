@@ -31,6 +31,11 @@ func (l *workload) startScaleCloud(r scaleRow) *scaleCloud {
 	for i := range scaleClients {
 		c.cloud.lan.AddClientAddress(clientAddress(i))
 	}
+	if r.fullDisks {
+		for _, g := range c.cloud.nodes {
+			g.sets = append(g.sets, fmt.Sprint("cache.disk.size=", r.size()*9/8))
+		}
+	}
 	if r.racks {
 		var networks []string
 		for i := range r.nodes {
@@ -85,9 +90,29 @@ func (c *scaleCloud) beginRound() {
 		c.cloud.lan.SetLink(m, c.row.link(i))
 	}
 	c.restartNewNodes(c.cloud, c.row.nodes)
+	if c.row.fullDisks {
+		c.fillDisks()
+	}
 	// After a start, each node connects to each other one, and compares its settings. On one machine, this work would take the cores
 	// from the storm.
 	c.check(pause.For(c.ctx, time.Duration(c.row.nodes)*time.Second/2))
+}
+
+// fillDisks uploads snapshots until no disk cache has space for a chunk. It waits until their owners have fetched them.
+func (c *scaleCloud) fillDisks() {
+	const size, chunkOnDisk = 32 << 20, 5 << 20
+	for _, g := range c.cloud.nodes {
+		limit := c.sumMetric("glimpse_cache_disk_limit_bytes", g)
+		for sent := 0.0; c.sumMetric(diskBytes, g)+chunkOnDisk < limit; sent += size {
+			if sent > 4*limit {
+				c.Fatalf("snapshots don't fill the disk cache")
+			}
+			c.uploadNew(g, size, true)
+		}
+	}
+	for before, now := -1.0, 0.0; before != now; before, now = now, c.sumMetric(peerReads, c.cloud.nodes...) {
+		c.wait(3 * time.Second)
+	}
 }
 
 // stormResults has one value for each round.
@@ -135,20 +160,24 @@ func (c *scaleCloud) sentSince(before []float64) []float64 {
 	return sent
 }
 
-const storeReads = `glimpse_origin_read_bytes_total{for="fill"`
+const (
+	storeReads = `glimpse_origin_read_bytes_total{for="fill"`
+	peerReads  = "glimpse_peer_read_bytes_total"
+	diskBytes  = `glimpse_cache_bytes{tier="disk"`
+)
 
 // sumMetric adds the series with a prefix, of those nodes that run.
-func (c *scaleCloud) sumMetric(prefix string, nodes ...*glimpse) (sum float64) {
+func (l *workload) sumMetric(prefix string, nodes ...*glimpse) (sum float64) {
 	for _, g := range nodes {
 		if g.process == nil {
 			continue
 		}
-		text, err := g.send(c.ctx, http.MethodGet, g.opsURL("/metrics"), nil)
-		c.check(err)
+		text, err := g.send(l.ctx, http.MethodGet, g.opsURL("/metrics"), nil)
+		l.check(err)
 		for line := range strings.SplitSeq(string(text), "\n") {
 			if strings.HasPrefix(line, prefix) {
 				v, err := strconv.ParseFloat(line[strings.LastIndex(line, " ")+1:], 64)
-				c.check(err)
+				l.check(err)
 				sum += v
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
@@ -29,6 +30,8 @@ type Config struct {
 	ReadAhead    int            // chunks that a sequential reader requests in advance
 	FetchStreams int            // concurrent fetches for one sequential reader; at least 1
 	Manifests    Manifests      // may be nil
+	// DiskCheckInterval lets simulations of weeks check the disk less often. 0: disk.CheckInterval.
+	DiskCheckInterval time.Duration
 	// SpareStreams returns the number of requests to the origin of an object up to which this node reads ahead for
 	// others (scout.go). isThrottled: the origin asks for fewer requests. nil: only the window of a reader reads ahead.
 	SpareStreams func(ctx context.Context, o chunk.Object) (streams int, isThrottled bool)

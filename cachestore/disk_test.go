@@ -235,7 +235,7 @@ func TestConcurrentReadersQueueChunkOnce(t *testing.T) {
 	var wg sync.WaitGroup
 	s.pool.mu.Lock() // the readers wait here after they have found the chunk clean
 	for range 8 {
-		wg.Go(func() { s.disk.recordUse(e) })
+		wg.Go(func() { s.disk.enqueueIfMissing(e, s.useOf(chunk.Object{}, 0)) })
 	}
 	time.Sleep(10 * time.Millisecond)
 	s.pool.mu.Unlock()

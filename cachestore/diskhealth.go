@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"glimpse/cachestore/disk"
 	"glimpse/registry/pause"
@@ -31,8 +32,8 @@ func (q *writeBackQueue) followFault() {
 }
 
 // watchDisk checks the disk until ctx ends.
-func (q *writeBackQueue) watchDisk(ctx context.Context) {
-	for pause.For(ctx, disk.CheckInterval) == nil {
+func (q *writeBackQueue) watchDisk(ctx context.Context, interval time.Duration) {
+	for pause.For(ctx, interval) == nil {
 		q.tier.Check(ctx)
 		q.releaseAbandoned()
 	}

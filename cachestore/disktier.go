@@ -7,6 +7,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
+	"glimpse/cachestore/evict"
 )
 
 // diskTier is the part of disk.Tier that a Store uses. Tests replace it.
@@ -18,8 +19,10 @@ type diskTier interface {
 	Reserve(n int) bool
 	WriteChunk(ctx context.Context, key chunk.Key, index int, data []byte, d chunk.Digest) error
 	MarkZero(key chunk.Key, index int) error
-	Admit(key chunk.Key, index int) bool
-	Touch(key chunk.Key, index int)
+	Admit(key chunk.Key, index, n int, u evict.Use) bool
+	Touch(key chunk.Key, index int, u evict.Use)
+	PurposeOf(key chunk.Key) (chunk.Purpose, bool)
+	ArchiveBytes() int64
 	Retain(extents map[chunk.Key][]bool)
 	RemoveChunk(key chunk.Key, index int)
 	RemoveCorrupt(key chunk.Key, index int) bool

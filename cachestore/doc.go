@@ -32,6 +32,9 @@
 // a chunk from another node when this node becomes its owner. AddForm keeps the compressed
 // form of a chunk beside it (forms.go).
 //
+// A full disk keeps the chunks whose loss would cost the most (package evict). It learns the purpose of each read, and
+// whether this node owns the chunk (uses.go).
+//
 // Guarantees, and the failure that each one prevents:
 //
 //   - The last 64 KiB that a response needs of a chunk (an eighth of a small chunk) are sent

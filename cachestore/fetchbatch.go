@@ -118,6 +118,7 @@ func (b *fetchBatch) fetchChunk(in *sourceReader, f *chunkFetch, last bool) (fet
 	if f.expected, err = s.expectedDigest(b.ctx, b.object, f.id.index); err != nil {
 		return fetchResult{}, err
 	}
+	s.touch(b.object, f.id.index, b.level.useOf(b.object, f.id.index)) // the write may come before the reader
 	switch err := in.readChunk(f, f.addReceived); {
 	//mutate:false TestReaderContinuesWhenSourceCorrectsChunk
 	case errors.Is(err, chunk.ErrCorrected):
@@ -330,11 +331,11 @@ func (b *fetchBatch) finish(in *sourceReader, f *chunkFetch, res fetchResult) {
 			endChange()
 		}
 	case inserted && dirty:
-		s.disk.enqueueDirty(e)
+		s.disk.enqueueDirty(e, b.level.useOf(b.object, id.index))
 	// The extent may have become popular during the fetch.
 	//mutate:replace cluster/routing.TestStormLeavesCopiesOnDisk b.level.keepsOnDisk(b.object, f.id.index) => false
 	case inserted && (b.toDisk || b.level.keepsOnDisk(b.object, f.id.index)):
-		s.disk.enqueue(e)
+		s.disk.enqueue(e, b.level.useOf(b.object, id.index))
 	case dirty:
 		s.memory.markClean(e)
 	}

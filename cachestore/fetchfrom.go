@@ -24,6 +24,7 @@ func (l *Level) FetchFrom(ctx context.Context, o chunk.Object, index int, source
 	l = l.fetchingLevel(o, index)
 	for range maxLookups {
 		if l.keepResident(o, index) {
+			s.touch(o, index, s.useOf(o.With(chunk.ForArchive), index)) // a further copy may be the owner's copy now
 			return nil
 		}
 		if _, err := s.expectedDigest(ctx, o, index); err != nil {
@@ -57,24 +58,23 @@ func (l *Level) Restore(ctx context.Context, o chunk.Object, index int) (restore
 	if at.keepOnDisk != nil && !at.keepOnDisk(o, l.store.geometry.ExtentOf(index)) {
 		return false, nil
 	}
-	err = at.FetchFrom(ctx, o, index, nil)
+	err = at.FetchFrom(ctx, o.With(chunk.ForLater), index, nil)
 	return err == nil, err
 }
 
-// RecordUse makes the disk tier evict a cached chunk later, as if a client had read it. A chunk that
+// RecordUse makes the disk tier keep a cached chunk as a second copy. It counts no read. A chunk that
 // is only in memory is written to disk. RecordUse does no I/O.
 func (s *Store) RecordUse(o chunk.Object, index int) {
 	if !s.usesDisk(o) || !s.addUser() {
 		return
 	}
 	defer s.removeUser()
-	id := s.currentID(o, index)
-	if e := s.memory.pin(id); e != nil {
+	u := s.useOf(o.With(chunk.ForPopular), index)
+	s.touch(o, index, u)
+	if e := s.memory.pin(s.currentID(o, index)); e != nil {
 		defer s.memory.unpin(e)
-		s.disk.recordUse(e)
-		return
+		s.disk.enqueueIfMissing(e, u)
 	}
-	s.disk.tier.Touch(id.key, id.index)
 }
 
 // keepResident reports whether a chunk is resident. It writes a chunk that is only in
@@ -87,12 +87,9 @@ func (l *Level) keepResident(o chunk.Object, index int) bool {
 		return s.IsResident(o, index)
 	}
 	defer s.memory.unpin(e)
-	if !l.keepsOnDisk(o, index) {
-		return true
-	}
-	if _, _, _, ok := s.disk.tier.Lookup(id.key, id.index); !ok {
+	if l.keepsOnDisk(o, index) {
 		//mutate:delete TestFetchFromWritesMemoryChunkToDisk
-		s.disk.enqueue(e)
+		s.disk.enqueueIfMissing(e, l.useOf(o, index))
 	}
 	return true
 }

@@ -10,6 +10,7 @@ import (
 
 	"glimpse/cachestore/blake3"
 	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/evict"
 )
 
 // A form is a shorter representation of a chunk, such as its compressed bytes. The disk tier keeps forms like chunks,
@@ -161,7 +162,7 @@ func (s *Store) openDiskForm(ctx context.Context, o chunk.Object, id chunkID, so
 	f, err := s.loadForm(file, id, source)
 	switch {
 	case err == nil:
-		s.disk.tier.Touch(id.key, id.index)
+		s.disk.tier.Touch(id.key, id.index, evict.Use{Reads: chunk.OneRead})
 		return f, true
 	case errors.Is(err, errFormOfOtherBytes):
 		s.disk.tier.RemoveChunk(id.key, id.index)

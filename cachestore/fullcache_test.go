@@ -47,7 +47,7 @@ func TestNewDigestsAreKeptAfterManyPopularOnes(t *testing.T) {
 	}
 }
 
-// A full disk admits a chunk at its second request. So the origin sends an image that is larger than the memory twice.
+// If popular data fills the whole disk, a large new image gets all of its space only at its second read.
 func TestNewImagesAreCachedAfterManyPopularOnes(t *testing.T) {
 	for _, tt := range []struct {
 		name                        string

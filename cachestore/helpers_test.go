@@ -16,6 +16,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
+	"glimpse/cachestore/evict"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -251,10 +252,12 @@ func (t *fakeDisk) MarkZero(key chunk.Key, i int) error {
 	return nil
 }
 
-func (t *fakeDisk) Admit(chunk.Key, int) bool   { return true }
-func (t *fakeDisk) Touch(chunk.Key, int)        {}
-func (t *fakeDisk) Retain(map[chunk.Key][]bool) {}
-func (t *fakeDisk) RetainLimit() int64          { return 0 }
+func (t *fakeDisk) Admit(_ chunk.Key, _, n int, _ evict.Use) bool { return t.Reserve(n) }
+func (t *fakeDisk) PurposeOf(chunk.Key) (chunk.Purpose, bool)     { return chunk.ForLater, true }
+func (t *fakeDisk) ArchiveBytes() int64                           { return 0 }
+func (t *fakeDisk) Touch(chunk.Key, int, evict.Use)               {}
+func (t *fakeDisk) Retain(map[chunk.Key][]bool)                   {}
+func (t *fakeDisk) RetainLimit() int64                            { return 0 }
 
 func (t *fakeDisk) RemoveChunk(key chunk.Key, i int) {
 	t.mu.Lock()

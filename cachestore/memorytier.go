@@ -22,6 +22,7 @@ type entry struct {
 	length      int          // of the chunk
 	reservation *reservation // nil if the chunk was not fetched
 	isUnread    atomic.Bool  // the chunk was read ahead, and waits for its first reader
+	write       evict.Use    // the reason for the write to disk; belongs to the goroutine that has the dirty entry
 
 	mu          sync.Mutex
 	id          chunkID      // changes when the object is renamed
@@ -86,9 +87,8 @@ type memoryTier struct {
 	holds    []hold // the oldest first
 }
 
-// NewChunkShare is the share of the memory for chunks that were read once, if there is a disk tier. A
-// full disk admits a chunk at its second read, so the chunk should stay in memory until then. In
-// bench/sim, half of the memory gives up to two points more hits than the tenth in the S3-FIFO paper.
+// NewChunkShare is the share of the memory for chunks that were read once, if there is a disk tier.
+// A full disk may refuse a chunk until its second read.
 // The other half keeps popular chunks, which saves reads from disk.
 const NewChunkShare = 0.5
 

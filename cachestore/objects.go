@@ -172,7 +172,8 @@ func (s *Store) Objects() []chunk.Object {
 	return slices.Collect(maps.Values(found))
 }
 
+// withKey returns an object as the cache lists it.
 func withKey(o chunk.Object, key chunk.Key) chunk.Object {
-	o.Key = key
+	o.Key, o.Purpose = key, chunk.ForClient
 	return o
 }

@@ -63,6 +63,7 @@ type currentChunk struct {
 	finishedFetch *chunkFetch // joined until the reader leaves the chunk, which keeps its reservation
 	disk          diskChunk
 	badDisk       diskChunk // corrupt, but partly sent: the replacement must have the same bytes
+	sent          int64     // bytes, except those of a chunk of zeros
 	fetched       bool      // the reader had to wait for a fetch
 	retried       bool      // see shouldRetry
 	foreignFails  int       // failed fetches for other images; see shouldRetry
@@ -203,6 +204,7 @@ func (r *reader) finishFetch() {
 }
 
 func (r *reader) leaveChunk() {
+	r.endUse()
 	r.leaveFetch()
 	r.finishFetch()
 	for _, c := range []diskChunk{r.current.disk, r.current.badDisk} {
@@ -228,6 +230,7 @@ func (r *reader) enterChunk() error {
 	r.leaveChunk()
 	r.current.index = index
 	r.reportRead(index)
+	r.beginUse()
 	r.current.fetch = r.window.takeFetch(index)
 	switch {
 	case r.current.fetch == nil:

@@ -65,12 +65,19 @@ func (c *sentChunks) forgetAll() {
 func (r *sourceReader) countRefetch(id chunkID, length int64) {
 	b, s := r.batch, r.batch.level.store
 	isFromOrigin := b.byteSource() == sourceOrigin && len(r.senders) == 0
-	if !isFromOrigin || b.object.MemoryOnly || s.disk != nil && s.disk.health.down.Load() || !s.sent.add(id) {
+	needsSpace := !b.object.MemoryOnly && b.object.Purpose != chunk.ForArchive
+	if !isFromOrigin || !needsSpace || s.disk != nil && s.disk.health.down.Load() || !s.sent.add(id) {
 		return
 	}
-	// Another program may have deleted the file from a disk that has space.
-	if s.disk == nil || s.disk.tier.Stats().Evicted+s.stats.bytesNotOnDisk.Load() > s.stats.refetched.Load() {
+	if s.disk == nil || s.lacksDiskSpace() {
 		s.stats.refetched.Add(length)
 		r.meter.AddRefetched(length)
 	}
+}
+
+// lacksDiskSpace is false if a chunk was lost for another reason, for example because another program has deleted its
+// file. The space of unread snapshots is as good as free.
+func (s *Store) lacksDiskSpace() bool {
+	d := s.disk.tier.Stats()
+	return d.Evicted+s.stats.bytesNotOnDisk.Load() > s.stats.refetched.Load() && s.disk.tier.ArchiveBytes() <= d.Limit/10
 }

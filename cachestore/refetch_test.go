@@ -23,6 +23,14 @@ func TestOnlyEvictedDataCountsAsRefetched(t *testing.T) {
 		"removed":    {small, func(l *diskLab, _ *sickDisk) { l.Drop("p:a") }, false},
 		"from peer":  {small, func(l *diskLab, _ *sickDisk) { l.level = l.NewLevel("zone", l) }, false},
 		"lost files": {large, func(l *diskLab, _ *sickDisk) { l.disk.tier.RemoveObject("p:a") }, false},
+		"snapshots": {64 * mib, func(l *diskLab, _ *sickDisk) {
+			l.disk.tier.RemoveObject("p:a")
+			o := labObject("p:snapshot", 3*chunks).With(chunk.ForArchive)
+			for i := range 3 * chunks {
+				testkit.Must(t, l.level.FetchFrom(l.ctx, o, i, nil))
+				synctest.Wait()
+			}
+		}, false},
 		"failed disk": {small, func(l *diskLab, d *sickDisk) {
 			d.set(diskFaults["all calls fail"])
 			time.Sleep(time.Minute)

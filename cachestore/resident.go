@@ -152,7 +152,6 @@ func (s *Store) openFromDisk(
 		_ = c.Close()
 		return foundChunk{}, false
 	}
-	s.disk.tier.Touch(key, id.index)
 	s.disk.tier.RecordObject(withKey(o, key))
 	if endCopy != nil {
 		e, err := s.copyToMemory(o, id, key, c)

@@ -68,6 +68,9 @@ func (r *reader) writeCounted(w io.Writer, b []byte, v view) error {
 // countSent advances the reader by n bytes.
 func (r *reader) countSent(n int64, v view) {
 	r.pos += n
+	if !v.zero {
+		r.current.sent += n
+	}
 	if !r.internal {
 		r.store.stats.sentFrom(r.sourceOf(v)).Add(n)
 		r.meter.AddBytes(meter.Source(r.originalSourceOf(v)), n)
@@ -114,8 +117,8 @@ func (r *reader) sendMemory(w io.Writer, v view) error {
 	return nil
 }
 
-// recordUse tells the eviction policies of both tiers about a read, once for each response
-// and chunk.
+// recordUse tells the policy of the memory about a read, once for each response and chunk. The disk may now
+// take a chunk that it has refused before.
 func (r *reader) recordUse(v view) {
 	if e := v.entry; e.isUnread.Load() && e.isUnread.Swap(false) { // no hit: the origin has sent it for this read
 		r.current.fetched = true
@@ -124,8 +127,9 @@ func (r *reader) recordUse(v view) {
 		return
 	}
 	r.store.memory.recordUse(v.entry.id)
-	if r.level.fetchingLevel(r.object, r.current.index).keepsOnDisk(r.object, r.current.index) {
-		r.store.disk.recordUse(v.entry)
+	l := r.level.fetchingLevel(r.object, r.current.index)
+	if r.mayJoinFetch == nil && l.keepsOnDisk(r.object, r.current.index) {
+		r.store.disk.enqueueIfMissing(v.entry, l.useOf(r.object, r.current.index))
 	}
 }
 

@@ -29,6 +29,7 @@ type Store struct {
 	onWrongChunk func(chunk.Object)
 	trackFetch   func(chunk.Object) (*meter.Meter, func(error))
 	fetchContext func(fetch, reader context.Context) context.Context
+	cluster      Cluster // may be nil
 	log          *slog.Logger
 	logLimit     *rate.Limiter // for log lines that a faulty source causes
 
@@ -116,7 +117,7 @@ func newStore(c Config, tier diskTier) (*Store, error) {
 	s.copyBuffers.New = func() any { return new([maxPieceBytes]byte) }
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	if tier != nil {
-		s.disk = newWriteBackQueue(s, tier)
+		s.disk = newWriteBackQueue(s, tier, cmp.Or(c.DiskCheckInterval, disk.CheckInterval))
 	}
 	return s, nil
 }

@@ -5,15 +5,17 @@ import (
 	"sync"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/evict"
 )
 
 // uploadWriter caches the chunks of an upload. Until Publish they have a key that no reader
 // knows, so a failed upload can't be read.
 type uploadWriter struct {
-	store  *Store
-	key    chunk.Key
-	toDisk bool
-	lane   lane
+	store   *Store
+	key     chunk.Key
+	toDisk  bool
+	lane    lane
+	purpose chunk.Purpose
 
 	mu      sync.Mutex
 	ended   bool
@@ -33,6 +35,9 @@ func (s *Store) UploadQuota() int { return s.pool.uploadQuota() }
 
 // SetStore implements chunk.SharingWriter.
 func (w *uploadWriter) SetStore(id string) { w.lane = lane{classUpload, id} }
+
+// SetPurpose implements chunk.SharingWriter.
+func (w *uploadWriter) SetPurpose(p chunk.Purpose) { w.purpose = p }
 
 // AcquireBuffers implements chunk.Writer. It fails if n exceeds the quota.
 func (w *uploadWriter) AcquireBuffers(ctx context.Context, n int) ([]chunk.Buffer, error) {
@@ -94,7 +99,7 @@ func (w *uploadWriter) AddChunk(index int, b chunk.Buffer, n int, d chunk.Digest
 	}
 	e := &entry{buffer: buf, length: n, id: chunkID{w.key, index}, digest: d, pins: 1}
 	if w.store.memory.insert(e) && w.toDisk {
-		w.store.disk.enqueue(e)
+		w.store.disk.enqueue(e, evict.Use{Purpose: w.purpose, Role: chunk.Owned})
 	}
 	w.store.memory.unpin(e)
 }

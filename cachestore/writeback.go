@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
+	"glimpse/cachestore/evict"
 )
 
 // writeBackWorkers returns the number of concurrent writes to disk. A silent disk keeps the buffer of each one.
@@ -27,11 +29,11 @@ type writeBackQueue struct {
 	changes diskChanges
 }
 
-func newWriteBackQueue(s *Store, tier diskTier) *writeBackQueue {
+func newWriteBackQueue(s *Store, tier diskTier, checkInterval time.Duration) *writeBackQueue {
 	q := &writeBackQueue{store: s, tier: tier, queue: make(chan *entry, maxDirtyChunks), quit: make(chan struct{}), changes: diskChanges{running: map[chan struct{}]chunk.Key{}}}
 	tier.OnFaultChange(q.followFault)
 	q.followFault()
-	q.wg.Go(func() { q.watchDisk(s.ctx) })
+	q.wg.Go(func() { q.watchDisk(s.ctx, checkInterval) })
 	q.ctx, q.cancel = context.WithCancel(context.Background())
 	for range writeBackWorkers(s.pool.size()) {
 		q.wg.Go(q.runWorker)
@@ -41,7 +43,7 @@ func newWriteBackQueue(s *Store, tier diskTier) *writeBackQueue {
 
 // enqueue queues a cached chunk unless it is queued already. It never waits: if the dirty limit
 // is reached or the disk fails, the chunk stays only in memory.
-func (q *writeBackQueue) enqueue(e *entry) {
+func (q *writeBackQueue) enqueue(e *entry, u evict.Use) {
 	e.mu.Lock()
 	queued := e.dirty
 	e.mu.Unlock()
@@ -64,11 +66,15 @@ func (q *writeBackQueue) enqueue(e *entry) {
 		q.store.pool.removeDirty()
 		return
 	}
-	q.enqueueDirty(e)
+	q.enqueueDirty(e, u)
 }
 
 // enqueueDirty queues a chunk that counts against the dirty limit since its fetch.
-func (q *writeBackQueue) enqueueDirty(e *entry) {
+func (q *writeBackQueue) enqueueDirty(e *entry, u evict.Use) {
+	if u.Purpose.HasClient() {
+		u.Purpose = chunk.ForLater // the reader counts the use, and may have ended before the write
+	}
+	e.write = u
 	select {
 	case q.queue <- e:
 	default: // can't happen: the queue has room for all dirty chunks
@@ -77,19 +83,12 @@ func (q *writeBackQueue) enqueueDirty(e *entry) {
 	}
 }
 
-// recordUse tells the disk tier about a read from memory, so that it doesn't evict popular
-// chunks. A chunk that the disk doesn't have is queued again: a full disk admits it at the
-// second request. The caller has pinned the entry.
-func (q *writeBackQueue) recordUse(e *entry) {
+// enqueueIfMissing offers a chunk again that the disk has refused or evicted. The caller has pinned the entry.
+func (q *writeBackQueue) enqueueIfMissing(e *entry, u evict.Use) {
 	id, needed := e.currentID()
-	if !needed {
-		return
+	if _, _, _, ok := q.tier.Lookup(id.key, id.index); needed && !ok {
+		q.enqueue(e, u)
 	}
-	if _, _, _, ok := q.tier.Lookup(id.key, id.index); ok {
-		q.tier.Touch(id.key, id.index)
-		return
-	}
-	q.enqueue(e)
 }
 
 func (q *writeBackQueue) countNotOnDisk(e *entry) { q.store.stats.bytesNotOnDisk.Add(int64(e.length)) }
@@ -153,7 +152,7 @@ func (q *writeBackQueue) writeEntry(e *entry) {
 var errNotAdmitted = errors.New("cachestore: the disk does not take the chunk")
 
 func (q *writeBackQueue) tryWrite(id chunkID, e *entry) error {
-	if q.health.down.Load() || !q.tier.Admit(id.key, id.index) || !q.tier.Reserve(e.length) {
+	if q.health.down.Load() || !q.tier.Admit(id.key, id.index, e.length, e.write) {
 		return errNotAdmitted
 	}
 	err := q.tier.WriteChunk(q.ctx, id.key, id.index, e.data(), e.digest)

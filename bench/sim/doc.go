@@ -1,4 +1,4 @@
-// Package sim simulates the cache of a node with a trace of read requests.
+// Package sim simulates the caches of a node and of a cluster in virtual time.
 //
 // A trace comes from a generator with a fixed seed, or from an access log (see ReadLog).
 //
@@ -9,6 +9,6 @@
 //
 //	GLIMPSE_SIM_LOG=access.log go test -tags long -v -run AccessLog ./bench/sim
 //
-// SIEVE and the learned policy 3L-Cache had fewer hits than S3-FIFO in these simulations. Both keep old
-// versions of images for too long when new versions replace them.
+// The simulated cluster adds the real routing, peer protocol, replicator and rebalancer. Its tests fill the disks, and
+// count the chunks from the store. The workload "weeks" of the benchmarks plays the trace Weeks with real nodes.
 package sim

@@ -2,8 +2,6 @@ package sim
 
 import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
-
-	"glimpse/cachestore/evict"
 )
 
 // chunkID names a chunk of an image.
@@ -35,33 +33,4 @@ func (c lruCache) read(id chunkID) bool {
 		c.Add(id, struct{}{})
 	}
 	return hit
-}
-
-// s3fifoCache is a cache that evicts with package evict and stores each chunk that it reads.
-type s3fifoCache struct {
-	size   int
-	cached map[chunkID]bool
-	policy *evict.S3FIFO[chunkID]
-}
-
-func newS3FIFOCache(size int, smallShare float64) *s3fifoCache {
-	return &s3fifoCache{size, map[chunkID]bool{}, evict.NewS3FIFO[chunkID](smallShare)}
-}
-
-func (c *s3fifoCache) read(id chunkID) bool {
-	if c.cached[id] {
-		c.policy.Touch(id)
-		return true
-	}
-	c.add(id)
-	return false
-}
-
-func (c *s3fifoCache) add(id chunkID) {
-	for len(c.cached) >= c.size {
-		evicted, _ := c.policy.Evict(func(chunkID) bool { return true })
-		delete(c.cached, evicted)
-	}
-	c.cached[id] = true
-	c.policy.Insert(id, 1)
 }

@@ -113,7 +113,7 @@ type file struct {
 }
 
 func (f *file) Write(p []byte) (int, error) {
-	if len(p) >= chunkSize { // shorter writes are metadata
+	if len(p) == chunkSize { // other writes are metadata
 		f.c.chunks.Add(1)
 	}
 	return f.File.Write(p)

@@ -3,9 +3,11 @@
 package sim
 
 import (
-	"math"
+	"bytes"
 	"os"
 	"testing"
+
+	"glimpse/bench/testkit"
 )
 
 // checkAgainstLRU replays a trace with a cache of a tenth of the trace's footprint. A
@@ -16,10 +18,10 @@ func checkAgainstLRU(t *testing.T, trace Trace) {
 	size := foot / 10
 	memory := memorySize(size)
 	got := replayStore(t, trace, memory, size-memory)
-	lru, model := replay(trace, newLRUCache(size)), replay(trace, newTwoTiers(size))
+	lru := replay(trace, newLRUCache(size))
 	t.Logf("%s: %d reads of %d chunks, footprint %d, cache %d of which %d in memory", trace.Name, len(trace.Requests), got.Served, foot, size, memory)
 	t.Logf("Glimpse: %v", got)
-	t.Logf("LRU: hits %.3f, %.2f points less; model of Glimpse: hits %.3f", lru.Hits, 100*(got.Hits()-lru.Hits), model.Hits)
+	t.Logf("LRU: hits %.3f, %.2f points less", lru.Hits, 100*(got.Hits()-lru.Hits))
 	// The hashes in the cache are random, which changes the hit ratio by up to 0.2 points. On changing
 	// images, the mean lead is 8 points. So the limit is lower, and a low hit ratio counts only if the
 	// mean of three replays is also low.
@@ -31,11 +33,8 @@ func checkAgainstLRU(t *testing.T, trace Trace) {
 	if hits < lru.Hits+lead {
 		t.Errorf("the hit ratio is only %.2f points higher than with LRU, want %.1f", 100*(hits-lru.Hits), 100*lead)
 	}
-	if math.Abs(got.Hits()-model.Hits) > 0.01 {
-		t.Errorf("the model has a hit ratio of %.3f, the store has %.3f", model.Hits, got.Hits())
-	}
-	if got.Writes() > 0.1 {
-		t.Errorf("%.3f chunks written to disk per served chunk, want at most 0.1", got.Writes())
+	if got.Written > got.Missed {
+		t.Errorf("%d chunks were written to disk, but only %d fetched", got.Written, got.Missed)
 	}
 }
 
@@ -46,18 +45,13 @@ func TestCacheBeatsLRUInBootStorms(t *testing.T) { checkAgainstLRU(t, Storms(2, 
 func TestCacheBeatsLRUOnChangingImages(t *testing.T) { checkAgainstLRU(t, Churn(3, 4000)) }
 
 func TestCacheBeatsLRUOnAccessLog(t *testing.T) {
-	name := os.Getenv("GLIMPSE_SIM_LOG")
-	if name == "" {
-		name = "testdata/access.log"
+	log := sampleLog()
+	if name := os.Getenv("GLIMPSE_SIM_LOG"); name != "" {
+		var err error
+		log, err = os.ReadFile(name)
+		testkit.Must(t, err)
 	}
-	f, err := os.Open(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	trace, err := ReadLog(name, f, 64<<20)
-	if err != nil {
-		t.Fatal(err)
-	}
+	trace, err := ReadLog("access log", bytes.NewReader(log), extentSize)
+	testkit.Must(t, err)
 	checkAgainstLRU(t, trace)
 }

@@ -62,6 +62,8 @@ type Object struct {
 	// FormerKey is the key that the object had before its hash was known; "" if it had none.
 	// Other nodes may still have chunks under that key.
 	FormerKey Key
+	// Purpose belongs to one read, not to the data.
+	Purpose Purpose
 }
 
 // ImageID returns the id of the image in Ref, or "".
@@ -163,11 +165,13 @@ type Writer interface {
 	Cancel()
 }
 
-// SharingWriter is a Writer that shares its quota with the uploads to other stores.
+// SharingWriter is a Writer that shares buffers and disk space with others.
 type SharingWriter interface {
 	Writer
 	// SetStore limits the upload to the share of its store, so that a silent store blocks no other. It precedes all other calls.
 	SetStore(id string)
+	// SetPurpose tells a full disk what the upload is. It precedes AddChunk.
+	SetPurpose(p Purpose)
 }
 
 // IsZero reports whether all bytes of b are zero.

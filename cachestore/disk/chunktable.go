@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/evict"
 )
 
 // chunkEntry describes the file of a chunk. It has no pointer, so the garbage collector does not read the index.
@@ -23,7 +24,8 @@ const (
 // chunkInfo is an entry that enters or leaves a table.
 type chunkInfo struct {
 	chunkEntry
-	pin *pin // nil if no reader has the file open
+	pin     *pin          // nil if no reader has the file open
+	history evict.History // set by takeChunk
 }
 
 // chunkTable contains the chunks of one object that have a file. It is a sorted slice, which needs half the memory of a map. At
@@ -52,7 +54,7 @@ func (c *chunkTable) put(info chunkInfo) (older chunkInfo, exists bool) {
 	case exists && c.entries[i].generation > info.generation:
 		return info, true
 	case exists:
-		older = chunkInfo{c.entries[i], c.takePin(info.index)}
+		older = chunkInfo{chunkEntry: c.entries[i], pin: c.takePin(info.index)}
 		c.entries[i] = info.chunkEntry
 	default:
 		if n := len(c.entries); n == cap(c.entries) {
@@ -69,7 +71,7 @@ func (c *chunkTable) put(info chunkInfo) (older chunkInfo, exists bool) {
 // take removes a chunk that the table has.
 func (c *chunkTable) take(index uint32) chunkInfo {
 	i, _ := c.search(index)
-	info := chunkInfo{c.entries[i], c.takePin(index)}
+	info := chunkInfo{chunkEntry: c.entries[i], pin: c.takePin(index)}
 	c.entries = slices.Delete(c.entries, i, i+1)
 	if n := len(c.entries); 4*n < 3*cap(c.entries) {
 		c.resize(n)

@@ -1,12 +1,13 @@
 // Package disk is the disk tier of the cache. Each chunk is a file, and each object is a
 // directory named by the hash of its key. WriteChunk stores a chunk, and OpenChunk opens it
 // for reading. Prune keeps a part of the space free for the next writes. When the disk is full
-// nevertheless, Reserve evicts other chunks.
+// nevertheless, Admit evicts less valuable chunks, or refuses the new one.
 //
 // Layout of the cache directory:
 //
 //	lock                      held by the running process
 //	clean                     exists only after a clean stop
+//	uses                      how often and when the chunks were read (uses.go); may be lost
 //	3f/3f9a…/key              key of the object, and its aliases
 //	3f/3f9a…/object           size and origin of the object
 //	3f/3f9a…/zeros            log of the chunks that have only zeros

@@ -289,12 +289,12 @@ func TestConcurrentCallsReturnCorrectData(t *testing.T) {
 			for round := range 30 {
 				for i := range 8 {
 					b := chunkContent(key, i)
-					if d.Admit(key, i) && d.Reserve(len(b)) {
+					if d.Admit(key, i, len(b), newData) {
 						if err := d.WriteChunk(t.Context(), key, i, b, blake3.Sum256(b)); err != nil {
 							t.Error(err)
 						}
 					}
-					d.Touch(keys[(w+1)%4], i)
+					d.Touch(keys[(w+1)%4], i, wholeRead)
 				}
 				if round%7 == w {
 					d.RemoveObject(key)

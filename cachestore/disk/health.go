@@ -208,6 +208,7 @@ func (t *Tier) Check(ctx context.Context) {
 	case fault == Healthy:
 		if err = t.probe(t.fs(), smallProbe, false); err == nil {
 			t.removeLeftovers()
+			t.saveUsesIfDue()
 		}
 	// A late call must not meet a name that is in use again, and a silent disk must not get more buffers.
 	//mutate:replace cachestore.TestLateCallsBringNoDroppedDataBack t.abandoned.Load() == 0 && =>

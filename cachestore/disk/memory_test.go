@@ -32,10 +32,11 @@ func TestMillionChunksNeedAtMost200MiB(t *testing.T) {
 				d.addChunk(o, chunkInfo{chunkEntry: chunkEntry{index: uint32(i), length: 1, generation: 1}})
 				c, _, _ := d.pinChunk(o.hash, i)
 				testkit.Must(t, c.Close())
-				d.policy.Admit(chunkID{o.hash, uint32(perObject + i)})
-				d.policy.Admit(chunkID{o.hash, uint32(2*perObject + i)})
 			}
 			d.releaseObject(o)
+		}
+		for i := range int(d.Stats().Chunks)*7/4 - 2 {
+			d.Touch("evicted", i, wholeRead)
 		}
 		used := (liveBytes() - before) * 1e6 / d.Stats().Chunks >> 20
 		t.Logf("%d chunks per object: %d MiB", perObject, used)

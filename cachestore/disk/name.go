@@ -15,6 +15,7 @@ const (
 	keyFile         = "key"
 	zeroLogFile     = "zeros"
 	metadataFile    = "object"
+	usesFile        = "uses"
 	lockFile        = "lock"
 	cleanMarkerFile = "clean"
 )

@@ -58,7 +58,7 @@ func (t *Tier) Prune(ctx context.Context) (evicted int, err error) {
 		if ctx.Err() != nil {
 			return evicted, context.Cause(ctx)
 		}
-		if !t.canRemove() || !t.evictChunk() {
+		if !t.canRemove() || !t.evictChunk(t.admitted.Load()) && !t.evictChunk(nil) {
 			break
 		}
 		evicted++

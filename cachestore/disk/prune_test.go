@@ -44,13 +44,13 @@ func TestPruneKeepsSpaceForNextWrites(t *testing.T) {
 		writeChunk(t, d, "k", i, data)
 	}
 	for i := range 4 {
-		d.Touch("k", i) // the oldest chunks are the most valuable ones
+		d.Touch("k", i, wholeRead) // the oldest chunks are the most valuable ones
 	}
 	if isPruneRequested(d) || prune(t, d) != 0 {
 		t.Error("a tier at its high mark was pruned")
 	}
-	if d.Admit("new", 0) {
-		t.Error("a tier above its low mark admits a chunk at its first request")
+	if d.Admit("new", 0, len(data), snapshot) {
+		t.Error("a tier above its low mark admits a snapshot")
 	}
 	writeChunk(t, d, "k", 18, data)
 	if !isPruneRequested(d) {

@@ -27,7 +27,7 @@ func (t *Tier) load(g *guardedFS) error {
 	if err := found.recover(g.ctx); err != nil {
 		return err
 	}
-	t.addRecovered(found)
+	t.addRecovered(found, found.readUses())
 	return nil
 }
 
@@ -168,7 +168,7 @@ func (t *Tier) recoverZeros(o *object, dir string) {
 }
 
 // addRecovered moves the found objects into the index, except for those that RemoveObject has removed meanwhile.
-func (t *Tier) addRecovered(found *Tier) {
+func (t *Tier) addRecovered(found *Tier, uses savedUses) {
 	t.leftovers.mu.Lock()
 	defer t.leftovers.mu.Unlock()
 	t.policyMu.Lock()
@@ -192,13 +192,15 @@ func (t *Tier) addRecovered(found *Tier) {
 			for _, info := range o.chunks.entries {
 				cost := diskCost(int(info.length))
 				bytes += cost
-				t.policy.Insert(chunkID{h, info.index}, cost)
+				history, idle := uses.find(chunkID{h, info.index})
+				t.policy.Restore(chunkID{h, info.index}, cost, history, idle)
 			}
 		}
 		t.shards[s].mu.Lock()
 		t.shards[s].objects = found.shards[s].objects
 		t.shards[s].mu.Unlock()
 	}
+	t.policy.Sort()
 	t.retained.refused = true // the next Retain looks at these chunks
 	t.usage.mu.Lock()
 	defer t.usage.mu.Unlock()

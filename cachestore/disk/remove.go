@@ -50,7 +50,7 @@ func (t *Tier) takeChunk(o *object, index, generation uint32) (info chunkInfo, o
 	o.shard.mu.Unlock()
 	if ok {
 		t.policyMu.Lock()
-		t.policy.Remove(chunkID{o.hash, index})
+		info.history = t.policy.Remove(chunkID{o.hash, index})
 		t.policyMu.Unlock()
 	}
 	return info, ok

@@ -23,7 +23,7 @@ type retainedChunks struct {
 
 // Retain protects extents from eviction while their chunks fit into half of the tier. It
 // replaces the extents of the last call. Chunks that are written later are protected too, and
-// a full disk admits them at the first request. Retain does no I/O. Only one goroutine at a time
+// a full disk always admits them. Retain does no I/O. Only one goroutine at a time
 // may call it.
 func (t *Tier) Retain(extents map[chunk.Key][]bool) {
 	next := make(map[keyHash][]bool, len(extents))
@@ -103,7 +103,7 @@ func (t *Tier) updateRetained(h keyHash) {
 // holds policyMu.
 func (t *Tier) trackChunk(id chunkID, cost int64) {
 	if t.policy.IsHeld(id) {
-		t.policy.Remove(id) // an older copy may have another cost
+		t.policy.Insert(id, cost) // an older copy may have another cost
 	}
 	if t.canRetain(id, cost) {
 		t.policy.Hold(id, cost)

@@ -36,9 +36,10 @@ func TestRetainedChunksAreNotEvicted(t *testing.T) {
 		t.Errorf("chunk 0 is on disk: %v; %d chunks, want only this one", ok, count("early"))
 	}
 
-	if !d.Admit("late", 0) {
+	if !d.Admit("late", 0, len(data), snapshot) {
 		t.Error("the full tier refuses a chunk that it would retain")
 	}
+	d.CancelReservation(len(data))
 	for i := range 8 {
 		writeChunk(t, d, "late", i, data)
 	}

@@ -38,8 +38,12 @@ type Tier struct {
 	stuck     stuckObjects
 
 	policyMu sync.Mutex
-	policy   *evict.S3FIFO[chunkID] // all chunks; it holds the retained ones
+	policy   *evict.Weighted[chunkID] // all chunks; it holds the retained ones
 	retained retainedChunks
+
+	admitted    atomic.Pointer[newcomer] // the last one above the low mark; Prune makes space for its object
+	savedAt     time.Time                // see saveUsesIfDue
+	savedEvents int64
 
 	usage         diskUsage
 	pruneRequests chan struct{} // has an element while Prune is due
@@ -47,7 +51,7 @@ type Tier struct {
 }
 
 type counters struct {
-	evicted, corrupt, writeErrors, chunks, changes atomic.Int64
+	evicted, corrupt, writeErrors, chunks, changes, touches atomic.Int64
 }
 
 // Open locks the cache directory, and builds the index of its chunks. It removes temporary
@@ -78,7 +82,8 @@ func Open(ctx context.Context, c Config) (*Tier, error) {
 }
 
 func newTier(c Config) *Tier {
-	t := &Tier{config: c, dir: c.Path, log: c.Log, policy: evict.NewS3FIFO[chunkID](0), pruneRequests: make(chan struct{}, 1)}
+	t := &Tier{config: c, dir: c.Path, log: c.Log, savedAt: time.Now(), pruneRequests: make(chan struct{}, 1)}
+	t.policy = evict.NewWeighted(func(a, b chunkID) bool { return a.object == b.object })
 	t.usage.limits = Limits{Size: c.Size, MinFree: c.MinFree, HighMark: c.HighMark, LowMark: c.LowMark}.withDefaults()
 	t.leftovers.objects = map[keyHash]bool{}
 	t.health.fileWarnings.Interval = time.Hour
@@ -179,6 +184,8 @@ func (t *Tier) markClean() error {
 	if err := t.probe(t.fs(), smallProbe, false); err != nil {
 		return err
 	}
+	//mutate:delete TestUsesSurviveRestart
+	t.saveUses()
 	//mutate:delete TestCleanStopSurvivesPowerLoss
 	if err := t.fs().SyncFS(t.dir); err != nil {
 		return err

@@ -198,8 +198,8 @@ func TestFullTierEvictsAndStaysWithinSize(t *testing.T) {
 	if st := d.Stats(); st.Chunks != 10 || st.Evicted != 30*diskCost(256<<10) || st.Reserved != 0 {
 		t.Errorf("unexpected statistics: %+v", st)
 	}
-	if d.Admit("new", 0) || !d.Admit("new", 0) {
-		t.Error("a full disk must admit a chunk at the second request, and not before")
+	if d.Admit("new", 0, 1, snapshot) || !d.Admit("new", 0, 1, newData) {
+		t.Error("a full disk must refuse a snapshot, and admit other data")
 	}
 }
 

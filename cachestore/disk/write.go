@@ -7,6 +7,7 @@ import (
 	"io/fs"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/evict"
 )
 
 // WriteChunk writes a chunk, and replaces an older copy. d is the digest of data. The caller
@@ -85,6 +86,9 @@ func (t *Tier) addChunk(o *object, info chunkInfo) {
 	t.counters.chunks.Add(1)
 	t.counters.changes.Add(1)
 	t.policyMu.Lock()
+	if info.history != (evict.History{}) {
+		t.policy.Remember(chunkID{o.hash, info.index}, info.history)
+	}
 	t.trackChunk(chunkID{o.hash, info.index}, diskCost(int(info.length)))
 	t.policyMu.Unlock()
 	if replaced {

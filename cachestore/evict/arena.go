@@ -1,6 +1,9 @@
 package evict
 
-import "hash/maphash"
+import (
+	"hash/maphash"
+	"time"
+)
 
 const (
 	// noNode marks the end of a list.
@@ -14,10 +17,12 @@ const (
 type node[K comparable] struct {
 	key        K
 	cost       uint32
-	next, prev int32 // in the queue
-	chain      int32 // next node in the bucket, or next unused node
-	freq       uint8
-	queue      uint8 // inSmall, inMain or inHeld
+	next, prev int32   // in the queue
+	chain      int32   // next node in the bucket, or next unused node
+	history    History // only Weighted uses it
+	freq       uint8   // only S3FIFO uses it
+	queue      uint8
+	used       time.Duration // time of the last use; see Weighted.now
 }
 
 // arena contains the nodes of all queues. It finds them through a hash table of indexes: a map would store each key a second

@@ -49,9 +49,6 @@ func (s *S3FIFO[K]) queueFor(i int32) *queue {
 	return [...]*queue{inSmall: &s.small, inMain: &s.main, inHeld: &s.held}[s.arena.at(i).queue]
 }
 
-// Grow prepares for n more keys, before many are inserted.
-func (s *S3FIFO[K]) Grow(n int) { s.arena.grow(n) }
-
 // Insert adds a key, or changes the cost of a known one. A held key enters the queues like a new one.
 func (s *S3FIFO[K]) Insert(k K, cost int64) {
 	if i, ok := s.arena.find(k); ok {
@@ -63,7 +60,7 @@ func (s *S3FIFO[K]) Insert(k K, cost int64) {
 		s.Remove(k)
 	}
 	h, queue := s.hash(k), inSmall
-	if s.smallShare == 0 || s.ghost.contains(h) {
+	if s.ghost.contains(h) {
 		queue = inMain
 	}
 	s.ghost.remove(h)
@@ -83,23 +80,8 @@ func (s *S3FIFO[K]) IsHeld(k K) bool {
 	return ok && s.arena.at(i).queue == inHeld
 }
 
-// Admit reports whether a full cache should accept a key: if the key was rejected or evicted
-// recently. It remembers a key that it rejects.
-func (s *S3FIFO[K]) Admit(k K) bool {
-	if _, ok := s.arena.find(k); ok {
-		return true
-	}
-	h := s.hash(k)
-	if s.ghost.contains(h) {
-		return true
-	}
-	s.remember(h)
-	return false
-}
-
 // remember adds a ghost. The limit is three ghosts for four keys of the main queue; the paper
-// has one for each key. In bench/sim, three quarters write a fifth less to disk with the same
-// hit rate. Half as many ghosts lose one percent of the hits when the popular keys change.
+// has one for each key.
 func (s *S3FIFO[K]) remember(h uint32) { s.ghost.add(h, max(minGhosts, s.main.len*3/4)) }
 
 // Touch records a use of a key. It ignores unknown keys.
@@ -180,9 +162,6 @@ func (s *S3FIFO[K]) evictMain(canEvict func(K) bool) (K, bool) {
 			pushHead(&s.arena, &s.main, i)
 		case canEvict(n.key):
 			k := n.key
-			if s.smallShare == 0 { // a key that returns soon is admitted at its first request
-				s.remember(s.hash(k))
-			}
 			s.arena.remove(i)
 			return k, true
 		default:

@@ -126,17 +126,6 @@ func TestScanDoesNotEvictPopularKeys(t *testing.T) {
 	}
 }
 
-func TestAdmitAcceptsKeyOnSecondRequest(t *testing.T) {
-	p := NewS3FIFO[string](0)
-	p.Insert("cached", 1)
-	if p.Admit("new") {
-		t.Error("a key was admitted at its first request")
-	}
-	if !p.Admit("new") || !p.Admit("cached") {
-		t.Error("a rejected or cached key was not admitted")
-	}
-}
-
 func TestEvictReturnsNothingWhenAllKeysArePinned(t *testing.T) {
 	for name, p := range policies() {
 		for k := range 100 {

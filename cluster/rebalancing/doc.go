@@ -38,7 +38,7 @@
 // delay after a failed pass (15 s or less).
 //
 // A second copy has the chunks that the owner has. While the extent is popular, the cache treats it
-// like data that clients read; after that, it is evicted normally. A full cache may evict it earlier,
+// as recently used, but ranks it below the owner's copy. A full cache may evict it earlier,
 // and it is then made again, after growing delays. A node makes no copies beyond Config.RoomForCopies.
 // Nodes remember for two minutes which extents were popular, also if the owner that knew it has failed.
 // If all nodes of a zone restart, they forget it.

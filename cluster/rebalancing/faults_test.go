@@ -289,6 +289,7 @@ type sparseCache struct{ objects []chunk.Object }
 
 func (m sparseCache) Objects() []chunk.Object               { return slices.Clone(m.objects) }
 func (m sparseCache) IsResident(_ chunk.Object, i int) bool { return i%2 == 0 }
+func (m sparseCache) PurposeOf(chunk.Object) chunk.Purpose  { return chunk.ForLater }
 func (m sparseCache) RecordUse(chunk.Object, int)           {}
 func (m sparseCache) FetchFrom(context.Context, chunk.Object, int, chunk.Source) error {
 	return chunk.ErrNotResident

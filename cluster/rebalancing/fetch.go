@@ -1,6 +1,7 @@
 package rebalancing
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -45,6 +46,7 @@ func (r *Rebalancer) fetchObject(ctx context.Context, from placement.Node, kind 
 	if !inUse {
 		return total, nil
 	}
+	o.Purpose = cmp.Or(cached.Object.Purpose, chunk.ForLater) // nodes of 0.7.0 name none
 	for _, run := range cached.Runs {
 		for i := run.First; i < run.First+run.Count; i++ {
 			current, self, extent := r.config.Members.Placement(), r.config.Members.Self(), r.config.Geometry.ExtentOf(i)

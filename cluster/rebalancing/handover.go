@@ -42,6 +42,10 @@ func (r *Rebalancer) ListObjects(ctx context.Context, q cluster.InventoryRequest
 			break
 		}
 	}
+	for i, cached := range p.page.Objects {
+		//mutate:replace bench/sim.TestDrainMovesPopularImagesIntoFullDisks r.config.Cache.PurposeOf(cached.Object) => cached.Object.Purpose
+		p.page.Objects[i].Object.Purpose = r.config.Cache.PurposeOf(cached.Object)
+	}
 	return p.page, ctx.Err()
 }
 

@@ -24,8 +24,10 @@ type Cache interface {
 	IsResident(o chunk.Object, index int) bool
 	// FetchFrom reads a chunk from a source into the cache, unless it is cached already.
 	FetchFrom(ctx context.Context, o chunk.Object, index int, from chunk.Source) error
-	// RecordUse makes the cache keep a chunk longer, as if a client had read it. It does no I/O.
+	// RecordUse makes the cache keep a chunk as a second copy. It does no I/O.
 	RecordUse(o chunk.Object, index int)
+	// PurposeOf tells the next owner what an object is worth. It does no I/O.
+	PurposeOf(o chunk.Object) chunk.Purpose
 }
 
 // Peers sends requests to other nodes.

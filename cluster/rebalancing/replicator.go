@@ -208,7 +208,7 @@ func (p *Replicator) copyExtent(ctx context.Context, current *placement.Map, d *
 			return copied
 		}
 		size := p.config.Geometry.ChunkLen(i, o.Size)
-		switch _, _, err := p.copyChunk(ctx, owner, cluster.ZoneOwner, o, i); {
+		switch _, _, err := p.copyChunk(ctx, owner, cluster.ZoneOwner, o.With(chunk.ForPopular), i); {
 		case ctx.Err() != nil:
 			return copied
 		case err == nil:

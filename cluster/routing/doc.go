@@ -55,6 +55,7 @@
 // A node keeps a copy of a popular extent that it does not own: after two reads by its
 // clients within ten seconds, or if the owner reports that two nodes read it. The home
 // owners of a new upload fetch their chunks in the background (UploadFetcher).
+// Each node reports the reads of its clients to the owners, so that their full disks keep popular data (reads.go).
 //
 // # Guarantees
 //

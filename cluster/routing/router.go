@@ -66,6 +66,7 @@ type Router struct {
 	client     Level // nil: see RelayFrom
 
 	popularity popularity
+	unreported unreportedReads
 	latency    *latencyTracker
 	order      chainOrder
 	relays     relayMemory
@@ -109,6 +110,7 @@ func New(c Config) *Router {
 		uploaders: newLRU[chunk.Key, uploaderEntry](maxUploaders), chainFetches: map[uint64]*chainFetch{},
 		order: chainOrder{chains: newLRU[chunkKey, *chain](maxChains)}, deliveries: newDeliveries(),
 	}
+	r.unreported.reads, r.unreported.due = map[readChunk]chunk.Reads{}, make(chan struct{}, 1)
 	r.copyFinder, _ = c.Origin.(chunk.CopyFinder)
 	r.latency.minDelay = c.HedgeAfter
 	return r
@@ -283,6 +285,9 @@ func (r *Router) askOwner(owner placement.Node, kind cluster.OwnerKind, chain cl
 
 func (r *Router) newRequest(o chunk.Object, kind cluster.OwnerKind, residentOnly bool) cluster.Request {
 	self := r.cfg.Members.Self()
+	if o.Purpose == chunk.ForClient {
+		o.Purpose = chunk.ForRemoteClient // see ReportReads
+	}
 	q := cluster.Request{Object: o, Geometry: r.cfg.Geometry, Owner: kind, ResidentOnly: residentOnly, From: self.ID, PeerAddress: self.Peer}
 	readsOrigin := mayReadAsLastResort(self, o) && (o.OriginZone == "" || o.OriginZone == self.Zone)
 	q.Optional = !r.isSlow() && (kind == cluster.ZoneOwner || kind == cluster.HomeOwner && readsOrigin)

@@ -159,6 +159,7 @@ func (s *choosingStream) findBetter(ctx context.Context, store string, isRunning
 	}
 	o, err := c.Resolve(ctx)
 	if err == nil {
+		o.Purpose = s.first.Purpose
 		return &o
 	}
 	if ctx.Err() == nil {

@@ -27,7 +27,7 @@ const (
 // UploadFetcherConfig configures an UploadFetcher.
 type UploadFetcherConfig struct {
 	Router *Router
-	// FindObject looks up the image's data in this node's own registry.
+	// FindObject looks up the image's data in this node's own registry. The result has a chunk.BackgroundPurpose.
 	FindObject func(ctx context.Context, imageID string) (chunk.Object, error)
 	// IsResident says whether this node has a chunk.
 	IsResident func(o chunk.Object, index int) bool

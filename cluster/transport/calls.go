@@ -35,6 +35,10 @@ var (
 	// A question about the capacity waits for a call for filler, so they share no slots.
 	CallCapacity = declare(Call{path: PathPrefix + "capacity", ownSlots: func(c ServerConfig) int { return c.MaxCalls }})
 	CallFiller   = declare(Call{path: PathPrefix + "filler", longAnswer: true})
+	// Reports of reads are frequent, and must not delay the invalidation of records.
+	CallReads = declare(Call{
+		path: PathPrefix + "reads", extraBytes: MaxQuestion, ownSlots: func(c ServerConfig) int { return c.MaxCalls },
+	})
 	// A transaction may wait for locks.
 	CallDelegate = declare(Call{path: PathPrefix + "delegate", extraBytes: MaxQuestion, longAnswer: true, ownSlots: func(c ServerConfig) int { return c.MaxCalls }})
 

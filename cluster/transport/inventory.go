@@ -24,7 +24,7 @@ const MaxAnswer = MaxFrameData
 
 // Largest encoded size of an object without its texts, and of a run.
 const (
-	maxObjectSize = 128
+	maxObjectSize = 140
 	maxRunSize    = 24
 )
 

@@ -67,11 +67,12 @@ const (
 // objectJSON encodes a chunk.Object. Its texts may contain any bytes, which JSON strings
 // can't. Each node determines MemoryOnly, Zone and Node by itself.
 type objectJSON struct {
-	Key       []byte `json:"key"`
-	Size      int64  `json:"size"`
-	Validator []byte `json:"validator,omitempty"`
-	Ref       []byte `json:"ref,omitempty"`
-	Former    []byte `json:"former,omitempty"`
+	Key       []byte        `json:"key"`
+	Size      int64         `json:"size"`
+	Validator []byte        `json:"validator,omitempty"`
+	Ref       []byte        `json:"ref,omitempty"`
+	Former    []byte        `json:"former,omitempty"`
+	Purpose   chunk.Purpose `json:"for,omitempty"`
 }
 
 // Message is the body of every request. Each kind of request uses some of the fields.
@@ -161,11 +162,17 @@ func DecodeMessage(b []byte) (Message, error) {
 }
 
 func encodeObject(o chunk.Object) objectJSON {
-	return objectJSON{Key: []byte(o.Key), Size: o.Size, Validator: []byte(o.Validator), Ref: []byte(o.Ref), Former: []byte(o.FormerKey)}
+	return objectJSON{
+		Key: []byte(o.Key), Size: o.Size, Validator: []byte(o.Validator), Ref: []byte(o.Ref),
+		Former: []byte(o.FormerKey), Purpose: o.Purpose,
+	}
 }
 
 func (o objectJSON) decode() chunk.Object {
-	return chunk.Object{Key: chunk.Key(o.Key), Size: o.Size, Validator: string(o.Validator), Ref: string(o.Ref), FormerKey: chunk.Key(o.Former)}
+	return chunk.Object{
+		Key: chunk.Key(o.Key), Size: o.Size, Validator: string(o.Validator), Ref: string(o.Ref),
+		FormerKey: chunk.Key(o.Former), Purpose: o.Purpose,
+	}
 }
 
 // DecodeObject reads and validates the answer to Stat.

@@ -141,7 +141,7 @@ func (e *examination) readCopy(ctx context.Context, l image.Location, index int)
 // readCache returns a chunk from the caches of the nodes, or nil if it is wrong.
 func (e *examination) readCache(ctx context.Context, o chunk.Object, index int) ([]byte, error) {
 	size := e.config.Geometry.ChunkLen(index, o.Size)
-	body, err := e.config.Cache.Open(ctx, o, e.config.Geometry.ChunkOffset(index), size)
+	body, err := e.config.Cache.Open(ctx, o.With(chunk.ForArchive), e.config.Geometry.ChunkOffset(index), size)
 	if err != nil {
 		return nil, err
 	}

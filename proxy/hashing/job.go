@@ -171,7 +171,7 @@ func (s *Service) hashLocation(ctx context.Context, m image.Image, l image.Locat
 	j.digests = s.NewDigestsFor(m, r.Object)
 	s.inWork.Store(j.object.Key, true)
 	defer s.inWork.Delete(j.object.Key)
-	body, err := s.cfg.Cache.Open(ctx, j.object, 0, j.object.Size)
+	body, err := s.cfg.Cache.Open(ctx, j.object.With(chunk.BackgroundPurpose(m.Properties)), 0, j.object.Size)
 	if err != nil {
 		return err
 	}

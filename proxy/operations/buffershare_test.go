@@ -24,7 +24,8 @@ type sharingWriter struct {
 	store *string
 }
 
-func (w sharingWriter) SetStore(id string) { *w.store = id }
+func (w sharingWriter) SetStore(id string)     { *w.store = id }
+func (sharingWriter) SetPurpose(chunk.Purpose) {}
 
 func TestUploadHasShareOnlyBesideAnotherWritableStore(t *testing.T) {
 	for readOnly, want := range map[bool]string{false: "main", true: ""} {

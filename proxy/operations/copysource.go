@@ -56,7 +56,8 @@ func (c *copySource) openAt(ctx context.Context, off int64) (origin.Resolved, ch
 	copies, err := c.s.origin.FindCopies(ctx, c.m)
 	for err == nil {
 		var body chunk.Body
-		if body, err = c.s.cfg.Cache.Open(ctx, copies.Object, off, copies.Object.Size-off); err == nil {
+		o := copies.Object.With(chunk.BackgroundPurpose(c.m.Properties))
+		if body, err = c.s.cfg.Cache.Open(ctx, o, off, o.Size-off); err == nil {
 			return copies.Resolved, body, nil
 		}
 		err = copies.Next(ctx, err)

@@ -55,7 +55,7 @@ type rangeReader func(ctx context.Context, at origin.Resolved, off, n int64, w i
 
 // readCached is the rangeReader for Config.CopyThroughCache.
 func (s *Service) readCached(ctx context.Context, at origin.Resolved, off, n int64, w io.Writer) (int64, error) {
-	body, err := s.cfg.Cache.Open(ctx, at.Object, off, n)
+	body, err := s.cfg.Cache.Open(ctx, at.Object.With(chunk.ForLater), off, n)
 	if err != nil {
 		return 0, markInterruption(err)
 	}

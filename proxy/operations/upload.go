@@ -251,6 +251,9 @@ func (a *attempt) store(ctx context.Context) (stored, error) {
 		return stored{}, err
 	}
 	a.keep = a.s.newWriter(a.up.Token, a.st.ID, a.st.MemoryOnly || a.hasDisk)
+	if w, ok := a.keep.(chunk.SharingWriter); ok {
+		w.SetPurpose(chunk.BackgroundPurpose(a.u.Image.Properties))
+	}
 	got, err := a.receive(ctx)
 	if err != nil {
 		return stored{}, err

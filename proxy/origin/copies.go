@@ -78,7 +78,7 @@ func unreadable(m image.Image, err error) error {
 	return fmt.Errorf("image %s: %w", m.ID, UserError(err))
 }
 
-// FindObject returns the data of an image as caches know it, or ErrNoData.
+// FindObject returns the data of an image as caches know it, for work without a client, or ErrNoData.
 func (s *Source) FindObject(ctx context.Context, imageID string) (chunk.Object, error) {
 	m, err := s.cfg.Images.Get(ctx, imageID)
 	if err != nil {
@@ -91,7 +91,7 @@ func (s *Source) FindObject(ctx context.Context, imageID string) (chunk.Object, 
 	case c.Object.Size <= 0:
 		return chunk.Object{}, ErrNoData
 	}
-	return c.Object, nil
+	return c.Object.With(chunk.BackgroundPurpose(m.Properties)), nil
 }
 
 // FindOtherCopy returns a location other than l with all data now, or 0. The error says that a store could not tell.

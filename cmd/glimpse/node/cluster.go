@@ -361,11 +361,23 @@ func (cl *clusterNode) newLevels(s *cachestore.Store, c rebalancing.Config) (cli
 	})
 	cl.router.Bind(zone, home)
 	cl.router.RelayFrom(client)
+	s.SetCluster(cl.router)
+	cl.handle(transport.CallReads, func(_ context.Context, report []byte) ([]byte, error) {
+		return nil, cl.router.ReceiveReport(report, s.AddReads)
+	})
 	cl.cache, cl.uploadLevel = s, s.NewLevel("fresh", uploadSource{cl})
 	c.Members, c.Peers, c.Cache, c.Popular = lazyMembers{cl}, copyPeers{cl.peers, cl}, rebalancingCache{s, zone}, cl.extentsToCopy
 	c.IsArriving = client.IsFetching
 	cl.handover.Rebalancer, cl.handover.Replicator, cl.handover.cache = rebalancing.New(c), rebalancing.NewReplicator(c), s
 	return client
+}
+
+// reportReads tells the owners what the clients of this node read, until ctx ends.
+func (cl *clusterNode) reportReads(ctx context.Context) {
+	cl.router.SendReports(ctx, func(ctx context.Context, to placement.Node, report []byte) error {
+		_, err := cl.peers.Ask(ctx, to, transport.CallReads, report)
+		return err
+	})
 }
 
 // setState tells the other nodes whether this node holds its extents, or wants to hand them over.

@@ -181,6 +181,7 @@ func (n *Node) Run(drain, cut context.Context) error {
 		for range 2 {
 			background.Go(func() { cl.uploadFetcher.Run(services) })
 		}
+		background.Go(func() { cl.reportReads(services) })
 		background.Go(func() { cl.edges.Run(services) })
 	}
 	for _, run := range n.work.background {

@@ -1,10 +1,10 @@
+//go:build long
+
 package sim
 
 import (
 	"bytes"
 	"fmt"
-	"os"
-	"testing"
 	"time"
 )
 
@@ -38,7 +38,7 @@ func sampleLog() []byte {
 		m.interleave(0)
 	}
 	var b bytes.Buffer
-	fmt.Fprintln(&b, "# Made by sample in sample_test.go, not by a real cloud. TIME IMAGE OFFSET LENGTH SIZE")
+	fmt.Fprintln(&b, "# Made by sampleLog, not by a real cloud. TIME IMAGE OFFSET LENGTH SIZE")
 	at := time.Date(2026, 9, 1, 0, 0, 0, 0, time.UTC)
 	const extent = 64 << 20
 	for _, r := range m.trace.Requests {
@@ -46,17 +46,4 @@ func sampleLog() []byte {
 		fmt.Fprintf(&b, "%s i%d %d %d %d\n", at.Format(time.RFC3339), r.Image, r.From*extent, (r.To-r.From)*extent, m.trace.Sizes[r.Image]*extent)
 	}
 	return b.Bytes()
-}
-
-// The file in testdata is the output of sampleLog.
-func TestSampleLogIsReproducible(t *testing.T) {
-	if os.Getenv("GLIMPSE_UPDATE") != "" {
-		if err := os.WriteFile("testdata/access.log", sampleLog(), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	b, err := os.ReadFile("testdata/access.log")
-	if err != nil || !bytes.Equal(b, sampleLog()) {
-		t.Errorf("testdata/access.log differs from the generated log; run the test with GLIMPSE_UPDATE=1: %v", err)
-	}
 }

@@ -1,0 +1,132 @@
+package disk
+
+import (
+	"bytes"
+	"encoding/binary"
+	"maps"
+	"path/filepath"
+	"slices"
+	"sort"
+	"time"
+
+	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/evict"
+	"glimpse/cachestore/vfs"
+)
+
+// The file of uses lets the eviction policy survive a restart. All numbers are little-endian:
+//
+//	usesHeader, and the Unix time (8 bytes)
+//	for each object: its hash (32) and the number of records (4)
+//	  for each chunk, in order: index (4), idle seconds (4), reads (2), role (1) and mark (1)
+//	a checksum (4)
+const (
+	usesHeader     = "glimpse uses 1\n"
+	useRecordBytes = 12
+	maxUsesBytes   = 1 << 30
+
+	// The time between two saves grows with the file, to 17 minutes for a million chunks.
+	minSaveInterval, saveIntervalPerChunk = 5 * time.Second, time.Millisecond
+	// unknownIdle is the assumed idle time of all chunks if the file is lost.
+	unknownIdle = 24 * time.Hour
+)
+
+// forEachUse calls fn for each chunk of an object, in order.
+func (t *Tier) forEachUse(h keyHash, fn func(index uint32, history evict.History, idle time.Duration)) {
+	o, mu := t.lockObject(h)
+	mu.Unlock()
+	if o == nil {
+		return
+	}
+	chunks, _ := o.chunkIndexes()
+	for batch := range slices.Chunk(chunks, retainBatch) {
+		t.policyMu.Lock()
+		for _, index := range batch {
+			if history, idle, ok := t.policy.Lookup(chunkID{h, index}); ok {
+				fn(index, history, idle)
+			}
+		}
+		t.policyMu.Unlock()
+	}
+}
+
+// PurposeOf returns the purpose with which another node should take over most chunks of an object.
+func (t *Tier) PurposeOf(key chunk.Key) (most chunk.Purpose, ok bool) {
+	counts := map[chunk.Purpose]int{}
+	t.forEachUse(hashKey(key), func(_ uint32, h evict.History, idle time.Duration) {
+		p := h.Purpose(idle)
+		if counts[p]++; counts[p] > counts[most] {
+			most = p
+		}
+	})
+	return most, len(counts) > 0
+}
+
+// saveUsesIfDue limits what a crash loses. Only Check calls it.
+func (t *Tier) saveUsesIfDue() {
+	events := t.counters.touches.Load() + t.counters.changes.Load()
+	interval := max(minSaveInterval, time.Duration(t.counters.chunks.Load())*saveIntervalPerChunk)
+	if events != t.savedEvents && time.Since(t.savedAt) >= interval {
+		t.savedEvents, t.savedAt = events, time.Now()
+		t.saveUses()
+	}
+}
+
+func (t *Tier) saveUses() {
+	le := binary.LittleEndian
+	b := le.AppendUint64([]byte(usesHeader), uint64(time.Now().Unix()))
+	b = slices.Grow(b, max(0, int(t.counters.chunks.Load()))*(useRecordBytes+3))
+	for i := range t.shards {
+		t.shards[i].mu.Lock()
+		hashes := slices.Collect(maps.Keys(t.shards[i].objects))
+		t.shards[i].mu.Unlock()
+		for _, hash := range hashes {
+			b = le.AppendUint32(append(b, hash[:]...), 0)
+			start := len(b)
+			t.forEachUse(hash, func(index uint32, h evict.History, idle time.Duration) {
+				b = le.AppendUint32(le.AppendUint32(b, index), uint32(idle/time.Second))
+				b = append(le.AppendUint16(b, uint16(h.Reads)), byte(h.Role), byte(h.Mark))
+			})
+			le.PutUint32(b[start-4:], uint32((len(b)-start)/useRecordBytes))
+		}
+	}
+	parts := slices.Collect(slices.Chunk(le.AppendUint32(b, checksum(b)), 1<<20)) // one long write would look slow
+	if err := t.replaceFile(t.dir, usesFile, false, parts...); err != nil {
+		t.log.Debug("the uses of the cached data were not saved", "error", err) // Check reports a sick disk
+	}
+}
+
+// savedUses is the content of the file.
+type savedUses struct {
+	age     time.Duration
+	records map[keyHash][]byte
+}
+
+func (t *Tier) readUses() savedUses {
+	b, _ := vfs.ReadFile(t.fs(), filepath.Join(t.dir, usesFile), maxUsesBytes) // the file may be lost
+	le, start, end := binary.LittleEndian, len(usesHeader)+8, len(b)-4
+	if end < start || !bytes.HasPrefix(b, []byte(usesHeader)) || checksum(b[:end]) != le.Uint32(b[end:]) {
+		return savedUses{age: unknownIdle}
+	}
+	s := savedUses{max(0, time.Since(time.Unix(int64(le.Uint64(b[start-8:])), 0))), map[keyHash][]byte{}}
+	const head = len(keyHash{}) + 4
+	for b = b[start:end]; len(b) >= head; {
+		next := min(int64(head)+int64(le.Uint32(b[head-4:]))*useRecordBytes, int64(len(b)))
+		s.records[keyHash(b)], b = b[head:next], b[next:]
+	}
+	return s
+}
+
+// find treats a chunk without a record as read once, at the time of the file.
+func (s savedUses) find(id chunkID) (_ evict.History, idle time.Duration) {
+	le, records := binary.LittleEndian, s.records[id.object]
+	i, ok := sort.Find(len(records)/useRecordBytes, func(i int) int {
+		return int(id.index) - int(le.Uint32(records[i*useRecordBytes:]))
+	})
+	if !ok {
+		return evict.ReadOnce(), s.age
+	}
+	r := records[i*useRecordBytes:]
+	h := evict.History{Reads: chunk.Reads(le.Uint16(r[8:])), Role: chunk.Role(r[10]), Mark: evict.Mark(r[11])}
+	return h, s.age + time.Duration(le.Uint32(r[4:]))*time.Second
+}
