@@ -42,3 +42,20 @@ func TestReplacedDataFollowsItsRecord(t *testing.T) {
 		}
 	}
 }
+
+// The record of an old Glance has only a checksum.
+func TestReplacedDataFollowsItsChecksum(t *testing.T) {
+	b, data := newBench(t, nil), backendtest.MakeData(1001)
+	m := b.foreign(data[:1000], nil)
+	for _, now := range [][]byte{data[:1000], data[1:]} {
+		b.store.Replace(object(m), now)
+		m, err := b.reg.Update(t.Context(), m.ID, func(m *image.Image) error {
+			m.Checksum, m.HashAlgo, m.HashValue = ptr(md5Of(now)), nil, nil
+			return nil
+		})
+		testkit.Must(t, err)
+		if got, err := b.read(m); err != nil || !bytes.Equal(got, now) {
+			t.Errorf("got %d other bytes, %v", len(got), err)
+		}
+	}
+}

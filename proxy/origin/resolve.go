@@ -27,6 +27,7 @@ type Resolved struct {
 	ImageHash string
 
 	identity string    // of the location
+	checksum *string   // of the record
 	isUsers  bool      // see Store.IsUsers
 	lostKey  chunk.Key // the content key, if its manifest is damaged or lost
 
@@ -118,6 +119,7 @@ func (s *Source) resolveWith(ctx context.Context, m image.Image, l image.Locatio
 	known = known && old.identity == l.Identity(m.ID)
 	//mutate:delete proxy/operations.TestReplacedDataFollowsItsRecord
 	known = known && !isOutdated(m, old.Object.Size, old.ImageHash)
+	known = known && (old.checksum == nil || m.Checksum == nil || *old.checksum == *m.Checksum)
 	if known && fresh {
 		return old, nil
 	}
@@ -198,7 +200,7 @@ func (s *Source) combine(m image.Image, l image.Location, st *Store, placement c
 	r := Resolved{LocationID: l.ID, Store: st, Locator: Locator(m.ID, l), Object: placement, Hashed: c != nil, identity: l.Identity(m.ID)}
 	r.Object.Size, r.Object.Validator, r.Object.Ref = pin.Size, pin.Validator, objectRef(m.ID, l.ID)
 	r.Object.Key = s.privateKey(m, l, pin.Size, pin.Validator)
-	r.isUsers = st.IsUsers(m, l)
+	r.isUsers, r.checksum = st.IsUsers(m, l), m.Checksum
 	if len(m.Locations) > 1 {
 		r.siblings = new(slices.Clone(m.Locations))
 	}

@@ -120,7 +120,8 @@ func (b bulkReads) readRecords(ctx context.Context, ids []string) ([]*record, er
 // readLocations is queryFacts for all tables and all locations of the images.
 func (b bulkReads) readLocations(ctx context.Context, ids []string) (map[int64]registry.LocationFacts, error) {
 	all := map[int64]registry.LocationFacts{}
-	query := "SELECT " + bindingColumns + ", l.id, n.node, p.size, p.validator, p.bad, c.algo, c.hash, c.size, c.content_key FROM " + factTables +
+	query := "SELECT " + bindingColumns + ", l.id, n.node, p.size, p.validator, p.bad, c.algo, c.hash, c.size, c.content_key, " +
+		b.db.hasNewChecksum() + " FROM " + factTables +
 		" LEFT JOIN glimpse_location_identity b ON b.location_id = l.id WHERE l.image_id" + engine.InList(ids)
 	for c, err := range engine.ReadRows(ctx, b.db.pool, query, engine.AppendStrings(nil, ids)...) {
 		if err != nil {
@@ -131,10 +132,11 @@ func (b bulkReads) readLocations(ctx context.Context, ids []string) (map[int64]r
 			continue
 		}
 		id, f := c[3].Int(), registry.LocationFacts{Holder: c[4].String}
-		if c[5].Valid {
+		isReplaced := c[12].Bool()
+		if c[5].Valid && !isReplaced {
 			f.Pin = &registry.Pin{LocationID: id, Size: c[5].Int(), Validator: c[6].String, Corrupt: c[7].Bool()}
 		}
-		if c[11].Valid {
+		if c[11].Valid && !isReplaced {
 			f.Content = &registry.VerifiedContent{LocationID: id, Algo: c[8].String, Hash: c[9].String, Size: c[10].Int(), Key: c[11].String}
 		}
 		all[id] = f

@@ -32,8 +32,13 @@ func (db *DB) isOfOtherLocation(c []engine.Cell) bool {
 
 // queryFacts returns columns of a table f with facts about a location, or nil if it has none of its own.
 func (db *DB) queryFacts(ctx context.Context, q engine.Querier, columns, table string, locationID int64) ([]engine.Cell, error) {
+	where := "f.location_id = ?"
+	//mutate:false proxy/operations.TestReplacedDataFollowsItsChecksum
+	if table != "glimpse_location_node" { // a replaced file stays on its node
+		where += " AND NOT " + db.hasNewChecksum()
+	}
 	c, err := engine.QueryRow(ctx, q, "SELECT "+bindingColumns+", "+columns+" FROM "+table+" f LEFT JOIN image_locations l ON l.id = f.location_id"+
-		" LEFT JOIN glimpse_location_identity b ON b.location_id = f.location_id WHERE f.location_id = ?", locationID)
+		" LEFT JOIN glimpse_location_identity b ON b.location_id = f.location_id WHERE "+where, locationID)
 	if err != nil || c == nil {
 		return nil, err
 	}

@@ -26,6 +26,7 @@ func (db *DB) SaveContent(ctx context.Context, c registry.VerifiedContent, segme
 		return err
 	}
 	return db.write(ctx, "put content", func(w *writer) error {
+		w.bindChecksum(c.LocationID)
 		w.insertContent(c, segments)
 		return nil
 	})
@@ -88,6 +89,7 @@ func (db *DB) SavePin(ctx context.Context, p registry.Pin) (stored registry.Pin,
 		return stored, err
 	}
 	err = db.write(ctx, "pin", func(w *writer) error {
+		w.bindChecksum(p.LocationID)
 		w.insertPin(p)
 		found := false
 		if stored, found, err = db.queryPin(ctx, w, p.LocationID); err == nil && !found {
@@ -120,6 +122,7 @@ func (db *DB) ReplacePin(ctx context.Context, p registry.Pin) error {
 		return err
 	}
 	return db.write(ctx, "replace pin", func(w *writer) error {
+		w.bindChecksum(p.LocationID)
 		w.bindLocation(p.LocationID, p.Identity)
 		w.Exec("INSERT INTO glimpse_location (location_id, size, validator, bad) VALUES (?, ?, ?, ?)"+
 			db.dialect.OnDuplicateKey("location_id", "size = ?, validator = ?, bad = ?"), p.LocationID, p.Size, p.Validator, p.Corrupt, p.Size, p.Validator, p.Corrupt)

@@ -64,6 +64,7 @@ var leftovers = []leftover{
 	{engine.TablePrefix + "content", "location_id", "", ofLocations},
 	{engine.TablePrefix + "location_audits", "location_id", "", ofLocations},
 	{engine.TablePrefix + "location_identity", "location_id", "", ofLocations},
+	{engine.TablePrefix + "location_checksum", "location_id", "", ofLocations},
 	{engine.TablePrefix + "staged", "token", "", ofUploads},
 	{engine.TablePrefix + "manifest", "content_key", "r.content_key NOT IN (SELECT content_key FROM glimpse_staged)", ofContents},
 	{engine.TablePrefix + "reservation", "token", "", ofUploads},
@@ -99,7 +100,7 @@ func (db *DB) PurgeLeftovers(ctx context.Context, age time.Duration) (registry.R
 		errs = append(errs, db.pool.Wrap(ctx, "purge leftovers", err))
 	}
 	purgeNodes := func(ctx context.Context) (int, error) { return db.PurgeNodes(ctx, deadNodeAge) }
-	for _, purge := range []func(context.Context) (int, error){db.purgeUndeliverable, db.purgeQuotas, db.purgeCalls, db.bindLocations, purgeNodes} {
+	for _, purge := range []func(context.Context) (int, error){db.purgeUndeliverable, db.purgeQuotas, db.purgeCalls, db.bindLocations, db.bindChecksums, purgeNodes} {
 		n, err := purge(ctx)
 		r.Seen, r.Done = r.Seen+n, r.Done+n
 		errs = append(errs, db.pool.Wrap(ctx, "purge leftovers", err))

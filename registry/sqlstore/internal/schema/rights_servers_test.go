@@ -27,8 +27,8 @@ func testCheckOfRightsAgreesWithSync(t *testing.T, dsn string) {
 	const (
 		account = "CREATE USER WHO IDENTIFIED BY 'secret';" +
 			"GRANT SELECT, INSERT, UPDATE, DELETE, CREATE TEMPORARY TABLES ON DB.* TO WHO"
-		interrupted = ";DELETE FROM glimpse_schema_version WHERE version_id = 22"
-		pending     = interrupted + ";DROP TABLE glimpse_calls"
+		interrupted = ";DELETE FROM glimpse_schema_version WHERE version_id = 23"
+		pending     = interrupted + ";DROP TABLE glimpse_location_checksum"
 		role        = ";CREATE ROLE WHOr;GRANT CREATE ON DB.* TO WHOr;GRANT WHOr TO WHO"
 	)
 	for i, c := range []struct {
@@ -42,7 +42,7 @@ func testCheckOfRightsAgreesWithSync(t *testing.T, dsn string) {
 		{"inactive role", pending + role, false},
 		{"role", pending + role + ";SET DEFAULT ROLE WHOr " + preposition + " WHO", true},
 		{"wildcard", pending + ";REVOKE ALL ON DB.* FROM WHO;GRANT ALL ON `DB%`.* TO WHO", true},
-		{"single table", pending + ";GRANT CREATE ON DB.glimpse_calls TO WHO", true},
+		{"single table", pending + ";GRANT CREATE ON DB.glimpse_location_checksum TO WHO", true},
 	} {
 		u.User = url.UserPassword(fmt.Sprint(u.Path[1:], "u", i), "secret")
 		script := strings.NewReplacer("WHO", u.User.Username(), "DB", u.Path[1:]).Replace(account + c.setup)
@@ -57,7 +57,7 @@ func testCheckOfRightsAgreesWithSync(t *testing.T, dsn string) {
 			}
 		}
 		testkit.Must(t, admin.Sync(ctx))
-		_, err := admin.Pool.Exec("SELECT run FROM glimpse_calls") // the check has created no table of its own
+		_, err := admin.Pool.Exec("SELECT checksum FROM glimpse_location_checksum") // the check has created no table of its own
 		testkit.Must(t, err)
 	}
 }
