@@ -47,8 +47,9 @@ var ErrVacant = errors.New("the folder has no images, and has lost its marker: i
 // object only with the credentials in the URL, because a user may have written it. Drivers
 // without credentials in their URLs, such as file and rbd, ignore the field.
 type Locator struct {
-	url string
-	own bool
+	url      string
+	own      bool
+	borrowed bool
 }
 
 // NewLocator returns the locator of a URL from any source, including users.
@@ -57,7 +58,7 @@ func NewLocator(url string) Locator { return Locator{url: url} }
 // AsOwn marks the locator as written by the store itself for the image in question: the caller must have checked that
 // the key belongs to that image. In the store's own bucket or container, the driver then uses the store's current
 // credentials instead of those in the URL, which may be outdated.
-func (l Locator) AsOwn() Locator { return Locator{l.url, true} }
+func (l Locator) AsOwn() Locator { return Locator{url: l.url, own: true} }
 
 // IsOwn reports whether AsOwn has marked the locator.
 func (l Locator) IsOwn() bool { return l.own }

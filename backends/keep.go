@@ -31,7 +31,10 @@ func KeepsData(s Store) bool {
 }
 
 // harmlessMethods are the methods of drivers that change no stored data.
-var harmlessMethods = []string{"List", "InUse", "DirectLocation", "CountUnusable", "DescribeFault", "SetKeys", "SetAccounts", "Reconnect", "Space"}
+var harmlessMethods = []string{
+	"List", "InUse", "DirectLocation", "CountUnusable", "DescribeFault", "SetKeys", "SetAccounts", "Reconnect", "Space",
+	"NamePlace", "Links",
+}
 
 type keeper interface {
 	// unwrapFor returns the inner store for a search for this type, or nil.

@@ -15,6 +15,7 @@ type Traits struct {
 	// Names of configuration keys; "": the type has no such key.
 
 	ContainerKey string // the bucket, container or pool
+	FormerKey    string // the list of former places
 	CAKey        string // the file with the trusted CAs
 	FSIDKey      string // the file with the fsid, which identifies the server at all sites
 }

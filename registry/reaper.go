@@ -34,6 +34,8 @@ type Reaper struct {
 
 	waiting   atomic.Pointer[map[string]waitingUpload] // the uploads that the last run has kept, by token
 	pausesEnd atomic.Bool
+
+	assignedUpTo atomic.Value // the token after which assignWaiting continues
 }
 
 // RunOnce cleans up expired and failed uploads. After an error it continues, and returns it at the end.
@@ -50,6 +52,7 @@ func (r *Reaper) RunWith(ctx context.Context, access StoreAccess) (Report, error
 	p.doubtTimes = map[string]time.Duration{}
 	maps.Copy(p.kept, r.lastWaiting())
 	defer r.waiting.Store(&p.kept)
+	p.err = r.assignWaiting(ctx, access)
 	for p.attempts < reapLimit {
 		// The query returns the kept uploads again, before the newer ones.
 		kept := min(len(p.kept), maxWaiting)

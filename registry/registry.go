@@ -103,6 +103,10 @@ type Activation struct {
 	VerifiedHash image.FileHash
 }
 
+// UnknownNode is the node of an upload while no node has found the file in its own folder. No node has this id, so
+// the "not found" of a wrong node can't end the deletion.
+const UnknownNode = "?"
+
 // StoreAccess describes the stores from which a node can delete data. Zero: all.
 type StoreAccess struct {
 	Node        string   // id of the node
@@ -171,6 +175,11 @@ type Uploads interface {
 	// those of deleted images. It omits an ended upload if the node can't delete its data. A node may need
 	// many calls to find an image that another program has deleted.
 	UploadsToClean(ctx context.Context, n int, within StoreAccess) ([]Upload, error)
+	// WaitingUploads returns the result of UploadsToClean for all stores and nodes, in the order of the tokens: at most
+	// n uploads after a token.
+	WaitingUploads(ctx context.Context, after string, n int) ([]Upload, error)
+	// AssignUpload corrects the store and the node of an upload, unless another node was faster.
+	AssignUpload(ctx context.Context, up Upload, store, node string) error
 	// ReapUpload ends an expired upload, and queues its image again. It permits to delete the object only for a
 	// reason that the database has recorded, and never while any location refers to it. A missing row is a reason
 	// after a day.

@@ -8,6 +8,7 @@ type Place struct {
 	Server    string            `json:"server,omitempty"`    // endpoint of S3, or fsid of Ceph
 	Container string            `json:"container,omitempty"` // bucket, pool or container
 	Folders   []string          `json:"folders,omitempty"`
+	Former    []string          `json:"former,omitempty"` // folders, buckets or containers with older images
 	Mounts    []Mount           `json:"mounts,omitempty"`
 	Accounts  map[string]string `json:"accounts,omitempty"` // servers of Swift's logins, by reference
 	Seed      int               `json:"seed,omitempty"`

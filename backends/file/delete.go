@@ -16,9 +16,16 @@ func (s *Store) Delete(ctx context.Context, at backends.Locator) error {
 	if err != nil {
 		return err
 	}
+	if err := s.deleteTarget(ctx, at, p); err != nil { // without the link, nobody would find the target again
+		return err
+	}
+	return s.deleteFile(ctx, p)
+}
+
+func (s *Store) deleteFile(ctx context.Context, p fileRef) error {
 	s.unlinks.Store(&p.name, nil)
 	returned := func() { s.unlinks.Delete(&p.name) }
-	err = p.unlink(ctx, p.name, func() error { return p.root.Remove(p.name) }, returned)
+	err := p.unlink(ctx, p.name, func() error { return p.root.Remove(p.name) }, returned)
 	//mutate:true TestLateUnlinkIsListedUntilItReturns
 	if !errors.Is(err, gate.ErrAbandoned) {
 		returned()

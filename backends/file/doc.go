@@ -7,7 +7,7 @@
 //     damaged image. Without hard links, an empty file reserves the name for a moment.
 //   - An upload never replaces an existing file.
 //   - The store opens nothing outside its folders, whatever path a location contains. So
-//     users can't read other files of the node.
+//     users can't read other files of the node. The same holds for the targets of symbolic links.
 //   - With a Registry, the store does not use a folder whose file system is not mounted. So
 //     images are not reported as missing, and uploads do not disappear below a later mount.
 //   - No call waits for a silent folder longer than its context and the timeout allow. Each folder has its own gate, so

@@ -31,6 +31,8 @@ type Driver struct {
 	Shared           bool   `yaml:"shared"`                        // true: all nodes mount this folder (for example NFS); false: each node has its own folder
 	FilePerm         Mode   `yaml:"file_perm" rare:"true"`         // mode of new files, such as 0644; 0: 0640, minus the bits of the umask
 	ThinProvisioning bool   `yaml:"thin_provisioning" rare:"true"` // true: zeros become holes in the file, and take no space
+	// folders with older images, or with the targets of symbolic links. See docs/stores.md#stores-that-move
+	FormerPaths []string `yaml:"former_paths" rare:"true"`
 	// Glance's filesystem_store_metadata_file: JSON with the id and the mountpoint of each folder, for clients that mount the
 	// folder too
 	MetadataFile string `yaml:"metadata_file" is:"file" rare:"true"`
@@ -39,6 +41,7 @@ type Driver struct {
 	Registry Registry     `yaml:"-"`
 	Log      *slog.Logger `yaml:"-"`
 	Optional bool         `yaml:"-"` // see Config
+	LookOnly bool         `yaml:"-"` // see Config
 
 	mounts []driver.Mount
 }
@@ -93,6 +96,13 @@ func (f *Driver) Resolve(d driver.Dirs) error {
 			seen[folder] = true
 		}
 	}
+	for i, path := range f.FormerPaths {
+		folder, err := filepath.Abs(settings.ResolvePath(d.Data, path))
+		if err != nil || path == "" || seen[folder] {
+			return fmt.Errorf("former_paths: %q is empty, or the store has this folder already", path)
+		}
+		f.FormerPaths[i], seen[folder] = folder, true
+	}
 	if f.MetadataFile == "" {
 		return nil
 	}
@@ -106,6 +116,7 @@ func (f *Driver) Open(ctx context.Context, _ string, common driver.CommonConfig)
 	c := Config{
 		Perm: fs.FileMode(f.FilePerm), Thin: f.ThinProvisioning, Timeout: common.Timeout,
 		Registry: f.Registry, ReadOnly: common.ReadOnly, Optional: f.Optional, Log: f.Log,
+		Former: f.FormerPaths, LookOnly: f.LookOnly,
 	}
 	for _, p := range f.Paths {
 		c.Folders = append(c.Folders, Folder(p))
@@ -138,7 +149,7 @@ func (f *Driver) Properties() map[string]any {
 }
 
 // Owns recognizes the files in the store's folders.
-func (f *Driver) Owns() func(backends.Locator) bool { return Owns(f.absoluteFolders()...) }
+func (f *Driver) Owns() func(backends.Locator) bool { return f.OwnsAt(f.Place()) }
 
 func (f *Driver) absoluteFolders() (folders []string) {
 	for _, p := range f.Paths {
@@ -208,12 +219,12 @@ func (f *Driver) Metadata(l backends.Locator) map[string]string {
 
 // Place returns the folders.
 func (f *Driver) Place() driver.Place {
-	return driver.Place{Folders: f.absoluteFolders(), Mounts: f.mounts}
+	return driver.Place{Folders: f.absoluteFolders(), Former: f.FormerPaths, Mounts: f.mounts}
 }
 
 // OwnsAt recognizes the files in the folders of a place.
 func (*Driver) OwnsAt(p driver.Place) func(backends.Locator) bool {
-	return Owns(p.Folders...)
+	return Owns(slices.Concat(p.Folders, p.Former)...)
 }
 
 // MetadataAt returns Driver.Metadata for the store at a place.

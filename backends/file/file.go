@@ -23,6 +23,7 @@ import (
 // Config configures the store.
 type Config struct {
 	Folders []Folder      // at least one
+	Former  []string      // absolute paths of folders with older images
 	Perm    fs.FileMode   // permissions of new files; 0: the umask decides
 	Thin    bool          // leave holes for blocks of zeros
 	Timeout time.Duration // longest wait for a folder without progress; 0: 30 s
@@ -31,6 +32,7 @@ type Config struct {
 	Registry      Registry
 	ReadOnly      bool          // the store writes no markers into the folders
 	Optional      bool          // nothing depends on a folder without images, so the loss of its marker is no fault
+	LookOnly      bool          // without a Registry: create no folder, and open the store also if one is missing
 	CheckInterval time.Duration // time between two checks of the folders; 0: 2 s
 	StartTimeout  time.Duration // limit for the first check, which can hang on a network file system; 0: 10 s
 	Log           *slog.Logger  // nil: no messages
@@ -44,13 +46,15 @@ type Folder struct {
 
 // Store keeps images as files in its folders.
 type Store struct {
-	dirs []*dir // highest priority first
+	dirs []*dir // for uploads, with the highest priority first
+	all  []*dir // dirs, and then the former folders
 	perm fs.FileMode
 	thin bool
 
 	registry Registry
 	readOnly bool
 	optional bool
+	lookOnly bool
 	log      *slog.Logger
 	stop     context.CancelFunc
 	watchers sync.WaitGroup
@@ -77,9 +81,15 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		s.dirs = append(s.dirs, d)
 	}
 	slices.SortStableFunc(s.dirs, func(a, b *dir) int { return b.priority - a.priority })
+	s.all, s.lookOnly = slices.Clone(s.dirs), c.LookOnly
+	for _, path := range c.Former {
+		d := &dir{path: path, isFormer: true, timeout: s.dirs[0].timeout}
+		d.reset()
+		s.all = append(s.all, d)
+	}
 	s.startWatchers(ctx, cmp.Or(c.CheckInterval, checkInterval), cmp.Or(c.StartTimeout, startTimeout))
 	for _, d := range s.dirs {
-		if o := d.state.Load(); s.registry == nil && o.isChecked() && o.err != nil {
+		if o := d.state.Load(); s.registry == nil && !s.lookOnly && o.isChecked() && o.err != nil {
 			return nil, errors.Join(o.err, s.Close())
 		}
 	}
@@ -99,7 +109,7 @@ func (s *Store) Close() error {
 	go func() {
 		defer close(closed)
 		s.watchers.Wait()
-		for _, d := range s.dirs {
+		for _, d := range s.all {
 			d.state.Load().close()
 		}
 	}()
@@ -127,23 +137,29 @@ func (s *Store) resolveLocation(at backends.Locator) (fileRef, error) {
 	if !ok {
 		return fileRef{}, errors.New("file: the location does not belong to this store")
 	}
+	for _, d := range s.all[len(s.dirs):] {
+		if name := filepath.Base(path); d.path == filepath.Dir(path) && at.MayBeFormer(name) {
+			o, err := d.opened()
+			return fileRef{o, name}, err
+		}
+	}
 	for _, d := range s.dirs {
 		if rel, err := filepath.Rel(d.path, path); err == nil && filepath.IsLocal(rel) && rel != "." {
 			o, err := d.opened()
 			return fileRef{o, rel}, err
 		}
 	}
-	return fileRef{}, fmt.Errorf("file: the location is outside the store's folders: %w", backends.ErrNotFound)
+	return fileRef{}, unnamedFolderError{filepath.Dir(path)}
 }
 
 // Stat returns a validator from the time, the size and the inode.
 func (s *Store) Stat(ctx context.Context, at backends.Locator) (backends.Info, error) {
-	p, err := s.resolveLocation(at)
-	if err != nil {
-		return backends.Info{}, err
-	}
+	return withFile(ctx, s, at, func(p fileRef) (backends.Info, error) { return p.stat(ctx) })
+}
+
+func (p fileRef) stat(ctx context.Context) (backends.Info, error) {
 	var st fs.FileInfo
-	err = p.callsFor(reads, p.name).call(ctx, func() (err error) {
+	err := p.callsFor(reads, p.name).call(ctx, func() (err error) {
 		st, err = p.root.Stat(p.name)
 		return err
 	}, nil)

@@ -19,6 +19,7 @@ import (
 type dir struct {
 	path     string // absolute, as in locations
 	priority int
+	isFormer bool
 	timeout  time.Duration
 	state    atomic.Pointer[folderState]
 	isRemote atomic.Bool // transfers then avoid statfs, which can hang alone
@@ -36,10 +37,11 @@ type dir struct {
 // folderState is either an open folder or the reason why it is unusable.
 type folderState struct {
 	*dir
-	gate   *gate.Gate // runs all system calls; see callsFor
-	root   *os.Root   // opens no file outside the folder, not even through symbolic links
-	marked bool       // root had a marker when it was opened
-	err    error
+	gate     *gate.Gate // runs all system calls; see callsFor
+	root     *os.Root   // opens no file outside the folder, not even through symbolic links
+	realPath string     // path without symbolic links; "": unknown
+	marked   bool       // root had a marker when it was opened
+	err      error
 }
 
 var (

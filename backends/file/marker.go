@@ -59,6 +59,9 @@ func (s *Store) openRoot(ctx context.Context, o *folderState) error {
 		o.root, err = gate.Get(ctx, o.checkGate(), func() (*os.Root, error) { return open(o.path) }, func(late *os.Root) { _ = late.Close() })
 		return err
 	}
+	if s.registry == nil && (s.lookOnly || o.isFormer) {
+		return removePath(openWith(os.OpenRoot))
+	}
 	if s.registry == nil {
 		return openWith(createRoot)
 	}
@@ -67,7 +70,7 @@ func (s *Store) openRoot(ctx context.Context, o *folderState) error {
 		return newFolderError("%w: %w", errUnchecked, err)
 	}
 	err = openWith(os.OpenRoot)
-	if errors.Is(err, fs.ErrNotExist) && known == "" {
+	if errors.Is(err, fs.ErrNotExist) && known == "" && !o.isFormer {
 		var names []string
 		if names, err = s.knownFiles(ctx, o.dir); err == nil && len(names) == 0 {
 			err = openWith(createRoot)
@@ -75,7 +78,7 @@ func (s *Store) openRoot(ctx context.Context, o *folderState) error {
 			err = fs.ErrNotExist
 		}
 	}
-	if errors.Is(err, fs.ErrNotExist) && known != "" && s.isVacant(ctx, o.dir) {
+	if errors.Is(err, fs.ErrNotExist) && (known != "" || o.isFormer) && s.isVacant(ctx, o.dir) {
 		return newVacantError(known)
 	}
 	if err != nil {
@@ -97,7 +100,8 @@ func (s *Store) checkMarker(ctx context.Context, o *folderState, known string) e
 		if err := s.checkImages(ctx, o, known); err != nil {
 			return err
 		}
-		if s.readOnly {
+		// The registry does not know the targets of links. So a marker could land below a missing mount.
+		if s.readOnly || o.isFormer && len(o.files) == 0 {
 			return nil
 		}
 		text, err = gate.Get(ctx, o.checkGate(), func() (string, error) { return writeMarker(o.root, known) }, nil)
@@ -148,7 +152,7 @@ func (s *Store) checkImages(ctx context.Context, o *folderState, known string) e
 // isVacant reports whether nobody misses a folder. OpenStack-Helm, for example, enables a store in a temporary folder beside the
 // real stores. The folder stays unused all the same: an upload could disappear below a later mount.
 func (s *Store) isVacant(ctx context.Context, d *dir) bool {
-	if !s.optional {
+	if !s.optional && !d.isFormer {
 		return false
 	}
 	names, err := s.knownFiles(ctx, d)
@@ -157,7 +161,8 @@ func (s *Store) isVacant(ctx context.Context, d *dir) bool {
 }
 
 func newVacantError(known string) error {
-	return newFolderError("%w. To use the folder, mount its file system, or write %q into the file %s in it", backends.ErrVacant, known, MarkerName)
+	return newFolderError("%w. To use the folder, mount its file system, or write %q into the file %s in it",
+		backends.ErrVacant, cmp.Or(known, "new"), MarkerName)
 }
 
 // fileListLifetime is the time for which the list of known files is reused. The query can read the locations of all

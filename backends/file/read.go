@@ -17,10 +17,10 @@ import (
 
 // Open reads from a file. It compares the version with the validator before and after the read.
 func (s *Store) Open(ctx context.Context, at backends.Locator, want string, off, n int64) (io.ReadCloser, error) {
-	p, err := s.resolveLocation(at)
-	if err != nil {
-		return nil, err
-	}
+	return withFile(ctx, s, at, func(p fileRef) (io.ReadCloser, error) { return p.openRange(ctx, want, off, n) })
+}
+
+func (p fileRef) openRange(ctx context.Context, want string, off, n int64) (io.ReadCloser, error) {
 	f, err := p.openFile(ctx, p.name)
 	if err != nil {
 		return nil, err

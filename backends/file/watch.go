@@ -29,8 +29,8 @@ const (
 func (s *Store) startWatchers(ctx context.Context, every, wait time.Duration) {
 	watched, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.stop = stop
-	checked := make(chan struct{}, len(s.dirs))
-	for _, d := range s.dirs {
+	checked := make(chan struct{}, len(s.all))
+	for _, d := range s.all {
 		s.watchers.Go(func() {
 			began := time.Now()
 			s.check(watched, d)
@@ -45,7 +45,7 @@ func (s *Store) startWatchers(ctx context.Context, every, wait time.Duration) {
 		})
 	}
 	limit := time.After(wait)
-	for range s.dirs {
+	for range s.all {
 		select {
 		case <-checked:
 		case <-ctx.Done():
@@ -87,7 +87,7 @@ func (d *dir) currentMounts() string { return mountsAbove(cmp.Or(d.target, d.pat
 // noteTarget follows the symbolic links of the path, which is impossible once the folder is silent.
 func (o *folderState) noteTarget(ctx context.Context) {
 	if target, err := gate.Get(ctx, o.gate, func() (string, error) { return filepath.EvalSymlinks(o.path) }, nil); err == nil {
-		o.target = target
+		o.target, o.realPath = target, target
 		o.mounts = o.currentMounts()
 	}
 }
@@ -167,7 +167,7 @@ func (d *dir) fault() error {
 
 // CountUnusable returns the number of unusable folders, without the vacant ones.
 func (s *Store) CountUnusable() (n int) {
-	for _, d := range s.dirs {
+	for _, d := range s.all {
 		if isFault(d.fault()) {
 			n++
 		}
@@ -180,7 +180,7 @@ const NotMounted = "its file system is not mounted, or its marker is missing or 
 
 // DescribeFault says in a few words why a folder is unusable, without its path and its marker. "": only the log can tell.
 func (s *Store) DescribeFault() string {
-	for _, d := range s.dirs {
+	for _, d := range s.all {
 		err := d.fault()
 		errno, hasErrno := errors.AsType[syscall.Errno](err)
 		switch {

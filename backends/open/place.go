@@ -42,3 +42,14 @@ func (p Place) MayEqual(o Place, kind string) bool {
 	}
 	return p.Container == o.Container
 }
+
+// IsFormer returns a function that recognizes the locations in the former places, or nil if there are none.
+func (p Place) IsFormer(kind string) func(backends.Locator) bool {
+	current := p
+	current.Former = nil
+	owns, ownsNow := p.Owns(kind), current.Owns(kind)
+	if len(p.Former) == 0 || owns == nil {
+		return nil
+	}
+	return func(at backends.Locator) bool { return owns(at) && !ownsNow(at) }
+}

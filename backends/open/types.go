@@ -33,7 +33,7 @@ var storeTypes = map[string]storeType{
 	"file": {
 		newDriver: func() Driver { return &file.Driver{} },
 		schemes:   []string{"file", "filesystem"},
-		traits:    backends.Traits{Folder: true, PublicNames: true},
+		traits:    backends.Traits{Folder: true, PublicNames: true, FormerKey: "former_paths"},
 	},
 	"http": {
 		newDriver:   func() Driver { return &web.Driver{} },
@@ -47,7 +47,9 @@ var storeTypes = map[string]storeType{
 		userSchemes: []string{"s3", "s3+http", "s3+https"},
 		credentials: true,
 		oneServer:   true,
-		traits:      backends.Traits{FormerCredentials: true, ContainerKey: "bucket", CAKey: "cacert"},
+		traits: backends.Traits{
+			FormerCredentials: true, ContainerKey: "bucket", FormerKey: "former_buckets", CAKey: "cacert",
+		},
 	},
 	"rbd": {
 		newDriver:   func() Driver { return &rbd.Driver{} },
@@ -63,7 +65,10 @@ var storeTypes = map[string]storeType{
 		credentials: true,
 		oneServer:   true,
 		// Swift can't rename, and the sweeper would take the segments of a copied manifest for unfinished.
-		traits: backends.Traits{PublicNames: true, NoRename: true, FormerCredentials: true, ContainerKey: "container", CAKey: "cacert"},
+		traits: backends.Traits{
+			PublicNames: true, NoRename: true, FormerCredentials: true,
+			ContainerKey: "container", FormerKey: "former_containers", CAKey: "cacert",
+		},
 	},
 }
 

@@ -62,10 +62,10 @@ func (c *Driver) Properties() map[string]any {
 
 // Place returns the endpoint and the bucket.
 func (c *Driver) Place() driver.Place {
-	return driver.Place{Server: driver.PublicPart(c.Endpoint), Container: c.Bucket}
+	return driver.Place{Server: driver.PublicPart(c.Endpoint), Container: c.Bucket, Former: c.FormerBuckets}
 }
 
 // OwnsAt recognizes the objects in the bucket of a place.
 func (*Driver) OwnsAt(p driver.Place) func(backends.Locator) bool {
-	return Config{Endpoint: p.Server, Bucket: p.Container}.Owns()
+	return Config{Endpoint: p.Server, Bucket: p.Container, FormerBuckets: p.Former}.Owns()
 }

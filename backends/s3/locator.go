@@ -1,8 +1,11 @@
 package s3
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"glimpse/backends"
@@ -74,7 +77,7 @@ func sameHost(a, b string, https bool) bool {
 	return norm(a) == norm(b)
 }
 
-// Owns returns a function that recognizes the locations in the bucket, with any credentials.
+// Owns returns a function that recognizes the locations in the buckets of the store, with any credentials.
 func (c Config) Owns() func(backends.Locator) bool {
 	u, err := url.Parse(c.Endpoint)
 	if err != nil {
@@ -83,7 +86,7 @@ func (c Config) Owns() func(backends.Locator) bool {
 	host, https := locationHost(u), u.Scheme == "https"
 	return func(at backends.Locator) bool {
 		l, ok := parseLocation(at.Reveal())
-		return ok && l.bucket == c.Bucket && sameHost(l.host, host, https)
+		return ok && c.namesBucket(l.bucket) && sameHost(l.host, host, https)
 	}
 }
 
@@ -111,7 +114,7 @@ type objectRef struct {
 	client      *s3.Client
 }
 
-// resolveLocation uses the current credentials of the store only for objects that it wrote into its own bucket, and
+// resolveLocation uses the current credentials of the store only for objects that it wrote into its own buckets, and
 // the credentials in the URL for all others. Requests go to the configured endpoint, also if an own location has a
 // former address.
 func (s *Store) resolveLocation(at backends.Locator) (objectRef, error) {
@@ -122,8 +125,10 @@ func (s *Store) resolveLocation(at backends.Locator) (objectRef, error) {
 	k := s.keys.Load()
 	o := objectRef{bucket: l.bucket, key: l.key, client: k.client}
 	switch {
-	case at.IsOwn() && l.bucket == s.config.Bucket:
+	case at.IsOwn() && l.bucket == s.config.Bucket, at.MayBeFormer(l.key) && s.config.namesBucket(l.bucket):
 		return o, nil
+	case at.MayBeFormer(l.key) && (l.access == "" || !sameHost(l.host, s.host, s.https)):
+		return objectRef{}, fmt.Errorf("s3: %w", backends.ErrUnnamedPlace)
 	case !sameHost(l.host, s.host, s.https):
 		return objectRef{}, errLocator
 	case l.access == "":
@@ -136,4 +141,23 @@ func (s *Store) resolveLocation(at backends.Locator) (objectRef, error) {
 		o.client = s.newClient(l.access, l.secret)
 	}
 	return o, nil
+}
+
+func (c Config) namesBucket(name string) bool {
+	return name == c.Bucket || slices.Contains(c.FormerBuckets, name)
+}
+
+// NamePlace implements backends.PlaceNamer.
+func (s *Store) NamePlace(_ context.Context, at backends.Locator) (missing string, isStores bool) {
+	l, ok := parseLocation(at.Reveal())
+	switch {
+	case !ok || !at.MayBeFormer(l.key):
+		return "", false
+	case s.config.namesBucket(l.bucket):
+		return "", true
+	//mutate:false cmd/glimpse/internal/storage.TestSurveyOnlyCountsLocationsOfUsers
+	case l.access != "" && l.access != s.keys.Load().access:
+		return "", false
+	}
+	return l.bucket, true
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -36,6 +37,8 @@ type Config struct {
 	AccessKey backends.Secret `yaml:"access_key" reload:"true"`                  // id of the account's access key
 	SecretKey backends.Secret `yaml:"secret_key" reload:"true"`                  // its secret
 	Region    string          `yaml:"region"`                                    // region of the bucket; "": the region in the name of Amazon's host, otherwise us-east-1
+	// buckets on the same server with older images. See docs/stores.md#stores-that-move
+	FormerBuckets []string `yaml:"former_buckets" rare:"true"`
 	// virtual: the bucket is a part of the host name; path: of the path; auto: virtual for Amazon, path for others
 	URLFormat string `yaml:"url_format" default:"auto" oneof:"auto|virtual|path|" rare:"true"`
 	// on: the server supports If-None-Match, so that no upload replaces an object. The gateway of Ceph 16 does not. auto: on
@@ -102,6 +105,8 @@ func Open(c Config) (*Store, error) {
 		return nil, errors.New("s3: endpoint: it must be a URL such as https://s3.example.org")
 	case !isBucketName(c.Bucket):
 		return nil, errors.New("s3: bucket: it must be a valid bucket name")
+	case slices.ContainsFunc(c.FormerBuckets, func(name string) bool { return !isBucketName(name) }):
+		return nil, errors.New("s3: former_buckets: each entry must be a valid bucket name")
 	}
 	return newStore(c, u, isAmazon(u.Hostname()))
 }

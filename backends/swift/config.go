@@ -40,6 +40,7 @@ type Config struct {
 	HideCredentials bool                   // locations contain the reference instead of the user and key
 	OtherAuthURLs   []string               // further servers for the logins with credentials from locations
 	Container       string                 // name of the container; with a Seed, only the beginning of the names
+	Former          []string               // containers with older images, or the beginnings of their names
 	Seed            int                    // number of hexadecimal digits of the key in the name of the container, 0 to 32
 	CreateContainer bool                   // the first upload creates a missing container
 	MultiTenant     bool                   // each image has its own container, in the account of its uploader; see TenantStore

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -37,6 +38,8 @@ type Driver struct {
 	OtherAuthURLs []string `yaml:"other_auth_urls" rare:"true"`
 
 	Container string `yaml:"container" default:"glance"` // the container for the images
+	// earlier values of container, with older images. See docs/stores.md#stores-that-move
+	FormerContainers []string `yaml:"former_containers" rare:"true"`
 	// 1 to 32: spread the images over containers whose names end with so many digits of the image id; 0: one container
 	Seed            int  `yaml:"multiple_containers_seed" rare:"true"`
 	CreateContainer bool `yaml:"create_container_on_put"` // true: uploads create missing containers
@@ -93,6 +96,8 @@ func (s *Driver) Resolve(driver.Dirs) error {
 	switch {
 	case s.RetryGetCount != "":
 		return errors.New("retry_get_count is not supported: use the key retries instead")
+	case slices.ContainsFunc(s.FormerContainers, func(name string) bool { return !isValidName(name) }):
+		return errors.New("former_containers: each entry must be a valid name of a container")
 	case len(s.AdminTenants) > 0 && !s.MultiTenant:
 		return errors.New("admin_tenants needs multi_tenant: true")
 	case s.MultiTenant && s.Seed != 0:
@@ -120,7 +125,7 @@ func (s *Driver) Open(_ context.Context, _ string, c driver.CommonConfig) (backe
 		Region: s.Region, Endpoint: s.Endpoint, EndpointType: strings.TrimSuffix(s.EndpointType, "URL"), CAFile: s.CACert, Insecure: s.AuthInsecure,
 		PartSize: c.RoundPartSize(settings.Size(s.LargeObjectChunkSize), 1), Small: int64(s.LargeObjectSize), NoReplace: s.ConditionalPut,
 		ExpireSoon: time.Duration(s.ExpireSoonInterval) * time.Second, Timeout: c.Timeout, Retries: c.Retries, Proxy: s.Proxy,
-		Limited: c.IsLimited(),
+		Limited: c.IsLimited(), Former: s.FormerContainers,
 	}
 	if s.MultiTenant {
 		return OpenTenantStore(cfg)
@@ -149,7 +154,9 @@ func (s *Driver) Owns() func(backends.Locator) bool {
 	if err != nil {
 		return nil // Open returns the same error
 	}
-	return Config{Accounts: accounts, Container: s.Container, Seed: s.Seed, MultiTenant: s.MultiTenant}.Owns
+	return Config{
+		Accounts: accounts, Container: s.Container, Former: s.FormerContainers, Seed: s.Seed, MultiTenant: s.MultiTenant,
+	}.Owns
 }
 
 func (s *Driver) readAccounts() (map[string]Credentials, error) {
@@ -176,6 +183,7 @@ func (s *Driver) Properties() map[string]any {
 // Place returns the containers and the servers of the logins.
 func (s *Driver) Place() driver.Place {
 	p := driver.Place{Container: s.Container, Seed: s.Seed, PerTenant: s.MultiTenant, Accounts: map[string]string{}}
+	p.Former = s.FormerContainers
 	accounts, _ := s.readAccounts() // Open returns the same error
 	for reference, a := range accounts {
 		p.Accounts[reference] = driver.PublicPart(a.AuthURL)
@@ -186,6 +194,7 @@ func (s *Driver) Place() driver.Place {
 // OwnsAt recognizes the objects in the containers of a place.
 func (*Driver) OwnsAt(p driver.Place) func(backends.Locator) bool {
 	c := Config{Container: p.Container, Seed: p.Seed, MultiTenant: p.PerTenant, Accounts: map[string]Credentials{}}
+	c.Former = p.Former
 	for reference, server := range p.Accounts {
 		c.Accounts[reference] = Credentials{AuthURL: server}
 	}

@@ -98,13 +98,16 @@ func (s *Store) resolveLocation(at backends.Locator) (objectRef, error) {
 	}
 	p := objectRef{container: l.container, object: l.object}
 	//mutate:true TestCredentialsForLocation
-	if at.IsOwn() {
+	if at.IsOwn() && s.config.ownsContainer(l.container) || at.MayBeFormer(l.object) && s.config.isFormer(l) {
 		if p.account, err = s.ownerAccount(l); p.account != nil || err != nil {
 			if l.user == "" && l.scheme != schemeConfig {
 				p.storage = l.serverURL()
 			}
 			return p, err
 		}
+	}
+	if l.user == "" && at.MayBeFormer(l.object) {
+		return objectRef{}, fmt.Errorf("swift: %w", backends.ErrUnnamedPlace)
 	}
 	if l.user == "" {
 		return objectRef{}, errNoCredentials
@@ -118,12 +121,10 @@ func (s *Store) resolveLocation(at backends.Locator) (objectRef, error) {
 }
 
 // ownerAccount returns the configured account for an object of the store: the one with the user in the location, or
-// another of the same project. It returns nil if the project or the container is not the store's. Then the
+// another of the same project. It returns nil if the project is not the store's. Then the
 // credentials in the location are needed.
 func (s *Store) ownerAccount(l location) (*account, error) {
 	switch {
-	case !s.config.ownsContainer(l.container):
-		return nil, nil
 	case l.scheme == schemeConfig:
 		if a := s.accountByReference(l.address); a != nil {
 			return a, nil
@@ -131,7 +132,8 @@ func (s *Store) ownerAccount(l location) (*account, error) {
 		return nil, errUnknownReference
 	case l.user == "" && !s.config.MultiTenant:
 		return nil, errNoCredentials
-	case l.user == "" && l.container != s.config.Container+"_"+l.object:
+	case l.user == "" && l.container != s.config.Container+"_"+l.object &&
+		!(s.config.isFormer(l) && strings.HasSuffix(l.container, "_"+l.object)):
 		return nil, errLocator
 	case l.user == "":
 		return s.ownAccount(), nil
@@ -193,7 +195,7 @@ func (s *Store) credentialsFor(l location) (Credentials, error) {
 // Owns reports whether a location is in the store's containers, on the server of one of its accounts.
 func (c Config) Owns(at backends.Locator) bool {
 	l, err := parseLocation(at)
-	if err != nil || !c.ownsContainer(l.container) {
+	if err != nil || !c.ownsContainer(l.container) && !c.isFormer(l) {
 		return false
 	}
 	switch {
@@ -214,6 +216,29 @@ func (c Config) Owns(at backends.Locator) bool {
 // ownsContainer reports whether a container belongs to the store.
 func (c Config) ownsContainer(container string) bool {
 	return container == c.Container || (c.Seed > 0 || c.MultiTenant) && strings.HasPrefix(container, c.Container+"_")
+}
+
+// isFormer reports whether a location is in a former container, with any seed.
+func (c Config) isFormer(l location) bool {
+	base := backends.ContainerBase(l.container, l.object)
+	return slices.Contains(c.Former, l.container) || slices.Contains(c.Former, base)
+}
+
+// NamePlace implements backends.PlaceNamer.
+func (s *Store) NamePlace(_ context.Context, at backends.Locator) (missing string, isStores bool) {
+	l, err := parseLocation(at)
+	if err != nil || !at.MayBeFormer(l.object) {
+		return "", false
+	}
+	hasUser := func(a *account) bool { return a.credentials().User == l.user }
+	//mutate:false cmd/glimpse/internal/storage.TestSurveyOnlyCountsLocationsOfUsers
+	if l.user != "" && !slices.ContainsFunc(s.configuredAccounts(), hasUser) {
+		return "", false
+	}
+	if s.config.ownsContainer(l.container) || s.config.isFormer(l) {
+		return "", true
+	}
+	return backends.ContainerBase(l.container, l.object), true
 }
 
 func trimSlash(u string) string { return strings.TrimRight(u, "/") }

@@ -179,6 +179,9 @@ func (r *adoptReport) check(ctx context.Context, path string, a adoptCmd) {
 		r.list("correct the new configuration before you start a node:", strings.Split(invalid.Error(), "\n"))
 	}
 	r.list("these tests failed:", found.Problems)
+	if found.Survey != "" {
+		fmt.Fprintln(r, "tested", found.Survey)
+	}
 	r.list("some images are not available:", found.Images)
 	if a.Connect || a.GrantAccess {
 		r.checkAccess(ctx, a.User, foldersOutside(c.DataDir, r.result.Paths))

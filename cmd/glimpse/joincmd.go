@@ -329,6 +329,11 @@ func listFolders(c config.Config) (paths []adopt.Path) {
 			for _, p := range f.Paths {
 				paths = append(paths, adopt.Path{Key: "stores." + id + ".path", Path: p.Path, Write: !s.ReadOnly})
 			}
+			for _, path := range f.FormerPaths {
+				if exists(path) { // only some nodes may have the folder
+					paths = append(paths, adopt.Path{Key: "stores." + id + ".former_paths", Path: path, Write: !s.ReadOnly})
+				}
+			}
 		}
 	}
 	return paths

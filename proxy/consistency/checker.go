@@ -205,7 +205,7 @@ func (r *run) matchObjects(ctx context.Context, st *origin.Store, objects []list
 	}
 	written, pending := map[string]bool{}, map[string]bool{} // by key, which several uploads can have
 	for _, up := range images.Uploads {
-		if key := origin.ObjectKey(up.Locator); up.Store == st.ID {
+		if key := origin.ObjectKey(up.Locator); up.Store == st.ID || r.Stores.NameOf(up.Location()) == st.ID {
 			written[key], pending[key] = true, pending[key] || up.Pending
 		}
 	}
@@ -323,7 +323,13 @@ func (r *run) checkObject(ctx context.Context, st *origin.Store, l registry.Imag
 	if err == nil || r.isSilent(st, err) {
 		return nil
 	}
+	if errors.Is(err, backends.ErrVacant) && st.Unshared && r.Clustered { // a former folder of another node
+		return nil
+	}
 	if !errors.Is(err, backends.ErrNotFound) {
+		if r.reportUnnamed(ctx, st, l, err) {
+			return nil
+		}
 		return fmt.Errorf("store %s, image %s: %w", st.ID, l.ImageID, err)
 	}
 	now, err := r.Registry.ObjectOwners(ctx, []string{l.ImageID})
@@ -336,6 +342,18 @@ func (r *run) checkObject(ctx context.Context, st *origin.Store, l registry.Imag
 	}
 	r.reportLocation(p, l)
 	return nil
+}
+
+// reportUnnamed reports a location that fails because the store does not name its place. The data may be intact.
+func (r *run) reportUnnamed(ctx context.Context, st *origin.Store, l registry.ImageLocation, cause error) bool {
+	action := `see "Stores that move" in docs/stores.md`
+	if missing, _ := namePlace(ctx, st, l); missing != "" {
+		action = adviseFormer(st, missing)
+	} else if !errors.Is(cause, backends.ErrUnnamedPlace) {
+		return false
+	}
+	r.report(Problem{What: "an image is in an unnamed place", Where: st.ID, ImageID: l.ImageID, Action: action})
+	return true
 }
 
 // restoreAdvice never advises a deletion where this node can't know that the data is lost.

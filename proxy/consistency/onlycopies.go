@@ -2,10 +2,8 @@ package consistency
 
 import (
 	"context"
-	"errors"
 	"slices"
 
-	"glimpse/backends"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 )
@@ -40,7 +38,7 @@ func (c OnlyCopies) OnThisNode(ctx context.Context, self string) ([]OnlyCopy, er
 		// A Glance notes no node for its files.
 		_, err := c.Stores.Of(f.Location).Backend.Stat(ctx, origin.Locator(f.ImageID, f.Location))
 		//mutate:true TestOnlyCopiesAreThoseThatNoRunningNodeCanRead
-		if errors.Is(err, backends.ErrNotFound) {
+		if origin.LacksFile(err) {
 			return "", nil
 		}
 		return self, err

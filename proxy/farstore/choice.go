@@ -85,7 +85,8 @@ func (s *Service) callWorkers(ctx context.Context, nodes []registry.NodeRow, q m
 			case err != nil:
 				return i, fmt.Errorf("node %s: %w", n.Name, err)
 			//mutate:false TestReadGoesToNextWorker/refuses
-			case isRead && !errors.Is(answer.err(), backends.ErrNotFound) && !errors.Is(answer.err(), backends.ErrChanged):
+			case isRead && !errors.Is(answer.err(), backends.ErrNotFound) && !errors.Is(answer.err(), backends.ErrChanged) &&
+				!errors.Is(answer.err(), backends.ErrUnnamedPlace):
 				return i, answer.err()
 			}
 			return i, nil

@@ -83,7 +83,8 @@ var (
 
 // knownErrors keep their identity between nodes. Their names never change.
 var knownErrors = map[string]error{
-	"exists": backends.ErrExists, "full": backends.ErrFull, "in_use": backends.ErrInUse, "not_found": backends.ErrNotFound,
+	"unnamed_place": backends.ErrUnnamedPlace,
+	"exists":        backends.ErrExists, "full": backends.ErrFull, "in_use": backends.ErrInUse, "not_found": backends.ErrNotFound,
 	"changed": backends.ErrChanged, "unavailable": backends.ErrUnavailable, "circuit_open": backends.ErrCircuitOpen,
 	"unsupported": errors.ErrUnsupported, "short": io.ErrUnexpectedEOF, "upload_over": errUploadOver, "needs_token": errNeedsToken,
 	"no_folder": backends.ErrNoFolder, "not_writable": backends.ErrNotWritable, "vacant": backends.ErrVacant,

@@ -13,6 +13,7 @@ import (
 type place struct {
 	URL      []byte `json:"url"` // without credentials
 	Own      bool   `json:"own,omitempty"`
+	Borrowed bool   `json:"borrowed,omitempty"`
 	Stripped bool   `json:"stripped,omitempty"` // the URL in the database has credentials
 }
 
@@ -22,7 +23,7 @@ var errSecretURL = errors.New("the location contains the credentials of a user, 
 func toPlace(at backends.Locator) (place, error) {
 	//mutate:replace TestCredentialsDoNotTravel image.WithoutCredentials( => (
 	url := image.WithoutCredentials(image.Secret(at.Reveal())).Reveal()
-	p := place{URL: []byte(url), Own: at.IsOwn(), Stripped: url != at.Reveal()}
+	p := place{URL: []byte(url), Own: at.IsOwn(), Borrowed: at.IsBorrowed(), Stripped: url != at.Reveal()}
 	isWeb := strings.HasPrefix(strings.ToLower(url), "http")
 	//mutate:false TestCredentialsDoNotTravel
 	if isWeb && strings.ContainsAny(url, "@?#") {
@@ -57,7 +58,9 @@ func (p place) locator(known ...image.Secret) (at backends.Locator, err error) {
 	if url == "" {
 		return at, errors.New("the database lacks the credentials of the location")
 	}
-	if at = backends.NewLocator(url); p.Own {
+	if at = backends.NewLocator(url); p.Borrowed {
+		at = at.AsBorrowed()
+	} else if p.Own {
 		at = at.AsOwn()
 	}
 	return at, nil

@@ -63,7 +63,7 @@ func TestUnreadableLocationIsSkipped(t *testing.T) {
 		"changed":     func(p *pair, m *image.Image) { p.heavy.Replace(m.ID, backendtest.MakeData(999)); p.heavy.Faults++ },
 		"gone":        func(p *pair, m *image.Image) { _ = p.heavy.Store.Delete(t.Context(), p.url(*m)); p.heavy.Faults++ },
 		"no such store": func(p *pair, m *image.Image) {
-			m.Locations[0].Metadata = map[string]string{"store": "unknown"}
+			m.Locations[0] = image.LocationIn("unknown", "mem://unknown/x")
 			p.heavy.Faults++
 		},
 		"pending delete": func(p *pair, m *image.Image) { m.Locations[0].Status = "pending_delete"; p.heavy.Faults++ },

@@ -61,7 +61,7 @@ func (s *Service) adoptData(ctx context.Context, m image.Image) error {
 		}
 		near, err := s.canRemove(ctx, l)
 		if err == nil && near {
-			err = s.cfg.Registry.AdoptObject(ctx, m.ID, s.stores.Of(l).ID, s.cfg.NodeID, l.URL)
+			err = s.cfg.Registry.AdoptObject(ctx, m.ID, s.stores.Of(l).ID, s.origin.Holder(ctx, m.ID, l), l.URL)
 		}
 		if err != nil {
 			return err
@@ -118,12 +118,12 @@ func (s *Service) leaveToReaper(ctx context.Context, m image.Image, l image.Loca
 		return
 	}
 	release := s.cfg.Registry.ReleaseForeign
-	if origin.Locator(m.ID, l).IsOwn() {
+	if isOwnObject(st, m, l) {
 		release = s.cfg.Registry.ReleaseObject
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTime)
 	defer cancel()
-	if _, err := release(ctx, m.ID, st.ID, s.cfg.NodeID, l.URL); err != nil {
+	if _, err := release(ctx, m.ID, st.ID, s.origin.Holder(ctx, m.ID, l), l.URL); err != nil {
 		log.Error("the data of a deleted location stays in its store, because it could not be recorded for the reaper", "store", st.ID, "registry_error", err)
 		return
 	}
@@ -132,7 +132,7 @@ func (s *Service) leaveToReaper(ctx context.Context, m image.Image, l image.Loca
 
 // deleteData removes the data of a location that has left its record, unless another image uses it.
 func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Location) error {
-	if t, err := s.origin.ResolveLocation(ctx, m, l); err == nil && !t.Object.Key.IsContent() {
+	if t, err := s.origin.ResolveLocation(ctx, m, l); err == nil && !t.Object.Key.IsContent() && s.cfg.Cache != nil {
 		s.cfg.Cache.Drop(t.Object.Key) // Images with equal content share these chunks, so they are only evicted.
 	}
 	s.origin.Forget(l.ID)
@@ -140,7 +140,6 @@ func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Locatio
 	if st != nil && st.Backend.Caps().ReadOnly {
 		return nil
 	}
-	at := origin.Locator(m.ID, l)
 	ours := st != nil && !st.ReadOnly
 	if ours {
 		near, err := s.canRemove(ctx, l)
@@ -149,8 +148,8 @@ func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Locatio
 		}
 		ours = near
 	}
-	if ours && at.IsOwn() {
-		up, err := s.cfg.Registry.ReleaseObject(ctx, m.ID, st.ID, s.cfg.NodeID, l.URL)
+	if ours && isOwnObject(st, m, l) {
+		up, err := s.cfg.Registry.ReleaseObject(ctx, m.ID, st.ID, s.origin.Holder(ctx, m.ID, l), l.URL)
 		if err == nil {
 			err = s.dispose(ctx, up)
 		}
@@ -169,11 +168,17 @@ func (s *Service) deleteData(ctx context.Context, m image.Image, l image.Locatio
 		}
 	}
 	// As in Glance, the object that a user's location names belongs to the image.
-	up, err := s.cfg.Registry.ReleaseForeign(ctx, m.ID, st.ID, s.cfg.NodeID, l.URL)
+	up, err := s.cfg.Registry.ReleaseForeign(ctx, m.ID, st.ID, s.origin.Holder(ctx, m.ID, l), l.URL)
 	if err == nil {
 		err = s.dispose(ctx, up)
 	}
 	return err
+}
+
+// isOwnObject reports whether the store deletes the object of a location with its own credentials.
+func isOwnObject(st *origin.Store, m image.Image, l image.Location) bool {
+	at := origin.Locator(m.ID, l)
+	return at.IsOwn() && !(at.IsBorrowed() && st.IsFormer(l.URL))
 }
 
 // DeleteForeign implements registry.Deleter. It gives up if the store refuses the URL, because its credentials never change.
@@ -183,7 +188,7 @@ func (s *Service) DeleteForeign(ctx context.Context, up registry.Upload) error {
 		return err
 	}
 	err = classifyDeleteError(ctx, s.remove(ctx, st, origin.Locator(up.ImageID, up.Location())))
-	if kind := image.KindOf(err); err == nil || kind == image.Unavailable || kind == image.Conflict {
+	if err == nil || image.KindOf(err) == image.Unavailable || errors.Is(err, backends.ErrInUse) {
 		return err
 	}
 	s.cfg.Log.ErrorContext(ctx, "the data of a deleted location stays in its store", "image", up.ImageID, "store", st.ID, "error", err)
@@ -256,6 +261,9 @@ func classifyDeleteError(ctx context.Context, err error) error {
 	if errors.Is(err, backends.ErrInUse) {
 		return image.Wrap(image.Conflict, err, "The image's data is in use.")
 	}
+	if errors.Is(err, backends.ErrUnnamedPlace) { // the deletion waits until the configuration names the place
+		return image.Wrap(image.Conflict, err, "The image's data is outside the places of its store.")
+	}
 	if err != nil && (errors.Is(err, backends.ErrUnavailable) || ctx.Err() != nil) {
 		return origin.Unavailable(err)
 	}
@@ -286,7 +294,8 @@ func (s *Service) DeleteFromStore(ctx context.Context, m image.Image, store stri
 		return errLast
 	}
 	// Check that the store answers before anything is changed.
-	if _, err := st.Backend.Stat(ctx, origin.Locator(m.ID, l)); err != nil && !errors.Is(err, backends.ErrNotFound) {
+	_, err = st.Backend.Stat(ctx, origin.Locator(m.ID, l))
+	if err != nil && !origin.LacksFile(err) {
 		return origin.Unavailable(err)
 	}
 	if remaining, err = s.findProvenCopy(ctx, m, l, remaining); err != nil {

@@ -43,7 +43,9 @@ func TestRefusedDeleteFromStoreChangesNothing(t *testing.T) {
 	}{
 		"unknown store": {"unknown", image.Conflict, nil},
 		"deactivated":   {"heavy", image.Conflict, func(_ *pair, m *image.Image) { m.Status = image.Deactivated }},
-		"no copy there": {"heavy", image.NotFound, func(_ *pair, m *image.Image) { m.Locations[0].Metadata = map[string]string{"store": "unknown"} }},
+		"no copy there": {"heavy", image.NotFound, func(_ *pair, m *image.Image) {
+			m.Locations[0] = image.LocationIn("unknown", "mem://unknown/x")
+		}},
 		"the other copy is missing": {"heavy", image.Forbidden, func(p *pair, m *image.Image) {
 			_ = p.light.Store.Delete(t.Context(), backends.NewLocator("mem://light/"+m.ID))
 		}},

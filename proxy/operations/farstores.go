@@ -45,10 +45,14 @@ func (s *Service) canRemove(ctx context.Context, l image.Location) (bool, error)
 
 // dispose deletes the object of an ended upload if the registry permits it.
 func (s *Service) dispose(ctx context.Context, up registry.Upload) error {
+	up, err := s.assignStore(ctx, up)
+	if err != nil || up.Node == registry.UnknownNode {
+		return err
+	}
 	if far, ok := asFarStore(s.stores.ByID(up.Store)); ok {
 		return far.Dispose(ctx, up)
 	}
-	_, err := registry.Disposer{Uploads: s.cfg.Registry, Deleter: s, Access: s.origin.Reach()}.Dispose(ctx, up)
+	_, err = registry.Disposer{Uploads: s.cfg.Registry, Deleter: s, Access: s.origin.Reach()}.Dispose(ctx, up)
 	return err
 }
 

@@ -88,6 +88,15 @@ func (c *movingCloud) change(what, x, y string) {
 		place := c.newPlace()
 		testkit.Must(c.t, os.CopyFS(place, os.DirFS(other.name)))
 		st.name = c.newName(place)
+	case "outgrow":
+		st.former, st.name = st.name, c.newName(c.newPlace())
+	case "remount":
+		st.former, st.name = st.name, c.newName(st.name)
+	case "inherit":
+		st.former = other.name
+	case "relabel": // all rows get an id that no store has
+		c.db.Exec(fmt.Sprintf(`UPDATE image_locations SET meta_data = REPLACE(meta_data, '"%s"', '"was-%[1]s"')`, x),
+			fmt.Sprintf("UPDATE glimpse_uploads SET store = 'was-%s' WHERE store = '%[1]s'", x))
 	case "protect":
 		st.readOnly = !st.readOnly
 	case "silence":
@@ -206,7 +215,8 @@ func (c *movingCloud) survey() map[string]bool {
 // Names that repeat are more likely.
 var (
 	movingWork    = strings.Fields("upload copy copy copy leave leave leave repair check days days delete restore")
-	movingChanges = strings.Fields("rename alias share redirect swap mirror protect silence recover recover rewrite")
+	movingChanges = strings.Fields("rename alias share redirect swap mirror protect silence recover recover rewrite " +
+		"outgrow remount inherit relabel relabel")
 )
 
 func (c *movingCloud) run(r *rand.Rand, withChanges bool) {
@@ -267,6 +277,21 @@ func TestWithoutMovesAllDeletedDataGoes(t *testing.T) {
 			c.t.Errorf("%d locations, but the files %q", used, files)
 		}
 	})
+}
+
+func TestDeletedDataGoesFromFormerPlacesAndIDs(t *testing.T) {
+	c := newMovingCloud(t, false, true)
+	testkit.Must(t, c.work("upload", "", "a"))
+	testkit.Must(t, c.work("copy", c.images[0], "b"))
+	c.change("protect", "a", "a")
+	testkit.Must(t, c.work("leave", c.images[0], "a"))
+	for _, what := range []string{"outgrow", "relabel", "recover"} {
+		c.change(what, "a", "a")
+	}
+	testkit.Must(t, c.passDays())
+	if files := c.files(""); len(files) != 1 || !c.survey()[c.images[0]+" can be read"] {
+		t.Errorf("the files are %q", files)
+	}
 }
 
 func TestObjectUnderAnotherNameIsNotCalledUnused(t *testing.T) {

@@ -20,7 +20,8 @@ import (
 // movingStore is the configuration of a store. Its name is a symbolic link to the folder with the data.
 type movingStore struct {
 	name             string
-	isServer         bool // the name is also that of a server
+	former           string // an earlier name with older images; servers have none
+	isServer         bool   // the name is also that of a server
 	readOnly, silent bool
 }
 
@@ -34,19 +35,31 @@ func (m movingStore) prefix() string {
 
 // fileOf returns the file that the driver opens for a URL, or "". Like the real drivers, it ignores the URL's server.
 func (m movingStore) fileOf(url string) string {
+	if m.isFormer(backends.NewLocator(url)) {
+		return filepath.Join(m.former, path.Base(url))
+	}
 	if !m.isServer && !strings.HasPrefix(url, m.prefix()) {
 		return ""
 	}
 	return filepath.Join(m.name, path.Base(url))
 }
 
+func (m movingStore) isFormer(at backends.Locator) bool {
+	return m.former != "" && m.former != m.name && strings.HasPrefix(at.Reveal(), "file://"+m.former+"/")
+}
+
 func (m movingStore) open(t *testing.T, id string) origin.Store {
-	folder, err := file.Open(t.Context(), file.Config{Folders: []file.Folder{{Path: m.name}}})
+	c := file.Config{Folders: []file.Folder{{Path: m.name}}}
+	if m.former != "" {
+		c.Former = []string{m.former}
+	}
+	folder, err := file.Open(t.Context(), c)
 	testkit.Must(t, err)
 	t.Cleanup(func() { folder.Close() })
 	return origin.Store{
 		ID: id, ReadOnly: m.readOnly, Schemes: []string{"file", "s3"}, Backend: movingDriver{folder, m},
-		Owns: func(at backends.Locator) bool { return strings.HasPrefix(at.Reveal(), m.prefix()) },
+		Owns:   func(at backends.Locator) bool { return strings.HasPrefix(at.Reveal(), m.prefix()) || m.isFormer(at) },
+		Former: m.isFormer,
 	}
 }
 

@@ -34,6 +34,7 @@ type Cache interface {
 
 // Registry records which data belongs to an image, and when this data may be deleted.
 type Registry interface {
+	LiveNodes(ctx context.Context) ([]registry.NodeRow, error)
 	registry.Uploads
 	registry.Twins
 	registry.Staging

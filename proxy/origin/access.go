@@ -99,7 +99,8 @@ type accessKey struct {
 
 // isAboutData reports whether each other node would get the same error.
 func isAboutData(err error) bool {
-	return errors.Is(err, chunk.ErrNotFound) || errors.Is(err, chunk.ErrChanged) || errors.Is(err, chunk.ErrRange)
+	return errors.Is(err, chunk.ErrNotFound) || errors.Is(err, chunk.ErrChanged) || errors.Is(err, chunk.ErrRange) ||
+		errors.Is(err, backends.ErrUnnamedPlace)
 }
 
 // isAnswer reports whether another node would only add load to the store.

@@ -3,6 +3,7 @@ package origin
 import (
 	"context"
 	"errors"
+	"time"
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
@@ -48,6 +49,34 @@ func (s *Source) IsOnOtherNode(ctx context.Context, l image.Location) (bool, err
 	return node != "" && node != s.cfg.NodeID, err
 }
 
+// lookTimeout limits HasFile.
+const lookTimeout = 2 * time.Second
+
+// HasFile reports whether this node finds the object of a location in a store now.
+func (st *Store) HasFile(ctx context.Context, imageID string, l image.Location) bool {
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	_, err := backends.WithoutRetries(st.Backend).Stat(ctx, Locator(imageID, l))
+	return err == nil
+}
+
+// Holder returns the node for the record of a deletion: this node, unless each node has its own folder. Then the
+// result can be registry.UnknownNode, because a Glance notes no node for its files.
+func (s *Source) Holder(ctx context.Context, imageID string, l image.Location) string {
+	st := s.stores.Of(l)
+	if st == nil || !st.Unshared || !s.cfg.Clustered {
+		return s.cfg.NodeID
+	}
+	if node, err := s.fileNode(ctx, st, l); err == nil && node != "" {
+		return node
+	}
+	//mutate:true cmd/glimpse/internal/storage.TestFileOfGlanceGoesOnTheNodeThatHasIt
+	if st.HasFile(ctx, imageID, l) {
+		return s.cfg.NodeID
+	}
+	return registry.UnknownNode
+}
+
 // IsNear reports whether this node reads and cleans up a location itself. For that, the node must have the store, the store must
 // not belong to another zone, and the file must not be on another node.
 func (s *Source) IsNear(ctx context.Context, l image.Location) (bool, error) {
@@ -79,9 +108,15 @@ func (s *Source) Reach() registry.StoreAccess {
 	return r
 }
 
+// LacksFile reports whether this node has no such file, or no such folder. Another node may have it.
+func LacksFile(err error) bool {
+	return errors.Is(err, backends.ErrNotFound) || errors.Is(err, backends.ErrUnnamedPlace) ||
+		errors.Is(err, backends.ErrVacant)
+}
+
 // missingHere replaces the error for a file that this node lacks, because another node may have it.
 func (s *Source) missingHere(st *Store, err error) error {
-	if st.Unshared && s.cfg.Clustered && errors.Is(err, backends.ErrNotFound) {
+	if st.Unshared && s.cfg.Clustered && LacksFile(err) {
 		return errOnOtherNode
 	}
 	return err

@@ -36,8 +36,14 @@ func (s *Stores) Known() (all []Store) {
 
 // Find is Of, but asks the database before it returns nil. Don't call it in a transaction.
 func (s *Stores) Find(ctx context.Context, l image.Location) *Store {
-	if st := s.Of(l); st != nil || s.refresh == nil {
+	st, id := s.Of(l), l.Metadata[image.StoreKey]
+	if s.refresh == nil || st != nil && (id == "" || st.Traits.Anonymous || s.ByID(id) != nil) {
 		return st
+	}
+	if st != nil { // the id can also be that of a new site with the same path
+		if _, wasAsked := s.formerIDs.LoadOrStore(id, nil); wasAsked {
+			return st
+		}
 	}
 	s.refresh(ctx)
 	return s.Of(l)

@@ -87,7 +87,7 @@ func (s *Source) statHere(ctx context.Context, m image.Image, l image.Location, 
 		read := sample{store: st, at: Locator(m.ID, l), ref: objectRef(m.ID, l.ID), isUsers: st.IsUsers(m, l), n: 1}
 		info, err := b.Stat(ctx, read.at)
 		if err != nil {
-			if !isAboutData(err) && s.isNearStore(st) {
+			if !isAboutData(err) && !errors.Is(err, backends.ErrVacant) && s.isNearStore(st) {
 				s.suspect(causeOf(err), read)
 			}
 			if err = s.missingHere(st, err); !errors.Is(err, backends.ErrNotFound) {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -35,6 +36,13 @@ type Store struct {
 	Credentials           bool                                     // its locations contain credentials
 	Metadata              func(backends.Locator) map[string]string // of a new location, in addition to the store's id; nil: none
 
+	// Former recognizes the locations that the store owns through a former place; nil: the store has no such place.
+	Former      func(backends.Locator) bool
+	FormerNames []string // the entries of the configuration
+	// FSID is set for a Ceph whose configuration lacks the fsid, so that Owns compares only the pool. The value is nil
+	// until the cluster has answered.
+	FSID *atomic.Pointer[string]
+
 	// Recorded is true if the configuration of this node lacks the store, and other nodes have described it in the database.
 	Recorded  bool
 	Limited   bool            // reads can wait for rate_limit or max_streams
@@ -53,6 +61,7 @@ type Stores struct {
 	single    bool
 	known     atomic.Pointer[[]*Store] // the elements of list, and then the recorded stores
 	refresh   func(context.Context)    // nil: no store is recorded
+	formerIDs sync.Map                 // unknown ids of owned locations, for which Find has asked the database
 }
 
 // NewStores returns the stores of a configuration. Without a defaultID, uploads must name their store. singleStore is
@@ -76,45 +85,6 @@ func (s *Stores) DefaultID() string { return s.defaultID }
 func (s *Stores) ByID(id string) *Store {
 	for _, st := range *s.known.Load() {
 		if st.ID == id {
-			return st
-		}
-	}
-	return nil
-}
-
-// Of returns the store of a location, or nil if the store is unknown. The metadata name the store, but the URL
-// decides if it is in another one: a Glance confuses stores if one's folder or bucket begins with that of another.
-// Locations of an old Glance and of the single-store mode have no such metadata.
-func (s *Stores) Of(l image.Location) *Store {
-	if id := l.Metadata[image.StoreKey]; id != "" && !s.single {
-		st := s.ByID(id)
-		if st == nil || st.Owns == nil || st.Owns(backends.NewLocator(l.URL.Reveal())) {
-			return st
-		}
-		if owner := s.Owner(l.URL); owner != nil {
-			return owner
-		}
-		return st
-	}
-	if owner := s.Owner(l.URL); owner != nil {
-		return owner
-	}
-	scheme, _, _ := strings.Cut(l.URL.Reveal(), ":")
-	if d := s.ByID(s.defaultID); d != nil && slices.Contains(d.Schemes, scheme) {
-		return d
-	}
-	for _, st := range *s.known.Load() {
-		if slices.Contains(st.Schemes, scheme) {
-			return st
-		}
-	}
-	return nil
-}
-
-// Owner returns the store whose folder, bucket, container or pool contains the object at a URL, or nil.
-func (s *Stores) Owner(url image.Secret) *Store {
-	for _, st := range *s.known.Load() {
-		if st.Owns != nil && st.Owns(backends.NewLocator(url.Reveal())) {
 			return st
 		}
 	}
@@ -214,8 +184,11 @@ var uploadToken = regexp.MustCompile(`^[0-9a-f]{32}$`)
 // neither, so no location opens an object of another image.
 func Locator(imageID string, l image.Location) backends.Locator {
 	at := backends.NewLocator(l.URL.Reveal())
-	if IsWrittenFor(imageID, l) || image.LacksCredentials(l.URL) {
+	if IsWrittenFor(imageID, l) {
 		return at.AsOwn()
+	}
+	if image.LacksCredentials(l.URL) {
+		return at.AsBorrowed()
 	}
 	return at
 }

@@ -25,7 +25,8 @@ func TestPathSelectsStore(t *testing.T) {
 			}
 		}
 	}
-	if st := s.Of(image.LocationIn("of another site", "file:///srv/fs/x")); st != nil {
+	s.SetRecorded([]*Store{{ID: "of another site", Zone: "far", Recorded: true, Owns: file.Owns("/srv/fs")}})
+	if st := s.Of(image.LocationIn("of another site", "file:///srv/fs/x")); !st.Recorded {
 		t.Errorf("the store of another site is taken for %s", st.ID)
 	}
 }

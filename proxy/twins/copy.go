@@ -84,7 +84,7 @@ func (g *Guard) OpenHere(ctx context.Context, l registry.ImageLocation) (Copy, e
 	}
 	st := g.Stores.Of(l.Location)
 	c, err := g.openIn(ctx, st, origin.Locator(l.ImageID, l.Location))
-	if st.Unshared && g.Remote != nil && errors.Is(err, backends.ErrNotFound) { // a Glance notes no holder
+	if st.Unshared && g.Remote != nil && origin.LacksFile(err) { // a Glance notes no holder
 		return nil, ErrNoNode
 	}
 	return c, err

@@ -121,7 +121,7 @@ func (g *Guard) OtherObjects(
 	object, err := g.open(ctx, registry.ImageLocation{ImageID: m.ID, Location: l})
 	switch {
 	// The location of a stopped node's file can go. That node needs its own proof before it deletes the file.
-	case errors.Is(err, backends.ErrNotFound), errors.Is(err, ErrNoNode) && st.Unshared:
+	case origin.LacksFile(err), errors.Is(err, ErrNoNode) && st.Unshared:
 		return m.Locations, nil, nil
 	case errors.Is(err, errors.ErrUnsupported):
 		return nil, nil, g.doubt(comparison{ImageLocation: twins[0], err: err})

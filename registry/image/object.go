@@ -26,6 +26,9 @@ type Object struct {
 	Key       string
 }
 
+// Place returns the server and the folder, bucket, container or pool that the URL names. Each can be "".
+func (o Object) Place() (server, container string) { return o.server, o.container }
+
 // IsTwin reports whether two locations have the same type of store and the same key. Stores move and get new names, so
 // only the stores can tell whether twins are one object; see package proxy/twins.
 func (l Location) IsTwin(o Location) bool {

@@ -41,6 +41,28 @@ func (db *DB) UploadsToClean(ctx context.Context, n int, within registry.StoreAc
 	return all, db.pool.Wrap(ctx, "lapsed uploads", err)
 }
 
+// WaitingUploads does not advance the walk, so that UploadsToClean then finds the same uploads.
+func (db *DB) WaitingUploads(ctx context.Context, after string, n int) ([]registry.Upload, error) {
+	defer db.pool.Observe("lapsed uploads")()
+	defer db.walkedUpload.Store(db.walkedUpload.Load())
+	candidates, err := db.candidateUploads(ctx)
+	if err != nil {
+		return nil, db.pool.Wrap(ctx, "waiting uploads", err)
+	}
+	where := db.needsCleaning(registry.StoreAccess{})
+	all, err := db.queryUploads(ctx, db.pool, "SELECT "+db.dialect.KeepOrder()+uploadColumns+" FROM "+candidates+
+		" LEFT JOIN images i ON i.id = u.image_id WHERE "+where.SQL+" AND u.token > ? ORDER BY u.token LIMIT ?",
+		append(where.Args, after, n)...)
+	return all, db.pool.Wrap(ctx, "waiting uploads", err)
+}
+
+// AssignUpload corrects the store and the node of an upload.
+func (db *DB) AssignUpload(ctx context.Context, up registry.Upload, store, node string) error {
+	const query = "UPDATE glimpse_uploads SET store = ?, node = ? WHERE token = ? AND store = ? AND node = ?"
+	_, err := db.runStatement(ctx, "assign upload", query, store, node, up.Token, up.Store, up.Node)
+	return err
+}
+
 // candidateUploads returns the table u of the uploads to read. A command runs once, so it reads all uploads.
 func (db *DB) candidateUploads(ctx context.Context) (string, error) {
 	if u := db.user.Load(); u == nil || u.command {

@@ -240,6 +240,9 @@ func (l *settingList) addStores() (all []StoreFacts) {
 		if len(place.Folders) > 0 { // locations contain the path
 			l.add(key+"path", "", place.Folders)
 		}
+		if traits.FormerKey != "" && !oc.IsNodeLocal() {
+			l.add(key+traits.FormerKey, "", place.Former)
+		}
 		l.add(key+"read_only", zone, oc.ReadOnly)
 		l.add(key+"weight", zone, oc.Weight)
 		l.add(key+"store_as", "", oc.StoreAs)

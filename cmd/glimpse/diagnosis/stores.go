@@ -9,7 +9,10 @@ import (
 
 	"glimpse/backends/open"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/proxy/consistency"
+	"glimpse/proxy/origin"
 	"glimpse/registry"
+	"glimpse/registry/image"
 )
 
 // DecodeStores returns the valid stores of a configuration by their ids.
@@ -38,12 +41,13 @@ const (
 // StoreRegistry knows the stores that images use, and those that other nodes have described.
 type StoreRegistry interface {
 	registry.Locations
+	registry.Consistency
 	StoreRecords(ctx context.Context) ([]registry.StoreRecord, error)
 }
 
 // LogMissingStores logs the stores that images use and the configuration lacks. The search can take long.
 func LogMissingStores(ctx context.Context, c config.Config, r StoreRegistry, log *slog.Logger) {
-	if c.API.SingleStore { // locations contain no store ids
+	if c.API.SingleStore || c.Node.Role == "client" { // no store ids, or too many nodes for a search in all locations
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, missingStoresTimeout)
@@ -59,20 +63,32 @@ func LogMissingStores(ctx context.Context, c config.Config, r StoreRegistry, log
 	}
 }
 
-// FindMissingStores omits the stores that this node can use through the nodes of their zones.
+// FindMissingStores returns the ids of the stores that images use and the configuration lacks. It omits former ids of
+// its stores, and the stores that this node can use through the nodes of their zones.
 func FindMissingStores(ctx context.Context, c config.Config, r StoreRegistry) ([]string, error) {
-	used, err := FindUnconfiguredStores(ctx, c, r)
-	if err != nil || len(used) == 0 || !c.IsClustered() {
+	used, err := r.LocationStores(ctx, MaxMetadataTexts)
+	used = slices.DeleteFunc(used, func(id string) bool { return c.Stores[id] != nil })
+	if err == nil && len(used) > 0 && c.IsClustered() {
+		var records []registry.StoreRecord
+		records, err = r.StoreRecords(ctx)
+		used = slices.DeleteFunc(used, func(id string) bool {
+			return slices.ContainsFunc(records, func(r registry.StoreRecord) bool { return r.Store == id })
+		})
+	}
+	if err != nil || len(used) == 0 {
 		return used, err
 	}
-	records, err := r.StoreRecords(ctx)
-	return slices.DeleteFunc(used, func(id string) bool {
-		return slices.ContainsFunc(records, func(r registry.StoreRecord) bool { return r.Store == id })
-	}), err
-}
-
-// FindUnconfiguredStores returns the ids of the stores that images use and the configuration lacks.
-func FindUnconfiguredStores(ctx context.Context, c config.Config, r registry.Locations) ([]string, error) {
-	used, err := r.LocationStores(ctx, MaxMetadataTexts)
-	return slices.DeleteFunc(used, func(id string) bool { return c.Stores[id] != nil }), err
+	var list []origin.Store
+	for id, oc := range DecodeStores(c) {
+		schemes := open.Schemes(oc.Type)
+		list = append(list, origin.Store{ID: id, Zone: oc.Zone, Owns: oc.Owns(), Traits: oc.Traits(), Schemes: schemes})
+	}
+	stores, _ := origin.NewStores(list, "", false) // only a default store can fail
+	isMissing := map[string]bool{}
+	err = consistency.ForEachLocation(ctx, r, func(l registry.ImageLocation) {
+		if id := l.Metadata[image.StoreKey]; slices.Contains(used, id) && stores.Of(l.Location) == nil {
+			isMissing[id] = true
+		}
+	})
+	return slices.DeleteFunc(used, func(id string) bool { return !isMissing[id] }), err
 }

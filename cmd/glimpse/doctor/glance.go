@@ -5,18 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 
-	"glimpse/backends"
-	"glimpse/backends/open"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/diagnosis"
-	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 )
 
@@ -25,6 +19,7 @@ type GlanceCheck struct {
 	Problems []string // problems that would prevent a start, or the use of a service
 	Heads    []string // revisions of Glance's database schema
 	Images   []string // problems with the data of images, such as missing stores
+	Survey   string   // what was done to find Images
 	InUse    []string // addresses of the node that are in use, probably by Glance
 
 	Scrubbing []string // notes about the restorable images that the first node deletes
@@ -83,74 +78,13 @@ func (r *GlanceCheck) checkImages(ctx context.Context, parts Parts, c config.Con
 		return errors.New("the database has no tables of Glance")
 	}
 	r.Scrubbing = describeScrubbing(ctx, c, db)
-	missing, err := diagnosis.FindUnconfiguredStores(ctx, c, db)
+	places, err := parts.SurveyAlone(ctx, c, db)
 	if err != nil {
 		return err
 	}
-	for _, id := range missing {
-		r.Images = append(r.Images, fmt.Sprintf("images use the store %q, which the configuration lacks: their data gets 503. Add the store, or let Glance copy these images to another one", id))
+	for _, p := range places.Closed {
+		r.Images = append(r.Images, p.Cause()+": "+p.Remedy)
 	}
-	if err := r.checkSchemes(ctx, c, db); err != nil {
-		return err
-	}
-	return r.checkFiles(ctx, parts, c, db)
-}
-
-// checkSchemes finds locations without a store id whose URLs belong to no configured store.
-func (r *GlanceCheck) checkSchemes(ctx context.Context, c config.Config, db *sqlstore.DB) error {
-	kinds := map[string][]string{"cinder": {"cinder"}, "vmware": {"vsphere"}}
-	for _, kind := range open.Types() {
-		kinds[kind] = open.Schemes(kind)
-	}
-	for _, keys := range c.Stores {
-		delete(kinds, fmt.Sprint(keys["type"]))
-	}
-	for _, kind := range slices.Sorted(maps.Keys(kinds)) {
-		var prefixes []string
-		for _, scheme := range kinds[kind] {
-			prefixes = append(prefixes, scheme+"://")
-		}
-		urls, err := db.LocationURLs(ctx, prefixes, "", 1)
-		if err != nil {
-			return err
-		}
-		if len(urls) > 0 {
-			r.Images = append(r.Images, fmt.Sprintf("images are in a store of the type %s, and the configuration has none: their data gets 503", kind))
-		}
-	}
+	r.Survey = describeSurvey(places)
 	return nil
-}
-
-// sampledFiles is the number of images whose files are searched in a folder.
-const sampledFiles = 20
-
-// checkFiles finds images in folders that the configuration lacks, and unmounted folders, which lack their newest images.
-func (r *GlanceCheck) checkFiles(ctx context.Context, parts Parts, c config.Config, db *sqlstore.DB) error {
-	var owners []func(backends.Locator) bool
-	stores := diagnosis.DecodeStores(c)
-	for _, id := range slices.Sorted(maps.Keys(stores)) {
-		f, ok := stores[id].Driver.(*open.File)
-		if !ok {
-			continue
-		}
-		owners = append(owners, f.Owns())
-		for _, p := range f.Paths {
-			names, err := parts.FilesIn(ctx, db, p.Path, sampledFiles)
-			if err != nil {
-				return err
-			}
-			exists := func(name string) bool { _, err := os.Stat(filepath.Join(p.Path, name)); return err == nil }
-			if len(names) > 0 && !slices.ContainsFunc(names, exists) {
-				r.Images = append(r.Images, fmt.Sprintf("stores.%s: %s contains none of the images that the database has there: mount the folder, or start this node on the machine that has it", id, p.Path))
-			}
-		}
-	}
-	urls, err := db.LocationURLs(ctx, []string{"file://", "filesystem://"}, "", sampledFiles)
-	isElsewhere := func(url image.Secret) bool {
-		return !slices.ContainsFunc(owners, func(owns func(backends.Locator) bool) bool { return owns(backends.NewLocator(url.Reveal())) })
-	}
-	if len(owners) > 0 && slices.ContainsFunc(urls, isElsewhere) {
-		r.Images = append(r.Images, "images are in folders that no store of the type file has: check the paths of these stores")
-	}
-	return err
 }

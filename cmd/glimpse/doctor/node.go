@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"glimpse/cmd/glimpse/config"
+	"glimpse/proxy/consistency"
 	"glimpse/proxy/direct"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/origin"
@@ -34,6 +35,7 @@ type Node struct {
 	Stores    []origin.Store
 	FindImage FindImage
 	Doubts    []registry.DoubtfulDeletion // of the reaper
+	Survey    func(context.Context) (consistency.Places, error)
 	// HasNodes reports whether a node of the store's zone runs with the store.
 	HasNodes func(context.Context, *origin.Store) (bool, error)
 }

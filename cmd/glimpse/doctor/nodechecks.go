@@ -13,6 +13,7 @@ import (
 
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/proxy/consistency"
 	"glimpse/proxy/delivery"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/notifications"
@@ -237,7 +238,11 @@ func (p Parts) checkDatabaseAlone(ctx context.Context, c config.Config, name str
 		if err := checkAccess(ctx, c, db, tryWrites, r); err != nil {
 			return err
 		}
-		return checkLocations(ctx, c, db, r)
+		if err := checkLocations(ctx, c, db, r); err != nil {
+			return err
+		}
+		checkPlaces(ctx, c, func(ctx context.Context) (consistency.Places, error) { return p.SurveyAlone(ctx, c, db) }, r)
+		return nil
 	})
 }
 
@@ -267,39 +272,34 @@ func (n Node) checkRecords(ctx context.Context, r *Report) error {
 			"set cluster.label and the other keys of cluster as on that node")
 	}
 	findDoubts(n.Doubts, r)
-	return checkLocations(ctx, n.Config, n.DB, r)
+	if err := checkLocations(ctx, n.Config, n.DB, r); err != nil {
+		return err
+	}
+	checkPlaces(ctx, n.Config, n.Survey, r)
+	return nil
 }
 
 // searchTime limits the search in the locations of all images, which can be slow in a sound database.
 const searchTime = 8 * time.Second
 
-// checkLocations finds images whose data this node can't find, and a quota that allows too few locations.
+const (
+	encryptionKey = "api.metadata_encryption_key"
+	sampledURLs   = 20 // also nodes without a survey try to decrypt so many locations
+)
+
+// checkLocations finds locations that this node can't decrypt, and a quota that allows too few locations.
 func checkLocations(ctx context.Context, c config.Config, db *sqlstore.DB, r *Report) error {
-	urls, err := db.LocationURLs(ctx, []string{""}, "", sampledFiles)
+	urls, err := db.LocationURLs(ctx, []string{""}, "", sampledURLs)
 	if err != nil {
 		return err
 	}
 	if slices.ContainsFunc(urls, func(url image.Secret) bool { return url != "" && !strings.Contains(url.Reveal(), ":") }) {
-		r.Find(SettingDoubtful, "api.metadata_encryption_key", "the node can't decrypt the locations of some of the newest images",
+		r.Find(SettingDoubtful, encryptionKey, "the node can't decrypt the locations of some of the newest images",
 			"set api.metadata_encryption_key to the key with which Glance or the other nodes have written them")
 	}
 	checkLocationQuota(ctx, c, db, r.FindingsLog(SettingDoubtful), func(text string) { r.Skip(text) })
 	findStuckImages(ctx, c, db, r)
 	noteWaitingDeletions(ctx, c, db, r)
 	noteScrubbing(ctx, c, db, r)
-	if c.API.SingleStore || c.Node.Role == "client" || c.Cluster.Edge { // such nodes read through others
-		return nil
-	}
-	search, cancel := context.WithTimeout(ctx, searchTime)
-	defer cancel()
-	missing, err := diagnosis.FindMissingStores(search, c, db)
-	if err != nil {
-		r.Skip(fmt.Sprintf("whether the configuration has the stores of all images (%v)", err))
-		return nil
-	}
-	for _, id := range missing {
-		r.Find(StoreMissing, id, "images use the store "+id+", which the configuration lacks",
-			"add the store with this id, as the other nodes or Glance have it")
-	}
 	return nil
 }

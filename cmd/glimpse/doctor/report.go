@@ -17,6 +17,7 @@ const (
 	SettingDoubtful   diagnosis.Kind = "setting_doubtful"
 	NotInCluster      diagnosis.Kind = "not_in_cluster"
 	StoreMissing      diagnosis.Kind = "store_missing"
+	PlaceUnnamed      diagnosis.Kind = "place_unnamed"
 	FolderShared      diagnosis.Kind = "folder_shared"
 	NotificationsFail diagnosis.Kind = "notifications_fail"
 	NovaFails         diagnosis.Kind = "nova_fails"

@@ -17,6 +17,7 @@ import (
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/proxy/consistency"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/notifications"
 	"glimpse/registry/sqlstore"
@@ -40,6 +41,8 @@ type Parts struct {
 	CheckUpstream func(context.Context, config.Config, *slog.Logger) error
 	// ConnectStores runs CheckStore on each store. The database may be nil.
 	ConnectStores func(context.Context, config.Config, *sqlstore.DB, *slog.Logger, *ServiceTests) error
+	// SurveyAlone opens the stores for a survey of all locations. It changes nothing.
+	SurveyAlone func(context.Context, config.Config, *sqlstore.DB) (consistency.Places, error)
 	// FilesIn returns the names of at most n images that the database has in a folder.
 	FilesIn func(ctx context.Context, db *sqlstore.DB, folder string, n int) ([]string, error)
 }

@@ -36,7 +36,7 @@ var parts = doctor.Parts{
 		}
 		return storage.OpenDB(ctx, c, log, nil)
 	},
-	FilesIn: storage.FilesIn,
+	FilesIn: storage.FilesIn, SurveyAlone: storage.SurveyAlone,
 }
 
 // Check finds errors without starting a node; see doctor.Parts.Check.

@@ -57,7 +57,7 @@ func (n *Node) forDoctor(admin *storage.Admin) doctor.Node {
 		}
 	}
 	if admin != nil {
-		d.DB, d.FindImage, d.Doubts = n.db, admin.FindImageIn, n.reaper.Doubts()
+		d.DB, d.FindImage, d.Doubts, d.Survey = n.db, admin.FindImageIn, n.reaper.Doubts(), admin.Survey
 	}
 	return d
 }

@@ -62,8 +62,8 @@ func TestAdoptedConfigurationStartsNode(t *testing.T) {
 		want     string
 	}{
 		"wrong password": {"S3cret", nil, "auth.keystone"},
-		"wrong folder":   {"glancepw", []string{"--set", "stores.file.path=" + t.TempDir()}, "images are in folders that no store"},
-		"no file store":  {"glancepw", []string{"--set", "stores={web: {type: http}}", "--set", "default_store="}, "store of the type file"},
+		"wrong folder":   {"glancepw", []string{"--set", "stores.file.path=" + t.TempDir()}, `former_paths: ["` + folder},
+		"no file store":  {"glancepw", []string{"--set", "stores={web: {type: http}}", "--set", "default_store="}, `have "file" locations`},
 	} {
 		err := convert(c.password, append(c.sets, "--force")...)
 		if err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), "exit status 6") || strings.Contains(err.Error(), "S3cret") {
@@ -89,9 +89,14 @@ func TestAdoptedConfigurationStartsNode(t *testing.T) {
 	second := ours.create("second", "raw")
 	ours.upload(second, file)
 	theirs.checkDownload(second, file)
-	err := convert("glancepw", "--force", "--set", "stores={other: {type: file, path: "+folder+"}}", "--set", "default_store=other")
-	if err == nil || !strings.Contains(err.Error(), `images use the store "file"`) {
-		t.Errorf("a store with another id: %v", err)
+	withOtherID := func(path string) error {
+		stores := "stores={other: {type: file, path: " + path + "}}"
+		return convert("glancepw", "--force", "--set", stores, "--set", "default_store=other")
+	}
+	testkit.Must(t, withOtherID(folder))
+	err := withOtherID(t.TempDir())
+	if err == nil || !strings.Contains(err.Error(), `images use the store file`) {
+		t.Errorf("a store with another id and folder: %v", err)
 	}
 	if code, _ := on(t, n.API).text("GET", "/v2/images", ""); code != 401 {
 		t.Errorf("without a token: %d", code)

@@ -66,7 +66,7 @@ func (a *Admin) checkLost(ctx context.Context, store string) error {
 func (a *Admin) isInLost(l image.Location, store string) bool {
 	isNamed := l.Metadata[image.StoreKey] == store
 	st := a.Stores().Of(l)
-	if st == nil {
+	if st == nil || a.Stores().ByID(store) == nil { // another store can have the same path
 		return isNamed
 	}
 	return st.ID == store && (isNamed || st.Owns != nil && st.Owns(backends.NewLocator(l.URL.Reveal())))

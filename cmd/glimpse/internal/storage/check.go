@@ -71,6 +71,7 @@ func ConnectStores(ctx context.Context, c config.Config, db *sqlstore.DB, log *s
 	w := &Admin{}
 	if s.DB != nil {
 		if err = s.buildIndex(); err == nil {
+			s.learnFSIDs(ctx)
 			w, err = s.openForCommand(s.Log)
 		}
 		if err != nil {

@@ -15,7 +15,7 @@ const credentialsKey = "location_credentials"
 func (s *Stores) storeKeys(ctx context.Context, id string) (map[string]any, error) {
 	keys := s.Config.Stores[id]
 	kind, _ := keys["type"].(string)
-	if !open.Traits(kind).FormerCredentials || keys[credentialsKey] != nil || s.DB == nil {
+	if !open.Traits(kind).FormerCredentials || keys[credentialsKey] != nil || s.DB == nil || s.looksOnly {
 		return keys, nil
 	}
 	keeps, err := offline.Remember(s.Saved, credentialsKey, func() (bool, error) { return s.DB.KeepsCredentials(ctx) })

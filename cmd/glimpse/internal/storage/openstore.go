@@ -27,6 +27,9 @@ func (s *Stores) openStore(ctx context.Context, id string) (origin.Store, error)
 		verifyFolders(f, oc, s.Config, s.NodeID, savedMarkers{s.DB, s.Saved})
 		//mutate:replace cmd/tests/systest.TestFolderWithoutImagesIsMissedOnlyIfUploadsNeedIt && => ||
 		f.Optional = id != s.Config.DefaultStore && len(oc.Keep) == 0 // otherwise, uploads or copies need the folder
+		if s.looksOnly {
+			f.Registry, f.LookOnly = nil, true
+		}
 		f.Log = s.Log.With("store", id)
 	}
 	if w, ok := oc.Driver.(*open.Web); ok {
@@ -40,11 +43,13 @@ func (s *Stores) openStore(ctx context.Context, id string) (origin.Store, error)
 	}
 	s.OnClose(func(context.Context) error { return b.Close() })
 	s.guardLateDeletions(id, b)
+	place := oc.Place()
 	if oc.Zone != "" {
-		s.places[id] = oc.Place()
+		s.places[id] = place
 	}
 	_, perTenant := backends.AsTenantStore(b)
 	return origin.Store{
+		Former: place.IsFormer(oc.Type), FormerNames: place.Former, FSID: newFSID(oc.Type, place),
 		Timeout: oc.Timeout, Limits: backends.Limits{Rate: int64(oc.RateLimit), Streams: oc.MaxStreams},
 		//mutate:replace cmd/glimpse/node.TestServicesDeleteOnlyDataWithoutAUse oc.ReadOnly || b.Caps().ReadOnly => false
 		//mutate:replace TestStoresHaveTraitsOfTheirTypes Traits: oc.Traits(), =>

@@ -40,6 +40,7 @@ type describedRecord struct {
 // recordedStore returns the store that another node has described.
 func (s *Stores) recordedStore(d describedRecord) *origin.Store {
 	return s.far.wrap(&origin.Store{
+		Former: d.Place.IsFormer(d.Type), FormerNames: d.Place.Former, FSID: newFSID(d.Type, d.Place),
 		//mutate:replace TestStoresHaveTraitsOfTheirTypes Traits: open.Traits(d.Type), =>
 		//mutate:replace TestRecordedStoreKeepsItsRestrictions d.ReadOnly => false
 		ID: d.Store, Zone: d.Zone, Recorded: true, Type: d.Type, Traits: open.Traits(d.Type), Weight: d.Weight, ReadOnly: d.ReadOnly,

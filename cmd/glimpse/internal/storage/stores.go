@@ -40,6 +40,7 @@ type Process struct {
 	SendRate   *pause.Rate // limits the data that other nodes read; may be nil
 
 	isCommand bool
+	looksOnly bool // the stores create no folders, and need no tables of Glimpse
 }
 
 // Members are the nodes that the gossip knows.
@@ -78,6 +79,7 @@ func Open(ctx context.Context, p Process) (*Stores, error) {
 	if err := s.buildIndex(); err != nil {
 		return nil, err
 	}
+	s.learnFSIDs(ctx)
 	return s, s.openDirectory(ctx)
 }
 
