@@ -3,10 +3,13 @@
 package systest
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
 )
 
 func TestMovesInCephLoseNoImage(t *testing.T) {
@@ -23,6 +26,16 @@ func TestMovesInCephLoseNoImage(t *testing.T) {
 		c.run("service run reaper")
 		c.expectData(other, false)
 		c.expectData(old, true)
+	})
+	t.Run("only Ceph knows its fsid", func(t *testing.T) {
+		text, err := os.ReadFile(second.Conf)
+		testkit.Must(t, err)
+		conf := filepath.Join(t.TempDir(), "ceph.conf")
+		testkit.Must(t, os.WriteFile(conf, []byte(strings.Replace(string(text), "fsid =", "# fsid =", 1)), 0o600))
+		c, unnamed := leaveReadOnlyStore(t, old, other), other.renamed(second.Conf, conf)
+		c.restart("old", storePlaces{"old": unnamed})
+		c.run("service run reaper")
+		c.expectServed("old", unnamed)
 	})
 	t.Run("the rest of an interrupted removal goes", func(t *testing.T) {
 		c := newMovingCloud(t, old)
@@ -55,6 +68,14 @@ func TestMovesInSwiftLoseNoImage(t *testing.T) {
 	old, other := swiftPlace(t, "moves-old"), swiftPlace(t, "moves-new")
 	checkMoves(t, old, old.renamed("127.0.0.1", "localhost"), other)
 
+	t.Run("a true copy in a former container goes", func(t *testing.T) {
+		c, merged := leaveReadOnlyStore(t, old, other), other
+		merged.keys += ", former_containers: [moves-old]"
+		c.restart("third", storePlaces{"third": merged})
+		c.run("service run reaper")
+		c.expectData(old, false)
+		c.expectServed("third", other)
+	})
 	t.Run("two manifests share their segments", func(t *testing.T) {
 		c, swift := newMovingCloud(t, old), swiftAccount(t)
 		key := c.uploadImage()
@@ -104,6 +125,17 @@ func checkMoves(t *testing.T, old, alias, other storePlace) {
 		c.restart("new", storePlaces{"old": other, "new": other})
 		c.run("service run reaper")
 		c.expectServed("new", other)
+	})
+	t.Run("a waiting deletion finds the only copy under a third id", func(t *testing.T) {
+		c := leaveReadOnlyStore(t, old, other)
+		url := strings.Replace(alias.url, "KEY", c.key, 1)
+		c.change("UPDATE image_locations SET value = ? WHERE deleted = 0", url)
+		c.restart("third", storePlaces{"third": old})
+		c.run("service run reaper")
+		if out := c.findings("doctor"); c.key == c.id && !strings.Contains(out, "third has doubtful deletions") {
+			t.Error(out)
+		}
+		c.expectServed("new", alias)
 	})
 	t.Run("a true copy goes", func(t *testing.T) {
 		c := newMovingCloud(t, old)
