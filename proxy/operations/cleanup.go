@@ -133,19 +133,22 @@ func (s *Service) sweepOne(ctx context.Context, st *origin.Store, at backends.Lo
 // wanted reports whether an attempt or a location accounts for an unfinished object. The credentials in the image's
 // own URLs may have changed, so only their keys count.
 func (s *Service) wanted(ctx context.Context, st *origin.Store, id, token string, at backends.Locator) (bool, error) {
+	hasTwin := func() (bool, error) { // a manifest in another container can use these segments
+		twins, err := s.cfg.Registry.Twins(ctx, image.LocationIn(st.ID, image.Secret(at.Reveal())))
+		return len(twins) > 0, err
+	}
 	if token == "" { // any upload of the image may use Glance's name
 		//mutate:replace TestSweepRemovesOnlyAbandonedObjects || may =>
 		if may, err := s.cfg.Registry.MayHaveData(ctx, id); err != nil || may {
 			return may, err
 		}
-		twins, err := s.cfg.Registry.Twins(ctx, image.LocationIn(st.ID, image.Secret(at.Reveal())))
-		return len(twins) > 0, err // a manifest in another container can use these segments
+		return hasTwin()
 	}
 	//mutate:replace TestSweepRemovesOnlyAbandonedObjects || is =>
 	if is, err := s.cfg.Registry.UploadExists(ctx, token); err != nil || is {
 		return is, err
 	}
-	if is, err := s.cfg.Registry.IsReferenced(ctx, image.LocationIn(st.ID, image.Secret(at.Reveal()))); err != nil || is {
+	if is, err := hasTwin(); err != nil || is {
 		return is, err
 	}
 	m, err := s.cfg.Registry.Get(ctx, id)

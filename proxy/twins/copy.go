@@ -17,8 +17,11 @@ import (
 // Facts describe an open Copy. They travel between nodes.
 type Facts struct {
 	backends.Identity
-	Size int64 `json:"size"` // 0 if the data can't be read
+	Size int64 `json:"size"` // -1: unknown; or unreadable
 }
+
+// unreadable is the size of an object that exists only in part.
+const unreadable = -2
 
 // Copy is the object at a location. Only one goroutine may use it.
 type Copy interface {
@@ -108,7 +111,7 @@ func (g *Guard) openIn(ctx context.Context, st *origin.Store, at backends.Locato
 	case err != nil:
 		return nil, err
 	case statErr != nil:
-		info.Size = 0
+		info.Size = unreadable
 	}
 	id.Place = g.NodeID + " " + st.ID + " " + id.Place
 	return &localCopy{guard: g, store: st, facts: Facts{id, info.Size}, containers: containers}, nil

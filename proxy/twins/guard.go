@@ -159,7 +159,8 @@ func (g *Guard) findTwins(
 	return all, cmp.Or(err, ctx.Err())
 }
 
-// isServed reports whether a store opens a location that it does not own, such as one with a former fsid.
+// isServed reports whether a store opens a location that it does not own, such as one with a former fsid. A
+// silent store may open it later.
 func (g *Guard) isServed(ctx context.Context, l registry.ImageLocation) bool {
 	if !image.IsWithoutSecret(l.URL) { // the login of a user
 		return false
@@ -168,7 +169,7 @@ func (g *Guard) isServed(ctx context.Context, l registry.ImageLocation) bool {
 	if err == nil {
 		c.Close()
 	}
-	return err == nil
+	return err == nil || g.Stores.Of(l.Location) != nil && image.KindOf(markOutage(err)) == image.Unavailable
 }
 
 func (g *Guard) locationsOf(ctx context.Context, imageID string) ([]registry.ImageLocation, error) {
@@ -263,7 +264,7 @@ func (g *Guard) hasCopy(ctx context.Context, imageID string, size int64, twins [
 		return false, err
 	}
 	recorded, isLive := sizes[imageID]
-	isComplete := func(n int64) bool { return n < 0 || n >= cmp.Or(recorded, size) }
+	isComplete := func(n int64) bool { return n != unreadable && (n < 0 || n >= cmp.Or(recorded, size)) }
 	return slices.ContainsFunc(locations, func(l registry.ImageLocation) bool {
 		if isLive && !origin.IsReadable(l.Location) { // a Glance is about to delete it
 			return false

@@ -212,3 +212,20 @@ func TestUnreadableTwinIsNoCopy(t *testing.T) {
 	c.old.size, c.twin.size = 0, 0
 	c.expect("doubt")
 }
+
+func TestSilentStoreMayServeLocationUnderFormerName(t *testing.T) {
+	c := newCloud(t, imageID)
+	l := image.LocationIn("twin", "rbd://former-fsid/images/"+imageID+"/snap")
+	_, err := c.db.Create(t.Context(), image.Image{
+		ID: "another image", Status: image.Active, Visibility: image.Private, Locations: []image.Location{l},
+	})
+	testkit.Must(t, err)
+	c.expect("delete") // the location has another type
+	at := registry.ImageLocation{ImageID: imageID, Location: image.LocationIn("old", "rbd://f/images/"+imageID+"/snap")}
+	for fault, want := range map[error]bool{backends.ErrUnavailable: false, backends.ErrNotFound: true} {
+		c.twin.err = fault
+		if may, err := c.guard.MayDelete(t.Context(), at, true); may != want {
+			t.Errorf("%v: %v %v", fault, may, err)
+		}
+	}
+}
