@@ -75,7 +75,7 @@ func runAsChild(ctx context.Context, out io.Writer, o options, name string) erro
 	}
 	o.dir, o.release = os.Getenv(folderVariable), os.Getenv(releaseVariable)
 	defer testenv.Stop()
-	if !slices.Contains(withForwarding, groupOf(name)) {
+	if !slices.Contains(withForwarding, groupOf(name)) && name != "weeks" { // it measures no time
 		if err := lowerClients(); err != nil {
 			fmt.Fprintln(out, "the clients have the same CPU priority as the servers, which slows down the servers:", err)
 		}

@@ -1,18 +1,21 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"glimpse/bench/sim"
 	"glimpse/bench/testenv"
+	"glimpse/registry/pause"
 )
 
 const (
@@ -28,23 +31,28 @@ func runWeeks(l *workload) error {
 		"The peers are 6 nginx caches of the same size behind a consistent hash. The replicator is paused.")
 	rounds := min(l.rounds, 3)
 	var own [3]float64
-	var peer float64
+	var peer atomic.Int64
+	var peers errgroup.Group // they mostly wait, so they run beside the nodes
+	ctx, cancel := context.WithCancel(l.ctx)
+	defer func() { cancel(); _ = peers.Wait() }()
 	for seed := range uint64(rounds) {
 		steps := sim.Weeks(seed, weeksNodes, weeksCatalog, weeksSteps)
+		if l.beside == "" {
+			ring := l.startNginxRing()
+			peers.Go(func() error { return ring.play(ctx, steps, &peer) })
+		}
 		for i, bytes := range l.playOnNodes(steps) {
 			own[i] += bytes
 		}
-		if l.beside == "" {
-			peer += l.playOnNginx(steps)
-		}
 	}
+	l.check(peers.Wait())
 	for i, name := range []string{"the store sends", "written to the disks", "sent between nodes"} {
 		l.reportValue(name, own[i]/float64(rounds<<20), "MiB", noGoal)
 	}
 	if l.beside == "" {
 		l.reportConfig("nginx", "\n"+ringConfig+ringCache)
-		l.reportPeer("nginx: the store sends", peer/float64(rounds<<20), "MiB")
-		l.reportValue("compared with nginx", own[0]/peer, "", 1)
+		l.reportPeer("nginx: the store sends", float64(peer.Load())/float64(rounds<<20), "MiB")
+		l.reportValue("compared with nginx", own[0]/float64(peer.Load()), "", 1)
 	}
 	return nil
 }
@@ -130,7 +138,8 @@ const (
 	ringConfig = `daemon off; pid nginx.pid; error_log nginx-error.log; events {}
 http {
   access_log off; sendfile on; log_format line x;
-  client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi; scgi_temp_path scgi;
+  client_body_temp_path body; proxy_temp_path proxy;
+  fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi; scgi_temp_path scgi;
   server { listen 127.0.0.1:%d; root .; access_log store.log line; try_files /image =404; }
   server {
     listen 127.0.0.1:%d;
@@ -147,8 +156,10 @@ http {
 `
 )
 
-// playOnNginx returns the bytes from the store. A group sends one request, because proxy_cache_lock would join them.
-func (l *workload) playOnNginx(steps []sim.Step) float64 {
+// nginxRing is a consistent hash over nginx caches. The log of its store has a line for each slice.
+type nginxRing struct{ url, storeLog string }
+
+func (l *workload) startNginxRing() nginxRing {
 	dir, store, front := filepath.Dir(l.newImageFile(weeksImage)), l.freePort(), l.freePort()
 	var ring, caches strings.Builder
 	for range weeksNodes {
@@ -159,16 +170,26 @@ func (l *workload) playOnNginx(steps []sim.Step) float64 {
 	config := fmt.Sprintf(ringConfig, store, front, &ring, &caches)
 	l.check(os.WriteFile(dir+"/nginx.conf", []byte(config), 0o644))
 	l.execNginx(dir, dir+"/nginx.conf", []int{front})
+	return nginxRing{fmt.Sprintf("http://127.0.0.1:%d/", front), dir + "/store.log"}
+}
+
+// play adds the bytes from the store to a sum. A group sends one request, because proxy_cache_lock would join them.
+func (r nginxRing) play(ctx context.Context, steps []sim.Step, sum *atomic.Int64) error {
+	sent := func() int64 { return int64(strings.Count(readText(r.storeLog), "\n")) * (4 << 20) }
 	for i, s := range steps {
 		if i == len(steps)/3 {
-			l.check(os.Truncate(dir+"/store.log", 0))
+			sum.Add(-sent())
 		}
 		if s.Nodes != nil {
-			l.check(download(l.ctx, fmt.Sprintf("http://127.0.0.1:%d/%d", front, s.Image), weeksImage))
+			if err := download(ctx, fmt.Sprint(r.url, s.Image), weeksImage); err != nil {
+				return err
+			}
 		}
-		if i%50 == 49 {
-			l.wait(10 * time.Second) // nginx evicts only this often. Until then its caches are larger than allowed
+		// nginx evicts only every ten seconds. Until then its caches are larger than allowed.
+		if i%50 == 49 && pause.For(ctx, 10*time.Second) != nil {
+			return context.Cause(ctx)
 		}
 	}
-	return float64(strings.Count(readText(dir+"/store.log"), "\n")) * (4 << 20)
+	sum.Add(sent())
+	return nil
 }
