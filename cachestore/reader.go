@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"time"
 
 	"glimpse/cachestore/chunk"
 	"glimpse/registry/meter"
@@ -32,6 +33,7 @@ type reader struct {
 	start  int64 // of the range
 	pos    int64 // next byte to send
 	end    int64
+	began  time.Time
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
@@ -81,7 +83,7 @@ func (l *Level) newReader(ctx context.Context, o chunk.Object, off, n int64) (*r
 	}
 	r := &reader{store: l.store, level: l, object: o, start: off, pos: off, end: off + n, current: currentChunk{index: -1}}
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
-	r.window.reader, r.meter = r, meter.Of(ctx)
+	r.window.reader, r.meter, r.began = r, meter.Of(ctx), time.Now()
 	return r, nil
 }
 

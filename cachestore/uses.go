@@ -1,6 +1,8 @@
 package cachestore
 
 import (
+	"time"
+
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/evict"
 )
@@ -10,15 +12,15 @@ type Cluster interface {
 	// RoleOf returns what the copy of this node is now.
 	RoleOf(o chunk.Object, extent int) chunk.Role
 	// ReportReads passes the reads of a client to AddReads of the other nodes that own the chunk.
-	ReportReads(o chunk.Object, index int, reads chunk.Reads)
+	ReportReads(o chunk.Object, index int, v chunk.Visit)
 }
 
 // SetCluster must precede the first read. Without it, the node owns all data.
 func (s *Store) SetCluster(c Cluster) { s.cluster = c }
 
-// AddReads counts reads by clients of another node. It does no I/O.
-func (s *Store) AddReads(key chunk.Key, index int, reads chunk.Reads) {
-	s.touch(chunk.Object{Key: key}, index, evict.Use{Reads: reads})
+// AddReads counts reads by clients, also of other nodes. It does no I/O.
+func (s *Store) AddReads(key chunk.Key, index int, v chunk.Visit) {
+	s.touch(chunk.Object{Key: key}, index, evict.Use{Reads: v.Reads, Began: v.Began, Ended: v.Ended})
 }
 
 // PurposeOf returns the purpose with which another node should take an object over. It does no I/O.
@@ -84,13 +86,14 @@ func (r *reader) beginUse() {
 func (r *reader) endUse() {
 	s, o, index := r.store, r.object, r.current.index
 	//mutate:replace bench/sim.TestPopularImagesStay || o.Purpose != chunk.ForClient =>
-	if r.current.sent == 0 || r.mayJoinFetch != nil || o.Purpose != chunk.ForClient {
+	if r.current.sent == 0 || o.MemoryOnly || r.mayJoinFetch != nil || o.Purpose != chunk.ForClient {
 		return
 	}
 	reads := chunk.Reads(max(1, r.current.sent*int64(chunk.OneRead)/s.geometry.ChunkLen(index, o.Size)))
-	s.touch(o, index, evict.Use{Reads: reads})
-	if s.cluster != nil && !o.MemoryOnly {
+	v := chunk.Visit{Reads: reads, Began: r.began, Ended: time.Now()}
+	s.AddReads(o.Key, index, v)
+	if s.cluster != nil {
 		//mutate:delete bench/sim.TestReadsOfFurtherCopiesKeepOwnersCopy
-		s.cluster.ReportReads(o, index, reads)
+		s.cluster.ReportReads(o, index, v)
 	}
 }

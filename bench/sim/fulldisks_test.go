@@ -87,6 +87,11 @@ func TestPopularImagesStay(t *testing.T) {
 		"one pass":  (*cloud).fillWithOnePass,
 		"uploads":   func(c *cloud) { c.uploadMany(chunk.ForLater) },
 		"restore":   func(c *cloud) { c.bootEach(c.newImages(1, c.nodes*c.disk*3/2), 1) },
+		"one pass of groups": func(c *cloud) {
+			for _, o := range c.imagesFor(150) {
+				c.boot(o, 0, 1, 2, 3, 4, 5)
+			}
+		},
 		"hashing": func(c *cloud) {
 			for _, o := range c.imagesFor(100) {
 				c.bootEach([]chunk.Object{o.With(chunk.ForLater)}, 3)

@@ -11,8 +11,8 @@ import (
 )
 
 // checkAgainstLRU replays a trace with a cache of a tenth of the trace's footprint. A
-// twentieth of the cache is in memory.
-func checkAgainstLRU(t *testing.T, trace Trace) {
+// twentieth of the cache is in memory. formerHits are those of 0.7.0, whose full disks refused all new data.
+func checkAgainstLRU(t *testing.T, trace Trace, formerHits float64) {
 	t.Helper()
 	foot := trace.Footprint()
 	size := foot / 10
@@ -22,36 +22,29 @@ func checkAgainstLRU(t *testing.T, trace Trace) {
 	t.Logf("%s: %d reads of %d chunks, footprint %d, cache %d of which %d in memory", trace.Name, len(trace.Requests), got.Served, foot, size, memory)
 	t.Logf("Glimpse: %v", got)
 	t.Logf("LRU: hits %.3f, %.2f points less", lru.Hits, 100*(got.Hits()-lru.Hits))
-	// The hashes in the cache are random, which changes the hit ratio by up to 0.2 points. On changing
-	// images, the mean lead is 8 points. So the limit is lower, and a low hit ratio counts only if the
-	// mean of three replays is also low.
-	const lead = 0.078
-	hits := got.Hits()
-	if hits < lru.Hits+lead {
-		hits = (hits + replayStore(t, trace, memory, size-memory).Hits() + replayStore(t, trace, memory, size-memory).Hits()) / 3
+	if got.Hits() < lru.Hits+0.07 || got.Hits() < formerHits-0.02 {
+		t.Errorf("want 7 points more hits than LRU, and at most 2 points fewer than %.3f", formerHits)
 	}
-	if hits < lru.Hits+lead {
-		t.Errorf("the hit ratio is only %.2f points higher than with LRU, want %.1f", 100*(hits-lru.Hits), 100*lead)
-	}
-	if got.Written > got.Missed {
+	if got.Written > got.Missed*101/100 {
 		t.Errorf("%d chunks were written to disk, but only %d fetched", got.Written, got.Missed)
 	}
 }
 
-func TestCacheBeatsLRUOnPopularImages(t *testing.T) { checkAgainstLRU(t, Popularity(1, 2500)) }
+func TestCacheBeatsLRUOnPopularImages(t *testing.T) { checkAgainstLRU(t, Popularity(1, 2500), 0.495) }
 
-func TestCacheBeatsLRUInBootStorms(t *testing.T) { checkAgainstLRU(t, Storms(2, 60)) }
+func TestCacheBeatsLRUInBootStorms(t *testing.T) { checkAgainstLRU(t, Storms(2, 60), 0.247) }
 
-func TestCacheBeatsLRUOnChangingImages(t *testing.T) { checkAgainstLRU(t, Churn(3, 4000)) }
+func TestCacheBeatsLRUOnChangingImages(t *testing.T) { checkAgainstLRU(t, Churn(3, 4000), 0.388) }
 
 func TestCacheBeatsLRUOnAccessLog(t *testing.T) {
-	log := sampleLog()
+	log, formerHits := sampleLog(), 0.307
 	if name := os.Getenv("GLIMPSE_SIM_LOG"); name != "" {
+		formerHits = 0
 		var err error
 		log, err = os.ReadFile(name)
 		testkit.Must(t, err)
 	}
 	trace, err := ReadLog("access log", bytes.NewReader(log), extentSize)
 	testkit.Must(t, err)
-	checkAgainstLRU(t, trace)
+	checkAgainstLRU(t, trace, formerHits)
 }

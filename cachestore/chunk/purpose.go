@@ -1,5 +1,7 @@
 package chunk
 
+import "time"
+
 // Purpose says why data is read or written. A full disk decides with it what stays. Nodes send these numbers to each
 // other.
 type Purpose uint8
@@ -56,3 +58,20 @@ const OneRead Reads = 1 << 10
 
 // Plus returns the sum, up to a limit above which all data is equally popular.
 func (r Reads) Plus(more Reads) Reads { return Reads(min(int(r)+int(more), 32*int(OneRead))) }
+
+// Visit is one or more reads of a chunk. The times belong to the last one.
+type Visit struct {
+	Reads Reads
+	Began time.Time // of the whole download
+	Ended time.Time // of the read of this chunk
+}
+
+// After returns the reads that count after an earlier visit. Concurrent downloads count once, because the boot of one
+// group of guests does not make an image popular.
+func (v Visit) After(earlierEnd time.Time) Reads {
+	//mutate:false bench/sim.TestPopularImagesStay
+	if v.Began.Before(earlierEnd) {
+		return v.Reads - min(v.Reads, OneRead)
+	}
+	return v.Reads
+}

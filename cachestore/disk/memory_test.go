@@ -35,7 +35,7 @@ func TestMillionChunksNeedAtMost200MiB(t *testing.T) {
 			}
 			d.releaseObject(o)
 		}
-		for i := range int(d.Stats().Chunks)*7/4 - 2 {
+		for i := range 2 * chunks {
 			d.Touch("evicted", i, wholeRead)
 		}
 		used := (liveBytes() - before) * 1e6 / d.Stats().Chunks >> 20

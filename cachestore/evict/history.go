@@ -1,12 +1,17 @@
 package evict
 
-import "glimpse/cachestore/chunk"
+import (
+	"time"
 
-// History is what Weighted knows about a key, except for the time.
+	"glimpse/cachestore/chunk"
+)
+
+// History is what Weighted knows about a key, except for its idle time.
 type History struct {
-	Reads chunk.Reads
-	Role  chunk.Role
-	Mark  Mark
+	Reads   chunk.Reads
+	Role    chunk.Role
+	Mark    Mark
+	counted uint32 // end of the last counted read, in milliseconds of Weighted.now; may wrap around
 }
 
 // Mark adds to the number of reads. The disk tier saves these numbers. A mark only rises.
@@ -16,7 +21,7 @@ const (
 	unmarked Mark = iota
 	archived      // probably nobody reads the data
 	expected      // a client has read the data, or probably will
-	repeated      // a second read has begun, or another node has seen one
+	repeated      // a second read has missed the data, or another node has seen one
 )
 
 // ReadOnce is the history of a key about which nothing is known.
@@ -26,8 +31,9 @@ func ReadOnce() History { return History{Reads: chunk.OneRead, Mark: expected} }
 type Use struct {
 	Purpose chunk.Purpose
 	Role    chunk.Role
-	// Reads is set at the end of a read.
-	Reads chunk.Reads
+	// Reads is set at the end of a read. The times are those of a chunk.Visit, and may be zero.
+	Reads        chunk.Reads
+	Began, Ended time.Time
 	// IsPassedOn says that another node takes the data from this one.
 	IsPassedOn bool
 }
@@ -40,9 +46,10 @@ func (h History) wholeReads() int { return (int(h.Reads) + int(chunk.OneRead)/4)
 func (h History) isRepeated() bool { return h.Mark == repeated || h.wholeReads() > 1 }
 
 // after returns the history after a use.
-func (h History) after(u Use) History {
+func (h History) after(u Use, isCached bool) History {
+	returns := !isCached && u.Purpose.HasClient() && u.Reads == 0 && h.Reads >= almostOneRead
 	switch {
-	case u.Purpose == chunk.ForPopular, u.Purpose.HasClient() && u.Reads == 0 && h.Reads >= almostOneRead:
+	case u.Purpose == chunk.ForPopular, returns:
 		h.Mark = repeated
 	case u.Purpose == chunk.ForArchive:
 		h.Mark = max(h.Mark, archived)
@@ -56,28 +63,4 @@ func (h History) after(u Use) History {
 		h.Role = u.Role
 	}
 	return h
-}
-
-// absentKeys has the histories of keys that are evicted, refused or not yet written, by their hashes. It forgets the
-// older half at once. Two keys with the same hash are rare, and only change how long one of them stays.
-type absentKeys struct{ newer, older map[uint32]History }
-
-// minAbsentKeys covers the keys on their way into an almost empty cache.
-const minAbsentKeys = 128
-
-func (a *absentKeys) take(hash uint32) History {
-	h, ok := a.newer[hash]
-	if !ok {
-		h = a.older[hash]
-	}
-	delete(a.newer, hash)
-	delete(a.older, hash)
-	return h
-}
-
-func (a *absentKeys) put(hash uint32, h History, cachedKeys int) {
-	if a.newer == nil || len(a.newer) >= max(minAbsentKeys, cachedKeys*7/8) {
-		a.newer, a.older = map[uint32]History{}, a.newer
-	}
-	a.newer[hash] = h
 }

@@ -26,9 +26,6 @@ const (
 
 const (
 	day = 24 * time.Hour
-	// crowding is the age in days that a kind would get for exceeding its share by the whole cache. So new data takes
-	// the more from popular data, the longer that has been idle. The length of a scan does not matter.
-	crowding = 5
 	// fading is added to each weight after the first idle day, because former reads then say less.
 	fading = 0.5
 	// After staleAfter, data gets staleAge more days, however popular it was. Further copies in use then replace it.
@@ -40,26 +37,31 @@ const (
 var kinds = [heldKeys]struct {
 	weight float64 // of the idle time
 	start  float64 // age in days at the moment of a use
-	share  float64 // of the cache, above which crowding applies
+	// A kind with more than its share of the cache is older: by up to crowded days, which it reaches at the share full.
+	// So new data takes the more from popular data, the longer that has been idle. The length of a scan does not matter.
+	share, full, crowded float64
 }{
-	ownedNew:      {weight: 4, share: 0.1},
-	ownedRead2:    {weight: 0.5, share: 0.4},
-	ownedRead3:    {weight: 1. / 22, share: 1},
-	ownedRead5:    {weight: 1. / 32, share: 1},
-	ownedRead9:    {weight: 1. / 45, share: 1},
-	standbyNew:    {weight: 8, start: 2, share: 0.1},
-	standbyRead2:  {weight: 12, share: 0.1},
-	standbyRead5:  {weight: 2, share: 0.1},
-	copyNew:       {weight: 128, start: 5, share: 1},
-	copyRead2:     {weight: 32, start: 3, share: 1},
-	copyRead5:     {weight: 8, start: 2.5, share: 1},
-	unreadArchive: {weight: 1, start: 1e6, share: 1},
+	ownedNew:      {weight: 4, share: 0.1, full: 1, crowded: 4.5},
+	ownedRead2:    {weight: 0.5, share: 0.4, full: 1, crowded: 3},
+	ownedRead3:    {weight: 1. / 22},
+	ownedRead5:    {weight: 1. / 32},
+	ownedRead9:    {weight: 1. / 45},
+	standbyNew:    {weight: 8, start: 3.75},
+	standbyRead2:  {weight: 12, share: 0.1, full: 0.4, crowded: 3.5},
+	standbyRead5:  {weight: 2, share: 0.1, full: 0.5, crowded: 2},
+	copyNew:       {weight: 128, start: 5},
+	copyRead2:     {weight: 32, start: 4},
+	copyRead5:     {weight: 8, start: 2.5},
+	unreadArchive: {weight: 1, start: 1e6},
 }
 
 // age says how dispensable data is, in days. share is the part of the cache that its kind has.
 func age(kind uint8, idle time.Duration, share float64) float64 {
 	k, idleDays := kinds[kind], float64(idle)/float64(day)
-	days := k.start + k.weight*idleDays + fading*max(0, idleDays-1) + crowding*max(0, share-k.share)
+	days := k.start + k.weight*idleDays + fading*max(0, idleDays-1)
+	if k.crowded > 0 && share > k.share {
+		days += k.crowded * min(1, (share-k.share)/(k.full-k.share))
+	}
 	//mutate:false bench/sim.TestEachNodeKeepsPopularImagesThatFit
 	if idle >= staleAfter {
 		days += staleAge

@@ -32,6 +32,7 @@ func NewWeighted[K comparable](sameObject func(a, b K) bool) *Weighted[K] {
 	for kind := range w.queues {
 		w.queues[kind] = newQueue()
 	}
+	w.absent.grow(0)
 	return w
 }
 
@@ -121,13 +122,16 @@ func (w *Weighted[K]) Remove(k K) History {
 }
 
 // Remember sets the history of a key that is not cached.
-func (w *Weighted[K]) Remember(k K, h History) { w.absent.put(w.hash(k), h, w.Len()) }
+func (w *Weighted[K]) Remember(k K, h History) {
+	w.absent.grow(w.Len())
+	w.absent.put(absentKey{w.hash(k), h})
+}
 
 // Touch records a use of a key, which need not be cached, and returns the new history.
 func (w *Weighted[K]) Touch(k K, u Use) History {
 	i, ok := w.arena.find(k)
 	if !ok {
-		h := w.absent.take(w.hash(k)).after(u)
+		h := w.apply(w.absent.take(w.hash(k)), u, false)
 		w.Remember(k, h)
 		return h
 	}
@@ -135,12 +139,29 @@ func (w *Weighted[K]) Touch(k K, u Use) History {
 	if u.Reads > 0 && w.now()-n.used > readPause {
 		n.history.Reads = n.history.Reads.Plus(chunk.OneRead-1) / chunk.OneRead * chunk.OneRead
 	}
-	n.history = n.history.after(u)
+	n.history = w.apply(n.history, u, true)
 	kind := n.history.kind()
 	if n.queue != heldKeys && (kind != n.queue || u.Purpose.HasClient() || u.Purpose == chunk.ForPopular) {
 		w.renew(i, kind)
 	}
 	return n.history
+}
+
+// apply returns a history after a use. All clients count for a further copy, because it saves a transfer for each one.
+func (w *Weighted[K]) apply(h History, u Use, isCached bool) History {
+	if !u.Ended.IsZero() {
+		now := w.now().Milliseconds()
+		counted := w.began.Add(time.Duration(now-int64(uint32(now)-h.counted)) * time.Millisecond)
+		isFirst := h.Reads < almostOneRead
+		if h.Role != chunk.FurtherCopy && !isFirst {
+			u.Reads = chunk.Visit{Reads: u.Reads, Began: u.Began}.After(counted)
+		}
+		if u.Reads == 0 {
+			return h
+		}
+		h.counted = uint32(u.Ended.Sub(w.began).Milliseconds())
+	}
+	return h.after(u, isCached)
 }
 
 // renew makes a node the most recent one of a queue.

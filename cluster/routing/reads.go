@@ -35,13 +35,16 @@ type readChunk struct {
 type readReport struct {
 	readChunk
 	Reads chunk.Reads `json:"reads"`
+	// The times of a chunk.Visit before the report, so the clocks need not agree.
+	Began time.Duration `json:"began"`
+	Ended time.Duration `json:"ended"`
 }
 
 // unreportedReads collects the reads that owners don't know yet. Without reports, the most popular data would look
 // idle to its owner, because further copies serve it. A lost report only lets data leave a full disk earlier.
 type unreportedReads struct {
 	mu    sync.Mutex
-	reads map[readChunk]chunk.Reads
+	reads map[readChunk]chunk.Visit
 	due   chan struct{}
 }
 
@@ -70,7 +73,7 @@ func (r *Router) ownersOf(o chunk.Object, extent int) (zone, home string) {
 }
 
 // ReportReads implements cachestore.Cluster. A report takes the way of a request, so it needs no further connections.
-func (r *Router) ReportReads(o chunk.Object, index int, reads chunk.Reads) {
+func (r *Router) ReportReads(o chunk.Object, index int, v chunk.Visit) {
 	self, c := r.cfg.Members.Self().ID, readChunk{Key: o.Key, Index: index}
 	c.to, c.Home = r.ownersOf(o, r.cfg.Geometry.ExtentOf(index))
 	if c.to == "" || c.to == self {
@@ -79,18 +82,20 @@ func (r *Router) ReportReads(o chunk.Object, index int, reads chunk.Reads) {
 	if c.Home == c.to || c.Home == self {
 		c.Home = ""
 	}
-	r.queueReport(c, reads)
+	r.queueReport(c, v)
 }
 
-func (r *Router) queueReport(c readChunk, reads chunk.Reads) {
+func (r *Router) queueReport(c readChunk, v chunk.Visit) {
 	if c.to == "" || c.to == r.cfg.Members.Self().ID {
 		return
 	}
 	u := &r.unreported
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if len(u.reads) < maxUnreported {
-		u.reads[c] = u.reads[c].Plus(reads)
+	earlier := u.reads[c]
+	if more := v.After(earlier.Ended); more > 0 && len(u.reads) < maxUnreported {
+		v.Reads = earlier.Reads.Plus(more)
+		u.reads[c] = v
 	}
 	select {
 	case u.due <- struct{}{}:
@@ -108,11 +113,11 @@ func (r *Router) SendReports(ctx context.Context, send func(context.Context, pla
 		}
 		u.mu.Lock()
 		all := u.reads
-		u.reads = map[readChunk]chunk.Reads{}
+		u.reads = map[readChunk]chunk.Visit{}
 		u.mu.Unlock()
 		byNode := map[string][]readReport{}
-		for c, reads := range all {
-			byNode[c.to] = append(byNode[c.to], readReport{c, reads})
+		for c, v := range all {
+			byNode[c.to] = append(byNode[c.to], readReport{c, v.Reads, time.Since(v.Began), time.Since(v.Ended)})
 		}
 		var senders errgroup.Group
 		senders.SetLimit(parallelReports)
@@ -134,16 +139,18 @@ func (r *Router) SendReports(ctx context.Context, send func(context.Context, pla
 }
 
 // ReceiveReport calls add for each chunk in the report of another node.
-func (r *Router) ReceiveReport(report []byte, add func(chunk.Key, int, chunk.Reads)) error {
+func (r *Router) ReceiveReport(report []byte, add func(chunk.Key, int, chunk.Visit)) error {
 	const maxText = 1 << 10
 	var all []readReport
 	isInvalid := func(c readReport) bool { return c.Index < 0 || c.Reads == 0 || len(c.Key)+len(c.Home) > maxText }
 	if json.Unmarshal(report, &all) != nil || slices.ContainsFunc(all, isInvalid) {
 		return errors.New("invalid report of reads")
 	}
+	now := time.Now()
 	for _, c := range all {
-		add(c.Key, c.Index, c.Reads)
-		r.queueReport(readChunk{Key: c.Key, Index: c.Index, to: c.Home}, c.Reads)
+		v := chunk.Visit{Reads: c.Reads, Began: now.Add(-max(0, c.Began)), Ended: now.Add(-max(0, c.Ended))}
+		add(c.Key, c.Index, v)
+		r.queueReport(readChunk{Key: c.Key, Index: c.Index, to: c.Home}, v)
 	}
 	return nil
 }

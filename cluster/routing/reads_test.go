@@ -16,7 +16,7 @@ func TestOnlyValidReportsOfReadsCount(t *testing.T) {
 		`{`: 0,
 	} {
 		var got chunk.Reads
-		err := New(Config{}).ReceiveReport([]byte(report), func(_ chunk.Key, _ int, r chunk.Reads) { got += r })
+		err := New(Config{}).ReceiveReport([]byte(report), func(_ chunk.Key, _ int, v chunk.Visit) { got += v.Reads })
 		if got != want || (err == nil) != (want > 0) {
 			t.Errorf("%.60s: %d reads, %v", report, got, err)
 		}

@@ -110,7 +110,7 @@ func New(c Config) *Router {
 		uploaders: newLRU[chunk.Key, uploaderEntry](maxUploaders), chainFetches: map[uint64]*chainFetch{},
 		order: chainOrder{chains: newLRU[chunkKey, *chain](maxChains)}, deliveries: newDeliveries(),
 	}
-	r.unreported.reads, r.unreported.due = map[readChunk]chunk.Reads{}, make(chan struct{}, 1)
+	r.unreported.reads, r.unreported.due = map[readChunk]chunk.Visit{}, make(chan struct{}, 1)
 	r.copyFinder, _ = c.Origin.(chunk.CopyFinder)
 	r.latency.minDelay = c.HedgeAfter
 	return r
