@@ -26,8 +26,8 @@ const (
 
 // runWeeks counts bytes, so its results don't depend on the machine.
 func runWeeks(l *workload) error {
-	l.describe("Weeks of boots, new versions and snapshots on 6 nodes, in quick motion. The images are twice as large as " +
-		"all disk caches. The first third of a generated trace fills the caches, and does not count. " +
+	l.describe("Weeks of boots, new versions and snapshots on 6 nodes, in quick motion. The images are twice as " +
+		"large as all disk caches. The first third of a generated trace fills the caches, and does not count. " +
 		"The peers are 6 nginx caches of the same size behind a consistent hash. The replicator is paused.")
 	rounds := min(l.rounds, 3)
 	var own [3]float64

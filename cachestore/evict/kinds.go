@@ -47,10 +47,10 @@ var kinds = [heldKeys]struct {
 	ownedRead5:    {weight: 1. / 32},
 	ownedRead9:    {weight: 1. / 45},
 	standbyNew:    {weight: 8, start: 3.75},
-	standbyRead2:  {weight: 12, share: 0.1, full: 0.4, crowded: 3.5},
+	standbyRead2:  {weight: 32, share: 0.1, full: 0.4, crowded: 3.5},
 	standbyRead5:  {weight: 2, share: 0.1, full: 0.5, crowded: 2},
 	copyNew:       {weight: 128, start: 5},
-	copyRead2:     {weight: 32, start: 4},
+	copyRead2:     {weight: 56, start: 4},
 	copyRead5:     {weight: 8, start: 2.5},
 	unreadArchive: {weight: 1, start: 1e6},
 }
