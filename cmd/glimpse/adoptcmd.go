@@ -186,7 +186,7 @@ func (r *adoptReport) check(ctx context.Context, path string, a adoptCmd) {
 	if a.Connect || a.GrantAccess {
 		r.checkAccess(ctx, a.User, foldersOutside(c.DataDir, r.result.Paths))
 	}
-	for _, note := range found.Scrubbing {
+	for _, note := range found.Notes {
 		fmt.Fprintln(r, "note:", note)
 	}
 	for _, address := range found.InUse {

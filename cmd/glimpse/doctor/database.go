@@ -82,3 +82,14 @@ func findLowConnectionLimit(access sqlstore.Access, nodes []registry.NodeRow, ma
 	}
 	r.Find(diagnosis.DatabaseRefuses, "connections", cause, "raise "+access.LimitName+" on the server, or lower registry.max_open_conns")
 }
+
+// largeDatabase is the number of images, also deleted ones, from which lists without indexes are slow.
+const largeDatabase = 10_000
+
+// suggestIndexes returns a note for a large database without the indexes of glimpse db optimize.
+func suggestIndexes(ctx context.Context, db *sqlstore.DB) []string {
+	if needs, _ := db.NeedsOptimize(ctx, largeDatabase); !needs { // other checks report a sick database
+		return nil
+	}
+	return []string{"the database is large, and lacks the indexes for fast image lists: run glimpse db optimize"}
+}

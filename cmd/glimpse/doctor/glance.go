@@ -22,7 +22,7 @@ type GlanceCheck struct {
 	Survey   string   // what was done to find Images
 	InUse    []string // addresses of the node that are in use, probably by Glance
 
-	Scrubbing []string // notes about the restorable images that the first node deletes
+	Notes []string // such as the restorable images that the first node deletes
 }
 
 // CheckGlance examines the services of a Glance that the configuration will replace. It changes nothing,
@@ -77,7 +77,7 @@ func (r *GlanceCheck) checkImages(ctx context.Context, parts Parts, c config.Con
 	if len(r.Heads) == 0 {
 		return errors.New("the database has no tables of Glance")
 	}
-	r.Scrubbing = describeScrubbing(ctx, c, db)
+	r.Notes = append(describeScrubbing(ctx, c, db), suggestIndexes(ctx, db)...)
 	places, err := parts.SurveyAlone(ctx, c, db)
 	if err != nil {
 		return err

@@ -301,5 +301,8 @@ func checkLocations(ctx context.Context, c config.Config, db *sqlstore.DB, r *Re
 	findStuckImages(ctx, c, db, r)
 	noteWaitingDeletions(ctx, c, db, r)
 	noteScrubbing(ctx, c, db, r)
+	for _, note := range suggestIndexes(ctx, db) {
+		r.Note(note)
+	}
 	return nil
 }

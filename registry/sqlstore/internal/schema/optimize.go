@@ -47,6 +47,16 @@ func (s *Schema) Optimize(ctx context.Context) (added []string, err error) {
 	return added, err
 }
 
+// NeedsOptimize reports whether indexes are missing while the table of images has at least so many rows.
+func (s *Schema) NeedsOptimize(ctx context.Context, minImages int) (bool, error) {
+	missing, err := s.findMissingIndexes(ctx, s.pool, Indexes)
+	if err != nil || len(missing) == 0 {
+		return false, err
+	}
+	row, err := engine.QueryRow(ctx, s.pool, "SELECT 1 FROM images LIMIT 1 OFFSET ?", minImages-1)
+	return row != nil, err
+}
+
 func (s *Schema) findMissingIndexes(ctx context.Context, q engine.Querier, wanted []engine.Index) ([]engine.Index, error) {
 	have, err := s.listIndexes(ctx, q)
 	return slices.DeleteFunc(slices.Clone(wanted), func(x engine.Index) bool {

@@ -26,6 +26,7 @@ type Admin interface {
 	ReadEarlierSchema(ctx context.Context) error
 	UpgradeEarlierSchema(ctx context.Context) error
 	Optimize(ctx context.Context) (added []string, err error)
+	NeedsOptimize(ctx context.Context, minImages int) (bool, error)
 	TryOwnIndexes(ctx context.Context) error
 	AddOwnIndexes(ctx context.Context, node string)
 	RemoveSchema(ctx context.Context) error

@@ -143,3 +143,24 @@ func (f *Finder) findFewest(ctx context.Context, all []candidates, limit int) (f
 	}
 	return fewest, int(found[fewest].Int()), nil
 }
+
+// readByRareTag serves an admin's search while the tags have no index. One pass over the tags costs much less than a
+// look at the tags of each image. ok is false unless a tag has fewer than limit rows.
+func (s *pageSearch) readByRareTag(ctx context.Context, limit int) (ids []string, ok bool, err error) {
+	for i, f := range s.children {
+		if f.table != "image_tags" || s.indexes[engine.TablePrefix+f.index] || !s.q.Admin || s.q.Owner != nil {
+			continue
+		}
+		where := engine.Conditions{{SQL: "deleted = 0"}, f.where}.Join()
+		tagged, err := s.finder.queryIDs(ctx, candidates{column: "image_id", table: f.table, where: where}.query(limit))
+		if err != nil || len(tagged) == 0 {
+			return nil, true, err
+		}
+		if len(tagged) < limit {
+			images := candidates{s.finder.pool.Dialect.RowKey(), "images", engine.EqualsAny("id", tagged...), false, i}
+			ids, err = s.finder.queryIDs(ctx, s.candidatesQuery(images))
+			return ids, true, err
+		}
+	}
+	return nil, false, nil
+}
