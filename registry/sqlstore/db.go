@@ -80,6 +80,8 @@ type DB struct {
 	scans     sharedScans
 	shares    *pause.Slots // by image
 
+	undecryptable atomic.Pointer[registry.ImageLocation] // see UndecryptableImage
+
 	user              atomic.Pointer[user]
 	apart             atomic.Bool                        // see SetApart
 	keepRules         atomic.Pointer[registry.KeepRules] // nil: no rules; see SetKeepRules

@@ -30,11 +30,12 @@ const (
 
 // ReapUpload ends an expired upload and decides about its object. An upload without a locator has written no data.
 func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Disposal, err error) {
-	if err := db.prepareScan(ctx); err != nil {
+	scan, err := db.scanForUpload(ctx, token)
+	if err != nil {
 		return registry.KeepObject, err
 	}
 	err = db.withLockedUpload(ctx, "reap upload", token, func(w *writer, a lockedUpload, old *record) error {
-		may = registry.KeepObject
+		may, w.scan = registry.KeepObject, scan
 		refusal := w.checkDeleter()
 		//mutate:false proxy/operations.TestCopyOfDatabaseDeletesNothing
 		if refusal != nil && !errors.Is(refusal, registry.ErrTrial) {
@@ -126,7 +127,7 @@ func (w *writer) decide(a lockedUpload, k keptObject, name nameRow) (registry.Di
 	hasGlanceName := !a.imageDeleted && a.hasGlanceName()
 	released := false
 	if k.unusedSince > 0 || hasGlanceName {
-		if released, err = w.wasRemoved(a.Locator); err != nil {
+		if released, err = w.wasRemoved(a.Upload); err != nil {
 			return registry.KeepObject, err
 		}
 	}
@@ -160,11 +161,20 @@ func (a lockedUpload) hasGlanceName() bool {
 	return strings.EqualFold(image.ParseObject(a.Locator).Key, a.ImageID)
 }
 
-// wasRemoved reports whether an image certainly no longer needs the object at this URL.
-func (w *writer) wasRemoved(at image.Secret) (bool, error) {
-	where := w.possibleRows(at)
-	texts, err := engine.QueryStrings(w.Ctx, w, "SELECT l.value FROM image_locations l WHERE NOT "+usedLocations+" AND "+where.SQL, where.Args...)
-	return slices.ContainsFunc(texts, func(text string) bool { return w.db.urlCipher.decrypt(text) == at }), err
+// wasRemoved reports whether an image certainly no longer needs the object of an upload. That is usually its own image,
+// whose rows have an index.
+func (w *writer) wasRemoved(up registry.Upload) (bool, error) {
+	isObject := func(text string) bool { return w.db.urlCipher.decrypt(text) == up.Locator }
+	among := func(rows engine.Clause) (bool, error) {
+		where := engine.Conditions{rows, w.db.mayHaveKey(image.ParseObject(up.Locator).Key)}.Join()
+		query := "SELECT l.value FROM image_locations l WHERE NOT " + usedLocations + " AND " + where.SQL
+		texts, err := engine.QueryStrings(w.Ctx, w, query, where.Args...)
+		return slices.ContainsFunc(texts, isObject), err
+	}
+	if was, err := among(engine.Clause{SQL: "l.image_id = ?", Args: []any{up.ImageID}}); was || err != nil {
+		return was, err
+	}
+	return among(w.scannedRows(up.Locator, nil))
 }
 
 // isBeingWritten reports whether a Glance may be writing data of the image.

@@ -37,6 +37,7 @@ type locationScan struct {
 	seed  maphash.Seed
 	keys  []rowKey // sorted
 	open  []int64  // rows whose object is unknown
+	only  []string // the keys of a scanBatch; nil: the scan knows all keys, and deleted rows too
 	// The scan says nothing about the rows after the anchor. If the anchor has another image, the table was replaced.
 	anchor      int64
 	anchorImage string
@@ -50,6 +51,7 @@ type rowKey struct {
 // sharedScans holds the scan of a process.
 type sharedScans struct {
 	current atomic.Pointer[locationScan]
+	batches scanBatches
 	turn    chan struct{} // its holder scans
 	own     atomic.Int64  // searches without a shared scan since the time began
 	began   atomic.Int64  // Unix time
@@ -91,7 +93,7 @@ func (db *DB) prepareScan(ctx context.Context) error {
 	if !isDue() {
 		return nil
 	}
-	scan, err := db.scanLocations(ctx)
+	scan, err := db.scanLocations(ctx, engine.Clause{SQL: "1 = 1"})
 	if err == nil {
 		s.current.Store(scan)
 		s.own.Store(0)
@@ -100,7 +102,7 @@ func (db *DB) prepareScan(ctx context.Context) error {
 }
 
 // scanLocations also reads the rows that are not committed yet: they have their ids already.
-func (db *DB) scanLocations(ctx context.Context) (*locationScan, error) {
+func (db *DB) scanLocations(ctx context.Context, which engine.Clause) (*locationScan, error) {
 	defer db.pool.Observe("scan locations")()
 	//mutate:replace TestSharedScanSeesUncommittedLocation LevelReadUncommitted => LevelReadCommitted
 	tx, err := db.pool.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadUncommitted, ReadOnly: true})
@@ -117,7 +119,8 @@ func (db *DB) scanLocations(ctx context.Context) (*locationScan, error) {
 	if anchor != nil {
 		scan.anchor, scan.anchorImage = anchor[0].Int(), anchor[1].String
 	}
-	for c, err := range engine.ReadRows(ctx, tx, "SELECT l.id, l.value, "+usedLocations+" FROM image_locations l WHERE l.id <= ?", scan.anchor) {
+	query := "SELECT l.id, l.value, " + usedLocations + " FROM image_locations l WHERE " + which.SQL + " AND l.id <= ?"
+	for c, err := range engine.ReadRows(ctx, tx, query, append(which.Args, scan.anchor)...) {
 		if err != nil {
 			return nil, err
 		}
@@ -151,13 +154,16 @@ func (s *locationScan) rowsOf(url image.Secret) []int64 {
 }
 
 // scannedRows returns a condition on the locations l that includes all rows of the object. Without a usable scan, that is all rows.
-func (w *writer) scannedRows(url image.Secret) engine.Clause {
+// batch may be nil.
+func (w *writer) scannedRows(url image.Secret, batch *locationScan) engine.Clause {
 	all, shared := engine.Clause{SQL: "1 = 1"}, &w.db.scans
+	scan := shared.valid()
 	//mutate:false TestSingleDeletionReadsAllLocations
 	if !registry.IsBulkDeletion(w.Ctx) {
-		return all
+		if scan = batch; scan == nil || !slices.Contains(scan.only, image.ParseObject(url).Key) {
+			return all
+		}
 	}
-	scan := shared.valid()
 	//mutate:false TestSharedScanEndsWithItsTable
 	if scan != nil && w.Value("SELECT image_id FROM image_locations WHERE id = ?", scan.anchor).String != scan.anchorImage {
 		shared.current.CompareAndSwap(scan, nil)

@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -101,42 +102,28 @@ func (db *DB) UploadNode(ctx context.Context, imageID string) (node string, err 
 
 // IsReferenced reports whether any image may need the object at this location.
 func (db *DB) IsReferenced(ctx context.Context, at image.Location) (is bool, err error) {
-	if err := db.prepareScan(ctx); err != nil {
-		return false, err
-	}
-	err = db.write(ctx, "location named", func(w *writer) (err error) {
-		is, err = w.isReferenced(at)
-		return err
-	})
-	return is, err
+	twins, err := db.Twins(ctx, at)
+	return sharesObject(twins, at), err
 }
 
 // IsReferencedByOthers also counts deleted images if their data still exists.
 func (db *DB) IsReferencedByOthers(ctx context.Context, at image.Location, owner string) (is bool, err error) {
 	err = db.write(ctx, "location named by others", func(w *writer) (err error) {
-		is, err = w.hasLocation(at, engine.Clause{SQL: usedLocations + " AND (i.owner IS NULL OR i.owner <> ?)", Args: []any{owner}})
+		ofOthers := engine.Clause{SQL: usedLocations + " AND (i.owner IS NULL OR i.owner <> ?)", Args: []any{owner}}
+		twins, err := w.findTwins(at, ofOthers)
+		is = sharesObject(twins, at)
 		return err
 	})
 	return is, err
 }
 
-// isReferenced reports whether a location needs the object. An image that is pending_delete may be restored.
-func (w *writer) isReferenced(at image.Location) (bool, error) {
-	return w.hasLocation(at, engine.Clause{SQL: usedLocations})
-}
-
-// hasLocation reports whether a location that may have the same object matches the condition.
-func (w *writer) hasLocation(at image.Location, which engine.Clause) (bool, error) {
-	twins, err := w.findTwins(at, which)
-	return sharesObject(twins, at), err
-}
-
-// possibleRows selects all locations l that may have a URL of the object, for the caller to decrypt and compare. Most contain
+// mayHaveKey selects all locations l that may have one of the keys, for the caller to decrypt and compare. Most contain
 // the key as it is. The search may read all locations, so it compares bytes, not characters.
-func (w *writer) possibleRows(url image.Secret) engine.Clause {
-	text := w.db.dialect.TextBytes("l.value")
-	return engine.Conditions{w.scannedRows(url), {
-		SQL:  "(INSTR(" + text + ", ?) > 0 OR INSTR(" + text + ", '://') = 0 OR INSTR(" + text + ", '%') > 0 AND SUBSTR(" + text + ", 1, 4) IN ('file', 'rbd:'))",
-		Args: []any{image.ParseObject(url).Key},
-	}}.Join()
+func (db *DB) mayHaveKey(keys ...string) engine.Clause {
+	text := db.dialect.TextBytes("l.value")
+	return engine.Clause{
+		SQL: "(" + strings.Repeat("INSTR("+text+", ?) > 0 OR ", len(keys)) + "INSTR(" + text + ", '://') = 0" +
+			" OR INSTR(" + text + ", '%') > 0 AND SUBSTR(" + text + ", 1, 4) IN ('file', 'rbd:'))",
+		Args: engine.AppendStrings(nil, keys),
+	}
 }

@@ -12,10 +12,12 @@ import (
 
 // Twins implements registry.Twins.
 func (db *DB) Twins(ctx context.Context, at image.Location) (all []registry.ImageLocation, err error) {
-	if err := db.prepareScan(ctx); err != nil {
+	scan, err := db.scanFor(ctx, at.URL)
+	if err != nil {
 		return nil, err
 	}
-	err = db.write(ctx, "twins", func(w *writer) (err error) {
+	err = db.write(ctx, "location named", func(w *writer) (err error) {
+		w.scan = scan
 		all, err = w.findTwins(at, engine.Clause{SQL: usedLocations})
 		return err
 	})
@@ -25,7 +27,8 @@ func (db *DB) Twins(ctx context.Context, at image.Location) (all []registry.Imag
 // findTwins returns the twins that match the condition. The search ends with the first location that may share the
 // object. A location that can't be decrypted may name any object, so it gets the URL of at.
 func (w *writer) findTwins(at image.Location, which engine.Clause) (all []registry.ImageLocation, err error) {
-	where := engine.Conditions{which, w.possibleRows(at.URL)}.Join() // most rows can be of deleted images
+	hasKey := w.db.mayHaveKey(image.ParseObject(at.URL).Key)
+	where := engine.Conditions{which, w.scannedRows(at.URL, w.scan), hasKey}.Join() // most rows can be of deleted images
 	const query = "SELECT l.id, l.value, l.meta_data, l.status, l.image_id FROM image_locations l" +
 		" LEFT JOIN images i ON i.id = l.image_id WHERE "
 	for c, err := range engine.ReadRows(w.Ctx, w, query+where.SQL, where.Args...) {
@@ -36,6 +39,7 @@ func (w *writer) findTwins(at image.Location, which engine.Clause) (all []regist
 		if isEncrypted(l.URL) {
 			w.db.config.Log.Warn("a location can't be decrypted, so the data of deleted images stays in the stores: "+
 				"check metadata_encryption_key, or delete this image", "image", l.ImageID)
+			w.db.undecryptable.Store(new(l))
 			l.URL = at.URL
 		}
 		//mutate:false TestURLsAreStoredEncrypted
@@ -46,6 +50,24 @@ func (w *writer) findTwins(at image.Location, which engine.Clause) (all []regist
 		}
 	}
 	return all, nil
+}
+
+// UndecryptableImage returns the image whose location has stopped a deletion, or "". It does no I/O.
+func (db *DB) UndecryptableImage() string {
+	if l := db.undecryptable.Load(); l != nil {
+		return l.ImageID
+	}
+	return ""
+}
+
+// RecheckUndecryptable forgets that location if it has changed or gone, and then returns true.
+func (db *DB) RecheckUndecryptable(ctx context.Context) bool {
+	l := db.undecryptable.Load()
+	if l == nil {
+		return false
+	}
+	now, err := db.queryLocations(ctx, "l.id = ? AND "+usedLocations, l.ID)
+	return err == nil && (len(now) == 0 || now[0].URL != l.URL) && db.undecryptable.CompareAndSwap(l, nil)
 }
 
 func sharesObject(twins []registry.ImageLocation, at image.Location) bool {

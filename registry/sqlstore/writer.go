@@ -18,6 +18,8 @@ type writer struct {
 	unpublished []string
 	// share names the image whose slot the transaction uses; see takeShare. nil: the transaction needs no slot.
 	share *string
+	// scan is the result of scanFor. nil: a search outside the services reads all locations.
+	scan *locationScan
 }
 
 // write is engine.Pool.Write for records. Each attempt first checks the lease of a service and its call, and publishes its locks last.

@@ -1,0 +1,28 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/registry/image"
+)
+
+func TestStatusNamesLocationThatStopsAllDeletions(t *testing.T) {
+	n := startNode(t, discardLog())
+	old := n.upload("old")
+	_, err := n.db.Update(t.Context(), old, func(m *image.Image) error {
+		m.Locations = []image.Location{{URL: image.Secret(strings.Repeat("QUJD", 16)), Status: "active"}}
+		return nil
+	})
+	testkit.Must(t, err)
+	isNamed := func() bool { return strings.Contains(fmt.Sprint(n.tracker.Problems(diagnosis.State{})), old) }
+	n.user().expect(204, "DELETE", "/v2/images/"+n.upload("new"), "")
+	if n.db.RecheckUndecryptable(t.Context()); !isNamed() {
+		t.Error("the status does not name the image")
+	}
+	n.user().expect(204, "DELETE", "/v2/images/"+old, "")
+	testkit.WaitUntil(t, "the problem ends", func() bool { return !isNamed() })
+}
