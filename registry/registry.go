@@ -261,6 +261,8 @@ type HashedData struct {
 	Update func(*image.Image) error
 	// ChangesRecord is set if Update may change the record.
 	ChangesRecord bool
+	// KeepsTime leaves updated_at alone. The version of the record still changes.
+	KeepsTime bool
 }
 
 // Manifests stores the hashes and manifests of image data.

@@ -273,8 +273,8 @@ func TestDamageWithoutManifestIsMarked(t *testing.T) {
 	if b.Count(Unhashed) != 1 {
 		t.Error("the image without a hash was not found")
 	}
-	if h, ok, err := b.reg.ClaimHashJob(t.Context(), time.Minute); err != nil || !ok || h.ImageID != unhashed.ID {
-		t.Errorf("the queue of images to hash returns %v %v %v", h, ok, err)
+	if b.record(unhashed).HashValue == nil {
+		t.Error("the image has got no hash")
 	}
 }
 

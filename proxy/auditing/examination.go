@@ -3,6 +3,7 @@ package auditing
 import (
 	"context"
 	"errors"
+	"io"
 	"syscall"
 
 	"glimpse/backends"
@@ -93,7 +94,7 @@ func (e *examination) compareHash(ctx context.Context) outcome {
 	case !e.hasRightSize():
 		return e.reportDamage(ctx, nil)
 	case !e.hasHash():
-		if err := e.requestHash(ctx); err != nil {
+		if err := e.addHashes(ctx); err != nil {
 			return unreadable(err)
 		}
 		return outcome{result: Unhashed}
@@ -132,20 +133,35 @@ func (e *examination) hasHash() bool {
 	return e.m.HashValue != nil && *e.m.HashValue != "" || e.m.Checksum != nil && *e.m.Checksum != ""
 }
 
-// requestHash adds the image to the queue of package hashing.
-func (e *examination) requestHash(ctx context.Context) error {
-	h, err := e.config.Hashing.Request(ctx, e.m.ID)
-	if err == nil {
-		e.config.Hashing.Release(ctx, h)
+// addHashes hashes data that nothing can be compared with. Only the pinned object may give an image its hash, because
+// another object can come from a wrong server.
+func (e *examination) addHashes(ctx context.Context) error {
+	p := e.t.Pin
+	if p.Corrupt || p.Size != e.t.Object.Size || p.Validator != "" && p.Validator != e.now.Validator {
+		return nil
 	}
-	return err
+	d := e.config.Hashing.NewDigestsFor(e.m, e.t.Object)
+	if _, err := e.config.Origin.ReadAll(ctx, e.t.Resolved, pause.NewWriter(ctx, d)); err != nil {
+		return err
+	}
+	return e.config.Hashing.AddHashes(ctx, e.m, e.l, e.t.Object, d)
 }
 
 // compareChunks compares the data with its manifest.
 func (e *examination) compareChunks(ctx context.Context) outcome {
-	wrong, err := e.findWrongChunks(ctx)
+	var digests *hashing.Digests
+	also := io.Discard
+	if !e.hasHash() {
+		digests = e.config.Hashing.NewDigestsFor(e.m, e.t.Object)
+		also = digests
+	}
+	wrong, err := e.findWrongChunks(ctx, also)
 	if err != nil {
 		return unreadable(err)
+	}
+	//mutate:false TestDisturbedReadAddsNoHash
+	if len(wrong) > 0 {
+		digests = nil
 	}
 	if len(wrong) > 0 && !e.missing {
 		if wrong, err = e.readAgain(ctx, wrong); err != nil {
@@ -164,16 +180,16 @@ func (e *examination) compareChunks(ctx context.Context) outcome {
 	if err := e.confirm(ctx); err != nil {
 		return unreadable(err)
 	}
-	if !e.hasHash() { // the queue has given it up while the data was damaged
-		if err := e.requestHash(ctx); err != nil {
+	if digests != nil {
+		if err := e.config.Hashing.AddHashes(ctx, e.m, e.l, e.current().Object, digests); err != nil {
 			return unreadable(err)
 		}
 	}
 	return outcome{result: Correct}
 }
 
-// findWrongChunks returns the chunks that are wrong, missing, or on damaged sectors of a disk.
-func (e *examination) findWrongChunks(ctx context.Context) (wrong []int, err error) {
+// findWrongChunks returns the chunks that are wrong, missing, or on damaged sectors of a disk. It copies the data to also.
+func (e *examination) findWrongChunks(ctx context.Context, also io.Writer) (wrong []int, err error) {
 	g, size := e.config.Geometry, e.t.Object.Size
 	present := size
 	if e.now.Size >= 0 {
@@ -185,7 +201,7 @@ func (e *examination) findWrongChunks(ctx context.Context) (wrong []int, err err
 	next := 0 // all chunks before this one are judged
 	for off := int64(0); off < present; off = g.ChunkOffset(next) {
 		v := &chunkVerifier{e: e, index: next}
-		_, err := e.config.Origin.ReadRange(ctx, e.current(), off, present-off, pause.NewWriter(ctx, v))
+		_, err := e.config.Origin.ReadRange(ctx, e.current(), off, present-off, pause.NewWriter(ctx, io.MultiWriter(v, also)))
 		wrong, next = append(wrong, v.wrong...), v.index
 		switch {
 		case errors.Is(err, syscall.EIO):

@@ -23,6 +23,7 @@ type job struct {
 	digests  *Digests
 	image    image.Image
 	location image.Location
+	isAudit  bool
 
 	// Protected by the lock of cachedImages.
 	queued  bool
@@ -282,4 +283,13 @@ func (s *Service) SaveDigests(ctx context.Context, m image.Image, l image.Locati
 	j := newJob(o, s.cfg.Geometry)
 	j.image, j.location, j.digests = m, l, d
 	return j.finish(ctx, s, false)
+}
+
+// AddHashes is SaveDigests for an audit, and also adds the hashes to the record. updated_at stays, because no user
+// has changed the image, and scripts expire images by that time.
+func (s *Service) AddHashes(ctx context.Context, m image.Image, l image.Location, o chunk.Object, d *Digests) error {
+	d.Finish()
+	j := newJob(o, s.cfg.Geometry)
+	j.image, j.location, j.digests, j.isAudit = m, l, d, true
+	return j.finish(ctx, s, true)
 }

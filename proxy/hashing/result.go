@@ -26,6 +26,7 @@ type result struct {
 	Record      comparedRecord
 	Matches     bool // the data has the hashes of the record, or the record has none
 	Complete    bool // add missing hashes to the record, and end its wait for verification
+	KeepsTime   bool // see registry.HashedData
 	LocationKey chunk.Key
 	Node        string // the only node that can read the object, or ""
 	Content     registry.VerifiedContent
@@ -82,6 +83,7 @@ func (s *Service) newResult(j *job, complete bool) result {
 		LocationKey: s.cfg.Origin.LocationKey(j.image, j.location, o.Size, o.Validator), Node: o.OriginNode,
 		Content:   registry.VerifiedContent{LocationID: j.location.ID, Algo: s.cfg.HashAlgo, Hash: j.digests.Sum(s.cfg.HashAlgo), Size: o.Size},
 		Validator: o.Validator, Checksum: j.digests.Sum("md5"), Segments: j.digests.EncodeManifest(), Time: time.Now(),
+		KeepsTime: j.isAudit,
 	}
 	if a := j.image.HashAlgo; a != nil {
 		r.Found = *a + ":" + j.digests.Sum(*a)
@@ -150,6 +152,7 @@ func (s *Service) forRegistry(r result) registry.HashedData {
 	return registry.HashedData{
 		ImageID: r.ImageID, Content: r.Content, Validator: r.Validator, Segments: r.Segments, Corrupt: !r.Matches,
 		Update: func(m *image.Image) error { return s.updateRecord(r, m) }, ChangesRecord: r.Complete,
+		KeepsTime: r.KeepsTime,
 	}
 }
 

@@ -94,6 +94,7 @@ func (w *writer) saveHashedData(h registry.HashedData) (refused, err error) {
 	if !pinned || !hasLocation(old.Image) || p.Size != c.Size || p.Validator != h.Validator {
 		return errReplaced, nil
 	}
+	old.keepsTime = h.KeepsTime
 	m, err := w.changeImage(old, h.Update)
 	var own engine.CallbackError
 	switch {

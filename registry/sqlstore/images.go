@@ -156,6 +156,10 @@ func (w *writer) changeImage(old *record, fn func(*image.Image) error) (image.Im
 // updateImage writes the changed columns. It fails if another program has changed the status.
 func (w *writer) updateImage(old *record, m image.Image) {
 	set, args := "updated_at = ?", []any{w.TimeText()}
+	//mutate:false proxy/auditing.TestAuditHashesWithinItsOwnRead
+	if old.keepsTime {
+		set, args = "updated_at = updated_at", nil
+	}
 	before, after := columnValues(old.Image), columnValues(m)
 	for i, column := range imageColumns {
 		if !equalValues(before[i], after[i]) {

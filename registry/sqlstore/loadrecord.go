@@ -41,6 +41,8 @@ type record struct {
 	deleted bool
 	tagRows []tagRow
 	onlyTag *string // see recordQuery
+
+	keepsTime bool // a change leaves updated_at alone
 }
 
 type tagRow struct {
