@@ -70,6 +70,11 @@ type Report struct {
 	Bytes int64 `json:"bytes,omitempty"`
 }
 
+// Add adds the counts of a part of the run.
+func (r *Report) Add(part Report) {
+	r.Seen, r.Done, r.Kept = r.Seen+part.Seen, r.Done+part.Done, r.Kept+part.Kept
+}
+
 // Count adds an item, which is completed or left for a later run.
 func (r *Report) Count(done bool) {
 	r.Seen++

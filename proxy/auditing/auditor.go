@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +32,7 @@ const (
 	maxStoreFailures = 3
 	dueBatch         = 100    // locations per query
 	damagedMax       = 10_000 // damaged locations per run
+	enoughDamaged    = 20     // for an alarm; each further location would cost a query
 )
 
 // Registry contains the images, and the known facts about their data.
@@ -70,6 +70,7 @@ type Auditor struct {
 	damaged atomic.Int64
 	results [resultCount]atomic.Int64
 	reports reports
+	urgent  atomic.Int32 // running passes for reports
 }
 
 // New returns an Auditor.
@@ -77,7 +78,9 @@ func New(c Config) *Auditor {
 	c.ClaimTime = cmp.Or(c.ClaimTime, 2*time.Minute)
 	c.Geometry = cmp.Or(c.Geometry, chunk.DefaultGeometry)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	return &Auditor{config: c, reports: reports{wake: make(chan struct{}, 1), data: map[reported]*report{}}}
+	return &Auditor{config: c, reports: reports{
+		wake: make(chan struct{}, 1), data: map[reported]*report{}, held: map[reported]int{},
+	}}
 }
 
 // Damaged returns the number of locations with damaged data, as of the last run or CountDamaged.
@@ -86,27 +89,22 @@ func (a *Auditor) Damaged() int64 { return a.damaged.Load() }
 // Count returns the number of audits of this node with a result.
 func (a *Auditor) Count(r Result) int64 { return a.results[r].Load() }
 
-// pass is one run of an Auditor.
+// pass is a part of a run: the regular audits, or those for one report. One goroutine uses it.
 type pass struct {
 	*Auditor
-	report  registry.Report
-	end     time.Time
-	seen    map[int64]bool // locations that this run has audited
-	failing map[string]int // failures by store
+	report   registry.Report
+	isUrgent bool
+	seen     map[int64]bool // locations that this run has audited
+	failing  map[string]int // failures by store
 }
 
-// RunOnce audits the locations that are due. Its report counts them: those with correct data now, and the others.
-func (a *Auditor) RunOnce(ctx context.Context) (registry.Report, error) {
-	p := &pass{Auditor: a, end: time.Now().Add(runTime), seen: map[int64]bool{}, failing: map[string]int{}}
-	for _, step := range []func(context.Context) error{
-		func(ctx context.Context) error { return a.config.Registry.ScheduleAudits(ctx, a.config.Period) },
-		a.requestReported, p.recheckDamaged, p.auditDue,
-	} {
-		if err := step(ctx); err != nil {
-			return p.report, err
-		}
+// auditRegularly audits the locations that are due. The damaged ones can't use up the time or the tries of the others.
+func (p *pass) auditRegularly(ctx context.Context) error {
+	if err := p.recheckDamaged(ctx); err != nil {
+		return err
 	}
-	return p.report, a.CountDamaged(ctx)
+	clear(p.failing)
+	return p.auditDue(ctx, time.Now().Add(runTime))
 }
 
 // CountDamaged updates Damaged. So a node notices between its runs that another node has found restored data.
@@ -115,10 +113,9 @@ func (a *Auditor) CountDamaged(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	const enough = 20 // for an alarm; each further location would cost a query
 	var count int64
 	for _, d := range all {
-		if count >= enough || !a.isUsers(ctx, d) {
+		if count >= enoughDamaged || !a.isUsers(ctx, d) {
 			count++
 		}
 	}
@@ -134,7 +131,7 @@ func (a *Auditor) isUsers(ctx context.Context, d registry.LocationAudit) bool {
 	})
 }
 
-func (p *pass) auditDue(ctx context.Context) error {
+func (p *pass) auditDue(ctx context.Context, end time.Time) error {
 	var after registry.LocationAudit
 	for {
 		due, err := p.config.Registry.DueAudits(ctx, p.config.NodeID, p.config.Period, after, dueBatch)
@@ -143,7 +140,7 @@ func (p *pass) auditDue(ctx context.Context) error {
 		}
 		for _, d := range due {
 			after = d
-			if err := p.auditListed(ctx, d, nil); err != nil || time.Now().After(p.end) {
+			if err := p.auditListed(ctx, d, nil); err != nil || time.Now().After(end) {
 				return err
 			}
 		}
@@ -183,7 +180,7 @@ func (p *pass) auditListed(ctx context.Context, d registry.LocationAudit, wanted
 	if p.seen[d.LocationID] {
 		return nil
 	}
-	if err := pause.ForRequest(ctx); err != nil {
+	if err := cmp.Or(p.giveWay(ctx), pause.ForRequest(ctx)); err != nil {
 		return err
 	}
 	m, err := p.config.Registry.Get(ctx, d.ImageID)
@@ -221,6 +218,9 @@ func (p *pass) auditListed(ctx context.Context, d registry.LocationAudit, wanted
 	}
 	p.seen[d.LocationID] = true
 	p.count(o.result)
+	if o.result == Damaged && !d.Damaged && p.Damaged() < enoughDamaged { // the run can last for further hours
+		return p.CountDamaged(ctx)
+	}
 	return nil
 }
 
@@ -271,11 +271,21 @@ func (p *pass) auditClaimed(ctx context.Context, d registry.LocationAudit, m ima
 		if ok, err := p.config.Registry.ClaimAudit(ctx, d, token, p.config.ClaimTime); err == nil && !ok {
 			cancel(errClaimLost)
 		}
+		_ = p.CountDamaged(ctx) // others find damage too; the end of the run reports an error
 	})
-	e := &examination{Auditor: p.Auditor, m: m, l: l, known: d.Damaged}
+	stopWatch := pause.Every(work, deletionInterval, func(ctx context.Context) {
+		//mutate:false TestDeletionEndsAudit
+		if p.isDeleted(ctx, d) {
+			cancel(errClaimLost)
+		}
+	})
+	release := p.reports.hold(m.ID, l.ID)
+	e := &examination{pass: p, m: m, l: l, known: d.Damaged}
 	o := e.run(work)
-	p.reports.settle(m.ID, l.ID)
-	lost := errors.Is(context.Cause(work), errClaimLost)
+	defer release(e.missing || o.result != Correct && o.result != Unhashed) // after the end of the claim
+	// A repair deletes the location itself.
+	lost := errors.Is(context.Cause(work), errClaimLost) && o.result != Repaired
+	stopWatch()
 	stop()
 
 	after, end := context.WithTimeout(context.WithoutCancel(ctx), finishTime)
@@ -296,98 +306,4 @@ func (p *pass) auditClaimed(ctx context.Context, d registry.LocationAudit, m ima
 	return o, p.config.Registry.FinishAudit(after, d.LocationID, token, o.result == Damaged)
 }
 
-var errClaimLost = errors.New("another node audits the location")
-
-const (
-	reportInterval = time.Hour // the shortest time between two audits of the same data because of reports
-	maxReports     = 1000      // images and locations for which a node remembers reports
-)
-
-// reports are about data that was damaged or missing when a client read it.
-type reports struct {
-	wake chan struct{}
-
-	mu   sync.Mutex
-	data map[reported]*report
-}
-
-// reported is a location of an image, or all of them if it is 0.
-type reported struct {
-	imageID    string
-	locationID int64
-}
-
-type report struct {
-	at      time.Time // of the report
-	pending bool      // no run has seen the report yet
-}
-
-// ReportWrongChunk makes a run begin at once that audits all locations of the image. It does not block.
-func (a *Auditor) ReportWrongChunk(o chunk.Object) {
-	if id := origin.ImageID(o); id != "" {
-		a.report(reported{imageID: id})
-	}
-}
-
-// ReportMissing makes a run begin at once that audits a location without an object. It does not block. The other locations
-// need no audit, which would read all their data.
-func (a *Auditor) ReportMissing(imageID string, locationID int64) {
-	a.report(reported{imageID, locationID})
-}
-
-func (a *Auditor) report(r reported) {
-	if a.reports.add(r) {
-		pause.Wake(a.reports.wake)
-	}
-}
-
-// Due has an element when a run must begin at once.
-func (a *Auditor) Due() <-chan struct{} { return a.reports.wake }
-
-// add returns false if there was such a report within the last hour.
-func (r *reports) add(about reported) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if e := r.data[about]; e != nil && time.Since(e.at) < reportInterval {
-		return false
-	}
-	if len(r.data) >= maxReports {
-		clear(r.data)
-	}
-	r.data[about] = &report{at: time.Now(), pending: true}
-	return true
-}
-
-// settle drops the reports of an audited location: the audit itself may have caused them when it read the cache.
-func (r *reports) settle(imageID string, locationID int64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, about := range []reported{{imageID, 0}, {imageID, locationID}} {
-		if e := r.data[about]; e != nil {
-			e.pending = false
-		}
-	}
-}
-
-// take returns the reports that no run has seen yet, and marks them as seen.
-func (r *reports) take() (list []reported) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for about, e := range r.data {
-		if e.pending {
-			list = append(list, about)
-			e.pending = false
-		}
-	}
-	return list
-}
-
-// requestReported makes the reported locations due.
-func (a *Auditor) requestReported(ctx context.Context) error {
-	for _, r := range a.reports.take() {
-		if err := a.config.Registry.RequestAudits(ctx, r.imageID, r.locationID); err != nil {
-			return err // the regular audit finds the damage
-		}
-	}
-	return nil
-}
+var errClaimLost = errors.New("the location is deleted, or another node audits it")

@@ -24,8 +24,9 @@
 //   - An unavailable store or database says nothing about the data. The location is read later.
 //   - If a node fails, its claim ends and another node reads the location.
 //
-// If a client reads damaged or missing data, ReportWrongChunk or ReportMissing starts its audit at once. If the table of audits is
-// lost, the audits begin again, spread over a period.
+// If a client reads damaged or missing data, ReportWrongChunk or ReportMissing starts its audit at once. The regular
+// audit waits meanwhile, and continues where it was. If the table of audits is lost, the audits begin again, spread
+// over a period.
 //
 // An Auditor runs once at a time. It has one lock, for the reports, which is not held during I/O.
 package auditing

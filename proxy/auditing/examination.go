@@ -12,12 +12,11 @@ import (
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
-	"glimpse/registry/pause"
 )
 
 // examination is the audit of one location.
 type examination struct {
-	*Auditor
+	*pass
 	m     image.Image
 	l     image.Location
 	known bool // the log already says that the data is damaged
@@ -112,7 +111,7 @@ func (e *examination) compareHash(ctx context.Context) outcome {
 // matchRecord reports whether the data has the hash in the record. If so, it stores the manifest of the data.
 func (e *examination) matchRecord(ctx context.Context) (matches bool, err error) {
 	d := e.config.Hashing.NewDigestsFor(e.m, e.t.Object)
-	if _, err := e.config.Origin.ReadAll(ctx, e.current(), pause.NewWriter(ctx, d)); err != nil {
+	if err := e.read(ctx, e.current(), 0, e.t.Object.Size, d); err != nil {
 		return false, err
 	}
 	d.Finish()
@@ -141,7 +140,7 @@ func (e *examination) addHashes(ctx context.Context) error {
 		return nil
 	}
 	d := e.config.Hashing.NewDigestsFor(e.m, e.t.Object)
-	if _, err := e.config.Origin.ReadAll(ctx, e.t.Resolved, pause.NewWriter(ctx, d)); err != nil {
+	if err := e.read(ctx, e.t.Resolved, 0, p.Size, d); err != nil {
 		return err
 	}
 	return e.config.Hashing.AddHashes(ctx, e.m, e.l, e.t.Object, d)
@@ -201,7 +200,7 @@ func (e *examination) findWrongChunks(ctx context.Context, also io.Writer) (wron
 	next := 0 // all chunks before this one are judged
 	for off := int64(0); off < present; off = g.ChunkOffset(next) {
 		v := &chunkVerifier{e: e, index: next}
-		_, err := e.config.Origin.ReadRange(ctx, e.current(), off, present-off, pause.NewWriter(ctx, io.MultiWriter(v, also)))
+		err := e.read(ctx, e.current(), off, present, io.MultiWriter(v, also))
 		wrong, next = append(wrong, v.wrong...), v.index
 		switch {
 		case errors.Is(err, syscall.EIO):
