@@ -84,6 +84,7 @@ type LocationAudit struct {
 	LocationID int64
 	Last       time.Time // end of the audit, by the clock of the database
 	Damaged    bool      // the data was wrong or missing, and could not be repaired
+	Failures   int       // see PostponeAudit
 }
 
 // LocationAudits stores when locations were audited, by the clock of the database. A node claims a location to read
@@ -102,6 +103,9 @@ type LocationAudits interface {
 	// ClaimAudit reserves the audit of a location until hold has passed (0: ends it). The same token renews it. It
 	// returns false if there is another claim, or a newer audit than a.
 	ClaimAudit(ctx context.Context, a LocationAudit, token string, hold time.Duration) (bool, error)
+	// PostponeAudit ends the claim of a failed audit, and stores a.Failures until the next claim. The location is due
+	// after wait, or after RequestAudits.
+	PostponeAudit(ctx context.Context, a LocationAudit, token string, wait time.Duration) error
 	// FinishAudit stores the result and ends the claim, unless another node has claimed the location.
 	FinishAudit(ctx context.Context, locationID int64, token string, damaged bool) error
 }

@@ -26,9 +26,11 @@ const (
 	runTime = time.Hour
 	// retryTime is the time after which data is read again that could not be read or replaced.
 	retryTime = time.Hour
+	// maxDoublings limits how often retryTime doubles for unreadable data.
+	maxDoublings = 5
 	// recheckTime is the longest time after which damaged data is read again.
 	recheckTime = 24 * time.Hour
-	// maxStoreFailures is the number of failures after which a run skips a store.
+	// maxStoreFailures is the number of failures after which a run skips a failureGroup.
 	maxStoreFailures = 3
 	dueBatch         = 100    // locations per query
 	damagedMax       = 10_000 // damaged locations per run
@@ -95,7 +97,15 @@ type pass struct {
 	report   registry.Report
 	isUrgent bool
 	seen     map[int64]bool // locations that this run has audited
-	failing  map[string]int // failures by store
+	failing  map[failureGroup]int
+}
+
+// failureGroup has the locations that a run gives up together. So neither locations that always fail, nor the dead
+// servers of a project keep the audit from the rest of a store.
+type failureGroup struct {
+	store    string
+	project  string // only for the servers of users
+	failures int    // in earlier runs
 }
 
 // auditRegularly audits the locations that are due. The damaged ones can't use up the time or the tries of the others.
@@ -199,7 +209,12 @@ func (p *pass) auditListed(ctx context.Context, d registry.LocationAudit, wanted
 		return err
 	}
 	store := p.config.Stores.Of(l).ID
-	if p.failing[store] >= maxStoreFailures || wanted != nil && !wanted(m, l) {
+	//mutate:replace TestFailingAuditsWaitLongerAndBlockNoOthers d.Failures => 0
+	group := failureGroup{store: store, failures: d.Failures}
+	if m.Owner != nil && p.config.Stores.Of(l).IsUsers(m, l) {
+		group.project = *m.Owner
+	}
+	if p.failing[group] >= maxStoreFailures || wanted != nil && !wanted(m, l) {
 		return nil
 	}
 	o, err := p.auditClaimed(ctx, d, m, l)
@@ -214,7 +229,7 @@ func (p *pass) auditListed(ctx context.Context, d registry.LocationAudit, wanted
 	}
 	//mutate:replace TestNodeWithRefusedKeyLeavesAuditsToOthers o.result == Unreadable => false
 	if errors.Is(o.err, backends.ErrUnavailable) || o.result == Unreadable && p.failsOnlyHere(ctx, m, l, o.err) {
-		p.failing[store]++
+		p.failing[group]++
 	}
 	p.seen[d.LocationID] = true
 	p.count(o.result)
@@ -299,6 +314,10 @@ func (p *pass) auditClaimed(ctx context.Context, d registry.LocationAudit, m ima
 	case o.result == skipped && o.err != nil: // another node may have the file in its folder
 		_, err := p.config.Registry.ClaimAudit(after, d, token, 0)
 		return o, err
+	case o.result == Unreadable:
+		wait := retryTime << d.Failures
+		d.Failures = min(d.Failures+1, maxDoublings)
+		return o, p.config.Registry.PostponeAudit(after, d, token, wait)
 	case o.err != nil:
 		_, err := p.config.Registry.ClaimAudit(after, d, token, retryTime)
 		return o, err

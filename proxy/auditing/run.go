@@ -33,7 +33,7 @@ func (a *Auditor) RunOnce(ctx context.Context) (total registry.Report, err error
 	ended, running := make(chan ending), 0
 	start := func(isUrgent bool, work func(*pass) error) {
 		running++
-		p := &pass{Auditor: a, isUrgent: isUrgent, seen: map[int64]bool{}, failing: map[string]int{}}
+		p := &pass{Auditor: a, isUrgent: isUrgent, seen: map[int64]bool{}, failing: map[failureGroup]int{}}
 		go func() { ended <- ending{p, work(p)} }()
 	}
 	startReported := func() {

@@ -9,6 +9,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testkit"
+	"glimpse/proxy/origin/origintest"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
 )
@@ -74,5 +75,25 @@ func TestDeletionEndsAudit(t *testing.T) {
 		if d := <-took; d > 100*time.Second+deletionInterval || b.log.Len() > 0 {
 			t.Errorf("the run took %s\n%s", d, b.log.String())
 		}
+	})
+}
+
+func TestFailingAuditsWaitLongerAndBlockNoOthers(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		f := &origintest.FlakyStore{StatErr: backends.ErrUnavailable}
+		b := newBench(t, func(c *settings) { c.Stores[0].Backend, c.Period = f, time.Hour })
+		f.Store = b.main
+		var last image.Image
+		for range maxStoreFailures + 1 {
+			last = b.add(data)
+		}
+		// The last location gets its first try beside the second one of the others.
+		for _, tries := range []int{0, maxStoreFailures, maxStoreFailures + 1, 1, maxStoreFailures, 1, 0} {
+			b.run(0, tries)
+			time.Sleep(retryTime)
+		}
+		f.StatErr = nil
+		b.ReportMissing(last.ID, last.Locations[0].ID) // ends the wait
+		b.run(1, 0)
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"glimpse/registry"
@@ -92,12 +94,15 @@ func (db *DB) scheduleBetween(ctx context.Context, period time.Duration, from, t
 func (db *DB) RequestAudits(ctx context.Context, imageID string, locationID int64) error {
 	return db.write(ctx, "request audits", func(w *writer) error {
 		ids, err := engine.QueryStrings(ctx, w, "SELECT id FROM image_locations WHERE image_id = ? AND ? IN (0, id) AND "+live, imageID, locationID)
-		w.Exec("UPDATE glimpse_location_audits SET audited = 0 WHERE claimed_until <= "+db.dialect.CurrentTime()+" AND location_id"+engine.InList(ids), engine.AppendStrings(nil, ids)...)
+		w.Exec("UPDATE glimpse_location_audits SET audited = 0, claimed_until = 0 WHERE (claimed_until <= "+
+			db.dialect.CurrentTime()+" OR token LIKE '"+failedAudit+"%')"+
+			" AND location_id"+engine.InList(ids), engine.AppendStrings(nil, ids)...)
 		return err
 	})
 }
 
-const auditColumns = "SELECT l.image_id, a.location_id, a.audited, a.damaged FROM glimpse_location_audits a JOIN image_locations l ON l.id = a.location_id AND l.deleted = 0"
+const auditColumns = "SELECT l.image_id, a.location_id, a.audited, a.damaged, a.token" +
+	" FROM glimpse_location_audits a JOIN image_locations l ON l.id = a.location_id AND l.deleted = 0"
 
 // DueAudits returns the locations whose last audit was more than a period ago.
 func (db *DB) DueAudits(ctx context.Context, node string, period time.Duration, after registry.LocationAudit, n int) ([]registry.LocationAudit, error) {
@@ -135,7 +140,12 @@ func (db *DB) DamagedLocations(ctx context.Context, n int) (all []registry.Locat
 func (db *DB) queryAudits(ctx context.Context, op, query string, args ...any) (all []registry.LocationAudit, err error) {
 	defer db.pool.Observe(op)()
 	all, err = engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.LocationAudit, error) {
-		return registry.LocationAudit{ImageID: c[0].String, LocationID: c[1].Int(), Last: time.UnixMicro(c[2].Int()).UTC(), Damaged: c[3].Bool()}, nil
+		_, count, _ := strings.Cut(c[4].String, failedAudit)
+		failures, _ := strconv.Atoi(count) // 0 for the token of a claim
+		return registry.LocationAudit{
+			ImageID: c[0].String, LocationID: c[1].Int(), Last: time.UnixMicro(c[2].Int()).UTC(), Damaged: c[3].Bool(),
+			Failures: max(failures, 0),
+		}, nil
 	}, query, args...)
 	return all, db.pool.Wrap(ctx, op, err)
 }
@@ -147,6 +157,17 @@ func (db *DB) ClaimAudit(ctx context.Context, a registry.LocationAudit, token st
 	n, err := db.runStatement(ctx, "claim audit", "UPDATE glimpse_location_audits SET token = ?, claimed_until = "+now+" + ? WHERE location_id = ? AND audited = ? AND (claimed_until <= "+now+" OR token = ?)",
 		token, hold.Microseconds(), a.LocationID, a.Last.UnixMicro(), token)
 	return n > 0, err
+}
+
+// failedAudit and the number of failures replace the token of an audit that waits. Earlier versions see a claim.
+const failedAudit = "failed:"
+
+// PostponeAudit makes a failed audit wait.
+func (db *DB) PostponeAudit(ctx context.Context, a registry.LocationAudit, token string, wait time.Duration) error {
+	_, err := db.runStatement(ctx, "claim audit", "UPDATE glimpse_location_audits SET token = ?, claimed_until = "+
+		db.dialect.CurrentTime()+" + ? WHERE location_id = ? AND token = ?",
+		failedAudit+strconv.Itoa(a.Failures), wait.Microseconds(), a.LocationID, token)
+	return err
 }
 
 // FinishAudit stores the result of the audit.
