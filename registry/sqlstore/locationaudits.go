@@ -176,3 +176,24 @@ func (db *DB) FinishAudit(ctx context.Context, locationID int64, token string, d
 		damaged, locationID, token)
 	return err
 }
+
+// AuditLoad describes the work of the auditors.
+type AuditLoad struct {
+	Bytes  float64       // of all locations
+	Late   float64       // bytes whose last audit is too old, without audits that run, have failed or were requested
+	Oldest time.Duration // the greatest age of such an audit
+}
+
+// MeasureAudits reads all locations. An audit is too old after the time late.
+func (db *DB) MeasureAudits(ctx context.Context, late time.Duration) (l AuditLoad, err error) {
+	age := db.dialect.CurrentTime() + " - a.audited"
+	var micros int64
+	err = db.pool.QueryRowContext(ctx, "SELECT COALESCE(SUM(i.size * 1e0), 0),"+
+		" COALESCE(SUM(i.size * 1e0 * (a.audited > 0)), 0), COALESCE(MAX("+age+"), 0)"+
+		" FROM image_locations l JOIN images i ON i.id = l.image_id LEFT JOIN glimpse_location_audits a"+
+		" ON a.location_id = l.id AND a.audited > 0 AND a.token = '' AND "+age+" > ?"+
+		" WHERE l.deleted = 0 AND i.status IN ('active', 'deactivated')",
+		late.Microseconds()).Scan(&l.Bytes, &l.Late, &micros)
+	l.Oldest = time.Duration(micros) * time.Microsecond
+	return l, db.pool.Wrap(ctx, "due audits", err)
+}

@@ -304,5 +304,8 @@ func checkLocations(ctx context.Context, c config.Config, db *sqlstore.DB, r *Re
 	for _, note := range suggestIndexes(ctx, db) {
 		r.Note(note)
 	}
+	if note := describeAuditPeriod(ctx, c, db); note != "" {
+		r.Note(note)
+	}
 	return nil
 }
