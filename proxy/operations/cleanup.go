@@ -1,7 +1,9 @@
 package operations
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"regexp"
@@ -13,6 +15,7 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
+	"glimpse/registry/periodic"
 )
 
 // SweepIdle is the time without a write after which Sweep removes an unfinished object. The
@@ -21,47 +24,83 @@ const SweepIdle = 24 * time.Hour
 
 // Limits for one sweep of a store.
 const (
-	sweepTime = 10 * time.Minute
-	sweepMost = 1000
+	listInterval = 24 * time.Hour
+	listTime     = 6 * time.Hour    // Swift has five million segments for each PiB
+	sweepTime    = 10 * time.Minute // for the removals
+	sweepMost    = 100_000
 )
+
+var errUnlisted = errors.New("the listing is incomplete")
 
 // Sweep removes unfinished objects that no upload attempt accounts for, because the
 // attempt's row was deleted with the image.
 //
 // It never touches the objects of a Glance; see parseOwnUpload. The reaper handles objects with an attempt. If the writer
 // still runs, it can no longer commit. Committed objects are never touched. Sweep also frees the data of deleted objects
-// whose last clone is gone.
+// whose last clone is gone. It includes the stores that only other nodes have.
 func (s *Service) Sweep(ctx context.Context, idle time.Duration) (registry.Report, error) {
-	return s.sweep(ctx, s.stores.All(), idle)
+	return s.sweep(ctx, s.stores.Known(), func(st *origin.Store) (registry.Report, error) {
+		if far, ok := asFarStore(st); ok {
+			return far.Sweep(ctx, idle)
+		}
+		return s.sweepLocally(ctx, st, idle)
+	})
 }
 
-// SweepEverywhere is Sweep, also for the stores that only other nodes have. It is for operators: with many sites, regular
-// sweeps by all nodes would be too many.
-func (s *Service) SweepEverywhere(ctx context.Context, idle time.Duration) (registry.Report, error) {
-	return s.sweep(ctx, s.stores.Known(), idle)
+// SweepDue is Sweep for the hourly service of each node. One of the nodes that reach a shared store lists it once a
+// day. requested also lists shared folders that are not due, which costs little.
+func (s *Service) SweepDue(ctx context.Context, idle time.Duration, requested bool) (registry.Report, error) {
+	return s.sweep(ctx, s.stores.All(), func(st *origin.Store) (r registry.Report, err error) {
+		far, isFar := asFarStore(st)
+		switch {
+		case isFar:
+			duty, err := s.origin.DutyFor(ctx, image.LocationIn(st.ID, ""))
+			if err != nil || duty == origin.NoDuty { // the nodes of its zone sweep the store
+				return r, err
+			}
+			if st.Traits.Clones || st.Unshared { // no other call empties the trash of a far store
+				return far.Sweep(ctx, idle)
+			}
+		case st.Unshared:
+			return s.sweepLocally(ctx, st, idle)
+		default:
+			err = s.emptyTrash(ctx, st, &r)
+		}
+		list := func(ctx context.Context) (r registry.Report, wait time.Duration, err error) {
+			begun := time.Now()
+			if isFar {
+				r, err = far.Sweep(ctx, idle)
+			} else {
+				err = s.sweepStore(ctx, st, idle, &r)
+			}
+			//mutate:false TestSharedStoreIsListedOnceADay
+			if errors.Is(err, errUnlisted) { // another node may succeed, but failed listings get only an hour of each day
+				return r, min(24*time.Since(begun), listInterval), err
+			}
+			return r, listInterval, err
+		}
+		name := fmt.Sprintf("sweeper:%.16x", sha256.Sum256([]byte(st.Zone+"\n"+st.ID))) // an id can be too long
+		swept, listErr := periodic.RunShared(ctx, s.cfg.Registry, name, s.cfg.NodeID, requested && st.Traits.Folder, list)
+		r.Add(swept)
+		return r, errors.Join(err, listErr)
+	})
 }
 
-func (s *Service) sweep(ctx context.Context, stores []origin.Store, idle time.Duration) (registry.Report, error) {
-	var r registry.Report
+// sweep calls do for the stores that can have unfinished objects.
+func (s *Service) sweep(
+	ctx context.Context, stores []origin.Store, do func(*origin.Store) (registry.Report, error),
+) (r registry.Report, _ error) {
 	//mutate:false TestCopyOfDatabaseDeletesNothing
 	if err := s.cfg.Registry.CheckMember(ctx); err != nil {
 		return r, err
 	}
 	var errs []error
 	for _, st := range stores {
-		far, isFar := asFarStore(&st)
-		if st.ReadOnly || !st.Backend.Caps().Pending || st.Recorded && !isFar {
+		if _, isFar := asFarStore(&st); st.ReadOnly || !st.Backend.Caps().Pending || st.Recorded && !isFar {
 			continue
 		}
-		var swept registry.Report
-		var err error
-		if isFar {
-			swept, err = far.Sweep(ctx, idle)
-		} else {
-			swept, err = s.sweepLocally(ctx, &st, idle)
-		}
-		r.Seen, r.Done, r.Kept = r.Seen+swept.Seen, r.Done+swept.Done, r.Kept+swept.Kept
-		if err != nil {
+		swept, err := do(&st)
+		if r.Add(swept); err != nil {
 			errs = append(errs, fmt.Errorf("store %s: %w", st.ID, err))
 		}
 	}
@@ -90,11 +129,11 @@ func (s *Service) emptyTrash(ctx context.Context, st *origin.Store, r *registry.
 }
 
 func (s *Service) sweepStore(ctx context.Context, st *origin.Store, idle time.Duration, r *registry.Report) error {
-	ctx, cancel := context.WithTimeout(ctx, sweepTime)
-	defer cancel()
+	listing, endListing := context.WithTimeout(ctx, listTime)
+	defer endListing()
 	found := map[backends.Locator]time.Time{} // time of the last write, by any writer
 	// List all objects before the first one is removed.
-	err := st.Backend.Pending(ctx, func(at backends.Locator, written time.Time) error {
+	err := st.Backend.Pending(listing, func(at backends.Locator, written time.Time) error {
 		if _, _, ours := parseOwnUpload(st, at); ours && (len(found) < sweepMost || !found[at].IsZero()) && written.After(found[at]) {
 			found[at] = written
 		}
@@ -103,13 +142,18 @@ func (s *Service) sweepStore(ctx context.Context, st *origin.Store, idle time.Du
 	if errors.Is(err, errors.ErrUnsupported) { // the account may not list uploads
 		return nil
 	}
-	for at, written := range found {
+	if err != nil {
+		err = fmt.Errorf("%w: %w", errUnlisted, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, sweepTime)
+	defer cancel()
+	for at, written := range found { // in a random order, so that objects that always fail keep no others waiting
 		if perr := pause.ForRequest(ctx); perr != nil {
 			return errors.Join(err, perr)
 		}
 		ended, serr := s.sweepOne(ctx, st, at, time.Since(written) >= idle)
 		r.Count(ended)
-		err = errors.Join(err, serr)
+		err = cmp.Or(err, serr)
 	}
 	return err
 }

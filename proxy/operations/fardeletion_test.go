@@ -70,7 +70,7 @@ func TestWorkerSweepsOnlyIdleObjectsOfWritableStore(t *testing.T) {
 		for _, b := range []*bench{caller, far.worker} {
 			b.stores.ByID("main").ReadOnly = b == c.readOnly
 		}
-		if r, err := caller.SweepEverywhere(t.Context(), c.idle); err != nil || r.Done != c.removed || far.calls != c.calls {
+		if r, err := caller.Sweep(t.Context(), c.idle); err != nil || r.Done != c.removed || far.calls != c.calls {
 			t.Fatalf("%+v: %+v after %d calls, %v", c, r, far.calls, err)
 		}
 	}

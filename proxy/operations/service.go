@@ -40,6 +40,7 @@ type Registry interface {
 	registry.Staging
 	registry.Manifests
 	registry.DelayedDeletes
+	registry.ServiceLeases
 	quota.Updater
 	Get(ctx context.Context, id string) (image.Image, error)
 	Members(ctx context.Context, imageID string) ([]image.Member, error)

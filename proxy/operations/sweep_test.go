@@ -11,6 +11,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 
 	"github.com/google/uuid"
 )
@@ -132,4 +133,50 @@ func TestLocatorsOfLaterAttemptsHaveToken(t *testing.T) {
 			t.Errorf("%s: %s, %s, %t", url, gotID, got, ok)
 		}
 	}
+}
+
+// listedStore counts complete listings, which take an hour, and other calls.
+type listedStore struct {
+	backends.Store
+	fault             error
+	listings, emptied int
+}
+
+func (s *listedStore) Pending(ctx context.Context, fn func(backends.Locator, time.Time) error) error {
+	if s.fault != nil {
+		return s.fault
+	}
+	if err := pause.For(ctx, time.Hour); err != nil {
+		return err
+	}
+	s.listings++
+	return s.Store.Pending(ctx, fn)
+}
+
+func (s *listedStore) EmptyTrash(context.Context) (int, error) { s.emptied++; return 0, nil }
+
+func TestSharedStoreIsListedOnceADay(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		s := &listedStore{fault: backends.ErrUnavailable}
+		n1 := newBench(t, func(c *settings) { s.Store, c.Stores[0].Backend = c.Stores[0].Backend, s })
+		n2 := newBench(t, func(c *settings) { c.Registry, c.NodeID, c.Stores[0].Backend = n1.reg, "n2", s })
+		n1.halfDone(lostKey(uuid.NewString()))
+		if _, err := n1.SweepDue(t.Context(), 0, false); !errors.Is(err, s.fault) {
+			t.Fatal(err)
+		}
+		s.fault, s.emptied = nil, 0
+		for hour := range 26 {
+			for _, n := range []*bench{n2, n1} {
+				_, err := n.SweepDue(t.Context(), 0, false)
+				testkit.Must(t, err)
+			}
+			if s.listings != 1+hour/24 || s.emptied != 2*(hour+1) || n1.pending() != 0 {
+				t.Fatalf("hour %d: %d listings, %d looks into the trash", hour, s.listings, s.emptied)
+			}
+			time.Sleep(time.Hour)
+		}
+		if _, err := n1.Sweep(t.Context(), 0); err != nil || s.listings != 3 {
+			t.Errorf("%d listings after the command: %v", s.listings, err)
+		}
+	})
 }

@@ -1,6 +1,7 @@
 package periodic
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,35 +38,59 @@ func (r *Runner) runWithLease(t turn, sv *service) (o outcome) {
 	case !ok:
 		return outcome{refused: r.explainRefusal(t.ctx, sv)}
 	}
+	pass := func(ctx context.Context) (registry.Report, time.Duration, error) {
+		o = sv.runPass(registry.WithServiceLease(ctx, l))
+		return o.report, sv.Interval, o.err
+	}
+	o.report, o.err = holdLease(t.ctx, r.config.Leases, l, pass)
+	return o
+}
+
+// SharedWork is work that one node does for all. It returns the time after which it is due again.
+type SharedWork func(context.Context) (registry.Report, time.Duration, error)
+
+// RunShared does a part of a pass if the part is due, or with now, and if no other node does it. The nodes that use the
+// same name share the part.
+func RunShared(
+	ctx context.Context, leases registry.ServiceLeases, name, node string, now bool, do SharedWork,
+) (registry.Report, error) {
+	l, ok, err := leases.ClaimService(ctx, name, node, leaseTime, now)
+	if err != nil || !ok {
+		return registry.Report{}, err
+	}
+	return holdLease(ctx, leases, l, do)
+}
+
+// holdLease renews the lease during the work, and stores the result.
+func holdLease(
+	ctx context.Context, leases registry.ServiceLeases, l registry.ServiceLease, do SharedWork,
+) (registry.Report, error) {
 	var renewing sync.WaitGroup
-	work, stop := context.WithCancelCause(t.ctx)
-	renewing.Go(func() { r.renewLease(work, l, stop) })
-	o = sv.runPass(registry.WithServiceLease(work, l))
-	wait := sv.Interval
+	work, stop := context.WithCancelCause(ctx)
+	renewing.Go(func() { renewLease(work, leases, l, stop) })
+	begun := time.Now()
+	report, wait, err := do(work)
+	res := registry.ServiceResult{Took: time.Since(begun), Report: report}
 	if work.Err() != nil { // the run is not complete
 		wait = 0
 	}
 	stop(nil)
 	renewing.Wait()
-	res := registry.ServiceResult{Took: o.took, Report: o.report}
-	if o.err != nil {
-		res.Error = o.err.Error()
+	if err != nil {
+		res.Error = err.Error()
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.ctx), finishTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
-	if err := r.config.Leases.FinishService(ctx, l, res, wait); err != nil && o.err == nil {
-		o.err = err
-	}
-	return o
+	return report, cmp.Or(err, leases.FinishService(ctx, l, res, wait))
 }
 
 // renewLease keeps the lease until ctx ends, or stops the work before another node can get it.
-func (r *Runner) renewLease(ctx context.Context, l registry.ServiceLease, stop context.CancelCauseFunc) {
+func renewLease(ctx context.Context, leases registry.ServiceLeases, l registry.ServiceLease, stop func(error)) {
 	renewed := time.Now()
 	for pause.For(ctx, renewInterval) == nil {
 		begun := time.Now()
 		try, cancel := context.WithTimeout(ctx, renewInterval)
-		held, err := r.config.Leases.RenewService(try, l, leaseTime)
+		held, err := leases.RenewService(try, l, leaseTime)
 		cancel()
 		switch {
 		case err == nil && held:

@@ -182,7 +182,7 @@ func TestNodesAndCommandsWorkInStoresOfOtherZones(t *testing.T) {
 		testkit.Must(t, os.WriteFile(unfinished, nil, 0o600))
 		testkit.WaitUntil(t, "store clean removes unfinished data", func() bool {
 			centre.cluster.heartbeat.Trigger() // shows the command that the database is no copy
-			r, err := command.SweepEverywhere(t.Context(), 0)
+			r, err := command.Sweep(t.Context(), 0)
 			return err == nil && r.Done == 1
 		})
 

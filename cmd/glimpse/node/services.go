@@ -77,8 +77,10 @@ func maintenanceServices(
 	}
 	//mutate:replace TestDataOfDeletedImageStaysAsConfigured c.API.ScrubTime => 0
 	scrub := func(ctx context.Context) (registry.Report, error) { return svc.Scrub(ctx, c.API.ScrubTime) }
-	//mutate:replace TestServicesDeleteOnlyDataWithoutAUse operations.SweepIdle => 0
-	sweep := func(ctx context.Context) (registry.Report, error) { return svc.Sweep(ctx, operations.SweepIdle) }
+	sweep := func(ctx context.Context) (registry.Report, error) {
+		//mutate:replace TestServicesDeleteOnlyDataWithoutAUse operations.SweepIdle => 0
+		return svc.SweepDue(ctx, operations.SweepIdle, periodic.IsRequested(ctx))
+	}
 	return []periodic.Service{
 		{Name: "reaper", Interval: reapInterval, Pass: reap},
 		idleInTrial(periodic.Service{Name: "scrubber", Interval: scrubInterval, Pass: scrub}),
