@@ -154,6 +154,8 @@ type Uploads interface {
 	// CompleteUpload changes the image from saving to active and stores the results. Gone: the lease has expired, or
 	// the image was deleted. Unavailable: the image may already use the object, so the caller must not delete it.
 	CompleteUpload(ctx context.Context, token string, a Activation) (image.Image, error)
+	// HadLocation reports whether an image has a row for such a location, also a deleted one.
+	HadLocation(ctx context.Context, imageID string, at image.Location) (bool, error)
 	// AbortUpload ends the upload, also repeatedly. The image is queued again, unless another upload has started.
 	// clean: the store has no data. A complete upload stays so while its image exists; then, clean records that its
 	// data is gone.

@@ -236,7 +236,7 @@ func (s *Service) abort(ctx context.Context, store string, at image.Secret) (*or
 	if err != nil {
 		return nil, own, err
 	}
-	if !st.Backend.Caps().Pending {
+	if !st.Backend.Caps().Pending || s.skipsAbort(ctx, st, at) {
 		return st, own, nil
 	}
 	err = st.Backend.Abort(ctx, own)
@@ -245,6 +245,18 @@ func (s *Service) abort(ctx context.Context, store string, at image.Secret) (*or
 		return st, own, nil
 	}
 	return st, own, classifyDeleteError(ctx, err)
+}
+
+// skipsAbort spares folders and pools an Abort, which lists all their objects. An object that had a location was
+// committed, so it has no writer. Other stores list only a prefix, and can find the segments of a deleted object there.
+func (s *Service) skipsAbort(ctx context.Context, st *origin.Store, at image.Secret) bool {
+	id, _, ok := backends.ParseImageKey(origin.ObjectKey(at))
+	if !ok || !st.Traits.Folder && !st.Traits.Clones {
+		return false
+	}
+	had, err := s.cfg.Registry.HadLocation(ctx, id, image.LocationIn(st.ID, at))
+	//mutate:replace TestDeletionOfLocationListsNoStore && had => && !had
+	return err == nil && had
 }
 
 // writableStore returns the store of an upload's object.

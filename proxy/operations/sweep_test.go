@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/backends/mem"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -179,4 +180,31 @@ func TestSharedStoreIsListedOnceADay(t *testing.T) {
 			t.Errorf("%d listings after the command: %v", s.listings, err)
 		}
 	})
+}
+
+// abortCounter counts the calls for which a folder or a pool lists all objects.
+type abortCounter struct {
+	*mem.Store
+	calls int
+}
+
+func (s *abortCounter) Abort(ctx context.Context, at backends.Locator) error {
+	s.calls++
+	return s.Store.Abort(ctx, at)
+}
+
+func TestDeletionOfLocationListsNoStore(t *testing.T) {
+	s := &abortCounter{}
+	b := newBench(t, func(c *settings) { c.Stores[0].Backend, c.Stores[0].Traits.Clones = s, true })
+	s.Store = b.store
+	m, err := b.upload(b.queued(nil), strings.NewReader("data"), -1)
+	testkit.Must(t, err)
+	if err := b.Delete(t.Context(), m); err != nil || s.calls != 0 || b.store.Len() != 0 {
+		t.Errorf("%d listings, %d objects: %v", s.calls, b.store.Len(), err)
+	}
+	b.halfDone(lostKey(m.ID))
+	err = b.DeleteLocator(t.Context(), "main", image.Secret("mem://m/"+lostKey(m.ID)))
+	if err != nil || b.pending() != 0 {
+		t.Errorf("the unfinished object stays: %v", err)
+	}
 }

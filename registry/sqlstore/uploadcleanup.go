@@ -121,3 +121,12 @@ func (db *DB) uploadsOf(ctx context.Context, q engine.Querier, imageID string, s
 func (db *DB) queryUploads(ctx context.Context, q engine.Querier, query string, args ...any) ([]registry.Upload, error) {
 	return engine.QueryRows(ctx, q, func(c []engine.Cell) (registry.Upload, error) { return db.parseUpload(c), nil }, query, args...)
 }
+
+// HadLocation reads only the rows of one image.
+func (db *DB) HadLocation(ctx context.Context, imageID string, at image.Location) (bool, error) {
+	urls, err := engine.QueryStrings(ctx, db.pool, "SELECT value FROM image_locations WHERE image_id = ?", imageID)
+	had := slices.ContainsFunc(urls, func(url string) bool {
+		return at.MayShareObject(image.Location{URL: db.urlCipher.decrypt(url), Metadata: at.Metadata})
+	})
+	return had, db.pool.Wrap(ctx, "former locations", err)
+}
