@@ -30,7 +30,7 @@ func describeAuditPeriod(ctx context.Context, c config.Config, db *sqlstore.DB) 
 	}
 	nodes = slices.DeleteFunc(nodes, func(n registry.NodeRow) bool { return n.Role == "client" })
 	share := load.Bytes / float64(max(len(nodes), 1))
-	key, rate := "services.store_auditor.bytes_per_second", float64(c.Services.Limits()["store-auditor"].BytesPerSecond)
+	key, rate := "services.store-auditor.bytes_per_second", float64(c.Services.Limits()["store-auditor"].BytesPerSecond)
 	if rate == 0 {
 		key, rate = "audit.store_rate", float64(c.Audit.StoreRate)
 	}
