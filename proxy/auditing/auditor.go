@@ -309,7 +309,7 @@ func (p *pass) auditClaimed(ctx context.Context, d registry.LocationAudit, m ima
 	case ctx.Err() != nil: // the location is due again at once
 		_, err := p.config.Registry.ClaimAudit(after, d, token, 0)
 		return o, errors.Join(context.Cause(ctx), err)
-	case lost:
+	case lost, o.result == Unreadable && p.isDeleted(after, d):
 		return outcome{result: skipped}, nil
 	case o.result == skipped && o.err != nil: // another node may have the file in its folder
 		_, err := p.config.Registry.ClaimAudit(after, d, token, 0)

@@ -187,7 +187,7 @@ func (e *examination) compareChunks(ctx context.Context) outcome {
 	return outcome{result: Correct}
 }
 
-// findWrongChunks returns the chunks that are wrong, missing, or on damaged sectors of a disk. It copies the data to also.
+// findWrongChunks returns the chunks that are wrong, missing, or on damaged sectors of a disk. also gets the data.
 func (e *examination) findWrongChunks(ctx context.Context, also io.Writer) (wrong []int, err error) {
 	g, size := e.config.Geometry, e.t.Object.Size
 	present := size

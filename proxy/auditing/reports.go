@@ -44,8 +44,8 @@ func (a *Auditor) ReportWrongChunk(o chunk.Object) {
 	}
 }
 
-// ReportMissing makes a run begin at once that audits a location without an object. It does not block. The other locations
-// need no audit, which would read all their data.
+// ReportMissing makes a run begin at once that audits a location without an object. It does not block. The other
+// locations need no audit, which would read all their data.
 func (a *Auditor) ReportMissing(imageID string, locationID int64) {
 	a.report(reported{imageID, locationID})
 }

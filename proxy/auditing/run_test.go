@@ -69,13 +69,19 @@ func TestReportInterruptsAudit(t *testing.T) {
 }
 
 func TestDeletionEndsAudit(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
-		b, m, took := startLongAudit(t, false)
-		testkit.Must(t, b.operations.Delete(t.Context(), m))
-		if d := <-took; d > 100*time.Second+deletionInterval || b.log.Len() > 0 {
-			t.Errorf("the run took %s\n%s", d, b.log.String())
-		}
-	})
+	for _, staysReadable := range []bool{false, true} { // as an open file does
+		testkit.Simulate(t, func(t *testing.T) {
+			b, m, took := startLongAudit(t, false)
+			_, err := b.reg.Update(t.Context(), m.ID, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
+			testkit.Must(t, err)
+			if !staysReadable {
+				b.operations.DeleteRemoved(t.Context(), m, m.Locations)
+			}
+			if d := <-took; d > 100*time.Second+deletionInterval || b.log.Len() > 0 {
+				t.Errorf("the run took %s\n%s", d, b.log.String())
+			}
+		})
+	}
 }
 
 func TestFailingAuditsWaitLongerAndBlockNoOthers(t *testing.T) {
