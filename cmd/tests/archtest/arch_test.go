@@ -48,7 +48,7 @@ var allowed = map[string][]string{
 	"proxy/keeping":             {"proxy/origin", "registry", "registry/image", "registry/periodic"},
 	"proxy/quota":               {"proxy/identity", "registry", "registry/image"},
 	"proxy/consistency":         {"proxy/origin", "registry", "registry/image", "backends"},
-	"proxy/operations":          {"proxy/twins", "proxy/origin", "proxy/rawdisk", "proxy/quota", "proxy/hashing", "proxy/operations/inspect", "proxy/signature", "registry", "registry/image", "cachestore/chunk", "cachestore/blake3", "backends"},
+	"proxy/operations":          {"proxy/twins", "proxy/origin", "proxy/rawdisk", "proxy/quota", "proxy/hashing", "proxy/operations/inspect", "proxy/signature", "registry", "registry/image", "registry/periodic", "cachestore/chunk", "cachestore/blake3", "backends"},
 	"proxy/importing/fetch":     {"registry/image", "backends/httpread"},
 	"proxy/importing/unpack":    {"proxy/operations/inspect", "registry/image"},
 	"proxy/importing/plugins":   {"proxy/importing/unpack", "proxy/operations/inspect", "registry/image"},
