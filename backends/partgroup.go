@@ -14,7 +14,8 @@ import (
 type PartGroup struct {
 	Window *PartWindow
 
-	running int // guarded by Window
+	running int          // guarded by Window
+	started atomic.Int64 // bytes
 	parts   sync.WaitGroup
 	err     atomic.Pointer[error]
 }
@@ -41,10 +42,12 @@ func (g *PartGroup) Wait() error {
 	return g.Err()
 }
 
-// Start waits for room in the window, and then calls send in the background. The requests of send use its context,
-// RetryCall and MeasureParts.
-func (g *PartGroup) Start(ctx context.Context, size int64, send func(context.Context) error) (wait func() error) {
+// Start waits for room in the window, and then calls part in the background. The requests of part use its context,
+// RetryCall, Fallback.Do with the given Call, and MeasureParts.
+func (g *PartGroup) Start(ctx context.Context, size int64, part func(context.Context, Call) error) (wait func() error) {
 	round, isExtra := g.Window.enter(&g.running)
+	call := Call{transfer: g, width: g.Window.basic, offset: g.started.Add(size), usual: g.Window.usualTime(size)}
+	send := func(ctx context.Context) error { return part(ctx, call) }
 	result := make(chan error, 1)
 	g.parts.Go(func() {
 		defer g.Window.leave(&g.running)

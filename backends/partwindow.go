@@ -31,8 +31,9 @@ const (
 type PartWindow struct {
 	partSize int64 // the time of a smaller part is mostly latency, and is not measured
 	first    int
+	basic    int // see Fallback
 	widest   int
-	timeout  time.Duration
+	fallback *Fallback
 
 	mu       sync.Mutex
 	changed  sync.Cond // the width has changed, or a part has ended
@@ -51,18 +52,26 @@ type partRound struct {
 	wasFull      bool // a part had to wait
 }
 
-// NewPartWindow returns the window for a store with the given keys.
-func NewPartWindow(partSize int64, timeout time.Duration) *PartWindow {
-	w := &PartWindow{partSize: partSize, widest: maxWidth, timeout: timeout}
+// NewPartWindow returns the window for a store. basic limits the basic width of its uploads.
+func NewPartWindow(partSize int64, basic int, f *Fallback) *PartWindow {
+	w := &PartWindow{partSize: partSize, widest: maxWidth, fallback: f}
 	w.first = int(min(max(firstWidthBytes/partSize, 1), firstWidth))
+	w.basic = min(w.first, basic)
 	w.changed.L = &w.mu
 	return w
 }
 
-// KeepNarrow stops the window at its first width, and at most at parts. Call it before the first upload.
-func (w *PartWindow) KeepNarrow(parts int) {
-	w.first = min(w.first, parts)
-	w.widest = w.first
+// KeepNarrow stops the window at its basic width. Call it before the first upload.
+func (w *PartWindow) KeepNarrow() { w.first, w.widest = w.basic, w.basic }
+
+// usualTime returns the time of a part at the best speed, or 0.
+func (w *PartWindow) usualTime(size int64) time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.best == 0 {
+		return 0
+	}
+	return time.Duration(float64(max(size, w.partSize)) / w.best * float64(time.Second))
 }
 
 // enter waits until an upload may send another part. The window guards running, the number of the upload's parts.
@@ -71,10 +80,10 @@ func (w *PartWindow) enter(running *int) (r *partRound, isExtra bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if *running == 0 && time.Since(w.lastUse) > windowLifetime {
-		w.rest, w.lastRest = 0, 0
+		w.rest, w.lastRest, w.best = 0, 0, 0
 		w.beginRound(w.first)
 	}
-	for *running >= w.round.width {
+	for *running >= w.round.width || *running >= w.basic && w.fallback.IsNarrow() {
 		w.round.wasFull = true
 		w.changed.Wait()
 	}
@@ -127,6 +136,8 @@ func (w *PartWindow) measure(r *partRound, bytes int64, took time.Duration) {
 		w.best = speed
 	}
 	switch {
+	case width >= w.first && w.fallback.IsNarrow():
+		width = w.first
 	case speed < keptSpeed*w.best: // fewer requests at the best speed have the same rate in total
 		w.shrink(max(int(math.Round(float64(width)*speed/w.best)), w.first))
 		return
@@ -145,7 +156,7 @@ func (w *PartWindow) wider(speed float64) int {
 		growth = slowGrowth
 	}
 	if width >= w.first {
-		growth = min(growth, max(speed*w.timeout.Seconds()/socketBytes, 1))
+		growth = min(growth, max(speed*w.fallback.timeout.Seconds()/socketBytes, 1))
 	}
 	return min(width*int(growth), w.widest)
 }

@@ -1,6 +1,7 @@
 package backends_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -15,7 +16,9 @@ import (
 // pacedServer receives parts in simulated time. Its rates are MiB per second.
 type pacedServer struct {
 	each, total float64
-	accepts     int // more requests at once get "slow down"; 0: any number
+	accepts     int   // more requests at once get "slow down"; 0: any number
+	refusal     error // replaces "slow down"
+	fallback    *backends.Fallback
 
 	mu                                     sync.Mutex
 	running, most, refused, requests, load int
@@ -26,7 +29,7 @@ func (s *pacedServer) RoundTrip(r *http.Request) (*http.Response, error) {
 	defer s.mu.Unlock()
 	if s.accepts > 0 && s.running >= s.accepts {
 		s.refused++
-		return nil, backends.ErrSlowDown
+		return nil, cmp.Or(s.refusal, backends.ErrSlowDown)
 	}
 	s.running++
 	s.most, s.requests, s.load = max(s.most, s.running), s.requests+1, s.load+s.running
@@ -41,6 +44,11 @@ func (s *pacedServer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, nil
 }
 
+func (s *pacedServer) newWindow(part int64, basic int) *backends.PartWindow {
+	s.fallback = backends.NewFallback(backends.DefaultTimeout, func() {})
+	return backends.NewPartWindow(part, basic, s.fallback)
+}
+
 var oneMiB = make([]byte, mib)
 
 type endlessBody struct{}
@@ -51,15 +59,17 @@ func (s *pacedServer) upload(ctx context.Context, w *backends.PartWindow, part i
 	g := backends.PartGroup{Window: w}
 	for range parts {
 		time.Sleep(time.Millisecond) // the client sends the part
-		g.Start(ctx, part, func(ctx context.Context) error {
+		g.Start(ctx, part, func(ctx context.Context, c backends.Call) error {
 			_, err := backends.RetryCall(ctx, backends.Retries{}, func() (any, error) {
-				r, _ := http.NewRequestWithContext(ctx, http.MethodPut, "/", endlessBody{})
-				r.ContentLength = part
-				resp, err := backends.MeasureParts(s).RoundTrip(r)
-				if err != nil {
-					return nil, err
-				}
-				return resp.Status, resp.Body.Close()
+				return nil, s.fallback.Do(ctx, c, func() error {
+					r, _ := http.NewRequestWithContext(ctx, http.MethodPut, "/", endlessBody{})
+					r.ContentLength = part
+					resp, err := backends.MeasureParts(s).RoundTrip(r)
+					if err != nil {
+						return err
+					}
+					return resp.Body.Close()
+				})
 			})
 			return err
 		})
@@ -88,7 +98,7 @@ func TestWindowSendsAsManyPartsAsHelp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
 				s, began := c.server, time.Now()
-				w := backends.NewPartWindow(c.part*mib, backends.DefaultTimeout)
+				w := s.newWindow(c.part*mib, 4)
 				errs := make([]error, c.uploads)
 				var all sync.WaitGroup
 				for i := range errs {
@@ -109,8 +119,8 @@ func TestNarrowWindowDoesNotGrow(t *testing.T) {
 	for _, c := range []struct{ part, limit, want int }{{16, 4, 4}, {32, 4, 2}, {16, 1, 1}} {
 		testkit.Simulate(t, func(t *testing.T) {
 			s, part := &pacedServer{each: 5, total: 1e6}, int64(c.part)*mib
-			w := backends.NewPartWindow(part, backends.DefaultTimeout)
-			w.KeepNarrow(c.limit)
+			w := s.newWindow(part, c.limit)
+			w.KeepNarrow()
 			if err := s.upload(t.Context(), w, part, 50); err != nil || s.most != c.want {
 				t.Errorf("%+v: %d requests at once, %v", c, s.most, err)
 			}
@@ -119,11 +129,23 @@ func TestNarrowWindowDoesNotGrow(t *testing.T) {
 }
 
 func TestNoPartIsSentAfterAnError(t *testing.T) {
-	g, sent := backends.PartGroup{Window: backends.NewPartWindow(64*mib, time.Minute)}, 0
+	g, sent := backends.PartGroup{Window: new(pacedServer).newWindow(64*mib, 1)}, 0
 	for range 3 {
-		g.Start(t.Context(), 1, func(context.Context) error { sent++; return backends.ErrFull })
+		g.Start(t.Context(), 1, func(context.Context, backends.Call) error { sent++; return backends.ErrFull })
 	}
 	if err := g.Wait(); !errors.Is(err, backends.ErrFull) || sent != 1 {
 		t.Errorf("%d parts were sent: %v", sent, err)
+	}
+}
+
+func TestRefusedPartsNeedNoRetries(t *testing.T) {
+	for basic, accepts := range map[int]int{4: 10, 1: 1} {
+		testkit.Simulate(t, func(t *testing.T) {
+			s := &pacedServer{each: 5, total: 1e6, accepts: accepts, refusal: backends.ErrUnavailable}
+			err := s.upload(t.Context(), s.newWindow(16*mib, basic), 16*mib, 200)
+			if err != nil || s.refused == 0 || s.refused > 30 {
+				t.Errorf("%d connections: %d parts were refused: %v", accepts, s.refused, err)
+			}
+		})
 	}
 }

@@ -106,16 +106,21 @@ func (s retryingStore) Stat(ctx context.Context, at Locator) (Info, error) {
 }
 
 func (s retryingStore) Delete(ctx context.Context, at Locator) error {
+	remove := repeatableDelete(ctx, s.Store, at)
+	_, err := RetryCall(ctx, s.retries, func() (struct{}, error) { return struct{}{}, remove() })
+	return err
+}
+
+func repeatableDelete(ctx context.Context, s Store, at Locator) func() error {
 	first := true
-	_, err := RetryCall(ctx, s.retries, func() (struct{}, error) {
-		err := s.Store.Delete(ctx, at)
+	return func() error {
+		err := s.Delete(ctx, at)
 		if !first && errors.Is(err, ErrNotFound) {
 			err = nil // an earlier attempt has removed the object, but its response was lost
 		}
 		first = false
-		return struct{}{}, err
-	})
-	return err
+		return err
+	}
 }
 
 func (s retryingStore) Open(ctx context.Context, at Locator, validator string, off, n int64) (io.ReadCloser, error) {

@@ -22,8 +22,15 @@ const minSlowDownPause, maxSlowDownPause = 500 * time.Millisecond, 4 * time.Seco
 type slowDownKey struct{}
 
 // OnSlowDown lets a caller tell a pause from silence: report is called each second while a call obeys ErrSlowDown.
+// A read also calls report while it waits in a Fallback.
 func OnSlowDown(ctx context.Context, report func()) context.Context {
 	return context.WithValue(ctx, slowDownKey{}, report)
+}
+
+func reportSlowDown(ctx context.Context) {
+	if report, ok := ctx.Value(slowDownKey{}).(func()); ok {
+		report()
+	}
 }
 
 // slowDown spaces the repetitions of one call.
@@ -44,9 +51,7 @@ func (s *slowDown) wait(ctx context.Context, answer error, patience time.Duratio
 		return false
 	}
 	for ; left > 0; left -= time.Second {
-		if report, ok := ctx.Value(slowDownKey{}).(func()); ok {
-			report()
-		}
+		reportSlowDown(ctx)
 		if pause.For(ctx, min(left, time.Second)) != nil {
 			return false
 		}

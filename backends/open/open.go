@@ -99,10 +99,12 @@ func Open(ctx context.Context, id string, c Config) (backends.Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("stores.%s: %w", id, err)
 	}
+	fallback := backends.FallbackOf(s)
 	//mutate:false cmd/glimpse/node.TestStoresOfTrialKeepData
 	if c.KeepData {
 		s = backends.KeepData(s)
 	}
+	s = backends.WithFallback(s, fallback) // the breaker must not see the failures that the width has caused
 	// The breaker counts each attempt. A read keeps its place in the stream limit during retries. The drivers have
 	// their own timeouts: only they see whether data arrives.
 	if storeTypes[c.Type].oneServer {

@@ -90,14 +90,20 @@ func callAPI[I, O any](ctx context.Context, s *Store, limit time.Duration, op fu
 
 // retry repeats a request of an upload while the server is unavailable, but not for a missing bucket.
 func (s *Store) retry(ctx context.Context, request func() error) error {
+	return s.retryCall(ctx, backends.Call{}, request)
+}
+
+func (s *Store) retryCall(ctx context.Context, c backends.Call, request func() error) error {
 	var missing error
 	r := backends.Retries{Max: s.config.Retries, Within: time.Hour, MaxWait: time.Minute, Patience: s.config.Timeout}
 	_, err := backends.RetryCall(ctx, r, func() (struct{}, error) {
-		err := request()
-		if errors.Is(err, errNoBucket) {
-			missing, err = err, nil
-		}
-		return struct{}{}, err
+		return struct{}{}, s.fallback.Do(ctx, c, func() error {
+			err := request()
+			if errors.Is(err, errNoBucket) {
+				missing, err = err, nil
+			}
+			return err
+		})
 	})
 	return cmp.Or(err, missing)
 }

@@ -112,9 +112,9 @@ func (u *upload) completedParts() []types.CompletedPart {
 }
 
 // sendPart sends a part, with retries.
-func (u *upload) sendPart(ctx context.Context, p *types.CompletedPart, bufs [][]byte) error {
+func (u *upload) sendPart(ctx context.Context, c backends.Call, p *types.CompletedPart, bufs [][]byte) error {
 	sum := u.s.partChecksum(bufs)
-	return u.s.retry(ctx, func() error {
+	return u.s.retryCall(ctx, c, func() error {
 		signed := u.s.signsParts.Load()
 		out, err := u.sendPartOnce(ctx, *p.PartNumber, bufs, sum, signed)
 		if sum != nil && !signed && ctx.Err() == nil && !isChecked(out, err, sum) {

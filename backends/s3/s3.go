@@ -57,10 +57,10 @@ type Config struct {
 
 	Timeout time.Duration `yaml:"-"` // limit for a response, and for a pause in a transfer; 0: 30 s
 	Retries int           `yaml:"-"` // number of retries for each request of an upload
-	Limited bool          `yaml:"-"` // an upload sends at most limitedParts at the same time
+	Limited bool          `yaml:"-"` // an upload sends at most basicParts at the same time
 }
 
-const limitedParts = 4
+const basicParts = 4
 
 // Limits and default of the part size.
 const (
@@ -80,6 +80,7 @@ type Store struct {
 	// equalParts is set for Cloudflare R2. It refuses parts of different sizes, except for the last one.
 	equalParts bool
 	window     *backends.PartWindow
+	fallback   *backends.Fallback
 	// signsParts is set if the signature of a part must contain the hash of its bytes.
 	signsParts atomic.Bool
 	// omitsChecksums is set if the server refuses requests with checksums.
@@ -140,10 +141,6 @@ func newStore(c Config, u *url.URL, amazon bool) (*Store, error) {
 		return nil, fmt.Errorf("s3: part_size: %s is not between 5 MiB and 1 GiB", c.PartSize)
 	}
 	s := &Store{config: c, host: locationHost(u), https: u.Scheme == "https", checksums: amazon}
-	s.window = backends.NewPartWindow(int64(c.PartSize), c.Timeout)
-	if c.Limited {
-		s.window.KeepNarrow(limitedParts)
-	}
 	s.equalParts = strings.HasSuffix(strings.ToLower(u.Hostname()), ".r2.cloudflarestorage.com")
 	var err error
 	if s.virtual, err = parseSwitch(c.URLFormat, amazon, Virtual, Path); err != nil {
@@ -158,6 +155,11 @@ func newStore(c Config, u *url.URL, amazon bool) (*Store, error) {
 		return nil, fmt.Errorf("s3: cacert: %w", err)
 	}
 	httpread.TuneForObjectStore(s.transport)
+	s.fallback = backends.NewFallback(c.Timeout, s.transport.CloseIdleConnections)
+	s.window = backends.NewPartWindow(int64(c.PartSize), basicParts, s.fallback)
+	if c.Limited {
+		s.window.KeepNarrow()
+	}
 	s.uploads = httpread.LearnContinue(s.transport)
 	s.config.AccessKey, s.config.SecretKey = "", "" // SetKeys stores the current credentials
 	return s, s.SetKeys(c.AccessKey, c.SecretKey)
@@ -272,3 +274,6 @@ func (s *Store) Close() error {
 	s.transport.CloseIdleConnections()
 	return nil
 }
+
+// Fallback is for backends.FallbackOf.
+func (s *Store) Fallback() *backends.Fallback { return s.fallback }

@@ -118,7 +118,9 @@ func (w *writer) startPart(ctx context.Context, bufs [][]byte) (wait func() erro
 	w.lastPartSent = n < w.PartSize()
 	w.sent += n
 	p := w.upload.addPart()
-	return w.parts.Start(ctx, n, func(ctx context.Context) error { return w.upload.sendPart(ctx, p, bufs) })
+	return w.parts.Start(ctx, n, func(ctx context.Context, c backends.Call) error {
+		return w.upload.sendPart(ctx, c, p, bufs)
+	})
 }
 
 // checkPart returns the size of a part, or an error if the part is not allowed.

@@ -69,6 +69,7 @@ type Store struct {
 	transport *http.Transport
 	guard     *httpread.Guard // also used by transport
 	window    *backends.PartWindow
+	fallback  *backends.Fallback
 
 	mu struct {
 		sync.Mutex
@@ -103,9 +104,10 @@ func Open(c Config) (*Store, error) {
 		return nil, fmt.Errorf("swift: cacert: %w", err)
 	}
 	httpread.TuneForObjectStore(t)
-	s := &Store{config: c, transport: t, guard: guard, window: backends.NewPartWindow(c.PartSize, c.Timeout)}
+	s := &Store{config: c, transport: t, guard: guard, fallback: backends.NewFallback(c.Timeout, t.CloseIdleConnections)}
+	s.window = backends.NewPartWindow(c.PartSize, 1, s.fallback)
 	if c.Limited {
-		s.window.KeepNarrow(1)
+		s.window.KeepNarrow()
 	}
 	s.client = &http.Client{
 		Transport:     backends.MeasureParts(httpread.LearnContinue(t)),
@@ -243,3 +245,6 @@ func (c *Credentials) SetDefaults() {
 		c.ProjectDomainID = "default"
 	}
 }
+
+// Fallback is for backends.FallbackOf.
+func (s *Store) Fallback() *backends.Fallback { return s.fallback }

@@ -31,6 +31,7 @@ type request struct {
 	header                    map[string]string
 	body                      [][]byte
 	sent                      *backends.PartBody // reads body; requestHeader sets it
+	call                      backends.Call      // set for a segment
 }
 
 // sendRequest uses the token of the account. If it is refused, it logs in again once. The caller closes the body.
@@ -137,7 +138,10 @@ func (s *Store) requestHeader(ctx context.Context, p objectRef, c request) (http
 
 // retryRequest repeats a request of an upload while the server is unavailable.
 func (s *Store) retryRequest(ctx context.Context, p objectRef, c request) (http.Header, error) {
-	return backends.RetryCall(ctx, s.retries(), func() (http.Header, error) { return s.requestHeader(ctx, p, c) })
+	return backends.RetryCall(ctx, s.retries(), func() (h http.Header, err error) {
+		err = s.fallback.Do(ctx, c.call, func() (err error) { h, err = s.requestHeader(ctx, p, c); return err })
+		return h, err
+	})
 }
 
 func (s *Store) retries() backends.Retries {

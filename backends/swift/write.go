@@ -188,7 +188,8 @@ func (w *writer) StartPart(bufs ...[]byte) (wait func() error) {
 	w.segments++
 	c := request{method: http.MethodPut, container: w.object.container, body: bufs}
 	c.object = w.upload.segmentName(w.segments)
-	return w.parts.Start(w.ctx, n, func(ctx context.Context) error {
+	return w.parts.Start(w.ctx, n, func(ctx context.Context, call backends.Call) error {
+		c.call = call
 		c.header = map[string]string{"ETag": md5Hex(bufs), "Content-Type": "application/octet-stream"}
 		_, err := w.s.retryRequest(ctx, w.object, c)
 		return err
@@ -320,7 +321,11 @@ func (w *writer) putObject(ctx context.Context) error {
 func (w *writer) waitUntilVisible(ctx context.Context) error {
 	for try := 0; ; try++ {
 		h, err := backends.RetryCall(ctx, backends.Retries{Patience: w.s.config.Timeout}, func() (http.Header, error) {
-			h, _, err := w.s.headObject(ctx, w.object)
+			var h http.Header
+			err := w.s.fallback.Do(ctx, backends.Call{}, func() (err error) {
+				h, _, err = w.s.headObject(ctx, w.object)
+				return err
+			})
 			return h, err
 		})
 		if h != nil && h.Get(metaUpload) != w.upload.id {

@@ -3,11 +3,13 @@ package origin
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"time"
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
+	"glimpse/registry/pause"
 )
 
 const (
@@ -17,6 +19,8 @@ const (
 	// firstStream is the number of chunks that a transfer streams before it tries parallel requests again. The number
 	// grows until a stream needs streamTime, so that the pauses between the streams cost little.
 	firstStream, streamTime = 8, 4 * time.Second
+	// quotaTime is the period in which some stores count requests. The parallel requests may have used up this quota.
+	quotaTime = time.Minute
 )
 
 // Lender returns a buffer without waiting, or nil.
@@ -25,20 +29,14 @@ type Lender func() chunk.Buffer
 // Transfer is ReadAll for copies. It reads no chunks of zeros, so it finds no damage there. With the buffers of lend,
 // which may be nil, it reads several chunks at the same time. The caller compares the data with its manifest.
 func (s *Source) Transfer(ctx context.Context, r Resolved, lend Lender, w io.Writer) (n int64, err error) {
-	ctx, cancel := context.WithCancel(ctx)
 	t := &transfer{s: s, r: r, to: w, lend: lend, streamChunks: firstStream, ended: make(chan struct{}, 1)}
 	if lend != nil {
 		t.width = s.transferWidthOf(r)
 	}
-	if t.width != nil {
-		ctx = backends.OnSlowDown(ctx, t.width.slowDown)
-	}
+	t.fallback = backends.FallbackOf(r.Store.Backend)
+	t.wide, t.giveWay = context.WithCancel(ctx)
+	defer t.dropQueue()
 	err = t.run(ctx)
-	cancel()
-	for _, c := range t.queue {
-		<-c.done
-		c.buf.Release()
-	}
 	return t.written, err
 }
 
@@ -49,6 +47,11 @@ type transfer struct {
 	to    io.Writer
 	lend  Lender
 	width *transferWidth // nil: one request at a time
+
+	fallback *backends.Fallback // may be nil
+	wide     context.Context    // of the parallel requests; after its end, the transfer only streams
+	giveWay  context.CancelFunc // ends wide
+	gaveWay  time.Time
 
 	queue        []*chunkRead  // not written yet; zeros fill the gaps
 	ended        chan struct{} // one of the requests has ended
@@ -117,9 +120,9 @@ func (t *transfer) request(ctx context.Context, off, end int64) (err error) {
 	chunkSize := t.s.cfg.Geometry.ChunkSize
 	for off < end && err == nil {
 		switch {
-		case t.width == nil:
+		case t.width == nil, len(t.queue) == 0 && t.isNarrow():
 			return t.stream(ctx, off, end-off)
-		case t.start(ctx, off, min(chunkSize, end-off)):
+		case !t.isNarrow() && t.start(t.wide, off, min(chunkSize, end-off)):
 			off, t.streamChunks = off+chunkSize, firstStream
 		case len(t.queue) > 0:
 			err = t.advance(ctx)
@@ -139,8 +142,55 @@ func (t *transfer) stream(ctx context.Context, off, n int64) error {
 	if err := t.writeZerosUntil(ctx, off); err != nil {
 		return err
 	}
-	got, err := t.s.ReadRange(ctx, t.r, off, n, t.to)
-	t.written += got
+	for end := off + n; ; {
+		mayRepeat := time.Since(t.gaveWay) < quotaTime
+		out := &checkedWriter{Writer: t.to}
+		got, err := t.s.ReadRange(ctx, t.r, t.written, end-t.written, out)
+		t.written += got
+		if !mayRepeat || out.hasFailed || !errors.Is(err, backends.ErrSlowDown) ||
+			pause.For(ctx, min(time.Second+backends.RetryDelay(err), quotaTime)) != nil {
+			return err
+		}
+	}
+}
+
+// checkedWriter tells the errors of the destination from those of the source.
+type checkedWriter struct {
+	io.Writer
+	hasFailed bool
+}
+
+func (w *checkedWriter) Write(p []byte) (int, error) {
+	n, err := w.Writer.Write(p)
+	w.hasFailed = err != nil
+	return n, err
+}
+
+func (t *transfer) isNarrow() bool { return t.wide.Err() != nil || t.fallback.IsNarrow() }
+
+// dropQueue ends the parallel requests for the rest of the transfer.
+func (t *transfer) dropQueue() {
+	t.giveWay()
+	for _, c := range t.queue {
+		<-c.done
+		c.buf.Release()
+	}
+	t.queue = nil
+}
+
+// streamQueue reads the chunks of the queue again, with one request for each range between holes.
+func (t *transfer) streamQueue(ctx context.Context) (err error) {
+	rest := t.queue
+	t.dropQueue()
+	t.width.slowDown()
+	t.gaveWay = time.Now()
+	for len(rest) > 0 && err == nil {
+		off, n := rest[0].off, int64(0)
+		for ; len(rest) > 0 && rest[0].off == off+n; rest = rest[1:] {
+			n += rest[0].n
+		}
+		err = t.stream(ctx, off, n)
+	}
 	return err
 }
 
@@ -164,10 +214,17 @@ func (t *transfer) start(ctx context.Context, off, n int64) bool {
 	}
 	c := &chunkRead{off: off, n: n, buf: buf, done: make(chan struct{})}
 	t.queue = append(t.queue, c)
+	endExtra := func() {}
+	if len(t.queue) > 1 {
+		endExtra = t.fallback.AddExtra(t.giveWay)
+	}
+	once, store := t.r, *t.r.Store
+	once.Store, store.Backend = &store, backends.WithoutRetries(store.Backend) // the stream has the retries
 	go func() {
 		defer close(c.done)
+		defer endExtra()
 		began := time.Now()
-		_, c.err = t.s.ReadRange(ctx, t.r, off, n, bytes.NewBuffer(buf.Bytes()[:0]))
+		_, c.err = t.s.ReadRange(ctx, once, off, n, bytes.NewBuffer(buf.Bytes()[:0]))
 		var took time.Duration
 		if c.err == nil && n == t.s.cfg.Geometry.ChunkSize {
 			took = time.Since(began)
@@ -190,6 +247,11 @@ func (t *transfer) advance(ctx context.Context) error {
 	case <-t.width.nextTurn():
 		return nil
 	case <-c.done: // the request ends with ctx
+	}
+	isRetryable := errors.Is(c.err, backends.ErrUnavailable) || errors.Is(c.err, io.ErrUnexpectedEOF)
+	//mutate:false TestTransferStreamsAfterRefusal
+	if ctx.Err() == nil && (isRetryable || c.err != nil && t.wide.Err() != nil) {
+		return t.streamQueue(ctx)
 	}
 	t.queue = t.queue[1:]
 	defer c.buf.Release()

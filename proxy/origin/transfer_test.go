@@ -205,3 +205,36 @@ func TestTransferEndsAtFirstError(t *testing.T) {
 		s.expectTransfer(t, 0, backends.ErrChanged)
 	})
 }
+
+// The store allows some requests in each minute. The second limit falls into a queue with a hole.
+func TestTransferStreamsAfterRefusal(t *testing.T) {
+	for _, allowed := range []int{60, 18} {
+		testkit.Simulate(t, func(t *testing.T) {
+			s, began, used := newLateStore(t, true), time.Now(), map[time.Duration]int{}
+			s.fault = func(int64) error {
+				minute := time.Since(began) / time.Minute
+				if used[minute]++; used[minute] > allowed {
+					return backends.ErrSlowDown
+				}
+				return nil
+			}
+			if s.expectTransfer(t, len(s.data), nil); used[1] > 3 {
+				t.Errorf("requests in each minute: %v", used)
+			}
+		})
+	}
+}
+
+func TestReadsAndCopiesShareFallback(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		s := newLateStore(t, false)
+		s.r.Store.Backend = backends.WithFallback(s, backends.NewFallback(time.Minute, func() {}))
+		s.fault = func(int64) error { return map[bool]error{true: backends.ErrUnavailable}[s.running > 2] }
+		s.expectTransfer(t, len(s.data), nil)
+		s.opens = 0
+		s.expectTransfer(t, len(s.data), nil)
+		if spare, _ := s.bench.SpareStreams(t.Context(), s.r.Object); spare != 0 || s.opens != 1 {
+			t.Errorf("%d spare streams, and the next copy needs %d requests", spare, s.opens)
+		}
+	})
+}
