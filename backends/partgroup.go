@@ -14,7 +14,8 @@ import (
 type PartGroup struct {
 	Window *PartWindow
 
-	running int          // guarded by Window
+	running int // guarded by Window
+	room    partRoom
 	started atomic.Int64 // bytes
 	parts   sync.WaitGroup
 	err     atomic.Pointer[error]
@@ -49,8 +50,10 @@ func (g *PartGroup) Start(ctx context.Context, size int64, part func(context.Con
 	call := Call{transfer: g, width: g.Window.basic, offset: g.started.Add(size), usual: g.Window.usualTime(size)}
 	send := func(ctx context.Context) error { return part(ctx, call) }
 	result := make(chan error, 1)
+	g.hold(size)
 	g.parts.Go(func() {
 		defer g.Window.leave(&g.running)
+		defer g.hold(-size)
 		err := g.run(ctx, round, size, send)
 		if isExtra && errors.Is(err, ErrSlowDown) { // the upload's other parts may have kept the server busy
 			g.Window.leave(&g.running)
@@ -69,8 +72,12 @@ func (g *PartGroup) run(ctx context.Context, round *partRound, size int64, send 
 	ctx = OnSlowDown(ctx, func() { g.Window.slowDown(round) })
 	if size >= g.Window.partSize {
 		var once sync.Once
-		ctx = context.WithValue(ctx, speedReportKey{}, speedReport(func(bytes int64, took time.Duration) {
-			once.Do(func() { g.Window.measure(round, bytes, took) })
+		before := g.hold(0)
+		ctx = context.WithValue(ctx, speedReportKey{}, speedReport(func(s partSpeed) {
+			once.Do(func() {
+				g.Window.measure(round, s.bytes, s.took)
+				g.fitRoom(before, size, s)
+			})
 		}))
 	}
 	return send(ctx)
@@ -78,8 +85,15 @@ func (g *PartGroup) run(ctx context.Context, round *partRound, size int64, send 
 
 type (
 	speedReportKey struct{}
-	speedReport    func(bytes int64, took time.Duration)
+	speedReport    func(s partSpeed)
 )
+
+// partSpeed is the measurement of a part, or of a sample of it.
+type partSpeed struct {
+	bytes   int64
+	took    time.Duration
+	silence time.Duration // between the last byte and the answer
+}
 
 // MeasureParts returns a transport that tells a PartWindow the speed of its parts. So the time for checksums and
 // signatures does not count.
@@ -93,13 +107,13 @@ func (t measuredTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 		return t.base.RoundTrip(r)
 	}
 	began := time.Now()
-	if r.ContentLength > largePart {
-		r = r.Clone(r.Context())
-		r.Body = &measuredBody{ReadCloser: r.Body, report: report}
-	}
+	body := &measuredBody{ReadCloser: r.Body, report: report, isLarge: r.ContentLength > largePart}
+	body.lastRead.Store(&began)
+	r = r.Clone(r.Context())
+	r.Body = body
 	resp, err := t.base.RoundTrip(r)
 	if err == nil && resp.StatusCode < http.StatusMultipleChoices {
-		report(r.ContentLength, time.Since(began))
+		report(partSpeed{r.ContentLength, time.Since(began), time.Since(*body.lastRead.Load())})
 	}
 	return resp, err
 }
@@ -109,13 +123,15 @@ func (t measuredTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 // would hide the wait for the answer.
 const (
 	largePart               = 4 * socketBytes
-	sampleBytes, sampleTime = socketBytes, 1500 * time.Millisecond
+	sampleBytes, sampleTime = socketBytes * 3 / 4, 1500 * time.Millisecond
 	sampleStep              = 500 * time.Millisecond
 )
 
 type measuredBody struct {
 	io.ReadCloser
 	report   speedReport
+	isLarge  bool
+	lastRead atomic.Pointer[time.Time]
 	lastStep time.Time
 	began    time.Time // of the sample
 	bytes    int64     // since began
@@ -124,13 +140,14 @@ type measuredBody struct {
 // Read looks at the sample only in steps of time. So both ends of the sample follow a wait for the connection, which
 // accepts data in bursts.
 func (b *measuredBody) Read(p []byte) (int, error) {
-	if now := time.Now(); now.Sub(b.lastStep) >= sampleStep {
+	now := time.Now()
+	if b.lastRead.Store(&now); b.isLarge && now.Sub(b.lastStep) >= sampleStep {
 		switch {
 		case b.lastStep.IsZero():
 		case b.began.IsZero():
 			b.began, b.bytes = now, 0
 		case b.bytes >= sampleBytes && now.Sub(b.began) >= sampleTime:
-			b.report(b.bytes, now.Sub(b.began))
+			b.report(partSpeed{bytes: b.bytes, took: now.Sub(b.began)})
 		}
 		b.lastStep = now
 	}

@@ -23,6 +23,9 @@ type ParallelPartWriter interface {
 	// FitParts plans the parts for an unknown size: they grow as far as largestObject needs, but not beyond
 	// largestPart. Call it before the first part.
 	FitParts(largestObject, largestPart int64)
+	// AwaitRoom waits until the store is fast enough for the caller to hold a further part, at most until the running
+	// parts have ended. Any goroutine may call it.
+	AwaitRoom(size int64)
 	// StartPart waits until another request helps, and begins to send the next part. wait returns when the part is
 	// stored, or with the error. The caller must call it, and keeps the buffers until then. Parts end in any order.
 	// Parts have no queue: a client would end its body long before a slow store has it, and a load balancer would

@@ -19,6 +19,8 @@ type pacedServer struct {
 	accepts     int   // more requests at once get "slow down"; 0: any number
 	refusal     error // replaces "slow down"
 	fallback    *backends.Fallback
+	awaitsRoom  bool // the client calls AwaitRoom
+	buffers     bool // a proxy takes each body at once
 
 	mu                                     sync.Mutex
 	running, most, refused, requests, load int
@@ -37,7 +39,9 @@ func (s *pacedServer) RoundTrip(r *http.Request) (*http.Response, error) {
 		rate := min(s.each, s.total/float64(s.running))
 		s.mu.Unlock()
 		time.Sleep(time.Duration(float64(time.Second) / rate))
-		_, _ = r.Body.Read(oneMiB)
+		if !s.buffers {
+			_, _ = r.Body.Read(oneMiB)
+		}
 		s.mu.Lock()
 	}
 	s.running--
@@ -58,6 +62,9 @@ func (endlessBody) Read(p []byte) (int, error) { return len(p), nil }
 func (s *pacedServer) upload(ctx context.Context, w *backends.PartWindow, part int64, parts int) error {
 	g := backends.PartGroup{Window: w}
 	for range parts {
+		if s.awaitsRoom {
+			g.AwaitRoom(part)
+		}
 		time.Sleep(time.Millisecond) // the client sends the part
 		g.Start(ctx, part, func(ctx context.Context, c backends.Call) error {
 			_, err := backends.RetryCall(ctx, backends.Retries{}, func() (any, error) {
@@ -145,6 +152,30 @@ func TestRefusedPartsNeedNoRetries(t *testing.T) {
 			err := s.upload(t.Context(), s.newWindow(16*mib, basic), 16*mib, 200)
 			if err != nil || s.refused == 0 || s.refused > 30 {
 				t.Errorf("%d connections: %d parts were refused: %v", accepts, s.refused, err)
+			}
+		})
+	}
+}
+
+func TestUploadHoldsOnlyWhatItsStoreTakesInTime(t *testing.T) {
+	for name, c := range map[string]struct {
+		server *pacedServer
+		part   int64
+		most   int
+		rate   float64
+	}{
+		"narrow":            {&pacedServer{each: 2.4, total: 2.4}, 64, 1, 2.3},
+		"less narrow":       {&pacedServer{each: 5, total: 5}, 64, 3, 4.9},
+		"buffering proxy":   {&pacedServer{each: 5, total: 5, buffers: true}, 64, 1, 4.9},
+		"wide":              {&pacedServer{each: 5, total: 1e6}, 16, 32, 75},
+		"wide, large parts": {&pacedServer{each: 5, total: 1e6}, 64, 16, 48},
+	} {
+		testkit.Simulate(t, func(t *testing.T) {
+			s, began := c.server, time.Now()
+			s.awaitsRoom = true
+			err := s.upload(t.Context(), s.newWindow(c.part*mib, 4), c.part*mib, int(1024/c.part))
+			if rate := 1024 / time.Since(began).Seconds(); err != nil || s.most > c.most || rate < c.rate {
+				t.Errorf("%s: %d parts at once, %.1f MiB/s: %v", name, s.most, rate, err)
 			}
 		})
 	}

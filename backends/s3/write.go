@@ -73,6 +73,9 @@ func (w *writer) startUpload(ctx context.Context) error {
 // FitParts implements backends.ParallelPartWriter.
 func (w *writer) FitParts(largestObject, largestPart int64) { w.plan.Fit(largestObject, largestPart) }
 
+// AwaitRoom implements backends.ParallelPartWriter.
+func (w *writer) AwaitRoom(size int64) { w.parts.AwaitRoom(size) }
+
 // PartSize returns the size of the next part.
 func (w *writer) PartSize() int64 {
 	n := 0

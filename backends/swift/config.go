@@ -104,7 +104,8 @@ func Open(c Config) (*Store, error) {
 		return nil, fmt.Errorf("swift: cacert: %w", err)
 	}
 	httpread.TuneForObjectStore(t)
-	s := &Store{config: c, transport: t, guard: guard, fallback: backends.NewFallback(c.Timeout, t.CloseIdleConnections)}
+	s := &Store{config: c, transport: t, guard: guard}
+	s.fallback = backends.NewFallback(c.Timeout, t.CloseIdleConnections)
 	s.window = backends.NewPartWindow(c.PartSize, 1, s.fallback)
 	if c.Limited {
 		s.window.KeepNarrow()

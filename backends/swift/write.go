@@ -78,6 +78,9 @@ func (w *writer) Locator() backends.Locator { return w.at }
 // FitParts implements backends.ParallelPartWriter.
 func (w *writer) FitParts(largestObject, largestPart int64) { w.plan.Fit(largestObject, largestPart) }
 
+// AwaitRoom implements backends.ParallelPartWriter.
+func (w *writer) AwaitRoom(size int64) { w.parts.AwaitRoom(size) }
+
 // PartSize returns the size of the next part.
 func (w *writer) PartSize() int64 { return w.plan.Size(w.segments) }
 

@@ -39,6 +39,7 @@ type plannedWriter struct {
 }
 
 func (w *plannedWriter) FitParts(object, part int64) { w.plan.Fit(object, part) }
+func (w *plannedWriter) AwaitRoom(int64)             {}
 func (w *plannedWriter) PartSize() int64             { return w.plan.Size(w.parts) }
 
 func (w *plannedWriter) WritePart(bufs ...[]byte) error {
@@ -93,13 +94,13 @@ func TestSizeBeyondMemoryIsRefusedBeforeFirstByte(t *testing.T) {
 	b.clean(m.ID)
 }
 
-func TestUploadLeavesMemoryForPartOfAnother(t *testing.T) {
-	for want, others := range map[int][]origin.Store{39: nil, 29: {{ID: "other", Backend: mem.New("other")}}} {
+func TestUploadLeavesMemoryForTwoOthers(t *testing.T) {
+	for want, others := range map[int][]origin.Store{63: nil, 43: {{ID: "other", Backend: mem.New("other")}}} {
 		testkit.Simulate(t, func(t *testing.T) {
-			b := plannedBench(t, 40, others...)
+			b := plannedBench(t, 80, others...)
 			_, err := b.upload(b.queued(nil), bytes.NewReader(backendtest.MakeData(100*64)), -1)
 			if err != nil || b.cache.most != want {
-				t.Errorf("%d of 40 buffers were in use, want %d: %v", b.cache.most, want, err)
+				t.Errorf("%d of 80 buffers were in use, want %d: %v", b.cache.most, want, err)
 			}
 		})
 	}

@@ -39,7 +39,8 @@ type partSender struct {
 	sending errgroup.Group
 	failed  atomic.Bool
 
-	isParallel bool // the store accepts several parts at the same time
+	parallel backends.ParallelPartWriter // nil: the store accepts one part at a time
+	allBytes *atomic.Int64               // of the parts that are being sent from the same memory
 
 	// Parts whose blocks may still be in use, the oldest first. The reader of the body uses them.
 	reading *heldPart
@@ -54,13 +55,16 @@ type heldPart struct {
 
 func newPartSender(p *pipeline, w backends.PartWriter, a *attempt) *partSender {
 	s := &partSender{p: p, w: w, meter: a.meter, explain: a.writeError, size: w.PartSize(), next: make(chan int64, 1)}
+	if s.allBytes = &a.s.partBytes; a.s.cfg.Cache == nil {
+		s.allBytes = new(atomic.Int64) // each upload of a command has its own memory
+	}
 	s.start = func(bufs ...[]byte) func() error {
 		defer s.meter.Begin(meter.Store).End()
 		err := s.check(w.WritePart(bufs...))
 		return func() error { return err }
 	}
 	if w, ok := w.(backends.ParallelPartWriter); ok {
-		s.isParallel = true
+		s.parallel = w
 		w.FitParts(a.s.cfg.Limits.SizeCap, int64(a.s.uploadQuota())*p.chunk*3/4) // leaves memory to other uploads
 		s.start = func(bufs ...[]byte) func() error {
 			wait := w.StartPart(bufs...)
@@ -83,14 +87,18 @@ func (s *partSender) check(err error) error {
 	return err
 }
 
-// beginPart waits until the upload may hold another part within room bytes. Two parts are always allowed for a
-// parallel store, so that the client sends while the store receives. Usually StartPart stops the upload much earlier.
+// beginPart waits until the upload may hold another part. Beyond one part and minPartRoom, the parts of all uploads
+// must fit into room bytes.
 func (s *partSender) beginPart(size, room int64) {
+	if s.parallel != nil {
+		s.parallel.AwaitRoom(size)
+	}
 	sum := size
 	for _, p := range s.parts {
 		sum += p.size
 	}
-	for len(s.parts) > 0 && !s.isParallel || len(s.parts) > 1 && sum > room {
+	for len(s.parts) > 0 &&
+		(s.parallel == nil || sum > minPartRoom*s.p.chunk && max(sum, s.allBytes.Load()+size) > room) {
 		s.parts[0].inUse.Wait()
 		sum -= s.parts[0].size
 		s.parts = s.parts[1:]
@@ -114,7 +122,8 @@ func (s *partSender) run(in <-chan *block) error {
 
 // flush begins to send the collected part if send is true. Its buffers are released when the store has it.
 func (s *partSender) flush(send bool) {
-	held := s.held
+	held, size := s.held, s.n
+	s.allBytes.Add(size)
 	wait := func() error { return nil }
 	if send && !s.failed.Load() {
 		bufs := make([][]byte, len(held))
@@ -125,6 +134,7 @@ func (s *partSender) flush(send bool) {
 	}
 	s.sending.Go(func() error {
 		err := wait()
+		s.allBytes.Add(-size)
 		for _, b := range held {
 			s.p.done(b)
 		}
@@ -148,6 +158,7 @@ func (p *pipeline) readParts(ctx context.Context, a *attempt) error {
 		case <-ctx.Done():
 			return bodyError(ctx, ctx.Err())
 		}
+		part := size
 		if a.u.Announced >= 0 {
 			size = min(size, a.u.Announced-p.size)
 		}
@@ -159,12 +170,13 @@ func (p *pipeline) readParts(ctx context.Context, a *attempt) error {
 		if a.s.sharesUploadQuota(a.st.ID) {
 			room = room * 3 / 4 // the cache gives one store no more
 		}
-		// A new upload finds room for a part at once, unless this upload is about to end. From then on, the uploads
-		// take turns, because the cache serves them in order.
-		if p.size+size != a.u.Announced {
-			room -= size
+		// If these parts and those of the next upload hang, a third upload still finds room for a part.
+		//
+		//mutate:false TestUploadLeavesMemoryForTwoOthers
+		if a.s.cfg.Cache != nil {
+			room -= max(part, minPartRoom*p.chunk) + part
 		}
-		p.parts.beginPart(size, max(room, minPartRoom*p.chunk))
+		p.parts.beginPart(size, room)
 		n := int((size + p.chunk - 1) / p.chunk)
 		bufs, err := p.keep.AcquireBuffers(ctx, n)
 		if err != nil {

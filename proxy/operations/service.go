@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"glimpse/backends"
@@ -91,6 +92,8 @@ type Service struct {
 	temp   *gate.Gate // for the parts in Config.TempDir
 
 	conversions, earlyConversions *pause.Slots // see maxConversions
+
+	partBytes atomic.Int64 // of the parts that all uploads are sending
 }
 
 // New returns a Service.
