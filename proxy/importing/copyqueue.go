@@ -51,9 +51,6 @@ func (s *Service) dueCopies(ctx, running context.Context, imageID string, sick [
 				break
 			}
 		}
-		if c.ReadsWeb {
-			c.Project = webProject
-		}
 		//mutate:replace TestSickNodeLeavesWorkToOthers (sick, => (nil,
 		if takes[c.Store] && !s.leavesToOthers(sick, c.Due, c.Store) {
 			own = append(own, c)

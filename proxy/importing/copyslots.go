@@ -31,13 +31,14 @@ type runningCopies struct {
 
 type admittedJob struct {
 	registry.CopyJob          // as it was before its claim
+	share            string   // the project for which the slot counts
 	overtakes        bool     // the request has no slot
 	far              *copyRun // nil unless the job has begun a copy between zones
 }
 
 // admit reports whether this node has room for a job. The caller must call dismiss then.
 func (s *Service) admit(due registry.CopyJob) bool {
-	r, c := &s.copies, admittedJob{CopyJob: due}
+	r, c := &s.copies, admittedJob{CopyJob: due, share: shareOf(due)}
 	r.Lock()
 	defer r.Unlock()
 	//mutate:false TestNodeLimitsItsCopies
@@ -49,10 +50,13 @@ func (s *Service) admit(due registry.CopyJob) bool {
 		return false
 	case c.State == registry.CopyByRule:
 	case len(group) > 0:
-		c.Project, c.overtakes = group[0].Project, group[0].overtakes // it has the slot
-	case s.copySlots.Take(c.Project):
+		c.share, c.overtakes = group[0].share, group[0].overtakes // it has the slot
+	case s.copySlots.Take(c.share):
+	//mutate:false TestSlowWebServerDelaysNoOtherProject
+	case c.ReadsWeb && r.mayPassWebCopiesLocked(c.Project, s.cfg.MaxParallel):
+		c.overtakes = true
 	//mutate:false TestRequestOvertakesStalledAndLargeCopies
-	case r.mayOvertakeLocked(c.Size, maxOvertaking*s.cfg.MaxParallel):
+	case r.mayOvertakeLocked(c.share, c.Size, maxOvertaking*s.cfg.MaxParallel):
 		c.overtakes = true
 	default:
 		return false
@@ -61,13 +65,37 @@ func (s *Service) admit(due registry.CopyJob) bool {
 	return true
 }
 
+func shareOf(c registry.CopyJob) string {
+	if c.ReadsWeb {
+		return webProject
+	}
+	return c.Project
+}
+
+// mayPassWebCopiesLocked lets up to limit projects run one copy each beside the copies from web servers of others.
+func (r *runningCopies) mayPassWebCopiesLocked(project string, limit int) bool {
+	others := 0
+	for _, c := range r.jobs {
+		if c.share != webProject || c.State == registry.CopyByRule {
+			continue
+		}
+		if c.Project == project {
+			return false
+		}
+		if others++; c.overtakes {
+			limit--
+		}
+	}
+	return others > 0 && limit > 0
+}
+
 // projectsWithoutSlot returns the projects of the jobs that need a slot.
 func (r *runningCopies) projectsWithoutSlot(jobs []registry.CopyJob) (projects []string) {
 	r.Lock()
 	defer r.Unlock()
 	for _, c := range jobs {
 		if c.State == registry.CopyRequested && r.indexLocked(c) < 0 && len(r.groupLocked(c)) == 0 {
-			projects = append(projects, c.Project)
+			projects = append(projects, shareOf(c))
 		}
 	}
 	return projects
@@ -82,13 +110,13 @@ func (s *Service) watch(due registry.CopyJob, run *copyRun) {
 	}
 }
 
-func (r *runningCopies) mayOvertakeLocked(size int64, limit int) bool {
+func (r *runningCopies) mayOvertakeLocked(share string, size int64, limit int) bool {
 	slow, overtaking := 0, 0
 	for _, c := range r.jobs {
 		if c.far != nil && (time.Since(*c.far.progress.Load()) > stallTime || c.Size-c.far.copied.Load() > overtakeFactor*size) {
 			slow++
 		}
-		if c.overtakes {
+		if c.overtakes && (c.share != webProject || share == webProject) {
 			overtaking++
 		}
 	}
@@ -105,7 +133,7 @@ func (s *Service) dismiss(due registry.CopyJob) {
 	r.jobs = slices.Delete(r.jobs, i, i+1)
 	//mutate:replace TestRequestOvertakesStalledAndLargeCopies && !c.overtakes =>
 	if c.State != registry.CopyByRule && !c.overtakes && len(r.groupLocked(c.CopyJob)) == 0 {
-		s.copySlots.Release(c.Project)
+		s.copySlots.Release(c.share)
 	}
 }
 

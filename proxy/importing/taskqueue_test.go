@@ -9,6 +9,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 )
 
 // mirror lets a download begin when the test receives its URL.
@@ -77,10 +78,24 @@ func TestCopiesTakeTurns(t *testing.T) {
 	s.checkStatus(registry.TaskSuccess, backlog)
 }
 
-func TestCopiesFromWebServersHaveOneShare(t *testing.T) {
-	s := newScenes(t)(given{})
-	s.db.x.Jobs[0].ReadsWeb = true
-	if jobs, err := s.dueCopies(t.Context(), t.Context(), "", nil); len(jobs) != 1 || jobs[0].Project != webProject {
-		t.Errorf("%+v, %v", jobs, err)
+func TestSlowWebServerDelaysNoOtherProject(t *testing.T) {
+	s := &Service{copySlots: pause.NewSlots(2, 1)}
+	s.cfg.MaxParallel, s.cfg.MaxParallelStores = 2, 1
+	for _, c := range []struct {
+		image          string // begins with the project
+		readsWeb, want bool
+	}{
+		{"a1", true, true},
+		{"a2", true, false},
+		{"b1", true, true},
+		{"b2", true, false},
+		{"c1", true, true},
+		{"d1", true, false},
+		{"a3", false, true}, // all web servers together have only one share of the slots
+	} {
+		job := registry.CopyJob{ImageID: c.image, Project: c.image[:1], State: registry.CopyRequested}
+		if job.ReadsWeb = c.readsWeb; s.admit(job) != c.want {
+			t.Errorf("%+v", c)
+		}
 	}
 }
