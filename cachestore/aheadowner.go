@@ -40,6 +40,7 @@ func (l *Level) ReadAhead(ctx context.Context, o chunk.Object, first, count int)
 			f.removeReader()
 		}
 	}()
+	//mutate:false TestOnlyThreeScoutsWaitForOneFetch
 	if others >= maxScouts {
 		return chunk.Ahead{}, nil
 	}

@@ -220,6 +220,7 @@ func (f *chunkFetch) removeReader() {
 		return
 	}
 	b.canceled = true
+	//mutate:delete TestFetchStopsWithoutReaders
 	b.cancel()
 }
 

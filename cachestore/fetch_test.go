@@ -74,24 +74,23 @@ func TestFetchContinuesAfterFirstReaderLeaves(t *testing.T) {
 }
 
 func TestFetchStopsWithoutReaders(t *testing.T) {
-	data := randomImage(3 * 64 * kib)
-	o := &origin{data: data}
-	var s *Store
-	gone := make(chan struct{})
-	o.beforePiece = func(off int64) {
-		if off == 16*kib {
-			<-gone
+	testkit.Simulate(t, func(t *testing.T) {
+		data, gone := randomImage(3*64*kib), make(chan struct{})
+		o := &origin{data: data, beforePiece: func(off int64) {
+			if off > 0 {
+				<-gone
+			}
+		}}
+		s := openStore(t, testConfig(8), nil)
+		b, err := s.NewLevel("home", o).Open(t.Context(), testObject(data), 0, -1)
+		testkit.Must(t, err)
+		b.Close()
+		close(gone)
+		time.Sleep(time.Second)
+		if sent, _ := o.stats(); sent != 16*kib || s.Stats().BuffersInUse != 0 {
+			t.Fatalf("the fetch continued without readers to %d bytes: %+v", sent, s.Stats())
 		}
-	}
-	s = openStore(t, testConfig(8), nil)
-	b, err := s.NewLevel("home", o).Open(t.Context(), testObject(data), 0, -1)
-	testkit.Must(t, err)
-	b.Close()
-	close(gone)
-	testkit.WaitUntil(t, "all buffers are free", func() bool { return s.Stats().BuffersInUse == 0 || s.Stats().MemoryBytes > 0 })
-	if st := s.Stats(); st.MemoryBytes > 2*64*kib {
-		t.Fatalf("the fetch continued without readers: %+v", st)
-	}
+	})
 }
 
 func TestFirstByteIsSentBeforeChunkIsComplete(t *testing.T) {

@@ -318,6 +318,7 @@ func (l *Level) startBatchLocked(b *fetchBatch) ([]*chunkFetch, error) {
 	for _, f := range b.fetches {
 		l.fetches[f.id] = f
 	}
+	//mutate:false TestOwnerReportsRequestsOfAllReaders
 	if l.class == classHome {
 		l.noteParallelLocked(b.object.OriginStore)
 	}

@@ -368,3 +368,39 @@ func TestGuestsGainInWideStoreAndLoseLittleInNarrowOne(t *testing.T) {
 		}
 	}
 }
+
+// askAtOnce returns the answers of an owner to calls for these chunks.
+func askAtOnce(t *testing.T, chunks ...int) []chunk.Ahead {
+	answers := make([]chunk.Ahead, len(chunks))
+	testkit.Simulate(t, func(t *testing.T) {
+		l := newLateStore().startNodes(t, 1, 512)[0]
+		var calls sync.WaitGroup
+		for i, first := range chunks {
+			calls.Go(func() {
+				var err error
+				if answers[i], err = l.ReadAhead(t.Context(), tinyObject("a", 16), first, 2); err != nil {
+					t.Error(err)
+				}
+			})
+			synctest.Wait()
+		}
+		calls.Wait()
+	})
+	return answers
+}
+
+func TestOwnerReportsRequestsOfAllReaders(t *testing.T) {
+	for i, a := range askAtOnce(t, 0, 2, 4, 6, 8) {
+		if a.Parallel != 5 {
+			t.Errorf("call %d: %+v", i, a)
+		}
+	}
+}
+
+func TestOnlyThreeScoutsWaitForOneFetch(t *testing.T) {
+	for i, a := range askAtOnce(t, 0, 0, 0, 0, 0) {
+		if (a.Took > 0) != (i < 3) {
+			t.Errorf("call %d: %+v", i, a)
+		}
+	}
+}
