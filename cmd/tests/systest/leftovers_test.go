@@ -166,7 +166,8 @@ func countRows(t *testing.T, n *testenv.Node) map[string]int {
 	return count
 }
 
-// boundedPath is one of the 256 folders of the disk cache, or a file of the history. Their numbers have limits of their own.
+// boundedPath is one of the 256 folders of the disk cache, its file of uses, or a file of the history. Their numbers
+// have limits of their own.
 var boundedPath = regexp.MustCompile(`^/cache/uses$|^/cache/[0-9a-f]{2}$|^/history/`)
 
 // listFiles returns the paths of all files and folders in dir, one a line. SQLite removes its own
