@@ -83,12 +83,12 @@ var (
 
 // knownErrors keep their identity between nodes. Their names never change.
 var knownErrors = map[string]error{
-	"unnamed_place": backends.ErrUnnamedPlace,
-	"exists":        backends.ErrExists, "full": backends.ErrFull, "in_use": backends.ErrInUse, "not_found": backends.ErrNotFound,
+	"exists": backends.ErrExists, "full": backends.ErrFull, "in_use": backends.ErrInUse, "not_found": backends.ErrNotFound,
 	"changed": backends.ErrChanged, "unavailable": backends.ErrUnavailable, "circuit_open": backends.ErrCircuitOpen,
 	"unsupported": errors.ErrUnsupported, "short": io.ErrUnexpectedEOF, "upload_over": errUploadOver, "needs_token": errNeedsToken,
 	"no_folder": backends.ErrNoFolder, "not_writable": backends.ErrNotWritable, "vacant": backends.ErrVacant,
 	"over_limit": backends.ErrOverLimit, "slow_down": backends.ErrSlowDown, "no_node": twins.ErrNoNode,
+	"unnamed_place": backends.ErrUnnamedPlace,
 }
 
 // failure is an error of a worker. The errors of stores and of the database contain neither credentials nor URLs.

@@ -57,7 +57,8 @@ func TestEarlierWorkerDiffersFromAbsentOne(t *testing.T) {
 	defer worker.close()
 	testkit.Must(t, worker.send(t.Context(), message{Op: opCopy, Declined: "its configuration lacks the store"}, nil))
 	caller.cfg.Dial = func(context.Context, registry.NodeRow) (net.Conn, error) { return near, nil }
-	if _, err := caller.OpenCopy(t.Context(), registry.ImageLocation{}, "far", ""); !errors.Is(err, errors.ErrUnsupported) {
+	_, err := caller.OpenCopy(t.Context(), registry.ImageLocation{}, "far", "")
+	if !errors.Is(err, errors.ErrUnsupported) {
 		t.Errorf("earlier: %v", err)
 	}
 }

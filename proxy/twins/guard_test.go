@@ -99,7 +99,8 @@ func (c *cloud) expect(want string) time.Duration {
 	testkit.Must(c.t, err)
 	c.guard.Stores, c.guard.Origin = stores, origin.New(origin.Config{Stores: stores})
 	began := time.Now()
-	may, err := c.guard.MayDelete(c.t.Context(), registry.ImageLocation{ImageID: imageID, Location: c.location("old")}, true)
+	at := registry.ImageLocation{ImageID: imageID, Location: c.location("old")}
+	may, err := c.guard.MayDelete(c.t.Context(), at, true)
 	got := map[bool]string{true: "delete", false: "end"}[may]
 	if errors.As(err, new(*registry.DoubtError)) && !may {
 		got, err = "doubt", nil

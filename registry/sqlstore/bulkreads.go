@@ -120,8 +120,8 @@ func (b bulkReads) readRecords(ctx context.Context, ids []string) ([]*record, er
 // readLocations is queryFacts for all tables and all locations of the images.
 func (b bulkReads) readLocations(ctx context.Context, ids []string) (map[int64]registry.LocationFacts, error) {
 	all := map[int64]registry.LocationFacts{}
-	query := "SELECT " + bindingColumns + ", l.id, n.node, p.size, p.validator, p.bad, c.algo, c.hash, c.size, c.content_key, " +
-		b.db.hasNewChecksum() + " FROM " + factTables +
+	query := "SELECT " + bindingColumns + ", l.id, n.node, p.size, p.validator, p.bad," +
+		" c.algo, c.hash, c.size, c.content_key, " + b.db.hasNewChecksum() + " FROM " + factTables +
 		" LEFT JOIN glimpse_location_identity b ON b.location_id = l.id WHERE l.image_id" + engine.InList(ids)
 	for c, err := range engine.ReadRows(ctx, b.db.pool, query, engine.AppendStrings(nil, ids)...) {
 		if err != nil {

@@ -17,7 +17,8 @@ import (
 func (db *DB) lacksCommonHash() string {
 	bytes := db.dialect.TextBytes
 	return "ri.id = l.image_id AND l.deleted = 0 AND ri.checksum <> '' AND NOT EXISTS (SELECT 1 FROM glimpse_content rc" +
-		" WHERE rc.location_id = l.id AND ri.os_hash_value <> '' AND " + bytes("rc.algo") + " = " + bytes("ri.os_hash_algo") + ")"
+		" WHERE rc.location_id = l.id AND ri.os_hash_value <> '' AND " +
+		bytes("rc.algo") + " = " + bytes("ri.os_hash_algo") + ")"
 }
 
 // hasNewChecksum is a condition on the location l.

@@ -21,7 +21,8 @@ func TestNewChecksumEndsPinAndHash(t *testing.T) {
 			testkit.Must(t, err)
 			bulk, err := bulkReads{db}.readLocations(ctx, []string{"old"})
 			testkit.Must(t, err)
-			if f := bulk[id]; pinned != wantPin || hashed != wantHash || (f.Pin != nil) != pinned || (f.Content != nil) != hashed {
+			f := bulk[id]
+			if pinned != wantPin || hashed != wantHash || (f.Pin != nil) != pinned || (f.Content != nil) != hashed {
 				t.Errorf("%s: pin %v, hash %v, %+v", change, pinned, hashed, f)
 			}
 		}

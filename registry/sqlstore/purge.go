@@ -100,7 +100,9 @@ func (db *DB) PurgeLeftovers(ctx context.Context, age time.Duration) (registry.R
 		errs = append(errs, db.pool.Wrap(ctx, "purge leftovers", err))
 	}
 	purgeNodes := func(ctx context.Context) (int, error) { return db.PurgeNodes(ctx, deadNodeAge) }
-	for _, purge := range []func(context.Context) (int, error){db.purgeUndeliverable, db.purgeQuotas, db.purgeCalls, db.bindLocations, db.bindChecksums, purgeNodes} {
+	for _, purge := range []func(context.Context) (int, error){
+		db.purgeUndeliverable, db.purgeQuotas, db.purgeCalls, db.bindLocations, db.bindChecksums, purgeNodes,
+	} {
 		n, err := purge(ctx)
 		r.Seen, r.Done = r.Seen+n, r.Done+n
 		errs = append(errs, db.pool.Wrap(ctx, "purge leftovers", err))

@@ -16,7 +16,8 @@ import (
 func TestEdgeNodeGetsItsProofFromOtherNodes(t *testing.T) {
 	t.Parallel() // the nodes wait for their gossip
 	c := newFarCloud(t)
-	centre := c.start("centre", []string{"common", "own"}, "stores.common.zone=", "stores.own.zone=", "stores.own.shared=false")
+	centre := c.start("centre", []string{"common", "own"},
+		"stores.common.zone=", "stores.own.zone=", "stores.own.shared=false")
 	edge := c.start("edge", []string{"edge"}, "cluster.edge=true")
 	for _, store := range []string{"common", "own"} {
 		id := path.Base(centre.user().with("X-Image-Meta-Store", store).upload("", "data"))

@@ -57,7 +57,7 @@ func testCheckOfRightsAgreesWithSync(t *testing.T, dsn string) {
 			}
 		}
 		testkit.Must(t, admin.Sync(ctx))
-		_, err := admin.Pool.Exec("SELECT checksum FROM glimpse_location_checksum") // the check has created no table of its own
+		_, err := admin.Pool.Exec("SELECT checksum FROM glimpse_location_checksum") // the check has created no table
 		testkit.Must(t, err)
 	}
 }
