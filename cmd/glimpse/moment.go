@@ -25,7 +25,18 @@ func (a *age) UnmarshalText(text []byte) error {
 }
 
 // moment is a time as people write it. So "14:03" lasts for a minute, and a date for a day.
-type moment struct{ first, last time.Time }
+type moment struct {
+	first, last time.Time
+	isSoon      bool // a time without a date that lies in the next hour
+}
+
+// startBefore returns the start of a range. If the end is yesterday's time, so is a start in the next hour.
+func (m moment) startBefore(end moment) time.Time {
+	if m.isSoon && !end.first.IsZero() && m.first.Sub(end.last) > 12*time.Hour {
+		return m.first.AddDate(0, 0, -1)
+	}
+	return m.first
+}
 
 func (m *moment) UnmarshalText(text []byte) (err error) {
 	*m, err = parseMoment(string(text), time.Now())
@@ -37,7 +48,7 @@ func parseMoment(text string, now time.Time) (moment, error) {
 	var a age
 	if a.UnmarshalText([]byte(text)) == nil {
 		t := now.Add(-time.Duration(a))
-		return moment{t, t}, nil
+		return moment{first: t, last: t}, nil
 	}
 	for _, form := range []struct {
 		layout string
@@ -54,13 +65,14 @@ func parseMoment(text string, now time.Time) (moment, error) {
 		if err != nil {
 			continue
 		}
-		if t.Year() == 0 {
+		lacksDate := t.Year() == 0
+		if lacksDate {
 			t = time.Date(now.Year(), now.Month(), now.Day(), t.Hour(), t.Minute(), t.Second(), 0, now.Location())
 			if t.After(now.Add(time.Hour)) { // a range may end a little in the future
 				t = t.AddDate(0, 0, -1)
 			}
 		}
-		return moment{t, t.Add(form.length - time.Millisecond)}, nil
+		return moment{t, t.Add(form.length - time.Millisecond), lacksDate && t.After(now)}, nil
 	}
 	return moment{}, errors.New("use a time such as 14:03, '2026-12-30 14:03' or 2026-12-30T14:03:00Z, or an age such as 2h or 7d")
 }

@@ -41,7 +41,7 @@ func (c transfersCmd) Validate() error {
 	switch {
 	case c.Limit < 1 || c.Limit > history.MaxResults:
 		return fmt.Errorf("--limit must be from 1 to %d", history.MaxResults)
-	case !c.Until.first.IsZero() && c.Until.last.Before(c.Since.first):
+	case !c.Until.first.IsZero() && c.Until.last.Before(c.Since.startBefore(c.Until)):
 		return fmt.Errorf("--until is before --since, which is %s", c.Since.first.Format(time.DateTime))
 	}
 	return nil
@@ -49,8 +49,8 @@ func (c transfersCmd) Validate() error {
 
 func (c transfersCmd) Run(ctx context.Context, out io.Writer) error {
 	q := history.Query{
-		Since: c.Since.first, Until: c.Until.last, Slower: c.Slower, Kind: c.Kind, Outcome: c.Outcome, Project: c.Project, RequestID: c.Request,
-		Images: c.Image, Limit: c.Limit, SumBy: c.By,
+		Since: c.Since.startBefore(c.Until), Until: c.Until.last, Slower: c.Slower, Kind: c.Kind, Outcome: c.Outcome,
+		Project: c.Project, RequestID: c.Request, Images: c.Image, Limit: c.Limit, SumBy: c.By,
 	}
 	if c.Client.IsValid() {
 		q.Client = c.Client.Unmap().String()
