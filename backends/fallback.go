@@ -110,8 +110,10 @@ func (f *Fallback) start(ctx context.Context, c *Call, fn func() error) (end fun
 			return func(err error) { finish(err) }, nil
 		}
 		earliest := time.Now().Add(repeatPause + RetryDelay(err))
+		// The caller of a read can turn to another copy, so only that caller may decide to wait for Retry-After.
+		isLate := earliest.After(deadline) || c.isRead && RetryDelay(err) > 0
 		//mutate:true TestLimitOfConnectionsFailsNoRead
-		if !finish(err) || earliest.After(deadline) || !f.awaitTurn(ctx, c, earliest) {
+		if !finish(err) || isLate || !f.awaitTurn(ctx, c, earliest) {
 			return nil, err
 		}
 	}

@@ -107,3 +107,20 @@ func TestOnlyUnusualWaitIsStall(t *testing.T) {
 		})
 	}
 }
+
+type postponingStore struct{ backends.Store }
+
+func (postponingStore) Stat(context.Context, backends.Locator) (backends.Info, error) {
+	return backends.Info{}, backends.NewBusyError(20*time.Second, backends.ErrUnavailable)
+}
+
+func TestFallbackDelaysNoFailover(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		f, began := backends.NewFallback(backends.DefaultTimeout, func() {}), time.Now()
+		defer f.AddExtra(func() {})()
+		_, err := backends.WithFallback(postponingStore{}, f).Stat(t.Context(), backends.Locator{})
+		if err == nil || time.Since(began) > 0 || !f.IsNarrow() {
+			t.Errorf("%v after %v", err, time.Since(began))
+		}
+	})
+}

@@ -19,6 +19,8 @@ const (
 	// firstStream is the number of chunks that a transfer streams before it tries parallel requests again. The number
 	// grows until a stream needs streamTime, so that the pauses between the streams cost little.
 	firstStream, streamTime = 8, 4 * time.Second
+	// narrowStream is the number of chunks after which a transfer that has given way may become wide again.
+	narrowStream = 512
 	// quotaTime is the period in which some stores count requests. The parallel requests may have used up this quota.
 	quotaTime = time.Minute
 )
@@ -49,7 +51,7 @@ type transfer struct {
 	width *transferWidth // nil: one request at a time
 
 	fallback *backends.Fallback // may be nil
-	wide     context.Context    // of the parallel requests; after its end, the transfer only streams
+	wide     context.Context    // of the parallel requests; after its end, the transfer streams for some time
 	giveWay  context.CancelFunc // ends wide
 	gaveWay  time.Time
 
@@ -120,8 +122,14 @@ func (t *transfer) request(ctx context.Context, off, end int64) (err error) {
 	chunkSize := t.s.cfg.Geometry.ChunkSize
 	for off < end && err == nil {
 		switch {
-		case t.width == nil, len(t.queue) == 0 && t.isNarrow():
+		case t.width == nil:
 			return t.stream(ctx, off, end-off)
+		case len(t.queue) == 0 && t.isNarrow():
+			n := min(narrowStream*chunkSize, end-off)
+			err = t.stream(ctx, off, n)
+			if off += n; t.wide.Err() != nil && time.Since(t.gaveWay) > 2*quotaTime {
+				t.wide, t.giveWay = context.WithCancel(ctx)
+			}
 		case !t.isNarrow() && t.start(t.wide, off, min(chunkSize, end-off)):
 			off, t.streamChunks = off+chunkSize, firstStream
 		case len(t.queue) > 0:
@@ -168,7 +176,7 @@ func (w *checkedWriter) Write(p []byte) (int, error) {
 
 func (t *transfer) isNarrow() bool { return t.wide.Err() != nil || t.fallback.IsNarrow() }
 
-// dropQueue ends the parallel requests for the rest of the transfer.
+// dropQueue ends the parallel requests.
 func (t *transfer) dropQueue() {
 	t.giveWay()
 	for _, c := range t.queue {
