@@ -231,6 +231,10 @@ func (s *Service) checkChanged(ctx context.Context, m image.Image, l image.Locat
 	}
 	p := registry.Pin{LocationID: l.ID, Size: a.Object.Size, Validator: now.Validator}
 	if a.Outdated {
+		// Only the record has changed. Without a mark, the image works again as soon as the record is corrected.
+		if now.Validator != "" && now.Validator == a.Pin.Validator {
+			return origin.ErrBadData
+		}
 		// An old copy of the record must not mark the new data as wrong.
 		current, err := s.cfg.Registry.Get(ctx, m.ID)
 		//mutate:false proxy/operations.TestReplacedDataFollowsItsRecord

@@ -59,3 +59,17 @@ func TestReplacedDataFollowsItsChecksum(t *testing.T) {
 		}
 	}
 }
+
+func TestCorrectedHashMakesImageReadableAgain(t *testing.T) {
+	b, data := newBench(t, nil), backendtest.MakeData(1000)
+	m, err := b.upload(b.queued(nil), bytes.NewReader(data), 1000)
+	testkit.Must(t, err)
+	for _, hashed := range [][]byte{data[1:], data} {
+		m, err := b.reg.Update(t.Context(), m.ID, func(m *image.Image) error { withHash(hashed)(m); return nil })
+		testkit.Must(t, err)
+		b.origin.Forget(m.Locations[0].ID)
+		if _, err := b.read(m); (err == nil) != bytes.Equal(hashed, data) {
+			t.Errorf("with the hash of %d bytes: %v", len(hashed), err)
+		}
+	}
+}
