@@ -3,6 +3,7 @@ package registry
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -69,6 +70,16 @@ func (r *Reaper) Doubts() (all []DoubtfulDeletion) {
 	}
 	slices.SortFunc(all, func(a, b DoubtfulDeletion) int { return cmp.Compare(a.ImageID, b.ImageID) })
 	return all
+}
+
+// FindObstacle returns the error of a deletion that waits for the given cause, or nil.
+func (r *Reaper) FindObstacle(cause error) error {
+	for _, w := range r.lastWaiting() {
+		if errors.Is(w.err, cause) && w.doubt() == nil {
+			return fmt.Errorf("reaper: image %s, store %s: %w", w.imageID, w.store, w.err)
+		}
+	}
+	return nil
 }
 
 // EndPauses makes the next run try the uploads that pause.

@@ -105,7 +105,7 @@ func (s *Source) FindOtherCopy(ctx context.Context, m image.Image, l image.Locat
 		if complete {
 			return o.ID, nil
 		}
-		if oerr != nil && !isMissing(oerr) && !errors.Is(oerr, ErrBadData) {
+		if oerr != nil && !isMissing(oerr) && !errors.Is(oerr, ErrBadData) && !errors.Is(oerr, backends.ErrUnnamedPlace) {
 			err = Unavailable(oerr)
 		}
 	}

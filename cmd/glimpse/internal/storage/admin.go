@@ -1,10 +1,12 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 
+	"glimpse/backends"
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
@@ -22,9 +24,11 @@ type Admin struct {
 	parts  closers // a node closes its parts itself
 }
 
-// Reap runs the reaper once.
+// Reap runs the reaper once. Unlike a node, a command fails if data stays in a place that no store names.
 func (a *Admin) Reap(ctx context.Context) (registry.Report, error) {
-	return a.owner.ReaperPass(&registry.Reaper{Uploads: a.DB, Deleter: a, Access: a.Origin.Reach(), Log: slog.New(slog.DiscardHandler)})(ctx)
+	reaper := &registry.Reaper{Uploads: a.DB, Deleter: a, Access: a.Origin.Reach(), Log: slog.New(slog.DiscardHandler)}
+	report, err := a.owner.ReaperPass(reaper)(ctx)
+	return report, cmp.Or(err, reaper.FindObstacle(backends.ErrUnnamedPlace))
 }
 
 // MissingStores returns the ids of the stores that images use and the configuration lacks.

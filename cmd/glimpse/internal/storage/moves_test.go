@@ -122,3 +122,13 @@ func TestSurveyOnlyCountsLocationsOfUsers(t *testing.T) {
 		t.Errorf("%+v, %q, %v", got, missing, err)
 	}
 }
+
+func TestCommandNamesDeletionInUnnamedPlace(t *testing.T) {
+	db := openSitesDatabase(t)
+	a := openWithFolder(t, db, "n1", config.Store{"path": t.TempDir(), "shared": true})
+	m := addOldImage(t, db, "new", t.TempDir())
+	testkit.Must(t, a.Delete(t.Context(), m))
+	if _, err := a.Reap(t.Context()); err == nil || !strings.Contains(err.Error(), m.ID) {
+		t.Error(err)
+	}
+}
