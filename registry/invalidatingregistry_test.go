@@ -22,7 +22,7 @@ var keepRecords = strings.Fields(`
 	BeginConversion CancelConversion ReplacedLocations BeginCopy BeginImport SaveLocator RenewUpload KeepComplete StagedUpload
 	MarkForDeletion ReleaseObject ReleaseForeign AddOrphan AdoptObject UploadsToClean CheckMember
 	ReserveName ClaimName NameUse LoadUpload MayHaveData UploadExists UploadNode IsReferenced
-	Twins ObjectOwners ImageSizes IsReferencedByOthers
+	HadLocation PostponeAudit Twins ObjectOwners ImageSizes IsReferencedByOthers
 	WaitingUploads AssignUpload
 
 	Task Tasks ClaimTask RenewTask ReleaseTask DueCopies HasDueImports
