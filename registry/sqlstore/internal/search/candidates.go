@@ -144,20 +144,36 @@ func (f *Finder) findFewest(ctx context.Context, all []candidates, limit int) (f
 	return fewest, int(found[fewest].Int()), nil
 }
 
-// readByRareTag serves an admin's search while the tags have no index. One pass over the tags costs much less than a
-// look at the tags of each image. ok is false unless a tag has fewer than limit rows.
-func (s *pageSearch) readByRareTag(ctx context.Context, limit int) (ids []string, ok bool, err error) {
-	for i, f := range s.children {
-		if f.table != "image_tags" || s.indexes[engine.TablePrefix+f.index] || !s.q.Admin || s.q.Owner != nil {
-			continue
+// listUnindexed returns the candidates of the tags and the names that have no index, for a search among all projects.
+func (s *pageSearch) listUnindexed() (all []candidates) {
+	add := func(index, column, table string, where engine.Clause, child int) {
+		if s.q.Admin && s.q.Owner == nil && !s.indexes[engine.TablePrefix+index] {
+			all = append(all, candidates{column, table, engine.Conditions{{SQL: "deleted = 0"}, where}.Join(), false, child})
 		}
-		where := engine.Conditions{{SQL: "deleted = 0"}, f.where}.Join()
-		tagged, err := s.finder.queryIDs(ctx, candidates{column: "image_id", table: f.table, where: where}.query(limit))
-		if err != nil || len(tagged) == 0 {
+	}
+	for i, f := range s.children {
+		if f.table == "image_tags" {
+			add(f.index, "image_id", f.table, f.where, i)
+		}
+	}
+	for _, e := range s.q.Equals {
+		if e.Field == "name" && !e.Property {
+			add("images_name", "id", "images", engine.EqualsAny("name", e.Values...), -1)
+		}
+	}
+	return all
+}
+
+// readUnindexed makes one pass over the tags or the live images. A search in order would also read all deleted images,
+// and the tags of each image. ok is false unless a filter has fewer than limit rows.
+func (s *pageSearch) readUnindexed(ctx context.Context, limit int) (ids []string, ok bool, err error) {
+	for _, c := range s.listUnindexed() {
+		found, err := s.finder.queryIDs(ctx, c.query(limit))
+		if err != nil || len(found) == 0 {
 			return nil, true, err
 		}
-		if len(tagged) < limit {
-			images := candidates{s.finder.pool.Dialect.RowKey(), "images", engine.EqualsAny("id", tagged...), false, i}
+		if len(found) < limit {
+			images := candidates{s.finder.pool.Dialect.RowKey(), "images", engine.EqualsAny("id", found...), false, c.child}
 			ids, err = s.finder.queryIDs(ctx, s.candidatesQuery(images))
 			return ids, true, err
 		}

@@ -97,7 +97,7 @@ func (f *Finder) findPage(ctx context.Context, q registry.Query) ([]string, erro
 	case !s.isFiltered():
 		return f.queryIDs(ctx, s.orderedQuery(engine.Clause{}))
 	}
-	ids, ok, err := s.readByRareTag(ctx, f.limits.candidates)
+	ids, ok, err := s.readUnindexed(ctx, f.limits.candidates)
 	if !ok && err == nil {
 		ids, ok, err = s.readInOrder(ctx)
 	}
