@@ -3,6 +3,7 @@ package backends
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -27,12 +28,14 @@ const (
 // time: reads, copies and uploads then start no extra requests. The failed call is repeated within its basic width,
 // and its caller sees no error.
 type Fallback struct {
+	Log *slog.Logger // nil: no log; set it before the first call
+
 	timeout   time.Duration
 	closeIdle func() // idle connections count for the limit of a proxy
 
 	mu          sync.Mutex
-	running     map[any]int // by transfer
-	waiting     map[*Call]bool
+	running     map[any]int         // by transfer
+	waiting     map[*Call]time.Time // since this time, no call has waited before the call
 	extras      map[*Call]bool
 	endedExtras int
 	narrowTime  time.Duration
@@ -54,7 +57,7 @@ type Call struct {
 func NewFallback(timeout time.Duration, closeIdle func()) *Fallback {
 	return &Fallback{
 		timeout: timeout, closeIdle: closeIdle,
-		running: map[any]int{}, waiting: map[*Call]bool{}, extras: map[*Call]bool{},
+		running: map[any]int{}, waiting: map[*Call]time.Time{}, extras: map[*Call]bool{},
 	}
 }
 
@@ -96,10 +99,11 @@ func (f *Fallback) Do(ctx context.Context, c Call, fn func() error) error {
 
 // start is Do for a request that continues after fn. After a success, the caller calls end once.
 func (f *Fallback) start(ctx context.Context, c *Call, fn func() error) (end func(error), err error) {
-	deadline := time.Now().Add(uploadTimeouts * f.timeout)
+	patience := uploadTimeouts * f.timeout
 	if c.isRead {
-		deadline = time.Now().Add(f.timeout)
+		patience = f.timeout
 	}
+	deadline := time.Now().Add(patience)
 	for isCounted := f.begin(c); ; isCounted = true {
 		narrow := f.watch()
 		finish := func(err error) (wasWide bool) {
@@ -113,7 +117,7 @@ func (f *Fallback) start(ctx context.Context, c *Call, fn func() error) (end fun
 		// The caller of a read can turn to another copy, so only that caller may decide to wait for Retry-After.
 		isLate := earliest.After(deadline) || c.isRead && RetryDelay(err) > 0
 		//mutate:true TestLimitOfConnectionsFailsNoRead
-		if !finish(err) || isLate || !f.awaitTurn(ctx, c, earliest) {
+		if !finish(err) || isLate || !f.awaitTurn(ctx, c, earliest, patience) {
 			return nil, err
 		}
 	}
@@ -168,10 +172,16 @@ func (f *Fallback) watch() (narrow func() bool) {
 	return func() bool {
 		f.mu.Lock()
 		wasWide := len(f.extras) > 0 || f.endedExtras != ended
+		isNew := wasWide && !f.isNarrowLocked()
 		if wasWide {
 			f.narrowLocked()
 		}
+		narrowTime := f.narrowTime
 		f.mu.Unlock()
+		if isNew && f.Log != nil {
+			f.Log.Info("a request has failed or stalled beside extra requests: the store gets only basic requests",
+				"duration", narrowTime)
+		}
 		if wasWide {
 			f.closeIdle()
 		}
@@ -193,16 +203,17 @@ func (f *Fallback) narrowLocked() {
 	}
 }
 
-// awaitTurn waits only for calls of the same transfer, and returns false if ctx ends before.
-func (f *Fallback) awaitTurn(ctx context.Context, c *Call, earliest time.Time) bool {
+// awaitTurn waits only for calls of the same transfer, and returns false if ctx ends before. Running calls can
+// last for hours, so the first call in the queue waits for them only as long as its patience.
+func (f *Fallback) awaitTurn(ctx context.Context, c *Call, earliest time.Time, patience time.Duration) bool {
 	f.mu.Lock()
-	f.waiting[c] = true
+	f.waiting[c] = time.Now()
 	f.mu.Unlock()
 	for pause.For(ctx, turnInterval) == nil {
 		if c.isRead {
 			reportSlowDown(ctx)
 		}
-		if !time.Now().Before(earliest) && f.takeTurn(c) {
+		if !time.Now().Before(earliest) && f.takeTurn(c, patience) {
 			return true
 		}
 	}
@@ -213,16 +224,17 @@ func (f *Fallback) awaitTurn(ctx context.Context, c *Call, earliest time.Time) b
 }
 
 // takeTurn prefers low offsets, because the client waits for these.
-func (f *Fallback) takeTurn(c *Call) bool {
+func (f *Fallback) takeTurn(c *Call, patience time.Duration) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	ahead := f.running[c.transfer]
 	for other := range f.waiting {
 		if other.transfer == c.transfer && other.offset < c.offset {
-			ahead++
+			ahead, f.waiting[c] = ahead+1, time.Now()
 		}
 	}
-	if c.transfer != nil && ahead >= c.width {
+	//mutate:replace TestRepeatedReadsPassLongStreamsInTurn < patience => < 100*patience
+	if c.transfer != nil && ahead >= c.width && time.Since(f.waiting[c]) < patience {
 		return false
 	}
 	delete(f.waiting, c)

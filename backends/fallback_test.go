@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -121,6 +123,36 @@ func TestFallbackDelaysNoFailover(t *testing.T) {
 		_, err := backends.WithFallback(postponingStore{}, f).Stat(t.Context(), backends.Locator{})
 		if err == nil || time.Since(began) > 0 || !f.IsNarrow() {
 			t.Errorf("%v after %v", err, time.Since(began))
+		}
+	})
+}
+
+func TestRepeatedReadsPassLongStreamsInTurn(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		p, s := newProxiedStore(1)
+		for range 4 {
+			r, err := s.Open(t.Context(), backends.NewLocator("a"), "", 0, 1)
+			testkit.Must(t, err)
+			defer r.Close()
+		}
+		began := time.Now()
+		err := readAtOnce(t.Context(), s, "a", 3)
+		if took := time.Since(began); err != nil || took > 3*backends.DefaultTimeout || p.opens.Load() != 4+3+2 {
+			t.Errorf("%d requests in %v: %v", p.opens.Load(), took, err)
+		}
+	})
+}
+
+func TestEachNarrowTimeIsLoggedOnce(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		_, s := newProxiedStore(10)
+		var log strings.Builder
+		backends.FallbackOf(s).Log = slog.New(slog.NewTextHandler(&log, nil))
+		for want, reads := range []int{10, 48, 48} {
+			testkit.Must(t, readAtOnce(t.Context(), s, "a", reads))
+			if time.Sleep(time.Hour); strings.Count(log.String(), "duration=1m0s") != want {
+				t.Errorf("want %d lines: %s", want, &log)
+			}
 		}
 	})
 }

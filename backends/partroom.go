@@ -4,8 +4,8 @@ import "time"
 
 const (
 	// drainTime limits the parts of an upload to those that the store takes in this time, even if further requests gain
-	// nothing. The client's connection is silent meanwhile, and load balancers often allow 60 s. With a shorter time,
-	// an upload could not try several large parts in a slow store.
+	// nothing. The client's connection is silent meanwhile, and load balancers often allow 60 s. A shorter time would
+	// keep slow stores narrow: at 5 MB/s for each request, a trial with three segments of 64 MiB needs 40 s.
 	drainTime = 50 * time.Second
 	// silentShare is the share of the timeout for which a part may have to wait for its answer.
 	silentShare = 0.7

@@ -43,6 +43,9 @@ func (s *Stores) openStore(ctx context.Context, id string) (origin.Store, error)
 	}
 	s.OnClose(func(context.Context) error { return b.Close() })
 	s.guardLateDeletions(id, b)
+	if f := backends.FallbackOf(b); f != nil {
+		f.Log = s.Log.With("store", id)
+	}
 	place := oc.Place()
 	if oc.Zone != "" {
 		s.places[id] = place
