@@ -42,16 +42,8 @@ type WriteHealth struct {
 	Free, Total int64 // bytes
 }
 
-// A store is nearly full below both limits.
-const (
-	lowFreePercent = 10
-	lowFreeBytes   = 5 << 30
-)
-
-// IsNearlyFull reports whether the next few images may fill the store.
-func (h WriteHealth) IsNearlyFull() bool {
-	return h.HasSpace && h.Free < min(h.Total/100*lowFreePercent, lowFreeBytes)
-}
+// IsNearlyFull reports whether less than a tenth is free. The alert GlimpseStoreNearlyFull has the same limit.
+func (h WriteHealth) IsNearlyFull() bool { return h.HasSpace && float64(h.Free)/float64(h.Total) < 0.1 }
 
 const (
 	writeWatchInterval = 10 * time.Second

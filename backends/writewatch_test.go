@@ -165,3 +165,11 @@ func TestFreeSpaceWarnsBeforeAnUploadFails(t *testing.T) {
 		w.expect(condition{write: backends.ErrFull, total: 1 << 30}, backends.RefusalFull)
 	})
 }
+
+func TestLargeStoreIsNearlyFullWhenItsAlertFires(t *testing.T) {
+	for free, want := range map[int64]bool{7 << 30: true, 10<<30 - 1: true, 10 << 30: false} {
+		if got := (backends.WriteHealth{HasSpace: true, Free: free, Total: 100 << 30}).IsNearlyFull(); got != want {
+			t.Errorf("%d bytes are free: %t", free, got)
+		}
+	}
+}
