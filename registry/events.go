@@ -41,7 +41,8 @@ type Events interface {
 	// returns false if another node is.
 	ClaimTarget(ctx context.Context, target, node string, hold time.Duration) (bool, error)
 	// NextEvents returns the oldest events: at most n, and no more after maxBytes of payloads.
-	NextEvents(ctx context.Context, target string, n int, maxBytes int) ([]Event, error)
+	// It omits the events with a subject in except.
+	NextEvents(ctx context.Context, target string, n, maxBytes int, except ...string) ([]Event, error)
 	// RemoveEvents removes delivered events from the queue of the target.
 	RemoveEvents(ctx context.Context, target string, events []Event) error
 	// TrimEvents drops the oldest events if the queue of the target has more than most.

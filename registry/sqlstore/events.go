@@ -62,10 +62,20 @@ func (db *DB) ClaimTarget(ctx context.Context, target, node string, hold time.Du
 }
 
 // NextEvents returns the oldest events for the target.
-func (db *DB) NextEvents(ctx context.Context, target string, n, maxBytes int) (all []registry.Event, err error) {
+func (db *DB) NextEvents(
+	ctx context.Context, target string, n, maxBytes int, except ...string,
+) (all []registry.Event, err error) {
 	defer db.pool.Observe("next events")()
 	size := 0
-	for c, err := range engine.ReadRows(ctx, db.pool, "SELECT id, event_id, event_type, priority, subject, occurred, payload FROM glimpse_events WHERE target = ? ORDER BY id LIMIT ?", target, n) {
+	query := "SELECT id, event_id, event_type, priority, subject, occurred, payload FROM glimpse_events WHERE target = ?"
+	args := []any{target}
+	for _, subject := range except {
+		args = append(args, subject)
+	}
+	if len(except) > 0 {
+		query += " AND subject NOT IN (?" + strings.Repeat(", ?", len(except)-1) + ")"
+	}
+	for c, err := range engine.ReadRows(ctx, db.pool, query+" ORDER BY id LIMIT ?", append(args, n)...) {
 		if err != nil {
 			return nil, db.pool.Wrap(ctx, "next events", err)
 		}
