@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"glimpse/registry/advice"
 	"glimpse/registry/image"
 )
 
@@ -15,19 +16,31 @@ const AttendInterval = 3 * time.Second
 // ErrPaused is in every reason why a node deletes no stored data. The database records the deletions for later.
 var ErrPaused = image.Errorf(image.Unavailable, "No stored data is deleted")
 
+// PauseError is a reason of ErrPaused.
+type PauseError struct{ advice.Advice }
+
+func (e *PauseError) Error() string { return e.String() }
+func (*PauseError) Unwrap() error   { return ErrPaused }
+
+func paused(remedy string) error {
+	return &PauseError{advice.Advice{Cause: ErrPaused.Error(), Remedy: remedy}}
+}
+
 // The reasons of ErrPaused.
 var (
 	// ErrCopiedDatabase names no command that ends the pause: on a copy, that command would let the node delete the original's data.
-	ErrCopiedDatabase = fmt.Errorf("%w: the database may be a copy, because it belongs to other nodes, which have not stopped cleanly "+
-		"and don't use it. Set registry.url to the original database, or set trial: true to work on a copy. "+
-		`If you have moved or restored the database, or replaced all nodes, see "Copies of the database" in docs/deletion.md`, ErrPaused)
+	ErrCopiedDatabase = paused("the database may be a copy, because it belongs to other nodes, which have not stopped cleanly " +
+		"and don't use it. Set registry.url to the original database, or set trial: true to work on a copy. " +
+		`If you have moved or restored the database, or replaced all nodes, see "Copies of the database" in docs/deletion.md`)
 	// ErrUnconfirmed is ErrCopiedDatabase during the first seconds of a node, while it waits for the others.
 	ErrUnconfirmed = fmt.Errorf("%w", ErrCopiedDatabase)
 	// ErrOtherDatabase replaces ErrCopiedDatabase on a node that knows that it is the one with the copy.
-	ErrOtherDatabase = fmt.Errorf("%w: other nodes of the cluster use another database. Set the same registry.url on all nodes", ErrPaused)
-	ErrHalfLoaded    = fmt.Errorf("%w: the table glimpse_holds or image_locations lacks its rows, as while a dump is loaded. "+
-		"If the holds are lost for good, run: glimpse db claim", ErrPaused)
-	ErrTrial = fmt.Errorf("%w or replaced: this node is a trial (trial: true in its configuration)", ErrPaused)
+	ErrOtherDatabase = paused("other nodes of the cluster use another database. Set the same registry.url on all nodes")
+	ErrHalfLoaded    = paused("the table glimpse_holds or image_locations lacks its rows, as while a dump is loaded. " +
+		"If the holds are lost for good, run: glimpse db claim")
+	ErrTrial error = &PauseError{advice.Advice{
+		Cause: ErrPaused.Error() + " or replaced", Remedy: "this node is a trial (trial: true in its configuration)",
+	}}
 )
 
 // LogLevel returns the level for the reason why a deletion has to be repeated.

@@ -229,7 +229,9 @@ func (c *testCluster) warmUp(t *testing.T) {
 
 func (c *testCluster) problems() (all []string) {
 	for _, n := range c.nodes {
-		all = append(all, n.Problems()...)
+		for _, p := range n.Problems() {
+			all = append(all, p.String())
+		}
 	}
 	return all
 }

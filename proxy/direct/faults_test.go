@@ -125,7 +125,7 @@ func TestUnreachableTargetIsTriedAtGrowingIntervals(t *testing.T) {
 			t.Errorf("within an hour: %+v", s)
 		}
 		want := []Withdrawal{{everybody[0].Prefix, "unreachable"}}
-		if got := n.Withdrawals(); !slices.Equal(got, want) || len(c.problems()) != 1 || !strings.Contains(n.Problems()[0], "port 443") {
+		if got := n.Withdrawals(); !slices.Equal(got, want) || len(c.problems()) != 1 || !strings.Contains(n.Problems()[0].Remedy, "port 443") {
 			t.Errorf("%v, %q", got, c.problems())
 		}
 		n.fault = none

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"glimpse/registry/advice"
 )
 
 const (
@@ -100,16 +102,16 @@ func (l *losses) restrict(s standing, client netip.Addr) standing {
 const LossRemedy = "give the clients, the nodes and the network between them the same MTU, and let ICMP pass"
 
 // problem returns "" without a recent loss.
-func (l *losses) problem(network netip.Prefix) string {
+func (l *losses) problem(network netip.Prefix) advice.Advice {
 	maps.DeleteFunc(l.Clients, func(_ netip.Addr, own loss) bool { return !own.isRecent() })
 	who := someOf(l.Clients)
 	if l.All.isRecent() {
 		who = network.String()
 	} else if len(l.Clients) == 0 {
-		return ""
+		return advice.Advice{}
 	}
-	return fmt.Sprintf("direct downloads to %s pause, because large packets get lost: %s. The node tries again by itself",
-		who, LossRemedy)
+	cause := fmt.Sprintf("direct downloads to %s pause, because large packets get lost", who)
+	return advice.Advice{Cause: cause, Remedy: LossRemedy + ". The node tries again by itself"}
 }
 
 // Delivery receives the bytes of a response that its client has acknowledged, and whether the further bytes are lost. A call

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/google/renameio/v2"
+
+	"glimpse/registry/advice"
 )
 
 // memory is the content of Config.File.
@@ -50,7 +52,7 @@ func (s *Service) save() error {
 func (s *Service) Run(ctx context.Context) {
 	tick := time.NewTicker(travelTime) // a client that stays away causes no event
 	defer tick.Stop()
-	var logged []string
+	var logged []advice.Advice
 	var unsaved error
 	for running := true; running; {
 		select {
@@ -63,7 +65,7 @@ func (s *Service) Run(ctx context.Context) {
 		problems := s.Problems()
 		for _, p := range problems {
 			if !slices.Contains(logged, p) {
-				s.cfg.Log.WarnContext(ctx, "direct downloads don't work", "problem", p)
+				s.cfg.Log.WarnContext(ctx, "direct downloads don't work", "problem", p.String())
 			}
 		}
 		logged = problems

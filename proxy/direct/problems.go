@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/proxy/tally"
+	"glimpse/registry/advice"
 )
 
 // problemTime is the time for which a problem is shown without a further download. Another node may have got the repair.
@@ -19,7 +20,7 @@ const problemTime = time.Hour
 
 // mistake is the reason of the last download from a network, if it is one of mistakes.
 type mistake struct {
-	problem string
+	problem advice.Advice
 	at      time.Time
 }
 
@@ -48,7 +49,8 @@ func (s *Service) count(d Download, network Network, why tally.Reason) {
 	delete(s.mistakes, netip.Prefix{})
 	delete(s.mistakes, network.Prefix)
 	if slices.Contains(mistakes, why) {
-		s.mistakes[network.Prefix] = mistake{subject + " are not redirected, because " + why.Remedy, time.Now()}
+		why.Advice.Cause = subject + " are not redirected, because " + why.Advice.Cause
+		s.mistakes[network.Prefix] = mistake{why.Advice, time.Now()}
 	}
 }
 
@@ -73,7 +75,7 @@ func (s *Service) Withdrawals() (all []Withdrawal) {
 }
 
 // Problems returns the faults that an operator must repair. Each cause is one sentence, which is the same on all nodes with this cause.
-func (s *Service) Problems() (all []string) {
+func (s *Service) Problems() (all []advice.Advice) {
 	s.mu.Lock()
 	for _, m := range s.mistakes {
 		if time.Since(m.at) < problemTime {
@@ -84,29 +86,30 @@ func (s *Service) Problems() (all []string) {
 	s.eachCurrentPath(func(p *path) {
 		all = append(all, p.problem(), p.Losses.problem(p.Network))
 	})
-	all = slices.DeleteFunc(all, func(problem string) bool { return problem == "" })
-	slices.Sort(all)
+	all = slices.DeleteFunc(all, func(a advice.Advice) bool { return a.Cause == "" })
+	slices.SortFunc(all, func(a, b advice.Advice) int { return strings.Compare(a.String(), b.String()) })
 	return slices.Compact(all)
 }
 
-func (p *path) problem() string {
+func (p *path) problem() (a advice.Advice) {
 	_, port, _ := net.SplitHostPort(p.Address)
+	none := "the node gets no direct downloads from " + p.Network.String() + ", because "
 	switch {
 	case p.doubts() > 0:
-		return fmt.Sprintf("the node gets no direct downloads from %s, because %s did not trust its certificate: "+
-			"give listen.tls a certificate of another CA, or make the clients trust this CA, %s", p.Network, someOf(p.Refusers), retryRemedy)
+		a.Cause = none + someOf(p.Refusers) + " did not trust its certificate"
+		a.Remedy = "give listen.tls a certificate of another CA, or make the clients trust this CA, " + retryRemedy
 	case p.reach() < untried && p.Reached:
-		return fmt.Sprintf("direct downloads from %s pause, because the node has answered them with errors: "+
-			"repair what its access log shows", p.Network)
+		a.Cause = fmt.Sprintf("direct downloads from %s pause, because the node has answered them with errors", p.Network)
+		a.Remedy = "repair what its access log shows"
 	case p.reach() < untried:
-		return fmt.Sprintf("the node gets no direct downloads from %s, because %s did not arrive: "+
-			"open its port %s in the firewall, or correct cluster.advertise.api. The node tries again by itself, "+
-			"and at once after glimpse cluster retry-direct", p.Network, someOf(p.Paused), port)
+		a.Cause = none + someOf(p.Paused) + " did not arrive"
+		a.Remedy = "open its port " + port + " in the firewall, or correct cluster.advertise.api. " +
+			"The node tries again by itself, and at once after glimpse cluster retry-direct"
 	case len(p.Refusers) > 0:
-		return fmt.Sprintf("%s gets no direct downloads, because it did not trust the certificate of the node: "+
-			"make the client trust the CA, %s", someOf(p.Refusers), retryRemedy)
+		a.Cause = someOf(p.Refusers) + " gets no direct downloads, because it did not trust the certificate of the node"
+		a.Remedy = "make the client trust the CA, " + retryRemedy
 	}
-	return ""
+	return a
 }
 
 // someOf names one of the clients, always the same one.

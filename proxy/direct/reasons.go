@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"glimpse/proxy/tally"
+	"glimpse/registry/advice"
 )
 
 const (
@@ -30,48 +31,35 @@ var (
 	}
 )
 
+func newMistake(name, cause, remedy string) tally.Reason {
+	a := advice.Advice{Cause: cause, Remedy: remedy}
+	return tally.Reason{Name: name, Remedy: a.String(), Advice: a}
+}
+
 // Mistakes of the configuration. They don't end by themselves, so the first download proves them.
 var (
-	untrustedProxy = tally.Reason{
-		Name: "untrusted_proxy",
-		Remedy: "log.trusted_proxies lacks the load balancer: add the address from which it connects to the nodes, " +
-			"which is usually not its virtual address",
-	}
-	noForwardedFor = tally.Reason{
-		Name:   "no_forwarded_for",
-		Remedy: "the load balancer does not name the client: let it add X-Forwarded-For (HAProxy: mode http and option forwardfor)",
-	}
-	trustedHeaders = tally.Reason{
-		Name:   "trusted_headers",
-		Remedy: "with auth.mode trusted-headers, only the proxy may send requests: use keystone, or remove api.direct_downloads",
-	}
-	unknownZone = tally.Reason{
-		Name:   "unknown_zone",
-		Remedy: "no node has the zone of the entry in api.direct_downloads: compare it with node.zone, or start the nodes of this zone",
-	}
-	unknownScheme = tally.Reason{
-		Name:   "unknown_scheme",
-		Remedy: "the scheme of the clients is unknown: let the load balancer set X-Forwarded-Proto. Or, " + plainRemedy,
-	}
-	noTLS = tally.Reason{
-		Name:   "no_tls",
-		Remedy: "the clients use TLS, which only the load balancer has: set listen.tls on the nodes",
-	}
-	unusableCertificate = tally.Reason{
-		Name: "unusable_certificate",
-		Remedy: "clients can't use listen.tls: it needs no client_ca, and a server certificate that is valid now and for the address " +
-			"of the node. If the certificate has only a name, write this name into cluster.advertise.api",
-	}
-	onlyTLS = tally.Reason{
-		Name: "only_tls",
-		Remedy: "the clients use plain HTTP, and the nodes offer them only TLS: if the clients trust the CA of the nodes, " +
-			"add scheme: https to their entry of api.direct_downloads",
-	}
-	noAddress = tally.Reason{
-		Name: "no_address",
-		Remedy: "the nodes know no address that clients reach: set cluster.advertise.api, and listen on that address. " +
-			"A node on 127.0.0.1 behind a proxy, such as Kolla's glance_tls_proxy, can't get direct downloads",
-	}
+	untrustedProxy = newMistake("untrusted_proxy", "log.trusted_proxies lacks the load balancer",
+		"add the address from which it connects to the nodes, "+
+			"which is usually not its virtual address")
+	noForwardedFor = newMistake("no_forwarded_for", "the load balancer does not name the client",
+		"let it add X-Forwarded-For (HAProxy: mode http and option forwardfor)")
+	trustedHeaders = newMistake("trusted_headers", "with auth.mode trusted-headers, only the proxy may send requests",
+		"use keystone, or remove api.direct_downloads")
+	unknownZone = newMistake("unknown_zone", "no node has the zone of the entry in api.direct_downloads",
+		"compare it with node.zone, or start the nodes of this zone")
+	unknownScheme = newMistake("unknown_scheme", "the scheme of the clients is unknown",
+		"let the load balancer set X-Forwarded-Proto. Or, "+plainRemedy)
+	noTLS = newMistake("no_tls", "the clients use TLS, which only the load balancer has",
+		"set listen.tls on the nodes")
+	unusableCertificate = newMistake("unusable_certificate", "clients can't use listen.tls",
+		"it needs no client_ca, and a server certificate that is valid now and for the address "+
+			"of the node. If the certificate has only a name, write this name into cluster.advertise.api")
+	onlyTLS = newMistake("only_tls", "the clients use plain HTTP, and the nodes offer them only TLS",
+		"if the clients trust the CA of the nodes, "+
+			"add scheme: https to their entry of api.direct_downloads")
+	noAddress = newMistake("no_address", "the nodes know no address that clients reach",
+		"set cluster.advertise.api, and listen on that address. "+
+			"A node on 127.0.0.1 behind a proxy, such as Kolla's glance_tls_proxy, can't get direct downloads")
 
 	mistakes = []tally.Reason{
 		untrustedProxy, noForwardedFor, trustedHeaders, unknownZone, unknownScheme, noTLS, unusableCertificate, onlyTLS, noAddress,

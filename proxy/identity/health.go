@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"glimpse/registry/advice"
 	"glimpse/registry/pause"
 )
 
@@ -26,11 +27,14 @@ type rejection struct {
 	advice   string // tells the operator which settings to check
 }
 
-func (r *rejection) Error() string {
+func (r *rejection) Error() string { return r.describe().String() }
+
+func (r *rejection) describe() advice.Advice {
+	cause := "Keystone does not let this node validate tokens (status %d)"
 	if r.login {
-		return fmt.Sprintf("Keystone refuses the login of this node with status %d: check %s", r.status, r.advice)
+		cause = "Keystone refuses the login of this node with status %d"
 	}
-	return fmt.Sprintf("Keystone does not let this node validate tokens (status %d): check %s", r.status, r.advice)
+	return advice.Advice{Cause: fmt.Sprintf(cause, r.status), Remedy: "check " + r.advice}
 }
 
 // isRejection reports whether Keystone has decided. A proxy in front of it can send any other error status.
@@ -39,16 +43,16 @@ func isRejection(status int) bool {
 }
 
 func newLoginRejection(status int, c KeystoneConfig) *rejection {
-	advice := "auth.keystone.username, password, user_domain_name, project_name and project_domain_name, and that the user has a role in the project"
+	keys := "auth.keystone.username, password, user_domain_name, project_name and project_domain_name, and that the user has a role in the project"
 	if c.ApplicationCredentialID != "" {
-		advice = "auth.keystone.application_credential_id and application_credential_secret"
+		keys = "auth.keystone.application_credential_id and application_credential_secret"
 	}
-	return &rejection{login: true, status: status, advice: advice}
+	return &rejection{login: true, status: status, advice: keys}
 }
 
 // Ready reports whether the node can authenticate requests. reason says what is wrong, also during an outage that
-// OutageGrace still covers; "": nothing.
-func (k *KeystoneAuth) Ready() (ok bool, reason string) { return k.validator.ready(time.Now()) }
+// OutageGrace still covers.
+func (k *KeystoneAuth) Ready() (ok bool, reason advice.Advice) { return k.validator.ready(time.Now()) }
 
 // IsRefused reports whether the reason of Ready is a refusal by Keystone, and no outage.
 func (k *KeystoneAuth) IsRefused() bool {
@@ -58,27 +62,30 @@ func (k *KeystoneAuth) IsRefused() bool {
 	return refused
 }
 
-func (v *validator) ready(now time.Time) (ok bool, reason string) {
+func (v *validator) ready(now time.Time) (ok bool, reason advice.Advice) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.readyLocked(now)
 }
 
-func (v *validator) readyLocked(now time.Time) (ok bool, reason string) {
+func (v *validator) readyLocked(now time.Time) (ok bool, reason advice.Advice) {
 	var r *rejection
 	switch {
 	case v.outageErr == nil && v.hasAnswered:
-		return true, ""
+		return true, reason
 	case v.outageErr == nil:
-		return false, "the first login to Keystone is still running"
+		return false, advice.Advice{Cause: "the first login to Keystone is still running"}
 	case errors.As(v.outageErr, &r):
-		return !r.login && now.Sub(v.lastFailure) >= validationTrialDelay, r.Error()
+		return !r.login && now.Sub(v.lastFailure) >= validationTrialDelay, r.describe()
 	}
-	reason = "Keystone has not validated tokens since " + v.outageStart.UTC().Format(time.RFC3339)
+	reason.Cause = "Keystone has not validated tokens since " + v.outageStart.UTC().Format(time.RFC3339)
 	if v.hasAnswered && now.Sub(v.outageStart) < v.grace {
-		return true, reason + "; known tokens stay valid for auth.keystone.outage_grace: restore Keystone or the network to it"
+		reason.Cause += "; known tokens stay valid for auth.keystone.outage_grace"
+		reason.Remedy = "restore Keystone or the network to it"
+		return true, reason
 	}
-	return false, reason + ": check auth.keystone.auth_url and cafile, and Keystone; the log of this node has the error"
+	reason.Remedy = "check auth.keystone.auth_url and cafile, and Keystone; the log of this node has the error"
+	return false, reason
 }
 
 // CheckConnection returns an error if Keystone does not answer a request without a token.

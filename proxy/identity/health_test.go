@@ -30,7 +30,7 @@ func waitForReady(t *testing.T, k *KeystoneAuth, want bool, text string) {
 	t.Helper()
 	testkit.Eventually(t, func() (bool, string) {
 		ok, reason := k.Ready()
-		return ok == want && strings.Contains(reason, text), fmt.Sprintf("ready is %v because of %q, want %v because of %q", ok, reason, want, text)
+		return ok == want && strings.Contains(reason.String(), text), fmt.Sprintf("ready is %v because of %q, want %v because of %q", ok, reason, want, text)
 	})
 }
 
@@ -41,7 +41,7 @@ func TestWrongPasswordIsReportedUntilKeystoneAcceptsIt(t *testing.T) {
 	c := f.config()
 	c.Password, c.Log = "created later", slog.New(slog.NewTextHandler(&log, nil))
 	k := newAuth(t, c)
-	if ok, reason := k.Ready(); ok || reason == "" {
+	if ok, reason := k.Ready(); ok || reason.String() == "" {
 		t.Errorf("before the first login: %v %q", ok, reason)
 	}
 	startWatchLogin(t, k)
@@ -72,7 +72,7 @@ func TestNewCredentialsAreUsedImmediately(t *testing.T) {
 	if err := k.CheckLogin(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if ok, reason := k.Ready(); !ok || reason != "" {
+	if ok, reason := k.Ready(); !ok || reason.String() != "" {
 		t.Errorf("%v %q", ok, reason)
 	}
 	c.Password = "wr0ng"
@@ -118,7 +118,7 @@ func TestServiceUserWithoutRoleIsNotReady(t *testing.T) {
 	f.setHandler(nil)
 	// Every user may validate their own token, so this success does not count.
 	testkit.Must(t, k.CheckLogin(t.Context()))
-	if ok, reason := k.Ready(); ok || !strings.Contains(reason, "role") {
+	if ok, reason := k.Ready(); ok || !strings.Contains(reason.String(), "role") {
 		t.Errorf("%v %q", ok, reason)
 	}
 	// Only a request can show whether the user has the role now.
@@ -129,7 +129,7 @@ func TestServiceUserWithoutRoleIsNotReady(t *testing.T) {
 	if _, err := authenticate(t, k, Request{Token: "b"}); err != nil {
 		t.Error(err)
 	}
-	if ok, reason := k.Ready(); !ok || reason != "" {
+	if ok, reason := k.Ready(); !ok || reason.String() != "" {
 		t.Errorf("%v %q", ok, reason)
 	}
 }
@@ -157,7 +157,7 @@ func TestNodeStaysReadyDuringOutageGrace(t *testing.T) {
 		{"a node that knows no token yet", never, 0, false},
 	} {
 		ok, reason := c.k.validator.ready(time.Now().Add(c.in))
-		if ok != c.want || !strings.Contains(reason, "has not validated tokens since") || strings.Contains(reason, "127.0.0.1") {
+		if ok != c.want || !strings.Contains(reason.String(), "has not validated tokens since") || strings.Contains(reason.String(), "127.0.0.1") {
 			t.Errorf("%s: %v %q", c.name, ok, reason)
 		}
 	}

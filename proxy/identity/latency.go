@@ -3,6 +3,8 @@ package identity
 import (
 	"errors"
 	"time"
+
+	"glimpse/registry/advice"
 )
 
 const (
@@ -45,8 +47,8 @@ func isTrouble(start time.Time, err error) bool {
 
 // Condition says how well Keystone works for this node.
 type Condition struct {
-	Failure   string // the reason of Ready, if the last request has failed
-	IsOverdue bool   // requests wait, and no answer comes
+	Failure   advice.Advice // the reason of Ready, if the last request has failed
+	IsOverdue bool          // requests wait, and no answer comes
 	IsSlow    bool
 }
 

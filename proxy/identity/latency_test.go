@@ -37,7 +37,7 @@ func TestIdleNodeNoticesSilentAndSlowKeystone(t *testing.T) {
 		if c := after(time.Hour, 33*time.Second); c != (Condition{IsOverdue: true}) {
 			t.Errorf("silent, before the timeout: %+v", c)
 		}
-		if c := after(time.Hour, 10*time.Second); c.Failure == "" {
+		if c := after(time.Hour, 10*time.Second); c.Failure.String() == "" {
 			t.Errorf("silent: %+v", c)
 		}
 		if c := after(0, 15*time.Second); c != (Condition{}) {
@@ -66,7 +66,7 @@ func TestAnswerWithoutTokenHidesNoFailedValidation(t *testing.T) {
 		for range 5 {
 			_, err := k.validator.validate(t.Context(), "token", "")
 			time.Sleep(20 * time.Second)
-			if c := k.Condition(); c.Failure == "" {
+			if c := k.Condition(); c.Failure.String() == "" {
 				t.Fatalf("%+v after %v", c, err)
 			}
 		}

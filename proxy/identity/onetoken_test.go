@@ -98,7 +98,7 @@ func TestFaultsThatProbesMissAreNamed(t *testing.T) {
 				checkKind(t, err, image.Unavailable)
 			}
 			time.Sleep(validationTrialDelay / 2)
-			if k.Condition().Failure == "" {
+			if k.Condition().Failure.String() == "" {
 				t.Errorf("no failure after %+v", f)
 			}
 		})

@@ -113,7 +113,7 @@ func TestTokensOfRealKeystoneAreValidated(t *testing.T) {
 	withoutRole := newAuth(t, byCredential)
 	_, err = authenticate(t, withoutRole, Request{Token: service})
 	checkKind(t, err, image.Unavailable)
-	if ok, reason := withoutRole.Ready(); ok || !strings.Contains(reason, "role service or admin") {
+	if ok, reason := withoutRole.Ready(); ok || !strings.Contains(reason.String(), "role service or admin") {
 		t.Errorf("without the role: %v %q", ok, reason)
 	}
 	if _, err := authenticate(t, newAuth(t, byCredential), Request{Token: restricted, Method: "GET", Path: "/v2/images/1"}); err != nil {
@@ -132,7 +132,7 @@ func TestTokensOfRealKeystoneAreValidated(t *testing.T) {
 	k = newAuth(t, c)
 	_, err = authenticate(t, k, Request{Token: service})
 	checkKind(t, err, image.Unavailable)
-	if ok, reason := k.Ready(); ok || !strings.Contains(reason, "check auth.keystone.username") {
+	if ok, reason := k.Ready(); ok || !strings.Contains(reason.String(), "check auth.keystone.username") {
 		t.Errorf("with a wrong password: %v %q", ok, reason)
 	}
 }

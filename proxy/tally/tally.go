@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"glimpse/registry/advice"
 )
 
 // Reason says why a download has not used a feature.
@@ -14,6 +16,8 @@ type Reason struct {
 	Remedy string `json:"remedy"` // the cause and what an operator can do, without a full stop
 	// Expected is set if the feature is not meant for such downloads. They count in no share, and raise no alarm.
 	Expected bool `json:"expected,omitempty"`
+	// Advice has the two parts of Remedy if the reason is also a problem of the status.
+	Advice advice.Advice `json:"-"`
 }
 
 // Skipped counts the downloads with one reason.

@@ -11,7 +11,7 @@ func (s State) diskProblems() (all []Problem) {
 		})
 	}
 	if s.DiskFull {
-		all = append(all, FromSentence(CacheDiskFull, DiskFullText))
+		all = append(all, Problem{Kind: CacheDiskFull, Cause: diskFullCause, Remedy: diskFullRemedy})
 	}
 	if s.DiskFault != disk.Healthy && (!s.DiskFull || s.DiskFault != disk.Full) {
 		effect := ", and downloads continue without it"

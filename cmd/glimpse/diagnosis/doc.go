@@ -2,8 +2,8 @@
 // type Problem.
 //
 //	Table            the level, the headline and the alert of each kind.
-//	Tracker          all problems of one node, and their beginnings and ends. Parts register with it.
-//	State.Problems   those that explain each other: outages, disks, failed transfers and services.
+//	State.Problems   all problems of one node.
+//	Tracker          their beginnings and ends.
 //	Comparison       the differences between nodes: settings, stores, database, folders, clocks, paths.
 //	List             the problems of all nodes, with one entry for each cause.
 //

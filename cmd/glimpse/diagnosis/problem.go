@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"glimpse/registry/advice"
 )
 
 // Problem is one cause that an operator must repair. Its texts contain no secrets.
@@ -20,21 +22,16 @@ type Problem struct {
 	Remedy  string `json:"remedy,omitempty"`
 }
 
-// FromSentence returns the problem that another package has described. Text returns the same sentence.
-func FromSentence(kind Kind, sentence string) Problem {
-	if cause, remedy, _ := strings.Cut(sentence, ": "); remedy != "" {
-		return Problem{Kind: kind, Cause: cause, Remedy: remedy}
+// problems returns the faults that another package has described.
+func (k Kind) problems(faults ...advice.Advice) (all []Problem) {
+	for _, a := range faults {
+		all = append(all, Problem{Kind: k, Cause: a.Cause, Remedy: a.Remedy})
 	}
-	return Problem{Kind: kind, Cause: sentence}
+	return all
 }
 
 // Text returns the problem as one sentence.
-func (p Problem) Text() string {
-	if p.Remedy == "" {
-		return p.Cause
-	}
-	return p.Cause + ": " + p.Remedy
-}
+func (p Problem) Text() string { return advice.Advice{Cause: p.Cause, Remedy: p.Remedy}.String() }
 
 // Texts returns the sentences of the problems.
 func Texts(all []Problem) (texts []string) {

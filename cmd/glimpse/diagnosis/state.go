@@ -10,20 +10,21 @@ import (
 	"glimpse/cachestore/disk"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
+	"glimpse/registry/advice"
 	"glimpse/registry/periodic"
 )
 
 // Health is the result of the health checks of a node. Its problems contain no addresses.
 type Health struct {
-	OutOfService    string    // Glance's text for the reason; "": the node is in service
-	Registry        string    // its name in sentences; "": the database
-	RegistryOutage  time.Time // its start; zero: the registry answers
-	RefusesLogin    bool      // the cause of the outage
-	NoQuorum        bool      // the cause of the outage
-	ReadOnly        bool      // the database answers, and refuses writes
-	Keystone        string    // the sentence of identity.KeystoneAuth.Ready
-	KeystoneRefuses bool      // Keystone answers, and refuses the node
-	KeystoneStarts  bool      // the first login has neither succeeded nor failed
+	OutOfService    string        // Glance's text for the reason; "": the node is in service
+	Registry        string        // its name in sentences; "": the database
+	RegistryOutage  time.Time     // its start; zero: the registry answers
+	RefusesLogin    bool          // the cause of the outage
+	NoQuorum        bool          // the cause of the outage
+	ReadOnly        bool          // the database answers, and refuses writes
+	Keystone        advice.Advice // see identity.KeystoneAuth.Ready
+	KeystoneRefuses bool          // Keystone answers, and refuses the node
+	KeystoneStarts  bool          // the first login has neither succeeded nor failed
 	Stores          []origin.Verdict
 }
 
@@ -61,8 +62,8 @@ func (h Health) Problems() (all []Problem) {
 	if !h.RegistryOutage.IsZero() {
 		all = append(all, h.outageProblem())
 	}
-	if h.Keystone != "" {
-		p := FromSentence(KeystoneUnavailable, h.Keystone)
+	if h.Keystone.Cause != "" {
+		p := KeystoneUnavailable.problems(h.Keystone)[0]
 		if h.KeystoneRefuses {
 			p.Subject = "auth.keystone"
 		}
@@ -100,30 +101,35 @@ type State struct {
 	PolicyFault       string     // see policyfiles.Rules.Fault
 	RecordsTimeOut    bool       // see history.Log.RecordsTimeOut
 	HasDamagedImages  bool
-	DeletionPause     error    // a registry.ErrPaused; nil: the node may delete
-	OnlyCopies        []string // sentences
+	DeletionPause     error // a registry.PauseError; nil: the node may delete
+	OnlyCopies        []advice.Advice
+	DirectDownloads   []advice.Advice
+	Undecryptable     string // the id of an image whose location stops all deletions
+	Crashes           []time.Time
+	Certificates      []Expiry
 	Services          []periodic.Status
 	Compared          []Problem // see Comparison.Problems
 }
 
-// DiskFullText has no numbers, so that the status page shows it once for all nodes.
-const DiskFullText = "other files leave the disk cache less than half of its size: " +
-	"free space in the file system of cache.disk.path, or set a smaller cache.disk.size"
-
-// The problem of a node at its limit of open files.
+// The log and glimpse doctor share these texts. They have no numbers, so that the status shows them once for all nodes.
 const (
+	diskFullCause   = "other files leave the disk cache less than half of its size"
+	diskFullRemedy  = "free space in the file system of cache.disk.path, or set a smaller cache.disk.size"
+	DiskFullText    = diskFullCause + ": " + diskFullRemedy
+	openFilesCause  = "too many open files make new connections of clients wait"
 	OpenFilesRemedy = "raise the limit (LimitNOFILE in systemd) well above three times limits.max_connections"
-	OpenFilesText   = "too many open files make new connections of clients wait: " + OpenFilesRemedy
+	OpenFilesText   = openFilesCause + ": " + OpenFilesRemedy
 )
 
-// Problems returns the problems of the state. The first one is the reason if the node serves no requests.
+// Problems returns all problems of the node. The first one is the reason if the node serves no requests.
+// Each problem has its level, so that other nodes need not know its kind.
 func (s State) Problems() []Problem {
 	all := append(s.Health.Problems(), s.Dependencies.problems()...)
 	if s.OutOfService == DisabledByFile {
 		all[0].Remedy = "remove the file that api.disable_by_file_path names"
 	}
 	all = slices.Concat(all, s.diskProblems(), s.storeProblems())
-	all = slices.Concat(all, s.pauseProblems(), FromSentences(OnlyCopyAbsent, s.OnlyCopies))
+	all = slices.Concat(all, s.pauseProblems(), OnlyCopyAbsent.problems(s.OnlyCopies...))
 	if s.RecordsTimeOut && s.Registry == "" && !s.DatabaseDown && !s.ExplainsFailures() {
 		all = append(all, Problem{
 			Kind: SlowAnswers, Subject: "records", Level: Failing,
@@ -132,7 +138,7 @@ func (s State) Problems() []Problem {
 		})
 	}
 	if s.LacksFiles {
-		all = append(all, FromSentence(OpenFiles, OpenFilesText))
+		all = append(all, Problem{Kind: OpenFiles, Cause: openFilesCause, Remedy: OpenFilesRemedy})
 	}
 	if s.PolicyFault != "" {
 		all = append(all, Problem{
@@ -145,21 +151,25 @@ func (s State) Problems() []Problem {
 			Kind: TransfersFail, Cause: "downloads, uploads or copies keep failing", Remedy: "glimpse transfers --outcome failed shows the causes",
 		})
 	}
-	return slices.Concat(all, s.serviceProblems(), s.Compared)
+	if id := s.Undecryptable; id != "" {
+		all = append(all, Problem{
+			Kind: DeletionPaused, Subject: id,
+			Cause:  "no stored data is deleted, because the node can't decrypt a location of the image " + id,
+			Remedy: "set api.metadata_encryption_key to the key of this location, or delete this image",
+		})
+	}
+	all = slices.Concat(all, s.serviceProblems(), s.Compared, CrashProblems(s.Crashes), ExpiryProblems(s.Certificates),
+		DirectDownloadsFail.problems(s.DirectDownloads...))
+	for i, p := range all {
+		all[i].Level = p.Level.Or(p.Kind)
+	}
+	return all
 }
 
 // ExplainsFailures reports whether the node has a problem that makes transfers fail.
 func (s State) ExplainsFailures() bool {
 	all := slices.Concat(s.Health.Problems(), s.Dependencies.problems(), s.storeProblems())
 	return len(s.OnlyCopies) > 0 || slices.ContainsFunc(all, func(p Problem) bool { return p.Kind.FailsUsers() })
-}
-
-// FromSentences is FromSentence for several sentences.
-func FromSentences(kind Kind, sentences []string) (all []Problem) {
-	for _, s := range sentences {
-		all = append(all, FromSentence(kind, s))
-	}
-	return all
 }
 
 func (s State) storeProblems() (all []Problem) {
@@ -182,13 +192,13 @@ func (s State) storeProblems() (all []Problem) {
 }
 
 func (s State) pauseProblems() []Problem {
-	switch err := s.DeletionPause; {
-	case err == nil, s.ReadOnly && errors.Is(err, registry.ErrCopiedDatabase): // no owner can admit a new node there
+	switch err, isPaused := errors.AsType[*registry.PauseError](s.DeletionPause); {
+	case !isPaused, s.ReadOnly && errors.Is(err, registry.ErrCopiedDatabase): // no owner can admit a new node there
 		return nil
 	case errors.Is(err, registry.ErrTrial):
-		return []Problem{FromSentence(Trial, err.Error())}
+		return Trial.problems(err.Advice)
 	case !errors.Is(err, registry.ErrOtherDatabase):
-		return []Problem{FromSentence(DeletionPaused, err.Error())}
+		return DeletionPaused.problems(err.Advice)
 	case slices.ContainsFunc(s.Compared, func(p Problem) bool { return p.Kind == OtherDatabase }):
 		return nil
 	}

@@ -13,6 +13,7 @@ import (
 	"glimpse/cachestore/disk"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry"
+	"glimpse/registry/advice"
 	"glimpse/registry/periodic"
 )
 
@@ -64,7 +65,7 @@ func TestStateNamesKindAndRemedy(t *testing.T) {
 		{State{DiskFault: disk.Full, DiskFull: true}, CacheDiskFull, "free space"},
 		{State{DataFault: disk.Full}, DataFolderFails, "data_dir"},
 		{State{HasDamagedImages: true}, ImagesDamaged, "glimpse db check"},
-		{State{OnlyCopies: []string{"node a does not run: start this node"}}, OnlyCopyAbsent, "start this node"},
+		{State{OnlyCopies: []advice.Advice{{Cause: "node a", Remedy: "start this node"}}}, OnlyCopyAbsent, "start this node"},
 		{State{DeletionPause: registry.ErrCopiedDatabase}, DeletionPaused, "registry.url"},
 		{State{DeletionPause: registry.ErrHalfLoaded}, DeletionPaused, "glimpse_holds"},
 		{State{DeletionPause: registry.ErrOtherDatabase}, OtherDatabase, "registry.url"},
@@ -73,5 +74,12 @@ func TestStateNamesKindAndRemedy(t *testing.T) {
 		if got := c.state.Problems(); len(got) != 1 || got[0].Kind != c.kind || !strings.Contains(got[0].Remedy, c.remedy) {
 			t.Errorf("%s: %+v", c.kind, got)
 		}
+	}
+}
+
+func TestColonInCauseBeginsNoRemedy(t *testing.T) {
+	fault := advice.Advice{Cause: "node rack: 1 does not run", Remedy: "start it"}
+	if got := (State{OnlyCopies: []advice.Advice{fault}}).Problems()[0]; got.Cause != fault.Cause {
+		t.Errorf("%+v", got)
 	}
 }

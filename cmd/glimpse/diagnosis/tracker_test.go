@@ -7,13 +7,12 @@ import (
 
 	"glimpse/backends"
 	"glimpse/proxy/origin"
+	"glimpse/registry/advice"
 )
 
 func TestTrackerNoticesEachBeginningAndEndOnce(t *testing.T) {
 	full := func(store, cause string) Problem { return Problem{Kind: StoreFull, Subject: store, Cause: cause} }
 	var tracker Tracker
-	var reported []Problem
-	tracker.Register(func() []Problem { return reported })
 	for i, step := range []struct {
 		problems []Problem
 		want     string
@@ -26,8 +25,7 @@ func TestTrackerNoticesEachBeginningAndEndOnce(t *testing.T) {
 		{nil, "[] [a4]"},
 		{nil, "[] []"},
 	} {
-		reported = step.problems
-		begun, ended := tracker.Changes(tracker.Problems(State{}))
+		begun, ended := tracker.Changes(State{Compared: step.problems}.Problems())
 		if got := fmt.Sprint(Texts(begun), Texts(ended)); got != step.want {
 			t.Errorf("step %d: %s, want %s", i, got, step.want)
 		}
@@ -39,6 +37,7 @@ func TestLevelFollowsTheEffectOnUsers(t *testing.T) {
 	detour := origin.Verdict{Reads: origin.Fails, Detoured: true}
 	noUploads := detour
 	noUploads.Writes = backends.WriteHealth{Fails: true}
+	first := advice.Advice{Cause: "runs"}
 	past, soon := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
 	for name, c := range map[string]struct {
 		state        State
@@ -50,16 +49,15 @@ func TestLevelFollowsTheEffectOnUsers(t *testing.T) {
 		"detour":                    {State{Health: store(detour)}, nil, Attention},
 		"detour without uploads":    {State{Health: store(noUploads)}, nil, Failing},
 		"detour that does not help": {State{Health: store(detour), TransfersFail: true}, nil, Failing},
-		"first login":               {State{Health: Health{Keystone: "runs", KeystoneStarts: true}}, nil, Attention},
+		"first login":               {State{Health: Health{Keystone: first, KeystoneStarts: true}}, nil, Attention},
 		"small cache":               {State{CacheTooSmall: true}, nil, Attention},
 		"small cache on full disk":  {State{CacheTooSmall: true, DiskFull: true}, nil, Attention},
 		"listener expires":          {State{}, []Expiry{{"listen.tls.cert", soon}}, Attention},
 		"listener has expired":      {State{}, []Expiry{{"listen.tls.cert", past}}, Failing},
 		"other file has expired":    {State{}, []Expiry{{"listen.ops_tls.cert", past}}, Attention},
 	} {
-		var tracker Tracker
-		tracker.Register(func() []Problem { return ExpiryProblems(c.certificates) })
-		if got := tracker.Problems(c.state); len(got) != 1 || got[0].Level != c.want {
+		c.state.Certificates = c.certificates
+		if got := c.state.Problems(); len(got) != 1 || got[0].Level != c.want {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}

@@ -153,7 +153,8 @@ func (p Parts) findDoubtfulSettings(ctx context.Context, c config.Config, r *Rep
 	p.Warn(ctx, c, mistakes, r.NotesLog())
 	WarnOfZonedStores(ctx, c, mistakes)
 	for _, text := range c.Warnings {
-		r.Add(diagnosis.FromSentence(SettingDoubtful, text))
+		cause, remedy := splitSentence(text)
+		r.Find(SettingDoubtful, "", cause, remedy)
 	}
 	findOpenKeys(c, isInContainer(), r)
 	files, clients := delivery.FileLimit()

@@ -43,17 +43,17 @@ func (n *Node) servesNewCallers() bool {
 	reachable, _ := n.health.database()
 	k := n.keystoneCondition()
 	//mutate:replace TestNodeWithoutDatabaseIsNoTarget reachable && => (reachable || true) &&
-	//mutate:replace TestNodeWithoutKeystoneIsNoTarget k.Failure == "" => true
-	return reachable && !n.db.IsSlow() && k.Failure == "" && !k.IsOverdue
+	//mutate:replace TestNodeWithoutKeystoneIsNoTarget k.Failure.Cause == "" => true
+	return reachable && !n.db.IsSlow() && k.Failure.Cause == "" && !k.IsOverdue
 }
 
 // describeDependencies adds the faults of the database and of Keystone that the health checks leave out.
 func (n *Node) describeDependencies(s *diagnosis.State) {
 	k := n.keystoneCondition()
-	if s.Keystone == "" { // in front of another Image service
+	if s.Keystone.Cause == "" { // in front of another Image service
 		s.Keystone = k.Failure
 	}
-	s.KeystoneStarts = s.Keystone != "" && k.Failure == ""
+	s.KeystoneStarts = s.Keystone.Cause != "" && k.Failure.Cause == ""
 	s.Dependencies = diagnosis.Dependencies{
 		DatabaseFull: n.db.IsFull(), DatabaseSlow: n.db.IsSlow(), KeystoneSlow: k.IsSlow,
 		WritesHang: !s.DatabaseDown && n.cluster != nil && n.cluster.heartbeat.Hangs(),

@@ -87,7 +87,7 @@ func (s statusSource) registerDiagnosis() {
 		found, notTested := s.problems.comparison.Check(ctx)
 		ready, state := s.problems.state()
 		state.Compared = found
-		return json.Marshal(status.Check{Ready: ready, Problems: n.tracker.Problems(state), NotTested: notTested})
+		return json.Marshal(status.Check{Ready: ready, Problems: state.Problems(), NotTested: notTested})
 	}
 	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) {
 		handleCommand(mux, opsapi.DiagnosisPath, func(ctx context.Context, _ struct{}) (any, error) { return n.status.Diagnose(ctx), nil })

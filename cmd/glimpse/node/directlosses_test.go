@@ -55,7 +55,7 @@ func TestLostLargePacketsFailNoDownloadOfNova(t *testing.T) {
 			if got := nova.boot(file, cert); got != "balancer" {
 				t.Errorf("%s: %s serves the repetition", name, got)
 			}
-			if p := n.direct.Problems(); len(p) != 1 || !strings.Contains(p[0], "large packets") {
+			if p := n.direct.Problems(); len(p) != 1 || !strings.Contains(p[0].Cause, "large packets") {
 				t.Errorf("%s: %q", name, p)
 			}
 		})

@@ -14,7 +14,6 @@ import (
 	"glimpse/cachestore/auditing"
 	"glimpse/cluster/placement"
 	"glimpse/cmd/glimpse/config"
-	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/internal/activity"
 	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/cmd/glimpse/internal/policyfiles"
@@ -85,7 +84,6 @@ type Node struct {
 	opsRoutes  []func(*http.ServeMux) // further requests of ops
 	monitoring *opsServer             // nil: no such listener
 	health     health
-	tracker    diagnosis.Tracker
 	status     *status.Collector
 	program    programInfo
 

@@ -15,6 +15,7 @@ import (
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/consistency"
 	"glimpse/proxy/origin"
+	"glimpse/registry/advice"
 	"glimpse/registry/pause"
 )
 
@@ -29,7 +30,7 @@ const (
 type ownFiles struct {
 	node    *Node
 	stores  *origin.Stores
-	missing atomic.Pointer[[]string] // one text for each node that has the only copy of images and does not run
+	missing atomic.Pointer[[]advice.Advice] // one for each node that has the only copy of images and does not run
 }
 
 func newOwnFiles(n *Node, stores *origin.Stores) *ownFiles {
@@ -122,12 +123,13 @@ func (f *ownFiles) findMissing(ctx context.Context) error {
 	for _, o := range only {
 		counts[o.Node]++
 	}
-	var texts []string
+	var texts []advice.Advice
 	for _, id := range slices.Sorted(maps.Keys(counts)) {
-		text := fmt.Sprintf("node %s does not run, and has the only copy of %s: start this node; glimpse db check lists the images",
+		text := advice.Advice{Remedy: "start this node; glimpse db check lists the images"}
+		text.Cause = fmt.Sprintf("node %s does not run, and has the only copy of %s",
 			storage.DescribeNode(ctx, n.db, id), countImages(counts[id]))
 		if texts = append(texts, text); !slices.Contains(f.reasons(), text) {
-			n.log.WarnContext(ctx, "images are unavailable", "reason", text)
+			n.log.WarnContext(ctx, "images are unavailable", "reason", text.String())
 		}
 	}
 	f.missing.Store(&texts)
@@ -135,7 +137,7 @@ func (f *ownFiles) findMissing(ctx context.Context) error {
 }
 
 // reasons returns the last result of watch, for the status page.
-func (f *ownFiles) reasons() []string {
+func (f *ownFiles) reasons() []advice.Advice {
 	if f == nil || f.missing.Load() == nil {
 		return nil
 	}

@@ -31,7 +31,11 @@ func TestOnlyCopyPreventsDrainAndIsMissed(t *testing.T) {
 		f := &ownFiles{node: n.Node, stores: n.stores.Index()} // no search in the background replaces this result
 		testkit.Must(t, f.findMissing(t.Context()))
 		_ = f.findMissing(ended) // the last result must stay
-		return strings.Join(f.reasons(), "\n")
+		var texts []string
+		for _, a := range f.reasons() {
+			texts = append(texts, a.String())
+		}
+		return strings.Join(texts, "\n")
 	}
 	if got := missedBy(other) + missedBy(holder); got != "" || !other.cluster.isRunning(holder.id) {
 		t.Errorf("while both nodes run: %q", got)

@@ -34,12 +34,6 @@ type problems struct {
 
 func newProblems(n *Node) *problems {
 	p := &problems{node: n, certificates: newCertificateWatch(n), comparison: newComparison(n), retries: map[string]time.Duration{}}
-	n.tracker.Register(func() []diagnosis.Problem { return diagnosis.CrashProblems(n.dataFolder.starts.Crashes()) })
-	n.tracker.Register(func() []diagnosis.Problem { return diagnosis.ExpiryProblems(p.certificates.expiries()) })
-	n.tracker.Register(func() []diagnosis.Problem {
-		//mutate:replace TestStatusNamesMistakesOfDirectDownloads n.direct.Problems() => nil
-		return diagnosis.FromSentences(diagnosis.DirectDownloadsFail, n.direct.Problems())
-	})
 	n.inBackground(p.track)
 	n.inBackground(p.watch)
 	n.inBackground(p.watchDamage)
@@ -62,12 +56,13 @@ func (p *problems) watch(ctx context.Context) {
 // track writes the beginning and the end of each problem to the history, also while nobody looks at the status.
 func (p *problems) track(ctx context.Context) {
 	n := p.node
+	var tracker diagnosis.Tracker
 	for pause.For(ctx, trackInterval) == nil {
 		_, s := p.state()
 		if n.health.draining.Load() || s.KeystoneStarts { // a regular start or stop is no problem, and repairs none
 			continue
 		}
-		all := n.tracker.Problems(s)
+		all := s.Problems()
 		if n.cluster != nil {
 			for _, m := range n.cluster.missedNodes() {
 				name := cmp.Or(m.Name, m.ID)
@@ -75,7 +70,7 @@ func (p *problems) track(ctx context.Context) {
 				all = append(all, diagnosis.Problem{Kind: diagnosis.NodeMissed, Subject: name, Cause: cause})
 			}
 		}
-		begun, ended := n.tracker.Changes(all)
+		begun, ended := tracker.Changes(all)
 		p.addEvents(history.ProblemEnded, ended)
 		p.addEvents(history.ProblemBegan, begun)
 	}
@@ -116,6 +111,9 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	}
 	s.DeletionPause, s.Services = n.health.deletionPause.reason(), n.runner.LocalStatus()
 	s.PolicyFault, s.Compared = n.policy.Fault(), p.comparison.Problems()
+	s.Crashes, s.Certificates = n.dataFolder.starts.Crashes(), p.certificates.expiries()
+	//mutate:replace TestStatusNamesMistakesOfDirectDownloads n.direct.Problems() => nil
+	s.DirectDownloads, s.Undecryptable = n.direct.Problems(), n.db.UndecryptableImage()
 	n.describeDependencies(&s)
 	s.LacksFiles = n.toClients.LacksFiles(fileProblemTime)
 	// The failures of a fault end with that fault, although no client has tried again.
@@ -164,10 +162,10 @@ func (p *problems) sendMetrics(to samples) {
 	_, s := p.state()
 	one := map[bool]float64{true: 1}
 	to.gauge(registryDownDesc, one[!s.RegistryOutage.IsZero()])
-	to.gauge(keystoneDownDesc, one[s.Keystone != ""])
+	to.gauge(keystoneDownDesc, one[s.Keystone.Cause != ""])
 	to.gauge(diskFullDesc, one[s.DiskFull])
 	counts := map[diagnosis.Kind]float64{}
-	for _, problem := range p.node.tracker.Problems(s) {
+	for _, problem := range s.Problems() {
 		counts[problem.Kind]++
 	}
 	for _, e := range diagnosis.Table {

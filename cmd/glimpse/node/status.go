@@ -123,7 +123,7 @@ func (s statusSource) report() status.NodeReport {
 		r.Cache.DiskSize = int64(n.reloader.latest.Load().Cache.Disk.Size)
 	}
 	ready, state := s.problems.state()
-	r.Ready, r.Problems = ready, n.tracker.Problems(state)
+	r.Ready, r.Problems = ready, state.Problems()
 	r.Reasons, r.ReasonsCoverServices = diagnosis.Texts(r.Problems), true
 	if n.cluster != nil {
 		h := n.cluster.handover

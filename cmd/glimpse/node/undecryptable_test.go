@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
-	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/registry/image"
 )
 
@@ -18,7 +17,7 @@ func TestStatusNamesLocationThatStopsAllDeletions(t *testing.T) {
 		return nil
 	})
 	testkit.Must(t, err)
-	isNamed := func() bool { return strings.Contains(fmt.Sprint(n.tracker.Problems(diagnosis.State{})), old) }
+	isNamed := func() bool { return strings.Contains(fmt.Sprint(n.status.NodeReport().Problems), old) }
 	n.user().expect(204, "DELETE", "/v2/images/"+n.upload("new"), "")
 	if n.db.RecheckUndecryptable(t.Context()); !isNamed() {
 		t.Error("the status does not name the image")

@@ -129,6 +129,9 @@ func TestSampleFillsEveryFieldOfTheReport(t *testing.T) {
 			}
 		case v.Kind() == reflect.Struct && v.Type() != reflect.TypeFor[time.Time]():
 			for i := range v.NumField() {
+				if v.Type().Field(i).Tag.Get("json") == "-" {
+					continue
+				}
 				name, f := v.Type().Name()+"."+v.Type().Field(i).Name, v.Field(i)
 				filled[name] = filled[name] || !f.IsZero() && (f.Kind() != reflect.Slice || f.Len() > 0)
 				visit(f)

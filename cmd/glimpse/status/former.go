@@ -51,7 +51,7 @@ func (r NodeReport) problems() (all []diagnosis.Problem) {
 		return r.Problems
 	}
 	for _, text := range r.Reasons {
-		p := diagnosis.FromSentence(diagnosis.Untyped, text)
+		p := fromSentence(diagnosis.Untyped, text)
 		for kind, pattern := range formerKinds {
 			if pattern.MatchString(text) {
 				p.Kind = kind
@@ -62,8 +62,13 @@ func (r NodeReport) problems() (all []diagnosis.Problem) {
 	for _, s := range r.Services { // of 0.3.0
 		isNamed := slices.ContainsFunc(r.Reasons, func(reason string) bool { return strings.HasSuffix(s.Error, reason) })
 		if !r.ReasonsCoverServices && s.Error != "" && !outageError.MatchString(s.Error) && !isNamed {
-			all = append(all, diagnosis.FromSentence(diagnosis.ServiceFails, "the service "+s.Name+" has failed: "+s.Error))
+			all = append(all, fromSentence(diagnosis.ServiceFails, "the service "+s.Name+" has failed: "+s.Error))
 		}
 	}
 	return all
+}
+
+func fromSentence(kind diagnosis.Kind, sentence string) diagnosis.Problem {
+	cause, remedy, _ := strings.Cut(sentence, ": ")
+	return diagnosis.Problem{Kind: kind, Cause: cause, Remedy: remedy}
 }
