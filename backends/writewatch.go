@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"glimpse/registry/dial"
 	"glimpse/registry/pause"
 )
 
@@ -37,9 +38,10 @@ func RefusalOf(err error) Refusal {
 // WriteHealth says whether a store takes data.
 type WriteHealth struct {
 	Refusal     Refusal
-	Fails       bool  // the test object meets another error, such as a refused key or an outage
-	HasSpace    bool  // the store has told Free and Total
-	Free, Total int64 // bytes
+	Fails       bool       // the test object meets another error, such as a refused key or an outage
+	Fault       dial.Fault // why it fails
+	HasSpace    bool       // the store has told Free and Total
+	Free, Total int64      // bytes
 }
 
 // IsNearlyFull reports whether less than a tenth is free. The alert GlimpseStoreNearlyFull has the same limit.
@@ -111,7 +113,9 @@ func (w *WriteWatch) Run(ctx context.Context, isNear bool) {
 		h.Refusal, cause = w.findRefusal(ctx, h)
 		//mutate:false TestOutageIsNoRefusal
 		h.Fails = isNear && !needsToken && h.Refusal == "" && RefusalOf(cause) != "" && !errors.Is(cause, ErrVacant)
-		if h.Refusal == "" && !h.Fails {
+		if h.Fails {
+			h.Fault = dial.Explain(cause)
+		} else if h.Refusal == "" {
 			w.testSize = 0
 		}
 		if ctx.Err() == nil {

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"glimpse/registry/dial"
 )
 
 // ErrForbidden means that the address of a server is allowed only for configured hosts.
@@ -92,15 +94,16 @@ func (g *Guard) DialContext(ctx context.Context, network, addr string) (net.Conn
 	if err != nil {
 		return nil, ErrForbidden
 	}
-	d := net.Dialer{Timeout: connectTimeout}
-	if !g.isAllowed(host) {
-		if isEncodedAddress(host) {
-			return nil, errEncoded
-		}
-		// The check applies to the dialled address, because a second DNS query can return another one.
-		//mutate:delete proxy.TestInternalAddressesAreRefused
-		d.Control = func(_, addr string, _ syscall.RawConn) error { return g.checkDialed(addr) }
+	if g.isAllowed(host) {
+		return dial.Dialer{Timeout: connectTimeout}.DialContext(ctx, network, addr)
 	}
+	if isEncodedAddress(host) {
+		return nil, errEncoded
+	}
+	d := net.Dialer{Timeout: connectTimeout}
+	// The check applies to the dialled address, because a second DNS query can return another one.
+	//mutate:delete proxy.TestInternalAddressesAreRefused
+	d.Control = func(_, addr string, _ syscall.RawConn) error { return g.checkDialed(addr) }
 	return d.DialContext(ctx, network, addr)
 }
 

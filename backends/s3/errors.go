@@ -11,6 +11,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/httpread"
+	"glimpse/registry/dial"
 
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
@@ -24,6 +25,11 @@ var (
 	// errNotImplemented is the answer of some servers to headers that they don't know.
 	errNotImplemented = fmt.Errorf("s3: %w: the server does not support the request", backends.ErrUnavailable)
 	errClockSkew      = fmt.Errorf("s3: %w: the clocks of this machine and the server differ by too much (RequestTimeTooSkewed)", backends.ErrUnavailable)
+	errRefused        = dial.Fault{Cause: "the server refuses the credentials or the request"}
+	errArchived       = dial.Fault{
+		Cause:  "the server answers that the object is archived",
+		Remedy: "restore the object in S3, and exclude the images from the bucket's lifecycle rules",
+	}
 )
 
 // translateError omits the text of an error of the SDK, which can contain the URL and data from the server.
@@ -106,6 +112,8 @@ func statusError(status int, code string, h http.Header) error {
 		return errNotImplemented
 	case "RequestTimeTooSkewed":
 		return errClockSkew
+	case "InvalidObjectState":
+		return fmt.Errorf("s3: %w (%s)", errArchived, describeStatus(status, code))
 	case "EntityTooLarge":
 		return fmt.Errorf("s3: %w: %s", backends.ErrOverLimit, code)
 	case "QuotaExceeded", "ServiceQuotaExceeded", "InsufficientStorage", "InsufficientCapacity",
@@ -134,7 +142,7 @@ func statusError(status int, code string, h http.Header) error {
 	case status >= 500, status == http.StatusRequestTimeout:
 		return busyError(status, code, h)
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
-		return fmt.Errorf("s3: the server refuses the credentials or the request (%s)", describeStatus(status, code))
+		return fmt.Errorf("s3: %w (%s)", errRefused, describeStatus(status, code))
 	}
 	return otherStatusError(describeStatus(status, code))
 }

@@ -79,6 +79,7 @@ func TestFaultyServerWhileReading(t *testing.T) {
 		"denied":       {answerStatus(403, "AccessDenied"), nil, "AccessDenied"},
 		"expired":      {answerStatus(400, "ExpiredToken"), nil, "ExpiredToken"},
 		"unknown key":  {answerStatus(403, "InvalidAccessKeyId"), nil, "refuses the credentials"},
+		"archived":     {answerStatus(403, "InvalidObjectState"), errArchived, "is archived"},
 		"clocks":       {answerStatus(403, "RequestTimeTooSkewed"), errClockSkew, "clocks"},
 		"region":       {answerStatus(301, "PermanentRedirect", "Location", "http://127.0.0.2/"), nil, "region"},
 		"redirect":     {answerStatus(307, "", "Location", "http://127.0.0.2/"), nil, "307"},

@@ -13,6 +13,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/httpread"
+	"glimpse/registry/dial"
 
 	"github.com/ncw/swift/v2"
 )
@@ -210,7 +211,7 @@ func loginError(ctx context.Context, err error) error {
 	}
 	switch code := se.StatusCode; {
 	case code == http.StatusUnauthorized, code == http.StatusForbidden:
-		return fmt.Errorf("swift: the server refuses the credentials: status %d", code)
+		return fmt.Errorf("swift: %w: status %d", dial.NoLogin, code)
 	case code == http.StatusTooManyRequests, code == statusRateLimit:
 		return httpread.SlowDownError("swift: login", code, nil)
 	case code >= 500, code == http.StatusRequestTimeout:

@@ -12,6 +12,7 @@ import (
 type DNS struct {
 	addresses atomic.Pointer[[]net.IP]
 	queries   atomic.Int64
+	trouble   atomic.Pointer[func() error]
 }
 
 // FakeDNS starts a DNS server. This process uses it until the test ends.
@@ -28,6 +29,11 @@ func FakeDNS(t testing.TB, first ...net.IP) *DNS {
 	}()
 	before := net.DefaultResolver
 	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		if trouble := d.trouble.Load(); trouble != nil {
+			if err := (*trouble)(); err != nil {
+				return nil, err
+			}
+		}
 		return (&net.Dialer{}).DialContext(ctx, "udp", conn.LocalAddr().String())
 	}}
 	t.Cleanup(func() {
@@ -40,6 +46,9 @@ func FakeDNS(t testing.TB, first ...net.IP) *DNS {
 
 // SetAddresses changes the addresses for all names.
 func (d *DNS) SetAddresses(all ...net.IP) { d.addresses.Store(&all) }
+
+// BeforeQuery sets a function that can delay each query, or fail it.
+func (d *DNS) BeforeQuery(trouble func() error) { d.trouble.Store(&trouble) }
 
 // Queries returns the number of queries so far.
 func (d *DNS) Queries() int64 { return d.queries.Load() }

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"glimpse/registry/dial"
 	"glimpse/registry/pause"
 
 	"github.com/cenkalti/backoff/v5"
@@ -24,8 +25,8 @@ const (
 	// nodes are dead.
 	maxJoinInterval   = 8 * time.Second
 	firstJoinInterval = 500 * time.Millisecond
-	eagerAttempts     = 8 // about 20 seconds
-	lookupTimeout     = 5 * time.Second
+	eagerAttempts     = 8               // about 20 seconds
+	lookupTimeout     = 6 * time.Second // a slower lookup serves the next attempt
 	maxParallelJoins  = 8
 	lostAddressTTL    = 24 * time.Hour
 	maxLostAddresses  = 512
@@ -58,12 +59,12 @@ func resolveAddress(ctx context.Context, address string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	ips, err := dial.Lookup(ctx, host)
 	found := make([]string, 0, len(ips))
 	for _, ip := range ips {
-		found = append(found, netip.AddrPortFrom(ip.Unmap(), port).String())
+		if a, err := netip.ParseAddr(ip); err == nil {
+			found = append(found, netip.AddrPortFrom(a.Unmap(), port).String())
+		}
 	}
 	return found, err
 }
@@ -175,14 +176,15 @@ func (c Config) configuredAddresses(ctx context.Context, withList bool) (all []s
 		}
 		names = append(rows, names...)
 	}
-	for _, name := range names {
-		found, err := resolveAddress(ctx, name)
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", name, err))
-		}
-		all = append(all, found...)
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	found, failed := make([][]string, len(names)), make([]error, len(names))
+	var lookups sync.WaitGroup
+	for i, name := range names {
+		lookups.Go(func() { found[i], failed[i] = resolveAddress(ctx, name) })
 	}
-	return all, errs
+	lookups.Wait()
+	return slices.Concat(found...), append(errs, errors.Join(failed...))
 }
 
 // sampleMissing returns a few random addresses that no member has.

@@ -20,6 +20,7 @@ import (
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
+	"glimpse/registry/dial"
 )
 
 // startFaultyPeer starts a peer that sends the bytes of answer to each request.
@@ -265,6 +266,9 @@ func TestSilentPeerTimesOut(t *testing.T) {
 		p := newClient(t, transport.ClientConfig{StallTimeout: 100 * time.Millisecond})
 		if _, err := readTenBytes(t, p, at, 0); !errors.Is(err, cluster.ErrUnreachable) || errors.Is(err, context.Canceled) {
 			t.Errorf("%s: %v", name, err)
+		}
+		if step := p.Fault(at.ID); step != dial.Stall {
+			t.Errorf("%s: the step is %q", name, step)
 		}
 		if n := p.Stats(); n.Stalled != 1 || n.Broken+n.BadProtocol > 0 {
 			t.Errorf("%s: %+v", name, n)

@@ -9,6 +9,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
+	"glimpse/registry/dial"
 )
 
 // ClientStats counts since the start of the client.
@@ -71,6 +72,7 @@ func (at *peer) classifyError(ctx, in context.Context, report func(error), err e
 		return at.unreachable("this node stops")
 	case errors.Is(cause, errStalled):
 		err = cause
+		at.noteStep(dial.Stall)
 		return count(&c.stalled, faultStalled)
 	case errors.Is(cause, errClosed):
 		report(errCallerLeft)

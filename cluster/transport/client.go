@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sony/gobreaker/v2"
@@ -22,6 +23,7 @@ import (
 	"glimpse/cluster"
 	"glimpse/cluster/ca"
 	"glimpse/cluster/placement"
+	"glimpse/registry/dial"
 	"glimpse/registry/pause"
 )
 
@@ -63,7 +65,7 @@ func (c *ClientConfig) defaults() {
 	c.Cooldown = cmp.Or(c.Cooldown, time.Second)
 	c.Log = cmp.Or(c.Log, slog.Default())
 	if c.Dial == nil {
-		c.Dial = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
+		c.Dial = dial.Dialer{}.DialContext
 	}
 }
 
@@ -134,6 +136,7 @@ type peer struct {
 	transport *http.Transport
 	breaker   *gobreaker.TwoStepCircuitBreaker[any]
 	logLimits [faultCount]*rate.Limiter
+	step      atomic.Pointer[failedStep] // of the last failure
 
 	calls chan struct{}
 	lanes sync.Map // slots (chan struct{}) by lane
@@ -244,6 +247,7 @@ func (at *peer) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 func (at *peer) connectSecurely(ctx context.Context) (net.Conn, error) {
 	conn, err := at.connect(ctx)
 	if err != nil {
+		at.noteStep(dial.Explain(err))
 		return nil, connectError{err}
 	}
 	if at.client.cfg.Identity == nil {

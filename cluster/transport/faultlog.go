@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"glimpse/registry/dial"
 )
 
 // peerFault is a kind of failure of a peer.
@@ -47,6 +49,9 @@ func (at *peer) logFault(f peerFault, err error) {
 	}
 	text := faultText[f]
 	attrs := []any{slog.String("reason", text.why), slog.String("node", at.id), slog.String("name", at.node.Name)}
+	if step := at.client.Fault(at.id); f <= faultStalled && step.Remedy != "" {
+		attrs = append(attrs, slog.String("cause", step.Cause), slog.String("remedy", step.Remedy))
+	}
 	if text.reason {
 		attrs = append(attrs, slog.Any("error", err))
 	}
@@ -58,4 +63,26 @@ func newFaultLogLimits() (all [faultCount]*rate.Limiter) {
 		all[i] = rate.NewLimiter(rate.Every(faultLogInterval), 1)
 	}
 	return all
+}
+
+var noHandshake = dial.Fault{Cause: "the TLS handshake fails", Remedy: "check the certificates in cluster.tls"}
+
+// failedStep outlasts successes, because short requests pass a network that loses large packets.
+type failedStep struct {
+	fault dial.Fault
+	at    time.Time
+}
+
+func (at *peer) noteStep(f dial.Fault) { at.step.Store(&failedStep{f, time.Now()}) }
+
+// Fault returns the step at which requests to a node have failed within the last minute.
+func (p *Client) Fault(id string) dial.Fault {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if at := p.mu.peers[id]; at != nil {
+		if last := at.step.Load(); last != nil && time.Since(last.at) < time.Minute {
+			return last.fault
+		}
+	}
+	return dial.Fault{}
 }

@@ -53,3 +53,22 @@ func TestJoinNamesCopiesOfPolicyAndDoctorComparesThem(t *testing.T) {
 		t.Error("a further rule in the original is no finding")
 	}
 }
+
+func TestDoctorComparesCopyOfCAWithOriginal(t *testing.T) {
+	prepareInviter(t, unusedDatabase)
+	machine, original := t.TempDir(), testkit.TempFile(t, testkit.CertificateUntil(t, "old", 100))
+	wantCommand(t, "cluster invite n1 --config source.yaml --set auth.keystone.cafile="+original, 0, "")
+	wantCommand(t, joinLine("n1.invitation", machine)+" --no-connect", 0, "")
+	expect := func(differs bool) {
+		t.Helper()
+		_, text := runWithReport(t, "doctor --config "+machine+"/glimpse.yaml")
+		if strings.Contains(text, original) != differs {
+			t.Errorf("the original differs: %v; the doctor says: %s", differs, text)
+		}
+	}
+	expect(false)
+	testkit.Must(t, os.WriteFile(original, testkit.CertificateUntil(t, "new", 100), 0o600))
+	expect(true)
+	testkit.Must(t, os.Remove(original))
+	expect(false)
+}

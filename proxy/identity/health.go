@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"glimpse/registry/advice"
+	"glimpse/registry/dial"
 	"glimpse/registry/pause"
 )
 
@@ -78,13 +79,15 @@ func (v *validator) readyLocked(now time.Time) (ok bool, reason advice.Advice) {
 	case errors.As(v.outageErr, &r):
 		return !r.login && now.Sub(v.lastFailure) >= validationTrialDelay, r.describe()
 	}
-	reason.Cause = "Keystone has not validated tokens since " + v.outageStart.UTC().Format(time.RFC3339)
+	step := explain(v.outageErr)
+	cause := "Keystone has not validated tokens since " + v.outageStart.UTC().Format(time.RFC3339)
 	if v.hasAnswered && now.Sub(v.outageStart) < v.grace {
+		reason.Cause, reason.Remedy = step.Refine(cause, "restore Keystone or the network to it")
 		reason.Cause += "; known tokens stay valid for auth.keystone.outage_grace"
-		reason.Remedy = "restore Keystone or the network to it"
 		return true, reason
 	}
-	reason.Remedy = "check auth.keystone.auth_url and cafile, and Keystone; the log of this node has the error"
+	reason.Cause, reason.Remedy = step.Refine(cause,
+		"check auth.keystone.auth_url and cafile, and Keystone; the log of this node has the error")
 	return false, reason
 }
 
@@ -205,7 +208,7 @@ func (v *validator) recordResultLocked(err error) {
 	case v.closed:
 	case refused && (previous == nil || *previous != *r):
 		v.log.Error("requests get 503, because Keystone refuses this node; the node tries again by itself", "error", r)
-	case !refused && (previousErr == nil || previous != nil):
+	case !refused && (previousErr == nil || previous != nil || dial.IsNews(previousErr, err)):
 		v.log.Warn("keystone can't validate tokens", "error", err)
 	}
 }

@@ -1,20 +1,19 @@
 package identity
 
 import (
+	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
-	"strings"
-	"syscall"
+	"net/url"
 	"time"
 
+	"glimpse/registry/dial"
 	"glimpse/registry/pemfile"
-
-	"golang.org/x/sys/unix"
 )
 
 // Limits of a request to Keystone.
@@ -23,24 +22,8 @@ const (
 	maxResponseHeaders = 64 << 10 // bytes
 	maxConns           = 32
 	dialTimeout        = 3 * time.Second
-	// ackTimeout is the time in which Keystone's kernel must acknowledge data. It ends connections through a failed
-	// network or a restarted firewall early, but not those to a slow Keystone.
-	ackTimeout = 3 * time.Second
+	ackTimeout         = 3 * time.Second
 )
-
-// setAckTimeout sets ackTimeout for a socket.
-func setAckTimeout(network, _ string, c syscall.RawConn) error {
-	if !strings.HasPrefix(network, "tcp") {
-		return nil
-	}
-	var err error
-	if e := c.Control(func(fd uintptr) {
-		err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(ackTimeout/time.Millisecond))
-	}); e != nil {
-		return e
-	}
-	return err
-}
 
 // NewHTTPClient returns a client for Keystone or another service of the cloud, with limits for all responses. It follows no
 // redirects, because these would send tokens to another server.
@@ -73,7 +56,7 @@ func NewTransport(c KeystoneConfig) (*http.Transport, error) {
 	}
 	return &http.Transport{
 		Proxy:                  http.ProxyFromEnvironment,
-		DialContext:            (&net.Dialer{Timeout: dialTimeout, Control: setAckTimeout}).DialContext,
+		DialContext:            dial.Dialer{Timeout: dialTimeout, AckTimeout: ackTimeout}.DialContext,
 		TLSClientConfig:        conf,
 		TLSHandshakeTimeout:    dialTimeout,
 		MaxResponseHeaderBytes: maxResponseHeaders,
@@ -83,6 +66,29 @@ func NewTransport(c KeystoneConfig) (*http.Transport, error) {
 		ForceAttemptHTTP2:      true,
 		ReadBufferSize:         64 << 10,
 	}, nil
+}
+
+// LookUp waits a while for the address of auth_url. With slow name servers, the time of the first login suffices only
+// for the other name, which the catalog has.
+func (k *KeystoneAuth) LookUp(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, validationTimeout/2)
+	defer cancel()
+	if u, err := url.Parse(k.client.baseURL); err == nil {
+		proxy, _ := http.ProxyFromEnvironment(&http.Request{URL: u})
+		_, _ = dial.Lookup(ctx, cmp.Or(proxy, u).Hostname()) // the login reports the errors
+	}
+}
+
+// explain returns the step at which a request to Keystone has failed.
+func explain(err error) dial.Fault {
+	if status, ok := errors.AsType[statusError](err); ok {
+		return dial.Fault{Cause: fmt.Sprintf("the server answers with status %d", int(status))}
+	}
+	f := dial.Explain(err)
+	if f == dial.BadCertificate {
+		f.Remedy = "give Keystone a valid certificate, or add its new CA to auth.keystone.cafile and restart the node"
+	}
+	return f
 }
 
 // limitedTransport limits the size of each response body.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/dial"
 	"glimpse/registry/image"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -201,7 +202,7 @@ func (r *RabbitMQ) connect(ctx context.Context) (err error) {
 		TLSClientConfig: r.config.TLS.Clone(), // the library writes the name of the broker into it
 		Heartbeat:       30 * time.Second, Properties: amqp.Table{"connection_name": "glimpse " + r.config.DefaultPublisherID},
 		Dial: func(network, address string) (net.Conn, error) {
-			conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, network, address)
+			conn, err := dial.Dialer{Timeout: connectTimeout}.DialContext(ctx, network, address)
 			if err == nil { // the library removes this deadline after the handshake
 				err = conn.SetDeadline(time.Now().Add(connectTimeout))
 			}

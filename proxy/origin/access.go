@@ -11,6 +11,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
+	"glimpse/registry/dial"
 )
 
 const (
@@ -42,8 +43,9 @@ type fault struct {
 	since        time.Time
 	sampled      time.Time
 	failedProbes int
-	isMute       bool      // the server does not even say that an object is missing
-	gaveUp       time.Time // when the driver has last ended a call with backends.ErrUnavailable
+	step         dial.Fault // of the last probe
+	isMute       bool       // the server does not even say that an object is missing
+	gaveUp       time.Time  // when the driver has last ended a call with backends.ErrUnavailable
 }
 
 // sample is a read that has raised a suspicion.

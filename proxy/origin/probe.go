@@ -14,6 +14,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
+	"glimpse/registry/dial"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
 )
@@ -124,6 +125,7 @@ func (s *Source) watch(a *access, f *fault, wait time.Duration, sc scope) {
 			err = nil
 			sc.end()
 		case !errors.Is(err, errUndecided):
+			f.step = dial.Explain(err)
 			if f.failedProbes++; f.cause == Throttled || causeOf(err) == Throttled {
 				f.cause = causeOf(err)
 			}

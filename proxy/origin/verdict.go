@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"glimpse/backends"
+	"glimpse/registry/dial"
 	"glimpse/registry/image"
 )
 
@@ -44,7 +45,9 @@ type Verdict struct {
 	Reads       Cause  // "": reads work
 	Detoured    bool   // other nodes read the store for this one
 	Writes      backends.WriteHealth
-	Unreadable  []string // ids of the images that this node can't read, although it reads others
+	Unreadable  []string              // ids of the images that this node can't read, although it reads others
+	Fault       dial.Fault            // why reads fail
+	ImageFaults map[string]dial.Fault // by the ids in Unreadable, if the step is known
 }
 
 // folders is a store that checks its folders.
@@ -78,12 +81,12 @@ func (s *Source) verdict(st *Store) Verdict {
 		}
 		f := a.current(backends.Locator{})
 		if f.isConfirmed() && (v.Reads == "" || f.cause < v.Reads) { // the text must not depend on the last read
-			v.Reads, v.Detoured = f.cause, s.isDetoured(f)
+			v.Reads, v.Detoured, v.Fault = f.cause, s.isDetoured(f), f.step
 		}
 		if f.isConfirmed() && f.cause != Slow {
 			v.Unusable, v.IsDown = v.Unusable+1, v.IsDown || f.isDown()
 		} else {
-			v.Unreadable = append(v.Unreadable, a.unreadableImages()...)
+			a.addUnreadableImages(&v)
 		}
 	}
 	if f, ok := backends.As[folders](st.Backend); ok && f.CountUnusable() > 0 {
@@ -94,15 +97,20 @@ func (s *Source) verdict(st *Store) Verdict {
 	return v
 }
 
-func (a *access) unreadableImages() (ids []string) {
+func (a *access) addUnreadableImages(v *Verdict) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, f := range a.suspects {
 		if id, _, _ := parseRef(f.sample.ref); f.isConfirmed() && !f.sample.isUsers {
-			ids = append(ids, id)
+			if v.Unreadable = append(v.Unreadable, id); f.step.Cause == "" {
+				continue
+			}
+			if v.ImageFaults == nil {
+				v.ImageFaults = map[string]dial.Fault{}
+			}
+			v.ImageFaults[id] = f.step
 		}
 	}
-	return ids
 }
 
 // Judge connects a store with the Source that is built on it later. It implements backends.Judge.

@@ -11,6 +11,7 @@ import (
 	"glimpse/backends"
 	"glimpse/bench/testkit"
 	"glimpse/proxy/origin/origintest"
+	"glimpse/registry/dial"
 	"glimpse/registry/image"
 )
 
@@ -101,6 +102,24 @@ func TestOnlyTheObjectThatFailsHereTakesDetour(t *testing.T) {
 			g.image = g.other
 			g.expectData(0)
 			g.expectNoReadsOfOthers()
+		})
+	}
+}
+
+func TestVerdictHasStepThatFails(t *testing.T) {
+	for _, hitsAll := range []bool{false, true} {
+		testkit.Simulate(t, func(t *testing.T) {
+			g := newJudgedGroup(t)
+			g.answer = backends.ErrUnavailable
+			want := Verdict{Unusable: 1, Reads: Fails, Fault: dial.NoLogin}
+			if !hitsAll {
+				g.views[0].only = []string{g.image.ID}
+				want = Verdict{Unreadable: g.views[0].only, ImageFaults: map[string]dial.Fault{g.image.ID: dial.NoLogin}}
+			}
+			g.views[0].set(func(context.Context, int64) error { return dial.NoLogin })
+			g.read(g.image)
+			time.Sleep(10 * time.Second)
+			g.expectVerdict(want)
 		})
 	}
 }

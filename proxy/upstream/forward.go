@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"glimpse/registry/dial"
 	"glimpse/registry/image"
 )
 
@@ -183,7 +184,7 @@ func (s *Service) ask(ctx context.Context, target string, c client, byteRange st
 	resp, err := s.get(ctx, target, c.credentials, byteRange)
 	cause := err
 	if err == nil && isOutage(resp.StatusCode) {
-		cause = fmt.Errorf("it answered %d", resp.StatusCode)
+		cause = dial.Fault{Cause: fmt.Sprintf("it answered %d", resp.StatusCode)}
 	}
 	switch {
 	case errors.Is(ctx.Err(), context.Canceled): // a timeout is an outage

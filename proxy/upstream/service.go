@@ -9,7 +9,6 @@ import (
 	"errors"
 	"iter"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -22,6 +21,7 @@ import (
 	"glimpse/backends/httpread"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/vfs/gate"
+	"glimpse/registry/dial"
 	"glimpse/registry/pause"
 
 	lru "github.com/hashicorp/golang-lru/v2"
@@ -89,6 +89,7 @@ type Service struct {
 	mu          sync.Mutex
 	closed      bool
 	unavailable time.Time // since when the upstream service does not answer; zero: it answers
+	cause       error     // the last error of this outage
 	probing     bool      // a task waits until the upstream service answers
 }
 
@@ -102,7 +103,7 @@ const (
 	dialTimeout   = 5 * time.Second
 )
 
-var dialForUploads = httpread.KeepEarlyAnswers((&net.Dialer{Timeout: dialTimeout}).DialContext)
+var dialForUploads = httpread.KeepEarlyAnswers(dial.Dialer{Timeout: dialTimeout}.DialContext)
 
 // New returns a Service. It sends no request.
 func New(c Config) (*Service, error) {
@@ -177,11 +178,19 @@ func (s *Service) Reachable() (ok bool, since time.Time) {
 	return s.unavailable.IsZero(), s.unavailable
 }
 
+// Fault returns the step at which the requests to the upstream service fail.
+func (s *Service) Fault() dial.Fault {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return dial.Explain(s.cause)
+}
+
 // recordAnswer notes whether the upstream service works. Only the requests of this node itself count. A client
 // could make its own requests fail, and then keep a permission that has ended.
 func (s *Service) recordAnswer(cause error) {
 	s.mu.Lock()
-	before := s.unavailable
+	before, isNews := s.unavailable, dial.IsNews(s.cause, cause)
+	s.cause = cause
 	if cause == nil {
 		s.unavailable = time.Time{}
 	} else if before.IsZero() {
@@ -191,7 +200,7 @@ func (s *Service) recordAnswer(cause error) {
 	switch {
 	case cause == nil && !before.IsZero():
 		s.cfg.Log.Info("the Image service in registry.url answers again")
-	case cause != nil && before.IsZero():
+	case cause != nil && before.IsZero(), isNews:
 		s.cfg.Log.Warn("the Image service in registry.url does not answer; images in use stay available for registry.outage_grace", "error", cause)
 	}
 	if cause != nil {

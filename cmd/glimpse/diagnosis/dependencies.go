@@ -4,6 +4,7 @@ package diagnosis
 type Dependencies struct {
 	DatabaseFull, WritesHang   bool
 	DatabaseSlow, KeystoneSlow bool
+	UnconfirmedNames           []string // see dial.Unconfirmed
 }
 
 func (d Dependencies) problems() (all []Problem) {
@@ -28,6 +29,12 @@ func (d Dependencies) problems() (all []Problem) {
 		all = append(all, Problem{
 			Kind: SlowAnswers, Subject: "auth.keystone", Cause: "Keystone is slow, and needs more than two seconds for each token",
 			Remedy: "check the load of Keystone, and the network to it",
+		})
+	}
+	if len(d.UnconfirmedNames) > 0 {
+		all = append(all, Problem{
+			Kind: LookupsFail, Remedy: "repair the name servers in its /etc/resolv.conf, and don't restart the node",
+			Cause: "DNS lookups of " + listNames(d.UnconfirmedNames) + " fail, so the node uses the last addresses",
 		})
 	}
 	return all

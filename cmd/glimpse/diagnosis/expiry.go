@@ -90,8 +90,8 @@ func ExpiryProblems(used []Expiry) (all []Problem) {
 	return all
 }
 
-// certificateFilesOf returns the PEM files that a node with this configuration uses for TLS, by their keys.
-func certificateFilesOf(c config.Config) map[string]string {
+// CertificateFiles returns the PEM files that a node with this configuration uses for TLS, by their keys.
+func CertificateFiles(c config.Config) map[string]string {
 	files := map[string]string{"auth.keystone.cafile": c.Auth.Keystone.CAFile}
 	if t := c.Listen.TLS; t.Address != "" {
 		files["listen.tls.cert"], files["listen.tls.client_ca"] = t.Cert, t.ClientCA
@@ -126,7 +126,7 @@ func certificateFilesOf(c config.Config) map[string]string {
 
 // ReadExpiries reads the certificate files of a configuration.
 func ReadExpiries(c config.Config) (all []Expiry) {
-	files := certificateFilesOf(c)
+	files := CertificateFiles(c)
 	for _, key := range slices.Sorted(maps.Keys(files)) {
 		if text, err := os.ReadFile(files[key]); err == nil {
 			all = append(all, FindExpiry(key, text)...)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/config"
+	"glimpse/registry/dial"
 )
 
 // Facts are what a node tells the others for a comparison. Nodes of different versions exchange them as JSON. They contain
@@ -65,6 +66,7 @@ type Member struct {
 	ID, Name, Zone string
 	Epoch          uint32
 	Client, Edge   bool
+	Fault          dial.Fault // of this node's recent requests to the member
 }
 
 // MemberOf returns the place of the node with this configuration in its cluster.

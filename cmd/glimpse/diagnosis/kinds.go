@@ -31,6 +31,7 @@ const (
 	SlowAnswers         Kind = "slow_answers" // Subject: the key that names the server
 	PeersFail           Kind = "peers_fail"
 	OpenFiles           Kind = "open_files"
+	LookupsFail         Kind = "lookups_fail"
 	PolicyOutdated      Kind = "policy_outdated"
 	TransfersFail       Kind = "transfers_fail"
 )
@@ -103,6 +104,7 @@ var Table = []Entry{
 	{ImagesDamaged, Attention, "image data is damaged", "GlimpseImagesDamaged", PerText},
 	{ImageUnreadable, Attention, "an image can't be read", "GlimpseImageUnreadable", PerText},
 	{SlowAnswers, Attention, "requests wait for the database or Keystone", "GlimpseNeedsAttention", PerText},
+	{LookupsFail, Attention, "DNS lookups fail", "GlimpseNeedsAttention", PerSubject},
 	{OpenFiles, Attention, "new connections wait", "GlimpseNeedsAttention", PerText},
 	{SameID, Attention, "two machines have one id", "GlimpseNodesDisagree", PerSubject},
 	{FolderNotShared, Attention, "a folder is not shared", "GlimpseNodesDisagree", PerSubject},

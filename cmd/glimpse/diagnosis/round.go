@@ -155,7 +155,9 @@ func blockedPath(from []string, to string) Problem {
 func (r *round) pathProblems() (all []Problem) {
 	for _, m := range r.blocked {
 		p := blockedPath([]string{r.self.Name}, m.Name)
-		if m.Zone != r.self.Zone && !m.Edge {
+		if f := m.Fault; f.Remedy != "" { // List replaces the cause
+			p.Remedy = f.Cause + ", so " + f.Remedy
+		} else if m.Zone != r.self.Zone && !m.Edge {
 			p.Remedy += edgeRemedy
 		}
 		all = append(all, p)

@@ -11,6 +11,7 @@ import (
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/advice"
+	"glimpse/registry/dial"
 	"glimpse/registry/periodic"
 )
 
@@ -20,6 +21,7 @@ type Health struct {
 	Registry        string        // its name in sentences; "": the database
 	RegistryOutage  time.Time     // its start; zero: the registry answers
 	RefusesLogin    bool          // the cause of the outage
+	RegistryFault   dial.Fault    // the cause of the outage
 	NoQuorum        bool          // the cause of the outage
 	ReadOnly        bool          // the database answers, and refuses writes
 	Keystone        advice.Advice // see identity.KeystoneAuth.Ready
@@ -51,7 +53,8 @@ func (h Health) outageProblem() Problem {
 		cause += ", because its server has no quorum in its group or lags behind the other servers"
 		remedy = "restore the other database servers or the network between them"
 	}
-	return Problem{Kind: RegistryUnavailable, Cause: cause + "; known images are served for registry.outage_grace", Remedy: remedy + ", and don't restart the nodes"}
+	cause, remedy = h.RegistryFault.Refine(cause, remedy+", and don't restart the nodes")
+	return Problem{Kind: RegistryUnavailable, Cause: cause + "; known images are served for registry.outage_grace", Remedy: remedy}
 }
 
 // Problems returns the reasons of /readyz. The first one is the reason if the node serves no requests.

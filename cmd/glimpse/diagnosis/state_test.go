@@ -39,7 +39,7 @@ func TestFileExpiresWithFirstCertificateThatWasNotRenewed(t *testing.T) {
 func TestCertificatesOfDatabaseURLAreFound(t *testing.T) {
 	var c config.Config
 	c.Registry.URL = "mysql://user:pass?word@127.0.0.1/glance?ssl_ca=%2Fetc%2Fca.pem&ssl_cert=/etc/node.pem"
-	if files := certificateFilesOf(c); files["registry.url.ssl_ca"] != "/etc/ca.pem" || files["registry.url.ssl_cert"] != "/etc/node.pem" {
+	if files := CertificateFiles(c); files["registry.url.ssl_ca"] != "/etc/ca.pem" || files["registry.url.ssl_cert"] != "/etc/node.pem" {
 		t.Errorf("%v", files)
 	}
 }

@@ -23,12 +23,14 @@ func (s State) verdictProblems(v origin.Verdict) (all []Problem) {
 	case v.IsDown:
 		p.Cause = "a server of the store " + v.Store + " does not answer"
 		p.Remedy = "repair it; glimpse store check shows the error"
+		p.Cause, p.Remedy = v.Fault.Refine(p.Cause, p.Remedy)
 		all = append(all, p)
 	case v.Reads != "":
-		if p.Cause = "reads of the store " + v.Store + " " + string(v.Reads); v.Detoured {
+		p.Cause, p.Remedy = v.Fault.Refine("reads of the store "+v.Store+" "+string(v.Reads),
+			"check the store, and this node's mount, route and credentials; the log has the error")
+		if v.Detoured {
 			p.Cause += ", so other nodes read the store for this one"
 		}
-		p.Remedy = "check the store, and this node's mount, route and credentials; the log has the error"
 		if (v.Detoured || v.Reads == origin.Slow) && !v.Writes.Fails && !s.TransfersFail {
 			p.Level = Attention
 		}
@@ -40,10 +42,9 @@ func (s State) verdictProblems(v origin.Verdict) (all []Problem) {
 		}
 	}
 	for _, id := range v.Unreadable {
-		all = append(all, Problem{
-			Kind: ImageUnreadable, Subject: id, Cause: "the image " + id + " can't be read from " + v.Store,
-			Remedy: "repair its file or object, or delete the image; the log has the error",
-		})
+		cause, remedy := v.ImageFaults[id].Refine("the image "+id+" can't be read from "+v.Store,
+			"repair its file or object, or delete the image; the log has the error")
+		all = append(all, Problem{Kind: ImageUnreadable, Subject: id, Cause: cause, Remedy: remedy})
 	}
 	return all
 }
@@ -64,6 +65,7 @@ func WriteProblems(id string, h backends.WriteHealth) []Problem {
 	case h.Fails:
 		p.Kind, p.Cause = StoreUnavailable, "uploads to the store "+id+" fail"
 		p.Remedy = "check the store, and this node's mount, route and credentials; glimpse store check shows the error"
+		p.Cause, p.Remedy = h.Fault.Refine(p.Cause, p.Remedy)
 	case h.IsNearlyFull():
 		p.Kind, p.Cause = StoreNearlyFull, "the store "+id+" is nearly full"
 	default:

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/registry/dial"
 )
 
 // Together, these times are less than a minute.
@@ -68,6 +69,9 @@ func (c Check) run(ctx context.Context) (r Report) {
 	case err != nil && ctx.Err() != nil:
 		r.Find(c.Kind, c.Subject, fmt.Sprintf("the test of %s got no answer in time (%v)", c.Name, err), c.Remedy)
 	case err != nil:
+		if step := dial.Explain(err); step.Remedy != "" && c.Kind != NovaFails { // a hypervisor has no node
+			c.Remedy = step.Remedy + "; else " + c.Remedy
+		}
 		r.Find(c.Kind, c.Subject, fmt.Sprintf("the test of %s fails (%v)", c.Name, err), remedyFor(err, c.Remedy))
 	case len(r.Findings)+len(r.NotTested)+len(r.Tested) == 0:
 		r.Pass(c.Name)

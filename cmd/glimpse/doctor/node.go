@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/proxy/consistency"
 	"glimpse/proxy/direct"
 	"glimpse/proxy/identity"
@@ -26,6 +27,7 @@ type Node struct {
 	Network *Network // nil: a single node
 	// CheckWeight logs a node.weight that does not fit those of the other nodes.
 	CheckWeight func(*slog.Logger)
+	StartFiles  diagnosis.StartFiles
 
 	Targets    []direct.Node // of direct downloads
 	Offer      func() direct.Offer

@@ -123,6 +123,13 @@ func (n Node) checkNextStart() Check {
 		}
 		findStartErrors(r, n.checkStart(ctx, next))
 		n.CheckWeight(r.FindingsLog(SettingDoubtful))
+		own, system := n.StartFiles.Changed()
+		for _, file := range own {
+			r.Find(SettingsPending, file, "the changed certificates in "+file+" are not in effect", "restart the node")
+		}
+		for _, file := range system {
+			r.Note("the changed CAs of the system in " + file + " take effect after a restart")
+		}
 		if keys, reloadIsEnough := n.Config.Pending(n.Latest, next); len(keys) > 0 {
 			remedy := map[bool]string{true: "reload the node (systemctl reload glimpse)", false: "restart the node"}[reloadIsEnough]
 			cause := "the configuration file has changes that are not in effect (" + strings.Join(keys, ", ") + ")"
@@ -185,6 +192,7 @@ func (p Parts) examineKeystone(ctx context.Context, c config.Config, r *Report, 
 	}
 	defer auth.Close()
 	k := auth.(*identity.KeystoneAuth)
+	k.LookUp(ctx)
 	if own := c.Auth.Keystone; c.Registry.Upstream != "" && own.Password == "" && own.ApplicationCredentialID == "" {
 		return k.CheckConnection(ctx)
 	}

@@ -107,6 +107,7 @@ func (p Parts) checkKeystone(ctx context.Context, c config.Config, log *slog.Log
 		return nil //nolint:nilerr // CheckMachine reports it
 	}
 	if k, ok := auth.(*identity.KeystoneAuth); ok {
+		k.LookUp(ctx)
 		if err = tests.Record("Keystone", "logged in as the service user", k.CheckLogin(ctx)); err != nil {
 			err = fmt.Errorf("auth.keystone: %w", err)
 		}

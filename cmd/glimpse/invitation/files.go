@@ -1,6 +1,7 @@
 package invitation
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -27,8 +28,6 @@ const filesMark = "/FILES_OF_THE_INVITATION"
 // machineFiles matches the keys whose files belong to one machine. The paths travel, and the files don't. Ceph's tools
 // maintain the configuration of Ceph, with the keyring that it names.
 var machineFiles = regexp.MustCompile(`^(listen\.(tls|ops_tls)\.(cert|key)|stores\.[^.]+\.conf)$`)
-
-var policyKey = regexp.MustCompile(`^auth\.(policy_|property_protection_)`)
 
 // databaseFile matches a parameter of registry.url that names a file.
 var databaseFile = regexp.MustCompile(`([?&](ssl_ca|ssl_cert|ssl_key)=)([^&]+)`)
@@ -86,9 +85,6 @@ func (m *maker) addFilesOfKey(c config.Config, key string, files []string, isLis
 			return fmt.Errorf("%s: %w", key, err)
 		}
 		copies = append(copies, filesMark+"/"+name)
-		if original, err := filepath.Abs(file); err == nil && policyKey.MatchString(key) {
-			m.addSource(name, original)
-		}
 	}
 	switch {
 	case len(copies) == 0 && len(files) > 0:
@@ -112,7 +108,7 @@ func (m *maker) addSource(name, file string) {
 	if m.result.Sources == nil {
 		m.result.Sources = map[string]string{}
 	}
-	m.result.Sources[name] = file
+	m.result.Sources[name] = cmp.Or(policyfiles.SourceOf(file), file)
 }
 
 // addFile adds a file, or the files of a folder. A node reads neither hidden files nor deeper folders.
@@ -120,6 +116,9 @@ func (m *maker) addFile(name, file string) error {
 	info, err := os.Stat(file)
 	if err != nil {
 		return err
+	}
+	if original, err := filepath.Abs(file); err == nil {
+		m.addSource(name, original)
 	}
 	if !info.IsDir() {
 		return m.addContent(name, file, info)

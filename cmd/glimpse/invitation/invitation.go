@@ -39,7 +39,7 @@ type Invitation struct {
 	Config     string   `yaml:"config"`
 	// Files has the files that Config names below filesMark. The names of folders end with a slash.
 	Files map[string]string `yaml:"files"`
-	// Sources has the original path of each policy file or folder, by its name in Files. Invitations of 0.5.0 have none.
+	// Sources has the original path of each file or folder, by its name in Files. Invitations of 0.5.0 have none.
 	Sources    map[string]string `yaml:"sources,omitempty"`
 	CA         string            `yaml:"ca"`
 	Cert       string            `yaml:"cert"`

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"path/filepath"
 	"slices"
 
@@ -15,6 +16,7 @@ import (
 	"glimpse/cluster/ca"
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/cmd/glimpse/internal/listen"
@@ -62,6 +64,16 @@ func warnOfSettings(ctx context.Context, c config.Config, mistakes, choices *slo
 		} else if differs {
 			mistakes.WarnContext(ctx, "the node reads a copy of the policy that differs from the original on this machine",
 				"copy", p.Path, "original", p.Source, "remedy", "update the copy, or name the original in "+p.Key)
+		}
+	}
+	files := diagnosis.CertificateFiles(c)
+	files["api.image_schema_file"], files["signatures.certificates"] = c.API.ImageSchemaFile, c.Signatures.Certificates
+	for _, key := range slices.Sorted(maps.Keys(files)) {
+		p := policyfiles.Copy{Path: files[key], Source: policyfiles.SourceOf(files[key])}
+		if differs, _ := p.Differs(); differs { // the node needs no right to read the original
+			mistakes.WarnContext(ctx, "the node reads a copy that differs from the original on this machine: "+
+				"make the files equal, or name the original in the key",
+				"key", key, "copy", p.Path, "original", p.Source)
 		}
 	}
 	warnOfOpenRules(ctx, c, choices)

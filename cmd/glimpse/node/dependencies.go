@@ -7,6 +7,7 @@ import (
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/upstream"
+	"glimpse/registry/dial"
 	"glimpse/registry/pause"
 )
 
@@ -26,6 +27,7 @@ func (n *Node) watchKeystone(auth identity.Authenticator) {
 				return
 			}
 		}
+		upstream.KeystoneOf(auth).LookUp(ctx)
 		upstream.KeystoneOf(auth).WatchLogin(ctx, idle)
 	})
 }
@@ -56,6 +58,7 @@ func (n *Node) describeDependencies(s *diagnosis.State) {
 	s.KeystoneStarts = s.Keystone.Cause != "" && k.Failure.Cause == ""
 	s.Dependencies = diagnosis.Dependencies{
 		DatabaseFull: n.db.IsFull(), DatabaseSlow: n.db.IsSlow(), KeystoneSlow: k.IsSlow,
-		WritesHang: !s.DatabaseDown && n.cluster != nil && n.cluster.heartbeat.Hangs(),
+		WritesHang:       !s.DatabaseDown && n.cluster != nil && n.cluster.heartbeat.Hangs(),
+		UnconfirmedNames: dial.Unconfirmed(),
 	}
 }

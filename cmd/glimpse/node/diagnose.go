@@ -62,6 +62,7 @@ func (cl *clusterNode) comparedMembers() (all []diagnosis.Member) {
 		if n.State != placement.Draining {
 			all = append(all, diagnosis.Member{
 				ID: n.ID, Name: cmp.Or(n.Name, n.ID), Zone: n.Zone, Epoch: n.Epoch, Client: n.Role == placement.Client, Edge: n.Edge,
+				Fault: cl.peers.Fault(n.ID),
 			})
 		}
 	}

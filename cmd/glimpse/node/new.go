@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/cmd/glimpse/internal/memlimit"
@@ -42,7 +43,7 @@ func New(ctx context.Context, o Options) (*Node, error) {
 	n.log = slog.New(n.program.warnings.Attach(o.Log.Handler()))
 	n.questions, n.stores = questions{}, &storage.Stores{}
 	n.toClients = n.trackClients()
-	n.reloader = reloader{Reload: o.Reload, node: n}
+	n.reloader = reloader{Reload: o.Reload, node: n, startFiles: diagnosis.ReadStartFiles(o.Config)}
 	n.reloader.latest.Store(&o.Config)
 	n.sendRate.SetLimit(int64(o.Config.Limits.SendRate))
 

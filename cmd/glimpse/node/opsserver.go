@@ -20,6 +20,7 @@ import (
 	"glimpse/cmd/glimpse/unixsocket"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/origin"
+	"glimpse/registry/dial"
 	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore"
 
@@ -139,6 +140,8 @@ type health struct {
 	// These fields explain problems, and never change readiness.
 	auth          identity.Authenticator
 	deletionPause deletionPause
+
+	upstreamFault func() dial.Fault // nil: the registry is a database
 }
 
 // outOfService returns Glance's text for the reason why an operator has taken the node out of service, else "".
@@ -168,6 +171,10 @@ func (h *health) check() (ready bool, s diagnosis.Health) {
 	if h.server != nil {
 		s.NoQuorum, s.RefusesLogin = h.server.LacksQuorum(), h.server.RefusesLogin()
 		s.ReadOnly, _ = h.server.ReadOnly()
+		s.RegistryFault = h.server.Fault()
+	}
+	if h.upstreamFault != nil {
+		s.RegistryFault = h.upstreamFault()
 	}
 	if h.keystone != nil {
 		can, reason := h.keystone.Ready()

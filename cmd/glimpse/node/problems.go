@@ -80,6 +80,9 @@ func (p *problems) addEvents(kind string, changed []diagnosis.Problem) {
 	for _, c := range changed {
 		e := history.Event{Kind: kind, Problem: string(c.Kind), Subject: c.Subject, Text: c.Cause}
 		p.node.activity.History.AddEvent(e)
+		if kind == history.ProblemBegan && c.Kind == diagnosis.LookupsFail { // no request fails and logs the cause
+			p.node.log.Warn("the name servers fail", "problem", c.Text())
+		}
 	}
 }
 

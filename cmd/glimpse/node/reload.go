@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"glimpse/backends/open"
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/quota"
@@ -35,6 +37,7 @@ type reloader struct {
 	problems map[string]string // last logged error of each certificate
 	limits   *quota.Keystone   // gets new credentials; nil: Keystone's limits are not used
 
+	startFiles  diagnosis.StartFiles
 	databaseURL atomic.Pointer[config.Secret] // nil: that of the start
 	latest      atomic.Pointer[config.Config] // config, for other goroutines
 }
@@ -90,6 +93,10 @@ func (r *reloader) reload(ctx context.Context) {
 	n.log.InfoContext(ctx, "the configuration was reloaded", "file", next.File)
 	if len(restart) > 0 {
 		n.log.WarnContext(ctx, "these settings have changed in the configuration, but take effect only after a restart", "keys", strings.Join(restart, " "))
+	}
+	if files := slices.Concat(r.startFiles.Changed()); len(files) > 0 {
+		n.log.WarnContext(ctx, "these files with certificates have changed, but take effect only after a restart",
+			"files", strings.Join(files, " "))
 	}
 	// The level changes last, so that the previous messages are visible.
 	r.Level.Set(next.Log.ParseLevel())

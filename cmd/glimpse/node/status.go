@@ -59,7 +59,11 @@ func (s statusSource) members() []status.Member {
 		}
 		return []status.Member{m}
 	}
-	return describeMembers(cl.members.Placement())
+	all := describeMembers(cl.members.Placement())
+	for i, m := range all {
+		all[i].Fault = cl.peers.Fault(m.ID)
+	}
+	return all
 }
 
 // fetch returns the report of another node.

@@ -97,6 +97,7 @@ func (u *upstreamCache) openAPI(ctx context.Context) error {
 		return err
 	}
 	u.health.database, u.health.registry = u.service.Reachable, "the Image service in registry.url"
+	u.health.upstreamFault = u.service.Fault
 	u.service.StartCheck()
 	if c.Auth.Mode == "none" { // the service names its Keystone
 		k := keystoneConfig(c.Auth.Keystone, u.log)

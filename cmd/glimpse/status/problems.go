@@ -45,6 +45,9 @@ func (r *Report) listProblems(reports map[string]NodeReport) []diagnosis.Problem
 		name := cmp.Or(n.Name, n.ID)
 		if n.Details == nil {
 			p := stateProblems[n.State]
+			if n.State == NoAnswer && n.Fault.Remedy != "" {
+				p.Cause, p.Remedy = n.Fault.Refine("the node is in the gossip, but does not answer requests", "")
+			}
 			p.Severe = true
 			list.Add(name, p)
 		} else if n.State != "draining" {

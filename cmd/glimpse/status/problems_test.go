@@ -10,6 +10,7 @@ import (
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
+	"glimpse/registry/dial"
 )
 
 // The nodes notice the outage at different times. One of them is no longer ready, and one runs 0.3.0.
@@ -59,6 +60,15 @@ func TestFailedRequestsToSilentNodeAreNoSecondProblem(t *testing.T) {
 	reports["b"] = NodeReport{Details: Details{Ready: true}}
 	if p := merge("c", "a", members("a", "b"), reports).Problems; len(p) != 1 || p[0].Text != diagnosis.FailingPeers.Text() {
 		t.Errorf("b answers this node: %+v", p)
+	}
+}
+
+func TestNodeBehindStalledConnectionsIsNotSuspectedOfBeingDown(t *testing.T) {
+	all := members("a", "b")
+	all[0].Fault, all[1].Fault = dial.Stall, dial.Stall
+	p := merge("c", "a", all, map[string]NodeReport{"a": {Details: Details{Ready: true}}}).Problems
+	if len(p) != 1 || !strings.Contains(p[0].Text, "MTU") || strings.Contains(p[0].Text, "that it runs") {
+		t.Errorf("%+v", p)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"glimpse/cmd/glimpse/internal/activity"
 	"glimpse/proxy/history"
 	"glimpse/proxy/keeping"
+	"glimpse/registry/dial"
 )
 
 // Report describes a cluster or a single node. Its JSON form is an interface for scripts: fields may be added.
@@ -81,6 +82,8 @@ type Member struct {
 	Role  string  `json:"role"`
 	State string  `json:"state"` // warming, ready or draining, or one of the constants below
 	Share float64 `json:"share"` // fraction of the data in its zone that the node owns
+	// Fault is the step at which recent requests to the node have failed.
+	Fault dial.Fault `json:"-"`
 }
 
 // States of nodes that the cluster does not know.

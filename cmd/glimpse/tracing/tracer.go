@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/cluster"
+	"glimpse/registry/dial"
 
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/codes"
@@ -131,7 +132,9 @@ func newCollector(endpoint string, log *slog.Logger) *collector {
 	return &collector{
 		patience: patience, giveUp: giveUp,
 		url: strings.TrimRight(endpoint, "/") + "/v1/traces", log: log,
-		http: &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment}, Timeout: 10 * time.Second},
+		http: &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
+			Proxy: http.ProxyFromEnvironment, DialContext: dial.Dialer{}.DialContext, ForceAttemptHTTP2: true,
+		}},
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"glimpse/backends/httpread"
+	"glimpse/registry/dial"
 )
 
 // requestTimeout limits requests that transfer no image data.
@@ -43,14 +44,14 @@ type Session struct {
 }
 
 // newHTTPClient returns a client without HTTP/2. HTTP/2 uses a single connection, which would limit the rate of a transfer.
-func newHTTPClient(secure *tls.Config, dial func(ctx context.Context, network, address string) (net.Conn, error)) *http.Client {
-	if dial == nil {
-		dial = (&net.Dialer{Timeout: 5 * time.Second, KeepAlive: 15 * time.Second}).DialContext
+func newHTTPClient(secure *tls.Config, open func(ctx context.Context, network, address string) (net.Conn, error)) *http.Client {
+	if open == nil {
+		open = dial.Dialer{Timeout: 5 * time.Second}.DialContext
 	}
-	dial = httpread.KeepEarlyAnswers(dial)
+	open = httpread.KeepEarlyAnswers(open)
 	return &http.Client{
 		Transport: &http.Transport{
-			Proxy: http.ProxyFromEnvironment, OnProxyConnectResponse: httpread.CheckTunnel, DialContext: dial,
+			Proxy: http.ProxyFromEnvironment, OnProxyConnectResponse: httpread.CheckTunnel, DialContext: open,
 			TLSClientConfig: secure, TLSHandshakeTimeout: 10 * time.Second, TLSNextProto: map[string]func(string, *tls.Conn) http.RoundTripper{},
 			MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute, ExpectContinueTimeout: 5 * time.Second,
 			// Reads that are longer than the buffer go directly to the memory of the caller.

@@ -25,7 +25,7 @@ var glanceFolder = "/etc/glance"
 
 var listPosition = regexp.MustCompile(`^\d+-`)
 
-// Copy is a policy file or folder from an invitation.
+// Copy is a file or folder from an invitation.
 type Copy struct{ Key, Path, Source string }
 
 // Copies returns the copies that a configuration uses.
@@ -35,11 +35,8 @@ func Copies(c config.Config) (all []Copy) {
 		if !strings.HasSuffix(folder, ".files") || filepath.Base(filepath.Dir(path)) != key {
 			return
 		}
-		var sources map[string]string
-		if text, err := os.ReadFile(filepath.Join(folder, SourcesFile)); err == nil {
-			_ = json.Unmarshal(text, &sources) // without them, the usual place counts
-		}
-		all = append(all, Copy{key, path, cmp.Or(sources[key+"/"+name], filepath.Join(glanceFolder, listPosition.ReplaceAllString(name, "")))})
+		usual := filepath.Join(glanceFolder, listPosition.ReplaceAllString(name, ""))
+		all = append(all, Copy{key, path, cmp.Or(SourceOf(path), usual)})
 	}
 	add("auth.policy_file", c.Auth.PolicyFile)
 	for _, dir := range c.Auth.PolicyDirs {
@@ -47,6 +44,16 @@ func Copies(c config.Config) (all []Copy) {
 	}
 	add("auth.property_protection_file", c.Auth.PropertyProtectionFile)
 	return all
+}
+
+// SourceOf returns the original of any file from an invitation. "": the file is no copy, or its original is not known.
+func SourceOf(path string) string {
+	var sources map[string]string
+	if folder := filepath.Dir(filepath.Dir(path)); strings.HasSuffix(folder, ".files") {
+		text, _ := os.ReadFile(filepath.Join(folder, SourcesFile))
+		_ = json.Unmarshal(text, &sources) // a node works without them
+	}
+	return sources[filepath.Base(filepath.Dir(path))+"/"+filepath.Base(path)]
 }
 
 // Differs reports whether this machine has the original, with another content. The error says that it can't be compared.

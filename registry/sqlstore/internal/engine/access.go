@@ -34,7 +34,7 @@ func (p *Pool) CheckAccess(ctx context.Context, tryWrites bool) (a Access, err e
 		return a, nil
 	}
 	defer func() { err = p.Wrap(ctx, "check access", err) }()
-	pool, err := p.Dialect.open(p.address, dial, false)
+	pool, err := p.Dialect.open(p.address, dialer.DialContext, false)
 	if err != nil {
 		return a, err
 	}

@@ -19,7 +19,7 @@ func TestConnectionHasAckTimeout(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
 	defer l.Close()
-	c, err := dial(t.Context(), "tcp", l.Addr().String())
+	c, err := dialer.DialContext(t.Context(), "tcp", l.Addr().String())
 	testkit.Must(t, err)
 	defer c.Close()
 	raw, err := c.(*net.TCPConn).SyscallConn()
@@ -40,7 +40,9 @@ func TestDialToSilentServerTimesOut(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	begun := time.Now()
-	c, err := dial(ctx, "tcp", addr)
+	patient := dialer
+	patient.Timeout = 0 // on a busy machine, it could end before ackTimeout
+	c, err := patient.DialContext(ctx, "tcp", addr)
 	if err == nil {
 		c.Close()
 	}

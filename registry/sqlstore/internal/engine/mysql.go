@@ -47,7 +47,7 @@ func (mysqlDialect) open(a address, dial dialFunc, patient bool) (*sql.DB, error
 	cfg.InterpolateParams = true
 	cfg.RejectReadOnly = false // see session
 	cfg.MultiStatements = false
-	cfg.Timeout = 5 * time.Second
+	cfg.Timeout = 0 // it would include the lookup of the name; the dialer has the limit
 	cfg.DialFunc = dial
 	if !patient {
 		cfg.ReadTimeout, cfg.WriteTimeout = 30*time.Second, 30*time.Second

@@ -5,9 +5,11 @@ import (
 	"database/sql"
 	"errors"
 	"log/slog"
+	"net"
 	"sync/atomic"
 	"time"
 
+	"glimpse/registry/dial"
 	"glimpse/registry/meter"
 )
 
@@ -27,6 +29,7 @@ type Server interface {
 	ReadOnly() (readOnly bool, since time.Time)
 	LacksQuorum() bool
 	RefusesLogin() bool
+	Fault() dial.Fault
 	SetLogin(url string) error
 	RoundTrip() time.Duration
 	IsSlow() bool
@@ -56,6 +59,12 @@ func Open(ctx context.Context, cfg Config) (*Pool, error) {
 	}
 	at.newLogin = new(atomic.Pointer[login])
 	p := &Pool{Dialect: d, config: cfg, address: at, opened: time.Now(), turn: make(chan struct{}, 1)}
+	// The monitor would take the time of the first lookup for the silence of the server.
+	if host, _, _ := net.SplitHostPort(at.addr); at.network == "tcp" && !cfg.Held {
+		if _, err := dial.Lookup(ctx, host); err != nil {
+			return nil, p.Wrap(ctx, "ping", err)
+		}
+	}
 	if err := p.connect(); err != nil {
 		return nil, err
 	}
@@ -169,6 +178,14 @@ func (p *Pool) LacksQuorum() bool {
 	return p.monitor != nil && errors.Is(p.monitor.cause(), ErrNoQuorum)
 }
 
+// Fault returns the step at which the probes of an unreachable database fail.
+func (p *Pool) Fault() dial.Fault {
+	if p.monitor == nil {
+		return dial.Fault{}
+	}
+	return dial.Explain(p.monitor.cause())
+}
+
 // Ping returns an error if the database does not answer.
 func (p *Pool) Ping(ctx context.Context) error {
 	defer p.Observe("ping")()
@@ -200,7 +217,7 @@ func (p *Pool) QueryRowContext(ctx context.Context, query string, args ...any) *
 func (p *Pool) OpenSlowPool(setup string) (*sql.DB, error) {
 	at := p.address
 	at.setup += setup
-	pool, err := p.Dialect.open(at, dial, true)
+	pool, err := p.Dialect.open(at, dialer.DialContext, true)
 	if err != nil {
 		return nil, err
 	}

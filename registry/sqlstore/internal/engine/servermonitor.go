@@ -8,15 +8,13 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
+	"glimpse/registry/dial"
 	"glimpse/registry/pause"
-
-	"golang.org/x/sys/unix"
 )
 
 const (
@@ -160,6 +158,7 @@ func (w *serverMonitor) probeServer(ctx context.Context) error {
 	switch {
 	case isServerFull(err):
 		return nil // too many connections: the open ones still work
+	case dial.Explain(err) == dial.NoName: // says nothing about the server
 	case errors.As(err, &network) && network.Timeout() && w.received.Load() == received: // the machine does not answer
 		return errServerSilent
 	}
@@ -257,7 +256,7 @@ func (w *serverMonitor) setState(reason error) {
 	if changed {
 		w.since = time.Now()
 	}
-	learned := errors.Is(reason, ErrNoQuorum) && !errors.Is(w.reason, ErrNoQuorum)
+	learned := errors.Is(reason, ErrNoQuorum) && !errors.Is(w.reason, ErrNoQuorum) || dial.IsNews(w.reason, reason)
 	w.reason = reason
 	var dead []*monitoredConn
 	if w.dialErrorLocked() != nil {
@@ -329,7 +328,7 @@ func (w *serverMonitor) watch(c *monitoredConn) (net.Conn, error) {
 
 // dialProbe opens a connection even if the server is silent.
 func (w *serverMonitor) dialProbe(ctx context.Context, network, addr string) (net.Conn, error) {
-	c, err := dial(ctx, network, addr)
+	c, err := dialer.DialContext(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -369,19 +368,4 @@ const ackTimeout = 2500 * time.Millisecond
 // dialFunc opens a connection to a database server.
 type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// dial connects to a server.
-func dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	d := net.Dialer{Control: func(network, _ string, c syscall.RawConn) error {
-		if !strings.HasPrefix(network, "tcp") {
-			return nil
-		}
-		var err error
-		if e := c.Control(func(fd uintptr) {
-			err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(ackTimeout/time.Millisecond))
-		}); e != nil {
-			return e
-		}
-		return err
-	}}
-	return d.DialContext(ctx, network, addr)
-}
+var dialer = dial.Dialer{Timeout: 5 * time.Second, AckTimeout: ackTimeout}

@@ -211,6 +211,8 @@ func verifyChain(roots *x509.CertPool, s tls.ConnectionState) error {
 	for _, c := range s.PeerCertificates[1:] {
 		o.Intermediates.AddCert(c)
 	}
-	_, err := s.PeerCertificates[0].Verify(o)
-	return err
+	if _, err := s.PeerCertificates[0].Verify(o); err != nil {
+		return &tls.CertificateVerificationError{Err: err}
+	}
+	return nil
 }
