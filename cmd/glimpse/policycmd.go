@@ -102,8 +102,8 @@ func (c policyCheck) Run(ctx context.Context, out io.Writer) error {
 }
 
 type policySubject struct {
-	image    image.Image
-	isMember bool // the image is shared with the caller's project
+	image      image.Image
+	membership image.MemberStatus // of the caller's project; "": none
 }
 
 // loadImage reads the image from the database. Without an id, it returns one of the caller's project.
@@ -119,8 +119,8 @@ func (c policyCheck) loadImage(ctx context.Context) (s policySubject, err error)
 		if s.image, err = findImage(ctx, db, c.Image); err != nil {
 			return err
 		}
-		_, err := db.Member(ctx, s.image.ID, c.Project)
-		s.isMember = err == nil
+		member, err := db.Member(ctx, s.image.ID, c.Project)
+		s.membership = member.Status
 		if image.KindOf(err) == image.NotFound {
 			err = nil
 		}
@@ -144,11 +144,15 @@ func (c policyCheck) credentials() policy.Credentials {
 func (c policyCheck) explain(out io.Writer, e *policy.Engine, rule policy.Rule, s policySubject) (allowed bool) {
 	k, m := c.credentials(), s.image
 	target := proxy.PolicyTarget(m, c.Project, func(name string) bool { return e.AllowsProperty(name, policy.ReadProperty, k) })
-	allowed, reasons := e.Explain(c.Rule, k, target)
 	isAdmin := e.IsAdmin(k)
+	isVisible := m.VisibleTo(c.Project, isAdmin, s.membership != "")
+	if !isVisible {
+		target = strangerTarget{target}
+	}
+	allowed, reasons := e.Explain(c.Rule, k, target)
 	var further string
 	switch {
-	case !m.VisibleTo(c.Project, isAdmin, s.isMember):
+	case !isVisible:
 		further = "The project can't see this image, so the API answers 404 before it evaluates the rule."
 	case allowed && proxy.ChangesImage(c.Rule) && !isAdmin && !m.OwnedBy(c.Project):
 		further = "The rule allows it, but only the project that owns an image, or an admin, can change the image."
@@ -162,12 +166,41 @@ func (c policyCheck) explain(out io.Writer, e *policy.Engine, rule policy.Rule, 
 		source = "from your policy files"
 	}
 	fmt.Fprintf(out, "%s: %s for the roles %s in %s, on %s\n\n%s is %s:\n  %s\n\n", verdict, c.Rule, strings.Join(k.Roles, ", "), describeProject(c.Project), c.describeImage(m), c.Rule, source, cmp.Or(usertext.Lines(rule.Text), `"" (allows everybody)`))
-	if further != "" {
+	if further = strings.TrimSpace(c.describeMembership(s, isVisible) + "\n" + further); further != "" {
 		fmt.Fprintf(out, "%s\n\n", further)
 	}
 	fmt.Fprintln(out, "These checks decide the result of the rule:")
 	printReasons(out, reasons, "  ")
 	return allowed
+}
+
+// strangerTarget is an image that the caller can't see. The API evaluates no rule for such a caller, so the API's target
+// takes each caller for a member.
+type strangerTarget struct{ policy.Target }
+
+func (t strangerTarget) Attribute(name string) (string, bool) {
+	value, ok := t.Target.Attribute(name)
+	if name == "member" || name == "member_id" {
+		value = policy.None
+	}
+	return value, ok
+}
+
+func (c policyCheck) describeMembership(s policySubject, isVisible bool) string {
+	member := "The project is a member of the image, with the status " + printable(string(s.membership)) + "."
+	switch isShared := s.image.Visibility == image.Shared; {
+	case c.Project == "" || s.image.OwnedBy(c.Project) || !isShared && s.membership == "":
+		return ""
+	case !isShared:
+		return member + " Members count only while the visibility is shared."
+	case s.membership == "" && isVisible:
+		return "The project is not a member of the image. The caller can see the image anyway, so member_id matches in rules."
+	case s.membership == "":
+		return "The project is not a member of the image. A member must be the id of a project, not its name."
+	case s.membership != "accepted":
+		return member + " By default, the project's lists show only accepted images."
+	}
+	return member
 }
 
 func describeProject(id string) string {

@@ -76,4 +76,18 @@ func TestPolicyCheckReadsImageFromDatabase(t *testing.T) {
 			t.Errorf("%s: code %d\n%s%s", c.rule, code, out, errs)
 		}
 	}
+	check := func(flags string, code int, want ...string) {
+		t.Helper()
+		testService{t: t, sets: []string{"--set", set}}.operator("policy check "+flags+" "+ids[image.Shared], code, want...)
+	}
+	check("--as member --project stranger get_image", 4, "is not a member", "answers 404")
+	check("--as member --project stranger modify_member", 4, "member_id is None")
+	check("--as admin --project stranger modify_member", 0, "is not a member", "can see the image anyway")
+	check("--as member --project p get_image", 0, "with the status pending", "only accepted images", "member_id is p")
+	_, err = db.SetMemberStatus(t.Context(), ids[image.Shared], "p", "accepted")
+	testkit.Must(t, err)
+	check("--as member --project p get_image", 0, "with the status accepted.\n")
+	_, err = db.Update(t.Context(), ids[image.Shared], func(m *image.Image) error { m.Visibility = image.Private; return nil })
+	testkit.Must(t, err)
+	check("--as member --project p get_image", 4, "only while the visibility is shared")
 }
