@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
 
@@ -121,7 +122,7 @@ func (c pullCmd) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		b := c.progressBar(p.Size(), "pulling")
-		p.Progress = func(n int64) { _ = b.Add64(n) }
+		c.showProgress(&p, b)
 		start := time.Now()
 		var r pull.Report
 		if c.writesToStdout() {
@@ -133,12 +134,35 @@ func (c pullCmd) Run(ctx context.Context, out io.Writer) error {
 		if r.PartFile != "" {
 			c.printStatus("%s contains the data so far; run the same command again to continue", r.PartFile)
 		}
+		if errors.Is(err, io.ErrUnexpectedEOF) {
+			return fmt.Errorf("%w. The network may fail, or the image may be damaged: "+
+				"an operator sees the cause with glimpse transfers --image %s", err, m.ID)
+		}
 		if err != nil {
 			return err
 		}
 		c.printStatus("%s", describeDownload(m, r, time.Since(start)))
 		return nil
 	})
+}
+
+// showProgress also prints each cause of a retry once. Otherwise a user would wait in silence until --give-up.
+func (c pullCmd) showProgress(p *pull.Config, b *progressbar.ProgressBar) {
+	var terminal sync.Mutex // Clear does not take the lock of the bar
+	p.Progress = func(n int64) {
+		terminal.Lock()
+		defer terminal.Unlock()
+		_ = b.Add64(n)
+	}
+	printed := map[string]bool{}
+	p.OnRetry = func(cause error) {
+		terminal.Lock()
+		defer terminal.Unlock()
+		if !printed[cause.Error()] {
+			printed[cause.Error()], _ = true, b.Clear()
+			c.printStatus("trying again for up to %s without progress (--give-up): %v", c.GiveUp, cause)
+		}
+	}
 }
 
 // selectData selects the file of the image or the disk in it, and fetches the manifest of the file.

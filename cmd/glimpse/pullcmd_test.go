@@ -6,11 +6,14 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -118,5 +121,32 @@ func TestInterruptSignalsExceptIgnored(t *testing.T) {
 	defer signal.Reset(syscall.SIGHUP)
 	if list := interruptSignals(); slices.Contains(list, os.Signal(syscall.SIGHUP)) || len(list) != 2 {
 		t.Errorf("%v", list)
+	}
+}
+
+func TestPullNamesEachCauseOfRetriesOnce(t *testing.T) {
+	s := startTestNode(t, "cache.disk.size=0")
+	id := s.push("--name a --disk-format raw --container-format bare", 1000)
+	target, err := url.Parse(s.url)
+	testkit.Must(t, err)
+	var failures atomic.Int32
+	sick := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case strings.HasSuffix(r.URL.Path, "/nodes"):
+			http.NotFound(w, r)
+		case strings.HasSuffix(r.URL.Path, "/file") && failures.Add(-1) >= 0:
+			http.Error(w, "the store is sick", http.StatusServiceUnavailable)
+		default:
+			httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
+		}
+	}))
+	defer sick.Close()
+	s.url = sick.URL
+	for rest, want := range map[string]int{"-": 1, filepath.Join(t.TempDir(), "out"): 1, "- -q": 0} {
+		failures.Store(2)
+		text := captureStderr(t, func() { s.user("pull "+id+" "+rest, 0) })
+		if strings.Count(text, "trying again") != want || strings.Count(text, "the store is sick") != want {
+			t.Errorf("%s: %s", rest, text)
+		}
 	}
 }

@@ -164,6 +164,7 @@ func (d *chunkDownload) runTask(ctx context.Context, t *task, avoid avoidList) e
 		if d.scheduler.idleTime() > d.GiveUpTimeout {
 			return err
 		}
+		d.reportRetry(err)
 	default:
 		d.nodes.release(n)
 	}

@@ -137,7 +137,7 @@ func (p *nodePool) releaseFailed(n *node, err error) {
 	defer p.mu.Unlock()
 	n.Streams--
 	p.lastErr = err
-	if c := imageapi.CodeOf(err); c == imageapi.NotAllowed || c == imageapi.NotFound {
+	if excludesNode(err) {
 		n.excluded = true
 		return
 	}
@@ -147,6 +147,10 @@ func (p *nodePool) releaseFailed(n *node, err error) {
 	}
 	n.RetryAt = now.Add(min(maxRetryDelay, minRetryDelay<<min(n.failures, 10)))
 	n.failures++
+}
+
+func excludesNode(err error) bool {
+	return imageapi.CodeOf(err) == imageapi.NotAllowed || imageapi.CodeOf(err) == imageapi.NotFound
 }
 
 func (p *nodePool) markDelivered(n *node) {

@@ -24,6 +24,7 @@ type Config struct {
 	StallTimeout  time.Duration      // after this time with almost no data, a transfer continues with another node
 	GiveUpTimeout time.Duration      // maximum time without progress
 	Progress      func(bytes int64)  // called with the number of new bytes, also concurrently
+	OnRetry       func(cause error)  // called before a failed transfer is repeated, also concurrently; may be nil
 }
 
 // Report describes the result of a download.
@@ -45,6 +46,12 @@ func (c Config) Size() int64 {
 		return c.Disk.Size
 	}
 	return *c.Image.Size
+}
+
+func (c Config) reportRetry(cause error) {
+	if c.OnRetry != nil && !excludesNode(cause) {
+		c.OnRetry(cause)
+	}
 }
 
 // manifestSuffices reports whether correct chunks prove the hash of the image, which costs much to compute.
@@ -145,6 +152,7 @@ func (d *orderedDownload) fetch(ctx context.Context, do func(*node) error) error
 			}
 		}
 		d.nodes.releaseFailed(n, err)
+		d.reportRetry(err)
 	}
 }
 
