@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/cmd/glimpse/node"
 	"glimpse/registry"
@@ -44,7 +45,21 @@ type (
 
 // withDB opens the database of the configuration and calls fn. Some of Glimpse's tables may be missing.
 func (f configFlags) withDB(ctx context.Context, fn func(*sqlstore.DB) error) error {
-	return f.callWithDB(func(c config.Config) (*sqlstore.DB, error) { return storage.OpenDatabase(ctx, c) }, fn)
+	return f.callWithDB(func(c config.Config) (*sqlstore.DB, error) {
+		if c.Registry.Upstream == "" && storage.RequireDatabase(c) != nil && f.runsWithUpstream(ctx) {
+			return nil, errors.New("the running node is in front of another Image service (--upstream), and this command " +
+				"needs a node with a database. A download brings an image into the cache; glimpse cache list shows the cache")
+		}
+		return storage.OpenDatabase(ctx, c)
+	}, fn)
+}
+
+// runsWithUpstream asks the running node, because no configuration shows the flag --upstream.
+func (f configFlags) runsWithUpstream(ctx context.Context) bool {
+	return opsFlags{configFlags: f}.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
+		_, err := n.CachedImages(ctx)
+		return err
+	}) == nil
 }
 
 // withNewDB is like withDB for commands that create the database.

@@ -56,3 +56,11 @@ func TestCheckNamesMissingStores(t *testing.T) {
 		t.Error(code, out, errs)
 	}
 }
+
+func TestCommandsNoticeFlagUpstreamOfRunningNode(t *testing.T) {
+	s := startTestNode(t, "registry.url="+startTestNode(t, "cache.disk.size=0").url, "cache.disk.size=0")
+	s.sets = s.sets[2:] // the commands don't see the flag
+	for _, line := range []string{"cache pin a", "cache unpin a", "cache queue a", "cache prune"} {
+		s.operator(line, 1, "in front of another Image service")
+	}
+}
