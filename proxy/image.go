@@ -78,6 +78,7 @@ func (r *request) changeStatus(rule string, to image.Status) error {
 		return err
 	}
 	_, err = r.server.cfg.Images.Update(r.ctx, m.ID, func(m *image.Image) error {
+		r.change.noteRecord(*m)
 		switch {
 		case m.Status == to:
 			return nil

@@ -88,6 +88,7 @@ func (r *request) readBody() ([]byte, error) {
 	if n := r.http.Request.Header.ContentLength(); n >= 0 && len(b) != n {
 		return nil, image.Errorf(image.Invalid, "The body ended after %d of %d bytes.", len(b), n)
 	}
+	r.change.noteBody(b, maxJSONBody)
 	return b, nil
 }
 

@@ -64,6 +64,7 @@ func (s *Server) serveRequest(http *fasthttp.RequestCtx, route string, fn handle
 		r.traceCtx, r.endTrace = s.cfg.StartTrace(s.ctx, route, r.header)
 	}
 	r.beginTransfer()
+	r.beginChange()
 	ctx, cancel := context.WithCancel(r.traceCtx)
 	defer cancel()
 	r.ctx = registry.WithStaleCallback(ctx, func(time.Duration) {
@@ -74,6 +75,7 @@ func (s *Server) serveRequest(http *fasthttp.RequestCtx, route string, fn handle
 	if err := r.recoverPanics(fn); err != nil {
 		r.respondError(err)
 	}
+	r.recordChange()
 	r.hasLeft = r.watch.BeforeResponse()
 	r.bodyMemory.release()
 	size := responseSize(http)

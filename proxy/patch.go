@@ -76,6 +76,7 @@ func (r *request) readPatch() (*imagePatch, error) {
 // the image as the earlier ones left it. It may run several times for one request.
 func (r *request) applyPatch(m *image.Image, patch *imagePatch) error {
 	before := m.Clone()
+	r.change.noteRecord(before)
 	for i, op := range patch.operations {
 		if err := r.applyOperation(m, op, patch, i); err != nil {
 			return err

@@ -48,6 +48,7 @@ type request struct {
 	responseStream *responseStream               // response body of a download
 	readsUsersData bool                          // see noteLocations
 	transfer       *history.Entry                // nil: the history ignores the request
+	change         *change                       // nil: the history records no change
 	watch          *clientwatch.Watch            // of transfer; may be nil
 	hasLeft        bool                          // the client has left before the response
 	isRecordRead   bool                          // transfer has the kind history.Record
@@ -170,6 +171,7 @@ func (r *request) loadAnyImage(get recordReader) (image.Image, error) {
 	if image.KindOf(err) == image.NotFound && err != nil {
 		err = imageNotFound(id)
 	}
+	r.change.noteRecord(m)
 	return m, err
 }
 

@@ -271,6 +271,10 @@ func (r *request) createNewImageTask(input any) error {
 		r.removeNewImage(m)
 		return err
 	}
+	if r.server.cfg.History.IsOn() {
+		r.change = &change{action: "create"}
+		r.change.noteRecord(m)
+	}
 	return r.respondTask(t)
 }
 

@@ -38,12 +38,16 @@ func (s *Server) newUpstreamHandler() fasthttp.RequestHandler {
 	change := s.publicHandler(forwardedRoute, s.limited(func(r *request) error {
 		refused := r.beginForwardedUpload()
 		// For the log, and for the limits of each project. The upstream service decides whether the caller is valid.
-		r.caller, _ = r.identify()
+		var unknown error
+		r.caller, unknown = r.identify()
 		if refused != nil {
 			return refused
 		}
 		if err := r.awaitUpstream(); err != nil {
 			return err
+		}
+		if unknown == nil {
+			r.noteUpstreamRecord()
 		}
 		return forwardRequest(r)
 	}))
@@ -184,6 +188,14 @@ func (r *request) headers() http.Header {
 	return h
 }
 
+func (r *request) forwardedHeaders() http.Header {
+	h := r.headers()
+	if remote, ok := remoteAddr(r.http); ok {
+		h.Add("X-Forwarded-For", remote.String())
+	}
+	return h
+}
+
 // forwardRequest sends the request to the upstream service, and its response to the client.
 func forwardRequest(r *request) error { return r.forwardDownload(nil) }
 
@@ -191,10 +203,7 @@ func forwardRequest(r *request) error { return r.forwardDownload(nil) }
 // is correct.
 func (r *request) forwardDownload(file *upstream.File) error {
 	target, _ := r.http.UserValue(targetKey).(string)
-	q := upstream.Request{Method: string(r.http.Method()), Target: target, Header: r.headers(), File: file}
-	if remote, ok := remoteAddr(r.http); ok {
-		q.Header.Add("X-Forwarded-For", remote.String())
-	}
+	q := upstream.Request{Method: string(r.http.Method()), Target: target, Header: r.forwardedHeaders(), File: file}
 	cause := meter.Store
 	if r.isRecordRead {
 		cause = meter.Database
@@ -229,6 +238,7 @@ func (r *request) forwardDownload(file *upstream.File) error {
 type forwardedBody struct {
 	reader *clientconn.Reader
 	wait   meter.Wait // for the upstream service, except while the node waits for the client
+	change *change
 	once   sync.Once
 	closed chan struct{}
 
@@ -243,7 +253,7 @@ func (r *request) newForwardedBody(wait meter.Wait) *forwardedBody {
 	if n := r.http.Request.Header.ContentLength(); stream == nil || n == 0 || n < -1 {
 		return nil
 	}
-	return &forwardedBody{reader: r.openUploadBody(stream), wait: wait, closed: make(chan struct{})}
+	return &forwardedBody{reader: r.openUploadBody(stream), wait: wait, change: r.change, closed: make(chan struct{})}
 }
 
 func (b *forwardedBody) Read(p []byte) (int, error) {
@@ -254,6 +264,7 @@ func (b *forwardedBody) Read(p []byte) (int, error) {
 	}
 	defer b.wait.Suspend()()
 	n, err := b.reader.Read(p)
+	b.change.noteBody(p[:n], maxForwardedJSON)
 	if err != nil && !errors.Is(err, io.EOF) {
 		b.err = err
 	}

@@ -60,7 +60,7 @@ var examples = map[string][]string{
 	"store forget":       {"glimpse store forget az3"},
 	"transfers": {
 		"glimpse transfers --since 14:00 --until 14:05", "glimpse transfers --outcome failed",
-		"glimpse transfers --since 10m --by project",
+		"glimpse transfers --since 10m --by project", "glimpse transfers --kind change --image debian-13",
 	},
 	"usage":          {"glimpse usage", "glimpse usage --idle 30d"},
 	"store abandon":  {"glimpse store abandon az3 --dry-run"},

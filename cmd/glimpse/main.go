@@ -31,7 +31,7 @@ type cli struct {
 	Image     imageCmd     `cmd:"" help:"List, show, delete and restore images, and make links to them."`
 	Store     storeCmd     `cmd:"" help:"List, check, copy and verify image stores."`
 	Top       topCmd       `cmd:"" help:"Show nodes, savings, transfers and warnings."`
-	Transfers transfersCmd `cmd:"" help:"List downloads, uploads and copies, and what they waited for."`
+	Transfers transfersCmd `cmd:"" help:"List transfers with their waits, and who has changed images."`
 	Usage     usageCmd     `cmd:"" help:"Show the space of projects and stores, and the last downloads."`
 	Doctor    doctorCmd    `cmd:"" help:"Test whether the cluster, or this hypervisor, is set up right."`
 	Config    configCmd    `cmd:"" help:"Print the settings of a node, and the source of each value."`

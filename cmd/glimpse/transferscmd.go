@@ -26,12 +26,12 @@ type transfersCmd struct {
 	jsonFlag
 	Since   moment        `help:"Only transfers that ran at this time or later: 14:03, '2026-12-30 14:03', RFC 3339, or an age such as 2h or 7d." placeholder:"TIME"`
 	Until   moment        `help:"Only transfers that ran at this time or earlier." placeholder:"TIME"`
-	Image   []string      `help:"Only this image, by its id or name." sep:"none" placeholder:"IMAGE"`
+	Image   []string      `help:"Only this image, by its id or name, also after its deletion. Its changes follow the transfers." sep:"none" placeholder:"IMAGE"`
 	Project string        `help:"Only this project, by its id." placeholder:"ID"`
 	Client  netip.Addr    `help:"Only the client with this address." placeholder:"ADDRESS"`
 	Request string        `aliases:"request-id" help:"Only this request id, such as Nova's req-..." placeholder:"ID"`
 	Outcome string        `help:"Only this outcome: running, complete, abandoned (by the client), refused (a mistake of the user) or failed (a fault of the service)." enum:",running,complete,abandoned,refused,failed" default:"" placeholder:"OUTCOME"`
-	Kind    string        `help:"Only this kind: download, blocks, upload, import, copy, record, redirect or fetch. Otherwise redirects appear only if they were slow, and fetches from stores only if they failed." enum:",download,blocks,upload,import,copy,redirect,fetch,record" default:"" placeholder:"KIND"`
+	Kind    string        `help:"Only this kind: download, blocks, upload, import, copy, record, redirect, fetch or change (of an image's record). Otherwise redirects appear only if they were slow, and fetches from stores only if they failed." enum:",download,blocks,upload,import,copy,redirect,fetch,record,change" default:"" placeholder:"KIND"`
 	Slower  time.Duration `help:"Only transfers that took at least this time." placeholder:"DURATION"`
 	By      string        `help:"Show sums by project, image or client instead, the largest first." enum:",project,image,client" default:"" placeholder:"FIELD"`
 	Limit   int           `help:"Show the latest N transfers, at most 10000." default:"50" placeholder:"N"`
@@ -41,6 +41,8 @@ func (c transfersCmd) Validate() error {
 	switch {
 	case c.Limit < 1 || c.Limit > history.MaxResults:
 		return fmt.Errorf("--limit must be from 1 to %d", history.MaxResults)
+	case c.Kind == history.Change && c.By != "":
+		return errors.New("changes count in no sum: omit --by")
 	case !c.Until.first.IsZero() && c.Until.last.Before(c.Since.startBefore(c.Until)):
 		return fmt.Errorf("--until is before --since, which is %s", c.Since.first.Format(time.DateTime))
 	}
@@ -63,10 +65,16 @@ func (c transfersCmd) Run(ctx context.Context, out io.Writer) error {
 		if c.By != "" && found.Sums == nil {
 			return errors.New("the version of this node has no sums: ask an upgraded node, or omit --by")
 		}
+		if c.Kind == history.Change && found.Changes == nil {
+			return errors.New(noChanges)
+		}
 		if c.JSON {
 			return printJSON(out, found)
 		}
 		switch {
+		case c.Kind == history.Change:
+			printChanges(out, found)
+			return nil
 		case len(found.Sums) > 0:
 			printSums(out, c.By, found)
 		case len(found.Transfers) > 0:
@@ -84,6 +92,9 @@ func (c transfersCmd) Run(ctx context.Context, out io.Writer) error {
 		}
 		printEvents(out, found.Events, c.eventRows())
 		printCoverage(out, "Transfers", found.Coverage)
+		if activity.AsksForChanges(q) && (len(c.Image) > 0 || len(found.Changes) > 0) {
+			printChanges(out, found)
+		}
 		return nil
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"glimpse/cachestore/vfs"
@@ -26,9 +27,11 @@ const (
 	// The history leaves reservedSpace to the database and the other files of the folder.
 	reservedSpace = 64 << 20
 
-	fileFormat                              = "transfers-%d.tsv"
 	summaryFile, eventsFile, checkpointFile = "summary.json", "events.json", "running.tsv"
 )
+
+// fileNames has the format for the files with lines, and the name of the summary.
+type fileNames struct{ lines, summary string }
 
 // file has the lines that were written from its start until the start of the next file.
 type file struct {
@@ -37,7 +40,7 @@ type file struct {
 }
 
 func (l *Log) path(f file) string {
-	return filepath.Join(l.cfg.Dir, fmt.Sprintf(fileFormat, f.start.UnixMilli()))
+	return filepath.Join(l.cfg.Dir, fmt.Sprintf(l.names.lines, f.start.UnixMilli()))
 }
 
 // writer is the state of Run.
@@ -55,6 +58,13 @@ type writer struct {
 
 // Run writes the history until ctx ends.
 func (l *Log) Run(ctx context.Context) {
+	var changes sync.WaitGroup
+	changes.Go(func() { l.changes.run(ctx) })
+	l.run(ctx)
+	changes.Wait()
+}
+
+func (l *Log) run(ctx context.Context) {
 	w := &writer{Log: l}
 	for w.step(ctx, false); pause.For(ctx, urgentInterval) == nil; {
 		select {
@@ -79,14 +89,14 @@ func (w *writer) step(ctx context.Context, isLast bool) {
 	if err == nil {
 		err = errors.Join(w.prune(ctx), w.write(ctx))
 	}
-	if w.isLoaded && w.cfg.Size > 0 {
+	if w.isLoaded && w.cfg.Size > 0 && w.changes != nil {
 		err = errors.Join(err, w.saveCheckpoint(ctx, isLast), w.saveEvents(ctx))
 	}
 	if err == nil && w.cfg.Size > 0 && (isLast || time.Since(w.savedAt) >= summaryInterval) {
 		err = w.saveSummary(ctx)
 	}
 	if err != nil && ctx.Err() == nil && !w.warned {
-		w.cfg.Log.InfoContext(ctx, "data_dir does not take the history of transfers, so the newest ones stay in memory", "error", err)
+		w.cfg.Log.InfoContext(ctx, "data_dir does not take the history, so the newest lines stay in memory", "error", err)
 	}
 	w.warned = err != nil
 }
@@ -101,7 +111,7 @@ func (w *writer) load(ctx context.Context) error {
 	switch {
 	case err != nil:
 	case w.cfg.Size == 0:
-		for _, name := range []string{summaryFile, eventsFile, checkpointFile} {
+		for _, name := range []string{w.names.summary, eventsFile, checkpointFile} {
 			err = errors.Join(err, w.remove(ctx, filepath.Join(w.cfg.Dir, name)))
 		}
 	default:
@@ -131,7 +141,7 @@ type savedState struct {
 }
 
 func (l *Log) readState(ctx context.Context, files []file) (s savedState, err error) {
-	if s.summary, err = l.readSummary(ctx, files); err != nil {
+	if s.summary, err = l.readSummary(ctx, files); err != nil || l.changes == nil {
 		return s, err
 	}
 	if s.events, err = l.readEvents(ctx); err != nil {
@@ -148,7 +158,7 @@ func (l *Log) listFiles() (all []file, err error) {
 	}
 	for _, name := range names {
 		var start int64
-		if _, err := fmt.Sscanf(name, fileFormat, &start); err != nil || name != fmt.Sprintf(fileFormat, start) {
+		if _, err := fmt.Sscanf(name, l.names.lines, &start); err != nil || name != fmt.Sprintf(l.names.lines, start) {
 			continue
 		}
 		f := file{start: time.UnixMilli(start)}
@@ -216,7 +226,7 @@ func (l *Log) readLinesSince(ctx context.Context, files []file, since time.Time,
 // readSummary also adds the lines that a crash has kept out of the summary. After the loss of the summary, these are all lines.
 func (l *Log) readSummary(ctx context.Context, files []file) (summary, error) {
 	s := newSummary()
-	text, err := l.readWhole(ctx, summaryFile)
+	text, err := l.readWhole(ctx, l.names.summary)
 	if err != nil {
 		return s, err
 	}
@@ -242,7 +252,7 @@ func (w *writer) saveSummary(ctx context.Context) error {
 	s := w.summary.clone()
 	w.mu.Unlock()
 	s.Saved = time.Now()
-	err := w.replaceWithJSON(ctx, summaryFile, s)
+	err := w.replaceWithJSON(ctx, w.names.summary, s)
 	if err == nil {
 		w.savedAt = s.Saved
 	}

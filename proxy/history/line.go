@@ -28,7 +28,8 @@ const (
 	fieldRequestID
 	fieldTarget
 	fieldError
-	fieldRefetched // absent if it is 0
+	fieldRefetched // absent if it is 0 and the last field
+	fieldEdit      // only for changes
 	fields
 )
 
@@ -75,8 +76,11 @@ func appendLine(b []byte, t Transfer) []byte {
 	for _, s := range []string{t.Image, t.Project, t.User, t.Client, t.RequestID, t.Target} {
 		text(s)
 	}
-	if b = append(b, t.Error...); t.Refetched > 0 {
+	if b = append(b, t.Error...); t.Refetched > 0 || t.Edit != "" {
 		b = strconv.AppendInt(append(b, '\t'), t.Refetched, 10)
+	}
+	if t.Edit != "" {
+		b = append(append(b, '\t'), t.Edit...)
 	}
 	return append(b, '\n')
 }
@@ -116,7 +120,7 @@ func (l *line) transfer() Transfer {
 		Status: int(number(l[fieldStatus])), Parts: int(number(l[fieldParts])), Bytes: number(l[fieldBytes]),
 		Image: string(l[fieldImage]), Project: string(l[fieldProject]), User: string(l[fieldUser]), Client: string(l[fieldClient]),
 		RequestID: string(l[fieldRequestID]), Target: string(l[fieldTarget]), Error: string(l[fieldError]),
-		Refetched: number(l[fieldRefetched]),
+		Refetched: number(l[fieldRefetched]), Edit: string(l[fieldEdit]),
 	}
 	readList(l[fieldFrom], t.From[:], 1)
 	readList(l[fieldWaited], t.Waited[:], time.Millisecond)

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"log/slog"
@@ -19,9 +20,9 @@ import (
 
 // Options are the keys in the section history of the configuration.
 type Options struct {
-	// space for the history in data_dir; 256MiB hold about a million transfers. 0: the node removes its history, and keeps none
+	// space for the history in data_dir; 256MiB hold about a million transfers. Changes of images get a quarter more. 0: the node removes its history, and keeps none
 	Size settings.Size `yaml:"size" default:"256MiB" max:"16GiB" rare:"true"`
-	// older transfers are removed, and older downloads no longer count as the last use of an image
+	// older transfers and changes are removed, and older downloads no longer count as the last use of an image
 	Age time.Duration `yaml:"age" default:"2160h" min:"1h" max:"87600h" rare:"true"`
 }
 
@@ -49,6 +50,8 @@ const (
 // Log is the history of one node. Several goroutines may use it. With a nil Log, Begin returns nil.
 type Log struct {
 	cfg        Config
+	changes    *Log // nil in the log of the changes, which has no events and no checkpoint
+	names      fileNames
 	gate       *gate.Gate
 	created    time.Time
 	loaded     chan struct{} // closed when the files of earlier starts count
@@ -80,12 +83,19 @@ type partKey struct {
 
 // New returns a Log, whose owner calls Run.
 func New(c Config) *Log {
+	l := newLog(c, fileNames{"transfers-%d.tsv", summaryFile})
+	c.Size = (c.Size + changesShare - 1) / changesShare
+	l.changes = newLog(c, fileNames{"changes-%d.tsv", "changes.json"})
+	return l
+}
+
+func newLog(c Config, names fileNames) *Log {
 	return &Log{
 		cfg: c, gate: gate.New(gate.Config{Calls: 4, Timeout: folderTimeout}), refusals: rate.NewLimiter(refusalRate, refusalBurst),
 		loaded: make(chan struct{}), running: map[*Entry]struct{}{}, open: map[partKey]*Transfer{}, summary: newSummary(),
 		refusedRecords: rate.NewLimiter(recordRate, refusalBurst),
 		otherRecords:   rate.NewLimiter(recordRate, refusalBurst),
-		created:        time.Now(), urgent: make(chan struct{}, 1),
+		created:        time.Now(), urgent: make(chan struct{}, 1), names: names,
 	}
 }
 
@@ -256,5 +266,6 @@ func (l *Log) appendLocked(t Transfer) {
 		half += slices.Index(rest[half:], '\n') + 1
 		l.unwritten = slices.Concat(l.unwritten[:l.writing], rest[half:]) // searches may still read the former bytes
 		l.summary.Lost = time.Now()
+		l.summary.Dropped += bytes.Count(rest[:half], []byte{'\n'})
 	}
 }

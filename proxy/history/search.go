@@ -25,6 +25,8 @@ type Query struct {
 	Project, Client, RequestID string
 	Images                     []string // ids
 	Limit                      int      // from 1 to MaxResults
+	// Names selects the changes of images with these names, in addition to those of Images.
+	Names []string `json:",omitzero"`
 	// SumBy asks for the sums of all matches instead of the latest ones.
 	SumBy string `json:",omitzero"`
 }
@@ -36,6 +38,7 @@ type Answer struct {
 	HasMore   bool
 	Since     time.Time // the node knows no earlier transfers
 	Lost      time.Time // some earlier transfers are missing, because the folder has not taken them; zero: none
+	Dropped   int       `json:",omitzero"` // the number of these transfers
 	// FolderFails says that the answer lacks some files.
 	FolderFails bool
 }
@@ -68,6 +71,9 @@ func (l *Log) Search(ctx context.Context, q Query) (Answer, error) {
 	}
 	s := search{Query: q, Answer: Answer{FolderFails: err != nil, Sums: Sums{}}}
 	s.Limit = min(max(s.Limit, 1), MaxResults)
+	for _, name := range q.Names {
+		s.patterns = append(s.patterns, namePattern(name))
+	}
 	l.mu.Lock()
 	var current []byte
 	for e := range l.running {
@@ -79,7 +85,7 @@ func (l *Log) Search(ctx context.Context, q Query) (Answer, error) {
 		current = appendLine(current, *t)
 	}
 	files, unwritten := slices.Clone(l.files), l.unwritten
-	s.Answer.Since, s.Lost = later(l.summary.Since, l.summary.Pruned), l.summary.Lost
+	s.Answer.Since, s.Lost, s.Dropped = later(l.summary.Since, l.summary.Pruned), l.summary.Lost, l.summary.Dropped
 	l.mu.Unlock()
 	s.scan(current)
 	s.scan(unwritten)
@@ -101,7 +107,8 @@ func (l *Log) Search(ctx context.Context, q Query) (Answer, error) {
 type search struct {
 	Query
 	Answer
-	cutOff time.Time // a transfer with an earlier start is beyond the limit
+	cutOff   time.Time // a transfer with an earlier start is beyond the limit
+	patterns [][]byte  // of Names
 }
 
 func (s *search) scan(text []byte) {
@@ -129,7 +136,10 @@ func (s *search) matches(l *line) bool {
 		!is(fieldRequestID, s.RequestID) {
 		return false
 	}
-	if len(s.Images) > 0 && !slices.ContainsFunc(s.Images, func(id string) bool { return bytes.EqualFold(l[fieldImage], []byte(id)) }) {
+	hasID := func(id string) bool { return bytes.EqualFold(l[fieldImage], []byte(id)) }
+	hasName := func(pattern []byte) bool { return bytes.Contains(l[fieldEdit], pattern) }
+	if len(s.Images)+len(s.Names) > 0 && !slices.ContainsFunc(s.Images, hasID) &&
+		!slices.ContainsFunc(s.patterns, hasName) {
 		return false
 	}
 	start, took := l.start(), l.duration()

@@ -41,10 +41,11 @@ func (p *Period) Add(other Period) {
 
 // summary is the content of summaryFile.
 type summary struct {
-	Saved  time.Time
-	Since  time.Time // from then on, LastDownloads is complete
-	Pruned time.Time // earlier lines are removed
-	Lost   time.Time // of the last lines that the folder has not taken
+	Saved   time.Time
+	Since   time.Time // from then on, LastDownloads is complete
+	Pruned  time.Time // earlier lines are removed
+	Lost    time.Time // of the last lines that the folder has not taken
+	Dropped int       `json:",omitzero"` // the number of all such lines
 
 	Periods       map[int64]Period // by the Unix time of their start
 	LastDownloads map[string]int64 // Unix times by image id
@@ -65,7 +66,7 @@ func (s *summary) add(t Transfer) {
 	if t.isDownload() && t.Bytes > 0 {
 		s.noteDownload(strings.ToLower(t.Image), t.End().Unix()) // MySQL finds an id in any case
 	}
-	if t.Kind == Redirect || t.Kind == Record {
+	if t.Kind == Redirect || t.Kind == Record || t.Kind == Change {
 		return
 	}
 	for start := later(t.Start, t.End().Add(-Week)).Truncate(PeriodLength); !start.After(t.End()); start = start.Add(PeriodLength) {
@@ -114,6 +115,7 @@ func (s *summary) noteDownload(image string, at int64) {
 // merge adds the summary of earlier starts.
 func (s *summary) merge(saved summary) {
 	s.Since, s.Pruned, s.Lost = saved.Since, saved.Pruned, later(s.Lost, saved.Lost)
+	s.Dropped += saved.Dropped
 	for start, p := range saved.Periods {
 		s.addPeriod(start, p)
 	}

@@ -16,6 +16,7 @@ const (
 	Redirect = "redirect" // of a download, to another node
 	Fetch    = "fetch"    // from a store into the cache, for the clients of any node
 	Record   = "record"   // a slow or unsuccessful read of records, which clients need before a transfer
+	Change   = "change"   // of a record; only in Log.Changes
 )
 
 // Outcomes of transfers.
@@ -63,6 +64,7 @@ type Transfer struct {
 	// Target is the store of an upload, a copy or a fetch, or the address of a redirect.
 	Target string `json:",omitzero"`
 	Error  string `json:",omitzero"`
+	Edit   string `json:",omitzero"` // of a change: an Edit as JSON
 }
 
 // End returns the time of the last byte.

@@ -181,6 +181,11 @@ func TestHistorySurvivesUpgradeAndWayBack(t *testing.T) {
 		ids = append(ids, id)
 		n.Stop()
 	}
+	n.SetBinary(current)
+	n.Start()
+	if out := runOn(t, n, current, "transfers --kind change"); !strings.Contains(out, ids[1]) {
+		t.Errorf("the creation of %s is missing in %s", ids[1], out)
+	}
 }
 
 // A cut-off site starts with the records that the other version has saved.

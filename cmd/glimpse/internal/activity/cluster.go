@@ -8,8 +8,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -55,7 +57,7 @@ type Cluster struct {
 
 // question asks for one part of a history.
 type question struct {
-	Transfers           *history.Query `json:",omitzero"`
+	Transfers, Changes  *history.Query `json:",omitzero"`
 	Events              *span          `json:",omitzero"`
 	Week, LastDownloads bool           `json:",omitzero"`
 }
@@ -84,6 +86,8 @@ func (c *Cluster) answer(ctx context.Context, q question) (a answer) {
 	switch {
 	case q.Transfers != nil:
 		a.Answer, err = c.History.Search(ctx, *q.Transfers)
+	case q.Changes != nil:
+		a.Answer, err = c.History.Changes().Search(ctx, *q.Changes)
 	case q.Events != nil:
 		a.Events = c.History.Events(q.Events.Since, q.Events.Until)
 	case q.Week:
@@ -131,6 +135,8 @@ type Coverage struct {
 type KnownNode struct {
 	Name  string    `json:"name"`
 	Since time.Time `json:"since"` // it knows nothing before
+	// Dropped counts the lines that the node has lost, because its data_dir did not take them.
+	Dropped int `json:"dropped_lines,omitzero"`
 }
 
 // MissingNode is a node whose history is missing, wholly or in part.
@@ -157,7 +163,7 @@ func (c *Cluster) askAll(ctx context.Context, q question) (answers []answer, kno
 	known = Coverage{Nodes: []KnownNode{}, Missing: []MissingNode{}}
 	for _, a := range answers {
 		if a.Refusal == "" {
-			known.Nodes = append(known.Nodes, KnownNode{a.node, a.Since.UTC().Truncate(time.Second)})
+			known.Nodes = append(known.Nodes, KnownNode{a.node, a.Since.UTC().Truncate(time.Second), a.Dropped})
 		}
 		//mutate:false TestAnswersNameMissingNodes
 		if reason := a.gap(q); reason != "" {
@@ -178,9 +184,30 @@ func (c *Cluster) only(known Coverage) *Cluster {
 	return &rest
 }
 
+// withoutRetries returns a Cluster that asks no node again after a failure. Unlike with only, each round names that node.
+func (c *Cluster) withoutRetries() *Cluster {
+	rest := *c
+	var failures sync.Map
+	rest.Ask = func(ctx context.Context, id string, question []byte) ([]byte, error) {
+		if err, ok := failures.Load(id); ok {
+			return nil, err.(error)
+		}
+		text, err := c.Ask(ctx, id, question)
+		if err != nil {
+			failures.Store(id, err)
+		}
+		return text, err
+	}
+	return &rest
+}
+
 // gap returns the reason why an answer is incomplete, or "".
 func (a answer) gap(q question) string {
 	switch {
+	case a.FolderFails && q.Changes != nil:
+		return "its data_dir does not work, so it has only its latest changes"
+	case q.Changes != nil && a.Lost.After(q.Changes.Since):
+		return fmt.Sprintf("its data_dir has not taken %d changes before %s", a.Dropped, a.Lost.UTC().Format(time.RFC3339))
 	case a.FolderFails:
 		return "its data_dir does not work, so it has only its latest transfers"
 	case q.Transfers != nil && a.Lost.After(q.Transfers.Since):

@@ -1,7 +1,9 @@
 package activity
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -84,6 +86,9 @@ type Transfers struct {
 	MoreSums   int           `json:"more_sums,omitzero"`
 	TotalBytes int64         `json:"total_bytes,omitzero"`
 	Coverage
+	// Changes is nil unless the query AsksForChanges, and from a node of 0.7.0.
+	Changes        []Change       `json:"changes,omitzero"`
+	ChangeCoverage ChangeCoverage `json:"change_coverage,omitzero"`
 }
 
 type transferOf struct {
@@ -94,14 +99,22 @@ type transferOf struct {
 // Search returns the latest transfers of all nodes that match, or their sums, and the events of their time. An image in
 // the query can also be a name.
 func (c *Cluster) Search(ctx context.Context, q history.Query) (result Transfers, err error) {
-	if q.Images, err = c.findImages(ctx, q.Images); err != nil {
+	c = c.withoutRetries()
+	q, ofChanges, err := c.findImages(ctx, q)
+	if err != nil {
 		return result, err
 	}
 	var all []transferOf
 	if q.SumBy != "" {
 		result = c.sum(ctx, q)
-	} else {
-		all, result.HasMore, result.Coverage = c.search(ctx, q)
+	} else if q.Kind != history.Change {
+		all, result.HasMore, result.Coverage = c.search(ctx, question{Transfers: &q})
+	}
+	if AsksForChanges(q) {
+		result.Changes, result.ChangeCoverage = c.searchChanges(ctx, ofChanges)
+		if q.Kind == history.Change {
+			result.HasMore, result.Coverage = result.ChangeCoverage.HasMore, result.ChangeCoverage.Coverage
+		}
 	}
 	answering := c.only(result.Coverage)
 	answering.findStoreWaits(ctx, all)
@@ -126,8 +139,8 @@ func (c *Cluster) Search(ctx context.Context, q history.Query) (result Transfers
 	return result, nil
 }
 
-func (c *Cluster) search(ctx context.Context, q history.Query) (all []transferOf, hasMore bool, known Coverage) {
-	answers, known := c.askAll(ctx, question{Transfers: &q})
+func (c *Cluster) search(ctx context.Context, q question) (all []transferOf, hasMore bool, known Coverage) {
+	answers, known := c.askAll(ctx, q)
 	for _, a := range answers {
 		hasMore = hasMore || a.HasMore
 		for _, t := range a.Transfers {
@@ -135,7 +148,7 @@ func (c *Cluster) search(ctx context.Context, q history.Query) (all []transferOf
 		}
 	}
 	slices.SortStableFunc(all, func(a, b transferOf) int { return b.Start.Compare(a.Start) })
-	limit := min(len(all), max(q.Limit, 1), history.MaxResults)
+	limit := min(len(all), max(cmp.Or(q.Transfers, q.Changes).Limit, 1), history.MaxResults)
 	return all[:limit], hasMore || len(all) > limit, known
 }
 
@@ -157,7 +170,7 @@ func (c *Cluster) findStoreWaits(ctx context.Context, all []transferOf) {
 	if len(q.Images) == 0 {
 		return
 	}
-	fetches, _, _ := c.search(ctx, q)
+	fetches, _, _ := c.search(ctx, question{Transfers: &q})
 	byImage := map[string][]transferOf{}
 	for _, f := range fetches {
 		byImage[f.Image] = append(byImage[f.Image], f)
@@ -205,28 +218,51 @@ func storeWaitDuring(fetch, t history.Transfer) time.Duration {
 	return time.Duration(float64(overlap) * min(float64(fetch.Waited[meter.Store])/float64(fetch.Duration), 1))
 }
 
-// findImages replaces each name by the ids of all images with this name.
-func (c *Cluster) findImages(ctx context.Context, images []string) (ids []string, err error) {
-	for _, what := range images {
+// findImages replaces each name by the ids of all images with this name. Deleted and renamed images always count for
+// changes. For transfers, they count only if no image has the name now.
+func (c *Cluster) findImages(ctx context.Context, q history.Query) (transfers, changes history.Query, err error) {
+	transfers, changes = q, q
+	transfers.Images, changes.Images = nil, nil
+	for _, what := range q.Images {
 		if uuid.Validate(what) == nil {
-			ids = append(ids, what)
+			transfers.Images, changes.Images = append(transfers.Images, what), append(changes.Images, what)
 			continue
 		}
-		if c.Database == nil {
-			return nil, image.Errorf(image.Invalid, "a node in front of another Image service knows no names: use the id of the image")
+		var ids, former []string
+		if c.Database != nil {
+			named, err := c.Database.ImagesWithName(ctx, what, false)
+			if err != nil {
+				return q, q, err
+			}
+			for _, m := range named {
+				ids = append(ids, m.ID)
+			}
 		}
-		named, err := c.Database.ImagesWithName(ctx, what, false)
-		if err != nil {
-			return nil, err
+		var missing []MissingNode
+		if len(ids) == 0 || AsksForChanges(q) {
+			former, missing = c.findFormerImages(ctx, what)
 		}
-		if len(named) == 0 {
-			return nil, image.Errorf(image.NotFound, "no image has the name %q; for a deleted image, use its id", what)
+		changes.Images, changes.Names = slices.Concat(changes.Images, ids, former), append(changes.Names, what)
+		if len(ids) == 0 {
+			ids = former
 		}
-		for _, m := range named {
-			ids = append(ids, m.ID)
+		if len(ids) == 0 {
+			return q, q, c.unknownName(what, missing)
 		}
+		transfers.Images = append(transfers.Images, ids...)
 	}
-	return ids, nil
+	return transfers, changes, nil
+}
+
+func (c *Cluster) unknownName(name string, missing []MissingNode) error {
+	text := fmt.Sprintf("no image has the name %q, and no recorded change has it; for a deleted image, use its id", name)
+	if c.Database == nil {
+		text = "a node in front of another Image service knows no names but those of its changes: use the id of the image"
+	}
+	for _, n := range missing {
+		text += ". Missing: node " + n.Name + ", because " + n.Reason
+	}
+	return image.Errorf(image.NotFound, "%s", text)
 }
 
 // findName returns "" for a deleted image, and during an outage of the database. names has the earlier results.
