@@ -21,8 +21,8 @@ import (
 	"github.com/go-json-experiment/json"
 )
 
-// In front of a Glance, the history looks at maxForwardedJSON bytes of a request and of a record. A change waits at most
-// recordTime for that record.
+// In front of a Glance, the history looks at maxForwardedJSON bytes of a request and of a record. A change waits
+// at most recordTime for that record.
 const maxForwardedJSON, recordTime = 128 << 10, 2 * time.Second
 
 // changePath has the groups collection, image id, part of the image, and tag or member.
@@ -72,7 +72,8 @@ func (c *change) noteBody(part []byte, limit int) {
 // noteUpstreamRecord reads the record with the caller's token, because nobody can tell the name after a deletion.
 // After a failure, the change goes on, and its line has no name.
 func (r *request) noteUpstreamRecord() {
-	if works, _ := r.server.cfg.Upstream.Reachable(); !works || r.change == nil || !uuidPattern.MatchString(r.change.image) {
+	works, _ := r.server.cfg.Upstream.Reachable()
+	if !works || r.change == nil || !uuidPattern.MatchString(r.change.image) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, recordTime)

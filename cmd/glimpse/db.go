@@ -47,8 +47,8 @@ type (
 func (f configFlags) withDB(ctx context.Context, fn func(*sqlstore.DB) error) error {
 	return f.callWithDB(func(c config.Config) (*sqlstore.DB, error) {
 		if c.Registry.Upstream == "" && storage.RequireDatabase(c) != nil && f.runsWithUpstream(ctx) {
-			return nil, errors.New("the running node is in front of another Image service (--upstream), and this command " +
-				"needs a node with a database. A download brings an image into the cache; glimpse cache list shows the cache")
+			return nil, errors.New("the running node is in front of another Image service (--upstream), " +
+				"and caches images only when clients download them; this command needs a node with a database")
 		}
 		return storage.OpenDatabase(ctx, c)
 	}, fn)

@@ -143,13 +143,13 @@ func (c policyCheck) credentials() policy.Credentials {
 
 func (c policyCheck) explain(out io.Writer, e *policy.Engine, rule policy.Rule, s policySubject) (allowed bool) {
 	k, m := c.credentials(), s.image
-	target := proxy.PolicyTarget(m, c.Project, func(name string) bool { return e.AllowsProperty(name, policy.ReadProperty, k) })
-	isAdmin := e.IsAdmin(k)
+	isAdmin, member := e.IsAdmin(k), c.Project
 	isVisible := m.VisibleTo(c.Project, isAdmin, s.membership != "")
-	if !isVisible {
-		target = strangerTarget{target}
+	if !isVisible { // the target takes its project for a member, because the API has refused strangers before
+		member = m.OwnerID()
 	}
-	allowed, reasons := e.Explain(c.Rule, k, target)
+	mayRead := func(name string) bool { return e.AllowsProperty(name, policy.ReadProperty, k) }
+	allowed, reasons := e.Explain(c.Rule, k, proxy.PolicyTarget(m, member, mayRead))
 	var further string
 	switch {
 	case !isVisible:
@@ -174,18 +174,6 @@ func (c policyCheck) explain(out io.Writer, e *policy.Engine, rule policy.Rule, 
 	return allowed
 }
 
-// strangerTarget is an image that the caller can't see. The API evaluates no rule for such a caller, so the API's target
-// takes each caller for a member.
-type strangerTarget struct{ policy.Target }
-
-func (t strangerTarget) Attribute(name string) (string, bool) {
-	value, ok := t.Target.Attribute(name)
-	if name == "member" || name == "member_id" {
-		value = policy.None
-	}
-	return value, ok
-}
-
 func (c policyCheck) describeMembership(s policySubject, isVisible bool) string {
 	member := "The project is a member of the image, with the status " + printable(string(s.membership)) + "."
 	switch isShared := s.image.Visibility == image.Shared; {
@@ -194,7 +182,7 @@ func (c policyCheck) describeMembership(s policySubject, isVisible bool) string 
 	case !isShared:
 		return member + " Members count only while the visibility is shared."
 	case s.membership == "" && isVisible:
-		return "The project is not a member of the image. The caller can see the image anyway, so member_id matches in rules."
+		return "The project is not a member of the image. The caller can see the image anyway, so member_id matches."
 	case s.membership == "":
 		return "The project is not a member of the image. A member must be the id of a project, not its name."
 	case s.membership != "accepted":

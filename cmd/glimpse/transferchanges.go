@@ -47,6 +47,6 @@ func describeChange(c activity.Change) string {
 	if c.MoreFields > 0 {
 		fields = append(fields, fmt.Sprintf("and %d more", c.MoreFields))
 	}
-	text := fmt.Sprintf("%s %q (%s): %s", c.Action, cmp.Or(c.FormerName, c.ImageName), c.Image, strings.Join(fields, ", "))
-	return strings.TrimSuffix(text, ": ")
+	text := fmt.Sprintf("%s %q (%s): ", c.Action, cmp.Or(c.FormerName, c.ImageName), c.Image)
+	return strings.TrimSuffix(text+strings.Join(fields, ", "), ": ")
 }

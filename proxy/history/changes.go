@@ -62,8 +62,8 @@ func (l *Log) AddChange(t Transfer, action, name string, fields map[string]any) 
 
 func cleanValue(text string) string { return clean(secret.Redact(text), maxValue) }
 
-// namePattern returns the text that the JSON of an Edit contains if the image has or had this name. No value can imitate
-// the text, because JSON escapes quotes.
+// namePattern returns the text that the JSON of an Edit contains if the image has or had this name. No value can
+// imitate the text, because JSON escapes quotes.
 func namePattern(name string) []byte {
 	quoted, _ := json.Marshal(cleanValue(name)) // never fails
 	return append([]byte(`_name":`), quoted...)

@@ -96,7 +96,7 @@ func (w *writer) step(ctx context.Context, isLast bool) {
 		err = w.saveSummary(ctx)
 	}
 	if err != nil && ctx.Err() == nil && !w.warned {
-		w.cfg.Log.InfoContext(ctx, "data_dir does not take the history, so the newest lines stay in memory", "error", err)
+		w.cfg.Log.InfoContext(ctx, "data_dir does not take the history, so new lines stay in memory", "error", err)
 	}
 	w.warned = err != nil
 }

@@ -44,7 +44,8 @@ func TestChangesOfAllNodesNameTheirOwnGaps(t *testing.T) {
 		if got, err := a.Search(t.Context(), history.Query{SumBy: history.ByImage}); err != nil || len(got.Sums) > 0 {
 			t.Errorf("the sums are %+v, %v", got.Sums, err)
 		}
-		if _, err := a.Search(t.Context(), history.Query{Images: []string{"y"}}); !strings.Contains(fmt.Sprint(err), "node dead") {
+		_, err = a.Search(t.Context(), history.Query{Images: []string{"y"}})
+		if !strings.Contains(fmt.Sprint(err), "node dead") {
 			t.Errorf("an unknown name gives %v", err)
 		}
 	})

@@ -184,7 +184,7 @@ func (c *Cluster) only(known Coverage) *Cluster {
 	return &rest
 }
 
-// withoutRetries returns a Cluster that asks no node again after a failure. Unlike with only, each round names that node.
+// withoutRetries returns a Cluster that asks no node again after a failure. Each round still names that node.
 func (c *Cluster) withoutRetries() *Cluster {
 	rest := *c
 	var failures sync.Map
@@ -207,7 +207,8 @@ func (a answer) gap(q question) string {
 	case a.FolderFails && q.Changes != nil:
 		return "its data_dir does not work, so it has only its latest changes"
 	case q.Changes != nil && a.Lost.After(q.Changes.Since):
-		return fmt.Sprintf("its data_dir has not taken %d changes before %s", a.Dropped, a.Lost.UTC().Format(time.RFC3339))
+		return fmt.Sprintf("its data_dir has not taken %d changes before %s",
+			a.Dropped, a.Lost.UTC().Format(time.RFC3339))
 	case a.FolderFails:
 		return "its data_dir does not work, so it has only its latest transfers"
 	case q.Transfers != nil && a.Lost.After(q.Transfers.Since):

@@ -257,7 +257,7 @@ func (c *Cluster) findImages(ctx context.Context, q history.Query) (transfers, c
 func (c *Cluster) unknownName(name string, missing []MissingNode) error {
 	text := fmt.Sprintf("no image has the name %q, and no recorded change has it; for a deleted image, use its id", name)
 	if c.Database == nil {
-		text = "a node in front of another Image service knows no names but those of its changes: use the id of the image"
+		text = "a node in front of another Image service knows no names but those of its changes: use the image's id"
 	}
 	for _, n := range missing {
 		text += ". Missing: node " + n.Name + ", because " + n.Reason
