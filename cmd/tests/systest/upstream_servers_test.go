@@ -54,6 +54,22 @@ func TestNodesInFrontOfGlance(t *testing.T) {
 	t.Run("one node", func(t *testing.T) { testCacheInFrontOfGlance(t, u) })
 	t.Run("disk", func(t *testing.T) { testDiskInFrontOfGlance(t, u) })
 	t.Run("stolen node", func(t *testing.T) { testStolenNode(t, u) })
+	t.Run("changes", func(t *testing.T) { testChangesInFrontOfGlance(t, u) })
+}
+
+// The node also knows the name of an image whose deletion is the first request that the node sees.
+func testChangesInFrontOfGlance(t *testing.T, u *upstreamGlance) {
+	n := testenv.Glimpse(t, "registry.url=http://"+u.Addr)
+	token := u.keystone.Token(t, "demo", "demopw", "demo")
+	a := on(t, n.API).withToken(token)
+	created, deleted := a.create("new", "raw"), on(t, u.glance).withToken(token).create("golden", "raw")
+	a.text("DELETE", "/v2/images/"+deleted, "")
+	out := runOn(t, n, n.Binary(), "transfers --kind change --image new --image golden")
+	for _, want := range []string{`create "new" (` + created, `delete "golden" (` + deleted, "by user "} {
+		if !strings.Contains(out, want) {
+			t.Errorf("%s is missing in %s", want, out)
+		}
+	}
 }
 
 // A node with nothing but the address of a Glance caches its images and forwards everything else.
