@@ -156,7 +156,7 @@ func (r *round) pathProblems() (all []Problem) {
 	for _, m := range r.blocked {
 		p := blockedPath([]string{r.self.Name}, m.Name)
 		if f := m.Fault; f.Remedy != "" { // List replaces the cause
-			p.Remedy = f.Cause + ", so " + f.Remedy
+			p.Remedy = "at its listen.peer, " + f.Cause + ", so " + f.Remedy
 		} else if m.Zone != r.self.Zone && !m.Edge {
 			p.Remedy += edgeRemedy
 		}
