@@ -60,3 +60,9 @@ func (r *RabbitMQServer) Start() error {
 
 // Stop stops the server.
 func (r *RabbitMQServer) Stop() { r.p.stop(syscall.SIGTERM) }
+
+// Control runs rabbitmqctl.
+func (r *RabbitMQServer) Control(t testing.TB, args ...string) {
+	t.Helper()
+	Run(t, r.env, filepath.Join(filepath.Dir(rabbitServer), "rabbitmqctl"), args...)
+}

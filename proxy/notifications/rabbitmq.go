@@ -76,7 +76,8 @@ type RabbitMQ struct {
 	conn     *amqp.Connection // nil: not connected
 	ch       *amqp.Channel
 	returned chan amqp.Return // events that no queue has received; the broker confirms them too
-	bound    map[string]bool  // routing keys with a queue
+	blocked  chan amqp.Blocking
+	bound    map[string]bool // routing keys with a queue
 }
 
 // NewRabbitMQ returns a target. It connects when it delivers the first event.
@@ -113,6 +114,13 @@ func (r *RabbitMQ) Deliver(ctx context.Context, events []registry.Event) (done, 
 			break
 		}
 		done++
+	}
+	var last amqp.Blocking
+	for len(r.blocked) > 0 {
+		last = <-r.blocked
+	}
+	if err != nil && last.Active {
+		err = fmt.Errorf("the broker blocks all publishers: %.100q", last.Reason)
 	}
 	if err != nil {
 		r.Close()
@@ -213,7 +221,7 @@ func (r *RabbitMQ) connect(ctx context.Context) (err error) {
 		r.conn = nil
 		return err
 	}
-	r.bound = map[string]bool{}
+	r.bound, r.blocked = map[string]bool{}, r.conn.NotifyBlocked(make(chan amqp.Blocking, batchSize))
 	defer r.closeAfter(ctx)()
 	return r.openChannel()
 }

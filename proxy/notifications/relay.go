@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"glimpse/registry"
@@ -21,6 +22,9 @@ const (
 	// minDelay and maxDelay are the times between two attempts to reach a target.
 	minDelay = time.Second
 	maxDelay = 30 * time.Second
+	// maxRefused also limits the additional requests to a target that refuses all events.
+	maxRefused = 1000
+	lateTime   = time.Minute
 )
 
 // Target receives events, such as a message broker.
@@ -47,7 +51,16 @@ type Relay struct {
 	queued     int64
 	wait       time.Duration // until the next run
 	retryDelay time.Duration // wait after the next error
+
+	// refused has the subjects whose first event the target has refused. Their events wait until all others are sent.
+	refused   []string
+	failure   error // of the last delivery
+	failedRow int64 // of the event that has met failure
+	isLate    atomic.Bool
 }
+
+// IsLate reports whether the events that this node sends now have waited too long. Any goroutine may call it.
+func (d *Relay) IsLate() bool { return d.isLate.Load() }
 
 // Register adds the delivery of events to r. run delivers them until ctx ends.
 func (d *Relay) Register(ctx context.Context, r *periodic.Runner) (run func()) {
@@ -65,8 +78,9 @@ func (d *Relay) Register(ctx context.Context, r *periodic.Runner) (run func()) {
 
 // deliverAll delivers the waiting events.
 func (d *Relay) deliverAll(ctx context.Context) (r registry.Report, err error) {
-	for done := 1; done > 0 && err == nil && ctx.Err() == nil; {
-		if done, err = d.deliver(ctx); err == nil && done > 0 {
+	defer d.isLate.Store(false)
+	for done, more := 0, true; more && err == nil && ctx.Err() == nil; {
+		if done, more, err = d.deliver(ctx); err == nil && done > 0 {
 			d.retryDelay = minDelay
 		}
 		r.Seen += done
@@ -78,7 +92,7 @@ func (d *Relay) deliverAll(ctx context.Context) (r registry.Report, err error) {
 		d.wait, d.retryDelay = d.retryDelay, min(2*d.retryDelay, maxDelay)
 		r.Kept = int(max(d.queued, 0))
 	case d.claimed.IsZero(): // another node delivers
-		d.wait = claimTime / 3
+		d.wait, err = claimTime/3, d.lastingFailure(ctx)
 	default:
 		d.wait = d.Poll
 	}
@@ -86,6 +100,17 @@ func (d *Relay) deliverAll(ctx context.Context) (r registry.Report, err error) {
 		err = fmt.Errorf("events can't be delivered: they wait in the database: %w", err)
 	}
 	return r, err
+}
+
+// lastingFailure returns the last failure until its event has left the queue. Another node's attempt is no success yet.
+func (d *Relay) lastingFailure(ctx context.Context) error {
+	if d.failure != nil {
+		oldest, err := d.Events.NextEvents(ctx, d.Target.Name(), 1, batchBytes)
+		if err == nil && (len(oldest) == 0 || oldest[0].Row > d.failedRow) {
+			d.failure = nil
+		}
+	}
+	return d.failure
 }
 
 func (d *Relay) release(ctx context.Context) {
@@ -99,29 +124,44 @@ func (d *Relay) release(ctx context.Context) {
 }
 
 // deliver delivers one batch if this node has or gets the claim.
-func (d *Relay) deliver(ctx context.Context) (done int, err error) {
+func (d *Relay) deliver(ctx context.Context) (done int, more bool, err error) {
 	if time.Until(d.claimed) < claimTime/2 {
 		begin := time.Now()
 		ok, err := d.Events.ClaimTarget(ctx, d.Target.Name(), d.Node, claimTime)
 		if err != nil || !ok {
 			d.claimed = time.Time{}
-			return 0, err
+			return 0, false, err
 		}
 		d.claimed = begin.Add(claimTime - claimMargin)
 		if err := d.trim(ctx); err != nil {
-			return 0, err
+			return 0, false, err
 		}
 	}
 	ctx, cancel := context.WithDeadline(ctx, d.claimed)
 	defer cancel()
 	if err := pause.ForRequest(ctx); err != nil {
-		return 0, err
+		return 0, false, err
 	}
-	events, err := d.Events.NextEvents(ctx, d.Target.Name(), batchSize, batchBytes)
+	events, err := d.Events.NextEvents(ctx, d.Target.Name(), batchSize, batchBytes, d.refused...)
+	isRetry := false
+	for err == nil && len(events) == 0 && len(d.refused) > 0 {
+		d.refused, isRetry = d.refused[1:], true
+		events, err = d.Events.NextEvents(ctx, d.Target.Name(), batchSize, batchBytes, d.refused...)
+	}
 	if err != nil || len(events) == 0 {
-		return 0, err
+		return 0, false, err
 	}
+	d.isLate.Store(time.Since(events[0].Time) > lateTime)
 	done, skipped, err := d.Target.Deliver(ctx, events)
+	if err != nil && done < len(events) {
+		d.failure, d.failedRow = err, events[done].Row
+		//mutate:false TestRefusedEventDelaysOnlyItsImage
+		if mayConcernOneEvent(err) && len(d.refused) < maxRefused {
+			if d.refused = append(d.refused, events[done].Subject); !isRetry {
+				err = nil // the pass continues with the other subjects
+			}
+		}
+	}
 	if skipped > 0 {
 		d.Log.WarnContext(ctx, "the target refuses some events, and they are dropped", "events", skipped)
 	}
@@ -133,7 +173,7 @@ func (d *Relay) deliver(ctx context.Context) (done int, err error) {
 	if rerr := d.Events.RemoveEvents(after, d.Target.Name(), events[:done]); err == nil {
 		err = rerr
 	}
-	return done, err
+	return done, true, err
 }
 
 func (d *Relay) trim(ctx context.Context) error {

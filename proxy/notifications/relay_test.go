@@ -14,6 +14,7 @@ import (
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
+	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/sqltest"
@@ -182,4 +183,78 @@ func TestNodeEndsWithinSecondsWhileTheDatabaseHangs(t *testing.T) {
 			t.Errorf("%d attempts, %d events were dropped", events.calls, dropped)
 		}
 	})
+}
+
+// choosyTarget accepts events until answer returns an error.
+type choosyTarget struct {
+	memoryTarget
+	answer func(context.Context, registry.Event) error
+}
+
+func (c *choosyTarget) Deliver(ctx context.Context, events []registry.Event) (done, skipped int, err error) {
+	for ; done < len(events); done++ {
+		if err = c.answer(ctx, events[done]); err != nil {
+			break
+		}
+	}
+	_, _, _ = c.memoryTarget.Deliver(ctx, events[:done])
+	return done, 0, err
+}
+
+// startRelays starts two nodes. The result tells whether one of them reports a problem.
+func startRelays(t *testing.T, events registry.Events, target Target) (hasProblem func() bool) {
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	start := func(node string) func() bool {
+		r := &Relay{Events: events, Target: target, Node: node, Most: 1000, Poll: time.Second}
+		runner := periodic.New(periodic.Config{})
+		running.Go(r.Register(t.Context(), runner))
+		return func() bool { return r.IsLate() || runner.LocalStatus()[0].Err != nil }
+	}
+	a, b := start("a"), start("b")
+	return func() bool { return a() || b() }
+}
+
+func TestRefusedEventDelaysOnlyItsImage(t *testing.T) {
+	for code, want := range map[statusError]string{500: "[b1 c1 b2]", 403: "[b1 c1 b2]", 503: "[]", 429: "[]"} {
+		testkit.Simulate(t, func(t *testing.T) {
+			events, repair := openEvents(t), time.Now().Add(5*time.Minute)
+			target := &choosyTarget{answer: func(_ context.Context, e registry.Event) error {
+				if (e.ID == "a1" || e.ID == "c2") && time.Now().Before(repair) {
+					return code
+				}
+				return nil
+			}}
+			hasProblem := startRelays(t, events, target)
+			for _, id := range []string{"a1", "b1", "a2", "c1", "c2", "b2"} {
+				e := registry.Event{ID: id, Subject: id[:1], Time: time.Now(), Payload: []byte("{}")}
+				testkit.Must(t, events.AddEvents(t.Context(), []registry.Event{e}))
+				time.Sleep(40 * time.Second)
+			}
+			if got := fmt.Sprint(target.received()); got != want || !hasProblem() {
+				t.Errorf("%d: got %s, want %s and a problem", code, got, want)
+			}
+			time.Sleep(3 * time.Minute)
+			if got := target.received(); len(got) != 6 || slices.Index(got, "a1") > slices.Index(got, "a2") || hasProblem() {
+				t.Errorf("%d: after the repair: %s, problem: %t", code, got, hasProblem())
+			}
+		})
+	}
+}
+
+func TestProblemLastsWhileTheOldestEventWaits(t *testing.T) {
+	// A blocked target is a problem after the first attempt, and a slow one after lateTime.
+	for delay, begin := range map[time.Duration]time.Duration{time.Hour: claimTime, time.Second / 11: 75 * time.Second} {
+		testkit.Simulate(t, func(t *testing.T) {
+			events, e := openEvents(t), registry.Event{Time: time.Now(), Payload: []byte("{}")}
+			testkit.Must(t, events.AddEvents(t.Context(), slices.Repeat([]registry.Event{e}, 1000)))
+			wait := func(ctx context.Context, _ registry.Event) error { return pause.For(ctx, delay) }
+			hasProblem := startRelays(t, events, &choosyTarget{answer: wait})
+			for time.Sleep(begin); time.Since(e.Time) < min(950*delay, 5*time.Minute); time.Sleep(time.Second) {
+				if !hasProblem() {
+					t.Fatalf("delay %s: no problem after %s", delay, time.Since(e.Time))
+				}
+			}
+		})
+	}
 }

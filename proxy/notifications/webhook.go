@@ -42,11 +42,21 @@ func (w *Webhook) Deliver(ctx context.Context, events []registry.Event) (done, s
 		case code == http.StatusBadRequest, code == http.StatusRequestEntityTooLarge, code == http.StatusUnsupportedMediaType, code == http.StatusUnprocessableEntity:
 			skipped++
 		default:
-			return done, skipped, fmt.Errorf("the server answers %d", code)
+			return done, skipped, statusError(code)
 		}
 		done++
 	}
 	return done, skipped, nil
+}
+
+type statusError int
+
+func (e statusError) Error() string { return fmt.Sprintf("the server answers %d", int(e)) }
+
+// mayConcernOneEvent is false if the server is away or overloaded.
+func mayConcernOneEvent(err error) bool {
+	code, ok := errors.AsType[statusError](err)
+	return ok && code != http.StatusTooManyRequests && code < http.StatusBadGateway
 }
 
 func (w *Webhook) post(ctx context.Context, e registry.Event) (code int, err error) {
