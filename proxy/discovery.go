@@ -46,7 +46,7 @@ func listVersions(code int) handlerFunc {
 }
 
 // getHealth returns 200 unless an operator has taken the node out of service. A missing database or Keystone must not
-// change that: some installations restart a node when this check fails.
+// change that: some installations restart a node when this check fails. Load balancers add ?cluster.
 func getHealth(r *request) error {
 	if r.server.cfg.NodeID != "" {
 		r.http.Response.Header.Set(nodeHeader, r.server.cfg.NodeID)
@@ -54,6 +54,8 @@ func getHealth(r *request) error {
 	code, reason := fasthttp.StatusOK, "OK"
 	if out := r.server.cfg.OutOfService(); out != "" {
 		code, reason = fasthttp.StatusServiceUnavailable, out
+	} else if aside := r.server.cfg.StandsAside; aside != nil && r.http.QueryArgs().Has("cluster") && aside() {
+		code, reason = fasthttp.StatusServiceUnavailable, "STEPPED ASIDE"
 	}
 	if strings.Contains(r.header("Accept"), "application/json") {
 		return r.respondJSON(code, map[string]any{"detailed": false, "reasons": []string{reason}})

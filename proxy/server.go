@@ -123,6 +123,8 @@ type Config struct {
 	// OutOfService returns the reason if an operator has taken the node out of service, else
 	// "". Each health check calls it. nil: the node is in service.
 	OutOfService func() string
+	// StandsAside reports whether /healthcheck?cluster fails, because other nodes serve better. It may be nil.
+	StandsAside func() bool
 	// Nodes returns this node and the other ready ones, for each request for the list. nil: the list does not exist.
 	Nodes func() (self Node, others []Node)
 

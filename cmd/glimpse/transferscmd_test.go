@@ -161,6 +161,15 @@ func TestOnlyFaultsOfServiceTurnStatusFromGreen(t *testing.T) {
 	if !r.Limited || r.Summary != "The node can't complete some transfers" || r.Failures[0].Image != id || r.Stores[0].Total == nil {
 		t.Errorf("the status is %+v", r)
 	}
+	deletion, err := http.NewRequestWithContext(t.Context(), http.MethodDelete, s.url+"/v2/images/"+id, nil)
+	testkit.Must(t, err)
+	answer, err := http.DefaultClient.Do(deletion)
+	testkit.Must(t, err)
+	answer.Body.Close()
+	testkit.Eventually(t, func() (bool, string) {
+		text := s.operator("top --json", 0)
+		return decode[status.Report](t, text).Level == "ok", "after the deletion of the image: " + text
+	})
 }
 
 // awaitRunning waits until a transfer has some bytes, and has waited mostly for a cause.

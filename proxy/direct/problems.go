@@ -99,7 +99,8 @@ func (p *path) problem() (a advice.Advice) {
 		a.Cause = none + someOf(p.Refusers) + " did not trust its certificate"
 		a.Remedy = "give listen.tls a certificate of another CA, or make the clients trust this CA, " + retryRemedy
 	case p.reach() < untried && p.Reached:
-		a.Cause = fmt.Sprintf("direct downloads from %s pause, because the node has answered them with errors", p.Network)
+		a.Cause = fmt.Sprintf("direct downloads from %s pause, because the node has answered them with errors",
+			p.Network)
 		a.Remedy = "repair what its access log shows"
 	case p.reach() < untried:
 		a.Cause = none + someOf(p.Paused) + " did not arrive"

@@ -85,6 +85,22 @@ func (l *Log) Explain() {
 	}
 }
 
+// ExplainDeleted stops counting the failed downloads of deleted images, which no client can repeat.
+// Failed uploads still count, because clients delete their images after any fault.
+func (l *Log) ExplainDeleted(isDeleted func(image string) bool) {
+	deleted := map[string]bool{}
+	for _, t := range l.LastFailures(maxFailures) {
+		if _, known := deleted[t.Image]; !known && t.isDownload() && time.Since(t.End()) < failureTime {
+			deleted[t.Image] = isDeleted(t.Image)
+		}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i, f := range l.failures {
+		l.failures[i].isExplained = f.isExplained || f.Kind != Upload && deleted[f.Image]
+	}
+}
+
 // LastFailures returns at most n failed transfers since the start of the node, the latest first.
 func (l *Log) LastFailures(n int) (all []Transfer) {
 	l.mu.Lock()

@@ -8,6 +8,7 @@
 // Guarantees:
 //   - Identity headers count only in the mode trusted-headers and only from trusted proxies.
 //   - The cache holds hashes of tokens, and no token beyond its expiry. Errors and logs contain neither tokens nor passwords.
+//     While Keystone forbids the node to validate tokens, one token stays in memory for Probe.
 //   - If Keystone is unavailable, the error is Unavailable and not Unauthenticated, so that clients keep their tokens. Tokens
 //     in the cache are accepted for OutageGrace.
 //   - A refusal, an error or a delay for one token changes neither Ready nor Condition.

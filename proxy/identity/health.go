@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"glimpse/registry/advice"
 	"glimpse/registry/dial"
+	"glimpse/registry/image"
 	"glimpse/registry/pause"
 )
 
@@ -179,6 +181,27 @@ func (k *KeystoneAuth) WatchLogin(ctx context.Context, idle time.Duration) {
 	}
 }
 
+// Probe updates Condition on a node without requests. It leaves failing logins to WatchLogin. Only the token of a user
+// shows whether the service user has got its role, so Probe repeats the last validation that Keystone has forbidden.
+func (k *KeystoneAuth) Probe(ctx context.Context) {
+	v := k.validator
+	v.mu.Lock()
+	err := v.outageErr
+	v.mu.Unlock()
+	if isValidationRejection(err) {
+		token := cmp.Or(v.refusedToken.Load(), new(image.Secret(k.client.provider.Token())))
+		ctx, cancel := context.WithTimeout(ctx, validationTimeout)
+		defer cancel()
+		if _, err := k.client.requestValidation(ctx, token.Reveal(), ""); !isFailure(err) {
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			v.recordResultLocked(nil)
+		}
+	} else if err == nil {
+		_ = k.CheckLogin(ctx) // Condition has the result
+	}
+}
+
 func isValidationRejection(err error) bool {
 	var r *rejection
 	return errors.As(err, &r) && !r.login
@@ -189,6 +212,7 @@ func (v *validator) recordResultLocked(err error) {
 	now, previousErr := time.Now(), v.outageErr
 	if !isFailure(err) {
 		v.outageErr, v.lastFailure, v.hasAnswered = nil, time.Time{}, true
+		v.refusedToken.Store(nil)
 		if previousErr != nil && !v.closed {
 			v.log.Info("keystone validates tokens again")
 		}

@@ -162,3 +162,20 @@ func TestNodeStaysReadyDuringOutageGrace(t *testing.T) {
 		}
 	}
 }
+
+func TestProbeNoticesNewRoleWithoutRequests(t *testing.T) {
+	f := newFakeKeystone(t)
+	k := newAuth(t, f.config())
+	k.Probe(t.Context())
+	f.addToken("a", time.Hour, nil)
+	f.setHandler(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(403) })
+	_, err := authenticate(t, k, Request{Token: "a"})
+	checkKind(t, err, image.Unavailable)
+	if k.Probe(t.Context()); !k.IsRefused() {
+		t.Error("the probe has ended a refusal that lasts")
+	}
+	f.setHandler(nil)
+	if k.Probe(t.Context()); k.IsRefused() || k.validator.refusedToken.Load() != nil {
+		t.Error("the refusal or its token stays")
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"glimpse/registry/image"
@@ -28,6 +29,7 @@ const (
 
 // validator validates tokens with Keystone and caches the results. Requests with the same token share one validation.
 type validator struct {
+	refusedToken atomic.Pointer[image.Secret] // see KeystoneAuth.Probe
 	// requestValidation accepts an expired token if the request has a service token.
 	requestValidation  func(ctx context.Context, token, service string) (tokenInfo, error)
 	ttl                time.Duration
@@ -183,6 +185,9 @@ func (v *validator) runValidation(key tokenKey, token, service string, pending *
 	defer cancel()
 	start := time.Now()
 	pending.info, pending.err = v.requestValidation(ctx, token, service)
+	if isValidationRejection(pending.err) {
+		v.refusedToken.Store(new(image.Secret(token)))
+	}
 	v.finishValidation(key, start, pending)
 }
 

@@ -235,7 +235,8 @@ func TestRefusedEventDelaysOnlyItsImage(t *testing.T) {
 				t.Errorf("%d: got %s, want %s and a problem", code, got, want)
 			}
 			time.Sleep(3 * time.Minute)
-			if got := target.received(); len(got) != 6 || slices.Index(got, "a1") > slices.Index(got, "a2") || hasProblem() {
+			got := target.received()
+			if len(got) != 6 || slices.Index(got, "a1") > slices.Index(got, "a2") || hasProblem() {
 				t.Errorf("%d: after the repair: %s, problem: %t", code, got, hasProblem())
 			}
 		})

@@ -48,6 +48,8 @@ type Verdict struct {
 	Unreadable  []string              // ids of the images that this node can't read, although it reads others
 	Fault       dial.Fault            // why reads fail
 	ImageFaults map[string]dial.Fault // by the ids in Unreadable, if the step is known
+
+	ownReadsFail bool // with the credentials of the store
 }
 
 // folders is a store that checks its folders.
@@ -85,6 +87,7 @@ func (s *Source) verdict(st *Store) Verdict {
 		}
 		if f.isConfirmed() && f.cause != Slow {
 			v.Unusable, v.IsDown = v.Unusable+1, v.IsDown || f.isDown()
+			v.ownReadsFail = v.ownReadsFail || !key.isForeign && f.cause != Throttled
 		} else {
 			a.addUnreadableImages(&v)
 		}

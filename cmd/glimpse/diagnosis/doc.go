@@ -4,6 +4,8 @@
 //	Table            the level, the headline and the alert of each kind.
 //	State.Problems   all problems of one node.
 //	Tracker          their beginnings and ends.
+//	Trends           the conditions of the alerts that judge counters.
+//	Aside            whether a broken node leaves the load balancer.
 //	Comparison       the differences between nodes: settings, stores, database, folders, clocks, paths.
 //	List             the problems of all nodes, with one entry for each cause.
 //

@@ -34,6 +34,11 @@ const (
 	LookupsFail         Kind = "lookups_fail"
 	PolicyOutdated      Kind = "policy_outdated"
 	TransfersFail       Kind = "transfers_fail"
+	SteppedAside        Kind = "stepped_aside"
+	RequestsFail        Kind = "requests_fail" // Subject: the route
+	SlowDownloads       Kind = "slow_downloads"
+	CorruptData         Kind = "corrupt_data"   // Subject: the source
+	EventsDropped       Kind = "events_dropped" // Subject: the target
 )
 
 // Problems that nodes find by a comparison with others.
@@ -100,6 +105,7 @@ var Table = []Entry{
 
 	// If one of these problems makes downloads or uploads fail, TransfersFail raises the level.
 	{OutOfService, Attention, "a node is out of service", "GlimpseNeedsAttention", PerText},
+	{SteppedAside, Attention, "a node has stepped aside", "GlimpseNodeSteppedAside", PerText},
 	{NodeCrashes, Attention, "crashes repeat", "GlimpseNodeCrashes", PerText},
 	{ImagesDamaged, Attention, "image data is damaged", "GlimpseImagesDamaged", PerText},
 	{ImageUnreadable, Attention, "an image can't be read", "GlimpseImageUnreadable", PerText},
@@ -126,6 +132,10 @@ var Table = []Entry{
 	{PolicyOutdated, Attention, "a policy file is missing or invalid", "GlimpseNeedsAttention", PerText},
 	{DeletionPaused, Attention, "deleted images keep their space", "GlimpseNeedsAttention", PerText},
 	{ServiceFails, Attention, "a periodic service fails", "GlimpseServiceFailing", PerText},
+	{RequestsFail, Attention, "requests have failed", "GlimpseErrors", PerText},
+	{SlowDownloads, Attention, "downloads begin late", "GlimpseSlowDownloads", PerText},
+	{CorruptData, Attention, "corrupt data was read", "GlimpseCorruptData", PerText},
+	{EventsDropped, Attention, "events were lost", "GlimpseEventsDropped", PerText},
 	{Untyped, Attention, "there is a problem", "", InStatus},
 
 	{Trial, OK, "", "", PerText},

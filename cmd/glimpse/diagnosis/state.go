@@ -112,6 +112,9 @@ type State struct {
 	Certificates      []Expiry
 	Services          []periodic.Status
 	Compared          []Problem // see Comparison.Problems
+	Trends            []Problem // see TrendWatch
+	AsideFor          string    // see Aside.Judge
+	LateEvents        []string  // the names of their targets
 }
 
 // The log and glimpse doctor share these texts. They have no numbers, so that the status shows them once for all nodes.
@@ -163,6 +166,23 @@ func (s State) Problems() []Problem {
 	}
 	all = slices.Concat(all, s.serviceProblems(), s.Compared, CrashProblems(s.Crashes), ExpiryProblems(s.Certificates),
 		DirectDownloadsFail.problems(s.DirectDownloads...))
+	if s.AsideFor != "" {
+		all = append(all, Problem{
+			Kind: SteppedAside, Cause: "the node has stepped aside, because it can't use " + s.AsideFor,
+			Remedy: "repair that, and the node returns to the load balancers that check /healthcheck?cluster",
+		})
+	}
+	// The error of a service says more than its effects.
+	effects := slices.Clone(s.Trends)
+	for _, target := range s.LateEvents {
+		effects = append(effects, Problem{
+			Kind: ServiceFails, Subject: target, Cause: "events wait more than a minute for " + target,
+			Remedy: "check the load of this receiver",
+		})
+	}
+	all = append(all, slices.DeleteFunc(effects, func(e Problem) bool {
+		return slices.ContainsFunc(all, func(p Problem) bool { return p.Kind == e.Kind })
+	})...)
 	for i, p := range all {
 		all[i].Level = p.Level.Or(p.Kind)
 	}

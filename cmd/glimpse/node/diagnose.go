@@ -87,7 +87,7 @@ func (s statusSource) registerDiagnosis() {
 	n.questions[checkTopic] = func(ctx context.Context, _ []byte) ([]byte, error) {
 		found, notTested := s.problems.comparison.Check(ctx)
 		ready, state := s.problems.state()
-		state.Compared = found
+		state.Compared, state.Trends, state.AsideFor = found, nil, "" // the doctor names causes, and not their effects
 		return json.Marshal(status.Check{Ready: ready, Problems: state.Problems(), NotTested: notTested})
 	}
 	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) {

@@ -100,6 +100,7 @@ func (s *imageService) openStores(ctx context.Context) (err error) {
 		//mutate:replace TestNodeNoticesZoneThatLeaves HasNodes: s.hasNodes, =>
 		IsZoneRunning: s.cluster.isZoneRunning, HasNodes: s.hasNodes,
 	})
+	s.aside.store = s.origin.NewStoreProbe(s.db.NewestLocations)
 	return nil
 }
 

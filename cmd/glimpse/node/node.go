@@ -84,6 +84,7 @@ type Node struct {
 	opsRoutes  []func(*http.ServeMux) // further requests of ops
 	monitoring *opsServer             // nil: no such listener
 	health     health
+	aside      aside
 	status     *status.Collector
 	program    programInfo
 

@@ -9,6 +9,7 @@ import (
 
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/proxy/history"
+	"glimpse/registry/image"
 	"glimpse/registry/pause"
 	"glimpse/registry/periodic"
 
@@ -19,7 +20,7 @@ const (
 	trackInterval    = time.Second      // the precision of the events in the history
 	watchInterval    = 3 * time.Second  // between two checks of the cache's disk and of the failed services
 	expiryInterval   = time.Minute      // between two searches for certificates that the log has not named yet
-	recountInterval  = 15 * time.Second // between two counts of damaged images, while there are some
+	recountInterval  = 10 * time.Second // between two counts of damaged images, while there are some
 	maxRetryInterval = 10 * time.Minute
 )
 
@@ -28,12 +29,14 @@ type problems struct {
 	node         *Node
 	certificates *certificateWatch
 	comparison   *diagnosis.Comparison
+	trends       atomic.Value             // []diagnosis.Problem
 	hadFault     atomic.Bool              // see diagnosis.State.ExplainsFailures
 	retries      map[string]time.Duration // by service: the time between its failure and its next repetition. Only watch uses it
 }
 
 func newProblems(n *Node) *problems {
 	p := &problems{node: n, certificates: newCertificateWatch(n), comparison: newComparison(n), retries: map[string]time.Duration{}}
+	n.watchOwnFaults()
 	n.inBackground(p.track)
 	n.inBackground(p.watch)
 	n.inBackground(p.watchDamage)
@@ -47,7 +50,9 @@ func newProblems(n *Node) *problems {
 }
 
 func (p *problems) watch(ctx context.Context) {
+	trends := diagnosis.TrendWatch{}
 	for pause.For(ctx, watchInterval) == nil {
+		p.trends.Store(trends.Add(p.node.trendCounts(), max(1, len(p.node.cluster.comparedMembers()))))
 		p.node.checkCacheSpace(ctx)
 		p.retryServices()
 	}
@@ -86,9 +91,15 @@ func (p *problems) addEvents(kind string, changed []diagnosis.Problem) {
 	}
 }
 
-// watchDamage ends the problem of damaged images on this node soon after another node has found them restored.
+// watchDamage ends the problems of damaged images soon after any node has restored or deleted the images.
 func (p *problems) watchDamage(ctx context.Context) {
 	for pause.For(ctx, recountInterval) == nil {
+		if n := p.node; n.config.Registry.Upstream == "" && n.activity.History.Failing() {
+			n.activity.History.ExplainDeleted(func(id string) bool {
+				_, err := n.db.Get(ctx, id)
+				return image.KindOf(err) == image.NotFound
+			})
+		}
 		if a := p.node.storeAuditor.running.Load(); a != nil && a.Damaged() > 0 {
 			_ = a.CountDamaged(ctx) // an outage of the database is a problem of its own
 		}
@@ -117,6 +128,12 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	s.Crashes, s.Certificates = n.dataFolder.starts.Crashes(), p.certificates.expiries()
 	//mutate:replace TestStatusNamesMistakesOfDirectDownloads n.direct.Problems() => nil
 	s.DirectDownloads, s.Undecryptable = n.direct.Problems(), n.db.UndecryptableImage()
+	s.AsideFor, s.Trends = load[string](&n.aside.part), load[[]diagnosis.Problem](&p.trends)
+	for _, relay := range n.notifier.relays {
+		if relay.IsLate() {
+			s.LateEvents = append(s.LateEvents, relay.Target.Name())
+		}
+	}
 	n.describeDependencies(&s)
 	s.LacksFiles = n.toClients.LacksFiles(fileProblemTime)
 	// The failures of a fault end with that fault, although no client has tried again.

@@ -99,6 +99,7 @@ func (u *upstreamCache) openAPI(ctx context.Context) error {
 	u.health.database, u.health.registry = u.service.Reachable, "the Image service in registry.url"
 	u.health.upstreamFault = u.service.Fault
 	u.service.StartCheck()
+	u.aside.checkUpstream = u.service.Check
 	if c.Auth.Mode == "none" { // the service names its Keystone
 		k := keystoneConfig(c.Auth.Keystone, u.log)
 		k.CAFile = cmp.Or(k.CAFile, c.Registry.CAFile)

@@ -114,7 +114,9 @@ func subtract(now, earlier tally.Counts) tally.Counts {
 
 // mergeUsage adds up the counts of a feature. It returns nil if no node uses the feature. One node alone has no share: the
 // target counts a direct download, and the node behind the load balancer counts a skipped one.
-func mergeUsage(names map[string]string, reports map[string]NodeReport, feature func(*Features) *Periods) *Usage {
+func mergeUsage(
+	names map[string]string, reports map[string]NodeReport, feature func(*Features) *Periods,
+) (shown *Usage, lastDay Usage) {
 	hour, day := map[string]tally.Counts{}, map[string]tally.Counts{}
 	uncounted := 0
 	for id, r := range reports {
@@ -125,14 +127,14 @@ func mergeUsage(names map[string]string, reports map[string]NodeReport, feature 
 		}
 	}
 	if len(hour) == 0 {
-		return nil
+		return nil, Usage{}
 	}
-	u := sumCounts(shortPeriod, names, hour)
+	u, long := sumCounts(shortPeriod, names, hour), sumCounts(longPeriod, names, day)
 	if u.Used+u.Skipped == 0 {
-		u = sumCounts(longPeriod, names, day)
+		u = long
 	}
 	u.Uncounted = uncounted
-	return &u
+	return &u, long
 }
 
 func sumCounts(period time.Duration, names map[string]string, byNode map[string]tally.Counts) Usage {

@@ -56,8 +56,9 @@ func merge(cluster, self string, members []Member, reports map[string]NodeReport
 		}
 	}
 	r.Total, r.Recent = newSavings(total.Clients, total.Stores), r.History.savings()
-	r.DirectUsage = mergeUsage(names, reports, func(f *Features) *Periods { return f.Direct })
-	r.CompressionUsage = mergeUsage(names, reports, func(f *Features) *Periods { return f.Compression })
+	var directDay Usage
+	r.DirectUsage, directDay = mergeUsage(names, reports, func(f *Features) *Periods { return f.Direct })
+	r.CompressionUsage, _ = mergeUsage(names, reports, func(f *Features) *Periods { return f.Compression })
 	r.Transfers, r.Services = groupTransfers(r.Transfers), mergeServices(names, reports)
 	if more := len(r.Transfers) - clusterEntries; more > 0 {
 		r.Transfers, r.MoreTransfers = r.Transfers[:clusterEntries], r.MoreTransfers+more
@@ -69,6 +70,7 @@ func merge(cluster, self string, members []Member, reports map[string]NodeReport
 	r.addOutcomes(names, reports)
 	r.noteSlowNodes(reports)
 	r.noteFarNodes(reports)
+	r.noteSkippedDownloads(directDay)
 	return r
 }
 

@@ -44,3 +44,13 @@ func (r *Report) noteFarNodes(reports map[string]NodeReport) {
 		r.Notes = append(r.Notes, Note{Nodes: names[reason], Text: "changes of images are slow: " + reason, Kind: "far_database"})
 	}
 }
+
+// noteSkippedDownloads names the condition of GlimpseDirectDownloadsSkipped if the share of the last hour hides it.
+func (r *Report) noteSkippedDownloads(day Usage) {
+	const lowShare = 0.8
+	if day.Skipped >= 3 && day.Share < lowShare && r.DirectUsage.Share >= lowShare {
+		why := day.Reasons[0]
+		text := fmt.Sprintf("only %.0f %% of the last day's downloads were direct: %s", 100*day.Share, why.Remedy)
+		r.Notes = append(r.Notes, Note{Nodes: []string{why.Node}, Text: text, Kind: "direct_downloads_skipped"})
+	}
+}

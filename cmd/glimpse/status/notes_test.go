@@ -17,3 +17,13 @@ func TestSlowNodeIsANoteAndNoProblem(t *testing.T) {
 		t.Error(head)
 	}
 }
+
+func TestGoodHourHidesNoAlertAboutDirectDownloads(t *testing.T) {
+	for count, want := range map[int64]int{2: 0, 3: 1} {
+		node := directReport(4, skipped(sampleMistake, count, ""))
+		node.Features.Direct.Hour.Skipped = nil
+		if r := merge("c", "a", members("a"), map[string]NodeReport{"a": node}); len(r.Notes) != want {
+			t.Errorf("%d were skipped: %+v", count, r.Notes)
+		}
+	}
+}

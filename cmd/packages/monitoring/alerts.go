@@ -12,7 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Severities. An operator is woken up for a critical alert. A warning is work for the next day.
+// Severities. An operator is woken up for a critical alert. docs/monitoring.md says which warnings can wait.
 const (
 	critical = "critical"
 	warning  = "warning"
@@ -23,13 +23,14 @@ type alert struct {
 	wait           string // the expression must be true for this time
 	expr           string
 	summary        string
+	nodes          string // has a series for each affected node, if the alert has no label instance
 	description    string // effect on users, and the next steps
 }
 
 // ownKinds stands in an expression for the kinds that have this alert in diagnosis.Table.
 const ownKinds = "OWN_KINDS"
 
-// pagingKinds stands for the kinds that have a critical alert.
+// pagingKinds stands for the kinds that fail users and have a critical alert.
 const pagingKinds = "PAGING_KINDS"
 
 const seeFailures = "`glimpse transfers --outcome failed` lists the failures, and the events of that time."
@@ -62,7 +63,7 @@ or 0 * max by (job) (max_over_time(up{job=~"glimpse.*"}[1d])) unless on (job) up
 	},
 	{
 		// The alerts of the causes come sooner, but most are warnings. Nobody is woken up twice.
-		name: "GlimpseUsersFail", severity: critical, wait: "15m",
+		name: "GlimpseUsersFail", severity: critical, wait: "15m", nodes: "glimpse_status_level == 2",
 		expr: `max by (job) (glimpse_status_level) == 2
 unless on (job) glimpse_problems{kind=~"` + pagingKinds + `"} > 0
 or max by (job) (` + ownProblems + `) > 0`,
@@ -71,6 +72,7 @@ or max by (job) (` + ownProblems + `) > 0`,
 	},
 	{
 		name: "GlimpseErrors", severity: critical, wait: "5m",
+		nodes: `rate(glimpse_http_requests_total{route!~"/.*", result="failed"}[5m])`,
 		// Many successful lists must not hide that all downloads fail.
 		expr:    failedRequests + "\n  / " + requestRate("", "") + " > 0.05\nand " + failedRequests + " > 0.02",
 		summary: "{{ $value | humanizePercentage }} of the requests {{ $labels.route }} to {{ $labels.job }} fail",
@@ -79,7 +81,7 @@ or max by (job) (` + ownProblems + `) > 0`,
 	},
 	{
 		// GlimpseErrors misses a download that ends too early, and the few requests of a quiet cloud.
-		name: "GlimpseTransfersFail", severity: warning, wait: "2m",
+		name: "GlimpseTransfersFail", severity: warning, wait: "2m", nodes: ownProblems,
 		expr:        `max by (job) (` + ownProblems + `) > 0`,
 		summary:     "Downloads, uploads or copies of {{ $labels.job }} keep failing",
 		description: seeFailures,
@@ -87,7 +89,7 @@ or max by (job) (` + ownProblems + `) > 0`,
 	{
 		// A change of the database server within a minute is no reason to wake somebody up. Nodes of 0.3.0 have only
 		// the second metric.
-		name: "GlimpseDatabaseUnavailable", severity: critical, wait: "3m",
+		name: "GlimpseDatabaseUnavailable", severity: critical, wait: "3m", nodes: "glimpse_registry_unavailable",
 		expr: `max by (job) (glimpse_registry_unavailable) > 0
 or sum by (job) (increase(glimpse_registry_stale_total[2m])) > 0`,
 		summary: "The database of {{ $labels.job }}, or the Glance behind it, does not answer",
@@ -95,7 +97,7 @@ or sum by (job) (increase(glimpse_registry_stale_total[2m])) > 0`,
 			"the database or the connection to it. Don't restart the nodes: they continue by themselves.",
 	},
 	{
-		name: "GlimpseDatabaseRefuses", severity: critical, wait: "3m",
+		name: "GlimpseDatabaseRefuses", severity: critical, wait: "3m", nodes: ownProblems,
 		expr:    `max by (job) (` + ownProblems + `) > 0`,
 		summary: "The database of {{ $labels.job }} takes no writes",
 		description: "Uploads, snapshots and all changes of images fail. `glimpse top` says whether the server is " +
@@ -103,7 +105,7 @@ or sum by (job) (increase(glimpse_registry_stale_total[2m])) > 0`,
 	},
 	{
 		// A load balancer sends no requests to nodes that are not ready, so GlimpseErrors may stay quiet.
-		name: "GlimpseKeystoneUnavailable", severity: critical, wait: "3m",
+		name: "GlimpseKeystoneUnavailable", severity: critical, wait: "3m", nodes: "glimpse_keystone_unavailable",
 		expr:    `max by (job) (glimpse_keystone_unavailable) > 0`,
 		summary: "Keystone does not validate the tokens for {{ $labels.job }}",
 		description: "Requests with new tokens fail, and all others after auth.keystone.outage_grace. `glimpse cluster status` or " +
@@ -113,7 +115,7 @@ or sum by (job) (increase(glimpse_registry_stale_total[2m])) > 0`,
 	{
 		// A warning, because caches and other nodes can hide an outage. Otherwise GlimpseErrors fires too.
 		// The first metric counts only the faults of reads.
-		name: "GlimpseStoreUnavailable", severity: warning, wait: "10m",
+		name: "GlimpseStoreUnavailable", severity: warning, wait: "10m", nodes: ownProblems,
 		expr: `max by (job, store) (glimpse_store_unavailable) > 0
 or max by (job) (` + ownProblems + `) > 0
   unless on (job) (glimpse_store_unavailable > 0 or glimpse_store_refuses_writes{reason="unknown"} > 0)`,
@@ -122,14 +124,14 @@ or max by (job) (` + ownProblems + `) > 0
 			"store check`, which names the error, and repair the store, its network or its mount. " + seeFailures,
 	},
 	{
-		name: "GlimpseImageUnreadable", severity: warning, wait: "10m",
+		name: "GlimpseImageUnreadable", severity: warning, wait: "10m", nodes: ownProblems,
 		expr:    `max by (job) (` + ownProblems + `) > 0`,
 		summary: "{{ $value }} images of {{ $labels.job }} can't be read, although their stores work",
 		description: "`glimpse top` names the images, and the log of the node has the error. " +
 			"Repair their files or objects.",
 	},
 	{
-		name: "GlimpseStoreFullOrReadOnly", severity: warning, wait: "2m",
+		name: "GlimpseStoreFullOrReadOnly", severity: warning, wait: "2m", nodes: ownProblems,
 		expr:    `max by (job, store, reason) (glimpse_store_refuses_writes) > 0`,
 		summary: "The image store {{ $labels.store }} of {{ $labels.job }} is full or read-only (reason: {{ $labels.reason }})",
 		description: "Uploads, snapshots, imports and copies to this store fail. Downloads work. Run `glimpse store check`, which names " +
@@ -137,7 +139,7 @@ or max by (job) (` + ownProblems + `) > 0
 			"within a minute. `glimpse usage` shows who uses the space.",
 	},
 	{
-		name: "GlimpseStoreNearlyFull", severity: warning, wait: "10m",
+		name: "GlimpseStoreNearlyFull", severity: warning, wait: "10m", nodes: ownProblems,
 		expr: `min by (job, store) (glimpse_store_free_bytes / glimpse_store_capacity_bytes) < 0.1
 unless on (job, store) glimpse_store_refuses_writes > 0`,
 		summary: "The image store {{ $labels.store }} of {{ $labels.job }} is nearly full: " +
@@ -157,6 +159,12 @@ or min by (job, instance) (up{job=~"glimpse.*"}) == 0 and on (job) sum by (job) 
 			"If it is gone for good, run `glimpse cluster forget`, and remove it from the configuration of Prometheus.",
 	},
 	{
+		name: "GlimpseNodeSteppedAside", severity: warning, wait: "2m",
+		expr:        `max by (job, instance) (` + ownProblems + `) > 0`,
+		summary:     "The Glimpse node {{ $labels.instance }} has stepped aside",
+		description: "The node is broken, and asks load balancers to use the others. `glimpse top` names the cause.",
+	},
+	{
 		// The series has a gap at each crash, which must not end the alert.
 		name: "GlimpseNodeCrashes", severity: warning, wait: "0m",
 		expr:    `max by (job, instance) (max_over_time(` + ownProblems + `[10m])) > 0`,
@@ -166,7 +174,7 @@ or min by (job, instance) (up{job=~"glimpse.*"}) == 0 and on (job) sum by (job) 
 	},
 	{
 		// Nodes of 0.6.0 and earlier have only the second histogram.
-		name: "GlimpseSlowDownloads", severity: warning, wait: "15m",
+		name: "GlimpseSlowDownloads", severity: warning, wait: "15m", nodes: ownProblems,
 		expr: `histogram_quantile(0.9, sum by (job, le) (rate(glimpse_first_byte_seconds_bucket[10m]))) > 2
 or histogram_quantile(0.9, sum by (job, le) (
   rate(glimpse_http_request_seconds_bucket{route="GET /v2/images/{id}/file", code=~"2..|307"}[10m])
@@ -246,7 +254,7 @@ or max by (job, instance) (` + ownProblems + `) > 0`,
 	},
 	{
 		// The estimate in the first part is for nodes of 0.6.0 and earlier. It also counts the first read of an image.
-		name: "GlimpseCacheTooSmall", severity: warning, wait: "15m",
+		name: "GlimpseCacheTooSmall", severity: warning, wait: "15m", nodes: ownProblems,
 		expr: `sum by (job) (rate(glimpse_origin_read_bytes_total{for="fill"}[6h])) > 0.5 * sum by (job) (rate(glimpse_sent_bytes_total[6h]))
 and sum by (job) (rate(glimpse_cache_evicted_bytes_total{tier="disk"}[6h])) > 1e6
 unless on (job) ` + ownProblems + `
@@ -265,7 +273,7 @@ or max by (job) (` + ownProblems + `) > 0`,
 	},
 	{
 		// A node that drains is out of service, but its level stays 0.
-		name: "GlimpseNeedsAttention", severity: warning, wait: "15m",
+		name: "GlimpseNeedsAttention", severity: warning, wait: "15m", nodes: `glimpse_problems{kind=%[2]q}`,
 		expr: `max by (job, kind) (` + ownProblems + `
 unless on (job, instance) glimpse_status_level == 0) > 0`,
 		summary:     "{{ $labels.job }} needs attention: {{ $labels.kind }}",
@@ -273,18 +281,30 @@ unless on (job, instance) glimpse_status_level == 0) > 0`,
 	},
 }
 
-// expression returns expr with the kinds of diagnosis.Table.
-func (a alert) expression() string {
+// fullSummary names up to five nodes. As a label, the node would multiply the alert in an outage of all nodes.
+func (a alert) fullSummary() string {
+	if a.nodes == "" {
+		return a.summary
+	}
+	query := "max by (instance) (" + withMatchers(a.withKinds(a.nodes), "job=%[1]q") + ") > 0"
+	return fmt.Sprintf(`%s{{ range $i, $n := printf %q $labels.job $labels.kind | query | sortByLabel "instance" }}`+
+		`{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}`+
+		`{{ else if eq $i 5 }} and more{{ end }}{{ end }}`, a.summary, query)
+}
+
+// withKinds returns an expression with the kinds of diagnosis.Table.
+func (a alert) withKinds(expr string) string {
 	var own, paging []string
 	for _, e := range diagnosis.Table {
 		if e.Alert == a.name {
 			own = append(own, string(e.Kind))
 		}
-		if slices.ContainsFunc(alerts, func(o alert) bool { return o.name == e.Alert && o.severity == critical }) {
+		pages := func(o alert) bool { return o.name == e.Alert && o.severity == critical }
+		if e.Kind.FailsUsers() && slices.ContainsFunc(alerts, pages) {
 			paging = append(paging, string(e.Kind))
 		}
 	}
-	return strings.NewReplacer(ownKinds, strings.Join(own, "|"), pagingKinds, strings.Join(paging, "|")).Replace(a.expr)
+	return strings.NewReplacer(ownKinds, strings.Join(own, "|"), pagingKinds, strings.Join(paging, "|")).Replace(expr)
 }
 
 // checkAlerts returns an error for each metric or label that does not exist.
@@ -324,8 +344,8 @@ func encodeAlerts(all []alert) ([]byte, error) {
 	g := ruleGroup{Name: "glimpse"}
 	for _, a := range all {
 		g.Rules = append(g.Rules, rule{
-			Alert: a.name, Expr: a.expression(), For: a.wait, Labels: map[string]string{"severity": a.severity},
-			Annotations: map[string]string{"summary": a.summary, "description": a.description, "runbook_url": "docs/runbook.md#" + strings.ToLower(a.name)},
+			Alert: a.name, Expr: a.withKinds(a.expr), For: a.wait, Labels: map[string]string{"severity": a.severity},
+			Annotations: map[string]string{"summary": a.fullSummary(), "description": a.description, "runbook_url": "docs/runbook.md#" + strings.ToLower(a.name)},
 		})
 	}
 	b := bytes.NewBufferString(alertsHeader)

@@ -411,3 +411,26 @@ tests:
         exp_samples:
           - {labels: '{alertname="GlimpseErrors", job="service"}', value: 1}
           - {labels: '{alertname="GlimpseSlowDownloads", job="service"}', value: 1}
+
+  - name: one node has a wrong password, and the alerts name it
+    interval: 1m
+    input_series:
+      - {series: 'glimpse_keystone_unavailable{job="glimpse", instance="a"}', values: '0x9'}
+      - {series: 'glimpse_keystone_unavailable{job="glimpse", instance="b"}', values: '1x9'}
+      - {series: 'glimpse_problems{job="glimpse", instance="b", kind="stepped_aside"}', values: '1x9'}
+    promql_expr_test:
+      - expr: 'count by (alertname, instance) (ALERTS{alertstate="firing", severity="warning"})'
+        eval_time: 3m
+        exp_samples: [{labels: '{alertname="GlimpseNodeSteppedAside", instance="b"}', value: 1}]
+    alert_rule_test:
+      - alertname: GlimpseKeystoneUnavailable
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {job: glimpse, severity: critical}
+            exp_annotations:
+              summary: 'Keystone does not validate the tokens for glimpse; nodes: b'
+              runbook_url: docs/runbook.md#glimpsekeystoneunavailable
+              description: >-
+                Requests with new tokens fail, and all others after auth.keystone.outage_grace. `glimpse cluster status`
+                or `glimpse top` says whether Keystone does not answer or refuses the login. Restore Keystone, or
+                correct auth.keystone and reload the nodes.

@@ -25,7 +25,7 @@ groups:
         annotations:
           description: '`glimpse top` names the cause and its remedy. `glimpse transfers --outcome failed` lists the failures, and the events of that time.'
           runbook_url: docs/runbook.md#glimpseusersfail
-          summary: Requests of users to {{ $labels.job }} keep failing
+          summary: Requests of users to {{ $labels.job }} keep failing{{ range $i, $n := printf "max by (instance) (glimpse_status_level{job=%[1]q} == 2) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}
       - alert: GlimpseErrors
         expr: |-
           sum by (job, route) (rate(glimpse_http_requests_total{route!~"/.*", result="failed"}[5m])
@@ -43,7 +43,7 @@ groups:
         annotations:
           description: Glimpse answers with a status of 500 or above. `glimpse top` names a part that fails. `glimpse transfers --outcome failed` lists the failures, and the events of that time. The log lines with msg=request and the level error or warn name all other reasons.
           runbook_url: docs/runbook.md#glimpseerrors
-          summary: '{{ $value | humanizePercentage }} of the requests {{ $labels.route }} to {{ $labels.job }} fail'
+          summary: '{{ $value | humanizePercentage }} of the requests {{ $labels.route }} to {{ $labels.job }} fail{{ range $i, $n := printf "max by (instance) (rate(glimpse_http_requests_total{job=%[1]q, route!~\"/.*\", result=\"failed\"}[5m])) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}'
       - alert: GlimpseTransfersFail
         expr: max by (job) (glimpse_problems{kind=~"transfers_fail"}) > 0
         for: 2m
@@ -52,7 +52,7 @@ groups:
         annotations:
           description: '`glimpse transfers --outcome failed` lists the failures, and the events of that time.'
           runbook_url: docs/runbook.md#glimpsetransfersfail
-          summary: Downloads, uploads or copies of {{ $labels.job }} keep failing
+          summary: Downloads, uploads or copies of {{ $labels.job }} keep failing{{ range $i, $n := printf "max by (instance) (glimpse_problems{job=%[1]q, kind=~\"transfers_fail\"}) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}
       - alert: GlimpseDatabaseUnavailable
         expr: |-
           max by (job) (glimpse_registry_unavailable) > 0
@@ -63,7 +63,7 @@ groups:
         annotations:
           description: 'Images in use stay available for registry.outage_grace (5 minutes by default), then all requests fail. Restore the database or the connection to it. Don''t restart the nodes: they continue by themselves.'
           runbook_url: docs/runbook.md#glimpsedatabaseunavailable
-          summary: The database of {{ $labels.job }}, or the Glance behind it, does not answer
+          summary: The database of {{ $labels.job }}, or the Glance behind it, does not answer{{ range $i, $n := printf "max by (instance) (glimpse_registry_unavailable{job=%[1]q}) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}
       - alert: GlimpseDatabaseRefuses
         expr: max by (job) (glimpse_problems{kind=~"database_refuses"}) > 0
         for: 3m
@@ -72,7 +72,7 @@ groups:
         annotations:
           description: Uploads, snapshots and all changes of images fail. `glimpse top` says whether the server is read-only, full or locked.
           runbook_url: docs/runbook.md#glimpsedatabaserefuses
-          summary: The database of {{ $labels.job }} takes no writes
+          summary: The database of {{ $labels.job }} takes no writes{{ range $i, $n := printf "max by (instance) (glimpse_problems{job=%[1]q, kind=~\"database_refuses\"}) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}
       - alert: GlimpseKeystoneUnavailable
         expr: max by (job) (glimpse_keystone_unavailable) > 0
         for: 3m
@@ -81,7 +81,7 @@ groups:
         annotations:
           description: Requests with new tokens fail, and all others after auth.keystone.outage_grace. `glimpse cluster status` or `glimpse top` says whether Keystone does not answer or refuses the login. Restore Keystone, or correct auth.keystone and reload the nodes.
           runbook_url: docs/runbook.md#glimpsekeystoneunavailable
-          summary: Keystone does not validate the tokens for {{ $labels.job }}
+          summary: Keystone does not validate the tokens for {{ $labels.job }}{{ range $i, $n := printf "max by (instance) (glimpse_keystone_unavailable{job=%[1]q}) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}
       - alert: GlimpseStoreUnavailable
         expr: |-
           max by (job, store) (glimpse_store_unavailable) > 0
@@ -93,7 +93,7 @@ groups:
         annotations:
           description: Images that are neither cached nor in another store can't be read, and uploads to this store fail. Run `glimpse store check`, which names the error, and repair the store, its network or its mount. `glimpse transfers --outcome failed` lists the failures, and the events of that time.
           runbook_url: docs/runbook.md#glimpsestoreunavailable
-          summary: The image store {{ $labels.store }} of {{ $labels.job }} does not answer
+          summary: The image store {{ $labels.store }} of {{ $labels.job }} does not answer{{ range $i, $n := printf "max by (instance) (glimpse_problems{job=%[1]q, kind=~\"store_unavailable\"}) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}
       - alert: GlimpseImageUnreadable
         expr: max by (job) (glimpse_problems{kind=~"image_unreadable"}) > 0
         for: 10m
@@ -102,7 +102,7 @@ groups:
         annotations:
           description: '`glimpse top` names the images, and the log of the node has the error. Repair their files or objects.'
           runbook_url: docs/runbook.md#glimpseimageunreadable
-          summary: '{{ $value }} images of {{ $labels.job }} can''t be read, although their stores work'
+          summary: '{{ $value }} images of {{ $labels.job }} can''t be read, although their stores work{{ range $i, $n := printf "max by (instance) (glimpse_problems{job=%[1]q, kind=~\"image_unreadable\"}) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}'
       - alert: GlimpseStoreFullOrReadOnly
         expr: max by (job, store, reason) (glimpse_store_refuses_writes) > 0
         for: 2m
@@ -111,7 +111,7 @@ groups:
         annotations:
           description: Uploads, snapshots, imports and copies to this store fail. Downloads work. Run `glimpse store check`, which names the error. Free space, or repair the mount or the permissions. The nodes notice the repair within a minute. `glimpse usage` shows who uses the space.
           runbook_url: docs/runbook.md#glimpsestorefullorreadonly
-          summary: 'The image store {{ $labels.store }} of {{ $labels.job }} is full or read-only (reason: {{ $labels.reason }})'
+          summary: 'The image store {{ $labels.store }} of {{ $labels.job }} is full or read-only (reason: {{ $labels.reason }}){{ range $i, $n := printf "max by (instance) (glimpse_problems{job=%[1]q, kind=~\"store_full|store_read_only\"}) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}'
       - alert: GlimpseStoreNearlyFull
         expr: |-
           min by (job, store) (glimpse_store_free_bytes / glimpse_store_capacity_bytes) < 0.1
@@ -122,7 +122,7 @@ groups:
         annotations:
           description: Uploads will fail when the store is full. Enlarge the store or its quota, or delete images. `glimpse usage` shows who uses the space.
           runbook_url: docs/runbook.md#glimpsestorenearlyfull
-          summary: 'The image store {{ $labels.store }} of {{ $labels.job }} is nearly full: {{ $value | humanizePercentage }} are free'
+          summary: 'The image store {{ $labels.store }} of {{ $labels.job }} is nearly full: {{ $value | humanizePercentage }} are free{{ range $i, $n := printf "max by (instance) (glimpse_problems{job=%[1]q, kind=~\"store_nearly_full\"}) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}'
       - alert: GlimpseNodeDown
         expr: |-
           max by (job, name, zone) (glimpse_missed_node_seconds)
@@ -135,6 +135,15 @@ groups:
           description: The other nodes serve its clients and read its part of the cache again. Look at the log of the node and start it. If it is gone for good, run `glimpse cluster forget`, and remove it from the configuration of Prometheus.
           runbook_url: docs/runbook.md#glimpsenodedown
           summary: The Glimpse node {{ $labels.name }}{{ $labels.instance }} does not answer
+      - alert: GlimpseNodeSteppedAside
+        expr: max by (job, instance) (glimpse_problems{kind=~"stepped_aside"}) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          description: The node is broken, and asks load balancers to use the others. `glimpse top` names the cause.
+          runbook_url: docs/runbook.md#glimpsenodesteppedaside
+          summary: The Glimpse node {{ $labels.instance }} has stepped aside
       - alert: GlimpseNodeCrashes
         expr: max by (job, instance) (max_over_time(glimpse_problems{kind=~"node_crashes"}[10m])) > 0
         for: 0m
@@ -156,7 +165,7 @@ groups:
         annotations:
           description: One download in ten waits {{ $value | humanizeDuration }} or longer for its first byte. `glimpse transfers --slower 2s` shows what the downloads waited for. If the stores are slow, queue popular images with `glimpse cache queue`. If requests wait for buffers, increase cache.memory.size.
           runbook_url: docs/runbook.md#glimpseslowdownloads
-          summary: Downloads from {{ $labels.job }} begin late
+          summary: Downloads from {{ $labels.job }} begin late{{ range $i, $n := printf "max by (instance) (glimpse_problems{job=%[1]q, kind=~\"slow_downloads\"}) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}
       - alert: GlimpseCacheDiskFailing
         expr: |-
           max by (job, instance) (glimpse_cache_disk_failing) > 0
@@ -253,7 +262,7 @@ groups:
         annotations:
           description: The image stores send evicted data again. Increase cache.disk.size or add nodes.
           runbook_url: docs/runbook.md#glimpsecachetoosmall
-          summary: The cache of {{ $labels.job }} is too small for the images in use
+          summary: The cache of {{ $labels.job }} is too small for the images in use{{ range $i, $n := printf "max by (instance) (glimpse_problems{job=%[1]q, kind=~\"cache_too_small\"}) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}
       - alert: GlimpseDirectDownloadsSkipped
         expr: |-
           sum by (job) (increase(glimpse_direct_arrivals_total[1d])) / (sum by (job) (increase(glimpse_direct_arrivals_total[1d]))
@@ -276,4 +285,4 @@ groups:
         annotations:
           description: '`glimpse top` names the nodes, the cause and its remedy. `glimpse transfers` shows the effect.'
           runbook_url: docs/runbook.md#glimpseneedsattention
-          summary: '{{ $labels.job }} needs attention: {{ $labels.kind }}'
+          summary: '{{ $labels.job }} needs attention: {{ $labels.kind }}{{ range $i, $n := printf "max by (instance) (glimpse_problems{job=%[1]q, kind=%[2]q}) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}'

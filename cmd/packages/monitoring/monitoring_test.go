@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"glimpse/cmd/glimpse/diagnosis"
 )
@@ -84,6 +85,10 @@ var measuredKinds = map[diagnosis.Kind]string{
 	diagnosis.ImagesDamaged:       "glimpse_damaged_locations",
 	diagnosis.CertificateExpires:  "glimpse_certificate_seconds",
 	diagnosis.NodeMissed:          "glimpse_missed_node_seconds",
+	diagnosis.RequestsFail:        "glimpse_http_requests_total",
+	diagnosis.SlowDownloads:       "glimpse_first_byte_seconds_bucket",
+	diagnosis.CorruptData:         "glimpse_chunk_verify_failures_total",
+	diagnosis.EventsDropped:       "glimpse_events_dropped_total",
 	diagnosis.NodeSilent:          "up",
 }
 
@@ -94,6 +99,25 @@ func TestEachKindThatNeedsAnOperatorHasAnAlert(t *testing.T) {
 		// Nodes with untyped problems have no metric for them.
 		if e.Level != diagnosis.OK && e.Kind != diagnosis.Untyped && !slices.ContainsFunc(alerts, watches) {
 			t.Errorf("%s needs an alert %q that uses %s", e.Kind, e.Alert, series)
+		}
+	}
+}
+
+func TestStatusNamesWhatEachAlertNames(t *testing.T) {
+	for _, a := range alerts {
+		hasKind := slices.ContainsFunc(diagnosis.Table, func(e diagnosis.Entry) bool { return e.Alert == a.name })
+		// Without nodes there is no status, and direct downloads have their own part of it.
+		if !hasKind && a.name != "GlimpseDown" && a.name != "GlimpseDirectDownloadsSkipped" {
+			t.Errorf("%s has no kind", a.name)
+		}
+		_, text, _ := strings.Cut(a.expr, "[")
+		text, _, _ = strings.Cut(text, "]")
+		window, _ := time.ParseDuration(text)
+		wait, _ := time.ParseDuration(a.wait)
+		for kind, trend := range diagnosis.Trends {
+			if kind.Entry().Alert == a.name && (trend.Window != window || trend.Wait != wait) {
+				t.Errorf("%s has other times than %s", kind, a.name)
+			}
 		}
 	}
 }

@@ -1,0 +1,10 @@
+# Append these lines to /etc/kolla/globals.yml. HAProxy then avoids a broken node of the cluster.
+# If haproxy_members is there already, only add the option at its beginning.
+haproxy_members: >-
+  option httpchk GET /healthcheck?cluster;
+  default-server check inter 2s fall 5 rise 2
+  {{ 'ssl verify required ca-file ' ~ haproxy_backend_cacert if glance_enable_tls_backend | bool else '' }};
+  {% for node in glance_api_hosts %}
+  server {{ hostvars[node].ansible_facts.hostname }} {{ 'api' | kolla_address(node) }}:{{ glance_api_listen_port }};
+  {% endfor %}
+haproxy_tls_members: "{{ haproxy_members }}"

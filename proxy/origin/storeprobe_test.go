@@ -1,0 +1,35 @@
+package origin
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"glimpse/backends"
+	"glimpse/bench/testkit"
+	"glimpse/registry"
+)
+
+func TestIdleNodeProbesItsStoreAndRepeatsNoRefusedLogin(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		g, logins := newGroup(t, nil), 0
+		p := g.NewStoreProbe(func(context.Context, time.Time, int) ([]registry.ImageLocation, error) {
+			return []registry.ImageLocation{{Location: g.image.Locations[0]}}, nil
+		})
+		throttled := func(context.Context, int64) error { return backends.ErrSlowDown }
+		refused := func(ctx context.Context, off int64) error { logins++; return refusal(ctx, off) }
+		for i, trouble := range []trouble{silence, nil, delay(5 * time.Second), throttled, refused, refused} {
+			g.views[0].set(trouble)
+			if p.Run(t.Context()); p.Fails() != (i == 0) {
+				t.Errorf("step %d: the store fails: %t", i, p.Fails())
+			}
+		}
+		if logins != 1 {
+			t.Errorf("%d logins", logins)
+		}
+		_, _ = g.read(g.image)
+		if time.Sleep(10 * time.Second); !p.Fails() {
+			t.Error("refused reads don't count")
+		}
+	})
+}
