@@ -248,12 +248,14 @@ func TestProblemLastsWhileTheOldestEventWaits(t *testing.T) {
 	for delay, begin := range map[time.Duration]time.Duration{time.Hour: claimTime, time.Second / 11: 75 * time.Second} {
 		testkit.Simulate(t, func(t *testing.T) {
 			events, e := openEvents(t), registry.Event{Time: time.Now(), Payload: []byte("{}")}
+			start := e.Time
+			e.Time = start.Add(delay) // a failure counts also if a wrong clock hides the age
 			testkit.Must(t, events.AddEvents(t.Context(), slices.Repeat([]registry.Event{e}, 1000)))
 			wait := func(ctx context.Context, _ registry.Event) error { return pause.For(ctx, delay) }
 			hasProblem := startRelays(t, events, &choosyTarget{answer: wait})
-			for time.Sleep(begin); time.Since(e.Time) < min(950*delay, 5*time.Minute); time.Sleep(time.Second) {
+			for time.Sleep(begin); time.Since(start) < min(950*delay, 20*time.Minute); time.Sleep(time.Second) {
 				if !hasProblem() {
-					t.Fatalf("delay %s: no problem after %s", delay, time.Since(e.Time))
+					t.Fatalf("delay %s: no problem after %s", delay, time.Since(start))
 				}
 			}
 		})

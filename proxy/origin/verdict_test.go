@@ -43,7 +43,7 @@ func newJudgedGroup(t *testing.T) (g *group) {
 // expectVerdict compares the verdict on the main store during the next seconds.
 func (g *group) expectVerdict(want Verdict) {
 	g.t.Helper()
-	want.Store = "main"
+	want.Store, want.ownReadsFail = "main", want.Reads == Fails || want.Reads == Silent
 	for range 100 {
 		if got := g.Verdicts()[0]; !reflect.DeepEqual(got, want) {
 			g.t.Fatalf("the verdict is %+v, want %+v", got, want)
