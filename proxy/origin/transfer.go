@@ -127,6 +127,7 @@ func (t *transfer) request(ctx context.Context, off, end int64) (err error) {
 		case len(t.queue) == 0 && t.isNarrow():
 			n := min(narrowStream*chunkSize, end-off)
 			err = t.stream(ctx, off, n)
+			//mutate:replace TestTransferWidensAgain 2*quotaTime => 100*quotaTime
 			if off += n; t.wide.Err() != nil && time.Since(t.gaveWay) > 2*quotaTime {
 				t.wide, t.giveWay = context.WithCancel(ctx)
 			}

@@ -47,13 +47,16 @@ type lateStore struct {
 	data    []byte
 	buffers int
 	fault   func(off int64) error // runs under mu
+	onRange func(n int64)         // may be nil
 
 	mu                                    sync.Mutex
 	running, most, opens, compared, bytes int
 }
 
-func newLateStore(t *testing.T, hashed bool) *lateStore {
-	s := &lateStore{data: testkit.DataBytes(t, 250*64+10), buffers: 64, fault: func(int64) error { return nil }}
+func newLateStore(t *testing.T, hashed bool) *lateStore { return newLateStoreWith(t, hashed, 250) }
+
+func newLateStoreWith(t *testing.T, hashed bool, chunks int) *lateStore {
+	s := &lateStore{data: testkit.DataBytes(t, chunks*64+10), buffers: 64, fault: func(int64) error { return nil }}
 	clear(s.data[20*64 : 30*64])
 	s.bench = newBench(t, func(c *settings) {
 		s.Store, c.Stores[0].Backend = c.Stores[0].Backend, backends.Retry(s, backends.Retries{Max: 1})
@@ -69,6 +72,9 @@ func newLateStore(t *testing.T, hashed bool) *lateStore {
 }
 
 func (s *lateStore) Open(ctx context.Context, at backends.Locator, v string, off, n int64) (io.ReadCloser, error) {
+	if s.onRange != nil {
+		s.onRange(n)
+	}
 	s.mu.Lock()
 	s.running, s.most, s.opens = s.running+1, max(s.most, s.running+1), s.opens+1
 	err := s.fault(off)
@@ -235,6 +241,28 @@ func TestReadsAndCopiesShareFallback(t *testing.T) {
 		s.expectTransfer(t, len(s.data), nil)
 		if spare, _ := s.bench.SpareStreams(t.Context(), s.r.Object); spare != 0 || s.opens != 1 {
 			t.Errorf("%d spare streams, and the next copy needs %d requests", spare, s.opens)
+		}
+	})
+}
+
+func TestTransferWidensAgain(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		s, refused, streams := newLateStoreWith(t, false, 4*narrowStream), false, 0
+		s.fault = func(off int64) error {
+			if off == 50*64 && !refused {
+				refused = true
+				return backends.ErrUnavailable
+			}
+			return nil
+		}
+		s.onRange = func(n int64) {
+			if n >= narrowStream*64 { // no other request runs
+				streams, s.most = streams+1, 0
+				time.Sleep(quotaTime)
+			}
+		}
+		if s.expectTransfer(t, len(s.data), nil); streams != 2 || s.most < 4 {
+			t.Errorf("%d requests at once after %d long streams", s.most, streams)
 		}
 	})
 }
