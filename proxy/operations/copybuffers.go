@@ -5,7 +5,7 @@ import (
 	"glimpse/proxy/origin"
 )
 
-// Buffers is the memory of a node for the parallel reads of copies.
+// Buffers is the memory of a node for the parallel reads of copies, and for further parts of uploads.
 type Buffers interface {
 	// Lend returns a buffer without waiting, or nil.
 	Lend() chunk.Buffer

@@ -3,6 +3,7 @@ package operations
 import (
 	"bytes"
 	"context"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"glimpse/backends/backendtest"
 	"glimpse/backends/mem"
 	"glimpse/bench/testkit"
+	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin"
 	"glimpse/registry/image"
 )
@@ -101,6 +103,43 @@ func TestUploadLeavesMemoryForTwoOthers(t *testing.T) {
 			_, err := b.upload(b.queued(nil), bytes.NewReader(backendtest.MakeData(100*64)), -1)
 			if err != nil || b.cache.most != want {
 				t.Errorf("%d of 80 buffers were in use, want %d: %v", b.cache.most, want, err)
+			}
+		})
+	}
+}
+
+// spareMemory lends five buffers.
+type spareMemory struct{ lent, most atomic.Int64 }
+
+type spareBuffer struct {
+	data []byte
+	from *spareMemory
+}
+
+func (b spareBuffer) Bytes() []byte   { return b.data }
+func (b spareBuffer) Release()        { b.from.lent.Add(-1) }
+func (m *spareMemory) LendQuota() int { return 5 }
+
+func (m *spareMemory) Lend() chunk.Buffer {
+	if m.lent.Load() == 5 {
+		return nil
+	}
+	m.most.Store(max(m.most.Load(), m.lent.Add(1)))
+	return spareBuffer{make([]byte, geometry.ChunkSize), m}
+}
+
+func TestUploadBorrowsOnlyBeyondItsRoom(t *testing.T) {
+	for parts, want := range map[int]int64{63: 0, 200: 5} {
+		testkit.Simulate(t, func(t *testing.T) {
+			b, spare, data := plannedBench(t, 80), &spareMemory{}, backendtest.MakeData(parts*64)
+			b.cfg.Buffers = spare
+			m, err := b.upload(b.queued(nil), bytes.NewReader(data), int64(len(data)))
+			testkit.Must(t, err)
+			if b.cache.most != 63 || spare.most.Load() != want || spare.lent.Load() != 0 || b.partBytes.Load() != 0 {
+				t.Errorf("%d buffers and %d borrowed ones, %d stay", b.cache.most, spare.most.Load(), spare.lent.Load())
+			}
+			if got, err := b.read(m); err != nil || !bytes.Equal(got, data) {
+				t.Errorf("read %d bytes, %v", len(got), err)
 			}
 		})
 	}

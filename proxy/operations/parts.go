@@ -41,15 +41,17 @@ type partSender struct {
 
 	parallel backends.ParallelPartWriter // nil: the store accepts one part at a time
 	allBytes *atomic.Int64               // of the parts that are being sent from the same memory
+	spare    Buffers                     // may be nil
 
 	// Parts whose blocks may still be in use, the oldest first. The reader of the body uses them.
 	reading *heldPart
-	parts   []*heldPart
+	parts   []*heldPart // before reading
+	room    int64       // see acquire
 }
 
 // heldPart is a part of which the upload holds buffers.
 type heldPart struct {
-	size  int64
+	size  int64          // within the quota of uploads; 0: the buffers are borrowed
 	inUse sync.WaitGroup // blocks that consumers still use
 }
 
@@ -64,7 +66,7 @@ func newPartSender(p *pipeline, w backends.PartWriter, a *attempt) *partSender {
 		return func() error { return err }
 	}
 	if w, ok := w.(backends.ParallelPartWriter); ok {
-		s.parallel = w
+		s.parallel, s.spare = w, a.s.cfg.Buffers
 		w.FitParts(a.s.cfg.Limits.SizeCap, int64(a.s.uploadQuota())*p.chunk*3/4) // leaves memory to other uploads
 		s.start = func(bufs ...[]byte) func() error {
 			wait := w.StartPart(bufs...)
@@ -87,24 +89,55 @@ func (s *partSender) check(err error) error {
 	return err
 }
 
-// beginPart waits until the upload may hold another part. Beyond one part and minPartRoom, the parts of all uploads
-// must fit into room bytes.
+// beginPart waits until the store is fast enough for another part.
 func (s *partSender) beginPart(size, room int64) {
 	if s.parallel != nil {
 		s.parallel.AwaitRoom(size)
 	}
-	sum := size
-	for _, p := range s.parts {
-		sum += p.size
+	if s.reading != nil {
+		s.parts = append(s.parts, s.reading)
+	}
+	s.reading, s.room = &heldPart{}, room
+}
+
+// acquire waits for the buffers of the current part. Beyond one part and minPartRoom, the parts of all uploads must fit
+// into room bytes. Further parts can only borrow the memory for optional work, for which no request waits.
+func (p *pipeline) acquire(ctx context.Context, size int64) ([]chunk.Buffer, error) {
+	s, n, sum := p.parts, int((size+p.chunk-1)/p.chunk), size
+	if s == nil {
+		return p.keep.AcquireBuffers(ctx, n)
+	}
+	for _, part := range s.parts {
+		sum += part.size
 	}
 	for len(s.parts) > 0 &&
-		(s.parallel == nil || sum > minPartRoom*s.p.chunk && max(sum, s.allBytes.Load()+size) > room) {
+		(s.parallel == nil || sum > minPartRoom*p.chunk && max(sum, s.allBytes.Load()+size) > s.room) {
+		//mutate:false TestUploadBorrowsOnlyBeyondItsRoom
+		if s.spare != nil && s.allBytes.Load()+size > s.room {
+			if bufs := borrow(s.spare, n); bufs != nil {
+				s.reading.size = 0
+				return bufs, nil
+			}
+		}
 		s.parts[0].inUse.Wait()
 		sum -= s.parts[0].size
 		s.parts = s.parts[1:]
 	}
-	s.reading = &heldPart{size: size}
-	s.parts = append(s.parts, s.reading)
+	s.reading.size = size
+	return p.keep.AcquireBuffers(ctx, n)
+}
+
+// borrow returns n buffers, or none.
+func borrow(from Buffers, n int) (bufs []chunk.Buffer) {
+	for range n {
+		b := from.Lend()
+		if b == nil {
+			release(bufs)
+			return nil
+		}
+		bufs = append(bufs, b)
+	}
+	return bufs
 }
 
 func (s *partSender) run(in <-chan *block) error {
@@ -122,7 +155,7 @@ func (s *partSender) run(in <-chan *block) error {
 
 // flush begins to send the collected part if send is true. Its buffers are released when the store has it.
 func (s *partSender) flush(send bool) {
-	held, size := s.held, s.n
+	held, size := s.held, s.held[0].part.size
 	s.allBytes.Add(size)
 	wait := func() error { return nil }
 	if send && !s.failed.Load() {
@@ -177,15 +210,14 @@ func (p *pipeline) readParts(ctx context.Context, a *attempt) error {
 			room -= max(part, minPartRoom*p.chunk) + part
 		}
 		p.parts.beginPart(size, room)
-		n := int((size + p.chunk - 1) / p.chunk)
-		bufs, err := p.keep.AcquireBuffers(ctx, n)
+		bufs, err := p.acquire(ctx, size)
 		if err != nil {
 			return bodyError(ctx, err)
 		}
 		if end, err := p.receive(ctx, a, index, size, bufs); end || err != nil {
 			return err
 		}
-		index += n
+		index += len(bufs)
 	}
 }
 
@@ -351,7 +383,7 @@ func (g *partBuffer) save(ctx context.Context) error {
 
 // reload reads the part from the file into new buffers.
 func (g *partBuffer) reload(ctx context.Context) error {
-	bufs, err := g.p.keep.AcquireBuffers(ctx, int((g.n+g.p.chunk-1)/g.p.chunk))
+	bufs, err := g.p.acquire(ctx, g.n)
 	if err != nil {
 		return bodyError(ctx, err)
 	}
