@@ -1,6 +1,7 @@
 package importing
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -64,6 +65,7 @@ func (s *Service) claimCopies(ctx, running context.Context, imageID string, sick
 	var r registry.Report
 	ended := s.copies.ended.Load()
 	jobs, err := s.dueCopies(ctx, running, imageID, sick)
+	var failed error // a job that can't be claimed must not block the others
 	for err == nil {
 		if imageID == "" {
 			projects := s.copies.projectsWithoutSlot(jobs)
@@ -82,6 +84,10 @@ func (s *Service) claimCopies(ctx, running context.Context, imageID string, sick
 		var run *copyRun
 		if run, err = s.claimCopy(ctx, c); run == nil {
 			s.dismiss(c)
+			//mutate:false TestFailedClaimBlocksNoOtherCopy
+			if ctx.Err() == nil && image.KindOf(err) != image.Unavailable {
+				failed, err = cmp.Or(failed, err), nil
+			}
 			continue
 		}
 		r.Count(true)
@@ -95,5 +101,5 @@ func (s *Service) claimCopies(ctx, running context.Context, imageID string, sick
 			s.wake() // the slot is free
 		})
 	}
-	return r, err
+	return r, cmp.Or(err, failed)
 }

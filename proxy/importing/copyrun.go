@@ -22,8 +22,8 @@ import (
 const (
 	// maxOutagePause is the longest time between two tries during an outage.
 	maxOutagePause = 30 * time.Second
-	// ruleRetry is the time after which the failed copy of a rule is tried again.
-	ruleRetry = 10 * time.Minute
+	// The failed copy of a rule pauses for half of its time without progress, within these limits.
+	minRulePause, maxRulePause = 10 * time.Minute, 2 * time.Hour
 	// lockedPart makes renewals rarer where they are slow. Each one locks the image, on a far node without a delegate for half a second.
 	lockedPart = 20
 )

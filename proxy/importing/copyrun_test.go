@@ -44,7 +44,7 @@ func TestNodeClaimsOnlyDueAndWantedJob(t *testing.T) {
 		"request has ended":    {given{noTask, taskB("third")}, "job=none b.due=0s"},
 		"last attempt":         {given{lastAttempt}, "importing= failed=second job=failed leased=false attempts=0"},
 		"rule":                 {given{onlyRule, jobUnclaimed}, "runs leased=true due=1m0s"},
-		"last attempt of rule": {given{onlyRule, lastAttempt}, "leased=false due=10m0s attempts=0"},
+		"last attempt of rule": {given{onlyRule, lastAttempt}, "leased=false due=10m0s attempts=0 stalled=true"},
 		"a Glance writes":      {given{noTask, claimedForRule, jobIs(registry.CopyByRule), jobUnclaimed}, "due=1m0s"},
 		"claim is not stored":  {given{commitFails}, "error due=1m0s attempts=1"},
 	} {
@@ -123,7 +123,9 @@ func TestResultOfCopyChangesOnlyItsOwnJob(t *testing.T) {
 		"rule: done":            {given{onlyRule}, nil, "job=none"},
 		"rule: removed":         {given{onlyRule}, errUnwanted, "job=none"},
 		"rule: cancelled":       {given{onlyRule}, errOtherWish, repeats},
-		"rule: full store":      {given{onlyRule}, full, "fails leased=false due=10m0s"},
+		"rule: full store":      {given{onlyRule}, full, "fails leased=false due=10m0s stalled=true"},
+		"rule: full for hours":  {given{onlyRule, jobStalledLong}, full, "fails leased=false due=1h0m0s"},
+		"rule: long outage":     {given{onlyRule, storeFar, jobStalledLong}, noFolder, "leased=false due=10m0s"},
 		"rule: no folder":       {given{onlyRule, storeFar}, noFolder, waits},
 	} {
 		s := newScene(c.given)
@@ -305,6 +307,50 @@ func TestJobThatDoesNotStartKeepsNoSlot(t *testing.T) {
 		_, err := s.claimCopies(t.Context(), t.Context(), "", nil)
 		if (err == nil) != (name == "other node") || !s.admit(*s.job) {
 			t.Errorf("%s: %d running jobs, %v", name, len(s.copies.jobs), err)
+		}
+	}
+}
+
+// unclaimableJobs has two due jobs, whose transactions end with err.
+type unclaimableJobs struct {
+	*sceneRegistry
+	err   error
+	tried []string
+}
+
+func (*unclaimableJobs) HasDueImports(context.Context, []string, []string) (bool, error) {
+	return true, nil
+}
+
+func (*unclaimableJobs) DueCopies(context.Context, registry.CopyQuery) (all []registry.CopyJob, _ error) {
+	for _, id := range []string{"a", "b"} {
+		all = append(all, registry.CopyJob{ImageID: id, Store: "second", State: registry.CopyRequested})
+	}
+	return all, nil
+}
+
+func (r *unclaimableJobs) UpdateImports(
+	_ context.Context, id string, _ func(*registry.Imports) error,
+) (image.Image, bool, error) {
+	r.tried = append(r.tried, id)
+	return image.Image{}, false, r.err
+}
+
+func (r *unclaimableJobs) ClaimTask(
+	context.Context, []string, func(registry.TaskRun) bool,
+) (registry.TaskRun, bool, error) {
+	r.tried = append(r.tried, "tasks")
+	return registry.TaskRun{}, false, nil
+}
+
+func TestFailedClaimBlocksNoOtherCopy(t *testing.T) {
+	newScene := newScenes(t)
+	for fault, want := range map[error]int{errDatabase: 3, image.Errorf(image.Unavailable, "No answer."): 1} {
+		s := newScene(nil)
+		db := &unclaimableJobs{sceneRegistry: s.db, err: fault}
+		s.cfg.Registry = db
+		if _, err := s.claim(t.Context(), t.Context(), ""); !errors.Is(err, fault) || len(db.tried) != want {
+			t.Errorf("%v: the node has tried %v: %v", fault, db.tried, err)
 		}
 	}
 }

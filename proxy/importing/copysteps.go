@@ -1,6 +1,7 @@
 package importing
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -91,7 +92,8 @@ func dropOrphan(x *registry.Imports, c *registry.CopyJob) (dropped bool) {
 // failJob ends the job of a request. The job of a rule stays with the reason.
 func failJob(x *registry.Imports, c *registry.CopyJob, reason string) {
 	if c.State == registry.CopyByRule {
-		c.Lease, c.Due, c.Failure = "", x.Now.Add(ruleRetry), reason
+		c.Lease, c.Stalled, c.Failure = "", cmp.Or(c.Stalled, x.Now), reason
+		c.Due = x.Now.Add(min(max(x.Now.Sub(c.Stalled)/2, minRulePause), maxRulePause))
 		return
 	}
 	failStore(x, c.Store, reason)
@@ -230,6 +232,9 @@ func (s *Service) settle(x *registry.Imports, r copyReport) (failed bool) {
 	default:
 		isNew := c.Failure != r.Reason || c.State != registry.CopyByRule
 		failJob(x, c, r.Reason)
+		if r.Outcome == copyInterrupted && c.State == registry.CopyByRule { // a site that returns needs its copies soon
+			c.Due = x.Now.Add(minRulePause)
+		}
 		return isNew
 	}
 	return false

@@ -1,12 +1,14 @@
 package importing
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/image"
 )
 
 // unclaimedLimit is the time after which any node takes a task for a store that it can't write to. The
@@ -67,7 +69,7 @@ func (s *Service) claim(ctx, running context.Context, imageID string) (registry.
 	if s.cfg.SickStores != nil {
 		sick = s.cfg.SickStores(ctx)
 	}
-	r, err := s.claimCopies(ctx, running, imageID, sick)
+	r, copyErr := s.claimCopies(ctx, running, imageID, sick)
 	hasDelegate := s.cfg.Delegate.HasDelegate(ctx)
 	accepts := func(t registry.TaskRun) bool {
 		if hasDelegate && s.runsAnywhere(t) {
@@ -79,7 +81,7 @@ func (s *Service) claim(ctx, running context.Context, imageID string) (registry.
 		}
 		return (imageID == "" || t.ImageID == imageID && t.Resumed) && s.accepts(t)
 	}
-	for err == nil {
+	for image.KindOf(copyErr) != image.Unavailable {
 		// The first search takes a task that needs no slot. Otherwise it has seen all projects that wait.
 		owners := map[string]string{} // by task, because ClaimTask can search several times
 		t, ok, err := s.cfg.Registry.ClaimTask(ctx, nodes, func(t registry.TaskRun) bool {
@@ -98,7 +100,7 @@ func (s *Service) claim(ctx, running context.Context, imageID string) (registry.
 		}
 		if err != nil || !ok {
 			r.Kept += len(owners)
-			return r, err
+			return r, cmp.Or(copyErr, err)
 		}
 		r.Count(true)
 		j := &job{TaskRun: t, began: time.Now(), hasSlot: !isLight(t) && s.slots.Take(t.Owner)}
@@ -107,5 +109,5 @@ func (s *Service) claim(ctx, running context.Context, imageID string) (registry.
 		}
 		s.spawn(func() { s.runAndContinue(running, j) })
 	}
-	return r, err
+	return r, copyErr
 }
