@@ -48,7 +48,7 @@ func (s *Service) Sweep(ctx context.Context, idle time.Duration) (registry.Repor
 }
 
 // SweepDue is Sweep for the hourly service of each node. One of the nodes that reach a shared store lists it once a
-// day. requested also lists shared folders that are not due, which costs little.
+// day. requested also lists the stores that are not due.
 func (s *Service) SweepDue(ctx context.Context, idle time.Duration, requested bool) (registry.Report, error) {
 	return s.sweep(ctx, s.stores.All(), func(st *origin.Store) (r registry.Report, err error) {
 		far, isFar := asFarStore(st)
@@ -80,10 +80,18 @@ func (s *Service) SweepDue(ctx context.Context, idle time.Duration, requested bo
 			return r, listInterval, err
 		}
 		name := fmt.Sprintf("sweeper:%.16x", sha256.Sum256([]byte(st.Zone+"\n"+st.ID))) // an id can be too long
-		swept, listErr := periodic.RunShared(ctx, s.cfg.Registry, name, s.cfg.NodeID, requested && st.Traits.Folder, list)
+		//mutate:replace TestRequestedSweepListsAtOnce requested && => false &&
+		now := requested && (st.Traits.Folder || !s.isJustListedByOther(ctx, name))
+		swept, listErr := periodic.RunShared(ctx, s.cfg.Registry, name, s.cfg.NodeID, now, list)
 		r.Add(swept)
 		return r, errors.Join(err, listErr)
 	})
+}
+
+// isJustListedByOther lets an operator's requests to all nodes share one listing. A second one would find the same.
+func (s *Service) isJustListedByOther(ctx context.Context, name string) bool {
+	last, err := s.cfg.Registry.ServiceState(ctx, name)
+	return err == nil && last.Node != s.cfg.NodeID && last.Error == "" && time.Since(last.LastRun) < time.Minute
 }
 
 // sweep calls do for the stores that can have unfinished objects.
@@ -231,50 +239,4 @@ func tokenKey(at backends.Locator) (imageID, token string, ok bool) {
 		}
 	}
 	return "", "", false
-}
-
-// scrubMost is the number of images for one run of Scrub.
-const scrubMost = 1000
-
-// Scrub deletes the data of images that were deleted with a delay, longer than age ago, and of deleted images
-// that no compute host holds any more. Several nodes may run it at the same time.
-func (s *Service) Scrub(ctx context.Context, age time.Duration) (r registry.Report, err error) {
-	//mutate:false TestCopyOfDatabaseDeletesNothing
-	if err := s.cfg.Registry.CheckMember(ctx); err != nil {
-		return r, err
-	}
-	ctx = registry.WithBulkDeletion(ctx)
-	var delayed []string
-	if s.cfg.DelayedDelete {
-		if delayed, err = s.cfg.Registry.PendingDeletes(ctx, age, scrubMost); err != nil {
-			return r, err
-		}
-	}
-	derr := s.deleteDataOf(ctx, delayed, func(ctx context.Context, id string) (image.Image, error) {
-		return s.cfg.Registry.FinishDelete(ctx, id, age)
-	}, &r)
-	unheld, held, err := s.cfg.Registry.UnheldImages(ctx, scrubMost)
-	r.Seen, r.Kept = r.Seen+held, r.Kept+held
-	return r, errors.Join(derr, err, s.deleteDataOf(ctx, unheld, s.cfg.Registry.RemoveHolds, &r))
-}
-
-// deleteDataOf deletes the data at the locations that finish returns.
-func (s *Service) deleteDataOf(ctx context.Context, ids []string, finish func(context.Context, string) (image.Image, error), r *registry.Report) error {
-	var errs []error
-	for _, id := range ids {
-		if pause.ForRequest(ctx) != nil {
-			break
-		}
-		r.Seen++
-		m, err := finish(ctx, id)
-		switch {
-		case err == nil:
-			s.DeleteRemoved(ctx, m, m.Locations)
-			r.Done++
-		case image.KindOf(err) != image.NotFound: // restored, or deleted by another node
-			r.Kept++
-			errs = append(errs, err)
-		}
-	}
-	return errors.Join(errs...)
 }

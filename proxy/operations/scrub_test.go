@@ -2,6 +2,8 @@ package operations
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -67,4 +69,50 @@ func TestOnlyTheScrubberSharesAScan(t *testing.T) {
 			t.Errorf("delayed: %t; shared: %v, %d objects: %v", delayed, witness.shared, b.store.Len(), err)
 		}
 	}
+}
+
+// cloggedScrubs has scrubMost old images whose transactions end with err.
+type cloggedScrubs struct {
+	Registry
+	err      error
+	attempts int
+}
+
+func (c *cloggedScrubs) PendingDeletes(ctx context.Context, age time.Duration, n int) (ids []string, _ error) {
+	for i := range scrubMost {
+		ids = append(ids, fmt.Sprint("old", i))
+	}
+	newer, err := c.Registry.PendingDeletes(ctx, age, n-scrubMost)
+	return append(ids, newer...), err
+}
+
+func (c *cloggedScrubs) FinishDelete(ctx context.Context, id string, age time.Duration) (image.Image, error) {
+	if !strings.HasPrefix(id, "old") {
+		return c.Registry.FinishDelete(ctx, id, age)
+	}
+	c.attempts++
+	return image.Image{}, c.err
+}
+
+func TestFailingImagesWaitLongerAndBlockNoScrub(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		b := newBench(t, func(s *settings) { s.DelayedDelete = true })
+		m, err := b.upload(b.queued(nil), strings.NewReader("one"), -1)
+		testkit.Must(t, err)
+		testkit.Must(t, b.Delete(t.Context(), m))
+		db := &cloggedScrubs{Registry: b.cfg.Registry, err: errors.New("the row is damaged")}
+		b.cfg.Registry = db
+		for run := range 48 {
+			r, err := b.Scrub(t.Context(), 0)
+			if !errors.Is(err, db.err) || r.Kept != scrubMost || run > 0 && b.store.Len() > 0 {
+				t.Fatalf("run %d: %+v, %d objects, %v", run, r, b.store.Len(), err)
+			}
+			time.Sleep(5 * time.Minute)
+		}
+		db.err = image.Errorf(image.NotFound, "The image is gone.")
+		time.Sleep(maxScrubPause)
+		if _, err := b.Scrub(t.Context(), 0); err != nil || db.attempts > 12*scrubMost {
+			t.Errorf("%d attempts: %v", db.attempts, err)
+		}
+	})
 }

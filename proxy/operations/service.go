@@ -93,7 +93,8 @@ type Service struct {
 
 	conversions, earlyConversions *pause.Slots // see maxConversions
 
-	partBytes atomic.Int64 // of the parts that all uploads are sending
+	partBytes    atomic.Int64 // of the parts that all uploads are sending
+	failedScrubs atomic.Value // of the last run of Scrub
 }
 
 // New returns a Service.

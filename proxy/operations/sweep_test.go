@@ -182,6 +182,24 @@ func TestSharedStoreIsListedOnceADay(t *testing.T) {
 	})
 }
 
+func TestRequestedSweepListsAtOnce(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		s := &listedStore{}
+		n1 := newBench(t, func(c *settings) { s.Store, c.Stores[0].Backend = c.Stores[0].Backend, s })
+		n2 := newBench(t, func(c *settings) { c.Registry, c.NodeID, c.Stores[0].Backend = n1.reg, "n2", s })
+		for i, c := range []struct {
+			node  *bench
+			after time.Duration
+			want  int
+		}{{n1, 0, 1}, {n1, 0, 2}, {n2, 0, 2}, {n2, 2 * time.Minute, 3}} {
+			time.Sleep(c.after)
+			if _, err := c.node.SweepDue(t.Context(), 0, true); err != nil || s.listings != c.want {
+				t.Errorf("request %d: %d listings, %v", i, s.listings, err)
+			}
+		}
+	})
+}
+
 // abortCounter counts the calls for which a folder or a pool lists all objects.
 type abortCounter struct {
 	*mem.Store
