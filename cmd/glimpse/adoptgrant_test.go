@@ -81,6 +81,11 @@ func TestJoinReplacesOnlyTheExampleOfThePackage(t *testing.T) {
 	wantCommand(t, "cluster invite n1 --config source.yaml", 0, "")
 	testkit.Must(t, os.WriteFile("one/glimpse.yaml", slices.Concat(example, []byte("# changed\n")), 0o600))
 	wantCommand(t, joinLine("n1.invitation", "one")+" --no-connect", 2, "--force")
+	earlier := strings.Replace(string(example), "docs/keys.md", "docs/configuration.md", 1)
+	testkit.Must(t, os.WriteFile("earlier.yaml", []byte(earlier), 0o600))
+	if !isPackageExample("earlier.yaml") {
+		t.Error("the example of an earlier package counts as the operator's file")
+	}
 	testkit.Must(t, os.WriteFile("one/glimpse.yaml", example, 0o600))
 	wantCommand(t, joinLine("n1.invitation", "one")+" --no-connect", 0, "for the node n1")
 }

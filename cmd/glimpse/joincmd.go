@@ -49,6 +49,8 @@ var packageExample = "/usr/share/glimpse/glimpse.yaml"
 func isPackageExample(file string) bool {
 	example, exampleErr := os.ReadFile(packageExample)
 	text, err := os.ReadFile(file)
+	// An upgrade leaves the example of an earlier package in place, whose comment names another page.
+	text = bytes.Replace(text, []byte("docs/configuration.md beside"), []byte("docs/keys.md beside"), 1)
 	//mutate:replace TestJoinReplacesOnlyTheExampleOfThePackage bytes.Equal(text, example) => bytes.HasPrefix(text, example)
 	return exampleErr == nil && err == nil && bytes.Equal(text, example)
 }

@@ -3,7 +3,7 @@
 #
 # To replace a Glance, convert its configuration: see /usr/share/doc/glimpse/docs/adopting.md
 #
-# Keys and their defaults: /usr/share/doc/glimpse/glimpse.example.yaml and docs/configuration.md beside it
+# Keys and their defaults: /usr/share/doc/glimpse/glimpse.example.yaml and docs/keys.md beside it
 # Documentation:           /usr/share/doc/glimpse/docs/installing.md
 #
 # After a change: systemctl reload glimpse    (it names mistakes, and the keys that need a restart)

@@ -46,7 +46,7 @@ const (
 func Convert(s Sources, sets []string) (*Result, error) {
 	c := &converter{Sources: s, Result: &Result{}, several: len(s.Files()) > 1}
 	c.document.header = "Written by `glimpse adopt` from " + strings.Join(s.Files(), ", ") +
-		".\nThe comments name the settings of Glance. docs/configuration.md describes all keys."
+		".\nThe comments name the settings of Glance. docs/keys.md describes all keys."
 	c.document.set("data_dir", "/var/lib/glimpse", "")
 	c.convertLog()
 	c.convertListeners()

@@ -10,7 +10,7 @@ import (
 
 // Texts that several entries of the tables use.
 const (
-	noWorkers     = "a Glimpse node is one process without workers. See limits in docs/configuration.md"
+	noWorkers     = "a Glimpse node is one process without workers. See limits in docs/keys.md"
 	ownLog        = "Glimpse writes its log to standard error, from where systemd or the container takes it"
 	ownCache      = "Glimpse has its own cache, see cache. When Glance is gone, you can delete the folder of its cache"
 	ownStaging    = "Glimpse keeps staged images in the default store"
