@@ -80,8 +80,8 @@ func (l *workload) cephBinary() string {
 	return testenv.CephBinary(l)
 }
 
-// leastRounds is the number of rounds after which a comparison ends if no result looks worse.
-const leastRounds = 2
+// leastRounds is the number of rounds that a verdict needs. A comparison ends then, if no result looks worse.
+const leastRounds = 3
 
 // compareReleases runs a workload with this version and with each release, in rounds. The order changes from round to
 // round. measure gets the zero release for this version. If a release fails, its result contains the reason.

@@ -66,8 +66,9 @@ func TestVersionsTakeTurnsWhileResultsLookWorse(t *testing.T) {
 	var calls []string
 	all, err := compareReleases(t.Context(), "warm", testReleases, 4, measureSeconds(map[string]float64{"": 2, "0.3.0": 1, "0.4.0": 2}, &calls))
 	testkit.Must(t, err)
-	if want := []string{"", "0.3.0", "0.4.0", "0.4.0", "0.3.0", "", "", "0.3.0", "0.3.0", ""}; !slices.Equal(calls, want) {
-		t.Errorf("measured %q, want %q", calls, want)
+	turns := []string{"", "0.3.0", "0.4.0", "0.4.0", "0.3.0", "", "", "0.3.0", "0.4.0", "0.3.0", ""}
+	if !slices.Equal(calls, turns) {
+		t.Errorf("measured %q, want %q", calls, turns)
 	}
 	var out strings.Builder
 	all.printSummary(&out)
@@ -75,7 +76,7 @@ func TestVersionsTakeTurnsWhileResultsLookWorse(t *testing.T) {
 == beside releases
 warm, 0.3.0: 1 worse, 0 maybe worse; results: 1, rounds: 4
   worse: start: 2 s (2 to 2), was 1 s (1 to 1)
-warm, 0.4.0: 0 worse, 0 maybe worse; results: 1, rounds: 2
+warm, 0.4.0: 0 worse, 0 maybe worse; results: 1, rounds: 3
 `
 	if out.String() != want {
 		t.Errorf("got %s, want %s", out.String(), want)
@@ -159,5 +160,32 @@ func TestPartsOfAComparisonAddUp(t *testing.T) {
 		if !strings.Contains(text, want) {
 			t.Errorf("%q is missing in %s", want, text)
 		}
+	}
+}
+
+func TestTooFewRoundsAreNotJudged(t *testing.T) {
+	measure := measureSeconds(map[string]float64{"": 9, "0.3.0": 1}, new([]string))
+	for rounds, want := range map[int]string{1: "not judged, 1 maybe", 2: "not judged, 1 maybe", 3: "1 worse, 0 maybe"} {
+		all, err := compareReleases(t.Context(), "warm", testReleases[:1], rounds, measure)
+		testkit.Must(t, err)
+		if got := all[0].Outcome(); !strings.HasPrefix(got, want) {
+			t.Errorf("%d rounds: got %q, want %q", rounds, got, want)
+		}
+	}
+}
+
+func TestComparisonsOfAnEarlierVersionAreRemoved(t *testing.T) {
+	dir := t.TempDir()
+	for _, r := range []*releaseResult{
+		{Workload: "upload", Measured: "Monday, glimpse 0.7.0~1.ga"},
+		{Workload: "warm", Measured: "Tuesday, glimpse 0.8.0~2.gb"},
+		{Workload: "cold", Measured: "Friday, glimpse 0.8.0~3.gc"},
+	} {
+		testkit.Must(t, storeReleaseResults(dir, releaseResults{r}))
+	}
+	var stored releaseResults
+	testkit.Must(t, readJSON(filepath.Join(dir, "benchmarks", releasesFile), &stored))
+	if len(stored) != 2 || stored[0].Workload != "warm" || stored[1].Workload != "cold" {
+		t.Errorf("%d comparisons remain, want those of warm and cold", len(stored))
 	}
 }

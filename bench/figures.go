@@ -14,6 +14,7 @@ import (
 //	WORKLOAD/ROW           a value with its unit
 //	WORKLOAD/ROW/COLUMN    a number of a variant: rate, seconds (1 divided by rate), cpu, wall (the ratio) or speedup (1 divided by wall)
 //	WORKLOAD/cores         the cores of the machine
+//	WORKLOAD/version       the version of Glimpse that was measured
 //	version/PROGRAM        the version of another program
 //
 // A number of a variant can have a factor, as in tls/glimpse/cpu*7.8.
@@ -22,6 +23,13 @@ var (
 	notInName    = regexp.MustCompile(`[^a-z0-9]+`)
 	coresInText  = regexp.MustCompile(`(\d+) cores`)
 )
+
+var versionInText = regexp.MustCompile(`glimpse \d+\.\d+\.\d+`)
+
+// versionOf returns the version, without its commit, from the description of a measurement.
+func versionOf(measured string) string {
+	return strings.TrimPrefix(versionInText.FindString(measured), "glimpse ")
+}
 
 // notMeasured stands in a document until the figure has a result.
 const notMeasured = "(not measured)"
@@ -59,6 +67,9 @@ func (p *page) figures() figures {
 	for _, r := range p.Results {
 		if m := coresInText.FindStringSubmatch(r.Measured); m != nil {
 			all[r.Name+"/cores"] = figure{text: m[1]}
+		}
+		if version := versionOf(r.Measured); version != "" {
+			all[r.Name+"/version"] = figure{text: version}
 		}
 		for _, v := range r.Values {
 			all[r.Name+"/"+figureName(v.Name)] = figure{v.Number, v.Result()}

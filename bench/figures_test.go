@@ -13,11 +13,12 @@ import (
 
 func TestFiguresFollowTheResults(t *testing.T) {
 	p := page{Programs: []program{{"Glance", "33.0.0"}}, Results: newTestResults()}
-	p.Results[0].Measured = "today, 16 cores, 1 GiB"
+	p.Results[0].Measured = "today, glimpse 1.2.30~2027.g1, 16 cores, 1 GiB"
 	for name, want := range map[string]string{
 		"warm/disk-tier/rate": "6", "warm/disk-tier/cpu*2.5": "0.75", "warm/memory-tier/speedup": "2",
 		"warm/memory-tier/seconds*4": "0.5", "warm/memory-tier/wall": "0.5",
 		"memory/record-read-p50": "6 ms", "memory/failed-requests": "0", "warm/cores": "16", "version/glance": "33.0.0", "warm/gone": notMeasured,
+		"warm/version": "1.2.30",
 	} {
 		quote := func(figure string) string { return strings.Repeat("It is <!--="+name+"-->"+figure+"<!--/-->. ", 2) }
 		got, missing := fillFigures(quote("99 s"), p.figures())

@@ -81,6 +81,7 @@ func updatePage(dir string, programs []program, fresh results) (missing []string
 const releasesFile = "releases.json"
 
 // storeReleaseResults replaces the stored comparisons that have the same workload and release.
+// It removes the comparisons that measured another version, because they say nothing about this one.
 func storeReleaseResults(dir string, fresh releaseResults) error {
 	file := filepath.Join(dir, "benchmarks", releasesFile)
 	var stored releaseResults
@@ -90,7 +91,9 @@ func storeReleaseResults(dir string, fresh releaseResults) error {
 	order := func(a, b *releaseResult) int {
 		return cmp.Or(orderOf(a.Workload)-orderOf(b.Workload), strings.Compare(a.Release, b.Release))
 	}
-	all := slices.DeleteFunc(slices.Concat(fresh, stored), func(r *releaseResult) bool { return orderOf(r.Workload) < 0 })
+	all := slices.DeleteFunc(slices.Concat(fresh, stored), func(r *releaseResult) bool {
+		return orderOf(r.Workload) < 0 || versionOf(r.Measured) != versionOf(fresh[0].Measured)
+	})
 	slices.SortStableFunc(all, order)
 	return writeJSON(file, slices.CompactFunc(all, func(a, b *releaseResult) bool { return order(a, b) == 0 }))
 }

@@ -86,7 +86,7 @@ func (s series) Verdict() string {
 	switch {
 	case loss <= smallLoss*base:
 		return ""
-	case inEachRound && loss > noise && len(s.Current) >= 3:
+	case inEachRound && loss > noise && len(s.Current) >= leastRounds:
 		return "worse"
 	case inEachRound || loss > largeLoss*base:
 		return "maybe worse"
@@ -123,7 +123,11 @@ func (r *releaseResult) Outcome() string {
 	for _, s := range r.Series {
 		count[s.Verdict()]++
 	}
-	return fmt.Sprintf("%d worse, %d maybe worse; results: %d, rounds: %d", count["worse"], count["maybe worse"], len(r.Series), r.Rounds)
+	worse := fmt.Sprint(count["worse"], " worse")
+	if r.Rounds < leastRounds { // no result could have been worse
+		worse = "not judged"
+	}
+	return fmt.Sprintf("%s, %d maybe worse; results: %d, rounds: %d", worse, count["maybe worse"], len(r.Series), r.Rounds)
 }
 
 // printTables prints all numbers.
