@@ -118,7 +118,12 @@ func (f *Finder) newPageSearch(ctx context.Context, q registry.Query) (s *pageSe
 	if s.filters, err = f.filterConditions(q); err != nil {
 		return nil, err
 	}
-	if s.keys[0].Field == "created_at" {
+	if s.indexes, err = f.schema.UsableIndexes(ctx); err != nil {
+		return nil, err
+	}
+	// Few images have both an owner and a tag, so a search in order would read all images.
+	isRare := q.Admin && q.Owner != nil && len(q.Tags) > 0 && !s.indexes[engine.TablePrefix+byOwner]
+	if s.keys[0].Field == "created_at" && !isRare {
 		// This is always true, but with a range, MariaDB uses an index in the right order instead of combining two
 		// others. A marker is such a range. SQLite would prefer a range with two ends to the index of the owner.
 		s.ranges[0].SQL = "i.created_at >= '1000-01-01 00:00:00'"
@@ -136,8 +141,7 @@ func (f *Finder) newPageSearch(ctx context.Context, q registry.Query) (s *pageSe
 	if s.isByID() {
 		s.useOrderOfIDs()
 	}
-	s.indexes, err = f.schema.UsableIndexes(ctx)
-	return s, err
+	return s, nil
 }
 
 func (s *pageSearch) isByID() bool { return s.keys[0].Field == "id" }
