@@ -1,6 +1,7 @@
 package notifications
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -22,7 +23,7 @@ const (
 	// minDelay and maxDelay are the times between two attempts to reach a target.
 	minDelay = time.Second
 	maxDelay = 30 * time.Second
-	// maxRefused also limits the additional requests to a target that refuses all events.
+
 	maxRefused = 1000
 	lateTime   = time.Minute
 )
@@ -52,7 +53,7 @@ type Relay struct {
 	wait       time.Duration // until the next run
 	retryDelay time.Duration // wait after the next error
 
-	// refused has the subjects whose first event the target has refused. Their events wait until all others are sent.
+	// refused has the subjects whose first event the target has refused. Each pass tries one of them again.
 	refused   []string
 	failure   error // of the last delivery
 	failedRow int64 // of the event that has met failure
@@ -79,14 +80,24 @@ func (d *Relay) Register(ctx context.Context, r *periodic.Runner) (run func()) {
 // deliverAll delivers the waiting events.
 func (d *Relay) deliverAll(ctx context.Context) (r registry.Report, err error) {
 	defer d.isLate.Store(false)
-	for done, more := 0, true; more && err == nil && ctx.Err() == nil; {
+	// A pass goes on after one repeated refusal. So a target that refuses all events still gets its pauses.
+	isRetry, end := len(d.refused) > 0, time.Now().Add(maxDelay)
+	if isRetry {
+		d.refused = d.refused[1:]
+	}
+	var refusal error
+	for done, more := 0, true; more && err == nil && ctx.Err() == nil && (!isRetry || time.Now().Before(end)); {
 		if done, more, err = d.deliver(ctx); err == nil && done > 0 {
 			d.retryDelay = minDelay
 		}
 		r.Seen += done
 		r.Done += done
+		//mutate:replace TestTargetThatRefusesAllEventsGetsPauses && refusal == nil => && len(d.refused) < 100
+		if isRetry && refusal == nil && mayConcernOneEvent(err) {
+			refusal, err = err, nil
+		}
 	}
-	switch {
+	switch err = cmp.Or(err, refusal); {
 	case err != nil || ctx.Err() != nil:
 		d.release(ctx) // another node may reach the target
 		d.wait, d.retryDelay = d.retryDelay, min(2*d.retryDelay, maxDelay)
@@ -143,9 +154,8 @@ func (d *Relay) deliver(ctx context.Context) (done int, more bool, err error) {
 		return 0, false, err
 	}
 	events, err := d.Events.NextEvents(ctx, d.Target.Name(), batchSize, batchBytes, d.refused...)
-	isRetry := false
 	for err == nil && len(events) == 0 && len(d.refused) > 0 {
-		d.refused, isRetry = d.refused[1:], true
+		d.refused = d.refused[1:]
 		events, err = d.Events.NextEvents(ctx, d.Target.Name(), batchSize, batchBytes, d.refused...)
 	}
 	if err != nil || len(events) == 0 {
@@ -157,9 +167,7 @@ func (d *Relay) deliver(ctx context.Context) (done int, more bool, err error) {
 		d.failure, d.failedRow = err, events[done].Row
 		//mutate:false TestRefusedEventDelaysOnlyItsImage
 		if mayConcernOneEvent(err) && len(d.refused) < maxRefused {
-			if d.refused = append(d.refused, events[done].Subject); !isRetry {
-				err = nil // the pass continues with the other subjects
-			}
+			d.refused = append(d.refused, events[done].Subject)
 		}
 	}
 	if skipped > 0 {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -241,6 +242,25 @@ func TestRefusedEventDelaysOnlyItsImage(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTargetThatRefusesAllEventsGetsPauses(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		events := openEvents(t)
+		for i := range 200 {
+			e := registry.Event{Subject: fmt.Sprint(i), Time: time.Now(), Payload: []byte("{}")}
+			testkit.Must(t, events.AddEvents(t.Context(), []registry.Event{e}))
+		}
+		var requests atomic.Int64
+		refuse := func(context.Context, registry.Event) error {
+			requests.Add(1)
+			return statusError(500)
+		}
+		hasProblem := startRelays(t, events, &choosyTarget{answer: refuse})
+		if time.Sleep(20 * time.Second); requests.Load() > 30 || !hasProblem() {
+			t.Errorf("%d requests; problem: %t", requests.Load(), hasProblem())
+		}
+	})
 }
 
 func TestProblemLastsWhileTheOldestEventWaits(t *testing.T) {
