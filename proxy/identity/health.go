@@ -126,7 +126,10 @@ func (k *KeystoneAuth) ServiceUser(ctx context.Context) (Identity, error) {
 }
 
 // CheckLogin validates the node's own token and logs in first if necessary. Ready uses the result.
-func (k *KeystoneAuth) CheckLogin(ctx context.Context) error {
+func (k *KeystoneAuth) CheckLogin(ctx context.Context) error { return k.checkLogin(ctx, false) }
+
+// checkLogin can repeat a failed request once, like the validations for users. It never repeats a login.
+func (k *KeystoneAuth) checkLogin(ctx context.Context, repeat bool) error {
 	ctx, cancel := context.WithTimeout(ctx, validationTimeout)
 	defer cancel()
 	check, hasLogin := k.client.checkLogin, !k.client.config.Load().OwnTokens
@@ -138,6 +141,10 @@ func (k *KeystoneAuth) CheckLogin(ctx context.Context) error {
 	v.latency.begin()
 	v.mu.Unlock()
 	err := check(ctx)
+	//mutate:replace TestOneBadAnswerToAProbeIsNoOutage repeat && => false &&
+	if repeat && isFailure(err) && !errors.Is(err, errLoginFailed) && pause.For(ctx, validationRetryDelay) == nil {
+		err = check(ctx)
+	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	// Without its database, Keystone still answers a request that has no token.
@@ -198,7 +205,7 @@ func (k *KeystoneAuth) Probe(ctx context.Context) {
 			v.recordResultLocked(nil)
 		}
 	} else if err == nil {
-		_ = k.CheckLogin(ctx) // Condition has the result
+		_ = k.checkLogin(ctx, true) // Condition has the result
 	}
 }
 

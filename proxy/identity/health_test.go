@@ -179,3 +179,17 @@ func TestProbeNoticesNewRoleWithoutRequests(t *testing.T) {
 		t.Error("the refusal or its token stays")
 	}
 }
+
+func TestOneBadAnswerToAProbeIsNoOutage(t *testing.T) {
+	f := newFakeKeystone(t)
+	k := newAuth(t, f.config())
+	k.Probe(t.Context())
+	f.setHandler(func(w http.ResponseWriter, _ *http.Request) {
+		f.setHandler(nil)
+		w.WriteHeader(http.StatusBadGateway)
+	})
+	k.Probe(t.Context())
+	if _, reason := k.Ready(); reason.Cause != "" {
+		t.Error(reason)
+	}
+}
