@@ -161,15 +161,26 @@ func TestOnlyFaultsOfServiceTurnStatusFromGreen(t *testing.T) {
 	if !r.Limited || r.Summary != "The node can't complete some transfers" || r.Failures[0].Image != id || r.Stores[0].Total == nil {
 		t.Errorf("the status is %+v", r)
 	}
-	deletion, err := http.NewRequestWithContext(t.Context(), http.MethodDelete, s.url+"/v2/images/"+id, nil)
-	testkit.Must(t, err)
-	answer, err := http.DefaultClient.Do(deletion)
-	testkit.Must(t, err)
-	answer.Body.Close()
+	s.send(http.MethodDelete, "/v2/images/"+id, "", "req-delete")
 	testkit.Eventually(t, func() (bool, string) {
 		text := s.operator("top --json", 0)
 		return decode[status.Report](t, text).Level == "ok", "after the deletion of the image: " + text
 	})
+}
+
+func TestDeletionEndsFailuresInFrontOfAnotherService(t *testing.T) {
+	store := t.TempDir()
+	behind := startTestNode(t, "cache.disk.size=0", "stores.main.type=file", "stores.main.path="+store)
+	s := startTestNode(t, "cache.disk.size=0", "registry.url="+behind.url)
+	id := behind.push("--name a --disk-format raw --container-format bare", largeImage)
+	storeFile(t, store, id, func(path string) error { return os.Truncate(path, 10) })
+	fails := func() bool { return decode[status.Report](t, s.operator("top --json", 0)).Level == "failing" }
+	testkit.WaitUntil(t, "the problem", func() bool {
+		s.get(s.url + "/v2/images/" + id + "/file")
+		return fails()
+	})
+	s.send(http.MethodDelete, "/v2/images/"+id, "", "req-delete")
+	testkit.WaitUntil(t, "the end of the problem", func() bool { return !fails() })
 }
 
 // awaitRunning waits until a transfer has some bytes, and has waited mostly for a cause.

@@ -3,11 +3,13 @@ package node
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/internal/activity"
 	"glimpse/proxy/history"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
@@ -94,15 +96,30 @@ func (p *problems) addEvents(kind string, changed []diagnosis.Problem) {
 // watchDamage ends the problems of damaged images soon after any node has restored or deleted the images.
 func (p *problems) watchDamage(ctx context.Context) {
 	for pause.For(ctx, recountInterval) == nil {
-		if n := p.node; n.config.Registry.Upstream == "" && n.activity.History.Failing() {
-			n.activity.History.ExplainDeleted(func(id string) bool {
-				_, err := n.db.Get(ctx, id)
-				return image.KindOf(err) == image.NotFound
-			})
+		if h := p.node.activity.History; h.Failing() {
+			h.ExplainDeleted(p.node.findDeleted(ctx))
 		}
 		if a := p.node.storeAuditor.running.Load(); a != nil && a.Damaged() > 0 {
 			_ = a.CountDamaged(ctx) // an outage of the database is a problem of its own
 		}
+	}
+}
+
+// findDeleted returns a test for the id of an image. In front of a Glance, a node has no login to ask for a record,
+// so only the recent deletions through the nodes count.
+func (n *Node) findDeleted(ctx context.Context) func(id string) bool {
+	if n.config.Registry.Upstream == "" {
+		return func(id string) bool {
+			_, err := n.db.Get(ctx, id)
+			return image.KindOf(err) == image.NotFound
+		}
+	}
+	q := history.Query{Since: time.Now().Add(-time.Minute), Limit: history.MaxResults}
+	changes, _ := n.activity.SearchChanges(ctx, q)
+	return func(id string) bool {
+		//mutate:replace cmd/glimpse.TestDeletionEndsFailuresInFrontOfAnotherService "delete" => ""
+		isDeletion := func(c activity.Change) bool { return c.Action == "delete" && c.Image == id }
+		return slices.ContainsFunc(changes, isDeletion)
 	}
 }
 

@@ -33,8 +33,8 @@ func AsksForChanges(q history.Query) bool {
 	return q.SumBy == "" && (q.Kind == history.Change || isTicket)
 }
 
-// searchChanges returns the latest changes, the oldest first.
-func (c *Cluster) searchChanges(ctx context.Context, q history.Query) ([]Change, ChangeCoverage) {
+// SearchChanges returns the latest changes, the oldest first.
+func (c *Cluster) SearchChanges(ctx context.Context, q history.Query) ([]Change, ChangeCoverage) {
 	lines, hasMore, known := c.search(ctx, question{Changes: &q})
 	all := []Change{}
 	for _, t := range slices.Backward(lines) {

@@ -111,7 +111,7 @@ func (c *Cluster) Search(ctx context.Context, q history.Query) (result Transfers
 		all, result.HasMore, result.Coverage = c.search(ctx, question{Transfers: &q})
 	}
 	if AsksForChanges(q) {
-		result.Changes, result.ChangeCoverage = c.searchChanges(ctx, ofChanges)
+		result.Changes, result.ChangeCoverage = c.SearchChanges(ctx, ofChanges)
 		if q.Kind == history.Change {
 			result.HasMore, result.Coverage = result.ChangeCoverage.HasMore, result.ChangeCoverage.Coverage
 		}
