@@ -34,7 +34,8 @@ func FakeDNS(t testing.TB, first ...net.IP) *DNS {
 				return nil, err
 			}
 		}
-		return (&net.Dialer{}).DialContext(ctx, "udp", conn.LocalAddr().String())
+		// A lookup can outlast its test, so it must not read net.DefaultResolver.
+		return (&net.Dialer{Resolver: before}).DialContext(ctx, "udp", conn.LocalAddr().String())
 	}}
 	t.Cleanup(func() {
 		net.DefaultResolver = before
