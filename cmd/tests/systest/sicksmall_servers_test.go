@@ -311,6 +311,8 @@ func (c *smallCell) checkHealth() {
 	for _, n := range c.nodes {
 		_, err := n.askOps("/readyz")
 		c.report("/readyz of "+n.name, err)
+		_, err = n.call(c.t.Context(), "", "GET", "/healthcheck?cluster", nil)
+		c.report("the load balancer's check of "+n.name, err)
 	}
 	status, err := c.readStatus()
 	c.report("the status", err)
