@@ -124,7 +124,8 @@ func ExpireUploadLeases(path string) error {
 }
 
 func execute(path string, statements ...string) error {
-	db, err := sql.Open("sqlite", path+"?_pragma=busy_timeout(5000)")
+	// SQLite has no queue for its lock, and the services of a test may write almost without a gap.
+	db, err := sql.Open("sqlite", path+"?_pragma=busy_timeout(120000)")
 	if err != nil {
 		return err
 	}
