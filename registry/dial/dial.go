@@ -1,6 +1,6 @@
 // Package dial connects to the servers that the operator has named, and explains why a connection fails.
 //
-// Slow name servers delay only the first connection to a name, so the time limits for dead servers can stay short.
+// Only the first connection to a name waits long for slow name servers, so the limits for dead servers can stay short.
 // The URLs of users must not come here: httpread.Guard checks each address that it dials for them.
 package dial
 

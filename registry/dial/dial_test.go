@@ -111,3 +111,20 @@ func TestStepsAfterConnectionAreExplained(t *testing.T) {
 		}
 	}
 }
+
+func TestNewAddressCountsAtOnceWithFarNameServer(t *testing.T) {
+	dns, _ := start(t)
+	dns.BeforeQuery(func() error { time.Sleep(2 * shortPatience); return nil })
+	for i := range byte(2) {
+		want := net.IPv4(127, 0, 0, 1+i)
+		dns.SetAddresses(want)
+		began := time.Now()
+		got, err := Lookup(t.Context(), host)
+		if time.Since(began) >= patience {
+			return // a busy machine has made the name server a slow one
+		}
+		if err != nil || !slices.Equal(got, []string{want.String()}) {
+			t.Errorf("got %v, %v, want %s", got, err, want)
+		}
+	}
+}

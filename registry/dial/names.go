@@ -15,11 +15,12 @@ import (
 
 const (
 	lookupTimeout = 30 * time.Second // a silent name server costs 5 s for each search domain
-	// After patience, the previous result replaces that of a running lookup.
-	patience               = 300 * time.Millisecond
-	addressLife, errorLife = 24 * time.Hour, 30 * time.Second
-	recheckInterval        = 5 * time.Second
-	maxNames               = 1024
+	// After patience, the previous result replaces that of a running lookup. It is less than the 3 s after which a
+	// database counts as silent. shortPatience applies if the previous lookup has exceeded patience.
+	patience, shortPatience = 2 * time.Second, 300 * time.Millisecond
+	addressLife, errorLife  = 24 * time.Hour, 30 * time.Second
+	recheckInterval         = 5 * time.Second
+	maxNames                = 1024
 )
 
 // names belongs to the process, like the resolver.
@@ -35,6 +36,7 @@ type name struct {
 	expires time.Time // of ips or err
 	failing time.Time // the start of the first lookup that has left ips unconfirmed; zero: none
 	lasts   bool      // a later lookup has failed too
+	wasSlow bool      // the previous lookup has exceeded patience
 	began   time.Time
 	running chan struct{} // closed at the end of the lookup; nil: none runs
 }
@@ -54,7 +56,7 @@ func Lookup(ctx context.Context, host string) ([]string, error) {
 	done := n.startLocked()
 	//mutate:false TestSlowLookupsDelayOnlyFirstConnection
 	if time.Now().Before(n.expires) {
-		late = time.After(patience - time.Since(n.began))
+		late = time.After(n.patienceLocked() - time.Since(n.began))
 	}
 	n.mu.Unlock()
 	select {
@@ -66,6 +68,14 @@ func Lookup(ctx context.Context, host string) ([]string, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.ips, n.err
+}
+
+func (n *name) patienceLocked() time.Duration {
+	//mutate:true TestNewAddressCountsAtOnceWithFarNameServer
+	if n.wasSlow {
+		return shortPatience
+	}
+	return patience
 }
 
 // startLocked starts a lookup unless one runs. The lookup outlives its callers by at most lookupTimeout. Otherwise
@@ -99,6 +109,7 @@ func (n *name) lookUp(r *net.Resolver) {
 		n.ips, n.err, n.failing, n.expires = nil, err, time.Time{}, now.Add(errorLife)
 	}
 	n.lasts = !n.failing.IsZero() && n.began.Sub(n.failing) >= recheckInterval
+	n.wasSlow = time.Since(n.began) > patience
 	close(n.running)
 	n.running = nil
 }
