@@ -94,6 +94,14 @@ func openWithClock(c Config, now func() moment) *Records {
 	return r
 }
 
+// IsWithinGrace reports whether StartOffline would succeed now.
+func (r *Records) IsWithinGrace() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, ok := r.ageLocked()
+	return ok
+}
+
 // StartOffline reports whether the node can start without its database, and how old the records are. Remember then returns
 // saved values until the first comparison.
 func (r *Records) StartOffline() (age time.Duration, ok bool) {

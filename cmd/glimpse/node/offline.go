@@ -29,6 +29,10 @@ const savedFolder = "saved-records"
 // admissionPause is the time between two attempts to complete a start without the database.
 const admissionPause = time.Second
 
+// databasePatience is how long a node that can start from saved records waits for its database. The time suffices for
+// a lookup with one silent name server.
+const databasePatience = 8 * time.Second
+
 // offlineStart is the state of a node that has started without its database. Node.db then opens no connection until awaitDatabase
 // has made the checks of a usual start. So no part can write or delete before them.
 type offlineStart struct {
@@ -62,8 +66,16 @@ func savedLogin(c config.Config) image.Secret {
 
 // openDatabase opens the database and reads the settings of the cluster. Saved records within their grace replace a server that is away.
 func (n *Node) openDatabase(ctx context.Context) (err error) {
-	n.db, err = storage.OpenDB(ctx, n.config, n.log, n.metrics.observeQuery, storage.EventTargets(n.config)...)
-	if n.saved != nil && sqlstore.IsAbsent(err) {
+	opening := ctx
+	//mutate:false TestSiteDoesNotWaitForSilentNameServers
+	if n.saved != nil && n.saved.IsWithinGrace() {
+		var cancel context.CancelFunc
+		opening, cancel = context.WithTimeout(ctx, databasePatience)
+		defer cancel()
+	}
+	n.db, err = storage.OpenDB(opening, n.config, n.log, n.metrics.observeQuery, storage.EventTargets(n.config)...)
+	isLate := errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil
+	if n.saved != nil && (sqlstore.IsAbsent(err) || isLate) {
 		err = n.startOffline(ctx, err)
 	}
 	if err != nil {

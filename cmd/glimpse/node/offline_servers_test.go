@@ -4,7 +4,9 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/url"
 	"os"
@@ -19,6 +21,7 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry"
+	"glimpse/registry/dial"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/sqltest"
 )
@@ -154,4 +157,39 @@ func TestSiteStartsWithoutItsDatabase(t *testing.T) {
 	}
 	cut()
 	expectNoStart("connection refused")
+}
+
+func TestSiteDoesNotWaitForSilentNameServers(t *testing.T) {
+	name := testkit.ID(t) + ".test."
+	settings := []string{
+		"data_dir=" + t.TempDir(), "registry.url=" + strings.Replace(testenv.MariaDB(t), "127.0.0.1", name, 1),
+		"registry.outage_grace=1h", "node.zone=east", "cluster.label=test", "limits.shutdown_delay=0s", trustHeaders,
+		"listen.api=127.0.0.1:0", "listen.ops=127.0.0.1:0", "cache.memory.size=64MiB", "cache.disk.size=0",
+		"listen.peer=" + testenv.FreeAddress(t), "listen.gossip=" + testenv.FreeAddress(t), "default_store=east",
+		"stores.east.type=file", "stores.east.shared=true", "stores.east.zone=east", "stores.east.path=" + t.TempDir(),
+	}
+	dns := testenv.FakeDNS(t, net.IPv4(127, 0, 0, 1))
+	n := startNode(t, discardLog(), settings...)
+	image := n.user().as("owner", "member,reader").upload("", "data")
+	testkit.WaitUntil(t, "the node has saved the record and its manifest", func() bool {
+		files, _ := filepath.Glob(filepath.Join(n.config.DataDir, savedFolder, "*-*"))
+		return len(files) == 2 && n.saved.IsWithinGrace()
+	})
+	n.drain()
+	<-n.stopped
+
+	for i := range 2000 { // invalid names displace the address, which a new process would not know
+		_, _ = dial.Lookup(t.Context(), fmt.Sprintf("%d..", i))
+	}
+	silence, repair := context.WithCancel(t.Context())
+	defer repair()
+	dns.BeforeQuery(func() error { <-silence.Done(); return nil })
+	var log testkit.Log
+	n = startNode(t, slog.New(slog.NewTextHandler(&log, nil)), settings...)
+	if !strings.Contains(log.String(), "lookup "+name+": no answer in time") {
+		t.Errorf("the node has waited for the end of the lookup: %s", log.String())
+	}
+	n.user().as("owner", "member,reader").expect(200, "GET", image+"/file", "")
+	repair()
+	testkit.WaitUntil(t, "the node works with the database", n.offline.admitted.Load)
 }

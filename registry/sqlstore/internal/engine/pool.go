@@ -62,7 +62,7 @@ func Open(ctx context.Context, cfg Config) (*Pool, error) {
 	// The monitor would take the time of the first lookup for the silence of the server.
 	if host, _, _ := net.SplitHostPort(at.addr); at.network == "tcp" && !cfg.Held {
 		if _, err := dial.Lookup(ctx, host); err != nil {
-			return nil, p.Wrap(ctx, "ping", err)
+			return nil, p.Wrap(context.WithoutCancel(ctx), "ping", err) // also after ctx, the error names the lookup
 		}
 	}
 	if err := p.connect(); err != nil {
