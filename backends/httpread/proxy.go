@@ -43,17 +43,18 @@ func hasStrayLogin(u *url.URL) bool {
 }
 
 // Doubt completes a sentence about a valid value that probably does not work, or returns "". The text has no password.
-func (p Proxy) Doubt() string {
+func (p Proxy) Doubt() (cause, remedy string) {
 	u, err := url.Parse(string(p))
 	switch {
 	case err != nil || u.Host == "":
 	case hasStrayLogin(u):
-		return "has a password with /, ? or #, so the node uses a wrong host: write these characters as %2F, %3F and %23"
+		return "has a password with /, ? or #, so the node uses a wrong host",
+			"write these characters as %2F, %3F and %23"
 	case !slices.Contains([]string{"http", "https", "socks5", "socks5h"}, u.Scheme):
-		return fmt.Sprintf("has the unsupported scheme %q, so the node speaks plain HTTP with the proxy: "+
-			"begin the URL with http://, https:// or socks5://", u.Scheme)
+		return fmt.Sprintf("has the unsupported scheme %q, so the node speaks plain HTTP with the proxy", u.Scheme),
+			"begin the URL with http://, https:// or socks5://"
 	}
-	return ""
+	return "", ""
 }
 
 // For returns the proxy for a URL, or nil.

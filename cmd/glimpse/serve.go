@@ -54,8 +54,8 @@ func (s serveCmd) Run(ctx context.Context, out io.Writer) error {
 			log.Warn("expired tokens can stay in the memory of this node. Start it with GODEBUG=clobberfree=1", "error", err)
 		}
 	}
-	for _, text := range c.Warnings {
-		log.Warn("a setting may not mean what you expect", "reason", text)
+	for _, w := range c.Warnings {
+		log.Warn("a setting may not mean what you expect", "reason", w.String())
 	}
 	return finishAsNodeUser(c, func() error {
 		if onlyChecks {

@@ -29,8 +29,8 @@ func (c storeKeep) Run(ctx context.Context, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	for _, text := range image.DescribeUselessRules("--rule", tried) {
-		printWarning(text)
+	for _, w := range image.DescribeUselessRules("--rule", tried) {
+		printWarning(w.String())
 	}
 	return c.withStoresFor(ctx, storage.Reading, func(ctx context.Context, w *storage.Admin) error {
 		rules, err := c.selectRules(ctx, w, tried)

@@ -23,6 +23,16 @@ type Preview struct {
 type Obstacle struct {
 	Reason string `json:"reason"` // as in the metrics
 	Text   string `json:"text"`   // cause and remedy
+	Cause  string `json:"cause,omitempty"`
+	Remedy string `json:"remedy,omitempty"`
+}
+
+// Parts returns the cause and the remedy. Nodes of earlier versions send only Text.
+func (o Obstacle) Parts() (cause, remedy string) {
+	if o.Cause == "" {
+		o.Cause, o.Remedy, _ = strings.Cut(o.Text, ": ")
+	}
+	return o.Cause, o.Remedy
 }
 
 // Reasons of an Obstacle that need no repair in some installations.
@@ -41,7 +51,9 @@ type PreviewTarget struct {
 	Paused bool `json:"paused,omitempty"`
 }
 
-func newObstacle(why tally.Reason) *Obstacle { return &Obstacle{why.Name, why.Remedy} }
+func newObstacle(why tally.Reason) *Obstacle {
+	return &Obstacle{Reason: why.Name, Text: why.Remedy, Cause: why.Advice.Cause, Remedy: why.Advice.Remedy}
+}
 
 // Preview returns each node that could be the target of this client. It announces and counts nothing, so it neither confirms nor
 // withdraws a target.

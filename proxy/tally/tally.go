@@ -16,7 +16,7 @@ type Reason struct {
 	Remedy string `json:"remedy"` // the cause and what an operator can do, without a full stop
 	// Expected is set if the feature is not meant for such downloads. They count in no share, and raise no alarm.
 	Expected bool `json:"expected,omitempty"`
-	// Advice has the two parts of Remedy if the reason is also a problem of the status.
+	// Advice has the two parts of Remedy if the status or the doctor shows them separately.
 	Advice advice.Advice `json:"-"`
 }
 

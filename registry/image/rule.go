@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"glimpse/registry/advice"
 )
 
 // Rule selects images, for the keys cache.warm and stores.ID.keep. An image must meet all conditions that are set.
@@ -33,7 +35,7 @@ func CheckRules(rules []Rule) (errs []error) {
 
 // DescribeUselessRules returns a warning for each attribute that the rules of a key take for a custom property. These are no
 // errors, because earlier versions start with such rules.
-func DescribeUselessRules(key string, rules []Rule) (warnings []string) {
+func DescribeUselessRules(key string, rules []Rule) (warnings []advice.Advice) {
 	for i, r := range rules {
 		for _, name := range slices.Sorted(maps.Keys(r.Property)) {
 			if !IsAttribute(name) {
@@ -44,7 +46,7 @@ func DescribeUselessRules(key string, rules []Rule) (warnings []string) {
 				remedy = fmt.Sprintf("use the condition {%s: %.100s}", condition, r.Property[name])
 			}
 			cause := fmt.Sprintf("rule %d of %s matches no image, because %s is not a custom property", i+1, key, name)
-			warnings = append(warnings, cause+": "+remedy)
+			warnings = append(warnings, advice.Advice{Cause: cause, Remedy: remedy})
 		}
 	}
 	return warnings

@@ -15,6 +15,7 @@ import (
 	"glimpse/proxy/importing/plugins"
 	"glimpse/proxy/links"
 	"glimpse/proxy/notifications"
+	"glimpse/registry/advice"
 	"glimpse/registry/image"
 	"glimpse/registry/settings"
 )
@@ -55,7 +56,7 @@ type Config struct {
 	// File is the path of the configuration file, or "" if there is none.
 	File string `yaml:"-"`
 	// Warnings describe valid settings that may not mean what the operator expects.
-	Warnings []string `yaml:"-"`
+	Warnings []advice.Advice `yaml:"-"`
 
 	sources map[string]string `yaml:"-"` // by the path of a key; see Setting.Source
 }

@@ -32,8 +32,8 @@ func (c *Config) warnOfHostsAndProxies() {
 }
 
 func (c *Config) warnOfProxy(key string, p httpread.Proxy) {
-	if doubt := p.Doubt(); doubt != "" {
-		c.Warnings = append(c.Warnings, key+" "+doubt)
+	if cause, remedy := p.Doubt(); cause != "" {
+		c.warn(key+" "+cause, remedy)
 	}
 }
 
@@ -43,7 +43,7 @@ func (c *Config) warnOfHosts(key string, entries []string) {
 			continue
 		}
 		withoutLogin := entry[strings.LastIndexByte(entry, '@')+1:]
-		c.Warnings = append(c.Warnings, fmt.Sprintf("%s has the entry %.100q, which matches no host: "+
-			"write a name, an address, or a pattern such as *.example.org", key, withoutLogin))
+		c.warn(fmt.Sprintf("%s has the entry %.100q, which matches no host", key, withoutLogin),
+			"write a name, an address, or a pattern such as *.example.org")
 	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -24,8 +25,8 @@ func TestUselessHostsAndProxiesStartWithWarning(t *testing.T) {
 	} {
 		c, err := Load("", nil, []string{"default_store=main", "stores.main.type=file", "stores.main.path=images", "stores.web.type=http", set})
 		testkit.Must(t, err)
-		got := strings.Join(c.Warnings, "\n")
-		if (got == "") != (want == "") || !strings.Contains(got, want) || strings.Contains(got+c.Import.Proxy.String(), "sesame") {
+		got := fmt.Sprint(c.Warnings)
+		if (len(c.Warnings) == 0) != (want == "") || !strings.Contains(got, want) || strings.Contains(got+c.Import.Proxy.String(), "sesame") {
 			t.Errorf("%s: got %q and the proxy %s", set, got, c.Import.Proxy)
 		}
 	}

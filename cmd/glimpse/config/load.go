@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/yamlfile"
+	"glimpse/registry/advice"
 	"glimpse/registry/settings"
 	"glimpse/registry/sqlstore"
 
@@ -92,12 +93,16 @@ func Parse(text []byte, file string) (Config, error) {
 	return c, err
 }
 
+func (c *Config) warn(cause, remedy string) {
+	c.Warnings = append(c.Warnings, advice.Advice{Cause: cause, Remedy: remedy})
+}
+
 // complete restores protections without a value, makes all paths absolute and checks the result.
 func (c *Config) complete() error {
 	for _, k := range settings.Keys(c) {
 		if k.KeepProtection() {
-			c.Warnings = append(c.Warnings, fmt.Sprintf("%s has no value, so it has its default %s. Up to version 0.3.0, it was the empty list: "+
-				"write [] for that, or remove the key", k.Path, k.Tag.Get("default")))
+			c.warn(fmt.Sprintf("%s has no value, so it has its default %s. Up to version 0.3.0, it was the empty list",
+				k.Path, k.Tag.Get("default")), "write [] for that, or remove the key")
 		}
 	}
 	c.warnOfHostsAndProxies()

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"glimpse/registry/advice"
 )
 
 const siteStore = "default_store: site\nstores: {site: {type: file, path: /a, keep: RULES}}\ncache: {warm: RULES}"
@@ -27,8 +29,9 @@ func TestRuleWithAnAttributeAsPropertyStartsWithWarning(t *testing.T) {
 		}
 		name, _, _ := strings.Cut(property, ":")
 		for _, key := range []string{"stores.site.keep", "cache.warm"} {
-			if !slices.ContainsFunc(c.Warnings, func(text string) bool {
-				return strings.HasPrefix(text, "rule 2 of "+key) && strings.Contains(text, name) && strings.HasSuffix(text, want)
+			if !slices.ContainsFunc(c.Warnings, func(w advice.Advice) bool {
+				return strings.HasPrefix(w.Cause, "rule 2 of "+key) && strings.Contains(w.Cause, name) &&
+					strings.HasSuffix(w.Remedy, want)
 			}) {
 				t.Errorf("%s in %s: %q", property, key, c.Warnings)
 			}

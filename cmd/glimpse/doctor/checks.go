@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/registry/advice"
 	"glimpse/registry/dial"
 )
 
@@ -79,34 +80,37 @@ func (c Check) run(ctx context.Context) (r Report) {
 	return r
 }
 
-// FindingsLog turns the warnings of an existing check into findings. Their messages have the form "cause: remedy".
+// FindingsLog turns the warnings of an existing check into findings. The attribute "remedy" has the remedy.
 func (r *Report) FindingsLog(kind diagnosis.Kind) *slog.Logger {
-	return slog.New(warningHandler(func(message, details string) {
-		cause, remedy := splitSentence(message)
-		r.Find(kind, "", cause+details, cmp.Or(remedy, "correct this setting"))
+	return slog.New(warningHandler(func(a advice.Advice) {
+		r.Find(kind, "", a.Cause, cmp.Or(a.Remedy, "correct this setting"))
 	}))
 }
 
 // NotesLog turns the warnings of an existing check into notes.
 func (r *Report) NotesLog() *slog.Logger {
-	return slog.New(warningHandler(func(message, details string) { r.Note(message + details) }))
+	return slog.New(warningHandler(func(a advice.Advice) { r.Note(a.String()) }))
 }
 
-type warningHandler func(message, details string)
+type warningHandler func(advice.Advice)
 
 func (warningHandler) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelWarn }
 func (h warningHandler) WithAttrs([]slog.Attr) slog.Handler         { return h }
 func (h warningHandler) WithGroup(string) slog.Handler              { return h }
 
 func (h warningHandler) Handle(_ context.Context, r slog.Record) error {
+	warning := advice.Advice{Cause: r.Message}
 	var details []string
 	for a := range r.Attrs {
-		details = append(details, a.Key+" "+a.Value.String())
+		if a.Key == "remedy" {
+			warning.Remedy = a.Value.String()
+		} else {
+			details = append(details, a.Key+" "+a.Value.String())
+		}
 	}
-	if len(details) == 0 {
-		h(r.Message, "")
-	} else {
-		h(r.Message, " ("+strings.Join(details, ", ")+")")
+	if len(details) > 0 {
+		warning.Cause += " (" + strings.Join(details, ", ") + ")"
 	}
+	h(warning)
 	return nil
 }

@@ -175,7 +175,7 @@ func judgePreview(p direct.Preview, r *Report) {
 	case p.Client == "" && p.Obstacle.Reason == direct.NotProxied && isOwnAddress(p.Peer):
 		r.Note("downloads are not redirected, because this machine reaches the node without a proxy that names the client")
 	default:
-		cause, remedy := splitSentence(p.Obstacle.Text)
+		cause, remedy := p.Obstacle.Parts()
 		seen := "the node sees the client " + cmp.Or(p.Client, "unknown") + " and the proxy " + p.Peer
 		r.Find(diagnosis.DirectDownloadsFail, p.Obstacle.Reason, "downloads are not redirected, because "+cause+" ("+seen+")", remedy)
 	}
@@ -200,7 +200,7 @@ func (h *hypervisor) tryTarget(ctx context.Context, t direct.PreviewTarget) (r R
 		r.Skip("direct downloads from nodes that are not ready, or have an earlier version or another auth.mode")
 		return r
 	case t.Obstacle != nil:
-		cause, remedy := splitSentence(t.Obstacle.Text)
+		cause, remedy := t.Obstacle.Parts()
 		return find(t.Obstacle.Reason, "the node gets no direct downloads, because "+cause, remedy)
 	//mutate:false TestTokenOfNovaReachesOnlyIdentifiedNodes
 	case strings.HasPrefix(h.Endpoint, "https:") && !strings.HasPrefix(t.Endpoint, "https:"):

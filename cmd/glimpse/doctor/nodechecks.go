@@ -159,9 +159,8 @@ func (p Parts) findDoubtfulSettings(ctx context.Context, c config.Config, r *Rep
 	mistakes := r.FindingsLog(SettingDoubtful)
 	p.Warn(ctx, c, mistakes, r.NotesLog())
 	WarnOfZonedStores(ctx, c, mistakes)
-	for _, text := range c.Warnings {
-		cause, remedy := splitSentence(text)
-		r.Find(SettingDoubtful, "", cause, remedy)
+	for _, w := range c.Warnings {
+		r.Find(SettingDoubtful, "", w.Cause, w.Remedy)
 	}
 	findOpenKeys(c, isInContainer(), r)
 	files, clients := delivery.FileLimit()

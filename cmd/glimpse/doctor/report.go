@@ -158,12 +158,3 @@ func (r *Report) Summary() string {
 	}
 	return fmt.Sprintf("%d findings", len(r.Findings))
 }
-
-// splitSentence separates the cause from the remedy in a text of the form "cause: remedy", or with two sentences.
-func splitSentence(text string) (cause, remedy string) {
-	cause, remedy, ok := strings.Cut(text, ": ")
-	if !ok {
-		cause, remedy, _ = strings.Cut(text, ". ")
-	}
-	return cause, remedy
-}

@@ -128,7 +128,7 @@ func WarnOfZonedStores(ctx context.Context, c config.Config, log *slog.Logger) {
 		}
 		if oc.Zone != "" && oc.Traits().FSIDKey != "" && oc.Place().Server == "" {
 			log.WarnContext(ctx, "the Ceph configuration of a store with a zone has no fsid, so the nodes can't tell its snapshots "+
-				"from those of other sites: add the fsid to the file", "store", id)
+				"from those of other sites", "remedy", "add the fsid to the file", "store", id)
 		}
 	}
 	for _, text := range config.DescribeConfusedStores(cloned, slices.Collect(maps.Keys(c.Stores))) {

@@ -71,8 +71,8 @@ func warnOfSettings(ctx context.Context, c config.Config, mistakes, choices *slo
 	for _, key := range slices.Sorted(maps.Keys(files)) {
 		p := policyfiles.Copy{Path: files[key], Source: policyfiles.SourceOf(files[key])}
 		if differs, _ := p.Differs(); differs { // the node needs no right to read the original
-			mistakes.WarnContext(ctx, "the node reads a copy that differs from the original on this machine: "+
-				"make the files equal, or name the original in the key",
+			mistakes.WarnContext(ctx, "the node reads a copy that differs from the original on this machine",
+				"remedy", "make the files equal, or name the original in the key",
 				"key", key, "copy", p.Path, "original", p.Source)
 		}
 	}

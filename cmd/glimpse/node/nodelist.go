@@ -105,7 +105,9 @@ func (w *weightCheck) check(id string, m *placement.Map) {
 	for _, n := range m.Nodes() {
 		if n.Role == placement.Member && n.Weight >= smallestCache {
 			w.warn.Do(func() {
-				w.log.Warn("this node owns almost no data, because node.weight is a number here and not on all nodes. Set a percentage such as 200%, or a number on all nodes", "weight", self.Weight, "node_without_number", n.Name)
+				w.log.Warn("this node owns almost no data, because node.weight is a number here and not on all nodes",
+					"remedy", "set a percentage such as 200%, or a number on all nodes",
+					"weight", self.Weight, "node_without_number", n.Name)
 			})
 			return
 		}

@@ -54,7 +54,7 @@ func FitIntoOwnCgroup(ctx context.Context, configured Plan, isEnough func(buffer
 	plan := fitMemory(configured, limit, isEnough)
 	if configured.Buffers+MinHeap > limit/10*9 {
 		log.WarnContext(ctx, "cache.memory.size is too large for the memory limit of the node's cgroup, so the memory cache shrinks as far as "+
-			"it can: raise the limit (MemoryMax= of systemd), or reduce cache.memory.size",
+			"it can", "remedy", "raise the limit (MemoryMax= of systemd), or reduce cache.memory.size",
 			"limit", config.Bytes(limit).String(), "memory_cache", config.Bytes(plan.Buffers).String())
 	}
 	return plan
