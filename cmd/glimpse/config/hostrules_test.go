@@ -26,7 +26,8 @@ func TestUselessHostsAndProxiesStartWithWarning(t *testing.T) {
 		c, err := Load("", nil, []string{"default_store=main", "stores.main.type=file", "stores.main.path=images", "stores.web.type=http", set})
 		testkit.Must(t, err)
 		got := fmt.Sprint(c.Warnings)
-		if (len(c.Warnings) == 0) != (want == "") || !strings.Contains(got, want) || strings.Contains(got+c.Import.Proxy.String(), "sesame") {
+		if (len(c.Warnings) == 0) != (want == "") || !strings.Contains(got, want) ||
+			strings.Contains(got+c.Import.Proxy.String(), "sesame") {
 			t.Errorf("%s: got %q and the proxy %s", set, got, c.Import.Proxy)
 		}
 	}

@@ -49,7 +49,8 @@ func checkLocationQuota(ctx context.Context, c config.Config, db *sqlstore.DB, l
 	}
 	switch stores := countSiteStores(c, records); {
 	case stores > quota:
-		log.WarnContext(ctx, "api.image_location_quota is lower than the number of stores, so no image can reach all sites",
+		log.WarnContext(ctx,
+			"api.image_location_quota is lower than the number of stores, so no image can reach all sites",
 			"remedy", "raise the quota on all nodes, and restart them", "quota", quota, "stores", stores)
 	case stores > 0 && c.IsClustered() && (db == nil || err != nil):
 		skip(fmt.Sprintf("whether api.image_location_quota (%d) allows a copy at each site; only the database knows all sites", quota))
