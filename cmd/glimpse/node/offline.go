@@ -74,8 +74,8 @@ func (n *Node) openDatabase(ctx context.Context) (err error) {
 		defer cancel()
 	}
 	n.db, err = storage.OpenDB(opening, n.config, n.log, n.metrics.observeQuery, storage.EventTargets(n.config)...)
-	isLate := errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil
-	if n.saved != nil && (sqlstore.IsAbsent(err) || isLate) {
+	//mutate:replace TestSiteDoesNotWaitForSilentNameServers ctx.Err() == nil => true
+	if n.saved != nil && ctx.Err() == nil && (sqlstore.IsAbsent(err) || errors.Is(err, context.DeadlineExceeded)) {
 		err = n.startOffline(ctx, err)
 	}
 	if err != nil {

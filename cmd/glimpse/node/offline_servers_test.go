@@ -183,8 +183,14 @@ func TestSiteDoesNotWaitForSilentNameServers(t *testing.T) {
 	}
 	silence, repair := context.WithCancel(t.Context())
 	defer repair()
-	dns.BeforeQuery(func() error { <-silence.Done(); return nil })
+	starting, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	dns.BeforeQuery(func() error { interrupt(); <-silence.Done(); return nil })
 	var log testkit.Log
+	_, err := New(starting, Options{Config: n.config, Log: slog.New(slog.NewTextHandler(&log, nil))})
+	if err == nil || strings.Contains(log.String(), "starts with the saved") {
+		t.Fatalf("an interrupted start ends with %v: %s", err, log.String())
+	}
 	n = startNode(t, slog.New(slog.NewTextHandler(&log, nil)), settings...)
 	if !strings.Contains(log.String(), "lookup "+name+": no answer in time") {
 		t.Errorf("the node has waited for the end of the lookup: %s", log.String())
