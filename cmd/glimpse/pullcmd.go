@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"regexp"
 	"sync"
 	"syscall"
 	"time"
@@ -146,6 +147,9 @@ func (c pullCmd) Run(ctx context.Context, out io.Writer) error {
 	})
 }
 
+// localAddress matches the part of a network error that differs for each connection.
+var localAddress = regexp.MustCompile(`\S+->`)
+
 // showProgress also prints each cause of a retry once. Otherwise a user would wait in silence until --give-up.
 func (c pullCmd) showProgress(p *pull.Config, b *progressbar.ProgressBar) {
 	var terminal sync.Mutex // Clear does not take the lock of the bar
@@ -158,8 +162,9 @@ func (c pullCmd) showProgress(p *pull.Config, b *progressbar.ProgressBar) {
 	p.OnRetry = func(cause error) {
 		terminal.Lock()
 		defer terminal.Unlock()
-		if !printed[cause.Error()] {
-			printed[cause.Error()], _ = true, b.Clear()
+		//mutate:replace TestPullNamesResetsOfEachNodeOnce "" => "$0"
+		if key := localAddress.ReplaceAllString(cause.Error(), ""); !printed[key] {
+			printed[key], _ = true, b.Clear()
 			c.printStatus("trying again for up to %s without progress (--give-up): %v", c.GiveUp, cause)
 		}
 	}

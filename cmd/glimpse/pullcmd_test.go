@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -20,6 +21,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/client/pull"
 )
 
 // serveImage starts an Image API with one image. It sends the data in two parts with a pause
@@ -148,5 +150,19 @@ func TestPullNamesEachCauseOfRetriesOnce(t *testing.T) {
 		if strings.Count(text, "trying again") != want || strings.Count(text, "the store is sick") != want {
 			t.Errorf("%s: %s", rest, text)
 		}
+	}
+}
+
+func TestPullNamesResetsOfEachNodeOnce(t *testing.T) {
+	text := captureStderr(t, func() {
+		var p pull.Config
+		pullCmd{}.showProgress(&p, pullCmd{}.progressBar(1, ""))
+		for i := range 6 {
+			local, node := &net.TCPAddr{IP: net.IPv6loopback, Port: 40000 + i}, &net.TCPAddr{Port: 9292 + i%2}
+			p.OnRetry(&net.OpError{Op: "read", Net: "tcp", Source: local, Addr: node, Err: syscall.ECONNRESET})
+		}
+	})
+	if strings.Count(text, "trying again") != 2 {
+		t.Error(text)
 	}
 }
