@@ -116,19 +116,19 @@ func (p *Rules) use(e *policy.Engine, texts []policyText) {
 	for _, t := range texts {
 		if names := rulesWithoutValue(t.text); len(names) > 0 && t.path != p.auth.PropertyProtectionFile {
 			p.log.Warn("as in Glance, a policy rule without a value allows everybody",
-				"remedy", `write "@" for everybody, or "!" for nobody`,
-				"file", t.path, "rules", strings.Join(names[:min(len(names), 20)], " "))
+				"file", t.path, "rules", strings.Join(names[:min(len(names), 20)], " "),
+				"remedy", `write "@" for everybody, or "!" for nobody`)
 		}
 	}
 	if names := e.Unused(); len(names) > 0 {
 		p.log.Warn("these policy rules have no effect, because the Image API has no such rules, "+
-			"and no other rule refers to them", "remedy", "check whether their names are misspelt",
-			"rules", strings.Join(names[:min(len(names), 20)], " "), "count", len(names))
+			"and no other rule refers to them", "rules", strings.Join(names[:min(len(names), 20)], " "),
+			"count", len(names), "remedy", "check whether their names are misspelt")
 	}
 	if names := e.UnclearPermissions(); len(names) > 0 {
 		p.log.Warn("as in Glance, a # or ; or quote in these property protections belongs to the name of a role",
-			"remedy", "write commas between roles, and comments in lines of their own",
-			"permissions", strings.Join(names[:min(len(names), 20)], " "))
+			"permissions", strings.Join(names[:min(len(names), 20)], " "),
+			"remedy", "write commas between roles, and comments in lines of their own")
 	}
 }
 
