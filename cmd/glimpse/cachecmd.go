@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -61,6 +62,19 @@ func (f opsFlags) withUpstreamNode(ctx context.Context, fn func(*opsapi.Client) 
 	return found, err
 }
 
+// withCacheOrders opens the database for pins and the queue. An earlier node may have left this database in the folder.
+// That is only a warning, because a node with other ports may still use the database.
+func (f configFlags) withCacheOrders(ctx context.Context, fn func(*sqlstore.DB) error) error {
+	return f.withSchema(ctx, storage.Writing, func(db *sqlstore.DB) error {
+		//mutate:false TestCommandsNoticeFlagUpstreamOfRunningNode
+		if f.runsWithUpstream(ctx) {
+			fmt.Fprintln(os.Stderr, "warning: this command has no effect on the running node. "+
+				"That node is in front of another Image service (--upstream), and does not use this database")
+		}
+		return fn(db)
+	})
+}
+
 type cacheQueue struct {
 	configFlags
 	Images []string `arg:"" name:"image" help:"Ids or names of the images."`
@@ -68,7 +82,7 @@ type cacheQueue struct {
 }
 
 func (c cacheQueue) Run(ctx context.Context, out io.Writer) error {
-	return c.withSchema(ctx, storage.Writing, func(db *sqlstore.DB) error {
+	return c.withCacheOrders(ctx, func(db *sqlstore.DB) error {
 		if err := checkZones(ctx, db, c.Zones); err != nil {
 			return err
 		}
@@ -126,7 +140,7 @@ type cachePin struct {
 }
 
 func (c cachePin) Run(ctx context.Context, out io.Writer) error {
-	return c.withSchema(ctx, storage.Writing, func(db *sqlstore.DB) error {
+	return c.withCacheOrders(ctx, func(db *sqlstore.DB) error {
 		return forEachActiveImage(ctx, out, db, "pinned", c.Images, db.PinImage)
 	})
 }
@@ -137,7 +151,7 @@ type cacheUnpin struct {
 }
 
 func (c cacheUnpin) Run(ctx context.Context, out io.Writer) error {
-	return c.withSchema(ctx, storage.Writing, func(db *sqlstore.DB) error {
+	return c.withCacheOrders(ctx, func(db *sqlstore.DB) error {
 		var errs []error
 		for _, what := range c.Images {
 			id, err := findIDToRemove(ctx, db, what)

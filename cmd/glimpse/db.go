@@ -46,9 +46,10 @@ type (
 // withDB opens the database of the configuration and calls fn. Some of Glimpse's tables may be missing.
 func (f configFlags) withDB(ctx context.Context, fn func(*sqlstore.DB) error) error {
 	return f.callWithDB(func(c config.Config) (*sqlstore.DB, error) {
-		if c.Registry.Upstream == "" && storage.RequireDatabase(c) != nil && f.runsWithUpstream(ctx) {
-			return nil, errors.New("the running node is in front of another Image service (--upstream), " +
-				"and caches images only when clients download them; this command needs a node with a database")
+		if err := storage.RequireDatabase(c); err != nil && c.Registry.Upstream == "" && f.runsWithUpstream(ctx) {
+			return nil, fmt.Errorf("the running node is in front of another Image service (--upstream), "+
+				"and caches images only when clients download them; this command needs a node with a database. "+
+				"If you mean another node, check %w", err)
 		}
 		return storage.OpenDatabase(ctx, c)
 	}, fn)
@@ -56,6 +57,8 @@ func (f configFlags) withDB(ctx context.Context, fn func(*sqlstore.DB) error) er
 
 // runsWithUpstream asks the running node, because no configuration shows the flag --upstream.
 func (f configFlags) runsWithUpstream(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the answer only improves a message
+	defer cancel()
 	return opsFlags{configFlags: f}.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
 		_, err := n.CachedImages(ctx)
 		return err

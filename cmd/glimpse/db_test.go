@@ -58,9 +58,19 @@ func TestCheckNamesMissingStores(t *testing.T) {
 }
 
 func TestCommandsNoticeFlagUpstreamOfRunningNode(t *testing.T) {
-	s := startTestNode(t, "registry.url="+startTestNode(t, "cache.disk.size=0").url, "cache.disk.size=0")
+	back := startTestNode(t, "cache.disk.size=0")
+	s := startTestNode(t, "registry.url="+back.url, "cache.disk.size=0")
 	s.sets = s.sets[2:] // the commands don't see the flag
 	for _, line := range []string{"cache pin a", "cache unpin a", "cache queue a", "cache prune"} {
-		s.operator(line, 1, "in front of another Image service")
+		s.operator(line, 1, "in front of another Image service", "registry.db does not exist")
+	}
+	s.operator("db sync", 0) // as if an earlier node had left its database
+	for _, line := range []string{"cache pin a", "cache unpin a", "cache queue a"} {
+		if text := captureStderr(t, func() { s.operator(line, 1) }); !strings.Contains(text, "no effect") {
+			t.Errorf("%s in front of a service: %q", line, text)
+		}
+		if text := captureStderr(t, func() { back.operator(line, 1) }); text != "" {
+			t.Errorf("%s with a database: %q", line, text)
+		}
 	}
 }
