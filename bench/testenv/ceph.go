@@ -56,6 +56,8 @@ osd pool default min size = 1
 osd pool default pg num = 8
 osd pool default pgp num = 8
 osd pool default pg autoscale mode = off
+# If the only OSD pauses for longer than its read lease, Ceph 16 answers no read again. The default lease is 16 s.
+osd pool default read lease ratio = 90
 osd crush chooseleaf type = 0
 mon allow pool size one = true
 mon allow pool delete = true
