@@ -134,6 +134,7 @@ var table = []group{
 			glimpse mount base --data mounted --max-size 1GiB --max-rate 1GiB --user 1234` +
 			` --nova-config none --zone z --quiet` + login + ` 2> >(tee log >&2) &
 			disk=base/$(printf $QCOW2 | sha1sum | head -c40)
-			until_ready sh -c "test -e $disk || grep -q 'Nova downloads' log"; cmp $disk small.raw`},
+			until_ready sh -c "test -e $disk || grep -v 'deadline exceeded' log | grep -q 'Nova downloads'"
+			cmp $disk small.raw`},
 	}},
 }
