@@ -84,8 +84,10 @@ func TestDrainKeepsTheOnlyCopy(t *testing.T) {
 	testkit.WaitUntil(t, "the status page names the node", func() bool { return hasProblem("node lost (") })
 	testkit.WaitUntil(t, "the cache has dropped the image", func() bool {
 		command(stays, "cache remove --all")
-		code, _ := on(t, stays.API).text("GET", "/v2/images/"+only+"/file", "")
-		return code == http.StatusServiceUnavailable
+		// The body stays unread, because it breaks if the node drops the image after the headers.
+		resp := on(t, stays.API).do("GET", "/v2/images/"+only+"/file", nil)
+		defer resp.Body.Close()
+		return resp.StatusCode == http.StatusServiceUnavailable
 	})
 	testkit.WaitUntil(t, "the log of the download names the node", func() bool {
 		return strings.Contains(stays.Log(), "the file is in the folder of node lost (")
