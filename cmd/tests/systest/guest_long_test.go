@@ -92,5 +92,10 @@ func TestGuestBootsDespiteKills(t *testing.T) {
 	}
 	wait("systemd[1]")
 	nodes[0].Kill()
-	wait("guest login:")
+	// On a busy machine, the rest of the boot exceeds the limit of one wait. The last stage of cloud-init marks the
+	// end. The prompt for a login may never come, because systemd gives up the serial port after 90 s.
+	stages := []string{"Local File Systems", "running 'init'", "Basic System", "'modules:config'", "'modules:final'"}
+	for _, stage := range stages {
+		wait(stage)
+	}
 }
