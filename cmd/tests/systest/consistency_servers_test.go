@@ -129,7 +129,7 @@ func (c *chaosCluster) run(length time.Duration, faults map[string]func(*rand.Ra
 func (c *chaosCluster) check() {
 	checked, open, bad, undecided := 0, 0, 0, 0
 	for _, h := range c.histories {
-		result, info, n := h.check(20 * time.Second)
+		result, info, n := h.check(testkit.WaitLimit)
 		checked, open = checked+n, open+h.open
 		switch result {
 		case porcupine.Illegal:
