@@ -3,6 +3,7 @@ package registry_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -411,14 +412,15 @@ func TestLargeRecordsAreEvictedBySize(t *testing.T) {
 	for _, id := range ids {
 		reads(id)
 	}
+	// The newest records come first, because each miss evicts a record. The cache guarantees 48 MiB to the newest ones.
 	cached := 0
-	for _, id := range ids {
+	for _, id := range slices.Backward(ids) {
 		if reads(id) == 0 {
 			cached++
 		}
 	}
-	if cached == 0 || cached > 8 {
-		t.Errorf("%d records of 8 MB are cached, the limit is 64 MB", cached)
+	if cached < 6 || cached > 8 {
+		t.Errorf("%d records of 8 MB are cached, want 6 to 8 in 64 MiB", cached)
 	}
 }
 
