@@ -104,6 +104,7 @@ var (
 		{regexp.MustCompile(`Table '\w+\.`), "Table 'DATABASE."},
 		{regexp.MustCompile(`json: unable to`), "json: cannot"}, // each process chooses one of the two
 		{regexp.MustCompile(`(glimpse_sig=)\S+`), "${1}SIGNATURE"},
+		{regexp.MustCompile(`(/glimpse_sig-)[\w-]+`), "${1}SIGNATURE"}, // of a short link
 	}
 	masksOfMeasuredValues = []mask{
 		{regexp.MustCompile(`\d+ \w+ (ago|from now)|\bnow\b`), "WHEN"},
