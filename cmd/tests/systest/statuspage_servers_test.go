@@ -40,12 +40,21 @@ func TestStatusPageFollowsCluster(t *testing.T) {
 	_, err = io.Copy(io.Discard, resp.Body)
 	testkit.Must(t, err)
 	p.WaitForText("transfers", "None at the moment")
-	p.WaitForText("total", "100 %") // the upload has filled the cache
+	// The upload fills the cache. On a busy machine, it can skip some chunks.
+	const filled = `glimpse_origin_read_bytes_total{for="fill",store="main"}`
+	fromStore := int(readMetric(t, nodes[0], filled) + readMetric(t, nodes[1], filled))
+	saved := fmt.Sprint(100*max(64<<20-fromStore, 0)/(64<<20), " %")
+	p.WaitForText("total", saved)
 	if m := p.Messages(); len(m) > 0 {
 		t.Errorf("messages in the console: %q", m)
 	}
 
-	if text := testenv.Run(t, nil, testenv.Binary(t), append([]string{"top", "--once"}, nodes[1].Args()...)...); !strings.Contains(text, "OK  All 2 nodes work") || !strings.Contains(text, "100 %  clients received 64 MiB, stores sent nothing") {
+	savings := saved + "  clients received 64 MiB, stores sent "
+	if fromStore == 0 {
+		savings += "nothing"
+	}
+	text := testenv.Run(t, nil, testenv.Binary(t), append([]string{"top", "--once"}, nodes[1].Args()...)...)
+	if !strings.Contains(text, "OK  All 2 nodes work") || !strings.Contains(text, savings) {
 		t.Errorf("glimpse top: %s", text)
 	}
 	testTopInTerminal(t, nodes[1])
