@@ -31,9 +31,12 @@ func TestReplacedDataFollowsItsRecord(t *testing.T) {
 				}
 			}
 			b.store.Replace(object(m), later)
-			for range 2 {
+			for round := range 3 {
 				if got, err := b.read(m); err != nil || !bytes.Equal(got, later) {
 					t.Errorf("size %d, record first: %t: got %d other bytes, %v", size, isRecordFirst, len(got), err)
+				}
+				if round == 1 { // the former record now meets a validator that no node has checked
+					b.store.Replace(object(m), later)
 				}
 				if got, _ := b.read(former); bytes.Equal(got, later) {
 					t.Errorf("size %d: a request with the former record gets the new data", size)
