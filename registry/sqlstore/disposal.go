@@ -119,7 +119,7 @@ func (w *writer) decide(a lockedUpload, k keptObject, name nameRow) (registry.Di
 	if err != nil {
 		return registry.KeepObject, err
 	}
-	//mutate:false proxy/operations.TestDeleteKeepsDataOfOtherImages
+	//mutate:false TestReaperGetsNoPermissionForDataOfOtherImage
 	if used {
 		w.noteUse(k)
 		return registry.KeepObject, nil

@@ -33,7 +33,7 @@ func (db *DB) isOfOtherLocation(c []engine.Cell) bool {
 // queryFacts returns columns of a table f with facts about a location, or nil if it has none of its own.
 func (db *DB) queryFacts(ctx context.Context, q engine.Querier, columns, table string, locationID int64) ([]engine.Cell, error) {
 	where := "f.location_id = ?"
-	//mutate:false proxy/operations.TestReplacedDataFollowsItsChecksum
+	//mutate:false TestNewChecksumEndsPinAndHash
 	if table != "glimpse_location_node" { // a replaced file stays on its node
 		where += " AND NOT " + db.hasNewChecksum()
 	}

@@ -43,6 +43,40 @@ func TestReaperGetsNoPermissionForNeededData(t *testing.T) {
 	})
 }
 
+// The registry refuses by itself. It does not rely on the reaper, which asks the stores about twins.
+func TestReaperGetsNoPermissionForDataOfOtherImage(t *testing.T) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
+		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
+		m := image.Image{ID: "first", Status: image.Queued, Visibility: image.Private}
+		m.DiskFormat, m.ContainerFormat = new("raw"), new("bare")
+		_, err := db.Create(ctx, m)
+		testkit.Must(t, err)
+		up, err := db.BeginUpload(ctx, m.ID, "main", "n1")
+		testkit.Must(t, err)
+		at := image.Secret("file:///first-" + up.Token)
+		testkit.Must(t, db.SaveLocator(ctx, up.Token, at))
+		_, err = db.CompleteUpload(ctx, up.Token, registry.Activation{Size: 1, URL: at})
+		testkit.Must(t, err)
+		m.ID, m.Status, m.Locations = "second", image.Active, []image.Location{{URL: at, Status: string(image.Active)}}
+		_, err = db.Create(ctx, m)
+		testkit.Must(t, err)
+
+		deleteAndReap := func(id string) registry.Disposal {
+			_, err := db.Update(ctx, id, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
+			testkit.Must(t, err)
+			may, err := db.ReapUpload(ctx, up.Token)
+			testkit.Must(t, err)
+			return may
+		}
+		if may := deleteAndReap("first"); may != registry.KeepObject {
+			t.Errorf("the permission is %d while an image uses the object", may)
+		}
+		if may := deleteAndReap("second"); may != registry.DeleteObject {
+			t.Errorf("the permission is %d after the last image", may)
+		}
+	})
+}
+
 func TestEmptyTablePausesDeletions(t *testing.T) {
 	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
 		db := openSyncedDB(t, Config{URL: url})
