@@ -46,6 +46,24 @@ func TestReplacedDataFollowsItsRecord(t *testing.T) {
 	}
 }
 
+// A record from the location API has no checksum, so only its hash shows that the remembered data is outdated.
+func TestNewHashEndsReadsOfRememberedData(t *testing.T) {
+	b, data := newBench(t, nil), backendtest.MakeData(1001)
+	m, err := b.upload(b.queued(nil), bytes.NewReader(data[:1000]), 1000)
+	testkit.Must(t, err)
+	_, err = b.read(m)
+	testkit.Must(t, err)
+	m, err = b.reg.Update(t.Context(), m.ID, func(m *image.Image) error {
+		withHash(data[1:])(m)
+		m.Checksum = nil
+		return nil
+	})
+	testkit.Must(t, err)
+	if got, err := b.read(m); err == nil {
+		t.Errorf("%d bytes contradict the record", len(got))
+	}
+}
+
 // The record of an old Glance has only a checksum.
 func TestReplacedDataFollowsItsChecksum(t *testing.T) {
 	b, data := newBench(t, nil), backendtest.MakeData(1001)

@@ -87,6 +87,14 @@ func TestSweepRemovesOnlyAbandonedObjects(t *testing.T) {
 			})
 			return key
 		}, stays: true},
+		"a location of its image on a web server in front of the store": {key: func() string {
+			key := ""
+			b.foreign(nil, func(m *image.Image) {
+				key = lostKey(m.ID)
+				m.Locations[0].URL = image.Secret("http://127.0.0.1:1/m/" + key)
+			})
+			return key
+		}, stays: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			key := c.key()

@@ -117,7 +117,7 @@ func (s *Source) resolveWith(ctx context.Context, m image.Image, l image.Locatio
 	old, fresh, known := s.recall(m.ID, l.ID)
 	//mutate:replace TestLocationWithReusedIDIsResolvedAgain known && old.identity == l.Identity(m.ID) => known
 	known = known && old.identity == l.Identity(m.ID)
-	//mutate:delete proxy/operations.TestReplacedDataFollowsItsRecord
+	//mutate:delete proxy/operations.TestNewHashEndsReadsOfRememberedData
 	known = known && !isOutdated(m, old.Object.Size, old.ImageHash)
 	known = known && (old.checksum == nil || m.Checksum == nil || *old.checksum == *m.Checksum)
 	if known && fresh {
