@@ -129,11 +129,15 @@ func TestWrongServerChangesNoImage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
 				right := newBench(t, nil)
-				m, unhashed := right.add(data), origintest.AddGlanceImage(t, right.reg, right.main, data, nil)
+				all := []image.Image{right.add(data), origintest.AddGlanceImage(t, right.reg, right.main, data, nil)}
 				right.run(0, 0) // new data counts as audited
 				right.run(2, 0)
+				// The audit has hashed both images. The third one gets only a pin.
+				unhashed := origintest.AddGlanceImage(t, right.reg, right.main, data, nil)
+				right.cacheChunks(unhashed, 0)
+				all = append(all, unhashed)
 				wrong := newBench(t, func(c *settings) { c.Registry, c.NodeID = right.reg, "n2" })
-				for _, m := range []image.Image{m, unhashed} {
+				for _, m := range all {
 					wrong.cacheChunks(m, 0, 1, 2, 3, 4)
 					if other != nil {
 						wrong.main.Replace(m.ID, other)
@@ -145,7 +149,7 @@ func TestWrongServerChangesNoImage(t *testing.T) {
 					right.reapAll()
 					time.Sleep(24 * time.Hour)
 				}
-				for _, m := range []image.Image{m, unhashed} {
+				for _, m := range all {
 					if got := right.record(m); got.Locations[0].URL != m.Locations[0].URL {
 						t.Error("the location is gone")
 					}
@@ -154,7 +158,7 @@ func TestWrongServerChangesNoImage(t *testing.T) {
 						t.Errorf("the node with the right server reads %d bytes, %v", len(got), err)
 					}
 				}
-				if right.main.Len() != 2 {
+				if right.main.Len() != len(all) {
 					t.Errorf("%d objects are left", right.main.Len())
 				}
 			})
