@@ -49,6 +49,10 @@ func TestRefusedDeleteFromStoreChangesNothing(t *testing.T) {
 		"the other copy is missing": {"heavy", image.Forbidden, func(p *pair, m *image.Image) {
 			_ = p.light.Store.Delete(t.Context(), backends.NewLocator("mem://light/"+m.ID))
 		}},
+		"the only copy is in an unavailable store": {"heavy", image.Forbidden, func(p *pair, m *image.Image) {
+			_ = p.light.Store.Delete(t.Context(), backends.NewLocator("mem://light/"+m.ID))
+			p.heavy.StatErr = backends.ErrUnavailable
+		}},
 		"the other copy is too short":           {"heavy", image.Forbidden, func(p *pair, m *image.Image) { p.light.Replace(m.ID, data[1:]) }},
 		"the other store is unavailable":        {"heavy", image.Unavailable, func(p *pair, _ *image.Image) { p.light.StatErr = backends.ErrUnavailable }},
 		"both have the same URL":                {"heavy", image.Forbidden, func(_ *pair, m *image.Image) { m.Locations[1].URL = m.Locations[0].URL }},
