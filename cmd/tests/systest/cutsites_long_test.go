@@ -98,11 +98,6 @@ func (c *cloudOfSites) checkCopies() {
 		missing := queryTexts(c.t, c.db, `SELECT CONCAT(id, IF(id IN (SELECT image_id FROM glimpse_keep_copies),
 			' (counts as removed)', '')) FROM images WHERE status = 'active' AND id NOT IN
 			(SELECT image_id FROM image_locations WHERE deleted = 0 AND meta_data LIKE '%"edge"%')`)
-		c.endPausesOfRule()
-		if len(jobs) == 0 && len(missing) > 0 {
-			// The keeper finds a slow transaction of Glance only in its next review, which can be 10 minutes away.
-			c.change(c.db, "DELETE FROM glimpse_keep_state")
-		}
 		return len(jobs)+len(missing) == 0, fmt.Sprintf("jobs: %q, images not at the edge: %q", jobs, missing)
 	})
 	for _, v := range slices.DeleteFunc(slices.Clone(c.images), func(v *trackedImage) bool { return v.status != "active" }) {
@@ -111,15 +106,5 @@ func (c *cloudOfSites) checkCopies() {
 				c.t.Errorf("the copy %s has %d bytes, not the %d of its image: %v", file, len(data), len(v.data), err)
 			}
 		}
-	}
-}
-
-// endPausesOfRule makes the failed copies of the rule due. Their pause of 10 minutes is longer than the test waits.
-func (c *cloudOfSites) endPausesOfRule() {
-	c.t.Helper()
-	const paused = " WHERE state = 'rule' AND lease = '' AND due DIV 1000000 > UNIX_TIMESTAMP() + 120"
-	if reasons := queryTexts(c.t, c.db, "SELECT failure FROM glimpse_copy_jobs"+paused); len(reasons) > 0 {
-		c.t.Logf("copies of the rule have failed: %q", reasons)
-		c.change(c.db, "UPDATE glimpse_copy_jobs SET due = UNIX_TIMESTAMP() * 1000000"+paused)
 	}
 }
