@@ -100,7 +100,6 @@ func (r *sourceReader) readChunk(f *chunkFetch, received func(int64)) error {
 		if r.pos += p.Len; r.latency == 0 {
 			r.latency = time.Since(r.began)
 		}
-		r.meter.AddBytes(meter.FromStore, p.Len)
 		received(p.Len)
 		r.digest.add(data[:r.pos-f.offset])
 		passed := r.pos%turnBytes < p.Len // a multiple of turnBytes
@@ -173,13 +172,19 @@ func (r *sourceReader) storePiece(f *chunkFetch, p chunk.Piece) error {
 		}
 		r.claimedDigest = p.Digest
 	}
-	r.recordSender()
+	r.recordSender(p)
 	return nil
 }
 
-// recordSender records the node that sent the last piece.
-func (r *sourceReader) recordSender() {
-	if s := chunk.SenderOf(r.stream); s.ID != "" && !slices.Contains(r.senders, s) {
+// recordSender records who sent the last piece. Even the home level gets pieces from other nodes that still have them.
+func (r *sourceReader) recordSender(p chunk.Piece) {
+	s := chunk.SenderOf(r.stream)
+	if s.ID == "" {
+		r.meter.AddBytes(meter.FromStore, p.Len)
+		return
+	}
+	r.meter.AddBytes(meter.FromPeer, p.Len)
+	if !slices.Contains(r.senders, s) {
 		r.senders = append(r.senders, s)
 	}
 }

@@ -82,7 +82,8 @@ func partOf(t Transfer, share float64, isLast bool) (p Period) {
 	bytes := int64(share * float64(t.Bytes))
 	switch {
 	case t.Kind == Fetch:
-		return Period{Fetched: bytes, FetchWait: time.Duration(share * float64(t.Waited[meter.Store]))}
+		fromStore := int64(share * float64(t.Bytes-t.From[meter.FromPeer]))
+		return Period{Fetched: fromStore, FetchWait: time.Duration(share * float64(t.Waited[meter.Store]))}
 	case t.isDownload():
 		p.Sent = bytes
 	case t.Kind == Upload:

@@ -14,7 +14,7 @@ const (
 	Import   = "import"
 	Copy     = "copy"     // to a further store
 	Redirect = "redirect" // of a download, to another node
-	Fetch    = "fetch"    // from a store into the cache, for the clients of any node
+	Fetch    = "fetch"    // from a store, or a previous owner, into the cache, for the clients of any node
 	Record   = "record"   // a slow or unsuccessful read of records, which clients need before a transfer
 	Change   = "change"   // of a record; only in Log.Changes
 )

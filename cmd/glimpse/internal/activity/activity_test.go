@@ -100,6 +100,20 @@ func TestWaitForPeerThatWaitsForStoreCountsForStore(t *testing.T) {
 	})
 }
 
+func TestWeekCountsOnlyDataOfStoresAsFetched(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		node := newCluster(t)["a"]
+		fetch := node.History.Begin(history.Transfer{Kind: history.Fetch, Image: "x"})
+		fetch.Meter().AddBytes(meter.FromPeer, 700)
+		fetch.Meter().AddBytes(meter.FromStore, 300)
+		fetch.End(history.Result{Outcome: history.Complete, IsPart: true})
+		begin(node, history.Download, "x", meter.Client)()
+		if w := node.Week(t.Context()); len(w.Busiest) != 1 || w.Busiest[0].Fetched != 300 {
+			t.Errorf("the busiest times are %+v", w.Busiest)
+		}
+	})
+}
+
 type copies []registry.StoredCopy
 
 func (copies) Get(context.Context, string) (image.Image, error) { return image.Image{}, nil }
