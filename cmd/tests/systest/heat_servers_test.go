@@ -3,6 +3,7 @@
 package systest
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"net/http"
@@ -18,7 +19,7 @@ import (
 	"glimpse/bench/testkit"
 )
 
-// A node keeps copies of popular extents of other nodes. The fourth client reads no data
+// A node keeps copies of popular extents of other nodes. The last client reads no data
 // from other nodes, although the memory of the node is much smaller than the image. Then the
 // other nodes pause for 100 ms per second. Reads continue from the copies, and the store
 // still sends only one copy.
@@ -37,13 +38,18 @@ func TestPopularExtentsHaveCopies(t *testing.T) {
 		nodes[0], nodes[1] = nodes[1], nodes[0]
 		first = fetch()
 	}
-	each := []float64{first, fetch(), fetch(), fetch()}
-	t.Logf("bytes of others for each of four clients: %.0f", each)
-	if each[0] == 0 {
+	if first == 0 {
 		t.Error("no node has read from another one: the test proves nothing")
 	}
-	if each[3] > 0 {
-		t.Errorf("the fourth client cost others %.0f bytes", each[3])
+	// Only reads within ten seconds make an extent popular. On a busy machine, the whole image takes longer.
+	const extent = 64 << 20
+	for off, size := int64(0), int64(len(w.data)); off < size; off += extent {
+		for range 3 {
+			testkit.Must(t, w.fetchRange(nodes[0], off, min(extent, size-off)))
+		}
+	}
+	if last := fetch(); last > 0 {
+		t.Errorf("the last client cost others %.0f bytes, the first one %.0f", last, first)
 	}
 
 	reader := startSmallNode(t, nodes)
@@ -112,21 +118,8 @@ func (w *webImage) measureReads(n *testenv.Node, d time.Duration) (all []time.Du
 			for time.Now().Before(end) {
 				off := draw.Int64N(int64(len(w.data))/chunk) * chunk
 				began := time.Now()
-				r, err := http.NewRequestWithContext(w.t.Context(), "GET", n.URL("/v2/images/"+w.id+"/file"), nil)
-				if err != nil {
+				if err := w.fetchRange(n, off, length); err != nil {
 					w.t.Error(err)
-					return
-				}
-				r.Header.Set("Range", rangeHeader(off, length))
-				resp, err := http.DefaultClient.Do(r)
-				if err != nil {
-					w.t.Error(err)
-					return
-				}
-				got, err := io.ReadAll(resp.Body)
-				resp.Body.Close()
-				if err != nil || string(got) != string(w.data[off:off+length]) {
-					w.t.Errorf("%d bytes at %d, %v", len(got), off, err)
 					return
 				}
 				mu.Lock()
@@ -137,6 +130,28 @@ func (w *webImage) measureReads(n *testenv.Node, d time.Duration) (all []time.Du
 	}
 	wg.Wait()
 	return all
+}
+
+// fetchRange downloads a part of the image, and compares it.
+func (w *webImage) fetchRange(n *testenv.Node, off, length int64) error {
+	r, err := http.NewRequestWithContext(w.t.Context(), http.MethodGet, n.URL("/v2/images/"+w.id+"/file"), nil)
+	if err != nil {
+		return err
+	}
+	r.Header.Set("Range", rangeHeader(off, length))
+	resp, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	got, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return fmt.Errorf("after %d bytes at %d: %w", len(got), off, err)
+	}
+	if !bytes.Equal(got, w.data[off:off+length]) {
+		return fmt.Errorf("%s: the %d bytes at %d are wrong", resp.Status, len(got), off)
+	}
+	return nil
 }
 
 // describeDurations summarizes durations.
