@@ -83,7 +83,7 @@ func partOf(t Transfer, share float64, isLast bool) (p Period) {
 	switch {
 	case t.Kind == Fetch:
 		fromStore := int64(share * float64(t.Bytes-t.From[meter.FromPeer]))
-		return Period{Fetched: fromStore, FetchWait: time.Duration(share * float64(t.Waited[meter.Store]))}
+		return Period{Fetched: fromStore, FetchWait: time.Duration(share * float64(t.StoreWait()))}
 	case t.isDownload():
 		p.Sent = bytes
 	case t.Kind == Upload:

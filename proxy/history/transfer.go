@@ -70,6 +70,13 @@ type Transfer struct {
 // End returns the time of the last byte.
 func (t Transfer) End() time.Time { return t.Start.Add(t.Duration) }
 
+// StoreWait returns the part of a fetch's wait that belongs to its store. The fetch waits in the same way for
+// previous owners, so their share of the data decides.
+func (t Transfer) StoreWait() time.Duration {
+	fromPeers := min(float64(t.From[meter.FromPeer])/float64(max(t.Bytes, 1)), 1)
+	return time.Duration((1 - fromPeers) * float64(t.Waited[meter.Store]))
+}
+
 func (t Transfer) isDownload() bool { return t.Kind == Download || t.Kind == Blocks }
 
 // isStep reports whether the transfer only serves other transfers.

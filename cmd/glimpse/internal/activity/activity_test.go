@@ -114,6 +114,28 @@ func TestWeekCountsOnlyDataOfStoresAsFetched(t *testing.T) {
 	})
 }
 
+func TestWaitForPreviousOwnerDoesNotCountForStore(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		nodes := newCluster(t)
+		endDownload := begin(nodes["a"], history.Download, "x", meter.Peer)
+		fetch := nodes["b"].History.Begin(history.Transfer{Kind: history.Fetch, Image: "x"})
+		wait := fetch.Meter().Begin(meter.Store)
+		time.Sleep(8 * time.Second)
+		wait.End()
+		fetch.Meter().AddBytes(meter.FromPeer, 1000)
+		fetch.End(history.Result{Outcome: history.Complete, IsPart: true})
+		endDownload()
+		got, err := nodes["a"].Search(t.Context(), history.Query{Limit: 10})
+		testkit.Must(t, err)
+		if waits := fmt.Sprint(got.Transfers[0].Waited); waits != "map[peer:8]" {
+			t.Errorf("the waits are %s", waits)
+		}
+		if w := nodes["a"].Week(t.Context()); len(w.Busiest) != 1 || w.Busiest[0].Limit != "peer" {
+			t.Errorf("the busiest times are %+v", w.Busiest)
+		}
+	})
+}
+
 type copies []registry.StoredCopy
 
 func (copies) Get(context.Context, string) (image.Image, error) { return image.Image{}, nil }

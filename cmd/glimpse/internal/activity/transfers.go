@@ -215,7 +215,7 @@ func storeWaitDuring(fetch, t history.Transfer) time.Duration {
 	if overlap <= 0 {
 		return 0
 	}
-	return time.Duration(float64(overlap) * min(float64(fetch.Waited[meter.Store])/float64(fetch.Duration), 1))
+	return time.Duration(float64(overlap) * min(float64(fetch.StoreWait())/float64(fetch.Duration), 1))
 }
 
 // findImages replaces each name by the ids of all images with this name. Deleted and renamed images always count for
