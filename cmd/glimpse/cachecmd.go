@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/registry/image"
@@ -65,14 +66,20 @@ func (f opsFlags) withUpstreamNode(ctx context.Context, fn func(*opsapi.Client) 
 // withCacheOrders opens the database for pins and the queue. An earlier node may have left this database in the folder.
 // That is only a warning, because a node with other ports may still use the database.
 func (f configFlags) withCacheOrders(ctx context.Context, fn func(*sqlstore.DB) error) error {
-	return f.withSchema(ctx, storage.Writing, func(db *sqlstore.DB) error {
+	var loaded config.Config // the file may be a pipe, which a second read can't use
+	open := func(c config.Config) (*sqlstore.DB, error) {
+		loaded = c
+		return openDatabase(ctx, c)
+	}
+	return f.callWithDB(open, prepared(ctx, storage.Writing, func(db *sqlstore.DB) error {
+		err := fn(db) // first, because a frozen node must not delay the change
 		//mutate:false TestCommandsNoticeFlagUpstreamOfRunningNode
-		if f.runsWithUpstream(ctx) {
+		if runsWithUpstream(ctx, loaded) {
 			fmt.Fprintln(os.Stderr, "warning: this command has no effect on the running node. "+
 				"That node is in front of another Image service (--upstream), and does not use this database")
 		}
-		return fn(db)
-	})
+		return err
+	}))
 }
 
 type cacheQueue struct {

@@ -45,24 +45,30 @@ type (
 
 // withDB opens the database of the configuration and calls fn. Some of Glimpse's tables may be missing.
 func (f configFlags) withDB(ctx context.Context, fn func(*sqlstore.DB) error) error {
-	return f.callWithDB(func(c config.Config) (*sqlstore.DB, error) {
-		if err := storage.RequireDatabase(c); err != nil && c.Registry.Upstream == "" && f.runsWithUpstream(ctx) {
-			return nil, fmt.Errorf("the running node is in front of another Image service (--upstream), "+
-				"and caches images only when clients download them; this command needs a node with a database. "+
-				"If you mean another node, check %w", err)
-		}
-		return storage.OpenDatabase(ctx, c)
-	}, fn)
+	return f.callWithDB(func(c config.Config) (*sqlstore.DB, error) { return openDatabase(ctx, c) }, fn)
+}
+
+// openDatabase explains a missing database with the running node, if that node needs no database.
+func openDatabase(ctx context.Context, c config.Config) (*sqlstore.DB, error) {
+	if err := storage.RequireDatabase(c); err != nil && c.Registry.Upstream == "" && runsWithUpstream(ctx, c) {
+		return nil, fmt.Errorf("the running node is in front of another Image service (--upstream), "+
+			"and caches images only when clients download them; this command needs a node with a database. "+
+			"If you mean another node, check %w", err)
+	}
+	return storage.OpenDatabase(ctx, c)
 }
 
 // runsWithUpstream asks the running node, because no configuration shows the flag --upstream.
-func (f configFlags) runsWithUpstream(ctx context.Context) bool {
+func runsWithUpstream(ctx context.Context, c config.Config) bool {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // the answer only improves a message
 	defer cancel()
-	return opsFlags{configFlags: f}.withNode(ctx, func(ctx context.Context, n *opsapi.Client) error {
-		_, err := n.CachedImages(ctx)
-		return err
-	}) == nil
+	n, err := opsapi.NewClient(c, opsapi.Credentials{})
+	if err != nil {
+		return false
+	}
+	defer n.Close()
+	_, err = n.CachedImages(ctx)
+	return err == nil
 }
 
 // withNewDB is like withDB for commands that create the database.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -72,5 +73,26 @@ func TestCommandsNoticeFlagUpstreamOfRunningNode(t *testing.T) {
 		if text := captureStderr(t, func() { back.operator(line, 1) }); text != "" {
 			t.Errorf("%s with a database: %q", line, text)
 		}
+	}
+}
+
+// A frozen node must not delay a pin. The configuration may be a pipe, which only one read can use.
+func TestPinAsksNodeLastAndReadsConfigurationOnce(t *testing.T) {
+	s := startTestNode(t, "registry.url="+startTestNode(t, "cache.disk.size=0").url, "cache.disk.size=0")
+	s.sets = s.sets[2:]
+	s.operator("db sync", 0)
+	f := configFlags{Config: filepath.Join(t.TempDir(), "glimpse.yaml")}
+	for i := 1; i < len(s.sets); i += 2 {
+		f.Set = append(f.Set, s.sets[i])
+	}
+	testkit.Must(t, os.WriteFile(f.Config, []byte("log: {level: info}"), 0o600))
+	text := captureStderr(t, func() {
+		testkit.Must(t, f.withCacheOrders(t.Context(), func(*sqlstore.DB) error {
+			fmt.Fprintln(os.Stderr, "pinned")
+			return os.Remove(f.Config)
+		}))
+	})
+	if !strings.HasPrefix(text, "pinned\nwarning: this command has no effect") {
+		t.Errorf("the command printed %q", text)
 	}
 }
