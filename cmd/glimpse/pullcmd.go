@@ -150,6 +150,9 @@ func (c pullCmd) Run(ctx context.Context, out io.Writer) error {
 // localAddress matches the part of a network error that differs for each connection.
 var localAddress = regexp.MustCompile(`\S+->`)
 
+// maxPrintedCauses limits the lines about retries, because a gateway's errors can differ for each request.
+const maxPrintedCauses = 10
+
 // showProgress also prints each cause of a retry once. Otherwise a user would wait in silence until --give-up.
 func (c pullCmd) showProgress(p *pull.Config, b *progressbar.ProgressBar) {
 	var terminal sync.Mutex // Clear does not take the lock of the bar
@@ -163,7 +166,7 @@ func (c pullCmd) showProgress(p *pull.Config, b *progressbar.ProgressBar) {
 		terminal.Lock()
 		defer terminal.Unlock()
 		//mutate:replace TestPullNamesResetsOfEachNodeOnce "" => "$0"
-		if key := localAddress.ReplaceAllString(cause.Error(), ""); !printed[key] {
+		if key := localAddress.ReplaceAllString(cause.Error(), ""); !printed[key] && len(printed) < maxPrintedCauses {
 			printed[key], _ = true, b.Clear()
 			c.printStatus("trying again for up to %s without progress (--give-up): %v", c.GiveUp, cause)
 		}

@@ -166,3 +166,17 @@ func TestPullNamesResetsOfEachNodeOnce(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+// A gateway can put the id of each request into its errors.
+func TestPullNamesAtMostTenCauses(t *testing.T) {
+	text := captureStderr(t, func() {
+		var p pull.Config
+		pullCmd{}.showProgress(&p, pullCmd{}.progressBar(1, ""))
+		for i := range 100 {
+			p.OnRetry(fmt.Errorf("busy, reference %d", i))
+		}
+	})
+	if lines := strings.Count(text, "trying again"); lines != 10 {
+		t.Errorf("%d lines name a retry", lines)
+	}
+}
