@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// releasedSchemas are those of 0.1.0 to 0.7.0. The last two releases have the same schema.
+// releasedSchemas are those of 0.1.0 to 0.7.0, which differ from the current one.
 var releasedSchemas = []int64{3, 15, 17, 18, 21, 22}
 
 func TestEarlierSchemaIsReadUnchangedAndUpgradedForWrites(t *testing.T) {
