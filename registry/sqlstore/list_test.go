@@ -444,16 +444,22 @@ func testMarker(t *testing.T, r registry.Registry) {
 	deleteImage(t, r, shared.ID)
 }
 
+// checkDeletionWhilePaging keeps the first image of a list, and deletes the others page by page.
 func checkDeletionWhilePaging(t *testing.T, r registry.Registry) {
-	for i, key := range []registry.SortKey{
-		{Field: "created_at", Desc: true},
-		{Field: "name"},
-		{Field: "size"},
-		{Field: "id"},
-		{Field: "updated_at"},
-		{Field: "status", Desc: true},
+	haveSameID := func(a, b image.Image) bool { return a.ID == b.ID }
+	for i, c := range []struct {
+		sort      []registry.SortKey
+		isRefused bool
+	}{
+		{[]registry.SortKey{{Field: "created_at", Desc: true}}, false},
+		{[]registry.SortKey{{Field: "name"}}, false},
+		{[]registry.SortKey{{Field: "size"}}, false},
+		{[]registry.SortKey{{Field: "id"}}, false},
+		{[]registry.SortKey{{Field: "updated_at", Desc: true}}, true},
+		{[]registry.SortKey{{Field: "status", Desc: true}}, true},
+		{[]registry.SortKey{{Field: "name"}, {Field: "updated_at"}}, true},
 	} {
-		q := registry.Query{Project: "p7", Owner: ptr("p7"), Sort: []registry.SortKey{key}, Limit: 2}
+		q := registry.Query{Project: "p7", Owner: ptr("p7"), Sort: c.sort, Limit: 9}
 		if i%2 == 0 {
 			q.Project, q.Admin = "p6", true
 		}
@@ -462,16 +468,21 @@ func checkDeletionWhilePaging(t *testing.T, r registry.Registry) {
 			m.Owner = q.Owner
 			dbtest.CreateImage(t, r, m)
 		}
-		for _, want := range []int{2, 2, 1, 0} {
-			page, err := r.List(t.Context(), q)
-			if err != nil || len(page) != want {
-				t.Fatalf("%+v: a page has %d images, want %d: %v", key, len(page), want, err)
-			}
-			for _, m := range page {
-				deleteImage(t, r, m.ID)
-				q.Marker = m.ID
+		all, err := r.List(t.Context(), q)
+		if err != nil || len(all) != 5 {
+			t.Fatalf("%+v: %d images: %v", c.sort, len(all), err)
+		}
+		for i := 1; i < len(all); i++ {
+			deleteImage(t, r, all[i].ID)
+			q.Marker = all[i].ID
+			rest, err := r.List(t.Context(), q)
+			if c.isRefused {
+				checkKind(t, err, image.Invalid)
+			} else if err != nil || !slices.EqualFunc(rest, all[i+1:], haveSameID) {
+				t.Errorf("%+v: %d images follow image %d of 5: %v", c.sort, len(rest), i+1, err)
 			}
 		}
+		deleteImage(t, r, all[0].ID)
 	}
 }
 

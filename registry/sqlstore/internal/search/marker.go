@@ -11,10 +11,9 @@ import (
 )
 
 // rangesAfterMarker returns ranges of an index with the images after the marker. NULL has its own if it comes last.
-// Without ranges, the list begins again.
 func (f *Finder) rangesAfterMarker(ctx context.Context, q registry.Query, keys []registry.SortKey) ([]engine.Clause, error) {
 	values, err := f.loadMarker(ctx, q, keys)
-	if err != nil || values == nil {
+	if err != nil {
 		return nil, err
 	}
 	after := engine.AfterValues(keys, values)
@@ -24,7 +23,7 @@ func (f *Finder) rangesAfterMarker(ctx context.Context, q registry.Query, keys [
 	return []engine.Clause{after}, nil
 }
 
-// loadMarker reads the sort keys of the marker image with full precision. The result is nil if its place is lost.
+// loadMarker reads the sort keys of the marker image with full precision.
 func (f *Finder) loadMarker(ctx context.Context, q registry.Query, keys []registry.SortKey) ([]engine.Cell, error) {
 	var refused error = image.Errorf(image.Invalid, "Invalid marker. Image %s could not be found.", q.Marker)
 	if registry.CheckText("id", q.Marker, engine.IDLength) != nil {
@@ -52,10 +51,13 @@ func (f *Finder) loadMarker(ctx context.Context, q registry.Query, keys []regist
 	if !visible {
 		return nil, refused
 	}
-	// The deletion has changed these keys. Their new values would silently skip images.
+	// The deletion has changed these keys. Their new values would skip or repeat images, and a client that
+	// counts while it deletes would then delete the wrong ones.
 	isChanged := func(k registry.SortKey) bool { return k.Field == "status" || k.Field == "updated_at" }
+	//mutate:false registry/sqlstore.TestConformance/sqlite/.*list
 	if isDeleted && slices.ContainsFunc(keys, isChanged) {
-		return nil, nil
+		return nil, image.Errorf(image.Invalid, "Invalid marker. Image %s is deleted, so its place in a list by "+
+			"status or updated_at is unknown. Read all pages before you delete images.", q.Marker)
 	}
 	return c[3:], nil
 }

@@ -129,12 +129,9 @@ func (f *Finder) newPageSearch(ctx context.Context, q registry.Query) (s *pageSe
 		s.ranges[0].SQL = "i.created_at >= '1000-01-01 00:00:00'"
 	}
 	if q.Marker != "" {
-		after, err := f.rangesAfterMarker(ctx, q, s.keys)
+		s.ranges, err = f.rangesAfterMarker(ctx, q, s.keys)
 		if err != nil {
 			return nil, err
-		}
-		if after != nil {
-			s.ranges = after
 		}
 	}
 	s.branches = visibilityBranches(q)
