@@ -40,6 +40,20 @@ func TestEveryRouteNeedsAValidToken(t *testing.T) {
 	})
 }
 
+func TestTokenOfSystemFindsNoSingleImage(t *testing.T) {
+	n := newNodeWithLinks(t, nil)
+	id := n.newActiveImage(adminToken, `, "visibility": "public"`, []byte("data"))
+	n.forEachRoute(id, func(method, route, path string) {
+		want := 403
+		if strings.HasPrefix(path, "/v2/images/"+id) || strings.HasPrefix(path, "/v2/stores/") {
+			want = 404
+		}
+		if r := n.request("system::admin", method, path, ""); r.code != want {
+			t.Errorf("%s %s: %d, want %d", method, route, r.code, want)
+		}
+	})
+}
+
 // No policy rule can allow this.
 func TestNoRouteRevealsPrivateImageOfAnotherProject(t *testing.T) {
 	rules := map[string]string{}

@@ -164,9 +164,6 @@ func TestImageAccessByVisibilityAndRole(t *testing.T) {
 			t.Errorf("%s by %q: patch %d, want %d", c.image, c.token, r.code, c.edit)
 		}
 	}
-	if r := n.get("system:p:admin", "/v2/images/"+ids["public"]); r.code != 403 {
-		t.Errorf("system scope: %d", r.code)
-	}
 	if r := n.get("away", "/v2/images"); r.code != 503 || r.header.Get("WWW-Authenticate") != "" {
 		t.Errorf("Keystone does not answer: %d", r.code)
 	}

@@ -108,10 +108,20 @@ func (r *request) authenticate() error {
 		ServiceProjectID: caller.Service.ProjectID, ServiceProjectDomainID: caller.Service.ProjectDomainID,
 	}
 	if !r.policy.AcceptsScope(&r.credentials) {
-		return image.Errorf(image.Forbidden, "The Image API accepts only tokens with the scope of a project.")
+		return refuseScope(r.route)
 	}
 	r.isAdmin = caller.Anonymous || r.policy.IsAdmin(r.credentials)
 	return nil
+}
+
+// refuseScope returns the answer to a token for a domain or the system. Such a token can't see any image, so Glance
+// answers 404 to requests for a single image.
+func refuseScope(route string) error {
+	kind := image.Forbidden
+	if strings.Contains(route, " /v2/images/{id}") || strings.Contains(route, " /v2/stores/{store}/{id}") {
+		kind = image.NotFound
+	}
+	return image.Errorf(kind, "The Image API accepts only tokens with the scope of a project.")
 }
 
 // identify returns the identity of the caller.
