@@ -108,6 +108,7 @@ func (f *Fallback) start(ctx context.Context, c *Call, fn func() error) (end fun
 		narrow := f.watch()
 		finish := func(err error) (wasWide bool) {
 			defer f.end(c, isCounted)
+			//mutate:replace TestProposedLocationNarrowsNoStore !IsProposedLocation(ctx) => true
 			return ctx.Err() == nil && errors.Is(err, ErrUnavailable) && !IsProposedLocation(ctx) && narrow()
 		}
 		if err = c.run(fn, narrow); err == nil {

@@ -90,6 +90,19 @@ func TestFallbackHidesNoOutage(t *testing.T) {
 	}
 }
 
+// Any user can propose a URL whose server fails.
+func TestProposedLocationNarrowsNoStore(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		p, s := newProxiedStore(0)
+		extra, cancel := context.WithCancel(t.Context())
+		defer backends.FallbackOf(s).AddExtra(cancel)()
+		err := readAtOnce(backends.WithProposedLocation(t.Context()), s, "a", 1)
+		if err == nil || p.opens.Load() != 1 || extra.Err() != nil || backends.FallbackOf(s).IsNarrow() {
+			t.Errorf("after %d requests with %v, the extra request has %v", p.opens.Load(), err, extra.Err())
+		}
+	})
+}
+
 func TestOnlyUnusualWaitIsStall(t *testing.T) {
 	for usual, want := range map[time.Duration]bool{time.Second: true, 10 * time.Second: false} {
 		testkit.Simulate(t, func(t *testing.T) {
