@@ -76,6 +76,7 @@ func (r *Router) ownersOf(o chunk.Object, extent int) (zone, home string) {
 func (r *Router) ReportReads(o chunk.Object, index int, v chunk.Visit) {
 	self, c := r.cfg.Members.Self().ID, readChunk{Key: o.Key, Index: index}
 	c.to, c.Home = r.ownersOf(o, r.cfg.Geometry.ExtentOf(index))
+	//mutate:replace TestReadsAreReportedToOtherOwners c.to == self => false
 	if c.to == "" || c.to == self {
 		c.to = c.Home
 	}
