@@ -40,16 +40,26 @@ func TestStatusPageFollowsCluster(t *testing.T) {
 	_, err = io.Copy(io.Discard, resp.Body)
 	testkit.Must(t, err)
 	p.WaitForText("transfers", "None at the moment")
-	// The upload fills the cache. On a busy machine, it can skip some chunks.
+	// The upload fills the cache. On a busy machine, it can skip chunks, which the store then sends once.
+	for _, n := range []*testenv.Node{nodes[0], nodes[1], nodes[0]} {
+		again := on(t, n.API).do("GET", "/v2/images/"+id+"/file", nil)
+		_, err = io.Copy(io.Discard, again.Body)
+		again.Body.Close()
+		testkit.Must(t, err)
+	}
 	const filled = `glimpse_origin_read_bytes_total{for="fill",store="main"}`
 	fromStore := int(readMetric(t, nodes[0], filled) + readMetric(t, nodes[1], filled))
-	saved := fmt.Sprint(100*max(64<<20-fromStore, 0)/(64<<20), " %")
+	percent := 100 * (256<<20 - fromStore) / (256 << 20)
+	if percent < 75 {
+		t.Errorf("the cache saves %d %% of four downloads, want at least 75 %%", percent)
+	}
+	saved := fmt.Sprint(percent, " %")
 	p.WaitForText("total", saved)
 	if m := p.Messages(); len(m) > 0 {
 		t.Errorf("messages in the console: %q", m)
 	}
 
-	savings := saved + "  clients received 64 MiB, stores sent "
+	savings := saved + "  clients received 256 MiB, stores sent "
 	if fromStore == 0 {
 		savings += "nothing"
 	}
