@@ -39,6 +39,7 @@ func (d Dialer) DialContext(ctx context.Context, network, address string) (net.C
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
 	one := net.Dialer{Control: d.setAckTimeout}
+	//mutate:false TestTimeoutLimitsConnectionButNotLookup
 	if d.Timeout > 0 {
 		one.Deadline = time.Now().Add(d.Timeout)
 	}

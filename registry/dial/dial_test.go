@@ -128,3 +128,15 @@ func TestNewAddressCountsAtOnceWithFarNameServer(t *testing.T) {
 		}
 	}
 }
+
+// The limit is over before the server, which accepts connections, can answer.
+func TestTimeoutLimitsConnectionButNotLookup(t *testing.T) {
+	_, address := start(t)
+	c, err := Dialer{Timeout: time.Nanosecond}.DialContext(t.Context(), "tcp", address)
+	if err == nil {
+		c.Close()
+	}
+	if failure, ok := errors.AsType[net.Error](err); !ok || !failure.Timeout() || Explain(err) != NoConnection {
+		t.Errorf("got %v, want a timeout of the connection", err)
+	}
+}
