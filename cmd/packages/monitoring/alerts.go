@@ -87,11 +87,12 @@ or max by (job) (` + ownProblems + `) > 0`,
 		description: seeFailures,
 	},
 	{
-		// A change of the database server within a minute is no reason to wake somebody up. Nodes of 0.3.0 have only
-		// the second metric.
+		// A change of the database server within a minute is no reason to wake somebody up. Only nodes of 0.3.0 need
+		// the second metric, whose increase outlasts the outage.
 		name: "GlimpseDatabaseUnavailable", severity: critical, wait: "3m", nodes: "glimpse_registry_unavailable",
 		expr: `max by (job) (glimpse_registry_unavailable) > 0
-or sum by (job) (increase(glimpse_registry_stale_total[2m])) > 0`,
+or sum by (job) (increase(glimpse_registry_stale_total[2m])
+  unless on (job, instance) last_over_time(glimpse_registry_unavailable[2m])) > 0`,
 		summary: "The database of {{ $labels.job }}, or the Glance behind it, does not answer",
 		description: "Images in use stay available for registry.outage_grace (5 minutes by default), then all requests fail. Restore " +
 			"the database or the connection to it. Don't restart the nodes: they continue by themselves.",

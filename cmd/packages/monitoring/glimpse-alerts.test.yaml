@@ -67,6 +67,15 @@ tests:
         eval_time: 10m
         exp_samples: [{labels: 'ALERTS{alertname="GlimpseDatabaseUnavailable", alertstate="firing", job="glimpse", severity="critical"}', value: 1}]
 
+  - name: the database is back after two minutes, in which the nodes have served known images
+    interval: 1m
+    input_series:
+      - {series: 'glimpse_registry_unavailable{job="glimpse", instance="a"}', values: '0x5 1x2 0x10'}
+      - {series: 'glimpse_registry_stale_total{job="glimpse", instance="a"}', values: '0x5 30+30x2 120x10'}
+    promql_expr_test:
+      - {expr: 'ALERTS', eval_time: 9m}
+      - {expr: 'ALERTS', eval_time: 10m}
+
   - name: an image store does not answer
     interval: 1m
     input_series:
