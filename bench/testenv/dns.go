@@ -13,7 +13,14 @@ type DNS struct {
 	addresses atomic.Pointer[[]net.IP]
 	queries   atomic.Int64
 	trouble   atomic.Pointer[func() error]
+	codes     atomic.Pointer[func(name string) byte]
 }
+
+// Response codes of DNS.
+const (
+	ServerFailure = 2
+	NoSuchName    = 3
+)
 
 // FakeDNS starts a DNS server. This process uses it until the test ends.
 func FakeDNS(t testing.TB, first ...net.IP) *DNS {
@@ -51,6 +58,9 @@ func (d *DNS) SetAddresses(all ...net.IP) { d.addresses.Store(&all) }
 // BeforeQuery sets a function that can delay each query, or fail it.
 func (d *DNS) BeforeQuery(trouble func() error) { d.trouble.Store(&trouble) }
 
+// SetCodes sets a function that chooses the response code for each name. Only the code 0 has addresses.
+func (d *DNS) SetCodes(code func(name string) byte) { d.codes.Store(&code) }
+
 // Queries returns the number of queries so far.
 func (d *DNS) Queries() int64 { return d.queries.Load() }
 
@@ -65,15 +75,16 @@ func (d *DNS) serve(conn net.PacketConn) {
 			continue
 		}
 		d.queries.Add(1)
-		_, _ = conn.WriteTo(buildDNSResponse(b[:k], *d.addresses.Load()), from)
+		_, _ = conn.WriteTo(d.respond(b[:k]), from)
 	}
 }
 
-// buildDNSResponse answers a question of type A with the addresses, and all other questions
+// respond answers a question of type A with the addresses, and all other questions
 // without addresses.
-func buildDNSResponse(question []byte, at []net.IP) []byte {
-	end := 12
+func (d *DNS) respond(question []byte) []byte {
+	end, name := 12, ""
 	for end < len(question) && question[end] != 0 {
+		name += string(question[end+1:min(end+1+int(question[end]), len(question))]) + "."
 		end += int(question[end]) + 1
 	}
 	end += 5 // the root label, the type and the class
@@ -84,8 +95,13 @@ func buildDNSResponse(question []byte, at []net.IP) []byte {
 	a := append([]byte{}, question[:2]...)
 	a = append(a, 0x81, 0x80, 0, 1, 0, 0, 0, 0, 0, 0) // a response without an error to one question
 	a = append(a, question[12:end]...)
-	for _, ip := range at {
-		if isA {
+	var code byte
+	if choose := d.codes.Load(); choose != nil {
+		code = (*choose)(name)
+	}
+	a[3] |= code
+	for _, ip := range *d.addresses.Load() {
+		if isA && code == 0 {
 			a[7]++
 			a = append(a, 0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4) // for the name in the question, with a TTL of 0
 			a = append(a, ip.To4()...)

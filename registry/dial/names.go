@@ -92,14 +92,19 @@ func (n *name) lookUp(r *net.Resolver) {
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
 	found, err := r.LookupIPAddr(ctx, n.host)
+	// If the servers fail for the search domains, Go reports only that the bare name does not exist. A strict lookup
+	// reports the failure. It can't come first, because it gives up at a broken domain that the name does not need.
+	//mutate:false TestShortNameOutlastsFailureOfSearchDomain
+	if isNotFound(err) && n.hasAddresses() {
+		found, err = (&net.Resolver{PreferGo: r.PreferGo, Dial: r.Dial, StrictErrors: true}).LookupIPAddr(ctx, n.host)
+	}
 	var ips []string
 	for _, ip := range found {
 		ips = append(ips, ip.String())
 	}
-	dns, _ := errors.AsType[*net.DNSError](err)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	switch now, isGone := time.Now(), dns != nil && dns.IsNotFound; {
+	switch now, isGone := time.Now(), isNotFound(err); {
 	case err == nil:
 		n.ips, n.err, n.failing, n.expires = ips, nil, time.Time{}, now.Add(addressLife)
 	//mutate:replace TestAddressOutlastsOutageButNotItsRemoval !isGone => (!isGone || true)
@@ -112,6 +117,17 @@ func (n *name) lookUp(r *net.Resolver) {
 	n.wasSlow = time.Since(n.began) > patience
 	close(n.running)
 	n.running = nil
+}
+
+func isNotFound(err error) bool {
+	dns, ok := errors.AsType[*net.DNSError](err)
+	return ok && dns.IsNotFound
+}
+
+func (n *name) hasAddresses() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.ips != nil
 }
 
 // Unconfirmed returns the hosts whose lookups keep failing, so that connections use their previous addresses. It does
