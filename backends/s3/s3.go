@@ -15,6 +15,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/httpread"
+	"glimpse/registry/dial"
 	"glimpse/registry/settings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -86,7 +87,7 @@ type Store struct {
 	// omitsChecksums is set if the server refuses requests with checksums.
 	omitsChecksums atomic.Bool
 	keys           atomic.Pointer[keyPair]
-	transport      *http.Transport
+	transport      *dial.Transport
 	uploads        http.RoundTripper // uses transport
 }
 
@@ -151,10 +152,12 @@ func newStore(c Config, u *url.URL, amazon bool) (*Store, error) {
 	}
 	guard := httpread.NewGuard(u.Hostname(), c.Bucket+"."+u.Hostname())
 	transport := httpread.TransportConfig{CAFile: c.CAFile, Proxy: c.Proxy, Timeout: max(c.Timeout, completeTimeout)}
-	if s.transport, err = httpread.NewTransport(transport, guard); err != nil {
+	t, err := httpread.NewTransport(transport, guard)
+	if err != nil {
 		return nil, fmt.Errorf("s3: cacert: %w", err)
 	}
-	httpread.TuneForObjectStore(s.transport)
+	httpread.TuneForObjectStore(t)
+	s.transport = dial.NewTransport(t)
 	s.fallback = backends.NewFallback(c.Timeout, s.transport.CloseIdleConnections)
 	s.window = backends.NewPartWindow(int64(c.PartSize), basicParts, s.fallback)
 	if c.Limited {

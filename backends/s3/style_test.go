@@ -34,7 +34,7 @@ func TestBucketPositionInURL(t *testing.T) {
 		k := config(c.endpoint, "AK", "SK")
 		k.Bucket, k.URLFormat, k.ConditionalWrites = "images", c.format, Auto
 		s := openStore(t, k)
-		s.transport.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
+		s.transport.Template.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, network, srv.Listener.Addr().String())
 		}
 		if _, err := s.Stat(t.Context(), s.locator("k")); err != nil {

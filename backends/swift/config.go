@@ -17,6 +17,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/httpread"
 	"glimpse/registry/configparser"
+	"glimpse/registry/dial"
 )
 
 // Credentials are the login of one user.
@@ -66,7 +67,7 @@ const maxPart = 4 << 30 // servers accept 5 GiB
 type Store struct {
 	config    Config
 	client    *http.Client
-	transport *http.Transport
+	transport *dial.Transport
 	guard     *httpread.Guard // also used by transport
 	window    *backends.PartWindow
 	fallback  *backends.Fallback
@@ -104,14 +105,14 @@ func Open(c Config) (*Store, error) {
 		return nil, fmt.Errorf("swift: cacert: %w", err)
 	}
 	httpread.TuneForObjectStore(t)
-	s := &Store{config: c, transport: t, guard: guard}
-	s.fallback = backends.NewFallback(c.Timeout, t.CloseIdleConnections)
+	s := &Store{config: c, transport: dial.NewTransport(t), guard: guard}
+	s.fallback = backends.NewFallback(c.Timeout, s.transport.CloseIdleConnections)
 	s.window = backends.NewPartWindow(c.PartSize, 1, s.fallback)
 	if c.Limited {
 		s.window.KeepNarrow()
 	}
 	s.client = &http.Client{
-		Transport:     backends.MeasureParts(httpread.LearnContinue(t)),
+		Transport:     backends.MeasureParts(httpread.LearnContinue(s.transport)),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	s.mu.accounts, s.mu.layouts = map[Credentials]*account{}, map[version]*layout{}

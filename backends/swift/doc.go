@@ -14,6 +14,7 @@
 //   - An object is committed only when the server sees all its segments. Servers build a
 //     large object from a listing, which can be outdated. The object has its size in the
 //     metadata, so an incomplete listing causes ErrUnavailable instead of a shorter image.
+//     So an upload also fails if the server's name moves to a server without its first segments.
 //   - A read returns the bytes of one version. The validator is the size with the ETag: the
 //     MD5 of the bytes, or of the MD5s of all segments. With more than 10,000 segments there
 //     is no ETag, and the validator contains the time of the manifest. The store compares

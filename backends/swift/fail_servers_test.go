@@ -83,6 +83,35 @@ func TestSegmentsAreRetried(t *testing.T) {
 	}
 }
 
+// Swift accepts a manifest without its segments. A second container stands for the server at the new address. That
+// server has a copy of the marker, but not of the first segment.
+func TestUploadThatSpansTwoServersFails(t *testing.T) {
+	c := config(v1(testenv.Swift(t)))
+	c.Retries = 0
+	s, current := openStoreWithContainer(t, c), c.Container
+	c.Container += "-old"
+	openStoreWithContainer(t, c)
+	base := s.client.Transport
+	var hasMoved atomic.Bool
+	s.client.Transport = roundTrip(func(r *http.Request) (*http.Response, error) {
+		if r.Method == http.MethodPut && r.ContentLength == part && !hasMoved.Swap(true) {
+			r.URL.Path, r.URL.RawPath = strings.Replace(r.URL.Path, "/"+current+"/", "/"+c.Container+"/", 1), ""
+		}
+		return base.RoundTrip(r)
+	})
+	w, err := s.Create(t.Context(), "moved", -1)
+	testkit.Must(t, err)
+	_, err = w.Write(backendtest.MakeData(2*part + 5))
+	testkit.Must(t, err)
+	if _, err := w.Commit(t.Context()); !errors.Is(err, errIncompleteListing) {
+		t.Errorf("got %v, want %v", err, errIncompleteListing)
+	}
+	testkit.Must(t, w.Cancel())
+	if left := listNames(t, s, current); len(left) > 0 {
+		t.Errorf("the new server keeps %v", left)
+	}
+}
+
 type roundTrip func(*http.Request) (*http.Response, error)
 
 func (f roundTrip) RoundTrip(r *http.Request) (*http.Response, error) { return f(r) }

@@ -119,7 +119,8 @@ func TestFaultyServers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s, _ := startFaultyServer(t, c.h)
 			if strings.HasPrefix(name, "silent") {
-				s.config.Timeout, s.transport.ResponseHeaderTimeout = 100*time.Millisecond, 100*time.Millisecond
+				s.config.Timeout = 100 * time.Millisecond
+				s.transport.Template.ResponseHeaderTimeout = s.config.Timeout
 			}
 			// On a busy machine, a short timeout can end the request before the server receives it.
 			for before := fired.Load(); fired.Load() == before; {

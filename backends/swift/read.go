@@ -27,6 +27,7 @@ var errIncompleteListing = fmt.Errorf("swift: the server does not see all segmen
 
 // parseInfo returns the size and the validator of an object from a response header.
 func parseInfo(h http.Header, size int64) (backends.Info, error) {
+	//mutate:false TestUploadThatSpansTwoServersFails
 	if want := h.Get(metaSize); want != "" && want != strconv.FormatInt(size, 10) {
 		return backends.Info{}, errIncompleteListing
 	}

@@ -14,6 +14,7 @@ import (
 
 	"glimpse/backends"
 	"glimpse/backends/httpread"
+	"glimpse/registry/dial"
 )
 
 // Config configures the connections to the servers.
@@ -79,7 +80,7 @@ func newClient(c Config, b *backends.Breakers, denied []netip.Prefix, checkRedir
 	if err != nil {
 		return nil, fmt.Errorf("http: %w", err)
 	}
-	return &http.Client{Transport: breakerTransport{t, b}, CheckRedirect: checkRedirect}, nil
+	return &http.Client{Transport: breakerTransport{dial.NewTransport(t), b}, CheckRedirect: checkRedirect}, nil
 }
 
 // Caps returns the abilities of a read-only store.

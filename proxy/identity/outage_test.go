@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/registry/dial"
 	"glimpse/registry/image"
 )
 
@@ -156,8 +157,9 @@ func TestSecretsStayOutOfLogsAndErrors(t *testing.T) {
 	note(err)
 	f.password = "wr0ng-pa55"
 	ageCache(k, time.Hour, "t0ken-of-user", "t0ken-of-service")
+	way := dial.NewTransport(&http.Transport{})
 	k.validator.requestValidation = func(ctx context.Context, token, service string) (tokenInfo, error) {
-		cl := newClient(c, &http.Client{Transport: limitedTransport{http.DefaultTransport.(*http.Transport)}})
+		cl := newClient(c, &http.Client{Transport: limitedTransport{way}})
 		return cl.validateToken(ctx, token, service)
 	}
 	f.setHandler(func(w http.ResponseWriter, r *http.Request) {
@@ -169,7 +171,7 @@ func TestSecretsStayOutOfLogsAndErrors(t *testing.T) {
 	f.Close()
 	_, err = authenticate(t, k, Request{Token: "t0ken-of-other"})
 	note(err)
-	http.DefaultTransport.(*http.Transport).CloseIdleConnections()
+	way.CloseIdleConnections()
 	for _, secret := range []string{"wr0ng-pa55", "t0ken-of", "service-1"} {
 		if strings.Contains(output+log.String(), secret) {
 			t.Errorf("%q appears in:\n%s\n%s", secret, output, log.String())

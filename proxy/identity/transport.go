@@ -37,7 +37,8 @@ func NewHTTPClient(c KeystoneConfig, changes ...func(*http.Transport)) (*http.Cl
 		change(t)
 	}
 	return &http.Client{
-		Transport: limitedTransport{t}, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		Transport:     limitedTransport{dial.NewTransport(t)},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}, nil
 }
 
@@ -92,7 +93,7 @@ func explain(err error) dial.Fault {
 }
 
 // limitedTransport limits the size of each response body.
-type limitedTransport struct{ *http.Transport }
+type limitedTransport struct{ *dial.Transport }
 
 func (b limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := b.Transport.RoundTrip(r)

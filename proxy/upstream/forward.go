@@ -140,7 +140,7 @@ func (s *Service) send(ctx context.Context, q Request) (*http.Response, error) {
 	// Some servers take the body of a GET for the next request on the connection, which would be that of another client.
 	t := s.changes
 	if isRead(q) && q.Body == nil {
-		t = s.cfg.Transport
+		t = s.reads
 	}
 	if q.Body == nil {
 		q.Body = http.NoBody

@@ -63,7 +63,8 @@ type Service struct {
 	cfg     Config
 	name    string // of this process in headers Via
 	base    *url.URL
-	links   *regexp.Regexp    // absolute links to the upstream service
+	links   *regexp.Regexp // absolute links to the upstream service
+	reads   *dial.Transport
 	changes http.RoundTripper // for requests with a body or an effect; opens a new connection for each
 	cache   Cache
 	folder  *gate.Gate // for all calls to Config.Folder for which a request waits
@@ -131,6 +132,7 @@ func New(c Config) (*Service, error) {
 	s := &Service{
 		cfg: c, name: "glimpse-" + hex.EncodeToString(id), base: u, changes: changes, checkTimeout: checkTimeout, stallInterval: stallInterval,
 		links:     regexp.MustCompile(`(?i)https?://` + regexp.QuoteMeta(u.Host) + `(?:` + regexp.QuoteMeta(u.Path) + `)?(/|"|$)`),
+		reads:     dial.NewTransport(c.Transport),
 		folder:    newFolderGate(c),
 		images:    newImageTable(),
 		copies:    copyTable{byImage: map[string]*fileCopy{}},
@@ -168,7 +170,7 @@ func (s *Service) Close() {
 	s.cancel()
 	s.images.all(func(m *imageState) { m.credentials.forget() })
 	s.tasks.Wait()
-	s.cfg.Transport.CloseIdleConnections()
+	s.reads.CloseIdleConnections()
 }
 
 // Reachable reports whether the upstream service works, and otherwise since when it does not.

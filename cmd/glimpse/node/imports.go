@@ -16,6 +16,7 @@ import (
 	"glimpse/proxy/importing/fetch"
 	"glimpse/proxy/importing/plugins"
 	"glimpse/proxy/importing/remote"
+	"glimpse/registry/dial"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -82,7 +83,7 @@ func openRegions(n *Node, limits fetch.Limits) (*remote.Source, error) {
 		return nil, err
 	}
 	fetch.AllowRenegotiation(transport)
-	data := fetch.NewTrusted(transport, limits)
+	data := fetch.NewTrusted(dial.NewTransport(transport), limits)
 	n.onClose(func(context.Context) error { data.Close(); return nil })
 	s := &remote.Source{HTTP: client, Data: data, Catalog: identity.Catalog{HTTP: client}, Prefixes: n.config.Import.GlanceDownloadProperties}
 	if n.config.Auth.Mode == "keystone" {

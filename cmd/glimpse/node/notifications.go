@@ -40,10 +40,10 @@ func openTargets(c config.Notifications) (all []notifications.Target, err error)
 			return nil, fmt.Errorf("notifications.webhook_ca_file: %w", err)
 		}
 		all = append(all, &notifications.Webhook{URL: c.WebhookURL, Token: c.WebhookToken, Source: c.DefaultPublisherID, HTTP: &http.Client{
-			Transport: &http.Transport{
+			Transport: dial.NewTransport(&http.Transport{
 				Proxy: http.ProxyFromEnvironment, DialContext: dial.Dialer{}.DialContext, TLSClientConfig: conf,
 				MaxResponseHeaderBytes: 64 << 10, IdleConnTimeout: time.Minute,
-			},
+			}),
 			//mutate:replace TestEventsContainNoSecrets http.ErrUseLastResponse => nil
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, // the token is only for this server
 		}})

@@ -132,9 +132,10 @@ func newCollector(endpoint string, log *slog.Logger) *collector {
 	return &collector{
 		patience: patience, giveUp: giveUp,
 		url: strings.TrimRight(endpoint, "/") + "/v1/traces", log: log,
-		http: &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
+		http: &http.Client{Timeout: 10 * time.Second, Transport: dial.NewTransport(&http.Transport{
 			Proxy: http.ProxyFromEnvironment, DialContext: dial.Dialer{}.DialContext, ForceAttemptHTTP2: true,
-		}},
+			IdleConnTimeout: time.Minute,
+		})},
 	}
 }
 
