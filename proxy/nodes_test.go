@@ -3,6 +3,7 @@ package proxy
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 )
@@ -45,16 +46,36 @@ func TestNodesAreSortedByDistance(t *testing.T) {
 	}
 }
 
+func TestPolicyDecidesWhoSeesNodes(t *testing.T) {
+	for rule, wantForMember := range map[string]int{"default": 200, "list_nodes": 403} {
+		n := newNode(t, func(c *Config) {
+			c.Nodes = func() (Node, []Node) { return Node{ID: "n0", API: "10.0.0.1:9292"}, nil }
+			c.Policy = policyWith(t, map[string]string{rule: "role:admin"})
+		})
+		r := n.get(memberToken, "/glimpse/v1/nodes")
+		if r.code != wantForMember || r.code == 403 && !strings.Contains(string(r.body), "list_nodes") {
+			t.Errorf("%s is for admins, and a member gets %d %s", rule, r.code, r.body)
+		}
+		if r := n.get(adminToken, "/glimpse/v1/nodes"); r.code != 200 {
+			t.Errorf("%s is for admins, and an admin gets %d", rule, r.code)
+		}
+	}
+}
+
 func TestNodeListIsBounded(t *testing.T) {
 	n := newNode(t, func(c *Config) {
 		c.Nodes = func() (self Node, others []Node) {
 			for i := range 1000 {
 				others = append(others, Node{ID: fmt.Sprint(i), State: "ready"})
 			}
-			return Node{}, others
+			return Node{}, append(others, Node{ID: "far", Zone: "b"})
 		}
 	})
 	if list := n.get(memberToken, "/glimpse/v1/nodes").decodeJSON(t)["nodes"].([]any); len(list) != maxNodes {
 		t.Errorf("%d nodes", len(list))
+	}
+	list := n.get(memberToken, "/glimpse/v1/nodes?zone=b").decodeJSON(t)["nodes"].([]any)
+	if first := list[0].(map[string]any); first["id"] != "far" {
+		t.Errorf("the list for zone b begins with %v", first)
 	}
 }

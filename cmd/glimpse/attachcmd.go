@@ -56,7 +56,8 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 		mode = 0o660
 	}
 	return runInterruptible(ctx, func(ctx context.Context) error {
-		nodes, err := c.diskNodes()
+		log := slog.New(slog.NewTextHandler(os.Stderr, nil))
+		nodes, err := c.diskNodes(log)
 		if err != nil {
 			return err
 		}
@@ -90,7 +91,6 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 		if !utf8.ValidString(c.Socket) {
 			return imageapi.Errorf(imageapi.Usage, "qemu needs a path in UTF-8, not %q; set --socket", c.Socket)
 		}
-		log := slog.New(slog.NewTextHandler(os.Stderr, nil))
 		store, err := hostdisk.Open(hostdisk.Config{Folder: c.Folder, Source: permittedHolds{nodes}, Log: log})
 		if err != nil {
 			return err
@@ -120,11 +120,10 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 	})
 }
 
-func (f apiFlags) diskNodes() (*hostdisk.Nodes, error) {
+func (f apiFlags) diskNodes(log *slog.Logger) (*hostdisk.Nodes, error) {
 	host, err := os.Hostname()
-	return &hostdisk.Nodes{Zone: f.Zone, Host: host, Login: func(ctx context.Context) (*imageapi.Session, error) {
-		return imageapi.Open(ctx, f.login())
-	}}, err
+	login := func(ctx context.Context) (*imageapi.Session, error) { return imageapi.Open(ctx, f.login()) }
+	return &hostdisk.Nodes{Zone: f.Zone, Host: host, Login: login, Log: log}, err
 }
 
 // permittedHolds gives users disks without a hold: only compute hosts may keep images alive after their deletion.

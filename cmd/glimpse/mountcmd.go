@@ -45,7 +45,7 @@ func (c mountCmd) Run(ctx context.Context) error {
 				log.Warn("the limit is very small; add a unit, such as MiB or GiB", "flag", name, "bytes", int64(size))
 			}
 		}
-		nodes, err := c.diskNodes()
+		nodes, err := c.diskNodes(log)
 		if err != nil {
 			return nil, err
 		}

@@ -25,7 +25,7 @@ import (
 
 type apiFlags struct {
 	loginFlags
-	Zone string `placeholder:"NAME" help:"Zone of this machine (default: the zone of the node that answers first)."`
+	Zone string `placeholder:"NAME" help:"Zone of this machine (default: the zone that the service names for it)."`
 	quietFlag
 }
 
@@ -55,6 +55,15 @@ func (f apiFlags) withSession(parent context.Context, fn func(context.Context, *
 		defer s.Close()
 		return fn(ctx, s)
 	})
+}
+
+// listNodes returns the nearest nodes, and tells the user if the data must take a longer way.
+func (f apiFlags) listNodes(ctx context.Context, s *imageapi.Session) ([]imageapi.Node, error) {
+	nodes, err := s.ListNodes(ctx, f.Zone)
+	if why := s.NodeObstacle(); err == nil && why != nil {
+		f.printStatus("%v", why)
+	}
+	return nodes, err
 }
 
 // runInterruptible calls fn. The first signal cancels the context, and the second one ends the process at once.
@@ -119,7 +128,7 @@ func (c pullCmd) Run(ctx context.Context, out io.Writer) error {
 		if err := c.selectData(ctx, &p); err != nil {
 			return err
 		}
-		if p.Nodes, err = s.ListNodes(ctx, c.Zone); err != nil {
+		if p.Nodes, err = c.listNodes(ctx, s); err != nil {
 			return err
 		}
 		b := c.progressBar(p.Size(), "pulling")

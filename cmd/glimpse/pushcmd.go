@@ -112,7 +112,7 @@ func (c pushCmd) Run(ctx context.Context, in *os.File, out io.Writer) error {
 		if p.Expected, err = c.findExpectedHash(ctx); err != nil {
 			return err
 		}
-		if p.Nodes, err = s.ListNodes(ctx, c.Zone); err != nil {
+		if p.Nodes, err = c.listNodes(ctx, s); err != nil {
 			return err
 		}
 		var b *progressbar.ProgressBar

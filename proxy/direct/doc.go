@@ -4,7 +4,7 @@
 // the client may not reach or trust (selection.go). It announces the download to the node that would end it first (balance.go),
 // and redirects the client there with a ticket. The target notes whether the client arrives (target.go). So the target learns which
 // networks reach it (path.go). It also learns to which clients its large packets get lost (losses.go). A file keeps these results
-// (memory.go).
+// (memory.go). The list of nodes for glimpse pull takes its TLS addresses from the same offers (addresses.go).
 //
 // Guarantees:
 //   - A target has answered during this request, over the authenticated connection between nodes. So a node that has

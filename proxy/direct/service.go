@@ -65,16 +65,19 @@ type Service struct {
 	target target
 
 	redirects, withoutTarget atomic.Int64
+	lookups                  chan *tlsAddress
 
-	mu       sync.Mutex
-	nodes    map[string]*nodeState
-	mistakes map[netip.Prefix]mistake // the zero prefix stands for downloads whose network is unknown
+	mu        sync.Mutex
+	nodes     map[string]*nodeState
+	mistakes  map[netip.Prefix]mistake // the zero prefix stands for downloads whose network is unknown
+	addresses map[string]*tlsAddress
 }
 
 // New returns a service. A damaged file prevents no start.
 func New(c Config) *Service {
 	c.Tally, c.Log = cmp.Or(c.Tally, NewTally()), cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	s := &Service{cfg: c, target: target{changed: make(chan struct{}, 1)}, mistakes: map[netip.Prefix]mistake{}}
+	s.addresses, s.lookups = map[string]*tlsAddress{}, make(chan *tlsAddress, maxLookups)
 	s.target.arrivals, _ = simplelru.NewLRU[string, time.Time](maxArrivals, nil) // fails only for a size below 1
 	if err := s.load(); err != nil {
 		c.Log.Warn("can't read which networks reach this node: direct downloads try it again", "file", c.File, "error", err)

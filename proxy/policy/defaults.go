@@ -52,6 +52,8 @@ func Defaults() map[string]string {
 		"get_metadef_namespaces": adminOrReader,
 
 		"generate_image_temp_url": serviceRole,
+
+		"list_nodes": "", // only Glimpse has this rule
 	}
 	for check, names := range map[string][]string{
 		adminOrMember: {

@@ -102,9 +102,8 @@ func (h *hypervisor) examine(ctx context.Context) Report {
 	if h.image == "" {
 		h.report.Skip("the data of a download, because Nova's service user sees no image")
 	}
-	for _, r := range each([]func(context.Context) Report{h.tryEndpoint, h.tryRedirects}, func(try func(context.Context) Report) Report {
-		return try(ctx)
-	}) {
+	tries := []func(context.Context) Report{h.tryEndpoint, h.tryRedirects, h.tryNodes}
+	for _, r := range each(tries, func(try func(context.Context) Report) Report { return try(ctx) }) {
 		h.report.Merge(r)
 	}
 	return h.report
@@ -132,6 +131,20 @@ func (h *hypervisor) tryEndpoint(ctx context.Context) (r Report) {
 		r.Find(NovaFails, h.Endpoint, fmt.Sprintf("a download from %s fails (%v)", h.Endpoint, err), "run glimpse doctor on a node")
 	} else {
 		r.Pass("the Image API at " + h.Endpoint + ", as Nova uses it")
+	}
+	return r
+}
+
+// tryNodes searches the nodes as glimpse mount does. An obstacle is only a note, because Nova does not need this search.
+func (h *hypervisor) tryNodes(ctx context.Context) (r Report) {
+	nodes, err := step(ctx, func(ctx context.Context) ([]imageapi.Node, error) { return h.SearchNodes(ctx, "") })
+	switch why := h.NodeObstacle(); {
+	case err != nil:
+		r.Skip(fmt.Sprintf("the nearest node for glimpse pull and instant boot (%v)", err))
+	case why != nil:
+		r.Note("for glimpse pull and instant boot, " + why.Error())
+	case len(nodes) > 1:
+		r.Pass("the nearest nodes for glimpse pull and instant boot")
 	}
 	return r
 }

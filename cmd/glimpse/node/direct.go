@@ -53,6 +53,7 @@ func (n *Node) openDirect() *direct.Service {
 	n.cluster.handle(transport.CallDirect, n.direct.Answer)
 	//mutate:delete TestUntrustedCertificateFailsOneDownload
 	n.inBackground(n.direct.Run)
+	n.inBackground(n.direct.LookUpAddresses)
 	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) { handleCommand(mux, opsapi.DirectRetryPath, n.retryDirect) })
 	n.metrics.reg.MustRegister(collector(func(to samples) {
 		for _, w := range n.direct.Withdrawals() {

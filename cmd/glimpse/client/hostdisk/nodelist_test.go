@@ -61,7 +61,7 @@ func TestHostFindsLateNodeWithoutItsEndpoint(t *testing.T) {
 	t.Cleanup(s.Close)
 	var n Nodes
 	for search, want := range []int{1, 2, 2} {
-		if n.list(t.Context(), s); len(n.nodes) != want {
+		if n.list(t.Context(), s, s.SearchNodes); len(n.nodes) != want {
 			t.Fatalf("after search %d, the host knows %d nodes, want %d", search+1, len(n.nodes), want)
 		}
 		healthy.Store(true)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net/http"
 	"slices"
@@ -77,6 +78,9 @@ const (
 	loginTimeout = 30 * time.Second
 	listInterval = 5 * time.Minute
 	listTimeout  = time.Minute
+	// firstListWait is the time after the start of the first search in which blocks wait for its result. They would otherwise
+	// cross the load balancer.
+	firstListWait = 250 * time.Millisecond
 	// replacedTime is how long the nodes must say that an image has other data before reads fail. A single node can have an
 	// outdated record, and a guest can't recover from a failed read.
 	replacedTime = 15 * time.Second
@@ -88,8 +92,9 @@ const (
 type Nodes struct {
 	// Login opens the session.
 	Login func(context.Context) (*imageapi.Session, error)
-	Zone  string // of this host; "" for the zone of the endpoint
-	Host  string // name of this host in its holds
+	Zone  string       // of this host; "" for the zone that the service names
+	Host  string       // name of this host in its holds
+	Log   *slog.Logger // gets the reason if the host can use no node of its zone; may be nil
 
 	tasks sync.WaitGroup
 
@@ -101,7 +106,10 @@ type Nodes struct {
 	nodes   []*node           // the nearest first
 	listing bool
 	listed  time.Time
-	alone   int // number of the latest searches that have found no node besides the endpoint
+	alone   int // number of the latest searches that have found no node of the zone besides the endpoint
+	// firstList ends after the first search, or after firstListWait. It is nil before this search.
+	firstList context.Context
+	obstacle  string // the last one in the log
 	// replaced has the disks for which all latest answers say that the image has other data.
 	replaced map[Image]refusals
 }
@@ -193,17 +201,67 @@ func (n *Nodes) connect(ctx context.Context) (*imageapi.Session, *node, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now := time.Now()
-	if !n.listing && now.Sub(n.listed) > n.searchInterval() {
-		n.listing = true
-		n.startLocked(listTimeout+avoidTime, func(ctx context.Context) { n.list(ctx, s) })
-	}
+	n.startSearchLocked(s)
 	// A guest can't wait for the end of a delay, so a node that is not ready is better than none.
 	best, _ := imageapi.Choice[*node]{IsSilent: func(n *node) bool { return n.isSilent(now) }}.Among(n.nodes, now)
 	return s, best, nil
 }
 
-// searchInterval is short at first if the host knows only the endpoint. The other nodes may have been too slow, because the
-// host has a slow link. The guests of the host would wait if the endpoint died.
+// startSearchLocked starts a search for nodes if one is due. Only the first one hurries, because blocks wait for it.
+func (n *Nodes) startSearchLocked(s *imageapi.Session) {
+	if n.listing || time.Since(n.listed) <= n.searchInterval() {
+		return
+	}
+	n.listing = true
+	search, done := s.SearchNodes, func() {}
+	if n.firstList == nil {
+		search = s.ListNodes
+		n.firstList, done = context.WithTimeout(context.Background(), firstListWait)
+	}
+	n.startLocked(listTimeout+avoidTime, func(ctx context.Context) {
+		defer done()
+		n.list(ctx, s, search)
+		n.logObstacle(ctx, s.NodeObstacle())
+	})
+}
+
+// awaitFirstList waits for a short time if the host has just started.
+func (n *Nodes) awaitFirstList(ctx context.Context) error {
+	if _, _, err := n.connect(ctx); err != nil {
+		return err
+	}
+	n.mu.Lock()
+	first := n.firstList
+	n.mu.Unlock()
+	select {
+	case <-first.Done():
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// logObstacle logs each change, because the search is repeated for months.
+func (n *Nodes) logObstacle(ctx context.Context, why error) {
+	text := ""
+	if why != nil {
+		text = why.Error()
+	}
+	n.mu.Lock()
+	isNew := text != n.obstacle
+	n.obstacle = text
+	n.mu.Unlock()
+	switch {
+	case !isNew || n.Log == nil || ctx.Err() != nil:
+	case why != nil:
+		n.Log.WarnContext(ctx, "the data does not come from the nearest nodes", "reason", text)
+	default:
+		n.Log.InfoContext(ctx, "the data comes from the nearest nodes again")
+	}
+}
+
+// searchInterval is short at first if the host knows no node of its zone besides the endpoint. The other nodes may have been too
+// slow, because the host has a slow link. The guests of the host would wait if the endpoint died.
 func (n *Nodes) searchInterval() time.Duration {
 	if n.alone == 0 {
 		return listInterval
@@ -252,10 +310,12 @@ func (n *Nodes) finishLogin(ctx context.Context, l *login) {
 }
 
 // list searches for the nodes of the service. Requests use the known ones meanwhile.
-func (n *Nodes) list(ctx context.Context, s *imageapi.Session) {
+func (n *Nodes) list(
+	ctx context.Context, s *imageapi.Session, search func(context.Context, string) ([]imageapi.Node, error),
+) {
 	listing, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	found, err := s.ListNodes(listing, n.Zone)
+	found, err := search(listing, n.Zone)
 	//mutate:false TestHostFindsLateNodeWithoutItsEndpoint
 	if err != nil {
 		found = s.FindLateNodes(ctx, avoidTime)
@@ -264,7 +324,7 @@ func (n *Nodes) list(ctx context.Context, s *imageapi.Session) {
 	defer n.mu.Unlock()
 	n.listing, n.listed = false, time.Now()
 	n.alone++
-	if len(found) > 1 {
+	if len(found) > 1 && s.NodeObstacle() == nil {
 		n.alone = 0
 	}
 	known := map[string]*node{}
@@ -341,6 +401,10 @@ func (n *Nodes) FindDisk(ctx context.Context, sha1 string) (image Image, err err
 
 // ReadBlocks implements Source.
 func (n *Nodes) ReadBlocks(ctx context.Context, image Image, blocks []uint32, link *imageapi.LinkSpeed, each func(uint32, []byte) error) error {
+	//mutate:replace TestFirstBlocksDoNotCrossLoadBalancer n.awaitFirstList(ctx) => ctx.Err()
+	if err := n.awaitFirstList(ctx); err != nil {
+		return err
+	}
 	disk := imageapi.Disk{ImageID: image.ID, Size: image.Size, ETag: image.ETag, Link: link}
 	var failed error // of each, or because of the image
 	err := n.run(ctx, func(s *imageapi.Session, url string, w *wait) error {

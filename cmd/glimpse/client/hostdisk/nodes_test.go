@@ -25,6 +25,7 @@ type fakeNode struct {
 	silent   atomic.Bool
 	token    atomic.Value // refuses other ones, unless it is nil
 	requests atomic.Int32 // for blocks
+	caller   atomic.Value // the fields of this object in the node list
 }
 
 func startNode(t *testing.T, id string, content []byte, others func() string) *fakeNode {
@@ -39,7 +40,8 @@ func (n *fakeNode) handler(id string, content []byte, others func() string) http
 	mux.HandleFunc("GET /healthcheck", func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("X-Glimpse-Node", id) })
 	mux.HandleFunc("GET /glimpse/v1/nodes", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = fmt.Fprintf(w, `{"self":{"id":%q,"zone":"z"},"nodes":[%s]}`, id, others())
+		caller, _ := n.caller.Load().(string)
+		_, _ = fmt.Fprintf(w, `{"self":{"id":%q,"zone":"z"},"nodes":[%s],"caller":{%s}}`, id, others(), caller)
 	})
 	mux.HandleFunc("GET /glimpse/v1/disks/{name}", func(w http.ResponseWriter, r *http.Request) {
 		if n.silent.Load() {

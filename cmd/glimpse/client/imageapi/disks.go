@@ -43,7 +43,8 @@ const disksPath = "/glimpse/v1/disks/"
 func (s *Session) ServesDisks(ctx context.Context, base string) (bool, error) {
 	// All nodes that list the nodes find disks, too. A question for a disk that does not exist would be an error in their log.
 	err := s.callJSON(ctx, request{method: "GET", base: base, path: "/glimpse/v1/nodes"}, http.StatusOK, nil)
-	if err == nil {
+	//mutate:replace TestPolicyThatHidesNodesLeavesEndpoint || isListForbidden(err) =>
+	if err == nil || isListForbidden(err) {
 		return true, nil
 	}
 	if c := CodeOf(err); c == NotFound || c == Usage {

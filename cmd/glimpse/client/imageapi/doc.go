@@ -10,8 +10,8 @@
 // Guarantees:
 //
 //   - A token is sent only to the endpoint that it is for, and to nodes in the endpoint's
-//     node list that identify themselves with the listed id. It is never sent over HTTP if
-//     the endpoint uses HTTPS, and never after a redirect.
+//     node list that identify themselves with the listed id, and with a trusted certificate if they
+//     use HTTPS. It is never sent over HTTP if the endpoint uses HTTPS, and never after a redirect.
 //   - The size of each response of the Image API is limited.
 //   - Each error has a Code, which becomes the exit code of the process.
 package imageapi

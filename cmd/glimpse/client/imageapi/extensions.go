@@ -52,15 +52,21 @@ func describeExtension(u *url.URL) string {
 
 // fetchOptional returns the document of an extension, or an empty answer. It fails only if the service does not answer.
 func (s *Session) fetchOptional(ctx context.Context, name string) (answer, error) {
-	a, err := s.fetch(ctx, request{method: "GET", base: s.Endpoint, path: extensionPrefix + name}, http.StatusOK)
+	a, _, err := s.fetchOrRefusal(ctx, name)
+	return a, err
+}
+
+// fetchOrRefusal is fetchOptional that also returns why the answer is empty.
+func (s *Session) fetchOrRefusal(ctx context.Context, name string) (a answer, refusal, err error) {
+	a, err = s.fetch(ctx, request{method: "GET", base: s.Endpoint, path: extensionPrefix + name}, http.StatusOK)
 	if err == nil {
-		return a, nil
+		return a, nil, nil
 	}
 	if isDropped(err) { // some proxies refuse paths in this way
 		a, err = s.fetch(ctx, request{method: "GET", base: s.Endpoint, path: plainPath}, http.StatusOK)
 	}
 	if a.status != 0 {
-		err = nil
+		return answer{}, err, nil
 	}
-	return answer{}, err
+	return answer{}, nil, err
 }

@@ -155,7 +155,7 @@ func TestNodeURLUsesSchemeOfEndpoint(t *testing.T) {
 		{"http://10.0.0.1:9292", "nonsense", ""},
 	} {
 		s := &Session{Endpoint: c[0]}
-		if got := s.nodeURL(c[1]); got != c[2] {
+		if got := strings.Join(s.nodeURLs(nodeInfo{API: c[1]}), " "); got != c[2] {
 			t.Errorf("%s of %s: %q, want %q", c[1], c[0], got, c[2])
 		}
 	}

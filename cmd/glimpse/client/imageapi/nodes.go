@@ -3,15 +3,9 @@ package imageapi
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"io"
-	"net"
-	"net/http"
-	"net/netip"
-	"net/url"
+	"errors"
+	"fmt"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 )
 
@@ -27,54 +21,160 @@ const (
 	// measureTimeout is the time in which nodes must answer a health check. It is longer if the node list needed more than a
 	// quarter of it: the link is then slow or full.
 	measureTimeout = 2 * time.Second
+	// silenceMemory is the time for which ListNodes does not wait for a silent node again. A command may copy many images.
+	silenceMemory = 5 * time.Minute
+	// siteDistance is a difference of round trips that busy machines in one site don't reach.
+	siteDistance = 10 * time.Millisecond
 )
 
-// ListNodes returns the endpoint and its node list, the nearest first. The default zone is that of the endpoint.
+// candidate is a listed node with the result of its health check.
+type candidate struct {
+	Node
+	info   nodeInfo
+	urls   []string  // the preferred one first
+	err    error     // why the node can't be used
+	silent time.Time // when the node has missed its health check
+}
+
+// ListNodes returns the endpoint and the listed nodes that have proven themselves, the nearest first. The default zone is the
+// one that the service names for this machine, or else that of the endpoint. A user waits for the result, so nodes that
+// accept no connection cost little time.
 func (s *Session) ListNodes(ctx context.Context, zone string) ([]Node, error) {
+	return s.findNodes(ctx, zone, true)
+}
+
+// SearchNodes is ListNodes for work in the background: it gives each node the whole time.
+func (s *Session) SearchNodes(ctx context.Context, zone string) ([]Node, error) {
+	return s.findNodes(ctx, zone, false)
+}
+
+func (s *Session) findNodes(ctx context.Context, zone string, hurries bool) ([]Node, error) {
 	begin := time.Now()
-	t, err := s.fetchNodeList(ctx)
+	t, err := s.fetchNodeList(ctx, zone)
 	if err != nil {
 		return nil, err
 	}
 	timeout := max(measureTimeout, 4*time.Since(begin))
-	zone = cmp.Or(zone, t.Self.Zone)
-	list := []candidate{{Node: Node{URL: s.Endpoint, SameZone: t.Self.Zone == zone}}}
-	for _, n := range t.Nodes {
-		if base := s.nodeURL(n.API); base != "" && n.ID != "" && n.ID != t.Self.ID {
-			list = append(list, candidate{Node{URL: base, SameZone: n.Zone == zone}, n.ID})
-		}
+	isGuess := zone == "" && t.Caller.Zone == "" && t.Caller.Proxied
+	zone = cmp.Or(zone, t.Caller.Zone, t.Self.Zone)
+	list := s.selectCandidates(t, zone)
+	if hurries {
+		s.recallSilence(list)
 	}
-	slices.SortStableFunc(list[1:], func(a, b candidate) int { return compareZone(a.Node, b.Node) })
-	list = list[:min(len(list), maxCandidates)]
-	if len(list) > 1 {
-		s.measureRTTs(ctx, list, timeout)
-		list[0].RTT = cmp.Or(list[0].RTT, timeout) // the endpoint works even if it did not answer the health check
+	endpoint := Node{URL: s.Endpoint}
+	if slices.ContainsFunc(list, func(c candidate) bool { return c.err == nil }) {
+		// The endpoint works even if it did not answer the health check.
+		endpoint.RTT = cmp.Or(s.checkHealth(ctx, list, s.Endpoint, timeout, hurries), timeout)
 	}
-	nodes, omitted := splitCandidates(list)
+	if isGuess {
+		zone = correctZone(list, zone)
+	}
+	for i := range list {
+		list[i].SameZone = list[i].info.Zone == zone
+	}
+	// The endpoint is only a reserve if the client reaches what is behind it.
+	endpoint.SameZone = t.Self.Zone == zone && !slices.ContainsFunc(list, func(c candidate) bool {
+		return c.err == nil && (c.info.ID == t.Self.ID || c.SameZone && t.Caller.Proxied)
+	})
+	nodes, omitted := splitCandidates(append([]candidate{{Node: endpoint}}, list...))
+	obstacle := t.refusal
+	if !endpoint.SameZone || !s.isEndpoint(t.Self) {
+		obstacle = cmp.Or(obstacle, s.findObstacle(list, zone))
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.omitted = omitted
+	s.omitted, s.obstacle = omitted, obstacle
 	return nodes, ctx.Err()
+}
+
+// selectCandidates returns the nodes that are worth a health check, those of the zone first.
+func (s *Session) selectCandidates(t nodeList, zone string) (list []candidate) {
+	listed := slices.DeleteFunc(slices.Clone(t.Nodes), func(n nodeInfo) bool { return n.ID == t.Self.ID })
+	// The address of a single node is often useless, as behind a tunnel or NAT.
+	//mutate:replace TestSingleNodeCostsNoHealthCheck len(listed) > 0 => true
+	if (len(listed) > 0 || t.Caller.Direct) && !s.isEndpoint(t.Self) {
+		listed = slices.Insert(listed, 0, t.Self)
+	}
+	for _, n := range listed {
+		if n.ID != "" {
+			c := candidate{Node: Node{SameZone: n.Zone == zone}, info: n}
+			c.urls, c.err = s.usableURLs(n)
+			list = append(list, c)
+		}
+	}
+	slices.SortStableFunc(list, func(a, b candidate) int {
+		return cmp.Or(compareZone(a.Node, b.Node), cmp.Compare(min(len(b.urls), 1), min(len(a.urls), 1)))
+	})
+	return list[:min(len(list), maxCandidates)]
+}
+
+// recallSilence repeats the failures of the nodes that were silent a short time ago.
+func (s *Session) recallSilence(list []candidate) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, old := range s.omitted {
+		i := slices.IndexFunc(list, func(c candidate) bool { return slices.Equal(c.urls, old.urls) })
+		//mutate:false TestDroppedPacketsCostLittleTimeOnce
+		if i >= 0 && time.Since(old.silent) < silenceMemory {
+			list[i].err, list[i].silent = old.err, old.silent
+		}
+	}
+}
+
+// correctZone returns the zone of the nearest node if the load balancer has chosen a node of a far site.
+func correctZone(list []candidate, zone string) string {
+	usable := slices.DeleteFunc(slices.Clone(list), func(c candidate) bool { return c.err != nil })
+	slices.SortStableFunc(usable, func(a, b candidate) int { return cmp.Compare(a.RTT, b.RTT) })
+	i := slices.IndexFunc(usable, func(c candidate) bool { return c.SameZone })
+	if i >= 0 && usable[i].RTT > 2*usable[0].RTT+siteDistance {
+		return usable[0].info.Zone
+	}
+	return zone
+}
+
+// NodeObstacle returns why the last search has found no usable node in the zone of this machine, with the remedy. It returns
+// nil if it has found one, and for a service that has no other address than the endpoint.
+func (s *Session) NodeObstacle() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.obstacle
+}
+
+func (s *Session) findObstacle(list []candidate, zone string) error {
+	if len(list) == 0 || slices.ContainsFunc(list, func(c candidate) bool { return c.err == nil && c.SameZone }) {
+		return nil
+	}
+	cause := list[0].err
+	switch {
+	case !slices.ContainsFunc(list, func(c candidate) bool { return c.err == nil }):
+		return fmt.Errorf("no node can be used directly, so all data passes %s: %w", s.Endpoint, cause)
+	case !list[0].SameZone:
+		cause = errors.New("the service lists none")
+	}
+	return fmt.Errorf("no node of the zone %q can be used directly: %w", zone, cause)
 }
 
 // FindLateNodes returns the nodes that the last ListNodes has left out and that answer now, the nearest first. In a boot storm,
 // working nodes can miss their health check. The search needs no endpoint, so it also helps after the endpoint has died.
 func (s *Session) FindLateNodes(ctx context.Context, timeout time.Duration) []Node {
 	s.mu.Lock()
-	list := slices.Clone(s.omitted)
+	list := slices.DeleteFunc(slices.Clone(s.omitted), func(c candidate) bool { return len(c.urls) == 0 })
 	s.mu.Unlock()
-	s.measureRTTs(ctx, list, timeout)
+	for i := range list {
+		list[i].err = nil
+	}
+	s.checkHealth(ctx, list, "", timeout, false)
 	nodes, _ := splitCandidates(list)
 	return nodes
 }
 
-// splitCandidates returns the endpoint and the nodes that have passed the health check, the nearest first.
+// splitCandidates returns the usable nodes, the nearest first.
 func splitCandidates(list []candidate) (nodes []Node, omitted []candidate) {
-	for _, n := range list {
-		if n.wantID == "" || n.RTT > 0 {
-			nodes = append(nodes, n.Node)
+	for _, c := range list {
+		if c.err == nil {
+			nodes = append(nodes, c.Node)
 		} else {
-			omitted = append(omitted, n)
+			omitted = append(omitted, c)
 		}
 	}
 	slices.SortStableFunc(nodes, func(a, b Node) int { return cmp.Or(compareZone(a, b), cmp.Compare(a.RTT, b.RTT)) })
@@ -89,80 +189,4 @@ func compareZone(a, b Node) int {
 		return -1
 	}
 	return 1
-}
-
-type nodeList struct {
-	Self  nodeInfo
-	Nodes []nodeInfo
-}
-
-type nodeInfo struct{ ID, Zone, API string }
-
-// fetchNodeList returns the node list of the endpoint, or an empty one if the server does not support this.
-func (s *Session) fetchNodeList(ctx context.Context) (t nodeList, err error) {
-	a, err := s.fetchOptional(ctx, "nodes")
-	if !strings.HasPrefix(a.header.Get("Content-Type"), "application/json") || json.Unmarshal(a.body, &t) != nil {
-		return nodeList{}, err
-	}
-	return t, nil
-}
-
-// nodeURL returns "" for unreachable nodes. The scheme is that of the endpoint, to protect the token.
-func (s *Session) nodeURL(api string) string {
-	host, port, err := net.SplitHostPort(api)
-	if err != nil || host == "" || port == "" {
-		return ""
-	}
-	e, err := url.Parse(s.Endpoint)
-	if err != nil || isLoopback(host) && !isLoopback(e.Hostname()) {
-		return ""
-	}
-	return e.Scheme + "://" + net.JoinHostPort(host, port)
-}
-
-func isLoopback(host string) bool {
-	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && (ip.Unmap().IsLoopback() || ip.Unmap().IsUnspecified())
-}
-
-// candidate is a node with the id that it must identify itself with. Only the endpoint has "", which accepts any id.
-type candidate struct {
-	Node
-	wantID string
-}
-
-// measureRTTs measures without a token. The time stays 0 for nodes that do not answer or have another id.
-func (s *Session) measureRTTs(ctx context.Context, list []candidate, timeout time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	var all sync.WaitGroup
-	for i := range list {
-		all.Go(func() {
-			n := &list[i]
-			for range 3 { // the first request also opens the connection
-				start := time.Now()
-				if !s.isHealthy(ctx, *n) {
-					if ctx.Err() == nil { // otherwise it has answered in time before
-						n.RTT = 0
-					}
-					return
-				}
-				if took := time.Since(start); n.RTT == 0 || took < n.RTT {
-					n.RTT = took
-				}
-			}
-		})
-	}
-	all.Wait()
-}
-
-func (s *Session) isHealthy(ctx context.Context, n candidate) bool {
-	resp, err := s.sendOnce(ctx, request{method: "GET", base: n.URL, path: "/healthcheck"}, "")
-	if err != nil {
-		return false
-	}
-	defer resp.Body.Close()
-	_, err = io.Copy(io.Discard, io.LimitReader(resp.Body, 4<<10))
-	//mutate:replace TestListNodesSkipsNodesWithWrongID n.wantID == "" => true
-	return err == nil && resp.StatusCode == http.StatusOK && (n.wantID == "" || resp.Header.Get("X-Glimpse-Node") == n.wantID)
 }

@@ -2,6 +2,7 @@ package imageapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -16,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"glimpse/backends/httpread"
@@ -25,6 +27,9 @@ import (
 // requestTimeout limits requests that transfer no image data.
 const requestTimeout = time.Minute
 
+// handshakeTimeout limits a TLS handshake.
+const handshakeTimeout = 10 * time.Second
+
 // maxResponse limits the size of a response without image data, in bytes.
 const maxResponse = 16 << 20
 
@@ -33,12 +38,14 @@ type Session struct {
 	Endpoint  string // without a slash at the end
 	ProjectID string // of the token; "" if it has none, or if Keystone was not asked
 	http      *http.Client
+	toNodes   atomic.Pointer[http.Client] // for other servers than the endpoint, from the first health check on
 
 	mu    sync.Mutex
 	token string // "" to send none
 	renew func(ctx context.Context, old string) (string, error)
 	// omitted has the nodes that the last ListNodes has left out, because they failed the health check.
-	omitted []candidate
+	omitted  []candidate
+	obstacle error // see NodeObstacle
 
 	slowNodes sync.Map // has the addresses for which isSlow is true
 }
@@ -52,7 +59,7 @@ func newHTTPClient(secure *tls.Config, open func(ctx context.Context, network, a
 	return &http.Client{
 		Transport: &http.Transport{
 			Proxy: http.ProxyFromEnvironment, OnProxyConnectResponse: httpread.CheckTunnel, DialContext: open,
-			TLSClientConfig: secure, TLSHandshakeTimeout: 10 * time.Second, TLSNextProto: map[string]func(string, *tls.Conn) http.RoundTripper{},
+			TLSClientConfig: secure, TLSHandshakeTimeout: handshakeTimeout, TLSNextProto: map[string]func(string, *tls.Conn) http.RoundTripper{},
 			MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute, ExpectContinueTimeout: 5 * time.Second,
 			// Reads that are longer than the buffer go directly to the memory of the caller.
 			DisableCompression: true, ReadBufferSize: 16 << 10, WriteBufferSize: 256 << 10, MaxResponseHeaderBytes: 64 << 10,
@@ -64,7 +71,10 @@ func newHTTPClient(secure *tls.Config, open func(ctx context.Context, network, a
 }
 
 // Close closes idle connections.
-func (s *Session) Close() { s.http.CloseIdleConnections() }
+func (s *Session) Close() {
+	s.http.CloseIdleConnections()
+	cmp.Or(s.toNodes.Load(), s.http).CloseIdleConnections()
+}
 
 // request describes an HTTP request. The body is json, which is encoded, or the result of newUpload.
 type request struct {
@@ -129,7 +139,11 @@ func (s *Session) sendOnce(ctx context.Context, q request, token string) (*http.
 	if token != "" {
 		r.Header.Set("X-Auth-Token", token)
 	}
-	resp, err := s.http.Do(r)
+	client := s.http
+	if q.base != s.Endpoint {
+		client = cmp.Or(s.toNodes.Load(), client)
+	}
+	resp, err := client.Do(r)
 	if isDropped(err) && strings.HasPrefix(q.path, extensionPrefix) {
 		err = fmt.Errorf("%w at the extension %s", requestCause(ctx, err), r.URL.Path)
 	}

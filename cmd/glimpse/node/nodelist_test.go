@@ -1,0 +1,46 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/client/imageapi"
+)
+
+func TestClientBehindBalancerFindsTLSListenerOfItsZone(t *testing.T) {
+	t.Parallel()
+	c := newClinic(t)
+	const toZoneB = "api.direct_downloads=[{network: 127.0.0.0/8, zone: b}]"
+	a := c.start("a", directMember(toZoneB, "node.zone=a")...)
+	// Its plain port is closed, so the client needs the other address.
+	sets := append(withCertificate(t, "127.0.0.1", year), toZoneB, "node.zone=b", "cluster.advertise.api="+testenv.FreeAddress(t))
+	b := c.start("b", directMember(sets...)...)
+	endpoint, ca := c.balance(forwardedAs("http"), a), b.config.Listen.TLS.Cert
+	nearest := func(endpoint string) string {
+		file := writeTestFile(t, t.TempDir(), "nova.conf", "[glance]\nendpoint_override = "+endpoint+"\ncafile = "+ca)
+		all, err := imageapi.OpenEachAsNova(t.Context(), file)
+		testkit.Must(t, err)
+		defer all[0].Close()
+		nodes, err := all[0].SearchNodes(t.Context(), "")
+		testkit.Must(t, err)
+		return nodes[0].URL
+	}
+	testkit.Eventually(t, func() (bool, string) {
+		got := nearest(endpoint)
+		return got == "https://"+b.config.Listen.TLS.Address, got
+	})
+	if got := nearest(a.user().url); got != a.user().url {
+		t.Errorf("the endpoint is a node, but the client leaves its zone for %s", got)
+	}
+	testkit.Eventually(t, func() (bool, string) {
+		tested := fmt.Sprint(c.asNova(endpoint, "cafile = "+ca).Tested)
+		return strings.Contains(tested, "the nearest nodes"), tested
+	})
+	testkit.Eventually(t, func() (bool, string) {
+		notes := fmt.Sprint(c.asNova(endpoint).Notes)
+		return strings.Contains(notes, `no node of the zone "b" can be used directly`), notes
+	})
+}
