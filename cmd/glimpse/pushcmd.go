@@ -123,6 +123,7 @@ func (c pushCmd) Run(ctx context.Context, in *os.File, out io.Writer) error {
 		}
 		p.BeginStep = func(verb string, total int64) { endStep(); b = c.progressBar(total, verb) }
 		p.Progress = func(n int64) { _ = b.Add64(n) }
+		p.Warn = func(text string) { c.printStatus("%s", text) }
 		start := time.Now()
 		result, err := p.Do(ctx)
 		endStep()

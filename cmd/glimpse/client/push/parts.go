@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/pause"
 
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
@@ -17,6 +18,12 @@ import (
 
 // endTimeout is the time in which the first request must end after a refused part. Tests shorten it.
 var endTimeout = 5 * time.Second
+
+// requeueTimeout is the time in which a node must notice that the client has given up an upload in parts.
+const requeueTimeout = 20 * time.Second
+
+var errPartsSpread = imageapi.Errorf(imageapi.Unreachable,
+	"the parts of the file did not reach the same node; use --streams 1")
 
 // partsUpload sends a file over several connections to one node; see proxy/PROTOCOLS.md.
 type partsUpload struct {
@@ -36,6 +43,28 @@ type partsUpload struct {
 // sendsParts reports whether the file is sent in parts.
 func (c Config) sendsParts() bool {
 	return c.Streams > 1 && c.File != nil && c.Size > imageapi.UploadPartSize && len(c.Stores) == 0
+}
+
+// findNodeForParts returns the nearest address at which all parts reach the same node. Only the endpoint can be a load
+// balancer: the other nodes have identified themselves. Without ok, the file needs an ordinary upload.
+func (c Config) findNodeForParts(ctx context.Context) (_ imageapi.Node, ok bool) {
+	if !c.sendsParts() {
+		return imageapi.Node{}, false
+	}
+	for _, n := range c.Nodes {
+		if n.URL != c.Session.Endpoint || !c.Session.SpreadsRequests(ctx, c.Streams+1) {
+			return n, true
+		}
+	}
+	c.warn("--streams has no effect: the load balancer spreads requests over several nodes, " +
+		"and this machine reaches no node directly")
+	return imageapi.Node{}, false
+}
+
+func (c Config) warn(text string) {
+	if c.Warn != nil {
+		c.Warn(text)
+	}
 }
 
 // uploadParts uploads the file.
@@ -81,11 +110,27 @@ func (c Config) uploadParts(ctx context.Context, id string, n imageapi.Node) (*p
 
 // acceptsPlainUpload reports whether the upload in parts has failed with err, and an ordinary upload may follow.
 func (c Config) acceptsPlainUpload(ctx context.Context, id string, err error) bool {
+	if errors.Is(err, errPartsSpread) {
+		c.warn("the parts of the file did not reach the same node, so the upload begins again with one connection")
+		return c.awaitQueued(ctx, id)
+	}
 	if !imageapi.MayLackExtension(err) {
 		return false
 	}
 	m, err := c.Session.ShowImage(ctx, id)
 	return err == nil && m.Status == "queued"
+}
+
+// awaitQueued reports whether the image accepts data again after an upload that the client has cancelled.
+func (c Config) awaitQueued(ctx context.Context, id string) bool {
+	ctx, cancel := context.WithTimeout(ctx, requeueTimeout)
+	defer cancel()
+	for {
+		m, err := c.Session.ShowImage(ctx, id)
+		if err != nil || m.Status != "saving" || pause.For(ctx, firstRetryDelay) != nil {
+			return err == nil && m.Status == "queued"
+		}
+	}
 }
 
 func (u *partsUpload) isComplete() bool {
@@ -136,7 +181,7 @@ func (u *partsUpload) awaitEnd(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-end.C:
-		return imageapi.Errorf(imageapi.Unreachable, "the parts of the file did not reach the same node; use --streams 1")
+		return errPartsSpread
 	}
 }
 

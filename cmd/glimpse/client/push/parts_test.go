@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"net/http/httptest"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -113,13 +114,64 @@ func TestPushSendsOneRequestAfterPartsWereRefused(t *testing.T) {
 		w.WriteHeader(http.StatusConflict)
 		return true
 	}
+	s.show = func(w http.ResponseWriter, _ *http.Request, try int) bool {
+		if try == 1 { // the node has not yet noticed the end of the first request
+			fmt.Fprint(w, `{"id": "own", "status": "saving"}`)
+		}
+		return try == 1
+	}
 	p, data, progress := s.newPartsPush(t)
+	p.Attributes = map[string]any{"id": "own"}
 	m, _, err := p.Run(t.Context())
 	if err != nil || !bytes.Equal(s.data[m.ID], data) || progress.Load() != int64(len(data)) {
 		t.Errorf("%v, %d bytes stored, progress %d", err, len(s.data[m.ID]), progress.Load())
 	}
-	if left := s.remainingImages(); len(s.created) != 2 || len(left) != 1 || s.calls[1] != 1 {
+	if left := s.remainingImages(); len(s.created) != 1 || len(left) != 1 || s.calls[1] != 1 {
 		t.Errorf("created %v, remaining %v, %d ordinary uploads", s.created, left, s.calls[1])
+	}
+}
+
+// The load balancer sends each request to the node with the fewest open requests. The second node has other clients.
+func TestPartsGoOnlyToAddressOfOneNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		otherClients       int64
+		reachesNode, parts bool
+	}{
+		"idle nodes":          {0, false, false},
+		"one busy node":       {4, false, false},
+		"always the same one": {1000, false, true},
+		"reachable node":      {0, true, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newService(t, nil, func(b []byte) []byte { return b })
+			var open atomic.Int64
+			s.Config.Handler.(*http.ServeMux).HandleFunc("/healthcheck", func(w http.ResponseWriter, r *http.Request) {
+				w.Header().Set("X-Glimpse-Node", fmt.Sprint(open.Add(1) > c.otherClients+1))
+				defer open.Add(-1)
+				_, _ = io.Copy(io.Discard, r.Body)
+			})
+			node := httptest.NewServer(s.Config.Handler)
+			defer node.Close()
+			s.part = func(_ http.ResponseWriter, r *http.Request, _ string, _ int) bool {
+				if c.reachesNode != ("http://"+r.Host == node.URL) {
+					t.Errorf("a part went to %s", r.Host)
+				}
+				return false
+			}
+			p, data, _ := s.newPartsPush(t)
+			if c.reachesNode {
+				p.Nodes = append(p.Nodes, imageapi.Node{URL: node.URL})
+			}
+			warned := false
+			p.Warn = func(string) { warned = true }
+			m, _, err := p.Run(t.Context())
+			if err != nil || !bytes.Equal(s.data[m.ID], data) || len(s.created) != 1 {
+				t.Fatalf("%v, created %v", err, s.created)
+			}
+			if c.parts != (len(s.tries) > 0) || c.parts != (s.calls[1] == 0) || c.parts == warned {
+				t.Errorf("parts %v, %d ordinary uploads, warning: %v", s.tries, s.calls[1], warned)
+			}
+		})
 	}
 }
 

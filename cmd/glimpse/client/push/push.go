@@ -23,6 +23,7 @@ type Config struct {
 	Streams      int             // parallel connections for a File, if the node supports them
 	StallTimeout time.Duration   // maximum time without any data sent
 	Progress     func(bytes int64)
+	Warn         func(text string) // learns why Streams has no effect; may be nil
 
 	// The data comes from URL, which the service itself reads, else from File, else from Stream.
 	URL    string
@@ -164,8 +165,8 @@ var ErrTokenExpired = imageapi.Errorf(imageapi.NotAllowed, "the token expired du
 
 // uploadOnce sends the data to a node and checks the result.
 func (c Config) uploadOnce(ctx context.Context, id string, n imageapi.Node) (m imageapi.Image, hashAlgo string, err error) {
-	if c.sendsParts() {
-		u, err := c.uploadParts(ctx, id, n)
+	if target, ok := c.findNodeForParts(ctx); ok {
+		u, err := c.uploadParts(ctx, id, target)
 		if !c.acceptsPlainUpload(ctx, id, err) {
 			return c.finishUpload(ctx, id, "active", err, u.sent, u.digest)
 		}
