@@ -89,6 +89,10 @@ func getLink(r *request) error {
 			return err
 		}
 	}
+	r.http.Response.Header.Set(linkAddressHeader, "request")
+	if r.server.cfg.PublicEndpoint != "" {
+		r.http.Response.Header.Set(linkAddressHeader, "configured")
+	}
 	if !isShort {
 		return r.respondLink(m, g, "", r.publicEndpoint()+linkTarget(options, m, g))
 	}

@@ -168,7 +168,7 @@ func readFromUpstream(r *request) error {
 	r.copyHeaders(resp.Header)
 	body := resp.Body
 	if listsVersions {
-		body = r.server.cfg.Upstream.ReplaceLinks(body, r.publicEndpoint())
+		body = r.replaceUpstreamLinks(body)
 	}
 	r.http.Response.SetBodyRaw(body)
 	return nil

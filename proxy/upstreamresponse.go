@@ -52,8 +52,8 @@ func (r *request) respondUpstream(ctx context.Context, resp *http.Response, shor
 		switch {
 		case len(b.segments) > 1:
 			out.SetBodyStream(b, b.size)
-		case len(b.segments) == 1 && listsVersions:
-			out.SetBodyRaw(r.server.cfg.Upstream.ReplaceLinks(b.segments[0], r.publicEndpoint()))
+		case len(b.segments) == 1 && (listsVersions || strings.HasSuffix(path, "/tempurl")):
+			out.SetBodyRaw(r.replaceUpstreamLinks(b.segments[0]))
 		case len(b.segments) == 1:
 			out.SetBodyRaw(b.segments[0])
 		}
@@ -83,7 +83,10 @@ func (r *request) copyHead(resp *http.Response) {
 	upstream.RemoveHopHeaders(resp.Header)
 	r.copyHeaders(resp.Header)
 	if to := resp.Header.Get("Location"); to != "" {
-		r.http.Response.Header.Set("Location", string(r.server.cfg.Upstream.ReplaceLinks([]byte(to), r.publicEndpoint())))
+		r.http.Response.Header.Set("Location", string(r.replaceUpstreamLinks([]byte(to))))
+	}
+	if resp.Header.Get(linkAddressHeader) != "" && r.server.cfg.PublicEndpoint != "" {
+		r.http.Response.Header.Set(linkAddressHeader, "configured")
 	}
 }
 

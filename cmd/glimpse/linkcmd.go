@@ -41,6 +41,10 @@ func (c imageLinkCmd) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		c.printStatus("everybody who has this link can download the image until %s", link.Expires.Local().Format("2006-01-02 15:04:05 MST"))
+		if link.IsDoubtful {
+			c.printStatus("the link does not begin with %s; if it does not work, set api.public_endpoint on the nodes",
+				s.Endpoint)
+		}
 		_, err = fmt.Fprintln(out, link.URL)
 		return err
 	})

@@ -265,13 +265,13 @@ func (s *Service) probe() {
 	}
 }
 
-// ReplaceLinks replaces absolute links to the upstream service by links to another endpoint. A link with another
-// scheme has that of the client: the upstream service trusts X-Forwarded-Proto.
+// ReplaceLinks replaces absolute links to the upstream service by links to another endpoint. If a service
+// without TLS answers with https, the client has used TLS: the upstream service trusts X-Forwarded-Proto.
 func (s *Service) ReplaceLinks(text []byte, endpoint string) []byte {
 	_, address, _ := strings.Cut(endpoint, "://")
 	return s.links.ReplaceAllFunc(text, func(link []byte) []byte {
 		endpoint, end := endpoint, ""
-		if scheme, _, _ := strings.Cut(string(link), "://"); scheme != s.base.Scheme {
+		if scheme, _, _ := strings.Cut(string(link), "://"); scheme == "https" && s.base.Scheme == "http" {
 			endpoint = scheme + "://" + address
 		}
 		if i := bytes.LastIndexAny(link, `/"`); i == len(link)-1 {

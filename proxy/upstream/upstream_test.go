@@ -352,6 +352,10 @@ func TestLinksLeadToNode(t *testing.T) {
 			t.Errorf("%s becomes %s", text, got)
 		}
 	}
+	// The Glance does not know that its own load balancer has TLS.
+	if got := string(s.ReplaceLinks([]byte("http://cloud.example.org/v2/"), "https://n")); got != "https://n/v2/" {
+		t.Errorf("a node with TLS: %s", got)
+	}
 	// A load balancer in front of the node has TLS, and the Glance trusts its X-Forwarded-Proto.
 	behind, err := New(Config{URL: "http://10.0.0.11:9292", Transport: &http.Transport{}})
 	testkit.Must(t, err)

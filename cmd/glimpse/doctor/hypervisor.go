@@ -63,7 +63,8 @@ func step[R any](ctx context.Context, fn func(context.Context) (R, error)) (R, e
 func examineEndpoint(ctx context.Context, s *imageapi.Session) (r Report) {
 	defer s.Close()
 	h := &hypervisor{Session: s}
-	for _, one := range each([]func(context.Context) Report{h.examine, h.checkCertificate}, func(try func(context.Context) Report) Report {
+	checks := []func(context.Context) Report{h.examine, h.checkCertificate, h.checkAnsweredURLs}
+	for _, one := range each(checks, func(try func(context.Context) Report) Report {
 		return try(ctx)
 	}) {
 		r.Merge(one)

@@ -2,6 +2,7 @@ package imageapi
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -9,10 +10,17 @@ import (
 	"time"
 )
 
+const (
+	linkPrefix   = extensionPrefix + "links/"
+	maxShortLink = 255 // characters; also in package proxy/links
+)
+
 // Link downloads an image without a token.
 type Link struct {
 	URL     string    `json:"temp_url"`
 	Expires time.Time `json:"expires_at"`
+	// IsDoubtful is true if a node of an earlier version has probably not known its address. See MissesEndpoint.
+	IsDoubtful bool `json:"-"`
 }
 
 // LinkOptions describe a new link.
@@ -31,11 +39,47 @@ func (s *Session) MakeLink(ctx context.Context, id string, o LinkOptions) (l Lin
 		query.Set("expires_in", strconv.FormatInt(int64(o.Lifetime/time.Second), 10))
 	}
 	q := request{method: http.MethodGet, base: s.Endpoint, path: "/glimpse/v1/images/" + url.PathEscape(id) + "/link?" + query.Encode()}
-	if err = s.callJSON(ctx, q, http.StatusOK, &l); err == nil && l.URL == "" {
-		err = Errorf(Unreachable, "the answer of the Image service contains no link")
+	a, err := s.fetch(ctx, q, http.StatusOK)
+	if err != nil {
+		return l, err
 	}
-	if err == nil && o.Short && strings.Contains(l.URL, "?") {
-		err = Errorf(Usage, "short links need Glimpse 0.6.0 or later on all nodes")
+	if json.Unmarshal(a.body, &l) != nil || l.URL == "" {
+		return l, Errorf(Unreachable, "the answer of the Image service contains no link")
 	}
-	return l, err
+	if o.Short && strings.Contains(l.URL, "?") {
+		return l, Errorf(Usage, "short links need Glimpse 0.6.0 or later on all nodes")
+	}
+	address, rest, _ := strings.Cut(l.URL, linkPrefix)
+	switch a.header.Get("X-Glimpse-Link-Address") {
+	case "request": // the node sees only what the proxies have left of the endpoint
+		l.URL = s.Endpoint + linkPrefix + rest
+	case "":
+		l.IsDoubtful = s.MissesEndpoint(address)
+	}
+	if o.Short && len(l.URL) > maxShortLink {
+		return l, Errorf(Failed, "the link would have %d characters instead of at most %d; use a shorter endpoint",
+			len(l.URL), maxShortLink)
+	}
+	return l, nil
+}
+
+// MissesEndpoint reports whether an address in an answer lacks the TLS or the path of the endpoint. A server behind a
+// proxy answers so if it does not know its public address.
+func (s *Session) MissesEndpoint(address string) bool {
+	own, errOwn := url.Parse(s.Endpoint)
+	named, err := url.Parse(address)
+	return errOwn == nil && err == nil &&
+		(own.Scheme == "https" && named.Scheme == "http" || own.Host == named.Host && own.Path != "" && named.Path == "")
+}
+
+// FindAnsweredAddress returns the address with which the URLs in the answers of the service begin, or "".
+func (s *Session) FindAnsweredAddress(ctx context.Context) (string, error) {
+	var list struct {
+		Versions []struct{ Links []struct{ Href string } }
+	}
+	err := s.callJSON(ctx, request{method: http.MethodGet, base: s.Endpoint, path: "/versions"}, http.StatusOK, &list)
+	if err != nil || len(list.Versions) == 0 || len(list.Versions[0].Links) == 0 {
+		return "", err
+	}
+	return strings.TrimSuffix(list.Versions[0].Links[0].Href, "/v2/"), nil
 }

@@ -1,0 +1,91 @@
+package proxy
+
+import (
+	"bytes"
+	"regexp"
+	"strings"
+
+	"glimpse/proxy/direct"
+)
+
+// endpointParts match the parts of an address that a proxy may announce. Other text could change links and headers.
+var endpointParts = map[string]*regexp.Regexp{
+	"proto":  regexp.MustCompile(`^https?$`),
+	"host":   regexp.MustCompile(`^[A-Za-z0-9._:\[\]-]{1,255}$`),
+	"prefix": regexp.MustCompile(`^(/[A-Za-z0-9._~-]{1,100}){1,10}/?$`),
+}
+
+// publicEndpoint returns the address of this service for absolute links.
+func (r *request) publicEndpoint() string {
+	if e := r.server.cfg.PublicEndpoint; e != "" {
+		return strings.TrimRight(e, "/")
+	}
+	scheme, host, prefix := "http", string(r.http.Host()), ""
+	if r.http.IsTLS() {
+		scheme = "https"
+	}
+	if r.server.cfg.EnableProxyHeadersParsing {
+		forwarded := r.forwardedValues()
+		for name, to := range map[string]*string{"proto": &scheme, "host": &host, "prefix": &prefix} {
+			if v := forwarded[name]; endpointParts[name].MatchString(v) {
+				*to = v
+			}
+		}
+	} else if r.hasHostFromTrustedProxy() {
+		if r.clientScheme() == direct.HTTPS {
+			scheme = "https"
+		}
+		if v := r.header("X-Forwarded-Prefix"); endpointParts["prefix"].MatchString(v) {
+			prefix = v
+		}
+	}
+	return scheme + "://" + host + strings.TrimRight(prefix, "/")
+}
+
+// hasHostFromTrustedProxy reports whether a trusted proxy has passed on the host of its client. If the proxy names this
+// node instead, the scheme and the prefix of the client don't fit the host.
+func (r *request) hasHostFromTrustedProxy() bool {
+	proxy, _ := remoteAddr(r.http)
+	return r.server.isTrustedProxy(proxy) && string(r.http.Host()) != r.http.LocalAddr().String()
+}
+
+// forwardedValues returns the original proto, host and prefix, as the proxy in front of this node announces them. As
+// in Glance, Forwarded (RFC 7239) takes precedence over X-Forwarded-Proto and X-Forwarded-Host.
+func (r *request) forwardedValues() map[string]string {
+	values := map[string]string{"prefix": r.header("X-Forwarded-Prefix")}
+	first, _, _ := strings.Cut(r.header("Forwarded"), ",")
+	if first == "" {
+		values["proto"], values["host"] = r.header("X-Forwarded-Proto"), r.header("X-Forwarded-Host")
+		return values
+	}
+	for _, pair := range strings.Split(first, ";") {
+		name, value, _ := strings.Cut(pair, "=")
+		if name = strings.ToLower(strings.TrimSpace(name)); name == "proto" || name == "host" {
+			values[name] = strings.Trim(strings.TrimSpace(value), `"`)
+		}
+	}
+	return values
+}
+
+// linkAddressHeader tells the maker of a link where its address comes from: "configured" or "request". In the second
+// case, the client knows the address better, because proxies can change the scheme, the host and the path.
+const linkAddressHeader = "X-Glimpse-Link-Address"
+
+// answeredLink matches a link of an Image service to itself, with any address: in a document, or in Location. The
+// groups are the texts before and after the address.
+var answeredLink = regexp.MustCompile(`(^|"(?:href|temp_url)": ?")https?://[^"]*?` +
+	`(/v2/(?:"|$|images/[^/]+$|tasks/|metadefs/)|` + linkPrefix + `)`)
+
+// replaceUpstreamLinks lets the links in a response of the upstream service lead to this node.
+func (r *request) replaceUpstreamLinks(text []byte) []byte {
+	endpoint := r.publicEndpoint()
+	text = r.server.cfg.Upstream.ReplaceLinks(text, endpoint)
+	if r.server.cfg.PublicEndpoint != "" { // the upstream service may have its own public address
+		return answeredLink.ReplaceAll(text, []byte("${1}"+strings.ReplaceAll(endpoint, "$", "$$")+"${2}"))
+	}
+	prefix := strings.TrimRight(r.header("X-Forwarded-Prefix"), "/")
+	if strings.HasSuffix(endpoint, prefix) { // the upstream service may have added the prefix too
+		return bytes.ReplaceAll(text, []byte(endpoint+prefix+"/"), []byte(endpoint+"/"))
+	}
+	return text
+}
