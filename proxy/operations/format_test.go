@@ -47,6 +47,10 @@ func TestContentIsCheckedWhateverFormatIsDeclared(t *testing.T) {
 		{"disk", "raw", "bare", 4096, 4096},
 		{"disk", "ami", "bare", refused, 0},
 		{"no-table", "raw", "bare", refused, refused},
+		{"no-table", "aki", "bare", refused, 0},
+		{"no-table", "ari", "bare", refused, 0},
+		{"no-table", "ami", "bare", refused, refused},
+		{"backed", "aki", "bare", refused, refused},
 		{"two-formats", "raw", "bare", refused, 0},
 	} {
 		for _, strict := range []bool{true, false} {

@@ -160,6 +160,11 @@ func (s *Service) checkFormat(m image.Image, r inspect.Result, size int64) (virt
 			return nil, image.Errorf(image.Unsupported, "Image content does not match disk_format: %w", err)
 		}
 		s.cfg.Log.Warn("accepted an image whose content does not match its disk_format", "image", m.ID, "error", err)
+		// An x86 kernel has the signature of a partition table, but no valid table.
+		//mutate:replace TestContentIsCheckedWhateverFormatIsDeclared r.Format == "gpt" && =>
+		if r.Format == "gpt" && (*m.DiskFormat == "aki" || *m.DiskFormat == "ari") {
+			return nil, nil
+		}
 	}
 	//mutate:replace TestContentIsCheckedWhateverFormatIsDeclared err != nil => err != nil && *m.DiskFormat != "raw"
 	if err := r.CheckSafety(s.cfg.IgnoredGPTChecks); err != nil {
