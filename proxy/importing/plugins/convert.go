@@ -26,8 +26,12 @@ func (p *Pipeline) convert(ctx context.Context, d Data, _ []string) (Data, error
 		d.Body = newRawBody(d.Body)
 		return d, nil
 	}
-	if format == p.config.ConvertTo || format == "iso" {
-		return d, nil // the upload checks that the data has this format
+	if format == p.config.ConvertTo { // the upload checks that the data has this format
+		d.Body = wholeBody{inspect.WholeReader(d.Body), d.Body}
+		return d, nil
+	}
+	if format == "iso" {
+		return d, nil
 	}
 	defer d.Body.Close()
 	d.Body = d.takeExpectation()
@@ -41,11 +45,14 @@ func (p *Pipeline) convert(ctx context.Context, d Data, _ []string) (Data, error
 		return Data{}, err
 	}
 	defer in.Close()
-	found, err := p.spool(watched, in.file, d.Body)
+	found, size, err := p.spool(watched, in.file, d.Body)
 	if err != nil {
 		return Data{}, err
 	}
 	if err := p.checkContent(found, format); err != nil {
+		return Data{}, err
+	}
+	if err := p.checkWhole(watched, in.file, size); err != nil {
 		return Data{}, err
 	}
 	out, err := p.newWorkFile(ctx)
@@ -96,7 +103,7 @@ func (p *Pipeline) checkSize(n int64) error {
 var zeros [64 << 10]byte
 
 // spool writes the data to a file and inspects it. It leaves holes for zeros.
-func (p *Pipeline) spool(ctx context.Context, f *os.File, body io.Reader) (inspect.Result, error) {
+func (p *Pipeline) spool(ctx context.Context, f *os.File, body io.Reader) (inspect.Result, int64, error) {
 	found, size, buffer := inspect.New(), int64(0), make([]byte, 1<<20)
 	for {
 		n, err := fill(body, buffer)
@@ -107,26 +114,26 @@ func (p *Pipeline) spool(ctx context.Context, f *os.File, body io.Reader) (inspe
 				continue
 			}
 			if err := p.folder.WriteAt(ctx, f, part, size+int64(at)); err != nil {
-				return inspect.Result{}, p.fileError(ctx, err)
+				return inspect.Result{}, 0, p.fileError(ctx, err)
 			}
 		}
 		size += int64(n)
 		if e := p.checkSize(size); e != nil {
-			return inspect.Result{}, e
+			return inspect.Result{}, 0, e
 		}
 		switch {
 		case ctx.Err() != nil:
-			return inspect.Result{}, context.Cause(ctx)
+			return inspect.Result{}, 0, context.Cause(ctx)
 		case err == nil:
 			continue
 		//mutate:replace TestIncompleteSourceIsNotConverted err != io.EOF => !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF)
 		case err != io.EOF: //nolint:errorlint // an error that wraps it is no end
-			return inspect.Result{}, err
+			return inspect.Result{}, 0, err
 		}
 		if err := p.folder.DoLong(ctx, func() error { return f.Truncate(size) }, nil); err != nil {
-			return inspect.Result{}, p.fileError(ctx, err)
+			return inspect.Result{}, 0, p.fileError(ctx, err)
 		}
-		return found.Finish(), nil
+		return found.Finish(), size, nil
 	}
 }
 

@@ -215,3 +215,31 @@ func TestSilentFolderEndsConversion(t *testing.T) {
 		folder.Heal()
 	}
 }
+
+func TestPartOfDiskIsNotConverted(t *testing.T) {
+	testenv.Need(t, "qemu-img", "prlimit")
+	cut := func(format string, options ...string) []byte {
+		b := disk(t, compressible(1<<20), qemuFormats[format], options...)
+		return b[:len(b)-100_000]
+	}
+	child := disk(t, sparseDisk(), "vpc")
+	child[63] = 4
+	for _, c := range []struct {
+		file               []byte
+		format, to, reason string
+	}{
+		{cut("qcow2"), "qcow2", "raw", "is cut off"},
+		{cut("qcow2", "-c"), "qcow2", "raw", "is cut off"},
+		{cut("qcow2"), "qcow2", "qcow2", "is cut off"},
+		{cut("vdi"), "vdi", "raw", "is cut off"},
+		{cut("vmdk"), "vmdk", "raw", "is cut off"},
+		{child, "vhd", "raw", "Merge the chain"},
+		{nil, "raw", "qcow2", "is empty"},
+	} {
+		p := newPipeline(t, Config{Plugins: []string{Conversion}, ConvertTo: c.to, WorkDir: t.TempDir()})
+		_, _, err := apply(t, p, bytes.NewReader(c.file), c.format, "bare")
+		if image.KindOf(err) != image.Invalid || !strings.Contains(err.Error(), c.reason) {
+			t.Errorf("%s to %s: %v, want %q", c.format, c.to, err, c.reason)
+		}
+	}
+}

@@ -14,5 +14,6 @@
 //     only with the format that the checks have seen. It has limits for CPU time, memory and the
 //     size of its output. No name comes from the user: the files have no names at all, so a crash
 //     leaves nothing behind.
+//   - The conversion refuses a file that needs a parent or is cut off. qemu-img would fill the gaps with zeros.
 //   - Errors that concern the user's data are of the type image.Error.
 package plugins

@@ -15,5 +15,8 @@
 // Not inspected: the second copy of a VHDX region table, the content of the disk, and ranges
 // that lie before the place that points to them. Usual writers make no such files.
 //
+// CheckWhole and WholeReader answer another question, which OpenStack does not ask: whether a file
+// holds its whole disk. They follow the tables of the file. maxTable and maxTables bound their memory.
+//
 // An Inspector must be used by one goroutine at a time.
 package inspect

@@ -1,0 +1,43 @@
+package plugins
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+
+	"glimpse/proxy/operations/inspect"
+	"glimpse/registry/image"
+)
+
+// checkWhole returns an error if a work file holds only a part of its disk.
+func (p *Pipeline) checkWhole(ctx context.Context, f *os.File, size int64) error {
+	if size == 0 { // the result would have a size, and look like a disk
+		return image.Errorf(image.Invalid, "The file is empty.")
+	}
+	return explainPartial(inspect.CheckWhole(size, func(b []byte, off int64) error {
+		if err := p.folder.ReadAt(ctx, f, b, off); err != nil {
+			return p.fileError(ctx, err)
+		}
+		return nil
+	}))
+}
+
+// wholeBody reads from an inspect.WholeReader, for a file that needs no conversion.
+type wholeBody struct {
+	from io.Reader
+	io.Closer
+}
+
+func (b wholeBody) Read(p []byte) (int, error) {
+	n, err := b.from.Read(p)
+	return n, explainPartial(err)
+}
+
+func explainPartial(err error) error {
+	//mutate:false TestPartOfDiskIsNotConverted
+	if partial, ok := errors.AsType[inspect.PartialError](err); ok {
+		return image.Errorf(image.Invalid, "%s.", partial)
+	}
+	return err
+}

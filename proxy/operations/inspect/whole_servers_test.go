@@ -1,0 +1,36 @@
+//go:build servers
+
+package inspect
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testenv"
+	"glimpse/bench/testkit"
+)
+
+func TestOnlyCutFilesOfQemuArePartial(t *testing.T) {
+	testenv.Need(t, "qemu-img")
+	dir := t.TempDir()
+	// The disk ends within a cluster, and has a hole.
+	data := put([]byte(strings.Repeat("some data ", 100_000)), 2<<20, strings.Repeat("more", 3*sector))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "raw"), data, 0o600))
+	for options, isAlsoCut := range map[string]bool{
+		"qcow2": true, "qcow2 -o compat=0.10": true, "qcow2 -o cluster_size=512": true, "qcow2 -o cluster_size=2M": true,
+		"qcow2 -o preallocation=metadata": true, "qcow2 -o preallocation=full": false, "qcow2 -c": false,
+		"qcow2 -c -o compression_type=zstd,cluster_size=4k": false, "qcow2 -o extended_l2=on": false,
+		"vdi": true, "vdi -o static=on": true, "vmdk": true, "vmdk -o zeroed_grain=on": true,
+		"vmdk -o subformat=streamOptimized": false, "vpc": false, "vhdx -o block_size=1M": false,
+	} {
+		qemu(t, dir, strings.Fields("convert -f raw -O "+options+" raw out")...)
+		file, err := os.ReadFile(filepath.Join(dir, "out"))
+		testkit.Must(t, err)
+		expectWhole(t, options, file, "")
+		if isAlsoCut {
+			expectWhole(t, options+", cut", file[:len(file)/2], "is cut off")
+		}
+	}
+}
