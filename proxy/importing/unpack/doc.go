@@ -8,6 +8,7 @@
 // Guarantees:
 //   - A Disk ends with io.EOF only if its source did, if all archives are complete and have correct checksums, and if they
 //     contain no second disk. So a refusal can come after the last byte of the disk.
+//   - The same holds for the hash of the disk in the manifest of an OVA.
 //   - Kernels and ramdisks stay as they are. Boot loaders and kernels unpack these files themselves.
 //   - Other files, such as scripts, are refused only if they are sure mistakes (mistakes.go). For a root file system, see
 //     ErrOtherFile.

@@ -5,6 +5,7 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 	"path"
 	"slices"
@@ -73,6 +74,7 @@ type listing struct {
 	reader   memberReader
 	members  []member
 	n        int64
+	sums     []hash.Hash // of the member that the caller gets
 }
 
 // errOtherMember is the cause if a second pass would find the disk.
@@ -84,6 +86,7 @@ func (u *unpacker) openMembers(f file, k kind, depth int, takesAny bool) file {
 	l.reader = k.list(l.archive)
 	m, err := l.readUntil(l.isLikely)
 	if err == nil { // the listing has counted the bytes already
+		l.hashMember(&m)
 		m.rest = &layer{unpacker: u, kind: k.name, content: m.rest, n: new(int64), finish: func() error {
 			_, err := l.finish(m.index)
 			return err
@@ -181,9 +184,15 @@ func (l *listing) confirm(read int) (member, error) {
 	}
 	l.members = slices.DeleteFunc(l.members, func(m member) bool { return slices.Contains(l.reader.links(), m.path) })
 	m, err := l.choose()
-	//mutate:true TestDiskAfterAnotherLargeFileNeedsSecondPass
-	if err != nil || m.index == read || read < 0 && m.isSmall() {
+	if err != nil {
 		return m, err
+	}
+	//mutate:true TestDiskAfterAnotherLargeFileNeedsSecondPass
+	if m.index == read || read < 0 && m.isSmall() {
+		if read < 0 {
+			l.hashMember(&m)
+		}
+		return m, l.checkManifest(m)
 	}
 	if l.chosen != nil {
 		l.chosen[l.depth] = m.index
