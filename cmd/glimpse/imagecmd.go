@@ -76,11 +76,24 @@ func (c imageRestore) Run(ctx context.Context, out io.Writer) error {
 			m, err := restoreImage(ctx, db, what)
 			if err == nil {
 				fmt.Fprintln(out, "restored", m.ID)
+				warnOfDeletedKeys(m)
 			}
 			errs = append(errs, err)
 		}
 		return errors.Join(errs...)
 	})
+}
+
+// warnOfDeletedKeys names the encryption keys that the deletion of an image has deleted at once, as in Glance. The
+// command can't ask the key manager, because it has no token of the key's owner.
+func warnOfDeletedKeys(m image.Image) {
+	for _, key := range image.KeyProperties() {
+		if id := m.Properties[key.ID]; id != "" && key.Policy != "" && m.Properties[key.Policy] == image.DeleteKey {
+			printWarning(fmt.Sprintf("%s: the deletion of the image has also ordered the deletion of its encryption "+
+				"key %s. The key is probably gone, and nobody can read the data without it. "+
+				"The owner can look for the key with openstack secret list", m.ID, id))
+		}
+	}
 }
 
 // restoreImage restores the image with this id, or else the image with this name.

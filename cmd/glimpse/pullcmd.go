@@ -123,6 +123,9 @@ func (c pullCmd) Run(ctx context.Context, out io.Writer) error {
 		if m.Size == nil || m.Status != "active" && m.Status != "deactivated" {
 			return imageapi.Errorf(imageapi.NotFound, "image %s is %s: it has no data", m.ID, m.Status)
 		}
+		if imageapi.IsInVolumes(*m.Size, m.Volumes) {
+			printWarning(m.ID + ": " + imageapi.InVolumesText)
+		}
 		//mutate:replace TestPullVerifiesHashOnRequest c.VerifyHash => false
 		p := pull.Config{Session: s, Image: m, VerifyHash: c.VerifyHash, Streams: c.Streams, MaxNodes: c.Nodes, StallTimeout: c.Stall, GiveUpTimeout: c.GiveUp}
 		if err := c.selectData(ctx, &p); err != nil {

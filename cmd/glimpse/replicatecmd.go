@@ -88,8 +88,21 @@ func (f replicateFlags) withComparison(parent context.Context, c replicate.Confi
 		if withoutData > 0 {
 			f.printStatus("%s without data ignored", pluralize(withoutData, "image"))
 		}
+		defer f.warnOfDependencies(list) // last, so that many other lines don't hide the warnings
 		return fn(ctx, r, list)
 	})
+}
+
+// warnOfDependencies says what the copies lack. With --quiet, a periodic job warns only until an image is copied.
+func (f replicateFlags) warnOfDependencies(list []replicate.Comparison) {
+	for _, c := range list {
+		if f.Quiet && c.IsEqual() {
+			continue
+		}
+		for _, text := range c.Dependencies() {
+			printWarning(fmt.Sprintf("%s (%s): %s", c.Source.Text("id"), c.Source.Text("name"), text))
+		}
+	}
 }
 
 // differenceRow describes an image that differs in the target.

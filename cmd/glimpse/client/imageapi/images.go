@@ -33,6 +33,8 @@ type Image struct {
 	UploadedHash string `json:"os_glance_uploaded_hash"`
 	// Misnamed is set if a node has withheld the image; see image.MisnamedProperty.
 	Misnamed string `json:"os_glance_misnamed_file,omitempty"`
+	// Volumes is the value of image.VolumesProperty.
+	Volumes string `json:"block_device_mapping,omitempty"`
 }
 
 // IsConverted reports whether a service has stored the raw disk in an image with this disk_format instead of the image.

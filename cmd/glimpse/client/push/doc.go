@@ -9,6 +9,8 @@
 // Guarantees:
 //
 //   - A file with another hash than expected leaves no image. The client checks by itself unless the service says that it does.
+//   - An empty source leaves no image, unless the user has asked for an image without data. Neither does a file whose
+//     tables show that it holds only a part of its disk (whole.go).
 //   - If the push fails or is interrupted, it deletes the image. If that fails too, the
 //     error names the image. Only a crash of the client can leave an image, which then has
 //     no data, or imported data that nothing has judged.

@@ -23,7 +23,8 @@ func (r *Request) findExisting(ctx context.Context, isUnpacked bool, hashes ...i
 		return m, err
 	}
 	list = slices.DeleteFunc(list, func(m imageapi.Record) bool {
-		return r.Replaces && isHidden(m) || !slices.ContainsFunc(hashes, func(h image.FileHash) bool {
+		isEmpty := m["size"] == 0.0 && !r.pointsToVolumes() // versions before 0.9.0 have made such images
+		return isEmpty || r.Replaces && isHidden(m) || !slices.ContainsFunc(hashes, func(h image.FileHash) bool {
 			tags, _ := m["tags"].([]any)
 			return slices.Contains(tags, any(fileTag(h))) || !isUnpacked && hasHash(m, h)
 		})

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/proxy/operations/inspect"
 	"glimpse/registry/image"
 )
 
@@ -46,12 +47,20 @@ func (r Request) Do(ctx context.Context) (Result, error) {
 	if r.Stream != nil && r.Attributes["disk_format"] == nil {
 		return Result{}, imageapi.Errorf(imageapi.Usage, "the disk format of standard input can't be detected; set --disk-format")
 	}
+	if r.Stream != nil {
+		if err := r.waitForData(ctx); err != nil {
+			return Result{}, err
+		}
+	}
 	switch {
 	case r.URL != "":
 		return r.pushURL(ctx)
 	case r.File != nil:
 		return r.pushFile(ctx, localFile{SectionReader: io.NewSectionReader(r.File, 0, r.Size)})
 	case r.Expected == "" && !r.IfChanged && (r.KeepFormats || r.Attributes["disk_format"] != "aki"):
+		if r.mayBePartial() {
+			r.Stream = wholeStream{inspect.WholeReader(r.Stream)}
+		}
 		r.BeginStep("pushing", -1)
 		m, proof, err := r.Run(ctx)
 		return Result{Image: m, Proof: proof}, err
@@ -69,6 +78,9 @@ func (r Request) Do(ctx context.Context) (Result, error) {
 // pushFile closes f.
 func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err error) {
 	defer func() { f.close() }()
+	if err := r.checkEmpty("the file", f.Size()); err != nil && !r.wantsAnyFile() {
+		return result, err
+	}
 	verdict, refusal := r.judge(f) // a wrong hash says more, and an existing image ends the push
 	result.Unpacked = verdict.IsArchive
 	hashes, err := r.checkFile(ctx, f, r.IfChanged || result.Unpacked)
@@ -103,6 +115,9 @@ func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err
 	}
 	if r.Attributes["disk_format"] == nil {
 		r.Attributes["disk_format"] = verdict.Format
+	}
+	if err := r.checkWhole(ctx, f); err != nil {
+		return result, err
 	}
 	if r.URL != "" && len(r.Stores) == 1 {
 		r.Store, r.Stores = r.Stores[0], nil

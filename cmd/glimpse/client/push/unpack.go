@@ -54,6 +54,9 @@ func (r *Request) unpack(ctx context.Context, f *localFile) (format string, err 
 		saved, err = r.saveTemporarily(ctx, disk)
 		return err
 	})
+	if err == nil {
+		err = r.checkEmpty("the content of the archive", saved.Size())
+	}
 	if err != nil {
 		saved.close()
 		return "", refusalError(err)

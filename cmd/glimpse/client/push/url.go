@@ -91,7 +91,11 @@ func (r *Request) importURL(ctx context.Context, format string) (Result, error) 
 	if err == nil {
 		err = r.confirmCheck(ctx, m.ID, false)
 	}
-	return Result{Image: m, Imported: true}, r.markMismatch(err)
+	result := Result{Image: m, Imported: true}
+	if err == nil {
+		result.Warning, err = r.confirmWhole(ctx, m)
+	}
+	return result, r.markMismatch(err)
 }
 
 // importByName imports a file whose name promises a disk format, with the result that a local file would have.

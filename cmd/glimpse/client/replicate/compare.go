@@ -276,6 +276,7 @@ func (r *Replicator) wantedAttributes(source imageapi.Record) imageapi.Record {
 			want[link] = r.IDInTarget(id)
 		}
 	}
+	keepKeys(want)
 	if r.Owner != "" {
 		want["owner"] = r.Owner
 	}

@@ -14,6 +14,7 @@
 //   - Nothing is deleted in the target: no image, property, tag or member. In particular, a failed
 //     upload leaves the image without data, because a service never accepts the id of a deleted
 //     image again.
+//   - A copy never orders the deletion of an encryption key, which belongs to the original.
 //   - An image is copied after its kernel and its ramdisk.
 //   - The failure of an image does not stop the others, except if many images in a row fail because
 //     a cloud does not answer.
