@@ -59,7 +59,9 @@ func TestPushRefusesSourceWithoutData(t *testing.T) {
 			s.pushInput("nothing", "--disk-format "+format+flags, 5, "standard input is empty")
 			s.user("push -q --from "+web+"nothing --disk-format "+format+flags, 5, "is empty")
 		}
-		for _, source := range []string{"nothing", "nothing --disk-format qcow2", "nothing.gz", "--from " + web + "nothing.gz"} {
+		for _, source := range []string{
+			"nothing", "nothing --disk-format qcow2", "nothing.gz", "--from " + web + "nothing.gz",
+		} {
 			s.user("push -q "+source+flags, 5, "is empty")
 		}
 	}
@@ -76,12 +78,16 @@ func TestPushRefusesPartOfDisk(t *testing.T) {
 		return "conectix" + string(make([]byte, 55)) + kind + string(make([]byte, 2000))
 	}
 	qcow2 := string(origintest.MakeQcow2([]byte(strings.Repeat("disk", 1024))))
-	web := offerFiles(t, map[string]string{"whole.vhd": vhd("\x03"), "child.vhd": vhd("\x04"), "cut.qcow2": qcow2[:3000]})
+	web := offerFiles(t, map[string]string{
+		"whole.vhd": vhd("\x03"), "child.vhd": vhd("\x04"), "cut.qcow2": qcow2[:3000],
+	})
 	whole := strings.TrimSpace(s.user("push -q --name daily --disk-format vhd --from "+web+"whole.vhd", 0))
 	const flags = " --name daily --hide-others"
 	for file, reason := range map[string]string{"child.vhd": "Merge the chain", "cut.qcow2": "is cut off"} {
 		_, format, _ := strings.Cut(file, ".")
-		for _, source := range []string{file, file + ".gz", file + " --disk-format " + format, "--from " + web + file + ".gz"} {
+		for _, source := range []string{
+			file, file + ".gz", file + " --disk-format " + format, "--from " + web + file + ".gz",
+		} {
 			s.user("push -q "+source+flags, 5, reason)
 		}
 		s.pushInput(file, "--disk-format "+format+flags, 5, reason)
@@ -107,7 +113,8 @@ func TestCopyNeverOrdersDeletionOfKey(t *testing.T) {
 			if !strings.Contains(said, "original's encryption key "+testKey) || !strings.Contains(said, "set "+policy) {
 				t.Errorf("copy says %q", said)
 			}
-			if copied, original := to.record(id)[policy], from.record(id)[policy]; copied != "do_not_delete" || original == copied {
+			copied, original := to.record(id)[policy], from.record(id)[policy]
+			if copied != "do_not_delete" || original == copied {
 				t.Errorf("%s is %v in the copy, and %v in the original", policy, copied, original)
 			}
 			from.check(append([]string{"replicate", "compare", "-q"}, clouds...), 0)
@@ -118,7 +125,8 @@ func TestCopyNeverOrdersDeletionOfKey(t *testing.T) {
 func TestRestoreWarnsOfDeletedKey(t *testing.T) {
 	s := startTestNode(t, "api.delayed_delete=true", "api.scrub_time=24h")
 	for policy, warns := range map[string]bool{"on_image_deletion": true, "do_not_delete": false} {
-		id := s.pushText("-p cinder_encryption_key_id="+testKey+" -p cinder_encryption_key_deletion_policy="+policy, "data")
+		const key = " -p cinder_encryption_key"
+		id := s.pushText(key+"_id="+testKey+key+"_deletion_policy="+policy, "data")
 		s.user("image delete "+id, 0)
 		said := captureStderr(t, func() { s.operator("image restore "+id, 0, "restored") })
 		if strings.Contains(said, testKey+". The key is probably gone") != warns {
@@ -131,7 +139,8 @@ func TestCommandsSayThatDataIsInVolumes(t *testing.T) {
 	from, to := startTestNode(t), startTestNode(t)
 	const mapping = `--disk-format raw -p block_device_mapping=[{"source_type":"snapshot"}]`
 	for id, warns := range map[string]bool{
-		from.pushText(mapping, ""): true, from.pushText(mapping, "data"): false, from.pushText("--disk-format raw", ""): false,
+		from.pushText(mapping, ""): true, from.pushText(mapping, "data"): false,
+		from.pushText("--disk-format raw", ""): false,
 	} {
 		clouds := " " + id + " --from " + from.url + " --to " + to.url
 		for _, line := range []string{

@@ -36,8 +36,11 @@ func TestDiskIsComparedWithManifest(t *testing.T) {
 				expect(t, form+".zip", packZip(t, zip.Store, d, mf, ovf), disk, refusal)
 			}
 		}
-		for _, manifest := range []string{"", "text", strings.ReplaceAll(usual, "disk1", "disk2"), "SHA256(" + name + ")= 00"} {
-			expect(t, "without a hash.ova", packTar(t, ovf, entry{"vm.mf", []byte(manifest)}, entry{name, damaged}), damaged, "")
+		for _, manifest := range []string{
+			"", "text", strings.ReplaceAll(usual, "disk1", "disk2"), "SHA256(" + name + ")= 00",
+		} {
+			file := packTar(t, ovf, entry{"vm.mf", []byte(manifest)}, entry{name, damaged})
+			expect(t, "without a hash.ova", file, damaged, "")
 		}
 		packed := pack(t, disk, packGzip)
 		mf := entry{"vm.mf", fmt.Appendf(nil, "SHA256(disk.vmdk.gz)= %x\n", sha256.Sum256(packed))}

@@ -54,7 +54,7 @@ func TestDifferencesToParentArePartial(t *testing.T) {
 	expectWhole(t, "child vdi", vdi("\x04"), "VBoxManage clonemedium")
 }
 
-// madeTables returns a qcow2 with clusters of one sector: the header, the first table, a second table, and two clusters.
+// madeTables returns a qcow2 with clusters of one sector: the header, two levels of tables, and two clusters.
 func madeTables(diskSize uint64) []byte {
 	b := put(madeQcow2(3, diskSize), 5*sector-1, "x")
 	be.PutUint32(b[20:], 9)
@@ -89,7 +89,8 @@ func TestRepeatedTableIsReadOnce(t *testing.T) {
 func TestErrorOfSourceIsNoPartialFile(t *testing.T) {
 	failure := errors.New("the disk has failed")
 	asFile := CheckWhole(1<<20, func([]byte, int64) error { return failure })
-	_, asStream := io.ReadAll(WholeReader(io.MultiReader(bytes.NewReader(madeTables(1 << 20)[:600]), iotest.ErrReader(failure))))
+	begin := bytes.NewReader(madeTables(1 << 20)[:600])
+	_, asStream := io.ReadAll(WholeReader(io.MultiReader(begin, iotest.ErrReader(failure))))
 	if !errors.Is(asFile, failure) || !errors.Is(asStream, failure) {
 		t.Errorf("%v as a file, %v as a stream", asFile, asStream)
 	}
