@@ -14,6 +14,7 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/httpread"
 	"glimpse/registry/dial"
+	"glimpse/registry/pause"
 
 	"github.com/ncw/swift/v2"
 )
@@ -31,6 +32,7 @@ type session struct {
 type account struct {
 	s         *Store
 	loginLock chan struct{} // a channel, so that waiting goroutines can be cancelled
+	refusal   pause.Refusal
 
 	mu struct {
 		sync.Mutex
@@ -84,7 +86,21 @@ func (s *Store) SetAccounts(all map[string]Credentials) error {
 		own[ref].setCredentials(c)
 	}
 	s.mu.own = own
+	for _, a := range s.mu.accounts {
+		a.refusal.Clear()
+	}
 	return nil
+}
+
+// ShareAccountWith sets the function that counts the nodes with the same accounts. The more nodes there are, the longer
+// each node waits after a refused password.
+func (s *Store) ShareAccountWith(countNodes func() int) { s.countNodes.Store(&countNodes) }
+
+func (s *Store) nodeCount() int {
+	if count := s.countNodes.Load(); count != nil {
+		return (*count)()
+	}
+	return 1
 }
 
 // ownAccount returns the account for uploads.
@@ -103,10 +119,11 @@ func (a *account) credentials() Credentials {
 	return a.mu.cred
 }
 
-// setCredentials replaces the credentials. If they differ, it discards the token.
+// setCredentials replaces the credentials, and permits a login at once. If they differ, it discards the token.
 func (a *account) setCredentials(c Credentials) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.refusal.Clear()
 	if a.mu.cred != c {
 		a.mu.cred, a.mu.session, a.mu.failed = c, session{}, nil
 	}
@@ -150,6 +167,11 @@ func (a *account) getSession(ctx context.Context) (session, error) {
 	if logins != before && failed != nil {
 		return session{}, failed
 	}
+	refused := a.refusal.Err(a.s.nodeCount(), false)
+	//mutate:false TestRefusedPasswordIsNotRepeatedUntilReload
+	if refused != nil {
+		return session{}, refused
+	}
 	cred := a.credentials()
 	g, err := a.s.login(ctx, cred)
 	if ctx.Err() == nil {
@@ -158,10 +180,23 @@ func (a *account) getSession(ctx context.Context) (session, error) {
 		if a.mu.cred == cred { // otherwise SetAccounts has replaced them during the login
 			a.mu.session, a.mu.failed = g, err
 			a.mu.logins++
+			a.recordLogin(cred, err)
 		}
 	}
 	return g, err
 }
+
+// recordLogin delays the next login if this one counts towards Keystone's lockout. Application credentials and Swift's
+// own authentication have no lockout.
+func (a *account) recordLogin(c Credentials, err error) {
+	if err == nil {
+		a.refusal.Clear()
+	} else if c.Version > 1 && c.AppID == "" && errors.Is(err, errUnauthorized) {
+		a.refusal.Record(err)
+	}
+}
+
+var errUnauthorized = fmt.Errorf("swift: %w: status %d", dial.NoLogin, http.StatusUnauthorized)
 
 // login requests a token. Only this uses the connection of the library.
 func (s *Store) login(ctx context.Context, c Credentials) (session, error) {
@@ -170,7 +205,7 @@ func (s *Store) login(ctx context.Context, c Credentials) (session, error) {
 	conn := &swift.Connection{
 		AuthUrl: loginURL(c.AuthURL, c.Version), AuthVersion: c.Version, UserName: c.User, ApiKey: c.Key.Reveal(), UserAgent: userAgent,
 		Region: s.config.Region, EndpointType: swift.EndpointType(s.config.EndpointType),
-		Transport: loginTransport{s.transport}, ConnectTimeout: time.Hour, // ctx has the timeout
+		Transport: loginTransport{s.transport, c.Version == 3}, ConnectTimeout: time.Hour, // ctx has the timeout
 	}
 	switch {
 	case c.AppID != "":
@@ -202,6 +237,9 @@ func (s *Store) login(ctx context.Context, c Credentials) (session, error) {
 
 // loginError removes the parts of the response that the library adds to its errors.
 func loginError(ctx context.Context, err error) error {
+	if errors.Is(err, errUnauthorized) {
+		return errUnauthorized
+	}
 	var se *swift.Error
 	if !errors.As(err, &se) || se.StatusCode == 0 {
 		if ctx.Err() == nil && se != nil {
@@ -210,7 +248,9 @@ func loginError(ctx context.Context, err error) error {
 		return translateError(ctx, err)
 	}
 	switch code := se.StatusCode; {
-	case code == http.StatusUnauthorized, code == http.StatusForbidden:
+	case code == http.StatusUnauthorized:
+		return errUnauthorized
+	case code == http.StatusForbidden:
 		return fmt.Errorf("swift: %w: status %d", dial.NoLogin, code)
 	case code == http.StatusTooManyRequests, code == statusRateLimit:
 		return httpread.SlowDownError("swift: login", code, nil)
@@ -227,12 +267,21 @@ const maxLoginResponse = 4 << 20
 var errRedirect = errors.New("the server sends a redirect")
 
 // loginTransport limits the response. It follows no redirects, because the credentials would go with them.
-type loginTransport struct{ base http.RoundTripper }
+type loginTransport struct {
+	base http.RoundTripper
+	// After a 401, the library sends the login again, and Keystone counts both. Only version 2 has a second form to try.
+	endsAtRefusal bool
+}
 
 func (t loginTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := t.base.RoundTrip(r)
 	if err != nil {
 		return nil, err
+	}
+	//mutate:false TestRefusedPasswordIsNotRepeatedUntilReload
+	if t.endsAtRefusal && resp.StatusCode == http.StatusUnauthorized {
+		discardBody(resp)
+		return nil, errUnauthorized
 	}
 	if resp.StatusCode/100 == 3 && resp.StatusCode != http.StatusMultipleChoices {
 		resp.Body.Close()

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"glimpse/backends"
@@ -71,6 +72,8 @@ type Store struct {
 	guard     *httpread.Guard // also used by transport
 	window    *backends.PartWindow
 	fallback  *backends.Fallback
+
+	countNodes atomic.Pointer[func() int] // see ShareAccountWith
 
 	mu struct {
 		sync.Mutex

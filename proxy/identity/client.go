@@ -37,8 +37,8 @@ var errForbiddenByPolicy = fmt.Errorf("%w", statusError(http.StatusForbidden))
 const (
 	validationRetryDelay = 100 * time.Millisecond // between the two attempts of one validation
 	loginRetryDelay      = time.Second            // after a failed login
-	// maxLoginRetryDelay is the longest delay after logins that Keystone refuses. The delay
-	// doubles each time, because many attempts with a wrong password can lock the account.
+	// maxLoginRetryDelay is the longest delay after refused logins that can't lock the account. The delay doubles each
+	// time.
 	maxLoginRetryDelay = 30 * time.Second
 )
 
@@ -54,7 +54,9 @@ type client struct {
 	baseURL       string // root of the Identity API, with /v3 and without a slash at the end
 	provider      *gophercloud.ProviderClient
 	imageService  atomic.Pointer[CatalogService]
-	validationURL atomic.Pointer[string] // endpoint for validations: from the catalog, else baseURL
+	validationURL atomic.Pointer[string]     // endpoint for validations: from the catalog, else baseURL
+	countNodes    atomic.Pointer[func() int] // see ShareAccountWith
+	refusal       pause.Refusal
 
 	mu         sync.Mutex
 	loginErr   error         // error of the last login
@@ -66,6 +68,7 @@ func newClient(c KeystoneConfig, h *http.Client) *client {
 	k := &client{http: h, baseURL: V3URL(c.AuthURL)}
 	k.config.Store(&c)
 	k.validationURL.Store(&k.baseURL)
+	k.countNodes.Store(new(func() int { return 1 }))
 	k.provider = &gophercloud.ProviderClient{HTTPClient: *h, ReauthFunc: k.reauthenticate}
 	k.provider.UseTokenLock()
 	return k
@@ -76,6 +79,17 @@ func V3URL(url string) string {
 	return strings.TrimSuffix(strings.TrimRight(url, "/"), "/v3") + "/v3"
 }
 
+// userWaitsKey marks the context of a validation for a user.
+type userWaitsKey struct{}
+
+// IsRefusedPassword reports whether a failed login with a password can count towards Keystone's lockout.
+func IsRefusedPassword(err error) bool {
+	if r, ok := errors.AsType[*rejection](err); ok {
+		return r.status == http.StatusUnauthorized
+	}
+	return errors.Is(RedactError(err), statusError(http.StatusUnauthorized))
+}
+
 // reauthenticate gets a token for the service user, once for all requests that wait for one. After a failed login, it
 // returns the same error until the delay has passed.
 func (k *client) reauthenticate(ctx context.Context) error {
@@ -83,6 +97,11 @@ func (k *client) reauthenticate(ctx context.Context) error {
 	err, failedAt, delay := k.loginErr, k.failedAt, k.loginDelay
 	k.mu.Unlock()
 	if err != nil && time.Since(failedAt) < delay {
+		return err
+	}
+	err = k.refusal.Err((*k.countNodes.Load())(), ctx.Value(userWaitsKey{}) != nil)
+	//mutate:false TestRefusedPasswordIsRarelyRepeated
+	if err != nil {
 		return err
 	}
 	config := k.config.Load()
@@ -97,6 +116,11 @@ func (k *client) reauthenticate(ctx context.Context) error {
 	if errors.As(err, &r) {
 		k.loginDelay = min(max(2*delay, loginRetryDelay), maxLoginRetryDelay)
 	}
+	if err == nil {
+		k.refusal.Clear()
+	} else if config.ApplicationCredentialID == "" && IsRefusedPassword(err) {
+		k.refusal.Record(err)
+	}
 	return err
 }
 
@@ -109,6 +133,7 @@ func (k *client) setCredentials(c KeystoneConfig) {
 	}
 	k.config.Store(&c)
 	k.loginErr, k.loginDelay = nil, 0
+	k.refusal.Clear()
 	k.mu.Unlock()
 	k.provider.SetToken("")
 }
@@ -205,6 +230,7 @@ func (k *client) readCatalog(r tokens.CreateResult, c KeystoneConfig) {
 // validateToken returns errUnknownToken for an invalid token. After a failure, a probe decides whether the error is
 // errOneToken, or concerns all tokens.
 func (k *client) validateToken(ctx context.Context, token, service string) (tokenInfo, error) {
+	ctx = context.WithValue(ctx, userWaitsKey{}, true)
 	v, err := k.requestValidation(ctx, token, service)
 	if isFailure(err) && !errors.Is(err, errLoginFailed) && pause.For(ctx, validationRetryDelay) == nil {
 		// The first answer stands if the time does not suffice for a second one.

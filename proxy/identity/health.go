@@ -47,6 +47,7 @@ func isRejection(status int) bool {
 
 func newLoginRejection(status int, c KeystoneConfig) *rejection {
 	keys := "auth.keystone.username, password, user_domain_name, project_name and project_domain_name, and that the user has a role in the project"
+	keys += " and is not locked; then reload the node"
 	if c.ApplicationCredentialID != "" {
 		keys = "auth.keystone.application_credential_id and application_credential_secret"
 	}
@@ -242,6 +243,12 @@ func (v *validator) recordResultLocked(err error) {
 	case !refused && (previousErr == nil || previous != nil || dial.IsNews(previousErr, err)):
 		v.log.Warn("keystone can't validate tokens", "error", err)
 	}
+}
+
+// ShareAccountWith sets the function that counts the nodes with the same service user. The more nodes there are, the
+// longer each node waits after a refused password.
+func (k *KeystoneAuth) ShareAccountWith(countNodes func() int) {
+	k.client.countNodes.Store(&countNodes)
 }
 
 // SetCredentials takes over the user, password, project and application credential of c, and nothing else.

@@ -50,6 +50,7 @@ func TestWrongPasswordIsReportedUntilKeystoneAcceptsIt(t *testing.T) {
 	f.mu.Lock()
 	f.password = "created later"
 	f.mu.Unlock()
+	k.SetCredentials(c) // a reload ends the delay, also with the same password
 	waitForReady(t, k, true, "")
 	log.WaitFor(t, "level=INFO")
 	if n := log.Count(); n != 2 {
@@ -82,11 +83,11 @@ func TestNewCredentialsAreUsedImmediately(t *testing.T) {
 	}
 }
 
-// Some clouds lock an account after many attempts with a wrong password.
+// Keystone locks no account because of an application credential, so the node can try again soon.
 func TestRefusedLoginsBackOff(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		logins := 0
-		c := KeystoneConfig{AuthURL: "http://keystone/v3", Username: "glance", Password: "x", UserDomainName: "Default", ProjectName: "service", ProjectDomainName: "Default"}
+		c := KeystoneConfig{AuthURL: "http://keystone/v3", ApplicationCredentialID: "a", ApplicationCredentialSecret: "x"}
 		k := newClient(c, &http.Client{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
 			logins++
 			return &http.Response{StatusCode: 401, Header: http.Header{}, Body: io.NopCloser(strings.NewReader("{}")), Request: r}, nil
@@ -101,6 +102,42 @@ func TestRefusedLoginsBackOff(t *testing.T) {
 			t.Errorf("%d logins in ten minutes", logins)
 		}
 	})
+}
+
+// Some clouds lock an account after a few logins with a wrong password.
+func TestRefusedPasswordIsRarelyRepeated(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes     int
+		userWaits bool
+		minutes   string // of the logins
+	}{
+		"idle node":             {1, false, "[0 1 5 20]"},
+		"idle node of three":    {3, false, "[0 3 15]"},
+		"idle node of hundreds": {300, false, "[0 5 20]"},
+		"busy node of five":     {5, true, "[0 5 10 15 20]"},
+	} {
+		testkit.Simulate(t, func(t *testing.T) {
+			var minutes []int
+			start := time.Now()
+			refuse := roundTripFunc(func(r *http.Request) (*http.Response, error) {
+				minutes = append(minutes, int(time.Since(start).Minutes()))
+				return &http.Response{StatusCode: 401, Header: http.Header{}, Body: http.NoBody, Request: r}, nil
+			})
+			config := KeystoneConfig{AuthURL: "http://keystone", Username: "glance", Password: "x", UserDomainID: "d"}
+			config.ProjectName, config.ProjectDomainID = "service", "d"
+			k := &KeystoneAuth{client: newClient(config, &http.Client{Transport: refuse})}
+			k.ShareAccountWith(func() int { return c.nodes })
+			for ; time.Since(start) < 21*time.Minute; time.Sleep(time.Second) {
+				_ = k.client.checkLogin(t.Context())
+				if c.userWaits {
+					_, _ = k.client.validateToken(t.Context(), "token", "")
+				}
+			}
+			if fmt.Sprint(minutes) != c.minutes {
+				t.Errorf("%s: logins in the minutes %v, want %s", name, minutes, c.minutes)
+			}
+		})
+	}
 }
 
 type roundTripFunc func(*http.Request) (*http.Response, error)

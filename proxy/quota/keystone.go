@@ -11,6 +11,7 @@ import (
 
 	"glimpse/proxy/identity"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 
 	"github.com/gophercloud/gophercloud/v2"
 	"github.com/gophercloud/gophercloud/v2/openstack/identity/v3/tokens"
@@ -32,6 +33,7 @@ type Keystone struct {
 	provider   *gophercloud.ProviderClient
 	cache      *lru.Cache[string, cachedLimits]
 	flight     singleflight.Group // by project; all callers wait for one request
+	refusal    pause.Refusal
 
 	mu      sync.Mutex
 	config  identity.KeystoneConfig
@@ -74,6 +76,7 @@ func (k *Keystone) SetCredentials(c identity.KeystoneConfig) {
 	changed := !reflect.DeepEqual(systemLogin(k.config), systemLogin(c))
 	k.config = c
 	k.mu.Unlock()
+	k.refusal.Clear()
 	if changed {
 		k.provider.SetToken("")
 	}
@@ -87,12 +90,21 @@ func systemLogin(c identity.KeystoneConfig) tokens.AuthOptions {
 
 // login gets a token with the scope of the whole system.
 func (k *Keystone) login(ctx context.Context) error {
+	err := k.refusal.Err(1, true)
+	//mutate:false TestRefusedPasswordIsNotRepeatedForEachRequest
+	if err != nil {
+		return err
+	}
 	k.mu.Lock()
 	c := k.config
 	k.mu.Unlock()
 	opts := systemLogin(c)
 	plain := &gophercloud.ServiceClient{ProviderClient: &gophercloud.ProviderClient{HTTPClient: k.provider.HTTPClient}, Endpoint: identity.V3URL(c.AuthURL) + "/"}
-	return k.provider.SetTokenAndAuthResult(tokens.Create(ctx, plain, &opts))
+	err = k.provider.SetTokenAndAuthResult(tokens.Create(ctx, plain, &opts))
+	if identity.IsRefusedPassword(err) {
+		k.refusal.Record(err)
+	}
+	return err
 }
 
 // Limits returns the limits of a project. While Keystone does not answer, it returns the last known ones.

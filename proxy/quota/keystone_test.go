@@ -18,6 +18,8 @@ type fakeKeystone struct {
 	service  atomic.Value // id of the Image service
 	away     atomic.Bool  // it answers with 500
 	requests atomic.Int64 // requests for limits
+	refuses  atomic.Bool  // it refuses logins
+	logins   atomic.Int64
 }
 
 // start returns a client.
@@ -28,6 +30,11 @@ func (f *fakeKeystone) start(t *testing.T) *Keystone {
 		answer := ""
 		switch {
 		case strings.HasSuffix(r.URL.Path, "/auth/tokens"):
+			f.logins.Add(1)
+			if f.refuses.Load() {
+				w.WriteHeader(http.StatusUnauthorized)
+				return
+			}
 			w.Header().Set("X-Subject-Token", "t")
 			w.WriteHeader(http.StatusCreated)
 			answer = `{"token": {}}`
@@ -66,6 +73,23 @@ func expectLimits(t *testing.T, k *Keystone, want Limits) {
 		}
 		k.cache.Add(project, cachedLimits{l, time.Time{}})
 	}
+}
+
+func TestRefusedPasswordIsNotRepeatedForEachRequest(t *testing.T) {
+	var f fakeKeystone
+	k := f.start(t)
+	f.refuses.Store(true)
+	for range 5 {
+		if _, err := k.Limits(t.Context(), "a"); err == nil {
+			t.Fatal("there are limits without a login")
+		}
+	}
+	if n := f.logins.Load(); n != 1 {
+		t.Errorf("%d refused logins", n)
+	}
+	f.refuses.Store(false)
+	k.SetCredentials(k.config)
+	expectLimits(t, k, Limits{CountTotal: 7})
 }
 
 // A Keystone that hangs would otherwise delay every project for 10 seconds, again and again.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"glimpse/backends"
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/upstream"
@@ -27,9 +28,26 @@ func (n *Node) watchKeystone(auth identity.Authenticator) {
 				return
 			}
 		}
+		upstream.KeystoneOf(auth).ShareAccountWith(n.countNodes)
 		upstream.KeystoneOf(auth).LookUp(ctx)
 		upstream.KeystoneOf(auth).WatchLogin(ctx, idle)
 	})
+}
+
+// shareStoreAccounts tells the stores that log in to Keystone how many nodes use their accounts.
+func (n *Node) shareStoreAccounts(context.Context) {
+	for _, st := range n.stores.All() {
+		if s, ok := backends.As[interface{ ShareAccountWith(func() int) }](st.Backend); ok {
+			s.ShareAccountWith(n.countNodes)
+		}
+	}
+}
+
+func (n *Node) countNodes() int {
+	if n.cluster == nil {
+		return 1
+	}
+	return n.cluster.members.NodeCount()
 }
 
 func (n *Node) keystoneCondition() identity.Condition {

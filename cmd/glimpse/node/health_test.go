@@ -183,6 +183,7 @@ func TestWrongKeystonePasswordMakesNodeUnready(t *testing.T) {
 		t.Errorf("/healthcheck answers %d %s: the platform would restart the node for ever", code, body)
 	}
 	accept.Store(true)
+	n.health.keystone.SetCredentials(n.config.Auth.Keystone) // as a reload does
 	n.waitFor("ops/readyz", 200, "ready")
 }
 

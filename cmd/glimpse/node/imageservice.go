@@ -204,6 +204,7 @@ func (s *imageService) openAPI(ctx context.Context) error {
 		s.health.keystone = k
 		s.watchKeystone(k)
 	}
+	s.inBackground(s.shareStoreAccounts)
 	api, err := s.newAPIConfig(ctx, auth)
 	if err != nil {
 		return err
