@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -118,6 +119,7 @@ func TestChartMatchesKubernetesAPIAndConfiguration(t *testing.T) {
 		"single node":    readValues(t, "examples/single-node.yaml", ""),
 		"OpenStack-Helm": readValues(t, "examples/openstack-helm.yaml", ""),
 		"more Secrets":   readValues(t, "examples/openstack-helm.yaml", "glanceSources: [{secret: {name: glance-db-conn}}]"),
+		"TLS":            readValues(t, "examples/openstack-helm.yaml", "tls: {secret: glance-tls-api}"),
 		"S3":             readValues(t, "examples/s3.yaml", "monitoring: {enabled: true}"),
 		"other values":   readValues(t, "examples/s3.yaml", "{persistence: {enabled: false}, clusterSecret: ca, pod: {nodeSelector: {disk: nvme}, topologySpreadConstraints: [{topologyKey: rack, maxSkew: 1, whenUnsatisfiable: DoNotSchedule}]}, service: {annotations: {a: b}, spec: {type: LoadBalancer}}}"),
 	} {
@@ -146,6 +148,28 @@ func TestChartMatchesKubernetesAPIAndConfiguration(t *testing.T) {
 				checkConfig(t, at[string](all["Secret/glimpse"], "stringData", "glimpse.yaml"), pod)
 			}
 		})
+	}
+}
+
+// OpenStack-Helm's nginx listens on 443, and in earlier releases on 9292. The Service of Glance keeps this port.
+func TestPodsServeTLSOnPortOfGlance(t *testing.T) {
+	for port, want := range map[int]struct {
+		plain  int
+		sysctl string
+	}{443: {9292, "443"}, 9292: {9291, ""}} {
+		all := render(t, "glimpse", readValues(t, "examples/s3.yaml", fmt.Sprintf("tls: {secret: api, port: %d}", port)))
+		pod := at[object](all["StatefulSet/glimpse"], "spec", "template", "spec")
+		var c object
+		testkit.Must(t, yaml.Unmarshal([]byte(at[string](all["Secret/glimpse"], "stringData", "glimpse.yaml")), &c))
+		if at[string](c, "listen", "tls", "address") != fmt.Sprint("0.0.0.0:", port) ||
+			at[string](c, "listen", "api") != fmt.Sprint("0.0.0.0:", want.plain) ||
+			at[int](pod, "containers", 0, "ports", 0, "containerPort") != want.plain {
+			t.Errorf("%d: the node listens on %v, and the pod is %v", port, c["listen"], pod)
+		}
+		security := at[object](pod, "securityContext")
+		if at[string](security, "sysctls", 0, "value") != want.sysctl || !at[bool](security, "runAsNonRoot") {
+			t.Errorf("%d: the security context is %v", port, security)
+		}
 	}
 }
 

@@ -3,7 +3,9 @@
 package helm
 
 import (
+	"crypto/tls"
 	"fmt"
+	"net/http"
 	"regexp"
 	"strings"
 	"testing"
@@ -26,6 +28,18 @@ func TestChartOnKubernetes(t *testing.T) {
 		image := r.upload()
 		enlargeVolumes(r)
 		r.checkDownload(image)
+	})
+	t.Run("TLS on the port of Glance's nginx", func(t *testing.T) {
+		t.Parallel()
+		r := newRelease(t, k, "tls", "--values glimpse/examples/single-node.yaml")
+		cert, key := testenv.Certificate(t)
+		r.kubectl("create secret tls glance-tls-api --cert " + cert + " --key " + key)
+		r.kubectl("create service clusterip glance-api --tcp=9292:443")
+		r.helm("install glimpse glimpse --set image.tag=new,persistence.enabled=false,tls.secret=glance-tls-api")
+		r.awaitNodes(1)
+		r.kubectl("set selector service/glance-api glimpse-release=glimpse")
+		r.client.Transport.(*http.Transport).TLSClientConfig = &tls.Config{InsecureSkipVerify: true}
+		r.get("https://" + r.kubectl("get service glance-api -o jsonpath={.spec.clusterIP}") + ":9292/v2/images")
 	})
 	t.Run("cluster beside Glance", func(t *testing.T) {
 		t.Parallel()

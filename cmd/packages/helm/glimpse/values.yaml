@@ -38,6 +38,10 @@ service:                        # the Image API, on port 9292
   annotations: {}
   spec: {type: ClusterIP}       # fields of the Service
 
+tls:                            # the Image API over TLS, for a Service whose clients expect it
+  secret: ""                    # an existing Secret with tls.crt and tls.key; "": no TLS
+  port: 443                     # of the pods. With 9292, the API without TLS moves to the port 9291 of the pods
+
 resources:                      # of the node, and of the init containers that run before it
   requests: {cpu: 500m, memory: 2560Mi}
   limits: {memory: 2560Mi}

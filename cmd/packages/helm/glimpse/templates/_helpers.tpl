@@ -9,9 +9,41 @@ labels: {glimpse-release: {{ .Release.Name }}}
 {{- mergeOverwrite $defaults .Values.config | toYaml -}}
 {{- end -}}
 
+{{/* The port with TLS, or 0. After helm upgrade --reuse-values, the values of an earlier chart have no key tls. */}}
+{{- define "glimpse.tlsPort" -}}
+{{- if (.Values.tls).secret }}{{ .Values.tls.port | default 443 }}{{ else }}0{{ end -}}
+{{- end -}}
+
+{{- define "glimpse.plainPort" -}}
+{{- eq (include "glimpse.tlsPort" .) "9292" | ternary 9291 9292 -}}
+{{- end -}}
+
+{{/* The fields of the pods. Only a sysctl lets a user without capabilities listen on a port below 1024. */}}
+{{- define "glimpse.pod" -}}
+{{- $pod := deepCopy .Values.pod -}}
+{{- $port := include "glimpse.tlsPort" . | int -}}
+{{- $name := "net.ipv4.ip_unprivileged_port_start" -}}
+{{- $sysctls := dig "securityContext" "sysctls" list $pod -}}
+{{- if and $port (lt $port 1024) (not (contains $name (toJson $sysctls))) -}}
+{{- $sysctls = append $sysctls (dict "name" $name "value" (toString $port)) -}}
+{{- $pod = mergeOverwrite $pod (dict "securityContext" (dict "sysctls" $sysctls)) -}}
+{{- end -}}
+{{- toYaml $pod -}}
+{{- end -}}
+
 {{- define "glimpse.defaults" -}}
 data_dir: /var/lib/glimpse
-listen: {api: "0.0.0.0:9292", peer: "0.0.0.0:9293", gossip: "0.0.0.0:7946", monitoring: "0.0.0.0:9295"}
+listen:
+  api: "0.0.0.0:{{ include "glimpse.plainPort" . }}"
+  peer: "0.0.0.0:9293"
+  gossip: "0.0.0.0:7946"
+  monitoring: "0.0.0.0:9295"
+  {{- if (.Values.tls).secret }}
+  tls:
+    address: "0.0.0.0:{{ include "glimpse.tlsPort" . }}"
+    cert: /run/secrets/tls/tls.crt
+    key: /run/secrets/tls/tls.key
+  {{- end }}
 limits: {shutdown_delay: 10s}
 log: {format: json}
 cache: {disk: {size: {{ .Values.persistence.size }}B}}
@@ -55,6 +87,9 @@ envFrom: [{secretRef: {name: {{ .Values.envSecret }}}}]
 {{- end }}
 {{- if gt (int .Values.replicaCount) 1 }}
 - {name: gossip, mountPath: /run/secrets/gossip}
+{{- end }}
+{{- if (.Values.tls).secret }}
+- {name: api-tls, mountPath: /run/secrets/tls}
 {{- end }}
 {{- with .Values.extraVolumeMounts }}
 {{ toYaml . }}

@@ -5,7 +5,7 @@ metadata:
   annotations: {{ toJson .Values.service.annotations }}
 spec:
   selector: {glimpse-release: {{ .Release.Name }}}
-  ports: [{name: api, port: 9292}]
+  ports: [{name: api, port: 9292, targetPort: api}]
   {{- toYaml .Values.service.spec | nindent 2 }}
 ---
 apiVersion: policy/v1

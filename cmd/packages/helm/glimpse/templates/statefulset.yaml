@@ -24,7 +24,7 @@ spec:
       labels: {glimpse-release: {{ .Release.Name }}}
       annotations: {checksum/config: "{{ include "glimpse.config" . | sha256sum }}"}
     spec:
-      {{- toYaml .Values.pod | nindent 6 }}
+      {{- include "glimpse.pod" . | nindent 6 }}
       {{- if not .Values.pod.topologySpreadConstraints }}
       topologySpreadConstraints:
         {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
@@ -63,7 +63,12 @@ spec:
         - name: glimpse
           {{- include "glimpse.container" . | nindent 10 }}
           command: [/usr/bin/glimpse, serve]
-          ports: [{name: api, containerPort: 9292}, {name: monitoring, containerPort: 9295}]
+          ports:
+            - {name: api, containerPort: {{ include "glimpse.plainPort" . }}}
+            - {name: monitoring, containerPort: 9295}
+            {{- if (.Values.tls).secret }}
+            - {name: https, containerPort: {{ include "glimpse.tlsPort" . }}}
+            {{- end }}
           # The first start may create tables and check a large disk cache.
           startupProbe: {httpGet: {path: /livez, port: monitoring}, periodSeconds: 2, failureThreshold: 300}
           # Nothing outside the process changes this answer, so an outage of the database restarts no node.
@@ -91,6 +96,9 @@ spec:
         {{- if $clustered }}
         - {name: gossip, secret: {secretName: {{ $clusterSecret }}, defaultMode: 0440, items: [{key: gossip.keys, path: gossip.keys}, {key: ca.pem, path: ca.pem}]}}
         - {name: ca, secret: {secretName: {{ $clusterSecret }}, defaultMode: 0440, items: [{key: ca.pem, path: ca.pem}, {key: ca-key.pem, path: ca-key.pem}]}}
+        {{- end }}
+        {{- with (.Values.tls).secret }}
+        - {name: api-tls, secret: {secretName: {{ . }}, defaultMode: 0440}}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
