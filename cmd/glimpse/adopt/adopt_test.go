@@ -291,6 +291,10 @@ func TestSetReplacesConvertedKeys(t *testing.T) {
 	if !strings.Contains(text, "size: 7GiB # [glimpse]") || !strings.Contains(text, "warm: [{tag: golden}]") {
 		t.Errorf("the section [glimpse] has no effect:\n%s", text)
 	}
+	_, text = convert(t, login+"[glimpse]\nlisten.monitoring = [fd00::11]:9295\n")
+	if !strings.Contains(text, `"[fd00::11]:9295"`) {
+		t.Errorf("an address of IPv6 is no text:\n%s", text)
+	}
 	for _, set := range []string{"x", "=y", "a=[S3cret"} {
 		if _, err := Convert(s, []string{set}); err == nil || strings.Contains(err.Error(), "S3cret") {
 			t.Errorf("%s: %v", set, err)

@@ -3,7 +3,9 @@ package adopt
 import (
 	"bytes"
 	"fmt"
+	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"glimpse/cmd/glimpse/config"
@@ -68,6 +70,10 @@ func (d *document) override(set, comment string) error {
 	path, text, ok := strings.Cut(set, "=")
 	if !ok || path == "" {
 		return fmt.Errorf("%s: %w", comment, errSet)
+	}
+	_, notAddress := netip.ParseAddrPort(text)
+	if notAddress == nil && text[0] == '[' { // YAML would read an address of IPv6 as a list
+		text = strconv.Quote(text)
 	}
 	value, err := yamlfile.Parse([]byte(text))
 	if err != nil {
