@@ -49,6 +49,11 @@ func (s serveCmd) Run(ctx context.Context, out io.Writer) error {
 	recent := &node.RecentLog{}
 	log := newLog(c.Log, level, io.MultiWriter(recent, os.Stderr))
 	onlyChecks := s.Check || s.Connect
+	if c.Log.OsloFile != "" && !onlyChecks {
+		var closeFile func()
+		log, closeFile = addOsloFile(log, level, c.Log.OsloFile)
+		defer closeFile()
+	}
 	if c.Registry.Upstream != "" && !onlyChecks && sig.drain.Err() == nil {
 		if err := eraseFreedMemory(); err != nil {
 			log.Warn("expired tokens can stay in the memory of this node. Start it with GODEBUG=clobberfree=1", "error", err)

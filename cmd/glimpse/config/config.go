@@ -132,6 +132,8 @@ type Log struct {
 	// the log has messages of this level and above
 	Level  string `yaml:"level" default:"info" oneof:"debug|info|warn|error" reload:"true"`
 	Format string `yaml:"format" default:"text" oneof:"text|json"` // the form of each line
+	// the node also appends its log to this file, in the form of OpenStack's oslo.log; "": to no file
+	OsloFile string `yaml:"oslo_file" rare:"true"`
 	// networks of your load balancers: their X-Forwarded-For header names the client, for the log and for api.direct_downloads
 	TrustedProxies []netip.Prefix `yaml:"trusted_proxies"`
 }
