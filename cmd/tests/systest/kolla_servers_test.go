@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -48,9 +49,26 @@ cache.memory.size = 256MiB
 
 // kollaStart is the end of Kolla's start script.
 const kollaStart = `set -eu
+umask 022
 CMD=$1
 . "$2"
 exec $CMD`
+
+// checkKollaFiles expects an image with Glance's mode, and a log whose lines Kolla's Fluentd accepts.
+func checkKollaFiles(t *testing.T, image, log string) {
+	t.Helper()
+	info, err := os.Stat(image)
+	testkit.Must(t, err)
+	if info.Mode() != 0o640 {
+		t.Errorf("the image has the mode %s", info.Mode())
+	}
+	text, err := os.ReadFile(log)
+	testkit.Must(t, err)
+	line := regexp.MustCompile(`(?m)^\d{4}-\d{2}-\d{2} \d{2}:\d{2}:\d{2}.\d{3} \d+ (INFO|WARNING|ERROR) \S+ \[.*\].*\n`)
+	if !strings.Contains(string(text), "msg=serving") || len(line.ReplaceAll(text, nil)) > 0 {
+		t.Errorf("Fluentd can't read this log:\n%s", text)
+	}
+}
 
 // In Kolla's container, a node of a cluster runs with the configuration of Glance, whether Kolla starts Glance itself or
 // uWSGI. With the file use-glance, Kolla's command runs, and Glance serves the images of the node.
@@ -69,9 +87,9 @@ func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
 	cluster, err := os.ReadFile("../../packages/kolla/cluster.conf")
 	testkit.Must(t, err)
 	text := fmt.Sprintf(kollaConfig, address, port, strings.TrimPrefix(dsn, "mysql"), dir, testenv.FreeAddress(t)) + string(cluster)
-	for key, value := range map[string]string{"/opt/glimpse": files, "{{ api_interface_address }}:9296": testenv.FreeAddress(t), "{{ api_interface_address }}:7946": testenv.FreeAddress(t)} {
-		text = strings.ReplaceAll(text, key, value)
-	}
+	const host = "{{ api_interface_address | put_address_in_context('url') }}"
+	text = strings.NewReplacer("/opt/glimpse", files,
+		host+":9296", testenv.FreeAddress(t), host+":7946", testenv.FreeAddress(t)).Replace(text)
 	testkit.Must(t, os.WriteFile(conf, []byte(text), 0o600))
 
 	testkit.Must(t, os.Mkdir(filepath.Join(dir, "data"), 0o700))
@@ -139,6 +157,7 @@ func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
 		t.Errorf("the API is not that of a node in a cluster: %d %s", code, body)
 	}
 	stop()
+	checkKollaFiles(t, filepath.Join(dir, "images", id), filepath.Join(dir, "glance/glance-api.log"))
 	stop = start("https://"+tlsAddress, "uwsgi "+filepath.Join(dir, "uwsgi.ini"))
 	on(t, plainAddress).checkDownload(id, file)
 	stop()
