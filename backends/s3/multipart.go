@@ -239,7 +239,7 @@ func (u *upload) findObject(ctx context.Context) (bool, error) {
 // createEmptyObject needs no parts, which some servers refuse. It first aborts the multipart upload. This fails if
 // another node has done so.
 func (u *upload) createEmptyObject(ctx context.Context) error {
-	if err := u.s.abortUpload(ctx, u.key, u.id); err != nil {
+	if err := u.s.abortUpload(ctx, u.s.config.Bucket, u.key, u.id); err != nil {
 		return err
 	}
 	return u.s.retry(ctx, func() error {
@@ -268,15 +268,16 @@ func (s *Store) ownObject(key string) objectRef {
 
 // abortUpload returns errNoUpload for an unknown upload. It repeats its request until the server has forgotten the
 // upload, because a part in transfer can restore it on some servers.
-func (s *Store) abortUpload(ctx context.Context, key, id string) error {
-	err := s.retry(ctx, func() error { return s.requestAbort(ctx, key, id) })
+func (s *Store) abortUpload(ctx context.Context, bucket, key, id string) error {
+	abort := func() error { return s.requestAbort(ctx, bucket, key, id) }
+	err := s.retry(ctx, abort)
 	if err != nil {
 		return err
 	}
 	for range abortTries {
 		var left bool
 		err := s.retry(ctx, func() (err error) {
-			left, err = s.uploadExists(ctx, key, id)
+			left, err = s.uploadExists(ctx, bucket, key, id)
 			return err
 		})
 		//mutate:false TestRightsOfGlanceAreEnough
@@ -287,7 +288,7 @@ func (s *Store) abortUpload(ctx context.Context, key, id string) error {
 		if err != nil || !left {
 			return err
 		}
-		if err := s.retry(ctx, func() error { return s.requestAbort(ctx, key, id) }); err != nil && !errors.Is(err, errNoUpload) {
+		if err := s.retry(ctx, abort); err != nil && !errors.Is(err, errNoUpload) {
 			return err
 		}
 		if err := pause.For(ctx, 200*time.Millisecond); err != nil {
@@ -297,8 +298,9 @@ func (s *Store) abortUpload(ctx context.Context, key, id string) error {
 	return fmt.Errorf("s3: %w: an upload still exists after its abort", backends.ErrUnavailable)
 }
 
-func (s *Store) requestAbort(ctx context.Context, key, id string) error {
-	_, err := callAPI(ctx, s, s.config.Timeout, s.client().AbortMultipartUpload, &s3.AbortMultipartUploadInput{Bucket: &s.config.Bucket, Key: &key, UploadId: &id})
+func (s *Store) requestAbort(ctx context.Context, bucket, key, id string) error {
+	in := &s3.AbortMultipartUploadInput{Bucket: &bucket, Key: &key, UploadId: &id}
+	_, err := callAPI(ctx, s, s.config.Timeout, s.client().AbortMultipartUpload, in)
 	if errors.Is(err, backends.ErrNotFound) {
 		err = errNoUpload
 	}
@@ -306,8 +308,9 @@ func (s *Store) requestAbort(ctx context.Context, key, id string) error {
 }
 
 // uploadExists reports whether the server has parts. After an abort, SeaweedFS answers with an empty list.
-func (s *Store) uploadExists(ctx context.Context, key, id string) (bool, error) {
-	out, err := callAPI(ctx, s, s.config.Timeout, s.client().ListParts, &s3.ListPartsInput{Bucket: &s.config.Bucket, Key: &key, UploadId: &id, MaxParts: aws.Int32(1)})
+func (s *Store) uploadExists(ctx context.Context, bucket, key, id string) (bool, error) {
+	in := &s3.ListPartsInput{Bucket: &bucket, Key: &key, UploadId: &id, MaxParts: aws.Int32(1)}
+	out, err := callAPI(ctx, s, s.config.Timeout, s.client().ListParts, in)
 	if errors.Is(err, errNoUpload) || errors.Is(err, backends.ErrNotFound) {
 		return false, nil
 	}

@@ -77,7 +77,7 @@ var errEndlessList = fmt.Errorf("s3: %w: a list of the server does not end", bac
 // Pending lists the unfinished uploads in the bucket, including those of Glance. Pending and Abort return
 // errors.ErrUnsupported if the account may not list uploads.
 func (s *Store) Pending(ctx context.Context, fn func(backends.Locator, time.Time) error) error {
-	return s.forEachUpload(ctx, "", func(u types.MultipartUpload) error {
+	return s.forEachUpload(ctx, s.config.Bucket, "", func(u types.MultipartUpload) error {
 		at, err := s.lastWriteTime(ctx, u)
 		if errors.Is(err, errNoUpload) || errors.Is(err, backends.ErrNotFound) {
 			return nil // the upload has ended since the list
@@ -95,19 +95,23 @@ func (s *Store) Abort(ctx context.Context, at backends.Locator) error {
 	if err != nil {
 		return err
 	}
-	if !at.IsOwn() || o.bucket != s.config.Bucket {
+	if !at.IsOwn() {
 		return errLocator
+	}
+	//mutate:false TestFormerBucketOpensOnceItIsNamed
+	if o.bucket != s.config.Bucket && (!at.MayBeFormer(o.key) || !s.config.namesBucket(o.bucket)) {
+		return fmt.Errorf("s3: %w: the store lists uploads only in its own buckets", errors.ErrUnsupported)
 	}
 	// The loop must not change the list while it reads the pages.
 	var ids []string
-	err = s.forEachUpload(ctx, o.key, func(u types.MultipartUpload) error {
+	err = s.forEachUpload(ctx, o.bucket, o.key, func(u types.MultipartUpload) error {
 		if aws.ToString(u.Key) == o.key {
 			ids = append(ids, aws.ToString(u.UploadId))
 		}
 		return nil
 	})
 	for _, id := range ids {
-		if aerr := s.abortUpload(ctx, o.key, id); aerr != nil && !errors.Is(aerr, errNoUpload) {
+		if aerr := s.abortUpload(ctx, o.bucket, o.key, id); aerr != nil && !errors.Is(aerr, errNoUpload) {
 			err = errors.Join(err, aerr)
 		}
 	}
@@ -115,8 +119,8 @@ func (s *Store) Abort(ctx context.Context, at backends.Locator) error {
 }
 
 // forEachUpload calls fn for all uploads with a prefix. A missing bucket has none.
-func (s *Store) forEachUpload(ctx context.Context, prefix string, fn func(types.MultipartUpload) error) error {
-	in := &s3.ListMultipartUploadsInput{Bucket: &s.config.Bucket}
+func (s *Store) forEachUpload(ctx context.Context, bucket, prefix string, fn func(types.MultipartUpload) error) error {
+	in := &s3.ListMultipartUploadsInput{Bucket: &bucket}
 	if prefix != "" {
 		in.Prefix = &prefix
 	}

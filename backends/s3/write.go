@@ -205,7 +205,8 @@ func (w *writer) Cancel() error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.ctx), abortTimeout)
 	defer cancel()
-	if err := w.s.abortUpload(ctx, w.key, w.upload.id); err != nil && !errors.Is(err, errNoUpload) {
+	err := w.s.abortUpload(ctx, w.s.config.Bucket, w.key, w.upload.id)
+	if err != nil && !errors.Is(err, errNoUpload) {
 		return err
 	}
 	return nil
