@@ -256,11 +256,24 @@ func (c dbPurge) Run(ctx context.Context, out io.Writer) error {
 		return errors.New("--age must not be negative")
 	}
 	return c.withEvents(ctx, func(db *sqlstore.DB) error {
+		var uerr error
+		if c.Images {
+			uerr = c.abandonUnfoundFiles(ctx, db, out)
+		}
 		own, oerr := db.PurgeLeftovers(ctx, min(c.Age, node.PurgeAge)) // it also soft-deletes expired tasks
 		//mutate:replace TestCommandsRemoveOnlyWhatTheirFlagsName c.Age => 0
 		//mutate:replace TestCommandsRemoveOnlyWhatTheirFlagsName c.Images => true
 		deleted, err := db.PurgeDeleted(ctx, c.Age, c.Images)
 		fmt.Fprintf(out, "removed %d rows from Glance's tables and %d from Glimpse's\n", deleted, own.Done)
-		return errors.Join(err, oerr)
+		return errors.Join(err, oerr, uerr)
 	})
+}
+
+// abandonUnfoundFiles ends the deletions of lost files, which would keep the rows of their images for ever.
+func (c dbPurge) abandonUnfoundFiles(ctx context.Context, db *sqlstore.DB, out io.Writer) error {
+	ended, err := db.AbandonUnfoundFiles(ctx, c.Age)
+	for _, up := range ended {
+		fmt.Fprintf(out, "ended the deletion of a file that no node has found: image %s, store %s\n", up.ImageID, up.Store)
+	}
+	return err
 }

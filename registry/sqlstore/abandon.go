@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -59,6 +60,46 @@ func (db *DB) AbandonUploads(ctx context.Context, store string) error {
 		}
 	}
 	return nil
+}
+
+// UnfoundFiles returns the deletions that wait because no node has found the file in its own folder.
+func (db *DB) UnfoundFiles(ctx context.Context) ([]registry.Upload, error) {
+	all, err := db.queryUnfound(ctx, engine.Clause{SQL: "1 = 1"})
+	return all, db.pool.Wrap(ctx, "unfound files", err)
+}
+
+func (db *DB) queryUnfound(ctx context.Context, which engine.Clause) ([]registry.Upload, error) {
+	where := engine.Conditions{
+		//mutate:replace TestPurgeEndsOnlyOldDeletionsOfUnfoundFiles u.node = ? => ? <> ''
+		{SQL: "u.node = ?", Args: []any{registry.UnknownNode}}, db.needsCleaning(registry.StoreAccess{}), which,
+	}.Join()
+	return db.queryUploads(ctx, db.pool, "SELECT "+uploadColumns+" FROM glimpse_uploads u"+
+		" LEFT JOIN images i ON i.id = u.image_id WHERE "+where.SQL+" ORDER BY u.id", where.Args...)
+}
+
+// AbandonUnfoundFiles ends those of UnfoundFiles that have waited longer than age, and returns them. If a node returns
+// with such a file, the file stays.
+func (db *DB) AbandonUnfoundFiles(ctx context.Context, age time.Duration) ([]registry.Upload, error) {
+	const op = "abandon unfound files"
+	now, err := db.pool.Now(ctx, db.pool)
+	if err != nil {
+		return nil, db.pool.Wrap(ctx, op, err)
+	}
+	before := now.Add(-age)
+	all, err := db.queryUnfound(ctx, engine.Clause{
+		SQL:  "COALESCE(i.deleted_at <= ?, u.lease_until <= ?)", // the lease of a released object is the time of the release
+		Args: []any{db.dialect.FormatTime(before), before.UnixMicro()},
+	})
+	if err != nil {
+		return nil, db.pool.Wrap(ctx, op, err)
+	}
+	for i, up := range all {
+		isLost := func(o registry.Upload) bool { return o.Token == up.Token && o.Node == registry.UnknownNode }
+		if err := db.write(ctx, op, func(w *writer) error { return w.abandonUploads(up.ImageID, isLost) }); err != nil {
+			return all[:i], err
+		}
+	}
+	return all, nil
 }
 
 // lockWithData is lockImage, but also returns a deleted or purged image, with the locations that still keep data.

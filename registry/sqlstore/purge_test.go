@@ -254,3 +254,37 @@ func TestReusedLocationIDHasNoHistory(t *testing.T) {
 		}
 	})
 }
+
+func TestPurgeEndsOnlyOldDeletionsOfUnfoundFiles(t *testing.T) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
+		db, ctx := openSyncedDB(t, Config{URL: url}), t.Context()
+		for id, node := range map[string]string{
+			"lost": registry.UnknownNode, "restorable": registry.UnknownNode, "found": "n1",
+		} {
+			at := image.Secret("file:///images/" + id)
+			_, err := db.Create(ctx, image.Image{
+				ID: id, Status: image.Active, Visibility: image.Private, Locations: []image.Location{{URL: at}},
+			})
+			testkit.Must(t, err)
+			testkit.Must(t, db.AdoptObject(ctx, id, "main", node, at))
+			status := map[bool]image.Status{false: image.Deleted, true: image.PendingDelete}[id == "restorable"]
+			_, err = db.Update(ctx, id, func(m *image.Image) error { return m.SetStatus(status) })
+			testkit.Must(t, err)
+		}
+		if ended, err := db.AbandonUnfoundFiles(ctx, time.Hour); len(ended) > 0 || err != nil {
+			t.Errorf("a new deletion: %v, %v", ended, err)
+		}
+		if all, err := db.UnfoundFiles(ctx); len(all) != 1 || all[0].ImageID != "lost" {
+			t.Errorf("%v, %v", all, err)
+		}
+		if ended, err := db.AbandonUnfoundFiles(ctx, -time.Minute); len(ended) != 1 || err != nil {
+			t.Errorf("%v, %v", ended, err)
+		}
+		_, err := db.PurgeDeleted(ctx, -time.Minute, true)
+		testkit.Must(t, err)
+		left, err := engine.QueryStrings(ctx, db.pool, "SELECT id FROM images ORDER BY id")
+		if !slices.Equal(left, []string{"found", "restorable"}) {
+			t.Errorf("%q, %v", left, err)
+		}
+	})
+}

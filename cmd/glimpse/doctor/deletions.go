@@ -57,6 +57,23 @@ func noteWaitingDeletions(ctx context.Context, c config.Config, db *sqlstore.DB,
 	}
 }
 
+// noteUnfoundFiles names the deletions that no node takes. That is no fault: the node with the file may be stopped.
+func noteUnfoundFiles(ctx context.Context, db *sqlstore.DB, r *Report) {
+	all, err := db.UnfoundFiles(ctx)
+	if err != nil {
+		r.Skip("whether deletions wait for lost files")
+	}
+	var ids []string
+	for _, up := range all[:min(len(all), listedDoubts)] {
+		ids = append(ids, up.ImageID)
+	}
+	if len(ids) > 0 {
+		r.Note(fmt.Sprintf("deletions wait for files that no node has found in its folder (%d, for the images %s). "+
+			"If all nodes run, the files are lost: glimpse db purge --images then ends the deletions that are older "+
+			"than its --age", len(all), strings.Join(ids, ", ")))
+	}
+}
+
 // noteAliases names the other stores that lead to the place of a store. Their own checks report their errors.
 func (n Node) noteAliases(ctx context.Context, st origin.Store, r *Report) {
 	configs := diagnosis.DecodeStores(n.Config)

@@ -308,6 +308,7 @@ func checkLocations(ctx context.Context, c config.Config, db *sqlstore.DB, r *Re
 	checkLocationQuota(ctx, c, db, r.FindingsLog(SettingDoubtful), func(text string) { r.Skip(text) })
 	findStuckImages(ctx, c, db, r)
 	noteWaitingDeletions(ctx, c, db, r)
+	noteUnfoundFiles(ctx, db, r)
 	noteScrubbing(ctx, c, db, r)
 	for _, note := range suggestIndexes(ctx, db) {
 		r.Note(note)

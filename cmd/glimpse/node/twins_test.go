@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/registry"
 	"glimpse/registry/image"
 )
 
@@ -72,12 +73,15 @@ func TestDoctorExplainsDeletionsThatWait(t *testing.T) {
 		_, err := n.db.ReleaseObject(t.Context(), id, store, n.id, image.Secret("file://"+filepath.Join(c.dir, store, id)))
 		testkit.Must(t, err)
 	}
+	_, err = n.db.ReleaseObject(t.Context(), id, "gone", registry.UnknownNode, "file:///gone/lost")
+	testkit.Must(t, err)
 	command := c.openCommand(n)
 	testkit.Eventually(t, func() (bool, string) {
 		_, _ = n.reaper.RunOnce(t.Context()) // the report shows the result
 		report := fmt.Sprint(n.forDoctor(command).Examine(t.Context()).Report)
 		return strings.Contains(report, "the store main has doubtful deletions (1, for the images "+id) &&
 			strings.Contains(report, "deletions wait for the read-only store old (1)") &&
+			strings.Contains(report, "no node has found in its folder (1, for the images "+id) &&
 			strings.Contains(report, "alias and main are two ids") && !strings.Contains(report, "old are two"), report
 	})
 }
