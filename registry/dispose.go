@@ -34,6 +34,7 @@ const (
 const (
 	HasTwin          Disposal = 4 << iota // a used location is a twin of the object
 	HasTwinElsewhere                      // such a location belongs to another image
+	NeedsOtherCopy                        // the image of the object must keep its data
 )
 
 func (d Disposal) deletes() bool { return d&DeleteObject != 0 }
@@ -41,8 +42,9 @@ func (d Disposal) deletes() bool { return d&DeleteObject != 0 }
 // Deleter deletes objects. Its errors are Unavailable if the store does not answer, and Conflict while other data,
 // such as a cloned volume, depends on the object. They don't contain the URL.
 type Deleter interface {
-	// MayDelete asks the stores about the twins of an object; everywhere includes those of other images. With false
-	// and no error, the deletion is over. A *DoubtError says that the deletion must wait.
+	// MayDelete asks the stores about the other copies of an image, and about the twins of its object; everywhere
+	// includes the twins in other images. With false and no error, the deletion is over. A *DoubtError says that the
+	// deletion must wait.
 	MayDelete(ctx context.Context, at ImageLocation, everywhere bool) (bool, error)
 	// DeleteLocator deletes an object, also an unfinished one. It returns no error if there is none.
 	DeleteLocator(ctx context.Context, store string, at image.Secret) error
@@ -133,7 +135,8 @@ func (d Disposer) removePublic(ctx context.Context, up Upload, name PublicName, 
 
 // checkTwins reports whether the conditions of a permission are met for an object of the upload.
 func (d Disposer) checkTwins(ctx context.Context, up Upload, url image.Secret, may Disposal) (bool, error) {
-	if may&HasTwin == 0 {
+	//mutate:replace proxy/operations.TestWaitingDeletionKeepsLastCopy |NeedsOtherCopy =>
+	if may&(HasTwin|NeedsOtherCopy) == 0 {
 		return true, nil
 	}
 	at := ImageLocation{up.ImageID, image.LocationIn(up.Store, url)}

@@ -19,11 +19,17 @@ type Twins interface {
 // DoubtError says that an object stays, because the stores can't prove that no image needs it.
 type DoubtError struct {
 	ImageID string // the image that may need the object
-	Store   string // of the twin
+	Store   string // of the twin, or of the copy that is not confirmed
 	Reason  error  // contains no URL
+	// MayBeLast says that the image has no twin of the object, but no other confirmed copy either.
+	MayBeLast bool
 }
 
 func (d *DoubtError) Error() string {
+	if d.MayBeLast {
+		return "the image " + d.ImageID + " may have no other copy, although it names the store " + d.Store + ": " +
+			d.Reason.Error()
+	}
 	return "the image " + d.ImageID + " may use the same object through the store " + d.Store + ": " + d.Reason.Error()
 }
 

@@ -187,12 +187,30 @@ func (s *Service) DeleteForeign(ctx context.Context, up registry.Upload) error {
 	if err != nil {
 		return err
 	}
-	err = classifyDeleteError(ctx, s.remove(ctx, st, origin.Locator(up.ImageID, up.Location())))
+	err = s.remove(ctx, st, origin.Locator(up.ImageID, up.Location()))
+	return s.acceptRefusal(ctx, st, up.ImageID, classifyDeleteError(ctx, err))
+}
+
+// acceptRefusal logs the error of a deletion, and returns it only if a later attempt can succeed.
+func (s *Service) acceptRefusal(ctx context.Context, st *origin.Store, imageID string, err error) error {
 	if err == nil || image.KindOf(err) == image.Unavailable || errors.Is(err, backends.ErrInUse) {
 		return err
 	}
-	s.cfg.Log.ErrorContext(ctx, "the data of a deleted location stays in its store", "image", up.ImageID, "store", st.ID, "error", err)
+	s.cfg.Log.ErrorContext(ctx, "the data of a deleted location stays in its store",
+		"image", imageID, "store", st.ID, "error", err)
 	return nil
+}
+
+// hasOtherLogin reports whether an object lies outside the places of a store, with the login of somebody else. Users
+// can give such an object the id of their image as its name.
+func hasOtherLogin(ctx context.Context, st *origin.Store, at backends.Locator) bool {
+	url := image.Secret(at.Reveal())
+	namer, ok := backends.As[backends.PlaceNamer](st.Backend)
+	if !ok || image.IsWithoutSecret(url) || st.Contains(url) {
+		return false
+	}
+	_, isStores := namer.NamePlace(ctx, at)
+	return !isStores
 }
 
 // CheckMayDelete returns an error if this node must not ask other services to delete an image's key or staged data. Such a node
@@ -210,10 +228,14 @@ func (s *Service) remove(ctx context.Context, st *origin.Store, at backends.Loca
 // DeleteLocator implements registry.Deleter.
 func (s *Service) DeleteLocator(ctx context.Context, store string, at image.Secret) error {
 	st, own, err := s.abort(ctx, store, at)
-	if err != nil {
+	if err == nil {
+		err = classifyDeleteError(ctx, s.remove(ctx, st, own))
+	}
+	if err == nil || st == nil || errors.Is(err, backends.ErrUnnamedPlace) || !hasOtherLogin(ctx, st, own) {
 		return err
 	}
-	return classifyDeleteError(ctx, s.remove(ctx, st, own))
+	imageID, _, _ := backends.ParseImageKey(origin.ObjectKey(at))
+	return s.acceptRefusal(ctx, st, imageID, err)
 }
 
 // AbortLocator implements registry.Deleter.
@@ -236,7 +258,7 @@ func (s *Service) abort(ctx context.Context, store string, at image.Secret) (*or
 	if err != nil {
 		return nil, own, err
 	}
-	if !st.Backend.Caps().Pending || s.skipsAbort(ctx, st, at) {
+	if !st.Backend.Caps().Pending || hasOtherLogin(ctx, st, own) || s.skipsAbort(ctx, st, at) {
 		return st, own, nil
 	}
 	err = st.Backend.Abort(ctx, own)

@@ -256,7 +256,8 @@ func TestNameRestsWhileAStalledNodeMayUseIt(t *testing.T) {
 		testkit.Must(t, err)
 		up, err := b.reg.ReleaseObject(t.Context(), m.ID, "second", "stalled", m.Locations[1].URL)
 		testkit.Must(t, err)
-		if may, err := b.reg.ReapUpload(t.Context(), up.Token); err != nil || may != registry.DeleteObject|registry.HasTwin {
+		const permission = registry.DeleteObject | registry.HasTwin | registry.NeedsOtherCopy
+		if may, err := b.reg.ReapUpload(t.Context(), up.Token); err != nil || may != permission {
 			t.Fatalf("%v, %v", may, err)
 		}
 		b.reap()

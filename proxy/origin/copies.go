@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 )
 
 // Copies are the locations of an image, in the order in which they are read. The embedded Resolved
@@ -94,17 +96,33 @@ func (s *Source) FindObject(ctx context.Context, imageID string) (chunk.Object, 
 	return c.Object.With(chunk.BackgroundPurpose(m.Properties)), nil
 }
 
+// copyPatience is the time after which FindOtherCopy also asks the next store.
+const copyPatience = 500 * time.Millisecond
+
 // FindOtherCopy returns a location other than l with all data now, or 0. The error says that a store could not tell.
 func (s *Source) FindOtherCopy(ctx context.Context, m image.Image, l image.Location) (locationID int64, err error) {
-	for _, o := range s.sortLocations(m) {
+	locations := s.sortLocations(m)
+	errs := make([]error, len(locations))
+	var questions []func(context.Context) (int64, error)
+	for i, o := range locations {
 		//mutate:replace TestOnlyCompleteObjectIsAnotherCopy o.MayShareObject(l) => false
 		if o.ID == l.ID || o.MayShareObject(l) { // the same object is no other copy
 			continue
 		}
-		complete, oerr := s.isComplete(ctx, m, o)
-		if complete {
+		errs[i] = context.Canceled // until the store is asked
+		questions = append(questions, func(ctx context.Context) (int64, error) {
+			complete, err := s.isComplete(ctx, m, o)
+			errs[i] = err
+			if !complete {
+				return 0, ErrNoData
+			}
 			return o.ID, nil
-		}
+		})
+	}
+	if id, err := pause.FirstAnswer(ctx, copyPatience, questions, func(error) bool { return false }); err == nil {
+		return id, nil
+	}
+	for _, oerr := range errs {
 		if oerr != nil && !isMissing(oerr) && !errors.Is(oerr, ErrBadData) && !errors.Is(oerr, backends.ErrUnnamedPlace) {
 			err = Unavailable(oerr)
 		}

@@ -1,9 +1,12 @@
 package twins
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -14,6 +17,7 @@ import (
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore/sqltest"
 )
 
@@ -29,14 +33,20 @@ type view struct {
 	err      error // of all reads
 	writeErr error
 	readOnly bool
+	delay    time.Duration // of Stat
 }
 
-func (v *view) Stat(context.Context, backends.Locator) (backends.Info, error) {
+func (v *view) Caps() backends.Caps { return backends.Caps{} }
+
+func (v *view) Stat(ctx context.Context, _ backends.Locator) (backends.Info, error) {
+	if v.delay > 0 && pause.For(ctx, v.delay) != nil {
+		return backends.Info{}, ctx.Err()
+	}
 	return backends.Info{Size: v.size}, v.err
 }
 
-func (v *view) Identify(context.Context, backends.Locator) (backends.Identity, []backends.Container, error) {
-	return v.id, []backends.Container{v.run}, v.err
+func (v *view) Identify(ctx context.Context, _ backends.Locator) (backends.Identity, []backends.Container, error) {
+	return v.id, []backends.Container{v.run}, cmp.Or(ctx.Err(), v.err)
 }
 
 func (v *view) run(_ context.Context, step backends.TestStep, name string) error {
@@ -72,8 +82,12 @@ func newCloud(t *testing.T, key string, stores ...string) *cloud {
 	return c
 }
 
+// randomName follows the id of a store whose copy is no twin.
+const randomName = " -0123456789abcdef0123456789abcdef"
+
 func (c *cloud) location(store string) image.Location {
-	l := image.LocationIn(store, image.Secret("s3://a:b@"+store+"/images/"+c.key))
+	store, token, _ := strings.Cut(store, " ")
+	l := image.LocationIn(store, image.Secret("s3://a:b@"+store+"/images/"+c.key+token))
 	l.Status = string(image.Active)
 	return l
 }
@@ -87,9 +101,7 @@ func (c *cloud) addImage(id string, stores ...string) {
 	testkit.Must(c.t, err)
 }
 
-// expect returns the duration of the decision.
-func (c *cloud) expect(want string) time.Duration {
-	c.t.Helper()
+func (c *cloud) openStores() {
 	var list []origin.Store
 	for id, v := range map[string]*view{"old": c.old, "twin": c.twin, "third": c.third} {
 		owns := func(at backends.Locator) bool { return strings.Contains(at.Reveal(), "@"+id+"/") }
@@ -98,6 +110,12 @@ func (c *cloud) expect(want string) time.Duration {
 	stores, err := origin.NewStores(list, "", false)
 	testkit.Must(c.t, err)
 	c.guard.Stores, c.guard.Origin = stores, origin.New(origin.Config{Stores: stores})
+}
+
+// expect returns the duration of the decision.
+func (c *cloud) expect(want string) time.Duration {
+	c.t.Helper()
+	c.openStores()
 	began := time.Now()
 	at := registry.ImageLocation{ImageID: imageID, Location: c.location("old")}
 	may, err := c.guard.MayDelete(c.t.Context(), at, true)
@@ -185,7 +203,7 @@ func TestMirrorOfObjectWithTokenStays(t *testing.T) {
 }
 
 func TestURLOfAUserBlocksNoDeletion(t *testing.T) {
-	c := newCloud(t, imageID)
+	c := newCloud(t, imageID, "third"+randomName)
 	c.addImage("another image", "server-of-a-user")
 	c.expect("delete")
 }
@@ -215,7 +233,7 @@ func TestUnreadableTwinIsNoCopy(t *testing.T) {
 }
 
 func TestSilentStoreMayServeLocationUnderFormerName(t *testing.T) {
-	c := newCloud(t, imageID)
+	c := newCloud(t, imageID, "third"+randomName)
 	l := image.LocationIn("twin", "rbd://former-fsid/images/"+imageID+"/snap")
 	_, err := c.db.Create(t.Context(), image.Image{
 		ID: "another image", Status: image.Active, Visibility: image.Private, Locations: []image.Location{l},
@@ -227,6 +245,101 @@ func TestSilentStoreMayServeLocationUnderFormerName(t *testing.T) {
 		c.twin.err = fault
 		if may, err := c.guard.MayDelete(t.Context(), at, true); may != want {
 			t.Errorf("%v: %v %v", fault, may, err)
+		}
+	}
+}
+
+func (c *cloud) record() image.Image {
+	m, err := c.db.Get(c.t.Context(), imageID)
+	testkit.Must(c.t, err)
+	return m
+}
+
+func TestLastCopyStaysWithoutATwin(t *testing.T) {
+	for name, lose := range map[string]func(*cloud){
+		"missing":    func(c *cloud) { c.third.err = backends.ErrNotFound },
+		"silent":     func(c *cloud) { c.third.err = backends.ErrUnavailable },
+		"incomplete": func(c *cloud) { c.third.size-- },
+		"no rows":    func(c *cloud) { c.db.Exec("DELETE FROM image_locations") },
+		"leaving":    func(c *cloud) { c.db.Exec("UPDATE image_locations SET status = 'pending_delete'") },
+		"damaged": func(c *cloud) {
+			pin := registry.Pin{LocationID: c.record().Locations[0].ID, Size: 5}
+			_, err := c.db.SavePin(t.Context(), pin)
+			testkit.Must(c.t, errors.Join(err, c.db.MarkCorrupt(t.Context(), pin.LocationID)))
+		},
+		"only another image has a twin": func(c *cloud) {
+			c.addImage("another image", "twin")
+			c.third.err = backends.ErrNotFound
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCloud(t, imageID, "third"+randomName)
+			c.expect("delete")
+			lose(c)
+			c.expect("doubt")
+		})
+	}
+}
+
+func TestObjectThatIsGoneNeedsNoOtherCopy(t *testing.T) {
+	c := newCloud(t, imageID, "third"+randomName)
+	c.old.err, c.third.err = backends.ErrNotFound, backends.ErrUnavailable
+	c.expect("delete") // its unfinished data
+}
+
+func TestStoreWithoutIdentitiesConfirmsACopy(t *testing.T) {
+	c := newCloud(t, imageID, "third"+randomName)
+	c.openStores()
+	c.guard.Stores.ByID("third").Backend = struct{ backends.Store }{c.third}
+	at := registry.ImageLocation{ImageID: imageID, Location: c.location("old")}
+	if may, err := c.guard.MayDelete(t.Context(), at, false); !may {
+		t.Error(err)
+	}
+}
+
+func TestSilentStoreDelaysNoProvenCopy(t *testing.T) {
+	for _, names := range [][]string{{"third", "twin"}, {"third", "twin" + randomName}, {"third" + randomName, "twin"}} {
+		testkit.Simulate(t, func(t *testing.T) {
+			c := newCloud(t, imageID, append(names, "old")...)
+			c.third.delay = time.Hour
+			c.openStores()
+			m, began := c.record(), time.Now()
+			others, _, err := c.guard.OtherObjects(t.Context(), m, m.Locations[2])
+			if err != nil || !slices.ContainsFunc(others, m.Locations[1].MayShareObject) {
+				t.Errorf("%v: %v", others, err)
+			}
+			c.db.Exec(fmt.Sprint("DELETE FROM image_locations WHERE id = ", m.Locations[2].ID))
+			c.expect("delete")
+			if took := time.Since(began); took > 5*time.Second {
+				t.Errorf("%q: %v", names, took)
+			}
+		})
+	}
+}
+
+func TestProvenCopyShortensOnlyTheWaitForItsImage(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCloud(t, imageID, "twin", "third")
+		c.third.tests, c.third.delay = c.old.tests, deletionPatience-time.Second
+		c.expect("end")
+
+		c = newCloud(t, imageID, "twin")
+		c.addImage("another image", "twin", "third")
+		c.third.tests, c.third.delay = c.old.tests, openTime-time.Second
+		c.expect("end")
+	})
+}
+
+func TestOnlyFileOfStoppedNodeLeavesWithoutAProof(t *testing.T) {
+	for _, isUnshared := range []bool{false, true} {
+		c := newCloud(t, imageID, "old", "twin")
+		c.openStores()
+		st := c.guard.Stores.ByID("old")
+		st.Recorded, st.Unshared = true, isUnshared // only other nodes have the store
+		m := c.record()
+		others, _, err := c.guard.OtherObjects(t.Context(), m, m.Locations[0])
+		if isUnshared && len(others) != 2 || !isUnshared && image.KindOf(err) != image.Unavailable {
+			t.Errorf("unshared %t: %v, %v", isUnshared, others, err)
 		}
 	}
 }

@@ -41,7 +41,8 @@ func testConversion(t *testing.T, r registry.Registry) {
 		t.Errorf("got %+v", got)
 	}
 	checkToClean(t, r, original.Token, true)
-	if may, err := r.ReapUpload(t.Context(), original.Token); err != nil || may != registry.DeleteObject {
+	const permission = registry.DeleteObject | registry.NeedsOtherCopy
+	if may, err := r.ReapUpload(t.Context(), original.Token); err != nil || may != permission {
 		t.Errorf("the original data: %v, %v", may, err)
 	}
 }

@@ -72,6 +72,10 @@ func (db *DB) ReapUpload(ctx context.Context, token string) (may registry.Dispos
 		if may, err = w.decide(a, k, name); err == nil {
 			may, err = w.guardName(a, name, may)
 		}
+		hasData := a.keepsData || old != nil && (old.Status == image.Active || old.Status == image.Deactivated)
+		if hasData && may&registry.DeleteObject != 0 {
+			may |= registry.NeedsOtherCopy
+		}
 		w.recordDisposal(may)
 		return err
 	})
