@@ -110,13 +110,14 @@ func (j *joiner) joinOnce(ctx context.Context) (found bool) {
 	// many nodes start, gossip can miss some of them.
 	j.attempts++
 	configured, errs := j.members.config.configuredAddresses(ctx, j.attempts <= eagerAttempts || pause.IsTurn(len(alive)))
-	try := append(sampleMissing(configured, alive), sampleMissing(lost, alive)...)
+	try := slices.Concat(sampleMissing(configured, alive), sampleMissing(lost, alive), j.members.liveStrangers(alive))
 	reached := map[string]bool{}
 	var mu sync.Mutex // guards reached and errs
 	var wg sync.WaitGroup
 	for _, a := range slices.Compact(slices.Sorted(slices.Values(try))) {
 		wg.Go(func() {
 			_, err := j.members.gossip.Join([]string{a})
+			j.members.noteJoin(a, err)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {

@@ -91,6 +91,7 @@ type Members struct {
 	instances     map[string]instance   // by name in memberlist
 	remote        []placement.Node      // known from outside of the gossip, see SetRemoteMembers
 	lostAddresses map[string]FailedNode // by gossip address
+	otherKeys     map[string]time.Time  // when a join has last failed because of the keys, by gossip address
 
 	closed    atomic.Bool
 	stopJoins context.CancelFunc
@@ -121,7 +122,7 @@ func New(c Config) (*Members, error) {
 	m := &Members{
 		config: c, instanceName: instanceName(c.Self), log: c.Log, gossipLog: newGossipLog(c.Log), self: c.Self,
 		instances: map[string]instance{}, lostAddresses: map[string]FailedNode{}, changed: make(chan struct{}, 1), lost: make(chan struct{}, 1),
-		announcing: make(chan struct{}, 1),
+		announcing: make(chan struct{}, 1), otherKeys: map[string]time.Time{},
 	}
 	mc, err := m.memberlistConfig()
 	if err != nil {

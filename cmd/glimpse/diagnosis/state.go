@@ -112,6 +112,7 @@ type State struct {
 	Certificates      []Expiry
 	Services          []periodic.Status
 	Compared          []Problem // see Comparison.Problems
+	OtherKeys         []Problem // see OtherKeys
 	Trends            []Problem // see TrendWatch
 	AsideFor          string    // see Aside.Judge
 	LateEvents        []string  // the names of their targets
@@ -164,6 +165,7 @@ func (s State) Problems() []Problem {
 			Remedy: "set api.metadata_encryption_key to the key of this location, or delete this image",
 		})
 	}
+	all = append(all, s.OtherKeys...)
 	all = slices.Concat(all, s.serviceProblems(), s.Compared, CrashProblems(s.Crashes), ExpiryProblems(s.Certificates),
 		DirectDownloadsFail.problems(s.DirectDownloads...))
 	if s.AsideFor != "" {

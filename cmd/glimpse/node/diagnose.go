@@ -81,6 +81,16 @@ func (cl *clusterNode) knows(id string) bool {
 	return cl.isRunning(id) || slices.ContainsFunc(cl.missedNodes(), func(m status.FailedNode) bool { return m.ID == id })
 }
 
+// namesWithOtherKeys leaves out the nodes that an operator has forgotten: their machines may serve another cluster now.
+func (cl *clusterNode) namesWithOtherKeys() (names []string) {
+	for _, s := range cl.members.Strangers() {
+		if s.ID == "" || cl.knows(s.ID) {
+			names = append(names, cmp.Or(s.Name, s.ID, s.Address))
+		}
+	}
+	return names
+}
+
 // registerDiagnosis lets commands and other nodes check this node.
 func (s statusSource) registerDiagnosis() {
 	n := s.node

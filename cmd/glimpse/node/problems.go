@@ -139,6 +139,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	}
 	if n.cluster != nil {
 		s.OnlyCopies, s.ConflictingStores = n.cluster.files.reasons(), n.stores.Conflicts()
+		s.OtherKeys = diagnosis.OtherKeys(cmp.Or(n.config.NodeName(), n.id), n.cluster.namesWithOtherKeys())
 	}
 	s.DeletionPause, s.Services = n.health.deletionPause.reason(), n.runner.LocalStatus()
 	s.PolicyFault, s.Compared = n.policy.Fault(), p.comparison.Problems()

@@ -48,6 +48,9 @@ func (r *Report) listProblems(reports map[string]NodeReport) []diagnosis.Problem
 			if n.State == NoAnswer && n.Fault.Remedy != "" {
 				p.Cause, p.Remedy = n.Fault.Refine("the node is in the gossip, but does not answer requests", "")
 			}
+			if hasOtherKeys(name, reports) {
+				p.Cause, p.Remedy = "the node runs, but has other gossip keys", "give all nodes the same keys"
+			}
 			p.Severe = true
 			list.Add(name, p)
 		} else if n.State != "draining" {
@@ -69,6 +72,17 @@ func (r *Report) listProblems(reports map[string]NodeReport) []diagnosis.Problem
 	return slices.DeleteFunc(all, func(p diagnosis.Problem) bool {
 		return p.Kind == diagnosis.PeersFail && hasCause || p.Kind == diagnosis.PathBlocked && !r.isReachedByOthers(p)
 	})
+}
+
+func hasOtherKeys(name string, reports map[string]NodeReport) bool {
+	for _, r := range reports {
+		for _, p := range r.Problems {
+			if p.Subject == diagnosis.GossipKeys && slices.Contains(p.Nodes, name) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // isReachedByOthers reports whether the end of a blocked path answers any node. Otherwise the cause is that node, and no path.

@@ -133,3 +133,20 @@ func TestSummaryNamesUnusableStore(t *testing.T) {
 		t.Errorf("%q, %+v", r.Summary, r.Problems)
 	}
 }
+
+func TestNodeWithOtherGossipKeysHasNotFailed(t *testing.T) {
+	report := NodeReport{Details: Details{Ready: true}, Problems: diagnosis.OtherKeys("a", []string{"b"})}
+	for _, name := range []string{"b", "c"} {
+		report.Failed = append(report.Failed, FailedNode{Member: Member{ID: name, Name: name, State: Failed}})
+	}
+	var got []string
+	for _, p := range merge("c", "a", members("a"), map[string]NodeReport{"a": report}).Problems {
+		cause, _, _ := strings.Cut(p.Text, ":")
+		got = append(got, strings.Join(p.Nodes, ",")+": "+cause)
+	}
+	want := "b: the node runs, but has other gossip keys; c: the node has failed, or the network to it is broken; " +
+		"b: the gossip keys of b differ from those of a"
+	if strings.Join(got, "; ") != want {
+		t.Errorf("%q", got)
+	}
+}
