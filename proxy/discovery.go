@@ -51,7 +51,7 @@ func getHealth(r *request) error {
 	code, reason := fasthttp.StatusOK, "OK"
 	if out := r.server.cfg.OutOfService(); out != "" {
 		code, reason = fasthttp.StatusServiceUnavailable, out
-	} else if aside := r.server.cfg.StandsAside; aside != nil && r.http.QueryArgs().Has("cluster") && aside() {
+	} else if r.standsAside() {
 		code, reason = fasthttp.StatusServiceUnavailable, "STEPPED ASIDE"
 	}
 	if strings.Contains(r.header("Accept"), "application/json") {

@@ -125,6 +125,8 @@ type Config struct {
 	OutOfService func() string
 	// StandsAside reports whether /healthcheck?cluster fails, because other nodes serve better. It may be nil.
 	StandsAside func() bool
+	// LeavesBalancer is StandsAside for one load balancer, which has so many other servers; -1: unknown. It may be nil.
+	LeavesBalancer func(otherServers int) bool
 	// Nodes returns this node and the other ready ones, for each request for the list. nil: the list does not exist.
 	Nodes func() (self Node, others []Node)
 

@@ -8,7 +8,7 @@ const (
 	calmTime  = 10 * time.Second // without a fault, before the node returns
 )
 
-// Testimony is a node's report to a broken member of its zone. Silent nodes and earlier versions have the zero value.
+// Testimony is a node's report to a broken member. Silent nodes and earlier versions have the zero value.
 type Testimony struct {
 	InService bool `json:"in_service"`
 	IsSound   bool `json:"sound"`
@@ -17,13 +17,14 @@ type Testimony struct {
 }
 
 // Aside decides whether a node asks load balancers for no requests. A node that has stepped aside is no witness,
-// so the last node of a zone always stays.
+// so the last node of a zone always stays. A node that is alone in its zone asks the members of all zones, and leaves
+// only a balancer that reports other servers.
 type Aside struct {
 	part                         string
 	lastFault, since, lastAgreed time.Time
 }
 
-// Judge takes the part that the node can't use, or "", and the answers of all other members of its zone.
+// Judge takes the part that the node can't use, or "", and the answers of all other members that it asks.
 // It returns the part because of which the node stands aside, or "".
 func (a *Aside) Judge(broken string, others []Testimony) string {
 	now, serving, sound, probed := time.Now(), 0, 0, 0

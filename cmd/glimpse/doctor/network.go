@@ -27,10 +27,16 @@ type Network struct {
 	IsSilentByUDP func(ctx context.Context, id string) bool
 	// IsReachable reports whether the node answers at the address of its peer listener.
 	IsReachable func(ctx context.Context, id string) bool
+	// CannotStepAside: the node is alone in its zone, and its load balancer does not report its other servers.
+	CannotStepAside bool
 }
 
 // check finds loopback addresses that other machines can't use. It returns the ids of the nodes that are silent by UDP.
 func (n Network) check(ctx context.Context, r *Report) (silent []string) {
+	if n.CannotStepAside {
+		r.Note("a broken node that is alone in its zone can't step aside, because the load balancer does not report " +
+			"its other servers; add http-check send-state to HAProxy's backend, or give two nodes the same zone")
+	}
 	self, others := n.Peers(ctx)
 	others = slices.DeleteFunc(others, func(p Peer) bool { return p.Stopping || p.Client && self.Client })
 	type result struct{ silent, unreachable bool }

@@ -29,8 +29,19 @@ type aside struct {
 	store         *origin.StoreProbe          // nil: the node uses no default store itself
 	checkUpstream func(context.Context) error // nil: the node has a database
 
-	part, hanging atomic.Value // strings: why the node stands aside, and whose probe gets no answer
+	stand         atomic.Value // a stand
+	hanging       atomic.Value // a string: the part whose probe gets no answer
 	asked, probed atomic.Value // times: the last question of a balancer or a node, and the start of the last probes
+	// The times of the last checks by a balancer that has other servers, that does not say so, and that got a 503.
+	shared, untold, left atomic.Value
+}
+
+// stand is the last decision of the node.
+type stand struct {
+	part string // why the node stands aside; "": it does not
+	// isAlone: the zone has no other member. The witnesses are then in other zones, perhaps behind other balancers.
+	isAlone bool
+	broken  int // other members with a fault
 }
 
 func load[T any](v *atomic.Value) T {
@@ -38,9 +49,39 @@ func load[T any](v *atomic.Value) T {
 	return value
 }
 
+func isRecent(at *atomic.Value) bool { return time.Since(load[time.Time](at)) <= time.Minute }
+
+// check reports whether the node leaves all balancers.
 func (a *aside) check() bool {
 	a.asked.Store(time.Now())
-	return load[string](&a.part) != ""
+	s := load[stand](&a.stand)
+	return s.part != "" && !s.isAlone
+}
+
+// leavesBalancer decides for a node that is alone in its zone. Only the balancer knows whether it has other servers:
+// the backends of several sites can check from one address. The other broken members may leave at the same moment, so
+// the balancer needs one more server than these.
+func (a *aside) leavesBalancer(otherServers int) bool {
+	if otherServers < 0 {
+		a.untold.Store(time.Now())
+	} else if otherServers > 0 {
+		a.shared.Store(time.Now())
+	}
+	s := load[stand](&a.stand)
+	//mutate:replace TestNodeAloneInZoneLeavesOnlyBalancerWithOtherNodes otherServers > s.broken => true
+	leaves := s.part != "" && s.isAlone && otherServers > s.broken
+	if leaves {
+		a.left.Store(time.Now())
+	}
+	return leaves
+}
+
+// reason returns the part because of which the node has left a balancer, or "".
+func (a *aside) reason() string {
+	if s := load[stand](&a.stand); !s.isAlone || isRecent(&a.left) {
+		return s.part
+	}
+	return ""
 }
 
 // watchOwnFaults leaves client nodes in service: they are no witnesses, so all of them could leave one load balancer.
@@ -57,15 +98,36 @@ func (n *Node) watchOwnFaults() {
 	n.inBackground(n.probeParts)
 	n.inBackground(func(ctx context.Context) {
 		var decision diagnosis.Aside
-		for part := ""; pause.For(ctx, time.Second) == nil; n.aside.part.Store(part) {
-			var answers []diagnosis.Testimony
-			broken := n.brokenPart()
-			if broken != "" || part != "" {
-				answers = n.askWitnesses(ctx)
-			}
-			part = decision.Judge(broken, answers)
+		for pause.For(ctx, time.Second) == nil {
+			n.aside.stand.Store(n.judgeOwnFaults(ctx, &decision))
 		}
 	})
+}
+
+func (n *Node) judgeOwnFaults(ctx context.Context, decision *diagnosis.Aside) (s stand) {
+	var members []status.Member
+	broken := n.brokenPart()
+	if broken != "" || load[stand](&n.aside.stand).part != "" {
+		members, s.isAlone = n.possibleWitnesses()
+	}
+	if s.isAlone && !isRecent(&n.aside.shared) {
+		members = nil // otherwise an outage would make all small sites ask each other, without any use
+	}
+	answers := n.askWitnesses(ctx, members)
+	for _, t := range answers {
+		if t != (diagnosis.Testimony{}) && !t.IsSound {
+			s.broken++
+		}
+	}
+	s.part = decision.Judge(broken, answers)
+	return s
+}
+
+// cannotStepAside reports whether a balancer would keep this node after a fault, only because its checks say too little.
+func (n *Node) cannotStepAside() bool {
+	members, isAlone := n.possibleWitnesses()
+	return isAlone && len(members) > 0 && n.config.Node.Role != "client" &&
+		isRecent(&n.aside.untold) && !isRecent(&n.aside.shared)
 }
 
 // brokenPart names a part that most requests need, and that the node can't use. "": there is none.
@@ -91,7 +153,7 @@ func (n *Node) probeParts(ctx context.Context) {
 		probe(ctx)
 	}
 	for pause.For(ctx, ownProbePause) == nil {
-		if time.Since(load[time.Time](&a.asked)) > time.Minute {
+		if !isRecent(&a.asked) {
 			continue
 		}
 		began := time.Now()
@@ -108,17 +170,24 @@ func (n *Node) probeParts(ctx context.Context) {
 	}
 }
 
-// askWitnesses also counts the missed members, so that the majority is the same before and after a node has stopped.
-func (n *Node) askWitnesses(ctx context.Context) []diagnosis.Testimony {
-	ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
-	defer cancel()
-	members := describeMembers(n.cluster.members.Placement())
+// possibleWitnesses returns the other members of the zone, or of all zones if the node is alone in its zone. They
+// include the missed members, so that the majority is the same before and after a node has stopped.
+func (n *Node) possibleWitnesses() (members []status.Member, isAlone bool) {
+	members = describeMembers(n.cluster.members.Placement())
 	for _, m := range n.cluster.missedNodes() {
 		members = append(members, m.Member)
 	}
-	members = slices.DeleteFunc(members, func(m status.Member) bool {
-		return m.ID == n.id || m.Role == "client" || m.Zone != n.config.Node.Zone
-	})
+	members = slices.DeleteFunc(members, func(m status.Member) bool { return m.ID == n.id || m.Role == "client" })
+	near := slices.DeleteFunc(slices.Clone(members), func(m status.Member) bool { return m.Zone != n.config.Node.Zone })
+	if len(near) > 0 {
+		return near, false
+	}
+	return members, true
+}
+
+func (n *Node) askWitnesses(ctx context.Context, members []status.Member) []diagnosis.Testimony {
+	ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
+	defer cancel()
 	answers := make([]diagnosis.Testimony, len(members))
 	var asking sync.WaitGroup
 	for i, m := range members {

@@ -11,9 +11,8 @@ import (
 	"glimpse/bench/testkit"
 )
 
-// No client sends a request, so the nodes notice each change by their own probes.
-func TestBrokenNodeStepsAsideWhileItHasAWitness(t *testing.T) {
-	t.Parallel()
+// startFailingKeystone returns a switch for the failure, and the settings for a node.
+func startFailingKeystone(t *testing.T) (*atomic.Bool, []string) {
 	var down atomic.Bool
 	keystone := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Subject-Token", "token")
@@ -25,12 +24,19 @@ func TestBrokenNodeStepsAsideWhileItHasAWitness(t *testing.T) {
 		w.Write([]byte(`{"token": {"expires_at": "2100-01-01T00:00:00Z", "user": {"id": "u"}}}`))
 	}))
 	t.Cleanup(keystone.Close)
+	return &down, withKeystone(keystone.URL)
+}
+
+// No client sends a request, so the nodes notice each change by their own probes.
+func TestBrokenNodeStepsAsideWhileItHasAWitness(t *testing.T) {
+	t.Parallel()
+	down, keystone := startFailingKeystone(t)
 	cloud, disabled := newFarCloud(t), filepath.Join(t.TempDir(), "disabled")
 	witness := cloud.start("x", []string{"x"}, "api.disable_by_file_path="+disabled)
-	n := cloud.start("x", []string{"x"}, withKeystone(keystone.URL)...)
+	n := cloud.start("x", []string{"x"}, keystone...)
 	cloud.start("y", []string{"y"})
 	n.waitFor("ops/readyz", 200, "ready")
-	if got := n.askWitnesses(t.Context()); len(got) != 1 {
+	if got, _ := n.possibleWitnesses(); len(got) != 1 {
 		t.Errorf("a node of another zone counts: %+v", got)
 	}
 
@@ -48,4 +54,21 @@ func TestBrokenNodeStepsAsideWhileItHasAWitness(t *testing.T) {
 	n.waitFor(check, 503, "STEPPED ASIDE")
 	down.Store(false)
 	n.waitFor(check, 200, "OK")
+}
+
+// The two broken nodes may be the racks of one site, with a balancer of their own.
+func TestBrokenNodesOfSeveralZonesLeaveOneServerInBalancer(t *testing.T) {
+	t.Parallel()
+	down, keystone := startFailingKeystone(t)
+	cloud := newFarCloud(t)
+	n, second := cloud.start("a", []string{"a"}, keystone...), cloud.start("b", []string{"b"}, keystone...)
+	for _, zone := range []string{"x", "y"} {
+		cloud.start(zone, []string{zone})
+	}
+	down.Store(true)
+	testkit.WaitUntil(t, "the node leaves a balancer with two other servers", func() bool {
+		n.aside.check()
+		second.aside.check()
+		return n.aside.leavesBalancer(2) && !n.aside.leavesBalancer(1)
+	})
 }

@@ -146,7 +146,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	s.Crashes, s.Certificates = n.dataFolder.starts.Crashes(), p.certificates.expiries()
 	//mutate:replace TestStatusNamesMistakesOfDirectDownloads n.direct.Problems() => nil
 	s.DirectDownloads, s.Undecryptable = n.direct.Problems(), n.db.UndecryptableImage()
-	s.AsideFor, s.Trends = load[string](&n.aside.part), load[[]diagnosis.Problem](&p.trends)
+	s.AsideFor, s.Trends = n.aside.reason(), load[[]diagnosis.Problem](&p.trends)
 	for _, relay := range n.notifier.relays {
 		if relay.IsLate() {
 			s.LateEvents = append(s.LateEvents, relay.Target.Name())
