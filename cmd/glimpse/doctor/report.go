@@ -123,6 +123,12 @@ func (r *Report) AddDiagnosis(d diagnosis.Result) {
 				p.Kind == diagnosis.PathBlocked && slices.Equal(f.Nodes, []string{p.Subject})
 		})
 	})
+	// A node with other gossip keys answers no ping either.
+	r.Findings = slices.DeleteFunc(r.Findings, func(f diagnosis.Problem) bool {
+		return f.Kind == UDPBlocked && slices.ContainsFunc(d.Problems, func(p diagnosis.Problem) bool {
+			return p.Subject == diagnosis.GossipKeys && slices.Contains(p.Nodes, f.Subject)
+		})
+	})
 	own := slices.Clone(r.Findings)
 	for _, p := range d.Problems {
 		if p.Kind == diagnosis.StoreNearlyFull { // see findLowSpace
