@@ -73,6 +73,11 @@ func (r *copyRun) report() copyReport {
 func (r *copyRun) lastReport(err error) copyReport {
 	report := r.report()
 	report.Reason = userMessage(err)
+	for _, l := range r.m.Locations {
+		if origin.IsReadable(l) {
+			report.Sources = append(report.Sources, l.ID)
+		}
+	}
 	switch {
 	case err == nil:
 		report.Outcome = copyComplete

@@ -96,6 +96,8 @@ func TestResultOfCopyChangesOnlyItsOwnJob(t *testing.T) {
 	newScene := newScenes(t)
 	full, away := backends.ErrFull, backends.ErrUnavailable
 	noFolder := errors.Join(away, backends.ErrNoFolder)
+	missing, third := backends.ErrNotFound, copyIn("third")
+	moved := func(s *scene) { third(s); s.x.Image.Locations = s.x.Image.Locations[1:] }
 	for name, c := range map[string]struct {
 		given
 		err  error
@@ -127,6 +129,9 @@ func TestResultOfCopyChangesOnlyItsOwnJob(t *testing.T) {
 		"rule: full for hours":  {given{onlyRule, jobStalledLong}, full, "fails leased=false due=1h0m0s"},
 		"rule: long outage":     {given{onlyRule, storeFar, jobStalledLong}, noFolder, "leased=false due=10m0s"},
 		"rule: no folder":       {given{onlyRule, storeFar}, noFolder, waits},
+		"source has moved":      {given{moved}, missing, repeats},
+		"rule: source moved":    {given{onlyRule, moved}, missing, repeats},
+		"rule: source is lost":  {given{onlyRule, third}, missing, "fails leased=false due=10m0s stalled=true"},
 	} {
 		s := newScene(c.given)
 		s.expect(t, name, c.want, func() string { return wordIf(s.settle(s.x, s.run.lastReport(c.err)), "fails") })

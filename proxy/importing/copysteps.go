@@ -3,9 +3,11 @@ package importing
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"glimpse/proxy/operations"
+	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -120,6 +122,15 @@ type copyReport struct {
 
 	Outcome copyOutcome // only at the end
 	Reason  string      // for users
+	Sources []int64     // ids of the locations that the image had at the claim
+}
+
+// hasLostSource reports whether the image has given up a location that the copy may have read.
+func (r copyReport) hasLostSource(now image.Image) bool {
+	return slices.ContainsFunc(r.Sources, func(id int64) bool {
+		isSource := func(l image.Location) bool { return l.ID == id && origin.IsReadable(l) }
+		return !slices.ContainsFunc(now.Locations, isSource)
+	})
 }
 
 // renewJob extends the lease and stores the progress. The state is "" if the node has lost the job.
@@ -228,6 +239,7 @@ func (s *Service) settle(x *registry.Imports, r copyReport) (failed bool) {
 			wakeTasks(x)
 		}
 	case x.Image.Status != r.Status: // its import has made the image active
+	case r.hasLostSource(*x.Image): // the image has moved, and the next try reads its present locations
 	case r.Outcome == copyInterrupted && s.waitForEnd(x, c, r.Reason):
 	default:
 		isNew := c.Failure != r.Reason || c.State != registry.CopyByRule
