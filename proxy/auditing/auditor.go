@@ -19,6 +19,8 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
+
+	"github.com/hashicorp/golang-lru/v2"
 )
 
 const (
@@ -72,7 +74,8 @@ type Auditor struct {
 	damaged atomic.Int64
 	results [resultCount]atomic.Int64
 	reports reports
-	urgent  atomic.Int32 // running passes for reports
+	urgent  atomic.Int32                 // running passes for reports
+	judged  *lru.Cache[string, struct{}] // by the origin.MarkKey of data that this node has found wrong
 }
 
 // New returns an Auditor.
@@ -80,7 +83,8 @@ func New(c Config) *Auditor {
 	c.ClaimTime = cmp.Or(c.ClaimTime, 2*time.Minute)
 	c.Geometry = cmp.Or(c.Geometry, chunk.DefaultGeometry)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	return &Auditor{config: c, reports: reports{
+	judged, _ := lru.New[string, struct{}](damagedMax) // fails only for a size of 0
+	return &Auditor{config: c, judged: judged, reports: reports{
 		wake: make(chan struct{}, 1), data: map[reported]*report{}, held: map[reported]int{},
 	}}
 }
@@ -171,14 +175,19 @@ func (p *pass) recheckDamaged(ctx context.Context) error {
 	return err
 }
 
-// hasChanged reports whether a damaged object is another version than at its last audit.
+// hasChanged reports whether a damaged object is another version than at its last audit, or has a record with which
+// this node has not compared it.
 func (p *pass) hasChanged(ctx context.Context, m image.Image, l image.Location) bool {
 	t, err := p.config.Origin.ResolveForAudit(ctx, m, l)
 	if err != nil {
 		return false
 	}
 	info, err := p.config.Origin.StatObject(ctx, t.Resolved)
-	return err == nil && (!t.Pin.Corrupt || info.Validator != t.Pin.Validator)
+	if err != nil {
+		return false
+	}
+	isNewRecord := t.Outdated && !p.judged.Contains(origin.MarkKey(m, t.Pin))
+	return !t.Pin.Corrupt || info.Validator != t.Pin.Validator || isNewRecord
 }
 
 // auditListed audits a location if this node should do that now. wanted is an additional condition;

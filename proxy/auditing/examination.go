@@ -286,6 +286,7 @@ func (e *examination) reportDamage(ctx context.Context, cause error) outcome {
 // mark prevents that wrong data is served.
 func (e *examination) mark(ctx context.Context) error {
 	p := registry.Pin{LocationID: e.l.ID, Size: e.t.Pin.Size, Validator: e.now.Validator, Corrupt: true}
+	e.judged.Add(origin.MarkKey(e.m, p), struct{}{})
 	// Without a manifest, the right object's pin must stay, or no node could serve it. No read uses another object.
 	//mutate:replace TestWrongServerChangesNoImage e.manifest == nil && => false &&
 	isOther := e.manifest == nil && !e.t.Pin.Corrupt && e.now.Validator != e.t.Pin.Validator

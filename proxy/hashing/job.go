@@ -232,7 +232,8 @@ func (s *Service) checkChanged(ctx context.Context, m image.Image, l image.Locat
 	p := registry.Pin{LocationID: l.ID, Size: a.Object.Size, Validator: now.Validator}
 	if a.Outdated {
 		// Only the record has changed. Without a mark, the image works again as soon as the record is corrected.
-		if now.Validator != "" && now.Validator == a.Pin.Validator {
+		// The pin of marked data names the wrong version, which may be right for this record.
+		if now.Validator != "" && now.Validator == a.Pin.Validator && !a.Pin.Corrupt {
 			return origin.ErrBadData
 		}
 		// An old copy of the record must not mark the new data as wrong.

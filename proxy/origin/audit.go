@@ -16,7 +16,8 @@ type Audited struct {
 	Pin     registry.Pin
 	Known   bool                     // the registry had the pin before this audit
 	Content registry.VerifiedContent // the zero value if Glimpse has not hashed the data
-	// Outdated: Glimpse has hashed data of this size, and the record has another hash now.
+	// Outdated: Glimpse has hashed data of this size, and the record has another hash now. For data that is marked
+	// as wrong, any size counts.
 	Outdated bool
 }
 
@@ -43,7 +44,8 @@ func (s *Source) ResolveForAudit(ctx context.Context, m image.Image, l image.Loc
 		return a, err
 	}
 	if !hashed {
-		a.Resolved, a.Outdated = s.combine(m, l, st, placement, a.Pin, nil), needsNewHash(c, hashed, size)
+		a.Resolved = s.combine(m, l, st, placement, a.Pin, nil)
+		a.Outdated = needsNewHash(c, hashed, size) || a.Pin.Corrupt && c.Key != ""
 		if m.Size == nil && hasCommonHash(m) { // the pin may lack late segments, so the hash judges a longer object
 			if now, err := s.StatObject(ctx, a.Resolved); err == nil { // the caller's own request reports an error
 				size = max(size, now.Size)

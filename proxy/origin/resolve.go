@@ -158,7 +158,7 @@ func (s *Source) lookUp(ctx context.Context, m image.Image, l image.Location, wr
 	}
 	refusal := checkPin(m, l, pin)
 	if refusal != nil && !s.wasRestored(ctx, m, l, wrap(st.Backend), &pin) {
-		return Resolved{}, refusal
+		return s.resolveMarked(ctx, m, l, pin, refusal)
 	}
 	c, hashed, err := s.content(ctx, m, l, pin.Size)
 	if err != nil {

@@ -60,6 +60,7 @@ type Source struct {
 	stores           *Stores
 	resolved         *lru.Cache[int64, resolvedEntry] // by the row ids of locations
 	failures         *lru.Cache[int64, time.Time]     // when locations that have failed are read first again
+	judged           *lru.Cache[int64, string]        // the MarkKey with which marked data was wrong again
 	accesses         *lru.Cache[accessKey, *access]
 	tasks            tasks
 	damagedManifests sync.Map // keys of manifests
@@ -75,6 +76,7 @@ func New(c Config) *Source {
 	c.Geometry = cmp.Or(c.Geometry, chunk.DefaultGeometry)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	s := &Source{cfg: c, stores: c.Stores, resolved: newLRU[resolvedEntry](), failures: newLRU[time.Time]()}
+	s.judged = newLRU[string]()
 	s.accesses, _ = lru.New[accessKey, *access](maxAccesses) // fails only for a size of 0
 	s.tasks.ctx, s.tasks.cancel = context.WithCancel(context.Background())
 	return s

@@ -177,6 +177,13 @@ func (db *DB) FinishAudit(ctx context.Context, locationID int64, token string, d
 	return err
 }
 
+// reopenAudit makes a damaged location due, because its last audit has judged another pin. A running audit stores
+// its own result.
+func (w *writer) reopenAudit(locationID int64) {
+	w.Exec("UPDATE glimpse_location_audits SET damaged = 0, audited = 0"+
+		" WHERE location_id = ? AND damaged = 1 AND token = ''", locationID)
+}
+
 // AuditLoad describes the work of the auditors.
 type AuditLoad struct {
 	Bytes  float64       // of all locations

@@ -38,6 +38,7 @@ func (w *writer) bindChecksum(id int64) {
 	if c[0].Bool() {
 		w.Exec("DELETE FROM glimpse_location WHERE location_id = ?", id)
 		w.Exec("DELETE FROM glimpse_content WHERE location_id = ?", id)
+		w.reopenAudit(id)
 	}
 	w.Exec("INSERT INTO glimpse_location_checksum (location_id, checksum) VALUES (?, ?)"+
 		w.db.dialect.OnDuplicateKey("location_id", "checksum = ?"), id, c[1].String, c[1].String)

@@ -126,6 +126,9 @@ func (db *DB) ReplacePin(ctx context.Context, p registry.Pin) error {
 		w.bindLocation(p.LocationID, p.Identity)
 		w.Exec("INSERT INTO glimpse_location (location_id, size, validator, bad) VALUES (?, ?, ?, ?)"+
 			db.dialect.OnDuplicateKey("location_id", "size = ?, validator = ?, bad = ?"), p.LocationID, p.Size, p.Validator, p.Corrupt, p.Size, p.Validator, p.Corrupt)
+		if !p.Corrupt {
+			w.reopenAudit(p.LocationID)
+		}
 		return nil
 	})
 }
