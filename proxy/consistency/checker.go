@@ -69,6 +69,9 @@ type Checker struct {
 	Restored bool
 	// CheckName reports whether the id of an image is the name of the image's correct data.
 	CheckName func(ctx context.Context, imageID, store string) (NameProblem, error)
+	// HasNewRecord reports whether the size or the hashes of an image have changed since the data of a location was
+	// last found correct. nil: they have not.
+	HasNewRecord func(ctx context.Context, l registry.ImageLocation) (bool, error)
 	// CountUnusedCached counts the images that were deleted longer than age ago and still have data in the caches.
 	CountUnusedCached func(ctx context.Context, age time.Duration) (int, error)
 }
@@ -86,7 +89,7 @@ type Result struct {
 // Run does one check. An error says that a part of it was not possible.
 func (c *Checker) Run(ctx context.Context) (Result, error) {
 	r := run{Checker: c, unused: map[objectID]unusedObject{}, names: map[objectID]string{}, failed: map[string]bool{}}
-	r.silent = map[string]error{}
+	r.silent, r.spareIn = map[string]error{}, map[string]string{}
 	var errs []error
 	for _, st := range c.Stores.All() {
 		if err := r.listStore(ctx, &st); err != nil {
@@ -123,8 +126,11 @@ type run struct {
 	kept   [objectKinds]int
 	names  map[objectID]string // images for checkNames, which adds the action for each problem
 	failed map[string]bool     // ids of stores that could not be listed
+	// spareIn has a store with an unused object, by the id of its image. It changes only while the stores are listed.
+	spareIn map[string]string
 
-	mu         sync.Mutex // guards calls of Found, result.SinceRestore, silent and wrongSizes
+	mu         sync.Mutex  // guards calls of Found, result.SinceRestore, silent, faulty and wrongSizes
+	faulty     locationSet // locations that were reported because they lack the correct data
 	wrongSizes []wrongSize
 	silent     map[string]error // by id: far stores that did not answer
 }
@@ -225,10 +231,16 @@ func (r *run) matchObjects(ctx context.Context, st *origin.Store, objects []list
 		if used && (token != "" && replaced[imageID] || token == "" && r.isOnOtherNode(ctx, st, locations[o.key])) {
 			r.noteName(st.ID, imageID)
 		}
-		if used || pending[o.key] || token != "" && hasTwin(locations[o.key], o.at) {
+		if used {
 			continue
 		}
 		exists := slices.Contains(images.Existing, imageID)
+		if pending[o.key] || token != "" && hasTwin(locations[o.key], o.at) {
+			if exists {
+				r.noteUnused(objectID{st.ID, o.key}, unusedObject{at: o.at, imageID: imageID, kind: explainedObject})
+			}
+			continue
+		}
 		if token == "" && exists {
 			r.noteName(st.ID, imageID)
 		}
@@ -270,7 +282,7 @@ func (r *run) checkLocations(ctx context.Context) error {
 				continue
 			}
 			st := r.Stores.Of(l.Location)
-			elsewhere := st == nil || !r.isFar(st) && (r.failed[st.ID] || !hasList(st))
+			elsewhere := !r.canCheck(st)
 			if !elsewhere {
 				if elsewhere, err = r.IsElsewhere(ctx, l.Location); err != nil {
 					return errors.Join(err, g.Wait())
@@ -287,6 +299,11 @@ func (r *run) checkLocations(ctx context.Context) error {
 			return g.Wait()
 		}
 	}
+}
+
+// canCheck reports whether the check asks a store for single objects. st may be nil.
+func (r *run) canCheck(st *origin.Store) bool {
+	return st != nil && (r.isFar(st) || !r.failed[st.ID] && hasList(st))
 }
 
 func (r *run) statObject(ctx context.Context, st *origin.Store, l registry.ImageLocation) error {
@@ -336,7 +353,7 @@ func (r *run) checkObject(ctx context.Context, st *origin.Store, l registry.Imag
 	if err != nil || !slices.ContainsFunc(now.Locations, func(o registry.ImageLocation) bool { return o.ID == l.ID && origin.IsReadable(o.Location) }) {
 		return err
 	}
-	p := Problem{What: "the data of an image is missing", Where: st.ID, ImageID: l.ImageID, Action: r.restoreAdvice(st)}
+	p := Problem{What: "the data of an image is missing", Where: st.ID, ImageID: l.ImageID, Action: r.restoreAdvice(st, l)}
 	if slices.ContainsFunc(now.Locations, func(o registry.ImageLocation) bool { return o.ID != l.ID && r.mayExist(ctx, o) }) {
 		p.What, p.Action = "a copy of an image is missing", "glimpse store verify "+st.ID+" IMAGE: the nodes then restore it from another copy"
 	}
@@ -357,9 +374,13 @@ func (r *run) reportUnnamed(ctx context.Context, st *origin.Store, l registry.Im
 }
 
 // restoreAdvice never advises a deletion where this node can't know that the data is lost.
-func (c *Checker) restoreAdvice(st *origin.Store) string {
+func (r *run) restoreAdvice(st *origin.Store, l registry.ImageLocation) string {
+	//mutate:false TestUnusedObjectMayBeTheOnlyCopy
+	if store := r.spareIn[l.ImageID]; store != "" {
+		return "restore the object from a backup, or from its possible copy in the store " + store
+	}
 	//mutate:false TestImageInSharedFolderIsNotGivenUp
-	if c.Clustered && st.Traits.Folder && !st.Unshared {
+	if r.Clustered && st.Traits.Folder && !st.Unshared {
 		return "run glimpse doctor: if the folder is not really shared, another node has the file. Else restore it from a backup"
 	}
 	return "restore the object from a backup, or delete the image"
@@ -368,7 +389,10 @@ func (c *Checker) restoreAdvice(st *origin.Store) string {
 // reportLocation reports a location without correct data. If an audit has stored the data again, only the name is left to do.
 func (r *run) reportLocation(p Problem, l registry.ImageLocation) {
 	p.Action = cmp.Or(r.names[objectID{p.Where, origin.ObjectKey(l.URL)}], p.Action)
-	r.report(p)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.faulty.add(l.ID)
+	r.Found(p)
 }
 
 // mayExist returns false only if an object is certainly missing: the operator is then told to delete the image.
@@ -395,12 +419,14 @@ func (r *run) reportDamaged(ctx context.Context) error {
 	if len(all) > maxDamaged {
 		all, r.result.Incomplete = all[:maxDamaged], true
 	}
+	damaged := map[int64]bool{}
+	for _, d := range all {
+		damaged[d.LocationID] = true
+	}
 	for page := range slices.Chunk(all, batch) {
 		var ids []string
-		damaged := map[int64]bool{}
 		for _, d := range page {
 			ids = append(ids, d.ImageID)
-			damaged[d.LocationID] = true
 		}
 		slices.Sort(ids)
 		now, err := r.Registry.ObjectOwners(ctx, slices.Compact(ids))
@@ -408,14 +434,38 @@ func (r *run) reportDamaged(ctx context.Context) error {
 			return err
 		}
 		for _, l := range now.Locations {
-			if st := r.Stores.Of(l.Location); damaged[l.ID] && st != nil && r.mayExist(ctx, l) {
-				p := Problem{What: "the data of an image is damaged", Where: st.ID, ImageID: l.ImageID, Action: r.restoreAdvice(st)}
+			if st := r.Stores.Of(l.Location); damaged[l.ID] && !r.damaged.has(l.ID) && st != nil && r.mayExist(ctx, l) {
+				p := Problem{What: "the data of an image is damaged", Where: st.ID, ImageID: l.ImageID}
+				if p.Action, err = r.adviseOnDamage(ctx, st, l, now.Locations, damaged); err != nil {
+					return err
+				}
 				r.reportLocation(p, l)
 				r.damaged.add(l.ID)
 			}
 		}
 	}
 	return nil
+}
+
+// adviseOnDamage offers to delete the image only if no copy can be correct. locations include those of the image.
+func (r *run) adviseOnDamage(
+	ctx context.Context, st *origin.Store, l registry.ImageLocation,
+	locations []registry.ImageLocation, damaged map[int64]bool,
+) (string, error) {
+	if r.HasNewRecord != nil {
+		//mutate:false TestDamagedImageIsGivenUpOnlyWithoutHope
+		if isNew, err := r.HasNewRecord(ctx, l); isNew || err != nil {
+			return "glimpse store verify " + st.ID + " IMAGE: the record has new hashes, which the data may match", err
+		}
+	}
+	isOther := func(o registry.ImageLocation) bool {
+		return o.ImageID == l.ImageID && !damaged[o.ID] && r.mayExist(ctx, o)
+	}
+	//mutate:false TestDamagedImageIsGivenUpOnlyWithoutHope
+	if slices.ContainsFunc(locations, isOther) {
+		return "restore the object from a backup, or from another copy of the image", nil
+	}
+	return r.restoreAdvice(st, l), nil
 }
 
 // checkLeftovers looks for rows and cached data of deleted images.

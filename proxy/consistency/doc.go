@@ -17,6 +17,8 @@
 //     written the others, also for images with the same ids.
 //   - An unknown object with the id of an image as its name is only a warning, because many clouds have such leftovers of a
 //     Glance. After a restore it is a problem: it may be the data of an image that the backup lacks.
+//   - An unused object may be the only copy of the image after which it is named. Unless a store confirms other data of
+//     this image, the Checker neither deletes the object nor advises that.
 //   - Files of other programs are never reported, and neither are objects that a Glance may be writing.
 //   - Images that change during the check are not reported, because each problem is checked again.
 //   - Data that a service will remove soon is no problem.

@@ -114,7 +114,10 @@ func (r *run) checkNames(ctx context.Context) error {
 		r.names[id] = p.Action
 		row := Problem{What: p.What, Where: id.store, ImageID: id.key, Action: p.Action, IsWarning: !p.IsUnknown}
 		if p.IsUnknown {
-			delete(r.unused, id)
+			if o, ok := r.unused[id]; ok {
+				o.kind = explainedObject
+				r.unused[id] = o
+			}
 			r.reportUnknown(row)
 		} else {
 			r.report(row)

@@ -104,6 +104,9 @@ func (r *run) reportWrongSize(ctx context.Context, f wrongSize) error {
 		What: "the file of an image is truncated", Where: f.store.ID, ImageID: f.ImageID,
 		Action: "restore the file from a backup, or delete the image",
 	}
+	if r.spareIn[f.ImageID] != "" {
+		p.Action = r.restoreAdvice(f.store, f.ImageLocation)
+	}
 	if excess > 0 {
 		p.What = "the file of an image is larger than the image"
 	}

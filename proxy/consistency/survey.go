@@ -95,6 +95,7 @@ func (s Survey) group(ctx context.Context) (result Places, places []*Place, err 
 		if st != nil {
 			key.store = st.ID
 		}
+		//mutate:replace TestSurveyNamesNoPlaceOfURLWithSecret st != nil || => true ||
 		if origin.IsWrittenFor(l.ImageID, l.Location) && (st != nil || image.IsWithoutSecret(l.URL)) {
 			o := image.ParseObject(l.URL)
 			key.server, key.name = o.Place()

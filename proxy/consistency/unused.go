@@ -29,6 +29,9 @@ const (
 	ownObject       objectKind = iota // an upload in the database
 	uncertainObject                   // a Glimpse, which may belong to another cluster
 	unknownObject                     // anybody: the object has the id of an image as its name
+	// explainedObject is a mirror of a used object, has an open upload or deletion, or is reported for its name.
+	// It matters only as a possible copy of missing data.
+	explainedObject
 	objectKinds
 )
 
@@ -47,11 +50,11 @@ func classifyObject(hasToken, written, imageExists bool) objectKind {
 
 func (r *run) noteUnused(id objectID, o unusedObject) {
 	if r.kept[o.kind] >= maxUnused {
-		r.result.Incomplete = true
+		r.result.Incomplete = r.result.Incomplete || o.kind != explainedObject
 		return
 	}
 	r.kept[o.kind]++
-	r.unused[id] = o
+	r.unused[id], r.spareIn[o.imageID] = o, id.store
 }
 
 // markUsed removes the object of a location from the unused ones. It can belong to another image.
@@ -80,15 +83,29 @@ func hasTwin(locations []registry.ImageLocation, at backends.Locator) bool {
 
 // reportUnused reports the unused objects that still exist.
 func (r *run) reportUnused(ctx context.Context) error {
+	locations, err := r.locationsOfOwners(ctx)
+	if err != nil {
+		return err
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallel)
 	for id, o := range r.unused {
-		g.Go(func() error { return r.reportObject(ctx, r.Stores.ByID(id.store), o) })
+		st, needed := r.Stores.ByID(id.store), locations[o.imageID]
+		switch {
+		//mutate:false TestUnusedObjectMayBeTheOnlyCopy
+		case r.lacksData(needed):
+			g.Go(func() error { r.reportPossibleCopy(ctx, st, o); return nil })
+		case o.kind != explainedObject:
+			g.Go(func() error { return r.reportObject(ctx, st, o, needed) })
+		}
 	}
 	return g.Wait()
 }
 
-func (r *run) reportObject(ctx context.Context, st *origin.Store, o unusedObject) error {
+// reportObject reports an unused object. needed are the locations of the image after which the object is named.
+func (r *run) reportObject(
+	ctx context.Context, st *origin.Store, o unusedObject, needed []registry.ImageLocation,
+) error {
 	at := image.Secret(o.at.Reveal())
 	if o.kind == unknownObject { // a Glance or a running upload may be about to add its location
 		if use, err := r.Registry.NameUse(ctx, o.imageID, image.LocationIn(st.ID, at)); err != nil || use.User > registry.NameResting {
@@ -106,10 +123,15 @@ func (r *run) reportObject(ctx context.Context, st *origin.Store, o unusedObject
 		}
 	}
 	p := Problem{What: "no image uses an object", Where: st.ID, ImageID: o.imageID, Action: "glimpse db check --delete-unused"}
+	if o.kind != ownObject {
+		p.What += ", but another service may have written it"
+	}
 	switch {
+	//mutate:false TestUnusedObjectMayBeTheOnlyCopy
+	case len(needed) > 0 && !r.confirmsData(ctx, needed):
+		p.Action = "keep the object " + image.ParseObject(at).Key + ": this node can't confirm other data of the image"
 	//mutate:replace TestUncertainObjectsAreNotDeleted != ownObject => == uncertainObject
 	case o.kind != ownObject:
-		p.What += ", but another service may have written it"
 		object := "the object"
 		if name := image.ParseObject(at).Key; name != o.imageID { // the id may be the name of the image's only copy
 			object += " " + name

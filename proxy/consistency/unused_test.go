@@ -68,7 +68,7 @@ func TestCheckAdvisesNoDeletionOfTheObjectOfAnExistingImage(t *testing.T) {
 	})
 	var actions []string
 	h.Found = func(p Problem) { actions = append(actions, p.Action) }
-	if _, err := h.Run(t.Context()); err != nil || !strings.HasPrefix(strings.Join(actions, " "), "move the object aside") {
+	if _, err := h.Run(t.Context()); err != nil || !strings.HasPrefix(strings.Join(actions, " "), "keep the object") {
 		t.Errorf("%q, %v", actions, err)
 	}
 }
@@ -88,7 +88,7 @@ func TestAdviceNamesSecondObjectOfImage(t *testing.T) {
 }
 
 func TestLeftoversOfGlanceHideNoProblem(t *testing.T) {
-	r := run{unused: map[objectID]unusedObject{}}
+	r := run{unused: map[objectID]unusedObject{}, spareIn: map[string]string{}}
 	for range maxUnused + 1 {
 		r.noteUnused(objectID{"main", uuid.NewString()}, unusedObject{kind: unknownObject})
 	}

@@ -9,6 +9,8 @@ import (
 	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/status"
 	"glimpse/proxy/consistency"
+	"glimpse/registry"
+	"glimpse/registry/image"
 )
 
 // CheckConsistency compares the database with the stores and the caches; see package consistency.
@@ -20,10 +22,20 @@ func (a *Admin) CheckConsistency(ctx context.Context, deleteUnused bool, found f
 	c := consistency.Checker{
 		Registry: a.DB, Stores: a.Stores(), NodeID: a.Origin.Reach().Node, IsElsewhere: a.Origin.IsOnOtherNode, DeleteUnused: deleteUnused, Found: found,
 		CountUnusedCached: opsapi.AllCaches{Config: a.owner.Config, DB: a.DB}.CountUnused, Restored: restored, CheckName: a.findNameProblem, IsFar: a.Origin.IsFar,
-		Clustered: a.owner.Config.IsClustered(), MayDelete: a.Twins().MayDelete,
+		Clustered: a.owner.Config.IsClustered(), MayDelete: a.Twins().MayDelete, HasNewRecord: a.hasNewRecord,
 	}
 	result, err := c.Run(ctx)
 	return result, errors.Join(err, a.reportOnlyCopies(ctx, found))
+}
+
+func (a *Admin) hasNewRecord(ctx context.Context, l registry.ImageLocation) (bool, error) {
+	m, err := a.DB.Get(ctx, l.ImageID)
+	if image.KindOf(err) == image.NotFound {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	return a.Origin.HasNewRecord(ctx, m, l.Location)
 }
 
 func (a *Admin) findNameProblem(ctx context.Context, imageID, store string) (consistency.NameProblem, error) {
