@@ -52,7 +52,7 @@ var examples = map[string][]string{
 	"db remove":          {"glimpse db remove --yes"},
 	"store list":         {"glimpse store list", "glimpse store list --images ceph"},
 	"store check":        {"glimpse store check ceph"},
-	"store copy":         {"glimpse store copy --to ceph debian-13", "glimpse store copy --from swift --to ceph --all"},
+	"store copy":         {"glimpse store copy --to ceph debian-13", "glimpse store copy --from swift --to ceph --all --move"},
 	"store keep":         {"glimpse store keep", "glimpse store keep ceph --rule=\"$RULE\"    # RULE='{visibility: public}'"},
 	"store convert":      {"glimpse store convert ceph debian-13"},
 	"store rename":       {"glimpse store rename swift --dry-run"},

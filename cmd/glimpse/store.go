@@ -27,7 +27,7 @@ import (
 type storeCmd struct {
 	List    storeList    `cmd:"" help:"List the stores, their capabilities and their content."`
 	Check   storeCheck   `cmd:"" help:"Write, read and delete a small object in each writable store."`
-	Copy    storeCopy    `cmd:"" help:"Copy images to another store and add the new location to their records."`
+	Copy    storeCopy    `cmd:"" help:"Copy or move images to another store, and add the new location to their records."`
 	Keep    storeKeep    `cmd:"" help:"Show which images the rules in stores.ID.keep copy, and which they skip. Changes nothing."`
 	Convert storeConvert `cmd:"" help:"Replace qcow2 images in a store by their raw disks, so that Ceph can clone them."`
 	Rename  storeRename  `cmd:"" help:"Give data with a random name the id of its image as the name, as Glance does. Ironic needs that."`
@@ -265,10 +265,8 @@ type storeClean struct {
 // same at regular intervals.
 func (c storeClean) Run(ctx context.Context, out io.Writer) error {
 	return c.withStores(ctx, func(ctx context.Context, w *storage.Admin) error {
-		for try := 0; errors.Is(w.DB.CheckMember(ctx), registry.ErrUnconfirmed) && try < 5; try++ { // the heartbeat of a node shows that the database is no copy
-			if err := pause.For(ctx, time.Second); err != nil {
-				return err
-			}
+		if err := awaitConfirmation(ctx, w); err != nil {
+			return err
 		}
 		reaped, rerr := w.Reap(ctx)
 		//mutate:replace TestStoreCommandsChangeOnlySelectedData c.Idle => 0
@@ -276,4 +274,15 @@ func (c storeClean) Run(ctx context.Context, out io.Writer) error {
 		fmt.Fprintf(out, "deleted %d unfinished uploads and copies, kept %d\n", reaped.Done+swept.Done, reaped.Kept+swept.Kept)
 		return errors.Join(rerr, serr)
 	})
+}
+
+// awaitConfirmation waits shortly for the heartbeat of a node, which shows that the database is no copy. Until then,
+// the command deletes no data.
+func awaitConfirmation(ctx context.Context, w *storage.Admin) error {
+	for try := 0; errors.Is(w.DB.CheckMember(ctx), registry.ErrUnconfirmed) && try < 5; try++ {
+		if err := pause.For(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+	return nil
 }

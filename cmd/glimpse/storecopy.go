@@ -21,12 +21,17 @@ type storeCopy struct {
 	From   string   `help:"Copy the images of this store only." placeholder:"STORE"`
 	To     string   `required:"" help:"Target store." placeholder:"STORE"`
 	All    bool     `help:"Copy all active and deactivated images, or all those of the --from store."`
+	Move   bool     `help:"Delete each image's copy in the --from store, after the new copy was read back and is correct."`
 	Images []string `arg:"" optional:"" help:"Ids or names of images."`
 }
 
 func (c storeCopy) Run(ctx context.Context, out io.Writer) error {
 	if c.All == (len(c.Images) > 0) {
 		return errors.New("name at least one image, or use --all")
+	}
+	//mutate:false TestMoveKeepsOldCopyUnlessNewOneIsCorrect
+	if c.Move && (c.From == "" || c.From == c.To) {
+		return errors.New("--move needs --from, with another store than --to")
 	}
 	return c.withStores(ctx, func(ctx context.Context, w *storage.Admin) error {
 		if _, err := w.FindStore(c.To); err != nil {
@@ -35,6 +40,9 @@ func (c storeCopy) Run(ctx context.Context, out io.Writer) error {
 		list, err := c.selectImages(ctx, w)
 		if err != nil {
 			return err
+		}
+		if c.Move {
+			return c.move(ctx, out, w, list)
 		}
 		var total int64
 		for _, m := range list {
