@@ -21,7 +21,7 @@ type storeCopy struct {
 	From   string   `help:"Copy the images of this store only." placeholder:"STORE"`
 	To     string   `required:"" help:"Target store." placeholder:"STORE"`
 	All    bool     `help:"Copy all active and deactivated images, or all those of the --from store."`
-	Move   bool     `help:"Delete each image's copy in the --from store, after the new copy was read back and is correct."`
+	Move   bool     `help:"Read each new copy back, and then delete the copy in the --from store."`
 	Images []string `arg:"" optional:"" help:"Ids or names of images."`
 }
 

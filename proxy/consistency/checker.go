@@ -353,7 +353,8 @@ func (r *run) checkObject(ctx context.Context, st *origin.Store, l registry.Imag
 	if err != nil || !slices.ContainsFunc(now.Locations, func(o registry.ImageLocation) bool { return o.ID == l.ID && origin.IsReadable(o.Location) }) {
 		return err
 	}
-	p := Problem{What: "the data of an image is missing", Where: st.ID, ImageID: l.ImageID, Action: r.restoreAdvice(st, l)}
+	p := Problem{What: "the data of an image is missing", Where: st.ID, ImageID: l.ImageID}
+	p.Action = r.restoreAdvice(st, l)
 	if slices.ContainsFunc(now.Locations, func(o registry.ImageLocation) bool { return o.ID != l.ID && r.mayExist(ctx, o) }) {
 		p.What, p.Action = "a copy of an image is missing", "glimpse store verify "+st.ID+" IMAGE: the nodes then restore it from another copy"
 	}

@@ -55,13 +55,14 @@ func TestUnusedObjectMayBeTheOnlyCopy(t *testing.T) {
 			h.update(id, func(m *image.Image) { m.Locations = []image.Location{l} })
 		}
 	}
+	damage := func(h *harness, _ string, _ backends.Locator) { h.markDamaged() }
 	for name, c := range map[string]struct {
 		fault func(*harness, string, backends.Locator)
 		want  string
 	}{
 		"missing":            {moveTo("mem://m/ID"), `, and see "Missing data"`},
 		"missing twin":       {moveTo("mem://former/ID-" + token), `, and see "Missing data"`},
-		"damaged":            {func(h *harness, _ string, _ backends.Locator) { h.markDamaged() }, `, and see "Missing data"`},
+		"damaged":            {damage, `, and see "Missing data"`},
 		"store was removed":  {moveTo("file:///former/ID"), ": this node can't confirm"},
 		"image has its data": {func(*harness, string, backends.Locator) {}, ""},
 	} {

@@ -18,6 +18,8 @@ import (
 // ErrNothingToMove says that an image has left the old store, or is deleted.
 var ErrNothingToMove = errors.New("moved before or deleted")
 
+var errNoOwnCopy = errors.New("the new store has no copy of its own: both stores may lead to the same object")
+
 // Move is an image with a verified copy in its new store, and with its old copy.
 type Move struct {
 	ImageID string
@@ -129,7 +131,10 @@ func (a *Admin) FinishMove(ctx context.Context, move Move) (waits bool, err erro
 	}
 	old := a.Stores().In(m, move.from)
 	for range old {
-		if err := a.DeleteFromStore(registry.WithBulkDeletion(ctx), m, move.from); err != nil {
+		err := a.DeleteFromStore(registry.WithBulkDeletion(ctx), m, move.from)
+		if image.KindOf(err) == image.Forbidden { // the text for users advises to delete the image
+			return false, errNoOwnCopy
+		} else if err != nil {
 			return false, err
 		}
 	}

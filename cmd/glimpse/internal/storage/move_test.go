@@ -55,7 +55,7 @@ func TestMoveRefusesTheSameFileUnderAnotherName(t *testing.T) {
 	a, m := openForMove(t, folder, link)
 	move, err := a.BeginMove(t.Context(), m.ID, "old", "new", nil)
 	testkit.Must(t, err)
-	if _, err := a.FinishMove(t.Context(), move); image.KindOf(err) != image.Forbidden {
+	if _, err := a.FinishMove(t.Context(), move); !errors.Is(err, errNoOwnCopy) {
 		t.Errorf("got %v", err)
 	}
 	expectAfterReaper(t, a, m, true)
