@@ -109,7 +109,7 @@ type Nodes struct {
 	alone   int // number of the latest searches that have found no node of the zone besides the endpoint
 	// firstList ends after the first search, or after firstListWait. It is nil before this search.
 	firstList context.Context
-	obstacle  string // the last one in the log
+	warned    bool // the log says that the host can use no node of its zone
 	// replaced has the disks for which all latest answers say that the image has other data.
 	replaced map[Image]refusals
 }
@@ -221,7 +221,6 @@ func (n *Nodes) startSearchLocked(s *imageapi.Session) {
 	n.startLocked(listTimeout+avoidTime, func(ctx context.Context) {
 		defer done()
 		n.list(ctx, s, search)
-		n.logObstacle(ctx, s.NodeObstacle())
 	})
 }
 
@@ -241,20 +240,16 @@ func (n *Nodes) awaitFirstList(ctx context.Context) error {
 	}
 }
 
-// logObstacle logs each change, because the search is repeated for months.
+// logObstacle logs only the beginning and the end of an obstacle, because the search is repeated for months.
 func (n *Nodes) logObstacle(ctx context.Context, why error) {
-	text := ""
-	if why != nil {
-		text = why.Error()
-	}
 	n.mu.Lock()
-	isNew := text != n.obstacle
-	n.obstacle = text
+	isNew := n.warned != (why != nil)
+	n.warned = why != nil
 	n.mu.Unlock()
 	switch {
-	case !isNew || n.Log == nil || ctx.Err() != nil:
+	case !isNew || n.Log == nil:
 	case why != nil:
-		n.Log.WarnContext(ctx, "the data does not come from the nearest nodes", "reason", text)
+		n.Log.WarnContext(ctx, "the data does not come from the nearest nodes", "reason", why)
 	default:
 		n.Log.InfoContext(ctx, "the data comes from the nearest nodes again")
 	}
@@ -316,6 +311,9 @@ func (n *Nodes) list(
 	listing, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	found, err := search(listing, n.Zone)
+	if err == nil {
+		n.logObstacle(ctx, s.NodeObstacle())
+	}
 	//mutate:false TestHostFindsLateNodeWithoutItsEndpoint
 	if err != nil {
 		found = s.FindLateNodes(ctx, avoidTime)

@@ -170,18 +170,21 @@ func (h *healthCheck) sample(ctx context.Context, base, id string) (time.Duratio
 // explain returns the cause and the remedy for the failure of a node's preferred URL.
 func (h *healthCheck) explain(c *candidate, err error) error {
 	_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	const ifInside = "inside the cloud, open this port or correct cluster.advertise.api"
 	switch base := c.urls[0]; {
 	case StatusOf(err) != 0:
 		return err
 	case isUntrusted, errors.Is(err, ErrUntrusted):
-		return fmt.Errorf("%w; add the CA of the nodes to the CA file of the login", err)
+		return fmt.Errorf("at %s, %w; add the CA of the nodes to the CA file of the login", base, errors.Unwrap(err))
 	case h.usesTLS() && c.info.TLS == "":
 		return fmt.Errorf("the service lists no TLS address for the node at %s; "+
 			"the nodes need listen.tls with a certificate for their own address, and version 0.9.0", c.info.API)
 	case errors.Is(err, errOtherServer):
 		return fmt.Errorf("%w at %s; correct cluster.advertise.api", errOtherServer, base)
+	case errors.Is(err, errLate):
+		return fmt.Errorf("%s does not answer in time; %s", base, ifInside)
 	}
-	return fmt.Errorf("%w; inside the cloud, open this port or correct cluster.advertise.api", err)
+	return fmt.Errorf("%w; %s", err, ifInside)
 }
 
 // prepareNodeClient creates the client for all requests to listed nodes. It completes a handshake before it judges the

@@ -177,7 +177,7 @@ func TestClientGetsNodesOfItsZoneOrTheReason(t *testing.T) {
 		"unknown zone": {
 			plain, inZoneB, "c", change("lb a", func(h *virtualHost) { h.rtt *= 20 }), plainB, `"c" can be used directly: the service lists none`,
 		},
-		"firewall":       {secure, inZoneB, "", change("a b", dropPackets), secure, "passes https://lb:443: b1:443 does not answer"},
+		"firewall":       {secure, inZoneB, "", change("a b", dropPackets), secure, "passes https://lb:443: https://b1:443 does not answer"},
 		"other server":   {plain, inZoneB, "", change("a b", func(h *virtualHost) { h.id = "x" }), plain, "another server"},
 		"out of service": {plain, inZoneB, "", change("a b", func(h *virtualHost) { h.status = 503 }), plain, "out of service"},
 		"loopback":       {plain, inZoneB, "", replace("api_tls", "x", `"api": "`, `"api": "[::1]:1", "x": "`), plain, "useless on other machines"},
