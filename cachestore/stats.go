@@ -81,3 +81,6 @@ func (s *Store) Stats() Stats {
 	}
 	return st
 }
+
+// CountSentFromMemory adds to Stats the bytes that a client has got from a memory cache above the store.
+func (s *Store) CountSentFromMemory(n int64) { s.stats.sent[sourceMemory].Add(n) }

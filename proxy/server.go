@@ -148,6 +148,8 @@ type Config struct {
 	OnRoute     func(route string)
 	OnAnswer    func(route string, hasFailed bool)
 	OnFirstByte func(waited time.Duration)
+	// OnReusedBlocks gets the size of the blocks of disks that are sent without a read of the cache. It may be nil.
+	OnReusedBlocks func(bytes int64)
 	// StartTrace begins the trace of a request. header returns a header of the request. The
 	// returned context is valid for the request and for its response. end receives the attributes
 	// of the access log entry after the last byte was sent. nil: requests are not traced.
@@ -215,6 +217,7 @@ func New(c Config) (*Server, error) {
 	}
 	lists := cmp.Or(c.MaxLists, 4)
 	s := &Server{cfg: c, lists: pause.NewSlots(lists, max(1, lists-1)), jsonMemory: memoryLimiter{projects: map[string]*projectMemory{}}, partedUploads: newPartedUploads(), disks: rawdisk.NewCache()}
+	s.disks.OnReuse = c.OnReusedBlocks
 	s.bodies = clientconn.NewBodies(clientconn.PauseLimits{
 		PauseAfter: c.StallTimeout, MinRate: int64(c.MinRate),
 		MaxPause: cmp.Or(c.PauseTimeout, c.StallTimeout), MaxPaused: cmp.Or(c.MaxPaused, 1000),

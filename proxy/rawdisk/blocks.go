@@ -84,9 +84,16 @@ func (d *Disk) encodeBlocks(ctx context.Context, list []uint32, e Encoding) ([][
 		}
 		used, keys = append(used, i), append(keys, entryKey{d.file.Key, blockKinds[e], int64(n)})
 	}
-	blocks, err := d.cache.loadAll(ctx, keys, func(missing []int) ([][]byte, error) { return d.readBlocks(ctx, keys, missing, e) })
+	var read []int
+	blocks, err := d.cache.loadAll(ctx, keys, func(missing []int) ([][]byte, error) {
+		read = append(read, missing...)
+		return d.readBlocks(ctx, keys, missing, e)
+	})
 	for i, b := range blocks {
 		out[used[i]] = b
+		if d.cache.OnReuse != nil && !slices.Contains(read, i) {
+			d.cache.OnReuse(int64(len(b) - blockHeader))
+		}
 	}
 	return out, err
 }

@@ -49,6 +49,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Cache keeps tables, decoded clusters and blocks that are used often. Several goroutines may use it.
 type Cache struct {
+	// OnReuse gets the size of the blocks that a response takes from the cache instead of the file. It may be nil.
+	OnReuse func(bytes int64)
+
 	work    *semaphore.Weighted
 	ahead   *semaphore.Weighted // see maxAhead
 	entries *lossy.Cache[entryKey, entry]

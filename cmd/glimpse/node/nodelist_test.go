@@ -10,6 +10,20 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 )
 
+// The sent bytes show which nodes serve the hypervisors.
+func TestRepeatedBlocksCountAsSent(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, discardLog(), "stores.main.cache=on")
+	image := n.user().upload("", strings.Repeat("x", imageapi.BlockSize))
+	for range 50 {
+		n.user().expect(200, "GET", strings.Replace(image, "/v2/", "/glimpse/v1/", 1)+"/blocks?list=0", "")
+	}
+	testkit.Eventually(t, func() (bool, string) {
+		sent := statusSource{node: n.Node}.traffic().Clients / imageapi.BlockSize
+		return sent >= 50 && sent <= 51, fmt.Sprint(sent, " blocks") // the check of the format reads the block too
+	})
+}
+
 func TestClientBehindBalancerFindsTLSListenerOfItsZone(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)

@@ -54,7 +54,7 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (p
 		Links: func() links.Options { return n.reloader.latest.Load().Links }, OnLink: n.notifier.onLink(),
 		StartTrace: n.tracer.StartRequest(),
 		Observe:    n.metrics.observeRequest, OnRoute: n.metrics.addRoute, OnAnswer: n.metrics.countAnswer,
-		OnFirstByte: n.metrics.observeFirstByte,
+		OnFirstByte: n.metrics.observeFirstByte, OnReusedBlocks: n.cache.CountSentFromMemory,
 	}, nil
 }
 
