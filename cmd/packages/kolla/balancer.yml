@@ -1,7 +1,8 @@
 # Append these lines to /etc/kolla/globals.yml. HAProxy then avoids a broken node of the cluster.
-# If haproxy_members is there already, only add the option at its beginning.
+# If haproxy_members is there already, only add the first two lines at its beginning.
 haproxy_members: >-
   option httpchk GET /healthcheck?cluster;
+  http-check send-state;
   default-server check inter 2s fall 5 rise 2
   {{ 'ssl verify required ca-file ' ~ haproxy_backend_cacert if glance_enable_tls_backend | bool else '' }};
   {% for node in glance_api_hosts %}

@@ -5,3 +5,4 @@ haproxy_glance_api_service_overrides:
     - httpchk # since 2025.1, the role no longer adds this option, and HAProxy would only open a connection
   haproxy_backend_httpcheck_options:
     - send meth GET uri /healthcheck?cluster
+    - send-state # lets a node that is alone in its zone step aside
