@@ -1,7 +1,8 @@
 // Package dial connects to the servers that the operator has named, and explains why a connection fails.
 //
 // Only the first connection to a name waits long for slow name servers, so the limits for dead servers can stay short.
-// The URLs of users must not come here: httpread.Guard checks each address that it dials for them.
+// The URLs of users must not come to Dialer: httpread.Guard checks each address that it dials for them.
+// Transport moves HTTP connections to the new address of a name, and dials with the dialer of its template.
 package dial
 
 import (
