@@ -61,7 +61,8 @@ glimpse_balancer_seconds=1
 		"PATH=" + dir + ":" + ansible + "/bin:/usr/bin:/bin", "HOME=" + dir, "LC_ALL=C.UTF-8", "ANSIBLE_PIPELINING=true",
 		"GLIMPSE_READY_URL=" + nodes.URL, "GLIMPSE_READY_SECONDS=1",
 	}
-	for _, command := range [][]string{{script, inventory}, {ansible + "/bin/ansible-playbook", "-i", inventory, playbook}} {
+	commands := [][]string{{script, inventory}, {ansible + "/bin/ansible-playbook", "-i", inventory, playbook}}
+	for _, command := range commands {
 		write("restarted", "")
 		out, err := testenv.TryRun(t, env, command[0], command[1:]...)
 		if hosts, _ := os.ReadFile(restarted); err == nil || string(hosts) != "a\nb\n" {

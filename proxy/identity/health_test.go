@@ -87,7 +87,7 @@ func TestNewCredentialsAreUsedImmediately(t *testing.T) {
 func TestRefusedLoginsBackOff(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		logins := 0
-		c := KeystoneConfig{AuthURL: "http://keystone/v3", ApplicationCredentialID: "a", ApplicationCredentialSecret: "x"}
+		c := KeystoneConfig{AuthURL: "http://keystone", ApplicationCredentialID: "a", ApplicationCredentialSecret: "x"}
 		k := newClient(c, &http.Client{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
 			logins++
 			return &http.Response{StatusCode: 401, Header: http.Header{}, Body: io.NopCloser(strings.NewReader("{}")), Request: r}, nil

@@ -1,8 +1,8 @@
 # Nodes for a cloud of OpenStack-Helm, in the namespace of its Glance. They read its configuration.
 glanceSecret: glance-etc
 glanceSources: [] # if Glance has `connection: null`: its pod.etcSources.glance_api, such as [{secret: {name: glance-db-conn}}]
-# If Glance has an nginx for TLS: its Secret, such as glance-tls-api, and the targetPort of the Service glance-api.
-tls: {secret: "", port: 443}
+# If Glance has an nginx for TLS: its Secret, and the targetPort of the Service glance-api.
+# tls: {secret: glance-tls-api, port: 443}
 pod:
   securityContext: {runAsUser: 42424, runAsGroup: 42424, fsGroup: 42424} # the user of Glance
 extraVolumes:
