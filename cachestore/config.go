@@ -30,6 +30,8 @@ type Config struct {
 	ReadAhead    int            // chunks that a sequential reader requests in advance
 	FetchStreams int            // concurrent fetches for one sequential reader; at least 1
 	Manifests    Manifests      // may be nil
+	// OwnFolder reads the objects with InOwnFolder past the levels (ownfolder.go). nil: the levels fetch all chunks.
+	OwnFolder chunk.Source
 	// DiskCheckInterval lets simulations of weeks check the disk less often. 0: disk.CheckInterval.
 	DiskCheckInterval time.Duration
 	// SpareStreams returns the number of requests to the origin of an object up to which this node reads ahead for

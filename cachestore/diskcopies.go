@@ -7,14 +7,9 @@ import (
 	"glimpse/cachestore/chunk"
 )
 
-const (
-	// readsBeforeCopy is the number of recent reads after which a chunk on disk is copied to
-	// memory.
-	readsBeforeCopy = 2
-	// copyPieceBytes is the size of one read from disk. Smaller reads need more CPU time. The data
-	// of larger ones has left the cache of the processor before its checksums are computed.
-	copyPieceBytes = 256 << 10
-)
+// copyPieceBytes is the size of one read from disk. Smaller reads need more CPU time. The data
+// of larger ones has left the cache of the processor before its checksums are computed.
+const copyPieceBytes = 256 << 10
 
 // diskCopies are the chunks that are being copied from disk to memory. Concurrent readers of a
 // chunk share one copy: only the first reader reads and verifies the data, and all of them send
@@ -48,7 +43,7 @@ func (d *diskCopies) end(id chunkID) {
 // for the copy and returns its pinned entry. If it returns neither, the caller reads from disk.
 // With verifyOnce the kernel sends the chunk from its page cache, so a copy has no benefit.
 func (s *Store) beginCopy(ctx context.Context, id chunkID) (e *entry, end func()) {
-	if s.verifyOnce || s.popularity.recordRead(s.memory.seed, id) < readsBeforeCopy {
+	if s.verifyOnce || !s.recordRead(id) {
 		return nil, nil
 	}
 	running := s.diskCopies.begin(id)

@@ -32,7 +32,7 @@ func TestConcurrentReadersShareOneCopyOfDiskChunk(t *testing.T) {
 		testkit.WaitUntil(t, "the chunk is on disk", nothingDirty(s))
 		s.memory.remove(chunkID{"p:test", 0})
 		for range readsBeforeCopy {
-			s.popularity.recordRead(s.memory.seed, chunkID{"p:test", 0})
+			s.recordRead(chunkID{"p:test", 0})
 		}
 		var readers sync.WaitGroup
 		for range 8 {
@@ -63,7 +63,7 @@ func TestDamagedDiskChunkReachesNoReader(t *testing.T) {
 				s := openStoreOnDisk(t, c)
 				for i := range 8 {
 					for range reads {
-						s.popularity.recordRead(s.memory.seed, chunkID{"p:test", i})
+						s.recordRead(chunkID{"p:test", i})
 					}
 				}
 				l := s.NewLevel("home", o)

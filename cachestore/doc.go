@@ -13,6 +13,9 @@
 //	      on disk          resident.go     opens its file, or shares a copy in memory (diskcopies.go)
 //	      elsewhere        fetchbatch.go   joins a running fetch, or starts one
 //
+// A chunk from a disk of this node enters the memory only if another reader is near (recentreads.go). Otherwise it
+// passes through the reader's private buffer: from the disk tier, and also from the node's own folder (ownfolder.go).
+//
 // The path of a fetch: fetchBatch.run takes a buffer from the bufferPool. It copies the data of the
 // source into the buffer, while readers already send it (chunkfetch.go). Then it compares the
 // digest with the one from the manifest. A correct chunk enters the memoryTier, and the
@@ -43,9 +46,10 @@
 //   - A manifest that can't be loaded never counts as none. A chunk of an object with a manifest enters
 //     the cache, or goes from the disk to a client, only after a comparison with it. So neither an outage
 //     nor an earlier process can put wrong bytes under a key that images share (manifestcache.go).
-//   - Each byte from the disk is sent from the buffer in which it was verified. Only the memory can
-//     change it after the check. VerifyOnce gives this up: after the first check of a chunk, the
-//     kernel sends the file, and may have read it from the disk again.
+//   - Each byte from the disk tier or the own folder is sent from the buffer in which it was verified. Only the
+//     memory can change it after the check. The pages of a file would still change while they wait in the
+//     buffer of a local client or proxy, and nothing tells when they have left. VerifyOnce gives this up: after the
+//     first check of a chunk, the kernel sends the file, and may have read it from the disk again.
 //   - The kernel sends chunks in memory to fast clients without a copy. Before a buffer gets other data,
 //     its pages are replaced (lentpages.go). So a slow connection can't deliver bytes of another chunk.
 //   - A chunk has at most one running fetch, however many clients need it. So a boot storm reads

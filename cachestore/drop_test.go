@@ -78,7 +78,7 @@ func TestDroppedChunksStayDropped(t *testing.T) {
 		"zeros written": {operation: "mark zeros", changes: true, data: zeros, during: read},
 		"copied to memory": {operation: "open", data: old, during: read, before: func(s *Store, _ *Level) {
 			for range readsBeforeCopy {
-				s.popularity.recordRead(s.memory.seed, chunkID{"p:test", 0})
+				s.recordRead(chunkID{"p:test", 0})
 			}
 		}},
 		"zeros from disk": {operation: "lookup", data: zeros, during: read, before: func(s *Store, _ *Level) { s.observed.removeObject("p:test") }},

@@ -132,7 +132,7 @@ func (b *fetchBatch) fetchChunk(in *sourceReader, f *chunkFetch, last bool) (fet
 			return fetchResult{}, err
 		}
 	}
-	d := in.digest.sum(f.entry.data())
+	d := in.digestOfChunk(f.entry.data())
 	//mutate:true TestEndOfCorruptChunkIsNeverSent
 	if s.isExpectedDigest(f, d, in.claimedDigest) {
 		return fetchResult{digest: d}, nil
@@ -224,7 +224,7 @@ func (b *fetchBatch) refetchChunk(f *chunkFetch, claimed chunk.Digest, badNodes 
 		if err != nil {
 			return fetchResult{}, err
 		}
-		d := in.digest.sum(fresh.data())
+		d := in.digestOfChunk(fresh.data())
 		if s.isExpectedDigest(f, d, cmp.Or(in.claimedDigest, claimed)) {
 			start, end := diffSpan(wrong.data()[:received], fresh.data()[:received])
 			return fetchResult{digest: d, diffStart: start, diffEnd: end}, nil

@@ -23,6 +23,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const kib = 1 << 10
 
+// readsBeforeCopy is the read of a chunk on disk that copies it to memory, if the reads follow each other closely.
+const readsBeforeCopy = 2
+
 var testGeometry = chunk.Geometry{ChunkSize: 64 * kib, ChunksPerExtent: 4}
 
 // origin is a source with one object. Tests make it wait, fail or send wrong data.

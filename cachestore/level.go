@@ -77,6 +77,7 @@ func (l *Level) Open(ctx context.Context, o chunk.Object, off, n int64) (chunk.B
 	if err != nil {
 		return nil, err
 	}
+	r.pass.isAllowed = o.InOwnFolder && o.Purpose == chunk.ForClient && l.store.ownFolder != nil
 	if r.end-r.start == o.Size {
 		r.counted = l.whole
 		r.counted.add(o.Key, 1)

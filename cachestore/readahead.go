@@ -54,6 +54,9 @@ func (w *readAheadWindow) takeFetch(index int) *chunkFetch {
 // extend starts fetches of missing chunks after index. It stops at the configured read-ahead,
 // at the reader's limit of streams, and when no buffer or reservation is free.
 func (w *readAheadWindow) extend(index int) {
+	if w.reader.sumsForPass(index+1) != nil {
+		return
+	}
 	defer w.planAhead(index)
 	end := min(w.lastIndex(), index+w.reader.store.readAhead)
 	for i := max(index+1, w.nextIndex); i <= end; {
@@ -64,6 +67,9 @@ func (w *readAheadWindow) extend(index int) {
 			i++
 			w.nextIndex = i
 			continue
+		}
+		if w.reader.sumsForPass(i) != nil {
+			return
 		}
 		w.reader.reportRead(i)
 		fetches := w.reader.level.prefetch(w.reader.ctx, w.reader.object, i, min(w.batchSize(i), end-i+1))

@@ -39,6 +39,7 @@ type reader struct {
 
 	current         currentChunk
 	window          readAheadWindow
+	pass            folderPass
 	internal        bool                 // serves another level or node: not counted as sent to a client
 	reportedExtents int                  // Remote.OnRead was called for all extents below
 	meter           *meter.Meter         // may be nil
@@ -67,6 +68,7 @@ type currentChunk struct {
 	badDisk       diskChunk // corrupt, but partly sent: the replacement must have the same bytes
 	sent          int64     // bytes, except those of a chunk of zeros
 	fetched       bool      // the reader had to wait for a fetch
+	hasPassed     bool      // the client has proven bytes from a folderPass
 	retried       bool      // see shouldRetry
 	foreignFails  int       // failed fetches for other images; see shouldRetry
 }
@@ -181,6 +183,7 @@ func (r *reader) releaseIfUnused() {
 	r.returnPages()
 	r.leaveChunk()
 	r.window.release()
+	r.closePass(nil)
 	r.counted.add(r.object.Key, -1)
 	r.unread = nil
 	if r.privateBuf != nil {
@@ -233,6 +236,7 @@ func (r *reader) enterChunk() error {
 	r.current.index = index
 	r.reportRead(index)
 	r.beginUse()
+	r.noteFolderRead(index)
 	r.current.fetch = r.window.takeFetch(index)
 	switch {
 	case r.current.fetch == nil:
@@ -321,7 +325,7 @@ func (r *reader) isForeignFetch() bool {
 // that the client already has.
 func (r *reader) needsVerifiedChunk() bool {
 	//mutate:false TestWrongBytesOfFailedFetchFromReachNoReader
-	if r.current.fetch.batch.source != nil {
+	if r.current.fetch.batch.source != nil || r.current.hasPassed {
 		return true
 	}
 	//mutate:replace TestImageIsReadDespiteFaultOfImageWithEqualData || r.isForeignFetch() =>

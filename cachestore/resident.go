@@ -112,7 +112,7 @@ func (at foundChunk) release(s *Store) {
 }
 
 // openFromDisk opens the copy that the disk has under key, the current or the former key of
-// the object. It removes the copy unless it has the digest want. It copies a chunk that is read often to
+// the object. It removes the copy unless it has the digest want. It copies a chunk that was read recently to
 // memory; see diskCopies. Without trusted, the copy leaves nothing in memory, where all counts as checked.
 func (s *Store) openFromDisk(
 	ctx context.Context, o chunk.Object, id chunkID, key chunk.Key, want chunk.Digest, trusted bool,

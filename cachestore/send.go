@@ -30,10 +30,7 @@ func (r *reader) WriteTo(w io.Writer) (int64, error) {
 	defer r.endCall()
 	start := r.pos
 	for r.pos < r.end {
-		v, err := r.nextView()
-		if err == nil {
-			err = r.sendView(w, v)
-		}
+		err := r.sendNext(w)
 		if err != nil {
 			return r.pos - start, err
 		}
@@ -41,8 +38,20 @@ func (r *reader) WriteTo(w io.Writer) (int64, error) {
 	return r.pos - start, nil
 }
 
-func (r *reader) sendView(w io.Writer, v view) error {
+// sendNext sends bytes of the chunk at pos.
+func (r *reader) sendNext(w io.Writer) error {
+	err := r.enterChunk()
+	if err != nil {
+		return err
+	}
+	hasTried, err := r.passChunk(w)
+	if hasTried {
+		return err
+	}
+	v, err := r.nextView()
 	switch {
+	case err != nil:
+		return err
 	case v.zero:
 		return r.sendZeros(w, v)
 	case v.entry != nil:

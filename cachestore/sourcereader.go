@@ -47,6 +47,8 @@ type sourceReader struct {
 	pos, end      int64
 	resumed       int            // streams opened after one broke
 	digest        fetchDigest    // of the current chunk
+	sums          []uint64       // replace digest if the chunk has them; nil: unknown
+	summed        chunk.Digest   // the digest that sums prove
 	claimedDigest chunk.Digest   // digest of the current chunk according to the source; zero: unknown
 	senders       []chunk.Sender // nodes that sent parts of the current chunk
 	began         time.Time
@@ -88,6 +90,7 @@ func (r *sourceReader) skipChunk(f *chunkFetch) {
 func (r *sourceReader) readChunk(f *chunkFetch, received func(int64)) error {
 	r.claimedDigest, r.senders = chunk.Digest{}, nil
 	r.digest.reset()
+	r.summed, r.sums = r.batch.level.store.knownSums(r.batch.object, f.id.index)
 	data := f.entry.data()
 	for end := f.offset + f.length; r.pos < end; {
 		p, err := r.nextPiece(data[r.pos-f.offset:])
@@ -101,7 +104,9 @@ func (r *sourceReader) readChunk(f *chunkFetch, received func(int64)) error {
 			r.latency = time.Since(r.began)
 		}
 		received(p.Len)
-		r.digest.add(data[:r.pos-f.offset])
+		if r.sums == nil {
+			r.digest.add(data[:r.pos-f.offset])
+		}
 		passed := r.pos%turnBytes < p.Len // a multiple of turnBytes
 		if passed && r.batch.level.store.waitingOpens.Load() > 0 {
 			runtime.Gosched()

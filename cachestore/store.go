@@ -29,7 +29,8 @@ type Store struct {
 	onWrongChunk func(chunk.Object)
 	trackFetch   func(chunk.Object) (*meter.Meter, func(error))
 	fetchContext func(fetch, reader context.Context) context.Context
-	cluster      Cluster // may be nil
+	ownFolder    chunk.Source // may be nil
+	cluster      Cluster      // may be nil
 	log          *slog.Logger
 	logLimit     *rate.Limiter // for log lines that a faulty source causes
 
@@ -41,7 +42,8 @@ type Store struct {
 	manifests   *manifestCache
 	observed    *observedDigests
 	sent        *sentChunks
-	popularity  *popularity
+	recent      recentReads
+	sums        *blockSums
 	forms       *heapForms
 	addedForms  *addedForms
 	diskCopies  diskCopies
@@ -50,6 +52,7 @@ type Store struct {
 	copyBuffers sync.Pool // of *[maxPieceBytes]byte
 
 	waitingOpens atomic.Int32 // clients that wait for the first byte of a fetch
+	folderPasses atomic.Int32 // streams of folderPass
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -102,7 +105,7 @@ func newStore(c Config, tier diskTier) (*Store, error) {
 		geometry: c.Geometry, verifyOnce: c.VerifyOnce, readAhead: c.ReadAhead, fetchStreams: c.FetchStreams,
 		onFetched: c.OnFetched, onWrongChunk: c.OnWrongChunk, fetchContext: c.FetchContext, trackFetch: c.TrackFetch,
 		log: c.Log, logLimit: rate.NewLimiter(1, 20),
-		arena: arena, manifests: newManifestCache(c.Manifests), observed: newObservedDigests(), popularity: new(popularity), stats: new(counters),
+		arena: arena, manifests: newManifestCache(c.Manifests), observed: newObservedDigests(), stats: new(counters),
 		diskCopies: diskCopies{running: map[chunkID]chan struct{}{}}, aliases: newAliases(), dropping: map[chunk.Key]int{}, drained: make(chan struct{}),
 	}
 	smallShare := max(evict.DefaultSmallShare, min(NewChunkShare, minNewChunks/float64(len(buffers))))
@@ -113,6 +116,7 @@ func newStore(c Config, tier diskTier) (*Store, error) {
 	if s.spareStreams = c.SpareStreams; s.spareStreams != nil {
 		s.scouts = &scouts{store: s, byObject: map[chunk.Object]*scout{}, widths: map[string]*chunk.Width{}}
 	}
+	s.ownFolder, s.sums = c.OwnFolder, newBlockSums()
 	s.forms, s.addedForms, s.sent = newHeapForms(), newAddedForms(), newSentChunks()
 	s.copyBuffers.New = func() any { return new([maxPieceBytes]byte) }
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())

@@ -14,6 +14,7 @@ func (r *reader) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	defer r.endCall()
+	r.pass.isAllowed = false // only WriteTo uses the pass
 	if r.pos == r.end {
 		return 0, io.EOF
 	}

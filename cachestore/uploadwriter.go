@@ -14,6 +14,7 @@ type uploadWriter struct {
 	store   *Store
 	key     chunk.Key
 	toDisk  bool
+	sums    bool // see blockSums
 	lane    lane
 	purpose chunk.Purpose
 
@@ -27,7 +28,10 @@ var _ chunk.SharingWriter = (*uploadWriter)(nil)
 // NewWriter returns a writer for the chunks of the upload with the given token. memoryOnly
 // keeps them off the disk. The caller ends the writer with Publish or Cancel.
 func (s *Store) NewWriter(token string, memoryOnly bool) chunk.Writer {
-	return &uploadWriter{store: s, key: chunk.UploadKey(token), toDisk: s.disk != nil && !memoryOnly, digests: map[int]chunk.Digest{}}
+	return &uploadWriter{
+		store: s, key: chunk.UploadKey(token), toDisk: s.disk != nil && !memoryOnly, sums: memoryOnly,
+		digests: map[int]chunk.Digest{},
+	}
 }
 
 // UploadQuota returns the number of buffers that all uploads together may use.
@@ -98,6 +102,9 @@ func (w *uploadWriter) AddChunk(index int, b chunk.Buffer, n int, d chunk.Digest
 		return
 	}
 	e := &entry{buffer: buf, length: n, id: chunkID{w.key, index}, digest: d, pins: 1}
+	if w.sums {
+		w.store.sums.add(d, e.data())
+	}
 	if w.store.memory.insert(e) && w.toDisk {
 		w.store.disk.enqueue(e, evict.Use{Purpose: w.purpose, Role: chunk.Owned})
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"glimpse/cachestore/vfs"
@@ -34,6 +35,11 @@ func (d *dir) newProbe() func() {
 		case <-search.returned:
 		}
 	}
+}
+
+// IsLocal reports whether the last probes have found all folders on file systems that ask no server.
+func (s *Store) IsLocal() bool {
+	return !slices.ContainsFunc(s.all, func(d *dir) bool { return d.isRemote.Load() })
 }
 
 // blockingCall keeps at most one thread in the kernel, which decides when the call ends.

@@ -111,8 +111,17 @@ var readBuffers = sync.Pool{New: func() any { return new([maxRead]byte) }}
 // readPiece fills p, unless the file ends before. A read that may wait never gets p, because it writes to its buffer also
 // after it was abandoned.
 func (r *reader) readPiece(p []byte) (int, error) {
-	inMemory := false
-	whileOpen(r.f, func(uintptr) { inMemory = r.pages.ReadAt(p, r.off) })
+	inMemory := r.readPages(p)
+	if !inMemory && r.pages.CanLoad() && r.remaining > int64(len(p)) {
+		err := r.loadPages()
+		if gate.HasLeft(err) {
+			return 0, translateError(err)
+		}
+		inMemory = err == nil && r.readPages(p)
+		if !inMemory { // the plain read below tells the reason
+			r.pages = vfs.PageCache{}
+		}
+	}
 	if inMemory {
 		return len(p), nil
 	}
@@ -132,6 +141,23 @@ func (r *reader) readPiece(p []byte) (int, error) {
 	}
 	defer readBuffers.Put(buffer)
 	return copy(p, buffer[:n]), nil
+}
+
+// readPages reports whether the page cache has filled p.
+func (r *reader) readPages(p []byte) (ok bool) {
+	whileOpen(r.f, func(uintptr) { ok = r.pages.ReadAt(p, r.off) })
+	return ok
+}
+
+// loadBytes is the data of several reads. A goroutine and a copy for each read would need more CPU time.
+const loadBytes = 1 << 20
+
+// loadPages waits until the page cache has the next bytes.
+func (r *reader) loadPages() error {
+	from, to := r.off, r.off+min(loadBytes, r.remaining)
+	err := r.in.gate.For(reads, r.in.name).Do(r.ctx, func() error { return vfs.LoadPages(r.f, from, to) }, nil)
+	r.pages = r.pages.WithLoaded(from, to)
+	return err
 }
 
 // checkVersion returns an error if the file has changed. It must come before the last bytes.

@@ -50,6 +50,8 @@ type Object struct {
 	// MemoryOnly keeps the object off the cache disk. It is set if the origin is a directory
 	// of this node, so that a second copy on disk has no benefit.
 	MemoryOnly bool
+	// InOwnFolder is set with MemoryOnly if the origin is a directory on a disk of this node, without limits.
+	InOwnFolder bool
 	// OriginZone is the zone whose nodes can read the origin; "": all nodes that are not edge
 	// nodes. Like MemoryOnly, it comes from the store configuration of the local node.
 	OriginZone string

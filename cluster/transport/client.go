@@ -407,6 +407,7 @@ func callFor[T any](ctx context.Context, p *Client, n placement.Node, path strin
 func (p *Client) Stat(ctx context.Context, n placement.Node, o chunk.Object) (chunk.Object, error) {
 	got, err := callFor(ctx, p, n, PathStat, Message{Request: cluster.Request{Object: o}}, DecodeObject)
 	got.MemoryOnly, got.OriginZone, got.OriginNode = o.MemoryOnly, o.OriginZone, o.OriginNode
+	got.InOwnFolder = o.InOwnFolder
 	return got, err
 }
 

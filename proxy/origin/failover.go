@@ -249,7 +249,7 @@ func (s *Source) tryLater(m image.Image, c candidate, err error) {
 
 // verify checks the stream's data, as the cache does. A location with a wrong chunk is tried last from now on.
 func (f *failover) verify(off int64, b []byte) {
-	if f.hasManifest() && f.verifier.endsWrongChunk(off, b) {
+	if f.hasManifest() && chunk.NeedsDigests(f.ctx) && f.verifier.endsWrongChunk(off, b) {
 		f.s.tryLater(f.m, f.current, chunk.ErrCorrupt)
 	}
 }

@@ -28,7 +28,14 @@ func (s *Source) placementOn(st *Store, node string) chunk.Object {
 		o.OriginNode = node
 		o.MemoryOnly = st.NoDiskCache || st.MemoryOnly && node == s.cfg.NodeID
 	}
+	o.InOwnFolder = o.MemoryOnly && st.isOnOwnDisk() && (o.OriginNode == "" || o.OriginNode == s.cfg.NodeID)
 	return o
+}
+
+// isOnOwnDisk reports whether a read of the store costs neither a request to a server, nor a share of a limit.
+func (st *Store) isOnOwnDisk() bool {
+	folder, ok := backends.As[interface{ IsLocal() bool }](st.Backend)
+	return ok && st.Unshared && !st.Limited && folder.IsLocal()
 }
 
 // fileNode returns the node with the file of a location in its folder, or "" if all reach the data or none is noted.
@@ -149,7 +156,7 @@ func (s *Source) ToLocalObject(ctx context.Context, o chunk.Object) chunk.Object
 
 func withPlacement(o, placement chunk.Object) chunk.Object {
 	o.MemoryOnly, o.OriginZone, o.OriginNode = placement.MemoryOnly, placement.OriginZone, placement.OriginNode
-	o.OriginStore = placement.OriginStore
+	o.OriginStore, o.InOwnFolder = placement.OriginStore, placement.InOwnFolder
 	return o
 }
 
