@@ -74,7 +74,10 @@ func runGlance(l *workload) error {
 
 // startGlance starts the newest Glance with one worker for each core. Its tables must exist.
 func (l *workload) startGlance(dsn, folder string) *glimpse {
-	server := testenv.NewestGlance.StartWorkers(l, runtime.NumCPU(), dsn, folder)
+	return l.glanceOf(testenv.NewestGlance.StartWorkers(l, runtime.NumCPU(), dsn, folder))
+}
+
+func (l *workload) glanceOf(server *testenv.GlanceServer) *glimpse {
 	running, err := os.FindProcess(server.PID())
 	l.check(err)
 	return &glimpse{process: &process{&exec.Cmd{Process: running}}, base: server.URL("")}

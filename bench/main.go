@@ -40,6 +40,7 @@ type workloadKind struct {
 
 // workloads lists the workloads in the order of the page.
 var workloads = append([]workloadKind{
+	{"many-images", runManyImages},
 	{"glance", runGlance},
 	{"balancer", runBalancer},
 	{"firewall", runFirewall},

@@ -43,6 +43,14 @@ func (r *GlanceRelease) StartWorkers(t testing.TB, workers int, dsn, folder stri
 	return g
 }
 
+// StartWithTLS is StartWorkers for a server that also listens on an address with TLS.
+func (r *GlanceRelease) StartWithTLS(t testing.TB, workers int, dsn, folder, address, cert, key string) *GlanceServer {
+	t.Helper()
+	g := r.launch(t, dsn, folder, nil, "--processes", strconv.Itoa(workers), "--https-socket", address+","+cert+","+key)
+	check(t, g.p.waitUntilReady(g.URL("/versions")))
+	return g
+}
+
 // launch does not wait for the server. The flags are for uWSGI.
 func (r *GlanceRelease) launch(t testing.TB, dsn, folder string, further []string, flags ...string) *GlanceServer {
 	t.Helper()
