@@ -20,6 +20,7 @@ type diskTier interface {
 	WriteChunk(ctx context.Context, key chunk.Key, index int, data []byte, d chunk.Digest) error
 	MarkZero(key chunk.Key, index int) error
 	Admit(key chunk.Key, index, n int, u evict.Use) bool
+	HasRoom(key chunk.Key, index, n int, u evict.Use) bool
 	Touch(key chunk.Key, index int, u evict.Use)
 	PurposeOf(key chunk.Key) (chunk.Purpose, bool)
 	ArchiveBytes() int64

@@ -12,6 +12,7 @@ import (
 // a running fetch, and writes a chunk that is only in memory to disk. If source fails,
 // FetchFrom returns the error; readers that have joined start a fetch of their own. So these readers get
 // no byte before the chunk is verified. If source is nil, the chunk comes from the level's own source.
+// A second copy for which the disk has no room is an error, and costs no transfer.
 func (l *Level) FetchFrom(ctx context.Context, o chunk.Object, index int, source chunk.Source) error {
 	s := l.store
 	if index < 0 || index >= s.geometry.ChunkCount(o.Size) {
@@ -26,6 +27,10 @@ func (l *Level) FetchFrom(ctx context.Context, o chunk.Object, index int, source
 		if l.keepResident(o, index) {
 			s.touch(o, index, s.useOf(o.With(chunk.ForArchive), index)) // a further copy may be the owner's copy now
 			return nil
+		}
+		//mutate:false bench/sim.TestSecondCopiesReplaceNoImagesInUse
+		if s.refusesSecondCopy(o, index) {
+			return errNotAdmitted
 		}
 		if _, err := s.expectedDigest(ctx, o, index); err != nil {
 			return err
@@ -63,17 +68,20 @@ func (l *Level) Restore(ctx context.Context, o chunk.Object, index int) (restore
 }
 
 // RecordUse makes the disk tier keep a cached chunk as a second copy. It counts no read. A chunk that
-// is only in memory is written to disk. RecordUse does no I/O.
+// is only in memory is written to disk, if the disk has room. RecordUse does no I/O.
 func (s *Store) RecordUse(o chunk.Object, index int) {
 	if !s.usesDisk(o) || !s.addUser() {
 		return
 	}
 	defer s.removeUser()
-	u := s.useOf(o.With(chunk.ForPopular), index)
+	o.Purpose = chunk.ForPopular
+	u := s.useOf(o, index)
 	s.touch(o, index, u)
 	if e := s.memory.pin(s.currentID(o, index)); e != nil {
 		defer s.memory.unpin(e)
-		s.disk.enqueueIfMissing(e, u)
+		if !s.refusesSecondCopy(o, index) { // else each pass of the replicator would count the chunk as not written
+			s.disk.enqueueIfMissing(e, u)
+		}
 	}
 }
 

@@ -248,6 +248,8 @@ func (t *fakeDisk) WriteChunk(ctx context.Context, key chunk.Key, i int, data []
 	return nil
 }
 
+func (t *fakeDisk) HasRoom(_ chunk.Key, _, n int, _ evict.Use) bool { return t.Reserve(n) }
+
 func (t *fakeDisk) MarkZero(key chunk.Key, i int) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

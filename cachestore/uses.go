@@ -48,10 +48,17 @@ func (s *Store) useOf(o chunk.Object, index int) evict.Use {
 	if s.cluster != nil {
 		u.Role = s.cluster.RoleOf(o, s.geometry.ExtentOf(index))
 	}
-	if o.Purpose == chunk.ForPopular {
-		u.Role = min(u.Role, chunk.Standby)
-	}
 	return u
+}
+
+// refusesSecondCopy reports whether a chunk would be a second copy for which the disk has no room.
+func (s *Store) refusesSecondCopy(o chunk.Object, index int) bool {
+	if o.Purpose != chunk.ForPopular || !s.usesDisk(o) {
+		return false
+	}
+	u, id := s.useOf(o, index), s.currentID(o, index)
+	n := int(s.geometry.ChunkLen(index, o.Size))
+	return u.Role == chunk.FurtherCopy && !s.disk.tier.HasRoom(id.key, id.index, n, u)
 }
 
 // useOf also covers a node that answers for a failed or slow owner.

@@ -102,6 +102,12 @@ func (c *cloud) restartAfter(downtime time.Duration) {
 	c.start()
 }
 
+// restartAfterIdle lets the nodes run without clients. The restart then empties their memory.
+func (c *cloud) restartAfterIdle(idle time.Duration) {
+	time.Sleep(idle)
+	c.restartAfter(0)
+}
+
 func (n *node) start() {
 	c := n.cloud
 	s, err := cachestore.Open(c.t.Context(), cachestore.Config{

@@ -35,7 +35,7 @@ func (c *cloud) fillWithIdleImages() {
 	for _, o := range c.imagesFor(150) {
 		c.bootEach([]chunk.Object{o}, 4)
 	}
-	c.restartAfter(7 * day)
+	c.restartAfterIdle(7 * day)
 }
 
 var fillings = map[string]func(*cloud){
@@ -113,7 +113,7 @@ func TestPopularImagesStay(t *testing.T) {
 			simulate(t, name, l, func(_ *testing.T, c *cloud) {
 				popular := c.imagesFor(percent)
 				c.bootEach(popular, 4)
-				c.restartAfter(8 * time.Hour)
+				c.restartAfterIdle(8 * time.Hour)
 				work(c)
 				c.expectAtMost(len(popular)*12/20, &c.store.chunks, "popular images", func() { c.bootEach(popular, 1) })
 			})
@@ -160,7 +160,7 @@ func TestEachNodeKeepsPopularImagesThatFit(t *testing.T) {
 		}
 		storms()
 		storms()
-		c.restartAfter(day)
+		c.restartAfterIdle(day)
 		c.fillWithSnapshots()
 		c.bootEach(c.newImages(1, 12), 1)
 		c.expectAtMost(0, &c.betweenNodes, "from other nodes", storms)
@@ -171,28 +171,12 @@ func TestReadsOfFurtherCopiesKeepOwnersCopy(t *testing.T) {
 	simulate(t, "", layout{nodes: 4, zones: 2, disk: 96}, func(_ *testing.T, c *cloud) {
 		o := c.newImages(1, 40)[0]
 		for range 9 {
-			c.restartAfter(day)
+			c.restartAfterIdle(day)
 			c.boot(o, 0, 0)
 		}
 		c.fillWithOnePass()
 		c.expectAtMost(0, &c.store.chunks, "a boot in another zone", func() { c.boot(o, 1) })
 	})
-}
-
-func TestSecondCopiesEnterFullDisks(t *testing.T) {
-	for name, fill := range fillings {
-		simulate(t, name, threeNodes, func(_ *testing.T, c *cloud) {
-			fill(c)
-			o := c.newImages(1, 60)[0]
-			for range 3 {
-				c.boot(o, 0)
-				time.Sleep(time.Minute)
-				c.replicate()
-			}
-			c.network.Stop("n0")
-			c.expectAtMost(0, &c.store.chunks, "a boot after a failure", func() { c.boot(o, 1) })
-		})
-	}
 }
 
 func TestDrainMovesPopularImagesIntoFullDisks(t *testing.T) {

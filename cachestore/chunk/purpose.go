@@ -43,9 +43,9 @@ type Role uint8
 const (
 	// Owned data would come from the store again, or over a WAN.
 	Owned Role = iota + 1
-	// Standby data is a second copy, or the copy of a zone that has a fast link to the home owner.
+	// Standby data is the copy of a zone that has a fast link to the home owner.
 	Standby
-	// FurtherCopy only saves a read from a neighbour.
+	// FurtherCopy only saves a read from a neighbour. With the purpose ForPopular, it is the second copy.
 	FurtherCopy
 )
 

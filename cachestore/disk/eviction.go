@@ -13,11 +13,26 @@ func (t *Tier) Admit(key chunk.Key, index, n int, u evict.Use) bool {
 	id := chunkID{hashKey(key), uint32(index)}
 	t.policyMu.Lock()
 	c := &newcomer{Key: id, History: t.policy.Touch(id, u)}
-	if t.isWanted(id) && t.policy.HeldCost() < t.retained.limit {
+	if t.willRetain(id) {
 		c = nil
 	}
 	t.policyMu.Unlock()
 	return t.reserve(n, c)
+}
+
+// HasRoom reports whether Admit would find a chunk worth its space. It reserves nothing, and does no I/O.
+func (t *Tier) HasRoom(key chunk.Key, index, n int, u evict.Use) bool {
+	t.usage.mu.Lock()
+	isFree := t.usage.bytes+t.usage.reserved+diskCost(n) <= t.usage.shareLocked(t.usage.limits.LowMark)
+	t.usage.mu.Unlock()
+	id := chunkID{hashKey(key), uint32(index)}
+	t.policyMu.Lock()
+	defer t.policyMu.Unlock()
+	if isFree || t.willRetain(id) {
+		return true
+	}
+	_, ok := t.policy.Victim(evict.NewcomerAt(id, u), t.isChunkOpen)
+	return ok
 }
 
 // Reserve reserves space for a chunk of n bytes, and evicts other chunks if necessary. It

@@ -118,6 +118,11 @@ func (t *Tier) isWanted(id chunkID) bool {
 	return extent < len(extents) && extents[extent]
 }
 
+// willRetain reports whether a chunk that is not yet written will be retained. The caller holds policyMu.
+func (t *Tier) willRetain(id chunkID) bool {
+	return t.isWanted(id) && t.policy.HeldCost() < t.retained.limit
+}
+
 // canRetain reports whether a chunk is wanted, is still in the index, and fits. A chunk that has
 // just left the index would otherwise be retained forever. The caller holds policyMu.
 func (t *Tier) canRetain(id chunkID, cost int64) bool {

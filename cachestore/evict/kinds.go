@@ -14,10 +14,11 @@ const (
 	ownedRead3
 	ownedRead5
 	ownedRead9
-	standbyNew
+	standbyNew // a zone copy
 	standbyRead2
 	standbyRead5
-	copyNew
+	secondCopy
+	copyNew // a further copy
 	copyRead2
 	copyRead5
 	unreadArchive
@@ -34,6 +35,9 @@ const (
 )
 
 // kinds has the terms of age. The tests in bench/sim show the effect of a change.
+//
+// A second copy starts just above the age that ownedRead3 has before staleAfter. So a second copy replaces no owner's
+// copy in regular use. Further copies start above a second copy, because they protect against no failure.
 var kinds = [heldKeys]struct {
 	weight float64 // of the idle time
 	start  float64 // age in days at the moment of a use
@@ -49,9 +53,10 @@ var kinds = [heldKeys]struct {
 	standbyNew:    {weight: 8, start: 3.75},
 	standbyRead2:  {weight: 32, share: 0.1, full: 0.4, crowded: 3.5},
 	standbyRead5:  {weight: 2, share: 0.1, full: 0.5, crowded: 2},
+	secondCopy:    {weight: 16, start: 3.4},
 	copyNew:       {weight: 128, start: 5},
 	copyRead2:     {weight: 56, start: 4},
-	copyRead5:     {weight: 8, start: 2.5},
+	copyRead5:     {weight: 8, start: 3.5},
 	unreadArchive: {weight: 1, start: 1e6},
 }
 
@@ -77,6 +82,9 @@ func (h History) kind() uint8 {
 	switch {
 	case h.Mark == archived:
 		return unreadArchive
+	//mutate:replace bench/sim.TestSecondCopiesReplaceFurtherCopies h.isSecondCopy() => false
+	case h.isSecondCopy():
+		return secondCopy
 	case h.Role == chunk.FurtherCopy:
 		return copyNew + (rank+1)/2
 	case h.Role == chunk.Standby:

@@ -178,6 +178,11 @@ type Newcomer[K comparable] struct {
 	History
 }
 
+// NewcomerAt returns a key after its first use. Unlike Touch, it leaves no history in a policy.
+func NewcomerAt[K comparable](k K, u Use) *Newcomer[K] {
+	return &Newcomer[K]{k, History{}.after(u, false)}
+}
+
 // Victim returns the key that should leave next. For a newcomer, which may be nil, that is only a key of at least the
 // newcomer's age. An object does not replace itself, so an image that can't fit keeps a fixed part. isOpen must not
 // call the policy.
@@ -205,7 +210,7 @@ func (w *Weighted[K]) Victim(c *Newcomer[K], isOpen func(K) bool) (victim K, ok 
 			if ageOf(kind, n.used) < greatest || skips > maxSkips && now-n.used < time.Minute {
 				break
 			}
-			isOwn := c != nil && w.sameObject(c.Key, n.key) && n.history.Role <= c.Role
+			isOwn := c != nil && w.sameObject(c.Key, n.key) && n.history.roleRank() <= c.roleRank()
 			if !isOwn && !isOpen(n.key) {
 				victim, greatest, ok = n.key, ageOf(kind, n.used), true
 				break
@@ -219,6 +224,6 @@ func (w *Weighted[K]) Victim(c *Newcomer[K], isOpen func(K) bool) (victim K, ok 
 // Evict removes a key, and remembers its history for some time.
 func (w *Weighted[K]) Evict(k K) {
 	h := w.Remove(k)
-	h.Role = 0 // the owners may change until the key returns
+	h.Role, h.Mark = 0, min(h.Mark, repeated) // the owners may change until the key returns
 	w.Remember(k, h)
 }

@@ -10,7 +10,7 @@ import (
 
 func TestKindFollowsUses(t *testing.T) {
 	upload, read := Use{Purpose: chunk.ForLater, Role: chunk.Owned}, Use{Reads: chunk.OneRead}
-	snapshot, second := Use{Purpose: chunk.ForArchive}, Use{Purpose: chunk.ForPopular, Role: chunk.Standby}
+	snapshot, second := Use{Purpose: chunk.ForArchive}, Use{Purpose: chunk.ForPopular, Role: chunk.FurtherCopy}
 	notOwner, block := Use{Role: chunk.FurtherCopy}, Use{Reads: chunk.OneRead / 64}
 	for name, c := range map[string]struct {
 		uses []Use
@@ -21,7 +21,9 @@ func TestKindFollowsUses(t *testing.T) {
 		"upload before its owner has it":  {[]Use{upload, notOwner, read}, ownedNew},
 		"upload that its owner has taken": {[]Use{upload, {Role: chunk.FurtherCopy, IsPassedOn: true}}, copyNew},
 		"former owner":                    {[]Use{upload, read, read, notOwner}, copyRead2},
-		"passes of the replicator":        {[]Use{second, second, second, second, second, notOwner}, standbyRead2},
+		"passes of the replicator":        {[]Use{second, second, second, second, second, notOwner}, secondCopy},
+		"second copy after a failure":     {[]Use{second, {Role: chunk.Owned}}, ownedRead2},
+		"zone copy from a drained node":   {[]Use{{Purpose: chunk.ForPopular, Role: chunk.Standby}}, standbyRead2},
 		"guests that read one block":      {[]Use{block, block, block}, ownedRead2},
 	} {
 		testkit.Simulate(t, func(t *testing.T) {

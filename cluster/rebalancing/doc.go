@@ -22,8 +22,8 @@
 //
 //   - One minute after the nodes have noticed that a node joined, failed or drains, each owner has
 //     the chunks of its extents that another node of its zone has, and popular extents have their
-//     second copy. The nodes must reach each other in the last half of that minute. If the network or the limits of the services
-//     need more than a few seconds for the data, add that time.
+//     second copy where the disk has room. The nodes must reach each other in the last half of that minute. If the
+//     network or the limits of the services need more than a few seconds for the data, add that time.
 //   - The origin is never read, because only resident chunks are copied.
 //   - A pass of the Rebalancer is complete only if every node answered, its zone agreed about the owners,
 //     and the placement did not change. So a node does not become ready without its extents because
@@ -38,8 +38,8 @@
 // delay after a failed pass (15 s or less).
 //
 // A second copy has the chunks that the owner has. While the extent is popular, the cache treats it
-// as recently used, but ranks it below the owner's copy. A full cache may evict it earlier,
-// and it is then made again, after growing delays. A node makes no copies beyond Config.RoomForCopies.
+// as recently used, but ranks it below all data in use that the node owns. A full cache may evict or refuse it,
+// and the node then tries again, after growing delays. A node makes no copies beyond Config.RoomForCopies.
 // Nodes remember for two minutes which extents were popular, also if the owner that knew it has failed.
 // If all nodes of a zone restart, they forget it.
 //

@@ -91,6 +91,8 @@ func (p *Replicator) CopyStats() ReplicatorStats {
 func (p *Replicator) KeepCopies(ctx context.Context) (ReplicatorStats, error) {
 	begun, current, self := time.Now(), p.config.Members.Placement(), p.config.Members.Self()
 	if p.observed == nil || !placement.SameOwnership(p.observed, current) {
+		//mutate:delete bench/sim.TestSecondCopyBecomesOwnersCopy
+		p.renewCopies(self)
 		p.observed, p.observedSince, p.nextList = current, begun, time.Time{}
 		for _, d := range p.listDemand(current, self) {
 			d.attempts, d.nextAttempt = 0, time.Time{}
@@ -136,6 +138,21 @@ func (p *Replicator) KeepCopies(ctx context.Context) (ReplicatorStats, error) {
 		p.mu.Unlock()
 	}
 	return p.CopyStats(), context.Cause(ctx)
+}
+
+// renewCopies tells the cache about the second copies of the former placement. If their owner has failed, they are the
+// only copies now, and the cache ranks them as the owner's copies.
+func (p *Replicator) renewCopies(self placement.Node) {
+	if p.observed == nil {
+		return
+	}
+	for _, d := range p.listDemand(p.observed, self) {
+		for i, end := p.chunksOf(d.Extent); i < end; i++ {
+			if p.config.Cache.IsResident(d.Object, i) {
+				p.config.Cache.RecordUse(d.Object, i)
+			}
+		}
+	}
 }
 
 // findIncomplete returns the extents of which chunks are missing that the owner has, as far as this
