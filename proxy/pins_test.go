@@ -60,6 +60,16 @@ func TestOwnedExtentsOfPinnedImageAreRetained(t *testing.T) {
 	testkit.WaitUntil(t, "nothing is retained", func() bool { return len(cache.retained()) == 0 })
 }
 
+func TestPinsAreKnownRightAfterStart(t *testing.T) {
+	n := newNode(t, nil)
+	testkit.Must(t, n.registry.PinImage(t.Context(), n.newActiveImage(memberToken, "", []byte("data"))))
+	cache := &retainingCache{Store: n.cache}
+	n.runCaching(caching.Config{Registry: n.registry, Cache: cache, Interval: 1000 * time.Hour}).WaitForPins(t.Context())
+	if got := cache.retained(); len(got) != 1 {
+		t.Errorf("retained: %v", got)
+	}
+}
+
 // The cache has space for one second copy besides the owned extents.
 func TestPinnedImagesKeepSecondCopies(t *testing.T) {
 	n := newNode(t, nil)

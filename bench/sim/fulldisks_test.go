@@ -121,6 +121,16 @@ func TestPopularImagesStay(t *testing.T) {
 	}
 }
 
+func TestPopularImagesStayAfterDaysWithoutPower(t *testing.T) {
+	simulate(t, "", oneNode, func(_ *testing.T, c *cloud) {
+		popular := c.imagesFor(60)
+		c.bootEach(popular, 3)
+		c.restartAfter(14 * day)
+		c.fillWithOnePass()
+		c.expectAtMost(0, &c.store.chunks, "popular images", func() { c.bootEach(popular, 1) })
+	})
+}
+
 func TestFullDisksWriteNoSnapshots(t *testing.T) {
 	simulate(t, "", threeNodes, func(t *testing.T, c *cloud) {
 		c.fillWithSnapshots()

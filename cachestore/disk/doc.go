@@ -7,7 +7,7 @@
 //
 //	lock                      held by the running process
 //	clean                     exists only after a clean stop
-//	uses                      how often and when the chunks were read (uses.go); may be lost
+//	uses                      how often and when the chunks were read, and which are retained (uses.go); may be lost
 //	3f/3f9a…/key              key of the object, and its aliases
 //	3f/3f9a…/object           size and origin of the object
 //	3f/3f9a…/zeros            log of the chunks that have only zeros
@@ -30,7 +30,8 @@
 //   - A record in the log of zero chunks has a checksum over the object's hash. So a damaged
 //     log can't declare that a chunk has only zeros.
 //   - The chunks of the extents in Retain are not evicted while they fit into half of the tier.
-//     So images that an operator has pinned stay, and other images still have space.
+//     So images that an operator has pinned stay, and other images still have space. After a restart, the
+//     same chunks are protected until the first call of Retain.
 //   - An open chunk is not evicted. If it is removed explicitly, its file is deleted at once,
 //     but its bytes count as used until it is closed.
 //

@@ -246,6 +246,7 @@ func (t *Tier) tryAgain(ctx context.Context, fault Fault) error {
 	t.removeLeftovers()
 	if err == nil {
 		t.updateLimit()
+		t.fitRetained()
 		t.setFault(Healthy, nil)
 	}
 	return err

@@ -50,7 +50,7 @@ func (t *Tier) Prune(ctx context.Context) (evicted int, err error) {
 		return 0, nil
 	}
 	t.updateLimit()
-	t.releaseRetained()
+	t.fitRetained()
 	if !t.isAbove(func(l Limits) float64 { return l.HighMark }) {
 		return 0, nil
 	}

@@ -186,14 +186,18 @@ func (t *Tier) addRecovered(found *Tier, uses savedUses) {
 	t.policy.Grow(n)
 	t.counters.chunks.Store(int64(n))
 	var bytes int64
+	saved := map[keyHash][]bool{} // the extents that were retained before the stop
 	for s := range found.shards {
 		for h, o := range found.shards[s].objects {
 			o.shard = &t.shards[s]
 			for _, info := range o.chunks.entries {
 				cost := diskCost(int(info.length))
 				bytes += cost
-				history, idle := uses.find(chunkID{h, info.index})
+				history, idle, wasRetained := uses.find(chunkID{h, info.index})
 				t.policy.Restore(chunkID{h, info.index}, cost, history, idle)
+				if wasRetained {
+					saved[h] = withExtent(saved[h], t.config.Geometry.ExtentOf(int(info.index)))
+				}
 			}
 		}
 		t.shards[s].mu.Lock()
@@ -201,7 +205,10 @@ func (t *Tier) addRecovered(found *Tier, uses savedUses) {
 		t.shards[s].mu.Unlock()
 	}
 	t.policy.Sort()
-	t.retained.refused = true // the next Retain looks at these chunks
+	if t.retained.extents == nil { // else Retain has come before the disk worked
+		t.retained.extents = saved
+	}
+	t.retained.refused, t.retained.loaded = true, true // the next Retain or fitRetained looks at these chunks
 	t.usage.mu.Lock()
 	defer t.usage.mu.Unlock()
 	t.usage.bytes += bytes

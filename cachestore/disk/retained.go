@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"maps"
 	"slices"
 
 	"glimpse/cachestore/chunk"
@@ -16,15 +17,15 @@ const (
 
 // retainedChunks says which chunks the eviction policy holds. All fields are guarded by Tier.policyMu.
 type retainedChunks struct {
-	extents map[keyHash][]bool // extents to retain, by object
+	extents map[keyHash][]bool // extents to retain, by object; the map is replaced, and never changed
 	limit   int64              // for their disk space
 	refused bool               // a chunk to retain did not fit since the last call of Retain
+	loaded  bool               // the index has got the chunks of the directory since the last call of fitRetained
 }
 
 // Retain protects extents from eviction while their chunks fit into half of the tier. It
-// replaces the extents of the last call. Chunks that are written later are protected too, and
-// a full disk always admits them. Retain does no I/O. Only one goroutine at a time
-// may call it.
+// replaces the extents of the last call, also those from before a restart. Chunks that are written later are protected
+// too, and a full disk always admits them. Retain does no I/O. Only one goroutine at a time may call it.
 func (t *Tier) Retain(extents map[chunk.Key][]bool) {
 	next := make(map[keyHash][]bool, len(extents))
 	for key, list := range extents {
@@ -35,34 +36,41 @@ func (t *Tier) Retain(extents map[chunk.Key][]bool) {
 	former, recheck := t.retained.extents, t.retained.refused || t.policy.HeldCost() > limit
 	t.retained.extents, t.retained.limit, t.retained.refused = next, limit, false
 	t.policyMu.Unlock()
+	var ended, changed []keyHash
 	for h := range former {
 		if _, ok := next[h]; !ok {
-			t.updateRetained(h)
+			ended = append(ended, h)
 		}
 	}
 	for h, list := range next {
 		if recheck || !slices.Equal(former[h], list) {
-			t.updateRetained(h)
+			changed = append(changed, h)
 		}
+	}
+	t.updateRetained(ended)
+	t.updateRetained(changed)
+}
+
+// fitRetained protects the retained chunks after a start. It lets the tier evict some of them if it has become too
+// small. The next call of Retain protects these chunks again if they fit.
+func (t *Tier) fitRetained() {
+	limit := t.RetainLimit()
+	t.policyMu.Lock()
+	isDue, extents := t.retained.loaded || t.policy.HeldCost() > limit, t.retained.extents
+	if isDue {
+		t.retained.limit, t.retained.refused, t.retained.loaded = limit, true, false
+	}
+	t.policyMu.Unlock()
+	if isDue {
+		t.updateRetained(slices.Collect(maps.Keys(extents)))
 	}
 }
 
-// releaseRetained lets the tier evict some of the retained chunks if it has become too small for
-// them. The next call of Retain protects them again if they fit.
-func (t *Tier) releaseRetained() {
-	limit := t.RetainLimit()
-	t.policyMu.Lock()
-	exceeded, extents := t.policy.HeldCost() > limit, t.retained.extents
-	if exceeded {
-		t.retained.limit, t.retained.refused = limit, true
-	}
-	t.policyMu.Unlock()
-	if !exceeded {
-		return
-	}
-	for h := range extents { // Retain replaces this map, and never changes it
-		t.updateRetained(h)
-	}
+// withExtent adds an extent to a list for Retain.
+func withExtent(list []bool, extent int) []bool {
+	list = append(list, make([]bool, max(0, extent+1-len(list)))...)
+	list[extent] = true
+	return list
 }
 
 // RetainedBytes returns the disk space of the chunks that are protected from eviction.
@@ -75,9 +83,22 @@ func (t *Tier) RetainedBytes() int64 {
 // RetainLimit returns the disk space that retained chunks may use now.
 func (t *Tier) RetainLimit() int64 { return int64(float64(t.Stats().Limit) * maxRetainedShare) }
 
-// updateRetained moves the chunks of an object from the eviction policy to the retained chunks,
-// or back.
-func (t *Tier) updateRetained(h keyHash) {
+// updateRetained moves the chunks of objects from the eviction policy to the retained chunks, or back. If not all
+// chunks fit, those that this node owns are retained first and released last.
+func (t *Tier) updateRetained(objects []keyHash) {
+	t.policyMu.Lock()
+	isAboveLimit := t.policy.HeldCost() > t.retained.limit
+	t.policyMu.Unlock()
+	//mutate:replace TestOwnedChunksAreRetainedBeforeSecondCopies isAboveLimit, !isAboveLimit => !isAboveLimit, isAboveLimit
+	for _, copies := range []bool{isAboveLimit, !isAboveLimit} {
+		for _, h := range objects {
+			t.updateRetainedObject(h, copies)
+		}
+	}
+}
+
+// updateRetainedObject looks either at the copies of other nodes' chunks, or at the other chunks.
+func (t *Tier) updateRetainedObject(h keyHash, copies bool) {
 	o, mu := t.lockObject(h)
 	var chunks []chunkEntry
 	if o != nil {
@@ -88,11 +109,15 @@ func (t *Tier) updateRetained(h keyHash) {
 		t.policyMu.Lock()
 		for _, e := range batch {
 			id, cost := chunkID{h, e.index}, diskCost(int(e.length))
+			history, _, _ := t.policy.Lookup(id)
 			switch retained := t.policy.IsHeld(id); {
+			case (history.Role == chunk.FurtherCopy) != copies:
 			case retained && (!t.isWanted(id) || t.policy.HeldCost() > t.retained.limit):
 				t.policy.Insert(id, cost)
+				t.counters.touches.Add(1) // see saveUsesIfDue
 			case !retained && t.canRetain(id, cost):
 				t.policy.Hold(id, cost)
+				t.counters.touches.Add(1)
 			}
 		}
 		t.policyMu.Unlock()

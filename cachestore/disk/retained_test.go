@@ -1,9 +1,14 @@
 package disk
 
 import (
+	"fmt"
+	"slices"
 	"testing"
+	"time"
 
+	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
+	"glimpse/cachestore/evict"
 )
 
 // The tier has space for 10 chunks, so it retains at most 5.
@@ -56,5 +61,78 @@ func TestRetainedChunksAreNotEvicted(t *testing.T) {
 	evictOthers("c")
 	if count("early") != 0 || d.RetainedBytes() != 0 {
 		t.Errorf("%d chunks and %d bytes are still retained", count("early"), d.RetainedBytes())
+	}
+}
+
+func countChunks(d *Tier, key chunk.Key) (n int) {
+	have := make([]bool, 32)
+	d.MarkPresent(key, have)
+	for _, ok := range have {
+		if ok {
+			n++
+		}
+	}
+	return n
+}
+
+// offerPopular writes chunks that outrank all new data.
+func offerPopular(t *testing.T, d *Tier, key chunk.Key, count int) {
+	t.Helper()
+	for i := range count {
+		for range 3 {
+			d.Touch(key, i, wholeRead)
+		}
+		offerChunk(t, d, key, i, newData)
+	}
+}
+
+// No call of Retain follows the starts, as during an outage of the database.
+func TestRetainedChunksSurviveSmallerStart(t *testing.T) {
+	for _, end := range []string{"stop", "crash"} {
+		dir := t.TempDir()
+		d := openTier(t, dir, 20*diskCost(testChunkBytes))
+		for i := range 4 {
+			offerChunk(t, d, "pinned", i, newData)
+		}
+		offerPopular(t, d, "popular", 16)
+		d.savedAt = time.Time{}
+		d.Check(t.Context())
+		d.Retain(map[chunk.Key][]bool{"pinned": {true}})
+		for _, size := range []int64{12, 8} {
+			if end == "crash" {
+				crashAfterCheck(t, d)
+			}
+			testkit.Must(t, d.Close(t.Context()))
+			d = openTier(t, dir, size*diskCost(testChunkBytes))
+			offerPopular(t, d, chunk.Key(fmt.Sprint("written before the pruner runs ", size)), 2)
+			if prune(t, d); countChunks(d, "pinned") != 4 || d.Stats().Chunks != size {
+				t.Errorf("%s, size %d: %d chunks, %d pinned", end, size, d.Stats().Chunks, countChunks(d, "pinned"))
+			}
+		}
+		if d.Retain(nil); d.RetainedBytes() != 0 {
+			t.Errorf("%s: %d bytes of an unpinned image are retained", end, d.RetainedBytes())
+		}
+	}
+}
+
+func TestOwnedChunksAreRetainedBeforeSecondCopies(t *testing.T) {
+	for _, change := range []string{"restart", "reload"} {
+		dir, size := t.TempDir(), 8*diskCost(testChunkBytes)
+		d := openTier(t, dir, 20*diskCost(testChunkBytes))
+		d.Retain(map[chunk.Key][]bool{"pinned": {true, true}})
+		for i := range 8 {
+			second := evict.Use{Purpose: chunk.ForPopular, Role: chunk.FurtherCopy}
+			offerChunk(t, d, "pinned", i, []evict.Use{second, newData}[i%2])
+		}
+		offerPopular(t, d, "popular", 12)
+		if d.SetLimits(Limits{Size: size}); change == "restart" {
+			testkit.Must(t, d.Close(t.Context()))
+			d = openTier(t, dir, size)
+		}
+		prune(t, d)
+		have := make([]bool, 8)
+		if d.MarkPresent("pinned", have); !slices.Equal(have, slices.Repeat([]bool{false, true}, 4)) {
+			t.Errorf("after a %s, the tier has these chunks: %v", change, have)
+		}
 	}
 }

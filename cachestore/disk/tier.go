@@ -74,6 +74,8 @@ func Open(ctx context.Context, c Config) (*Tier, error) {
 		return nil, errors.Join(fmt.Errorf("open disk tier: %w", err), t.unlock())
 	case err == nil:
 		t.updateLimit()
+		//mutate:delete TestRetainedChunksSurviveSmallerStart
+		t.fitRetained()
 	case !g.stopped():
 		g.stop()
 		t.setFault(cmp.Or(FaultOf(err), Unreadable), err)

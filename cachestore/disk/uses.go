@@ -20,10 +20,15 @@ import (
 //	for each object: its hash (32) and the number of records (4)
 //	  for each chunk, in order: index (4), idle seconds (4), reads (2), role (1) and mark (1)
 //	a checksum (4)
+//
+// The time between a stop and a start is no idle time, because no client could read the data. So a wrong clock has no
+// effect either. Only 0.8.0 reads the Unix time.
 const (
 	usesHeader     = "glimpse uses 1\n"
 	useRecordBytes = 12
 	maxUsesBytes   = 1 << 30
+	// retainedFlag in the role marks a retained chunk. 0.8.0 takes such a chunk for an owned one until its next use.
+	retainedFlag = 0x80
 
 	// The time between two saves grows with the file, to 17 minutes for a million chunks.
 	minSaveInterval, saveIntervalPerChunk = 5 * time.Second, time.Millisecond
@@ -31,7 +36,7 @@ const (
 	unknownIdle = 24 * time.Hour
 )
 
-// forEachUse calls fn for each chunk of an object, in order.
+// forEachUse calls fn for each chunk of an object, in order. fn runs under policyMu.
 func (t *Tier) forEachUse(h keyHash, fn func(index uint32, history evict.History, idle time.Duration)) {
 	o, mu := t.lockObject(h)
 	mu.Unlock()
@@ -84,6 +89,10 @@ func (t *Tier) saveUses() {
 			b = le.AppendUint32(append(b, hash[:]...), 0)
 			start := len(b)
 			t.forEachUse(hash, func(index uint32, h evict.History, idle time.Duration) {
+				//mutate:false TestRetainedChunksSurviveSmallerStart
+				if t.policy.IsHeld(chunkID{hash, index}) {
+					h.Role |= retainedFlag
+				}
 				b = le.AppendUint32(le.AppendUint32(b, index), uint32(idle/time.Second))
 				b = append(le.AppendUint16(b, uint16(h.Reads)), byte(h.Role), byte(h.Mark))
 			})
@@ -96,37 +105,38 @@ func (t *Tier) saveUses() {
 	}
 }
 
-// savedUses is the content of the file.
-type savedUses struct {
-	age     time.Duration
-	records map[keyHash][]byte
-}
+// savedUses has the records of the file, by object. It is nil if the file is lost.
+type savedUses map[keyHash][]byte
 
 func (t *Tier) readUses() savedUses {
 	b, _ := vfs.ReadFile(t.fs(), filepath.Join(t.dir, usesFile), maxUsesBytes) // the file may be lost
 	le, start, end := binary.LittleEndian, len(usesHeader)+8, len(b)-4
 	if end < start || !bytes.HasPrefix(b, []byte(usesHeader)) || checksum(b[:end]) != le.Uint32(b[end:]) {
-		return savedUses{age: unknownIdle}
+		return nil
 	}
-	s := savedUses{max(0, time.Since(time.Unix(int64(le.Uint64(b[start-8:])), 0))), map[keyHash][]byte{}}
+	s := savedUses{}
 	const head = len(keyHash{}) + 4
 	for b = b[start:end]; len(b) >= head; {
 		next := min(int64(head)+int64(le.Uint32(b[head-4:]))*useRecordBytes, int64(len(b)))
-		s.records[keyHash(b)], b = b[head:next], b[next:]
+		s[keyHash(b)], b = b[head:next], b[next:]
 	}
 	return s
 }
 
-// find treats a chunk without a record as read once, at the time of the file.
-func (s savedUses) find(id chunkID) (_ evict.History, idle time.Duration) {
-	le, records := binary.LittleEndian, s.records[id.object]
+// find treats a chunk without a record as read once, just before the stop.
+func (s savedUses) find(id chunkID) (_ evict.History, idle time.Duration, wasRetained bool) {
+	if s == nil {
+		return evict.ReadOnce(), unknownIdle, false
+	}
+	le, records := binary.LittleEndian, s[id.object]
 	i, ok := sort.Find(len(records)/useRecordBytes, func(i int) int {
 		return int(id.index) - int(le.Uint32(records[i*useRecordBytes:]))
 	})
 	if !ok {
-		return evict.ReadOnce(), s.age
+		return evict.ReadOnce(), 0, false
 	}
 	r := records[i*useRecordBytes:]
-	h := evict.History{Reads: chunk.Reads(le.Uint16(r[8:])), Role: chunk.Role(r[10]), Mark: evict.Mark(r[11])}
-	return h, s.age + time.Duration(le.Uint32(r[4:]))*time.Second
+	role := chunk.Role(r[10] &^ retainedFlag)
+	h := evict.History{Reads: chunk.Reads(le.Uint16(r[8:])), Role: role, Mark: evict.Mark(r[11])}
+	return h, time.Duration(le.Uint32(r[4:])) * time.Second, r[10]&retainedFlag != 0
 }

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"encoding/binary"
 	"os"
 	"path/filepath"
 	"slices"
@@ -26,6 +27,54 @@ func offerChunk(t *testing.T, d *Tier, key chunk.Key, index int, u evict.Use) {
 	}
 }
 
+// crashAfterCheck ends a tier without a clean stop, after a periodic check.
+func crashAfterCheck(t *testing.T, d *Tier) {
+	t.Helper()
+	d.savedAt = time.Time{}
+	d.Check(t.Context())
+	d.closed.Store(true)
+	testkit.Must(t, d.unlock())
+}
+
+// moveSavedTime changes the file of uses as if the clock had been wrong.
+func moveSavedTime(t *testing.T, dir string, by time.Duration) {
+	t.Helper()
+	le, file := binary.LittleEndian, filepath.Join(dir, usesFile)
+	b, err := os.ReadFile(file)
+	testkit.Must(t, err)
+	b = b[:len(b)-4]
+	le.PutUint64(b[len(usesHeader):], uint64(time.Now().Add(by).Unix()))
+	testkit.Must(t, os.WriteFile(file, le.AppendUint32(b, checksum(b)), 0o600))
+}
+
+func TestOnlyTimeInServiceIsIdleTime(t *testing.T) {
+	const day = 24 * time.Hour
+	for _, by := range []time.Duration{-14 * day, 14 * day, -20000 * day} {
+		for _, end := range []string{"stop", "crash"} {
+			testkit.Simulate(t, func(t *testing.T) {
+				dir := t.TempDir()
+				d := openTier(t, dir, 1<<30)
+				offerChunk(t, d, "old", 0, newData)
+				for range 3 {
+					time.Sleep(day)
+					offerChunk(t, d, "other", 0, newData)
+					if end == "crash" {
+						crashAfterCheck(t, d)
+					}
+					testkit.Must(t, d.Close(t.Context()))
+					time.Sleep(5 * day)
+					moveSavedTime(t, dir, by)
+					d = openTier(t, dir, 1<<30)
+				}
+				if _, idle, _ := d.policy.Lookup(chunkID{hashKey("old"), 0}); idle.Round(time.Hour) != 3*day {
+					t.Errorf("%s, clock wrong by %s: idle for %s after three days in service", end, by, idle)
+				}
+				testkit.Must(t, d.Close(t.Context()))
+			})
+		}
+	}
+}
+
 func TestUsesSurviveRestart(t *testing.T) {
 	for _, end := range []string{"stop", "crash", "damaged file", "lost file"} {
 		dir := t.TempDir()
@@ -36,10 +85,7 @@ func TestUsesSurviveRestart(t *testing.T) {
 		d.Touch("popular", 3, wholeRead)
 		d.Touch("popular", 3, wholeRead)
 		if end == "crash" {
-			d.savedAt = time.Time{}
-			d.Check(t.Context())
-			d.closed.Store(true)
-			testkit.Must(t, d.unlock())
+			crashAfterCheck(t, d)
 		}
 		testkit.Must(t, d.Close(t.Context()))
 		want := [2]chunk.Purpose{chunk.ForLater, chunk.ForLater}

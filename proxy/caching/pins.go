@@ -13,6 +13,9 @@ import (
 // It may have got another key.
 const lookupInterval = 10 * time.Minute
 
+// maxWaitForPins is short, because the file system may be full until the cache has shrunk.
+const maxWaitForPins = 30 * time.Second
+
 // pinnedObject is the data of a pinned image.
 type pinnedObject struct {
 	chunk.Object
@@ -29,10 +32,22 @@ type PinnedCopy struct {
 // besides the extents of pinned images that this node owns.
 func (s *Service) PinnedCopies() []PinnedCopy { return *s.copies.Load() }
 
+// WaitForPins waits until the first search for the pinned images has ended. A cache that starts above its limit calls it
+// before it shrinks: the cache does not know the pins that are younger than its last stop, or those of 0.8.0.
+func (s *Service) WaitForPins(ctx context.Context) {
+	select {
+	case <-s.pinsTried:
+	case <-ctx.Done():
+	case <-time.After(maxWaitForPins):
+		s.markPinsTried()
+	}
+}
+
 // retainPinned makes the cache retain the extents of pinned images that this node owns, and the
 // second copies that fit. It does nothing until pinsDue is set. After an error, the cache retains the
 // same extents as before.
 func (s *Service) retainPinned(ctx context.Context) (r registry.Report, err error) {
+	defer s.markPinsTried()
 	if !s.pinsDue.Swap(false) {
 		return r, nil
 	}

@@ -85,6 +85,9 @@ type Service struct {
 	pinned  map[string]pinnedObject // by image id; used by the goroutine of retainPinned only
 	copies  atomic.Pointer[[]PinnedCopy]
 
+	pinsTried     chan struct{} // see WaitForPins
+	markPinsTried func()
+
 	mu       sync.Mutex
 	current  *runningRead                         // nil: no queued image is being read
 	queued   *simplelru.LRU[string, chunk.Object] // objects of queued images that this node has read, by their Ref
@@ -100,6 +103,8 @@ func New(c Config) *Service {
 	s := &Service{cfg: c, folder: gate.NewSerial(), queued: queued, recent: map[string]time.Time{}, isTurn: pause.IsTurn}
 	s.Caches = Caches{c.Registry, s.askAll}
 	s.reports = reports{saved: map[string]registry.CachedObject{}, lastPurge: time.Now()}
+	s.pinsTried = make(chan struct{})
+	s.markPinsTried = sync.OnceFunc(func() { close(s.pinsTried) })
 	s.pinsDue.Store(true)
 	s.listDue.Store(true)
 	s.statisticsDue.Store(true)
@@ -138,8 +143,10 @@ func (s *Service) Enroll(ctx context.Context, r registry.ImageCaches) error {
 // Register adds the periodic services of s to r. run repeats them until ctx ends: it carries
 // out removals and, with readQueue, reads queued images.
 func (s *Service) Register(ctx context.Context, r *periodic.Runner, readQueue bool) (run func()) {
+	atOnce := make(chan struct{}, 1)
+	atOnce <- struct{}{}
 	services := []periodic.Service{
-		{Name: "pinned-images", Interval: s.cfg.Interval, Pass: s.retainPinned},
+		{Name: "pinned-images", Interval: s.cfg.Interval, Wake: atOnce, Pass: s.retainPinned},
 		// The reports also carry out removals, which must reach each node.
 		{Name: "cache-reports", Interval: s.cfg.Interval, Pass: s.reportAndSave, Required: true},
 	}

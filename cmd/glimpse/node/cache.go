@@ -129,11 +129,12 @@ func diskLimits(c config.DiskCache) disk.Limits {
 }
 
 // prunerServices returns the service that keeps a part of the disk cache free, if there is a disk cache.
-func prunerServices(cache *cachestore.Store) []periodic.Service {
+func prunerServices(cache *cachestore.Store, waitForPins func(context.Context)) []periodic.Service {
 	if cache.PruneRequests() == nil {
 		return nil
 	}
 	return []periodic.Service{{Name: "pruner", Interval: pruneInterval, Wake: cache.PruneRequests(), Pass: func(ctx context.Context) (registry.Report, error) {
+		waitForPins(ctx)
 		evicted, err := cache.Prune(ctx)
 		return registry.Report{Seen: evicted, Done: evicted}, err
 	}}}

@@ -248,7 +248,7 @@ func (s *imageService) addServices(context.Context) error {
 			Registry: s.registry, Origin: s.origin, Stores: s.imageStores, Operations: s.operations, Hashing: s.hasher, HashLimit: s.hashLimit,
 			Cache: s.reads.client, Geometry: s.settings.Geometry, NodeID: s.id, Log: s.log,
 		}, s.metrics),
-		prunerServices(s.cache),
+		prunerServices(s.cache, s.caching.WaitForPins),
 	)
 	if s.config.Node.Role != "client" {
 		s.work.repeated = append(s.work.repeated, s.keeping.Keeper())

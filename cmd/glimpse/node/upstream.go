@@ -117,7 +117,9 @@ func (u *upstreamCache) openAPI(ctx context.Context) error {
 }
 
 func (u *upstreamCache) addServices(context.Context) error {
-	u.work.repeated = slices.Concat([]periodic.Service{purger(u.db)}, u.auditServices(), prunerServices(u.cache), idleServices(u.config))
+	u.cache.Retain(nil) // this node has no pins, but the cache may remember those of a start with a database
+	pruner := prunerServices(u.cache, func(context.Context) {})
+	u.work.repeated = slices.Concat([]periodic.Service{purger(u.db)}, u.auditServices(), pruner, idleServices(u.config))
 	// Dashboards expect the metrics of the parts that this node lacks.
 	u.metrics.registerCache(u.cache, new(hashing.Service))
 	u.metrics.registerImporter(new(importing.Service))
