@@ -28,7 +28,7 @@ const (
 func runWeeks(l *workload) error {
 	l.describe("Weeks of boots, new versions and snapshots on 6 nodes, in quick motion. The images are twice as " +
 		"large as all disk caches. The first third of a generated trace fills the caches, and does not count. " +
-		"The peers are 6 nginx caches of the same size behind a consistent hash. The replicator is paused.")
+		"The peers are 6 nginx caches of the same size behind a consistent hash.")
 	rounds := min(l.rounds, 3)
 	var own [3]float64
 	var peer atomic.Int64
@@ -96,9 +96,6 @@ func (l *workload) startWeeksNodes(store string, steps []sim.Step) (nodes []*gli
 		l.check(g.restartCold(l.ctx))
 	}
 	l.waitUntilKnown(nodes)
-	for _, g := range nodes { // in quick motion, nearly all data is read twice within ten minutes
-		l.run(g.binary, "service", "pause", "replicator", "--at", fmt.Sprint("127.0.0.1:", g.ops))
-	}
 	return nodes, ids
 }
 

@@ -43,7 +43,7 @@ func playWeeks(c *cloud, seed uint64, interval time.Duration) float64 {
 				}
 			}
 		}
-		if interval > 0 && len(s.Nodes) > 1 { // in quick motion, nearly all data would get a second copy
+		if len(s.Nodes) > 1 && (interval > 0 || i%10 == 0) { // real nodes make a pass every five seconds
 			c.replicate()
 		}
 		time.Sleep(interval)
