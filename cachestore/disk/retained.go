@@ -87,10 +87,10 @@ func (t *Tier) RetainLimit() int64 { return int64(float64(t.Stats().Limit) * max
 // chunks fit, those that this node owns are retained first and released last.
 func (t *Tier) updateRetained(objects []keyHash) {
 	t.policyMu.Lock()
-	isAboveLimit := t.policy.HeldCost() > t.retained.limit
+	isAbove := t.policy.HeldCost() > t.retained.limit
 	t.policyMu.Unlock()
-	//mutate:replace TestOwnedChunksAreRetainedBeforeSecondCopies isAboveLimit, !isAboveLimit => !isAboveLimit, isAboveLimit
-	for _, copies := range []bool{isAboveLimit, !isAboveLimit} {
+	//mutate:replace TestOwnedChunksAreRetainedBeforeSecondCopies isAbove, !isAbove => !isAbove, isAbove
+	for _, copies := range []bool{isAbove, !isAbove} {
 		for _, h := range objects {
 			t.updateRetainedObject(h, copies)
 		}

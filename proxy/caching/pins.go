@@ -32,8 +32,8 @@ type PinnedCopy struct {
 // besides the extents of pinned images that this node owns.
 func (s *Service) PinnedCopies() []PinnedCopy { return *s.copies.Load() }
 
-// WaitForPins waits until the first search for the pinned images has ended. A cache that starts above its limit calls it
-// before it shrinks: the cache does not know the pins that are younger than its last stop, or those of 0.8.0.
+// WaitForPins waits until the first search for the pinned images has ended. The pruner calls it before it shrinks
+// the cache. After a start, the cache knows neither the pins that are younger than its last stop, nor those of 0.8.0.
 func (s *Service) WaitForPins(ctx context.Context) {
 	select {
 	case <-s.pinsTried:
