@@ -47,7 +47,7 @@ func TestSickPartsKeepContract(t *testing.T) {
 
 func TestManualListsSickParts(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/operations.md")
+	page, err := os.ReadFile("../../../docs/failures.md")
 	testkit.Must(t, err)
 	_, table, _ := strings.Cut(string(page), "| Sick part |")
 	table, _, _ = strings.Cut(table, "\n\n")
@@ -59,7 +59,7 @@ func TestManualListsSickParts(t *testing.T) {
 		tested = append(tested, part.manual)
 	}
 	if tested = slices.Compact(tested); !slices.Equal(listed, tested) {
-		t.Errorf("docs/operations.md lists the parts %q, but the test has %q", listed, tested)
+		t.Errorf("docs/failures.md lists the parts %q, but the test has %q", listed, tested)
 	}
 }
 

@@ -18,7 +18,7 @@ import (
 // sickPart is something that a node depends on, with all that the contract says about this part.
 type sickPart struct {
 	name   string
-	manual string // its row in the table of failures in docs/operations.md
+	manual string // its row in the table of failures in docs/failures.md
 	status string // pattern for the problem in the status
 	modes  []sickMode
 	faults []sickFault
