@@ -77,8 +77,8 @@ func (r *request) findTLSAddresses(nodes []Node, zone string) map[string]string 
 	return r.server.cfg.Direct.TLSAddresses(r.ctx, targets, zone)
 }
 
-// rankDistance sorts the nodes of the caller's zone first, and then those of the responding node's zone. In each group, nodes
-// with an unknown round-trip time are last.
+// rankDistance sorts the nodes of the caller's zone first, and then those of the responding node's zone. In each group,
+// nodes with an unknown round-trip time are last.
 func rankDistance(zone string, self, n Node) (k int) {
 	if n.Zone != zone {
 		k += 4

@@ -14,8 +14,9 @@ import (
 const (
 	// A node is asked again for its TLS address after addressAge. Its last answer is forgotten after addressMemory.
 	addressAge, addressMemory = 2 * time.Second, time.Hour
-	// A list waits for new answers only for addressWait, because far and dead nodes must not delay it. Without any earlier
-	// answer from the caller's zone, it waits longer: the caller would otherwise send all data through the load balancer.
+	// A list waits for new answers only for addressWait, because far and dead nodes must not delay it. Without any
+	// earlier answer from the caller's zone, it waits longer: the caller would otherwise send all data through the load
+	// balancer.
 	addressWait, firstAddressWait = 50 * time.Millisecond, time.Second
 	// maxLookups limits the questions that wait for their start.
 	maxLookups = 1024
@@ -36,8 +37,8 @@ func (s *Service) NetworkOf(d Download) (_ Network, ok bool) {
 	return network, why == tally.Reason{}
 }
 
-// TLSAddresses returns the address to which a download with TLS would be redirected, by the id of each node that has one.
-// zone is that of the caller. It needs a running LookUpAddresses.
+// TLSAddresses returns the address to which a download with TLS would be redirected, by the id of each node that has
+// one. zone is that of the caller. It needs a running LookUpAddresses.
 func (s *Service) TLSAddresses(ctx context.Context, nodes []Node, zone string) map[string]string {
 	s.mu.Lock()
 	maps.DeleteFunc(s.addresses, func(_ string, a *tlsAddress) bool {
@@ -92,7 +93,8 @@ func (s *Service) refreshAddress(id string) (done <-chan struct{}, isFirst bool)
 	return a.asking, a.answered.IsZero()
 }
 
-// LookUpAddresses asks the nodes for TLSAddresses until ctx ends. An answer that is too late for one list serves the next.
+// LookUpAddresses asks the nodes for TLSAddresses until ctx ends. An answer that is too late for one list serves the
+// next.
 func (s *Service) LookUpAddresses(ctx context.Context) {
 	var asking sync.WaitGroup
 	defer asking.Wait()

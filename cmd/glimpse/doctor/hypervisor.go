@@ -136,7 +136,8 @@ func (h *hypervisor) tryEndpoint(ctx context.Context) (r Report) {
 	return r
 }
 
-// tryNodes searches the nodes as glimpse mount does. An obstacle is only a note, because Nova does not need this search.
+// tryNodes searches the nodes as glimpse mount does. An obstacle is only a note, because Nova does not need this
+// search.
 func (h *hypervisor) tryNodes(ctx context.Context) (r Report) {
 	nodes, err := step(ctx, func(ctx context.Context) ([]imageapi.Node, error) { return h.SearchNodes(ctx, "") })
 	switch why := h.NodeObstacle(); {

@@ -30,8 +30,8 @@ func TestClientBehindBalancerFindsTLSListenerOfItsZone(t *testing.T) {
 	const toZoneB = "api.direct_downloads=[{network: 127.0.0.0/8, zone: b}]"
 	a := c.start("a", directMember(toZoneB, "node.zone=a")...)
 	// Its plain port is closed, so the client needs the other address.
-	sets := append(withCertificate(t, "127.0.0.1", year), toZoneB, "node.zone=b", "cluster.advertise.api="+testenv.FreeAddress(t))
-	b := c.start("b", directMember(sets...)...)
+	sets := directMember(toZoneB, "node.zone=b", "cluster.advertise.api="+testenv.FreeAddress(t))
+	b := c.start("b", append(sets, withCertificate(t, "127.0.0.1", year)...)...)
 	endpoint, ca := c.balance(forwardedAs("http"), a), b.config.Listen.TLS.Cert
 	nearest := func(endpoint string) string {
 		file := writeTestFile(t, t.TempDir(), "nova.conf", "[glance]\nendpoint_override = "+endpoint+"\ncafile = "+ca)

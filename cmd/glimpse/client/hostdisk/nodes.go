@@ -78,8 +78,8 @@ const (
 	loginTimeout = 30 * time.Second
 	listInterval = 5 * time.Minute
 	listTimeout  = time.Minute
-	// firstListWait is the time after the start of the first search in which blocks wait for its result. They would otherwise
-	// cross the load balancer.
+	// firstListWait is the time after the start of the first search in which blocks wait for its result. They would
+	// otherwise cross the load balancer.
 	firstListWait = 250 * time.Millisecond
 	// replacedTime is how long the nodes must say that an image has other data before reads fail. A single node can have an
 	// outdated record, and a guest can't recover from a failed read.
@@ -255,8 +255,8 @@ func (n *Nodes) logObstacle(ctx context.Context, why error) {
 	}
 }
 
-// searchInterval is short at first if the host knows no node of its zone besides the endpoint. The other nodes may have been too
-// slow, because the host has a slow link. The guests of the host would wait if the endpoint died.
+// searchInterval is short at first if the host knows no node of its zone besides the endpoint. The other nodes may have
+// been too slow, because the host has a slow link. The guests of the host would wait if the endpoint died.
 func (n *Nodes) searchInterval() time.Duration {
 	if n.alone == 0 {
 		return listInterval

@@ -18,13 +18,14 @@ import (
 )
 
 const (
-	// connectTime is the shortest time in which a node must accept a connection while a user waits. The node's kernel does that,
-	// so the load of the node does not matter. A far client waits for two round trips of the endpoint.
+	// connectTime is the shortest time in which a node must accept a connection while a user waits. The node's kernel
+	// does that, so the load of the node does not matter. A far client waits for two round trips of the endpoint.
 	connectTime = 200 * time.Millisecond
-	// nextURLDelay is the time in which the preferred URL of a node must accept a connection before the next one is tried.
+	// nextURLDelay is the time in which the preferred URL of a node must accept a connection before the next one is
+	// tried.
 	nextURLDelay = connectTime / 2
-	// A health check has up to maxSamples requests, and the fastest one counts. None is added that would end after sampleTime:
-	// a long round trip needs no precision.
+	// A health check has up to maxSamples requests, and the fastest one counts. None is added that would end after
+	// sampleTime: a long round trip needs no precision.
 	maxSamples, sampleTime = 3, 100 * time.Millisecond
 )
 
@@ -150,7 +151,8 @@ func (h *healthCheck) measure(ctx context.Context, base, id string) (rtt time.Du
 // sample sends one health check. Its duration omits the opening of the connection, and is 0 without an answer.
 func (h *healthCheck) sample(ctx context.Context, base, id string) (time.Duration, error) {
 	var sent time.Time
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { sent = time.Now() }})
+	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { sent = time.Now() }}
+	ctx = httptrace.WithClientTrace(ctx, trace)
 	resp, err := h.sendOnce(ctx, request{method: "GET", base: base, path: "/healthcheck"}, "")
 	if err != nil {
 		return 0, err

@@ -86,12 +86,12 @@ func isLoopback(host string) bool {
 
 func (s *Session) isEndpoint(n nodeInfo) bool { return slices.Contains(s.nodeURLs(n), s.Endpoint) }
 
-// usableURLs returns the URLs that are worth a try, or why there is none. A proxy that only the nodes need is a longer way
-// than the load balancer.
+// usableURLs returns the URLs that are worth a try, or why there is none. A proxy that only the nodes need is a longer
+// way than the load balancer.
 func (s *Session) usableURLs(n nodeInfo) ([]string, error) {
 	urls := s.nodeURLs(n)
 	if len(urls) == 0 {
-		return nil, fmt.Errorf("the address %q of a node is useless on other machines; set cluster.advertise.api", n.API)
+		return nil, fmt.Errorf("the address %q is useless on other machines; set cluster.advertise.api", n.API)
 	}
 	first := urls[0]
 	if !s.needsProxy(s.Endpoint) {

@@ -18,10 +18,11 @@ type Node struct {
 
 const (
 	maxCandidates = 16
-	// measureTimeout is the time in which nodes must answer a health check. It is longer if the node list needed more than a
-	// quarter of it: the link is then slow or full.
+	// measureTimeout is the time in which nodes must answer a health check. It is longer if the node list needed more
+	// than a quarter of it: the link is then slow or full.
 	measureTimeout = 2 * time.Second
-	// silenceMemory is the time for which ListNodes does not wait for a silent node again. A command may copy many images.
+	// silenceMemory is the time for which ListNodes does not wait for a silent node again. A command may copy many
+	// images.
 	silenceMemory = 5 * time.Minute
 	// siteDistance is a difference of round trips that busy machines in one site don't reach.
 	siteDistance = 10 * time.Millisecond
@@ -36,9 +37,9 @@ type candidate struct {
 	silent time.Time // when the node has missed its health check
 }
 
-// ListNodes returns the endpoint and the listed nodes that have proven themselves, the nearest first. The default zone is the
-// one that the service names for this machine, or else that of the endpoint. A user waits for the result, so nodes that
-// accept no connection cost little time.
+// ListNodes returns the endpoint and the listed nodes that have proven themselves, the nearest first. The default zone
+// is the one that the service names for this machine, or else that of the endpoint. A user waits for the result, so
+// nodes that accept no connection cost little time.
 func (s *Session) ListNodes(ctx context.Context, zone string) ([]Node, error) {
 	return s.findNodes(ctx, zone, true)
 }
@@ -132,8 +133,8 @@ func correctZone(list []candidate, zone string) string {
 	return zone
 }
 
-// NodeObstacle returns why the last search has found no usable node in the zone of this machine, with the remedy. It returns
-// nil if it has found one, and for a service that has no other address than the endpoint.
+// NodeObstacle returns why the last search has found no usable node in the zone of this machine, with the remedy. It
+// returns nil if it has found one, and for a service that has no other address than the endpoint.
 func (s *Session) NodeObstacle() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -154,8 +155,9 @@ func (s *Session) findObstacle(list []candidate, zone string) error {
 	return fmt.Errorf("no node of the zone %q can be used directly: %w", zone, cause)
 }
 
-// FindLateNodes returns the nodes that the last ListNodes has left out and that answer now, the nearest first. In a boot storm,
-// working nodes can miss their health check. The search needs no endpoint, so it also helps after the endpoint has died.
+// FindLateNodes returns the nodes that the last ListNodes has left out and that answer now, the nearest first. In a
+// boot storm, working nodes can miss their health check. The search needs no endpoint, so it also helps after the
+// endpoint has died.
 func (s *Session) FindLateNodes(ctx context.Context, timeout time.Duration) []Node {
 	s.mu.Lock()
 	list := slices.DeleteFunc(slices.Clone(s.omitted), func(c candidate) bool { return len(c.urls) == 0 })

@@ -150,6 +150,8 @@ func TestClientGetsNodesOfItsZoneOrTheReason(t *testing.T) {
 	change := func(prefixes string, do func(*virtualHost)) func(*virtualCloud) {
 		return func(c *virtualCloud) { c.change(prefixes, do) }
 	}
+	farA := change("lb a", func(h *virtualHost) { h.rtt *= 20 })
+	busy := change("b2", func(h *virtualHost) { h.busy = time.Second })
 	for name, c := range map[string]struct {
 		endpoint, caller, zone string
 		change                 func(*virtualCloud)
@@ -160,11 +162,11 @@ func TestClientGetsNodesOfItsZoneOrTheReason(t *testing.T) {
 		"flag":                    {secure, inZoneB, "a", nil, "https://a1:443 https://a2:443", ""},
 		"endpoint is a node":      {"https://a1:443", notProxied, "", nil, "https://a1:443 https://a2:443", ""},
 		"balancer of one site":    {plain, withoutZone, "", nil, "http://a1:80 http://a2:80", ""},
-		"balancer of all sites":   {plain, withoutZone, "", change("lb a", func(h *virtualHost) { h.rtt *= 20 }), plainB, ""},
+		"balancer of all sites":   {plain, withoutZone, "", farA, plainB, ""},
 		"nodes of 0.8.0":          {plain, notProxied, "b", replace("api_tls", "x"), plainB, ""},
 		"advertised TLS listener": {secure, notProxied, "b", replace("api_tls", "x", ":80", ":443"), secureB, ""},
 		"only TLS":                {plain, inZoneB, "", change("b1:80 b2:80", dropPackets), secureB, ""},
-		"busy node":               {secure, inZoneB, "", change("b2", func(h *virtualHost) { h.busy = time.Second }), secureB, ""},
+		"busy node":               {secure, inZoneB, "", busy, secureB, ""},
 		"one node fails":          {secure, inZoneB, "", change("b1", dropPackets), "https://b2:443", ""},
 		"advertised TLS proxy": {secure, inZoneB, "", func(c *virtualCloud) {
 			replace(":443", ":9443", ":80", ":443")(c)
@@ -172,17 +174,31 @@ func TestClientGetsNodesOfItsZoneOrTheReason(t *testing.T) {
 		}, secureB, ""},
 		"responding node fails": {secure, inZoneB, "a", change("a1", dropPackets), "https://a2:443", ""},
 		"site without TLS": {
-			secure, withoutZone, "", replace(`"api_tls": "a`, `"x": "`), secure, `of the zone "a" can be used directly: the service lists no TLS`,
+			secure, withoutZone, "", replace(`"api_tls": "a`, `"x": "`),
+			secure, `of the zone "a" can be used directly: the service lists no TLS`,
 		},
 		"unknown zone": {
-			plain, inZoneB, "c", change("lb a", func(h *virtualHost) { h.rtt *= 20 }), plainB, `"c" can be used directly: the service lists none`,
+			plain, inZoneB, "c", farA, plainB, `"c" can be used directly: the service lists none`,
 		},
-		"firewall":       {secure, inZoneB, "", change("a b", dropPackets), secure, "passes https://lb:443: https://b1:443 does not answer"},
-		"other server":   {plain, inZoneB, "", change("a b", func(h *virtualHost) { h.id = "x" }), plain, "another server"},
-		"out of service": {plain, inZoneB, "", change("a b", func(h *virtualHost) { h.status = 503 }), plain, "out of service"},
-		"loopback":       {plain, inZoneB, "", replace("api_tls", "x", `"api": "`, `"api": "[::1]:1", "x": "`), plain, "useless on other machines"},
+		"firewall": {
+			secure, inZoneB, "", change("a b", dropPackets),
+			secure, "passes https://lb:443: https://b1:443 does not answer",
+		},
+		"other server": {
+			plain, inZoneB, "", change("a b", func(h *virtualHost) { h.id = "x" }),
+			plain, "another server",
+		},
+		"out of service": {
+			plain, inZoneB, "", change("a b", func(h *virtualHost) { h.status = 503 }),
+			plain, "out of service",
+		},
+		"loopback": {
+			plain, inZoneB, "", replace("api_tls", "x", `"api": "`, `"api": "[::1]:1", "x": "`),
+			plain, "useless on other machines",
+		},
 		"other CA": {secure, inZoneB, "", func(c *virtualCloud) {
-			c.change("a1:443 a2:443 b1:443 b2:443", func(h *virtualHost) { h.tls = testkit.SelfSigned(c.t, "other").TLS() })
+			other := testkit.SelfSigned(c.t, "other").TLS()
+			c.change("a1:443 a2:443 b1:443 b2:443", func(h *virtualHost) { h.tls = other })
 		}, secure, "add the CA of the nodes"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -254,7 +270,8 @@ func TestOnlySearchInBackgroundWaitsForOtherZones(t *testing.T) {
 }
 
 func TestSingleNodeCostsNoHealthCheck(t *testing.T) {
-	for caller, want := range map[string]string{notProxied: "http://lb:80", withoutZone: "http://lb:80", inZoneB: "http://b1:80"} {
+	wants := map[string]string{notProxied: "http://lb:80", withoutZone: "http://lb:80", inZoneB: "http://b1:80"}
+	for caller, want := range wants {
 		testkit.Simulate(t, func(t *testing.T) {
 			c := newVirtualCloud(t, caller)
 			c.list = fmt.Sprintf(`{%s, "self": %s, "nodes": []}`, caller, listedNode("b1"))
@@ -308,8 +325,9 @@ func TestProxyOfEnvironmentIsNoDetourAndNoProofOfConnection(t *testing.T) {
 				return proxy, nil
 			}
 			got, took := c.sharing(s, "")
-			if got != s.Endpoint || took > 210*time.Millisecond || !strings.Contains(fmt.Sprint(s.NodeObstacle()), why) {
-				t.Errorf("%s after %v (%v)", got, took, s.NodeObstacle())
+			reason := fmt.Sprint(s.NodeObstacle())
+			if got != s.Endpoint || took > 210*time.Millisecond || !strings.Contains(reason, why) {
+				t.Errorf("%s after %v (%s)", got, took, reason)
 			}
 		})
 	}
@@ -352,7 +370,8 @@ func TestUntrustedNodeGetsNeitherRequestNorAlert(t *testing.T) {
 }
 
 func TestPolicyThatHidesNodesLeavesEndpoint(t *testing.T) {
-	for text, isNode := range map[string]bool{"You are not authorized to complete list_nodes action.": true, "Forbidden": false} {
+	const ofNode = "You are not authorized to complete list_nodes action."
+	for text, isNode := range map[string]bool{ofNode: true, "Forbidden": false} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("X-Openstack-Request-Id", "req-1")
 			http.Error(w, text, http.StatusForbidden)
