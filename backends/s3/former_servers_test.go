@@ -23,7 +23,8 @@ func TestFormerBucketOpensOnceItIsNamed(t *testing.T) {
 	at := backendtest.PutObject(t, openStore(t, c), testkit.ID(t), backendtest.MakeData(9), 9)
 	former, key := c.Bucket, testkit.ID(t)
 	first := openStore(t, c)
-	_, err := first.client().CreateMultipartUpload(t.Context(), &s3.CreateMultipartUploadInput{Bucket: &former, Key: &key})
+	unfinished := &s3.CreateMultipartUploadInput{Bucket: &former, Key: &key}
+	_, err := first.client().CreateMultipartUpload(t.Context(), unfinished)
 	testkit.Must(t, err)
 	c.Bucket = "next"
 	s := openStore(t, c)

@@ -273,7 +273,8 @@ func (c dbPurge) Run(ctx context.Context, out io.Writer) error {
 func (c dbPurge) abandonUnfoundFiles(ctx context.Context, db *sqlstore.DB, out io.Writer) error {
 	ended, err := db.AbandonUnfoundFiles(ctx, c.Age)
 	for _, up := range ended {
-		fmt.Fprintf(out, "ended the deletion of a file that no node has found: image %s, store %s\n", up.ImageID, up.Store)
+		fmt.Fprintf(out, "ended the deletion of a file that no node has found: image %s, store %s\n",
+			up.ImageID, up.Store)
 	}
 	return err
 }

@@ -24,7 +24,9 @@ import (
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/links"
 	"glimpse/proxy/origin/origintest"
+	"glimpse/registry"
 	"glimpse/registry/image"
+	"glimpse/registry/sqlstore"
 
 	"github.com/google/uuid"
 )
@@ -124,6 +126,23 @@ func TestCommandsRemoveOnlyWhatTheirFlagsName(t *testing.T) {
 	s.post("/v2/images", sameID, 409)
 	s.operator("db purge --age 0s --images", 0)
 	s.post("/v2/images", sameID, 201)
+}
+
+func TestPurgeOfImagesFreesTheIDOfALostFile(t *testing.T) {
+	database := "sqlite:" + filepath.Join(t.TempDir(), "registry.db")
+	s := startTestNode(t, "registry.url="+database, noStaleRecords)
+	id := s.pushText("", "data")
+	s.user("image delete "+id, 0)
+	db, err := sqlstore.Open(t.Context(), sqlstore.Config{URL: database})
+	testkit.Must(t, err)
+	defer db.Close()
+	_, err = db.ReleaseObject(t.Context(), id, "local", registry.UnknownNode, image.Secret("file:///lost/"+id))
+	testkit.Must(t, err)
+	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second))) // the database counts whole seconds
+	s.operator("db purge --age 0s", 0)
+	s.operator("db purge --images", 0)
+	s.operator("db purge --age 0s --images", 0, "no node has found: image "+id)
+	s.post("/v2/images", `{"id": "`+id+`"}`, 201)
 }
 
 func TestDamagedDataFailsCommandsAndIsNotCopied(t *testing.T) {

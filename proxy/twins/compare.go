@@ -31,7 +31,7 @@ var (
 	errIncomplete = errors.New("its object is incomplete there, and no store confirms another copy")
 )
 
-// relation is what the stores say about an object and another location.
+// relation is the answer of the stores about an object and another location.
 type relation int
 
 const (

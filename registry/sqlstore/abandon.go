@@ -85,9 +85,9 @@ func (db *DB) AbandonUnfoundFiles(ctx context.Context, age time.Duration) ([]reg
 	if err != nil {
 		return nil, db.pool.Wrap(ctx, op, err)
 	}
-	before := now.Add(-age)
+	before := now.Add(-age) // for an image that exists, the lease of the upload has the time
 	all, err := db.queryUnfound(ctx, engine.Clause{
-		SQL:  "COALESCE(i.deleted_at <= ?, u.lease_until <= ?)", // the lease of a released object is the time of the release
+		SQL:  "COALESCE(i.deleted_at <= ?, u.lease_until <= ?)",
 		Args: []any{db.dialect.FormatTime(before), before.UnixMicro()},
 	})
 	if err != nil {
