@@ -25,7 +25,9 @@ func TestBothSidesNameNodeThatMissedRotation(t *testing.T) {
 	waitForStranger(t, rotated, forgotten, forgotten.config.Self.ID)
 	waitForStranger(t, forgotten, rotated, rotated.config.Self.ID)
 	testkit.Must(t, forgotten.AddKey(t.Context(), next))
-	testkit.WaitUntil(t, "the reports end", func() bool { return len(rotated.Strangers())+len(forgotten.Strangers()) == 0 })
+	testkit.WaitUntil(t, "the reports end", func() bool {
+		return len(rotated.Strangers())+len(forgotten.Strangers()) == 0
+	})
 }
 
 func TestOnlyOtherKeysMakeStranger(t *testing.T) {

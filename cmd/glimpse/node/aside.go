@@ -123,7 +123,7 @@ func (n *Node) judgeOwnFaults(ctx context.Context, decision *diagnosis.Aside) (s
 	return s
 }
 
-// cannotStepAside reports whether a balancer would keep this node after a fault, only because its checks say too little.
+// cannotStepAside reports whether a balancer would keep this node after a fault, because its checks say too little.
 func (n *Node) cannotStepAside() bool {
 	members, isAlone := n.possibleWitnesses()
 	return isAlone && len(members) > 0 && n.config.Node.Role != "client" &&
