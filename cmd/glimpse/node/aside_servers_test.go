@@ -45,12 +45,12 @@ func TestNodeAloneInZoneLeavesOnlyBalancerWithOtherNodes(t *testing.T) {
 	testkit.WaitUntil(t, "the note ends", func() bool { return !hasNote() })
 	down.Store(true)
 	witness.waitFor("ops/status.json", 200, "has stepped aside, because it can't use Keystone")
+	if n.aside.leavesBalancer(0) || n.aside.leavesBalancer(-1) || n.aside.check() {
+		t.Fatal("the node leaves a balancer that may have no other node")
+	}
 	testkit.WaitUntil(t, "only the balancer of the site uses the node", func() bool {
 		return reaches(shared) == 0 && reaches(site) == 10
 	})
-	if n.aside.leavesBalancer(0) || n.aside.leavesBalancer(-1) || n.aside.check() {
-		t.Error("the node leaves a balancer that may have no other node")
-	}
 	cloud.stop(witness)
 	testkit.WaitUntil(t, "the last node returns", func() bool { return reaches(shared) == 10 })
 }
