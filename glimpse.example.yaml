@@ -102,9 +102,9 @@ stores:                         # image stores by id, see docs/stores.md
     # weight: 0                 # if an image has several copies, the store with the highest weight is read first
     # read_only: false          # true: the store receives no uploads
     # store_as: original        # original | raw; raw: store the raw disk of a qcow2 image, so that Ceph can clone it.
-    #                           # See docs/stores.md
+    #                           # See docs/ceph.md
     # keep: []                  # rules for images that get a copy in this store, such as [{visibility: public}]. See
-    #                           # docs/stores.md
+    #                           # docs/store-copies.md
   # web:                        # images whose locations are http:// or https:// URLs; read-only
   #   type: http
   #   ca_file: ""               # PEM file with trusted CAs; "": those of the system

@@ -25,7 +25,7 @@ type CommonConfig struct {
 	// with api.show_image_direct_url
 	Cache string `yaml:"cache" default:"auto" oneof:"auto|on|off" rare:"true"`
 	// raw: store the raw disk of a qcow2 image, so that Ceph can clone it. See
-	// docs/stores.md#raw-disks-so-that-guests-are-clones
+	// docs/ceph.md#store-raw-disks
 	StoreAs string `yaml:"store_as" default:"original" oneof:"original|raw"`
 	// with store_as: raw, larger disks stay qcow2, because hashing them takes too long; 0: no limit
 	RawMaxSize settings.Size `yaml:"raw_max_size" default:"128GiB" rare:"true"`
@@ -36,7 +36,7 @@ type CommonConfig struct {
 	// with store_as: raw, only images with one of these tags become raw disks; []: all
 	RawTags []string `yaml:"raw_tags" rare:"true"`
 	// rules for images that get a copy in this store, such as [{visibility: public}]. See
-	// docs/stores.md#copies-without-a-command-keep
+	// docs/store-copies.md#copy-images-automatically
 	Keep []image.Rule `yaml:"keep"`
 	// bytes per second for the copies of keep, for all nodes and all stores of a zone together; 0: no limit
 	KeepRate settings.Size `yaml:"keep_rate" rare:"true"`

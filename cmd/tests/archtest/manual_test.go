@@ -12,6 +12,9 @@ import (
 // maxManualWords makes each new text replace an old one, so that an operator can still read the whole manual.
 const maxManualWords = 41_000
 
+// maxPageWords keeps each page to one topic. Split a longer page instead of squeezing its sentences.
+const maxPageWords = 2_000
+
 // manual returns README.md and the pages in docs, by their paths in the repository.
 func manual(t *testing.T) map[string]string {
 	t.Helper()
@@ -30,8 +33,12 @@ func manual(t *testing.T) map[string]string {
 func TestManualStaysShort(t *testing.T) {
 	pages, words := manual(t), 0
 	delete(pages, "docs/keys.md") // generated, and only for looking up
-	for _, text := range pages {
-		words += len(strings.Fields(text))
+	for page, text := range pages {
+		n := len(strings.Fields(text))
+		if n > maxPageWords {
+			t.Errorf("%s has %d words, %d too many: split the page, or cut a repetition", page, n, n-maxPageWords)
+		}
+		words += n
 	}
 	if words > maxManualWords {
 		t.Errorf("README.md and docs/*.md without keys.md have %d words, %d too many: cut where you add (wc -w counts them)", words, words-maxManualWords)
