@@ -91,6 +91,7 @@ func (d *Disk) encodeBlocks(ctx context.Context, list []uint32, e Encoding) ([][
 	})
 	for i, b := range blocks {
 		out[used[i]] = b
+		//mutate:false cmd/glimpse/node.TestRepeatedBlocksCountAsSent
 		if d.cache.OnReuse != nil && !slices.Contains(read, i) {
 			d.cache.OnReuse(int64(len(b) - blockHeader))
 		}

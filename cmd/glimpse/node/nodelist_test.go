@@ -18,10 +18,10 @@ func TestRepeatedBlocksCountAsSent(t *testing.T) {
 	for range 50 {
 		n.user().expect(200, "GET", strings.Replace(image, "/v2/", "/glimpse/v1/", 1)+"/blocks?list=0", "")
 	}
-	testkit.Eventually(t, func() (bool, string) {
-		sent := statusSource{node: n.Node}.traffic().Clients / imageapi.BlockSize
-		return sent >= 50 && sent <= 51, fmt.Sprint(sent, " blocks") // the check of the format reads the block too
-	})
+	sent := statusSource{node: n.Node}.traffic().Clients / imageapi.BlockSize
+	if sent < 50 || sent > 51 { // the check of the format reads the block too
+		t.Errorf("%d of 50 blocks count as sent", sent)
+	}
 }
 
 func TestClientBehindBalancerFindsTLSListenerOfItsZone(t *testing.T) {
