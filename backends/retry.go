@@ -45,22 +45,35 @@ type retryingStore struct {
 
 func (s retryingStore) Unwrap() Store { return s.Store }
 
-// WithoutRetries returns s without its retries, for callers that can read another copy instead. Its limits, observer
-// and breaker still apply.
-func WithoutRetries(s Store) Store {
-	switch d := s.(type) {
-	case retryingStore:
-		return d.Store
-	case limitedStore:
-		d.Store = WithoutRetries(d.Store)
-		return d
-	case observedStore:
-		d.Store = WithoutRetries(d.Store)
-		return d
-	case interface{ WithoutRetries() Store }: // a decorator of another package
-		return d.WithoutRetries()
-	}
-	return s
+// WithoutRetries returns s without the repetitions of Retry, for callers that can read another copy instead. All other
+// decorators still apply. The wish travels in the context of each call, so no decorator needs code for it.
+func WithoutRetries(s Store) Store { return onceStore{s} }
+
+type onceKey struct{}
+
+// SkipsRetries reports whether a call comes through WithoutRetries.
+func SkipsRetries(ctx context.Context) bool { return ctx.Value(onceKey{}) != nil }
+
+func skipRetries(ctx context.Context) context.Context { return context.WithValue(ctx, onceKey{}, true) }
+
+type onceStore struct{ Store }
+
+func (s onceStore) Unwrap() Store { return s.Store }
+
+func (s onceStore) Open(ctx context.Context, at Locator, validator string, off, n int64) (io.ReadCloser, error) {
+	return s.Store.Open(skipRetries(ctx), at, validator, off, n)
+}
+
+func (s onceStore) Stat(ctx context.Context, at Locator) (Info, error) {
+	return s.Store.Stat(skipRetries(ctx), at)
+}
+
+func (s onceStore) Create(ctx context.Context, key string, size int64) (Writer, error) {
+	return s.Store.Create(skipRetries(ctx), key, size)
+}
+
+func (s onceStore) Delete(ctx context.Context, at Locator) error {
+	return s.Store.Delete(skipRetries(ctx), at)
 }
 
 // serverBackOff returns the delay before each retry.
@@ -102,10 +115,16 @@ func RetryCall[T any](ctx context.Context, r Retries, fn func() (T, error)) (T, 
 }
 
 func (s retryingStore) Stat(ctx context.Context, at Locator) (Info, error) {
+	if SkipsRetries(ctx) {
+		return s.Store.Stat(ctx, at)
+	}
 	return RetryCall(ctx, s.retries, func() (Info, error) { return s.Store.Stat(ctx, at) })
 }
 
 func (s retryingStore) Delete(ctx context.Context, at Locator) error {
+	if SkipsRetries(ctx) {
+		return s.Store.Delete(ctx, at)
+	}
 	remove := repeatableDelete(ctx, s.Store, at)
 	_, err := RetryCall(ctx, s.retries, func() (struct{}, error) { return struct{}{}, remove() })
 	return err
@@ -124,6 +143,9 @@ func repeatableDelete(ctx context.Context, s Store, at Locator) func() error {
 }
 
 func (s retryingStore) Open(ctx context.Context, at Locator, validator string, off, n int64) (io.ReadCloser, error) {
+	if SkipsRetries(ctx) {
+		return s.Store.Open(ctx, at, validator, off, n)
+	}
 	open := func(off, n int64) (io.ReadCloser, error) {
 		return RetryCall(ctx, s.retries, func() (io.ReadCloser, error) { return s.Store.Open(ctx, at, validator, off, n) })
 	}

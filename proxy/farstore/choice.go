@@ -30,7 +30,8 @@ var errNoWorker error = &failure{
 
 // begin sends a call to one worker after the other, and returns the first answer. The caller closes the link.
 func (s *Store) begin(ctx context.Context, q message) (*link, message, error) {
-	q.Store, q.NoRetries, q.Proposed, q.Purpose = s.id, s.noRetries, backends.IsProposedLocation(ctx), backends.PurposeOf(ctx)
+	q.Store, q.NoRetries = s.id, backends.SkipsRetries(ctx)
+	q.Proposed, q.Purpose = backends.IsProposedLocation(ctx), backends.PurposeOf(ctx)
 	lists := []func(context.Context, string) ([]registry.NodeRow, error){s.service.cfg.Registry.StoreWorkers}
 	if s.recorded {
 		lists = append(lists, s.service.nodesOfOtherZones)

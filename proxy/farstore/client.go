@@ -26,10 +26,6 @@ func (s *Service) wrapForClient(st origin.Store) backends.Store {
 
 func (s clientStore) Unwrap() backends.Store { return s.Store }
 
-func (s clientStore) WithoutRetries() backends.Store {
-	return clientStore{backends.WithoutRetries(s.Store), s.far}
-}
-
 func (s clientStore) InUse(ctx context.Context, at backends.Locator) (bool, error) {
 	return s.far.InUse(ctx, at)
 }

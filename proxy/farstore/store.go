@@ -15,21 +15,16 @@ import (
 // this node. Dispose and Sweep take their place.
 type Store struct {
 	backends.Store
-	service   *Service
-	id        string
-	recorded  bool // the configuration of this node lacks the store
-	noRetries bool
+	service  *Service
+	id       string
+	recorded bool // the configuration of this node lacks the store
 }
 
 // Unwrap returns the store as this node has configured it.
 func (s *Store) Unwrap() backends.Store { return s.Store }
 
-// WithoutRetries is called by backends.WithoutRetries.
-func (s *Store) WithoutRetries() backends.Store {
-	once := *s
-	once.Store, once.noRetries = backends.WithoutRetries(s.Store), true
-	return &once
-}
+// WithoutRetries is backends.WithoutRetries. The worker makes no retries either.
+func (s *Store) WithoutRetries() backends.Store { return backends.WithoutRetries(s) }
 
 // fallsBack reports whether this node must do the work itself after an error.
 func (s *Store) fallsBack(err error) bool { return !s.recorded && errors.Is(err, errNoWorker) }

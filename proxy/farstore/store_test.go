@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -122,6 +123,22 @@ func TestProposedLocationStaysProposed(t *testing.T) {
 	}}}, nil)
 	_, err := s.store.Stat(backends.WithProposedLocation(t.Context()), anywhere)
 	testkit.Must(t, err)
+}
+
+func TestWishForNoRetriesReachesWorker(t *testing.T) {
+	var calls atomic.Int64
+	failing := scriptedStore{stat: func(context.Context, backends.Locator) (backends.Info, error) {
+		calls.Add(1)
+		return backends.Info{}, backends.ErrUnavailable
+	}}
+	s := newSites(t, nil, origin.Store{Backend: backends.Retry(failing, backends.Retries{Max: 2, Initial: 1})}, nil)
+	unknownWrapper := struct{ backends.Store }{s.store}
+	for want, store := range map[int64]backends.Store{1: backends.WithoutRetries(unknownWrapper), 3: unknownWrapper} {
+		_, err := store.Stat(t.Context(), anywhere)
+		if got := calls.Swap(0); got != want || !errors.Is(err, backends.ErrUnavailable) {
+			t.Errorf("%d calls, want %d: %v", got, want, err)
+		}
+	}
 }
 
 func TestCredentialsDoNotTravel(t *testing.T) {

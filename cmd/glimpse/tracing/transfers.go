@@ -92,12 +92,6 @@ type tracedStore struct {
 // Unwrap returns the store without traces.
 func (s tracedStore) Unwrap() backends.Store { return s.Store }
 
-// WithoutRetries is called by backends.WithoutRetries.
-func (s tracedStore) WithoutRetries() backends.Store {
-	s.Store = backends.WithoutRetries(s.Store)
-	return s
-}
-
 func (s tracedStore) Open(ctx context.Context, at backends.Locator, validator string, off, n int64) (io.ReadCloser, error) {
 	ctx, span := s.t.start(ctx, "read store", trace.SpanKindClient, attribute.String("glimpse.store", s.id), attribute.Int64("glimpse.offset", off), attribute.Int64("glimpse.length", n))
 	r, err := s.Store.Open(ctx, at, validator, off, n)
