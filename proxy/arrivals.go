@@ -7,13 +7,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"glimpse/cachestore/chunk"
 	"glimpse/registry"
+	"glimpse/registry/ask"
 	"glimpse/registry/image"
 
 	"github.com/hashicorp/golang-lru/v2/simplelru"
@@ -156,22 +157,17 @@ func (o *uploadOrder) share(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, arrivalTimeout)
 	defer cancel()
-	question, _ := json.Marshal(arrivalQuestion{Kind: arrivalKind, Arrival: o.arrival, Age: time.Since(o.at)}) // never fails
-	var partial atomic.Bool
-	var asked sync.WaitGroup
-	for _, node := range peers.Others() {
-		asked.Go(func() {
-			var first arrival
-			answer, err := peers.Ask(ctx, node, question)
-			if err == nil && json.Unmarshal(answer, &first) == nil && o.continues(first) {
-				partial.Store(true)
-				first.at = o.at.Add(-1) // this node must not take the repetition for the first request
-				o.server.arrivals.add(first)
-			}
-		})
-	}
-	asked.Wait()
-	o.partial = o.partial || partial.Load()
+	question := arrivalQuestion{Kind: arrivalKind, Arrival: o.arrival, Age: time.Since(o.at)}
+	partial, _ := ask.All(peers.Others(), ask.AtOnce, func(node string) (bool, error) {
+		first, err := ask.Node[arrival](ctx, peers.Ask, node, question)
+		if err != nil || !o.continues(first) {
+			return false, err
+		}
+		first.at = o.at.Add(-1) // this node must not take the repetition for the first request
+		o.server.arrivals.add(first)
+		return true, nil
+	})
+	o.partial = o.partial || slices.Contains(partial, true)
 }
 
 // check returns registry.ErrPartialUpload if the request may have only the rest of an earlier one.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"glimpse/cluster"
+	"glimpse/registry/ask"
 	"glimpse/registry/pause"
 )
 
@@ -82,14 +83,7 @@ func (m *Monitor) ask(ctx context.Context, id string, q question) (rate float64,
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	q.From = m.cfg.Members.Self().ID
-	text, err := json.Marshal(q)
-	if err == nil {
-		text, err = m.cfg.Ask(ctx, id, text)
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &rate)
-	}
-	return rate, err
+	return ask.Node[float64](ctx, m.cfg.Ask, id, q)
 }
 
 func (m *Monitor) setOwnSlowdown(ctx context.Context, slowdown float64) {

@@ -7,14 +7,12 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
+	"glimpse/registry/ask"
 	"glimpse/registry/pause"
-
-	"golang.org/x/sync/errgroup"
 )
 
 const (
@@ -50,30 +48,24 @@ func (r *Roster) news() []Entry {
 
 // Answer takes the entries of another node, and returns those of this node.
 func (r *Roster) Answer(question []byte) ([]byte, error) {
-	if err := r.receive(question); err != nil {
+	var m message
+	if err := json.Unmarshal(question, &m); err != nil {
 		return nil, err
 	}
-	return encode(r.news())
-}
-
-func (r *Roster) receive(b []byte) error {
-	var m message
-	if err := json.Unmarshal(b, &m); err != nil {
-		return err
-	}
 	r.merge(m.Nodes)
-	return nil
+	return encode(r.news())
 }
 
 func (r *Roster) exchange(ctx context.Context, n placement.Node, entries []Entry) error {
 	b, err := encode(slices.Clone(entries))
-	if err == nil {
-		b, err = r.config.Ask(ctx, n, b)
-	}
 	if err != nil {
 		return err
 	}
-	return r.receive(b)
+	m, err := ask.Node[message](ctx, r.config.Ask, n, json.RawMessage(b))
+	if err == nil {
+		r.merge(m.Nodes)
+	}
+	return err
 }
 
 // Dismiss is like MarkDismissed, but also writes the file and tells all running nodes before it returns.
@@ -87,20 +79,14 @@ func (r *Roster) Dismiss(ctx context.Context, ids ...string) {
 func (r *Roster) tell(ctx context.Context, nodes []placement.Node, entries []Entry) (answered []string) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	var requests errgroup.Group
-	var mu sync.Mutex // guards answered
-	requests.SetLimit(maxRequests)
-	for _, n := range nodes {
-		requests.Go(func() error {
-			if err := r.exchange(ctx, n, entries); err == nil || errors.Is(err, cluster.ErrUnsupported) {
-				mu.Lock()
-				defer mu.Unlock()
-				answered = append(answered, n.ID)
-			}
-			return nil
-		})
+	ids, errs := ask.All(nodes, maxRequests, func(n placement.Node) (string, error) {
+		return n.ID, r.exchange(ctx, n, entries)
+	})
+	for i, err := range errs {
+		if err == nil || errors.Is(err, cluster.ErrUnsupported) {
+			answered = append(answered, ids[i])
+		}
 	}
-	_ = requests.Wait() // there are no errors
 	return answered
 }
 

@@ -6,13 +6,10 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"glimpse/registry"
-
-	"github.com/go-json-experiment/json"
-	"golang.org/x/sync/errgroup"
+	"glimpse/registry/ask"
 )
 
 const (
@@ -52,40 +49,24 @@ func (s *Service) askOthers(ctx context.Context, names []string) map[string]answ
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	var (
-		requests errgroup.Group
-		mu       sync.Mutex // protects all
-		all      = map[string]answer{}
-	)
-	requests.SetLimit(maxQuestions)
-	for _, node := range s.cfg.Peers.Others() {
-		requests.Go(func() error {
-			a, err := s.ask(ctx, node, question{Names: names})
-			if err != nil {
-				s.cfg.Log.DebugContext(ctx, "a node does not list its cached images", "node", node, "error", err)
-				return nil
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			all[node] = a
-			return nil
-		})
+	nodes, all := s.cfg.Peers.Others(), map[string]answer{}
+	answers, errs := ask.All(nodes, maxQuestions, func(node string) (answer, error) {
+		return s.ask(ctx, node, question{Names: names})
+	})
+	for i, node := range nodes {
+		if errs[i] != nil {
+			s.cfg.Log.DebugContext(ctx, "a node does not list its cached images", "node", node, "error", errs[i])
+			continue
+		}
+		all[node] = answers[i]
 	}
-	_ = requests.Wait() // there are no errors
 	return all
 }
 
 // ask returns all pages of a node.
 func (s *Service) ask(ctx context.Context, node string, q question) (all answer, err error) {
 	for {
-		b, err := json.Marshal(q)
-		if err == nil {
-			b, err = s.cfg.Peers.Report(ctx, node, b)
-		}
-		var page answer
-		if err == nil {
-			err = json.Unmarshal(b, &page)
-		}
+		page, err := ask.Node[answer](ctx, s.cfg.Peers.Report, node, q)
 		switch {
 		case err != nil:
 			return all, err

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"glimpse/registry/ask"
 )
 
 // Offer describes how clients can download from a node now. The zero value offers nothing.
@@ -145,14 +147,7 @@ func (s *Service) ask(ctx context.Context, id string, q question) (a answer, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
-	text, err := json.Marshal(q)
-	if err == nil {
-		text, err = s.cfg.Ask(ctx, id, text)
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &a)
-	}
-	return a, err
+	return ask.Node[answer](ctx, s.cfg.Ask, id, q)
 }
 
 // ServesOtherMachines reports whether the offer has an address that is useful on another machine.

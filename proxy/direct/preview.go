@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"sync"
 
 	"glimpse/proxy/tally"
+	"glimpse/registry/ask"
 )
 
 // Preview says what would happen to a download of Nova. Its JSON form is a part of the API: fields may be added.
@@ -76,12 +76,9 @@ func (s *Service) Preview(ctx context.Context, d Download) Preview {
 	if len(nodes) == 0 {
 		p.Obstacle = newObstacle(unknownZone)
 	}
-	p.Targets = make([]PreviewTarget, len(nodes))
-	var asking sync.WaitGroup
-	for i, n := range nodes {
-		asking.Go(func() { p.Targets[i] = s.previewTarget(ctx, n, d, network) })
-	}
-	asking.Wait()
+	p.Targets, _ = ask.All(nodes, ask.AtOnce, func(n Node) (PreviewTarget, error) {
+		return s.previewTarget(ctx, n, d, network), nil
+	})
 	return p
 }
 

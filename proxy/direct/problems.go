@@ -8,11 +8,11 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"glimpse/proxy/tally"
 	"glimpse/registry/advice"
+	"glimpse/registry/ask"
 )
 
 // problemTime is the time for which a problem is shown without a further download. Another node may have got the repair.
@@ -146,12 +146,8 @@ func (s *Service) eachCurrentPath(fn func(*path)) {
 // did not answer.
 func (s *Service) Retry(ctx context.Context) (silent []string) {
 	nodes := s.cfg.Nodes()
-	errs := make([]error, len(nodes))
-	var asking sync.WaitGroup
-	for i, n := range nodes {
-		asking.Go(func() { _, errs[i] = s.ask(ctx, n.ID, question{Key: strings.Repeat("0", keyLength), Retry: true}) })
-	}
-	asking.Wait()
+	q := question{Key: strings.Repeat("0", keyLength), Retry: true}
+	_, errs := ask.All(nodes, ask.AtOnce, func(n Node) (answer, error) { return s.ask(ctx, n.ID, q) })
 	for i, n := range nodes {
 		if errs[i] != nil {
 			silent = append(silent, n.ID)

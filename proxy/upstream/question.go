@@ -6,12 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/vfs/gate"
 	"glimpse/registry"
+	"glimpse/registry/ask"
 )
 
 // Peers are the other nodes of the cluster.
@@ -143,18 +143,14 @@ func (s *Service) askNodes(ctx context.Context, timeout time.Duration, q questio
 	if s.cfg.Peers != nil {
 		nodes = append(nodes, s.cfg.Peers.Others()...)
 	}
-	got, errs := make([][]byte, len(nodes)), make([]error, len(nodes))
-	var asked sync.WaitGroup
-	for i, node := range nodes {
-		asked.Go(func() {
-			got[i], errs[i] = s.askNode(ctx, node, q)
-			//mutate:false TestNodeThatHangsDelaysNoLookup
-			if errs[i] == nil && q.Kind != askEndOfHold {
-				cancel()
-			}
-		})
-	}
-	asked.Wait()
+	got, errs := ask.All(nodes, ask.AtOnce, func(node string) ([]byte, error) {
+		answer, err := s.askNode(ctx, node, q)
+		//mutate:false TestNodeThatHangsDelaysNoLookup
+		if err == nil && q.Kind != askEndOfHold {
+			cancel()
+		}
+		return answer, err
+	})
 	err = chunk.ErrNotFound
 	for i, failed := range errs {
 		if failed == nil {

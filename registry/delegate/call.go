@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/ask"
 	"glimpse/registry/image"
 	"glimpse/registry/meter"
 )
@@ -172,10 +173,7 @@ func (s *Service) encodeQuestion(to registry.NodeRow, q question) ([]byte, error
 
 // ask returns an error unless the node has accepted the question.
 func (s *Service) ask(ctx context.Context, n registry.NodeRow, question []byte) (a answer, err error) {
-	text, err := s.cfg.Ask(ctx, n, question)
-	if err == nil {
-		err = json.Unmarshal(text, &a)
-	}
+	a, err = ask.Node[answer](ctx, s.cfg.Ask, n, json.RawMessage(question))
 	switch {
 	case err != nil:
 		return a, err

@@ -2,7 +2,6 @@ package diagnosis
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 
 	"glimpse/cluster"
 	"glimpse/registry"
+	"glimpse/registry/ask"
 )
 
 const (
@@ -54,22 +54,19 @@ func (c *Comparison) peers(pathOnly bool) []Member {
 
 // ask sends a question to all peers at once, so that silent nodes delay no other answer.
 func (c *Comparison) ask(ctx context.Context, q question) (r round) {
-	message, _ := json.Marshal(q)
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	peers := c.peers(q.PathOnly)
-	answers, errs := make([]sample, len(peers)), make([]error, len(peers))
+	var answers []sample
+	var errs []error
 	var asking sync.WaitGroup
-	for i, m := range peers {
-		asking.Go(func() {
+	asking.Go(func() {
+		answers, errs = ask.All(peers, ask.AtOnce, func(m Member) (sample, error) {
 			sent := time.Now()
-			var b []byte
-			if b, errs[i] = c.node.Ask(ctx, m.ID, message); errs[i] == nil {
-				errs[i] = json.Unmarshal(b, &answers[i].Facts)
-			}
-			answers[i].Member, answers[i].offset = m, clockOffset(answers[i].Time, sent, time.Now())
+			facts, err := ask.Node[Facts](ctx, c.node.Ask, m.ID, q)
+			return sample{Member: m, Facts: facts, offset: clockOffset(facts.Time, sent, time.Now())}, err
 		})
-	}
+	})
 	if !q.PathOnly && c.node.FindTwins != nil {
 		asking.Go(func() { r.twins = c.node.FindTwins(ctx) })
 	}

@@ -3,17 +3,16 @@ package doctor
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"glimpse/cluster"
 	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/registry/ask"
 	"glimpse/registry/pause"
 )
 
@@ -62,15 +61,10 @@ type Cluster struct {
 	Ask func(ctx context.Context, id, topic string, question []byte) ([]byte, error)
 }
 
-func (c Cluster) ask(ctx context.Context, id, topic string, question, answer any) error {
-	text, err := json.Marshal(question)
-	if err == nil {
-		text, err = c.askPatiently(ctx, id, topic, text)
-	}
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(text, answer)
+func askAbout[A any](ctx context.Context, c Cluster, id, topic string, question any) (A, error) {
+	return ask.Node[A](ctx, func(ctx context.Context, id string, text []byte) ([]byte, error) {
+		return c.askPatiently(ctx, id, topic, text)
+	}, id, question)
 }
 
 // A silent node is asked again at this interval, until repeatTime after its first silence.
@@ -104,12 +98,7 @@ func findSilence(m Member, r *Report) {
 
 // each returns the results of fn for all items, which it calls at the same time.
 func each[T, R any](items []T, fn func(T) R) []R {
-	results := make([]R, len(items))
-	var running sync.WaitGroup
-	for i, item := range items {
-		running.Go(func() { results[i] = fn(item) })
-	}
-	running.Wait()
+	results, _ := ask.All(items, ask.AtOnce, func(item T) (R, error) { return fn(item), nil })
 	return results
 }
 
@@ -151,7 +140,7 @@ func (c Cluster) Examine(ctx context.Context) (all Report) {
 func (c Cluster) examineNode(ctx context.Context, m Member) (e Examination) {
 	ctx, cancel := context.WithTimeout(ctx, CheckTime+2*graceTime)
 	defer cancel()
-	err := c.ask(ctx, m.ID, ExamineTopic, nil, &e)
+	e, err := askAbout[Examination](ctx, c, m.ID, ExamineTopic, nil)
 	e.answered = err == nil || errors.Is(err, cluster.ErrUnsupported)
 	switch {
 	case errors.Is(err, cluster.ErrUnsupported):
@@ -188,8 +177,7 @@ func (c Cluster) checkSharing(ctx context.Context, g *storeGroup) (r Report) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookTime+4*graceTime)
 	defer cancel()
-	var sightings []Sighting
-	err := c.ask(ctx, g.writer.ID, ShareTopic, ShareRequest{g.ID, g.readers}, &sightings)
+	sightings, err := askAbout[[]Sighting](ctx, c, g.writer.ID, ShareTopic, ShareRequest{g.ID, g.readers})
 	if isSilence(err) {
 		findSilence(g.writer, &r)
 	}

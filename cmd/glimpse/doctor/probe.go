@@ -40,8 +40,9 @@ const (
 func (c Cluster) askReaders(ctx context.Context, readers []Member, p Probe) []Sighting {
 	ctx, cancel := context.WithTimeout(ctx, lookTime+graceTime)
 	defer cancel()
-	return each(readers, func(m Member) (s Sighting) {
-		switch err := c.ask(ctx, m.ID, LookTopic, p, &s); {
+	return each(readers, func(m Member) Sighting {
+		s, err := askAbout[Sighting](ctx, c, m.ID, LookTopic, p)
+		switch {
 		case isSilence(err):
 			return Silent
 		case err != nil:

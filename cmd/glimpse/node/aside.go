@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"glimpse/cmd/glimpse/status"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/upstream"
+	"glimpse/registry/ask"
 	"glimpse/registry/pause"
 )
 
@@ -188,15 +188,8 @@ func (n *Node) possibleWitnesses() (members []status.Member, isAlone bool) {
 func (n *Node) askWitnesses(ctx context.Context, members []status.Member) []diagnosis.Testimony {
 	ctx, cancel := context.WithTimeout(ctx, witnessTimeout)
 	defer cancel()
-	answers := make([]diagnosis.Testimony, len(members))
-	var asking sync.WaitGroup
-	for i, m := range members {
-		asking.Go(func() {
-			if b, err := n.askNode(ctx, m.ID, witnessTopic, nil); err != nil || json.Unmarshal(b, &answers[i]) != nil {
-				answers[i] = diagnosis.Testimony{}
-			}
-		})
-	}
-	asking.Wait()
+	answers, _ := ask.All(members, ask.AtOnce, func(m status.Member) (diagnosis.Testimony, error) {
+		return ask.Node[diagnosis.Testimony](ctx, n.about(witnessTopic), m.ID, json.RawMessage(nil))
+	})
 	return answers
 }

@@ -13,6 +13,7 @@ import (
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/status"
+	"glimpse/registry/ask"
 )
 
 const (
@@ -27,9 +28,7 @@ func newComparison(n *Node) *diagnosis.Comparison {
 	self.ID, self.Name = n.id, cmp.Or(c.NodeName(), n.id)
 	node := diagnosis.Node{
 		Self: self, Stores: n.stores.All(), Log: n.log, Members: cl.comparedMembers, Knows: cl.knows,
-		Ask: func(ctx context.Context, id string, question []byte) ([]byte, error) {
-			return n.askNode(ctx, id, factsTopic, question)
-		},
+		Ask: n.about(factsTopic),
 		Setup: func() diagnosis.Setup {
 			inForce := c
 			inForce.Links = n.reloader.latest.Load().Links
@@ -107,12 +106,9 @@ func (s statusSource) registerDiagnosis() {
 
 // check makes a node check itself now.
 func (s statusSource) check(ctx context.Context, id string) (c status.Check, err error) {
-	b, err := s.node.askNode(ctx, id, checkTopic, nil)
+	c, err = ask.Node[status.Check](ctx, s.node.about(checkTopic), id, json.RawMessage(nil))
 	if errors.Is(err, cluster.ErrUnsupported) {
 		return c, errors.ErrUnsupported
 	}
-	if err != nil {
-		return c, err
-	}
-	return c, json.Unmarshal(b, &c)
+	return c, err
 }

@@ -7,6 +7,7 @@ import (
 
 	"glimpse/cluster"
 	"glimpse/cluster/transport"
+	"glimpse/registry/ask"
 )
 
 // questions has the functions that answer other nodes, by topic. The steps of New fill it before the node joins the cluster.
@@ -42,19 +43,12 @@ func (all questions) answer(ctx context.Context, message []byte) ([]byte, error)
 
 // askNode returns the answer of a node, which may be this one. cluster.ErrUnsupported: the node does not know the topic.
 func (n *Node) askNode(ctx context.Context, id, topic string, question []byte) ([]byte, error) {
-	message, err := json.Marshal(topicQuestion{topic, question})
-	if err != nil {
-		return nil, err
-	}
-	if id == n.id || n.cluster == nil {
-		message, err = n.questions.answer(ctx, message)
-	} else {
-		message, err = n.cluster.ask(ctx, id, transport.CallDiagnosis, message)
-	}
-	var a topicAnswer
-	if err == nil {
-		err = json.Unmarshal(message, &a)
-	}
+	a, err := ask.Node[topicAnswer](ctx, func(ctx context.Context, id string, message []byte) ([]byte, error) {
+		if id == n.id || n.cluster == nil {
+			return n.questions.answer(ctx, message)
+		}
+		return n.cluster.ask(ctx, id, transport.CallDiagnosis, message)
+	}, id, topicQuestion{topic, question})
 	switch {
 	case err != nil:
 		return nil, err
@@ -64,4 +58,9 @@ func (n *Node) askNode(ctx context.Context, id, topic string, question []byte) (
 		return nil, errors.New(a.Error)
 	}
 	return a.Body, nil
+}
+
+// about returns askNode for one topic.
+func (n *Node) about(topic string) func(ctx context.Context, id string, question []byte) ([]byte, error) {
+	return func(ctx context.Context, id string, q []byte) ([]byte, error) { return n.askNode(ctx, id, topic, q) }
 }

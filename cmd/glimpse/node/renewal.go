@@ -3,19 +3,21 @@ package node
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
-	"sync"
+	"slices"
 	"time"
 
 	"glimpse/cluster"
 	"glimpse/cluster/ca"
+	"glimpse/cmd/glimpse/internal/activity"
 	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/cmd/glimpse/internal/opsapi"
+	"glimpse/registry/ask"
 )
 
 const (
@@ -63,53 +65,40 @@ func replaceCertificate(file string, text []byte) error {
 }
 
 func (n *Node) collectProofs(ctx context.Context, challenge string) (any, error) {
-	nodes := n.expectedNodes()
-	all := make([]opsapi.NodeProof, len(nodes))
-	var asking sync.WaitGroup
-	for i, m := range nodes {
-		all[i] = opsapi.NodeProof{ID: m.ID, Name: m.Name, Error: "it does not run"}
+	all, _ := ask.All(n.expectedNodes(), ask.AtOnce, func(m activity.Node) (opsapi.NodeProof, error) {
+		p := opsapi.NodeProof{ID: m.ID, Name: m.Name, Error: "it does not run"}
 		if !m.IsMissed {
-			asking.Go(func() { all[i].Error = n.askForRenewal(ctx, m.ID, proofTopic, challenge, &all[i].Proof) })
+			p.Proof, p.Error = askForRenewal[ca.Proof](ctx, n, m.ID, proofTopic, challenge)
 		}
-	}
-	asking.Wait()
+		return p, nil
+	})
 	return all, nil
 }
 
 func (n *Node) sendRenewals(ctx context.Context, certs map[string][]byte) (any, error) {
-	var mu sync.Mutex
-	var asking sync.WaitGroup
-	errs := map[string]string{}
-	for id, cert := range certs {
-		asking.Go(func() {
-			text := n.askForRenewal(ctx, id, renewalTopic, cert, &struct{}{})
-			mu.Lock()
-			defer mu.Unlock()
-			errs[id] = text
-		})
+	ids, errs := slices.Collect(maps.Keys(certs)), map[string]string{}
+	reasons, _ := ask.All(ids, ask.AtOnce, func(id string) (string, error) {
+		_, reason := askForRenewal[struct{}](ctx, n, id, renewalTopic, certs[id])
+		return reason, nil
+	})
+	for i, id := range ids {
+		errs[id] = reasons[i]
 	}
-	asking.Wait()
 	return errs, nil
 }
 
-// askForRenewal returns the reason for a missing answer, or "".
-func (n *Node) askForRenewal(ctx context.Context, id, topic string, question, answer any) string {
+// askForRenewal returns the answer, or the reason why it is missing.
+func askForRenewal[A any](ctx context.Context, n *Node, id, topic string, question any) (answer A, reason string) {
 	ctx, cancel := context.WithTimeout(ctx, renewalTime)
 	defer cancel()
-	text, err := json.Marshal(question)
-	if err == nil {
-		text, err = n.askNode(ctx, id, topic, text)
-	}
-	if err == nil {
-		err = json.Unmarshal(text, answer)
-	}
+	answer, err := ask.Node[A](ctx, n.about(topic), id, question)
 	switch {
 	case err == nil:
-		return ""
+		return answer, ""
 	case errors.Is(err, cluster.ErrUnsupported):
-		return "it runs an earlier version"
+		return answer, "it runs an earlier version"
 	case errors.Is(err, cluster.ErrUnreachable), ctx.Err() != nil:
-		return "it does not answer"
+		return answer, "it does not answer"
 	}
-	return err.Error()
+	return answer, err.Error()
 }

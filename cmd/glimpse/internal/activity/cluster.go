@@ -14,11 +14,10 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"glimpse/cluster"
 	"glimpse/proxy/history"
 	"glimpse/registry"
+	"glimpse/registry/ask"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 )
@@ -112,14 +111,11 @@ func (c *Cluster) askNode(ctx context.Context, n Node, q question) (a answer) {
 	case n.ID == c.Self:
 		return c.answer(ctx, q)
 	}
-	text, err := json.Marshal(q)
-	if err == nil {
-		text, err = c.Ask(ctx, n.ID, text)
-	}
+	a, err := ask.Node[answer](ctx, c.Ask, n.ID, q)
 	switch {
 	case errors.Is(err, cluster.ErrUnsupported):
 		return answer{Refusal: otherVersion}
-	case err != nil, json.Unmarshal(text, &a) != nil:
+	case err != nil:
 		return answer{Refusal: "it does not answer"}
 	}
 	return a
@@ -149,17 +145,11 @@ func (c *Cluster) askAll(ctx context.Context, q question) (answers []answer, kno
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
 	nodes := slices.SortedFunc(slices.Values(c.Nodes()), func(a, b Node) int { return strings.Compare(a.Name, b.Name) })
-	answers = make([]answer, len(nodes))
-	var asking errgroup.Group
-	asking.SetLimit(maxAsked)
-	for i, n := range nodes {
-		asking.Go(func() error {
-			answers[i] = c.askNode(ctx, n, q)
-			answers[i].node = n.Name
-			return nil
-		})
-	}
-	_ = asking.Wait() // errors are refusals
+	answers, _ = ask.All(nodes, maxAsked, func(n Node) (answer, error) {
+		a := c.askNode(ctx, n, q)
+		a.node = n.Name
+		return a, nil // errors are refusals
+	})
 	known = Coverage{Nodes: []KnownNode{}, Missing: []MissingNode{}}
 	for _, a := range answers {
 		if a.Refusal == "" {
