@@ -46,6 +46,7 @@ func (r *request) publicEndpoint() string {
 // node instead, the scheme and the prefix of the client don't fit the host.
 func (r *request) hasHostFromTrustedProxy() bool {
 	proxy, _ := remoteAddr(r.http)
+	//mutate:replace TestOnlyTrustedProxyAddsTLSAndPrefixToURLs r.server.isTrustedProxy(proxy) => proxy.IsValid()
 	return r.server.isTrustedProxy(proxy) && string(r.http.Host()) != r.http.LocalAddr().String()
 }
 

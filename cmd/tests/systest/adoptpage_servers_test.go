@@ -3,15 +3,12 @@
 package systest
 
 import (
-	"crypto/x509"
 	"fmt"
-	"net"
 	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
@@ -64,18 +61,8 @@ func (m *pageMachine) run(block string) (output string) {
 	return output
 }
 
-// writePageCertificate writes the files that the page names for TLS to a folder, and returns the certificate.
-func writePageCertificate(t *testing.T, dir, ip string) []byte {
-	t.Helper()
-	own := testkit.SelfSigned(t, ip, testkit.AsCA, func(c *x509.Certificate) {
-		c.IPAddresses, c.NotAfter = []net.IP{net.ParseIP(ip)}, time.Now().AddDate(1, 0, 0)
-	})
-	testkit.Must(t, os.WriteFile(dir+"/tls.pem", own.Cert, 0o644))
-	testkit.Must(t, os.WriteFile(dir+"/tls-key.pem", own.Key, 0o640))
-	return own.Cert
-}
-
 // The commands of docs/adopting.md lead from a running Glance through a trial to three nodes behind HAProxy, and back.
+// testenv.Installation runs the commands for TLS.
 func TestPageLeadsFromGlanceToClusterAndBack(t *testing.T) {
 	t.Parallel()
 	testenv.Need(t, "glance-api", "mariadbd", "mariadb", "mariadb-dump", "haproxy", "openstack", "curl")
@@ -139,20 +126,16 @@ func TestPageLeadsFromGlanceToClusterAndBack(t *testing.T) {
 	for _, m := range machines {
 		testkit.Must(t, os.Rename(filepath.Join(n1.root, m.name+".invitation"), filepath.Join(m.root, m.name+".invitation")))
 	}
-	n1.run("join")
-	trusted := writePageCertificate(t, dir, "127.0.0.1") // for the load balancer
-	const tlsKeys = 2 * 3
-	for _, m := range machines[1:] {
-		trusted = append(trusted, writePageCertificate(t, m.root+"/etc", m.address)...)
-		m.run("jointls")
+	for _, m := range machines {
+		m.run("join")
 	}
 	waitForCluster(t, nodes...)
 	machines[2].run("doctor")
-	if page.commands > 10 || page.keys-tlsKeys > 3 {
+	if page.commands > 10 || page.keys > 3 {
 		t.Errorf("the way to the cluster has %d commands and %d keys", page.commands, page.keys)
 	}
 
-	balancer, secure := testenv.HAProxyWithTLS(t, dir+"/tls.pem", dir+"/tls-key.pem", nodes...)
+	balancer := testenv.HAProxy(t, nodes...)
 	ours := on(t, balancer).withToken(admin)
 	second := ours.create("second", "raw")
 	ours.upload(second, file)
@@ -169,13 +152,6 @@ func TestPageLeadsFromGlanceToClusterAndBack(t *testing.T) {
 		const direct = "glimpse_direct_bytes_total"
 		return readMetric(t, nodes[0], direct)+readMetric(t, nodes[1], direct)+readMetric(t, nodes[2], direct) == 2*size
 	})
-	from := testenv.Run(t, nil, "curl", "-fsS", "--location-trusted", "--cacert", testkit.TempFile(t, trusted),
-		"--user-agent", "python-glanceclient", "-H", "X-Auth-Token: "+admin, "-o", dir+"/curl", "-w", "%{url_effective}",
-		"https://"+secure+"/v2/images/"+first+"/file")
-	if !strings.HasPrefix(from, "https://") || !strings.Contains(from, ":9443/") {
-		t.Errorf("a client with TLS has downloaded from %s", from)
-	}
-	checkEqualFiles(t, file, dir+"/curl")
 	machines[1].run("doctor")
 
 	for _, m := range machines {

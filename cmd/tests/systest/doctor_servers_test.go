@@ -3,7 +3,6 @@
 package systest
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -40,19 +39,6 @@ func TestDoctorWithRealServers(t *testing.T) {
 	expect(true, out, ok, "[n1, n2] Keystone", "[n1, n2] a new object in the store s3", "[n1, n2] a new object in the store main")
 	if left, _ := filepath.Glob(filepath.Join(s3.Data, "images", "[^.]*")); len(left) > 0 {
 		t.Errorf("objects of the doctor are left: %q", left)
-	}
-
-	k.SetImageEndpoint(t, "http://"+testenv.HAProxy(t, n1, n2))
-	file := filepath.Join(t.TempDir(), "nova.conf")
-	testkit.Must(t, os.WriteFile(file, []byte("data"), 0o600))
-	testenv.Run(t, k.Env("admin", "secret", "admin"), n1.Binary(), "push", file, "--name", "public", "--visibility", "public")
-	const novaConf = "[service_user]\nauth_type = password\nauth_url = %s\nusername = swift\npassword = %s\nproject_name = service\n" +
-		"user_domain_name = Default\nproject_domain_name = Default\n"
-	for password, text := range map[string]string{"swiftpw": "[n1, n2] direct downloads to this machine", "wrong": "[service_user]"} {
-		testkit.Must(t, os.WriteFile(file, fmt.Appendf(nil, novaConf, k.URL, password), 0o600))
-		// The login of the operator's shell must not replace that of Nova.
-		out, err := testenv.TryRun(t, k.Env("admin", "secret", "admin"), n1.Binary(), "doctor", "--nova-config", file)
-		expect(password != "wrong", fmt.Sprint(out, err), err == nil, text)
 	}
 
 	n3 := member("n3", "auth.keystone.username=demo", "auth.keystone.password=demopw", "auth.keystone.project_name=demo",

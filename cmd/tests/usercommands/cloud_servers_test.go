@@ -44,6 +44,27 @@ type cloud struct {
 	name, endpoint string
 	offers         extension
 	isRestricted   bool // the login is an application credential that allows only /v2/**
+
+	// With these fields, the user works on a host of a datacenter instead of this machine.
+	datacenter *testenv.Datacenter
+	host       *testenv.Host
+}
+
+// keystone returns the server, and the options of clouds.yaml with which the user reaches it.
+func (c cloud) keystone(t *testing.T) (k *testenv.KeystoneServer, url, options string) {
+	if c.host != nil {
+		return c.datacenter.Keystone, testenv.AuthURL, "cacert: " + testenv.CAFile + ", "
+	}
+	k = testenv.Keystone(t)
+	return k, k.URL, ""
+}
+
+// expose returns the URL with which the user reaches a server of the test.
+func (c cloud) expose(url string) string {
+	if c.host != nil {
+		return c.datacenter.Expose(url)
+	}
+	return url
 }
 
 // run runs the rows, and deletes their images.
@@ -71,14 +92,14 @@ func (c cloud) run(t *testing.T, groups []group) {
 
 // login returns an entry of clouds.yaml.
 func (c cloud) login(t *testing.T, user, password, project string) string {
-	k := testenv.Keystone(t)
+	k, url, options := c.keystone(t)
 	kind, auth := "password", fmt.Sprintf("username: %s, password: %s, project_name: %s", user, password, project)
 	if c.isRestricted {
 		id, secret := k.CredentialForPath(t, user, password, project, "/v2/**")
 		kind = "v3applicationcredential"
 		auth = fmt.Sprintf("application_credential_id: %q, application_credential_secret: %q", id, secret)
 	}
-	return fmt.Sprintf("{region_name: %s, auth_type: %s, auth: {auth_url: %q, %s}}", c.name, kind, k.URL, auth)
+	return fmt.Sprintf("{%sregion_name: %s, auth_type: %s, auth: {auth_url: %q, %s}}", options, c.name, kind, url, auth)
 }
 
 // prepare writes the login and the files of a user. It returns the shell of this user.
@@ -91,16 +112,20 @@ func (c cloud) prepare(t *testing.T) func(line string) (string, error) {
 	web := httptest.NewServer(http.FileServer(http.Dir(dir)))
 	t.Cleanup(web.Close)
 
-	k := testenv.Keystone(t)
+	k, _, _ := c.keystone(t)
 	k.SetImageEndpointIn(t, c.name, c.endpoint)
 	write("clouds.yaml", fmt.Sprintf("clouds: {tested: %s, host: %s, other: {auth_type: none, auth: {endpoint: %q}}}",
-		c.login(t, "demo", "demopw", "demo"), c.login(t, "glance", "glancepw", "service"), testenv.Glimpse(t).URL("")))
+		c.login(t, "demo", "demopw", "demo"), c.login(t, "glance", "glancepw", "service"),
+		c.expose(testenv.Glimpse(t).URL(""))))
 	env := []string{
 		"PATH=" + filepath.Dir(testenv.Binary(t)) + ":" + os.Getenv("PATH"), "HOME=" + dir, "OS_CLOUD=tested",
-		"REGION=" + c.name, "ENDPOINT=" + c.endpoint, "PROJECT=" + k.ProjectID(t, "demo"), "WEB=" + web.URL,
-		"RAW=" + testkit.ID(t), "QCOW2=" + testkit.ID(t),
+		"REGION=" + c.name, "ENDPOINT=" + c.endpoint, "PROJECT=" + k.ProjectID(t, "demo"),
+		"WEB=" + c.expose(web.URL), "RAW=" + testkit.ID(t), "QCOW2=" + testkit.ID(t),
 	}
 	sh := func(line string) (string, error) {
+		if c.host != nil {
+			return c.host.TryShell(helpers+line, append(env, "CURL_CA_BUNDLE="+testenv.CAFile)...)
+		}
 		// The namespaces of other tests would inherit a mount, and delay its end.
 		return testenv.TryRun(t, env, "unshare", "--mount", "bash", "-c", "exec 2>&1; cd; "+helpers+line)
 	}

@@ -34,7 +34,6 @@ func TestEachCommandWorksWithRestrictedNode(t *testing.T) {
 			location /v2/ { proxy_pass `+node+`; } location / { return `+status+`; }`).URL
 	}
 	for _, c := range []cloud{
-		{name: "unrestricted", endpoint: node, offers: links},
 		{name: "access-rules", endpoint: node, isRestricted: true},
 		{name: "proxy-forbids", endpoint: onlyV2("403")},
 		{name: "proxy-disconnects", endpoint: onlyV2("444")},

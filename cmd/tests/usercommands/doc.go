@@ -3,4 +3,7 @@
 //
 // table_servers_test.go has the commands. Add a row there for each new flag. The long tests run the whole table in all
 // clouds. CI runs its first group in two of them.
+//
+// installation_servers_test.go runs the whole table in an installation like those in production, also in CI. It then
+// checks which way the data of each client takes.
 package usercommands

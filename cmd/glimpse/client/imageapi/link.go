@@ -68,8 +68,11 @@ func (s *Session) MakeLink(ctx context.Context, id string, o LinkOptions) (l Lin
 func (s *Session) MissesEndpoint(address string) bool {
 	own, errOwn := url.Parse(s.Endpoint)
 	named, err := url.Parse(address)
-	return errOwn == nil && err == nil &&
-		(own.Scheme == "https" && named.Scheme == "http" || own.Host == named.Host && own.Path != "" && named.Path == "")
+	if errOwn != nil || err != nil {
+		return false
+	}
+	lacksPath := own.Host == named.Host && own.Path != "" && named.Path == ""
+	return lacksPath || own.Scheme == "https" && named.Scheme == "http"
 }
 
 // FindAnsweredAddress returns the address with which the URLs in the answers of the service begin, or "".
