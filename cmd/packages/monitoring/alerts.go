@@ -87,10 +87,11 @@ or max by (job) (` + ownProblems + `) > 0`,
 		description: seeFailures,
 	},
 	{
-		// A change of the database server within a minute is no reason to wake somebody up. Only nodes of 0.3.0 need
-		// the second metric, whose increase outlasts the outage.
+		// One short outage is no reason to wake somebody up. From the second outage on, short recoveries don't end the
+		// alert. Only nodes of 0.3.0 need the second metric, whose increase outlasts the outage.
 		name: "GlimpseDatabaseUnavailable", severity: critical, wait: "3m", nodes: "glimpse_registry_unavailable",
 		expr: `max by (job) (glimpse_registry_unavailable) > 0
+or max by (job) (max_over_time(glimpse_registry_unavailable[2m]) > 0 and changes(glimpse_registry_unavailable[10m]) > 2)
 or sum by (job) (increase(glimpse_registry_stale_total[2m])
   unless on (job, instance) last_over_time(glimpse_registry_unavailable[2m])) > 0`,
 		summary: "The database of {{ $labels.job }}, or the Glance behind it, does not answer",

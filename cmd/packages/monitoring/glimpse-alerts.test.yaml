@@ -76,6 +76,19 @@ tests:
       - {expr: 'ALERTS', eval_time: 9m}
       - {expr: 'ALERTS', eval_time: 10m}
 
+  - name: the database fails again and again, and that of another cluster twice for a moment
+    interval: 30s
+    input_series:
+      - series: 'glimpse_registry_unavailable{job="glimpse", instance="a"}'
+        values: '0x10 1x2 0 1x2 0 1x2 0 1x2 0x20'
+      - series: 'glimpse_registry_unavailable{job="glimpse-2", instance="b"}'
+        values: '0x9 1 0x3 1 0x30'
+    promql_expr_test:
+      - expr: 'count by (alertname, job) (ALERTS{alertstate="firing"})'
+        eval_time: 11m
+        exp_samples: [{labels: '{alertname="GlimpseDatabaseUnavailable", job="glimpse"}', value: 1}]
+      - {expr: 'ALERTS', eval_time: 15m}
+
   - name: an image store does not answer
     interval: 1m
     input_series:

@@ -56,6 +56,7 @@ groups:
       - alert: GlimpseDatabaseUnavailable
         expr: |-
           max by (job) (glimpse_registry_unavailable) > 0
+          or max by (job) (max_over_time(glimpse_registry_unavailable[2m]) > 0 and changes(glimpse_registry_unavailable[10m]) > 2)
           or sum by (job) (increase(glimpse_registry_stale_total[2m])
             unless on (job, instance) last_over_time(glimpse_registry_unavailable[2m])) > 0
         for: 3m
