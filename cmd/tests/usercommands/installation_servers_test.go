@@ -223,6 +223,12 @@ func (p production) checkUploads(t *testing.T) {
 			p.shell(t, c.client, "glimpse image delete "+id)
 		})
 	}
+	// The load balancer looks like one node, and still spreads the parts.
+	t.Run("parts-go-astray", func(t *testing.T) {
+		p.BalanceWith("roundrobin\n  use-server n1 if { path /healthcheck }")
+		p.shell(t, p.Outside, `glimpse push /srv/disk.raw --streams 4 --id $IMAGE 2>&1 |
+			has 'begins again' 'sha512 is correct'; glimpse image delete $IMAGE`, "IMAGE="+testkit.ID(t))
+	})
 }
 
 // followURLs checks each kind of absolute URL in the answers of $ENDPOINT.
