@@ -13,6 +13,9 @@ const (
 	readPause = 10 * time.Minute
 	// maxSkips ends the search in a queue that has only keys in use, such as those of one huge image.
 	maxSkips = 256
+	// renewTime is longer than the time between two uses of a second copy by the replicator. A new second copy replaces
+	// only those that have been idle for so long. Otherwise, wanted copies would replace each other without end.
+	renewTime = 5 * time.Minute
 )
 
 // Weighted is the policy of the disk tier. It has an LRU queue for each kind of data, and evicts the key with the
@@ -201,6 +204,10 @@ func (w *Weighted[K]) Victim(c *Newcomer[K], isOpen func(K) bool) (victim K, ok 
 			return victim, false
 		}
 		greatest = ageOf(c.kind(), now)
+		//mutate:false TestWantedSecondCopiesDoNotReplaceEachOther
+		if c.isSecondCopy() {
+			greatest = ageOf(secondCopy, now-renewTime)
+		}
 	}
 	for kind := heldKeys; kind > 0; {
 		kind-- // the most dispensable kinds come first, so that the others need no search

@@ -39,3 +39,18 @@ func TestKindFollowsUses(t *testing.T) {
 		})
 	}
 }
+
+func TestWantedSecondCopiesDoNotReplaceEachOther(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		w := NewWeighted(func(a, b int) bool { return a == b })
+		second := Use{Purpose: chunk.ForPopular, Role: chunk.FurtherCopy}
+		w.Insert(1, 1)
+		for idle, want := range map[time.Duration]bool{time.Minute: false, 10 * time.Minute: true} {
+			w.Touch(1, second)
+			time.Sleep(idle)
+			if _, got := w.Victim(NewcomerAt(2, second), func(int) bool { return false }); got != want {
+				t.Errorf("a second copy is replaced after %s: %v", idle, got)
+			}
+		}
+	})
+}
