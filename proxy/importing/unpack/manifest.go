@@ -19,8 +19,8 @@ import (
 
 var (
 	// manifestLine has the form of the OVF standard, with the spellings of OpenSSL and BSD. The length of the hash
-	// shows its algorithm.
-	manifestLine = regexp.MustCompile(`(?i)^SHA[\d_-]+\s*\((?P<name>.+)\)\s*=\s*(?P<hash>[0-9a-f]+)$`)
+	// shows its algorithm, so the line of another algorithm with such a length, as SHA3-256, must not match.
+	manifestLine = regexp.MustCompile(`(?i)^SHA2?[_-]?(?:1|256|512)\s*\((?P<name>.+)\)\s*=\s*(?P<hash>[0-9a-f]+)$`)
 	// sha256sumLine is what people write who pack an OVA by hand.
 	sha256sumLine = regexp.MustCompile(`(?i)^(?P<hash>[0-9a-f]+)\s+\*?(?P<name>.+)$`)
 

@@ -38,6 +38,7 @@ func TestDiskIsComparedWithManifest(t *testing.T) {
 		}
 		for _, manifest := range []string{
 			"", "text", strings.ReplaceAll(usual, "disk1", "disk2"), "SHA256(" + name + ")= 00",
+			strings.ReplaceAll(usual, "SHA256", "SHA3-256"), strings.ReplaceAll(usual, "SHA256", "SHA512-256"),
 		} {
 			file := packTar(t, ovf, entry{"vm.mf", []byte(manifest)}, entry{name, damaged})
 			expect(t, "without a hash.ova", file, damaged, "")
