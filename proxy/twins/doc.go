@@ -7,6 +7,8 @@
 //   - They are files with different times.
 //   - A test object that was written beside one of them is absent beside the other one.
 //
+// A move between stores asks for the same proof if one bucket may have two protocols (protocols.go).
+//
 // Guarantees:
 //   - While an image needs data, its objects go only after a store has confirmed another copy: complete, and not marked
 //     as damaged. This also holds for an object without a twin (lastcopy.go).

@@ -130,6 +130,16 @@ func (a *Admin) FinishMove(ctx context.Context, move Move) (waits bool, err erro
 		return false, errors.New("the image is copied, but deactivated: reactivate it while you repeat the command")
 	}
 	old := a.Stores().In(m, move.from)
+	for _, l := range old {
+		isOne, err := a.Twins().IsOneObject(ctx, m.ID, l, m.Locations[slices.IndexFunc(m.Locations, isVerified)])
+		if err != nil {
+			return false, fmt.Errorf("the stores can't prove that they are two places: %w", err)
+		}
+		//mutate:false TestMoveRefusesOneBucketWithTwoProtocols
+		if isOne {
+			return false, errNoOwnCopy
+		}
+	}
 	for range old {
 		err := a.DeleteFromStore(registry.WithBulkDeletion(ctx), m, move.from)
 		if image.KindOf(err) == image.Forbidden { // the text for users advises to delete the image
@@ -140,6 +150,7 @@ func (a *Admin) FinishMove(ctx context.Context, move Move) (waits bool, err erro
 	}
 	owners, err := a.DB.ObjectOwners(ctx, []string{m.ID})
 	return err != nil || slices.ContainsFunc(owners.Uploads, func(up registry.ObjectUpload) bool {
-		return up.Pending && slices.ContainsFunc(old, up.Location().MayShareObject)
+		// A conversion to a raw disk leaves the former file in the old store for some days.
+		return up.Pending && (up.Store == move.from || slices.ContainsFunc(old, up.Location().MayShareObject))
 	}), nil
 }

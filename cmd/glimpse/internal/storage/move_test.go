@@ -2,8 +2,13 @@ package storage
 
 import (
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"os"
+	"path"
 	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -59,4 +64,71 @@ func TestMoveRefusesTheSameFileUnderAnotherName(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	expectAfterReaper(t, a, m, true)
+}
+
+func TestMoveReportsReplacedDataInOldStore(t *testing.T) {
+	oldFolder, newFolder := t.TempDir(), t.TempDir()
+	a, m := openForMove(t, oldFolder, newFolder)
+	testkit.Must(t, os.WriteFile(filepath.Join(newFolder, m.ID), []byte("data"), 0o600))
+	replaced := image.Secret("file://" + oldFolder + "/" + m.ID + "-0123456789abcdef0123456789abcdef")
+	_, err := a.DB.ReleaseObject(t.Context(), m.ID, "old", "", replaced)
+	testkit.Must(t, err)
+	move, err := a.BeginMove(t.Context(), m.ID, "old", "new", nil)
+	testkit.Must(t, err)
+	if waits, err := a.FinishMove(t.Context(), move); !waits || err != nil {
+		t.Errorf("waits: %t, %v", waits, err)
+	}
+}
+
+// serveTwoProtocols returns the host of a server for S3 and Swift. objects has the keys, and each object holds "data".
+func serveTwoProtocols(t *testing.T, objects *sync.Map) string {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		key := path.Base(r.URL.Path)
+		_, exists := objects.Load(key)
+		switch {
+		case key == "v1.0":
+			w.Header().Set("X-Auth-Token", "token")
+			w.Header().Set("X-Storage-Url", "http://"+r.Host+"/v1/account")
+		case key == "images":
+		case r.Method == http.MethodPut:
+			objects.Store(key, true)
+		case !exists:
+			w.WriteHeader(http.StatusNotFound)
+		case r.Method == http.MethodDelete:
+			objects.Delete(key)
+			w.WriteHeader(http.StatusNoContent)
+		default:
+			w.Header().Set("ETag", `"1"`)
+			http.ServeContent(w, r, "", time.Time{}, strings.NewReader("data"))
+		}
+	}))
+	t.Cleanup(server.Close)
+	return server.Listener.Addr().String()
+}
+
+func TestMoveRefusesOneBucketWithTwoProtocols(t *testing.T) {
+	var objects sync.Map
+	db, host := openSitesDatabase(t), serveTwoProtocols(t, &objects)
+	s := announceSite(t, db, "n1", map[string]config.Store{
+		"old": {
+			"type": "swift", "auth_url": "http://" + host + "/auth/v1.0", "auth_version": 1,
+			"user": "a:b", "key": "c", "container": "images",
+		},
+		"new": {"type": "s3", "endpoint": "http://" + host, "bucket": "images", "access_key": "a", "secret_key": "b"},
+	})
+	a, err := s.openForCommand(s.Log)
+	testkit.Must(t, err)
+	id := addOldImage(t, db, "old", "swift+config://ref1/images").ID
+	objects.Store(id, true)
+	_, err = db.Update(t.Context(), id, func(m *image.Image) error {
+		m.Locations = append(m.Locations, image.LocationIn("new", image.Secret("s3://"+host+"/images/"+id)))
+		return nil
+	})
+	testkit.Must(t, err)
+	move, err := a.BeginMove(t.Context(), id, "old", "new", nil)
+	testkit.Must(t, err)
+	_, err = a.FinishMove(t.Context(), move)
+	if _, stays := objects.Load(id); !stays || !errors.Is(err, errNoOwnCopy) {
+		t.Errorf("the object stays: %t, %v", stays, err)
+	}
 }
