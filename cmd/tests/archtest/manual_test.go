@@ -47,11 +47,12 @@ func TestManualStaysShort(t *testing.T) {
 
 var (
 	changelogVersion = regexp.MustCompile(`(?m)^## (\d+\.\d+\.\d+)`)
+	measuredVersion  = regexp.MustCompile(`<!--=[a-z0-9-]+/version-->[0-9.]+`)
 	// dottedNumber matches a whole number with its dots, so that no part of an IP address counts as a version.
 	dottedNumber = regexp.MustCompile(`\d+(?:\.\d+)+`)
 )
 
-// The manual describes one version. The benchmarks name the versions that they have measured.
+// The manual describes one version. A figure names the version that was measured.
 func TestOnlyUpgradePageNamesVersions(t *testing.T) {
 	var versions []string
 	for _, m := range changelogVersion.FindAllStringSubmatch(documents(t)[filepath.Join(root, "CHANGELOG.md")], -1) {
@@ -65,7 +66,7 @@ func TestOnlyUpgradePageNamesVersions(t *testing.T) {
 			continue
 		}
 		for i, line := range strings.Split(text, "\n") {
-			for _, number := range dottedNumber.FindAllString(line, -1) {
+			for _, number := range dottedNumber.FindAllString(measuredVersion.ReplaceAllString(line, ""), -1) {
 				if slices.Contains(versions, number) {
 					t.Errorf("%s:%d names the version %s: move the statement to docs/upgrading.md or CHANGELOG.md", page, i+1, number)
 				}
