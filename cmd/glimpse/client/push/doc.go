@@ -17,7 +17,7 @@
 //   - If a response is lost, the push finds its image again, because the client chooses the
 //     id. A lost response never leads to a second image.
 //   - The parts of a file go only to an address that leads to one node. If they still reach several nodes, the push
-//     sends the file to the same image in one request.
+//     sends the file again in one request.
 //   - If the token expires during the upload, the push renews it once and sends the data
 //     again. A stream can be sent again only if nothing was read from it.
 package push

@@ -112,7 +112,7 @@ func (c Config) uploadParts(ctx context.Context, id string, n imageapi.Node) (*p
 func (c Config) acceptsPlainUpload(ctx context.Context, id string, err error) bool {
 	if errors.Is(err, errPartsSpread) {
 		c.warn("the parts of the file did not reach the same node, so the upload begins again with one connection")
-		return c.awaitQueued(ctx, id)
+		return c.Attributes["id"] != nil && c.awaitQueued(ctx, id) // otherwise a new image needs no wait
 	}
 	if !imageapi.MayLackExtension(err) {
 		return false

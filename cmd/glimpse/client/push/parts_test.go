@@ -131,6 +131,19 @@ func TestPushSendsOneRequestAfterPartsWereRefused(t *testing.T) {
 	}
 }
 
+// Behind a proxy that hides the end of a connection, the first image stays in the status saving.
+func TestPushWithoutIDDoesNotWaitForItsFirstImage(t *testing.T) {
+	s := newService(t, nil, func(b []byte) []byte { return b })
+	s.show = func(http.ResponseWriter, *http.Request, int) bool {
+		t.Error("the push waits for the image")
+		return false
+	}
+	p, _, _ := s.newPartsPush(t)
+	if p.acceptsPlainUpload(t.Context(), "first", errPartsSpread) {
+		t.Error("the push keeps the image")
+	}
+}
+
 // The load balancer sends each request to the node with the fewest open requests. The second node has other clients.
 func TestPartsGoOnlyToAddressOfOneNode(t *testing.T) {
 	for name, c := range map[string]struct {
