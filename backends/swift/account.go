@@ -167,7 +167,7 @@ func (a *account) getSession(ctx context.Context) (session, error) {
 	if logins != before && failed != nil {
 		return session{}, failed
 	}
-	refused := a.refusal.Err(a.s.nodeCount(), false)
+	refused := a.refusal.Err(a.s.nodeCount(), true) // also for probes: users get an error until a probe succeeds
 	//mutate:false TestRefusedPasswordIsNotRepeatedUntilReload
 	if refused != nil {
 		return session{}, refused

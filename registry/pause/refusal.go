@@ -11,6 +11,8 @@ const (
 	refusalMaxNodes = 5
 	refusalGrowth   = 4
 	refusalMaxDelay = 15 * time.Minute
+	// Keystone also refuses a right password for a moment, for example while its directory is away.
+	refusalFirstDelay = 5 * time.Second
 )
 
 // Refusal delays the next login after Keystone has refused a password. Keystone can lock an account after a few such
@@ -39,13 +41,16 @@ func (r *Refusal) Clear() {
 }
 
 // Err returns the error of the refused login during the delay, else nil. The first delay is one minute for each of the
-// nodes that share the account. Later delays grow, unless a user waits for the login.
+// nodes that share the account. Later delays grow. If a user waits for the login, they don't, and the first one is short.
 func (r *Refusal) Err(nodes int, userWaits bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delay := refusalDelayPerNode * time.Duration(min(max(nodes, 1), refusalMaxNodes))
 	for i := 1; i < r.count && delay < refusalMaxDelay && !userWaits; i++ {
 		delay = min(delay*refusalGrowth, refusalMaxDelay)
+	}
+	if userWaits && r.count == 1 {
+		delay = refusalFirstDelay
 	}
 	if time.Since(r.at) >= delay {
 		return nil
