@@ -56,6 +56,18 @@ func TestBrokenNodeStepsAsideWhileItHasAWitness(t *testing.T) {
 	n.waitFor(check, 200, "OK")
 }
 
+// Clients would pass the load balancer, and upload to a node that can't use its store.
+func TestNodeThatHasSteppedAsideIsNoTarget(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, discardLog(), redirectLocalClients...)
+	for _, part := range []string{"", "its default store"} {
+		testkit.WaitUntil(t, "the offer follows the decision", func() bool {
+			n.aside.stand.Store(stand{part: part})
+			return (n.offerDownloads().Auth == "") == (part != "")
+		})
+	}
+}
+
 // The two broken nodes may be the racks of one site, with a balancer of their own.
 func TestBrokenNodesOfSeveralZonesLeaveOneServerInBalancer(t *testing.T) {
 	t.Parallel()

@@ -138,6 +138,10 @@ func (n *Node) offerDownloads() direct.Offer {
 	if n.toClients.LacksFiles(time.Second) { // a redirected client would wait for its connection
 		return direct.Offer{}
 	}
+	//mutate:false TestNodeThatHasSteppedAsideIsNoTarget
+	if n.aside.reason() != "" {
+		return direct.Offer{}
+	}
 	o := direct.Offer{Auth: directAuth(c), Load: n.proxy.ActiveDownloads()}
 	var tls string
 	o.HTTP, tls = directAddresses(c, n.gossipHost())
