@@ -64,7 +64,7 @@ func (n *Node) openCache(ctx context.Context, images imageData) (err error) {
 		//mutate:replace TestLaterDamageOfDiskCacheReachesNoClient c.Verify == "once" => true
 		VerifyOnce: c.Verify == "once", ReadAhead: c.ReadAhead, FetchStreams: c.FillStreams,
 		SpareStreams: images.SpareStreams, OwnFolder: images.Source,
-		Manifests:    images.Manifests, OnFetched: images.OnFetched, OnWrongChunk: images.OnWrongChunk, FetchContext: n.tracer.FetchContext(), Log: n.log,
+		Manifests: images.Manifests, OnFetched: images.OnFetched, OnWrongChunk: images.OnWrongChunk, FetchContext: n.tracer.FetchContext(), Log: n.log,
 		//mutate:replace cmd/glimpse.TestTransfersExplainDownloadsAndUploads n.trackFetches(images.StoreOf) => nil
 		TrackFetch: n.trackFetches(images.StoreOf),
 	})
