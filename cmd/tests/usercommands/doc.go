@@ -6,4 +6,6 @@
 //
 // installation_servers_test.go runs the whole table in an installation like those in production, also in CI. It then
 // checks which way the data of each client takes.
+//
+// newcloud_servers_test.go builds a cloud with the commands of docs/new-cloud.md.
 package usercommands
