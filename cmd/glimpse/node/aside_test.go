@@ -60,11 +60,10 @@ func TestBrokenNodeStepsAsideWhileItHasAWitness(t *testing.T) {
 func TestNodeThatHasSteppedAsideIsNoTarget(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, discardLog(), redirectLocalClients...)
-	for _, part := range []string{"", "its default store"} {
-		testkit.WaitUntil(t, "the offer follows the decision", func() bool {
-			n.aside.stand.Store(stand{part: part})
-			return (n.offerDownloads().Auth == "") == (part != "")
-		})
+	testkit.WaitUntil(t, "the node makes an offer", func() bool { return n.offerDownloads().Auth != "" })
+	n.aside.stand.Store(stand{part: "its default store"}) // without a cluster, nothing replaces this decision
+	if offer := n.offerDownloads(); offer.Auth != "" {
+		t.Errorf("the node offers %+v", offer)
 	}
 }
 
