@@ -228,6 +228,14 @@ func (a *attempt) writeLeased(parent context.Context, write func(context.Context
 	if err != nil && image.KindOf(cause) == image.Gone {
 		return cause // the cause says more than the error that it led to
 	}
+	// The reaper removes the unfinished object of an expired attempt, and the store may notice that before the renewal.
+	//mutate:false TestReapedCopyIsNoFaultOfItsStore
+	if errors.Is(err, errWrite) {
+		over := a.s.cfg.Registry.RenewUpload(ctx, a.up.Token)
+		if image.KindOf(over) == image.Gone {
+			return over
+		}
+	}
 	return err
 }
 
