@@ -114,6 +114,24 @@ func TestInvalidObjectsAreNotOpened(t *testing.T) {
 	}
 }
 
+// Another node has hashed an image of Glance, and asks for the data by the new key. This node remembers the old key.
+func TestNewKeyOfAnotherNodeOpensTheData(t *testing.T) {
+	b := newBench(t, nil)
+	data := backendtest.MakeData(200)
+	m := b.foreign(data, nil)
+	remembered, err := b.Resolve(t.Context(), m)
+	testkit.Must(t, err)
+	b.hash(m, data)
+	hashed, err := b.Resolve(t.Context(), m)
+	testkit.Must(t, err)
+	b.resolved.Add(remembered.LocationID, resolvedEntry{remembered, time.Now().Add(testkit.WaitLimit)})
+	for _, o := range []chunk.Object{hashed.Object, remembered.Object} {
+		if got, err := b.stream(o, 0, -1); err != nil || !bytes.Equal(got, data) {
+			t.Errorf("%s: %d bytes, %v", o.Key, len(got), err)
+		}
+	}
+}
+
 func TestPiecesDoNotCrossChunks(t *testing.T) {
 	b := newBench(t, nil)
 	data := backendtest.MakeData(300)

@@ -68,6 +68,10 @@ func (s *Source) find(ctx context.Context, o chunk.Object) (image.Image, Resolve
 	if err == nil {
 		var r Resolved
 		r, err = s.ResolveLocation(ctx, m, l)
+		//mutate:false TestNewKeyOfAnotherNodeOpensTheData
+		if err == nil && !r.Hashed && o.Key.IsContent() { // another node may have hashed the data a moment ago
+			r, err = s.lookUp(ctx, m, l, withRetries)
+		}
 		switch {
 		case err != nil:
 		case r.Object.Key == o.Key || s.hadKey(m, l, r, o):
