@@ -23,7 +23,7 @@ func (s *Service) Delete(ctx context.Context, m image.Image) error {
 				return err
 			}
 		}
-		if err := s.adoptData(ctx, m); err != nil {
+		if err := s.adoptData(ctx, m, m.Locations...); err != nil {
 			return err
 		}
 	}
@@ -53,9 +53,9 @@ func (s *Service) Delete(ctx context.Context, m image.Image) error {
 }
 
 // adoptData records the data that a Glance has written. Otherwise it would stay in the store if this
-// node failed between the deletion of the record and the removal of the data.
-func (s *Service) adoptData(ctx context.Context, m image.Image) error {
-	for _, l := range m.Locations {
+// node failed between the change of the record and the removal of the data.
+func (s *Service) adoptData(ctx context.Context, m image.Image, locations ...image.Location) error {
+	for _, l := range locations {
 		if !s.IsReplaceable(m, l) {
 			continue
 		}
@@ -336,6 +336,10 @@ func (s *Service) DeleteFromStore(ctx context.Context, m image.Image, store stri
 		return err
 	}
 	known, err := s.loadLocationInfo(ctx, l)
+	if err == nil {
+		//mutate:delete TestReaperDeletesCopyThatFailedNodeHasRemoved
+		err = s.adoptData(ctx, m, l)
+	}
 	if err != nil {
 		return err
 	}

@@ -120,6 +120,12 @@ func (db *DB) update(ctx context.Context, op, id string, onlyTag *string, fn fun
 		}
 		//mutate:delete proxy/keeping.TestRemovedCopyDoesNotComeBack
 		w.noteRemovedCopies(old.Image, stored)
+		// Only users remove the locations of an image with data. Their node may fail before it deletes the objects.
+		//mutate:true proxy/operations.TestOnlyRemovalByUserEndsUpload
+		if stored.DeletedAt == nil && (old.Status == image.Active || old.Status == image.Deactivated) {
+			//mutate:delete proxy/operations.TestReaperDeletesCopyThatFailedNodeHasRemoved
+			w.Fail(w.markRemoved(old, stored))
+		}
 		return check(w, old.Image, stored)
 	})
 	return stored, err

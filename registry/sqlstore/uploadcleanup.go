@@ -89,7 +89,7 @@ func (db *DB) MarkForDeletion(ctx context.Context, imageID string, at image.Loca
 }
 
 func (w *writer) markForDeletion(imageID string, removed ...image.Location) (found bool, err error) {
-	all, err := w.db.uploadsOf(w.Ctx, w, imageID, registry.UploadDone)
+	all, err := w.db.uploadsOf(w.Ctx, w, imageID, registry.UploadDone, registry.UploadFailed)
 	for _, up := range all {
 		if slices.ContainsFunc(removed, up.Location().MayShareObject) {
 			w.setUploadState(lockedUpload{Upload: up}, registry.UploadFailed)
@@ -101,7 +101,11 @@ func (w *writer) markForDeletion(imageID string, removed ...image.Location) (fou
 
 // markRemoved marks the uploads of all locations that a change has removed from the image.
 func (w *writer) markRemoved(old *record, m image.Image) error {
-	removed := slices.DeleteFunc(slices.Clone(old.Locations), func(l image.Location) bool { return slices.ContainsFunc(m.Locations, l.MayShareObject) })
+	removed := slices.DeleteFunc(slices.Clone(old.Locations), func(l image.Location) bool {
+		//mutate:replace proxy/operations.TestOnlyRemovalByUserEndsUpload o.ID == l.ID => false
+		stays := func(o image.Location) bool { return o.ID == l.ID || l.MayShareObject(o) }
+		return slices.ContainsFunc(m.Locations, stays)
+	})
 	if len(removed) == 0 {
 		return nil
 	}

@@ -296,11 +296,11 @@ var uploadTests = testGroup{
 		checkToClean(t, r, up.Token, false)
 		_, err = r.Update(t.Context(), m.ID, func(m *image.Image) error { m.Locations = m.Locations[:1]; return nil })
 		testkit.Must(t, err)
-		mark(m.ID, "file:///retired2", true)
-		mark(m.ID, "file:///retired2", false)
 		checkToClean(t, r, up.Token, true)
+		mark(m.ID, "file:///retired2", true)
 		reap(t, r, up.Token, true)
 		testkit.Must(t, r.AbortUpload(t.Context(), up.Token, true))
+		mark(m.ID, "file:///retired2", false)
 		checkToClean(t, r, up.Token, false)
 	},
 	// Objects that stay in a store are listed until they are deleted, also those of images that
