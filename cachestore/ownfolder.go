@@ -26,7 +26,7 @@ type folderPass struct {
 	stream   chunk.Stream // nil: none is open
 	pos, end int64        // of the stream
 	meter    *meter.Meter // may be nil
-	finish   func(error)
+	finish   func()
 }
 
 // sharedMark stands for an object among the recent reads, while its readers follow each other closely.
@@ -70,7 +70,7 @@ func (r *reader) passChunk(w io.Writer) (hasTried bool, err error) {
 	s, index := r.store, r.current.index
 	sums := r.sumsForPass(index)
 	if sums == nil || r.current.fetch != nil || s.IsResident(r.object, index) {
-		r.closePass(nil)
+		r.closePass()
 		return false, nil
 	}
 	r.current.fetched, r.current.hasPassed = true, true
@@ -83,7 +83,7 @@ func (r *reader) passChunk(w io.Writer) (hasTried bool, err error) {
 		waited += time.Since(began)
 		//mutate:replace TestChangedFileGivesNoCleanDownload s.sums.ofBlock(block) != sum => sum == 0
 		if err != nil || s.sums.ofBlock(block) != sum {
-			r.pausePass(err)
+			r.pausePass()
 			return true, nil
 		}
 		err = r.writeCounted(w, block, view{})
@@ -93,17 +93,17 @@ func (r *reader) passChunk(w io.Writer) (hasTried bool, err error) {
 	}
 	//mutate:false TestSlowFolderIsReadAhead
 	if waited > slowFolderTime*time.Duration(s.folderPasses.Load()) {
-		r.pausePass(nil)
+		r.pausePass()
 	} else {
 		r.pass.pause = 0
 	}
 	return true, nil
 }
 
-func (r *reader) pausePass(err error) {
+func (r *reader) pausePass() {
 	r.pass.pause = max(2*r.pass.pause, r.store.geometry.ChunksPerExtent)
 	r.pass.pausedTo = r.current.index + 1 + r.pass.pause
-	r.closePass(err)
+	r.closePass()
 }
 
 // readFolder fills block with the bytes at the reader's position.
@@ -136,7 +136,7 @@ func (r *reader) readFolder(block []byte) error {
 
 // openPass opens the rest of the extent, so that the kernel reads ahead.
 func (r *reader) openPass() error {
-	r.closePass(nil)
+	r.closePass()
 	s, p := r.store, &r.pass
 	ctx, cancel := s.newFetchContext(r.ctx)
 	stop := context.AfterFunc(r.ctx, cancel)
@@ -146,11 +146,11 @@ func (r *reader) openPass() error {
 		p.meter, end = s.trackFetch(r.object)
 	}
 	s.folderPasses.Add(1)
-	p.finish = func(err error) {
+	p.finish = func() {
 		s.folderPasses.Add(-1)
 		stop()
 		cancel()
-		end(err)
+		end(nil) // the fetch that takes over reports a failure
 	}
 	stream, err := s.ownFolder.OpenRange(chunk.WithoutDigests(ctx), r.object, p.pos, p.end-p.pos)
 	if err == nil {
@@ -159,14 +159,14 @@ func (r *reader) openPass() error {
 	return err
 }
 
-// closePass ends the stream, if there is one. err is its failure.
-func (r *reader) closePass(err error) {
+// closePass ends the stream, if there is one.
+func (r *reader) closePass() {
 	p := &r.pass
 	if p.stream != nil {
 		_ = p.stream.Close() // its remaining bytes are not needed
 	}
 	if p.finish != nil {
-		p.finish(err)
+		p.finish()
 	}
 	p.stream, p.finish = nil, nil
 }

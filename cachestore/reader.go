@@ -183,7 +183,7 @@ func (r *reader) releaseIfUnused() {
 	r.returnPages()
 	r.leaveChunk()
 	r.window.release()
-	r.closePass(nil)
+	r.closePass()
 	r.counted.add(r.object.Key, -1)
 	r.unread = nil
 	if r.privateBuf != nil {

@@ -124,6 +124,10 @@ func (f *failover) open(off, n int64) (io.ReadCloser, error) {
 			f.detour = detour{}
 		}
 		f.current, f.queue = f.queue[0], f.queue[1:]
+		//mutate:false TestReadAtPaceOfClientStaysInOwnFolder
+		if !chunk.NeedsDigests(f.ctx) && !f.current.Object.InOwnFolder {
+			return nil, chunk.ErrUnavailable // a stalled client would keep one of the store's max_streams
+		}
 		//mutate:false TestOtherLocationsAreReadBeforeRetries
 		f.current.noRetries = !f.current.lastChance && f.hasOthers()
 		f.current.compared = f.isCacheFill()

@@ -12,6 +12,8 @@ import (
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testkit"
+	"glimpse/cachestore/chunk"
+	"glimpse/proxy/origin/origintest"
 	"glimpse/registry/image"
 )
 
@@ -45,6 +47,37 @@ func TestBrokenReadContinuesFromOtherLocation(t *testing.T) {
 				t.Errorf("next read: %v, the failed location was opened %d times", err, p.heavy.Opens-before)
 			}
 		})
+	}
+}
+
+type ownDisk struct{ backends.Store }
+
+func (ownDisk) IsLocal() bool { return true }
+
+func TestReadAtPaceOfClientStaysInOwnFolder(t *testing.T) {
+	data := backendtest.MakeData(1000)
+	p := newPair(t, func(c *settings) {
+		heavy := &c.Stores[1]
+		heavy.Backend, heavy.Unshared, heavy.MemoryOnly = ownDisk{heavy.Backend}, true, true
+	})
+	m := p.twice(data, true)
+	d, err := p.FindCopies(t.Context(), m)
+	testkit.Must(t, err)
+	ctx := chunk.WithoutDigests(t.Context())
+	got, err := origintest.ReadObject(ctx, p.Source, d.Object, 0, d.Object.Size)
+	if err != nil || !bytes.Equal(got, data) {
+		t.Fatalf("sound folder: %d bytes, %v", len(got), err)
+	}
+	p.heavy.ReadErr, p.heavy.ReadLimit = backends.ErrNotFound, 333
+	for _, when := range []string{"during the failure", "after the failure"} {
+		_, err = origintest.ReadObject(ctx, p.Source, d.Object, 0, d.Object.Size)
+		if err == nil || p.light.Opens != 0 {
+			t.Errorf("%s: %v, the other store was opened %d times", when, err, p.light.Opens)
+		}
+	}
+	got, err = p.stream(d.Object, 0, -1)
+	if err != nil || !bytes.Equal(got, data) {
+		t.Errorf("fetch: %d bytes, %v", len(got), err)
 	}
 }
 
