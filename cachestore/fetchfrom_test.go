@@ -85,29 +85,31 @@ func TestFailedFetchFromDoesNotFailReaders(t *testing.T) {
 // The client level has fetched chunks that only stay in memory. When this node becomes their
 // owner, they are written to disk and not fetched again.
 func TestFetchFromWritesMemoryChunkToDisk(t *testing.T) {
-	data := randomImage(2 * 64 * kib)
-	from := &origin{data: data}
-	d := newFakeDisk()
-	s := openStore(t, testConfig(16), d)
-	zone := s.NewLevel("zone", &origin{})
-	client := s.NewLevelWithRemote("client", zone, Remote{
-		Source: from, Owns: func(chunk.Object, int) bool { return false }, KeepOnDisk: func(chunk.Object, int) bool { return false },
+	testkit.Simulate(t, func(t *testing.T) {
+		data := randomImage(2 * 64 * kib)
+		from := &origin{data: data}
+		d := newFakeDisk()
+		s := openStore(t, testConfig(16), d)
+		zone := s.NewLevel("zone", &origin{})
+		client := s.NewLevelWithRemote("client", zone, Remote{
+			Source: from, Owns: func(chunk.Object, int) bool { return false }, KeepOnDisk: func(chunk.Object, int) bool { return false },
+		})
+		o := testObject(data)
+		expectRange(t, client, o, 0, -1, data)
+		before, _ := from.stats()
+		if d.count() > 0 {
+			t.Fatal("the chunks are on disk already, so the test would test nothing")
+		}
+		peer := &origin{data: data}
+		for i := range 2 {
+			testkit.Must(t, zone.FetchFrom(t.Context(), o, i, peer))
+		}
+		testkit.WaitUntil(t, "the chunks are on disk", func() bool { return d.count() == 2 })
+		after, _ := from.stats()
+		if n, _ := peer.stats(); n > 0 || after != before {
+			t.Errorf("%d bytes were read, though the chunks were cached", n+after-before)
+		}
 	})
-	o := testObject(data)
-	expectRange(t, client, o, 0, -1, data)
-	before, _ := from.stats()
-	if d.count() > 0 {
-		t.Fatal("the chunks are on disk already, so the test would test nothing")
-	}
-	peer := &origin{data: data}
-	for i := range 2 {
-		testkit.Must(t, zone.FetchFrom(t.Context(), o, i, peer))
-	}
-	testkit.WaitUntil(t, "the chunks are on disk", func() bool { return d.count() == 2 })
-	after, _ := from.stats()
-	if n, _ := peer.stats(); n > 0 || after != before {
-		t.Errorf("%d bytes were read, though the chunks were cached", n+after-before)
-	}
 }
 
 func TestFetchFromRejectsWrongBytes(t *testing.T) {

@@ -104,32 +104,43 @@ func (w *blockedWriter) Write(p []byte) (int, error) {
 // Fifty clients have stopped reading, each at another chunk. The store has the minimum memory,
 // and still serves another client.
 func TestStalledClientsDoNotBlockOthers(t *testing.T) {
-	for name, d := range map[string]diskTier{"memory": nil, "disk": newFakeDisk()} {
+	for _, name := range []string{"memory", "disk"} {
 		t.Run(name, func(t *testing.T) {
-			data := randomImage(60 * 64 * kib)
-			s := openStore(t, testConfig(MinBuffers), d)
-			l := s.NewLevel("client", s.NewLevel("zone", s.NewLevel("home", &origin{data: data})))
-			blocked, release := make(chan struct{}), make(chan struct{})
-			var wg sync.WaitGroup
-			for i := range 50 {
-				off := int64(i) * 64 * kib
-				w := &blockedWriter{blocked: blocked, release: release}
-				wg.Go(func() {
-					b, err := l.Open(context.Background(), testObject(data), off, 3*64*kib)
-					if err != nil {
-						t.Error(err)
-						return
-					}
-					defer b.Close()
-					if _, err := b.WriteTo(w); err != nil || !bytes.Equal(w.received.Bytes(), data[off:off+3*64*kib]) {
-						t.Errorf("slow client %d: %v", off, err)
-					}
-				})
-				<-blocked
-			}
-			expectRange(t, l, testObject(data), 0, -1, data)
-			close(release)
-			wg.Wait()
+			testkit.Simulate(t, func(t *testing.T) {
+				var d diskTier
+				if name == "disk" {
+					d = newFakeDisk()
+				}
+				data := randomImage(60 * 64 * kib)
+				s := openStore(t, testConfig(MinBuffers), d)
+				l := s.NewLevel("client", s.NewLevel("zone", s.NewLevel("home", &origin{data: data})))
+				blocked, release := make(chan struct{}), make(chan struct{})
+				resume := sync.OnceFunc(func() { close(release) })
+				defer time.AfterFunc(time.Minute, func() {
+					t.Error("a download waits for the stalled clients")
+					resume()
+				}).Stop()
+				var wg sync.WaitGroup
+				for i := range 50 {
+					off := int64(i) * 64 * kib
+					w := &blockedWriter{blocked: blocked, release: release}
+					wg.Go(func() {
+						b, err := l.Open(context.Background(), testObject(data), off, 3*64*kib)
+						if err != nil {
+							t.Error(err)
+							return
+						}
+						defer b.Close()
+						if _, err := b.WriteTo(w); err != nil || !bytes.Equal(w.received.Bytes(), data[off:off+3*64*kib]) {
+							t.Errorf("slow client %d: %v", off, err)
+						}
+					})
+					<-blocked
+				}
+				expectRange(t, l, testObject(data), 0, -1, data)
+				resume()
+				wg.Wait()
+			})
 		})
 	}
 }

@@ -86,51 +86,53 @@ func TestVerifyResidentRemovesOnlyCorruptCopies(t *testing.T) {
 func TestReaderContinuesWhenSourceCorrectsChunk(t *testing.T) {
 	for name, took := range map[string]int{"before": 16 * kib, "after": 48 * kib} {
 		t.Run(name, func(t *testing.T) {
-			data := randomImage(3 * 64 * kib)
-			var corrected atomic.Bool
-			half, o := make(chan struct{}), &origin{data: data}
-			o.changePiece = func(p chunk.Piece) chunk.Piece {
-				if p.Off == 64*kib+32*kib && !corrected.Load() {
-					p.Data[0] ^= 1
+			testkit.Simulate(t, func(t *testing.T) {
+				data := randomImage(3 * 64 * kib)
+				var corrected atomic.Bool
+				half, o := make(chan struct{}), &origin{data: data}
+				o.changePiece = func(p chunk.Piece) chunk.Piece {
+					if p.Off == 64*kib+32*kib && !corrected.Load() {
+						p.Data[0] ^= 1
+					}
+					return p
 				}
-				return p
-			}
-			o.failAt = func(off int64) error {
-				if off == 64*kib+48*kib && !corrected.Load() {
-					<-half
-					corrected.Store(true)
-					return chunk.ErrCorrected
+				o.failAt = func(off int64) error {
+					if off == 64*kib+48*kib && !corrected.Load() {
+						<-half
+						corrected.Store(true)
+						return chunk.ErrCorrected
+					}
+					return nil
 				}
-				return nil
-			}
-			cfg := testConfig(16)
-			cfg.Manifests = manifest(data)
-			s := openStore(t, cfg, nil)
-			l := s.NewLevel("client", o)
-			b, err := l.Open(t.Context(), testObject(data), 64*kib, -1)
-			testkit.Must(t, err)
-			defer b.Close()
-			got := make([]byte, took)
-			if _, err := io.ReadFull(b, got); err != nil {
-				t.Fatal(err)
-			}
-			close(half)
-			testkit.WaitUntil(t, "the correct chunk is cached", func() bool { return s.memory.contains(chunkID{"p:test", 1}) })
-			rest, err := io.ReadAll(b)
-			if took > 32*kib {
-				if !errors.Is(err, chunk.ErrCorrupt) || len(rest) > 0 {
-					t.Errorf("the client has wrong bytes, and got %d more: %v", len(rest), err)
+				cfg := testConfig(16)
+				cfg.Manifests = manifest(data)
+				s := openStore(t, cfg, nil)
+				l := s.NewLevel("client", o)
+				b, err := l.Open(t.Context(), testObject(data), 64*kib, -1)
+				testkit.Must(t, err)
+				defer b.Close()
+				got := make([]byte, took)
+				if _, err := io.ReadFull(b, got); err != nil {
+					t.Fatal(err)
 				}
-			} else if err != nil || !bytes.Equal(append(got, rest...), data[64*kib:]) {
-				t.Errorf("read %d more bytes: %v", len(rest), err)
-			}
-			if n := s.Stats().VerifyFailures["peer"]; n != 0 {
-				t.Errorf("%d failures were counted, but the source has counted this one", n)
-			}
-			expectRange(t, l, testObject(data), 0, -1, data)
-			if n, _ := o.stats(); n > int64(len(data))+48*kib {
-				t.Errorf("the source sent %d bytes of %d", n, len(data))
-			}
+				close(half)
+				testkit.WaitUntil(t, "the correct chunk is cached", func() bool { return s.memory.contains(chunkID{"p:test", 1}) })
+				rest, err := io.ReadAll(b)
+				if took > 32*kib {
+					if !errors.Is(err, chunk.ErrCorrupt) || len(rest) > 0 {
+						t.Errorf("the client has wrong bytes, and got %d more: %v", len(rest), err)
+					}
+				} else if err != nil || !bytes.Equal(append(got, rest...), data[64*kib:]) {
+					t.Errorf("read %d more bytes: %v", len(rest), err)
+				}
+				if n := s.Stats().VerifyFailures["peer"]; n != 0 {
+					t.Errorf("%d failures were counted, but the source has counted this one", n)
+				}
+				expectRange(t, l, testObject(data), 0, -1, data)
+				if n, _ := o.stats(); n > int64(len(data))+48*kib {
+					t.Errorf("the source sent %d bytes of %d", n, len(data))
+				}
+			})
 		})
 	}
 }
