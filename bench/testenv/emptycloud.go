@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// EmptyCloud has the machines and servers that docs/new-cloud.md requires. Its Keystone knows nothing of an Image service.
+// EmptyCloud has the machines and servers that docs/new-cloud.md requires. Its Keystone has no Image service.
 type EmptyCloud struct {
 	*Datacenter
 	// Workstation has the package and the CA in its folder, and logs in on the other hosts with SSH.

@@ -38,6 +38,11 @@ func TestNewCloudFromOnePage(t *testing.T) {
 		if blocks[step] == "" {
 			t.Fatalf("the page lacks the block %s", step)
 		}
+		if step == "newdoctor" { // a reader types more slowly than the nodes meet
+			for _, n := range d.Nodes {
+				n.Shell(t, `until [ "$(glimpse cluster status | grep -c ' ready')" -ge 3 ]; do sleep 0.2; done`)
+			}
+		}
 		commands += countCommands(blocks[step])
 		_, balanced = d.Balancer.Traffic()
 		out[step] = d.Workstation.Shell(t, names.Replace(blocks[step]), login...)
