@@ -43,7 +43,8 @@ func (d *diskCopies) end(id chunkID) {
 // for the copy and returns its pinned entry. If it returns neither, the caller reads from disk.
 // With verifyOnce the kernel sends the chunk from its page cache, so a copy has no benefit.
 func (s *Store) beginCopy(ctx context.Context, id chunkID) (e *entry, end func()) {
-	if s.verifyOnce || !s.recordRead(id) {
+	wasRecent, isFollowed := s.recordRead(id), chunk.IsBulk(ctx) && s.isRecent(sharedMark(id.key))
+	if s.verifyOnce || !wasRecent && !isFollowed {
 		return nil, nil
 	}
 	running := s.diskCopies.begin(id)

@@ -29,28 +29,6 @@ type folderPass struct {
 	finish   func()
 }
 
-// sharedMark stands for an object among the recent reads, while its readers follow each other closely.
-func sharedMark(key chunk.Key) chunkID { return chunkID{key, -1} }
-
-// wantsWhole reports whether the reader still needs all bytes of a chunk.
-func (r *reader) wantsWhole(index int) bool {
-	g := r.store.geometry
-	off := g.ChunkOffset(index)
-	return r.pos <= off && off < r.end && off+g.ChunkLen(index, r.object.Size) <= r.end
-}
-
-// noteFolderRead lets a reader that follows another one bring both to the fetches, which they share.
-func (r *reader) noteFolderRead(index int) {
-	if !r.object.InOwnFolder || !r.wantsWhole(index) {
-		return
-	}
-	id := r.store.currentID(r.object, index)
-	//mutate:false TestStormReadsOwnFolderOnce
-	if r.store.recordRead(id) {
-		r.store.recordRead(sharedMark(id.key))
-	}
-}
-
 // sumsForPass returns the checksums of a chunk that should pass the memory, and else nil.
 func (r *reader) sumsForPass(index int) []uint64 {
 	s, o := r.store, r.object

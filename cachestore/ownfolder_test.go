@@ -84,26 +84,42 @@ func (w lockstep) Write(b []byte) (int, error) {
 	return w.Writer.Write(b)
 }
 
-func TestStormReadsOwnFolderOnce(t *testing.T) {
+func runStorm(t *testing.T, l *Level, o chunk.Object, want []byte) {
+	t.Helper()
+	var clients sync.WaitGroup
+	for i := range 8 {
+		clients.Go(func() {
+			time.Sleep(time.Duration(i) * time.Millisecond)
+			var got bytes.Buffer
+			body, err := l.Open(t.Context(), o, 0, -1)
+			if err == nil {
+				defer body.Close()
+				_, err = body.WriteTo(lockstep{&got})
+			}
+			if err != nil || !bytes.Equal(got.Bytes(), want) {
+				t.Errorf("a client has got %d bytes: %v", got.Len(), err)
+			}
+		})
+	}
+	clients.Wait()
+}
+
+func TestStormReadsEachDiskOnce(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {
 		f := newOwnFolder(t)
-		var clients sync.WaitGroup
-		for range 8 {
-			clients.Go(func() {
-				var got bytes.Buffer
-				body, err := f.level.Open(t.Context(), f.object, 0, -1)
-				if err == nil {
-					defer body.Close()
-					_, err = body.WriteTo(lockstep{&got})
-				}
-				if err != nil || !bytes.Equal(got.Bytes(), f.data) {
-					t.Errorf("a client has got %d bytes: %v", got.Len(), err)
-				}
-			})
-		}
-		clients.Wait()
+		runStorm(t, f.level, f.object, f.data)
 		if fetched, passed := f.chunksRead(); fetched+passed > folderChunks {
-			t.Errorf("%d chunks were fetched, and %d have passed the memory", fetched, passed)
+			t.Errorf("own folder: %d chunks were fetched, and %d have passed the memory", fetched, passed)
+		}
+
+		d := newFakeDisk()
+		s := openStore(t, testConfig(folderBuffers), d)
+		l, o := s.NewLevel("home", &origin{data: f.data}), testObject(f.data)
+		expectRange(t, l, o, 0, -1, f.data)
+		testkit.WaitUntil(t, "all chunks are on disk", nothingDirty(s))
+		runStorm(t, l, o, f.data)
+		if d.reads > folderChunks+1 {
+			t.Errorf("disk tier: %d reads of %d chunks", d.reads, folderChunks)
 		}
 	})
 }

@@ -236,7 +236,7 @@ func (r *reader) enterChunk() error {
 	r.current.index = index
 	r.reportRead(index)
 	r.beginUse()
-	r.noteFolderRead(index)
+	r.noteFollower(index)
 	r.current.fetch = r.window.takeFetch(index)
 	switch {
 	case r.current.fetch == nil:

@@ -3,6 +3,8 @@ package cachestore
 import (
 	"hash/maphash"
 	"sync/atomic"
+
+	"glimpse/cachestore/chunk"
 )
 
 const recentSlots = 1 << 14
@@ -39,4 +41,29 @@ func (s *Store) recordRead(id chunkID) (wasRecent bool) {
 	slot, tag := s.slotOfRead(id)
 	slot.Store(tag<<32 | uint64(s.recent.clock.Load()))
 	return wasRecent
+}
+
+// sharedMark stands for an object among the recent reads, while its readers follow each other closely.
+func sharedMark(key chunk.Key) chunkID { return chunkID{key, -1} }
+
+// wantsWhole reports whether the reader still needs all bytes of a chunk.
+func (r *reader) wantsWhole(index int) bool {
+	g := r.store.geometry
+	off := g.ChunkOffset(index)
+	return r.pos <= off && off < r.end && off+g.ChunkLen(index, r.object.Size) <= r.end
+}
+
+// noteFollower lets a reader that follows another one bring both to the memory, where they share one read.
+func (r *reader) noteFollower(index int) {
+	if !r.wantsWhole(index) {
+		return
+	}
+	s, id := r.store, r.store.currentID(r.object, index)
+	//mutate:false TestStormReadsEachDiskOnce
+	if s.isRecent(id) {
+		s.recordRead(sharedMark(id.key))
+	}
+	if r.object.InOwnFolder { // beginCopy records the reads of the disk tier
+		s.recordRead(id)
+	}
 }
