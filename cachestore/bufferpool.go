@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/registry/pause"
 )
 
 // class is the purpose of a buffer request. A fetch of the client level may wait for one
@@ -107,7 +108,7 @@ func (p *bufferPool) acquire(ctx context.Context, q bufferRequest) ([]*buffer, e
 	p.waiterCount.Add(1)
 	p.admitLocked()
 	p.mu.Unlock()
-	if err := wait(ctx, w.ready); err != nil {
+	if err := pause.Until(ctx, w.ready); err != nil {
 		p.cancelWait(w)
 		return nil, err
 	}

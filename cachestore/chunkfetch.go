@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/registry/pause"
 )
 
 // chunkFetch is the fetch of one chunk. Readers send the bytes that have arrived while
@@ -148,23 +149,13 @@ func (f *chunkFetch) waitForChangeLocked(ctx context.Context) error {
 	changed := f.changed
 	f.batch.mu.Unlock()
 	defer f.batch.mu.Lock()
-	return wait(ctx, changed)
+	return pause.Until(ctx, changed)
 }
 
 func (f *chunkFetch) notifyLocked() {
 	if f.changed != nil {
 		close(f.changed)
 		f.changed = nil
-	}
-}
-
-// wait waits until done is closed or ctx ends.
-func wait(ctx context.Context, done <-chan struct{}) error {
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }
 

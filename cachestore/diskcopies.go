@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/registry/pause"
 )
 
 // copyPieceBytes is the size of one read from disk. Smaller reads need more CPU time. The data
@@ -48,7 +49,7 @@ func (s *Store) beginCopy(ctx context.Context, id chunkID) (e *entry, end func()
 		return nil, nil
 	}
 	running := s.diskCopies.begin(id)
-	if running != nil && wait(ctx, running) != nil {
+	if running != nil && pause.Until(ctx, running) != nil {
 		return nil, nil
 	}
 	e = s.memory.pin(id) // also without a running copy: one may have ended since the caller looked

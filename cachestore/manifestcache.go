@@ -9,6 +9,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/lossy"
+	"glimpse/registry/pause"
 )
 
 const (
@@ -106,7 +107,7 @@ func (s *Store) loadSegment(ctx context.Context, id segmentID, count int, again 
 	if !running && !s.startTask(func(ctx context.Context) { c.finish(id, r, c.request(ctx, id, count)) }) {
 		c.finish(id, r, manifestSegment{err: errClosed})
 	}
-	if err := wait(ctx, r.done); err != nil {
+	if err := pause.Until(ctx, r.done); err != nil {
 		return nil, err
 	}
 	return r.result.digests, r.result.err

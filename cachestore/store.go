@@ -15,6 +15,7 @@ import (
 	"glimpse/cachestore/disk"
 	"glimpse/cachestore/evict"
 	"glimpse/registry/meter"
+	"glimpse/registry/pause"
 )
 
 // Store is the chunk cache of one node: a memory tier, a disk tier, and the known digests
@@ -195,7 +196,7 @@ func (s *Store) Close(ctx context.Context) error {
 	if s.disk != nil {
 		errs = append(errs, s.disk.close(ctx))
 	}
-	if err := wait(ctx, s.drained); err != nil {
+	if err := pause.Until(ctx, s.drained); err != nil {
 		return errors.Join(append(errs, fmt.Errorf("cachestore: some responses are still open: %w", err))...)
 	}
 	if s.disk != nil && !s.disk.releaseAbandoned() {

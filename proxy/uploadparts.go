@@ -11,6 +11,7 @@ import (
 	"glimpse/proxy/clientconn"
 	"glimpse/proxy/operations"
 	"glimpse/registry/image"
+	"glimpse/registry/pause"
 )
 
 // In a distant network, the rate of one connection is limited. So a client can send an image in parts over several
@@ -88,9 +89,7 @@ func (u *partedUploads) await(ctx context.Context, id string) (*partsBody, error
 		if b != nil {
 			return b, nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if pause.Until(ctx, changed) != nil {
 			return nil, errNoPartedUpload
 		}
 	}
@@ -205,10 +204,8 @@ func (b *partsBody) beginPart(ctx context.Context, n int64, s *clientconn.Reader
 		if err != nil || arrived || buf != nil {
 			return buf, err
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		if err := pause.Until(ctx, changed); err != nil {
+			return nil, err
 		}
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"math"
 	"time"
+
+	"glimpse/registry/pause"
 )
 
 // The default marks. In a disk tier of 1 TiB, they keep 0.5 to 1 GiB free: the writes of about a second.
@@ -90,8 +92,5 @@ func (t *Tier) requestPruneLocked() {
 	if t.usage.bytes+t.usage.reserved <= t.usage.shareLocked(t.usage.limits.HighMark) {
 		return
 	}
-	select {
-	case t.pruneRequests <- struct{}{}:
-	default: // there is a request already
-	}
+	pause.Wake(t.pruneRequests)
 }

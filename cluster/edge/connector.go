@@ -15,6 +15,7 @@ import (
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
+	"glimpse/registry/pause"
 )
 
 const (
@@ -128,8 +129,5 @@ func (c *Connector) Run(ctx context.Context) {
 }
 
 func (c *Connector) wake() {
-	select {
-	case c.wakeUp <- struct{}{}:
-	default:
-	}
+	pause.Wake(c.wakeUp)
 }

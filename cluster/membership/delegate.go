@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"glimpse/cluster/placement"
+	"glimpse/registry/pause"
 )
 
 // delegate implements the callbacks of memberlist. memberlist calls them under its own lock,
@@ -58,13 +59,13 @@ func (d *delegate) NotifyLeave(n *memberlist.Node) {
 			}
 		}
 		d.lostAddresses[member.gossip] = FailedNode{member.node, time.Now()}
-		signal(d.lost)
+		pause.Wake(d.lost)
 	} else { // its earlier starts may have failed
 		maps.DeleteFunc(d.lostAddresses, func(_ string, n FailedNode) bool { return n.ID == member.node.ID })
 	}
 	d.mu.Unlock()
 	d.coordinates.remove(n.Name)
-	signal(d.changed)
+	pause.Wake(d.changed)
 	if failed {
 		d.log.InfoContext(context.Background(), "node failed", "node", n.Name, "name", member.node.Name)
 	} else {
@@ -92,7 +93,7 @@ func (m *Members) updateMember(n *memberlist.Node) {
 	delete(m.lostAddresses, member.gossip)
 	later := member.valid && node.ID == m.self.ID && node.Epoch > m.self.Epoch
 	m.mu.Unlock()
-	signal(m.changed)
+	pause.Wake(m.changed)
 
 	switch ctx := context.Background(); {
 	case later:
@@ -112,13 +113,5 @@ func (m *Members) reportDuplicateID(name, address string) {
 		m.log.ErrorContext(context.Background(), "two nodes run with one id, and the later start counts: "+
 			"stop the one with the copied data_dir, and restart the other one; glimpse doctor has the remedy for the copy",
 			"node", name, "this", m.instanceName, "other", address)
-	}
-}
-
-// signal wakes the receiver of c. Several signals may cause one wake-up.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

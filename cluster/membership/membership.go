@@ -17,6 +17,7 @@ import (
 
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
+	"glimpse/registry/pause"
 )
 
 // Profiles select how fast the cluster detects a failed node.
@@ -272,7 +273,7 @@ func (m *Members) SetRemoteMembers(nodes []placement.Node) {
 	m.mu.Lock()
 	m.remote = nodes
 	m.mu.Unlock()
-	signal(m.changed)
+	pause.Wake(m.changed)
 }
 
 // Watch calls fn after each change of the placement, one call at a time. One call may cover

@@ -98,10 +98,7 @@ func (r *Router) queueReport(c readChunk, v chunk.Visit) {
 		v.Reads = earlier.Reads.Plus(more)
 		u.reads[c] = v
 	}
-	select {
-	case u.due <- struct{}{}:
-	default: // a report is due already
-	}
+	pause.Wake(u.due)
 }
 
 // SendReports sends the reads of clients to ReceiveReport of the owners, until ctx ends.

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"glimpse/registry/pause"
+
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
@@ -56,10 +58,7 @@ type announcement struct {
 func (a *announcement) isOnItsWay() bool { return !a.arrived && !a.missed && !a.link }
 
 func (t *target) markChanged() {
-	select {
-	case t.changed <- struct{}{}:
-	default:
-	}
+	pause.Wake(t.changed)
 }
 
 // lock takes t.mu, and notes the clients that should have arrived by now.

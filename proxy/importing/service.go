@@ -208,10 +208,7 @@ func (s *Service) pollInterval() time.Duration {
 }
 
 func (s *Service) wake() {
-	select {
-	case s.woken <- struct{}{}:
-	default:
-	}
+	pause.Wake(s.woken)
 }
 
 // continueImport claims the next jobs of an import after one step has ended. So the import continues at once, even if this node

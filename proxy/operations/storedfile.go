@@ -12,6 +12,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/rawdisk"
+	"glimpse/registry/pause"
 )
 
 const (
@@ -164,10 +165,8 @@ func (r *storedRange) WriteTo(w io.Writer) (sent int64, err error) {
 }
 
 func (c *loadedChunk) writeRange(ctx context.Context, w io.Writer, skip, n int64) (int64, error) {
-	select {
-	case <-c.ready:
-	case <-ctx.Done():
-		return 0, context.Cause(ctx)
+	if err := pause.Until(ctx, c.ready); err != nil {
+		return 0, err
 	}
 	if c.err != nil {
 		return 0, c.err

@@ -239,10 +239,7 @@ func (t *transfer) start(ctx context.Context, off, n int64) bool {
 			took = time.Since(began)
 		}
 		t.width.end(request, took)
-		select {
-		case t.ended <- struct{}{}:
-		default:
-		}
+		pause.Wake(t.ended)
 	}()
 	return true
 }

@@ -7,6 +7,7 @@ import (
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/lossy"
+	"glimpse/registry/pause"
 
 	"golang.org/x/sync/semaphore"
 )
@@ -97,10 +98,8 @@ func (c *Cache) loadAll(ctx context.Context, keys []entryKey, fill func(missing 
 		if other == nil {
 			return values, nil
 		}
-		select {
-		case <-other:
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
+		if err := pause.Until(ctx, other); err != nil {
+			return nil, err
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/registry/pause"
 )
 
 // damageLogInterval is the minimum time between two log lines about the damage of the same copy. Guests repeat failed reads.
@@ -124,10 +125,8 @@ func (c *copyReader) wait() (available int64, err error) {
 		case c.pos < available:
 			return available, nil
 		}
-		select {
-		case <-changed:
-		case <-c.ctx.Done():
-			return 0, context.Cause(c.ctx)
+		if err := pause.Until(c.ctx, changed); err != nil {
+			return 0, err
 		}
 	}
 }

@@ -47,6 +47,16 @@ func For(ctx context.Context, d time.Duration) error {
 	}
 }
 
+// Until returns nil when done is closed or delivers a value, or the cause of the end of ctx if that comes first.
+func Until(ctx context.Context, done <-chan struct{}) error {
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
 // Wake lets the receiver of c continue. c has a buffer of one element, so several calls can cause one wake-up, but none
 // is lost.
 func Wake(c chan<- struct{}) {

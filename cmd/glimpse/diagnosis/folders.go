@@ -65,9 +65,7 @@ func (o *observer) get(ctx context.Context, age time.Duration) map[string]Folder
 			return last
 		}
 		pause.Wake(o.wake)
-		select {
-		case <-done:
-		case <-ctx.Done():
+		if pause.Until(ctx, done) != nil {
 			return nil
 		}
 	}

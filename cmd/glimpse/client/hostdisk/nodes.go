@@ -14,6 +14,7 @@ import (
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/proxy/rawdisk/holes"
+	"glimpse/registry/pause"
 )
 
 // BlockSize is the number of bytes that are transferred and stored together. The last block of a
@@ -232,12 +233,7 @@ func (n *Nodes) awaitFirstList(ctx context.Context) error {
 	n.mu.Lock()
 	first := n.firstList
 	n.mu.Unlock()
-	select {
-	case <-first.Done():
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return pause.Until(ctx, first.Done())
 }
 
 // logObstacle logs only the beginning and the end of an obstacle, because the search is repeated for months.

@@ -253,11 +253,7 @@ func (s *Store) find(ctx context.Context, name string, timeout time.Duration) (*
 			return d, nil
 		}
 		if deleted != nil {
-			select {
-			case <-deleted:
-			case <-ctx.Done():
-				return nil, context.Cause(ctx)
-			}
+			_ = pause.Until(ctx, deleted) // the next line handles the end of ctx
 		}
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)

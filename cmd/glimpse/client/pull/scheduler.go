@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"glimpse/registry/pause"
 )
 
 // scheduler distributes the missing chunks to the workers. Chunks that are done are never requested again.
@@ -264,10 +266,8 @@ func (s *scheduler) awaitChunk(ctx context.Context, i int) error {
 		if done {
 			return nil
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := pause.Until(ctx, changed); err != nil {
+			return err
 		}
 	}
 }
