@@ -290,12 +290,10 @@ func (b *forwardedBody) end() error {
 	if b == nil {
 		return nil
 	}
-	t := time.NewTimer(bodyEndTimeout)
-	defer t.Stop()
 	select {
 	case <-b.closed:
 		return b.err
-	case <-t.C:
+	case <-time.After(bodyEndTimeout):
 	}
 	b.reader.Interrupt()
 	<-b.closed

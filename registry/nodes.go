@@ -159,10 +159,8 @@ func (h *Heartbeat) setConfirmed(last time.Time) {
 
 // wait waits for the next heartbeat. It returns false when ctx has ended.
 func (h *Heartbeat) wait(ctx context.Context) bool {
-	t := time.NewTimer(heartbeatInterval - rand.N(heartbeatInterval/4))
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(heartbeatInterval - rand.N(heartbeatInterval/4)):
 	case <-h.trigger:
 	case <-ctx.Done():
 		return false

@@ -116,14 +116,11 @@ func (c *Connector) Run(ctx context.Context) {
 		} else {
 			c.exchangeWithRandomNode(ctx)
 		}
-		t := time.NewTimer(interval*3/4 + rand.N(interval/2))
 		select {
 		case <-ctx.Done():
-			t.Stop()
 			return
 		case <-c.wakeUp:
-			t.Stop()
-		case <-t.C:
+		case <-time.After(interval*3/4 + rand.N(interval/2)):
 		}
 	}
 }

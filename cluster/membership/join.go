@@ -81,15 +81,12 @@ func (m *Members) joinMissingNodes(ctx context.Context) {
 		if found := j.joinOnce(ctx); found {
 			wait.Reset()
 		}
-		timer := time.NewTimer(wait.NextBackOff())
 		select {
 		case <-ctx.Done():
-			timer.Stop()
 			return
 		case <-m.lost:
 			wait.Reset()
-			timer.Stop()
-		case <-timer.C:
+		case <-time.After(wait.NextBackOff()):
 		}
 	}
 }

@@ -219,8 +219,7 @@ func (m *Members) watchKeys(ctx context.Context) {
 	}
 	var last os.FileInfo
 	failed := ""
-	tick := time.NewTicker(cmp.Or(m.config.keyPollInterval, defaultKeyPollInterval))
-	defer tick.Stop()
+	tick := time.Tick(cmp.Or(m.config.keyPollInterval, defaultKeyPollInterval))
 	for {
 		now, err := os.Stat(m.keyring.file)
 		if err == nil && (last == nil || !now.ModTime().Equal(last.ModTime()) || now.Size() != last.Size()) {
@@ -240,7 +239,7 @@ func (m *Members) watchKeys(ctx context.Context) {
 			m.log.WarnContext(ctx, "gossip keys not changed: the keyring file is invalid", "error", err)
 		}
 		select {
-		case <-tick.C:
+		case <-tick:
 		case <-ctx.Done():
 			return
 		}

@@ -104,8 +104,7 @@ func (r *Roster) others() []placement.Node {
 
 // Run keeps the file and the other nodes up to date until ctx ends.
 func (r *Roster) Run(ctx context.Context) {
-	tick := time.NewTicker(exchangeInterval)
-	defer tick.Stop()
+	tick := time.Tick(exchangeInterval)
 	// A node that starts does not wait for the first tick: it tries at each change until another node has answered.
 	for due, informed := true, false; pause.For(ctx, minInterval) == nil; {
 		r.findSharedNames(ctx)
@@ -117,7 +116,7 @@ func (r *Roster) Run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case <-r.changed:
-		case <-tick.C:
+		case <-tick:
 			due = true
 			r.merge(nil) // applies ForgetAfter
 		}

@@ -70,12 +70,8 @@ var ErrDisconnected error = image.Errorf(image.Timeout, "The client disconnected
 // CancelOnDisconnect calls cancel when the client disconnects. To end the checks, stop the timer and end ctx.
 func CancelOnDisconnect(ctx context.Context, conn net.Conn, cancel context.CancelCauseFunc) *time.Timer {
 	return time.AfterFunc(disconnectCheckInterval, func() {
-		tick := time.NewTicker(disconnectCheckInterval)
-		defer tick.Stop()
 		for !hasDisconnected(conn, true) {
-			select {
-			case <-tick.C:
-			case <-ctx.Done():
+			if pause.For(ctx, disconnectCheckInterval) != nil {
 				return
 			}
 		}

@@ -50,15 +50,14 @@ func (s *Service) save() error {
 
 // Run saves each change at once, and logs each new problem, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	tick := time.NewTicker(travelTime) // a client that stays away causes no event
-	defer tick.Stop()
+	tick := time.Tick(travelTime) // a client that stays away causes no event
 	var logged []advice.Advice
 	var unsaved error
 	for running := true; running; {
 		select {
 		case <-s.target.changed:
 			s.target.markChanged()
-		case <-tick.C:
+		case <-tick:
 		case <-ctx.Done():
 			running = false
 		}

@@ -170,15 +170,14 @@ func (k *KeystoneAuth) checkLogin(ctx context.Context, repeat bool) error {
 // A node that is not ready gets no requests, and would otherwise never notice that the problem is solved.
 // WatchLogin also checks after the time idle without a validation, so that the node notices an outage before its clients do.
 func (k *KeystoneAuth) WatchLogin(ctx context.Context, idle time.Duration) {
-	t := time.NewTicker(loginCheckInterval)
-	defer t.Stop()
+	tick := time.Tick(loginCheckInterval)
 	for isDue := true; ctx.Err() == nil; {
 		//mutate:replace TestIdleNodeNoticesSilentAndSlowKeystone || k.validator.isCheckDue(idle) =>
 		if isDue || k.validator.isCheckDue(idle) {
 			isDue = k.CheckLogin(ctx) != nil
 		}
 		select {
-		case <-t.C:
+		case <-tick:
 		case <-ctx.Done():
 		}
 		select {

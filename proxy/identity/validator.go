@@ -98,11 +98,9 @@ func (v *validator) validate(ctx context.Context, token, service string) (tokenI
 		return info, err
 	}
 	timeout := v.waitTimeout(key, time.Now())
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
 	select {
 	case <-pending.done:
-	case <-timer.C:
+	case <-time.After(timeout):
 		if timeout > 0 {
 			v.recordTimeout(pending, time.Now())
 		}

@@ -108,12 +108,8 @@ func (cl *clusterNode) waitForPeers(ctx context.Context) {
 	if others, err := cl.listGossipAddresses(ctx, cl.members.Self().ID); err == nil && len(others) == 0 && !cl.hasSeeds {
 		return
 	}
-	t := time.NewTicker(50 * time.Millisecond)
-	defer t.Stop()
 	for cl.members.NodeCount() < 2 {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
+		if pause.For(ctx, 50*time.Millisecond) != nil {
 			return
 		}
 	}

@@ -45,15 +45,14 @@ type reloader struct {
 // run reloads the configuration on request, and replaces changed certificates.
 func (r *reloader) run(ctx context.Context) {
 	r.config, r.problems = r.node.config, map[string]string{}
-	t := time.NewTicker(certificateInterval)
-	defer t.Stop()
+	tick := time.Tick(certificateInterval)
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-r.Requests:
 			r.reload(ctx)
-		case <-t.C:
+		case <-tick:
 			r.renewCertificates()
 		}
 	}

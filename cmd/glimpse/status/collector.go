@@ -149,16 +149,10 @@ func (c *Collector) Report(ctx context.Context) Report {
 // NodeReports returns the reports of the members that answer, by their ids. It asks again if the last request to a node is
 // older than age.
 func (c *Collector) NodeReports(ctx context.Context, members []Member, age time.Duration) map[string]NodeReport {
-	timeout := time.NewTimer(maxWait)
-	defer timeout.Stop()
+	ctx, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
 	for _, done := range c.refresh(members, age) {
-		select {
-		case <-done:
-			continue
-		case <-timeout.C:
-		case <-ctx.Done():
-		}
-		break
+		_ = pause.Until(ctx, done) // the result lacks the answers that are late
 	}
 	return c.reports()
 }

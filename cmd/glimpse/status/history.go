@@ -55,14 +55,13 @@ type recorder struct {
 
 // run adds a step every historyStep, until ctx ends.
 func (r *recorder) run(ctx context.Context, measure func() Traffic) {
-	t := time.NewTicker(historyStep)
-	defer t.Stop()
+	tick := time.Tick(historyStep)
 	r.start(measure())
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.C:
+		case <-tick:
 			r.record(measure())
 		}
 	}

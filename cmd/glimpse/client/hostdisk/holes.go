@@ -96,11 +96,9 @@ func (d *Disk) FindExtent(ctx context.Context, off int64) (end int64, isHole boo
 // awaitHoles waits for the answer of the nodes, but no longer than holesTimeout after the question.
 func (d *Disk) awaitHoles(ctx context.Context) {
 	q := d.askForHoles()
-	timer := time.NewTimer(time.Until(q.at.Add(holesTimeout)))
-	defer timer.Stop()
 	select {
 	case <-q.ended:
-	case <-timer.C:
+	case <-time.After(time.Until(q.at.Add(holesTimeout))):
 	case <-ctx.Done():
 	}
 }

@@ -231,10 +231,8 @@ func (d *Disk) yieldToReads() {
 
 // recordBoot waits for the end of the boot, and reports the order of its reads.
 func (d *Disk) recordBoot(ended chan struct{}) {
-	timer := time.NewTimer(bootTime)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(bootTime):
 	case <-ended:
 	case <-d.ctx.Done():
 		select {

@@ -11,6 +11,7 @@ import (
 
 	"glimpse/cachestore/blake3"
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/pause"
 
 	"golang.org/x/sync/errgroup"
 )
@@ -289,22 +290,15 @@ func areSlow(connections int, n int64, took time.Duration) bool {
 
 // awaitSlowConnections waits until the connections are slow. It returns false if ctx ends before.
 func (d *chunkDownload) awaitSlowConnections(ctx context.Context, connections int) bool {
-	tick := time.NewTicker(firstMeasurement)
-	defer tick.Stop()
 	last, fetched := time.Now(), d.fetched.Load()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return false
-		}
+	for wait := firstMeasurement; pause.For(ctx, wait) == nil; wait = measureInterval {
 		now, n := time.Now(), d.fetched.Load()
 		if areSlow(connections, n-fetched, now.Sub(last)) {
 			return true
 		}
 		last, fetched = now, n
-		tick.Reset(measureInterval)
 	}
+	return false
 }
 
 // hashFile compares the hash of the file with the image's record. It reads each chunk when the chunk is done.

@@ -173,14 +173,12 @@ func (u *partsUpload) sendParts(ctx context.Context) error {
 
 // awaitEnd waits until the first request returns the reason why the node accepts no more parts.
 func (u *partsUpload) awaitEnd(ctx context.Context) error {
-	end := time.NewTimer(endTimeout)
-	defer end.Stop()
 	select {
 	case <-u.ended:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	case <-end.C:
+	case <-time.After(endTimeout):
 		return errPartsSpread
 	}
 }

@@ -134,14 +134,13 @@ func (p *Rules) use(e *policy.Engine, texts []policyText) {
 
 // Watch applies changes of the policy files until ctx ends.
 func (p *Rules) Watch(ctx context.Context) {
-	tick := time.NewTicker(policyCheckInterval)
-	defer tick.Stop()
+	tick := time.Tick(policyCheckInterval)
 	var last policyState
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-tick:
 			last = p.check(last)
 		}
 	}
