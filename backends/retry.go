@@ -219,8 +219,7 @@ func NewBusyError(after time.Duration, err error) error { return &busyError{afte
 
 // RetryDelay returns the requested delay of the first busy error in the chain of err, or 0.
 func RetryDelay(err error) time.Duration {
-	var b *busyError
-	if errors.As(err, &b) {
+	if b, ok := errors.AsType[*busyError](err); ok {
 		return b.after
 	}
 	return 0

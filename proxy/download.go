@@ -279,13 +279,8 @@ func parseContentRange(h string, size int64) (byteRange, error) {
 
 // parseDigits parses a number without a sign.
 func parseDigits(s string) (int64, bool) {
-	for _, c := range []byte(s) {
-		if c < '0' || c > '9' {
-			return 0, false
-		}
-	}
-	n, err := strconv.ParseInt(s, 10, 64)
-	return n, err == nil
+	n, err := strconv.ParseUint(s, 10, 63)
+	return int64(n), err == nil
 }
 
 // isNotModified reports whether If-None-Match has the current ETag. RFC 9110 requires the weak comparison here.

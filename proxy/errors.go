@@ -37,8 +37,7 @@ func (r *request) respondError(err error) {
 	kind := image.KindOf(err)
 	code := r.statusForUpload(statusCodes[kind], err)
 	msg := "The server has either erred or is incapable of performing the requested operation."
-	var e *image.Error
-	if errors.As(err, &e) && kind != image.Internal {
+	if e, ok := errors.AsType[*image.Error](err); ok && kind != image.Internal {
 		msg = e.Msg
 	}
 	r.cause = err

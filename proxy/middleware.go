@@ -121,12 +121,7 @@ func (r *request) recordRequest(size int64) {
 }
 
 // truncate limits the text that a response or a log entry repeats from a request.
-func truncate(s string) string {
-	if len(s) > 256 {
-		return s[:256]
-	}
-	return s
-}
+func truncate(s string) string { return s[:min(len(s), 256)] }
 
 // requestID returns the id that the client sent if it is valid, else a new one.
 func requestID(http *fasthttp.RequestCtx) string {

@@ -186,9 +186,7 @@ func (r *request) loadAnyImage(get recordReader) (image.Image, error) {
 }
 
 func imageNotFound(id string) error {
-	if len(id) > 64 {
-		id = id[:64]
-	}
+	id = id[:min(len(id), 64)]
 	return image.Errorf(image.NotFound, "No image found with ID %s", strings.ToValidUTF8(id, "?"))
 }
 

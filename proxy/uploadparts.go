@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"runtime/debug"
@@ -237,10 +238,7 @@ func (b *partsBody) receivePart(n int64, body *clientconn.Reader, buf []byte) er
 		return nil
 	}
 	b.free = append(b.free, buf)
-	if ended != nil {
-		return ended
-	}
-	return err
+	return cmp.Or(ended, err)
 }
 
 // Read implements io.Reader.

@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -242,11 +243,7 @@ func (l *RecordCache) reportSilentNode(ctx context.Context, n NodeRow, err error
 func (l *RecordCache) shouldLog(node string, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for id, at := range l.loggedAt {
-		if now.Sub(at) >= time.Minute {
-			delete(l.loggedAt, id)
-		}
-	}
+	maps.DeleteFunc(l.loggedAt, func(_ string, at time.Time) bool { return now.Sub(at) >= time.Minute })
 	if _, ok := l.loggedAt[node]; ok {
 		return false
 	}

@@ -32,8 +32,7 @@ const maxOutagePause = time.Second
 func OutlastOutage(ctx context.Context, fn func() error) error {
 	for wait := 10 * time.Millisecond; ; wait = min(2*wait, maxOutagePause) {
 		err := fn()
-		var outage *DatabaseOutage
-		if !errors.As(err, &outage) || pause.For(ctx, wait) != nil {
+		if _, ok := errors.AsType[*DatabaseOutage](err); !ok || pause.For(ctx, wait) != nil {
 			return err
 		}
 	}

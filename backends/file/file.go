@@ -183,13 +183,10 @@ func fileVersion(st fs.FileInfo) string {
 
 // translateError converts an error of the file system, without its path, which is part of a location.
 func translateError(err error) error {
-	var pe *fs.PathError
-	var le *os.LinkError
 	cause := err
-	switch {
-	case errors.As(err, &pe):
+	if pe, ok := errors.AsType[*fs.PathError](err); ok {
 		cause = pe.Err
-	case errors.As(err, &le):
+	} else if le, ok := errors.AsType[*os.LinkError](err); ok {
 		cause = le.Err
 	}
 	switch {

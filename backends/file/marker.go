@@ -74,9 +74,7 @@ func (s *Store) openRoot(ctx context.Context, o *folderState) error {
 		var names []string
 		if names, err = s.knownFiles(ctx, o.dir); err == nil && len(names) == 0 {
 			err = openWith(createRoot)
-		} else if err == nil {
-			err = fs.ErrNotExist
-		}
+		} else err = cmp.Or(err, fs.ErrNotExist)
 	}
 	if errors.Is(err, fs.ErrNotExist) && (known != "" || o.isFormer) && s.isVacant(ctx, o.dir) {
 		return newVacantError(known)
@@ -217,12 +215,10 @@ func writeMarker(root *os.Root, text string) (string, error) {
 
 // removePath returns an error without the path, because paths are part of locations.
 func removePath(err error) error {
-	var pe *fs.PathError
-	if errors.As(err, &pe) {
+	if pe, ok := errors.AsType[*fs.PathError](err); ok {
 		return pe.Err
 	}
-	var no syscall.Errno
-	if errors.As(err, &no) {
+	if no, ok := errors.AsType[syscall.Errno](err); ok {
 		return no
 	}
 	return err

@@ -44,8 +44,7 @@ func SlowDownError(driver string, code int, h http.Header) error {
 
 // RemoveURL returns the error inside of a url.Error, whose text contains the URL.
 func RemoveURL(err error) error {
-	var ue *url.Error
-	if errors.As(err, &ue) {
+	if ue, ok := errors.AsType[*url.Error](err); ok {
 		return ue.Err
 	}
 	return err
@@ -55,15 +54,13 @@ func RemoveURL(err error) error {
 // the server. It keeps errors of the connection, of the certificate and of a proxy.
 func SanitizeError(err error, protocol string) error {
 	err = RemoveURL(err) // url.Error is a net.Error too
-	var ce *tls.CertificateVerificationError
-	if errors.As(err, &ce) {
+	if ce, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return ce
 	}
 	if answer, ok := errors.AsType[ProxyError](err); ok {
 		return answer
 	}
-	var ne net.Error
-	if errors.As(err, &ne) {
+	if ne, ok := errors.AsType[net.Error](err); ok {
 		return ne
 	}
 	if errors.Is(err, io.EOF) { // callers must not take this error for the end of a body

@@ -1,6 +1,7 @@
 package rbd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -33,18 +34,10 @@ const (
 
 // Check adds the defaults and returns an error for invalid values.
 func (c Config) Check() (Config, error) {
-	if c.Pool == "" {
-		c.Pool = "images"
-	}
-	if c.ChunkSize == 0 {
-		c.ChunkSize = 8 << 20
-	}
-	if c.ConnectTimeout == 0 {
-		c.ConnectTimeout = 5 * time.Second
-	}
-	if c.OpTimeout == 0 {
-		c.OpTimeout = 30 * time.Second
-	}
+	c.Pool = cmp.Or(c.Pool, "images")
+	c.ChunkSize = cmp.Or(c.ChunkSize, 8<<20)
+	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, 5*time.Second)
+	c.OpTimeout = cmp.Or(c.OpTimeout, 30*time.Second)
 	if c.ChunkSize < 1<<minOrder || c.ChunkSize > 1<<maxOrder {
 		return Config{}, fmt.Errorf("chunk_size: %s is not between 4 KiB and 32 MiB", c.ChunkSize)
 	}

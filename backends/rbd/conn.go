@@ -3,6 +3,7 @@
 package rbd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -222,9 +223,7 @@ func (h *poolHandle) closeImage() error {
 
 // openImage opens an image at a snapshot, or its current state if snap is "".
 func (h *poolHandle) openImage(image, snap string, write bool) (err error) {
-	if snap == "" {
-		snap = ceph.NoSnapshot
-	}
+	snap = cmp.Or(snap, ceph.NoSnapshot)
 	if write {
 		h.image, err = ceph.OpenImage(h.pool, image, snap)
 	} else {
@@ -249,9 +248,7 @@ func (s *Store) openPoolOf(ctx context.Context, at backends.Locator) (*poolHandl
 		return nil, imageRef{}, err
 	}
 	defer c.release()
-	if p.pool == "" {
-		p.pool = s.cfg.Pool
-	}
+	p.pool = cmp.Or(p.pool, s.cfg.Pool)
 	h, err := s.openPool(c, c.conn, p.pool)
 	return h, p, err
 }

@@ -55,8 +55,7 @@ func translateError(ctx context.Context, err error) error {
 	if code := errorCode(err); code != "" { // the response has the status 200, but contains an error
 		return statusError(http.StatusInternalServerError, code, http.Header{})
 	}
-	var large *http.MaxBytesError
-	if errors.As(err, &large) {
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return errors.New("s3: the response is too long")
 	}
 	return fmt.Errorf("s3: %w: %w", backends.ErrUnavailable, httpread.SanitizeError(err, "the S3 protocol"))

@@ -85,8 +85,7 @@ func (s *Store) createBucket(ctx context.Context) error {
 	return s.retry(ctx, func() error {
 		_, err := callAPI(ctx, s, s.config.Timeout, func(ctx context.Context, in *s3.CreateBucketInput, o ...func(*s3.Options)) (*s3.CreateBucketOutput, error) {
 			out, err := s.client().CreateBucket(ctx, in, o...)
-			var ours *types.BucketAlreadyOwnedByYou
-			if errors.As(err, &ours) {
+			if _, ok := errors.AsType[*types.BucketAlreadyOwnedByYou](err); ok {
 				err = nil
 			}
 			return out, err

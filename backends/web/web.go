@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/netip"
 	"net/url"
@@ -161,9 +162,7 @@ func (s *Store) sendRequest(ctx context.Context, method string, at backends.Loca
 	if err != nil {
 		return nil, errors.New("http: the location is not an HTTP URL")
 	}
-	for k, v := range h {
-		r.Header[k] = v
-	}
+	maps.Copy(r.Header, h)
 	r.Header.Set("Accept-Encoding", "identity")
 	r.Header.Set("User-Agent", "glimpse")
 	client := s.client

@@ -3,8 +3,10 @@ package edge
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -89,10 +91,7 @@ func (c *Connector) InvalidLists() int64 { return c.invalidLists.Load() }
 func (c *Connector) Close() {
 	c.mu.Lock()
 	c.closed = true
-	open := make([]*yamux.Session, 0, len(c.inbound))
-	for _, s := range c.inbound {
-		open = append(open, s)
-	}
+	open := slices.Collect(maps.Values(c.inbound))
 	c.mu.Unlock()
 	c.cancelLinks()
 	for _, s := range open {

@@ -3,6 +3,7 @@ package edge
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -70,9 +71,7 @@ func (c *Connector) newEdgeList(nodes []edgeNode) (list memberList) {
 	now := time.Now()
 	if nodes == nil {
 		c.mu.Lock()
-		for _, n := range c.edgeNodes {
-			nodes = append(nodes, n)
-		}
+		nodes = slices.Collect(maps.Values(c.edgeNodes))
 		c.mu.Unlock()
 	}
 	for _, n := range nodes {
@@ -162,10 +161,7 @@ func (c *Connector) runTask(fn func()) {
 // publishRemoteMembers passes the nodes that don't take part in this gossip to Members.
 func (c *Connector) publishRemoteMembers() {
 	c.mu.Lock()
-	var lists [][]placement.Node
-	for _, l := range c.remoteNodes {
-		lists = append(lists, l)
-	}
+	lists := slices.Collect(maps.Values(c.remoteNodes))
 	edge := make([]placement.Node, 0, len(c.edgeNodes))
 	for _, n := range c.edgeNodes {
 		edge = append(edge, n.node)

@@ -72,15 +72,11 @@ func (c *Connector) openLinks(ctx context.Context) {
 // that the links are spread over the nodes.
 func (c *Connector) linkCandidates(ctx context.Context) []placement.Node {
 	self := c.config.Members.Self()
-	usable := func(n placement.Node) bool {
-		return n.ID != self.ID && n.Zone != self.Zone && !n.Edge && n.Role == placement.Member && n.State != placement.Draining && n.Peer != ""
+	isUnusable := func(n placement.Node) bool {
+		return n.ID == self.ID || n.Zone == self.Zone || n.Edge || n.Role != placement.Member ||
+			n.State == placement.Draining || n.Peer == ""
 	}
-	var all []placement.Node
-	for _, n := range c.config.Members.Placement().Nodes() {
-		if usable(n) {
-			all = append(all, n)
-		}
-	}
+	all := slices.DeleteFunc(slices.Clone(c.config.Members.Placement().Nodes()), isUnusable)
 	// The placement may be older than an interruption, so the database helps if there is no
 	// link.
 	if !c.hasLink() {
@@ -91,7 +87,7 @@ func (c *Connector) linkCandidates(ctx context.Context) []placement.Node {
 			c.config.Log.WarnContext(ctx, "this edge node finds no node for a link: it can't read the nodes from the database", "error", err)
 		}
 		//mutate:delete TestLinksLeadOnlyToMembersOfCentre
-		rows = slices.DeleteFunc(rows, func(n placement.Node) bool { return !usable(n) })
+		rows = slices.DeleteFunc(rows, isUnusable)
 		if len(rows) > 0 {
 			all = rows
 		}

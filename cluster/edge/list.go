@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -138,9 +139,5 @@ func mergeNodes(lists ...[]placement.Node) []placement.Node {
 			}
 		}
 	}
-	all := make([]placement.Node, 0, len(best))
-	for _, n := range best {
-		all = append(all, n)
-	}
-	return all
+	return slices.AppendSeq(make([]placement.Node, 0, len(best)), maps.Values(best))
 }

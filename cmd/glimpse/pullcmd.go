@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"regexp"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -37,13 +38,8 @@ type quietFlag struct {
 // interruptSignals returns the signals that interrupt a command, except those that are ignored, for example by nohup. With
 // SIGHUP, a command also cleans up when its terminal is closed.
 func interruptSignals() []os.Signal {
-	list := []os.Signal{syscall.SIGTERM}
-	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
-		if !signal.Ignored(s) {
-			list = append(list, s)
-		}
-	}
-	return list
+	others := slices.DeleteFunc([]os.Signal{syscall.SIGINT, syscall.SIGHUP}, signal.Ignored)
+	return append([]os.Signal{syscall.SIGTERM}, others...)
 }
 
 func (f apiFlags) withSession(parent context.Context, fn func(context.Context, *imageapi.Session) error) error {

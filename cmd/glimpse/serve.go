@@ -101,13 +101,7 @@ func runNode(ctx context.Context, out io.Writer, sig nodeSignals, o node.Options
 
 // environ returns the environment without the variables that select the configuration file.
 func environ() []string {
-	var env []string
-	for _, kv := range os.Environ() {
-		if !strings.HasPrefix(kv, "GLIMPSE_CONFIG=") {
-			env = append(env, kv)
-		}
-	}
-	return env
+	return slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "GLIMPSE_CONFIG=") })
 }
 
 func newLog(c config.Log, level slog.Leveler, w io.Writer) *slog.Logger {

@@ -2,6 +2,7 @@ package caching
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -56,11 +57,7 @@ func (s *Service) remove(r registry.CacheRemovals) {
 	for name := range removed {
 		s.recent[name] = until
 	}
-	for name, end := range s.recent {
-		if time.Now().After(end) {
-			delete(s.recent, name)
-		}
-	}
+	maps.DeleteFunc(s.recent, func(_ string, end time.Time) bool { return time.Now().After(end) })
 	s.mu.Unlock()
 	for _, o := range objects {
 		if isRemoved(o) {

@@ -1,6 +1,7 @@
 package clientconn
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net"
@@ -141,9 +142,7 @@ func (w *Writer) tryWrite(atMost time.Duration, write func() (int64, error)) (n 
 	if passed = errors.Is(err, os.ErrDeadlineExceeded); passed && w.tcp != nil && !w.interrupted.Load() {
 		err = nil
 	}
-	if err == nil {
-		err = slow
-	}
+	err = cmp.Or(err, slow)
 	w.clientFailed = w.clientFailed || isClientError(err)
 	return n, passed, err
 }

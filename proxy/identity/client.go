@@ -112,8 +112,7 @@ func (k *client) reauthenticate(ctx context.Context) error {
 		return err // SetCredentials was called in the meantime, so the next login needs no delay
 	}
 	k.loginErr, k.failedAt, k.loginDelay = err, time.Now(), loginRetryDelay
-	var r *rejection
-	if errors.As(err, &r) {
+	if _, ok := errors.AsType[*rejection](err); ok {
 		k.loginDelay = min(max(2*delay, loginRetryDelay), maxLoginRetryDelay)
 	}
 	if err == nil {
@@ -160,8 +159,7 @@ func (k *client) login(ctx context.Context, c KeystoneConfig) error {
 	r := tokens.Create(ctx, plain, &opts)
 	if r.Err != nil {
 		err := RedactError(r.Err)
-		var s statusError
-		if errors.As(err, &s) && isRejection(int(s)) {
+		if s, ok := errors.AsType[statusError](err); ok && isRejection(int(s)) {
 			err = newLoginRejection(int(s), c)
 		}
 		return fmt.Errorf("%w: %w", errLoginFailed, err)

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -176,10 +177,5 @@ func isPermitted(rules []compiledRule, method, path string) bool {
 	if rules == nil {
 		return true
 	}
-	for _, r := range rules {
-		if r.method == method && r.path.MatchString(path) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(rules, func(r compiledRule) bool { return r.method == method && r.path.MatchString(path) })
 }

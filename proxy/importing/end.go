@@ -17,8 +17,7 @@ func (s *Service) succeed(j *job) {
 
 // taskExpiry returns the time until which the API shows a task that ends now.
 func (s *Service) taskExpiry() *time.Time {
-	at := time.Now().UTC().Add(s.cfg.TaskTTL).Truncate(time.Second)
-	return &at
+	return new(time.Now().UTC().Add(s.cfg.TaskTTL).Truncate(time.Second))
 }
 
 // end stores the result and releases the image in one transaction. Without an answer, another node claims the task.

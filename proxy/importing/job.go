@@ -204,8 +204,7 @@ func (s *Service) giveUp(ctx context.Context, j *job) {
 // userMessage returns the message of a task for an error. Its causes may contain internal details.
 func userMessage(err error) string {
 	text := "The import has failed because of an internal error. Import the image again, or ask the operator."
-	var known *image.Error
-	if errors.As(err, &known) && known.Kind != image.Internal {
+	if known, ok := errors.AsType[*image.Error](err); ok && known.Kind != image.Internal {
 		text = known.Msg
 	}
 	if errors.Is(err, backends.ErrNotWritable) {

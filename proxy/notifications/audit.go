@@ -1,6 +1,7 @@
 package notifications
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -144,9 +145,4 @@ func cleanPart(part string) string { return strings.TrimSuffix(part, ".json") }
 
 func formatCADF(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000000-0700") }
 
-func orUnknown(s string) string {
-	if s == "" {
-		return unknown
-	}
-	return s
-}
+func orUnknown(s string) string { return cmp.Or(s, unknown) }

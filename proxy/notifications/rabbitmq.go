@@ -269,8 +269,7 @@ func (r *RabbitMQ) bindQueue(key string) error {
 // declare calls fn until the object exists. Without it, the broker closes the channel, and declare opens a new one.
 func (r *RabbitMQ) declare(fn func(passive bool) error) error {
 	err := fn(true)
-	var missing *amqp.Error
-	if !errors.As(err, &missing) || missing.Code != amqp.NotFound {
+	if missing, ok := errors.AsType[*amqp.Error](err); !ok || missing.Code != amqp.NotFound {
 		return err
 	}
 	if err := r.openChannel(); err != nil {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -155,9 +156,7 @@ func imagePayload(m image.Image) object {
 // withImportProperties returns a copy of the payload with the stores of a running import.
 func withImportProperties(payload object, m image.Image) object {
 	more := object{}
-	for name, value := range payload {
-		more[name] = value
-	}
+	maps.Copy(more, payload)
 	for _, name := range []string{"os_glance_importing_to_stores", "os_glance_failed_import"} {
 		stores := []string{}
 		if list := m.Properties[name]; list != "" {

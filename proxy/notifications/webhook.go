@@ -76,8 +76,7 @@ func (w *Webhook) post(ctx context.Context, e registry.Event) (code int, err err
 	}
 	resp, err := w.HTTP.Do(r)
 	if err != nil {
-		var outer *url.Error
-		if errors.As(err, &outer) { // it contains the URL, which may hold a password
+		if outer, ok := errors.AsType[*url.Error](err); ok { // it contains the URL, which may hold a password
 			err = outer.Err
 		}
 		return 0, err

@@ -199,8 +199,7 @@ func bodyError(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		err = cause
 	}
-	var known *image.Error
-	if errors.As(err, &known) {
+	if _, ok := errors.AsType[*image.Error](err); ok {
 		return err
 	}
 	return image.Wrap(image.Invalid, err, "The body could not be read to its end.")

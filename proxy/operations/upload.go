@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -115,9 +116,7 @@ func (s *Service) runAttempt(ctx context.Context, u Upload, kind uploadKind) (im
 // uploadStore returns the store for an upload, after all checks that are possible before the image is changed.
 func (s *Service) uploadStore(u Upload) (*origin.Store, error) {
 	id := u.Store
-	if id == "" {
-		id = s.stores.DefaultID()
-	}
+	id = cmp.Or(id, s.stores.DefaultID())
 	st := s.stores.ByID(id)
 	switch {
 	case id == "":

@@ -1,6 +1,9 @@
 package policy
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // None is the text of Python's None, which rules see in place of a missing value.
 const None = "None"
@@ -21,12 +24,7 @@ type Credentials struct {
 }
 
 // OrNone returns s, or None if s is empty.
-func OrNone(s string) string {
-	if s == "" {
-		return None
-	}
-	return s
-}
+func OrNone(s string) string { return cmp.Or(s, None) }
 
 // singleValues and lists contain the credentials under their names in oslo.context.
 var (

@@ -92,8 +92,7 @@ func (b *Barbican) findEndpoint(ctx context.Context, provider *gophercloud.Provi
 
 // removeBody removes the body of an answer from an error: it may repeat the request.
 func removeBody(err error) error {
-	var unexpected gophercloud.ErrUnexpectedResponseCode
-	if errors.As(err, &unexpected) {
+	if unexpected, ok := errors.AsType[gophercloud.ErrUnexpectedResponseCode](err); ok {
 		return fmt.Errorf("the answer was %d", unexpected.Actual)
 	}
 	return err

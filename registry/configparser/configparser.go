@@ -9,6 +9,7 @@ package configparser
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -113,13 +114,7 @@ func (f *File) Defaults() *Section { return f.defaults }
 func (s *Section) Has(name string) bool { return s.values[name] != nil }
 
 // Names returns the names of the section's own settings, sorted.
-func (s *Section) Names() (names []string) {
-	for name := range s.values {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
-}
+func (s *Section) Names() []string { return slices.Sorted(maps.Keys(s.values)) }
 
 func (s *Section) find(name string) *value {
 	if v := s.values[name]; v != nil || s.defaults == nil {

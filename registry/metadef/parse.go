@@ -155,8 +155,7 @@ func parse(b []byte, to any, readOnly ...string) error {
 
 func decode(b []byte, to any) error {
 	if err := json.Unmarshal(b, to, json.RejectUnknownMembers(true)); err != nil {
-		var e *json.SemanticError
-		if errors.As(err, &e) && e.JSONPointer != "" {
+		if e, ok := errors.AsType[*json.SemanticError](err); ok && e.JSONPointer != "" {
 			return image.Wrap(image.Invalid, err, "The value of "+string(e.JSONPointer)+" is not valid, or its name is not known.")
 		}
 		return image.Wrap(image.Invalid, err, "The request body is not valid.")

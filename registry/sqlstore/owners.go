@@ -121,10 +121,7 @@ func (db *DB) checkAfter(ctx context.Context, op string, fn func(*writer)) (refu
 		refusal = w.checkDeleter()
 		return nil
 	})
-	if err != nil {
-		return err
-	}
-	return refusal
+	return cmp.Or(err, refusal)
 }
 
 // checkDeleter is the condition for every deletion of stored data.

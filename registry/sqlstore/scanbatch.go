@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -121,11 +122,7 @@ func (db *DB) scanForUpload(ctx context.Context, token string) (*locationScan, e
 		if err != nil && image.KindOf(err) != image.Gone {
 			return nil, err
 		}
-		for _, url := range []image.Secret{up.Locator, name.URL} {
-			if url != "" {
-				urls = append(urls, url)
-			}
-		}
+		urls = slices.DeleteFunc([]image.Secret{up.Locator, name.URL}, func(url image.Secret) bool { return url == "" })
 	}
 	return db.scanFor(ctx, urls...)
 }

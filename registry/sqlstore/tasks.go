@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -354,11 +355,7 @@ func (db *DB) abandonTasks(ctx context.Context, message string) error {
 			if x.Jobs = nil; m == nil {
 				return nil
 			}
-			for name := range m.Properties {
-				if strings.HasPrefix(name, "os_glance_import") {
-					delete(m.Properties, name)
-				}
-			}
+			maps.DeleteFunc(m.Properties, func(name, _ string) bool { return strings.HasPrefix(name, "os_glance_import") })
 			if m.Status != image.Importing {
 				return nil
 			}

@@ -1,6 +1,7 @@
 package invitation
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -80,9 +81,7 @@ func (m Machine) moveListeners(d *config.Document) error {
 		"listen.tls.address": "", "listen.monitoring": "",
 	} {
 		address := d.Text(key)
-		if address == "" {
-			address = standard
-		}
+		address = cmp.Or(address, standard)
 		host, port, err := net.SplitHostPort(address)
 		//mutate:replace TestListenersMoveToTheNewMachine !m.Address.IsLoopback() => false
 		if err != nil || host == "unix" || isSet(m.Sets, key) || config.IsLoopback(address) && !m.Address.IsLoopback() {

@@ -5,6 +5,7 @@ import (
 	"embed"
 	"encoding/json"
 	"errors"
+	"maps"
 	"net/http"
 	"sync"
 	"time"
@@ -185,11 +186,7 @@ func (c *Collector) refresh(members []Member, age time.Duration) (wait []chan st
 			wait = append(wait, p.running)
 		}
 	}
-	for id := range c.peers {
-		if !alive[id] {
-			delete(c.peers, id)
-		}
-	}
+	maps.DeleteFunc(c.peers, func(id string, _ *peer) bool { return !alive[id] })
 	return wait
 }
 

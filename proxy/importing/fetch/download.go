@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"strconv"
 	"strings"
@@ -67,9 +68,7 @@ func (d *download) request() (resp *http.Response, stream *httpread.WatchedBody,
 	if err != nil {
 		return nil, nil, refuse("it is not a valid URL")
 	}
-	for name, values := range d.options.Header {
-		r.Header[name] = values
-	}
+	maps.Copy(r.Header, d.options.Header)
 	r.Header.Set("Accept-Encoding", "identity")
 	r.Header.Set("User-Agent", "glimpse")
 	// Vendors replace files under the same URL. max-age=0 is not enough: the cache would then compare only modification times.

@@ -151,8 +151,7 @@ func (p *Pipeline) fileError(ctx context.Context, err error) error {
 	if gate.HasLeft(err) && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	var pe *os.PathError
-	if errors.As(err, &pe) {
+	if pe, ok := errors.AsType[*os.PathError](err); ok {
 		err = pe.Err
 	}
 	p.config.Log.Error("can't write the files of a conversion", "folder", p.config.WorkDir, "error", err)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
+	"slices"
 	"strings"
 )
 
@@ -125,12 +126,7 @@ func isVMDKText(head []byte) bool {
 
 // isText reports whether b has only printable ASCII characters and white space.
 func isText(b []byte) bool {
-	for _, c := range b {
-		if c >= 0x7f || c < ' ' && (c < '\t' || c > '\r') {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(b, func(c byte) bool { return c >= 0x7f || c < ' ' && (c < '\t' || c > '\r') })
 }
 
 // vmdkDescriptor holds the parsed lines of the text inside a VMDK.

@@ -160,13 +160,8 @@ func (p *nodePool) markDelivered(n *node) {
 	n.failures = 0
 }
 
-func (p *nodePool) deliveringNodes() (list []*node) {
+func (p *nodePool) deliveringNodes() []*node {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, n := range p.nodes {
-		if n.delivered {
-			list = append(list, n)
-		}
-	}
-	return list
+	return slices.DeleteFunc(slices.Clone(p.nodes), func(n *node) bool { return !n.delivered })
 }

@@ -38,8 +38,7 @@ func (p *Pool) Wrap(ctx context.Context, op string, err error) error {
 	if err == nil {
 		return nil
 	}
-	var ours *image.Error
-	if errors.As(err, &ours) {
+	if _, ok := errors.AsType[*image.Error](err); ok {
 		return err
 	}
 	if cause := ctx.Err(); cause != nil {

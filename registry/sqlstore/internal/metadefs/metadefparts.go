@@ -190,8 +190,7 @@ func join(names []string) *string {
 	if len(names) == 0 {
 		return nil
 	}
-	s := strings.Join(names, ",")
-	return &s
+	return new(strings.Join(names, ","))
 }
 
 func orNil(s *string) any {
