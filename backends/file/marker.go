@@ -74,7 +74,9 @@ func (s *Store) openRoot(ctx context.Context, o *folderState) error {
 		var names []string
 		if names, err = s.knownFiles(ctx, o.dir); err == nil && len(names) == 0 {
 			err = openWith(createRoot)
-		} else err = cmp.Or(err, fs.ErrNotExist)
+		} else if err == nil {
+			err = fs.ErrNotExist
+		}
 	}
 	if errors.Is(err, fs.ErrNotExist) && (known != "" || o.isFormer) && s.isVacant(ctx, o.dir) {
 		return newVacantError(known)

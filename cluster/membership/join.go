@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"glimpse/registry/ask"
 	"glimpse/registry/dial"
 	"glimpse/registry/pause"
 
@@ -176,12 +177,7 @@ func (c Config) configuredAddresses(ctx context.Context, withList bool) (all []s
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	found, failed := make([][]string, len(names)), make([]error, len(names))
-	var lookups sync.WaitGroup
-	for i, name := range names {
-		lookups.Go(func() { found[i], failed[i] = resolveAddress(ctx, name) })
-	}
-	lookups.Wait()
+	found, failed := ask.All(names, ask.AtOnce, func(name string) ([]string, error) { return resolveAddress(ctx, name) })
 	return slices.Concat(found...), append(errs, errors.Join(failed...))
 }
 

@@ -7,9 +7,9 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"sync"
 
 	"glimpse/cluster/placement"
+	"glimpse/registry/ask"
 )
 
 // twinPings outlasts a lost packet. Each ping of a dead node takes the timeout of a probe.
@@ -25,12 +25,7 @@ type Twins struct {
 // address, until it notices the end of the first one. So only the starts that answer a ping count.
 func (m *Members) FindTwins(ctx context.Context) (all []Twins) {
 	suspects := m.startsAtSeveralAddresses()
-	answers := make([]bool, len(suspects))
-	var pinging sync.WaitGroup
-	for i, s := range suspects {
-		pinging.Go(func() { answers[i] = m.answersPing(ctx, s) })
-	}
-	pinging.Wait()
+	answers, _ := ask.All(suspects, ask.AtOnce, func(s instance) (bool, error) { return m.answersPing(ctx, s), nil })
 	for i, s := range suspects {
 		//mutate:false TestMovedNodeIsNoTwin
 		if !answers[i] {

@@ -2,7 +2,6 @@ package clientconn
 
 import (
 	"context"
-	"crypto/tls"
 	"net"
 	"syscall"
 	"time"
@@ -23,41 +22,29 @@ const (
 // hasDisconnected reports whether the client has closed the connection. A half-closed one counts only while no data
 // moves: its client may still read.
 func hasDisconnected(conn net.Conn, idle bool) bool {
-	if t, ok := conn.(*tls.Conn); ok {
-		conn = t.NetConn()
-	}
-	tcp, ok := conn.(tcpConn)
+	tcp, ok := delivery.BelowTLS(conn).(tcpConn)
 	if !ok {
 		return false
 	}
-	raw, err := tcp.SyscallConn()
-	if err != nil {
-		return true
-	}
-	disconnected := false
-	err = raw.Control(func(fd uintptr) {
-		info, err := delivery.TCPInfo(int(fd))
+	disconnected := true // Control skips a closed connection
+	delivery.Control(tcp, func(fd int) {
+		info, err := delivery.TCPInfo(fd)
 		disconnected = err != nil || info.State == tcpClose || idle && info.State == tcpCloseWait
 	})
-	return disconnected || err != nil
+	return disconnected
 }
 
 // TCPInfo returns nil for a closed connection, and for one without TCP.
 func TCPInfo(conn net.Conn) (info *unix.TCPInfo) {
-	if t, ok := conn.(*tls.Conn); ok {
-		conn = t.NetConn()
-	}
-	tcp, ok := conn.(syscall.Conn)
+	tcp, ok := delivery.BelowTLS(conn).(syscall.Conn)
 	if !ok {
 		return nil
 	}
-	if raw, err := tcp.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) {
-			if got, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-				info = got
-			}
-		})
-	}
+	delivery.Control(tcp, func(fd int) {
+		if got, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			info = got
+		}
+	})
 	return info
 }
 

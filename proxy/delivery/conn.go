@@ -71,7 +71,7 @@ func (c *conn) Close() error {
 		alert = int(c.lastWrite.Load())
 	}
 	kept, w := -1, c.watch.Load()
-	control(c, func(fd int) {
+	Control(c, func(fd int) {
 		//mutate:false TestWaitEndsWhenClientHasAllBytes
 		if unacknowledged(fd) > alert {
 			// Without a free descriptor, the result is -1 and the kernel sends the rest.
@@ -93,14 +93,14 @@ func (c *conn) Close() error {
 // Abort closes a connection at once, also below TLS. A client that lacks bytes gets a reset, because the end of the stream
 // would wait behind these bytes.
 func Abort(c net.Conn) {
-	c = belowTLS(c)
+	c = BelowTLS(c)
 	if tracked, ok := c.(*conn); ok {
-		control(tracked, func(fd int) { tracked.watch.Load().check(fd, true) })
+		Control(tracked, func(fd int) { tracked.watch.Load().check(fd, true) })
 		tracked.flow.moveTo(-1)
 		c = tracked.TCPConn
 	}
 	if tcp, ok := c.(*net.TCPConn); ok {
-		control(tcp, func(fd int) {
+		Control(tcp, func(fd int) {
 			//mutate:false TestAbortResetsOnlyClientThatLacksBytes
 			//mutate:true TestAbortResetsOnlyClientThatLacksBytes
 			if unacknowledged(fd) > 0 {
@@ -111,15 +111,16 @@ func Abort(c net.Conn) {
 	_ = c.Close() // it may be closed already
 }
 
-func belowTLS(c net.Conn) net.Conn {
+// BelowTLS returns the connection on which TLS runs, or c if it has no TLS.
+func BelowTLS(c net.Conn) net.Conn {
 	if t, ok := c.(*tls.Conn); ok {
 		return t.NetConn()
 	}
 	return c
 }
 
-// control calls fn with the descriptor of a connection, unless the connection is closed.
-func control(c syscall.Conn, fn func(fd int)) {
+// Control calls fn with the descriptor of a connection, unless the connection is closed.
+func Control(c syscall.Conn, fn func(fd int)) {
 	if raw, err := c.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { fn(int(fd)) })
 	}

@@ -21,7 +21,7 @@ type flow struct {
 func (t *Tracker) addFlow(c *net.TCPConn) *flow {
 	remote, _ := c.RemoteAddr().(*net.TCPAddr)
 	f := &flow{tracker: t, to: remote.AddrPort().Addr(), fd: -1}
-	control(c, func(fd int) { f.fd = fd })
+	Control(c, func(fd int) { f.fd = fd })
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.flows[f] = struct{}{}

@@ -30,8 +30,8 @@ type Result struct {
 // block. Its result resets the connection after a loss.
 func Watch(c net.Conn, report func(Result) (reset bool)) {
 	w, watched := &watch{report: report}, false
-	if tracked, ok := belowTLS(c).(*conn); ok {
-		control(tracked, func(fd int) {
+	if tracked, ok := BelowTLS(c).(*conn); ok {
+		Control(tracked, func(fd int) {
 			s := sampleSocket(fd)
 			w.start, watched = s.acknowledged+s.pending, true
 			tracked.watch.Swap(w).check(fd, true)
@@ -64,7 +64,7 @@ func HasLostData(c net.Conn) bool {
 }
 
 func watchOf(c net.Conn) *watch {
-	if tracked, ok := belowTLS(c).(*conn); ok {
+	if tracked, ok := BelowTLS(c).(*conn); ok {
 		return tracked.watch.Load()
 	}
 	return nil
@@ -74,7 +74,7 @@ func watchOf(c net.Conn) *watch {
 func (c *conn) checkAfter(w *watch, interval time.Duration) {
 	time.AfterFunc(interval, func() {
 		next := stopWatching
-		control(c, func(fd int) { next = w.check(fd, false) })
+		Control(c, func(fd int) { next = w.check(fd, false) })
 		switch next {
 		case keepWatching:
 			c.checkAfter(w, min(2*interval, lastInterval))

@@ -14,7 +14,7 @@ func TestPausedClientAndIdleServerLoseNoData(t *testing.T) {
 		server, _ := connect(t, newTracker(), false, data)
 		testkit.WaitUntil(t, "no bytes are in transit", func() bool {
 			var s sample
-			control(server.(*conn), func(fd int) { s = sampleSocket(fd) })
+			Control(server.(*conn), func(fd int) { s = sampleSocket(fd) })
 			return s.acknowledged > 0 && !s.inTransit
 		})
 		Abort(server)
@@ -36,7 +36,7 @@ func TestLostStartOfFirstMessageIsInTransit(t *testing.T) {
 	client.Write(make([]byte, 1448))
 	client.Write(make([]byte, 100))
 	testkit.WaitUntil(t, "the server misses the first packet", func() (inTransit bool) {
-		control(server.(*net.TCPConn), func(fd int) { inTransit = sampleSocket(fd).inTransit })
+		Control(server.(*net.TCPConn), func(fd int) { inTransit = sampleSocket(fd).inTransit })
 		return inTransit
 	})
 }

@@ -282,8 +282,7 @@ func (k *client) requestValidation(ctx context.Context, token, service string) (
 		OkCodes:     []int{http.StatusOK, http.StatusNonAuthoritativeInfo},
 	})
 	err = RedactError(err)
-	var s statusError
-	errors.As(err, &s)
+	s, _ := errors.AsType[statusError](err)
 	switch code := int(s); {
 	case errors.Is(err, errLoginFailed):
 		return tokenInfo{}, err

@@ -206,8 +206,7 @@ func (s *Service) tryStore(ctx context.Context, j *job, p parameters, store stri
 	if image.KindOf(gone) == image.Gone {
 		return nil, gone
 	}
-	var outage *registry.DatabaseOutage
-	if ctx.Err() != nil || errors.As(err, &outage) {
+	if ctx.Err() != nil || errors.As(err, new(*registry.DatabaseOutage)) {
 		return nil, err
 	}
 	if s.isSiteAway(j, m, []string{store}, err) {
@@ -216,8 +215,7 @@ func (s *Service) tryStore(ctx context.Context, j *job, p parameters, store stri
 	if nerr := s.noteFailure(ctx, j, store, err); nerr != nil {
 		return nil, nerr
 	}
-	var source sourceError
-	if p.mustSucceed || errors.As(err, &source) {
+	if p.mustSucceed || errors.As(err, new(sourceError)) {
 		return nil, err
 	}
 	s.cfg.Log.Warn("a store could not get an image: the import continues without it", "image", j.ImageID, "store", store, "error", err)

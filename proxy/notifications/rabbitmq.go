@@ -10,10 +10,10 @@ import (
 	"net"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/ask"
 	"glimpse/registry/dial"
 	"glimpse/registry/image"
 
@@ -130,16 +130,11 @@ func (r *RabbitMQ) Deliver(ctx context.Context, events []registry.Event) (done, 
 
 // CheckConnection logs in to all brokers at the same time, and sends no event. The error names each one that fails.
 func (r *RabbitMQ) CheckConnection(ctx context.Context) (all error) {
-	errs := make([]error, len(r.brokers))
-	var logins sync.WaitGroup
-	for i, b := range r.brokers {
-		logins.Go(func() {
-			one := RabbitMQ{config: r.config, brokers: []broker{b}, vhost: r.vhost}
-			errs[i] = one.connect(ctx)
-			one.Close()
-		})
-	}
-	logins.Wait()
+	_, errs := ask.All(r.brokers, ask.AtOnce, func(b broker) (any, error) {
+		one := RabbitMQ{config: r.config, brokers: []broker{b}, vhost: r.vhost}
+		defer one.Close()
+		return nil, one.connect(ctx)
+	})
 	for _, err := range errs {
 		if all != nil && err != nil {
 			all = fmt.Errorf("%w; %w", all, err) // a finding has one line

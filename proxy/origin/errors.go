@@ -29,8 +29,7 @@ func Unavailable(err error) error {
 
 // UserError gives an error of a store or of the cache the kind and the text that users see.
 func UserError(err error) error {
-	var known *image.Error
-	if err == nil || errors.As(err, &known) {
+	if err == nil || errors.As(err, new(*image.Error)) {
 		return err
 	}
 	if errors.Is(err, chunk.ErrRange) {
@@ -48,8 +47,7 @@ func UserError(err error) error {
 
 // IsOutage reports whether the database or a store did not answer. Such an error says nothing about the data.
 func IsOutage(err error) bool {
-	var outage *registry.DatabaseOutage
-	return errors.As(err, &outage) || errors.Is(err, backends.ErrUnavailable)
+	return errors.As(err, new(*registry.DatabaseOutage)) || errors.Is(err, backends.ErrUnavailable)
 }
 
 // LacksFolder reports whether a file store has refused a new object, because its folder is not mounted.

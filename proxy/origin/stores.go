@@ -146,7 +146,8 @@ func (s *Stores) ForCallers(m image.Image) image.Image {
 
 // ByWeight returns the readable locations, those in stores with a greater weight first, else in the record's order.
 func (s *Stores) ByWeight(m image.Image) []image.Location {
-	list := slices.DeleteFunc(slices.Clone(m.Locations), func(l image.Location) bool { return !IsReadable(l) })
+	list := append([]image.Location{}, m.Locations...)
+	list = slices.DeleteFunc(list, func(l image.Location) bool { return !IsReadable(l) })
 	slices.SortStableFunc(list, func(a, b image.Location) int { return cmp.Compare(s.weight(b), s.weight(a)) })
 	return list
 }

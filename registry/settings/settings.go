@@ -206,6 +206,15 @@ func ResolvePath(dir, path string) string {
 // Size is a number of bytes. The configuration contains it in a form such as 512MiB, 1.5TB or 4096.
 type Size int64
 
+// Exact returns the size with the largest unit that needs no fraction. Unlike String, Exact does not round.
+func (s Size) Exact() string {
+	n, units := int64(s), []string{"", "KiB", "MiB", "GiB", "TiB"}
+	for n > 0 && n%1024 == 0 && len(units) > 1 {
+		n, units = n/1024, units[1:]
+	}
+	return fmt.Sprint(n, units[0])
+}
+
 // UnmarshalText parses a size.
 func (s *Size) UnmarshalText(text []byte) error {
 	//mutate:false TestSizesMeanWhatPeopleWrite

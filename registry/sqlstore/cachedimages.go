@@ -37,15 +37,13 @@ func (db *DB) ImagesWithData(ctx context.Context, refs map[string][]string) (ima
 			return err
 		}
 		return forEachBatch(slices.Sorted(maps.Keys(refs)), func(batch []string) error {
-			return forEachRow(ctx, tx, func(rows *sql.Rows) error {
-				var key, id string
-				err := rows.Scan(&key, &id)
+			query := "SELECT c.content_key, i.id FROM glimpse_content c JOIN image_locations l ON l.id = c.location_id" +
+				" JOIN images i ON i.id = l.image_id WHERE +l.deleted = 0 AND +i.deleted = 0 AND c.content_key"
+			return forEachPair(ctx, tx, query+engine.InList(batch), batch, func(key, id string) {
 				if !slices.Contains(images[key], id) {
 					images[key] = append(images[key], id)
 				}
-				return err
-			}, "SELECT c.content_key, i.id FROM glimpse_content c JOIN image_locations l ON l.id = c.location_id JOIN images i ON i.id = l.image_id"+
-				" WHERE +l.deleted = 0 AND +i.deleted = 0 AND c.content_key"+engine.InList(batch), engine.AppendStrings(nil, batch)...)
+			})
 		})
 	})
 	return images, err
@@ -84,28 +82,20 @@ func (db *DB) ImageNames(ctx context.Context, ids []string) (map[string]string, 
 	err := db.pool.RunReadTransaction(ctx, "image names", func(tx *sql.Tx) error {
 		clear(names)
 		return forEachBatch(ids, func(batch []string) error {
-			return forEachRow(ctx, tx, func(rows *sql.Rows) error {
-				var id, name string
-				err := rows.Scan(&id, &name)
-				names[id] = name
-				return err
-			}, "SELECT id, name FROM images WHERE name IS NOT NULL AND id"+engine.InList(batch), engine.AppendStrings(nil, batch)...)
+			query := "SELECT id, name FROM images WHERE name IS NOT NULL AND id" + engine.InList(batch)
+			return forEachPair(ctx, tx, query, batch, func(id, name string) { names[id] = name })
 		})
 	})
 	return names, err
 }
 
-// forEachRow calls fn for each row of a query.
-func forEachRow(ctx context.Context, q engine.Querier, fn func(*sql.Rows) error, query string, args ...any) error {
-	rows, err := q.QueryContext(ctx, query, args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		if err := fn(rows); err != nil {
+// forEachPair calls fn for each row of a query with two columns.
+func forEachPair(ctx context.Context, q engine.Querier, query string, args []string, fn func(a, b string)) error {
+	for c, err := range engine.ReadRows(ctx, q, query, engine.AppendStrings(nil, args)...) {
+		if err != nil {
 			return err
 		}
+		fn(c[0].String, c[1].String)
 	}
-	return rows.Err()
+	return nil
 }

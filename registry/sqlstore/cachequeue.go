@@ -89,12 +89,9 @@ func (db *DB) QueuedZones(ctx context.Context) (map[string][]string, error) {
 	zones := map[string][]string{}
 	err := db.pool.RunReadTransaction(ctx, "queued zones", func(tx *sql.Tx) error {
 		clear(zones)
-		return forEachRow(ctx, tx, func(rows *sql.Rows) error {
-			var id, zone string
-			err := rows.Scan(&id, &zone)
-			zones[id] = append(zones[id], zone)
-			return err
-		}, "SELECT image_id, '' AS zone FROM "+anyZoneQueue+" UNION ALL SELECT image_id, zone FROM "+zoneQueue+" ORDER BY image_id, zone")
+		query := "SELECT image_id, '' AS zone FROM " + anyZoneQueue +
+			" UNION ALL SELECT image_id, zone FROM " + zoneQueue + " ORDER BY image_id, zone"
+		return forEachPair(ctx, tx, query, nil, func(id, zone string) { zones[id] = append(zones[id], zone) })
 	})
 	return zones, err
 }

@@ -68,10 +68,7 @@ func (db *DB) NextEvents(
 	defer db.pool.Observe("next events")()
 	size := 0
 	query := "SELECT id, event_id, event_type, priority, subject, occurred, payload FROM glimpse_events WHERE target = ?"
-	args := []any{target}
-	for _, subject := range except {
-		args = append(args, subject)
-	}
+	args := engine.AppendStrings([]any{target}, except)
 	if len(except) > 0 {
 		query += " AND subject NOT IN (?" + strings.Repeat(", ?", len(except)-1) + ")"
 	}

@@ -48,25 +48,19 @@ func (db *DB) cacheRemovals(ctx context.Context, after int64) (r registry.CacheR
 	if err != nil || r.Last == after {
 		return r, err
 	}
-	rows, err := db.pool.QueryContext(ctx, "SELECT id, image_id FROM glimpse_cache_removals WHERE id > ? ORDER BY id LIMIT ?", after, removalBatch)
-	if err != nil {
-		return r, err
-	}
-	defer rows.Close()
+	const query = "SELECT id, image_id FROM glimpse_cache_removals WHERE id > ? ORDER BY id LIMIT ?"
 	next := after + 1
-	for rows.Next() {
-		var imageID string
-		if err := rows.Scan(&r.Last, &imageID); err != nil {
+	for c, err := range engine.ReadRows(ctx, db.pool, query, after, removalBatch) {
+		if err != nil {
 			return r, err
 		}
+		imageID := c[1].String
+		r.Last = c[0].Int()
 		//mutate:replace TestConformance/sqlite/image_caches r.Last != next => r.Last < next
 		if r.Last != next || imageID == "" { // the removals in between are too old, or belong to a removal of all images
 			r.All = true
 		}
 		r.Images, next = append(r.Images, imageID), r.Last+1
-	}
-	if err := rows.Err(); err != nil {
-		return r, err
 	}
 	if len(r.Images) == 0 || r.All {
 		r.All, r.Images = true, nil

@@ -67,9 +67,7 @@ func (q recordQuery) sql() (string, []any) {
 	var args []any
 	tags := ""
 	for part := range partVersion + 1 {
-		for _, id := range q.ids {
-			args = append(args, id)
-		}
+		args = engine.AppendStrings(args, q.ids)
 		if part == partTag && q.onlyTag != nil {
 			tags, args = " AND value = ?", append(args, *q.onlyTag)
 		}

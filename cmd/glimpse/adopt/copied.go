@@ -11,6 +11,7 @@ import (
 	"glimpse/cmd/glimpse/osloconfig"
 	"glimpse/cmd/glimpse/yamlfile"
 	"glimpse/proxy/imageschema"
+	"glimpse/registry/settings"
 )
 
 // conversion returns the value of a key. Its errors describe the valid values.
@@ -163,17 +164,7 @@ func toSize(v osloconfig.Value) (any, error) {
 	if err != nil || n < 0 {
 		return nil, errors.New("the value is not a number of bytes")
 	}
-	return formatSize(n), nil
-}
-
-// formatSize returns a size with the largest unit that needs no fraction.
-func formatSize(n int64) string {
-	units := []string{"", "KiB", "MiB", "GiB", "TiB"}
-	i := 0
-	for ; i < len(units)-1 && n > 0 && n%1024 == 0; i++ {
-		n /= 1024
-	}
-	return fmt.Sprint(n, units[i])
+	return settings.Size(n).Exact(), nil
 }
 
 var storageQuota = regexp.MustCompile(`^(\d+)(?:([KMGT]?)B)?$`)
@@ -189,7 +180,7 @@ func toStorageQuota(v osloconfig.Value) (any, error) {
 		if err != nil {
 			return nil, errors.New("the value is too large")
 		}
-		return formatSize(n), nil
+		return settings.Size(n).Exact(), nil
 	}
 	return m[1] + m[2] + "iB", nil
 }

@@ -121,7 +121,7 @@ func (l *settingList) addSecrets(key string, signs bool, secrets ...image.Secret
 func format(v reflect.Value) string {
 	switch {
 	case v.Type() == reflect.TypeFor[settings.Size]():
-		return exactSize(v.Int())
+		return settings.Size(v.Int()).Exact()
 	case v.Kind() == reflect.Slice:
 		var items []string
 		for _, item := range v.Seq2() {
@@ -143,15 +143,6 @@ func format(v reflect.Value) string {
 		return "{" + strings.Join(fields, ", ") + "}"
 	}
 	return fmt.Sprint(v.Interface())
-}
-
-// exactSize does not round, unlike Size.String.
-func exactSize(n int64) string {
-	units := []string{"", "KiB", "MiB", "GiB", "TiB"}
-	for n != 0 && n%1024 == 0 && len(units) > 1 {
-		n, units = n/1024, units[1:]
-	}
-	return fmt.Sprint(n, units[0])
 }
 
 // addMemberSettings leaves out each key that another setting has turned off.

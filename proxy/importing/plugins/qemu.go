@@ -107,8 +107,7 @@ func (p *Pipeline) conversionError(ctx context.Context, err error, text string) 
 	if strings.Contains(strings.ToLower(text), syscall.ENOSPC.Error()) {
 		return p.fileError(ctx, syscall.ENOSPC)
 	}
-	var exit *exec.ExitError
-	errors.As(err, &exit)
+	exit, _ := errors.AsType[*exec.ExitError](err)
 	switch signal := endingSignal(exit); {
 	case cause != nil, signal == syscall.SIGXCPU:
 		return image.Errorf(image.Invalid, "The conversion needs too much time. Convert the image with qemu-img before the import.")

@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -9,10 +10,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/ask"
 	"glimpse/registry/image"
 
 	"github.com/google/uuid"
@@ -145,38 +146,28 @@ func (r *Replicator) Compare(ctx context.Context) (list []Comparison, withoutDat
 	if err != nil {
 		return nil, 0, fmt.Errorf("target: %w", err)
 	}
-	list = make([]Comparison, len(sources))
-	errs := make([]error, len(sources))
-	forEach(ctx, parallelRequests, len(sources), func(i int) {
-		errs[i] = retry(ctx, func() (err error) {
-			list[i], err = r.compare(ctx, sources[i], copies[sources[i].Text("id")])
-			return err
-		})
+	list, err = askEach(ctx, sources, func(m imageapi.Record) (Comparison, error) {
+		return r.compare(ctx, m, copies[m.Text("id")])
 	})
-	for _, err := range append(errs, context.Cause(ctx)) {
-		if err != nil {
-			return nil, 0, err
-		}
+	if err != nil {
+		return nil, 0, err
 	}
 	return list, len(selected) - len(sources), nil
 }
 
-// forEach calls do with the numbers from 0 to n-1, several at the same time, until ctx ends.
-func forEach(ctx context.Context, parallel, n int, do func(i int)) {
-	var next atomic.Int64
-	var all sync.WaitGroup
-	for range min(parallel, n) {
-		all.Go(func() {
-			for ctx.Err() == nil {
-				i := int(next.Add(1)) - 1
-				if i >= n {
-					return
-				}
-				do(i)
-			}
-		})
-	}
-	all.Wait()
+// askEach calls do for several items at the same time, until ctx ends. It repeats a call after a temporary failure,
+// and returns the first error in the order of the items.
+func askEach[T, R any](ctx context.Context, items []T, do func(T) (R, error)) ([]R, error) {
+	results, errs := ask.All(items, parallelRequests, func(item T) (result R, err error) {
+		if ctx.Err() == nil {
+			err = retry(ctx, func() (err error) {
+				result, err = do(item)
+				return err
+			})
+		}
+		return result, err
+	})
+	return results, cmp.Or(append(errs, context.Cause(ctx))...)
 }
 
 // findCopies returns the copies in the target by the ids of their sources.
@@ -186,22 +177,14 @@ func (r *Replicator) findCopies(ctx context.Context, sources []imageapi.Record) 
 		ids = append(ids, possibleIDs(m.Text("id"))...)
 	}
 	batches := slices.Collect(slices.Chunk(ids, idsPerRequest))
-	found, errs := make([][]imageapi.Record, len(batches)), make([]error, len(batches))
-	forEach(ctx, parallelRequests, len(batches), func(i int) {
-		errs[i] = retry(ctx, func() (err error) {
-			found[i], err = r.To.ListRecords(ctx, url.Values{"id": {"in:" + strings.Join(batches[i], ",")}})
-			return err
-		})
+	found, err := askEach(ctx, batches, func(batch []string) ([]imageapi.Record, error) {
+		return r.To.ListRecords(ctx, url.Values{"id": {"in:" + strings.Join(batch, ",")}})
 	})
-	existing := map[string]imageapi.Record{}
-	for i, err := range append(errs, context.Cause(ctx)) {
-		if err != nil {
-			return nil, err
-		}
-		if i < len(found) {
-			add(existing, found[i])
-		}
+	if err != nil {
+		return nil, err
 	}
+	existing := map[string]imageapi.Record{}
+	add(existing, slices.Concat(found...))
 	copies := map[string]imageapi.Record{}
 	for _, m := range sources {
 		for _, id := range possibleIDs(m.Text("id")) {

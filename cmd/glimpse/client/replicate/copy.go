@@ -13,6 +13,7 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/client/pull"
 	"glimpse/cmd/glimpse/client/push"
+	"glimpse/registry/ask"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
 )
@@ -44,20 +45,24 @@ func (r *Replicator) Copy(ctx context.Context, list []Comparison, report func(Co
 	others := slices.DeleteFunc(slices.Clone(list), isLinked)
 	var unreachable atomic.Int64
 	for _, part := range [][]Comparison{first, others} {
-		forEach(ctx, r.Parallel, len(part), func(i int) {
-			err := retry(ctx, func() error { return r.copyOnce(ctx, part[i]) })
+		ask.All(part, max(r.Parallel, 1), func(c Comparison) (any, error) {
+			err := ctx.Err()
+			if err == nil {
+				err = retry(ctx, func() error { return r.copyOnce(ctx, c) })
+			}
 			if err != nil && ctx.Err() != nil {
-				return // interrupted: this is no failure of the image
+				return nil, err // interrupted: this is no failure of the image
 			}
 			if err != nil {
-				r.markFailed(part[i].Source.Text("id"))
+				r.markFailed(c.Source.Text("id"))
 			}
-			report(part[i], err)
+			report(c, err)
 			if imageapi.CodeOf(err) != imageapi.Unreachable {
 				unreachable.Store(0)
 			} else if unreachable.Add(1) >= maxUnreachable {
 				cancel(errUnreachable)
 			}
+			return nil, err
 		})
 	}
 	return context.Cause(ctx)
