@@ -143,10 +143,7 @@ func (r *sourceReader) readPiece(buf []byte) (chunk.Piece, error) {
 		r.stream = stream
 	}
 	p, err := chunk.NextInto(r.stream, buf)
-	if errors.Is(err, io.EOF) {
-		err = io.ErrUnexpectedEOF
-	}
-	return p, err
+	return p, chunk.MaskEOF(err)
 }
 
 // canResume reports whether a new stream may succeed after err.

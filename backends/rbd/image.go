@@ -3,6 +3,7 @@
 package rbd
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"syscall"
@@ -69,9 +70,7 @@ func (h *poolHandle) imageID(name string) (string, error) {
 		return "", err
 	}
 	info, err := h.image.Stat()
-	if cerr := h.closeImage(); err == nil {
-		err = cerr
-	}
+	err = cmp.Or(err, h.closeImage())
 	if err != nil {
 		return "", err
 	}
@@ -143,8 +142,5 @@ func (h *poolHandle) removeSnapshot(p imageRef) error {
 		err = sn.Remove()
 	}
 	time.Sleep(time.Until(began.Add(minOpenTime)))
-	if cerr := h.closeImage(); err == nil {
-		err = cerr
-	}
-	return err
+	return cmp.Or(err, h.closeImage())
 }

@@ -3,6 +3,7 @@
 package rbd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -197,9 +198,7 @@ func (src *sharedImage) checkByReopening() error {
 		return err
 	}
 	v, err := again.readVersion(src.ref)
-	if cerr := again.closeImage(); err == nil {
-		err = cerr
-	}
+	err = cmp.Or(err, again.closeImage())
 	if err == nil && v != src.version {
 		err = fmt.Errorf("rbd: %w", backends.ErrChanged)
 	}

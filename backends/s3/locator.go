@@ -33,9 +33,8 @@ type location struct {
 func parseLocation(text string) (l location, ok bool) {
 	scheme, rest, _ := strings.Cut(text, "://")
 	switch {
-	case scheme != "s3" && scheme != "s3+http" && scheme != "s3+https":
-		return l, false
-	case strings.Contains(rest, "://"), strings.ContainsAny(rest, "?# \\"), strings.ContainsFunc(rest, isControl):
+	case scheme != "s3" && scheme != "s3+http" && scheme != "s3+https",
+		strings.Contains(rest, "://"), strings.ContainsAny(rest, "?# \\"), strings.ContainsFunc(rest, isControl):
 		return l, false
 	}
 	if creds, path, with := strings.Cut(rest, "@"); with {

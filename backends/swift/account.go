@@ -1,6 +1,7 @@
 package swift
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -217,9 +218,7 @@ func (s *Store) login(ctx context.Context, c Credentials) (session, error) {
 	}
 	err := conn.Authenticate(ctx)
 	g := session{conn.AuthToken, conn.StorageUrl, conn.Expires}
-	if s.config.Endpoint != "" {
-		g.storage = s.config.Endpoint
-	}
+	g.storage = cmp.Or(s.config.Endpoint, g.storage)
 	if err != nil && (g.token == "" || g.storage == "") {
 		return session{}, loginError(ctx, err)
 	}

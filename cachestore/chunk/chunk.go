@@ -104,6 +104,14 @@ type DirectStream interface {
 	NextInto(buf []byte) (Piece, error)
 }
 
+// MaskEOF prevents that an unexpected io.EOF looks like the successful end of the data.
+func MaskEOF(err error) error {
+	if errors.Is(err, io.EOF) {
+		return io.ErrUnexpectedEOF
+	}
+	return err
+}
+
 // NextInto returns the next piece of a stream. If the stream is a DirectStream, the data may
 // be in buf.
 func NextInto(s Stream, buf []byte) (Piece, error) {

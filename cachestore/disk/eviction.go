@@ -121,10 +121,7 @@ func (t *Tier) ArchiveBytes() int64 {
 func (t *Tier) tryEvict(id chunkID) (o *object, info chunkInfo, removed bool) {
 	o, mu := t.lockObject(id.object)
 	defer mu.Unlock()
-	if o == nil || o.removed != nil {
-		return nil, info, true
-	}
-	if o.chunks.find(id.index) == nil {
+	if o == nil || o.removed != nil || o.chunks.find(id.index) == nil {
 		return nil, info, true
 	}
 	if t.isOpen(o.chunks.findPin(id.index)) {

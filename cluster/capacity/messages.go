@@ -99,12 +99,7 @@ func (m *Monitor) setOwnSlowdown(ctx context.Context, slowdown float64) {
 
 // tellOthers sends each verdict about this node to all nodes, until ctx ends.
 func (m *Monitor) tellOthers(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-m.changed:
-		}
+	for pause.Until(ctx, m.changed) == nil {
 		self := m.cfg.Members.Self()
 		forEach(m.cfg.Members.Placement().Nodes(), maxTold, func(id string) bool {
 			if id != self.ID { // see verdictTime for a lost message

@@ -104,9 +104,7 @@ func (r *Router) queueReport(c readChunk, v chunk.Visit) {
 // SendReports sends the reads of clients to ReceiveReport of the owners, until ctx ends.
 func (r *Router) SendReports(ctx context.Context, send func(context.Context, placement.Node, []byte) error) {
 	for u := &r.unreported; pause.For(ctx, reportInterval) == nil; {
-		select {
-		case <-u.due:
-		case <-ctx.Done():
+		if pause.Until(ctx, u.due) != nil {
 			return
 		}
 		u.mu.Lock()

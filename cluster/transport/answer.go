@@ -46,7 +46,7 @@ func (s *Server) produceRange(m Message) producer {
 	return func(ctx context.Context, give func(answerItem) bool, used <-chan struct{}) {
 		st, err := s.cfg.Local.OpenRange(ctx, m.Request, m.Off, m.N)
 		if err != nil {
-			give(answerItem{err: asRangeError(maskEOF(err))})
+			give(answerItem{err: asRangeError(chunk.MaskEOF(err))})
 			return
 		}
 		defer st.Close()
@@ -70,14 +70,6 @@ func (s *Server) produceRange(m Message) producer {
 func asRangeError(err error) error {
 	if errors.Is(err, cluster.ErrUnreachable) {
 		return fmt.Errorf("%w: %w", cluster.ErrUnresolved, err)
-	}
-	return err
-}
-
-// maskEOF prevents that an unexpected io.EOF looks like the successful end of an answer.
-func maskEOF(err error) error {
-	if errors.Is(err, io.EOF) {
-		return io.ErrUnexpectedEOF
 	}
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 
+	"glimpse/cachestore/chunk"
 	"glimpse/cluster/placement"
 )
 
@@ -105,7 +106,7 @@ func (s *Server) handleCall(c *Call, check func(Message) error, answer func(cont
 				giveLongAnswer(give, used, b, err)
 				return
 			}
-			give(answerItem{t: FrameAnswer, data: b, err: maskEOF(err)})
+			give(answerItem{t: FrameAnswer, data: b, err: chunk.MaskEOF(err)})
 		})
 	})
 }

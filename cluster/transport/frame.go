@@ -169,10 +169,7 @@ func ReadFrame(r io.Reader, buf []byte) (Frame, error) {
 	}
 	f := buf[:headerBytes+head+int(data)]
 	if _, err := io.ReadFull(r, f[headerBytes:]); err != nil {
-		if errors.Is(err, io.EOF) {
-			err = io.ErrUnexpectedEOF
-		}
-		return Frame{}, err
+		return Frame{}, chunk.MaskEOF(err)
 	}
 	//mutate:false TestInvalidAnswersAreRejected
 	if frameChecksum(f) != binary.LittleEndian.Uint32(f[8:]) {

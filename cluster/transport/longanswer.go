@@ -17,7 +17,7 @@ func giveLongAnswer(give func(answerItem) bool, used <-chan struct{}, b []byte, 
 	if err == nil && give(answerItem{t: FramePiece, p: chunk.Piece{Len: int64(len(b)), Data: b}}) {
 		<-used
 	}
-	give(answerItem{err: cmp.Or(maskEOF(err), io.EOF)})
+	give(answerItem{err: cmp.Or(chunk.MaskEOF(err), io.EOF)})
 }
 
 // AskInPieces is Ask for a call with a long answer. Each piece is valid until use returns.

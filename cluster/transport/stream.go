@@ -145,10 +145,7 @@ func (s *stream) readLongPiece(buf []byte) (chunk.Piece, error) {
 		return chunk.Piece{}, err
 	}
 	if _, err := io.ReadFull((*progressReader)(s.exchange), p.Data); err != nil {
-		if errors.Is(err, io.EOF) {
-			err = io.ErrUnexpectedEOF
-		}
-		return chunk.Piece{}, err
+		return chunk.Piece{}, chunk.MaskEOF(err)
 	}
 	s.rest.Off, s.rest.Len = s.rest.Off+p.Len, s.rest.Len-p.Len
 	s.peer.client.counts.bytes.Add(p.Len)

@@ -73,7 +73,7 @@ func (c imageRestore) Run(ctx context.Context, out io.Writer) error {
 	return c.withEvents(ctx, func(db *sqlstore.DB) error {
 		var errs []error
 		for _, what := range c.Images {
-			m, err := restoreImage(ctx, db, what)
+			m, err := byIDOrName(ctx, db, what, true, db.RestoreImage)
 			if err == nil {
 				fmt.Fprintln(out, "restored", m.ID)
 				warnOfDeletedKeys(m)
@@ -94,17 +94,4 @@ func warnOfDeletedKeys(m image.Image) {
 				"The owner can look for the key with openstack secret list", m.ID, id))
 		}
 	}
-}
-
-// restoreImage restores the image with this id, or else the image with this name.
-func restoreImage(ctx context.Context, db *sqlstore.DB, what string) (image.Image, error) {
-	m, err := db.RestoreImage(ctx, what)
-	if image.KindOf(err) != image.NotFound {
-		return m, err
-	}
-	id, err := findByName(ctx, db, what, true)
-	if err != nil {
-		return m, err
-	}
-	return db.RestoreImage(ctx, id)
 }

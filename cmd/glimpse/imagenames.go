@@ -9,17 +9,25 @@ import (
 	"glimpse/registry/sqlstore"
 )
 
-// findImage returns the image with this id in the database, or else the image with this name.
-func findImage(ctx context.Context, db *sqlstore.DB, what string) (image.Image, error) {
-	m, err := db.Get(ctx, what)
+// byIDOrName calls use with the text as an id, or else with the id of the image that has this name.
+func byIDOrName(
+	ctx context.Context, db *sqlstore.DB, what string, deleted bool,
+	use func(context.Context, string) (image.Image, error),
+) (image.Image, error) {
+	m, err := use(ctx, what)
 	if image.KindOf(err) != image.NotFound {
 		return m, err
 	}
-	id, err := findByName(ctx, db, what, false)
+	id, err := findByName(ctx, db, what, deleted)
 	if err != nil {
 		return m, err
 	}
-	return db.Get(ctx, id)
+	return use(ctx, id)
+}
+
+// findImage returns the image with this id in the database, or else the image with this name.
+func findImage(ctx context.Context, db *sqlstore.DB, what string) (image.Image, error) {
+	return byIDOrName(ctx, db, what, false, db.Get)
 }
 
 // findImageIDs replaces the names in a list by ids. It fails unless each element means one image.

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 	"glimpse/cachestore/blake3"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/tally"
+	"glimpse/registry/pause"
 
 	"github.com/cespare/xxhash/v2"
 	lru "github.com/hashicorp/golang-lru/v2"
@@ -197,9 +197,7 @@ func (s *Service) awaitChunk(ctx context.Context, o chunk.Object, index int) err
 func (s *Service) awaitJob(ctx context.Context, o chunk.Object, index int, c *codec) {
 	for range 2 { // the first job may have looked for the chunk before its fetch began
 		j := s.startJob(o, index, c)
-		select {
-		case <-j.done:
-		case <-ctx.Done():
+		if pause.Until(ctx, j.done) != nil {
 			return
 		}
 		if !errors.Is(j.err, chunk.ErrNotResident) {
@@ -318,11 +316,8 @@ func (s *Service) readCached(ctx context.Context, o chunk.Object, off int64, b [
 	defer stream.Close()
 	for len(b) > 0 {
 		p, err := stream.Next()
-		if errors.Is(err, io.EOF) {
-			return io.ErrUnexpectedEOF
-		}
 		if err != nil {
-			return err
+			return chunk.MaskEOF(err)
 		}
 		n := min(p.Len, int64(len(b)))
 		clear(b[copy(b, p.Data):n])

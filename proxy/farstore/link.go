@@ -103,13 +103,12 @@ func (l *link) readMessages() error {
 
 // writeFrames drops all frames after an error. The reader then reports the failure, after the last messages of the peer.
 func (l *link) writeFrames() {
-	tick := time.NewTicker(heartbeatInterval)
-	defer tick.Stop()
+	tick := time.Tick(heartbeatInterval)
 	for failed := false; ; {
 		var frame []byte
 		select {
 		case frame = <-l.out:
-		case <-tick.C:
+		case <-tick:
 			//mutate:delete TestSlowStoreAndSlowClientEndNoCall
 			frame = make([]byte, frameHeader)
 		case <-l.ctx.Done():

@@ -177,5 +177,7 @@ func isPermitted(rules []compiledRule, method, path string) bool {
 	if rules == nil {
 		return true
 	}
-	return slices.ContainsFunc(rules, func(r compiledRule) bool { return r.method == method && r.path.MatchString(path) })
+	return slices.ContainsFunc(rules, func(r compiledRule) bool {
+		return r.method == method && r.path.MatchString(path)
+	})
 }

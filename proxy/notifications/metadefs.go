@@ -84,7 +84,7 @@ func (s Source) compare(kind, namespace string, before, after []definition) (all
 	return all
 }
 
-func encoded(payload object) string {
+func encoded(payload any) string {
 	b, err := json.Marshal(payload)
 	if err != nil { // payloads consist of plain values
 		panic(err)

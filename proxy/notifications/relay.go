@@ -178,9 +178,7 @@ func (d *Relay) deliver(ctx context.Context) (done int, more bool, err error) {
 	// The removal must not fail because the client of the target took all the time.
 	after, stop := context.WithTimeout(context.WithoutCancel(ctx), claimMargin)
 	defer stop()
-	if rerr := d.Events.RemoveEvents(after, d.Target.Name(), events[:done]); err == nil {
-		err = rerr
-	}
+	err = cmp.Or(err, d.Events.RemoveEvents(after, d.Target.Name(), events[:done]))
 	return done, true, err
 }
 

@@ -2,7 +2,6 @@ package notifications
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -38,10 +37,7 @@ func (s Source) build(kind, priority, subject string, payload any) []registry.Ev
 	if slices.ContainsFunc(s.Disabled, func(d string) bool { return strings.HasPrefix(kind+".", d+".") }) {
 		return nil
 	}
-	b, err := json.Marshal(payload)
-	if err != nil { // payloads consist of plain values
-		panic(err)
-	}
+	b := []byte(encoded(payload))
 	return []registry.Event{{ID: uuid.NewString(), Type: kind, Priority: priority, Subject: subject, Time: time.Now().UTC(), Payload: b}}
 }
 

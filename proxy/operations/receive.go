@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -196,9 +197,7 @@ func (a *attempt) fits(ctx context.Context, size int64) error {
 
 // bodyError returns the reason why the body could not be read: the cause of the context's end, if that came first.
 func bodyError(ctx context.Context, err error) error {
-	if cause := context.Cause(ctx); cause != nil {
-		err = cause
-	}
+	err = cmp.Or(context.Cause(ctx), err)
 	if _, ok := errors.AsType[*image.Error](err); ok {
 		return err
 	}

@@ -155,9 +155,7 @@ func (s *stream) read(b []byte) error {
 		if got += k; err == nil {
 			return nil
 		}
-		if errors.Is(err, io.EOF) {
-			err = io.ErrUnexpectedEOF
-		}
+		err = chunk.MaskEOF(err)
 		//mutate:delete TestReadReturnsItsStreamBeforeItOpensAnother
 		_ = s.reader.Close() // the next reader may need its place in max_streams
 		r, err := s.failover.next(err, s.off+int64(got), s.left-int64(got))

@@ -215,10 +215,7 @@ func (c *fileCopy) addUser() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	lasts := errors.Is(c.err, chunk.ErrCorrupt) || errors.Is(c.err, errNoCopy)
-	if c.err != nil && (!lasts || time.Since(c.failed) > retryTime) {
-		return false
-	}
-	if c.removed {
+	if c.removed || c.err != nil && (!lasts || time.Since(c.failed) > retryTime) {
 		return false
 	}
 	if c.idle != nil {

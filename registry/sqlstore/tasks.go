@@ -355,7 +355,7 @@ func (db *DB) abandonTasks(ctx context.Context, message string) error {
 			if x.Jobs = nil; m == nil {
 				return nil
 			}
-			maps.DeleteFunc(m.Properties, func(name, _ string) bool { return strings.HasPrefix(name, "os_glance_import") })
+			maps.DeleteFunc(m.Properties, func(k, _ string) bool { return strings.HasPrefix(k, "os_glance_import") })
 			if m.Status != image.Importing {
 				return nil
 			}

@@ -89,12 +89,7 @@ func (o *observer) start(ctx context.Context) (wait func()) {
 }
 
 func (o *observer) run(ctx context.Context) {
-	for {
-		select {
-		case <-o.wake:
-		case <-ctx.Done():
-			return
-		}
+	for pause.Until(ctx, o.wake) == nil {
 		began := time.Now()
 		facts := o.look(ctx)
 		o.mu.Lock()

@@ -122,9 +122,7 @@ func hashFiles(dir string) (all []resource, err error) {
 
 // describeModule returns the package URL of a module, and the hash that go.sum has for it.
 func describeModule(m *debug.Module) (resource, error) {
-	if m.Replace != nil {
-		m = m.Replace
-	}
+	m = cmp.Or(m.Replace, m)
 	sum, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(m.Sum, "h1:"))
 	if err != nil || len(sum) != sha256.Size {
 		return resource{}, fmt.Errorf("%s %s has no hash", m.Path, m.Version)

@@ -27,7 +27,10 @@ func (p *Pipeline) convert(ctx context.Context, d Data, _ []string) (Data, error
 		return d, nil
 	}
 	if format == p.config.ConvertTo { // the upload checks that the data has this format
-		d.Body = wholeBody{inspect.WholeReader(d.Body), d.Body}
+		d.Body = struct {
+			io.Reader
+			io.Closer
+		}{inspect.WholeReader(d.Body, explainPartial), d.Body}
 		return d, nil
 	}
 	if format == "iso" {

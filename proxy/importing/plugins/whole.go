@@ -3,7 +3,6 @@ package plugins
 import (
 	"context"
 	"errors"
-	"io"
 	"os"
 
 	"glimpse/proxy/operations/inspect"
@@ -21,17 +20,6 @@ func (p *Pipeline) checkWhole(ctx context.Context, f *os.File, size int64) error
 		}
 		return nil
 	}))
-}
-
-// wholeBody reads from an inspect.WholeReader, for a file that needs no conversion.
-type wholeBody struct {
-	from io.Reader
-	io.Closer
-}
-
-func (b wholeBody) Read(p []byte) (int, error) {
-	n, err := b.from.Read(p)
-	return n, explainPartial(err)
 }
 
 func explainPartial(err error) error {

@@ -41,14 +41,18 @@ func CheckWhole(size int64, read func(p []byte, off int64) error) error {
 
 // WholeReader is CheckWhole for a stream: the reader ends with the PartialError instead of io.EOF. It can't return to
 // a table that lies before the place that points to it, so it may overlook a cut in a resized or preallocated qcow2.
-func WholeReader(r io.Reader) io.Reader { return &wholeReader{from: r, layout: newLayout()} }
+// explain converts the PartialError into the error of the caller, and must return nil for nil.
+func WholeReader(r io.Reader, explain func(error) error) io.Reader {
+	return &wholeReader{from: r, explain: explain, layout: newLayout()}
+}
 
 type wholeReader struct {
 	*layout
-	from  io.Reader
-	total int64
-	table []byte // the begin of the first table
-	end   error
+	from    io.Reader
+	explain func(error) error
+	total   int64
+	table   []byte // the begin of the first table
+	end     error
 }
 
 func (w *wholeReader) Read(p []byte) (int, error) {
@@ -59,7 +63,7 @@ func (w *wholeReader) Read(p []byte) (int, error) {
 	w.collect(p[:n])
 	w.total += int64(n)
 	if err == io.EOF || w.parent != nil { //nolint:errorlint // an error that wraps it is no end
-		w.end = w.check(w.total)
+		w.end = w.explain(w.check(w.total))
 	}
 	if w.end != nil {
 		return 0, w.end

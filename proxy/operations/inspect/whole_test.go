@@ -24,7 +24,7 @@ func expectWhole(t *testing.T, name string, file []byte, refusal string) {
 	_, asFile := checkAsFile(file)
 	var got bytes.Buffer
 	got.Grow(len(file))
-	stream := WholeReader(iotest.DataErrReader(bytes.NewReader(file)))
+	stream := WholeReader(iotest.DataErrReader(bytes.NewReader(file)), unchanged)
 	_, asStream := io.CopyBuffer(struct{ io.Writer }{&got}, stream, make([]byte, 500))
 	for _, err := range []error{asFile, asStream} {
 		partial, _ := errors.AsType[PartialError](err)
@@ -90,7 +90,7 @@ func TestErrorOfSourceIsNoPartialFile(t *testing.T) {
 	failure := errors.New("the disk has failed")
 	asFile := CheckWhole(1<<20, func([]byte, int64) error { return failure })
 	begin := bytes.NewReader(madeTables(1 << 20)[:600])
-	_, asStream := io.ReadAll(WholeReader(io.MultiReader(begin, iotest.ErrReader(failure))))
+	_, asStream := io.ReadAll(WholeReader(io.MultiReader(begin, iotest.ErrReader(failure)), unchanged))
 	if !errors.Is(asFile, failure) || !errors.Is(asStream, failure) {
 		t.Errorf("%v as a file, %v as a stream", asFile, asStream)
 	}
@@ -103,9 +103,11 @@ func FuzzWhole(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, file []byte) {
 		read, asFile := checkAsFile(file)
-		_, asStream := io.ReadAll(WholeReader(bytes.NewReader(file)))
+		_, asStream := io.ReadAll(WholeReader(bytes.NewReader(file), unchanged))
 		if asFile == nil && asStream != nil || read > 4*len(file) {
 			t.Errorf("%v as a file, %v as a stream, %d of %d bytes read", asFile, asStream, read, len(file))
 		}
 	})
 }
+
+func unchanged(err error) error { return err }

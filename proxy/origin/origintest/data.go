@@ -43,8 +43,7 @@ func AddGlanceImage(t testing.TB, r registry.Images, s *mem.Store, data []byte, 
 	m := Queue(t, r, nil)
 	s.Replace(m.ID, data)
 	m, err := r.Update(t.Context(), m.ID, func(m *image.Image) error {
-		size := int64(len(data))
-		m.Status, m.Size = image.Active, &size
+		m.Status, m.Size = image.Active, new(int64(len(data)))
 		m.Locations = []image.Location{{URL: image.Secret("mem://m/" + m.ID), Metadata: map[string]string{"store": "main"}, Status: "active"}}
 		if change != nil {
 			change(m)

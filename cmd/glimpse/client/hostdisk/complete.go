@@ -37,8 +37,7 @@ const (
 type moment struct{ at atomic.Pointer[time.Time] }
 
 func (m *moment) setNow() {
-	now := time.Now()
-	m.at.Store(&now)
+	m.at.Store(new(time.Now()))
 }
 
 // isWithin reports whether the event happened less than some time ago.
@@ -83,12 +82,7 @@ func (d *Disk) Complete() {
 
 // keepComplete stores all blocks after each wake of d.incomplete, until the disk closes.
 func (d *Disk) keepComplete() {
-	for {
-		select {
-		case <-d.incomplete:
-		case <-d.ctx.Done():
-			return
-		}
+	for pause.Until(d.ctx, d.incomplete) == nil {
 		if !d.isCompleting() {
 			continue
 		}

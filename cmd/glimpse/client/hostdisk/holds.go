@@ -17,10 +17,7 @@ const (
 func (s *Store) keepHolds() {
 	for s.ctx.Err() == nil {
 		ctx, cancel := context.WithDeadline(s.ctx, s.renewHolds())
-		select {
-		case <-s.holdsChanged:
-		case <-ctx.Done():
-		}
+		_ = pause.Until(ctx, s.holdsChanged) // at the deadline, the next renewal is due
 		cancel()
 	}
 }

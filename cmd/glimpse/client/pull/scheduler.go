@@ -93,8 +93,7 @@ const duplicateDelay = 2 * time.Second
 // nextTask returns the next task and the nodes to avoid for it: a pending one, half of an active one, or a duplicate of
 // the oldest current chunk. It waits for a task, and returns nil when all chunks are done.
 func (s *scheduler) nextTask(ctx context.Context) (*task, avoidList, error) {
-	tick := time.NewTicker(duplicateDelay / 4)
-	defer tick.Stop()
+	tick := time.Tick(duplicateDelay / 4)
 	for {
 		s.mu.Lock()
 		if s.remaining == 0 {
@@ -109,7 +108,7 @@ func (s *scheduler) nextTask(ctx context.Context) (*task, avoidList, error) {
 		}
 		select {
 		case <-changed:
-		case <-tick.C:
+		case <-tick:
 		case <-ctx.Done():
 			return nil, avoidList{}, context.Cause(ctx)
 		}

@@ -59,7 +59,7 @@ func (r Request) Do(ctx context.Context) (Result, error) {
 		return r.pushFile(ctx, localFile{SectionReader: io.NewSectionReader(r.File, 0, r.Size)})
 	case r.Expected == "" && !r.IfChanged && (r.KeepFormats || r.Attributes["disk_format"] != "aki"):
 		if r.mayBePartial() {
-			r.Stream = wholeStream{inspect.WholeReader(r.Stream)}
+			r.Stream = inspect.WholeReader(r.Stream, markPartial)
 		}
 		r.BeginStep("pushing", -1)
 		m, proof, err := r.Run(ctx)

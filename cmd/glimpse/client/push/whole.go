@@ -74,14 +74,6 @@ func (r *Request) checkWhole(ctx context.Context, f localFile) error {
 	}))
 }
 
-// wholeStream gives the errors of inspect.WholeReader their code.
-type wholeStream struct{ from io.Reader }
-
-func (s wholeStream) Read(p []byte) (int, error) {
-	n, err := s.from.Read(p)
-	return n, markPartial(err)
-}
-
 func markPartial(err error) error {
 	if partial, ok := errors.AsType[inspect.PartialError](err); ok {
 		return imageapi.Errorf(imageapi.WrongData, "%s", partial)

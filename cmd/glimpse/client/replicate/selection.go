@@ -35,10 +35,8 @@ func (s Selection) query() url.Values {
 
 // matches reports whether an image that was found by its id belongs to the selection.
 func (s Selection) matches(m imageapi.Record) bool {
-	for _, tag := range s.Tags {
-		if !slices.Contains(listTags(m), tag) {
-			return false
-		}
+	if slices.ContainsFunc(s.Tags, func(tag string) bool { return !slices.Contains(listTags(m), tag) }) {
+		return false
 	}
 	return (s.Visibility == "" || s.Visibility == "all" || s.Visibility == m.Text("visibility")) && (s.Owner == "" || s.Owner == m.Text("owner"))
 }
