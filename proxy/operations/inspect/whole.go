@@ -62,7 +62,7 @@ func (w *wholeReader) Read(p []byte) (int, error) {
 	n, err := w.from.Read(p)
 	w.collect(p[:n])
 	w.total += int64(n)
-	if err == io.EOF || w.parent != nil { //nolint:errorlint // an error that wraps it is no end
+	if err == io.EOF || w.parent != nil { // an error that wraps io.EOF is no end
 		w.end = w.explain(w.check(w.total))
 	}
 	if w.end != nil {

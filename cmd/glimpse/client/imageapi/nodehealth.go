@@ -67,7 +67,8 @@ func (s *Session) checkHealth(
 	if hurries {
 		//mutate:replace TestFarClientKeepsItsNodes 2*rtt => 0
 		limit := max(connectTime, 2*rtt+nextURLDelay)
-		defer time.AfterFunc(limit-time.Since(h.begin), endPatience).Stop()
+		timer := time.AfterFunc(limit-time.Since(h.begin), endPatience)
+		defer timer.Stop()
 	}
 	nodes.Wait()
 	if err != nil {
