@@ -121,8 +121,9 @@ func (h *healthCheck) checkURL(
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	isFar := !c.SameZone // the function below can still run after the check, when the caller changes c
 	defer context.AfterFunc(h.patience, func() {
-		if !connected.Load() || !c.SameZone && h.foundNear.Load() {
+		if !connected.Load() || isFar && h.foundNear.Load() {
 			cancel(errLate)
 		}
 	})()
