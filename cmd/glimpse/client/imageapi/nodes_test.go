@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -68,6 +69,7 @@ func newVirtualCloud(t *testing.T, caller string) *virtualCloud {
 
 // change changes the listeners whose addresses begin with one of the prefixes.
 func (c *virtualCloud) change(prefixes string, do func(*virtualHost)) {
+	synctest.Wait() // for the dials that a search has given up
 	for prefix := range strings.FieldsSeq(prefixes) {
 		for address, h := range c.hosts {
 			if strings.HasPrefix(address, prefix) {
