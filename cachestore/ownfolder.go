@@ -70,7 +70,7 @@ func (r *reader) passChunk(w io.Writer) (hasTried bool, err error) {
 		}
 	}
 	//mutate:false TestSlowFolderIsReadAhead
-	if waited > slowFolderTime*time.Duration(s.folderPasses.Load()) {
+	if waited > slowFolderTime*time.Duration(s.folderReaders.Load()) {
 		r.pausePass()
 	} else {
 		r.pass.pause = 0
@@ -123,9 +123,7 @@ func (r *reader) openPass() error {
 	if s.trackFetch != nil {
 		p.meter, end = s.trackFetch(r.object)
 	}
-	s.folderPasses.Add(1)
 	p.finish = func() {
-		s.folderPasses.Add(-1)
 		stop()
 		cancel()
 		end(nil) // the fetch that takes over reports a failure

@@ -160,8 +160,8 @@ func TestFetchesContinueAfterFailedPass(t *testing.T) {
 			f := newOwnFolder(t)
 			spoil(f.passes)
 			expectRange(t, f.level, f.object, 0, -1, f.data)
-			if _, opens := f.passes.stats(); opens == 0 || opens > 8 || f.store.folderPasses.Load() != 0 {
-				t.Errorf("%s: %d streams, of which %d are open", name, opens, f.store.folderPasses.Load())
+			if _, opens := f.passes.stats(); opens == 0 || opens > 8 || f.store.folderReaders.Load() != 0 {
+				t.Errorf("%s: %d streams, and %d open readers", name, opens, f.store.folderReaders.Load())
 			}
 		})
 	}

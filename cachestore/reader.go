@@ -85,6 +85,9 @@ func (l *Level) newReader(ctx context.Context, o chunk.Object, off, n int64) (*r
 	}
 	r := &reader{store: l.store, level: l, object: o, start: off, pos: off, end: off + n, current: currentChunk{index: -1}}
 	r.ctx, r.cancel = context.WithCancelCause(ctx)
+	if o.InOwnFolder {
+		l.store.folderReaders.Add(1)
+	}
 	r.window.reader, r.meter, r.began = r, meter.Of(ctx), time.Now()
 	return r, nil
 }
@@ -183,6 +186,9 @@ func (r *reader) releaseIfUnused() {
 	r.returnPages()
 	r.leaveChunk()
 	r.window.release()
+	if r.object.InOwnFolder {
+		r.store.folderReaders.Add(-1)
+	}
 	r.closePass()
 	r.counted.add(r.object.Key, -1)
 	r.unread = nil

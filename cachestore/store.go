@@ -52,8 +52,8 @@ type Store struct {
 	stats       *counters
 	copyBuffers sync.Pool // of *[maxPieceBytes]byte
 
-	waitingOpens atomic.Int32 // clients that wait for the first byte of a fetch
-	folderPasses atomic.Int32 // streams of folderPass
+	waitingOpens  atomic.Int32 // clients that wait for the first byte of a fetch
+	folderReaders atomic.Int32 // of objects with InOwnFolder; they share the rate of the disk
 
 	ctx    context.Context
 	cancel context.CancelCauseFunc
