@@ -2,6 +2,7 @@ package cachestore
 
 import (
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -163,4 +164,34 @@ func TestPublishedUploadIsReadFromDisk(t *testing.T) {
 		_, _, _, ok := s.disk.tier.Lookup(chunk.UploadKey("token"), 3)
 		return !ok
 	})
+}
+
+// The bytes that the client has were checked, so the download needs no second look at them.
+func TestDownloadContinuesWhenCacheFileIsDamagedInsideChunk(t *testing.T) {
+	for name, size := range map[string]int{"emptied": 0, "overwritten": 2 * mib} {
+		t.Run(name, func(t *testing.T) {
+			c := Config{Geometry: labGeometry, Memory: 16 * mib, Disk: disk.Config{Path: t.TempDir(), Size: 64 * mib}}
+			l, client := &diskLab{t: t, Store: openStoreOnDisk(t, c)}, &labClient{}
+			l.level = l.NewLevel("home", l)
+			l.download("p:a", 1)
+			closeStore(t, l.Store)
+			l.Store = openStoreOnDisk(t, c)
+			body, err := l.NewLevel("home", l).Open(t.Context(), labObject("p:a", 1), 0, -1)
+			testkit.Must(t, err)
+			defer body.Close()
+			_, err = io.CopyN(client, body, 100*kib)
+			testkit.Must(t, err)
+
+			files, err := filepath.Glob(c.Disk.Path + "/*/*/*")
+			testkit.Must(t, err)
+			for _, file := range files {
+				testkit.Must(t, os.WriteFile(file, make([]byte, size), 0o600))
+			}
+			_, err = body.WriteTo(client)
+			testkit.Must(t, err)
+			if client.got != mib || l.fetched.Load() != 2 {
+				t.Errorf("the client has %d bytes, after %d fetches", client.got, l.fetched.Load())
+			}
+		})
+	}
 }

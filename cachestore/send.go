@@ -2,7 +2,6 @@ package cachestore
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -223,9 +222,9 @@ func (r *reader) checkReplacement(v view) error {
 	sentBuf, newBuf := make([]byte, diskBlockBytes), make([]byte, diskBlockBytes)
 	for off := v.wanted.start; off < v.wanted.pos; {
 		sent, err := bad.ReadBlocks(sentBuf, int(off))
-		// The sent bytes had correct checksums, and belong to a chunk with the same digest.
+		// The sent bytes had correct checksums then, and belong to a chunk with the same digest.
 		//mutate:false TestDownloadContinuesWhenDiskFailsInsideChunk
-		if err != nil && !errors.Is(err, chunk.ErrCorrupt) && r.digest(v) == bad.Digest() {
+		if err != nil && r.digest(v) == bad.Digest() {
 			break
 		}
 		if err != nil {
