@@ -47,6 +47,9 @@ listen.ops = %[5]s
 cache.memory.size = 256MiB
 `
 
+// kollaHost stands for the controller's address in cluster.conf.
+const kollaHost = "{{ api_interface_address | put_address_in_context('url') }}"
+
 // kollaStart is the end of Kolla's start script.
 const kollaStart = `set -eu
 umask 022
@@ -87,9 +90,8 @@ func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
 	cluster, err := os.ReadFile("../../packages/kolla/cluster.conf")
 	testkit.Must(t, err)
 	text := fmt.Sprintf(kollaConfig, address, port, strings.TrimPrefix(dsn, "mysql"), dir, testenv.FreeAddress(t)) + string(cluster)
-	const host = "{{ api_interface_address | put_address_in_context('url') }}"
 	text = strings.NewReplacer("/opt/glimpse", files,
-		host+":9296", testenv.FreeAddress(t), host+":7946", testenv.FreeAddress(t)).Replace(text)
+		kollaHost+":9296", testenv.FreeAddress(t), kollaHost+":7946", testenv.FreeAddress(t)).Replace(text)
 	testkit.Must(t, os.WriteFile(conf, []byte(text), 0o600))
 
 	testkit.Must(t, os.Mkdir(filepath.Join(dir, "data"), 0o700))
@@ -99,7 +101,7 @@ func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
 	tlsAddress, plainAddress := testenv.FreeAddress(t), testenv.FreeAddress(t)
 	testkit.Must(t, os.WriteFile(filepath.Join(dir, "uwsgi.ini"), []byte("[uwsgi]\nhttp-auto-chunked = true\nhttps = "+tlsAddress+","+cert+","+key+"\n"), 0o600))
 	paths := strings.NewReplacer("/opt/glimpse/", files+"/", "127.0.0.1:9295", plainAddress,
-		"/var/log/kolla", dir, "/usr/local/bin/kolla_glance_extend_start", "/dev/null")
+		"/etc/glance", dir, "/var/log/kolla", dir, "/usr/local/bin/kolla_glance_extend_start", "/dev/null")
 	for _, name := range []string{"glance-api", "kolla_extend_start"} {
 		text, err := os.ReadFile("../../packages/kolla/" + name)
 		testkit.Must(t, err)
@@ -158,9 +160,13 @@ func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
 	}
 	stop()
 	checkKollaFiles(t, filepath.Join(dir, "images", id), filepath.Join(dir, "glance/glance-api.log"))
+	ownLog := filepath.Join(dir, "own.log") // the operator's key wins
+	testkit.Must(t, os.WriteFile(conf, []byte(text+"log.oslo_file = "+ownLog+"\n"), 0o600))
 	stop = start("https://"+tlsAddress, "uwsgi "+filepath.Join(dir, "uwsgi.ini"))
 	on(t, plainAddress).checkDownload(id, file)
 	stop()
+	checkKollaFiles(t, filepath.Join(dir, "images", id), ownLog)
+	testkit.Must(t, os.WriteFile(conf, []byte(text), 0o600))
 	if out, err := container("echo other").CombinedOutput(); err != nil || !strings.HasPrefix(string(out), "Glance runs, not Glimpse") || !strings.HasSuffix(string(out), "\nother\n") {
 		t.Errorf("an unknown command: %v %s", err, out)
 	}
@@ -177,5 +183,27 @@ func TestKollaContainerRunsNodeOrGlance(t *testing.T) {
 	a.checkDownload(id, file)
 	if code, _ := a.text("GET", "/glimpse/v1/nodes", ""); code == 200 {
 		t.Error("Glimpse still runs")
+	}
+}
+
+// An operator with IPv6 can go back one release, and keep the lines of cluster.conf.
+func TestLastReleaseReadsKollaClusterWithIPv6(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	testenv.Run(t, nil, testenv.Binary(t), "cluster", "init", "--label", "kolla", "--dir", dir+"/cluster")
+	cluster, err := os.ReadFile("../../packages/kolla/cluster.conf")
+	testkit.Must(t, err)
+	text := fmt.Sprintf(kollaConfig, "[::1]:9292", "9292", "://glance@[::1]/glance", dir, "127.0.0.1:9294") +
+		strings.NewReplacer("/opt/glimpse", dir, kollaHost, "[::1]").Replace(string(cluster))
+	conf := filepath.Join(dir, "glance-api.conf")
+	testkit.Must(t, os.WriteFile(conf, []byte(text), 0o600))
+	for _, binary := range []string{testenv.Binary(t), testenv.BuildRelease(t, testenv.LastRelease(t)).Binary} {
+		output := filepath.Join(t.TempDir(), "glimpse.yaml")
+		testenv.Run(t, nil, binary, "adopt", conf, "--unattended", "--output", output, "--set", "data_dir="+dir)
+		result, err := os.ReadFile(output)
+		testkit.Must(t, err)
+		if !strings.Contains(string(result), "[::1]:9296") || !strings.Contains(string(result), "[::1]:7946") {
+			t.Errorf("%s has lost an address:\n%s", binary, result)
+		}
 	}
 }
