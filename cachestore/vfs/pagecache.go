@@ -80,6 +80,10 @@ func (c PageCache) Has(end int64) bool {
 // CanLoad reports whether reads after LoadPages need no disk.
 func (c PageCache) CanLoad() bool { return c.local }
 
+// loadPiece is the size of a request of LoadPages. The kernel reads at least so much from the disk at once. sendfile
+// would ask for 64 KiB, which leaves a disk with a long latency at a quarter of this rate.
+const loadPiece = 512 << 10
+
 // LoadPages waits until the page cache has the bytes from off to end. It copies no data.
 func LoadPages(f *os.File, off, end int64) error {
 	raw, err := f.SyscallConn()
@@ -91,11 +95,22 @@ func LoadPages(f *os.File, off, end int64) error {
 		return err
 	}
 	defer unix.Close(null)
+	var pipe [2]int
+	err = unix.Pipe2(pipe[:], unix.O_CLOEXEC|unix.O_NONBLOCK)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(pipe[0])
+	defer unix.Close(pipe[1])
+	_, _ = unix.FcntlInt(uintptr(pipe[1]), unix.F_SETPIPE_SZ, loadPiece) // a smaller pipe is only slower
 	closed := raw.Control(func(fd uintptr) {
 		for off < end && (err == nil || errors.Is(err, unix.EINTR)) {
-			var n int
-			if n, err = unix.Sendfile(null, int(fd), &off, int(end-off)); n == 0 {
+			var n int64
+			n, err = unix.Splice(int(fd), &off, pipe[1], nil, int(end-off), 0)
+			if n == 0 {
 				err = io.ErrUnexpectedEOF
+			} else if n > 0 {
+				_, err = unix.Splice(pipe[0], nil, null, nil, int(n), 0)
 			}
 		}
 	})
