@@ -78,7 +78,7 @@ func (s *Source) resolveMarked(
 ) (Resolved, error) {
 	key := MarkKey(m, p)
 	judged, _ := s.judged.Get(l.ID)
-	//mutate:replace proxy/auditing.TestMarkEndsWhenTheRecordMatches || judged == key =>
+	//mutate:replace proxy/auditing.TestMarkEndsWhenTheRecordMatches judged == key => judged == key && false
 	if !p.Corrupt || judged == key || s.checkChanged == nil || !s.needsOwnCheck(ctx, m, l) {
 		return Resolved{}, refusal
 	}

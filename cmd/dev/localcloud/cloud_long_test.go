@@ -420,11 +420,13 @@ func (u *user) useRawDisk() {
 // useEarly starts a server with an image of 264 MiB that is deleted before its data has arrived. At the limit for the
 // background, the data needs 17 minutes.
 func (u *user) useEarly() {
+	// After its start, the mount of each machine measures the load balancer and the node, each up to three times.
+	const checks = 2 * 2 * 3
 	n := names()
 	u.run(1, fmt.Sprintf("cd %s; qemu-img convert -O raw %s large.raw; head -c 200M /dev/urandom >>large.raw", u.c.dir, guestFile))
-	u.step("upload a large image", 3, 265, func() { u.upload(n("early"), "large.raw", "--disk-format raw") })
+	u.step("upload a large image", 3+checks, 265, func() { u.upload(n("early"), "large.raw", "--disk-format raw") })
 	u.step("boot at once", 20, 100, func() { u.boot(n("early"), "boot 1 of", "--image "+n("early")) })
-	u.step("delete the image, and restart", 12, 100, func() {
+	u.step("delete the image, and restart", 12+checks, 100, func() {
 		u.openstack("image delete %s", n("early"))
 		for machine := 1; machine <= 2; machine++ {
 			u.run(machine, "keeper=$(cat /run/mount.pid); kill -9 $(cat /proc/$keeper/task/*/children)")
