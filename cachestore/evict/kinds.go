@@ -82,7 +82,7 @@ func (h History) kind() uint8 {
 	switch {
 	case h.Mark == archived:
 		return unreadArchive
-	//mutate:replace bench/sim.TestSecondCopiesReplaceFurtherCopies h.isSecondCopy() => false
+	//mutate:replace TestWantedSecondCopiesDoNotReplaceEachOther h.isSecondCopy() => false
 	case h.isSecondCopy():
 		return secondCopy
 	case h.Role == chunk.FurtherCopy:
