@@ -130,7 +130,7 @@ func (r *run) reportObject(
 	//mutate:false TestUnusedObjectMayBeTheOnlyCopy
 	case len(needed) > 0 && !r.confirmsData(ctx, needed):
 		p.Action = "keep the object " + image.ParseObject(at).Key + ": this node can't confirm other data of the image"
-	//mutate:replace TestUncertainObjectsAreNotDeleted != ownObject => == uncertainObject
+	//mutate:replace TestCheckReportsUnusedObjectsOfImages != ownObject => == uncertainObject
 	case o.kind != ownObject:
 		object := "the object"
 		if name := image.ParseObject(at).Key; name != o.imageID { // the id may be the name of the image's only copy
