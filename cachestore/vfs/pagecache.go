@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -84,6 +85,24 @@ func (c PageCache) CanLoad() bool { return c.local }
 // would ask for 64 KiB, which leaves a disk with a long latency at a quarter of this rate.
 const loadPiece = 512 << 10
 
+// maxLoadPipes keeps these pipes at a quarter of Linux's limit for a user without privileges. Above that limit, each
+// new pipe of the user has only 8 KiB, also the one inside sendfile.
+const maxLoadPipes = 32
+
+var loadPipes atomic.Int32
+
+// openLoadPipe reports whether it has got a pipe of the size loadPiece. The caller must call release in both cases.
+func openLoadPipe() (pipe [2]int, release func(), ok bool) {
+	isAllowed := loadPipes.Add(1) <= maxLoadPipes
+	//mutate:replace TestPagesAreLoadedWhenAllPipesAreInUse !isAllowed => !isAllowed && false
+	if !isAllowed || unix.Pipe2(pipe[:], unix.O_CLOEXEC|unix.O_NONBLOCK) != nil {
+		loadPipes.Add(-1)
+		return pipe, func() {}, false
+	}
+	_, err := unix.FcntlInt(uintptr(pipe[1]), unix.F_SETPIPE_SZ, loadPiece)
+	return pipe, func() { unix.Close(pipe[0]); unix.Close(pipe[1]); loadPipes.Add(-1) }, err == nil
+}
+
 // LoadPages waits until the page cache has the bytes from off to end. It copies no data.
 func LoadPages(f *os.File, off, end int64) error {
 	raw, err := f.SyscallConn()
@@ -95,22 +114,20 @@ func LoadPages(f *os.File, off, end int64) error {
 		return err
 	}
 	defer unix.Close(null)
-	var pipe [2]int
-	err = unix.Pipe2(pipe[:], unix.O_CLOEXEC|unix.O_NONBLOCK)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(pipe[0])
-	defer unix.Close(pipe[1])
-	_, _ = unix.FcntlInt(uintptr(pipe[1]), unix.F_SETPIPE_SZ, loadPiece) // a smaller pipe is only slower
+	pipe, release, hasPipe := openLoadPipe()
+	defer release()
 	closed := raw.Control(func(fd uintptr) {
 		for off < end && (err == nil || errors.Is(err, unix.EINTR)) {
-			var n int64
-			n, err = unix.Splice(int(fd), &off, pipe[1], nil, int(end-off), 0)
-			if n == 0 {
+			from := off
+			if hasPipe {
+				_, err = unix.Splice(int(fd), &off, pipe[1], nil, int(end-off), 0)
+			} else {
+				_, err = unix.Sendfile(null, int(fd), &off, int(end-off))
+			}
+			if err == nil && off == from {
 				err = io.ErrUnexpectedEOF
-			} else if n > 0 {
-				_, err = unix.Splice(pipe[0], nil, null, nil, int(n), 0)
+			} else if err == nil && hasPipe {
+				_, err = unix.Splice(pipe[0], nil, null, nil, int(off-from), 0)
 			}
 		}
 	})
