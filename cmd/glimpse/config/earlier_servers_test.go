@@ -30,6 +30,7 @@ func TestExamplesOfEarlierVersionsKeepTheirMeaning(t *testing.T) {
 	}
 	defaults := describe("")
 	for commit, changed := range map[string][]string{
+		"cfd601bd": {"        shared: false"},
 		"943ad5ed": {"        shared: false"},
 		"61ea3f5f": {"        shared: false"},
 		"d624f529": {"        shared: false"},
