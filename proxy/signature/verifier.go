@@ -180,11 +180,12 @@ func parsePSSKey(info []byte) any {
 
 type rsaKey struct{ *rsa.PublicKey }
 
-// verify expects the longest salt that fits, and MGF1 with the same hash method.
+// verify expects MGF1 with the same hash method. The salt can have any length: by default, OpenSSL 3.0 makes the
+// longest one, and later versions make one as long as the digest.
 func (k rsaKey) verify(method crypto.Hash, digest, signature []byte) bool {
-	salt := (k.N.BitLen()+6)/8 - method.Size() - 2
+	anySalt := &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthAuto}
 	//mutate:true TestOnlyKeyOfCertificateSignsData
-	return salt >= 0 && rsa.VerifyPSS(k.PublicKey, method, digest, signature, &rsa.PSSOptions{SaltLength: salt}) == nil
+	return rsa.VerifyPSS(k.PublicKey, method, digest, signature, anySalt) == nil
 }
 
 type ecdsaKey struct{ *ecdsa.PublicKey }

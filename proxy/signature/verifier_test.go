@@ -1,10 +1,16 @@
 package signature
 
 import (
+	"crypto"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/sha256"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"glimpse/bench/testkit"
 
 	"github.com/google/uuid"
 )
@@ -70,5 +76,19 @@ func TestFolderFindsCertificateByUUID(t *testing.T) {
 	}
 	if _, err := Folder(filepath.Join(dir, "missing")).Certificate(t.Context(), id, ""); err == nil || strings.Contains(err.Error(), dir) {
 		t.Errorf("%v", err)
+	}
+}
+
+func TestSaltCanHaveAnyLength(t *testing.T) {
+	key, err := rsa.GenerateKey(rand.Reader, 2048)
+	testkit.Must(t, err)
+	digest, other := sha256.Sum256([]byte("disk")), sha256.Sum256([]byte("other disk"))
+	for _, salt := range []int{1, 20, sha256.Size, 222} {
+		signature, err := rsa.SignPSS(rand.Reader, key, crypto.SHA256, digest[:], &rsa.PSSOptions{SaltLength: salt})
+		testkit.Must(t, err)
+		k := rsaKey{&key.PublicKey}
+		if !k.verify(crypto.SHA256, digest[:], signature) || k.verify(crypto.SHA256, other[:], signature) {
+			t.Errorf("a signature with %d bytes of salt does not tell the disk from another one", salt)
+		}
 	}
 }
