@@ -16,7 +16,6 @@ const (
 
 // parseHeader looks at the first sector. It leaves invalid headers to the checks of the upload and to qemu-img.
 func (l *layout) parseHeader(h []byte) {
-	const vhdDifferencing = 4
 	switch {
 	case bytes.HasPrefix(h, []byte("QFI\xfb")):
 		l.format = "qcow2"
@@ -24,9 +23,9 @@ func (l *layout) parseHeader(h []byte) {
 	case isVMDK(h):
 		l.format = "vmdk"
 		l.parseVMDK(h)
-	case bytes.HasPrefix(h, []byte("conectix")) && binary.BigEndian.Uint32(h[60:]) == vhdDifferencing:
+	case bytes.HasPrefix(h, []byte("conectix")):
 		l.format = "vhd"
-		l.needParent(mergeHyperV + ", or " + mergeVirtualBox)
+		l.parseVHD(h)
 	case bytes.HasPrefix(h, []byte("vhdxfile")):
 		l.format = "vhdx"
 		l.add(tableRange{off: vhdxRegions, size: vhdxTableSize, parse: l.parseVHDXRegions})
@@ -122,28 +121,4 @@ func (l *layout) parseVDI(h []byte) {
 		unused := divideUp(int64(disk), block)*block - int64(disk) // a file may end where its disk ends
 		l.need(int64(le.Uint32(h[0x158:])), int64(le.Uint32(h[0x184:]))*block-unused)
 	}
-}
-
-// vhdxParametersID is the id of the file parameters (caa16737-fa36-4d43-b3b6-33f0aa44e76b) as stored. They consist of
-// the size of a block and of flags.
-const vhdxParametersID = "\x37\x67\xa1\xca\x36\xfa\x43\x4d\xb3\xb6\x33\xf0\xaa\x44\xe7\x6b"
-
-func (l *layout) parseVHDXRegions(b []byte, _ int64) {
-	const hasParent = 2
-	le := binary.LittleEndian
-	region := vhdxEntry(b[16:], le.Uint32(b[8:]), vhdxMetadataID)
-	if region == nil || le.Uint64(region[16:]) > maxOffset {
-		return
-	}
-	metadata := int64(le.Uint64(region[16:]))
-	parseParameters := func(b []byte, _ int64) {
-		if b[4]&hasParent != 0 {
-			l.needParent(mergeHyperV)
-		}
-	}
-	l.add(tableRange{off: metadata, size: vhdxTableSize, parse: func(b []byte, _ int64) {
-		if e := vhdxEntry(b[32:], uint32(le.Uint16(b[10:])), vhdxParametersID); e != nil {
-			l.add(tableRange{off: metadata + int64(le.Uint32(e[16:])), size: 8, parse: parseParameters})
-		}
-	}})
 }

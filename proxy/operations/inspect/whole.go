@@ -17,7 +17,7 @@ type PartialError string
 
 func (e PartialError) Error() string { return string(e) }
 
-// CheckWhole returns a PartialError if a file needs a parent (VHD, VHDX, VDI), or ends before its data (qcow2, VDI,
+// CheckWhole returns a PartialError if a file needs a parent (VHD, VHDX, VDI), or ends before its data (these, qcow2,
 // VMDK). qemu-img would fill the missing parts with zeros. read must fill its buffer; its errors return unchanged.
 //
 // The safety checks can't refuse these files, because they must accept what Glance accepts.
@@ -133,14 +133,18 @@ func (l *layout) parseFirst(b []byte) {
 	first := l.tables[0]
 	l.tables = l.tables[1:]
 	first.parse(b, first.index)
-	slices.SortFunc(l.added, func(a, b tableRange) int { return cmp.Compare(a.off, b.off) })
+	if len(l.added) == 0 {
+		return
+	}
+	all := append(l.added, l.tables...)
+	slices.SortFunc(all, func(a, b tableRange) int { return cmp.Compare(a.off, b.off) })
+	l.tables, l.added = nil, nil
 	var end int64
-	for _, t := range l.added { // only the last level has several tables, so the list stays sorted
+	for _, t := range all {
 		if t.off >= end {
 			l.tables, end = append(l.tables, t), t.off+t.size
 		}
 	}
-	l.added = nil
 }
 
 func (l *layout) check(size int64) error {

@@ -23,7 +23,8 @@ func TestOnlyCutFilesOfQemuArePartial(t *testing.T) {
 		"qcow2 -o preallocation=metadata": true, "qcow2 -o preallocation=full": false, "qcow2 -c": false,
 		"qcow2 -c -o compression_type=zstd,cluster_size=4k": false, "qcow2 -o extended_l2=on": false,
 		"vdi": true, "vdi -o static=on": true, "vmdk": true, "vmdk -o zeroed_grain=on": true,
-		"vmdk -o subformat=streamOptimized": false, "vpc": false, "vhdx -o block_size=1M": false,
+		"vmdk -o subformat=streamOptimized": false, "vpc": true, "vpc -o force_size=on": true,
+		"vpc -o subformat=fixed": false, "vhdx -o block_size=1M": true, "vhdx -o block_size=1M,subformat=fixed": true,
 	} {
 		qemu(t, dir, strings.Fields("convert -f raw -O "+options+" raw out")...)
 		file, err := os.ReadFile(filepath.Join(dir, "out"))
@@ -32,5 +33,22 @@ func TestOnlyCutFilesOfQemuArePartial(t *testing.T) {
 		if isAlsoCut {
 			expectWhole(t, options+", cut", file[:len(file)/2], "is cut off")
 		}
+	}
+}
+
+// The last block lies behind several entries for bitmaps, and the disk ends within it.
+func TestCutInLastBlockOfLargeDiskIsFound(t *testing.T) {
+	testenv.Need(t, "qemu-img", "qemu-io")
+	for options, unused := range map[string]int{
+		"vpc -o force_size=on":                      1<<20 + 1<<19 + sector,
+		"vhdx -o block_size=1M,block_state_zero=on": 1 << 19,
+	} {
+		dir := t.TempDir()
+		qemu(t, dir, strings.Fields("create -f "+options+" out 9437696K")...)
+		testenv.Run(t, nil, "qemu-io", "-c", "write 9G 512K", filepath.Join(dir, "out"))
+		file, err := os.ReadFile(filepath.Join(dir, "out"))
+		testkit.Must(t, err)
+		expectWhole(t, options+" that ends with its disk", file[:len(file)-unused], "")
+		expectWhole(t, options+", cut", file[:len(file)-unused-1], "is cut off")
 	}
 }

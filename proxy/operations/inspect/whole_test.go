@@ -50,6 +50,11 @@ func TestDifferencesToParentArePartial(t *testing.T) {
 	expectWhole(t, "child vhd", vhdFooter(4, 1<<30), "Convert-VHD")
 	expectWhole(t, "fixed vhdx", vhdx("\x01"), "")
 	expectWhole(t, "child vhdx", vhdx("\x02"), "Convert-VHD")
+	// Unlike qemu, Hyper-V writes the table of blocks behind the metadata.
+	ofHyperV := put(put(vhdx("\x02"), vhdxRegions+16, vhdxBlocksID), 4<<20-1, "\x00")
+	le.PutUint64(ofHyperV[vhdxRegions+16+16:], 3<<20)
+	le.PutUint32(ofHyperV[vhdxRegions+16+24:], 1<<20)
+	expectWhole(t, "child vhdx of Hyper-V", ofHyperV, "Convert-VHD")
 	expectWhole(t, "fixed vdi", vdi("\x02"), "")
 	expectWhole(t, "child vdi", vdi("\x04"), "VBoxManage clonemedium")
 }
