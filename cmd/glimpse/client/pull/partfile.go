@@ -16,7 +16,6 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cmd/glimpse/client/imageapi"
 
-	"github.com/google/renameio/v2"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 )
@@ -25,7 +24,7 @@ import (
 type partFile struct {
 	file   *os.File
 	target string      // final name
-	mode   fs.FileMode // mode of the file that will be replaced; 0 if there is none
+	former fs.FileInfo // the file that will be replaced, or nil
 
 	lockFile string // "" if the file system has locks
 
@@ -65,11 +64,16 @@ func (c Config) partInfo() partInfo {
 func openPartFile(name string, c Config) (_ *partFile, err error) {
 	p := &partFile{}
 	p.syncs.SetLimit(1)
-	if p.target, p.mode, err = resolveTarget(name); err != nil {
+	if p.target, p.former, err = resolveTarget(name); err != nil {
 		return nil, err
 	}
+	mode := fs.FileMode(0o666)
+	if p.former != nil {
+		mode = p.former.Mode().Perm() | 0o600
+	}
 	// Other users may be able to write to the folder and create a symbolic link to any file.
-	if p.file, err = os.OpenFile(p.target+".part", os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0o666); err != nil {
+	p.file, err = os.OpenFile(p.target+".part", os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW|unix.O_NONBLOCK, mode)
+	if err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -83,11 +87,8 @@ func openPartFile(name string, c Config) (_ *partFile, err error) {
 	if err := p.checkIdentity(); err != nil {
 		return nil, err
 	}
-	if p.mode != 0 {
-		// The part file has the same readers as the file that it replaces.
-		if err := p.file.Chmod(p.mode | 0o600); err != nil {
-			return nil, err
-		}
+	if err := p.keepReaders(0o600); err != nil {
+		return nil, err
 	}
 	return p, p.prepare(c.partInfo(), c.ManifestErr)
 }
@@ -135,7 +136,7 @@ func (p *partFile) prepare(want partInfo, unsure error) error {
 	if err != nil {
 		return err
 	}
-	return renameio.WriteFile(p.infoPath(), append(b, '\n'), 0o644)
+	return replaceFile(p.infoPath(), append(b, '\n')) // after a crash, a part of this text matches no image
 }
 
 func (p *partFile) infoPath() string { return p.target + ".part.json" }
@@ -154,12 +155,10 @@ func (p *partFile) discard() {
 
 // commit syncs the file and renames it to its final name.
 func (p *partFile) commit() error {
-	if p.mode != 0 {
-		if err := p.file.Chmod(p.mode); err != nil {
-			return err
-		}
+	if err := p.keepReaders(0); err != nil {
+		return err
 	}
-	p.syncs.Go(p.file.Sync)
+	p.syncs.Go(p.sync)
 	if err := p.awaitSync(); err != nil {
 		return err
 	}
@@ -169,13 +168,10 @@ func (p *partFile) commit() error {
 	if err := os.Remove(p.infoPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	dir, err := os.Open(parentDir(p.target))
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return dir.Sync()
+	return syncFolder(parentDir(p.target))
 }
+
+func (p *partFile) sync() error { return syncFile(p.file) }
 
 // findMissing resizes the file and returns the chunks to fetch. They and the chunks of zeros are holes in the file
 // afterwards. kept is the number of bytes that it has.
@@ -292,9 +288,9 @@ func (p *partFile) countWritten(n int64) {
 	before := total - n
 	switch {
 	case total/maxUnsynced > before/maxUnsynced:
-		p.syncs.Go(p.file.Sync) // waits for the previous sync
+		p.syncs.Go(p.sync) // waits for the previous sync
 	case total/syncInterval > before/syncInterval:
-		p.syncs.TryGo(p.file.Sync)
+		p.syncs.TryGo(p.sync)
 	}
 }
 
@@ -312,33 +308,33 @@ func (p *partFile) awaitSync() error {
 // maxLinks is the limit of Linux for symbolic links in a path.
 const maxLinks = 40
 
-// resolveTarget follows symbolic links, so that a download replaces the file. mode is that of the file, or 0 without one.
-func resolveTarget(name string) (file string, mode fs.FileMode, err error) {
+// resolveTarget follows symbolic links, so that a download replaces the file. former is nil without such a file.
+func resolveTarget(name string) (file string, former fs.FileInfo, err error) {
 	switch st, err := os.Stat(name); { // the kernel may refuse to follow a link (fs.protected_symlinks)
 	case err == nil && !st.Mode().IsRegular():
-		return "", 0, notRegularError(name, st.Mode())
+		return "", nil, notRegularError(name, st.Mode())
 	case err == nil:
-		mode = st.Mode().Perm()
+		former = st
 	case !errors.Is(err, fs.ErrNotExist):
-		return "", 0, err
+		return "", nil, err
 	}
 	for range maxLinks {
 		to, err := os.Readlink(name)
 		if errors.Is(err, unix.EINVAL) || errors.Is(err, fs.ErrNotExist) { // not a link, or no such file
-			return name, mode, nil
+			return name, former, nil
 		}
 		if err != nil {
-			return "", 0, err
+			return "", nil, err
 		}
 		if open, err := isProcLink(name); err != nil || open {
-			return "", 0, errors.Join(err, imageapi.Errorf(imageapi.Usage, "%s is an open file of a process and can't be replaced; use - for standard output", name))
+			return "", nil, errors.Join(err, imageapi.Errorf(imageapi.Usage, "%s is an open file of a process and can't be replaced; use - for standard output", name))
 		}
 		if !filepath.IsAbs(to) {
 			to = parentDir(name) + to // not cleaned: after a link, .. is another folder
 		}
 		name = to
 	}
-	return "", 0, fmt.Errorf("%s: %w", name, unix.ELOOP)
+	return "", nil, fmt.Errorf("%s: %w", name, unix.ELOOP)
 }
 
 // notRegularError explains why the target can't be replaced.
