@@ -4,6 +4,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,7 +95,9 @@ func run(args []string, in *os.File, out, errs io.Writer, exit func(int)) int {
 	if isServe(args) {
 		commands = &nodeCLI{}
 	}
-	parsed, err := newParser(commands, in, out, errs, exit).Parse(joinNegativeNumbers(args))
+	out, lost := watchOutput(out)
+	exitAfterOutput := func(code int) { exit(cmp.Or(code, report(errs, lost()))) }
+	parsed, err := newParser(commands, in, out, errs, exitAfterOutput).Parse(joinNegativeNumbers(args))
 	if p, ok := errors.AsType[*kong.ParseError](err); ok {
 		err = usageError{err, p.Context}
 	}
@@ -107,6 +110,14 @@ func run(args []string, in *os.File, out, errs io.Writer, exit func(int)) int {
 	if err == nil {
 		err = parsed.Run()
 	}
+	if err == nil && !isServe(args) { // a node's result is not its output
+		err = lost()
+	}
+	return report(errs, err)
+}
+
+// report prints the error of a command, and returns the exit code.
+func report(errs io.Writer, err error) int {
 	if mistake, ok := errors.AsType[usageError](err); ok {
 		mistake.print(errs)
 		return mistake.exitCode()

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"os"
+	"sync/atomic"
 	"unicode"
 	"unicode/utf16"
 
@@ -11,7 +13,38 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	jsonv1 "github.com/go-json-experiment/json/v1"
 	"github.com/jedib0t/go-pretty/v6/table"
+	"golang.org/x/term"
 )
+
+// watchOutput returns the writer for all commands. lost returns an error if a write has failed, so that no script takes
+// a part of the output for all of it. A terminal stays an *os.File, by which the commands recognize it.
+func watchOutput(out io.Writer) (_ io.Writer, lost func() error) {
+	w := &watchedOutput{to: out}
+	if f, ok := out.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		return out, w.lost
+	}
+	return w, w.lost
+}
+
+type watchedOutput struct {
+	to      io.Writer
+	failure atomic.Pointer[error]
+}
+
+func (w *watchedOutput) Write(p []byte) (int, error) {
+	n, err := w.to.Write(p)
+	if err != nil {
+		w.failure.Store(new(err))
+	}
+	return n, err
+}
+
+func (w *watchedOutput) lost() error {
+	if err := w.failure.Load(); err != nil {
+		return fmt.Errorf("the command has done its work, but its output is incomplete: %w", *err)
+	}
+	return nil
+}
 
 // jsonFlag belongs to each command that prints a table.
 type jsonFlag struct {
