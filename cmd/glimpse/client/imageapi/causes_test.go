@@ -1,12 +1,15 @@
 package imageapi
 
 import (
+	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
 
+	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 )
 
@@ -40,5 +43,22 @@ func TestRefusalOfProxyIsNotBlamedOnKeystone(t *testing.T) {
 		c.expect(t, "clouds.yaml", "", expectation{
 			variables: "OS_USER_ID=u OS_PASSWORD=hunter2 OS_AUTH_URL=" + site + "/identity/v3", want: "the proxy wants a login",
 		})
+	}
+}
+
+func TestFailedDirectConnectionNamesAllProxy(t *testing.T) {
+	_, direct := new(net.Dialer).DialContext(t.Context(), "tcp", testenv.FreeAddress(t))
+	t.Setenv("all_proxy", "")
+	for value, want := range map[string]bool{"": false, "socks5://user:hunter2@127.0.0.1:1": true} {
+		t.Setenv("ALL_PROXY", value)
+		text := unreachableError("Keystone", direct).Error()
+		if strings.Contains(text, "ALL_PROXY") != want || strings.Contains(text, "hunter2") {
+			t.Errorf("%q: %s", value, text)
+		}
+	}
+	for _, other := range []error{&net.OpError{Op: "proxyconnect", Err: direct}, io.ErrUnexpectedEOF} {
+		if text := unreachableError("Keystone", other).Error(); strings.Contains(text, "ALL_PROXY") {
+			t.Error(text)
+		}
 	}
 }

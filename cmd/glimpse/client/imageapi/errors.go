@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"os"
 	"regexp"
 	"strings"
 
@@ -80,7 +82,22 @@ func unreachableError(host string, err error) error {
 	if _, ok := errors.AsType[httpread.ProxyError](err); ok {
 		return Wrap(Unreachable, err, host+" was not reached")
 	}
-	return Wrap(Unreachable, err, host+" does not answer")
+	return Wrap(Unreachable, mentionAllProxy(err), host+" does not answer")
+}
+
+// mentionAllProxy explains why the command openstack may work where a direct connection has failed. It omits the value
+// of the variable, which can contain a password.
+func mentionAllProxy(err error) error {
+	failed, ok := errors.AsType[*net.OpError](err)
+	if !ok || failed.Op != "dial" { // a connection to a proxy has another name
+		return err
+	}
+	for _, name := range []string{"all_proxy", "ALL_PROXY"} {
+		if os.Getenv(name) != "" {
+			return fmt.Errorf("%w; glimpse ignores %s: set https_proxy and http_proxy to use this proxy", err, name)
+		}
+	}
+	return err
 }
 
 // responseError converts an unexpected response to an error and closes its body.
