@@ -73,7 +73,8 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 			if err != nil {
 				return err
 			}
-			id, nodes.Login = m.ID, func(context.Context) (*imageapi.Session, error) { return s, nil }
+			id = m.ID
+			nodes.Use(s)
 		}
 		if c.Folder == "" {
 			cache, err := os.UserCacheDir()
@@ -122,8 +123,32 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 
 func (f apiFlags) diskNodes(log *slog.Logger) (*hostdisk.Nodes, error) {
 	host, err := os.Hostname()
-	login := func(ctx context.Context) (*imageapi.Session, error) { return imageapi.Open(ctx, f.login()) }
-	return &hostdisk.Nodes{Zone: f.Zone, Host: host, Login: login, Log: log}, err
+	login := f.login()
+	if warn := login.Warn; warn != nil {
+		login.Warn = onlyNew(warn)
+	}
+	return &hostdisk.Nodes{Zone: f.Zone, Host: host, Login: repeatable(login), Log: log}, err
+}
+
+// repeatable returns a function that logs in. It asks the user for the password only until Keystone has accepted one,
+// because later logins happen in the background.
+func repeatable(l imageapi.Login) func(context.Context) (*imageapi.Session, error) {
+	answers := map[string]string{} // only one login runs at a time
+	if ask := l.Ask; ask != nil {
+		l.Ask = func(ctx context.Context, what string) (_ string, err error) {
+			if answers[what] == "" {
+				answers[what], err = ask(ctx, what)
+			}
+			return answers[what], err
+		}
+	}
+	return func(ctx context.Context) (*imageapi.Session, error) {
+		s, err := imageapi.Open(ctx, l)
+		if imageapi.CodeOf(err) == imageapi.NotAllowed || err == nil && s.UsedPasscode() {
+			clear(answers)
+		}
+		return s, err
+	}
 }
 
 // permittedHolds gives users disks without a hold: only compute hosts may keep images alive after their deletion.
@@ -168,11 +193,10 @@ func explainNoDisk(ctx context.Context, nodes *hostdisk.Nodes, id string, err er
 	if imageapi.CodeOf(err) != imageapi.NotFound { // the nodes have refused the hold
 		return err
 	}
-	s, lerr := nodes.Login(ctx)
+	s, lerr := nodes.Session(ctx)
 	if lerr != nil {
 		return lerr
 	}
-	defer s.Close()
 	if _, _, derr := s.ShowDisk(ctx, s.Endpoint, id); derr != nil {
 		return derr
 	}

@@ -1,8 +1,12 @@
 package main
 
 import (
+	"context"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"glimpse/cmd/glimpse/client/imageapi"
@@ -19,5 +23,28 @@ func TestAttachRefusesSocketThatQemuCannotOpen(t *testing.T) {
 func TestAttachRefusesGroupThatCannotReachSocket(t *testing.T) {
 	if code, _, errs := runCommand("attach", "x", "--group", "root"); code != 2 || !strings.Contains(errs, "--socket") {
 		t.Errorf("exit code %d: %s", code, errs)
+	}
+}
+
+// Later logins happen in the background, where nobody answers a question.
+func TestAttachRemembersPasswordUntilItIsRefused(t *testing.T) {
+	var status atomic.Int32
+	keystone := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(int(status.Load()))
+	}))
+	defer keystone.Close()
+	t.Setenv("OS_AUTH_URL", keystone.URL+"/v3")
+	t.Setenv("OS_USERNAME", "demo")
+	t.Setenv("OS_USER_DOMAIN_NAME", "Default")
+	questions := 0
+	logIn := repeatable(imageapi.Login{Ask: func(context.Context, string) (string, error) {
+		questions++
+		return "secret", nil
+	}})
+	for _, step := range []struct{ status, questions int }{{503, 1}, {503, 1}, {401, 1}, {503, 2}} {
+		status.Store(int32(step.status))
+		if _, err := logIn(t.Context()); questions != step.questions {
+			t.Fatalf("%+v: %d questions: %v", step, questions, err)
+		}
 	}
 }

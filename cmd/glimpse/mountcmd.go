@@ -50,7 +50,8 @@ func (c mountCmd) Run(ctx context.Context) error {
 			return nil, err
 		}
 		login := c.login()
-		login.Ask, login.Warn = nil, warnOnce(log)
+		login.Ask = nil
+		login.Warn = onlyNew(func(text string) { log.Warn("the login differs from its settings", "reason", text) })
 		nodes.Login = func(ctx context.Context) (*imageapi.Session, error) { return c.logIn(ctx, login, log) }
 		store, err := hostdisk.Open(hostdisk.Config{Folder: c.Data, MaxSize: int64(c.MaxSize), CompletionRate: int64(c.MaxRate), Source: nodes, Log: log})
 		return hostDisks{store}, err
@@ -72,8 +73,8 @@ func (c mountCmd) Run(ctx context.Context) error {
 	return err
 }
 
-// warnOnce logs each text once, because the login is repeated during an outage. It forgets the texts if there are many.
-func warnOnce(log *slog.Logger) func(string) {
+// onlyNew passes each text on once, because the login is repeated during an outage. It remembers only 100 texts.
+func onlyNew(warn func(string)) func(string) {
 	seen := map[string]bool{} // only one login runs at a time
 	return func(text string) {
 		if len(seen) > 100 {
@@ -81,12 +82,12 @@ func warnOnce(log *slog.Logger) func(string) {
 		}
 		if !seen[text] {
 			seen[text] = true
-			log.Warn("the login differs from its settings", "reason", text)
+			warn(text)
 		}
 	}
 }
 
-// logIn reads Nova's login again each time, because its password can change.
+// logIn reads Nova's login again each time, because its password, its CA and its addresses can change.
 func (c mountCmd) logIn(ctx context.Context, l imageapi.Login, log *slog.Logger) (s *imageapi.Session, err error) {
 	if cmp.Or(l.Cloud, l.Endpoint, os.Getenv("OS_CLOUD"), os.Getenv("OS_AUTH_URL"), os.Getenv("OS_IMAGE_ENDPOINT")) == "" {
 		s, err = imageapi.OpenAsNova(ctx, c.NovaConfig, l)

@@ -74,9 +74,6 @@ const (
 	// stallTimeout ends a transfer without data. A node may have to read the data from a slow image
 	// store first.
 	stallTimeout = 20 * time.Second
-	// loginPause follows a login that Keystone has refused. Too many of them would lock Nova's service user.
-	loginPause   = 30 * time.Second
-	loginTimeout = 30 * time.Second
 	listInterval = 5 * time.Minute
 	listTimeout  = time.Minute
 	// firstListWait is the time after the start of the first search in which blocks wait for its result. They would
@@ -91,7 +88,7 @@ const (
 // when it is used for the first time, so that a program can start during an outage. It prefers the
 // nearest node that works. It implements Source.
 type Nodes struct {
-	// Login opens the session.
+	// Login opens a session. It is called again after failures, and must then read its files again.
 	Login func(context.Context) (*imageapi.Session, error)
 	Zone  string       // of this host; "" for the zone that the service names
 	Host  string       // name of this host in its holds
@@ -104,6 +101,8 @@ type Nodes struct {
 	stop    context.CancelFunc
 	session *imageapi.Session // nil before the next login
 	login   *login            // the running one, or the last one if Keystone has refused it
+	began   time.Time         // of the last login
+	renewed time.Time         // start of the last login beside a session
 	nodes   []*node           // the nearest first
 	listing bool
 	listed  time.Time
@@ -135,14 +134,6 @@ func (n *Nodes) isReplaced(image Image, err error, now time.Time) bool {
 	r := refusals{first: cmp.Or(n.replaced[image].first, now), last: now}
 	n.replaced[image] = r
 	return now.Sub(r.first) >= replacedTime
-}
-
-// login is an attempt to log in.
-type login struct {
-	done    chan struct{}
-	session *imageapi.Session
-	err     error
-	retry   time.Time // no login before this time
 }
 
 // node is a node with its recent problems. Nodes.mu guards the fields.
@@ -195,7 +186,7 @@ func (n *Nodes) Close() {
 
 // connect returns the session and the node for the next request.
 func (n *Nodes) connect(ctx context.Context) (*imageapi.Session, *node, error) {
-	s, err := n.logIn(ctx)
+	s, err := n.Session(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -260,46 +251,6 @@ func (n *Nodes) searchInterval() time.Duration {
 	return min(avoidTime<<min(n.alone-1, 10), listInterval)
 }
 
-// logIn returns the session. A slow login continues after the end of ctx, for the next request.
-func (n *Nodes) logIn(ctx context.Context) (*imageapi.Session, error) {
-	n.mu.Lock()
-	s, l := n.session, n.login
-	if s == nil && (l == nil || !l.retry.IsZero() && time.Now().After(l.retry)) {
-		l = &login{done: make(chan struct{})}
-		n.login = l
-		n.startLocked(loginTimeout, func(ctx context.Context) { n.finishLogin(ctx, l) })
-	}
-	n.mu.Unlock()
-	if s != nil {
-		return s, nil
-	}
-	select {
-	case <-l.done:
-		return l.session, l.err
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
-	}
-}
-
-func (n *Nodes) finishLogin(ctx context.Context, l *login) {
-	defer close(l.done)
-	l.session, l.err = n.Login(ctx)
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if imageapi.CodeOf(l.err) == imageapi.NotAllowed {
-		l.retry = time.Now().Add(loginPause)
-		return
-	}
-	n.login = nil
-	if l.err != nil {
-		return
-	}
-	n.session = l.session
-	if n.nodes == nil {
-		n.nodes = []*node{newNode(l.session.Endpoint)}
-	}
-}
-
 // list searches for the nodes of the service. Requests use the known ones meanwhile.
 func (n *Nodes) list(
 	ctx context.Context, s *imageapi.Session, search func(context.Context, string) ([]imageapi.Node, error),
@@ -316,7 +267,14 @@ func (n *Nodes) list(
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.listing, n.listed = false, time.Now()
+	n.listing = false
+	if n.session != nil && n.session != s { // the next request searches with the new login
+		return
+	}
+	if err != nil || s.NodeObstacle() != nil {
+		n.doubtLoginLocked()
+	}
+	n.listed = time.Now()
 	n.alone++
 	if len(found) > 1 && s.NodeObstacle() == nil {
 		n.alone = 0
@@ -351,16 +309,9 @@ func (n *Nodes) run(ctx context.Context, request func(s *imageapi.Session, url s
 	delete(to.waits, w)
 	if now := time.Now(); err != nil && (ctx.Err() == nil || w.isLong(now)) {
 		to.RetryAt = now.Add(avoidTime)
-	}
-	if isRefused(err) && n.session == s { // the password may have changed
-		n.session = nil
+		n.noteFailureLocked(s, err)
 	}
 	return err
-}
-
-// isRefused reports whether the credentials are wrong. They are right if only a permission is missing.
-func isRefused(err error) bool {
-	return imageapi.CodeOf(err) == imageapi.NotAllowed && imageapi.StatusOf(err) != http.StatusForbidden
 }
 
 func (n *Nodes) setWaiting(w *wait, since time.Time) {
@@ -380,6 +331,11 @@ func (n *Nodes) ask(ctx context.Context, question func(s *imageapi.Session, url 
 		}
 		return err
 	})
+	if refused != nil {
+		n.mu.Lock()
+		n.doubtLoginLocked()
+		n.mu.Unlock()
+	}
 	return errors.Join(err, refused)
 }
 

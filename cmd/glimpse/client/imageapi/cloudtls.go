@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"glimpse/registry/pemfile"
 )
@@ -64,7 +65,7 @@ func (t trust) load() (*tls.Config, error) {
 	//mutate:true TestProbeJudgesCertificateAsNovaAfterHandshake
 	c.InsecureSkipVerify = t.insecure
 	if t.ca == "" {
-		c.RootCAs = authoritiesOfPython()
+		c.RootCAs = defaultAuthorities()
 		return c, nil
 	}
 	c.RootCAs = x509.NewCertPool()
@@ -75,16 +76,45 @@ func (t trust) load() (*tls.Config, error) {
 	return c, nil
 }
 
-// authoritiesOfPython adds the authorities that a variable names for Python's clients to those of the system. nil selects
-// only those of the system. The variable is meant for other programs, so a wrong path is no error.
-func authoritiesOfPython() *x509.CertPool {
-	path := cmp.Or(os.Getenv("REQUESTS_CA_BUNDLE"), os.Getenv("CURL_CA_BUNDLE"))
-	if path == "" {
+// systemBundles are the files in which the distributions of Linux join their authorities.
+var systemBundles = []string{
+	"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem",
+	"/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", "/etc/ssl/cert.pem",
+}
+
+// usedSystemAuthorities is set by the first login that trusts the authorities of the system. Go reads these only once
+// in a process, so later logins would miss a new one.
+var usedSystemAuthorities atomic.Bool
+
+// defaultAuthorities returns the current authorities of the system, and those that a variable names for Python's
+// clients. nil lets Go read those of the system. The variables are meant for other programs, so a wrong path is no
+// error.
+func defaultAuthorities() *x509.CertPool {
+	python := cmp.Or(os.Getenv("REQUESTS_CA_BUNDLE"), os.Getenv("CURL_CA_BUNDLE"))
+	isRepeated := usedSystemAuthorities.Swap(true)
+	if python == "" && !isRepeated {
 		return nil
 	}
 	pool, err := x509.SystemCertPool()
-	if err != nil || readAuthorities(pool, path) != nil {
+	if err != nil {
 		return nil
+	}
+	_ = readAuthorities(pool, python)
+	if !isRepeated {
+		return pool
+	}
+	bundles := systemBundles
+	if file := os.Getenv("SSL_CERT_FILE"); file != "" {
+		bundles = []string{file}
+	}
+	for _, folder := range filepath.SplitList(os.Getenv("SSL_CERT_DIR")) {
+		_ = readAuthorities(pool, folder)
+	}
+	for _, file := range bundles {
+		if text, err := os.ReadFile(file); err == nil { // as in Go, the first file counts
+			pool.AppendCertsFromPEM(text)
+			break
+		}
 	}
 	return pool
 }

@@ -1,6 +1,7 @@
 package imageapi
 
 import (
+	"crypto/x509"
 	"encoding/pem"
 	"io"
 	"log"
@@ -73,6 +74,29 @@ func TestOnlyExplicitOffEndsChecksOfCertificates(t *testing.T) {
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want %q", keys, got, want)
+		}
+	}
+}
+
+// Go reads the authorities of the system only once, but glimpse mount runs for months.
+func TestLaterLoginTrustsNewAuthorityOfSystem(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.StartTLS()
+	defer server.Close()
+	_, err := x509.SystemCertPool()
+	testkit.Must(t, err)
+	bundle := filepath.Join(t.TempDir(), "bundle.pem")
+	t.Setenv("SSL_CERT_FILE", bundle)
+	t.Setenv("OS_CACERT", "")
+	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	for _, text := range [][]byte{nil, authority} {
+		testkit.Must(t, os.WriteFile(bundle, text, 0o600))
+		s, err := Open(t.Context(), Login{Endpoint: server.URL})
+		testkit.Must(t, err)
+		_, err = s.ServesDisks(t.Context(), s.Endpoint)
+		if s.Close(); (err == nil) != (text != nil) {
+			t.Errorf("with %d bytes in the bundle: %v", len(text), err)
 		}
 	}
 }

@@ -33,6 +33,7 @@ func (s *Session) authenticate(ctx context.Context, a access, secure *tls.Config
 		return nil, keystoneError(err)
 	}
 	s.token, s.ProjectID = p.Token(), projectOf(p.GetAuthResult())
+	s.passcode = auth.Passcode != ""
 	if auth.AllowReauth {
 		s.renew = func(ctx context.Context, old string) (string, error) {
 			err := p.Reauthenticate(ctx, old)
@@ -45,6 +46,9 @@ func (s *Session) authenticate(ctx context.Context, a access, secure *tls.Config
 	}
 	return c, nil
 }
+
+// UsedPasscode reports whether the login has used a passcode. Keystone refuses a repetition of such a login.
+func (s *Session) UsedPasscode() bool { return s.passcode }
 
 // projectOf returns the id of a token's project, or "".
 func projectOf(result gophercloud.AuthResult) string {

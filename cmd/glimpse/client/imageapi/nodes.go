@@ -170,6 +170,16 @@ func (s *Session) FindLateNodes(ctx context.Context, timeout time.Duration) []No
 	return nodes
 }
 
+// InheritLateNodes lets FindLateNodes find the nodes that an earlier session with the same endpoint has left out.
+func (s *Session) InheritLateNodes(earlier *Session) {
+	earlier.mu.Lock()
+	omitted := earlier.omitted
+	earlier.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.omitted = omitted
+}
+
 // splitCandidates returns the usable nodes, the nearest first.
 func splitCandidates(list []candidate) (nodes []Node, omitted []candidate) {
 	for _, c := range list {

@@ -127,7 +127,10 @@ func (s *Session) through(r route, l Login) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Session{Endpoint: r.endpoint, ProjectID: s.ProjectID, http: newHTTPClient(secure, l.Dial), token: s.token, renew: s.renew}, nil
+	return &Session{
+		Endpoint: r.endpoint, ProjectID: s.ProjectID, http: newHTTPClient(secure, l.Dial),
+		token: s.token, renew: s.renew, passcode: s.passcode,
+	}, nil
 }
 
 // probe reports whether the endpoint offers disks. With onlyGlimpse, other services don't get the token.

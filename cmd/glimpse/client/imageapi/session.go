@@ -38,6 +38,7 @@ type Session struct {
 	Endpoint  string // without a slash at the end
 	ProjectID string // of the token; "" if it has none, or if Keystone was not asked
 	http      *http.Client
+	passcode  bool                        // the login has used one
 	toNodes   atomic.Pointer[http.Client] // for other servers than the endpoint, from the first health check on
 
 	mu    sync.Mutex
