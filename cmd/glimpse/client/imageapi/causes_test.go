@@ -11,6 +11,8 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+
+	"github.com/gophercloud/gophercloud/v2"
 )
 
 func TestOpenrcWithLineEndsOfWindowsLogsIn(t *testing.T) {
@@ -59,6 +61,25 @@ func TestFailedDirectConnectionNamesAllProxy(t *testing.T) {
 	for _, other := range []error{&net.OpError{Op: "proxyconnect", Err: direct}, io.ErrUnexpectedEOF} {
 		if text := unreachableError("Keystone", other).Error(); strings.Contains(text, "ALL_PROXY") {
 			t.Error(text)
+		}
+	}
+}
+
+func TestRefusedLoginShowsKeystonesReason(t *testing.T) {
+	for _, c := range []struct {
+		status        int
+		message, want string
+		code          Code
+	}{
+		{401, "The password is expired", "401 Unauthorized: The password is expired", NotAllowed},
+		{400, "Invalid input: hunter2 is too long", "400 Bad Request", NotAllowed},
+		{429, "Too Many Requests", "Keystone is busy", Unreachable},
+	} {
+		err := keystoneError(gophercloud.ErrUnexpectedResponseCode{
+			Actual: c.status, Body: []byte(`{"error": {"message": "` + c.message + `"}}`),
+		})
+		if CodeOf(err) != c.code || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%d: code %d: %v", c.status, CodeOf(err), err)
 		}
 	}
 }

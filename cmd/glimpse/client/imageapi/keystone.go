@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"net/url"
@@ -72,9 +73,11 @@ func keystoneError(err error) error {
 	switch {
 	case errors.As(err, &code) && httpread.CheckProxyAnswer(code.Actual, code.ResponseHeader) != nil:
 		return unreachableError("Keystone", httpread.ProxyError(code.Actual))
-	case errors.As(err, &code) && code.Actual < 500:
-		// The text of the library contains the whole response; the status is enough.
-		return Errorf(NotAllowed, "Keystone rejects the credentials: %d %s", code.Actual, http.StatusText(code.Actual))
+	case errors.As(err, &code) && code.Actual == http.StatusTooManyRequests:
+		return Errorf(Unreachable, "Keystone is busy: it answers 429 Too Many Requests")
+	case errors.As(err, &code) && codeOfStatus(code.Actual) != Unreachable:
+		return Errorf(NotAllowed, "Keystone rejects the credentials: %d %s%s",
+			code.Actual, http.StatusText(code.Actual), keystoneReason(code))
 	case errors.As(err, &code):
 		return Errorf(Unreachable, "Keystone answers %d %s", code.Actual, http.StatusText(code.Actual))
 	}
@@ -82,6 +85,18 @@ func keystoneError(err error) error {
 		return unreachableError("Keystone", u.Err)
 	}
 	return invalidLogin(err)
+}
+
+// keystoneReason returns the message of a refused login, such as an expired password or a locked user. Messages with
+// another status can quote the request, and thus a secret.
+func keystoneReason(answer gophercloud.ErrUnexpectedResponseCode) string {
+	var body struct{ Error struct{ Message string } }
+	isRefusal := answer.Actual == http.StatusUnauthorized || answer.Actual == http.StatusForbidden
+	//mutate:replace TestRefusedLoginShowsKeystonesReason !isRefusal => false && isRefusal
+	if !isRefusal || json.Unmarshal(answer.Body, &body) != nil || body.Error.Message == "" {
+		return ""
+	}
+	return ": " + plainText([]byte(body.Error.Message))
 }
 
 // catalog contains the endpoints of all services, in Keystone's order.
