@@ -8,17 +8,10 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"glimpse/registry/pause"
 )
 
-const (
-	// maxRetryDelay is the longest pause after a failed request. A read continues within this time
-	// after an outage.
-	maxRetryDelay = time.Second
-	// maxReadBlocks limits the blocks that a read requests at once.
-	maxReadBlocks = 64
-)
+// maxReadBlocks limits the blocks that a read requests at once.
+const maxReadBlocks = 64
 
 // ErrClosed is the error of reads after Store.Close.
 var ErrClosed = errors.New("the store of disks is closed")
@@ -54,6 +47,7 @@ type Disk struct {
 	question *question // the last one for the holes
 	warned   time.Time
 	timer    blockTimer
+	retries  retries
 }
 
 // Size returns the size of the disk in bytes.
@@ -83,13 +77,15 @@ func (d *Disk) ReadAt(ctx context.Context, p []byte, off int64) (n int, err erro
 	if len(p) > 0 && !d.complete.Load() {
 		d.noteRead(blockRange(off, len(p)))
 	}
-	for failures := 0; ; {
+	w := waiter{disk: d}
+	defer func() { w.end(n == len(p) || errors.Is(err, ErrDamaged)) }()
+	for {
 		stored := d.countStored()
 		n += d.file.readAt(p[n:], off+int64(n))
 		if n == len(p) {
 			return n, end
 		}
-		data, err := d.awaitBlock(ctx, off+int64(n), len(p)-n, stored)
+		data, err := d.awaitBlock(ctx, &w, off+int64(n), len(p)-n, stored)
 		if err == nil {
 			n += copy(p[n:], data)
 			continue
@@ -101,13 +97,10 @@ func (d *Disk) ReadAt(ctx context.Context, p []byte, off int64) (n int, err erro
 			d.warn("a read fails", err)
 			return n, err
 		}
-		if ctx.Err() == nil {
-			d.warn("a read waits, because no node sends its blocks", err)
+		if ctx.Err() != nil {
+			return n, context.Cause(ctx)
 		}
-		if err := pause.For(ctx, jitter(min(maxRetryDelay, 20*time.Millisecond<<min(failures, 10)))); err != nil {
-			return n, err
-		}
-		failures++
+		d.noteFailure(w.block, err)
 	}
 }
 
@@ -128,11 +121,14 @@ func (d *Disk) countStored() int64 {
 // awaitBlock requests the missing blocks of a range and waits for the first one. It returns the
 // data of this block from off on. It returns no data if the caller should read from the folder
 // again. stored is the result of countStored before the caller has read from the folder.
-func (d *Disk) awaitBlock(ctx context.Context, off int64, n int, stored int64) ([]byte, error) {
+func (d *Disk) awaitBlock(ctx context.Context, w *waiter, off int64, n int, stored int64) ([]byte, error) {
 	first, end := blockRange(off, n)
 	begin := off % BlockSize
 	if data, ok := d.store.unstored.Get(blockKey{d, first}); ok {
 		return data[begin:], nil
+	}
+	if err := w.awaitTurn(ctx, first); err != nil {
+		return nil, err
 	}
 	a := d.request(first, min(end, first+maxReadBlocks), stored)
 	if a == nil {
@@ -160,9 +156,12 @@ func (d *Disk) request(first, end uint32, stored int64) *arrival {
 	blocks := append([]uint32{first}, d.file.listMissing(first+1, end)...)
 	needed := len(blocks)
 	ahead, isCopy := d.predictReads(end)
-	blocks = append(blocks, d.file.listAhead(end, ahead)...)
-	if !isCopy {
-		blocks = d.addNeighbours(blocks, first)
+	isRetry, isFailing := d.hasFailed(first)
+	if !isRetry { // a node reads several blocks together, and those ahead may be the cause of the failure
+		blocks = append(blocks, d.file.listAhead(end, ahead)...)
+		if !isCopy {
+			blocks = d.addNeighbours(blocks, first)
+		}
 	}
 	d.mu.Lock()
 	if d.stored != stored {
@@ -173,14 +172,32 @@ func (d *Disk) request(first, end uint32, stored int64) *arrival {
 	t.link = &d.store.link
 	a := d.arrivals[first]
 	d.mu.Unlock()
-	if len(t.list) > 0 && !d.start(func() {
-		d.store.reads.begin()
-		defer d.store.reads.end()
-		_ = d.fetch(t, nil) // the arrivals have the error
-	}) {
+	if len(t.list) > 0 && !d.start(func() { d.fetchForReads(t, !isFailing) }) {
 		d.release(t, ErrClosed)
 	}
 	return a
+}
+
+// fetchForReads fetches blocks that reads wait for. The background work of all disks yields to a request with priority,
+// but not to one that hangs.
+func (d *Disk) fetchForReads(t *transfer, hasPriority bool) {
+	var afterBlock func(context.Context, []byte) error
+	if hasPriority {
+		d.store.reads.begin()
+		end := sync.OnceFunc(d.store.reads.end)
+		defer end()
+		silence := time.AfterFunc(priorityTime, end)
+		defer silence.Stop()
+		afterBlock = func(context.Context, []byte) error {
+			silence.Reset(priorityTime)
+			return nil
+		}
+	}
+	// The reads don't get this error if they have meanwhile sent another request for the same block.
+	err := d.fetch(t, afterBlock)
+	if err != nil && !errors.Is(err, ErrDamaged) && t.received < len(t.list) {
+		d.noteFailure(t.list[t.received].block, err)
+	}
 }
 
 // warn logs a problem of the disk, at most once per minute.

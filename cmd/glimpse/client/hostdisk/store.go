@@ -209,6 +209,7 @@ func (s *Store) open(name string, image Image, created bool) (*Disk, error) {
 	}
 	d := &Disk{store: s, name: name, image: image, file: f, created: created, used: time.Now(), arrivals: map[uint32]*arrival{}, incomplete: make(chan struct{}, 1), question: &question{ended: closedChannel}}
 	d.ctx, d.cancel = context.WithCancel(s.ctx)
+	d.retries = newRetries()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {

@@ -1,0 +1,203 @@
+package hostdisk
+
+import (
+	"context"
+	"time"
+
+	"glimpse/registry/pause"
+)
+
+const (
+	// firstRetryDelay doubles with each retry of a disk, up to maxRetryDelay. Reads continue within this time after an
+	// outage.
+	firstRetryDelay = 20 * time.Millisecond
+	maxRetryDelay   = time.Second
+	// maxFirstAttempts limits the reads of a disk that ask the nodes at the same time. Thousands of reads can wait for
+	// the end of an outage.
+	maxFirstAttempts = 256
+	// regionBlocks is the number of aligned blocks that share a failure. A node can have some regions of an image in
+	// its cache while the store is away, so one failure says nothing about the whole disk.
+	regionBlocks = 16
+	// priorityTime is how long background work yields to a request that gets no block.
+	priorityTime = 5 * time.Second
+)
+
+// retries decides when the reads of a disk may ask the nodes. After a failure, each region gets one attempt. The reads
+// of all failed regions then take turns, and the first success lets all of them continue.
+type retries struct {
+	attempts chan struct{} // has an element for each read that makes its first attempt
+	turn     chan struct{} // full while a read waits for the time of the next retry
+
+	// Guarded by Disk.mu.
+	reads   int                // that need a missing block
+	regions map[uint32]*region // empty unless a request has failed
+	delay   time.Duration      // between the last retry and the next one
+	last    time.Time
+}
+
+func newRetries() retries {
+	return retries{
+		attempts: make(chan struct{}, maxFirstAttempts), turn: make(chan struct{}, 1), regions: map[uint32]*region{},
+	}
+}
+
+// region is a part of a disk that has failed, or whose first attempt is running.
+type region struct {
+	failures int
+	opened   chan struct{} // closed when the region leaves retries.regions
+}
+
+func (r *retries) addRegion(number uint32) *region {
+	if r.regions[number] == nil {
+		r.regions[number] = &region{opened: make(chan struct{})}
+	}
+	return r.regions[number]
+}
+
+func (r *retries) openAll() {
+	for _, g := range r.regions {
+		close(g.opened)
+	}
+	clear(r.regions)
+	r.delay = 0
+}
+
+// noteFailure lets the reads around a block wait for their turn.
+func (d *Disk) noteFailure(block uint32, err error) {
+	d.mu.Lock()
+	isNeeded := d.retries.reads > 0
+	if isNeeded {
+		d.retries.addRegion(block/regionBlocks).failures++
+	}
+	d.mu.Unlock()
+	if isNeeded {
+		d.warn("a read waits, because no node sends its blocks", err)
+	}
+}
+
+// hasFailed reports whether a request for the region of a block has failed, and whether one for any region has.
+func (d *Disk) hasFailed(block uint32) (here, anywhere bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	g := d.retries.regions[block/regionBlocks]
+	return g != nil && g.failures > 0, len(d.retries.regions) > 0
+}
+
+// waiter is the place of one read in retries.
+type waiter struct {
+	disk       *Disk
+	isCounted  bool // in retries.reads
+	hasAttempt bool // an element of retries.attempts
+	block      uint32
+	// The read may ask for a block of this region until the region has more than these failures.
+	region   *region
+	failures int
+}
+
+// awaitTurn waits until the read may request a block.
+func (w *waiter) awaitTurn(ctx context.Context, block uint32) error {
+	r := &w.disk.retries
+	for ctx.Err() == nil && w.disk.ctx.Err() == nil {
+		g, isAllowed := w.enter(block)
+		if isAllowed {
+			return nil
+		}
+		queue, opened := r.attempts, chan struct{}(nil)
+		if g != nil {
+			w.endAttempt()
+			queue, opened = r.turn, g.opened
+		}
+		select {
+		case queue <- struct{}{}:
+			w.hasAttempt = g == nil
+			if g != nil {
+				w.awaitRetry(ctx, g)
+				<-r.turn
+			}
+		case <-opened:
+		case <-ctx.Done():
+		case <-w.disk.ctx.Done():
+		}
+	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return ErrClosed
+}
+
+// enter reports whether the read may request a block now. It returns the region if reads wait for it.
+func (w *waiter) enter(block uint32) (_ *region, isAllowed bool) {
+	w.disk.mu.Lock()
+	defer w.disk.mu.Unlock()
+	r := &w.disk.retries
+	if !w.isCounted {
+		w.isCounted = true
+		r.reads++
+	} else if block != w.block {
+		w.leaveRegionLocked(true)
+	}
+	w.block = block
+	g := r.regions[block/regionBlocks]
+	if g != nil {
+		return g, g == w.region && g.failures == w.failures
+	}
+	if w.hasAttempt && len(r.regions) > 0 {
+		w.region, w.failures = r.addRegion(block/regionBlocks), 0
+	}
+	return nil, w.hasAttempt
+}
+
+// awaitRetry waits for the time of the next retry, and gives this retry to the read. The next turn does not wait for
+// the answer, because the request can hang.
+func (w *waiter) awaitRetry(ctx context.Context, g *region) {
+	d, r := w.disk, &w.disk.retries
+	d.mu.Lock()
+	due := r.last.Add(jitter(max(r.delay, firstRetryDelay)))
+	d.mu.Unlock()
+	ctx, cancel := context.WithDeadline(ctx, due)
+	defer cancel()
+	_ = pause.Until(ctx, g.opened) // the caller notices what has happened
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if r.regions[w.block/regionBlocks] == g {
+		r.last, r.delay = time.Now(), min(maxRetryDelay, 2*max(r.delay, firstRetryDelay/2))
+		w.region, w.failures = g, g.failures
+	}
+}
+
+// leaveRegionLocked tells the other reads whether this one has got an answer for its block.
+func (w *waiter) leaveRegionLocked(isAnswered bool) {
+	r, g := &w.disk.retries, w.region
+	w.region = nil
+	switch {
+	case g == nil || r.regions[w.block/regionBlocks] != g:
+	case g.failures == 0:
+		close(g.opened)
+		delete(r.regions, w.block/regionBlocks)
+	case isAnswered:
+		r.openAll()
+	}
+}
+
+func (w *waiter) endAttempt() {
+	if w.hasAttempt {
+		w.hasAttempt = false
+		<-w.disk.retries.attempts
+	}
+}
+
+// end ends the read.
+func (w *waiter) end(isAnswered bool) {
+	if !w.isCounted {
+		return
+	}
+	w.endAttempt()
+	w.disk.mu.Lock()
+	defer w.disk.mu.Unlock()
+	w.leaveRegionLocked(isAnswered)
+	r := &w.disk.retries
+	r.reads--
+	if r.reads == 0 {
+		r.openAll()
+	}
+}

@@ -1,0 +1,89 @@
+package hostdisk_test
+
+import (
+	"context"
+	"crypto/sha1"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/client/hostdisk"
+	"glimpse/cmd/glimpse/client/hostdisk/disktest"
+	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/pause"
+)
+
+// awaySource is a node whose store is away for all images except healthyID. The node has cached the first blocks.
+type awaySource struct {
+	*disktest.Source
+	failAfter time.Duration
+	isBack    atomic.Bool
+	failures  atomic.Int64
+}
+
+const (
+	healthyID    = "healthy"
+	cachedBlocks = 32
+)
+
+func (s *awaySource) ReadBlocks(
+	ctx context.Context, m hostdisk.Image, blocks []uint32, link *imageapi.LinkSpeed, each func(uint32, []byte) error,
+) error {
+	for _, b := range blocks {
+		if b >= cachedBlocks && m.ID != healthyID && !s.isBack.Load() {
+			s.failures.Add(1)
+			_ = pause.For(ctx, s.failAfter)
+			return disktest.ErrDown
+		}
+	}
+	return s.Source.ReadBlocks(ctx, m, blocks, link, each)
+}
+
+func TestWaitingReadsShareRetries(t *testing.T) {
+	content := newContent(512)
+	for name, failAfter := range map[string]time.Duration{"refusal": 30 * time.Millisecond, "silence": 20 * time.Second} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
+				source := &awaySource{Source: newSource(content), failAfter: failAfter}
+				source.Add(healthyID, content[:300*block])
+				s, d := openDisk(t, t.TempDir(), source)
+				var reads sync.WaitGroup
+				for b := cachedBlocks; b < 511; b++ {
+					reads.Go(func() { checkRead(t, d, content, b*block, 4096) })
+				}
+				time.Sleep(time.Minute)
+				before := source.failures.Load()
+				time.Sleep(time.Minute)
+				if n := source.failures.Load() - before; n < 30 || n > 6*60 {
+					t.Errorf("%d requests in a minute", n)
+				}
+
+				began := time.Now()
+				for b := range cachedBlocks - 8 { // the read-ahead of the last ones reaches the missing blocks
+					checkRead(t, d, content, b*block, block)
+				}
+				healthy, err := s.OpenImage(t.Context(), healthyID)
+				testkit.Must(t, err)
+				healthy.Complete()
+				for s.StoredSize(nameOf(healthyID)) < 240*block && time.Since(began) < time.Minute {
+					time.Sleep(10 * time.Millisecond)
+				}
+				if took := time.Since(began); took > time.Second {
+					t.Errorf("the data that the node has takes %v", took)
+				}
+
+				source.isBack.Store(true)
+				began = time.Now()
+				reads.Wait()
+				if took := time.Since(began); took > 2*time.Second+failAfter {
+					t.Errorf("the reads end %v after the outage", took)
+				}
+			})
+		})
+	}
+}
+
+func nameOf(id string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(id))) }
