@@ -48,7 +48,7 @@ type Disks interface {
 
 	// ReadOrder returns the blocks of an image in the order in which guests read them when they boot, or nil.
 	ReadOrder(ctx context.Context, imageID string) ([]uint32, error)
-	// SaveReadOrder stores the order of a boot. It keeps the stored order if that has almost the same blocks.
+	// SaveReadOrder reports the order of a boot. MergeReadOrder decides whether it replaces the stored order.
 	SaveReadOrder(ctx context.Context, imageID string, blocks []uint32) error
 }
 

@@ -211,7 +211,7 @@ func (s *Service) ReadOrder(ctx context.Context, imageID string) ([]uint32, erro
 	if err != nil {
 		return nil, noDisk(err)
 	}
-	return registry.DecodeReadOrder(answer), nil
+	return registry.StoredReadOrder(registry.DecodeReadOrder(answer)), nil
 }
 
 // SaveReadOrder stores the order of a boot.

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -145,10 +146,12 @@ func (c *fileCopy) readOrder() ([]byte, error) {
 	return b, err
 }
 
-// saveReadOrder stores the order of a boot unless the stored order is similar.
+// saveReadOrder merges the order of a boot with the stored one. Most boots change nothing.
 func (c *fileCopy) saveReadOrder(order []byte) error {
-	old, err := c.readOrder()
-	if err == nil && registry.IsSimilarReadOrder(registry.DecodeReadOrder(old), registry.DecodeReadOrder(order)) {
+	old, _ := c.readOrder() // the report replaces an order that can't be read
+	merged := registry.MergeReadOrder(registry.DecodeReadOrder(old), registry.DecodeReadOrder(order))
+	order = registry.EncodeReadOrder(merged)
+	if bytes.Equal(order, old) {
 		return nil
 	}
 	return renameio.WriteFile(filepath.Join(c.folder, readOrderFile), order, 0o600)

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -138,7 +139,7 @@ func (db *DB) loadDiskNames(ctx context.Context) error {
 func (db *DB) ReadOrder(ctx context.Context, imageID string) ([]uint32, error) {
 	defer db.pool.Observe("read order")()
 	blocks, err := loadReadOrder(ctx, db.pool, imageID)
-	return blocks, db.pool.Wrap(ctx, "read order", err)
+	return registry.StoredReadOrder(blocks), db.pool.Wrap(ctx, "read order", err)
 }
 
 func loadReadOrder(ctx context.Context, q engine.Querier, imageID string) (blocks []uint32, err error) {
@@ -150,14 +151,15 @@ func loadReadOrder(ctx context.Context, q engine.Querier, imageID string) (block
 	return registry.DecodeReadOrder(b), err
 }
 
-// SaveReadOrder stores the order of a boot unless the stored order is similar.
+// SaveReadOrder merges the order of a boot with the stored one. Most boots change nothing.
 func (db *DB) SaveReadOrder(ctx context.Context, imageID string, blocks []uint32) error {
 	blocks = blocks[:min(len(blocks), registry.MaxReadOrder)]
-	old, err := db.ReadOrder(ctx, imageID)
-	if err != nil || registry.IsSimilarReadOrder(old, blocks) {
-		return err
+	old, err := loadReadOrder(ctx, db.pool, imageID)
+	merged := registry.MergeReadOrder(old, blocks)
+	if err != nil || slices.Equal(merged, old) {
+		return db.pool.Wrap(ctx, "read order", err)
 	}
-	b := registry.EncodeReadOrder(blocks)
+	b := registry.EncodeReadOrder(merged)
 	_, err = db.runStatement(ctx, "save read order", "INSERT INTO glimpse_read_orders (image_id, blocks) VALUES (?, ?)"+db.dialect.OnDuplicateKey("image_id", "blocks = ?"), imageID, b, b)
 	return err
 }

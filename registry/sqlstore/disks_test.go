@@ -148,7 +148,7 @@ var diskTests = testGroup{
 			}
 		}
 	},
-	"the read order is that of the last boot that was different": func(t *testing.T, r registry.Registry) {
+	"the read order is replaced only by a report that the next one confirms": func(t *testing.T, r registry.Registry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		check := func(report, want []uint32) {
 			t.Helper()
@@ -162,10 +162,11 @@ var diskTests = testGroup{
 		boot := []uint32{70000, 5, 1, 2, 3, 4, 6, 7}
 		check(nil, nil)
 		check(boot, boot)
-		check([]uint32{1, 2, 3, 4, 5, 6, 7, 8}, boot)                             // another guest reads almost the same
-		check([]uint32{1, 2, 3}, []uint32{1, 2, 3})                               // an incomplete boot
-		check(boot, boot)                                                         // the next one corrects it
-		check(append(slices.Clone(boot), 8, 9), append(slices.Clone(boot), 8, 9)) // 8 of 10 are common
+		check([]uint32{1, 2, 3, 4, 5, 6, 7, 8}, boot) // another guest reads almost the same
+		check([]uint32{1, 2, 3}, boot)                // an incomplete boot
+		longer := append(slices.Clone(boot), 8, 9)    // 8 of 10 are common
+		check(longer, boot)
+		check(longer, longer)
 	},
 }
 
