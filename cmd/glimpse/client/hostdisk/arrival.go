@@ -109,7 +109,7 @@ func (d *Disk) fetch(t *transfer, pause func(context.Context, []byte) error) err
 		blocks[i] = a.block
 	}
 	ctx, next := d.ctx, 0
-	if !t.isPaced && d.history.bootBegan.isWithin(bootTime) {
+	if d.history.isBooting(t.isPaced) {
 		ctx = imageapi.WithBoot(ctx)
 	}
 	err := d.store.config.Source.ReadBlocks(ctx, d.image, blocks, t.link, func(block uint32, data []byte) error {

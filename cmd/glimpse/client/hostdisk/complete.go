@@ -70,11 +70,17 @@ func (a *activity) awaitQuiet(ctx context.Context, quiet time.Duration) error {
 }
 
 // Complete starts to fetch all missing blocks in the background. Requests of guests have priority.
-// After a restart of the process, the completion continues.
-func (d *Disk) Complete() {
+// After a restart of the process, the completion continues. The call that starts the completion also
+// announces a boot to the nodes.
+func (d *Disk) Complete() { d.startCompletion(true) }
+
+func (d *Disk) startCompletion(isForNewGuest bool) {
 	d.store.mu.Lock()
 	defer d.store.mu.Unlock()
 	if !d.completing {
+		if isForNewGuest {
+			d.history.announced.setNow()
+		}
 		d.completing = true
 		pause.Wake(d.incomplete)
 	}
@@ -115,7 +121,7 @@ func (d *Disk) loadCompletion() {
 		d.store.mu.Unlock()
 		d.complete.Store(true)
 	default:
-		d.Complete()
+		d.startCompletion(false)
 	}
 }
 

@@ -7,9 +7,9 @@
 // the block is stored. Readers of the same block share the request.
 //
 // Read-ahead: when a guest boots, the nodes get the order in which it reads the blocks. At the next
-// boot of the image, on any host, the first read starts to fetch the blocks in this order. Before
-// an order is known, a read on a fast link also fetches the blocks around it. Background completion fetches the rest of a
-// disk.
+// boot of the image, on any host, the first read starts to fetch the blocks in this order. This
+// pauses while guests read other blocks. A read that no order expects also fetches the blocks around it, if the link is
+// fast. Background completion fetches the rest of a disk.
 //
 // Layout of the folder:
 //

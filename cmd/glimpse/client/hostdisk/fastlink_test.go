@@ -26,8 +26,8 @@ func TestNeighboursAreFetchedOnlyForFirstBootOnFastLink(t *testing.T) {
 			source := newSource(content)
 			source.IsFast, source.Delay = c.isFast, 300*time.Microsecond
 			source.Each = func(uint32) error { time.Sleep(250 * time.Microsecond); return nil }
-			if c.hasOrder { // of another guest, so this guest requests most blocks itself
-				testkit.Must(t, source.SaveReadOrder(t.Context(), hostdisk.Image{ID: imageID}, order[:1]))
+			if c.hasOrder {
+				testkit.Must(t, source.SaveReadOrder(t.Context(), hostdisk.Image{ID: imageID}, order))
 			}
 			s, d := openDisk(t, t.TempDir(), source)
 			if c.isFull {

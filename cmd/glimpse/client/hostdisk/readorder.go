@@ -18,15 +18,9 @@ const (
 	// bootRegions is the number of regions of 4 MiB after which the reader counts as a guest. Programs that only
 	// detect the format read the beginning and the end of a disk.
 	bootRegions = 4
-	// Each of the streams fetches steps of the read order. Small steps keep the blocks in order, and
-	// several streams hide the latency of the requests.
-	readAheadStreams = 4
-	readAheadStep    = 16
-	orderTimeout     = 10 * time.Second
-	reportTimeout    = 3 * time.Second
-	maxYield         = 10 * time.Millisecond
-	// maxReadAheadStep is the size of the last steps, so that a long order needs few requests.
-	maxReadAheadStep = 128
+	// headStart is the time after Complete in which a guest will probably begin to boot.
+	headStart     = 30 * time.Second
+	reportTimeout = 3 * time.Second
 	// A sequential read fetches one block ahead for each readAheadShare blocks that guests have read directly before. In a
 	// recorded boot of Debian, this saves 28 % of the requests, and 3 % of the data is fetched in vain.
 	readAheadShare = 6
@@ -49,11 +43,18 @@ type history struct {
 	// order has the blocks in the order of their first read, until the boot ends.
 	order    []uint32
 	recorded bool
-	followed bool          // a read order of earlier boots is known
 	ended    chan struct{} // ends the recording; nil if it is not running
 
 	regions   int    // words of touched that are not 0
 	bootBegan moment // at bootRegions
+	announced moment // by Complete
+	forecast  forecast
+}
+
+// isBooting reports whether the nodes should read ahead for a request. Nova announces a guest some seconds before its
+// first read. In this time, the completion would get only one chunk after the other from a slow store.
+func (h *history) isBooting(isCompletion bool) bool {
+	return h.announced.isWithin(headStart) || !isCompletion && h.bootBegan.isWithin(bootTime)
 }
 
 func (h *history) isTouched(b uint32) bool { return h.touched[b/64]&(1<<(b%64)) != 0 }
@@ -78,6 +79,9 @@ func (d *Disk) noteRead(first, end uint32) {
 			}
 		}
 		h.touched[b/64] |= 1 << (b % 64)
+		if !d.file.isHole(b) {
+			h.forecast.note(b)
+		}
 		if !h.recorded && len(h.order) < registry.MaxReadOrder {
 			h.order = append(h.order, b)
 		}
@@ -140,7 +144,7 @@ func (d *Disk) predictReads(end uint32) (n uint32, isCopy bool) {
 	switch {
 	case run == enough:
 		return maxReadAhead, true
-	case d.history.followed && direct < minCopy:
+	case d.history.forecast.expects(end-1) && direct < minCopy:
 		return 0, false
 	}
 	return uint32(direct / readAheadShare), false
@@ -151,9 +155,9 @@ func (d *Disk) predictReads(end uint32) (n uint32, isCopy bool) {
 // stored would be fetched with each of their neighbours again.
 func (d *Disk) addNeighbours(blocks []uint32, b uint32) []uint32 {
 	d.mu.Lock()
-	followed := d.history.followed
+	isExpected := d.history.forecast.expects(b)
 	d.mu.Unlock()
-	if followed || !d.store.link.IsFast() || !d.store.canStore() {
+	if isExpected || !d.store.link.IsFast() || !d.store.canStore() {
 		return blocks
 	}
 	first := b - b%neighbourhood
@@ -180,55 +184,6 @@ func (f *blockFile) listAhead(first, n uint32) (missing []uint32) {
 	return missing
 }
 
-// followReadOrder fetches the blocks that guests have read in earlier boots.
-func (d *Disk) followReadOrder() {
-	ctx, cancel := context.WithTimeout(d.ctx, orderTimeout)
-	defer cancel()
-	order, err := d.store.config.Source.ReadOrder(ctx, d.image)
-	if err != nil {
-		d.warn("the read order is not available", err)
-	}
-	if len(order) == 0 {
-		return
-	}
-	d.mu.Lock()
-	d.history.followed = true
-	d.mu.Unlock()
-	steps := make(chan []uint32)
-	for range readAheadStreams {
-		d.start(func() {
-			for step := range steps {
-				_ = d.fetchAhead(step, nil) // after an error, guests fetch the missing blocks themselves
-			}
-		})
-	}
-	defer close(steps)
-	var step []uint32
-	for i, b := range order {
-		if b < d.file.blocks() && !d.file.isHole(b) {
-			step = append(step, b)
-		}
-		if len(step) < min(max(readAheadStep, i/64), maxReadAheadStep) && i < len(order)-1 {
-			continue
-		}
-		d.yieldToReads()
-		select {
-		case steps <- step:
-			step = nil
-		case <-d.ctx.Done():
-			return
-		}
-	}
-}
-
-// yieldToReads waits a moment for running requests of guests. Many guests together must not stop the
-// read-ahead.
-func (d *Disk) yieldToReads() {
-	ctx, cancel := context.WithTimeout(d.ctx, maxYield)
-	defer cancel()
-	_ = d.store.reads.awaitQuiet(ctx, 0)
-}
-
 // recordBoot waits for the end of the boot, and reports the order of its reads.
 func (d *Disk) recordBoot(ended chan struct{}) {
 	select {
@@ -252,10 +207,8 @@ func (d *Disk) recordBoot(ended chan struct{}) {
 	// A program that serves a single guest closes the store directly after the disk.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(d.ctx), reportTimeout)
 	defer cancel()
-	known, err := d.store.config.Source.ReadOrder(ctx, d.image)
-	if err == nil && !registry.IsSimilarReadOrder(known, order) {
-		err = d.store.config.Source.SaveReadOrder(ctx, d.image, order)
-	}
+	// A report that is like the known order confirms it; see registry.MergeReadOrder.
+	err := d.store.config.Source.SaveReadOrder(ctx, d.image, order)
 	if err != nil && !errors.Is(err, ErrNoDisk) { // the image may be deleted by now
 		d.warn("the read order can't be reported", err)
 	}

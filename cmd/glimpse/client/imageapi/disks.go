@@ -222,6 +222,9 @@ type bootKey struct{}
 // WithBoot tells the nodes that a booting guest needs the blocks. They then cache the rest of the image.
 func WithBoot(ctx context.Context) context.Context { return context.WithValue(ctx, bootKey{}, true) }
 
+// IsBoot reports whether a context comes from WithBoot.
+func IsBoot(ctx context.Context) bool { return ctx.Value(bootKey{}) != nil }
+
 func (s *Session) requestBlocks(ctx context.Context, base string, d Disk, blocks []uint32, stall time.Duration, each func(block uint32, data []byte, sum [32]byte) error) error {
 	header := http.Header{}
 	if d.ETag != "" {
@@ -234,7 +237,7 @@ func (s *Session) requestBlocks(ctx context.Context, base string, d Disk, blocks
 		if isFast {
 			query += "&prefer=s2"
 		}
-		if ctx.Value(bootKey{}) != nil {
+		if IsBoot(ctx) {
 			query += "&boot=true"
 		}
 		resp, err := s.openData(ctx, base, diskPath(d.ImageID)+"/blocks?"+query, header, stall)
