@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 
+	"glimpse/proxy/hostreport"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -108,7 +109,8 @@ func holdImage(r *request) error {
 	return r.respondNoContent(nil)
 }
 
-// holdParams returns the image and the host in the path if the caller is a compute host.
+// holdParams returns the image and the host in the path if the caller is a compute host. It also stores the
+// report of this host: the hold may fail for the same reason for which guests wait.
 func (r *request) holdParams() (id, host string, err error) {
 	if err = r.checkHost(); err == nil {
 		id, err = r.pathParam("id")
@@ -121,6 +123,9 @@ func (r *request) holdParams() (id, host string, err error) {
 	}
 	if err == nil {
 		err = registry.CheckText("The name of the host", host, 255)
+	}
+	if reports := r.server.cfg.HostReports; err == nil && reports != nil {
+		reports.Add(r.caller.UserID, host, string(r.http.Request.Header.Peek(hostreport.Header)))
 	}
 	return id, host, err
 }

@@ -17,6 +17,7 @@ import (
 	"glimpse/proxy/delivery"
 	"glimpse/proxy/direct"
 	"glimpse/proxy/history"
+	"glimpse/proxy/hostreport"
 	"glimpse/proxy/identity"
 	"glimpse/proxy/imageschema"
 	"glimpse/proxy/importing"
@@ -112,6 +113,9 @@ type Config struct {
 
 	// DeleteKey deletes an encryption key with the token of the caller; nil: there is no key manager.
 	DeleteKey func(ctx context.Context, id uuid.UUID, token image.Secret) error
+
+	// HostReports gets the reports in the requests of compute hosts for holds. It may be nil.
+	HostReports *hostreport.Table
 
 	History    *history.Log                 // may be nil
 	OnDownload func(notifications.Download) // called after each response with image data; may be nil

@@ -37,7 +37,8 @@ const (
 	SteppedAside        Kind = "stepped_aside"
 	RequestsFail        Kind = "requests_fail" // Subject: the route
 	SlowDownloads       Kind = "slow_downloads"
-	CorruptData         Kind = "corrupt_data"   // Subject: the source
+	CorruptData         Kind = "corrupt_data" // Subject: the source
+	GuestsWait          Kind = "guests_wait"
 	EventsDropped       Kind = "events_dropped" // Subject: the target
 )
 
@@ -102,6 +103,9 @@ var Table = []Entry{
 	// The summary counts the nodes that don't work, so these kinds need no headline.
 	{NodeMissed, Attention, "", "GlimpseNodeDown", InStatus},
 	{NodeSilent, Attention, "", "GlimpseNodeDown", InStatus},
+
+	// The nodes have only the word of a hypervisor, and the cause can be on that host. So no node counts as failing.
+	{GuestsWait, Attention, "guests wait for their disks", "GlimpseGuestsWait", PerSubject},
 
 	// If one of these problems makes downloads or uploads fail, TransfersFail raises the level.
 	{OutOfService, Attention, "a node is out of service", "GlimpseNeedsAttention", PerText},

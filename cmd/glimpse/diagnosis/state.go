@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"glimpse/cachestore/disk"
+	"glimpse/proxy/hostreport"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/advice"
@@ -116,6 +117,7 @@ type State struct {
 	Trends            []Problem // see TrendWatch
 	AsideFor          string    // see Aside.Judge
 	LateEvents        []string  // the names of their targets
+	Hosts             []hostreport.Host
 }
 
 // The log and glimpse doctor share these texts. They have no numbers, so that the status shows them once for all nodes.
@@ -165,7 +167,7 @@ func (s State) Problems() []Problem {
 			Remedy: "set api.metadata_encryption_key to the key of this location, or delete this image",
 		})
 	}
-	all = append(all, s.OtherKeys...)
+	all = slices.Concat(all, s.OtherKeys, WaitingGuests(s.Hosts))
 	all = slices.Concat(all, s.serviceProblems(), s.Compared, CrashProblems(s.Crashes), ExpiryProblems(s.Certificates),
 		DirectDownloadsFail.problems(s.DirectDownloads...))
 	if s.AsideFor != "" {

@@ -22,6 +22,7 @@ import (
 	"glimpse/cmd/glimpse/tracing"
 	"glimpse/proxy"
 	"glimpse/proxy/delivery"
+	"glimpse/proxy/hostreport"
 	"glimpse/proxy/imageschema"
 	"glimpse/proxy/importing"
 	"glimpse/proxy/keeping"
@@ -78,6 +79,7 @@ type Node struct {
 	direct      directDownloads
 	compression compressedDownloads
 	notifier    notifier
+	hostReports hostreport.Table
 
 	// The operator API.
 	ops        *opsServer

@@ -153,6 +153,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 		}
 	}
 	n.describeDependencies(&s)
+	s.Hosts = n.hostReports.List()
 	s.LacksFiles = n.toClients.LacksFiles(fileProblemTime)
 	// The failures of a fault end with that fault, although no client has tried again.
 	if isKnown := s.ExplainsFailures(); p.hadFault.Swap(isKnown) && !isKnown {

@@ -48,8 +48,8 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (p
 		TrustedProxies: trustedProxies(c), Direct: n.openDirect(), Compression: n.compression.Service,
 		Audit:        n.notifier.onRequest(c.Notifications.Audit, n.health.keystone, n.log),
 		OutOfService: n.health.outOfService, StandsAside: n.aside.check, OnDownload: n.notifier.onDownload(),
-		LeavesBalancer: n.aside.leavesBalancer,
-		History:        n.activity.History, NodeID: n.id, Nodes: nodeLister(n.cluster, c, n.id),
+		LeavesBalancer: n.aside.leavesBalancer, HostReports: &n.hostReports,
+		History: n.activity.History, NodeID: n.id, Nodes: nodeLister(n.cluster, c, n.id),
 		//mutate:replace TestLinksFollowReloadedKeys n.reloader.latest.Load() => n.config
 		Links: func() links.Options { return n.reloader.latest.Load().Links }, OnLink: n.notifier.onLink(),
 		StartTrace: n.tracer.StartRequest(),

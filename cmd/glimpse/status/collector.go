@@ -104,6 +104,7 @@ func (c *Collector) NodeReport() NodeReport {
 	if more := len(r.Transfers) - maxTransfers; more > 0 {
 		r.Transfers, r.MoreTransfers = r.Transfers[:maxTransfers], more
 	}
+	r.limitHosts(maxHosts)
 	for i := range r.Services {
 		r.Services[i].Error = shorten(r.Services[i].Error, maxServiceText)
 	}
@@ -121,9 +122,10 @@ func (c *Collector) Encode(most int) ([]byte, error) {
 		if err != nil || len(b) <= most {
 			return b, err
 		}
-		if len(r.Transfers)+len(r.Warnings)+len(r.Failed) == 0 {
+		if len(r.Transfers)+len(r.Warnings)+len(r.Failed)+len(r.Hosts) == 0 {
 			return nil, errors.New("the report of this node is too large")
 		}
+		r.limitHosts(len(r.Hosts) / 2)
 		half := len(r.Transfers) / 2
 		r.MoreTransfers += len(r.Transfers) - half
 		r.Transfers, r.Warnings, r.Failed = r.Transfers[:half], r.Warnings[:len(r.Warnings)/2], r.Failed[:len(r.Failed)/2]

@@ -66,6 +66,7 @@ func merge(cluster, self string, members []Member, reports map[string]NodeReport
 	slices.SortStableFunc(r.Warnings, func(a, b Warning) int { return b.Time.Compare(a.Time) })
 	r.Warnings = append([]Warning{}, r.Warnings[:min(len(r.Warnings), clusterEntries)]...)
 	slices.SortFunc(r.Nodes, compareNodes)
+	r.addHosts(reports)
 	r.findProblems(reports)
 	r.addOutcomes(names, reports)
 	r.noteSlowNodes(reports)

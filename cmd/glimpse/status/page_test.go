@@ -131,6 +131,7 @@ func sampleCluster(t *testing.T, s *sample) *Collector {
 				}
 			case "id-ctl4":
 				r.Slowdown = 4
+				r.Hosts, r.MoreHosts = append(r.Hosts, reportedHost(s.name("compute03", "<b>host</b>"), 2, 1, 3)), 1
 				r.Activity, r.Received, r.HandedOver, r.Cache.DiskSize = "fetching 41 of 120 GiB from ctl5", 41<<30, 1<<30, 600<<30
 			case "id-compute07":
 				return r, errors.New("no answer")

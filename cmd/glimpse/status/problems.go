@@ -61,7 +61,9 @@ func (r *Report) listProblems(reports map[string]NodeReport) []diagnosis.Problem
 				if p.Level == diagnosis.Failing && own[0].Kind == diagnosis.OutOfService {
 					p.Level = diagnosis.Attention
 				}
-				list.Add(name, p)
+				if p, lasts := r.joinWaitingGuests(p, reports[n.ID]); lasts {
+					list.Add(name, p)
+				}
 			}
 		}
 	}

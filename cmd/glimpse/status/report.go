@@ -6,6 +6,7 @@ import (
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/internal/activity"
 	"glimpse/proxy/history"
+	"glimpse/proxy/hostreport"
 	"glimpse/proxy/keeping"
 	"glimpse/registry/dial"
 )
@@ -34,6 +35,9 @@ type Report struct {
 	CompressionUsage *Usage `json:"compressed_downloads,omitempty"`
 	// Copies has an entry for each store with rules in stores.ID.keep.
 	Copies []keeping.StoreStatus `json:"kept_copies,omitempty"`
+	// Hosts are the hypervisors with incomplete disks or waiting reads, the most urgent ones first.
+	Hosts     []hostreport.Host `json:"hosts,omitempty"`
+	MoreHosts int               `json:"more_hosts,omitempty"` // reports that are not in Hosts
 
 	Nodes         []Node              `json:"nodes"` // in the order of their zones; within a zone, nodes with problems come first
 	Transfers     []Transfer          `json:"transfers"`
@@ -168,6 +172,9 @@ type NodeReport struct {
 	Problems []diagnosis.Problem `json:"problems,omitempty"`
 	// ReasonsCoverServices is set if Reasons also explain the errors of Services. Nodes of 0.3.0 don't set it.
 	ReasonsCoverServices bool `json:"reasons_cover_services,omitempty"`
+	// Hosts have sent their reports to this node. Nodes of 0.9.0 and earlier have none.
+	Hosts     []hostreport.Host `json:"hosts,omitempty"`
+	MoreHosts int               `json:"more_hosts,omitempty"`
 }
 
 // FailedNode is a missed node.

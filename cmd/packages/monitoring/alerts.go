@@ -87,6 +87,14 @@ or max by (job) (` + ownProblems + `) > 0`,
 		description: seeFailures,
 	},
 	{
+		// The hypervisor has already waited a minute. The report of a host that is switched off ends within another one.
+		name: "GlimpseGuestsWait", severity: critical, wait: "2m",
+		expr:    `max by (job) (` + ownProblems + `) > 0`,
+		summary: "Running guests wait for image data from {{ $labels.job }}",
+		description: "These guests are frozen until the data arrives. `glimpse top` names their hypervisors, and " +
+			"`glimpse disks` on a hypervisor names the images and the cause. Don't restart the guests.",
+	},
+	{
 		// One short outage is no reason to wake somebody up. From the second outage on, short recoveries don't end the
 		// alert. Only nodes of 0.3.0 need the second metric, whose increase outlasts the outage.
 		name: "GlimpseDatabaseUnavailable", severity: critical, wait: "3m", nodes: "glimpse_registry_unavailable",

@@ -111,6 +111,18 @@ tests:
         eval_time: 17m
         exp_samples: [{labels: 'ALERTS{alertname="GlimpseImageUnreadable", alertstate="firing", job="glimpse", severity="warning"}', value: 1}]
 
+  - name: a host with waiting guests is switched off, and later the guests of a host that changes its node wait
+    interval: 1m
+    input_series:
+      - {series: 'glimpse_problems{job="glimpse", instance="a", kind="guests_wait"}', values: '0x4 1 0x3 1 1 0x20'}
+      - {series: 'glimpse_problems{job="glimpse", instance="b", kind="guests_wait"}', values: '0x11 1x9 0x9'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 7m}
+      - expr: 'ALERTS{alertstate="firing"}'
+        eval_time: 13m
+        exp_samples: [{labels: 'ALERTS{alertname="GlimpseGuestsWait", alertstate="firing", job="glimpse", severity="critical"}', value: 1}]
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 24m}
+
   - name: an image store fills up
     interval: 1m
     input_series:

@@ -53,6 +53,15 @@ groups:
           description: '`glimpse transfers --outcome failed` lists the failures, and the events of that time.'
           runbook_url: docs/runbook.md#glimpsetransfersfail
           summary: Downloads, uploads or copies of {{ $labels.job }} keep failing{{ range $i, $n := printf "max by (instance) (glimpse_problems{job=%[1]q, kind=~\"transfers_fail\"}) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}
+      - alert: GlimpseGuestsWait
+        expr: max by (job) (glimpse_problems{kind=~"guests_wait"}) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          description: These guests are frozen until the data arrives. `glimpse top` names their hypervisors, and `glimpse disks` on a hypervisor names the images and the cause. Don't restart the guests.
+          runbook_url: docs/runbook.md#glimpseguestswait
+          summary: Running guests wait for image data from {{ $labels.job }}
       - alert: GlimpseDatabaseUnavailable
         expr: |-
           max by (job) (glimpse_registry_unavailable) > 0
