@@ -35,6 +35,11 @@ func (f *fileSystem) lookupDisk(cancel <-chan struct{}, h *fuse.InHeader, sha1 s
 	if !known && !f.users[h.Uid] {
 		return unix.ENOENT
 	}
+	// The guests of a new disk would lose their backing file with the mount.
+	//mutate:false TestStoppingMountOffersNoNewDisk
+	if !known && f.isStopping() {
+		return unix.ENOENT
+	}
 	if _, isOpen := f.opened.get(st.Ino); known && isOpen {
 		return f.setEntry(p, st, out)
 	}
@@ -48,6 +53,9 @@ func (f *fileSystem) lookupDisk(cancel <-chan struct{}, h *fuse.InHeader, sha1 s
 		defer disk.Close()
 		if !known {
 			err = readBeginning(ctx, disk)
+		}
+		if err == nil && !known && f.isStopping() {
+			err = errors.New("the mount stops")
 		}
 		if err == nil && (!known || int64(st.Size) != disk.Size()) {
 			st, err = f.createDisk(p.name, disk.Size())
@@ -135,13 +143,27 @@ func (f *fileSystem) createDisk(name string, size int64) (unix.Statx_t, error) {
 	return stat(fd, "")
 }
 
-// readDisk waits until it has the data or the caller is killed. An error would damage the guest's file
-// system. Only a damaged image causes one, because its data will never arrive.
+// readDisk reads a disk for a request in a slot. It returns mustPark if the data is missing, and too many reads wait in
+// slots.
 func (f *fileSystem) readDisk(cancel <-chan struct{}, in *fuse.ReadIn, sha1 string, buffer []byte) (int, fuse.Status) {
+	defer f.readsInSlots.Add(-1)
+	if f.readsInSlots.Add(1) > maxReadsInSlots {
+		n, code := f.awaitDisk(noWait, in, sha1, buffer)
+		if code == fuse.EINTR {
+			code = mustPark
+		}
+		return n, code
+	}
 	ctx, end := newCallerContext(cancel, &in.InHeader)
 	defer end()
-	for warned := false; ; warned = true {
-		disk, err := f.openDisk(ctx, in.NodeId, sha1)
+	return f.awaitDisk(ctx, in, sha1, buffer)
+}
+
+// awaitDisk waits until it has the data or ctx ends. An error would damage the guest's file system. Only a damaged
+// image causes one, because its data will never arrive.
+func (f *fileSystem) awaitDisk(ctx context.Context, in *fuse.ReadIn, sha1 string, buffer []byte) (int, fuse.Status) {
+	for node, attempts := in.NodeId, 0; ; attempts++ {
+		disk, err := f.openDisk(noWait, node, sha1)
 		if err == nil {
 			var n int
 			n, err = disk.ReadAt(ctx, buffer, int64(in.Offset))
@@ -155,13 +177,23 @@ func (f *fileSystem) readDisk(cancel <-chan struct{}, in *fuse.ReadIn, sha1 stri
 		if ctx.Err() != nil {
 			return 0, fuse.EINTR
 		}
-		if current, ok := f.opened.get(in.NodeId); disk != nil && (!ok || current != disk) {
+		if current, ok := f.opened.get(node); disk != nil && (!ok || current != disk) {
 			continue // it was closed meanwhile
 		}
-		if !warned {
-			f.log.Warn("a read waits", "disk", sha1, "error", err)
+		select {
+		case <-f.retries.DoChan(sha1, func() (any, error) { f.reopenDisk(node, sha1, attempts == 0); return nil, nil }):
+		case <-ctx.Done():
 		}
-		_ = pause.For(ctx, retryDelay)
+	}
+}
+
+// reopenDisk asks the nodes for a disk that this host has lost. All reads of the disk share the attempt.
+func (f *fileSystem) reopenDisk(node uint64, sha1 string, isFirst bool) {
+	if !isFirst {
+		time.Sleep(retryDelay)
+	}
+	if _, err := f.openDisk(context.Background(), node, sha1); err != nil && isFirst {
+		f.log.Warn("a read waits", "disk", sha1, "error", err)
 	}
 }
 

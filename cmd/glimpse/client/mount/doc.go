@@ -20,11 +20,13 @@
 //     next one takes the descriptors from the worker.
 //   - The worker reads requests directly into that memory. A new worker answers those that are left.
 //   - The kernel knows files by their inode number in the real folder. The new worker finds them there.
+//   - The new worker finds the open disks in /proc. They count as used, also if nobody reads them.
 //   - An operation that a new worker repeats has the same result. Its answer is complete in the memory
 //     before it is sent, and is then sent again instead of repeating the operation.
 //
 // Reads of disks wait until their data arrives or the reading process ends. They fail only where the image itself is
-// damaged.
+// damaged. They never use up the memory for requests: beyond maxReadsInSlots, a waiting read keeps only an entry in
+// parkedReads.
 //
 // Data that may be lost: none. Files of the real folder are as safe as without the mount.
 //

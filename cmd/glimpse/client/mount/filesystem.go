@@ -7,12 +7,15 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"glimpse/cmd/glimpse/client/hostdisk"
+	"glimpse/registry/pause"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sync/singleflight"
 	"golang.org/x/sys/unix"
 )
 
@@ -34,6 +37,10 @@ type fileSystem struct {
 	// repeated has the requests that the previous worker may have executed.
 	repeated sync.Map
 
+	isStopping   func() bool // reports whether the mount waits for its end
+	readsInSlots atomic.Int32
+	retries      singleflight.Group // of reopenDisk
+
 	mu         sync.Mutex
 	dirEntries map[uint64]dirEntry
 	removed    map[uint64]bool // files that have a removedName
@@ -41,10 +48,14 @@ type fileSystem struct {
 	files   handles[*os.File]
 	opened  handles[Disk]
 	folders handles[*openFolder]
+
+	inherited       handles[Disk] // see inheritDisks
+	inheritedClosed chan struct{} // a process has closed the file of such a disk
 }
 
 func newFileSystem(root int, disks Disks, users []uint32, log *slog.Logger) (*fileSystem, error) {
 	f := &fileSystem{RawFileSystem: fuse.NewDefaultRawFileSystem(), root: root, disks: disks, log: log, dirEntries: map[uint64]dirEntry{}, removed: map[uint64]bool{}}
+	f.isStopping, f.inheritedClosed = func() bool { return false }, make(chan struct{}, 1)
 	st, err := stat(root, "")
 	if err != nil {
 		return nil, err
@@ -104,6 +115,7 @@ func (f *fileSystem) Lookup(cancel <-chan struct{}, h *fuse.InHeader, name strin
 func (f *fileSystem) Forget(node, _ uint64) {
 	f.files.drop(node)
 	f.opened.drop(node)
+	f.inherited.drop(node)
 	f.mu.Lock()
 	p, removed := f.dirEntries[node], f.removed[node]
 	delete(f.dirEntries, node)
@@ -264,7 +276,7 @@ func (f *fileSystem) Readlink(_ <-chan struct{}, h *fuse.InHeader) (target []byt
 
 func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	out.OpenFlags = fuse.FOPEN_KEEP_CACHE // the kernel knows all changes
-	if _, ok := f.disk(in.NodeId); ok {
+	if sha1, ok := f.disk(in.NodeId); ok {
 		if in.Flags&unix.O_ACCMODE != unix.O_RDONLY {
 			return fuse.EROFS // libvirt continues after this error only
 		}
@@ -273,6 +285,7 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 			return fuse.EACCES
 		}
 		f.opened.countOpen(in.NodeId, 1)
+		_, _ = f.openDisk(noWait, in.NodeId, sha1) // makes the caller a user; after an error, the first read does so
 		return fuse.OK
 	}
 	if err := f.useFile(in.NodeId, func(*os.File) error { return nil }); err != nil {
@@ -285,6 +298,9 @@ func (f *fileSystem) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut)
 func (f *fileSystem) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 	f.files.countOpen(in.NodeId, -1)
 	f.opened.countOpen(in.NodeId, -1)
+	if _, ok := f.inherited.get(in.NodeId); ok {
+		pause.Wake(f.inheritedClosed)
+	}
 }
 
 // useFile calls do with the file behind a node. All processes that have opened the file share one

@@ -2,6 +2,8 @@ package mount
 
 import (
 	"io"
+	"maps"
+	"slices"
 	"sync"
 )
 
@@ -19,6 +21,13 @@ func (h *handles[T]) get(node uint64) (value T, ok bool) {
 	defer h.mu.Unlock()
 	value, ok = h.values[node]
 	return value, ok
+}
+
+// nodes returns the nodes that have a value.
+func (h *handles[T]) nodes() []uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Collect(maps.Keys(h.values))
 }
 
 // add stores a value, and returns the one to use: another caller may have been faster.

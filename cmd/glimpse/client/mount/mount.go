@@ -78,6 +78,9 @@ func Run(ctx context.Context, c Config) error {
 		return err
 	}
 	if adopted {
+		if isService() { // systemd starts no worker during a stop, so "systemctl start" has cancelled it
+			c.setStopping(d, false)
+		}
 		return c.serve(d, stop)
 	}
 	if d, err = createDescriptors(c.Dir); err != nil {
@@ -85,6 +88,7 @@ func Run(ctx context.Context, c Config) error {
 	}
 	if d.isMounted() {
 		c.Log.Info("this process has taken over the folder from one that was killed", "folder", c.Dir)
+		c.setStopping(d, false)
 	}
 	if !isService() {
 		return c.keep(ctx, d)
@@ -124,25 +128,43 @@ func (c Config) serve(d descriptors, stop <-chan os.Signal) error {
 	if err != nil {
 		return err
 	}
+	files.isStopping = r.isStopping
 	if !isMounted {
 		if err := d.mount(c.Dir); err != nil {
 			return err
 		}
 		c.Log.Info("the folder is mounted", "folder", c.Dir)
 	}
-	go c.awaitStop(stop)
+	go c.awaitStop(d, stop)
 	ctx, cancel := context.WithCancel(context.Background())
 	var background sync.WaitGroup
 	defer background.Wait()
 	defer cancel()
+	if isMounted {
+		files.inheritDisks()
+		background.Go(func() { c.continueMount(ctx, files) })
+	}
 	background.Go(func() { files.watchGuests(ctx) })
 	w := &worker{device: int(d.device.Fd()), requests: r, files: files, log: c.Log}
 	err = w.run(func() { _ = notify("READY=1") })
 	if errors.Is(err, errUnmounted) {
 		files.removeLeftovers()
+		c.warnOfGuests(files.root)
 		return c.end()
 	}
 	return err
+}
+
+// continueMount does the work that only a mount of an earlier worker needs.
+func (c Config) continueMount(ctx context.Context, files *fileSystem) {
+	device, _, err := statCached(c.Dir)
+	if err == nil {
+		err = raiseLimits(device)
+	}
+	if err != nil {
+		c.Log.Warn("if an earlier version has mounted the folder, reads that wait can stop other guests", "error", err)
+	}
+	files.releaseInherited(ctx, device)
 }
 
 // noDisks is used while disks can't be opened. Other files work.
@@ -181,7 +203,7 @@ func (c Config) keep(ctx context.Context, d descriptors) error {
 	tasks.Go(func() {
 		select {
 		case <-ctx.Done():
-			c.unmount(func() bool { return ended.Err() == nil })
+			c.unmount(d, func() bool { return ended.Err() == nil })
 		case <-ended.Done():
 		}
 	})
@@ -203,8 +225,27 @@ func (c Config) keep(ctx context.Context, d descriptors) error {
 	}
 }
 
+func (c Config) setStopping(d descriptors, is bool) {
+	if err := d.setStopping(is); err != nil {
+		c.Log.Error("the worker does not learn whether the mount stops", "error", err)
+	}
+}
+
+// warnOfGuests names the disks that are backing files of guests, and exist only while the folder is mounted.
+func (c Config) warnOfGuests(root int) {
+	used, _ := findUsedDisks(link(root) + "/..") // without an answer, there is nothing to tell
+	for sha1 := range used {
+		_, noDisk := stat(root, diskPrefix+sha1)
+		if _, noFile := stat(root, sha1); noDisk == nil && noFile != nil {
+			c.Log.Warn("guests need a disk that only the mount offers; mount the folder before they start", "disk", sha1)
+		}
+	}
+}
+
 // unmount unmounts the folder as soon as nobody uses it. It gives up when this is no longer wanted.
-func (c Config) unmount(isWanted func() bool) {
+// Meanwhile, the mount offers no new disks.
+func (c Config) unmount(d descriptors, isWanted func() bool) {
+	c.setStopping(d, true)
 	for warned := false; isWanted(); time.Sleep(unmountDelay) {
 		switch err := unix.Unmount(c.Dir, 0); {
 		case err == nil:

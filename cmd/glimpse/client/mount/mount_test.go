@@ -15,6 +15,7 @@ import (
 	"runtime/debug"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -81,7 +82,21 @@ func (d testDisks) Find(_ context.Context, sha1 string) (Disk, error) {
 	if _, err := os.Stat(filepath.Join(d.folder, sha1)); err != nil {
 		return nil, hostdisk.ErrNoDisk
 	}
+	d.countUser(sha1, 1)
 	return &testDisk{d.folder, sha1}, nil
+}
+
+var testUsers = struct {
+	sync.Mutex
+	of map[string]int
+}{of: map[string]int{}}
+
+// countUser writes the number of users of a disk to the file <sha1>.users.
+func (d testDisks) countUser(sha1 string, n int) {
+	testUsers.Lock()
+	defer testUsers.Unlock()
+	testUsers.of[sha1] += n
+	_ = os.WriteFile(filepath.Join(d.folder, sha1+".users"), []byte(strconv.Itoa(testUsers.of[sha1])), 0o600)
 }
 
 // closeUnusedFiles runs the garbage collector, and waits for its finalizers. The second round begins after those of the first.
@@ -118,8 +133,13 @@ func (d testDisks) StoredSize(string) int64 { return 1 << 20 }
 // testDisk has a content that each process can compute.
 type testDisk struct{ folder, sha1 string }
 
-func (*testDisk) Size() int64  { return testDiskSize }
-func (*testDisk) Close() error { return nil }
+func (*testDisk) Size() int64 { return testDiskSize }
+
+func (d *testDisk) Close() error {
+	testDisks{d.folder}.countUser(d.sha1, -1)
+	return nil
+}
+
 func (d *testDisk) Complete() {
 	_ = os.WriteFile(filepath.Join(d.folder, d.sha1+".complete"), nil, 0o600)
 }
@@ -134,13 +154,14 @@ func (d *testDisk) FindExtent(_ context.Context, off int64) (end int64, isHole b
 
 func (d *testDisk) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
 	for {
-		if _, err := os.Stat(filepath.Join(d.folder, "outage")); err != nil {
+		_, ofAll := os.Stat(filepath.Join(d.folder, "outage"))
+		if _, own := os.Stat(filepath.Join(d.folder, d.sha1+".outage")); ofAll != nil && own != nil {
 			break
 		}
 		select {
 		case <-ctx.Done():
 			return 0, ctx.Err()
-		case <-time.After(10 * time.Millisecond):
+		case <-time.After(200 * time.Millisecond):
 		}
 	}
 	if _, err := os.Stat(filepath.Join(d.folder, "damaged")); err == nil {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"unsafe"
 
+	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
 
@@ -15,6 +16,8 @@ const (
 	// requestFormat is the version of the layout of the shared memory. A worker that doesn't know the
 	// version ends, and the guests wait until the right version of the program is installed.
 	requestFormat = 1
+	// parkedFormat is requestFormat with parkedReads.
+	parkedFormat = 2
 
 	// maxData is the largest number of bytes in a read or write request.
 	maxData = 64 << 10
@@ -23,14 +26,17 @@ const (
 
 	headerSize = 4 << 10
 	slotSize   = maxData + 8<<10
+	slotsEnd   = headerSize + maxRequests*slotSize
 )
 
-// requestHeader is the beginning of the shared memory. Slots follow at headerSize.
+// requestHeader is the beginning of the shared memory. Slots follow at headerSize, and parkedReads at slotsEnd.
 type requestHeader struct {
 	magic  [8]byte
 	format uint32
 	used   uint32     // the number of slots that have ever been in use
 	init   [1024]byte // the first request of the connection; it begins with its length
+	// stopping is not 0 while the mount waits for its end. Earlier versions ignore it.
+	stopping atomic.Uint32
 }
 
 var requestMagic = [8]byte{'g', 'l', 'i', 'm', 'p', 's', 'e'}
@@ -39,6 +45,7 @@ var requestMagic = [8]byte{'g', 'l', 'i', 'm', 'p', 's', 'e'}
 type requests struct {
 	memory []byte
 	header *requestHeader
+	parked parkedReads
 
 	mu    sync.Mutex
 	freed sync.Cond
@@ -66,7 +73,7 @@ func createRequests() (*os.File, error) {
 		return nil, fmt.Errorf("create memory for requests: %w", err)
 	}
 	f := os.NewFile(uintptr(fd), "requests")
-	if err := f.Truncate(headerSize + maxRequests*slotSize); err != nil {
+	if err := f.Truncate(slotsEnd); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	_, err = f.WriteAt(append(requestMagic[:], requestFormat, 0, 0, 0), 0)
@@ -75,16 +82,21 @@ func createRequests() (*os.File, error) {
 
 // openRequests maps the shared memory.
 func openRequests(f *os.File) (*requests, error) {
-	memory, err := unix.Mmap(int(f.Fd()), 0, headerSize+maxRequests*slotSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	memory, err := unix.Mmap(int(f.Fd()), 0, slotsEnd+parkedSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	if err != nil {
 		return nil, fmt.Errorf("map memory for requests: %w", err)
 	}
 	r := &requests{memory: memory, header: (*requestHeader)(unsafe.Pointer(&memory[0]))}
 	r.freed.L = &r.mu
-	if r.header.magic != requestMagic || r.header.format != requestFormat {
+	if r.header.magic != requestMagic || r.header.format != requestFormat && r.header.format != parkedFormat {
 		return nil, fmt.Errorf("another version of glimpse has mounted this folder (format %d, and this version knows %d); guests wait until you install that version again",
-			r.header.format, requestFormat)
+			r.header.format, parkedFormat)
 	}
+	if err := f.Truncate(int64(len(memory))); err != nil { // earlier versions have no space for parked reads
+		return nil, fmt.Errorf("enlarge memory for requests: %w", err)
+	}
+	r.parked.format = &r.header.format
+	r.parked.entries = unsafe.Slice((*fuse.ReadIn)(unsafe.Pointer(&memory[slotsEnd])), maxParked)
 	for i := maxRequests - 1; i >= 0; i-- {
 		if i >= int(r.header.used) || r.slot(i).isFree() {
 			r.free = append(r.free, i)
@@ -92,6 +104,19 @@ func openRequests(f *os.File) (*requests, error) {
 	}
 	return r, nil
 }
+
+// setStopping tells all workers whether the mount waits for its end.
+func (d descriptors) setStopping(is bool) error {
+	value := []byte{0}
+	if is {
+		value[0] = 1
+	}
+	_, err := d.requests.WriteAt(value, int64(unsafe.Offsetof(requestHeader{}.stopping)))
+	return err
+}
+
+// isStopping reports whether the mount waits for its end.
+func (r *requests) isStopping() bool { return r.header.stopping.Load() != 0 }
 
 // hasServed reports whether the kernel has sent a request.
 func (r *requests) hasServed() bool { return r.header.init[0] != 0 }

@@ -216,7 +216,7 @@ func TestUnknownFormatKeepsMount(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	setFormat(requestFormat + 1)
+	setFormat(parkedFormat + 1)
 	old := m.worker()
 	if err := unix.Kill(old, unix.SIGKILL); err != nil {
 		t.Fatal(err)

@@ -38,10 +38,10 @@ func notify(state string, files ...*os.File) error {
 
 // awaitStop waits until systemd ends the process. Before a restart, the process ends at once. If the unit
 // stops, nobody would answer the guests, so the process first waits until the folder can be unmounted.
-func (c Config) awaitStop(signals <-chan os.Signal) {
+func (c Config) awaitStop(d descriptors, signals <-chan os.Signal) {
 	<-signals
 	if isStopping() {
-		c.unmount(isStopping)
+		c.unmount(d, isStopping)
 	}
 	if isStopping() {
 		return // run ends after the last user of the folder, which can be in a container

@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	opInit = 26
-	// maxBackground limits the requests of which the kernel sends several at once, such as read-ahead. During
-	// an outage, those for disks must neither block those for other files, nor use all of maxRequests.
-	maxBackground = maxRequests / 2
+	opRead, opInit, opInterrupt = 15, 26, 36
+	// maxBackground limits the requests of which the kernel sends several at once: read-ahead and direct reads. The
+	// limit holds for the whole mount, so reads that wait for one disk must not reach it. Linux allows no higher one.
+	maxBackground = 65535
 	// maxIdle is the number of threads that wait for requests.
 	maxIdle = 3
 )
@@ -27,13 +27,16 @@ type worker struct {
 	protocol *fuse.ProtocolServer
 	log      *slog.Logger
 	idle     atomic.Int32
+	callers  callers
 	ended    chan error // has space for one error
 }
 
-// fuseOptions are the same in each worker, because the kernel keeps the options of the first one.
+// fuseOptions are the same in each worker, because the kernel keeps the options of the first one. Only raiseLimits can
+// change some of them.
 func fuseOptions(log *slog.Logger) *fuse.MountOptions {
 	return &fuse.MountOptions{
 		Name: "glimpse", MaxWrite: maxData, MaxBackground: maxBackground, DisableReadDirPlus: true,
+		CongestionThreshold:  maxBackground, // above it, the kernel reads no file ahead
 		ExtraCapabilities:    fuse.CAP_ASYNC_DIO,
 		DisabledCapabilities: fuse.CAP_PASSTHROUGH | fuse.CAP_NO_OPEN_SUPPORT,
 		Logger:               slog.NewLogLogger(log.Handler(), slog.LevelDebug),
@@ -46,6 +49,9 @@ func (w *worker) run(ready func()) error {
 	w.protocol, w.ended = fuse.NewProtocolServer(w.files, fuseOptions(w.log)), make(chan error, 1)
 	if n := *(*uint32)(unsafe.Pointer(&w.requests.header.init)); n > 0 {
 		w.protocol.HandleRequest([][]byte{w.requests.header.init[:n]}, [][]byte{make([]byte, 4<<10)})
+	}
+	for _, e := range w.requests.parked.listPending() {
+		go w.answerParked(e)
 	}
 	for _, s := range w.requests.listPending() {
 		header := (*fuse.InHeader)(unsafe.Pointer(&s.request()[0]))
@@ -105,6 +111,7 @@ func (w *worker) answer(s slot) {
 	in, out := s.request(), s.answer()
 	header := (*fuse.InHeader)(unsafe.Pointer(&in[0]))
 	reply := (*fuse.OutHeader)(unsafe.Pointer(&out[0]))
+	defer w.files.repeated.Delete(header.Unique)
 	//mutate:true TestNextWorkerContinuesRequests
 	if !s.isAnswered() {
 		if header.Opcode == opInit {
@@ -114,21 +121,31 @@ func (w *worker) answer(s slot) {
 			copy(w.requests.header.init[:4], in) // the length comes last: it makes the copy valid
 		}
 		n, status := w.protocol.HandleRequest([][]byte{in}, [][]byte{out})
-		if n == 0 && status.Ok() {
+		// For a parked read, the answer to an interrupt would make the kernel repeat the interrupt without a pause.
+		if n == 0 && status.Ok() || header.Opcode == opInterrupt {
 			return // the kernel expects no answer
 		}
 		if n == 0 {
 			*reply = newErrorReply(header, status)
 		}
+		if header.Opcode == opRead && reply.Status == -int32(mustPark) {
+			w.park(*(*fuse.ReadIn)(unsafe.Pointer(header)))
+			return
+		}
 		s.setAnswered()
 	}
+	w.send(header, out)
+}
+
+// send sends the answer to a request. The answer begins with its length.
+func (w *worker) send(header *fuse.InHeader, out []byte) {
+	reply := (*fuse.OutHeader)(unsafe.Pointer(&out[0]))
 	// ENOENT: the previous worker has sent this answer, or the caller no longer waits.
 	if _, err := unix.Write(w.device, out[:reply.Length]); err != nil && !errors.Is(err, unix.ENOENT) {
 		w.log.Error("the kernel refuses an answer", "operation", header.Opcode, "error", err)
 		*reply = newErrorReply(header, fuse.EIO) // otherwise, the caller waits for ever
 		_, _ = unix.Write(w.device, out[:reply.Length])
 	}
-	w.files.repeated.Delete(header.Unique)
 }
 
 func newErrorReply(h *fuse.InHeader, status fuse.Status) fuse.OutHeader {
