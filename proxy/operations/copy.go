@@ -119,7 +119,11 @@ func errTooManyLocations(m image.Image) error {
 // copy writes the data and adds the location.
 func (a *attempt) copy(parent context.Context, t *copySource, o CopyOptions) error {
 	var at backends.Locator
-	err := a.writeLeased(parent, func(ctx context.Context) (err error) { at, err = a.transfer(ctx, t, o); return err })
+	p := a.s.newProofWithHash(a.u.Image, t.Resolved)
+	err := a.writeLeased(parent, func(ctx context.Context) (err error) {
+		at, err = a.transfer(ctx, t, p, o)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -135,14 +139,15 @@ func (a *attempt) copy(parent context.Context, t *copySource, o CopyOptions) err
 	}
 	//mutate:delete TestCopyKeepsFileAndReadersOfDeactivatedImage
 	a.s.Share(after, m)
-	if err := a.s.recordVerifiedCopy(after, m, t.Resolved, at); err != nil {
+	isNew := func(l image.Location) bool { return l.URL.Reveal() == at.Reveal() }
+	if err := p.passHashOn(after, m, isNew); err != nil {
 		a.s.cfg.Log.Warn("the stored information about a copy was not saved; it is determined again later", "image", m.ID, "error", err)
 	}
 	return nil
 }
 
 // transfer writes the data, and commits it when it is verified.
-func (a *attempt) transfer(ctx context.Context, t *copySource, o CopyOptions) (backends.Locator, error) {
+func (a *attempt) transfer(ctx context.Context, t *copySource, p *verifier, o CopyOptions) (backends.Locator, error) {
 	s, m := a.s, a.u.Image
 	if a.replaces = o.Optional; o.Optional {
 		//mutate:false TestCopyReservesItsStorage
@@ -158,7 +163,6 @@ func (a *attempt) transfer(ctx context.Context, t *copySource, o CopyOptions) (b
 		part = w.PartSize()
 	}
 	t.lend = s.lender(part)
-	p := s.newProof(m, t.Resolved)
 	if err := t.writeTo(ctx, io.MultiWriter(waitingWriter(o.Wait), p, refusing{a}, progressWriter(o.Progress))); err != nil {
 		return backends.Locator{}, err
 	}
@@ -254,24 +258,6 @@ func (s *Service) RecordCopy(ctx context.Context, c CopyResult, fn func(*image.I
 		}
 		return nil
 	})
-}
-
-// recordVerifiedCopy records that the new location's data is verified. Else it is hashed again when it is read.
-func (s *Service) recordVerifiedCopy(ctx context.Context, m image.Image, t origin.Resolved, at backends.Locator) error {
-	if !t.Hashed {
-		return nil
-	}
-	c, ok, err := s.cfg.Registry.VerifiedContent(ctx, t.LocationID)
-	if err != nil || !ok {
-		return err
-	}
-	for _, l := range m.Locations {
-		if l.URL.Reveal() == at.Reveal() {
-			c.LocationID = l.ID
-			return s.cfg.Registry.SaveContent(ctx, c, nil)
-		}
-	}
-	return nil
 }
 
 // IsReplaceable reports whether this node may replace the object of a location: the store itself has written it for

@@ -69,10 +69,15 @@ func (d Data) Open(ctx context.Context, off, n int64) (chunk.Body, error) {
 		// hashed.
 		d.s.cfg.Hashing.ChunkFetched(copies.Object, d.s.cfg.Geometry.ChunkCount(d.Size)-1)
 		b, err := d.s.cfg.Cache.Open(ctx, copies.Object, off, n)
+		if err == nil && copies.IsBoundToLocation() {
+			return newFollowingBody(ctx, d.s, copies, b, off, n), nil
+		}
 		if err == nil {
 			return b, nil
 		}
-		if err := copies.Next(ctx, err); err != nil {
+		if next, ok := copies.FindSuccessor(ctx, err, d.s.cfg.Registry.Get); ok {
+			copies = next
+		} else if err := copies.Next(ctx, err); err != nil {
 			return nil, err
 		}
 	}

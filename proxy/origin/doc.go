@@ -15,6 +15,8 @@
 //   - Each read sends the pinned validator, so that a reader never gets a mix of two versions.
 //   - If a location can't be opened, the next one is tried. A read that has begun continues from another location only if a
 //     manifest proves every chunk: nothing else shows that both locations hold the same data.
+//   - A reader whose location has left the image continues under another key only if Glimpse has computed the same
+//     hash for both locations (successor.go).
 //   - A store that does not answer gets one request while there are other locations, and its retries after all have failed.
 //   - If a read fails on this node, up to two other nodes read the store for it, from the same byte (detour.go). This node stays the
 //     owner of the data, so the store still sends each byte once.
