@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/registry/sqlstore"
 
 	"github.com/dustin/go-humanize"
@@ -38,6 +39,14 @@ func (c dbBackup) Run(parent context.Context, out io.Writer) error {
 	}
 	//mutate:replace TestFilesOfCommandsBelongToNode exportFromDB => withDB
 	return c.exportFromDB(ctx, func(db *sqlstore.DB) error {
+		if c.lacksRecords(ctx, db) {
+			//mutate:false TestLostRecordsAreNamedAndKeepTheirBackup
+			if _, err := os.Lstat(c.File); err == nil {
+				return fmt.Errorf("%s stays as it is, because it may be the last backup with the images: %w",
+					c.File, storage.ErrRecordsGone)
+			}
+			fmt.Fprintln(os.Stderr, "warning:", storage.ErrRecordsGone)
+		}
 		//mutate:replace TestBackupIsReadableByItsOwnerOnly 0o600 => 0o644
 		f, err := renameio.NewPendingFile(c.File, renameio.WithTempDir(filepath.Dir(c.File)), renameio.WithStaticPermissions(0o600))
 		if err != nil {
@@ -66,12 +75,20 @@ func (c dbBackup) stream(ctx context.Context, out io.Writer) error {
 		return imageapi.Errorf(imageapi.Usage, "standard output is a terminal: name a file, or add a pipe")
 	}
 	return c.withDB(ctx, func(db *sqlstore.DB) error {
+		if c.lacksRecords(ctx, db) {
+			fmt.Fprintln(os.Stderr, "warning:", storage.ErrRecordsGone)
+		}
 		rows, err := db.Backup(ctx, out)
 		if err == nil {
 			fmt.Fprintf(os.Stderr, "wrote %d records to standard output; they contain credentials\n", rows)
 		}
 		return err
 	})
+}
+
+func (c dbBackup) lacksRecords(ctx context.Context, db *sqlstore.DB) bool {
+	cfg, err := c.load()
+	return err == nil && storage.LacksRecords(ctx, cfg, db)
 }
 
 // checkTarget returns an error if the backup would replace the database, the configuration or a device.

@@ -33,7 +33,10 @@ type dbCmd struct {
 }
 
 type (
-	dbSync     struct{ configFlags }
+	dbSync struct {
+		configFlags
+		AcceptEmpty bool `help:"Begin again after the database has lost the records of all images. Their data stays in the stores."`
+	}
 	dbVersion  struct{ configFlags }
 	dbOptimize struct{ configFlags }
 	dbClaim    struct{ configFlags }
@@ -104,6 +107,10 @@ func (f configFlags) callWithDB(open func(config.Config) (*sqlstore.DB, error), 
 	if err != nil {
 		return err
 	}
+	return callWithConfig(c, open, fn)
+}
+
+func callWithConfig(c config.Config, open func(config.Config) (*sqlstore.DB, error), fn func(*sqlstore.DB) error) error {
 	return asNodeUser(c, func() error {
 		db, err := open(c)
 		if err != nil {
@@ -130,9 +137,21 @@ func (f configFlags) exportFromDB(ctx context.Context, fn func(*sqlstore.DB) err
 }
 
 func (c dbSync) Run(ctx context.Context, out io.Writer) error {
-	return c.withNewDB(ctx, func(db *sqlstore.DB) error {
+	cfg, err := c.load()
+	if err != nil {
+		return err
+	}
+	open := func(c config.Config) (*sqlstore.DB, error) { return storage.OpenNewDatabase(ctx, c) }
+	return callWithConfig(cfg, open, func(db *sqlstore.DB) error {
 		if err := db.Sync(ctx); err != nil {
 			return err
+		}
+		if c.AcceptEmpty {
+			if err := db.AcceptLoss(ctx); err != nil {
+				return err
+			}
+		} else if storage.LacksRecords(ctx, cfg, db) { // no error: deployment tools run this command before each start
+			fmt.Fprintln(os.Stderr, "warning:", storage.ErrRecordsGone)
 		}
 		if err := db.TryOwnIndexes(ctx); err != nil { // a deployment must not wait for a dump
 			fmt.Fprintf(os.Stderr, "an index is missing: %v. Nodes work without the index, and try to add it\n", err)

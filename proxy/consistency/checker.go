@@ -67,6 +67,8 @@ type Checker struct {
 	Found        func(Problem) // receives the problems; called by one goroutine at a time
 	// Restored says that the records come from a backup. Unknown objects are then problems, and no longer warnings.
 	Restored bool
+	// RecordsAreGone says that the database has lost its earlier records. Each object may then be the data of an image.
+	RecordsAreGone bool
 	// CheckName reports whether the id of an image is the name of the image's correct data.
 	CheckName func(ctx context.Context, imageID, store string) (NameProblem, error)
 	// HasNewRecord reports whether the size or the hashes of an image have changed since the data of a location was
@@ -89,7 +91,7 @@ type Result struct {
 // Run does one check. An error says that a part of it was not possible.
 func (c *Checker) Run(ctx context.Context) (Result, error) {
 	r := run{Checker: c, unused: map[objectID]unusedObject{}, names: map[objectID]string{}, failed: map[string]bool{}}
-	r.silent, r.spareIn = map[string]error{}, map[string]string{}
+	r.silent, r.spareIn, r.usedStores = map[string]error{}, map[string]string{}, map[string]bool{}
 	var errs []error
 	for _, st := range c.Stores.All() {
 		if err := r.listStore(ctx, &st); err != nil {
@@ -128,6 +130,8 @@ type run struct {
 	failed map[string]bool     // ids of stores that could not be listed
 	// spareIn has a store with an unused object, by the id of its image. It changes only while the stores are listed.
 	spareIn map[string]string
+	// usedStores has the ids of the stores that a location or an upload names. It is complete after checkLocations.
+	usedStores map[string]bool
 
 	mu         sync.Mutex  // guards calls of Found, result.SinceRestore, silent, faulty and wrongSizes
 	faulty     locationSet // locations that were reported because they lack the correct data
@@ -213,6 +217,7 @@ func (r *run) matchObjects(ctx context.Context, st *origin.Store, objects []list
 	for _, up := range images.Uploads {
 		if key := origin.ObjectKey(up.Locator); up.Store == st.ID || r.Stores.NameOf(up.Location()) == st.ID {
 			written[key], pending[key] = true, pending[key] || up.Pending
+			r.usedStores[st.ID] = true
 		}
 	}
 	replaced := r.findReplaced(st, images)
@@ -274,6 +279,7 @@ func (r *run) checkLocations(ctx context.Context) error {
 		for _, l := range page {
 			after = l.ID
 			r.markUsed(stores, l)
+			r.usedStores[r.Stores.NameOf(l.Location)] = true
 			if !origin.IsReadable(l.Location) {
 				continue
 			}

@@ -126,10 +126,15 @@ func (r *run) reportObject(
 	if o.kind != ownObject {
 		p.What += ", but another service may have written it"
 	}
+	mayLackRecord := r.RecordsAreGone || !o.imageExists && !r.usedStores[st.ID]
 	switch {
 	//mutate:false TestUnusedObjectMayBeTheOnlyCopy
 	case len(needed) > 0 && !r.confirmsData(ctx, needed):
 		p.Action = "keep the object " + image.ParseObject(at).Key + ": this node can't confirm other data of the image"
+	// A database without records knows nothing about the owners of objects.
+	//mutate:false TestDatabaseWithoutRecordsAdvisesNoDeletion
+	case o.kind != ownObject && mayLackRecord && !backends.KeepsData(st.Backend):
+		p.Action = `keep the object: the database may lack its record; see "An empty database" in docs/backup.md`
 	//mutate:replace TestCheckReportsUnusedObjectsOfImages != ownObject => == uncertainObject
 	case o.kind != ownObject:
 		object := "the object"

@@ -2,6 +2,7 @@ package diagnosis
 
 // Dependencies are the faults of the database and of Keystone that don't change the readiness of a node.
 type Dependencies struct {
+	RecordsAreGone             bool
 	DatabaseFull, WritesHang   bool
 	DatabaseSlow, KeystoneSlow bool
 	UnconfirmedNames           []string // see dial.Unconfirmed
@@ -9,6 +10,8 @@ type Dependencies struct {
 
 func (d Dependencies) problems() (all []Problem) {
 	switch {
+	case d.RecordsAreGone:
+		all = append(all, LostRecords)
 	case d.DatabaseFull:
 		all = append(all, Problem{
 			Kind: DatabaseRefuses, Subject: "full", Cause: "the database refuses writes, because its disk is full",

@@ -10,6 +10,7 @@ const (
 	OutOfService        Kind = "out_of_service"
 	RegistryUnavailable Kind = "registry_unavailable"
 	DatabaseRefuses     Kind = "database_refuses" // Subject: what the server refuses
+	RecordsGone         Kind = "records_gone"
 	KeystoneUnavailable Kind = "keystone_unavailable"
 	StoreUnavailable    Kind = "store_unavailable" // Subject: the id of the store
 	StoreFull           Kind = "store_full"        // Subject: the id of the store
@@ -91,6 +92,7 @@ const (
 // Table has an entry for each kind of the status. Of two problems with one level, the earlier kind gives the headline.
 var Table = []Entry{
 	{RegistryUnavailable, Failing, "NODES can't change images", "GlimpseDatabaseUnavailable", PerSubject},
+	{RecordsGone, Failing, "NODES can't find the images, because their records are gone", "GlimpseUsersFail", PerText},
 	{DatabaseRefuses, Failing, "NODES can't change images", "GlimpseDatabaseRefuses", PerText},
 	{KeystoneUnavailable, Failing, "NODES can't check new tokens", "GlimpseKeystoneUnavailable", PerSubject},
 	{StoreUnavailable, Failing, "NODES can't use a store", "GlimpseStoreUnavailable", PerText},

@@ -231,6 +231,10 @@ func (p Parts) examineTargets(ctx context.Context, c config.Config, r *Report) e
 func (p Parts) checkDatabaseAlone(ctx context.Context, c config.Config, name string, r *Report) error {
 	var tests ServiceTests
 	return p.withDatabase(ctx, c, slog.New(slog.DiscardHandler), &tests, func(db *sqlstore.DB, err error) error {
+		if err == nil && p.lacksRecords(ctx, c) {
+			r.Add(diagnosis.LostRecords)
+			return nil
+		}
 		if err != nil || db == nil {
 			tests.addTo(r)
 			return err
@@ -268,6 +272,11 @@ func (t *ServiceTests) addTo(r *Report) {
 
 // checkRecords also finds a node that has forgotten its cluster. Members compare the table of nodes with the gossip themselves.
 func (n Node) checkRecords(ctx context.Context, r *Report) error {
+	// The status also knows the losses that only a trace of the node shows.
+	if records, err := n.DB.CheckRecords(ctx, sqlstore.Trace{}); err == nil && (records.AreGone || !records.HasTables) {
+		r.Add(diagnosis.LostRecords)
+		return nil
+	}
 	if err := checkAccess(ctx, n.Config, n.DB, true, r); err != nil {
 		return err
 	}

@@ -43,6 +43,8 @@ type Parts struct {
 	ConnectStores func(context.Context, config.Config, *sqlstore.DB, *slog.Logger, *ServiceTests) error
 	// SurveyAlone opens the stores for a survey of all locations. It changes nothing.
 	SurveyAlone func(context.Context, config.Config, *sqlstore.DB) (consistency.Places, error)
+	// LacksRecords reports whether the database is known to have lost the records of the images.
+	LacksRecords func(context.Context, config.Config) bool
 	// FilesIn returns the names of at most n images that the database has in a folder.
 	FilesIn func(ctx context.Context, db *sqlstore.DB, folder string, n int) ([]string, error)
 }
@@ -57,7 +59,11 @@ func (p Parts) Check(ctx context.Context, c config.Config, log *slog.Logger, con
 	WarnOfZonedStores(ctx, c, log)
 	diagnosis.WarnOfExpiries(ctx, diagnosis.ReadExpiries(c), log)
 	if connect {
-		errs = append(errs, p.checkServices(ctx, c, log, &tests))
+		failed := p.checkServices(ctx, c, log, &tests)
+		errs = append(errs, failed)
+		if failed == nil && p.lacksRecords(ctx, c) { // no error, because the node would start
+			log.WarnContext(ctx, "the database has lost its records", "problem", diagnosis.LostRecords.Text())
+		}
 	} else if c.Registry.Upstream != "" {
 		tests.Skip("the upstream service; add --connect")
 	} else {
@@ -65,6 +71,10 @@ func (p Parts) Check(ctx context.Context, c config.Config, log *slog.Logger, con
 		checkLocationQuota(ctx, c, nil, log, tests.Skip)
 	}
 	return tests, errors.Join(errs...)
+}
+
+func (p Parts) lacksRecords(ctx context.Context, c config.Config) bool {
+	return p.LacksRecords != nil && p.LacksRecords(ctx, c)
 }
 
 // checkFolders checks the folders of file stores. A node also starts without them, and answers 503 for their images.

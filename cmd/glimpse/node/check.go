@@ -38,7 +38,7 @@ var parts = doctor.Parts{
 		}
 		return storage.OpenDB(ctx, c, log, nil)
 	},
-	FilesIn: storage.FilesIn, SurveyAlone: storage.SurveyAlone,
+	FilesIn: storage.FilesIn, SurveyAlone: storage.SurveyAlone, LacksRecords: storage.LacksRecordsAlone,
 }
 
 // Check finds errors without starting a node; see doctor.Parts.Check.

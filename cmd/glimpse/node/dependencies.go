@@ -77,6 +77,6 @@ func (n *Node) describeDependencies(s *diagnosis.State) {
 	s.Dependencies = diagnosis.Dependencies{
 		DatabaseFull: n.db.IsFull(), DatabaseSlow: n.db.IsSlow(), KeystoneSlow: k.IsSlow,
 		WritesHang:       !s.DatabaseDown && n.cluster != nil && n.cluster.heartbeat.Hangs(),
-		UnconfirmedNames: dial.Unconfirmed(),
+		UnconfirmedNames: dial.Unconfirmed(), RecordsAreGone: n.health.records.areGone.Load(),
 	}
 }

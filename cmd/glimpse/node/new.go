@@ -53,7 +53,7 @@ func New(ctx context.Context, o Options) (*Node, error) {
 		s := &imageService{Node: n}
 		images = []step{
 			s.openDelegate, s.openRecords, s.openStores, s.openKeeping, s.openCache, s.openOperations, s.openAPI,
-			s.addServices, s.watchUndecryptable, s.followDatabase, s.describeImages, s.openDoctor,
+			s.addServices, s.watchUndecryptable, s.watchRecords, s.followDatabase, s.describeImages, s.openDoctor,
 		}
 	} else {
 		u := &upstreamCache{Node: n}

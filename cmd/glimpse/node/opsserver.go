@@ -140,6 +140,7 @@ type health struct {
 	// These fields explain problems, and never change readiness.
 	auth          identity.Authenticator
 	deletionPause deletionPause
+	records       recordsWatch
 
 	upstreamFault func() dial.Fault // nil: the registry is a database
 }

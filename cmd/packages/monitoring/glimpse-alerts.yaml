@@ -17,8 +17,8 @@ groups:
       - alert: GlimpseUsersFail
         expr: |-
           max by (job) (glimpse_status_level) == 2
-          unless on (job) glimpse_problems{kind=~"registry_unavailable|database_refuses|keystone_unavailable|only_copy_absent"} > 0
-          or max by (job) (glimpse_problems{kind=~"only_copy_absent"}) > 0
+          unless on (job) glimpse_problems{kind=~"registry_unavailable|records_gone|database_refuses|keystone_unavailable|only_copy_absent"} > 0
+          or max by (job) (glimpse_problems{kind=~"records_gone|only_copy_absent"}) > 0
         for: 15m
         labels:
           severity: critical

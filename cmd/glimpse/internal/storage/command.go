@@ -89,7 +89,11 @@ func openAdmin(ctx context.Context, c config.Config, use Use, log, leftData *slo
 		return nil, err
 	}
 	if p.Settings, err = LoadClusterSettings(ctx, p.DB); err != nil {
-		if image.KindOf(err) != image.Unavailable { // an outage names its own cause
+		switch {
+		case image.KindOf(err) == image.Unavailable: // an outage names its own cause
+		case LacksRecords(ctx, c, p.DB):
+			err = ErrRecordsGone
+		default:
 			err = fmt.Errorf("%w (run glimpse db sync to create Glimpse's tables)", err)
 		}
 		return nil, err

@@ -24,6 +24,13 @@ func (a *Admin) CheckConsistency(ctx context.Context, deleteUnused bool, found f
 		CountUnusedCached: opsapi.AllCaches{Config: a.owner.Config, DB: a.DB}.CountUnused, Restored: restored, CheckName: a.findNameProblem, IsFar: a.Origin.IsFar,
 		Clustered: a.owner.Config.IsClustered(), MayDelete: a.Twins().MayDelete, HasNewRecord: a.hasNewRecord,
 	}
+	records, err := a.DB.CheckRecords(ctx, ReadTrace(a.owner.Config))
+	if err != nil {
+		return consistency.Result{}, err
+	}
+	if c.RecordsAreGone = records.AreGone; c.RecordsAreGone {
+		found(consistency.Problem{What: diagnosis.LostRecords.Cause, Where: "database", Action: diagnosis.LostRecords.Remedy})
+	}
 	result, err := c.Run(ctx)
 	return result, errors.Join(err, a.reportOnlyCopies(ctx, found))
 }
