@@ -35,7 +35,7 @@ type dbCmd struct {
 type (
 	dbSync struct {
 		configFlags
-		AcceptEmpty bool `help:"Begin again after the database has lost the records of all images. Their data stays in the stores."`
+		AcceptEmpty bool `help:"Begin again after the database has lost its records. The stores keep their data."`
 	}
 	dbVersion  struct{ configFlags }
 	dbOptimize struct{ configFlags }
@@ -110,7 +110,9 @@ func (f configFlags) callWithDB(open func(config.Config) (*sqlstore.DB, error), 
 	return callWithConfig(c, open, fn)
 }
 
-func callWithConfig(c config.Config, open func(config.Config) (*sqlstore.DB, error), fn func(*sqlstore.DB) error) error {
+func callWithConfig(
+	c config.Config, open func(config.Config) (*sqlstore.DB, error), fn func(*sqlstore.DB) error,
+) error {
 	return asNodeUser(c, func() error {
 		db, err := open(c)
 		if err != nil {

@@ -19,8 +19,9 @@ func TestLostRecordsAreNamedAndKeepTheirBackup(t *testing.T) {
 	const gone = "records of the images are gone"
 	api, folder, backup := testenv.FreeAddress(t), t.TempDir(), filepath.Join(t.TempDir(), "backup")
 	sets := []string{
-		"data_dir=" + t.TempDir(), "listen.api=" + api, "listen.ops=" + testenv.FreeAddress(t), "cache.memory.size=32MiB",
+		"data_dir=" + t.TempDir(), "listen.api=" + api, "listen.ops=" + testenv.FreeAddress(t),
 		"registry.url=sqlite:" + filepath.Join(folder, "registry.db"), "limits.shutdown_delay=0s",
+		"cache.memory.size=32MiB",
 	}
 	s := testService{t: t, url: "http://" + api}
 	for _, set := range sets {

@@ -29,7 +29,8 @@ func (a *Admin) CheckConsistency(ctx context.Context, deleteUnused bool, found f
 		return consistency.Result{}, err
 	}
 	if c.RecordsAreGone = records.AreGone; c.RecordsAreGone {
-		found(consistency.Problem{What: diagnosis.LostRecords.Cause, Where: "database", Action: diagnosis.LostRecords.Remedy})
+		lost := diagnosis.LostRecords
+		found(consistency.Problem{What: lost.Cause, Where: "database", Action: lost.Remedy})
 	}
 	result, err := c.Run(ctx)
 	return result, errors.Join(err, a.reportOnlyCopies(ctx, found))
