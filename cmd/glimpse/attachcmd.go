@@ -35,6 +35,8 @@ type attachCmd struct {
 	Folder string `placeholder:"DIR" help:"Folder for the data that has arrived. Each image needs its own (default: one in the user's cache folder)."`
 	Socket string `placeholder:"FILE" help:"Unix socket for qemu (default: nbd.sock in the folder)."`
 	Group  string `placeholder:"NAME" help:"Group whose members may read the disk, besides the user of this command. Needs --socket."`
+
+	Complete bool `help:"Also fetch the data that no guest has read, so that the guests need no node afterwards."`
 }
 
 // Run serves the disk in the image until a signal arrives.
@@ -105,6 +107,10 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		defer disk.Close()
+		store.Publish()
+		if c.Complete {
+			disk.Complete()
+		}
 		//mutate:replace cmd/tests/systest.TestSocketOfAttachIsOnlyForUserAndGroup gid => min(gid, -1)
 		ln, err := unixsocket.Listen(ctx, c.Socket, mode, gid)
 		if c.Group != "" && errors.Is(err, syscall.EPERM) {
@@ -157,7 +163,7 @@ type permittedHolds struct{ *hostdisk.Nodes }
 func (h permittedHolds) Hold(ctx context.Context, image hostdisk.Image) (hostdisk.Hold, error) {
 	hold, err := h.Nodes.Hold(ctx, image)
 	if imageapi.StatusOf(err) == http.StatusForbidden {
-		return hostdisk.Hold{Life: 24 * time.Hour, Withdrawn: true}, nil
+		return hostdisk.Hold{Life: 24 * time.Hour, Withdrawn: true, NotAllowed: true}, nil
 	}
 	return hold, err
 }

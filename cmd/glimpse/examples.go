@@ -95,6 +95,7 @@ var examples = map[string][]string{
 
 	"mount":  {"glimpse mount /var/lib/nova/instances/_base --max-size 200GiB"},
 	"attach": {"glimpse attach debian-13    # prints the command for qemu-img"},
+	"disks":  {"glimpse disks    # exit code 8: a guest would stop without the nodes"},
 
 	"help":       {"glimpse help image list"},
 	"version":    {"glimpse version"},

@@ -19,7 +19,7 @@ var commandGroups = []struct {
 	{"Operate a cluster", []string{"doctor", "top", "transfers", "usage", "cluster", "cache", "support"}},
 }
 
-const overviewFooter = "More: policy, service, completion; glimpse help COMMAND, help --all, --version"
+const overviewFooter = "More: disks, policy, service, completion; help COMMAND, help --all, --version"
 
 type helpCmd struct {
 	Command []string `arg:"" optional:"" help:"The command, such as: image list."`

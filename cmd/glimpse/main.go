@@ -45,6 +45,7 @@ type cli struct {
 	Push      pushCmd      `cmd:"" help:"Upload a file as a new image."`
 	Mount     mountCmd     `cmd:"" help:"Offer images in Nova's image cache before their data has arrived."`
 	Attach    attachCmd    `cmd:"" help:"Offer the disk in an image to qemu, before the image has arrived."`
+	Disks     disksCmd     `cmd:"" help:"List the disks of this hypervisor, and say if a guest would stop."`
 
 	Adopt     adoptCmd     `cmd:"" help:"Convert the configuration of a Glance, and test its services."`
 	Replicate replicateCmd `cmd:"" help:"Compare the images of two clouds, and copy them."`

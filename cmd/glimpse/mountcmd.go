@@ -54,6 +54,9 @@ func (c mountCmd) Run(ctx context.Context) error {
 		login.Warn = onlyNew(func(text string) { log.Warn("the login differs from its settings", "reason", text) })
 		nodes.Login = func(ctx context.Context) (*imageapi.Session, error) { return c.logIn(ctx, login, log) }
 		store, err := hostdisk.Open(hostdisk.Config{Folder: c.Data, MaxSize: int64(c.MaxSize), CompletionRate: int64(c.MaxRate), Source: nodes, Log: log})
+		if err == nil {
+			store.Publish()
+		}
 		return hostDisks{store}, err
 	}
 	for _, name := range c.User {

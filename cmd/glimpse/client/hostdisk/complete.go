@@ -95,10 +95,15 @@ func (d *Disk) keepComplete() {
 		err := d.storeAll()
 		if err != nil && !errors.Is(err, errStopped) {
 			d.warn("the disk can't be completed", err)
+			d.completionError.set(err)
 		}
 		d.store.mu.Lock()
-		d.complete.Store(err == nil && d.completing && len(d.incomplete) == 0)
+		isComplete := err == nil && d.completing && len(d.incomplete) == 0
+		d.complete.Store(isComplete)
 		d.store.mu.Unlock()
+		if isComplete {
+			d.store.config.Log.Info("a disk is complete, so its guests need no node", "image", d.image.ID)
+		}
 	}
 }
 
@@ -223,7 +228,9 @@ func (d *Disk) storeMissing(blocks []uint32) error {
 		if err := d.awaitSpace(); err != nil {
 			return err
 		}
-		if err := d.completeStep(blocks); errors.Is(err, ErrDamaged) {
+		err := d.completeStep(blocks)
+		d.completionError.set(err)
+		if errors.Is(err, ErrDamaged) {
 			return err
 		} else if err != nil {
 			_ = pause.For(d.ctx, completionRetry)

@@ -31,6 +31,10 @@ type Disk struct {
 
 	incomplete chan struct{} // wakes keepComplete
 
+	// For operators; see Activity.
+	waiting                    waitList
+	readError, completionError lastError
+
 	// Guarded by Store.mu.
 	users      int
 	used       time.Time     // last Find or Close
@@ -79,11 +83,14 @@ func (d *Disk) ReadAt(ctx context.Context, p []byte, off int64) (n int, err erro
 	}
 	w := waiter{disk: d}
 	defer func() { w.end(n == len(p) || errors.Is(err, ErrDamaged)) }()
-	for {
+	for waits := false; ; waits = true {
 		stored := d.countStored()
 		n += d.file.readAt(p[n:], off+int64(n))
 		if n == len(p) {
 			return n, end
+		}
+		if !waits {
+			defer d.waiting.begin()()
 		}
 		data, err := d.awaitBlock(ctx, &w, off+int64(n), len(p)-n, stored)
 		if err == nil {
@@ -195,6 +202,7 @@ func (d *Disk) fetchForReads(t *transfer, hasPriority bool) {
 	}
 	// The reads don't get this error if they have meanwhile sent another request for the same block.
 	err := d.fetch(t, afterBlock)
+	d.readError.set(err)
 	if err != nil && !errors.Is(err, ErrDamaged) && t.received < len(t.list) {
 		d.noteFailure(t.list[t.received].block, err)
 	}

@@ -44,7 +44,7 @@ func (s *Store) renewHolds() time.Time {
 		due := s.renewalOf(d)
 		if !time.Now().Before(due) {
 			ctx, cancel := context.WithTimeout(s.ctx, holdTimeout)
-			hold, err := s.config.Source.Hold(ctx, d.image)
+			hold, err := s.config.Source.Hold(s.withReport(ctx), d.image)
 			cancel()
 			if err != nil {
 				d.warn("the hold on the image is not renewed", err)
@@ -74,7 +74,7 @@ func (s *Store) release(image Image) {
 			}
 			ctx, cancel := context.WithTimeout(s.ctx, findTimeout)
 			defer cancel()
-			if err := s.config.Source.Release(ctx, image); err != nil {
+			if err := s.config.Source.Release(s.withReport(ctx), image); err != nil {
 				s.config.Log.Debug("a hold is not released; it will expire", "image", image.ID, "error", err)
 			}
 			return nil, nil
@@ -93,6 +93,7 @@ func (s *Store) setHold(d *Disk, h Hold) time.Time {
 	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.sent.isRefused = h.NotAllowed
 	d.renewal = now.Add(max(holdRetry, h.Life/3))
 	if h.Withdrawn {
 		d.held = time.Time{}

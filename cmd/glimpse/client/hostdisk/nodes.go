@@ -62,8 +62,9 @@ type Source interface {
 
 // Hold is the answer to a request for a hold.
 type Hold struct {
-	Life      time.Duration // until the hold expires
-	Withdrawn bool          // the image is deleted or deactivated, so only holds keep its data
+	Life       time.Duration // until the hold expires
+	Withdrawn  bool          // the image is deleted or deactivated, so only holds keep its data
+	NotAllowed bool          // the user may place no holds, so the nodes would also refuse its reports
 }
 
 const (

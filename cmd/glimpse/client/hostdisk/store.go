@@ -86,6 +86,7 @@ type Store struct {
 	disks  map[string]*Disk
 	unheld []Image // their holds are not released yet
 	outage error   // of searches, while no node answers
+	sent   sentReport
 
 	searchFailed atomic.Bool // a search has failed since the last one that has found a disk
 }

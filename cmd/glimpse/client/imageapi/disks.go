@@ -64,7 +64,7 @@ func holdPath(id, host string) string { return diskPath(id) + "/holds/" + url.Pa
 // HoldImage creates or renews the hold of a host on an image, which keeps its data readable for hosts after its deletion.
 // The hold expires after life. withdrawn reports that the image is deleted or deactivated already.
 func (s *Session) HoldImage(ctx context.Context, base, id, host string) (life time.Duration, withdrawn bool, err error) {
-	a, err := s.fetch(ctx, request{method: "PUT", base: base, path: holdPath(id, host)}, http.StatusNoContent)
+	a, err := s.fetch(ctx, holdRequest(ctx, "PUT", base, id, host), http.StatusNoContent)
 	if err != nil {
 		return 0, false, err
 	}
@@ -77,7 +77,7 @@ func (s *Session) HoldImage(ctx context.Context, base, id, host string) (life ti
 
 // ReleaseImage ends the hold of a host on an image. It succeeds if there is none.
 func (s *Session) ReleaseImage(ctx context.Context, base, id, host string) error {
-	return s.callJSON(ctx, request{method: "DELETE", base: base, path: holdPath(id, host)}, http.StatusNoContent, nil)
+	return s.callJSON(ctx, holdRequest(ctx, "DELETE", base, id, host), http.StatusNoContent, nil)
 }
 
 // ReadOrder returns the 64 KiB blocks of a disk in the order in which booting guests read them, or nil if unknown.

@@ -18,14 +18,15 @@ type Code int
 
 // These codes are documented in docs/compute-hosts.md. Scripts rely on them.
 const (
-	Failed      Code = 1 // local error, such as a full disk
-	Usage       Code = 2 // wrong command, login or name
-	NotFound    Code = 3 // the image does not exist or has no data
-	NotAllowed  Code = 4 // authentication failed or permission denied
-	WrongData   Code = 5 // the data is not that of the image
-	Unreachable Code = 6 // no response, or none in time
-	Different   Code = 7 // the compared images differ
-	Interrupted Code = 130
+	Failed         Code = 1 // local error, such as a full disk
+	Usage          Code = 2 // wrong command, login or name
+	NotFound       Code = 3 // the image does not exist or has no data
+	NotAllowed     Code = 4 // authentication failed or permission denied
+	WrongData      Code = 5 // the data is not that of the image
+	Unreachable    Code = 6 // no response, or none in time
+	Different      Code = 7 // the compared images differ
+	GuestWouldStop Code = 8 // a guest of this host needs the nodes, or can't read its disk
+	Interrupted    Code = 130
 )
 
 // Error is an error with a code.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -64,13 +65,13 @@ func (f *fileSystem) stopUnused(a absences) error {
 	return nil
 }
 
-// findUsedDisks returns the disks of images that are backing files of guests. In any doubt it returns an error.
-func findUsedDisks(instances string) (map[string]bool, error) {
+// findUsedDisks returns the ids of the guests for each disk that is a backing file. In any doubt it returns an error.
+func findUsedDisks(instances string) (map[string][]string, error) {
 	folders, err := os.ReadDir(instances)
 	if err != nil {
 		return nil, err
 	}
-	used := map[string]bool{}
+	used := map[string][]string{}
 	for _, folder := range folders {
 		if !guestFolder.MatchString(folder.Name()) {
 			continue // above all the mounted folder, which this process serves itself
@@ -88,8 +89,9 @@ func findUsedDisks(instances string) (map[string]bool, error) {
 			if err != nil && !errors.Is(err, os.ErrNotExist) {
 				return nil, err
 			}
-			if hostdisk.IsName(path.Base(name)) {
-				used[path.Base(name)] = true
+			disk, guest := path.Base(name), strings.TrimSuffix(folder.Name(), "_resize")
+			if hostdisk.IsName(disk) && !slices.Contains(used[disk], guest) {
+				used[disk] = append(used[disk], guest)
 			}
 		}
 	}
