@@ -174,6 +174,7 @@ func (d *Disk) storeAll() error {
 	if err := os.WriteFile(d.completionPath(), []byte(completionStarted), 0o600); err != nil {
 		d.warn("the completion will not continue after a restart", err)
 	}
+	d.startNodesEarly()
 	d.awaitHoles(d.ctx)
 	var missing []uint32
 	for first, end := uint32(0), uint32(0); first < d.file.blocks(); first = end {

@@ -1,16 +1,12 @@
 package hostdisk_test
 
 import (
-	"context"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
-	"glimpse/cmd/glimpse/client/hostdisk/disktest"
-	"glimpse/cmd/glimpse/client/imageapi"
 )
 
 // bootWith returns the time and the requests of a boot after the nodes have stored an order. All requests share one
@@ -75,48 +71,4 @@ func TestReadOrderIsFollowedAgainAfterUnexpectedReads(t *testing.T) {
 	if _, requests := bootWith(t, content, boot, order, false); requests > len(boot)/3 {
 		t.Errorf("%d requests for %d blocks", requests, len(boot))
 	}
-}
-
-// bootCounter counts the requests with and without the mark of a boot.
-type bootCounter struct {
-	*disktest.Source
-	marked, others atomic.Int32
-}
-
-func (c *bootCounter) ReadBlocks(
-	ctx context.Context, image hostdisk.Image, blocks []uint32, link *imageapi.LinkSpeed, each func(uint32, []byte) error,
-) error {
-	if imageapi.IsBoot(ctx) {
-		c.marked.Add(1)
-	} else {
-		c.others.Add(1)
-	}
-	return c.Source.ReadBlocks(ctx, image, blocks, link, each)
-}
-
-// Nova also touches the images of its running guests from time to time, and a restart continues each completion.
-func TestOnlyStartOfCompletionAnnouncesBoot(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
-		source, folder := &bootCounter{Source: newSource(make([]byte, 1000*block))}, t.TempDir()
-		source.Delay = 20 * time.Second
-		check := func(when string, marked, others int32) {
-			t.Helper()
-			if m, o := source.marked.Swap(0), source.others.Swap(0); m != marked || o != others {
-				t.Errorf("%s: %d requests of a boot, and %d others", when, m, o)
-			}
-		}
-		s, d := openDisk(t, folder, source)
-		d.Complete()
-		time.Sleep(30 * time.Second)
-		check("at the start", 2, 0)
-		d.Complete()
-		time.Sleep(40 * time.Second)
-		check("later", 0, 2)
-		testkit.Must(t, s.Close())
-		s, d = openDisk(t, folder, source)
-		d.Complete()
-		time.Sleep(10 * time.Second)
-		check("after a restart", 0, 1)
-		testkit.Must(t, s.Close())
-	})
 }

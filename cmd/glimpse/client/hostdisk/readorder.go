@@ -17,9 +17,7 @@ const (
 	minBootBlocks = 128
 	// bootRegions is the number of regions of 4 MiB after which the reader counts as a guest. Programs that only
 	// detect the format read the beginning and the end of a disk.
-	bootRegions = 4
-	// headStart is the time after Complete in which a guest will probably begin to boot.
-	headStart     = 30 * time.Second
+	bootRegions   = 4
 	reportTimeout = 3 * time.Second
 	// A sequential read fetches one block ahead for each readAheadShare blocks that guests have read directly before. In a
 	// recorded boot of Debian, this saves 28 % of the requests, and 3 % of the data is fetched in vain.
@@ -49,12 +47,6 @@ type history struct {
 	bootBegan moment // at bootRegions
 	announced moment // by Complete
 	forecast  forecast
-}
-
-// isBooting reports whether the nodes should read ahead for a request. Nova announces a guest some seconds before its
-// first read. In this time, the completion would get only one chunk after the other from a slow store.
-func (h *history) isBooting(isCompletion bool) bool {
-	return h.announced.isWithin(headStart) || !isCompletion && h.bootBegan.isWithin(bootTime)
 }
 
 func (h *history) isTouched(b uint32) bool { return h.touched[b/64]&(1<<(b%64)) != 0 }
