@@ -295,3 +295,52 @@ func TestCacheGetsReadOrderOfBootingGuest(t *testing.T) {
 		t.Errorf("offsets: %v", got)
 	}
 }
+
+func TestOnlyHolderReadsImageThatBecameHidden(t *testing.T) {
+	const otherService, novaWithoutRole = "cinder:services:member,service", "nova:services:member"
+	for _, change := range []func(*image.Image){
+		func(m *image.Image) { m.Visibility = image.Private },
+		func(m *image.Image) { m.Visibility = image.Shared },
+		func(m *image.Image) { m.Visibility, m.Status = image.Private, image.Deactivated },
+	} {
+		n := newNode(t, nil)
+		id := n.newActiveImage(memberToken, `, "visibility": "community"`, backendtest.MakeData(1000))
+		path := "/glimpse/v1/images/" + id
+		expect := func(want int, token, method, path string) response {
+			t.Helper()
+			r := n.request(token, method, path, "")
+			if r.code != want {
+				t.Errorf("%s %s by %s: %d %s", method, path, token, r.code, r.body)
+			}
+			return r
+		}
+		expect(204, novaToken, "PUT", path+"/holds/a")
+		expect(204, otherService, "PUT", path+"/holds/c")
+		expect(204, otherService, "DELETE", path+"/holds/c")
+		testkit.Must(t, n.registry.HoldImage(t.Context(), id, "of an earlier version", false))
+		m, err := n.server.cfg.Images.Update(t.Context(), id, func(m *image.Image) error { change(m); return nil })
+		testkit.Must(t, err)
+
+		for _, p := range []string{path + "/blocks?list=0", path + "/read-order?optional=true", diskPath(id)} {
+			expect(200, novaToken, "GET", p)
+			for _, token := range []string{otherService, novaWithoutRole, otherToken} {
+				expect(404, token, "GET", p)
+			}
+		}
+		expect(404, novaToken, "GET", "/v2/images/"+id)
+		expect(404, novaToken, "GET", "/v2/images/"+id+"/file")
+		expect(404, otherService, "PUT", path+"/holds/c")
+		expect(204, novaToken, "PUT", path+"/read-order")
+		for _, host := range []string{"a", "b"} { // a renewal, and a guest that moves
+			r := expect(204, novaToken, "PUT", path+"/holds/"+host)
+			if got := r.header.Get(withdrawnHeader); (got == "true") != (m.Status == image.Deactivated) {
+				t.Errorf("%s image: withdrawn is %q", m.Status, got)
+			}
+		}
+		expect(204, novaToken, "DELETE", path+"/holds/a")
+		expect(200, novaToken, "GET", path+"/blocks?list=0")
+		expect(204, novaToken, "DELETE", path+"/holds/b")
+		expect(404, novaToken, "GET", path+"/blocks?list=0")
+		expect(404, novaToken, "PUT", path+"/holds/a")
+	}
+}

@@ -32,25 +32,35 @@ func (r *request) checkHost() error {
 	return image.Errorf(image.Forbidden, "Only compute hosts may do this. Use a service user with the role admin or service.")
 }
 
-// loadForHost returns the image of the path if the caller may download its data. Compute hosts also get deleted and
-// deactivated images while a host holds them, because guests continue to use them.
+// loadForHost returns the image of the path if the caller may download its data. Guests continue to use their image, so
+// a compute host also gets a held image that is deleted or deactivated, or that its user may no longer download.
 func (r *request) loadForHost() (image.Image, error) {
 	id, _ := r.pathParam("id") // loadForDownload returns the error
 	isHost := r.checkHost() == nil
 	if m, ok := r.server.images.withdrawn(id); ok && isHost {
-		return m, nil
+		//mutate:true cmd/glimpse/node.TestNodeInFrontGivesHiddenImageOnlyToItsHolder
+		if allowed, _ := r.mayUseDeleted(m); allowed {
+			return m, nil
+		}
 	}
 	m, err := r.loadForDownload()
 	//mutate:replace TestHeldImageOutlivesItsDeletion || !isHost =>
-	if !isWithdrawn(m, err) || !isHost {
+	if err == nil || !isHost {
 		return m, err
 	}
-	held, herr := r.server.cfg.Disks.HeldImage(r.ctx, id)
-	allowed := herr == nil
-	if allowed && !errors.Is(err, errDeactivated) {
-		allowed, herr = r.mayUseDeleted(held)
+	held, allowed, herr := m, false, error(nil)
+	switch {
+	case isWithdrawn(m, err):
+		held, herr = r.server.cfg.Disks.HeldImage(r.ctx, id)
+		allowed = herr == nil
+		if allowed && !errors.Is(err, errDeactivated) {
+			allowed, herr = r.mayUseDeleted(held)
+		}
+	case m.ID != "": // the image exists, but its visibility or the policy refuses the caller
+		allowed, herr = r.server.cfg.Disks.IsHolder(r.ctx, m.ID, r.caller.UserID)
 	}
 	switch {
+	//mutate:true TestOnlyHolderReadsImageThatBecameHidden
 	case allowed:
 		return held, nil
 	//mutate:false TestHeldImageIsNotDeniedDuringOutage
@@ -89,15 +99,14 @@ func holdImage(r *request) error {
 	}
 	m, err := r.loadForDownload()
 	withdrawn := isWithdrawn(m, err)
-	//mutate:false TestNoRouteRevealsPrivateImageOfAnotherProject
-	if err != nil && !withdrawn {
-		return err
-	}
 	//mutate:false TestDeletedImagesStayPrivate
-	if withdrawn && !errors.Is(err, errDeactivated) {
-		if err := r.server.images.checkHold(r); err != nil {
+	if err != nil && !errors.Is(err, errDeactivated) {
+		m, err = r.loadForHost()
+		//mutate:false TestNoRouteRevealsPrivateImageOfAnotherProject
+		if err != nil {
 			return err
 		}
+		withdrawn = withdrawn || m.Status == image.Deactivated
 	}
 	if err := r.server.cfg.Disks.HoldImage(r.ctx, id, registry.HoldName(host, r.caller.UserID), withdrawn); err != nil {
 		return err
@@ -169,8 +178,8 @@ func putReadOrder(r *request) error {
 		return err
 	}
 	m, err := r.loadForDownload()
-	if isWithdrawn(m, err) {
-		// A guest has booted from a deleted image. No host boots it for the first time, so nobody needs the order.
+	if err != nil {
+		// A guest has booted from an image that only its hold makes readable. Such a host changes nothing.
 		if _, held := r.loadForHost(); held == nil {
 			return r.respondNoContent(nil)
 		}

@@ -15,8 +15,6 @@ type imageSource interface {
 	load(r *request) (image.Image, error)
 	// withdrawn returns an image that load has refused a moment ago, and that a compute host still reads.
 	withdrawn(id string) (image.Image, bool)
-	// checkHold returns an error unless the caller may hold the image of the path after its deletion.
-	checkHold(r *request) error
 	// outlivesDeletion reports whether the data of an image can stay when the image is deleted. With mayCopy, a node
 	// begins the copy that is missing for it.
 	outlivesDeletion(ctx context.Context, id string, mayCopy bool) bool
@@ -49,11 +47,6 @@ func (registryImages) load(r *request) (image.Image, error) {
 }
 
 func (registryImages) withdrawn(string) (m image.Image, ok bool) { return m, false }
-
-func (registryImages) checkHold(r *request) error {
-	_, err := r.loadForHost()
-	return err
-}
 
 func (registryImages) outlivesDeletion(context.Context, string, bool) bool { return true }
 
@@ -96,8 +89,6 @@ func (u upstreamImages) load(r *request) (image.Image, error) {
 }
 
 func (u upstreamImages) withdrawn(id string) (image.Image, bool) { return u.WithdrawnImage(id) }
-
-func (upstreamImages) checkHold(*request) error { return nil } // HoldImage checks it
 
 func (u upstreamImages) outlivesDeletion(ctx context.Context, id string, mayCopy bool) bool {
 	if !mayCopy {

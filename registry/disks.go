@@ -4,6 +4,9 @@ import (
 	"context"
 	"crypto/sha1" // as in Nova
 	"encoding/binary"
+	"fmt"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	"glimpse/registry/image"
@@ -38,7 +41,8 @@ type Disks interface {
 	// HeldImage returns a deleted or deactivated image on which a host has a hold, else NotFound. A deleted one looks
 	// active, and has the locations with data.
 	HeldImage(ctx context.Context, imageID string) (image.Image, error)
-	// IsHolder reports whether a user holds an image. Holds of earlier versions, without a user, count for all.
+	// IsHolder reports whether a user holds an image. If the image is deleted, an ended hold counts until RemoveHolds,
+	// and holds of earlier versions, without a user, count for all.
 	IsHolder(ctx context.Context, imageID, user string) (bool, error)
 	// UnheldImages returns at most n images for RemoveHolds. held is the number of deleted images whose data stays.
 	UnheldImages(ctx context.Context, n int) (ids []string, held int, err error)
@@ -85,23 +89,63 @@ func IsSimilarReadOrder(a, b []uint32) bool {
 	return 8*common >= 7*max(len(a), len(b))
 }
 
-// CachedDisks keeps the records of held images, so that guests can read while the database does not answer.
+// CachedDisks keeps the records of held images and their holders. So the reads of guests need no query, and continue
+// while the database does not answer.
 type CachedDisks struct {
 	Disks
-	records *RecordCache
+	records, holders *RecordCache
+	ends             atomic.Int64 // counts the calls of EndHold, after each of which the holders are read again
 }
 
 // NewCachedDisks returns disks with such a cache. The caller closes it.
 func NewCachedDisks(disks Disks, c RecordCacheConfig) *CachedDisks {
-	return &CachedDisks{disks, NewRecordCache(heldImages{disks: disks}, c)}
+	records, users := NewRecordCache(heldImages{disks: disks}, c), NewRecordCache(holders{disks: disks}, c)
+	return &CachedDisks{Disks: disks, records: records, holders: users}
 }
 
 // Close ends the reads of records.
-func (c *CachedDisks) Close() { c.records.Close() }
+func (c *CachedDisks) Close() {
+	c.records.Close()
+	c.holders.Close()
+}
 
 // HeldImage implements Disks.
 func (c *CachedDisks) HeldImage(ctx context.Context, imageID string) (image.Image, error) {
 	return c.records.Get(ctx, imageID)
+}
+
+// IsHolder implements Disks. After the end of a hold on another node, the answer can be outdated for MaxStaleness.
+func (c *CachedDisks) IsHolder(ctx context.Context, imageID, user string) (bool, error) {
+	_, err := c.holders.Get(ctx, fmt.Sprintf("%d %s %s", c.ends.Load(), imageID, user))
+	if err != nil && image.KindOf(err) == image.NotFound {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// EndHold implements Disks.
+func (c *CachedDisks) EndHold(ctx context.Context, imageID, host string) error {
+	err := c.Disks.EndHold(ctx, imageID, host)
+	//mutate:false TestHolderIsRememberedUntilHoldEnds
+	if err == nil { // a failure during an outage must not cost other guests their permission
+		c.ends.Add(1)
+	}
+	return err
+}
+
+// holders has an empty record for each key of CachedDisks.IsHolder that names a holder.
+type holders struct {
+	Images // nil: only Get is used
+	disks  Disks
+}
+
+func (h holders) Get(ctx context.Context, key string) (image.Image, error) {
+	parts := strings.SplitN(key, " ", 3)
+	holds, err := h.disks.IsHolder(ctx, parts[1], parts[2])
+	if err == nil && !holds {
+		err = image.Errorf(image.NotFound, "The user has no hold on the image.")
+	}
+	return image.Image{ID: key, Status: image.Active}, err
 }
 
 // heldImages are the records that HeldImage returns.

@@ -24,7 +24,9 @@ const lookupTimeout = 500 * time.Millisecond
 // withdrawn is the record of a held image that the upstream service has refused to a compute host.
 type withdrawn struct {
 	record
-	since time.Time
+	// Holders has a name of a hold for each user who holds the image. Nodes of earlier versions send none.
+	Holders []string `json:"glimpse_holders"`
+	since   time.Time
 }
 
 // ImageBySHA1 returns the id of the image whose id has this SHA-1, if a client has downloaded it from a node.
@@ -176,16 +178,20 @@ func (s *Service) HeldImage(ctx context.Context, imageID string) (image.Image, e
 		return image.Image{}, noDisk(err)
 	}
 	w := withdrawn{since: time.Now()}
-	if err := json.Unmarshal(answer, &w.record); err != nil {
+	if err := json.Unmarshal(answer, &w); err != nil {
 		return image.Image{}, err
 	}
 	s.images.update(imageID, func(m *imageState) { m.withdrawn = w })
 	return s.newFile(w.record).Image, nil
 }
 
-// IsHolder returns true: the upstream service has decided about the image when the host placed its hold, and the nodes keep
-// no permissions after that.
-func (s *Service) IsHolder(context.Context, string, string) (bool, error) { return true, nil }
+// IsHolder reports whether a user held an image when HeldImage last returned it. If the node with the copy names no
+// users, all count.
+func (s *Service) IsHolder(_ context.Context, imageID, user string) (bool, error) {
+	var w withdrawn
+	s.images.ifKnown(imageID, func(m *imageState) { w = m.withdrawn })
+	return !w.since.IsZero() && (w.Holders == nil || registry.IsHolder(user, w.Holders)), nil
+}
 
 // WithdrawnImage returns an image that HeldImage has returned less than Config.MaxStaleness ago. So not every read of
 // a guest needs a request to the upstream service.

@@ -130,12 +130,17 @@ func (c *fileCopy) endHold(host string) error {
 	return err
 }
 
-// heldRecord returns the record of a held image as JSON.
+// heldRecord returns the record of a held image and its holders as JSON.
 func (c *fileCopy) heldRecord() ([]byte, error) {
-	if !c.isHeldNow() {
+	users := map[string]bool{}
+	for name := range c.currentHolds() {
+		_, user := registry.SplitHoldName(name)
+		users[" "+user] = true // without the host, because thousands of hosts share a user
+	}
+	if len(users) == 0 {
 		return nil, chunk.ErrNotFound
 	}
-	return json.Marshal(c.record)
+	return json.Marshal(withdrawn{record: c.record, Holders: slices.Sorted(maps.Keys(users))})
 }
 
 func (c *fileCopy) readOrder() ([]byte, error) {

@@ -159,13 +159,18 @@ func (db *DB) queryHeldImage(ctx context.Context, imageID string) (m image.Image
 	return m, nil
 }
 
-// IsHolder reports whether a user has placed a hold on an image.
+// IsHolder reports whether a user holds an image; see registry.Disks.
 func (db *DB) IsHolder(ctx context.Context, imageID, user string) (bool, error) {
 	defer db.pool.Observe("holder of an image")()
 	if registry.CheckText("id", imageID, engine.IDLength) != nil {
 		return false, nil
 	}
-	all, err := engine.QueryStrings(ctx, db.pool, "SELECT host FROM glimpse_holds WHERE image_id = ?", imageID)
+	// All names of a user's holds have this end.
+	own := "h.host LIKE ? AND h.expires > " + db.dialect.CurrentTime()
+	//mutate:replace proxy.TestOnlyHolderReadsImageThatBecameHidden i.deleted = 1 => 1 = 1
+	counts := "(i.deleted = 1 OR " + own + ")"
+	query := "SELECT h.host FROM glimpse_holds h JOIN images i ON i.id = h.image_id WHERE h.image_id = ? AND " + counts
+	all, err := engine.QueryStrings(ctx, db.pool, query, imageID, "%"+registry.HoldName("", user))
 	return registry.IsHolder(user, all), db.pool.Wrap(ctx, "holder of an image", err)
 }
 

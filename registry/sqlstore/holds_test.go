@@ -107,3 +107,28 @@ func TestHoldsOfAnImageAreLimited(t *testing.T) {
 		}
 	}
 }
+
+// The data of a deleted image is about to go, but an image that exists has an owner who has ended the access.
+func TestOnlyValidHoldOfUserCountsForExistingImage(t *testing.T) {
+	dbtest.RunOnEngines(t, func(t *testing.T, url string) {
+		db := openSyncedDB(t, Config{URL: url})
+		holdAndDelete(t, db, "i") // with a hold of an earlier version
+		testkit.Must(t, db.HoldImage(t.Context(), "i", registry.HoldName("b", "nova"), true))
+		for _, step := range []struct {
+			change       string
+			nova, cinder bool
+		}{
+			{"UPDATE images SET deleted = 1", true, true},
+			{"UPDATE images SET deleted = 0, status = 'active'", true, false},
+			{"UPDATE glimpse_holds SET expires = 1 WHERE host <> 'a'", false, false},
+		} {
+			_, err := db.pool.ExecContext(t.Context(), step.change)
+			testkit.Must(t, err)
+			for user, want := range map[string]bool{"nova": step.nova, "cinder": step.cinder} {
+				if got, err := db.IsHolder(t.Context(), "i", user); got != want || err != nil {
+					t.Errorf("after %s, %s: %v, %v", step.change, user, got, err)
+				}
+			}
+		}
+	})
+}

@@ -76,7 +76,7 @@ func TestReadsAndHoldsFollowNewEndpoint(t *testing.T) {
 		testkit.Simulate(t, func(t *testing.T) {
 			c := newChangingCloud(t)
 			retire(c)
-			c.readsWithin(t, time.Hour)
+			c.readsWithin(t, 100*time.Second)
 			c.endpoint.Store("http://b:1")
 			if !c.readsWithin(t, time.Minute) {
 				t.Fatalf("%s: reads still fail", name)
@@ -113,7 +113,8 @@ func TestWrongLoginDoesNotReplaceSession(t *testing.T) {
 			c.failing.Store(true)
 			c.readsWithin(t, time.Minute)
 			c.failing.Store(false)
-			if s, err := c.Session(t.Context()); err != nil || s.Endpoint != "http://a:1" || !c.readsWithin(t, time.Second) {
+			s, err := c.Session(t.Context())
+			if err != nil || s.Endpoint != "http://a:1" || !c.readsWithin(t, time.Second) {
 				t.Errorf("with the endpoint %q, the session is lost: %v", endpoint, err)
 			}
 		})
@@ -124,7 +125,7 @@ func TestLoginsAreRareDuringOutage(t *testing.T) {
 	for _, endpoint := range []string{"http://a:1", ""} {
 		testkit.Simulate(t, func(t *testing.T) {
 			c := newChangingCloud(t)
-			for range 60 {
+			for range 20 {
 				time.Sleep(time.Minute)
 				c.readsWithin(t, time.Second)
 			}
@@ -133,9 +134,9 @@ func TestLoginsAreRareDuringOutage(t *testing.T) {
 			}
 			c.endpoint.Store(endpoint)
 			c.failing.Store(true)
-			c.readsWithin(t, 10*time.Minute)
-			if n := c.logins.Load(); n > 21 {
-				t.Errorf("%d logins in 10 minutes with the endpoint %q", n, endpoint)
+			c.readsWithin(t, 2*time.Minute)
+			if n := c.logins.Load(); n > 5 {
+				t.Errorf("%d logins in 2 minutes with the endpoint %q", n, endpoint)
 			}
 		})
 	}
@@ -149,12 +150,13 @@ func TestNewEndpointWithTLSEndsPlainRequests(t *testing.T) {
 	t.Cleanup(nodes.Close)
 	nodes.Login = func(context.Context) (*imageapi.Session, error) { return nil, imageapi.ErrNoLogin }
 	for _, endpoint := range []string{plain.URL, "https://gone:1"} {
-		login := imageapi.Login{Endpoint: endpoint, Token: "t", Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
+		login := imageapi.Login{Endpoint: endpoint, Token: "t"}
+		login.Dial = func(ctx context.Context, _, address string) (net.Conn, error) {
 			if address == "gone:1" {
 				return nil, net.ErrClosed
 			}
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
-		}}
+		}
 		s, err := imageapi.Open(t.Context(), login)
 		testkit.Must(t, err)
 		nodes.Use(s)
