@@ -329,7 +329,9 @@ func (a *attempt) create(ctx context.Context) (err error) {
 	if err := a.prepareName(ctx); err != nil {
 		return err
 	}
-	if w, ok := a.out.(backends.SparseWriter); ok && (a.st.StoreRaw || a.converted.IsDisk()) {
+	// Holes arrive as zeros. So all zeros of a copy become holes, and no copy outgrows its source.
+	isCopy := len(a.u.Image.Locations) > 0
+	if w, ok := a.out.(backends.SparseWriter); ok && (isCopy || a.st.StoreRaw || a.converted.IsDisk()) {
 		w.LeaveHoles()
 	}
 	if _, err := a.out.Write(nil); err != nil {
