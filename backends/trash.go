@@ -7,3 +7,9 @@ type TrashEmptier interface {
 	// EmptyTrash frees the data of deleted objects on which nothing depends any more. It returns their number.
 	EmptyTrash(ctx context.Context) (int, error)
 }
+
+// ParentCounter is an additional interface of the same stores.
+type ParentCounter interface {
+	// CountParents returns the number of deleted objects on which other data still depends.
+	CountParents(ctx context.Context) (int, error)
+}

@@ -20,7 +20,31 @@ import (
 	ceph "github.com/ceph/go-ceph/rbd"
 )
 
-var _ backends.TrashEmptier = (*Store)(nil)
+var (
+	_ backends.TrashEmptier  = (*Store)(nil)
+	_ backends.ParentCounter = (*Store)(nil)
+)
+
+// openedParents limits the time of CountParents. Further images in the trash count as parents without a test.
+const openedParents = 50
+
+// CountParents counts the images in the trash that have clones.
+func (s *Store) CountParents(ctx context.Context) (int, error) {
+	own, err := s.ownImage(ctx, allKeys)
+	if err != nil {
+		return 0, err
+	}
+	return callOnPool(ctx, s, own.locator(), func(h *poolHandle, _ imageRef) (int, error) {
+		entries, err := ceph.GetTrashList(h.pool)
+		parents := len(entries)
+		for _, entry := range entries[:min(len(entries), openedParents)] {
+			if cloned, err := h.hasClones(entry.Id); err == nil && !cloned { // in doubt, the pool must stay
+				parents--
+			}
+		}
+		return parents, err
+	})
+}
 
 // EmptyTrash removes the images that went to the trash because of their clones, and have none any more. Ceph does this
 // itself only if the client that removes the last clone may write to the pool. Cinder usually may not.

@@ -29,6 +29,13 @@ func checkEmptyTrash(t *testing.T, s *Store, want int) {
 	}
 }
 
+func checkParents(t *testing.T, s *Store, want int) {
+	t.Helper()
+	if n, err := s.CountParents(t.Context()); n != want || err != nil {
+		t.Errorf("the trash has %d parents, want %d: %v", n, want, err)
+	}
+}
+
 func checkPoolIsEmpty(t *testing.T, pool string) {
 	t.Helper()
 	c := testenv.Ceph(t)
@@ -64,7 +71,9 @@ func TestDataGoesWithLastCloneOfVersion2(t *testing.T) {
 		c.RBD(t, "rm", "--id", last.user, "--no-progress", "vms/first")
 		checkEmptyTrash(t, s, 0)
 		checkClone(t, "vms/last", data)
+		checkParents(t, s, 1)
 		c.RBD(t, last.verb, "--id", last.user, "--no-progress", "vms/last")
+		checkParents(t, s, 0)
 		checkEmptyTrash(t, s, last.left)
 		checkPoolIsEmpty(t, c.Pool)
 	}
