@@ -78,7 +78,8 @@ type DB struct {
 	holds     holdQueue
 	quotaRoom quotaRoom
 	scans     sharedScans
-	shares    *pause.Slots // by image
+	shares    *pause.Slots  // by image
+	asked     chan struct{} // see Asked
 
 	undecryptable atomic.Pointer[registry.ImageLocation] // see UndecryptableImage
 
@@ -107,6 +108,7 @@ func Open(ctx context.Context, cfg Config) (*DB, error) {
 		return nil, err
 	}
 	db := &DB{config: cfg, pool: pool, dialect: pool.Dialect, urlCipher: urls, diskNames: newDiskNames()}
+	db.asked = make(chan struct{}, 1)
 	db.scans.turn = make(chan struct{}, 1)
 	db.shares = newShares(cfg.MaxOpenConns)
 	addParts(db)

@@ -113,7 +113,12 @@ func (db *DB) takeName(ctx context.Context, token string, name registry.PublicNa
 	if err != nil {
 		return err
 	}
-	return db.withLockedUpload(ctx, "take name", token, func(w *writer, a lockedUpload, old *record) error {
+	return db.withLockedUpload(ctx, "take name", token, func(w *writer, a lockedUpload, old *record) (err error) {
+		if old == nil && a.isKeptCopy() {
+			if old, err = w.lockWithData(a.ImageID); err != nil {
+				return err
+			}
+		}
 		//mutate:replace proxy/operations.TestStalledUploadGetsNoName a.State != registry.UploadLive => false
 		if old == nil || a.State != registry.UploadLive {
 			return errUploadOver()

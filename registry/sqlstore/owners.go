@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"glimpse/registry"
+	"glimpse/registry/pause"
 	"glimpse/registry/sqlstore/internal/engine"
 )
 
@@ -99,6 +100,9 @@ func (db *DB) Attend(ctx context.Context) error {
 	done()
 	if err != nil {
 		return db.pool.Wrap(ctx, "attend", err)
+	}
+	if s.isAsked {
+		pause.Wake(db.asked)
 	}
 	if s.isUpToDate(db.config.Trial) {
 		return db.refuseDeletion(u, s)

@@ -22,6 +22,7 @@ type standing struct {
 	foreignSeal bool
 	needsMark   bool // hosts hold images, and markHolds has not recorded that yet
 	halfLoaded  bool
+	isAsked     bool // a command has a question for the nodes
 }
 
 func (db *DB) readStanding(ctx context.Context, q engine.Querier, node string) (standing, error) {
@@ -30,6 +31,7 @@ func (db *DB) readStanding(ctx context.Context, q engine.Querier, node string) (
 		" EXISTS (SELECT 1 FROM glimpse_members WHERE confirmed = 0),"+
 		" seals.lowest, seals.highest, (SELECT value FROM glimpse_setting WHERE name = 'secret'),"+
 		" EXISTS (SELECT 1 FROM glimpse_holds) AND NOT "+hasHoldsSetting+", "+isHalfLoaded+
+		", EXISTS (SELECT 1 FROM glimpse_setting WHERE "+isQuestionRow+")"+
 		" FROM (SELECT MIN(node) AS lowest, MAX(node) AS highest FROM glimpse_members WHERE "+isSeal+") seals"+
 		" LEFT JOIN glimpse_members m ON m.node = ?", node, node)
 	if err != nil || c == nil {
@@ -41,6 +43,7 @@ func (db *DB) readStanding(ctx context.Context, q engine.Querier, node string) (
 	return standing{
 		hasNodeRow: c[0].Bool(), runs: c[1].Bool(), confirmed: c[2].Bool(), metOwner: c[3].Bool(), othersWait: c[4].Bool(),
 		hasSeal: lowest.Valid, foreignSeal: foreignSeal, needsMark: c[8].Bool(), halfLoaded: c[9].Bool(),
+		isAsked: c[10].Bool(),
 	}, nil
 }
 

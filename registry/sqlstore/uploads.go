@@ -78,13 +78,18 @@ func (db *DB) insertUpload(ctx context.Context, op, imageID, store, node string,
 		if err = cmp.Or(err, checkRepetition(request, token, earlier)); err != nil {
 			return err
 		}
-		w.Exec("INSERT INTO glimpse_uploads (token, image_id, store, node, first, locator, state, lease_until) VALUES (?, ?, ?, ?, ?, '', ?, "+
-			db.dialect.CurrentTime()+" + ?)", token, old.ID, store, node, len(earlier) == 0, string(registry.UploadLive), db.config.UploadLease.Microseconds())
-		a, err := w.loadUpload(token, false)
-		up = a.Upload
+		up, err = w.insertLiveUpload(token, old.ID, store, node, len(earlier) == 0)
 		return err
 	})
 	return up, err
+}
+
+func (w *writer) insertLiveUpload(token, imageID, store, node string, isFirst bool) (registry.Upload, error) {
+	w.Exec("INSERT INTO glimpse_uploads (token, image_id, store, node, first, locator, state, lease_until)"+
+		" VALUES (?, ?, ?, ?, ?, '', ?, "+w.db.dialect.CurrentTime()+" + ?)",
+		token, imageID, store, node, isFirst, string(registry.UploadLive), w.db.config.UploadLease.Microseconds())
+	a, err := w.loadUpload(token, false)
+	return a.Upload, err
 }
 
 // SaveLocator stores the URL of the object.
@@ -108,7 +113,7 @@ func (db *DB) updateLiveUpload(ctx context.Context, op, token, set string, arg a
 			return errUploadOver()
 		}
 		a, err := w.loadUpload(token, false)
-		if err == nil && a.imageDeleted {
+		if err == nil && a.imageDeleted && !a.isKeptCopy() {
 			return errUploadOver()
 		}
 		return err
