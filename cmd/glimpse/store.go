@@ -19,6 +19,7 @@ import (
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
 
+	"github.com/alecthomas/kong"
 	"github.com/dustin/go-humanize"
 	"github.com/schollz/progressbar/v3"
 	"golang.org/x/term"
@@ -113,10 +114,10 @@ type storeRow struct {
 	Description string `json:"description"`
 }
 
-func (c storeList) Run(ctx context.Context, out io.Writer) error {
+func (c storeList) Run(ctx context.Context, k *kong.Context, out io.Writer) error {
 	return c.withStoresFor(ctx, storage.Reading, func(ctx context.Context, w *storage.Admin) error {
 		if c.Images != "" {
-			return c.printImages(ctx, out, w)
+			return c.printImages(ctx, out, k.Stderr, w)
 		}
 		count, bytes := map[string]int{}, map[string]int64{}
 		err := w.ForEachImage(ctx, func(m image.Image) error {
@@ -151,15 +152,19 @@ func (c storeList) Run(ctx context.Context, out io.Writer) error {
 	})
 }
 
-// printImages also prints hidden images and those of all projects. The API has no filter for a store.
-func (c storeList) printImages(ctx context.Context, out io.Writer, w *storage.Admin) error {
+// printImages prints all images that need a store: also hidden ones, deleted ones, and those of all projects.
+func (c storeList) printImages(ctx context.Context, out, stderr io.Writer, w *storage.Admin) error {
 	if _, err := w.FindStore(c.Images); err != nil {
 		return err
 	}
 	ids := []string{}
-	err := w.ForEachImage(ctx, func(m image.Image) error {
-		if len(w.Stores().In(m, c.Images)) > 0 {
-			ids = append(ids, m.ID)
+	err := w.ForEachAny(ctx, func(m image.Image) error {
+		if len(w.Stores().In(m, c.Images)) == 0 {
+			return nil
+		}
+		ids = append(ids, m.ID)
+		if m.DeletedAt != nil { // scripts read the ids in the standard output
+			fmt.Fprintf(stderr, "%s is deleted, but keeps its data for running guests or for a restore\n", m.ID)
 		}
 		return nil
 	})

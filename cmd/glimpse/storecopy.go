@@ -21,11 +21,12 @@ type storeCopy struct {
 	From   string   `help:"Copy the images of this store only." placeholder:"STORE"`
 	To     string   `required:"" help:"Target store." placeholder:"STORE"`
 	All    bool     `help:"Copy all active and deactivated images, or all those of the --from store."`
-	Move   bool     `help:"Read each new copy back, and then delete the copy in the --from store."`
+	Move   bool     `help:"Delete the copy in the --from store after the command and the nodes have read the new one."`
+	DryRun bool     `help:"Only list the images, and say which of them would be converted."`
 	Images []string `arg:"" optional:"" help:"Ids or names of images."`
 }
 
-func (c storeCopy) Run(ctx context.Context, out io.Writer) error {
+func (c storeCopy) Run(ctx context.Context, k *kong.Context, out io.Writer) error {
 	if c.All == (len(c.Images) > 0) {
 		return errors.New("name at least one image, or use --all")
 	}
@@ -33,7 +34,11 @@ func (c storeCopy) Run(ctx context.Context, out io.Writer) error {
 	if c.Move && (c.From == "" || c.From == c.To) {
 		return errors.New("--move needs --from, with another store than --to")
 	}
-	return c.withStores(ctx, func(ctx context.Context, w *storage.Admin) error {
+	use := storage.Writing
+	if c.DryRun {
+		use = storage.Reading
+	}
+	return c.withStoresFor(ctx, use, func(ctx context.Context, w *storage.Admin) error {
 		if _, err := w.FindStore(c.To); err != nil {
 			return err
 		}
@@ -41,8 +46,21 @@ func (c storeCopy) Run(ctx context.Context, out io.Writer) error {
 		if err != nil {
 			return err
 		}
+		converted := slices.DeleteFunc(slices.Clone(list), func(m image.Image) bool { return !w.CopyConverts(m, c.To) })
+		if len(converted) > 0 {
+			fmt.Fprintf(out, "The store %s has store_as: raw, so the command converts %s from qcow2 to raw. "+
+				"No command reverts that.\n%s\n", c.To, pluralize(len(converted), "image"), conversionEffects)
+		}
+		//mutate:false TestCopyWarnsBeforeItConverts
+		if c.DryRun {
+			c.printPlan(out, w, list)
+			return nil
+		}
+		if err := c.checkNodes(ctx, k.Stderr, w, list, converted); err != nil {
+			return err
+		}
 		if c.Move {
-			return c.move(ctx, out, w, list)
+			return c.move(ctx, out, k.Stderr, w, list)
 		}
 		var total int64
 		for _, m := range list {
@@ -51,7 +69,7 @@ func (c storeCopy) Run(ctx context.Context, out io.Writer) error {
 		b := newProgressBar(total, "copying")
 		copied, failed := 0, 0
 		for _, m := range list {
-			err := w.Copy(ctx, m, c.To, func(n int) { _ = b.Add(n) })
+			err := w.CopyAny(ctx, m, c.To, func(n int) { _ = b.Add(n) })
 			switch {
 			case err == nil:
 				copied++
@@ -73,6 +91,74 @@ func (c storeCopy) Run(ctx context.Context, out io.Writer) error {
 	})
 }
 
+// hasWork reports whether the command would change an image.
+func (c storeCopy) hasWork(w *storage.Admin, m image.Image) bool {
+	if c.Move {
+		return len(w.Stores().In(m, c.From)) > 0
+	}
+	return len(w.Stores().In(m, c.To)) == 0
+}
+
+func (c storeCopy) printPlan(out io.Writer, w *storage.Admin, list []image.Image) {
+	verb, count := "copy", 0
+	if c.Move {
+		verb = "move"
+	}
+	for _, m := range list {
+		if !c.hasWork(w, m) {
+			continue
+		}
+		remark := ""
+		if m.DeletedAt != nil {
+			remark = " (deleted, but keeps its data)"
+		} else if w.CopyConverts(m, c.To) {
+			remark = " (converted to raw)"
+		}
+		count++
+		fmt.Fprintln(out, m.ID+remark)
+	}
+	fmt.Fprintf(out, "%s to %s\n", pluralize(count, "image"), verb)
+}
+
+// checkNodes runs before the first change. Copies into a store that the nodes get later are harmless.
+func (c storeCopy) checkNodes(
+	ctx context.Context, stderr io.Writer, w *storage.Admin, list, converted []image.Image,
+) error {
+	if !slices.ContainsFunc(list, func(m image.Image) bool { return c.hasWork(w, m) }) {
+		return nil
+	}
+	switch err := w.CheckTarget(ctx, c.To, c.Move); {
+	case !c.Move && errors.Is(err, storage.ErrNodesLackStore):
+		fmt.Fprintln(stderr, "glimpse: warning:", err)
+	case err != nil:
+		return fmt.Errorf("no image was changed: %w", err)
+	}
+	return checkReplacing(ctx, w, storesOf(w, converted)...)
+}
+
+// checkReplacing precedes a conversion or a rename. The nodes must find the new object, because the old one goes later.
+// A node without the store could not read the old object either.
+func checkReplacing(ctx context.Context, w *storage.Admin, stores ...string) error {
+	for _, id := range stores {
+		//mutate:false TestMoveDeletesNothingThatNodesCannotRead
+		if err := w.CheckTarget(ctx, id, false); err != nil && !errors.Is(err, storage.ErrNodesLackStore) {
+			return fmt.Errorf("no image was changed: %w", err)
+		}
+	}
+	return nil
+}
+
+// storesOf returns the ids of the known stores with a copy of these images.
+func storesOf(w *storage.Admin, list []image.Image) (ids []string) {
+	for _, st := range w.Stores().Known() {
+		if slices.ContainsFunc(list, func(m image.Image) bool { return len(w.Stores().In(m, st.ID)) > 0 }) {
+			ids = append(ids, st.ID)
+		}
+	}
+	return ids
+}
+
+// selectImages includes the deleted images that keep their data only if the command empties a store, or gets their ids.
 func (c storeCopy) selectImages(ctx context.Context, w *storage.Admin) (list []image.Image, err error) {
 	if c.From != "" {
 		if _, err := w.FindStore(c.From); err != nil {
@@ -80,7 +166,7 @@ func (c storeCopy) selectImages(ctx context.Context, w *storage.Admin) (list []i
 		}
 	}
 	for _, what := range c.Images {
-		m, err := findImage(ctx, w.DB, what)
+		m, err := byIDOrName(ctx, w.DB, what, false, w.GetAny)
 		if err != nil {
 			return nil, err
 		}
@@ -89,7 +175,11 @@ func (c storeCopy) selectImages(ctx context.Context, w *storage.Admin) (list []i
 	if !c.All {
 		return list, nil
 	}
-	err = w.ForEachImage(ctx, func(m image.Image) error {
+	forEach := w.ForEachImage
+	if c.Move {
+		forEach = w.ForEachAny
+	}
+	err = forEach(ctx, func(m image.Image) error {
 		from := m.Locations
 		if c.From != "" {
 			from = w.Stores().In(m, c.From)
@@ -152,6 +242,9 @@ func (c storeConvert) Run(ctx context.Context, k *kong.Context, out io.Writer) e
 			}
 			fmt.Fprintf(out, "%s to convert\n", pluralize(len(list), "image"))
 			return nil
+		}
+		if err := checkReplacing(ctx, w, storesOf(w, list)...); err != nil {
+			return err
 		}
 		converted, failed, kept := 0, 0, 0
 		for i, m := range list {

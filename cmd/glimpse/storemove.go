@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
+	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
@@ -15,17 +17,22 @@ import (
 // mover is a running glimpse store copy --move. The records are its only state, so a repeated command continues.
 type mover struct {
 	storeCopy
-	w     *storage.Admin
-	out   io.Writer
-	total int
-	queue []storage.Move // verified copies, the oldest first
+	w             *storage.Admin
+	out           io.Writer
+	total         int
+	warnOfNoNodes func()         // prints only once
+	queue         []storage.Move // verified copies, the oldest first
 
 	moved, gone, failed int
 	waiting             int // moved images whose old data is not deleted yet
 }
 
-func (c storeCopy) move(ctx context.Context, out io.Writer, w *storage.Admin, list []image.Image) error {
+func (c storeCopy) move(ctx context.Context, out, stderr io.Writer, w *storage.Admin, list []image.Image) error {
 	m := &mover{storeCopy: c, w: w, out: out, total: len(list)}
+	m.warnOfNoNodes = sync.OnceFunc(func() {
+		fmt.Fprintf(stderr, "glimpse: warning: no node runs, so only this command has read the new copies. "+
+			"The nodes must start with the same store %s, also with the same volume\n", c.To)
+	})
 	err := m.moveAll(ctx, list)
 	if ctx.Err() != nil {
 		return fmt.Errorf("stopped after %d of %d images; run the same command again to continue", m.moved, m.total)
@@ -34,6 +41,7 @@ func (c storeCopy) move(ctx context.Context, out io.Writer, w *storage.Admin, li
 	if m.waiting > 0 {
 		fmt.Fprintf(out, "the old data of %s waits for the reaper\n", pluralize(m.waiting, "image"))
 	}
+	m.reportParents(ctx)
 	if c.All && err == nil {
 		err = m.reportRest(ctx)
 	}
@@ -42,6 +50,9 @@ func (c storeCopy) move(ctx context.Context, out io.Writer, w *storage.Admin, li
 	}
 	return err
 }
+
+// batchTime is the time for which finished copies wait for further ones, because the nodes need seconds to answer.
+const batchTime = 20 * time.Second
 
 // moveAll copies the next images while the former ones wait until the nodes know their new copies.
 func (m *mover) moveAll(ctx context.Context, list []image.Image) error {
@@ -57,27 +68,59 @@ func (m *mover) moveAll(ctx context.Context, list []image.Image) error {
 		} else {
 			m.report(ctx, list[i].ID, err)
 		}
-		for len(m.queue) > 0 && !time.Now().Before(m.queue[0].Due) {
-			m.finishNext(ctx)
+		for len(m.queue) > 0 && time.Since(m.queue[0].Due) > batchTime && ctx.Err() == nil {
+			if err := m.finishBatch(ctx); err != nil {
+				return err
+			}
 		}
 	}
 	if n := len(m.queue); n > 0 && time.Until(m.queue[n-1].Due) > 10*time.Second && ctx.Err() == nil {
 		fmt.Fprintln(m.out, "waiting for registry.max_staleness, until all nodes know the new copies")
 	}
-	for len(m.queue) > 0 && pause.For(ctx, time.Until(m.queue[0].Due)) == nil {
-		m.finishNext(ctx)
+	for len(m.queue) > 0 && pause.For(ctx, time.Until(m.queue[min(len(m.queue), storage.MoveBatch)-1].Due)) == nil {
+		if err := m.finishBatch(ctx); err != nil {
+			return err
+		}
 	}
 	return ctx.Err()
 }
 
-func (m *mover) finishNext(ctx context.Context) {
-	move := m.queue[0]
-	m.queue = m.queue[1:]
-	waits, err := m.w.FinishMove(ctx, move)
-	if waits {
-		m.waiting++
+// finishBatch finishes the oldest moves that are due. After an error, no further move could succeed.
+func (m *mover) finishBatch(ctx context.Context) error {
+	n := 1
+	for n < min(len(m.queue), storage.MoveBatch) && !time.Now().Before(m.queue[n].Due) {
+		n++
 	}
-	m.report(ctx, move.ImageID, err)
+	batch := m.queue[:n]
+	hasNodes, err := m.w.ConfirmMoves(ctx, m.To, batch)
+	if err != nil {
+		m.failed = m.total - m.moved - m.gone
+		return err
+	}
+	if !hasNodes {
+		m.warnOfNoNodes()
+	}
+	m.queue = m.queue[n:]
+	for _, move := range batch {
+		waits, err := m.w.FinishMove(ctx, move)
+		if waits {
+			m.waiting++
+		}
+		m.report(ctx, move.ImageID, err)
+	}
+	return nil
+}
+
+// reportParents prevents that an operator removes a Ceph pool that only looks empty.
+func (m *mover) reportParents(ctx context.Context) {
+	st, err := m.w.FindStore(m.From)
+	if err != nil || !st.Traits.Clones {
+		return
+	}
+	report, _ := m.w.CheckStore(ctx, st) // after an error, the text says that the number is unknown
+	if text := doctor.DescribeParents(st, report); text != "" {
+		fmt.Fprintln(m.out, text)
+	}
 }
 
 // report prints a line for each image, so that a log shows the progress too.
@@ -101,7 +144,7 @@ func (m *mover) report(ctx context.Context, id string, err error) {
 // reportRest prevents that an operator takes the old store for empty.
 func (m *mover) reportRest(ctx context.Context) error {
 	left := 0
-	err := m.w.ForEachImage(ctx, func(i image.Image) error {
+	err := m.w.ForEachAny(ctx, func(i image.Image) error {
 		left += min(1, len(m.w.Stores().In(i, m.From)))
 		return nil
 	})

@@ -33,6 +33,11 @@ func (c storeRename) Run(ctx context.Context, out io.Writer) error {
 			}
 			return nil
 		}
+		if len(list) > 0 {
+			if err := checkReplacing(ctx, w, c.Store); err != nil {
+				return err
+			}
+		}
 		renamed, failed := 0, 0
 		for i, m := range list {
 			b := newProgressBar(imageSize(m), fmt.Sprintf("image %d of %d", i+1, len(list)))

@@ -39,6 +39,8 @@ type Tasks interface {
 type CheckReport struct {
 	Unfinished string   `json:"unfinished"` // the number of unfinished uploads, or "unknown"
 	Warnings   []string `json:"warnings"`   // limits of the store that users do not notice
+	// Parents is the result of backends.ParentCounter. nil: unknown, or the store has no clones.
+	Parents *int `json:"parents,omitempty"`
 }
 
 // Config configures a Service.

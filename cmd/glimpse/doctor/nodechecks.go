@@ -292,6 +292,7 @@ func (n Node) checkRecords(ctx context.Context, r *Report) error {
 	if err := checkLocations(ctx, n.Config, n.DB, r); err != nil {
 		return err
 	}
+	n.noteHeldImages(ctx, r)
 	checkPlaces(ctx, n.Config, n.Survey, r)
 	return nil
 }

@@ -60,6 +60,7 @@ func CheckStore(ctx context.Context, st origin.Store, find FindImage) (r StoreRe
 	}
 	if err == nil {
 		checkList(ctx, st.Backend, &r)
+		r.Parents = countParents(ctx, st.Backend)
 	}
 	return r, err
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/url"
-	"path"
 	"slices"
 	"time"
 
@@ -67,6 +65,9 @@ func (n Node) checkStore(ctx context.Context, st origin.Store, r *Report) (works
 	}
 	for _, text := range report.Warnings {
 		r.Note("the store " + st.ID + ": " + text)
+	}
+	if text := DescribeParents(st, report); err == nil && text != "" {
+		r.Note(text)
 	}
 	if err == nil && IsWritable(st) {
 		findLowSpace(ctx, st, r)
@@ -133,11 +134,7 @@ func (n Node) Share(ctx context.Context, q ShareRequest) (sightings []Sighting, 
 	}
 	key, _ := backends.NewTestKey()
 	err = withObject(ctx, st.Backend, key, []byte(key), func(at backends.Locator) error {
-		p := Probe{Store: st.ID, Key: key}
-		if u, err := url.Parse(at.Reveal()); err == nil && st.Traits.Folder {
-			p.Folder = path.Dir(u.Path)
-		}
-		sightings = n.Cluster.askReaders(ctx, q.Readers, p)
+		sightings = n.Cluster.askReaders(ctx, q.Readers, describeProbe(st, key, at))
 		return nil
 	})
 	return sightings, err

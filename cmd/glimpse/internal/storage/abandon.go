@@ -25,6 +25,17 @@ func (a *Admin) AbandonStore(ctx context.Context, store string, dryRun bool, rep
 	if err := a.checkLost(ctx, store); err != nil {
 		return err
 	}
+	if !dryRun && !a.owner.Config.IsClustered() { // a single node sends no heartbeats with its stores
+		r, err := a.ask(ctx, question{Store: store}, false)
+		if err != nil {
+			return err
+		}
+		//mutate:false cmd/glimpse.TestStoreOfSingleNodeIsNotAbandoned
+		if users := r.nodesWith(func(one answer) bool { return !one.LacksStore }); len(users) > 0 {
+			return image.Errorf(image.Conflict, "The node %s runs with the store %s in its configuration.",
+				a.nameNodes(ctx, r, users), store)
+		}
+	}
 	ids, err := a.findImagesOfLost(ctx, store)
 	if err != nil {
 		return err

@@ -22,6 +22,8 @@ type Admin struct {
 	DB     *sqlstore.DB
 	owner  *Stores
 	parts  closers // a node closes its parts itself
+
+	withKept *operations.Service // also copies and removes the locations of kept images; only a command has it
 }
 
 // Reap runs the reaper once. Unlike a node, a command fails if data stays in a place that no store names.

@@ -6,6 +6,9 @@
 // In a cluster, each node records its zoned stores in the database (storedirectory.go). Other nodes and commands then reach
 // these stores through that node, without the credentials (farstores.go).
 //
+// Before a command relies on data that it has written, it asks the running nodes through the database whether they
+// read the data too (questions.go, answers.go).
+//
 // Guarantees:
 //
 //   - The record of a store contains no secret.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"glimpse/backends"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
@@ -29,7 +30,17 @@ type Move struct {
 
 	from     string
 	verified int64 // id of the new location
+	doubt    error // why the nodes may be unable to read the new copy
 }
+
+// MoveBatch is the most moves for one call of ConfirmMoves.
+const MoveBatch = 100
+
+var (
+	errUnread    = errors.New("no running node has read the new copy")
+	errHasClones = errors.New("the old copy is in use, usually by clones of format 1, so its pool must stay: flatten " +
+		"or remove the clones that rbd children POOL/ID@snap lists, and repeat the command")
+)
 
 // BeginMove copies an image unless the new store has it, and reads the new copy back. It deletes nothing. progress gets
 // the bytes of both steps.
@@ -45,12 +56,12 @@ func (a *Admin) BeginMove(ctx context.Context, imageID, from, to string, progres
 		return Move{}, fmt.Errorf("the store %s has no copy of the image", from)
 	}
 	if len(a.Stores().In(m, to)) == 0 {
-		err = a.Copy(ctx, m, to, progress)
+		err = a.CopyAny(ctx, m, to, progress)
 	}
 	if err != nil && !errors.Is(err, operations.ErrHasIt) {
 		return Move{}, err
 	}
-	move := Move{ImageID: m.ID, Due: time.Now().Add(a.owner.Config.Registry.MaxStaleness), from: from}
+	move := Move{ImageID: m.ID, Due: time.Now().Add(a.owner.Config.Registry.MaxStaleness), from: from, doubt: errUnread}
 	if m, err = a.loadToMove(ctx, imageID); err != nil {
 		return Move{}, err
 	}
@@ -64,8 +75,37 @@ func (a *Admin) BeginMove(ctx context.Context, imageID, from, to string, progres
 	return move, err
 }
 
+// ConfirmMoves lets the running nodes read the new copies. FinishMove refuses a move unless one node has read its copy,
+// and no node has failed to. Without running nodes, the proof of the command is enough.
+func (a *Admin) ConfirmMoves(ctx context.Context, to string, moves []Move) (hasNodes bool, err error) {
+	q := question{Store: to}
+	for _, move := range moves {
+		q.Copies = append(q.Copies, copyRef{move.ImageID, move.verified})
+	}
+	r, err := a.ask(ctx, q, true)
+	if err == nil && r.hasNodes() {
+		err = a.checkReplies(ctx, to, r, true)
+	}
+	if err != nil {
+		return true, err
+	}
+	for i, move := range moves {
+		hasTried := func(one answer) bool { _, ok := one.Reads[move.verified]; return ok }
+		switch failed := r.nodesWith(func(one answer) bool { return one.Reads[move.verified] != "" }); {
+		//mutate:false TestMoveNeedsReadOfRunningNode
+		case len(failed) > 0:
+			moves[i].doubt = fmt.Errorf("running nodes can't read the new copy: %s; %s",
+				a.nameNodes(ctx, r, failed), r.answers[failed[0]].Reads[move.verified])
+		//mutate:true TestMoveNeedsReadOfRunningNode
+		case !r.hasNodes() || len(r.nodesWith(hasTried)) > 0:
+			moves[i].doubt = nil
+		}
+	}
+	return r.hasNodes(), nil
+}
+
 func (a *Admin) loadToMove(ctx context.Context, imageID string) (image.Image, error) {
-	m, err := a.DB.Get(ctx, imageID)
+	m, err := a.GetAny(ctx, imageID)
 	if image.KindOf(err) == image.NotFound {
 		return m, ErrNothingToMove
 	}
@@ -126,6 +166,10 @@ func (a *Admin) FinishMove(ctx context.Context, move Move) (waits bool, err erro
 	if !slices.ContainsFunc(m.Locations, isVerified) {
 		return false, errors.New("the new copy was removed or replaced meanwhile")
 	}
+	//mutate:false TestMoveNeedsReadOfRunningNode
+	if move.doubt != nil {
+		return false, move.doubt
+	}
 	if m.Status == image.Deactivated {
 		return false, errors.New("the image is copied, but deactivated: reactivate it while you repeat the command")
 	}
@@ -141,9 +185,11 @@ func (a *Admin) FinishMove(ctx context.Context, move Move) (waits bool, err erro
 		}
 	}
 	for range old {
-		err := a.DeleteFromStore(registry.WithBulkDeletion(ctx), m, move.from)
+		err := a.withKept.DeleteFromStore(registry.WithBulkDeletion(ctx), m, move.from)
 		if image.KindOf(err) == image.Forbidden { // the text for users advises to delete the image
 			return false, errNoOwnCopy
+		} else if st := a.Stores().ByID(move.from); errors.Is(err, backends.ErrInUse) && st.Traits.Clones {
+			return false, errHasClones
 		} else if err != nil {
 			return false, err
 		}

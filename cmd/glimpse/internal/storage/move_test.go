@@ -31,7 +31,17 @@ func openForMove(t *testing.T, oldFolder, newFolder string) (*Admin, image.Image
 		return nil
 	})
 	testkit.Must(t, err)
+	testkit.Must(t, db.RemoveNode(t.Context(), "n1", 1))
 	return a, m
+}
+
+// finish takes the last two steps of a move.
+func finish(t *testing.T, a *Admin, move Move) (waits bool, err error) {
+	moves := []Move{move}
+	if _, err := a.ConfirmMoves(t.Context(), "new", moves); err != nil {
+		return false, err
+	}
+	return a.FinishMove(t.Context(), moves[0])
 }
 
 func TestMoveComparesCopiesWithoutHash(t *testing.T) {
@@ -44,7 +54,7 @@ func TestMoveComparesCopiesWithoutHash(t *testing.T) {
 		if (err == nil) != isCorrect || move.Due.Sub(began) < a.owner.Config.Registry.MaxStaleness {
 			t.Errorf("%s: %+v, %v", content, move, err)
 		}
-		waits, err := a.FinishMove(t.Context(), move)
+		waits, err := finish(t, a, move)
 		if waits || (err == nil) != isCorrect {
 			t.Errorf("%s: waits: %t, %v", content, waits, err)
 		}
@@ -60,7 +70,7 @@ func TestMoveRefusesTheSameFileUnderAnotherName(t *testing.T) {
 	a, m := openForMove(t, folder, link)
 	move, err := a.BeginMove(t.Context(), m.ID, "old", "new", nil)
 	testkit.Must(t, err)
-	if _, err := a.FinishMove(t.Context(), move); !errors.Is(err, errNoOwnCopy) {
+	if _, err := finish(t, a, move); !errors.Is(err, errNoOwnCopy) {
 		t.Errorf("got %v", err)
 	}
 	expectAfterReaper(t, a, m, true)
@@ -75,7 +85,7 @@ func TestMoveReportsReplacedDataInOldStore(t *testing.T) {
 	testkit.Must(t, err)
 	move, err := a.BeginMove(t.Context(), m.ID, "old", "new", nil)
 	testkit.Must(t, err)
-	if waits, err := a.FinishMove(t.Context(), move); !waits || err != nil {
+	if waits, err := finish(t, a, move); !waits || err != nil {
 		t.Errorf("waits: %t, %v", waits, err)
 	}
 }
@@ -125,9 +135,10 @@ func TestMoveRefusesOneBucketWithTwoProtocols(t *testing.T) {
 		return nil
 	})
 	testkit.Must(t, err)
+	testkit.Must(t, db.RemoveNode(t.Context(), "n1", 1))
 	move, err := a.BeginMove(t.Context(), id, "old", "new", nil)
 	testkit.Must(t, err)
-	_, err = a.FinishMove(t.Context(), move)
+	_, err = finish(t, a, move)
 	if _, stays := objects.Load(id); !stays || !errors.Is(err, errNoOwnCopy) {
 		t.Errorf("the object stays: %t, %v", stays, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"glimpse/proxy/hashing"
 	"glimpse/proxy/operations"
 	"glimpse/proxy/origin"
+	"glimpse/registry/sqlstore"
 )
 
 // OpenOrigin returns the reader of the stores, which the caller closes. OpenOrigin sets the fields that are the same for nodes
@@ -50,6 +51,9 @@ func (s *Stores) OpenOperations(c operations.Config) (*Admin, error) {
 	if s.far != nil {
 		s.far.admin = a
 	}
+	if s.Config.Node.Role != "client" {
+		s.Background(a.answerCommands)
+	}
 	return a, nil
 }
 
@@ -60,7 +64,18 @@ func (s *Stores) openForCommand(leftData *slog.Logger) (*Admin, error) {
 	s.OnClose(source.Close)
 	//mutate:replace cmd/glimpse.TestCommandsWarnOfDataThatStaysInItsStore leftData.Handler() => slog.DiscardHandler
 	log := slog.New(onlyErrors{leftData.Handler()})
-	return s.OpenOperations(operations.Config{Registry: s.DB, HashLimit: hashing.NewLimit(runtime.GOMAXPROCS(0)), Log: log})
+	c := operations.Config{HashLimit: hashing.NewLimit(runtime.GOMAXPROCS(0)), Log: log}
+	c.Registry = sqlstore.WithKeptImages{DB: s.DB}
+	withKept, err := s.OpenOperations(c)
+	if err != nil {
+		return nil, err
+	}
+	c.Registry = s.DB
+	a, err := s.OpenOperations(c)
+	if err == nil {
+		a.withKept = withKept.Service
+	}
+	return a, err
 }
 
 // onlyErrors drops the records below the level Error.
