@@ -25,7 +25,7 @@ type mountCmd struct {
 	Data       string       `default:"/var/lib/glimpse/disks" help:"Folder for the data of the images."`
 	MaxSize    config.Bytes `help:"Limit for the data of the images, such as 200GiB (default: no limit)." placeholder:"SIZE"`
 	MaxRate    config.Bytes `help:"Limit for the data that no guest waits for, per second (default: no limit)." placeholder:"SIZE"`
-	NovaConfig string       `default:"/etc/nova/nova.conf" help:"Log in as Nova's service user in this file, unless --os-cloud, --endpoint or OS_* variables are set."`
+	NovaConfig string       `default:"/etc/nova/nova.conf" help:"Nova's settings. Also its login, unless --os-cloud, --endpoint or OS_* variables are set."`
 	User       []string     `default:"libvirt-qemu,qemu" help:"Users that may read the images, besides root and the owner of the folder: the user of qemu."`
 }
 
@@ -35,7 +35,7 @@ func (c mountCmd) Run(ctx context.Context) error {
 		return imageapi.Errorf(imageapi.Usage, "--data must not be in the folder that is mounted")
 	}
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
-	m := mount.Config{Dir: c.Folder, Log: log}
+	m := mount.Config{Dir: c.Folder, NovaConfig: c.NovaConfig, Log: log}
 	m.OpenDisks = func() (mount.Disks, error) {
 		if len(m.Users) == 0 {
 			log.Warn("qemu can't read the images, because no user of --user exists; set the name or the number of the user of qemu", "users", c.User)

@@ -78,3 +78,28 @@ func TestOnlyUsersOfFlagReadMountedDisk(t *testing.T) {
 		}
 	}
 }
+
+// The file counts also if the login has another source.
+func TestMountOffersNoDiskWhileNovaUsesCeph(t *testing.T) {
+	t.Parallel()
+	testenv.NeedFile(t, "/dev/fuse")
+	p, id := startNodeWithDisk(t)
+	cache, config := testenv.MountPoint(t), filepath.Join(t.TempDir(), "nova.conf")
+	testkit.Must(t, os.WriteFile(config, []byte("[libvirt]\nimages_type = rbd\n"), 0o600))
+	var log testkit.Log
+	ctx := context.WithoutCancel(t.Context())
+	mount := p.command(ctx, "mount", cache, "--data", t.TempDir(), "--nova-config", config)
+	mount.Stderr = &log
+	testkit.Must(t, mount.Start())
+	t.Cleanup(func() {
+		testkit.Must(t, mount.Process.Signal(syscall.SIGTERM))
+		testkit.Must(t, mount.Wait())
+	})
+	testkit.WaitForLines(t, log.String, "no new images are offered", "images_type")
+	disk := filepath.Join(cache, fmt.Sprintf("%x", sha1.Sum([]byte(id))))
+	if _, err := os.Stat(disk); !os.IsNotExist(err) {
+		t.Errorf("Nova finds the image: %v", err)
+	}
+	testkit.Must(t, os.WriteFile(config, nil, 0o600))
+	testkit.WaitUntil(t, "the disk exists", func() bool { _, err := os.Stat(disk); return err == nil })
+}

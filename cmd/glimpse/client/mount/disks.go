@@ -40,6 +40,9 @@ func (f *fileSystem) lookupDisk(cancel <-chan struct{}, h *fuse.InHeader, sha1 s
 	if !known && f.isStopping() {
 		return unix.ENOENT
 	}
+	if !known && !f.nova.wants(sha1) {
+		return unix.ENOENT
+	}
 	if _, isOpen := f.opened.get(st.Ino); known && isOpen {
 		return f.setEntry(p, st, out)
 	}

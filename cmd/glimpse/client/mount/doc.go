@@ -4,7 +4,8 @@
 //
 // The normal path: Nova looks for the file <SHA-1 of the image's id>. The real folder does not have it, so
 // fileSystem.Lookup asks Disks for it. The file then has the content that a guest sees, and reads wait for
-// data that has not arrived. Without such a disk there is no such file, and Nova downloads the image.
+// data that has not arrived. Without such a disk there is no such file, and Nova downloads the image. The same
+// happens on a host where a new disk would do harm; see novaHost.
 //
 // Hidden files in the real folder keep the state, so the process that serves the folder (the worker) has
 // none:

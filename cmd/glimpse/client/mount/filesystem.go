@@ -32,6 +32,7 @@ type fileSystem struct {
 	owner  fuse.Owner // of the folder
 	disks  Disks
 	users  map[uint32]bool
+	nova   *novaHost // may be nil
 	log    *slog.Logger
 
 	// repeated has the requests that the previous worker may have executed.

@@ -58,6 +58,8 @@ type Config struct {
 	Dir string
 	// Users may read the offered disks, as well as root and the owner of the folder.
 	Users []uint32
+	// NovaConfig is the path of nova.conf, which decides whether new disks are offered. The file may be missing.
+	NovaConfig string
 	// OpenDisks must not wait for the network: guests wait for it after each restart.
 	OpenDisks func() (Disks, error)
 	Log       *slog.Logger
@@ -129,6 +131,7 @@ func (c Config) serve(d descriptors, stop <-chan os.Signal) error {
 		return err
 	}
 	files.isStopping = r.isStopping
+	files.nova = &novaHost{config: c.NovaConfig, root: files.root, log: c.Log}
 	if !isMounted {
 		if err := d.mount(c.Dir); err != nil {
 			return err
@@ -144,6 +147,7 @@ func (c Config) serve(d descriptors, stop <-chan os.Signal) error {
 		files.inheritDisks()
 		background.Go(func() { c.continueMount(ctx, files) })
 	}
+	background.Go(func() { files.nova.check() }) // the log names an obstacle before the first guest
 	background.Go(func() { files.watchGuests(ctx) })
 	w := &worker{device: int(d.device.Fd()), requests: r, files: files, log: c.Log}
 	err = w.run(func() { _ = notify("READY=1") })
