@@ -27,8 +27,8 @@ const (
 type disksCmd struct {
 	jsonFlag
 	// Folder has no type: a check of the path would wait for a mount that hangs.
-	Folder string `arg:"" optional:"" help:"Nova's image cache (default: the mounted folder, else /var/lib/nova/instances/_base)."`
-	Data   string `placeholder:"DIR" help:"The --data of glimpse mount, or the --folder of glimpse attach (default: that of the running mount, else /var/lib/glimpse/disks)."`
+	Folder string `arg:"" optional:"" help:"Nova's image cache (default: the mounted folder, else the usual one)."`
+	Data   string `placeholder:"DIR" help:"The --data of a stopped mount, or the --folder of attach."`
 }
 
 // disksView is the output of glimpse disks. Its JSON form is an interface for scripts: fields may be added.
@@ -127,11 +127,16 @@ func (c disksCmd) inspect(ctx context.Context) (v disksView, err error) {
 	if err != nil {
 		return v, fmt.Errorf("can't read the disks; run the command as root, and check --data: %w", err)
 	}
-	activities, err := hostdisk.AskActivities(ctx, v.Data)
-	v.KnowsReads = err == nil
-	if survey != nil && !errors.Is(err, hostdisk.ErrHangs) { // guests depend on the mount, which also waits for a restart
+	// Both must work: a mount can serve normal files although it can't open its disks. The probe comes first, because
+	// it waits for a worker that restarts.
+	if survey != nil {
 		err = survey.Probe(ctx)
 	}
+	var activities map[string]hostdisk.Activity
+	if err == nil {
+		activities, err = hostdisk.AskActivities(ctx, v.Data)
+	}
+	v.KnowsReads = err == nil
 	switch {
 	case err == nil, errors.Is(err, hostdisk.ErrNoSocket):
 		v.Process = processRunning

@@ -1,5 +1,5 @@
-// Package hostreport describes how much the guests of a hypervisor depend on the nodes. A hypervisor sends a Report in a
-// header of its requests for holds, and the node that gets the request keeps the report in a Table.
+// Package hostreport describes how much the guests of a hypervisor depend on the nodes. A hypervisor sends a Report
+// in a header of its requests for holds, and the node that gets the request keeps the report in a Table.
 //
 // Guarantees:
 //

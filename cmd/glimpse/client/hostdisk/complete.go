@@ -262,13 +262,30 @@ func (d *Disk) completeStep(blocks []uint32) error {
 
 // awaitSpace waits until the folder has space for blocks that no guest needs now.
 func (d *Disk) awaitSpace() error {
-	for !d.store.canStore() || d.store.isAbove(highMark) || isNearlyFull(d.store.config.Folder) {
+	for {
+		lack := d.store.checkSpace()
+		if lack == nil {
+			return d.ctx.Err()
+		}
+		d.completionError.set(lack)
 		pause.Wake(d.store.nearlyFull)
 		if err := pause.For(d.ctx, fullTime); err != nil {
 			return err
 		}
+		d.completionError.set(nil)
 	}
-	return d.ctx.Err()
+}
+
+func (s *Store) checkSpace() error {
+	switch {
+	case isNearlyFull(s.config.Folder):
+		return errNoSpace
+	case s.isAbove(highMark):
+		return errNearLimit
+	case !s.canStore():
+		return errCantWrite
+	}
+	return nil
 }
 
 // reserved is the part of a file system that stays free for guests: a twentieth. Tests change it.

@@ -15,6 +15,7 @@
 //
 //	lock                 held by the running process
 //	format               version of this layout
+//	state.sock           tells glimpse disks the waiting reads and the errors; see Store.Publish
 //	<sha1>/disk.json     id and size of the image; the name is the SHA-1 sum of the image's id
 //	<sha1>/data          content of the disk; missing blocks and zeros are holes
 //	<sha1>/checksums     an XXH3 checksum of 8 bytes for each page of 4 KiB; 0 if it is missing
@@ -51,6 +52,6 @@
 //
 // Data that may be lost: blocks that nodes can send again.
 //
-// Lock order: Store.mu, Disk.mu. No I/O happens under a lock. All goroutines belong to the store or to
+// Lock order: Store.mu, Disk.mu, waitList.mu. No I/O happens under a lock. All goroutines belong to the store or to
 // a disk. Store.Close and the removal of the disk wait for them.
 package hostdisk

@@ -29,12 +29,14 @@ type Activity struct {
 	Obstacle    string `json:"obstacle,omitempty"` // what stops the transfer
 }
 
-// Values of Activity.Obstacle besides the errors of transfers.
-const (
-	notStarted = "the background transfer was not requested, or its last guest has left"
-	lacksSpace = "less than 5 % of the file system is free"
-	nearLimit  = "the data is near the limit of --max-size"
-	cantWrite  = "blocks can't be written; see the log"
+// notStarted is the obstacle of a disk without a background transfer.
+const notStarted = "not requested, or its guests have left"
+
+// The reasons for which a background transfer pauses.
+var (
+	errNoSpace   = errors.New("less than 5 % of the file system is free")
+	errNearLimit = errors.New("the data is near the limit of --max-size")
+	errCantWrite = errors.New("blocks can't be written; see the log")
 )
 
 // waitList has the reads that wait for blocks, the oldest first.
@@ -93,7 +95,9 @@ func (s *Store) Activities() map[string]Activity {
 	all := map[string]Activity{}
 	for _, d := range disks {
 		reads, longest := d.waiting.measure()
-		all[d.name] = Activity{Open: d.isOpen(), Waiting: reads, LongestWait: int64(longest.Seconds()), Obstacle: d.obstacle()}
+		all[d.name] = Activity{
+			Open: d.isOpen(), Waiting: reads, LongestWait: int64(longest.Seconds()), Obstacle: d.obstacle(),
+		}
 	}
 	return all
 }
@@ -109,17 +113,11 @@ func (d *Disk) obstacle() string {
 	if reads, _ := d.waiting.measure(); reads > 0 && d.readError.text() != "" {
 		return d.readError.text()
 	}
-	switch s := d.store; {
+	switch {
 	case d.complete.Load():
 		return ""
 	case !d.isCompleting():
 		return notStarted
-	case isNearlyFull(s.config.Folder):
-		return lacksSpace
-	case s.isAbove(highMark):
-		return nearLimit
-	case !s.canStore():
-		return cantWrite
 	}
 	return d.completionError.text()
 }
@@ -172,7 +170,7 @@ func readState(folder string) (s State, err error) {
 	case errors.Is(err, os.ErrNotExist):
 		s.Obstacle = notStarted
 	case isNearlyFull(folder):
-		s.Obstacle = lacksSpace
+		s.Obstacle = errNoSpace.Error()
 	}
 	return s, nil
 }

@@ -35,7 +35,9 @@ func TestFilesShowWhatHasArrived(t *testing.T) {
 		file, err := os.Create(log)
 		testkit.Must(t, err)
 		defer file.Close()
-		s, err := hostdisk.Open(hostdisk.Config{Folder: folder, Source: source, Log: slog.New(slog.NewTextHandler(file, nil))})
+		c := newConfig(folder, source)
+		c.Log = slog.New(slog.NewTextHandler(file, nil))
+		s, err := hostdisk.Open(c)
 		testkit.Must(t, err)
 		defer s.Close()
 		d, err := s.OpenImage(t.Context(), imageID)
@@ -164,6 +166,23 @@ func TestUserWithoutHoldsSendsNoReports(t *testing.T) {
 		s.StartReports()
 		if n := source.countHolds(); n > 0 {
 			t.Errorf("%d requests", n)
+		}
+	})
+}
+
+func TestActivityNamesSizeLimit(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newConfig(t.TempDir(), newSource(newContent(400)))
+		c.MaxSize = 100 * block
+		s, err := hostdisk.Open(c)
+		testkit.Must(t, err)
+		defer s.Close()
+		d, err := s.OpenImage(t.Context(), imageID)
+		testkit.Must(t, err)
+		d.Complete()
+		time.Sleep(10*time.Minute + time.Second)
+		if a := s.Activities()[diskName]; !strings.Contains(a.Obstacle, "--max-size") {
+			t.Errorf("%+v", a)
 		}
 	})
 }

@@ -93,9 +93,8 @@ func listOpenFiles() (files []openFile) {
 
 // isInMount reports whether the mount serves a file. It sends no request to the worker.
 func (s *Survey) isInMount(f openFile) bool {
-	var st unix.Statx_t
-	err := unix.Statx(unix.AT_FDCWD, f.link, unix.AT_STATX_DONT_SYNC, 0, &st)
-	return err == nil && unix.Mkdev(st.Dev_major, st.Dev_minor) == s.device
+	device, _, err := statCached(f.link)
+	return err == nil && device == s.device
 }
 
 // findWorker sets below and Data from the descriptors of the worker and its parent.
