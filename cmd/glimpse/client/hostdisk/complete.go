@@ -20,6 +20,8 @@ const (
 	quietTime = 50 * time.Millisecond
 	// blocksPerStep is the number of blocks that the completion requests at once.
 	blocksPerStep = 128
+	// stepSeconds limits a step if the rate is limited. A node that stops waits for the end of each response.
+	stepSeconds = 10
 	// completionRetry is the pause after a failed request of the completion.
 	completionRetry = 5 * time.Second
 )
@@ -249,6 +251,9 @@ func (d *Disk) completeStep(blocks []uint32) error {
 		defer func() { <-s.completion }()
 	case <-d.ctx.Done():
 		return context.Cause(d.ctx)
+	}
+	if rate := s.config.CompletionRate; rate > 0 {
+		blocks = blocks[:min(int64(len(blocks)), max(1, rate/(BlockSize/stepSeconds)))]
 	}
 	return d.fetchAhead(blocks, func(ctx context.Context, data []byte) error {
 		if !isZero(data) {
