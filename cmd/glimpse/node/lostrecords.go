@@ -19,8 +19,9 @@ const (
 // recordsWatch notices a database that has lost the records of the images. The node stays in service, as it does for a
 // deliberate new start. Only one goroutine at a time checks.
 type recordsWatch struct {
-	areGone      atomic.Bool
-	trace, saved sqlstore.Trace // saved is in data_dir
+	areGone atomic.Bool
+	trace   sqlstore.Trace
+	isSaved bool // this process has written the trace to data_dir
 }
 
 // watchRecords leaves out the nodes on hypervisors, because thousands of them would only repeat the same question.
@@ -28,9 +29,7 @@ func (s *imageService) watchRecords(ctx context.Context) error {
 	if s.config.Node.Role == "client" {
 		return nil
 	}
-	w := &s.health.records
-	w.saved = storage.ReadTrace(s.config)
-	w.trace = w.saved
+	s.health.records.trace = storage.ReadTrace(s.config)
 	s.checkRecords(ctx, recordsPatience)
 	s.inBackground(func(ctx context.Context) {
 		for pause.For(ctx, recordsInterval) == nil {
@@ -66,8 +65,8 @@ func (n *Node) checkRecords(ctx context.Context, patience time.Duration) {
 		n.log.ErrorContext(ctx, "the database has lost its records", "problem", diagnosis.LostRecords.Text())
 	}
 	_ = n.db.ShareRecords(ctx, r) // the next check tries again
-	w.trace = r.Trace
-	if w.trace != w.saved && !n.isDataFolderSick() && storage.WriteTrace(n.config, w.trace) == nil {
-		w.saved = w.trace
+	w.trace, w.isSaved = r.Trace, w.isSaved && w.trace == r.Trace
+	if !w.isSaved && !n.isDataFolderSick() {
+		w.isSaved = storage.WriteTrace(n.config, w.trace) == nil
 	}
 }

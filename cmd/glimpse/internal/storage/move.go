@@ -69,6 +69,9 @@ func (a *Admin) BeginMove(ctx context.Context, imageID, from, to string, progres
 	for _, l := range a.Stores().In(m, to) { // after a repair, the store has a lost and a correct copy
 		if err = a.verifyNewCopy(ctx, m, l, from, progress); err == nil {
 			move.verified = l.ID
+			if old := a.Stores().In(m, from); len(old) > 0 {
+				_ = a.PrepareDownloads(ctx, m, old[0], l) // a damaged old copy must not prevent its replacement
+			}
 			break
 		}
 	}
