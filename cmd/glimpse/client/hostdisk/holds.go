@@ -48,6 +48,7 @@ func (s *Store) renewHolds() time.Time {
 			cancel()
 			if err != nil {
 				d.warn("the hold on the image is not renewed", err)
+				s.noteLostReport(err)
 				hold = Hold{Withdrawn: true} // in doubt, this host keeps the data
 			}
 			due = s.setHold(d, hold)

@@ -47,6 +47,16 @@ func (s *Store) withReport(ctx context.Context) context.Context {
 	return imageapi.WithHostReport(ctx, s.sent.Report)
 }
 
+// noteLostReport repeats a report of waiting reads soon if no node has answered. While all nodes fail to send data,
+// requests also go to dead nodes, and the alert would end with the report.
+func (s *Store) noteLostReport(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.sent.Waiting > 0 && imageapi.StatusOf(err) == 0 {
+		s.sent.at = time.Time{}
+	}
+}
+
 // keepReporting advances the renewal of one hold when the report has changed or must be repeated. Only keepHolds sends
 // requests, so a report can't bring back a hold that has ended. A host with complete disks sends no further requests.
 func (s *Store) keepReporting() {

@@ -98,17 +98,25 @@ type reportedSource struct {
 	table      hostreport.Table
 	notAllowed bool
 
-	mu    sync.Mutex
-	holds int
+	mu     sync.Mutex
+	holds  int
+	urgent int // reports of waiting reads
 }
 
 func (s *reportedSource) Hold(ctx context.Context, _ hostdisk.Image) (hostdisk.Hold, error) {
-	if r, ok := imageapi.HostReportOf(ctx); ok {
-		s.table.Add("nova", "host", r.String())
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.holds++
+	r, ok := imageapi.HostReportOf(ctx)
+	if r.Waiting > 0 {
+		s.urgent++
+	}
+	if r.Waiting > 0 && s.urgent%4 != 1 { // three of four nodes are dead
+		return hostdisk.Hold{}, disktest.ErrDown
+	}
+	if ok {
+		s.table.Add("nova", "host", r.String())
+	}
 	return hostdisk.Hold{Life: 1000 * time.Hour, NotAllowed: s.notAllowed}, nil
 }
 

@@ -29,6 +29,8 @@
 // damaged. They never use up the memory for requests: beyond maxReadsInSlots, a waiting read keeps only an entry in
 // parkedReads.
 //
+// Survey looks at a mount from another process, for glimpse disks.
+//
 // Data that may be lost: none. Files of the real folder are as safe as without the mount.
 //
 // Lock order: no function holds two locks, and no I/O happens under a lock.
