@@ -62,7 +62,7 @@ func runBoot(l *workload) error {
 	l.describe("A guest boots on a host that does not have the image. qemu reads what a Debian guest has read in a recorded boot, " +
 		"one read after the other, from `glimpse attach` or from Nova's image cache under `glimpse mount`. The disk has 646 MB of data. " +
 		"Later boots run on other hosts, and the node has compressed their blocks before. The alternative is to download the image as a " +
-		"compressed qcow2 file and to convert it, before the guest starts.")
+		"compressed qcow2 file and to convert it, before the guest starts. " + headStartMeaning)
 	l.explainMisses(firstBootMisses)
 	b := l.newBoots()
 	raw, qcow2 := b.writeImage(b.fillSmallDisk())
@@ -83,7 +83,8 @@ func runBoot(l *workload) error {
 
 // runBoot2GiB is runBoot for an image of today's usual size.
 func runBoot2GiB(l *workload) error {
-	l.describe("The same boot from a compressed qcow2 image with 2 GiB of data. All blocks near those that the guest reads have data, too.")
+	l.describe("The same boot from a compressed qcow2 image with 2 GiB of data. All blocks near those that the guest reads have data, too. " +
+		headStartMeaning)
 	l.explainMisses(firstBootMisses)
 	b := l.newBoots()
 	_, qcow2 := b.writeImage(b.fillUsualDisk())
@@ -141,14 +142,23 @@ func (b *boots) measureFirst(prefix, id string) {
 	for _, n := range b.networks {
 		seconds, data := make([]float64, n.rounds), make([]float64, n.rounds)
 		for i := range n.rounds {
-			b.check(b.node.restart(b.ctx))
-			for range 2 { // the second download fills the memory, as the upload did
-				b.run("curl", "-sSf", "-o", os.DevNull, b.node.file(id))
-			}
+			b.restartWithImage(id)
+			seconds[i] = b.bootWithHeadStart(b.node, "http://"+n.addr, id)
+		}
+		b.reportValue(prefix+n.name+", first boot with a head start", median(seconds), "s", noGoal)
+		for i := range n.rounds {
+			b.restartWithImage(id)
 			seconds[i], data[i] = b.boot(n, id, b.attach)
 		}
 		b.reportValue(prefix+n.name+", first boot", median(seconds), "s", n.first)
 		b.reportValue(prefix+n.name+", first boot, data on the network", median(data), "MB", n.firstData)
+	}
+}
+
+func (b *boots) restartWithImage(id string) {
+	b.check(b.node.restart(b.ctx))
+	for range 2 { // the second download fills the memory, as the upload did
+		b.run("curl", "-sSf", "-o", os.DevNull, b.node.file(id))
 	}
 }
 

@@ -159,7 +159,7 @@ func runNarrowStore(l *workload) error {
 
 func runSlowBoot(l *workload) error {
 	l.describe(fmt.Sprintf("The first guest of the workload boot, if only an S3 server has the image. The server "+
-		"%v. The control is the same boot from the node's cache.", amazonS3))
+		"%v. The control is the same boot from the node's cache. %s", amazonS3, headStartMeaning))
 	s, b := l.startSlowS3(amazonS3), &boots{workload: l}
 	var err error
 	b.reads, b.touched, err = readRecordedBoot()
@@ -172,17 +172,21 @@ func runSlowBoot(l *workload) error {
 			continue
 		}
 		id := l.push(g, image.file)
-		boot := func(name string) float64 {
-			took := l.bootGuest(func() (string, func()) { return l.attach(g.url(""), id) }, b.reads).Seconds()
-			s.note(value{Name: image.kind + ", " + name, Number: took, Unit: "s", Goal: noGoal})
-			return took
-		}
-		s.repeat(func() {
+		compare := func(prefix string, goal float64, boot func() float64) {
 			l.check(g.restartCold(l.ctx))
-			uncached := boot("uncached")
+			uncached := boot()
 			l.check(g.restartCold(l.ctx)) // the control must encode its blocks too
 			l.run("curl", "-sSf", "-o", os.DevNull, g.file(id))
-			s.note(value{Name: image.kind + ", ratio", Number: uncached / boot("cached"), Goal: 3})
+			cached := boot()
+			s.note(value{Name: prefix + "uncached", Number: uncached, Unit: "s", Goal: noGoal})
+			s.note(value{Name: prefix + "cached", Number: cached, Unit: "s", Goal: noGoal})
+			s.note(value{Name: prefix + "ratio", Number: uncached / cached, Goal: goal})
+		}
+		s.repeat(func() {
+			compare(image.kind+", head start, ", 1.3, func() float64 { return b.bootWithHeadStart(g, g.url(""), id) })
+			compare(image.kind+", ", 3, func() float64 {
+				return l.bootGuest(func() (string, func()) { return l.attach(g.url(""), id) }, b.reads).Seconds()
+			})
 		})
 	}
 	return nil
