@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/proxy/operations"
@@ -56,39 +57,59 @@ func (c storeCopy) Run(ctx context.Context, k *kong.Context, out io.Writer) erro
 			c.printPlan(out, w, list)
 			return nil
 		}
-		if err := c.checkNodes(ctx, k.Stderr, w, list, converted); err != nil {
-			return err
+		check := sync.OnceValue(func() error { return c.checkNodes(ctx, k.Stderr, w, list, converted) })
+		if (c.Move || len(converted) > 0) && check() != nil {
+			return check()
 		}
 		if c.Move {
 			return c.move(ctx, out, k.Stderr, w, list)
 		}
-		var total int64
-		for _, m := range list {
-			total += imageSize(m)
-		}
-		b := newProgressBar(total, "copying")
-		copied, failed := 0, 0
-		for _, m := range list {
-			err := w.CopyAny(ctx, m, c.To, func(n int) { _ = b.Add(n) })
-			switch {
-			case err == nil:
-				copied++
-			case errors.Is(err, operations.ErrHasIt):
-				_ = b.Add64(imageSize(m))
-			case ctx.Err() != nil:
-				return fmt.Errorf("stopped after %d of %d images; run the same command again to continue", copied, len(list))
-			default:
-				failed++
-				fmt.Fprintf(out, "%s: %v\n", m.ID, err)
-			}
-		}
-		_ = b.Finish()
-		fmt.Fprintf(out, "%d copied, %d already in the store, %d failed\n", copied, len(list)-copied-failed, failed)
-		if failed > 0 {
-			return fmt.Errorf("%d images were not copied", failed)
-		}
-		return nil
+		return c.copyAll(ctx, out, w, list, check)
 	})
+}
+
+// copyAll begins the first copy at once, because the nodes need seconds to answer. Its last bytes wait for the check.
+func (c storeCopy) copyAll(
+	ctx context.Context, out io.Writer, w *storage.Admin, list []image.Image, check func() error,
+) error {
+	var checking sync.WaitGroup
+	checking.Go(func() { _ = check() }) // the next call returns the error again
+	defer checking.Wait()
+	var total int64
+	for _, m := range list {
+		total += imageSize(m)
+	}
+	b := newProgressBar(total, "copying")
+	copied, failed := 0, 0
+	for _, m := range list {
+		left := imageSize(m)
+		wait := func(data []byte) error {
+			if left -= int64(len(data)); left > 0 {
+				return nil
+			}
+			return check()
+		}
+		err := w.CopyWith(ctx, m, c.To, operations.CopyOptions{Progress: func(n int) { _ = b.Add(n) }, Wait: wait})
+		switch {
+		case err == nil:
+			copied++
+		case errors.Is(err, operations.ErrHasIt):
+			_ = b.Add64(imageSize(m))
+		case ctx.Err() != nil:
+			return fmt.Errorf("stopped after %d of %d images; run the same command again to continue", copied, len(list))
+		case check() != nil:
+			return check()
+		default:
+			failed++
+			fmt.Fprintf(out, "%s: %v\n", m.ID, err)
+		}
+	}
+	_ = b.Finish()
+	fmt.Fprintf(out, "%d copied, %d already in the store, %d failed\n", copied, len(list)-copied-failed, failed)
+	if failed > 0 {
+		return fmt.Errorf("%d images were not copied", failed)
+	}
+	return check()
 }
 
 // hasWork reports whether the command would change an image.
@@ -120,7 +141,7 @@ func (c storeCopy) printPlan(out io.Writer, w *storage.Admin, list []image.Image
 	fmt.Fprintf(out, "%s to %s\n", pluralize(count, "image"), verb)
 }
 
-// checkNodes runs before the first change. Copies into a store that the nodes get later are harmless.
+// checkNodes ends before the first image changes. Copies into a store that the nodes get later are harmless.
 func (c storeCopy) checkNodes(
 	ctx context.Context, stderr io.Writer, w *storage.Admin, list, converted []image.Image,
 ) error {

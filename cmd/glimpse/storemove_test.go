@@ -80,6 +80,7 @@ func TestMoveDeletesNothingThatNodesCannotRead(t *testing.T) {
 	lacking.operator("store copy --all --from a --to c --move", 1, "running nodes lack the store c", "restart them")
 	container := s.with("stores.b.path="+elsewhere, "data_dir="+t.TempDir(), "registry.url="+s.databaseURL())
 	container.operator("store copy --all --from a --to b --move", 1, "don't see what this command writes")
+	container.operator("store copy --all --to b", 1, "don't see what this command writes")
 	expectFiles(t, a, id, 1)
 	expectFiles(t, elsewhere, "", 1) // the marker
 	lacking.operator("store copy --all --to c", 0, "warning: running nodes lack the store c", "1 copied")

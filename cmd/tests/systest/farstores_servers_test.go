@@ -69,9 +69,21 @@ func TestCephOfAnotherZoneWorksThroughAnyNode(t *testing.T) {
 	if stores := user.show(snapshot)["stores"].(string); !strings.Contains(stores, "ceph") {
 		t.Errorf("the image is in %s", stores)
 	}
+	move := []string{"store", "copy", "--from", "ceph", "--to", "main", "--move", snapshot}
+	out, err := testenv.TryRun(t, nil, centre.Binary(), append(move, centre.Args()...)...)
+	if err == nil || !strings.Contains(out, "flatten") || strings.Contains(out, "trash") {
+		t.Errorf("a move with a clone of format 1: %v\n%s", err, out)
+	}
 	h.c.RBD(t, "rm", "--no-progress", "volumes/far-volume")
+	h.c.RBD(t, "clone", "--rbd-default-clone-format", "2", h.c.Pool+"/"+snapshot+"@snap", "volumes/far-volume")
 	admin.expect(204, "DELETE", "/v2/stores/ceph/"+snapshot, "")
 	expectInPool(snapshot, false)
+	const parents = "parents of clones in its trash (1), so its pool must stay"
+	report, _ := testenv.TryRun(t, nil, centre.Binary(), append([]string{"doctor"}, centre.Args()...)...)
+	if out := command(move...); !strings.Contains(out, parents) || !strings.Contains(report, parents) {
+		t.Errorf("the parent in the trash is missing:\n%s\n%s", out, report)
+	}
+	h.c.RBD(t, "rm", "--no-progress", "volumes/far-volume")
 
 	site.Stop()
 	user.expect(503, "DELETE", "/v2/images/"+converted, "")

@@ -119,6 +119,25 @@ func TestDataInAFolderOfAnotherZoneGetsItsName(t *testing.T) {
 	startTwoSites(t, testenv.Binary(t), folderKeys(t.TempDir(), true), folderKeys(dir, true), folderTools(t, dir)).checkRenameFromTheCentre()
 }
 
+func TestMoveToAnotherZoneIncludesDeletedImages(t *testing.T) {
+	t.Parallel()
+	main := t.TempDir()
+	s := startTwoSites(t, testenv.Binary(t), folderKeys(main, true), folderKeys(t.TempDir(), true), storeTools{},
+		"api.delayed_delete=true", "api.scrub_time=1h")
+	active, deleted, file := s.create("active", "raw"), s.create("deleted", "raw"), s.newFile()
+	s.upload(active, file)
+	s.upload(deleted, file)
+	s.expect(204, "DELETE", "/v2/images/"+deleted, "")
+	s.run("store copy --all --from main --to tested --move", true, "2 moved")
+	if left, _ := filepath.Glob(main + "/[0-9a-f]*"); len(left) > 0 {
+		t.Errorf("the old store has %q", left)
+	}
+	s.run("image restore "+deleted, true)
+	s.run("store verify tested", true, "2 images read, 0 damaged")
+	s.run("store copy --all --from tested --to main --move", true, "2 moved")
+	s.checkDownload(deleted, file)
+}
+
 func TestRenameSaysWhereFoldersOfAnotherZoneAre(t *testing.T) {
 	t.Parallel()
 	s := startTwoSites(t, testenv.Binary(t), folderKeys(t.TempDir(), true), folderKeys(t.TempDir(), false), storeTools{})

@@ -47,11 +47,15 @@ func (a *Admin) ForEachAny(ctx context.Context, fn func(image.Image) error) erro
 
 // CopyAny is Copy for a result of GetAny. A kept image never becomes a raw disk.
 func (a *Admin) CopyAny(ctx context.Context, m image.Image, to string, progress func(bytes int)) error {
-	if m.DeletedAt == nil {
-		return a.Copy(ctx, m, to, progress)
+	return a.CopyWith(ctx, m, to, operations.CopyOptions{Progress: progress})
+}
+
+// CopyWith is CopyAny with further options, which a conversion ignores.
+func (a *Admin) CopyWith(ctx context.Context, m image.Image, to string, o operations.CopyOptions) error {
+	if a.CopyConverts(m, to) || m.Status != image.Active && m.Status != image.Deactivated {
+		return a.Copy(ctx, m, to, o.Progress)
 	}
-	u := operations.Upload{Image: m, Store: to}
-	return a.withKept.CopyImport(ctx, u, operations.CopyOptions{Progress: progress})
+	return a.withKept.CopyImport(ctx, operations.Upload{Image: m, Store: to}, o)
 }
 
 // CopyConverts reports whether CopyAny tries to replace an image by its raw disk.
