@@ -67,7 +67,13 @@ func TestCloud(t *testing.T) {
 	t.Run("without mount", func(t *testing.T) { u.t = t; u.use() })
 	t.Run("with mount", func(t *testing.T) { u.t = t; u.mount(); u.use() })
 	t.Run("before the data arrives", func(t *testing.T) { u.t = t; u.mount("--max-rate=256KiB"); u.useEarly() })
-	t.Run("with bad nodes", func(t *testing.T) { u.t = t; u.useBadNodes() }) // last, because the nodes log warnings
+	// These parts come last, because the nodes log warnings.
+	t.Run("with bad nodes", func(t *testing.T) { u.t = t; u.useBadNodes() })
+	t.Run("while the cloud changes", func(t *testing.T) {
+		u.t = t
+		u.mount("--max-rate=64KiB")
+		u.useWhileCloudChanges()
+	})
 }
 
 type user struct {

@@ -132,6 +132,9 @@ func (m *machine) lastLines(log string) []byte {
 	return text[max(0, len(text)-2000):]
 }
 
+// pidFile has the id of a service's process. Whoever stops the service on purpose removes the file first.
+func pidFile(name string) string { return "/run/cloud/" + name + ".pid" }
+
 // start starts a service. It ends with the cloud.
 func (m *machine) start(ctx context.Context, name, user string, args ...string) error {
 	cmd, err := m.command(ctx, name, user, args...)
@@ -142,9 +145,12 @@ func (m *machine) start(ctx context.Context, name, user string, args ...string) 
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
+	if err := m.write(pidFile(name), fmt.Sprintln(cmd.Process.Pid)); err != nil {
+		return err
+	}
 	go func() {
 		err := cmd.Wait()
-		if ctx.Err() == nil {
+		if _, missing := os.Stat(filepath.Join(m.root, pidFile(name))); ctx.Err() == nil && missing == nil {
 			fmt.Fprintf(os.Stderr, "%s of %s has ended: %v: %s\n", name, m.name, err, m.lastLines(name))
 		}
 	}()
