@@ -241,6 +241,9 @@ const storeCommands = `
 	! list main/0*
 	! list spare/0*
 	0 db check SOLO
+	0 store copy --from spare --to main --move two SOLO
+	! list main/0*
+	! list spare/0*
 	! damage spare/ID1
 	! remove spare/ID3
 	1 store verify spare one SOLO
