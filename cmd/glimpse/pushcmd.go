@@ -96,17 +96,19 @@ func (c pushCmd) Run(ctx context.Context, in *os.File, out io.Writer) error {
 		}
 		if c.File == "-" {
 			p.Stream = in
+			if p.Source, err = push.Watch(in, "standard input"); err != nil {
+				return err
+			}
 		} else if c.File != "" {
 			f, err := openRegular(c.File)
 			if err != nil {
 				return err
 			}
 			defer f.Close()
-			st, err := f.Stat()
-			if err != nil {
+			if p.Source, err = push.Watch(f, c.File); err != nil {
 				return err
 			}
-			p.File, p.Size = push.NewFile(f), st.Size()
+			p.File, p.Size = p.Source, p.Source.Size()
 		}
 		//mutate:replace TestPushAcceptsOnlyFilesThatKeyringAndChecksumsProve p.Expected, err => _, err
 		if p.Expected, err = c.findExpectedHash(ctx); err != nil {

@@ -7,6 +7,7 @@ import (
 	"hash"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
@@ -15,6 +16,9 @@ import (
 // answerTimeout is the time between two checks that the service still stores the data, after it has received everything. Tests
 // shorten it.
 var answerTimeout = 10 * time.Minute
+
+// maxBlindChecks is the number of these checks that may fail while the connection of the upload lives.
+const maxBlindChecks = 5
 
 var (
 	errStalled    = imageapi.Errorf(imageapi.Unreachable, "the upload stalled")
@@ -40,13 +44,19 @@ type uploadBody struct {
 
 // newStallTimer returns a timer that cancels an upload. Each Reset delays that. A service that has received everything may need
 // hours to store it, for example if it converts a disk. So the timer then starts again while the image has the status saving. This
-// status ends if the node fails.
+// status ends if the node fails. A status that can't be read, as after the end of the token, is no reason to
+// cancel at once.
 func (c Config) newStallTimer(ctx context.Context, id string, isComplete func() bool, stop context.CancelCauseFunc) (t *time.Timer) {
+	var blindChecks atomic.Int64
 	t = time.AfterFunc(time.Hour, func() {
 		if isComplete() {
 			var m imageapi.Image
 			err := retryUnreachable(ctx, func() (err error) { m, err = c.Session.ShowImage(ctx, id); return err })
-			if err == nil && m.Status == "saving" {
+			if err != nil {
+				blindChecks.Add(1)
+			}
+			isBlind := err != nil && ctx.Err() == nil && blindChecks.Load() <= maxBlindChecks
+			if err == nil && m.Status == "saving" || isBlind {
 				t.Reset(answerTimeout)
 				return
 			}

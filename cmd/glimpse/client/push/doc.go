@@ -11,9 +11,11 @@
 //   - A file with another hash than expected leaves no image. The client checks by itself unless the service says that it does.
 //   - An empty source leaves no image, unless the user has asked for an image without data. Neither does a file whose
 //     tables show that it holds only a part of its disk (whole.go).
-//   - If the push fails or is interrupted, it deletes the image. If that fails too, the
-//     error names the image. Only a crash of the client can leave an image, which then has
-//     no data, or imported data that nothing has judged.
+//   - If the push is interrupted, or its image is known to be incomplete or wrong, it deletes the image. If that fails
+//     too, the error names the image.
+//   - A missing answer deletes nothing. After the last byte, and after the start of an import, the push waits for the
+//     outcome. If the outcome stays unknown, the image stays, and the error says what is known (outcome.go).
+//   - A file whose content changes during the push leaves no image. Neither does a disk that qemu writes (source.go).
 //   - If a response is lost, the push finds its image again, because the client chooses the
 //     id. A lost response never leads to a second image.
 //   - The parts of a file go only to an address that leads to one node. If they still reach several nodes, the push

@@ -27,10 +27,7 @@ func (c Config) importData(ctx context.Context, id string, i imageapi.Import) (m
 	if err := c.waitForImport(ctx, id); err != nil {
 		return m, err
 	}
-	err = retryUnreachable(ctx, func() (err error) {
-		m, err = c.Session.ShowImage(ctx, id)
-		return err
-	})
+	m, err = c.awaitImage(ctx, id, "the import of image "+id+" has ended", true)
 	if err == nil && m.Status != "active" {
 		err = imageapi.Errorf(imageapi.Failed, "the import has ended, but image %s is %s", id, m.Status)
 	}
@@ -39,40 +36,46 @@ func (c Config) importData(ctx context.Context, id string, i imageapi.Import) (m
 
 // startImport requests the import. If a response is lost, it looks for the task.
 func (c Config) startImport(ctx context.Context, id string, i imageapi.Import) error {
-	lost := false
-	return retryUnreachable(ctx, func() error {
-		if lost {
-			//mutate:replace TestImportSurvivesLostAnswers t.ID != "" => t.ID == "none"
-			if t, err := c.Session.LastTask(ctx, id); err != nil || t.ID != "" {
-				return err
-			}
-		}
+	for attempt := 0; ; attempt++ {
 		err := c.Session.ImportImage(ctx, id, i)
-		lost = imageapi.CodeOf(err) == imageapi.Unreachable
-		return err
-	})
+		if err == nil || !mayHaveSucceeded(err) || pause.For(ctx, firstRetryDelay<<attempt) != nil {
+			return err
+		}
+		t, unknown := c.awaitTask(ctx, id, "the import of image "+id+" was requested")
+		//mutate:replace TestImportSurvivesLostAnswers t.ID != "" => t.ID == "none"
+		if unknown != nil || t.ID != "" {
+			return unknown
+		}
+		if imageapi.IsConflict(err) || attempt == maxAttempts-1 {
+			return err
+		}
+	}
 }
 
-// waitForImport waits for the end of the task and reports its progress. It fails after StallTimeout without an answer.
+func (c Config) awaitTask(ctx context.Context, id, known string) (t imageapi.Task, err error) {
+	err = c.await(ctx, id, known, func(ctx context.Context) (err error) {
+		t, err = c.Session.LastTask(ctx, id)
+		return err
+	})
+	return t, err
+}
+
+// waitForImport waits for the end of the task and reports its progress.
 func (c Config) waitForImport(ctx context.Context, id string) error {
 	var reported int64
-	answered := time.Now()
 	for wait := firstPoll; ; wait = min(2*wait, lastPoll) {
-		t, err := c.Session.LastTask(ctx, id)
+		t, err := c.awaitTask(ctx, id, "the service has begun the import of image "+id)
 		if n := copiedBytes(t.Message); c.URL != "" && n > reported {
 			c.Progress(n - reported)
 			reported = n
 		}
 		switch {
-		case imageapi.CodeOf(err) == imageapi.Unreachable && ctx.Err() == nil && time.Since(answered) < c.StallTimeout:
 		case err != nil:
 			return err
 		case t.Status == "success":
 			return nil
 		case t.Status == "failure":
 			return imageapi.Errorf(imageapi.Failed, "the import failed: %s", t.Message)
-		default:
-			answered = time.Now()
 		}
 		if err := pause.For(ctx, wait); err != nil {
 			return err

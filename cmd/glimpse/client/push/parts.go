@@ -34,6 +34,9 @@ type partsUpload struct {
 	ended   chan struct{} // closed when the first request has ended
 	digest  []byte        // SHA-512 hash of the file
 
+	offered   atomic.Int64 // size of the parts that were sent to their end at least once
+	isRefused atomic.Bool  // the node has refused the only copy of a part
+
 	mu     sync.Mutex
 	timer  *time.Timer // cancels the upload if no data moves for too long
 	sent   int64       // bytes
@@ -133,6 +136,10 @@ func (c Config) awaitQueued(ctx context.Context, id string) bool {
 	}
 }
 
+// mayHaveArrived reports whether the node may have all parts. Unlike isComplete, it counts a part whose answer
+// was lost.
+func (u *partsUpload) mayHaveArrived() bool { return u.offered.Load() == u.Size && !u.isRefused.Load() }
+
 func (u *partsUpload) isComplete() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -158,9 +165,14 @@ func (u *partsUpload) sendParts(ctx context.Context) error {
 			return nil
 		}
 		part := u.newPart(i, func() {}, func() {})
+		attempts := 0
 		err := retryUnreachable(ctx, func() error {
+			attempts++
 			return u.Session.UploadPart(ctx, u.node.URL, u.id, u.key, i, part, u.partLength(i))
 		})
+		if attempts == 1 && imageapi.StatusOf(err) != 0 && imageapi.CodeOf(err) != imageapi.Unreachable {
+			u.isRefused.Store(true)
+		}
 		if imageapi.IsConflict(err) {
 			return u.awaitEnd(ctx)
 		}
@@ -190,12 +202,14 @@ func (u *partsUpload) partLength(i int64) int64 {
 // newPart returns a function for the data of a part. begin is called before the first read, and end after the last one.
 func (u *partsUpload) newPart(i int64, begin, end func()) func() (io.Reader, error) {
 	var last *partReader
+	size := u.partLength(i)
+	whole := sync.OnceFunc(func() { u.offered.Add(size); end() })
 	return func() (io.Reader, error) {
 		if last != nil {
 			last.discard()
 		}
-		size := u.partLength(i)
-		last = &partReader{upload: u, begin: begin, end: end, size: size, data: io.NewSectionReader(u.File, i*imageapi.UploadPartSize, size)}
+		data := io.NewSectionReader(u.File, i*imageapi.UploadPartSize, size)
+		last = &partReader{upload: u, begin: begin, end: whole, size: size, data: data}
 		return last, nil
 	}
 }

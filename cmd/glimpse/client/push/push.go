@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"slices"
 	"time"
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/registry/image"
 	"glimpse/registry/pause"
 
 	"github.com/google/uuid"
@@ -23,15 +25,18 @@ type Config struct {
 	Streams      int             // parallel connections for a File, if the node supports them
 	StallTimeout time.Duration   // maximum time without any data sent
 	Progress     func(bytes int64)
-	Warn         func(text string) // learns why Streams has no effect; may be nil
+	Warn         func(text string) // learns why the push waits, or why Streams has no effect; may be nil
 
 	// The data comes from URL, which the service itself reads, else from File, else from Stream.
 	URL    string
 	File   io.ReaderAt
 	Size   int64 // of File
 	Stream io.Reader
+	// Source is the regular file behind File or Stream, which must not change. It may be nil.
+	Source *Source
 
-	checkedName string // by which the service judges the file at URL; "": no judgement
+	fileHashes  []image.FileHash // that Source had before the upload
+	checkedName string           // by which the service judges the file at URL; "": no judgement
 }
 
 const (
@@ -53,9 +58,13 @@ func (c Config) Run(ctx context.Context) (imageapi.Image, string, error) {
 		if err == nil {
 			return done, hashAlgo, nil
 		}
+		//mutate:false TestPushKeepsImageWithUnknownOutcome
+		if isOutcomeUnknown(err) {
+			return m, "", err
+		}
 		//mutate:replace TestFailedPushDeletesImage c.deleteImage(ctx, m.ID) => error(nil)
 		if deleteErr := c.deleteImage(ctx, m.ID); deleteErr != nil {
-			return m, "", fmt.Errorf("%w; could not delete image %s: %w", err, m.ID, deleteErr)
+			return m, "", explainRemains(err, m.ID, deleteErr)
 		}
 		if c.Store != "" && imageapi.StatusOf(err) >= 500 { // Apache turns an early refusal of Glance into 502
 			if wrong := c.Session.CheckStore(ctx, c.Store); imageapi.CodeOf(wrong) == imageapi.Usage {
@@ -167,8 +176,12 @@ var ErrTokenExpired = imageapi.Errorf(imageapi.NotAllowed, "the token expired du
 func (c Config) uploadOnce(ctx context.Context, id string, n imageapi.Node) (m imageapi.Image, hashAlgo string, err error) {
 	if target, ok := c.findNodeForParts(ctx); ok {
 		u, err := c.uploadParts(ctx, id, target)
-		if !c.acceptsPlainUpload(ctx, id, err) {
-			return c.finishUpload(ctx, id, "active", err, u.sent, u.digest)
+		switch {
+		case c.acceptsPlainUpload(ctx, id, err):
+		case err != nil && !u.mayHaveArrived():
+			return m, "", err
+		default:
+			return c.finishUpload(ctx, id, "active", err, c.Size, u.digest)
 		}
 	}
 	sending, cancel := context.WithCancelCause(ctx)
@@ -212,25 +225,36 @@ func (c Config) uploadOnce(ctx context.Context, id string, n imageapi.Node) (m i
 	return c.finishUpload(ctx, id, expected, uploadErr, b.count, b.hash.Sum(nil))
 }
 
-// finishUpload checks the image after an upload, after which it should have the status expected.
+// finishUpload checks the image after all data was sent. The image should then get the status expected.
 func (c Config) finishUpload(ctx context.Context, id, expected string, uploadErr error, sent int64, digest []byte) (m imageapi.Image, hashAlgo string, err error) {
-	if uploadErr != nil && (imageapi.CodeOf(uploadErr) != imageapi.Unreachable || c.File != nil && sent < c.Size) {
+	if !mayHaveSucceeded(uploadErr) || uploadErr != nil && ctx.Err() != nil {
 		return m, "", uploadErr
 	}
-	err = retryUnreachable(ctx, func() (err error) {
-		m, err = c.Session.ShowImage(ctx, id)
-		return err
-	})
-	if uploadErr != nil && (err != nil || m.Status != expected) { // otherwise the upload succeeded and only the response was lost
-		return m, "", uploadErr
+	known, hashes := "the service has confirmed the upload of image "+id, c.fileHashes
+	if uploadErr != nil {
+		known = fmt.Sprintf("all data of image %s was sent without a confirmation (%v)", id, uploadErr)
 	}
-	if err == nil && len(c.Stores) > 0 {
-		m, err = c.importData(ctx, id, imageapi.Import{Method: "glance-direct", Stores: c.Stores})
+	if digest != nil {
+		hashes = append(slices.Clip(hashes), image.FileHash(fmt.Sprintf("sha512:%x", digest)))
 	}
-	if err != nil {
+	if err := c.Source.confirmUnchanged(ctx, hashes); err != nil {
 		return m, "", err
 	}
+	if m, err = c.awaitImage(ctx, id, known, uploadErr == nil); err != nil {
+		return m, "", adviseOnUpload(err, expected, digest)
+	}
+	if uploadErr != nil && m.Status != expected && m.Status != "deactivated" {
+		return m, "", uploadErr
+	}
+	if len(c.Stores) > 0 {
+		if m, err = c.importData(ctx, id, imageapi.Import{Method: "glance-direct", Stores: c.Stores}); err != nil {
+			return m, "", adviseOnUpload(err, "active", digest)
+		}
+	}
 	hashAlgo, err = c.verifyHash(m, sent, digest)
+	if err != nil && imageapi.CodeOf(err) != imageapi.WrongData { // the file can't be read again
+		err = unknownOutcomeError{id, known, err}
+	}
 	return m, hashAlgo, err
 }
 

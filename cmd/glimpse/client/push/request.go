@@ -1,9 +1,9 @@
 package push
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha512"
-	"errors"
 	"hash"
 	"io"
 	"maps"
@@ -87,11 +87,12 @@ func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err
 	if err != nil {
 		return result, err
 	}
+	r.fileHashes = hashes
 	if r.IfChanged {
 		m, err := r.findExisting(ctx, result.Unpacked, hashes...)
 		wasUnpacked := verdict.IsBootFile && m.Size != nil && *m.Size != f.Size() // by version 0.4.0
 		if err != nil || m.ID != "" && !wasUnpacked {
-			return Result{Image: m, Existed: true}, err
+			return Result{Image: m, Existed: true}, cmp.Or(err, r.Source.confirmUnchanged(ctx, hashes))
 		}
 	}
 	if r.IfChanged || result.Unpacked {
@@ -107,6 +108,8 @@ func (r *Request) pushFile(ctx context.Context, f localFile) (result Result, err
 		err = refusal
 	case result.Unpacked:
 		verdict.Format, err = r.unpack(ctx, &f)
+		err = cmp.Or(r.Source.confirmUnchanged(ctx, hashes), err)
+		r.Source = nil // the upload reads a temporary file
 	default:
 		_, err = r.askServiceToCheck(ctx)
 	}
@@ -170,20 +173,31 @@ func (r *Request) confirmCheck(ctx context.Context, id string, isRight bool) err
 	if r.Attributes[image.ExpectedHashProperty] == nil {
 		return nil
 	}
-	var m imageapi.Record
-	err := retryUnreachable(ctx, func() (err error) { m, err = r.Session.ShowRecord(ctx, id); return err })
-	switch {
-	case err != nil:
-	case m.Text(image.VerifiedHashProperty) == string(r.Expected):
-	//mutate:true TestImportThatWasNotCheckedIsDeleted
-	case isRight || hasHash(m, r.Expected):
-		err = r.Session.RemoveExpectedHash(ctx, id)
-	default:
+	isUnchecked := false
+	known := "image " + id + " is active, and only the check of " + image.ExpectedHashProperty + " is left"
+	err := r.await(ctx, id, known, func(ctx context.Context) error {
+		m, err := r.Session.ShowRecord(ctx, id)
+		switch {
+		case err != nil, m.Text(image.VerifiedHashProperty) == string(r.Expected):
+		//mutate:true TestImportThatWasNotCheckedIsDeleted
+		case isRight || hasHash(m, r.Expected):
+			if m[image.ExpectedHashProperty] != nil { // an earlier answer may have been lost
+				err = r.Session.RemoveExpectedHash(ctx, id)
+			}
+		default:
+			isUnchecked = true
+		}
+		return err
+	})
+	if isUnchecked {
 		err = imageapi.Errorf(imageapi.WrongData, "a Glance or an older node has imported the file without comparing its hash; "+
 			"run the command again, or download the file and push it")
 	}
-	if err != nil {
-		err = errors.Join(err, r.deleteImage(ctx, id))
+	if err == nil || isOutcomeUnknown(err) {
+		return err
+	}
+	if deleteErr := r.deleteImage(ctx, id); deleteErr != nil {
+		return explainRemains(err, id, deleteErr)
 	}
 	return err
 }

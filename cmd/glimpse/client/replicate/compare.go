@@ -32,6 +32,7 @@ type Config struct {
 	Parallel     int               // images at the same time
 	StallTimeout time.Duration     // maximum time without data
 	Progress     func(bytes int64) // called with the number of new bytes, also concurrently; negative if data must be sent again
+	Warn         func(text string) // learns why a copy waits, also concurrently; may be nil
 }
 
 // Replicator compares and copies images. Its methods are safe for concurrent use.

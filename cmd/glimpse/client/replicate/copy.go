@@ -197,7 +197,7 @@ var errUploadEnded = errors.New("the upload has ended")
 // copyData sends the data of an image to the target. The download continues after failures of the source. If the hash is
 // wrong, the upload breaks off before its end, so that the target discards the data.
 func (r *Replicator) copyData(ctx context.Context, source imageapi.Record, id string) error {
-	up := push.Config{Session: r.To, Store: r.Store, StallTimeout: r.StallTimeout, Progress: r.Progress}
+	up := push.Config{Session: r.To, Store: r.Store, StallTimeout: r.StallTimeout, Progress: r.Progress, Warn: r.Warn}
 	up.Attributes = map[string]any{"disk_format": source["disk_format"]} // shows whether the target has converted the data
 	var err error
 	if up.Nodes, err = r.To.ListNodes(ctx, ""); err != nil {

@@ -16,7 +16,7 @@ func TestStateInTargetDecidesAfterUpload(t *testing.T) {
 		states []string // in the records that the target then sends
 		want   imageapi.Code
 	}{
-		"another command copies the same image": {http.StatusConflict, []string{"active"}, 0},
+		"another command copies the same image": {http.StatusConflict, []string{"active", "active"}, 0},
 		"a node knows only an older record":     {http.StatusNoContent, []string{"active", "queued"}, imageapi.Unreachable},
 	} {
 		t.Run(name, func(t *testing.T) {
