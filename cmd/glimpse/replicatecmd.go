@@ -25,6 +25,8 @@ type replicateCmd struct {
 type replicateFlags struct {
 	From         string   `required:"" placeholder:"CLOUD" suggest:"clouds" help:"Source: a cloud in clouds.yaml, or the URL of an Image API."`
 	To           string   `required:"" placeholder:"CLOUD" suggest:"clouds" help:"Target: a cloud in clouds.yaml, or the URL of an Image API."`
+	FromRegion   string   `placeholder:"NAME" help:"Region of the source in Keystone's catalog (default: that of its entry in clouds.yaml)."`
+	ToRegion     string   `placeholder:"NAME" help:"Region of the target in Keystone's catalog (default: that of its entry in clouds.yaml)."`
 	Images       []string `arg:"" optional:"" name:"image" help:"Ids or names of images. Names can contain * and ? (default: all images)."`
 	Tag          []string `sep:"none" help:"Select images with this tag. Repeat the flag for several tags."`
 	Visibility   string   `enum:"public,private,shared,community,all" default:"all" help:"Select images with this visibility: public, private, shared, community or all."`
@@ -35,9 +37,12 @@ type replicateFlags struct {
 }
 
 // openCloud logs in to a cloud. An error names only the flag, because a URL can contain a password.
-func openCloud(ctx context.Context, flag, cloud string) (*imageapi.Session, error) {
-	l := imageapi.Login{Cloud: cloud}
+func openCloud(ctx context.Context, flag, cloud, region string) (*imageapi.Session, error) {
+	l := imageapi.Login{Cloud: cloud, Region: region}
 	if strings.Contains(cloud, "://") {
+		if region != "" {
+			return nil, imageapi.Errorf(imageapi.Usage, "%s-region needs a cloud in %[1]s, not a URL", flag)
+		}
 		l = imageapi.Login{Endpoint: cloud}
 	}
 	if cloud == "" {
@@ -54,11 +59,11 @@ func openCloud(ctx context.Context, flag, cloud string) (*imageapi.Session, erro
 // withComparison logs in to both clouds, compares the images and calls fn.
 func (f replicateFlags) withComparison(parent context.Context, c replicate.Config, fn func(context.Context, *replicate.Replicator, []replicate.Comparison) error) error {
 	return runInterruptible(parent, func(ctx context.Context) (err error) {
-		if c.From, err = openCloud(ctx, "--from", f.From); err != nil {
+		if c.From, err = openCloud(ctx, "--from", f.From, f.FromRegion); err != nil {
 			return err
 		}
 		defer c.From.Close()
-		if c.To, err = openCloud(ctx, "--to", f.To); err != nil {
+		if c.To, err = openCloud(ctx, "--to", f.To, f.ToRegion); err != nil {
 			return err
 		}
 		defer c.To.Close()
@@ -68,7 +73,8 @@ func (f replicateFlags) withComparison(parent context.Context, c replicate.Confi
 			}
 		}
 		if c.From.Endpoint == c.To.Endpoint {
-			return imageapi.Errorf(imageapi.Usage, "--from and --to name the same Image API")
+			return imageapi.Errorf(imageapi.Usage, "--from and --to name the same Image API; "+
+				"for two regions of one cloud, set --from-region and --to-region")
 		}
 		//mutate:replace TestReplicateCopiesOnlyWhatItsFlagsName Tags: f.Tag, =>
 		//mutate:replace TestReplicateCopiesOnlyWhatItsFlagsName Visibility: f.Visibility => Visibility: "all"
@@ -174,6 +180,7 @@ func (c replicateCopy) Run(ctx context.Context, out io.Writer) error {
 	p := copyPrinter{quietFlag: c.quietFlag, out: out}
 	//mutate:replace TestReplicateCopiesOnlyWhatItsFlagsName c.NewIDs, => true,
 	config := replicate.Config{NewIDs: c.NewIDs, Store: c.Store, Parallel: c.Parallel, StallTimeout: c.Stall, Progress: p.addBytes}
+	config.Warn = p.printNote
 	return c.withComparison(ctx, config, func(ctx context.Context, r *replicate.Replicator, list []replicate.Comparison) error {
 		//mutate:false TestReplicateCopiesOnlyWhatItsFlagsName
 		if c.DryRun {
@@ -211,6 +218,13 @@ func (p *copyPrinter) addBytes(n int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_ = p.bar.Add64(n)
+}
+
+func (p *copyPrinter) printNote(text string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_ = p.bar.Clear()
+	p.printStatus("%s", text)
 }
 
 func (p *copyPrinter) run(ctx context.Context, r *replicate.Replicator, list []replicate.Comparison) error {

@@ -72,6 +72,10 @@ var table = []group{
 		{line: `glimpse replicate copy --from tested --to other --dry-run --json --quiet | has $RAW $QCOW2`},
 		{line: `glimpse replicate copy --from tested --to other --tag first --visibility shared --owner $PROJECT`},
 		{line: `glimpse replicate compare --from tested --to other --tag first --visibility shared --owner $PROJECT`},
+		{line: `glimpse replicate compare --from tested --from-region $REGION --to other --tag first
+			glimpse replicate copy --from tested --from-region $REGION --to other --tag first
+			fails 2 glimpse replicate compare --from other --to tested --to-region none | has 'no region'
+			fails 2 glimpse replicate copy --from other --to tested --to-region none | has 'no region'`},
 		{line: `echo $RAW | OS_CLOUD=other holds disk.raw a:b`},
 		{line: `glimpse replicate copy --from tested --to other --parallel 1 --stall 5m | has $QCOW2`},
 		{line: `glimpse push disk.raw --name back --os-cloud other
