@@ -48,6 +48,9 @@ func getHealth(r *request) error {
 	if r.server.cfg.NodeID != "" {
 		r.http.Response.Header.Set(nodeHeader, r.server.cfg.NodeID)
 	}
+	if d := r.server.cfg.Direct; d != nil && d.IsAside(r.server.cfg.NodeID) {
+		r.http.Response.Header.Set("X-Glimpse-Aside", "true") // for clients that choose a node themselves
+	}
 	code, reason := fasthttp.StatusOK, "OK"
 	if out := r.server.cfg.OutOfService(); out != "" {
 		code, reason = fasthttp.StatusServiceUnavailable, out

@@ -48,9 +48,12 @@ func listNodes(r *request) error {
 	})
 	all := append([]Node{self}, others[:min(len(others), maxNodes)]...)
 	secure := r.findTLSAddresses(all, zone)
-	list := make([]map[string]any, len(all))
+	var list []map[string]any
 	for i, n := range all {
-		list[i] = renderNode(n, secure[n.ID])
+		// Clients pass the load balancer, so they must not get a node that has left it.
+		if i == 0 || cfg.Direct == nil || !cfg.Direct.IsAside(n.ID) {
+			list = append(list, renderNode(n, secure[n.ID]))
+		}
 	}
 	return r.respondJSON(fasthttp.StatusOK, map[string]any{"self": list[0], "nodes": list[1:], "caller": caller})
 }

@@ -18,6 +18,8 @@ const (
 	// earlier answer from the caller's zone, it waits longer: the caller would otherwise send all data through the load
 	// balancer.
 	addressWait, firstAddressWait = 50 * time.Millisecond, time.Second
+	// An answer that is older than trustedAge counts like none: its node may have stepped aside since.
+	trustedAge = 10 * time.Second
 	// maxLookups limits the questions that wait for their start.
 	maxLookups = 1024
 )
@@ -26,6 +28,8 @@ const (
 type tlsAddress struct {
 	node     string
 	address  string
+	isAside  bool
+	isSilent bool          // the last question got no answer
 	answered time.Time     // zero before the first question has ended
 	asking   chan struct{} // is closed at the end of the running question; nil without one
 }
@@ -75,6 +79,16 @@ func (s *Service) TLSAddresses(ctx context.Context, nodes []Node, zone string) m
 	return found
 }
 
+// IsAside reports whether a node has stepped aside. For another node, the last answer to TLSAddresses counts.
+func (s *Service) IsAside(id string) bool {
+	if id == s.cfg.Self {
+		return s.cfg.IsAside != nil && s.cfg.IsAside()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.addresses[id] != nil && s.addresses[id].isAside
+}
+
 // refreshAddress starts a question unless the last answer is recent. done is nil if no question runs.
 func (s *Service) refreshAddress(id string) (done <-chan struct{}, isFirst bool) {
 	s.mu.Lock()
@@ -90,7 +104,7 @@ func (s *Service) refreshAddress(id string) (done <-chan struct{}, isFirst bool)
 		default:
 		}
 	}
-	return a.asking, a.answered.IsZero()
+	return a.asking, !a.isSilent && time.Since(a.answered) > trustedAge
 }
 
 // LookUpAddresses asks the nodes for TLSAddresses until ctx ends. An answer that is too late for one list serves the
@@ -120,5 +134,6 @@ func (s *Service) lookUp(ctx context.Context, a *tlsAddress) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	close(a.asking)
+	a.isAside, a.isSilent = offer.Aside, err != nil
 	a.address, a.answered, a.asking = offer.HTTPS, time.Now(), nil
 }

@@ -63,3 +63,17 @@ func TestSilentNodeHardlyDelaysList(t *testing.T) {
 		})
 	}
 }
+
+// The first list after a quiet time must not lead a client to a far node that has stepped aside meanwhile.
+func TestListWaitsForNodeWithOldAnswer(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		c := newCluster(nil, "a", "a")
+		list := lister(t, c)
+		list()
+		time.Sleep(time.Minute)
+		c.nodes[1].hangs = true
+		if _, took := list(); took != firstAddressWait {
+			t.Errorf("the list has waited for %v", took)
+		}
+	})
+}

@@ -64,6 +64,7 @@ func (q question) isValid() bool {
 type answer struct {
 	Offer
 	Learns  bool     `json:"learns,omitempty"` // false: the node runs 0.4.0
+	Aside   bool     `json:"aside,omitempty"`  // the node has stepped aside
 	Plain   standing `json:"plain"`
 	TLS     standing `json:"tls"`
 	Samples samples  `json:"samples,omitzero"`
@@ -127,6 +128,7 @@ func (s *Service) answer(q question) answer {
 		return answer{}
 	}
 	a := answer{Offer: s.cfg.Offer(), Learns: true, First: s.cfg.Sends != nil && !s.cfg.Sends(q.Image)}
+	a.Aside = s.IsAside(s.cfg.Self)
 	if s.cfg.Link != nil {
 		a.Measures = q.Waits && !q.Link && q.Data.Size >= minMeasuredSize && s.cfg.Link.IsUncertain()
 		a.Slowdown = s.cfg.Link.Slowdown(s.cfg.Self)

@@ -43,6 +43,8 @@ type Config struct {
 	Nodes func() []Node
 	// Offer returns the offer of this node, with its running downloads as the load.
 	Offer func() Offer
+	// IsAside reports whether this node has stepped aside. It may be nil.
+	IsAside func() bool
 	// Sends reports whether a download of the image runs on this node. nil: unknown.
 	Sends func(imageID string) bool
 	Link  Link // nil without a cluster

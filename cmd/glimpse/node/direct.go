@@ -44,7 +44,7 @@ func (n *Node) openDirect() *direct.Service {
 	n.direct.Service = direct.New(direct.Config{
 		Rules: c.API.Rules, Self: n.id, Zone: c.Node.Zone, Auth: directAuth(c), Nodes: n.directTargets, Offer: n.offerDownloads,
 		File: filepath.Join(c.DataDir, datadir.DirectFile), Locate: n.locateData, IsZero: n.isZeroData, Tally: n.direct.tally, Log: n.log,
-		Link:  n.cluster.link(),
+		Link: n.cluster.link(), IsAside: func() bool { return n.aside.reason() != "" },
 		Sends: func(imageID string) bool { return n.proxy.SendsImage(imageID) },
 		Ask: func(ctx context.Context, id string, question []byte) ([]byte, error) {
 			return n.cluster.ask(ctx, id, transport.CallDirect, question)

@@ -165,6 +165,8 @@ func (h *healthCheck) sample(ctx context.Context, base, id string) (time.Duratio
 	//mutate:false TestListNodesSkipsNodesWithWrongID
 	case id != "" && resp.Header.Get("X-Glimpse-Node") != id:
 		err = errOtherServer
+	case id != "" && resp.Header.Get("X-Glimpse-Aside") != "": // the list was too old, or came from an earlier version
+		err = &Error{Code: Unreachable, Msg: "the node at " + base + " has stepped aside", Status: resp.StatusCode}
 	case resp.StatusCode != http.StatusOK:
 		err = &Error{Code: Unreachable, Msg: "the node at " + base + " is out of service", Status: resp.StatusCode}
 	}

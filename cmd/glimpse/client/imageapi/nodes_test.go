@@ -30,6 +30,7 @@ type virtualHost struct {
 	busy   time.Duration // before each answer
 	status int
 	tls    *tls.Config
+	aside  bool
 	drops  bool // a firewall drops the packets
 }
 
@@ -111,6 +112,9 @@ func (c *virtualCloud) dial(ctx context.Context, _, address string) (net.Conn, e
 			c.t.Errorf("%s has got a token before its proof", address)
 		}
 		w.Header().Set("X-Glimpse-Node", h.id)
+		if h.aside {
+			w.Header().Set("X-Glimpse-Aside", "true")
+		}
 		w.WriteHeader(h.status)
 	})
 	go s.Serve(&singleConnListener{conn: server})
@@ -189,6 +193,10 @@ func TestClientGetsNodesOfItsZoneOrTheReason(t *testing.T) {
 		"other server": {
 			plain, inZoneB, "", change("a b", func(h *virtualHost) { h.id = "x" }),
 			plain, "another server",
+		},
+		"stepped aside": {
+			plain, inZoneB, "", change("b", func(h *virtualHost) { h.aside = true }),
+			plain + " http://a1:80 http://a2:80", "b1:80 has stepped aside",
 		},
 		"out of service": {
 			plain, inZoneB, "", change("a b", func(h *virtualHost) { h.status = 503 }),
