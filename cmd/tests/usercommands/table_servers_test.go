@@ -131,9 +131,10 @@ var table = []group{
 		{line: `glimpse image list --status queued --ids | is ''`},
 	}},
 	{"hosts", []row{
-		{needs: disks, line: `glimpse attach $QCOW2 --folder attached --socket s --group root --zone z --quiet` +
+		{needs: disks, line: `glimpse attach $QCOW2 --folder attached --socket s --group root --zone z --quiet --complete` +
 			login + ` &
-			until_ready test -S s; qemu-img compare -f raw -F raw small.raw 'nbd+unix:///?socket=s'`},
+			until_ready test -S s; qemu-img compare -f raw -F raw small.raw 'nbd+unix:///?socket=s'
+			until_ready glimpse disks --data attached`},
 		{needs: disks, line: `OS_CLOUD=host; mkdir base
 			glimpse mount base --data mounted --max-size 1GiB --max-rate 1GiB --user 1234` +
 			` --nova-config none --zone z --quiet` + login + ` 2> >(tee log >&2) &
