@@ -220,10 +220,13 @@ func (d *Disk) storeAll() error {
 
 // storeMissing fetches blocks until all of them are stored.
 func (d *Disk) storeMissing(blocks []uint32) error {
-	for {
+	for isRetry, before := false, 0; ; before = len(blocks) {
 		blocks = slices.DeleteFunc(blocks, func(b uint32) bool { return len(d.file.listMissing(b, b+1)) == 0 })
 		if len(blocks) == 0 {
 			return nil
+		}
+		if len(blocks) == before { // they are in the requests of reads, which can hang
+			_ = pause.For(d.ctx, quietTime)
 		}
 		if !d.isCompleting() {
 			return errStopped
@@ -231,7 +234,8 @@ func (d *Disk) storeMissing(blocks []uint32) error {
 		if err := d.awaitSpace(); err != nil {
 			return err
 		}
-		err := d.completeStep(blocks)
+		err := d.completeStep(blocks, isRetry)
+		isRetry = err != nil
 		d.completionError.set(err)
 		if errors.Is(err, ErrDamaged) {
 			return err
@@ -243,14 +247,16 @@ func (d *Disk) storeMissing(blocks []uint32) error {
 	}
 }
 
-// completeStep fetches blocks, one disk of the host at a time.
-func (d *Disk) completeStep(blocks []uint32) error {
+// completeStep fetches blocks, one disk of the host at a time. A retry does not count, because it can hang again.
+func (d *Disk) completeStep(blocks []uint32, isRetry bool) error {
 	s := d.store
-	select {
-	case s.completion <- struct{}{}:
-		defer func() { <-s.completion }()
-	case <-d.ctx.Done():
-		return context.Cause(d.ctx)
+	if !isRetry {
+		select {
+		case s.completion <- struct{}{}:
+			defer func() { <-s.completion }()
+		case <-d.ctx.Done():
+			return context.Cause(d.ctx)
+		}
 	}
 	if rate := s.config.CompletionRate; rate > 0 {
 		blocks = blocks[:min(int64(len(blocks)), max(1, rate/(BlockSize/stepSeconds)))]

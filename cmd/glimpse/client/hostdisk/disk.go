@@ -145,10 +145,13 @@ func (d *Disk) awaitBlock(ctx context.Context, w *waiter, off int64, n int, stor
 	defer timer.Stop()
 	select {
 	case <-a.done:
-		if a.data == nil {
-			return nil, a.err
+		switch {
+		case a.data != nil:
+			return a.data[begin:], nil
+		case a.newest.link == nil && !errors.Is(a.err, ErrDamaged):
+			return nil, nil // a background request has failed, possibly because of its other blocks
 		}
-		return a.data[begin:], nil
+		return nil, a.err
 	case <-timer.C: // the block may be overdue
 		return nil, nil
 	case <-ctx.Done():
@@ -163,8 +166,8 @@ func (d *Disk) request(first, end uint32, stored int64) *arrival {
 	blocks := append([]uint32{first}, d.file.listMissing(first+1, end)...)
 	needed := len(blocks)
 	ahead, isCopy := d.predictReads(end)
-	isRetry, isFailing := d.hasFailed(first)
-	if !isRetry { // a node reads several blocks together, and those ahead may be the cause of the failure
+	isFailing := d.isFailing()
+	if !isFailing { // a node reads several blocks together, and those ahead may be out of reach
 		blocks = append(blocks, d.file.listAhead(end, ahead)...)
 		if !isCopy {
 			blocks = d.addNeighbours(blocks, first)

@@ -75,12 +75,11 @@ func (d *Disk) noteFailure(block uint32, err error) {
 	}
 }
 
-// hasFailed reports whether a request for the region of a block has failed, and whether one for any region has.
-func (d *Disk) hasFailed(block uint32) (here, anywhere bool) {
+// isFailing reports whether reads wait for a retry.
+func (d *Disk) isFailing() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	g := d.retries.regions[block/regionBlocks]
-	return g != nil && g.failures > 0, len(d.retries.regions) > 0
+	return len(d.retries.regions) > 0
 }
 
 // waiter is the place of one read in retries.

@@ -55,6 +55,7 @@ func TestWaitingReadsShareRetries(t *testing.T) {
 					reads.Go(func() { checkRead(t, d, content, b*block, 4096) })
 				}
 				time.Sleep(time.Minute)
+				d.Complete()
 				before := source.failures.Load()
 				time.Sleep(time.Minute)
 				if n := source.failures.Load() - before; n < 30 || n > 6*60 {
@@ -62,9 +63,6 @@ func TestWaitingReadsShareRetries(t *testing.T) {
 				}
 
 				began := time.Now()
-				for b := range cachedBlocks - 8 { // the read-ahead of the last ones reaches the missing blocks
-					checkRead(t, d, content, b*block, block)
-				}
 				healthy, err := s.OpenImage(t.Context(), healthyID)
 				testkit.Must(t, err)
 				healthy.Complete()
@@ -72,7 +70,13 @@ func TestWaitingReadsShareRetries(t *testing.T) {
 					time.Sleep(10 * time.Millisecond)
 				}
 				if took := time.Since(began); took > time.Second {
-					t.Errorf("the data that the node has takes %v", took)
+					t.Errorf("the transfer of another image takes %v", took)
+				}
+				for b := range cachedBlocks { // some are in a request of the completion, which fails as a whole
+					checkRead(t, d, content, b*block, block)
+				}
+				if took := time.Since(began); took > time.Second+2*failAfter {
+					t.Errorf("the blocks that the node has take %v", took)
 				}
 
 				source.isBack.Store(true)
