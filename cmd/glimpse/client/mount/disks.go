@@ -151,11 +151,7 @@ func (f *fileSystem) createDisk(name string, size int64) (unix.Statx_t, error) {
 func (f *fileSystem) readDisk(cancel <-chan struct{}, in *fuse.ReadIn, sha1 string, buffer []byte) (int, fuse.Status) {
 	defer f.readsInSlots.Add(-1)
 	if f.readsInSlots.Add(1) > maxReadsInSlots {
-		n, code := f.awaitDisk(noWait, in, sha1, buffer)
-		if code == fuse.EINTR {
-			code = mustPark
-		}
-		return n, code
+		return f.readStored(in, sha1, buffer)
 	}
 	ctx, end := newCallerContext(cancel, &in.InHeader)
 	defer end()

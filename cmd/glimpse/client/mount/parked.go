@@ -101,24 +101,53 @@ func (w *worker) answerParked(e *fuse.ReadIn) {
 	w.requests.parked.remove(e)
 }
 
-// awaitData answers a read that has no slot. The read gets its buffer only when its first byte has arrived.
+// awaitData answers a read that has no slot. Thousands of them can wait, so the read has no buffer meanwhile.
 func (w *worker) awaitData(in *fuse.ReadIn) {
 	sha1, _ := w.files.disk(in.NodeId)
 	ctx, end := w.callers.watch(&in.InHeader)
 	defer end()
-	var data []byte
-	n, status := w.files.awaitDisk(ctx, in, sha1, make([]byte, 1))
-	if status.Ok() {
-		data = make([]byte, min(in.Size, maxData))
-		n, status = w.files.awaitDisk(ctx, in, sha1, data)
+	last := *in
+	last.Offset += uint64(max(in.Size, 1) - 1)
+	for _, at := range []*fuse.ReadIn{in, &last} { // a read covers at most two blocks
+		if _, status := w.files.awaitDisk(ctx, at, sha1, make([]byte, 1)); !status.Ok() {
+			w.answerRead(in, func([]byte) (int, fuse.Status) { return 0, status })
+			return
+		}
 	}
-	s := w.requests.take() // only locked memory is safe for an answer; see slot.lock
+	isAnswered := w.answerRead(in, func(buffer []byte) (int, fuse.Status) {
+		return w.files.readStored(in, sha1, buffer)
+	})
+	if !isAnswered { // the host could not store the blocks
+		data := make([]byte, in.Size)
+		n, status := w.files.awaitDisk(ctx, in, sha1, data)
+		w.answerRead(in, func(buffer []byte) (int, fuse.Status) { return copy(buffer, data[:n]), status })
+	}
+}
+
+// answerRead sends what read returns, unless that is mustPark. It uses a slot, because only locked memory is safe for
+// an answer; see slot.lock.
+func (w *worker) answerRead(in *fuse.ReadIn, read func(buffer []byte) (int, fuse.Status)) (isAnswered bool) {
+	s := w.requests.take()
 	defer w.requests.release(s)
 	out := s.answer()
 	reply := (*fuse.OutHeader)(unsafe.Pointer(&out[0]))
+	n, status := read(out[unsafe.Sizeof(*reply):][:in.Size])
+	if status == mustPark {
+		return false
+	}
 	*reply = newErrorReply(&in.InHeader, status)
-	reply.Length += uint32(copy(out[reply.Length:], data[:n]))
+	reply.Length += uint32(n)
 	w.send(&in.InHeader, out)
+	return true
+}
+
+// readStored reads a disk without waiting. It returns mustPark if the data is missing.
+func (f *fileSystem) readStored(in *fuse.ReadIn, sha1 string, buffer []byte) (int, fuse.Status) {
+	n, status := f.awaitDisk(noWait, in, sha1, buffer)
+	if status == fuse.EINTR {
+		status = mustPark
+	}
+	return n, status
 }
 
 // callers gives all parked reads of a thread one callerContext, because each of them reads /proc every second.

@@ -71,9 +71,8 @@ func (w *worker) run(ready func()) error {
 // receive reads and answers requests. It starts another goroutine if no other one waits for requests, and
 // returns if enough of them do.
 func (w *worker) receive() {
-	for w.idle.Load() < maxIdle {
+	for w.becomeIdle() {
 		s := w.requests.take()
-		w.idle.Add(1)
 		err := w.read(s)
 		idle := w.idle.Add(-1)
 		if err != nil {
@@ -88,6 +87,17 @@ func (w *worker) receive() {
 		}
 		w.answer(s)
 	}
+}
+
+// becomeIdle counts a goroutine that will wait for a request, unless enough of them do. Each one keeps a slot, so too
+// many would leave none for the answers of parked reads.
+func (w *worker) becomeIdle() bool {
+	for n := w.idle.Load(); n < maxIdle; n = w.idle.Load() {
+		if w.idle.CompareAndSwap(n, n+1) {
+			return true
+		}
+	}
+	return false
 }
 
 func (w *worker) read(s slot) error {
