@@ -32,9 +32,15 @@ func testMountKeepsGuestsRunning(t *testing.T, m *machine) {
 	m.run(t, "systemctl start glimpse-mount")
 	m.check(t, "systemctl is-active glimpse-mount guest; cat "+folder+"/file", "active\nactive\ntext")
 
-	name := m.run(t, "id=$("+create+"); echo data | "+upload+"$id/file; printf $id | sha1sum | cut -d' ' -f1")
+	uploadImage := func() string {
+		return m.run(t, "id=$("+create+"); echo data | "+upload+"$id/file; printf $id | sha1sum | cut -d' ' -f1")
+	}
+	name := uploadImage()
 	m.check(t, "cat "+folder+"/"+name, "data")
-	m.run(t, testenv.DocBlocks(t, "console")["normalcopies"])
+	blocks := testenv.DocBlocks(t, "console")
+	const awaitStop = "until test $(journalctl -u glimpse-mount | grep -c 'in use') -ge 2; do sleep 0.1; done"
+	m.run(t, blocks["stopoffers"]+"\n"+awaitStop+"\n"+blocks["normalcopies"])
+	m.run(t, "! test -e "+folder+"/"+uploadImage())
 	m.run(t, "systemctl stop guest; timeout 30 systemctl stop glimpse-mount")
 	m.check(t, "stat -f -c %T "+folder+" | grep fuse; cat "+folder+"/file "+folder+"/"+name, "text\ndata")
 }
