@@ -16,10 +16,7 @@ import (
 	"glimpse/registry/pause"
 )
 
-const (
-	configFile = "/etc/glimpse/glimpse.yaml"
-	oldStore   = "/var/lib/glimpse/old" // folder
-)
+const configFile = "/etc/glimpse/glimpse.yaml"
 
 // guest is a running server whose image has not arrived on its hypervisor.
 type guest struct {
@@ -35,10 +32,12 @@ func (u *user) useWhileCloudChanges() {
 	u.run(1, fmt.Sprintf("cd %s; qemu-img convert -O raw %s full.raw; "+
 		"dd if=/dev/urandom of=full.raw bs=1M seek=1 count=63 conv=notrunc status=none", u.c.dir, guestFile))
 	config := u.output("cat " + configFile)
-	const stores = "stores: {"
-	withOldStore := strings.Replace(config, stores, stores+"old: {type: file, path: "+oldStore+", shared: true}, ", 1)
+	old := "old" + time.Now().Format("150405") // a node refuses to create the folder of an earlier run again
+	oldFolder := "/var/lib/glimpse/" + old
+	withOldStore := strings.Replace(config, "stores: {",
+		fmt.Sprintf("stores: {%s: {type: file, path: %s, shared: true}, ", old, oldFolder), 1)
 	u.t.Cleanup(func() { u.configureNode(config) })
-	u.configureNode(withOldStore + "default_store: old\n")
+	u.configureNode(withOldStore + "default_store: " + old + "\n")
 	var g guest
 	u.within(func() {
 		u.upload(n("changes"), "full.raw", "--disk-format raw")
@@ -47,7 +46,9 @@ func (u *user) useWhileCloudChanges() {
 	u.t.Logf("Nova's head start: the guest has begun to read %.1f s after the transfer", u.headStart(g).Seconds())
 
 	u.within(func() {
-		u.run(1, "sh -e /usr/lib/cloud/certificates.sh 2>/dev/null; cp "+caFile+" "+u.c.dir)
+		// The hosts keep the old CA too. Without it, a login could turn to the endpoint without TLS meanwhile.
+		u.run(1, fmt.Sprintf(`old=$(cat %[1]s); sh -e /usr/lib/cloud/certificates.sh 2>/dev/null
+			echo "$old" >>%[1]s; cp %[1]s %[2]s`, caFile, u.c.dir))
 		u.run(2, "cp "+filepath.Join(u.c.dir, filepath.Base(caFile))+" "+caFile)
 		u.restartNode()
 		u.restart("haproxy", "true", "haproxy -db -f /etc/haproxy/haproxy.cfg")
@@ -59,10 +60,10 @@ func (u *user) useWhileCloudChanges() {
 		u.openstack("image delete %s", g.image)
 		u.configureNode(withOldStore + "default_store: main\n")
 		const store = "setpriv --reuid=glimpse --regid=glimpse --init-groups glimpse store "
-		if list := u.output(store + "list --images old"); !strings.Contains(list, g.image) {
+		if list := u.output(store + "list --images " + old); !strings.Contains(list, g.image) {
 			u.t.Errorf("the deleted image is not among those of its store: %s", list)
 		}
-		u.run(1, store+"copy --all --from old --to main --move; rm -r "+oldStore)
+		u.run(1, store+"copy --all --from "+old+" --to main --move; rm -r "+oldFolder)
 		u.configureNode(config)
 		u.awaitReads(g, "after the move of its deleted image")
 	})
