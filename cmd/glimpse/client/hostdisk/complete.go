@@ -220,12 +220,13 @@ func (d *Disk) storeAll() error {
 
 // storeMissing fetches blocks until all of them are stored.
 func (d *Disk) storeMissing(blocks []uint32) error {
-	for isRetry, before := false, 0; ; before = len(blocks) {
+	for before := 0; ; before = len(blocks) {
 		blocks = slices.DeleteFunc(blocks, func(b uint32) bool { return len(d.file.listMissing(b, b+1)) == 0 })
 		if len(blocks) == 0 {
 			return nil
 		}
-		if len(blocks) == before { // they are in the requests of reads, which can hang
+		isRetry := len(blocks) == before
+		if isRetry { // the blocks can be in the requests of reads, which can hang
 			_ = pause.For(d.ctx, quietTime)
 		}
 		if !d.isCompleting() {
@@ -235,7 +236,6 @@ func (d *Disk) storeMissing(blocks []uint32) error {
 			return err
 		}
 		err := d.completeStep(blocks, isRetry)
-		isRetry = err != nil
 		d.completionError.set(err)
 		if errors.Is(err, ErrDamaged) {
 			return err

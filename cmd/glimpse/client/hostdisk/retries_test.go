@@ -44,7 +44,8 @@ func (s *awaySource) ReadBlocks(
 
 func TestWaitingReadsShareRetries(t *testing.T) {
 	content := newContent(512)
-	for name, failAfter := range map[string]time.Duration{"refusal": 30 * time.Millisecond, "silence": 20 * time.Second} {
+	faults := map[string]time.Duration{"refusal": 30 * time.Millisecond, "silence": 20 * time.Second}
+	for name, failAfter := range faults {
 		t.Run(name, func(t *testing.T) {
 			testkit.Simulate(t, func(t *testing.T) {
 				source := &awaySource{Source: newSource(content), failAfter: failAfter}
