@@ -55,11 +55,13 @@ func startHypervisor(t *testing.T, binary string, args ...string) *hypervisor {
 			t.Log(h.log())
 		}
 	})
-	testkit.WaitUntil(t, "the mount", func() bool {
-		var fs unix.Statfs_t
-		return unix.Statfs(h.base, &fs) == nil && fs.Type == unix.FUSE_SUPER_MAGIC
-	})
+	testkit.WaitUntil(t, "the mount", h.isMounted)
 	return h
+}
+
+func (h *hypervisor) isMounted() bool {
+	var fs unix.Statfs_t
+	return unix.Statfs(h.base, &fs) == nil && fs.Type == unix.FUSE_SUPER_MAGIC
 }
 
 // install replaces the program, as a package does.
