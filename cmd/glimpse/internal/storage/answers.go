@@ -47,15 +47,25 @@ const (
 	maxErrorText = 200
 )
 
+// alertTime is the time after a question in which a node looks for the next one more often. A move asks several times,
+// and so does a script that copies single images. Tests replace it.
+var alertTime = 2 * registry.AttendInterval
+
 // answerCommands runs on a node until it stops.
 func (a *Admin) answerCommands(ctx context.Context) {
 	var running errgroup.Group
 	running.SetLimit(parallelWork)
 	defer func() { _ = running.Wait() }() // the functions return no error
+	var lastQuestion time.Time
 	for {
+		var soon <-chan time.Time
+		if time.Since(lastQuestion) < alertTime {
+			soon = time.After(pollInterval)
+		}
 		select {
 		case <-ctx.Done():
 			return
+		case <-soon:
 		case <-a.DB.Asked():
 		}
 		taken, err := a.DB.TakeQuestions(ctx, a.owner.NodeID)
@@ -63,6 +73,7 @@ func (a *Admin) answerCommands(ctx context.Context) {
 			continue
 		}
 		for id, text := range taken {
+			lastQuestion = time.Now()
 			running.Go(func() error {
 				if err := a.answerCommand(ctx, id, text); err != nil && ctx.Err() == nil {
 					a.owner.Log.WarnContext(ctx, "could not answer the question of a command", "error", err)

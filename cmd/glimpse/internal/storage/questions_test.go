@@ -86,3 +86,26 @@ func TestSilenceOfAllNodesStopsOnlyAMove(t *testing.T) {
 	r.answers = map[string]answer{"upgraded": {}}
 	testkit.Must(t, a.checkReplies(t.Context(), "new", r, true))
 }
+
+func TestNodeAnswersFurtherQuestionsWithoutAttend(t *testing.T) {
+	usual := alertTime
+	t.Cleanup(func() { alertTime = usual })
+	alertTime = time.Hour
+	a, _ := openForMove(t, t.TempDir(), t.TempDir())
+	ctx := t.Context()
+	testkit.Must(t, a.DB.Join(ctx, a.owner.NodeID))
+	var answering sync.WaitGroup
+	answering.Go(func() { a.answerCommands(ctx) })
+	t.Cleanup(answering.Wait)
+	for i := range 3 {
+		id, err := a.DB.Ask(ctx, `{"Store":"new"}`)
+		testkit.Must(t, err)
+		if i == 0 {
+			_ = a.DB.Attend(ctx) // the result is about deletions
+		}
+		testkit.WaitUntil(t, "the node answers", func() bool {
+			answers, _ := a.DB.Answers(ctx, id)
+			return answers[a.owner.NodeID] != ""
+		})
+	}
+}
