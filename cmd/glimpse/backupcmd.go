@@ -30,6 +30,9 @@ type dbBackup struct {
 func (c dbBackup) Run(parent context.Context, out io.Writer) error {
 	ctx, stop := signal.NotifyContext(parent, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
+	if err := c.loadOnce(); err != nil {
+		return err
+	}
 	//mutate:false TestDashIsStandardInputOrOutput
 	if c.File == "-" || c.File == "/dev/stdout" {
 		return c.stream(ctx, out)
@@ -39,7 +42,7 @@ func (c dbBackup) Run(parent context.Context, out io.Writer) error {
 	}
 	//mutate:replace TestFilesOfCommandsBelongToNode exportFromDB => withDB
 	return c.exportFromDB(ctx, func(db *sqlstore.DB) error {
-		if c.lacksRecords(ctx, db) {
+		if storage.LacksRecords(ctx, *c.loaded, db) {
 			//mutate:false TestLostRecordsAreNamedAndKeepTheirBackup
 			if _, err := os.Lstat(c.File); err == nil {
 				return fmt.Errorf("%s stays as it is, because it may be the last backup with the images: %w",
@@ -75,7 +78,7 @@ func (c dbBackup) stream(ctx context.Context, out io.Writer) error {
 		return imageapi.Errorf(imageapi.Usage, "standard output is a terminal: name a file, or add a pipe")
 	}
 	return c.withDB(ctx, func(db *sqlstore.DB) error {
-		if c.lacksRecords(ctx, db) {
+		if storage.LacksRecords(ctx, *c.loaded, db) {
 			fmt.Fprintln(os.Stderr, "warning:", storage.ErrRecordsGone)
 		}
 		rows, err := db.Backup(ctx, out)
@@ -84,11 +87,6 @@ func (c dbBackup) stream(ctx context.Context, out io.Writer) error {
 		}
 		return err
 	})
-}
-
-func (c dbBackup) lacksRecords(ctx context.Context, db *sqlstore.DB) bool {
-	cfg, err := c.load()
-	return err == nil && storage.LacksRecords(ctx, cfg, db)
 }
 
 // checkTarget returns an error if the backup would replace the database, the configuration or a device.
@@ -103,12 +101,8 @@ func (c dbBackup) checkTarget() error {
 	if !target.Mode().IsRegular() {
 		return fmt.Errorf("%s is not a file: a backup needs the name of a file", c.File)
 	}
-	cfg, err := c.load()
-	if err != nil {
-		return err
-	}
 	inUse := []string{c.Config, defaultConfig}
-	if path, ok := sqlstore.SQLitePath(cfg.Registry.URL.Reveal()); ok {
+	if path, ok := sqlstore.SQLitePath(c.loaded.Registry.URL.Reveal()); ok {
 		inUse = append(inUse, path, path+"-wal", path+"-shm", path+"-journal", path+".lock")
 	}
 	for _, name := range inUse {

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -54,5 +56,22 @@ func TestBackupDoesNotReplaceTheDatabase(t *testing.T) {
 	}
 	if code, _, errs := manage("version"); code != 0 {
 		t.Error(errs)
+	}
+}
+
+func TestBackupReadsItsConfigurationOnce(t *testing.T) {
+	dir, backup := t.TempDir(), filepath.Join(t.TempDir(), "backup")
+	if code, _, errs := runCommand("db", "sync", "--set", "data_dir="+dir); code != 0 {
+		t.Fatal(errs)
+	}
+	for _, target := range []string{backup, backup, "-"} {
+		r, w, err := os.Pipe()
+		testkit.Must(t, err)
+		defer r.Close()
+		_, err = fmt.Fprintln(w, "data_dir:", dir)
+		testkit.Must(t, errors.Join(err, w.Close()))
+		if code, _, errs := runCommand("db", "backup", target, "--config", fmt.Sprint("/dev/fd/", r.Fd())); code != 0 {
+			t.Errorf("%s: %d %s", target, code, errs)
+		}
 	}
 }

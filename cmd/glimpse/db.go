@@ -258,11 +258,23 @@ const importsVersion = 4
 
 // load reads the configuration that the flags select.
 func (f configFlags) load() (config.Config, error) {
+	if f.loaded != nil {
+		return *f.loaded, nil
+	}
 	file := f.Config
 	if _, err := os.Stat(defaultConfig); file == "" && err == nil {
 		file = defaultConfig
 	}
 	return config.Load(file, environ(), f.Set)
+}
+
+// loadOnce keeps the configuration for later calls of load, because a pipe can't be read again.
+func (f *configFlags) loadOnce() error {
+	c, err := f.load()
+	if err == nil {
+		f.loaded = &c
+	}
+	return err
 }
 
 type dbPurge struct {

@@ -17,6 +17,7 @@ import (
 	_ "time/tzdata" // TZ also works in containers without time zone files
 
 	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/usertext"
 
@@ -64,6 +65,8 @@ type cli struct {
 type configFlags struct {
 	Config string   `help:"Configuration file, or - for standard input. The default of an installed glimpse is /etc/glimpse/glimpse.yaml." type:"existingfile" env:"GLIMPSE_CONFIG" placeholder:"FILE"`
 	Set    []string `help:"Override a configuration key, for example --set listen.api=127.0.0.1:9393." sep:"none" placeholder:"KEY=VALUE"`
+
+	loaded *config.Config // see loadOnce
 }
 
 // nodeCLI is the part of cli that starts a node. The parser for all commands would need a fifteenth of the CPU time of the start.
