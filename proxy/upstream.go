@@ -204,6 +204,7 @@ func forwardRequest(r *request) error { return r.forwardDownload(nil) }
 func (r *request) forwardDownload(file *upstream.File) error {
 	target, _ := r.http.UserValue(targetKey).(string)
 	q := upstream.Request{Method: string(r.http.Method()), Target: target, Header: r.forwardedHeaders(), File: file}
+	q.NeedsLength = !r.http.Request.Header.IsHTTP11()
 	cause := meter.Store
 	if r.isRecordRead {
 		cause = meter.Database

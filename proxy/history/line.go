@@ -30,6 +30,7 @@ const (
 	fieldError
 	fieldRefetched // absent if it is 0 and the last field
 	fieldEdit      // only for changes
+	fieldForwarded // only for some fetches
 	fields
 )
 
@@ -76,11 +77,14 @@ func appendLine(b []byte, t Transfer) []byte {
 	for _, s := range []string{t.Image, t.Project, t.User, t.Client, t.RequestID, t.Target} {
 		text(s)
 	}
-	if b = append(b, t.Error...); t.Refetched > 0 || t.Edit != "" {
+	if b = append(b, t.Error...); t.Refetched > 0 || t.Edit != "" || t.Forwarded != "" {
 		b = strconv.AppendInt(append(b, '\t'), t.Refetched, 10)
 	}
-	if t.Edit != "" {
+	if t.Edit != "" || t.Forwarded != "" {
 		b = append(append(b, '\t'), t.Edit...)
+	}
+	if t.Forwarded != "" {
+		b = append(append(b, '\t'), t.Forwarded...)
 	}
 	return append(b, '\n')
 }
@@ -120,7 +124,7 @@ func (l *line) transfer() Transfer {
 		Status: int(number(l[fieldStatus])), Parts: int(number(l[fieldParts])), Bytes: number(l[fieldBytes]),
 		Image: string(l[fieldImage]), Project: string(l[fieldProject]), User: string(l[fieldUser]), Client: string(l[fieldClient]),
 		RequestID: string(l[fieldRequestID]), Target: string(l[fieldTarget]), Error: string(l[fieldError]),
-		Refetched: number(l[fieldRefetched]), Edit: string(l[fieldEdit]),
+		Refetched: number(l[fieldRefetched]), Edit: string(l[fieldEdit]), Forwarded: string(l[fieldForwarded]),
 	}
 	readList(l[fieldFrom], t.From[:], 1)
 	readList(l[fieldWaited], t.Waited[:], time.Millisecond)

@@ -28,6 +28,16 @@ const (
 	Failed    = "failed"    // a fault of the service
 )
 
+// Upstream is the Target of a fetch from the Image service behind the node. Each request for data is such a fetch.
+const Upstream = "upstream"
+
+// Reasons for which a node forwards a download to that service.
+const (
+	NoSpace      = "no_space"      // for a copy of the file
+	CacheFailed  = "cache_failed"  // for another reason, the cache had no first byte
+	NotCacheable = "not_cacheable" // the image is not active, or only the service can judge the request
+)
+
 // Waits are the times by meter.Cause. Waits for different causes can overlap.
 type Waits [meter.Causes]time.Duration
 
@@ -65,6 +75,8 @@ type Transfer struct {
 	Target string `json:",omitzero"`
 	Error  string `json:",omitzero"`
 	Edit   string `json:",omitzero"` // of a change: an Edit as JSON
+	// Forwarded is the reason for which the data of a fetch has passed to a client without the cache, or "".
+	Forwarded string `json:",omitzero"`
 }
 
 // End returns the time of the last byte.

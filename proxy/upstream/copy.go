@@ -14,11 +14,8 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs/gate"
 	"glimpse/registry"
 	"glimpse/registry/pause"
-
-	"golang.org/x/sys/unix"
 )
 
 const (
@@ -34,7 +31,7 @@ const (
 	// readTimeout limits the wait for the next data.
 	readTimeout = time.Minute
 	pieceSize   = 256 << 10
-	minFree     = 256 << 20 // bytes
+	minFree     = 256 << 20 // bytes; Config.MinFree can demand more
 	// maxReleases limits how often the cache releases space for a copy, because it may fill the space again.
 	maxReleases = 2
 	// maxDigestBytes limits the digests that a node remembers. They belong to images of 4 TiB.
@@ -241,10 +238,11 @@ func (s *Service) leaveCopy(c *fileCopy) {
 
 // checkIdleCopy removes a copy without users if it has failed or is too old, or if the file system has little space.
 func (s *Service) checkIdleCopy(c *fileCopy, free, total int64) {
+	isFull := float64(free) <= keptFree*float64(total) || free < s.configuredFree(total)
 	c.mu.Lock()
 	idle := c.users == 0 && !c.removed
 	isOld := time.Since(c.idleSince) > maxIdle && (!c.wanted || time.Since(c.idleSince) > registry.HoldLife)
-	remove := idle && !c.isHeld(time.Now()) && (c.err != nil || isOld || float64(free) <= keptFree*float64(total))
+	remove := idle && !c.isHeld(time.Now()) && (c.err != nil || isOld || isFull)
 	if idle && !remove {
 		c.idle.Reset(idleInterval)
 	}
@@ -392,38 +390,6 @@ func (s *Service) removeIdleCopies(since time.Duration) {
 			s.emptyFile(file) // the task of the copy closes the file later
 		}
 	}
-}
-
-// reserveSpace reserves space for a copy. It returns unix.ENOSPC if less than minFree would stay free, also
-// after idle copies and the cache have released space. Slow clients read their copy only every few seconds, and can't continue
-// without it. So copies that were read a short time ago are removed last.
-func (s *Service) reserveSpace(ctx context.Context, file *os.File, size int64) error {
-	for try := 0; ; try++ {
-		free, total := s.freeSpace()
-		missing := size + minFree - free
-		if missing <= 0 || total == 0 {
-			break
-		}
-		switch {
-		case size > total: // for example because a web server has claimed this size
-			return unix.ENOSPC
-		case try == 0:
-			s.removeIdleCopies(idleInterval)
-		case try <= maxReleases:
-			if s.cfg.ReleaseSpace != nil {
-				s.cfg.ReleaseSpace(ctx, missing)
-			}
-		case try == maxReleases+1:
-			s.removeIdleCopies(0)
-		default:
-			return unix.ENOSPC
-		}
-	}
-	err := s.folder.DoLong(ctx, func() error { return allocate(file, size) }, nil)
-	if errors.Is(err, unix.ENOSPC) || errors.Is(err, gate.ErrSilent) {
-		return err
-	}
-	return nil // some file systems can't reserve space
 }
 
 // receive sends one request for the rest of the file.

@@ -23,6 +23,10 @@ type Request struct {
 	Body   io.ReadCloser
 	Size   int64 // of the body; -1: unknown
 	File   *File // the image that the response should have; nil: another response
+	// NeedsLength says that the client can't receive a large response of unknown length, as with HTTP/1.0.
+	NeedsLength bool
+
+	reason string // see history.Transfer.Forwarded; "" for the node's own requests
 }
 
 // hopHeaders belong to one connection and are not forwarded.
@@ -59,6 +63,8 @@ func (s *Service) Forward(ctx context.Context, q Request) (*http.Response, error
 	if q.File != nil {
 		q.Header.Del("Accept-Encoding") // the hash is that of the file without compression
 	}
+	q.reason = s.reasonToForward(q.File)
+	size := s.neededSize(ctx, q)
 	s.addVia(q.Header)
 	resp, err := s.sendUntilOutage(ctx, q)
 	if err != nil {
@@ -72,6 +78,7 @@ func (s *Service) Forward(ctx context.Context, q Request) (*http.Response, error
 	if !isRead(q) && resp.StatusCode < http.StatusMultipleChoices {
 		s.noteChange(q.Target)
 	}
+	restoreLength(resp, size)
 	if q.File != nil {
 		if err := q.File.hashBody(resp); err != nil {
 			return nil, err
@@ -153,7 +160,7 @@ func (s *Service) send(ctx context.Context, q Request) (*http.Response, error) {
 	if r.Header.Get("User-Agent") == "" {
 		r.Header["User-Agent"] = nil // net/http would add its own
 	}
-	return t.RoundTrip(r)
+	return s.roundTrip(t, r, q)
 }
 
 // isOutage reports whether a status comes from a load balancer without a working service.

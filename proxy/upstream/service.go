@@ -21,6 +21,7 @@ import (
 	"glimpse/backends/httpread"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/vfs/gate"
+	"glimpse/proxy/history"
 	"glimpse/registry/dial"
 	"glimpse/registry/pause"
 
@@ -55,6 +56,10 @@ type Config struct {
 	Peers        Peers           // nil: the node has no cluster
 	OnRead       func(bytes int) // called for image data from the upstream service
 	Log          *slog.Logger
+
+	OnForward func(bytes int) // called for the part of that data that passes to a client without the cache; may be nil
+	History   *history.Log    // gets a fetch for each request for image data; may be nil
+	MinFree   func() float64  // the share of the file system that copies leave free; may be nil
 }
 
 // Service is the connection to the upstream service. It implements chunk.Source for the data of its
@@ -82,6 +87,8 @@ type Service struct {
 	copies      copyTable
 	responses   responseTable
 	uploads     uploadTable
+
+	reserving chan struct{} // full while a copy reserves its space, so that two copies don't count the same free bytes
 
 	lastData     atomic.Int64 // Unix nanoseconds at which image data has last arrived
 	wrongAddress sync.Once    // a wrong address is reported
@@ -134,6 +141,7 @@ func New(c Config) (*Service, error) {
 		links:     regexp.MustCompile(`(?i)https?://` + regexp.QuoteMeta(u.Host) + `(?:` + regexp.QuoteMeta(u.Path) + `)?(/|"|$)`),
 		reads:     dial.NewTransport(c.Transport),
 		folder:    newFolderGate(c),
+		reserving: make(chan struct{}, 1),
 		images:    newImageTable(),
 		copies:    copyTable{byImage: map[string]*fileCopy{}},
 		responses: responseTable{byRequest: newLRU[string, *Response](maxSharedResponses)},

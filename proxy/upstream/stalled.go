@@ -100,5 +100,4 @@ func (s *Service) noteData(bytes int) {
 	if bytes > 0 {
 		s.lastData.Store(time.Now().UnixNano())
 	}
-	s.cfg.OnRead(bytes)
 }

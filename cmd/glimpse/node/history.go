@@ -67,16 +67,18 @@ func (s *imageService) describeImages(context.Context) error {
 	return nil
 }
 
-// trackFetches returns cachestore.Config.TrackFetch. storeOf is nil in front of another Image service.
+// trackFetches returns cachestore.Config.TrackFetch. storeOf is nil in front of another Image service. The
+// cache then reads from a copy of the file, and package upstream records what that service sends.
 func (n *Node) trackFetches(storeOf func(chunk.Object) string) func(chunk.Object) (*meter.Meter, func(error)) {
+	if storeOf == nil {
+		return nil
+	}
 	return func(o chunk.Object) (*meter.Meter, func(error)) {
-		id, _, _ := strings.Cut(o.Ref, "/") // on both kinds of node
+		id, _, _ := strings.Cut(o.Ref, "/")
 		e := n.activity.History.Begin(history.Transfer{Kind: history.Fetch, Image: id})
 		return e.Meter(), func(err error) {
-			if storeOf != nil {
-				store := storeOf(o)
-				e.Update(func(t *history.Transfer) { t.Target = store })
-			}
+			store := storeOf(o)
+			e.Update(func(t *history.Transfer) { t.Target = store })
 			r := history.Result{Outcome: history.Complete, IsPart: true}
 			if err != nil && !errors.Is(err, context.Canceled) {
 				r.Outcome, r.Err = history.Failed, err

@@ -15,6 +15,7 @@ import (
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/proxy/hashing"
+	"glimpse/proxy/history"
 	"glimpse/proxy/importing"
 	"glimpse/proxy/quota"
 	"glimpse/registry/periodic"
@@ -38,6 +39,7 @@ type metrics struct {
 	readsOpened *prometheus.CounterVec
 	imports     *prometheus.HistogramVec
 	overQuota   *prometheus.CounterVec
+	forwarded   atomic.Int64 // image data that clients have got from the upstream service without the cache
 
 	eventsQueued    *prometheus.GaugeVec
 	eventsDelivered *prometheus.CounterVec
@@ -136,7 +138,7 @@ func (m *metrics) observeEvents(target string, queued, delivered, dropped int64)
 }
 
 // upstreamStore stands for the Image service that replaces the database in the metrics of stores.
-const upstreamStore = "upstream"
+const upstreamStore = history.Upstream
 
 // countUpstreamBytes counts image data from the Image service that replaces the database, like data from a store.
 func (m *metrics) countUpstreamBytes(n int) {
@@ -289,6 +291,7 @@ var (
 func (m *metrics) registerCache(cache *cachestore.Store, hasher *hashing.Service) {
 	m.reg.MustRegister(collector(func(to samples) {
 		st := cache.Stats()
+		st.SentOrigin += m.forwarded.Load()
 		for tier, n := range map[string]int64{"memory": st.SentMemory, "disk": st.SentDisk, "peer": st.SentPeer, "origin": st.SentOrigin} {
 			to.count(descSent, n, tier)
 		}

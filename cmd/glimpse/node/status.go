@@ -96,6 +96,7 @@ func (s statusSource) traffic() status.Traffic {
 	st := s.node.cache.Stats()
 	own := st.SentMemory + st.SentDisk
 	t := status.Traffic{Clients: own + st.SentPeer + st.SentOrigin, OwnCache: own, Direct: s.node.proxy.DirectBytes()}
+	t.Clients += s.node.metrics.forwarded.Load()
 	t.Compression = s.node.compression.Stats().Saved
 	for _, store := range s.node.reads.images.CountedStores {
 		t.Stores += s.node.metrics.fetchedBytes(store)

@@ -47,7 +47,9 @@ func (u *upstreamCache) openUpstream(context.Context) (err error) {
 	}
 	own := upstream.Config{
 		NodeID: u.id, Geometry: u.settings.Geometry, Folder: copies, IsFolderSick: u.isDataFolderSick, ReleaseSpace: u.releaseSpace,
-		OnRead: u.metrics.countUpstreamBytes, Log: u.log,
+		OnRead: u.metrics.countUpstreamBytes, Log: u.log, History: u.activity.History,
+		OnForward: func(n int) { u.metrics.forwarded.Add(int64(n)) },
+		MinFree:   func() float64 { return float64(u.reloader.latest.Load().Cache.Disk.MinFree) },
 	}
 	if u.cluster != nil {
 		own.Peers = upstreamPeers{u.cluster}

@@ -70,7 +70,7 @@ var allowed = map[string][]string{
 	"proxy/rawdisk":             {"proxy/rawdisk/holes", "proxy/operations/inspect", "registry/image", "cachestore/chunk", "cachestore/blake3"},
 	"proxy/operations/inspect":  {},
 	"proxy/identity":            {"registry/image"},
-	"proxy/upstream":            {"proxy/identity", "proxy/hashing", "proxy/origin", "registry", "registry/image", "cachestore/chunk", "cachestore/blake3", "cachestore/vfs", "backends/httpread"},
+	"proxy/upstream":            {"proxy/history", "proxy/identity", "proxy/hashing", "proxy/origin", "registry", "registry/image", "cachestore/chunk", "cachestore/blake3", "cachestore/vfs", "backends/httpread"},
 	"proxy/signature":           {"proxy/identity", "registry/image"},
 	"proxy/view":                {"registry/image"},
 	"proxy/policy":              {},

@@ -44,6 +44,8 @@ type Transfer struct {
 	Error  string             `json:"error,omitempty"`
 	// Refetched is the data that a store has sent again after an eviction. For a download, it is an estimate.
 	Refetched int64 `json:"refetched_bytes,omitzero"`
+	// Forwarded is the reason for which a fetch has bypassed the cache; see history.NoSpace.
+	Forwarded string `json:"forwarded,omitempty"`
 }
 
 // Describe converts a transfer of a node.
@@ -52,6 +54,7 @@ func Describe(t history.Transfer, node string) Transfer {
 		Start: t.Start.UTC(), Seconds: seconds(t.Duration), Node: node, Kind: t.Kind, Outcome: t.Outcome, Status: t.Status, Image: t.Image,
 		Project: t.Project, User: t.User, Client: t.Client, RequestID: t.RequestID, Target: t.Target, Parts: t.Parts, Bytes: t.Bytes,
 		From: map[string]int64{}, Waited: map[string]float64{}, Error: t.Error, Refetched: t.Refetched,
+		Forwarded: t.Forwarded,
 	}
 	for s := range meter.Sources {
 		if t.From[s] > 0 {
@@ -179,7 +182,7 @@ func (c *Cluster) findStoreWaits(ctx context.Context, all []transferOf) {
 		all[i].Refetched += refetchedFor(t.Transfer, byImage[t.Image])
 		var behind time.Duration
 		for _, f := range byImage[t.Image] {
-			if f.node != t.node {
+			if f.node != t.node || f.Target == history.Upstream { // the peer can wait for the copy on this node
 				behind += storeWaitDuring(f.Transfer, t.Transfer)
 			}
 		}

@@ -1,0 +1,49 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/internal/activity"
+	"glimpse/cmd/glimpse/status"
+)
+
+func TestFiguresCountEachByteOfAnotherService(t *testing.T) {
+	behind := startTestNode(t, "cache.disk.size=0")
+	id := behind.push("--name a --disk-format raw --container-format bare", largeImage)
+	size := int64(largeImage)
+	for _, c := range []struct {
+		name, minFree string
+		sent          int64
+	}{{"cached", "0.0001%", size}, {"no space", "99.9999%", 3 * size}, {"deactivated", "0.0001%", 3 * size}} {
+		s := startTestNode(t, "cache.disk.size=0", "cache.disk.min_free="+c.minFree, "registry.url="+behind.url)
+		ops := "http://" + strings.TrimPrefix(s.sets[len(s.sets)-3], "listen.ops=")
+		if c.name == "deactivated" {
+			s.send(http.MethodPost, "/v2/images/"+id+"/actions/deactivate", "", "req-deactivate")
+		}
+		for range 3 {
+			if code, body := s.get(s.url + "/v2/images/" + id + "/file"); code != 200 || int64(len(body)) != size {
+				t.Fatalf("%s: %d with %d bytes", c.name, code, len(body))
+			}
+		}
+		testkit.Eventually(t, func() (bool, string) {
+			top := decode[status.Report](t, s.operator("top --json", 0)).Total
+			_, text := s.get(ops + "/week.json")
+			var week status.Savings
+			for _, p := range decode[activity.Week](t, text).Periods {
+				week.Clients, week.Stores = week.Clients+p.Sent, week.Stores+p.Fetched
+			}
+			_, metrics := s.get(ops + "/metrics")
+			read := fmt.Sprintf(`glimpse_origin_read_bytes_total{for="fill",store="upstream"} %g`, float64(c.sent))
+			origin := fmt.Sprintf(`glimpse_sent_bytes_total{tier="origin"} %g`, float64(c.sent))
+			// The cache counts the digests too. A transfer that spans two periods loses a byte to rounding.
+			return top.Clients>>20 == 3*size>>20 && top.Stores == c.sent && (week.Clients+8)/16 == 3*size/16 &&
+					(week.Stores+8)/16 == c.sent/16 && strings.Contains(metrics, read) &&
+					(c.sent == size || strings.Contains(metrics, origin)),
+				fmt.Sprintf("%s: top %+v, week %+v\n%s", c.name, top, week, metrics)
+		})
+	}
+}

@@ -1,0 +1,113 @@
+package upstream
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
+	"sync"
+
+	"glimpse/proxy/history"
+	"glimpse/registry/meter"
+
+	"golang.org/x/sys/unix"
+)
+
+// dataPath matches the path of a download, in each form that a Glance accepts.
+var dataPath = regexp.MustCompile(changedPath.String() + `/+file\b`)
+
+// roundTrip sends r, which is the request for q. All requests pass here, so the metrics and the history get each byte
+// of image data that arrives from the upstream service, whether or not a cache or a client uses it.
+func (s *Service) roundTrip(t http.RoundTripper, r *http.Request, q Request) (*http.Response, error) {
+	path := dataPath.FindStringSubmatch(cmp.Or(r.URL.Opaque, r.URL.Path))
+	if path == nil || r.Method != http.MethodGet || r.Header.Get("Range") == behindEnd {
+		return t.RoundTrip(r)
+	}
+	fetch := history.Transfer{
+		Kind: history.Fetch, Image: strings.ToLower(path[1]), Target: history.Upstream, Forwarded: q.reason,
+	}
+	b := &countedBody{s: s, ctx: r.Context(), entry: s.cfg.History.Begin(fetch), isForwarded: q.reason != ""}
+	s.images.ifKnown(fetch.Image, func(m *imageState) { b.isRefetch = !b.isForwarded && m.content.digests != nil })
+	wait := b.entry.Meter().Begin(meter.Store)
+	resp, err := t.RoundTrip(r)
+	wait.End()
+	switch {
+	case err != nil:
+		b.end(err)
+	case resp.StatusCode >= http.StatusInternalServerError:
+		b.end(fmt.Errorf("the upstream service answered %d", resp.StatusCode))
+	case resp.StatusCode >= http.StatusMultipleChoices:
+		b.entry.Discard()
+	default:
+		b.entry.Update(func(t *history.Transfer) { t.Status = resp.StatusCode })
+		b.ReadCloser, b.isPart = b.entry.Meter().Reader(resp.Body, meter.Store), resp.StatusCode != http.StatusOK
+		resp.Body = b
+	}
+	return resp, err
+}
+
+// countedBody is a response with image data.
+type countedBody struct {
+	io.ReadCloser
+	s                   *Service
+	ctx                 context.Context
+	entry               *history.Entry
+	isForwarded, isPart bool
+	isRefetch           bool // this node has read the whole file before
+	once                sync.Once
+}
+
+func (b *countedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.s.cfg.OnRead(n)
+	if b.isForwarded && b.s.cfg.OnForward != nil {
+		b.s.cfg.OnForward(n)
+	}
+	if b.isRefetch {
+		b.entry.Meter().AddRefetched(int64(n))
+	}
+	if err != nil && !errors.Is(err, io.EOF) {
+		b.end(err)
+	}
+	return n, err
+}
+
+func (b *countedBody) Close() error {
+	b.end(nil)
+	return b.ReadCloser.Close()
+}
+
+func (b *countedBody) end(err error) {
+	b.once.Do(func() {
+		r := history.Result{Outcome: history.Complete, IsPart: b.isPart && !b.isForwarded}
+		switch {
+		case err == nil:
+		case errors.Is(context.Cause(b.ctx), context.Canceled):
+			r.Outcome = history.Abandoned
+		default:
+			r.Outcome, r.Err = history.Failed, err
+		}
+		b.entry.End(r)
+	})
+}
+
+// reasonToForward returns the value of history.Transfer.Forwarded for a download of f. f can be nil.
+func (s *Service) reasonToForward(f *File) string {
+	if f == nil {
+		return history.NotCacheable
+	}
+	if c := s.copies.newest(f.record.slot()); c != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if errors.Is(c.err, unix.ENOSPC) || errors.Is(c.err, unix.EDQUOT) {
+			return history.NoSpace
+		}
+	} else if s.checkFolder() == nil && s.missingSpace(f.record.Size) > 0 { // only other nodes have tried
+		return history.NoSpace
+	}
+	return history.CacheFailed
+}
