@@ -34,7 +34,7 @@ case "${*:1:$#-1} " in
 "enable " | "disable ") ;;
 "start " | "enable --now ") start ;;
 "stop " | "disable --now ") stop ;;
-"reload ") if [ "$unit" = glimpse ]; then kill -HUP "$(cat /run/glimpse.pid)"; else stop; start; fi ;;
+"reload ") if [ "$unit" = glimpse ]; then "${start[@]}" --reload "$(cat /run/glimpse.pid)"; else stop; start; fi ;;
 "restart ") stop; start ;;
 *) exit 1 ;;
 esac

@@ -29,9 +29,14 @@ type serveCmd struct {
 	Upstream *string `help:"Address of a Glance, such as https://images.example.org:9292. The node caches its images, and needs no database." placeholder:"URL"`
 	Check    bool    `help:"Check the configuration and this machine, print a summary, and exit. This changes nothing and does not disturb a running node."`
 	Connect  bool    `help:"With --check: also test the database, Keystone and every store. In writable stores, the test creates and deletes a small object."`
+	Reload   *int    `help:"Check the configuration, reload the node with this process id, and wait for it." placeholder:"PID"`
 }
 
 func (s serveCmd) Run(ctx context.Context, out io.Writer) error {
+	if pid := s.Reload; pid != nil {
+		s.Reload, s.Check = nil, true
+		return reloadNode(ctx, out, *pid, s.Run(ctx, io.Discard))
+	}
 	sig := handleSignals(ctx) // before the start, so that SIGHUP never ends a starting node
 	defer sig.stop()
 	if s.Upstream != nil {
@@ -66,7 +71,9 @@ func (s serveCmd) Run(ctx context.Context, out io.Writer) error {
 		if onlyChecks {
 			return s.check(ctx, out, c, log)
 		}
-		reload := node.Reload{Requests: sig.reload, Load: s.load, Level: level}
+		calls, stopCalls := acceptReloads(ctx, log)
+		defer stopCalls()
+		reload := node.Reload{Requests: sig.reload, Calls: calls, Load: s.load, Level: level}
 		return runNode(ctx, out, sig, node.Options{Config: c, Log: log, Reload: reload, Version: version, RecentLog: recent})
 	})
 }

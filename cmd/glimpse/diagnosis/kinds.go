@@ -34,6 +34,7 @@ const (
 	OpenFiles           Kind = "open_files"
 	LookupsFail         Kind = "lookups_fail"
 	PolicyOutdated      Kind = "policy_outdated"
+	ReloadFailed        Kind = "reload_failed"
 	TransfersFail       Kind = "transfers_fail"
 	SteppedAside        Kind = "stepped_aside"
 	RequestsFail        Kind = "requests_fail" // Subject: the route
@@ -118,6 +119,7 @@ var Table = []Entry{
 	{SlowAnswers, Attention, "requests wait for the database or Keystone", "GlimpseNeedsAttention", PerText},
 	{LookupsFail, Attention, "DNS lookups fail", "GlimpseNeedsAttention", PerSubject},
 	{OpenFiles, Attention, "new connections wait", "GlimpseNeedsAttention", PerText},
+	{ReloadFailed, Attention, "a new configuration was refused", "GlimpseNeedsAttention", PerText},
 	{SameID, Attention, "two machines have one id", "GlimpseNodesDisagree", PerSubject},
 	{FolderNotShared, Attention, "a folder is not shared", "GlimpseNodesDisagree", PerSubject},
 	{StoreDiffers, Attention, "their stores differ", "GlimpseNodesDisagree", PerSubject},

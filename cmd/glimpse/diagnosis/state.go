@@ -103,6 +103,7 @@ type State struct {
 	LacksFiles        bool       // the limit of open files stops new clients
 	TransfersFail     bool       // see history.Log.Failing
 	PolicyFault       string     // see policyfiles.Rules.Fault
+	ReloadError       string     // of the last reload
 	RecordsTimeOut    bool       // see history.Log.RecordsTimeOut
 	HasDamagedImages  bool
 	DeletionPause     error // a registry.PauseError; nil: the node may delete
@@ -153,6 +154,12 @@ func (s State) Problems() []Problem {
 		all = append(all, Problem{
 			Kind: PolicyOutdated, Cause: "a policy file is missing or invalid (" + s.PolicyFault + "), so the previous rules stay in force and reloads fail",
 			Remedy: "restore or correct the file. To drop its rules, leave an empty file",
+		})
+	}
+	if s.ReloadError != "" {
+		all = append(all, Problem{
+			Kind: ReloadFailed, Cause: strings.Join(strings.Fields(s.ReloadError), " "),
+			Remedy: "correct the error, and reload the node. Until then, don't restart the node, and keep old accounts",
 		})
 	}
 	if s.TransfersFail && !s.ExplainsFailures() {

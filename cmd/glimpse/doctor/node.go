@@ -28,6 +28,8 @@ type Node struct {
 	// CheckWeight logs a node.weight that does not fit those of the other nodes.
 	CheckWeight func(*slog.Logger)
 	StartFiles  diagnosis.StartFiles
+	// ReloadFailed means that the status has the reason why changes of the file are not in effect.
+	ReloadFailed bool
 
 	Targets    []direct.Node // of direct downloads
 	Offer      func() direct.Offer

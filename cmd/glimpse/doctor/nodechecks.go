@@ -130,7 +130,7 @@ func (n Node) checkNextStart() Check {
 		for _, file := range system {
 			r.Note("the changed CAs of the system in " + file + " take effect after a restart")
 		}
-		if keys, reloadIsEnough := n.Config.Pending(n.Latest, next); len(keys) > 0 {
+		if keys, reloadIsEnough := n.Config.Pending(n.Latest, next); len(keys) > 0 && !n.ReloadFailed {
 			remedy := map[bool]string{true: "reload the node (systemctl reload glimpse)", false: "restart the node"}[reloadIsEnough]
 			cause := "the configuration file has changes that are not in effect (" + strings.Join(keys, ", ") + ")"
 			r.Find(SettingsPending, "", cause, remedy)

@@ -49,7 +49,7 @@ func (n *Node) forDoctor(admin *storage.Admin) doctor.Node {
 	d := doctor.Node{
 		Parts: parts, ID: n.id, Config: n.config, Latest: *n.reloader.latest.Load(), Load: n.reloader.Load, Cluster: n.allNodes(),
 		Targets: n.directTargets(), Offer: n.offerDownloads, Stores: n.stores.All(), HasNodes: n.hasNodes, Network: n.doctorNetwork(),
-		StartFiles: n.reloader.startFiles,
+		StartFiles: n.reloader.startFiles, ReloadFailed: load[string](&n.reloader.refusal) != "",
 	}
 	_, d.TLSAddress = directAddresses(n.config, n.gossipHost())
 	d.CheckWeight = func(log *slog.Logger) {

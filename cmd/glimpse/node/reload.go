@@ -25,8 +25,21 @@ const certificateInterval = 10 * time.Second
 // Reload lets a running node read its configuration again.
 type Reload struct {
 	Requests <-chan struct{}               // each element requests a reload; nil: reload is disabled
+	Calls    <-chan ReloadCall             // requests whose sender waits for the result; may be nil
 	Load     func() (config.Config, error) // reads the configuration
 	Level    *slog.LevelVar                // log level of the node
+}
+
+// ReloadCall requests a reload and its result.
+type ReloadCall struct {
+	Refusal string              // an error that the caller has found in the configuration: the node only reports it
+	Result  chan<- ReloadResult // must have room for the result
+}
+
+// ReloadResult is the outcome of a reload.
+type ReloadResult struct {
+	Error    string   `json:"error"`    // "": the node uses the new configuration
+	Warnings []string `json:"warnings"` // changes that are not in effect yet
 }
 
 // reloader changes the settings of a running node in a single goroutine.
@@ -40,6 +53,7 @@ type reloader struct {
 	startFiles  diagnosis.StartFiles
 	databaseURL atomic.Pointer[config.Secret] // nil: that of the start
 	latest      atomic.Pointer[config.Config] // config, for other goroutines
+	refusal     atomic.Value                  // string: the error of the last reload
 }
 
 // run reloads the configuration on request, and replaces changed certificates.
@@ -51,7 +65,13 @@ func (r *reloader) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-r.Requests:
-			r.reload(ctx)
+			r.reload(ctx, r.Load)
+		case call := <-r.Calls:
+			read := r.Load
+			if call.Refusal != "" {
+				read = func() (config.Config, error) { return config.Config{}, errors.New(call.Refusal) }
+			}
+			call.Result <- r.reload(ctx, read)
 		case <-tick:
 			r.renewCertificates()
 		}
@@ -59,9 +79,10 @@ func (r *reloader) run(ctx context.Context) {
 }
 
 // reload reads the configuration and its files. If one of them is invalid, nothing changes.
-func (r *reloader) reload(ctx context.Context) {
+func (r *reloader) reload(ctx context.Context, read func() (config.Config, error)) (result ReloadResult) {
 	n := r.node
-	next, err := r.Load()
+	next, err := read()
+	defer func() { r.refusal.Store(result.Error) }()
 	var use []func()
 	var restart []string
 	if err == nil {
@@ -75,7 +96,7 @@ func (r *reloader) reload(ctx context.Context) {
 	}
 	if err != nil {
 		n.log.ErrorContext(ctx, "the configuration was not reloaded, and nothing has changed: correct the error and send SIGHUP again", "error", err)
-		return
+		return ReloadResult{Error: "the node has refused the configuration, and keeps the previous one: " + err.Error()}
 	}
 	for _, fn := range use {
 		fn()
@@ -88,17 +109,23 @@ func (r *reloader) reload(ctx context.Context) {
 	}
 	if err != nil { // a file has changed after the check in prepare
 		n.log.ErrorContext(ctx, "the configuration was reloaded only in part: correct the error and send SIGHUP again", "error", err)
+		result.Error = "the node has reloaded the configuration only in part: " + err.Error()
 	}
 	n.log.InfoContext(ctx, "the configuration was reloaded", "file", next.File)
 	if len(restart) > 0 {
 		n.log.WarnContext(ctx, "these settings have changed in the configuration, but take effect only after a restart", "keys", strings.Join(restart, " "))
 	}
-	if files := slices.Concat(r.startFiles.Changed()); len(files) > 0 {
+	files := slices.Concat(r.startFiles.Changed())
+	if len(files) > 0 {
 		n.log.WarnContext(ctx, "these files with certificates have changed, but take effect only after a restart",
 			"files", strings.Join(files, " "))
 	}
+	if waiting := slices.Concat(restart, files); len(waiting) > 0 {
+		result.Warnings = append(result.Warnings, "these changes need a restart: "+strings.Join(waiting, " "))
+	}
 	// The level changes last, so that the previous messages are visible.
 	r.Level.Set(next.Log.ParseLevel())
+	return result
 }
 
 // prepare checks the new settings. The returned functions put them into use.
