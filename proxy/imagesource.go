@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"time"
 
 	"glimpse/proxy/rawdisk"
 	"glimpse/proxy/upstream"
@@ -69,6 +70,9 @@ func (s registryImages) openFile(ctx context.Context, m image.Image) (imageFile,
 	return f, nil
 }
 
+// hostPatience limits the wait for a permission. It is longer than the wait before the outage grace applies.
+const hostPatience = 12 * time.Second
+
 // upstreamImages answers for a node in front of another Image service.
 type upstreamImages struct{ *upstream.Service }
 
@@ -81,7 +85,11 @@ func (u upstreamImages) load(r *request) (image.Image, error) {
 		return image.Image{}, imageNotFound(id)
 	}
 	defer meter.Begin(r.ctx, meter.Database).End()
-	f, ok, err := u.File(r.ctx, upstream.Download{ImageID: id, Caller: r.caller, Header: r.headers()})
+	// Unlike the clients of a Glance, compute hosts repeat their requests, also on other nodes.
+	late := image.Errorf(image.Unavailable, "The Image service behind this node does not answer.")
+	ctx, cancel := context.WithTimeoutCause(r.ctx, hostPatience, late)
+	defer cancel()
+	f, ok, err := u.File(ctx, upstream.Download{ImageID: id, Caller: r.caller, Header: r.headers()})
 	if err == nil && !ok {
 		err = imageNotFound(id)
 	}

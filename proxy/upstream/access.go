@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// checkTimeout limits the requests for a permission.
+	// checkTimeout is the time after which a request without an answer uses the outage grace.
 	checkTimeout = 10 * time.Second
 	// maxRecord is the largest record of an image in bytes.
 	maxRecord = 8 << 20
@@ -66,10 +66,17 @@ func (s *Service) File(ctx context.Context, q Download) (f File, ok bool, err er
 	if r, ok := recent(); ok {
 		return s.newFile(r), true, nil
 	}
+	inGrace := func() (record, bool) {
+		r, age, known := s.permission(key)
+		//mutate:replace TestImagesInUseSurviveOutageOfUpstream known && => known && false &&
+		//mutate:replace TestImagesInUseSurviveOutageOfUpstream s.cfg.OutageGrace => 1<<60
+		return r, known && age < s.cfg.MaxStaleness+s.cfg.OutageGrace
+	}
+	hasGrace := func() bool { _, ok := inGrace(); return ok }
 	// A request after a change does not wait for a check that began before it.
 	//mutate:replace TestPermissionEndsWithEveryChange s.images.changed(key.image).UnixNano() => 0
 	name := fmt.Sprintf("permission %s %x %d", key.image, key.identity, s.images.changed(key.image).UnixNano())
-	r, _, err := runShared(ctx, s, name, s.checkTimeout, func(ctx context.Context) (record, error) {
+	r, _, err := awaitShared(ctx, s, name, hasGrace, func(ctx context.Context) (record, error) {
 		if r, ok := recent(); ok { // the check of another client has just ended
 			return r, nil
 		}
@@ -84,9 +91,7 @@ func (s *Service) File(ctx context.Context, q Download) (f File, ok bool, err er
 	if errors.Is(err, errRefused) {
 		return File{}, false, nil
 	}
-	//mutate:replace TestImagesInUseSurviveOutageOfUpstream ; known && => ; known && false &&
-	//mutate:replace TestImagesInUseSurviveOutageOfUpstream s.cfg.OutageGrace => 1<<60
-	if r, age, known := s.permission(key); known && age < s.cfg.MaxStaleness+s.cfg.OutageGrace {
+	if r, ok := inGrace(); ok {
 		return s.newFile(r), true, nil
 	}
 	if errors.Is(err, errNotWorking) {
@@ -109,11 +114,7 @@ func (s *Service) permission(key accessKey) (r record, age time.Duration, ok boo
 // check asks the upstream service for a permission. errRefused is its refusal, and all other errors an outage.
 func (s *Service) check(ctx context.Context, key accessKey, c client) (r record, err error) {
 	began := time.Now()
-	_, _, permitted := s.permission(key)
 	r, asked, _ := s.images.record(key.image)
-	if works, _ := s.Reachable(); permitted && !works { // so that clients don't wait for the upstream service again and again
-		return r, errAway
-	}
 	var unknown error
 	var record sync.WaitGroup
 	// An image id can get another file: after deleted images are purged, a user can create an image with the same id.

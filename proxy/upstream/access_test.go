@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"io"
 	"log/slog"
@@ -217,41 +216,6 @@ func TestRequestsDoNotWaitForUpstreamThatIsAway(t *testing.T) {
 	g.CloseClientConnections()
 	waitUntilReachable(n)
 }
-
-func TestRequestsEndInOutage(t *testing.T) {
-	g := newGlance(t, 1<<20)
-	n := newTestNode(t, g, "n1", nil)
-	n.checkTimeout = 20 * time.Millisecond
-	g.hanging.Store(true)
-	n.recordAnswer(errAway)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	closed := make(chan struct{})
-	for _, q := range []Request{
-		{Method: "GET", Target: "/v2/images"},
-		{Method: "DELETE", Target: "/v2/images/" + imageID},
-		{Method: "PATCH", Target: "/v2/images/" + imageID, Body: io.NopCloser(strings.NewReader("[]")), Size: 2},
-		{Method: "PUT", Target: filePath(imageID), Body: uploadBody{closed}, Size: -1},
-	} {
-		q.Header = http.Header{"X-Auth-Token": {"good"}}
-		if resp, err := n.Forward(ctx, q); err == nil {
-			resp.Body.Close()
-			t.Errorf("%s: %s", q.Method, resp.Status)
-		} else if ctx.Err() != nil {
-			t.Fatalf("%s waits", q.Method)
-		}
-	}
-	select {
-	case <-closed:
-	default:
-		t.Error("the body of the upload stays open, and its request waits for the end")
-	}
-}
-
-type uploadBody struct{ closed chan struct{} }
-
-func (uploadBody) Read(p []byte) (int, error) { return zeros{}.Read(p) }
-func (b uploadBody) Close() error             { close(b.closed); return nil }
 
 func TestWrongAddressIsReported(t *testing.T) {
 	start := func(s *Service) { s.reportWrongAddress(t.Context()) }

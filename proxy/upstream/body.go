@@ -77,7 +77,10 @@ type OpenFunc func(ctx context.Context, off, n int64) (chunk.Body, error)
 // Open reads n bytes from off through the cache. The end of the image follows only after the check of the whole file.
 // So no client gets a whole file with wrong content, also not in parts.
 func (f File) Open(ctx context.Context, off, n int64) (chunk.Body, error) {
-	return f.HoldBackEnd(f.record.Size, f.open)(ctx, off, n)
+	if off+n < f.record.Size {
+		return f.open(ctx, off, n)
+	}
+	return f.openEnd(ctx, f.record.Size, off, f.openPaced)
 }
 
 func (f File) open(ctx context.Context, off, n int64) (chunk.Body, error) {

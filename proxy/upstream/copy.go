@@ -30,8 +30,10 @@ const (
 	maxReadTries = 4
 	// readTimeout limits the wait for the next data.
 	readTimeout = time.Minute
-	pieceSize   = 256 << 10
-	minFree     = 256 << 20 // bytes; Config.MinFree can demand more
+	// firstByteTimeout is long, because a second request would wait again: for a worker, or for a volume.
+	firstByteTimeout = 10 * time.Minute
+	pieceSize        = 256 << 10
+	minFree          = 256 << 20 // bytes; Config.MinFree can demand more
 	// maxReleases limits how often the cache releases space for a copy, because it may fill the space again.
 	maxReleases = 2
 	// maxDigestBytes limits the digests that a node remembers. They belong to images of 4 TiB.
@@ -81,8 +83,9 @@ type fileCopy struct {
 	replaces *fileCopy
 
 	mu        sync.Mutex
-	folder    string   // "" until the task has created it
-	file      *os.File // nil until the task has created it
+	folder    string    // "" until the task has created it
+	file      *os.File  // nil until the task has created it
+	began     time.Time // when the copy had got its space
 	available int64
 	digests   []byte // of all chunks; nil until the hash was found correct
 	err       error
@@ -324,7 +327,9 @@ func (s *Service) readFile(ctx context.Context, c *fileCopy) error {
 	if err := s.reserveSpace(ctx, file, c.record.Size); err != nil {
 		return fmt.Errorf("%w of %d bytes: %w", errNoCopy, c.record.Size, err)
 	}
+	c.update(func() { c.began = time.Now() })
 	whole, chunks := newFileHash(c.record), newChunkHash(c.record.Size, s.cfg.Geometry.ChunkSize)
+	s.resume(ctx, c, whole, chunks)
 	for tries := 0; c.written < c.record.Size; {
 		before := c.written
 		err := s.receive(ctx, c, whole, chunks)
@@ -403,17 +408,24 @@ func (s *Service) receive(ctx context.Context, c *fileCopy, whole fileHash, chun
 	for c.written < c.record.Size {
 		k, err := body.Read(buf[:min(int64(len(buf)), c.record.Size-c.written)])
 		if k > 0 {
-			if err := s.folder.WriteAt(ctx, c.file, buf[:k], c.written); err != nil {
-				return fmt.Errorf("%w: %w", errNoCopy, err)
+			if err := s.appendToCopy(ctx, c, buf[:k], whole, chunks); err != nil {
+				return err
 			}
-			whole.add(buf[:k])
-			chunks.add(buf[:k])
-			c.written += int64(k)
-			c.update(func() { c.available = min(c.written, c.record.Size-1) })
 		}
 		if err != nil && c.written < c.record.Size {
 			return fmt.Errorf("after %d of %d bytes: %w", c.written, c.record.Size, unreadable(err))
 		}
 	}
+	return nil
+}
+
+func (s *Service) appendToCopy(ctx context.Context, c *fileCopy, b []byte, whole fileHash, chunks *chunkHash) error {
+	if err := s.folder.WriteAt(ctx, c.file, b, c.written); err != nil {
+		return fmt.Errorf("%w: %w", errNoCopy, err)
+	}
+	whole.add(b)
+	chunks.add(b)
+	c.written += int64(len(b))
+	c.update(func() { c.available = min(c.written, c.record.Size-1) })
 	return nil
 }

@@ -25,7 +25,7 @@ var dataPath = regexp.MustCompile(changedPath.String() + `/+file\b`)
 func (s *Service) roundTrip(t http.RoundTripper, r *http.Request, q Request) (*http.Response, error) {
 	path := dataPath.FindStringSubmatch(cmp.Or(r.URL.Opaque, r.URL.Path))
 	if path == nil || r.Method != http.MethodGet || r.Header.Get("Range") == behindEnd {
-		return t.RoundTrip(r)
+		return s.sendInTurn(t, r)
 	}
 	fetch := history.Transfer{
 		Kind: history.Fetch, Image: strings.ToLower(path[1]), Target: history.Upstream, Forwarded: q.reason,
@@ -33,7 +33,7 @@ func (s *Service) roundTrip(t http.RoundTripper, r *http.Request, q Request) (*h
 	b := &countedBody{s: s, ctx: r.Context(), entry: s.cfg.History.Begin(fetch), isForwarded: q.reason != ""}
 	s.images.ifKnown(fetch.Image, func(m *imageState) { b.isRefetch = !b.isForwarded && m.content.digests != nil })
 	wait := b.entry.Meter().Begin(meter.Store)
-	resp, err := t.RoundTrip(r)
+	resp, err := s.sendInTurn(t, r)
 	wait.End()
 	switch {
 	case err != nil:

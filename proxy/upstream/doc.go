@@ -14,6 +14,8 @@
 // Guarantees:
 //   - A permission counts for one identity and for Config.MaxStaleness, and during an outage for Config.OutageGrace more. No
 //     client and no image can cause such an outage: only the node's own requests without a token decide about it.
+//   - Other requests wait for a busy upstream service while their client and their connection live (busy.go).
+//   - A download does not run ahead of a reader that reads the cached part of a file again (pace.go).
 //   - Clients share only responses to requests with the same identity, and with no header that does not belong to the key of
 //     the response.
 //   - Requests that are not a permitted download of an active image are forwarded unchanged, so that clients get the

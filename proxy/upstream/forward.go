@@ -66,7 +66,10 @@ func (s *Service) Forward(ctx context.Context, q Request) (*http.Response, error
 	q.reason = s.reasonToForward(q.File)
 	size := s.neededSize(ctx, q)
 	s.addVia(q.Header)
-	resp, err := s.sendUntilOutage(ctx, q)
+	if q.Body == nil || q.Size >= 0 && q.Size <= maxShared { // a long upload is no sign of an outage
+		defer time.AfterFunc(s.checkTimeout, s.startProbe).Stop()
+	}
+	resp, err := s.send(ctx, q)
 	if err != nil {
 		if q.Body != nil {
 			q.Body.Close() // net/http does this only for requests that it gets
@@ -85,40 +88,6 @@ func (s *Service) Forward(ctx context.Context, q Request) (*http.Response, error
 		}
 	}
 	return resp, nil
-}
-
-// sendUntilOutage is send, but it does not wait for a service that hangs. A running upload may wait, because a Glance answers
-// nothing while its store is busy.
-func (s *Service) sendUntilOutage(ctx context.Context, q Request) (*http.Response, error) {
-	if q.Body != nil && (q.Size < 0 || q.Size > maxShared) {
-		if ok, _ := s.Reachable(); !ok {
-			if err := s.Check(ctx); err != nil {
-				return nil, err
-			}
-		}
-		return s.send(ctx, q)
-	}
-	ctx, cancel := context.WithCancelCause(ctx) // the caller ends ctx after it has read the response
-	answered := make(chan struct{})
-	defer close(answered)
-	s.startTask(func(stop context.Context) {
-		for {
-			select {
-			case <-answered:
-				return
-			case <-stop.Done():
-				return
-			case <-time.After(s.checkTimeout):
-			}
-			//mutate:false TestRequestsEndInOutage
-			if ok, _ := s.Reachable(); !ok {
-				cancel(errAway)
-				return
-			}
-			s.startProbe()
-		}
-	})
-	return s.send(ctx, q)
 }
 
 // isRead reports whether a request changes nothing.
@@ -148,6 +117,9 @@ func (s *Service) send(ctx context.Context, q Request) (*http.Response, error) {
 	t := s.changes
 	if isRead(q) && q.Body == nil {
 		t = s.reads
+	}
+	if ctx.Value(probeKey{}) != nil {
+		t = s.probes
 	}
 	if q.Body == nil {
 		q.Body = http.NoBody
@@ -181,11 +153,16 @@ func (s *Service) get(ctx context.Context, target string, credentials http.Heade
 	return s.send(ctx, Request{Method: http.MethodGet, Target: target, Header: h})
 }
 
+// probeKey marks the context of a request that decides about an outage.
+type probeKey struct{}
+
 // ask is get for requests whose result shows whether the upstream service works. The image or the credentials of a
 // client may be the reason for an error or a delay. So a probe without both decides about an outage.
 func (s *Service) ask(ctx context.Context, target string, c client, byteRange string) (*http.Response, error) {
 	isProbe := c.validated && len(c.credentials) == 0
-	if !isProbe {
+	if isProbe {
+		ctx = context.WithValue(ctx, probeKey{}, true)
+	} else {
 		defer time.AfterFunc(s.checkTimeout/2, s.startProbe).Stop()
 	}
 	resp, err := s.get(ctx, target, c.credentials, byteRange)

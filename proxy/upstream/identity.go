@@ -148,8 +148,12 @@ const (
 // Needs returns what the upstream service requires from its callers. The node asks again until the answer is Credentials,
 // so that it notices when the operator turns authentication on.
 func (s *Service) Needs(ctx context.Context) (Need, error) {
-	if Need(s.needs.Load()) != Credentials {
-		if err := s.Check(ctx); err != nil && s.needs.Load() == 0 {
+	for Need(s.needs.Load()) != Credentials {
+		err := s.Check(ctx)
+		if err == nil || s.needs.Load() != 0 {
+			break
+		}
+		if !s.IsSilent() || ctx.Err() != nil {
 			return 0, unavailable(err)
 		}
 	}

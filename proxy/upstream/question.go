@@ -48,6 +48,7 @@ type question struct {
 const (
 	askReader        = "reader"          // the id of the node that reads the image
 	askReadState     = "read state"      // a readerState; a second byte says that the node has compared the key
+	askProgress      = "progress"        // see Service.progress
 	askImageBySHA1   = "image by sha1"   // the id of the image
 	askHeldRecord    = "held record"     // the record of a held image as JSON
 	askFormerFile    = "former file"     // the record of a complete copy of the file from which an image was converted, as JSON
@@ -87,6 +88,8 @@ func (s *Service) answer(ctx context.Context, q question) ([]byte, error) {
 			answer = append(answer, 1)
 		}
 		return answer, nil
+	case askProgress:
+		return s.progress(q.Image, q.Key), nil
 	case askImageBySHA1:
 		return s.findImage(q.SHA1)
 	case askCopy:

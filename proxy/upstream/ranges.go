@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"strconv"
+	"time"
 
 	"glimpse/backends/httpread"
 	"glimpse/cachestore/chunk"
@@ -92,7 +93,7 @@ func (s *Service) openRange(ctx context.Context, r record, off, n int64) (chunk.
 	}
 	g := s.cfg.Geometry
 	first := g.ChunkOffset(g.ChunkIndex(off))
-	resp, err := s.getFile(ctx, r, credentials, fmt.Sprintf("bytes=%d-%d", first, off+n-1))
+	resp, err := s.getFile(ctx, r, credentials, fmt.Sprintf("bytes=%d-%d", first, off+n-1), firstByteTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -122,8 +123,11 @@ func (s *Service) openRange(ctx context.Context, r record, off, n int64) (chunk.
 	return nil, errNoRanges
 }
 
-// getFile requests the file of an image. The request ends if the upstream service sends nothing for readTimeout.
-func (s *Service) getFile(ctx context.Context, r record, credentials http.Header, byteRange string) (*http.Response, error) {
+// getFile requests the file of an image. The request ends if the first byte needs firstByteTimeout, or if the data then
+// pauses for maxPause.
+func (s *Service) getFile(
+	ctx context.Context, r record, credentials http.Header, byteRange string, maxPause time.Duration,
+) (*http.Response, error) {
 	//mutate:false TestLongOutageEndsReadsAtOnce
 	if s.isLongAway() {
 		return nil, unreadable(errAway)
@@ -131,13 +135,14 @@ func (s *Service) getFile(ctx context.Context, r record, credentials http.Header
 	header := credentials.Clone()
 	//mutate:replace TestFormerFileIsReadAgain r.Size, => 0,
 	header.Set(image.FileSizeHeader, strconv.FormatInt(r.Size, 10))
-	resp, err := httpread.Watchdog{Limit: readTimeout}.Do(ctx, func(ctx context.Context) (*http.Response, error) {
+	resp, err := httpread.Watchdog{Limit: firstByteTimeout}.Do(ctx, func(ctx context.Context) (*http.Response, error) {
 		return s.get(ctx, filePath(r.ID), header, byteRange)
 	})
 	if err != nil {
 		return nil, unreadable(err)
 	}
-	resp.Body = observedBody{resp.Body, s.noteData}
+	watched := resp.Body.(*httpread.WatchedBody)
+	resp.Body = observedBody{watched, func(n int) { watched.SetLimit(maxPause); s.noteData(n) }}
 	return resp, nil
 }
 
@@ -198,17 +203,17 @@ func (s *Service) openFile(ctx context.Context, c *fileCopy) (io.ReadCloser, err
 	if credentials == nil {
 		return nil, chunk.ErrUnresolved
 	}
-	byteRange := ""
-	if c.written > 0 {
-		byteRange = "bytes=" + strconv.FormatInt(c.written, 10) + "-"
+	byteRange, maxPause := "", readTimeout
+	if c.written > 0 { // the store may pause at the same place again
+		byteRange, maxPause = "bytes="+strconv.FormatInt(c.written, 10)+"-", firstByteTimeout
 	}
 	// A Glimpse may compress the file. It crosses the link only once, so the node does not measure the link first.
 	offer := credentials.Clone()
 	httpread.OfferZstd(offer)
-	resp, err := s.getFile(ctx, c.record, offer, byteRange)
+	resp, err := s.getFile(ctx, c.record, offer, byteRange, maxPause)
 	if err == nil && byteRange != "" && resp.StatusCode == http.StatusBadRequest {
 		resp.Body.Close()
-		resp, err = s.getFile(ctx, c.record, credentials, "")
+		resp, err = s.getFile(ctx, c.record, credentials, "", maxPause)
 	}
 	if err != nil {
 		return nil, err

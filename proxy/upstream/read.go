@@ -90,32 +90,29 @@ func (s *Service) Read(ctx context.Context, q Request, caller identity.Identity)
 	if known && time.Since(saved.at) < s.cfg.MaxStaleness {
 		return saved, true, nil
 	}
-	err = errAway
-	if works, _ := s.Reachable(); works || !known {
-		// A request after a change does not wait for a response from before it.
-		changed := s.lastChangeOf(imageID)
-		name := fmt.Sprintf("response %x %d", key, changed.UnixNano())
-		var shared bool
-		r, shared, err = runShared(ctx, s, name, s.checkTimeout, func(ctx context.Context) (*Response, error) {
-			if newer, ok := find(); ok && newer != saved && time.Since(newer.at) < s.cfg.MaxStaleness {
-				return newer, nil // the request of another client has just ended
-			}
-			return s.readShared(ctx, q, key, imageID, changed)
-		})
-		if ctx.Err() != nil {
-			return nil, false, context.Cause(ctx)
+	//mutate:replace cmd/glimpse/node.TestNodeInFrontAsksAsOftenAsConfigured s.cfg.OutageGrace => time.Hour
+	inGrace := func() bool { return known && time.Since(saved.at) < s.cfg.MaxStaleness+s.cfg.OutageGrace }
+	// A request after a change does not wait for a response from before it.
+	changed := s.lastChangeOf(imageID)
+	name := fmt.Sprintf("response %x %d", key, changed.UnixNano())
+	r, shared, err := awaitShared(ctx, s, name, inGrace, func(ctx context.Context) (*Response, error) {
+		if newer, ok := find(); ok && newer != saved && time.Since(newer.at) < s.cfg.MaxStaleness {
+			return newer, nil // the request of another client has just ended
 		}
-		if (shared || versions) && err == nil && !isSuccess(r.Code) {
-			err = errNotShared // it may be about the token of another client, or about a missing header
-		}
+		return s.readShared(ctx, q, key, imageID, changed)
+	})
+	if ctx.Err() != nil {
+		return nil, false, context.Cause(ctx)
+	}
+	if (shared || versions) && err == nil && !isSuccess(r.Code) {
+		err = errNotShared // it may be about the token of another client, or about a missing header
 	}
 	switch {
 	case err == nil:
 		return r, true, nil
 	case errors.Is(err, errNotShared):
 		return nil, false, nil
-	//mutate:replace cmd/glimpse/node.TestNodeInFrontAsksAsOftenAsConfigured s.cfg.OutageGrace => time.Hour
-	case known && time.Since(saved.at) < s.cfg.MaxStaleness+s.cfg.OutageGrace:
+	case inGrace():
 		return saved, true, nil
 	case r != nil:
 		return r, true, nil

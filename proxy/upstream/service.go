@@ -57,6 +57,9 @@ type Config struct {
 	OnRead       func(bytes int) // called for image data from the upstream service
 	Log          *slog.Logger
 
+	// OpenCached reads chunks of the cache of this node, and starts no fetch. May be nil.
+	OpenCached func(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error)
+
 	OnForward func(bytes int) // called for the part of that data that passes to a client without the cache; may be nil
 	History   *history.Log    // gets a fetch for each request for image data; may be nil
 	MinFree   func() float64  // the share of the file system that copies leave free; may be nil
@@ -70,6 +73,7 @@ type Service struct {
 	base    *url.URL
 	links   *regexp.Regexp // absolute links to the upstream service
 	reads   *dial.Transport
+	probes  *dial.Transport   // has short time limits
 	changes http.RoundTripper // for requests with a body or an effect; opens a new connection for each
 	cache   Cache
 	folder  *gate.Gate // for all calls to Config.Folder for which a request waits
@@ -87,6 +91,8 @@ type Service struct {
 	copies      copyTable
 	responses   responseTable
 	uploads     uploadTable
+	requests    requestTable
+	queue       queue
 
 	reserving chan struct{} // full while a copy reserves its space, so that two copies don't count the same free bytes
 
@@ -105,13 +111,11 @@ const (
 	// probeInterval is the time between two requests that look for the end of an outage.
 	probeInterval = time.Second
 	probeTimeout  = 5 * time.Second
-	// changeTimeout limits the wait for the response to a request with a body or an effect, after its last byte.
-	// Some stores need minutes to complete an upload.
+	// changeTimeout limits the wait for a response, after the last byte of the request. Some stores need minutes to
+	// complete an upload.
 	changeTimeout = 30 * time.Minute
 	dialTimeout   = 5 * time.Second
 )
-
-var dialForUploads = httpread.KeepEarlyAnswers(dial.Dialer{Timeout: dialTimeout}.DialContext)
 
 // New returns a Service. It sends no request.
 func New(c Config) (*Service, error) {
@@ -124,22 +128,23 @@ func New(c Config) (*Service, error) {
 		c.OnRead = func(int) {}
 	}
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
-	changes := c.Transport.Clone()
+	// The dialer for short requests closes connections on which the server reads nothing for some seconds.
+	// A Glance does that during an upload to a slow store.
+	//mutate:replace TestUploadSurvivesPauseOfUpstream dial.Dialer{Timeout: dialTimeout} => c.Transport
+	changes := newPatient(c.Transport, dial.Dialer{Timeout: dialTimeout}.DialContext)
+	changes.DialContext = httpread.KeepEarlyAnswers(changes.DialContext)
 	// DisableKeepAlives would add "Connection: close". A Glance then closes the connection before it has read the body of
 	// a refused upload, and its response is lost.
 	//mutate:replace TestResponseToRefusedUploadArrives MaxIdleConnsPerHost = -1 => DisableKeepAlives = true
 	changes.MaxIdleConnsPerHost = -1
-	changes.ResponseHeaderTimeout = changeTimeout
-	// The dialer for short requests closes connections on which the server reads nothing for some seconds.
-	// A Glance does that during an upload to a slow store.
-	//mutate:delete TestUploadSurvivesPauseOfUpstream
-	changes.DialContext = dialForUploads
 	id := make([]byte, 8)
 	_, _ = rand.Read(id) // never fails
 	s := &Service{
 		cfg: c, name: "glimpse-" + hex.EncodeToString(id), base: u, changes: changes, checkTimeout: checkTimeout, stallInterval: stallInterval,
 		links:     regexp.MustCompile(`(?i)https?://` + regexp.QuoteMeta(u.Host) + `(?:` + regexp.QuoteMeta(u.Path) + `)?(/|"|$)`),
-		reads:     dial.NewTransport(c.Transport),
+		reads:     dial.NewTransport(newPatient(c.Transport, c.Transport.DialContext)),
+		probes:    dial.NewTransport(c.Transport),
+		requests:  requestTable{byName: map[string]*sharedRequest{}},
 		folder:    newFolderGate(c),
 		reserving: make(chan struct{}, 1),
 		images:    newImageTable(),
@@ -179,6 +184,7 @@ func (s *Service) Close() {
 	s.images.all(func(m *imageState) { m.credentials.forget() })
 	s.tasks.Wait()
 	s.reads.CloseIdleConnections()
+	s.probes.CloseIdleConnections()
 }
 
 // Reachable reports whether the upstream service works, and otherwise since when it does not.

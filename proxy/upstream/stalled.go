@@ -89,11 +89,11 @@ func (s *Service) answersNow(ctx context.Context) bool {
 	return err == nil
 }
 
-// isLongAway reports whether the upstream service has sent neither answers nor data for a long time. Further attempts then fail
-// at once. Otherwise a download would wait for readTimeout with each attempt of each reader. The probe ends this state.
+// isLongAway reports whether the upstream service has been gone for a long time. Further attempts then fail at once.
+// Otherwise a download would wait for a connection with each attempt of each reader. The probe ends this state.
 func (s *Service) isLongAway() bool {
-	works, since := s.Reachable()
-	return !works && min(time.Since(since), time.Since(time.Unix(0, s.lastData.Load()))) > readTimeout/2
+	_, since := s.Reachable()
+	return s.isGone() && min(time.Since(since), time.Since(time.Unix(0, s.lastData.Load()))) > readTimeout/2
 }
 
 func (s *Service) noteData(bytes int) {

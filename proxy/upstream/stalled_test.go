@@ -95,7 +95,7 @@ func TestLongOutageEndsReadsAtOnce(t *testing.T) {
 	n.Service.mu.Unlock()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	_, err := n.getFile(ctx, record{ID: imageID}, n.credentialsFor(imageID), "")
+	_, err := n.getFile(ctx, record{ID: imageID}, n.credentialsFor(imageID), "", readTimeout)
 	if err == nil || err.Error() != unreadable(errAway).Error() {
 		t.Errorf("got %v", err)
 	}

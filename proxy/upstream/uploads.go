@@ -29,12 +29,12 @@ type forwarded struct {
 	Size    int64  `json:"size"`    // -1: unknown
 }
 
-// CheckOutage returns an error if the upstream service did not work before, and still does not.
+// CheckOutage returns an error if the upstream service was gone before, and still is. A busy service is not gone.
 func (s *Service) CheckOutage(ctx context.Context) error {
-	if ok, _ := s.Reachable(); ok {
+	if !s.isGone() {
 		return nil
 	}
-	if err := s.Check(ctx); err != nil {
+	if err := s.Check(ctx); err != nil && !s.IsSilent() {
 		return unavailable(err)
 	}
 	return nil

@@ -143,6 +143,7 @@ type health struct {
 	records       recordsWatch
 
 	upstreamFault func() dial.Fault // nil: the registry is a database
+	mayBeBusy     func() bool       // clients then wait for the registry, so the node stays ready; may be nil
 }
 
 // outOfService returns Glance's text for the reason why an operator has taken the node out of service, else "".
@@ -167,7 +168,8 @@ func (h *health) check() (ready bool, s diagnosis.Health) {
 	s.OutOfService, s.Registry = h.outOfService(), h.registry
 	ready = s.OutOfService == ""
 	if reachable, since := h.database(); !reachable {
-		ready, s.RegistryOutage = ready && time.Since(since) < h.grace, since
+		serves := time.Since(since) < h.grace || h.mayBeBusy != nil && h.mayBeBusy()
+		ready, s.RegistryOutage = ready && serves, since
 	}
 	if h.server != nil {
 		s.NoQuorum, s.RefusesLogin = h.server.LacksQuorum(), h.server.RefusesLogin()

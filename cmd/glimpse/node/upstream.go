@@ -51,6 +51,9 @@ func (u *upstreamCache) openUpstream(context.Context) (err error) {
 		OnForward: func(n int) { u.metrics.forwarded.Add(int64(n)) },
 		MinFree:   func() float64 { return float64(u.reloader.latest.Load().Cache.Disk.MinFree) },
 	}
+	own.OpenCached = func(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
+		return u.reads.client.OpenResident(ctx, o, off, n, func(int) bool { return false })
+	}
 	if u.cluster != nil {
 		own.Peers = upstreamPeers{u.cluster}
 	}
@@ -99,7 +102,7 @@ func (u *upstreamCache) openAPI(ctx context.Context) error {
 		return err
 	}
 	u.health.database, u.health.registry = u.service.Reachable, "the Image service in registry.url"
-	u.health.upstreamFault = u.service.Fault
+	u.health.upstreamFault, u.health.mayBeBusy = u.service.Fault, u.service.IsSilent
 	u.service.StartCheck()
 	u.aside.checkUpstream = u.service.Check
 	if c.Auth.Mode == "none" { // the service names its Keystone

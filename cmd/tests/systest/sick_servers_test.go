@@ -25,7 +25,7 @@ import (
 
 // A sick node is never worse than a dead one. One contract holds for each part that a node depends on:
 //
-//   - each wait ends, with the right bytes or a clear error;
+//   - each wait ends, with the right bytes or a clear error, except the wait for a Glance that may be busy;
 //   - a read that fails on one node goes to the next node;
 //   - healthy parts keep working;
 //   - the status names the node and the part;
@@ -227,7 +227,15 @@ func (c *sickCluster) losesCopies() bool {
 	return c.part.name == "data" && c.mode != withDatabase && c.onAll && c.fault.effect != slowsDown
 }
 
+// hasWaited reports whether a client has waited for a silent upstream service until its own patience has ended.
+func (c *sickCluster) hasWaited(n *sickNode, err error) bool {
+	return c.part.name == "upstream" && c.fault.name == silent.name && c.isSick(n) && isTimeout(err)
+}
+
 func (c *sickCluster) judgeDownload(what string, n *sickNode, err error) {
+	if c.hasWaited(n, err) {
+		return
+	}
 	if c.losesCopies() && errors.Is(err, errCutBody) && (what == "running download" || c.fault.effect == stopsSometimes) {
 		return
 	}
@@ -280,6 +288,8 @@ func (c *sickCluster) checkWrites(n *sickNode, token string) {
 	ctx := c.t.Context()
 	image, err := n.upload(ctx, token, c.uploadStore(), testkit.DataBytes(c.t, smallImageSize))
 	switch {
+	case c.hasWaited(n, err):
+		return
 	case !c.mayFailToWrite(n):
 		c.expectSuccess("upload", n, err)
 	case c.part.isStore && c.fault.name == "full":

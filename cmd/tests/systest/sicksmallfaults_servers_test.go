@@ -30,6 +30,7 @@ type smallFault struct {
 	request victimRequest
 	answers []int // a request that meets the fault may fail with these statuses; 503 includes a cut download
 
+	waits        bool   // a patient request waits until the fault ends
 	isShort      bool   // the fault hits all calls for two seconds
 	stopsUploads bool   // the other clients upload to the other store, if there is one
 	namesImage   bool   // the status must name the victim's image
@@ -65,9 +66,9 @@ var smallFaultRows = []smallFaultRow{
 	{withGlimpse, "upstream", []smallFault{
 		shortSilence, shortRefusal(502, 503), shortAnswer(tooManyRequests, 429, 502, 503),
 		lasting("object-fails", answering(isVictimData, internalError), victimDownloads, 500, 502, 503),
-		lasting("object-hangs", answering(isVictimData, noAnswer), victimDownloads, 503),
+		lasting("object-hangs", answering(isVictimData, noAnswer), victimDownloads).waiting(),
 		lasting("record-fails", answering(isVictimObject, notAvailable), victimDownloads, 503),
-		oneCaller("caller-fails", notAvailable), oneCaller("caller-hangs", noAnswer),
+		oneCaller("caller-fails", notAvailable), oneCaller("caller-hangs", noAnswer).waiting(),
 		lasting("deletions-fail", answering(isDeletion, notAvailable), victimDeletes, 503),
 	}},
 	{withDatabase, "database", []smallFault{
@@ -138,6 +139,11 @@ func lasting(name string, begin faultStart, request victimRequest, answers ...in
 
 func (f smallFault) after(prepare func(*smallCell)) smallFault {
 	f.prepare = prepare
+	return f
+}
+
+func (f smallFault) waiting() smallFault {
+	f.waits, f.answers = true, nil
 	return f
 }
 

@@ -1,0 +1,262 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"glimpse/bench/testkit"
+	"glimpse/proxy/identity"
+	"glimpse/registry/pause"
+)
+
+// line leads to a Glance in virtual time.
+type line struct {
+	*glance
+	busyUntil  atomic.Pointer[time.Time]
+	dialError  atomic.Pointer[error] // a timeout takes three seconds
+	firstByte  time.Duration         // between the header of a download and its data
+	perPiece   time.Duration         // for each 16 KiB
+	running    atomic.Int64          // requests with a token
+	downloads  atomic.Int64
+	changes    atomic.Int64
+	cutsChange bool
+}
+
+func (l *line) setBusy(d time.Duration) { l.busyUntil.Store(new(time.Now().Add(d))) }
+
+func (l *line) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Header.Get("X-Auth-Token") != "" {
+		l.running.Add(1)
+		defer l.running.Add(-1)
+	}
+	body, _ := io.ReadAll(r.Body)
+	if until := l.busyUntil.Load(); until != nil && pause.For(r.Context(), time.Until(*until)) != nil {
+		return
+	}
+	if r.Method != http.MethodGet && int64(len(body)) == r.ContentLength {
+		if l.changes.Add(1); l.cutsChange {
+			panic(http.ErrAbortHandler)
+		}
+	}
+	if r.Method == http.MethodGet && r.URL.Path == filePath(imageID) && r.Header.Get("Range") == "" {
+		l.downloads.Add(1)
+		w = &delayedWriter{w, r.Context(), l.firstByte, l.perPiece}
+	}
+	l.glance.ServeHTTP(w, r)
+}
+
+type delayedWriter struct {
+	http.ResponseWriter
+	ctx          context.Context
+	first, later time.Duration
+}
+
+func (w *delayedWriter) Write(p []byte) (int, error) {
+	w.ResponseWriter.(http.Flusher).Flush()
+	err := pause.For(w.ctx, w.first+w.later)
+	if w.first = 0; err != nil {
+		return 0, err
+	}
+	return w.ResponseWriter.Write(p)
+}
+
+func (l *line) dial(context.Context, string, string) (net.Conn, error) {
+	if err := l.dialError.Load(); err != nil {
+		if errors.Is(*err, os.ErrDeadlineExceeded) {
+			time.Sleep(3 * time.Second)
+		}
+		return nil, &net.OpError{Op: "dial", Err: *err}
+	}
+	client, server := net.Pipe()
+	go func() { _ = http.Serve(&oneConn{server}, l) }()
+	return client, nil
+}
+
+// connect returns a node behind the line.
+func (l *line) connect(t *testing.T, id string, peers Peers) *node {
+	t.Cleanup(func() { time.Sleep(time.Minute) }) // attempts to connect outlive their requests
+	n := newTestNode(t, l.glance, id, peers)
+	n.cfg.MaxStaleness = time.Second
+	n.reads.Template.DialContext, n.probes.Template.DialContext = l.dial, l.dial
+	n.changes.(*http.Transport).DialContext = l.dial
+	return n
+}
+
+func simulateLine(t *testing.T, test func(*testing.T, *line, *node)) {
+	l := &line{glance: newGlance(t, 4<<20)}
+	testkit.Simulate(t, func(t *testing.T) { test(t, l, l.connect(t, "n1", nil)) })
+}
+
+func (n *node) forward(method, body string) error {
+	q := Request{Method: method, Target: "/v2/images/other", Header: http.Header{"X-Auth-Token": {"good"}}}
+	if body != "" {
+		r, w := io.Pipe() // gives no data after Close
+		go func() { _, _ = io.WriteString(w, body); w.Close() }()
+		q.Body, q.Size = r, int64(len(body))
+	}
+	resp, err := n.Forward(n.t.Context(), q)
+	if err == nil {
+		resp.Body.Close()
+	}
+	return err
+}
+
+func (n *node) show(user string) error {
+	q := Request{Target: "/v2/images/" + imageID, Header: http.Header{"X-Auth-Token": {user}}}
+	_, _, err := n.Read(n.t.Context(), q, identity.Identity{UserID: user})
+	return err
+}
+
+func (n *node) download(user string) error {
+	_, err := n.read(user, 0, -1)
+	return err
+}
+
+// allRequests has a request of each kind, for a user without the outage grace.
+func (n *node) allRequests() map[string]func() error {
+	return map[string]func() error{
+		"record":   func() error { return n.show("good-new") },
+		"download": func() error { return n.download("good-new") },
+		"list":     func() error { return n.forward("GET", "") },
+		"deletion": func() error { return n.forward("DELETE", "") },
+		"change":   func() error { return n.forward("PATCH", "[]") },
+		"upload": func() error {
+			return errors.Join(n.CheckOutage(n.t.Context()), n.forward("PUT", strings.Repeat("x", 2*maxShared)))
+		},
+	}
+}
+
+func TestRequestsWaitForBusyUpstream(t *testing.T) {
+	simulateLine(t, func(t *testing.T, l *line, n *node) {
+		l.setBusy(8 * time.Minute)
+		var clients sync.WaitGroup
+		for range 3 { // before the node has noticed it, afterwards, and after the outage grace
+			for name, request := range n.allRequests() {
+				clients.Go(func() {
+					if err := request(); err != nil {
+						t.Errorf("%s: %v", name, err)
+					}
+				})
+			}
+			time.Sleep(2 * time.Minute)
+			if works, _ := n.Reachable(); works || !n.IsSilent() {
+				t.Errorf("reachable: %t, silent: %t", works, n.IsSilent())
+			}
+		}
+		clients.Wait()
+		if l.changes.Load() != 9 || l.downloads.Load() != 1 {
+			t.Errorf("%d changes and %d downloads", l.changes.Load(), l.downloads.Load())
+		}
+	})
+}
+
+func TestImageInUseDoesNotWaitForBusyUpstream(t *testing.T) {
+	simulateLine(t, func(t *testing.T, l *line, n *node) {
+		use := func() time.Duration {
+			began := time.Now()
+			testkit.Must(t, errors.Join(n.download("good"), n.show("good")))
+			return time.Since(began)
+		}
+		use()
+		time.Sleep(2 * time.Second)
+		l.setBusy(5 * time.Minute)
+		if took := use(); took > 2*checkTimeout {
+			t.Errorf("the first two requests took %s", took)
+		}
+		if took := use(); took > 0 || l.running.Load() > 2 {
+			t.Errorf("later requests took %s", took)
+		}
+		time.Sleep(n.cfg.OutageGrace)
+		if running := l.running.Load(); running > 0 {
+			t.Errorf("%d requests run without a client", running)
+		}
+		if took := use(); took < time.Minute {
+			t.Errorf("after the outage grace, the requests took only %s", took)
+		}
+	})
+}
+
+func TestRequestsEndWhenUpstreamIsGone(t *testing.T) {
+	for _, cause := range []error{syscall.ECONNREFUSED, os.ErrDeadlineExceeded} {
+		simulateLine(t, func(t *testing.T, l *line, n *node) {
+			l.dialError.Store(&cause)
+			for name, request := range n.allRequests() {
+				began := time.Now()
+				if err := request(); err == nil || time.Since(began) > checkTimeout {
+					t.Errorf("%s after %s: %v", name, time.Since(began), err)
+				}
+			}
+			if !n.isGone() {
+				t.Errorf("%v is no outage", cause)
+			}
+		})
+	}
+}
+
+// A server with a full queue ignores new connections.
+func TestRequestsWaitForFullQueue(t *testing.T) {
+	simulateLine(t, func(t *testing.T, l *line, n *node) {
+		l.setBusy(time.Minute)
+		var clients sync.WaitGroup
+		clients.Go(func() { _ = n.forward("GET", "") })
+		time.Sleep(time.Second)
+		l.dialError.Store(&os.ErrDeadlineExceeded)
+		time.AfterFunc(50*time.Second, func() { l.dialError.Store(nil) })
+		for name, request := range n.allRequests() {
+			clients.Go(func() {
+				if err := request(); err != nil {
+					t.Errorf("%s: %v", name, err)
+				}
+			})
+		}
+		if clients.Wait(); l.changes.Load() != 3 {
+			t.Errorf("%d changes", l.changes.Load())
+		}
+	})
+}
+
+func TestWaitingRequestsAreLimited(t *testing.T) {
+	simulateLine(t, func(t *testing.T, l *line, n *node) {
+		n.queue.waiting.Store(maxWaiting)
+		testkit.Must(t, n.forward("GET", ""))
+		l.setBusy(time.Minute)
+		n.startProbe()
+		time.Sleep(checkTimeout)
+		if err := n.forward("DELETE", ""); err == nil || l.changes.Load() > 0 {
+			t.Errorf("a request beyond the limit: %v", err)
+		}
+		time.Sleep(time.Minute)
+		if works, _ := n.Reachable(); !works {
+			t.Error("the limit keeps the node from noticing the end of the outage")
+		}
+	})
+}
+
+func TestChangeIsNeverRepeated(t *testing.T) {
+	simulateLine(t, func(t *testing.T, l *line, n *node) {
+		l.cutsChange = true
+		n.queue.connected.Store(1)
+		if err := n.forward("DELETE", ""); err == nil || l.changes.Load() != 1 {
+			t.Errorf("%d changes: %v", l.changes.Load(), err)
+		}
+	})
+}
+
+func TestSlowFirstByteNeedsOneRequest(t *testing.T) {
+	simulateLine(t, func(t *testing.T, l *line, n *node) {
+		l.firstByte = 5 * time.Minute
+		if err := errors.Join(n.download("good"), n.download("good")); err != nil || l.downloads.Load() != 1 {
+			t.Errorf("%d requests: %v", l.downloads.Load(), err)
+		}
+	})
+}

@@ -1,0 +1,156 @@
+package upstream
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"math"
+	"sync"
+	"time"
+
+	"glimpse/cachestore/chunk"
+	"glimpse/proxy/origin"
+	"glimpse/registry/pause"
+)
+
+// The caches can have a part of a file that the reader must read again from its start, for example after a restart.
+// A client that got this part at once would then wait in silence, and give up. So a download stays near the reader.
+
+// paceInterval is the longest time between two questions of a download that is ahead of the reader.
+const paceInterval = 200 * time.Millisecond
+
+// pacedBody is a download that follows the reader until the last thing that the download needs has arrived.
+type pacedBody struct {
+	chunk.Body
+	file         File
+	to           io.Writer
+	pos, allowed int64
+
+	ctx       context.Context // ends with the pacing
+	end       context.CancelCauseFunc
+	fetchLast func() // starts the fetch that ends ctx
+	fetching  sync.WaitGroup
+}
+
+// openPaced is open for a download. It fails before the first byte if the rest of the download needs a copy that no
+// node can make, so that the request can still be forwarded.
+func (f File) openPaced(ctx context.Context, off, n int64) (chunk.Body, error) {
+	body, err := f.open(ctx, off, n)
+	if err != nil || n <= heldBack {
+		return body, err
+	}
+	last, at, isMissing := f.lastMissing(off)
+	if !isMissing {
+		return body, nil
+	}
+	b := &pacedBody{Body: body, file: f}
+	b.ctx, b.end = context.WithCancelCause(ctx)
+	b.fetchLast = sync.OnceFunc(func() {
+		if b.ctx.Err() != nil {
+			return
+		}
+		b.fetching.Go(func() {
+			first, err := f.s.cache.Open(b.ctx, last, at, 1)
+			if err == nil {
+				first.Close()
+			}
+			b.end(err)
+		})
+	})
+	b.wait()
+	if err := context.Cause(b.ctx); errors.Is(err, chunk.ErrUnavailable) {
+		b.Close()
+		return nil, origin.UserError(err)
+	}
+	b.pos, b.allowed = off, max(b.allowed, off+1) // the header of the response goes out with the first byte
+	return b, nil
+}
+
+// lastMissing returns the last byte that a download from off needs and that this node lacks. In a cluster, missing
+// chunks say nothing, because other nodes usually have them.
+func (f File) lastMissing(off int64) (o chunk.Object, at int64, isMissing bool) {
+	g, data := f.s.cfg.Geometry, f.Object()
+	if o = f.record.object(digestsPart, g); !f.s.cache.IsResident(o, 0) {
+		return o, 0, true
+	}
+	for i := g.ChunkCount(data.Size) - 1; f.s.cfg.Peers == nil && i > g.ChunkIndex(off); i-- {
+		if !f.s.cache.IsResident(data, i) {
+			return data, g.ChunkOffset(i), true
+		}
+	}
+	return o, 0, false
+}
+
+func (b *pacedBody) WriteTo(w io.Writer) (int64, error) {
+	if b.to = w; b.allowed < b.file.record.Size {
+		w = b // otherwise w keeps its faster ways to send
+	}
+	return b.Body.WriteTo(w)
+}
+
+func (b *pacedBody) Write(p []byte) (n int, err error) {
+	for k := 0; n < len(p) && err == nil; n, b.pos = n+k, b.pos+int64(k) {
+		b.wait()
+		k, err = b.to.Write(p[n:][:min(int64(len(p)-n), b.allowed-b.pos)])
+	}
+	return n, err
+}
+
+// Close ends a waiting call.
+func (b *pacedBody) Close() error {
+	b.end(nil)
+	b.fetchLast() // no later call starts the fetch
+	b.fetching.Wait()
+	return b.Body.Close()
+}
+
+// wait returns when further bytes are allowed. If no reader tells its progress, all are.
+func (b *pacedBody) wait() {
+	for delay, heard := time.Millisecond, time.Now(); b.pos >= b.allowed; delay = min(2*delay, paceInterval) {
+		if b.allowed = b.askReader(); b.allowed > 0 {
+			heard = time.Now()
+		} else {
+			b.fetchLast()
+		}
+		if b.pos >= b.allowed && (pause.For(b.ctx, delay) != nil || time.Since(heard) > b.file.s.checkTimeout) {
+			b.allowed = math.MaxInt64
+		}
+	}
+}
+
+// askReader returns the result of progress on the reader, or 0.
+func (b *pacedBody) askReader() int64 {
+	ctx, cancel := context.WithTimeout(b.ctx, lookupTimeout)
+	defer cancel()
+	s, r := b.file.s, b.file.record
+	q := question{Kind: askProgress, Image: r.ID, Key: r.object(digestsPart, s.cfg.Geometry).Key}
+	node, err := s.findReader(ctx, q)
+	if err != nil {
+		return 0
+	}
+	answer, err := s.askNode(ctx, node, q)
+	if errors.Is(err, chunk.ErrNotFound) { // a node of an earlier version
+		return math.MaxInt64
+	}
+	if len(answer) < 8 {
+		s.images.ifKnown(r.ID, func(m *imageState) { delete(m.readers, q.Key) }) // another node may take over
+		return 0
+	}
+	return int64(binary.BigEndian.Uint64(answer))
+}
+
+// progress returns the number of bytes that the copy of a file will probably have in a second; nil without a copy.
+func (s *Service) progress(imageID string, key chunk.Key) (answer []byte) {
+	s.copies.mu.Lock()
+	defer s.copies.mu.Unlock()
+	for _, c := range s.copies.ofImageLocked(imageID) {
+		c.mu.Lock()
+		if answer == nil && c.err == nil && c.record.hasKey(key) && (c.available > 0 || !c.began.IsZero()) {
+			rate := c.available / max(1, int64(time.Since(c.began).Seconds()))
+			answer = binary.BigEndian.AppendUint64(nil, uint64(c.available+max(pieceSize, rate)))
+		}
+		c.mu.Unlock()
+	}
+	return answer
+}

@@ -1,0 +1,112 @@
+package upstream
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"glimpse/bench/testkit"
+	"glimpse/cachestore/chunk"
+)
+
+// silenceMeter measures the longest time between two writes.
+type silenceMeter struct {
+	got     bytes.Buffer
+	last    time.Time
+	longest time.Duration
+}
+
+func (m *silenceMeter) Write(p []byte) (int, error) {
+	m.longest, m.last = max(m.longest, time.Since(m.last)), time.Now()
+	return m.got.Write(p)
+}
+
+// loseCopy leaves only the cache, as a restart does.
+func (n *node) loseCopy() {
+	time.Sleep(100 * time.Millisecond)
+	for _, c := range n.copies.all() {
+		n.removeCopy(c)
+	}
+	n.images.update(imageID, func(m *imageState) { m.content = content{} })
+}
+
+func TestCachedPartCausesNoSilence(t *testing.T) {
+	for _, name := range []string{"one node", "another node reads"} {
+		t.Run(name, func(t *testing.T) {
+			l := &line{glance: newGlance(t, 8<<20), perPiece: 100 * time.Millisecond} // 51 s
+			testkit.Simulate(t, func(t *testing.T) {
+				var n, reader *node
+				if name == "one node" {
+					n = l.connect(t, "n1", nil)
+					reader = n
+				} else {
+					nodes := new(sync.Map)
+					n, reader = l.connect(t, "n1", testPeers{"n1", nodes}), l.connect(t, "n2", testPeers{"n2", nodes})
+					nodes.Store("n1", n)
+					nodes.Store("n2", reader)
+				}
+				_, _, err := reader.file("good")
+				testkit.Must(t, err)
+				f := n.newFile(func() record { r, _, _ := reader.images.record(imageID); return r }())
+				start, err := f.Open(t.Context(), 0, 6<<20)
+				testkit.Must(t, err)
+				_, err = start.WriteTo(&silenceMeter{})
+				testkit.Must(t, errors.Join(err, start.Close()))
+				reader.loseCopy()
+
+				began := time.Now()
+				m := &silenceMeter{last: began}
+				body, err := f.Open(t.Context(), 0, 8<<20)
+				testkit.Must(t, err)
+				_, err = body.WriteTo(m)
+				testkit.Must(t, errors.Join(err, body.Close()))
+				if m.got.String() != l.data || m.longest > 3*time.Second || time.Since(began) > 53*time.Second {
+					t.Errorf("%d bytes in %s, with a silence of %s", m.got.Len(), time.Since(began), m.longest)
+				}
+			})
+		})
+	}
+}
+
+// The client would otherwise get the cached part and then a cut connection, with each attempt.
+func TestCachedPartWithoutCopyFailsBeforeFirstByte(t *testing.T) {
+	simulateLine(t, func(t *testing.T, _ *line, n *node) {
+		_, err := n.read("good", 0, 2<<20)
+		testkit.Must(t, err)
+		n.loseCopy()
+		time.Sleep(time.Second)
+		testkit.Must(t, os.RemoveAll(n.cfg.Folder))
+		testkit.Must(t, os.WriteFile(n.cfg.Folder, nil, 0o600))
+		if got, err := n.read("good", 0, -1); got != "" || !errors.Is(err, chunk.ErrUnavailable) {
+			t.Errorf("%d bytes, %v", len(got), err)
+		}
+	})
+}
+
+func TestCachedStartIsNotReadAgainWhereRangesWork(t *testing.T) {
+	for _, isWrong := range []bool{false, true} {
+		simulateLine(t, func(t *testing.T, l *line, n *node) {
+			cached := n.cache.NewLevel("cached", n)
+			n.cfg.OpenCached = func(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
+				return cached.OpenResident(ctx, o, off, n, func(int) bool { return false })
+			}
+			l.ranges.Store(true)
+			l.damage.Store(isWrong)
+			l.perPiece = time.Second
+			_, err := n.read("good", 0, 3<<20)
+			testkit.Must(t, err)
+			n.loseCopy()
+			time.Sleep(2 * time.Second)
+			l.damage.Store(false)
+			before := l.sent.Load()
+			got, err := n.read("good", 3<<20, -1)
+			if sent := l.sent.Load() - before; (err != nil) != isWrong || sent > 1<<20 || !isWrong && got != l.data[3<<20:] {
+				t.Errorf("wrong start: %t; %d bytes, of which the Glance has sent %d: %v", isWrong, len(got), sent, err)
+			}
+		})
+	}
+}
