@@ -58,6 +58,7 @@ type plan struct {
 
 	alone   time.Duration // of the first request for guests
 	crowded int           // later requests in a row that have only shared its rate
+	isWide  bool          // the store has been many times faster for many requests
 }
 
 // addPlanLocked returns a plan without chunks. ctx only supplies values.

@@ -342,6 +342,29 @@ func TestGuestsStartReadOfWholeObject(t *testing.T) {
 	}
 }
 
+// The requests to a wide store become slow for some time, as on a node with a busy CPU.
+func TestGuestsKeepTheirPlanWhenWideStoreSlowsDown(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		s, o := newLateStore(), tinyObject("a", 1024)
+		l := s.startNodes(t, 1, 4096)[0]
+		ctx := chunk.WithGuest(t.Context(), func(context.Context) []int64 { return nil })
+		for began := time.Now(); time.Since(began) < 1000*chunkTime; time.Sleep(chunkTime) {
+			_, err := readRange(ctx, l, o, 0, 1)
+			testkit.Must(t, err)
+			s.locked(func() {
+				s.capacity = 0
+				if len(s.sent) > 200 && len(s.sent) < 600 {
+					s.capacity = 2
+				}
+			})
+		}
+		time.Sleep(time.Hour)
+		if sent := s.sentChunks(); sent != 1024 {
+			t.Errorf("the store has sent %d chunks", sent)
+		}
+	})
+}
+
 // bootTime returns the time for 50 scattered reads without a pause.
 func bootTime(t *testing.T, s *lateStore, seed uint64) (took time.Duration) {
 	testkit.Simulate(t, func(t *testing.T) {

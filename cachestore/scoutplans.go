@@ -91,14 +91,17 @@ func (r *reader) planForGuests(isMiss bool) {
 
 // delaysGuests notes an answer, and reports whether the store is hardly faster for many requests than for one. Each
 // miss of a guest would then wait for the data that is read ahead. The first request decides early, but hides the limit
-// of a store that also answers late. The width then finds the limit.
+// of a store that also answers late. The width then finds the limit. But the width also falls while this node's CPU is
+// busy, so it can't end the plan in a store that has proven to be wide.
 func (p *plan) delaysGuests(a chunk.Ahead) bool {
-	const leastGain, enough = 2, 3
+	const leastGain, provenGain, enough = 2, 12, 3
 	if p.alone = cmp.Or(p.alone, a.Took); a.Took == 0 {
 		return false
 	}
 	parallel := time.Duration(max(a.Parallel, p.scout.running+1, chunk.MinWidth))
-	if p.crowded++; parallel*p.alone > leastGain*a.Took && !p.scout.width.IsNarrow() {
+	p.isWide = p.isWide || parallel*p.alone > provenGain*a.Took
+	p.crowded++
+	if parallel*p.alone > leastGain*a.Took && (p.isWide || !p.scout.width.IsNarrow()) {
 		p.crowded = 0
 	}
 	return p.crowded >= enough
