@@ -77,7 +77,7 @@ var examples = map[string][]string{
 	"cluster retry-direct": {"glimpse cluster retry-direct    # after a repair of a firewall or a CA"},
 	"cluster init":         {"glimpse cluster init --label prod"},
 	"cluster invite":       {"glimpse cluster invite n1 n2 n3 --config glimpse.yaml", "glimpse cluster invite n4 --zone east --dir /root/ca"},
-	"cluster join":         {"glimpse cluster join n1.invitation --grant-access", "glimpse cluster join n2.invitation --zone rack-2 --address 10.0.0.12"},
+	"cluster join":         {"glimpse cluster join n1.invitation --grant-access", "glimpse cluster join n2.invitation --zone rack-2 --address 10.0.0.12", "glimpse cluster join n1.invitation --update"},
 	"cluster renew":        {"glimpse cluster renew --dir /root/glimpse-ca", "glimpse cluster renew n1 n2 --at 127.0.0.1:9294"},
 	"cluster cert":         {"glimpse cluster cert --ca ca.pem --ca-key ca-key.pem"},
 	"cluster key":          {"glimpse cluster key list", "glimpse cluster key new | tee new.key | glimpse cluster key add -"},

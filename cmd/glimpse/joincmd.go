@@ -34,6 +34,7 @@ type clusterJoinCmd struct {
 	File    string     `arg:"" help:"File from glimpse cluster invite, or - for standard input. The command deletes the file."`
 	Config  string     `default:"/etc/glimpse/glimpse.yaml" env:"GLIMPSE_CONFIG" help:"Where the command writes the configuration of the node."`
 	Force   bool       `help:"Replace an existing configuration. The unchanged example of the package needs no flag."`
+	Update  bool       `help:"If the machine is this node already, replace its configuration and certificates after all tests."`
 	Zone    string     `help:"Zone of this node (default: that of the invitation)." placeholder:"ZONE"`
 	Address netip.Addr `help:"Listen only on this address. Needed if the machine has several networks." placeholder:"IP"`
 	Set     []string   `help:"Set a key of this node, for example --set cache.disk.size=500GiB." sep:"none" placeholder:"KEY=VALUE"`
@@ -60,11 +61,14 @@ func isPackageExample(file string) bool {
 func (j clusterJoinCmd) Run(parent context.Context, in *os.File, out io.Writer) error {
 	ctx, cancel := context.WithTimeout(parent, adoptTimeout)
 	defer cancel()
-	v, readErr := j.read(in)
+	text, err := readInput(j.File, in)
+	if err != nil {
+		return err
+	}
+	v, readErr := invitation.Decode(text, time.Now())
 	if readErr != nil && !errors.Is(readErr, invitation.ErrExpired) {
 		return readErr
 	}
-	var err error
 	if j.Config == "-" {
 		return imageapi.Errorf(imageapi.Usage, "--config can't be standard output, because the configuration contains passwords")
 	}
@@ -72,7 +76,7 @@ func (j clusterJoinCmd) Run(parent context.Context, in *os.File, out io.Writer) 
 		return err
 	}
 	//mutate:false TestSameJoinAgainChangesNothing
-	if !j.Force && j.hasJoined(v) {
+	if !j.Force && !j.Update && j.hasJoined(v) {
 		fmt.Fprintf(out, "this machine has already joined as %s with this invitation; nothing was changed\n", printable(v.Name))
 		j.removeInvitation(out)
 		return nil
@@ -80,14 +84,20 @@ func (j clusterJoinCmd) Run(parent context.Context, in *os.File, out io.Writer) 
 	if readErr != nil {
 		return readErr
 	}
-	j.Force = j.Force || isPackageExample(j.Config)
+	isExample := isPackageExample(j.Config)
+	j.Force, j.Update = j.Force || isExample, j.Update && exists(j.Config) && !isExample
 	//mutate:false TestJoinKeepsWhatTheMachineHas
-	if _, err := os.Lstat(j.Config); err == nil && !j.Force {
-		return imageapi.Errorf(imageapi.Usage, "%s exists: replace it with --force, or name another file with --config", j.Config)
+	if _, err := os.Lstat(j.Config); err == nil && !j.Force && !j.Update {
+		return imageapi.Errorf(imageapi.Usage, "%s exists: replace it with --force, or name another file with --config. "+
+			"To change a node that has joined, use --update", j.Config)
 	}
-	c, err := j.install(ctx, v)
+	former, formerErr := config.Load(j.Config, nil, nil)
+	c, err := j.install(ctx, v, out)
 	if err != nil {
 		return err
+	}
+	if j.Update && formerErr == nil {
+		printReplacedSettings(out, former, c)
 	}
 	fmt.Fprintf(out, "wrote %s for the node %s of the cluster %s, in the zone %q\n", j.Config, c.Node.Name, c.Cluster.Label, c.Node.Zone)
 	if c.Trial {
@@ -98,7 +108,14 @@ func (j clusterJoinCmd) Run(parent context.Context, in *os.File, out io.Writer) 
 	}
 	//mutate:delete TestInvitedNodeGetsPrivateFiles
 	j.removeInvitation(out)
-	return j.check(ctx, c, out)
+	if !j.Update { // an update has passed the tests already
+		if problems := j.check(ctx, c, out); problems > 0 {
+			return imageapi.Errorf(imageapi.Unreachable, "the node is set up. Before you start it, solve %s: "+
+				"see the lists above. glimpse doctor tests the node again", pluralize(problems, "problem"))
+		}
+	}
+	_, err = fmt.Fprintln(out, "start the node: systemctl enable glimpse && systemctl restart glimpse")
+	return err
 }
 
 func (j clusterJoinCmd) removeInvitation(out io.Writer) {
@@ -131,24 +148,21 @@ func (j clusterJoinCmd) machine() (m invitation.Machine, err error) {
 	return m, err
 }
 
-func (j clusterJoinCmd) read(in *os.File) (*invitation.Invitation, error) {
-	if j.File != "-" {
+// readInput returns the content of an invitation or of one of its parts. The file - is in.
+func readInput(file string, in *os.File) ([]byte, error) {
+	if file != "-" {
 		var err error
-		if in, err = os.Open(j.File); err != nil {
+		if in, err = os.Open(file); err != nil {
 			return nil, err
 		}
 		defer in.Close()
 	}
-	text, err := io.ReadAll(io.LimitReader(in, invitation.MaxSize))
-	if err != nil {
-		return nil, err
-	}
-	return invitation.Decode(text, time.Now())
+	return io.ReadAll(io.LimitReader(in, invitation.MaxSize))
 }
 
 // install writes all files of the node. The files of the invitation first go to a temporary folder, because the check of
 // the configuration and the connection to the database need them.
-func (j clusterJoinCmd) install(ctx context.Context, v *invitation.Invitation) (c config.Config, err error) {
+func (j clusterJoinCmd) install(ctx context.Context, v *invitation.Invitation, out io.Writer) (c config.Config, err error) {
 	dir := filepath.Dir(j.Config)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return c, err
@@ -180,6 +194,12 @@ func (j clusterJoinCmd) install(ctx context.Context, v *invitation.Invitation) (
 	if err := j.checkFormerNode(c, v.ID); err != nil {
 		return c, err
 	}
+	//mutate:false TestWrongUpdateChangesNothing
+	if j.Update {
+		if err := j.prepareUpdate(ctx, c, v, out); err != nil {
+			return c, fmt.Errorf("nothing was changed: %w", err)
+		}
+	}
 	err = asNodeUser(c, func() error {
 		if err := os.MkdirAll(c.DataDir, 0o750); err != nil {
 			return fmt.Errorf("data_dir: %w", err)
@@ -205,7 +225,14 @@ func (j clusterJoinCmd) install(ctx context.Context, v *invitation.Invitation) (
 	if err != nil {
 		return c, err
 	}
-	return c, writeSecretFile(j.Config, text, j.Force, j.User)
+	if v.HTTPS != "" {
+		for _, file := range slices.Compact([]string{c.Listen.TLS.Key, c.Listen.TLS.Cert}) {
+			if err := writeSecretFile(file, []byte(v.HTTPS), true, j.User); err != nil {
+				return c, fmt.Errorf("listen.tls: %w", err)
+			}
+		}
+	}
+	return c, writeSecretFile(j.Config, text, j.Force || j.Update, j.User)
 }
 
 func listNetworks() (networks []netip.Prefix, err error) {
@@ -304,7 +331,7 @@ func writeCredentials(c config.Config, v *invitation.Invitation) error {
 }
 
 // check reports what the machine still lacks, in the same way as glimpse adopt.
-func (j clusterJoinCmd) check(ctx context.Context, c config.Config, out io.Writer) error {
+func (j clusterJoinCmd) check(ctx context.Context, c config.Config, out io.Writer) (problems int) {
 	report := adoptReport{Writer: out, result: &adopt.Result{Paths: listFolders(c)}}
 	report.grantAccess(ctx, j.grantFlag, c, j.User)
 	err := asNodeUser(c, func() error {
@@ -315,12 +342,7 @@ func (j clusterJoinCmd) check(ctx context.Context, c config.Config, out io.Write
 		report.list("these tests failed:", strings.Split(err.Error(), "\n"))
 	}
 	report.checkAccess(ctx, j.User, foldersOutside(c.DataDir, report.result.Paths))
-	if report.problems > 0 {
-		return imageapi.Errorf(imageapi.Unreachable, "the node is set up. Before you start it, solve %s: see the lists above. "+
-			"glimpse doctor tests the node again", pluralize(report.problems, "problem"))
-	}
-	_, err = fmt.Fprintln(out, "start the node: systemctl enable glimpse && systemctl restart glimpse")
-	return err
+	return report.problems
 }
 
 // listFolders returns the folders of the file stores.

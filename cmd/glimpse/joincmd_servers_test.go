@@ -5,6 +5,8 @@ package main
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"net/url"
 	"os"
 	"os/user"
 	"path/filepath"
@@ -31,6 +33,21 @@ func TestInvitationServesOneNode(t *testing.T) {
 		t.Error("the second machine has files of the node")
 	}
 	wantCommand(t, joinLine("again", "one")+" --force", 0, "start the node")
+}
+
+func TestUpdateTestsTheLoginAndTheStores(t *testing.T) {
+	database := testenv.MariaDB(t)
+	m := joinForUpdates(t, database, "")
+	before := m.files()
+	u, err := url.Parse(database)
+	testkit.Must(t, err)
+	u.User = url.UserPassword(u.User.Username(), "dbsecret")
+	m.update("--set registry.url="+u.String(), 6, "registry.url")
+	m.update("--set stores.main.path="+m.dir+"/glimpse.yaml/images", 6, "stores.main")
+	if !maps.Equal(before, m.files()) {
+		t.Error("a refused update has changed files")
+	}
+	m.update("--set log.level=debug", 0, "replaced: log.level: info")
 }
 
 // "glimpse cluster cert" needs the file that "glimpse adopt" writes.

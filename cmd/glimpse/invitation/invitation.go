@@ -45,6 +45,8 @@ type Invitation struct {
 	Cert       string            `yaml:"cert"`
 	Key        string            `yaml:"key"`
 	GossipKeys string            `yaml:"gossip_keys"`
+	// HTTPS is Request.HTTPS. Invitations of 0.9.0 have none.
+	HTTPS string `yaml:"https,omitempty"`
 
 	// Serial differs between any two invitations. Decode sets it.
 	Serial string `yaml:"-"`

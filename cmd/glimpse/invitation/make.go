@@ -32,6 +32,8 @@ type Request struct {
 	Name string
 	ID   string   // "": a new one
 	Sets []string // key=value, only for the new node
+	// HTTPS has the certificate and the key for listen.tls of the new node. nil: its machine has the files.
+	HTTPS []byte
 
 	Now            time.Time
 	Life, CertLife time.Duration
@@ -80,6 +82,14 @@ func Make(r Request) (_ *Invitation, notes []string, err error) {
 	c, err := m.adaptKeys()
 	if err != nil {
 		return nil, nil, err
+	}
+	m.result.HTTPS = string(r.HTTPS)
+	switch {
+	case r.HTTPS != nil && c.Listen.TLS.Address == "":
+		return nil, nil, errors.New("--tls needs listen.tls in the configuration")
+	//mutate:false cmd/glimpse.TestInviteRefusesWrongCertificateForHTTPS
+	case m.authority.IsKeyIn(r.HTTPS):
+		return nil, nil, errors.New("--tls: the file contains the key of the CA, which must stay on this machine")
 	}
 	stores, err := m.selectStores(c)
 	if err != nil {

@@ -1,0 +1,102 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"glimpse/cmd/glimpse/client/imageapi"
+	"glimpse/cmd/glimpse/config"
+	"glimpse/cmd/glimpse/internal/datadir"
+	"glimpse/cmd/glimpse/invitation"
+)
+
+// prepareUpdate tests the new configuration and certificates without touching the files of the node. It puts the node's
+// gossip keys and CAs into the invitation: they may have changed since "cluster init", and the other nodes rely on them.
+func (j clusterJoinCmd) prepareUpdate(ctx context.Context, c config.Config, v *invitation.Invitation, out io.Writer) error {
+	if former, err := config.Load(j.Config, nil, nil); err == nil { // an update also repairs a broken file
+		//mutate:false TestWrongUpdateChangesNothing
+		if key := findIdentityChange(former, c); key != "" && !j.Force {
+			return imageapi.Errorf(imageapi.Usage, "the invitation changes %s of the node %s. If you want that, add --force",
+				key, printable(former.NodeName()))
+		}
+		if err := checkNewPorts(ctx, former, c); err != nil {
+			return err
+		}
+	}
+	for file, content := range map[string]*string{c.Cluster.KeyringFile: &v.GossipKeys, c.Cluster.TLS.CA: &v.CA} {
+		//mutate:false TestUpdateKeepsIDAndKeysOfCluster
+		if text, err := os.ReadFile(file); err == nil {
+			*content = string(text)
+		}
+	}
+	dir, err := os.MkdirTemp(filepath.Dir(j.Config), ".join-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	files := map[string]string{"ca.pem": v.CA, "node.pem": v.Cert + v.Key, "gossip.keys": v.GossipKeys, "tls.pem": v.HTTPS}
+	if err := j.writeFiles(dir, files); err != nil {
+		return err
+	}
+	t := &c.Cluster.TLS
+	t.CA, t.Cert, t.Key, c.Cluster.KeyringFile = dir+"/ca.pem", dir+"/node.pem", dir+"/node.pem", dir+"/gossip.keys"
+	if v.HTTPS != "" {
+		c.Listen.TLS.Cert, c.Listen.TLS.Key = dir+"/tls.pem", dir+"/tls.pem"
+	}
+	if problems := j.check(ctx, c, out); problems > 0 {
+		return imageapi.Errorf(imageapi.Unreachable, "solve %s: see the lists above", pluralize(problems, "problem"))
+	}
+	return nil
+}
+
+// printReplacedSettings shows the former values, so that an edit by hand does not vanish unnoticed.
+func printReplacedSettings(out io.Writer, former, c config.Config) {
+	now := strings.Split(c.Describe(), "\n")
+	for line := range strings.SplitSeq(former.Describe(), "\n") {
+		if !slices.Contains(now, line) {
+			fmt.Fprintln(out, "replaced:", printable(strings.TrimSpace(line)))
+		}
+	}
+}
+
+// findIdentityChange names a change that passes all tests, and yet cuts the node off from its cluster or its images.
+// Its usual cause is an invitation for another machine or cloud.
+func findIdentityChange(former, c config.Config) string {
+	switch {
+	case former.NodeName() != c.NodeName():
+		return "node.name"
+	case former.Cluster.Label != c.Cluster.Label:
+		return "cluster.label"
+	case former.DataDir != c.DataDir:
+		return "data_dir"
+	case datadir.NameDatabase(former) != datadir.NameDatabase(c):
+		return "the address in registry.url"
+	case former.Trial != c.Trial:
+		return "the key trial"
+	case former.API.MetadataEncryptionKey != c.API.MetadataEncryptionKey:
+		return "api.metadata_encryption_key"
+	}
+	return ""
+}
+
+// checkNewPorts completes node.Check, which assumes that a running node is the owner of each busy port.
+func checkNewPorts(ctx context.Context, former, c config.Config) error {
+	for _, l := range c.Listeners() {
+		_, port, _ := net.SplitHostPort(l.Address)
+		if slices.ContainsFunc(former.Listeners(), func(f config.Listener) bool { return strings.HasSuffix(f.Address, ":"+port) }) {
+			continue
+		}
+		ln, err := new(net.ListenConfig).Listen(ctx, "tcp", l.Address)
+		if err != nil {
+			return fmt.Errorf("%s: %w", l.Key, err)
+		}
+		_ = ln.Close()
+	}
+	return nil
+}
