@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/status"
@@ -112,6 +113,9 @@ func printStatus(out io.Writer, v clusterView) error {
 			if s.Sent > 0 {
 				hits = fmt.Sprintf("%.1f%%", 100*s.HitRatio)
 			}
+		}
+		if n.TLS != "" && config.IsLoopback(n.API) { // clients of other machines can use only HTTPS
+			n.API = n.TLS
 		}
 		cells := []string{
 			n.ID, n.Name, n.Zone, cmp.Or(stateWords[n.State], n.State), n.Role, fmt.Sprintf("%.1f%%", 100*n.Share), memory, disk, hits,

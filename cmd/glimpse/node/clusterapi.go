@@ -102,7 +102,7 @@ func (n *Node) clusterStatus(ctx context.Context) opsapi.ClusterStatus {
 	for i, at := range current.Nodes() {
 		m := opsapi.MemberStatus{Member: members[i], Edge: at.Edge, Peer: at.Peer, API: at.API}
 		if r, ok := reports[at.ID]; ok {
-			m.Stats, m.Problems = newStats(r), r.Reasons
+			m.Stats, m.Problems, m.TLS = newStats(r), r.Reasons, r.TLSAddress
 		}
 		s.Nodes = append(s.Nodes, m)
 	}

@@ -127,6 +127,7 @@ func (s statusSource) report() status.NodeReport {
 	if n.config.Cache.Disk.Size > 0 {
 		r.Cache.DiskSize = int64(n.reloader.latest.Load().Cache.Disk.Size)
 	}
+	_, r.TLSAddress = directAddresses(n.config, n.gossipHost())
 	ready, state := s.problems.state()
 	r.Ready, r.Problems = ready, state.Problems()
 	r.Reasons, r.ReasonsCoverServices = diagnosis.Texts(r.Problems), true

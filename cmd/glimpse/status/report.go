@@ -175,6 +175,8 @@ type NodeReport struct {
 	// Hosts have sent their reports to this node. Nodes of 0.9.0 and earlier have none.
 	Hosts     []hostreport.Host `json:"hosts,omitempty"`
 	MoreHosts int               `json:"more_hosts,omitempty"`
+	// TLSAddress is the address of listen.tls for clients. Nodes of 0.9.0 and earlier have none.
+	TLSAddress string `json:"tls_address,omitempty"`
 }
 
 // FailedNode is a missed node.

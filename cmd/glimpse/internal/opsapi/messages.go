@@ -53,6 +53,7 @@ type MemberStatus struct {
 	Edge bool   `json:"edge"`
 	Peer string `json:"peer"`
 	API  string `json:"api"`
+	TLS  string `json:"api_tls,omitempty"` // the Image API with HTTPS
 	// Problems are the faults of the node.
 	Problems []string `json:"problems,omitempty"`
 	// nil: the node did not send statistics
