@@ -9,16 +9,23 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/internal/activity"
 	"glimpse/cmd/glimpse/status"
+	"glimpse/proxy/history"
 )
 
 func TestFiguresCountEachByteOfAnotherService(t *testing.T) {
 	behind := startTestNode(t, "cache.disk.size=0")
 	id := behind.push("--name a --disk-format raw --container-format bare", largeImage)
+	behind.operator("usage --since 1d", 1, "in front of a Glance")
 	size := int64(largeImage)
 	for _, c := range []struct {
-		name, minFree string
-		sent          int64
-	}{{"cached", "0.0001%", size}, {"no space", "99.9999%", 3 * size}, {"deactivated", "0.0001%", 3 * size}} {
+		name, minFree, text string
+		sent                int64
+		notCached           history.NotCached
+	}{
+		{"cached", "0.0001%", "66% saved", size, history.NotCached{}},
+		{"no space", "99.9999%", "no space 144 MiB", 3 * size, history.NotCached{NoSpace: 3 * size}},
+		{"deactivated", "0.0001%", "not cacheable 144 MiB", 3 * size, history.NotCached{NotCacheable: 3 * size}},
+	} {
 		s := startTestNode(t, "cache.disk.size=0", "cache.disk.min_free="+c.minFree, "registry.url="+behind.url)
 		ops := "http://" + strings.TrimPrefix(s.sets[len(s.sets)-3], "listen.ops=")
 		if c.name == "deactivated" {
@@ -45,5 +52,12 @@ func TestFiguresCountEachByteOfAnotherService(t *testing.T) {
 					(c.sent == size || strings.Contains(metrics, origin)),
 				fmt.Sprintf("%s: top %+v, week %+v\n%s", c.name, top, week, metrics)
 		})
+		want := activity.ImageTraffic{ID: id, Clients: 3 * size, Upstream: c.sent, NotCached: c.notCached}
+		u := decode[activity.Usage](t, s.operator("usage --json --since 7d", 0)).Traffic
+		if len(u.Images) != 1 || u.Images[0] != want || u.Upstream != c.sent {
+			t.Errorf("%s: the usage is %+v", c.name, u)
+		}
+		s.operator("usage", 0, "clients received 144 MiB", id, c.text)
+		s.operator("usage --idle 1d", 1, "does not know the images")
 	}
 }

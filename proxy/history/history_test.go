@@ -347,8 +347,9 @@ func TestSumsCountEachTransferOnce(t *testing.T) {
 		l.Begin(Transfer{Kind: Upload, Project: "q", Image: "a"}).CountWith(&received)
 		received.Add(7)
 		for by, want := range map[string]string{
-			ByProject: "map[p:{2 0 2 200} q:{1 1 0 7}]", ByImage: "map[a:{3 1 2 207}]",
-			ByClient: "map[:{1 1 0 7} c:{2 0 2 200}]",
+			ByProject: "map[p:{2 0 2 200 {0 0 0 0}} q:{1 1 0 7 {0 0 0 0}}]",
+			ByImage:   "map[a:{3 1 2 207 {0 0 0 0}}]",
+			ByClient:  "map[:{1 1 0 7 {0 0 0 0}} c:{2 0 2 200 {0 0 0 0}}]",
 		} {
 			if got := fmt.Sprint(l.search(Query{SumBy: by, Limit: 1}).Sums); got != want {
 				t.Errorf("by %s: got %s, want %s", by, got, want)

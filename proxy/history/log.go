@@ -70,6 +70,7 @@ type Log struct {
 	summary   summary
 	failures  failures
 	timeouts  recordTimeouts
+	forwards  forwards
 
 	events       []Event // the oldest first
 	eventChanges int
@@ -205,6 +206,7 @@ func (e *Entry) End(r Result) {
 	//mutate:delete TestOnlyLastingFaultsOfServiceAreFailing
 	l.failures.add(failure{Transfer: t})
 	l.timeouts.add(t)
+	l.forwards.add(t)
 	//mutate:replace TestRefusalsPushNothingOut !l.isWithinRate(t) => false
 	if l.cfg.Size == 0 || !l.isWithinRate(t) {
 		return

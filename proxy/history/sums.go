@@ -20,6 +20,24 @@ type Sum struct {
 	Running   int   `json:"running"`
 	Failed    int   `json:"failed"`
 	Bytes     int64 `json:"bytes"`
+
+	NotCached NotCached `json:"not_cached_bytes,omitzero"`
+}
+
+// NotCached has the bytes of fetches that a cache could have saved, by the reason. See NoSpace.
+type NotCached struct {
+	NoSpace      int64 `json:"no_space"`
+	CacheFailed  int64 `json:"cache_failed"`
+	NotCacheable int64 `json:"not_cacheable"`
+	Evicted      int64 `json:"evicted"`
+}
+
+// Plus returns the sum of both.
+func (n NotCached) Plus(more NotCached) NotCached {
+	return NotCached{
+		n.NoSpace + more.NoSpace, n.CacheFailed + more.CacheFailed, n.NotCacheable + more.NotCacheable,
+		n.Evicted + more.Evicted,
+	}
 }
 
 // Sums have ids or addresses as keys. The key is "" for transfers without one.
@@ -31,7 +49,10 @@ func (all Sums) Add(key string, more Sum) {
 		key = otherKeys
 	}
 	s := all[key]
-	all[key] = Sum{s.Transfers + more.Transfers, s.Running + more.Running, s.Failed + more.Failed, s.Bytes + more.Bytes}
+	all[key] = Sum{
+		s.Transfers + more.Transfers, s.Running + more.Running, s.Failed + more.Failed, s.Bytes + more.Bytes,
+		s.NotCached.Plus(more.NotCached),
+	}
 }
 
 // AddTransfer adds a transfer that matches a query. Steps count only if the query has their kind: otherwise one
@@ -47,6 +68,16 @@ func (all Sums) AddTransfer(t Transfer, q Query) {
 		s.Running = 1
 	case Failed:
 		s.Failed = 1
+	}
+	switch {
+	case t.Forwarded == NoSpace:
+		s.NotCached.NoSpace = t.Bytes
+	case t.Forwarded == CacheFailed:
+		s.NotCached.CacheFailed = t.Bytes
+	case t.Forwarded != "":
+		s.NotCached.NotCacheable = t.Bytes
+	case t.Kind == Fetch:
+		s.NotCached.Evicted = t.Refetched
 	}
 	switch q.SumBy {
 	case ByProject:

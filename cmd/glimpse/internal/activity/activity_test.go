@@ -219,7 +219,7 @@ func TestSumsCoverAllNodesAlsoOfEarlierVersion(t *testing.T) {
 			got, err := nodes["a"].Search(t.Context(), history.Query{SumBy: history.ByImage, Limit: 1})
 			testkit.Must(t, err)
 			text := fmt.Sprint(got.Sums, got.MoreSums, got.TotalBytes, len(got.Missing))
-			if text != "[{large  {3 0 0 3000}}] 1 4000 3" {
+			if text != "[{large  {3 0 0 3000 {0 0 0 0}}}] 1 4000 3" {
 				t.Errorf("got %+v", got)
 			}
 		}

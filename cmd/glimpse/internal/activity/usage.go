@@ -17,6 +17,8 @@ type UsageQuery struct {
 	Idle           time.Duration // only images that are older, and have had no download for this time
 	ByDownload     bool          // the longest idle time comes first, instead of the largest size
 	Limit          int
+	// Since is the age of the oldest transfers in Usage.Traffic. Commands of 0.9.0 send none, and can't show it.
+	Since time.Duration `json:",omitzero"`
 }
 
 // Sum is the space of a project or a store. An image counts once for each of its copies.
@@ -56,6 +58,8 @@ type Usage struct {
 	Since  *time.Time `json:"downloads_known_since"`
 	Caveat string     `json:"caveat"`
 	Coverage
+	// Traffic replaces the space in front of another Image service. MoreImages then belongs to its images.
+	Traffic *Traffic `json:"traffic,omitempty"`
 }
 
 const caveat = "Clones in Ceph or Cinder, the caches of hypervisors and a Glance cause no download on these nodes. " +
@@ -64,10 +68,14 @@ const caveat = "Clones in Ceph or Cinder, the caches of hypervisors and a Glance
 var errNoDatabase = errors.New("a node in front of another Image service does not know the images and their stores; " +
 	"glimpse transfers shows the downloads")
 
-// Usage joins the sizes in the database with the last downloads of all nodes.
+// Usage joins the sizes in the database with the last downloads of all nodes. Without a database, it
+// returns the traffic.
 func (c *Cluster) Usage(ctx context.Context, q UsageQuery) (Usage, error) {
 	if c.Database == nil {
-		return Usage{}, errNoDatabase
+		if q.Since == 0 || q.Project != "" || q.Store != "" || q.Idle > 0 || q.ByDownload {
+			return Usage{}, errNoDatabase
+		}
+		return c.traffic(ctx, q), nil
 	}
 	u := Usage{Caveat: caveat, Images: []ImageUsage{}}
 	images, err := c.readImages(ctx, q, &u)
