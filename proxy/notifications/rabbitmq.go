@@ -107,6 +107,11 @@ func (r *RabbitMQ) Deliver(ctx context.Context, events []registry.Event) (done, 
 	}
 	defer r.closeAfter(ctx)()
 	confirmations, err := r.publish(ctx, events)
+	if refusesTransientQueues(err) && !r.config.RabbitQuorumQueue {
+		r.config.RabbitQuorumQueue = true // the usual choice of the other services on such a broker
+		r.Close()
+		return r.Deliver(ctx, events)
+	}
 	for _, c := range confirmations {
 		ok, werr := c.WaitContext(ctx)
 		if werr != nil || !ok || len(r.returned) > 0 {
@@ -122,10 +127,16 @@ func (r *RabbitMQ) Deliver(ctx context.Context, events []registry.Event) (done, 
 	if err != nil && last.Active {
 		err = fmt.Errorf("the broker blocks all publishers: %.100q", last.Reason)
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, errQueueRefused) {
 		r.Close()
 	}
 	return done / len(r.config.Topics), 0, err
+}
+
+// refusesTransientQueues recognizes the default of RabbitMQ 4.3. The broker has no code for this reason.
+func refusesTransientQueues(err error) bool {
+	e, ok := errors.AsType[*amqp.Error](err)
+	return ok && strings.Contains(e.Reason, "transient_nonexcl_queues")
 }
 
 // CheckConnection logs in to all brokers at the same time, and sends no event. The error names each one that fails.
@@ -152,15 +163,8 @@ func (r *RabbitMQ) closeAfter(ctx context.Context) (stop func() bool) {
 
 // publish sends the events without waiting for the broker.
 func (r *RabbitMQ) publish(ctx context.Context, events []registry.Event) (all []*amqp.DeferredConfirmation, err error) {
-	// This comes first, because it may replace the channel.
-	for _, e := range events {
-		for _, topic := range r.config.Topics {
-			if err := r.bindQueue(routingKey(topic, e)); err != nil {
-				return nil, err
-			}
-		}
-	}
-	for _, e := range events {
+	n, refusal := r.bindQueues(events) // this comes first, because it may replace the channel
+	for _, e := range events[:n] {
 		body, err := encodeOslo(e, r.config.DefaultPublisherID)
 		if err != nil {
 			return all, err
@@ -175,7 +179,29 @@ func (r *RabbitMQ) publish(ctx context.Context, events []registry.Event) (all []
 			all = append(all, c)
 		}
 	}
-	return all, nil
+	return all, refusal
+}
+
+var errQueueRefused = errors.New("the broker refuses the queue")
+
+// bindQueues returns the number of events that can be sent, and the error of the next one.
+func (r *RabbitMQ) bindQueues(events []registry.Event) (int, error) {
+	for i, e := range events {
+		for _, topic := range r.config.Topics {
+			err := r.bindQueue(routingKey(topic, e))
+			if err == nil {
+				continue
+			}
+			if refusal, ok := errors.AsType[*amqp.Error](err); !ok || !refusal.Server || !refusal.Recover {
+				return 0, err
+			}
+			if err := r.openChannel(); err != nil { // the refusal has closed only the channel
+				return 0, err
+			}
+			return i, fmt.Errorf("%w %s: %w", errQueueRefused, routingKey(topic, e), err)
+		}
+	}
+	return len(events), nil
 }
 
 func routingKey(topic string, e registry.Event) string {
@@ -236,16 +262,8 @@ func (r *RabbitMQ) bindQueue(key string) error {
 		return nil
 	}
 	args, durable := r.config.queueArguments(), r.config.AMQPDurableQueues || r.config.RabbitQuorumQueue
-	err := r.declare(func(passive bool) error {
-		if passive {
-			return r.ch.ExchangeDeclarePassive(r.config.ControlExchange, "topic", durable, false, false, false, nil)
-		}
-		return r.ch.ExchangeDeclare(r.config.ControlExchange, "topic", durable, r.config.AMQPAutoDelete, false, false, nil)
-	})
-	if err != nil {
-		return err
-	}
-	err = r.declare(func(passive bool) (err error) {
+	// The queue comes first, because its refusal changes the options of the exchange too.
+	err := r.declare(func(passive bool) (err error) {
 		if passive {
 			_, err = r.ch.QueueDeclarePassive(key, durable, false, false, false, args)
 		} else {
@@ -253,6 +271,16 @@ func (r *RabbitMQ) bindQueue(key string) error {
 			_, err = r.ch.QueueDeclare(key, durable, autoDelete, false, false, args)
 		}
 		return err
+	})
+	if err != nil {
+		return err
+	}
+	err = r.declare(func(passive bool) error {
+		name := r.config.ControlExchange
+		if passive {
+			return r.ch.ExchangeDeclarePassive(name, "topic", durable, false, false, false, nil)
+		}
+		return r.ch.ExchangeDeclare(name, "topic", durable, r.config.AMQPAutoDelete, false, false, nil)
 	})
 	if err == nil {
 		err = r.ch.QueueBind(key, key, r.config.ControlExchange, false, nil)

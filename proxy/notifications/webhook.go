@@ -56,7 +56,7 @@ func (e statusError) Error() string { return fmt.Sprintf("the server answers %d"
 // mayConcernOneEvent is false if the server is away or overloaded.
 func mayConcernOneEvent(err error) bool {
 	code, ok := errors.AsType[statusError](err)
-	return ok && code != http.StatusTooManyRequests && code < http.StatusBadGateway
+	return ok && code != http.StatusTooManyRequests && code < http.StatusBadGateway || errors.Is(err, errQueueRefused)
 }
 
 func (w *Webhook) post(ctx context.Context, e registry.Event) (code int, err error) {
