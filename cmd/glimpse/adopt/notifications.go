@@ -64,12 +64,29 @@ func (c *converter) convertNotifications() {
 		c.Report.add(NoEffect, v.Name, "Glimpse sends notifications if notifications.transport_url is set")
 	}
 	address, query, _ := strings.Cut(transport.Text, "?")
+	if usesTLS := c.convertRabbit(transport, query); usesTLS {
+		address = addRabbitPorts(address)
+	}
 	c.set("notifications.transport_url", address, transport)
 	if hasTopics {
 		c.set("notifications.topics", topics.List(), topics)
 	}
-	c.convertRabbit(transport, query)
 	c.reportDifferences(rabbitDifferences)
+}
+
+// addRabbitPorts gives each broker without a port that of oslo.messaging. With TLS, a node would choose 5671.
+func addRabbitPorts(address string) string {
+	scheme, rest, _ := strings.Cut(address, "://")
+	end := strings.IndexAny(rest+"/", "/#")
+	servers := strings.Split(rest[:end], ",")
+	for i, server := range servers {
+		host := server[strings.LastIndexByte(server, '@')+1:]
+		host = strings.TrimSuffix(host, ":")
+		if host != "" && (!strings.Contains(host, ":") || strings.HasSuffix(host, "]")) {
+			servers[i] = strings.TrimSuffix(server, ":") + ":5672"
+		}
+	}
+	return scheme + "://" + strings.Join(servers, ",") + rest[end:]
 }
 
 // rabbitOptions contains the options for RabbitMQ that Glimpse has, with their former names.
@@ -87,7 +104,7 @@ var rabbitOptions = []struct{ option, former string }{
 }
 
 // convertRabbit converts the options of the connection. Those in the query of the URL win.
-func (c *converter) convertRabbit(transport osloconfig.Value, query string) {
+func (c *converter) convertRabbit(transport osloconfig.Value, query string) (usesTLS bool) {
 	parameters, err := url.ParseQuery(query)
 	if err != nil {
 		c.Report.add(Action, transport.Name, "the part after ? is invalid: check the section notifications")
@@ -108,7 +125,7 @@ func (c *converter) convertRabbit(transport osloconfig.Value, query string) {
 		parameters.Del(o.option)
 		parameters.Del(o.former)
 	}
-	usesTLS, err := values["ssl"].Bool()
+	usesTLS, err = values["ssl"].Bool()
 	if v, given := values["ssl"]; given && err != nil { // only a valid "false" sends the password without TLS
 		usesTLS = true
 		c.set("notifications.ssl", true, v)
@@ -143,4 +160,5 @@ func (c *converter) convertRabbit(transport osloconfig.Value, query string) {
 	if len(parameters) > 0 {
 		c.Report.add(Check, transport.Name, "the URL has parameters that Glimpse does not support, so notifications.transport_url lacks them")
 	}
+	return usesTLS
 }

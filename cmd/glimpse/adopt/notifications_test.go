@@ -31,3 +31,17 @@ func TestOptionsOfQueuesBecomeKeys(t *testing.T) {
 		}
 	}
 }
+
+func TestBrokersWithTLSKeepThePortOfGlance(t *testing.T) {
+	for _, c := range []struct{ url, ssl, want string }{
+		{"u:p@a,u:p@b:5671,u:p@[::1],c:/v", "true", "u:p@a:5672,u:p@b:5671,u:p@[::1]:5672,c:5672/v"},
+		{"u:p@[::1]:1,a?ssl=1", "false", "u:p@[::1]:1,a:5672"},
+		{"u:p@a/", "false", "u:p@a/"},
+	} {
+		r, _ := convert(t, login+"[oslo_messaging_notifications]\ndriver = messagingv2\ntransport_url = rabbit://"+
+			c.url+"\n[oslo_messaging_rabbit]\nssl = "+c.ssl)
+		if got := r.value("notifications.transport_url"); got != "rabbit://"+c.want {
+			t.Errorf("%s: %s", c.url, got)
+		}
+	}
+}
