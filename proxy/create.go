@@ -38,7 +38,7 @@ func createImage(r *request) error {
 	if err != nil {
 		return err
 	}
-	r.http.Response.Header.Set("Location", r.publicEndpoint()+"/v2/images/"+created.ID)
+	r.setLocation(r.publicEndpoint() + "/v2/images/" + created.ID)
 	if methods := r.server.documents.importMethods; len(methods) > 0 {
 		r.http.Response.Header.Set("OpenStack-image-import-methods", strings.Join(methods, ","))
 	}

@@ -2,6 +2,8 @@ package proxy
 
 import (
 	"bytes"
+	"fmt"
+	"net/netip"
 	"regexp"
 	"strings"
 
@@ -16,7 +18,26 @@ var endpointParts = map[string]*regexp.Regexp{
 }
 
 // publicEndpoint returns the address of this service for absolute links.
-func (r *request) publicEndpoint() string {
+func (r *request) publicEndpoint() string { return r.endpoint(r.hasHostFromTrustedProxy()) }
+
+// setLocation sets the header Location. Some proxies send a name of their own as the host, and then repair a Location
+// that begins as their request did. So such a name gets neither the scheme nor the prefix of the client.
+func (r *request) setLocation(url string) {
+	if rest, ok := strings.CutPrefix(url, r.publicEndpoint()); ok && r.hasNameOfUpstream() {
+		url = r.endpoint(false) + rest
+	}
+	r.http.Response.Header.Set("Location", url)
+}
+
+// hasNameOfUpstream reports whether the host looks like the name of an upstream, which nginx sends by default. Clients
+// seldom use a name without a domain and without a port.
+func (r *request) hasNameOfUpstream() bool {
+	host := string(r.http.Host())
+	return !strings.ContainsAny(host, ".:") && host != "localhost" && host != r.forwardedValues()["host"]
+}
+
+// endpoint returns the address of this service. isClientsHost says that a trusted proxy has passed the host on.
+func (r *request) endpoint(isClientsHost bool) string {
 	if e := r.server.cfg.PublicEndpoint; e != "" {
 		return strings.TrimRight(e, "/")
 	}
@@ -31,7 +52,7 @@ func (r *request) publicEndpoint() string {
 				*to = v
 			}
 		}
-	} else if r.hasHostFromTrustedProxy() {
+	} else if isClientsHost {
 		if r.clientScheme() == direct.HTTPS {
 			scheme = "https"
 		}
@@ -46,8 +67,11 @@ func (r *request) publicEndpoint() string {
 // node instead, the scheme and the prefix of the client don't fit the host.
 func (r *request) hasHostFromTrustedProxy() bool {
 	proxy, _ := remoteAddr(r.http)
+	host, own := string(r.http.Host()), r.http.LocalAddr().String()
+	at, _ := netip.ParseAddrPort(own) // a Unix socket has no other name
+	namesNode := host == own || at.Addr().IsLoopback() && host == fmt.Sprintf("localhost:%d", at.Port())
 	//mutate:replace TestOnlyTrustedProxyAddsTLSAndPrefixToURLs r.server.isTrustedProxy(proxy) => proxy.IsValid()
-	return r.server.isTrustedProxy(proxy) && string(r.http.Host()) != r.http.LocalAddr().String()
+	return r.server.isTrustedProxy(proxy) && !namesNode
 }
 
 // forwardedValues returns the original proto, host and prefix, as the proxy in front of this node announces them. As

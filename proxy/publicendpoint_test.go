@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"net"
 	"net/http"
 	"net/netip"
 	"testing"
@@ -25,6 +26,39 @@ func TestOnlyTrustedProxyAddsTLSAndPrefixToURLs(t *testing.T) {
 			"X-Forwarded-Proto", "https", "X-Forwarded-Prefix", c.prefix, "X-Forwarded-Host", "other")
 		r.http.Request.SetHost(c.host)
 		if got := r.publicEndpoint(); got != c.want {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
+
+// localConn is a connection from the trusted proxy to an address of the node.
+type localConn struct {
+	net.Conn
+	local string
+}
+
+func (c localConn) LocalAddr() net.Addr {
+	return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(c.local))
+}
+func (localConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP("10.0.0.2")} }
+
+func TestLocationFitsTheHostThatProxySends(t *testing.T) {
+	for _, c := range []struct{ local, host, forwarded, want string }{
+		{"10.0.0.1:9292", "api.example.org", "", "https://api.example.org/image"},
+		{"10.0.0.1:9292", "api:9292", "", "https://api:9292/image"},
+		{"10.0.0.1:9292", "api", "api", "https://api/image"},
+		{"10.0.0.1:9292", "upstream", "", "http://upstream"},
+		{"10.0.0.1:9292", "upstream", "api.example.org", "http://upstream"},
+		{"127.0.0.1:9292", "localhost:9292", "", "http://localhost:9292"},
+		{"[::1]:9292", "localhost:9292", "", "http://localhost:9292"},
+		{"127.0.0.1:9292", "localhost:9443", "", "https://localhost:9443/image"},
+	} {
+		r := requestFrom("10.0.0.2", behindProxy(),
+			"X-Forwarded-Proto", "https", "X-Forwarded-Prefix", "/image", "X-Forwarded-Host", c.forwarded)
+		r.http.Init2(localConn{local: c.local}, nil, false)
+		r.http.Request.SetHost(c.host)
+		r.setLocation(r.publicEndpoint() + "/v2/")
+		if got := string(r.http.Response.Header.Peek("Location")); got != c.want+"/v2/" {
 			t.Errorf("%+v: %s", c, got)
 		}
 	}

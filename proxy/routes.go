@@ -21,7 +21,7 @@ func (s *Server) newHandler() fasthttp.RequestHandler {
 	alive := s.publicHandler("/livez", getLiveness)
 	swift := s.linkHandler("GET "+swiftRoute, checkSwiftURL)
 	bare := s.publicHandler("/v2", func(r *request) error {
-		r.http.Response.Header.Set("Location", r.publicEndpoint()+"/v2/")
+		r.setLocation(r.publicEndpoint() + "/v2/")
 		return r.respondEmpty(fasthttp.StatusFound)
 	})
 	return func(http *fasthttp.RequestCtx) {
@@ -183,7 +183,7 @@ func serveMetadefs(route metadefs.Route) handlerFunc {
 			return err
 		}
 		if response.Location != "" {
-			r.http.Response.Header.Set("Location", r.publicEndpoint()+response.Location)
+			r.setLocation(r.publicEndpoint() + response.Location)
 		}
 		if response.Code == fasthttp.StatusNoContent {
 			return r.respondEmpty(response.Code)

@@ -219,7 +219,7 @@ func createTask(r *request) error {
 }
 
 func (r *request) respondTask(t registry.Task) error {
-	r.http.Response.Header.Set("Location", r.publicEndpoint()+"/v2/tasks/"+t.ID)
+	r.setLocation(r.publicEndpoint() + "/v2/tasks/" + t.ID)
 	return r.respondJSON(fasthttp.StatusCreated, task(t))
 }
 

@@ -83,7 +83,7 @@ func (r *request) copyHead(resp *http.Response) {
 	upstream.RemoveHopHeaders(resp.Header)
 	r.copyHeaders(resp.Header)
 	if to := resp.Header.Get("Location"); to != "" {
-		r.http.Response.Header.Set("Location", string(r.replaceUpstreamLinks([]byte(to))))
+		r.setLocation(string(r.replaceUpstreamLinks([]byte(to))))
 	}
 	if resp.Header.Get(linkAddressHeader) != "" && r.server.cfg.PublicEndpoint != "" {
 		r.http.Response.Header.Set(linkAddressHeader, "configured")
