@@ -76,6 +76,16 @@ func TestCheckReportsInvalidSettings(t *testing.T) {
 	}
 }
 
+// systemd starts a node again after each other exit code.
+func TestTooLittleMemoryForPartsIsInvalidConfiguration(t *testing.T) {
+	sets := invalidSettings(t)["increase cache.memory.size"]
+	for _, mode := range []string{"--check=true", "--check=false"} {
+		if code, text := runCheck(t, append(sets, mode)...); code != exitInvalidConfig {
+			t.Errorf("%s: exit code %d: %s", mode, code, text)
+		}
+	}
+}
+
 func TestCheckReportsAllErrorsAndChangesNothing(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	code, text := runCheck(t, "data_dir="+data)

@@ -20,6 +20,7 @@ import (
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/usertext"
+	"glimpse/proxy/operations"
 
 	"github.com/alecthomas/kong"
 )
@@ -207,7 +208,7 @@ func (e invalidConfigError) Unwrap() error { return e.error }
 
 // exitCode returns the exit code for an error; see docs/compute-hosts.md.
 func exitCode(err error) int {
-	if _, ok := errors.AsType[invalidConfigError](err); ok {
+	if _, ok := errors.AsType[invalidConfigError](err); ok || errors.Is(err, operations.ErrPartsTooLarge) {
 		return exitInvalidConfig
 	}
 	if code := imageapi.CodeOf(err); code != 0 {

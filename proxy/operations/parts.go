@@ -238,6 +238,9 @@ func (s *Service) CheckParts() error {
 	return nil
 }
 
+// ErrPartsTooLarge ends the error of CheckPart if the memory is too small. Only another configuration helps.
+var ErrPartsTooLarge = errors.New("increase cache.memory.size or use smaller parts")
+
 // CheckPart returns an error if two parts of a store don't fit into the upload quota of the
 // cache. Otherwise an upload could wait for ever for the memory of its next part.
 func CheckPart(store string, part, quota int64, g chunk.Geometry) error {
@@ -245,7 +248,8 @@ func CheckPart(store string, part, quota int64, g chunk.Geometry) error {
 	case part%g.ChunkSize != 0:
 		return fmt.Errorf("stores.%s: the part size of %d bytes must be a multiple of %d", store, part, g.ChunkSize)
 	case part > quota/2:
-		return fmt.Errorf("stores.%s: two parts of %d bytes do not fit into the %d bytes of memory for uploads: increase cache.memory.size or use smaller parts", store, part, quota)
+		return fmt.Errorf("stores.%s: two parts of %d bytes do not fit into the %d bytes of memory for uploads: %w",
+			store, part, quota, ErrPartsTooLarge)
 	}
 	return nil
 }
