@@ -95,6 +95,9 @@ func (p Parts) withDatabase(
 		return use(nil, tests.Record("database", "", err))
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
+	if err := db.CheckBinaryLog(ctx); err != nil {
+		return use(nil, tests.Record("database", "", err))
+	}
 	if synced, err := db.CheckSchema(ctx); err != nil || !synced {
 		return use(nil, tests.Record("database", "connected; the first start creates the tables of Glimpse", err))
 	}

@@ -40,7 +40,7 @@ func (c sessionConnector) Connect(ctx context.Context) (driver.Conn, error) {
 		return nil, err
 	}
 	s := session{conn.(driverConn), c.monitor}
-	if err := s.enableCausalReads(ctx); err != nil {
+	if err := s.adjust(ctx); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil
@@ -100,7 +100,7 @@ func (s session) endAfter(err error) error {
 		err = refusedWrite{err}
 	case unavailable:
 	default:
-		return err
+		return explainStatementLog(err)
 	}
 	//mutate:delete TestReadOnlyServer
 	_ = s.Close()
@@ -119,12 +119,22 @@ const noSuchVariable = 1193
 // programs may rely on it.
 var causalLevels = map[string]string{"EVENTUAL": "BEFORE", "BEFORE_ON_PRIMARY_FAILOVER": "BEFORE", "AFTER": "BEFORE_AND_AFTER"}
 
-func (s session) enableCausalReads(ctx context.Context) error {
+// adjust enables causal reads and autocommit.
+func (s session) adjust(ctx context.Context) error {
 	// The success of this statement does not prove a Galera: ProxySQL accepts the variable for every server.
 	if _, err := s.ExecContext(ctx, "SET SESSION wsrep_sync_wait = 1", nil); err != nil && !hasNumber(err, noSuchVariable) {
 		return err
 	}
-	level, err := s.readGroupConsistency(ctx)
+	values, err := s.readVariables(ctx)
+	// Otherwise a statement outside of a transaction would begin one, which nobody commits.
+	//mutate:false TestServerWithoutAutocommitKeepsWrites
+	if values["autocommit"] == "OFF" {
+		_, err = s.ExecContext(ctx, "SET autocommit = 1", nil)
+	}
+	level := ""
+	if values[groupName] != "" {
+		level = values[groupConsistency]
+	}
 	if err == nil && s.monitor != nil {
 		s.monitor.inGroup.Store(level != "")
 	}
@@ -136,15 +146,17 @@ func (s session) enableCausalReads(ctx context.Context) error {
 	return err
 }
 
-// readGroupConsistency returns "" for a server without a replication group.
-func (s session) readGroupConsistency(ctx context.Context) (level string, err error) {
-	const name, consistency = "group_replication_group_name", "group_replication_consistency"
-	rows, err := s.QueryContext(ctx, "SHOW VARIABLES WHERE Variable_name IN ('"+name+"', '"+consistency+"')", nil)
+const groupName, groupConsistency = "group_replication_group_name", "group_replication_consistency"
+
+// readVariables returns those variables of the session that adjust needs, as far as the server has them.
+func (s session) readVariables(ctx context.Context) (_ map[string]string, err error) {
+	const names = "'autocommit', '" + groupName + "', '" + groupConsistency + "'"
+	rows, err := s.QueryContext(ctx, "SHOW VARIABLES WHERE Variable_name IN ("+names+")", nil)
 	if e, ok := errors.AsType[*mysql.MySQLError](err); ok && classifyMySQLError(e.Number) == otherError {
-		return "", nil // a proxy, or a server with a damaged performance_schema, can run all other statements
+		return nil, nil // a proxy, or a server with a damaged performance_schema, can run all other statements
 	}
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	defer func() { err = errors.Join(err, rows.Close()) }()
 	values, row := map[string]string{}, make([]driver.Value, len(rows.Columns()))
@@ -154,10 +166,7 @@ func (s session) readGroupConsistency(ctx context.Context) (level string, err er
 		values[string(key)] = string(value)
 	}
 	if !errors.Is(err, io.EOF) {
-		return "", err
+		return nil, err
 	}
-	if values[name] == "" {
-		return "", nil
-	}
-	return values[consistency], nil
+	return values, nil
 }

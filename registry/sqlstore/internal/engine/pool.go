@@ -24,6 +24,7 @@ type Config struct {
 
 // Server is the part of a Pool that describes the database server to a node.
 type Server interface {
+	CheckBinaryLog(ctx context.Context) error
 	Ping(ctx context.Context) error
 	Reachable() (reachable bool, since time.Time)
 	ReadOnly() (readOnly bool, since time.Time)
