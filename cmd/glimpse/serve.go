@@ -32,7 +32,7 @@ type serveCmd struct {
 	Reload   *int    `help:"Check the configuration, reload the node with this process id, and wait for it." placeholder:"PID"`
 }
 
-func (s serveCmd) Run(ctx context.Context, out io.Writer) error {
+func (s serveCmd) Run(ctx context.Context, out io.Writer) (err error) {
 	if pid := s.Reload; pid != nil {
 		s.Reload, s.Check = nil, true
 		return reloadNode(ctx, out, *pid, s.Run(ctx, io.Discard))
@@ -51,13 +51,12 @@ func (s serveCmd) Run(ctx context.Context, out io.Writer) error {
 	}
 	level := new(slog.LevelVar)
 	level.Set(c.Log.ParseLevel())
-	recent := &node.RecentLog{}
-	log := newLog(c.Log, level, io.MultiWriter(recent, os.Stderr))
-	onlyChecks := s.Check || s.Connect
-	if c.Log.OsloFile != "" && !onlyChecks {
-		var closeFile func()
-		log, closeFile = addOsloFile(log, level, c.Log.OsloFile)
-		defer closeFile()
+	o := node.Options{Config: c, Version: version, RecentLog: &node.RecentLog{}}
+	log, onlyChecks := newLog(c.Log, level, os.Stderr), s.Check || s.Connect
+	if !onlyChecks {
+		l := openNodeLog(c.Log, level, o.RecentLog)
+		defer func() { l.close(err) }()
+		log, o.DroppedLogLines = l.Logger, l.dropped
 	}
 	if c.Registry.Upstream != "" && !onlyChecks && sig.drain.Err() == nil {
 		if err := eraseFreedMemory(); err != nil {
@@ -73,8 +72,8 @@ func (s serveCmd) Run(ctx context.Context, out io.Writer) error {
 		}
 		calls, stopCalls := acceptReloads(ctx, log)
 		defer stopCalls()
-		reload := node.Reload{Requests: sig.reload, Calls: calls, Load: s.load, Level: level}
-		return runNode(ctx, out, sig, node.Options{Config: c, Log: log, Reload: reload, Version: version, RecentLog: recent})
+		o.Log, o.Reload = log, node.Reload{Requests: sig.reload, Calls: calls, Load: s.load, Level: level}
+		return runNode(ctx, out, sig, o)
 	})
 }
 

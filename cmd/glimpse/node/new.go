@@ -30,6 +30,8 @@ type Options struct {
 
 	Version   string     // of the program
 	RecentLog *RecentLog // receives the log; nil: support reports have no log
+
+	DroppedLogLines func() int64 // may be nil
 }
 
 // New checks the configuration, opens all parts of a node and joins the cluster. After an error, it closes the parts
@@ -40,6 +42,7 @@ type Options struct {
 func New(ctx context.Context, o Options) (*Node, error) {
 	n := &Node{config: o.Config, work: work{indexDelay: indexDelay}}
 	n.program.version, n.program.recentLog = o.Version, cmp.Or(o.RecentLog, &RecentLog{})
+	n.program.droppedLogLines, n.metrics = o.DroppedLogLines, newMetrics(prometheus.NewRegistry())
 	n.log = slog.New(n.program.warnings.Attach(o.Log.Handler()))
 	n.questions, n.stores = questions{}, &storage.Stores{}
 	n.toClients = n.trackClients()
@@ -103,7 +106,9 @@ func (n *Node) openFolder(ctx context.Context) error {
 	}
 	n.dataFolder.Health = datadir.NewHealth(c.DataDir)
 	n.inBackground(func(ctx context.Context) { n.dataFolder.Watch(ctx, n.log) })
-	n.metrics = newMetrics(prometheus.NewRegistry())
+	n.metrics.reg.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "glimpse_log_dropped_lines_total", Help: "Lines of the log that an output did not take.",
+	}, n.program.countDroppedLines))
 	if n.tracer, err = tracing.New(ctx, tracing.Config{Endpoint: c.Tracing.Endpoint, Ratio: float64(c.Tracing.SamplingRatio), NodeID: n.id, NodeName: c.NodeName(), Log: n.log}); err != nil {
 		return err
 	}

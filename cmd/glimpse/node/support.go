@@ -21,7 +21,9 @@ import (
 type programInfo struct {
 	version   string
 	recentLog *RecentLog
-	warnings  status.Warnings
+
+	droppedLogLines func() int64 // may be nil
+	warnings        status.Warnings
 }
 
 // supportFiles are the answers of the operator API that a support report contains, by the names of their files.
@@ -98,6 +100,13 @@ func (n *Node) fetchSupportReport(ctx context.Context, id string) ([]byte, error
 		err = errors.New("the version of the node does not support reports")
 	}
 	return report, err
+}
+
+func (p *programInfo) countDroppedLines() float64 {
+	if p.droppedLogLines == nil {
+		return 0
+	}
+	return float64(p.droppedLogLines())
 }
 
 // recentLogSize is the largest size of a RecentLog in bytes.

@@ -22,6 +22,7 @@ var allowed = map[string][]string{
 	"cmd/glimpse/internal/datadir":     {"cmd/glimpse/config", "cmd/glimpse/unixsocket", "cachestore/disk", "cachestore/vfs/...", "registry/pause"},
 	"cmd/glimpse/internal/activity":    {"proxy/history", "cluster", "registry", "registry/image", "registry/sqlstore"},
 	"cmd/glimpse/internal/listen":      {"registry/pemfile"},
+	"cmd/glimpse/internal/logoutput":   {"registry/pause"},
 	"cmd/glimpse/internal/memlimit":    {"cmd/glimpse/config"},
 	"cmd/glimpse/internal/policyfiles": {"cmd/glimpse/config", "cmd/glimpse/yamlfile", "proxy/policy", "registry/configparser"},
 	"cmd/glimpse/internal/opsapi": {
