@@ -18,6 +18,7 @@ func TestServerWithoutAutocommitKeepsWrites(t *testing.T) {
 	t.Parallel()
 	c := sqlstore.Config{URL: testenv.MariaDBWithOptions(t, "--autocommit=0")}
 	db := sqltest.Open(t, c)
+	testkit.Must(t, db.Sync(t.Context()))
 	m := dbtest.CreateImage(t, db, dbtest.NewQueuedImage())
 	testkit.Must(t, db.SaveReadOrder(t.Context(), m.ID, []uint32{7})) // needs no transaction
 	order, err := sqltest.Open(t, c).ReadOrder(t.Context(), m.ID)
@@ -30,6 +31,7 @@ func TestBinaryLogOfStatementsIsNamed(t *testing.T) {
 	t.Parallel()
 	c := sqlstore.Config{URL: testenv.MariaDBWithOptions(t, "--log-bin=log", "--binlog-format=MIXED")}
 	admin := sqltest.Open(t, c)
+	testkit.Must(t, admin.Sync(t.Context()))
 	for format, isRefused := range map[string]bool{"ROW": false, "MIXED": false, "STATEMENT": true} {
 		dbtest.ExecAll(t, admin.Pool, "SET GLOBAL binlog_format = "+format)
 		db, err := sqlstore.Open(t.Context(), c)
@@ -48,6 +50,7 @@ func TestBinaryLogWithoutThisDatabaseIsNoFault(t *testing.T) {
 	t.Parallel()
 	url := testenv.MariaDBWithOptions(t, "--log-bin=log", "--binlog-format=STATEMENT", "--binlog-do-db=other")
 	db := sqltest.Open(t, sqlstore.Config{URL: url})
+	testkit.Must(t, db.Sync(t.Context()))
 	dbtest.CreateImage(t, db, dbtest.NewQueuedImage())
 	testkit.Must(t, db.CheckBinaryLog(t.Context()))
 }
