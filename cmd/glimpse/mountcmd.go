@@ -52,7 +52,12 @@ func (c mountCmd) Run(ctx context.Context) error {
 		login := c.login()
 		login.Ask = nil
 		login.Warn = onlyNew(func(text string) { log.Warn("the login differs from its settings", "reason", text) })
-		nodes.Login = func(ctx context.Context) (*imageapi.Session, error) { return c.logIn(ctx, login, log) }
+		nodes.Login = func(ctx context.Context) (*imageapi.Session, error) {
+			s, err := c.logIn(ctx, login, log)
+			// Each failure leads to a new login, so a wrong certificate must not be enough to end TLS.
+			login.KeepsTLS = login.KeepsTLS || err == nil && strings.HasPrefix(s.Endpoint, "https:")
+			return s, err
+		}
 		store, err := hostdisk.Open(hostdisk.Config{Folder: c.Data, MaxSize: int64(c.MaxSize), CompletionRate: int64(c.MaxRate), Source: nodes, Log: log})
 		if err == nil {
 			store.Publish()

@@ -20,6 +20,8 @@ type Login struct {
 	Region, Interface string // of the endpoint in Keystone's catalog
 	Endpoint          string // URL of the Image API; "" for the one in Keystone's catalog
 	Token             string
+	// KeepsTLS forbids OpenAsNova to leave Nova's https endpoints for a plain one that Nova does not use.
+	KeepsTLS bool
 
 	// Warn gets a sentence for each setting that does not have the expected effect. It can be nil.
 	Warn func(text string)

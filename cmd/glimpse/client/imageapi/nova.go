@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -17,6 +18,12 @@ func OpenAsNova(ctx context.Context, file string, l Login) (*Session, error) {
 	login, routes, err := logInAsNova(ctx, file, l)
 	if err != nil {
 		return nil, err
+	}
+	isPlain := func(r route) bool { return strings.HasPrefix(r.endpoint, "http:") }
+	own, former := routes[:len(routes)-1], routes[len(routes)-1]
+	//mutate:false TestNovaLoginFallsBackToFormerEndpoint
+	if l.KeepsTLS && isPlain(former) && !slices.ContainsFunc(own, isPlain) {
+		routes = own
 	}
 	var distinct []route
 	for _, r := range routes {
