@@ -29,6 +29,8 @@ type Network struct {
 	IsReachable func(ctx context.Context, id string) bool
 	// CannotStepAside: the node is alone in its zone, and its load balancer does not report its other servers.
 	CannotStepAside bool
+	// IsOnlyServer: the node is alone in its zone, and its load balancer reports that it has no other server.
+	IsOnlyServer bool
 }
 
 // check finds loopback addresses that other machines can't use. It returns the ids of the nodes that are silent by UDP.
@@ -36,6 +38,10 @@ func (n Network) check(ctx context.Context, r *Report) (silent []string) {
 	if n.CannotStepAside {
 		r.Note("a broken node that is alone in its zone can't step aside, because the load balancer does not report " +
 			"its other servers; add http-check send-state to HAProxy's backend, or give two nodes the same zone")
+	}
+	if n.IsOnlyServer {
+		r.Note("a broken node can't step aside and keeps all requests, because its load balancer reports no other " +
+			"server. HAProxy does not count backup servers: if it has some, replace their option backup by a low weight")
 	}
 	self, others := n.Peers(ctx)
 	others = slices.DeleteFunc(others, func(p Peer) bool { return p.Stopping || p.Client && self.Client })

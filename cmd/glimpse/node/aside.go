@@ -32,8 +32,9 @@ type aside struct {
 	stand         atomic.Value // a stand
 	hanging       atomic.Value // a string: the part whose probe gets no answer
 	asked, probed atomic.Value // times: the last question of a balancer or a node, and the start of the last probes
-	// The times of the last checks by a balancer that has other servers, that does not say so, and that got a 503.
-	shared, untold, left atomic.Value
+	// The times of the last checks by a balancer that has other servers, that reports none, that reports nothing,
+	// and that got a 503.
+	shared, single, untold, left atomic.Value
 }
 
 // stand is the last decision of the node.
@@ -62,9 +63,12 @@ func (a *aside) check() bool {
 // the backends of several sites can check from one address. The other broken members may leave at the same moment, so
 // the balancer needs one more server than these.
 func (a *aside) leavesBalancer(otherServers int) bool {
-	if otherServers < 0 {
+	switch {
+	case otherServers < 0:
 		a.untold.Store(time.Now())
-	} else if otherServers > 0 {
+	case otherServers == 0:
+		a.single.Store(time.Now())
+	default:
 		a.shared.Store(time.Now())
 	}
 	s := load[stand](&a.stand)
@@ -123,11 +127,12 @@ func (n *Node) judgeOwnFaults(ctx context.Context, decision *diagnosis.Aside) (s
 	return s
 }
 
-// cannotStepAside reports whether a balancer would keep this node after a fault, because its checks say too little.
-func (n *Node) cannotStepAside() bool {
+// cannotStepAside reports whether a balancer would keep this node after a fault, because its checks name no other
+// server. checked is the time of the last such check.
+func (n *Node) cannotStepAside(checked *atomic.Value) bool {
 	members, isAlone := n.possibleWitnesses()
 	return isAlone && len(members) > 0 && n.config.Node.Role != "client" &&
-		isRecent(&n.aside.untold) && !isRecent(&n.aside.shared)
+		isRecent(checked) && !isRecent(&n.aside.shared)
 }
 
 // brokenPart names a part that most requests need, and that the node can't use. "": there is none.

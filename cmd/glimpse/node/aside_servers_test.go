@@ -18,19 +18,22 @@ func TestNodeAloneInZoneLeavesOnlyBalancerWithOtherNodes(t *testing.T) {
 	down, keystone := startFailingKeystone(t)
 	cloud := newFarCloud(t)
 	n, witness := cloud.start("x", []string{"x"}, keystone...), cloud.start("y", []string{"y"})
-	hasNote := func() bool {
-		return strings.Contains(fmt.Sprint(n.forDoctor(nil).Examine(t.Context()).Notes), "http-check send-state")
+	hasNote := func(text string) bool {
+		return strings.Contains(fmt.Sprint(n.forDoctor(nil).Examine(t.Context()).Notes), text)
 	}
-	if hasNote() {
+	if hasNote("step aside") {
 		t.Error("the doctor has a note without a balancer")
 	}
 	n.waitFor("/healthcheck?cluster", 200, "OK")
-	if !hasNote() {
+	if !hasNote("http-check send-state") {
 		t.Error("the doctor has no note about a balancer that reports nothing")
 	}
 
 	own, other := &testenv.Node{API: n.api.Addr().String()}, &testenv.Node{API: witness.api.Addr().String()}
-	shared, site := testenv.HAProxy(t, own, other), testenv.HAProxy(t, own)
+	// HAProxy reports the same for this balancer as for one whose other nodes are backup servers.
+	site := testenv.HAProxy(t, own, &testenv.Node{API: testenv.FreeAddress(t) + " backup"})
+	testkit.WaitUntil(t, "the doctor names backup servers", func() bool { return hasNote("backup servers") })
+	shared := testenv.HAProxy(t, own, other)
 	reaches := func(balancer string) (count int) {
 		for range 10 {
 			resp, err := http.Get("http://" + balancer + "/healthcheck")
@@ -42,7 +45,7 @@ func TestNodeAloneInZoneLeavesOnlyBalancerWithOtherNodes(t *testing.T) {
 		}
 		return count
 	}
-	testkit.WaitUntil(t, "the note ends", func() bool { return !hasNote() })
+	testkit.WaitUntil(t, "the note ends", func() bool { return !hasNote("step aside") })
 	down.Store(true)
 	witness.waitFor("ops/status.json", 200, "has stepped aside, because it can't use Keystone")
 	if n.aside.leavesBalancer(0) || n.aside.leavesBalancer(-1) || n.aside.check() {

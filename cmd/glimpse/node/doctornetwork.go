@@ -24,7 +24,7 @@ func (n *Node) doctorNetwork() *doctor.Network {
 	}
 	return &doctor.Network{
 		Address: cl.members.Address(), Peers: n.gossipPeers, IsSilentByUDP: cl.members.IsSilentByUDP,
-		CannotStepAside: n.cannotStepAside(),
+		CannotStepAside: n.cannotStepAside(&n.aside.untold), IsOnlyServer: n.cannotStepAside(&n.aside.single),
 		IsReachable: func(ctx context.Context, id string) bool {
 			at, err := cl.node(id)
 			if err != nil { // the node has just left
