@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/http"
 	"reflect"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -201,7 +200,7 @@ type CatalogService struct {
 }
 
 // readCatalog remembers the endpoint for validations, unless the catalog has none for the interface and the region. It also
-// remembers the Image service in this region, or else in the first one.
+// remembers the Image service.
 func (k *client) readCatalog(r tokens.CreateResult, c KeystoneConfig) {
 	catalog, err := r.ExtractServiceCatalog()
 	if err != nil {
@@ -211,18 +210,7 @@ func (k *client) readCatalog(r tokens.CreateResult, c KeystoneConfig) {
 		url = V3URL(url)
 		k.validationURL.Store(&url)
 	}
-	i := slices.IndexFunc(catalog.Entries, func(s tokens.CatalogEntry) bool { return s.Type == serviceType })
-	if i < 0 {
-		return
-	}
-	found, region := CatalogService{Name: catalog.Entries[i].Name, URLs: map[string]string{}}, c.RegionName
-	for _, e := range catalog.Entries[i].Endpoints {
-		region = cmp.Or(region, e.Region)
-		if e.Region == region || e.RegionID == region {
-			found.URLs[e.Interface] = e.URL
-		}
-	}
-	k.imageService.Store(&found)
+	k.noteImageService(catalog.Entries, c.RegionName)
 }
 
 // validateToken returns errUnknownToken for an invalid token. After a failure, a probe decides whether the error is
