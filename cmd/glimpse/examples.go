@@ -62,7 +62,7 @@ var examples = map[string][]string{
 		"glimpse transfers --since 14:00 --until 14:05", "glimpse transfers --outcome failed",
 		"glimpse transfers --since 10m --by project", "glimpse transfers --kind change --image debian-13",
 	},
-	"usage":          {"glimpse usage", "glimpse usage --idle 30d"},
+	"usage":          {"glimpse usage", "glimpse usage --idle 30d", "glimpse usage --since 7d"},
 	"store abandon":  {"glimpse store abandon az3 --dry-run"},
 	"store verify":   {"glimpse store verify ceph debian-13"},
 	"policy check":   {"glimpse policy check --as member delete_image debian-13"},
