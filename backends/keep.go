@@ -33,7 +33,7 @@ func KeepsData(s Store) bool {
 // harmlessMethods are the methods of drivers that change no stored data.
 var harmlessMethods = []string{
 	"List", "InUse", "DirectLocation", "CountUnusable", "DescribeFault", "SetKeys", "SetAccounts", "Reconnect", "Space",
-	"NamePlace", "Links", "ShareAccountWith", "IsLocal", "CountParents",
+	"NamePlace", "Links", "ShareAccountWith", "IsLocal", "CountParents", "prepareKeys", "prepareAccounts",
 }
 
 type keeper interface {

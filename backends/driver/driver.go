@@ -104,5 +104,13 @@ type CredentialUpdater interface {
 	UpdateCredentials(running backends.Store) error
 }
 
+// CredentialTester is a CredentialUpdater that can test credentials before a store uses them.
+type CredentialTester interface {
+	CredentialUpdater
+	// PrepareCredentials returns two tests: one of the credentials of this configuration, and one of those that the
+	// running store uses. After a refusal, they return dial.NoLogin. Both are nil if there is nothing to test.
+	PrepareCredentials(running backends.Store) (tryNew, tryOld func(context.Context) error)
+}
+
 // ErrOtherStore says that UpdateCredentials got a store of another driver.
 var ErrOtherStore = errors.New("the running store is of another type")

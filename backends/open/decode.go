@@ -82,7 +82,7 @@ func prefixErrors(section string, err error) error {
 // config_file of Swift, are read again. If the new configuration is invalid, the store keeps
 // its credentials.
 //
-// The result lists the changed keys that need a restart.
+// The result lists the changed keys that need a restart. If running is nil, UpdateCredentials only lists them.
 func UpdateCredentials(id string, running backends.Store, old, next map[string]any, d Dirs) (restart []string, err error) {
 	c, err := Decode(id, next, d)
 	if err != nil {
@@ -96,7 +96,10 @@ func UpdateCredentials(id string, running backends.Store, old, next map[string]a
 				renewed = append(renewed, k.Path)
 			}
 		}
-		if err := r.UpdateCredentials(running); err != nil {
+		if running != nil {
+			err = r.UpdateCredentials(running)
+		}
+		if err != nil {
 			return nil, fmt.Errorf("stores.%s: %w", id, err)
 		}
 	}

@@ -2,10 +2,15 @@ package s3
 
 import (
 	"context"
+	"errors"
+	"fmt"
 
 	"glimpse/backends"
 	"glimpse/backends/driver"
+	"glimpse/registry/dial"
 	"glimpse/registry/settings"
+
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
 // Driver contains the keys of the type s3.
@@ -46,6 +51,37 @@ func (c *Driver) UpdateCredentials(running backends.Store) error {
 		return driver.ErrOtherStore
 	}
 	return s.SetKeys(c.AccessKey, c.SecretKey)
+}
+
+// PrepareCredentials implements driver.CredentialTester.
+func (c *Driver) PrepareCredentials(running backends.Store) (tryNew, tryOld func(context.Context) error) {
+	s, ok := backends.As[interface {
+		prepareKeys(access, secret string) (tryNew, tryOld func(context.Context) error)
+	}](running)
+	if !ok {
+		return nil, nil
+	}
+	return s.prepareKeys(c.AccessKey.Reveal(), c.SecretKey.Reveal())
+}
+
+func (s *Store) prepareKeys(access, secret string) (tryNew, tryOld func(context.Context) error) {
+	old := s.keys.Load()
+	if old.access == access && old.secret == secret {
+		return nil, nil
+	}
+	try := func(c *s3.Client) func(context.Context) error {
+		return func(ctx context.Context) error {
+			_, err := callAPI(ctx, s, s.config.Timeout, c.HeadBucket, &s3.HeadBucketInput{Bucket: &s.config.Bucket})
+			switch {
+			case errors.Is(err, errRefused), errors.As(err, new(deniedError)):
+				return fmt.Errorf("s3: %w", dial.NoLogin)
+			case errors.Is(err, backends.ErrNotFound): // the first upload may create the bucket
+				return nil
+			}
+			return err
+		}
+	}
+	return try(s.newClient(access, secret)), try(old.client)
 }
 
 // Owns recognizes the objects in the store's bucket.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -146,6 +147,54 @@ func (s *Driver) UpdateCredentials(running backends.Store) error {
 		return err
 	}
 	return st.SetAccounts(accounts)
+}
+
+// PrepareCredentials implements driver.CredentialTester.
+func (s *Driver) PrepareCredentials(running backends.Store) (tryNew, tryOld func(context.Context) error) {
+	st, ok := backends.As[interface {
+		prepareAccounts(map[string]Credentials) (tryNew, tryOld func(context.Context) error)
+	}](running)
+	accounts, err := s.readAccounts()
+	if !ok || err != nil { // UpdateCredentials returns the error
+		return nil, nil
+	}
+	return st.prepareAccounts(accounts)
+}
+
+// prepareAccounts tests only the accounts that change.
+func (s *Store) prepareAccounts(all map[string]Credentials) (tryNew, tryOld func(context.Context) error) {
+	changed := map[*account]Credentials{}
+	for ref, c := range all {
+		if _, ok := all[s.config.Reference]; !ok || c.validate() != nil { // SetAccounts returns the error
+			return nil, nil
+		}
+		if a := s.accountByReference(ref); a != nil && a.credentials() != c {
+			allowHost(s.guard, c.AuthURL)
+			changed[a] = c
+		}
+	}
+	if len(changed) == 0 {
+		return nil, nil
+	}
+	tryNew = func(ctx context.Context) (all error) {
+		for _, c := range changed {
+			_, err := s.login(ctx, c)
+			all = errors.Join(all, err)
+		}
+		return all
+	}
+	return tryNew, func(ctx context.Context) (all error) {
+		for a := range changed {
+			// A request with the token needs no login until Swift refuses the token.
+			head := request{method: http.MethodHead, container: s.config.Container}
+			resp, err := s.sendRequest(ctx, objectRef{account: a}, head)
+			if err == nil {
+				discardBody(resp)
+			}
+			all = errors.Join(all, err)
+		}
+		return all
+	}
 }
 
 // Owns recognizes the objects in the store's containers.

@@ -252,10 +252,14 @@ func (k *KeystoneAuth) ShareAccountWith(countNodes func() int) {
 
 // SetCredentials takes over the user, password, project and application credential of c, and nothing else.
 func (k *KeystoneAuth) SetCredentials(c KeystoneConfig) {
+	k.client.setCredentials(k.withCredentials(c))
+	pause.Wake(k.validator.loginCheck)
+}
+
+func (k *KeystoneAuth) withCredentials(c KeystoneConfig) KeystoneConfig {
 	now := *k.client.config.Load()
 	now.Username, now.Password, now.UserDomainName, now.UserDomainID = c.Username, c.Password, c.UserDomainName, c.UserDomainID
 	now.ProjectName, now.ProjectDomainName, now.ProjectDomainID = c.ProjectName, c.ProjectDomainName, c.ProjectDomainID
 	now.ApplicationCredentialID, now.ApplicationCredentialSecret = c.ApplicationCredentialID, c.ApplicationCredentialSecret
-	k.client.setCredentials(now)
-	pause.Wake(k.validator.loginCheck)
+	return now
 }

@@ -35,6 +35,7 @@ const (
 	LookupsFail         Kind = "lookups_fail"
 	PolicyOutdated      Kind = "policy_outdated"
 	ReloadFailed        Kind = "reload_failed"
+	SecretWaits         Kind = "secret_waits" // Subject: the section of the configuration
 	TransfersFail       Kind = "transfers_fail"
 	SteppedAside        Kind = "stepped_aside"
 	RequestsFail        Kind = "requests_fail" // Subject: the route
@@ -120,6 +121,7 @@ var Table = []Entry{
 	{LookupsFail, Attention, "DNS lookups fail", "GlimpseNeedsAttention", PerSubject},
 	{OpenFiles, Attention, "new connections wait", "GlimpseNeedsAttention", PerText},
 	{ReloadFailed, Attention, "a new configuration was refused", "GlimpseNeedsAttention", PerText},
+	{SecretWaits, Attention, "new credentials don't work yet", "GlimpseNeedsAttention", PerText},
 	{SameID, Attention, "two machines have one id", "GlimpseNodesDisagree", PerSubject},
 	{FolderNotShared, Attention, "a folder is not shared", "GlimpseNodesDisagree", PerSubject},
 	{StoreDiffers, Attention, "their stores differ", "GlimpseNodesDisagree", PerSubject},

@@ -104,6 +104,7 @@ type State struct {
 	TransfersFail     bool       // see history.Log.Failing
 	PolicyFault       string     // see policyfiles.Rules.Fault
 	ReloadError       string     // of the last reload
+	Secrets           []Problem  // see SecretProblem
 	RecordsTimeOut    bool       // see history.Log.RecordsTimeOut
 	HasDamagedImages  bool
 	DeletionPause     error // a registry.PauseError; nil: the node may delete
@@ -156,6 +157,7 @@ func (s State) Problems() []Problem {
 			Remedy: "restore or correct the file. To drop its rules, leave an empty file",
 		})
 	}
+	all = append(all, s.Secrets...)
 	if s.ReloadError != "" {
 		all = append(all, Problem{
 			Kind: ReloadFailed, Cause: strings.Join(strings.Fields(s.ReloadError), " "),

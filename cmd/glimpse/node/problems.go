@@ -143,7 +143,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	}
 	s.DeletionPause, s.Services = n.health.deletionPause.reason(), n.runner.LocalStatus()
 	s.PolicyFault, s.Compared = n.policy.Fault(), p.comparison.Problems()
-	s.ReloadError = load[string](&n.reloader.refusal)
+	s.ReloadError, s.Secrets = load[string](&n.reloader.refusal), n.reloader.waitingSecrets()
 	s.Crashes, s.Certificates = n.dataFolder.starts.Crashes(), p.certificates.expiries()
 	//mutate:replace TestStatusNamesMistakesOfDirectDownloads n.direct.Problems() => nil
 	s.DirectDownloads, s.Undecryptable = n.direct.Problems(), n.db.UndecryptableImage()

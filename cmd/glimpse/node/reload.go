@@ -50,6 +50,9 @@ type reloader struct {
 	problems map[string]string // last logged error of each certificate
 	limits   *quota.Keystone   // gets new credentials; nil: Keystone's limits are not used
 
+	secrets []*waitingSecret
+	waiting atomic.Value // []diagnosis.Problem: the secrets, for other goroutines
+
 	startFiles  diagnosis.StartFiles
 	databaseURL atomic.Pointer[config.Secret] // nil: that of the start
 	latest      atomic.Pointer[config.Config] // config, for other goroutines
@@ -61,6 +64,10 @@ func (r *reloader) run(ctx context.Context) {
 	r.config, r.problems = r.node.config, map[string]string{}
 	tick := time.Tick(certificateInterval)
 	for {
+		var retry <-chan time.Time
+		if len(r.secrets) > 0 {
+			retry = time.After(secretInterval)
+		}
 		select {
 		case <-ctx.Done():
 			return
@@ -72,6 +79,8 @@ func (r *reloader) run(ctx context.Context) {
 				read = func() (config.Config, error) { return config.Config{}, errors.New(call.Refusal) }
 			}
 			call.Result <- r.reload(ctx, read)
+		case <-retry:
+			r.trySecrets(ctx)
 		case <-tick:
 			r.renewCertificates()
 		}
@@ -85,13 +94,14 @@ func (r *reloader) reload(ctx context.Context, read func() (config.Config, error
 	defer func() { r.refusal.Store(result.Error) }()
 	var use []func()
 	var restart []string
+	var secrets []storage.NewSecret
 	if err == nil {
 		use, err = r.prepare(ctx, next)
 	}
 	if err == nil {
-		if restart, err = n.stores.Renew(next); err != nil {
-			// Only the store with the error has kept its credentials.
-			_, _ = n.stores.Renew(r.config)
+		if restart, secrets, err = n.stores.Renew(next); err != nil {
+			// Only the store with the error has kept its accounts.
+			_, _, _ = n.stores.Renew(r.config)
 		}
 	}
 	if err != nil {
@@ -101,6 +111,11 @@ func (r *reloader) reload(ctx context.Context, read func() (config.Config, error
 	for _, fn := range use {
 		fn()
 	}
+	r.secrets = nil
+	for _, s := range append(secrets, r.renewKeystone(next)...) {
+		r.secrets = append(r.secrets, &waitingSecret{NewSecret: s})
+	}
+	result.Warnings = r.trySecrets(ctx)
 	r.config = next
 	r.latest.Store(&next)
 	restart = append(restart, n.config.NeedsRestart(next)...)
@@ -153,17 +168,34 @@ func (r *reloader) prepare(ctx context.Context, next config.Config) (use []func(
 		limits.Cluster.RebalanceRate = n.config.Cluster.RebalanceRate // it also limits the copies of new uploads
 		n.runner.ReplaceLimits(serviceLimits(limits))
 	}, nil)
-	if k := n.health.keystone; k != nil && next.Auth.Mode == "keystone" {
-		add(func() { k.SetCredentials(keystoneConfig(next.Auth.Keystone, n.log)) }, nil)
-	}
-	if r.limits != nil {
-		add(func() { r.limits.SetCredentials(keystoneConfig(next.Auth.Keystone, nil)) }, nil)
-	}
 	for id, keys := range next.Stores {
 		_, err := open.Decode(id, keys, open.Dirs{Data: n.config.DataDir, Config: next.FilesDir()})
 		add(nil, err)
 	}
 	return use, errors.Join(errs...)
+}
+
+// renewKeystone returns the credentials of the service user if they need a trial.
+func (r *reloader) renewKeystone(next config.Config) []storage.NewSecret {
+	k, c := r.node.health.keystone, keystoneConfig(next.Auth.Keystone, nil)
+	validates := k != nil && next.Auth.Mode == "keystone"
+	s := storage.NewSecret{Section: "auth.keystone", Use: func() error {
+		if validates {
+			k.SetCredentials(c)
+		}
+		if r.limits != nil {
+			r.limits.SetCredentials(c)
+		}
+		return nil
+	}}
+	if validates {
+		s.TryNew, s.TryOld = k.PrepareCredentials(c)
+	}
+	if s.TryNew == nil {
+		_ = s.Use() // ends the delay after a refused login
+		return nil
+	}
+	return []storage.NewSecret{s}
 }
 
 // prepareLogin tests a new user or password of the database. Any other change of registry.url waits for a restart.

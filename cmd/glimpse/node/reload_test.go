@@ -94,7 +94,7 @@ func (r *reloadableNode) activeSettings(t *testing.T) (s activeSettings) {
 // storesYAML returns the stores section of the configuration, with a secret key for the S3
 // store.
 func storesYAML(secret string) string {
-	return `stores: {main: {type: file, path: images}, s3: {type: s3, endpoint: "https://s3.example.org", bucket: images, part_size: 8MiB, access_key: AK, secret_key: ` + secret + `, location_credentials: true}, swift: {type: swift, config_file: swift.conf, container: images, large_object_chunk_size: 8MiB}}`
+	return `stores: {main: {type: file, path: images}, s3: {type: s3, endpoint: "http://127.0.0.1:1", bucket: images, part_size: 8MiB, access_key: AK, secret_key: ` + secret + `, location_credentials: true}, swift: {type: swift, config_file: swift.conf, container: images, large_object_chunk_size: 8MiB}}`
 }
 
 var newConfig = `{listen: {tls: {address: "127.0.0.1:0", cert: cert.pem, key: key.pem}}, log: {level: debug}, limits: {max_connections: 7}, services: {auditor: {bytes_per_second: 5MiB}}, ` + storesYAML("current") + "}"

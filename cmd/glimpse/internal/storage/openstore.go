@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"glimpse/backends"
+	"glimpse/backends/driver"
 	"glimpse/backends/open"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/origin"
@@ -70,8 +71,17 @@ func (s *Stores) openStore(ctx context.Context, id string) (origin.Store, error)
 	}, nil
 }
 
-// Renew updates the credentials of valid running stores. The returned keys take effect only after a restart.
-func (s *Stores) Renew(next config.Config) (restart []string, err error) {
+// NewSecret contains changed credentials that are not in use yet. Its tests return dial.NoLogin after a refusal.
+type NewSecret struct {
+	Section        string // of the configuration
+	TryNew, TryOld func(context.Context) error
+	Use            func() error
+}
+
+// Renew updates valid running stores, and returns the credentials that need a trial first. The returned keys take
+// effect only after a restart.
+func (s *Stores) Renew(next config.Config) (restart []string, secrets []NewSecret, err error) {
+	dirs := open.Dirs{Data: s.Config.DataDir, Config: next.FilesDir()}
 	var errs []error
 	for _, st := range s.list {
 		keys, ok := next.Stores[st.ID]
@@ -79,7 +89,15 @@ func (s *Stores) Renew(next config.Config) (restart []string, err error) {
 			restart = append(restart, "stores."+st.ID)
 			continue
 		}
-		changed, err := open.UpdateCredentials(st.ID, st.Backend, s.Config.Stores[st.ID], keys, open.Dirs{Data: s.Config.DataDir, Config: next.FilesDir()})
+		running := st.Backend
+		c, _ := open.Decode(st.ID, keys, dirs) // UpdateCredentials returns the error
+		if d, ok := c.Driver.(driver.CredentialTester); ok {
+			if tryNew, tryOld := d.PrepareCredentials(running); tryNew != nil {
+				use := func() error { return d.UpdateCredentials(st.Backend) }
+				secrets, running = append(secrets, NewSecret{"stores." + st.ID, tryNew, tryOld, use}), nil
+			}
+		}
+		changed, err := open.UpdateCredentials(st.ID, running, s.Config.Stores[st.ID], keys, dirs)
 		restart, errs = append(restart, changed...), append(errs, err)
 	}
 	for _, id := range slices.Sorted(maps.Keys(next.Stores)) {
@@ -87,7 +105,7 @@ func (s *Stores) Renew(next config.Config) (restart []string, err error) {
 			restart = append(restart, "stores."+id)
 		}
 	}
-	return restart, errors.Join(errs...)
+	return restart, secrets, errors.Join(errs...)
 }
 
 // zoneFilter returns a function that reports whether this node reads stores of a zone: its own, or "" outside edge zones.

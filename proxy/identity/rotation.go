@@ -1,0 +1,43 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"glimpse/registry/dial"
+)
+
+// PrepareCredentials returns two tests: one of the credentials in c, and one of those in use. After a refusal, they
+// return dial.NoLogin. Both are nil if there is nothing to test.
+// An outage does not fail tryOld, so the node keeps its token.
+func (k *KeystoneAuth) PrepareCredentials(c KeystoneConfig) (tryNew, tryOld func(context.Context) error) {
+	old, next := *k.client.config.Load(), k.withCredentials(c)
+	if old.OwnTokens || reflect.DeepEqual(authOptions(old), authOptions(next)) {
+		return nil, nil
+	}
+	tryNew = func(ctx context.Context) error {
+		trial := newClient(next, k.client.http)
+		err := trial.checkLogin(ctx)
+		if token := k.client.provider.Token(); err == nil && token != "" { // another user needs a role for this
+			_, err = trial.requestValidation(ctx, token, "")
+		}
+		if !isFailure(err) {
+			return nil
+		}
+		if _, refused := errors.AsType[*rejection](err); !refused {
+			return err
+		}
+		if IsRefusedPassword(err) && !k.IsRefused() {
+			_ = k.client.login(ctx, old) // a success resets Keystone's count of refused passwords
+		}
+		return fmt.Errorf("%w: %w", dial.NoLogin, err)
+	}
+	return tryNew, func(context.Context) error {
+		if k.IsRefused() {
+			return dial.NoLogin
+		}
+		return nil
+	}
+}
