@@ -11,7 +11,7 @@
 //     While Keystone forbids the node to validate tokens, one token stays in memory for Probe.
 //   - If Keystone is unavailable, the error is Unavailable and not Unauthenticated, so that clients keep their tokens. Tokens
 //     in the cache are accepted for OutageGrace.
-//   - A refused password is repeated only after minutes, or after SetCredentials: see pause.Refusal.
+//   - A refused password is repeated twice, and then only after minutes or SetCredentials: see pause.Refusal.
 //   - A refusal, an error or a delay for one token changes neither Ready nor Condition.
 //
 // A revoked token is accepted until TokenCacheTime has passed, and for OutageGrace while Keystone is unavailable. If Keystone

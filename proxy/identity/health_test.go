@@ -111,10 +111,10 @@ func TestRefusedPasswordIsRarelyRepeated(t *testing.T) {
 		userWaits bool
 		minutes   string // of the logins
 	}{
-		"idle node":             {1, false, "[0 1 5 20]"},
-		"idle node of three":    {3, false, "[0 3 15]"},
-		"idle node of hundreds": {300, false, "[0 5 20]"},
-		"busy node of five":     {5, true, "[0 0 5 10 15 20]"},
+		"idle node":             {1, false, "[0 0 0 1 5 20]"},
+		"idle node of three":    {3, false, "[0 0 0 3 15]"},
+		"idle node of hundreds": {300, false, "[0 0 0 5 20]"},
+		"busy node of five":     {5, true, "[0 0 0 5 10 15 20]"},
 	} {
 		testkit.Simulate(t, func(t *testing.T) {
 			var minutes []int

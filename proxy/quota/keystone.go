@@ -101,7 +101,9 @@ func (k *Keystone) login(ctx context.Context) error {
 	opts := systemLogin(c)
 	plain := &gophercloud.ServiceClient{ProviderClient: &gophercloud.ProviderClient{HTTPClient: k.provider.HTTPClient}, Endpoint: identity.V3URL(c.AuthURL) + "/"}
 	err = k.provider.SetTokenAndAuthResult(tokens.Create(ctx, plain, &opts))
-	if identity.IsRefusedPassword(err) {
+	if err == nil {
+		k.refusal.Clear()
+	} else if identity.IsRefusedPassword(err) {
 		k.refusal.Record(err)
 	}
 	return err

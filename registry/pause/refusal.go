@@ -11,9 +11,11 @@ const (
 	refusalMaxNodes = 5
 	refusalGrowth   = 4
 	refusalMaxDelay = 15 * time.Minute
-	// Keystone also refuses a right password for a moment, for example while its directory is away.
-	refusalFirstDelay = 5 * time.Second
 )
+
+// refusalFirstDelays are short, because Keystone also refuses a right password for a moment, for example while its
+// directory is away. They also apply if no user waits: a node that is not ready gets no requests.
+var refusalFirstDelays = []time.Duration{5 * time.Second, 25 * time.Second}
 
 // Refusal delays the next login after Keystone has refused a password. Keystone can lock an account after a few such
 // logins of all nodes together, and forgets them only after a successful one. The lock also stops the nodes that have
@@ -40,17 +42,17 @@ func (r *Refusal) Clear() {
 	r.err, r.count = nil, 0
 }
 
-// Err returns the error of the refused login during the delay, else nil. The first delay is one minute for each of the
-// nodes that share the account. Later delays grow. If a user waits for the login, they don't, and the first one is short.
+// Err returns the error of the refused login during the delay, else nil. After two short delays, the delay is one
+// minute for each of the nodes that share the account. Later delays grow, unless a user waits for the login.
 func (r *Refusal) Err(nodes int, userWaits bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delay := refusalDelayPerNode * time.Duration(min(max(nodes, 1), refusalMaxNodes))
-	for i := 1; i < r.count && delay < refusalMaxDelay && !userWaits; i++ {
+	for i := len(refusalFirstDelays) + 1; i < r.count && delay < refusalMaxDelay && !userWaits; i++ {
 		delay = min(delay*refusalGrowth, refusalMaxDelay)
 	}
-	if userWaits && r.count == 1 {
-		delay = refusalFirstDelay
+	if r.count > 0 && r.count <= len(refusalFirstDelays) {
+		delay = refusalFirstDelays[r.count-1]
 	}
 	if time.Since(r.at) >= delay {
 		return nil
