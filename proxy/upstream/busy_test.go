@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"sync"
@@ -259,4 +260,23 @@ func TestSlowFirstByteNeedsOneRequest(t *testing.T) {
 			t.Errorf("%d requests: %v", l.downloads.Load(), err)
 		}
 	})
+}
+
+// A busy server completes no TLS handshake.
+func TestRequestsWaitForHandshake(t *testing.T) {
+	g := httptest.NewUnstartedServer(newGlance(t, 1))
+	g.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+		if state == http.StateNew {
+			time.Sleep(50 * time.Millisecond)
+		}
+	}
+	g.StartTLS()
+	defer g.Close()
+	transport := g.Client().Transport.(*http.Transport)
+	transport.TLSHandshakeTimeout = time.Millisecond
+	s, err := New(Config{URL: g.URL, Transport: transport})
+	testkit.Must(t, err)
+	defer s.Close()
+	n := &node{Service: s, t: t}
+	testkit.Must(t, errors.Join(n.forward("GET", ""), n.forward("PATCH", "[]")))
 }

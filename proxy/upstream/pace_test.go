@@ -104,7 +104,8 @@ func TestCachedStartIsNotReadAgainWhereRangesWork(t *testing.T) {
 			l.damage.Store(false)
 			before := l.sent.Load()
 			got, err := n.read("good", 3<<20, -1)
-			if sent := l.sent.Load() - before; (err != nil) != isWrong || sent > 1<<20 || !isWrong && got != l.data[3<<20:] {
+			sent := l.sent.Load() - before
+			if (err != nil) != isWrong || sent > 1<<20 || !isWrong && got != l.data[3<<20:] {
 				t.Errorf("wrong start: %t; %d bytes, of which the Glance has sent %d: %v", isWrong, len(got), sent, err)
 			}
 		})

@@ -226,7 +226,8 @@ func (c *smallCell) checkLastingFault() {
 		if c.t.Failed() && time.Since(start) > leastRounds*time.Second {
 			return // each further round could take minutes
 		}
-		if i >= leastRounds && (isAnswered.Load() || c.small.waits) && missing == nil || time.Since(start) > sickPatience {
+		isOver := isAnswered.Load() || c.small.waits
+		if i >= leastRounds && isOver && missing == nil || time.Since(start) > sickPatience {
 			c.report("at the end of the fault", missing)
 			break
 		}
