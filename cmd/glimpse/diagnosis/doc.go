@@ -6,6 +6,7 @@
 //	Tracker          their beginnings and ends.
 //	Trends           the conditions of the alerts that judge counters.
 //	Aside            whether a broken node leaves the load balancer.
+//	Endpoint         whether the URLs in Keystone's catalog still lead to the nodes.
 //	Comparison       the differences between nodes: settings, stores, database, folders, clocks, paths.
 //	List             the problems of all nodes, with one entry for each cause.
 //

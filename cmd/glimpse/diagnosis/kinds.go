@@ -12,6 +12,7 @@ const (
 	DatabaseRefuses     Kind = "database_refuses" // Subject: what the server refuses
 	RecordsGone         Kind = "records_gone"
 	KeystoneUnavailable Kind = "keystone_unavailable"
+	EndpointFails       Kind = "endpoint_fails"    // Subject: the URL
 	StoreUnavailable    Kind = "store_unavailable" // Subject: the id of the store
 	StoreFull           Kind = "store_full"        // Subject: the id of the store
 	StoreNearlyFull     Kind = "store_nearly_full" // Subject: the id of the store
@@ -97,6 +98,7 @@ var Table = []Entry{
 	{RecordsGone, Failing, "NODES can't find the images, because their records are gone", "GlimpseUsersFail", PerText},
 	{DatabaseRefuses, Failing, "NODES can't change images", "GlimpseDatabaseRefuses", PerText},
 	{KeystoneUnavailable, Failing, "NODES can't check new tokens", "GlimpseKeystoneUnavailable", PerSubject},
+	{EndpointFails, Failing, "NODES can't reach the endpoint of the users", "GlimpseUnreachable", PerSubject},
 	{StoreUnavailable, Failing, "NODES can't use a store", "GlimpseStoreUnavailable", PerText},
 	{StoreFull, Failing, "NODES can't write to a store", "GlimpseStoreFullOrReadOnly", PerText},
 	{StoreReadOnly, Failing, "NODES can't write to a store", "GlimpseStoreFullOrReadOnly", PerText},

@@ -116,6 +116,7 @@ type State struct {
 	Services          []periodic.Status
 	Compared          []Problem // see Comparison.Problems
 	OtherKeys         []Problem // see OtherKeys
+	Endpoints         []Problem // see Endpoint.Problems
 	Trends            []Problem // see TrendWatch
 	AsideFor          string    // see Aside.Judge
 	LateEvents        []string  // the names of their targets
@@ -176,7 +177,7 @@ func (s State) Problems() []Problem {
 			Remedy: "set api.metadata_encryption_key to the key of this location, or delete this image",
 		})
 	}
-	all = slices.Concat(all, s.OtherKeys, WaitingGuests(s.Hosts))
+	all = slices.Concat(all, s.Endpoints, s.OtherKeys, WaitingGuests(s.Hosts))
 	all = slices.Concat(all, s.serviceProblems(), s.Compared, CrashProblems(s.Crashes), ExpiryProblems(s.Certificates),
 		DirectDownloadsFail.problems(s.DirectDownloads...))
 	if s.AsideFor != "" {

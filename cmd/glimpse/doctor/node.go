@@ -28,6 +28,8 @@ type Node struct {
 	// CheckWeight logs a node.weight that does not fit those of the other nodes.
 	CheckWeight func(*slog.Logger)
 	StartFiles  diagnosis.StartFiles
+	// ProbeEndpoints tries the endpoints of Keystone's catalog, which it can read again first. It may be nil.
+	ProbeEndpoints func(ctx context.Context, refresh bool) []diagnosis.Endpoint
 	// ReloadFailed means that the status has the reason why changes of the file are not in effect.
 	ReloadFailed bool
 
@@ -55,6 +57,9 @@ func (n Node) Examine(ctx context.Context) Examination {
 		defer mu.Unlock()
 		login = Login{Project: user.ProjectDomainID + "/" + user.ProjectName, ProjectID: user.ProjectID}
 	}), n.checkNextStart(), n.checkDirect())
+	if n.ProbeEndpoints != nil {
+		checks = append(checks, n.checkEndpoints())
+	}
 	if n.Network != nil {
 		checks = append(checks, Check{
 			Name: "the addresses of the gossip", Kind: UDPBlocked, Remedy: "check the network between the nodes",

@@ -17,7 +17,7 @@ const keystoneIdleTime, keystoneIdleTimeOfTarget = 30 * time.Second, 4 * time.Se
 
 // watchKeystone lets the node notice without a request that the Keystone behind an authenticator fails or returns.
 func (n *Node) watchKeystone(auth identity.Authenticator) {
-	n.health.auth = auth
+	n.health.auth, n.endpoints = auth, n.watchEndpoints()
 	idle := keystoneIdleTime
 	if len(n.config.API.Rules.Networks) > 0 && n.config.Node.Role != "client" {
 		idle = keystoneIdleTimeOfTarget
@@ -76,7 +76,7 @@ func (n *Node) describeDependencies(s *diagnosis.State) {
 	s.KeystoneStarts = s.Keystone.Cause != "" && k.Failure.Cause == ""
 	s.Dependencies = diagnosis.Dependencies{
 		DatabaseFull: n.db.IsFull(), DatabaseSlow: n.db.IsSlow(), KeystoneSlow: k.IsSlow,
-		WritesHang:       !s.DatabaseDown && n.cluster != nil && n.cluster.heartbeat.Hangs(),
+		WritesHang:       !s.DatabaseDown && (n.writes.hangs() || n.cluster != nil && n.cluster.heartbeat.Hangs()),
 		UnconfirmedNames: dial.Unconfirmed(), RecordsAreGone: n.health.records.areGone.Load(),
 	}
 }

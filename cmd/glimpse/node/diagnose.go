@@ -97,6 +97,7 @@ func (s statusSource) registerDiagnosis() {
 		found, notTested := s.problems.comparison.Check(ctx)
 		ready, state := s.problems.state()
 		state.Compared, state.Trends, state.AsideFor = found, nil, "" // the doctor names causes, and not their effects
+		state.Endpoints = nil                                         // the doctor has newer results
 		return json.Marshal(status.Check{Ready: ready, Problems: state.Problems(), NotTested: notTested})
 	}
 	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) {

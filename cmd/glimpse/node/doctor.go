@@ -57,6 +57,9 @@ func (n *Node) forDoctor(admin *storage.Admin) doctor.Node {
 			(&weightCheck{numbered: d.Latest.Node.Weight.IsNumber(), log: log}).check(n.id, n.cluster.members.Placement())
 		}
 	}
+	if n.endpoints != nil {
+		d.ProbeEndpoints = n.endpoints.probe
+	}
 	if admin != nil {
 		d.DB, d.FindImage, d.Doubts, d.Survey = n.db, admin.FindImageIn, n.reaper.Doubts(), admin.Survey
 	}

@@ -56,4 +56,9 @@ func (w *certificateWatch) sendMetrics(to samples) {
 	for _, e := range w.expiries() {
 		to.gauge(expiryDesc, float64(e.At.Unix()-time.Now().Unix()), e.Key)
 	}
+	for _, e := range w.node.endpoints.all() {
+		if !e.Expires.IsZero() {
+			to.gauge(expiryDesc, float64(e.Expires.Unix()-time.Now().Unix()), e.URL)
+		}
+	}
 }

@@ -87,6 +87,8 @@ type Node struct {
 	monitoring *opsServer             // nil: no such listener
 	health     health
 	aside      aside
+	writes     writeWatch
+	endpoints  *endpointWatch // nil: the node tries no endpoints
 	status     *status.Collector
 	program    programInfo
 

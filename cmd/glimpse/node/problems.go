@@ -39,6 +39,7 @@ type problems struct {
 func newProblems(n *Node) *problems {
 	p := &problems{node: n, certificates: newCertificateWatch(n), comparison: newComparison(n), retries: map[string]time.Duration{}}
 	n.watchOwnFaults()
+	n.watchWrites()
 	n.inBackground(p.track)
 	n.inBackground(p.watch)
 	n.inBackground(p.watchDamage)
@@ -89,6 +90,9 @@ func (p *problems) addEvents(kind string, changed []diagnosis.Problem) {
 		p.node.activity.History.AddEvent(e)
 		if kind == history.ProblemBegan && c.Kind == diagnosis.LookupsFail { // no request fails and logs the cause
 			p.node.log.Warn("the name servers fail", "problem", c.Text())
+		}
+		if kind == history.ProblemBegan && c.Kind == diagnosis.EndpointFails {
+			p.node.log.Error("an endpoint of the catalog fails", "problem", c.Text())
 		}
 	}
 }
@@ -154,6 +158,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 		}
 	}
 	n.describeDependencies(&s)
+	s.Endpoints = n.endpoints.problems()
 	s.Hosts = n.hostReports.List()
 	s.LacksFiles = n.toClients.LacksFiles(fileProblemTime)
 	// The failures of a fault end with that fault, although no client has tried again.

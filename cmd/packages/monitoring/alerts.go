@@ -71,6 +71,14 @@ or max by (job) (` + ownProblems + `) > 0`,
 		description: "`glimpse top` names the cause and its remedy. " + seeFailures,
 	},
 	{
+		// No request arrives, so no other alert fires.
+		name: "GlimpseUnreachable", severity: critical, wait: "2m", nodes: ownProblems,
+		expr:    `max by (job) (` + ownProblems + `) > 0`,
+		summary: "Users can't reach {{ $labels.job }}",
+		description: "An endpoint in Keystone's catalog no longer leads to the nodes. Check the load balancer and its " +
+			"certificate. `glimpse top` names the endpoint and the fault.",
+	},
+	{
 		name: "GlimpseErrors", severity: critical, wait: "5m",
 		nodes: `rate(glimpse_http_requests_total{route!~"/.*", result="failed"}[5m])`,
 		// Many successful lists must not hide that all downloads fail.

@@ -410,6 +410,18 @@ tests:
           - {labels: '{alertname="GlimpseUsersFail", job="lasting", severity="critical"}', value: 1}
           - {labels: '{alertname="GlimpseDatabaseRefuses", job="database", severity="critical"}', value: 1}
 
+  - name: a dead load balancer raises one alert, and a short outage raises none
+    interval: 1m
+    input_series:
+      - {series: 'glimpse_status_level{job="dead", instance="a"}', values: '2x20'}
+      - {series: 'glimpse_problems{job="dead", instance="a", kind="endpoint_fails"}', values: '1x20'}
+      - {series: 'glimpse_problems{job="dead", instance="b", kind="endpoint_fails"}', values: '1x20'}
+      - {series: 'glimpse_problems{job="short", instance="c", kind="endpoint_fails"}', values: '0x18 1 1'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="GlimpseUnreachable", job="dead"}', value: 1}]
+
   - name: a disabled node needs attention, and a long drain does not
     interval: 1m
     input_series:

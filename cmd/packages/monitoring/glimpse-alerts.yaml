@@ -17,7 +17,7 @@ groups:
       - alert: GlimpseUsersFail
         expr: |-
           max by (job) (glimpse_status_level) == 2
-          unless on (job) glimpse_problems{kind=~"registry_unavailable|records_gone|database_refuses|keystone_unavailable|only_copy_absent"} > 0
+          unless on (job) glimpse_problems{kind=~"registry_unavailable|records_gone|database_refuses|keystone_unavailable|endpoint_fails|only_copy_absent"} > 0
           or max by (job) (glimpse_problems{kind=~"records_gone|only_copy_absent"}) > 0
         for: 15m
         labels:
@@ -26,6 +26,15 @@ groups:
           description: '`glimpse top` names the cause and its remedy. `glimpse transfers --outcome failed` lists the failures, and the events of that time.'
           runbook_url: docs/runbook.md#glimpseusersfail
           summary: Requests of users to {{ $labels.job }} keep failing{{ range $i, $n := printf "max by (instance) (glimpse_status_level{job=%[1]q} == 2) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}
+      - alert: GlimpseUnreachable
+        expr: max by (job) (glimpse_problems{kind=~"endpoint_fails"}) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          description: An endpoint in Keystone's catalog no longer leads to the nodes. Check the load balancer and its certificate. `glimpse top` names the endpoint and the fault.
+          runbook_url: docs/runbook.md#glimpseunreachable
+          summary: Users can't reach {{ $labels.job }}{{ range $i, $n := printf "max by (instance) (glimpse_problems{job=%[1]q, kind=~\"endpoint_fails\"}) > 0" $labels.job $labels.kind | query | sortByLabel "instance" }}{{ if eq $i 0 }}; nodes:{{ end }}{{ if lt $i 5 }} {{ $n.Labels.instance }}{{ else if eq $i 5 }} and more{{ end }}{{ end }}
       - alert: GlimpseErrors
         expr: |-
           sum by (job, route) (rate(glimpse_http_requests_total{route!~"/.*", result="failed"}[5m])
