@@ -50,7 +50,8 @@ func (s statusError) Error() string { return fmt.Sprintf("keystone answered %d",
 type client struct {
 	http          *http.Client
 	config        atomic.Pointer[KeystoneConfig]
-	baseURL       string // root of the Identity API, with /v3 and without a slash at the end
+	spare         atomic.Pointer[KeystoneConfig] // see PrepareCredentials; may be nil
+	baseURL       string                         // root of the Identity API, with /v3 and without a slash at the end
 	provider      *gophercloud.ProviderClient
 	imageService  atomic.Pointer[CatalogService]
 	validationURL atomic.Pointer[string]     // endpoint for validations: from the catalog, else baseURL
@@ -104,11 +105,11 @@ func (k *client) reauthenticate(ctx context.Context) error {
 		return err
 	}
 	config := k.config.Load()
-	err = k.login(ctx, *config)
+	err = k.loginOrChangeOver(ctx, config)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.config.Load() != config {
-		return err // SetCredentials was called in the meantime, so the next login needs no delay
+		return err // the credentials have changed in the meantime, so the next login needs no delay
 	}
 	k.loginErr, k.failedAt, k.loginDelay = err, time.Now(), loginRetryDelay
 	if _, ok := errors.AsType[*rejection](err); ok {

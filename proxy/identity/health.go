@@ -252,6 +252,7 @@ func (k *KeystoneAuth) ShareAccountWith(countNodes func() int) {
 
 // SetCredentials takes over the user, password, project and application credential of c, and nothing else.
 func (k *KeystoneAuth) SetCredentials(c KeystoneConfig) {
+	k.client.spare.Store(nil)
 	k.client.setCredentials(k.withCredentials(c))
 	pause.Wake(k.validator.loginCheck)
 }

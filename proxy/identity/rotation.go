@@ -12,6 +12,8 @@ import (
 // PrepareCredentials returns two tests: one of the credentials in c, and one of those in use. After a refusal, they
 // return dial.NoLogin. Both are nil if there is nothing to test.
 // An outage does not fail tryOld, so the node keeps its token.
+//
+// After tryNew, a refused login changes over to c at once if c works, so that no request fails.
 func (k *KeystoneAuth) PrepareCredentials(c KeystoneConfig) (tryNew, tryOld func(context.Context) error) {
 	old, next := *k.client.config.Load(), k.withCredentials(c)
 	if old.OwnTokens || reflect.DeepEqual(authOptions(old), authOptions(next)) {
@@ -26,6 +28,7 @@ func (k *KeystoneAuth) PrepareCredentials(c KeystoneConfig) (tryNew, tryOld func
 		if !isFailure(err) {
 			return nil
 		}
+		k.client.spare.Store(&next)
 		if _, refused := errors.AsType[*rejection](err); !refused {
 			return err
 		}
@@ -35,9 +38,25 @@ func (k *KeystoneAuth) PrepareCredentials(c KeystoneConfig) (tryNew, tryOld func
 		return fmt.Errorf("%w: %w", dial.NoLogin, err)
 	}
 	return tryNew, func(context.Context) error {
-		if k.IsRefused() {
+		if k.IsRefused() || k.client.config.Load() == &next {
 			return dial.NoLogin
 		}
 		return nil
 	}
+}
+
+// loginOrChangeOver tries the spare credentials if Keystone refuses those in use.
+func (k *client) loginOrChangeOver(ctx context.Context, c *KeystoneConfig) error {
+	err := k.login(ctx, *c)
+	_, refused := errors.AsType[*rejection](err)
+	if spare := k.spare.Load(); refused && spare != nil && spare != c && k.login(ctx, *spare) == nil {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if k.config.CompareAndSwap(c, spare) {
+			k.loginErr, k.loginDelay = nil, 0
+			k.refusal.Clear()
+		}
+		return nil
+	}
+	return err
 }

@@ -29,7 +29,7 @@ func TestRefusedLoginChangesOverToWaitingPassword(t *testing.T) {
 	f.mu.Lock()
 	f.password, f.serviceToken = "n3xt", ""
 	f.mu.Unlock()
-	_ = k.CheckLogin(t.Context())
+	testkit.Must(t, k.CheckLogin(t.Context()))
 	if err := tryOld(t.Context()); !errors.Is(err, dial.NoLogin) {
 		t.Errorf("the old password: %v", err)
 	}
