@@ -104,6 +104,7 @@ func acceptReloads(ctx context.Context, log *slog.Logger) (_ <-chan node.ReloadC
 // answerReload serves one caller. Like a signal, the socket is for root and for the node's own user.
 func answerReload(ctx context.Context, conn net.Conn, calls chan<- node.ReloadCall) {
 	defer conn.Close()
+	//mutate:false cmd/tests/systest.TestOtherUserCannotReloadNode
 	if uid := int(unixsocket.Peer(conn).Uid); uid != 0 && uid != os.Geteuid() {
 		return
 	}

@@ -53,6 +53,7 @@ func testServesAndReloads(t *testing.T, m *machine) {
 	pid := m.run(t, "systemctl show -P MainPID glimpse")
 	m.run(t, "echo 'log: {level: debug}' >> /etc/glimpse/glimpse.yaml; systemctl reload glimpse")
 	m.wait(t, "journalctl -u glimpse | grep 'configuration was reloaded'")
+	m.run(t, "! journalctl -u glimpse | grep 'sent SIGHUP'")
 	m.run(t, "echo 'no_such_key: 1' >> /etc/glimpse/glimpse.yaml; ! systemctl reload glimpse")
 	m.check(t, "systemctl is-active glimpse; systemctl show -P MainPID glimpse", "active\n"+pid)
 
