@@ -4,6 +4,7 @@ package systest
 
 import (
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
@@ -12,7 +13,10 @@ import (
 
 func TestOtherUserCannotReloadNode(t *testing.T) {
 	t.Parallel()
-	testenv.NeedRoot(t)
+	testenv.Need(t, "python3")
+	if os.Geteuid() != 0 {
+		t.Skip("only root can change its user")
+	}
 	n := testenv.Glimpse(t)
 	const call = `import os, socket, sys
 os.setuid(int(sys.argv[2]))
