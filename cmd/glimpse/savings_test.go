@@ -59,5 +59,8 @@ func TestFiguresCountEachByteOfAnotherService(t *testing.T) {
 		}
 		s.operator("usage", 0, "clients received 144 MiB", id, c.text)
 		s.operator("usage --idle 1d", 1, "does not know the images")
+		if top := s.operator("top --json", 0); strings.Contains(top, "sends image "+id) != (c.name == "no space") {
+			t.Errorf("%s: the status is %s", c.name, top)
+		}
 	}
 }

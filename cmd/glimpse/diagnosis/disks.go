@@ -29,5 +29,13 @@ func (s State) diskProblems() (all []Problem) {
 			Remedy: "increase cache.disk.size, or add nodes",
 		})
 	}
+	const mostImages = 10 // glimpse usage lists all
+	for _, id := range s.OftenForwarded[:min(len(s.OftenForwarded), mostImages)] {
+		all = append(all, Problem{
+			Kind: ImageNotCached, Subject: id,
+			Cause:  "the Glance sends image " + id + " for each download, because data_dir has no space for a copy",
+			Remedy: "free space in data_dir, or lower cache.disk.size or cache.disk.min_free; see glimpse usage",
+		})
+	}
 	return all
 }

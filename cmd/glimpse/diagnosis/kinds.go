@@ -20,6 +20,7 @@ const (
 	CacheDiskFull       Kind = "cache_disk_full"
 	CacheDiskFails      Kind = "cache_disk_fails"
 	CacheTooSmall       Kind = "cache_too_small"
+	ImageNotCached      Kind = "image_not_cached" // Subject: the id of the image
 	DataFolderFails     Kind = "data_folder_fails"
 	ImagesDamaged       Kind = "images_damaged"
 	ImageUnreadable     Kind = "image_unreadable" // Subject: the id of the image
@@ -138,6 +139,7 @@ var Table = []Entry{
 	{CacheDiskFails, Attention, "a disk fails", "GlimpseCacheDiskFailing", PerText},
 	{CacheDiskFull, Attention, "a cache disk is full", "GlimpseCacheDiskFailing", PerText},
 	{CacheTooSmall, Attention, "a cache is too small", "GlimpseCacheTooSmall", PerText},
+	{ImageNotCached, Attention, "an image does not fit into the cache", "GlimpseNeedsAttention", PerText},
 	{StoreNearlyFull, Attention, "a store is nearly full", "GlimpseStoreNearlyFull", PerText},
 	{DirectDownloadsFail, Attention, "some downloads can't be direct", "GlimpseNeedsAttention", PerText},
 	{CertificateExpires, Attention, "a certificate must be renewed", "GlimpseCertificateExpires", PerText},

@@ -97,6 +97,7 @@ type State struct {
 
 	DiskFull          bool       // other files leave the cache little space
 	CacheTooSmall     bool       // the stores send much evicted data again
+	OftenForwarded    []string   // see history.Log.OftenForwarded
 	DiskFault         disk.Fault // of the cache
 	DataFault         disk.Fault // of data_dir
 	ConflictingStores []string   // ids of the stores with a zone that other nodes describe differently

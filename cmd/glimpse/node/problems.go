@@ -167,6 +167,7 @@ func (p *problems) state() (ready bool, s diagnosis.State) {
 	}
 	//mutate:delete cmd/glimpse.TestOnlyFaultsOfServiceTurnStatusFromGreen
 	s.TransfersFail = n.activity.History.Failing()
+	s.OftenForwarded = n.activity.History.OftenForwarded()
 	s.RecordsTimeOut = n.activity.History.RecordsTimeOut()
 	return ready, s
 }

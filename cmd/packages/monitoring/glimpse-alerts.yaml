@@ -297,7 +297,7 @@ groups:
           summary: Only {{ $value | humanizePercentage }} of the downloads from {{ $labels.job }} go past the load balancer
       - alert: GlimpseNeedsAttention
         expr: |-
-          max by (job, kind) (glimpse_problems{kind=~"out_of_service|slow_answers|lookups_fail|open_files|reload_failed|secret_waits|direct_downloads_fail|policy_outdated|deletion_paused"}
+          max by (job, kind) (glimpse_problems{kind=~"out_of_service|slow_answers|lookups_fail|open_files|reload_failed|secret_waits|image_not_cached|direct_downloads_fail|policy_outdated|deletion_paused"}
           unless on (job, instance) glimpse_status_level == 0) > 0
         for: 15m
         labels:
