@@ -15,6 +15,7 @@ import (
 	"glimpse/proxy/upstream"
 	"glimpse/registry/image"
 	"glimpse/registry/meter"
+	"glimpse/registry/pause"
 
 	"github.com/fasthttp/router"
 	"github.com/valyala/fasthttp"
@@ -49,7 +50,7 @@ func (s *Server) newUpstreamHandler() fasthttp.RequestHandler {
 		if unknown == nil {
 			r.noteUpstreamRecord()
 		}
-		return forwardRequest(r)
+		return forwardChange(r)
 	}))
 	own := router.New()
 	own.RedirectTrailingSlash, own.RedirectFixedPath, own.HandleMethodNotAllowed, own.HandleOPTIONS = false, false, false, false
@@ -198,6 +199,23 @@ func (r *request) forwardedHeaders() http.Header {
 
 // forwardRequest sends the request to the upstream service, and its response to the client.
 func forwardRequest(r *request) error { return r.forwardDownload(nil) }
+
+// forwardChange is forwardRequest. The change continues without its client, because this node must learn the result.
+// Only a node that stops does not wait for a silent upstream service then.
+func forwardChange(r *request) error {
+	ctx, cancel := context.WithCancelCause(r.ctx)
+	defer cancel(nil)
+	r.ctx = ctx
+	s := r.server
+	defer clientconn.CancelOnDisconnect(ctx, r.http.Conn(), func(cause error) {
+		for pause.For(ctx, time.Second) == nil {
+			if s.endsConnections.Load() && s.cfg.Upstream.IsSilent() {
+				cancel(cause)
+			}
+		}
+	}).Stop()
+	return forwardRequest(r)
+}
 
 // forwardDownload is forwardRequest. If file is not nil and the response has all of it, the end follows only if the hash
 // is correct.

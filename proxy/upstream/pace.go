@@ -107,16 +107,27 @@ func (b *pacedBody) Close() error {
 
 // wait returns when further bytes are allowed. If no reader tells its progress, all are.
 func (b *pacedBody) wait() {
-	for delay, heard := time.Millisecond, time.Now(); b.pos >= b.allowed; delay = min(2*delay, paceInterval) {
+	if b.pos < b.allowed {
+		return
+	}
+	s, began := b.file.s, time.Now()
+	for delay, heard := time.Millisecond, began; b.pos >= b.allowed; delay = min(2*delay, paceInterval) {
 		if b.allowed = b.askReader(); b.allowed > 0 {
 			heard = time.Now()
-		} else {
-			b.fetchLast()
 		}
-		if b.pos >= b.allowed && (pause.For(b.ctx, delay) != nil || time.Since(heard) > b.file.s.checkTimeout) {
+		// The fetch also replaces a reader that has lost the upstream service.
+		if b.allowed <= 0 || time.Since(began) > s.stallInterval {
+			b.fetchLast()
+			s.images.ifKnown(b.file.record.ID, func(m *imageState) { delete(m.readers, b.readerKey()) })
+		}
+		if b.pos >= b.allowed && (pause.For(b.ctx, delay) != nil || time.Since(heard) > s.checkTimeout) {
 			b.allowed = math.MaxInt64
 		}
 	}
+}
+
+func (b *pacedBody) readerKey() chunk.Key {
+	return b.file.record.object(digestsPart, b.file.s.cfg.Geometry).Key
 }
 
 // askReader returns the result of progress on the reader, or 0.
@@ -124,7 +135,7 @@ func (b *pacedBody) askReader() int64 {
 	ctx, cancel := context.WithTimeout(b.ctx, lookupTimeout)
 	defer cancel()
 	s, r := b.file.s, b.file.record
-	q := question{Kind: askProgress, Image: r.ID, Key: r.object(digestsPart, s.cfg.Geometry).Key}
+	q := question{Kind: askProgress, Image: r.ID, Key: b.readerKey()}
 	node, err := s.findReader(ctx, q)
 	if err != nil {
 		return 0
@@ -134,7 +145,6 @@ func (b *pacedBody) askReader() int64 {
 		return math.MaxInt64
 	}
 	if len(answer) < 8 {
-		s.images.ifKnown(r.ID, func(m *imageState) { delete(m.readers, q.Key) }) // another node may take over
 		return 0
 	}
 	return int64(binary.BigEndian.Uint64(answer))

@@ -111,3 +111,22 @@ func TestCachedStartIsNotReadAgainWhereRangesWork(t *testing.T) {
 		})
 	}
 }
+
+func TestDownloadDoesNotFollowReplacedReader(t *testing.T) {
+	first := &line{glance: newGlance(t, 8<<20), perPiece: 100 * time.Millisecond}
+	second := &line{glance: newGlance(t, 8<<20)}
+	testkit.Simulate(t, func(t *testing.T) {
+		nodes, gate := new(sync.Map), make(chan struct{})
+		reader, n := first.connect(t, "n1", testPeers{"n1", nodes}), second.connect(t, "n2", testPeers{"n2", nodes})
+		nodes.Store("n1", reader)
+		nodes.Store("n2", n)
+		first.gate.Store(&gate) // stops the file in its middle
+		_, err := reader.read("good", 0, 1<<20)
+		testkit.Must(t, err)
+		first.hanging.Store(true)
+		began := time.Now()
+		if got, err := n.read("good", 0, -1); err != nil || got != first.data || time.Since(began) > time.Minute {
+			t.Errorf("%d bytes after %s: %v", len(got), time.Since(began), err)
+		}
+	})
+}
