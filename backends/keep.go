@@ -34,6 +34,7 @@ func KeepsData(s Store) bool {
 var harmlessMethods = []string{
 	"List", "InUse", "DirectLocation", "CountUnusable", "DescribeFault", "SetKeys", "SetAccounts", "Reconnect", "Space",
 	"NamePlace", "Links", "ShareAccountWith", "IsLocal", "CountParents", "prepareKeys", "prepareAccounts",
+	"prepareKeyring",
 }
 
 type keeper interface {

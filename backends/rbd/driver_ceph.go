@@ -4,9 +4,12 @@ package rbd
 
 import (
 	"context"
+	"fmt"
+	"syscall"
 
 	"glimpse/backends"
 	"glimpse/backends/driver"
+	"glimpse/registry/dial"
 )
 
 // Open opens the store.
@@ -31,4 +34,50 @@ func (r *Driver) UpdateCredentials(running backends.Store) error {
 		return driver.ErrOtherStore
 	}
 	return s.Reconnect()
+}
+
+// PrepareCredentials implements driver.CredentialTester. The key is in Ceph's files, so each reload tests it.
+func (r *Driver) PrepareCredentials(running backends.Store) (tryNew, tryOld func(context.Context) error) {
+	s, ok := backends.As[interface {
+		prepareKeyring() (tryNew, tryOld func(context.Context) error)
+	}](running)
+	if !ok {
+		return nil, nil
+	}
+	return s.prepareKeyring()
+}
+
+func (s *Store) prepareKeyring() (tryNew, tryOld func(context.Context) error) {
+	c := s.currentCluster()
+	if c == nil { // only a connection remembers the previous key
+		return nil, nil
+	}
+	c.release()
+	tryNew = func(ctx context.Context) error {
+		_, err := callBlocking(ctx, s, func() (none struct{}, _ error) {
+			conn, err := connectCluster(s.cfg, oneThread)
+			if err == nil {
+				conn.Shutdown()
+			}
+			return none, err
+		}, nil)
+		if err == nil || ctx.Err() != nil || errnoOf(err) == syscall.ETIMEDOUT {
+			return err
+		}
+		return fmt.Errorf("%w: %w", dial.NoLogin, err) // Ceph has many codes for a wrong, broken or missing key
+	}
+	return tryNew, func(ctx context.Context) error {
+		_, err := callBlocking(ctx, s, func() (any, error) {
+			c, err := s.acquire(ctx)
+			if err != nil {
+				return nil, err
+			}
+			defer c.release()
+			return c.conn.GetClusterStats()
+		}, nil)
+		if err != nil { // a connection that can't renew its ticket fails like one in an outage
+			return dial.NoLogin
+		}
+		return nil
+	}
 }
