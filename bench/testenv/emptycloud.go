@@ -29,12 +29,18 @@ case "$*" in
 "install --yes haproxy") mkdir /run/haproxy ;;
 "install --yes "/*.deb)
 	dpkg-deb --info "$3" >/dev/null
-	mkdir "$HOME"/../changes/share{,-work}
-	mount -t overlay -o "lowerdir=/usr/share,upperdir=$HOME/../changes/share,workdir=$HOME/../changes/share-work" \
-		overlay /usr/share
+	[ ! -e "$HOME/installed" ] || exit 0
+	touch "$HOME/installed"
+	mkdir "$HOME"/../changes/share{,-work} 2>/dev/null &&
+		mount -t overlay -o "lowerdir=/usr/share,upperdir=$HOME/../changes/share,workdir=$HOME/../changes/share-work" \
+			overlay /usr/share
 	install -D -m 644 /srv/glimpse.yaml /usr/share/glimpse/glimpse.yaml
-	install -m 640 -g glimpse /srv/glimpse.yaml /etc/glimpse/
+	install -D -m 640 -g glimpse /srv/glimpse.yaml /etc/glimpse/glimpse.yaml
 	systemctl start glimpse
+	;;
+"purge --yes glimpse")
+	systemctl stop glimpse
+	rm "$HOME/installed" /etc/glimpse/glimpse.yaml
 	;;
 *) exit 1 ;;
 esac

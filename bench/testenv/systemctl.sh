@@ -36,5 +36,6 @@ case "${*:1:$#-1} " in
 "stop " | "disable --now ") stop ;;
 "reload ") if [ "$unit" = glimpse ]; then "${start[@]}" --reload "$(cat /run/glimpse.pid)"; else stop; start; fi ;;
 "restart ") stop; start ;;
+"is-active --quiet ") is_running ;;
 *) exit 1 ;;
 esac

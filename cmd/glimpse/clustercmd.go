@@ -216,6 +216,8 @@ func (c clusterDrainCmd) Run(ctx context.Context, out io.Writer) error {
 			return err
 		}
 		_, err = fmt.Fprintln(out, "draining: the node moves its cached data to other nodes and then stops; glimpse cluster status shows the progress")
+		// Scripts may read standard output, so this advice goes to standard error.
+		fmt.Fprintln(os.Stderr, "the node returns at its next start. To retire it for good, see docs/changing-nodes.md")
 		if err == nil && len(r.OwnStores) > 0 {
 			_, err = fmt.Fprintf(out, "images that are only in this node's own stores (%s) are unavailable until it runs again; glimpse store copy copies them to another store\n", strings.Join(r.OwnStores, ", "))
 		}

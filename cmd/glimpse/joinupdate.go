@@ -21,9 +21,9 @@ import (
 func (j clusterJoinCmd) prepareUpdate(ctx context.Context, c config.Config, v *invitation.Invitation, out io.Writer) error {
 	if former, err := config.Load(j.Config, nil, nil); err == nil { // an update also repairs a broken file
 		//mutate:false TestWrongUpdateChangesNothing
-		if key := findIdentityChange(former, c); key != "" && !j.Force {
-			return imageapi.Errorf(imageapi.Usage, "the invitation changes %s of the node %s. If you want that, add --force",
-				key, printable(former.NodeName()))
+		if change := findIdentityChange(former, c); change != "" && !j.Force {
+			return imageapi.Errorf(imageapi.Usage, "this is the node %s, and the invitation %s. If you want that, add --force",
+				printable(former.NodeName()), change)
 		}
 		if err := checkNewPorts(ctx, former, c); err != nil {
 			return err
@@ -70,17 +70,22 @@ func printReplacedSettings(out io.Writer, former, c config.Config) {
 func findIdentityChange(former, c config.Config) string {
 	switch {
 	case former.NodeName() != c.NodeName():
-		return "node.name"
+		return "changes node.name"
 	case former.Cluster.Label != c.Cluster.Label:
-		return "cluster.label"
+		return "changes cluster.label"
 	case former.DataDir != c.DataDir:
-		return "data_dir"
+		return "changes data_dir"
 	case datadir.NameDatabase(former) != datadir.NameDatabase(c):
-		return "the address in registry.url"
+		return "changes the address in registry.url"
 	case former.Trial != c.Trial:
-		return "the key trial"
+		return "changes the key trial"
 	case former.API.MetadataEncryptionKey != c.API.MetadataEncryptionKey:
-		return "api.metadata_encryption_key"
+		return "changes api.metadata_encryption_key"
+	}
+	for id := range former.Stores {
+		if c.Stores[id] == nil {
+			return "lacks the store " + id
+		}
 	}
 	return ""
 }

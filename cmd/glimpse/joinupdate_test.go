@@ -105,6 +105,8 @@ func TestWrongUpdateChangesNothing(t *testing.T) {
 	m.update("--dir other", 6, "no trusted CA")
 	m.update("--set listen.api="+busy.Addr().String(), 1, "listen.api")
 	m.update("--set registry.url="+unusedDatabase+"2", 2, "registry.url")
+	m.update("--set stores.main.zone=far --set stores.new.type=file --set stores.new.path=new --set stores.new.shared=true",
+		2, "lacks the store main")
 	m.update("--set trial=true", 2, "trial")
 	m.update("--set api.metadata_encryption_key=0123456789abcdef", 2, "api.metadata_encryption_key")
 	wantCommand(t, "cluster invite n1 --config source.yaml", 0, "")
@@ -112,7 +114,7 @@ func TestWrongUpdateChangesNothing(t *testing.T) {
 	wantCommand(t, m.join+" --set data_dir="+m.dir+"/other", 2, "data_dir")
 	wantCommand(t, "cluster invite n2 --config source.yaml --id "+m.id, 0, "")
 	rename := strings.Replace(m.join, "n1.invitation", "n2.invitation", 1)
-	wantCommand(t, rename, 2, "node.name of the node n1")
+	wantCommand(t, rename, 2, "node n1, and the invitation changes node.name")
 	if !maps.Equal(before, m.files()) {
 		t.Error("a refused update has changed files")
 	}

@@ -76,6 +76,10 @@ func TestNewCloudFromOnePage(t *testing.T) {
 		t.Errorf("the load balancer has sent %d bytes for an image of %d", now-balanced, size)
 	}
 
+	changeNodes(t, d, func(commands string) (string, error) {
+		return d.Workstation.TryShell(names.Replace(commands), login...)
+	})
+
 	// A reader without a CA gets one whose certificates pass the strict checks of new clients.
 	issue := regexp.MustCompile(`(?s)openssl req.*?\|`).FindString(blocks["newbalancer"])
 	d.Workstation.Shell(t, "mkdir other; cd other\n"+blocks["newca"]+
