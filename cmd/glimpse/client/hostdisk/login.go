@@ -2,6 +2,7 @@ package hostdisk
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -63,7 +64,7 @@ func (n *Nodes) Use(s *imageapi.Session) {
 func (n *Nodes) noteFailureLocked(s *imageapi.Session, err error) {
 	switch {
 	case n.session != s:
-	case isRefused(err):
+	case isRefused(err), errors.Is(err, imageapi.ErrKeystoneBusy): // each request would renew the token without a pause
 		n.session = nil
 	//mutate:replace TestLoginsAreRareDuringOutage time.Since(n.renewed) >= loginPause => true
 	case time.Since(n.renewed) >= loginPause:
@@ -111,7 +112,7 @@ func (n *Nodes) finishLogin(ctx context.Context, l *login) {
 	old, unused := n.session, l.session
 	n.login = nil
 	switch {
-	case imageapi.CodeOf(l.err) == imageapi.NotAllowed:
+	case imageapi.CodeOf(l.err) == imageapi.NotAllowed, errors.Is(l.err, imageapi.ErrKeystoneBusy):
 		n.login, l.retry = l, time.Now().Add(loginPause)
 	//mutate:replace TestWrongLoginDoesNotReplaceSession works || old == nil => works || true
 	case l.err == nil && (works || old == nil):

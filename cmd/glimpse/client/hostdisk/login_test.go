@@ -2,9 +2,14 @@ package hostdisk_test
 
 import (
 	"context"
+	"errors"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -139,6 +144,41 @@ func TestLoginsAreRareDuringOutage(t *testing.T) {
 				t.Errorf("%d logins in 2 minutes with the endpoint %q", n, endpoint)
 			}
 		})
+	}
+}
+
+func TestBusyKeystoneGetsFewLogins(t *testing.T) {
+	var logins atomic.Int32
+	cloud := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.Header.Get("X-Auth-Token") == "expired":
+			w.WriteHeader(http.StatusUnauthorized)
+		case r.URL.Path != "/v3/auth/tokens":
+		case logins.Add(1) > 1:
+			w.WriteHeader(http.StatusTooManyRequests)
+		default:
+			w.Header().Set("X-Subject-Token", "expired")
+			w.WriteHeader(http.StatusCreated)
+			_, _ = io.WriteString(w, `{"token": {"catalog": []}}`)
+		}
+	}))
+	t.Cleanup(cloud.Close)
+	file := filepath.Join(t.TempDir(), "nova.conf")
+	text := "[service_user]\nauth_type = v3password\nuser_id = u\npassword = p\nproject_id = p\nauth_url = URL/v3\n" +
+		"[glance]\nendpoint_override = URL\n"
+	testkit.Must(t, os.WriteFile(file, []byte(strings.ReplaceAll(text, "URL", cloud.URL)), 0o600))
+	nodes := &hostdisk.Nodes{Login: func(ctx context.Context) (*imageapi.Session, error) {
+		return imageapi.OpenAsNova(ctx, file, imageapi.Login{})
+	}}
+	t.Cleanup(nodes.Close)
+	const requests = 40
+	for range requests {
+		if _, err := nodes.FindDisk(t.Context(), diskName); !errors.Is(err, imageapi.ErrKeystoneBusy) {
+			t.Fatal(err)
+		}
+	}
+	if n := logins.Load(); n > requests/4 {
+		t.Errorf("%d logins", n)
 	}
 }
 

@@ -68,13 +68,16 @@ func hasIdentityVersion(url string) bool {
 	return last == "v3" || last == "v2.0" || strings.HasPrefix(last, "v3.")
 }
 
+// ErrKeystoneBusy is the error of a login that exceeds a rate limit. Each further login counts against that limit.
+var ErrKeystoneBusy = Errorf(Unreachable, "Keystone is busy: it answers 429 Too Many Requests")
+
 func keystoneError(err error) error {
 	var code gophercloud.ErrUnexpectedResponseCode
 	switch {
 	case errors.As(err, &code) && httpread.CheckProxyAnswer(code.Actual, code.ResponseHeader) != nil:
 		return unreachableError("Keystone", httpread.ProxyError(code.Actual))
 	case errors.As(err, &code) && code.Actual == http.StatusTooManyRequests:
-		return Errorf(Unreachable, "Keystone is busy: it answers 429 Too Many Requests")
+		return ErrKeystoneBusy
 	case errors.As(err, &code) && codeOfStatus(code.Actual) != Unreachable:
 		return Errorf(NotAllowed, "Keystone rejects the credentials: %d %s%s",
 			code.Actual, http.StatusText(code.Actual), keystoneReason(code))

@@ -76,7 +76,8 @@ func (s *Session) authenticateWithAny(ctx context.Context, a access, trusts []tr
 		secure, err := t.load()
 		if err == nil {
 			var c catalog
-			if c, err = s.authenticate(ctx, a, secure); CodeOf(err) != Unreachable {
+			c, err = s.authenticate(ctx, a, secure)
+			if CodeOf(err) != Unreachable || errors.Is(err, ErrKeystoneBusy) {
 				return c, err
 			}
 		}
