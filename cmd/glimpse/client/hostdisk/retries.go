@@ -1,7 +1,10 @@
 package hostdisk
 
 import (
+	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"glimpse/registry/pause"
@@ -23,7 +26,8 @@ const (
 )
 
 // retries decides when the reads of a disk may ask the nodes. After a failure, each region gets one attempt. The reads
-// of all failed regions then take turns, and the first success lets all of them continue.
+// of all failed regions then take turns, and the first success lets all of them continue. Every second retry is an
+// extra one; see offerExtra.
 type retries struct {
 	attempts chan struct{} // has an element for each read that makes its first attempt
 	turn     chan struct{} // full while a read waits for the time of the next retry
@@ -33,6 +37,7 @@ type retries struct {
 	regions map[uint32]*region // empty unless a request has failed
 	delay   time.Duration      // between the last retry and the next one
 	last    time.Time
+	isExtra bool // the kind of the last retry
 }
 
 func newRetries() retries {
@@ -45,13 +50,33 @@ func newRetries() retries {
 type region struct {
 	failures int
 	opened   chan struct{} // closed when the region leaves retries.regions
+	added    time.Time
+	offers   int           // of extra retries
+	extra    chan struct{} // gives an extra retry to one of the waiting reads
 }
 
 func (r *retries) addRegion(number uint32) *region {
 	if r.regions[number] == nil {
-		r.regions[number] = &region{opened: make(chan struct{})}
+		r.regions[number] = &region{opened: make(chan struct{}), added: time.Now(), extra: make(chan struct{})}
 	}
 	return r.regions[number]
+}
+
+// offerExtra offers a retry to a region, and reports whether a read has taken it. Regions that have failed lately get
+// most offers: after the restart of a node, a cached block must not queue behind all reads that need the store.
+func (r *retries) offerExtra() bool {
+	now := time.Now()
+	weight := func(g *region) float64 { return now.Sub(g.added).Seconds() * float64(g.offers+1) }
+	g := slices.MinFunc(slices.Collect(maps.Values(r.regions)), func(a, b *region) int {
+		return cmp.Compare(weight(a), weight(b))
+	})
+	g.offers++
+	select {
+	case g.extra <- struct{}{}:
+		return true
+	default:
+		return false
+	}
 }
 
 func (r *retries) openAll() {
@@ -101,18 +126,24 @@ func (w *waiter) awaitTurn(ctx context.Context, block uint32) error {
 		if isAllowed {
 			return nil
 		}
-		queue, opened := r.attempts, chan struct{}(nil)
+		queue, opened, extra := r.attempts, chan struct{}(nil), chan struct{}(nil)
 		if g != nil {
 			w.endAttempt()
-			queue, opened = r.turn, g.opened
+			queue, opened, extra = r.turn, g.opened, g.extra
 		}
 		select {
 		case queue <- struct{}{}:
 			w.hasAttempt = g == nil
 			if g != nil {
-				w.awaitRetry(ctx, g)
+				for isPassedOn := true; isPassedOn; {
+					isPassedOn = w.awaitRetry(ctx, g)
+				}
 				<-r.turn
 			}
+		case <-extra:
+			w.disk.mu.Lock()
+			w.region, w.failures = g, g.failures
+			w.disk.mu.Unlock()
 		case <-opened:
 		case <-ctx.Done():
 		case <-w.disk.ctx.Done():
@@ -146,9 +177,9 @@ func (w *waiter) enter(block uint32) (_ *region, isAllowed bool) {
 	return nil, w.hasAttempt
 }
 
-// awaitRetry waits for the time of the next retry, and gives this retry to the read. The next turn does not wait for
-// the answer, because the request can hang.
-func (w *waiter) awaitRetry(ctx context.Context, g *region) {
+// awaitRetry waits for the time of the next retry, and gives this retry to the read, unless another read takes it as
+// an extra one. The next turn does not wait for the answer, because the request can hang.
+func (w *waiter) awaitRetry(ctx context.Context, g *region) (isPassedOn bool) {
 	d, r := w.disk, &w.disk.retries
 	d.mu.Lock()
 	due := r.last.Add(jitter(max(r.delay, firstRetryDelay)))
@@ -158,10 +189,16 @@ func (w *waiter) awaitRetry(ctx context.Context, g *region) {
 	_ = pause.Until(ctx, g.opened) // the caller notices what has happened
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if r.regions[w.block/regionBlocks] == g {
-		r.last, r.delay = time.Now(), min(maxRetryDelay, 2*max(r.delay, firstRetryDelay/2))
-		w.region, w.failures = g, g.failures
+	if r.regions[w.block/regionBlocks] != g {
+		return false
 	}
+	r.last, r.delay = time.Now(), min(maxRetryDelay, 2*max(r.delay, firstRetryDelay/2))
+	r.isExtra = !r.isExtra
+	if r.isExtra && r.offerExtra() {
+		return true
+	}
+	w.region, w.failures = g, g.failures
+	return false
 }
 
 // leaveRegionLocked tells the other reads whether this one has got an answer for its block.

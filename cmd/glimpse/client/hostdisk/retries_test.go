@@ -21,6 +21,7 @@ type awaySource struct {
 	*disktest.Source
 	failAfter time.Duration
 	isBack    atomic.Bool
+	isDown    atomic.Bool // the node itself
 	failures  atomic.Int64
 }
 
@@ -33,7 +34,7 @@ func (s *awaySource) ReadBlocks(
 	ctx context.Context, m hostdisk.Image, blocks []uint32, link *imageapi.LinkSpeed, each func(uint32, []byte) error,
 ) error {
 	for _, b := range blocks {
-		if b >= cachedBlocks && m.ID != healthyID && !s.isBack.Load() {
+		if b >= cachedBlocks && m.ID != healthyID && !s.isBack.Load() || s.isDown.Load() {
 			s.failures.Add(1)
 			_ = pause.For(ctx, s.failAfter)
 			return disktest.ErrDown
@@ -89,6 +90,29 @@ func TestWaitingReadsShareRetries(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestCachedBlockDoesNotQueueBehindWaitingReads(t *testing.T) {
+	content := newContent(512)
+	testkit.Simulate(t, func(t *testing.T) {
+		source := &awaySource{Source: newSource(content), failAfter: 30 * time.Millisecond}
+		_, d := openDisk(t, t.TempDir(), source)
+		var reads sync.WaitGroup
+		defer reads.Wait()
+		defer source.isBack.Store(true)
+		for b := cachedBlocks; b < 511; b++ {
+			reads.Go(func() { checkRead(t, d, content, b*block, 4096) })
+		}
+		time.Sleep(time.Minute)
+		const restart = 3 * time.Second
+		source.isDown.Store(true)
+		time.AfterFunc(restart, func() { source.isDown.Store(false) })
+		began := time.Now()
+		checkRead(t, d, content, 0, block)
+		if took := time.Since(began); took > restart+5*time.Second {
+			t.Errorf("the read takes %v", took)
+		}
+	})
 }
 
 func nameOf(id string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(id))) }
