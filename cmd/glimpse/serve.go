@@ -19,6 +19,7 @@ import (
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/doctor"
 	"glimpse/cmd/glimpse/node"
+	"glimpse/cmd/glimpse/reload"
 	"glimpse/registry/pause"
 
 	"golang.org/x/sys/unix"
@@ -35,7 +36,7 @@ type serveCmd struct {
 func (s serveCmd) Run(ctx context.Context, out io.Writer) (err error) {
 	if pid := s.Reload; pid != nil {
 		s.Reload, s.Check = nil, true
-		return reloadNode(ctx, out, *pid, s.Run(ctx, io.Discard))
+		return reload.Ask(ctx, out, *pid, s.Run(ctx, io.Discard))
 	}
 	sig := handleSignals(ctx) // before the start, so that SIGHUP never ends a starting node
 	defer sig.stop()
@@ -70,7 +71,7 @@ func (s serveCmd) Run(ctx context.Context, out io.Writer) (err error) {
 		if onlyChecks {
 			return s.check(ctx, out, c, log)
 		}
-		calls, stopCalls := acceptReloads(ctx, log)
+		calls, stopCalls := reload.Accept(ctx, log)
 		defer stopCalls()
 		o.Log, o.Reload = log, node.Reload{Requests: sig.reload, Calls: calls, Load: s.load, Level: level}
 		return runNode(ctx, out, sig, o)

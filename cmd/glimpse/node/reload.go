@@ -15,6 +15,7 @@ import (
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/cmd/glimpse/internal/storage"
+	"glimpse/cmd/glimpse/reload"
 	"glimpse/proxy/quota"
 	"glimpse/registry/sqlstore"
 )
@@ -25,21 +26,9 @@ const certificateInterval = 10 * time.Second
 // Reload lets a running node read its configuration again.
 type Reload struct {
 	Requests <-chan struct{}               // each element requests a reload; nil: reload is disabled
-	Calls    <-chan ReloadCall             // requests whose sender waits for the result; may be nil
+	Calls    <-chan reload.Call            // requests whose sender waits for the result; may be nil
 	Load     func() (config.Config, error) // reads the configuration
 	Level    *slog.LevelVar                // log level of the node
-}
-
-// ReloadCall requests a reload and its result.
-type ReloadCall struct {
-	Refusal string              // an error that the caller has found in the configuration: the node only reports it
-	Result  chan<- ReloadResult // must have room for the result
-}
-
-// ReloadResult is the outcome of a reload.
-type ReloadResult struct {
-	Error    string   `json:"error"`    // "": the node uses the new configuration
-	Warnings []string `json:"warnings"` // changes that are not in effect yet
 }
 
 // reloader changes the settings of a running node in a single goroutine.
@@ -88,7 +77,7 @@ func (r *reloader) run(ctx context.Context) {
 }
 
 // reload reads the configuration and its files. If one of them is invalid, nothing changes.
-func (r *reloader) reload(ctx context.Context, read func() (config.Config, error)) (result ReloadResult) {
+func (r *reloader) reload(ctx context.Context, read func() (config.Config, error)) (result reload.Result) {
 	n := r.node
 	next, err := read()
 	defer func() { r.refusal.Store(result.Error) }()
@@ -106,7 +95,7 @@ func (r *reloader) reload(ctx context.Context, read func() (config.Config, error
 	}
 	if err != nil {
 		n.log.ErrorContext(ctx, "the configuration was not reloaded, and nothing has changed: correct the error and send SIGHUP again", "error", err)
-		return ReloadResult{Error: "the node has refused the configuration, and keeps the previous one: " + err.Error()}
+		return reload.Result{Error: "the node has refused the configuration, and keeps the previous one: " + err.Error()}
 	}
 	for _, fn := range use {
 		fn()

@@ -11,6 +11,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/reload"
 )
 
 func TestNodeKeepsWorkingSecretUntilServerRefusesIt(t *testing.T) {
@@ -45,14 +46,14 @@ func changeSecretOnNodeFirst(t *testing.T, config, first string, change func(str
 ) {
 	r := &reloadableNode{dir: t.TempDir(), level: new(slog.LevelVar), log: new(testkit.Log)}
 	r.writeFile(t, "glimpse.yaml", fmt.Sprintf(config, first))
-	calls, result := make(chan ReloadCall), make(chan ReloadResult, 1)
+	calls, result := make(chan reload.Call), make(chan reload.Result, 1)
 	r.testNode = startReloadable(t, slog.New(slog.NewTextHandler(r.log, nil)), filepath.Join(r.dir, "glimpse.yaml"),
 		nil, Reload{Calls: calls, Level: r.level})
 	use(t, r)
 	waits := func() bool { return len(r.reloader.waitingSecrets()) > 0 }
 	for _, secret := range []string{"m1styped", first, "s3cond"} {
 		r.writeFile(t, "glimpse.yaml", fmt.Sprintf(config, secret))
-		calls <- ReloadCall{Result: result}
+		calls <- reload.Call{Result: result}
 		got := <-result
 		warns := strings.Contains(fmt.Sprint(got.Warnings), "the server refuses the new credentials")
 		if got.Error != "" || warns != (secret != first) || warns != waits() {

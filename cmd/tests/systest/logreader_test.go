@@ -42,14 +42,14 @@ func TestNodeServesWithoutReaderOfItsLog(t *testing.T) {
 			if readerEnds {
 				reader.Close()
 			}
+			for range 400 { // more than the pipe takes, and less than the queue
+				_, err := get(api + "/v2/images/" + strings.Repeat("x", 200))
+				testkit.Must(t, err)
+			}
 			hasDropped := regexp.MustCompile(`(?m)^glimpse_log_dropped_lines_total [1-9]`)
-			testkit.WaitUntil(t, "the node counts dropped lines", func() bool {
-				for range 500 {
-					_, err := get(api + "/v2/images/" + strings.Repeat("x", 1000))
-					testkit.Must(t, err)
-				}
+			testkit.WaitUntil(t, "the node counts only the lines that nobody can read", func() bool {
 				metrics, err := get(ops + "/metrics")
-				return err == nil && hasDropped.MatchString(metrics)
+				return err == nil && hasDropped.MatchString(metrics) == readerEnds
 			})
 			testkit.Must(t, node.Process.Signal(syscall.SIGTERM))
 			testkit.Must(t, node.Wait())

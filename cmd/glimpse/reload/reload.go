@@ -1,4 +1,5 @@
-package main
+// Package reload carries glimpse serve --reload to a running node, and the result back.
+package reload
 
 import (
 	"bytes"
@@ -15,7 +16,6 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/internal/listen"
-	"glimpse/cmd/glimpse/node"
 	"glimpse/cmd/glimpse/unixsocket"
 	"glimpse/cmd/glimpse/usertext"
 )
@@ -25,13 +25,25 @@ const (
 	maxReloadMessage = 1 << 20
 )
 
+// Call requests a reload and its result.
+type Call struct {
+	Refusal string        // an error that the caller has found in the configuration: the node only reports it
+	Result  chan<- Result // must have room for the result
+}
+
+// Result is the outcome of a reload.
+type Result struct {
+	Error    string   `json:"error"`    // "": the node uses the new configuration
+	Warnings []string `json:"warnings"` // changes that are not in effect yet
+}
+
 // reloadSocket returns the abstract socket on which a node answers serve --reload. The operator API would not do: its
 // address is in the file that may be broken, and it can require a certificate.
 func reloadSocket(pid int) string { return fmt.Sprintf("@glimpse-reload-%d", pid) }
 
-// reloadNode reloads the node with this process id, and returns the reason of a refusal. If the check of the
+// Ask reloads the node with this process id, and returns the reason of a refusal. If the check of the
 // configuration has failed, the node changes nothing, and only shows checkErr in its status.
-func reloadNode(ctx context.Context, out io.Writer, pid int, checkErr error) error {
+func Ask(ctx context.Context, out io.Writer, pid int, checkErr error) error {
 	if args, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); pid <= 0 ||
 		err == nil && !bytes.Contains(args, []byte("\x00serve")) {
 		return fmt.Errorf("--reload: process %d is no node", pid)
@@ -54,7 +66,7 @@ func reloadNode(ctx context.Context, out io.Writer, pid int, checkErr error) err
 		_, err = fmt.Fprintln(out, "sent SIGHUP. This node can't report the result of a reload, so read its log")
 		return err
 	}
-	refusal, result := "", node.ReloadResult{}
+	refusal, result := "", Result{}
 	if checkErr != nil {
 		refusal = checkErr.Error()
 	}
@@ -78,8 +90,8 @@ func reloadNode(ctx context.Context, out io.Writer, pid int, checkErr error) err
 	return err
 }
 
-// acceptReloads passes the calls of serve --reload to the node, until stop is called.
-func acceptReloads(ctx context.Context, log *slog.Logger) (_ <-chan node.ReloadCall, stop func()) {
+// Accept passes the calls of serve --reload to the node, until stop is called.
+func Accept(ctx context.Context, log *slog.Logger) (_ <-chan Call, stop func()) {
 	ln, err := new(net.ListenConfig).Listen(ctx, "unix", reloadSocket(os.Getpid()))
 	if err != nil { // containers on the network of their host can have the same process id
 		log.Info("serve --reload can't wait for this node, and sends SIGHUP instead", "error", err)
@@ -87,7 +99,7 @@ func acceptReloads(ctx context.Context, log *slog.Logger) (_ <-chan node.ReloadC
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	ln = listen.Retrying(ln, log)
-	calls := make(chan node.ReloadCall)
+	calls := make(chan Call)
 	var running sync.WaitGroup
 	running.Go(func() {
 		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
@@ -102,7 +114,7 @@ func acceptReloads(ctx context.Context, log *slog.Logger) (_ <-chan node.ReloadC
 }
 
 // answerReload serves one caller. Like a signal, the socket is for root and for the node's own user.
-func answerReload(ctx context.Context, conn net.Conn, calls chan<- node.ReloadCall) {
+func answerReload(ctx context.Context, conn net.Conn, calls chan<- Call) {
 	defer conn.Close()
 	//mutate:false cmd/tests/systest.TestOtherUserCannotReloadNode
 	if uid := int(unixsocket.Peer(conn).Uid); uid != 0 && uid != os.Geteuid() {
@@ -111,8 +123,8 @@ func answerReload(ctx context.Context, conn net.Conn, calls chan<- node.ReloadCa
 	ctx, cancel := context.WithTimeout(ctx, reloadTime)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	result := make(chan node.ReloadResult, 1)
-	call := node.ReloadCall{Result: result}
+	result := make(chan Result, 1)
+	call := Call{Result: result}
 	if json.NewDecoder(io.LimitReader(conn, maxReloadMessage)).Decode(&call.Refusal) != nil {
 		return
 	}
