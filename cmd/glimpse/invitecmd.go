@@ -1,10 +1,8 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -12,7 +10,6 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/cmd/glimpse/invitation"
-	"glimpse/registry/pemfile"
 )
 
 // maxInvitationLife limits the time in which a forgotten file can become a node.
@@ -27,7 +24,7 @@ type clusterInviteCmd struct {
 	Folder  string        `default:"." help:"Folder for the invitations."`
 	Expires time.Duration `default:"24h" help:"Time after which glimpse cluster join refuses the files; at most 720h."`
 	ID      string        `name:"id" help:"Id that the node keeps, because it has already run with this database." placeholder:"ID"`
-	TLS     string        `name:"tls" help:"Certificate and key for HTTPS in one file, or - for standard input. join writes them to the paths in listen.tls." placeholder:"FILE"`
+	TLS     string        `name:"tls" help:"Certificate and key for HTTPS in one file, or - for standard input. join writes them to the paths in listen.tls." type:"existingfile" placeholder:"FILE"`
 }
 
 // withZone returns sets after the key of a flag --zone.
@@ -38,21 +35,8 @@ func withZone(zone string, sets []string) []string {
 	return append([]string{"node.zone=" + zone}, sets...)
 }
 
-// readKeyPair refuses a file with which a node could serve no client.
-func readKeyPair(file string, in *os.File) ([]byte, error) {
-	text, err := readInput(file, in)
-	if err != nil {
-		return nil, err
-	}
-	pair, err := pemfile.KeyPair(text, text)
-	if err == nil && time.Now().After(pair.Leaf.NotAfter) {
-		err = errors.New("the certificate has expired")
-	}
-	return text, err
-}
-
 // Run writes no file unless it can make all invitations.
-func (c clusterInviteCmd) Run(in *os.File, out io.Writer) error {
+func (c clusterInviteCmd) Run(out io.Writer) error {
 	switch {
 	//mutate:false TestInviteRefusesUnsafeRequests
 	case c.Expires <= 0 || c.Expires > maxInvitationLife:
@@ -69,12 +53,7 @@ func (c clusterInviteCmd) Run(in *os.File, out io.Writer) error {
 	}
 	r := invitation.Request{
 		Source: source, Environ: environ(), CADir: c.Dir, ID: c.ID, Sets: withZone(c.Zone, c.Set),
-		Now: time.Now(), Life: c.Expires, CertLife: certLife,
-	}
-	if c.TLS != "" {
-		if r.HTTPS, err = readKeyPair(c.TLS, in); err != nil {
-			return fmt.Errorf("--tls: %w", err)
-		}
+		Now: time.Now(), Life: c.Expires, CertLife: certLife, HTTPSFile: c.TLS,
 	}
 	var v *invitation.Invitation
 	var notes []string

@@ -3,12 +3,9 @@ package main
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"maps"
 	"net"
@@ -25,7 +22,6 @@ import (
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/datadir"
 	"glimpse/cmd/glimpse/internal/policyfiles"
-	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/cmd/glimpse/invitation"
 	"glimpse/cmd/glimpse/node"
 )
@@ -148,7 +144,7 @@ func (j clusterJoinCmd) machine() (m invitation.Machine, err error) {
 	return m, err
 }
 
-// readInput returns the content of an invitation or of one of its parts. The file - is in.
+// readInput returns the content of an invitation. The file - is in.
 func readInput(file string, in *os.File) ([]byte, error) {
 	if file != "-" {
 		var err error
@@ -160,79 +156,34 @@ func readInput(file string, in *os.File) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(in, invitation.MaxSize))
 }
 
-// install writes all files of the node. The files of the invitation first go to a temporary folder, because the check of
-// the configuration and the connection to the database need them.
-func (j clusterJoinCmd) install(ctx context.Context, v *invitation.Invitation, out io.Writer) (c config.Config, err error) {
-	dir := filepath.Dir(j.Config)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return c, err
-	}
+func (j clusterJoinCmd) install(ctx context.Context, v *invitation.Invitation, out io.Writer) (config.Config, error) {
 	m, err := j.machine()
 	if err != nil {
-		return c, err
+		return config.Config{}, err
 	}
-	if len(v.Sources) > 0 && len(v.Files) > 0 {
-		sources, _ := json.Marshal(v.Sources) // only texts
-		v.Files[policyfiles.SourcesFile] = string(sources)
-	}
-	staged, err := os.MkdirTemp(dir, ".join-")
-	if err != nil {
-		return c, err
-	}
-	defer os.RemoveAll(staged)
-	if err := j.writeFiles(staged, v.Files); err != nil {
-		return c, err
-	}
-	m.Folder = staged
-	if _, c, err = v.Configure(m); err != nil {
-		return c, err
-	}
-	//mutate:replace TestTrialGetsNoAccess j.checkGrant(c, j.User) => error(nil)
-	if err := j.checkGrant(c, j.User); err != nil {
-		return c, err
-	}
-	if err := j.checkFormerNode(c, v.ID); err != nil {
-		return c, err
-	}
-	//mutate:false TestWrongUpdateChangesNothing
-	if j.Update {
-		if err := j.prepareUpdate(ctx, c, v, out); err != nil {
-			return c, fmt.Errorf("nothing was changed: %w", err)
-		}
-	}
-	err = asNodeUser(c, func() error {
-		if err := os.MkdirAll(c.DataDir, 0o750); err != nil {
-			return fmt.Errorf("data_dir: %w", err)
-		}
-		if j.Connect && c.Registry.Upstream == "" {
-			//mutate:replace TestInvitationServesOneNode useInvitation(ctx, c, v) => error(nil)
-			if err := useInvitation(ctx, c, v); err != nil {
-				return err
+	return invitation.Installer{
+		Machine: m, Environ: environ(), Update: j.Update, Force: j.Force, Connect: j.Connect, AsNodeUser: asNodeUser,
+		Accept: func(c config.Config) error { return j.checkGrant(c, j.User) },
+		Test: func(c config.Config) error {
+			if n := j.check(ctx, c, out); n > 0 {
+				return imageapi.Errorf(imageapi.Unreachable, "solve %s: see the lists above", pluralize(n, "problem"))
 			}
-		}
-		return writeCredentials(c, v)
-	})
-	if err != nil {
-		return c, err
-	}
-	if len(v.Files) > 0 {
-		m.Folder = j.Config + ".files"
-		if err := errors.Join(os.RemoveAll(m.Folder), os.Chmod(staged, 0o755), os.Rename(staged, m.Folder)); err != nil {
-			return c, err
-		}
-	}
-	text, c, err := v.Configure(m)
-	if err != nil {
-		return c, err
-	}
-	if v.HTTPS != "" {
-		for _, file := range slices.Compact([]string{c.Listen.TLS.Key, c.Listen.TLS.Cert}) {
-			if err := writeSecretFile(file, []byte(v.HTTPS), true, j.User); err != nil {
-				return c, fmt.Errorf("listen.tls: %w", err)
-			}
+			return nil
+		},
+		WriteSecret: func(file string, text []byte, replace bool) error {
+			return writeSecretFile(file, text, replace, j.User)
+		},
+	}.Install(ctx, v)
+}
+
+// printReplacedSettings shows the former values, so that an edit by hand does not vanish unnoticed.
+func printReplacedSettings(out io.Writer, former, c config.Config) {
+	now := strings.Split(c.Describe(), "\n")
+	for line := range strings.SplitSeq(former.Describe(), "\n") {
+		if !slices.Contains(now, line) {
+			fmt.Fprintln(out, "replaced:", printable(strings.TrimSpace(line)))
 		}
 	}
-	return c, writeSecretFile(j.Config, text, j.Force || j.Update, j.User)
 }
 
 func listNetworks() (networks []netip.Prefix, err error) {
@@ -243,91 +194,6 @@ func listNetworks() (networks []netip.Prefix, err error) {
 		}
 	}
 	return networks, err
-}
-
-// writeFiles gives the files the permissions of the configuration, because some of them contain passwords.
-func (j clusterJoinCmd) writeFiles(folder string, files map[string]string) error {
-	for name, content := range files {
-		inner, base := filepath.Split(name)
-		if err := os.MkdirAll(filepath.Join(folder, inner), 0o755); err != nil {
-			return err
-		}
-		for p := filepath.Clean(inner); p != "."; p = filepath.Dir(p) { // the umask of root must not lock the node out
-			if err := os.Chmod(filepath.Join(folder, p), 0o755); err != nil {
-				return err
-			}
-		}
-		if base == "" {
-			continue
-		}
-		file := filepath.Join(folder, name)
-		//mutate:replace TestInvitedNodeGetsPrivateFiles writeSecretFile(file, []byte(content), true, j.User) => os.WriteFile(file, []byte(content), 0o644)
-		if err := writeSecretFile(file, []byte(content), true, j.User); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// checkFormerNode protects the id of a member, and of a node that has used this database: the images in its own folders
-// belong to that id. The node that the package starts has neither.
-func (j clusterJoinCmd) checkFormerNode(c config.Config, invited string) error {
-	id, err := datadir.ReadID(c.DataDir)
-	if err != nil || id == "" || id == invited {
-		return err
-	}
-	former, err := config.Load(j.Config, environ(), nil)
-	isInUse := err == nil && former.DataDir == c.DataDir && (former.IsClustered() || datadir.NameDatabase(former) == datadir.NameDatabase(c))
-	//mutate:false TestJoinKeepsWhatTheMachineHas
-	if isInUse || exists(c.Cluster.TLS.Cert) {
-		return fmt.Errorf("%[1]s belongs to the node %[2]s. To keep this node, invite it with --id %[2]s. "+
-			"To replace it, stop it and delete %[3]s", c.DataDir, id, datadir.IDFile(c.DataDir))
-	}
-	return nil
-}
-
-// useInvitation lets only one data_dir use an invitation. Two nodes with one id would take each other's place.
-func useInvitation(ctx context.Context, c config.Config, v *invitation.Invitation) error {
-	file := filepath.Join(c.DataDir, "join-mark")
-	mark, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		mark = []byte(rand.Text())
-		err = datadir.WriteNodeFile(file, mark, 0o640)
-	}
-	if err != nil {
-		return err
-	}
-	first, err := storage.RecordInvitation(ctx, c, v.Serial, string(mark))
-	if err != nil {
-		return imageapi.Errorf(imageapi.Unreachable, "registry.url: %v. Repeat the command when this machine can use the database", err)
-	}
-	//mutate:false TestInvitationServesOneNode
-	if first != string(mark) {
-		return fmt.Errorf("another machine has already joined as %s with this invitation: delete the file, and invite this node", v.Name)
-	}
-	return nil
-}
-
-// writeCredentials writes the id first, so that checkFormerNode accepts a repetition.
-func writeCredentials(c config.Config, v *invitation.Invitation) error {
-	t := c.Cluster.TLS
-	for _, f := range []struct {
-		path, content string
-		mode          fs.FileMode
-	}{
-		{datadir.IDFile(c.DataDir), v.ID + "\n", 0o640},
-		{t.CA, v.CA, 0o644},
-		//mutate:replace TestInvitedNodeGetsPrivateFiles 0o600 => 0o644
-		{t.Key, v.Key, 0o600},
-		{t.Cert, v.Cert, 0o644},
-		//mutate:replace TestInvitedNodeGetsPrivateFiles 0o600 => 0o644
-		{c.Cluster.KeyringFile, v.GossipKeys, 0o600},
-	} {
-		if err := datadir.WriteNodeFile(f.path, []byte(f.content), f.mode); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // check reports what the machine still lacks, in the same way as glimpse adopt.

@@ -69,7 +69,7 @@ func (m *maker) addFilesOfKey(c config.Config, key string, files []string, isLis
 	//mutate:false TestKeysOfOtherMachinesDoNotTravel
 	if machineFiles.MatchString(key) {
 		m.Put(key, files[0])
-		if m.HTTPS == nil || !strings.HasPrefix(key, "listen.tls.") {
+		if m.HTTPSFile == "" || !strings.HasPrefix(key, "listen.tls.") {
 			m.note("the machine needs its own %s (%s)", files[0], key)
 		}
 		return nil

@@ -2,7 +2,7 @@
 //
 // Make takes the configuration of a node or of "glimpse adopt", and removes what belongs to one machine or to other zones.
 // It adds the files that the configuration names, the gossip keys, and a certificate for a new node id. Configure adapts
-// the result to the machine of the new node.
+// the result to the machine of the new node, and Installer writes it there.
 //
 //   - The key of the CA, and the TLS keys of the inviting machine, never enter an invitation.
 //   - An invitation from a trial makes a trial. No setting changes that.
@@ -45,7 +45,7 @@ type Invitation struct {
 	Cert       string            `yaml:"cert"`
 	Key        string            `yaml:"key"`
 	GossipKeys string            `yaml:"gossip_keys"`
-	// HTTPS is Request.HTTPS. Invitations of 0.9.0 have none.
+	// HTTPS has the content of Request.HTTPSFile. Invitations of 0.9.0 have none.
 	HTTPS string `yaml:"https,omitempty"`
 
 	// Serial differs between any two invitations. Decode sets it.

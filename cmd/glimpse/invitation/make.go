@@ -19,6 +19,7 @@ import (
 	"glimpse/cluster/ca"
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/registry/pemfile"
 
 	"github.com/google/uuid"
 )
@@ -32,8 +33,8 @@ type Request struct {
 	Name string
 	ID   string   // "": a new one
 	Sets []string // key=value, only for the new node
-	// HTTPS has the certificate and the key for listen.tls of the new node. nil: its machine has the files.
-	HTTPS []byte
+	// HTTPSFile has the certificate and the key for listen.tls of the new node. "": its machine has the files.
+	HTTPSFile string
 
 	Now            time.Time
 	Life, CertLife time.Duration
@@ -83,13 +84,10 @@ func Make(r Request) (_ *Invitation, notes []string, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	m.result.HTTPS = string(r.HTTPS)
-	switch {
-	case r.HTTPS != nil && c.Listen.TLS.Address == "":
-		return nil, nil, errors.New("--tls needs listen.tls in the configuration")
-	//mutate:false cmd/glimpse.TestInviteRefusesWrongCertificateForHTTPS
-	case m.authority.IsKeyIn(r.HTTPS):
-		return nil, nil, errors.New("--tls: the file contains the key of the CA, which must stay on this machine")
+	if r.HTTPSFile != "" {
+		if err := m.addHTTPS(c); err != nil {
+			return nil, nil, fmt.Errorf("--tls: %w", err)
+		}
 	}
 	stores, err := m.selectStores(c)
 	if err != nil {
@@ -162,6 +160,27 @@ func (m *maker) addCredentials() error {
 	keys, err := os.ReadFile(keyring)
 	v.GossipKeys = string(bytes.TrimSpace(keys)) + "\n"
 	return err
+}
+
+// addHTTPS refuses a file with which the node could serve no client.
+func (m *maker) addHTTPS(c config.Config) error {
+	text, err := os.ReadFile(m.HTTPSFile)
+	if err != nil {
+		return err
+	}
+	switch pair, err := pemfile.KeyPair(text, text); {
+	case err != nil:
+		return err
+	case m.Now.After(pair.Leaf.NotAfter):
+		return errors.New("the certificate has expired")
+	case c.Listen.TLS.Address == "":
+		return errors.New("the configuration needs listen.tls")
+	//mutate:false cmd/glimpse.TestInviteRefusesWrongCertificateForHTTPS
+	case m.authority.IsKeyIn(text):
+		return errors.New("the file contains the key of the CA, which must stay on this machine")
+	}
+	m.result.HTTPS = string(text)
+	return nil
 }
 
 // adaptKeys replaces the keys of the inviting machine, and returns the result with the paths of this machine.

@@ -1,9 +1,8 @@
-package main
+package invitation
 
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -13,29 +12,28 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/datadir"
-	"glimpse/cmd/glimpse/invitation"
 )
 
 // prepareUpdate tests the new configuration and certificates without touching the files of the node. It puts the node's
 // gossip keys and CAs into the invitation: they may have changed since "cluster init", and the other nodes rely on them.
-func (j clusterJoinCmd) prepareUpdate(ctx context.Context, c config.Config, v *invitation.Invitation, out io.Writer) error {
-	if former, err := config.Load(j.Config, nil, nil); err == nil { // an update also repairs a broken file
-		//mutate:false TestWrongUpdateChangesNothing
+func (j Installer) prepareUpdate(ctx context.Context, c config.Config, v *Invitation) error {
+	if former, err := config.Load(j.File, nil, nil); err == nil { // an update also repairs a broken file
+		//mutate:false cmd/glimpse.TestWrongUpdateChangesNothing
 		if change := findIdentityChange(former, c); change != "" && !j.Force {
 			return imageapi.Errorf(imageapi.Usage, "this is the node %s, and the invitation %s. If you want that, add --force",
-				printable(former.NodeName()), change)
+				former.NodeName(), change)
 		}
 		if err := checkNewPorts(ctx, former, c); err != nil {
 			return err
 		}
 	}
 	for file, content := range map[string]*string{c.Cluster.KeyringFile: &v.GossipKeys, c.Cluster.TLS.CA: &v.CA} {
-		//mutate:false TestUpdateKeepsIDAndKeysOfCluster
+		//mutate:false cmd/glimpse.TestUpdateKeepsIDAndKeysOfCluster
 		if text, err := os.ReadFile(file); err == nil {
 			*content = string(text)
 		}
 	}
-	dir, err := os.MkdirTemp(filepath.Dir(j.Config), ".join-")
+	dir, err := os.MkdirTemp(filepath.Dir(j.File), ".join-")
 	if err != nil {
 		return err
 	}
@@ -49,20 +47,7 @@ func (j clusterJoinCmd) prepareUpdate(ctx context.Context, c config.Config, v *i
 	if v.HTTPS != "" {
 		c.Listen.TLS.Cert, c.Listen.TLS.Key = dir+"/tls.pem", dir+"/tls.pem"
 	}
-	if problems := j.check(ctx, c, out); problems > 0 {
-		return imageapi.Errorf(imageapi.Unreachable, "solve %s: see the lists above", pluralize(problems, "problem"))
-	}
-	return nil
-}
-
-// printReplacedSettings shows the former values, so that an edit by hand does not vanish unnoticed.
-func printReplacedSettings(out io.Writer, former, c config.Config) {
-	now := strings.Split(c.Describe(), "\n")
-	for line := range strings.SplitSeq(former.Describe(), "\n") {
-		if !slices.Contains(now, line) {
-			fmt.Fprintln(out, "replaced:", printable(strings.TrimSpace(line)))
-		}
-	}
+	return j.Test(c)
 }
 
 // findIdentityChange names a change that passes all tests, and yet cuts the node off from its cluster or its images.
