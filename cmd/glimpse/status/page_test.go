@@ -147,7 +147,7 @@ func sampleCluster(t *testing.T, s *sample) *Collector {
 		r.Failures = []history.Transfer{{
 			Start: time.Now(), Duration: time.Second, Kind: history.Upload, Outcome: history.Failed, Status: 503, Parts: 1, Bytes: 1 << 20,
 			Image: "7c0d2a3e", Project: "web", User: "anna", Client: "10.1.4.17", RequestID: "req-1", Target: "swift", Error: "<b>damaged</b>",
-			Refetched: 1 << 20,
+			Refetched: 1 << 20, Forwarded: history.NoSpace,
 		}}
 		r.Events = []history.Event{{
 			Time: time.Now(), Kind: history.ProblemBegan, Problem: "store_full", Subject: "swift", Text: "<b>full</b>",
