@@ -138,8 +138,7 @@ func (cl *clusterNode) checkIsSelf(name string) error {
 	}
 	for _, n := range cl.members.Placement().Nodes() {
 		if n.ID == name || n.Name == name {
-			return errors.New("this is node " + self.Name + ", and a node can only drain itself: " +
-				"run this command on the machine of " + name + " (its peer address is " + n.Peer + "), or use --at")
+			return errors.New("this is node " + self.Name + ", and a node can only drain itself: run this command on the machine of " + name + " (its Image API is at " + n.API + "), or use --at")
 		}
 	}
 	return errors.New("the cluster has no node " + name + "; glimpse cluster status lists the nodes")
