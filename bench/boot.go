@@ -83,7 +83,8 @@ func runBoot(l *workload) error {
 
 // runBoot2GiB is runBoot for an image of today's usual size.
 func runBoot2GiB(l *workload) error {
-	l.describe("The same boot from a compressed qcow2 image with 2 GiB of data. All blocks near those that the guest reads have data, too. " +
+	l.describe("The same boot from a compressed qcow2 image with 2 GiB of data. " +
+		"All blocks near those that the guest reads have data, too. " +
 		headStartMeaning)
 	l.explainMisses(firstBootMisses)
 	b := l.newBoots()

@@ -17,7 +17,8 @@ func (k *KeystoneServer) AddServiceUser(t testing.TB, name, password string) (se
 // MoveImageEndpoint gives the Image service of SetImageEndpointIn another address.
 func (k *KeystoneServer) MoveImageEndpoint(t testing.TB, region, url string) {
 	t.Helper()
-	for _, e := range k.call(t, "GET", "/endpoints?service_id="+k.image+"&region_id="+region, nil)["endpoints"].([]any) {
+	found := k.call(t, "GET", "/endpoints?service_id="+k.image+"&region_id="+region, nil)
+	for _, e := range found["endpoints"].([]any) {
 		k.call(t, "PATCH", "/endpoints/"+e.(object)["id"].(string), object{"endpoint": object{"url": url}})
 	}
 }

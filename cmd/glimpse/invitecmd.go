@@ -43,7 +43,8 @@ func (c clusterInviteCmd) Run(out io.Writer) error {
 		return imageapi.Errorf(imageapi.Usage, "--expires must be more than 0s, and at most 720h")
 	//mutate:false TestInviteRefusesUnsafeRequests
 	case (c.ID != "" || c.TLS != "") && len(c.Names) > 1:
-		return imageapi.Errorf(imageapi.Usage, "--id and --tls are for one node: invite the others with another command")
+		return imageapi.Errorf(imageapi.Usage,
+			"--id and --tls are for one node: invite the others with another command")
 	case len(slices.Compact(slices.Sorted(slices.Values(c.Names)))) < len(c.Names):
 		return imageapi.Errorf(imageapi.Usage, "each node needs another name")
 	}

@@ -84,8 +84,8 @@ func (j clusterJoinCmd) Run(parent context.Context, in *os.File, out io.Writer) 
 	j.Force, j.Update = j.Force || isExample, j.Update && exists(j.Config) && !isExample
 	//mutate:false TestJoinKeepsWhatTheMachineHas
 	if _, err := os.Lstat(j.Config); err == nil && !j.Force && !j.Update {
-		return imageapi.Errorf(imageapi.Usage, "%s exists: replace it with --force, or name another file with --config. "+
-			"To change a node that has joined, use --update", j.Config)
+		return imageapi.Errorf(imageapi.Usage, "%s exists: replace it with --force, "+
+			"or name another file with --config. To change a node that has joined, use --update", j.Config)
 	}
 	former, formerErr := config.Load(j.Config, nil, nil)
 	c, err := j.install(ctx, v, out)

@@ -105,8 +105,8 @@ func TestWrongUpdateChangesNothing(t *testing.T) {
 	m.update("--dir other", 6, "no trusted CA")
 	m.update("--set listen.api="+busy.Addr().String(), 1, "listen.api")
 	m.update("--set registry.url="+unusedDatabase+"2", 2, "registry.url")
-	m.update("--set stores.main.zone=far --set stores.new.type=file --set stores.new.path=new --set stores.new.shared=true",
-		2, "lacks the store main")
+	m.update("--set stores.main.zone=far --set stores.new.type=file --set stores.new.path=new "+
+		"--set stores.new.shared=true", 2, "lacks the store main")
 	m.update("--set trial=true", 2, "trial")
 	m.update("--set api.metadata_encryption_key=0123456789abcdef", 2, "api.metadata_encryption_key")
 	wantCommand(t, "cluster invite n1 --config source.yaml", 0, "")

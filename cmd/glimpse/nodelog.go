@@ -20,7 +20,8 @@ type nodeLog struct {
 
 // openNodeLog only warns if log.oslo_file can't be opened, because the node also works without this file.
 func openNodeLog(c config.Log, level slog.Leveler, recent io.Writer) *nodeLog {
-	// Go would end the process when the reader of standard error ends. Unlike Ignore, this does not reach child processes.
+	// Go would end the process when the reader of standard error ends.
+	// Unlike Ignore, this does not reach child processes.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	l := &nodeLog{}
 	l.stderr = l.newQueue(os.Stderr, "standard error")

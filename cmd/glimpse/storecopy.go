@@ -96,7 +96,8 @@ func (c storeCopy) copyAll(
 		case errors.Is(err, operations.ErrHasIt):
 			_ = b.Add64(imageSize(m))
 		case ctx.Err() != nil:
-			return fmt.Errorf("stopped after %d of %d images; run the same command again to continue", copied, len(list))
+			return fmt.Errorf("stopped after %d of %d images; run the same command again to continue",
+				copied, len(list))
 		case check() != nil:
 			return check()
 		default:

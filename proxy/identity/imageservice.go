@@ -36,7 +36,8 @@ func (k *KeystoneAuth) RefreshImageService(ctx context.Context) {
 		ProviderClient: &gophercloud.ProviderClient{HTTPClient: *c.http, TokenID: token},
 		Endpoint:       *c.validationURL.Load() + "/",
 	}
-	if catalog, err := tokens.Get(ctx, keystone, token).ExtractServiceCatalog(); err == nil && len(catalog.Entries) > 0 {
+	catalog, err := tokens.Get(ctx, keystone, token).ExtractServiceCatalog()
+	if err == nil && len(catalog.Entries) > 0 {
 		c.noteImageService(catalog.Entries, c.config.Load().RegionName)
 	}
 }

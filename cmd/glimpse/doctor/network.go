@@ -41,7 +41,8 @@ func (n Network) check(ctx context.Context, r *Report) (silent []string) {
 	}
 	if n.IsOnlyServer {
 		r.Note("a broken node can't step aside and keeps all requests, because its load balancer reports no other " +
-			"server. HAProxy does not count backup servers: if it has some, replace their option backup by a low weight")
+			"server. HAProxy does not count backup servers: if it has some, " +
+			"replace their option backup by a low weight")
 	}
 	self, others := n.Peers(ctx)
 	others = slices.DeleteFunc(others, func(p Peer) bool { return p.Stopping || p.Client && self.Client })

@@ -33,8 +33,8 @@ type Installer struct {
 	AsNodeUser func(config.Config, func() error) error
 }
 
-// Install writes all files of the node. The files of the invitation first go to a temporary folder, because the check of
-// the configuration and the connection to the database need them.
+// Install writes all files of the node. The files of the invitation first go to a temporary folder, because the
+// check of the configuration and the connection to the database need them.
 func (j Installer) Install(ctx context.Context, v *Invitation) (c config.Config, err error) {
 	dir := filepath.Dir(j.File)
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -87,7 +87,8 @@ func (j Installer) Install(ctx context.Context, v *Invitation) (c config.Config,
 	}
 	if len(v.Files) > 0 {
 		m.Folder = j.Folder
-		if err := errors.Join(os.RemoveAll(m.Folder), os.Chmod(staged, 0o755), os.Rename(staged, m.Folder)); err != nil {
+		err := errors.Join(os.RemoveAll(m.Folder), os.Chmod(staged, 0o755), os.Rename(staged, m.Folder))
+		if err != nil {
 			return c, err
 		}
 	}
@@ -138,7 +139,8 @@ func (j Installer) checkFormerNode(c config.Config, invited string) error {
 	}
 	former, err := config.Load(j.File, j.Environ, nil)
 	_, certErr := os.Stat(c.Cluster.TLS.Cert)
-	isInUse := err == nil && former.DataDir == c.DataDir && (former.IsClustered() || datadir.NameDatabase(former) == datadir.NameDatabase(c))
+	isInUse := err == nil && former.DataDir == c.DataDir &&
+		(former.IsClustered() || datadir.NameDatabase(former) == datadir.NameDatabase(c))
 	//mutate:false cmd/glimpse.TestJoinKeepsWhatTheMachineHas
 	if isInUse || certErr == nil {
 		return fmt.Errorf("%[1]s belongs to the node %[2]s. To keep this node, invite it with --id %[2]s. "+
@@ -160,11 +162,13 @@ func useInvitation(ctx context.Context, c config.Config, v *Invitation) error {
 	}
 	first, err := storage.RecordInvitation(ctx, c, v.Serial, string(mark))
 	if err != nil {
-		return imageapi.Errorf(imageapi.Unreachable, "registry.url: %v. Repeat the command when this machine can use the database", err)
+		return imageapi.Errorf(imageapi.Unreachable,
+			"registry.url: %v. Repeat the command when this machine can use the database", err)
 	}
 	//mutate:false cmd/glimpse.TestInvitationServesOneNode
 	if first != string(mark) {
-		return fmt.Errorf("another machine has already joined as %s with this invitation: delete the file, and invite this node", v.Name)
+		return fmt.Errorf("another machine has already joined as %s with this invitation: "+
+			"delete the file, and invite this node", v.Name)
 	}
 	return nil
 }

@@ -15,12 +15,14 @@ import (
 )
 
 // prepareUpdate tests the new configuration and certificates without touching the files of the node. It puts the node's
-// gossip keys and CAs into the invitation: they may have changed since "cluster init", and the other nodes rely on them.
+// gossip keys and CAs into the invitation: they may have changed since "cluster init", and the other nodes rely
+// on them.
 func (j Installer) prepareUpdate(ctx context.Context, c config.Config, v *Invitation) error {
 	if former, err := config.Load(j.File, nil, nil); err == nil { // an update also repairs a broken file
 		//mutate:false cmd/glimpse.TestWrongUpdateChangesNothing
 		if change := findIdentityChange(former, c); change != "" && !j.Force {
-			return imageapi.Errorf(imageapi.Usage, "this is the node %s, and the invitation %s. If you want that, add --force",
+			return imageapi.Errorf(imageapi.Usage,
+				"this is the node %s, and the invitation %s. If you want that, add --force",
 				former.NodeName(), change)
 		}
 		if err := checkNewPorts(ctx, former, c); err != nil {
@@ -38,7 +40,9 @@ func (j Installer) prepareUpdate(ctx context.Context, c config.Config, v *Invita
 		return err
 	}
 	defer os.RemoveAll(dir)
-	files := map[string]string{"ca.pem": v.CA, "node.pem": v.Cert + v.Key, "gossip.keys": v.GossipKeys, "tls.pem": v.HTTPS}
+	files := map[string]string{
+		"ca.pem": v.CA, "node.pem": v.Cert + v.Key, "gossip.keys": v.GossipKeys, "tls.pem": v.HTTPS,
+	}
 	if err := j.writeFiles(dir, files); err != nil {
 		return err
 	}
@@ -79,7 +83,8 @@ func findIdentityChange(former, c config.Config) string {
 func checkNewPorts(ctx context.Context, former, c config.Config) error {
 	for _, l := range c.Listeners() {
 		_, port, _ := net.SplitHostPort(l.Address)
-		if slices.ContainsFunc(former.Listeners(), func(f config.Listener) bool { return strings.HasSuffix(f.Address, ":"+port) }) {
+		hasPort := func(f config.Listener) bool { return strings.HasSuffix(f.Address, ":"+port) }
+		if slices.ContainsFunc(former.Listeners(), hasPort) {
 			continue
 		}
 		ln, err := new(net.ListenConfig).Listen(ctx, "tcp", l.Address)

@@ -95,7 +95,9 @@ func (r *reloader) reload(ctx context.Context, read func() (config.Config, error
 	}
 	if err != nil {
 		n.log.ErrorContext(ctx, "the configuration was not reloaded, and nothing has changed: correct the error and send SIGHUP again", "error", err)
-		return reload.Result{Error: "the node has refused the configuration, and keeps the previous one: " + err.Error()}
+		return reload.Result{
+			Error: "the node has refused the configuration, and keeps the previous one: " + err.Error(),
+		}
 	}
 	for _, fn := range use {
 		fn()

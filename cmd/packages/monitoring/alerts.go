@@ -75,8 +75,8 @@ or max by (job) (` + ownProblems + `) > 0`,
 		name: "GlimpseUnreachable", severity: critical, wait: "2m", nodes: ownProblems,
 		expr:    `max by (job) (` + ownProblems + `) > 0`,
 		summary: "Users can't reach {{ $labels.job }}",
-		description: "An endpoint in Keystone's catalog no longer leads to the nodes. Check the load balancer and its " +
-			"certificate. `glimpse top` names the endpoint and the fault.",
+		description: "An endpoint in Keystone's catalog no longer leads to the nodes. Check the load balancer " +
+			"and its certificate. `glimpse top` names the endpoint and the fault.",
 	},
 	{
 		name: "GlimpseErrors", severity: critical, wait: "5m",
@@ -95,7 +95,8 @@ or max by (job) (` + ownProblems + `) > 0`,
 		description: seeFailures,
 	},
 	{
-		// The hypervisor has already waited a minute. The report of a host that is switched off ends within another one.
+		// The hypervisor has already waited a minute.
+		// The report of a host that is switched off ends within another one.
 		name: "GlimpseGuestsWait", severity: critical, wait: "2m",
 		expr:    `max by (job) (` + ownProblems + `) > 0`,
 		summary: "Running guests wait for image data from {{ $labels.job }}",

@@ -98,7 +98,9 @@ func TestOperatorSeesWhetherGuestWouldStop(t *testing.T) {
 	}
 
 	t.Log("an incomplete disk matters only with a guest")
-	awaitDisks(p, args, func(a disksAnswer) bool { return a.code == 0 && a.Disks[0].Image == id && !a.Disks[0].Complete })
+	awaitDisks(p, args, func(a disksAnswer) bool {
+		return a.code == 0 && a.Disks[0].Image == id && !a.Disks[0].Complete
+	})
 	testenv.Run(t, nil, "qemu-img", "create", "-u", "-f", "qcow2", "-F", "raw", "-b", disk, guest+"/disk", "40M")
 	awaitDisks(p, args, func(a disksAnswer) bool { return a.code == 8 && len(a.Disks[0].Guests) == 1 })
 	if a := askDisks(p, base, "--data", t.TempDir()); a.code != 2 {

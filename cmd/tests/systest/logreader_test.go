@@ -38,7 +38,10 @@ func TestNodeServesWithoutReaderOfItsLog(t *testing.T) {
 				text, err := io.ReadAll(resp.Body)
 				return string(text), err
 			}
-			testkit.WaitUntil(t, "the node serves", func() bool { _, err := get(api + "/v2/images"); return err == nil })
+			testkit.WaitUntil(t, "the node serves", func() bool {
+				_, err := get(api + "/v2/images")
+				return err == nil
+			})
 			if readerEnds {
 				reader.Close()
 			}

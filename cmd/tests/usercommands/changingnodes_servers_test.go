@@ -26,7 +26,8 @@ func changeNodes(t *testing.T, d *testenv.EmptyCloud, try func(commands string) 
 		testkit.Eventually(t, func() (bool, string) {
 			var err error
 			status, err = n1.TryShell("glimpse cluster status --check")
-			return err == nil && strings.Count(status, " ready ") == count && strings.Count(status, ":9293") == count, status
+			return err == nil && strings.Count(status, " ready ") == count &&
+				strings.Count(status, ":9293") == count, status
 		})
 		return status
 	}
@@ -60,7 +61,8 @@ func changeNodes(t *testing.T, d *testenv.EmptyCloud, try func(commands string) 
 	served := func(address string) string {
 		return run("openssl s_client -connect " + address + " </dev/null 2>/dev/null | openssl x509 -noout -serial")
 	}
-	id, cert, https, public := n2.ReadFile(idFile), n2.ReadFile(certFile), served("10.0.0.12:9443"), served("10.0.0.2:9292")
+	id, cert := n2.ReadFile(idFile), n2.ReadFile(certFile)
+	https, public := served("10.0.0.12:9443"), served("10.0.0.2:9292")
 	run("printf '  user_storage_quota: 1MiB\\nlimits: {shutdown_delay: 0s}\\n' >>cluster.yaml\n" + blocks["newupdate"])
 	run(blocks["newrenewal"])
 	if n2.ReadFile(idFile) != id || n2.ReadFile(certFile) == cert || served("10.0.0.12:9443") == https ||
@@ -74,8 +76,10 @@ func changeNodes(t *testing.T, d *testenv.EmptyCloud, try func(commands string) 
 	}
 	run(download)
 	testkit.Eventually(t, func() (bool, string) {
-		sent := n2.Shell(t, "curl --silent 127.0.0.1:9294/metrics | grep ^glimpse_sent_bytes_total | grep -v ' 0$' || true")
-		return sent != "" && !strings.Contains(sent, "origin") && !strings.Contains(sent, "peer"), "not from the cache: " + sent
+		sent := n2.Shell(t,
+			"curl --silent 127.0.0.1:9294/metrics | grep ^glimpse_sent_bytes_total | grep -v ' 0$' || true")
+		return sent != "" && !strings.Contains(sent, "origin") && !strings.Contains(sent, "peer"),
+			"not from the cache: " + sent
 	})
 
 	run(blocks["newretire"])

@@ -131,8 +131,8 @@ var table = []group{
 		{line: `glimpse image list --status queued --ids | is ''`},
 	}},
 	{"hosts", []row{
-		{needs: disks, line: `glimpse attach $QCOW2 --folder attached --socket s --group root --zone z --quiet --complete` +
-			login + ` &
+		{needs: disks, line: `glimpse attach $QCOW2 --folder attached --socket s --group root --zone z --quiet` +
+			` --complete` + login + ` &
 			until_ready test -S s; qemu-img compare -f raw -F raw small.raw 'nbd+unix:///?socket=s'
 			until_ready glimpse disks --data attached`},
 		{needs: disks, line: `OS_CLOUD=host; mkdir base

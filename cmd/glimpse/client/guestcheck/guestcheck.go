@@ -1,5 +1,5 @@
-// Package guestcheck answers for glimpse disks whether a guest of this hypervisor would stop without the nodes. It joins
-// the files of the disks, the answer of their process, and the tables of the kernel. It changes nothing.
+// Package guestcheck answers for glimpse disks whether a guest of this hypervisor would stop without the nodes.
+// It joins the files of the disks, the answer of their process, and the tables of the kernel. It changes nothing.
 package guestcheck
 
 import (

@@ -20,7 +20,8 @@ type bootCounter struct {
 }
 
 func (c *bootCounter) ReadBlocks(
-	ctx context.Context, image hostdisk.Image, blocks []uint32, link *imageapi.LinkSpeed, each func(uint32, []byte) error,
+	ctx context.Context, image hostdisk.Image, blocks []uint32, link *imageapi.LinkSpeed,
+	each func(uint32, []byte) error,
 ) error {
 	if imageapi.IsBoot(ctx) {
 		c.marked.Add(1)

@@ -241,7 +241,8 @@ func (c Config) warnOfGuests(root int) {
 	for sha1 := range used {
 		_, noDisk := stat(root, diskPrefix+sha1)
 		if _, noFile := stat(root, sha1); noDisk == nil && noFile != nil {
-			c.Log.Warn("guests need a disk that only the mount offers; mount the folder before they start", "disk", sha1)
+			c.Log.Warn("guests need a disk that only the mount offers; mount the folder before they start",
+				"disk", sha1)
 		}
 	}
 }

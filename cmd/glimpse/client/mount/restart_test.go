@@ -20,8 +20,8 @@ func TestNewVersionsAgreeWithKernelInTheSameWay(t *testing.T) {
 	in := fuse.InitIn{InHeader: fuse.InHeader{Length: uint32(unsafe.Sizeof(fuse.InitIn{})), Opcode: opInit, Unique: 2}, Major: 7, Minor: 45, MaxReadAhead: 128 << 10, Flags: ^uint32(0), Flags2: ^uint32(0)}
 	out := make([]byte, 4<<10)
 	n, code := fuse.NewProtocolServer(fuse.NewDefaultRawFileSystem(), fuseOptions(slog.New(slog.DiscardHandler))).HandleRequest([][]byte{unsafe.Slice((*byte)(unsafe.Pointer(&in)), in.Length)}, [][]byte{out})
-	const want = "50000000000000000200000000000000070000001c0000000000020025904440ffffffff0000010000000000100000000000000001" +
-		"000000000000000000000000000000000000000000000000000000"
+	const want = "50000000000000000200000000000000070000001c0000000000020025904440ffffffff000001000000" +
+		"0000100000000000000001000000000000000000000000000000000000000000000000000000"
 	if got := hex.EncodeToString(out[:n]); !code.Ok() || got != want {
 		t.Errorf("%v\ngot  %s\nwant %s", code, got, want)
 	}

@@ -327,7 +327,8 @@ func resolveTarget(name string) (file string, former fs.FileInfo, err error) {
 			return "", nil, err
 		}
 		if open, err := isProcLink(name); err != nil || open {
-			return "", nil, errors.Join(err, imageapi.Errorf(imageapi.Usage, "%s is an open file of a process and can't be replaced; use - for standard output", name))
+			return "", nil, errors.Join(err, imageapi.Errorf(imageapi.Usage,
+				"%s is an open file of a process and can't be replaced; use - for standard output", name))
 		}
 		if !filepath.IsAbs(to) {
 			to = parentDir(name) + to // not cleaned: after a link, .. is another folder

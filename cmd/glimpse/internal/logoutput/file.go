@@ -8,7 +8,8 @@ import (
 // rotationCheck is the time after which a write looks at the path of the file again.
 const rotationCheck = time.Second
 
-// File appends to the file at a path, also after logrotate has renamed or removed the former one. One goroutine uses it.
+// File appends to the file at a path, also after logrotate has renamed or removed the former one.
+// One goroutine uses it.
 type File struct {
 	file    *os.File
 	checked time.Time
