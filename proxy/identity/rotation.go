@@ -19,7 +19,9 @@ func (k *KeystoneAuth) PrepareCredentials(c KeystoneConfig) (tryNew, tryOld func
 	if old.OwnTokens || reflect.DeepEqual(authOptions(old), authOptions(next)) {
 		return nil, nil
 	}
+	isOldRefused := false // in the last tryNew, which a node without requests may not have noticed yet
 	tryNew = func(ctx context.Context) error {
+		isOldRefused = false
 		trial := newClient(next, k.client.http)
 		err := trial.checkLogin(ctx)
 		if token := k.client.provider.Token(); err == nil && token != "" { // another user needs a role for this
@@ -33,12 +35,13 @@ func (k *KeystoneAuth) PrepareCredentials(c KeystoneConfig) (tryNew, tryOld func
 			return err
 		}
 		if IsRefusedPassword(err) && !k.IsRefused() {
-			_ = k.client.login(ctx, old) // a success resets Keystone's count of refused passwords
+			// A success resets Keystone's count of refused passwords.
+			isOldRefused = IsRefusedPassword(k.client.login(ctx, old))
 		}
 		return fmt.Errorf("%w: %w", dial.NoLogin, err)
 	}
 	return tryNew, func(context.Context) error {
-		if k.IsRefused() || k.client.config.Load() == &next {
+		if isOldRefused || k.IsRefused() || k.client.config.Load() == &next {
 			return dial.NoLogin
 		}
 		return nil

@@ -35,6 +35,24 @@ func TestRefusedLoginChangesOverToWaitingPassword(t *testing.T) {
 	}
 }
 
+// Otherwise each later login would try two wrong passwords, and Keystone would soon lock the user.
+func TestTrialNoticesThatBothPasswordsAreRefused(t *testing.T) {
+	f := newFakeKeystone(t)
+	c := f.config()
+	k := newAuth(t, c)
+	testkit.Must(t, k.CheckLogin(t.Context()))
+	f.mu.Lock()
+	f.password, f.serviceToken = "n3xt", ""
+	f.mu.Unlock()
+	c.Password = "mistyped"
+	tryNew, tryOld := k.PrepareCredentials(c)
+	for _, err := range []error{tryNew(t.Context()), tryOld(t.Context())} {
+		if !errors.Is(err, dial.NoLogin) {
+			t.Errorf("got %v, want a refusal", err)
+		}
+	}
+}
+
 func TestNodeWithoutRequestsLogsInSoonAfterShortRefusal(t *testing.T) {
 	for seconds := 1; seconds <= 30; seconds++ {
 		testkit.Simulate(t, func(t *testing.T) {
