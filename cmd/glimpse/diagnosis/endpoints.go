@@ -27,6 +27,16 @@ type Endpoint struct {
 	Since       time.Time `json:"-"` // the first probe in a row with a fault
 	OthersReach bool      `json:"-"` // the fault does not affect all nodes
 	Expires     time.Time `json:"-"` // the end of the certificate; zero: unknown
+	IsYoung     bool      `json:"-"` // the certificate has a short life, and its renewal is not overdue
+}
+
+// WarnsOfExpiry reports whether the usual limit for the end of a certificate applies.
+func (e Endpoint) WarnsOfExpiry() bool { return !e.Expires.IsZero() && !e.IsYoung }
+
+// isYoung spares certificates that are always near their end. ACME clients renew them when a third is left.
+func isYoung(c *x509.Certificate) bool {
+	life := c.NotAfter.Sub(c.NotBefore)
+	return life < 3*expiryWarning && time.Until(c.NotAfter) > max(life/4, 48*time.Hour)
 }
 
 // Fails reports whether an endpoint that has led to the nodes has failed its last probe.
@@ -42,7 +52,7 @@ func (e Endpoint) Problems(patience time.Duration) (all []Problem) {
 				"correct the endpoint in Keystone's catalog",
 		})
 	}
-	if p, isDue := (Expiry{e.URL, e.Expires}).Problem(); isDue && !e.Expires.IsZero() {
+	if p, isDue := (Expiry{e.URL, e.Expires}).Problem(); isDue && e.WarnsOfExpiry() {
 		p.Cause = strings.Replace(p.Cause, "a certificate in", "the certificate of", 1)
 		p.Remedy = "give the load balancer of this endpoint a new certificate"
 		all = append(all, p)
@@ -129,7 +139,7 @@ func (p *EndpointProber) verify(e *Endpoint, a endpointAnswer) {
 	for _, c := range a.certificates[1:] {
 		chain.AddCert(c)
 	}
-	e.Expires = a.certificates[0].NotAfter
+	e.Expires, e.IsYoung = a.certificates[0].NotAfter, isYoung(a.certificates[0])
 	options := x509.VerifyOptions{DNSName: a.host, Roots: p.trust.RootCAs, Intermediates: chain}
 	_, err := a.certificates[0].Verify(options)
 	switch {

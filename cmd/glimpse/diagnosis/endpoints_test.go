@@ -28,6 +28,11 @@ func TestEndpointIsJudgedByWhatHasWorkedBefore(t *testing.T) {
 		}
 	}
 	own, middle := answer("own", 200, 200), ca.Issue("middle", testkit.AsCA, forYear)
+	aged := func(days, left int) string {
+		return ca.Issue("aged", func(c *x509.Certificate) {
+			c.NotBefore, c.NotAfter = time.Now().AddDate(0, 0, left-days), time.Now().AddDate(0, 0, left)
+		}).Serve(own)
+	}
 	const badName, badTime, soon = "not valid for this name", "has expired or", "expires on"
 	for _, c := range []struct{ name, url, first, later string }{
 		{"sound", good.Serve(own), "", ""},
@@ -45,6 +50,10 @@ func TestEndpointIsJudgedByWhatHasWorkedBefore(t *testing.T) {
 		{"other name", ca.Issue("other", forYear, testkit.ForOtherHost).Serve(own), badName, badName},
 		{"expired", ca.Issue("old", testkit.Expired).Serve(own), badTime, badTime},
 		{"ends tomorrow", ca.Issue("short").Serve(own), soon, soon},
+		{"90 days, not renewed", aged(90, 27), soon, soon},
+		{"45 days, before its renewal", aged(45, 15), "", ""},
+		{"45 days, not renewed", aged(45, 11), soon, soon},
+		{"6 days, before its renewal", aged(6, 3), "", ""},
 	} {
 		way := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}
 		p := NewEndpointProber(way, func(id string) bool { return id == "own" })

@@ -57,7 +57,7 @@ func (w *certificateWatch) sendMetrics(to samples) {
 		to.gauge(expiryDesc, float64(e.At.Unix()-time.Now().Unix()), e.Key)
 	}
 	for _, e := range w.node.endpoints.all() {
-		if !e.Expires.IsZero() {
+		if e.WarnsOfExpiry() {
 			to.gauge(expiryDesc, float64(e.Expires.Unix()-time.Now().Unix()), e.URL)
 		}
 	}
