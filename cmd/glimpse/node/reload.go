@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -22,6 +23,10 @@ import (
 
 // certificateInterval is the time between two checks of the certificate files.
 const certificateInterval = 10 * time.Second
+
+// errBrokenFile replaces an error of the configuration in the node's problems, which reach other nodes and the
+// history. Such an error can quote a password that lacks its quotation marks.
+var errBrokenFile = errors.New("the node's log and glimpse serve --check name the error")
 
 // Reload lets a running node read its configuration again.
 type Reload struct {
@@ -80,12 +85,16 @@ func (r *reloader) run(ctx context.Context) {
 func (r *reloader) reload(ctx context.Context, read func() (config.Config, error)) (result reload.Result) {
 	n := r.node
 	next, err := read()
-	defer func() { r.refusal.Store(result.Error) }()
+	if err == nil {
+		err = r.decodeStores(next)
+	}
 	var use []func()
 	var restart []string
 	var secrets []storage.NewSecret
+	shown := errBrokenFile
 	if err == nil {
 		use, err = r.prepare(ctx, next)
+		shown = cmp.Or(err, shown)
 	}
 	if err == nil {
 		if restart, secrets, err = n.stores.Renew(next); err != nil {
@@ -95,9 +104,9 @@ func (r *reloader) reload(ctx context.Context, read func() (config.Config, error
 	}
 	if err != nil {
 		n.log.ErrorContext(ctx, "the configuration was not reloaded, and nothing has changed: correct the error and send SIGHUP again", "error", err)
-		return reload.Result{
-			Error: "the node has refused the configuration, and keeps the previous one: " + err.Error(),
-		}
+		const refused = "the node has refused the configuration, and keeps the previous one: "
+		r.refusal.Store(refused + shown.Error())
+		return reload.Result{Error: refused + err.Error()}
 	}
 	for _, fn := range use {
 		fn()
@@ -117,6 +126,7 @@ func (r *reloader) reload(ctx context.Context, read func() (config.Config, error
 		n.log.ErrorContext(ctx, "the configuration was reloaded only in part: correct the error and send SIGHUP again", "error", err)
 		result.Error = "the node has reloaded the configuration only in part: " + err.Error()
 	}
+	r.refusal.Store(result.Error)
 	n.log.InfoContext(ctx, "the configuration was reloaded", "file", next.File)
 	if len(restart) > 0 {
 		n.log.WarnContext(ctx, "these settings have changed in the configuration, but take effect only after a restart", "keys", strings.Join(restart, " "))
@@ -159,11 +169,15 @@ func (r *reloader) prepare(ctx context.Context, next config.Config) (use []func(
 		limits.Cluster.RebalanceRate = n.config.Cluster.RebalanceRate // it also limits the copies of new uploads
 		n.runner.ReplaceLimits(serviceLimits(limits))
 	}, nil)
-	for id, keys := range next.Stores {
-		_, err := open.Decode(id, keys, open.Dirs{Data: n.config.DataDir, Config: next.FilesDir()})
-		add(nil, err)
-	}
 	return use, errors.Join(errs...)
+}
+
+func (r *reloader) decodeStores(next config.Config) (all error) {
+	for id, keys := range next.Stores {
+		_, err := open.Decode(id, keys, open.Dirs{Data: r.node.config.DataDir, Config: next.FilesDir()})
+		all = errors.Join(all, err)
+	}
+	return all
 }
 
 // renewKeystone returns the credentials of the service user if they need a trial.

@@ -1,6 +1,8 @@
 package systest
 
 import (
+	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -41,6 +43,16 @@ func TestReloadCommandReportsResultOfNode(t *testing.T) {
 	reload(n.PID(), false, "the configuration was reloaded")
 	write(config, "log: {level")
 	reload(n.PID(), true, "glimpse.yaml")
+	for _, text := range []string{"auth: {keystone: {password: *hunter2}}", "stores: {a: {type: s3, key: a,hunter2}}"} {
+		write(config, text)
+		reload(n.PID(), true, "")
+		_, status := readLink(t, "http://"+n.Ops+"/status.json")
+		var shared struct{ Problems, Nodes, Events json.RawMessage }
+		testkit.Must(t, json.Unmarshal(status, &shared))
+		if strings.Contains(fmt.Sprintf("%s", shared), "hunter2") {
+			t.Errorf("the status quotes %s", text)
+		}
+	}
 	write(config, "limits: {max_connections: 99}")
 	reload(n.PID(), false, "need a restart: limits.max_connections")
 
