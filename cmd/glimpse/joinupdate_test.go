@@ -102,6 +102,7 @@ func TestWrongUpdateChangesNothing(t *testing.T) {
 
 	m.update(https+" --set auth.policy_file="+policy, 6, "nothing was changed")
 	m.update(m.listenTLS(), 6, "listen.tls")
+	m.update(https+" --set listen.tls.cert="+m.dir+"/missing/tls.pem", 1, "listen.tls")
 	m.update("--dir other", 6, "no trusted CA")
 	m.update("--set listen.api="+busy.Addr().String(), 1, "listen.api")
 	m.update("--set registry.url="+unusedDatabase+"2", 2, "registry.url")

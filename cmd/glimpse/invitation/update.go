@@ -12,6 +12,8 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/datadir"
+
+	"golang.org/x/sys/unix"
 )
 
 // prepareUpdate tests the new configuration and certificates without touching the files of the node. It puts the node's
@@ -49,6 +51,12 @@ func (j Installer) prepareUpdate(ctx context.Context, c config.Config, v *Invita
 	t := &c.Cluster.TLS
 	t.CA, t.Cert, t.Key, c.Cluster.KeyringFile = dir+"/ca.pem", dir+"/node.pem", dir+"/node.pem", dir+"/gossip.keys"
 	if v.HTTPS != "" {
+		// Install writes these files late, when it has replaced others.
+		for _, file := range []string{c.Listen.TLS.Cert, c.Listen.TLS.Key} {
+			if err := unix.Access(filepath.Dir(file), unix.W_OK); err != nil {
+				return fmt.Errorf("listen.tls: the folder of %s: %w", file, err)
+			}
+		}
 		c.Listen.TLS.Cert, c.Listen.TLS.Key = dir+"/tls.pem", dir+"/tls.pem"
 	}
 	return j.Test(c)
