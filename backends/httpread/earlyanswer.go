@@ -25,6 +25,9 @@ func KeepEarlyAnswers(dial dialFunc) dialFunc {
 // response that has already arrived. So Write drops the rest of the body. Read returns the response or the error.
 type uploadConn struct{ net.Conn }
 
+// NetConn returns the wrapped connection, like tls.Conn.NetConn.
+func (c uploadConn) NetConn() net.Conn { return c.Conn }
+
 func (c uploadConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
 	//mutate:false proxy.TestRefusedUploadGetsResponseOfUWSGI

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"glimpse/registry/dial"
+
+	"golang.org/x/sys/unix"
 )
 
 // A node can't tell a busy upstream service from one that hangs. So the outage grace begins for both, and all other
@@ -53,8 +55,37 @@ func newPatient(t *http.Transport, open func(context.Context, string, string) (n
 	return t
 }
 
-// queue counts the requests that have no response yet.
-type queue struct{ waiting, connected atomic.Int64 }
+// queue has the requests that have no response yet.
+type queue struct {
+	waiting     atomic.Int64
+	connections sync.Map // the net.Conn of each *http.Request that has one
+}
+
+// hasLivingConnection reports whether the machine of the upstream service still answers on an open connection.
+func (q *queue) hasLivingConnection() bool {
+	for _, c := range q.connections.Range {
+		if isAcknowledged(c.(net.Conn)) {
+			return true
+		}
+	}
+	return false
+}
+
+// isAcknowledged returns false if TCP repeats data or probes without an answer. TCP sends no keep-alive probes while
+// data waits. So the connection of an upload stays open for about 15 minutes after the server's machine is gone.
+func isAcknowledged(c net.Conn) (ok bool) {
+	switch c := c.(type) {
+	case interface{ NetConn() net.Conn }:
+		return isAcknowledged(c.NetConn())
+	case *net.TCPConn:
+		raw, err := c.SyscallConn()
+		return err == nil && raw.Control(func(fd uintptr) {
+			info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+			ok = err != nil || max(info.Retransmits, info.Probes) < 2 // a single packet may be lost
+		}) == nil && ok
+	}
+	return true
+}
 
 // sendInTurn sends a request, and repeats the attempt to connect to a busy server. Such a server completes no TLS
 // handshake. If its queue is full, it also ignores new connections, and only the open ones show that it lives.
@@ -67,10 +98,9 @@ func (s *Service) sendInTurn(t http.RoundTripper, r *http.Request) (*http.Respon
 	for {
 		var isConnected atomic.Bool
 		attempt := r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
-			GotConn: func(httptrace.GotConnInfo) {
-				if !isConnected.Swap(true) {
-					s.queue.connected.Add(1)
-				}
+			GotConn: func(got httptrace.GotConnInfo) {
+				isConnected.Store(true)
+				s.queue.connections.Store(r, got.Conn)
 			},
 		}))
 		if r.Body != http.NoBody {
@@ -78,12 +108,12 @@ func (s *Service) sendInTurn(t http.RoundTripper, r *http.Request) (*http.Respon
 		}
 		resp, err := t.RoundTrip(attempt)
 		if isConnected.Load() {
-			s.queue.connected.Add(-1)
+			s.queue.connections.Delete(r)
 			return resp, err
 		}
 		step := dial.Explain(err)
 		failure, _ := errors.AsType[net.Error](err)
-		isIgnored := step == dial.NoConnection && failure.Timeout() && s.queue.connected.Load() > 0
+		isIgnored := step == dial.NoConnection && failure.Timeout() && s.queue.hasLivingConnection()
 		if !isIgnored && (step != dial.Stall || t == http.RoundTripper(s.probes)) {
 			return resp, err
 		}

@@ -18,6 +18,8 @@ import (
 	"glimpse/bench/testkit"
 	"glimpse/proxy/identity"
 	"glimpse/registry/pause"
+
+	"golang.org/x/sys/unix"
 )
 
 // line leads to a Glance in virtual time.
@@ -226,6 +228,53 @@ func TestRequestsWaitForFullQueue(t *testing.T) {
 	})
 }
 
+func TestUploadToLostMachineKeepsNoOtherRequestWaiting(t *testing.T) {
+	g, accepted := newGlance(t, 1), make(chan net.Conn, 1)
+	server, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	testkit.Must(t, err)
+	defer server.Close()
+	go func() { c, _ := server.Accept(); accepted <- c }()
+	g.URL = "http://" + server.Addr().String()
+	n := newTestNode(t, g, "n1", nil)
+	n.reads.Template.DialContext = func(context.Context, string, string) (net.Conn, error) {
+		time.Sleep(10 * time.Millisecond)
+		return nil, &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded}
+	}
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	ctx, cancel := context.WithTimeout(t.Context(), testkit.WaitLimit)
+	defer cancel()
+	body, sender := io.Pipe()
+	defer sender.Close()
+	clients.Go(func() {
+		upload := Request{Method: "PUT", Target: filePath(imageID), Header: http.Header{}, Body: body, Size: -1}
+		if resp, err := n.Forward(ctx, upload); err == nil {
+			resp.Body.Close()
+		}
+	})
+	c := <-accepted
+	defer c.Close()
+	_, err = sender.Write([]byte("the start"))
+	testkit.Must(t, err)
+
+	raw, err := c.(*net.TCPConn).SyscallConn()
+	testkit.Must(t, err)
+	dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
+	testkit.Must(t, raw.Control(func(fd uintptr) {
+		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll)
+	}))
+	testkit.Must(t, err)
+	_, err = sender.Write([]byte("lost"))
+	testkit.Must(t, err)
+	resp, err := n.Forward(ctx, Request{Method: "GET", Target: "/v2/images", Header: http.Header{}})
+	if err == nil {
+		resp.Body.Close()
+	}
+	if err == nil || ctx.Err() != nil {
+		t.Errorf("the request has waited for the upload: %v", err)
+	}
+}
+
 func TestWaitingRequestsAreLimited(t *testing.T) {
 	simulateLine(t, func(t *testing.T, l *line, n *node) {
 		n.queue.waiting.Store(maxWaiting)
@@ -246,7 +295,7 @@ func TestWaitingRequestsAreLimited(t *testing.T) {
 func TestChangeIsNeverRepeated(t *testing.T) {
 	simulateLine(t, func(t *testing.T, l *line, n *node) {
 		l.cutsChange = true
-		n.queue.connected.Store(1)
+		n.queue.connections.Store(new(http.Request), net.Conn(struct{ net.Conn }{}))
 		if err := n.forward("DELETE", ""); err == nil || l.changes.Load() != 1 {
 			t.Errorf("%d changes: %v", l.changes.Load(), err)
 		}
