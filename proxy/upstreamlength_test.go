@@ -15,20 +15,22 @@ import (
 // A Glance under uWSGI sends no Content-Length, and HTTP/1.0 has no other way to show that a download is complete.
 func TestForwardedDownloadGetsLengthForHTTP10(t *testing.T) {
 	const id, size = "11111111-1111-4111-8111-111111111111", maxShortResponse + 1000
-	data := bytes.Repeat([]byte{7}, size)
+	data := bytes.Repeat([]byte{7}, size+1)
 	for _, c := range []struct {
 		name, status, byteRange string
-		sent, want              int
+		record, sent, want      int
 	}{
-		{"deactivated", "deactivated", "", size, size},
-		{"without a copy", "active", "", size, size},
-		{"a range", "deactivated", "bytes=10-", size - 10, size - 10},
-		{"a file that ends early", "deactivated", "", size - 1, size},
+		{"deactivated", "deactivated", "", size, size, size},
+		{"without a copy", "active", "", size, size, size},
+		{"a range", "deactivated", "bytes=10-", size, size - 10, size - 10},
+		{"a file that ends early", "deactivated", "", size, size - 1, size},
+		{"a file that is longer than its record", "deactivated", "", size, size + 1, size},
+		{"a small file with a wrong record", "deactivated", "", 100_000, 200_000, 200_000},
 	} {
 		n := newForwardingNode(t, filepath.Join(t.TempDir(), "missing"), func(w http.ResponseWriter, r *http.Request) {
 			switch asked := r.Header.Get("Range"); {
 			case !strings.HasSuffix(r.URL.Path, "/file"):
-				fmt.Fprintf(w, `{"id": %q, "status": %q, "size": %d, "Size": "1"}`, id, c.status, size)
+				fmt.Fprintf(w, `{"id": %q, "status": %q, "size": %d, "Size": "1"}`, id, c.status, c.record)
 			case asked != c.byteRange:
 				w.WriteHeader(http.StatusRequestedRangeNotSatisfiable)
 			case asked != "":

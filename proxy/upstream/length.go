@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"strings"
@@ -10,6 +11,10 @@ import (
 
 	"github.com/go-json-experiment/json"
 )
+
+// maxBuffered is the size up to which the caller of Forward finds the length itself, by reading the whole response.
+// That also works if the size in the record is wrong.
+const maxBuffered = 8 << 20
 
 // neededSize returns the size of the file that q downloads, if the client needs a length. 0: unknown. The request for
 // the record comes before the download, which could occupy the last worker of the upstream service.
@@ -45,7 +50,31 @@ func restoreLength(resp *http.Response, size int64) {
 	case resp.ContentLength >= 0, resp.Header.Get("Content-Encoding") != "":
 	case resp.StatusCode == http.StatusPartialContent && err == nil && part.First >= 0:
 		resp.ContentLength = part.Last - part.First + 1
-	case resp.StatusCode == http.StatusOK && size > 0:
-		resp.ContentLength = size
+	case resp.StatusCode == http.StatusOK && size > maxBuffered:
+		resp.ContentLength, resp.Body = size, &exactBody{resp.Body, size}
 	}
+}
+
+var errLongerFile = errors.New("the file is longer than its record says")
+
+// exactBody sends its last byte only if the file ends there. Otherwise the client would take a cut file for the whole.
+type exactBody struct {
+	io.ReadCloser
+	left int64
+}
+
+func (b *exactBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if b.left -= int64(n); b.left == 0 && err == nil {
+		var more int64
+		more, err = io.CopyN(io.Discard, b.ReadCloser, 1)
+		b.left -= more
+	}
+	switch {
+	case b.left < 0:
+		return 0, errLongerFile
+	case b.left == 0 && !errors.Is(err, io.EOF):
+		return 0, err
+	}
+	return n, err
 }
