@@ -86,6 +86,7 @@ type fileCopy struct {
 	folder    string    // "" until the task has created it
 	file      *os.File  // nil until the task has created it
 	began     time.Time // when the copy had got its space
+	isResumed bool      // the start of the file has come from the cache
 	available int64
 	digests   []byte // of all chunks; nil until the hash was found correct
 	err       error
@@ -214,7 +215,8 @@ func (s *Service) useCopy(imageID string, fits func(record) bool) (*fileCopy, er
 func (c *fileCopy) addUser() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	lasts := errors.Is(c.err, chunk.ErrCorrupt) || errors.Is(c.err, errNoCopy)
+	// The wrong data of a resumed copy may have come from the cache, which has dropped it by now.
+	lasts := errors.Is(c.err, chunk.ErrCorrupt) && !c.isResumed || errors.Is(c.err, errNoCopy)
 	if c.removed || c.err != nil && (!lasts || time.Since(c.failed) > retryTime) {
 		return false
 	}

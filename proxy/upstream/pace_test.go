@@ -92,6 +92,7 @@ func TestCachedStartIsNotReadAgainWhereRangesWork(t *testing.T) {
 		simulateLine(t, func(t *testing.T, l *line, n *node) {
 			cached := n.cache.NewLevel("cached", n)
 			n.cfg.OpenCached = func(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
+				time.Sleep(time.Millisecond) // so that wrong data is found after the start of the download
 				return cached.OpenResident(ctx, o, off, n, func(int) bool { return false })
 			}
 			l.ranges.Store(true)
@@ -105,8 +106,12 @@ func TestCachedStartIsNotReadAgainWhereRangesWork(t *testing.T) {
 			before := l.sent.Load()
 			got, err := n.read("good", 3<<20, -1)
 			sent := l.sent.Load() - before
-			if (err != nil) != isWrong || sent > 1<<20 || !isWrong && got != l.data[3<<20:] {
+			if (err != nil) != isWrong || !isWrong && (sent > 1<<20 || got != l.data[3<<20:]) {
 				t.Errorf("wrong start: %t; %d bytes, of which the Glance has sent %d: %v", isWrong, len(got), sent, err)
+			}
+			time.Sleep(time.Millisecond)
+			if got, err := n.read("good", 0, -1); got != l.data {
+				t.Errorf("wrong start: %t; the next download has %d bytes: %v", isWrong, len(got), err)
 			}
 		})
 	}

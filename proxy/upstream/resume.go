@@ -33,6 +33,7 @@ func (s *Service) resume(ctx context.Context, c *fileCopy, whole fileHash, chunk
 		return
 	}
 	defer start.Close()
+	c.update(func() { c.isResumed = true })
 	appendAll := func(from chunk.Stream) {
 		for p, err := from.Next(); err == nil; p, err = from.Next() {
 			if p.Data == nil { // zeros
