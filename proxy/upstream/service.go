@@ -265,6 +265,8 @@ func (s *Service) startProbe() {
 }
 
 func (s *Service) probe() {
+	// An idle connection to a lost machine would use up the time of the first probe, and look like a busy server.
+	s.probes.CloseIdleConnections()
 	for {
 		ctx, cancel := context.WithTimeout(s.ctx, probeTimeout)
 		s.reportWrongAddress(ctx) // recordAnswer gets the result
