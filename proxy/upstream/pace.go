@@ -118,7 +118,7 @@ func (b *pacedBody) wait() {
 		// The fetch also replaces a reader that has lost the upstream service.
 		if b.allowed <= 0 || time.Since(began) > s.stallInterval {
 			b.fetchLast()
-			s.images.ifKnown(b.file.record.ID, func(m *imageState) { delete(m.readers, b.readerKey()) })
+			s.images.ifKnown(b.file.record.ID, func(m *imageState) { clear(m.readers) })
 		}
 		if b.pos >= b.allowed && (pause.For(b.ctx, delay) != nil || time.Since(heard) > s.checkTimeout) {
 			b.allowed = math.MaxInt64
@@ -126,16 +126,20 @@ func (b *pacedBody) wait() {
 	}
 }
 
-func (b *pacedBody) readerKey() chunk.Key {
-	return b.file.record.object(digestsPart, b.file.s.cfg.Geometry).Key
+// askReader returns the result of progress on the reader, or 0. The question for the reader of the digests elects one,
+// and an early election could choose the node that has just failed to read the data. So that question comes second.
+func (b *pacedBody) askReader() int64 {
+	if allowed := b.askReaderOf(b.file.Key()); allowed > 0 {
+		return allowed
+	}
+	return b.askReaderOf(b.file.record.object(digestsPart, b.file.s.cfg.Geometry).Key)
 }
 
-// askReader returns the result of progress on the reader, or 0.
-func (b *pacedBody) askReader() int64 {
+func (b *pacedBody) askReaderOf(key chunk.Key) int64 {
 	ctx, cancel := context.WithTimeout(b.ctx, lookupTimeout)
 	defer cancel()
-	s, r := b.file.s, b.file.record
-	q := question{Kind: askProgress, Image: r.ID, Key: b.readerKey()}
+	s := b.file.s
+	q := question{Kind: askProgress, Image: b.file.record.ID, Key: key}
 	node, err := s.findReader(ctx, q)
 	if err != nil {
 		return 0

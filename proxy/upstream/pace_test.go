@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"os"
 	"sync"
 	"testing"
@@ -134,4 +135,37 @@ func TestDownloadDoesNotFollowReplacedReader(t *testing.T) {
 			t.Errorf("%d bytes after %s: %v", len(got), time.Since(began), err)
 		}
 	})
+}
+
+func TestDownloadContinuesWithNewReaderAtOnce(t *testing.T) {
+	first, second := &line{glance: newGlance(t, 8<<20)}, &line{glance: newGlance(t, 8<<20), perPiece: time.Millisecond}
+	testkit.Simulate(t, func(t *testing.T) {
+		nodes := new(sync.Map)
+		n, silent := second.connect(t, "n1", testPeers{"n1", nodes}), first.connect(t, "n2", testPeers{"n2", nodes})
+		nodes.Store("n1", n)
+		nodes.Store("n2", silent) // wins the election among equal nodes
+		_, _, err := silent.file("good")
+		testkit.Must(t, err)
+		first.hanging.Store(true)
+		f, _, err := n.file("good")
+		testkit.Must(t, err)
+		began := time.Now()
+		body, err := f.Open(t.Context(), 0, 8<<20)
+		testkit.Must(t, err)
+		defer body.Close()
+		_, err = body.WriteTo(&firstHalf{})
+		if took := time.Since(began); !errors.Is(err, io.ErrShortWrite) || took < stallInterval || took > checkTimeout {
+			t.Errorf("half of the file took %s: %v", took, err)
+		}
+	})
+}
+
+// firstHalf is a client that leaves after 4 MiB.
+type firstHalf struct{ got int }
+
+func (h *firstHalf) Write(p []byte) (int, error) {
+	if h.got += len(p); h.got > 4<<20 {
+		return 0, io.ErrShortWrite
+	}
+	return len(p), nil
 }
