@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"net/netip"
+	"net/url"
 	"regexp"
 	"strings"
 
@@ -22,18 +23,31 @@ func (r *request) publicEndpoint() string { return r.endpoint(r.hasHostFromTrust
 
 // setLocation sets the header Location. Some proxies send a name of their own as the host, and then repair a Location
 // that begins as their request did. So such a name gets neither the scheme nor the prefix of the client.
-func (r *request) setLocation(url string) {
-	if rest, ok := strings.CutPrefix(url, r.publicEndpoint()); ok && r.hasNameOfUpstream() {
-		url = r.endpoint(false) + rest
+func (r *request) setLocation(to string) {
+	if rest, ok := strings.CutPrefix(to, r.publicEndpoint()); ok && r.hasNameOfUpstream() {
+		to = r.endpoint(false) + rest
 	}
-	r.http.Response.Header.Set("Location", url)
+	r.http.Response.Header.Set("Location", to)
 }
 
 // hasNameOfUpstream reports whether the host looks like the name of an upstream, which nginx sends by default. Clients
-// seldom use a name without a domain and without a port.
+// use a name without a domain and without a port only if the catalog has it, as in https://controller/image.
 func (r *request) hasNameOfUpstream() bool {
 	host := string(r.http.Host())
-	return !strings.ContainsAny(host, ".:") && host != "localhost" && host != r.forwardedValues()["host"]
+	return !strings.ContainsAny(host, ".:") && host != "localhost" && host != r.forwardedValues()["host"] &&
+		!r.server.isInCatalog(host)
+}
+
+func (s *Server) isInCatalog(host string) bool {
+	if s.cfg.Catalog == nil {
+		return false
+	}
+	for _, endpoint := range s.cfg.Catalog().URLs {
+		if u, err := url.Parse(endpoint); err == nil && strings.EqualFold(u.Hostname(), host) {
+			return true
+		}
+	}
+	return false
 }
 
 // endpoint returns the address of this service. isClientsHost says that a trusted proxy has passed the host on.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/proxy/identity"
 	"glimpse/proxy/upstream"
 )
 
@@ -47,13 +48,18 @@ func TestLocationFitsTheHostThatProxySends(t *testing.T) {
 		{"10.0.0.1:9292", "api.example.org", "", "https://api.example.org/image"},
 		{"10.0.0.1:9292", "api:9292", "", "https://api:9292/image"},
 		{"10.0.0.1:9292", "api", "api", "https://api/image"},
+		{"10.0.0.1:9292", "controller", "", "https://controller/image"},
 		{"10.0.0.1:9292", "upstream", "", "http://upstream"},
 		{"10.0.0.1:9292", "upstream", "api.example.org", "http://upstream"},
 		{"127.0.0.1:9292", "localhost:9292", "", "http://localhost:9292"},
 		{"[::1]:9292", "localhost:9292", "", "http://localhost:9292"},
 		{"127.0.0.1:9292", "localhost:9443", "", "https://localhost:9443/image"},
 	} {
-		r := requestFrom("10.0.0.2", behindProxy(),
+		config := behindProxy()
+		config.Catalog = func() identity.CatalogService {
+			return identity.CatalogService{URLs: map[string]string{"public": "https://Controller/image"}}
+		}
+		r := requestFrom("10.0.0.2", config,
 			"X-Forwarded-Proto", "https", "X-Forwarded-Prefix", "/image", "X-Forwarded-Host", c.forwarded)
 		r.http.Init2(localConn{local: c.local}, nil, false)
 		r.http.Request.SetHost(c.host)

@@ -114,6 +114,9 @@ type Config struct {
 	// DeleteKey deletes an encryption key with the token of the caller; nil: there is no key manager.
 	DeleteKey func(ctx context.Context, id uuid.UUID, token image.Secret) error
 
+	// Catalog returns the Image service in Keystone's catalog. It may be nil.
+	Catalog func() identity.CatalogService
+
 	// HostReports gets the reports in the requests of compute hosts for holds. It may be nil.
 	HostReports *hostreport.Table
 

@@ -21,6 +21,7 @@ import (
 	"glimpse/proxy/links"
 	"glimpse/proxy/quota"
 	"glimpse/proxy/signature"
+	"glimpse/proxy/upstream"
 	"glimpse/registry"
 )
 
@@ -48,7 +49,7 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (p
 		TrustedProxies: trustedProxies(c), Direct: n.openDirect(), Compression: n.compression.Service,
 		Audit:        n.notifier.onRequest(c.Notifications.Audit, n.health.keystone, n.log),
 		OutOfService: n.health.outOfService, StandsAside: n.aside.check, OnDownload: n.notifier.onDownload(),
-		LeavesBalancer: n.aside.leavesBalancer, HostReports: &n.hostReports,
+		LeavesBalancer: n.aside.leavesBalancer, HostReports: &n.hostReports, Catalog: catalogOf(auth),
 		History: n.activity.History, NodeID: n.id, Nodes: nodeLister(n.cluster, c, n.id),
 		//mutate:replace TestLinksFollowReloadedKeys n.reloader.latest.Load() => n.config
 		Links: func() links.Options { return n.reloader.latest.Load().Links }, OnLink: n.notifier.onLink(),
@@ -56,6 +57,16 @@ func (n *Node) newAPIConfig(ctx context.Context, auth identity.Authenticator) (p
 		Observe:    n.metrics.observeRequest, OnRoute: n.metrics.addRoute, OnAnswer: n.metrics.countAnswer,
 		OnFirstByte: n.metrics.observeFirstByte, OnReusedBlocks: n.cache.CountSentFromMemory,
 	}, nil
+}
+
+// catalogOf looks for the login at each call, because a node in front of a Glance can find its Keystone late.
+func catalogOf(auth identity.Authenticator) func() identity.CatalogService {
+	return func() (s identity.CatalogService) {
+		if k := upstream.KeystoneOf(auth); k != nil {
+			s = k.ImageService()
+		}
+		return s
+	}
 }
 
 // trustedProxies returns the proxies whose X-Forwarded-For header names the client.
