@@ -122,6 +122,20 @@ func TestWrongUpdateChangesNothing(t *testing.T) {
 	wantCommand(t, rename+" --force", 0, "replaced: node.name: n1")
 }
 
+func TestPlainJoinKeepsCertificateOfMachine(t *testing.T) {
+	prepareInviter(t, unusedDatabase)
+	m := joinedMachine{t: t, dir: t.TempDir()}
+	testkit.Must(t, os.WriteFile(m.dir+"/tls.pem", []byte("former"), 0o600))
+	before, https := m.files(), testkit.SelfSigned(t, "n1").File()
+	wantCommand(t, "cluster invite n1 --config source.yaml --tls "+https+m.listenTLS(), 0, "")
+	join := joinLine("n1.invitation", m.dir) + " --no-connect"
+	wantCommand(t, join, 2, "tls.pem exists")
+	if !maps.Equal(m.files(), before) {
+		t.Error("a refused join has changed files")
+	}
+	wantCommand(t, join+" --force", 0, "start the node")
+}
+
 func TestInviteRefusesWrongCertificateForHTTPS(t *testing.T) {
 	prepareInviter(t, unusedDatabase)
 	const invite = "cluster invite n1 --config source.yaml --tls "

@@ -64,6 +64,9 @@ func (j Installer) Install(ctx context.Context, v *Invitation) (c config.Config,
 	if err := j.checkFormerNode(c, v.ID); err != nil {
 		return c, err
 	}
+	if err := j.checkFormerHTTPS(c, v); err != nil {
+		return c, err
+	}
 	//mutate:false cmd/glimpse.TestWrongUpdateChangesNothing
 	if j.Update {
 		if err := j.prepareUpdate(ctx, c, v); err != nil {
@@ -125,6 +128,19 @@ func (j Installer) writeFiles(folder string, files map[string]string) error {
 		//mutate:replace cmd/glimpse.TestInvitedNodeGetsPrivateFiles j.WriteSecret(file, []byte(content), true) => os.WriteFile(file, []byte(content), 0o644)
 		if err := j.WriteSecret(file, []byte(content), true); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+// checkFormerHTTPS protects a certificate and a key that the machine has already. Another program may use them.
+func (j Installer) checkFormerHTTPS(c config.Config, v *Invitation) error {
+	if v.HTTPS == "" || j.Force || j.Update {
+		return nil
+	}
+	for _, file := range []string{c.Listen.TLS.Key, c.Listen.TLS.Cert} {
+		if former, err := os.ReadFile(file); err == nil && string(former) != v.HTTPS {
+			return imageapi.Errorf(imageapi.Usage, "listen.tls: %s exists: replace it with --force", file)
 		}
 	}
 	return nil
