@@ -30,7 +30,7 @@ func TestBashCompletion(t *testing.T) {
 		"glimpse --versi\t":                              "glimpse " + strings.TrimSpace(release),
 		"glimpse completion fi\t":                        "complete -c glimpse",
 		"glimpse policy check --as admin publici\t":      "allowed: publicize_image",
-		"glimpse repl\tcomp\t --fr\tmy\t --to x":         `--from: the cloud "my-cloud" has neither an auth_url`,
+		"glimpse repl\tcomp\t --from my\t --to x":        `--from: the cloud "my-cloud" has neither an auth_url`,
 		"glimpse serve --che\t --conf\tbrok\t":           "no_such_key",
 		"./glimpse serve --che\t --config=brok\t":        "no_such_key",
 	} {
