@@ -47,7 +47,7 @@ func (s *Source) openStream(ctx context.Context, m image.Image, r Resolved, o ch
 		}
 		return nil, err
 	}
-	return &stream{reader: reader, failover: f, cancel: cancel, geometry: s.cfg.Geometry, off: off, left: n, buf: pieceBuffers.Get().(*[]byte)}, nil
+	return &stream{reader: reader, failover: f, cancel: cancel, geometry: s.cfg.Geometry, off: off, left: n}, nil
 }
 
 // unresolved marks errors that another node may not have: its registry answers, or it has the store or the folder.
@@ -110,7 +110,7 @@ type stream struct {
 	cancel    context.CancelFunc
 	geometry  chunk.Geometry
 	off, left int64
-	buf       *[]byte
+	buf       *[]byte // nil until the first Next, because NextInto needs none
 
 	reader io.ReadCloser // Next may replace it
 	mu     struct {
@@ -120,15 +120,21 @@ type stream struct {
 	}
 }
 
-func (s *stream) Next() (chunk.Piece, error) { return s.NextInto(*s.buf) }
+func (s *stream) Next() (chunk.Piece, error) { return s.NextInto(nil) }
 
-// NextInto implements chunk.DirectStream.
+// NextInto implements chunk.DirectStream. A nil buf means the stream's own buffer.
 func (s *stream) NextInto(buf []byte) (chunk.Piece, error) {
 	if s.left == 0 {
 		return chunk.Piece{}, io.EOF
 	}
 	if !s.begin() {
 		return chunk.Piece{}, io.ErrClosedPipe
+	}
+	if buf == nil {
+		if s.buf == nil {
+			s.buf = pieceBuffers.Get().(*[]byte)
+		}
+		buf = *s.buf
 	}
 	index := s.geometry.ChunkIndex(s.off)
 	want := min(int64(len(buf)), pieceSize, s.left, s.geometry.ChunkOffset(index+1)-s.off)
@@ -194,7 +200,7 @@ func (s *stream) end() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.busy = false
-	if s.mu.closed {
+	if s.mu.closed && s.buf != nil {
 		pieceBuffers.Put(s.buf)
 	}
 	return !s.mu.closed
@@ -208,7 +214,7 @@ func (s *stream) Close() error {
 		return nil
 	}
 	s.mu.closed = true
-	if !s.mu.busy {
+	if !s.mu.busy && s.buf != nil {
 		pieceBuffers.Put(s.buf)
 	}
 	r := s.reader
