@@ -29,8 +29,9 @@ type Writer struct {
 	Sent atomic.Int64 // bytes; callers only read it
 
 	conn         net.Conn
-	tcp          tcpConn   // conn itself, unless it uses TLS
-	pipes        *pipePool // for SendPages
+	batch        *delivery.Batch // nil without TLS
+	tcp          tcpConn         // conn itself, unless it uses TLS
+	pipes        *pipePool       // for SendPages
 	progress     *Progress
 	pacer        *Pacer
 	disconnected atomic.Bool // see CancelOnDisconnect
@@ -40,14 +41,14 @@ type Writer struct {
 
 // maxTLSWrite limits one write to a TLS connection, which a deadline in the middle of a record makes unusable. At the
 // minimum rate of 1 KiB/s it takes 16 s, less than the default stall timeout.
-const maxTLSWrite = 16 << 10
+const maxTLSWrite = delivery.RecordBytes
 
 // maxFileWrite limits the part of a file that is sent under one deadline.
 const maxFileWrite = 4 << 20
 
 // NewWriter returns a writer for one response body. m gets the waiting times. m and p may be nil.
 func (t *Bodies) NewWriter(conn net.Conn, project string, m *meter.Meter, p *Pacer) *Writer {
-	w := &Writer{conn: conn, pipes: &t.pipes, pacer: p}
+	w := &Writer{conn: conn, batch: delivery.NewBatch(conn), pipes: &t.pipes, pacer: p}
 	w.progress = t.NewProgress(project, m, w.interrupt)
 	w.tcp, _ = conn.(tcpConn)
 	return w
@@ -87,17 +88,31 @@ func (w *Writer) Write(p []byte) (n int, err error) {
 		if err != nil {
 			return n, err
 		}
-		b := p[n:][:allowed]
-		if w.tcp == nil {
-			b = b[:min(len(b), maxTLSWrite)]
-		}
-		k, err := w.writeOnce(func() (int64, error) { k, err := w.conn.Write(b); return int64(k), err })
+		k, err := w.writeSome(p[n:][:allowed])
 		n += int(k)
 		if err != nil {
 			return n, err
 		}
 	}
 	return n, nil
+}
+
+// writeSome writes the first bytes of b. With TLS, these are a batch of records, or one record for a slow client.
+func (w *Writer) writeSome(b []byte) (n int64, err error) {
+	defer w.batch.Drop()
+	err = w.batch.Fill(b)
+	if err == nil && w.batch.IsEmpty() {
+		if w.tcp == nil {
+			b = b[:min(len(b), maxTLSWrite)]
+		}
+		return w.writeOnce(func() (int64, error) { k, err := w.conn.Write(b); return int64(k), err })
+	}
+	for err == nil && !w.batch.IsEmpty() {
+		var k int64
+		k, _, err = w.tryWrite(w.progress.bodies.limits.PauseAfter, w.batch.Send)
+		n += k
+	}
+	return n, err
 }
 
 // CanWriteBuffers is false with TLS, which would make a record of each buffer, and with a limit on the rate.
@@ -122,10 +137,11 @@ func (w *Writer) writeOnce(write func() (int64, error)) (n int64, err error) {
 	return n, err
 }
 
-// tryWrite calls write once. Without TLS, write ends after the given time, which is not an error.
+// tryWrite calls write once. Without TLS, and for a batch, write ends after the given time, which is not an error.
 func (w *Writer) tryWrite(atMost time.Duration, write func() (int64, error)) (n int64, passed bool, err error) {
+	canContinue := w.tcp != nil || !w.batch.IsEmpty()
 	deadline := w.progress.StartWait()
-	if soon := time.Now().Add(atMost); w.tcp != nil && soon.Before(deadline) {
+	if soon := time.Now().Add(atMost); canContinue && soon.Before(deadline) {
 		deadline = soon
 	}
 	if err := w.conn.SetWriteDeadline(deadline); err != nil {
@@ -139,7 +155,7 @@ func (w *Writer) tryWrite(atMost time.Duration, write func() (int64, error)) (n 
 	w.Sent.Add(n)
 	w.pacer.countSent(n)
 	slow := w.progress.EndWait(n)
-	if passed = errors.Is(err, os.ErrDeadlineExceeded); passed && w.tcp != nil && !w.interrupted.Load() {
+	if passed = errors.Is(err, os.ErrDeadlineExceeded); passed && canContinue && !w.interrupted.Load() {
 		err = nil
 	}
 	err = cmp.Or(err, slow)

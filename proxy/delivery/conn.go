@@ -46,6 +46,7 @@ type conn struct {
 	lastWrite atomic.Int64          // bytes
 	watch     atomic.Pointer[watch] // the latest one
 	closed    atomic.Bool
+	held      heldRecords
 }
 
 // release makes room for another connection.
@@ -56,6 +57,16 @@ func (c *conn) release() {
 }
 
 func (c *conn) Write(b []byte) (int, error) {
+	if c.listener.withTLS {
+		isHeld, err := c.held.hold(b)
+		if isHeld {
+			c.lastWrite.Store(0) // no alert is at the end of the socket's data
+			if err != nil {
+				return 0, err
+			}
+			return len(b), nil
+		}
+	}
 	n, err := c.TCPConn.Write(b)
 	c.lastWrite.Store(int64(n))
 	return n, err
