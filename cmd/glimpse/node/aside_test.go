@@ -3,6 +3,8 @@ package node
 import (
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -54,6 +56,29 @@ func TestBrokenNodeStepsAsideWhileItHasAWitness(t *testing.T) {
 	n.waitFor(check, 503, "STEPPED ASIDE")
 	down.Store(false)
 	n.waitFor(check, 200, "OK")
+}
+
+// A Glance that answers other nodes is not busy, so the clients of this node would wait in vain.
+func TestNodeIsNotReadyIfOnlyItsGlanceIsSilent(t *testing.T) {
+	t.Parallel()
+	central, err := url.Parse(startNode(t, discardLog()).user().url)
+	testkit.Must(t, err)
+	var isSilent atomic.Bool
+	glance := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if isSilent.Load() {
+			<-r.Context().Done()
+			return
+		}
+		httputil.NewSingleHostReverseProxy(central).ServeHTTP(w, r)
+	}))
+	t.Cleanup(glance.Close)
+	c := newClinic(t)
+	witness := c.start("a", inCluster, "registry.url="+central.String())
+	n := c.start("b", inCluster, "registry.url="+glance.URL, "registry.outage_grace=0s")
+	n.waitFor("/healthcheck?cluster", 200, "OK")
+	isSilent.Store(true)
+	n.waitFor("ops/readyz", 503, "registry.url")
+	witness.waitFor("ops/readyz", 200, "ready")
 }
 
 // Clients would pass the load balancer, and upload to a node that can't use its store.

@@ -102,7 +102,9 @@ func (u *upstreamCache) openAPI(ctx context.Context) error {
 		return err
 	}
 	u.health.database, u.health.registry = u.service.Reachable, "the Image service in registry.url"
-	u.health.upstreamFault, u.health.mayBeBusy = u.service.Fault, u.service.IsSilent
+	u.health.upstreamFault = u.service.Fault
+	// A node steps aside only if the service answers most other nodes. Then the service is not busy.
+	u.health.mayBeBusy = func() bool { return u.service.IsSilent() && u.aside.reason() == "" }
 	u.service.StartCheck()
 	u.aside.checkUpstream = u.service.Check
 	if c.Auth.Mode == "none" { // the service names its Keystone
