@@ -3,7 +3,11 @@ package delivery
 import (
 	"crypto/tls"
 	"errors"
+	"math"
 	"net"
+	"os"
+	"strconv"
+	"strings"
 	"sync"
 	"unsafe"
 
@@ -28,6 +32,8 @@ var errRecordsDropped = errors.New("an earlier write has failed")
 type Batch struct {
 	secure *tls.Conn
 	socket *conn
+
+	maxUnsent int // see readMaxUnsent; 0 until Fill needs the value
 
 	buffer           *[batchBufferBytes]byte // nil while the batch is empty
 	content, counted int                     // bytes before the encryption: all, and those that Send has returned
@@ -92,8 +98,11 @@ func (b *Batch) Fill(p []byte) error {
 	if b == nil || len(p) <= RecordBytes {
 		return nil
 	}
+	if b.maxUnsent == 0 {
+		b.maxUnsent = readMaxUnsent()
+	}
 	room := 0
-	Control(b.socket, func(fd int) { room = sendRoom(fd) })
+	Control(b.socket, func(fd int) { room = sendRoom(fd, b.maxUnsent) })
 	if room < 2*RecordBytes {
 		return nil
 	}
@@ -135,9 +144,23 @@ func (b *Batch) release() {
 	b.buffer = nil
 }
 
-// sendRoom returns the bytes that a socket takes without a wait, or 0 if the kernel does not tell. The sysctl
-// tcp_notsent_lowat can make the real number smaller.
-func sendRoom(fd int) int {
+// maxUnsentFile is a variable for tests.
+var maxUnsentFile = "/proc/sys/net/ipv4/tcp_notsent_lowat"
+
+const noUnsentLimit = math.MaxInt32
+
+// readMaxUnsent returns the number of unsent bytes at which a socket takes no more, even if its send buffer has room.
+func readMaxUnsent() int {
+	text, _ := os.ReadFile(maxUnsentFile) // without the file, the kernel's default is the best guess
+	n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 32)
+	if err != nil || n <= 0 {
+		return noUnsentLimit // the default is 2^32-1
+	}
+	return int(n)
+}
+
+// sendRoom returns the bytes that a socket takes without a wait, or 0 if the kernel does not tell.
+func sendRoom(fd, maxUnsent int) int {
 	var memory [unix.SK_MEMINFO_VARS]uint32
 	size := uint32(unsafe.Sizeof(memory))
 	_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_MEMINFO,
@@ -146,5 +169,14 @@ func sendRoom(fd int) int {
 		return 0
 	}
 	free := int(memory[unix.SK_MEMINFO_SNDBUF]) - int(memory[unix.SK_MEMINFO_WMEM_QUEUED])
-	return free / 2 // the kernel counts its own structures too, which are as large as the data of small packets
+	// The kernel counts its own structures too. A packet of 576 bytes, for a client with a tiny window, takes 1,408.
+	room := free / 3
+	if maxUnsent == noUnsentLimit {
+		return room
+	}
+	unsent, err := unix.IoctlGetInt(fd, unix.SIOCOUTQNSD)
+	if err != nil {
+		return 0
+	}
+	return min(room, maxUnsent-unsent-maxUnsent/32) // the headers of the records need room too
 }
