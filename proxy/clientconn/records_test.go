@@ -23,7 +23,12 @@ func newTLSPair(t *testing.T, isNarrow bool) (server, client *tls.Conn) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
 	defer ln.Close()
-	near, err := testkit.DialWithSmallBuffer(t.Context(), ln.Addr().String())
+	var near net.Conn
+	if isNarrow {
+		near, err = testkit.DialWithSmallBuffer(t.Context(), ln.Addr().String())
+	} else { // the kernel's cost of tiny packets differs between its versions
+		near, err = net.Dial("tcp", ln.Addr().String())
+	}
 	testkit.Must(t, err)
 	far, err := delivery.New(delivery.Config{}).Track(ln, true).Accept()
 	testkit.Must(t, err)
