@@ -34,7 +34,9 @@ func TestReloadCommandReportsResultOfNode(t *testing.T) {
 		}
 		testkit.Eventually(t, func() (bool, string) {
 			_, status := readLink(t, "http://"+n.Ops+"/status.json")
-			return pid != n.PID() || strings.Contains(string(status), "reload_failed") == fails, string(status)
+			var now struct{ Problems json.RawMessage } // the events also name problems that have ended
+			testkit.Must(t, json.Unmarshal(status, &now))
+			return pid != n.PID() || strings.Contains(string(now.Problems), "reload_failed") == fails, string(status)
 		})
 	}
 	write(policy, "publicize_image: role:admin or") // only the node knows this file
