@@ -158,7 +158,7 @@ func (o storeOperator) restoreBackup() (later, queued, leftover string) {
 	o.run("db check", true, "WARNING", leftover, "3 locations checked, 0 problems\n")
 	o.n.Stop()
 	o.run("db restore --replace "+backup, true)
-	o.n.Start("audit.store_period=1ms")
+	o.n.Start(auditInEachRun)
 	o.run("db claim", true)
 	o.run("cache prune", true)
 	o.run("db check", false, later, queued, leftover, "3 problems", "glimpse db check --accept-unknown")
@@ -174,9 +174,7 @@ func (o storeOperator) checkNamesAfterRestore() {
 	o.upload(queued, file)
 	o.checkFindings("", []string{later, queued, leftover}, nil)
 	o.checkLog(queued, "random name")
-	for range 2 { // the first run schedules the new location, whose audit is due a millisecond later
-		finishService(o.t, o.n, "store-auditor")
-	}
+	finishService(o.t, o.n, "store-auditor")
 	o.checkLog(queued, "Ironic would read an unknown object")
 	o.run("store verify tested", true, queued+": Ironic would read an unknown object")
 	o.run("store rename tested", false, queued, "unknown object", "unless a Glance or another cluster uses it")

@@ -12,6 +12,11 @@ import (
 	"glimpse/bench/testkit"
 )
 
+// auditInEachRun makes each run of the store-auditor read all locations. A run notes a new location as audited, and
+// then asks which locations are due. A fast disk needs less than 1 ms between both steps. The database counts in
+// microseconds, so this period is 0 there.
+const auditInEachRun = "audit.store_period=1ns"
+
 // decay flips a bit as a failing disk does: the file keeps its time.
 func decay(t *testing.T, file string, at int64) {
 	t.Helper()
@@ -57,7 +62,7 @@ func TestStoreAuditorRepairsFlippedBits(t *testing.T) {
 	testkit.WaitUntil(t, "the image is repaired", func() bool { return repaired() == 1 })
 
 	n.Stop()
-	n.Start("audit.store_period=1ms")
+	n.Start(auditInEachRun)
 	finishService(t, n, "store-auditor")
 	if damaged := readMetric(t, n, "glimpse_damaged_locations"); repaired() != images-1 || damaged != 1 {
 		t.Errorf("%v copies were repaired, %v are damaged", repaired(), damaged)
@@ -99,8 +104,11 @@ func TestVerifyEndsDamageOfFileThatWasRestoredWithItsTime(t *testing.T) {
 
 	n.Stop() // the memory cache has a correct copy
 	decay(t, stored, 1)
-	n.Start("audit.store_period=1ms")
+	n.Start(auditInEachRun)
 	finishService(t, n, "store-auditor")
+	if damaged := readMetric(t, n, "glimpse_damaged_locations"); damaged != 1 {
+		t.Fatalf("the audit has found %v damaged copies", damaged)
+	}
 	n.Stop()
 	decay(t, stored, 1) // the same bit again
 	n.Start("audit.store_period=720h")
