@@ -48,7 +48,6 @@ func TestSiteWithCephCloses(t *testing.T) {
 	c.RBD(t, "clone", "--rbd-default-clone-format", "2", c.Pool+"/"+v2+"@snap", "vms/v2")
 	s.expect(204, "POST", "/v2/images/"+deactivated+"/actions/deactivate", "")
 	s.expect(204, "DELETE", "/v2/images/"+deleted, "")
-	delete(files, deleted)
 	snapshot := s.create("snapshot", "raw")
 	files[snapshot] = s.newFile()
 	s.put(snapshot, files[snapshot])
@@ -59,26 +58,20 @@ func TestSiteWithCephCloses(t *testing.T) {
 	s.east.Stop()
 	s.east.Start("stores.tested.keep=[]")
 	waitForCluster(t, s.n, s.east)
-	s.run("store copy --all --from tested --to main", true, "4 copied, 1 already in the store, 0 failed")
+	const move = "store copy --all --from tested --to main --move"
+	s.checkRefusal(move, "2 images were not moved")
 	add(s.api, "golden")
-
-	for _, id := range inEast() {
-		want := 204
-		if id == v1 || id == deactivated {
-			want = 409
-		}
-		s.expect(want, "DELETE", "/v2/stores/tested/"+id, "")
+	if left := inEast(); len(left) != 2 || !slices.Contains(left, v1) || !slices.Contains(left, deactivated) {
+		t.Errorf("the site has the images %q", left)
 	}
+	s.checkRefusal("store forget tested", "Images have copies")
+
 	c.RBD(t, "flatten", "--no-progress", "vms/v1")
 	s.expect(204, "POST", "/v2/images/"+deactivated+"/actions/reactivate", "")
-	for _, id := range inEast() {
-		s.expect(204, "DELETE", "/v2/stores/tested/"+id, "")
+	s.run(move, true, "2 moved", "parents of clones in its trash (1)")
+	if left := inEast(); len(left) > 0 {
+		t.Errorf("the site has the images %q", left)
 	}
-
-	s.checkRefusal("store forget tested", "The deleted image "+deleted)
-	_, err := s.db.ExecContext(t.Context(), "UPDATE images SET deleted_at = deleted_at - INTERVAL 2 HOUR WHERE deleted = 1")
-	testkit.Must(t, err)
-	finishService(t, s.n, "scrubber")
 	finishService(t, s.east, "reaper")
 	s.checkRefusal("store forget tested", "The node east runs")
 	if left, trash := c.RBD(t, "ls", c.Pool), c.RBD(t, "trash", "ls", c.Pool); left != "" || len(strings.Fields(trash)) != 2 || !strings.Contains(trash, v2) {
@@ -89,6 +82,7 @@ func TestSiteWithCephCloses(t *testing.T) {
 	testkit.WaitUntil(t, "the centre misses the node", func() bool { return strings.Contains(s.run("cluster status", true), "stopped") })
 	s.run("cluster forget --zone east", true, "forgot node east")
 	s.run("store forget tested", true)
+	s.run("image restore "+deleted, true)
 	s.run("doctor", true, "no findings")
 	s.checkFindings("", nil, nil)
 	s.run("store verify main", true, fmt.Sprint(len(files), " images read, 0 damaged"))
