@@ -55,7 +55,7 @@ func (u *user) useWhileCloudChanges() {
 		u.awaitReads(g, "with a new CA")
 	})
 
-	// The steps of "Move the data to another store" in docs/stores.md.
+	// The steps of docs/moving-data.md.
 	u.within(func() {
 		u.openstack("image delete %s", g.image)
 		u.configureNode(withOldStore + "default_store: main\n")

@@ -339,7 +339,7 @@ func (c *changingCloud) anyImage() *changingGuest {
 	return c.addGuest(c.stores[0])
 }
 
-// retireStore follows "Move the data to another store" in docs/stores.md.
+// retireStore follows docs/moving-data.md.
 func (c *changingCloud) retireStore() {
 	from, to := c.stores[0], fmt.Sprint("store", c.random.Uint32())
 	c.deleteImage(c.addGuest(from))
