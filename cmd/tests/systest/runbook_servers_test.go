@@ -25,11 +25,15 @@ func TestRunbookCommandsWork(t *testing.T) {
 	random(t, data, 1<<20)
 	id := a.create("popular", "raw")
 	a.upload(id, data)
-	page, err := os.ReadFile("../../../docs/runbook.md")
-	testkit.Must(t, err)
+	var pages string
+	for _, name := range []string{"runbook.md", "repair.md"} { // the runbook's steps for one image are in repair.md
+		page, err := os.ReadFile("../../../docs/" + name)
+		testkit.Must(t, err)
+		pages += string(page)
+	}
 	commands := map[string]bool{}
 	script := "glimpse() { bin/glimpse \"$@\" " + strings.Join(n.Args(), " ") + "; }\nset -x\n"
-	for _, m := range runbookCommand.FindAllStringSubmatch(string(page), -1) {
+	for _, m := range runbookCommand.FindAllStringSubmatch(pages, -1) {
 		if command := m[1] + m[2]; !commands[command] && !strings.Contains(command, "NODE") { // no node is missed
 			commands[command] = true
 			script += command + "\n"
