@@ -19,8 +19,8 @@ trial: false                    # true: the node never removes or replaces store
 node:                           # the place of this node in its cluster
   name: ""                      # name of the node in the status and in commands; "": the host name
   zone: ""                      # nodes with a fast network between them have the same zone
-  role: member                  # member | client; a client owns no data and reads no image store, see
-                                # docs/compute-hosts.md
+  role: member                  # member | client; a client node gets all data from member nodes, and caches nothing
+                                # for them, see docs/compute-hosts.md
 
 listen:                         # the addresses at which the node accepts connections, as host:port
   api: 127.0.0.1:9292           # the Image API
@@ -169,8 +169,8 @@ cluster:                        # a single node needs none of these keys, see do
     api: ""                     # for `glimpse pull` and for direct downloads
     peer: ""                    # for requests of other nodes
     gossip: ""                  # for the gossip of other nodes
-  edge: false                   # true: nodes of other zones can't connect to this zone. The zone then reads only its
-                                # own stores for them, and join lists only its own nodes
+  edge: false                   # true: nodes of other zones can't connect to this zone. They get from it only the
+                                # data of its own stores. In such a zone, cluster.join lists only nodes of the zone
 
 api:                            # the Image API. Glance's options have the same names here
   public_endpoint: ""           # the address of the service in the URLs of answers; "": the Host header of the
@@ -181,8 +181,8 @@ api:                            # the Image API. Glance's options have the same 
                                 # store
   direct_downloads: []          # networks whose clients are redirected from the load balancer to a node, such as
                                 # [{network: 10.1.0.0/16, zone: rack-1}]. See docs/direct-downloads.md
-  compress_downloads: []        # zstd | gzip; the node may compress whole downloads with these codings. gzip pays
-                                # only if the network is the limit. See docs/direct-downloads.md
+  compress_downloads: []        # zstd | gzip; the node may compress whole downloads with these codings. Add gzip only
+                                # if the network limits the speed. See docs/direct-downloads.md
   image_size_cap: 1TiB          # the largest size of an image
   user_storage_quota: 0         # bytes that each project may store, such as 500GiB; 0: no limit. See docs/quotas.md
   hash_after_upload: false      # true: an uploaded image is active before its checksum and os_hash_value are known.

@@ -25,8 +25,9 @@ type Config struct {
 	// HTTP proxy: a URL, or the word environment to use http_proxy, https_proxy and no_proxy. The proxy then decides which
 	// servers users can reach; "": none
 	Proxy httpread.Proxy `yaml:"proxy"`
-	// servers that locations may name besides import.allowed_hosts, with any port except import.disallowed_ports. A server on
-	// this machine or with a link-local address needs its own entry, not a pattern
+	// further servers that locations may name, in addition to import.allowed_hosts. All ports except
+	// import.disallowed_ports are allowed for them. A server on this machine or with a link-local address needs its own
+	// entry, not a pattern
 	AllowedHosts []string `yaml:"allowed_hosts" rare:"true"`
 
 	Timeout  time.Duration          `yaml:"-"` // limit for the start of a response, and for a pause in its body; 0: 30 s

@@ -8,7 +8,7 @@ import (
 
 // Settings are keys in the section api of the configuration.
 type Settings struct {
-	// the node may compress whole downloads with these codings. gzip pays only if the network is the limit. See
+	// the node may compress whole downloads with these codings. Add gzip only if the network limits the speed. See
 	// docs/direct-downloads.md#compression
 	Codings []string `yaml:"compress_downloads" oneof:"zstd|gzip"`
 	// further programs that decode compressed downloads, by their names in the header User-Agent, such as [curl]

@@ -19,8 +19,8 @@ type Rules struct {
 type Network struct {
 	Prefix netip.Prefix `yaml:"network"` // addresses of the clients, such as 10.1.0.0/16
 	Zone   string       `yaml:"zone"`    // these clients get nodes of this zone; "": of any zone
-	// http or https: the scheme of these clients, if the load balancer sets no X-Forwarded-Proto. https also says that they
-	// trust the certificates of the nodes
+	// http or https: the scheme that these clients use. Set it if the load balancer sends no X-Forwarded-Proto. With
+	// https, the node assumes that the clients trust the certificates of the nodes
 	Scheme string `yaml:"scheme"`
 }
 

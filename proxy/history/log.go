@@ -20,7 +20,8 @@ import (
 
 // Options are the keys in the section history of the configuration.
 type Options struct {
-	// space for the history in data_dir; 256MiB hold about a million transfers. Changes of images get a quarter more. 0: the node removes its history, and keeps none
+	// space for the transfers in data_dir; 256MiB hold about a million. The history of changes to images can take a
+	// quarter of this size in addition. 0: the node removes its history, and keeps none
 	Size settings.Size `yaml:"size" default:"256MiB" max:"16GiB" rare:"true"`
 	// older transfers and changes are removed, and older downloads no longer count as the last use of an image
 	Age time.Duration `yaml:"age" default:"2160h" min:"1h" max:"87600h" rare:"true"`

@@ -54,7 +54,8 @@ type Plugins interface {
 
 // TaskOptions are keys in the section import of the configuration.
 type TaskOptions struct {
-	// imports that this node runs at once, plus as many copies; a project gets at most half
+	// the most imports that this node runs at the same time. The same limit applies separately to copies to further
+	// stores. One project gets at most half of each limit
 	MaxParallel       int           `yaml:"max_parallel" default:"4" min:"1" max:"1000" rare:"true"`
 	MaxParallelStores int           `yaml:"max_parallel_stores" default:"4" min:"1" max:"1000" rare:"true"` // stores to which one import copies the image at the same time
 	TaskTTL           time.Duration `yaml:"task_ttl" default:"48h" min:"1m" max:"8736h" rare:"true"`        // how long a finished task stays visible

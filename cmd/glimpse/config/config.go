@@ -74,10 +74,10 @@ type CORS = proxy.CORS
 type Node struct {
 	Name string `yaml:"name"` // name of the node in the status and in commands; "": the host name
 	Zone string `yaml:"zone"` // nodes with a fast network between them have the same zone
-	// how much of the cached data this node owns. With 100%, the size of its cache decides, and 50% halves that. Instead, all
-	// nodes can have a number, such as 1 and 2: the shares then follow these numbers
+	// this node's share of the cached data. With 100%, the share follows the size of the node's cache, and 50% halves
+	// it. Or give each node a plain number: a node with 2 then owns twice as much as a node with 1
 	Weight Weight `yaml:"weight" default:"100%" rare:"true"`
-	// a client owns no data and reads no image store, see docs/compute-hosts.md
+	// a client node gets all data from member nodes, and caches nothing for them, see docs/compute-hosts.md
 	Role string `yaml:"role" default:"member" oneof:"member|client"`
 }
 
@@ -208,8 +208,8 @@ type Cache struct {
 	// always: check data of the disk cache at each read; once: only at its first use after a start. See
 	// docs/configuration.md#checks-of-the-disk-cache
 	Verify string `yaml:"verify" default:"always" oneof:"always|once"`
-	// which images with the same content share their cached data. verified: all images whose hash Glimpse itself has computed;
-	// project: only those of one project
+	// whether images with the same content share their cached data. verified: yes, if Glimpse itself has computed their
+	// hashes; project: the same, but only within one project; off: never
 	Share     string `yaml:"share" default:"verified" oneof:"verified|project|off" rare:"true"`
 	ReadAhead int    `yaml:"read_ahead" default:"8" min:"0" max:"1000" rare:"true"` // chunks of 4 MiB that a download fetches in advance
 	// chunks that one download fetches at the same time. If neither this key nor read_ahead is set, nodes read
@@ -263,13 +263,14 @@ type Cluster struct {
 	Advertise Advertise `yaml:"advertise"`
 	// wan: nodes wait longer for each other, and compress data between zones more strongly
 	Profile string `yaml:"profile" default:"lan" oneof:"lan|wan" rare:"true"`
-	// true: nodes of other zones can't connect to this zone. The zone then reads only its own stores for them, and join lists
-	// only its own nodes
+	// true: nodes of other zones can't connect to this zone. They get from it only the data of its own stores. In such
+	// a zone, cluster.join lists only nodes of the zone
 	Edge bool `yaml:"edge"`
-	// bytes per second that the node copies in the background. The limit applies separately to data that the node now owns, to
-	// second copies, and to new uploads; 0: no limit
+	// bytes per second that the node copies between caches in the background. Three kinds of data each get this rate:
+	// data that has a new owner, second copies, and new uploads; 0: no limit
 	RebalanceRate Bytes `yaml:"rebalance_rate" default:"50MiB" rare:"true"`
-	// if an owner answers late, the node asks another node too, for at most this part of all requests; 0%: never
+	// if the node that owns some data answers late, this node asks a second node too. This key limits the share of
+	// requests with such a second attempt; 0%: never
 	HedgeBudget Percent `yaml:"hedge_budget" default:"5%" rare:"true"`
 	// the cluster forgets a missed node after this time, for platforms that give each new node another name; 0s: never
 	ForgetAfter time.Duration `yaml:"forget_after" default:"0s" min:"0s" max:"8784h" rare:"true"`
