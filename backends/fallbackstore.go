@@ -12,9 +12,16 @@ import (
 // basicReads is the basic width for the reads of one object: the requests of one download without a scout.
 const basicReads = 4
 
+// FallbackOwner is a store that has a Fallback.
+type FallbackOwner interface {
+	Fallback() *Fallback
+}
+
+var _ FallbackOwner = (*fallbackStore)(nil)
+
 // FallbackOf returns the Fallback of a store, or nil.
 func FallbackOf(s Store) *Fallback {
-	if d, ok := As[interface{ Fallback() *Fallback }](s); ok {
+	if d, ok := As[FallbackOwner](s); ok {
 		return d.Fallback()
 	}
 	return nil

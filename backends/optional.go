@@ -80,8 +80,18 @@ func CreateAsUser(ctx context.Context, s Store, token Secret, key string, size i
 // AsTenantStore returns the TenantStore below the decorators of s, if there is one.
 func AsTenantStore(s Store) (TenantStore, bool) { return As[TenantStore](s) }
 
+// Decorator is a store that adds behaviour to another store. As also finds the abilities of that store.
+type Decorator interface {
+	Unwrap() Store
+}
+
+var _ = []Decorator{
+	breakerStore{}, (*fallbackStore)(nil), limitedStore{}, observedStore{}, onceStore{}, retryingStore{},
+}
+
 // As returns the outermost store of type T among s and the stores that s decorates. Below KeepData, it finds only
-// harmless interfaces.
+// harmless interfaces. T has a name, and each store declares that it implements T: otherwise a renamed method would
+// silently end an ability.
 func As[T any](s Store) (T, bool) {
 	for s != nil {
 		if t, ok := s.(T); ok {
@@ -90,7 +100,7 @@ func As[T any](s Store) (T, bool) {
 		switch d := s.(type) {
 		case keeper:
 			s = d.unwrapFor(reflect.TypeFor[T]())
-		case interface{ Unwrap() Store }:
+		case Decorator:
 			s = d.Unwrap()
 		default:
 			s = nil
@@ -104,4 +114,27 @@ func As[T any](s Store) (T, bool) {
 type DirectStore interface {
 	// DirectLocation returns the location that such a service uses for an image.
 	DirectLocation(ctx context.Context, imageID string) (Locator, error)
+}
+
+// AccountSharer is a store that logs in to Keystone with an account that all nodes use.
+type AccountSharer interface {
+	// ShareAccountWith sets the function that counts these nodes.
+	ShareAccountWith(countNodes func() int)
+}
+
+// LocalChecker is a store that can be on the disks of this machine.
+type LocalChecker interface {
+	// IsLocal reports whether reads ask no server.
+	IsLocal() bool
+}
+
+// LinkLister is a store whose objects can be symbolic links.
+type LinkLister interface {
+	// Links calls fn with the paths of each link and of its target.
+	Links(ctx context.Context, fn func(from, to string)) error
+}
+
+// RemoteWriter is a Writer that sends its data to another node, which writes with its own access to the store.
+type RemoteWriter interface {
+	HasWorker()
 }

@@ -73,11 +73,7 @@ func (c CommonConfig) RoundPartSize(size settings.Size, least int64) int64 {
 	return n
 }
 
-// Driver contains the keys that only one type of store has. Some drivers need further methods:
-//
-//	IsNodeLocal() bool          if each node has its own data, as in a local folder
-//	Check(CommonConfig) error   if Open writes something or contacts a server: serve --check calls it instead of Open
-//	Owns, Metadata              for stores of Glance; see these methods of open.Config
+// Driver contains the keys that only one type of store has. Some drivers also implement the interfaces below.
 type Driver interface {
 	// Resolve returns an error if the configuration is invalid. Paths with the tag is:"file" or is:"data" are already resolved.
 	Resolve(d Dirs) error
@@ -96,6 +92,26 @@ type Driver interface {
 type Dirs struct {
 	Data   string // files that the node writes
 	Config string // files that the configuration mentions
+}
+
+// NodeLocal is a Driver with which each node can have its own data, as in a local folder.
+type NodeLocal interface {
+	IsNodeLocal() bool
+}
+
+// Checker is a Driver whose Open writes something or contacts a server. serve --check calls Check instead of Open.
+type Checker interface {
+	Check(CommonConfig) error
+}
+
+// Owner is a Driver that recognizes its locations by more than its Place; see open.Config.Owns.
+type Owner interface {
+	Owns() func(backends.Locator) bool
+}
+
+// MetadataSource is a Driver whose locations have metadata in Glance; see open.Config.Metadata.
+type MetadataSource interface {
+	Metadata(at backends.Locator) map[string]string
 }
 
 // CredentialUpdater is a Driver with running stores that accept new credentials.

@@ -71,6 +71,13 @@ func (m *Mode) UnmarshalYAML(n *yaml.Node) error {
 // Form describes valid values.
 func (Mode) Form() string { return "a mode such as 0640" }
 
+var (
+	_ driver.NodeLocal      = (*Driver)(nil)
+	_ driver.Checker        = (*Driver)(nil)
+	_ driver.Owner          = (*Driver)(nil)
+	_ driver.MetadataSource = (*Driver)(nil)
+)
+
 // Resolve makes the folders absolute and reads the metadata file.
 func (f *Driver) Resolve(d driver.Dirs) error {
 	if f.Path != "" && len(f.Paths) > 0 {

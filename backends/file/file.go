@@ -61,7 +61,15 @@ type Store struct {
 	unlinks  sync.Map // its keys are the *string with the name of each unlink that has not returned
 }
 
-var _ backends.Store = (*Store)(nil)
+var (
+	_ backends.Store         = (*Store)(nil)
+	_ backends.Lister        = (*Store)(nil)
+	_ backends.Identifier    = (*Store)(nil)
+	_ backends.PlaceNamer    = (*Store)(nil)
+	_ backends.SpaceReporter = (*Store)(nil)
+	_ backends.LocalChecker  = (*Store)(nil)
+	_ backends.LinkLister    = (*Store)(nil)
+)
 
 // Open opens the folders. Without a Registry, it creates missing ones and fails if one can't be opened. With a
 // Registry, unusable folders are used as soon as a later check finds their file systems mounted.

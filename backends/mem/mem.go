@@ -46,7 +46,11 @@ func New(id string) *Store {
 	return s
 }
 
-var _ backends.Store = (*Store)(nil)
+var (
+	_ backends.Store      = (*Store)(nil)
+	_ backends.Lister     = (*Store)(nil)
+	_ backends.Identifier = (*Store)(nil)
+)
 
 // Caps returns all abilities except InUse and PartSize.
 func (s *Store) Caps() backends.Caps {

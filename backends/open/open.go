@@ -45,7 +45,7 @@ func (c Config) CAFile() (key, file string) {
 
 // IsNodeLocal reports whether only this node can read the images of the store.
 func (c Config) IsNodeLocal() bool {
-	d, ok := c.Driver.(interface{ IsNodeLocal() bool })
+	d, ok := c.Driver.(driver.NodeLocal)
 	return ok && d.IsNodeLocal()
 }
 
@@ -74,9 +74,7 @@ func decodeConfig(keys map[string]any, d Dirs) (c Config, err error) {
 // Metadata returns a function for the metadata of new locations besides the id of the store, or nil. Clients know it
 // from Glance.
 func (c Config) Metadata() func(backends.Locator) map[string]string {
-	if d, ok := c.Driver.(interface {
-		Metadata(at backends.Locator) map[string]string
-	}); ok {
+	if d, ok := c.Driver.(driver.MetadataSource); ok {
 		return d.Metadata
 	}
 	return nil
@@ -85,9 +83,7 @@ func (c Config) Metadata() func(backends.Locator) map[string]string {
 // Owns returns a function that recognizes the store's locations among those of its type, or nil. With a single store,
 // Glance did not write the id of the store into locations.
 func (c Config) Owns() func(backends.Locator) bool {
-	if d, ok := c.Driver.(interface {
-		Owns() func(backends.Locator) bool
-	}); ok {
+	if d, ok := c.Driver.(driver.Owner); ok {
 		return d.Owns()
 	}
 	return c.Place().Owns(c.Type)
@@ -116,7 +112,7 @@ func Open(ctx context.Context, id string, c Config) (backends.Store, error) {
 
 // Check returns an error if a store can't be opened, without contacting a server. partSize is that of its Caps.
 func Check(ctx context.Context, id string, c Config) (partSize int64, err error) {
-	if d, ok := c.Driver.(interface{ Check(CommonConfig) error }); ok {
+	if d, ok := c.Driver.(driver.Checker); ok {
 		if err := d.Check(c.CommonConfig); err != nil {
 			return 0, fmt.Errorf("stores.%s: %w", id, err)
 		}

@@ -10,6 +10,8 @@ type Driver struct {
 	Config
 }
 
+var _ driver.Checker = (*Driver)(nil)
+
 // Resolve checks the keys. 0 means the default.
 func (r *Driver) Resolve(driver.Dirs) (err error) {
 	r.Config, err = r.Config.Check()

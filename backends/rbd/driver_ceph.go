@@ -12,6 +12,11 @@ import (
 	"glimpse/registry/dial"
 )
 
+var (
+	_ driver.Owner            = (*Driver)(nil)
+	_ driver.CredentialTester = (*Driver)(nil)
+)
+
 // Open opens the store.
 func (r *Driver) Open(_ context.Context, _ string, common driver.CommonConfig) (backends.Store, error) {
 	c := r.Config
@@ -27,9 +32,15 @@ func (r *Driver) Owns() func(backends.Locator) bool { return r.Config.Owns() }
 
 func (r *Driver) fsid() string { return r.FSID() }
 
+// keyringUser is the part of a Store that a reload needs. In a trial, backends.As finds no *Store.
+type keyringUser interface {
+	Reconnect() error
+	prepareKeyring() (tryNew, tryOld func(context.Context) error)
+}
+
 // UpdateCredentials implements driver.CredentialUpdater.
 func (r *Driver) UpdateCredentials(running backends.Store) error {
-	s, ok := backends.As[interface{ Reconnect() error }](running)
+	s, ok := backends.As[keyringUser](running)
 	if !ok {
 		return driver.ErrOtherStore
 	}
@@ -38,9 +49,7 @@ func (r *Driver) UpdateCredentials(running backends.Store) error {
 
 // PrepareCredentials implements driver.CredentialTester. The key is in Ceph's files, so each reload tests it.
 func (r *Driver) PrepareCredentials(running backends.Store) (tryNew, tryOld func(context.Context) error) {
-	s, ok := backends.As[interface {
-		prepareKeyring() (tryNew, tryOld func(context.Context) error)
-	}](running)
+	s, ok := backends.As[keyringUser](running)
 	if !ok {
 		return nil, nil
 	}

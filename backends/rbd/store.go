@@ -32,10 +32,13 @@ type Store struct {
 	sharedImages map[backends.Locator]*sharedImage // open images for reads
 }
 
-var _ interface {
-	backends.Store
-	backends.InUseChecker
-} = (*Store)(nil)
+var (
+	_ backends.Store        = (*Store)(nil)
+	_ backends.Lister       = (*Store)(nil)
+	_ backends.Identifier   = (*Store)(nil)
+	_ backends.InUseChecker = (*Store)(nil)
+	_ keyringUser           = (*Store)(nil)
+)
 
 // Open checks the configuration. The first call connects to the cluster.
 func Open(c Config) (*Store, error) {

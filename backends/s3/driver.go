@@ -18,6 +18,11 @@ type Driver struct {
 	Config
 }
 
+var (
+	_ driver.Owner            = (*Driver)(nil)
+	_ driver.CredentialTester = (*Driver)(nil)
+)
+
 // Resolve adds the region and checks the other keys.
 func (c *Driver) Resolve(driver.Dirs) error {
 	k := c.driverConfig(driver.CommonConfig{})
@@ -42,11 +47,15 @@ func (c *Driver) driverConfig(common driver.CommonConfig) Config {
 	return k
 }
 
+// keyUser is the part of a Store that a reload needs. In a trial, backends.As finds no *Store.
+type keyUser interface {
+	SetKeys(access, secret backends.Secret) error
+	prepareKeys(access, secret string) (tryNew, tryOld func(context.Context) error)
+}
+
 // UpdateCredentials implements driver.CredentialUpdater.
 func (c *Driver) UpdateCredentials(running backends.Store) error {
-	s, ok := backends.As[interface {
-		SetKeys(access, secret backends.Secret) error
-	}](running)
+	s, ok := backends.As[keyUser](running)
 	if !ok {
 		return driver.ErrOtherStore
 	}
@@ -55,9 +64,7 @@ func (c *Driver) UpdateCredentials(running backends.Store) error {
 
 // PrepareCredentials implements driver.CredentialTester.
 func (c *Driver) PrepareCredentials(running backends.Store) (tryNew, tryOld func(context.Context) error) {
-	s, ok := backends.As[interface {
-		prepareKeys(access, secret string) (tryNew, tryOld func(context.Context) error)
-	}](running)
+	s, ok := backends.As[keyUser](running)
 	if !ok {
 		return nil, nil
 	}

@@ -97,7 +97,14 @@ type keyPair struct {
 	client         *s3.Client
 }
 
-var _ backends.Store = (*Store)(nil)
+var (
+	_ backends.Store         = (*Store)(nil)
+	_ backends.Lister        = (*Store)(nil)
+	_ backends.Identifier    = (*Store)(nil)
+	_ backends.PlaceNamer    = (*Store)(nil)
+	_ backends.FallbackOwner = (*Store)(nil)
+	_ keyUser                = (*Store)(nil)
+)
 
 // Open checks the configuration. It contacts no server.
 func Open(c Config) (*Store, error) {

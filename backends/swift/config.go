@@ -84,7 +84,15 @@ type Store struct {
 	}
 }
 
-var _ backends.Store = (*Store)(nil)
+var (
+	_ backends.Store         = (*Store)(nil)
+	_ backends.Lister        = (*Store)(nil)
+	_ backends.Identifier    = (*Store)(nil)
+	_ backends.PlaceNamer    = (*Store)(nil)
+	_ backends.FallbackOwner = (*Store)(nil)
+	_ backends.AccountSharer = (*Store)(nil)
+	_ accountUser            = (*Store)(nil)
+)
 
 // Open checks the configuration. It contacts no server.
 func Open(c Config) (*Store, error) {

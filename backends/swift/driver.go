@@ -92,6 +92,11 @@ func (m *megabytes) UnmarshalText(text []byte) error {
 // Form describes valid values.
 func (megabytes) Form() string { return "a size such as 64MiB" }
 
+var (
+	_ driver.Owner            = (*Driver)(nil)
+	_ driver.CredentialTester = (*Driver)(nil)
+)
+
 // Resolve refuses unsupported combinations.
 func (s *Driver) Resolve(driver.Dirs) error {
 	switch {
@@ -134,11 +139,15 @@ func (s *Driver) Open(_ context.Context, _ string, c driver.CommonConfig) (backe
 	return Open(cfg)
 }
 
+// accountUser is the part of a Store that a reload needs. In a trial, backends.As finds no *Store.
+type accountUser interface {
+	SetAccounts(map[string]Credentials) error
+	prepareAccounts(map[string]Credentials) (tryNew, tryOld func(context.Context) error)
+}
+
 // UpdateCredentials implements driver.CredentialUpdater.
 func (s *Driver) UpdateCredentials(running backends.Store) error {
-	st, ok := backends.As[interface {
-		SetAccounts(map[string]Credentials) error
-	}](running)
+	st, ok := backends.As[accountUser](running)
 	if !ok {
 		return driver.ErrOtherStore
 	}
@@ -151,9 +160,7 @@ func (s *Driver) UpdateCredentials(running backends.Store) error {
 
 // PrepareCredentials implements driver.CredentialTester.
 func (s *Driver) PrepareCredentials(running backends.Store) (tryNew, tryOld func(context.Context) error) {
-	st, ok := backends.As[interface {
-		prepareAccounts(map[string]Credentials) (tryNew, tryOld func(context.Context) error)
-	}](running)
+	st, ok := backends.As[accountUser](running)
 	accounts, err := s.readAccounts()
 	if !ok || err != nil { // UpdateCredentials returns the error
 		return nil, nil

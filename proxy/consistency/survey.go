@@ -152,12 +152,9 @@ func namePlace(ctx context.Context, st *origin.Store, l registry.ImageLocation) 
 
 // findLinks returns the folders to which symbolic links lead, by the paths of the links.
 func (s Survey) findLinks(ctx context.Context) map[string]string {
-	type linker interface {
-		Links(ctx context.Context, fn func(from, to string)) error
-	}
 	targets := map[string]string{}
 	for _, st := range s.Stores.All() {
-		if folders, ok := backends.As[linker](st.Backend); ok {
+		if folders, ok := backends.As[backends.LinkLister](st.Backend); ok {
 			ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 			_ = folders.Links(ctx, func(from, to string) { targets[from] = path.Dir(to) }) // the samples show a sick folder
 			cancel()

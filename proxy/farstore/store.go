@@ -20,6 +20,14 @@ type Store struct {
 	recorded bool // the configuration of this node lacks the store
 }
 
+var (
+	_ = []backends.Decorator{(*Store)(nil), directStore{}, clientStore{}}
+	_ = []backends.InUseChecker{(*Store)(nil), clientStore{}}
+
+	_ backends.DirectStore = directStore{}
+	_ backends.Publisher   = absentPublisher{}
+)
+
 // Unwrap returns the store as this node has configured it.
 func (s *Store) Unwrap() backends.Store { return s.Store }
 

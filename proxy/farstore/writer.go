@@ -63,6 +63,7 @@ type writer struct {
 var (
 	_ backends.PublicWriter = (*writer)(nil)
 	_ backends.SparseWriter = (*writer)(nil)
+	_ backends.RemoteWriter = (*writer)(nil)
 )
 
 func (w *writer) Locator() backends.Locator { return w.at }

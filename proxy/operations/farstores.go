@@ -28,7 +28,7 @@ func asFarStore(st *origin.Store) (farStore, bool) {
 // writesItself reports whether the upload uses this node's own access to the store. Otherwise a node of the store's zone writes.
 func (a *attempt) writesItself() bool {
 	_, isFar := asFarStore(a.st)
-	_, hasWorker := a.out.(interface{ HasWorker() })
+	_, hasWorker := a.out.(backends.RemoteWriter)
 	//mutate:replace TestUploadKnowsWhoseAccessItUses !isFar => (!isFar && false)
 	//mutate:replace TestUploadKnowsWhoseAccessItUses a.out != nil => true
 	//mutate:replace TestUploadKnowsWhoseAccessItUses !hasWorker => hasWorker

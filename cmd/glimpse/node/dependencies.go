@@ -37,7 +37,7 @@ func (n *Node) watchKeystone(auth identity.Authenticator) {
 // shareStoreAccounts tells the stores that log in to Keystone how many nodes use their accounts.
 func (n *Node) shareStoreAccounts(context.Context) {
 	for _, st := range n.stores.All() {
-		if s, ok := backends.As[interface{ ShareAccountWith(func() int) }](st.Backend); ok {
+		if s, ok := backends.As[backends.AccountSharer](st.Backend); ok {
 			s.ShareAccountWith(n.countNodes)
 		}
 	}

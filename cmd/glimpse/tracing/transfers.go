@@ -90,6 +90,8 @@ type tracedStore struct {
 }
 
 // Unwrap returns the store without traces.
+var _ backends.Decorator = tracedStore{}
+
 func (s tracedStore) Unwrap() backends.Store { return s.Store }
 
 func (s tracedStore) Open(ctx context.Context, at backends.Locator, validator string, off, n int64) (io.ReadCloser, error) {
