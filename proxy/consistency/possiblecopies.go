@@ -50,6 +50,7 @@ func (r *run) lacksData(locations []registry.ImageLocation) bool {
 // confirmsData reports whether a store has shown the object of one of the locations, without a known fault.
 func (r *run) confirmsData(ctx context.Context, locations []registry.ImageLocation) bool {
 	return slices.ContainsFunc(locations, func(l registry.ImageLocation) bool {
+		//mutate:false TestDamagedLocationConfirmsNoData
 		if r.isFaulty(l) {
 			return false
 		}

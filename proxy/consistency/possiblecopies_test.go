@@ -89,6 +89,23 @@ func TestUnusedObjectMayBeTheOnlyCopy(t *testing.T) {
 	}
 }
 
+// The store has the damaged object, and this node can't see the second location. So the unused object may be the only
+// correct copy.
+func TestDamagedLocationConfirmsNoData(t *testing.T) {
+	h := newHarness(t)
+	id, _, complete := h.upload("")
+	complete()
+	h.addLeftover(id)
+	h.markDamaged()
+	h.update(id, func(m *image.Image) {
+		m.Locations = append(m.Locations, image.Location{URL: image.Secret("file:///former/" + id), Status: "active"})
+	})
+	h.DeleteUnused = true
+	if got := h.actions(); !strings.Contains(got, "keep the object "+id+"-"+token+": this node can't confirm") {
+		t.Errorf("the advice is: %s", got)
+	}
+}
+
 func TestDamagedImageIsGivenUpOnlyWithoutHope(t *testing.T) {
 	h := newHarness(t)
 	id, _, complete := h.upload("")

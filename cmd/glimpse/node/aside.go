@@ -103,21 +103,27 @@ func (n *Node) watchOwnFaults() {
 	n.inBackground(func(ctx context.Context) {
 		var decision diagnosis.Aside
 		for pause.For(ctx, time.Second) == nil {
-			n.aside.stand.Store(n.judgeOwnFaults(ctx, &decision))
+			n.aside.stand.Store(n.aside.judge(ctx, &decision, n.brokenPart(), n))
 		}
 	})
 }
 
-func (n *Node) judgeOwnFaults(ctx context.Context, decision *diagnosis.Aside) (s stand) {
+// witnesses are the other members, as a Node reaches them.
+type witnesses interface {
+	possibleWitnesses() (members []status.Member, isAlone bool)
+	askWitnesses(context.Context, []status.Member) []diagnosis.Testimony
+}
+
+// judge asks the witnesses also after the end of a fault, because a node without answers returns at once.
+func (a *aside) judge(ctx context.Context, decision *diagnosis.Aside, broken string, others witnesses) (s stand) {
 	var members []status.Member
-	broken := n.brokenPart()
-	if broken != "" || load[stand](&n.aside.stand).part != "" {
-		members, s.isAlone = n.possibleWitnesses()
+	if broken != "" || load[stand](&a.stand).part != "" {
+		members, s.isAlone = others.possibleWitnesses()
 	}
-	if s.isAlone && !isRecent(&n.aside.shared) {
+	if s.isAlone && !isRecent(&a.shared) {
 		members = nil // otherwise an outage would make all small sites ask each other, without any use
 	}
-	answers := n.askWitnesses(ctx, members)
+	answers := others.askWitnesses(ctx, members)
 	for _, t := range answers {
 		if t != (diagnosis.Testimony{}) && !t.IsSound {
 			s.broken++

@@ -1,16 +1,21 @@
 package node
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"glimpse/bench/testkit"
+	"glimpse/cmd/glimpse/diagnosis"
+	"glimpse/cmd/glimpse/status"
 )
 
 // startFailingKeystone returns a switch for the failure, and the settings for a node.
@@ -106,5 +111,39 @@ func TestBrokenNodesOfSeveralZonesLeaveOneServerInBalancer(t *testing.T) {
 		n.aside.check()
 		second.aside.check()
 		return n.aside.leavesBalancer(2) && !n.aside.leavesBalancer(1)
+	})
+}
+
+// soundWitness is the only other member of a zone.
+type soundWitness struct{}
+
+func (soundWitness) possibleWitnesses() ([]status.Member, bool) {
+	return []status.Member{{ID: "other"}}, false
+}
+
+func (soundWitness) askWitnesses(_ context.Context, members []status.Member) []diagnosis.Testimony {
+	return slices.Repeat([]diagnosis.Testimony{{InService: true, IsSound: true}}, len(members))
+}
+
+// A part that fails again and again must not move the node into the balancer and out of it each time.
+func TestNodeReturnsToBalancerAfterTenGoodSeconds(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		var a aside
+		var decision diagnosis.Aside
+		expect := func(broken string, seconds int, isAside bool) {
+			t.Helper()
+			for range seconds {
+				time.Sleep(time.Second)
+				a.stand.Store(a.judge(t.Context(), &decision, broken, soundWitness{}))
+			}
+			if a.check() != isAside {
+				t.Fatalf("after %d s with the fault %q, the node stands aside: %t", seconds, broken, !isAside)
+			}
+		}
+		expect("Keystone", 5, true)
+		expect("", 9, true)
+		expect("Keystone", 1, true)
+		expect("", 9, true)
+		expect("", 1, false)
 	})
 }

@@ -40,7 +40,9 @@ func (a *Admin) hasNewRecord(ctx context.Context, l registry.ImageLocation) (boo
 	m, err := a.DB.Get(ctx, l.ImageID)
 	if image.KindOf(err) == image.NotFound {
 		return false, nil
-	} else if err != nil {
+	}
+	//mutate:false TestFailedReadOfRecordIsNoVerdict
+	if err != nil {
 		return false, err
 	}
 	return a.Origin.HasNewRecord(ctx, m, l.Location)
