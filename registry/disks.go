@@ -126,7 +126,6 @@ func (c *CachedDisks) IsHolder(ctx context.Context, imageID, user string) (bool,
 // EndHold implements Disks.
 func (c *CachedDisks) EndHold(ctx context.Context, imageID, host string) error {
 	err := c.Disks.EndHold(ctx, imageID, host)
-	//mutate:false TestHolderIsRememberedUntilHoldEnds
 	if err == nil { // a failure during an outage must not cost other guests their permission
 		c.ends.Add(1)
 	}

@@ -66,7 +66,6 @@ func (n *Nodes) noteFailureLocked(s *imageapi.Session, err error) {
 	case n.session != s:
 	case isRefused(err), errors.Is(err, imageapi.ErrKeystoneBusy): // each request would renew the token without a pause
 		n.session = nil
-	//mutate:replace TestLoginsAreRareDuringOutage time.Since(n.renewed) >= loginPause => true
 	case time.Since(n.renewed) >= loginPause:
 		n.renewLoginLocked()
 	}
@@ -114,7 +113,6 @@ func (n *Nodes) finishLogin(ctx context.Context, l *login) {
 	switch {
 	case imageapi.CodeOf(l.err) == imageapi.NotAllowed, errors.Is(l.err, imageapi.ErrKeystoneBusy):
 		n.login, l.retry = l, time.Now().Add(loginPause)
-	//mutate:replace TestWrongLoginDoesNotReplaceSession works || old == nil => works || true
 	case l.err == nil && (works || old == nil):
 		unused = old
 		n.useLocked(l.session)

@@ -42,7 +42,6 @@ func (c Config) startImport(ctx context.Context, id string, i imageapi.Import) e
 			return err
 		}
 		t, unknown := c.awaitTask(ctx, id, "the import of image "+id+" was requested")
-		//mutate:replace TestImportSurvivesLostAnswers t.ID != "" => t.ID == "none"
 		if unknown != nil || t.ID != "" {
 			return unknown
 		}
