@@ -18,11 +18,11 @@ type CommonConfig struct {
 	Description string `yaml:"description"`                // users see this text in /v2/info/stores
 	Weight      int    `yaml:"weight" default:"0" min:"0"` // if an image has several copies, the store with the highest weight is read first
 	ReadOnly    bool   `yaml:"read_only"`                  // true: the store receives no uploads
-	// only the nodes of this zone use the store, and do its work for all other nodes, see docs/sites.md; "": all zones except
-	// edge zones
+	// only the nodes of this zone connect to the store. They read and write it for all other nodes, see docs/sites.md;
+	// "": all nodes connect to it, except those in edge zones
 	Zone string `yaml:"zone" rare:"true"`
-	// whether the disk cache keeps data of this store. auto: yes, except for this node's own folder, and for a Ceph of its zone
-	// with api.show_image_direct_url
+	// whether the disk cache keeps data of this store. auto: yes, with two exceptions. One is this node's own folder.
+	// The other is a Ceph store that is not in another zone, if api.show_image_direct_url lets Nova clone its images
 	Cache string `yaml:"cache" default:"auto" oneof:"auto|on|off" rare:"true"`
 	// raw: store the raw disk of a qcow2 image, so that Ceph can clone it. See
 	// docs/ceph.md#store-raw-disks

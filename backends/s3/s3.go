@@ -40,10 +40,11 @@ type Config struct {
 	Region    string          `yaml:"region"`                                    // region of the bucket; "": the region in the name of Amazon's host, otherwise us-east-1
 	// buckets on the same server with older images. See docs/stores.md#stores-that-move
 	FormerBuckets []string `yaml:"former_buckets" rare:"true"`
-	// virtual: the bucket is a part of the host name; path: of the path; auto: virtual for Amazon, path for others
+	// where a request names the bucket. virtual: in the host name; path: in the path; auto: virtual for Amazon, path
+	// for other servers
 	URLFormat string `yaml:"url_format" default:"auto" oneof:"auto|virtual|path|" rare:"true"`
-	// on: the server supports If-None-Match, so that no upload replaces an object. The gateway of Ceph 16 does not. auto: on
-	// only for Amazon
+	// on: uploads send If-None-Match, so that they never replace an object. The server must support this header, which
+	// the gateway of Ceph 16 does not. auto: on only for Amazon
 	ConditionalWrites string `yaml:"conditional_writes" default:"auto" oneof:"auto|on|off|" rare:"true"`
 	// size of the parts of an upload, from 5MiB to 1GiB; rounded to a multiple of 4MiB.
 	// Large images get larger parts, because S3 allows only 10,000

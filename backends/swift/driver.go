@@ -41,7 +41,8 @@ type Driver struct {
 	Container string `yaml:"container" default:"glance"` // the container for the images
 	// earlier values of container, with older images. See docs/stores.md#stores-that-move
 	FormerContainers []string `yaml:"former_containers" rare:"true"`
-	// 1 to 32: spread the images over containers whose names end with so many digits of the image id; 0: one container
+	// 1 to 32: spread the images over several containers. A container's name then ends with this number of characters
+	// from the image id; 0: one container
 	Seed            int  `yaml:"multiple_containers_seed" rare:"true"`
 	CreateContainer bool `yaml:"create_container_on_put"` // true: uploads create missing containers
 	// true: each image has its own container in the account of the user who uploads it. The store's user then needs Swift's
@@ -68,8 +69,9 @@ type Driver struct {
 
 	// smaller images become one object without segments, and stay in memory until their upload ends
 	LargeObjectSize megabytes `yaml:"large_object_size" default:"1MiB" rare:"true"`
-	// size of a segment, rounded down to a multiple of 4MiB. A number without a unit means MB, as in Glance. cache.memory.size
-	// must be four times as large: Glance's default of 200 needs 768MiB. Large images get larger segments
+	// size of a segment, rounded down to a multiple of 4MiB. A number without a unit means MB, as in Glance.
+	// cache.memory.size must be at least four times this size, so 768MiB for Glance's default of 200. Large images get
+	// larger segments
 	LargeObjectChunkSize megabytes `yaml:"large_object_chunk_size" default:"64MiB" rare:"true"`
 	// the node replaces a token so many seconds before it expires
 	ExpireSoonInterval int64 `yaml:"expire_soon_interval" default:"60" min:"0" max:"86400" rare:"true"`
