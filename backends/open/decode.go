@@ -29,6 +29,8 @@ func decodeKeys(keys map[string]any, d Dirs, sections ...any) error {
 		err := errors.New("not a known key")
 		if ok {
 			err = setKey(k, keys[name])
+		} else if n, _ := keys[name].(*yaml.Node); settings.HideUnknownKey(n) != nil {
+			name, err = fmt.Sprint("line ", n.Line), settings.HideUnknownKey(n)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", name, err))

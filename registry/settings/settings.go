@@ -104,6 +104,17 @@ func (k Key) Decode(n *yaml.Node) error {
 	return err
 }
 
+// HideUnknownKey returns the error for an unknown key whose name may be a part of a password, or nil. Between braces,
+// YAML reads the text after a comma, and a text like password:x, as a key without a value.
+func HideUnknownKey(value *yaml.Node) error {
+	//mutate:true cmd/glimpse/config.TestPasswordThatBreaksTheFileIsNotQuoted
+	if value == nil || value.ShortTag() != "!!null" || value.Value != "" {
+		return nil
+	}
+	return errors.New("a text without a value is not a known key. " +
+		"Write a space after each colon, and a value with a comma in quotes")
+}
+
 // KeepProtection restores the default of a list with the tag protects, and reports whether it had to. YAML makes the list
 // nil if the key has no value, for example because a template lacks a variable.
 func (k Key) KeepProtection() bool {

@@ -78,9 +78,18 @@ var mistakes = []struct{ beginning, text string }{
 	{"```", "this mark of a chat or web page does not belong to the file. Delete the line"},
 }
 
+// unknownAnchor matches the only error of the parser that quotes the file. That error has no line.
+var unknownAnchor = regexp.MustCompile(`unknown anchor '(.*)'`)
+
 // explain adds the line and the remedy to an error of the YAML package. It does not quote the file, which may contain
 // passwords.
 func explain(err error, text []byte) error {
+	//mutate:false cmd/glimpse/config.TestPasswordThatBreaksTheFileIsNotQuoted
+	if m := unknownAnchor.FindStringSubmatch(err.Error()); m != nil {
+		alias := regexp.MustCompile(`^(?:\s*[^#\s].*?[\s:,\[{]|\s*)\*` + regexp.QuoteMeta(m[1]) + `(?:[^\w-]|$)`)
+		line := 1 + max(0, slices.IndexFunc(strings.Split(string(text), "\n"), alias.MatchString))
+		return fmt.Errorf("line %d: unknown anchor after *. Write a value that begins with * in quotes", line)
+	}
 	if start := bytes.TrimSpace(text); len(start) > 0 && start[0] == '{' {
 		if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(any))); ok {
 			return fmt.Errorf("line %d: not valid JSON: %w", 1+bytes.Count(text[:syntax.Offset], []byte("\n")), syntax)
