@@ -77,6 +77,7 @@ type OpenFunc func(ctx context.Context, off, n int64) (chunk.Body, error)
 // Open reads n bytes from off through the cache. The end of the image follows only after the check of the whole file.
 // So no client gets a whole file with wrong content, also not in parts.
 func (f File) Open(ctx context.Context, off, n int64) (chunk.Body, error) {
+	f.s.images.ifKnown(f.record.ID, func(m *imageState) { m.opened = time.Now() })
 	if off+n < f.record.Size {
 		return f.open(ctx, off, n)
 	}

@@ -33,6 +33,9 @@ type line struct {
 	downloads  atomic.Int64
 	changes    atomic.Int64
 	cutsChange bool
+	stopsRange atomic.Bool // the next range hangs after its first piece
+	// firstDownloads answer the first requests for the whole file, except where they are nil.
+	firstDownloads []http.HandlerFunc
 }
 
 func (l *line) setBusy(d time.Duration) { l.busyUntil.Store(new(time.Now().Add(d))) }
@@ -52,8 +55,15 @@ func (l *line) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	if r.Method == http.MethodGet && r.URL.Path == filePath(imageID) && r.Header.Get("Range") == "" {
-		l.downloads.Add(1)
+		i := int(l.downloads.Add(1)) - 1
+		if i < len(l.firstDownloads) && l.firstDownloads[i] != nil {
+			l.firstDownloads[i](w, r)
+			return
+		}
 		w = &delayedWriter{w, r.Context(), l.firstByte, l.perPiece}
+	}
+	if part := r.Header.Get("Range"); part != "" && part != behindEnd && l.stopsRange.Swap(false) {
+		w = stoppingWriter{w, r}
 	}
 	l.glance.ServeHTTP(w, r)
 }

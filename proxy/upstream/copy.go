@@ -31,6 +31,7 @@ const (
 	// readTimeout limits the wait for the next data.
 	readTimeout = time.Minute
 	// firstByteTimeout is long, because a second request would wait again: for a worker, or for a volume.
+	// Later clients don't depend on it; see hanging.go.
 	firstByteTimeout = 10 * time.Minute
 	pieceSize        = 256 << 10
 	minFree          = 256 << 20 // bytes; Config.MinFree can demand more

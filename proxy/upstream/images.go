@@ -23,6 +23,7 @@ type imageState struct {
 	record      record      // zero until a client of this node may read the image
 	asked       time.Time   // before the record was requested
 	changed     time.Time   // the image was not changed through this node after this time
+	opened      time.Time   // the start of the last download on this node
 	credentials credentials // of such a client
 	withdrawn   withdrawn   // zero unless the upstream service has refused the image to a compute host
 
@@ -127,6 +128,17 @@ func (t *imageTable) changed(id string) time.Time {
 		return m.changed
 	}
 	return t.lastChange
+}
+
+// findDownload returns chunk.ErrNotFound unless a download of the image has begun within age.
+func (t *imageTable) findDownload(id string, age time.Duration) error {
+	err := chunk.ErrNotFound
+	t.ifKnown(id, func(m *imageState) {
+		if time.Since(m.opened) < age {
+			err = nil
+		}
+	})
+	return err
 }
 
 // record returns the record of an image that a client of this node may read, and the time before its request.

@@ -39,6 +39,7 @@ type question struct {
 	IsHeld bool            `json:"is_held,omitempty"`
 	Order  []byte          `json:"order,omitempty"`
 	Upload *forwarded      `json:"upload,omitempty"`
+	Age    time.Duration   `json:"age,omitempty"`
 
 	IsStalled bool    `json:"is_stalled,omitempty"` // a range waits for its reader; see stalled.go
 	Converted *record `json:"converted,omitempty"`  // of an image after its conversion
@@ -49,6 +50,7 @@ const (
 	askReader        = "reader"          // the id of the node that reads the image
 	askReadState     = "read state"      // a readerState; a second byte says that the node has compared the key
 	askProgress      = "progress"        // see Service.progress
+	askDownload      = "download"        // an error unless a download has begun within Age; see hanging.go
 	askImageBySHA1   = "image by sha1"   // the id of the image
 	askHeldRecord    = "held record"     // the record of a held image as JSON
 	askFormerFile    = "former file"     // the record of a complete copy of the file from which an image was converted, as JSON
@@ -90,6 +92,8 @@ func (s *Service) answer(ctx context.Context, q question) ([]byte, error) {
 		return answer, nil
 	case askProgress:
 		return s.progress(q.Image, q.Key), nil
+	case askDownload:
+		return nil, s.images.findDownload(q.Image, q.Age)
 	case askImageBySHA1:
 		return s.findImage(q.SHA1)
 	case askCopy:

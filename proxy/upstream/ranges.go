@@ -53,7 +53,7 @@ func (s *Service) openWithoutCopy(ctx context.Context, part string, o chunk.Obje
 	if !direct || s.copies.newest(r.slot()).has(off+n) && !s.isFolderSick() {
 		return nil, nil
 	}
-	st, err := s.openRange(ctx, r, off, n)
+	st, err := s.openRange(ctx, r, off, n, firstByteTimeout) // nothing repeats this request
 	if errors.Is(err, errNoRanges) {
 		return nil, nil
 	}
@@ -86,14 +86,14 @@ func (c *fileCopy) has(n int64) bool {
 }
 
 // openRange requests a range of the file, from the begin of a chunk on, so that the chunk can be checked.
-func (s *Service) openRange(ctx context.Context, r record, off, n int64) (chunk.Stream, error) {
+func (s *Service) openRange(ctx context.Context, r record, off, n int64, maxPause time.Duration) (chunk.Stream, error) {
 	credentials := s.credentialsFor(r.ID)
 	if credentials == nil || n == 0 {
 		return nil, errNoRanges
 	}
 	g := s.cfg.Geometry
 	first := g.ChunkOffset(g.ChunkIndex(off))
-	resp, err := s.getFile(ctx, r, credentials, fmt.Sprintf("bytes=%d-%d", first, off+n-1), firstByteTimeout)
+	resp, err := s.getFile(ctx, r, credentials, fmt.Sprintf("bytes=%d-%d", first, off+n-1), maxPause)
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +136,9 @@ func (s *Service) getFile(
 	//mutate:replace TestFormerFileIsReadAgain r.Size, => 0,
 	header.Set(image.FileSizeHeader, strconv.FormatInt(r.Size, 10))
 	resp, err := httpread.Watchdog{Limit: firstByteTimeout}.Do(ctx, func(ctx context.Context) (*http.Response, error) {
-		return s.get(ctx, filePath(r.ID), header, byteRange)
+		return s.getEarliest(ctx, r.ID, func(ctx context.Context) (*http.Response, error) {
+			return s.get(ctx, filePath(r.ID), header, byteRange)
+		})
 	})
 	if err != nil {
 		return nil, unreadable(err)

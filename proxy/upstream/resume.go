@@ -23,7 +23,7 @@ func (s *Service) resume(ctx context.Context, c *fileCopy, whole fileHash, chunk
 		return
 	}
 	cached := g.ChunkOffset(count)
-	rest, err := s.openRange(ctx, c.record, cached, data.Size-cached)
+	rest, err := s.openRange(ctx, c.record, cached, data.Size-cached, readTimeout)
 	if err != nil {
 		return
 	}
