@@ -223,6 +223,12 @@ func (r *request) forwardDownload(file *upstream.File) error {
 	target, _ := r.http.UserValue(targetKey).(string)
 	q := upstream.Request{Method: string(r.http.Method()), Target: target, Header: r.forwardedHeaders(), File: file}
 	q.NeedsLength = !r.http.Request.Header.IsHTTP11()
+	if file != nil {
+		part, _, err := r.requestedRange(content{Size: *file.Image.Size, ETag: file.ETag})
+		if err == nil && part.off+part.n == *file.Image.Size {
+			q.From = part.off
+		}
+	}
 	cause := meter.Store
 	if r.isRecordRead {
 		cause = meter.Database

@@ -346,22 +346,45 @@ func TestWrongFileWithoutCacheIsCut(t *testing.T) {
 	}
 }
 
-func TestEndOfFileWithoutCacheIsRefused(t *testing.T) {
+func TestEndOfFileWithoutCacheIsChecked(t *testing.T) {
 	const id = "11111111-1111-4111-8111-111111111111"
 	data := bytes.Repeat([]byte("glimpse"), 50_000)
-	n := newForwardingNode(t, filepath.Join(t.TempDir(), "missing"), func(w http.ResponseWriter, r *http.Request) {
-		if !strings.HasSuffix(r.URL.Path, "/file") {
-			fmt.Fprintf(w, `{"id": %q, "status": "active", "size": 350000, "os_hash_algo": "sha256", "os_hash_value": "%x"}`, id, sha256.Sum256(data))
-			return
+	damaged := bytes.Clone(data)
+	damaged[1000] ^= 1
+	nodeWith := func(served []byte) *node {
+		return newForwardingNode(t, filepath.Join(t.TempDir(), "missing"), func(w http.ResponseWriter, r *http.Request) {
+			if !strings.HasSuffix(r.URL.Path, "/file") {
+				fmt.Fprintf(w, `{"id": %q, "status": "active", "size": 350000, `, id)
+				fmt.Fprintf(w, `"os_hash_algo": "sha256", "os_hash_value": "%x"}`, sha256.Sum256(data))
+				return
+			}
+			r.Header.Del("If-Range") // as in Glance
+			http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(served))
+		})
+	}
+	n, path := nodeWith(data), "/v2/images/"+id+"/file"
+	for part, c := range map[string]struct{ first, last int }{
+		"bytes=100000-": {100_000, 349_999}, "bytes=-1": {349_999, 349_999},
+		"bytes=0-99": {0, 99}, "bytes=0-": {0, 349_999},
+	} {
+		resp, body := send(t, n, "GET", path, nil, "Range", part)
+		if resp.StatusCode != 206 || body != string(data[c.first:c.last+1]) ||
+			resp.Header.Get("Content-Range") != fmt.Sprintf("bytes %d-%d/350000", c.first, c.last) {
+			t.Errorf("%s: %s, %d bytes, %v", part, resp.Status, len(body), resp.Header)
 		}
-		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(data))
-	})
-	for _, c := range []struct {
-		part string
-		code int
-	}{{"bytes=100000-", 503}, {"bytes=-1", 503}, {"bytes=0-99", 206}, {"bytes=0-", 206}} {
-		if resp, body := send(t, n, "GET", "/v2/images/"+id+"/file", nil, "Range", c.part); resp.StatusCode != c.code {
-			t.Errorf("%s: %s %.200s", c.part, resp.Status, body)
+	}
+	for _, h := range []http.Header{
+		{"Range": {"bytes=100000-"}}, {"Range": {"bytes=-1"}}, {"Range": {"bytes=100000-"}, "If-Range": {`"other"`}},
+	} {
+		r, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+nodeWith(damaged).addr+path, nil)
+		testkit.Must(t, err)
+		r.Header = h
+		h.Set("X-Auth-Token", "u:p:member")
+		resp, err := http.DefaultClient.Do(r)
+		testkit.Must(t, err)
+		got, err := io.Copy(io.Discard, resp.Body)
+		if resp.Body.Close(); err == nil && resp.StatusCode < 500 {
+			t.Errorf("%v: the end of a damaged file was served: %s, %d bytes", h, resp.Status, got)
 		}
 	}
 }

@@ -31,6 +31,7 @@ func (s *Service) roundTrip(t http.RoundTripper, r *http.Request, q Request) (*h
 		Kind: history.Fetch, Image: strings.ToLower(path[1]), Target: history.Upstream, Forwarded: q.reason,
 	}
 	b := &countedBody{s: s, ctx: r.Context(), entry: s.cfg.History.Begin(fetch), isForwarded: q.reason != ""}
+	b.toSkip = q.From
 	s.images.ifKnown(fetch.Image, func(m *imageState) { b.isRefetch = !b.isForwarded && m.content.digests != nil })
 	wait := b.entry.Meter().Begin(meter.Store)
 	resp, err := s.sendInTurn(t, r)
@@ -57,15 +58,18 @@ type countedBody struct {
 	ctx                 context.Context
 	entry               *history.Entry
 	isForwarded, isPart bool
-	isRefetch           bool // this node has read the whole file before
+	isRefetch           bool  // this node has read the whole file before
+	toSkip              int64 // the next bytes only serve the hash, and no client gets them
 	once                sync.Once
 }
 
 func (b *countedBody) Read(p []byte) (int, error) {
 	n, err := b.ReadCloser.Read(p)
 	b.s.cfg.OnRead(n)
+	skipped := min(b.toSkip, int64(n))
+	b.toSkip -= skipped
 	if b.isForwarded && b.s.cfg.OnForward != nil {
-		b.s.cfg.OnForward(n)
+		b.s.cfg.OnForward(n - int(skipped))
 	}
 	if b.isRefetch {
 		b.entry.Meter().AddRefetched(int64(n))

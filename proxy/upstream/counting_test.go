@@ -2,7 +2,9 @@ package upstream
 
 import (
 	"context"
+	"io"
 	"log/slog"
+	"net/http"
 	"sync"
 	"testing"
 
@@ -10,6 +12,23 @@ import (
 	"glimpse/cachestore/vfs"
 	"glimpse/proxy/history"
 )
+
+func TestSkippedStartCountsOnlyAsRead(t *testing.T) {
+	g := newGlance(t, 1<<20)
+	n, read, forwarded := newTestNode(t, g, "n1", nil), 0, 0
+	n.cfg.OnRead, n.cfg.OnForward = func(k int) { read += k }, func(k int) { forwarded += k }
+	f, _, err := n.file("good")
+	testkit.Must(t, err)
+	header := http.Header{"X-Auth-Token": {"good"}, "Range": {"bytes=1000-"}}
+	q := Request{Method: "GET", Target: filePath(imageID), Header: header, File: &f, From: 1000}
+	resp, err := n.Forward(t.Context(), q)
+	testkit.Must(t, err)
+	defer resp.Body.Close()
+	got, err := io.ReadAll(resp.Body)
+	if err != nil || string(got) != g.data[1000:] || read != len(g.data) || forwarded != len(got) {
+		t.Errorf("%d bytes, %d read, %d forwarded: %v", len(got), read, forwarded, err)
+	}
+}
 
 // The Glance refuses ranges, so it sends the whole file again for evicted data.
 func TestHistoryCountsRepeatedReads(t *testing.T) {

@@ -15,6 +15,7 @@
 //   - A permission counts for one identity and for Config.MaxStaleness, and during an outage for Config.OutageGrace more. No
 //     client and no image can cause such an outage: only the node's own requests without a token decide about it.
 //   - Other requests wait for a busy upstream service while their client and their connection live (busy.go).
+//   - A request for a file that hangs does not stop later downloads of the image (hanging.go).
 //   - A download does not run ahead of a reader that reads the cached part of a file again (pace.go).
 //   - Clients share only responses to requests with the same identity, and with no header that does not belong to the key of
 //     the response.
@@ -35,8 +36,8 @@
 //   - A request that has already passed this node is refused, so that every loop ends.
 //   - An upload that may contain only the rest of an image is refused (uploads.go).
 //
-// Nobody can check an image whose record has no hash. While no node has space for the copy, only downloads of whole images
-// are checked.
+// Nobody can check an image whose record has no hash. While no node has space for the copy, each download with the
+// end of the image reads and checks the whole file (filehash.go). Nothing compares other ranges with that file.
 //
 // Data that may be lost: everything that the upstream service has, and held images that it has deleted, if the node with the
 // copy is lost.

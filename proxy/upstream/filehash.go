@@ -76,12 +76,14 @@ type hashedBody struct {
 	left int64
 }
 
-// errUncheckedEnd is the answer to a request for the last part of an image without the cache.
+// errUncheckedEnd is the answer if the upstream service sends the last part of an image, although this node has found
+// no such range in the request.
 var errUncheckedEnd = image.Errorf(image.Unavailable, "This node has no space to check the whole image, so it can't send only the end of it. Download the image from its start.")
 
-// hashBody makes the body of a response check the hash if it has the whole file. It returns an error for a part with the
-// end of the file. With the parts before, the client would have a whole file that no node has checked.
-func (f File) hashBody(resp *http.Response) error {
+// hashBody makes the body of a response check the hash if it has the whole file. The response then begins at the byte
+// from. It returns an error for a part with the end of the file. With the parts before, the client would have a whole
+// file that no node has checked.
+func (f File) hashBody(resp *http.Response, from int64) error {
 	h, size := newFileHash(f.record), f.record.Size
 	isPart := resp.StatusCode == http.StatusPartialContent && resp.ContentLength != size
 	part, err := httpread.ParseContentRange(resp.Header.Get("Content-Range"))
@@ -89,11 +91,25 @@ func (f File) hashBody(resp *http.Response) error {
 	case h.Hash == nil, resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusPartialContent:
 	case !isPart:
 		resp.Body = &hashedBody{resp.Body, f, h, size}
-	//mutate:replace proxy.TestEndOfFileWithoutCacheIsRefused err == nil && => err == nil && false &&
+		if from > 0 {
+			return skipStart(resp, from, size)
+		}
+	//mutate:replace proxy.TestEndOfFileWithoutCacheIsChecked err == nil && => err == nil && false &&
 	case err == nil && part.Last == size-1:
 		resp.Body.Close()
 		return errUncheckedEnd
 	}
+	return nil
+}
+
+// skipStart turns a response with the whole file into the response to a request for its last part.
+func skipStart(resp *http.Response, from, size int64) error {
+	if _, err := io.CopyN(io.Discard, resp.Body, from); err != nil {
+		resp.Body.Close()
+		return unavailable(err)
+	}
+	resp.StatusCode, resp.ContentLength = http.StatusPartialContent, size-from
+	resp.Header.Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", from, size-1, size))
 	return nil
 }
 

@@ -23,6 +23,8 @@ type Request struct {
 	Body   io.ReadCloser
 	Size   int64 // of the body; -1: unknown
 	File   *File // the image that the response should have; nil: another response
+	// From is the first byte of the requested range, if the range has the end of File. Otherwise it is 0.
+	From int64
 	// NeedsLength says that the client can't receive a large response of unknown length, as with HTTP/1.0.
 	NeedsLength bool
 
@@ -62,6 +64,14 @@ func (s *Service) Forward(ctx context.Context, q Request) (*http.Response, error
 	q.Header.Del("Expect")
 	if q.File != nil {
 		q.Header.Del("Accept-Encoding") // the hash is that of the file without compression
+		if newFileHash(q.File.record).Hash == nil {
+			q.From = 0
+		}
+	}
+	if q.From > 0 { // only the whole file has a hash
+		for _, name := range []string{"Range", "Content-Range", "If-Range"} {
+			q.Header.Del(name)
+		}
 	}
 	q.reason = s.reasonToForward(q.File)
 	size := s.neededSize(ctx, q)
@@ -83,7 +93,7 @@ func (s *Service) Forward(ctx context.Context, q Request) (*http.Response, error
 	}
 	restoreLength(resp, size)
 	if q.File != nil {
-		if err := q.File.hashBody(resp); err != nil {
+		if err := q.File.hashBody(resp, q.From); err != nil {
 			return nil, err
 		}
 	}

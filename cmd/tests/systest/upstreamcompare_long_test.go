@@ -170,6 +170,7 @@ func (c *glanceComparison) prepare() {
 	to := c.between(from, int64(len(c.cold.data))-2)
 	byteRange := fmt.Sprintf("bytes=%d-%d", from, to)
 	c.addRead("range", "/v2/images/"+c.cold.id+"/file", c.cold.data[from:to+1], "Range", byteRange)
+	c.addRead("end", "/v2/images/"+c.cold.id+"/file", c.cold.data[to:], "Range", fmt.Sprintf("bytes=%d-", to))
 
 	change := func(client sickClient, method, path, mediaType string, body []byte) func() error {
 		return func() error {
