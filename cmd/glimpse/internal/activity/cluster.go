@@ -59,6 +59,9 @@ type question struct {
 	Transfers, Changes  *history.Query `json:",omitzero"`
 	Events              *span          `json:",omitzero"`
 	Week, LastDownloads bool           `json:",omitzero"`
+	// Traffic has an empty answer. Nodes of 0.9.0 refuse it: their fetches are reads from the copy of any node, and
+	// not what the Image service behind the nodes has sent.
+	Traffic bool `json:",omitzero"`
 }
 
 type answer struct {
@@ -93,6 +96,7 @@ func (c *Cluster) answer(ctx context.Context, q question) (a answer) {
 		a.Periods, a.Since, err = c.History.Periods(ctx)
 	case q.LastDownloads:
 		a.LastDownloads, a.Since, err = c.History.LastDownloads(ctx)
+	case q.Traffic:
 	default:
 		err = errors.New(otherVersion)
 	}
