@@ -34,7 +34,7 @@ func (s *Source) placementOn(st *Store, node string) chunk.Object {
 
 // isOnOwnDisk reports whether a read of the store costs neither a request to a server, nor a share of a limit.
 func (st *Store) isOnOwnDisk() bool {
-	folder, ok := backends.As[interface{ IsLocal() bool }](st.Backend)
+	folder, ok := backends.As[backends.LocalChecker](st.Backend)
 	return ok && st.Unshared && !st.Limited && folder.IsLocal()
 }
 
