@@ -8,6 +8,7 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
 	"glimpse/cachestore/evict"
+	"glimpse/cachestore/vfs"
 )
 
 // diskTier is the part of disk.Tier that a Store uses. Tests replace it.
@@ -48,6 +49,8 @@ type diskChunk interface {
 	Len() int
 	Digest() chunk.Digest
 	ReadBlocks(buf []byte, off int) ([]byte, error)
+	HasBlocks(b []byte, off int) bool
+	LendTo(l *vfs.Loan)
 	File(off, end int64) (*os.File, bool)
 	Verify() error
 	ComputeDigest() (chunk.Digest, error)

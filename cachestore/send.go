@@ -43,6 +43,10 @@ func (r *reader) sendNext(w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	err = r.confirmFiles(w)
+	if err != nil {
+		return err
+	}
 	hasTried, err := r.passChunk(w)
 	if hasTried {
 		return err
@@ -163,14 +167,19 @@ func (r *reader) sendDisk(w io.Writer, v view) error {
 			}
 		}
 	}
-	buf := r.privateBuffer()
+	buf, out := r.privateBuffer(), r.newBlockWriter(w)
+	defer out.end()
+	v.disk.LendTo(loanOf(w))
 	for off := v.wanted.pos; off < v.wanted.end && r.ctx.Err() == nil; {
 		b, err := v.disk.ReadBlocks(buf, int(off))
 		if err != nil {
 			return r.replaceDiskChunk(v, err)
 		}
 		b = b[:min(int64(len(b)), v.wanted.end-off)]
-		if err := r.writeCounted(w, b, v); err != nil {
+		at := int(off)
+		out.isRight = func(b []byte) bool { return v.disk.HasBlocks(b, at) }
+		err = r.writeCounted(out, b, v)
+		if err != nil {
 			return err
 		}
 		off += int64(len(b))

@@ -1,21 +1,16 @@
 package disk
 
 import (
+	"context"
 	"errors"
+	"io"
 	"os"
 	"slices"
-	"sync"
-	"time"
 
 	"glimpse/cachestore/vfs"
 )
 
-const (
-	readPiece  = 256 << 10
-	largePiece = 1 << 20 // small enough that the meter sees the progress of a slow disk
-)
-
-var readBuffers = sync.Pool{New: func() any { return new([readPiece]byte) }}
+const largePiece = 1 << 20 // small enough that the meter sees the progress of a slow disk
 
 // readFile is a file of a guardedFS that is open for reading. Only one goroutine at a time may use it.
 type readFile struct {
@@ -23,105 +18,67 @@ type readFile struct {
 	fs     *guardedFS
 	chunk  *chunkFile // nil for other files
 	size   int64
-	pages  vfs.PageCache
+	reader *vfs.Reader
 	next   int64 // a read from this offset needs no seek
 	run    int64 // bytes that were read in sequence before next
-	copies bool  // readAhead does not work for this file
 	hangs  bool  // a call was abandoned
+}
+
+// newReadFile may wait for the disk.
+func newReadFile(g *guardedFS, f vfs.File, c *chunkFile, size int64) *readFile {
+	r := &readFile{File: f, fs: g, chunk: c, size: size, next: -1}
+	file, _ := f.OSFile()
+	r.reader = vfs.NewReader(vfs.ReaderConfig{
+		File: f, OSFile: file, Pages: vfs.PageCacheOf(f, size), End: size, Guard: r.guard,
+		// Nobody waits, because the last close of a deleted file needs the disk.
+		Close: func() { g.gate.Go(func() { _ = f.Close() }) },
+	})
+	return r
 }
 
 func (f *readFile) Size() (int64, error) { return f.size, nil }
 
 // ReadAt never changes p after its return.
-func (f *readFile) ReadAt(p []byte, off int64) (n int, err error) {
-	var seek time.Duration
-	if off != f.next {
-		seek, f.run = seekTime, 0
+func (f *readFile) ReadAt(p []byte, off int64) (int, error) {
+	if f.fs.stopped() {
+		return 0, errOutOfUse
 	}
-	done := !f.fs.stopped() && (f.pages.ReadAt(p, off) || f.readAhead(p, off))
+	if off != f.next {
+		f.run = 0
+	}
+	n, err := f.reader.ReadAt(f.fs.ctx, p, off, 4*f.run)
 	f.next = off + int64(len(p))
 	f.run += int64(len(p))
-	if done {
-		return len(p), nil
+	if err == nil && n < len(p) {
+		err = io.EOF
 	}
-	for piece := range slices.Chunk(p, readPiece) {
-		k, err := f.readFromDisk(piece, off+int64(n), seek)
-		if n += k; err != nil {
-			return n, err
-		}
-	}
-	return n, nil
+	return n, err
 }
 
-// readAhead reports whether it has filled p. For a sequential reader, one call loads the pages of several reads. A goroutine
-// and a copy for each read would need a quarter more CPU time.
-func (f *readFile) readAhead(p []byte, off int64) bool {
-	ahead := min(4*f.run, largePiece)
-	file, ok := f.OSFile()
-	if !ok || !f.pages.CanLoad() || f.copies || ahead <= int64(len(p)) {
-		return false
-	}
-	f.copies = !f.loadPages(file, off, min(off+ahead, f.size)) || !f.pages.ReadAt(p, off)
-	return !f.copies
-}
-
-// measure makes no further call after an abandoned one.
-func (f *readFile) measure(c *meteredCall, call func() error) error {
+// guard makes no further call after an abandoned one.
+func (f *readFile) guard(_ context.Context, n int64, call func() error) error {
 	if f.hangs {
 		return errOutOfUse
+	}
+	c := &meteredCall{kind: readCall, worth: transferTime(int(n)), chunk: f.chunk}
+	if f.run == 0 || n != vfs.ReadPiece { // only the next piece of a sequence needs no seek
+		c.seek = seekTime
 	}
 	err := f.fs.measure(c, call, nil)
 	f.hangs = errors.Is(err, ErrAbandoned)
 	return err
 }
 
-func (f *readFile) loadPages(file *os.File, from, to int64) bool {
-	c := &meteredCall{kind: readCall, worth: transferTime(int(to - from)), seek: seekTime, chunk: f.chunk}
-	err := f.measure(c, func() error { return vfs.LoadPages(file, from, to) })
-	if err == nil {
-		f.pages = f.pages.WithLoaded(from, to)
-	}
-	return err == nil
-}
-
-// readFromDisk reads into a buffer of its own, which an abandoned call keeps.
-func (f *readFile) readFromDisk(p []byte, off int64, seek time.Duration) (int, error) {
-	var buf *[readPiece]byte
-	var n int
-	c := &meteredCall{kind: readCall, worth: transferTime(len(p)), seek: seek, chunk: f.chunk}
-	err := f.measure(c, func() (err error) {
-		buf = readBuffers.Get().(*[readPiece]byte)
-		n, err = f.File.ReadAt(buf[:len(p)], off)
-		return err
-	})
-	if errors.Is(err, errOutOfUse) {
-		return 0, err
-	}
-	defer readBuffers.Put(buf)
-	return copy(p, buf[:n]), err
-}
-
 // inPageCache returns the file after the page cache has got the bytes from off to end.
 func (f *readFile) inPageCache(off, end int64) (*os.File, bool) {
-	file, ok := f.OSFile()
-	if !ok || !f.pages.CanLoad() || f.fs.stopped() {
+	if f.fs.stopped() {
 		return nil, false
 	}
-	if f.pages.Has(end) {
-		return file, true
-	}
-	for from := off; from < end; from += largePiece {
-		if !f.loadPages(file, from, min(from+largePiece, end)) {
-			return nil, false
-		}
-	}
-	return file, true
+	return f.reader.InPageCache(f.fs.ctx, off, end)
 }
 
-// Close does not wait: the last close of a deleted file needs the disk.
 func (f *readFile) Close() error {
-	f.pages = vfs.PageCache{}
-	f.fs.gate.Go(func() { _ = f.File.Close() })
+	f.reader.Close()
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"glimpse/bench/testkit"
+	"glimpse/cachestore/vfs"
 
 	"golang.org/x/sys/unix"
 )
@@ -28,7 +29,7 @@ func TestChunkIsReadWithAndWithoutPageCache(t *testing.T) {
 		evict()
 		c, err := d.OpenChunk(t.Context(), "k", 0)
 		testkit.Must(t, err)
-		if f, ok := c.File(0, int64(len(data))); ok != c.file.pages.CanLoad() {
+		if f, ok := c.File(0, int64(len(data))); ok != vfs.PageCacheOf(c.file.File, c.file.size).CanLoad() {
 			t.Errorf("with %d bytes in the page cache, sendfile is possible: %t", kept, ok)
 		} else if ok {
 			if got, err := io.ReadAll(f); err != nil || !bytes.HasPrefix(got, data) {

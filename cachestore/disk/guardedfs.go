@@ -125,7 +125,7 @@ func (g *guardedFS) openForReading(name string, c *chunkFile) (*readFile, error)
 		if err != nil {
 			return nil, errors.Join(err, f.Close())
 		}
-		return &readFile{File: f, fs: g, chunk: c, size: size, pages: vfs.PageCacheOf(f, size), next: -1}, nil
+		return newReadFile(g, f, c, size), nil
 	}, name)
 }
 

@@ -1,0 +1,225 @@
+package vfs
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+)
+
+// ErrChangedWhileSent means that a client may have got other bytes than those that were checked.
+var ErrChangedWhileSent = errors.New("a file has changed while the kernel was sending it")
+
+// maxLoanPipes leaves some pipes to LoadPages.
+const maxLoanPipes = maxLoadPipes * 3 / 4
+
+// Loan lets the kernel send checked pages of files to one client, without a copy. For each block:
+//
+//  1. Reader.ReadAt puts the pages into a pipe, and then copies them. The kernel can't evict pages in a pipe, so it
+//     can't replace them by other bytes from the disk.
+//  2. The caller checks the copy, and Send passes the pages from the pipe to the connection.
+//  3. A program can still overwrite the pages while they wait in a socket. So the file stays open, and after the pages
+//     have left, Confirm proves that nobody has written to the file.
+//
+// Only one goroutine at a time may use a Loan. The zero value is ready to use.
+type Loan struct {
+	pipe     *loanPipe // nil outside of Begin and End
+	file     *Reader   // has the pages in the pipe
+	from, to int64     // their range in the file
+	read     []byte    // the copy of the first block in the pipe; nil: there is none
+
+	sent   []sentBlock // not confirmed yet, in the order of sending
+	failed error
+}
+
+// sentBlock has ReadPiece bytes.
+type sentBlock struct {
+	file    *Reader
+	off     int64
+	due     int64
+	isRight func([]byte) bool
+}
+
+// Begin lets the following reads hold their pages, if a pipe is free. The caller must call End soon.
+func (l *Loan) Begin() {
+	if loadPipes.Load() >= maxLoanPipes {
+		return
+	}
+	ends, release, ok := openLoadPipe()
+	if !ok {
+		release()
+		return
+	}
+	l.pipe = &loanPipe{out: ends[0], in: ends[1], release: release}
+}
+
+// End drops the pipe and its pages. The following blocks are copies.
+func (l *Loan) End() {
+	if l.pipe != nil {
+		l.pipe.close()
+	}
+	l.pipe, l.file, l.read, l.from, l.to = nil, nil, nil, 0, 0
+}
+
+// hold reports whether the pipe begins with the pages of a read. The error is that of the guard. l may be nil.
+func (l *Loan) hold(ctx context.Context, r *Reader, off int64, n int) (bool, error) {
+	if l == nil || l.pipe == nil || n != ReadPiece {
+		return false, nil
+	}
+	l.read = nil
+	if l.from == l.to && r.config.Pages.canLend() && r.watch.begin(r.config.OSFile) {
+		err := l.fill(ctx, r, off)
+		if err != nil {
+			l.End()
+			return false, err
+		}
+	}
+	if l.file != r || l.from != off || l.to-off < ReadPiece {
+		l.End()
+	}
+	return l.pipe != nil, nil
+}
+
+// fill puts the next pages of a file into the empty pipe.
+func (l *Loan) fill(ctx context.Context, r *Reader, off int64) error {
+	pipe, end := l.pipe, min(off+loadPiece, r.config.End)
+	var to int64
+	fill := func() error {
+		WhileOpen(r.config.OSFile, func(fd uintptr) { to = pipe.fill(int(fd), off, end) })
+		return nil // after a failure, the plain read tells the reason
+	}
+	if r.hasPages(off, end) {
+		_ = fill()
+	} else {
+		err := r.config.Guard(ctx, end-off, fill)
+		if err != nil {
+			return err
+		}
+		r.config.Pages = r.config.Pages.WithLoaded(off, to)
+	}
+	l.file, l.from, l.to = r, off, to
+	return nil
+}
+
+// Send sends the pages of b, which the caller has just read and checked. splice passes n bytes from a pipe to the
+// client, or fewer. The caller sends the rest of b as a copy. due is the position for Confirm at which b has left all
+// queues. isRight repeats the check.
+func (l *Loan) Send(b []byte, due int64, isRight func([]byte) bool, splice func(pipe, n int) (int, error)) (int, error) {
+	isHeld := len(l.read) > 0 && len(b) == len(l.read) && &b[0] == &l.read[0]
+	// After the end of its reader, another location may have filled b.
+	//mutate:false TestOnlyPagesThatWereHeldDuringTheirReadAreSent
+	if !isHeld || l.file.closed.Load() {
+		l.End()
+		return 0, nil
+	}
+	l.file.users.Add(1)
+	l.sent = append(l.sent, sentBlock{file: l.file, off: l.from, due: due, isRight: isRight})
+	n, err := splice(l.pipe.out, len(b))
+	l.from, l.read = l.from+int64(n), nil
+	if n < len(b) {
+		l.End()
+	}
+	return n, err
+}
+
+// Confirm returns an error if the file of a block that is due at pos may have changed. All later calls fail too.
+// buffer returns ReadPiece bytes of memory.
+func (l *Loan) Confirm(ctx context.Context, pos int64, buffer func() []byte) error {
+	var untouched *Reader
+	count := 0
+	for ; l.failed == nil && count < len(l.sent) && l.sent[count].due <= pos; count++ {
+		b := l.sent[count]
+		//mutate:true TestWriteToSentFileIsNoticed
+		if b.file == untouched || b.file.watch.isUntouched(b.file.config.OSFile) {
+			untouched = b.file
+		} else if !b.isStillRight(ctx, buffer()) {
+			l.failed = ErrChangedWhileSent
+		}
+		b.file.release()
+	}
+	l.sent = slices.Delete(l.sent, 0, count)
+	return l.failed
+}
+
+// isStillRight keeps an eviction, a deletion or a new name from cutting the response.
+func (b sentBlock) isStillRight(ctx context.Context, buffer []byte) bool {
+	var isExplained bool
+	err := b.file.config.Guard(ctx, 0, func() error {
+		isExplained = b.file.watch.hasOnlyNewEntry(b.file.config.OSFile)
+		return nil
+	})
+	//mutate:replace TestWriteToSentFileIsNoticed !isExplained => !isExplained && false
+	if err != nil || !isExplained {
+		return false
+	}
+	n, err := b.file.copyPiece(ctx, buffer[:ReadPiece], b.off)
+	//mutate:replace TestWriteToSentFileIsNoticed && b.isRight(buffer[:n]) =>
+	return err == nil && n == ReadPiece && b.isRight(buffer[:n])
+}
+
+// Close releases the files.
+func (l *Loan) Close() {
+	l.End()
+	for _, b := range l.sent {
+		b.file.release()
+	}
+	l.sent = nil
+}
+
+type offerKey struct{}
+
+// WithLoan offers a loan to the first file that is opened with the returned context. l may be nil.
+func WithLoan(ctx context.Context, l *Loan) context.Context {
+	var offer atomic.Pointer[Loan]
+	offer.Store(l)
+	return context.WithValue(ctx, offerKey{}, &offer)
+}
+
+// TakeLoan returns the loan of WithLoan, or nil.
+func TakeLoan(ctx context.Context) *Loan {
+	offer, ok := ctx.Value(offerKey{}).(*atomic.Pointer[Loan])
+	if !ok {
+		return nil
+	}
+	return offer.Swap(nil)
+}
+
+// loanPipe stays open while an abandoned call fills it, because closing it would wait for that call.
+type loanPipe struct {
+	in, out int
+	release func()
+	state   atomic.Int32
+}
+
+const (
+	pipeIsIdle = iota
+	pipeIsFilling
+	pipeIsClosed
+)
+
+// fill returns the end of the bytes that the pipe has got.
+func (p *loanPipe) fill(fd int, off, end int64) int64 {
+	if !p.state.CompareAndSwap(pipeIsIdle, pipeIsFilling) {
+		return off
+	}
+	for off < end {
+		n, err := unix.Splice(fd, &off, p.in, nil, int(end-off), 0)
+		if n <= 0 && !errors.Is(err, unix.EINTR) {
+			break
+		}
+	}
+	wasClosed := p.state.Swap(pipeIsIdle) == pipeIsClosed
+	if wasClosed {
+		p.release()
+	}
+	return off
+}
+
+func (p *loanPipe) close() {
+	was := p.state.Swap(pipeIsClosed)
+	if was == pipeIsIdle {
+		p.release()
+	}
+}
