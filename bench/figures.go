@@ -18,6 +18,8 @@ import (
 //	version/PROGRAM        the version of another program
 //
 // A number of a variant can have a factor, as in tls/glimpse/cpu*7.8.
+//
+// Each workload keeps its result until it runs again. So a section must quote the version of each of its results.
 var (
 	figureInText = regexp.MustCompile(`<!--=([^>*]+(?:\*[0-9.]+)?)-->[^<\n]*<!--/-->`)
 	notInName    = regexp.MustCompile(`[^a-z0-9]+`)

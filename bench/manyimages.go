@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 
 	"golang.org/x/sync/errgroup"
@@ -23,30 +24,43 @@ type imageServer struct {
 	paths      []string
 }
 
-// runManyImages measures downloads that share no data, and that don't fit into the memory cache.
+// runManyImages measures downloads that share no data and don't fit into the memory cache, and those of one image.
 func runManyImages(l *workload) error {
-	const images = 8
+	const (
+		images    = 8
+		tlsGoal   = "wall 0.91, cpu 0.9"
+		plainGoal = "wall 0.91, cpu 0.8"
+	)
 	size := l.size / 2
-	l.describe(fmt.Sprintf("curl downloads %d different images of %d MiB, which are four times as large as the default "+
-		"memory cache. One node reads its disk cache, and another one its own folder. Both check each byte. Glance has "+
-		"one uWSGI worker for each core, and reads the same folder without a check.", images, size>>20))
-	l.explainMisses("Glance and the nodes copy each byte twice, from the page cache and into the socket. The second copy " +
-		"keeps the checked bytes from changing with the file. nginx copies nothing, and checks nothing.")
+	l.describe(fmt.Sprintf("curl downloads %d different images of %d MiB, which together are four times as large as "+
+		"the default memory cache. In the rows with one image, all clients download the same image. One node reads "+
+		"its disk cache, and another one its own folder. Both check each byte. Glance has one uWSGI worker for each "+
+		"core, and reads the same folder without a check. With TLS, all servers use AES-128-GCM.", images, size>>20))
+	l.explainMisses("A node reads and checks each byte before it sends the byte. Glance and nginx check nothing.")
 	servers := l.startImageServers(images, size)
 	for _, c := range []struct {
-		name, goal  string
-		clients     int
-		tls, isCold bool
+		name, goal            string
+		clients               int
+		tls, oneImage, isCold bool
 	}{
-		{name: "many clients", goal: "wall 0.91, cpu 0.75", clients: images},
-		{name: "one client", goal: "wall 0.91, cpu 0.75", clients: 1},
+		{name: "TLS", goal: tlsGoal, clients: images, tls: true},
+		{name: "TLS, one image", goal: tlsGoal, clients: images, tls: true, oneImage: true},
+		{name: "many clients", goal: plainGoal, clients: images},
+		{name: "one image", goal: plainGoal, clients: images, oneImage: true},
+		{name: "one client", goal: plainGoal, clients: 1},
 		{name: "from the disk", goal: "wall 1, cpu 1", clients: images, isCold: true},
-		{name: "TLS", clients: images, tls: true},
 	} {
 		var all []variant
 		for _, s := range servers {
+			base, paths := s.plain, s.paths
+			if c.tls {
+				base = s.tls
+			}
+			if c.oneImage {
+				paths = slices.Repeat(paths[:1], images)
+			}
 			v := variant{name: s.name + ", " + c.name, server: s.server}
-			v.do = func() error { return l.downloadEach(s, c.clients, c.tls) }
+			v.do = func() error { return l.downloadEach(base, paths, c.clients) }
 			if isGlimpse(s.server) {
 				v.goal = c.goal
 			}
@@ -56,12 +70,15 @@ func runManyImages(l *workload) error {
 			l.check(v.do())
 			all = append(all, v)
 		}
+		if c.tls { // these goals refer to nginx
+			all[0], all[1] = all[1], all[0]
+		}
 		l.check(l.compareVariants("GiB", float64(size)*images/(1<<30), all...))
 	}
 	return nil
 }
 
-// startImageServers returns Glance first, because the goals refer to it.
+// startImageServers returns Glance, nginx and the nodes, in this order.
 func (l *workload) startImageServers(images int, size int64) []*imageServer {
 	cert, key := testenv.Certificate(l)
 	dsn, folder, files := testenv.MariaDB(l), l.TempDir(), l.TempDir()
@@ -96,16 +113,14 @@ func (l *workload) startImageServers(images int, size int64) []*imageServer {
 	return []*imageServer{glance, web, cached, own}
 }
 
-// downloadEach downloads each image once. curl fails if a response is incomplete.
-func (l *workload) downloadEach(s *imageServer, clients int, withTLS bool) error {
-	base := s.plain
-	if withTLS {
-		base = s.tls
-	}
+// downloadEach downloads each path once. curl fails if a response is incomplete.
+func (l *workload) downloadEach(base string, paths []string, clients int) error {
+	// A node chooses this cipher. nginx and uWSGI would take curl's first choice, AES-256, which is slower.
+	const cipher = "TLS_AES_128_GCM_SHA256"
 	var all errgroup.Group
 	all.SetLimit(clients)
-	for _, path := range s.paths {
-		all.Go(exec.CommandContext(l.ctx, "curl", "-sfk", "-o", os.DevNull, base+path).Run)
+	for _, path := range paths {
+		all.Go(exec.CommandContext(l.ctx, "curl", "-sfk", "--tls13-ciphers", cipher, "-o", os.DevNull, base+path).Run)
 	}
 	return all.Wait()
 }

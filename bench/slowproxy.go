@@ -30,15 +30,23 @@ func (s storeSpeed) String() string {
 
 // slowProxy gives a real server the speed of a slow store. It knows no protocol, so it serves S3, Swift and Ceph.
 type slowProxy struct {
-	speed storeSpeed
+	each  float64 // as in storeSpeed
 	total *rate.Limiter
+	delay atomic.Int64 // a time.Duration
 	sent  atomic.Int64 // bytes from the server
 
 	mu            sync.Mutex
 	sending, most int // connections whose answers wait for a limit: now, and at most
 }
 
-func newSlowProxy(s storeSpeed) *slowProxy { return &slowProxy{speed: s, total: newPace(s.total)} }
+func newSlowProxy(s storeSpeed) *slowProxy {
+	p := &slowProxy{each: s.each, total: newPace(s.total)}
+	p.setDelay(s.delay)
+	return p
+}
+
+// setDelay also changes the connections that are open.
+func (p *slowProxy) setDelay(d time.Duration) { p.delay.Store(int64(d)) }
 
 // newPace returns a limiter whose burst only compensates for late timers. A larger burst would favour short requests.
 func newPace(perSecond float64) *rate.Limiter {
@@ -49,11 +57,11 @@ func (p *slowProxy) transfer(ctx context.Context, to, from net.Conn, fromServer 
 	if !fromServer {
 		var own line
 		forwardPackets(to, from, storePacket, func(n int) time.Time {
-			return own.send(n, p.speed.each).Add(p.speed.delay)
+			return own.send(n, p.each).Add(time.Duration(p.delay.Load()))
 		})
 		return nil
 	}
-	own, buf := newPace(p.speed.each), make([]byte, storePacket/2)
+	own, buf := newPace(p.each), make([]byte, storePacket/2)
 	for {
 		n, err := from.Read(buf)
 		p.addSending(1)

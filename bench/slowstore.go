@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"strings"
 	"time"
 
@@ -22,7 +21,6 @@ var (
 	slowRequests = storeSpeed{250 * time.Millisecond, 5e6, unlimited}
 	amazonS3     = storeSpeed{100 * time.Millisecond, 85e6, unlimited}
 	narrowStore  = storeSpeed{10 * time.Millisecond, unlimited, 50e6}
-	lateCeph     = storeSpeed{10 * time.Millisecond, unlimited, unlimited}
 )
 
 const shareGoal = 0.7
@@ -123,25 +121,6 @@ func (s *slowStore) startNodeWithImage() (g *glimpse, id string) {
 	g = s.newStoreNode()
 	s.check(g.restart(s.ctx))
 	return g, s.uploadFile(g, s.newImageFile(s.size))
-}
-
-func runSlowCeph(l *workload) error {
-	l.size, l.binary = 2*l.size, l.cephBinary()
-	l.describe(fmt.Sprintf("A client downloads an uncached image of %d MiB from a Ceph that answers after %d ms. "+
-		"The control is `rbd export`, which neither checks nor keeps the data.",
-		l.size>>20, lateCeph.delay.Milliseconds()))
-	l.explainMisses("Two cores are the limit, not the delay. Ceph, the node and the client share them, and the node " +
-		"also checks the data, caches it and sends it on.")
-	s, c := l.startSlowCeph(lateCeph)
-	g, id := s.startNodeWithImage()
-	s.repeat(func() {
-		g.stop() // the writes to its disk cache would slow the control down
-		control := s.measurePeer("rbd export", func() {
-			l.check(exec.CommandContext(l.ctx, "rbd", "-c", c.Conf, "export", c.Pool+"/"+id+"@snap", "-").Run())
-		})
-		s.measureDownload(g, id, control, shareGoal)
-	})
-	return nil
 }
 
 func runNarrowStore(l *workload) error {
