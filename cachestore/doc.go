@@ -13,7 +13,7 @@
 //	      on disk          resident.go     opens its file, or shares a copy in memory (diskcopies.go)
 //	      elsewhere        fetchbatch.go   joins a running fetch, or starts one
 //
-// A chunk from a disk of this node enters the memory only if another reader is near (recentreads.go). Otherwise it
+// A chunk from a disk of this node enters the memory only if other readers are near (recentreads.go). Otherwise it
 // passes through the reader's private buffer: from the disk tier, and also from the node's own folder (ownfolder.go).
 //
 // The ways to send. For each source, the first row that fits is used:

@@ -6,6 +6,9 @@ import (
 	"glimpse/cachestore/vfs"
 )
 
+// minPagesResponse is the length up to which most of a response is its end, which is always a copy.
+const minPagesResponse = 64 << 20
+
 // fileSender is a connection that can send the pages of files; see vfs.Loan. The loan belongs to the connection,
 // because another reader may continue the response, and must then confirm the files.
 type fileSender interface {
@@ -39,6 +42,7 @@ func (r *reader) confirmFiles(w io.Writer) error {
 // blockWriter sends the checked blocks of one chunk: their pages if possible, and else the copy.
 type blockWriter struct {
 	io.Writer
+	reader  *reader
 	to      fileSender        // nil: all blocks are copies
 	due     int64             // the position at which the chunk has left all queues
 	isRight func([]byte) bool // repeats the check of the next block
@@ -46,14 +50,16 @@ type blockWriter struct {
 
 // newBlockWriter must come before the reads of the current chunk. The caller must call end.
 func (r *reader) newBlockWriter(w io.Writer) *blockWriter {
-	b := &blockWriter{Writer: w}
+	b := &blockWriter{Writer: w, reader: r}
 	g := r.store.geometry
 	chunkEnd, lastConfirmation := g.ChunkOffset(r.current.index+1), g.ChunkOffset(g.ChunkIndex(r.end-1))
 	to, ok := w.(fileSender)
+	r.sendsPages = r.sendsPages && ok
 	if !ok || chunkEnd >= lastConfirmation {
 		return b
 	}
 	queue, ok := to.QueueBytes()
+	r.sendsPages = r.sendsPages && ok
 	//mutate:replace cmd/tests/systest.TestOverwrittenFileGivesNoCleanResponse && chunkEnd+queue <= lastConfirmation =>
 	if ok && chunkEnd+queue <= lastConfirmation {
 		b.to, b.due = to, chunkEnd+queue
@@ -75,6 +81,7 @@ func (b *blockWriter) Write(block []byte) (n int, err error) {
 
 func (b *blockWriter) end() {
 	if b.to != nil {
+		b.reader.sendsPages = b.to.FileLoan().WasCheap()
 		b.to.FileLoan().End()
 	}
 }

@@ -29,6 +29,7 @@ type Loan struct {
 	file     *Reader   // has the pages in the pipe
 	from, to int64     // their range in the file
 	read     []byte    // the copy of the first block in the pipe; nil: there is none
+	waited   bool      // for the disk, since Begin
 
 	sent   []sentBlock // not confirmed yet, in the order of sending
 	failed error
@@ -52,8 +53,11 @@ func (l *Loan) Begin() {
 		release()
 		return
 	}
-	l.pipe = &loanPipe{out: ends[0], in: ends[1], release: release}
+	l.pipe, l.waited = &loanPipe{out: ends[0], in: ends[1], release: release}, false
 }
+
+// WasCheap reports whether no block since Begin has needed a copy or the disk.
+func (l *Loan) WasCheap() bool { return l.pipe != nil && !l.waited }
 
 // End drops the pipe and its pages. The following blocks are copies.
 func (l *Loan) End() {
@@ -97,7 +101,7 @@ func (l *Loan) fill(ctx context.Context, r *Reader, off int64) error {
 		if err != nil {
 			return err
 		}
-		r.config.Pages = r.config.Pages.WithLoaded(off, to)
+		r.config.Pages, l.waited = r.config.Pages.WithLoaded(off, to), true
 	}
 	l.file, l.from, l.to = r, off, to
 	return nil
@@ -106,7 +110,9 @@ func (l *Loan) fill(ctx context.Context, r *Reader, off int64) error {
 // Send sends the pages of b, which the caller has just read and checked. splice passes n bytes from a pipe to the
 // client, or fewer. The caller sends the rest of b as a copy. due is the position for Confirm at which b has left all
 // queues. isRight repeats the check.
-func (l *Loan) Send(b []byte, due int64, isRight func([]byte) bool, splice func(pipe, n int) (int, error)) (int, error) {
+func (l *Loan) Send(
+	b []byte, due int64, isRight func([]byte) bool, splice func(pipe, n int) (int, error),
+) (int, error) {
 	isHeld := len(l.read) > 0 && len(b) == len(l.read) && &b[0] == &l.read[0]
 	// After the end of its reader, another location may have filled b.
 	//mutate:false TestOnlyPagesThatWereHeldDuringTheirReadAreSent

@@ -72,7 +72,8 @@ func (p *pipe) empty(w *Writer) (sent int64, err error) {
 	}
 	err = raw.Write(func(fd uintptr) bool {
 		for p.length > 0 {
-			n, err := unix.Splice(p.out, nil, int(fd), nil, p.length, unix.SPLICE_F_NONBLOCK)
+			// A copy always follows pages. Without SPLICE_F_MORE, each call would end with a small packet.
+			n, err := unix.Splice(p.out, nil, int(fd), nil, p.length, unix.SPLICE_F_NONBLOCK|unix.SPLICE_F_MORE)
 			switch {
 			case err == unix.EINTR:
 				continue
