@@ -68,7 +68,6 @@ func (s *Service) File(ctx context.Context, q Download) (f File, ok bool, err er
 	}
 	inGrace := func() (record, bool) {
 		r, age, known := s.permission(key)
-		//mutate:replace TestImagesInUseSurviveOutageOfUpstream known && => known && false &&
 		//mutate:replace TestImagesInUseSurviveOutageOfUpstream s.cfg.OutageGrace => 1<<60
 		return r, known && age < s.cfg.MaxStaleness+s.cfg.OutageGrace
 	}

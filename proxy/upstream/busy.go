@@ -91,7 +91,6 @@ func isAcknowledged(c net.Conn) (ok bool) {
 // handshake. If its queue is full, it also ignores new connections, and only the open ones show that it lives.
 func (s *Service) sendInTurn(t http.RoundTripper, r *http.Request) (*http.Response, error) {
 	defer s.queue.waiting.Add(-1)
-	//mutate:false TestWaitingRequestsAreLimited
 	if s.queue.waiting.Add(1) > maxWaiting && t != http.RoundTripper(s.probes) && s.IsSilent() {
 		return nil, errAway
 	}

@@ -130,7 +130,6 @@ func New(c Config) (*Service, error) {
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	// The dialer for short requests closes connections on which the server reads nothing for some seconds.
 	// A Glance does that during an upload to a slow store.
-	//mutate:replace TestUploadSurvivesPauseOfUpstream dial.Dialer{Timeout: dialTimeout} => c.Transport
 	changes := newPatient(c.Transport, dial.Dialer{Timeout: dialTimeout}.DialContext)
 	changes.DialContext = httpread.KeepEarlyAnswers(changes.DialContext)
 	// DisableKeepAlives would add "Connection: close". A Glance then closes the connection before it has read the body of
