@@ -99,6 +99,7 @@ func (s *Server) writeAnswer(w http.ResponseWriter, r *http.Request, m Message, 
 	buffer := writeBuffers.Get().(*[framesPerWrite * MaxFrameSize]byte)
 	defer writeBuffers.Put(buffer)
 	f := &frameWriter{s: s, w: w, rc: http.NewResponseController(w), buf: buffer[:0], encoder: PieceEncoder{Compress: m.AcceptsCompressed}, long: m.AcceptsLong}
+	f.body = s.bodyOf(w, r)
 	var release func()
 	f.zstd, release = s.takeZstdEncoder(m)
 	defer release()
@@ -179,6 +180,7 @@ func (s *Server) waitForItem(ctx context.Context, f *frameWriter, out <-chan ans
 type frameWriter struct {
 	s       *Server
 	w       http.ResponseWriter
+	body    io.Writer // writes to w
 	rc      *http.ResponseController
 	buf     []byte
 	encoder PieceEncoder
@@ -236,7 +238,7 @@ func (f *frameWriter) writeLongPiece(p chunk.Piece) {
 	f.buf = AppendLongPiece(f.buf, p)
 	f.write()
 	if f.err == nil {
-		_, f.err = f.w.Write(p.Data)
+		_, f.err = f.body.Write(p.Data)
 		f.complete = true
 	}
 }
@@ -251,7 +253,7 @@ func (f *frameWriter) makeRoom() {
 func (f *frameWriter) write() {
 	if f.err == nil && len(f.buf) > 0 {
 		f.s.extendWriteDeadline(f.w)
-		_, f.err = f.w.Write(f.buf)
+		_, f.err = f.body.Write(f.buf)
 		f.dirty, f.complete = true, false
 	}
 	f.buf = f.buf[:0]

@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"io"
 	"net"
 	"net/http"
 	"sync"
@@ -11,6 +12,7 @@ import (
 // requestState tells whether a connection has sent the beginning of a request without its
 // end. net/http reports nothing when it closes such a connection.
 type requestState struct {
+	conn       net.Conn
 	incomplete atomic.Bool
 	used       atomic.Bool // the other node has sent something
 }
@@ -33,12 +35,21 @@ func markCompleteRequests(next http.Handler) http.Handler {
 	})
 }
 
+// bodyOf returns the writer for the body of an answer.
+func (s *Server) bodyOf(w http.ResponseWriter, r *http.Request) io.Writer {
+	t, ok := r.Context().Value(requestStateKey{}).(*requestState)
+	if !ok || s.cfg.WrapBody == nil {
+		return w
+	}
+	return s.cfg.WrapBody(t.conn, w)
+}
+
 // requestStates holds the state of every open connection.
 type requestStates struct{ all sync.Map }
 
 // begin registers a new connection.
 func (t *requestStates) begin(ctx context.Context, c net.Conn) context.Context {
-	one := &requestState{}
+	one := &requestState{conn: c}
 	t.all.Store(c, one)
 	return context.WithValue(ctx, requestStateKey{}, one)
 }

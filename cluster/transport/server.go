@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log"
 	"log/slog"
 	"net"
@@ -70,6 +71,9 @@ type ServerConfig struct {
 	EdgeRelay EdgeRelay    // nil: there are no edge nodes
 	StoreWork StoreWork    // nil: requests for work on stores get 404
 	SendRate  *pause.Rate  // limits the data of ranges; may be nil
+
+	// WrapBody returns the writer for the body w of an answer on c, which can save system calls. It may be nil.
+	WrapBody func(c net.Conn, w io.Writer) io.Writer
 
 	// Each of these fields is the same as Server.Handle with the call of its name. New calls get no field.
 	Report, Upstream, Diagnosis, Direct func(ctx context.Context, question []byte) ([]byte, error)

@@ -3,6 +3,7 @@ package delivery
 import (
 	"crypto/tls"
 	"errors"
+	"io"
 	"math"
 	"net"
 	"os"
@@ -95,7 +96,15 @@ func (b *Batch) IsEmpty() bool { return b == nil || b.buffer == nil }
 // for, so that a slow client keeps no buffer. The batch stays empty if that is less than two records. b may be nil.
 // The caller must call Send until the batch is empty, or else Drop.
 func (b *Batch) Fill(p []byte) error {
-	if b == nil || len(p) <= RecordBytes {
+	if b == nil {
+		return nil
+	}
+	return b.fillThrough(b.secure, p)
+}
+
+// fillThrough is Fill for a writer that passes the bytes on to the connection.
+func (b *Batch) fillThrough(w io.Writer, p []byte) error {
+	if len(p) <= RecordBytes {
 		return nil
 	}
 	if b.maxUnsent == 0 {
@@ -109,7 +118,7 @@ func (b *Batch) Fill(p []byte) error {
 	b.buffer, b.counted, b.sent = batchBuffers.Get().(*[batchBufferBytes]byte), 0, 0
 	b.socket.held.set(b.buffer[:0], false)
 	var err error
-	b.content, err = b.secure.Write(p[:min(len(p), room-room%RecordBytes, maxBatchBytes)])
+	b.content, err = w.Write(p[:min(len(p), room-room%RecordBytes, maxBatchBytes)])
 	b.length = len(b.socket.held.after(0))
 	return err
 }
@@ -142,6 +151,40 @@ func (b *Batch) Drop() {
 func (b *Batch) release() {
 	batchBuffers.Put(b.buffer)
 	b.buffer = nil
+}
+
+// InBatches returns a writer to w that uses batches if c allows that. w must pass its bytes on to c, and may keep
+// only a few KiB. After an error, c is unusable.
+func InBatches(c net.Conn, w io.Writer) io.Writer {
+	b := NewBatch(c)
+	if b == nil {
+		return w
+	}
+	return batchWriter{b, w}
+}
+
+type batchWriter struct {
+	batch *Batch
+	to    io.Writer
+}
+
+func (w batchWriter) Write(p []byte) (n int, err error) {
+	defer w.batch.Drop()
+	for n < len(p) && err == nil {
+		var k int
+		err = w.batch.fillThrough(w.to, p[n:])
+		switch {
+		case err != nil:
+		case w.batch.IsEmpty(): // the rest is short, or the network is the limit
+			k, err = w.to.Write(p[n:min(len(p), n+maxBatchBytes)])
+		default:
+			var sent int64
+			sent, err = w.batch.Send()
+			k = int(sent)
+		}
+		n += k
+	}
+	return n, err
 }
 
 // maxUnsentFile is a variable for tests.

@@ -218,7 +218,7 @@ func (cl *clusterNode) openTransport(ctx context.Context, n *Node, images imageD
 		Trial: c.Trial,
 		//mutate:replace TestConfiguredSecretsProtectConnectionsBetweenNodes Identity: cl.identity, =>
 		Node: id, Geometry: g, Local: n.tracer.LocalCache(images.Peers), Inventory: cl.handover, Identity: cl.identity, Log: n.log, EdgeRelay: cl.edges,
-		StoreWork: n.stores.StoreWork(), SendRate: &n.sendRate,
+		StoreWork: n.stores.StoreWork(), SendRate: &n.sendRate, WrapBody: delivery.InBatches,
 	})
 	cl.handle(transport.CallCapacity, cl.capacity.Answer)
 	cl.handle(transport.CallFiller, capacity.Filler)
