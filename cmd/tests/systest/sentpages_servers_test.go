@@ -123,7 +123,7 @@ func fillQueues() { time.Sleep(500 * time.Millisecond) }
 
 func TestOverwrittenFileGivesNoCleanResponse(t *testing.T) {
 	t.Parallel()
-	for _, left := range []int{2 << 20, 60 << 20} {
+	for _, left := range []int{12 << 20, 60 << 20} {
 		forEachPlace(t, func(_ *testing.T, m sentImage) {
 			_ = m.download(len(m.data)-left, func() { // a cut is right
 				fillQueues()
