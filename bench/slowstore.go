@@ -139,6 +139,8 @@ func runNarrowStore(l *workload) error {
 func runSlowBoot(l *workload) error {
 	l.describe(fmt.Sprintf("The first guest of the workload boot, if only an S3 server has the image. The server "+
 		"%v. The control is the same boot from the node's cache. %s", amazonS3, headStartMeaning))
+	l.explainMisses("The raw image has more data than the node gets from this store in 2 seconds. With a head start " +
+		"of 3 seconds, the uncached boot waits no longer than the cached one.")
 	s, b := l.startSlowS3(amazonS3), &boots{workload: l}
 	var err error
 	b.reads, b.touched, err = readRecordedBoot()
