@@ -65,14 +65,19 @@ func TestLaterClientDoesNotWaitForHangingRequest(t *testing.T) {
 
 func TestSlowStoreKeepsFirstRequest(t *testing.T) {
 	refuse := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }
+	redirect := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusFound) }
+	reject := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadRequest) }
 	for name, c := range map[string]struct {
 		firstByte, busy time.Duration
 		handlers        []http.HandlerFunc
 		requests        int64
 	}{
-		"65 s":             {firstByte: 65 * time.Second, requests: 1},
-		"5 minutes":        {firstByte: 5 * time.Minute, requests: 2},
-		"a busy Glance":    {firstByte: 5 * time.Minute, busy: 4 * time.Minute, requests: 1},
+		"65 s":          {firstByte: 65 * time.Second, requests: 1},
+		"5 minutes":     {firstByte: 5 * time.Minute, requests: 2},
+		"a busy Glance": {firstByte: 5 * time.Minute, busy: 4 * time.Minute, requests: 1},
+		"answers without data": {
+			firstByte: 4 * time.Minute, handlers: []http.HandlerFunc{nil, redirect, reject}, requests: 3,
+		},
 		"a volume for one": {firstByte: 4 * time.Minute, handlers: []http.HandlerFunc{nil, refuse, refuse}, requests: 3},
 	} {
 		simulateTwoNodes(t, c.handlers, func(t *testing.T, l *line, reader, other *node) {

@@ -136,7 +136,7 @@ func (s *Service) getFile(
 	//mutate:replace TestFormerFileIsReadAgain r.Size, => 0,
 	header.Set(image.FileSizeHeader, strconv.FormatInt(r.Size, 10))
 	resp, err := httpread.Watchdog{Limit: firstByteTimeout}.Do(ctx, func(ctx context.Context) (*http.Response, error) {
-		return s.getEarliest(ctx, r.ID, func(ctx context.Context) (*http.Response, error) {
+		return s.getEarliest(ctx, r.ID, byteRange != "", func(ctx context.Context) (*http.Response, error) {
 			return s.get(ctx, filePath(r.ID), header, byteRange)
 		})
 	})
