@@ -49,7 +49,6 @@ type diskChunk interface {
 	Len() int
 	Digest() chunk.Digest
 	ReadBlocks(buf []byte, off int) ([]byte, error)
-	HasBlocks(b []byte, off int) bool
 	LendTo(l *vfs.Loan)
 	File(off, end int64) (*os.File, bool)
 	Verify() error

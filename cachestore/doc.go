@@ -25,8 +25,9 @@
 //	memory        write of the buffer       fast client, and no request waits for a buffer
 //	memory        write of a private copy   none
 //	disk tier     sendfile, unchecked       VerifyOnce, local file system; the connection copies if it has TLS
-//	disk tier,    checked pages of the      plain connection, a free pipe, a client that keeps reading, a quiet file
-//	 own folder    file (lentfiles.go)      of this user on ext4, XFS, Btrfs or F2FS, not the end of the response
+//	disk tier,    checked pages of the      plain connection, a free pipe, a client that keeps reading, not the end
+//	 own folder    file (lentfiles.go)      of the response; a file of this user on ext4, XFS, Btrfs or F2FS that
+//	                                        no program has open for writing, and few such files
 //	              write of the checked copy none
 //
 // A plain connection has no TLS, no compression and no limit on its rate. With TLS, one write sends many records

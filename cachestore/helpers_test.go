@@ -359,7 +359,6 @@ func (c *fakeDiskChunk) Verify() error {
 	c.verified = true
 	return nil
 }
-func (c *fakeDiskChunk) HasBlocks([]byte, int) bool { return false }
-func (c *fakeDiskChunk) LendTo(*vfs.Loan)           {}
-func (c *fakeDiskChunk) IsDeleted() bool            { return false }
-func (c *fakeDiskChunk) Close() error               { return nil }
+func (c *fakeDiskChunk) LendTo(*vfs.Loan) {}
+func (c *fakeDiskChunk) IsDeleted() bool  { return false }
+func (c *fakeDiskChunk) Close() error     { return nil }

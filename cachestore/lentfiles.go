@@ -36,16 +36,15 @@ func (r *reader) confirmFiles(w io.Writer) error {
 	if loan == nil {
 		return nil
 	}
-	return loan.Confirm(r.ctx, r.pos, r.privateBuffer)
+	return loan.Confirm(r.pos)
 }
 
 // blockWriter sends the checked blocks of one chunk: their pages if possible, and else the copy.
 type blockWriter struct {
 	io.Writer
-	reader  *reader
-	to      fileSender        // nil: all blocks are copies
-	due     int64             // the position at which the chunk has left all queues
-	isRight func([]byte) bool // repeats the check of the next block
+	reader *reader
+	to     fileSender // nil: all blocks are copies
+	due    int64      // the position at which the chunk has left all queues
 }
 
 // newBlockWriter must come before the reads of the current chunk. The caller must call end.
@@ -70,7 +69,7 @@ func (r *reader) newBlockWriter(w io.Writer) *blockWriter {
 
 func (b *blockWriter) Write(block []byte) (n int, err error) {
 	if b.to != nil {
-		n, err = b.to.FileLoan().Send(block, b.due, b.isRight, b.to.SendPipe)
+		n, err = b.to.FileLoan().Send(block, b.due, b.to.SendPipe)
 	}
 	if err != nil || n == len(block) {
 		return n, err

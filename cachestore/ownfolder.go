@@ -62,9 +62,8 @@ func (r *reader) passChunk(w io.Writer) (hasTried bool, err error) {
 		began := time.Now()
 		err := r.readFolder(block, loanOf(w))
 		waited += time.Since(began)
-		out.isRight = func(b []byte) bool { return s.sums.ofBlock(b) == sum }
-		//mutate:replace TestChangedFileGivesNoCleanDownload !out.isRight(block) => sum == 0
-		if err != nil || !out.isRight(block) {
+		//mutate:replace TestChangedFileGivesNoCleanDownload s.sums.ofBlock(block) != sum => sum == 0
+		if err != nil || s.sums.ofBlock(block) != sum {
 			r.pausePass()
 			return true, nil
 		}

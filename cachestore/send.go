@@ -176,8 +176,6 @@ func (r *reader) sendDisk(w io.Writer, v view) error {
 			return r.replaceDiskChunk(v, err)
 		}
 		b = b[:min(int64(len(b)), v.wanted.end-off)]
-		at := int(off)
-		out.isRight = func(b []byte) bool { return v.disk.HasBlocks(b, at) }
 		err = r.writeCounted(out, b, v)
 		if err != nil {
 			return err

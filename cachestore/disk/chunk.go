@@ -181,10 +181,6 @@ func (c *Chunk) File(off, end int64) (*os.File, bool) { return c.file.inPageCach
 // LendTo lets a loan take the pages that ReadBlocks reads.
 func (c *Chunk) LendTo(l *vfs.Loan) { c.file.reader.LendTo(l) }
 
-// HasBlocks reports whether b has the checksums of the whole blocks that ReadBlocks has returned for off. It also
-// works after Close.
-func (c *Chunk) HasBlocks(b []byte, off int) bool { return c.checkBlocks(b, off/BlockSize) == nil }
-
 // ReadBlocks returns verified data from off on. It reads whole blocks, as many as fit into
 // buf, and returns the part of buf that begins at off. If buf is smaller than a block,
 // ReadBlocks reads one block and copies a part of it. It returns chunk.ErrCorrupt if a
@@ -218,21 +214,13 @@ func (c *Chunk) readVerified(b []byte, first int) ([]byte, error) {
 	if err := c.readFull(b, int64(first)*BlockSize); err != nil {
 		return nil, err
 	}
-	err := c.checkBlocks(b, first)
-	if err != nil {
-		return nil, err
-	}
-	return b, nil
-}
-
-func (c *Chunk) checkBlocks(b []byte, first int) error {
 	for i := 0; i*BlockSize < len(b); i++ {
 		//mutate:false TestFlippedBitIsDetectedOnRead
 		if checksum(b[i*BlockSize:min(len(b), (i+1)*BlockSize)]) != c.trailer.checksums[first+i] {
-			return fmt.Errorf("block %d of chunk %d: %w", first+i, c.index, chunk.ErrCorrupt)
+			return nil, fmt.Errorf("block %d of chunk %d: %w", first+i, c.index, chunk.ErrCorrupt)
 		}
 	}
-	return nil
+	return b, nil
 }
 
 // ComputeDigest reads and verifies all blocks, and returns the digest of their bytes.

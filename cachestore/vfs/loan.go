@@ -31,16 +31,13 @@ type Loan struct {
 	read     []byte    // the copy of the first block in the pipe; nil: there is none
 	waited   bool      // for the disk, since Begin
 
-	sent   []sentBlock // not confirmed yet, in the order of sending
+	sent   []sentFile // not confirmed yet, in the order of sending
 	failed error
 }
 
-// sentBlock has ReadPiece bytes.
-type sentBlock struct {
-	file    *Reader
-	off     int64
-	due     int64
-	isRight func([]byte) bool
+type sentFile struct {
+	file *Reader
+	due  int64 // see Send
 }
 
 // Begin lets the following reads hold their pages, if a pipe is free. The caller must call End soon.
@@ -64,7 +61,8 @@ func (l *Loan) End() {
 	if l.pipe != nil {
 		l.pipe.close()
 	}
-	l.pipe, l.file, l.read, l.from, l.to = nil, nil, nil, 0, 0
+	l.setFile(nil)
+	l.pipe, l.read, l.from, l.to = nil, nil, 0, 0
 }
 
 // hold reports whether the pipe begins with the pages of a read. The error is that of the guard. l may be nil.
@@ -73,7 +71,7 @@ func (l *Loan) hold(ctx context.Context, r *Reader, off int64, n int) (bool, err
 		return false, nil
 	}
 	l.read = nil
-	if l.from == l.to && r.config.Pages.canLend() && r.watch.begin(r.config.OSFile) {
+	if l.from == l.to && r.config.Pages.canLend() {
 		err := l.fill(ctx, r, off)
 		if err != nil {
 			l.End()
@@ -86,8 +84,19 @@ func (l *Loan) hold(ctx context.Context, r *Reader, off int64, n int) (bool, err
 	return l.pipe != nil, nil
 }
 
-// fill puts the next pages of a file into the empty pipe.
+// fill puts the next pages of a file into the empty pipe, if the file can be watched.
 func (l *Loan) fill(ctx context.Context, r *Reader, off int64) error {
+	if l.file != r {
+		isOpen := r.acquire()
+		if !isOpen {
+			return nil
+		}
+		l.setFile(r)
+	}
+	isWatched := r.watch.begin(r.config.OSFile)
+	if !isWatched {
+		return nil
+	}
 	pipe, end := l.pipe, min(off+loadPiece, r.config.End)
 	var to int64
 	fill := func() error {
@@ -103,16 +112,22 @@ func (l *Loan) fill(ctx context.Context, r *Reader, off int64) error {
 		}
 		r.config.Pages, l.waited = r.config.Pages.WithLoaded(off, to), true
 	}
-	l.file, l.from, l.to = r, off, to
+	l.from, l.to = off, to
 	return nil
+}
+
+// setFile releases the former file. The caller has acquired r, unless r is nil.
+func (l *Loan) setFile(r *Reader) {
+	if l.file != nil {
+		l.file.release()
+	}
+	l.file = r
 }
 
 // Send sends the pages of b, which the caller has just read and checked. splice passes n bytes from a pipe to the
 // client, or fewer. The caller sends the rest of b as a copy. due is the position for Confirm at which b has left all
-// queues. isRight repeats the check.
-func (l *Loan) Send(
-	b []byte, due int64, isRight func([]byte) bool, splice func(pipe, n int) (int, error),
-) (int, error) {
+// queues.
+func (l *Loan) Send(b []byte, due int64, splice func(pipe, n int) (int, error)) (int, error) {
 	isHeld := len(l.read) > 0 && len(b) == len(l.read) && &b[0] == &l.read[0]
 	// After the end of its reader, another location may have filled b.
 	//mutate:false TestOnlyPagesThatWereHeldDuringTheirReadAreSent
@@ -120,8 +135,10 @@ func (l *Loan) Send(
 		l.End()
 		return 0, nil
 	}
-	l.file.users.Add(1)
-	l.sent = append(l.sent, sentBlock{file: l.file, off: l.from, due: due, isRight: isRight})
+	if len(l.sent) == 0 || l.sent[len(l.sent)-1] != (sentFile{l.file, due}) {
+		l.file.users.Add(1)
+		l.sent = append(l.sent, sentFile{l.file, due})
+	}
 	n, err := splice(l.pipe.out, len(b))
 	l.from, l.read = l.from+int64(n), nil
 	if n < len(b) {
@@ -130,46 +147,24 @@ func (l *Loan) Send(
 	return n, err
 }
 
-// Confirm returns an error if the file of a block that is due at pos may have changed. All later calls fail too.
-// buffer returns ReadPiece bytes of memory.
-func (l *Loan) Confirm(ctx context.Context, pos int64, buffer func() []byte) error {
-	var untouched *Reader
-	count := 0
-	for ; l.failed == nil && count < len(l.sent) && l.sent[count].due <= pos; count++ {
-		b := l.sent[count]
-		//mutate:true TestWriteToSentFileIsNoticed
-		if b.file == untouched || b.file.watch.isUntouched(b.file.config.OSFile) {
-			untouched = b.file
-		} else if !b.isStillRight(ctx, buffer()) {
+// Confirm returns an error if a file whose pages are due at pos may have changed. All later calls fail too.
+func (l *Loan) Confirm(pos int64) error {
+	for len(l.sent) > 0 && l.sent[0].due <= pos {
+		file := l.sent[0].file
+		if file.watch.mayHaveChanged(file.config.OSFile) {
 			l.failed = ErrChangedWhileSent
 		}
-		b.file.release()
+		file.release()
+		l.sent = slices.Delete(l.sent, 0, 1)
 	}
-	l.sent = slices.Delete(l.sent, 0, count)
 	return l.failed
-}
-
-// isStillRight keeps an eviction, a deletion or a new name from cutting the response.
-func (b sentBlock) isStillRight(ctx context.Context, buffer []byte) bool {
-	var isExplained bool
-	err := b.file.config.Guard(ctx, 0, func() error {
-		isExplained = b.file.watch.hasOnlyNewEntry(b.file.config.OSFile)
-		return nil
-	})
-	//mutate:replace TestWriteToSentFileIsNoticed !isExplained => !isExplained && false
-	if err != nil || !isExplained {
-		return false
-	}
-	n, err := b.file.copyPiece(ctx, buffer[:ReadPiece], b.off)
-	//mutate:replace TestWriteToSentFileIsNoticed && b.isRight(buffer[:n]) =>
-	return err == nil && n == ReadPiece && b.isRight(buffer[:n])
 }
 
 // Close releases the files.
 func (l *Loan) Close() {
 	l.End()
-	for _, b := range l.sent {
-		b.file.release()
+	for _, f := range l.sent {
+		f.file.release()
 	}
 	l.sent = nil
 }

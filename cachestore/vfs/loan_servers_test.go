@@ -21,14 +21,13 @@ import (
 
 const lentFileBytes = 8 * ReadPiece
 
-// newQuietFiles returns the paths of files with the same data, which are old enough for a loan.
-func newQuietFiles(t *testing.T, data []byte, count int) (disk testenv.LoopDisk, paths []string) {
+// newEqualFiles returns the paths of files with the same data, on a file system that allows a loan.
+func newEqualFiles(t *testing.T, data []byte, count int) (disk testenv.LoopDisk, paths []string) {
 	disk = testenv.NewLoopDisk(t, 128<<20)
 	for i := range count {
 		paths = append(paths, filepath.Join(disk.Dir, string(rune('a'+i))))
 		testkit.Must(t, os.WriteFile(paths[i], data, 0o600))
 	}
-	time.Sleep(quietTime + 100*time.Millisecond)
 	return disk, paths
 }
 
@@ -38,13 +37,12 @@ type lending struct {
 	loan   Loan
 	file   *os.File
 	reader *Reader
-	data   []byte
 }
 
-func newLending(t *testing.T, path string, data []byte) *lending {
+func newLending(t *testing.T, path string) *lending {
 	f, err := os.Open(path)
 	testkit.Must(t, err)
-	l := &lending{t: t, file: f, data: data}
+	l := &lending{t: t, file: f}
 	l.reader = NewReader(ReaderConfig{
 		File: f, OSFile: f, Pages: PageCacheOfRange(f.Fd(), 0, lentFileBytes), End: lentFileBytes,
 		Guard: func(_ context.Context, _ int64, call func() error) error { return call() }, Close: func() { f.Close() },
@@ -70,17 +68,12 @@ func (l *lending) read(off int64) []byte {
 
 // send returns the bytes that the client gets from the pipe. They are due at off+1.
 func (l *lending) send(b []byte, off int64) (got []byte) {
-	isRight := func(b []byte) bool { return bytes.Equal(b, l.data[off:][:ReadPiece]) }
-	_, err := l.loan.Send(b, off+1, isRight, func(pipe, n int) (int, error) {
+	_, err := l.loan.Send(b, off+1, func(pipe, n int) (int, error) {
 		got = make([]byte, n)
 		return unix.Read(pipe, got)
 	})
 	testkit.Must(l.t, err)
 	return got
-}
-
-func (l *lending) confirm(pos int64) error {
-	return l.loan.Confirm(l.t.Context(), pos, func() []byte { return make([]byte, ReadPiece) })
 }
 
 func (l *lending) dropPages() {
@@ -105,6 +98,30 @@ func writeInPlace(path string, b []byte) error {
 	return errors.Join(err, f.Close())
 }
 
+func mapForWriting(t *testing.T, path string) []byte {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	testkit.Must(t, err)
+	mapped, err := unix.Mmap(int(f.Fd()), 0, lentFileBytes, unix.PROT_WRITE, unix.MAP_SHARED)
+	testkit.Must(t, errors.Join(err, f.Close()))
+	t.Cleanup(func() { testkit.Must(t, unix.Munmap(mapped)) })
+	return mapped
+}
+
+// A read or a stat would fail now, but that says nothing about the pages that the client has got.
+func TestFailedDiskIsNoWrite(t *testing.T) {
+	const shutDown, withoutFlush = 0x8004587d, 2 // FS_IOC_SHUTDOWN
+	_, paths := newEqualFiles(t, testkit.DataBytes(t, lentFileBytes), 1)
+	l := newLending(t, paths[0])
+	if l.send(l.read(0), 0) == nil {
+		t.Fatal("the client has got no pages")
+	}
+	l.loan.End()
+	l.dropPages()
+	testkit.Must(t, os.Remove(paths[0]))
+	testkit.Must(t, unix.IoctlSetPointerInt(int(l.file.Fd()), shutDown, withoutFlush))
+	testkit.Must(t, l.loan.Confirm(1))
+}
+
 func TestWriteToSentFileIsNoticed(t *testing.T) {
 	data := testkit.DataBytes(t, lentFileBytes)
 	wrong := []byte{^data[0]}
@@ -119,6 +136,13 @@ func TestWriteToSentFileIsNoticed(t *testing.T) {
 		{"linked", false, func(p string) error { return os.Link(p, p+".link") }},
 		{"new mode", false, func(p string) error { return os.Chmod(p, 0o640) }},
 		{"new owner", false, func(p string) error { return os.Chown(p, 1, 1) }},
+		{"same owner", false, func(p string) error { return os.Chown(p, 0, 0) }},
+		{"new attribute", false, func(p string) error { return unix.Setxattr(p, "user.backup", []byte("1"), 0) }},
+		{"times set by a backup", false, func(p string) error { return os.Chtimes(p, time.Now(), time.Now()) }},
+		{"linked and deleted", false, func(p string) error {
+			return errors.Join(os.Link(p, p+".link"), os.Remove(p), os.Remove(p+".link"))
+		}},
+		{"mapped and written", true, func(p string) error { mapForWriting(t, p)[0] = wrong[0]; return nil }},
 		{"written", true, func(p string) error { return writeInPlace(p, wrong) }},
 		{"cut", true, func(p string) error { return os.Truncate(p, 5) }},
 		{"written with its time", true, func(p string) error { return writeKeepingTime(p, wrong) }},
@@ -132,10 +156,10 @@ func TestWriteToSentFileIsNoticed(t *testing.T) {
 			return errors.Join(writeInPlace(p, wrong), writeInPlace(p, data), os.Remove(p))
 		}},
 	}
-	_, paths := newQuietFiles(t, data, len(cases))
+	_, paths := newEqualFiles(t, data, len(cases))
 	for i, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			l := newLending(t, paths[i], data)
+			l := newLending(t, paths[i])
 			if i%2 == 0 {
 				l.dropPages()
 			}
@@ -145,10 +169,10 @@ func TestWriteToSentFileIsNoticed(t *testing.T) {
 				}
 			}
 			l.reader.Close()
-			testkit.Must(t, l.confirm(0)) // nothing is due, so it must not count as confirmed
+			testkit.Must(t, l.loan.Confirm(0)) // nothing is due, so it must not count as confirmed
 			testkit.Must(t, c.change(paths[i]))
 			for _, pos := range []int64{1, lentFileBytes} {
-				err := l.confirm(pos)
+				err := l.loan.Confirm(pos)
 				if errors.Is(err, ErrChangedWhileSent) != c.isWrite {
 					t.Errorf("at %d: %v", pos, err)
 				}
@@ -159,36 +183,30 @@ func TestWriteToSentFileIsNoticed(t *testing.T) {
 
 func TestFileThatCouldChangeUnnoticedIsCopied(t *testing.T) {
 	data := testkit.DataBytes(t, lentFileBytes)
-	_, paths := newQuietFiles(t, data, 3)
+	_, paths := newEqualFiles(t, data, 3)
 	expectCopy := func(reason, path string) {
-		l := newLending(t, path, data)
+		l := newLending(t, path)
 		b := l.read(0)
 		if !bytes.Equal(b, data[:ReadPiece]) || l.send(b, 0) != nil {
 			t.Errorf("the client gets no copy of %s", reason)
 		}
 	}
-	writer, err := os.OpenFile(paths[0], os.O_RDWR, 0)
-	testkit.Must(t, err)
-	mapped, err := unix.Mmap(int(writer.Fd()), 0, lentFileBytes, unix.PROT_WRITE, unix.MAP_SHARED)
-	testkit.Must(t, errors.Join(err, writer.Close()))
+	mapForWriting(t, paths[0])
 	expectCopy("a file that a program has mapped", paths[0])
-	testkit.Must(t, unix.Munmap(mapped))
 
-	began := time.Now()
-	testkit.Must(t, writeInPlace(paths[1], data[:1]))
-	l := newLending(t, paths[1], data)
-	if l.send(l.read(0), 0) != nil && time.Since(began) < quietTime/2 {
-		t.Error("the client gets no copy of a new file")
+	for range maxWatchedFiles {
+		f, err := os.Open(paths[1])
+		testkit.Must(t, err)
+		var w fileWatch
+		w.begin(f)
+		t.Cleanup(func() { w.end(); f.Close() })
 	}
-
-	watchedFiles.Add(maxWatchedFiles)
-	defer watchedFiles.Add(-maxWatchedFiles)
 	expectCopy("one file too many", paths[2])
 }
 
 func TestOnlyPagesThatWereHeldDuringTheirReadAreSent(t *testing.T) {
 	data := testkit.DataBytes(t, lentFileBytes)
-	_, paths := newQuietFiles(t, data, 1)
+	_, paths := newEqualFiles(t, data, 1)
 	for name, read := range map[string]func(*lending) []byte{
 		"another buffer": func(l *lending) []byte { return bytes.Clone(l.read(0)) },
 		"a part":         func(l *lending) []byte { return l.read(0)[:100] },
@@ -196,7 +214,7 @@ func TestOnlyPagesThatWereHeldDuringTheirReadAreSent(t *testing.T) {
 		"no pipe":        func(l *lending) []byte { l.loan.End(); return l.read(0) },
 		"a closed file":  func(l *lending) []byte { defer l.reader.Close(); return l.read(0) },
 	} {
-		l := newLending(t, paths[0], data)
+		l := newLending(t, paths[0])
 		if l.send(read(l), 0) != nil {
 			t.Errorf("%s: the client has got pages", name)
 		}
@@ -206,8 +224,8 @@ func TestOnlyPagesThatWereHeldDuringTheirReadAreSent(t *testing.T) {
 // Between the check and the sending, a bit changes on the disk, and the kernel is asked to read the file again.
 func TestSentPagesAreTheCheckedOnes(t *testing.T) {
 	data := testkit.DataBytes(t, lentFileBytes)
-	disk, paths := newQuietFiles(t, data, 1)
-	l := newLending(t, paths[0], data)
+	disk, paths := newEqualFiles(t, data, 1)
+	l := newLending(t, paths[0])
 	l.dropPages()
 	checked := l.read(0)
 	disk.FlipBit(t, data[:64])
@@ -226,9 +244,9 @@ func TestSentPagesAreTheCheckedOnes(t *testing.T) {
 
 func TestAbandonedCallReleasesItsPipe(t *testing.T) {
 	data := testkit.DataBytes(t, lentFileBytes)
-	_, paths := newQuietFiles(t, data, 1)
+	_, paths := newEqualFiles(t, data, 1)
 	for range 100 {
-		l := newLending(t, paths[0], data)
+		l := newLending(t, paths[0])
 		l.reader.config.Pages = l.reader.config.Pages.WithLoaded(0, 0)
 		var running sync.WaitGroup
 		l.reader.config.Guard = func(_ context.Context, _ int64, call func() error) error {

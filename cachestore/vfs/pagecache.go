@@ -13,7 +13,7 @@ import (
 type PageCache struct {
 	fd       int
 	local    bool  // the file system reads through the page cache, and asks no server
-	shared   bool  // reads and splice use the same pages, and each writer changes the times of the file
+	shared   bool  // reads and splice use the same pages, and a fileWatch sees each writer
 	noWait   bool  // a read of present pages needs no disk
 	from, to int64 // the pages of this range were there or on their way, or the kernel can't tell
 	counted  bool  // the kernel has counted the pages
@@ -45,7 +45,7 @@ func PageCacheOfRange(fd uintptr, off, size int64) PageCache {
 	if c.local = unix.Fstatfs(c.fd, &st) == nil && IsLocal(&st); !c.local {
 		return c
 	}
-	// On tmpfs, a memory mapping writes without a new time. An overlay can put another file behind a descriptor.
+	// An overlay can put another file behind a descriptor, and tmpfs has its own way to hand out pages.
 	c.shared = st.Type != unix.TMPFS_MAGIC && st.Type != unix.OVERLAYFS_SUPER_MAGIC
 	// A new access time would wait for the journal. Only the owner of the file may set this flag.
 	if _, err := unix.FcntlInt(uintptr(c.fd), unix.F_SETFL, unix.O_NOATIME); err != nil {

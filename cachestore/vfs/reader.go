@@ -39,7 +39,7 @@ type Reader struct {
 	config ReaderConfig
 	copies bool // loading pages does not work for this file
 	closed atomic.Bool
-	users  atomic.Int32 // the owner until Close, and each block that a Loan has not confirmed yet
+	users  atomic.Int32 // the owner until Close, Loan.file, and each entry of Loan.sent
 
 	loan  *Loan // may be nil
 	watch fileWatch
@@ -161,6 +161,16 @@ func (r *Reader) Close() {
 	if r.closed.CompareAndSwap(false, true) {
 		r.release()
 	}
+}
+
+// acquire keeps the file open until release. It returns false if the file is closed.
+func (r *Reader) acquire() bool {
+	for n := r.users.Load(); n > 0; n = r.users.Load() {
+		if r.users.CompareAndSwap(n, n+1) {
+			return true
+		}
+	}
+	return false
 }
 
 func (r *Reader) release() {
