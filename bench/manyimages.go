@@ -36,8 +36,8 @@ func runManyImages(l *workload) error {
 		"the default memory cache. In the rows with one image, all clients download the same image. One node reads "+
 		"its disk cache, and another one its own folder. Both check each byte. Glance has one uWSGI worker for each "+
 		"core, and reads the same folder without a check. With TLS, all servers use AES-128-GCM.", images, size>>20))
-	l.explainMisses("A node reads and checks each byte before it sends the byte; without TLS, that is about a third of " +
-		"its CPU time in a profile. Glance and nginx check nothing.")
+	l.explainMisses("A node reads and checks each byte before it sends the byte; without TLS, that is about " +
+		"a third of its CPU time in a profile. Glance and nginx check nothing.")
 	servers := l.startImageServers(images, size)
 	for _, c := range []struct {
 		name, goal            string
