@@ -89,9 +89,9 @@ type tracedStore struct {
 	id string
 }
 
-// Unwrap returns the store without traces.
 var _ backends.Decorator = tracedStore{}
 
+// Unwrap returns the store without traces.
 func (s tracedStore) Unwrap() backends.Store { return s.Store }
 
 func (s tracedStore) Open(ctx context.Context, at backends.Locator, validator string, off, n int64) (io.ReadCloser, error) {
