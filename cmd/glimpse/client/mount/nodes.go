@@ -157,6 +157,9 @@ func (f *fileSystem) scanFolder(node uint64, name string, found map[uint64]dirEn
 	buffer := make([]byte, 32<<10)
 	for {
 		n, err := unix.Getdents(fd, buffer)
+		if errors.Is(err, unix.ENOENT) {
+			return nil // deleted since its opening
+		}
 		if n <= 0 {
 			return err
 		}
