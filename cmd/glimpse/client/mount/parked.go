@@ -129,7 +129,7 @@ func (w *worker) awaitData(in *fuse.ReadIn) {
 func (w *worker) answerRead(in *fuse.ReadIn, read func(buffer []byte) (int, fuse.Status)) (isAnswered bool) {
 	s := w.requests.take()
 	defer w.requests.release(s)
-	out := s.answer()
+	out := s.spare()
 	reply := (*fuse.OutHeader)(unsafe.Pointer(&out[0]))
 	n, status := read(out[unsafe.Sizeof(*reply):][:in.Size])
 	if status == mustPark {

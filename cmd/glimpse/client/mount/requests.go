@@ -188,6 +188,10 @@ func (s slot) request() []byte { return s.memory[8:][:atomic.LoadUint32(s.word(8
 // answer returns the space for the answer.
 func (s slot) answer() []byte { return s.memory[(8+len(s.request())+7)/8*8:] }
 
+// spare returns the space of a slot without a request. It begins behind the length, so the next worker finds no request
+// in the slot.
+func (s slot) spare() []byte { return s.memory[16:] }
+
 func (s slot) isAnswered() bool { return atomic.LoadUint32(s.word(0)) == 1 }
 
 func (s slot) setAnswered() { atomic.StoreUint32(s.word(0), 1) }

@@ -50,10 +50,11 @@ func (w *worker) run(ready func()) error {
 	if n := *(*uint32)(unsafe.Pointer(&w.requests.header.init)); n > 0 {
 		w.protocol.HandleRequest([][]byte{w.requests.header.init[:n]}, [][]byte{make([]byte, 4<<10)})
 	}
-	for _, e := range w.requests.parked.listPending() {
+	parked, pending := w.requests.parked.listPending(), w.requests.listPending() // before any goroutine takes a slot
+	for _, e := range parked {
 		go w.answerParked(e)
 	}
-	for _, s := range w.requests.listPending() {
+	for _, s := range pending {
 		header := (*fuse.InHeader)(unsafe.Pointer(&s.request()[0]))
 		if header.Opcode == opInit {
 			w.answer(s)
