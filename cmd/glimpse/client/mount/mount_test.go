@@ -24,6 +24,7 @@ import (
 	"glimpse/cmd/glimpse/client/hostdisk"
 
 	"github.com/zeebo/xxh3"
+	"golang.org/x/sync/singleflight"
 	"golang.org/x/sys/unix"
 )
 
@@ -40,7 +41,9 @@ func serveTestMount(dir string) {
 		_ = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0)
 	}
 	state := os.Getenv("GLIMPSE_TEST_STATE")
-	debug.SetGCPercent(1) // shows descriptors that nothing keeps open
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(1) // shows descriptors that nothing keeps open
+	}
 	err := Run(context.Background(), Config{Dir: dir, Users: []uint32{testUser}, Log: slog.New(slog.NewTextHandler(os.Stderr, nil)), OpenDisks: func() (Disks, error) {
 		if _, err := os.Stat(filepath.Join(state, "broken")); err == nil {
 			return nil, errors.New("no disks")
@@ -152,16 +155,28 @@ func (d *testDisk) FindExtent(_ context.Context, off int64) (end int64, isHole b
 	return min(off>>30+1, 3) << 30, off>>30 == 2 // the data before the hole has two extents
 }
 
+// testOutages lets thousands of waiting reads share one poll, which would otherwise occupy all processors.
+var testOutages singleflight.Group
+
+func (d *testDisk) hasOutage() bool {
+	_, ofAll := os.Stat(filepath.Join(d.folder, "outage"))
+	_, own := os.Stat(filepath.Join(d.folder, d.sha1+".outage"))
+	return ofAll == nil || own == nil
+}
+
+func (d *testDisk) awaitEndOfOutage() (any, error) {
+	for d.hasOutage() {
+		time.Sleep(200 * time.Millisecond)
+	}
+	return nil, nil
+}
+
 func (d *testDisk) ReadAt(ctx context.Context, p []byte, off int64) (int, error) {
-	for {
-		_, ofAll := os.Stat(filepath.Join(d.folder, "outage"))
-		if _, own := os.Stat(filepath.Join(d.folder, d.sha1+".outage")); ofAll != nil && own != nil {
-			break
-		}
+	for d.hasOutage() {
 		select {
 		case <-ctx.Done():
 			return 0, ctx.Err()
-		case <-time.After(200 * time.Millisecond):
+		case <-testOutages.DoChan(d.sha1, d.awaitEndOfOutage):
 		}
 	}
 	if _, err := os.Stat(filepath.Join(d.folder, "damaged")); err == nil {

@@ -47,6 +47,7 @@ func (m *testMount) readParked(t *testing.T) (format uint32, reads int) {
 }
 
 func TestManyWaitingReadsStopNoOtherFile(t *testing.T) {
+	t.Setenv("GOGC", "100") // each collection scans the stacks of all waiting reads
 	m := newTestMount(t)
 	sick, healthy := m.openDirect(t, "sick"), m.openDirect(t, "healthy")
 	m.setState(t, diskName("sick")+".outage", true)
