@@ -186,13 +186,22 @@ func (f *fileSystem) awaitDisk(ctx context.Context, in *fuse.ReadIn, sha1 string
 	}
 }
 
-// reopenDisk asks the nodes for a disk that this host has lost. All reads of the disk share the attempt.
+// reopenDisk asks the nodes for a disk that this host has lost. All reads of the disk share the attempt. The attempt
+// can outlive these reads and the file, so it leaves the disk closed.
 func (f *fileSystem) reopenDisk(node uint64, sha1 string, isFirst bool) {
 	if !isFirst {
 		time.Sleep(retryDelay)
 	}
-	if _, err := f.openDisk(context.Background(), node, sha1); err != nil && isFirst {
-		f.log.Warn("a read waits", "disk", sha1, "error", err)
+	disk, err := f.disks.Find(context.Background(), sha1)
+	if err != nil {
+		if isFirst {
+			f.log.Warn("a read waits", "disk", sha1, "error", err)
+		}
+		return
+	}
+	_ = disk.Close()
+	if _, exists := f.disk(node); !exists {
+		f.removeData(sha1)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -51,6 +52,33 @@ func TestDeletedDiskIsForgotten(t *testing.T) {
 	disks.files.Forget(st.Ino, 1)
 	if len(disks.files.removed)+len(disks.files.dirEntries) > 0 {
 		t.Errorf("the deleted file is still known: %v", disks.files.dirEntries)
+	}
+}
+
+// The attempt that all reads of a lost disk share can end after the last read, and after the deletion of the file.
+func TestLateAttemptKeepsNoDisk(t *testing.T) {
+	for _, isOffered := range []bool{true, false} {
+		root, err := os.Open(t.TempDir())
+		testkit.Must(t, err)
+		defer root.Close()
+		name, disks := diskName("late"), testDisks{t.TempDir()}
+		testkit.Must(t, os.WriteFile(filepath.Join(disks.folder, name), nil, 0o600))
+		f, err := newFileSystem(int(root.Fd()), disks, nil, slog.New(slog.DiscardHandler))
+		testkit.Must(t, err)
+		st, err := f.createDisk(diskPrefix+name, testDiskSize)
+		testkit.Must(t, err)
+		if !isOffered {
+			testkit.Must(t, os.Remove(filepath.Join(root.Name(), diskPrefix+name)))
+		}
+
+		f.reopenDisk(st.Ino, name, true)
+
+		if users, _ := os.ReadFile(filepath.Join(disks.folder, name+".users")); string(users) != "0" {
+			t.Errorf("offered: %v; the disk has %q users", isOffered, users)
+		}
+		if _, err := os.Stat(filepath.Join(disks.folder, name+".removed")); (err == nil) == isOffered {
+			t.Errorf("offered: %v; the data is deleted: %v", isOffered, err == nil)
+		}
 	}
 }
 
