@@ -15,9 +15,13 @@ const (
 	// outage.
 	firstRetryDelay = 20 * time.Millisecond
 	maxRetryDelay   = time.Second
+	// With many failed regions, the delay is their share of roundTime, but at least minRoundDelay. So each of 300
+	// regions gets an extra retry within a minute, and a disk makes at most 14 retries per second.
+	roundTime     = 30 * time.Second
+	minRoundDelay = 100 * time.Millisecond
 	// maxFirstAttempts limits the reads of a disk that ask the nodes at the same time. Thousands of reads can wait for
-	// the end of an outage.
-	maxFirstAttempts = 256
+	// the end of an outage. A lower limit would let the hanging reads of one guest stop the reads of cached blocks.
+	maxFirstAttempts = 1024
 	// regionBlocks is the number of aligned blocks that share a failure. A node can have some regions of an image in
 	// its cache while the store is away, so one failure says nothing about the whole disk.
 	regionBlocks = 16
@@ -192,7 +196,8 @@ func (w *waiter) awaitRetry(ctx context.Context, g *region) (isPassedOn bool) {
 	if r.regions[w.block/regionBlocks] != g {
 		return false
 	}
-	r.last, r.delay = time.Now(), min(maxRetryDelay, 2*max(r.delay, firstRetryDelay/2))
+	share := max(roundTime/time.Duration(len(r.regions)), minRoundDelay)
+	r.last, r.delay = time.Now(), min(maxRetryDelay, share, 2*max(r.delay, firstRetryDelay/2))
 	r.isExtra = !r.isExtra
 	if r.isExtra && r.offerExtra() {
 		return true

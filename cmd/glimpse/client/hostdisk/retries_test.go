@@ -115,4 +115,72 @@ func TestCachedBlockDoesNotQueueBehindWaitingReads(t *testing.T) {
 	})
 }
 
+// wideSource is an awaySource whose image has thousands of regions. All its blocks have the same content.
+type wideSource struct{ *awaySource }
+
+func (wideSource) FindDisk(context.Context, string) (hostdisk.Image, error) {
+	return hostdisk.Image{ID: imageID, Size: 4 << 30}, nil
+}
+
+func (s wideSource) ReadBlocks(
+	ctx context.Context, _ hostdisk.Image, blocks []uint32, _ *imageapi.LinkSpeed, each func(uint32, []byte) error,
+) error {
+	for _, b := range blocks {
+		if b >= 1024 || s.isDown.Load() {
+			s.failures.Add(1)
+			_ = pause.For(ctx, s.failAfter)
+			return disktest.ErrDown
+		}
+		if err := each(b, make([]byte, block)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func TestCachedBlockPassesReadsOfManyRegions(t *testing.T) {
+	for name, c := range map[string]struct {
+		regions                  int
+		failAfter, restart, want time.Duration
+	}{
+		"the store hangs":   {1000, 20 * time.Second, 0, time.Second},
+		"the node restarts": {256, 30 * time.Millisecond, 10 * time.Second, time.Minute},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testkit.Simulate(t, func(t *testing.T) {
+				source := wideSource{&awaySource{Source: newSource(newContent(4)), failAfter: c.failAfter}}
+				_, d := openDisk(t, t.TempDir(), source)
+				source.isDown.Store(c.restart > 0)
+				time.AfterFunc(c.restart, func() { source.isDown.Store(false) })
+				ctx, cancel := context.WithCancel(t.Context())
+				var reads sync.WaitGroup
+				defer reads.Wait()
+				defer cancel()
+				for i := range c.regions {
+					reads.Go(func() {
+						time.Sleep(time.Duration(i) * 10 * time.Millisecond)
+						_, _ = d.ReadAt(ctx, make([]byte, 4096), int64(2048+i*16)*block)
+					})
+				}
+				began := time.Now()
+				// The read has neither the first turn nor the newest region.
+				time.Sleep(time.Duration(c.regions) * 7 * time.Millisecond)
+				asked := time.Now()
+				_, err := d.ReadAt(ctx, make([]byte, 4096), 0)
+				testkit.Must(t, err)
+				if took := min(time.Since(asked), time.Since(began)-c.restart); took > c.want {
+					t.Errorf("the read ends %v after the node has its block", took)
+				}
+
+				time.Sleep(time.Minute)
+				before := source.failures.Load()
+				time.Sleep(time.Minute)
+				if n := source.failures.Load() - before; n > 60*60 {
+					t.Errorf("%d requests in a minute", n)
+				}
+			})
+		})
+	}
+}
+
 func nameOf(id string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(id))) }
