@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strconv"
 	"sync"
 	"time"
@@ -301,26 +300,26 @@ func awaitKill(ctx context.Context, cancel <-chan struct{}, thread uint32) {
 	}
 }
 
-var (
-	pendingSignals = regexp.MustCompile(`(?m)^(?:SigPnd|ShdPnd):\s*([0-9a-f]+)$`)
-	threadGroup    = regexp.MustCompile(`(?m)^Tgid:\s*(\d+)$`)
-)
+// statusField returns a value from the status file of a thread, or "". Each waiting read in a slot needs this every
+// second, so a regular expression would cost too much.
+func statusField(status []byte, name string) string {
+	_, rest, _ := bytes.Cut(status, []byte("\n"+name+":"))
+	value, _, _ := bytes.Cut(rest, []byte("\n"))
+	return string(bytes.TrimSpace(value))
+}
 
 // processOf returns the process of a thread, or "" if the thread has ended.
 func processOf(thread uint32) string {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
-	if m := threadGroup.FindSubmatch(status); m != nil {
-		return string(m[1])
-	}
-	return ""
+	return statusField(status, "Tgid")
 }
 
 // isKilled reports whether a thread will end before it runs again, or its process ends. A thread that has ended is
 // not enough: another one can wait for its asynchronous read.
 func isKilled(thread uint32, process string) bool {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
-	for _, m := range pendingSignals.FindAllSubmatch(status, -1) {
-		if signals, _ := strconv.ParseUint(string(m[1]), 16, 64); signals&(1<<(unix.SIGKILL-1)) != 0 {
+	for _, name := range []string{"SigPnd", "ShdPnd"} {
+		if signals, _ := strconv.ParseUint(statusField(status, name), 16, 64); signals&(1<<(unix.SIGKILL-1)) != 0 {
 			return true
 		}
 	}
