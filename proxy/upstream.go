@@ -132,7 +132,7 @@ func downloadFromUpstream(r *request) error {
 		f = f.WithSize(size)
 	}
 	r.allowCompression(f.Object())
-	err = r.sendData(f.Image, content{*f.Image.Size, f.ETag, f.Open})
+	err = r.sendData(f.Image, content{*f.Image.Size, f.ETag, f.OpenOrRefuse})
 	//mutate:replace TestClientGetsFileWithoutCache !errors.Is(err, chunk.ErrUnavailable) => true
 	if err == nil || !errors.Is(err, chunk.ErrUnavailable) || errors.Is(err, chunk.ErrCorrupt) {
 		return err

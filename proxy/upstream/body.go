@@ -85,12 +85,16 @@ func (f File) Open(ctx context.Context, off, n int64) (chunk.Body, error) {
 }
 
 func (f File) open(ctx context.Context, off, n int64) (chunk.Body, error) {
-	data := f.record.object(dataPart, f.s.cfg.Geometry)
-	if off+n < data.Size && n <= f.s.extentSize() {
-		data = f.record.object(rangePart, f.s.cfg.Geometry)
-	}
-	b, err := f.s.cache.Open(ctx, data, off, n)
+	b, err := f.s.cache.Open(ctx, f.objectForRange(off, n), off, n)
 	return b, origin.UserError(err)
+}
+
+// objectForRange lets a short range come without the rest of the file.
+func (f File) objectForRange(off, n int64) chunk.Object {
+	if off+n < f.record.Size && n <= f.s.extentSize() {
+		return f.record.object(rangePart, f.s.cfg.Geometry)
+	}
+	return f.Object()
 }
 
 // HoldBackEnd returns a function like open. It returns the last bytes only after the check of the whole file. open

@@ -200,7 +200,7 @@ func (n *node) read(token string, off, length int64) (string, error) {
 	if length < 0 {
 		length = *f.Image.Size - off
 	}
-	b, err := f.Open(n.t.Context(), off, length)
+	b, err := f.OpenOrRefuse(n.t.Context(), off, length)
 	if err != nil {
 		return "", err
 	}

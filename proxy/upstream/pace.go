@@ -33,14 +33,29 @@ type pacedBody struct {
 	fetching  sync.WaitGroup
 }
 
-// openPaced is open for a download. It fails before the first byte if the rest of the download needs a copy that no
-// node can make, so that the request can still be forwarded.
+// OpenOrRefuse is Open for a request that the caller can forward instead. Also a range without the end of the image
+// fails before its first byte if it needs a copy that no node can make.
+func (f File) OpenOrRefuse(ctx context.Context, off, n int64) (chunk.Body, error) {
+	body, err := f.Open(ctx, off, n)
+	if err != nil || n == 0 || off+n == f.record.Size {
+		return body, err
+	}
+	return f.pace(ctx, body, off, off+n)
+}
+
+// openPaced is open for a download with the end of the image.
 func (f File) openPaced(ctx context.Context, off, n int64) (chunk.Body, error) {
 	body, err := f.open(ctx, off, n)
 	if err != nil || n <= heldBack {
 		return body, err
 	}
-	last, at, isMissing := f.lastMissing(off)
+	return f.pace(ctx, body, off, f.record.Size)
+}
+
+// pace takes over the body of a download from off to end. It fails if the rest of the download needs a copy that no
+// node can make, so that the request can still be forwarded.
+func (f File) pace(ctx context.Context, body chunk.Body, off, end int64) (chunk.Body, error) {
+	last, at, isMissing := f.lastMissing(off, end)
 	if !isMissing {
 		return body, nil
 	}
@@ -63,18 +78,23 @@ func (f File) openPaced(ctx context.Context, off, n int64) (chunk.Body, error) {
 		b.Close()
 		return nil, origin.UserError(err)
 	}
+	if end < f.record.Size { // other nodes may have the whole range, while the reader works for another client
+		b.allowed = math.MaxInt64
+	}
 	b.pos, b.allowed = off, max(b.allowed, off+1) // the header of the response goes out with the first byte
 	return b, nil
 }
 
-// lastMissing returns the last byte that a download from off needs and that this node lacks. In a cluster, missing
-// chunks say nothing, because other nodes usually have them.
-func (f File) lastMissing(off int64) (o chunk.Object, at int64, isMissing bool) {
-	g, data := f.s.cfg.Geometry, f.Object()
-	if o = f.record.object(digestsPart, g); !f.s.cache.IsResident(o, 0) {
+// lastMissing returns the last byte that a download from off to end needs and that this node lacks. After a cluster has
+// read the whole file, missing chunks say nothing, because other nodes usually have them.
+func (f File) lastMissing(off, end int64) (o chunk.Object, at int64, isMissing bool) {
+	g, data := f.s.cfg.Geometry, f.objectForRange(off, end-off)
+	o = f.record.object(digestsPart, g)
+	wasRead := f.s.cache.IsResident(o, 0)
+	if !wasRead && end == data.Size {
 		return o, 0, true
 	}
-	for i := g.ChunkCount(data.Size) - 1; f.s.cfg.Peers == nil && i > g.ChunkIndex(off); i-- {
+	for i := g.ChunkIndex(end - 1); (f.s.cfg.Peers == nil || !wasRead) && i > g.ChunkIndex(off); i-- {
 		if !f.s.cache.IsResident(data, i) {
 			return data, g.ChunkOffset(i), true
 		}

@@ -75,15 +75,20 @@ func TestCachedPartCausesNoSilence(t *testing.T) {
 
 // The client would otherwise get the cached part and then a cut connection, with each attempt.
 func TestCachedPartWithoutCopyFailsBeforeFirstByte(t *testing.T) {
-	simulateLine(t, func(t *testing.T, _ *line, n *node) {
+	simulateLine(t, func(t *testing.T, l *line, n *node) {
 		_, err := n.read("good", 0, 2<<20)
 		testkit.Must(t, err)
 		n.loseCopy()
 		time.Sleep(time.Second)
 		testkit.Must(t, os.RemoveAll(n.cfg.Folder))
 		testkit.Must(t, os.WriteFile(n.cfg.Folder, nil, 0o600))
-		if got, err := n.read("good", 0, -1); got != "" || !errors.Is(err, chunk.ErrUnavailable) {
-			t.Errorf("%d bytes, %v", len(got), err)
+		for _, r := range [][2]int64{{0, -1}, {1 << 20, 3<<20 - 1}, {2<<20 - 100, 200}} {
+			if got, err := n.read("good", r[0], r[1]); got != "" || !errors.Is(err, chunk.ErrUnavailable) {
+				t.Errorf("range %v: %d bytes, %v", r, len(got), err)
+			}
+		}
+		if got, err := n.read("good", 100, 2<<20-200); err != nil || got != l.data[100:2<<20-100] {
+			t.Errorf("a range in the cached part: %d bytes, %v", len(got), err)
 		}
 	})
 }
