@@ -59,7 +59,7 @@ func (r *reader) newBlockWriter(w io.Writer) *blockWriter {
 	}
 	queue, ok := to.QueueBytes()
 	r.sendsPages = r.sendsPages && ok
-	//mutate:replace cmd/tests/systest.TestOverwrittenFileGivesNoCleanResponse && chunkEnd+queue <= lastConfirmation =>
+	//mutate:replace TestPagesLeaveAllQueuesBeforeLastChunk && chunkEnd+queue <= lastConfirmation =>
 	if ok && chunkEnd+queue <= lastConfirmation {
 		b.to, b.due = to, chunkEnd+queue
 		to.FileLoan().Begin()
