@@ -237,7 +237,7 @@ func (s *Service) leaveCopy(c *fileCopy) {
 	}
 	c.idleSince = time.Now()
 	c.idle = time.AfterFunc(idleInterval, func() {
-		free, total := s.freeSpace()
+		free, total := s.freeSpace(s.ctx)
 		s.checkIdleCopy(c, free, total)
 	})
 }

@@ -110,7 +110,7 @@ func (s *Service) reasonToForward(f *File) string {
 		if errors.Is(c.err, unix.ENOSPC) || errors.Is(c.err, unix.EDQUOT) {
 			return history.NoSpace
 		}
-	} else if s.checkFolder() == nil && s.missingSpace(f.record.Size) > 0 { // only other nodes have tried
+	} else if s.checkFolder() == nil && s.missingSpace(s.ctx, f.record.Size) > 0 { // only other nodes have tried
 		return history.NoSpace
 	}
 	return history.CacheFailed

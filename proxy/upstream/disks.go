@@ -117,7 +117,7 @@ func (s *Service) startCopy(imageID string) error {
 	if c := s.copies.newest(r.slot()); c != nil && c.state() >= reads { // it has its space already
 		size = 0
 	}
-	if free, total := s.freeSpace(); float64(free-size) <= keptFree*float64(total) {
+	if free, total := s.freeSpace(s.ctx); float64(free-size) <= keptFree*float64(total) {
 		return errNoSpace
 	}
 	c, err := s.useCopy(imageID, func(other record) bool { return other.slot() == r.slot() })

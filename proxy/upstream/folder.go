@@ -40,8 +40,8 @@ func (s *Service) isFolderSick() bool {
 }
 
 // freeSpace returns the free bytes of the file system for copies, and its size. Both are 0 if they are unknown.
-func (s *Service) freeSpace() (free, total int64) {
-	space, _ := gate.Get(s.ctx, s.folder, func() (space [2]int64, err error) {
+func (s *Service) freeSpace(ctx context.Context) (free, total int64) {
+	space, _ := gate.Get(ctx, s.folder, func() (space [2]int64, err error) {
 		space[0], space[1], err = vfs.OS{}.FreeSpace(s.cfg.Folder)
 		return space, err
 	}, nil)

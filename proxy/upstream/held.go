@@ -56,7 +56,7 @@ func (c *fileCopy) isHeldNow() bool {
 func (s *Service) hold(c *fileCopy, host string, onlyHeld bool) error {
 	now, name, holds := time.Now(), holdFile(host), c.currentHolds()
 	held, isNew, isFull := len(holds) > 0, holds[name].IsZero(), len(holds) >= registry.MaxHolds
-	free, total := s.freeSpace()
+	free, total := s.freeSpace(s.ctx)
 	switch {
 	case held && isNew && isFull:
 		return fmt.Errorf("%d hosts hold the image: %w", registry.MaxHolds, chunk.ErrNotFound)

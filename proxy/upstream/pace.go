@@ -26,6 +26,7 @@ type pacedBody struct {
 	file         File
 	to           io.Writer
 	pos, allowed int64
+	hasEnd       bool // of the image; only such a download needs the digests
 
 	ctx       context.Context // ends with the pacing
 	end       context.CancelCauseFunc
@@ -34,7 +35,7 @@ type pacedBody struct {
 }
 
 // OpenOrRefuse is Open for a request that the caller can forward instead. Also a range without the end of the image
-// fails before its first byte if it needs a copy that no node can make.
+// fails before its first byte if it needs a copy for which no node has space.
 func (f File) OpenOrRefuse(ctx context.Context, off, n int64) (chunk.Body, error) {
 	body, err := f.Open(ctx, off, n)
 	if err != nil || n == 0 || off+n == f.record.Size {
@@ -56,10 +57,12 @@ func (f File) openPaced(ctx context.Context, off, n int64) (chunk.Body, error) {
 // node can make, so that the request can still be forwarded.
 func (f File) pace(ctx context.Context, body chunk.Body, off, end int64) (chunk.Body, error) {
 	last, at, isMissing := f.lastMissing(off, end)
-	if !isMissing {
+	// The fetch of the last byte delays a range that comes without a copy. With space, this node can make a copy later.
+	hasEnd := end == f.record.Size
+	if !isMissing || !hasEnd && !f.s.lacksSpace(ctx, f.record.Size) {
 		return body, nil
 	}
-	b := &pacedBody{Body: body, file: f}
+	b := &pacedBody{Body: body, file: f, hasEnd: hasEnd}
 	b.ctx, b.end = context.WithCancelCause(ctx)
 	b.fetchLast = sync.OnceFunc(func() {
 		if b.ctx.Err() != nil {
@@ -78,7 +81,7 @@ func (f File) pace(ctx context.Context, body chunk.Body, off, end int64) (chunk.
 		b.Close()
 		return nil, origin.UserError(err)
 	}
-	if end < f.record.Size { // other nodes may have the whole range, while the reader works for another client
+	if !hasEnd { // other nodes may have the whole range, while the reader works for another client
 		b.allowed = math.MaxInt64
 	}
 	b.pos, b.allowed = off, max(b.allowed, off+1) // the header of the response goes out with the first byte
@@ -149,7 +152,7 @@ func (b *pacedBody) wait() {
 // askReader returns the result of progress on the reader, or 0. The question for the reader of the digests elects one,
 // and an early election could choose the node that has just failed to read the data. So that question comes second.
 func (b *pacedBody) askReader() int64 {
-	if allowed := b.askReaderOf(b.file.Key()); allowed > 0 {
+	if allowed := b.askReaderOf(b.file.Key()); allowed > 0 || !b.hasEnd {
 		return allowed
 	}
 	return b.askReaderOf(b.file.record.object(digestsPart, b.file.s.cfg.Geometry).Key)

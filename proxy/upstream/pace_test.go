@@ -75,14 +75,27 @@ func TestCachedPartCausesNoSilence(t *testing.T) {
 
 // The client would otherwise get the cached part and then a cut connection, with each attempt.
 func TestCachedPartWithoutCopyFailsBeforeFirstByte(t *testing.T) {
-	simulateLine(t, func(t *testing.T, l *line, n *node) {
+	simulateLine(t, func(t *testing.T, _ *line, n *node) {
 		_, err := n.read("good", 0, 2<<20)
 		testkit.Must(t, err)
 		n.loseCopy()
 		time.Sleep(time.Second)
 		testkit.Must(t, os.RemoveAll(n.cfg.Folder))
 		testkit.Must(t, os.WriteFile(n.cfg.Folder, nil, 0o600))
-		for _, r := range [][2]int64{{0, -1}, {1 << 20, 3<<20 - 1}, {2<<20 - 100, 200}} {
+		if got, err := n.read("good", 0, -1); got != "" || !errors.Is(err, chunk.ErrUnavailable) {
+			t.Errorf("%d bytes, %v", len(got), err)
+		}
+	})
+}
+
+func TestRangeBeyondCachedPartWithoutSpaceFailsBeforeFirstByte(t *testing.T) {
+	simulateLine(t, func(t *testing.T, l *line, n *node) {
+		_, err := n.read("good", 0, 2<<20)
+		testkit.Must(t, err)
+		n.loseCopy()
+		time.Sleep(time.Second)
+		n.cfg.MinFree = func() float64 { return 0.999999 }
+		for _, r := range [][2]int64{{1 << 20, 3<<20 - 1}, {2<<20 - 100, 200}} {
 			if got, err := n.read("good", r[0], r[1]); got != "" || !errors.Is(err, chunk.ErrUnavailable) {
 				t.Errorf("range %v: %d bytes, %v", r, len(got), err)
 			}
@@ -90,6 +103,24 @@ func TestCachedPartWithoutCopyFailsBeforeFirstByte(t *testing.T) {
 		if got, err := n.read("good", 100, 2<<20-200); err != nil || got != l.data[100:2<<20-100] {
 			t.Errorf("a range in the cached part: %d bytes, %v", len(got), err)
 		}
+	})
+}
+
+func TestRangeWithSpaceDoesNotWaitForItsLastByte(t *testing.T) {
+	simulateLine(t, func(t *testing.T, l *line, n *node) {
+		_, err := n.read("good", 0, 2<<20)
+		testkit.Must(t, err)
+		n.loseCopy()
+		f, _, err := n.file("good")
+		testkit.Must(t, err)
+		l.hanging.Store(true)
+		began := time.Now()
+		body, err := f.OpenOrRefuse(t.Context(), 0, 3<<20)
+		testkit.Must(t, err)
+		if took := time.Since(began); took > 0 {
+			t.Errorf("the cached start takes %s", took)
+		}
+		testkit.Must(t, body.Close())
 	})
 }
 

@@ -272,7 +272,7 @@ func TestCopyLeavesFreeSpace(t *testing.T) {
 			t.Errorf("%d bytes are missing; the copy that a slow client may need exists: %v", bytes, hasCopy())
 		}
 	}
-	_, total := n.freeSpace()
+	_, total := n.freeSpace(t.Context())
 	for _, size := range []int64{1 << 60, total} {
 		if err := n.reserveSpace(t.Context(), file, size); !errors.Is(err, unix.ENOSPC) || hasCopy() != (size > total) {
 			t.Errorf("%d bytes: %v; the copy that nobody reads exists: %v", size, err, hasCopy())

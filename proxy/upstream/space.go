@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"time"
 
 	"glimpse/cachestore/vfs/gate"
 
@@ -19,7 +20,7 @@ func (s *Service) reserveSpace(ctx context.Context, file *os.File, size int64) e
 		if missing <= 0 {
 			return err
 		}
-		_, total := s.freeSpace()
+		_, total := s.freeSpace(s.ctx)
 		switch {
 		case size > total-s.configuredFree(total): // for example because a web server has claimed this size
 			return unix.ENOSPC
@@ -45,7 +46,7 @@ func (s *Service) reserveIfFits(ctx context.Context, file *os.File, size int64) 
 	case <-ctx.Done():
 		return 0, context.Cause(ctx)
 	}
-	if missing = s.missingSpace(size); missing > 0 {
+	if missing = s.missingSpace(s.ctx, size); missing > 0 {
 		return missing, nil
 	}
 	err = s.folder.DoLong(ctx, func() error { return allocate(file, size) }, nil)
@@ -57,12 +58,19 @@ func (s *Service) reserveIfFits(ctx context.Context, file *os.File, size int64) 
 
 // missingSpace returns the bytes that the file system lacks for a copy of this size, or for the space that copies
 // leave free. The result is not positive if the copy fits, or if the space is unknown.
-func (s *Service) missingSpace(size int64) int64 {
-	free, total := s.freeSpace()
+func (s *Service) missingSpace(ctx context.Context, size int64) int64 {
+	free, total := s.freeSpace(ctx)
 	if total == 0 {
 		return 0
 	}
 	return size + max(minFree, s.configuredFree(total)) - free
+}
+
+// lacksSpace is missingSpace for a download that may need no copy. A silent folder must not delay such a download.
+func (s *Service) lacksSpace(ctx context.Context, size int64) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return s.checkFolder() == nil && s.missingSpace(ctx, size) > 0
 }
 
 // configuredFree returns Config.MinFree in bytes, for a file system of this size.
