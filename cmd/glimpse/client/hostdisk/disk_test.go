@@ -271,6 +271,24 @@ func TestSearchesFailAtOnceUntilNodesAnswer(t *testing.T) {
 	})
 }
 
+// The first search reaches its time limit during a request, which hides why all requests fail.
+func TestSearchesNameCurrentCauseOfOutage(t *testing.T) {
+	testkit.Simulate(t, func(t *testing.T) {
+		source := newSource(newContent(1))
+		source.Delay = 2 * time.Second
+		source.SetDown(true)
+		s := openStore(t, t.TempDir(), source)
+		if _, err := s.Find(t.Context(), diskName); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the first search: %v", err)
+		}
+		time.Sleep(10 * time.Second)
+		if _, err := s.Find(t.Context(), diskName); !errors.Is(err, disktest.ErrDown) {
+			t.Errorf("a later search: %v", err)
+		}
+		testkit.Must(t, s.Close())
+	})
+}
+
 // The store of one image does not answer.
 func TestUnavailableImageIsNoOutage(t *testing.T) {
 	testkit.Simulate(t, func(t *testing.T) {

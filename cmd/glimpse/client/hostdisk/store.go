@@ -343,8 +343,8 @@ func (s *Store) findHeld(name string, timeout time.Duration) (image Image, h Hol
 	}
 }
 
-// beginOutage lets searches fail at once with err until a node answers. The question to the nodes concerns no image:
-// if only the data of one image is unavailable, the other images must be found.
+// beginOutage lets searches fail at once until a node answers, at first with err. The question to the nodes concerns
+// no image: if only the data of one image is unavailable, the other images must be found.
 func (s *Store) beginOutage(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -353,19 +353,30 @@ func (s *Store) beginOutage(err error) {
 	}
 	s.outage = err
 	s.tasks.Go(func() {
-		for !s.isAnswered() && pause.For(s.ctx, jitter(outageRetry)) == nil {
+		for {
+			cause := s.probeNodes()
+			s.mu.Lock()
+			s.outage = cause // the first error may be only the time limit of its search
+			s.mu.Unlock()
+			if cause == nil || pause.For(s.ctx, jitter(outageRetry)) != nil {
+				return
+			}
 		}
-		s.mu.Lock()
-		s.outage = nil
-		s.mu.Unlock()
 	})
 }
 
-func (s *Store) isAnswered() bool {
+// probeNodes returns why no node answers, or nil.
+func (s *Store) probeNodes() error {
 	ctx, cancel := context.WithTimeout(s.ctx, findTimeout)
 	defer cancel()
 	_, err := s.config.Source.FindDisk(ctx, unusedName)
-	return err == nil || errors.Is(err, ErrNoDisk)
+	switch {
+	case err == nil || errors.Is(err, ErrNoDisk):
+		return nil
+	case s.ctx.Err() != nil:
+		return ErrClosed
+	}
+	return fmt.Errorf("can't ask the nodes: %w", err)
 }
 
 func (s *Store) create(name string, image Image, h Hold) (err error) {
