@@ -241,7 +241,7 @@ func (m *testMount) launch(t *testing.T) {
 		}
 		_ = unix.Unmount(m.dir, unix.MNT_DETACH)
 	}
-	limit := time.AfterFunc(2*time.Minute, end)
+	limit := time.AfterFunc(testkit.WaitLimit, end)
 	t.Cleanup(func() { limit.Stop(); end() })
 }
 
