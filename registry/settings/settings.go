@@ -105,10 +105,11 @@ func (k Key) Decode(n *yaml.Node) error {
 }
 
 // HideUnknownKey returns the error for an unknown key whose name may be a part of a password, or nil. Between braces,
-// YAML reads the text after a comma, and a text like password:x, as a key without a value.
+// YAML reads the text after a comma, and a text like password:x, as a key without a value. The parser must have
+// given such an empty value the style yaml.FlowStyle.
 func HideUnknownKey(value *yaml.Node) error {
 	//mutate:true cmd/glimpse/config.TestPasswordThatBreaksTheFileIsNotQuoted
-	if value == nil || value.ShortTag() != "!!null" || value.Value != "" {
+	if value == nil || value.ShortTag() != "!!null" || value.Style&yaml.FlowStyle == 0 {
 		return nil
 	}
 	return errors.New("a text without a value is not a known key. " +

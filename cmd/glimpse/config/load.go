@@ -235,7 +235,7 @@ func (e *keyChecker) checkSection(prefix string, n *yaml.Node) {
 			}
 		case e.hasSection(path):
 			e.checkSection(path+".", value)
-		case n.Style&yaml.FlowStyle != 0 && settings.HideUnknownKey(value) != nil:
+		case settings.HideUnknownKey(value) != nil:
 			e.addError(key, prefix, "%w", settings.HideUnknownKey(value))
 		case key.Value != "<<": // the key merges another section; the YAML package checks it
 			e.addError(key, path, "%s", describeUnknownKey(path))

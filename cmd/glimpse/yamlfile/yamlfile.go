@@ -12,6 +12,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"sort"
 	"strings"
 	"unicode/utf8"
 
@@ -37,6 +38,9 @@ func fromJSON(text []byte) []byte {
 
 // Parse returns the content of a YAML or JSON file, or nil if the file is empty. If single keys are wrong, Parse returns both
 // the content and an error, so that the caller can report further mistakes with it.
+//
+// An empty value between braces gets the style yaml.FlowStyle. So a caller can recognize such a value even after it was
+// merged into another section.
 func Parse(text []byte) (*yaml.Node, error) {
 	text = bytes.TrimPrefix(text, []byte("\ufeff"))
 	if json.Valid(text) {
@@ -78,17 +82,26 @@ var mistakes = []struct{ beginning, text string }{
 	{"```", "this mark of a chat or web page does not belong to the file. Delete the line"},
 }
 
-// unknownAnchor matches the only error of the parser that quotes the file. That error has no line.
-var unknownAnchor = regexp.MustCompile(`unknown anchor '(.*)'`)
+// isUnknownAnchor recognizes the only error of the parser that quotes the file. That error has no line.
+func isUnknownAnchor(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "unknown anchor")
+}
+
+// lineOfUnknownAnchor lets the parser find the line, because comments and quoted values can contain the same text.
+func lineOfUnknownAnchor(text []byte) int {
+	lines := bytes.SplitAfter(text, []byte("\n"))
+	return sort.Search(len(lines), func(count int) bool {
+		return isUnknownAnchor(yaml.Unmarshal(bytes.Join(lines[:count], nil), new(yaml.Node)))
+	})
+}
 
 // explain adds the line and the remedy to an error of the YAML package. It does not quote the file, which may contain
 // passwords.
 func explain(err error, text []byte) error {
 	//mutate:false cmd/glimpse/config.TestPasswordThatBreaksTheFileIsNotQuoted
-	if m := unknownAnchor.FindStringSubmatch(err.Error()); m != nil {
-		alias := regexp.MustCompile(`^(?:\s*[^#\s].*?[\s:,\[{]|\s*)\*` + regexp.QuoteMeta(m[1]) + `(?:[^\w-]|$)`)
-		line := 1 + max(0, slices.IndexFunc(strings.Split(string(text), "\n"), alias.MatchString))
-		return fmt.Errorf("line %d: unknown anchor after *. Write a value that begins with * in quotes", line)
+	if isUnknownAnchor(err) {
+		return fmt.Errorf("line %d: unknown anchor after *. Correct the name of the anchor, "+
+			"or write a value that begins with * in quotes", lineOfUnknownAnchor(text))
 	}
 	if start := bytes.TrimSpace(text); len(start) > 0 && start[0] == '{' {
 		if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(any))); ok {
@@ -166,6 +179,9 @@ func (c *checker) check(path string, n *yaml.Node) {
 	first := map[string]int{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, value := n.Content[i], n.Content[i+1]
+		if value.Kind == yaml.ScalarNode && value.Value == "" {
+			value.Style |= n.Style & yaml.FlowStyle
+		}
 		name := strings.TrimPrefix(path+"."+key.Value, ".")
 		c.check(name, key)
 		if line, ok := first[key.Value]; ok && key.Kind == yaml.ScalarNode {
