@@ -2,7 +2,9 @@ package cachestore
 
 import (
 	"bytes"
+	"context"
 	"io"
+	"sync"
 	"testing"
 
 	"glimpse/bench/testkit"
@@ -37,6 +39,28 @@ func TestReaderContinuesAfterRename(t *testing.T) {
 				t.Fatalf("the origin sent %d bytes, want %d", n, len(data))
 			}
 		})
+	}
+}
+
+// An object gets its new key while clients read it. The race detector checks how they read the ids of its chunks.
+func TestReadersAndRenamesShareChunks(t *testing.T) {
+	data := randomImage(100)
+	s := openStore(t, testConfig(16), nil)
+	l := s.NewLevel("home", &origin{data: data})
+	first, second := testObject(data), withKey(testObject(data), "c:sha512:abc:1")
+	expectRange(t, l, first, 0, -1, data)
+	var renaming sync.WaitGroup
+	defer renaming.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	renaming.Go(func() {
+		for ctx.Err() == nil {
+			s.Rename(first.Key, second)
+			s.Rename(second.Key, first)
+		}
+	})
+	for range 3000 {
+		expectRange(t, l, first, 0, -1, data)
 	}
 }
 

@@ -138,7 +138,8 @@ func (r *reader) recordUse(v view) {
 	if v.wanted.pos != v.wanted.start || r.current.fetched {
 		return
 	}
-	r.store.memory.recordUse(v.entry.id)
+	id, _ := v.entry.currentID()
+	r.store.memory.recordUse(id)
 	l := r.level.fetchingLevel(r.object, r.current.index)
 	if r.mayJoinFetch == nil && l.keepsOnDisk(r.object, r.current.index) {
 		r.store.disk.enqueueIfMissing(v.entry, l.useOf(r.object, r.current.index))
