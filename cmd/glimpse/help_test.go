@@ -166,11 +166,11 @@ func TestCompletionOffersOnlyPlainNamesOfImages(t *testing.T) {
 	inBash := strings.ReplaceAll(s.url, ":", " : ")
 	for _, line := range []string{"pull --endpoint=" + s.url + " ", "image delete x --endpoint " + inBash + " d"} {
 		var got string
-		// On a busy machine, the Tab key may give up waiting for the node. Any earlier answer must be the right one.
+		// On a busy machine, the Tab key may give up waiting for the node. Any other answer must be the right one.
 		testkit.WaitUntil(t, "an answer within the time limit", func() bool {
 			start := time.Now()
 			got = complete(t, line)
-			return time.Since(start) < completionTimeout
+			return got != "" || time.Since(start) < completionTimeout
 		})
 		if got != "debian-13" {
 			t.Errorf("%q: %q", line, got)
