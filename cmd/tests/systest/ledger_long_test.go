@@ -24,13 +24,22 @@ type ledger struct {
 	workload           // the images; an image is unsure if the answer to the last change said too little
 	servers   []string // addresses of the Image APIs; the last one is a Glance
 	targets   []copyTarget
-	removable []string // stores from which clients remove copies
+	removable []string     // stores from which clients remove copies
+	changes   []sentChange // guarded by mu
 
 	quiet  sync.RWMutex // locked while no client may send requests
 	glance sync.RWMutex // locked while no client may use the Glance
 
 	uploading                                             atomic.Int32
 	uploads, imports, copies, removals, deletes, download atomic.Int64
+}
+
+// sentChange is a request that may have changed an image, with its answer.
+type sentChange struct {
+	at           time.Time
+	method, path string
+	byGlance     bool
+	code         int
 }
 
 // copyTarget is a store that gets copies, and the server that clients ask for them.
@@ -78,11 +87,41 @@ func (l *ledger) send(r *rand.Rand, method, path string, body []byte, kind strin
 }
 
 func (l *ledger) sendTo(server, method, path string, body []byte, kind string) (int, []byte) {
-	if server == l.servers[len(l.servers)-1] {
+	byGlance := server == l.servers[len(l.servers)-1]
+	if byGlance {
 		l.glance.RLock()
 		defer l.glance.RUnlock()
 	}
-	return l.ask(l.t.Context(), method, "http://"+server+path, body, kind)
+	code, answer := l.ask(l.t.Context(), method, "http://"+server+path, body, kind)
+	if method != "GET" {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.changes = append(l.changes, sentChange{time.Now(), method, path, byGlance, code})
+	}
+	return code, answer
+}
+
+// history lists the changes of an image. The events are random, so a failure may not come back in another run.
+func (l *ledger) history(id string) (text string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.changes {
+		if strings.Contains(c.path, id) {
+			at := c.at.Format(time.TimeOnly)
+			text += fmt.Sprintf("\n%s %s %s: %d, by Glance: %t", at, c.method, c.path, c.code, c.byGlance)
+		}
+	}
+	return text
+}
+
+// isHalfDeleted reports whether the Glance has failed to delete an image. A Glance deletes the data before the record,
+// so the image can stay active without data. A node deletes the record first.
+func (l *ledger) isHalfDeleted(id string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.changes, func(c sentChange) bool {
+		return c.byGlance && c.method == "DELETE" && c.path == "/v2/images/"+id && c.code >= 500
+	})
 }
 
 // settle records the result of a change.
@@ -233,9 +272,10 @@ func (l *ledger) deleteUnsure() {
 			continue
 		}
 		code, b := l.sendTo(l.servers[0], "GET", "/v2/images/"+v.id, nil, "")
-		if code == http.StatusOK && strings.Contains(string(b), `"status":"active"`) {
+		if code == http.StatusOK && strings.Contains(string(b), `"status":"active"`) && !l.isHalfDeleted(v.id) {
 			if code, b := l.sendTo(l.servers[0], "GET", "/v2/images/"+v.id+"/file", nil, ""); code != http.StatusOK || !bytes.Equal(b, v.data) {
-				l.t.Errorf("image %s is active after an unclear answer: %d, %d bytes of %d", v.id, code, len(b), len(v.data))
+				l.t.Errorf("image %s is active after an unclear answer: %d, %d bytes of %d: %.200q%s",
+					v.id, code, len(b), len(v.data), b, l.history(v.id))
 			}
 		}
 		if code, b := l.sendTo(l.servers[0], "DELETE", "/v2/images/"+v.id, nil, ""); code != http.StatusNoContent && code != http.StatusNotFound {
