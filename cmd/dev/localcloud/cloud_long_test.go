@@ -30,10 +30,15 @@ func TestMain(m *testing.M) {
 const (
 	// stepLimit ends a step that would wait for ever.
 	stepLimit = 5 * time.Minute
-	// Each step may exceed its measured requests and bytes by these amounts. Nova and the mount also work in the background, and
-	// clients ask again while they wait. Nova also downloads an image again if it has removed it as unused, after a minute.
+	// Each step may exceed its measured requests and bytes by these amounts, because Nova and the mount also work in
+	// the background. Nova also downloads an image again if it has removed the image as unused, after a minute.
 	moreRequests  = 15
 	moreMebibytes = 13
+	// pollInterval is the pause of "openstack --wait" between two requests. A slow step needs more such requests.
+	pollInterval = 5 * time.Second
+	// Health checks follow the clock: the node checks the catalog's endpoints all the time, and each mount measures
+	// the nodes in bursts. So a step counts them apart. It may have one for each request and each second, and a burst.
+	burstOfHealthChecks = 60
 )
 
 // Users and operators work with servers, images and volumes as usual, with and without "glimpse mount". The log of
@@ -105,6 +110,7 @@ func (u *user) step(name string, requests int, mebibytes float64, fn func()) {
 	}
 	var list []string
 	var bytes int64
+	var healthChecks int
 	for lines := bufio.NewScanner(log); lines.Scan(); {
 		u.seen += int64(len(lines.Bytes())) + 1
 		var e struct {
@@ -118,17 +124,24 @@ func (u *user) step(name string, requests int, mebibytes float64, fn func()) {
 		if err := json.Unmarshal(lines.Bytes(), &e); err != nil || e.Level != "INFO" {
 			u.t.Errorf("%s: Glimpse's log: %s", name, lines.Text())
 		}
-		if e.Status == http.StatusTemporaryRedirect {
+		switch {
+		case e.Status == http.StatusTemporaryRedirect:
 			u.redirects++
-		} else if e.Msg == "request" && e.Path != "/" { // every command of a client reads the versions
+		case e.Path == "/healthcheck":
+			healthChecks++
+		case e.Msg == "request" && e.Path != "/": // every command of a client reads the versions
 			list = append(list, fmt.Sprintf("%s %s %d, %d bytes", e.Method, e.Path, e.Status, e.Received+e.Sent))
 			bytes += e.Received + e.Sent
 		}
 	}
-	sent := float64(bytes) / (1 << 20)
-	u.t.Logf("%-40s %4.0f s, %3d requests, %6.1f MiB", name, time.Since(begun).Seconds(), len(list), sent)
-	if len(list) > requests+moreRequests || sent > mebibytes+moreMebibytes {
+	sent, took := float64(bytes)/(1<<20), time.Since(begun)
+	u.t.Logf("%-40s %4.0f s, %3d requests, %6.1f MiB, %2d health checks",
+		name, took.Seconds(), len(list), sent, healthChecks)
+	if len(list) > requests+moreRequests+int(took/pollInterval) || sent > mebibytes+moreMebibytes {
 		u.t.Errorf("%s: too many requests or bytes:\n%s", name, strings.Join(list, "\n"))
+	}
+	if healthChecks > requests+burstOfHealthChecks+int(took/time.Second) {
+		u.t.Errorf("%s: %d health checks in %s are too many", name, healthChecks, took)
 	}
 }
 
@@ -426,13 +439,11 @@ func (u *user) useRawDisk() {
 // useEarly starts a server with an image of 264 MiB that is deleted before its data has arrived. At the limit for the
 // background, the data needs 17 minutes.
 func (u *user) useEarly() {
-	// After its start, the mount of each machine measures the load balancer and the node, each up to three times.
-	const checks = 2 * 2 * 3
 	n := names()
 	u.run(1, fmt.Sprintf("cd %s; qemu-img convert -O raw %s large.raw; head -c 200M /dev/urandom >>large.raw", u.c.dir, guestFile))
-	u.step("upload a large image", 3+checks, 265, func() { u.upload(n("early"), "large.raw", "--disk-format raw") })
+	u.step("upload a large image", 3, 265, func() { u.upload(n("early"), "large.raw", "--disk-format raw") })
 	u.step("boot at once", 20, 100, func() { u.boot(n("early"), "boot 1 of", "--image "+n("early")) })
-	u.step("delete the image, and restart", 12+checks, 100, func() {
+	u.step("delete the image, and restart", 12, 100, func() {
 		u.openstack("image delete %s", n("early"))
 		for machine := 1; machine <= 2; machine++ {
 			u.run(machine, "keeper=$(cat /run/mount.pid); kill -9 $(cat /proc/$keeper/task/*/children)")
