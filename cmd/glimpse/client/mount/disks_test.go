@@ -23,7 +23,7 @@ type scanningDisks struct {
 	files *fileSystem
 }
 
-func (d *scanningDisks) Remove(string) error { return d.files.scan() }
+func (d *scanningDisks) Remove(string) error { return d.files.search(rootNode) }
 
 // The next file with the same inode number would count as deleted, and the data of the image would stay for ever.
 func TestDeletedDiskIsForgotten(t *testing.T) {

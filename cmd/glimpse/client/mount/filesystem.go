@@ -55,7 +55,7 @@ type fileSystem struct {
 }
 
 func newFileSystem(root int, disks Disks, users []uint32, log *slog.Logger) (*fileSystem, error) {
-	f := &fileSystem{RawFileSystem: fuse.NewDefaultRawFileSystem(), root: root, disks: disks, log: log, dirEntries: map[uint64]dirEntry{}, removed: map[uint64]bool{}}
+	f := &fileSystem{RawFileSystem: fuse.NewDefaultRawFileSystem(), root: root, disks: disks, log: log}
 	f.isStopping, f.inheritedClosed = func() bool { return false }, make(chan struct{}, 1)
 	st, err := stat(root, "")
 	if err != nil {
@@ -66,7 +66,9 @@ func newFileSystem(root int, disks Disks, users []uint32, log *slog.Logger) (*fi
 	for _, u := range users {
 		f.users[u] = true
 	}
-	return f, f.scan()
+	found, err := f.scan()
+	f.dirEntries, f.removed = found.entries, found.removed
+	return f, err
 }
 
 // toStatus returns the error number of an error.

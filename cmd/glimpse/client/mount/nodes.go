@@ -2,7 +2,6 @@ package mount
 
 import (
 	"errors"
-	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -84,8 +83,8 @@ func (f *fileSystem) openNode(node uint64) (int, error) {
 				return -1, err
 			}
 		}
-		// The file was moved, or a new worker does not know it yet.
-		if err := f.scan(); err != nil {
+		// The file was moved, or its entry was forgotten.
+		if err := f.search(node); err != nil {
 			return -1, err
 		}
 	}
@@ -133,19 +132,36 @@ func (f *fileSystem) setDirEntry(node uint64, p dirEntry) {
 	f.dirEntries[node] = p
 }
 
-// scan finds the directory entries of all files.
-func (f *fileSystem) scan() error {
-	found := map[uint64]dirEntry{}
-	if err := f.scanFolder(rootNode, ".", found); err != nil {
+// search finds the directory entries of a node and of its folders again. It takes nothing else from the scan: other
+// files can be deleted meanwhile, and new files can get their inode numbers.
+func (f *fileSystem) search(node uint64) error {
+	found, err := f.scan()
+	if err != nil {
 		return err
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.Copy(f.dirEntries, found)
+	for p, ok := found.entries[node]; ok; p, ok = found.entries[node] {
+		f.dirEntries[node] = p
+		delete(found.entries, node) // folders that were moved during the scan can form a circle
+		node = p.parent
+	}
 	return nil
 }
 
-func (f *fileSystem) scanFolder(node uint64, name string, found map[uint64]dirEntry) error {
+// listing is the result of a scan.
+type listing struct {
+	entries map[uint64]dirEntry
+	removed map[uint64]bool // files that have a removedName
+}
+
+// scan lists all files of the real folder.
+func (f *fileSystem) scan() (listing, error) {
+	found := listing{map[uint64]dirEntry{}, map[uint64]bool{}}
+	return found, f.scanFolder(rootNode, ".", found)
+}
+
+func (f *fileSystem) scanFolder(node uint64, name string, found listing) error {
 	fd, err := unix.Openat(f.root, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) {
 		return nil // deleted meanwhile
@@ -170,13 +186,11 @@ func (f *fileSystem) scanFolder(node uint64, name string, found map[uint64]dirEn
 				continue
 			}
 			if inode, ok := removedInode(e.Name); ok && node == rootNode {
-				f.mu.Lock()
-				f.removed[inode] = true
-				f.mu.Unlock()
+				found.removed[inode] = true
 			}
 			// A deleted file can still have another name. That one counts.
-			if _, known := found[e.Ino]; !known || !isHidden(e.Name) {
-				found[e.Ino] = dirEntry{node, e.Name}
+			if _, known := found.entries[e.Ino]; !known || !isHidden(e.Name) {
+				found.entries[e.Ino] = dirEntry{node, e.Name}
 			}
 			if e.Mode&unix.S_IFMT == unix.S_IFDIR {
 				if err := f.scanFolder(e.Ino, path.Join(name, e.Name), found); err != nil {

@@ -73,6 +73,7 @@ func (f *fileSystem) removeLeftovers() {
 	var names []string
 	for inode := range f.removed {
 		names = append(names, removedName(inode, f.dirEntries[inode]))
+		delete(f.dirEntries, inode)
 	}
 	clear(f.removed)
 	f.mu.Unlock()
@@ -87,11 +88,6 @@ func (f *fileSystem) removeLeftover(name string) {
 	if sha1, ok := (dirEntry{rootNode, name}).disk(); ok {
 		f.removeData(sha1)
 	}
-	inode, _ := removedInode(name)
-	f.mu.Lock()
-	delete(f.removed, inode) // scan may have found the file again meanwhile
-	delete(f.dirEntries, inode)
-	f.mu.Unlock()
 	if err := unix.Unlinkat(f.root, name, 0); err != nil && !errors.Is(err, unix.ENOENT) {
 		f.log.Warn("a deleted file still needs space", "file", name, "error", err)
 	}
