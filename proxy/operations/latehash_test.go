@@ -85,3 +85,16 @@ func TestSignedImageIsHashedBeforeItIsActive(t *testing.T) {
 		t.Errorf("%v, %v", m, err)
 	}
 }
+
+func TestImageWithExpectedHashIsHashedBeforeItIsActive(t *testing.T) {
+	b := newBench(t, hashLater)
+	data := backendtest.MakeData(1000)
+	sum := sha512.Sum512(data)
+	m := b.queued(func(m *image.Image) {
+		m.Properties = map[string]string{image.ExpectedHashProperty: "sha512:" + hex.EncodeToString(sum[:])}
+	})
+	m, err := b.upload(m, bytes.NewReader(data), 1000)
+	if err != nil || m.Checksum == nil || m.HashValue == nil {
+		t.Errorf("%v, %v", m, err)
+	}
+}

@@ -54,7 +54,7 @@ func (s *Service) Upload(ctx context.Context, u Upload) (image.Image, error) {
 		return image.Image{}, err
 	}
 	return s.runAttempt(ctx, u, uploadKind{
-		//mutate:replace cmd/glimpse/node.TestConfiguredChecksApplyToUploads && u.Expected == "" =>
+		//mutate:replace TestImageWithExpectedHashIsHashedBeforeItIsActive && u.Expected == "" =>
 		begin: s.cfg.Registry.BeginUpload, checked: true, naming: publicIfFree, hashLater: s.cfg.HashAfterUpload && u.Expected == "",
 		complete: func(ctx context.Context, token string, v registry.Activation, _ received) (image.Image, error) {
 			v.VerifiedHash = u.Expected
