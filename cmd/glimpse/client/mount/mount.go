@@ -105,7 +105,7 @@ func Run(ctx context.Context, c Config) error {
 
 // serve is the worker. The first one mounts the folder when it is ready.
 func (c Config) serve(d descriptors, stop <-chan os.Signal) error {
-	// Until a stop under systemd, awaitStop keeps the descriptors too.
+	//mutate:delete TestContainerKeepsItsDiskAfterUnitStops
 	defer runtime.KeepAlive(d) // the garbage collector closes unused files
 	isMounted := d.isMounted()
 	unix.Umask(0) // requests contain the final mode

@@ -210,9 +210,9 @@ type testMount struct {
 	ended      chan error
 }
 
-func (m *testMount) start(t *testing.T) {
+func (m *testMount) start(t *testing.T, changes ...func(*exec.Cmd)) {
 	t.Helper()
-	m.launch(t)
+	m.launch(t, changes...)
 	testkit.WaitUntil(t, "the mount", func() bool {
 		var fs unix.Statfs_t
 		return unix.Statfs(m.dir, &fs) == nil && fs.Type == unix.FUSE_SUPER_MAGIC
@@ -220,11 +220,14 @@ func (m *testMount) start(t *testing.T) {
 }
 
 // launch starts the processes, and does not wait for the mount.
-func (m *testMount) launch(t *testing.T) {
+func (m *testMount) launch(t *testing.T, changes ...func(*exec.Cmd)) {
 	t.Helper()
 	m.keeper = exec.Command(os.Args[0])
 	m.keeper.Env = append(os.Environ(), "GLIMPSE_TEST_MOUNT="+m.dir, "GLIMPSE_TEST_STATE="+m.state, "NOTIFY_SOCKET=")
 	m.keeper.Stderr = os.Stderr
+	for _, change := range changes {
+		change(m.keeper)
+	}
 	if err := m.keeper.Start(); err != nil {
 		t.Fatal(err)
 	}
