@@ -56,12 +56,7 @@ func checkPulledDisk(t *testing.T, a api, p commandRunner) {
 		if got := allocated(t, out); got > data+data/4 {
 			t.Errorf("%s: %d bytes on disk, %d are data", format, got, data)
 		}
-		piped, _ := p.mustRun("pull", "-q", "--raw", id, "-")
-		want, err := os.ReadFile(disk)
-		testkit.Must(t, err)
-		if piped != string(want) {
-			t.Errorf("%s: wrong data on standard output, %d bytes", format, len(piped))
-		}
+		p.checkOutput(disk, "pull", "-q", "--raw", id, "-")
 	}
 	vmdk := filepath.Join(dir, "vmdk")
 	testenv.Run(t, nil, "qemu-img", "convert", "-O", "vmdk", disk, vmdk)

@@ -66,6 +66,28 @@ func (p commandRunner) mustRun(args ...string) (out, said string) {
 	return out, said
 }
 
+// checkOutput compares standard output, which is a pipe, with a file. It keeps neither in memory: under the race
+// detector, a large buffer stops this process for seconds, and with it the proxies of other tests.
+func (p commandRunner) checkOutput(file string, args ...string) {
+	p.t.Helper()
+	want, err := os.Open(file)
+	testkit.Must(p.t, err)
+	defer want.Close()
+	ctx, cancel := context.WithTimeout(p.t.Context(), testenv.Limit)
+	defer cancel()
+	cmd := p.command(ctx, args...)
+	var said bytes.Buffer
+	cmd.Stderr = &said
+	got, err := cmd.StdoutPipe()
+	testkit.Must(p.t, err)
+	testkit.Must(p.t, cmd.Start())
+	difference := compareStreams(want, got)
+	got.Close() // after a difference, the command must not wait for a reader
+	if err := errors.Join(difference, cmd.Wait()); err != nil {
+		p.t.Errorf("%v: %v: %s", args, err, &said)
+	}
+}
+
 // sparse writes a file with data in every third part. It returns the number of data bytes.
 func sparse(t *testing.T, file string, size int64) (data int64) {
 	t.Helper()
@@ -125,12 +147,7 @@ func TestPullFromOneNode(t *testing.T) {
 	if sent := readMetric(t, n, `glimpse_sent_bytes_total{tier="memory"}`) + readMetric(t, n, `glimpse_sent_bytes_total{tier="origin"}`) + readMetric(t, n, `glimpse_sent_bytes_total{tier="disk"}`); sent > float64(data)*2 {
 		t.Errorf("%.0f bytes were sent for %d of data", sent, data) // the node sends whole chunks
 	}
-	piped, _ := p.mustRun("pull", "-q", id, "-")
-	want, err := os.ReadFile(in)
-	testkit.Must(t, err)
-	if piped != string(want) {
-		t.Errorf("wrong data on standard output, %d bytes", len(piped))
-	}
+	p.checkOutput(in, "pull", "-q", id, "-")
 	// An existing file is replaced.
 	testkit.Must(t, os.WriteFile(out, []byte("before"), 0o600))
 	if _, said := p.mustRun("pull", "--verify-hash", id, out); !strings.Contains(said, "sha512 is correct") {
