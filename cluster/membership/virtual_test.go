@@ -243,10 +243,14 @@ func (c *virtualCluster) partitionAndHeal(d time.Duration) {
 		}
 	}
 	time.Sleep(d / 2)
-	// Before each side has dropped the other one, the healing would prove nothing.
-	c.waitUntil(max(0, failureTimeout-d), "each side has its own placement", func() bool {
-		return havePlacementOf(sides[0]) && havePlacementOf(sides[1])
-	})
+	for i, s := range sides {
+		if !havePlacementOf(s) {
+			for _, n := range s {
+				c.t.Logf("%s has%s", n.config.Self.Name, describeNodes(n.Placement()))
+			}
+			c.t.Fatalf("after %v, side %d still has other nodes, so the test proves nothing", d, i)
+		}
+	}
 	c.net.setPartition(nil)
 }
 
