@@ -155,7 +155,7 @@ check: go ## format, modules, vet, lint, architecture, no test left out, known v
 	@bad=$$($(TOOLS) gofumpt -l $$($(GO_FILES))); if [ -n "$$bad" ]; then echo "not formatted: $$bad (run make fmt)"; exit 1; fi
 	@go mod tidy -diff
 	@go vet -tags $(TAGS),servers,long $(PACKAGES)
-	@go vet -modfile=.ci/tools/go.mod cmd/packages/image/main.go
+	@go vet -modfile=.ci/packaging/go.mod cmd/packages/image/main.go
 	@go test -count=1 ./cmd/tests/archtest
 	@go test -count=1 -run TestEveryTestBelongsToACommand ./cmd/dev/testreport
 	@$(MAKE) --no-print-directory lint

@@ -8,8 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // testTimeout is longer than the default timeouts of the drivers, whose errors say more.
@@ -21,7 +20,7 @@ func NewTestKey() (key, token string) {
 	random := make([]byte, 16)
 	_, _ = rand.Read(random) // never fails
 	token = hex.EncodeToString(random)
-	return uuid.NewString() + "-" + token, token
+	return uuid.New().String() + "-" + token, token
 }
 
 // writeTestObject writes an object and removes it. answers reports that the store has answered a read before.

@@ -11,14 +11,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/proxy/jsonpatch"
 	"glimpse/proxy/links"
 	"glimpse/registry/image"
 	"glimpse/registry/metadef"
-
-	"github.com/google/uuid"
 )
 
 var updateAccess = flag.Bool("update-access", false, "write testdata/access.txt again; then review each changed code")
@@ -73,7 +72,7 @@ type accessNode struct {
 func (n accessNode) newImage(status image.Status, visibility image.Visibility) string {
 	n.t.Helper()
 	owner, size, raw, bare := "p", int64(10), "raw", "bare"
-	m := image.Image{ID: uuid.NewString(), Status: status, Visibility: visibility, Owner: &owner, DiskFormat: &raw, ContainerFormat: &bare, Tags: []string{"x"}}
+	m := image.Image{ID: uuid.New().String(), Status: status, Visibility: visibility, Owner: &owner, DiskFormat: &raw, ContainerFormat: &bare, Tags: []string{"x"}}
 	hasData := !slices.Contains([]image.Status{image.Queued, image.Saving, image.Importing}, status)
 	if hasData {
 		n.store.Replace(m.ID, []byte("0123456789"))
@@ -177,7 +176,7 @@ func TestAccess(t *testing.T) {
 				add(s.name, func() string { return n.newImage(s.status, s.visibility) })
 			}
 		default:
-			add("-", uuid.NewString)
+			add("-", func() string { return uuid.New().String() })
 		}
 	}
 	got := strings.Join(lines, "\n") + "\n"

@@ -8,11 +8,11 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 
 	"glimpse/proxy/links"
 	"glimpse/proxy/notifications"
 
-	"github.com/google/uuid"
 	"github.com/valyala/fasthttp"
 )
 
@@ -140,7 +140,7 @@ func (r *request) beginAudit() {
 	//mutate:delete TestSignaturesReachNoLog
 	path = links.HideSignatures(path)
 	r.audited = &notifications.AuditedRequest{
-		ID: uuid.NewString(), RequestID: r.id, Begin: r.start, Method: truncate(string(r.http.Method())), Path: path[:min(len(path), maxAuditedPath)],
+		ID: uuid.New().String(), RequestID: r.id, Begin: r.start, Method: truncate(string(r.http.Method())), Path: path[:min(len(path), maxAuditedPath)],
 		//mutate:replace cmd/glimpse/node.TestEventsContainNoSecrets "User-Agent" => "X-Auth-Token"
 		Client: r.server.clientAddress(r.http), UserAgent: truncate(r.header("User-Agent")),
 		UserID: r.caller.UserID, UserName: r.caller.UserName, ProjectID: r.caller.ProjectID,

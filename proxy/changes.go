@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"io"
 	"maps"
 	"net/http"
@@ -17,8 +18,6 @@ import (
 	"glimpse/proxy/upstream"
 	"glimpse/proxy/view"
 	"glimpse/registry/image"
-
-	"github.com/go-json-experiment/json"
 )
 
 // In front of a Glance, the history looks at maxForwardedJSON bytes of a request and of a record. A change waits

@@ -3,12 +3,12 @@ package proxy
 import (
 	"mime"
 	"strings"
+	"uuid"
 
 	"glimpse/proxy/policy"
 	"glimpse/proxy/quota"
 	"glimpse/registry/image"
 
-	"github.com/google/uuid"
 	"github.com/valyala/fasthttp"
 )
 
@@ -50,7 +50,7 @@ func createImage(r *request) error {
 
 // parseNewImage converts and checks the body of a create request.
 func (r *request) parseNewImage(body map[string]any) (image.Image, error) {
-	m := image.Image{ID: uuid.NewString(), Status: image.Queued, Visibility: image.Shared}
+	m := image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: image.Shared}
 	if p := r.caller.ProjectID; p != "" {
 		m.Owner = &p
 	}

@@ -3,10 +3,9 @@ package proxy
 import (
 	"context"
 	"testing"
+	"uuid"
 
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 func TestEncryptionKeyIsDeletedWithImage(t *testing.T) {
@@ -17,7 +16,7 @@ func TestEncryptionKeyIsDeletedWithImage(t *testing.T) {
 			return nil
 		}
 	})
-	key := uuid.NewString()
+	key := uuid.New().String()
 	for policy, want := range map[string]int{"on_image_deletion": 1, "do_not_delete": 0} {
 		id := n.newImage(memberToken, `, "protected": true, "cinder_encryption_key_id": "`+key+`", "cinder_encryption_key_deletion_policy": "`+policy+`"`)
 		deleted = nil

@@ -2,11 +2,11 @@ package proxy
 
 import (
 	"context"
+	"uuid"
 
 	"glimpse/proxy/view"
 	"glimpse/registry/image"
 
-	"github.com/google/uuid"
 	"github.com/valyala/fasthttp"
 )
 

@@ -2,6 +2,8 @@ package proxy
 
 import (
 	"context"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"io"
 	"net/url"
 	"time"
@@ -10,8 +12,6 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 	"github.com/valyala/fasthttp"
 )
 

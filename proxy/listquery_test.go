@@ -5,8 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // Horizon requests the images of many servers at once, with a URL of up to 8 KiB.
@@ -17,7 +16,7 @@ func TestListFilterAcceptsHundredsOfValues(t *testing.T) {
 		for _, count := range []int{1, 219, 700} {
 			values := []string{id, "x", "queued", "raw", "bare"}
 			for range count {
-				values = append(values, uuid.NewString())
+				values = append(values, uuid.New().String())
 			}
 			r := n.get(memberToken, "/v2/images?"+url.Values{field: {"in:" + strings.Join(values, ",")}}.Encode())
 			if r.code != 200 || len(r.decodeJSON(t)["images"].([]any)) != 1 {

@@ -9,12 +9,12 @@ import (
 	"regexp"
 	"runtime/debug"
 	"time"
+	"uuid"
 
 	"glimpse/proxy/clientconn"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
-	"github.com/google/uuid"
 	"github.com/valyala/fasthttp"
 )
 
@@ -128,7 +128,7 @@ func requestID(http *fasthttp.RequestCtx) string {
 	if id := http.Request.Header.Peek(requestIDHeader); requestIDPattern.Match(id) {
 		return string(id)
 	}
-	return "req-" + uuid.NewString()
+	return "req-" + uuid.New().String()
 }
 
 func remoteAddr(http *fasthttp.RequestCtx) (netip.Addr, bool) {

@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
-
-	"github.com/google/uuid"
 )
 
 // The key manager and a Glance with staged data work for the original.
@@ -24,7 +23,7 @@ func TestCopyDeletesNothingThroughOtherServices(t *testing.T) {
 	})
 	db := n.registry.(*sqltest.Store)
 	testkit.Must(t, errors.Join(db.Join(t.Context(), "original"), db.Join(t.Context(), "copy")))
-	encrypted := `, "cinder_encryption_key_id": "` + uuid.NewString() + `", "cinder_encryption_key_deletion_policy": "on_image_deletion"`
+	encrypted := `, "cinder_encryption_key_id": "` + uuid.New().String() + `", "cinder_encryption_key_deletion_policy": "on_image_deletion"`
 	for _, id := range []string{n.newImage(memberToken, encrypted), n.stagedElsewhere(g.URL)} {
 		if r := n.request(memberToken, "DELETE", "/v2/images/"+id, ""); r.code != 204 || len(g.requests) > 0 {
 			t.Errorf("%d, forwarded %q", r.code, g.requests)

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"uuid"
 
 	"glimpse/proxy/clientconn"
 	"glimpse/proxy/compression"
@@ -32,7 +33,6 @@ import (
 	"glimpse/registry/pause"
 	"glimpse/registry/settings"
 
-	"github.com/google/uuid"
 	"github.com/valyala/fasthttp"
 	"golang.org/x/time/rate"
 )

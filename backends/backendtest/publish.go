@@ -9,11 +9,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/backends"
 	"glimpse/bench/testkit"
-
-	"github.com/google/uuid"
 )
 
 // publication is an upload that asks for Glance's name.
@@ -27,7 +26,7 @@ type publication struct {
 // beginPublication writes all data of an upload.
 func beginPublication(t *testing.T, s backends.Store, imageID string, size int) *publication {
 	t.Helper()
-	w, err := s.Create(t.Context(), imageID+"-"+strings.ReplaceAll(uuid.NewString(), "-", ""), int64(size))
+	w, err := s.Create(t.Context(), imageID+"-"+strings.ReplaceAll(uuid.New().String(), "-", ""), int64(size))
 	testkit.Must(t, err)
 	p := &publication{PublicWriter: w.(backends.PublicWriter), data: MakeData(size)}
 	t.Cleanup(func() { _ = p.Cancel() })
@@ -87,7 +86,7 @@ func testPublicNames(t *testing.T, s backends.Store, o Options) {
 }
 
 func testPublish(t *testing.T, s backends.Store, size int) {
-	id := uuid.NewString()
+	id := uuid.New().String()
 	p := beginPublication(t, s, id, size)
 	private := p.Locator()
 	at, err := p.Commit(t.Context())
@@ -112,7 +111,7 @@ func testPublish(t *testing.T, s backends.Store, size int) {
 }
 
 func testLatePublication(t *testing.T, s backends.Store, size int) {
-	id := uuid.NewString()
+	id := uuid.New().String()
 	late, first := beginPublication(t, s, id, size), beginPublication(t, s, id, size+1)
 	canRename := late.name.Identity == ""
 	public, err := first.Commit(t.Context())
@@ -133,7 +132,7 @@ func testLatePublication(t *testing.T, s backends.Store, size int) {
 
 func testRefusedName(t *testing.T, s backends.Store, size int) {
 	for _, refusal := range []error{backends.ErrExists, errors.New("the upload is over")} {
-		id := uuid.NewString()
+		id := uuid.New().String()
 		p := beginPublication(t, s, id, size)
 		p.refusal = refusal
 		staysPrivate := p.name.Identity == "" && errors.Is(refusal, backends.ErrExists)
@@ -152,7 +151,7 @@ func testRefusedName(t *testing.T, s backends.Store, size int) {
 }
 
 func testAbortedPublication(t *testing.T, s backends.Store, size int) {
-	id := uuid.NewString()
+	id := uuid.New().String()
 	aborted, next := beginPublication(t, s, id, size), beginPublication(t, s, id, size+1)
 	testkit.Must(t, s.Abort(t.Context(), aborted.Locator()))
 	if aborted.name.Identity != "" {

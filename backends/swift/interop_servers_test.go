@@ -12,13 +12,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"uuid"
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-
-	"github.com/google/uuid"
 )
 
 // checkReadable checks that the object contains data, with a full read and with ranges
@@ -51,12 +50,12 @@ func TestGlanceAndGlimpseReadEachOthersImages(t *testing.T) {
 		name string
 		data []byte
 		id   string // id of the image that Glance writes
-	}{{"small", backendtest.MakeData(1000), uuid.NewString()}, {"cut", backendtest.MakeData(2_500_000), uuid.NewString()}}
+	}{{"small", backendtest.MakeData(1000), uuid.New().String()}, {"cut", backendtest.MakeData(2_500_000), uuid.New().String()}}
 	var asked [][]string
 	for _, c := range all {
 		path := filepath.Join(t.TempDir(), "image")
 		testkit.Must(t, os.WriteFile(path, c.data, 0o600))
-		at := backendtest.PutObject(t, s, uuid.NewString(), c.data, int64(len(c.data)))
+		at := backendtest.PutObject(t, s, uuid.New().String(), c.data, int64(len(c.data)))
 		asked = append(asked, []string{"get", at.Reveal()}, []string{"delete", at.Reveal()}, []string{"add", c.id, path})
 	}
 	got := parseWithGlance(t, account, asked...)

@@ -10,8 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // CephCluster is a real Ceph cluster with one monitor and one OSD, with cephx and without a
@@ -139,7 +138,7 @@ func (c *CephCluster) keyring(t testing.TB, file, entity string, caps ...string)
 func (c *CephCluster) startMonitor(t testing.TB, v2, v1 string) {
 	t.Helper()
 	ip, _, _ := strings.Cut(v2, ":")
-	c.FSID = uuid.NewString()
+	c.FSID = uuid.New().String()
 	objects := cephInMemory
 	if os.Getenv("GLIMPSE_LONG") != "" {
 		objects = cephOnDisk
@@ -158,7 +157,7 @@ func (c *CephCluster) startMonitor(t testing.TB, v2, v1 string) {
 
 func (c *CephCluster) startOSD(t testing.TB) {
 	t.Helper()
-	id := uuid.NewString()
+	id := uuid.New().String()
 	c.ceph(t, "osd", "new", id, "0") // waits for the monitor
 	Run(t, nil, "ceph-osd", "-c", c.Conf, "-i", "0", "--mkfs", "--osd-uuid", id, "--monmap", c.dir+"/monmap")
 	c.osd = c.launch(t, "osd", "ceph-osd", "-i", "0")

@@ -10,8 +10,7 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // CinderStandIn answers the requests of Glance's cinder store, because a real Cinder needs a storage array or LVM. Its
@@ -109,7 +108,7 @@ func (c *CinderStandIn) routes() http.Handler {
 			in := cinderRequest{id: r.PathValue("id")}
 			_ = json.NewDecoder(r.Body).Decode(&in) // some requests have no body
 			if route == "POST /v3/volumes" {
-				in.Volume.ID = uuid.NewString()
+				in.Volume.ID = uuid.New().String()
 				_ = os.WriteFile(filepath.Join(c.dir, in.Volume.ID), nil, 0o600) // Glance reports a missing file
 			}
 			c.mu.Lock()

@@ -1,6 +1,7 @@
 package testenv
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,8 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // Cluster starts the nodes of a cluster with a common MariaDB database on loopback, and waits until the cluster is
@@ -95,8 +95,8 @@ func (n *Node) fixID() {
 	}
 	file := filepath.Join(n.Dir, "node-id")
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-		id := uuid.NewSHA1(uuid.Nil, fmt.Appendln(nil, os.Getenv("TEST_SEED"), test.Name(), n.number))
-		writeFile(test, file, id.String()+"\n")
+		sum := sha256.Sum256(fmt.Appendln(nil, os.Getenv("TEST_SEED"), test.Name(), n.number))
+		writeFile(test, file, uuid.UUID(sum[:16]).String()+"\n")
 	}
 }
 

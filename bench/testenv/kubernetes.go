@@ -168,7 +168,7 @@ func (k *Kubernetes) AddImage(t testing.TB, binary, tag string) {
 	t.Helper()
 	file := filepath.Join(k.dir, tag+".tar")
 	Run(t, []string{"ARCH=" + runtime.GOARCH, "VERSION=" + tag, "SOURCE_DATE_EPOCH=0", "CGO_ENABLED=0"},
-		"go", "run", "-C", projectRoot(t), "-modfile=.ci/tools/go.mod", "cmd/packages/image/main.go", binary, file)
+		"go", "run", "-C", projectRoot(t), "-modfile=.ci/packaging/go.mod", "cmd/packages/image/main.go", binary, file)
 	k.Shell(t, "ctr --address "+k.dir+"/containerd.sock --timeout 10m --namespace k8s.io images import "+file+" && rm "+file)
 }
 

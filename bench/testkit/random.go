@@ -12,8 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"pgregory.net/rapid"
 )
 
@@ -91,7 +91,11 @@ func DataBytes(t testing.TB, n int) []byte {
 }
 
 // ID returns a UUID that is made of Data.
-func ID(t testing.TB) string { return uuid.Must(uuid.NewRandomFromReader(Data(t))).String() }
+func ID(t testing.TB) string {
+	id := uuid.UUID(DataBytes(t, 16))
+	id[6], id[8] = id[6]&0x0f|4<<4, id[8]&0x3f|0x80 // version and variant, as in a random UUID
+	return id.String()
+}
 
 // seedRapid gives rapid the seed of this run, unless the command line has one.
 var seedRapid = sync.OnceValue(func() error {

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/hashicorp/memberlist"
 	"go.uber.org/goleak"
 
@@ -52,7 +52,7 @@ func shortIntervals(mc *memberlist.Config) {
 
 func testConfig() Config {
 	return Config{
-		Self: placement.Node{ID: uuid.NewString(), Name: "n", Zone: "z", Weight: 1 << 30, Peer: ":9293", Epoch: 1, State: placement.Ready},
+		Self: placement.Node{ID: uuid.New().String(), Name: "n", Zone: "z", Weight: 1 << 30, Peer: ":9293", Epoch: 1, State: placement.Ready},
 		Bind: "127.0.0.1:0", Label: "test", adjust: shortIntervals,
 	}
 }

@@ -8,8 +8,7 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/cluster/placement"
@@ -269,7 +268,7 @@ func TestNodeWithInvalidMetaIsExcluded(t *testing.T) {
 	x := startNode(t, liar)
 	waitForMembers(t, append(nodes, x)...)
 	x.mu.Lock()
-	x.self.ID = uuid.NewString() // now the description and the name in memberlist differ
+	x.self.ID = uuid.New().String() // now the description and the name in memberlist differ
 	x.mu.Unlock()
 	testkit.Must(t, x.SetState(t.Context(), placement.Ready))
 	waitForMembers(t, nodes...)

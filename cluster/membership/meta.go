@@ -9,8 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"glimpse/cluster/placement"
 )
@@ -129,7 +128,7 @@ func decodeMeta(b []byte, gossip netip.Addr) (placement.Node, error) {
 	n.Name = r.string()
 	known := n.State <= placement.Draining && bits&^(stateBits|roleBit|edgeBit) == 0 && len(r.rest) == 0
 	switch {
-	case r.failed || version == 0 || len(b) > MaxMeta || id == uuid.Nil || n.Peer == "" || !isPrintable(n.Zone) || !isPrintable(n.Name):
+	case r.failed || version == 0 || len(b) > MaxMeta || id == uuid.Nil() || n.Peer == "" || !isPrintable(n.Zone) || !isPrintable(n.Name):
 		return placement.Node{}, errInvalidMeta
 	//mutate:replace TestMetaOfLaterVersionIsDecoded version == metaVersion && =>
 	case version == metaVersion && !known:

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"uuid"
 
-	"github.com/google/uuid"
 	"pgregory.net/rapid"
 
 	"glimpse/bench/testkit"
@@ -63,7 +63,7 @@ func TestMetaRoundTrip(t *testing.T) {
 
 // The fields that this version knows are decoded. A node with an unknown state owns nothing.
 func TestMetaOfLaterVersionIsDecoded(t *testing.T) {
-	n := placement.Node{ID: uuid.NewString(), Name: "n", Zone: "z", Weight: 7, Peer: "10.0.0.1:9293", Epoch: 3, State: placement.Ready}
+	n := placement.Node{ID: uuid.New().String(), Name: "n", Zone: "z", Weight: 7, Peer: "10.0.0.1:9293", Epoch: 3, State: placement.Ready}
 	b, err := encodeMeta(n)
 	testkit.Must(t, err)
 	b[0] = metaVersion + 1
@@ -78,7 +78,7 @@ func TestMetaOfLaterVersionIsDecoded(t *testing.T) {
 }
 
 func TestMetaSizeLimits(t *testing.T) {
-	n := placement.Node{ID: uuid.NewString(), Zone: "z", Peer: ":9293", API: "[2001:db8::7]:9292", Name: strings.Repeat("ä", 80)}
+	n := placement.Node{ID: uuid.New().String(), Zone: "z", Peer: ":9293", API: "[2001:db8::7]:9292", Name: strings.Repeat("ä", 80)}
 	b, err := encodeMeta(n)
 	testkit.Must(t, err)
 	got, err := decodeMeta(b, gossipIP)
@@ -101,7 +101,7 @@ func TestMetaSizeLimits(t *testing.T) {
 }
 
 func FuzzMeta(f *testing.F) {
-	b, _ := encodeMeta(placement.Node{ID: uuid.NewString(), Zone: "z", Peer: ":9293", API: "host:1", Name: "n"})
+	b, _ := encodeMeta(placement.Node{ID: uuid.New().String(), Zone: "z", Peer: ":9293", API: "host:1", Name: "n"})
 	f.Add(b)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		n, err := decodeMeta(b, gossipIP)

@@ -23,7 +23,7 @@ import (
 	"glimpse/cmd/glimpse/unixsocket"
 	"glimpse/registry/pause"
 
-	"github.com/google/uuid"
+	"glimpse/registry/image"
 )
 
 // maxSocketPath is the longest path of a unix socket on Linux.
@@ -66,7 +66,7 @@ func (c attachCmd) Run(ctx context.Context, out io.Writer) error {
 		defer nodes.Close()
 		nodes.Host += "-attach" // glimpse mount ends the holds of this host when Nova deletes an image
 		id := c.Image
-		if uuid.Validate(id) != nil { // with an id, the command can start during an outage
+		if !image.IsUUID(id) { // with an id, the command can start during an outage
 			s, err := nodes.Login(ctx)
 			if err != nil {
 				return err

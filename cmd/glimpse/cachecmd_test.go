@@ -10,14 +10,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/sqltest"
-
-	"github.com/google/uuid"
 )
 
 // Without a running node, the list has only the queued and the pinned images.
@@ -28,7 +27,7 @@ func TestCacheListNamesQueuedImagesAndZones(t *testing.T) {
 	testkit.Must(t, err)
 	defer db.Close()
 	create := func(name string) string {
-		m, err := db.Create(t.Context(), image.Image{ID: uuid.NewString(), Name: &name, Status: image.Queued, Visibility: image.Private})
+		m, err := db.Create(t.Context(), image.Image{ID: uuid.New().String(), Name: &name, Status: image.Queued, Visibility: image.Private})
 		testkit.Must(t, err)
 		return m.ID
 	}

@@ -5,13 +5,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 func TestPolicyCheckExplainsDecision(t *testing.T) {
@@ -53,7 +52,7 @@ func TestPolicyCheckReadsImageFromDatabase(t *testing.T) {
 	defer db.Close()
 	ids, owner := map[image.Visibility]string{}, "q"
 	for _, v := range []image.Visibility{image.Public, image.Private, image.Shared} {
-		m, err := db.Create(t.Context(), image.Image{ID: uuid.NewString(), Status: image.Queued, Visibility: v, Owner: &owner})
+		m, err := db.Create(t.Context(), image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: v, Owner: &owner})
 		testkit.Must(t, err)
 		ids[v] = m.ID
 	}
@@ -69,7 +68,7 @@ func TestPolicyCheckReadsImageFromDatabase(t *testing.T) {
 		{"get_image", ids[image.Private], 4, "the API answers 404"},
 		{"get_image", ids[image.Shared], 0, "allowed"},
 		{"delete_image", ids[image.Public], 4, "(the caller's project_id is p; project_id is q)"},
-		{"get_image", uuid.NewString(), 1, "image "},
+		{"get_image", uuid.New().String(), 1, "image "},
 	} {
 		code, out, errs := runCommand("policy", "check", "--as", "member", "--project", "p", c.rule, c.id, "--set", set)
 		if code != c.code || !strings.Contains(out+errs, c.want) {

@@ -14,11 +14,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
-
-	"github.com/google/uuid"
 )
 
 func TestPushFromURLGivesResultOfLocalFile(t *testing.T) {
@@ -70,7 +69,7 @@ func TestPushFromURLGivesResultOfLocalFile(t *testing.T) {
 		if isDisk := strings.HasPrefix(name, "disk") || strings.HasPrefix(name, "packed") || name == "qcow2.raw"; isDisk != (want.Hash != "") {
 			t.Errorf("%s: %+v", name, want)
 		}
-		for _, more := range []string{"?only-for-the-service", " --id " + uuid.NewString(), " -p protected=true", ""} {
+		for _, more := range []string{"?only-for-the-service", " --id " + uuid.New().String(), " -p protected=true", ""} {
 			if got := push("--from " + mirror.URL + "/" + name + more); got != want {
 				t.Errorf("%s%s: got %+v, want %+v", name, more, got, want)
 			}

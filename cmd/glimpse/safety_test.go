@@ -18,6 +18,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/imageapi"
@@ -27,8 +28,6 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
-
-	"github.com/google/uuid"
 )
 
 // These tests show that the flags of commands reach the code that protects data.
@@ -248,7 +247,7 @@ func TestStoreCommandsChangeOnlySelectedData(t *testing.T) {
 	// The database does not know this copy, but its writer is still at work.
 	flags := configFlags{Set: slices.DeleteFunc(slices.Clone(s.sets), func(arg string) bool { return arg == "--set" })}
 	testkit.Must(t, flags.withStores(t.Context(), func(ctx context.Context, stores *storage.Admin) error {
-		w, err := stores.Stores().ByID("main").Backend.Create(ctx, uuid.NewString()+"-"+strings.Repeat("a", 32), 4)
+		w, err := stores.Stores().ByID("main").Backend.Create(ctx, uuid.New().String()+"-"+strings.Repeat("a", 32), 4)
 		testkit.Must(t, err)
 		defer w.Cancel()
 		_, err = w.Write([]byte("data"))

@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"github.com/dustin/go-humanize"
-	"github.com/google/uuid"
 
 	"glimpse/cmd/glimpse/internal/activity"
 	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/proxy/history"
+	"glimpse/registry/image"
 )
 
 type transfersCmd struct {
@@ -81,7 +81,7 @@ func (c transfersCmd) Run(ctx context.Context, out io.Writer) error {
 			printTransfers(out, found.Transfers)
 		default:
 			fmt.Fprintln(out, "No transfer matches.")
-			if c.Project != "" && uuid.Validate(c.Project) != nil {
+			if c.Project != "" && !image.IsUUID(c.Project) {
 				fmt.Fprintln(out, "--project takes the id of a project, not its name: "+
 					"see openstack project show, or --by project.")
 			}

@@ -6,13 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 func TestCommandsPrintNoEscapesOfUsers(t *testing.T) {
@@ -32,7 +31,7 @@ func TestCommandsPrintNoEscapesOfUsers(t *testing.T) {
 	testkit.Must(t, err)
 	defer db.Close()
 	text := "a\x1b[31m\nforged"
-	m := image.Image{ID: uuid.NewString(), Status: image.Queued, Visibility: image.Public, Owner: &text}
+	m := image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: image.Public, Owner: &text}
 	m.Properties = map[string]string{"team": text}
 	_, err = db.Create(t.Context(), m)
 	testkit.Must(t, err)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
@@ -15,8 +16,6 @@ import (
 	"glimpse/registry/image"
 	"glimpse/registry/periodic"
 	"glimpse/registry/sqlstore/sqltest"
-
-	"github.com/google/uuid"
 )
 
 // fakeCache has the listed chunks of objects.
@@ -87,7 +86,7 @@ func (c *testCluster) add(id string) (*Service, *fakeCache) {
 
 func (c *testCluster) newImage() string {
 	c.t.Helper()
-	m, err := c.registry.Create(c.t.Context(), image.Image{ID: uuid.NewString(), Status: image.Queued, Visibility: image.Private})
+	m, err := c.registry.Create(c.t.Context(), image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private})
 	testkit.Must(c.t, err)
 	return m.ID
 }
@@ -407,7 +406,7 @@ func TestListHasAllCachedImages(t *testing.T) {
 	c.registry = imagesWithAnyData{c.registry}
 	n, cache := c.add("1")
 	for i := range count {
-		cache.objects[chunk.Object{Key: chunk.Key(fmt.Sprint(i)), Size: 1, Ref: uuid.NewString() + "/1"}] = []int{0}
+		cache.objects[chunk.Object{Key: chunk.Key(fmt.Sprint(i)), Size: 1, Ref: uuid.New().String() + "/1"}] = []int{0}
 	}
 	if ids := cachedIDs(t, n); len(ids) != count {
 		t.Errorf("%d images", len(ids))

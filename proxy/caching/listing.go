@@ -3,6 +3,7 @@ package caching
 import (
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"maps"
 	"slices"
 	"time"
@@ -10,8 +11,6 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/registry"
 	"glimpse/registry/pause"
-
-	"github.com/go-json-experiment/json"
 )
 
 const (

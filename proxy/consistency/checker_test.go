@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
@@ -21,7 +22,6 @@ import (
 	"glimpse/registry/sqlstore/sqltest"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/uuid"
 )
 
 const token = "0123456789abcdef0123456789abcdef"
@@ -54,7 +54,7 @@ func newHarness(t *testing.T) *harness {
 func (h *harness) upload(suffix string) (id string, at backends.Locator, complete func()) {
 	h.t.Helper()
 	disk := "raw"
-	m, err := h.db.Create(h.t.Context(), image.Image{ID: uuid.NewString(), Status: image.Queued, Visibility: image.Private, DiskFormat: &disk, ContainerFormat: &disk})
+	m, err := h.db.Create(h.t.Context(), image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private, DiskFormat: &disk, ContainerFormat: &disk})
 	testkit.Must(h.t, err)
 	up, err := h.db.BeginUpload(h.t.Context(), m.ID, "main", "n1")
 	testkit.Must(h.t, err)
@@ -122,7 +122,7 @@ func TestCheckReportsUnusedObjectsOfImages(t *testing.T) {
 	testkit.Must(t, h.db.AbortUpload(t.Context(), ups.Uploads[0].Token, true))
 
 	// Other services use the store.
-	ofGlance, other := uuid.NewString(), uuid.NewString()
+	ofGlance, other := uuid.New().String(), uuid.New().String()
 	var foreign []backends.Locator
 	for _, key := range []string{ofGlance, other + "-" + token, "notes"} {
 		foreign = append(foreign, backendtest.PutObject(t, h.store, key, []byte("x"), 1))
@@ -313,7 +313,7 @@ func TestUnavailableStoreIsNoProblemOfItsImages(t *testing.T) {
 func TestCheckSaysThatItsListIsIncomplete(t *testing.T) {
 	h := newHarness(t)
 	for range maxUnused + 1 {
-		backendtest.PutObject(t, h.store, uuid.NewString()+"-"+token, []byte("x"), 1)
+		backendtest.PutObject(t, h.store, uuid.New().String()+"-"+token, []byte("x"), 1)
 	}
 	if r, found := h.check(); !r.Incomplete || len(found) != maxUnused {
 		t.Errorf("%+v, %d problems", r, len(found))

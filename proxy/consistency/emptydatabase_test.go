@@ -3,14 +3,13 @@ package consistency
 import (
 	"strings"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 func TestDatabaseWithoutRecordsAdvisesNoDeletion(t *testing.T) {
 	h := newHarness(t)
-	h.store.Replace(uuid.NewString(), []byte("x"))
-	h.store.Replace(uuid.NewString()+"."+token, []byte("x"))
+	h.store.Replace(uuid.New().String(), []byte("x"))
+	h.store.Replace(uuid.New().String()+"."+token, []byte("x"))
 	expect := func(when, want string) {
 		t.Helper()
 		if got := h.actions(); strings.Count(got, want) != 2 {

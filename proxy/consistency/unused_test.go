@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"uuid"
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
@@ -11,14 +12,12 @@ import (
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 // addGlanceObject creates an image and an object with its id as the name, which no location has.
 func (h *harness) addGlanceObject(change func(*image.Image)) string {
 	h.t.Helper()
-	m := image.Image{ID: uuid.NewString(), Status: image.Queued, Visibility: image.Private}
+	m := image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private}
 	change(&m)
 	_, err := h.db.Create(h.t.Context(), m)
 	testkit.Must(h.t, err)
@@ -90,9 +89,9 @@ func TestAdviceNamesSecondObjectOfImage(t *testing.T) {
 func TestLeftoversOfGlanceHideNoProblem(t *testing.T) {
 	r := run{unused: map[objectID]unusedObject{}, spareIn: map[string]string{}}
 	for range maxUnused + 1 {
-		r.noteUnused(objectID{"main", uuid.NewString()}, unusedObject{kind: unknownObject})
+		r.noteUnused(objectID{"main", uuid.New().String()}, unusedObject{kind: unknownObject})
 	}
-	own := objectID{"main", uuid.NewString() + "-" + token}
+	own := objectID{"main", uuid.New().String() + "-" + token}
 	r.noteUnused(own, unusedObject{kind: ownObject})
 	if _, ok := r.unused[own]; !ok || !r.result.Incomplete || len(r.unused) != maxUnused+1 {
 		t.Errorf("%d objects, %+v", len(r.unused), r.result)
@@ -106,7 +105,7 @@ func TestTrialAdvisesNoDeletion(t *testing.T) {
 	trial := origin.Store{ID: "main", Schemes: []string{"mem"}, Backend: backends.KeepData(h.store)}
 	h.Stores, err = origin.NewStores([]origin.Store{trial}, "main", false)
 	testkit.Must(t, err)
-	for _, key := range []string{uuid.NewString(), uuid.NewString() + "-" + token} {
+	for _, key := range []string{uuid.New().String(), uuid.New().String() + "-" + token} {
 		backendtest.PutObject(t, h.store, key, []byte("x"), 1)
 	}
 	var actions []string

@@ -5,14 +5,13 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"uuid"
 
 	"glimpse/backends"
 	"glimpse/bench/testkit"
 	"glimpse/proxy/origin"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
-
-	"github.com/google/uuid"
 )
 
 // storeWithClones says that the objects with the name "parent" are in use.
@@ -26,7 +25,7 @@ func TestClientAsksOnlyWhetherRecordedLocationIsInUse(t *testing.T) {
 	const parent, free = "rbd://fsid/images/parent/snap", "rbd://fsid/images/free/snap"
 	db, absent := sqltest.New(t, 0), backends.Absent(backends.Caps{InUse: true})
 	_, err := db.Create(t.Context(), image.Image{
-		ID: uuid.NewString(), Status: image.Active, Visibility: image.Private,
+		ID: uuid.New().String(), Status: image.Active, Visibility: image.Private,
 		Locations: []image.Location{image.LocationIn("far", parent), image.LocationIn("far", free)},
 	})
 	testkit.Must(t, err)

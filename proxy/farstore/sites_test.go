@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/backends"
 	"glimpse/backends/mem"
@@ -18,8 +19,6 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
-
-	"github.com/google/uuid"
 )
 
 // sites are the node "caller", and the node "worker" in the zone of the store "far".
@@ -135,7 +134,7 @@ func (s *sites) beginUpload(store, node string) registry.Upload {
 	s.t.Helper()
 	raw, bare := "raw", "bare"
 	m, err := s.db.(*sqltest.Store).Create(s.t.Context(), image.Image{
-		ID: uuid.NewString(), Status: image.Queued, Visibility: image.Private, DiskFormat: &raw, ContainerFormat: &bare,
+		ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private, DiskFormat: &raw, ContainerFormat: &bare,
 	})
 	testkit.Must(s.t, err)
 	up, err := s.db.BeginUpload(s.t.Context(), m.ID, store, node)

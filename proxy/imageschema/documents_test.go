@@ -1,11 +1,10 @@
 package imageschema
 
 import (
+	"encoding/json/v2"
 	"testing"
 
 	"glimpse/bench/testkit"
-
-	"github.com/go-json-experiment/json"
 )
 
 // Clients check values with the schema, and fail if a limit is a text. The API uses this package for JSON.

@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"uuid"
 
 	"glimpse/proxy/quota"
 	"glimpse/proxy/signature"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 // checkMethod checks the method and its parameters.

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/proxy/importing/fetch"
@@ -20,8 +21,6 @@ import (
 	"glimpse/proxy/operations"
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 func sha256Of(file string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(file))) }
@@ -73,7 +72,7 @@ var waysOfArrival = map[string]func(n *testNode, m image.Image, file, hash strin
 		return n.runImport(Request{Image: n.site.expect(m, hash), Method: WebDownload, URI: "http://mirror/a", AllStores: true})
 	},
 	"glance-download": func(n *testNode, m image.Image, _, hash string) string {
-		remote := RemoteImage{Region: "other", ImageID: uuid.NewString()}
+		remote := RemoteImage{Region: "other", ImageID: uuid.New().String()}
 		return n.runImport(Request{Image: n.site.expect(m, hash), Method: GlanceDownload, Remote: remote})
 	},
 }

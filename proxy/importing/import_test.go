@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/backends"
 	"glimpse/bench/testkit"
@@ -18,8 +19,6 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
-
-	"github.com/google/uuid"
 )
 
 var data = strings.Repeat("data", 50_000)
@@ -279,7 +278,7 @@ func TestImportWithTokenFailsWhenNodeStops(t *testing.T) {
 	n := s.start("n1")
 	s.web.data, s.web.blocked, s.web.reached = data, make(chan struct{}), make(chan struct{}, 9)
 	m := n.queue()
-	r := Request{Image: m, Method: GlanceDownload, Remote: RemoteImage{Region: "two", ImageID: uuid.NewString()}, MustSucceed: true, Caller: Caller{Token: "secret-token"}}
+	r := Request{Image: m, Method: GlanceDownload, Remote: RemoteImage{Region: "two", ImageID: uuid.New().String()}, MustSucceed: true, Caller: Caller{Token: "secret-token"}}
 	id := n.start(r).ID
 	<-s.web.reached
 	n.stop()
@@ -373,7 +372,7 @@ func TestImageFromAnotherRegionGetsProperties(t *testing.T) {
 	n := s.start("n1")
 	s.web.data = data
 	m := n.queue()
-	task := s.wait(n.start(Request{Image: m, Method: GlanceDownload, Remote: RemoteImage{Region: "two", ImageID: uuid.NewString()}, MustSucceed: true, Caller: Caller{Token: "t"}}).ID)
+	task := s.wait(n.start(Request{Image: m, Method: GlanceDownload, Remote: RemoteImage{Region: "two", ImageID: uuid.New().String()}, MustSucceed: true, Caller: Caller{Token: "t"}}).ID)
 	m = s.get(m.ID)
 	checkImported(t, m, image.Active, "main")
 	if m.Properties["hw_disk_bus"] != "scsi" || task.Status != registry.TaskSuccess {
@@ -480,7 +479,7 @@ func TestRefusedImports(t *testing.T) {
 		"unknown method":         {Request{Image: queued, Method: "x"}, image.Invalid},
 		"without a URI":          {Request{Image: queued, Method: WebDownload}, image.Invalid},
 		"forbidden URI":          {Request{Image: queued, Method: WebDownload, URI: "http://forbidden/"}, image.Invalid},
-		"without a region":       {Request{Image: queued, Method: GlanceDownload, Remote: RemoteImage{ImageID: uuid.NewString()}}, image.Invalid},
+		"without a region":       {Request{Image: queued, Method: GlanceDownload, Remote: RemoteImage{ImageID: uuid.New().String()}}, image.Invalid},
 		"remote id is no UUID":   {Request{Image: queued, Method: GlanceDownload, Remote: RemoteImage{Region: "r", ImageID: "x"}}, image.Invalid},
 		"not staged":             {Request{Image: queued, Method: GlanceDirect}, image.Conflict},
 		"staged, not queued":     {Request{Image: staged, Method: WebDownload, URI: "http://a/"}, image.Conflict},
@@ -489,7 +488,7 @@ func TestRefusedImports(t *testing.T) {
 		"copy to its own store":  {Request{Image: active, Method: CopyImage, Stores: []string{"main"}}, image.Invalid},
 		"unknown store":          {Request{Image: staged, Method: GlanceDirect, Stores: []string{"attic"}}, image.Conflict},
 		"stores and all stores":  {Request{Image: staged, Method: GlanceDirect, Stores: []string{"main"}, AllStores: true}, image.Invalid},
-		"unknown image":          {Request{Image: image.Image{ID: uuid.NewString()}, Method: GlanceDirect}, image.NotFound},
+		"unknown image":          {Request{Image: image.Image{ID: uuid.New().String()}, Method: GlanceDirect}, image.NotFound},
 	} {
 		if _, err := n.Import(t.Context(), c.r); err == nil || image.KindOf(err) != c.want {
 			t.Errorf("%s: got %v, want kind %d", name, err, c.want)
@@ -507,14 +506,14 @@ func TestLockOfAnotherImport(t *testing.T) {
 		_, err := s.reg.Update(t.Context(), m.ID, func(m *image.Image) error { m.Properties[lockProperty] = id; return nil })
 		testkit.Must(t, err)
 	}
-	other := registry.TaskRun{Task: registry.Task{ID: uuid.NewString(), Type: registry.TaskImageImport, Status: registry.TaskProcessing, ImageID: m.ID}, Node: "none"}
+	other := registry.TaskRun{Task: registry.Task{ID: uuid.New().String(), Type: registry.TaskImageImport, Status: registry.TaskProcessing, ImageID: m.ID}, Node: "none"}
 	_, _, err := s.reg.StartTask(t.Context(), other, true, func(*image.Image, registry.StagedUpload) error { return nil })
 	testkit.Must(t, err)
 	lock(other.ID)
 	if _, err := n.Import(t.Context(), Request{Image: m, Method: GlanceDirect}); image.KindOf(err) != image.Conflict {
 		t.Errorf("got %v", err)
 	}
-	lock(uuid.NewString()) // its task is gone
+	lock(uuid.New().String()) // its task is gone
 	n.start(Request{Image: m, Method: GlanceDirect})
 	checkImported(t, s.get(m.ID), image.Active, "main")
 }

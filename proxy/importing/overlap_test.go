@@ -5,13 +5,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/proxy/operations"
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 // checkOrder compares the stores of an image in the order that clients see.
@@ -88,7 +87,7 @@ func TestFailureRemovesNoCopyThatALaterRequestHasFound(t *testing.T) {
 func (s *site) addTask(m image.Image, node, store string) registry.TaskRun {
 	s.t.Helper()
 	input := map[string]any{"backend": []string{store}, "import_req": map[string]any{"method": map[string]any{"name": string(CopyImage)}}}
-	task := registry.Task{ID: uuid.NewString(), Type: registry.TaskImageImport, Status: registry.TaskPending, ImageID: m.ID, Input: input}
+	task := registry.Task{ID: uuid.New().String(), Type: registry.TaskImageImport, Status: registry.TaskPending, ImageID: m.ID, Input: input}
 	run, _, err := s.reg.StartTask(s.t.Context(), registry.TaskRun{Task: task, Node: node}, false,
 		func(*image.Image, registry.StagedUpload) error { return nil })
 	testkit.Must(s.t, err)

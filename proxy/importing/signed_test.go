@@ -10,12 +10,11 @@ import (
 	"encoding/base64"
 	"math/big"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 // signer has one certificate, which it returns for each id.
@@ -42,7 +41,7 @@ func (s *signer) sign(t *testing.T, data string) map[string]string {
 	testkit.Must(t, err)
 	return map[string]string{
 		"img_signature": base64.StdEncoding.EncodeToString(signature), "img_signature_hash_method": "SHA-384",
-		"img_signature_key_type": "ECC_SECP384R1", "img_signature_certificate_uuid": uuid.NewString(),
+		"img_signature_key_type": "ECC_SECP384R1", "img_signature_certificate_uuid": uuid.New().String(),
 	}
 }
 

@@ -7,13 +7,12 @@ import (
 	"net/url"
 	"slices"
 	"time"
+	"uuid"
 
 	"glimpse/proxy/importing/plugins"
 	"glimpse/proxy/operations"
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 // errLockChanged says that another request has changed the lock since it was checked.
@@ -166,7 +165,7 @@ func (s *Service) newJob(r Request, stores []string) *job {
 	return &job{
 		TaskRun: registry.TaskRun{
 			Task: registry.Task{
-				ID: uuid.NewString(), Type: cmp.Or(r.TaskType, registry.TaskImageImport), Status: registry.TaskPending, Owner: r.Caller.ProjectID, ImageID: r.Image.ID,
+				ID: uuid.New().String(), Type: cmp.Or(r.TaskType, registry.TaskImageImport), Status: registry.TaskPending, Owner: r.Caller.ProjectID, ImageID: r.Image.ID,
 				UserID: r.Caller.UserID, RequestID: r.Caller.RequestID, Input: map[string]any{"image_id": r.Image.ID, "import_req": req, "backend": stores},
 			},
 			Roles:      r.Caller.Roles,

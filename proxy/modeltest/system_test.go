@@ -12,6 +12,7 @@ import (
 	"path"
 	"runtime"
 	"time"
+	"uuid"
 
 	"glimpse/backends"
 	"glimpse/bench/testkit"
@@ -20,8 +21,6 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
-
-	"github.com/google/uuid"
 )
 
 // imageModel is the expected state of an image.
@@ -73,7 +72,7 @@ func (w *system) createImageOf(format string) *imageModel {
 	w.t.Helper()
 	ctx, cancel := w.newContext()
 	defer cancel()
-	e := &imageModel{id: uuid.NewString(), status: image.Queued}
+	e := &imageModel{id: uuid.New().String(), status: image.Queued}
 	before := w.faults.triggeredCount()
 	_, err := w.writes.Create(ctx, image.Image{
 		ID: e.id, Status: image.Queued, Visibility: image.Private, Owner: ptr("p"), DiskFormat: &format, ContainerFormat: ptr("bare"),

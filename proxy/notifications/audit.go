@@ -6,8 +6,7 @@ import (
 	"time"
 
 	"glimpse/registry"
-
-	"github.com/google/uuid"
+	"glimpse/registry/image"
 )
 
 // Audit is the begin or the end of a request to the API. Its event has the format CADF (Cloud Auditing
@@ -73,7 +72,7 @@ func (a Audit) payload() object {
 	p := object{
 		"typeURI": "http://schemas.dmtf.org/cloud/audit/1.0/event", "eventType": "activity", "id": a.ID, "eventTime": formatCADF(a.Begin),
 		"action": auditAction(a.Method, path), "outcome": "pending", "requestPath": a.Path, "observer": object{"id": "target"},
-		"tags": []string{"correlation_id?value=" + uuid.NewSHA1(uuid.NameSpaceOID, []byte(a.ID)).String()},
+		"tags": []string{"correlation_id?value=" + image.NameBasedID(a.ID)},
 		"initiator": object{
 			"typeURI": "service/security/account/user", "id": orUnknown(a.UserID), "name": orUnknown(a.UserName), "project_id": orUnknown(a.ProjectID), "request_id": a.RequestID,
 			"host": object{"address": a.Client, "agent": a.UserAgent}, "credential": object{"token": hiddenToken, "identity_status": orUnknown(a.IdentityStatus)},

@@ -8,12 +8,11 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"uuid"
 
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
-
-	"github.com/google/uuid"
 )
 
 // Priorities of oslo.messaging.
@@ -38,7 +37,7 @@ func (s Source) build(kind, priority, subject string, payload any) []registry.Ev
 		return nil
 	}
 	b := []byte(encoded(payload))
-	return []registry.Event{{ID: uuid.NewString(), Type: kind, Priority: priority, Subject: subject, Time: time.Now().UTC(), Payload: b}}
+	return []registry.Event{{ID: uuid.New().String(), Type: kind, Priority: priority, Subject: subject, Time: time.Now().UTC(), Payload: b}}
 }
 
 // ImageChanged returns the events of a change, in the order of Glance.

@@ -5,12 +5,11 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/backends/mem"
 	"glimpse/bench/testkit"
 	"glimpse/registry"
-
-	"github.com/google/uuid"
 )
 
 // workedStore passes the removal of data to the node worker.
@@ -59,7 +58,7 @@ func TestWorkerDeletesOnlyDataOfDeletedImage(t *testing.T) {
 
 func TestWorkerSweepsOnlyIdleObjectsOfWritableStore(t *testing.T) {
 	caller, far := newCaller(t)
-	w, err := far.Create(t.Context(), uuid.NewString()+"-"+strings.Repeat("a", 32), -1)
+	w, err := far.Create(t.Context(), uuid.New().String()+"-"+strings.Repeat("a", 32), -1)
 	testkit.Must(t, err)
 	w.Write([]byte("data"))
 	for _, c := range []struct {

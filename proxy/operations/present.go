@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"uuid"
 
 	"glimpse/backends"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 // A row says that an object was complete once. A cleanup job or a restore may have removed or shortened the object
@@ -88,7 +87,7 @@ func (s *Service) CheckUnused(ctx context.Context, m image.Image, store string) 
 // Answers reports whether a store answers a request. It asks for an object that nobody has written.
 func (s *Service) Answers(ctx context.Context, store string) bool {
 	st := s.stores.ByID(store)
-	w, err := st.Backend.Create(ctx, uuid.NewString()+"-"+strings.ReplaceAll(uuid.NewString(), "-", ""), 0)
+	w, err := st.Backend.Create(ctx, uuid.New().String()+"-"+strings.ReplaceAll(uuid.New().String(), "-", ""), 0)
 	if err == nil {
 		at := w.Locator().AsOwn()
 		_ = w.Cancel() // nothing was written

@@ -13,11 +13,10 @@ import (
 	"math/big"
 	"strings"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 // signer is a key and the only certificate of a source.
@@ -70,7 +69,7 @@ func TestSignatureOfUploadIsVerified(t *testing.T) {
 		"other bytes":        {body: append(data[:len(data)-1:len(data)-1], 'x'), want: "The signature of the image is wrong"},
 		"missing bytes":      {body: data[1:], want: "The signature of the image is wrong"},
 		"no bytes":           {want: "The signature of the image is wrong"},
-		"other certificate":  {func(p map[string]string) { p["img_signature_certificate_uuid"] = uuid.NewString() }, nil, data, "it was not found"},
+		"other certificate":  {func(p map[string]string) { p["img_signature_certificate_uuid"] = uuid.New().String() }, nil, data, "it was not found"},
 		"unknown hash":       {func(p map[string]string) { p["img_signature_hash_method"] = "MD5" }, nil, data, "img_signature_hash_method is not"},
 		"a property missing": {func(p map[string]string) { delete(p, "img_signature_key_type") }, nil, data[1:], ""},
 		"no certificates":    {nil, func(c *settings) { c.Certificates = nil }, data, "no source of certificates"},

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/backends"
 	"glimpse/backends/mem"
@@ -13,8 +14,6 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
-
-	"github.com/google/uuid"
 )
 
 // halfDone begins an object and does not complete it.
@@ -39,7 +38,7 @@ func lostKey(imageID string) string { return imageID + "-" + strings.Repeat("0f"
 // In S3, the multipart uploads of a Glance look like those of Glimpse.
 func TestSweepLeavesUploadsOfGlanceInS3(t *testing.T) {
 	b := newBench(t, func(c *settings) { c.Stores[0].Backend = struct{ backends.Store }{c.Stores[0].Backend} })
-	b.halfDone(uuid.NewString())
+	b.halfDone(uuid.New().String())
 	if r, err := b.Sweep(t.Context(), 0); err != nil || b.pending() != 1 {
 		t.Errorf("%+v, %v", r, err)
 	}
@@ -48,17 +47,17 @@ func TestSweepLeavesUploadsOfGlanceInS3(t *testing.T) {
 // Sweep removes an unfinished object only if no upload and no image uses its key.
 func TestSweepRemovesOnlyAbandonedObjects(t *testing.T) {
 	b := newBench(t, nil)
-	named := lostKey(uuid.NewString())
+	named := lostKey(uuid.New().String())
 	for name, c := range map[string]struct {
 		key   func() string
 		idle  time.Duration
 		stays bool
 	}{
-		"an unknown attempt":                      {key: func() string { return lostKey(uuid.NewString()) }},
+		"an unknown attempt":                      {key: func() string { return lostKey(uuid.New().String()) }},
 		"an unknown attempt of an existing image": {key: func() string { return lostKey(b.queued(nil).ID) }},
-		"an attempt with a recent write":          {key: func() string { return lostKey(uuid.NewString()) }, idle: time.Hour, stays: true},
-		"an unknown attempt with Glance's name":   {key: uuid.NewString},
-		"a segment of Glance":                     {key: func() string { return uuid.NewString() + "-00001" }, stays: true},
+		"an attempt with a recent write":          {key: func() string { return lostKey(uuid.New().String()) }, idle: time.Hour, stays: true},
+		"an unknown attempt with Glance's name":   {key: func() string { return uuid.New().String() }},
+		"a segment of Glance":                     {key: func() string { return uuid.New().String() + "-00001" }, stays: true},
 		"a foreign name":                          {key: func() string { return "backup-" + strings.Repeat("a", 32) }, stays: true},
 		"a running upload": {key: func() string {
 			up, err := b.reg.BeginUpload(t.Context(), b.queued(nil).ID, "main", "n1")
@@ -114,12 +113,12 @@ func TestSweepRemovesOnlyAbandonedObjects(t *testing.T) {
 // Sweep removes nothing if the registry does not answer, or if the store is read-only.
 func TestSweepRemovesNothingWithoutRegistry(t *testing.T) {
 	b := newBench(t, func(c *settings) { c.Stores[0].ReadOnly = true })
-	b.halfDone(lostKey(uuid.NewString()))
+	b.halfDone(lostKey(uuid.New().String()))
 	if r, err := b.Sweep(t.Context(), 0); err != nil || r.Seen != 0 {
 		t.Errorf("a read-only store: %+v, %v", r, err)
 	}
 	b = newBench(t, nil)
-	b.halfDone(lostKey(uuid.NewString()))
+	b.halfDone(lostKey(uuid.New().String()))
 	b.reg.Registry = mute{b.reg.Registry}
 	if r, err := b.Sweep(t.Context(), 0); err == nil || r.Done != 0 || b.pending() != 1 {
 		t.Errorf("%+v, %v", r, err)
@@ -169,7 +168,7 @@ func TestSharedStoreIsListedOnceADay(t *testing.T) {
 		s := &listedStore{fault: backends.ErrUnavailable}
 		n1 := newBench(t, func(c *settings) { s.Store, c.Stores[0].Backend = c.Stores[0].Backend, s })
 		n2 := newBench(t, func(c *settings) { c.Registry, c.NodeID, c.Stores[0].Backend = n1.reg, "n2", s })
-		n1.halfDone(lostKey(uuid.NewString()))
+		n1.halfDone(lostKey(uuid.New().String()))
 		if _, err := n1.SweepDue(t.Context(), 0, false); !errors.Is(err, s.fault) {
 			t.Fatal(err)
 		}

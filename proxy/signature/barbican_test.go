@@ -8,11 +8,10 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"uuid"
 
 	"glimpse/proxy/identity"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 // keyManager answers as Keystone and Barbican do. It has one certificate, at /v1.

@@ -12,11 +12,11 @@ import (
 	"os"
 	"strings"
 	"time"
+	"uuid"
 
 	"glimpse/proxy/identity"
 	"glimpse/registry/image"
 
-	"github.com/google/uuid"
 	"github.com/gophercloud/gophercloud/v2"
 	"github.com/gophercloud/gophercloud/v2/openstack/keymanager/v1/secrets"
 )

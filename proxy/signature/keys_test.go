@@ -5,10 +5,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"uuid"
 
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 func TestKeyWithConsumersStays(t *testing.T) {

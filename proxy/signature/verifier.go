@@ -17,11 +17,10 @@ import (
 	"hash"
 	"math/big"
 	"strings"
+	"uuid"
 
 	"glimpse/registry/image"
 	"glimpse/registry/pemfile"
-
-	"github.com/google/uuid"
 )
 
 // The properties of a signed image.

@@ -6,11 +6,10 @@ import (
 	"context"
 	"encoding/json"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testenv"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 // one is a source that has one certificate.

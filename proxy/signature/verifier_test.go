@@ -9,10 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testkit"
-
-	"github.com/google/uuid"
 )
 
 const certificateID = "a5e2f5f6-3d2e-4a3b-9c1d-0f1e2d3c4b5a"

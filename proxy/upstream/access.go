@@ -3,6 +3,7 @@ package upstream
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -12,8 +13,6 @@ import (
 
 	"glimpse/proxy/identity"
 	"glimpse/registry/image"
-
-	"github.com/go-json-experiment/json"
 )
 
 const (

@@ -2,14 +2,13 @@ package upstream
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"io"
 	"net/http"
 	"strings"
 
 	"glimpse/backends/httpread"
-
-	"github.com/go-json-experiment/json"
 )
 
 // maxBuffered is the size up to which the caller of Forward finds the length itself, by reading the whole response.

@@ -3,15 +3,14 @@ package metadef
 import (
 	"bytes"
 	"cmp"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"io"
 	"slices"
 	"unicode/utf8"
 
 	"glimpse/registry/image"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Maximum lengths in characters.

@@ -1,13 +1,12 @@
 package metadef
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"strings"
 	"testing"
 
 	"glimpse/registry/image"
-
-	"github.com/go-json-experiment/json"
 )
 
 func property(more string) string {

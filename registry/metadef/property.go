@@ -1,13 +1,12 @@
 package metadef
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"math"
 	"math/big"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // Property describes a property and its allowed values, in a subset of JSON Schema.

@@ -4,13 +4,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 	"glimpse/registry/sqlstore/internal/engine"
-
-	"github.com/google/uuid"
 )
 
 func TestUndecryptableTextIsReturnedUnchanged(t *testing.T) {
@@ -97,7 +96,7 @@ func TestURLsAreStoredEncrypted(t *testing.T) {
 func newImageAt(url image.Secret) image.Image {
 	raw, bare := "raw", "bare"
 	return image.Image{
-		ID: uuid.NewString(), Status: image.Active, Visibility: image.Private, DiskFormat: &raw, ContainerFormat: &bare,
+		ID: uuid.New().String(), Status: image.Active, Visibility: image.Private, DiskFormat: &raw, ContainerFormat: &bare,
 		Locations: []image.Location{{URL: url, Metadata: map[string]string{"store": "main"}, Status: "active"}},
 	}
 }

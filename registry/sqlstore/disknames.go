@@ -9,12 +9,11 @@ import (
 	"slices"
 	"sync"
 	"time"
+	"uuid"
 
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/engine"
-
-	"github.com/google/uuid"
 )
 
 const (

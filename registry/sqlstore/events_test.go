@@ -5,14 +5,13 @@ import (
 	"fmt"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/metadef"
 	"glimpse/registry/sqlstore/internal/dbtest"
-
-	"github.com/google/uuid"
 )
 
 var eventTests = testGroup{
@@ -43,7 +42,7 @@ var eventTests = testGroup{
 		}
 	},
 	"claims": func(t *testing.T, r registry.Registry) {
-		target := uuid.NewString()[:8]
+		target := uuid.New().String()[:8]
 		for i, c := range []struct {
 			node string
 			hold time.Duration

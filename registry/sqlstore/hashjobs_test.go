@@ -3,13 +3,12 @@ package sqlstore
 import (
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
-
-	"github.com/google/uuid"
 )
 
 func claimHashJob(t *testing.T, r registry.Registry, hold time.Duration) (registry.Job, bool) {
@@ -34,7 +33,7 @@ func testHashing(t *testing.T, r registry.Registry) {
 	if h, ok := claimHashJob(t, r, time.Hour); ok {
 		t.Fatalf("got %v of an empty queue", h)
 	}
-	one, two := uuid.NewString(), uuid.NewString()
+	one, two := uuid.New().String(), uuid.New().String()
 	early, err := r.AddHashJob(t.Context(), one, time.Hour)
 	testkit.Must(t, err)
 	if h, ok := claimHashJob(t, r, time.Hour); ok {
@@ -79,7 +78,7 @@ func testHashing(t *testing.T, r registry.Registry) {
 	if h, ok := claimHashJob(t, r, time.Hour); !ok || h.ImageID != one {
 		t.Errorf("got %v %v, want the other one", h, ok)
 	}
-	_, err = r.AddHashJob(t.Context(), uuid.NewString()+"-too-long", 0)
+	_, err = r.AddHashJob(t.Context(), uuid.New().String()+"-too-long", 0)
 	checkKind(t, err, image.Invalid)
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
@@ -18,7 +19,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
-	"github.com/google/uuid"
 )
 
 var imageTests = testGroup{
@@ -40,13 +40,13 @@ var imageTests = testGroup{
 		}
 	},
 	"a record without optional fields is stored": func(t *testing.T, r registry.Registry) {
-		m := image.Image{ID: uuid.NewString(), Status: image.Queued, Visibility: image.Private}
+		m := image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private}
 		if d := cmp.Diff(m, dbtest.CreateImage(t, r, m), assigned); d != "" {
 			t.Error(d)
 		}
 	},
 	"an unknown id is not found": func(t *testing.T, r registry.Registry) {
-		for _, id := range []string{uuid.NewString(), "", "🚀", "a\x00b", "' OR 1=1", strings.Repeat("x", 300)} {
+		for _, id := range []string{uuid.New().String(), "", "🚀", "a\x00b", "' OR 1=1", strings.Repeat("x", 300)} {
 			_, err := r.Get(t.Context(), id)
 			checkKind(t, err, image.NotFound)
 			_, err = r.Update(t.Context(), id, func(*image.Image) error { t.Error("called"); return nil })

@@ -3,13 +3,12 @@ package sqlstore
 import (
 	"sync"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
-
-	"github.com/google/uuid"
 )
 
 var memberTests = testGroup{
@@ -69,7 +68,7 @@ var memberTests = testGroup{
 		var wg sync.WaitGroup
 		for range 6 {
 			wg.Go(func() {
-				_, err := r.AddMember(t.Context(), m.ID, uuid.NewString(), 3)
+				_, err := r.AddMember(t.Context(), m.ID, uuid.New().String(), 3)
 				if err != nil && image.KindOf(err) != image.TooLarge {
 					t.Error(err)
 				}
@@ -102,7 +101,7 @@ var memberTests = testGroup{
 		}
 	},
 	"a missing image has no members": func(t *testing.T, r registry.Registry) {
-		id := uuid.NewString()
+		id := uuid.New().String()
 		_, err := r.AddMember(t.Context(), id, "p2", -1)
 		checkKind(t, err, image.NotFound)
 		checkKind(t, r.RemoveMember(t.Context(), id, "p2"), image.NotFound)

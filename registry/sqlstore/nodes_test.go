@@ -4,13 +4,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/uuid"
 )
 
 var nodeTests = testGroup{
@@ -99,7 +99,7 @@ var nodeTests = testGroup{
 
 func newNode() registry.NodeRow {
 	return registry.NodeRow{
-		ID: uuid.NewString(), Name: "n1", Zone: "rack-1", Gossip: "[::1]:7946", Peer: "n1:9293", API: "n1:9292", Epoch: 3,
+		ID: uuid.New().String(), Name: "n1", Zone: "rack-1", Gossip: "[::1]:7946", Peer: "n1:9293", API: "n1:9292", Epoch: 3,
 		Role: "member", State: "warming", Stores: []string{"main", "ceph b,c"}, Lease: time.Second, TTL: time.Hour,
 	}
 }

@@ -3,13 +3,12 @@ package sqlstore
 import (
 	"slices"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
 	"glimpse/registry/sqlstore/internal/engine"
-
-	"github.com/google/uuid"
 )
 
 // Glance returns the column unchanged, and its clients refuse an image with an empty
@@ -29,13 +28,13 @@ func TestNullPropertiesAreStoredAsNull(t *testing.T) {
 			}
 		}
 		m, err := db.Create(t.Context(), image.Image{
-			ID: uuid.NewString(), Status: image.Queued, Visibility: image.Private, Properties: map[string]string{"kernel_id": "", "os": ""},
+			ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private, Properties: map[string]string{"kernel_id": "", "os": ""},
 		})
 		testkit.Must(t, err)
 		if got := nulls(m.ID); !slices.Equal(got, []string{"kernel_id"}) {
 			t.Errorf("after creation: %v", got)
 		}
-		change(m.ID, map[string]string{"kernel_id": uuid.NewString(), "ramdisk_id": ""})
+		change(m.ID, map[string]string{"kernel_id": uuid.New().String(), "ramdisk_id": ""})
 		if got := nulls(m.ID); !slices.Equal(got, []string{"ramdisk_id"}) {
 			t.Errorf("after a change: %v", got)
 		}

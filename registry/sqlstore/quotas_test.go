@@ -5,18 +5,17 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/dbtest"
-
-	"github.com/google/uuid"
 )
 
 var quotaTests = testGroup{
 	"concurrent reservations stay within the quota": func(t *testing.T, r registry.Registry) {
-		project := uuid.NewString()
+		project := uuid.New().String()
 		var ups []registry.Upload
 		for range 8 {
 			ups = append(ups, beginProjectUpload(t, r, project))
@@ -42,7 +41,7 @@ var quotaTests = testGroup{
 		}
 	},
 	"a repeated reservation counts once": func(t *testing.T, r registry.Registry) {
-		project := uuid.NewString()
+		project := uuid.New().String()
 		q := registry.Reservation{Token: beginProjectUpload(t, r, project).Token, Project: project, Min: 60, Max: 60, Quota: 100}
 		for range 2 { // the answer to the first call was lost
 			if _, free, ok := reserve(t, r, q); !ok || free != 100 {
@@ -55,7 +54,7 @@ var quotaTests = testGroup{
 		}
 	},
 	"the end of an upload replaces its reservation": func(t *testing.T, r registry.Registry) {
-		project := uuid.NewString()
+		project := uuid.New().String()
 		free := func() int64 {
 			t.Helper()
 			_, free, _ := reserve(t, r, registry.Reservation{Token: "none", Project: project, Min: 1000, Max: 1000, Quota: 100})
@@ -80,7 +79,7 @@ var quotaTests = testGroup{
 		}
 	},
 	"usage counts images as in Glance": func(t *testing.T, r registry.Registry) {
-		project := uuid.NewString()
+		project := uuid.New().String()
 		m := activate(t, r, beginProjectUpload(t, r, project), 10)
 		updateImage(t, r, m.ID, func(m *image.Image) {
 			m.Locations = append(m.Locations, image.Location{URL: "file:///second", Status: "active"})
@@ -96,12 +95,12 @@ var quotaTests = testGroup{
 		if want := (registry.Usage{Stored: 25, Staged: 12, Images: 4, Uploading: 3}); err != nil || u != want {
 			t.Errorf("got %+v %v, want %+v", u, err, want)
 		}
-		if u, err := r.Usage(t.Context(), uuid.NewString()); err != nil || u != (registry.Usage{}) {
+		if u, err := r.Usage(t.Context(), uuid.New().String()); err != nil || u != (registry.Usage{}) {
 			t.Errorf("a project without images: %+v %v", u, err)
 		}
 	},
 	"an additional location must fit": func(t *testing.T, r registry.Registry) {
-		m := activate(t, r, beginProjectUpload(t, r, uuid.NewString()), 10)
+		m := activate(t, r, beginProjectUpload(t, r, uuid.New().String()), 10)
 		add := func(m *image.Image) error {
 			m.Locations = append(m.Locations, image.Location{URL: "file:///more", Status: "active"})
 			return nil
@@ -123,7 +122,7 @@ var quotaTests = testGroup{
 		}
 	},
 	"a soft limit may be exceeded once": func(t *testing.T, r registry.Registry) {
-		project := uuid.NewString()
+		project := uuid.New().String()
 		q := registry.Reservation{Project: project, Max: 60, Quota: 100, MayOvershoot: true}
 		for i, want := range []bool{true, true, false} {
 			q.Token = beginProjectUpload(t, r, project).Token
@@ -133,7 +132,7 @@ var quotaTests = testGroup{
 		}
 	},
 	"reservations of other projects and nobody's stay": func(t *testing.T, r registry.Registry) {
-		for _, project := range []string{uuid.NewString(), uuid.NewString(), ""} {
+		for _, project := range []string{uuid.New().String(), uuid.New().String(), ""} {
 			q := registry.Reservation{Token: beginProjectUpload(t, r, project).Token, Project: project, Min: 60, Max: 60, Quota: 100}
 			if _, free, ok := reserve(t, r, q); !ok || free != 100 {
 				t.Errorf("project %q: got %v with %d bytes free, want 100", project, ok, free)

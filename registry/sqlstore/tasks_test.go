@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
@@ -11,7 +12,6 @@ import (
 	"glimpse/registry/sqlstore/internal/dbtest"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/uuid"
 )
 
 var taskTests = testGroup{
@@ -209,13 +209,13 @@ var taskTests = testGroup{
 		checkKind(t, err, image.NotFound)
 	},
 	"unknown tasks": func(t *testing.T, r registry.Registry) {
-		_, err := r.Task(t.Context(), uuid.NewString())
+		_, err := r.Task(t.Context(), uuid.New().String())
 		checkKind(t, err, image.NotFound)
-		_, err = r.Tasks(t.Context(), registry.TaskQuery{Marker: uuid.NewString(), Limit: 1})
+		_, err = r.Tasks(t.Context(), registry.TaskQuery{Marker: uuid.New().String(), Limit: 1})
 		checkKind(t, err, image.NotFound)
 		_, err = r.Tasks(t.Context(), registry.TaskQuery{SortKey: "password", Limit: 1})
 		checkKind(t, err, image.Invalid)
-		_, _, err = r.StartTask(t.Context(), newRun(uuid.NewString()), true, func(*image.Image, registry.StagedUpload) error { return nil })
+		_, _, err = r.StartTask(t.Context(), newRun(uuid.New().String()), true, func(*image.Image, registry.StagedUpload) error { return nil })
 		checkKind(t, err, image.NotFound)
 	},
 	"staged data becomes a location":       testStagedImport,
@@ -252,7 +252,7 @@ const lockProperty = "os_glance_import_task"
 func newRun(imageID string) registry.TaskRun {
 	return registry.TaskRun{
 		Task: registry.Task{
-			ID: uuid.NewString(), Type: registry.TaskImageImport, Status: registry.TaskPending, Owner: "p1", ImageID: imageID, UserID: "u1", RequestID: "req-1",
+			ID: uuid.New().String(), Type: registry.TaskImageImport, Status: registry.TaskPending, Owner: "p1", ImageID: imageID, UserID: "u1", RequestID: "req-1",
 			Input: map[string]any{"image_id": imageID, "backend": []any{"main"}},
 		},
 		Roles: []string{"member", "reader"},

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
@@ -15,7 +16,6 @@ import (
 	"glimpse/registry/sqlstore/internal/dbtest"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/uuid"
 )
 
 var uploadTests = testGroup{
@@ -84,7 +84,7 @@ var uploadTests = testGroup{
 			checkKind(t, err, image.Conflict)
 			checkStatus(t, r, m.ID, status)
 		}
-		_, err := r.BeginUpload(t.Context(), uuid.NewString(), "main", "n1")
+		_, err := r.BeginUpload(t.Context(), uuid.New().String(), "main", "n1")
 		checkKind(t, err, image.NotFound)
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		deleteImage(t, r, m.ID)

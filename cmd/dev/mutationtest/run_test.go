@@ -65,7 +65,7 @@ func TestWaits(t *testing.T)    { c := make(chan int); finish(c); <-c }
 func enterSample(t *testing.T) {
 	t.Helper()
 	t.Chdir(t.TempDir())
-	for name, text := range map[string]string{"go.mod": "module p\ngo 1.26\n", "p.go": sampleCode, "p_test.go": sampleTests} {
+	for name, text := range map[string]string{"go.mod": "module p\ngo 1.27\n", "p.go": sampleCode, "p_test.go": sampleTests} {
 		testkit.Must(t, os.WriteFile(name, []byte(text), 0o600))
 	}
 }

@@ -95,7 +95,7 @@ func TestPackageWithSteadyProgressIsNotStuck(t *testing.T) {
 // A process that a test started must not outlive an interrupted run.
 func TestInterruptEndsTestsAndTheirProcesses(t *testing.T) {
 	dir := writeFiles(t, map[string]string{
-		"go.mod": "module x\n\ngo 1.26\n",
+		"go.mod": "module x\n\ngo 1.27\n",
 		"x_test.go": `package x
 
 import (

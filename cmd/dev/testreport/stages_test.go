@@ -25,7 +25,7 @@ func TestNewTestMustPassEachRepetition(t *testing.T) {
 		os.WriteFile("runs", append(runs, 0), 0o600)
 		if len(runs) == 3 { t.Fail() }
 	}`
-	t.Chdir(writeFiles(t, map[string]string{"go.mod": "module glimpse\n\ngo 1.26\n", "a/a_test.go": failsOnce}))
+	t.Chdir(writeFiles(t, map[string]string{"go.mod": "module glimpse\n\ngo 1.27\n", "a/a_test.go": failsOnce}))
 	e, err := effectsOf([]string{"a/a_test.go"}, "", nil)
 	testkit.Must(t, err)
 	var out strings.Builder
@@ -43,7 +43,7 @@ func TestTimeLimitWaitsForRunningTestsAndNamesTheRest(t *testing.T) {
 	for i := range quickBatch + 1 {
 		tests += fmt.Sprintf("; func Test%d(*testing.T) {}", i)
 	}
-	t.Chdir(writeFiles(t, map[string]string{"go.mod": "module glimpse\n\ngo 1.26\n", "a/a_test.go": tests}))
+	t.Chdir(writeFiles(t, map[string]string{"go.mod": "module glimpse\n\ngo 1.27\n", "a/a_test.go": tests}))
 	for wantCode, says := range []string{"left out by the time limit: a (2)\n40 passed", "--- FAIL: a.TestBeyondLimit"} {
 		var out strings.Builder
 		code, err := options{suite: quick, within: 1, limit: testkit.WaitLimit, out: &out}.runSuite(t.Context(), []string{"./a"})

@@ -14,14 +14,13 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"uuid"
 
 	"glimpse/backends/open"
 	"glimpse/cluster/ca"
 	"glimpse/cluster/membership"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry/pemfile"
-
-	"github.com/google/uuid"
 )
 
 // Request describes a new node.
@@ -61,7 +60,7 @@ func Make(r Request) (_ *Invitation, notes []string, err error) {
 	if !validName.MatchString(r.Name) {
 		return nil, nil, fmt.Errorf("%.80q is no name for a node: use letters, digits and - _ .", r.Name)
 	}
-	id, err := uuid.Parse(cmp.Or(r.ID, uuid.NewString()))
+	id, err := uuid.Parse(cmp.Or(r.ID, uuid.New().String()))
 	if err != nil {
 		return nil, nil, errors.New("--id must be the content of the file node-id in the data_dir of the node")
 	}

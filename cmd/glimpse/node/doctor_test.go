@@ -13,6 +13,7 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
@@ -22,8 +23,6 @@ import (
 	"glimpse/cmd/glimpse/internal/opsapi"
 	"glimpse/cmd/glimpse/internal/storage"
 	"glimpse/registry/sqlstore/sqltest"
-
-	"github.com/google/uuid"
 )
 
 // clinic runs nodes with one SQLite database in this process. In their settings, DIR is a common folder.
@@ -337,7 +336,7 @@ func TestDoctorNamesOrdinaryMistakes(t *testing.T) {
 
 func TestCopyOfFolderLacksNewObject(t *testing.T) {
 	c := newClinic(t)
-	key := uuid.NewString() + "-" + strings.Repeat("0", 32)
+	key := uuid.New().String() + "-" + strings.Repeat("0", 32)
 	e, p := c.start("a", commonFolder, isShared).forDoctor(nil), doctor.Probe{Store: "main", Key: key, Folder: c.dir + "/images"}
 	if s, err := e.Look(t.Context(), p); s != doctor.Unseen {
 		t.Error(s, err)

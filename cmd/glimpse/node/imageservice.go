@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"uuid"
 
 	"glimpse/backends"
 	"glimpse/cachestore/chunk"
@@ -27,8 +28,6 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/periodic"
-
-	"github.com/google/uuid"
 )
 
 // imageService is a node with a database: a complete Image service. New opens its parts in this order.

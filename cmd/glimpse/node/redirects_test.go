@@ -13,12 +13,11 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/internal/listen"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 // redirectLocalClients makes this machine the load balancer. A client that does not follow its redirect gets no second one.
@@ -124,7 +123,7 @@ func TestLinksAreNeverCompressed(t *testing.T) {
 
 // Without a hash, a client would not notice wrong data from a compression.
 func TestImageWithoutHashIsNotCompressed(t *testing.T) {
-	dir, id, disk := t.TempDir(), uuid.NewString(), strings.Repeat("disk", 1<<18)
+	dir, id, disk := t.TempDir(), uuid.New().String(), strings.Repeat("disk", 1<<18)
 	n := startNode(t, discardLog(), "api.compress_downloads=[zstd]", "stores.main.path="+dir)
 	testkit.Must(t, n.runner.Pause(t.Context(), "hash-queue")) // it could add the hash before the download
 	at := image.LocationIn("main", image.Secret("file://"+writeTestFile(t, dir, id, disk)))

@@ -13,11 +13,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 // expectFile runs all services that delete something, and then looks for a file.
@@ -51,7 +50,7 @@ func TestDataOfDeletedImageStaysAsConfigured(t *testing.T) {
 }
 
 func TestServicesDeleteOnlyDataWithoutAUse(t *testing.T) {
-	dir, archive, oldID := t.TempDir(), t.TempDir(), uuid.NewString()
+	dir, archive, oldID := t.TempDir(), t.TempDir(), uuid.New().String()
 	oldFile := writeTestFile(t, archive, oldID, "data")
 	n := startNode(t, discardLog(), "default_store=main", "stores.main.path="+dir,
 		"stores.archive.type=file", "stores.archive.path="+archive, "stores.archive.read_only=true")
@@ -80,11 +79,11 @@ func TestServicesDeleteOnlyDataWithoutAUse(t *testing.T) {
 	n.expectFile("in a read-only store", oldFile, true)
 
 	// The database does not know this upload, but its writer is still at work.
-	w, err := n.stores.All()[1].Backend.Create(t.Context(), uuid.NewString()+"-"+strings.Repeat("a", 32), 4)
+	w, err := n.stores.All()[1].Backend.Create(t.Context(), uuid.New().String()+"-"+strings.Repeat("a", 32), 4)
 	testkit.Must(t, err)
 	_, err = w.Write([]byte("data"))
 	testkit.Must(t, err)
-	n.expectFile("unknown", writeTestFile(t, dir, uuid.NewString(), "data"), true)
+	n.expectFile("unknown", writeTestFile(t, dir, uuid.New().String(), "data"), true)
 	_, err = w.Commit(t.Context())
 	testkit.Must(t, err)
 }
@@ -102,7 +101,7 @@ func TestKeyOfImageIsDeletedWithTokenOfUser(t *testing.T) {
 	}))
 	t.Cleanup(barbican.Close)
 	u := startNode(t, discardLog(), trustHeaders, "signatures.barbican_endpoint="+barbican.URL).user()
-	u, key := u.as("p", memberRoles).with("X-Auth-Token", "token"), uuid.NewString()
+	u, key := u.as("p", memberRoles).with("X-Auth-Token", "token"), uuid.New().String()
 	img := u.create(`"cinder_encryption_key_id": "` + key + `", "cinder_encryption_key_deletion_policy": "on_image_deletion"`)
 	u.expect(204, "DELETE", img, "")
 	if got := deleted.Load(); got != key+" token" {

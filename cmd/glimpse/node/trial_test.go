@@ -8,18 +8,17 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"uuid"
 
 	"glimpse/backends"
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/auditing"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 func TestStoresOfTrialKeepData(t *testing.T) {
-	folder, id := t.TempDir(), uuid.NewString()
+	folder, id := t.TempDir(), uuid.New().String()
 	file := filepath.Join(folder, id)
 	testkit.Must(t, os.WriteFile(file, []byte("data"), 0o600))
 	n := startNode(t, discardLog(), "trial=true", "stores.main.type=file", "stores.main.path="+folder, "import.glance_urls=[http://127.0.0.1:1]")

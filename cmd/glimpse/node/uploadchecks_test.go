@@ -11,11 +11,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/proxy/origin/origintest"
-
-	"github.com/google/uuid"
 )
 
 func TestConfiguredLimitsRefuseRequests(t *testing.T) {
@@ -46,7 +45,7 @@ func TestConfiguredChecksApplyToUploads(t *testing.T) {
 	template := &x509.Certificate{NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour)}
 	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	testkit.Must(t, err)
-	dir, id, sum := t.TempDir(), uuid.NewString(), sha256.Sum256([]byte("data"))
+	dir, id, sum := t.TempDir(), uuid.New().String(), sha256.Sum256([]byte("data"))
 	writeTestFile(t, dir, id+".der", string(cert))
 	signature, err := ecdsa.SignASN1(rand.Reader, key, sum[:])
 	testkit.Must(t, err)

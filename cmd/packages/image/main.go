@@ -1,10 +1,10 @@
 //go:build ignore
 
 // Command image writes a container image with one binary, without a container engine. The file works
-// with docker load, podman load, skopeo and ctr. The libraries are in .ci/tools/go.mod, and the
+// with docker load, podman load, skopeo and ctr. The libraries are in .ci/packaging/go.mod, and the
 // build tag keeps them out of the go.mod of the product:
 //
-//	go run -modfile=.ci/tools/go.mod cmd/packages/image/main.go BINARY FILE
+//	go run -modfile=.ci/packaging/go.mod cmd/packages/image/main.go BINARY FILE
 //
 // The environment contains ARCH, VERSION and SOURCE_DATE_EPOCH.
 package main

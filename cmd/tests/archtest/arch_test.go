@@ -259,7 +259,7 @@ func TestBrokenRulesAreDetected(t *testing.T) {
 		"from a format":   {"glimpse/proxy/rawdisk", "x", []string{"glimpse/proxy/origin"}},
 		"sideways":        {"glimpse/backends/file", "x", []string{"glimpse/backends/mem"}},
 		"across planes":   {"glimpse/cachestore", "x", []string{"glimpse/registry"}},
-		"a library":       {"glimpse/registry/image", "x", []string{"github.com/google/uuid"}},
+		"a library":       {"glimpse/registry/image", "x", []string{"github.com/google/go-cmp/cmp"}},
 		"fasthttp":        {"glimpse/proxy/operations", "x", []string{"github.com/valyala/fasthttp"}},
 		"a connection":    {"glimpse/backends/s3", "x", []string{"net"}},
 		"no comment":      {"glimpse/registry", "", nil},

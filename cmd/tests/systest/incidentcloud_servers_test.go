@@ -13,8 +13,7 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
@@ -107,7 +106,7 @@ func (c *incidentCloud) knownUser(user string) stockClient {
 
 // named gives the requests of a client an id, which the table knows as $name.
 func (c *incidentCloud) named(name string, s stockClient) stockClient {
-	s.requestID = "req-" + uuid.NewString()
+	s.requestID = "req-" + uuid.New().String()
 	c.values[name] = s.requestID
 	return s
 }

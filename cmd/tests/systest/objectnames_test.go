@@ -11,11 +11,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"uuid"
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
-
-	"github.com/google/uuid"
 )
 
 // storeTools are the tools with which an operator works on the store "tested", past Glimpse.
@@ -71,7 +70,7 @@ func contentOf(t *testing.T, file string) string {
 // newFile returns a file that fills whole sectors, and differs from all others.
 func (o storeOperator) newFile() string {
 	file := filepath.Join(o.t.TempDir(), "in")
-	testkit.Must(o.t, os.WriteFile(file, []byte(strings.Repeat(uuid.NewString(), 1024)), 0o600))
+	testkit.Must(o.t, os.WriteFile(file, []byte(strings.Repeat(uuid.New().String(), 1024)), 0o600))
 	return file
 }
 
@@ -148,7 +147,7 @@ func (o storeOperator) followAdvice(message, id, data string) {
 func (o storeOperator) restoreBackup() (later, queued, leftover string) {
 	backup := filepath.Join(o.t.TempDir(), "backup")
 	o.upload(o.create("kept", "raw"), o.newFile())
-	queued, leftover = o.create("queued", "raw"), uuid.NewString()
+	queued, leftover = o.create("queued", "raw"), uuid.New().String()
 	o.put(leftover, o.newFile())
 	o.run("db backup "+backup, true)
 	later = o.create("later", "raw")

@@ -3,6 +3,7 @@ package remote
 import (
 	"cmp"
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"hash"
 	"io"
@@ -17,8 +18,6 @@ import (
 	"glimpse/proxy/identity"
 	"glimpse/proxy/importing/fetch"
 	"glimpse/registry/image"
-
-	"github.com/go-json-experiment/json"
 )
 
 // requestTimeout limits the requests to the catalog and for the record of the image.

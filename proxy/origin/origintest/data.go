@@ -4,13 +4,12 @@ import (
 	"bytes"
 	"encoding/binary"
 	"testing"
+	"uuid"
 
 	"glimpse/backends/mem"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 // Queue creates an image that waits for its data.
@@ -18,7 +17,7 @@ func Queue(t testing.TB, r registry.Images, change func(*image.Image)) image.Ima
 	t.Helper()
 	owner, disk, container := "p", "raw", "bare"
 	m := image.Image{
-		ID: uuid.NewString(), Status: image.Queued, Visibility: image.Private, Owner: &owner,
+		ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private, Owner: &owner,
 		DiskFormat: &disk, ContainerFormat: &container,
 	}
 	if change != nil {

@@ -8,11 +8,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"uuid"
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/registry/pause"
 
-	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -74,7 +74,7 @@ func (c Config) warn(text string) {
 func (c Config) uploadParts(ctx context.Context, id string, n imageapi.Node) (*partsUpload, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	u := &partsUpload{Config: c, node: n, id: id, key: uuid.NewString(), ended: make(chan struct{})}
+	u := &partsUpload{Config: c, node: n, id: id, key: uuid.New().String(), ended: make(chan struct{})}
 	u.next.Store(1)
 	u.timer = c.newStallTimer(ctx, id, u.isComplete, cancel)
 

@@ -7,12 +7,11 @@ import (
 	"maps"
 	"slices"
 	"time"
+	"uuid"
 
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
-
-	"github.com/google/uuid"
 )
 
 // Config describes a push.
@@ -95,7 +94,7 @@ func retryUnreachable(ctx context.Context, do func() error) error {
 func (c Config) createImage(ctx context.Context) (m imageapi.Image, err error) {
 	a := maps.Clone(c.Attributes)
 	if _, hasID := a["id"]; !hasID {
-		a["id"] = uuid.NewString()
+		a["id"] = uuid.New().String()
 	}
 	id := fmt.Sprint(a["id"])
 	//mutate:false TestPushSurvivesLostAnswers

@@ -15,8 +15,6 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/registry/ask"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 // Config describes a replication.
@@ -96,7 +94,7 @@ const maxNewIDs = 2
 func possibleIDs(id string) []string {
 	list := []string{id}
 	for i := range maxNewIDs {
-		list = append(list, uuid.NewSHA1(uuid.NameSpaceOID, fmt.Appendf(nil, "glimpse replicate %s %d", id, i+1)).String())
+		list = append(list, image.NameBasedID(fmt.Sprintf("glimpse replicate %s %d", id, i+1)))
 	}
 	return list
 }

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
-
 	"glimpse/proxy/history"
 	"glimpse/registry/image"
 	"glimpse/registry/meter"
@@ -227,7 +225,7 @@ func (c *Cluster) findImages(ctx context.Context, q history.Query) (transfers, c
 	transfers, changes = q, q
 	transfers.Images, changes.Images = nil, nil
 	for _, what := range q.Images {
-		if uuid.Validate(what) == nil {
+		if image.IsUUID(what) {
 			transfers.Images, changes.Images = append(transfers.Images, what), append(changes.Images, what)
 			continue
 		}

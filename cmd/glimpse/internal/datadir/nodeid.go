@@ -7,9 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"uuid"
 
 	"github.com/google/renameio/v2"
-	"github.com/google/uuid"
 )
 
 // EnsureID returns the id of the node. The first call creates it in data_dir.
@@ -21,7 +21,7 @@ func EnsureID(dataDir string) (string, error) {
 	if err != nil || id != "" {
 		return id, err
 	}
-	id = uuid.NewString()
+	id = uuid.New().String()
 	return id, WriteNodeFile(IDFile(dataDir), []byte(id+"\n"), 0o640)
 }
 

@@ -5,13 +5,12 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/registry"
 	"glimpse/registry/image"
-
-	"github.com/google/uuid"
 )
 
 // lostSite is a centre with a folder. Only the locations of images know the store east.
@@ -30,7 +29,7 @@ func newLostSite(t *testing.T) lostSite {
 }
 
 func (s lostSite) addImage(stores ...string) image.Image {
-	m := image.Image{ID: uuid.NewString(), Status: image.Active, Visibility: image.Private, Size: new(int64(4))}
+	m := image.Image{ID: uuid.New().String(), Status: image.Active, Visibility: image.Private, Size: new(int64(4))}
 	for _, store := range stores {
 		file := "/" + store + "/" + m.ID
 		if store == "centre" {
@@ -90,7 +89,7 @@ func TestLastCopyIsNeverAbandoned(t *testing.T) {
 	only, missing := s.addImage("east"), s.addImage("east", "centre")
 	unconfirmed, importing := s.addImage("east", "west"), s.addImage("east", "centre")
 	testkit.Must(t, os.Remove(filepath.Join(s.dir, missing.ID)))
-	task := registry.Task{ID: uuid.NewString(), Type: registry.TaskImageImport, Status: registry.TaskPending, ImageID: importing.ID}
+	task := registry.Task{ID: uuid.New().String(), Type: registry.TaskImageImport, Status: registry.TaskPending, ImageID: importing.ID}
 	_, _, err := s.DB.StartTask(t.Context(), registry.TaskRun{Task: task}, true, func(m *image.Image, _ registry.StagedUpload) error {
 		m.Properties = map[string]string{"os_glance_import_task": task.ID}
 		return nil

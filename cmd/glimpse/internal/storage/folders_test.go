@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/backends"
 	"glimpse/backends/open"
@@ -18,8 +19,6 @@ import (
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
-
-	"github.com/google/uuid"
 )
 
 // folderNode is a node that opens a file store.
@@ -58,7 +57,7 @@ func (n folderNode) canUse(t *testing.T, r registry.Registry, folder string) boo
 func createImage(t *testing.T, r registry.Registry, folder, holder string) {
 	t.Helper()
 	format := "raw"
-	m, err := r.Create(t.Context(), image.Image{ID: uuid.NewString(), Status: image.Queued, Visibility: image.Private, DiskFormat: &format, ContainerFormat: &format})
+	m, err := r.Create(t.Context(), image.Image{ID: uuid.New().String(), Status: image.Queued, Visibility: image.Private, DiskFormat: &format, ContainerFormat: &format})
 	testkit.Must(t, err)
 	up, err := r.BeginUpload(t.Context(), m.ID, "main", "")
 	testkit.Must(t, err)
@@ -111,7 +110,7 @@ func TestNewNodeMayStartWithEmptyPrivateFolder(t *testing.T) {
 func TestFolderFilesAreFoundByGlanceAndGlimpseURLs(t *testing.T) {
 	folder, r := "/srv/all images", sqltest.New(t, time.Minute)
 	for _, url := range []string{"file:///srv/all images/a", "file:///srv/all%20images/b", "filesystem:///srv/all images/c", "file:///srv/other/d"} {
-		m := image.Image{ID: uuid.NewString(), Status: image.Active, Visibility: image.Private, Locations: []image.Location{{URL: image.Secret(url), Status: "active"}}}
+		m := image.Image{ID: uuid.New().String(), Status: image.Active, Visibility: image.Private, Locations: []image.Location{{URL: image.Secret(url), Status: "active"}}}
 		if _, err := r.Create(t.Context(), m); err != nil {
 			t.Fatal(err)
 		}

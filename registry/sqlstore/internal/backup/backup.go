@@ -8,6 +8,7 @@ import (
 	"database/sql"
 	"encoding/base64"
 	"encoding/hex"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"hash"
@@ -21,7 +22,6 @@ import (
 	"glimpse/registry/sqlstore/internal/engine"
 	"glimpse/registry/sqlstore/internal/schema"
 
-	"github.com/go-json-experiment/json"
 	"github.com/klauspost/compress/zstd"
 )
 

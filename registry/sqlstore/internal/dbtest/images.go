@@ -4,13 +4,12 @@ import (
 	"fmt"
 	"testing"
 	"time"
+	"uuid"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/internal/engine"
-
-	"github.com/google/uuid"
 )
 
 // AddImages adds n public and n private images of one owner, and a deleted copy of each. Each has its
@@ -65,7 +64,7 @@ var EventTargets = []string{"one", "two"}
 // NewQueuedImage returns a queued image with both formats.
 func NewQueuedImage() image.Image {
 	return image.Image{
-		ID: uuid.NewString(), Name: new("img"), Status: image.Queued, Visibility: image.Shared, Owner: new("p1"),
+		ID: uuid.New().String(), Name: new("img"), Status: image.Queued, Visibility: image.Shared, Owner: new("p1"),
 		DiskFormat: new("raw"), ContainerFormat: new("bare"),
 	}
 }

@@ -2,6 +2,7 @@ package metadefs
 
 import (
 	"context"
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,8 +12,6 @@ import (
 	"glimpse/registry/image"
 	"glimpse/registry/metadef"
 	"glimpse/registry/sqlstore/internal/engine"
-
-	"github.com/go-json-experiment/json"
 )
 
 // loadParts adds the selected parts to a namespace.
