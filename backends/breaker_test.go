@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -73,7 +74,7 @@ func TestBreakerRefusesCallsAfterRepeatedFailures(t *testing.T) {
 		"asks to be spared": func(m *scriptedStore) { m.err = backends.NewBusyError(time.Hour, errors.New("status 503")) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				m, s, at := newBreakerStore(t, backends.BreakerConfig{MaxFailures: 5, OpenTime: 10 * time.Second})
 				fail(m)
 				for range 20 {
@@ -113,7 +114,7 @@ func TestBreakerRefusesCallsAfterRepeatedFailures(t *testing.T) {
 
 // The trial call succeeds with its first bytes. Other calls need not wait for its end.
 func TestFirstBytesOfProbeCloseBreaker(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m, s, at := newBreakerStore(t, backends.BreakerConfig{MaxFailures: 5, OpenTime: 10 * time.Second})
 		large := backends.NewLocator(backendtest.PutObject(t, m, "large", make([]byte, 1<<20), -1).Reveal())
 		m.err = backends.ErrUnavailable
@@ -201,7 +202,7 @@ func TestFailuresOfUserLocationsDoNotOpenBreakerOfStore(t *testing.T) {
 }
 
 func TestRefusedCallIsNotRetried(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m, s, at := newBreakerStore(t, backends.BreakerConfig{MaxFailures: 5, OpenTime: 10 * time.Second})
 		s = backends.Retry(s, backends.Retries{Max: 3})
 		m.err = backends.ErrUnavailable

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -43,7 +44,7 @@ type broken struct{}
 func (broken) Read([]byte) (int, error) { return 0, backends.ErrUnavailable }
 
 func TestBrokenReadResumesAtSameByte(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		data := backendtest.MakeData(10_000)
 		f := &cutStore{Store: mem.New("m")}
 		at := backendtest.PutObject(t, f, "k", data, -1)
@@ -66,7 +67,7 @@ func TestBrokenReadResumesAtSameByte(t *testing.T) {
 
 // The number of retries is the number of failures in a row. Every byte resets it.
 func TestReadResumesWhileItMakesProgress(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		data := backendtest.MakeData(10_000)
 		f := &cutStore{Store: mem.New("m")}
 		at := backendtest.PutObject(t, f, "k", data, -1)
@@ -101,7 +102,7 @@ func TestBrokenReadWithoutValidatorDoesNotResume(t *testing.T) {
 }
 
 func TestRetriesAreLimited(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := &cutStore{Store: mem.New("m"), refuse: 100}
 		at := backendtest.PutObject(t, f, "k", nil, 0)
 		if _, err := backends.Retry(f, backends.Retries{Max: 2}).Open(t.Context(), at, "", 0, -1); !errors.Is(err, backends.ErrUnavailable) || f.fired != 3 {
@@ -111,7 +112,7 @@ func TestRetriesAreLimited(t *testing.T) {
 }
 
 func TestReadsKeepRateLimit(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		m := mem.New("m")
 		at := backendtest.PutObject(t, m, "k", make([]byte, 10<<20), -1)
 		r, err := backends.Limit(m, backends.Limits{Rate: 1 << 20}).Open(t.Context(), at, "", 0, -1)
@@ -150,7 +151,7 @@ func TestReadBeyondStreamLimitWaits(t *testing.T) {
 }
 
 func TestObjectWithoutDataLeavesAStreamToOthers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := backends.Limit(mem.New("m"), backends.Limits{Streams: 2})
 		hangs := backendtest.PutObject(t, s, "a", []byte("a"), 1)
 		other := backendtest.PutObject(t, s, "b", []byte("b"), 1)
@@ -185,7 +186,7 @@ func (b *busyStore) Stat(ctx context.Context, at backends.Locator) (backends.Inf
 
 func TestRetryWaitsAsLongAsStoreRequests(t *testing.T) {
 	for after, ok := range map[time.Duration]bool{7 * time.Second: true, time.Hour: false} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			b := &busyStore{Store: mem.New("m"), after: after}
 			at := backendtest.PutObject(t, b, "k", nil, 0)
 			start := time.Now()
@@ -202,7 +203,7 @@ func TestRetryWaitsAsLongAsStoreRequests(t *testing.T) {
 }
 
 func TestRetriesEndBeforeDeadline(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := &busyStore{Store: mem.New("m"), after: 25 * time.Second, times: 100}
 		start := time.Now()
 		_, err := backends.Retry(f, backends.Retries{Max: 50}).Stat(t.Context(), backends.NewLocator("mem://m/k"))

@@ -25,7 +25,7 @@
 //	Layer                   Repeats                                How often
 //	Fallback                a call that fails beside extra ones    within timeout; its turn can come later
 //	slowDown                a call after ErrSlowDown               within timeout
-//	RetryCall               a call after ErrUnavailable            retries times, within 1 minute
+//	Retries.Call            a call after ErrUnavailable            retries times, within 1 minute
 //	resumingReader          the rest of a broken read              retries times in a row without data
 //	origin: detour          the rest, through another node         on 2 nodes for each location
 //	origin: failover        the rest, from each location           once without retries, then once with them
@@ -37,7 +37,7 @@
 //	origin: Copies.Next     the read, under another cache key      once for each location
 //	origin: transfer        a parallel read for a copy             once, as a stream
 //
-// WithoutRetries turns off slowDown, RetryCall and resumingReader. Failover needs a manifest and a second location.
+// WithoutRetries turns off slowDown, Retries.Call and resumingReader. Failover needs a manifest and a second location.
 // After a silence of 10 s, each node of a detour gets only 3 s. If a node is unreachable or can't find the origin,
 // cluster/routing asks the next node. For a store of another zone, proxy/farstore asks the next worker.
 //

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -59,7 +60,7 @@ func readAtOnce(ctx context.Context, s backends.Store, object string, count int)
 }
 
 func TestLimitOfConnectionsFailsNoRead(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, s := newProxiedStore(10)
 		for _, narrowTime := range []time.Duration{time.Minute, 2 * time.Minute} {
 			large, began := make(chan error), time.Now()
@@ -80,7 +81,7 @@ func TestLimitOfConnectionsFailsNoRead(t *testing.T) {
 
 func TestFallbackHidesNoOutage(t *testing.T) {
 	for reads, want := range map[int]int64{4: 4, 20: 40} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			p, s := newProxiedStore(0)
 			err := readAtOnce(t.Context(), s, "a", reads)
 			if err == nil || p.opens.Load() != want || backends.FallbackOf(s).IsNarrow() != (reads > 4) {
@@ -92,7 +93,7 @@ func TestFallbackHidesNoOutage(t *testing.T) {
 
 // Any user can propose a URL whose server fails.
 func TestProposedLocationNarrowsNoStore(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p, s := newProxiedStore(0)
 		extra, cancel := context.WithCancel(t.Context())
 		defer backends.FallbackOf(s).AddExtra(cancel)()
@@ -105,7 +106,7 @@ func TestProposedLocationNarrowsNoStore(t *testing.T) {
 
 func TestOnlyUnusualWaitIsStall(t *testing.T) {
 	for usual, want := range map[time.Duration]bool{time.Second: true, 10 * time.Second: false} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			p, s := newProxiedStore(10)
 			p.latency = usual
 			testkit.Must(t, readAtOnce(t.Context(), s, "a", 1))
@@ -130,7 +131,7 @@ func (postponingStore) Stat(context.Context, backends.Locator) (backends.Info, e
 }
 
 func TestFallbackDelaysNoFailover(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f, began := backends.NewFallback(backends.DefaultTimeout, func() {}), time.Now()
 		defer f.AddExtra(func() {})()
 		_, err := backends.WithFallback(postponingStore{}, f).Stat(t.Context(), backends.Locator{})
@@ -141,7 +142,7 @@ func TestFallbackDelaysNoFailover(t *testing.T) {
 }
 
 func TestRepeatedReadsPassLongStreamsInTurn(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p, s := newProxiedStore(1)
 		for range 4 {
 			r, err := s.Open(t.Context(), backends.NewLocator("a"), "", 0, 1)
@@ -157,7 +158,7 @@ func TestRepeatedReadsPassLongStreamsInTurn(t *testing.T) {
 }
 
 func TestEachNarrowTimeIsLoggedOnce(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		_, s := newProxiedStore(10)
 		var log strings.Builder
 		backends.FallbackOf(s).Log = slog.New(slog.NewTextHandler(&log, nil))

@@ -35,9 +35,9 @@ func (l Locator) MayBeFormer(name string) bool {
 
 // ContainerBase removes the part of an object's name that Swift stores can add to the name of the container.
 func ContainerBase(container, object string) string {
-	i := strings.LastIndexByte(container, '_')
-	if i > 0 && i+1 < len(container) && strings.HasPrefix(strings.ToLower(object), strings.ToLower(container[i+1:])) {
-		return container[:i]
+	base, added, _ := strings.CutLast(container, "_")
+	if base != "" && added != "" && strings.HasPrefix(strings.ToLower(object), strings.ToLower(added)) {
+		return base
 	}
 	return container
 }

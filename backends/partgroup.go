@@ -44,7 +44,7 @@ func (g *PartGroup) Wait() error {
 }
 
 // Start waits for room in the window, and then calls part in the background. The requests of part use its context,
-// RetryCall, Fallback.Do with the given Call, and MeasureParts.
+// Retries.Call, Fallback.Do with the given Call, and MeasureParts.
 func (g *PartGroup) Start(ctx context.Context, size int64, part func(context.Context, Call) error) (wait func() error) {
 	round, isExtra := g.Window.enter(&g.running)
 	call := Call{transfer: g, width: g.Window.basic, offset: g.started.Add(size), usual: g.Window.usualTime(size)}

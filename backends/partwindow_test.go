@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -67,7 +68,7 @@ func (s *pacedServer) upload(ctx context.Context, w *backends.PartWindow, part i
 		}
 		time.Sleep(time.Millisecond) // the client sends the part
 		g.Start(ctx, part, func(ctx context.Context, c backends.Call) error {
-			_, err := backends.RetryCall(ctx, backends.Retries{}, func() (any, error) {
+			_, err := backends.Retries{}.Call(ctx, func() (any, error) {
 				return nil, s.fallback.Do(ctx, c, func() error {
 					r, _ := http.NewRequestWithContext(ctx, http.MethodPut, "/", endlessBody{})
 					r.ContentLength = part
@@ -103,7 +104,7 @@ func TestWindowSendsAsManyPartsAsHelp(t *testing.T) {
 		"one slow request":    {&pacedServer{each: 1, total: 1e6, accepts: 1}, 64, 1, 200, 0.9, 1, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s, began := c.server, time.Now()
 				w := s.newWindow(c.part*mib, 4)
 				errs := make([]error, c.uploads)
@@ -124,7 +125,7 @@ func TestWindowSendsAsManyPartsAsHelp(t *testing.T) {
 
 func TestNarrowWindowDoesNotGrow(t *testing.T) {
 	for _, c := range []struct{ part, limit, want int }{{16, 4, 4}, {32, 4, 2}, {16, 1, 1}} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s, part := &pacedServer{each: 5, total: 1e6}, int64(c.part)*mib
 			w := s.newWindow(part, c.limit)
 			w.KeepNarrow()
@@ -147,7 +148,7 @@ func TestNoPartIsSentAfterAnError(t *testing.T) {
 
 func TestRefusedPartsNeedNoRetries(t *testing.T) {
 	for basic, accepts := range map[int]int{4: 10, 1: 1} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := &pacedServer{each: 5, total: 1e6, accepts: accepts, refusal: backends.ErrUnavailable}
 			err := s.upload(t.Context(), s.newWindow(16*mib, basic), 16*mib, 200)
 			if err != nil || s.refused == 0 || s.refused > 30 {
@@ -170,7 +171,7 @@ func TestUploadHoldsOnlyWhatItsStoreTakesInTime(t *testing.T) {
 		"wide":              {&pacedServer{each: 5, total: 1e6}, 16, 32, 75},
 		"wide, large parts": {&pacedServer{each: 5, total: 1e6}, 64, 16, 48},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s, began := c.server, time.Now()
 			s.awaitsRoom = true
 			err := s.upload(t.Context(), s.newWindow(c.part*mib, 4), c.part*mib, int(1024/c.part))

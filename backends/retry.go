@@ -92,9 +92,9 @@ func (p *serverBackOff) NextBackOff() time.Duration {
 	return d
 }
 
-// RetryCall repeats fn while it returns ErrUnavailable, after the delay that the server requests, if not over
+// Call repeats fn while it returns ErrUnavailable, after the delay that the server requests, if not over
 // MaxWait.
-func RetryCall[T any](ctx context.Context, r Retries, fn func() (T, error)) (T, error) {
+func (r Retries) Call[T any](ctx context.Context, fn func() (T, error)) (T, error) {
 	r = r.withDefaults()
 	p := &serverBackOff{ExponentialBackOff: backoff.NewExponentialBackOff(), ctx: ctx}
 	p.InitialInterval = r.Initial
@@ -118,7 +118,7 @@ func (s retryingStore) Stat(ctx context.Context, at Locator) (Info, error) {
 	if SkipsRetries(ctx) {
 		return s.Store.Stat(ctx, at)
 	}
-	return RetryCall(ctx, s.retries, func() (Info, error) { return s.Store.Stat(ctx, at) })
+	return s.retries.Call(ctx, func() (Info, error) { return s.Store.Stat(ctx, at) })
 }
 
 func (s retryingStore) Delete(ctx context.Context, at Locator) error {
@@ -126,7 +126,7 @@ func (s retryingStore) Delete(ctx context.Context, at Locator) error {
 		return s.Store.Delete(ctx, at)
 	}
 	remove := repeatableDelete(ctx, s.Store, at)
-	_, err := RetryCall(ctx, s.retries, func() (struct{}, error) { return struct{}{}, remove() })
+	_, err := s.retries.Call(ctx, func() (struct{}, error) { return struct{}{}, remove() })
 	return err
 }
 
@@ -147,7 +147,7 @@ func (s retryingStore) Open(ctx context.Context, at Locator, validator string, o
 		return s.Store.Open(ctx, at, validator, off, n)
 	}
 	open := func(off, n int64) (io.ReadCloser, error) {
-		return RetryCall(ctx, s.retries, func() (io.ReadCloser, error) { return s.Store.Open(ctx, at, validator, off, n) })
+		return s.retries.Call(ctx, func() (io.ReadCloser, error) { return s.Store.Open(ctx, at, validator, off, n) })
 	}
 	r, err := open(off, n)
 	if err != nil || validator == "" || !s.Caps().Ranged {

@@ -4,11 +4,11 @@ import (
 	"context"
 	"io"
 	"testing"
+	"testing/synctest"
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/backends/mem"
-	"glimpse/bench/testkit"
 )
 
 // unknownWrapper is a decorator that knows nothing about retries. It does not even have Unwrap.
@@ -57,7 +57,7 @@ func TestWithoutRetriesPassesUnknownWrapper(t *testing.T) {
 		"delete": func(ctx context.Context, s backends.Store) error { return s.Delete(ctx, at) },
 	} {
 		for _, fault := range []error{backends.ErrUnavailable, backends.ErrSlowDown} {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				f := &failingStore{Store: mem.New("m"), err: fault}
 				s := unknownWrapper{backends.Retry(f, backends.Retries{Max: 3})}
 				err := call(t.Context(), backends.WithoutRetries(s))

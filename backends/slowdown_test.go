@@ -3,10 +3,10 @@ package backends_test
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
-	"glimpse/bench/testkit"
 )
 
 func TestSlowDownIsObeyedUntilTimeout(t *testing.T) {
@@ -23,9 +23,9 @@ func TestSlowDownIsObeyedUntilTimeout(t *testing.T) {
 		"later than that":   {backends.NewBusyError(61*s, backends.ErrSlowDown), s, 0, 0, 1},
 		"any other failure": {backends.ErrUnavailable, s, 0, 0, 1},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			began, calls := time.Now(), 0
-			_, err := backends.RetryCall(t.Context(), backends.Retries{Patience: time.Minute}, func() (any, error) {
+			_, err := backends.Retries{Patience: time.Minute}.Call(t.Context(), func() (any, error) {
 				if calls++; time.Since(began) < c.lasts {
 					return nil, c.answer
 				}

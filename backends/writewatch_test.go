@@ -65,7 +65,7 @@ type watchedWrites struct {
 
 // withWriteWatch runs test in virtual time, and checks that no test object stays.
 func withWriteWatch(t *testing.T, trial bool, test func(*watchedWrites)) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := &watchedWrites{t: t, store: &refusingStore{Store: mem.New("m")}}
 		w.store.condition.Store(&condition{})
 		var s backends.Store = w.store
@@ -87,8 +87,7 @@ func withWriteWatch(t *testing.T, trial bool, test func(*watchedWrites)) {
 func (w *watchedWrites) expect(c condition, want backends.Refusal) {
 	w.t.Helper()
 	w.store.condition.Store(&c)
-	time.Sleep(30 * time.Second)
-	synctest.Wait()
+	synctest.Sleep(30 * time.Second)
 	if got := w.Health().Refusal; got != want {
 		w.t.Errorf("%+v: the refusal is %q, want %q", c, got, want)
 	}

@@ -2,12 +2,13 @@ package cachestore
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"glimpse/bench/testkit"
 )
 
 func TestBorrowersLeaveBuffersToUploadsAndDownloads(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l, lent := openDiskLab(t, newSickDisk(t)), 0
 		for b := l.Lend(); b != nil; b = l.Lend() {
 			defer b.Release()

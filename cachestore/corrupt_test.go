@@ -62,7 +62,7 @@ func (l *diskLab) expectOneRepair() {
 }
 
 func TestLateReadersOfCorruptFileKeepItsReplacement(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l, release := openDamagedLab(t, newSickDisk(t), mib-1)
 		const begun = 100 * kib
 		var bodies []chunk.Body
@@ -88,7 +88,7 @@ func TestLateReadersOfCorruptFileKeepItsReplacement(t *testing.T) {
 func TestSimultaneousReadersCountCorruptFileOnce(t *testing.T) {
 	for part, off := range map[string]int{"data": 0, "trailer": mib} {
 		t.Run(part, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				d := newSickDisk(t)
 				l, release := openDamagedLab(t, d, off)
 				release()

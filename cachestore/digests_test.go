@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
@@ -30,7 +30,7 @@ func TestDigestsInUseStayKnown(t *testing.T) {
 
 // The cache of manifests can refuse each one.
 func TestChunksAreVerifiedIfManifestsAreNotCached(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		data := randomImage(256 * kib)
 		c := testConfig(8)
 		c.Manifests = manifest(data)
@@ -61,7 +61,7 @@ func (m *droppingManifests) Segment(ctx context.Context, key chunk.Key, seg, cou
 }
 
 func TestDropDuringManifestRequestKeepsVerification(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		data := randomImage(64 * kib)
 		m := &droppingManifests{manifest: data}
 		c := testConfig(4)

@@ -23,7 +23,7 @@ func (d waitingDisk) OpenChunk(ctx context.Context, key chunk.Key, i int) (diskC
 }
 
 func TestConcurrentReadersShareOneCopyOfDiskChunk(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		data := randomImage(64 * kib)
 		d := waitingDisk{newFakeDisk(), make(chan struct{})}
 		s := openStore(t, testConfig(8), d)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -55,7 +56,7 @@ func TestDiskFaultsDoNotAffectReaders(t *testing.T) {
 		"everything": {func(faultfs.Op, string) error { return syscall.EIO }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				fs := faultfs.New(memfs.New(0))
 				faultLines.Store(0)
 				cfg := testConfig(16)

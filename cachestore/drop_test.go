@@ -7,7 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
@@ -92,7 +91,7 @@ func TestDroppedChunksStayDropped(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				d := &gatedDisk{fakeDisk: newFakeDisk(), operation: c.operation, release: make(chan struct{})}
 				s := openStore(t, testConfig(8), d)
 				source := &replacedSource{}

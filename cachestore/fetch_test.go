@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -18,7 +19,7 @@ import (
 func shortSleep() { time.Sleep(time.Millisecond) }
 
 // The origin sends each byte once, for any number of readers on any level.
-func TestConcurrentReadersShareOneFetch(t *testing.T) { testkit.Simulate(t, checkReadersShareOneFetch) }
+func TestConcurrentReadersShareOneFetch(t *testing.T) { synctest.Test(t, checkReadersShareOneFetch) }
 
 func checkReadersShareOneFetch(t *testing.T) {
 	data := randomImage(20*64*kib + 777)
@@ -74,7 +75,7 @@ func TestFetchContinuesAfterFirstReaderLeaves(t *testing.T) {
 }
 
 func TestFetchStopsWithoutReaders(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		data, gone := randomImage(3*64*kib), make(chan struct{})
 		o := &origin{data: data, beforePiece: func(off int64) {
 			if off > 0 {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
@@ -85,7 +86,7 @@ func TestFailedFetchFromDoesNotFailReaders(t *testing.T) {
 // The client level has fetched chunks that only stay in memory. When this node becomes their
 // owner, they are written to disk and not fetched again.
 func TestFetchFromWritesMemoryChunkToDisk(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		data := randomImage(2 * 64 * kib)
 		from := &origin{data: data}
 		d := newFakeDisk()

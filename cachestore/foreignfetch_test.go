@@ -7,7 +7,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
@@ -73,7 +72,7 @@ func TestImageIsReadDespiteFaultOfImageWithEqualData(t *testing.T) {
 		"outage":  {stored: data, end: chunk.ErrUnavailable, want: chunk.ErrUnavailable},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				gate, own := make(chan struct{}), &origin{data: data}
 				l := openStoreWithManifest(t, data).NewLevel("home", imageOrigins{"first": pausingOrigin(c.stored, gate, c.end), "second": own})
 				first := startRead(t, l, objectOfImage(data, "first"), data)
@@ -95,7 +94,7 @@ func TestImageIsReadDespiteFaultOfImageWithEqualData(t *testing.T) {
 
 // Otherwise the last of many images with equal data would wait for a failed fetch of each other image.
 func TestReadersOfEqualImagesGiveUpDuringOutage(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		data, gate := randomImage(64*kib), make(chan struct{})
 		down := pausingOrigin(data, gate, chunk.ErrUnavailable)
 		l := openStoreWithManifest(t, data).NewLevel("home", down)
@@ -125,7 +124,7 @@ func TestReadersOfEqualImagesGiveUpDuringOutage(t *testing.T) {
 func TestWrongBytesOfFailedFetchFromReachNoReader(t *testing.T) {
 	for name, end := range map[string]error{"wrong digest": nil, "broken stream": chunk.ErrUnavailable} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				data, gate := randomImage(64*kib), make(chan struct{})
 				l := openStoreWithManifest(t, data).NewLevel("home", &origin{data: data})
 				copied := make(chan error, 1)
@@ -144,7 +143,7 @@ func TestWrongBytesOfFailedFetchFromReachNoReader(t *testing.T) {
 }
 
 func TestReaderWithUnverifiedBytesDoesNotChangeOwner(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		data, gate, owns := randomImage(64*kib), make(chan struct{}), false
 		s := openStoreWithManifest(t, data)
 		l := s.NewLevelWithRemote("client", s.NewLevel("home", &origin{data: data}), Remote{

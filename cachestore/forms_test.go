@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -136,7 +137,7 @@ func TestOpenFormSurvivesDamageOfItsFile(t *testing.T) {
 }
 
 func TestEvictedFormCountsAsLostForSomeTime(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, o := storeWithForm(t, "", []byte("form"))
 		if s.HasLostForm(o, 0, 1) || s.HasLostForm(o, 0, 0) || !s.HasSpaceForForm() {
 			t.Error("a form is lost, or the space is used")

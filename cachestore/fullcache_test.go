@@ -54,7 +54,7 @@ func TestNewImagesAreCachedAfterManyPopularOnes(t *testing.T) {
 		diskSize, chunks, transfers int64
 	}{{"memory", 0, 6, 1}, {"small image and disk", 8 << 20, 6, 1}, {"large image and disk", 8 << 20, 40, 2}} {
 		t.Run(tt.name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				c := testConfig(32)
 				if tt.diskSize > 0 {
 					c.Disk = disk.Config{

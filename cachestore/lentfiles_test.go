@@ -3,6 +3,7 @@ package cachestore
 import (
 	"io"
 	"testing"
+	"testing/synctest"
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/vfs"
@@ -21,7 +22,7 @@ func (s *queueSender) SendPipe(_, n int) (int, error) { return n, nil }
 
 // Nothing confirms a file after the last chunk has begun, so no page may still wait in a socket then.
 func TestPagesLeaveAllQueuesBeforeLastChunk(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const chunks, chunkSize = 8, 64 * kib
 		data := randomImage(chunks * chunkSize)
 		l := openStore(t, testConfig(folderBuffers), newFakeDisk()).NewLevel("home", &origin{data: data})

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -69,7 +70,7 @@ func TestChunksAreNotServedWithoutTheirManifest(t *testing.T) {
 	for name, damage := range damages {
 		for _, from := range []string{"origin", "disk"} {
 			t.Run(name+" from "+from, func(t *testing.T) {
-				testkit.Simulate(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					d := newFakeDisk()
 					if from == "disk" {
 						d = cacheUnchecked(t, rot(data, damage))

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -51,7 +52,7 @@ func (f *ownFolder) chunksRead() (fetched, passed int) {
 }
 
 func TestImagesThatDoNotFitPassMemory(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := newOwnFolder(t)
 		expectRange(t, f.level, f.object, 0, -1, f.data)
 		if fetched, passed := f.chunksRead(); fetched > 2 || passed < folderChunks-folderBuffers-2 {
@@ -105,7 +106,7 @@ func runStorm(t *testing.T, l *Level, o chunk.Object, want []byte) {
 }
 
 func TestStormReadsEachDiskOnce(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := newOwnFolder(t)
 		runStorm(t, f.level, f.object, f.data)
 		if fetched, passed := f.chunksRead(); fetched+passed > folderChunks {
@@ -125,7 +126,7 @@ func TestStormReadsEachDiskOnce(t *testing.T) {
 }
 
 func TestSendersOfPagesShareMemoryFromTheThirdReaderOn(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		data, d := randomImage(folderChunks*64*kib), newFakeDisk()
 		s := openStore(t, testConfig(folderBuffers), d)
 		l, o := s.NewLevel("home", &origin{data: data}), testObject(data)
@@ -146,7 +147,7 @@ func TestSendersOfPagesShareMemoryFromTheThirdReaderOn(t *testing.T) {
 }
 
 func TestSlowFolderIsReadAhead(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := newOwnFolder(t)
 		f.passes.beforePiece = func(int64) { time.Sleep(slowFolderTime) }
 		expectRange(t, f.level, f.object, 0, -1, f.data)
@@ -158,7 +159,7 @@ func TestSlowFolderIsReadAhead(t *testing.T) {
 
 func TestChangedFileGivesNoCleanDownload(t *testing.T) {
 	for _, at := range []int{0, 64 * kib, 20*64*kib + 12345, 30*64*kib - 1} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			f := newOwnFolder(t)
 			f.fetches.data[at] ^= 1
 			got, err := readRange(t.Context(), f.level, f.object, 0, -1)
@@ -177,7 +178,7 @@ func TestFetchesContinueAfterFailedPass(t *testing.T) {
 		"short file": func(o *origin) { o.limit = 10*64*kib + 16*kib },
 		"other data": func(o *origin) { o.data = slices.Repeat([]byte{1}, len(o.data)) },
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			f := newOwnFolder(t)
 			spoil(f.passes)
 			expectRange(t, f.level, f.object, 0, -1, f.data)
@@ -203,7 +204,7 @@ func TestUploadedChunksNeedNoDigest(t *testing.T) {
 }
 
 func TestClientThatLeavesEndsWaitOfPass(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := newOwnFolder(t)
 		f.store.ownFolder = silentSource{}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

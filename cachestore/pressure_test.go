@@ -106,7 +106,7 @@ func (w *blockedWriter) Write(p []byte) (int, error) {
 func TestStalledClientsDoNotBlockOthers(t *testing.T) {
 	for _, name := range []string{"memory", "disk"} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var d diskTier
 				if name == "disk" {
 					d = newFakeDisk()
@@ -184,7 +184,7 @@ func TestMinimumMemoryMakesProgress(t *testing.T) {
 }
 
 // In virtual time, a request reaches its timeout only if it waits.
-func TestBufferPoolEnforcesReservesAndQuota(t *testing.T) { testkit.Simulate(t, checkReservesAndQuota) }
+func TestBufferPoolEnforcesReservesAndQuota(t *testing.T) { synctest.Test(t, checkReservesAndQuota) }
 
 func checkReservesAndQuota(t *testing.T) {
 	s := openStore(t, testConfig(16), nil)
@@ -233,7 +233,7 @@ func checkReservesAndQuota(t *testing.T) {
 }
 
 func TestHomeLevelOvertakesWhileZoneLevelWaitsForIt(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := openStore(t, testConfig(16), nil).pool
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -366,7 +366,7 @@ func TestBodyCloseEndsWriteTo(t *testing.T) {
 }
 
 func TestUploadsToSilentStoreLeaveBuffersToOtherStores(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := openStore(t, testConfig(32), nil)
 		upload := func(store string, takes time.Duration) {
 			w := s.NewWriter(store, true).(chunk.SharingWriter)

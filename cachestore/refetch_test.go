@@ -39,7 +39,7 @@ func TestOnlyEvictedDataCountsAsRefetched(t *testing.T) {
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				d := newSickDisk(t)
 				l := openDiskLab(t, d)
 				defer closeStore(t, l.Store)

@@ -85,7 +85,7 @@ func TestReservedChunksAreNotFetchedTwice(t *testing.T) {
 	for name, d := range map[string]diskTier{"memory": nil, "full disk": full} {
 		for _, uploads := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, uploads %v", name, uploads), func(t *testing.T) {
-				testkit.Simulate(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					s := openStore(t, testConfig(16), d)
 					fillMemoryWithPopularChunks(t, s)
 					data := randomImage(40*64*kib - 5)
@@ -221,7 +221,7 @@ func TestReservationsDoNotPinBuffers(t *testing.T) {
 }
 
 func TestReservedChunksAreEvictedLast(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := openStore(t, testConfig(16), nil)
 		r, _ := openColdImage(t, s, "cold", randomImage(40*64*kib))
 		synctest.Wait()

@@ -182,7 +182,7 @@ func TestUncachedObjectArrivesAtRateOfStore(t *testing.T) {
 		{1, 1, 16, 256, false, 1},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s := newLateStore()
 				if c.hasJitter {
 					s.jitter = rand.New(rand.NewPCG(1, 2))
@@ -199,7 +199,7 @@ func TestUncachedObjectArrivesAtRateOfStore(t *testing.T) {
 func TestStoreWithLimitGetsOnlyRequestsThatHelp(t *testing.T) {
 	for _, nodes := range []int{1, 8} {
 		for _, capacity := range []int{1, 4, 12} {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s, began := newLateStore(), time.Now()
 				s.capacity, s.latency = capacity, time.Millisecond
 				rate := readOnAll(t, s.startNodes(t, nodes, 512)[:1], 512)
@@ -215,7 +215,7 @@ func TestStoreWithLimitGetsOnlyRequestsThatHelp(t *testing.T) {
 
 func TestStoreLimitsReadsAhead(t *testing.T) {
 	for streams, most := range map[int]int{0: 4, 12: 12, chunk.MaxWidth: 4} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := newLateStore()
 			s.streams = streams
 			readChunks(t, s.startNodes(t, 1, 512)[0], tinyObject("a", 512), 512, func(index int) {
@@ -235,7 +235,7 @@ func TestStoreLimitsReadsAhead(t *testing.T) {
 
 func TestClientThatLeavesCostsLittle(t *testing.T) {
 	for _, read := range []int{1, 10, 50} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := newLateStore()
 			l := s.startNodes(t, 2, 512)[0]
 			readChunks(t, l, tinyObject("opens the window", 256), 256, nil)
@@ -254,7 +254,7 @@ func TestClientThatLeavesCostsLittle(t *testing.T) {
 }
 
 func TestUnreadChunksSurviveOtherDownloads(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newLateStore()
 		l := s.startNodes(t, 1, 128)[0]
 		readChunks(t, l, tinyObject("a", 256), 256, func(index int) {
@@ -285,7 +285,7 @@ func (s forgetfulOwner) ReadAhead(_ context.Context, _ chunk.Object, first, _ in
 }
 
 func TestScoutAsksForNoChunkThatIsArriving(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newLateStore()
 		l := s.startNodes(t, 1, 128)[0].store.NewLevel("client", forgetfulOwner{s, t})
 		readChunks(t, l, tinyObject("a", 64), 64, nil)
@@ -293,7 +293,7 @@ func TestScoutAsksForNoChunkThatIsArriving(t *testing.T) {
 }
 
 func TestLargeReadDelaysNoOtherObject(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newLateStore()
 		l := s.startNodes(t, 1, 128)[0]
 		alone := readChunks(t, l, tinyObject("alone", 8), 8, nil)
@@ -319,7 +319,7 @@ func TestGuestsStartReadOfWholeObject(t *testing.T) {
 		"the guest leaves":  {4096, 1, 0, 100, 800},
 		"a narrow store":    {4096, 30, 1, 1, 40},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s, o := newLateStore(), tinyObject("a", 1024)
 			if s.capacity = c.capacity; s.capacity > 0 {
 				s.latency = 0
@@ -344,7 +344,7 @@ func TestGuestsStartReadOfWholeObject(t *testing.T) {
 
 // The requests to a wide store become slow for some time, as on a node with a busy CPU.
 func TestGuestsKeepTheirPlanWhenWideStoreSlowsDown(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, o := newLateStore(), tinyObject("a", 1024)
 		l := s.startNodes(t, 1, 4096)[0]
 		ctx := chunk.WithGuest(t.Context(), func(context.Context) []int64 { return nil })
@@ -367,7 +367,7 @@ func TestGuestsKeepTheirPlanWhenWideStoreSlowsDown(t *testing.T) {
 
 // bootTime returns the time for 50 scattered reads without a pause.
 func bootTime(t *testing.T, s *lateStore, seed uint64) (took time.Duration) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l, began := s.startNodes(t, 1, 1024)[0], time.Now()
 		ctx := chunk.WithGuest(t.Context(), func(context.Context) []int64 { return nil })
 		for _, index := range rand.New(rand.NewPCG(seed, 1)).Perm(300)[:50] {
@@ -395,7 +395,7 @@ func TestGuestsGainInWideStoreAndLoseLittleInNarrowOne(t *testing.T) {
 // askAtOnce returns the answers of an owner to calls for these chunks.
 func askAtOnce(t *testing.T, chunks ...int) []chunk.Ahead {
 	answers := make([]chunk.Ahead, len(chunks))
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := newLateStore().startNodes(t, 1, 512)[0]
 		var calls sync.WaitGroup
 		for i, first := range chunks {

@@ -217,7 +217,7 @@ func (l *diskLab) expectFault(want disk.Fault) {
 func forEachDiskFault(t *testing.T, test func(*testing.T, *sickDisk, diskFault)) {
 	for name, f := range diskFaults {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) { test(t, newSickDisk(t), f) })
+			synctest.Test(t, func(t *testing.T) { test(t, newSickDisk(t), f) })
 		})
 	}
 }
@@ -270,7 +270,7 @@ func TestSickDiskCostsOnlyItsHits(t *testing.T) {
 }
 
 func TestDiskThatIsLittleTooSlowLeavesSoon(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newSickDisk(t)
 		l := openDiskLab(t, d)
 		d.set(diskFault{rate: 6 * mib})
@@ -331,7 +331,7 @@ func TestStoreStartsWithSickDisk(t *testing.T) {
 }
 
 func TestLateCallsBringNoDroppedDataBack(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newSickDisk(t)
 		l := openDiskLab(t, d)
 		l.putOnDisk("p:a", 1)
@@ -350,7 +350,7 @@ func TestLateCallsBringNoDroppedDataBack(t *testing.T) {
 }
 
 func TestAbandonedWritesKeepFewBuffers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newSickDisk(t)
 		l := openDiskLab(t, d)
 		d.set(diskFault{ops: writes, hang: true})
@@ -367,7 +367,7 @@ func TestAbandonedWritesKeepFewBuffers(t *testing.T) {
 
 // The disk passes each probe, and hangs at the next download.
 func TestDiskThatComesAndGoesCostsLittleTime(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newSickDisk(t)
 		l := openDiskLab(t, d)
 		l.putOnDisk("p:a", 1)
@@ -388,7 +388,7 @@ func TestDiskThatComesAndGoesCostsLittleTime(t *testing.T) {
 }
 
 func TestBusyDiskIsNotSickAndKeepsEveryChunk(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newSickDisk(t)
 		l := openDiskLab(t, d)
 		const images = 100

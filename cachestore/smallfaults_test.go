@@ -23,7 +23,7 @@ func TestBadFilesOfOneImageLeaveDiskHealthy(t *testing.T) {
 		"a directory fails":    {only: dir, err: syscall.EACCES},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				d := newSickDisk(t)
 				l := openDiskLab(t, d)
 				l.putOnDisk("p:bad", 6)
@@ -51,7 +51,7 @@ func TestBadFilesOfOneImageLeaveDiskHealthy(t *testing.T) {
 }
 
 func TestDiskIsSickIfChunksOfManyImagesHang(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d, keys := newSickDisk(t), []chunk.Key{"p:a", "p:b", "p:c"}
 		l := openDiskLab(t, d)
 		for _, key := range keys {
@@ -66,7 +66,7 @@ func TestDiskIsSickIfChunksOfManyImagesHang(t *testing.T) {
 }
 
 func TestDiskIsSickIfChunksOfTwoImagesFail(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newSickDisk(t)
 		l := openDiskLab(t, d)
 		d.set(diskFault{only: "/00000000-", err: syscall.EACCES})
@@ -77,7 +77,7 @@ func TestDiskIsSickIfChunksOfTwoImagesFail(t *testing.T) {
 }
 
 func TestShortPauseOfDiskCostsNoHit(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newSickDisk(t)
 		l := openDiskLab(t, d)
 		l.putOnDisk("p:a", 2)
@@ -102,7 +102,7 @@ func (s stuckSource) OpenRange(ctx context.Context, o chunk.Object, off, n int64
 
 func TestImageThatHangsLeavesBuffersToOtherImages(t *testing.T) {
 	for _, o := range []chunk.Object{{}, {OriginStore: "one of several"}, {MemoryOnly: true}} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			l := openDiskLab(t, newSickDisk(t))
 			level := l.NewLevel("home", stuckSource{l})
 			var readers sync.WaitGroup

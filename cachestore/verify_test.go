@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
@@ -86,7 +87,7 @@ func TestVerifyResidentRemovesOnlyCorruptCopies(t *testing.T) {
 func TestReaderContinuesWhenSourceCorrectsChunk(t *testing.T) {
 	for name, took := range map[string]int{"before": 16 * kib, "after": 48 * kib} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				data := randomImage(3 * 64 * kib)
 				var corrected atomic.Bool
 				half, o := make(chan struct{}), &origin{data: data}

@@ -12,7 +12,7 @@ import (
 func TestDiskKeepsDataOfSeveralDownloads(t *testing.T) {
 	const chunks = 12
 	for otherLength, want := range map[int64]bool{-1: true, 5 * 64 * kib: false} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			peers := &origin{data: randomImage(chunks * 64 * kib)}
 			s, o := openStore(t, testConfig(24), newFakeDisk()), testObject(peers.data)
 			never := func(chunk.Object, int) bool { return false }

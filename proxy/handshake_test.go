@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -51,7 +52,7 @@ func TestOnlyRefusalOfCertificateWithdrawsTarget(t *testing.T) {
 		"timeout":              {same, stop(func(net.Conn) {}), false},
 		"success":              {same, accept, false},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			target := direct.New(direct.Config{
 				Rules: direct.Rules{Networks: []direct.Network{{Prefix: netip.MustParsePrefix("127.0.0.0/8")}}}, Auth: "keystone",
 				Nodes: func() []direct.Node { return []direct.Node{{}} },
@@ -64,7 +65,7 @@ func TestOnlyRefusalOfCertificateWithdrawsTarget(t *testing.T) {
 			}
 			near, far := net.Pipe()
 			defer far.Close()
-			go func() { // Simulate waits for it
+			go func() { // synctest.Test waits for it
 				c.client(near)
 				io.Copy(io.Discard, near)
 			}()

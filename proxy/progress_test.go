@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends/backendtest"
@@ -30,7 +31,7 @@ func TestUploadContinuesAfterPauses(t *testing.T) {
 		"chunked":       {"Transfer-Encoding: chunked", "186a0\r\n", "\r\n0\r\n\r\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				s, err := New(n.server.cfg)
 				testkit.Must(t, err)
 				defer s.disks.Close()

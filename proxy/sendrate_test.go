@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -31,7 +32,7 @@ func TestOnlyForwardedImageDataWaitsForSendRate(t *testing.T) {
 }
 
 func TestCompressionSeesSendRateAsSlowConnection(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var limit pause.Rate
 		limit.SetLimit(1)
 		p, began := clientconn.NewPacer(t.Context(), &limit), time.Now()

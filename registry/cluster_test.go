@@ -161,8 +161,7 @@ func newTestCluster(t *testing.T, n int) *testCluster {
 	synctest.Wait()
 	// A heartbeat that has met a busy database is repeated a little later.
 	for slices.ContainsFunc(c.nodes, func(p *testNode) bool { return !p.heartbeat.IsLive() }) {
-		time.Sleep(time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(time.Millisecond)
 	}
 	return c
 }
@@ -191,7 +190,7 @@ func measure(fn func()) time.Duration {
 }
 
 func TestAcknowledgedWriteIsVisibleOnEveryNode(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.create(t, image.Queued)
 		var up registry.Upload
@@ -265,7 +264,7 @@ func TestAcknowledgedWriteIsVisibleOnEveryNode(t *testing.T) {
 }
 
 func TestClusterNodeReadsRecordOncePerLease(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		c.create(t, image.Active)
 		for range 3 {
@@ -280,7 +279,7 @@ func TestClusterNodeReadsRecordOncePerLease(t *testing.T) {
 // Other nodes receive no invalidation for images that are missing or not active. So a read
 // after the write must not use the result of an earlier read.
 func TestReadAfterWriteDoesNotJoinEarlierReadOfUncachedImage(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		a, b := c.nodes[0], c.nodes[1]
 		held := make(chan struct{})
@@ -323,7 +322,7 @@ func TestReadAfterWriteDoesNotJoinEarlierReadOfUncachedImage(t *testing.T) {
 }
 
 func TestFarNodeInvalidatesWhileItReadsNodeTable(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const trip = 100 * time.Millisecond
 		c := newTestCluster(t, 2)
 		c.create(t, image.Active)
@@ -349,7 +348,7 @@ func TestFarNodeInvalidatesWhileItReadsNodeTable(t *testing.T) {
 }
 
 func TestWriteWaitsForLeaseOfSilentNode(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 3)
 		c.create(t, image.Active)
 		w, silent := c.nodes[0], c.nodes[2]
@@ -389,7 +388,7 @@ func TestWriteWaitsForLeaseOfSilentNode(t *testing.T) {
 }
 
 func TestWriteWaitsForLongestLeaseWithoutNodeTable(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		c.create(t, image.Active)
 		getImage(t, c.nodes[1].cache)
@@ -408,7 +407,7 @@ func TestWriteWaitsForLongestLeaseWithoutNodeTable(t *testing.T) {
 }
 
 func TestNodeWithoutHeartbeatStopsCaching(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		c.create(t, image.Active)
 		w, lost := c.nodes[0], c.nodes[1]
@@ -447,7 +446,7 @@ func TestNodeWithoutHeartbeatStopsCaching(t *testing.T) {
 
 // Before the first heartbeat of a node, no writer knows the node.
 func TestReadBeforeFirstHeartbeatIsNotCached(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		c.create(t, image.Active)
 		beat := make(chan struct{})
@@ -481,7 +480,7 @@ func TestReadBeforeFirstHeartbeatIsNotCached(t *testing.T) {
 }
 
 func TestLeavingNodeStopsCaching(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		c.create(t, image.Active)
 		getImage(t, c.nodes[1].cache)
@@ -505,7 +504,7 @@ func TestLeavingNodeStopsCaching(t *testing.T) {
 // The earlier read began while the node was in the table. The later one must not use its
 // result.
 func TestLeavingNodeDoesNotJoinEarlierRead(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		c.create(t, image.Active)
 		leaver := c.nodes[1]
@@ -530,7 +529,7 @@ func TestLeavingNodeDoesNotJoinEarlierRead(t *testing.T) {
 }
 
 func TestHeartbeatIsValidFromItsStart(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := &testCluster{store: sqltest.New(t, 0)}
 		beat := make(chan struct{})
 		p := c.join(t, func(k *faultyDB) { k.holdHeartbeat = beat })
@@ -551,7 +550,7 @@ func TestHeartbeatIsValidFromItsStart(t *testing.T) {
 }
 
 func TestDuplicateNodeIDIsLoggedOnce(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		a := c.nodes[0]
 		twin := a.row
@@ -573,7 +572,7 @@ func TestDuplicateNodeIDIsLoggedOnce(t *testing.T) {
 }
 
 func TestTriggerSendsHeartbeatImmediately(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 1)
 		before := c.nodes[0].db.heartbeats.Load()
 		c.nodes[0].heartbeat.Trigger()
@@ -590,7 +589,7 @@ func TestTriggerSendsHeartbeatImmediately(t *testing.T) {
 func TestRandomFaultsNeverCauseStaleReads(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) { runRandomCluster(t, seed) })
+			synctest.Test(t, func(t *testing.T) { runRandomCluster(t, seed) })
 		})
 	}
 }
@@ -668,7 +667,7 @@ func runRandomCluster(t *testing.T, seed uint64) {
 
 // A node of 0.6.0 announces its max_staleness as the lease, and keeps records for an outage with any lease.
 func TestOutageUndoesNoWriteWithAnyLease(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		c.create(t, image.Active)
 		site := c.nodes[1]

@@ -3,8 +3,8 @@ package registry_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 
-	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -30,7 +30,7 @@ func (w fixedWrites) DropLostLocation(context.Context, string, image.Location, i
 }
 
 func TestChangeOfCopiesReachesOtherNodes(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c, active := newTestCluster(t, 2), image.Image{Status: image.Active}
 		for _, result := range []fixedWrites{{m: active, changed: true}, {m: active}, {changed: true, err: errUnavailable}} {
 			expect := func(write string, want bool) {

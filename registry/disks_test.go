@@ -3,6 +3,7 @@ package registry_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -28,7 +29,7 @@ func (h *oneHolder) EndHold(context.Context, string, string) error {
 }
 
 func TestHolderIsRememberedUntilHoldEnds(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := &oneHolder{}
 		config := registry.RecordCacheConfig{MaxStaleness: time.Second, OutageGrace: time.Minute}
 		disks := registry.NewCachedDisks(db, config)

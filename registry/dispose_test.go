@@ -3,6 +3,7 @@ package registry_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -32,7 +33,7 @@ func completeUpload(t *testing.T, s *sqltest.Store, id string) {
 // While a database is loaded, the rows of images are missing. Their data must stay. Rows can also be missing because
 // the image was purged.
 func TestMissingRowsKeepData(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &recordingDeleter{}
 		r := newReaper(s, b)
 		run := func(hours, deleted int) {
@@ -65,7 +66,7 @@ func TestMissingRowsKeepData(t *testing.T) {
 
 // An upload that looks expired in a copy of the database was perhaps successful.
 func TestCompleteObjectOfExpiredUploadStaysForDays(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &completeDeleter{}
 		beginUpload(t, s, "expired", "main")
 		beginUpload(t, s, "deleted", "main")

@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/registry"
 )
 
@@ -27,7 +27,7 @@ func (n *waitingNodes) SaveHeartbeat(ctx context.Context, _ registry.NodeRow) er
 func (*waitingNodes) RemoveNode(context.Context, string, uint32) error { return nil }
 
 func TestHeartbeatNoticesHangingWrites(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := &waitingNodes{}
 		h := registry.NewHeartbeat(nodes, func() registry.NodeRow { return registry.NodeRow{} }, slog.New(slog.DiscardHandler))
 		go h.Run(t.Context())

@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 	"glimpse/registry/sqlstore/sqltest"
@@ -17,7 +16,7 @@ import (
 // An outage has one log line at its start and one at its end, even if the database answers
 // from time to time.
 func TestOutageIsLoggedOnce(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		d := newDB(t, image.Active)
 		l := newCache(t, d, registry.RecordCacheConfig{MaxStaleness: time.Second, OutageGrace: time.Hour, Log: slog.New(slog.NewTextHandler(&log, nil))})
@@ -46,8 +45,7 @@ func TestOutageIsLoggedOnce(t *testing.T) {
 		count("after one good read", 1, 0)
 		d.setBehaviour(nil, nil)
 		reads(1)
-		time.Sleep(10 * time.Second) // no further request is needed
-		synctest.Wait()
+		synctest.Sleep(10 * time.Second) // no further request is needed
 		count("after", 1, 1)
 		if !strings.Contains(log.String(), "outdated_answers=10 duration=20s") {
 			t.Error(log.String())
@@ -60,7 +58,7 @@ func TestOutageIsLoggedOnce(t *testing.T) {
 
 // The data of a deleted image must not be logged as a failed upload.
 func TestReaperLogsRemovedUploads(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		s := sqltest.New(t, time.Minute)
 		r := newReaper(s, &recordingDeleter{})

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -67,7 +68,7 @@ func newReaper(s *sqltest.Store, b *recordingDeleter) *registry.Reaper {
 }
 
 func TestReaperRemovesExpiredUpload(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &recordingDeleter{}
 		beginUpload(t, s, "a", "main")
 		r := newReaper(s, b)
@@ -92,7 +93,7 @@ func TestReaperRemovesExpiredUpload(t *testing.T) {
 }
 
 func TestReaperKeepsDataOfOtherImages(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &recordingDeleter{}
 		beginUpload(t, s, "a", "main")
 		if _, err := s.Create(t.Context(), image.Image{
@@ -112,7 +113,7 @@ func TestReaperKeepsDataOfOtherImages(t *testing.T) {
 // Uploads to an unavailable store must not prevent the cleanup of other stores, even if they
 // come first. The next run must try them again.
 func TestUnavailableStoreDoesNotBlockReaper(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &recordingDeleter{failingStore: "bad"}
 		for i := range 250 {
 			beginUpload(t, s, fmt.Sprint("bad", i), "bad")
@@ -137,7 +138,7 @@ func TestUnavailableStoreDoesNotBlockReaper(t *testing.T) {
 // Objects that a store never deletes, for example because of a retention rule, must not
 // keep the reaper from the others in the store.
 func TestReaperSkipsObjectsThatCannotBeDeleted(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &recordingDeleter{}
 		for i := range 10 {
 			beginUpload(t, s, fmt.Sprint("locked", i), "main")
@@ -152,7 +153,7 @@ func TestReaperSkipsObjectsThatCannotBeDeleted(t *testing.T) {
 }
 
 func TestSilentObjectsDoNotBlockReaperInTheirStore(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &recordingDeleter{}
 		for _, id := range []string{"silent1", "silent2", "silent3", "silent4", "good"} {
 			beginUpload(t, s, id, "main")
@@ -168,7 +169,7 @@ func TestSilentObjectsDoNotBlockReaperInTheirStore(t *testing.T) {
 }
 
 func TestObjectInUseIsNoFailure(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &recordingDeleter{}
 		beginUpload(t, s, "cloned", "main")
 		time.Sleep(3 * time.Minute)
@@ -179,7 +180,7 @@ func TestObjectInUseIsNoFailure(t *testing.T) {
 }
 
 func TestCancelledReaperStops(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, b := sqltest.New(t, time.Minute), &recordingDeleter{}
 		beginUpload(t, s, "a", "main")
 		time.Sleep(3 * time.Minute)
@@ -192,7 +193,7 @@ func TestCancelledReaperStops(t *testing.T) {
 }
 
 func TestPurgerRemovesDeadNodesAfterADay(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := sqltest.New(t, 0)
 		n := registry.NodeRow{ID: "n", Epoch: 2, TTL: time.Minute}
 		testkit.Must(t, s.SaveHeartbeat(t.Context(), n))
@@ -228,7 +229,7 @@ func (w *bulkWitness) ReapUpload(ctx context.Context, token string) (registry.Di
 }
 
 func TestDeletionsOfReaperMayShareAScan(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := sqltest.New(t, time.Minute)
 		beginUpload(t, s, "a", "main")
 		time.Sleep(3 * time.Minute)

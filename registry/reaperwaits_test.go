@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -27,7 +28,7 @@ func (d *doubtingDeleter) MayDelete(context.Context, registry.ImageLocation, boo
 }
 
 func TestDoubtfulDeletionWaitsWithGrowingPauses(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, d := sqltest.New(t, time.Minute), &doubtingDeleter{}
 		testkit.Must(t, s.AbortUpload(t.Context(), beginUpload(t, s, "a", "main").Token, false))
 		_, err := s.Create(t.Context(), image.Image{
@@ -89,7 +90,7 @@ func TestDoubtsBlockNoOtherDeletion(t *testing.T) {
 		{reason: image.Errorf(image.Unavailable, "No node has the store.")},
 		{reason: errors.New("no proof"), delay: 22 * time.Second},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s, twin := sqltest.New(t, time.Minute), image.Image{ID: "twin", Status: image.Active, Visibility: image.Private}
 			for _, id := range []string{"a", "b", "c", "d", "e", "f", "last"} {
 				testkit.Must(t, s.AbortUpload(t.Context(), beginUpload(t, s, id, "main").Token, false))

@@ -88,7 +88,7 @@ func getImage(t *testing.T, l registry.Images) image.Image {
 func deactivate(m *image.Image) error { return m.SetStatus(image.Deactivated) }
 
 func TestRecordIsReadOncePerLease(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newDB(t, image.Active)
 		l := newCache(t, d, registry.RecordCacheConfig{MaxStaleness: time.Second})
 		getImage(t, l)
@@ -106,7 +106,7 @@ func TestRecordIsReadOncePerLease(t *testing.T) {
 }
 
 func TestLeaseStartsBeforeQuery(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newDB(t, image.Active)
 		l := newCache(t, d, registry.RecordCacheConfig{MaxStaleness: time.Second})
 		held := make(chan struct{})
@@ -180,7 +180,7 @@ func TestWriteInvalidatesRecord(t *testing.T) {
 // A read returns the record from before the write, but ends after it. Its result must not be
 // cached, and callers after the write must not receive it.
 func TestReadDuringWriteIsNotCached(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newDB(t, image.Active)
 		l := newCache(t, d, registry.RecordCacheConfig{MaxStaleness: time.Hour, OutageGrace: time.Hour})
 		held := make(chan struct{})
@@ -231,7 +231,7 @@ func TestWriteWithUnknownOutcomeInvalidatesRecord(t *testing.T) {
 }
 
 func TestOutdatedRecordIsServedDuringGrace(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newDB(t, image.Active)
 		var told []time.Duration
 		l := newCache(t, d, registry.RecordCacheConfig{
@@ -256,7 +256,7 @@ func TestOutdatedRecordIsServedDuringGrace(t *testing.T) {
 }
 
 func TestOutageWithoutGraceReturnsError(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newDB(t, image.Active)
 		l := newCache(t, d, registry.RecordCacheConfig{MaxStaleness: time.Second})
 		getImage(t, l)
@@ -270,7 +270,7 @@ func TestOutageWithoutGraceReturnsError(t *testing.T) {
 
 // A deleted image must not reappear when the database becomes unavailable.
 func TestDeletedImageIsNotServedDuringOutage(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newDB(t, image.Active)
 		l := newCache(t, d, registry.RecordCacheConfig{MaxStaleness: time.Second, OutageGrace: time.Hour})
 		getImage(t, l)
@@ -289,7 +289,7 @@ func TestDeletedImageIsNotServedDuringOutage(t *testing.T) {
 }
 
 func TestHungDatabaseIsUnavailable(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newDB(t, image.Active)
 		l := newCache(t, d, registry.RecordCacheConfig{MaxStaleness: time.Second})
 		d.setBehaviour(nil, make(chan struct{}))
@@ -301,7 +301,7 @@ func TestHungDatabaseIsUnavailable(t *testing.T) {
 
 // Only the first caller waits for the full timeout of a database that hangs.
 func TestHungDatabaseDelaysOnlyFirstRead(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newDB(t, image.Active)
 		l := newCache(t, d, registry.RecordCacheConfig{MaxStaleness: time.Second, OutageGrace: time.Hour})
 		getImage(t, l)
@@ -317,7 +317,7 @@ func TestHungDatabaseDelaysOnlyFirstRead(t *testing.T) {
 }
 
 func TestConcurrentCallersShareOneRead(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newDB(t, image.Active)
 		l := newCache(t, d, registry.RecordCacheConfig{MaxStaleness: time.Second})
 		held := make(chan struct{})
@@ -358,7 +358,7 @@ func TestCallersReceiveSeparateCopies(t *testing.T) {
 }
 
 func TestReadAfterUploadAbortDoesNotJoinEarlierRead(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newDB(t, image.Queued)
 		l := newCache(t, d, registry.RecordCacheConfig{MaxStaleness: time.Hour})
 		w := l.WithInvalidation(d)
@@ -434,7 +434,7 @@ func (h heldDisks) HeldImage(ctx context.Context, id string) (image.Image, error
 }
 
 func TestHeldImageIsServedDuringOutage(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		d := newDB(t, image.Active)
 		disks := registry.NewCachedDisks(heldDisks{images: d}, registry.RecordCacheConfig{MaxStaleness: time.Second, OutageGrace: time.Minute})
 		defer disks.Close()

@@ -2,6 +2,7 @@ package registry_test
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"glimpse/bench/testkit"
 	"glimpse/registry"
@@ -9,7 +10,7 @@ import (
 )
 
 func TestAbsentZoneDelaysNoUploadElsewhere(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, 2)
 		c.create(t, image.Queued)
 		w := c.nodes[0]

@@ -25,7 +25,7 @@ var inspectors sync.Map
 // still runs. So look must write no variable of the caller.
 func Inspect[T any](ctx context.Context, folder string, look func() T) (T, error) {
 	g, _ := inspectors.LoadOrStore(folder+"\n"+mountsAbove(folder), gate.New(gate.Config{Calls: 4, Timeout: inspectTimeout}))
-	result, err := gate.Get(ctx, g.(*gate.Gate), func() (T, error) { return look(), nil }, nil)
+	result, err := g.(*gate.Gate).Get(ctx, func() (T, error) { return look(), nil }, nil)
 	if errors.Is(err, gate.ErrSilent) {
 		err = fmt.Errorf("%s: %w", folder, gate.ErrSilent)
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestEarlySyncsRunOneAtATimeAndReportErrors(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var s earlySync
 		results := make(chan error)
 		write := func(n int) error {

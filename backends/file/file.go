@@ -162,7 +162,7 @@ func (s *Store) resolveLocation(at backends.Locator) (fileRef, error) {
 
 // Stat returns a validator from the time, the size and the inode.
 func (s *Store) Stat(ctx context.Context, at backends.Locator) (backends.Info, error) {
-	return withFile(ctx, s, at, func(p fileRef) (backends.Info, error) { return p.stat(ctx) })
+	return s.withFile(ctx, at, func(p fileRef) (backends.Info, error) { return p.stat(ctx) })
 }
 
 func (p fileRef) stat(ctx context.Context) (backends.Info, error) {

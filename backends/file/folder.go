@@ -137,7 +137,7 @@ func (o *folderState) checkMounted() error {
 
 // openFile opens a file for reading. The caller closes the file with closeFile.
 func (o *folderState) openFile(ctx context.Context, name string) (*os.File, error) {
-	f, err := gate.Get(ctx, o.gate.For(reads, name), func() (*os.File, error) {
+	f, err := o.gate.For(reads, name).Get(ctx, func() (*os.File, error) {
 		f, err := o.root.Open(name)
 		return f, o.confirmAbsence(err)
 	}, func(f *os.File) { f.Close() })

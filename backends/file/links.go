@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"glimpse/backends"
-	"glimpse/cachestore/vfs/gate"
 )
 
 // maxLinks limits a chain of symbolic links.
@@ -33,7 +32,7 @@ func (s *Store) NamePlace(ctx context.Context, at backends.Locator) (missing str
 
 // withFile calls use with the file of a location. If a symbolic link leaves the folder, withFile calls use again with
 // the target. Other files cost no further system call.
-func withFile[T any](ctx context.Context, s *Store, at backends.Locator, use func(fileRef) (T, error)) (T, error) {
+func (s *Store) withFile[T any](ctx context.Context, at backends.Locator, use func(fileRef) (T, error)) (T, error) {
 	var result T
 	p, err := s.resolveLocation(at)
 	if err != nil {
@@ -59,7 +58,7 @@ func leavesRoot(err error) bool {
 
 // findTarget follows the symbolic links of a file to a folder of the store.
 func (s *Store) findTarget(ctx context.Context, p fileRef) (fileRef, error) {
-	target, err := gate.Get(ctx, p.gate.For(reads, p.name), func() (string, error) {
+	target, err := p.gate.For(reads, p.name).Get(ctx, func() (string, error) {
 		return followLinks(filepath.Join(p.path, p.name)), nil
 	}, nil)
 	if err != nil {
@@ -150,7 +149,7 @@ func (o *folderState) forEachLink(ctx context.Context, fn func(from, to string))
 			continue
 		}
 		from := filepath.Join(o.path, e.Name())
-		to, err := gate.Get(ctx, o.gate.For(reads, e.Name()), func() (string, error) { return followLinks(from), nil }, nil)
+		to, err := o.gate.For(reads, e.Name()).Get(ctx, func() (string, error) { return followLinks(from), nil }, nil)
 		if err != nil {
 			return translateError(err)
 		}

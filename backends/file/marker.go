@@ -56,7 +56,7 @@ func (e *folderError) Unwrap() []error {
 // images, and to new ones.
 func (s *Store) openRoot(ctx context.Context, o *folderState) error {
 	openWith := func(open func(string) (*os.Root, error)) (err error) {
-		o.root, err = gate.Get(ctx, o.checkGate(), func() (*os.Root, error) { return open(o.path) }, func(late *os.Root) { _ = late.Close() })
+		o.root, err = o.checkGate().Get(ctx, func() (*os.Root, error) { return open(o.path) }, func(late *os.Root) { _ = late.Close() })
 		return err
 	}
 	if s.registry == nil && (s.lookOnly || o.isFormer) {
@@ -95,7 +95,7 @@ func createRoot(path string) (*os.Root, error) {
 }
 
 func (s *Store) checkMarker(ctx context.Context, o *folderState, known string) error {
-	text, err := gate.Get(ctx, o.checkGate(), func() (string, error) { return readMarker(o.root) }, nil)
+	text, err := o.checkGate().Get(ctx, func() (string, error) { return readMarker(o.root) }, nil)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := s.checkImages(ctx, o, known); err != nil {
 			return err
@@ -104,7 +104,7 @@ func (s *Store) checkMarker(ctx context.Context, o *folderState, known string) e
 		if s.readOnly || o.isFormer && len(o.files) == 0 {
 			return nil
 		}
-		text, err = gate.Get(ctx, o.checkGate(), func() (string, error) { return writeMarker(o.root, known) }, nil)
+		text, err = o.checkGate().Get(ctx, func() (string, error) { return writeMarker(o.root, known) }, nil)
 		if err != nil && !gate.HasLeft(err) {
 			s.log.Warn("the node can't write to the folder of a store: uploads to it fail, and the next start can't tell whether the folder is mounted. See \"File permissions\" in docs/adopting.md",
 				"folder", o.path, "error", err)
@@ -133,7 +133,7 @@ func (s *Store) checkImages(ctx context.Context, o *folderState, known string) e
 		return newFolderError("%w: %w", errUnchecked, err)
 	}
 	for _, name := range names {
-		_, err := gate.Get(ctx, o.checkGate(), func() (fs.FileInfo, error) { return o.root.Lstat(name) }, nil)
+		_, err := o.checkGate().Get(ctx, func() (fs.FileInfo, error) { return o.root.Lstat(name) }, nil)
 		if err == nil || gate.HasLeft(err) {
 			return err
 		}

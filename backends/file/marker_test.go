@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -236,7 +237,7 @@ func TestFolderWithoutImagesRaisesNoAlarm(t *testing.T) {
 // Another node, or a Glance, can store the first image in a shared folder.
 func TestVacantFolderRaisesAlarmWithItsFirstImage(t *testing.T) {
 	folder := t.TempDir()
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := &records{markers: map[string]string{folder: "m"}}
 		s, _ := guarded(t, r, func(c *Config) { c.Optional, c.CheckInterval = true, checkInterval }, folder)
 		r.mu.Lock()

@@ -9,7 +9,6 @@ import (
 	"syscall"
 
 	"glimpse/backends"
-	"glimpse/cachestore/vfs/gate"
 )
 
 var (
@@ -51,7 +50,7 @@ func (s *Store) AbortPublic(ctx context.Context, name backends.PublicName) (comp
 
 // giveName moves the closed temporary file to its public or its private name.
 func (w *writer) giveName(ctx context.Context) (backends.Locator, error) {
-	st, err := gate.Get(ctx, w.in.gate, func() (fs.FileInfo, error) { return w.in.root.Stat(w.temp) }, nil)
+	st, err := w.in.gate.Get(ctx, func() (fs.FileInfo, error) { return w.in.root.Stat(w.temp) }, nil)
 	if err != nil {
 		return backends.Locator{}, translateError(err)
 	}

@@ -8,14 +8,13 @@ import (
 
 	"glimpse/backends"
 	"glimpse/cachestore/vfs"
-	"glimpse/cachestore/vfs/gate"
 
 	"golang.org/x/sys/unix"
 )
 
 // Open reads from a file. It compares the version with the validator before and after the read.
 func (s *Store) Open(ctx context.Context, at backends.Locator, want string, off, n int64) (io.ReadCloser, error) {
-	return withFile(ctx, s, at, func(p fileRef) (io.ReadCloser, error) { return p.openRange(ctx, want, off, n) })
+	return s.withFile(ctx, at, func(p fileRef) (io.ReadCloser, error) { return p.openRange(ctx, want, off, n) })
 }
 
 func (p fileRef) openRange(ctx context.Context, want string, off, n int64) (io.ReadCloser, error) {
@@ -36,7 +35,7 @@ const probeSpan = 4 << 20
 
 func newReader(ctx context.Context, in fileRef, f *os.File, want string, off, n int64) (*reader, error) {
 	var pages vfs.PageCache
-	st, err := gate.Get(ctx, in.gate.For(reads, in.name), func() (os.FileInfo, error) {
+	st, err := in.gate.For(reads, in.name).Get(ctx, func() (os.FileInfo, error) {
 		if backends.IsProbe(ctx) { // the page cache would answer for a silent server
 			from := off - off%probeSpan
 			vfs.WhileOpen(f, func(fd uintptr) { _ = unix.Fadvise(int(fd), from, probeSpan, unix.FADV_DONTNEED) })
@@ -107,7 +106,7 @@ func (r *reader) checkVersion() error {
 	if r.validator == "" {
 		return nil
 	}
-	st, err := gate.Get(r.ctx, r.in.gate.For(reads, r.in.name), r.f.Stat, nil)
+	st, err := r.in.gate.For(reads, r.in.name).Get(r.ctx, r.f.Stat, nil)
 	if err != nil {
 		return translateError(err)
 	}

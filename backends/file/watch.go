@@ -86,7 +86,7 @@ func (d *dir) currentMounts() string { return mountsAbove(cmp.Or(d.target, d.pat
 
 // noteTarget follows the symbolic links of the path, which is impossible once the folder is silent.
 func (o *folderState) noteTarget(ctx context.Context) {
-	if target, err := gate.Get(ctx, o.gate, func() (string, error) { return filepath.EvalSymlinks(o.path) }, nil); err == nil {
+	if target, err := o.gate.Get(ctx, func() (string, error) { return filepath.EvalSymlinks(o.path) }, nil); err == nil {
 		o.target, o.realPath = target, target
 		o.mounts = o.currentMounts()
 	}
@@ -144,7 +144,7 @@ func (o *folderState) needsOpening(ctx context.Context) bool {
 		return errors.Is(o.checkGate().Do(ctx, o.checkMounted, nil), errUnmounted)
 	case errors.Is(o.err, backends.ErrVacant) && time.Since(o.filesAt) < fileListLifetime:
 		// A folder can stay vacant for ever, which must not cost the registry a query every few seconds.
-		_, err := gate.Get(ctx, o.gate, func() (fs.FileInfo, error) { return os.Lstat(filepath.Join(o.path, MarkerName)) }, nil)
+		_, err := o.gate.Get(ctx, func() (fs.FileInfo, error) { return os.Lstat(filepath.Join(o.path, MarkerName)) }, nil)
 		return !errors.Is(err, fs.ErrNotExist)
 	}
 	return true

@@ -8,9 +8,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 // serveUploads answers the uploads on a connection, and counts the headers Expect.
@@ -34,7 +33,7 @@ func serveUploads(c net.Conn, sendsContinue bool, expects *int) {
 
 func TestUploadsWaitOnceForServerWithoutContinue(t *testing.T) {
 	for _, sendsContinue := range []bool{true, false} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			expects := 0
 			base := &http.Transport{ExpectContinueTimeout: continueTimeout, DialContext: func(context.Context, string, string) (net.Conn, error) {
 				client, server := net.Pipe()

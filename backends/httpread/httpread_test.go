@@ -8,10 +8,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
-	"glimpse/bench/testkit"
 )
 
 func TestParseContentRange(t *testing.T) {
@@ -30,7 +30,7 @@ func TestParseContentRange(t *testing.T) {
 }
 
 func TestParseRetryAfter(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		soon := time.Now().Add(90 * time.Second).UTC().Format(http.TimeFormat)
 		for v, want := range map[string]time.Duration{
 			"": 0, "7": 7 * time.Second, "-7": 0, "999999999": maxRetryAfter, "99999999999999999999": 0, "soon": 0,
@@ -67,7 +67,7 @@ func TestBodyIsCheckedBeforeItsLastBytes(t *testing.T) {
 
 // Only the time in which the server sends nothing counts, not the time of a slow reader.
 func TestWatchedBodyTimesOutOnlyForSilentServer(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancelCause(t.Context())
 		body, server := io.Pipe()
 		defer context.AfterFunc(ctx, func() { body.CloseWithError(context.Cause(ctx)) })()

@@ -44,7 +44,7 @@ func (s *Store) takeSlot(ctx context.Context, slots chan<- struct{}) error {
 // callBlocking runs fn in a goroutine, because calls of librbd can't be cancelled. It
 // returns when fn or ctx ends. If ctx ends first and fn succeeds later, the function late
 // receives the result and releases it.
-func callBlocking[T any](ctx context.Context, s *Store, fn func() (T, error), late func(T)) (T, error) {
+func (s *Store) callBlocking[T any](ctx context.Context, fn func() (T, error), late func(T)) (T, error) {
 	type result struct {
 		v   T
 		err error
@@ -82,8 +82,8 @@ func callBlocking[T any](ctx context.Context, s *Store, fn func() (T, error), la
 }
 
 // callOnPool opens the pool of a location, runs fn with callBlocking, and closes the pool.
-func callOnPool[T any](ctx context.Context, s *Store, at backends.Locator, fn func(*poolHandle, imageRef) (T, error)) (T, error) {
-	return callBlocking(ctx, s, func() (v T, err error) {
+func (s *Store) callOnPool[T any](ctx context.Context, at backends.Locator, fn func(*poolHandle, imageRef) (T, error)) (T, error) {
+	return s.callBlocking(ctx, func() (v T, err error) {
 		h, p, err := s.openPoolOf(ctx, at)
 		if err != nil {
 			return v, err
@@ -97,6 +97,6 @@ func callOnPool[T any](ctx context.Context, s *Store, at backends.Locator, fn fu
 
 // runOnPool is callOnPool for functions without a result.
 func runOnPool(ctx context.Context, s *Store, at backends.Locator, fn func(*poolHandle, imageRef) error) error {
-	_, err := callOnPool(ctx, s, at, func(h *poolHandle, p imageRef) (struct{}, error) { return struct{}{}, fn(h, p) })
+	_, err := s.callOnPool(ctx, at, func(h *poolHandle, p imageRef) (struct{}, error) { return struct{}{}, fn(h, p) })
 	return err
 }

@@ -63,7 +63,7 @@ func (s *Store) prepareKeyring() (tryNew, tryOld func(context.Context) error) {
 	}
 	c.release()
 	tryNew = func(ctx context.Context) error {
-		_, err := callBlocking(ctx, s, func() (none struct{}, _ error) {
+		_, err := s.callBlocking(ctx, func() (none struct{}, _ error) {
 			conn, err := connectCluster(s.cfg, oneThread)
 			if err == nil {
 				conn.Shutdown()
@@ -76,7 +76,7 @@ func (s *Store) prepareKeyring() (tryNew, tryOld func(context.Context) error) {
 		return fmt.Errorf("%w: %w", dial.NoLogin, err) // Ceph has many codes for a wrong, broken or missing key
 	}
 	return tryNew, func(ctx context.Context) error {
-		_, err := callBlocking(ctx, s, func() (any, error) {
+		_, err := s.callBlocking(ctx, func() (any, error) {
 			c, err := s.acquire(ctx)
 			if err != nil {
 				return nil, err

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -89,17 +90,17 @@ func TestUserWithoutRightToWriteFindsStoreReadOnly(t *testing.T) {
 }
 
 func TestBlockedCallsAreLimitedAndDoNotBlockClose(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &Store{cfg: Config{OpTimeout: time.Minute}, blocked: make(chan struct{}, 1)}
 		answer := make(chan int)
 		defer close(answer)
 		call := func() (int, error) { return <-answer, nil }
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := callBlocking(ctx, s, call, nil); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := s.callBlocking(ctx, call, nil); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("the first call ends with %v", err)
 		}
-		if _, err := callBlocking(t.Context(), s, call, nil); !errors.Is(err, backends.ErrUnavailable) {
+		if _, err := s.callBlocking(t.Context(), call, nil); !errors.Is(err, backends.ErrUnavailable) {
 			t.Errorf("the call over the limit ends with %v", err)
 		}
 		testkit.Must(t, s.Close())

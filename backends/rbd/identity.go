@@ -11,7 +11,7 @@ import (
 
 // Identify implements backends.Identifier. The ids of the cluster, the pool and the image survive each renaming.
 func (s *Store) Identify(ctx context.Context, at backends.Locator) (backends.Identity, []backends.Container, error) {
-	id, err := callOnPool(ctx, s, at, func(h *poolHandle, p imageRef) (string, error) {
+	id, err := s.callOnPool(ctx, at, func(h *poolHandle, p imageRef) (string, error) {
 		image, err := h.imageID(p.image)
 		return fmt.Sprint(h.cluster.fsid, "/", h.pool.GetPoolID(), "/", image), err
 	})

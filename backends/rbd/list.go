@@ -24,7 +24,7 @@ func (s *Store) ownImage(ctx context.Context, key string) (imageRef, error) {
 
 // names returns the names of all images in the pool of a location.
 func (s *Store) names(ctx context.Context, p imageRef) ([]string, error) {
-	return callOnPool(ctx, s, p.locator(), func(h *poolHandle, _ imageRef) ([]string, error) { return ceph.GetImageNames(h.pool) })
+	return s.callOnPool(ctx, p.locator(), func(h *poolHandle, _ imageRef) ([]string, error) { return ceph.GetImageNames(h.pool) })
 }
 
 // allKeys stands for all keys. It is not a valid key.
@@ -46,7 +46,7 @@ func (s *Store) Pending(ctx context.Context, fn func(backends.Locator, time.Time
 		if !isUpload {
 			continue
 		}
-		t, err := callOnPool(ctx, s, p.locator(), func(h *poolHandle, _ imageRef) (t ceph.Timespec, err error) {
+		t, err := s.callOnPool(ctx, p.locator(), func(h *poolHandle, _ imageRef) (t ceph.Timespec, err error) {
 			if err := h.openImage(name, "", false); err != nil {
 				return t, err
 			}

@@ -48,7 +48,7 @@ func (s *Store) AbortPublic(ctx context.Context, name backends.PublicName) (comp
 // readID returns the id to which the name of an image leads. It reads the object rbd_id.<name>, because the image
 // can't be opened after an interrupted rename. The object contains a length of four bytes, and then the id.
 func (s *Store) readID(ctx context.Context, at backends.Locator) (string, error) {
-	return callOnPool(ctx, s, at, func(h *poolHandle, p imageRef) (string, error) {
+	return s.callOnPool(ctx, at, func(h *poolHandle, p imageRef) (string, error) {
 		var b [128]byte
 		n, err := h.pool.Read("rbd_id."+p.image, b[:], 0)
 		return string(b[4:max(n, 4)]), err

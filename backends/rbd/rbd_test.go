@@ -38,7 +38,7 @@ func newStore(t *testing.T, change func(*Config)) *Store {
 			t.Error(err)
 		}
 	})
-	_, err = callOnPool(t.Context(), s, backends.NewLocator(scheme+"x"), func(h *poolHandle, _ imageRef) (struct{}, error) {
+	_, err = s.callOnPool(t.Context(), backends.NewLocator(scheme+"x"), func(h *poolHandle, _ imageRef) (struct{}, error) {
 		names, err := ceph.GetImageNames(h.pool)
 		for _, n := range names {
 			if err == nil {

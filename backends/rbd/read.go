@@ -20,7 +20,7 @@ var blockPool = sync.Pool{New: func() any { return new([blockSize]byte) }}
 
 // Open opens an image for reading. This does not prevent others from removing it.
 func (s *Store) Open(ctx context.Context, at backends.Locator, validator string, off, n int64) (io.ReadCloser, error) {
-	src, err := callBlocking(ctx, s, func() (*sharedImage, error) { return s.openShared(ctx, at, validator) }, (*sharedImage).release)
+	src, err := s.callBlocking(ctx, func() (*sharedImage, error) { return s.openShared(ctx, at, validator) }, (*sharedImage).release)
 	if err != nil {
 		return nil, err
 	}

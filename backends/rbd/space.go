@@ -27,7 +27,7 @@ type poolUsage struct {
 // Space returns the room in the pool that gets the data of new images, within its quota. The monitors have these numbers only
 // in a cluster with a manager.
 func (s *Store) Space(ctx context.Context) (free, total int64, err error) {
-	pool, err := callBlocking(ctx, s, func() (poolUsage, error) { return s.readUsage(ctx) }, nil)
+	pool, err := s.callBlocking(ctx, func() (poolUsage, error) { return s.readUsage(ctx) }, nil)
 	if err != nil {
 		return 0, 0, err
 	}

@@ -152,7 +152,7 @@ func (h *poolHandle) readVersion(p imageRef) (v version, err error) {
 
 // Stat returns the size and the validator of an image.
 func (s *Store) Stat(ctx context.Context, at backends.Locator) (backends.Info, error) {
-	return callOnPool(ctx, s, at, func(h *poolHandle, p imageRef) (backends.Info, error) {
+	return s.callOnPool(ctx, at, func(h *poolHandle, p imageRef) (backends.Info, error) {
 		if err := h.openImage(p.image, p.snapshot, false); err != nil {
 			return backends.Info{}, err
 		}

@@ -34,7 +34,7 @@ func (s *Store) CountParents(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	return callOnPool(ctx, s, own.locator(), func(h *poolHandle, _ imageRef) (int, error) {
+	return s.callOnPool(ctx, own.locator(), func(h *poolHandle, _ imageRef) (int, error) {
 		entries, err := ceph.GetTrashList(h.pool)
 		parents := len(entries)
 		for _, entry := range entries[:min(len(entries), openedParents)] {
@@ -53,11 +53,11 @@ func (s *Store) EmptyTrash(ctx context.Context) (removed int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	entries, err := callOnPool(ctx, s, own.locator(), func(h *poolHandle, _ imageRef) ([]ceph.TrashInfo, error) {
+	entries, err := s.callOnPool(ctx, own.locator(), func(h *poolHandle, _ imageRef) ([]ceph.TrashInfo, error) {
 		return ceph.GetTrashList(h.pool)
 	})
 	for _, entry := range entries {
-		gone, rerr := callOnPool(ctx, s, own.locator(), func(h *poolHandle, _ imageRef) (bool, error) {
+		gone, rerr := s.callOnPool(ctx, own.locator(), func(h *poolHandle, _ imageRef) (bool, error) {
 			return h.removeFormerParent(entry.Id)
 		})
 		switch {

@@ -97,7 +97,7 @@ func TestImageIsReadAfterFailoverToAnotherCluster(t *testing.T) {
 func TestImageOpenForWritingIsInUse(t *testing.T) {
 	s := newStore(t, nil)
 	at := backendtest.PutObject(t, s, "open", backendtest.MakeData(100), 100)
-	_, err := callOnPool(t.Context(), s, at, func(h *poolHandle, p imageRef) (struct{}, error) {
+	_, err := s.callOnPool(t.Context(), at, func(h *poolHandle, p imageRef) (struct{}, error) {
 		if err := h.openImage(p.image, "", true); err != nil {
 			return struct{}{}, err
 		}
@@ -142,7 +142,7 @@ func TestThinImagesContainNoZeros(t *testing.T) {
 		if got := readAll(t, s, at); !bytes.Equal(got, data) {
 			t.Errorf("thin %v: wrong data", thin)
 		}
-		used, err := callOnPool(t.Context(), s, at, func(h *poolHandle, p imageRef) (used uint64, err error) {
+		used, err := s.callOnPool(t.Context(), at, func(h *poolHandle, p imageRef) (used uint64, err error) {
 			if err := h.openImage(p.image, p.snapshot, false); err != nil {
 				return 0, err
 			}

@@ -96,7 +96,7 @@ func (w *writer) startUpload() error {
 
 // runTask runs fn and waits for the result. If ctx ends first, fn may still run. No task runs after the one that ends the upload.
 func (w *writer) runTask(ctx context.Context, fn func() error) error {
-	_, err := callBlocking(ctx, w.s, func() (none struct{}, err error) {
+	_, err := w.s.callBlocking(ctx, func() (none struct{}, err error) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.ended {

@@ -81,7 +81,7 @@ func (b limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // callAPI makes one request with a timeout.
-func callAPI[I, O any](ctx context.Context, s *Store, limit time.Duration, op func(context.Context, I, ...func(*s3.Options)) (O, error), in I, opts ...func(*s3.Options)) (O, error) {
+func (s *Store) callAPI[I, O any](ctx context.Context, limit time.Duration, op func(context.Context, I, ...func(*s3.Options)) (O, error), in I, opts ...func(*s3.Options)) (O, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, httpread.ErrStalled)
 	defer cancel()
 	out, err := op(ctx, in, opts...)
@@ -96,7 +96,7 @@ func (s *Store) retry(ctx context.Context, request func() error) error {
 func (s *Store) retryCall(ctx context.Context, c backends.Call, request func() error) error {
 	var missing error
 	r := backends.Retries{Max: s.config.Retries, Within: time.Hour, MaxWait: time.Minute, Patience: s.config.Timeout}
-	_, err := backends.RetryCall(ctx, r, func() (struct{}, error) {
+	_, err := r.Call(ctx, func() (struct{}, error) {
 		return struct{}{}, s.fallback.Do(ctx, c, func() error {
 			err := request()
 			if errors.Is(err, errNoBucket) {

@@ -78,7 +78,7 @@ func (s *Store) prepareKeys(access, secret string) (tryNew, tryOld func(context.
 	}
 	try := func(c *s3.Client) func(context.Context) error {
 		return func(ctx context.Context) error {
-			_, err := callAPI(ctx, s, s.config.Timeout, c.HeadBucket, &s3.HeadBucketInput{Bucket: &s.config.Bucket})
+			_, err := s.callAPI(ctx, s.config.Timeout, c.HeadBucket, &s3.HeadBucketInput{Bucket: &s.config.Bucket})
 			switch {
 			case errors.Is(err, errRefused), errors.As(err, new(deniedError)):
 				return fmt.Errorf("s3: %w", dial.NoLogin)

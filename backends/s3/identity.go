@@ -37,9 +37,9 @@ func (s *Store) Identify(ctx context.Context, at backends.Locator) (backends.Ide
 func (s *Store) runTestStep(ctx context.Context, step backends.TestStep, o objectRef) (err error) {
 	switch limit := s.config.Timeout; step {
 	case backends.WriteTest:
-		_, err = callAPI(ctx, s, limit, o.client.PutObject, &s3.PutObjectInput{Bucket: &o.bucket, Key: &o.key})
+		_, err = s.callAPI(ctx, limit, o.client.PutObject, &s3.PutObjectInput{Bucket: &o.bucket, Key: &o.key})
 	case backends.RemoveTest:
-		_, err = callAPI(ctx, s, limit, o.client.DeleteObject, &s3.DeleteObjectInput{Bucket: &o.bucket, Key: &o.key})
+		_, err = s.callAPI(ctx, limit, o.client.DeleteObject, &s3.DeleteObjectInput{Bucket: &o.bucket, Key: &o.key})
 	default:
 		_, err = s.statObject(ctx, o)
 	}

@@ -47,7 +47,7 @@ func (s *Store) createUpload(ctx context.Context, key string) (*upload, error) {
 		in.ChecksumAlgorithm = types.ChecksumAlgorithmCrc32
 	}
 	createOnce := func() error {
-		out, err := callAPI(context.WithoutCancel(ctx), s, s.config.Timeout, s.client().CreateMultipartUpload, in)
+		out, err := s.callAPI(context.WithoutCancel(ctx), s.config.Timeout, s.client().CreateMultipartUpload, in)
 		if err == nil {
 			u.id = aws.ToString(out.UploadId)
 		}
@@ -83,7 +83,7 @@ func (s *Store) createBucket(ctx context.Context) error {
 		in.CreateBucketConfiguration = &types.CreateBucketConfiguration{LocationConstraint: types.BucketLocationConstraint(s.config.Region)}
 	}
 	return s.retry(ctx, func() error {
-		_, err := callAPI(ctx, s, s.config.Timeout, func(ctx context.Context, in *s3.CreateBucketInput, o ...func(*s3.Options)) (*s3.CreateBucketOutput, error) {
+		_, err := s.callAPI(ctx, s.config.Timeout, func(ctx context.Context, in *s3.CreateBucketInput, o ...func(*s3.Options)) (*s3.CreateBucketOutput, error) {
 			out, err := s.client().CreateBucket(ctx, in, o...)
 			if _, ok := errors.AsType[*types.BucketAlreadyOwnedByYou](err); ok {
 				err = nil
@@ -204,7 +204,7 @@ func (u *upload) complete(ctx context.Context) error {
 				return err
 			}
 		}
-		_, err := callAPI(ctx, u.s, completeTimeout, u.s.client().CompleteMultipartUpload, &s3.CompleteMultipartUploadInput{
+		_, err := u.s.callAPI(ctx, completeTimeout, u.s.client().CompleteMultipartUpload, &s3.CompleteMultipartUploadInput{
 			Bucket: &u.s.config.Bucket, Key: &u.key, UploadId: &u.id, IfNoneMatch: u.s.noReplaceCondition(),
 			MultipartUpload: &types.CompletedMultipartUpload{Parts: u.completedParts()},
 		})
@@ -247,7 +247,7 @@ func (u *upload) createEmptyObject(ctx context.Context) error {
 				return err
 			}
 		}
-		_, err := callAPI(ctx, u.s, u.s.config.Timeout, u.s.client().PutObject, &s3.PutObjectInput{
+		_, err := u.s.callAPI(ctx, u.s.config.Timeout, u.s.client().PutObject, &s3.PutObjectInput{
 			Bucket: &u.s.config.Bucket, Key: &u.key, IfNoneMatch: u.s.noReplaceCondition(), Metadata: map[string]string{writerIDKey: u.writerID},
 		})
 		if errors.Is(err, errPrecondition) {
@@ -299,7 +299,7 @@ func (s *Store) abortUpload(ctx context.Context, bucket, key, id string) error {
 
 func (s *Store) requestAbort(ctx context.Context, bucket, key, id string) error {
 	in := &s3.AbortMultipartUploadInput{Bucket: &bucket, Key: &key, UploadId: &id}
-	_, err := callAPI(ctx, s, s.config.Timeout, s.client().AbortMultipartUpload, in)
+	_, err := s.callAPI(ctx, s.config.Timeout, s.client().AbortMultipartUpload, in)
 	if errors.Is(err, backends.ErrNotFound) {
 		err = errNoUpload
 	}
@@ -309,7 +309,7 @@ func (s *Store) requestAbort(ctx context.Context, bucket, key, id string) error 
 // uploadExists reports whether the server has parts. After an abort, SeaweedFS answers with an empty list.
 func (s *Store) uploadExists(ctx context.Context, bucket, key, id string) (bool, error) {
 	in := &s3.ListPartsInput{Bucket: &bucket, Key: &key, UploadId: &id, MaxParts: aws.Int32(1)}
-	out, err := callAPI(ctx, s, s.config.Timeout, s.client().ListParts, in)
+	out, err := s.callAPI(ctx, s.config.Timeout, s.client().ListParts, in)
 	if errors.Is(err, errNoUpload) || errors.Is(err, backends.ErrNotFound) {
 		return false, nil
 	}

@@ -18,7 +18,7 @@ func (s *Store) List(ctx context.Context, fn func(string, backends.Locator) erro
 	in := &s3.ListObjectsV2Input{Bucket: &s.config.Bucket}
 	var pages pageWatch
 	for {
-		out, err := callAPI(ctx, s, s.config.Timeout, s.client().ListObjectsV2, in)
+		out, err := s.callAPI(ctx, s.config.Timeout, s.client().ListObjectsV2, in)
 		if errors.Is(err, errNoBucket) && s.config.CreateBucket {
 			return nil
 		}
@@ -125,7 +125,7 @@ func (s *Store) forEachUpload(ctx context.Context, bucket, prefix string, fn fun
 		in.Prefix = &prefix
 	}
 	for range maxPages {
-		out, err := callAPI(ctx, s, s.config.Timeout, s.client().ListMultipartUploads, in)
+		out, err := s.callAPI(ctx, s.config.Timeout, s.client().ListMultipartUploads, in)
 		// rclone answers NoSuchUpload if the bucket has had no upload since its start.
 		if errors.Is(err, errNoBucket) && s.config.CreateBucket || errors.Is(err, errNoUpload) {
 			return nil
@@ -151,7 +151,7 @@ func (s *Store) lastWriteTime(ctx context.Context, u types.MultipartUpload) (tim
 	at := aws.ToTime(u.Initiated)
 	in := &s3.ListPartsInput{Bucket: &s.config.Bucket, Key: u.Key, UploadId: u.UploadId}
 	for range maxPages {
-		out, err := callAPI(ctx, s, s.config.Timeout, s.client().ListParts, in)
+		out, err := s.callAPI(ctx, s.config.Timeout, s.client().ListParts, in)
 		if err != nil {
 			return at, asOptional(err)
 		}

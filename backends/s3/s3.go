@@ -232,14 +232,14 @@ func (s *Store) statObject(ctx context.Context, o objectRef) (backends.Info, err
 }
 
 func (s *Store) headObject(ctx context.Context, o objectRef) (*s3.HeadObjectOutput, error) {
-	out, err := callAPI(ctx, s, s.config.Timeout, o.client.HeadObject, &s3.HeadObjectInput{Bucket: &o.bucket, Key: &o.key})
+	out, err := s.callAPI(ctx, s.config.Timeout, o.client.HeadObject, &s3.HeadObjectInput{Bucket: &o.bucket, Key: &o.key})
 	isBusy := errors.Is(err, errStatus503)
 	if !isBusy && !errors.As(err, new(otherStatusError)) {
 		return out, err
 	}
 	// Only the response to a GET has a body with the reason, such as SlowDown or a wrong region.
 	in := &s3.GetObjectInput{Bucket: &o.bucket, Key: &o.key, Range: new("bytes=0-0")}
-	got, reason := callAPI(ctx, s, s.config.Timeout, o.client.GetObject, in)
+	got, reason := s.callAPI(ctx, s.config.Timeout, o.client.GetObject, in)
 	if reason == nil {
 		_ = got.Body.Close()
 		if span, bad := httpread.ParseContentRange(aws.ToString(got.ContentRange)); bad == nil && span.Size > 0 {
@@ -257,7 +257,7 @@ func (s *Store) headObject(ctx context.Context, o objectRef) (*s3.HeadObjectOutp
 
 // checkBucket distinguishes a missing bucket from a missing object, which a HEAD response does not.
 func (s *Store) checkBucket(ctx context.Context, o objectRef, notFound error) error {
-	_, err := callAPI(ctx, s, s.config.Timeout, o.client.HeadBucket, &s3.HeadBucketInput{Bucket: &o.bucket})
+	_, err := s.callAPI(ctx, s.config.Timeout, o.client.HeadBucket, &s3.HeadBucketInput{Bucket: &o.bucket})
 	if errors.Is(err, backends.ErrNotFound) {
 		return errNoBucket
 	}
@@ -276,7 +276,7 @@ func (s *Store) Delete(ctx context.Context, at backends.Locator) error {
 	if _, err := s.statObject(ctx, o); err != nil {
 		return err
 	}
-	_, err = callAPI(ctx, s, s.config.Timeout, o.client.DeleteObject, &s3.DeleteObjectInput{Bucket: &o.bucket, Key: &o.key})
+	_, err = s.callAPI(ctx, s.config.Timeout, o.client.DeleteObject, &s3.DeleteObjectInput{Bucket: &o.bucket, Key: &o.key})
 	return err
 }
 

@@ -46,12 +46,9 @@ func parseLocation(at backends.Locator) (l location, err error) {
 	}
 	host, path, _ := strings.Cut(rest, "/")
 	if cred, after, ok := strings.Cut(host, "@"); ok && scheme != schemeConfig {
-		i := strings.LastIndex(cred, ":")
-		if i < 0 {
-			return l, errLocator
-		}
-		user, uerr := url.PathUnescape(cred[:i])
-		key, kerr := url.PathUnescape(cred[i+1:])
+		user, key, _ := strings.CutLast(cred, ":")
+		user, uerr := url.PathUnescape(user)
+		key, kerr := url.PathUnescape(key)
 		if uerr != nil || kerr != nil || user == "" || key == "" {
 			return l, errLocator
 		}

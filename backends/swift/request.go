@@ -138,7 +138,7 @@ func (s *Store) requestHeader(ctx context.Context, p objectRef, c request) (http
 
 // retryRequest repeats a request of an upload while the server is unavailable.
 func (s *Store) retryRequest(ctx context.Context, p objectRef, c request) (http.Header, error) {
-	return backends.RetryCall(ctx, s.retries(), func() (h http.Header, err error) {
+	return s.retries().Call(ctx, func() (h http.Header, err error) {
 		err = s.fallback.Do(ctx, c.call, func() (err error) { h, err = s.requestHeader(ctx, p, c); return err })
 		return h, err
 	})

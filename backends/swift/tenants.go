@@ -32,7 +32,7 @@ func OpenTenantStore(c Config) (TenantStore, error) {
 // CreateAsUser prepares an upload to the account in the token's service catalog. It must be on the store's own
 // server, because the store sends its credentials there.
 func (s TenantStore) CreateAsUser(ctx context.Context, token backends.Secret, key string, size int64) (backends.Writer, error) {
-	storage, err := backends.RetryCall(ctx, s.retries(), func() (string, error) { return s.findStorageURL(ctx, token) })
+	storage, err := s.retries().Call(ctx, func() (string, error) { return s.findStorageURL(ctx, token) })
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +143,7 @@ func (s *Store) setStorageURL(ctx context.Context, p *objectRef) error {
 	if !s.config.MultiTenant {
 		return nil
 	}
-	g, err := backends.RetryCall(ctx, s.retries(), func() (session, error) { return p.account.getSession(ctx) })
+	g, err := s.retries().Call(ctx, func() (session, error) { return p.account.getSession(ctx) })
 	p.storage = g.storage
 	return err
 }

@@ -323,7 +323,7 @@ func (w *writer) putObject(ctx context.Context) error {
 // waitUntilVisible waits until the server sees all segments, or returns ErrExists for the object of another upload.
 func (w *writer) waitUntilVisible(ctx context.Context) error {
 	for try := 0; ; try++ {
-		h, err := backends.RetryCall(ctx, backends.Retries{Patience: w.s.config.Timeout}, func() (http.Header, error) {
+		h, err := backends.Retries{Patience: w.s.config.Timeout}.Call(ctx, func() (http.Header, error) {
 			var h http.Header
 			err := w.s.fallback.Do(ctx, backends.Call{}, func() (err error) {
 				h, _, err = w.s.headObject(ctx, w.object)

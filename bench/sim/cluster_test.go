@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -64,7 +65,7 @@ type node struct {
 
 func simulate(t *testing.T, name string, l layout, test func(*testing.T, *cloud)) {
 	t.Run(fmt.Sprintf("%s %v", name, l), func(t *testing.T) {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := &cloud{layout: l, t: t}
 			var members []placement.Node
 			for i := range l.nodes {

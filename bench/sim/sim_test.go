@@ -3,6 +3,7 @@ package sim
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/disk"
@@ -13,7 +14,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func replayStore(t *testing.T, trace Trace, memory, onDisk int) (r Result) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var err error
 		r, err = ReplayStore(t.Context(), trace, memory, onDisk)
 		testkit.Must(t, err)

@@ -2,7 +2,5 @@
 
 package testkit
 
-const hasRaceDetector = false
-
 // ManyNodes is the size of a large simulated cluster.
 const ManyNodes = 50

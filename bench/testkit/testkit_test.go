@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -32,7 +33,7 @@ func (t *innerTest) Fatalf(format string, args ...any) {
 }
 
 func TestWaitEndsWithItsConditionOrItsLimit(t *testing.T) {
-	Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for after, want := range map[time.Duration]string{time.Minute: "", time.Hour: "the end: not within 5m0s"} {
 			end := time.Now().Add(after)
 			got := failure(t, func(t T) { WaitUntil(t, "the end", func() bool { return time.Now().After(end) }) })

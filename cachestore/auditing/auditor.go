@@ -183,7 +183,7 @@ func mix(x uint64) uint64 {
 // loadLast returns the time until which all turns are done. The first audit begins now. Turns
 // that were missed for more than a period are done once.
 func (a *Auditor) loadLast(now time.Time) (time.Time, error) {
-	b, err := gate.Get(context.Background(), a.folder, func() ([]byte, error) { return os.ReadFile(a.config.File) }, nil)
+	b, err := a.folder.Get(context.Background(), func() ([]byte, error) { return os.ReadFile(a.config.File) }, nil)
 	if errors.Is(err, fs.ErrNotExist) {
 		return now, a.saveLast(now)
 	}

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry/pause"
 )
@@ -64,7 +64,7 @@ func (c countingCache) check(t *testing.T, n int) {
 }
 
 func TestEachChunkIsReadOncePerPeriod(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cache, file := countingCache{}, filepath.Join(t.TempDir(), "audit")
 		var total Result
 		c := Config{Cache: cache, Geometry: geometry, Period: 1000 * time.Hour, File: file}
@@ -102,7 +102,7 @@ func TestEachChunkIsReadOncePerPeriod(t *testing.T) {
 }
 
 func TestRequestedAuditReadsAllChunks(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cache, file := countingCache{}, filepath.Join(t.TempDir(), "audit")
 		c := Config{Cache: cache, Geometry: geometry, Period: 1000 * time.Hour, File: file}
 		a := New(c)
@@ -149,7 +149,7 @@ func (slowLimiter) WaitBytes(ctx context.Context, n int64) error {
 }
 
 func TestInterruptedAuditContinues(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cache := countingCache{}
 		a := New(Config{Cache: cache, Geometry: geometry, Period: 1000 * time.Hour, File: filepath.Join(t.TempDir(), "audit")})
 		if _, err := a.RunOnce(t.Context()); err != nil {

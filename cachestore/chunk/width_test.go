@@ -2,9 +2,8 @@ package chunk
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 // meanWidth sends rounds of requests to a store in which more requests than capacity share the rate.
@@ -25,7 +24,7 @@ func meanWidth(w *Width, rounds, capacity int) (mean float64) {
 }
 
 func TestNarrowStoreGetsFewRequestsUntilItsLimitEnds(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var w Width
 		if mean := meanWidth(&w, 100, MinWidth); mean > MinWidth+0.5 {
 			t.Errorf("%.2f requests at once", mean)

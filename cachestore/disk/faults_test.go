@@ -10,6 +10,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -183,7 +184,7 @@ func TestTierRecoversFromEachFault(t *testing.T) {
 		"every third call fails": failEveryThirdCall(),
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				fs := faultfs.New(memfs.New(0))
 				d := openOnFS(t, fs, 10<<20)
 				b := chunkContent("p:a", 0)
@@ -242,7 +243,7 @@ func failEveryThirdCall() faultfs.Rule {
 
 // Somebody deletes the cache directory while the tier is in use.
 func TestTierRecoversFromRemovedDirectory(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		fs := faultfs.New(memfs.New(0))
 		d := openOnFS(t, fs, 10<<20)
 		b := chunkContent("p:a", 0)

@@ -101,7 +101,7 @@ func (g *guardedFS) close(c io.Closer) error {
 	return err
 }
 
-func openGuarded[T io.Closer](g *guardedFS, c *chunkFile, open func(string) (T, error), name string) (T, error) {
+func (g *guardedFS) openGuarded[T io.Closer](c *chunkFile, open func(string) (T, error), name string) (T, error) {
 	var opened, none T
 	err := g.measure(&meteredCall{kind: nameCall, worth: nameCallTime, chunk: c}, func() (err error) {
 		opened, err = open(name)
@@ -116,7 +116,7 @@ func openGuarded[T io.Closer](g *guardedFS, c *chunkFile, open func(string) (T, 
 func (g *guardedFS) Open(name string) (vfs.File, error) { return g.openForReading(name, nil) }
 
 func (g *guardedFS) openForReading(name string, c *chunkFile) (*readFile, error) {
-	return openGuarded(g, c, func(name string) (*readFile, error) {
+	return g.openGuarded(c, func(name string) (*readFile, error) {
 		f, err := g.inner.Open(name)
 		if err != nil {
 			return nil, err
@@ -130,17 +130,17 @@ func (g *guardedFS) openForReading(name string, c *chunkFile) (*readFile, error)
 }
 
 func (g *guardedFS) Create(name string) (vfs.File, error) {
-	f, err := openGuarded(g, nil, g.inner.Create, name)
+	f, err := g.openGuarded(nil, g.inner.Create, name)
 	return &writtenFile{File: f, fs: g}, err
 }
 
 func (g *guardedFS) OpenForAppend(name string) (vfs.File, error) {
-	f, err := openGuarded(g, nil, g.inner.OpenForAppend, name)
+	f, err := g.openGuarded(nil, g.inner.OpenForAppend, name)
 	return &writtenFile{File: f, fs: g}, err
 }
 
 func (g *guardedFS) Lock(name string) (io.Closer, error) {
-	return openGuarded(g, nil, g.inner.Lock, name)
+	return g.openGuarded(nil, g.inner.Lock, name)
 }
 
 func (g *guardedFS) Rename(from, to string) error {

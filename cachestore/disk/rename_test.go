@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/vfs"
 	"glimpse/cachestore/vfs/faultfs"
@@ -34,7 +33,7 @@ func (f pausingFS) Rename(from, to string) error {
 // has found the chunk before the rename, and one comes later. Both wait until the chunk is under
 // the new key.
 func TestReadersWaitForMovingChunk(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const from, to = "p:a", "c:sha512:a"
 		renamed, opened := make(chan struct{}), make(chan struct{})
 		fs := faultfs.New(pausingFS{memfs.New(0), func(name string) {
@@ -120,7 +119,7 @@ func TestConcurrentChangesKeepAliases(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for pauseAt, paused := int64(1), true; paused; pauseAt++ {
-				testkit.Simulate(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					fs := faultfs.New(memfs.New(0))
 					d := openOnFS(t, fs, 10<<20)
 					defer d.Close(t.Context())

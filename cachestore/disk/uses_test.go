@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -51,7 +52,7 @@ func TestOnlyTimeInServiceIsIdleTime(t *testing.T) {
 	const day = 24 * time.Hour
 	for _, by := range []time.Duration{-14 * day, 14 * day, -20000 * day} {
 		for _, end := range []string{"stop", "crash"} {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				dir := t.TempDir()
 				d := openTier(t, dir, 1<<30)
 				offerChunk(t, d, "old", 0, newData)

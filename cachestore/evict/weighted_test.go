@@ -2,9 +2,9 @@ package evict
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
@@ -26,7 +26,7 @@ func TestKindFollowsUses(t *testing.T) {
 		"zone copy from a drained node":   {[]Use{{Purpose: chunk.ForPopular, Role: chunk.Standby}}, standbyRead2},
 		"guests that read one block":      {[]Use{block, block, block}, ownedRead2},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			w := NewWeighted(func(a, b int) bool { return a == b })
 			w.Insert(1, 1)
 			for _, u := range c.uses {
@@ -41,7 +41,7 @@ func TestKindFollowsUses(t *testing.T) {
 }
 
 func TestWantedSecondCopiesDoNotReplaceEachOther(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := NewWeighted(func(a, b int) bool { return a == b })
 		second := Use{Purpose: chunk.ForPopular, Role: chunk.FurtherCopy}
 		w.Insert(1, 1)

@@ -3,9 +3,9 @@ package capacity
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cluster/placement"
 )
 
@@ -166,7 +166,7 @@ func TestWrongQuestionsDoNoHarm(t *testing.T) {
 }
 
 func TestBackgroundWorkWaitsForLastClient(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var now Traffic
 		m := New(Config{Traffic: func() Traffic { return now }})
 		for i, clients := range []int{1, 3, 0, 1, 1, 1, 0, 0, 1} {

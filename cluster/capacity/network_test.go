@@ -8,9 +8,9 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
 	"glimpse/registry/pause"
@@ -45,7 +45,7 @@ type testNode struct {
 
 // simulate runs the nodes n0, n1, ... describe may be nil.
 func simulate(t *testing.T, count int, describe func(int, *placement.Node, *Config), test func(*testing.T, *testNetwork)) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := &testNetwork{nodes: map[string]*testNode{}, noise: rand.New(rand.NewPCG(1, 2))}
 		var all []placement.Node
 		for i := range count {

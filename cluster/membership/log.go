@@ -131,10 +131,8 @@ func (g *gossipLog) Write(line []byte) (int, error) {
 func sourceHost(text string) string {
 	_, rest, _ := strings.Cut(text, "from=")
 	address, _, _ := strings.Cut(rest, " ")
-	if i := strings.LastIndexByte(address, ':'); i >= 0 {
-		address = address[:i]
-	}
-	return address
+	host, _, _ := strings.CutLast(address, ":")
+	return host
 }
 
 func (g *gossipLog) reportRejected(reason rejectReason, from, message string) {

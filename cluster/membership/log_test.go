@@ -5,14 +5,13 @@ import (
 	"fmt"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 // The log must count every rejected packet, but write only some lines.
 func TestForgedSourceAddressesDoNotFloodTheLog(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		g := newGossipLog(slog.New(slog.NewTextHandler(&out, nil)))
 		const packets = 20_000

@@ -4,14 +4,13 @@ package membership
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 // 100 nodes start at the same time, as after a power failure. Then they are idle, a node joins, and another one fails.
 func TestHundredNodes(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const size = 100
 		c := newVirtualCluster(t, LAN, size)
 		for i := range size {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -141,7 +142,7 @@ func (c *virtualCluster) finish() {
 func TestClusterRecoversOnLossyNetwork(t *testing.T) {
 	for _, size := range []int{3, 8, testkit.ManyNodes} {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				c := newVirtualCluster(t, LAN, uint64(size))
 				for i := range size {
 					c.nodes = append(c.nodes, c.startNode(c.config(i)))
@@ -292,7 +293,7 @@ func (c *virtualCluster) countRejected() (n [2]uint64) {
 
 // A WAN detects failures later, but a partition heals as fast, however long it lasted.
 func TestLongWANPartitionHeals(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newVirtualCluster(t, WAN, 1)
 		c.net.maxDelay = 150 * time.Millisecond
 		for i := range 4 {
@@ -308,7 +309,7 @@ func TestLongWANPartitionHeals(t *testing.T) {
 
 // After the first join, only the addresses of failed members lead back to them.
 func TestPartitionHealsWithoutConfiguredAddresses(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newVirtualCluster(t, LAN, 2)
 		for i := range 4 {
 			conf := c.config(i)

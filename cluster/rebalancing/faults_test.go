@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -46,7 +47,7 @@ func TestReadsSucceedWhileExtentsMove(t *testing.T) {
 		zones []string
 	}{"3": {3, []string{"a"}}, "8 in 2 zones": {8, []string{"a", "b"}}, "many in 3 zones": {testkit.ManyNodes, []string{"a", "b", "c"}}} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				nodes := generateNodes(c.n, c.zones...)
 				cl, before, was := newFilledCluster(t, nodes)
 				stop := cl.startReaders(nodeIDs(nodes[1:min(9, len(nodes))])...)
@@ -85,7 +86,7 @@ func TestReadsSucceedWhileExtentsMove(t *testing.T) {
 // Nodes of earlier versions neither send an inventory nor copy extents. They must not delay
 // the others.
 func TestNodeWithoutInventoryIsSkipped(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := generateNodes(3, "a")
 		cl, before, _ := newFilledCluster(t, nodes)
 		cl.network.Serve(nodes[1].ID, peerCache{cl.nodes[nodes[1].ID]}, nil)
@@ -112,7 +113,7 @@ func TestNodeWithoutInventoryIsSkipped(t *testing.T) {
 // Nodes learn a new placement at different times. A pass must not be complete before they
 // agree.
 func TestPassIsIncompleteUntilPlacementsAgree(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := generateNodes(3, "a")
 		cl, before, was := newFilledCluster(t, nodes)
 		d := placement.Node{ID: "node-zz", Peer: "node-zz", Zone: "a", Weight: 1 << 30, State: placement.Warming}
@@ -156,7 +157,7 @@ func TestUnreachableNodeIsRetriedUntilWarmUpTimeout(t *testing.T) {
 		"down": {Down: true}, "silent": {Silent: true}, "cut": {CutAfter: 4096}, "damaged": {Flip: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				nodes := generateNodes(3, "a")
 				cl, before, was := newFilledCluster(t, nodes)
 				cl.network.SetFaults("node-zz", nodes[1].ID, f)
@@ -186,7 +187,7 @@ func TestUnreachableNodeIsRetriedUntilWarmUpTimeout(t *testing.T) {
 
 // A node may evict chunks after it has listed them. They must not come from the origin.
 func TestEvictedChunksAreNotReadFromOrigin(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := generateNodes(3, "a")
 		cl, _, was := newFilledCluster(t, nodes)
 		_, fresh := cl.addNode(nodes, "a")
@@ -211,7 +212,7 @@ func TestEvictedChunksAreNotReadFromOrigin(t *testing.T) {
 // A node fails and its zone has lost the extents. The new owner must copy them from the home
 // owner in the other zone.
 func TestExtentsOfFailedNodeComeFromRemainingCopies(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := generateNodes(6, "a", "b")
 		cl, before, was := newFilledCluster(t, nodes)
 		cl.network.Stop(nodes[0].ID)
@@ -236,7 +237,7 @@ func TestExtentsOfFailedNodeComeFromRemainingCopies(t *testing.T) {
 }
 
 func TestTransferRateLimitIsKept(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := generateNodes(3, "a")
 		cl, before, _ := newFilledCluster(t, nodes)
 		const limit = 128 << 10
@@ -252,7 +253,7 @@ func TestTransferRateLimitIsKept(t *testing.T) {
 }
 
 func TestDrainEndsAtDeadline(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := generateNodes(3, "a")
 		cl, _, _ := newFilledCluster(t, nodes)
 		cl.network.SetFaults(nodes[0].ID, nodes[1].ID, clustertest.Faults{Silent: true})
@@ -364,7 +365,7 @@ func TestPagesListEachChunkOnce(t *testing.T) {
 
 // Incomplete passes must become rarer. A new placement starts again at once.
 func TestFailedPassesBackOff(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := generateNodes(3, "a")
 		cl, _, _ := newFilledCluster(t, nodes)
 		_, fresh := cl.addNode(nodes, "a")
@@ -393,7 +394,7 @@ func TestFailedPassesBackOff(t *testing.T) {
 
 // Objects with an outdated key are not copied, and don't prevent a complete pass.
 func TestStaleObjectsAreNotMoved(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := generateNodes(3, "a")
 		cl, before, was := newFilledCluster(t, nodes)
 		cl.staleKey = "p:image-0"
@@ -411,7 +412,7 @@ func TestStaleObjectsAreNotMoved(t *testing.T) {
 // A cache disk does not keep the zone of an origin, and the database no longer has the zone for a deleted image.
 func TestUnknownZoneOfOriginDoesNotDelayWarmUp(t *testing.T) {
 	for _, c := range []struct{ receiver, sender string }{{"a", ""}, {"", "b"}} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			nodes := generateNodes(1, "a")
 			cl, _, _ := newFilledCluster(t, nodes)
 			cl.originZone, cl.listedZone = c.receiver, c.sender

@@ -2,15 +2,15 @@ package rebalancing
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 )
 
 func TestNewDemandReplacesExpiredDemand(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := &Replicator{demand: map[extentID]*demand{}}
 		old := make([]cluster.Extent, maxDemand+1)
 		for i := range old {

@@ -3,9 +3,9 @@ package rebalancing
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
 )
@@ -24,7 +24,7 @@ func (p *quietPeers) ListPopular(context.Context, placement.Node, cluster.Invent
 // An idle node has about as much work in a zone of 100 nodes as in a small one.
 func TestLargeZoneNeedsFewQuestions(t *testing.T) {
 	for _, size := range []int{3, 30, 100} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			nodes := generateNodes(size, "a")
 			self, peers := &testNode{}, &quietPeers{}
 			self.self.Store(&nodes[0])

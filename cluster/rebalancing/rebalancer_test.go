@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -134,7 +135,7 @@ func clusterSizes() map[string]clusterSize {
 func TestNewNodesReceiveOnlyTheirExtents(t *testing.T) {
 	for name, c := range clusterSizes() {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				cl := newTestCluster(t, imageSizes...)
 				nodes := generateNodes(c.now, c.zones...)
 				before := cl.setMembers(nodes[:c.before]...)
@@ -166,7 +167,7 @@ func TestNewNodesReceiveOnlyTheirExtents(t *testing.T) {
 func TestDrainingNodesHandOverTheirExtents(t *testing.T) {
 	for name, c := range clusterSizes() {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				cl := newTestCluster(t, imageSizes...)
 				nodes := generateNodes(c.now, c.zones...)
 				before := cl.setMembers(nodes...)
@@ -201,7 +202,7 @@ func TestDrainingNodesHandOverTheirExtents(t *testing.T) {
 }
 
 func TestHigherWeightMovesOnlyNewExtents(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cl := newTestCluster(t, imageSizes...)
 		nodes := generateNodes(4, "a")
 		before := cl.setMembers(nodes...)

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/clustertest"
@@ -88,7 +88,7 @@ var replicatedClusters = map[string]struct {
 func TestPopularExtentsGetSecondCopy(t *testing.T) {
 	for name, c := range replicatedClusters {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				cl, m, was := newFilledCluster(t, generateNodes(c.nodes, c.zones...))
 				cl.readOnOwners(m, popularKey) // the second time
 				cl.runServices(time.Minute)
@@ -134,7 +134,7 @@ func TestClusterConvergesWithinMinute(t *testing.T) {
 				continue
 			}
 			t.Run(change+", "+name, func(t *testing.T) {
-				testkit.Simulate(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					nodes := generateNodes(c.nodes, c.zones...)
 					cl, m, was := newFilledCluster(t, nodes)
 					cl.readOnOwners(m, popularKey)
@@ -195,7 +195,7 @@ func (cl *testCluster) checkOwnersHaveAvailableChunks(m *placement.Map) {
 // The next owner remembers which extents are popular, because the owner may have been the only node
 // that knew it.
 func TestPopularityOutlivesOwner(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := generateNodes(4, "a")
 		cl, m, _ := newFilledCluster(t, nodes)
 		cl.readOnOwners(m, popularKey)
@@ -218,7 +218,7 @@ func TestPopularityOutlivesOwner(t *testing.T) {
 
 // Ten minutes after the last read, the cache may evict the second copies, and they are not made again.
 func TestSecondCopyIsEvictedWhenUnpopular(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cl, m, _ := newFilledCluster(t, generateNodes(3, "a"))
 		cl.readOnOwners(m, popularKey)
 		cl.runServices(time.Minute)
@@ -250,7 +250,7 @@ func TestSecondCopyIsEvictedWhenUnpopular(t *testing.T) {
 
 // A cache that is too small for its second copies must not copy them again and again.
 func TestEvictedCopiesAreMadeAgainLessOften(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := generateNodes(2, "a")
 		cl, m, _ := newFilledCluster(t, nodes)
 		var all []cluster.Extent // of the second node
@@ -287,7 +287,7 @@ func TestEvictedCopiesAreMadeAgainLessOften(t *testing.T) {
 // Nodes don't copy objects with an outdated key. An earlier version does not know the request for
 // popular extents, and a paused node still answers it.
 func TestCopiesOfOtherNodesAreIndependent(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := generateNodes(3, "a")
 		cl, m, _ := newFilledCluster(t, nodes)
 		for range 2 {
@@ -319,7 +319,7 @@ func TestCopiesOfOtherNodesAreIndependent(t *testing.T) {
 
 // With a low rate limit, the copies need several passes. Operators see at once how much is missing.
 func TestMissingBytesAreKnownDuringSlowTransfer(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := generateNodes(2, "a")
 		cl, m, _ := newFilledCluster(t, nodes)
 		cl.readOnOwners(m, popularKey)
@@ -356,7 +356,7 @@ func TestMissingBytesAreKnownDuringSlowTransfer(t *testing.T) {
 }
 
 func TestFullDiskGetsNoSecondCopies(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cl, m, _ := newFilledCluster(t, generateNodes(3, "a"))
 		room := int64(0)
 		for _, n := range cl.nodes {
@@ -375,7 +375,7 @@ func TestFullDiskGetsNoSecondCopies(t *testing.T) {
 }
 
 func TestArrivingExtentIsNotCopiedTwice(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		cl, m, _ := newFilledCluster(t, generateNodes(3, "a"))
 		arriving := true
 		for _, n := range cl.nodes {

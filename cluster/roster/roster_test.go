@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -59,7 +60,7 @@ func (n *testNode) Watch(fn func(old, now *placement.Map)) func() {
 }
 
 func withCluster(t *testing.T, test func(c *testCluster)) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := &testCluster{t: t, dir: t.TempDir(), nodes: map[string]*testNode{}, failed: map[string]bool{}}
 		defer func() {
 			for _, n := range c.nodes {

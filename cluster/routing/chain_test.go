@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -24,7 +25,7 @@ var racks = []string{"a", "b", "c", "d", "e", "f", "g", "h"}
 func TestEachNodeSendsOneCopy(t *testing.T) {
 	for name, nodes := range map[string][]placement.Node{"one zone": members(16, "a"), "racks": members(8, racks...)} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				c := newLinkedCluster(t, 32, nodes)
 				if took, ideal := c.timeStorm(2, ""), 3*32*chunkTime; took > ideal*5/4 {
 					t.Errorf("the storm took %v; three copies take %v", took, ideal)
@@ -63,7 +64,7 @@ func TestOnlySuitableNodesRelay(t *testing.T) {
 		"wan":        {racks, func(n *node) { n.r.cfg.HedgeInZoneOnly = true }},
 		"edge":       {racks, func(n *node) { n.self.Edge = true }},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newLinkedCluster(t, 4, members(8, test.zones...))
 			c.withoutBackups()
 			others := c.others()
@@ -74,7 +75,7 @@ func TestOnlySuitableNodesRelay(t *testing.T) {
 			c.once()
 		})
 	}
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newLinkedCluster(t, 1, members(4, "a"))
 		for _, id := range c.others() {
 			body, err := c.nodes[id].client.Open(t.Context(), c.object(), 0, 4096)
@@ -95,7 +96,7 @@ func (c *linkedCluster) withoutBackups() {
 }
 
 func TestOwnerSendsChunkItselfAfterPause(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newLinkedCluster(t, 4, members(4, "a"))
 		c.withoutBackups()
 		for i, id := range c.others() {
@@ -119,7 +120,7 @@ func TestChainSurvivesFaultOfRelay(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, place := range []int{0, 3} {
-				testkit.Simulate(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					c := newLinkedCluster(t, 20, members(12, "a"))
 					victim := c.others()[place]
 					var faults sync.WaitGroup
@@ -138,7 +139,7 @@ func TestChainSurvivesFaultOfRelay(t *testing.T) {
 }
 
 func TestPauseOfStoreKeepsChains(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newLinkedCluster(t, 4, members(12, "a"))
 		owner := c.nodes[c.owner()].r
 		owner.cfg.Origin = pausingStores{owner.cfg.Origin, map[string]time.Time{"": time.Now().Add(20500 * time.Millisecond)}}
@@ -161,7 +162,7 @@ func (s *failingStore) OpenRange(context.Context, chunk.Object, int64, int64) (c
 
 func TestErrorOfStoreReachesWholeChainAtOnce(t *testing.T) {
 	for _, err := range []error{chunk.ErrUnavailable, chunk.ErrCorrupt} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c, store := newLinkedCluster(t, 1, members(8, "a")), &failingStore{err: err}
 			c.nodes[c.owner()].r.cfg.Origin = store
 			if failed := c.storm(8, ids(c.members)...); failed != 8 || store.attempts.Load() != 1 {
@@ -174,7 +175,7 @@ func TestErrorOfStoreReachesWholeChainAtOnce(t *testing.T) {
 // There is no manifest, so the owner's digest counts.
 func TestWrongChunkBlamesOnlyItsSender(t *testing.T) {
 	for _, badReceiver := range []bool{false, true} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newLinkedCluster(t, 1, members(8, "a"))
 			c.withoutBackups()
 			others := c.others()
@@ -234,7 +235,7 @@ func (s lyingStream) Next() (chunk.Piece, error) {
 }
 
 func TestRelayWaitsOnlyForNamedFetch(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newLinkedCluster(t, 1, members(3, "a"))
 		relay, follower := c.nodes[c.others()[0]], c.nodes[c.others()[1]]
 		body, err := relay.client.Open(t.Context(), c.object(), 0, -1)
@@ -253,7 +254,7 @@ func TestRelayWaitsOnlyForNamedFetch(t *testing.T) {
 }
 
 func TestFetchWithFollowersJoinsNoSecondChain(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newLinkedCluster(t, 1, members(3, "a"))
 		r := c.nodes[c.members[0].ID].r
 		for _, followed := range []bool{false, true} {
@@ -272,7 +273,7 @@ func TestFetchWithFollowersJoinsNoSecondChain(t *testing.T) {
 }
 
 func TestStormLeavesCopiesOnDisk(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(6, "a")
 		c := withLinks(settleOn(t, 4*int(small.ChunkSize), withDisk(nil), nodes...), nodes)
 		c.timeStorm(1, "")
@@ -287,7 +288,7 @@ func TestStormLeavesCopiesOnDisk(t *testing.T) {
 
 // The image has five times the size of a cache, and the disks are full. Late nodes find that their relays have lost the data.
 func TestChainsWithImageLargerThanCaches(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
 		nodes := members(8, "a")
 		c := withLinks(settleOn(t, 80*int(small.ChunkSize), func() cachestore.Config {

@@ -3,9 +3,9 @@ package routing
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/placement"
@@ -32,7 +32,7 @@ func (p cutPeers) OpenRange(ctx context.Context, at placement.Node, q cluster.Re
 func TestErrorOfRelayStaysWithRelay(t *testing.T) {
 	for _, first := range []error{cluster.ErrUnreachable, chunk.ErrCorrected} {
 		t.Log("the first error:", first)
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newLinkedCluster(t, 1, members(3, "a"))
 			c.withoutBackups()
 			c.members = placement.New(c.members, nil).Candidates("a", c.object().Key, 0, 3)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -106,7 +107,7 @@ func TestClientsSucceedDuringCombinedFailures(t *testing.T) {
 	}
 	for _, s := range all {
 		t.Run(fmt.Sprintf("%d nodes, seed %d", s.nodes, s.seed), func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				nodes := members(s.nodes, s.zones...)
 				live, dying := nodes[:len(nodes)-len(nodes)/3], nodes[len(nodes)-len(nodes)/3:]
 				w := settle(t, imageSize, nodes...)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -161,7 +162,7 @@ func forEachSeed(t *testing.T, rounds int, test func(*testing.T, *rand.Rand)) {
 	for round := range rounds {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(testkit.Seed(t), uint64(round)))
-			testkit.Simulate(t, func(t *testing.T) { test(t, random) })
+			synctest.Test(t, func(t *testing.T) { test(t, random) })
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -80,7 +81,7 @@ func TestSpreadingMemberListReadsOriginOnce(t *testing.T) {
 		for _, c := range changes {
 			t.Run(fmt.Sprintf("%d nodes, %s", size.nodes, c.name), func(t *testing.T) {
 				for seed := range size.seeds {
-					testkit.Simulate(t, func(t *testing.T) { disagree(t, members(size.nodes, size.zones...), c, seed) })
+					synctest.Test(t, func(t *testing.T) { disagree(t, members(size.nodes, size.zones...), c, seed) })
 				}
 			})
 		}
@@ -142,7 +143,7 @@ func disagree(t *testing.T, nodes []placement.Node, c change, seed uint64) {
 // query each other, the origin sends one copy.
 func TestUnrelatedMemberListsReadOriginOncePerOwner(t *testing.T) {
 	for seed := range 8 * long() {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			nodes := members(6, "a", "b")
 			w := settle(t, imageSize, nodes...)
 			rnd := rand.New(rand.NewPCG(seed, 1))
@@ -210,7 +211,7 @@ func (w *simulation) homes(extent int) (owners []string, together bool) {
 // If two nodes query each other for the same extent at the same time, at least one of them
 // learns of the other.
 func TestConcurrentQueriesDetectEachOther(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(2, "a")
 		w := settle(t, imageSize, nodes...)
 		defer w.close()
@@ -274,7 +275,7 @@ func (h *hasty) OpenResident(_ context.Context, _ chunk.Object, _, _ int64, foll
 // A node that began its fetch while it was queried is followed, because it does not query
 // the other node any more.
 func TestRunningFetchIsFollowed(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(2, "a")
 		w := settle(t, imageSize, nodes...)
 		defer w.close()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -44,7 +45,7 @@ func (*parted) Close() error { return nil }
 // level is read. A query that brings data does not count for the limit of rounds.
 func TestPartialCopyIsContinuedByAnotherNode(t *testing.T) {
 	const parts = 2 * maxQueryRounds
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := settle(t, 1, members(1, "a")...)
 		r := w.nodes["node-00"].r
 		var looks, origins int
@@ -74,7 +75,7 @@ func TestPartialCopyIsContinuedByAnotherNode(t *testing.T) {
 // A node finds damage in the first block of its copy only after it has won the peer query.
 func TestQueryIsRepeatedAfterAnswerWithoutData(t *testing.T) {
 	for damaged, wantOrigins := range map[int]int{1: 0, maxQueryRounds: 0, 1000: 1} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			w := settle(t, 1, members(1, "a")...)
 			defer w.close()
 			var queries, origins int
@@ -112,7 +113,7 @@ func (*trickle) Close() error { return nil }
 
 // An owner that waits for a slow origin does not cause a backup request for every piece.
 func TestSlowOriginCausesFewBackups(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(3, "a")
 		w := settle(t, 1, nodes...)
 		r := w.nodes[nodes[0].ID].r
@@ -134,7 +135,7 @@ func TestSlowOriginCausesFewBackups(t *testing.T) {
 
 // If no owner in the zone is reachable, the node reads from the home owners.
 func TestHomeOwnersReplaceUnreachableZoneOwners(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(6, "a")
 		w := settle(t, imageSize, nodes...)
 		owners := w.nodes[nodes[0].ID].Placement().Candidates("a", "p:test", 0, 1+standbyNodes)

@@ -2,14 +2,14 @@ package routing
 
 import (
 	"testing"
+	"testing/synctest"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
 // An object gets a new key and new owners when it is hashed. The origin sends nothing again.
 func TestNewKeyAfterHashingReadsNoOrigin(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(24, "a", "b")
 		w := settle(t, imageSize, nodes...)
 		defer w.close()

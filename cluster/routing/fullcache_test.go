@@ -2,13 +2,13 @@ package routing
 
 import (
 	"testing"
+	"testing/synctest"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
 func TestNewExtentBecomesPopularAfterManyOthers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := &Router{popularity: newPopularity()}
 		for i := range 8 * maxPopularExtents {
 			r.RecordRead(chunk.Object{Key: "old"}, i/8)

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -34,7 +35,7 @@ func (w *simulation) halts(ctx context.Context, id string) (times int) {
 // A node stops for 100 ms every two seconds. Readers do not wait if another node has the
 // data.
 func TestReadersDoNotWaitForPausingNode(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := append(members(3, "a"), placement.Node{ID: "reader", Zone: "a", Role: placement.Client, State: placement.Ready})
 		w := settleOn(t, imageSize, func() cachestore.Config {
 			return cachestore.Config{Geometry: small, Memory: 64 * small.ChunkSize}
@@ -90,7 +91,7 @@ func TestReadersDoNotWaitForPausingNode(t *testing.T) {
 
 // A node stops in the middle of its answers. Another node continues at the next byte.
 func TestBackupContinuesStalledAnswer(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := append(members(3, "a"), placement.Node{ID: "reader", Zone: "a", Role: placement.Client, State: placement.Ready})
 		w := settle(t, imageSize, nodes...)
 		if failed := w.storm(3, ids(nodes[:3])...); failed > 0 {
@@ -128,7 +129,7 @@ func TestBackupContinuesStalledAnswer(t *testing.T) {
 func TestSlowOwnerCausesNoSecondFetch(t *testing.T) {
 	for name, nodes := range clustersOfAllSizes() {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				w := settle(t, imageSize, nodes...)
 				for _, n := range w.nodes {
 					n.r.RelayFrom(nil) // nodes in chains send almost no backup requests
@@ -243,7 +244,7 @@ func TestLostPacketsCauseNoBackupOnSlowNetwork(t *testing.T) {
 		"wan, stalls": {late: 250 * time.Millisecond, slow: 500 * time.Millisecond, lost: 600 * time.Millisecond, stalled: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				nodes := members(3, "a")
 				w := settle(t, 1, nodes...)
 				n := w.nodes[nodes[0].ID]

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cachestore/blake3"
 	"glimpse/cachestore/chunk"
@@ -28,7 +28,7 @@ func (m *manifestOf) Segment(_ context.Context, _ chunk.Key, _, count int) (chun
 
 // During an outage, the owners in the reader's zone can't check the data. Another zone has it.
 func TestNodeWithManifestReadsPastOwnersWithout(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := append(members(2, "a"),
 			placement.Node{ID: "far", Zone: "b", Role: placement.Member, State: placement.Ready, Weight: 1},
 			placement.Node{ID: "reader", Zone: "a", Role: placement.Client, State: placement.Ready})

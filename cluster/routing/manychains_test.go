@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore"
 	"glimpse/cachestore/chunk"
 )
@@ -18,7 +18,7 @@ import (
 func TestChainsOf200Nodes(t *testing.T) {
 	for name, test := range map[string]struct{ zones, failures, mostCopies int }{"healthy": {1, 0, 5}, "racks and failures": {4, 10, 12}} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				nodes := members(200, racks[:test.zones]...)
 				c := withLinks(settleOn(t, 5*int(small.ChunkSize), func() cachestore.Config {
 					return cachestore.Config{Geometry: small, Memory: 2 * cachestore.MinBuffers * small.ChunkSize, ReadAhead: 4, FetchStreams: 2}

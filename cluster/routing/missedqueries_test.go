@@ -14,7 +14,7 @@ import (
 // A candidate hangs. Only the first queries wait for it. A later query tries it again, and
 // after an answer it takes part in all queries.
 func TestHungNodeDelaysFewQueries(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(2, "a")
 		w := settleOn(t, 64*4*int(small.ChunkSize), func() cachestore.Config {
 			return cachestore.Config{Geometry: small, Memory: 512 * small.ChunkSize}
@@ -80,7 +80,7 @@ func TestHungNodeDelaysFewQueries(t *testing.T) {
 
 // Concurrent queries during one pause count as one missed query.
 func TestConcurrentMissedQueriesCountOnce(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := newLatencyTracker(0)
 		nodes := members(1, "a")
 		for range maxMissedQueries {

@@ -34,7 +34,7 @@ func (w *simulation) got(id string) int64 {
 // After three clients, a node that owns only a part of the image serves it without other
 // nodes.
 func TestPopularDataIsCopied(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(3, "a")
 		w := settleOn(t, imageSize, tight, nodes...)
 		id := nodes[0].ID
@@ -60,7 +60,7 @@ func TestPopularDataIsCopied(t *testing.T) {
 // A single read does not justify a copy on a node that does not own the data. Neither does a
 // second read much later.
 func TestUnpopularDataIsNotCopied(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(3, "a")
 		w := settleOn(t, imageSize, tight, nodes...)
 		n := w.nodes[nodes[0].ID]
@@ -88,7 +88,7 @@ func TestUnpopularDataIsNotCopied(t *testing.T) {
 
 // An owner reports that two nodes read the extent, and both nodes keep copies for a while.
 func TestOwnerReportsPopularData(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(3, "a")
 		w := settle(t, imageSize, nodes...)
 		w.nodes[nodes[0].ID].r.RelayFrom(nil) // the name of a relay would be a report too
@@ -115,7 +115,7 @@ func TestOwnerReportsPopularData(t *testing.T) {
 }
 
 func TestPopularityMemoryIsBounded(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := settle(t, 1, members(2, "a")...)
 		r := w.nodes["node-00"].r
 		for i := range maxPopularExtents + 100 {
@@ -139,7 +139,7 @@ func TestPopularityMemoryIsBounded(t *testing.T) {
 
 // An owner counts the reads of its own clients and those of other nodes.
 func TestExtentIsPopularInZoneAfterTwoReads(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := settle(t, 1, members(2, "a")...)
 		r := w.nodes["node-00"].r
 		read := func(key chunk.Key) { r.RecordRead(chunk.Object{Key: key, Ref: "image/" + string(key)}, 7) }

@@ -6,9 +6,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster/placement"
 )
@@ -31,7 +31,7 @@ func TestOnlyValidReportsOfReadsCount(t *testing.T) {
 
 // A read on any node reaches the owner in its zone and the home owner once, also if the reader is one of them.
 func TestReadsAreReportedToOtherOwners(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := settle(t, int(small.ChunkSize), members(4, "a", "b")...)
 		defer w.close()
 		var mu sync.Mutex

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster/placement"
 )
@@ -33,7 +33,7 @@ func TestDamagedChunkIsReplaced(t *testing.T) {
 		"1 node": members(1, "a"), "3 nodes": members(3, "a"), "8 nodes in 2 zones": members(8, "a", "b"), "its zone has one node": members(2, "a", "b"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				const index = 6
 				w := settle(t, imageSize, append(nodes, reader)...)
 				if failed := w.storm(len(nodes), ids(nodes)...); failed > 0 {
@@ -69,7 +69,7 @@ func TestDamagedChunkIsReplaced(t *testing.T) {
 func TestWrongChunkIsRefetchedFromAnotherNode(t *testing.T) {
 	for name, nodes := range map[string][]placement.Node{"3 nodes": members(3, "a"), "8 nodes in 2 zones": members(8, "a", "b")} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				w := settle(t, imageSize, nodes...)
 				if failed := w.storm(len(nodes), ids(nodes)...); failed > 0 {
 					t.Fatalf("%d clients failed", failed)
@@ -118,7 +118,7 @@ func TestWrongChunkIsRefetchedFromAnotherNode(t *testing.T) {
 
 // If no node has correct data, the response is cut.
 func TestResponseIsCutWithoutCorrectCopy(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		reader := placement.Node{ID: "reader", Zone: "a", Role: placement.Client, State: placement.Ready}
 		nodes := members(2, "a")
 		w := settle(t, imageSize, append(nodes, reader)...)

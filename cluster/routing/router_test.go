@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -366,7 +367,7 @@ func ids(nodes []placement.Node) (all []string) {
 
 // Only the nodes of a store's zone read the store, even in an edge zone.
 func TestOnlyZoneOfStoreReadsIt(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(8, "a", "b")
 		for i := range nodes {
 			nodes[i].Edge = nodes[i].Zone == "b"
@@ -388,7 +389,7 @@ func TestOnlyZoneOfStoreReadsIt(t *testing.T) {
 
 // If only one node has the data, that node reads it for all others.
 func TestNodeWithFolderReadsForOthers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(8, "a", "b")
 		w := settle(t, imageSize, nodes...)
 		w.alone = nodes[3].ID
@@ -438,7 +439,7 @@ func TestOriginSendsOneCopy(t *testing.T) {
 	clusters["1 node"] = members(1, "a")
 	for name, nodes := range clusters {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				w := settle(t, imageSize, nodes...)
 				if failed := w.storm(2*len(nodes)+3, ids(nodes)...); failed > 0 {
 					t.Errorf("%d clients failed", failed)
@@ -454,7 +455,7 @@ func TestOriginSendsOneCopy(t *testing.T) {
 // A client of the owner and another node that request the same data at the same time share
 // one fetch.
 func TestClientAndPeerShareFetch(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(2, "a")
 		w := settle(t, imageSize, nodes...)
 		w.lag = 0
@@ -467,7 +468,7 @@ func TestClientAndPeerShareFetch(t *testing.T) {
 }
 
 func TestNextCandidateContinuesAfterOwnerFails(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(4, "a", "b")
 		w := settle(t, imageSize, nodes...)
 		gone := nodes[2].ID
@@ -490,7 +491,7 @@ func TestNextCandidateContinuesAfterOwnerFails(t *testing.T) {
 }
 
 func TestNextCandidateReadsUnresolvedOrigin(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(3, "a")
 		w := settle(t, imageSize, nodes...)
 		w.nodes[nodes[1].ID].noOrigin = true
@@ -535,7 +536,7 @@ func TestNextCandidateReadsUnresolvedOrigin(t *testing.T) {
 
 // Edge zones and clients never read the origin, even if no other node can.
 func TestEdgeZonesAndClientsReadNoOrigin(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(4, "core", "edge")
 		for i := range nodes {
 			nodes[i].Edge = nodes[i].Zone == "edge"
@@ -570,7 +571,7 @@ func TestEdgeZonesAndClientsReadNoOrigin(t *testing.T) {
 
 // A new node receives its extents from the previous owners, and nothing from the origin.
 func TestNewOwnerReadsFromPreviousOwner(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(4, "a")
 		w := settle(t, imageSize, nodes...)
 		before := placement.New(nodes[:3], nil)

@@ -3,6 +3,7 @@ package routing
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -10,7 +11,7 @@ import (
 )
 
 func TestOwnerThatCannotReachOnlyCopySendsReadersOn(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := connect(settle(t, imageSize, members(3, "a")...), members(3, "a"), 0)
 		defer c.close()
 		c.alone = c.members[0].ID
@@ -33,7 +34,7 @@ func TestSlowNodeServesOnlyNodesThatNeedIt(t *testing.T) {
 		"it may have the only copy": {slow: 1, hasOwnFiles: true, firstNodeReads: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				c := connect(settle(t, imageSize, members(3, "a")...), members(3, "a"), 0)
 				defer c.close()
 				for _, n := range c.members[:test.slow] {

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -17,7 +18,7 @@ func (c *linkedCluster) knowLinks() {
 func TestNextCandidateWorksForSlowOwner(t *testing.T) {
 	for _, zones := range [][]string{racks[:1], racks} {
 		for _, cached := range []float64{0, 1} {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				c := newLinkedCluster(t, 4, members(8, zones...))
 				c.knowLinks()
 				c.withoutBackups()
@@ -35,7 +36,7 @@ func TestNextCandidateWorksForSlowOwner(t *testing.T) {
 }
 
 func TestReadersLeaveOwnerThatBecomesTooSlow(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newLinkedCluster(t, 4, members(8, "a"))
 		c.knowLinks()
 		time.AfterFunc(200*time.Millisecond, func() { c.out[c.owner()].slowdown.Store(100) })
@@ -46,7 +47,7 @@ func TestReadersLeaveOwnerThatBecomesTooSlow(t *testing.T) {
 }
 
 func TestSlowNodeStillSendsItsOwnFiles(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newLinkedCluster(t, 4, members(4, "a"))
 		c.knowLinks()
 		c.alone = c.owner()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -37,7 +38,7 @@ var sitePiece = make([]byte, 64<<10)
 
 // simulateSites runs a test with stores a, b and so on, which have these rates.
 func simulateSites(t *testing.T, mbits []int64, test func(*farSites)) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		member := func(id string) placement.Node {
 			n := members(1, id)[0]
 			n.ID = id

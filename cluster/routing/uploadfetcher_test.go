@@ -50,7 +50,7 @@ func TestNewUploadIsReadFromUploadingNode(t *testing.T) {
 				continue // takes long and tests nothing new
 			}
 			t.Run(what+" chunks, "+name, func(t *testing.T) {
-				testkit.Simulate(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					w := settle(t, imageSize, nodes...)
 					kept := w.upload(nodes[len(nodes)/2].ID, keep)
 					if failed := w.storm(2*len(nodes), ids(nodes)...); failed > 0 {
@@ -90,7 +90,7 @@ func TestUploadingNodeGetsMoreTime(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				nodes := members(8, "a", "b")
 				w := settle(t, imageSize, nodes...)
 				w.upload(nodes[3].ID, func(int) bool { return true })
@@ -113,7 +113,7 @@ func TestUploadingNodeGetsMoreTime(t *testing.T) {
 // A peer query without a result counts against the uploading node only if that node was
 // asked. It is not asked again in the same query.
 func TestMissesCountOnlyIfUploadingNodeWasAsked(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(4, "a", "b")
 		w := settle(t, imageSize, nodes...)
 		r, o, uploader := w.nodes[nodes[0].ID].r, w.object(), nodes[1].ID
@@ -180,7 +180,7 @@ func announce(all map[string]*UploadFetcher, by, image string) {
 // that they don't need the uploading node. The announcement arrives before the
 // uploading node has published its chunks.
 func TestNewUploadIsCopiedToItsOwners(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(8, "a", "b")
 		w := settle(t, imageSize, nodes...)
 		ctx, stop := context.WithCancel(t.Context())
@@ -233,7 +233,7 @@ func TestNewUploadIsCopiedToItsOwners(t *testing.T) {
 
 // An announcement is a hint. Wrong and repeated ones read no origin and fill no memory.
 func TestWrongUploadAnnouncementsAreHarmless(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(3, "a")
 		w := settle(t, imageSize, nodes...)
 		ctx, stop := context.WithCancel(t.Context())

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"glimpse/bench/testkit"
 	"glimpse/cluster/placement"
@@ -54,7 +55,7 @@ func TestPreviousOwnersAnswerForWarmingNode(t *testing.T) {
 		"one": {members(4, "a"), 1}, "two": {members(5, "a"), 2}, "three in two zones": {members(9, "a", "b", "c"), 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				w, was := joined(t, c.nodes, c.more)
 				// A client node has no data and uses the same order.
 				reader := placement.Node{ID: "reader", Zone: "a", Role: placement.Client, State: placement.Ready, Weight: 1 << 30}
@@ -87,7 +88,7 @@ func TestPreviousOwnersAnswerForWarmingNode(t *testing.T) {
 // Data that the previous owner has lost comes through the new owner, and leaves the origin
 // once.
 func TestWarmingOwnerReadsLostDataOnce(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(4, "a")
 		w, _ := joined(t, nodes, 1)
 		for _, n := range w.nodes {
@@ -116,7 +117,7 @@ func TestManyNewNodesReadNoOrigin(t *testing.T) {
 		"three fifths of many": {members(testkit.ManyNodes, "a"), testkit.ManyNodes * 3 / 5},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				w, was := joined(t, c.nodes, c.more)
 				if failed := w.storm(2*len(c.nodes), ids(c.nodes)...); failed > 0 {
 					t.Errorf("%d clients failed", failed)

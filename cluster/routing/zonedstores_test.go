@@ -2,13 +2,12 @@ package routing
 
 import (
 	"testing"
-
-	"glimpse/bench/testkit"
+	"testing/synctest"
 )
 
 // An upload through a node of another zone has crossed the WAN on its way to the store.
 func TestZoneReadsItsStoreInsteadOfFarUploadingNode(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(2, "a", "b")
 		w := settle(t, imageSize, nodes...)
 		w.zone = nodes[0].Zone
@@ -21,7 +20,7 @@ func TestZoneReadsItsStoreInsteadOfFarUploadingNode(t *testing.T) {
 }
 
 func TestEdgeZoneTurnsToItsOriginWithoutZoneOfStore(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := members(2, "core", "edge")
 		nodes[1].Edge = true
 		w := settle(t, imageSize, nodes...)

@@ -21,7 +21,7 @@ func (p *Client) ReadAhead(
 		err = json.Unmarshal(b, &a)
 		return a, err
 	}
-	return callFor(ctx, p, at, callAhead.path, Message{Request: q, Off: off, N: n}, decode)
+	return p.callFor(ctx, at, callAhead.path, Message{Request: q, Off: off, N: n}, decode)
 }
 
 // HandleReadAhead sets the handler for Client.ReadAhead. The range is valid.

@@ -389,7 +389,7 @@ func (p *Client) call(ctx context.Context, n placement.Node, path string, m Mess
 }
 
 // callFor is call for an answer that decode checks. An invalid answer is counted and logged.
-func callFor[T any](ctx context.Context, p *Client, n placement.Node, path string, m Message, decode func([]byte) (T, error)) (v T, err error) {
+func (p *Client) callFor[T any](ctx context.Context, n placement.Node, path string, m Message, decode func([]byte) (T, error)) (v T, err error) {
 	b, err := p.call(ctx, n, path, m)
 	if err != nil {
 		return v, err
@@ -405,7 +405,7 @@ func callFor[T any](ctx context.Context, p *Client, n placement.Node, path strin
 
 // Stat asks the coordinator of an object for its size and validator.
 func (p *Client) Stat(ctx context.Context, n placement.Node, o chunk.Object) (chunk.Object, error) {
-	got, err := callFor(ctx, p, n, PathStat, Message{Request: cluster.Request{Object: o}}, DecodeObject)
+	got, err := p.callFor(ctx, n, PathStat, Message{Request: cluster.Request{Object: o}}, DecodeObject)
 	got.MemoryOnly, got.OriginZone, got.OriginNode = o.MemoryOnly, o.OriginZone, o.OriginNode
 	got.InOwnFolder = o.InOwnFolder
 	return got, err
@@ -437,11 +437,11 @@ func (p *Client) ListPopular(ctx context.Context, n placement.Node, q cluster.In
 }
 
 func (p *Client) listPage(ctx context.Context, n placement.Node, path string, q cluster.InventoryRequest) (cluster.InventoryPage, error) {
-	return callFor(ctx, p, n, path, NewInventoryMessage(q), func(b []byte) (cluster.InventoryPage, error) { return DecodePage(b, q) })
+	return p.callFor(ctx, n, path, NewInventoryMessage(q), func(b []byte) (cluster.InventoryPage, error) { return DecodePage(b, q) })
 }
 
 // RequestTakeOver makes a node copy from this node the data that it now owns. It returns
 // after the copy, which may take hours.
 func (p *Client) RequestTakeOver(ctx context.Context, n placement.Node) (cluster.TransferStats, error) {
-	return callFor(ctx, p, n, PathTakeOver, Message{}, DecodeTransferStats)
+	return p.callFor(ctx, n, PathTakeOver, Message{}, DecodeTransferStats)
 }

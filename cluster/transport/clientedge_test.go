@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cluster/placement"
 	"glimpse/cluster/transport"
 )
@@ -27,7 +26,7 @@ func (c cancellingConn) SetDeadline(at time.Time) error {
 }
 
 func TestCancelledOpenConnDoesNotWaitForSilentNode(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		conn, silent := net.Pipe()
 		defer silent.Close()

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/cluster"
 	"glimpse/cluster/clustertest"
@@ -207,7 +207,7 @@ func TestInventoryRequestsToEarlierVersion(t *testing.T) {
 
 // A node may copy extents for hours. Its heartbeats must keep the request alive.
 func TestTakeOverOutlastsStallTimeout(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		network := clustertest.NewNetwork(testGeometry)
 		defer network.Close()
 		network.Serve(serverID, &fakeCache{}, &fakeInventory{takeOver: func(ctx context.Context, _ string) (cluster.TransferStats, error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -39,7 +40,7 @@ func TestSendRateIsNoStall(t *testing.T) {
 		data = append(append(data, testkit.DataBytes(t, 500)...), make([]byte, 500)...)
 	}
 	for coding, wireBytes := range map[string]float64{"plain": size, "s2": size / 2, "zstd": size / 2} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var limit pause.Rate
 			limit.SetLimit(rate)
 			object := newTestObject(testGeometry, size)

@@ -3,9 +3,8 @@ package transport
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 func TestTimeoutsGrowWhileAnswersAreLate(t *testing.T) {
@@ -15,7 +14,7 @@ func TestTimeoutsGrowWhileAnswersAreLate(t *testing.T) {
 		{900 * time.Millisecond, 0, 4 * time.Second},
 		{900 * time.Millisecond, delayMemory, time.Second},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			p := NewClient(ClientConfig{})
 			defer p.Close()
 			ctx, end := context.WithCancelCause(t.Context())

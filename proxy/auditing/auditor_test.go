@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -40,7 +41,7 @@ func TestDamagedObjectIsReplaced(t *testing.T) {
 		"copy in the cache":   {main: flip(data, 70), second: flip(data, 71), cached: []int{1}, repaired: 2},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				b := newBench(t, nil)
 				m := b.add(data)
 				m = origintest.AddLocation(t, b.reg, m, "second", b.second, data)
@@ -72,7 +73,7 @@ func TestDamagedObjectIsReplaced(t *testing.T) {
 
 // The former data of the image is damaged too, but nobody uses it.
 func TestDamagedRawDiskIsReplaced(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		disk := backendtest.MakeData(1024)
 		file := origintest.MakeQcow2(disk)
@@ -127,7 +128,7 @@ func TestLostObjectIsStoredAgainBesideItsLocation(t *testing.T) {
 func TestWrongServerChangesNoImage(t *testing.T) {
 	for name, other := range map[string][]byte{"nothing": nil, "equal size": flip(data, 0, 64, 128, 192, 256), "too short": data[:100], "too long": append(bytes.Clone(data), 1)} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				right := newBench(t, nil)
 				all := []image.Image{right.add(data), origintest.AddGlanceImage(t, right.reg, right.main, data, nil)}
 				right.run(0, 0) // new data counts as audited
@@ -353,7 +354,7 @@ func TestDamageIsReadTwice(t *testing.T) {
 }
 
 func TestUnavailableStoreIsAuditedLater(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := &origintest.FlakyStore{}
 		b := newBench(t, func(c *settings) { c.Stores[0].Backend, c.Period = f, 2*time.Hour })
 		f.Store = b.main
@@ -473,7 +474,7 @@ func (w *killingWriter) Cancel() error { return errDead }
 func TestKilledRepairLeavesNoObject(t *testing.T) {
 	for name, atCommit := range map[string]bool{"while it writes": false, "after the object is complete": true} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				reg := &dying{}
 				store := &killing{reg: reg, atCommit: atCommit}
 				n1 := newBench(t, func(c *settings) {
@@ -604,7 +605,7 @@ func TestMissingObjectThatAClientReadsIsStoredAgainAtOnce(t *testing.T) {
 
 // The first audits after an upgrade must not begin all at once.
 func TestFirstAuditsAreSpreadOverThePeriod(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, func(c *settings) { c.Period = 720 * time.Hour })
 		for range 60 {
 			b.add(data)
@@ -632,7 +633,7 @@ func (slow) WaitBytes(ctx context.Context, n int64) error {
 func (slow) WaitRequest(context.Context) error { return nil }
 
 func TestNodesShareTheWorkWithinTheRate(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var reads atomic.Int32
 		reg := sqltest.New(t, time.Minute)
 		change := func(c *settings) {

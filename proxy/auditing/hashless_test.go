@@ -4,6 +4,7 @@ import (
 	"crypto/md5"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -17,7 +18,7 @@ func hasChecksumOfData(m image.Image) bool {
 }
 
 func TestAuditHashesWithinItsOwnRead(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		m := origintest.AddGlanceImage(t, b.reg, b.main, data, nil)
 		b.run(0, 0) // new data counts as audited

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -49,7 +50,7 @@ func (r trickle) Read(b []byte) (int, error) { return r.ReadCloser.Read(b[:min(l
 
 func TestReportInterruptsAudit(t *testing.T) {
 	for _, hasManifest := range []bool{false, true} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			b, _, took := startLongAudit(t, hasManifest)
 			correct := b.Count(Correct)
 			large, lost := b.add(backendtest.MakeData(15_000)), b.add(data)
@@ -70,7 +71,7 @@ func TestReportInterruptsAudit(t *testing.T) {
 
 func TestDeletionEndsAudit(t *testing.T) {
 	for _, staysReadable := range []bool{false, true} { // as an open file does
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			b, m, took := startLongAudit(t, false)
 			_, err := b.reg.Update(t.Context(), m.ID, func(m *image.Image) error { return m.SetStatus(image.Deleted) })
 			testkit.Must(t, err)
@@ -85,7 +86,7 @@ func TestDeletionEndsAudit(t *testing.T) {
 }
 
 func TestFailingAuditsWaitLongerAndBlockNoOthers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := &origintest.FlakyStore{StatErr: backends.ErrUnavailable}
 		b := newBench(t, func(c *settings) { c.Stores[0].Backend, c.Period = f, time.Hour })
 		f.Store = b.main

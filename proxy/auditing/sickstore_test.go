@@ -3,6 +3,7 @@ package auditing
 import (
 	"io/fs"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -10,7 +11,7 @@ import (
 )
 
 func TestNodeWithRefusedKeyLeavesAuditsToOthers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := &origintest.FlakyStore{}
 		b := newBench(t, func(c *settings) { c.Stores[0].Backend, c.Period = f, 2*time.Hour })
 		f.Store = b.main

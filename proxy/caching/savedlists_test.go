@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -81,7 +82,7 @@ func TestLargeClusterSharesListsWithNewStranger(t *testing.T) {
 }
 
 func TestCommandWithoutNodeGetsCurrentList(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t)
 		s, cache := c.add("1")
 		report(t, s)
@@ -111,7 +112,7 @@ func TestCommandWithoutNodeGetsCurrentList(t *testing.T) {
 }
 
 func TestImageLeavesQueueWhenNodesWithoutClusterListIt(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t)
 		n1, cache := c.add("1")
 		n2, _ := c.add("2")

@@ -6,9 +6,8 @@ import (
 	"log/slog"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 func newTestSet() *Set { return NewSet(10, time.Minute, slog.New(slog.DiscardHandler)) }
@@ -27,7 +26,7 @@ func addActive(set *Set) net.Conn {
 
 // The next request may be on its way when the node begins to stop.
 func TestDrainWaitsForQuietTime(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		set, begin := newTestSet(), time.Now()
 		set.SetIdle(addActive(set))
 		isEmpty, err := set.Drain(t.Context())
@@ -39,7 +38,7 @@ func TestDrainWaitsForQuietTime(t *testing.T) {
 
 func TestDrainFailsOnlyIfItCutsRequest(t *testing.T) {
 	for isIdle, want := range map[bool]error{true: nil, false: context.DeadlineExceeded} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			set := newTestSet()
 			if conn := addActive(set); isIdle {
 				set.SetIdle(conn)

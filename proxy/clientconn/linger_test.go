@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/registry/pause"
 )
 
@@ -28,7 +27,7 @@ func (c stoppingConn) SetReadDeadline(at time.Time) error {
 }
 
 func TestStoppedServerDoesNotLingerForSilentClient(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		set := newTestSet()
 		conn, silent := net.Pipe()
 		defer silent.Close()
@@ -47,7 +46,7 @@ func (halfClosingConn) CloseWrite() error { return nil }
 
 func TestLingeringEndsWhileClientSends(t *testing.T) {
 	for others, want := range map[int64]time.Duration{maxLingering - 1: lingerTime, maxLingering: lingerShort} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			set := newTestSet()
 			set.lingering.Add(others)
 			conn, client := net.Pipe()

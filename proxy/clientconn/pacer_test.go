@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -23,7 +24,7 @@ func (c memoryTCP) ReadFrom(r io.Reader) (int64, error) { return io.Copy(c.conn,
 func TestEachWayOfSendingKeepsRate(t *testing.T) {
 	data := testkit.Bytes(100_000)
 	for _, way := range []string{"TLS", "pages", "file"} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			server, client := net.Pipe()
 			w := newTestBodies(0).NewWriter(server, "p", nil, NewPacer(t.Context(), &pause.Rate{}))
 			defer w.Stop()

@@ -9,8 +9,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 func newTestBodies(most int) *Bodies {
@@ -45,7 +43,7 @@ func TestTransferEndsAfterMaximumPause(t *testing.T) {
 		"dripping with long waits":      {repeat(10, wait{2 * time.Minute, 100}), true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				p := newTestBodies(10).NewProgress("p", nil, ignoreInterrupt)
 				defer p.Stop()
 				var err error
@@ -67,7 +65,7 @@ func TestTransferEndsAfterMaximumPause(t *testing.T) {
 }
 
 func TestSlowSteadyUploadSucceeds(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		server, client := net.Pipe()
 		defer server.Close()
 		defer client.Close() // not earlier: reads from a pipe then fail, also at the end of the body
@@ -90,7 +88,7 @@ func TestSlowSteadyUploadSucceeds(t *testing.T) {
 }
 
 func TestExcessPausedTransfersOfLargestProjectAreCut(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		all := newTestBodies(4)
 		var mu sync.Mutex // each transfer is cut by its own goroutine
 		var cut []string
@@ -112,12 +110,11 @@ func TestExcessPausedTransfersOfLargestProjectAreCut(t *testing.T) {
 }
 
 func TestResumedTransferIsNotCountedAsPaused(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		all := newTestBodies(4)
 		p := all.NewProgress("p", nil, ignoreInterrupt)
 		p.StartWait()
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		if all.Paused() != 1 {
 			t.Error("a pause of a minute is not counted")
 		}

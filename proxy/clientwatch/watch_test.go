@@ -3,6 +3,7 @@ package clientwatch
 import (
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -55,7 +56,7 @@ func TestOnlyClientThatLeavesAfterSilenceOfServiceIsAFailure(t *testing.T) {
 		"Ctrl-C behind queued data":     {seconds: 5, cause: meter.Store, endsWithData: true},
 		"timeout behind queued data":    {seconds: 30, cause: meter.Store, endsWithData: true, fails: true},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			e, began := watchedTransfer(nil, history.Abandoned), time.Now()
 			e.readsUsersData = c.isUsers
 			e.watch.Meter.Begin(c.cause)
@@ -89,7 +90,7 @@ func TestSilenceCountsUntilClientHasSurelyOutlastedIt(t *testing.T) {
 		"upload has continued":     {unix.TCPInfo{Bytes_received: 2 * maxQueuedBytes}, history.Abandoned},
 		"download has continued":   {unix.TCPInfo{Bytes_acked: 500}, history.Abandoned},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			e := watchedTransfer(nil, history.Abandoned)
 			time.Sleep(5 * time.Second)
 			e.watch.observe(unix.TCPInfo{Last_data_recv: 5000, Last_data_sent: 5000})
@@ -132,7 +133,7 @@ func TestLateAnswerFailsOnlyIfClientHasLeftBeforeIt(t *testing.T) {
 }
 
 func TestRunningDownloadWaitsForNetwork(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		w := watchedTransfer(nil, history.Complete).watch
 		defer w.End()
 		w.Meter.Begin(meter.Client)

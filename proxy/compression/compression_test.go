@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -433,7 +434,7 @@ func (withoutZeros) Digest(chunk.Object, int) (chunk.Digest, bool) { return chun
 
 func TestStartOfRawDiskDecidesWhileNothingElseArrives(t *testing.T) {
 	for want, data := range map[bool][]byte{true: text(testkit.Rand(t), chunkSize), false: testkit.Bytes(chunkSize)} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			n := newNode(t, &store{data: data}, "", patient)
 			n.Service.cache = withoutZeros{n.cache}
 			n.store.before = func(ctx context.Context, off int64) error {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -70,7 +71,7 @@ func TestSpeedIsJudgedWithCoarseOrMissingCounters(t *testing.T) {
 }
 
 func TestChunksOfSlowStoreAreCompressedLater(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		slow := func(context.Context, int64) error { time.Sleep(2 * time.Second); return nil }
 		n := newNode(t, &store{data: text(testkit.Rand(t), 2*chunkSize), before: slow}, "", time.Second)
 		n.running.Store(0)

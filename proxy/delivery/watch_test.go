@@ -4,6 +4,7 @@ import (
 	"net"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -55,7 +56,7 @@ func TestOnlyDataWithoutProgressIsLost(t *testing.T) {
 		"slow link":        {slices.Concat(waiting(4, 1), waiting(4, 2), waiting(1, 3)), []Result{{3, false}}},
 		"slow store":       {slices.Concat(make([]sample, 60), waiting(1, 0)), []Result{{0, false}}},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var got []Result
 			w := watch{report: func(r Result) bool { got = append(got, r); return false }}
 			for i, s := range c.samples {

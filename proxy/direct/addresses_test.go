@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 // lister returns a function that lists the TLS addresses through n0, for a caller in zone a.
@@ -24,7 +23,7 @@ func lister(t *testing.T, c *testCluster) func() (addresses string, took time.Du
 }
 
 func TestListGetsOnlyTLSAddressesOfPossibleTargets(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(nil, "a", "a", "a", "b")
 		c.nodes[1].offer.Auth, c.nodes[2].offer.HTTPS = "none", ""
 		list := lister(t, c)
@@ -50,7 +49,7 @@ func TestListGetsOnlyTLSAddressesOfPossibleTargets(t *testing.T) {
 
 func TestSilentNodeHardlyDelaysList(t *testing.T) {
 	for zone, first := range map[string]time.Duration{"a": firstAddressWait, "b": addressWait} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(nil, "a", "a", zone, zone)
 			c.nodes[2].hangs, c.nodes[3].hangs = true, true
 			list := lister(t, c)
@@ -66,7 +65,7 @@ func TestSilentNodeHardlyDelaysList(t *testing.T) {
 
 // The first list after a quiet time must not lead a client to a far node that has stepped aside meanwhile.
 func TestListWaitsForNodeWithOldAnswer(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(nil, "a", "a")
 		list := lister(t, c)
 		list()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -20,7 +21,7 @@ func ownsAll(Data, int64) (owned, cached bool) { return true, false }
 
 func TestSimultaneousStormSpreadsExactly(t *testing.T) {
 	for _, size := range []struct{ nodes, each int }{{32, 1}, {16, 2}, {8, 4}, {4, 12}} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c, clients := newNodes(size.nodes), size.nodes*size.each
 			c.jitter, c.nodes[1].cfg.Locate = 30*time.Millisecond, ownsAll
 			c.entries = size.nodes / 2
@@ -40,7 +41,7 @@ func TestSimultaneousStormSpreadsExactly(t *testing.T) {
 }
 
 func TestOnlyClientOfImageGetsNodeWithData(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(4)
 		c.nodes[2].cfg.Locate = ownsAll
 		for i := range copyLoad {
@@ -80,7 +81,7 @@ func (l *testLink) Slowdown(string) float64 {
 
 func TestSlowNodeGetsItsShareOfFirstStorm(t *testing.T) {
 	for needs, want := range map[time.Duration]int{2 * time.Second: 2, time.Hour: 7} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newNodes(4)
 			for _, n := range c.nodes {
 				n.cfg.Link = &testLink{slowdown: 1, needs: time.Second / 4}
@@ -98,7 +99,7 @@ func TestSlowNodeGetsItsShareOfFirstStorm(t *testing.T) {
 }
 
 func TestFormerVersionGetsSamplesReadsAndLoad(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(1)
 		n := c.nodes[0]
 		n.cfg.Locate, n.cfg.Link = ownsAll, &testLink{needs: time.Hour}

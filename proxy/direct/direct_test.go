@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -91,7 +92,7 @@ func TestFirstStormSpreadsEvenly(t *testing.T) {
 	for name, next := range map[string]func() Download{"hypervisors": nova, "one address": behindNAT} {
 		for _, travel := range []time.Duration{time.Millisecond, 400 * time.Millisecond} {
 			for _, pause := range []time.Duration{0, 5 * time.Millisecond, 300 * time.Millisecond} {
-				testkit.Simulate(t, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
 					c := newNodes(4)
 					c.travel = travel
 					s := c.storm(t, 48, pause, next)
@@ -107,7 +108,7 @@ func TestFirstStormSpreadsEvenly(t *testing.T) {
 }
 
 func TestStormSpreadsByLoad(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(3)
 		c.nodes[0].offer.Load, c.nodes[1].offer.Load = 50, 4
 		want := map[string]int{"n1": 8, "n2": 12}
@@ -137,7 +138,7 @@ func TestTargetThatHasBecomeBusyDeclines(t *testing.T) {
 }
 
 func TestSilentNodeIsNotChosenAndDelaysFewClients(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(2)
 		c.nodes[0].offer.Load, c.nodes[1].hangs = 100, true
 		for _, want := range []time.Duration{answerTime, 0} {
@@ -185,7 +186,7 @@ func TestFormerVersionIsNoTargetAndGetsNone(t *testing.T) {
 }
 
 func TestFloodOfLinksNeedsBoundedMemory(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n := newNodes(1).nodes[0]
 		refusers := map[netip.Addr]bool{}
 		for i := range maxAnnouncements + 10 {
@@ -213,7 +214,7 @@ func TestOnlyKnownClientsFollow(t *testing.T) {
 }
 
 func TestMistakeIsShownUntilADownloadWorks(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(1)
 		unknown, hidden := nova(), nova()
 		unknown.Scheme, hidden.Client = "", netip.Addr{}

@@ -19,14 +19,14 @@ import (
 func eachStorm(t *testing.T, fn func(t *testing.T, pause time.Duration, next func() Download)) {
 	for name, next := range map[string]func() Download{"hypervisors": nova, "one address": behindNAT} {
 		for _, pause := range []time.Duration{0, 30 * time.Millisecond, 300 * time.Millisecond, 700 * time.Millisecond} {
-			t.Run(fmt.Sprint(name, " ", pause), func(t *testing.T) { testkit.Simulate(t, func(t *testing.T) { fn(t, pause, next) }) })
+			t.Run(fmt.Sprint(name, " ", pause), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { fn(t, pause, next) }) })
 		}
 	}
 }
 
 func TestRepetitionIsServed(t *testing.T) {
 	for _, wait := range []time.Duration{0, time.Second, 130 * time.Second, 10 * time.Minute} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c, d := newNodes(4), nova()
 			c.storm(t, 4, 0, nova) // the targets take any number of announcements now
 			if c.nodes[0].choose(t, d) == "" {
@@ -41,7 +41,7 @@ func TestRepetitionIsServed(t *testing.T) {
 }
 
 func TestRepetitionIsServedInLargeCluster(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(2 * maxAsked)
 		c.breakAll(closedPort)
 		for range 12 {
@@ -69,7 +69,7 @@ func TestClosedPortsOfAllNodesFailNoBoot(t *testing.T) {
 
 // Each second, another client with the same address takes the turn of the repetition.
 func TestFourthAttemptIsServedBehindSharedAddress(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(8)
 		for attempt := 1; attempt <= 4; attempt++ {
 			if got := c.nodes[0].choose(t, behindNAT()); (got == "") != (attempt == 4) {
@@ -107,7 +107,7 @@ func TestFirewallThatDropsPacketsDelaysOneClientForEachNode(t *testing.T) {
 			}
 		})
 	}
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(1)
 		c.breakAll(dropsPackets)
 		if s := c.storm(t, 20, time.Minute, nova); s.repeated != 1 {
@@ -117,7 +117,7 @@ func TestFirewallThatDropsPacketsDelaysOneClientForEachNode(t *testing.T) {
 }
 
 func TestUnreachableTargetIsTriedAtGrowingIntervals(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(2)
 		n := c.nodes[1]
 		n.fault = closedPort
@@ -137,7 +137,7 @@ func TestUnreachableTargetIsTriedAtGrowingIntervals(t *testing.T) {
 
 // The address of the node leads to another server, whose answer ends the download.
 func TestMissWithoutRepetitionIsRarelyTriedAgain(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n, tries := newNodes(1).nodes[0], 0
 		for range 2 * 24 * 60 {
 			if n.choose(t, nova()) != "" {
@@ -152,7 +152,7 @@ func TestMissWithoutRepetitionIsRarelyTriedAgain(t *testing.T) {
 }
 
 func TestTargetWithdrawsOnlyForTheNetworkThatMissesIt(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newCluster([]Network{network("10.1.0.0/16", ""), network("10.2.0.0/16", "")}, "")
 		c.faults["10.2.0.1"] = closedPort
 		c.download(t, from("10.2.0.1"))
@@ -163,7 +163,7 @@ func TestTargetWithdrawsOnlyForTheNetworkThatMissesIt(t *testing.T) {
 }
 
 func TestLateArrivalTakesTheMissBack(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(1)
 		c.travel = 3 * travelTime
 		if s := c.storm(t, 5, 10*time.Second, behindNAT); s.from["n0"] != 5 || len(c.problems()) > 0 {
@@ -174,7 +174,7 @@ func TestLateArrivalTakesTheMissBack(t *testing.T) {
 
 func TestReachedTargetWithdrawsAfterMissesOfSeveralClients(t *testing.T) {
 	for f, cause := range map[fault]string{closedPort: "unreachable", dropsPackets: "unreachable", untrusted: "certificate"} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newNodes(4)
 			c.warmUp(t)
 			c.nodes[1].fault = f
@@ -188,7 +188,7 @@ func TestReachedTargetWithdrawsAfterMissesOfSeveralClients(t *testing.T) {
 			}
 		})
 	}
-	testkit.Simulate(t, func(t *testing.T) { // other clients don't wait for all tries
+	synctest.Test(t, func(t *testing.T) { // other clients don't wait for all tries
 		c := newNodes(1)
 		c.warmUp(t)
 		c.breakAll(closedPort)
@@ -211,7 +211,7 @@ func TestRefusedCertificateCostsOneDownload(t *testing.T) {
 }
 
 func TestUntrustedIssuerOfAllNodesCostsTwoDownloads(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(8)
 		c.breakAll(untrusted)
 		if s := c.storm(t, 20, time.Hour, nova); s.from[failed] != 2 || c.skipped()["certificate_refused"] != 18 {
@@ -225,7 +225,7 @@ func TestWithdrawnTargetReturnsWithAnotherIssuer(t *testing.T) {
 		"issuer":  func(_ *testing.T, c *testCluster) { c.nodes[1].offer.Issuer = "ca" },
 		"command": func(t *testing.T, c *testCluster) { c.nodes[0].Retry(t.Context()) },
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newNodes(2)
 			n := c.nodes[1]
 			n.fault, n.offer.Issuer = untrusted, "other"
@@ -244,7 +244,7 @@ func TestWithdrawnTargetReturnsWithAnotherIssuer(t *testing.T) {
 
 func TestBrokenHypervisorFailsOnceAndWithdrawsNoTarget(t *testing.T) {
 	for _, isFirst := range []bool{false, true} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newNodes(3)
 			if !isFirst {
 				c.warmUp(t)
@@ -267,7 +267,7 @@ func TestBrokenHypervisorFailsOnceAndWithdrawsNoTarget(t *testing.T) {
 }
 
 func TestHypervisorBehindFirewallWithdrawsNoTarget(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(3)
 		c.warmUp(t)
 		c.faults["10.2.0.1"] = dropsPackets
@@ -289,7 +289,7 @@ func TestHypervisorBehindFirewallWithdrawsNoTarget(t *testing.T) {
 
 // The first refusal may have been the fault of its client.
 func TestCertificateIsTriedOnceMoreIfItsIssuerIsTrusted(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(3)
 		c.nodes[1].fault = untrusted
 		if s := c.storm(t, 20, time.Hour, nova); s.from[failed] != 2 {
@@ -299,7 +299,7 @@ func TestCertificateIsTriedOnceMoreIfItsIssuerIsTrusted(t *testing.T) {
 }
 
 func TestHealthCheckIsNoRefusal(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n, d := newNodes(1).nodes[0], nova()
 		n.choose(t, d)
 		n.HandshakeFailed(d.Proxy, false)
@@ -315,7 +315,7 @@ func TestHealthCheckIsNoRefusal(t *testing.T) {
 }
 
 func TestForeignHandshakeDoesNotHarmClientsThatArrive(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(1)
 		target, _ := c.nodes[0].Choose(t.Context(), behindNAT())
 		c.nodes[0].HandshakeFailed(nova().Client, true)
@@ -327,7 +327,7 @@ func TestForeignHandshakeDoesNotHarmClientsThatArrive(t *testing.T) {
 }
 
 func TestClientsThatDoNotRepeatGetOnlyReachedTargets(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(3)
 		first := c.download(t, sdk()).from
 		if s := c.storm(t, 10, time.Second, sdk); !maps.Equal(s.from, map[string]int{first: 10}) || first == viaBalancer {
@@ -349,7 +349,7 @@ func TestClientsThatDoNotRepeatGetOnlyReachedTargets(t *testing.T) {
 }
 
 func TestUnusedLinkIsNoMiss(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c, link := newNodes(1), nova()
 		link.Link = true
 		for range 5 {
@@ -363,7 +363,7 @@ func TestUnusedLinkIsNoMiss(t *testing.T) {
 
 // Such a node looks idle. The cause can also be an outage of the store, after which all clients must be redirected again.
 func TestTargetThatAnswersWithErrorsPauses(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(2)
 		c.nodes[1].fault = answersWithError
 		if s := c.storm(t, 20, time.Second/2, nova); s.from[failed] > 0 || s.repeated != maxMissers || len(c.problems()) != 1 {
@@ -379,7 +379,7 @@ func TestTargetThatAnswersWithErrorsPauses(t *testing.T) {
 
 func TestWithdrawalSurvivesRestart(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "direct.json")
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newNodes(2)
 		n := c.nodes[1]
 		n.fault, n.offer.Issuer, n.cfg.File = untrusted, "other", file

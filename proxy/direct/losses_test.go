@@ -4,14 +4,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 func TestLostDataWithdrawsTargetUntilDataArrives(t *testing.T) {
 	for _, f := range []fault{losesData, losesHandshake} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newNodes(1)
 			c.warmUp(t)
 			c.breakAll(f)
@@ -41,7 +40,7 @@ func TestLostDataWithdrawsTargetUntilDataArrives(t *testing.T) {
 }
 
 func TestOneClientThatLosesDataWithdrawsNoTarget(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c, broken := newNodes(3), nova()
 		c.warmUp(t)
 		c.faults[broken.Client.String()] = losesData
@@ -59,7 +58,7 @@ func TestOneClientThatLosesDataWithdrawsNoTarget(t *testing.T) {
 }
 
 func TestSmallResponseEndsNoLoss(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n, d := newNodes(1).nodes[0], sdk()
 		arrive := func() Delivery {
 			target, _ := n.Choose(t.Context(), d)
@@ -80,7 +79,7 @@ func TestSmallResponseEndsNoLoss(t *testing.T) {
 
 func TestLostHandshakeResetsOnlyClientsThatRepeat(t *testing.T) {
 	for want, d := range map[bool]Download{true: nova(), false: sdk()} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			n := newNodes(1).nodes[0]
 			n.Choose(t.Context(), d)
 			if got := n.HandshakeLost(d.Client, time.Now()); got != want || len(n.Problems()) != 1 {

@@ -3,9 +3,8 @@ package direct
 import (
 	"net/netip"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 // announcementOf returns the question that announces a download with TLS.
@@ -40,7 +39,7 @@ func TestHandshakeCountsOnlyForAwaitedClient(t *testing.T) {
 		"link":                    {from: d.Client, link: true, want: true},
 		"link with other address": {from: other, link: true},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			q, nodes := announcementOf(d), newNodes(2).nodes
 			q.TLS, q.Link = !c.plain, c.link
 			for _, n := range nodes {
@@ -60,7 +59,7 @@ func TestHandshakeCountsOnlyForAwaitedClient(t *testing.T) {
 }
 
 func TestRefusalCountsAtOnceAndOnlyOnce(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n, d := newNodes(1).nodes[0], nova()
 		n.refusedBy(d)
 		n.HandshakeFailed(d.Client, true)
@@ -75,7 +74,7 @@ func TestRefusalSparesOtherClients(t *testing.T) {
 	bystander, refuser := nova(), nova()
 	// The node knows the refuser by its address, or as the only client that is still on its way.
 	for address, pause := range map[netip.Addr]time.Duration{refuser.Client: 0, nova().Client: travelTime} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			n := newNodes(1).nodes[0]
 			n.Arrive(n.answer(announcementOf(nova())).Ticket)(true)
 			n.answer(announcementOf(bystander))
@@ -91,7 +90,7 @@ func TestRefusalSparesOtherClients(t *testing.T) {
 }
 
 func TestTargetChecksAnnouncementAgain(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n, d, careful := newNodes(1).nodes[0], nova(), announcementOf(nova())
 		n.refusedBy(d)
 		if n.answer(announcementOf(d)).Ticket != "" {
@@ -107,7 +106,7 @@ func TestTargetChecksAnnouncementAgain(t *testing.T) {
 }
 
 func TestNewAddressKeepsRefusals(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n, d := newNodes(1).nodes[0], nova()
 		n.refusedBy(d)
 		n.answer(announcementOf(nova())) // this miss depends on the address
@@ -120,7 +119,7 @@ func TestNewAddressKeepsRefusals(t *testing.T) {
 }
 
 func TestOnlyTicketTakesRefusalBack(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n, d := newNodes(1).nodes[0], nova()
 		ticket := n.answer(announcementOf(d)).Ticket
 		n.HandshakeFailed(d.Client, true)
@@ -134,7 +133,7 @@ func TestOnlyTicketTakesRefusalBack(t *testing.T) {
 }
 
 func TestPreviewShowsTrustOfEachTarget(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c, d := newNodes(4), nova()
 		c.warmUp(t)
 		c.nodes[1].refusedBy(d)
@@ -158,7 +157,7 @@ func TestPreviewShowsTrustOfEachTarget(t *testing.T) {
 }
 
 func TestOnlyTrustedProxyNamesClient(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n, d := newNodes(1).nodes[0], nova()
 		d.ProxyIsTrusted = false
 		if got, p := n.choose(t, d), n.Preview(t.Context(), d); got != "" || len(p.Targets) > 0 || p.Obstacle == nil {

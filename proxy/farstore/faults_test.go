@@ -142,7 +142,7 @@ func (w *faultyWriter) Cancel() error {
 // withFaults runs a test in virtual time. Its context ends a call that gets no answer.
 func withFaults(t *testing.T, name string, f faults, test func(context.Context, *sites, *mem.Store)) {
 	t.Run(name, func(t *testing.T) {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			store := mem.New("far")
@@ -322,7 +322,7 @@ func (slowDisposal) DisposeHere(ctx context.Context, _ registry.Upload) error {
 }
 
 func TestDisposalOutlastsItsCaller(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		s := New(Config{Registry: faultyDatabase{}, Tasks: slowDisposal{}, Zone: "site"})
@@ -361,7 +361,7 @@ func TestDamagedFrameEndsRead(t *testing.T) {
 		"no zstd":      frame(`{"op": "data"}`, 9),
 		"gap":          frame(`{"op": "data", "off": 1, "zeros": 1}`, 0),
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			near, far := net.Pipe()
 			r := &reader{ctx: t.Context(), link: newLink(t.Context(), near, callSilence)}
 			defer r.Close()

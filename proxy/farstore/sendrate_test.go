@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -13,7 +14,7 @@ import (
 
 // Each turn takes longer than a worker may be silent.
 func TestReadsKeepSendRateOfWorker(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		want := testkit.Bytes(50_000)
 		s := newSites(t, nil, origin.Store{Backend: scriptedStore{data: func() io.Reader { return bytes.NewReader(want) }}}, nil)
 		s.worker.cfg.SendRate = &pause.Rate{}

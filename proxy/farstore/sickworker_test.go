@@ -6,11 +6,11 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
 	"glimpse/backends/mem"
-	"glimpse/bench/testkit"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -39,7 +39,7 @@ func TestReadGoesToNextWorker(t *testing.T) {
 		"down for all":   {sick: 2, delay: timeout, within: timeout + readPatience, fault: backends.ErrUnavailable, want: backends.ErrUnavailable},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var calls atomic.Int32
 				s := newSites(t, nil, origin.Store{Backend: scriptedStore{stat: func(ctx context.Context, _ backends.Locator) (backends.Info, error) {
 					if calls.Add(1) <= c.sick {
@@ -68,7 +68,7 @@ func (slowCheck) CheckHere(context.Context, origin.Store) (CheckReport, error) {
 }
 
 func TestOtherCallsStayWithTheirWorker(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newSites(t, nil, origin.Store{Backend: mem.New("far")}, nil)
 		far := s.store.(*Store)
 		far.service.cfg.Registry, s.worker.cfg.Tasks = twoWorkers{}, slowCheck{}

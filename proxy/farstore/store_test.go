@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -208,7 +209,7 @@ func TestWorkerDisposesOnlyInItsWritableStore(t *testing.T) {
 }
 
 func TestSilentWorkerEndsCall(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		defer far.Close()
 		service := New(Config{Registry: oneWorker{}, Dial: func(context.Context, registry.NodeRow) (net.Conn, error) { return near, nil }})
@@ -222,7 +223,7 @@ func TestSilentWorkerEndsCall(t *testing.T) {
 }
 
 func TestSlowStoreAndSlowClientEndNoCall(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		want := make([]byte, 5*blockSize)
 		s := newSites(t, nil, origin.Store{Backend: scriptedStore{data: func() io.Reader {
 			time.Sleep(2 * transferSilence)

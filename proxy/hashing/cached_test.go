@@ -23,12 +23,12 @@ func (b *bench) addChunks(o chunk.Object, data []byte, order []int) {
 
 func TestCachedImageWithRightHashGetsManifest(t *testing.T) {
 	for name, change := range map[string]func(*image.Image, []byte){
-		"hash":     func(m *image.Image, d []byte) { m.HashAlgo, m.HashValue = ptr("sha512"), ptr(sha512Of(d)) },
-		"checksum": func(m *image.Image, d []byte) { m.Checksum = ptr(md5Of(d)) },
+		"hash":     func(m *image.Image, d []byte) { m.HashAlgo, m.HashValue = new("sha512"), new(sha512Of(d)) },
+		"checksum": func(m *image.Image, d []byte) { m.Checksum = new(md5Of(d)) },
 		"nothing":  func(*image.Image, []byte) {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				b := newBench(t, nil)
 				data := backendtest.MakeData(300)
 				m := b.foreign(data, func(m *image.Image) { change(m, data) })
@@ -72,10 +72,10 @@ func TestCachedImageWithRightHashGetsManifest(t *testing.T) {
 }
 
 func TestCachedImageWithWrongHashIsNotServed(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		data := backendtest.MakeData(300)
-		m := b.foreign(data, func(m *image.Image) { m.HashAlgo, m.HashValue = ptr("sha512"), ptr(sha512Of([]byte("other"))) })
+		m := b.foreign(data, func(m *image.Image) { m.HashAlgo, m.HashValue = new("sha512"), new(sha512Of([]byte("other"))) })
 		d, err := b.source.FindCopies(t.Context(), m)
 		testkit.Must(t, err)
 		b.addChunks(d.Object, data, []int{0, 1, 2, 3, 4})
@@ -94,7 +94,7 @@ func TestCachedImageWithWrongHashIsNotServed(t *testing.T) {
 
 // If a chunk was evicted before it was hashed, the hash waits until the chunk is fetched again.
 func TestEvictedChunkDelaysHash(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		data := backendtest.MakeData(300)
 		d, err := b.source.FindCopies(t.Context(), b.foreign(data, nil))
@@ -113,7 +113,7 @@ func TestEvictedChunkDelaysHash(t *testing.T) {
 }
 
 func TestNumberOfCachedImagesIsBounded(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		data := backendtest.MakeData(200)
 		for range 3 * maxCachedImages {
@@ -133,7 +133,7 @@ func TestNumberOfCachedImagesIsBounded(t *testing.T) {
 
 // Clients have read most of many images, long ago. Two new images arrive together, and must not replace each other.
 func TestNewImagesReplaceAbandonedOnes(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		data := backendtest.MakeData(300)
 		newObject := func() chunk.Object {
@@ -164,7 +164,7 @@ func TestNewImagesReplaceAbandonedOnes(t *testing.T) {
 // If the manifest in the registry is damaged, it is computed again from data with the correct
 // hash.
 func TestDamagedManifestIsReplaced(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		data := backendtest.MakeData(300)
 		m := b.importing(data, "")

@@ -23,8 +23,6 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // geometry is small, so that a few hundred bytes are several chunks.
 var geometry = chunk.Geometry{ChunkSize: 64, ChunksPerExtent: 2}
 
-func ptr[T any](v T) *T { return &v }
-
 // bench is a Service with a registry on SQLite, and with a store and a cache in memory.
 type bench struct {
 	*Service
@@ -90,12 +88,12 @@ func (b *bench) importing(data []byte, claim string) image.Image {
 	h, err := b.Request(b.t.Context(), m.ID)
 	testkit.Must(b.t, err)
 	m, err = b.reg.Update(b.t.Context(), m.ID, func(m *image.Image) error {
-		m.Size = ptr(int64(len(data)))
+		m.Size = new(int64(len(data)))
 		m.Locations = []image.Location{{URL: image.Secret("mem://m/" + m.ID), Metadata: map[string]string{"store": "main"}, Status: "active"}}
 		if claim == "" {
 			return m.SetStatus(image.Active)
 		}
-		m.HashAlgo, m.HashValue = ptr("sha512"), &claim
+		m.HashAlgo, m.HashValue = new("sha512"), &claim
 		return m.SetStatus(image.Importing)
 	})
 	testkit.Must(b.t, err)

@@ -3,15 +3,14 @@ package hashing
 import (
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 // hashAtOnce simulates several uploads with three hashing goroutines each. It returns the maximum
 // number of goroutines that hashed at the same time.
 func hashAtOnce(t *testing.T, processors, uploads int) (most int32) {
-	testkit.Simulate(t, func(*testing.T) {
+	synctest.Test(t, func(*testing.T) {
 		l := NewLimit(processors)
 		l.jobs.Store(int64(uploads))
 		var mu sync.Mutex

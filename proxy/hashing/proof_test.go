@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -61,7 +62,7 @@ func TestOutageOfDatabaseIsNoTry(t *testing.T) {
 // An upload became active before its hashes were known. Then its manifest is lost, and perhaps a byte rots.
 func TestKeyProvesDataWithoutItsManifest(t *testing.T) {
 	for _, rots := range []bool{false, true} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			b := newBench(t, nil)
 			b.source.SetLoadManifest(func(ctx context.Context, o chunk.Object) error {
 				_, err := b.source.Segment(ctx, o.Key, 0, geometry.ChunkCount(o.Size))

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -73,7 +74,7 @@ func TestQueueGivesUpOnUnreadableImage(t *testing.T) {
 		"gone":        {fmt.Errorf("mem: %w", backends.ErrNotFound), 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				f := &flaky{err: c.err}
 				b := newBench(t, func(cfg *settings) { f.Store, cfg.Stores[0].Backend = cfg.Stores[0].Backend, f })
 				data := []byte("some bytes")
@@ -101,7 +102,7 @@ func TestQueueGivesUpOnUnreadableImage(t *testing.T) {
 
 // A short failure of the store does not fail the job.
 func TestQueueRetriesAfterStoreFailure(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := &flaky{err: backends.ErrUnavailable}
 		b := newBench(t, func(cfg *settings) { f.Store, cfg.Stores[0].Backend = cfg.Stores[0].Backend, f })
 		data := []byte("some bytes")
@@ -140,7 +141,7 @@ func TestConcurrentChangeOfImageIsKept(t *testing.T) {
 	}{
 		"deleted":           {func(m *image.Image) error { return m.SetStatus(image.Deleted) }, nil},
 		"locations removed": {removeLocations, func(m image.Image) bool { return m.Status == image.Queued && m.Checksum == nil }},
-		"hashed":            {func(m *image.Image) error { m.Checksum = ptr(strings.Repeat("c", 32)); return nil }, func(m image.Image) bool { return *m.Checksum == strings.Repeat("c", 32) && m.Status != image.Active }},
+		"hashed":            {func(m *image.Image) error { m.Checksum = new(strings.Repeat("c", 32)); return nil }, func(m image.Image) bool { return *m.Checksum == strings.Repeat("c", 32) && m.Status != image.Active }},
 		"other location":    {func(m *image.Image) error { m.Locations[0].URL = "mem://m/other"; return nil }, func(m image.Image) bool { return m.Status == image.Importing && m.Checksum == nil }},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -221,7 +222,7 @@ func TestActiveImageWithWrongHashIsNotServed(t *testing.T) {
 	b := newBench(t, nil)
 	m := b.importing([]byte("some bytes"), "")
 	if _, err := b.reg.Update(t.Context(), m.ID, func(m *image.Image) error {
-		m.HashAlgo, m.HashValue = ptr("sha512"), ptr(strings.Repeat("a", 128))
+		m.HashAlgo, m.HashValue = new("sha512"), new(strings.Repeat("a", 128))
 		return nil
 	}); err != nil {
 		t.Fatal(err)
@@ -243,7 +244,7 @@ func TestImageIsLeftToNodesThatCanReadIt(t *testing.T) {
 		"a folder":      func(c *settings) { c.Stores[0].Unshared, c.Registry = true, held{c.Registry} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				n1 := newBench(t, func(c *settings) { c.Clustered = true })
 				n2 := newBench(t, func(c *settings) {
 					c.Clustered, c.NodeID, c.Registry = true, "n2", n1.reg
@@ -282,13 +283,13 @@ func (s *slowServer) Open(ctx context.Context, at backends.Locator, v string, of
 }
 
 func TestSlowImagesDelayOnlyTheirProject(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, func(c *settings) { c.Stores[0].Backend, c.LeaseTime = &slowServer{c.Stores[0].Backend}, 0 })
 		for range maxProjects {
 			b.importing([]byte("x"), "")
 		}
 		time.Sleep(time.Second)
-		other := b.foreign([]byte("fast"), func(m *image.Image) { m.Owner = ptr("other") })
+		other := b.foreign([]byte("fast"), func(m *image.Image) { m.Owner = new("other") })
 		_, err := b.reg.AddHashJob(t.Context(), other.ID, 0)
 		testkit.Must(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), overtakeInterval+time.Second)

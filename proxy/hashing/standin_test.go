@@ -3,11 +3,11 @@ package hashing
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
-	"glimpse/bench/testkit"
 	"glimpse/proxy/origin"
 	"glimpse/proxy/origin/origintest"
 	"glimpse/registry/image"
@@ -15,7 +15,7 @@ import (
 
 // A node with the credentials hashes for a zone without nodes. If the site is cut off, the image waits for its return.
 func TestAbsentSiteLosesNoLocation(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		store, hasNodes := &origintest.FlakyStore{StatErr: backends.ErrUnavailable}, true
 		b := newBench(t, func(c *settings) {
 			c.Clustered, c.Stores[0].Zone, c.Stores[0].Backend = true, "site", store

@@ -127,7 +127,7 @@ func (o *outage) hasManifest(m image.Image, size int64) bool {
 }
 
 func TestHashIsStoredAfterOutageAndRestart(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		o := newOutage(t)
 		data := backendtest.MakeData(300)
 		m := o.foreign(data, nil)
@@ -171,7 +171,7 @@ func TestHashIsStoredAfterOutageAndRestart(t *testing.T) {
 
 // The database can give the row id of a purged location to another image.
 func TestUnsavedHashIsNotUsedForAnotherLocation(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		o := newOutage(t)
 		data := backendtest.MakeData(300)
 		m := o.foreign(data, nil)
@@ -195,11 +195,11 @@ func TestUnsavedHashIsNotUsedForAnotherLocation(t *testing.T) {
 func TestLateHashOfChangedImageIsDropped(t *testing.T) {
 	for name, change := range map[string]func(*image.Image) error{
 		"deleted":       func(m *image.Image) error { return m.SetStatus(image.Deleted) },
-		"other hash":    func(m *image.Image) error { m.Checksum = ptr(strings.Repeat("c", 32)); return nil },
+		"other hash":    func(m *image.Image) error { m.Checksum = new(strings.Repeat("c", 32)); return nil },
 		"other address": func(m *image.Image) error { m.Locations[0].URL = "mem://m/other"; return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				o := newOutage(t)
 				data := backendtest.MakeData(300)
 				m, same := o.foreign(data, nil), o.foreign(data, nil)
@@ -225,14 +225,14 @@ func TestLateHashOfChangedImageIsDropped(t *testing.T) {
 }
 
 func TestLateHashIsStoredIfAnotherNodeHasAddedIt(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		o := newOutage(t)
 		data := backendtest.MakeData(300)
 		m := o.foreign(data, nil)
 		o.reg.away.Store(true)
 		o.hash(m, data)
 		if _, err := o.reg.Update(t.Context(), m.ID, func(m *image.Image) error {
-			m.Checksum, m.HashAlgo, m.HashValue = ptr(md5Of(data)), ptr("sha512"), ptr(sha512Of(data))
+			m.Checksum, m.HashAlgo, m.HashValue = new(md5Of(data)), new("sha512"), new(sha512Of(data))
 			return nil
 		}); err != nil {
 			t.Fatal(err)
@@ -243,10 +243,10 @@ func TestLateHashIsStoredIfAnotherNodeHasAddedIt(t *testing.T) {
 }
 
 func TestDamagedDataIsNotServedDuringAndAfterOutage(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		o := newOutage(t)
 		data := backendtest.MakeData(300)
-		m := o.foreign(data, func(m *image.Image) { m.Checksum = ptr(md5Of([]byte("other data"))) })
+		m := o.foreign(data, func(m *image.Image) { m.Checksum = new(md5Of([]byte("other data"))) })
 		o.reg.away.Store(true)
 		o.hash(m, data)
 		for _, step := range []func(){
@@ -266,7 +266,7 @@ func TestDamagedDataIsNotServedDuringAndAfterOutage(t *testing.T) {
 
 // The image waits for its hash. The database fails after all data was read.
 func TestLateHashActivatesImageWithoutSecondRead(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		o := newOutage(t)
 		data := backendtest.MakeData(300)
 		good, bad := o.importing(data, sha512Of(data)), o.importing(data, sha512Of([]byte("other data")))
@@ -300,7 +300,7 @@ func TestLateHashActivatesImageWithoutSecondRead(t *testing.T) {
 }
 
 func TestFullDiskLosesOnlyLateHash(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		o := newOutage(t)
 		data := backendtest.MakeData(300)
 		m := o.foreign(data, nil)
@@ -327,7 +327,7 @@ func TestFullDiskLosesOnlyLateHash(t *testing.T) {
 }
 
 func TestUnstorableHashDoesNotStopOthers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		o := newOutage(t)
 		o.reg.away.Store(true)
 		data := backendtest.MakeData(300)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -16,7 +17,7 @@ import (
 func (l testLog) ofChanges() testLog { return testLog{l.Changes(), l.t, l.stop} }
 
 func TestChangesHaveLimitsAndNoSecrets(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		fs, name := memfs.New(1<<30), strings.Repeat("語", 250)+"<\"\t\n"
 		l := start(t, fs, "/h", defaults)
 		fields := map[string]any{"a": "SECRET", "name": "http://u:SECRET@host/", "visibility": "public"}
@@ -39,7 +40,7 @@ func TestChangesHaveLimitsAndNoSecrets(t *testing.T) {
 }
 
 func TestChangesHaveTheirOwnSpaceAndObeyLimits(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		fs, o := memfs.New(1<<30), Options{Size: 64 << 10, Age: time.Hour}
 		l := start(t, fs, "/h", o)
 		l.download("kept", Complete)
@@ -64,7 +65,7 @@ func TestChangesHaveTheirOwnSpaceAndObeyLimits(t *testing.T) {
 }
 
 func TestDroppedChangesAreCounted(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const added = 5000
 		fs, o := faultfs.New(memfs.New(1<<30)), Options{Size: 1 << 28, Age: time.Hour}
 		fs.SetRule(func(faultfs.Op, string) error { return syscall.EIO })

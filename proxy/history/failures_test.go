@@ -2,14 +2,14 @@ package history
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/registry/meter"
 )
 
 func TestOnlyRepeatedWaitsForDatabaseAreTimeoutsOfRecords(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := New(Config{})
 		read := func(n int, image string, cause meter.Cause, outcome string) {
 			for range n {

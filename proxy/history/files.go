@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"glimpse/cachestore/vfs"
-	"glimpse/cachestore/vfs/gate"
 	"glimpse/registry/pause"
 )
 
@@ -106,7 +105,7 @@ func (w *writer) load(ctx context.Context) error {
 	if w.isLoaded {
 		return nil
 	}
-	files, err := gate.Get(ctx, w.gate, w.listFiles, nil)
+	files, err := w.gate.Get(ctx, w.listFiles, nil)
 	saved := savedState{summary: newSummary()}
 	switch {
 	case err != nil:
@@ -178,7 +177,7 @@ func (l *Log) listFiles() (all []file, err error) {
 
 // readFile returns nothing for a file that has been removed meanwhile.
 func (l *Log) readFile(ctx context.Context, f file) ([]byte, error) {
-	text, err := gate.Get(ctx, l.gate, func() ([]byte, error) {
+	text, err := l.gate.Get(ctx, func() ([]byte, error) {
 		opened, err := l.cfg.FS.Open(l.path(f))
 		if err != nil {
 			return nil, err
@@ -199,7 +198,7 @@ func (l *Log) readFile(ctx context.Context, f file) ([]byte, error) {
 
 // readWhole returns nothing for a missing file.
 func (l *Log) readWhole(ctx context.Context, name string) ([]byte, error) {
-	text, err := gate.Get(ctx, l.gate, func() ([]byte, error) {
+	text, err := l.gate.Get(ctx, func() ([]byte, error) {
 		return vfs.ReadFile(l.cfg.FS, filepath.Join(l.cfg.Dir, name), maxSummarySize)
 	}, nil)
 	if errors.Is(err, fs.ErrNotExist) {

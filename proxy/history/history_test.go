@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -80,7 +81,7 @@ func folderSize(t *testing.T, fs vfs.FS) (size int64) {
 }
 
 func TestTransferKeepsAllFieldsAfterRestart(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		fs := memfs.New(1 << 30)
 		l := start(t, fs, "/h", defaults)
 		want := Transfer{
@@ -115,7 +116,7 @@ func TestTransferKeepsAllFieldsAfterRestart(t *testing.T) {
 }
 
 func TestSearchSelectsByEachField(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l, began := start(t, memfs.New(1<<30), "/h", Options{Size: 1 << 10 << 4, Age: time.Hour}), time.Now()
 		complete := Result{Outcome: Complete}
 		l.add(Transfer{Kind: Download, Image: "a", Project: "p", Client: "10.0.0.1", RequestID: "r1"}, 10*time.Minute, complete)
@@ -142,7 +143,7 @@ func TestSearchSelectsByEachField(t *testing.T) {
 }
 
 func TestPartsOfOneClientBecomeOneTransfer(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1<<30), "/h", defaults)
 		part := func(client, id string, r Result) {
 			r.IsPart = true
@@ -164,7 +165,7 @@ func TestPartsOfOneClientBecomeOneTransfer(t *testing.T) {
 }
 
 func TestFilesStayWithinSizeAndAge(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		fs, o, began := memfs.New(1<<30), Options{Size: 16 << 10, Age: time.Hour}, time.Now()
 		l := start(t, fs, "/h", o)
 		for i := range 1000 {
@@ -195,7 +196,7 @@ func TestFilesStayWithinSizeAndAge(t *testing.T) {
 }
 
 func TestSummarySurvivesStopAndCrash(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		fs, began := faultfs.New(memfs.New(1<<30)), time.Now()
 		l := start(t, fs, "/h", defaults)
 		l.add(Transfer{Kind: Download, Image: "Long"}, 2*PeriodLength, Result{Outcome: Failed})
@@ -226,7 +227,7 @@ func TestSummarySurvivesStopAndCrash(t *testing.T) {
 func TestSickFolderDelaysNoTransfer(t *testing.T) {
 	for name, isSilent := range map[string]bool{"full": false, "silent": true} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				fs, repaired := faultfs.New(memfs.New(1<<30)), make(chan struct{})
 				l := start(t, fs, "/h", Options{Size: 64 << 20, Age: time.Hour})
 				l.download("before", Complete)
@@ -268,7 +269,7 @@ func TestSickFolderDelaysNoTransfer(t *testing.T) {
 }
 
 func TestHistoryLeavesLastSpaceToOthers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		fs := memfs.New(100 << 10)
 		l := start(t, fs, "/h", defaults)
 		for range 2000 {
@@ -302,7 +303,7 @@ func TestLinesHaveNoSecrets(t *testing.T) {
 }
 
 func TestRefusalsPushNothingOut(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1<<30), "/h", defaults)
 		for range 2 * refusalBurst {
 			l.Begin(Transfer{Kind: Download}).End(Result{Outcome: Refused})
@@ -314,7 +315,7 @@ func TestRefusalsPushNothingOut(t *testing.T) {
 }
 
 func TestOnlySlowOrUnsuccessfulRecordsStayWithinTheirOwnRate(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1<<30), "/h", defaults)
 		l.add(Transfer{Kind: Record, Image: "slow"}, slowStep, Result{Outcome: Complete})
 		l.add(Transfer{Kind: Record, Image: "quick"}, slowStep/2, Result{Outcome: Complete})
@@ -337,7 +338,7 @@ func TestOnlySlowOrUnsuccessfulRecordsStayWithinTheirOwnRate(t *testing.T) {
 }
 
 func TestSumsCountEachTransferOnce(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1<<30), "/h", defaults)
 		for _, kind := range []string{Record, Redirect, Fetch, Download} {
 			l.add(Transfer{Kind: kind, Project: "p", Image: "A", Client: "c"}, slowStep, Result{Outcome: Failed})
@@ -360,7 +361,7 @@ func TestSumsCountEachTransferOnce(t *testing.T) {
 
 func TestCrashFailsOnlyTransfersThatItHasCut(t *testing.T) {
 	for offset := time.Duration(0); offset < 2*idleCheckpointInterval; offset += 700 * time.Millisecond {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			fs := faultfs.New(memfs.New(1 << 30))
 			l := start(t, fs, "/h", defaults)
 			crash := func() {
@@ -401,7 +402,7 @@ func TestCrashFailsOnlyTransfersThatItHasCut(t *testing.T) {
 }
 
 func TestEventsOfATimeIncludeThoseThatStillApply(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		fs, began := memfs.New(1<<30), time.Now()
 		l := start(t, fs, "/h", defaults)
 		l.AddStart(t.Context(), "1", false)
@@ -432,7 +433,7 @@ func TestEventsOfATimeIncludeThoseThatStillApply(t *testing.T) {
 }
 
 func TestEventsHaveLimitsAndNoSecrets(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1<<30), "/h", Options{Size: 100 * sizePerEvent, Age: time.Hour})
 		for range 200 {
 			l.AddEvent(Event{Text: "https://user:pw@host/a " + strings.Repeat("x ", maxError)})
@@ -449,7 +450,7 @@ func TestEventsHaveLimitsAndNoSecrets(t *testing.T) {
 }
 
 func TestOnlyLastingFaultsOfServiceAreFailing(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		l := start(t, memfs.New(1<<30), "/h", Options{Age: time.Hour}) // also without a history
 		expect := func(want bool, when string) {
 			t.Helper()

@@ -5,16 +5,15 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unicode/utf8"
-
-	"glimpse/bench/testkit"
 )
 
 var waiting, incomplete = Report{Incomplete: 1, Waiting: 1}.String(), Report{Incomplete: 1}.String()
 
 func TestReportsExpire(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var table Table
 		table.Add("nova", "a", waiting)
 		table.Add("nova", "b", incomplete)
@@ -54,7 +53,7 @@ func TestInvalidReportsAreIgnored(t *testing.T) {
 }
 
 func TestFullTableTakesOnlyWaitingHosts(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var table Table
 		table.Add("nova", "first", waiting)
 		for i := range MaxHosts + 10 {

@@ -3,9 +3,8 @@ package identity
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 // useTokens makes four requests with each of n tokens, like a command of a user. It returns the number of validations.
@@ -20,7 +19,7 @@ func (s *slowKeystone) useTokens(name string, n int) int64 {
 }
 
 func TestNewTokensAreCachedAfterManyOldOnes(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const tokens = 20_000
 		s := newSlowKeystone(t)
 		defer s.close()
@@ -39,7 +38,7 @@ func TestNewTokensAreCachedAfterManyOldOnes(t *testing.T) {
 }
 
 func TestNewInvalidTokensAreCachedAfterManyOldOnes(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newSlowKeystone(t)
 		defer s.close()
 		s.revoked.Store(true)

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -85,7 +86,7 @@ func TestNewCredentialsAreUsedImmediately(t *testing.T) {
 
 // Keystone locks no account because of an application credential, so the node can try again soon.
 func TestRefusedLoginsBackOff(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		logins := 0
 		c := KeystoneConfig{AuthURL: "http://keystone", ApplicationCredentialID: "a", ApplicationCredentialSecret: "x"}
 		k := newClient(c, &http.Client{Transport: roundTripFunc(func(r *http.Request) (*http.Response, error) {
@@ -116,7 +117,7 @@ func TestRefusedPasswordIsRarelyRepeated(t *testing.T) {
 		"idle node of hundreds": {300, false, "[0 0 0 5 20]"},
 		"busy node of five":     {5, true, "[0 0 0 5 10 15 20]"},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var minutes []int
 			start := time.Now()
 			refuse := roundTripFunc(func(r *http.Request) (*http.Response, error) {

@@ -9,12 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/registry/pause"
 )
 
 func TestIdleNodeNoticesSilentAndSlowKeystone(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var delay, requests atomic.Int64
 		k := newAuth(t, KeystoneConfig{AuthURL: "http://keystone.invalid/v3", OwnTokens: true, OutageGrace: time.Hour})
 		k.client.http.Transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
@@ -27,8 +26,7 @@ func TestIdleNodeNoticesSilentAndSlowKeystone(t *testing.T) {
 		startWatchLogin(t, k)
 		after := func(answerTime, wait time.Duration) Condition {
 			delay.Store(int64(answerTime))
-			time.Sleep(wait)
-			synctest.Wait()
+			synctest.Sleep(wait)
 			return k.Condition()
 		}
 		if c := after(0, 61*time.Second); c != (Condition{}) || requests.Load() != 3 {
@@ -53,7 +51,7 @@ func TestIdleNodeNoticesSilentAndSlowKeystone(t *testing.T) {
 }
 
 func TestAnswerWithoutTokenHidesNoFailedValidation(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		k := newAuth(t, KeystoneConfig{AuthURL: "http://keystone.invalid/v3", OwnTokens: true, OutageGrace: time.Hour})
 		k.client.http.Transport = roundTripFunc(func(r *http.Request) (*http.Response, error) {
 			status := http.StatusOK

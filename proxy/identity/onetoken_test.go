@@ -7,9 +7,9 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/registry/image"
 	"glimpse/registry/pause"
 )
@@ -80,7 +80,7 @@ func TestTroubleWithOneTokenSaysNothingAboutKeystone(t *testing.T) {
 	} {
 		for _, own := range []bool{false, true} {
 			t.Run(fmt.Sprint(f.status, f.delay, own), func(t *testing.T) {
-				testkit.Simulate(t, func(t *testing.T) { f.expectHealthyKeystone(t, own) })
+				synctest.Test(t, func(t *testing.T) { f.expectHealthyKeystone(t, own) })
 			})
 		}
 	}
@@ -91,7 +91,7 @@ func TestFaultsThatProbesMissAreNamed(t *testing.T) {
 		false: {status: 403, body: "You are not authorized to perform the requested action: identity:validate_token."},
 		true:  {status: 500}, // Keystone has lost its database
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			k := f.start(t, ownTokens)
 			for _, token := range []string{"bad-1", "bad-2"} {
 				_, err := k.Authenticate(t.Context(), Request{Token: token})

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -55,7 +56,7 @@ func TestTrialNoticesThatBothPasswordsAreRefused(t *testing.T) {
 
 func TestNodeWithoutRequestsLogsInSoonAfterShortRefusal(t *testing.T) {
 	for seconds := 1; seconds <= 30; seconds++ {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			end := time.Now().Add(time.Duration(seconds) * time.Second)
 			keystone := roundTripFunc(func(r *http.Request) (*http.Response, error) {
 				resp := &http.Response{StatusCode: 201, Body: io.NopCloser(strings.NewReader("{}")), Request: r}

@@ -61,7 +61,7 @@ func (s *slowKeystone) checkAccepted(what, token string, most time.Duration) {
 // The first request with a cached token waits two seconds for a hanging Keystone. Further
 // requests with cached tokens don't wait for a while. Requests with new tokens always wait.
 func TestCachedTokenWaitsBrieflyForSlowKeystone(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newSlowKeystone(t)
 		defer s.close()
 		for _, token := range []string{"one", "other", "third"} {
@@ -99,7 +99,7 @@ func TestCachedTokenWaitsBrieflyForSlowKeystone(t *testing.T) {
 
 // A response after the waiting time applies to the next request.
 func TestLateResponseAppliesToNextRequest(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newSlowKeystone(t)
 		defer s.close()
 		s.checkAccepted("at first", "one", 0)
@@ -111,8 +111,7 @@ func TestLateResponseAppliesToNextRequest(t *testing.T) {
 			return answer(ctx, token, service)
 		}
 		s.checkAccepted("before the answer", "one", cachedTokenTimeout)
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		if took, err := s.timeValidation("one"); took != 0 || image.KindOf(err) != image.Unauthenticated {
 			t.Errorf("a token that is revoked: %v after %v", err, took)
 		}
@@ -121,7 +120,7 @@ func TestLateResponseAppliesToNextRequest(t *testing.T) {
 
 // Without a grace, all requests wait for Keystone.
 func TestWithoutGraceRequestsWaitForSlowKeystone(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newSlowKeystone(t)
 		defer s.close()
 		s.grace = 0

@@ -28,23 +28,23 @@ type delegatedSteps struct {
 func (s *Service) defineSteps() delegatedSteps {
 	d := s.cfg.Delegate
 	return delegatedSteps{
-		inspectLock: delegate.Define(d, delegate.Operation[lockQuery, lockState]{Name: "inspect lock", Run: s.inspectLock, Repeatable: true}),
-		startCopy: delegate.Define(d, delegate.Operation[copyStart, registry.Task]{
+		inspectLock: d.Define(delegate.Operation[lockQuery, lockState]{Name: "inspect lock", Run: s.inspectLock, Repeatable: true}),
+		startCopy: d.Define(delegate.Operation[copyStart, registry.Task]{
 			Name: "start copy", Run: s.startCopy, Errors: []error{errLockChanged},
 			Recover: func(ctx context.Context, _ string, c copyStart) (registry.Task, error) {
 				_, _ = s.announceRecord(ctx, c.Task.ImageID) // after an error, cached records expire
 				return s.cfg.Registry.Task(ctx, c.Task.ID)
 			},
 		}),
-		claimJob: delegate.DefineIdempotent(d, "claim job", s.claimJob),
-		renewJob: delegate.Define(d, delegate.Operation[copyReport, registry.CopyState]{Name: "renew job", Run: s.renewJob, Repeatable: true}),
-		recordCopy: delegate.Define(d, delegate.Operation[committedCopy, image.Image]{
+		claimJob: d.DefineIdempotent("claim job", s.claimJob),
+		renewJob: d.Define(delegate.Operation[copyReport, registry.CopyState]{Name: "renew job", Run: s.renewJob, Repeatable: true}),
+		recordCopy: d.Define(delegate.Operation[committedCopy, image.Image]{
 			Name: "record copy", Run: s.recordCopy, Errors: append(operations.CopyRefusals(), errOtherWish),
 			Recover: func(ctx context.Context, _ string, c committedCopy) (image.Image, error) {
 				return s.announceRecord(ctx, c.Report.Job.ImageID)
 			},
 		}),
-		endJob: delegate.Define(d, delegate.Operation[copyReport, bool]{
+		endJob: d.Define(delegate.Operation[copyReport, bool]{
 			Name: "end job", Run: s.endJob,
 			Recover: func(_ context.Context, _ string, r copyReport) (bool, error) {
 				return r.Outcome == copyFailed, nil

@@ -52,7 +52,7 @@ func TestEqualRequestsShareATask(t *testing.T) {
 }
 
 func TestWaitingRequestsShareOnlyALaterAnswer(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		e := equalRequests{lines: map[string]*requestLine{}}
 		answers, later := make(chan error), errors.New("later")
 		var requests sync.WaitGroup

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 	"uuid"
 
@@ -341,7 +342,7 @@ func (brokenEnd) EndTask(context.Context, registry.TaskRun, func(*registry.Impor
 
 // A failed renewal is repeated soon, because another node claims the task when the lease ends.
 func TestFailedRenewalIsRepeated(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		var r brokenRenewal

@@ -4,10 +4,10 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
-	"glimpse/bench/testkit"
 )
 
 // slowStore needs a second to begin an object.
@@ -20,7 +20,7 @@ func (s slowStore) Create(ctx context.Context, key string, size int64) (backends
 
 func TestStoresKeepTheOrderOfTheRequest(t *testing.T) {
 	for _, order := range []string{"main,second,third", "main,third,second"} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s, stores := newSite(t), strings.Split(order, ",")
 			n := s.startWith("n1", s.reg, func(b backends.Store) backends.Store {
 				if b == backends.Store(s.stores[stores[1]]) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 	"uuid"
 
@@ -97,7 +98,7 @@ func (s *site) addTask(m image.Image, node, store string) registry.TaskRun {
 // A node of 0.4.0 ends its task without a look at the others: it removes the lock, and empties the list of stores.
 func TestCopyContinuesAfterTheTaskOfAnEarlierVersion(t *testing.T) {
 	for _, copyEnds := range []bool{false, true} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := newSite(t)
 			s.configure = func(c *Config) { c.Poll, c.LeaseRenew = 5*time.Second, 20*time.Second }
 			n := s.start("n1")
@@ -141,7 +142,7 @@ func TestAbsentFirstStoreDelaysNoOther(t *testing.T) {
 }
 
 func TestCopyOfARuleDelaysNoStop(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
 		rules := &fakeRules{store: "second"}
 		s.configure = func(c *Config) { c.Rules, c.Poll, c.LeaseRenew = rules, time.Second, time.Second }

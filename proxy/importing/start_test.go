@@ -82,7 +82,7 @@ func TestRequestKeepsLockAndLimitsOfRunningCopy(t *testing.T) {
 }
 
 func TestDifferentRequestsShareNoAnswer(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		e := equalRequests{lines: map[string]*requestLine{}}
 		all := []Request{{}, {Image: image.Image{ID: "b"}}, {Stores: []string{}}, {Stores: []string{"b"}}, {AllStores: true}, {MustSucceed: true}}
 		var running atomic.Int32

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -144,7 +145,7 @@ func TestAbsentSiteFailsAfterSomeTime(t *testing.T) {
 }
 
 func TestMissingFolderIsNoAbsentSite(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newZonedSite(t)
 		s.configure = func(c *Config) { c.Poll, c.LeaseRenew = 5*time.Second, 20*time.Second }
 		s.web.data = data
@@ -170,7 +171,7 @@ func TestMissingFolderIsNoAbsentSite(t *testing.T) {
 
 func TestSickNodeLeavesWorkToOthers(t *testing.T) {
 	const patience = 10 * time.Minute
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newZonedSite(t)
 		s.configure = func(c *Config) {
 			c.Poll, c.LeaseRenew, c.StandInDelay = 5*time.Second, 20*time.Second, time.Hour
@@ -231,7 +232,7 @@ func TestJobThatKillsNodesFails(t *testing.T) {
 }
 
 func TestNodeWithCredentialsStandsInOnlyForAbsentNodes(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newZonedSite(t)
 		s.configure = func(c *Config) { c.StandInDelay, c.Poll = 15*time.Second, 5*time.Second }
 		n, store := s.start("main"), s.stores["second"]
@@ -285,7 +286,7 @@ func (s cutStore) Open(ctx context.Context, at backends.Locator, validator strin
 }
 
 func TestInterruptedCopyContinuesAtTheSameByte(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newZonedSite(t)
 		s.configure = func(c *Config) { c.Poll, c.LeaseRenew = 5*time.Second, 20*time.Second }
 		m := s.start("main").active()

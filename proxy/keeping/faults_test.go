@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -99,7 +99,7 @@ func TestErrorOfDatabaseEndsTheWork(t *testing.T) {
 }
 
 func TestRateAppliesWithoutDatabase(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := New(Config{Registry: &failingCall{}, Rules: map[string]StoreRules{"site": {Rate: 2}, "other": {Rate: 1}}})
 		ctx, cancel := context.WithTimeout(t.Context(), 3500*time.Millisecond)
 		defer cancel()

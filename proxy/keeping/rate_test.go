@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
 )
 
 func TestNodesAndStoresOfSiteShareItsRate(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		rules := map[string]StoreRules{"site": {Rate: 1 << 20, Zone: "west"}, "ssd": {Rate: 8 << 20, Zone: "west"}, "far": {Zone: "north"}}
 		a, b := f.node("a", "west", rules), f.node("b", "west", nil)

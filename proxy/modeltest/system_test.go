@@ -63,8 +63,6 @@ func (w *system) newContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), testkit.WaitLimit)
 }
 
-func ptr[T any](v T) *T { return &v }
-
 // createImage creates a queued image. It returns nil if a fault has prevented that.
 func (w *system) createImage() *imageModel { w.t.Helper(); return w.createImageOf("raw") }
 
@@ -75,7 +73,7 @@ func (w *system) createImageOf(format string) *imageModel {
 	e := &imageModel{id: uuid.New().String(), status: image.Queued}
 	before := w.faults.triggeredCount()
 	_, err := w.writes.Create(ctx, image.Image{
-		ID: e.id, Status: image.Queued, Visibility: image.Private, Owner: ptr("p"), DiskFormat: &format, ContainerFormat: ptr("bare"),
+		ID: e.id, Status: image.Queued, Visibility: image.Private, Owner: new("p"), DiskFormat: &format, ContainerFormat: new("bare"),
 	})
 	if err != nil {
 		w.requireFault("create", before, err)
@@ -316,14 +314,14 @@ func (w *system) addGlanceImage(data []byte, md5Too, sha512Too bool) {
 	}
 	at := w.writeObject(e.id, data)
 	_, err := w.registry.Update(context.Background(), e.id, func(m *image.Image) error {
-		m.Status, m.Size = image.Active, ptr(int64(len(data)))
+		m.Status, m.Size = image.Active, new(int64(len(data)))
 		if md5Too {
 			sum := md5.Sum(data)
-			m.Checksum = ptr(hex.EncodeToString(sum[:]))
+			m.Checksum = new(hex.EncodeToString(sum[:]))
 		}
 		if sha512Too {
 			sum := sha512.Sum512(data)
-			m.HashAlgo, m.HashValue = ptr("sha512"), ptr(hex.EncodeToString(sum[:]))
+			m.HashAlgo, m.HashValue = new("sha512"), new(hex.EncodeToString(sum[:]))
 		}
 		m.Locations = []image.Location{{URL: image.Secret(at.Reveal()), Metadata: map[string]string{"store": "main"}, Status: "active"}}
 		return nil

@@ -366,9 +366,9 @@ func parseTransportURL(secret image.Secret, tls bool) (all []broker, vhost strin
 func parseBroker(server, port string) (broker, bool) {
 	b := broker{user: "guest", password: "guest"}
 	host := server
-	if i := strings.LastIndexByte(server, '@'); i >= 0 {
-		user, password, _ := strings.Cut(server[:i], ":")
-		b.user, b.password, host = image.Unescape(user), image.Unescape(password), server[i+1:]
+	if login, address, ok := strings.CutLast(server, "@"); ok {
+		user, password, _ := strings.Cut(login, ":")
+		b.user, b.password, host = image.Unescape(user), image.Unescape(password), address
 	}
 	if strings.HasPrefix(host, "[") || strings.Count(host, ":") == 1 {
 		name, number, err := net.SplitHostPort(host)

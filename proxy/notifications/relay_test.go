@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testenv"
@@ -80,7 +81,7 @@ func addEvents(t *testing.T, events registry.Events, from, to int) (ids []string
 // Two nodes share the work: each event is delivered once and in order, also when the target
 // fails and when the delivering node stops.
 func TestEventsArriveOnceAndInOrder(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		events, target := openEvents(t), &memoryTarget{}
 		var wg sync.WaitGroup
 		var stop []context.CancelFunc
@@ -109,7 +110,7 @@ func TestEventsArriveOnceAndInOrder(t *testing.T) {
 }
 
 func TestOldestEventsAreDroppedWhileTheTargetIsAway(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		events, target := openEvents(t), &memoryTarget{err: errors.New("away")}
 		addEvents(t, events, 0, 30)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -133,7 +134,7 @@ func TestOldestEventsAreDroppedWhileTheTargetIsAway(t *testing.T) {
 }
 
 func TestDownloadsAreStoredInTheBackground(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		events := openEvents(t)
 		d := NewQueue(Source{}, events, func() { t.Error("an event was dropped") }, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(t.Context())
@@ -171,7 +172,7 @@ func (r *hangingRegistry) AddEvents(ctx context.Context, _ []registry.Event) err
 }
 
 func TestNodeEndsWithinSecondsWhileTheDatabaseHangs(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		events, dropped := &hangingRegistry{}, 0
 		d := NewQueue(Source{}, events, func() { dropped++ }, slog.New(slog.DiscardHandler))
 		for range 1000 {
@@ -218,7 +219,7 @@ func startRelays(t *testing.T, events registry.Events, target Target) (hasProble
 
 func TestRefusedEventDelaysOnlyItsImage(t *testing.T) {
 	for code, want := range map[statusError]string{500: "[b1 c1 b2]", 403: "[b1 c1 b2]", 503: "[]", 429: "[]"} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			events, repair := openEvents(t), time.Now().Add(5*time.Minute)
 			target := &choosyTarget{answer: func(_ context.Context, e registry.Event) error {
 				if (e.ID == "a1" || e.ID == "c2") && time.Now().Before(repair) {
@@ -245,7 +246,7 @@ func TestRefusedEventDelaysOnlyItsImage(t *testing.T) {
 }
 
 func TestTargetThatRefusesAllEventsGetsPauses(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		events := openEvents(t)
 		for i := range 200 {
 			e := registry.Event{Subject: fmt.Sprint(i), Time: time.Now(), Payload: []byte("{}")}
@@ -266,7 +267,7 @@ func TestTargetThatRefusesAllEventsGetsPauses(t *testing.T) {
 func TestProblemLastsWhileTheOldestEventWaits(t *testing.T) {
 	// A blocked target is a problem after the first attempt, and a slow one after lateTime.
 	for delay, begin := range map[time.Duration]time.Duration{time.Hour: claimTime, time.Second / 11: 75 * time.Second} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			events, e := openEvents(t), registry.Event{Time: time.Now(), Payload: []byte("{}")}
 			start := e.Time
 			e.Time = start.Add(delay) // a failure counts also if a wrong clock hides the age

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -29,7 +30,7 @@ func (hangingCancelWriter) Cancel() error {
 }
 
 func TestImageIsQueuedAfterCancelHasTimedOut(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, func(c *settings) { c.Stores[0].Backend = hangingCancel{c.Stores[0].Backend} })
 		m := b.queued(nil)
 		if _, err := b.upload(m, bytes.NewReader(make([]byte, 100)), 100); image.KindOf(err) != image.TooLarge {

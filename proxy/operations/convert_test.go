@@ -82,7 +82,7 @@ func TestDownloadContinuesDuringConversion(t *testing.T) {
 func TestImageWithoutHashIsConverted(t *testing.T) {
 	b := newBench(t, nil)
 	disk := makeDisk()
-	m := b.foreign(origintest.MakeQcow2(disk), func(m *image.Image) { m.DiskFormat, m.ContainerFormat = ptr("qcow2"), ptr("bare") })
+	m := b.foreign(origintest.MakeQcow2(disk), func(m *image.Image) { m.DiskFormat, m.ContainerFormat = new("qcow2"), new("bare") })
 	got, err := b.Convert(t.Context(), m, nil)
 	testkit.Must(t, err)
 	if data, err := b.read(got); err != nil || !bytes.Equal(data, disk) {
@@ -164,7 +164,7 @@ func TestConvertedImageKeepsTheHashOfItsRecord(t *testing.T) {
 	file := origintest.MakeQcow2(makeDisk())
 	sum := sha256.Sum256(file)
 	m := b.foreign(file, func(m *image.Image) {
-		m.DiskFormat, m.ContainerFormat, m.HashAlgo, m.HashValue = ptr("qcow2"), ptr("bare"), ptr("sha256"), ptr(hex.EncodeToString(sum[:]))
+		m.DiskFormat, m.ContainerFormat, m.HashAlgo, m.HashValue = new("qcow2"), new("bare"), new("sha256"), new(hex.EncodeToString(sum[:]))
 	})
 	h, err := b.cfg.Hashing.Request(t.Context(), m.ID)
 	testkit.Must(t, err)

@@ -16,7 +16,7 @@ func TestConversionLeavesForeignAndDamagedData(t *testing.T) {
 	damaged := bytes.Replace(file, []byte("disk"), []byte("DISK"), 1)
 	ofGlance := func(data []byte, change func(*image.Image)) image.Image {
 		return b.foreign(data, func(m *image.Image) {
-			m.DiskFormat, m.ContainerFormat = ptr("qcow2"), ptr("bare")
+			m.DiskFormat, m.ContainerFormat = new("qcow2"), new("bare")
 			change(m)
 		})
 	}
@@ -25,7 +25,7 @@ func TestConversionLeavesForeignAndDamagedData(t *testing.T) {
 	b.store.Damage(object(uploaded), damaged)
 	for name, m := range map[string]image.Image{
 		"object of a user":   ofGlance(file, func(m *image.Image) { m.Locations[0].URL = "mem://m/of-a-user" }),
-		"container":          ofGlance(file, func(m *image.Image) { m.ContainerFormat = ptr("ova") }),
+		"container":          ofGlance(file, func(m *image.Image) { m.ContainerFormat = new("ova") }),
 		"damaged, of Glance": ofGlance(damaged, withHash(file)),
 		"damaged":            uploaded,
 	} {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -58,7 +59,7 @@ func TestRefusedCopyLeavesNothing(t *testing.T) {
 }
 
 func TestCopyWaitsForDatabase(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, func(c *settings) { c.LeaseRenew = time.Hour })
 		m, end := p.filled([]byte("data")), time.Now().Add(2*cleanupTime)
 		o := CopyOptions{Patience: time.Hour, Record: func(ctx context.Context, c CopyResult) (image.Image, error) {
@@ -180,7 +181,7 @@ func TestCopyBetweenZonesContinuesOnlyWithTheSameData(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				p := newPair(t, nil)
 				cache := &cutCache{fakeCache: p.cache, cut: func() error {
 					if c.then != nil {

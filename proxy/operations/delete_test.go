@@ -24,7 +24,7 @@ func TestDeleteKeepsDataOfOtherImages(t *testing.T) {
 	if err := b.Delete(t.Context(), protected); image.KindOf(err) != image.Forbidden {
 		t.Errorf("a protected image: %v", err)
 	}
-	shared := b.foreign([]byte("z"), func(o *image.Image) { o.Locations[0].URL = m.Locations[0].URL; o.Size = ptr(int64(1)) })
+	shared := b.foreign([]byte("z"), func(o *image.Image) { o.Locations[0].URL = m.Locations[0].URL; o.Size = new(int64(1)) })
 	testkit.Must(t, b.Delete(t.Context(), m))
 	if got, err := b.read(shared); err != nil || string(got) != "x" {
 		t.Errorf("the data of another image was deleted too: %q %v", got, err)

@@ -29,8 +29,6 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // geometry is small, so that a few hundred bytes are several chunks.
 var geometry = chunk.Geometry{ChunkSize: 64, ChunksPerExtent: 2}
 
-func ptr[T any](v T) *T { return &v }
-
 // bench is a service with a registry on SQLite, and with a store and a cache in memory.
 type bench struct {
 	*Service

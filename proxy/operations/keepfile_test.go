@@ -84,7 +84,7 @@ func TestDiskThatCanNotBeRawStaysQcow2(t *testing.T) {
 						c.change(s)
 					}
 				})
-				queued := b.queued(func(m *image.Image) { m.DiskFormat, m.Owner = ptr("qcow2"), ptr("p") })
+				queued := b.queued(func(m *image.Image) { m.DiskFormat, m.Owner = new("qcow2"), new("p") })
 				m, err := b.upload(queued, bytes.NewReader(c.file), announced)
 				testkit.Must(t, err)
 				b.checkKeptFile(m, c.file, c.reason)
@@ -139,7 +139,7 @@ func TestPropertyThatArrivesDuringUploadKeepsTheFile(t *testing.T) {
 func TestUserKeepsTheFileWithOneProperty(t *testing.T) {
 	b := newBench(t, rawStore)
 	m, err := b.upload(b.queued(func(m *image.Image) {
-		m.DiskFormat, m.Properties = ptr("qcow2"), map[string]string{image.StoreAsProperty: "original"}
+		m.DiskFormat, m.Properties = new("qcow2"), map[string]string{image.StoreAsProperty: "original"}
 	}), bytes.NewReader(origintest.MakeQcow2(makeDisk())), -1)
 	if err != nil || *m.DiskFormat != "qcow2" || CheckConvertible(m) == nil {
 		t.Errorf("%+v, %v", m, err)
@@ -156,13 +156,13 @@ func TestOperatorLimitsTheConversion(t *testing.T) {
 	})
 	for i, change := range []func(*image.Image){
 		func(*image.Image) {},
-		func(m *image.Image) { m.Owner = ptr("c") },
+		func(m *image.Image) { m.Owner = new("c") },
 		func(m *image.Image) { m.Owner = nil },
 		func(m *image.Image) { m.Visibility = image.Private },
 		func(m *image.Image) { m.Tags = []string{"z"} },
 	} {
 		m, err := b.upload(b.queued(func(m *image.Image) {
-			m.DiskFormat, m.Owner, m.Visibility, m.Tags = ptr("qcow2"), ptr("b"), image.Public, []string{"y", "z"}
+			m.DiskFormat, m.Owner, m.Visibility, m.Tags = new("qcow2"), new("b"), image.Public, []string{"y", "z"}
 			change(m)
 		}), bytes.NewReader(origintest.MakeQcow2(makeDisk())), -1)
 		if err != nil || (*m.DiskFormat == "raw") != (i == 0) {
@@ -179,7 +179,7 @@ func TestConversionEndsWithItsClient(t *testing.T) {
 	}
 	file := origintest.MakeQcow2(makeDisk())
 	upload := func(project string, hasLeft func() bool) image.Image {
-		queued := b.queued(func(m *image.Image) { m.DiskFormat, m.Owner = ptr("qcow2"), &project })
+		queued := b.queued(func(m *image.Image) { m.DiskFormat, m.Owner = new("qcow2"), &project })
 		m, err := b.Upload(t.Context(), Upload{Image: queued, Body: bytes.NewReader(file), Announced: -1, HasLeft: hasLeft})
 		testkit.Must(t, err)
 		return m

@@ -62,7 +62,7 @@ func beginDownload(t *testing.T, share string, stored, recorded []byte) *running
 	})
 	d.m = d.foreign(stored, func(m *image.Image) {
 		if recorded != nil {
-			m.Checksum = ptr(md5Of(recorded))
+			m.Checksum = new(md5Of(recorded))
 		}
 	})
 	d.begin()

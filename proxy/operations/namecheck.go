@@ -134,8 +134,8 @@ func (s *Service) findNames(ctx context.Context, m image.Image, store string) (r
 // withKey returns the location of another object in the same folder, container or pool.
 func withKey(store string, l image.Location, key string) image.Location {
 	url, old := l.URL.Reveal(), image.ParseObject(l.URL).Key
-	if i := strings.LastIndex(url, old); i >= 0 {
-		url = url[:i] + key + url[i+len(old):]
+	if before, after, ok := strings.CutLast(url, old); ok {
+		url = before + key + after
 	}
 	return image.LocationIn(store, image.Secret(url))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -98,7 +99,7 @@ func TestSizeBeyondMemoryIsRefusedBeforeFirstByte(t *testing.T) {
 
 func TestUploadLeavesMemoryForTwoOthers(t *testing.T) {
 	for want, others := range map[int][]origin.Store{63: nil, 43: {{ID: "other", Backend: mem.New("other")}}} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			b := plannedBench(t, 80, others...)
 			_, err := b.upload(b.queued(nil), bytes.NewReader(backendtest.MakeData(100*64)), -1)
 			if err != nil || b.cache.most != want {
@@ -130,7 +131,7 @@ func (m *spareMemory) Lend() chunk.Buffer {
 
 func TestUploadBorrowsOnlyBeyondItsRoom(t *testing.T) {
 	for parts, want := range map[int]int64{63: 0, 200: 5} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			b, spare, data := plannedBench(t, 80), &spareMemory{}, backendtest.MakeData(parts*64)
 			b.cfg.Buffers = spare
 			m, err := b.upload(b.queued(nil), bytes.NewReader(data), int64(len(data)))

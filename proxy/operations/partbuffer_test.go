@@ -6,12 +6,12 @@ import (
 	"errors"
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
 	"glimpse/backends/backendtest"
 	"glimpse/backends/mem"
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 )
 
@@ -54,7 +54,7 @@ func onStores(t *testing.T, test func(t *testing.T, b *bench)) {
 		"parts": func() (backends.Store, *mem.Store) { s := mem.NewWithParts("m", part); return s, s.Store },
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				store, memory := open()
 				b := newBench(t, func(c *settings) { c.Stores[0].Backend, c.LeaseRenew = store, 20*time.Second })
 				b.store = memory
@@ -130,7 +130,7 @@ func (w *crowdedWriter) AcquireBuffers(ctx context.Context, n int) ([]chunk.Buff
 // A store that takes parts needs buffers for all of a part. Clients that announce large
 // images and send nothing must not keep them from others.
 func TestPausedUploadsDoNotBlockOthers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, func(c *settings) {
 			c.Stores[0].Backend = mem.NewWithParts("m", part)
 			c.Cache = &crowded{fakeCache: c.Cache.(*fakeCache)}

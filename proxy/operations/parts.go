@@ -363,7 +363,7 @@ func (g *partBuffer) save(ctx context.Context) error {
 	if s.temp.Silence() > maxBufferTime { // else each part would wait for the timeout
 		return gate.ErrSilent
 	}
-	f, err := gate.Get(ctx, s.temp, func() (*os.File, error) {
+	f, err := s.temp.Get(ctx, func() (*os.File, error) {
 		f, err := os.CreateTemp(s.cfg.TempDir, "glimpse-upload-")
 		if err != nil {
 			return nil, err

@@ -34,7 +34,7 @@ func makeDisk() []byte {
 func rawStore(c *settings) { c.Stores[0].StoreRaw = true }
 
 func queueQcow2(b *bench) image.Image {
-	return b.queued(func(m *image.Image) { m.DiskFormat = ptr("qcow2") })
+	return b.queued(func(m *image.Image) { m.DiskFormat = new("qcow2") })
 }
 
 // largeCache has memory for the parts of a large image.
@@ -93,7 +93,7 @@ func TestSignedImageStaysAsItIs(t *testing.T) {
 	b := newBench(t, rawStore)
 	file := origintest.MakeQcow2(makeDisk())
 	m, err := b.upload(b.queued(func(m *image.Image) {
-		m.DiskFormat, m.Properties = ptr("qcow2"), map[string]string{"os_encrypt_format": "GPG"}
+		m.DiskFormat, m.Properties = new("qcow2"), map[string]string{"os_encrypt_format": "GPG"}
 	}), bytes.NewReader(file), -1)
 	if err != nil || *m.DiskFormat != "qcow2" || *m.Size != int64(len(file)) {
 		t.Errorf("%+v, %v", m, err)

@@ -21,7 +21,7 @@ func TestReplacedDataFollowsItsRecord(t *testing.T) {
 			testkit.Must(t, err)
 			m, err := b.reg.Update(t.Context(), former.ID, func(m *image.Image) error {
 				withHash(later)(m)
-				m.Size, m.Checksum = &size, ptr(md5Of(later))
+				m.Size, m.Checksum = &size, new(md5Of(later))
 				return nil
 			})
 			testkit.Must(t, err)
@@ -71,7 +71,7 @@ func TestReplacedDataFollowsItsChecksum(t *testing.T) {
 	for _, now := range [][]byte{data[:1000], data[1:]} {
 		b.store.Replace(object(m), now)
 		m, err := b.reg.Update(t.Context(), m.ID, func(m *image.Image) error {
-			m.Checksum, m.HashAlgo, m.HashValue = ptr(md5Of(now)), nil, nil
+			m.Checksum, m.HashAlgo, m.HashValue = new(md5Of(now)), nil, nil
 			return nil
 		})
 		testkit.Must(t, err)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -95,7 +96,7 @@ func (c *cloggedScrubs) FinishDelete(ctx context.Context, id string, age time.Du
 }
 
 func TestFailingImagesWaitLongerAndBlockNoScrub(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, func(s *settings) { s.DelayedDelete = true })
 		m, err := b.upload(b.queued(nil), strings.NewReader("one"), -1)
 		testkit.Must(t, err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 	"uuid"
 
@@ -164,7 +165,7 @@ func (s *listedStore) Pending(ctx context.Context, fn func(backends.Locator, tim
 func (s *listedStore) EmptyTrash(context.Context) (int, error) { s.emptied++; return 0, nil }
 
 func TestSharedStoreIsListedOnceADay(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &listedStore{fault: backends.ErrUnavailable}
 		n1 := newBench(t, func(c *settings) { s.Store, c.Stores[0].Backend = c.Stores[0].Backend, s })
 		n2 := newBench(t, func(c *settings) { c.Registry, c.NodeID, c.Stores[0].Backend = n1.reg, "n2", s })
@@ -190,7 +191,7 @@ func TestSharedStoreIsListedOnceADay(t *testing.T) {
 }
 
 func TestRequestedSweepListsAtOnce(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &listedStore{}
 		n1 := newBench(t, func(c *settings) { s.Store, c.Stores[0].Backend = c.Stores[0].Backend, s })
 		n2 := newBench(t, func(c *settings) { c.Registry, c.NodeID, c.Stores[0].Backend = n1.reg, "n2", s })

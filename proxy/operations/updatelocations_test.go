@@ -19,12 +19,12 @@ func (b *bench) importing(data []byte, claim string) image.Image {
 	m := b.queued(nil)
 	b.store.Replace(m.ID, data)
 	m, err := b.UpdateLocations(b.t.Context(), m.ID, nil, true, func(m *image.Image) error {
-		m.Size = ptr(int64(len(data)))
+		m.Size = new(int64(len(data)))
 		m.Locations = []image.Location{{URL: image.Secret("mem://m/" + m.ID), Metadata: map[string]string{"store": "main"}, Status: "active"}}
 		if claim == "" {
 			return m.SetStatus(image.Active)
 		}
-		m.HashAlgo, m.HashValue = ptr("sha512"), &claim
+		m.HashAlgo, m.HashValue = new("sha512"), &claim
 		return m.SetStatus(image.Importing)
 	})
 	testkit.Must(b.t, err)
@@ -82,7 +82,7 @@ func TestBackgroundDigestsMatchUpload(t *testing.T) {
 }
 
 func TestHashingContinuesAfterCrash(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		one := newBench(t, nil)
 		data := []byte(strings.Repeat("bytes", 100))
 		m := one.importing(data, sha512Of(data))
@@ -110,7 +110,7 @@ func TestHashingContinuesAfterCrash(t *testing.T) {
 
 // An upload counts only while it has bytes to hash.
 func TestIdleUploadTakesNoProcessorFromOthers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		body := &slowBody{bytes.NewReader(backendtest.MakeData(1000)), make(chan struct{})}
 		done := make(chan error)

@@ -135,7 +135,7 @@ func TestInvalidUploadsAreRefused(t *testing.T) {
 		"body too large":           {func(c *settings) { c.Limits.SizeCap = 10 }, nil, "12345678901", -1, "", image.TooLarge},
 		"shorter than announced":   {nil, nil, "x", 2, "", image.Invalid},
 		"longer than announced":    {nil, nil, "xyz", 2, "", image.Invalid},
-		"wrong format":             {nil, func(m *image.Image) { m.DiskFormat = ptr("qcow2") }, "not a qcow2", -1, "", image.Unsupported},
+		"wrong format":             {nil, func(m *image.Image) { m.DiskFormat = new("qcow2") }, "not a qcow2", -1, "", image.Unsupported},
 		"not queued":               {nil, func(m *image.Image) { m.Status = image.Saving }, "x", -1, "", image.Conflict},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -285,7 +285,7 @@ func TestAcknowledgedUploadIsPublished(t *testing.T) {
 		"the registry fails":           func(b *bench, _ context.CancelFunc) { b.reg.Registry = withoutPins{b.reg.Registry} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				b := newBench(t, nil)
 				ctx, leave := context.WithCancel(t.Context())
 				defer leave()
@@ -345,7 +345,7 @@ func (r *thenEOF) Read(p []byte) (int, error) {
 
 // The end of the upload's context must not interrupt the connection.
 func TestFinishedUploadDoesNotInterruptConnection(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		b := newBench(t, nil)
 		interrupted := false
 		_, err := b.Upload(t.Context(), Upload{Image: b.queued(nil), Body: bytes.NewReader([]byte("x")), Announced: 1, Interrupt: func() { interrupted = true }})
@@ -362,7 +362,7 @@ func TestFinishedUploadDoesNotInterruptConnection(t *testing.T) {
 func TestUploadSucceedsWithoutCacheBuffers(t *testing.T) {
 	for _, size := range []int{0, 1, 64, 65, 128, 192, 1000} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var c *scarce
 				b := newBench(t, func(cfg *settings) {
 					c = &scarce{fakeCache: cfg.Cache.(*fakeCache)}

@@ -54,8 +54,8 @@ func TestVerifyWithoutManifestUsesHash(t *testing.T) {
 	b := newBench(t, nil)
 	sum := hashing.NewHash("md5")
 	sum.Write(data)
-	right := b.foreign(data, func(m *image.Image) { m.Checksum = ptr(hashing.HexSum(sum)) })
-	wrong := b.foreign(data, func(m *image.Image) { m.Checksum = ptr("00") })
+	right := b.foreign(data, func(m *image.Image) { m.Checksum = new(hashing.HexSum(sum)) })
+	wrong := b.foreign(data, func(m *image.Image) { m.Checksum = new("00") })
 	none := b.foreign(data, nil)
 	gone := b.foreign(data, nil)
 	for _, c := range []struct {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -218,7 +219,7 @@ func TestOtherNodeReadsForSickNode(t *testing.T) {
 		"slow": {delay(280 * time.Millisecond), Slow, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				g := newGroup(t, nil)
 				for _, v := range g.views[:c.sick] {
 					v.set(c.trouble)
@@ -239,7 +240,7 @@ func TestOtherNodeReadsForSickNode(t *testing.T) {
 }
 
 func TestManySickNodesFailNoRead(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		for _, v := range g.views[:4] {
 			v.unmounted.Store(true)
@@ -257,7 +258,7 @@ func TestManySickNodesFailNoRead(t *testing.T) {
 
 func TestNodeFindsOutWhetherOnlyItFails(t *testing.T) {
 	for sick, want := range map[int]bool{0: false, 1: true, 5: false} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			g := newGroup(t, nil)
 			r, err := g.Resolve(t.Context(), g.image)
 			testkit.Must(t, err)
@@ -272,7 +273,7 @@ func TestNodeFindsOutWhetherOnlyItFails(t *testing.T) {
 }
 
 func TestSlowNodeReadsItselfWithoutOthers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		g.views[0].set(delay(280 * time.Millisecond))
 		g.expectData(time.Minute)
@@ -284,7 +285,7 @@ func TestSlowNodeReadsItselfWithoutOthers(t *testing.T) {
 }
 
 func TestStoreThatIsSlowForAllSendsDataOnce(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		expectNoDetour := func() {
 			t.Helper()
@@ -316,7 +317,7 @@ func TestStoreThatIsSlowForAllSendsDataOnce(t *testing.T) {
 }
 
 func TestServerWithoutRangesIsNotSilent(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		g.setAll(func(ctx context.Context, off int64) error {
 			for i := 0; i < 20 && off == 0 && pause.For(ctx, time.Second) == nil; i++ {
@@ -332,7 +333,7 @@ func TestServerWithoutRangesIsNotSilent(t *testing.T) {
 }
 
 func TestTricklingReadMovesToOtherNode(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		g.views[0].set(delay(2 * time.Second))
 		g.expectData(15 * time.Second)
@@ -340,7 +341,7 @@ func TestTricklingReadMovesToOtherNode(t *testing.T) {
 }
 
 func TestComparisonWithSilentNodeCostsSeconds(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		g.setAll(silence)
 		g.views[0].set(delay(280 * time.Millisecond))
@@ -353,7 +354,7 @@ func TestComparisonWithSilentNodeCostsSeconds(t *testing.T) {
 }
 
 func TestSilentNodeLooksPastStoppedNodes(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		g.views[0].set(silence)
 		g.stopped = g.ids[1:4]
@@ -362,7 +363,7 @@ func TestSilentNodeLooksPastStoppedNodes(t *testing.T) {
 }
 
 func TestReadReturnsItsStreamBeforeItOpensAnother(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, func(st *Store) { st.Backend = backends.Limit(st.Backend, backends.Limits{Streams: 1}) })
 		g.views[0].set(delay(2 * time.Second))
 		g.stopped = g.ids[1:]
@@ -377,7 +378,7 @@ func TestReadReturnsItsStreamBeforeItOpensAnother(t *testing.T) {
 }
 
 func TestLimitedNodeIsNotSlow(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, func(st *Store) { st.Limited = true })
 		g.views[0].set(delay(time.Second))
 		g.expectData(time.Minute)
@@ -391,7 +392,7 @@ func TestStoreThatIsDownForAllGetsFewAttempts(t *testing.T) {
 		trouble          trouble
 		earliest, latest time.Duration
 	}{Fails: {refusal, 0, 0}, Silent: {silence, storeTimeout, storeTimeout + maxOtherReaders*patience}} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			g := newGroup(t, nil)
 			g.setAll(c.trouble)
 			began := time.Now()
@@ -410,7 +411,7 @@ func TestStoreThatIsDownForAllGetsFewAttempts(t *testing.T) {
 }
 
 func TestOtherLocationReplacesSilentStore(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		g.image = origintest.AddLocation(t, g.reg, g.image, "second", g.second, g.data)
 		g.setAll(inTheMiddle(silence))
@@ -421,7 +422,7 @@ func TestOtherLocationReplacesSilentStore(t *testing.T) {
 }
 
 func TestDeadURLOfUserIsNoFault(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, func(st *Store) { st.Owns, st.Traits.Anonymous = nil, true })
 		g.image = g.foreign(g.data, func(m *image.Image) { m.Owner = new("project") })
 		g.hash(g.image, g.data)
@@ -461,7 +462,7 @@ func TestNodeReadsOnlyItsOwnStoresForOthers(t *testing.T) {
 
 func TestOtherNodeFindsSizeForSickCoordinator(t *testing.T) {
 	for _, trouble := range []trouble{refusal, silence} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			g := newGroup(t, nil)
 			g.views[0].set(trouble)
 			for _, within := range []time.Duration{10 * time.Second, 0} {
@@ -473,7 +474,7 @@ func TestOtherNodeFindsSizeForSickCoordinator(t *testing.T) {
 }
 
 func TestReadForPeerPassesNoThirdNode(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newGroup(t, nil)
 		o, err := g.FindObject(t.Context(), g.image.ID)
 		testkit.Must(t, err)

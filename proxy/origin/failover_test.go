@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -191,7 +192,7 @@ func TestLocationWithWrongChunkIsReadLast(t *testing.T) {
 }
 
 func TestFailedLocationIsReadAgainLater(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil)
 		m := p.twice(backendtest.MakeData(100), true)
 		p.heavy.OpenErr = backends.ErrUnavailable

@@ -213,8 +213,8 @@ func checkMute(ctx context.Context, a *access, f *fault, failed sample, limit ti
 func absentNeighbour(at backends.Locator) backends.Locator {
 	url, name := at.Reveal(), image.ParseObject(image.Secret(at.Reveal())).Key
 	key, _ := backends.NewTestKey()
-	if i := strings.LastIndex(url, name); i >= 0 {
-		return backends.NewLocator(url[:i] + key + url[i+len(name):]).AsOwn()
+	if before, after, ok := strings.CutLast(url, name); ok {
+		return backends.NewLocator(before + key + after).AsOwn()
 	}
 	return backends.NewLocator(url[:strings.LastIndexByte(url, '/')+1] + key).AsOwn()
 }

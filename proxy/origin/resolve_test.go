@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -26,7 +27,7 @@ func TestUnverifiedHashGivesNoAccessToOtherData(t *testing.T) {
 	victim := []byte("data of another user")
 	b.hash(b.foreign(victim, nil), victim)
 	attacker := b.foreign([]byte("data of the attacker"), func(m *image.Image) {
-		m.HashAlgo, m.HashValue = ptr("sha512"), ptr(sha(victim))
+		m.HashAlgo, m.HashValue = new("sha512"), new(sha(victim))
 	})
 	d, err := b.FindCopies(t.Context(), attacker)
 	testkit.Must(t, err)
@@ -80,7 +81,7 @@ func TestWrongDataIsNotReportedAsOutage(t *testing.T) {
 
 func TestRecordWithWrongSizeIsRefused(t *testing.T) {
 	b := newBench(t, nil)
-	m := b.foreign([]byte("four"), func(m *image.Image) { m.Size = ptr(int64(5)) })
+	m := b.foreign([]byte("four"), func(m *image.Image) { m.Size = new(int64(5)) })
 	if _, err := b.FindCopies(t.Context(), m); image.KindOf(err) != image.Unavailable {
 		t.Errorf("got %v", err)
 	}
@@ -227,7 +228,7 @@ func (a *away) LoadPin(ctx context.Context, location int64) (registry.Pin, bool,
 
 // A cached record is useless without the location of its data.
 func TestKnownLocationIsReadDuringRegistryOutage(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		a := &away{}
 		b := newBench(t, func(c *settings) { a.Registry = c.Registry; c.Registry = a })
 		m := b.foreign([]byte("x"), nil)

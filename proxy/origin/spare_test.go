@@ -2,6 +2,7 @@ package origin
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -16,7 +17,7 @@ func TestSpareStreamsFollowTheStore(t *testing.T) {
 		folderStreams:  func(st *Store) { st.Traits.Folder = true },
 		0:              func(st *Store) { st.Traits.Anonymous = true },
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := newLateStore(t, true)
 			change(s.r.Store)
 			if got, isThrottled := s.bench.SpareStreams(t.Context(), s.r.Object); got != want || isThrottled {
@@ -27,7 +28,7 @@ func TestSpareStreamsFollowTheStore(t *testing.T) {
 }
 
 func TestNoStreamIsSpareDuringSlowDown(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, began, done := newLateStore(t, true), time.Now(), make(chan error)
 		s.fault = func(int64) error {
 			if time.Since(began) < 5*time.Second {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"glimpse/backends"
-	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/registry/image"
 )
@@ -40,7 +39,7 @@ func (c *contacted) Stat(ctx context.Context, at backends.Locator) (backends.Inf
 
 // The coordinator sends one request, also if many nodes ask.
 func TestCoordinatorSendsOneRequest(t *testing.T) {
-	testkit.Simulate(t, testCoordinatorSendsOneRequest)
+	synctest.Test(t, testCoordinatorSendsOneRequest)
 }
 
 func testCoordinatorSendsOneRequest(t *testing.T) {
@@ -141,7 +140,7 @@ func TestNodeUsesAnswerOfCoordinator(t *testing.T) {
 // Many clients cause one request to the coordinator. A client that leaves does not cancel it
 // for the others.
 func TestConcurrentClientsShareCoordinatorRequest(t *testing.T) {
-	testkit.Simulate(t, testConcurrentClients)
+	synctest.Test(t, testConcurrentClients)
 }
 
 func testConcurrentClients(t *testing.T) {
@@ -211,7 +210,7 @@ func (h *unanswering) Stat(ctx context.Context, _ backends.Locator) (backends.In
 }
 
 // Close ends a request that no client waits for, because the store is closed next.
-func TestCloseEndsFirstRequest(t *testing.T) { testkit.Simulate(t, testCloseEndsFirstRequest) }
+func TestCloseEndsFirstRequest(t *testing.T) { synctest.Test(t, testCloseEndsFirstRequest) }
 
 func testCloseEndsFirstRequest(t *testing.T) {
 	b := newBench(t, nil)

@@ -4,15 +4,15 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
-	"glimpse/bench/testkit"
 	"glimpse/registry"
 )
 
 func TestIdleNodeProbesItsStoreAndRepeatsNoRefusedLogin(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g, logins := newGroup(t, nil), new(atomic.Int64)
 		p := g.NewStoreProbe(func(context.Context, time.Time, int) ([]registry.ImageLocation, error) {
 			return []registry.ImageLocation{{Location: g.image.Locations[0]}}, nil

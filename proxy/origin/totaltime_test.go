@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -148,7 +149,7 @@ func TestFailedReadEndsWithinDocumentedTime(t *testing.T) {
 			var longest time.Duration
 			for _, o := range cases {
 				for _, isHashed := range []bool{false, true}[:locations] { // a manifest only leads to other locations
-					testkit.Simulate(t, func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
 						longest = max(longest, timeToError(t, o, locations, isHashed))
 					})
 				}

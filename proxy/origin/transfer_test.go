@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -120,7 +121,7 @@ func (s *lateStore) expectTransfer(t *testing.T, n int, want error) {
 
 func TestTransferReadsEachByteOnceInParallel(t *testing.T) {
 	for hashed, hole := range map[bool]int{false: 0, true: 10 * 64} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s, began := newLateStore(t, hashed), time.Now()
 			s.expectTransfer(t, len(s.data), nil)
 			took := time.Since(began)
@@ -137,7 +138,7 @@ func TestTransferKeepsLimits(t *testing.T) {
 		10: func(s *lateStore) { s.r.Store.Limits.Streams = 20 },
 		6:  func(s *lateStore) { s.r.Store.Limits.Rate = 5.5 * 64 },
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := newLateStore(t, false)
 			limit(s)
 			if s.expectTransfer(t, len(s.data), nil); s.most != want {
@@ -148,7 +149,7 @@ func TestTransferKeepsLimits(t *testing.T) {
 }
 
 func TestTransfersShareTheWidthOfTheirStore(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newLateStore(t, false)
 		s.r.Store.Limits.Streams = 20
 		var all sync.WaitGroup
@@ -174,7 +175,7 @@ func TestSomeTransfersKeepOneRequest(t *testing.T) {
 			s.bench.accessOf(s.r.Store, s.r.Locator).addWaiting(1, 0)
 		},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s := newLateStore(t, false)
 			change(s)
 			if s.expectTransfer(t, len(s.data), nil); s.most != 1 || s.opens > 6 {
@@ -185,7 +186,7 @@ func TestSomeTransfersKeepOneRequest(t *testing.T) {
 }
 
 func TestTransferNarrowsAfterSlowDown(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, refused := newLateStore(t, false), 0
 		s.fault = func(int64) error {
 			if s.running <= 12 {
@@ -201,7 +202,7 @@ func TestTransferNarrowsAfterSlowDown(t *testing.T) {
 }
 
 func TestTransferEndsAtFirstError(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newLateStore(t, false)
 		s.fault = func(off int64) error { return map[int64]error{50 * 64: backends.ErrChanged}[off] }
 		if s.expectTransfer(t, 50*64, backends.ErrChanged); s.running > 0 {
@@ -215,7 +216,7 @@ func TestTransferEndsAtFirstError(t *testing.T) {
 // The store allows some requests in each minute. The second limit falls into a queue with a hole.
 func TestTransferStreamsAfterRefusal(t *testing.T) {
 	for _, allowed := range []int{60, 18} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			s, began, used := newLateStore(t, true), time.Now(), map[time.Duration]int{}
 			s.fault = func(int64) error {
 				minute := time.Since(began) / time.Minute
@@ -232,7 +233,7 @@ func TestTransferStreamsAfterRefusal(t *testing.T) {
 }
 
 func TestReadsAndCopiesShareFallback(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := newLateStore(t, false)
 		s.r.Store.Backend = backends.WithFallback(s, backends.NewFallback(time.Minute, func() {}))
 		s.fault = func(int64) error { return map[bool]error{true: backends.ErrUnavailable}[s.running > 2] }
@@ -246,7 +247,7 @@ func TestReadsAndCopiesShareFallback(t *testing.T) {
 }
 
 func TestTransferWidensAgain(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, refused, streams := newLateStoreWith(t, false, 4*narrowStream), false, 0
 		s.fault = func(off int64) error {
 			if off == 50*64 && !refused {

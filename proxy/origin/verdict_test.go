@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -63,7 +64,7 @@ func (g *group) expectNoReadsOfOthers() {
 
 func TestBrokenObjectsCountAgainstTheirImages(t *testing.T) {
 	for _, trouble := range []trouble{refusal, outage, silence, inTheMiddle(outage)} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			g := newJudgedGroup(t)
 			broken := []image.Image{g.other, g.foreign(g.data, nil)}
 			ids := slices.Sorted(slices.Values([]string{broken[0].ID, broken[1].ID}))
@@ -90,7 +91,7 @@ func TestBrokenObjectsCountAgainstTheirImages(t *testing.T) {
 
 func TestOnlyTheObjectThatFailsHereTakesDetour(t *testing.T) {
 	for _, trouble := range []trouble{refusal, silence} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			g := newJudgedGroup(t)
 			g.views[0].only = []string{g.image.ID}
 			g.views[0].set(trouble)
@@ -108,7 +109,7 @@ func TestOnlyTheObjectThatFailsHereTakesDetour(t *testing.T) {
 
 func TestVerdictHasStepThatFails(t *testing.T) {
 	for _, hitsAll := range []bool{false, true} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			g := newJudgedGroup(t)
 			g.answer = backends.ErrUnavailable
 			want := Verdict{Unusable: 1, Reads: Fails, Fault: dial.NoLogin}
@@ -126,7 +127,7 @@ func TestVerdictHasStepThatFails(t *testing.T) {
 
 func TestStoreIsJudgedWithoutASecondObject(t *testing.T) {
 	for _, hitsAll := range []bool{false, true} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			g := newJudgedGroup(t)
 			g.cfg.Locations, g.answer = nil, backends.ErrUnavailable
 			want := Verdict{Unusable: 1, Reads: Fails}
@@ -143,7 +144,7 @@ func TestStoreIsJudgedWithoutASecondObject(t *testing.T) {
 }
 
 func TestFaultOfImageEndsWithItsLocation(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newJudgedGroup(t)
 		g.views[0].only = []string{g.image.ID}
 		g.views[0].set(refusal)
@@ -160,7 +161,7 @@ func TestFaultOfImageEndsWithItsLocation(t *testing.T) {
 
 func TestServerThatIsDownGetsOnlyProbes(t *testing.T) {
 	for cause, trouble := range map[Cause]trouble{Fails: outage, Silent: silence} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			g := newJudgedGroup(t)
 			g.setAll(trouble)
 			g.read(g.image)
@@ -182,7 +183,7 @@ func TestServerThatIsDownGetsOnlyProbes(t *testing.T) {
 }
 
 func TestFailingReadsStopNoOtherCalls(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newJudgedGroup(t)
 		g.setAll(inTheMiddle(outage))
 		g.read(g.image)
@@ -193,7 +194,7 @@ func TestFailingReadsStopNoOtherCalls(t *testing.T) {
 }
 
 func TestTwoBadSecondsLeaveNoTrace(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newJudgedGroup(t)
 		g.setAll(failsFor(2*time.Second, backends.ErrUnavailable))
 		time.AfterFunc(1900*time.Millisecond, func() {
@@ -212,7 +213,7 @@ func TestTwoBadSecondsLeaveNoTrace(t *testing.T) {
 }
 
 func TestReadWaitsWhileStoreSaysSlowDown(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newJudgedGroup(t)
 		for range 3 { // repeated pauses must not look like a slow node
 			g.views[0].set(inTheMiddle(failsFor(25*time.Second, backends.ErrSlowDown)))
@@ -230,7 +231,7 @@ func TestReadWaitsWhileStoreSaysSlowDown(t *testing.T) {
 }
 
 func TestOtherCopyIsReadAtOnceAfterSlowDown(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := newJudgedGroup(t)
 		g.image = origintest.AddLocation(t, g.reg, g.image, "second", g.second, g.data)
 		g.setAll(failsFor(25*time.Second, backends.ErrSlowDown))

@@ -3,13 +3,12 @@ package tally
 import (
 	"reflect"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 func TestReasonsAreCountedWithAnAddressThatRarelyChanges(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		firewall, never, unlisted := Reason{Name: "firewall"}, Reason{Name: "never"}, Reason{Name: "unlisted"}
 		tally := New(firewall, never)
 		tally.Use()

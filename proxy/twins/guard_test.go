@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -135,7 +136,7 @@ func (c *cloud) expect(want string) time.Duration {
 }
 
 func TestEachDeletionHasItsOwnProof(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newCloud(t, imageID, "twin")
 		c.twin.id.Lags = true
 		if first, second := c.expect("delete"), c.expect("delete"); first != lagTime || second != 0 {
@@ -147,7 +148,7 @@ func TestEachDeletionHasItsOwnProof(t *testing.T) {
 }
 
 func TestTestObjectHasTimeToAppear(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newCloud(t, imageID, "twin")
 		c.twin.tests, c.twin.lag, c.twin.id.Lags = c.old.tests, 20*time.Second, true
 		c.expect("end")
@@ -218,7 +219,7 @@ func TestNodeOfEarlierVersionMeansDoubt(t *testing.T) {
 
 // A node removes its test object when its link breaks.
 func TestLostTestObjectIsNoProof(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newCloud(t, imageID, "twin")
 		c.twin.tests, c.twin.lag, c.twin.id.Lags = c.old.tests, 20*time.Second, true
 		time.AfterFunc(5*time.Second, c.old.tests.Clear)
@@ -299,7 +300,7 @@ func TestStoreWithoutIdentitiesConfirmsACopy(t *testing.T) {
 
 func TestSilentStoreDelaysNoProvenCopy(t *testing.T) {
 	for _, names := range [][]string{{"third", "twin"}, {"third", "twin" + randomName}, {"third" + randomName, "twin"}} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newCloud(t, imageID, append(names, "old")...)
 			c.third.delay = time.Hour
 			c.openStores()
@@ -318,7 +319,7 @@ func TestSilentStoreDelaysNoProvenCopy(t *testing.T) {
 }
 
 func TestProvenCopyShortensOnlyTheWaitForItsImage(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newCloud(t, imageID, "twin", "third")
 		c.third.tests, c.third.delay = c.old.tests, deletionPatience-time.Second
 		c.expect("end")

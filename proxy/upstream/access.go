@@ -74,7 +74,7 @@ func (s *Service) File(ctx context.Context, q Download) (f File, ok bool, err er
 	// A request after a change does not wait for a check that began before it.
 	//mutate:replace TestPermissionEndsWithEveryChange s.images.changed(key.image).UnixNano() => 0
 	name := fmt.Sprintf("permission %s %x %d", key.image, key.identity, s.images.changed(key.image).UnixNano())
-	r, _, err := awaitShared(ctx, s, name, hasGrace, func(ctx context.Context) (record, error) {
+	r, _, err := s.awaitShared(ctx, name, hasGrace, func(ctx context.Context) (record, error) {
 		if r, ok := recent(); ok { // the check of another client has just ended
 			return r, nil
 		}

@@ -159,7 +159,7 @@ func (t *requestTable) leave(r *sharedRequest) {
 // awaitShared runs fn once for the calls with the same name, and reports whether other callers share the result. After
 // checkTimeout, fn runs only while a caller waits, and new callers begin again: they need a newer answer, and the first
 // request may hang. Callers for which inGrace is true then get errAway.
-func awaitShared[T any](ctx context.Context, s *Service, name string, inGrace func() bool,
+func (s *Service) awaitShared[T any](ctx context.Context, name string, inGrace func() bool,
 	fn func(context.Context) (T, error),
 ) (result T, shared bool, err error) {
 	if works, _ := s.Reachable(); !works && inGrace() { // so that clients don't wait again and again

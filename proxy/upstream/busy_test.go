@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -83,31 +84,29 @@ func (w *delayedWriter) Write(p []byte) (int, error) {
 	return w.ResponseWriter.Write(p)
 }
 
-func (l *line) dial(context.Context, string, string) (net.Conn, error) {
-	if err := l.dialError.Load(); err != nil {
-		if errors.Is(*err, os.ErrDeadlineExceeded) {
-			time.Sleep(3 * time.Second)
-		}
-		return nil, &net.OpError{Op: "dial", Err: *err}
-	}
-	client, server := net.Pipe()
-	go func() { _ = http.Serve(&oneConn{server}, l) }()
-	return client, nil
-}
-
 // connect returns a node behind the line.
 func (l *line) connect(t *testing.T, id string, peers Peers) *node {
+	network := httptest.NewTestServer(t, l).Client().Transport.(*http.Transport)
+	dial := func(ctx context.Context, kind, address string) (net.Conn, error) {
+		if err := l.dialError.Load(); err != nil {
+			if errors.Is(*err, os.ErrDeadlineExceeded) {
+				time.Sleep(3 * time.Second)
+			}
+			return nil, &net.OpError{Op: "dial", Err: *err}
+		}
+		return network.DialContext(ctx, kind, address)
+	}
 	t.Cleanup(func() { time.Sleep(time.Minute) }) // attempts to connect outlive their requests
 	n := newTestNode(t, l.glance, id, peers)
 	n.cfg.MaxStaleness = time.Second
-	n.reads.Template.DialContext, n.probes.Template.DialContext = l.dial, l.dial
-	n.changes.(*http.Transport).DialContext = l.dial
+	n.reads.Template.DialContext, n.probes.Template.DialContext = dial, dial
+	n.changes.(*http.Transport).DialContext = dial
 	return n
 }
 
 func simulateLine(t *testing.T, test func(*testing.T, *line, *node)) {
 	l := &line{glance: newGlance(t, 4<<20)}
-	testkit.Simulate(t, func(t *testing.T) { test(t, l, l.connect(t, "n1", nil)) })
+	synctest.Test(t, func(t *testing.T) { test(t, l, l.connect(t, "n1", nil)) })
 }
 
 func (n *node) forward(method, body string) error {

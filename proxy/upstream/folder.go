@@ -41,7 +41,7 @@ func (s *Service) isFolderSick() bool {
 
 // freeSpace returns the free bytes of the file system for copies, and its size. Both are 0 if they are unknown.
 func (s *Service) freeSpace(ctx context.Context) (free, total int64) {
-	space, _ := gate.Get(ctx, s.folder, func() (space [2]int64, err error) {
+	space, _ := s.folder.Get(ctx, func() (space [2]int64, err error) {
 		space[0], space[1], err = vfs.OS{}.FreeSpace(s.cfg.Folder)
 		return space, err
 	}, nil)
@@ -55,7 +55,7 @@ func (s *Service) createCopyFile(ctx context.Context) (*os.File, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, newCopyTimeout)
 	defer cancel()
-	file, err := gate.Get(ctx, s.folder, func() (*os.File, error) {
+	file, err := s.folder.Get(ctx, func() (*os.File, error) {
 		folder, err := os.MkdirTemp(s.cfg.Folder, "copy-")
 		if err != nil {
 			return nil, err

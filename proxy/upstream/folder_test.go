@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -60,7 +61,7 @@ func TestHangingCallLeavesOtherCopiesReadable(t *testing.T) {
 	testkit.Must(t, err)
 	defer file.Close()
 	n := newTestNode(t, newGlance(t, 1), "n1", nil)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := &Service{folder: newFolderGate(n.cfg), images: n.images}
 		s.folder.Do(t.Context(), func() error { return pause.For(t.Context(), time.Hour) }, nil)
 		testkit.Must(t, s.readCopy(t.Context(), &fileCopy{file: file}, make([]byte, 4), 0))

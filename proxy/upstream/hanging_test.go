@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -14,7 +15,7 @@ import (
 // simulateTwoNodes runs test with a reader and a second node. The first requests for the file get the given handlers.
 func simulateTwoNodes(t *testing.T, first []http.HandlerFunc, test func(t *testing.T, l *line, reader, other *node)) {
 	l := &line{glance: newGlance(t, 4<<20), firstDownloads: first}
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := new(sync.Map)
 		reader, other := l.connect(t, "n1", testPeers{"n1", nodes}), l.connect(t, "n2", testPeers{"n2", nodes})
 		nodes.Store("n1", reader)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -39,7 +40,7 @@ func TestCachedPartCausesNoSilence(t *testing.T) {
 	for _, name := range []string{"one node", "another node reads"} {
 		t.Run(name, func(t *testing.T) {
 			l := &line{glance: newGlance(t, 8<<20), perPiece: 100 * time.Millisecond} // 51 s
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				var n, reader *node
 				if name == "one node" {
 					n = l.connect(t, "n1", nil)
@@ -157,7 +158,7 @@ func TestCachedStartIsNotReadAgainWhereRangesWork(t *testing.T) {
 func TestDownloadDoesNotFollowReplacedReader(t *testing.T) {
 	first := &line{glance: newGlance(t, 8<<20), perPiece: 100 * time.Millisecond}
 	second := &line{glance: newGlance(t, 8<<20)}
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes, gate := new(sync.Map), make(chan struct{})
 		reader, n := first.connect(t, "n1", testPeers{"n1", nodes}), second.connect(t, "n2", testPeers{"n2", nodes})
 		nodes.Store("n1", reader)
@@ -175,7 +176,7 @@ func TestDownloadDoesNotFollowReplacedReader(t *testing.T) {
 
 func TestDownloadContinuesWithNewReaderAtOnce(t *testing.T) {
 	first, second := &line{glance: newGlance(t, 8<<20)}, &line{glance: newGlance(t, 8<<20), perPiece: time.Millisecond}
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := new(sync.Map)
 		n, silent := second.connect(t, "n1", testPeers{"n1", nodes}), first.connect(t, "n2", testPeers{"n2", nodes})
 		nodes.Store("n1", n)

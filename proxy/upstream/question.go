@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs/gate"
 	"glimpse/registry"
 	"glimpse/registry/ask"
 )
@@ -114,7 +113,7 @@ func (s *Service) answer(ctx context.Context, q question) ([]byte, error) {
 	case askFormerFile:
 		return c.formerRecord(q.Converted)
 	case askReadOrder:
-		return gate.Get(ctx, s.folder, c.readOrder, nil)
+		return s.folder.Get(ctx, c.readOrder, nil)
 	case askHold:
 		return nil, s.folder.DoLong(s.ctx, func() error { return s.hold(c, q.Host, q.IsHeld) }, nil)
 	case askEndOfHold:

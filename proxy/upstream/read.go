@@ -95,7 +95,7 @@ func (s *Service) Read(ctx context.Context, q Request, caller identity.Identity)
 	// A request after a change does not wait for a response from before it.
 	changed := s.lastChangeOf(imageID)
 	name := fmt.Sprintf("response %x %d", key, changed.UnixNano())
-	r, shared, err := awaitShared(ctx, s, name, inGrace, func(ctx context.Context) (*Response, error) {
+	r, shared, err := s.awaitShared(ctx, name, inGrace, func(ctx context.Context) (*Response, error) {
 		if newer, ok := find(); ok && newer != saved && time.Since(newer.at) < s.cfg.MaxStaleness {
 			return newer, nil // the request of another client has just ended
 		}

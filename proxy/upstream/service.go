@@ -235,7 +235,7 @@ func (s *Service) startTask(fn func(context.Context)) bool {
 
 // runShared runs fn once for all concurrent calls with the same name. fn continues if a caller leaves. shared reports whether
 // other callers have got the same result.
-func runShared[T any](ctx context.Context, s *Service, name string, timeout time.Duration,
+func (s *Service) runShared[T any](ctx context.Context, name string, timeout time.Duration,
 	fn func(context.Context) (T, error),
 ) (result T, shared bool, err error) {
 	done := s.shared.DoChan(name, func() (any, error) {

@@ -1,31 +1,18 @@
 package upstream
 
 import (
-	"context"
 	"errors"
 	"io"
-	"net"
 	"net/http"
+	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/identity"
 )
-
-// oneConn is a listener with one connection.
-type oneConn struct{ net.Conn }
-
-func (l *oneConn) Accept() (net.Conn, error) {
-	c := l.Conn
-	if l.Conn = nil; c == nil {
-		return nil, io.EOF
-	}
-	return c, nil
-}
-func (*oneConn) Close() error   { return nil }
-func (*oneConn) Addr() net.Addr { return &net.TCPAddr{} }
 
 // slowWriter needs two seconds for each piece of a file.
 type slowWriter struct{ http.ResponseWriter }
@@ -40,15 +27,10 @@ func (w slowWriter) Write(p []byte) (int, error) {
 func TestTransferContinuesOnSlowLine(t *testing.T) {
 	g := newGlance(t, 1<<20)
 	g.cutAt.Store(3 << 18)
-	testkit.Simulate(t, func(t *testing.T) {
-		dial := func(context.Context, string, string) (net.Conn, error) {
-			client, server := net.Pipe()
-			go func() {
-				_ = http.Serve(&oneConn{server}, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.ServeHTTP(slowWriter{w}, r) }))
-			}()
-			return client, nil
-		}
-		s, err := New(Config{URL: g.URL, Transport: &http.Transport{DialContext: dial}, MaxStaleness: time.Minute, Geometry: geometry, Folder: t.TempDir()})
+	synctest.Test(t, func(t *testing.T) {
+		slow := func(w http.ResponseWriter, r *http.Request) { g.ServeHTTP(slowWriter{w}, r) }
+		transport := httptest.NewTestServer(t, http.HandlerFunc(slow)).Client().Transport.(*http.Transport)
+		s, err := New(Config{URL: g.URL, Transport: transport, MaxStaleness: time.Minute, Geometry: geometry, Folder: t.TempDir()})
 		testkit.Must(t, err)
 		defer s.Close()
 		f, ok, err := s.File(t.Context(), Download{ImageID: imageID, Caller: identity.Identity{UserID: "good"}, Header: http.Header{"X-Auth-Token": {"good"}}})

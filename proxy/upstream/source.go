@@ -213,7 +213,7 @@ func (s *Service) findReader(ctx context.Context, q question) (string, error) {
 // cluster. The error is chunk.ErrNotFound if no node has valid credentials for the image.
 func (s *Service) chooseReader(ctx context.Context, q question) (string, error) {
 	name := fmt.Sprintf("reader %s %s %s %t", q.Image, q.Key, q.Failed, q.IsStalled)
-	node, _, err := runShared(ctx, s, name, electionTimeout, func(ctx context.Context) (string, error) { return s.electReader(ctx, q) })
+	node, _, err := s.runShared(ctx, name, electionTimeout, func(ctx context.Context) (string, error) { return s.electReader(ctx, q) })
 	return node, err
 }
 

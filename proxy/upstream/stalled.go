@@ -85,7 +85,7 @@ func (s *Service) checkedReadState(ctx context.Context, q question) readerState 
 func (s *Service) answersNow(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	_, _, err := runShared(ctx, s, "check", probeTimeout, func(ctx context.Context) (struct{}, error) { return struct{}{}, s.Check(ctx) })
+	_, _, err := s.runShared(ctx, "check", probeTimeout, func(ctx context.Context) (struct{}, error) { return struct{}{}, s.Check(ctx) })
 	return err == nil
 }
 

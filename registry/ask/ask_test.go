@@ -6,9 +6,8 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 var errSilent = errors.New("silent")
@@ -52,7 +51,7 @@ func TestErrorComesWithoutAnswer(t *testing.T) {
 
 func TestAllKeepsOrderAndLimit(t *testing.T) {
 	for limit, want := range map[int]time.Duration{AtOnce: 3 * time.Second, 2: 4 * time.Second, 1: 8 * time.Second} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			began, nodes := time.Now(), []time.Duration{3, 2, 2, 1}
 			answers, errs := All(nodes, limit, func(n time.Duration) (time.Duration, error) {
 				time.Sleep(n * time.Second)

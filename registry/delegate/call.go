@@ -36,7 +36,7 @@ type Operation[Q, A any] struct {
 
 // Define returns a function that runs the operation on the delegate if there is one, and else on this node. In the answer of
 // a delegate, URLs that may have credentials are empty; see Complete.
-func Define[Q, A any](s *Service, op Operation[Q, A]) func(context.Context, Q) (A, error) {
+func (s *Service) Define[Q, A any](op Operation[Q, A]) func(context.Context, Q) (A, error) {
 	if s == nil {
 		return op.Run
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -69,7 +70,7 @@ func addDisk(m *image.Image) error {
 
 // place returns an operation whose result is the node that has run it.
 func place(s *delegate.Service, id string) func(context.Context, string) (string, error) {
-	return delegate.Define(s, delegate.Operation[string, string]{Name: "place", Run: func(context.Context, string) (string, error) { return id, nil }})
+	return s.Define(delegate.Operation[string, string]{Name: "place", Run: func(context.Context, string) (string, error) { return id, nil }})
 }
 
 type formerPrimary struct{ delegate.Database }
@@ -274,7 +275,7 @@ func (lockedImage) RemoveMember(ctx context.Context, _, _ string) error {
 }
 
 func TestLockedImageLeavesCallsToOthers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := sqltest.New(t, time.Minute)
 		var cluster delegatetest.Cluster
 		cluster.Start(t, "near", db, 0).Wrap(lockedImage{db})

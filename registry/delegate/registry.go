@@ -48,52 +48,52 @@ func (s *Service) Wrap(db registry.Registry) registry.Registry {
 	}
 	r := &Registry{Registry: db, service: s, uploadOperations: s.defineUploads(db)}
 	r.seen, _ = lru.New[string, image.Image](maxSeen) // the size is positive
-	r.create = define(s, "create", db.Create, func(ctx context.Context, _ string, m image.Image) (image.Image, error) {
+	r.create = s.define("create", db.Create, func(ctx context.Context, _ string, m image.Image) (image.Image, error) {
 		return db.Get(ctx, m.ID)
 	})
-	r.change = define(s, "change", r.storeChange, r.findChanged, errOutdated)
+	r.change = s.define("change", r.storeChange, r.findChanged, errOutdated)
 	findMember := func(ctx context.Context, _ string, m member) (image.Member, error) {
 		return db.Member(ctx, m.ImageID, m.Project)
 	}
-	r.addMember = define(s, "add member", func(ctx context.Context, m member) (image.Member, error) {
+	r.addMember = s.define("add member", func(ctx context.Context, m member) (image.Member, error) {
 		return db.AddMember(ctx, m.ImageID, m.Project, m.Limit)
 	}, findMember)
-	r.setMemberStatus = define(s, "set member status", func(ctx context.Context, m member) (image.Member, error) {
+	r.setMemberStatus = s.define("set member status", func(ctx context.Context, m member) (image.Member, error) {
 		return db.SetMemberStatus(ctx, m.ImageID, m.Project, m.Status)
 	}, findMember)
-	r.removeMember = defineAction(s, action[member]{Name: "remove member"}, func(ctx context.Context, m member) error {
+	r.removeMember = s.defineAction(action[member]{Name: "remove member"}, func(ctx context.Context, m member) error {
 		return db.RemoveMember(ctx, m.ImageID, m.Project)
 	})
 	// The holds of several calls share one transaction, so it can't belong to one of them. A late hold only keeps data longer.
-	r.holdImage = defineAction(s, action[hold]{Name: "hold image", Repeatable: true}, func(ctx context.Context, h hold) error {
+	r.holdImage = s.defineAction(action[hold]{Name: "hold image", Repeatable: true}, func(ctx context.Context, h hold) error {
 		return db.HoldImage(ctx, h.ImageID, h.Host, h.Withdrawn)
 	})
-	r.saveContent = defineAction(s, action[content]{Name: "save content"}, func(ctx context.Context, c content) error {
+	r.saveContent = s.defineAction(action[content]{Name: "save content"}, func(ctx context.Context, c content) error {
 		return db.SaveContent(ctx, c.Content, c.Segments)
 	})
 	return r
 }
 
-func define[Q, A any](s *Service, name string, run func(context.Context, Q) (A, error),
+func (s *Service) define[Q, A any](name string, run func(context.Context, Q) (A, error),
 	findResult func(context.Context, string, Q) (A, error), known ...error,
 ) func(context.Context, Q) (A, error) {
-	return Define(s, Operation[Q, A]{Name: name, Run: run, Recover: findResult, Errors: known})
+	return s.Define(Operation[Q, A]{Name: name, Run: run, Recover: findResult, Errors: known})
 }
 
 // DefineIdempotent defines an operation whose second run finds the work of the first one, and returns its result.
 // Unlike with Operation.Repeatable, a late run writes nothing.
-func DefineIdempotent[Q, A any](s *Service, name string, run func(context.Context, Q) (A, error),
+func (s *Service) DefineIdempotent[Q, A any](name string, run func(context.Context, Q) (A, error),
 ) func(context.Context, Q) (A, error) {
-	return define(s, name, run, func(ctx context.Context, _ string, q Q) (A, error) { return run(ctx, q) })
+	return s.define(name, run, func(ctx context.Context, _ string, q Q) (A, error) { return run(ctx, q) })
 }
 
 // action is an operation without a result.
 type action[Q any] = Operation[Q, struct{}]
 
-func defineAction[Q any](s *Service, op action[Q], run func(context.Context, Q) error) func(context.Context, Q) error {
+func (s *Service) defineAction[Q any](op action[Q], run func(context.Context, Q) error) func(context.Context, Q) error {
 	op.Run = func(ctx context.Context, q Q) (struct{}, error) { return struct{}{}, run(ctx, q) }
 	op.Recover = func(context.Context, string, Q) (struct{}, error) { return struct{}{}, nil }
-	call := Define(s, op)
+	call := s.Define(op)
 	return func(ctx context.Context, q Q) error {
 		_, err := call(ctx, q)
 		return err

@@ -47,42 +47,42 @@ func (s *Service) defineUploads(db registry.Registry) (u uploadOperations) {
 		}
 		return db.Get(ctx, up.ImageID)
 	}
-	u.beginUpload = define(s, "begin upload", func(ctx context.Context, o object) (registry.Upload, error) {
+	u.beginUpload = s.define("begin upload", func(ctx context.Context, o object) (registry.Upload, error) {
 		return db.BeginUpload(ctx, o.ImageID, o.Store, o.Node)
 	}, findBegun, registry.ErrPartialUpload)
-	u.beginCopy = define(s, "begin copy", func(ctx context.Context, o object) (registry.Upload, error) {
+	u.beginCopy = s.define("begin copy", func(ctx context.Context, o object) (registry.Upload, error) {
 		return db.BeginCopy(ctx, o.ImageID, o.Store, o.Node)
 	}, findBegun)
-	u.reserveStorage = DefineIdempotent(s, "reserve storage",
+	u.reserveStorage = s.DefineIdempotent("reserve storage",
 		func(ctx context.Context, r registry.Reservation) (g grant, err error) {
 			g.Bytes, g.Free, g.OK, err = db.ReserveStorage(ctx, r)
 			return g, err
 		})
-	u.saveLocator = defineAction(s, action[step]{Name: "save locator"}, func(ctx context.Context, q step) error {
+	u.saveLocator = s.defineAction(action[step]{Name: "save locator"}, func(ctx context.Context, q step) error {
 		return db.SaveLocator(ctx, q.Token, q.At)
 	})
 	inUse := []error{registry.ErrNameInUse}
-	u.reserveName = defineAction(s, action[step]{Name: "reserve name", Errors: inUse}, func(ctx context.Context, q step) error {
+	u.reserveName = s.defineAction(action[step]{Name: "reserve name", Errors: inUse}, func(ctx context.Context, q step) error {
 		return db.ReserveName(ctx, q.Token, q.Name)
 	})
-	u.claimName = defineAction(s, action[step]{Name: "claim name", Errors: inUse}, func(ctx context.Context, q step) error {
+	u.claimName = s.defineAction(action[step]{Name: "claim name", Errors: inUse}, func(ctx context.Context, q step) error {
 		return db.ClaimName(ctx, q.Token, q.Name)
 	})
-	u.completeUpload = define(s, "complete upload", func(ctx context.Context, q step) (image.Image, error) {
+	u.completeUpload = s.define("complete upload", func(ctx context.Context, q step) (image.Image, error) {
 		return db.CompleteUpload(ctx, q.Token, q.Activation)
 	}, findActive, image.ErrKeepsOriginal, image.ErrGuarded)
-	u.abortUpload = defineAction(s, action[step]{Name: "abort upload"}, func(ctx context.Context, q step) error {
+	u.abortUpload = s.defineAction(action[step]{Name: "abort upload"}, func(ctx context.Context, q step) error {
 		return db.AbortUpload(ctx, q.Token, q.Clean)
 	})
-	u.releaseObject = DefineIdempotent(s, "release object",
+	u.releaseObject = s.DefineIdempotent("release object",
 		func(ctx context.Context, o object) (registry.Upload, error) {
 			return db.ReleaseObject(ctx, o.ImageID, o.Store, o.Node, o.At)
 		})
-	u.releaseForeign = DefineIdempotent(s, "release foreign object",
+	u.releaseForeign = s.DefineIdempotent("release foreign object",
 		func(ctx context.Context, o object) (registry.Upload, error) {
 			return db.ReleaseForeign(ctx, o.ImageID, o.Store, o.Node, o.At)
 		})
-	u.reapUpload = Define(s, Operation[string, registry.Disposal]{
+	u.reapUpload = s.Define(Operation[string, registry.Disposal]{
 		Name: "reap upload", Run: db.ReapUpload,
 		Recover: func(ctx context.Context, callID, _ string) (registry.Disposal, error) {
 			return s.cfg.Database.PermittedDisposal(ctx, callID)

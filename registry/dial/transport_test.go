@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testenv"
@@ -33,7 +34,7 @@ func TestAddressGoesAfterMoveButNotInRotation(t *testing.T) {
 		"a move to a rotation":  {func(n int) []int { return []int{1 + n%3} }, 80 * time.Second},
 		"a move to many":        {func(n int) []int { return []int{1 + n%150} }, 905 * time.Second},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			address := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}) }
 			began := time.Now()
 			s := server{seen: map[netip.Addr]time.Time{}, connections: []connection{{nil, address(0), began}}}

@@ -9,8 +9,6 @@ import (
 	"testing"
 )
 
-func ptr[T any](v T) *T { return &v }
-
 func TestStatusTransitionsMatchGlance(t *testing.T) {
 	all := []Status{Queued, Saving, Uploading, Importing, Active, Deactivated, Killed, PendingDelete, Deleted}
 	want := map[Status]string{
@@ -37,7 +35,7 @@ func TestActivationRequiresFormats(t *testing.T) {
 	if err := m.SetStatus(Active); KindOf(err) != Invalid || m.Status != Saving {
 		t.Errorf("got %v, status %s", err, m.Status)
 	}
-	m.DiskFormat, m.ContainerFormat = ptr("raw"), ptr("bare")
+	m.DiskFormat, m.ContainerFormat = new("raw"), new("bare")
 	if err := m.SetStatus(Active); err != nil {
 		t.Error(err)
 	}
@@ -47,7 +45,7 @@ func TestActivationRequiresFormats(t *testing.T) {
 }
 
 func TestReturnToQueuedClearsSizeAndHashes(t *testing.T) {
-	m := Image{Status: Saving, Size: ptr(int64(1)), VirtualSize: ptr(int64(2)), Checksum: ptr("x"), HashAlgo: ptr("y"), HashValue: ptr("z")}
+	m := Image{Status: Saving, Size: new(int64(1)), VirtualSize: new(int64(2)), Checksum: new("x"), HashAlgo: new("y"), HashValue: new("z")}
 	if err := m.SetStatus(Queued); err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +55,7 @@ func TestReturnToQueuedClearsSizeAndHashes(t *testing.T) {
 }
 
 func TestImageVisibility(t *testing.T) {
-	owner := ptr("a")
+	owner := new("a")
 	for _, c := range []struct {
 		v             Visibility
 		owner         *string
@@ -80,7 +78,7 @@ func TestImageVisibility(t *testing.T) {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}
-	if (Image{Owner: ptr("")}).OwnedBy("") {
+	if (Image{Owner: new("")}).OwnedBy("") {
 		t.Error("no project owns what has no owner")
 	}
 }

@@ -125,8 +125,8 @@ func parseSwift(scheme, rest string) Object {
 func WithoutCredentials(at Secret) Secret {
 	scheme, rest, _ := strings.Cut(at.Reveal(), "://")
 	kind, _, _ := strings.Cut(strings.ToLower(scheme), "+")
-	if i := strings.LastIndexByte(rest, '@'); i >= 0 && (kind == "s3" || kind == "swift") {
-		return Secret(scheme + "://" + rest[i+1:])
+	if _, address, ok := strings.CutLast(rest, "@"); ok && (kind == "s3" || kind == "swift") {
+		return Secret(scheme + "://" + address)
 	}
 	return at
 }

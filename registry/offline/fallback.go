@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"slices"
 
-	"glimpse/cachestore/vfs/gate"
 	"glimpse/registry"
 	"glimpse/registry/image"
 )
@@ -15,7 +14,7 @@ func isOutage(err error) bool { return err != nil && image.KindOf(err) == image.
 
 // Remember returns the result of read, and saves it for a start without the database. After such a start, the saved value
 // replaces an outage. r may be nil.
-func Remember[T any](r *Records, name string, read func() (T, error)) (T, error) {
+func (r *Records) Remember[T any](name string, read func() (T, error)) (T, error) {
 	value, err := read()
 	if r == nil {
 		return value, err
@@ -215,7 +214,7 @@ func (r *Records) readManifest(ctx context.Context, key string) map[int][]byte {
 	if last.name == name {
 		return last.segments
 	}
-	segments, err := gate.Get(ctx, r.gate, func() (segments map[int][]byte, err error) {
+	segments, err := r.gate.Get(ctx, func() (segments map[int][]byte, err error) {
 		err = r.readFile(name, &segments)
 		return segments, err
 	}, nil)

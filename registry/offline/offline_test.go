@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -236,7 +237,7 @@ func TestSilentFolderDelaysOnlyInvalidationsOfItsFiles(t *testing.T) {
 	id, _ := s.upload()
 	other, _ := s.upload()
 	s.compare()
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r, answers := openWithClock(s.next, s.now), make(chan struct{})
 		defer close(answers)
 		s.faults.SetRule(func(faultfs.Op, string) error { <-answers; return nil })
@@ -286,7 +287,7 @@ func TestFilesHaveNoCredentials(t *testing.T) {
 	s := newSite(t, "sqlite")
 	secrets := []string{"s3://key:s3cret@host/bucket/foreign", "swift+https://user:s3cret@host/v3/images/ID", "https://host/s3cret/ID"}
 	onlySecret, m := s.create("east", secrets...), s.create("east", append(secrets, "s3://key:s3cret@host/bucket/ID")...)
-	Remember(s.Records, "cluster", func() (string, error) { return "s3cret", nil })
+	s.Records.Remember("cluster", func() (string, error) { return "s3cret", nil })
 	s.compare()
 	s.expect(onlySecret.ID, true, "from the memory")
 	s.crash()

@@ -5,13 +5,14 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
 )
 
 func TestTransfersShareRateEqually(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var r Rate
 		r.SetLimit(4 << 20)
 		time.Sleep(time.Hour) // unused time gives no credit
@@ -39,7 +40,7 @@ func TestTransfersShareRateEqually(t *testing.T) {
 }
 
 func TestNewLimitReachesWaitingTransfers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for _, limit := range []int64{0, 1 << 30} {
 			var r Rate
 			r.SetLimit(1)

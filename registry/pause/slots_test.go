@@ -5,12 +5,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 func TestSlotsPreferProjectWithFewestTasks(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := NewSlots(3, 2)
 		ctx, cancel := context.WithCancel(t.Context())
 		running := map[string]int{}
@@ -47,7 +45,7 @@ func TestSlotsPreferProjectWithFewestTasks(t *testing.T) {
 }
 
 func TestSlotStaysFreeForQueuedProject(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s := NewSlots(3, 3)
 		s.SetQueued([]string{"a", "b", "b"})
 		if first := s.Take("a"); !first || !s.Take("a") || s.Take("a") || !s.CanTake("b") {

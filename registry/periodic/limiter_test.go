@@ -36,7 +36,7 @@ func expect(t *testing.T, what string, took, least, most time.Duration) {
 }
 
 func TestServiceKeepsItsLimits(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{Limits: map[string]Limits{"s": {Bytes: 10 << 20, Requests: 20}}})
 		expect(t, "to transfer 1000 MiB at 10 MiB/s", measure(t, r, func(ctx context.Context) error { return pause.ForBytes(ctx, 1000<<20) }), 99*time.Second, 100*time.Second)
 		send := func(ctx context.Context) (err error) {
@@ -53,7 +53,7 @@ func TestServiceKeepsItsLimits(t *testing.T) {
 }
 
 func TestNewLimitsApplyToRunningPass(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{Limits: map[string]Limits{"s": {Bytes: 1 << 10, Requests: 7}}})
 		took := measure(t, r, func(ctx context.Context) error {
 			time.AfterFunc(time.Minute, func() {
@@ -83,7 +83,7 @@ func TestReplacedLimitsKeepManualChanges(t *testing.T) {
 }
 
 func TestPausedServiceStopsWaiting(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{Limits: map[string]Limits{"s": {Bytes: 1}}})
 		start(t, r, Service{Name: "s", Interval: time.Hour, Pass: func(ctx context.Context) (registry.Report, error) {
 			return registry.Report{}, pause.ForBytes(ctx, 1<<30)
@@ -98,7 +98,7 @@ func TestPausedServiceStopsWaiting(t *testing.T) {
 }
 
 func TestServicesSlowDownForClients(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		begun := time.Now()
 		const perSecond = 5000 << 20
 		// Clients transfer data only in the first 100 seconds.
@@ -125,7 +125,7 @@ func TestServicesSlowDownForClients(t *testing.T) {
 }
 
 func TestWakeStartsRunAtOnce(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		wake, runs := make(chan struct{}, 1), atomic.Int32{}
 		start(t, New(Config{}), Service{Name: "s", Interval: 1000 * time.Hour, Wake: wake, Delay: func() time.Duration { return time.Minute }, Pass: func(context.Context) (registry.Report, error) {
 			runs.Add(1)

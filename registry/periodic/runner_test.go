@@ -42,7 +42,7 @@ func status(t *testing.T, r *Runner) Status {
 }
 
 func TestFirstRunIsPostponed(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var runs atomic.Int64
 		pass := func(context.Context) (registry.Report, error) { runs.Add(1); return registry.Report{}, nil }
 		start(t, New(Config{}), Service{Name: "s", Interval: time.Second, Postpone: time.Minute, Pass: pass})
@@ -56,7 +56,7 @@ func TestFirstRunIsPostponed(t *testing.T) {
 }
 
 func TestServiceRepeatsUntilCancelled(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		ctx, cancel := context.WithCancel(t.Context())
 		begun, n := time.Now(), 0
@@ -88,7 +88,7 @@ func TestServiceRepeatsUntilCancelled(t *testing.T) {
 }
 
 func TestRequestedRunBeginsAtOnce(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		failure := errors.New("broken")
 		r := New(Config{})
 		stop := start(t, r, Service{Name: "s", Interval: 1000 * time.Hour, Pass: func(ctx context.Context) (registry.Report, error) {
@@ -121,7 +121,7 @@ func TestRequestedRunBeginsAtOnce(t *testing.T) {
 }
 
 func TestRegisteredServiceObeysOperatorsBeforeItRuns(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{})
 		ctx, cancel := context.WithCancel(t.Context())
 		runs := 0
@@ -142,7 +142,7 @@ func TestRegisteredServiceObeysOperatorsBeforeItRuns(t *testing.T) {
 }
 
 func TestPausedServiceRunsAfterResume(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{})
 		var runs atomic.Int32
 		start(t, r, Service{Name: "s", Interval: time.Hour, Pass: func(ctx context.Context) (registry.Report, error) {
@@ -150,8 +150,7 @@ func TestPausedServiceRunsAfterResume(t *testing.T) {
 			<-ctx.Done()
 			return registry.Report{}, ctx.Err()
 		}})
-		time.Sleep(time.Hour + time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Hour + time.Second)
 		if s := status(t, r); s.State != Running || runs.Load() != 1 {
 			t.Fatalf("%d runs, %+v", runs.Load(), s)
 		}
@@ -163,8 +162,7 @@ func TestPausedServiceRunsAfterResume(t *testing.T) {
 		if err := r.RunNow(t.Context(), "s"); !errors.Is(err, errPaused) {
 			t.Errorf("run a paused service: %v", err)
 		}
-		time.Sleep(10 * time.Hour)
-		synctest.Wait()
+		synctest.Sleep(10 * time.Hour)
 		if runs.Load() != 1 {
 			t.Errorf("a paused service ran %d times", runs.Load()-1)
 		}
@@ -177,7 +175,7 @@ func TestPausedServiceRunsAfterResume(t *testing.T) {
 }
 
 func TestRequiredServiceCannotBePaused(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{})
 		start(t, r, Service{Name: "s", Interval: time.Hour, Required: true, Pass: func(context.Context) (registry.Report, error) { return registry.Report{}, nil }})
 		if err := r.Pause(t.Context(), "s"); err == nil || status(t, r).State != Waiting {
@@ -198,7 +196,7 @@ func openNodes(t *testing.T) (n1, n2 *Runner, leases *sqlstore.DB) {
 }
 
 func TestClusterServiceRunsOncePerInterval(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n1, n2, _ := openNodes(t)
 		var runs, running atomic.Int32
 		s := Service{Name: "s", Interval: time.Hour, OncePerCluster: true, Pass: func(context.Context) (registry.Report, error) {
@@ -225,7 +223,7 @@ func TestClusterServiceRunsOncePerInterval(t *testing.T) {
 }
 
 func TestPausedClusterServiceStopsOnAllNodes(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n1, n2, _ := openNodes(t)
 		s := Service{Name: "s", Interval: time.Hour, OncePerCluster: true, Pass: func(ctx context.Context) (registry.Report, error) {
 			<-ctx.Done()
@@ -271,7 +269,7 @@ func (lostDatabase) FinishService(context.Context, registry.ServiceLease, regist
 }
 
 func TestRunEndsBeforeAnotherNodeTakesOver(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n1, n2, db := openNodes(t)
 		n1.config.Leases = lostDatabase{db}
 		var ended, begun time.Time
@@ -288,8 +286,7 @@ func TestRunEndsBeforeAnotherNodeTakesOver(t *testing.T) {
 			begun = time.Now()
 			return registry.Report{}, nil
 		}})
-		time.Sleep(15 * time.Minute)
-		synctest.Wait()
+		synctest.Sleep(15 * time.Minute)
 		if ended.IsZero() || !begun.After(ended) {
 			t.Errorf("the run of n1 ended at %s, and that of n2 began at %s", ended, begun)
 		}

@@ -6,13 +6,11 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
-
-	"glimpse/bench/testkit"
 )
 
 // A transaction for thousands of hosts would exceed its time limit, again and again.
 func TestHoldsAreDividedIntoTransactions(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var q holdQueue
 		var calls sync.WaitGroup
 		var placed atomic.Int32

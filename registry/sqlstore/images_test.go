@@ -66,7 +66,7 @@ var imageTests = testGroup{
 	"an update stores all changes": func(t *testing.T, r registry.Registry) {
 		m := dbtest.CreateImage(t, r, newCompleteImage())
 		change := func(m *image.Image) {
-			m.Name, m.Owner, m.Size, m.Checksum = nil, ptr("p2"), nil, ptr("c")
+			m.Name, m.Owner, m.Size, m.Checksum = nil, new("p2"), nil, new("c")
 			m.Hidden, m.MinDisk, m.Visibility, m.Status = false, 7, image.Private, image.Deactivated
 			m.Properties["os"], m.Properties["new"] = "", "1"
 			delete(m.Properties, "long")
@@ -198,10 +198,10 @@ var imageTests = testGroup{
 	"text that the tables can't store is refused": func(t *testing.T, r registry.Registry) {
 		m := dbtest.CreateImage(t, r, newCompleteImage())
 		for name, spoil := range map[string]func(*image.Image){
-			"4-byte name":        func(m *image.Image) { m.Name = ptr("🚀") },
-			"NUL in name":        func(m *image.Image) { m.Name = ptr("a\x00b") },
-			"bad UTF-8":          func(m *image.Image) { m.Name = ptr("\xff") },
-			"long name":          func(m *image.Image) { m.Name = ptr(strings.Repeat("x", 256)) },
+			"4-byte name":        func(m *image.Image) { m.Name = new("🚀") },
+			"NUL in name":        func(m *image.Image) { m.Name = new("a\x00b") },
+			"bad UTF-8":          func(m *image.Image) { m.Name = new("\xff") },
+			"long name":          func(m *image.Image) { m.Name = new(strings.Repeat("x", 256)) },
 			"4-byte property":    func(m *image.Image) { m.Properties = map[string]string{"a": "🚀"} },
 			"4-byte key":         func(m *image.Image) { m.Properties = map[string]string{"🚀": "a"} },
 			"long key":           func(m *image.Image) { m.Properties = map[string]string{strings.Repeat("k", 256): "a"} },
@@ -226,7 +226,7 @@ var imageTests = testGroup{
 			t.Error(d)
 		}
 		ok := dbtest.NewQueuedImage()
-		ok.Name = ptr(strings.Repeat("☂", 255))
+		ok.Name = new(strings.Repeat("☂", 255))
 		dbtest.CreateImage(t, r, ok)
 	},
 	"a cancelled context ends each call": func(t *testing.T, r registry.Registry) {
@@ -249,8 +249,8 @@ var imageTests = testGroup{
 	"an update can't change the id and the times": func(t *testing.T, r registry.Registry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		got := updateImage(t, r, m.ID, func(m *image.Image) {
-			m.ID, m.CreatedAt, m.UpdatedAt, m.DeletedAt, m.Version = "other", time.Time{}, time.Time{}, ptr(time.Now()), 77
-			m.Name = ptr("n")
+			m.ID, m.CreatedAt, m.UpdatedAt, m.DeletedAt, m.Version = "other", time.Time{}, time.Time{}, new(time.Now()), 77
+			m.Name = new("n")
 		})
 		if got.ID != m.ID || !got.CreatedAt.Equal(m.CreatedAt) || got.UpdatedAt.Before(m.UpdatedAt) || got.DeletedAt != nil || got.Version != m.Version+1 {
 			t.Errorf("got %#v", got)
@@ -271,8 +271,8 @@ var imageTests = testGroup{
 func newCompleteImage() image.Image {
 	m := dbtest.NewQueuedImage()
 	m.Status, m.Visibility = image.Active, image.Public
-	m.Size, m.VirtualSize = ptr(int64(1)<<41), ptr(int64(1)<<42)
-	m.Checksum, m.HashAlgo, m.HashValue = ptr(strings.Repeat("a", 32)), ptr("sha512"), ptr(strings.Repeat("b", 128))
+	m.Size, m.VirtualSize = new(int64(1)<<41), new(int64(1)<<42)
+	m.Checksum, m.HashAlgo, m.HashValue = new(strings.Repeat("a", 32)), new("sha512"), new(strings.Repeat("b", 128))
 	m.MinDisk, m.MinRAM, m.Protected, m.Hidden = 3, 2147483647, true, true
 	m.Properties = map[string]string{"os": "Débian ☂ \\ ' \"", "empty": "", "long": strings.Repeat("x", 60000)}
 	m.Tags = []string{"z", "a", "ö'"}

@@ -59,7 +59,7 @@ func testVisibility(t *testing.T, r registry.Registry) {
 	for _, owner := range []string{"p1", "p2", "p3", "p4"} {
 		for _, v := range []image.Visibility{image.Private, image.Public, image.Shared, image.Community} {
 			m := dbtest.NewQueuedImage()
-			m.Owner, m.Visibility, m.Name = &owner, v, ptr(owner+string(v[:2]))
+			m.Owner, m.Visibility, m.Name = &owner, v, new(owner+string(v[:2]))
 			ids[*m.Name] = dbtest.CreateImage(t, r, m).ID
 		}
 	}
@@ -135,19 +135,19 @@ func createImages(t *testing.T, r registry.Registry) {
 			m.Properties = map[string]string{"os": "", "kernel_id": ""}
 			m.Tags = []string{"y"}
 		},
-		func(m *image.Image) { m.Status, m.Size, m.MinDisk, m.MinRAM = image.Active, ptr(int64(10)), 1, 512 },
-		func(m *image.Image) { m.Status, m.Size, m.MinDisk, m.MinRAM = image.Active, ptr(int64(20)), 2, 1024 },
+		func(m *image.Image) { m.Status, m.Size, m.MinDisk, m.MinRAM = image.Active, new(int64(10)), 1, 512 },
+		func(m *image.Image) { m.Status, m.Size, m.MinDisk, m.MinRAM = image.Active, new(int64(20)), 2, 1024 },
 		func(m *image.Image) {
-			m.Size, m.DiskFormat, m.ContainerFormat = ptr(int64(10)), ptr("qcow2"), ptr("ovf")
+			m.Size, m.DiskFormat, m.ContainerFormat = new(int64(10)), new("qcow2"), new("ovf")
 		},
-		func(m *image.Image) { m.Checksum, m.HashAlgo, m.HashValue = ptr("c1"), ptr("sha512"), ptr("h1") },
+		func(m *image.Image) { m.Checksum, m.HashAlgo, m.HashValue = new("c1"), new("sha512"), new("h1") },
 		func(m *image.Image) { m.DiskFormat, m.ContainerFormat, m.Name = nil, nil, nil; m.Protected = true },
 		func(m *image.Image) { m.Hidden = true },
 		func(m *image.Image) { m.Status = image.Killed },
-		func(m *image.Image) { m.Owner, m.Name = ptr("p2"), nil },
+		func(m *image.Image) { m.Owner, m.Name = new("p2"), nil },
 	} {
 		m := dbtest.NewQueuedImage()
-		m.Name = ptr(string(rune('a' + i)))
+		m.Name = new(string(rune('a' + i)))
 		spoil(&m)
 		dbtest.CreateImage(t, r, m)
 	}
@@ -208,18 +208,18 @@ func testFilters(t *testing.T, r registry.Registry) {
 		{exact("os ", "linux"), ""},
 		{property("size", "not a number"), ""},
 		{registry.Query{Equals: append(property("os", "linux").Equals, property("arch", "x86").Equals...)}, "a"},
-		{span("size", ptr(int64(10)), nil), "d e f"},
-		{span("size", ptr(int64(11)), ptr(int64(20))), "e"},
-		{span("size", nil, ptr(int64(10))), "d f"},
-		{span("min_disk", ptr(int64(1)), ptr(int64(1))), "d"},
-		{span("min_ram", ptr(int64(600)), nil), "e"},
+		{span("size", new(int64(10)), nil), "d e f"},
+		{span("size", new(int64(11)), new(int64(20))), "e"},
+		{span("size", nil, new(int64(10))), "d f"},
+		{span("min_disk", new(int64(1)), new(int64(1))), "d"},
+		{span("min_ram", new(int64(600)), nil), "e"},
 		{registry.Query{Tags: []string{"x"}}, "a b"},
 		{registry.Query{Tags: []string{"x", "y"}}, "a"},
-		{registry.Query{Protected: ptr(true)}, "-"},
-		{registry.Query{Protected: ptr(false)}, "- a b c d e f g"},
+		{registry.Query{Protected: new(true)}, "-"},
+		{registry.Query{Protected: new(false)}, "- a b c d e f g"},
 		{registry.Query{Hidden: true}, "i"},
-		{registry.Query{Owner: ptr("p2")}, "-"},
-		{registry.Query{Owner: ptr("p3")}, ""},
+		{registry.Query{Owner: new("p2")}, "-"},
+		{registry.Query{Owner: new("p3")}, ""},
 		{at("created_at", "gt", past), all},
 		{at("created_at", "lt", past), ""},
 		{at("updated_at", "lte", future), all},
@@ -411,9 +411,9 @@ func testNoLimit(t *testing.T, r registry.Registry) {
 
 func testMarker(t *testing.T, r registry.Registry) {
 	secret, public, hidden := dbtest.NewQueuedImage(), dbtest.NewQueuedImage(), dbtest.NewQueuedImage()
-	secret.Owner, secret.Visibility = ptr("p9"), image.Private
-	hidden.Owner, hidden.Hidden, hidden.Visibility = ptr("p8"), true, image.Private
-	public.Owner, public.Visibility = ptr("p9"), image.Public
+	secret.Owner, secret.Visibility = new("p9"), image.Private
+	hidden.Owner, hidden.Hidden, hidden.Visibility = new("p8"), true, image.Private
+	public.Owner, public.Visibility = new("p9"), image.Public
 	for _, m := range []image.Image{secret, public, hidden} {
 		dbtest.CreateImage(t, r, m)
 		t.Cleanup(func() {
@@ -435,7 +435,7 @@ func testMarker(t *testing.T, r registry.Registry) {
 	testkit.Must(t, list("p9", public.ID))
 	checkDeletionWhilePaging(t, r)
 	shared := dbtest.NewQueuedImage()
-	shared.Owner = ptr("p9")
+	shared.Owner = new("p9")
 	dbtest.CreateImage(t, r, shared)
 	checkKind(t, list("p8", shared.ID), image.Invalid)
 	_, err := r.AddMember(t.Context(), shared.ID, "p8", -1)
@@ -459,7 +459,7 @@ func checkDeletionWhilePaging(t *testing.T, r registry.Registry) {
 		{[]registry.SortKey{{Field: "status", Desc: true}}, true},
 		{[]registry.SortKey{{Field: "name"}, {Field: "updated_at"}}, true},
 	} {
-		q := registry.Query{Project: "p7", Owner: ptr("p7"), Sort: c.sort, Limit: 9}
+		q := registry.Query{Project: "p7", Owner: new("p7"), Sort: c.sort, Limit: 9}
 		if i%2 == 0 {
 			q.Project, q.Admin = "p6", true
 		}

@@ -69,7 +69,7 @@ var manifestTests = testGroup{
 		for range 2 { // a repetition is harmless
 			refused, err = r.SaveHashes(t.Context(), []registry.HashedData{
 				result(a, func(h *registry.HashedData) {
-					h.Update = func(m *image.Image) error { m.Checksum = ptr("sum"); return nil }
+					h.Update = func(m *image.Image) error { m.Checksum = new("sum"); return nil }
 				}),
 				result(b, func(h *registry.HashedData) { h.Corrupt = true }),
 			})

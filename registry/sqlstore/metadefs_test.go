@@ -176,7 +176,7 @@ var metadefTests = testGroup{
 		for i, name := range []string{"c", "a", "d", "b", "e"} {
 			n := metadef.Namespace{Name: name, Visibility: metadef.Private, Owner: "p", Protected: i%2 == 0}
 			if i > 1 {
-				n.DisplayName = ptr(fmt.Sprint("display ", i/3)) // others are null
+				n.DisplayName = new(fmt.Sprint("display ", i/3)) // others are null
 			}
 			createNamespace(t, r, n)
 		}
@@ -249,7 +249,7 @@ var metadefTests = testGroup{
 		add := func(count, size int) error {
 			_, err := r.UpdateNamespace(t.Context(), "large", registry.MetadefObjects, func(n *metadef.Namespace) error {
 				for range count {
-					n.Objects = append(n.Objects, metadef.Object{Name: fmt.Sprint(len(n.Objects)), Description: ptr(strings.Repeat("x", size))})
+					n.Objects = append(n.Objects, metadef.Object{Name: fmt.Sprint(len(n.Objects)), Description: new(strings.Repeat("x", size))})
 				}
 				return nil
 			})

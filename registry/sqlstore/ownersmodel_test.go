@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -21,7 +22,7 @@ func TestRandomClouds(t *testing.T) { runRandomClouds(t, 4) }
 
 // A claim marks all owners as stopped, and a node of 0.3.0 does not correct its row. Only its heartbeats show that it runs.
 func TestCleanStopRecordsEndOfOldNodeAfterClaim(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newCloud(t, testkit.Rand(t), new([]string), "original", true)
 		c.start(true)
 		c.start(false)
@@ -42,7 +43,7 @@ func TestCleanStopRecordsEndOfOldNodeAfterClaim(t *testing.T) {
 
 // A single node of 0.3.0 does not remove the row in glimpse_nodes that its crash with a later version has left.
 func TestCleanStopOfOldNodeCountsAfterCrash(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newCloud(t, testkit.Rand(t), new([]string), "original", false)
 		c.start(false)
 		downgraded := &modelNode{id: c.nodes[0].id, db: openDB(t, c.db.config), old: true}
@@ -60,7 +61,7 @@ func TestCleanStopOfOldNodeCountsAfterCrash(t *testing.T) {
 func runRandomClouds(t *testing.T, runs int) {
 	r := testkit.Rand(t)
 	for run := range runs {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var history []string
 			defer func() {
 				if t.Failed() {

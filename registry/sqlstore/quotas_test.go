@@ -85,7 +85,7 @@ var quotaTests = testGroup{
 			m.Locations = append(m.Locations, image.Location{URL: "file:///second", Status: "active"})
 		})
 		staged := dbtest.NewQueuedImage()
-		staged.Owner, staged.Status, staged.Size = &project, image.Uploading, ptr(int64(7))
+		staged.Owner, staged.Status, staged.Size = &project, image.Uploading, new(int64(7))
 		dbtest.CreateImage(t, r, staged)
 		copied := activate(t, r, beginProjectUpload(t, r, project), 5)
 		updateImage(t, r, copied.ID, func(m *image.Image) { m.Properties = map[string]string{"os_glance_importing_to_stores": "b"} })
@@ -114,7 +114,7 @@ var quotaTests = testGroup{
 			t.Errorf("got %d locations, %v", len(got.Locations), err)
 		}
 		// An image whose owner is over the quota can still be changed.
-		_, err = r.UpdateWithinQuota(t.Context(), m.ID, 5, func(m *image.Image) error { m.Name = ptr("new"); return nil })
+		_, err = r.UpdateWithinQuota(t.Context(), m.ID, 5, func(m *image.Image) error { m.Name = new("new"); return nil })
 		testkit.Must(t, err)
 		cause := errors.New("no")
 		if _, err := r.UpdateWithinQuota(t.Context(), m.ID, 5, func(*image.Image) error { return cause }); !errors.Is(err, cause) {

@@ -122,8 +122,6 @@ func testConformance(t *testing.T, open openRegistry) {
 	t.Run("list", func(t *testing.T) { testList(t, open) })
 }
 
-func ptr[T any](v T) *T { return &v }
-
 func checkStatus(t *testing.T, r registry.Registry, id string, want image.Status) {
 	t.Helper()
 	if got := dbtest.GetImage(t, r, id).Status; got != want {

@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
@@ -32,5 +33,5 @@ func openSyncedDB(t *testing.T, cfg Config) *DB {
 
 // runWithVirtualClock gives the test a database on SQLite, whose clock moves only when the test sleeps.
 func runWithVirtualClock(t *testing.T, test func(t *testing.T, db *DB)) {
-	testkit.Simulate(t, func(t *testing.T) { test(t, openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)})) })
+	synctest.Test(t, func(t *testing.T) { test(t, openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)})) })
 }

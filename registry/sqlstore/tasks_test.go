@@ -31,7 +31,7 @@ var taskTests = testGroup{
 			t.Errorf("got %#v, %v", got, err)
 		}
 		run.Status, run.Message, run.Result = registry.TaskFailure, "broken", map[string]any{"image_id": m.ID}
-		run.ExpiresAt = ptr(time.Now().UTC().Add(time.Hour).Truncate(time.Second))
+		run.ExpiresAt = new(time.Now().UTC().Add(time.Hour).Truncate(time.Second))
 		after, err := r.EndTask(t.Context(), run, func(x *registry.Imports) error {
 			m := x.Image
 			delete(m.Properties, lockProperty)
@@ -54,7 +54,7 @@ var taskTests = testGroup{
 	"ended task has no lease": func(t *testing.T, r registry.Registry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := newRun(m.ID)
-		run.Status, run.ExpiresAt = registry.TaskSuccess, ptr(time.Now().Add(time.Hour))
+		run.Status, run.ExpiresAt = registry.TaskSuccess, new(time.Now().Add(time.Hour))
 		startTask(t, r, run, false)
 		checkNotClaimable(t, r, run.ID)
 	},
@@ -165,7 +165,7 @@ var taskTests = testGroup{
 		var ids []string
 		for range 5 {
 			run := newRun(m.ID)
-			run.Owner, run.Status, run.ExpiresAt = "pages", registry.TaskSuccess, ptr(time.Now().Add(time.Hour))
+			run.Owner, run.Status, run.ExpiresAt = "pages", registry.TaskSuccess, new(time.Now().Add(time.Hour))
 			_, _, err := r.StartTask(t.Context(), run, false, func(*image.Image, registry.StagedUpload) error { return nil })
 			testkit.Must(t, err)
 			ids = append(ids, run.ID)
@@ -200,7 +200,7 @@ var taskTests = testGroup{
 	"expired tasks disappear": func(t *testing.T, r registry.Registry) {
 		m := dbtest.CreateImage(t, r, dbtest.NewQueuedImage())
 		run := newRun(m.ID)
-		run.Status, run.ExpiresAt = registry.TaskSuccess, ptr(time.Now().Add(-time.Minute))
+		run.Status, run.ExpiresAt = registry.TaskSuccess, new(time.Now().Add(-time.Minute))
 		startTask(t, r, run, false)
 		if all, err := r.Tasks(t.Context(), registry.TaskQuery{ImageID: m.ID, Limit: 9}); err != nil || len(all) != 0 {
 			t.Errorf("got %v %v", all, err)

@@ -395,7 +395,7 @@ func beginUpload(t *testing.T, r registry.Registry, id string) registry.Upload {
 
 func activation(url string) registry.Activation {
 	return registry.Activation{
-		Size: 5, VirtualSize: ptr(int64(9)), Checksum: "c", HashAlgo: "sha512", HashValue: "h", URL: image.Secret(url),
+		Size: 5, VirtualSize: new(int64(9)), Checksum: "c", HashAlgo: "sha512", HashValue: "h", URL: image.Secret(url),
 		Metadata: map[string]string{"store": "main"}, Validator: "etag", Node: "n1", Key: "c:" + url, Segments: [][]byte{{1, 0}, {255}},
 	}
 }

@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -27,7 +28,7 @@ func TestFailedReadEndsTransaction(t *testing.T) {
 
 // SaveHashes changes many images in a transaction, and can wait for the lock of each.
 func TestImageHasTimeAfterItsLock(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := openSyncedDB(t, Config{URL: dbtest.Engines["sqlite"](t)})
 		a, b := dbtest.CreateImage(t, db, dbtest.NewQueuedImage()), dbtest.CreateImage(t, db, dbtest.NewQueuedImage())
 		testkit.Must(t, db.write(t.Context(), "test", func(w *writer) error {

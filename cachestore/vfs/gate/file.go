@@ -19,7 +19,7 @@ var pieces = sync.Pool{New: func() any { return new([pieceBytes]byte) }}
 // ReadAt fills p from a file. The calls have their own buffer, so the caller may use p again after any error.
 func (g *Gate) ReadAt(ctx context.Context, f io.ReaderAt, p []byte, off int64) error {
 	return inPieces(p, off, func(part, own []byte, off int64) error {
-		_, err := Get(ctx, g, func() (int, error) { return f.ReadAt(own, off) }, nil)
+		_, err := g.Get(ctx, func() (int, error) { return f.ReadAt(own, off) }, nil)
 		if err == nil {
 			copy(part, own)
 		}
@@ -31,7 +31,7 @@ func (g *Gate) ReadAt(ctx context.Context, f io.ReaderAt, p []byte, off int64) e
 func (g *Gate) WriteAt(ctx context.Context, f io.WriterAt, p []byte, off int64) error {
 	return inPieces(p, off, func(part, own []byte, off int64) error {
 		copy(own, part)
-		_, err := Get(ctx, g, func() (int, error) { return f.WriteAt(own, off) }, nil)
+		_, err := g.Get(ctx, func() (int, error) { return f.WriteAt(own, off) }, nil)
 		return err
 	})
 }

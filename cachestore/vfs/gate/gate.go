@@ -85,7 +85,7 @@ func (g *Gate) DoLong(ctx context.Context, call func() error, late func()) error
 
 // Get is Do for a call with a result. late gets the result of an abandoned call that has succeeded. With an error, Get returns
 // the zero value.
-func Get[T any](ctx context.Context, g *Gate, call func() (T, error), late func(T)) (T, error) {
+func (g *Gate) Get[T any](ctx context.Context, call func() (T, error), late func(T)) (T, error) {
 	var result, none T
 	var failed error
 	err := g.Do(ctx, func() error {

@@ -5,9 +5,8 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 func takes(d time.Duration) func() error {
@@ -27,10 +26,10 @@ func wantErrors(t *testing.T, err error, all ...error) {
 }
 
 func TestCallersLeaveSilentFolder(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := New(Config{Calls: 1})
 		late := make(chan int, 1)
-		_, err := Get(t.Context(), g, func() (int, error) { return 7, takes(time.Hour)() }, func(n int) { late <- n })
+		_, err := g.Get(t.Context(), func() (int, error) { return 7, takes(time.Hour)() }, func(n int) { late <- n })
 		wantErrors(t, err, ErrSilent, ErrAbandoned)
 		never := func() { t.Error("a call that has not begun needs no cleanup") }
 		wantErrors(t, g.Do(t.Context(), takes(0), never), ErrSilent, ErrNotBegun)
@@ -49,7 +48,7 @@ func TestCallersLeaveSilentFolder(t *testing.T) {
 }
 
 func TestCallersLeaveWithTheirContext(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := New(Config{Calls: 1})
 		for _, want := range []error{ErrAbandoned, ErrNotBegun} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -61,7 +60,7 @@ func TestCallersLeaveWithTheirContext(t *testing.T) {
 }
 
 func TestCallersStayInMovingQueue(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := New(Config{Calls: 2})
 		began := time.Now()
 		var callers sync.WaitGroup
@@ -84,7 +83,7 @@ func TestLongCallContinuesWhileProbesGetAnswers(t *testing.T) {
 		{time.Hour, 10 * time.Minute, time.Minute, ErrAbandoned},
 		{time.Second, time.Hour, 15 * time.Minute, ErrAbandoned},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			g := New(Config{Probe: func() { time.Sleep(c.probe) }})
 			began := time.Now()
 			wantErrors(t, g.DoLong(t.Context(), takes(c.call), nil), c.want)
@@ -97,7 +96,7 @@ func TestLongCallContinuesWhileProbesGetAnswers(t *testing.T) {
 }
 
 func TestRepeatedCallsShareOneTimeout(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := New(Config{FailFast: true, Probe: func() { time.Sleep(time.Hour) }})
 		g.Probe()
 		time.Sleep(30 * time.Second)
@@ -123,7 +122,7 @@ func (c pausingContext) Done() <-chan struct{} {
 }
 
 func TestPausedProcessBlamesNoFolder(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx := pausingContext{t.Context(), sync.OnceFunc(func() { time.Sleep(time.Hour) })}
 		wantErrors(t, New(Config{}).Do(ctx, takes(time.Hour+time.Second), nil), nil)
 		time.Sleep(time.Second)

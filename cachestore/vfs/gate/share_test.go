@@ -5,12 +5,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 func TestHangingFileLeavesSlotsToOthers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := New(Config{Calls: 8})
 		began := time.Now()
 		for range 100 {
@@ -42,7 +40,7 @@ func TestHangingFileLeavesSlotsToOthers(t *testing.T) {
 }
 
 func TestCallsOfSlowFileWaitForTheirTurn(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := New(Config{Calls: 4}).For("reads", "a")
 		var callers sync.WaitGroup
 		for range 20 {
@@ -53,7 +51,7 @@ func TestCallsOfSlowFileWaitForTheirTurn(t *testing.T) {
 }
 
 func TestManyHangingFilesFillOnlyTheirKind(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		g := New(Config{Calls: 2})
 		for i, want := range []error{ErrAbandoned, ErrAbandoned, ErrNotBegun} {
 			wantErrors(t, g.For("reads", "abc"[i:]).Do(t.Context(), takes(time.Hour), nil), want)

@@ -9,9 +9,9 @@ import (
 // need a port, so the last colon begins it.
 func (a *Advertise) addBrackets() {
 	for _, address := range []*string{&a.API, &a.Peer, &a.Gossip} {
-		i := strings.LastIndexByte(*address, ':')
-		if ip, err := netip.ParseAddr((*address)[:max(i, 0)]); err == nil && ip.Is6() {
-			*address = "[" + (*address)[:i] + "]" + (*address)[i:]
+		host, port, _ := strings.CutLast(*address, ":")
+		if ip, err := netip.ParseAddr(host); err == nil && ip.Is6() {
+			*address = "[" + host + "]:" + port
 		}
 	}
 }

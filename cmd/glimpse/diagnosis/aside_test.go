@@ -3,9 +3,8 @@ package diagnosis
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 // Each character is a second. The first text is the node, and ^ marks the seconds in which it stands aside.
@@ -32,7 +31,7 @@ func TestNodeStepsAsideOnlyWithWitnesses(t *testing.T) {
 		"witness breaks":       {"xxxxxxxxx .....xxxx", "----^^^^-"},
 		"last witness stops":   {"xxxxxx .....o", "----^-"},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			var a Aside
 			nodes, got := strings.Fields(c.nodes), ""
 			for i, own := range nodes[0] {

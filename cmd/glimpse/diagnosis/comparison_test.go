@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -255,7 +256,7 @@ func (v *virtualCluster) expect(t *testing.T, after time.Duration, node string, 
 }
 
 func TestDifferenceIsProblemAfterTenMinutes(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const want = "cache.share is verified on a, b, but off on c"
 		v := startCluster(t, "cache: {share: 'off'}", "abc")
 		if found, _ := v.nodes["b"].Check(t.Context()); len(found) != 1 || found[0].Cause != want {
@@ -272,7 +273,7 @@ func TestDifferenceIsProblemAfterTenMinutes(t *testing.T) {
 }
 
 func TestEarlierVersionIsNotTested(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		v := startCluster(t, "cache: {share: 'off'}", "abc")
 		v.faults.Store("ac", cluster.ErrUnsupported)
 		if found, notTested := v.nodes["a"].Check(t.Context()); len(found) > 0 || len(notTested) != 1 {
@@ -283,7 +284,7 @@ func TestEarlierVersionIsNotTested(t *testing.T) {
 
 // The copy is so new that the rows of a and b are still live in it.
 func TestNodeOnCopyOfDatabaseIsNamed(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		v := startCluster(t, "", "ab", "ab", "abc")
 		if time.Sleep(5 * time.Second); !v.nodes["c"].node.Database.(nodeTable).apart.Load() {
 			t.Error("after its first seconds, the node does not know that it has a copy")
@@ -296,14 +297,14 @@ func TestNodeOnCopyOfDatabaseIsNamed(t *testing.T) {
 }
 
 func TestNodeOutsideTheGossipIsNamed(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		startCluster(t, "", "abcd").expect(t, 11*time.Minute, "a", "node d uses the same database, but is not in the gossip")
 	})
 }
 
 func TestRefusedHeartbeatIsNamed(t *testing.T) {
 	s := setupOf(t, "")
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := NewComparison(Node{
 			Self: memberOf("a", s.Config), Setup: func() Setup { return s }, Members: func() []Member { return nil },
 			Database: nodeTable{apart: new(atomic.Bool)}, InDatabase: func() bool { return false },
@@ -317,7 +318,7 @@ func TestRefusedHeartbeatIsNamed(t *testing.T) {
 // Otherwise, nodes that start together would all compare while the last ones need the CPU for their start.
 func TestComparisonWaitsLongerIfTheClusterGrows(t *testing.T) {
 	s := setupOf(t, "")
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		began, all := time.Now(), make([]Member, 50)
 		for i := range all {
 			all[i] = memberOf(strconv.Itoa(i), s.Config)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -14,7 +15,7 @@ import (
 )
 
 func TestExpiryIsReportedInTimeWithItsRemedy(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		const limit = 28 * 24 * time.Hour
 		for _, c := range []struct {
 			key          string

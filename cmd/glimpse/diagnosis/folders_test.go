@@ -3,9 +3,9 @@ package diagnosis
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/registry"
 )
 
@@ -21,7 +21,7 @@ func (h hangingLook) NewestLocations(context.Context, time.Time, int) ([]registr
 }
 
 func TestHangingFolderDoesNotPreventStop(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		s, look := setupOf(t, ""), hangingLook{released: make(chan struct{})}
 		defer close(look.released)
 		c := NewComparison(Node{Setup: func() Setup { return s }, Members: func() []Member { return nil }, Database: look})

@@ -3,9 +3,8 @@ package diagnosis
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 func TestTrendIsAProblemWhileItsAlertFires(t *testing.T) {
@@ -25,7 +24,7 @@ func TestTrendIsAProblemWhileItsAlertFires(t *testing.T) {
 		{PeersFail, 60, 0, 20, 15, 23},
 		{ServiceFails, 1, 0, 70, 60, 83},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			w, first, last := TrendWatch{}, 0, 0
 			for minute := range 100 {
 				n := float64(min(minute, c.minutes))

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -21,7 +22,7 @@ import (
 )
 
 func TestCheckThatHangsHidesNoOtherOne(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		mounted, begin := make(chan struct{}), time.Now()
 		defer close(mounted)
 		r := Run(t.Context(), CheckTime,
@@ -35,7 +36,7 @@ func TestCheckThatHangsHidesNoOtherOne(t *testing.T) {
 }
 
 func TestSilentNodeIsFindingAndEarlierNodeIsNotTested(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := Cluster{Members: []Member{
 			{ID: "a", Name: "a"},
 			{ID: "b", Name: "b"},
@@ -65,7 +66,7 @@ func TestSilentNodeIsFindingAndEarlierNodeIsNotTested(t *testing.T) {
 }
 
 func TestNodeThatPausesIsAskedAgain(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for _, during := range []string{ExamineTopic, ShareTopic, LookTopic} {
 			for length, findings := range map[time.Duration]int{3 * time.Second: 0, time.Hour: 1} {
 				c, begin := Cluster{Members: []Member{{ID: "a", Name: "a"}, {ID: "b", Name: "b"}}}, time.Now()
@@ -102,7 +103,7 @@ func TestNodeWithAnotherKeystoneIsNamed(t *testing.T) {
 }
 
 func TestObjectHasTimeToAppearOnNetworkFileSystem(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for lag, want := range map[time.Duration]Sighting{20 * time.Second: Seen, time.Hour: Unseen} {
 			begin := time.Now()
 			if got := awaitObject(t.Context(), true, func(context.Context) error {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -127,7 +128,7 @@ func (soundWitness) askWitnesses(_ context.Context, members []status.Member) []d
 
 // A part that fails again and again must not move the node into the balancer and out of it each time.
 func TestNodeReturnsToBalancerAfterTenGoodSeconds(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var a aside
 		var decision diagnosis.Aside
 		expect := func(broken string, seconds int, isAside bool) {

@@ -30,7 +30,6 @@ import (
 	"glimpse/proxy/delivery"
 	"glimpse/proxy/origin"
 	"glimpse/registry"
-	"glimpse/registry/offline"
 
 	"golang.org/x/time/rate"
 )
@@ -274,7 +273,7 @@ func (n *Node) joinCluster(ctx context.Context) error {
 		n.saved.SetEpoch(ctx, epoch)
 	}
 	listAddresses := func(ctx context.Context) ([]string, error) {
-		return offline.Remember(n.saved, "gossip addresses", func() ([]string, error) { return cl.listGossipAddresses(ctx, id) })
+		return n.saved.Remember("gossip addresses", func() ([]string, error) { return cl.listGossipAddresses(ctx, id) })
 	}
 	if err := n.stores.Announce(ctx, epoch); err != nil {
 		return err

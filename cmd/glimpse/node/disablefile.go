@@ -33,7 +33,7 @@ func (f *disableFile) exists() bool {
 		return false
 	}
 	if f.gate.Silence() < disableFileTimeout {
-		_, err := gate.Get(context.Background(), f.gate, func() (os.FileInfo, error) { return os.Stat(f.path) }, nil)
+		_, err := f.gate.Get(context.Background(), func() (os.FileInfo, error) { return os.Stat(f.path) }, nil)
 		if !errors.Is(err, gate.ErrSilent) {
 			f.found.Store(err == nil)
 		}

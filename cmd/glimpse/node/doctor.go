@@ -27,13 +27,13 @@ func (u *upstreamCache) openDoctor(context.Context) error {
 
 // registerDoctor answers the questions of glimpse doctor. admin is nil in front of another Image service.
 func (n *Node) registerDoctor(admin *storage.Admin) {
-	addQuestion(n, doctor.ExamineTopic, func(ctx context.Context, _ struct{}) (doctor.Examination, error) {
+	n.addQuestion(doctor.ExamineTopic, func(ctx context.Context, _ struct{}) (doctor.Examination, error) {
 		return n.forDoctor(admin).Examine(ctx), nil
 	})
-	addQuestion(n, doctor.ShareTopic, func(ctx context.Context, q doctor.ShareRequest) ([]doctor.Sighting, error) {
+	n.addQuestion(doctor.ShareTopic, func(ctx context.Context, q doctor.ShareRequest) ([]doctor.Sighting, error) {
 		return n.forDoctor(admin).Share(ctx, q)
 	})
-	addQuestion(n, doctor.LookTopic, func(ctx context.Context, p doctor.Probe) (doctor.Sighting, error) {
+	n.addQuestion(doctor.LookTopic, func(ctx context.Context, p doctor.Probe) (doctor.Sighting, error) {
 		return n.forDoctor(admin).Look(ctx, p)
 	})
 	n.opsRoutes = append(n.opsRoutes, func(mux *http.ServeMux) {
@@ -66,7 +66,7 @@ func (n *Node) forDoctor(admin *storage.Admin) doctor.Node {
 	return d
 }
 
-func addQuestion[Q, A any](n *Node, topic string, answer func(context.Context, Q) (A, error)) {
+func (n *Node) addQuestion[Q, A any](topic string, answer func(context.Context, Q) (A, error)) {
 	n.questions[topic] = func(ctx context.Context, text []byte) ([]byte, error) {
 		var q Q
 		if err := json.Unmarshal(text, &q); err != nil {

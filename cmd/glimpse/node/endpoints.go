@@ -55,7 +55,7 @@ func (n *Node) watchEndpoints() *endpointWatch {
 	if json.Unmarshal(saved, &known) == nil {
 		w.last.Store(known)
 	}
-	addQuestion(n, endpointTopic, func(_ context.Context, url string) (bool, error) {
+	n.addQuestion(endpointTopic, func(_ context.Context, url string) (bool, error) {
 		e := w.find(url)
 		return e.IsOwn && e.Fault == "" && !e.Since.IsZero(), nil
 	})

@@ -82,7 +82,7 @@ func (n *Node) openDatabase(ctx context.Context) (err error) {
 		return err
 	}
 	n.onClose(func(context.Context) error { return n.db.Close() })
-	n.settings, err = offline.Remember(n.saved, "cluster settings", func() (storage.ClusterSettings, error) { return n.prepareDatabase(ctx, n.db) })
+	n.settings, err = n.saved.Remember("cluster settings", func() (storage.ClusterSettings, error) { return n.prepareDatabase(ctx, n.db) })
 	return err
 }
 

@@ -31,10 +31,10 @@ func (n *Node) openRenewal(context.Context) error {
 		return nil
 	}
 	identity := n.cluster.identity
-	addQuestion(n, proofTopic, func(_ context.Context, challenge string) (ca.Proof, error) {
+	n.addQuestion(proofTopic, func(_ context.Context, challenge string) (ca.Proof, error) {
 		return identity.Prove(challenge, cmp.Or(n.config.NodeName(), n.id))
 	})
-	addQuestion(n, renewalTopic, func(ctx context.Context, cert []byte) (struct{}, error) {
+	n.addQuestion(renewalTopic, func(ctx context.Context, cert []byte) (struct{}, error) {
 		err := identity.Install(cert, replaceCertificate)
 		if err == nil {
 			n.log.InfoContext(ctx, "the certificate of this node was renewed", "section", "cluster.tls")
@@ -68,7 +68,7 @@ func (n *Node) collectProofs(ctx context.Context, challenge string) (any, error)
 	all, _ := ask.All(n.expectedNodes(), ask.AtOnce, func(m activity.Node) (opsapi.NodeProof, error) {
 		p := opsapi.NodeProof{ID: m.ID, Name: m.Name, Error: "it does not run"}
 		if !m.IsMissed {
-			p.Proof, p.Error = askForRenewal[ca.Proof](ctx, n, m.ID, proofTopic, challenge)
+			p.Proof, p.Error = n.askForRenewal[ca.Proof](ctx, m.ID, proofTopic, challenge)
 		}
 		return p, nil
 	})
@@ -78,7 +78,7 @@ func (n *Node) collectProofs(ctx context.Context, challenge string) (any, error)
 func (n *Node) sendRenewals(ctx context.Context, certs map[string][]byte) (any, error) {
 	ids, errs := slices.Collect(maps.Keys(certs)), map[string]string{}
 	reasons, _ := ask.All(ids, ask.AtOnce, func(id string) (string, error) {
-		_, reason := askForRenewal[struct{}](ctx, n, id, renewalTopic, certs[id])
+		_, reason := n.askForRenewal[struct{}](ctx, id, renewalTopic, certs[id])
 		return reason, nil
 	})
 	for i, id := range ids {
@@ -88,7 +88,7 @@ func (n *Node) sendRenewals(ctx context.Context, certs map[string][]byte) (any, 
 }
 
 // askForRenewal returns the answer, or the reason why it is missing.
-func askForRenewal[A any](ctx context.Context, n *Node, id, topic string, question any) (answer A, reason string) {
+func (n *Node) askForRenewal[A any](ctx context.Context, id, topic string, question any) (answer A, reason string) {
 	ctx, cancel := context.WithTimeout(ctx, renewalTime)
 	defer cancel()
 	answer, err := ask.Node[A](ctx, n.about(topic), id, question)

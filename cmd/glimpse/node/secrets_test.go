@@ -5,9 +5,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/registry/dial"
 )
 
@@ -26,7 +26,7 @@ func TestNewSecretWaitsUntilItsServerAcceptsIt(t *testing.T) {
 		"refusal for a moment":     {"o--ooon", 6, 3},
 		"mistyped, and old is off": {"o" + strings.Repeat("-", 60), -1, 4},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			second, trials := 0, 0
 			answer := func(secret byte) error {
 				switch c.accepted[second] {

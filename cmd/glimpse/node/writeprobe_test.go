@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 func TestOnlyTimeoutsInARowShowHangingWrites(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var w writeWatch
 		steps := "hhohhehhhho" // a write hangs, is ok, or gets an error

@@ -7,9 +7,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 // newTestCollector returns a collector for the node a and the given other nodes.
@@ -37,7 +36,7 @@ func stateOf(r Report, id string) string {
 }
 
 func TestDeadNodeDelaysOneReportAtMost(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newTestCollector(func(ctx context.Context, id string) (NodeReport, error) {
 			if id == "dead" {
 				<-ctx.Done()
@@ -65,7 +64,7 @@ func TestDeadNodeDelaysOneReportAtMost(t *testing.T) {
 
 // The last report of a node is used while the node is slow, but not for long.
 func TestSlowNodeKeepsItsReport(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var slow atomic.Bool
 		c := newTestCollector(func(ctx context.Context, _ string) (NodeReport, error) {
 			if slow.Load() {
@@ -85,7 +84,7 @@ func TestSlowNodeKeepsItsReport(t *testing.T) {
 
 // Many open pages cause no more requests than one.
 func TestReportsShareRequestsToNodes(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var requests atomic.Int64
 		c := newTestCollector(func(context.Context, string) (NodeReport, error) {
 			requests.Add(1)

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -60,7 +61,7 @@ func TestCountsAndTextsOfOtherNodesAreBounded(t *testing.T) {
 }
 
 func TestRepairedMistakeLeavesTheReport(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		counts := tally.New(sampleMistake)
 		c := newTestCollector(nil)
 		defer c.Close()
@@ -118,7 +119,7 @@ func TestTerminalShowsWholeRemedyOrNone(t *testing.T) {
 // The browser sees only those parts of the page for which the sample has data. So each new field needs a value there.
 func TestSampleFillsEveryFieldOfTheReport(t *testing.T) {
 	var r Report
-	testkit.Simulate(t, func(t *testing.T) { r = sampleCluster(t, &sample{}).Report(t.Context()) })
+	synctest.Test(t, func(t *testing.T) { r = sampleCluster(t, &sample{}).Report(t.Context()) })
 	filled := map[string]bool{}
 	var visit func(v reflect.Value)
 	visit = func(v reflect.Value) {

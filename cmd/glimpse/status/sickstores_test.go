@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"testing/synctest"
 
-	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/diagnosis"
 	"glimpse/proxy/origin"
 )
@@ -20,7 +20,7 @@ func TestStoreIsSickOnlyIfItWorksElsewhere(t *testing.T) {
 	}
 	nodes := []Member{{ID: "self", Zone: "east"}, {ID: "other", Zone: "west"}, {ID: "hypervisor", Role: "client"}, {ID: "stopping"}}
 	reports := map[string]NodeReport{"self": lacks("here", "everywhere", "east"), "other": lacks("everywhere"), "hypervisor": lacks()}
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := NewCollector(Config{
 			Self: "self", Warnings: &Warnings{},
 			Members: func() []Member { return nodes },

@@ -3,15 +3,14 @@ package status
 import (
 	"strings"
 	"testing"
-
-	"glimpse/bench/testkit"
+	"testing/synctest"
 
 	"github.com/jedib0t/go-pretty/v6/text"
 )
 
 func TestReportFitsTerminal(t *testing.T) {
 	var r Report
-	testkit.Simulate(t, func(t *testing.T) { // on a busy machine, some nodes would answer too late
+	synctest.Test(t, func(t *testing.T) { // on a busy machine, some nodes would answer too late
 		r = sampleCluster(t, &sample{}).Report(t.Context())
 	})
 	r.Transfers[0].Name = "evil\x1b[2J\u202e名前"

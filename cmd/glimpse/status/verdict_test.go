@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 
-	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/diagnosis"
 )
 
@@ -57,7 +57,7 @@ func TestReportTerminalAndMetricHaveOneLevel(t *testing.T) {
 		"later kind":   {well, later(diagnosis.Failing), nil, "BAD All 2 nodes work, but there is a problem"},
 		"later level":  {well, later("unknown"), nil, "!   All 2 nodes work, but there is a problem"},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			all, reports := members("a", "b"), map[string]NodeReport{"a": c.a, "b": c.b}
 			if c.place != nil {
 				c.place(&all[1])

@@ -18,7 +18,6 @@ const shortLimit = `([\d* ]*time\.Second|time\.Minute)`
 var inTestkit = map[string]*regexp.Regexp{
 	"testkit.Must":       regexp.MustCompile(`(?m)^func must\(`),
 	"testkit.WaitUntil":  regexp.MustCompile(`(?m)^func (waitUntil|waitFor|eventually)\(t \S+ what string`),
-	"testkit.Simulate":   regexp.MustCompile(`\bsynctest\.Test\(`),
 	"testkit.Eventually": regexp.MustCompile(`for \w+ := time\.Now\(\)\.Add\(` + shortLimit + `\); [;!]`),
 	"testkit.WaitLimit":  regexp.MustCompile(`Deadline\(time\.Now\(\)\.Add\(` + shortLimit),
 	"testkit.Property":   regexp.MustCompile(`\brapid\.(Check|MakeCheck)\(`),

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -237,7 +238,7 @@ func TestSlowServerEndsDownload(t *testing.T) {
 		"just fast enough":        {slowServer{20 << 10, time.Second}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				body, _, err := NewTrusted(c.server, Limits{}).Open(t.Context(), "http://server", nil)
 				testkit.Must(t, err)
 				defer body.Close()
@@ -270,7 +271,7 @@ func (s chunkedServer) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestSlowChunkIsNoSilence(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := NewTrusted(chunkedServer{slowServer{17 << 10, time.Second}}, Limits{Patience: defaultSilence})
 		body, _, err := c.Open(t.Context(), "http://server", nil)
 		testkit.Must(t, err)
@@ -281,7 +282,7 @@ func TestSlowChunkIsNoSilence(t *testing.T) {
 }
 
 func TestDownloadEndsAfterOneDay(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		body, _, err := NewTrusted(slowServer{600 << 10, 29 * time.Second}, Limits{}).Open(t.Context(), "http://server", nil)
 		testkit.Must(t, err)
 		defer body.Close()
@@ -295,7 +296,7 @@ func TestDownloadEndsAfterOneDay(t *testing.T) {
 
 // The pauses of the reader don't count.
 func TestSlowReaderIsNoSlowServer(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		body, _, err := NewTrusted(slowServer{100, time.Millisecond}, Limits{}).Open(t.Context(), "http://server", nil)
 		testkit.Must(t, err)
 		defer body.Close()

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -81,7 +82,7 @@ func TestServerMayHoldDataBack(t *testing.T) {
 		"data renews nothing":  {preparingServer{0, slices.Repeat(trickle(7), 2), ""}, 0, 12 * m, "too slow"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				client, start := newClient(t, Limits{Patience: c.patience}), time.Now()
 				client.http.Transport = c.server
 				_, err := read(t, client, "http://127.0.0.1")

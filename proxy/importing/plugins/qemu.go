@@ -154,7 +154,7 @@ func hasSpace(dir string) bool {
 func (p *Pipeline) watchSpace(parent context.Context) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	check := func(context.Context) {
-		fits, err := gate.Get(ctx, p.folder, func() (bool, error) { return p.hasSpace(p.config.WorkDir), nil }, nil)
+		fits, err := p.folder.Get(ctx, func() (bool, error) { return p.hasSpace(p.config.WorkDir), nil }, nil)
 		switch {
 		case err != nil:
 			cancel(p.fileError(ctx, err))

@@ -52,7 +52,7 @@ type workFile struct {
 }
 
 func (p *Pipeline) newWorkFile(ctx context.Context) (*workFile, error) {
-	f, err := gate.Get(ctx, p.folder, func() (*os.File, error) { return newFile(p.config.WorkDir) }, func(late *os.File) { late.Close() })
+	f, err := p.folder.Get(ctx, func() (*os.File, error) { return newFile(p.config.WorkDir) }, func(late *os.File) { late.Close() })
 	if err != nil {
 		return nil, p.fileError(ctx, err)
 	}

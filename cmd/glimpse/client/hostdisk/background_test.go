@@ -34,7 +34,7 @@ func bootOrder(blocks int) (order []uint32) {
 func TestSecondHostFollowsReadOrder(t *testing.T) {
 	content := newContent(400)
 	order := bootOrder(400)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(content)
 		s, d := openDisk(t, t.TempDir(), source)
 		for _, b := range order {
@@ -67,7 +67,7 @@ func TestSecondHostFollowsReadOrder(t *testing.T) {
 func TestCopyOfDiskIsNotReadOrder(t *testing.T) {
 	content := newContent(300)
 	for _, thin := range []bool{false, true} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			source := newSource(content)
 			source.SetHoles(thin)
 			s, d := openDisk(t, t.TempDir(), source)
@@ -91,7 +91,7 @@ func TestCopyOfDiskIsNotReadOrder(t *testing.T) {
 
 func TestReadOrderHasNoHoles(t *testing.T) {
 	content := newContent(400)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(content)
 		source.SetHoles(true)
 		s, d := openDisk(t, t.TempDir(), source)
@@ -117,7 +117,7 @@ func TestReadOrderHasNoHoles(t *testing.T) {
 // The source sends 10 blocks per second.
 func TestReadOvertakesBackgroundTransfers(t *testing.T) {
 	content := newContent(300)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(content)
 		source.Each = func(uint32) error { time.Sleep(100 * time.Millisecond); return nil }
 		s, d := openDisk(t, t.TempDir(), source)
@@ -133,7 +133,7 @@ func TestReadOvertakesBackgroundTransfers(t *testing.T) {
 }
 
 func TestHoldLastsUntilRemoval(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source, folder := newSource(newContent(1)), t.TempDir()
 		s, d := openDisk(t, folder, source)
 		if holds := source.Holds(); len(holds) != 1 {
@@ -152,7 +152,7 @@ func TestHoldLastsUntilRemoval(t *testing.T) {
 }
 
 func TestDiskNeedsHold(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		for _, want := range []error{hostdisk.ErrNoDisk, disktest.ErrDown} {
 			source, folder := newSource(newContent(1)), t.TempDir()
 			source.HoldError = want
@@ -169,7 +169,7 @@ func TestDiskNeedsHold(t *testing.T) {
 }
 
 func TestHoldEndsWhenDiskCannotBeCreated(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source, folder := newSource(newContent(1)), t.TempDir()
 		s := openStore(t, folder, source)
 		testkit.Must(t, os.RemoveAll(folder))
@@ -193,7 +193,7 @@ func (s slowRelease) Release(ctx context.Context, image hostdisk.Image) error {
 }
 
 func TestNewDiskKeepsHoldWhileOldOneEnds(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(newContent(1))
 		s := openStore(t, t.TempDir(), slowRelease{source})
 		for range 2 {
@@ -243,7 +243,7 @@ func openLimited(t *testing.T, folder string, source hostdisk.Source) *hostdisk.
 
 func TestFolderStaysWithinLimit(t *testing.T) {
 	content := newContent(400)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source, folder := newSource(content), t.TempDir()
 		s := openLimited(t, folder, source)
 		d, err := s.OpenImage(t.Context(), imageID)
@@ -278,7 +278,7 @@ func checkComplete(t *testing.T, source *disktest.Source, d *hostdisk.Disk) {
 // A disk that is being completed can lose blocks when another guest needs their space.
 func TestDiskIsCompletedAfterItHasLostBlocks(t *testing.T) {
 	content := newContent(300)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(content)
 		source.Add(otherID, content)
 		c := newConfig(t.TempDir(), source)
@@ -304,7 +304,7 @@ func TestDiskIsCompletedAfterItHasLostBlocks(t *testing.T) {
 
 func TestDiskIsCompletedIfGuestStartsWhileItIsDropped(t *testing.T) {
 	content := newContent(60)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(content)
 		s, d := openDisk(t, t.TempDir(), source)
 		d.Complete()
@@ -324,7 +324,7 @@ func TestDiskIsCompletedIfGuestStartsWhileItIsDropped(t *testing.T) {
 
 func TestCompletionStopsOnlyForClosedDisk(t *testing.T) {
 	content := newContent(300)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(content)
 		source.Each = func(uint32) error { time.Sleep(time.Second); return nil }
 		s, d := openDisk(t, t.TempDir(), source)
@@ -355,7 +355,7 @@ func TestCompletionStopsOnlyForClosedDisk(t *testing.T) {
 func fillFolder(t *testing.T, deleted bool) (kept bool) {
 	t.Helper()
 	content := newContent(60)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := &disktest.Source{Withdrawn: deleted}
 		s := openLimited(t, t.TempDir(), source)
 		for _, id := range []string{imageID, otherID} {

@@ -15,7 +15,7 @@ import (
 // requested one by one.
 func TestParallelCopyNeedsFewRequests(t *testing.T) {
 	content := newContent(1200)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(content)
 		source.SetHoles(true)
 		source.Delay = 200 * time.Microsecond

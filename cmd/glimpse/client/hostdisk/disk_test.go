@@ -44,7 +44,7 @@ func TestConcurrentReadsFetchEachBlockOnce(t *testing.T) {
 
 func TestLargeReadFetchesEachBlockOnce(t *testing.T) {
 	content := newContent(60)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(content)
 		source.Each = func(uint32) error { time.Sleep(time.Millisecond); return nil }
 		s, d := openDisk(t, t.TempDir(), source)
@@ -126,7 +126,7 @@ func TestStoredDiskNeedsNoNode(t *testing.T) {
 
 func TestReadWaitsDuringOutage(t *testing.T) {
 	content := newContent(10)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(content)
 		s, d := openDisk(t, t.TempDir(), source)
 		source.SetDown(true)
@@ -170,7 +170,7 @@ func (s *silent) ReadBlocks(ctx context.Context, image hostdisk.Image, blocks []
 
 func TestOnlyReadsOfDamagedBlockFail(t *testing.T) {
 	content := newContent(300)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(content)
 		source.Each = func(b uint32) error {
 			if b == 50 {
@@ -208,7 +208,7 @@ func TestOnlyReadsOfDamagedBlockFail(t *testing.T) {
 
 func TestReadAsksAgainWhenNodeIsSilent(t *testing.T) {
 	content := newContent(4)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		s, d := openDisk(t, t.TempDir(), &silent{Source: newSource(content)})
 		checkRead(t, d, content, 0, 2*block)
@@ -220,7 +220,7 @@ func TestReadAsksAgainWhenNodeIsSilent(t *testing.T) {
 }
 
 func TestUnknownDiskIsReportedQuickly(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(newContent(1))
 		s := openStore(t, t.TempDir(), source)
 		start := time.Now()
@@ -244,7 +244,7 @@ func TestUnknownDiskIsReportedQuickly(t *testing.T) {
 }
 
 func TestSearchesFailAtOnceUntilNodesAnswer(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(newContent(1))
 		s, d := openDisk(t, t.TempDir(), source)
 		source.SetDown(true)
@@ -273,7 +273,7 @@ func TestSearchesFailAtOnceUntilNodesAnswer(t *testing.T) {
 
 // The first search reaches its time limit during a request, which hides why all requests fail.
 func TestSearchesNameCurrentCauseOfOutage(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(newContent(1))
 		source.Delay = 2 * time.Second
 		source.SetDown(true)
@@ -291,7 +291,7 @@ func TestSearchesNameCurrentCauseOfOutage(t *testing.T) {
 
 // The store of one image does not answer.
 func TestUnavailableImageIsNoOutage(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(newContent(1))
 		s := openStore(t, t.TempDir(), source)
 		source.HoldError = disktest.ErrDown
@@ -308,7 +308,7 @@ func TestUnavailableImageIsNoOutage(t *testing.T) {
 
 // The database of the nodes is read-only.
 func TestRefusedHoldsDelayOneSearch(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(newContent(1))
 		s := openStore(t, t.TempDir(), source)
 		source.HoldError = disktest.ErrDown
@@ -355,7 +355,7 @@ func TestRemovedDiskServesItsUsers(t *testing.T) {
 
 func TestCompletedDiskNeedsNoNode(t *testing.T) {
 	content := newContent(300)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(content)
 		s, d := openDisk(t, t.TempDir(), source)
 		checkRead(t, d, content, 0, 5*block)
@@ -375,7 +375,7 @@ func TestCompletedDiskNeedsNoNode(t *testing.T) {
 func TestFolderHasOneProcessAndOneFormat(t *testing.T) {
 	folder := t.TempDir()
 	s := openStore(t, folder, newSource(nil))
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		if _, err := hostdisk.Open(hostdisk.Config{Folder: folder}); err == nil {
 			t.Error("two stores use a folder")
 		}

@@ -3,6 +3,7 @@ package hostdisk_test
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -22,7 +23,7 @@ func TestNeighboursAreFetchedOnlyForFirstBootOnFastLink(t *testing.T) {
 		"known read order": {isFast: true, hasOrder: true, requests: len(order), blocks: len(order)},
 		"full file system": {isFast: true, isFull: true, requests: len(order), blocks: len(order)},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			source := newSource(content)
 			source.IsFast, source.Delay = c.isFast, 300*time.Microsecond
 			source.Each = func(uint32) error { time.Sleep(250 * time.Microsecond); return nil }

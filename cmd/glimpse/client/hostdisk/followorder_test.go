@@ -3,6 +3,7 @@ package hostdisk_test
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -12,7 +13,7 @@ import (
 // bootWith returns the time and the requests of a boot after the nodes have stored an order. All requests share one
 // link.
 func bootWith(t *testing.T, content []byte, boot, order []uint32, isFast bool) (took time.Duration, requests int) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source, link, blockTime := newSource(content), make(chan struct{}, 1), 5*time.Millisecond
 		if source.IsFast, source.Delay = isFast, time.Millisecond; isFast {
 			blockTime = 50 * time.Microsecond

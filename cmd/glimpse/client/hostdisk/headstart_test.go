@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -33,7 +34,7 @@ func (c *bootCounter) ReadBlocks(
 
 // Nova also touches the images of its running guests from time to time, and a restart continues each completion.
 func TestOnlyStartOfCompletionAnnouncesBoot(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source, folder := &bootCounter{Source: newSource(make([]byte, 1000*block))}, t.TempDir()
 		source.Delay = 20 * time.Second
 		check := func(when string, marked, others int32) {
@@ -72,7 +73,7 @@ func (l lateHoles) ListHoles(ctx context.Context, image hostdisk.Image) (*holes.
 // The disk is one hole, so the completion itself needs no request.
 func TestBootIsAnnouncedBeforeLateHolesArrive(t *testing.T) {
 	for delay, want := range map[time.Duration]int32{time.Millisecond: 0, time.Second: 1} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			source := lateHoles{&bootCounter{Source: newSource(make([]byte, 1000*block))}, delay}
 			source.SetHoles(true)
 			s, d := openDisk(t, t.TempDir(), source)

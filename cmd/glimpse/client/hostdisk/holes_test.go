@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/client/hostdisk"
@@ -33,7 +34,7 @@ func awaitFile(t *testing.T, name, want string) {
 }
 
 func TestHolesAreNeitherRequestedNorStored(t *testing.T) {
-	testkit.Simulate(t, testHolesAreNeitherRequestedNorStored)
+	synctest.Test(t, testHolesAreNeitherRequestedNorStored)
 }
 
 func testHolesAreNeitherRequestedNorStored(t *testing.T) {
@@ -90,7 +91,7 @@ func TestStoredZerosAreHoles(t *testing.T) {
 
 // Without the file, the blocks in holes are missing.
 func TestDamagedHolesAreFetchedAgain(t *testing.T) {
-	testkit.Simulate(t, testDamagedHolesAreFetchedAgain)
+	synctest.Test(t, testDamagedHolesAreFetchedAgain)
 }
 
 func testDamagedHolesAreFetchedAgain(t *testing.T) {
@@ -113,7 +114,7 @@ func testDamagedHolesAreFetchedAgain(t *testing.T) {
 }
 
 func TestCopyNeedsFewRequests(t *testing.T) {
-	testkit.Simulate(t, testCopyNeedsFewRequests)
+	synctest.Test(t, testCopyNeedsFewRequests)
 }
 
 func testCopyNeedsFewRequests(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -78,7 +79,7 @@ func TestReadsAndHoldsFollowNewEndpoint(t *testing.T) {
 		"balancer without nodes": func(c *changingCloud) { c.failing.Store(true) },
 		"another service":        func(c *changingCloud) { c.replaced.Store(true) },
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newChangingCloud(t)
 			retire(c)
 			c.readsWithin(t, 100*time.Second)
@@ -95,7 +96,7 @@ func TestReadsAndHoldsFollowNewEndpoint(t *testing.T) {
 
 // No guest reads, and the answer 404 is usually normal.
 func TestHoldsLeaveAddressOfAnotherService(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newChangingCloud(t)
 		c.replaced.Store(true)
 		c.endpoint.Store("http://b:1")
@@ -112,7 +113,7 @@ func TestHoldsLeaveAddressOfAnotherService(t *testing.T) {
 
 func TestWrongLoginDoesNotReplaceSession(t *testing.T) {
 	for _, endpoint := range []string{"", "http://dead:1", "http://other:1"} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newChangingCloud(t)
 			c.endpoint.Store(endpoint)
 			c.failing.Store(true)
@@ -128,7 +129,7 @@ func TestWrongLoginDoesNotReplaceSession(t *testing.T) {
 
 func TestLoginsAreRareDuringOutage(t *testing.T) {
 	for _, endpoint := range []string{"http://a:1", ""} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newChangingCloud(t)
 			for range 20 {
 				time.Sleep(time.Minute)

@@ -2,6 +2,7 @@ package hostdisk_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -12,7 +13,7 @@ import (
 func TestLimitedCompletionKeepsItsRequestsShort(t *testing.T) {
 	content := newContent(200)
 	for rate, most := range map[int64]int{100: 1, block: 10, 0: 128} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			source := newSource(content)
 			c := newConfig(t.TempDir(), source)
 			c.CompletionRate = rate

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -48,7 +49,7 @@ func TestWaitingReadsShareRetries(t *testing.T) {
 	faults := map[string]time.Duration{"refusal": 30 * time.Millisecond, "silence": 20 * time.Second}
 	for name, failAfter := range faults {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				source := &awaySource{Source: newSource(content), failAfter: failAfter}
 				source.Add(healthyID, content[:300*block])
 				s, d := openDisk(t, t.TempDir(), source)
@@ -94,7 +95,7 @@ func TestWaitingReadsShareRetries(t *testing.T) {
 
 func TestCachedBlockDoesNotQueueBehindWaitingReads(t *testing.T) {
 	content := newContent(512)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := &awaySource{Source: newSource(content), failAfter: 30 * time.Millisecond}
 		_, d := openDisk(t, t.TempDir(), source)
 		var reads sync.WaitGroup
@@ -147,7 +148,7 @@ func TestCachedBlockPassesReadsOfManyRegions(t *testing.T) {
 		"the node restarts": {256, 30 * time.Millisecond, 10 * time.Second, time.Minute},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				source := wideSource{&awaySource{Source: newSource(newContent(4)), failAfter: c.failAfter}}
 				_, d := openDisk(t, t.TempDir(), source)
 				source.isDown.Store(c.restart > 0)

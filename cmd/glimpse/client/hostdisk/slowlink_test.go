@@ -22,7 +22,7 @@ import (
 func TestBlocksCrossSlowLinkOnce(t *testing.T) {
 	content := newContent(400)
 	for _, blockTime := range []time.Duration{52 * time.Millisecond, 524 * time.Millisecond} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			source, link := newSource(content), make(chan struct{}, 1)
 			source.Each = func(uint32) error {
 				link <- struct{}{}
@@ -120,7 +120,7 @@ func (l listener) Addr() net.Addr { return &net.TCPAddr{} }
 // The endpoint of a host dies while the guest boots. The host found no other node at first, because all of them were busy.
 func TestBootOverSlowLinkContinuesWithoutEndpoint(t *testing.T) {
 	content := newContent(400)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		n, begin := newNetwork(), time.Now()
 		for _, id := range []string{"a", "b", "c"} {
 			h := (&fakeNode{}).handler(id, content, func() string { return `{"id":"b","zone":"z","api":"b:1"},{"id":"c","zone":"z","api":"c:1"}` })
@@ -154,7 +154,7 @@ func TestBootOverSlowLinkContinuesWithoutEndpoint(t *testing.T) {
 
 func TestOpenImageWaitsForBusyNodes(t *testing.T) {
 	content := newContent(1)
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := newSource(content)
 		source.Delay = 10 * time.Second
 		s, d := openDisk(t, t.TempDir(), source)
@@ -167,7 +167,7 @@ func TestOpenImageWaitsForBusyNodes(t *testing.T) {
 func TestReadAheadWastesAtMostASixthOfAFile(t *testing.T) {
 	content := newContent(200)
 	for length := 30; length <= 90; length += 5 {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			source := newSource(content)
 			s, d := openDisk(t, t.TempDir(), source)
 			for b := range length {

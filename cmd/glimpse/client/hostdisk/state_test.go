@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -132,7 +133,7 @@ func (s *reportedSource) countHolds() int {
 }
 
 func TestHostReportsIncompleteDisksAndLongWaits(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := &reportedSource{Source: newSource(newContent(400))}
 		s, d := openDisk(t, t.TempDir(), source)
 		s.StartReports()
@@ -168,7 +169,7 @@ func TestHostReportsIncompleteDisksAndLongWaits(t *testing.T) {
 }
 
 func TestUserWithoutHoldsSendsNoReports(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		source := &reportedSource{Source: newSource(newContent(4)), notAllowed: true}
 		s, _ := openDisk(t, t.TempDir(), source)
 		s.StartReports()
@@ -179,7 +180,7 @@ func TestUserWithoutHoldsSendsNoReports(t *testing.T) {
 }
 
 func TestActivityNamesSizeLimit(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newConfig(t.TempDir(), newSource(newContent(400)))
 		c.MaxSize = 100 * block
 		s, err := hostdisk.Open(c)

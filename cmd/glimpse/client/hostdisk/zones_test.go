@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -62,7 +63,7 @@ func (h *zonedHost) readAfter(pause time.Duration) string {
 }
 
 func TestFirstBlocksDoNotCrossLoadBalancer(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		h := newZonedHost(t)
 		h.announce("b", nodeC+","+nodeB)
 		if from := h.read(); from != "b" || h.log.String() != "" {
@@ -72,7 +73,7 @@ func TestFirstBlocksDoNotCrossLoadBalancer(t *testing.T) {
 }
 
 func TestHostNoticesNewZoneAndNewNode(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		h := newZonedHost(t)
 		h.announce("b", nodeB)
 		h.read()

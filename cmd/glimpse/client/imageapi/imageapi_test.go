@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testenv"
@@ -59,7 +60,7 @@ func TestTokenIsNotSentAfterRedirect(t *testing.T) {
 // ListNodes omits nodes that identify themselves with another id than the listed one. It
 // sends no token while it measures round trips.
 func TestListNodesSkipsNodesWithWrongID(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		health := func(id string, wait time.Duration) http.HandlerFunc {
 			return func(w http.ResponseWriter, r *http.Request) {
 				if r.Header.Get("X-Auth-Token") != "" {
@@ -294,7 +295,7 @@ func TestNamedCloudIgnoresRegionOfEnvironment(t *testing.T) {
 
 // The client does not wait for the rest of an incomplete error response.
 func TestUnfinishedErrorResponseTimesOut(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		asked := 0
 		s := openVirtualSession(t, map[string]http.HandlerFunc{"node:1": func(w http.ResponseWriter, r *http.Request) {
 			asked++

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -13,7 +14,7 @@ func ignoreBlock(uint32, []byte, [32]byte) error { return nil }
 
 // The node needs 5 ms before each response, which says nothing about the link.
 func TestS2IsPreferredOnlyWhileLinkIsFast(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		data := make([]byte, BlockSize)
 		block := newBlock(encodingPlain, data, data)
 		rates, asked := make(chan float64, 1), make(chan bool, 1)
@@ -50,7 +51,7 @@ func TestS2IsPreferredOnlyWhileLinkIsFast(t *testing.T) {
 // Each block seems to need no time, as on a busy host. Only the whole response shows the 100 Mbit/s.
 func TestSlowResponseCorrectsFastPayloads(t *testing.T) {
 	for pause, want := range map[time.Duration]bool{500 * time.Microsecond: true, 5 * time.Millisecond: false} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			data := make([]byte, BlockSize)
 			block := newBlock(encodingPlain, data, data)
 			s := openVirtualSession(t, map[string]http.HandlerFunc{"node:80": func(w http.ResponseWriter, _ *http.Request) {

@@ -212,7 +212,7 @@ func TestClientGetsNodesOfItsZoneOrTheReason(t *testing.T) {
 		}, secure, "add the CA of the nodes"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			testkit.Simulate(t, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
 				cloud := newVirtualCloud(t, c.caller)
 				if c.change != nil {
 					c.change(cloud)
@@ -233,7 +233,7 @@ func TestClientGetsNodesOfItsZoneOrTheReason(t *testing.T) {
 
 func TestDroppedPacketsCostLittleTimeOnce(t *testing.T) {
 	for _, endpoint := range []string{"http://lb:80", "https://lb:443"} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newVirtualCloud(t, withoutZone)
 			c.change("a b", dropPackets)
 			s := c.open(endpoint)
@@ -254,7 +254,7 @@ func TestDroppedPacketsCostLittleTimeOnce(t *testing.T) {
 // 0.8.0 has needed two round trips for the list, and four for the health checks.
 func TestFarClientKeepsItsNodes(t *testing.T) {
 	for _, rtt := range []time.Duration{30 * time.Millisecond, 150 * time.Millisecond, 600 * time.Millisecond} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newVirtualCloud(t, inZoneB)
 			c.change("lb a b", func(h *virtualHost) { h.rtt += rtt })
 			if got, took := c.sharing(c.open("http://lb:80"), ""); got != "http://b1:80 http://b2:80" || took > 6*rtt {
@@ -265,7 +265,7 @@ func TestFarClientKeepsItsNodes(t *testing.T) {
 }
 
 func TestOnlySearchInBackgroundWaitsForOtherZones(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newVirtualCloud(t, inZoneB)
 		c.change("a1", func(h *virtualHost) { h.rtt = 500 * time.Millisecond })
 		c.change("a2", func(h *virtualHost) { h.busy = time.Second })
@@ -282,7 +282,7 @@ func TestOnlySearchInBackgroundWaitsForOtherZones(t *testing.T) {
 func TestSingleNodeCostsNoHealthCheck(t *testing.T) {
 	wants := map[string]string{notProxied: "http://lb:80", withoutZone: "http://lb:80", inZoneB: "http://b1:80"}
 	for caller, want := range wants {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newVirtualCloud(t, caller)
 			c.list = fmt.Sprintf(`{%s, "self": %s, "nodes": []}`, caller, listedNode("b1"))
 			s := c.open("http://lb:80")
@@ -295,7 +295,7 @@ func TestSingleNodeCostsNoHealthCheck(t *testing.T) {
 }
 
 func TestTLSEndpointNeverLeadsToPlainHTTP(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newVirtualCloud(t, inZoneB)
 		c.change("a b", func(h *virtualHost) { h.tls = nil })
 		s := c.open("https://lb:443")
@@ -306,7 +306,7 @@ func TestTLSEndpointNeverLeadsToPlainHTTP(t *testing.T) {
 }
 
 func TestDataUsesConnectionOfHealthCheck(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		c := newVirtualCloud(t, inZoneB)
 		s := c.open("https://lb:443")
 		c.sharing(s, "")
@@ -319,7 +319,7 @@ func TestDataUsesConnectionOfHealthCheck(t *testing.T) {
 
 func TestProxyOfEnvironmentIsNoDetourAndNoProofOfConnection(t *testing.T) {
 	for skipped, why := range map[string]string{"lb:80": "add the nodes to no_proxy", "": "does not answer"} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			c := newVirtualCloud(t, inZoneB)
 			c.hosts["hangs:1"] = &virtualHost{busy: time.Minute, status: http.StatusBadGateway}
 			c.list = strings.ReplaceAll(c.list, "api_tls", "x")

@@ -156,7 +156,7 @@ func TestRepliesOvertakeSlowReads(t *testing.T) {
 
 // A request without data needs memory, too.
 func TestSmallRequestsUseLimitedMemory(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		d := newDisk(512)
 		var reads atomic.Int64

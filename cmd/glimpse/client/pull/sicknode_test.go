@@ -2,6 +2,7 @@ package pull
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -9,7 +10,7 @@ import (
 )
 
 func TestOrderedDownloadStaysWithNodeThatDelivers(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := newNodePool(nil, []imageapi.Node{{URL: "silent"}, {URL: "healthy"}}, 1)
 		d := orderedDownload{nodes: nodes, lastProgress: time.Now()}
 		d.GiveUpTimeout = time.Hour

@@ -6,13 +6,11 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 // The HTTP client may still read the body after the response. A late report would change the progress of the next attempt.
 func TestClosedBodyReportsNoProgress(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var progress atomic.Int64
 		c := Config{StallTimeout: time.Minute, Progress: func(n int64) {
 			time.Sleep(time.Second) // a slow terminal

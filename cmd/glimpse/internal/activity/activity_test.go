@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -53,7 +54,7 @@ func begin(c *Cluster, kind, image string, cause meter.Cause) (end func()) {
 }
 
 func TestAnswersNameMissingNodes(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t)
 		for _, id := range []string{"b", "a", "b"} {
 			begin(nodes[id], history.Download, "x", meter.Client)()
@@ -74,7 +75,7 @@ func TestAnswersNameMissingNodes(t *testing.T) {
 }
 
 func TestWaitForPeerThatWaitsForStoreCountsForStore(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t)
 		cold, fetch := begin(nodes["a"], history.Download, "cold", meter.Peer), begin(nodes["b"], history.Fetch, "cold", meter.Store)
 		time.Sleep(time.Second)
@@ -101,7 +102,7 @@ func TestWaitForPeerThatWaitsForStoreCountsForStore(t *testing.T) {
 }
 
 func TestWeekCountsOnlyDataOfStoresAsFetched(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		node := newCluster(t)["a"]
 		fetch := node.History.Begin(history.Transfer{Kind: history.Fetch, Image: "x"})
 		fetch.Meter().AddBytes(meter.FromPeer, 700)
@@ -115,7 +116,7 @@ func TestWeekCountsOnlyDataOfStoresAsFetched(t *testing.T) {
 }
 
 func TestWaitForPreviousOwnerDoesNotCountForStore(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t)
 		endDownload := begin(nodes["a"], history.Download, "x", meter.Peer)
 		fetch := nodes["b"].History.Begin(history.Transfer{Kind: history.Fetch, Image: "x"})
@@ -153,7 +154,7 @@ func (copies) StagedCopies(context.Context, int64, int) ([]registry.StoredCopy, 
 }
 
 func TestUsageJoinsSizesAndDownloads(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes, began := newCluster(t), time.Now()
 		var all copies
 		add := func(id, owner, store string, size int64) {
@@ -203,7 +204,7 @@ func TestUsageJoinsSizesAndDownloads(t *testing.T) {
 }
 
 func TestSumsCoverAllNodesAlsoOfEarlierVersion(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t)
 		for _, id := range []string{"a", "b", "b"} {
 			begin(nodes[id], history.Download, "large", meter.Client)()
@@ -227,7 +228,7 @@ func TestSumsCoverAllNodesAlsoOfEarlierVersion(t *testing.T) {
 }
 
 func TestRequestComesWithEventsOfItsTimeOnAllNodes(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t)
 		for _, when := range []string{"before", "during", "after"} {
 			nodes["a"].History.Begin(history.Transfer{RequestID: when}).End(history.Result{Outcome: history.Failed})
@@ -243,7 +244,7 @@ func TestRequestComesWithEventsOfItsTimeOnAllNodes(t *testing.T) {
 }
 
 func TestOnlyDownloadAfterEvictionHasRefetchedBytes(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t)
 		for _, again := range []int64{0, 1000} {
 			download := nodes["a"].History.Begin(history.Transfer{Kind: history.Download, Image: "x"})

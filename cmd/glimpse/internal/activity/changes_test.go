@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -13,7 +14,7 @@ import (
 )
 
 func TestChangesOfAllNodesNameTheirOwnGaps(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t)
 		a, ask := nodes["a"], nodes["a"].Ask
 		a.Ask = func(ctx context.Context, id string, question []byte) ([]byte, error) {

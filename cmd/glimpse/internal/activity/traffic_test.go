@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -14,7 +15,7 @@ import (
 
 // A node of 0.9.0 records a fetch for data that it gets from another node, which has recorded the same data.
 func TestTrafficLeavesOutNodesOfEarlierVersion(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t)
 		for _, id := range []string{"a", "b"} {
 			begin(nodes[id], history.Fetch, "x", meter.Store)()

@@ -2,9 +2,9 @@ package activity
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"glimpse/bench/testkit"
 	"glimpse/proxy/history"
 	"glimpse/registry/meter"
 )
@@ -22,7 +22,7 @@ func TestAdviceNeedsMeasurement(t *testing.T) {
 		"a short storm":   {history.Period{FullLink: 90, Waited: history.Waits{meter.Network: time.Second}}, ""},
 		"most links full": {history.Period{FullLink: 90, Waited: network}, "links"},
 	} {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			nodes, got := newCluster(t), ""
 			nodes["a"].History.AddToPeriod(history.Period{Sent: 100})
 			nodes["b"].History.AddToPeriod(c.period)

@@ -4,16 +4,15 @@ import (
 	"net"
 	"net/http"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 )
 
 func TestOnlySurplusIdleConnectionsAreClosed(t *testing.T) {
 	const all = 3 * maxIdle
 	kept := map[http.ConnState]int{http.StateNew: maxIdle, http.StateIdle: maxIdle, http.StateActive: all}
 	for state, want := range kept {
-		testkit.Simulate(t, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			track, conns := LimitIdle(), make([]net.Conn, all)
 			for i := range conns {
 				conns[i], _ = net.Pipe()

@@ -20,7 +20,7 @@ func (w writerFunc) Write(p []byte) (int, error) { return w(p) }
 var line = []byte(strings.Repeat("x", 999) + "\n")
 
 func TestHangingReaderStopsNoWriter(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var got bytes.Buffer
 		var reported int64
 		reading := make(chan struct{})
@@ -42,7 +42,7 @@ func TestHangingReaderStopsNoWriter(t *testing.T) {
 }
 
 func TestSlowReaderGetsAllLines(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var got, want bytes.Buffer
 		q := NewQueue(writerFunc(func(p []byte) (int, error) { time.Sleep(closeTime / 2); return got.Write(p) }), nil)
 		for _, repeat := range []int{1, 9, 1, 1, 1, 1, 20, 1} {
@@ -67,7 +67,7 @@ func TestLinesForEndedReaderAreCounted(t *testing.T) {
 
 func TestFileFollowsRotation(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "api.log")
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		f, err := OpenFile(path)
 		testkit.Must(t, err)
 		defer f.Close()

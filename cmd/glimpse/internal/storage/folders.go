@@ -28,11 +28,11 @@ type savedMarkers struct {
 }
 
 func (m savedMarkers) GetSetting(ctx context.Context, name string) (string, error) {
-	return offline.Remember(m.saved, name, func() (string, error) { return m.folderRecords.GetSetting(ctx, name) })
+	return m.saved.Remember(name, func() (string, error) { return m.folderRecords.GetSetting(ctx, name) })
 }
 
 func (m savedMarkers) InitSetting(ctx context.Context, name, value string) (string, error) {
-	return offline.Remember(m.saved, name, func() (string, error) { return m.folderRecords.InitSetting(ctx, name, value) })
+	return m.saved.Remember(name, func() (string, error) { return m.folderRecords.InitSetting(ctx, name, value) })
 }
 
 // folderRegistry stores the markers of folders and finds their images, so that a file store notices an unmounted folder.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/backends"
@@ -26,7 +27,7 @@ func (c lateCeph) DirectLocation(ctx context.Context, id string) (backends.Locat
 }
 
 func TestNodeAsksEachCephUntilItTellsItsFSID(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var running sync.WaitGroup
 		t.Cleanup(running.Wait)
 		s := newStores(Process{Background: func(run func(context.Context)) { running.Go(func() { run(t.Context()) }) }})

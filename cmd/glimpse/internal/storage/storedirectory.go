@@ -12,7 +12,6 @@ import (
 	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
-	"glimpse/registry/offline"
 	"glimpse/registry/pause"
 )
 
@@ -138,7 +137,7 @@ func (d *storeDirectory) exchange(ctx context.Context, age time.Duration) error 
 		return nil
 	}
 	defer func() { d.readAt = time.Now() }()
-	records, err := offline.Remember(d.owner.Saved, "stores", func() ([]registry.StoreRecord, error) { return d.owner.DB.StoreRecords(ctx) })
+	records, err := d.owner.Saved.Remember("stores", func() ([]registry.StoreRecord, error) { return d.owner.DB.StoreRecords(ctx) })
 	if err != nil {
 		return err
 	}

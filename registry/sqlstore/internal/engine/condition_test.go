@@ -3,15 +3,14 @@ package engine
 import (
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"glimpse/bench/testkit"
 
 	"github.com/go-sql-driver/mysql"
 )
 
 func TestFullDiskIsRememberedForSomeTime(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		db := &Pool{Dialect: mysqlDialect{}}
 		_ = db.Wrap(t.Context(), "create", &mysql.MySQLError{Number: 1114})
 		atOnce := db.IsFull()

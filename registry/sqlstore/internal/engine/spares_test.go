@@ -4,6 +4,7 @@ import (
 	"io"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"glimpse/bench/testkit"
@@ -36,7 +37,7 @@ func TestRoundTripFollowsFastestRecentQuery(t *testing.T) {
 }
 
 func TestEvenAnswersShowLongerDistance(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		var m roundTripMeter
 		m.note(time.Millisecond)
 		for range 8 { // in parallel

@@ -59,7 +59,7 @@ func TestSQLiteFilesAreReadableByTheirOwnerOnly(t *testing.T) {
 }
 
 func TestBusyWriterOfSQLiteStarvesNoOther(t *testing.T) {
-	testkit.Simulate(t, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		pool, err := engine.Open(t.Context(), engine.Config{
 			URL: "sqlite:" + filepath.Join(t.TempDir(), "r.db"), MaxOpenConns: 4,
 			Log: slog.Default(), Observe: func(string, time.Duration) {},
