@@ -48,9 +48,9 @@ func (s keepingStore) unwrapFor(t reflect.Type) Store {
 	if t.Kind() != reflect.Interface || t.NumMethod() == 0 {
 		return nil
 	}
-	for i := range t.NumMethod() {
+	for method := range t.Methods() {
 		//mutate:false TestKeptDataIsOutOfReach
-		if !slices.Contains(harmlessMethods, t.Method(i).Name) {
+		if !slices.Contains(harmlessMethods, method.Name) {
 			return nil
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 
 	"glimpse/bench/testenv"
 )
@@ -53,19 +54,20 @@ const glimpseBackend = `listen glimpse
 func (l *workload) startBalancedCloud(nodes, mbit int, glance *testenv.GlanceRelease) *balancedCloud {
 	c := &balancedCloud{stormCluster: &stormCluster{}, lan: testenv.NewLAN(l, mbit)}
 	c.balancer = c.lan.AddMachine()
-	config := haproxyDefaults
+	var config strings.Builder
+	config.WriteString(haproxyDefaults)
 	if glance != nil {
-		config += fmt.Sprintf(glanceBackend, glancePort, l.addGlance(c, glance))
+		config.WriteString(fmt.Sprintf(glanceBackend, glancePort, l.addGlance(c, glance)))
 	}
-	config += fmt.Sprintf(glimpseBackend, glimpsePort)
+	config.WriteString(fmt.Sprintf(glimpseBackend, glimpsePort))
 	dsn, store, secrets := testenv.MariaDB(l), l.TempDir(), l.TempDir()
 	l.run(l.binary, "cluster", "init", "--label", "bench", "--dir", secrets)
 	for i := range nodes {
-		config += fmt.Sprintf("  server n%d %s:9292\n", i+1, l.addNode(c, dsn, store, secrets))
+		config.WriteString(fmt.Sprintf("  server n%d %s:9292\n", i+1, l.addNode(c, dsn, store, secrets)))
 	}
 	l.restartNodes(c)
 
-	l.startHAProxy(c.balancer.Namespace, config)
+	l.startHAProxy(c.balancer.Namespace, config.String())
 	outside := fmt.Sprint("127.0.0.1:", l.freePort())
 	l.forward(nil, outside, c.balancer.Namespace, fmt.Sprint("127.0.0.1:", glimpsePort))
 	l.check(waitFor(l.ctx, "http://"+outside+"/healthcheck"))

@@ -124,7 +124,7 @@ func TestRoundReportsTheErrorOfItsChild(t *testing.T) {
 }
 
 func TestOtherProgramsAreNotMeasuredBesideReleases(t *testing.T) {
-	l := &workload{options: options{rounds: 1, binary: "bin/glimpse", beside: "0.4.0"}}
+	l := &workload{rounds: 1, binary: "bin/glimpse", beside: "0.4.0"}
 	node := &glimpse{binary: l.binary}
 	for want, all := range map[bool][]variant{
 		true:  {{server: node}, {server: servers{node}}, {server: &stormCluster{}}, {server: &lateHashes{}}, {command: []string{l.binary, "pull"}}},

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -89,15 +90,16 @@ func (l *workload) startNginx(image, tls, upstream string, tlsPorts ...int) *ngi
 // nginx needs up to three times the CPU time there, and the comparison would be unfair.
 func (l *workload) execNginx(dir, config string, ports []int) *process {
 	cmd := exec.Command("nginx", "-c", config, "-p", dir)
-	inherited := "NGINX=" // the variable with which nginx hands over its sockets at an upgrade
+	var inherited strings.Builder
+	inherited.WriteString("NGINX=") // the variable with which nginx hands over its sockets at an upgrade
 	for i, port := range ports {
 		f, err := listenWithReno(l.ctx, port)
 		l.check(err)
 		defer f.Close()
 		cmd.ExtraFiles = append(cmd.ExtraFiles, f)
-		inherited += strconv.Itoa(3+i) + ";"
+		inherited.WriteString(strconv.Itoa(3+i) + ";")
 	}
-	cmd.Env = append(os.Environ(), inherited)
+	cmd.Env = append(os.Environ(), inherited.String())
 	p, err := startCommand(dir, cmd)
 	l.check(err)
 	l.Cleanup(p.stop)

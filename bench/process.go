@@ -56,7 +56,7 @@ func processTree(pid int) ([]int, error) {
 		return nil, err
 	}
 	pids := []int{pid}
-	for _, f := range strings.Fields(string(b)) {
+	for f := range strings.FieldsSeq(string(b)) {
 		n, err := strconv.Atoi(f)
 		if err != nil {
 			return nil, err

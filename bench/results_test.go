@@ -23,7 +23,7 @@ func TestGoalsAreReadFromText(t *testing.T) {
 }
 
 func TestComparisonWithInvalidGoalFailsBeforeItMeasures(t *testing.T) {
-	l := &workload{options: options{rounds: 1}, result: &workloadResult{}}
+	l := &workload{rounds: 1, result: &workloadResult{}}
 	err := l.compareVariants("GiB", 1, variant{name: "a", goal: "fast", before: func() error { t.Error("measured"); return nil }, do: func() error { return nil }})
 	if err == nil || !strings.Contains(err.Error(), `goal "fast"`) {
 		t.Error(err)

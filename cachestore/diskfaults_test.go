@@ -3,6 +3,7 @@ package cachestore
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -37,10 +38,8 @@ func (l faultCounter) Enabled(context.Context, slog.Level) bool { return true }
 func TestDiskFaultsDoNotAffectReaders(t *testing.T) {
 	fails := func(err error, ops ...faultfs.Op) faultfs.Rule {
 		return func(op faultfs.Op, _ string) error {
-			for _, o := range ops {
-				if o == op {
-					return err
-				}
+			if slices.Contains(ops, op) {
+				return err
 			}
 			return nil
 		}

@@ -57,7 +57,7 @@ func readStream(st chunk.Stream, err error) ([]byte, error) {
 func TestEachExtentIsFetchedFromItsOwner(t *testing.T) {
 	data := randomImage(9*int(testGeometry.ChunkSize) + 100)
 	o := testObject(data)
-	home, remote := &recordingSource{origin: origin{data: data}}, &recordingSource{origin: origin{data: data}}
+	home, remote := &recordingSource{data: data}, &recordingSource{data: data}
 	d := newFakeDisk()
 	s := openStore(t, testConfig(32), d)
 	inner := s.NewLevel("home", home)
@@ -92,7 +92,7 @@ func always(int) bool { return true }
 func TestOpenResidentStartsNoFetch(t *testing.T) {
 	data := randomImage(3 * int(testGeometry.ChunkSize))
 	o := testObject(data)
-	from := &recordingSource{origin: origin{data: data}}
+	from := &recordingSource{data: data}
 	s := openStore(t, Config{Geometry: testGeometry, Memory: 16 * testGeometry.ChunkSize}, newFakeDisk())
 	l := s.NewLevel("home", from)
 	if _, err := l.OpenResident(t.Context(), o, 0, -1, always); !errors.Is(err, chunk.ErrNotResident) {

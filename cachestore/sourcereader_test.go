@@ -17,7 +17,7 @@ func TestFetchTellsStoreFromOtherNodes(t *testing.T) {
 			var m meter.Meter
 			cfg := testConfig(8)
 			cfg.TrackFetch = func(chunk.Object) (*meter.Meter, func(error)) { return &m, func(error) {} }
-			home := openStore(t, cfg, nil).NewLevel("home", &sendingSource{origin: origin{data: data}, sender: sender})
+			home := openStore(t, cfg, nil).NewLevel("home", &sendingSource{data: data, sender: sender})
 			_, err := readRange(t.Context(), home, testObject(data), 0, -1)
 			testkit.Must(t, err)
 			store, peer := m.Bytes(meter.FromStore), m.Bytes(meter.FromPeer)

@@ -169,7 +169,7 @@ func TestLogNamesSenderOfWrongChunk(t *testing.T) {
 	cfg := testConfig(8)
 	cfg.Manifests = manifest(data)
 	cfg.Log = slog.New(slog.NewTextHandler(syncWriter{&mu, &log}, nil))
-	src := &sendingSource{origin: origin{data: data, changePiece: func(p chunk.Piece) chunk.Piece { p.Data[0] ^= 1; return p }}, sender: chunk.Sender{ID: "4711", Name: "rack-7"}}
+	src := &sendingSource{data: data, changePiece: func(p chunk.Piece) chunk.Piece { p.Data[0] ^= 1; return p }, sender: chunk.Sender{ID: "4711", Name: "rack-7"}}
 	s := openStore(t, cfg, nil)
 	o := testObject(data)
 	o.Ref = "image-7/12"

@@ -179,7 +179,7 @@ func TestAccessLogNamesClientBehindTrustedProxies(t *testing.T) {
 		{"127.0.0.0/8", "status=200 evil", "127.0.0.1"},
 	} {
 		n, log := newLoggedNode(t, func(cfg *Config) {
-			for _, p := range strings.Fields(c.trusted) {
+			for p := range strings.FieldsSeq(c.trusted) {
 				cfg.TrustedProxies = append(cfg.TrustedProxies, netip.MustParsePrefix(p))
 			}
 		})

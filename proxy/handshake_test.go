@@ -54,7 +54,7 @@ func TestOnlyRefusalOfCertificateWithdrawsTarget(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			target := direct.New(direct.Config{
-				Rules: direct.Rules{Networks: []direct.Network{{Prefix: netip.MustParsePrefix("127.0.0.0/8")}}}, Auth: "keystone",
+				Networks: []direct.Network{{Prefix: netip.MustParsePrefix("127.0.0.0/8")}}, Auth: "keystone",
 				Nodes: func() []direct.Node { return []direct.Node{{}} },
 				Offer: func() direct.Offer { return direct.Offer{Auth: "keystone", HTTPS: "node:443", Issuer: "ca"} },
 			})

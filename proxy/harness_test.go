@@ -147,9 +147,9 @@ func buildNode(t *testing.T, more []origin.Store, quotas quota.Config, change fu
 	n.newCaching(caching.Config{Registry: n.registry, Cache: cache})
 	f.Store, f.client = cache, cache.NewLevel("client", cache.NewLevel("zone", cache.NewLevel("home", n.origin)))
 	c := Config{
-		Images: n.registry, Tags: n.registry, Members: n.registry, Operations: svc, Import: n.newImporter(), Tasks: n.registry, Auth: tokenAuth{}, Policy: policyWith(t, nil), Options: Options{LimitParamDefault: 25, APILimitMax: 1000}, Limits: image.DefaultLimits(), HashAlgo: "sha512",
-		ClientLimits: ClientLimits{MaxConnections: 1000, HeaderTimeout: testkit.WaitLimit, StallTimeout: testkit.WaitLimit, MinRate: 1024},
-		Metadefs:     n.registry, Caches: n.caches, Disks: n.registry,
+		Images: n.registry, Tags: n.registry, Members: n.registry, Operations: svc, Import: n.newImporter(), Tasks: n.registry, Auth: tokenAuth{}, Policy: policyWith(t, nil), LimitParamDefault: 25, APILimitMax: 1000, Limits: image.DefaultLimits(), HashAlgo: "sha512",
+		MaxConnections: 1000, HeaderTimeout: testkit.WaitLimit, StallTimeout: testkit.WaitLimit, MinRate: 1024,
+		Metadefs: n.registry, Caches: n.caches, Disks: n.registry,
 	}
 	if change != nil {
 		change(&c)

@@ -59,7 +59,7 @@ func (s registryImages) openFile(ctx context.Context, m image.Image) (imageFile,
 		return imageFile{}, err
 	}
 	f := imageFile{
-		File: rawdisk.File{Key: data.Object().Key, Size: data.Size, Open: data.Open, ChunkSize: data.ChunkSize()}, etag: data.ETag,
+		Key: data.Object().Key, Size: data.Size, Open: data.Open, ChunkSize: data.ChunkSize(), etag: data.ETag,
 		// The cache has checked each chunk.
 		check:       func(context.Context) error { return nil },
 		holdBackEnd: func(_ int64, open upstream.OpenFunc) upstream.OpenFunc { return open },

@@ -299,8 +299,8 @@ func TestTempURLNamesNodeOfCallersZone(t *testing.T) {
 	local := []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
 	n := newNodeWithLinks(t, func(c *Config) {
 		c.TrustedProxies, c.Direct = local, direct.New(direct.Config{
-			Rules: direct.Rules{Networks: []direct.Network{{Prefix: netip.MustParsePrefix("192.0.2.0/24")}}, Clients: []string{"agent"}},
-			Self:  "n1", Auth: "keystone",
+			Networks: []direct.Network{{Prefix: netip.MustParsePrefix("192.0.2.0/24")}}, Clients: []string{"agent"},
+			Self: "n1", Auth: "keystone",
 			Nodes: func() []direct.Node { return []direct.Node{{ID: "n1"}} },
 			Sends: func(string) bool { return false },
 			Offer: func() direct.Offer { return direct.Offer{Auth: "keystone", HTTPS: "n1.example.org:443", Issuer: "ca"} },

@@ -237,7 +237,7 @@ func parseSort(q *registry.Query, values url.Values) error {
 		if len(keys)+len(dirs) > 0 {
 			return invalidQuery("Old and new sorting syntax cannot be combined")
 		}
-		for _, item := range strings.Split(sorts[len(sorts)-1], ",") {
+		for item := range strings.SplitSeq(sorts[len(sorts)-1], ",") {
 			key, dir, _ := strings.Cut(item, ":")
 			if err := addSort(q, key, dir); err != nil {
 				return err

@@ -97,7 +97,7 @@ func (r *request) forwardedValues() map[string]string {
 		values["proto"], values["host"] = r.header("X-Forwarded-Proto"), r.header("X-Forwarded-Host")
 		return values
 	}
-	for _, pair := range strings.Split(first, ";") {
+	for pair := range strings.SplitSeq(first, ";") {
 		name, value, _ := strings.Cut(pair, "=")
 		if name = strings.ToLower(strings.TrimSpace(name)); name == "proto" || name == "host" {
 			values[name] = strings.Trim(strings.TrimSpace(value), `"`)

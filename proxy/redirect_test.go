@@ -41,9 +41,7 @@ func TestFirstByteIncludesWaitForRedirect(t *testing.T) {
 		}
 		c.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")}
 		c.Direct = direct.New(direct.Config{
-			Rules: direct.Rules{
-				Networks: []direct.Network{{Prefix: netip.MustParsePrefix("192.0.2.0/24")}}, Clients: []string{"agent"},
-			},
+			Networks: []direct.Network{{Prefix: netip.MustParsePrefix("192.0.2.0/24")}}, Clients: []string{"agent"},
 			Self: "n1", Auth: "keystone",
 			Nodes:  func() []direct.Node { return []direct.Node{{ID: "n1"}} },
 			IsZero: func(direct.Data, int64) bool { return false },

@@ -70,7 +70,7 @@ func (c CORS) answerPreflight(http *fasthttp.RequestCtx, origin string) {
 		return
 	}
 	var headers []string
-	for _, h := range strings.Split(string(http.Request.Header.Peek("Access-Control-Request-Headers")), ",") {
+	for h := range strings.SplitSeq(string(http.Request.Header.Peek("Access-Control-Request-Headers")), ",") {
 		if h = strings.TrimSpace(h); h == "" {
 			continue
 		}

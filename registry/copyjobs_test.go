@@ -41,7 +41,7 @@ func TestChangeOfCopiesReachesOtherNodes(t *testing.T) {
 			w := c.nodes[0].cache.WithInvalidation(result)
 			w.UpdateImports(t.Context(), id, nil)
 			expect("UpdateImports", result.changed)
-			w.EndTask(t.Context(), registry.TaskRun{Task: registry.Task{ImageID: id}}, nil)
+			w.EndTask(t.Context(), registry.TaskRun{ImageID: id}, nil)
 			expect("EndTask", true)
 			w.DropLostLocation(t.Context(), id, image.Location{}, image.Location{})
 			expect("DropLostLocation", true)

@@ -3,6 +3,7 @@ package open
 import (
 	"context"
 	"io"
+	"maps"
 	"net"
 	"net/url"
 	"slices"
@@ -41,9 +42,7 @@ func TestUserLocationsReachNoLocalServer(t *testing.T) {
 			continue
 		}
 		all := map[string]any{"type": name, "retries": 0, "timeout": "1s"}
-		for key, v := range keys {
-			all[key] = v
-		}
+		maps.Copy(all, keys)
 		c, err := Decode("x", all, Dirs{})
 		if err != nil {
 			t.Fatal(err)

@@ -30,7 +30,7 @@ func TestProcessesGetDifferentPorts(t *testing.T) {
 		t.Fatal(err)
 	}
 	theirs := map[string]bool{}
-	for _, port := range strings.Fields(string(out)) {
+	for port := range strings.FieldsSeq(string(out)) {
 		theirs[port] = true
 	}
 	for _, port := range mine {

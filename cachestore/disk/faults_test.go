@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -219,10 +220,8 @@ func TestTierRecoversFromEachFault(t *testing.T) {
 
 func failCalls(err error, ops ...faultfs.Op) faultfs.Rule {
 	return func(op faultfs.Op, _ string) error {
-		for _, o := range ops {
-			if o == op {
-				return err
-			}
+		if slices.Contains(ops, op) {
+			return err
 		}
 		return nil
 	}

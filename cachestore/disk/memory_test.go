@@ -29,7 +29,7 @@ func TestMillionChunksNeedAtMost200MiB(t *testing.T) {
 			o := d.holdObject(hashKey(key), true)
 			o.metadata = &chunk.Object{Key: key, Validator: strings.Repeat("v", 32), Ref: strings.Repeat("r", 44)}
 			for i := range perObject {
-				d.addChunk(o, chunkInfo{chunkEntry: chunkEntry{index: uint32(i), length: 1, generation: 1}})
+				d.addChunk(o, chunkInfo{index: uint32(i), length: 1, generation: 1})
 				c, _, _ := d.pinChunk(o.hash, i)
 				testkit.Must(t, c.Close())
 			}
@@ -57,7 +57,7 @@ func TestTableOfChunksMatchesMap(t *testing.T) {
 			t.Fatalf("chunk %d is %v, want generation %d", index, e, have)
 		}
 		if shrinks := step/1000%2 == 1; !shrinks {
-			older, replaced := table.put(chunkInfo{chunkEntry: chunkEntry{index: index, generation: generation}})
+			older, replaced := table.put(chunkInfo{index: index, generation: generation})
 			if replaced != exists || older.generation != min(have, generation) {
 				t.Fatalf("generation %d beside %d has returned %v", generation, have, older)
 			}

@@ -121,7 +121,7 @@ func TestCorruptionIsDetectedAfterUncleanStop(t *testing.T) {
 		}
 		_ = d.lock.Close()
 	}
-	for at := 0; at < len(good); at++ {
+	for at := range good {
 		if at > 10 && at < len(data)-2 && at%9973 != 0 {
 			continue
 		}
@@ -146,7 +146,7 @@ func TestFlippedBitIsDetectedOnRead(t *testing.T) {
 	marker := filepath.Join(dir, cleanMarkerFile)
 	_ = d.lock.Close()
 	flips := 0
-	for at := 0; at < len(good); at++ {
+	for at := range good {
 		if at < len(data) && at%997 != 0 {
 			continue
 		}

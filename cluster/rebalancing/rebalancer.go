@@ -89,7 +89,7 @@ type Rebalancer struct {
 
 // New returns a Rebalancer. It starts no goroutines.
 func New(c Config) *Rebalancer {
-	return &Rebalancer{copier: copier{config: c.withDefaults()}, takeOvers: map[string]bool{}}
+	return &Rebalancer{config: c.withDefaults(), takeOvers: map[string]bool{}}
 }
 
 func (c Config) withDefaults() Config {

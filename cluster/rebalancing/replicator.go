@@ -72,7 +72,7 @@ type ReplicatorStats struct {
 
 // NewReplicator returns a Replicator. It starts no goroutines.
 func NewReplicator(c Config) *Replicator {
-	return &Replicator{copier: copier{config: c.withDefaults()}, demand: map[extentID]*demand{}}
+	return &Replicator{config: c.withDefaults(), demand: map[extentID]*demand{}}
 }
 
 // CopiedBytes returns the bytes that this node has received for second copies.

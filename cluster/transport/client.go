@@ -405,7 +405,7 @@ func (p *Client) callFor[T any](ctx context.Context, n placement.Node, path stri
 
 // Stat asks the coordinator of an object for its size and validator.
 func (p *Client) Stat(ctx context.Context, n placement.Node, o chunk.Object) (chunk.Object, error) {
-	got, err := p.callFor(ctx, n, PathStat, Message{Request: cluster.Request{Object: o}}, DecodeObject)
+	got, err := p.callFor(ctx, n, PathStat, Message{Object: o}, DecodeObject)
 	got.MemoryOnly, got.OriginZone, got.OriginNode = o.MemoryOnly, o.OriginZone, o.OriginNode
 	got.InOwnFolder = o.InOwnFolder
 	return got, err

@@ -30,7 +30,7 @@ const (
 
 // NewInventoryMessage returns the message for an inventory request.
 func NewInventoryMessage(q cluster.InventoryRequest) Message {
-	return Message{Request: cluster.Request{From: q.From, Geometry: q.Geometry, Owner: q.Owner}, After: q.After}
+	return Message{From: q.From, Geometry: q.Geometry, Owner: q.Owner, After: q.After}
 }
 
 // InventoryRequest returns the inventory request of a message. It returns an error if a node

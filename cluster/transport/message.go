@@ -151,11 +151,9 @@ func DecodeMessage(b []byte) (Message, error) {
 		return Message{}, protocolError("an invalid message: %v", err)
 	}
 	return Message{
-		Request: cluster.Request{
-			Object: a.Object.decode(), Geometry: chunk.Geometry{ChunkSize: a.Chunk, ChunksPerExtent: a.Extent},
-			Owner: a.Level, ResidentOnly: a.Resident, SuspectCopy: a.Doubt, From: a.From, PeerAddress: a.Peer, Trace: a.Trace, Optional: a.Optional,
-			Chain: a.Chain, Follow: a.Follow,
-		},
+		Object: a.Object.decode(), Geometry: chunk.Geometry{ChunkSize: a.Chunk, ChunksPerExtent: a.Extent},
+		Owner: a.Level, ResidentOnly: a.Resident, SuspectCopy: a.Doubt, From: a.From, PeerAddress: a.Peer, Trace: a.Trace, Optional: a.Optional,
+		Chain: a.Chain, Follow: a.Follow,
 		To: a.To, Off: a.Off, N: a.N, Image: a.Image, Uploaded: a.Uploaded, After: cluster.Cursor{Key: chunk.Key(a.After), Index: a.Index},
 		AcceptsCompressed: a.Packed, AcceptsZstd: a.Zstd, AcceptsLong: a.Long, RelayTo: a.Through, MemberList: a.Book, Question: a.Question, Store: a.Store,
 	}, nil

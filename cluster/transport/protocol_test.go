@@ -155,10 +155,8 @@ var geo = chunk.Geometry{ChunkSize: 1 << 20, ChunksPerExtent: 4}
 
 func good() Message {
 	return Message{
-		Request: cluster.Request{
-			Object:   chunk.Object{Key: "p:1", Size: 9 << 20, Validator: "\"\xff\xfe\"", Ref: "img/1"},
-			Geometry: geo, Owner: cluster.HomeOwner, ResidentOnly: true, From: "a", PeerAddress: "10.0.0.1:9293",
-		},
+		Object:   chunk.Object{Key: "p:1", Size: 9 << 20, Validator: "\"\xff\xfe\"", Ref: "img/1"},
+		Geometry: geo, Owner: cluster.HomeOwner, ResidentOnly: true, From: "a", PeerAddress: "10.0.0.1:9293",
 		To: "b", Off: 4 << 20, N: 4 << 20,
 	}
 }

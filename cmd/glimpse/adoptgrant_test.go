@@ -38,7 +38,7 @@ func (h *testHost) dropIn() string {
 
 // useTestHost keeps the commands away from the users and the systemd of this machine.
 func useTestHost(t *testing.T) *testHost {
-	h, former := &testHost{host: host{root: t.TempDir()}}, thisHost
+	h, former := &testHost{root: t.TempDir()}, thisHost
 	h.run = func(_ context.Context, args ...string) (string, error) {
 		switch {
 		case args[1] == "show":

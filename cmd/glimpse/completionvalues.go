@@ -69,7 +69,7 @@ func (l typedLine) imageNames(ctx context.Context) (names []string) {
 		OSCloud: l.flags["os-cloud"], OSRegionName: l.flags["os-region-name"], OSInterface: l.flags["os-interface"],
 		Endpoint: l.flags["endpoint"],
 	}
-	s, err := apiFlags{loginFlags: login, quietFlag: quietFlag{Quiet: true}}.openSession(ctx)
+	s, err := apiFlags{loginFlags: login, Quiet: true}.openSession(ctx)
 	if err != nil {
 		return nil
 	}

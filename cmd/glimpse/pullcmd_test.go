@@ -96,7 +96,7 @@ func TestPullReportsFullDisk(t *testing.T) {
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	testkit.Must(t, err)
 	defer full.Close()
-	c := pullCmd{apiFlags: apiFlags{loginFlags: loginFlags{Endpoint: s.URL}, quietFlag: quietFlag{Quiet: true}}, Image: "x", File: "-", Streams: 1, Nodes: 1, Stall: 1e9, GiveUp: 1e9}
+	c := pullCmd{Endpoint: s.URL, Quiet: true, Image: "x", File: "-", Streams: 1, Nodes: 1, Stall: 1e9, GiveUp: 1e9}
 	if err := c.Run(t.Context(), full); exitCode(err) != 1 || !strings.Contains(err.Error(), "no space left on device") {
 		t.Errorf("%v", err)
 	}
@@ -108,7 +108,7 @@ func TestInterruptSignalsExceptIgnored(t *testing.T) {
 		if signal.Ignored(sig) {
 			continue // the tests run under nohup
 		}
-		err := apiFlags{loginFlags: loginFlags{Endpoint: "http://127.0.0.1:1"}}.withSession(t.Context(), func(ctx context.Context, _ *imageapi.Session) error {
+		err := apiFlags{Endpoint: "http://127.0.0.1:1"}.withSession(t.Context(), func(ctx context.Context, _ *imageapi.Session) error {
 			if err := syscall.Kill(os.Getpid(), sig); err != nil {
 				return err
 			}

@@ -146,9 +146,10 @@ func (c pushCmd) Run(ctx context.Context, in *os.File, out io.Writer) error {
 }
 
 func (c pushCmd) newRequest(s *imageapi.Session) (push.Request, error) {
-	p := push.Request{IfChanged: c.IfChanged, Replaces: c.HideOthers, Config: push.Config{
+	p := push.Request{
+		IfChanged: c.IfChanged, Replaces: c.HideOthers,
 		Session: s, Attributes: c.attributes(), Store: c.Store, Stores: c.To, Streams: c.Streams, StallTimeout: c.Stall, URL: c.From,
-	}}
+	}
 	format := p.Attributes["disk_format"]
 	p.KeepBytes = c.namesContainer || c.DiskFormat != ""
 	p.KeepFormats = c.namesContainer || format != nil && format != "aki"

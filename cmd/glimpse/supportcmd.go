@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"glimpse/cmd/glimpse/internal/opsapi"
-	"glimpse/cmd/glimpse/status"
 	"glimpse/registry/secret"
 )
 
@@ -51,7 +50,7 @@ func (c supportCmd) Run(ctx context.Context, out io.Writer) error {
 
 // addReports adds the reports of all nodes that the node n knows.
 func (c supportCmd) addReports(ctx context.Context, n *opsapi.Client, files *tar.Writer, folder string) error {
-	nodes := []opsapi.MemberStatus{{Member: status.Member{Name: "node"}}}
+	nodes := []opsapi.MemberStatus{{Name: "node"}}
 	if s, err := n.Status(ctx); err == nil { // otherwise the node has no cluster, or does not answer
 		nodes = s.Nodes
 	}

@@ -72,7 +72,7 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	t.Helper()
 	b := &bench{t: t, main: mem.New("m"), second: mem.New("second"), cache: &peers{}}
 	c := settings{
-		Config: Config{Cache: b.cache, Geometry: geometry, NodeID: "n1", Period: time.Microsecond, HashLimit: hashing.NewLimit(1), Log: slog.New(slog.NewTextHandler(&b.log, nil))},
+		Cache: b.cache, Geometry: geometry, NodeID: "n1", Period: time.Microsecond, HashLimit: hashing.NewLimit(1), Log: slog.New(slog.NewTextHandler(&b.log, nil)),
 		Stores: []origin.Store{{ID: "main", Type: "mem", Schemes: []string{"mem"}, Backend: b.main}, {ID: "second", Type: "mem", Schemes: []string{"mem"}, Backend: b.second}},
 	}
 	c.Registry = sqltest.New(t, time.Minute)

@@ -131,7 +131,7 @@ func newNodeWithDisk(t *testing.T, s *store, dir string, diskSize int64, patienc
 	n.rate = slowRate
 	n.running.Store(1 << 20)
 	n.Service, err = New(Config{
-		Settings: Settings{Codings: []string{"zstd", "gzip"}}, Cache: n.cache, Geometry: geometry, Patience: patience,
+		Codings: []string{"zstd", "gzip"}, Cache: n.cache, Geometry: geometry, Patience: patience,
 		Tally: tally.New(Reasons...), Downloads: func() int { return int(n.running.Load()) },
 	})
 	testkit.Must(t, err)

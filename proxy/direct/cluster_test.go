@@ -56,7 +56,7 @@ func newCluster(networks []Network, zones ...string) *testCluster {
 		id := fmt.Sprint("n", i)
 		n := &testNode{node: Node{ID: id, Zone: zone}, offer: Offer{Auth: "keystone", HTTP: id + ":80", HTTPS: id + ":443", Issuer: "ca"}}
 		n.Service = New(Config{
-			Rules: Rules{Networks: networks}, Self: id, Zone: zone, Auth: "keystone", Nodes: c.members, Ask: c.ask,
+			Networks: networks, Self: id, Zone: zone, Auth: "keystone", Nodes: c.members, Ask: c.ask,
 			IsZero: func(Data, int64) bool { return false },
 			Locate: func(Data, int64) (bool, bool) { return false, false },
 			Sends: func(image string) bool {

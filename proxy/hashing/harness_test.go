@@ -48,7 +48,7 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	t.Helper()
 	b := &bench{t: t, reg: sqltest.New(t, time.Minute), store: mem.New("m"), cache: &origintest.Cache{}}
 	c := settings{
-		Config:   Config{Cache: b.cache, Limit: NewLimit(1), Geometry: geometry, HashAlgo: "sha512", LeaseTime: 15 * time.Millisecond},
+		Cache: b.cache, Limit: NewLimit(1), Geometry: geometry, HashAlgo: "sha512", LeaseTime: 15 * time.Millisecond,
 		Registry: b.reg, Stores: []origin.Store{{ID: "main", Type: "mem", Backend: b.store}}, DefaultStore: "main", NodeID: "n1",
 	}
 	if change != nil {

@@ -69,7 +69,7 @@ func (l *Log) Search(ctx context.Context, q Query) (Answer, error) {
 	if err != nil && !errors.Is(err, errFolder) {
 		return Answer{}, err
 	}
-	s := search{Query: q, Answer: Answer{FolderFails: err != nil, Sums: Sums{}}}
+	s := search{Query: q, FolderFails: err != nil, Sums: Sums{}}
 	s.Limit = min(max(s.Limit, 1), MaxResults)
 	for _, name := range q.Names {
 		s.patterns = append(s.patterns, namePattern(name))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -99,9 +100,7 @@ func (f *fakeKeystone) addToken(token string, life time.Duration, more map[strin
 		rs = append(rs, map[string]any{"id": "x", "name": r})
 	}
 	tok["roles"] = rs
-	for k, v := range more {
-		tok[k] = v
-	}
+	maps.Copy(tok, more)
 	f.tokens[token] = tok
 }
 

@@ -198,7 +198,7 @@ func TestCopyOfRuleExceedsNoLimit(t *testing.T) {
 
 func TestNodeLimitsItsCopies(t *testing.T) {
 	const request, rule = registry.CopyRequested, registry.CopyByRule
-	s := New(Config{TaskOptions: TaskOptions{MaxParallel: 1, MaxParallelStores: 3}})
+	s := New(Config{MaxParallel: 1, MaxParallelStores: 3})
 	for i, step := range []struct {
 		state              registry.CopyState
 		image, store, want string

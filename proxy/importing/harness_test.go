@@ -156,7 +156,7 @@ func (s *site) startWith(id string, reg registry.Registry, access func(backends.
 	testkit.Must(t, err)
 	c := Config{
 		Registry: reg, Operations: ops, Methods: []Method{GlanceDirect, WebDownload, CopyImage, GlanceDownload}, Fetcher: s.web, Remote: regions{s.web}, Plugins: s.plugins,
-		Limits: image.DefaultLimits(), NodeID: id, StageHost: "http://" + id, TaskOptions: TaskOptions{MaxParallel: 2, MaxParallelStores: 2}, LeaseRenew: 10 * time.Millisecond, Poll: 5 * time.Millisecond,
+		Limits: image.DefaultLimits(), NodeID: id, StageHost: "http://" + id, MaxParallel: 2, MaxParallelStores: 2, LeaseRenew: 10 * time.Millisecond, Poll: 5 * time.Millisecond,
 	}
 	if s.configure != nil {
 		s.configure(&c)

@@ -507,7 +507,7 @@ func TestLockOfAnotherImport(t *testing.T) {
 		_, err := s.reg.Update(t.Context(), m.ID, func(m *image.Image) error { m.Properties[lockProperty] = id; return nil })
 		testkit.Must(t, err)
 	}
-	other := registry.TaskRun{Task: registry.Task{ID: uuid.New().String(), Type: registry.TaskImageImport, Status: registry.TaskProcessing, ImageID: m.ID}, Node: "none"}
+	other := registry.TaskRun{ID: uuid.New().String(), Type: registry.TaskImageImport, Status: registry.TaskProcessing, ImageID: m.ID, Node: "none"}
 	_, _, err := s.reg.StartTask(t.Context(), other, true, func(*image.Image, registry.StagedUpload) error { return nil })
 	testkit.Must(t, err)
 	lock(other.ID)

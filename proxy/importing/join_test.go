@@ -128,7 +128,7 @@ func TestJoiningNeedsNoRoom(t *testing.T) {
 // lockAsGlance gives the lock to a running task that is none of Glimpse.
 func (s *site) lockAsGlance(m image.Image) (task string) {
 	s.t.Helper()
-	run := registry.TaskRun{Task: registry.Task{ID: uuid.New().String(), Type: registry.TaskImageImport, Status: registry.TaskProcessing, ImageID: m.ID}}
+	run := registry.TaskRun{ID: uuid.New().String(), Type: registry.TaskImageImport, Status: registry.TaskProcessing, ImageID: m.ID}
 	_, _, err := s.reg.StartTask(s.t.Context(), run, true, func(*image.Image, registry.StagedUpload) error { return nil })
 	testkit.Must(s.t, err)
 	s.reg.Exec("DELETE FROM glimpse_tasks WHERE task_id = '" + run.ID + "'")

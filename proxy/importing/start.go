@@ -163,15 +163,11 @@ func (s *Service) newJob(r Request, stores []string) *job {
 		req["all_stores_must_succeed"] = false
 	}
 	return &job{
-		TaskRun: registry.TaskRun{
-			Task: registry.Task{
-				ID: uuid.New().String(), Type: cmp.Or(r.TaskType, registry.TaskImageImport), Status: registry.TaskPending, Owner: r.Caller.ProjectID, ImageID: r.Image.ID,
-				UserID: r.Caller.UserID, RequestID: r.Caller.RequestID, Input: map[string]any{"image_id": r.Image.ID, "import_req": req, "backend": stores},
-			},
-			Roles:      r.Caller.Roles,
-			NeedsToken: r.Method == GlanceDownload || withoutCredentials(r.URI) != r.URI || s.needsToken(r.Image, stores, r.Method != CopyImage),
-		},
-		token: r.Caller.Token, uri: r.URI, began: time.Now(),
+		ID: uuid.New().String(), Type: cmp.Or(r.TaskType, registry.TaskImageImport), Status: registry.TaskPending, Owner: r.Caller.ProjectID, ImageID: r.Image.ID,
+		UserID: r.Caller.UserID, RequestID: r.Caller.RequestID, Input: map[string]any{"image_id": r.Image.ID, "import_req": req, "backend": stores},
+		Roles:      r.Caller.Roles,
+		NeedsToken: r.Method == GlanceDownload || withoutCredentials(r.URI) != r.URI || s.needsToken(r.Image, stores, r.Method != CopyImage),
+		token:      r.Caller.Token, uri: r.URI, began: time.Now(),
 	}
 }
 

@@ -31,7 +31,7 @@ func TestAuditEventsHaveActionAndTypeOfRequest(t *testing.T) {
 }
 
 func TestAuditEventsOfRequestBelongTogether(t *testing.T) {
-	a := Audit{AuditedRequest: AuditedRequest{ID: "0a5f0c7e-0d4c-4a0e-9c5e-7d2f3f0c1b2a", Begin: time.Date(2026, 12, 22, 7, 0, 0, 5000, time.UTC), Method: "GET", Path: "/v2/images?name=a", UserID: "u"}}
+	a := Audit{ID: "0a5f0c7e-0d4c-4a0e-9c5e-7d2f3f0c1b2a", Begin: time.Date(2026, 12, 22, 7, 0, 0, 5000, time.UTC), Method: "GET", Path: "/v2/images?name=a", UserID: "u"}
 	read := func() (kind string, payload map[string]any) {
 		kind, text := a.Log()
 		if err := json.Unmarshal([]byte(text), &payload); err != nil {

@@ -133,7 +133,7 @@ func (c *conversion) write(ctx context.Context, left []diskTarget) error {
 		return nil
 	}
 	t := left[0]
-	a := &attempt{uploadKind: uploadKind{checked: true}, s: c.Service, u: c.u, st: t.store, replaces: true, converted: &c.converted}
+	a := &attempt{checked: true, s: c.Service, u: c.u, st: t.store, replaces: true, converted: &c.converted}
 	if t.old.ID == 0 {
 		a.naming = publicIfFree
 	}

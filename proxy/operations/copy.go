@@ -99,7 +99,7 @@ func (s *Service) CopyImport(ctx context.Context, u Upload, o CopyOptions) error
 		return err
 	}
 	u.Announced = t.Object.Size
-	a := &attempt{uploadKind: uploadKind{naming: publicIfFree}, s: s, u: u, st: st, up: up, patience: o.Patience}
+	a := &attempt{naming: publicIfFree, s: s, u: u, st: st, up: up, patience: o.Patience}
 	if err = a.copy(ctx, t, o); err == nil {
 		return nil
 	}

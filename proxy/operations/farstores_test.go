@@ -58,7 +58,7 @@ func TestSnapshotGoesToNoOtherCluster(t *testing.T) {
 		}
 	})
 	for url, found := range map[string]bool{"east": true, "west": true, "other pool": false, "unknown": false} {
-		st := b.findCluster(t.Context(), NewLocation{Location: image.Location{URL: image.Secret(url)}, Direct: true}, "id")
+		st := b.findCluster(t.Context(), NewLocation{URL: image.Secret(url), Direct: true}, "id")
 		if (st != nil) != found || found && st.ID != url {
 			t.Errorf("%s: %+v", url, st)
 		}

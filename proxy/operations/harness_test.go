@@ -56,10 +56,8 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	b := &bench{t: t, reg: &faulty{Registry: sqltest.New(t, time.Minute)}, store: mem.New("m"), cache: newFakeCache()}
 	c := settings{
 		Registry: b.reg,
-		Config: Config{
-			Cache: b.cache, Geometry: geometry, Limits: image.DefaultLimits(), HashAlgo: "sha512",
-			RequireFormatMatch: true, NodeID: "n1", LeaseRenew: 5 * time.Millisecond,
-		},
+		Cache:    b.cache, Geometry: geometry, Limits: image.DefaultLimits(), HashAlgo: "sha512",
+		RequireFormatMatch: true, NodeID: "n1", LeaseRenew: 5 * time.Millisecond,
 		Stores: []origin.Store{{ID: "main", Type: "mem", Backend: b.store}}, DefaultStore: "main", Share: "verified",
 	}
 	if change != nil {

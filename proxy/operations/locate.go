@@ -52,7 +52,7 @@ func (s *Service) Locate(url string, metadata map[string]string) (NewLocation, e
 	}
 	meta := s.stores.Metadata(st, backends.NewLocator(url), metadata)
 	_, direct := backends.As[backends.DirectStore](st.Backend)
-	return NewLocation{Location: image.Location{URL: image.Secret(url), Metadata: meta, Status: string(image.Active)}, Anonymous: st.Traits.Anonymous, Direct: direct}, nil
+	return NewLocation{URL: image.Secret(url), Metadata: meta, Status: string(image.Active), Anonymous: st.Traits.Anonymous, Direct: direct}, nil
 }
 
 // DetermineSize asks the store for the size of data that a caller wants to add to image m. For untrusted callers, it

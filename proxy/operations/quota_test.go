@@ -88,7 +88,7 @@ func (unreadBody) Read([]byte) (int, error) { return 0, errors.New("the body was
 func TestStagedDataCountsForQuota(t *testing.T) {
 	b := newBench(t, withQuota(500))
 	m := b.queued(nil)
-	if _, err := b.Stage(t.Context(), Staging{Upload: Upload{Image: m, Body: bytes.NewReader(backendtest.MakeData(300)), Announced: -1}}); err != nil {
+	if _, err := b.Stage(t.Context(), Staging{Image: m, Body: bytes.NewReader(backendtest.MakeData(300)), Announced: -1}); err != nil {
 		t.Fatal(err)
 	}
 	other := b.queued(nil)

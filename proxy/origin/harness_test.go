@@ -44,7 +44,7 @@ func newBench(t *testing.T, change func(*settings)) *bench {
 	t.Helper()
 	b := &bench{t: t, reg: sqltest.New(t, time.Minute), store: mem.New("m")}
 	c := settings{
-		Config: Config{Registry: b.reg, Images: b.reg, Secret: []byte("secret"), Share: "verified", Geometry: geometry, NodeID: "n1"},
+		Registry: b.reg, Images: b.reg, Secret: []byte("secret"), Share: "verified", Geometry: geometry, NodeID: "n1",
 		Stores: []Store{{ID: "main", Type: "mem", Backend: b.store}},
 	}
 	if change != nil {

@@ -34,7 +34,7 @@ func TestSkippedStartCountsOnlyAsRead(t *testing.T) {
 func TestHistoryCountsRepeatedReads(t *testing.T) {
 	const size = 1 << 20
 	h := history.New(history.Config{
-		Options: history.Options{Size: 1 << 20, Age: history.Week}, FS: vfs.OS{}, Dir: t.TempDir(),
+		Size: 1 << 20, Age: history.Week, FS: vfs.OS{}, Dir: t.TempDir(),
 		Log: slog.New(slog.DiscardHandler),
 	})
 	ctx, stop := context.WithCancel(t.Context())

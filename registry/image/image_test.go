@@ -20,7 +20,7 @@ func TestStatusTransitionsMatchGlance(t *testing.T) {
 	for _, from := range all {
 		for _, to := range all {
 			allowed := false
-			for _, w := range strings.Fields(want[from]) {
+			for w := range strings.FieldsSeq(want[from]) {
 				allowed = allowed || w == string(to)
 			}
 			if from.CanBecome(to) != allowed {

@@ -109,7 +109,7 @@ func (w *writer) lockWithData(id string) (*record, error) {
 		return r, err
 	}
 	pending, err := w.db.pendingLocations(w.Ctx, w, id)
-	return &record{Image: image.Image{ID: id, Locations: pending}, deleted: true}, err
+	return &record{ID: id, Locations: pending, deleted: true}, err
 }
 
 func (w *writer) abandonUploads(imageID string, isLost func(registry.Upload) bool) error {

@@ -32,8 +32,8 @@ func (db *DB) StoredCopies(ctx context.Context, after int64, n int) ([]registry.
 	all, err := engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.StoredCopy, error) {
 		created, err := c[9].Time()
 		return registry.StoredCopy{
-			ImageLocation: registry.ImageLocation{ImageID: c[4].String, Location: db.parseLocation(c)},
-			Name:          c[5].String, Owner: c[6].String, ImageStatus: c[7].String, Size: c[8].Int(), Created: created,
+			ImageID: c[4].String, Location: db.parseLocation(c),
+			Name: c[5].String, Owner: c[6].String, ImageStatus: c[7].String, Size: c[8].Int(), Created: created,
 		}, err
 	}, "SELECT l.id, l.value, l.meta_data, l.status, l.image_id, i.name, i.owner, i.status, i.size, i.created_at"+
 		" FROM image_locations l JOIN images i ON i.id = l.image_id WHERE l.id > ? AND "+usedLocations+" ORDER BY l.id LIMIT ?", after, n)

@@ -58,7 +58,7 @@ func (db *DB) Create(ctx context.Context, m image.Image) (image.Image, error) {
 		args := append(append([]any{m.ID}, columnValues(m)...), w.TimeText(), w.TimeText())
 		w.ExecUnique("Image ID "+m.ID+" already exists!",
 			"INSERT INTO images (id, "+strings.Join(imageColumns, ", ")+", created_at, updated_at, deleted) VALUES ("+engine.Placeholders(len(args))+", 0)", args...)
-		w.updateChildren(&record{Image: image.Image{ID: m.ID}}, m)
+		w.updateChildren(&record{ID: m.ID}, m)
 		w.incrementVersion(m.ID)
 		found, err := db.loadOne(ctx, w, m.ID, nil)
 		if err != nil {

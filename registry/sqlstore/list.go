@@ -2,6 +2,7 @@ package sqlstore
 
 import (
 	"context"
+	"strings"
 
 	"glimpse/registry"
 	"glimpse/registry/image"
@@ -89,17 +90,18 @@ func (db *DB) countFitting(ctx context.Context, ids []string, limit int64) (int,
 		return len(ids), nil
 	}
 	// Subqueries avoid sorting. SQLite would copy the texts to sort them.
-	query := "SELECT i.id"
+	var query strings.Builder
+	query.WriteString("SELECT i.id")
 	for _, part := range []struct{ table, size string }{
 		{"image_properties", "OCTET_LENGTH(value)"}, // names are short
 		{"image_tags", "OCTET_LENGTH(value)"},
 		{"image_locations", "OCTET_LENGTH(value) + OCTET_LENGTH(meta_data)"},
 	} {
-		query += ", (SELECT SUM(64 + " + part.size + ") FROM " + part.table + " c WHERE c.image_id = i.id AND " + live + ")"
+		query.WriteString(", (SELECT SUM(64 + " + part.size + ") FROM " + part.table + " c WHERE c.image_id = i.id AND " + live + ")")
 	}
-	query += " FROM images i WHERE i.id IN (" + engine.Placeholders(len(ids)) + ")"
+	query.WriteString(" FROM images i WHERE i.id IN (" + engine.Placeholders(len(ids)) + ")")
 	sizes := make(map[string]int64, len(ids))
-	for c, err := range engine.ReadRows(ctx, db.pool, query, engine.AppendStrings(nil, ids)...) {
+	for c, err := range engine.ReadRows(ctx, db.pool, query.String(), engine.AppendStrings(nil, ids)...) {
 		if err != nil {
 			return 0, err
 		}

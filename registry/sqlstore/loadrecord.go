@@ -165,12 +165,12 @@ func (p *imageRows) buildRecord(u urlCipher) (*record, error) {
 
 func parseImageRow(c []engine.Cell) (*record, error) {
 	v := c[2:]
-	r := &record{Image: image.Image{
+	r := &record{
 		ID: c[1].String, Name: v[0].StringPtr(), Status: image.Status(v[1].String), Visibility: image.Visibility(v[2].String),
 		Owner: v[3].StringPtr(), Size: v[4].IntPtr(), VirtualSize: v[5].IntPtr(), DiskFormat: v[6].StringPtr(), ContainerFormat: v[7].StringPtr(),
 		Checksum: v[8].StringPtr(), HashAlgo: v[9].StringPtr(), HashValue: v[10].StringPtr(), MinDisk: v[11].Int(), MinRAM: v[12].Int(),
 		Protected: v[13].Bool(), Hidden: v[14].Bool(), Properties: map[string]string{},
-	}}
+	}
 	var err, deletedErr error
 	r.CreatedAt, r.UpdatedAt, err = rowTimes(v[15], v[16])
 	r.DeletedAt, deletedErr = v[17].TimePtr()

@@ -80,9 +80,10 @@ func (db *DB) ServiceState(ctx context.Context, name string) (s registry.Service
 		return s, db.pool.Wrap(ctx, "service state", err)
 	}
 	micros := func(i int) time.Duration { return time.Duration(c[i].Int()) * time.Microsecond }
-	s = registry.ServiceState{Node: c[0].String, Paused: c[1].Bool(), Running: c[2].Bool(), NextRun: time.Now().Add(micros(3)), ServiceResult: registry.ServiceResult{
+	s = registry.ServiceState{
+		Node: c[0].String, Paused: c[1].Bool(), Running: c[2].Bool(), NextRun: time.Now().Add(micros(3)),
 		Took: micros(6), Report: registry.Report{Seen: int(c[7].Int()), Done: int(c[8].Int()), Kept: int(c[9].Int())}, Error: c[10].String,
-	}}
+	}
 	if c[4].Int() > 0 {
 		s.LastRun = time.Now().Add(-micros(5))
 	}

@@ -344,7 +344,7 @@ func (w *writer) removeQueries(taskID string) error {
 // abandonTasks ends all tasks of Glimpse, and releases their images.
 func (db *DB) abandonTasks(ctx context.Context, message string) error {
 	runs, err := engine.QueryRows(ctx, db.pool, func(c []engine.Cell) (registry.TaskRun, error) {
-		return registry.TaskRun{Lease: c[1].String, Task: registry.Task{ID: c[0].String, ImageID: c[2].String, Status: registry.TaskFailure, Message: message}}, nil
+		return registry.TaskRun{Lease: c[1].String, ID: c[0].String, ImageID: c[2].String, Status: registry.TaskFailure, Message: message}, nil
 	}, "SELECT g.task_id, g.lease, t.image_id FROM glimpse_tasks g JOIN tasks t ON t.id = g.task_id")
 	if err != nil {
 		return db.pool.Wrap(ctx, "abandon tasks", err)

@@ -251,10 +251,8 @@ const lockProperty = "os_glance_import_task"
 
 func newRun(imageID string) registry.TaskRun {
 	return registry.TaskRun{
-		Task: registry.Task{
-			ID: uuid.New().String(), Type: registry.TaskImageImport, Status: registry.TaskPending, Owner: "p1", ImageID: imageID, UserID: "u1", RequestID: "req-1",
-			Input: map[string]any{"image_id": imageID, "backend": []any{"main"}},
-		},
+		ID: uuid.New().String(), Type: registry.TaskImageImport, Status: registry.TaskPending, Owner: "p1", ImageID: imageID, UserID: "u1", RequestID: "req-1",
+		Input: map[string]any{"image_id": imageID, "backend": []any{"main"}},
 		Roles: []string{"member", "reader"},
 	}
 }

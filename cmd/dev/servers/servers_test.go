@@ -30,7 +30,7 @@ type cliRunner struct {
 
 func newRunner(t *testing.T) cliRunner {
 	t.Helper()
-	s := cliRunner{t: t, folder: folder{Dir: filepath.Join(t.TempDir(), "here")}}
+	s := cliRunner{t: t, Dir: filepath.Join(t.TempDir(), "here")}
 	t.Cleanup(func() {
 		if out, err := s.output("stop"); err != nil {
 			t.Error(err, out)

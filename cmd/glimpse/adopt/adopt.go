@@ -165,7 +165,7 @@ func (c *converter) ignore(section, options, reason string) {
 }
 
 func (c *converter) reportAll(k Kind, section, options, text string) {
-	for _, option := range strings.Fields(options) {
+	for option := range strings.FieldsSeq(options) {
 		if v, ok := c.Get(section, option); ok {
 			c.Report.add(k, v.Name, text)
 		}

@@ -145,7 +145,7 @@ func isStoreOption(option string) bool {
 
 // parseNames parses former names of the form section/option.
 func parseNames(text string) (names []osloconfig.Name) {
-	for _, name := range strings.Fields(text) {
+	for name := range strings.FieldsSeq(text) {
 		section, option, _ := strings.Cut(name, "/")
 		names = append(names, osloconfig.Name{Section: section, Option: option})
 	}

@@ -66,7 +66,7 @@ type reference struct {
 // to returns the reference from a section to another part.
 func (r reference) to(section, name string) reference {
 	at := osloconfig.Name{Section: section, Option: name}
-	return reference{pastePart: pastePart{at: at, global: r.global}, file: r.file}
+	return reference{at: at, global: r.global, file: r.file}
 }
 
 var (

@@ -101,7 +101,7 @@ func (c *converter) readPipeline(flavor osloconfig.Value) string {
 	l := pasteLoader{flavor: cmp.Or(flavor.Text, "default")}
 	if path != "" {
 		name := strings.TrimSuffix("glance-api-"+flavor.Text, "-")
-		l.loadFile(reference{pastePart: pastePart{at: flavor.Name}}, path, name)
+		l.loadFile(reference{at: flavor.Name}, path, name)
 	}
 	has := map[partRole]bool{mayCheckUsers: isOther}
 	for _, p := range l.parts {

@@ -29,7 +29,7 @@ func TestSourcesAreThoseOfOsloConfig(t *testing.T) {
 	testenv.NeedFile(t, "/usr/lib/python3/dist-packages/oslo_config/cfg.py")
 	home, files := t.TempDir(), tree{}
 	dir := filepath.Join(home, ".glance")
-	for _, name := range strings.Fields(`glance.conf glance-api.conf secrets.conf glance-scrubber.conf more/b.conf
+	for name := range strings.FieldsSeq(`glance.conf glance-api.conf secrets.conf glance-scrubber.conf more/b.conf
 		more/a.conf more/.hidden.conf last/a.conf glance.conf.d/z.conf glance-api.conf.d/a.conf`) {
 		files[name] = fmt.Sprintf("file = %[1]s\n[fast_1]\na = %[1]s\nb = $a\nc = %[1]s\nd = %[1]s", name)
 	}

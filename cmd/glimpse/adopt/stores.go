@@ -138,7 +138,7 @@ func (s store) set(key string, value any, from osloconfig.Value) {
 
 // skip reports a setting of the store without effect.
 func (s store) skip(options, reason string) {
-	for _, option := range strings.Fields(options) {
+	for option := range strings.FieldsSeq(options) {
 		if v, ok := s.get(option); ok {
 			s.Report.add(NoEffect, v.Name, reason)
 		}

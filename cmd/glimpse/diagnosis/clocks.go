@@ -60,5 +60,5 @@ func compareClocks(nodes []sample, database *time.Duration) (all []Problem) {
 
 // CheckDatabaseClock is for a node that does not run. The clock of the database showed at between sent and received.
 func CheckDatabaseClock(node string, at, sent, received time.Time) []Problem {
-	return compareClocks([]sample{{Member: Member{Name: node}}}, new(clockOffset(at, sent, received)))
+	return compareClocks([]sample{{Name: node}}, new(clockOffset(at, sent, received)))
 }

@@ -166,7 +166,7 @@ func TestWrongClockIsNamed(t *testing.T) {
 	} {
 		var nodes []sample
 		for i, offset := range c.nodes {
-			nodes = append(nodes, sample{Member: Member{Name: "abc"[i : i+1]}, offset: offset})
+			nodes = append(nodes, sample{Name: "abc"[i : i+1], offset: offset})
 		}
 		if got := compareClocks(nodes, &c.database); len(got) != min(len(want), 1) || want != "" && got[0].Cause != want {
 			t.Errorf("%s: %+v", want, got)
@@ -187,7 +187,7 @@ func TestCopiedFolderIsNamed(t *testing.T) {
 	} {
 		var nodes []sample
 		for i, f := range []FolderFacts{original, original, c.other} {
-			nodes = append(nodes, sample{Member: Member{Name: "abc"[i : i+1]}, Facts: Facts{Folders: map[string]FolderFacts{"main": f}}})
+			nodes = append(nodes, sample{Name: "abc"[i : i+1], Folders: map[string]FolderFacts{"main": f}})
 		}
 		if got := compareFolders(nodes); len(got) != c.want || c.want > 0 && !slices.Equal(got[0].Nodes, []string{"c"}) {
 			t.Errorf("%s: %+v", name, got)

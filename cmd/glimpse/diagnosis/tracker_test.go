@@ -49,7 +49,7 @@ func TestLevelFollowsTheEffectOnUsers(t *testing.T) {
 		"detour":                    {State{Health: store(detour)}, nil, Attention},
 		"detour without uploads":    {State{Health: store(noUploads)}, nil, Failing},
 		"detour that does not help": {State{Health: store(detour), TransfersFail: true}, nil, Failing},
-		"first login":               {State{Health: Health{Keystone: first, KeystoneStarts: true}}, nil, Attention},
+		"first login":               {State{Keystone: first, KeystoneStarts: true}, nil, Attention},
 		"small cache":               {State{CacheTooSmall: true}, nil, Attention},
 		"small cache on full disk":  {State{CacheTooSmall: true, DiskFull: true}, nil, Attention},
 		"listener expires":          {State{}, []Expiry{{"listen.tls.cert", soon}}, Attention},

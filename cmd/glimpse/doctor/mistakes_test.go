@@ -31,7 +31,7 @@ func expectOnly(t *testing.T, name string, r Report, text string) {
 func TestLoopbackAddressIsNamedOnlyIfItFails(t *testing.T) {
 	const local, local2, far, far2 = "127.0.0.1:1", "127.0.0.1:2", "192.0.2.1:1", "192.0.2.2:1"
 	peer := func(name, gossip, address string, inGossip bool) Peer {
-		return Peer{Member: Member{ID: name, Name: name, Address: address}, Gossip: gossip, InGossip: inGossip}
+		return Peer{ID: name, Name: name, Address: address, Gossip: gossip, InGossip: inGossip}
 	}
 	for name, c := range map[string]struct {
 		self, other Peer

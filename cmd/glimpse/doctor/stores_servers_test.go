@@ -34,8 +34,10 @@ func TestNearlyFullStoreIsNamed(t *testing.T) {
 	filler, err := os.Create(filepath.Join(dir, "filler"))
 	testkit.Must(t, err)
 	defer filler.Close()
-	n := Node{Config: c}
-	n.FilesIn = func(context.Context, *sqlstore.DB, string, int) ([]string, error) { return nil, nil }
+	n := Node{
+		Config:  c,
+		FilesIn: func(context.Context, *sqlstore.DB, string, int) ([]string, error) { return nil, nil },
+	}
 	for _, step := range []struct{ usedMiB, findings int }{{85, 0}, {92, 1}, {99, 1}} {
 		testkit.Must(t, unix.Fallocate(int(filler.Fd()), 0, 0, int64(step.usedMiB)<<20))
 		var r Report

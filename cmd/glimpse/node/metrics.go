@@ -250,11 +250,11 @@ func (g withFormerMetrics) Gather() ([]*dto.MetricFamily, error) {
 
 func (m formerMetric) copyOf(f *dto.MetricFamily, name string) *dto.MetricFamily {
 	c := proto.CloneOf(f)
-	c.Name, c.Help = &name, proto.String("Former name of "+m.current+".")
+	c.Name, c.Help = &name, new("Former name of "+m.current+".")
 	for _, metric := range c.GetMetric() {
 		for _, l := range metric.GetLabel() {
 			if m.reasons != nil && l.GetName() == "reason" {
-				l.Name, l.Value = proto.String("why"), proto.String(m.reasons[l.GetValue()])
+				l.Name, l.Value = new("why"), new(m.reasons[l.GetValue()])
 			}
 		}
 	}

@@ -119,11 +119,11 @@ func (m *metrics) fetchedBytes(store string) int64 {
 // report describes this node.
 func (s statusSource) report() status.NodeReport {
 	n, st := s.node, s.node.cache.Stats()
-	r := status.NodeReport{Details: status.Details{
+	r := status.NodeReport{
 		Version: s.node.program.version, Uptime: int64(time.Since(s.started).Seconds()),
 		Cache:   status.Cache{Memory: st.MemoryBytes, MemoryLimit: int64(st.Buffers) * n.settings.Geometry.ChunkSize, Disk: st.DiskBytes, DiskLimit: st.DiskLimit},
 		Traffic: s.traffic(),
-	}}
+	}
 	if n.config.Cache.Disk.Size > 0 {
 		r.Cache.DiskSize = int64(n.reloader.latest.Load().Cache.Disk.Size)
 	}

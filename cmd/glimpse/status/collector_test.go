@@ -22,7 +22,7 @@ func newTestCollector(fetch func(ctx context.Context, id string) (NodeReport, er
 			}
 			return all
 		},
-		Local: func() NodeReport { return NodeReport{Details: Details{Ready: true}} },
+		Local: func() NodeReport { return NodeReport{Ready: true} },
 	})
 }
 
@@ -42,7 +42,7 @@ func TestDeadNodeDelaysOneReportAtMost(t *testing.T) {
 				<-ctx.Done()
 				return NodeReport{}, ctx.Err()
 			}
-			return NodeReport{Details: Details{Ready: true}}, nil
+			return NodeReport{Ready: true}, nil
 		}, "dead", "b")
 		defer c.Close()
 		begun := time.Now()
@@ -70,7 +70,7 @@ func TestSlowNodeKeepsItsReport(t *testing.T) {
 			if slow.Load() {
 				time.Sleep(fetchTimeout - time.Second)
 			}
-			return NodeReport{Details: Details{Ready: true}}, nil
+			return NodeReport{Ready: true}, nil
 		}, "b")
 		defer c.Close()
 		c.Report(t.Context())

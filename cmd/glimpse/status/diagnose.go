@@ -32,7 +32,7 @@ func (c *Collector) Diagnose(ctx context.Context) diagnosis.Result {
 	for _, m := range members {
 		asking.Go(func() {
 			check, err := c.config.Check(ctx, m.ID)
-			r := NodeReport{Details: Details{Ready: check.Ready}, Problems: check.Problems}
+			r := NodeReport{Ready: check.Ready, Problems: check.Problems}
 			if errors.Is(err, errors.ErrUnsupported) {
 				r, err = c.config.Fetch(ctx, m.ID)
 			}

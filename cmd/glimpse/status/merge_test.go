@@ -20,13 +20,13 @@ func TestClusterReportAddsUpNodes(t *testing.T) {
 			Details: Details{Ready: true, Traffic: Traffic{Clients: 600, Stores: 50}}, History: History{Step: 5, Clients: []int64{1, 2, 3}, Stores: []int64{0, 0, 1}, Peers: []int64{0, 0, 0}},
 			Transfers: []Transfer{{Image: "i", Kind: Download, Count: 2, Done: 10, Size: 100, Age: 5}, {Image: "i", Kind: Upload, Count: 1, Size: 7}},
 			Services:  []Service{{Name: "reaper", State: "waiting", LastRun: 9, Seen: 1}, {Name: "purger", OncePerCluster: true, LastRun: -1}},
-			Failed:    []FailedNode{{Member: Member{ID: "b"}, Age: 3}, {Member: Member{ID: "x", Name: "x", State: Failed}, Age: 3}},
+			Failed:    []FailedNode{{ID: "b", Age: 3}, {ID: "x", Name: "x", State: Failed, Age: 3}},
 		},
 		"b": {
 			Details: Details{Ready: true, Traffic: Traffic{Clients: 400, Stores: 50}}, History: History{Step: 5, Clients: []int64{10}, Stores: []int64{1}, Peers: []int64{4}},
 			Transfers: []Transfer{{Image: "i", Kind: Download, Count: 1, Done: 20, Size: 50, Age: 9}},
 			Services:  []Service{{Name: "reaper", State: "paused", LastRun: 4, Seen: 2, Error: "no"}, {Name: "purger", OncePerCluster: true, LastRun: 60, Seen: 8}},
-			Failed:    []FailedNode{{Member: Member{ID: "forgotten"}, Age: 4}},
+			Failed:    []FailedNode{{ID: "forgotten", Age: 4}},
 		},
 	})
 	if r.Total != (Savings{1000, 100, 0.9}) || r.Recent.Clients != 16 || r.Recent.Stores != 2 {
@@ -53,7 +53,7 @@ func TestClusterReportAddsUpNodes(t *testing.T) {
 func TestEqualProblemsAreListedOnce(t *testing.T) {
 	all := members("a", "b", "c")
 	all[2].State = "draining"
-	full := NodeReport{Details: Details{Ready: true, Reasons: []string{"the disk is full"}}}
+	full := NodeReport{Ready: true, Reasons: []string{"the disk is full"}}
 	r := merge("", "a", all, map[string]NodeReport{"a": full, "b": full, "c": {Details: Details{Reasons: []string{"draining"}}}})
 	if len(r.Problems) != 1 || !slices.Equal(r.Problems[0].Nodes, []string{"a", "b"}) || !r.Works {
 		t.Errorf("%+v", r)
@@ -88,7 +88,7 @@ func TestHistoryKeepsLastSteps(t *testing.T) {
 
 func TestStoreHasWorstStateAndLeastSpaceOfAllNodes(t *testing.T) {
 	report := func(free int64, kinds ...diagnosis.Kind) NodeReport {
-		r := NodeReport{Details: Details{Ready: true}, Stores: []Store{{ID: "main", Free: &free, Total: &free}, {ID: "web"}}}
+		r := NodeReport{Ready: true, Stores: []Store{{ID: "main", Free: &free, Total: &free}, {ID: "web"}}}
 		for _, kind := range kinds {
 			r.Problems = append(r.Problems, diagnosis.Problem{Kind: kind, Subject: "main"})
 		}

@@ -112,7 +112,7 @@ func TestPageShowsFeaturesOnlyWhereTheyAreUsed(t *testing.T) {
 	defer c.Close()
 	c.config.Cluster = ""
 	c.config.Local = func() NodeReport {
-		r := NodeReport{Details: Details{Ready: true, Version: fmt.Sprint("step ", step.Load())}}
+		r := NodeReport{Ready: true, Version: fmt.Sprint("step ", step.Load())}
 		if step.Load() == 1 {
 			r.Traffic.Compression = 5 << 20
 		}
@@ -142,7 +142,7 @@ func TestFirstScreenShowsLevelBeforeSavings(t *testing.T) {
 	c := newTestCollector(nil)
 	defer c.Close()
 	c.config.Local = func() NodeReport {
-		r := NodeReport{Details: Details{Ready: true}, Problems: *problems.Load(), Stores: []Store{{ID: "main"}}}
+		r := NodeReport{Ready: true, Problems: *problems.Load(), Stores: []Store{{ID: "main"}}}
 		r.Reasons = diagnosis.Texts(r.Problems)
 		r.Events = []history.Event{{Time: time.Now(), Kind: history.Crashed, Text: "<b>killed"}}
 		return r

@@ -31,7 +31,7 @@ func TestOutageOfDatabaseIsOneProblem(t *testing.T) {
 
 func TestReadOnlyDatabaseIsInTheSummary(t *testing.T) {
 	// A node that has just started can't become an owner on a read-only server, so it suspects a copy.
-	state := diagnosis.State{Health: diagnosis.Health{ReadOnly: true}, DeletionPause: registry.ErrCopiedDatabase}
+	state := diagnosis.State{ReadOnly: true, DeletionPause: registry.ErrCopiedDatabase}
 	r := merge("c", "a", members("a", "b"), map[string]NodeReport{
 		"a": {Details: Details{Ready: true}, Problems: state.Problems()},
 		"b": {Details: Details{Ready: true}},
@@ -44,7 +44,7 @@ func TestReadOnlyDatabaseIsInTheSummary(t *testing.T) {
 func TestMissedNodesDoNotWork(t *testing.T) {
 	for _, state := range []string{Failed, Stopped, Missing} {
 		r := merge("c", "a", members("a"), map[string]NodeReport{
-			"a": {Details: Details{Ready: true}, Failed: []FailedNode{{Member: Member{ID: "x", State: state}}}},
+			"a": {Details: Details{Ready: true}, Failed: []FailedNode{{ID: "x", State: state}}},
 		})
 		if r.Works || len(r.Problems) != 1 || !strings.Contains(r.Problems[0].Text, "glimpse cluster forget") {
 			t.Errorf("%s: %+v", state, r.Problems)
@@ -57,7 +57,7 @@ func TestFailedRequestsToSilentNodeAreNoSecondProblem(t *testing.T) {
 	if p := merge("c", "a", members("a", "b"), reports).Problems; len(p) != 1 || p[0].Nodes[0] != "b" {
 		t.Errorf("b does not answer: %+v", p)
 	}
-	reports["b"] = NodeReport{Details: Details{Ready: true}}
+	reports["b"] = NodeReport{Ready: true}
 	if p := merge("c", "a", members("a", "b"), reports).Problems; len(p) != 1 || p[0].Text != diagnosis.FailingPeers.Text() {
 		t.Errorf("b answers this node: %+v", p)
 	}
@@ -73,7 +73,7 @@ func TestNodeBehindStalledConnectionsIsNotSuspectedOfBeingDown(t *testing.T) {
 }
 
 func TestBlockedPathIsShownUnlessItsEndIsSilentForAll(t *testing.T) {
-	ready := NodeReport{Details: Details{Ready: true}}
+	ready := NodeReport{Ready: true}
 	blocked := ready
 	blocked.Problems = []diagnosis.Problem{diagnosis.FailingPeers, {Kind: diagnosis.PathBlocked, Subject: "b"}}
 	p := merge("c", "a", members("a", "b", "c"), map[string]NodeReport{"a": ready, "b": ready, "c": blocked}).Problems
@@ -87,7 +87,7 @@ func TestBlockedPathIsShownUnlessItsEndIsSilentForAll(t *testing.T) {
 }
 
 func TestNodesOfTwoVersionsShareOneProblem(t *testing.T) {
-	outage := diagnosis.State{Health: diagnosis.Health{RegistryOutage: time.Now()}, DiskFull: true}
+	outage := diagnosis.State{RegistryOutage: time.Now(), DiskFull: true}
 	p := merge("c", "a", members("a", "old"), map[string]NodeReport{
 		"a":   {Details: Details{Ready: true}, Problems: outage.Problems()},
 		"old": {Details: Details{Ready: true, Reasons: []string{"the database has not answered since 2026", diagnosis.DiskFullText}}},
@@ -101,7 +101,7 @@ func TestFormerAdviceToClaimCopyIsReplaced(t *testing.T) {
 	const advice = "No stored data is deleted: the database belongs to other nodes, which have not stopped cleanly and don't use it. " +
 		"If it is a copy, its images belong to the original. If these nodes are gone for good, run: glimpse db claim"
 	text, err := json.Marshal(NodeReport{
-		Details:  Details{Ready: true, Reasons: []string{advice}},
+		Ready: true, Reasons: []string{advice},
 		Services: []Service{{Name: "reaper", Error: shorten("reaper: "+advice, maxServiceText)}},
 		Warnings: []Warning{{Details: `error="` + advice + `"`}},
 	})
@@ -135,9 +135,9 @@ func TestSummaryNamesUnusableStore(t *testing.T) {
 }
 
 func TestNodeWithOtherGossipKeysHasNotFailed(t *testing.T) {
-	report := NodeReport{Details: Details{Ready: true}, Problems: diagnosis.OtherKeys("a", []string{"b"})}
+	report := NodeReport{Ready: true, Problems: diagnosis.OtherKeys("a", []string{"b"})}
 	for _, name := range []string{"b", "c"} {
-		report.Failed = append(report.Failed, FailedNode{Member: Member{ID: name, Name: name, State: Failed}})
+		report.Failed = append(report.Failed, FailedNode{ID: name, Name: name, State: Failed})
 	}
 	var got []string
 	for _, p := range merge("c", "a", members("a"), map[string]NodeReport{"a": report}).Problems {

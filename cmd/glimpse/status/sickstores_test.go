@@ -16,7 +16,7 @@ func TestStoreIsSickOnlyIfItWorksElsewhere(t *testing.T) {
 		for _, id := range stores {
 			h.Stores = append(h.Stores, origin.Verdict{Store: id, HasNoFolder: true})
 		}
-		return NodeReport{Details: Details{Ready: true}, Problems: h.Problems()}
+		return NodeReport{Ready: true, Problems: h.Problems()}
 	}
 	nodes := []Member{{ID: "self", Zone: "east"}, {ID: "other", Zone: "west"}, {ID: "hypervisor", Role: "client"}, {ID: "stopping"}}
 	reports := map[string]NodeReport{"self": lacks("here", "everywhere", "east"), "other": lacks("everywhere"), "hypervisor": lacks()}

@@ -15,7 +15,7 @@ import (
 func (c *Collector) Level(ctx context.Context) diagnosis.Level {
 	own, members, reports := c.NodeReport(), c.config.Members(), map[string]NodeReport{}
 	for _, m := range members {
-		reports[m.ID] = NodeReport{Details: Details{Ready: true}}
+		reports[m.ID] = NodeReport{Ready: true}
 	}
 	reports[c.config.Self] = own
 	level := merge(c.config.Cluster, c.config.Self, members, reports).Level

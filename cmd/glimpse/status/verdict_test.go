@@ -12,7 +12,7 @@ import (
 
 // reportWith returns a report without levels, like that of 0.6.0.
 func reportWith(ready bool, kinds ...diagnosis.Kind) NodeReport {
-	r := NodeReport{Details: Details{Ready: ready}}
+	r := NodeReport{Ready: ready}
 	for _, kind := range kinds {
 		r.Problems = append(r.Problems, diagnosis.Problem{Kind: kind, Cause: string(kind)})
 	}
@@ -25,7 +25,7 @@ func TestReportTerminalAndMetricHaveOneLevel(t *testing.T) {
 	cutOff := reportWith(false, diagnosis.RegistryUnavailable)
 	disabled := reportWith(false, diagnosis.OutOfService, diagnosis.StoreUnavailable)
 	missing := func(r NodeReport) NodeReport {
-		r.Failed = []FailedNode{{Member: Member{ID: "x", State: Failed}}}
+		r.Failed = []FailedNode{{ID: "x", State: Failed}}
 		return r
 	}
 	later := func(level diagnosis.Level) NodeReport {

@@ -60,7 +60,7 @@ func (s script) commands() (all []command) {
 		if c.code, err = strconv.Atoi(mark); err != nil && !c.isAction {
 			panic("the line has no exit code: " + line)
 		}
-		for _, word := range strings.Fields(openrcFiles.Replace(text)) {
+		for word := range strings.FieldsSeq(openrcFiles.Replace(text)) {
 			switch field := map[byte]*string{'<': &c.input, '>': &c.output, '&': &c.awaited, '|': &c.filter}[word[0]]; {
 			case field != nil:
 				*field = word[1:]

@@ -5,6 +5,7 @@ package systest
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"glimpse/bench/testenv"
@@ -39,10 +40,8 @@ func waitWithGophercloud(t *testing.T, c *gophercloud.ServiceClient, id string, 
 		var err error
 		m, err = images.Get(t.Context(), c, id).Extract()
 		testkit.Must(t, err)
-		for _, s := range pending {
-			if m.Status == s {
-				return false
-			}
+		if slices.Contains(pending, m.Status) {
+			return false
 		}
 		if m.Status != images.ImageStatusActive {
 			t.Fatalf("the image is %s", m.Status)

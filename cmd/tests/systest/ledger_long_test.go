@@ -47,7 +47,7 @@ type copyTarget struct{ server, store string }
 
 func newLedger(t *testing.T, servers ...string) *ledger {
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: testenv.Limit}
-	return &ledger{workload: workload{t: t, rest: client}, servers: servers}
+	return &ledger{t: t, rest: client, servers: servers}
 }
 
 // useImages sends random requests until ctx ends.

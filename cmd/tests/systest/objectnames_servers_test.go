@@ -16,7 +16,7 @@ import (
 func (o storeOperator) checkAllNames() {
 	o.checkNameAfterConversion()
 	o.checkNamesOfLostObjects()
-	for _, m := range strings.Fields(testenv.Run(o.t, nil, o.n.Binary(), "image", "list", "--ids", "--endpoint", o.base)) {
+	for m := range strings.FieldsSeq(testenv.Run(o.t, nil, o.n.Binary(), "image", "list", "--ids", "--endpoint", o.base)) {
 		if code, text := o.text("DELETE", "/v2/images/"+m, ""); code != 204 {
 			o.t.Fatal(code, text)
 		}

@@ -117,7 +117,7 @@ func TestStoreConvert(t *testing.T) {
 	h.disk("vms", "vm_disk", disk)
 	h.call("remove", "vms", "vm_disk")
 
-	for _, name := range strings.Fields(h.c.RBD(t, "ls", h.c.Pool)) { // other tests use the pool, and the former data stays for days
+	for name := range strings.FieldsSeq(h.c.RBD(t, "ls", h.c.Pool)) { // other tests use the pool, and the former data stays for days
 		for _, command := range []string{"snap unprotect", "snap rm", "rm"} {
 			at := h.c.Pool + "/" + name
 			if command != "rm" {

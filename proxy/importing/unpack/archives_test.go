@@ -255,7 +255,7 @@ func TestAnnouncedSizeIsRefusedAtOnce(t *testing.T) {
 		"tar": packTar(t, entry{"a.raw", data}), "zip": packStoredZip(t, data), "zstd": encoder.EncodeAll(data, nil),
 	} {
 		for limit, isRefused := range map[int64]bool{4*HeadSize - 1: true, 4 * HeadSize: false} {
-			_, err := Open(bytes.NewReader(archive), Options{Size: -1, Limits: Limits{Window: 64 << 20, DiskSize: limit}})
+			_, err := Open(bytes.NewReader(archive), Options{Size: -1, Window: 64 << 20, DiskSize: limit})
 			if (image.KindOf(err) == image.TooLarge) != isRefused {
 				t.Errorf("%s with the limit %d: %v", name, limit, err)
 			}
@@ -291,7 +291,7 @@ func FuzzOpen(f *testing.F) {
 	f.Add(packTar(f, entry{"vmlinuz", []byte("MZ")}, entry{"a.img", compressible(600)}))
 	f.Add([]byte("\xff\xfe<\x00a\x00>\x00"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		o := Options{Size: int64(len(b)), Limits: Limits{Window: 8 << 20, DiskSize: 1 << 20}}
+		o := Options{Size: int64(len(b)), Window: 8 << 20, DiskSize: 1 << 20}
 		_, _ = Look(bytes.NewReader(b), o)
 		_, _ = readDisk(Decompress(bytes.NewReader(b), o))
 		streamed, err := readDisk(Open(bytes.NewReader(b), o))

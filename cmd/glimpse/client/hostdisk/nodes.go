@@ -144,7 +144,7 @@ type node struct {
 }
 
 func newNode(url string) *node {
-	return &node{NodeUse: imageapi.NodeUse{Node: imageapi.Node{URL: url}}, waits: map[*wait]bool{}}
+	return &node{URL: url, waits: map[*wait]bool{}}
 }
 
 // wait is a request that waits for data since a time.

@@ -95,7 +95,7 @@ func issueFakeToken(w http.ResponseWriter, r *http.Request, base string) {
 	var services []any
 	for _, s := range [][3]string{{"image", "glance", ""}, {"image", "cache", "/cache"}, {"pictures", "other", "/pictures"}} {
 		var endpoints []any
-		for _, e := range strings.Fields("one/public one/internal one/admin two/public two/internal three/public split/public split/internal") {
+		for e := range strings.FieldsSeq("one/public one/internal one/admin two/public two/internal three/public split/public split/internal") {
 			region, name, _ := strings.Cut(e, "/")
 			url := base + s[2] + "/" + e
 			if e == "split/internal" {

@@ -98,7 +98,7 @@ func (s *Session) selectCandidates(t nodeList, zone string) (list []candidate) {
 	}
 	for _, n := range listed {
 		if n.ID != "" {
-			c := candidate{Node: Node{SameZone: n.Zone == zone}, info: n}
+			c := candidate{SameZone: n.Zone == zone, info: n}
 			c.urls, c.err = s.usableURLs(n)
 			list = append(list, c)
 		}

@@ -210,7 +210,7 @@ func stat(folder int, name string) (st unix.Statx_t, err error) {
 func (f *fileSystem) setAttr(st unix.Statx_t, out *fuse.Attr) {
 	*out = fuse.Attr{
 		Ino: st.Ino, Size: st.Size, Blocks: st.Blocks, Mode: uint32(st.Mode), Nlink: st.Nlink, Blksize: st.Blksize,
-		Owner: fuse.Owner{Uid: st.Uid, Gid: st.Gid}, Rdev: uint32(unix.Mkdev(st.Rdev_major, st.Rdev_minor)),
+		Uid: st.Uid, Gid: st.Gid, Rdev: uint32(unix.Mkdev(st.Rdev_major, st.Rdev_minor)),
 		Atime: uint64(st.Atime.Sec), Atimensec: st.Atime.Nsec, Mtime: uint64(st.Mtime.Sec), Mtimensec: st.Mtime.Nsec,
 		Ctime: uint64(st.Ctime.Sec), Ctimensec: st.Ctime.Nsec,
 	}

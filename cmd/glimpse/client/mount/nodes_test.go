@@ -54,7 +54,7 @@ func TestSearchForOneFileChangesNoOtherFile(t *testing.T) {
 		t.Error("the new file counts as a disk")
 	}
 	var attr fuse.AttrOut
-	code := f.GetAttr(nil, &fuse.GetAttrIn{InHeader: fuse.InHeader{NodeId: file.NodeId}}, &attr)
+	code := f.GetAttr(nil, &fuse.GetAttrIn{NodeId: file.NodeId}, &attr)
 	if !code.Ok() || attr.Nlink != 1 {
 		t.Errorf("the new file has %d links: %v", attr.Nlink, code)
 	}

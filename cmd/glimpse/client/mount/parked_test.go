@@ -35,7 +35,7 @@ func TestAnswerToParkedReadIsNoRequestForNextWorker(t *testing.T) {
 	fillContent(data, 0)
 	var sending sync.WaitGroup
 	sending.Go(func() {
-		in := fuse.ReadIn{InHeader: fuse.InHeader{Opcode: opRead, Unique: 2}, Size: maxData}
+		in := fuse.ReadIn{Opcode: opRead, Unique: 2, Size: maxData}
 		w.answerRead(&in, func(buffer []byte) (int, fuse.Status) { return copy(buffer, data), fuse.OK })
 	})
 	_, err = io.ReadFull(kernel, make([]byte, unsafe.Sizeof(fuse.OutHeader{})))

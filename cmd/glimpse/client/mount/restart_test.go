@@ -17,7 +17,7 @@ import (
 // The kernel keeps the options of the first worker. If this test fails after an update of go-fuse,
 // upgrades of a running mount would fail too: set fuseOptions so that the answer stays the same.
 func TestNewVersionsAgreeWithKernelInTheSameWay(t *testing.T) {
-	in := fuse.InitIn{InHeader: fuse.InHeader{Length: uint32(unsafe.Sizeof(fuse.InitIn{})), Opcode: opInit, Unique: 2}, Major: 7, Minor: 45, MaxReadAhead: 128 << 10, Flags: ^uint32(0), Flags2: ^uint32(0)}
+	in := fuse.InitIn{Length: uint32(unsafe.Sizeof(fuse.InitIn{})), Opcode: opInit, Unique: 2, Major: 7, Minor: 45, MaxReadAhead: 128 << 10, Flags: ^uint32(0), Flags2: ^uint32(0)}
 	out := make([]byte, 4<<10)
 	n, code := fuse.NewProtocolServer(fuse.NewDefaultRawFileSystem(), fuseOptions(slog.New(slog.DiscardHandler))).HandleRequest([][]byte{unsafe.Slice((*byte)(unsafe.Pointer(&in)), in.Length)}, [][]byte{out})
 	const want = "50000000000000000200000000000000070000001c0000000000020025904440ffffffff000001000000" +
@@ -44,7 +44,7 @@ func TestNextWorkerContinuesRequests(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, answered := range []bool{false, true} {
-		in := fuse.MkdirIn{InHeader: fuse.InHeader{Length: uint32(unsafe.Sizeof(fuse.MkdirIn{})) + 2, Opcode: 9, Unique: uint64(i + 1), NodeId: rootNode}, Mode: 0o700}
+		in := fuse.MkdirIn{Length: uint32(unsafe.Sizeof(fuse.MkdirIn{})) + 2, Opcode: 9, Unique: uint64(i + 1), NodeId: rootNode, Mode: 0o700}
 		in.Uid, in.Gid = uint32(os.Getuid()), uint32(os.Getgid()) // only root can give a folder to another user
 		s := previous.take()
 		copy(s.buffer()[copy(s.buffer(), unsafe.Slice((*byte)(unsafe.Pointer(&in)), unsafe.Sizeof(in))):], "d\x00")

@@ -41,7 +41,7 @@ const maxAwaitedFailures = 5
 func newNodePool(s *imageapi.Session, list []imageapi.Node, use int) *nodePool {
 	p := &nodePool{session: s, maxNodes: max(use, 1)}
 	for _, n := range list {
-		p.nodes = append(p.nodes, &node{NodeUse: imageapi.NodeUse{Node: n}})
+		p.nodes = append(p.nodes, &node{Node: n})
 	}
 	return p
 }
@@ -73,7 +73,7 @@ func (p *nodePool) addLateNodes(ctx context.Context, timeout time.Duration) (add
 	defer p.mu.Unlock()
 	for _, found := range late {
 		if !slices.ContainsFunc(p.nodes, func(n *node) bool { return n.URL == found.URL }) {
-			p.nodes, added = append(p.nodes, &node{NodeUse: imageapi.NodeUse{Node: found}}), true
+			p.nodes, added = append(p.nodes, &node{Node: found}), true
 		}
 	}
 	return added

@@ -12,8 +12,10 @@ import (
 func TestOrderedDownloadStaysWithNodeThatDelivers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := newNodePool(nil, []imageapi.Node{{URL: "silent"}, {URL: "healthy"}}, 1)
-		d := orderedDownload{nodes: nodes, lastProgress: time.Now()}
-		d.GiveUpTimeout = time.Hour
+		d := orderedDownload{
+			nodes: nodes, lastProgress: time.Now(),
+			GiveUpTimeout: time.Hour,
+		}
 		for range 10 {
 			testkit.Must(t, d.fetch(t.Context(), func(n *node) error {
 				if time.Sleep(20 * time.Second); n.URL == "silent" {

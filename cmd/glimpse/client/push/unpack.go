@@ -23,7 +23,7 @@ const (
 // unpackOptions describes the file of the request. size is -1 if it is unknown.
 func (r *Request) unpackOptions(size int64) unpack.Options {
 	format, _ := r.Attributes["disk_format"].(string)
-	return unpack.Options{Name: r.FileName, Size: size, Format: format, Limits: unpack.Limits{Window: maxWindow}}
+	return unpack.Options{Name: r.FileName, Size: size, Format: format, Window: maxWindow}
 }
 
 // judge says what a file is. If the user has named a format, it only detects a missing disk format.

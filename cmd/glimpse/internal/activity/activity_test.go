@@ -26,7 +26,7 @@ func newCluster(t *testing.T) map[string]*Cluster {
 	nodes := map[string]*Cluster{}
 	for id, size := range map[string]settings.Size{"a": 1 << 20, "b": 1 << 20, "off": 0} {
 		l := history.New(history.Config{
-			Options: history.Options{Size: size, Age: 100 * 24 * time.Hour}, FS: memfs.New(1 << 30), Dir: "/h", Log: slog.New(slog.DiscardHandler),
+			Size: size, Age: 100 * 24 * time.Hour, FS: memfs.New(1 << 30), Dir: "/h", Log: slog.New(slog.DiscardHandler),
 		})
 		var running sync.WaitGroup
 		running.Go(func() { l.Run(t.Context()) })

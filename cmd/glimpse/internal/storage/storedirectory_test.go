@@ -130,7 +130,7 @@ func TestCephOfAnotherZoneIsCachedOnDisk(t *testing.T) {
 	c := config.Default()
 	c.API.ShowImageDirectURL, c.Node.Zone, c.Cluster.Label = true, "az1", "test"
 	for zone, want := range map[string]bool{"": true, "az1": true, "az2": false} {
-		if got := skipsDiskCache(c, open.Config{CommonConfig: open.CommonConfig{Type: "rbd", Zone: zone}}); got != want {
+		if got := skipsDiskCache(c, open.Config{Type: "rbd", Zone: zone}); got != want {
 			t.Errorf("zone %q: %t", zone, got)
 		}
 	}

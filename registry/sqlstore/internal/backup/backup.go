@@ -247,11 +247,11 @@ func decodeValue(v any) (engine.Cell, error) {
 	case nil:
 		return engine.Cell{}, nil
 	case string:
-		return engine.Cell{NullString: sql.NullString{String: v, Valid: true}}, nil
+		return engine.Cell{String: v, Valid: true}, nil
 	case map[string]any:
 		text, _ := v["base64"].(string)
 		b, err := base64.StdEncoding.DecodeString(text)
-		return engine.Cell{NullString: sql.NullString{String: string(b), Valid: true}}, err
+		return engine.Cell{String: string(b), Valid: true}, err
 	}
 	return engine.Cell{}, fmt.Errorf("a row contains a value of the type %T", v)
 }

@@ -179,11 +179,12 @@ func (w *writer) updateDefinitions(t definitionTable, n metadef.Namespace, befor
 	}
 	taken := alreadyExists(t.kind, "with this name")
 	for _, r := range moved {
-		set := "name = ?, updated_at = ?"
+		var set strings.Builder
+		set.WriteString("name = ?, updated_at = ?")
 		for _, c := range t.columns {
-			set += ", " + c + " = ?"
+			set.WriteString(", " + c + " = ?")
 		}
-		w.ExecUnique(taken, "UPDATE "+t.name+" SET "+set+" WHERE id = ?", append(append([]any{r.name, w.TimeText()}, r.values...), r.id)...)
+		w.ExecUnique(taken, "UPDATE "+t.name+" SET "+set.String()+" WHERE id = ?", append(append([]any{r.name, w.TimeText()}, r.values...), r.id)...)
 	}
 	for rows := range slices.Chunk(added, metadefBatch) {
 		columns := append([]string{"namespace_id", "name", "created_at", "updated_at"}, t.columns...)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"glimpse/registry/sqlstore/internal/engine"
 )
@@ -24,11 +25,11 @@ func (s *Schema) ReadEarlierSchema(ctx context.Context) error {
 	if err != nil || len(missing) == 0 {
 		return err
 	}
-	var setup string
+	var setup strings.Builder
 	for _, definition := range missing {
-		setup += "CREATE TEMPORARY TABLE " + definition + ";\n"
+		setup.WriteString("CREATE TEMPORARY TABLE " + definition + ";\n")
 	}
-	if err := s.pool.Reconnect(setup); err != nil {
+	if err := s.pool.Reconnect(setup.String()); err != nil {
 		return err
 	}
 	if err := s.pool.PingContext(ctx); err != nil {

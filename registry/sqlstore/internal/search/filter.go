@@ -183,7 +183,7 @@ func sharedBranch(q registry.Query) branch {
 		member.SQL, member.Args = member.SQL+" AND status = ?", append(member.Args, string(q.MemberStatus))
 	}
 	return branch{
-		Clause:  engine.Clause{SQL: isShared + " AND i.id IN (SELECT image_id FROM image_members WHERE " + member.SQL + ")", Args: member.Args},
+		SQL: isShared + " AND i.id IN (SELECT image_id FROM image_members WHERE " + member.SQL + ")", Args: member.Args,
 		members: &candidates{column: "image_id", table: "image_members", where: member, repeated: true},
 	}
 }
