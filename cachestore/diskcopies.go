@@ -39,17 +39,13 @@ func (d *diskCopies) end(id chunkID) {
 	delete(d.running, id)
 }
 
-// needsNoCopyKey marks the context of a lookup for which a recent read is no reason to copy the chunk.
-type needsNoCopyKey struct{}
-
 // beginCopy decides whether the caller copies a chunk from disk to memory. If so, it returns
 // end, which the caller must call. If another reader copies the chunk already, beginCopy waits
 // for the copy and returns its pinned entry. If it returns neither, the caller reads from disk.
 // With verifyOnce the kernel sends the chunk from its page cache, so a copy has no benefit.
 func (s *Store) beginCopy(ctx context.Context, id chunkID) (e *entry, end func()) {
 	wasRecent, isFollowed := s.recordRead(id), chunk.IsBulk(ctx) && s.isRecent(sharedMark(id.key))
-	needsCopy := wasRecent && ctx.Value(needsNoCopyKey{}) == nil
-	if s.verifyOnce || !needsCopy && !isFollowed {
+	if s.verifyOnce || !wasRecent && !isFollowed {
 		return nil, nil
 	}
 	running := s.diskCopies.begin(id)

@@ -8,7 +8,6 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
 	"glimpse/cachestore/evict"
-	"glimpse/cachestore/vfs"
 )
 
 // diskTier is the part of disk.Tier that a Store uses. Tests replace it.
@@ -49,7 +48,6 @@ type diskChunk interface {
 	Len() int
 	Digest() chunk.Digest
 	ReadBlocks(buf []byte, off int) ([]byte, error)
-	LendTo(l *vfs.Loan)
 	File(off, end int64) (*os.File, bool)
 	Verify() error
 	ComputeDigest() (chunk.Digest, error)

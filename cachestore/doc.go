@@ -13,7 +13,7 @@
 //	      on disk          resident.go     opens its file, or shares a copy in memory (diskcopies.go)
 //	      elsewhere        fetchbatch.go   joins a running fetch, or starts one
 //
-// A chunk from a disk of this node enters the memory only if other readers are near (recentreads.go). Otherwise it
+// A chunk from a disk of this node enters the memory only if another reader is near (recentreads.go). Otherwise it
 // passes through the reader's private buffer: from the disk tier, and also from the node's own folder (ownfolder.go).
 //
 // The ways to send. For each source, the first row that fits is used:
@@ -25,10 +25,8 @@
 //	memory        write of the buffer       fast client, and no request waits for a buffer
 //	memory        write of a private copy   none
 //	disk tier     sendfile, unchecked       VerifyOnce, local file system; the connection copies if it has TLS
-//	disk tier,    checked pages of the      plain connection, a free pipe, a client that keeps reading, not the end
-//	 own folder    file (lentfiles.go)      of the response; a file of this user on ext4, XFS, Btrfs or F2FS that
-//	                                        no program has open for writing, and few such files
-//	              write of the checked copy none
+//	disk tier     write of the checked copy none
+//	own folder    write of the checked copy none
 //
 // A plain connection has no TLS, no compression and no limit on its rate. With TLS, one write sends many records
 // (package delivery). Both kinds of files are read through a vfs.Reader.
@@ -63,10 +61,9 @@
 //   - A manifest that can't be loaded never counts as none. A chunk of an object with a manifest enters
 //     the cache, or goes from the disk to a client, only after a comparison with it. So neither an outage
 //     nor an earlier process can put wrong bytes under a key that images share (manifestcache.go).
-//   - Each byte from the disk tier or the own folder is checked at each read. The client gets the checked copy, or the
-//     pages from which it was made. If a program writes to the file while these pages can wait in the sockets of the
-//     connection, the response is cut (vfs.Loan). Further queues on the same machine are beyond this guarantee.
-//     VerifyOnce gives it up: the kernel may have read the file from the disk again.
+//   - Each byte from the disk tier or the own folder is checked at each read, and the client gets the checked copy. So a
+//     program that writes to the file can't change bytes that wait in a socket. VerifyOnce gives this up: the kernel
+//     sends the file, and may have read it from the disk again.
 //   - The kernel sends chunks in memory to fast clients without a copy. Before a buffer gets other data,
 //     its pages are replaced (lentpages.go). So a slow connection can't deliver bytes of another chunk.
 //   - A chunk has at most one running fetch, however many clients need it. So a boot storm reads

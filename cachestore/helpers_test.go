@@ -17,7 +17,6 @@ import (
 	"glimpse/cachestore/chunk"
 	"glimpse/cachestore/disk"
 	"glimpse/cachestore/evict"
-	"glimpse/cachestore/vfs"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -359,6 +358,5 @@ func (c *fakeDiskChunk) Verify() error {
 	c.verified = true
 	return nil
 }
-func (c *fakeDiskChunk) LendTo(*vfs.Loan) {}
-func (c *fakeDiskChunk) IsDeleted() bool  { return false }
-func (c *fakeDiskChunk) Close() error     { return nil }
+func (c *fakeDiskChunk) IsDeleted() bool { return false }
+func (c *fakeDiskChunk) Close() error    { return nil }

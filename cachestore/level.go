@@ -78,7 +78,6 @@ func (l *Level) Open(ctx context.Context, o chunk.Object, off, n int64) (chunk.B
 		return nil, err
 	}
 	r.pass.isAllowed = o.InOwnFolder && o.Purpose == chunk.ForClient && l.store.ownFolder != nil
-	r.sendsPages = r.end-r.start > minPagesResponse && o.Purpose == chunk.ForClient
 	if r.end-r.start == o.Size {
 		r.counted = l.whole
 		r.counted.add(o.Key, 1)

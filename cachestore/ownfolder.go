@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs"
 	"glimpse/registry/meter"
 )
 
@@ -54,20 +53,18 @@ func (r *reader) passChunk(w io.Writer) (hasTried bool, err error) {
 	}
 	r.current.fetched, r.current.hasPassed = true, true
 	length := s.geometry.ChunkLen(index, r.object.Size)
-	out := r.newBlockWriter(w)
-	defer out.end()
 	var waited time.Duration
 	for i, sum := range sums {
 		block := r.privateBuffer()[:min(maxPieceBytes, length-int64(i)*maxPieceBytes)]
 		began := time.Now()
-		err := r.readFolder(block, loanOf(w))
+		err := r.readFolder(block)
 		waited += time.Since(began)
 		//mutate:replace TestChangedFileGivesNoCleanDownload s.sums.ofBlock(block) != sum => sum == 0
 		if err != nil || s.sums.ofBlock(block) != sum {
 			r.pausePass()
 			return true, nil
 		}
-		err = r.writeCounted(out, block, view{})
+		err = r.writeCounted(w, block, view{})
 		if err != nil {
 			return true, err
 		}
@@ -88,11 +85,11 @@ func (r *reader) pausePass() {
 }
 
 // readFolder fills block with the bytes at the reader's position.
-func (r *reader) readFolder(block []byte, loan *vfs.Loan) error {
+func (r *reader) readFolder(block []byte) error {
 	p := &r.pass
 	defer r.meter.Begin(meter.Store).End()
 	if p.stream == nil || p.pos != r.pos || p.pos == p.end {
-		err := r.openPass(loan)
+		err := r.openPass()
 		if err != nil {
 			return err
 		}
@@ -116,7 +113,7 @@ func (r *reader) readFolder(block []byte, loan *vfs.Loan) error {
 }
 
 // openPass opens the rest of the extent, so that the kernel reads ahead.
-func (r *reader) openPass(loan *vfs.Loan) error {
+func (r *reader) openPass() error {
 	r.closePass()
 	s, p := r.store, &r.pass
 	ctx, cancel := s.newFetchContext(r.ctx)
@@ -131,7 +128,7 @@ func (r *reader) openPass(loan *vfs.Loan) error {
 		cancel()
 		end(nil) // the fetch that takes over reports a failure
 	}
-	stream, err := s.ownFolder.OpenRange(vfs.WithLoan(chunk.WithoutDigests(ctx), loan), r.object, p.pos, p.end-p.pos)
+	stream, err := s.ownFolder.OpenRange(chunk.WithoutDigests(ctx), r.object, p.pos, p.end-p.pos)
 	if err == nil {
 		p.stream = stream
 	}

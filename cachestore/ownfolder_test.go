@@ -125,27 +125,6 @@ func TestStormReadsEachDiskOnce(t *testing.T) {
 	})
 }
 
-func TestSendersOfPagesShareMemoryFromTheThirdReaderOn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		data, d := randomImage(folderChunks*64*kib), newFakeDisk()
-		s := openStore(t, testConfig(folderBuffers), d)
-		l, o := s.NewLevel("home", &origin{data: data}), testObject(data)
-		expectRange(t, l, o, 0, -1, data)
-		testkit.WaitUntil(t, "all chunks are on disk", nothingDirty(s))
-		const index = folderChunks / 2
-		for i, wantsCopy := range []bool{false, false, true} {
-			r, err := l.newReader(chunk.WithBulk(t.Context(), true), o, index*64*kib, -1)
-			testkit.Must(t, err)
-			r.sendsPages = true
-			testkit.Must(t, r.waitForFirstByte())
-			if s.memory.contains(chunkID{o.Key, index}) != wantsCopy {
-				t.Errorf("after reader %d, the memory has the chunk: %t", i+1, !wantsCopy)
-			}
-			testkit.Must(t, r.Close())
-		}
-	})
-}
-
 func TestSlowFolderIsReadAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newOwnFolder(t)

@@ -48,7 +48,6 @@ type reader struct {
 
 	slow       bool   // the last write was slow: send the next one from the private buffer
 	fast       bool   // the last write was fast: the next one may send a whole chunk
-	sendsPages bool   // of files that the kernel has in memory, as far as the reader knows
 	borrows    bool   // the client may still receive lent pages
 	direct     *entry // pinned, because the caller of nextData uses its bytes
 	privateBuf *[maxPieceBytes]byte
@@ -70,7 +69,6 @@ type currentChunk struct {
 	sent          int64     // bytes, except those of a chunk of zeros
 	fetched       bool      // the reader had to wait for a fetch
 	hasPassed     bool      // the client has proven bytes from a folderPass
-	needsNoCopy   bool      // see noteFollower
 	retried       bool      // see shouldRetry
 	foreignFails  int       // failed fetches for other images; see shouldRetry
 }
@@ -379,11 +377,8 @@ func (r *reader) locateChunk() (foundChunk, error) {
 		r.current.fetch, r.current.disk = at.fetch, at.disk
 		return at, err
 	}
-	ctx, index := r.ctx, r.current.index
-	if r.current.needsNoCopy {
-		ctx = context.WithValue(ctx, needsNoCopyKey{}, true)
-	}
-	at, following, err := r.level.findOrFetch(ctx, r.object, index, r.window.batchSize(index), r.internal)
+	index := r.current.index
+	at, following, err := r.level.findOrFetch(r.ctx, r.object, index, r.window.batchSize(index), r.internal)
 	if err != nil {
 		return foundChunk{}, err
 	}

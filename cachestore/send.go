@@ -43,10 +43,6 @@ func (r *reader) sendNext(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	err = r.confirmFiles(w)
-	if err != nil {
-		return err
-	}
 	hasTried, err := r.passChunk(w)
 	if hasTried {
 		return err
@@ -168,16 +164,14 @@ func (r *reader) sendDisk(w io.Writer, v view) error {
 			}
 		}
 	}
-	buf, out := r.privateBuffer(), r.newBlockWriter(w)
-	defer out.end()
-	v.disk.LendTo(loanOf(w))
+	buf := r.privateBuffer()
 	for off := v.wanted.pos; off < v.wanted.end && r.ctx.Err() == nil; {
 		b, err := v.disk.ReadBlocks(buf, int(off))
 		if err != nil {
 			return r.replaceDiskChunk(v, err)
 		}
 		b = b[:min(int64(len(b)), v.wanted.end-off)]
-		err = r.writeCounted(out, b, v)
+		err = r.writeCounted(w, b, v)
 		if err != nil {
 			return err
 		}

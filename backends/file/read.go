@@ -63,7 +63,6 @@ func newReader(ctx context.Context, in fileRef, f *os.File, want string, off, n 
 			return in.callsFor(reads, in.name).call(ctx, call, nil)
 		},
 	})
-	r.data.LendTo(vfs.TakeLoan(ctx))
 	return r, nil
 }
 

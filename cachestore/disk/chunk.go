@@ -11,7 +11,6 @@ import (
 
 	"glimpse/cachestore/blake3"
 	"glimpse/cachestore/chunk"
-	"glimpse/cachestore/vfs"
 )
 
 // Chunk is an open chunk. It is not evicted until Close. Only one goroutine at a time may use
@@ -177,9 +176,6 @@ func (c *Chunk) Digest() chunk.Digest { return c.digest }
 // File returns the open file for sendfile. Nobody can abandon that call, so File first loads the bytes from off to end into the
 // page cache, and returns false if it can't. The file offset belongs to this Chunk alone.
 func (c *Chunk) File(off, end int64) (*os.File, bool) { return c.file.inPageCache(off, end) }
-
-// LendTo lets a loan take the pages that ReadBlocks reads.
-func (c *Chunk) LendTo(l *vfs.Loan) { c.file.reader.LendTo(l) }
 
 // ReadBlocks returns verified data from off on. It reads whole blocks, as many as fit into
 // buf, and returns the part of buf that begins at off. If buf is smaller than a block,

@@ -2,6 +2,5 @@
 // file system of the operating system. Tests use memfs, which simulates power failures, and
 // faultfs, which returns errors.
 //
-// The disk tier and the file store read their files through a Reader. A Loan lets the kernel send
-// the pages that a Reader has read and its caller has checked.
+// The disk tier and the file store read their files through a Reader.
 package vfs

@@ -13,7 +13,6 @@ import (
 type PageCache struct {
 	fd       int
 	local    bool  // the file system reads through the page cache, and asks no server
-	shared   bool  // reads and splice use the same pages, and a fileWatch sees each writer
 	noWait   bool  // a read of present pages needs no disk
 	from, to int64 // the pages of this range were there or on their way, or the kernel can't tell
 	counted  bool  // the kernel has counted the pages
@@ -45,8 +44,6 @@ func PageCacheOfRange(fd uintptr, off, size int64) PageCache {
 	if c.local = unix.Fstatfs(c.fd, &st) == nil && IsLocal(&st); !c.local {
 		return c
 	}
-	// An overlay can put another file behind a descriptor, and tmpfs has its own way to hand out pages.
-	c.shared = st.Type != unix.TMPFS_MAGIC && st.Type != unix.OVERLAYFS_SUPER_MAGIC
 	// A new access time would wait for the journal. Only the owner of the file may set this flag.
 	if _, err := unix.FcntlInt(uintptr(c.fd), unix.F_SETFL, unix.O_NOATIME); err != nil {
 		return c
@@ -66,15 +63,6 @@ func (c PageCache) count(off, size int64) (isComplete, counted bool) {
 	err := unix.Cachestat(uint(c.fd), &unix.CachestatRange{Off: uint64(off), Len: uint64(size)}, &pages, 0)
 	return int64(pages.Cache)*int64(os.Getpagesize()) >= size, err == nil
 }
-
-// hasNow reports whether the pages from off to end are still there, and the last one has arrived.
-func (c PageCache) hasNow(off, end int64) bool {
-	isComplete, counted := c.count(off, end-off)
-	return (isComplete || !counted) && c.ReadAt(make([]byte, 1), end-1)
-}
-
-// canLend reports whether a Loan may send the pages.
-func (c PageCache) canLend() bool { return c.shared && c.noWait }
 
 // WithLoaded returns the PageCache after LoadPages for a range.
 func (c PageCache) WithLoaded(from, to int64) PageCache {

@@ -39,35 +39,16 @@ type Reader struct {
 	config ReaderConfig
 	copies bool // loading pages does not work for this file
 	closed atomic.Bool
-	users  atomic.Int32 // the owner until Close, Loan.file, and each entry of Loan.sent
-
-	loan  *Loan // may be nil
-	watch fileWatch
 }
 
 // NewReader returns a reader. The caller must close it.
-func NewReader(c ReaderConfig) *Reader {
-	r := &Reader{config: c}
-	r.users.Store(1)
-	return r
-}
-
-// LendTo lets a loan take the pages of the following reads.
-func (r *Reader) LendTo(l *Loan) { r.loan = l }
+func NewReader(c ReaderConfig) *Reader { return &Reader{config: c} }
 
 // ReadAt fills p, unless the file ends before. It never changes p after its return. ahead is the number of bytes
 // from off that the caller will probably read.
 func (r *Reader) ReadAt(ctx context.Context, p []byte, off, ahead int64) (int, error) {
-	isHeld, err := r.loan.hold(ctx, r, off, len(p))
-	if err != nil {
-		return 0, err
-	}
 	if !r.readPages(p, off) {
 		return r.readFromDisk(ctx, p, off, min(ahead, maxLoad))
-	}
-	//mutate:true TestOnlyPagesThatWereHeldDuringTheirReadAreSent
-	if isHeld {
-		r.loan.read = p
 	}
 	return len(p), nil
 }
@@ -119,12 +100,6 @@ func (r *Reader) readPages(p []byte, off int64) (ok bool) {
 	return ok
 }
 
-// hasPages reports whether the page cache has the bytes from off to end now.
-func (r *Reader) hasPages(off, end int64) (ok bool) {
-	WhileOpen(r.config.OSFile, func(uintptr) { ok = r.config.Pages.hasNow(off, end) })
-	return ok
-}
-
 // load waits until the page cache has the bytes from off to end. The error is that of the guard.
 func (r *Reader) load(ctx context.Context, off, end int64) (isLoaded bool, err error) {
 	var result error
@@ -156,26 +131,9 @@ func (r *Reader) InPageCache(ctx context.Context, off, end int64) (*os.File, boo
 	return r.config.OSFile, true
 }
 
-// Close closes the file, as soon as no Loan needs it. It may be called more than once.
+// Close closes the file. It may be called more than once.
 func (r *Reader) Close() {
 	if r.closed.CompareAndSwap(false, true) {
-		r.release()
-	}
-}
-
-// acquire keeps the file open until release. It returns false if the file is closed.
-func (r *Reader) acquire() bool {
-	for n := r.users.Load(); n > 0; n = r.users.Load() {
-		if r.users.CompareAndSwap(n, n+1) {
-			return true
-		}
-	}
-	return false
-}
-
-func (r *Reader) release() {
-	if r.users.Add(-1) == 0 {
-		r.watch.end()
 		r.config.Close()
 	}
 }

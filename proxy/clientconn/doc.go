@@ -4,7 +4,7 @@
 //   - The Set knows the open connections. It limits their number (set.go), ends them when the server stops (drain.go),
 //     and discards the rest of a refused body (linger.go).
 //   - Bodies makes a Reader for each upload and a Writer for each download. Both measure their client with a Progress.
-//     Without TLS, a Writer lets the kernel send files and memory pages without a copy (files.go, pages.go). A Pacer
+//     Without TLS, a Writer lets the kernel send pages of the memory without a copy (pages.go). A Pacer
 //     keeps the Writer within the send rate of the node.
 //
 // Package delivery takes over when a connection is closed.

@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"glimpse/cachestore/vfs"
 	"glimpse/proxy/delivery"
 	"glimpse/registry/meter"
 
@@ -33,8 +32,6 @@ type Writer struct {
 	batch        *delivery.Batch // nil without TLS
 	tcp          tcpConn         // conn itself, unless it uses TLS
 	pipes        *pipePool       // for SendPages
-	loan         vfs.Loan
-	queueBytes   int64 // 0 until QueueBytes has looked it up
 	progress     *Progress
 	pacer        *Pacer
 	disconnected atomic.Bool // see CancelOnDisconnect
@@ -58,10 +55,7 @@ func (t *Bodies) NewWriter(conn net.Conn, project string, m *meter.Meter, p *Pac
 }
 
 // Stop releases the resources. The owner calls it after the last write.
-func (w *Writer) Stop() {
-	w.progress.Stop()
-	w.loan.Close()
-}
+func (w *Writer) Stop() { w.progress.Stop() }
 
 // IsPaused reports whether the client reads less than the minimum rate.
 func (w *Writer) IsPaused() bool { return w.progress.paused.Load() }

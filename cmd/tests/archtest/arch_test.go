@@ -56,7 +56,7 @@ var allowed = map[string][]string{
 	"proxy/importing/remote":    {"proxy/identity", "proxy/hashing", "proxy/importing/fetch", "registry/image", "backends/httpread"},
 	"proxy/importing":           {"proxy/history", "proxy/importing/plugins", "proxy/signature", "proxy/importing/remote", "proxy/operations", "proxy/origin", "proxy/quota", "registry", "registry/delegate", "registry/image", "registry/periodic", "backends"},
 	"proxy/links":               {"registry/image"},
-	"proxy/clientconn":          {"cachestore/vfs", "proxy/delivery", "registry/image"},
+	"proxy/clientconn":          {"proxy/delivery", "registry/image"},
 	"proxy/delivery":            {},
 	"proxy/direct":              {"proxy/tally", "registry/pause"},
 	"proxy/hostreport":          {},

@@ -5,7 +5,6 @@ package systest
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
@@ -22,7 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sentImage is an image whose files the kernel sends: it fits neither into the memory cache nor into a socket.
+// sentImage is an image that a node sends from its files: it fits neither into the memory cache nor into a socket.
 type sentImage struct {
 	t    *testing.T
 	node *testenv.Node
@@ -49,10 +48,11 @@ func forEachPlace(t *testing.T, test func(*testing.T, sentImage)) {
 			testkit.Must(t, os.WriteFile(file, m.data, 0o600))
 			m.id = a.create("sent", "raw")
 			a.upload(m.id, file)
-			testkit.WaitUntil(t, "the node sends a quarter of the image without a copy", func() bool {
-				before := m.copiedBytes()
+			testkit.WaitUntil(t, "the files have the whole image", func() bool {
 				testkit.Must(t, m.download(0, func() {}))
-				return m.copiedBytes()-before < size*3/4
+				var stored int64
+				m.forEachFile(func(_ string, info fs.FileInfo) error { stored += info.Size(); return nil })
+				return stored >= size
 			})
 			test(t, m)
 		})
@@ -65,15 +65,6 @@ func lastSysctl(t *testing.T, name string) int64 {
 	n, err := strconv.ParseInt(strings.Fields(string(text))[2], 10, 64)
 	testkit.Must(t, err)
 	return n
-}
-
-// copiedBytes returns the bytes that the node has passed to write(2). The kernel does not count splice(2).
-func (m sentImage) copiedBytes() (written int64) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", m.node.PID()))
-	testkit.Must(m.t, err)
-	_, err = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", new(int64), &written)
-	testkit.Must(m.t, err)
-	return written
 }
 
 // download calls meanwhile after the given number of bytes. A clean end with wrong bytes fails the test.
@@ -154,12 +145,18 @@ func TestFlippedBitOnDiskIsNotSent(t *testing.T) {
 	})
 }
 
-func TestDownloadOutlastsNewModeAndEvictionOfItsFiles(t *testing.T) {
+func TestDownloadOutlastsHarmlessChangesOfItsFiles(t *testing.T) {
 	t.Parallel()
 	forEachPlace(t, func(t *testing.T, m sentImage) {
 		testkit.Must(t, m.download(20<<20, func() {
 			fillQueues()
-			m.forEachFile(func(path string, _ fs.FileInfo) error { return os.Chmod(path, 0o644) })
+			m.forEachFile(func(path string, _ fs.FileInfo) error {
+				f, err := os.OpenFile(path, os.O_WRONLY, 0) // as a defragmenter does
+				if err != nil {
+					return err
+				}
+				return errors.Join(f.Chmod(0o644), f.Close())
+			})
 			testenv.Run(t, nil, testenv.Binary(t), append([]string{"cache", "remove", m.id}, m.node.Args()...)...)
 			testkit.WaitUntil(t, "the disk cache is empty", func() bool {
 				chunks, err := filepath.Glob(m.disk.Dir + "/cache/*/*/*-*-*")
