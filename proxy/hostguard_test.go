@@ -47,7 +47,7 @@ func TestForeignWebPagesAreRefusedWithoutAuthentication(t *testing.T) {
 		t.Errorf("a script with an unknown name: %d", code)
 	}
 	if code := send("GET", "/v2/images", "rebind.example", "Accept-Language", "*", "Sec-Fetch-Mode", "cors"); code != 200 {
-		t.Errorf("Node.js with an unknown name: %d", code)
+		t.Errorf("Node.js over TLS with an unknown name: %d", code)
 	}
 	if code := send("GET", "/v2/images", "rebind.example", "Accept-Language", ""); code != 403 {
 		t.Errorf("a rebound page with an empty header: %d", code)
@@ -110,7 +110,7 @@ func TestReboundPageCannotSendIdentityHeaders(t *testing.T) {
 		"page that imitates HAProxy":   {page, browser("X-Host", "a", "X-Note", "host: a", "Connection", "keep-alive"), 403},
 		"page in headless Chromium":    {page, []string{"User-Agent", "Mozilla/5.0 HeadlessChrome/140.0", "Connection", "keep-alive"}, 403},
 		"page over TLS":                {page, browser("Sec-Fetch-Mode", "cors", "Sec-Fetch-Site", "same-origin"), 403},
-		"Node.js":                      {page, []string{"Accept-Language", "*", "Sec-Fetch-Mode", "cors", "Connection", "keep-alive"}, 200},
+		"Node.js over TLS":             {page, []string{"Accept-Language", "*", "Sec-Fetch-Mode", "cors", "Connection", "keep-alive"}, 200},
 		"script":                       {page, []string{"Connection", "keep-alive"}, 200},
 		"proxy that keeps the name":    {"images.example.org", browser(), 200},
 		"proxy that replaces the name": {n.addr, browser("Origin", "https://images.example.org"), 200},

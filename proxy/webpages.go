@@ -137,8 +137,10 @@ func (g HostGuard) Accepts(host string, headers func(name string) []string, allo
 }
 
 // isFromBrowser looks for headers that the usual clients don't send. A page can make some of them empty, but can't remove all.
-// The fetch of Node.js sends Accept-Language too, and Sec-Fetch-Mode without Sec-Fetch-Site. A page can't set these two. Browsers
-// send both or neither, except in a preflight, which has no effect.
+//
+// The fetch of Node.js sends Accept-Language too. Over TLS, it adds Sec-Fetch-Mode without Sec-Fetch-Site. A page can't
+// set these two. Browsers send both or neither, except in a preflight, which has no effect. Without TLS, Node.js counts
+// as a browser: a page in Firefox can send each of its headers, and a proxy can give the names the same spelling.
 func isFromBrowser(headers func(name string) []string) bool {
 	has := func(name string) bool { return len(headers(name)) > 0 }
 	//mutate:replace TestReboundPageCannotSendIdentityHeaders !has("Sec-Fetch-Site") => true
@@ -178,15 +180,17 @@ func (r *request) checkWebPage() error {
 		return nil
 	}
 	r.server.refusedPages.Do(func() {
-		cfg.Log.Warn("a browser got 403, because its host name or its web page is unknown. If the name is yours, such as that of your proxy, "+
-			"add it to listen.allowed_hosts. Add your own pages to cors.allowed_origin", "host", fmt.Sprintf("%.260s", host))
+		cfg.Log.Warn("a request that may come from a web page got 403, because its host name or its page is unknown. "+
+			"If the name is yours, such as that of your proxy, add it to listen.allowed_hosts. "+
+			"Add your own pages to cors.allowed_origin", "host", fmt.Sprintf("%.260s", host))
 	})
 	if behindProxy {
 		return image.Errorf(image.Forbidden, "This service trusts the headers of a proxy, and can't tell this request from that of a foreign "+
 			"web page. If you use a proxy, add its host name to listen.allowed_hosts.")
 	}
-	return image.Errorf(image.Forbidden, "This service needs no token, so it refuses browsers with a host name or a web page that it does not know. "+
-		"Add the name to listen.allowed_hosts, or the page to cors.allowed_origin.")
+	return image.Errorf(image.Forbidden, "This service needs no token, and can't tell this request from that of a "+
+		"foreign web page. Use the IP address of the service, or add its host name to listen.allowed_hosts. "+
+		"Add your own web pages to cors.allowed_origin.")
 }
 
 // hasPassedProxy reports whether the request of a browser has come through a proxy. A page can set X-Forwarded-For, so only signs

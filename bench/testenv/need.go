@@ -32,6 +32,15 @@ func Need(t testing.TB, bins ...string) {
 	}
 }
 
+// NeedNodeJS does the same as Need for Node.js 26 or newer, whose fetch sends other headers than that of Debian's version.
+func NeedNodeJS(t testing.TB) {
+	t.Helper()
+	Need(t, "node")
+	if _, err := TryRun(t, nil, "node", "-e", "process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)"); err != nil {
+		skipWithout(t, "not installed: Node.js 26 or newer, as the first node in PATH")
+	}
+}
+
 // missingPrograms returns the programs that are not installed.
 func missingPrograms(bins ...string) (missing []string) {
 	for _, bin := range bins {

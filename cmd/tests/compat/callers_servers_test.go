@@ -28,7 +28,7 @@ const (
 var callers = map[string]string{
 	"curl":                     "HTTP/1.1|Host: NAME|User-Agent: curl/8.5.0|",
 	"glanceclient":             keepAlive + "User-Agent: python-glanceclient|",
-	"Node.js":                  "HTTP/1.1|host: NAME|connection: keep-alive|accept-language: *|sec-fetch-mode: cors|user-agent: node|",
+	"Node.js":                  "HTTP/1.1|host: NAME|connection: keep-alive|accept-language: *|user-agent: node|",
 	"PowerShell":               "HTTP/1.1|Host: NAME|User-Agent: Mozilla/5.0 (Windows NT 10.0; en-US) PowerShell/7.4.1|",
 	"a browser":                keepAlive + firefox,
 	"a foreign page":           keepAlive + firefox + "Origin: https://foreign.example|Sec-Fetch-Mode: cors|Sec-Fetch-Site: cross-site|",

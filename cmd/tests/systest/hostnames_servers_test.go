@@ -5,7 +5,7 @@ package systest
 import (
 	"fmt"
 	"net"
-	"strings"
+	"regexp"
 	"testing"
 
 	"glimpse/bench/testenv"
@@ -22,17 +22,26 @@ func portOf(t *testing.T, address string) string {
 	return port
 }
 
-func TestNodeJSMayUseAnyHostName(t *testing.T) {
+// Without TLS, a web page can send the same headers as Node.js. So a service without tokens needs to know the name.
+func TestNodeJSIsServedUnlessPageCouldImitateIt(t *testing.T) {
 	t.Parallel()
-	testenv.Need(t, "node")
+	testenv.NeedNodeJS(t)
 	const program = `require("dns").lookup = (name, o, done) =>
 			o.all ? done(null, [{address: "127.0.0.1", family: 4}]) : done(null, "127.0.0.1", 4);
 		fetch(process.argv[1], {method: "POST", body: "{}", headers: {...` + identityHeaders + `, "Content-Type": "application/json"}})
-			.then(r => console.log(r.status))`
-	for _, mode := range []string{"trusted-headers", "none"} {
-		url := "http://images.example:" + portOf(t, testenv.Glimpse(t, "auth.mode="+mode).API) + "/v2/images"
-		if status := testenv.Run(t, nil, "node", "--no-warnings", "-e", program, url); strings.TrimSpace(status) != "201" {
-			t.Errorf("%s: %s", mode, status)
+			.then(async r => console.log(r.status, await r.text()))`
+	for mode, unknownName := range map[string]string{
+		"trusted-headers": "^201 ",
+		"none":            "(?s)^403 .*add its host name to listen.allowed_hosts",
+	} {
+		port := portOf(t, testenv.Glimpse(t, "auth.mode="+mode, "listen.allowed_hosts=[known.example]").API)
+		for host, want := range map[string]string{
+			"images.example": unknownName, "known.example": "^201 ", "127.0.0.1": "^201 ",
+		} {
+			answer := testenv.Run(t, nil, "node", "--no-warnings", "-e", program, "http://"+host+":"+port+"/v2/images")
+			if !regexp.MustCompile(want).MatchString(answer) {
+				t.Errorf("%s, %s: %s", mode, host, answer)
+			}
 		}
 	}
 }

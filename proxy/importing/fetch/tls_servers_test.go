@@ -22,7 +22,8 @@ require("https").createServer({key: read(key), cert: read(cert), maxVersion: "TL
 
 // Go can neither issue such a certificate nor renegotiate as a server.
 func TestServerMayRenegotiateAndHaveNegativeSerialNumber(t *testing.T) {
-	testenv.Need(t, "openssl", "node")
+	testenv.Need(t, "openssl")
+	testenv.NeedNodeJS(t)
 	key, address := filepath.Join(t.TempDir(), "key"), testenv.FreeAddress(t)
 	certificate := []byte(testenv.Run(t, nil, "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes",
 		"-keyout", key, "-subj", "/CN=server", "-addext", "subjectAltName=IP:127.0.0.1", "-set_serial", "-7"))
