@@ -71,7 +71,7 @@ func (mysqlDialect) open(a address, dial dialFunc, patient bool) (*sql.DB, error
 	}
 	//mutate:true TestTLSWithPrivateCA
 	if a.triesTLS {
-		c = &optionalTLS{Connector: c, config: cfg}
+		c = &optionalTLS{Connector: c, config: cfg, hadTLS: a.hadTLS}
 	}
 	sharing := &sharingConnector{Connector: setupConnector{sessionConnector{c, a.monitor}, a.setup}}
 	sharing.pool = sql.OpenDB(sharing)

@@ -30,14 +30,18 @@ const (
 // optionalTLS connects with TLS if that works, and otherwise without. It is for URLs that say nothing about TLS. Like Glance, it
 // does not check the certificate, so it only protects against a listener. The driver's tls=preferred is not enough: it fails with
 // a server that offers only obsolete versions or ciphers.
+//
+// After one handshake has succeeded, a failed one is an outage, and never a reason for clear text. A server that offers
+// no TLS is always accepted, because one address can lead to several servers.
 type optionalTLS struct {
 	driver.Connector // without TLS
 	config           *mysql.Config
+	hadTLS           *atomic.Bool
 	plainUntil       atomic.Pointer[time.Time]
 }
 
 func (c *optionalTLS) Connect(ctx context.Context) (driver.Conn, error) {
-	if until := c.plainUntil.Load(); until != nil && time.Now().Before(*until) {
+	if until := c.plainUntil.Load(); until != nil && time.Now().Before(*until) && !c.hadTLS.Load() {
 		conn, err := c.Connector.Connect(ctx)
 		if err != nil { // the server may demand TLS now
 			c.plainUntil.Store(nil)
@@ -45,6 +49,13 @@ func (c *optionalTLS) Connect(ctx context.Context) (driver.Conn, error) {
 		return conn, err
 	}
 	conn, began, err := c.connectWithTLS(ctx)
+	if err == nil && began {
+		c.hadTLS.Store(true)
+	}
+	//mutate:false TestLostHandshakesNeverEndTLS
+	if c.hadTLS.Load() {
+		return conn, err
+	}
 	_, answered := errors.AsType[*mysql.MySQLError](err) // a second login with a wrong password could lock the account
 	if err == nil || !began || ctx.Err() != nil || answered && !hasNumber(err, badHandshake, proxyTLSFail) {
 		return conn, err
@@ -59,7 +70,7 @@ func (c *optionalTLS) Connect(ctx context.Context) (driver.Conn, error) {
 
 // connectWithTLS also reports whether a handshake of TLS has begun. If the server offers none, the connection is plain.
 func (c *optionalTLS) connectWithTLS(ctx context.Context) (conn driver.Conn, began bool, err error) {
-	var hello helloConn
+	hello := helloConn{isPatient: c.hadTLS.Load()}
 	config := c.config.Clone()
 	config.TLS, config.AllowFallbackToPlaintext = &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true}, true
 	config.DialFunc = func(ctx context.Context, network, addr string) (_ net.Conn, err error) {
@@ -78,6 +89,7 @@ func (c *optionalTLS) connectWithTLS(ctx context.Context) (conn driver.Conn, beg
 // of TLS, but then drop the packets of the handshake.
 type helloConn struct {
 	net.Conn
+	isPatient    bool // no attempt without TLS follows, so a busy server gets the usual time
 	writes       int
 	began, waits bool
 }
@@ -85,9 +97,10 @@ type helloConn struct {
 func (c *helloConn) Write(p []byte) (int, error) {
 	// The first message asks for TLS. The second one is then a record of the type handshake.
 	if c.writes++; c.writes == 2 && bytes.HasPrefix(p, []byte{22, 3}) {
-		c.began, c.waits = true, true
-		if err := c.SetReadDeadline(time.Now().Add(helloTimeout)); err != nil {
-			return 0, err
+		if c.began, c.waits = true, !c.isPatient; c.waits {
+			if err := c.SetReadDeadline(time.Now().Add(helloTimeout)); err != nil {
+				return 0, err
+			}
 		}
 	}
 	return c.Conn.Write(p)

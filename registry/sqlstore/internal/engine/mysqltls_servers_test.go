@@ -3,6 +3,7 @@
 package engine_test
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"log/slog"
@@ -15,6 +16,7 @@ import (
 
 	"glimpse/bench/testenv"
 	"glimpse/bench/testkit"
+	"glimpse/registry/image"
 	"glimpse/registry/sqlstore"
 	"glimpse/registry/sqlstore/internal/engine"
 	"glimpse/registry/sqlstore/sqltest"
@@ -70,29 +72,79 @@ func TestProxyThatDropsTLS(t *testing.T) {
 	t.Parallel()
 	for name, hangs := range map[string]bool{"closes": false, "hangs": true} {
 		t.Run(name, func(t *testing.T) {
-			dsn, handshakes := startProxyWithoutTLS(t, testenv.MariaDB(t), hangs)
-			db := checkFallback(t, dsn)
+			proxy := &lossyProxy{hangs: hangs}
+			proxy.loses.Store(true)
+			db := checkFallback(t, proxy.start(t, testenv.MariaDB(t)))
 			const connections = 8
 			for range connections {
 				db.Pool.CloseIdle()
 				testkit.Must(t, db.Ping(t.Context()))
 			}
-			if n := handshakes.Load(); n == 0 || n > connections/2 {
+			if n := proxy.lost.Load(); n == 0 || n > connections/2 {
 				t.Errorf("%d failed handshakes", n)
 			}
 		})
 	}
 }
 
-// startProxyWithoutTLS passes the server's offer of TLS on, and stops at the client's request for it.
-func startProxyWithoutTLS(t *testing.T, dsn string, hangs bool) (proxied string, handshakes *atomic.Int32) {
+func TestLostHandshakesNeverEndTLS(t *testing.T) {
+	t.Parallel()
+	var proxy lossyProxy
+	db := sqltest.Open(t, sqlstore.Config{URL: proxy.start(t, testenv.MariaDB(t))})
+	proxy.loses.Store(true)
+	testkit.WaitUntil(t, "the pool needs a new connection", func() bool {
+		db.Pool.CloseIdle()
+		err := db.Ping(t.Context())
+		if err != nil && image.KindOf(err) != image.Unavailable {
+			t.Errorf("a lost handshake is no outage: %v", err)
+		}
+		return err != nil || proxy.plainLogins.Load() > 0
+	})
+	awaitConnection := func(what string, withTLS bool) {
+		testkit.WaitUntil(t, what, func() bool {
+			db.Pool.CloseIdle()
+			var cipher string
+			err := db.Pool.QueryRow("SHOW STATUS LIKE 'Ssl_cipher'").Scan(new(string), &cipher)
+			return err == nil && (cipher != "") == withTLS
+		})
+	}
+	if n := proxy.plainLogins.Load(); n > 0 {
+		t.Fatalf("%d logins in clear text", n)
+	}
+	proxy.loses.Store(false)
+	awaitConnection("TLS works again", true)
+	proxy.hidesOffer.Store(true)
+	awaitConnection("a server without TLS is accepted", false)
+}
+
+// lossyProxy stands before a server with TLS.
+type lossyProxy struct {
+	loses             atomic.Bool // it passes the server's offer of TLS on, and stops at the client's request for it
+	hangs             bool        // after that request, it keeps the connection open
+	hidesOffer        atomic.Bool // the server looks like one without TLS
+	lost, plainLogins atomic.Int32
+}
+
+// passGreeting forwards the first message of the server.
+func (p *lossyProxy) passGreeting(client, server net.Conn) {
+	header := make([]byte, 4)
+	io.ReadFull(server, header)
+	greeting := make([]byte, header[0])
+	if _, err := io.ReadFull(server, greeting); err == nil && p.hidesOffer.Load() {
+		const afterVersion, clientSSL = 15, 0x08 // the second byte of the capabilities
+		greeting[bytes.IndexByte(greeting, 0)+afterVersion] &^= clientSSL
+	}
+	client.Write(append(header, greeting...))
+}
+
+// start returns the URL that leads through the proxy.
+func (p *lossyProxy) start(t *testing.T, dsn string) string {
 	u, err := url.Parse(dsn)
 	testkit.Must(t, err)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	testkit.Must(t, err)
 	var work sync.WaitGroup
 	t.Cleanup(func() { ln.Close(); work.Wait() })
-	handshakes = new(atomic.Int32)
 	serve := func(client net.Conn) {
 		defer client.Close()
 		server, err := net.Dial("tcp", u.Host)
@@ -100,17 +152,21 @@ func startProxyWithoutTLS(t *testing.T, dsn string, hangs bool) (proxied string,
 			return
 		}
 		defer server.Close()
-		work.Go(func() { io.Copy(client, server) })
+		work.Go(func() { p.passGreeting(client, server); io.Copy(client, server) })
 		header := make([]byte, 4)
 		if _, err := io.ReadFull(client, header); err != nil {
 			return
 		}
-		if header[0] != 32 || header[1] != 0 { // a login is longer than the request for TLS
+		isLogin := header[0] != 32 || header[1] != 0 // a login is longer than the request for TLS
+		if isLogin {
+			p.plainLogins.Add(1)
+		}
+		if isLogin || !p.loses.Load() {
 			server.Write(header)
 			io.Copy(server, client)
 			return
 		}
-		if handshakes.Add(1); hangs {
+		if p.lost.Add(1); p.hangs {
 			io.Copy(io.Discard, client)
 		}
 	}
@@ -119,5 +175,5 @@ func startProxyWithoutTLS(t *testing.T, dsn string, hangs bool) (proxied string,
 			work.Go(func() { serve(client) })
 		}
 	})
-	return strings.Replace(dsn, u.Host, ln.Addr().String(), 1), handshakes
+	return strings.Replace(dsn, u.Host, ln.Addr().String(), 1)
 }

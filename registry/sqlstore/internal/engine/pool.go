@@ -58,7 +58,7 @@ func Open(ctx context.Context, cfg Config) (*Pool, error) {
 	if err != nil {
 		return nil, err
 	}
-	at.newLogin = new(atomic.Pointer[login])
+	at.newLogin, at.hadTLS = new(atomic.Pointer[login]), new(atomic.Bool)
 	p := &Pool{Dialect: d, config: cfg, address: at, opened: time.Now(), turn: make(chan struct{}, 1)}
 	// The monitor would take the time of the first lookup for the silence of the server.
 	if host, _, _ := net.SplitHostPort(at.addr); at.network == "tcp" && !cfg.Held {

@@ -27,6 +27,7 @@ type address struct {
 	user, password, database, args string
 	tls                            *tls.Config            // nil: args decide
 	triesTLS                       bool                   // the URL says nothing about TLS; see optionalTLS
+	hadTLS                         *atomic.Bool           // a handshake has succeeded; all connections of a Pool share it
 	monitor                        *serverMonitor         // of the pool that opens the address; may be nil
 	newLogin                       *atomic.Pointer[login] // replaces user and password; nil, or without a value: they count
 	setup                          string                 // script for each new connection
