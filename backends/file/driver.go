@@ -13,14 +13,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 
 	"glimpse/backends"
 	"glimpse/backends/driver"
 	"glimpse/registry/settings"
-
-	"go.yaml.in/yaml/v3"
 )
 
 // Driver contains the keys of the type file.
@@ -51,25 +47,6 @@ type Path struct {
 	Path     string `yaml:"path"`     // one folder
 	Priority int    `yaml:"priority"` // an upload goes to a folder with the highest priority that has enough space
 }
-
-// Mode is the permissions of new files in octal notation, as in Glance. If it is 0 or less, the umask decides.
-type Mode fs.FileMode
-
-// UnmarshalYAML parses the digits as octal, even without a leading 0.
-func (m *Mode) UnmarshalYAML(n *yaml.Node) error {
-	v, err := strconv.ParseInt(strings.TrimPrefix(n.Value, "0o"), 8, 32)
-	switch {
-	case err != nil || v > 0o777:
-		return fmt.Errorf("%q is not a mode such as 0640", n.Value)
-	case v > 0 && v&0o400 == 0:
-		return fmt.Errorf("with %q the node can't read its own files", n.Value)
-	}
-	*m = Mode(max(v, 0))
-	return nil
-}
-
-// Form describes valid values.
-func (Mode) Form() string { return "a mode such as 0640" }
 
 var (
 	_ driver.NodeLocal      = (*Driver)(nil)

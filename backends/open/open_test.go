@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -112,6 +113,35 @@ func TestFileModesAreOctal(t *testing.T) {
 		if _, err := Decode("main", keys(t, "{type: file, path: x, file_perm: "+text+"}"), Dirs{}); err == nil {
 			t.Errorf("%s is accepted", text)
 		}
+	}
+}
+
+// Helm and Ansible read YAML 1.1, so the node gets a mode as a decimal number.
+func TestNoModeIsReadInTheWrongBase(t *testing.T) {
+	read := func(text string) (Mode, error) {
+		c, err := Decode("main", keys(t, "{type: file, path: x, file_perm: "+text+"}"), Dirs{})
+		if err != nil {
+			return 0, err
+		}
+		return c.Driver.(*File).FilePerm, nil
+	}
+	usual := []Mode{0o400, 0o440, 0o444, 0o600, 0o604, 0o640, 0o644, 0o660, 0o664, 0o666, 0o700, 0o750, 0o755, 0o775}
+	for _, mode := range usual {
+		for _, form := range []string{"%d", "%o", "0%o", "'%o'"} {
+			if got, err := read(fmt.Sprintf(form, mode)); got != mode || err != nil {
+				t.Errorf(form+" is the mode %o: %v", mode, got, err)
+			}
+		}
+	}
+	// People write these numbers for octal modes. Only the chart can tell that Helm may have made them, and refuses them.
+	written := []Mode{400, 404, 440, 444}
+	for mode := Mode(1); mode <= 0o777; mode++ {
+		if got, err := read(fmt.Sprint(mode)); err == nil && got != mode && !slices.Contains(written, mode) {
+			t.Errorf("the mode %o has become %o", mode, got)
+		}
+	}
+	if _, err := read("504"); err == nil || !strings.Contains(err.Error(), "0770") {
+		t.Errorf("a number with two meanings: %v", err)
 	}
 }
 

@@ -7,7 +7,7 @@
 //
 //	default   the value if the key is not set. All values in tags have the same form as in a configuration file
 //	min, max  limits for a number, a size, a duration or a percentage. A key without a default may also be 0
-//	oneof     the valid values, separated by |. A | at the end also allows an empty text
+//	oneof     the valid values, separated by |. A | at the end also allows an empty text. true and false stand for on and off
 //	is        url, address (host:port), file (a path that may begin at the folder of the configuration file) or data
 //	          (a path that may begin at data_dir)
 //	protects  true: an empty list ends a protection. So it must be written as []; a key without a value has its default
@@ -94,6 +94,9 @@ func parse(text string, t reflect.Type) reflect.Value {
 // Decode changes the value. Its errors describe valid values.
 func (k Key) Decode(n *yaml.Node) error {
 	form := Form(k.Value.Type())
+	if word := k.RestoreSwitch(n.Value); word != n.Value && n.Kind == yaml.ScalarNode {
+		n.Tag, n.Value = "!!str", word // in place, because a caller decodes the whole file later
+	}
 	err := n.Decode(k.Value.Addr().Interface())
 	_, own := k.Value.Addr().Interface().(interface{ Form() string })
 	var wrongType *yaml.TypeError                                     // it contains the names of Go types
@@ -102,6 +105,16 @@ func (k Key) Decode(n *yaml.Node) error {
 		return fmt.Errorf("it must be %s", form)
 	}
 	return err
+}
+
+// RestoreSwitch returns on for true, and off for false, if the key has this value. Helm and Ansible read YAML 1.1, in
+// which these words are booleans. Any other text stays.
+func (k Key) RestoreSwitch(text string) string {
+	word := map[string]string{"true": "on", "false": "off"}[strings.ToLower(text)]
+	if word != "" && slices.Contains(strings.Split(k.Tag.Get("oneof"), "|"), word) {
+		return word
+	}
+	return text
 }
 
 // HideUnknownKey returns the error for an unknown key whose name may be a part of a password, or nil. Between braces,

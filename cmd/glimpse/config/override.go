@@ -115,7 +115,7 @@ func (c *Config) set(path, value string) error {
 		if checked, ok := k.Value.Addr().Interface().(encoding.TextUnmarshaler); ok {
 			return checked.UnmarshalText([]byte(value))
 		}
-		k.Value.SetString(value)
+		k.Value.SetString(k.RestoreSwitch(value))
 		return nil
 	}
 	content, err := yamlfile.Parse([]byte(value))

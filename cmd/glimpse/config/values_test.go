@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"glimpse/backends/open"
+	"glimpse/backends/s3"
+	"glimpse/bench/testkit"
 	"glimpse/registry/settings"
 
 	"go.yaml.in/yaml/v3"
@@ -252,5 +255,27 @@ func TestValuesOfArgumentsAreHidden(t *testing.T) {
 	}
 	if _, err := Load("", nil, []string{"secret"}); err == nil || strings.Contains(err.Error(), "secret") {
 		t.Errorf("the error contains the argument: %v", err)
+	}
+}
+
+// Helm and Ansible read YAML 1.1, so the node gets on and off as booleans.
+func TestSwitchesAcceptBothForms(t *testing.T) {
+	for text, word := range map[string]string{"off": "off", "false": "off", "on": "on", "true": "on", "auto": "auto"} {
+		file := writeFile(t, "stores: {main: {type: s3, endpoint: 'http://s3', bucket: b, access_key: a, secret_key: s, "+
+			"cache: "+text+"}}\ncache: {share: false}")
+		c, err := Load(file, []string{"GLIMPSE_STORES_MAIN_CONDITIONAL_WRITES=" + text}, nil)
+		testkit.Must(t, err)
+		st, err := open.Decode("main", c.Stores["main"], open.Dirs{})
+		testkit.Must(t, err)
+		if writes := st.Driver.(*s3.Driver).ConditionalWrites; st.Cache != word || writes != word || c.Cache.Share != "off" {
+			t.Errorf("%s: got %q, %q and %q", text, st.Cache, writes, c.Cache.Share)
+		}
+	}
+	c, err := Load("", nil, []string{"cache.share=false", "node.name=false"})
+	if err != nil || c.Cache.Share != "off" || c.Node.Name != "false" {
+		t.Errorf("flags: got %q and %q: %v", c.Cache.Share, c.Node.Name, err)
+	}
+	if errs := loadErrors(t, "cache.share", "true"); len(errs) != 2 {
+		t.Errorf("a key without the value on: %q", errs)
 	}
 }
