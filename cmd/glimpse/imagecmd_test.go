@@ -32,7 +32,8 @@ type testService struct {
 // startTestNode runs a node in this process.
 func startTestNode(t *testing.T, sets ...string) testService {
 	api := testenv.FreeAddress(t)
-	sets = append(sets, "data_dir="+t.TempDir(), "listen.api="+api, "listen.ops="+testenv.FreeAddress(t), "cache.memory.size=32MiB")
+	sets = append([]string{"data_dir=" + t.TempDir()}, sets...)
+	sets = append(sets, "listen.api="+api, "listen.ops="+testenv.FreeAddress(t), "cache.memory.size=32MiB")
 	c, err := config.Load("", nil, sets)
 	testkit.Must(t, err)
 	n, err := node.New(t.Context(), node.Options{Config: c, Log: slog.New(slog.DiscardHandler), RecentLog: &node.RecentLog{}})

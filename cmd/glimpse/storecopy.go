@@ -62,7 +62,7 @@ func (c storeCopy) Run(ctx context.Context, k *kong.Context, out io.Writer) erro
 			return check()
 		}
 		if c.Move {
-			return c.move(ctx, out, k.Stderr, w, list)
+			return c.move(ctx, out, w, list)
 		}
 		return c.copyAll(ctx, out, w, list, check)
 	})

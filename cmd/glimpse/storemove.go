@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 	"time"
 
 	"glimpse/cmd/glimpse/doctor"
@@ -17,22 +16,18 @@ import (
 // mover is a running glimpse store copy --move. The records are its only state, so a repeated command continues.
 type mover struct {
 	storeCopy
-	w             *storage.Admin
-	out           io.Writer
-	total         int
-	warnOfNoNodes func()         // prints only once
-	queue         []storage.Move // verified copies, the oldest first
+	w           *storage.Admin
+	out         io.Writer
+	total       int
+	queue       []storage.Move // verified copies, the oldest first
+	lackedNodes bool           // old copies stay, because no node could read the new ones
 
 	moved, gone, failed int
 	waiting             int // moved images whose old data is not deleted yet
 }
 
-func (c storeCopy) move(ctx context.Context, out, stderr io.Writer, w *storage.Admin, list []image.Image) error {
+func (c storeCopy) move(ctx context.Context, out io.Writer, w *storage.Admin, list []image.Image) error {
 	m := &mover{storeCopy: c, w: w, out: out, total: len(list)}
-	m.warnOfNoNodes = sync.OnceFunc(func() {
-		fmt.Fprintf(stderr, "glimpse: warning: no node runs, so only this command has read the new copies. "+
-			"The nodes must start with the same store %s, also with the same volume\n", c.To)
-	})
 	err := m.moveAll(ctx, list)
 	if ctx.Err() != nil {
 		return fmt.Errorf("stopped after %d of %d images; run the same command again to continue", m.moved, m.total)
@@ -44,6 +39,10 @@ func (c storeCopy) move(ctx context.Context, out, stderr io.Writer, w *storage.A
 	m.reportParents(ctx)
 	if c.All && err == nil {
 		err = m.reportRest(ctx)
+	}
+	if m.failed > 0 && m.lackedNodes {
+		err = errors.Join(err, fmt.Errorf("no node runs, so the old copies stay: start the nodes with the store %s, "+
+			"and repeat the command", m.To))
 	}
 	if m.failed > 0 {
 		return errors.Join(fmt.Errorf("%d images were not moved", m.failed), err)
@@ -97,9 +96,7 @@ func (m *mover) finishBatch(ctx context.Context) error {
 		m.failed = m.total - m.moved - m.gone
 		return err
 	}
-	if !hasNodes {
-		m.warnOfNoNodes()
-	}
+	m.lackedNodes = m.lackedNodes || !hasNodes
 	m.queue = m.queue[n:]
 	for _, move := range batch {
 		waits, err := m.w.FinishMove(ctx, move)

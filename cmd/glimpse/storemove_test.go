@@ -53,6 +53,22 @@ func TestMoveKeepsOldCopyUnlessNewOneIsCorrect(t *testing.T) {
 	s.operator("store verify b fresh copied deactivated", 0, "3 images read, 0 damaged")
 }
 
+func TestMoveWithoutNodeKeepsOldCopy(t *testing.T) {
+	a, b, data := t.TempDir(), t.TempDir(), "data_dir="+t.TempDir()
+	sets := []string{
+		"default_store=a", "registry.max_staleness=0s", "stores.a.type=file", "stores.a.path=" + a,
+		"stores.b.type=file", "stores.b.path=" + b, data,
+	}
+	const move = "store copy --all --from a --to b --move"
+	var id string
+	t.Run("a node that stops", func(t *testing.T) { id = startTestNode(t, sets...).push("--name one", 3000) })
+	testService{t: t}.with(sets...).operator(move, 1, "0 moved", "no node runs", "repeat the command")
+	expectFiles(t, a, id, 1)
+	expectFiles(t, b, id, 1)
+	startTestNode(t, sets...).operator(move, 0, "1 moved")
+	expectFiles(t, a, id, 0)
+}
+
 func TestMoveToSameFolderLosesNoData(t *testing.T) {
 	a, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
 	testkit.Must(t, os.Symlink(a, link))

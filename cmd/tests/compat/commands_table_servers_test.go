@@ -241,7 +241,9 @@ const storeCommands = `
 	! list main/0*
 	! list spare/0*
 	0 db check SOLO
+	! start SOLO
 	0 store copy --from spare --to main --move two SOLO
+	! stop SOLO
 	! list main/0*
 	! list spare/0*
 	! damage spare/ID1

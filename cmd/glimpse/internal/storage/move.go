@@ -79,7 +79,7 @@ func (a *Admin) BeginMove(ctx context.Context, imageID, from, to string, progres
 }
 
 // ConfirmMoves lets the running nodes read the new copies. FinishMove refuses a move unless one node has read its copy,
-// and no node has failed to. Without running nodes, the proof of the command is enough.
+// and no node has failed to. The command's own read is no proof, because a container may lack the volume of the store.
 func (a *Admin) ConfirmMoves(ctx context.Context, to string, moves []Move) (hasNodes bool, err error) {
 	q := question{Store: to}
 	for _, move := range moves {
@@ -100,7 +100,7 @@ func (a *Admin) ConfirmMoves(ctx context.Context, to string, moves []Move) (hasN
 			moves[i].doubt = fmt.Errorf("running nodes can't read the new copy: %s; %s",
 				a.nameNodes(ctx, r, failed), r.answers[failed[0]].Reads[move.verified])
 		//mutate:true TestMoveNeedsReadOfRunningNode
-		case !r.hasNodes() || len(r.nodesWith(hasTried)) > 0:
+		case len(r.nodesWith(hasTried)) > 0:
 			moves[i].doubt = nil
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"glimpse/bench/testkit"
 	"glimpse/cmd/glimpse/config"
+	"glimpse/registry"
 	"glimpse/registry/image"
 )
 
@@ -35,6 +36,11 @@ func openForMove(t *testing.T, oldFolder, newFolder string) (*Admin, image.Image
 	return a, m
 }
 
+// addReader starts a node that has the store "new".
+func addReader(t *testing.T, a *Admin) {
+	addNode(t, a, registry.NodeRow{ID: "reader"}, map[string]config.Store{"new": a.owner.Config.Stores["new"]})
+}
+
 // finish takes the last two steps of a move.
 func finish(t *testing.T, a *Admin, move Move) (waits bool, err error) {
 	moves := []Move{move}
@@ -54,6 +60,7 @@ func TestMoveComparesCopiesWithoutHash(t *testing.T) {
 		if (err == nil) != isCorrect || move.Due.Sub(began) < a.owner.Config.Registry.MaxStaleness {
 			t.Errorf("%s: %+v, %v", content, move, err)
 		}
+		addReader(t, a)
 		waits, err := finish(t, a, move)
 		if waits || (err == nil) != isCorrect {
 			t.Errorf("%s: waits: %t, %v", content, waits, err)
@@ -70,6 +77,7 @@ func TestMoveRefusesTheSameFileUnderAnotherName(t *testing.T) {
 	a, m := openForMove(t, folder, link)
 	move, err := a.BeginMove(t.Context(), m.ID, "old", "new", nil)
 	testkit.Must(t, err)
+	addReader(t, a)
 	if _, err := finish(t, a, move); !errors.Is(err, errNoOwnCopy) {
 		t.Errorf("got %v", err)
 	}
@@ -85,6 +93,7 @@ func TestMoveReportsReplacedDataInOldStore(t *testing.T) {
 	testkit.Must(t, err)
 	move, err := a.BeginMove(t.Context(), m.ID, "old", "new", nil)
 	testkit.Must(t, err)
+	addReader(t, a)
 	if waits, err := finish(t, a, move); !waits || err != nil {
 		t.Errorf("waits: %t, %v", waits, err)
 	}
@@ -138,6 +147,7 @@ func TestMoveRefusesOneBucketWithTwoProtocols(t *testing.T) {
 	testkit.Must(t, db.RemoveNode(t.Context(), "n1", 1))
 	move, err := a.BeginMove(t.Context(), id, "old", "new", nil)
 	testkit.Must(t, err)
+	addReader(t, a)
 	_, err = finish(t, a, move)
 	if _, stays := objects.Load(id); !stays || !errors.Is(err, errNoOwnCopy) {
 		t.Errorf("the object stays: %t, %v", stays, err)

@@ -149,8 +149,8 @@ func (a *Admin) checkReplies(ctx context.Context, store string, r replies, needs
 		return fmt.Errorf("running nodes lack the store %s: %s; %w",
 			store, a.nameNodes(ctx, r, slices.Compact(lacking)), ErrNodesLackStore)
 	case needsOne && r.hasNodes() && len(r.answers) == 0:
-		return fmt.Errorf("no running node confirms that it reads the store %s: %s; upgrade or stop these nodes, "+
-			"or repeat the command in 2 minutes if they have failed", store, a.nameNodes(ctx, r, r.silent))
+		return fmt.Errorf("no running node confirms that it reads the store %s: %s; upgrade these nodes, "+
+			"or start them again if they have failed", store, a.nameNodes(ctx, r, r.silent))
 	}
 	return nil
 }

@@ -44,6 +44,7 @@ func TestMoveNeedsReadOfRunningNode(t *testing.T) {
 		nodes []string
 		want  string
 	}{
+		"no node runs":               {nil, errUnread.Error()},
 		"all read":                   {[]string{"good"}, ""},
 		"one has another folder":     {[]string{"good", "elsewhere"}, "(elsewhere); "},
 		"all read through others":    {[]string{"distant"}, errUnread.Error()},
@@ -63,7 +64,7 @@ func TestMoveNeedsReadOfRunningNode(t *testing.T) {
 			for _, id := range c.nodes {
 				addNode(t, a, registry.NodeRow{ID: id, Role: id}, all[id])
 			}
-			if c.nodes[0] == "distant" { // its own way to the store fails, which says nothing about the copy
+			if slices.Contains(c.nodes, "distant") { // its own way to the store fails, which says nothing about the copy
 				testkit.Must(t, os.Remove(filepath.Join(newFolder, m.ID)))
 			}
 			_, err = finish(t, a, move)
