@@ -57,13 +57,13 @@ func (l *workload) startBalancedCloud(nodes, mbit int, glance *testenv.GlanceRel
 	var config strings.Builder
 	config.WriteString(haproxyDefaults)
 	if glance != nil {
-		config.WriteString(fmt.Sprintf(glanceBackend, glancePort, l.addGlance(c, glance)))
+		fmt.Fprintf(&config, glanceBackend, glancePort, l.addGlance(c, glance))
 	}
-	config.WriteString(fmt.Sprintf(glimpseBackend, glimpsePort))
+	fmt.Fprintf(&config, glimpseBackend, glimpsePort)
 	dsn, store, secrets := testenv.MariaDB(l), l.TempDir(), l.TempDir()
 	l.run(l.binary, "cluster", "init", "--label", "bench", "--dir", secrets)
 	for i := range nodes {
-		config.WriteString(fmt.Sprintf("  server n%d %s:9292\n", i+1, l.addNode(c, dsn, store, secrets)))
+		fmt.Fprintf(&config, "  server n%d %s:9292\n", i+1, l.addNode(c, dsn, store, secrets))
 	}
 	l.restartNodes(c)
 

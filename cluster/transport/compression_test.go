@@ -79,8 +79,8 @@ func frameOf(n uint32, data []byte) []byte {
 
 // Compressed data with another length than announced is rejected before memory is allocated for it.
 func TestInvalidCompressedDataIsRejected(t *testing.T) {
-	good := s2.Encode(nil, make([]byte, 1000))
-	bomb := s2.Encode(nil, make([]byte, 1<<20)) // 50 bytes or so
+	good := s2.EncodeSnappy(nil, make([]byte, 1000))
+	bomb := s2.EncodeSnappy(nil, make([]byte, 1<<20))
 	huge := append(binary.AppendUvarint(nil, 1<<32-1), good[2:]...)
 	for name, f := range map[string][]byte{
 		"a bomb":              frameOf(1<<20, bomb),
@@ -111,8 +111,8 @@ func TestInvalidCompressedDataIsRejected(t *testing.T) {
 }
 
 func FuzzDecompress(f *testing.F) {
-	f.Add(frameOf(1000, s2.Encode(nil, make([]byte, 1000))))
-	f.Add(frameOf(1<<20, s2.Encode(nil, make([]byte, 1<<20))))
+	f.Add(frameOf(1000, s2.EncodeSnappy(nil, make([]byte, 1000))))
+	f.Add(frameOf(1<<20, s2.EncodeSnappy(nil, make([]byte, 1<<20))))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		b = bytes.Clone(b)
 		if len(b) >= headerBytes {
