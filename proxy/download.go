@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"glimpse/backends/httpread"
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/clientconn"
 	"glimpse/proxy/compression"
@@ -51,7 +52,11 @@ func downloadImage(r *request) error {
 		r.http.Request.Header.Del("Range") // clients and proxies add a range to requests for the whole data, to limit the response
 	}
 	r.allowCompression(d.Object())
-	return r.sendData(m, content{d.Size, d.ETag, d.Open})
+	open := d.Download
+	if d.IsHashed() && r.header("User-Agent") == httpread.OwnAgent {
+		open = d.Open // Glimpse checks the parts that it has kept, so it may continue also after a wrong hash
+	}
+	return r.sendData(m, content{d.Size, d.ETag, open})
 }
 
 // wantsFormerFile reports whether the client continues a download of the file from which the image was converted.

@@ -79,9 +79,11 @@ type blockableSource struct {
 	chunk.Source
 	blocked      chan struct{}
 	blockedReads atomic.Int64
+	requested    atomic.Int64 // bytes
 }
 
 func (g *blockableSource) OpenRange(ctx context.Context, o chunk.Object, off, n int64) (chunk.Stream, error) {
+	g.requested.Add(n)
 	if g.blocked != nil {
 		g.blockedReads.Add(1)
 		select {

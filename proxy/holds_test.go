@@ -266,8 +266,8 @@ type watchedFiles struct {
 	onRead func(context.Context)
 }
 
-func (w watchedFiles) openFile(ctx context.Context, m image.Image) (imageFile, error) {
-	file, err := w.imageSource.openFile(ctx, m)
+func (w watchedFiles) openFile(ctx context.Context, m image.Image, isForDownload bool) (imageFile, error) {
+	file, err := w.imageSource.openFile(ctx, m, isForDownload)
 	open := file.Open
 	file.Open = func(ctx context.Context, off, n int64) (chunk.Body, error) {
 		w.onRead(ctx)

@@ -9,8 +9,10 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"glimpse/proxy/hostreport"
+	"glimpse/proxy/origin"
 	"glimpse/registry"
 	"glimpse/registry/image"
 
@@ -187,7 +189,7 @@ func putReadOrder(r *request) error {
 	if err != nil {
 		return err
 	}
-	d, _, err := r.openDisk(r.server.images.forGuests(r.ctx, m))
+	d, _, err := r.openDisk(r.server.images.forGuests(r.ctx, m), false)
 	if err != nil {
 		return err
 	}
@@ -258,7 +260,14 @@ func findDisk(r *request) error {
 	if !r.server.images.outlivesDeletion(r.ctx, m.ID, string(r.http.QueryArgs().Peek("copy")) != "false") {
 		return errNoCopy
 	}
-	d, file, err := r.openDisk(r.server.images.forGuests(r.ctx, m))
+	d, file, err := r.openDisk(r.server.images.forGuests(r.ctx, m), false)
+	//mutate:false TestNewDiskWaitsForHash
+	if err == nil {
+		d, file, err = r.awaitHash(m, d, file, newDiskPatience)
+	}
+	if errors.Is(err, origin.ErrWrongHash) {
+		return errDamagedDisk
+	}
 	isRaw := false
 	if err == nil && d.Size > 0 {
 		isRaw, err = d.LooksRaw(r.ctx) // otherwise, Nova refuses the image
@@ -273,8 +282,17 @@ func findDisk(r *request) error {
 	if _, hash := m.UploadedFile().SplitHash(); hash != "" && !d.IsDecoded() {
 		file.etag = strconv.Quote(hash + "-raw")
 	}
-	return r.respondJSON(fasthttp.StatusOK, map[string]any{"id": m.ID, "size": d.Size, "etag": file.etag})
+	// A host that has the disk from a node without this check learns here whether its blocks may be wrong.
+	return r.respondJSON(fasthttp.StatusOK, map[string]any{
+		"id": m.ID, "size": d.Size, "etag": file.etag, "checked": true, "was_damaged": !file.rejected.IsZero(),
+	})
 }
+
+// newDiskPatience is the time for which searches wait for the first hash of a small image. All of nova-compute waits too.
+const newDiskPatience = 2 * time.Second
+
+// errDamagedDisk is final, unlike the answer to a download: a host would take 503 for an outage of the nodes.
+var errDamagedDisk = image.Errorf(image.Unsupported, "The image's data does not match its hash.")
 
 var errNoDisk = image.Errorf(image.NotFound, "No disk has this name in Nova's image cache.")
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"glimpse/proxy/holdback"
 	"glimpse/proxy/rawdisk"
 	"glimpse/proxy/upstream"
 	"glimpse/registry/image"
@@ -21,17 +22,21 @@ type imageSource interface {
 	outlivesDeletion(ctx context.Context, id string, mayCopy bool) bool
 	// forGuests returns an image with the same disk as m, from which the guests of compute hosts get their data soonest.
 	forGuests(ctx context.Context, m image.Image) image.Image
-	openFile(ctx context.Context, m image.Image) (imageFile, error)
+	// openFile returns the file of an image. With isForDownload, all its reads belong to the check of imageFile.download.
+	openFile(ctx context.Context, m image.Image, isForDownload bool) (imageFile, error)
 }
 
 // imageFile is the file of an image.
 type imageFile struct {
 	rawdisk.File
-	etag string
-	// check returns an error if the data may be wrong. holdBackEnd returns a function like open, which returns the last of
-	// size bytes only after this check.
-	check       func(ctx context.Context) error
-	holdBackEnd func(size int64, open upstream.OpenFunc) upstream.OpenFunc
+	etag     string
+	rejected time.Time // when a node has last found wrong data of the image
+	// download returns the function that opens a range of the disk in this file for a client.
+	download func(d *rawdisk.Disk) holdback.OpenFunc
+	// check returns an error if blocks may be wrong. It is nil if the cache checks each chunk.
+	check func(ctx context.Context) error
+	// awaitHash is nil unless the file waits for its first comparison with its hash; see operations.Data.AwaitHash.
+	awaitHash func(ctx context.Context, patience time.Duration) error
 }
 
 type registryImages struct{ *Server }
@@ -53,16 +58,26 @@ func (registryImages) outlivesDeletion(context.Context, string, bool) bool { ret
 
 func (registryImages) forGuests(_ context.Context, m image.Image) image.Image { return m }
 
-func (s registryImages) openFile(ctx context.Context, m image.Image) (imageFile, error) {
-	data, err := s.cfg.Operations.Data(ctx, m)
+func (s registryImages) openFile(ctx context.Context, m image.Image, isForDownload bool) (imageFile, error) {
+	data, err := s.cfg.Operations.CurrentData(ctx, m)
+	if err == nil && isForDownload {
+		data, err = data.BindToCopy(ctx)
+	}
 	if err != nil {
 		return imageFile{}, err
 	}
 	f := imageFile{
-		Key: data.Object().Key, Size: data.Size, Open: data.Open, ChunkSize: data.ChunkSize(), etag: data.ETag,
-		// The cache has checked each chunk.
-		check:       func(context.Context) error { return nil },
-		holdBackEnd: func(_ int64, open upstream.OpenFunc) upstream.OpenFunc { return open },
+		File: rawdisk.File{Key: data.Object().Key, Size: data.Size, Open: data.Open, ChunkSize: data.ChunkSize()},
+		etag: data.ETag, rejected: data.Rejected(),
+		download: func(d *rawdisk.Disk) holdback.OpenFunc {
+			if d.IsDecoded() {
+				return data.HoldBackEnd(d.Size, d.OpenRange)
+			}
+			return data.Download
+		},
+	}
+	if data.IsUnchecked() {
+		f.awaitHash = data.AwaitHash
 	}
 	if data.IsHashed() {
 		f.Segment = data.Segment
@@ -109,7 +124,16 @@ func (u upstreamImages) forGuests(ctx context.Context, m image.Image) image.Imag
 	return u.ForGuests(ctx, m)
 }
 
-func (u upstreamImages) openFile(_ context.Context, m image.Image) (imageFile, error) {
+func (u upstreamImages) openFile(_ context.Context, m image.Image, _ bool) (imageFile, error) {
 	f := u.FileOf(m)
-	return imageFile{rawdisk.File{Key: f.Key(), Size: *m.Size, Open: f.Open, Segment: f.Segment, ChunkSize: f.ChunkSize()}, f.ETag, f.Check, f.HoldBackEnd}, nil
+	return imageFile{
+		File: rawdisk.File{Key: f.Key(), Size: *m.Size, Open: f.Open, Segment: f.Segment, ChunkSize: f.ChunkSize()},
+		etag: f.ETag, rejected: f.Rejected(), check: f.Check,
+		download: func(d *rawdisk.Disk) holdback.OpenFunc {
+			if d.IsDecoded() {
+				return f.HoldBackEnd(d.Size, d.OpenRange)
+			}
+			return f.Open
+		},
+	}, nil
 }

@@ -119,7 +119,7 @@ func (r *request) downloadGranted(g links.Grant) error {
 		return err
 	}
 	//mutate:replace cmd/glimpse/node.TestLinksAreNeverCompressed return r.sendData => r.allowCompression(d.Object()); return r.sendData
-	return r.sendData(m, content{Size: d.Size, ETag: d.ETag, Open: d.Open})
+	return r.sendData(m, content{Size: d.Size, ETag: d.ETag, Open: d.Download})
 }
 
 var errNoData = image.Errorf(image.NotFound, "The image has no data.")

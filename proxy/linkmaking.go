@@ -85,7 +85,7 @@ func getLink(r *request) error {
 		return err
 	}
 	if g.Raw { // the maker can read the reason for a refusal, and a boot loader can't
-		if _, _, err := r.openDisk(m); err != nil {
+		if _, _, err := r.openDisk(m, false); err != nil {
 			return err
 		}
 	}

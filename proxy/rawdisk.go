@@ -9,6 +9,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"time"
 
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/clientconn"
@@ -37,22 +38,45 @@ func downloadDisk(r *request) error {
 	return r.sendDisk(m)
 }
 
+// hashPatience is the time for which requests for a part of a disk wait for the first hash of its image. It is shorter
+// than the timeouts of load balancers.
+const hashPatience = 25 * time.Second
+
 func (r *request) sendDisk(m image.Image) error {
-	d, file, err := r.openDisk(m)
+	d, file, err := r.openDisk(m, true)
 	if err != nil {
 		return err
 	}
-	open := d.OpenRange
+	// A range without the end has nothing to hold back, and its client has no hash of the disk.
+	part, _, rangeErr := r.requestedRange(content{Size: d.Size, ETag: file.etag})
+	//mutate:false TestPartsOfUncheckedDiskWaitForHash
+	if d.IsDecoded() && rangeErr == nil && part.off+part.n < d.Size && !r.http.IsHead() {
+		if d, file, err = r.awaitHash(m, d, file, hashPatience); err != nil {
+			return err
+		}
+	}
 	if d.IsDecoded() {
-		open = file.holdBackEnd(d.Size, open)
 		m.Checksum = nil // of the file
 	}
-	return r.sendData(m, content{d.Size, file.etag, open})
+	return r.sendData(m, content{d.Size, file.etag, file.download(d)})
 }
 
-// openDisk returns the disk in an image, and its file with the entity tag of the disk.
-func (r *request) openDisk(m image.Image) (d *rawdisk.Disk, file imageFile, err error) {
-	file, err = r.server.images.openFile(r.ctx, m)
+// awaitHash takes the results of openDisk, and returns them for data whose hash agrees with the record.
+func (r *request) awaitHash(
+	m image.Image, d *rawdisk.Disk, file imageFile, patience time.Duration,
+) (*rawdisk.Disk, imageFile, error) {
+	if file.awaitHash == nil {
+		return d, file, nil
+	}
+	if err := file.awaitHash(r.ctx, patience); err != nil {
+		return nil, file, err
+	}
+	return r.openDisk(m, false) // the data has a manifest now
+}
+
+// openDisk returns the disk in an image, and its file with the entity tag of the disk; see imageSource.openFile.
+func (r *request) openDisk(m image.Image, isForDownload bool) (d *rawdisk.Disk, file imageFile, err error) {
+	file, err = r.server.images.openFile(r.ctx, m, isForDownload)
 	if errors.Is(err, origin.ErrNoData) {
 		return nil, file, errNoData
 	}
@@ -61,6 +85,9 @@ func (r *request) openDisk(m image.Image) (d *rawdisk.Disk, file imageFile, err 
 	}
 	if m.DiskFormat == nil || m.ContainerFormat == nil || *m.ContainerFormat != "bare" {
 		return nil, file, image.Errorf(image.Unsupported, "Only images with the container_format bare can be read as a raw disk. Download the image instead.")
+	}
+	if !file.rejected.IsZero() { // the cache of disks may have tables and blocks from the wrong data
+		file.Key += chunk.Key(":" + strconv.FormatInt(file.rejected.UnixNano(), 10))
 	}
 	d, err = r.server.disks.Open(r.ctx, *m.DiskFormat, file.File)
 	if err == nil && file.etag != "" && d.IsDecoded() {
@@ -77,7 +104,7 @@ func (r *request) openDiskForHost() (*rawdisk.Disk, error) {
 	if err != nil {
 		return nil, err
 	}
-	d, file, err := r.openDisk(r.server.images.forGuests(r.ctx, m))
+	d, file, err := r.openDisk(r.server.images.forGuests(r.ctx, m), false)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +113,30 @@ func (r *request) openDiskForHost() (*rawdisk.Disk, error) {
 		writeError(r.http, fasthttp.StatusPreconditionFailed, "The image has other data now. To use it, delete the copy on this host.")
 		return nil, nil
 	}
-	return d, file.check(r.ctx)
+	switch {
+	case file.check != nil:
+		err = file.check(r.ctx)
+	case file.awaitHash == nil:
+	//mutate:replace TestPartsOfUncheckedDiskWaitForHash r.hasOpenedDisk(m) => true
+	case r.hasOpenedDisk(m):
+		_ = file.awaitHash(r.ctx, 0) // only starts the hash: the guest of this disk runs already
+	default:
+		d, _, err = r.awaitHash(m, d, file, hashPatience)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+// hasOpenedDisk reports whether a node has offered the disk to the caller before. Only that answer gives a host the
+// entity tag of the disk, and only then the host places a hold.
+func (r *request) hasOpenedDisk(m image.Image) bool {
+	if r.header("If-Match") != "" {
+		return true
+	}
+	holds, err := r.server.cfg.Disks.IsHolder(r.ctx, m.ID, r.caller.UserID)
+	return err == nil && holds
 }
 
 // getHoles describes the blocks of the disk that have only zeros.

@@ -105,6 +105,10 @@ func (e *examination) compareHash(ctx context.Context) outcome {
 			return outcome{result: Correct}
 		}
 	}
+	if !e.t.Pin.Corrupt && e.now.Validator == e.t.Pin.Validator { // clients may have parts of this data
+		e.config.Hashing.Reject(ctx, e.t.Object)
+		defer e.config.Hashing.ReportMark(ctx, e.t.Object)
+	}
 	return e.reportDamage(ctx, nil)
 }
 

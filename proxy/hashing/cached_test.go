@@ -80,7 +80,7 @@ func TestCachedImageWithWrongHashIsNotServed(t *testing.T) {
 		testkit.Must(t, err)
 		b.addChunks(d.Object, data, []int{0, 1, 2, 3, 4})
 		synctest.Wait()
-		if s := b.Stats(); s.Matched != 0 || s.Mismatched != 1 || b.cache.Dropped() != 1 {
+		if s := b.Stats(); s.Matched != 0 || s.Mismatched != 1 || b.cache.Dropped() == 0 {
 			t.Errorf("%+v, %d dropped", s, b.cache.Dropped())
 		}
 		if _, err := b.source.FindCopies(t.Context(), m); image.KindOf(err) != image.Unavailable {

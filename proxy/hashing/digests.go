@@ -7,6 +7,7 @@ import (
 	"crypto/sha512"
 	"encoding/hex"
 	"hash"
+	"sync"
 
 	"glimpse/cachestore/blake3"
 	"glimpse/cachestore/chunk"
@@ -96,14 +97,24 @@ func NewDigests(l *Limit, g chunk.Geometry, chunks int, hashAlgorithms ...string
 func (d *Digests) Write(b []byte) (int, error) {
 	d.limit.StartJob()
 	defer d.limit.EndJob()
-	d.limit.Run(func() { d.add(b) })
+	var all sync.WaitGroup
+	for _, h := range d.hashes {
+		add := func() { d.limit.Run(func() { h.Write(b) }) }
+		if len(b) < minParallel {
+			add()
+		} else {
+			all.Go(add)
+		}
+	}
+	d.limit.Run(func() { d.addToManifest(b) })
+	all.Wait()
 	return len(b), nil
 }
 
-func (d *Digests) add(b []byte) {
-	for _, h := range d.hashes {
-		h.Write(b)
-	}
+// minParallel is the amount of data from which each hash is worth a goroutine.
+const minParallel = 256 << 10
+
+func (d *Digests) addToManifest(b []byte) {
 	for len(b) > 0 {
 		n := min(d.chunkSize-d.size%d.chunkSize, int64(len(b)))
 		d.current.Add(b[:n])

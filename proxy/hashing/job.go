@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"glimpse/cachestore/chunk"
 	"glimpse/proxy/origin"
@@ -15,46 +14,13 @@ import (
 	"glimpse/registry/pause"
 )
 
-// job is one object that is being hashed. Only one goroutine uses it, except for the fields with a lock.
+// job is one object that is being hashed. One goroutine at a time uses its digests.
 type job struct {
 	object   chunk.Object
-	chunks   int
-	next     int // the next chunk to hash
 	digests  *Digests
 	image    image.Image
 	location image.Location
 	isAudit  bool
-
-	// Protected by the lock of cachedImages.
-	queued  bool
-	fetched time.Time // when the cache got the last chunk of the object
-	waitFor int       // the chunk that the cache lacks
-	over    bool      // the result is saved, or the job has failed
-}
-
-func newJob(o chunk.Object, g chunk.Geometry) *job {
-	return &job{object: o, chunks: g.ChunkCount(o.Size)}
-}
-
-// hashCachedChunks hashes chunks in order and returns the first one that the cache lacks.
-func (j *job) hashCachedChunks(ctx context.Context, s *Service) (next int, err error) {
-	if j.digests == nil {
-		if j.image, j.location, err = s.cfg.Origin.FindLocation(ctx, j.object); err != nil {
-			return 0, err
-		}
-		j.digests = s.NewDigestsFor(j.image, j.object)
-	}
-	for j.next < j.chunks && ctx.Err() == nil {
-		ok, err := s.cfg.Cache.Peek(ctx, j.object, j.next, func(b []byte) error { _, err := j.digests.Write(b); return err })
-		if err != nil || !ok {
-			return j.next, err
-		}
-		j.next++
-	}
-	if j.next == j.chunks {
-		j.digests.Finish()
-	}
-	return j.next, ctx.Err()
 }
 
 // NewDigestsFor returns Digests with the hashes that the record of an image has or will get.
@@ -64,6 +30,16 @@ func (s *Service) NewDigestsFor(m image.Image, o chunk.Object) *Digests {
 		algorithms = append(algorithms, *a)
 	}
 	return NewDigests(s.cfg.Limit, s.cfg.Geometry, s.cfg.Geometry.ChunkCount(o.Size), algorithms...)
+}
+
+// newDigestsForReaders omits md5 if the record has it beside a stronger hash. Readers wait for these digests, and md5
+// would double their processor time.
+func (s *Service) newDigestsForReaders(m image.Image, o chunk.Object) *Digests {
+	d := s.NewDigestsFor(m, o)
+	if hasHashValue(m) && *m.HashAlgo != "md5" && m.Checksum != nil && *m.Checksum != "" {
+		delete(d.hashes, "md5")
+	}
+	return d
 }
 
 // finish saves the result. Data with a wrong hash is not served any more. complete adds missing hashes to the record.
@@ -76,8 +52,14 @@ func (j *job) finish(ctx context.Context, s *Service, complete bool) error {
 		} else {
 			s.cfg.Log.Error("the data of an image does not have the hash in its record: it is not served any more", "image", j.image.ID, "location", j.location.ID)
 		}
-		s.cfg.Cache.Drop(j.object.Key)
-		s.cfg.Origin.Forget(j.location.ID)
+		if r.Record.Importing { // no client has got this data
+			s.cfg.Cache.Drop(j.object.Key)
+			s.cfg.Origin.Forget(j.location.ID)
+		} else {
+			// The mark cuts downloads, so all nodes must refuse their rest before. Afterwards, they must read the mark.
+			s.Reject(ctx, j.object)
+			defer s.ReportMark(ctx, j.object)
+		}
 	}
 	if err := s.saveResult(ctx, r); err != nil {
 		return ignoreNotFound(err)
@@ -109,12 +91,13 @@ func (j *job) matchesRecord(key chunk.Key) bool {
 
 // MatchesRecord compares complete digests with hash and checksum of the record: a caller may have announced both.
 func MatchesRecord(m image.Image, d *Digests) bool {
-	if m.HashAlgo != nil && m.HashValue != nil {
+	if hasHashValue(m) {
 		if sum := d.Sum(*m.HashAlgo); sum != "" && !strings.EqualFold(*m.HashValue, sum) {
 			return false
 		}
 	}
-	return m.Checksum == nil || *m.Checksum == "" || strings.EqualFold(*m.Checksum, d.Sum("md5"))
+	md5 := d.Sum("md5")
+	return m.Checksum == nil || *m.Checksum == "" || md5 == "" || strings.EqualFold(*m.Checksum, md5)
 }
 
 // hashImage hashes all locations that Glimpse has not hashed yet, and compares the hashes with the record.
@@ -167,9 +150,7 @@ func (s *Service) hashLocation(ctx context.Context, m image.Image, l image.Locat
 	if r.Hashed && m.Status != image.Importing && m.Checksum != nil && m.HashValue != nil {
 		return nil
 	}
-	j := newJob(r.Object, s.cfg.Geometry)
-	j.image, j.location = m, l
-	j.digests = s.NewDigestsFor(m, r.Object)
+	j := &job{object: r.Object, image: m, location: l, digests: s.NewDigestsFor(m, r.Object)}
 	s.inWork.Store(j.object.Key, true)
 	defer s.inWork.Delete(j.object.Key)
 	body, err := s.cfg.Cache.Open(ctx, j.object.With(chunk.BackgroundPurpose(m.Properties)), 0, j.object.Size)
@@ -279,14 +260,15 @@ func (s *Service) replacePin(ctx context.Context, p registry.Pin) error {
 }
 
 // hasHash reports whether the record contains a hash that can be computed.
-func hasHash(m image.Image) bool {
-	return m.HashAlgo != nil && m.HashValue != nil && NewHash(*m.HashAlgo) != nil || m.Checksum != nil && *m.Checksum != ""
+func hasHash(m image.Image) bool { return hasHashValue(m) || m.Checksum != nil && *m.Checksum != "" }
+
+func hasHashValue(m image.Image) bool {
+	return m.HashAlgo != nil && m.HashValue != nil && *m.HashValue != "" && algorithms[*m.HashAlgo] != nil
 }
 
 // SaveDigests stores the hash and the manifest of a location, which prove its chunks. They must match the record.
 func (s *Service) SaveDigests(ctx context.Context, m image.Image, l image.Location, o chunk.Object, d *Digests) error {
-	j := newJob(o, s.cfg.Geometry)
-	j.image, j.location, j.digests = m, l, d
+	j := &job{object: o, image: m, location: l, digests: d}
 	return j.finish(ctx, s, false)
 }
 
@@ -294,7 +276,6 @@ func (s *Service) SaveDigests(ctx context.Context, m image.Image, l image.Locati
 // has changed the image, and scripts expire images by that time.
 func (s *Service) AddHashes(ctx context.Context, m image.Image, l image.Location, o chunk.Object, d *Digests) error {
 	d.Finish()
-	j := newJob(o, s.cfg.Geometry)
-	j.image, j.location, j.digests, j.isAudit = m, l, d, true
+	j := &job{object: o, image: m, location: l, digests: d, isAudit: true}
 	return j.finish(ctx, s, true)
 }

@@ -3,6 +3,7 @@ package hashing
 import (
 	"cmp"
 	"context"
+	"iter"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,8 @@ import (
 	"glimpse/proxy/origin"
 	"glimpse/proxy/spool"
 	"glimpse/registry"
+
+	lru "github.com/hashicorp/golang-lru/v2"
 )
 
 // Cache is the part of the cache that this package uses.
@@ -20,6 +23,8 @@ type Cache interface {
 	Open(ctx context.Context, o chunk.Object, off, n int64) (chunk.Body, error)
 	// Peek calls fn with the verified data of a chunk if the cache has it. It reads nothing from the store.
 	Peek(ctx context.Context, o chunk.Object, index int, fn func([]byte) error) (bool, error)
+	// Digests returns the digests of an object's chunks as the cache has fetched them, by segment.
+	Digests(key chunk.Key, count int) iter.Seq2[int, chunk.Segment]
 	// Rename files the chunks of an object under another key.
 	Rename(from chunk.Key, to chunk.Object)
 	// Drop forgets the chunks of an object.
@@ -46,6 +51,10 @@ type Config struct {
 	Spool     *spool.Spool  // for results while the registry does not answer; nil: they are lost
 	LeaseTime time.Duration // for which an image is reserved for one node; 0: a minute
 	Log       *slog.Logger  // nil: no log
+	// TellNodes calls Answer on all other nodes, and waits for them until ctx ends. nil: there are none.
+	TellNodes func(ctx context.Context, message []byte)
+	// OnMark is called after this node (isOwn) or another one has marked data as wrong. It must not block. May be nil.
+	OnMark func(o chunk.Object, isOwn bool)
 }
 
 // Service hashes images in the background.
@@ -54,6 +63,8 @@ type Service struct {
 	cached *cachedImages
 	wake   chan struct{} // see Due
 	inWork sync.Map      // keys of the objects that the queue hashes now: cachedImages ignores them
+
+	rejected *lru.Cache[string, time.Time] // by the ids of images; see Reject
 
 	unsaved             unsavedResults
 	loaded              chan struct{} // see Loaded
@@ -73,6 +84,7 @@ func New(c Config) *Service {
 	c.Geometry = cmp.Or(c.Geometry, chunk.DefaultGeometry)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	s := &Service{cfg: c, wake: make(chan struct{}, 1), loaded: make(chan struct{}, 1)}
+	s.rejected, _ = lru.New[string, time.Time](maxRejections) // fails only for a size of 0
 	c.Origin.SetCheckChanged(s.checkChanged)
 	s.wake <- struct{}{} // images may wait since the last stop
 	s.loadUnsaved()

@@ -319,7 +319,8 @@ func TestFullDiskLosesOnlyLateHash(t *testing.T) {
 			t.Errorf("the image is not served: %v", err)
 		}
 		o.reg.away.Store(false)
-		o.hash(m, data) // the next reader
+		time.Sleep(2 * abandonedAfter)
+		o.hash(m, data) // a later reader
 		if !o.hasManifest(m, 300) {
 			t.Error("the image was not hashed again")
 		}

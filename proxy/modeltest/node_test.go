@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"iter"
 	"log/slog"
 	"net/url"
 	"os"
@@ -168,6 +169,10 @@ func (n *node) NewWriter(token string, memoryOnly bool) chunk.Writer {
 
 func (n *node) Peek(ctx context.Context, o chunk.Object, index int, fn func([]byte) error) (bool, error) {
 	return n.cache.Peek(ctx, o, index, fn)
+}
+
+func (n *node) Digests(key chunk.Key, count int) iter.Seq2[int, chunk.Segment] {
+	return n.cache.Digests(key, count)
 }
 
 func (n *node) UploadQuota() int                       { return n.cache.UploadQuota() }

@@ -19,8 +19,9 @@ type Data struct {
 	// ETag is a strong entity tag with its quotes, or "" while no hash is known.
 	ETag string
 
-	s      *Service
-	copies origin.Copies
+	s       *Service
+	copies  origin.Copies
+	purpose chunk.Purpose
 }
 
 // Data finds the data of an image. Stores in prefer come first, in this order, then stores with a
@@ -55,30 +56,36 @@ func etag(m image.Image) string {
 	return ""
 }
 
-// Open reads n bytes from off, through the cache. If a location can't be opened, Open tries the next one.
+// Open reads n bytes from off, through the cache. If a location can't be opened, Open tries the next one. Clients get
+// their data from Download instead.
 func (d Data) Open(ctx context.Context, off, n int64) (chunk.Body, error) {
+	b, _, err := d.open(ctx, off, n)
+	return b, err
+}
+
+// open also returns the data at the location that it has opened.
+func (d Data) open(ctx context.Context, off, n int64) (chunk.Body, Data, error) {
 	if off < 0 || n < 0 || off+n > d.Size {
-		return nil, origin.UserError(chunk.ErrRange)
+		return nil, d, origin.UserError(chunk.ErrRange)
 	}
 	if n == 0 {
-		return emptyBody{}, nil
+		return emptyBody{}, d, nil
 	}
-	copies := d.copies
 	for {
 		// After a restart, the image may be in the disk cache. Then no chunk is fetched, and only this call has it
 		// hashed.
-		d.s.cfg.Hashing.ChunkFetched(copies.Object, d.s.cfg.Geometry.ChunkCount(d.Size)-1)
-		b, err := d.s.cfg.Cache.Open(ctx, copies.Object, off, n)
-		if err == nil && copies.IsBoundToLocation() {
-			return newFollowingBody(ctx, d.s, copies, b, off, n), nil
+		d.s.cfg.Hashing.ChunkFetched(d.copies.Object, d.s.cfg.Geometry.ChunkCount(d.Size)-1)
+		b, err := d.s.cfg.Cache.Open(ctx, d.copies.Object.With(d.purpose), off, n)
+		if err == nil && d.copies.IsBoundToLocation() {
+			return newFollowingBody(ctx, d.s, d.copies, b, off, n), d, nil
 		}
 		if err == nil {
-			return b, nil
+			return b, d, nil
 		}
-		if next, ok := copies.FindSuccessor(ctx, err, d.s.cfg.Registry.Get); ok {
-			copies = next
-		} else if err := copies.Next(ctx, err); err != nil {
-			return nil, err
+		if next, ok := d.copies.FindSuccessor(ctx, err, d.s.cfg.Registry.Get); ok {
+			d.copies = next
+		} else if err := d.copies.Next(ctx, err); err != nil {
+			return nil, d, err
 		}
 	}
 }

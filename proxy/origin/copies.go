@@ -41,6 +41,22 @@ func (s *Source) FindCopies(ctx context.Context, m image.Image, prefer ...string
 	return Copies{Resolved: r, s: s, m: m, rest: rest, last: ErrNoData}, nil
 }
 
+// Record returns the image and the current location.
+func (c Copies) Record() (image.Image, image.Location) {
+	for _, l := range c.m.Locations {
+		if l.ID == c.LocationID {
+			return c.m, l
+		}
+	}
+	return c.m, image.Location{}
+}
+
+// Alone returns the current location without the others.
+func (c Copies) Alone() Copies {
+	c.rest, c.again = nil, true
+	return c
+}
+
 // Next goes to the next location after cause has prevented a read from the current one. The new
 // location has the same size and another cache key: the node that reads the store has tried all with the same key. But
 // if only one node or zone can read the current location, this node or zone may have failed.

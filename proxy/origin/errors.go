@@ -14,6 +14,8 @@ var (
 	ErrNoData = errors.New("the image has no data")
 	// ErrBadData marks data that differs from the record or the manifest.
 	ErrBadData = errors.New("bad data")
+	// ErrWrongHash is the ErrBadData of data that was compared with its hash.
+	ErrWrongHash = image.Wrap(image.Unavailable, ErrBadData, "The image's data does not match its hash.")
 	// ErrUnknownStore is the answer for a location in a store that the configuration lacks.
 	ErrUnknownStore = image.Wrap(image.Unavailable, errors.New("the configuration has no such store"), "The image lies in a store that this service does not have.")
 

@@ -68,6 +68,12 @@ func ImageID(o chunk.Object) string {
 	return id
 }
 
+// LocationID returns the id of the location to which an object refers, or 0.
+func LocationID(o chunk.Object) int64 {
+	_, id, _ := parseRef(o.Ref) // 0 after an error
+	return id
+}
+
 func parseRef(ref string) (imageID string, locationID int64, err error) {
 	imageID, number, ok := strings.Cut(ref, "/")
 	if locationID, err = strconv.ParseInt(number, 10, 64); !ok || err != nil || imageID == "" {

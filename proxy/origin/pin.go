@@ -86,7 +86,7 @@ func (s *Source) savePin(ctx context.Context, m image.Image, p registry.Pin) (re
 // checkPin returns ErrBadData if the data must not be served.
 func checkPin(m image.Image, l image.Location, p registry.Pin) error {
 	if p.Corrupt {
-		return image.Wrap(image.Unavailable, ErrBadData, "The image's data does not match its hash.")
+		return ErrWrongHash
 	}
 	if contradictsRecord(m, p) {
 		err := fmt.Errorf("%w: location %d has %d bytes, and the record says %d", ErrBadData, l.ID, p.Size, *m.Size)

@@ -131,7 +131,8 @@ func (s *Source) resolveWith(ctx context.Context, m image.Image, l image.Locatio
 	}
 	r, err := s.lookUp(lookup, m, l, wrap)
 	if known && ctx.Err() == nil && (lookup.Err() != nil || image.KindOf(err) == image.Unavailable) && !errors.Is(err, ErrBadData) {
-		s.keep(old) // the next reads don't wait for the registry
+		// The next reads don't wait for the registry.
+		s.resolved.Add(old.LocationID, resolvedEntry{Resolved: old, until: time.Now().Add(resolvedFor), inOutage: true})
 		return old, nil
 	}
 	return r, err
@@ -270,7 +271,15 @@ const resolvedFor = 5 * time.Second
 
 type resolvedEntry struct {
 	Resolved
-	until time.Time
+	until    time.Time
+	inOutage bool // the registry has not confirmed it
+}
+
+// Doubt makes the next reader ask the registry whether another node has hashed a location, except during an outage.
+func (s *Source) Doubt(locationID int64) {
+	if e, ok := s.resolved.Peek(locationID); ok && !e.inOutage {
+		s.resolved.Add(locationID, resolvedEntry{Resolved: e.Resolved})
+	}
 }
 
 // recall returns a location that this node remembers. fresh is false if it was resolved long ago: such a location is used
@@ -283,5 +292,5 @@ func (s *Source) recall(imageID string, locationID int64) (r Resolved, fresh, ok
 }
 
 func (s *Source) keep(r Resolved) {
-	s.resolved.Add(r.LocationID, resolvedEntry{r, time.Now().Add(resolvedFor)})
+	s.resolved.Add(r.LocationID, resolvedEntry{Resolved: r, until: time.Now().Add(resolvedFor)})
 }

@@ -12,15 +12,10 @@ import (
 	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/holdback"
 	"glimpse/proxy/origin"
 	"glimpse/registry/image"
 )
-
-// heldBack is the size of the end of an image that is sent only after the check of the whole file.
-const heldBack = 64 << 10
-
-// restartTime is the time after wrong data in which clients, who may have some, must download from the start.
-const restartTime = time.Hour
 
 // File is the data of an image.
 type File struct {
@@ -71,9 +66,6 @@ func (f File) Object() chunk.Object { return f.record.object(dataPart, f.s.cfg.G
 // Key identifies the data in the cache.
 func (f File) Key() chunk.Key { return f.Object().Key }
 
-// OpenFunc returns n bytes from off.
-type OpenFunc func(ctx context.Context, off, n int64) (chunk.Body, error)
-
 // Open reads n bytes from off through the cache. The end of the image follows only after the check of the whole file.
 // So no client gets a whole file with wrong content, also not in parts.
 func (f File) Open(ctx context.Context, off, n int64) (chunk.Body, error) {
@@ -81,7 +73,7 @@ func (f File) Open(ctx context.Context, off, n int64) (chunk.Body, error) {
 	if off+n < f.record.Size {
 		return f.open(ctx, off, n)
 	}
-	return f.openEnd(ctx, f.record.Size, off, f.openPaced)
+	return f.openEnd(ctx, off)
 }
 
 func (f File) open(ctx context.Context, off, n int64) (chunk.Body, error) {
@@ -99,26 +91,40 @@ func (f File) objectForRange(off, n int64) chunk.Object {
 
 // HoldBackEnd returns a function like open. It returns the last bytes only after the check of the whole file. open
 // returns data that comes from the file and has size bytes.
-func (f File) HoldBackEnd(size int64, open OpenFunc) OpenFunc {
+func (f File) HoldBackEnd(size int64, open holdback.OpenFunc) holdback.OpenFunc {
 	return func(ctx context.Context, off, n int64) (chunk.Body, error) {
 		if off+n < size {
 			return open(ctx, off, n)
 		}
-		return f.openEnd(ctx, size, off, open)
+		gate, err := holdback.NewGate(off, size, f.Rejected)
+		if err != nil {
+			return nil, err
+		}
+		check := f.newCheck()
+		b, err := open(ctx, off, n)
+		if err != nil {
+			return nil, err
+		}
+		return gate.Hold(ctx, b, off, check)
 	}
 }
 
+// newCheck returns the check for a response that begins now.
+func (f File) newCheck() holdback.Check {
+	began := time.Now()
+	return holdback.Check{Wait: func(ctx context.Context) error { return origin.UserError(f.check(ctx, began)) }}
+}
+
 // openEnd opens all bytes from off.
-func (f File) openEnd(ctx context.Context, size, off int64, open OpenFunc) (chunk.Body, error) {
-	//mutate:false TestWrongFileIsNeverCompletedByRanges
-	if off > 0 && f.s.wasRejectedSince(f.record.ID, time.Now().Add(-restartTime)) {
-		return nil, image.Errorf(image.Conflict, "Some data of this image was wrong. Download the image again from its start.")
+func (f File) openEnd(ctx context.Context, off int64) (chunk.Body, error) {
+	gate, err := holdback.NewGate(off, f.record.Size, f.Rejected)
+	if err != nil {
+		return nil, err
 	}
-	b := &checkedBody{file: f, open: open, size: size, began: time.Now(), rest: max(off, size-heldBack)}
+	b := &checkedBody{file: f, gate: gate, check: f.newCheck(), rest: max(off, f.record.Size-holdback.Size)}
 	b.ctx, b.cancel = context.WithCancel(ctx)
-	var err error
 	if b.rest > off {
-		b.current, err = open(b.ctx, off, b.rest-off)
+		b.current, err = f.openPaced(b.ctx, gate, off, b.rest-off)
 	} else {
 		err = b.openRest()
 	}
@@ -129,14 +135,14 @@ func (f File) openEnd(ctx context.Context, size, off int64, open OpenFunc) (chun
 	return b, nil
 }
 
-// checkedBody sends a range that has the end of an image.
+// checkedBody sends a range that has the end of an image. It opens the end apart from the rest, because the cache has
+// faster ways to send data that passes no gate.
 type checkedBody struct {
 	file   File
-	open   OpenFunc
-	size   int64
+	gate   holdback.Gate
+	check  holdback.Check
 	ctx    context.Context
 	cancel context.CancelFunc
-	began  time.Time
 	rest   int64 // offset of the part that is held back; -1: it is open
 
 	mu      sync.Mutex
@@ -164,13 +170,12 @@ func (b *checkedBody) Read(p []byte) (int, error) {
 	return n, b.openRest()
 }
 
-// openRest checks the file and opens the part that was held back.
+// openRest opens the part that is held back.
 func (b *checkedBody) openRest() error {
-	//mutate:false TestWrongChunksOfEarlierTransferAreFound
-	if err := b.file.check(b.ctx, b.began); err != nil {
-		return err
+	next, err := b.file.open(b.ctx, b.rest, b.file.record.Size-b.rest)
+	if err == nil {
+		next, err = b.gate.Hold(b.ctx, next, b.rest, b.check)
 	}
-	next, err := b.open(b.ctx, b.rest, b.size-b.rest)
 	if err != nil {
 		return err
 	}
@@ -265,13 +270,14 @@ func (f File) check(ctx context.Context, began time.Time) error {
 		}
 		for k := range segment.ChunkCount() {
 			d, _, known := segment.Digest(k)
+			//mutate:false TestWrongChunksOfEarlierTransferAreFound
 			if known && !bytes.Equal(d[:], want[k*len(d):][:len(d)]) {
 				f.s.reject(f.record.ID)
 				return fmt.Errorf("chunk %d differs from the file of the upstream service: %w", i*chunk.SegmentChunks+k, chunk.ErrCorrupt)
 			}
 		}
 	}
-	if f.s.wasRejectedSince(f.record.ID, began) {
+	if f.Rejected().After(began) {
 		return fmt.Errorf("wrong data of the image was dropped during the download: %w", chunk.ErrCorrupt)
 	}
 	return nil
@@ -298,7 +304,8 @@ func (s *Service) Forget(imageID string) {
 	s.RemoveCached(imageID)
 }
 
-func (s *Service) wasRejectedSince(imageID string, t time.Time) (rejected bool) {
-	s.images.ifKnown(imageID, func(m *imageState) { rejected = m.rejected.After(t) })
-	return rejected
+// Rejected returns the last time at which a node has found wrong data of the image, or the zero time.
+func (f File) Rejected() (t time.Time) {
+	f.s.images.ifKnown(f.record.ID, func(m *imageState) { t = m.rejected })
+	return t
 }

@@ -90,7 +90,7 @@ func TestRejectionOutlivesManyOtherImages(t *testing.T) {
 	n := newTestNode(t, newGlance(t, 1), "n1", nil)
 	n.Forget(imageID)
 	n.useOtherImages()
-	if !n.wasRejectedSince(imageID, time.Time{}) {
+	if n.newFile(record{ID: imageID}).Rejected().IsZero() {
 		t.Error("the node has forgotten that the image had wrong data")
 	}
 	for i := range maxImages {

@@ -4,12 +4,12 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"io"
 	"math"
 	"sync"
 	"time"
 
 	"glimpse/cachestore/chunk"
+	"glimpse/proxy/holdback"
 	"glimpse/proxy/origin"
 	"glimpse/registry/pause"
 )
@@ -20,11 +20,11 @@ import (
 // paceInterval is the longest time between two questions of a download that is ahead of the reader.
 const paceInterval = 200 * time.Millisecond
 
-// pacedBody is a download that follows the reader until the last thing that the download needs has arrived.
+// pacedBody is a download that follows the reader until the last thing that the download needs has arrived. Its gate
+// calls allow.
 type pacedBody struct {
 	chunk.Body
 	file         File
-	to           io.Writer
 	pos, allowed int64
 	hasEnd       bool // of the image; only such a download needs the digests
 
@@ -35,7 +35,8 @@ type pacedBody struct {
 }
 
 // OpenOrRefuse is Open for a request that the caller can forward instead. Also a range without the end of the image
-// fails before its first byte if it needs a copy for which no node has space.
+// fails before its first byte if it needs a copy for which no node has space. Such a range does not follow the reader:
+// other nodes may have all of it, while the reader works for another client.
 func (f File) OpenOrRefuse(ctx context.Context, off, n int64) (chunk.Body, error) {
 	body, err := f.Open(ctx, off, n)
 	if err != nil || n == 0 || off+n == f.record.Size {
@@ -45,12 +46,15 @@ func (f File) OpenOrRefuse(ctx context.Context, off, n int64) (chunk.Body, error
 }
 
 // openPaced is open for a download with the end of the image.
-func (f File) openPaced(ctx context.Context, off, n int64) (chunk.Body, error) {
+func (f File) openPaced(ctx context.Context, gate holdback.Gate, off, n int64) (chunk.Body, error) {
 	body, err := f.open(ctx, off, n)
-	if err != nil || n <= heldBack {
-		return body, err
+	if err == nil && n > holdback.Size {
+		body, err = f.pace(ctx, body, off, f.record.Size)
 	}
-	return f.pace(ctx, body, off, f.record.Size)
+	if b, ok := body.(*pacedBody); ok && b.allowed < f.record.Size {
+		return gate.Hold(ctx, b, off, holdback.Check{Allow: b.allow})
+	}
+	return body, err
 }
 
 // pace takes over the body of a download from off to end. It fails if the rest of the download needs a copy that no
@@ -81,10 +85,7 @@ func (f File) pace(ctx context.Context, body chunk.Body, off, end int64) (chunk.
 		b.Close()
 		return nil, origin.UserError(err)
 	}
-	if !hasEnd { // other nodes may have the whole range, while the reader works for another client
-		b.allowed = math.MaxInt64
-	}
-	b.pos, b.allowed = off, max(b.allowed, off+1) // the header of the response goes out with the first byte
+	b.allowed = max(b.allowed, off+1) // the header of the response goes out with the first byte
 	return b, nil
 }
 
@@ -105,19 +106,11 @@ func (f File) lastMissing(off, end int64) (o chunk.Object, at int64, isMissing b
 	return o, 0, false
 }
 
-func (b *pacedBody) WriteTo(w io.Writer) (int64, error) {
-	if b.to = w; b.allowed < b.file.record.Size {
-		w = b // otherwise w keeps its faster ways to send
-	}
-	return b.Body.WriteTo(w)
-}
-
-func (b *pacedBody) Write(p []byte) (n int, err error) {
-	for k := 0; n < len(p) && err == nil; n, b.pos = n+k, b.pos+int64(k) {
-		b.wait()
-		k, err = b.to.Write(p[n:][:min(int64(len(p)-n), b.allowed-b.pos)])
-	}
-	return n, err
+// allow implements holdback.Check.Allow.
+func (b *pacedBody) allow(_ context.Context, pos int64) (int64, error) {
+	b.pos = pos
+	b.wait()
+	return b.allowed, nil
 }
 
 // Close ends a waiting call.

@@ -178,7 +178,7 @@ func TestEvictedDataIsReadAsRanges(t *testing.T) {
 	g.damage.Store(true)
 	began := time.Now()
 	_, _ = n.read("good", 1<<20, 1<<19)
-	if !n.wasRejectedSince(imageID, began) {
+	if !n.newFile(record{ID: imageID}).Rejected().After(began) {
 		t.Error("damaged data was not found")
 	}
 }
@@ -190,7 +190,7 @@ func TestChunkOfEarlierFileIsIgnored(t *testing.T) {
 	n.remember(accessKey{image: imageID}, now, time.Now(), time.Now(), client{})
 	n.rememberDigests(now, make([]byte, 32))
 	testkit.Must(t, n.checkChunk(earlier, 9, chunk.Digest{1}))
-	if n.wasRejectedSince(imageID, time.Time{}) {
+	if !n.newFile(record{ID: imageID}).Rejected().IsZero() {
 		t.Error("the data of the new image was dropped")
 	}
 	n.remember(accessKey{image: imageID}, earlier, time.Now(), time.Now(), client{})

@@ -146,7 +146,9 @@ func (s *imageService) openOperations(ctx context.Context) error {
 	s.hasher = hashing.New(hashing.Config{
 		Registry: s.registry, Origin: s.origin, Stores: s.imageStores, Cache: s.reads, Limit: s.hashLimit, Geometry: g,
 		HashAlgo: c.API.HashingAlgorithm, Clustered: c.IsClustered(), Spool: spool.New(vfs.OS{}, filepath.Join(c.DataDir, "unsaved-hashes"), unsavedLimit), Log: s.log,
+		TellNodes: s.tellRejection, OnMark: s.storeAuditor.reportMark,
 	})
+	s.questions[rejectionTopic] = s.hasher.Answer
 	s.onClose(s.hasher.Close)
 	s.metrics.registerCache(s.cache, s.hasher)
 	keys, err := openKeyManager(c, s.log)

@@ -1,12 +1,14 @@
 package node
 
 import (
+	"context"
 	"sync/atomic"
 	"time"
 
 	"glimpse/cachestore/chunk"
 	"glimpse/cmd/glimpse/config"
 	"glimpse/proxy/auditing"
+	"glimpse/registry/ask"
 	"glimpse/registry/periodic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -20,6 +22,24 @@ type storeAuditor struct {
 func (s *storeAuditor) report(o chunk.Object) {
 	if a := s.running.Load(); a != nil {
 		a.ReportWrongChunk(o)
+	}
+}
+
+// reportMark lets the auditor read the data again, because a store can also send wrong bytes only once.
+func (s *storeAuditor) reportMark(o chunk.Object, isOwn bool) {
+	if isOwn {
+		s.report(o)
+	}
+}
+
+const rejectionTopic = "rejection"
+
+// tellRejection implements hashing.Config.TellNodes. A node that misses the message reads the mark in the database.
+func (n *Node) tellRejection(ctx context.Context, message []byte) {
+	if n.cluster != nil {
+		_, _ = ask.All(n.cluster.Others(), ask.AtOnce, func(id string) ([]byte, error) {
+			return n.askNode(ctx, id, rejectionTopic, message)
+		})
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"iter"
 	"sync"
 
 	"glimpse/cachestore/chunk"
@@ -74,6 +75,11 @@ func (c *Cache) Peek(_ context.Context, o chunk.Object, index int, fn func([]byt
 		return false, nil
 	}
 	return true, fn(b)
+}
+
+// Digests knows no digest.
+func (*Cache) Digests(chunk.Key, int) iter.Seq2[int, chunk.Segment] {
+	return func(func(int, chunk.Segment) bool) {}
 }
 
 // Rename notes the new key.
