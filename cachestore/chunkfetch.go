@@ -10,8 +10,8 @@ import (
 	"glimpse/registry/pause"
 )
 
-// chunkFetch is the fetch of one chunk. Readers send the bytes that have arrived while
-// the rest is on its way. The chunk is verified when the fetch is done.
+// chunkFetch is the fetch of one chunk. The chunk is verified when the fetch is done. A sendRule says whether a reader
+// may send the bytes that have arrived before.
 type chunkFetch struct {
 	batch       *fetchBatch
 	id          chunkID
@@ -26,6 +26,8 @@ type chunkFetch struct {
 
 	entry              *entry // nil until the fetch has a buffer, and after the last reader has seen its end
 	received           int64  // bytes of entry that readers may send
+	hasDigest          bool   // a digest will show whether these bytes are right
+	wasSentEarly       bool   // a reader has got bytes before the verification
 	refetching         bool   // the first attempt was wrong: readers wait until the second is verified
 	done               bool
 	err                error
@@ -33,7 +35,7 @@ type chunkFetch struct {
 	readers            int   // without readers the fetch may stop
 	waiters            int   // readers inside waitForBytes
 	dropped            bool  // Store.Drop was called: the chunk must not enter the cache
-	changed            chan struct{}
+	changed, ended     signal
 }
 
 // fetchBatch is a run of consecutive chunks that one stream of the source delivers.
@@ -58,29 +60,55 @@ type fetchBatch struct {
 // chunkRange is the part of a chunk that a response needs. All offsets count from the
 // start of the chunk.
 type chunkRange struct {
-	start, end int64
-	pos        int64 // next byte to send
-	holdBack   int64 // bytes before end that are sent only after verification
+	start, end    int64
+	pos           int64 // next byte to send
+	holdBack      int64 // bytes before end that are sent only after verification
+	hasEarlyBytes bool  // some bytes before pos were sent before their verification
 }
 
-// waitForBytes waits until the byte at p.pos can be sent. It returns the pinned entry and
-// the end of the bytes that can be sent now. A nil entry without an error means that the
-// fetch has succeeded, and that the reader must look the chunk up again. If whole is
-// set, waitForBytes waits for the end of the fetch.
-func (f *chunkFetch) waitForBytes(ctx context.Context, p chunkRange, whole bool) (*entry, int64, error) {
+// sendRule says when a reader may send the bytes of a running fetch.
+type sendRule uint8
+
+const (
+	// afterCheckIfPossible is for clients. A client keeps the bytes of a cut response, and asks only for the rest. Without
+	// a digest, waiting would prove nothing.
+	afterCheckIfPossible sendRule = iota
+	// whileArriving is for receivers that check the data themselves, or discard it after an error.
+	whileArriving
+	// afterCheck also waits for a chunk without a digest.
+	afterCheck
+)
+
+func (f *chunkFetch) mustEndFirstLocked(rule sendRule) bool {
+	//mutate:replace TestClientGetsChunkOnlyAfterItsCheck && f.hasDigest => && false
+	return f.refetching || rule == afterCheck || rule == afterCheckIfPossible && f.hasDigest
+}
+
+// sendable is the result of waitForBytes.
+type sendable struct {
+	entry   *entry // pinned; nil: the fetch has succeeded, and the reader must look the chunk up again
+	end     int64  // of the bytes that can be sent now
+	isEarly bool   // the bytes are not verified yet
+}
+
+// waitForBytes waits until the byte at p.pos can be sent.
+func (f *chunkFetch) waitForBytes(ctx context.Context, p chunkRange, rule sendRule) (sendable, error) {
 	f.batch.mu.Lock()
 	f.waiters++
 	defer f.endWait()
 	for !f.done {
+		next := &f.changed
 		//mutate:replace TestEndOfCorruptChunkIsNeverSent max(p.start, p.end-p.holdBack) => p.end
-		if e, to := f.entry, max(p.start, p.end-p.holdBack); e != nil && !f.refetching && !whole {
-			if to = min(to, f.received); to > p.pos {
-				f.batch.level.store.memory.pinEntry(e)
-				return e, to, nil
-			}
+		to := min(f.received, max(p.start, p.end-p.holdBack))
+		if f.mustEndFirstLocked(rule) {
+			next = &f.ended // so the clients of a storm don't wake up for each piece
+		} else if to > p.pos {
+			f.wasSentEarly = true
+			f.batch.level.store.memory.pinEntry(f.entry)
+			return sendable{f.entry, to, true}, nil
 		}
-		if err := f.waitForChangeLocked(ctx); err != nil {
-			return nil, 0, err
+		if err := f.waitLocked(ctx, next); err != nil {
+			return sendable{}, err
 		}
 	}
 	return f.resultLocked(p)
@@ -88,25 +116,25 @@ func (f *chunkFetch) waitForBytes(ctx context.Context, p chunkRange, whole bool)
 
 // waitForEnd waits until the fetch is done.
 func (f *chunkFetch) waitForEnd(ctx context.Context) error {
-	e, _, err := f.waitForBytes(ctx, chunkRange{end: f.length}, true)
-	if e != nil {
-		f.batch.level.store.memory.unpin(e)
+	got, err := f.waitForBytes(ctx, chunkRange{end: f.length}, afterCheck)
+	if got.entry != nil {
+		f.batch.level.store.memory.unpin(got.entry)
 	}
 	return err
 }
 
-func (f *chunkFetch) resultLocked(p chunkRange) (*entry, int64, error) {
+func (f *chunkFetch) resultLocked(p chunkRange) (sendable, error) {
 	switch {
 	case f.err != nil:
-		return nil, 0, f.err
+		return sendable{}, f.err
 	//mutate:false TestWrongChunkIsFetchedAgain
-	case p.start < f.diffEnd && p.pos > f.diffStart && p.pos > p.start:
-		return nil, 0, chunk.ErrCorrected // the client already has some of the wrong bytes
+	case p.hasEarlyBytes && p.start < f.diffEnd && p.pos > f.diffStart:
+		return sendable{}, chunk.ErrCorrected // the client already has some of the wrong bytes
 	case f.entry == nil:
-		return nil, 0, nil
+		return sendable{}, nil
 	}
 	f.batch.level.store.memory.pinEntry(f.entry)
-	return f.entry, p.end, nil
+	return sendable{entry: f.entry, end: p.end}, nil
 }
 
 // endWait ends waitForBytes. The last waiter unpins the entry of a finished fetch, so
@@ -134,36 +162,47 @@ func (f *chunkFetch) waitForFirstByte(ctx context.Context) error {
 	f.batch.mu.Lock()
 	defer f.batch.mu.Unlock()
 	for !f.done && (f.received == 0 || f.refetching) {
-		if err := f.waitForChangeLocked(ctx); err != nil {
+		if err := f.waitLocked(ctx, &f.changed); err != nil {
 			return err
 		}
 	}
 	return f.err
 }
 
-// waitForChangeLocked releases the lock while it waits for notifyLocked.
-func (f *chunkFetch) waitForChangeLocked(ctx context.Context) error {
-	if f.changed == nil {
-		f.changed = make(chan struct{})
+// signal wakes the readers that wait for it. It is nil while none does.
+type signal chan struct{}
+
+func (s *signal) notify() {
+	if *s != nil {
+		close(*s)
+		*s = nil
 	}
-	changed := f.changed
-	f.batch.mu.Unlock()
-	defer f.batch.mu.Lock()
-	return pause.Until(ctx, changed)
 }
 
-func (f *chunkFetch) notifyLocked() {
-	if f.changed != nil {
-		close(f.changed)
-		f.changed = nil
+// waitLocked releases the lock while it waits for a signal.
+func (f *chunkFetch) waitLocked(ctx context.Context, s *signal) error {
+	if *s == nil {
+		*s = make(signal)
 	}
+	notified := *s
+	f.batch.mu.Unlock()
+	defer f.batch.mu.Lock()
+	return pause.Until(ctx, notified)
+}
+
+// endLocked marks the fetch as done, and wakes all its readers.
+func (f *chunkFetch) endLocked() {
+	f.done = true
+	f.changed.notify()
+	f.ended.notify()
 }
 
 // addReceived lets readers send n more bytes.
-func (f *chunkFetch) addReceived(n int64) {
+func (f *chunkFetch) addReceived(n int64, hasDigest bool) {
 	f.batch.mu.Lock()
 	f.received += n
-	f.notifyLocked()
+	f.hasDigest = f.hasDigest || hasDigest
+	f.changed.notify()
 	f.batch.mu.Unlock()
 }
 

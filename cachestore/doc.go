@@ -1,6 +1,6 @@
 // Package cachestore is the chunk cache of a node. A client reads an image through a Level. The
 // reader finds each chunk in memory or on disk, or fetches it from the next level. A fetched
-// chunk is sent while it arrives, verified, kept in memory and written to disk.
+// chunk is verified, sent, kept in memory and written to disk.
 //
 // The path of a read, with the files to read first:
 //
@@ -32,8 +32,8 @@
 // (package delivery). Both kinds of files are read through a vfs.Reader.
 //
 // The path of a fetch: fetchBatch.run takes a buffer from the bufferPool. It copies the data of the
-// source into the buffer, while readers already send it (chunkfetch.go). Then it compares the
-// digest with the one from the manifest. A correct chunk enters the memoryTier, and the
+// source into the buffer, while other nodes already get it (chunkfetch.go). Then it compares the
+// digest with the one from the manifest. A correct chunk goes to the clients and enters the memoryTier, and the
 // writeBackQueue writes it to disk. A wrong chunk is fetched again from another node.
 //
 // A node has three levels: client, zone and home. A request goes from client to zone to home to
@@ -55,9 +55,11 @@
 //
 // Guarantees, and the failure that each one prevents:
 //
-//   - The last 64 KiB that a response needs of a chunk (an eighth of a small chunk) are sent
-//     only after the chunk is verified. If the client has received wrong bytes before, the
-//     response is cut. So a client never takes a corrupt image for complete.
+//   - A client gets a chunk only after its check, unless the chunk comes from the origin and has no known digest.
+//     So a wrong chunk cuts no response while a sound copy exists, and a client that continues keeps no wrong byte.
+//   - All other reads get a chunk while it arrives (sendRule). The last 64 KiB that they need of a chunk (an eighth
+//     of a small chunk) follow only after the check. If a reader has received wrong bytes before, its response is
+//     cut. So no reader takes a corrupt range for complete.
 //   - A manifest that can't be loaded never counts as none. A chunk of an object with a manifest enters
 //     the cache, or goes from the disk to a client, only after a comparison with it. So neither an outage
 //     nor an earlier process can put wrong bytes under a key that images share (manifestcache.go).

@@ -174,7 +174,7 @@ func TestEndOfCorruptChunkIsNeverSent(t *testing.T) {
 	}
 	s := openStore(t, c, nil)
 	l := s.NewLevel("home", o)
-	got, err := readRange(t.Context(), l, testObject(data), 0, -1)
+	got, err := readRange(chunk.WithEarlyBytes(t.Context()), l, testObject(data), 0, -1)
 	if !errors.Is(err, chunk.ErrCorrupt) {
 		t.Fatalf("want ErrCorrupt, got %v", err)
 	}
@@ -190,7 +190,7 @@ func TestEndOfCorruptChunkIsNeverSent(t *testing.T) {
 	expectRange(t, l, testObject(data), 0, -1, data) // the error is not cached
 }
 
-// A response continues if it has sent none of the wrong bytes. Otherwise it is cut.
+// A response with early bytes continues if it has sent none of the wrong ones. Otherwise it is cut.
 func TestWrongChunkIsFetchedAgain(t *testing.T) {
 	for name, c := range map[string]struct {
 		at  int64 // offset of the wrong byte
@@ -224,7 +224,7 @@ func TestWrongChunkIsFetchedAgain(t *testing.T) {
 				}
 			}
 			s := openStore(t, cfg, nil)
-			b, err := s.NewLevel("home", o).Open(t.Context(), testObject(data), 0, -1)
+			b, err := s.NewLevel("home", o).Open(chunk.WithEarlyBytes(t.Context()), testObject(data), 0, -1)
 			testkit.Must(t, err)
 			defer b.Close()
 			got := make([]byte, 56*kib)

@@ -119,7 +119,11 @@ func (b *fetchBatch) fetchChunk(in *sourceReader, f *chunkFetch, last bool) (fet
 		return fetchResult{}, err
 	}
 	s.touch(b.object, f.id.index, b.level.useOf(b.object, f.id.index)) // the write may come before the reader
-	switch err := in.readChunk(f, f.addReceived); {
+	_, isKnown := s.knownDigest(s.currentID(b.object, f.id.index))
+	// Another node names its digest at the latest with the last piece.
+	hasDigest := isKnown || f.expected.IsKnown() || b.byteSource() == sourcePeer
+	received := func(n int64) { f.addReceived(n, hasDigest || len(in.senders) > 0) }
+	switch err := in.readChunk(f, received); {
 	//mutate:false TestReaderContinuesWhenSourceCorrectsChunk
 	case errors.Is(err, chunk.ErrCorrected):
 		in.skipChunk(f)
@@ -192,24 +196,30 @@ func (d *fetchDigest) sum(data []byte) chunk.Digest {
 	return d.hasher.Sum256()
 }
 
-// refetchChunk fetches a chunk again after a wrong attempt, from other nodes than
-// badNodes first. It uses a second buffer, and fails if none is free. Readers wait until
-// the new bytes are verified. The difference between both attempts decides which
-// responses can continue: a response that has sent wrong bytes must be cut. claimed is the
-// digest that came with the first attempt.
+// refetchChunk fetches a chunk again after a wrong attempt, from other nodes than badNodes first. Readers wait until the
+// new bytes are verified. claimed is the digest that came with the first attempt.
+//
+// If a reader has got bytes of the first attempt, the second one needs another buffer, and fails if none is free. The
+// difference between both attempts then decides which responses can continue.
 func (b *fetchBatch) refetchChunk(f *chunkFetch, claimed chunk.Digest, badNodes []string) (fetchResult, error) {
 	s := b.level.store
-	buf := s.pool.tryAcquire(bufferRequest{class: b.level.class, count: 1})
-	if buf == nil {
-		return fetchResult{}, fmt.Errorf("chunk %d: %w", f.id.index, chunk.ErrCorrupt)
-	}
-	fresh := newEntry(f, buf)
 	b.mu.Lock()
-	wrong, received := f.entry, f.received
-	f.entry, f.refetching, f.received = fresh, true, 0
-	f.notifyLocked()
+	wrong, received, wasSent := f.entry, f.received, f.wasSentEarly
+	f.refetching = true
 	b.mu.Unlock()
-	defer s.memory.unpin(wrong)
+	fresh := wrong
+	//mutate:true TestWrongChunkNeedsNoSecondBuffer
+	if wasSent {
+		buf := s.pool.tryAcquire(bufferRequest{class: b.level.class, count: 1})
+		if buf == nil {
+			return fetchResult{}, fmt.Errorf("chunk %d: %w", f.id.index, chunk.ErrCorrupt)
+		}
+		fresh = newEntry(f, buf)
+		defer s.memory.unpin(wrong)
+	}
+	b.mu.Lock()
+	f.entry, f.received = fresh, 0
+	b.mu.Unlock()
 	source := retrySource(b.chunkSource(), badNodes)
 	for range maxRefetches {
 		in := &sourceReader{batch: b, pos: f.offset, end: f.offset + f.length, source: source}
@@ -276,8 +286,8 @@ func (b *fetchBatch) finishWithError(f *chunkFetch, err error) {
 	b.level.store.memory.endHold(f.id)
 	b.mu.Lock()
 	e := f.entry
-	f.entry, f.err, f.done = nil, err, true
-	f.notifyLocked()
+	f.entry, f.err = nil, err
+	f.endLocked()
 	b.mu.Unlock()
 	if e != nil {
 		b.level.store.memory.unpin(e)
@@ -314,11 +324,11 @@ func (b *fetchBatch) finish(in *sourceReader, f *chunkFetch, res fetchResult) {
 	s.namesMu.RUnlock()
 	b.level.removeFetch(f)
 	b.mu.Lock()
-	f.received, f.diffStart, f.diffEnd, f.done = f.length, res.diffStart, res.diffEnd, true
+	f.received, f.diffStart, f.diffEnd = f.length, res.diffStart, res.diffEnd
 	if zero {
 		f.entry = nil
 	}
-	f.notifyLocked()
+	f.endLocked()
 	unused := f.takeEntryLocked()
 	b.mu.Unlock()
 

@@ -40,11 +40,12 @@ func withWrongByte(data []byte) []byte {
 	return data
 }
 
-// startRead reads an object in the background, until the reader has to wait. result returns the error of the read.
+// startRead reads an object with early bytes in the background, until the reader has to wait. result returns the error
+// of the read.
 func startRead(t *testing.T, l *Level, o chunk.Object, want []byte) (result func() error) {
 	done := make(chan error, 1)
 	go func() {
-		got, err := readRange(t.Context(), l, o, 0, -1)
+		got, err := readRange(chunk.WithEarlyBytes(t.Context()), l, o, 0, -1)
 		if err == nil && !bytes.Equal(got, want) {
 			t.Errorf("the complete response for %q has wrong bytes", o.Ref)
 		}

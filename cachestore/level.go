@@ -62,6 +62,9 @@ func (l *Level) keepsOnDisk(o chunk.Object, index int) bool {
 // Open returns a range of an object for a client. n is -1 for all bytes from off. Open
 // waits for the first byte, so that errors of the source become errors of the request.
 // ctx bounds the whole life of the body. The caller closes the body.
+//
+// The body returns a chunk only after its check, if there is one. With chunk.WithEarlyBytes, and for a purpose other
+// than chunk.ForClient, it returns the data while it arrives.
 func (l *Level) Open(ctx context.Context, o chunk.Object, off, n int64) (chunk.Body, error) {
 	if o.Size < 0 {
 		stream, err := l.OpenRange(ctx, o, off, n)
@@ -78,6 +81,9 @@ func (l *Level) Open(ctx context.Context, o chunk.Object, off, n int64) (chunk.B
 		return nil, err
 	}
 	r.pass.isAllowed = o.InOwnFolder && o.Purpose == chunk.ForClient && l.store.ownFolder != nil
+	if o.Purpose != chunk.ForClient || chunk.TakesEarlyBytes(ctx) {
+		r.rule = whileArriving
+	}
 	if r.end-r.start == o.Size {
 		r.counted = l.whole
 		r.counted.add(o.Key, 1)
@@ -99,7 +105,7 @@ func (l *Level) OpenRange(ctx context.Context, o chunk.Object, off, n int64) (ch
 	if err != nil {
 		return nil, err
 	}
-	r.internal = true
+	r.internal, r.rule = true, whileArriving
 	return &pieceStream{reader: r}, nil
 }
 
@@ -115,7 +121,7 @@ func (l *Level) OpenResident(ctx context.Context, o chunk.Object, off, n int64, 
 	if err != nil {
 		return nil, err
 	}
-	r.internal, r.mayJoinFetch = true, mayJoinFetch
+	r.internal, r.rule, r.mayJoinFetch = true, whileArriving, mayJoinFetch
 	if err := r.findFirstChunk(); err != nil {
 		_ = r.Close()
 		return nil, err

@@ -51,7 +51,7 @@ func (r *reader) passChunk(w io.Writer) (hasTried bool, err error) {
 		r.closePass()
 		return false, nil
 	}
-	r.current.fetched, r.current.hasPassed = true, true
+	r.current.fetched = true
 	length := s.geometry.ChunkLen(index, r.object.Size)
 	var waited time.Duration
 	for i, sum := range sums {

@@ -40,7 +40,8 @@ type reader struct {
 	current         currentChunk
 	window          readAheadWindow
 	pass            folderPass
-	internal        bool                 // serves another level or node: not counted as sent to a client
+	internal        bool // serves another level or node: not counted as sent to a client
+	rule            sendRule
 	reportedExtents int                  // Remote.OnRead was called for all extents below
 	meter           *meter.Meter         // may be nil
 	counted         *wholeReaders        // may be nil
@@ -68,7 +69,7 @@ type currentChunk struct {
 	badDisk       diskChunk // corrupt, but partly sent: the replacement must have the same bytes
 	sent          int64     // bytes, except those of a chunk of zeros
 	fetched       bool      // the reader had to wait for a fetch
-	hasPassed     bool      // the client has proven bytes from a folderPass
+	hasEarlyBytes bool      // the reader has sent bytes before their verification
 	retried       bool      // see shouldRetry
 	foreignFails  int       // failed fetches for other images; see shouldRetry
 }
@@ -269,10 +270,11 @@ func (r *reader) wantedRange() chunkRange {
 	g := r.store.geometry
 	base := g.ChunkOffset(r.current.index)
 	return chunkRange{
-		start:    max(r.start, base) - base,
-		pos:      r.pos - base,
-		end:      min(r.end, base+g.ChunkSize) - base,
-		holdBack: min(maxHoldBackBytes, g.ChunkSize/8),
+		start:         max(r.start, base) - base,
+		pos:           r.pos - base,
+		end:           min(r.end, base+g.ChunkSize) - base,
+		holdBack:      min(maxHoldBackBytes, g.ChunkSize/8),
+		hasEarlyBytes: r.current.hasEarlyBytes,
 	}
 }
 
@@ -298,8 +300,10 @@ func (r *reader) nextView() (view, error) {
 		if at.fetch != nil {
 			r.current.fetched = true
 			wait := r.beginWait()
-			v.entry, v.wanted.end, err = at.fetch.waitForBytes(r.ctx, v.wanted, r.needsVerifiedChunk())
+			got, err := at.fetch.waitForBytes(r.ctx, v.wanted, r.ruleForFetch())
 			wait.End()
+			v.entry, v.wanted.end = got.entry, got.end
+			r.current.hasEarlyBytes = r.current.hasEarlyBytes || got.isEarly
 			switch {
 			case r.shouldRetry(err):
 				r.leaveFetch()
@@ -309,6 +313,9 @@ func (r *reader) nextView() (view, error) {
 				continue
 			case err != nil:
 				return view{}, err
+			case r.rule != whileArriving && !r.current.hasEarlyBytes:
+				//mutate:delete TestSourceWorksWhileClientReadsCheckedChunk
+				r.window.extend(r.current.index) // the source works while the client reads this chunk
 			}
 		}
 		if err := r.checkReplacement(v); err != nil {
@@ -326,16 +333,18 @@ func (r *reader) isForeignFetch() bool {
 	return r.current.fetch.batch.object.ImageID() != r.object.ImageID()
 }
 
-// needsVerifiedChunk reports whether the reader sends nothing of the current fetch until the chunk is verified. After a
-// failure of a foreign fetch or of FetchFrom, the reader continues with another fetch. Nothing would then check the bytes
-// that the client already has.
-func (r *reader) needsVerifiedChunk() bool {
+// ruleForFetch returns the rule for the current fetch. After a failure of a foreign fetch or of FetchFrom, the reader
+// continues with another fetch. Nothing would then check the bytes that the client already has.
+func (r *reader) ruleForFetch() sendRule {
 	//mutate:false TestWrongBytesOfFailedFetchFromReachNoReader
-	if r.current.fetch.batch.source != nil || r.current.hasPassed {
-		return true
+	if r.current.fetch.batch.source != nil {
+		return afterCheck
 	}
 	//mutate:replace TestImageIsReadDespiteFaultOfImageWithEqualData || r.isForeignFetch() =>
-	return r.current.badDisk != nil || r.isForeignFetch()
+	if r.current.badDisk != nil || r.isForeignFetch() {
+		return afterCheck
+	}
+	return r.rule
 }
 
 // shouldRetry reports whether the reader should look the chunk up again after the current fetch has returned err.
@@ -352,7 +361,7 @@ func (r *reader) shouldRetry(err error) bool {
 		return true
 	}
 	//mutate:false TestReaderWithUnverifiedBytesDoesNotChangeOwner
-	if p := r.wantedRange(); p.pos > p.start { // the client has bytes that the failed fetch has never verified
+	if r.current.hasEarlyBytes { // the failed fetch has never verified them
 		return false
 	}
 	// This node can't find the origin. Another node may have become the owner.

@@ -109,7 +109,7 @@ func TestReaderContinuesWhenSourceCorrectsChunk(t *testing.T) {
 				cfg.Manifests = manifest(data)
 				s := openStore(t, cfg, nil)
 				l := s.NewLevel("client", o)
-				b, err := l.Open(t.Context(), testObject(data), 64*kib, -1)
+				b, err := l.Open(chunk.WithEarlyBytes(t.Context()), testObject(data), 64*kib, -1)
 				testkit.Must(t, err)
 				defer b.Close()
 				got := make([]byte, took)

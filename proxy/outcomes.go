@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"strings"
 
+	"glimpse/cachestore/chunk"
 	"glimpse/proxy/clientconn"
 	"glimpse/proxy/clientwatch"
 	"glimpse/proxy/history"
@@ -59,6 +60,10 @@ func (r *request) beginTransfer() {
 	}
 	r.transfer = r.server.cfg.History.Begin(t)
 	r.traceCtx = r.transfer.Attach(r.traceCtx)
+	//mutate:false cmd/tests/systest.TestPullGetsChunkWhileItArrives
+	if r.checksDataItself() {
+		r.traceCtx = chunk.WithEarlyBytes(r.traceCtx)
+	}
 	r.isRecordRead, r.namesImage = kind == history.Record, id != ""
 	// A further part also waits for the other parts of its client. The first request stands for the whole upload.
 	if r.transfer != nil && !strings.HasSuffix(r.route, "{part}") {

@@ -131,7 +131,7 @@ func (b *followingBody) WriteTo(w io.Writer) (int64, error) {
 
 // follow reports whether the rest of the range is open at another location.
 func (b *followingBody) follow(cause error) bool {
-	// The cache sends the start of a chunk before it knows the digest, so the manifest has not proven a partial chunk.
+	// With chunk.WithEarlyBytes, the manifest has not proven a partial chunk.
 	if b.pos == b.end || b.copies.Hashed && b.pos%b.s.cfg.Geometry.ChunkSize != 0 {
 		return false
 	}

@@ -123,8 +123,6 @@ func (w *webImage) compare(r io.Reader) error {
 	}
 }
 
-var webStore = []string{"stores.web.type=http", "stores.web.allowed_hosts=[127.0.0.1]", "import.allowed_ports=[]", "api.show_multiple_locations=true"}
-
 // countSizeRequests returns the number of HEAD requests before the first byte was read.
 // Later, each read checks once whether the data has changed.
 func (w *webImage) countSizeRequests() int {
