@@ -87,12 +87,12 @@ func TestPushRefusesPartOfDisk(t *testing.T) {
 		_, format, _ := strings.Cut(file, ".")
 		for _, source := range []string{
 			file, file + ".gz", file + " --disk-format " + format, "--from " + web + file + ".gz",
+			"--from " + web + file, "--from " + web + file + " --disk-format " + format,
 		} {
 			s.user("push -q "+source+flags, 5, reason)
 		}
 		s.pushInput(file, "--disk-format "+format+flags, 5, reason)
 	}
-	s.user("push -q --disk-format vhd --from "+web+"child.vhd"+flags, 5, "Merge the chain")
 	s.checkOnlyImage(whole)
 
 	s.user("push -q child.vhd --container-format ovf", 0)

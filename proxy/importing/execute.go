@@ -307,6 +307,8 @@ func (s *Service) importData(ctx context.Context, j *job, p parameters, m image.
 	u := operations.Upload{Image: d.Image, Announced: d.Size, Store: store, Stores: p.stores, Token: j.token, Progress: j.progress}
 	//mutate:delete TestExpectedHashIsCheckedOnEveryWay
 	u.Expected = d.Expected
+	// An image of another region has no data if it points to volumes.
+	u.MustBeWhole = d.MustBeWhole || p.method == WebDownload || p.method == GlanceDownload && d.Size != 0
 	body, write := &countingBody{ReadCloser: d.Body, job: j}, s.cfg.Operations.ImportDisk
 	if d.Body != nil {
 		defer body.Close()

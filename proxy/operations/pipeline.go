@@ -47,6 +47,7 @@ type pipeline struct {
 	manifest []chunk.Segment
 	pieces   hashing.ChunkDigest // digest of a chunk that is read in pieces
 	inspect  *inspect.Inspector
+	tables   *inspect.Tables // may be nil
 	private  []byte
 	zeros    []byte         // a chunk; nil before the first hole
 	parts    *partSender    // nil if the store accepts a stream
@@ -69,6 +70,9 @@ func newPipeline(a *attempt, fail context.CancelCauseFunc) *pipeline {
 	p.keep.Writer = a.keep
 	p.consumers = []func(<-chan *block) error{
 		p.eachHashed(func(b *block) { p.digest(b); _, _ = p.inspect.Write(b.data) }), // never fails
+	}
+	if p.tables = a.u.newTables(); p.tables != nil {
+		p.consumers = append(p.consumers, p.eachHashed(func(b *block) { _, _ = p.tables.Write(b.data) })) // never fails
 	}
 	if !p.late {
 		p.consumers = append(p.consumers, p.eachHashed(func(b *block) { p.sum.Write(b.data) }))
@@ -212,7 +216,7 @@ func (p *pipeline) send(b *block) {
 }
 
 func (p *pipeline) result() received {
-	r := received{size: p.size, format: p.inspect.Finish()}
+	r := received{size: p.size, format: p.inspect.Finish(), tables: p.tables}
 	count := int((p.size + p.chunk - 1) / p.chunk)
 	for i, seg := range p.manifest {
 		n := min(chunk.SegmentChunks, count-i*chunk.SegmentChunks)

@@ -32,6 +32,7 @@ type received struct {
 	late     bool      // the queue of package hashing computes the hashes of the record
 	manifest [][]byte
 	format   inspect.Result
+	tables   *inspect.Tables // nil unless the file must be whole
 	virtual  *int64
 	verified bool // the image is signed, and the signature is right
 }

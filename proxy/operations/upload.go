@@ -33,6 +33,8 @@ type Upload struct {
 	Request   registry.UploadRequest
 	// Expected is the hash that Body must have; "": any. Upload and Stage take it from the image.
 	Expected image.FileHash
+	// MustBeWhole refuses a file that holds only a part of its disk. Glance accepts such a file.
+	MustBeWhole bool
 	// Interrupt ends a waiting Read of Body if the upload ends before its body. May be nil.
 	Interrupt func()
 	// HasLeft reports whether the client has disconnected after its body. It then gets no raw disk. May be nil.
@@ -276,6 +278,9 @@ func (a *attempt) store(ctx context.Context) (stored, error) {
 			return stored{}, err
 		}
 	}
+	if err = got.checkTables(); err != nil {
+		return stored{}, err
+	}
 	if a.source != nil {
 		if err = checkDisk(got.format); err != nil {
 			return stored{}, err
@@ -292,7 +297,8 @@ func (a *attempt) store(ctx context.Context) (stored, error) {
 	if err != nil {
 		return stored{}, origin.Unavailable(err)
 	}
-	return stored{at: at, info: info, received: got}, nil
+	o := stored{at: at, info: info, received: got}
+	return o, a.checkOtherTables(ctx, o)
 }
 
 // create reserves storage and begins the object. Its key has the token of the attempt, so neither another attempt nor

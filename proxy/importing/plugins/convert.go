@@ -27,10 +27,7 @@ func (p *Pipeline) convert(ctx context.Context, d Data, _ []string) (Data, error
 		return d, nil
 	}
 	if format == p.config.ConvertTo { // the upload checks that the data has this format
-		d.Body = struct {
-			io.Reader
-			io.Closer
-		}{inspect.WholeReader(d.Body, explainPartial), d.Body}
+		d.MustBeWhole = true
 		return d, nil
 	}
 	if format == "iso" {

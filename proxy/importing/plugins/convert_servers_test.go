@@ -224,13 +224,15 @@ func TestPartOfDiskIsNotConverted(t *testing.T) {
 	}
 	child := disk(t, sparseDisk(), "vpc")
 	child[63] = 4
+	far := disk(t, sparseDisk(), "qcow2")
+	far[40] = 2 // the offset of the first table
 	for _, c := range []struct {
 		file               []byte
 		format, to, reason string
 	}{
 		{cut("qcow2"), "qcow2", "raw", "is cut off"},
 		{cut("qcow2", "-c"), "qcow2", "raw", "is cut off"},
-		{cut("qcow2"), "qcow2", "qcow2", "is cut off"},
+		{far, "qcow2", "raw", "is cut off"},
 		{cut("vdi"), "vdi", "raw", "is cut off"},
 		{cut("vmdk"), "vmdk", "raw", "is cut off"},
 		{child, "vhd", "raw", "Merge the chain"},
@@ -241,5 +243,9 @@ func TestPartOfDiskIsNotConverted(t *testing.T) {
 		if image.KindOf(err) != image.Invalid || !strings.Contains(err.Error(), c.reason) {
 			t.Errorf("%s to %s: %v, want %q", c.format, c.to, err, c.reason)
 		}
+	}
+	p := newPipeline(t, Config{Plugins: []string{Conversion}, ConvertTo: "qcow2", WorkDir: t.TempDir()})
+	if _, d, err := apply(t, p, bytes.NewReader(cut("qcow2")), "qcow2", "bare"); err != nil || !d.MustBeWhole {
+		t.Errorf("the upload would not check a file that needs no conversion: %v", err)
 	}
 }

@@ -51,6 +51,8 @@ type Data struct {
 	IsOtherFile bool
 	// IsMisnamed is true if Judge has found an archive, or a disk of another format.
 	IsMisnamed bool
+	// MustBeWhole asks the upload to refuse a file that holds only a part of its disk.
+	MustBeWhole bool
 }
 
 // Pipeline runs the plugins. Several goroutines may use it.

@@ -14,15 +14,12 @@ func (p *Pipeline) checkWhole(ctx context.Context, f *os.File, size int64) error
 	if size == 0 { // the result would have a size, and look like a disk
 		return image.Errorf(image.Invalid, "The file is empty.")
 	}
-	return explainPartial(inspect.CheckWhole(size, func(b []byte, off int64) error {
+	err := inspect.NewTables().Check(size, func(b []byte, off int64) error {
 		if err := p.folder.ReadAt(ctx, f, b, off); err != nil {
 			return p.fileError(ctx, err)
 		}
 		return nil
-	}))
-}
-
-func explainPartial(err error) error {
+	})
 	//mutate:false TestPartOfDiskIsNotConverted
 	if partial, ok := errors.AsType[inspect.PartialError](err); ok {
 		return image.Errorf(image.Invalid, "%s.", partial)

@@ -15,8 +15,9 @@
 // Not inspected: the second copy of a VHDX region table, the content of the disk, and ranges
 // that lie before the place that points to them. Usual writers make no such files.
 //
-// CheckWhole and WholeReader answer another question, which OpenStack does not ask: whether a file
-// holds its whole disk. They follow the tables of the file. maxTable and maxTables bound their memory.
+// Tables answers another question, which OpenStack does not ask: whether a file holds its whole disk.
+// It reads all tables that qemu reads for the data, wherever they are. maxWaiting bounds its memory.
+// It refuses a file whose tables would cause much more work than its size.
 //
-// An Inspector must be used by one goroutine at a time.
+// An Inspector and Tables must be used by one goroutine at a time.
 package inspect

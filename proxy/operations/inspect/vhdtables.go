@@ -5,30 +5,31 @@ import "encoding/binary"
 // parseVHD follows the table of blocks. A dynamic file begins with a copy of its footer, which has the offset of the
 // header (16), the size of the disk (48) and the type (60). The header has the offset (16) and the entries (28) of the
 // table, and the size of a block (32). A bitmap of its sectors precedes each block.
-func (l *layout) parseVHD(footer []byte) {
-	const dynamic, differencing, isAbsent = 3, 4, 1<<32 - 1
+func (w *Tables) parseVHD(footer []byte) {
+	const fixed, differencing, isAbsent = 2, 4, 1<<32 - 1
 	be := binary.BigEndian
-	header, disk, kind := be.Uint64(footer[16:]), be.Uint64(footer[48:]), be.Uint32(footer[60:])
-	if kind == differencing {
-		l.needParent(mergeHyperV + ", or " + mergeVirtualBox)
-	}
-	if kind != dynamic || header < sector || max(header, disk) > maxOffset {
+	disk := toBytes(be.Uint64(footer[48:]), 1)
+	switch be.Uint32(footer[60:]) { // qemu reads an unknown type like a dynamic file
+	case differencing:
+		w.needParent(mergeHyperV + ", or " + mergeVirtualBox)
+		return
+	case fixed:
+		w.need(0, disk)
 		return
 	}
-	l.add(tableRange{off: int64(header), size: sector, parse: func(h []byte, _ int64) {
-		table, entries, block := be.Uint64(h[16:]), int64(be.Uint32(h[28:])), int64(be.Uint32(h[32:]))
-		if string(h[:8]) != "cxsparse" || table > maxOffset || block < sector {
+	w.addHeader(toBytes(be.Uint64(footer[16:]), 1), sector, func(h []byte) {
+		entries, block := int64(be.Uint32(h[28:])), int64(be.Uint32(h[32:]))
+		if string(h[:8]) != "cxsparse" || block < sector {
 			return
 		}
 		bitmap := divideUp(block/sector, 8*sector) * sector
-		l.add(tableRange{off: int64(table), size: entries * 4, parse: func(b []byte, _ int64) {
-			for left := int64(disk); len(b) > 0 && left > 0; b, left = b[4:], left-block {
-				if at := int64(be.Uint32(b)); at != isAbsent {
-					l.need(at*sector, bitmap+min(block, left))
-				}
+		entries = min(entries, divideUp(disk, block))
+		w.add(tableRange{off: toBytes(be.Uint64(h[16:]), 1), width: 4, entries: entries, parse: func(b []byte, n int64) {
+			if at := int64(be.Uint32(b)); at != isAbsent {
+				w.needBlock(at*sector+bitmap, block, disk-n*block)
 			}
 		}})
-	}})
+	})
 }
 
 // These are the ids of VHDX as a file stores them.
@@ -43,34 +44,34 @@ const (
 
 // vhdxLayout collects the facts that give the end of a VHDX file. Programs write their tables in different orders.
 type vhdxLayout struct {
-	*layout
-	disk, block, sector int64 // sizes; 0 while unknown
-	last, lastEntry     int64 // the offset of the file's last block, and its entry in the table
+	*Tables
+	disk, block, sector  int64 // sizes; 0 while unknown
+	blocks               tableRange
+	lastBlock, lastEntry int64 // the offset of the file's last block, and its entry in the table
 }
 
-func (l *layout) parseVHDXRegions(b []byte, _ int64) {
-	le, v := binary.LittleEndian, &vhdxLayout{layout: l}
-	if e := vhdxEntry(b[16:], le.Uint32(b[8:]), vhdxMetadataID); e != nil && le.Uint64(e[16:]) <= maxOffset {
-		off := int64(le.Uint64(e[16:]))
-		l.add(tableRange{off: off, size: vhdxTableSize, parse: func(b []byte, _ int64) { v.parseMetadata(b, off) }})
+func (w *Tables) parseVHDXRegions(b []byte) {
+	le, v := binary.LittleEndian, &vhdxLayout{Tables: w}
+	if e := vhdxEntry(b[16:], le.Uint32(b[8:]), vhdxMetadataID); e != nil {
+		off := toBytes(le.Uint64(e[16:]), 1)
+		w.addHeader(off, vhdxTableSize, func(b []byte) { v.parseMetadata(b, off) })
 	}
-	if e := vhdxEntry(b[16:], le.Uint32(b[8:]), vhdxBlocksID); e != nil && le.Uint64(e[16:]) <= maxOffset {
-		l.add(tableRange{off: int64(le.Uint64(e[16:])), size: int64(le.Uint32(e[24:])), parse: v.parseBlocks})
+	if e := vhdxEntry(b[16:], le.Uint32(b[8:]), vhdxBlocksID); e != nil {
+		off, entries := toBytes(le.Uint64(e[16:]), 1), int64(le.Uint32(e[24:])/8)
+		v.blocks = tableRange{off: off, width: 8, entries: entries, parse: v.parseBlock}
+		v.findLastBlock()
 	}
 }
 
-func (v *vhdxLayout) parseMetadata(table []byte, off int64) {
+func (v *vhdxLayout) parseMetadata(items []byte, off int64) {
 	const hasParent = 2
 	le := binary.LittleEndian
 	addItem := func(id string, size int64, parse func([]byte)) {
-		if e := vhdxEntry(table[32:], uint32(le.Uint16(table[10:])), id); e != nil {
-			v.add(tableRange{off: off + int64(le.Uint32(e[16:])), size: size, parse: func(b []byte, _ int64) {
-				parse(b)
-				v.needLastBlock()
-			}})
+		if e := vhdxEntry(items[32:], uint32(le.Uint16(items[10:])), id); e != nil {
+			v.addHeader(off+int64(le.Uint32(e[16:])), size, parse)
 		}
 	}
-	addItem(vhdxDiskSizeID, 8, func(b []byte) { v.disk = int64(min(le.Uint64(b), maxOffset)) })
+	addItem(vhdxDiskSizeID, 8, func(b []byte) { v.disk = toBytes(le.Uint64(b), 1) })
 	addItem(vhdxSectorID, 4, func(b []byte) { v.sector = int64(le.Uint32(b)) })
 	addItem(vhdxParametersID, 8, func(b []byte) {
 		v.block = int64(le.Uint32(b))
@@ -80,25 +81,30 @@ func (v *vhdxLayout) parseMetadata(table []byte, off int64) {
 	})
 }
 
-// parseBlocks reads entries that consist of an offset and, in its lowest bits, a state.
-func (v *vhdxLayout) parseBlocks(b []byte, _ int64) {
-	const stateMask, isPresent, offsetMask = 7, 6, maxOffset - 1<<20
-	for n := range int64(len(b) / 8) {
-		if e := binary.LittleEndian.Uint64(b[n*8:]); e&stateMask == isPresent && int64(e&offsetMask) > v.last {
-			v.last, v.lastEntry = int64(e&offsetMask), n
-		}
-	}
-	v.needLastBlock()
+func (v *vhdxLayout) findLastBlock() {
+	v.lastBlock, v.last = 0, v.needLastBlock
+	v.add(v.blocks)
 }
 
-// needLastBlock allows a file to end where its disk ends. After the entries for 2^23 sectors, the table has one for a
-// bitmap.
+// parseBlock reads an entry that consists of an offset in MiB and, in its lowest bits, a state.
+func (v *vhdxLayout) parseBlock(b []byte, n int64) {
+	const stateMask, isPresent = 7, 6
+	e := binary.LittleEndian.Uint64(b)
+	if off := toBytes(e>>20, 1<<20); e&stateMask == isPresent && off > v.lastBlock {
+		v.lastBlock, v.lastEntry = off, n
+	}
+}
+
+// needLastBlock runs when the sizes are known. After the entries for 2^23 sectors, the table has one for a bitmap.
 func (v *vhdxLayout) needLastBlock() {
-	if v.last == 0 || v.block == 0 || v.sector == 0 {
+	if v.lastBlock == 0 || v.block == 0 || v.sector<<23 < v.block {
 		return
 	}
-	bitmaps := v.lastEntry / (v.sector<<23/v.block + 1)
-	if left := v.disk - (v.lastEntry-bitmaps)*v.block; left > 0 {
-		v.need(v.last, min(v.block, left))
+	perBitmap, count := v.sector<<23/v.block, divideUp(v.disk, v.block)
+	if entries := count + (count-1)/perBitmap; v.lastEntry >= entries { // the disk does not use this block
+		v.blocks.entries = entries
+		v.findLastBlock()
+		return
 	}
+	v.needBlock(v.lastBlock, v.block, v.disk-(v.lastEntry-v.lastEntry/(perBitmap+1))*v.block)
 }

@@ -1,15 +1,20 @@
 package inspect
 
 import (
-	"cmp"
-	"io"
+	"container/heap"
 	"slices"
 )
 
-// These limits are enough for a VMDK of 4 TiB and a qcow2 of 64 TiB with the usual clusters. The rest is not checked.
 const (
-	maxTable  = 2 << 20 // bytes that are read of one table
-	maxTables = 1 << 17
+	// maxWaiting limits the tables in memory. The rest of a table that names more is read in a later pass.
+	maxWaiting = 1 << 17
+	// maxTables limits these passes. It is more than qemu allows in a qcow2 file, and enough for a VMDK of 160 TiB.
+	maxTables = 5 << 20
+	// maxRepeated limits the work for tables that share their bytes, beyond twice the size of the file.
+	maxRepeated = 64 << 20
+
+	// The reads of Tables.Check grow between these sizes while the tables follow each other.
+	minRead, maxRead = 64 << 10, 1 << 20
 )
 
 // PartialError says that a file holds only a part of its disk. The text has the remedy, and quotes nothing of the file.
@@ -17,141 +22,177 @@ type PartialError string
 
 func (e PartialError) Error() string { return string(e) }
 
-// CheckWhole returns a PartialError if a file needs a parent (VHD, VHDX, VDI), or ends before its data (these, qcow2,
-// VMDK). qemu-img would fill the missing parts with zeros. read must fill its buffer; its errors return unchanged.
+// MayBePartial reports whether the data of an image with these formats can show that it is only a part of a disk.
+func MayBePartial(diskFormat, containerFormat string) bool {
+	return containerFormat == "bare" && slices.Contains([]string{"qcow2", "vmdk", "vhd", "vhdx", "vdi"}, diskFormat)
+}
+
+// Tables follows the tables of a file, to find out whether the file needs a parent (VHD, VHDX, VDI), or ends before its
+// data (these, qcow2, VMDK). qemu-img would fill the missing parts with zeros.
 //
 // The safety checks can't refuse these files, because they must accept what Glance accepts.
-func CheckWhole(size int64, read func(p []byte, off int64) error) error {
-	l := newLayout()
+type Tables struct {
+	format string
+	ahead  tableHeap     // this pass over the file can still read them
+	behind []*tableRange // for the next pass
+	last   func()        // runs once when no table is left; may be nil
+	end    int64         // the smallest size of the whole file
+	fault  error         // that does not depend on the size
+
+	size   int64 // of the file, as far as it is known
+	count  int   // of all tables
+	parsed int64 // bytes
+}
+
+// tableRange is a range of the file whose entries point to other ranges. A header is a table with one entry.
+type tableRange struct {
+	off     int64 // of the next byte; a negative offset counts from the end of the file
+	width   int64 // of an entry
+	entries int64 // that are left
+	index   int64 // of the next entry. The tables of one level count their entries together
+	parse   func(entry []byte, index int64)
+	begin   []byte // of the next entry
+}
+
+// NewTables returns Tables that have seen nothing.
+func NewTables() *Tables {
+	w := &Tables{}
+	w.ahead = tableHeap{{width: sector, entries: 1, parse: func(h []byte, _ int64) { w.parseHeader(h) }}}
+	return w
+}
+
+// Write looks at the next bytes of the file, so that Check need not read them. It never fails, and doesn't keep p.
+func (w *Tables) Write(p []byte) (int, error) {
+	w.size += int64(len(p))
+	w.feed(p, w.size-int64(len(p)))
+	return len(p), nil
+}
+
+// Verdict returns a PartialError if the tables so far refuse a file of this size. Only Check can accept a file: a
+// table can lie before the place that points to it, as in a resized qcow2.
+func (w *Tables) Verdict(size int64) error {
+	//mutate:false TestFileThatEndsBeforeItsDataIsPartial
+	if w.fault == nil && size < w.end {
+		return w.cutOff()
+	}
+	return w.fault
+}
+
+// Check reads the tables that Write has not seen, and returns the final Verdict. read must fill its buffer; its errors
+// return unchanged. After Write has got a usual file, Check reads nothing.
+func (w *Tables) Check(size int64, read func(p []byte, off int64) error) error {
+	w.size = size
 	var b []byte
-	for len(l.tables) > 0 && l.check(size) == nil {
-		t := l.tables[0]
-		if t.off+t.size > size { // check judges the tables that a file must have
-			l.tables = l.tables[1:]
-			continue
+	for next := int64(0); w.Verdict(size) == nil && len(w.ahead)+len(w.behind) > 0; {
+		if len(w.ahead) == 0 {
+			w.beginPass()
 		}
-		b = slices.Grow(b[:0], int(t.size))[:t.size]
-		if err := read(b, t.off); err != nil {
+		off, n := w.ahead[0].off, int64(minRead)
+		if off >= size { // the file is too short for any header
+			break
+		}
+		if off == next {
+			n = min(max(n, 2*int64(len(b))), maxRead)
+		}
+		n = min(n, size-off)
+		b, next = slices.Grow(b[:0], int(n))[:n], off+n
+		if err := read(b, off); err != nil {
 			return err
 		}
-		l.parseFirst(b)
+		w.feed(b, off)
 	}
-	return l.check(size)
+	return w.Verdict(size)
 }
 
-// WholeReader is CheckWhole for a stream: the reader ends with the PartialError instead of io.EOF. It can't return to
-// a table that lies before the place that points to it, so it may overlook a cut in a resized or preallocated qcow2.
-// explain converts the PartialError into the error of the caller, and must return nil for nil.
-func WholeReader(r io.Reader, explain func(error) error) io.Reader {
-	return &wholeReader{from: r, explain: explain, layout: newLayout()}
+func (w *Tables) beginPass() {
+	for _, t := range w.behind {
+		if t.off < 0 {
+			t.off += w.size
+		}
+		heap.Push(&w.ahead, t)
+	}
+	w.behind = nil
 }
 
-type wholeReader struct {
-	*layout
-	from    io.Reader
-	explain func(error) error
-	total   int64
-	table   []byte // the begin of the first table
-	end     error
-}
-
-func (w *wholeReader) Read(p []byte) (int, error) {
-	if w.end != nil {
-		return 0, w.end
-	}
-	n, err := w.from.Read(p)
-	w.collect(p[:n])
-	w.total += int64(n)
-	if err == io.EOF || w.parent != nil { // an error that wraps io.EOF is no end
-		w.end = w.explain(w.check(w.total))
-	}
-	if w.end != nil {
-		return 0, w.end
-	}
-	return n, err
-}
-
-// collect parses the tables that end in p, which begins at w.total.
-func (w *wholeReader) collect(p []byte) {
-	for len(w.tables) > 0 {
-		t := w.tables[0]
-		from := t.off + int64(len(w.table)) - w.total
-		if from < 0 {
-			w.tables = w.tables[1:]
+// feed gives p, which begins at pos of the file, to the tables that need it.
+func (w *Tables) feed(p []byte, pos int64) {
+	for w.fault == nil && len(w.ahead) > 0 && w.ahead[0].off < pos+int64(len(p)) {
+		t := heap.Pop(&w.ahead).(*tableRange)
+		from := t.off
+		if from < pos {
+			w.behind = append(w.behind, t)
 			continue
 		}
-		if from >= int64(len(p)) {
-			return
+		w.parseEntries(t, p[from-pos:])
+		w.parsed += t.off - from
+		//mutate:false TestHostileTablesCauseLimitedWork
+		if w.count > maxTables || w.parsed > 2*w.size+maxRepeated {
+			w.fault = PartialError("The " + w.format + " file is damaged: it has too many tables. " +
+				`Check it with "qemu-img check"`)
 		}
-		missing := t.size - int64(len(w.table))
-		w.table = append(w.table, p[from:min(int64(len(p)), from+missing)]...)
-		if int64(len(w.table)) < t.size {
-			return
+		if last := w.last; last != nil && len(w.ahead)+len(w.behind) == 0 {
+			w.last = nil
+			last()
 		}
-		w.parseFirst(w.table)
-		w.table = w.table[:0]
 	}
 }
 
-// layout is what the tables of a file have shown so far.
-type layout struct {
-	format string
-	tables []tableRange // not read yet, sorted by offset
-	added  []tableRange // by the table that is being parsed
-	end    int64        // the smallest size of the whole file
-	parent error
-}
-
-// tableRange is a range of the file that points to other ranges.
-type tableRange struct {
-	off, size int64
-	index     int64 // of the entry that points to this table
-	parse     func(b []byte, index int64)
-}
-
-func newLayout() *layout {
-	l := &layout{}
-	l.tables = []tableRange{{size: sector, parse: func(h []byte, _ int64) { l.parseHeader(h) }}}
-	return l
+// parseEntries parses the entries at the begin of p, and queues the rest of the table.
+func (w *Tables) parseEntries(t *tableRange, p []byte) {
+	for t.entries > 0 {
+		n := min(int64(len(p)), t.width-int64(len(t.begin)))
+		entry := p[:n]
+		p, t.off = p[n:], t.off+n
+		if n < t.width {
+			t.begin = append(t.begin, entry...)
+			entry = t.begin
+		}
+		if int64(len(entry)) < t.width {
+			heap.Push(&w.ahead, t)
+			return
+		}
+		before := w.count
+		t.parse(entry, t.index)
+		t.begin, t.index, t.entries = nil, t.index+1, t.entries-1
+		if w.count > before && t.entries > 0 && len(w.ahead)+len(w.behind) >= maxWaiting {
+			w.behind = append(w.behind, t)
+			return
+		}
+	}
 }
 
 // need notes a range that the file must have.
-func (l *layout) need(off, size int64) { l.end = max(l.end, off+size) }
+func (w *Tables) need(off, size int64) { w.end = max(w.end, off+size) }
 
 // add notes a table that the file must have.
-func (l *layout) add(t tableRange) {
-	l.need(t.off, t.size)
-	if t.size > 0 && len(l.added) < maxTables {
-		t.size = min(t.size, maxTable)
-		l.added = append(l.added, t)
+func (w *Tables) add(t tableRange) {
+	if t.entries > 0 {
+		w.need(t.off, t.entries*t.width)
+		w.count++
+		heap.Push(&w.ahead, &t)
 	}
 }
 
-// parseFirst replaces the first table by those to which it points. Tables that overlap are left out, so that a hostile
-// file can't cause more work than its size.
-func (l *layout) parseFirst(b []byte) {
-	first := l.tables[0]
-	l.tables = l.tables[1:]
-	first.parse(b, first.index)
-	if len(l.added) == 0 {
-		return
-	}
-	all := append(l.added, l.tables...)
-	slices.SortFunc(all, func(a, b tableRange) int { return cmp.Compare(a.off, b.off) })
-	l.tables, l.added = nil, nil
-	var end int64
-	for _, t := range all {
-		if t.off >= end {
-			l.tables, end = append(l.tables, t), t.off+t.size
-		}
-	}
+// addHeader is add for a table with one entry.
+func (w *Tables) addHeader(off, size int64, parse func([]byte)) {
+	w.add(tableRange{off: off, width: size, entries: 1, parse: func(b []byte, _ int64) { parse(b) }})
 }
 
-func (l *layout) check(size int64) error {
-	//mutate:false TestFileThatEndsBeforeItsDataIsPartial
-	if l.parent == nil && size < l.end {
-		return PartialError("The " + l.format + " file is cut off: it ends before the data of its disk. " +
-			"Download or copy the file again")
-	}
-	return l.parent
+func (w *Tables) cutOff() error {
+	return PartialError("The " + w.format + " file is cut off: it ends before the data of its disk. " +
+		"Download or copy the file again")
+}
+
+// tableHeap implements heap.Interface. The table with the lowest offset comes first.
+type tableHeap []*tableRange
+
+func (h *tableHeap) Len() int           { return len(*h) }
+func (h *tableHeap) Less(i, j int) bool { return (*h)[i].off < (*h)[j].off }
+func (h *tableHeap) Swap(i, j int)      { (*h)[i], (*h)[j] = (*h)[j], (*h)[i] }
+func (h *tableHeap) Push(t any)         { *h = append(*h, t.(*tableRange)) }
+
+func (h *tableHeap) Pop() any {
+	t := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
+	return t
 }

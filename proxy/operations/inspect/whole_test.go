@@ -1,40 +1,48 @@
 package inspect
 
 import (
-	"bytes"
 	"errors"
-	"io"
+	"slices"
 	"strings"
 	"testing"
-	"testing/iotest"
 )
 
-// checkAsFile also returns the number of bytes that the check has read.
-func checkAsFile(file []byte) (read int, err error) {
-	err = CheckWhole(int64(len(file)), func(p []byte, off int64) error {
-		read += copy(p, file[off:off+int64(len(p))])
+// finishCheck also returns the number of reads.
+func finishCheck(w *Tables, file []byte) (reads int, err error) {
+	err = w.Check(int64(len(file)), func(p []byte, off int64) error {
+		copy(p, file[off:off+int64(len(p))])
+		reads++
 		return nil
 	})
-	return read, err
+	return reads, err
 }
 
-// expectWhole checks a file in both ways. refusal is a part of the error, or "".
+// writeTables returns Tables that have seen a file as a stream.
+func writeTables(file []byte) *Tables {
+	w := NewTables()
+	for part := range slices.Chunk(file, 500) {
+		_, _ = w.Write(part)
+	}
+	return w
+}
+
+// checkBothWays returns the verdict, which must be the same for a file and for a stream.
+func checkBothWays(t *testing.T, name string, file []byte) error {
+	t.Helper()
+	_, asFile := finishCheck(NewTables(), file)
+	if _, asStream := finishCheck(writeTables(file), file); (asFile == nil) != (asStream == nil) {
+		t.Errorf("%s: %v as a file, %v as a stream", name, asFile, asStream)
+	}
+	return asFile
+}
+
+// expectWhole checks a file. refusal is a part of the error, or "".
 func expectWhole(t *testing.T, name string, file []byte, refusal string) {
 	t.Helper()
-	_, asFile := checkAsFile(file)
-	var got bytes.Buffer
-	got.Grow(len(file))
-	stream := WholeReader(iotest.DataErrReader(bytes.NewReader(file)), unchanged)
-	_, asStream := io.CopyBuffer(struct{ io.Writer }{&got}, stream, make([]byte, 500))
-	for _, err := range []error{asFile, asStream} {
-		partial, _ := errors.AsType[PartialError](err)
-		if (err == nil) != (refusal == "") || !strings.Contains(string(partial), refusal) {
-			t.Errorf("%s: %v as a file, %v as a stream, want %q", name, asFile, asStream, refusal)
-			return
-		}
-	}
-	if refusal == "" && !bytes.Equal(got.Bytes(), file) {
-		t.Errorf("%s: the stream has other data", name)
+	err := checkBothWays(t, name, file)
+	partial, _ := errors.AsType[PartialError](err)
+	if (err == nil) != (refusal == "") || !strings.Contains(string(partial), refusal) {
+		t.Errorf("%s: %v, want %q", name, err, refusal)
 	}
 }
 
@@ -81,38 +89,65 @@ func TestFileThatEndsBeforeItsDataIsPartial(t *testing.T) {
 	expectWhole(t, "last cluster reads as zeros", put(file, 2*sector+15, "\x01")[:4*sector], "")
 }
 
-func TestRepeatedTableIsReadOnce(t *testing.T) {
-	file := madeTables(2 << 20)
-	for n := range 64 {
-		be.PutUint64(file[sector+n*8:], 2*sector)
+// madeWide returns a qcow2 with clusters of one sector, whose first table comes last. The entries of this table name the
+// tables in turn. The last entry has its own table, which names one cluster at this offset.
+func madeWide(entries, tables int, cluster uint64) []byte {
+	first := (tables + 2) * sector
+	b := put(madeQcow2(3, uint64(entries)*64*sector), first+entries*8-1, "\x00")
+	be.PutUint32(b[20:], 9)
+	be.PutUint32(b[36:], uint32(entries))
+	be.PutUint64(b[40:], uint64(first))
+	for n := range entries {
+		be.PutUint64(b[first+n*8:], uint64(2+n%tables)*sector)
 	}
-	if read, err := checkAsFile(file); err != nil || read != 3*sector {
-		t.Errorf("%d bytes read, %v", read, err)
+	be.PutUint64(b[len(b)-8:], sector)
+	be.PutUint64(b[sector:], cluster)
+	return b
+}
+
+func TestTableBeforeItsPointerIsChecked(t *testing.T) {
+	expectWhole(t, "whole", madeWide(4, 3, 2*sector), "")
+	expectWhole(t, "cut", madeWide(4, 3, 1<<20), "is cut off")
+}
+
+func TestTablesBeyondLimitOfMemoryAreChecked(t *testing.T) {
+	const entries = maxWaiting + 100
+	expectWhole(t, "whole", madeWide(entries, 1000, 2*sector), "")
+	file := madeWide(entries, 1000, 1<<40)
+	expectWhole(t, "cut", file, "is cut off")
+	if w := writeTables(file); len(w.behind) > maxWaiting+1 {
+		t.Errorf("%d tables are in memory", len(w.behind))
+	}
+}
+
+func TestHostileTablesCauseLimitedWork(t *testing.T) {
+	expectWhole(t, "repeated table", madeWide(2*maxRepeated/sector, 1, 2*sector), "too many tables")
+}
+
+// Each read can be a request to a service.
+func TestNeighbouringTablesAreReadTogether(t *testing.T) {
+	if reads, err := finishCheck(NewTables(), madeWide(20_000, 20_000, 2*sector)); err != nil || reads > 20 {
+		t.Errorf("%d reads, %v", reads, err)
+	}
+	file := madeTables(1 << 20)
+	if reads, err := finishCheck(writeTables(file), file); err != nil || reads > 0 {
+		t.Errorf("%d reads after a stream, %v", reads, err)
 	}
 }
 
 func TestErrorOfSourceIsNoPartialFile(t *testing.T) {
 	failure := errors.New("the disk has failed")
-	asFile := CheckWhole(1<<20, func([]byte, int64) error { return failure })
-	begin := bytes.NewReader(madeTables(1 << 20)[:600])
-	_, asStream := io.ReadAll(WholeReader(io.MultiReader(begin, iotest.ErrReader(failure)), unchanged))
-	if !errors.Is(asFile, failure) || !errors.Is(asStream, failure) {
-		t.Errorf("%v as a file, %v as a stream", asFile, asStream)
+	if err := NewTables().Check(1<<20, func([]byte, int64) error { return failure }); !errors.Is(err, failure) {
+		t.Error(err)
 	}
 }
 
-// FuzzWhole requires that a stream is refused only if the same file is.
 func FuzzWhole(f *testing.F) {
-	for _, file := range [][]byte{madeTables(1 << 20), vmdkHead(2048), madeVDI(1 << 20), vhdFooter(4, 1<<20)} {
+	for _, file := range [][]byte{
+		madeTables(1 << 20), madeWide(4, 3, 2*sector), vmdkHead(2048), madeStream(func([]byte) {}, footerMarker),
+		madeVDI(1 << 20), vhdFooter(3, 1<<20),
+	} {
 		f.Add(file)
 	}
-	f.Fuzz(func(t *testing.T, file []byte) {
-		read, asFile := checkAsFile(file)
-		_, asStream := io.ReadAll(WholeReader(bytes.NewReader(file), unchanged))
-		if asFile == nil && asStream != nil || read > 4*len(file) {
-			t.Errorf("%v as a file, %v as a stream, %d of %d bytes read", asFile, asStream, read, len(file))
-		}
-	})
+	f.Fuzz(func(t *testing.T, file []byte) { _ = checkBothWays(t, "the file", file) })
 }
-
-func unchanged(err error) error { return err }

@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"glimpse/cmd/glimpse/client/imageapi"
-	"glimpse/proxy/operations/inspect"
 	"glimpse/registry/image"
 )
 
@@ -58,12 +57,7 @@ func (r Request) Do(ctx context.Context) (Result, error) {
 	case r.File != nil:
 		return r.pushFile(ctx, localFile{SectionReader: io.NewSectionReader(r.File, 0, r.Size)})
 	case r.Expected == "" && !r.IfChanged && (r.KeepFormats || r.Attributes["disk_format"] != "aki"):
-		if r.mayBePartial() {
-			r.Stream = inspect.WholeReader(r.Stream, markPartial)
-		}
-		r.BeginStep("pushing", -1)
-		m, proof, err := r.Run(ctx)
-		return Result{Image: m, Proof: proof}, err
+		return r.pushStream(ctx)
 	}
 	r.BeginStep("reading", -1)
 	reading, stop := context.WithCancel(ctx)

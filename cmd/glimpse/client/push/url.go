@@ -13,6 +13,7 @@ import (
 	"glimpse/cmd/glimpse/client/imageapi"
 	"glimpse/proxy/importing/fetch"
 	"glimpse/proxy/importing/unpack"
+	"glimpse/proxy/operations/inspect"
 	"glimpse/registry/image"
 )
 
@@ -93,9 +94,9 @@ func (r *Request) importURL(ctx context.Context, format string) (Result, error) 
 	}
 	result := Result{Image: m, Imported: true}
 	if err == nil {
-		result.Warning, err = r.confirmWhole(ctx, m)
+		result.Warning, err = r.confirmWhole(ctx, m, inspect.NewTables())
 	}
-	return result, r.markMismatch(err)
+	return result, markPartial(r.markMismatch(err))
 }
 
 // importByName imports a file whose name promises a disk format, with the result that a local file would have.
